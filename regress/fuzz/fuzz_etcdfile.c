@@ -64,15 +64,15 @@ static void
 read_database(Bytes input)
 {
 	MemContext *mcx = mcx_create(NULL, "input");
-	EtcdSource *source = etcdsource_open(mcx, "input", input);
+	EtcdDb *source = etcddb_open(mcx, "input", input);
 	SnapFile *file;
 
 	if (source->problem != NULL)
 	{
 		source->problem = NULL;
 		source->bolt = (BoltFile) {.pages = input, .page_bytes = PAGE_BYTES};
-		etcdsource_scan(source, "meta", etcdrecord_take_meta, &source->meta);
-		etcdsource_scan(source, "auth", etcdrecord_take_auth, &source->meta);
+		etcddb_scan(source, "meta", etcdrecord_take_meta, &source->meta);
+		etcddb_scan(source, "auth", etcdrecord_take_auth, &source->meta);
 	}
 	store_use_populate_thread(false);
 	if (!store_create((size_t) 1 << 30))

@@ -33,7 +33,7 @@
 
 /*
  * Longer than the restart of the authenticator, and shorter than the time for
- * which a process may pin a version that is too old (raftworker/memory.c).
+ * which a process may pin a version that is too old (raftworker/mempressure.c).
  */
 #define TIMEOUT_MS 3000
 /* a larger cache is emptied; about 10 000 keys */

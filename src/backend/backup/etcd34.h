@@ -5,7 +5,7 @@
 #ifndef BACKUP_ETCD34_H
 #define BACKUP_ETCD34_H
 
-#include "etcdsource.h"
+#include "etcddb.h"
 
 /*
  * changes is EtcdWal.changes.  False if the database may lack one of them.

@@ -28,7 +28,7 @@
 /* this layer and below */
 #include "backup/etcddir.h"
 #include "etcd34.h"
-#include "etcdsource.h"
+#include "etcddb.h"
 #include "etcdwal.h"
 
 #define DATABASE "member/snap/db"
@@ -48,12 +48,12 @@ static void refuse(const char *dir, const char *doubt) NORETURN;
 static const char *add_to_crc(void *arg, Bytes key, Bytes value);
 static const char *log_dir_of(const char *dir, const char *wal_dir,
 							  MemContext *mcx);
-static const char *check_stop(const char *log_dir, const EtcdSource *source,
+static const char *check_stop(const char *log_dir, const EtcdDb *source,
 							  EtcdWal *wal);
 static const char *read_log(const char *log_dir, EtcdWal *wal, MemContext *mcx);
 static const char *read_log_file(const char *path, EtcdWal *wal);
 static bool is_not_older(const char *path, const char *other);
-static void read_cluster(EtcdSource *source, const EtcdWal *wal,
+static void read_cluster(EtcdDb *source, const EtcdWal *wal,
 						 EtcdCluster *cluster);
 static const char *take_stored_member(void *arg, Bytes key, Bytes value);
 static const char *add_member(MemberList *list, uint64_t id, Bytes text);
@@ -104,9 +104,9 @@ etcddir_open(const char *dir, const char *wal_dir, EtcdCluster *cluster)
 	const char *path = mcx_printf(mcx, "%s/" DATABASE, dir);
 	const char *log_dir = log_dir_of(dir, wal_dir, mcx);
 	Bytes contents;
-	const char *problem = etcdsource_map(mcx, path, true, &contents);
+	const char *problem = etcddb_map(mcx, path, true, &contents);
 	EtcdWal wal = {.first_members.mcx = mcx, .changes.mcx = mcx};
-	EtcdSource *source;
+	EtcdDb *source;
 	SnapFile *file;
 
 	if (problem != NULL && errno == EWOULDBLOCK)
@@ -119,8 +119,8 @@ etcddir_open(const char *dir, const char *wal_dir, EtcdCluster *cluster)
 				"Give etcd's files to this user with chown -R." :
 				"Name a snapshot file, or the data directory of an etcd.",
 			"could not open \"%s\": %s", path, problem);
-	source = etcdsource_open(mcx, path, contents);
-	etcdsource_require(source);
+	source = etcddb_open(mcx, path, contents);
+	etcddb_require(source);
 	if (access(log_dir, F_OK) != 0 && errno == ENOENT)
 		elog_fatal_hint(NULL,
 						"If etcd had --wal-dir, give the server that setting "
@@ -130,7 +130,7 @@ etcddir_open(const char *dir, const char *wal_dir, EtcdCluster *cluster)
 		refuse(dir, problem);
 	read_cluster(source, &wal, cluster);
 	file = snapfile_load(source);
-	etcdsource_require(source);
+	etcddb_require(source);
 	if (wal.first_change != 0 &&
 		(source->meta.is_index_exact || !is_not_older(path, log_dir) ||
 		 !etcd34_shows_changes(file, buf_bytes(&wal.changes))))
@@ -161,14 +161,12 @@ etcddir_stamp(const char *dir, const char *wal_dir, EtcdStamp *stamp)
 	if (read_log(log_dir_of(dir, wal_dir, mcx), &wal, mcx) == NULL)
 		stamp->log_index = wal.last_index;
 	stamp->is_unused = stamp->log_index > 0 && !wal.has_run;
-	if (stat(path, &st) == 0 &&
-		etcdsource_map(mcx, path, false, &contents) == NULL)
+	if (stat(path, &st) == 0 && etcddb_map(mcx, path, false, &contents) == NULL)
 	{
-		EtcdSource *source = etcdsource_open(mcx, path, contents);
+		EtcdDb *source = etcddb_open(mcx, path, contents);
 
 		for (size_t i = 0; i < lengthof(buckets); i++)
-			etcdsource_scan(source, buckets[i], add_to_crc,
-							&stamp->records_crc);
+			etcddb_scan(source, buckets[i], add_to_crc, &stamp->records_crc);
 		stamp->modified_sec = st.st_mtime;
 		is_read = source->problem == NULL;
 	}
@@ -185,8 +183,8 @@ etcddir_is_in_use(const char *dir)
 {
 	MemContext *mcx = mcx_create(NULL, "etcd's database");
 	Bytes contents;
-	bool is_locked = etcdsource_map(mcx, mcx_printf(mcx, "%s/" DATABASE, dir),
-									true, &contents) != NULL &&
+	bool is_locked = etcddb_map(mcx, mcx_printf(mcx, "%s/" DATABASE, dir), true,
+								&contents) != NULL &&
 					 errno == EWOULDBLOCK;
 
 	mcx_destroy(mcx);
@@ -231,7 +229,7 @@ log_dir_of(const char *dir, const char *wal_dir, MemContext *mcx)
  * cleanly, and otherwise the reason for doubt.
  */
 static const char *
-check_stop(const char *log_dir, const EtcdSource *source, EtcdWal *wal)
+check_stop(const char *log_dir, const EtcdDb *source, EtcdWal *wal)
 {
 	const EtcdMeta *meta = &source->meta;
 	MemContext *mcx = source->mcx;
@@ -290,7 +288,7 @@ read_log_file(const char *path, EtcdWal *wal)
 {
 	MemContext *mapping = mcx_create(NULL, "file of etcd's log");
 	Bytes file;
-	const char *problem = etcdsource_map(mapping, path, false, &file);
+	const char *problem = etcddb_map(mapping, path, false, &file);
 
 	if (problem == NULL && !etcdwal_read(wal, file))
 		problem = "it is damaged";
@@ -318,7 +316,7 @@ is_not_older(const char *path, const char *other)
  * those of the old cluster there.
  */
 static void
-read_cluster(EtcdSource *source, const EtcdWal *wal, EtcdCluster *cluster)
+read_cluster(EtcdDb *source, const EtcdWal *wal, EtcdCluster *cluster)
 {
 	MemberList list = {.mcx = source->mcx, .own_id = wal->member_id};
 	Cursor first = cursor_make(buf_bytes(&wal->first_members));
@@ -326,7 +324,7 @@ read_cluster(EtcdSource *source, const EtcdWal *wal, EtcdCluster *cluster)
 	Bytes text;
 
 	if (wal->has_member_changes || cursor_left(&first) == 0)
-		etcdsource_scan(source, "members", take_stored_member, &list);
+		etcddb_scan(source, "members", take_stored_member, &list);
 	else
 	{
 		while (source->problem == NULL && cursor_get_u64(&first, &id) &&

@@ -41,7 +41,7 @@ static Bytes role_name_here(const AuthImport *import, Bytes name);
 static const char *name_problem(const AuthImport *import, Bytes name);
 
 void
-importauth_read(EtcdSource *source, StoreVersion *state)
+importauth_read(EtcdDb *source, StoreVersion *state)
 {
 	uint64_t revision = source->meta.auth_revision;
 	AuthImport import = {
@@ -52,9 +52,9 @@ importauth_read(EtcdSource *source, StoreVersion *state)
 	};
 
 	state->auth_revision = 1;
-	etcdsource_scan(source, "authRoles", note_role_name, &import);
-	etcdsource_scan(source, "authRoles", take_role, &import);
-	etcdsource_scan(source, "authUsers", take_user, &import);
+	etcddb_scan(source, "authRoles", note_role_name, &import);
+	etcddb_scan(source, "authRoles", take_role, &import);
+	etcddb_scan(source, "authUsers", take_user, &import);
 	state->auth_enabled = source->meta.auth_enabled;
 	state->auth_revision =
 		revision > 1 || state->users.nitems > 0 ? import.revision : 1;

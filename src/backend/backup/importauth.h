@@ -5,13 +5,13 @@
 #ifndef BACKUP_IMPORTAUTH_H
 #define BACKUP_IMPORTAUTH_H
 
-#include "etcdsource.h"
+#include "etcddb.h"
 #include "storage/cow/store.h"
 
 /*
  * Give users and roles to a state that has none.  Warns of each difference; a
  * bad record is a problem of the source.
  */
-extern void importauth_read(EtcdSource *source, StoreVersion *state);
+extern void importauth_read(EtcdDb *source, StoreVersion *state);
 
 #endif /* BACKUP_IMPORTAUTH_H */

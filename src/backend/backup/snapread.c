@@ -35,7 +35,7 @@
 #include "authstore/authstore.h"
 #include "backup/snapcipher.h"
 #include "common/dataformat.h"
-#include "etcdsource.h"
+#include "etcddb.h"
 #include "importauth.h"
 #include "ownbucket.h"
 #include "state/mvcc/author.h"
@@ -102,7 +102,7 @@ static SnapFile *open_encrypted(MemContext *mcx, const char *path,
 								Bytes contents);
 static void wipe_data_key(void *key);
 static void check_hash(const char *path, Bytes file);
-static void read_own_bucket(EtcdSource *source, OwnBucket *own);
+static void read_own_bucket(EtcdDb *source, OwnBucket *own);
 static const char *take_own_record(void *arg, Bytes key, Bytes value);
 static const char *take_own_header(OwnBucket *own, Bytes value);
 static const char *note_cluster(void *arg, Bytes key, Bytes value);
@@ -133,8 +133,8 @@ snapfile_open(const char *path, bool skip_hash_check)
 {
 	MemContext *mcx = mcx_create(NULL, "snapshot file");
 	Bytes contents;
-	const char *problem = etcdsource_map(mcx, path, true, &contents);
-	EtcdSource *source;
+	const char *problem = etcddb_map(mcx, path, true, &contents);
+	EtcdDb *source;
 	SnapFile *file;
 
 	if (problem != NULL)
@@ -154,12 +154,12 @@ snapfile_open(const char *path, bool skip_hash_check)
 			check_hash(path, contents);
 		return open_encrypted(mcx, path, contents);
 	}
-	source = etcdsource_open(mcx, path, contents);
-	etcdsource_require(source);
+	source = etcddb_open(mcx, path, contents);
+	etcddb_require(source);
 	if (!skip_hash_check)
 		check_hash(path, contents);
 	file = snapfile_load(source);
-	etcdsource_require(source);
+	etcddb_require(source);
 	return file;
 }
 
@@ -173,7 +173,7 @@ snapfile_read_summary(const char *path, SnapSummary *summary)
 {
 	MemContext *mcx = mcx_create(NULL, "snapshot file");
 	Bytes contents;
-	bool is_encrypted = etcdsource_map(mcx, path, false, &contents) == NULL &&
+	bool is_encrypted = etcddb_map(mcx, path, false, &contents) == NULL &&
 						snapcipher_peek(contents, summary);
 
 	if (is_encrypted)
@@ -199,9 +199,9 @@ SnapFile *
 snapfile_open_bytes(const char *name, Bytes contents)
 {
 	SnapFile *file = snapfile_load(
-		etcdsource_open(mcx_create(NULL, "snapshot file"), name, contents));
+		etcddb_open(mcx_create(NULL, "snapshot file"), name, contents));
 
-	etcdsource_require(file->source);
+	etcddb_require(file->source);
 	return file;
 }
 
@@ -210,7 +210,7 @@ snapfile_open_bytes(const char *name, Bytes contents)
  * source->problem, which the caller must check before using the result.
  */
 SnapFile *
-snapfile_load(EtcdSource *source)
+snapfile_load(EtcdDb *source)
 {
 	SnapFile *file = mcx_alloc0(source->mcx, sizeof(*file));
 	StoreVersion *state = &file->state;
@@ -223,10 +223,10 @@ snapfile_load(EtcdSource *source)
 		own.state.format != 0 ? own.state.format : dataformat_newest();
 	if (own.state.format >= ATTRIBUTION_FORMAT &&
 		bolt_has_bucket(&source->bolt, REVISIONS_BUCKET))
-		etcdsource_scan(source, REVISIONS_BUCKET, take_revision, file);
+		etcddb_scan(source, REVISIONS_BUCKET, take_revision, file);
 	read_auth(file, &own);
 	read_leases(file, &own);
-	etcdsource_scan(source, "alarm", report_alarm, NULL);
+	etcddb_scan(source, "alarm", report_alarm, NULL);
 	survey_keys(file);
 	if (!own.etcd_has_run && own.state.kv_revision == state->kv_revision &&
 		own.state.compacted_revision == state->compacted_revision)
@@ -392,8 +392,8 @@ open_encrypted(MemContext *mcx, const char *path, Bytes contents)
 	if (!snapcipher_decrypt(contents, key, &database, error, sizeof(error)))
 		elog_fatal_hint(NULL, KEYWRAP_TOOL_HINT,
 						"could not decrypt snapshot \"%s\": %s", path, error);
-	file = snapfile_load(etcdsource_open(mcx, path, buf_bytes(&database)));
-	etcdsource_require(file->source);
+	file = snapfile_load(etcddb_open(mcx, path, buf_bytes(&database)));
+	etcddb_require(file->source);
 	file->key = key;
 	return file;
 }
@@ -411,12 +411,12 @@ wipe_data_key(void *key)
  * since.
  */
 static void
-read_own_bucket(EtcdSource *source, OwnBucket *own)
+read_own_bucket(EtcdDb *source, OwnBucket *own)
 {
 	if (source->problem != NULL || !bolt_has_bucket(&source->bolt, OWN_BUCKET))
 		return;
-	etcdsource_scan(source, OWN_BUCKET, take_own_record, own);
-	etcdsource_scan(source, "cluster", note_cluster, own);
+	etcddb_scan(source, OWN_BUCKET, take_own_record, own);
+	etcddb_scan(source, "cluster", note_cluster, own);
 }
 
 /*
@@ -558,7 +558,7 @@ read_auth(SnapFile *file, const OwnBucket *own)
 static void
 read_leases(SnapFile *file, const OwnBucket *own)
 {
-	etcdsource_scan(file->source, "lease", take_lease, &file->state);
+	etcddb_scan(file->source, "lease", take_lease, &file->state);
 	if (own->etcd_has_run)
 		return;
 	COWTREE_FOREACH (item, &own->state.leases)
@@ -618,7 +618,7 @@ survey_keys(SnapFile *file)
 	state->compacted_revision = file->source->meta.compacted_revision;
 	state->kv_revision =
 		state->compacted_revision > 0 ? state->compacted_revision : 1;
-	etcdsource_scan(file->source, "key", survey_version, &survey);
+	etcddb_scan(file->source, "key", survey_version, &survey);
 	buf_free(&survey.scan.value);
 	if (file->source->problem == NULL)
 		twalk_r(file->orphans, warn_of_orphan, file->mcx);

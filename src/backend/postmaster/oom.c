@@ -3,9 +3,9 @@
  *    The postmaster's part in a shortage of memory.
  *
  * The raft worker decides which processes must release memory
- * (raftworker/memory.c).  The postmaster sizes the store and does the killing.
- * Only it knows the process of a slot for certain: a backend can write any
- * process id into its slot.
+ * (raftworker/mempressure.c).  The postmaster sizes the store and does the
+ * killing. Only it knows the process of a slot for certain: a backend can write
+ * any process id into its slot.
  *
  * Backends wait for each other's memory (storage/ipc/workmem.c).  The
  * postmaster closes connections only when that cannot help: the store has grown

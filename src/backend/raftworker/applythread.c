@@ -298,7 +298,7 @@ try_apply(RaftEntry *first, const RaftLoad *load)
 		INJECTION_POINT("apply-inline") != 0 ||
 		pthread_mutex_trylock(&role_lock) != 0)
 		return false;
-	is_free = !memory_is_short() && persist_keeps_up();
+	is_free = !mempressure_is_short() && persist_keeps_up();
 	if (is_free)
 	{
 		apply_batch(first);
@@ -332,7 +332,7 @@ applythread_main(void *arg)
 
 	(void) pthread_setname_np(pthread_self(), "clav apply");
 	registry_init(store_draft());
-	memory_init();
+	mempressure_init();
 	mvcc_compact_set_hook(may_remove);
 	while (take_entries(&first, &jobs, until_ms))
 	{
@@ -352,7 +352,7 @@ applythread_main(void *arg)
 	while (!STAILQ_EMPTY(&jobs))
 		take_watches(&jobs);
 	mvcc_compact_set_hook(NULL);
-	memory_fini();
+	mempressure_fini();
 	registry_fini();
 	return NULL;
 }
@@ -482,7 +482,7 @@ apply_batch(RaftEntry *first)
 		submit_changes(bytes);
 		(void) INJECTION_POINT("apply-after-submit");
 		ring_collect_bodies();
-		memory_look();
+		mempressure_look();
 	}
 }
 
@@ -540,7 +540,7 @@ respond(Applied *a)
 	if (raft_entry_command(&a->entry->log).len == 0)
 		result->error = ERR_PROPOSAL_DROPPED;
 	fairqueue_refund(&a->entry->waiter);
-	memory_check_response(a->entry->waiter.slot, result);
+	mempressure_check_response(a->entry->waiter.slot, result);
 	ring_complete(a->entry->waiter.slot, a->entry->waiter.generation,
 				  &(Completion) {
 					  .request_id = a->entry->waiter.request_id,
@@ -594,7 +594,7 @@ idle_round(uint32_t *quiet, bool is_idle)
 	is_sweeping = registry_sweep();
 	snapshot_send_sweep();
 	waiting = is_idle ? store_reclaim() : store_reclaim_if_due();
-	memory_look();
+	mempressure_look();
 	trim_if_requested();
 	if (is_more)
 		return BUSY_IDLE_MS;
@@ -617,7 +617,7 @@ static bool
 may_remove(int64_t revision)
 {
 	return registry_allows_removal(revision) &&
-		   memory_allows_removal(revision) &&
+		   mempressure_allows_removal(revision) &&
 		   snapshot_send_allows_removal(revision);
 }
 

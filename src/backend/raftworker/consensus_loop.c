@@ -235,7 +235,7 @@ reload(void)
 	published_take_settings();
 	peer_reload();
 	snapshot_send_take_settings();
-	memory_take_settings();
+	mempressure_take_settings();
 	encrypt_take_keys();
 }
 
@@ -246,7 +246,7 @@ static void
 begin_stop(void)
 {
 	consensus_state_set_stopping();
-	memory_stop_waiting();
+	mempressure_stop_waiting();
 	if (confchange_hand_over())
 		me.hand_over_until_ms = now_ms() + (uint64_t) guc_election_timeout;
 }

@@ -536,7 +536,7 @@ costs_too_much(const Offer *offer)
 	uint64_t live = store_draft()->live_bytes;
 	uint64_t grown = live > offer->live_bytes ? live - offer->live_bytes : 0;
 
-	return live + grown >= limit || memory_is_short();
+	return live + grown >= limit || mempressure_is_short();
 }
 
 static void

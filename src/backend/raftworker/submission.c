@@ -479,7 +479,7 @@ take_one(const Submission *s, const RaftWaiter *who, RaftEntry **batch,
 					   who->slot, who->request_id, s->payload.len);
 		submission_response(who, error);
 	}
-	else if ((error = memory_admit(&me.op)) != ERR_NONE ||
+	else if ((error = mempressure_admit(&me.op)) != ERR_NONE ||
 			 (error = diskalarm_admit(&me.op, s->payload.len)) != ERR_NONE ||
 			 (error = authfence_admit(&me.op)) != ERR_NONE ||
 			 (error = leases_admit(&me.op)) != ERR_NONE)

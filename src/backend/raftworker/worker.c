@@ -112,7 +112,7 @@ RaftWorkerMain(int slot)
 	snprintf(log_dir, sizeof(log_dir), "%s/log", guc_data_dir);
 
 	snapshot_send_take_settings();
-	memory_take_settings();
+	mempressure_take_settings();
 	encrypt_take_keys();
 	snapshot_install_tables(guc_data_dir);
 	diskspace_init(tables_dir, log_dir);

@@ -57,7 +57,7 @@
 #include "conncert.h"
 #include "console/execute.h"
 #include "heaplimit.h"
-#include "net/tls/provider.h"
+#include "net/tls/remotekey.h"
 #include "net/tls/tls.h"
 #include "preauth.h"
 #include "protocol.h"
@@ -195,7 +195,7 @@ BackendMain(const BackendStart *start)
 	/* see "Logins under heavy load" in doc/design/speed.md */
 	priority_lower(0);
 	prepare_signals();
-	provider_set_signer(call_signer);
+	remotekey_set_signer(call_signer);
 	backend.deadline_ms = clock_coarse_ms() + guc_handshake_timeout;
 	backend.conn = conn_create(start->fd, start->tls);
 	conn_set_peer_name(backend.conn, start->peer);

@@ -5,7 +5,7 @@
 #include "server.h"
 
 /* lib and utils */
-#include "lib/foreign.h"
+#include "lib/filetrust.h"
 #include "utils/elog.h"
 #include "utils/guc.h"
 
@@ -108,7 +108,7 @@ keyoptions_check_dir(const char *dir)
 {
 	char error[PATH_MAX + 256];
 
-	if (keywrap_has_keys() && !foreign_check_tree(dir, error, sizeof(error)))
+	if (keywrap_has_keys() && !filetrust_check_tree(dir, error, sizeof(error)))
 		elog_fatal("%s", error);
 }
 

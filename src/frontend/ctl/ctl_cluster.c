@@ -39,7 +39,7 @@
 
 /* lib and utils */
 #include "lib/file_utils.h"
-#include "lib/foreign.h"
+#include "lib/filetrust.h"
 #include "utils/guc.h"
 #include "utils/mmgr.h"
 
@@ -624,8 +624,8 @@ mark_data_dir(const CtlMember *member)
 	const char *dir = cluster.data_dirs[member - cluster.members.all];
 
 	if (dir != NULL && member->is_loopback && !cluster.is_for_systemd &&
-		!foreign_to_root(dir) &&
-		!foreign_to_root(dirname(mcx_strdup(cluster.mcx, dir))))
+		!filetrust_is_unsafe_for_root(dir) &&
+		!filetrust_is_unsafe_for_root(dirname(mcx_strdup(cluster.mcx, dir))))
 		ctl_require_config_file(dir);
 }
 

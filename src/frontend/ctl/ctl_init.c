@@ -17,7 +17,7 @@
 
 /* lib and utils */
 #include "lib/file_utils.h"
-#include "lib/foreign.h"
+#include "lib/filetrust.h"
 #include "lib/pathwalk.h"
 #include "utils/guc.h"
 #include "utils/mmgr.h"
@@ -168,7 +168,7 @@ check_directories(const CtlOptions *options)
 	}
 	for (size_t i = 0; i < lengthof(written); i++)
 	{
-		if (written[i] != NULL && foreign_to_root(written[i]))
+		if (written[i] != NULL && filetrust_is_unsafe_for_root(written[i]))
 			ctl_fail(
 				"%s belongs to another user; run this as that user, with runuser -u",
 				written[i]);

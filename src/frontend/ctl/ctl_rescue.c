@@ -18,7 +18,7 @@
 
 /* lib and utils */
 #include "lib/file_utils.h"
-#include "lib/foreign.h"
+#include "lib/filetrust.h"
 #include "utils/clock.h"
 #include "utils/guc.h"
 #include "utils/mmgr.h"
@@ -87,7 +87,7 @@ open_keyring(const CtlOptions *options)
 	ctl_load_settings(options);
 	/* the server's user may be able to choose the command */
 	if (guc_encryption_key_command[0] != '\0' &&
-		foreign_to_root(options->data_dir))
+		filetrust_is_unsafe_for_root(options->data_dir))
 		errx(CTL_FAILED, "%s belongs to another user; run this as that user",
 			 options->data_dir);
 	if (!encrypt_load_keys(error, sizeof(error)))

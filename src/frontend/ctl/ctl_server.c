@@ -19,7 +19,7 @@
 #include <unistd.h>
 
 /* lib and utils */
-#include "lib/foreign.h"
+#include "lib/filetrust.h"
 #include "lib/pathwalk.h"
 #include "utils/clock.h"
 #include "utils/elog.h"
@@ -492,7 +492,7 @@ signal_as_owner(const char *data_dir, pid_t pid, int signo)
 	struct stat st;
 	bool is_sent;
 
-	if (!foreign_to_root(data_dir))
+	if (!filetrust_is_unsafe_for_root(data_dir))
 		return kill(pid, signo) == 0;
 	snprintf(path, sizeof(path), "%s/" LOCK_FILE_NAME, data_dir);
 	if (lstat(path, &st) != 0 || setresuid(st.st_uid, st.st_uid, 0) != 0)

@@ -21,7 +21,7 @@
 
 /* lib and utils */
 #include "lib/file_utils.h"
-#include "lib/foreign.h"
+#include "lib/filetrust.h"
 #include "utils/elog.h"
 #include "utils/guc.h"
 #include "utils/gucsystem.h"
@@ -74,7 +74,7 @@ target_check(const char *data_dir, bool may_replace)
 
 	if (access(data_dir, F_OK) != 0 && errno == ENOENT)
 		return;
-	if (foreign_to_root(data_dir))
+	if (filetrust_is_unsafe_for_root(data_dir))
 		elog_fatal_hint("A server of that user could not read root's files.",
 						"Run clav_restore as that user, with runuser -u.",
 						"directory \"%s\" belongs to another user", data_dir);
@@ -117,7 +117,7 @@ target_check_trust(const char *data_dir)
 						  datadir_has(data_dir, OLD_DIR "/" KEYRING_FILE);
 	if (!target.is_untrusted)
 		return;
-	if (!foreign_check_tree(data_dir, error, sizeof(error)))
+	if (!filetrust_check_tree(data_dir, error, sizeof(error)))
 		elog_fatal("%s", error);
 	for (int i = 0; guc_config_entries[i] != NULL; i++)
 	{

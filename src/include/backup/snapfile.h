@@ -85,7 +85,7 @@ typedef struct SnapFile
 
 	/* for src/backend/backup only */
 	MemContext *mcx;
-	struct EtcdSource *source;
+	struct EtcdDb *source;
 	void *orphans;
 	Buf revisions;
 } SnapFile;

@@ -276,20 +276,20 @@ extern void applythread_want_wakeups(bool on);
 extern bool applythread_take_configuration(uint64_t *index, Buf *out);
 extern void applythread_stop(void); /* finishes what is queued */
 
-/* ---- memory.c ---- */
+/* ---- mempressure.c ---- */
 
 /* Thread: consensus. */
-extern void memory_take_settings(void);
-extern ErrCode memory_admit(const LogOp *op);
-extern void memory_stop_waiting(void);
+extern void mempressure_take_settings(void);
+extern ErrCode mempressure_admit(const LogOp *op);
+extern void mempressure_stop_waiting(void);
 
 /* Thread: apply. */
-extern void memory_init(void);
-extern void memory_fini(void);
-extern void memory_look(void);
-extern void memory_check_response(uint32_t slot, ApplyResult *result);
-extern bool memory_allows_removal(int64_t revision);
-extern bool memory_is_short(void);
+extern void mempressure_init(void);
+extern void mempressure_fini(void);
+extern void mempressure_look(void);
+extern void mempressure_check_response(uint32_t slot, ApplyResult *result);
+extern bool mempressure_allows_removal(int64_t revision);
+extern bool mempressure_is_short(void);
 
 /* ---- worker.c ---- */
 

@@ -28,7 +28,7 @@
 
 /* this layer and below */
 #include "net/conn.h"
-#include "net/tls/provider.h"
+#include "net/tls/remotekey.h"
 #include "net/tls/tls.h"
 
 #define DAY 86400
@@ -273,7 +273,7 @@ group_setup(void **state)
 	FILE *file;
 
 	elog_set_level(LOG_LEVEL_ERROR);
-	provider_set_signer(sign);
+	remotekey_set_signer(sign);
 	strcpy(dir, "/tmp/t_tls.XXXXXX");
 	if (mkdtemp(dir) == NULL)
 		return -1;

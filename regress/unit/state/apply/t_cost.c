@@ -312,7 +312,7 @@ open_store(const Store *wanted)
 	store_draft()->format = DATA_FORMAT_NEWEST;
 	assert_true(valuecipher_is_on());
 	add_permissions();
-	apply = apply_create(&apply_no_tables, 0);
+	apply = apply_create(&apply_persist_noop, 0);
 	registry_init(store_draft());
 	add_keys();
 	add_watches();

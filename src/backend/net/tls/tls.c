@@ -13,7 +13,7 @@
  *  - No session is resumed: see forbid_resumption().  So every handshake checks
  *    the revocation list.
  *  - The context has the certificate and a key that calls the signer
- *    (provider.h); the private key is in no process that talks to clients.
+ *    (remotekey.h); the private key is in no process that talks to clients.
  *  - When a reload revokes a certificate or removes its CA, the connections of
  *    that client end (tls_session_is_still_good).
  *  - The policy for the verify callback belongs to the SSL_CTX, because
@@ -37,7 +37,7 @@
 
 /* this layer and below */
 #include "net/tls/certmake.h"
-#include "net/tls/provider.h"
+#include "net/tls/remotekey.h"
 #include "tls_internal.h"
 
 #define DEFAULT_CIPHERS "ECDHE+AESGCM:ECDHE+CHACHA20"
@@ -317,7 +317,7 @@ tls_error_text(char *text, size_t size)
 	unsigned long code = ERR_peek_error_data(&own, &flags);
 	const char *reason = code == 0 ? NULL : ERR_reason_error_string(code);
 
-	/* provider.c says it in its own words */
+	/* remotekey.c says it in its own words */
 	if (ERR_GET_LIB(code) == ERR_LIB_USER && (flags & ERR_TXT_STRING) != 0)
 		reason = own;
 	if (reason != NULL)
@@ -609,12 +609,12 @@ load_certificate(TlsJob *job)
 }
 
 /*
- * Install a stand-in key that sends each signature to the signer (provider.h).
+ * Install a stand-in key that sends each signature to the signer (remotekey.h).
  */
 static bool
 use_remote_key(TlsJob *job)
 {
-	EVP_PKEY *key = provider_create(SSL_CTX_get0_certificate(job->ctx));
+	EVP_PKEY *key = remotekey_create(SSL_CTX_get0_certificate(job->ctx));
 	bool is_good = key != NULL && SSL_CTX_use_PrivateKey(job->ctx, key) == 1;
 
 	EVP_PKEY_free(key);

@@ -21,7 +21,7 @@
 
 /* this layer and below */
 #include "net/tls/certmake.h"
-#include "net/tls/provider.h"
+#include "net/tls/remotekey.h"
 #include "net/tls/tls.h"
 
 /* a handshake takes 2 or 3 rounds; the limit is for one that never ends */
@@ -44,14 +44,14 @@ tls_context_warm(TlsContext *tls)
 	SSL *client = create_client(ctx);
 	SSL *server = create_server(tls);
 
-	provider_set_signer(sign_here);
+	remotekey_set_signer(sign_here);
 	if (client != NULL && server != NULL && connect_pair(client, server))
 		exchange(client, server);
 	SSL_free(client);
 	SSL_free(server);
 	SSL_CTX_free(ctx);
 	ERR_clear_error();
-	provider_set_signer(NULL);
+	remotekey_set_signer(NULL);
 	EVP_PKEY_free(private_key);
 	private_key = NULL;
 }
@@ -91,7 +91,7 @@ create_server(TlsContext *tls)
 	if (server == NULL ||
 		!certmake_issue(&request, NULL, NULL, &cert, &private_key))
 		return server;
-	key = provider_create(cert);
+	key = remotekey_create(cert);
 	SSL_certs_clear(server);
 	(void) SSL_use_certificate(server, cert);
 	if (key != NULL)

@@ -10,7 +10,7 @@
  * each time that it mounts the volume.
  *
  * In a directory into which every user may write, the server refuses files that
- * another user has made (common/lib/foreign.c).
+ * another user has made (common/lib/filetrust.c).
  */
 #include "server.h"
 
@@ -25,7 +25,7 @@
 
 /* lib and utils */
 #include "lib/file_utils.h"
-#include "lib/foreign.h"
+#include "lib/filetrust.h"
 #include "utils/clock.h"
 #include "utils/elog.h"
 #include "utils/injection.h"
@@ -449,7 +449,7 @@ check_makers(const char *data_dir)
 	while ((e = readdir(dir)) != NULL)
 	{
 		if (!datadir_ignores(e->d_name) &&
-			foreign_entry(data_dir, e->d_name, &owner))
+			filetrust_has_untrusted_owner(data_dir, e->d_name, &owner))
 			elog_fatal_hint(
 				"Other users can write into the directory, and may "
 				"have prepared it.",

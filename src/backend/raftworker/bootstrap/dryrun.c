@@ -68,7 +68,7 @@ dryrun_replay_log(const char *data_dir, DryRun *dryrun)
 	Replay replay = {
 		.dryrun = dryrun,
 		.node = node_create(meta->applied_index),
-		.apply = apply_create(&apply_no_tables, UINT64_MAX),
+		.apply = apply_create(&apply_persist_noop, UINT64_MAX),
 		.scratch = mcx_create(NULL, "dry run"),
 	};
 	RaftLog *log;

@@ -26,7 +26,7 @@
 
 /* lib and utils */
 #include "lib/array.h"
-#include "lib/foreign.h"
+#include "lib/filetrust.h"
 #include "utils/elog.h"
 #include "utils/guc.h"
 #include "utils/mmgr.h"
@@ -579,7 +579,7 @@ draft_read_default_file(GucDraft *draft)
 			"if you no longer use that directory, remove \"%s\"",
 			dir, path);
 	path = mcx_printf(draft->mcx, "%s/claviger.conf", dir);
-	if (foreign_entry(dir, "claviger.conf", &owner))
+	if (filetrust_has_untrusted_owner(dir, "claviger.conf", &owner))
 		return guc_draft_fail(draft,
 							  "%s: the settings file belongs to another "
 							  "user (uid %u), and other users can write into "

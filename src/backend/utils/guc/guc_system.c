@@ -17,7 +17,7 @@
 
 /* lib and utils */
 #include "lib/file_utils.h"
-#include "lib/foreign.h"
+#include "lib/filetrust.h"
 #include "utils/gucsystem.h"
 
 /* this layer and below */
@@ -51,9 +51,9 @@ guc_read_system(GucDraft *draft)
 	}
 	/* this is the first access of every program that reads the settings */
 	if (is_encrypted && !draft->is_reload &&
-		!foreign_check_tree(dir, draft->error, draft->error_size))
+		!filetrust_check_tree(dir, draft->error, draft->error_size))
 		return false;
-	if (foreign_entry(dir, SYSTEM_FILE, &owner))
+	if (filetrust_has_untrusted_owner(dir, SYSTEM_FILE, &owner))
 		return guc_draft_fail(
 			draft,
 			"%s: the file belongs to another user (uid %u), and other users can write into "

@@ -4,9 +4,9 @@
  *
  * The postmaster makes the context at start and on reload, before it forks the
  * backends that use it.  So a backend reads no files.  The context contains no
- * private key; its handshakes call the signer (provider.h).  A mistake (missing
- * file, key that does not fit, bad CRL) is reported with file and reason, and
- * the earlier context stays in force.
+ * private key; its handshakes call the signer (remotekey.h).  A mistake
+ * (missing file, key that does not fit, bad CRL) is reported with file and
+ * reason, and the earlier context stays in force.
  *
  * As in etcd, a client must show a certificate if there is a trusted_ca_file,
  * unless its backend calls conn_allow_no_certificate().

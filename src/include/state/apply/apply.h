@@ -48,7 +48,7 @@ typedef struct ApplyPersist
 } ApplyPersist;
 
 /* for a store that has no tables: changes are dropped */
-extern const ApplyPersist apply_no_tables;
+extern const ApplyPersist apply_persist_noop;
 
 /*
  * Fill the draft from the tables at start, and publish it.  For

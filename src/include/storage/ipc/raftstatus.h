@@ -115,7 +115,7 @@ typedef struct EncryptionStatus
 	_Atomic int64_t created_ms;	 /* since 1970 */
 } EncryptionStatus;
 
-/* a process that does not give memory back; see raftworker/memory.c */
+/* a process that does not give memory back; see raftworker/mempressure.c */
 typedef struct Eviction
 {
 	Seqlock lock;

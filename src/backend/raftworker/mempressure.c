@@ -1,5 +1,5 @@
 /*
- * memory.c
+ * mempressure.c
  *    Keeps the store within its memory: decides what gives way, and when.
  *
  *  | data: 3/4 of store_limit_bytes() | old versions | responses | reserve ...
@@ -126,7 +126,7 @@ static bool may_warn(void);
 
 /* Thread: consensus, at the start and after a reload. */
 void
-memory_take_settings(void)
+mempressure_take_settings(void)
 {
 	atomic_store(&quota_bytes, (uint64_t) guc_effective_quota());
 	atomic_store(&old_max_bytes, (uint64_t) guc_read_snapshot_max_bytes);
@@ -137,7 +137,7 @@ memory_take_settings(void)
  * is raised, so writes go on by themselves when there is room again.
  */
 ErrCode
-memory_admit(const LogOp *op)
+mempressure_admit(const LogOp *op)
 {
 	const uint64_t own_bytes = logop_cost(op);
 	uint64_t stored_bytes;
@@ -161,23 +161,23 @@ memory_admit(const LogOp *op)
 
 /* Thread: consensus.  A server that stops must not wait for memory. */
 void
-memory_stop_waiting(void)
+mempressure_stop_waiting(void)
 {
 	atomic_store(&is_stopping, true);
 }
 
 void
-memory_init(void)
+mempressure_init(void)
 {
 	me = (Memory) {
 		.old_readers = xcalloc(control_sizes()->nslots, sizeof(OldReader)),
 	};
 	store_set_waiter(wait_for_memory);
-	memory_look();
+	mempressure_look();
 }
 
 void
-memory_fini(void)
+mempressure_fini(void)
 {
 	store_set_waiter(NULL);
 	free(me.old_readers);
@@ -185,7 +185,7 @@ memory_fini(void)
 
 /* After each batch, and at least once a second.  Cheap while there is room. */
 void
-memory_look(void)
+mempressure_look(void)
 {
 	int64_t now_ms = clock_coarse_ms();
 	size_t responses = ring_unread_bytes();
@@ -219,7 +219,7 @@ memory_look(void)
  * twice the share on it affects every large response.
  */
 void
-memory_check_response(uint32_t slot, ApplyResult *result)
+mempressure_check_response(uint32_t slot, ApplyResult *result)
 {
 	size_t own;
 
@@ -243,7 +243,7 @@ memory_check_response(uint32_t slot, ApplyResult *result)
  * to values from before this compaction?
  */
 bool
-memory_allows_removal(int64_t revision)
+mempressure_allows_removal(int64_t revision)
 {
 	if (revision != me.removal_revision)
 	{
@@ -262,7 +262,7 @@ memory_allows_removal(int64_t revision)
 
 /* Will writes soon be refused for lack of memory? */
 bool
-memory_is_short(void)
+mempressure_is_short(void)
 {
 	return data_bytes() >= data_limit_bytes() / 6 * 5 || is_full();
 }
@@ -433,7 +433,7 @@ static bool
 needs_removal(void)
 {
 	return store_draft()->live_bytes >= atomic_load(&quota_bytes) / 8 * 7 ||
-		   memory_is_short();
+		   mempressure_is_short();
 }
 
 /* The epoch whose readers keep a needed compaction waiting; 0: none. */

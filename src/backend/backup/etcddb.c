@@ -1,5 +1,5 @@
 /*
- * etcdsource.c
+ * etcddb.c
  *    Maps a database of etcd's format, and scans its buckets.
  */
 #include "server.h"
@@ -15,7 +15,7 @@
 #include "utils/elog.h"
 
 /* this layer and below */
-#include "etcdsource.h"
+#include "etcddb.h"
 
 static const char *map_fd(int fd, Bytes *file);
 static void unmap(void *arg);
@@ -26,7 +26,7 @@ static void unmap(void *arg);
  * without locks still work.
  */
 const char *
-etcdsource_map(MemContext *mcx, const char *path, bool needs_lock, Bytes *file)
+etcddb_map(MemContext *mcx, const char *path, bool needs_lock, Bytes *file)
 {
 	int fd = open(path, O_RDONLY | O_CLOEXEC | O_NONBLOCK);
 	const char *problem;
@@ -51,17 +51,17 @@ etcdsource_map(MemContext *mcx, const char *path, bool needs_lock, Bytes *file)
  * Begin reading a database.  An error is left in source->problem.  The bytes of
  * the file must outlive the result.
  */
-EtcdSource *
-etcdsource_open(MemContext *mcx, const char *path, Bytes file)
+EtcdDb *
+etcddb_open(MemContext *mcx, const char *path, Bytes file)
 {
-	EtcdSource *source = mcx_alloc0(mcx, sizeof(*source));
+	EtcdDb *source = mcx_alloc0(mcx, sizeof(*source));
 
 	source->mcx = mcx;
 	source->path = mcx_strdup(mcx, path);
 	source->file = file;
 	source->problem = bolt_open(&source->bolt, file);
-	etcdsource_scan(source, "meta", etcdrecord_take_meta, &source->meta);
-	etcdsource_scan(source, "auth", etcdrecord_take_auth, &source->meta);
+	etcddb_scan(source, "meta", etcdrecord_take_meta, &source->meta);
+	etcddb_scan(source, "auth", etcdrecord_take_auth, &source->meta);
 	return source;
 }
 
@@ -70,8 +70,7 @@ etcdsource_open(MemContext *mcx, const char *path, Bytes file)
  * including one from visit(), is left in source->problem.
  */
 void
-etcdsource_scan(EtcdSource *source, const char *bucket, BoltRecordFn visit,
-				void *arg)
+etcddb_scan(EtcdDb *source, const char *bucket, BoltRecordFn visit, void *arg)
 {
 	const char *problem;
 
@@ -84,7 +83,7 @@ etcdsource_scan(EtcdSource *source, const char *bucket, BoltRecordFn visit,
 }
 
 void
-etcdsource_require(const EtcdSource *source)
+etcddb_require(const EtcdDb *source)
 {
 	if (source->problem != NULL)
 		elog_fatal("snapshot \"%s\" cannot be used: %s", source->path,

@@ -1,5 +1,5 @@
 /*
- * foreign.c
+ * filetrust.c
  *    Did another user put this file into the server's directory?
  *
  * Volumes are often open to everybody (mode 0777).  A user of the same machine
@@ -25,7 +25,7 @@
 
 /* this layer and below */
 #include "lib/errtext.h"
-#include "lib/foreign.h"
+#include "lib/filetrust.h"
 
 static const char *forbidden_kind(const FTSENT *entry);
 static bool is_name_of_file(const FTSENT *entry);
@@ -39,7 +39,7 @@ static bool is_owner_of_new_files(const char *dir, uid_t user);
  * False also if there is no such entry.  A symbolic link counts as itself.
  */
 bool
-foreign_entry(const char *dir, const char *name, uid_t *owner)
+filetrust_has_untrusted_owner(const char *dir, const char *name, uid_t *owner)
 {
 	char path[PATH_MAX];
 	struct stat entry;
@@ -63,11 +63,11 @@ foreign_entry(const char *dir, const char *name, uid_t *owner)
  * user could not read root's files there, and could redirect them with links.
  */
 bool
-foreign_to_root(const char *dir)
+filetrust_is_unsafe_for_root(const char *dir)
 {
 	uid_t owner;
 
-	return geteuid() == 0 && foreign_entry(dir, ".", &owner);
+	return geteuid() == 0 && filetrust_has_untrusted_owner(dir, ".", &owner);
 }
 
 /*
@@ -79,7 +79,7 @@ foreign_to_root(const char *dir)
  * hidden directories are not: no program of ours opens anything in them.
  */
 bool
-foreign_check_tree(const char *dir, char *error, size_t error_size)
+filetrust_check_tree(const char *dir, char *error, size_t error_size)
 {
 	char *roots[] = {(char *) dir, NULL};
 	FTS *walk =

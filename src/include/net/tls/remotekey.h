@@ -1,12 +1,12 @@
 /*
- * provider.h
+ * remotekey.h
  *    A private key for OpenSSL that another process holds.
  *
  * libssl takes it like any private key and gets its signatures from it.  It has
  * only the public key and passes each signature on to the function set here.
  */
-#ifndef NET_TLS_PROVIDER_H
-#define NET_TLS_PROVIDER_H
+#ifndef NET_TLS_REMOTEKEY_H
+#define NET_TLS_REMOTEKEY_H
 
 #include <stddef.h>
 #include <stdint.h>
@@ -24,12 +24,12 @@ typedef size_t (*RemoteKeySignFn)(const SigningRequest *request,
 								  uint8_t *signature, size_t size);
 
 /* For this process; without a function there are no signatures. */
-extern void provider_set_signer(RemoteKeySignFn sign);
+extern void remotekey_set_signer(RemoteKeySignFn sign);
 
 /*
  * The key that belongs to the certificate: RSA, RSA-PSS, EC, Ed25519 or Ed448.
  * The caller frees it.  NULL: OpenSSL's error queue may say why.
  */
-extern struct evp_pkey_st *provider_create(const struct x509_st *cert);
+extern struct evp_pkey_st *remotekey_create(const struct x509_st *cert);
 
-#endif /* NET_TLS_PROVIDER_H */
+#endif /* NET_TLS_REMOTEKEY_H */

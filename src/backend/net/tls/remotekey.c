@@ -1,11 +1,11 @@
 /*
- * provider.c
+ * remotekey.c
  *    A private key for OpenSSL that another process holds.
  *
  * OpenSSL 3 finds its algorithms in providers, which are tables of functions.
  * This provider has one kind of key and one kind of signature:
  *
- *  libssl --digest_sign()--> SigningRequest --provider_set_signer()--> signer
+ *  libssl --digest_sign()--> SigningRequest --remotekey_set_signer()--> signer
  *
  * The kind of key wraps the public key of OpenSSL's own provider, which
  * supplies all parameters that libssl queries: bits, curve, size of a
@@ -32,7 +32,7 @@
 #include "utils/mmgr.h"
 
 /* this layer and below */
-#include "net/tls/provider.h"
+#include "net/tls/remotekey.h"
 
 #define PROVIDER_NAME "claviger"
 
@@ -73,7 +73,7 @@ static int start_provider(const OSSL_CORE_HANDLE *handle,
 						  void **provider);
 
 void
-provider_set_signer(RemoteKeySignFn sign)
+remotekey_set_signer(RemoteKeySignFn sign)
 {
 	sign_remotely = sign;
 }
@@ -83,7 +83,7 @@ provider_set_signer(RemoteKeySignFn sign)
  * the private ones.
  */
 EVP_PKEY *
-provider_create(const X509 *cert)
+remotekey_create(const X509 *cert)
 {
 	EVP_PKEY *public_key = X509_get0_pubkey(cert);
 	uint8_t id[SIGNING_ID_BYTES];
@@ -165,7 +165,7 @@ key_free(void *data)
 	free(key);
 }
 
-/* From provider_create(), or a public key that libssl compares with ours. */
+/* From remotekey_create(), or a public key that libssl compares with ours. */
 static int
 key_import(void *data, int selection, const OSSL_PARAM params[])
 {
