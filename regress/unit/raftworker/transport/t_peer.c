@@ -187,7 +187,7 @@ stop(void **state)
 	return 0;
 }
 
-static Channel *
+static PeerConn *
 dial_expecting(uint64_t cluster, uint64_t from, uint64_t to,
 			   WireHelloResult result)
 {
@@ -199,30 +199,30 @@ dial_expecting(uint64_t cluster, uint64_t from, uint64_t to,
 		.connect_ms = LIMIT_MS,
 		.handshake_ms = LIMIT_MS,
 	};
-	Channel *channel;
+	PeerConn *peerconn;
 
 	snprintf(dial.urls, sizeof(dial.urls), "nonsense,unix://gone:1,%s",
 			 urls[1]);
-	channel = dial_run(&dial);
+	peerconn = dial_run(&dial);
 	assert_int_equal(dial.reply.result, result);
-	assert_int_equal(channel != NULL, result == WIRE_ACCEPTED);
-	return channel;
+	assert_int_equal(peerconn != NULL, result == WIRE_ACCEPTED);
+	return peerconn;
 }
 
 static void
-say(Channel *channel, const char *text)
+say(PeerConn *peerconn, const char *text)
 {
-	wire_put_frame(&channel->out, PEER_FRAME_RAFT, bytes_from_cstr(text));
+	wire_put_frame(&peerconn->out, PEER_FRAME_RAFT, bytes_from_cstr(text));
 }
 
 static void
-expect_end(Channel *channel)
+expect_end(PeerConn *peerconn)
 {
 	WireFrame frame;
 
-	channel_flush(channel);
-	run_until(channel_read(channel, &frame) >= CONN_CLOSED);
-	channel_destroy(channel);
+	peerconn_flush(peerconn);
+	run_until(peerconn_read(peerconn, &frame) >= CONN_CLOSED);
+	peerconn_destroy(peerconn);
 }
 
 static void
@@ -282,8 +282,8 @@ unsent_bytes_are_bounded(void **state)
 static void
 a_new_stream_drops_the_bytes_of_the_old(void **state)
 {
-	Channel *old;
-	Channel *new;
+	PeerConn *old;
+	PeerConn *new;
 
 	start(1, "unix", "30000");
 	old = dial_expecting(CLUSTER, 2, 1, WIRE_ACCEPTED);
@@ -291,7 +291,7 @@ a_new_stream_drops_the_bytes_of_the_old(void **state)
 	say(old, "kept ");
 	say(old, "pause");
 	say(old, "dropped ");
-	channel_flush(old);
+	peerconn_flush(old);
 	run_until(nframes == 1);
 	peer_pause(0);
 	run_until(nframes == 3);
@@ -312,7 +312,7 @@ a_new_stream_drops_the_bytes_of_the_old(void **state)
 static void
 hellos_are_judged(void **state)
 {
-	Channel *guest;
+	PeerConn *guest;
 
 	init(1, "unix", "30000");
 	assert_true(peer_start(false, error, sizeof(error)));

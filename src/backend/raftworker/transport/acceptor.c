@@ -123,7 +123,7 @@ serve_events(void)
 		if (slot->incoming == NULL)
 			continue;
 		taken[ntaken++] = slot;
-		fds[n++] = (struct pollfd) {conn_fd(slot->incoming->channel->conn),
+		fds[n++] = (struct pollfd) {conn_fd(slot->incoming->peerconn->conn),
 									slot->events, 0};
 	}
 	for (int i = 0; i < me.nlisteners; i++)
@@ -146,7 +146,7 @@ serve_events(void)
 }
 
 /*
- * Accept a connection, which then has CHANNEL_HANDSHAKE_MS for TLS and its
+ * Accept a connection, which then has PEERCONN_HANDSHAKE_MS for TLS and its
  * hello.
  */
 static void
@@ -155,7 +155,7 @@ accept_one(const Listener *listener)
 	HostAddress address = {0};
 	socklen_t len = sizeof(address);
 	int fd = accept4(listener->fd, &address.any, &len, SOCK_CLOEXEC);
-	Channel *channel;
+	PeerConn *peerconn;
 	Slot *slot;
 
 	Assert(listener->fd >= 0);
@@ -168,20 +168,20 @@ accept_one(const Listener *listener)
 		(void) poll(NULL, 0, ACCEPT_PAUSE_MS);
 		return;
 	}
-	channel = channel_create(fd, listener->is_tls, TLS_ACCEPTS_PEERS);
-	if (channel == NULL)
+	peerconn = peerconn_create(fd, listener->is_tls, TLS_ACCEPTS_PEERS);
+	if (peerconn == NULL)
 		return;
 	if (listener->is_plain_too)
-		conn_allow_plain(channel->conn);
+		conn_allow_plain(peerconn->conn);
 	slot = make_slot();
 	slot->events = POLLIN;
 	resolve_format(&address, slot->host);
 	slot->incoming = xmalloc(sizeof(IncomingConn));
 	*slot->incoming = (IncomingConn) {
-		.channel = channel,
+		.peerconn = peerconn,
 		.address = address,
 		.serial = ++me.last_serial,
-		.deadline_ms = clock_monotonic_ms() + CHANNEL_HANDSHAKE_MS,
+		.deadline_ms = clock_monotonic_ms() + PEERCONN_HANDSHAKE_MS,
 	};
 }
 
@@ -220,7 +220,7 @@ read_hello(Slot *slot)
 {
 	IncomingConn *incoming = slot->incoming;
 	WireFrame frame;
-	ConnResult result = channel_read(incoming->channel, &frame);
+	ConnResult result = peerconn_read(incoming->peerconn, &frame);
 
 	Assert(incoming != NULL);
 	if (result == CONN_WANT_READ || result == CONN_WANT_WRITE)
@@ -228,7 +228,7 @@ read_hello(Slot *slot)
 	else if (result == CONN_CLOSED)
 		close_slot(slot, NULL); /* as a check of the port does */
 	else if (result == CONN_FAILED)
-		close_slot(slot, incoming->channel->error);
+		close_slot(slot, incoming->peerconn->error);
 	else if (!wire_get_hello(&frame, &incoming->hello))
 		close_slot(slot, "its hello is not valid");
 	else

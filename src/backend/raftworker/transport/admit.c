@@ -78,7 +78,7 @@ static pthread_mutex_t lock = PTHREAD_MUTEX_INITIALIZER;
 
 static void serve(void *arg);
 static WireHelloResult judge(const IncomingConn *incoming);
-static WireHelloResult judge_member(uint64_t id, const Channel *from,
+static WireHelloResult judge_member(uint64_t id, const PeerConn *from,
 									bool needs_verified_claim);
 static Claim check_claim(uint64_t id, const Conn *conn);
 static void warn_if_unbound(uint64_t id, const Conn *conn);
@@ -131,7 +131,7 @@ admit_set_members(const PeerAddress *members, uint32_t nmembers)
  * catching up.  Thread: consensus.
  */
 bool
-admit_allows_link(uint64_t id, const Channel *from)
+admit_allows_link(uint64_t id, const PeerConn *from)
 {
 	return judge_member(id, from, false) == WIRE_ACCEPTED;
 }
@@ -167,7 +167,7 @@ admit_close(IncomingConn *incoming, const char *reason)
 		snprintf(what, sizeof(what), "refused a peer connection from %s", host);
 		peererror_report(PEERERROR_NOT_A_MEMBER, what, reason);
 	}
-	channel_destroy(incoming->channel);
+	peerconn_destroy(incoming->peerconn);
 	free(incoming);
 }
 
@@ -182,8 +182,8 @@ serve(void *arg)
 	if (is_call && ++me.ncalls > MAX_CALLS)
 		result = WIRE_BUSY;
 	if (result == WIRE_ACCEPTED && !is_call)
-		warn_if_unbound(incoming->hello.from, incoming->channel->conn);
-	if (channel_is_still_trusted(incoming->channel) &&
+		warn_if_unbound(incoming->hello.from, incoming->peerconn->conn);
+	if (peerconn_is_still_trusted(incoming->peerconn) &&
 		send_reply(incoming, result) && result == WIRE_ACCEPTED)
 		pass_on(incoming);
 	admit_close(incoming, NULL);
@@ -201,7 +201,7 @@ judge(const IncomingConn *incoming)
 {
 	const WireHello *hello = &incoming->hello;
 
-	if (!origin_is_allowed(incoming->channel->conn, &incoming->address,
+	if (!origin_is_allowed(incoming->peerconn->conn, &incoming->address,
 						   incoming->deadline_ms))
 		return WIRE_WRONG_ADDRESS;
 	if (hello->oldest_format > dataformat_newest() ||
@@ -212,14 +212,14 @@ judge(const IncomingConn *incoming)
 		return WIRE_OTHER_CLUSTER;
 	if (hello->from == me.own_id || (!hello->is_call && hello->to != me.own_id))
 		return WIRE_WRONG_MEMBER;
-	return judge_member(hello->from, incoming->channel,
+	return judge_member(hello->from, incoming->peerconn,
 						atomic_load(&raftstatus_get()->leader_id) != 0 &&
-							binding_has_peer_uri(incoming->channel->conn));
+							binding_has_peer_uri(incoming->peerconn->conn));
 }
 
 /* Even the last member of a cluster tells a removed one that it was removed. */
 static WireHelloResult
-judge_member(uint64_t id, const Channel *from, bool needs_verified_claim)
+judge_member(uint64_t id, const PeerConn *from, bool needs_verified_claim)
 {
 	const KnownMember *member;
 	WireHelloResult result = WIRE_ACCEPTED;
@@ -327,17 +327,17 @@ send_reply(IncomingConn *incoming, WireHelloResult result)
 					 hello->urls, host);
 		peererror_report_refusal(PEERERROR_HAS_REFUSED, what, hello, &reply);
 	}
-	wire_put_reply(&incoming->channel->out, &reply);
-	return channel_flush_until(incoming->channel, incoming->deadline_ms);
+	wire_put_reply(&incoming->peerconn->out, &reply);
+	return peerconn_flush_until(incoming->peerconn, incoming->deadline_ms);
 }
 
-/* Takes the channel from the incoming connection. */
+/* Takes the PeerConn from the incoming connection. */
 static void
 pass_on(IncomingConn *incoming)
 {
 	if (incoming->hello.is_call)
 	{
-		PeerCall *call = peercall_create(incoming->channel, CALL_STEP_MS);
+		PeerCall *call = peercall_create(incoming->peerconn, CALL_STEP_MS);
 
 		if (me.ops->on_call != NULL)
 			me.ops->on_call(call, incoming->hello.from);
@@ -345,10 +345,10 @@ pass_on(IncomingConn *incoming)
 	}
 	else
 		handover_put(&(Handover) {
-			.channel = incoming->channel,
+			.peerconn = incoming->peerconn,
 			.member_id = incoming->hello.from,
 			.serial = incoming->serial,
 			.hello = incoming->hello,
 		});
-	incoming->channel = NULL;
+	incoming->peerconn = NULL;
 }

@@ -5,14 +5,14 @@
 #ifndef RAFTWORKER_TRANSPORT_ADMIT_H
 #define RAFTWORKER_TRANSPORT_ADMIT_H
 
-#include "channel.h"
+#include "peerconn.h"
 #include "raftworker/transport/peer.h"
 #include "resolve.h"
 
 /* an accepted connection, until the reply to its hello is sent */
 typedef struct IncomingConn
 {
-	Channel *channel;
+	PeerConn *peerconn;
 	HostAddress address;
 	uint64_t serial; /* in the order of accept() */
 	int64_t deadline_ms;
@@ -26,7 +26,7 @@ extern void admit_open(void);
 extern void admit_set_members(const PeerAddress *members, uint32_t nmembers);
 
 /* Does the newest list of members allow this link?  from may be NULL. */
-extern bool admit_allows_link(uint64_t id, const Channel *from);
+extern bool admit_allows_link(uint64_t id, const PeerConn *from);
 
 /* Takes over a connection whose hello has been read.  Does not wait. */
 extern void admit_incoming(IncomingConn *incoming);

@@ -1,6 +1,6 @@
 /*
  * dial.c
- *    From a list of URLs to a channel whose hello was accepted.
+ *    From a list of URLs to a connection whose hello was accepted.
  *
  * Streams and calls both begin here.  Names are looked up for each attempt,
  * because a member may come back at another address.
@@ -34,13 +34,13 @@
 
 static _Atomic uint16_t oldest_format = DATA_FORMAT_OLDEST;
 
-static Channel *try_url(Dial *dial, const ListenUrl *url);
-static Channel *try_address(Dial *dial, const ListenUrl *url,
-							const HostAddress *address);
+static PeerConn *try_url(Dial *dial, const ListenUrl *url);
+static PeerConn *try_address(Dial *dial, const ListenUrl *url,
+							 const HostAddress *address);
 static int open_socket(const HostAddress *address, const HostAddress *source,
 					   int timeout_ms);
-static bool wait_first_byte(const Dial *dial, Channel *channel);
-static bool say_hello(Dial *dial, const ListenUrl *url, Channel *channel);
+static bool wait_first_byte(const Dial *dial, PeerConn *peerconn);
+static bool say_hello(Dial *dial, const ListenUrl *url, PeerConn *peerconn);
 static void note_failure(Dial *dial, const char *url, PeerErrorKind error_kind,
 						 const char *reason);
 
@@ -61,28 +61,28 @@ dial_oldest_format(void)
  * Try the URLs in their order.  Blocks.  Returns NULL with dial->reason set if
  * none accepts the hello.
  */
-Channel *
+PeerConn *
 dial_run(Dial *dial)
 {
-	Channel *channel = NULL;
+	PeerConn *peerconn = NULL;
 	const char *next = dial->urls;
 
 	dial->hello.oldest_format = dial_oldest_format();
 	dial->hello.newest_format = dataformat_newest();
 	dial->reason[0] = '\0';
-	while (channel == NULL && *next != '\0')
+	while (peerconn == NULL && *next != '\0')
 	{
 		size_t len = strcspn(next, ",");
 		ListenUrl url;
 
 		if (listen_parse_url(next, len, LISTENER_FOR_ALL, &url))
-			channel = try_url(dial, &url);
+			peerconn = try_url(dial, &url);
 		next += len + (next[len] == ',');
 	}
-	if (channel == NULL)
+	if (peerconn == NULL)
 		note_failure(dial, dial->urls, PEERERROR_UNREACHABLE,
 					 "there is no valid URL");
-	return channel;
+	return peerconn;
 }
 
 bool
@@ -111,10 +111,10 @@ dial_find_source(int family, HostAddress *source)
 }
 
 /* Try each address of one URL.  Returns NULL if all fail. */
-static Channel *
+static PeerConn *
 try_url(Dial *dial, const ListenUrl *url)
 {
-	Channel *channel = NULL;
+	PeerConn *peerconn = NULL;
 	Resolved found;
 
 	if (url->is_unix)
@@ -133,22 +133,22 @@ try_url(Dial *dial, const ListenUrl *url)
 					 gai_strerror(found.error));
 		return NULL;
 	}
-	for (uint32_t i = 0; i < found.naddresses && channel == NULL; i++)
-		channel = try_address(dial, url, &found.addresses[i]);
-	return channel;
+	for (uint32_t i = 0; i < found.naddresses && peerconn == NULL; i++)
+		peerconn = try_address(dial, url, &found.addresses[i]);
+	return peerconn;
 }
 
 /*
  * Connect and say hello.  A member on another host must be authenticated,
  * unless peer_allow_unauthenticated is set.
  */
-static Channel *
+static PeerConn *
 try_address(Dial *dial, const ListenUrl *url, const HostAddress *address)
 {
 	PeerRules rules = credentials_rules();
 	HostAddress source;
 	bool has_source = dial_find_source(address->any.sa_family, &source);
-	Channel *channel;
+	PeerConn *peerconn;
 	int fd;
 
 	if (!(url->is_tls && rules.has_ca) && !resolve_is_local(address) &&
@@ -171,8 +171,8 @@ try_address(Dial *dial, const ListenUrl *url, const HostAddress *address)
 				strerror(errno));
 		return NULL;
 	}
-	channel = channel_create(fd, url->is_tls, TLS_DIALS_PEERS);
-	if (channel == NULL)
+	peerconn = peerconn_create(fd, url->is_tls, TLS_DIALS_PEERS);
+	if (peerconn == NULL)
 	{
 		note_failure(
 			dial, url->text, PEERERROR_HANDSHAKE,
@@ -180,10 +180,10 @@ try_address(Dial *dial, const ListenUrl *url, const HostAddress *address)
 		return NULL;
 	}
 	if (url->is_tls && !url->is_unix)
-		conn_expect_host(channel->conn, url->host);
-	if (say_hello(dial, url, channel))
-		return channel;
-	channel_destroy(channel);
+		conn_expect_host(peerconn->conn, url->host);
+	if (say_hello(dial, url, peerconn))
+		return peerconn;
+	peerconn_destroy(peerconn);
 	return NULL;
 }
 
@@ -228,25 +228,25 @@ open_socket(const HostAddress *address, const HostAddress *source,
  * accepts it.
  */
 static bool
-say_hello(Dial *dial, const ListenUrl *url, Channel *channel)
+say_hello(Dial *dial, const ListenUrl *url, PeerConn *peerconn)
 {
 	int64_t deadline_ms = clock_monotonic_ms() + dial->handshake_ms;
 	WireFrame frame;
 	WireReply reply;
 	char reason[sizeof(dial->reason)];
 
-	wire_put_hello(&channel->out, &dial->hello);
-	if (!wait_first_byte(dial, channel) ||
-		!channel_flush_until(channel, deadline_ms) ||
-		!channel_read_until(channel, &frame, deadline_ms) ||
-		!channel_is_still_trusted(channel))
+	wire_put_hello(&peerconn->out, &dial->hello);
+	if (!wait_first_byte(dial, peerconn) ||
+		!peerconn_flush_until(peerconn, deadline_ms) ||
+		!peerconn_read_until(peerconn, &frame, deadline_ms) ||
+		!peerconn_is_still_trusted(peerconn))
 	{
-		note_failure(dial, url->text, PEERERROR_HANDSHAKE, channel->error);
+		note_failure(dial, url->text, PEERERROR_HANDSHAKE, peerconn->error);
 		return false;
 	}
 	/* TLS has compared the host, which several members may share */
-	if (binding_has_peer_uri(channel->conn) &&
-		!binding_names_member(channel->conn, url->text))
+	if (binding_has_peer_uri(peerconn->conn) &&
+		!binding_names_member(peerconn->conn, url->text))
 	{
 		note_failure(dial, url->text, PEERERROR_HANDSHAKE,
 					 "the certificate there is for another peer URL");
@@ -269,28 +269,28 @@ say_hello(Dial *dial, const ListenUrl *url, Channel *channel)
 
 /*
  * Begin to send, and wait until the other side sends something.  False with the
- * channel's error set.  A TCP proxy accepts a connection while its member is
+ * connection's error set.  A TCP proxy accepts a connection while its member is
  * down, and may never pass it on.  So this step has a shorter limit than the
  * rest of the handshake, in which the other member may have to wait for DNS.
  */
 static bool
-wait_first_byte(const Dial *dial, Channel *channel)
+wait_first_byte(const Dial *dial, PeerConn *peerconn)
 {
 	int64_t start_ms = clock_monotonic_ms();
 	int64_t waited_ms = dial->connect_ms;
-	ConnResult result = channel_flush(channel);
+	ConnResult result = peerconn_flush(peerconn);
 
 	if (result == CONN_FAILED || result == CONN_CLOSED)
 		return false;
 	if (dial->silence_ms == 0 ||
-		result != (conn_is_tls(channel->conn) ? CONN_WANT_READ : CONN_OK))
+		result != (conn_is_tls(peerconn->conn) ? CONN_WANT_READ : CONN_OK))
 		return true;
-	while (!task_wait(conn_fd(channel->conn), POLLIN, start_ms + waited_ms) &&
+	while (!task_wait(conn_fd(peerconn->conn), POLLIN, start_ms + waited_ms) &&
 		   errno == ETIMEDOUT)
 	{
 		if (*dial->is_urgent || waited_ms >= dial->silence_ms)
-			return channel_fail(channel,
-								"the other side did not reply in time");
+			return peerconn_fail(peerconn,
+								 "the other side did not reply in time");
 		waited_ms += URGENT_POLL_MS;
 	}
 	return true;

@@ -1,11 +1,11 @@
 /*
  * dial.h
- *    From a list of URLs to a channel whose hello was accepted.
+ *    From a list of URLs to a connection whose hello was accepted.
  */
 #ifndef RAFTWORKER_TRANSPORT_DIAL_H
 #define RAFTWORKER_TRANSPORT_DIAL_H
 
-#include "channel.h"
+#include "peerconn.h"
 #include "peererror.h"
 #include "resolve.h"
 
@@ -29,7 +29,7 @@ typedef struct Dial
 } Dial;
 
 /* Try each address of each URL; this waits.  NULL if none accepts the hello. */
-extern Channel *dial_run(Dial *dial);
+extern PeerConn *dial_run(Dial *dial);
 
 /*
  * With set_member_localaddr, find the address to dial from: the first IP

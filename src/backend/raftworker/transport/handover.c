@@ -36,7 +36,7 @@ handover_clear(void)
 	Handover handover;
 
 	while (handover_take(&handover))
-		channel_destroy(handover.channel);
+		peerconn_destroy(handover.peerconn);
 }
 
 void
@@ -58,8 +58,8 @@ handover_wake(void)
 }
 
 /*
- * Take the oldest item, whose channel the caller then owns.  Returns false if
- * there is none.
+ * Take the oldest item, whose connection the caller then owns.  Returns false
+ * if there is none.
  */
 bool
 handover_take(Handover *handover)

@@ -7,14 +7,14 @@
 
 #include <sys/queue.h>
 
-#include "channel.h"
+#include "peerconn.h"
 #include "raftworker/transport/peer.h"
 
 typedef struct Handover
 {
 	STAILQ_ENTRY(Handover) next;
-	Channel *channel; /* NULL: dialling has failed */
-	bool was_dialled; /* by this member; else it was accepted */
+	PeerConn *peerconn; /* NULL: dialling has failed */
+	bool was_dialled;	/* by this member; else it was accepted */
 	uint64_t member_id;
 	uint64_t serial; /* of the attempt, or in the order of accept() */
 
@@ -34,7 +34,7 @@ extern int handover_open(void);
 /* Ends the streams that were not taken. */
 extern void handover_clear(void);
 
-/* Copies *handover and takes over its channel.  Any thread. */
+/* Copies *handover and takes over its connection.  Any thread. */
 extern void handover_put(const Handover *handover);
 extern void handover_wake(void);
 /* The oldest one; false if there is none.  Read the descriptor before. */

@@ -158,7 +158,7 @@ peer_set_members(const PeerAddress *members, uint32_t nmembers)
 	for (Link *link = links; link < links + me.nlinks; link++)
 	{
 		link->is_guest = true;
-		if (link->id != 0 && !admit_allows_link(link->id, link->in.channel))
+		if (link->id != 0 && !admit_allows_link(link->id, link->in.peerconn))
 			drop_link(link);
 	}
 	for (uint32_t i = 0; i < nmembers; i++)
@@ -231,9 +231,9 @@ peer_unsent_bytes(uint64_t to)
 {
 	const Link *link = find_link(to);
 
-	return link == NULL || link->out.channel == NULL ?
+	return link == NULL || link->out.peerconn == NULL ?
 			   0 :
-			   channel_unsent_bytes(link->out.channel);
+			   peerconn_unsent_bytes(link->out.peerconn);
 }
 
 PeerState
@@ -243,7 +243,7 @@ peer_state(uint64_t id)
 
 	if (link == NULL)
 		return PEER_UNREACHABLE;
-	return link->out.channel != NULL ? PEER_CONNECTED : link->failure;
+	return link->out.peerconn != NULL ? PEER_CONNECTED : link->failure;
 }
 
 const char *
@@ -280,10 +280,10 @@ serve_descriptor(int fd)
 {
 	for (Link *link = links; link < links + me.nlinks; link++)
 	{
-		if (link->in.channel != NULL && conn_fd(link->in.channel->conn) == fd)
+		if (link->in.peerconn != NULL && conn_fd(link->in.peerconn->conn) == fd)
 			serve_stream(link, &link->in);
-		else if (link->out.channel != NULL &&
-				 conn_fd(link->out.channel->conn) == fd)
+		else if (link->out.peerconn != NULL &&
+				 conn_fd(link->out.peerconn->conn) == fd)
 			serve_stream(link, &link->out);
 	}
 }
@@ -296,7 +296,7 @@ static void
 serve_stream(Link *link, PeerStream *stream)
 {
 	peerstream_serve(stream);
-	if (stream->channel != NULL || link->in.channel != NULL)
+	if (stream->peerconn != NULL || link->in.peerconn != NULL)
 		return;
 	if (stream == &link->in)
 		is_urgent[link - links] = true;
@@ -305,8 +305,8 @@ serve_stream(Link *link, PeerStream *stream)
 }
 
 /*
- * Take new channels from other threads, and serve the streams that have unread
- * frames.
+ * Take new connections from other threads, and serve the streams that have
+ * unread frames.
  */
 static void
 on_wake(void)
@@ -342,14 +342,14 @@ take_dialled(const Handover *handover)
 	Assert(handover->was_dialled);
 	if (link == NULL || link->attempt != handover->serial)
 	{
-		channel_destroy(handover->channel);
+		peerconn_destroy(handover->peerconn);
 		return;
 	}
 	link->attempt = 0;
 	link->failure = handover->failure;
-	if (handover->channel != NULL)
+	if (handover->peerconn != NULL)
 	{
-		peerstream_open(&link->out, handover->channel);
+		peerstream_open(&link->out, handover->peerconn);
 		link->nretries = RETRIES_AFTER_STREAM;
 		me.ops->on_connected(link->id);
 		return;
@@ -364,7 +364,7 @@ take_dialled(const Handover *handover)
 		start_attempt(link);
 	else if (handover->was_reached)
 		link->wait_ticks = REFUSED_TICKS;
-	if (link->in.channel == NULL)
+	if (link->in.peerconn == NULL)
 		me.ops->on_unreachable(link->id);
 }
 
@@ -379,18 +379,18 @@ take_accepted(const Handover *handover)
 	Link *link = find_link(id);
 
 	/* the list of members may have changed since the hello was accepted */
-	if (!admit_allows_link(id, handover->channel))
+	if (!admit_allows_link(id, handover->peerconn))
 		link = NULL;
 	else if (link == NULL)
 		link = add_link(id);
 	if (link == NULL || handover->serial < link->in_serial)
 	{
-		channel_destroy(handover->channel);
+		peerconn_destroy(handover->peerconn);
 		return;
 	}
 	strcpy(link->told_urls, handover->hello.urls);
 	link->in_serial = handover->serial;
-	peerstream_open(&link->in, handover->channel);
+	peerstream_open(&link->in, handover->peerconn);
 	is_urgent[link - links] = true;
 	start_attempt(link);
 	me.ops->on_connected(id);
@@ -411,7 +411,7 @@ on_tick(void)
 			continue;
 		peerstream_tick(&link->in);
 		peerstream_tick(&link->out);
-		if (link->is_guest && link->in.channel == NULL)
+		if (link->is_guest && link->in.peerconn == NULL)
 			drop_link(link);
 		else if (link->wait_ticks == 0 || --link->wait_ticks == 0)
 			start_attempt(link);
@@ -431,11 +431,11 @@ start_attempt(Link *link)
 	char urls[2 * WIRE_MAX_URLS_BYTES];
 	bool has_moved;
 
-	if (!me.is_started || link->id == 0 || link->out.channel != NULL ||
+	if (!me.is_started || link->id == 0 || link->out.peerconn != NULL ||
 		link->attempt != 0)
 		return;
 	has_moved =
-		link->in.channel != NULL && strcmp(link->urls, link->told_urls) != 0;
+		link->in.peerconn != NULL && strcmp(link->urls, link->told_urls) != 0;
 	snprintf(urls, sizeof(urls), "%s%s%s", link->urls, has_moved ? "," : "",
 			 has_moved ? link->told_urls : "");
 	attempt = xcalloc(1, sizeof(*attempt));
@@ -445,9 +445,9 @@ start_attempt(Link *link)
 	attempt->dial.hello.to = link->id;
 	attempt->dial.connect_ms =
 		(int) size_max((size_t) guc_election_timeout / 4, MIN_CONNECT_MS);
-	attempt->dial.handshake_ms = CHANNEL_HANDSHAKE_MS;
+	attempt->dial.handshake_ms = PEERCONN_HANDSHAKE_MS;
 	attempt->dial.silence_ms =
-		(int) size_min((size_t) me.silence_ms, CHANNEL_HANDSHAKE_MS);
+		(int) size_min((size_t) me.silence_ms, PEERCONN_HANDSHAKE_MS);
 	attempt->dial.is_urgent = &is_urgent[link - links];
 	is_urgent[link - links] = false;
 	link->wait_ticks = 0;
@@ -469,8 +469,8 @@ run_attempt(void *arg)
 		.failure = PEER_UNREACHABLE,
 	};
 
-	handover.channel = dial_run(&attempt->dial);
-	if (handover.channel == NULL && !task_is_stopping())
+	handover.peerconn = dial_run(&attempt->dial);
+	if (handover.peerconn == NULL && !task_is_stopping())
 		handover.failure = report_failure(&attempt->dial);
 	handover.was_reached = attempt->dial.error_kind != PEERERROR_UNREACHABLE;
 	handover_put(&handover);

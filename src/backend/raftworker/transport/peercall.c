@@ -18,19 +18,19 @@
 
 struct PeerCall
 {
-	Channel *channel;
+	PeerConn *peerconn;
 	int timeout_ms;
 };
 
 static bool is_usable(PeerCall *call);
 
 PeerCall *
-peercall_create(Channel *channel, int timeout_ms)
+peercall_create(PeerConn *peerconn, int timeout_ms)
 {
 	PeerCall *call = xmalloc(sizeof(*call));
 
-	*call = (PeerCall) {channel, timeout_ms};
-	channel->max_frame_bytes = WIRE_MAX_FRAME_BYTES;
+	*call = (PeerCall) {peerconn, timeout_ms};
+	peerconn->max_frame_bytes = WIRE_MAX_FRAME_BYTES;
 	return call;
 }
 
@@ -47,15 +47,15 @@ peercall_open(Bytes urls, uint64_t cluster_id, uint64_t own_id, int timeout_ms,
 		.connect_ms = timeout_ms,
 		.handshake_ms = timeout_ms,
 	};
-	Channel *channel;
+	PeerConn *peerconn;
 
 	Assert(timeout_ms > 0);
 	if (!credentials_ensure(error, error_size))
 		return NULL;
 	wire_copy_urls(dial.urls, urls);
-	channel = dial_run(&dial);
-	if (channel != NULL)
-		return peercall_create(channel, timeout_ms);
+	peerconn = dial_run(&dial);
+	if (peerconn != NULL)
+		return peercall_create(peerconn, timeout_ms);
 	snprintf(error, error_size, "%s: %s", dial.url, dial.reason);
 	return NULL;
 }
@@ -66,10 +66,10 @@ peercall_send(PeerCall *call, Bytes frame)
 	if (!is_usable(call))
 		return false;
 	if (frame.len > WIRE_MAX_FRAME_BYTES)
-		return channel_fail(call->channel, "a frame is too long");
-	wire_put_frame(&call->channel->out, WIRE_CALL, frame);
-	return channel_flush_until(call->channel,
-							   clock_monotonic_ms() + call->timeout_ms);
+		return peerconn_fail(call->peerconn, "a frame is too long");
+	wire_put_frame(&call->peerconn->out, WIRE_CALL, frame);
+	return peerconn_flush_until(call->peerconn,
+								clock_monotonic_ms() + call->timeout_ms);
 }
 
 /* Wait for the next frame, up to the call's timeout, and copy it to *frame. */
@@ -79,11 +79,11 @@ peercall_receive(PeerCall *call, Buf *frame)
 	WireFrame next;
 
 	if (!is_usable(call) ||
-		!channel_read_until(call->channel, &next,
-							clock_monotonic_ms() + call->timeout_ms))
+		!peerconn_read_until(call->peerconn, &next,
+							 clock_monotonic_ms() + call->timeout_ms))
 		return false;
 	if (next.kind != WIRE_CALL)
-		return channel_fail(call->channel, "a frame is not valid");
+		return peerconn_fail(call->peerconn, "a frame is not valid");
 	frame->len = 0;
 	buf_append(frame, next.body.data, next.body.len);
 	return true;
@@ -92,7 +92,7 @@ peercall_receive(PeerCall *call, Buf *frame)
 const char *
 peercall_error(const PeerCall *call)
 {
-	return call->channel->error;
+	return call->peerconn->error;
 }
 
 void
@@ -100,7 +100,7 @@ peercall_close(PeerCall *call)
 {
 	if (call == NULL)
 		return;
-	channel_destroy(call->channel);
+	peerconn_destroy(call->peerconn);
 	free(call);
 }
 
@@ -108,7 +108,7 @@ static bool
 is_usable(PeerCall *call)
 {
 	if (task_is_stopping())
-		return channel_fail(call->channel, "the server stops");
-	return call->channel->error[0] == '\0' &&
-		   channel_is_still_trusted(call->channel);
+		return peerconn_fail(call->peerconn, "the server stops");
+	return call->peerconn->error[0] == '\0' &&
+		   peerconn_is_still_trusted(call->peerconn);
 }

@@ -5,10 +5,10 @@
 #ifndef RAFTWORKER_TRANSPORT_PEERCALL_H
 #define RAFTWORKER_TRANSPORT_PEERCALL_H
 
-#include "channel.h"
+#include "peerconn.h"
 #include "raftworker/transport/peer.h"
 
-/* Takes over a channel whose hello was accepted. */
-extern PeerCall *peercall_create(Channel *channel, int timeout_ms);
+/* Takes over a connection whose hello was accepted. */
+extern PeerCall *peercall_create(PeerConn *peerconn, int timeout_ms);
 
 #endif /* RAFTWORKER_TRANSPORT_PEERCALL_H */

@@ -56,13 +56,13 @@ peerstream_setup(int waitset, const PeerOps *ops, int64_t silence_ms)
 	me.max_silent_ticks = (int) (silence_ms / STREAM_TICK_MS);
 }
 
-/* Take ownership of a channel, and close the stream's previous one. */
+/* Take ownership of a connection, and close the stream's previous one. */
 void
-peerstream_open(PeerStream *stream, Channel *channel)
+peerstream_open(PeerStream *stream, PeerConn *peerconn)
 {
-	Assert(channel != NULL && channel != stream->channel);
+	Assert(peerconn != NULL && peerconn != stream->peerconn);
 	peerstream_close(stream, NULL);
-	stream->channel = channel;
+	stream->peerconn = peerconn;
 	stream->is_blocked = false;
 	stream->events = 0;
 	stream->silent_ticks = 0;
@@ -71,9 +71,9 @@ peerstream_open(PeerStream *stream, Channel *channel)
 		elog_info(
 			"established TCP streaming connection with remote peer %" PRIx64
 			" at %s",
-			stream->member_id, conn_peer_name(channel->conn));
+			stream->member_id, conn_peer_name(peerconn->conn));
 	else
-		channel->max_frame_bytes = WIRE_MAX_FRAME_BYTES;
+		peerconn->max_frame_bytes = WIRE_MAX_FRAME_BYTES;
 	watch(stream);
 	/* the handshake may have read further than it needed */
 	come_back(stream);
@@ -83,7 +83,7 @@ peerstream_open(PeerStream *stream, Channel *channel)
 void
 peerstream_close(PeerStream *stream, const char *reason)
 {
-	if (stream->channel == NULL)
+	if (stream->peerconn == NULL)
 		return;
 	if (reason != NULL)
 		log_loss(stream,
@@ -91,8 +91,8 @@ peerstream_close(PeerStream *stream, const char *reason)
 				 reason);
 	if (stream->is_outgoing)
 		add_to(&stream->traffic->disconnects, 1);
-	channel_destroy(stream->channel);
-	stream->channel = NULL;
+	peerconn_destroy(stream->peerconn);
+	stream->peerconn = NULL;
 	stream->has_unread = false;
 }
 
@@ -104,16 +104,17 @@ bool
 peerstream_send(PeerStream *stream, uint8_t kind, Bytes frame)
 {
 	Assert(stream->is_outgoing && kind < WIRE_HELLO);
-	if (stream->channel != NULL &&
+	if (stream->peerconn != NULL &&
 		(frame.len > WIRE_MAX_FRAME_BYTES ||
-		 channel_unsent_bytes(stream->channel) + frame.len > MAX_UNSENT_BYTES))
+		 peerconn_unsent_bytes(stream->peerconn) + frame.len >
+			 MAX_UNSENT_BYTES))
 		abandon(stream, "too many bytes are unsent");
-	if (stream->channel == NULL)
+	if (stream->peerconn == NULL)
 	{
 		add_to(&stream->traffic->sent_failures, 1);
 		return false;
 	}
-	wire_put_frame(&stream->channel->out, kind, frame);
+	wire_put_frame(&stream->peerconn->out, kind, frame);
 	add_to(&stream->traffic->sent_bytes, WIRE_HEAD_BYTES + frame.len);
 	return true;
 }
@@ -121,8 +122,8 @@ peerstream_send(PeerStream *stream, uint8_t kind, Bytes frame)
 void
 peerstream_flush(PeerStream *stream)
 {
-	if (stream->channel != NULL && !stream->is_blocked &&
-		channel_unsent_bytes(stream->channel) > 0)
+	if (stream->peerconn != NULL && !stream->is_blocked &&
+		peerconn_unsent_bytes(stream->peerconn) > 0)
 		write_out(stream);
 }
 
@@ -130,9 +131,9 @@ void
 peerstream_serve(PeerStream *stream)
 {
 	stream->has_unread = false;
-	if (stream->channel != NULL && stream->is_blocked)
+	if (stream->peerconn != NULL && stream->is_blocked)
 		write_out(stream);
-	if (stream->channel != NULL && deliver(stream))
+	if (stream->peerconn != NULL && deliver(stream))
 		read_in(stream);
 }
 
@@ -143,7 +144,7 @@ peerstream_pause(PeerStream *stream, bool is_paused)
 	if (stream->is_paused == is_paused)
 		return;
 	stream->is_paused = is_paused;
-	if (stream->channel == NULL)
+	if (stream->peerconn == NULL)
 		return;
 	watch(stream);
 	if (!is_paused)
@@ -161,18 +162,18 @@ peerstream_pause(PeerStream *stream, bool is_paused)
 void
 peerstream_tick(PeerStream *stream)
 {
-	Channel *channel = stream->channel;
+	PeerConn *peerconn = stream->peerconn;
 
-	if (channel == NULL)
+	if (peerconn == NULL)
 		return;
 	if (!stream->is_paused && ++stream->silent_ticks > me.max_silent_ticks)
 		abandon(stream, "the member is silent");
-	else if (!channel_is_still_trusted(channel))
-		abandon(stream, channel->error);
-	else if (channel_unsent_bytes(channel) == 0)
+	else if (!peerconn_is_still_trusted(peerconn))
+		abandon(stream, peerconn->error);
+	else if (peerconn_unsent_bytes(peerconn) == 0)
 	{
-		channel_shrink(channel);
-		wire_put_frame(&channel->out, WIRE_KEEPALIVE, BYTES_EMPTY);
+		peerconn_shrink(peerconn);
+		wire_put_frame(&peerconn->out, WIRE_KEEPALIVE, BYTES_EMPTY);
 		write_out(stream);
 	}
 }
@@ -180,7 +181,7 @@ peerstream_tick(PeerStream *stream)
 static void
 write_out(PeerStream *stream)
 {
-	ConnResult result = channel_flush(stream->channel);
+	ConnResult result = peerconn_flush(stream->peerconn);
 
 	stream->is_blocked = result != CONN_OK;
 	if (result == CONN_CLOSED || result == CONN_FAILED)
@@ -200,14 +201,14 @@ read_in(PeerStream *stream)
 
 	for (size_t total = 0; total < ITERATION_BYTES; total += got)
 	{
-		ConnResult result = channel_fill(stream->channel, &got);
+		ConnResult result = peerconn_fill(stream->peerconn, &got);
 
 		if (result == CONN_CLOSED || result == CONN_FAILED)
 			close_ended(stream, result);
 		if (result != CONN_OK)
 			return;
 		stream->silent_ticks = 0;
-		if (!deliver(stream) || !conn_has_pending(stream->channel->conn))
+		if (!deliver(stream) || !conn_has_pending(stream->peerconn->conn))
 			return;
 	}
 	come_back(stream);
@@ -221,9 +222,9 @@ read_in(PeerStream *stream)
 static void
 close_ended(PeerStream *stream, ConnResult result)
 {
-	const char *reason = stream->channel->error;
+	const char *reason = stream->peerconn->error;
 	bool is_by_peer =
-		result == CONN_CLOSED || conn_is_reset(stream->channel->conn);
+		result == CONN_CLOSED || conn_is_reset(stream->peerconn->conn);
 
 	if (is_by_peer)
 		log_loss(stream, LOG_LEVEL_INFO, reason);
@@ -244,7 +245,7 @@ deliver(PeerStream *stream)
 	while (!stream->is_paused)
 	{
 		WireFrame frame;
-		ConnResult result = channel_take(stream->channel, &frame);
+		ConnResult result = peerconn_take(stream->peerconn, &frame);
 
 		if (result == CONN_WANT_READ)
 			return true;
@@ -282,7 +283,7 @@ watch(PeerStream *stream)
 					  (stream->is_blocked ? EPOLLOUT : 0);
 
 	if (events != stream->events)
-		waitset_watch(me.waitset, conn_fd(stream->channel->conn), events);
+		waitset_watch(me.waitset, conn_fd(stream->peerconn->conn), events);
 	stream->events = events;
 }
 
@@ -292,7 +293,7 @@ abandon(PeerStream *stream, const char *reason)
 {
 	struct linger at_once = {.l_onoff = 1, .l_linger = 0};
 
-	(void) setsockopt(conn_fd(stream->channel->conn), SOL_SOCKET, SO_LINGER,
+	(void) setsockopt(conn_fd(stream->peerconn->conn), SOL_SOCKET, SO_LINGER,
 					  &at_once, sizeof(at_once));
 	peerstream_close(stream, reason);
 }

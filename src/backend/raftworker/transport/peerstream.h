@@ -5,7 +5,7 @@
 #ifndef RAFTWORKER_TRANSPORT_PEERSTREAM_H
 #define RAFTWORKER_TRANSPORT_PEERSTREAM_H
 
-#include "channel.h"
+#include "peerconn.h"
 #include "raftworker/transport/peer.h"
 #include "storage/ipc/raftstatus.h"
 
@@ -21,7 +21,7 @@ typedef struct PeerStream
 	PeerTraffic *traffic;
 
 	/* the owner may read these */
-	Channel *channel; /* NULL: closed */
+	PeerConn *peerconn; /* NULL: closed */
 	bool is_paused;
 	bool has_unread; /* bytes that epoll does not report */
 
@@ -34,8 +34,9 @@ typedef struct PeerStream
 extern void peerstream_setup(int waitset, const PeerOps *ops,
 							 int64_t silence_ms);
 
-/* Takes over the channel.  An earlier one is closed, and its bytes are lost. */
-extern void peerstream_open(PeerStream *stream, Channel *channel);
+/* Takes over the connection.  An earlier one is closed, and its bytes are lost.
+ */
+extern void peerstream_open(PeerStream *stream, PeerConn *peerconn);
 
 /*
  * The rest may also be called for a closed stream, and may close an open one.

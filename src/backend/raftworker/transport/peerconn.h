@@ -1,9 +1,9 @@
 /*
- * channel.h
+ * peerconn.h
  *    One connection to another member, as frames in and frames out.
  */
-#ifndef RAFTWORKER_TRANSPORT_CHANNEL_H
-#define RAFTWORKER_TRANSPORT_CHANNEL_H
+#ifndef RAFTWORKER_TRANSPORT_PEERCONN_H
+#define RAFTWORKER_TRANSPORT_PEERCONN_H
 
 #include <stdbool.h>
 #include <stddef.h>
@@ -13,10 +13,10 @@
 #include "wire.h"
 
 /* from the first byte of a connection to the reply to its hello */
-#define CHANNEL_HANDSHAKE_MS 10000
+#define PEERCONN_HANDSHAKE_MS 10000
 
-/* A channel belongs to one thread at a time. */
-typedef struct Channel
+/* A connection belongs to one thread at a time. */
+typedef struct PeerConn
 {
 	/* for its owner */
 	Conn *conn;
@@ -24,49 +24,49 @@ typedef struct Channel
 	size_t max_frame_bytes; /* at first that of a hello */
 	char error[256];		/* after a failure */
 
-	/* for channel.c */
+	/* for peerconn.c */
 	TlsRole role;
 	size_t sent; /* of out */
 	Buf in;
 	size_t taken;		   /* of in */
 	uint64_t generation;   /* of the credentials that last accepted it */
 	int64_t valid_until_s; /* 0: not known yet */
-} Channel;
+} PeerConn;
 
 /* Takes over fd.  NULL if TLS is wanted and this member has no certificate. */
-extern Channel *channel_create(int fd, bool is_tls, TlsRole role);
-extern void channel_destroy(Channel *channel);
+extern PeerConn *peerconn_create(int fd, bool is_tls, TlsRole role);
+extern void peerconn_destroy(PeerConn *peerconn);
 
 /* ---- without waiting ---- */
 
 /* Read once.  Frames that were taken before become invalid. */
-extern ConnResult channel_fill(Channel *channel, size_t *got);
+extern ConnResult peerconn_fill(PeerConn *peerconn, size_t *got);
 /* The next frame among the bytes read; CONN_WANT_READ if it is incomplete. */
-extern ConnResult channel_take(Channel *channel, WireFrame *frame);
+extern ConnResult peerconn_take(PeerConn *peerconn, WireFrame *frame);
 /* Read until there is a frame, or no more to read. */
-extern ConnResult channel_read(Channel *channel, WireFrame *frame);
+extern ConnResult peerconn_read(PeerConn *peerconn, WireFrame *frame);
 /* Write what the socket takes.  CONN_OK: all is written. */
-extern ConnResult channel_flush(Channel *channel);
+extern ConnResult peerconn_flush(PeerConn *peerconn);
 /* Free large buffers that are empty. */
-extern void channel_shrink(Channel *channel);
+extern void peerconn_shrink(PeerConn *peerconn);
 /*
  * After the handshake: false if the certificate has expired or is now refused.
  */
-extern bool channel_is_still_trusted(Channel *channel);
+extern bool peerconn_is_still_trusted(PeerConn *peerconn);
 
 static inline size_t
-channel_unsent_bytes(const Channel *channel)
+peerconn_unsent_bytes(const PeerConn *peerconn)
 {
-	return channel->out.len - channel->sent;
+	return peerconn->out.len - peerconn->sent;
 }
 
 /* ---- waiting; not for the consensus thread ---- */
 
-extern bool channel_flush_until(Channel *channel, int64_t deadline_ms);
-extern bool channel_read_until(Channel *channel, WireFrame *frame,
-							   int64_t deadline_ms);
+extern bool peerconn_flush_until(PeerConn *peerconn, int64_t deadline_ms);
+extern bool peerconn_read_until(PeerConn *peerconn, WireFrame *frame,
+								int64_t deadline_ms);
 
 /* Set the error.  Returns false, so that a caller can return the result. */
-extern bool channel_fail(Channel *channel, const char *reason);
+extern bool peerconn_fail(PeerConn *peerconn, const char *reason);
 
-#endif /* RAFTWORKER_TRANSPORT_CHANNEL_H */
+#endif /* RAFTWORKER_TRANSPORT_PEERCONN_H */
