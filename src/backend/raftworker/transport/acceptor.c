@@ -21,8 +21,8 @@
 /* this layer and below */
 #include "acceptor.h"
 #include "admit.h"
-#include "credentials.h"
 #include "peererror.h"
+#include "peertls.h"
 #include "storage/ipc/raftstatus.h"
 #include "task.h"
 
@@ -86,7 +86,7 @@ run(void *arg)
 			if (slot->incoming != NULL && slot->incoming->deadline_ms <= now_ms)
 				close_slot(slot, "it sent no hello in time");
 		}
-		credentials_refresh();
+		peertls_refresh();
 		publish_rules();
 		peererror_expire();
 	}
@@ -101,7 +101,7 @@ static void
 publish_rules(void)
 {
 	PeerStatus *status = &raftstatus_get()->peers;
-	PeerRules rules = credentials_rules();
+	PeerRules rules = peertls_rules();
 
 	status->has_tls = rules.has_tls;
 	status->has_ca = rules.has_ca;

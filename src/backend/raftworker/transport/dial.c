@@ -21,9 +21,9 @@
 /* this layer and below */
 #include "binding.h"
 #include "common/dataformat.h"
-#include "credentials.h"
 #include "dial.h"
 #include "net/listen.h"
+#include "peertls.h"
 #include "raftworker/transport/peer.h"
 #include "resolve.h"
 #include "state/membership/urls.h"
@@ -145,7 +145,7 @@ try_url(Dial *dial, const ListenUrl *url)
 static PeerConn *
 try_address(Dial *dial, const ListenUrl *url, const HostAddress *address)
 {
-	PeerRules rules = credentials_rules();
+	PeerRules rules = peertls_rules();
 	HostAddress source;
 	bool has_source = dial_find_source(address->any.sa_family, &source);
 	PeerConn *peerconn;

@@ -5,7 +5,7 @@
  * This makes a stolen certificate useless on other hosts.  The certificate may
  * have the address itself, a name that has the address, or a wildcard for such
  * a name.  As in etcd, a certificate that names no host is good everywhere, but
- * here not if it might be a client's (credentials.c).
+ * here not if it might be a client's (peertls.c).
  */
 #include "server.h"
 
@@ -16,8 +16,8 @@
 #include <openssl/x509v3.h>
 
 /* this layer and below */
-#include "credentials.h"
 #include "origin.h"
+#include "peertls.h"
 
 typedef struct Origin
 {
@@ -41,7 +41,7 @@ bool
 origin_is_allowed(const Conn *conn, const HostAddress *from,
 				  int64_t deadline_ms)
 {
-	PeerRules rules = credentials_rules();
+	PeerRules rules = peertls_rules();
 	Origin origin = {
 		.cert = conn_verified_certificate(conn),
 		.address = from,

@@ -19,10 +19,10 @@
 /* this layer and below */
 #include "acceptor.h"
 #include "admit.h"
-#include "credentials.h"
 #include "dial.h"
 #include "links.h"
 #include "peererror.h"
+#include "peertls.h"
 #include "storage/ipc/raftstatus.h"
 #include "task.h"
 
@@ -45,7 +45,7 @@ peer_init(uint64_t cluster_id, uint64_t own_id, const PeerOps *ops)
 {
 	Assert(own_id != 0 && nlisteners == 0);
 	task_init();
-	credentials_take_settings();
+	peertls_take_settings();
 	admit_init(cluster_id, own_id, ops);
 	links_init(cluster_id, own_id, ops);
 }
@@ -87,7 +87,7 @@ peer_stop(void)
 	listen_close(listeners, nlisteners);
 	nlisteners = 0;
 	links_stop();
-	credentials_forget();
+	peertls_forget();
 	raftstatus_get()->peers.has_peers = false;
 }
 
@@ -115,7 +115,7 @@ peer_stop_calls(void)
 void
 peer_reload(void)
 {
-	credentials_take_settings();
+	peertls_take_settings();
 }
 
 /*
@@ -129,8 +129,8 @@ peer_check(bool has_peers, char *error, size_t error_size)
 	int n;
 	bool is_good;
 
-	credentials_take_settings();
-	if (!credentials_load(error, error_size))
+	peertls_take_settings();
+	if (!peertls_load(error, error_size))
 		return false;
 	n = listen_probe(listen_urls(), LISTENER_FOR_ALL, probes, lengthof(probes),
 					 error, error_size);
@@ -152,10 +152,9 @@ peer_check_reload(char *error, size_t error_size)
 		.trusts_system = status->trusts_system,
 	};
 
-	credentials_take_settings();
-	return credentials_load(error, error_size) &&
-		   credentials_may_follow(in_force, credentials_rules(), error,
-								  error_size);
+	peertls_take_settings();
+	return peertls_load(error, error_size) &&
+		   peertls_may_follow(in_force, peertls_rules(), error, error_size);
 }
 
 /* Load the credentials, open the listeners and start the acceptor. */
@@ -165,7 +164,7 @@ start_listening(bool has_peers, char *error, size_t error_size)
 	int n;
 
 	Assert(nlisteners == 0);
-	if (!credentials_load(error, error_size))
+	if (!peertls_load(error, error_size))
 		return false;
 	n = listen_open(listen_urls(), LISTENER_FOR_ALL, listeners,
 					lengthof(listeners), error, error_size);
@@ -197,7 +196,7 @@ static bool
 check_listeners(const Listener *list, int n, bool has_peers, char *error,
 				size_t error_size)
 {
-	PeerRules rules = credentials_rules();
+	PeerRules rules = peertls_rules();
 
 	Assert(n >= 0 && n <= ACCEPTOR_MAX_LISTENERS);
 	for (const Listener *listener = list; listener < list + n; listener++)
@@ -241,14 +240,14 @@ warn_of_risks(const Listener *list, int n)
 			"Use https with peer_cert_file, peer_key_file and peer_trusted_ca_file.",
 			"members on %s are not authenticated", list[i].url);
 	}
-	credentials_warn();
+	peertls_warn();
 }
 
 static bool
 authenticates(const Listener *listener)
 {
 	return listener->is_tls && !listener->is_plain_too &&
-		   credentials_rules().has_ca;
+		   peertls_rules().has_ca;
 }
 
 /*

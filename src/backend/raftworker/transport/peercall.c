@@ -11,9 +11,9 @@
 #include "utils/clock.h"
 
 /* this layer and below */
-#include "credentials.h"
 #include "dial.h"
 #include "peercall.h"
+#include "peertls.h"
 #include "task.h"
 
 struct PeerCall
@@ -50,7 +50,7 @@ peercall_open(Bytes urls, uint64_t cluster_id, uint64_t own_id, int timeout_ms,
 	PeerConn *peerconn;
 
 	Assert(timeout_ms > 0);
-	if (!credentials_ensure(error, error_size))
+	if (!peertls_ensure(error, error_size))
 		return NULL;
 	wire_copy_urls(dial.urls, urls);
 	peerconn = dial_run(&dial);

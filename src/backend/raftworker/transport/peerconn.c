@@ -16,8 +16,8 @@
 #include "utils/clock.h"
 
 /* this layer and below */
-#include "credentials.h"
 #include "peerconn.h"
+#include "peertls.h"
 #include "task.h"
 
 #define READ_BYTES ((size_t) 256 * 1024)
@@ -38,8 +38,8 @@ peerconn_create(int fd, bool is_tls, TlsRole role)
 {
 	Assert(fd >= 0);
 	/* read first, so that a reload in between causes another check */
-	uint64_t generation = credentials_generation();
-	Conn *conn = is_tls ? credentials_connect(fd, role) : conn_create(fd, NULL);
+	uint64_t generation = peertls_generation();
+	Conn *conn = is_tls ? peertls_connect(fd, role) : conn_create(fd, NULL);
 	PeerConn *peerconn;
 
 	if (conn == NULL)
@@ -163,14 +163,14 @@ peerconn_shrink(PeerConn *peerconn)
 bool
 peerconn_is_still_trusted(PeerConn *peerconn)
 {
-	uint64_t generation = credentials_generation();
+	uint64_t generation = peertls_generation();
 
 	if (peerconn->valid_until_s == 0)
 		peerconn->valid_until_s = conn_valid_until_s(peerconn->conn);
 	if (clock_realtime_ms() / 1000 > peerconn->valid_until_s)
 		return peerconn_fail(peerconn, "its certificate has expired");
 	if (generation != peerconn->generation &&
-		!credentials_accept(peerconn->conn, peerconn->role))
+		!peertls_accept(peerconn->conn, peerconn->role))
 		return peerconn_fail(peerconn, "its certificate is no longer accepted");
 	peerconn->generation = generation;
 	return true;

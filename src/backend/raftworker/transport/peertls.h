@@ -1,9 +1,9 @@
 /*
- * credentials.h
+ * peertls.h
  *    The peer settings and their files, as TLS contexts for all threads.
  */
-#ifndef RAFTWORKER_TRANSPORT_CREDENTIALS_H
-#define RAFTWORKER_TRANSPORT_CREDENTIALS_H
+#ifndef RAFTWORKER_TRANSPORT_PEERTLS_H
+#define RAFTWORKER_TRANSPORT_PEERTLS_H
 
 #include <stdbool.h>
 #include <stddef.h>
@@ -24,28 +24,28 @@ typedef struct PeerRules
 } PeerRules;
 
 /* Copy the settings for the next load.  Only this function reads them. */
-extern void credentials_take_settings(void);
+extern void peertls_take_settings(void);
 /* Load the files.  False with a line in error; the old contexts then stay. */
-extern bool credentials_load(char *error, size_t error_size);
+extern bool peertls_load(char *error, size_t error_size);
 /* Take the settings and load the files, as far as that was never done. */
-extern bool credentials_ensure(char *error, size_t error_size);
+extern bool peertls_ensure(char *error, size_t error_size);
 /* Load again if settings or files have changed; logs the result. */
-extern void credentials_refresh(void);
+extern void peertls_refresh(void);
 /* Log what is risky about the credentials in force, now and after each load. */
-extern void credentials_warn(void);
+extern void peertls_warn(void);
 /* Destroy the contexts. */
-extern void credentials_forget(void);
+extern void peertls_forget(void);
 
 /* May a reload change the rules so?  False with a line in error. */
-extern bool credentials_may_follow(PeerRules old, PeerRules new, char *error,
-								   size_t error_size);
+extern bool peertls_may_follow(PeerRules old, PeerRules new, char *error,
+							   size_t error_size);
 
-extern PeerRules credentials_rules(void);
+extern PeerRules peertls_rules(void);
 /* Grows with each successful load. */
-extern uint64_t credentials_generation(void);
+extern uint64_t peertls_generation(void);
 /* A TLS connection that takes over fd; NULL if there is no certificate. */
-extern Conn *credentials_connect(int fd, TlsRole role);
+extern Conn *peertls_connect(int fd, TlsRole role);
 /* Would the contexts in force accept the other side's certificate? */
-extern bool credentials_accept(const Conn *conn, TlsRole role);
+extern bool peertls_accept(const Conn *conn, TlsRole role);
 
-#endif /* RAFTWORKER_TRANSPORT_CREDENTIALS_H */
+#endif /* RAFTWORKER_TRANSPORT_PEERTLS_H */

@@ -1,5 +1,5 @@
 /*
- * credentials.c
+ * peertls.c
  *    The peer settings and their files, as TLS contexts for all threads.
  *
  * The consensus thread only copies the settings.  The acceptor reads the files
@@ -26,7 +26,7 @@
 #include "utils/guc.h"
 
 /* this layer and below */
-#include "credentials.h"
+#include "peertls.h"
 #include "raftworker/transport/peer.h"
 
 #define NFILES 7
@@ -46,12 +46,12 @@ typedef struct PeerSettings
 	bool allows_unauthenticated;
 } PeerSettings;
 
-typedef struct Credentials
+typedef struct PeerTls
 {
 	PeerRules rules;
 	TlsContext *accepting; /* both NULL unless rules.has_tls */
 	TlsContext *dialling;
-} Credentials;
+} PeerTls;
 
 static const TlsSettingNames names = {"peer_cert_file", "peer_key_file",
 									  "peer_trusted_ca_file", "peer_crl_file"};
@@ -66,7 +66,7 @@ static FileMark tried_marks[NFILES];
 
 static pthread_mutex_t lock = PTHREAD_MUTEX_INITIALIZER;
 static PeerSettings settings;
-static Credentials in_force; /* changed only under both locks */
+static PeerTls in_force; /* changed only under both locks */
 
 static _Atomic uint64_t generation;
 static _Atomic bool wants_warnings;
@@ -76,16 +76,16 @@ static const char *file_of(const PeerSettings *from, int i);
 static bool note_changes(PeerSettings *now);
 static bool load(const PeerSettings *from, char *error, size_t error_size);
 static const char *find_contradiction(const PeerSettings *from);
-static bool make_contexts(const PeerSettings *from, Credentials *fresh,
-						  char *error, size_t error_size);
+static bool make_contexts(const PeerSettings *from, PeerTls *fresh, char *error,
+						  size_t error_size);
 static void note_expiry(PeerRules *rules, const CertExpiry *validity);
-static void replace(Credentials fresh);
+static void replace(PeerTls fresh);
 static TlsContext *context_for(TlsRole role);
 static bool is_set(const char *setting);
 
 /* Copy the peer settings under the lock, for the other threads. */
 void
-credentials_take_settings(void)
+peertls_take_settings(void)
 {
 	pthread_mutex_lock(&lock);
 	settings = (PeerSettings) {
@@ -117,7 +117,7 @@ credentials_take_settings(void)
 }
 
 bool
-credentials_load(char *error, size_t error_size)
+peertls_load(char *error, size_t error_size)
 {
 	PeerSettings now;
 	bool is_loaded;
@@ -130,7 +130,7 @@ credentials_load(char *error, size_t error_size)
 }
 
 bool
-credentials_ensure(char *error, size_t error_size)
+peertls_ensure(char *error, size_t error_size)
 {
 	bool has_settings;
 
@@ -138,8 +138,8 @@ credentials_ensure(char *error, size_t error_size)
 	has_settings = settings.serial > 0;
 	pthread_mutex_unlock(&lock);
 	if (!has_settings)
-		credentials_take_settings();
-	return generation > 0 || credentials_load(error, error_size);
+		peertls_take_settings();
+	return generation > 0 || peertls_load(error, error_size);
 }
 
 /*
@@ -147,7 +147,7 @@ credentials_ensure(char *error, size_t error_size)
  * between fails, and the second change causes another one.
  */
 void
-credentials_refresh(void)
+peertls_refresh(void)
 {
 	PeerSettings now;
 	char error[1024];
@@ -163,7 +163,7 @@ credentials_refresh(void)
 		else if (in_force.rules.has_tls && wants_warnings)
 		{
 			elog_info("peer certificates reloaded");
-			credentials_warn();
+			peertls_warn();
 		}
 	}
 	if (in_force.rules.has_tls && wants_warnings)
@@ -176,16 +176,16 @@ credentials_refresh(void)
 }
 
 void
-credentials_warn(void)
+peertls_warn(void)
 {
 	wants_warnings = true;
-	if (credentials_rules().admits_clients)
+	if (peertls_rules().admits_clients)
 		elog_write(
 			LOG_LEVEL_WARNING,
 			"A client whose certificate is like a member's can act as a member, and so read and change all data.",
 			"Give peer_trusted_ca_file a CA of its own, or name the members in peer_cert_allowed_cn or peer_cert_allowed_hostname.",
 			"clients and members have the same CA");
-	if (credentials_rules().trusts_system)
+	if (peertls_rules().trusts_system)
 		elog_write(
 			LOG_LEVEL_WARNING,
 			"The holder of any certificate for the domain of discovery_srv can act as a member.",
@@ -194,10 +194,10 @@ credentials_warn(void)
 }
 
 void
-credentials_forget(void)
+peertls_forget(void)
 {
 	pthread_mutex_lock(&load_lock);
-	replace((Credentials) {0});
+	replace((PeerTls) {0});
 	generation = 0;
 	wants_warnings = false;
 	pthread_mutex_unlock(&load_lock);
@@ -205,8 +205,7 @@ credentials_forget(void)
 
 /* The listeners were judged by the old rules, and stay open. */
 bool
-credentials_may_follow(PeerRules old, PeerRules new, char *error,
-					   size_t error_size)
+peertls_may_follow(PeerRules old, PeerRules new, char *error, size_t error_size)
 {
 	if ((new.has_tls || !old.has_tls) && (new.has_ca || !old.has_ca) &&
 		(!new.trusts_system || old.trusts_system || !old.has_ca))
@@ -217,7 +216,7 @@ credentials_may_follow(PeerRules old, PeerRules new, char *error,
 }
 
 PeerRules
-credentials_rules(void)
+peertls_rules(void)
 {
 	PeerRules rules;
 
@@ -228,13 +227,13 @@ credentials_rules(void)
 }
 
 uint64_t
-credentials_generation(void)
+peertls_generation(void)
 {
 	return generation;
 }
 
 Conn *
-credentials_connect(int fd, TlsRole role)
+peertls_connect(int fd, TlsRole role)
 {
 	Conn *conn;
 
@@ -254,7 +253,7 @@ peer_verifying_context(TlsRole role)
 bool
 peer_reads_file(const char *path)
 {
-	credentials_take_settings();
+	peertls_take_settings();
 	for (int i = 0; i < NFILES; i++)
 	{
 		if (strcmp(path, file_of(&settings, i)) == 0)
@@ -265,7 +264,7 @@ peer_reads_file(const char *path)
 
 /* Would the current credentials accept this established connection? */
 bool
-credentials_accept(const Conn *conn, TlsRole role)
+peertls_accept(const Conn *conn, TlsRole role)
 {
 	bool is_good;
 
@@ -347,7 +346,7 @@ load(const PeerSettings *from, char *error, size_t error_size)
 {
 	const TlsOptions *tls = &from->tls;
 	const char *problem = find_contradiction(from);
-	Credentials fresh = {
+	PeerTls fresh = {
 		.rules.has_tls = is_set(tls->cert_file) || from->is_auto_tls,
 		.rules.has_ca = is_set(tls->trusted_ca_file),
 		.rules.trusts_system = from->trusts_system,
@@ -355,7 +354,7 @@ load(const PeerSettings *from, char *error, size_t error_size)
 		.rules.allows_unauthenticated = from->allows_unauthenticated,
 	};
 
-	if (!credentials_may_follow(in_force.rules, fresh.rules, error, error_size))
+	if (!peertls_may_follow(in_force.rules, fresh.rules, error, error_size))
 		return false;
 	if (problem != NULL)
 		return errtext_fail(error, error_size, "%s", problem);
@@ -397,7 +396,7 @@ find_contradiction(const PeerSettings *from)
 
 /* Create the TLS contexts for accepting and for dialling: both, or neither. */
 static bool
-make_contexts(const PeerSettings *from, Credentials *fresh, char *error,
+make_contexts(const PeerSettings *from, PeerTls *fresh, char *error,
 			  size_t error_size)
 {
 	TlsOptions options = from->tls;
@@ -440,9 +439,9 @@ note_expiry(PeerRules *rules, const CertExpiry *validity)
 
 /* Needs load_lock.  Connections keep what they need of the old contexts. */
 static void
-replace(Credentials fresh)
+replace(PeerTls fresh)
 {
-	Credentials old = in_force;
+	PeerTls old = in_force;
 
 	pthread_mutex_lock(&lock);
 	in_force = fresh;
