@@ -21,6 +21,7 @@
 #include "server.h"
 
 /* this layer and below */
+#include "protocol/http/httpresponse.h"
 #include "protocol/http/origin.h"
 #include "web/web.h"
 #include "web/webfiles.h"
@@ -50,7 +51,7 @@ static size_t held_bytes(const HttpExchange *x);
 static void destroy(HttpExchange *x);
 
 const HttpHandlerOps web_handler = {
-	.create = exchange_create,
+	.create = httprequest_create,
 	.start = start,
 	.wants_body = webcall_wants_body,
 	.body = webcall_body,
@@ -74,8 +75,8 @@ start(HttpExchange *x)
 	const HttpConn *conn = x->transport->conn;
 
 	for (size_t i = 0; i < lengthof(fixed_fields); i++)
-		exchange_add_field(x, fixed_fields[i][0],
-						   bytes_from_cstr(fixed_fields[i][1]));
+		httpresponse_add_field(x, fixed_fields[i][0],
+							   bytes_from_cstr(fixed_fields[i][1]));
 	/* with TLS the browser compares the host with the certificate */
 	if (!conn->is_tls && !origin_is_own_host(origin_host_name(x->head->host)))
 		refuse(x, 421, "this Host is not a name of the server\n");
@@ -97,12 +98,12 @@ start_call(HttpExchange *x, WebCallKind kind)
 {
 	if (!bytes_equal_cstr(x->head->method, "POST"))
 	{
-		exchange_add_field(x, "allow", BYTES_LITERAL("POST"));
+		httpresponse_add_field(x, "allow", BYTES_LITERAL("POST"));
 		refuse(x, 405, "Method Not Allowed\n");
 	}
 	else if (!origin_is_same(x))
 		refuse(x, 403, "the field Origin must name this server\n");
-	else if (!is_json(exchange_field(x, "content-type")))
+	else if (!is_json(httprequest_field(x, "content-type")))
 		refuse(x, 415, "the body must be " CONTENT_JSON "\n");
 	else
 		webcall_start(x, kind);
@@ -127,15 +128,15 @@ respond_file(HttpExchange *x)
 		file++;
 	if (file->path == NULL)
 		refuse(x, 404, "404 page not found\n");
-	else if (exchange_is_read(x))
-		exchange_respond(x, 200, file->content_type,
-						 bytes_make(file->data, file->len));
+	else if (httpresponse_require_get(x))
+		httpresponse_send(x, 200, file->content_type,
+						  bytes_make(file->data, file->len));
 }
 
 static void
 refuse(HttpExchange *x, int status, const char *text)
 {
-	exchange_respond(x, status, CONTENT_TEXT, bytes_from_cstr(text));
+	httpresponse_send(x, status, CONTENT_TEXT, bytes_from_cstr(text));
 }
 
 static void

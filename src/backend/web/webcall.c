@@ -23,6 +23,7 @@
 /* this layer and below */
 #include "console/execute.h"
 #include "console/sql.h"
+#include "protocol/http/httpresponse.h"
 #include "protocol/http/jsonsplit.h"
 #include "request/dispatch/metadata.h"
 #include "webcall.h"
@@ -263,7 +264,7 @@ read_request(WebCall *call)
 		 * The head is sent before the first statement runs.  A browser repeats
 		 * a request if its connection ends without a byte of the response.
 		 */
-		exchange_begin(call->x, 200, CONTENT_JSON_LINES);
+		httpresponse_begin(call->x, 200, CONTENT_JSON_LINES);
 	}
 }
 
@@ -277,7 +278,7 @@ static void
 step_login(WebCall *call)
 {
 	const Bytes token =
-		metadata_token(exchange_field(call->x, "authorization"));
+		metadata_token(httprequest_field(call->x, "authorization"));
 	LoginDemand demand;
 	ConsoleError error;
 	ExecuteResult result;
@@ -329,7 +330,7 @@ respond_login(WebCall *call)
 	if (call->request.password != NULL)
 		webjson_put_member(out, "token", execute_token(session));
 	buf_printf(out, "}\n");
-	exchange_respond(call->x, 200, CONTENT_JSON, buf_bytes(out));
+	httpresponse_send(call->x, 200, CONTENT_JSON, buf_bytes(out));
 }
 
 /*
@@ -345,8 +346,8 @@ refuse_login(WebCall *call, const ConsoleError *error)
 																503;
 
 	if (status == 401)
-		exchange_add_field(call->x, "www-authenticate",
-						   BYTES_LITERAL("Bearer"));
+		httpresponse_add_field(call->x, "www-authenticate",
+							   BYTES_LITERAL("Bearer"));
 	transport->ops->close_after(transport);
 	refuse(call, status, error);
 }
@@ -355,7 +356,7 @@ static void
 refuse(WebCall *call, int status, const ConsoleError *error)
 {
 	webjson_put_error(&call->out, error);
-	exchange_respond(call->x, status, CONTENT_JSON, buf_bytes(&call->out));
+	httpresponse_send(call->x, status, CONTENT_JSON, buf_bytes(&call->out));
 }
 
 /* ---- statements ---- */
@@ -383,7 +384,7 @@ step_statements(WebCall *call)
 			error.position += (int) utf8_count(call->done);
 		webjson_put_error(&call->out, &error);
 	}
-	exchange_write(call->x, buf_bytes(&call->out));
+	httpresponse_write(call->x, buf_bytes(&call->out));
 	call->out.len = call->step_rows = 0;
 	/*
 	 * do not run trailing whitespace: the last statement may have ended the
@@ -392,7 +393,7 @@ step_statements(WebCall *call)
 	if (result == EXECUTE_FAILED ||
 		(result == EXECUTE_DONE &&
 		 strspn((const char *) call->rest.data, " \t\r\n") == call->rest.len))
-		exchange_end(call->x);
+		httpresponse_end(call->x);
 }
 
 /*

@@ -5,7 +5,7 @@
 #ifndef WEB_WEBCALL_H
 #define WEB_WEBCALL_H
 
-#include "protocol/http/exchange.h"
+#include "protocol/http/httprequest.h"
 
 typedef enum WebCallKind
 {

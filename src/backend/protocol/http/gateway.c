@@ -32,7 +32,8 @@
 /* this layer and below */
 #include "gateway.h"
 #include "httptext.h"
-#include "protocol/http/exchange.h"
+#include "protocol/http/httprequest.h"
+#include "protocol/http/httpresponse.h"
 #include "protocol/http/json.h"
 #include "protocol/http/jsonsplit.h"
 #include "request/dispatch/dispatch.h"
@@ -119,7 +120,7 @@ gateway_start(HttpExchange *x, const RpcInfo *rpc)
 				   VALUES_PER_REQUEST +
 					   VALUES_PER_OP * (uint32_t) guc_max_txn_ops);
 	if (x->head->is_websocket)
-		exchange_begin_websocket(x);
+		httpresponse_begin_websocket(x);
 	if (!take_fields(call) || !take_deadline(call))
 		return;
 	if (rpc->kind != RPC_BIDI)
@@ -168,7 +169,7 @@ gateway_end_of_body(GatewayCall *call)
 	if (call->x->head->is_websocket && ends_with_client(call))
 	{
 		cancel_request(call);
-		exchange_end(call->x);
+		httpresponse_end(call->x);
 	}
 	else if (call->rpc->kind == RPC_BIDI)
 		take_rest(call);
@@ -248,7 +249,7 @@ gateway_respond_error(HttpExchange *x, int http_status, int code,
 
 	buf_init(&out, x->mcx);
 	put_error(&out, code, text);
-	exchange_respond(x, http_status, CONTENT_JSON, buf_bytes(&out));
+	httpresponse_send(x, http_status, CONTENT_JSON, buf_bytes(&out));
 }
 
 /* ---- from HTTP to the request ---- */
@@ -540,7 +541,7 @@ request_finished(Request *req)
 		/* a stream may end before its first message */
 		if (!call->x->has_begun)
 			begin_stream(call);
-		exchange_end(call->x);
+		httpresponse_end(call->x);
 	}
 	request_destroy(req);
 }
@@ -559,7 +560,7 @@ stream_message(Request *req, Buf *message)
 		buf_append(&line, "}\n", 2);
 		if (!call->x->has_begun)
 			begin_stream(call);
-		exchange_write(call->x, buf_bytes(&line));
+		httpresponse_write(call->x, buf_bytes(&line));
 		(void) INJECTION_POINT("gateway-stream-written");
 	}
 	else
@@ -603,7 +604,7 @@ begin_stream(GatewayCall *call)
 {
 	add_field(call, "grpc-metadata-content-type",
 			  BYTES_LITERAL("application/grpc"));
-	exchange_begin(call->x, 200, CONTENT_JSON);
+	httpresponse_begin(call->x, 200, CONTENT_JSON);
 }
 
 /* Answer with an error, in the form that the kind of call needs. */
@@ -680,7 +681,7 @@ static void
 add_field(GatewayCall *call, const char *name, Bytes value)
 {
 	if (!call->x->has_begun)
-		exchange_add_field(call->x, name, value);
+		httpresponse_add_field(call->x, name, value);
 }
 
 /*
@@ -693,11 +694,11 @@ respond(GatewayCall *call, int http_status, Bytes body)
 	HttpExchange *x = call->x;
 
 	if (!x->has_begun)
-		exchange_respond(x, http_status, CONTENT_JSON, body);
+		httpresponse_send(x, http_status, CONTENT_JSON, body);
 	else
 	{
-		exchange_write(x, body);
-		exchange_end(x);
+		httpresponse_write(x, body);
+		httpresponse_end(x);
 	}
 }
 

@@ -8,7 +8,7 @@
 #ifndef PROTOCOL_HTTP_GATEWAY_H
 #define PROTOCOL_HTTP_GATEWAY_H
 
-#include "protocol/http/exchange.h"
+#include "protocol/http/httprequest.h"
 
 /* begin the call and set x->call; may answer the exchange at once */
 extern void gateway_start(HttpExchange *x, const RpcInfo *rpc);

@@ -22,7 +22,8 @@
 /* this layer and below */
 #include "command/command.h"
 #include "healthz.h"
-#include "protocol/http/exchange.h"
+#include "protocol/http/httprequest.h"
+#include "protocol/http/httpresponse.h"
 #include "protocol/http/json.h"
 #include "request/dispatch/dispatch.h"
 #include "request/lifecycle.h"
@@ -114,7 +115,7 @@ healthz_start(HttpExchange *x)
 	HealthRun *run;
 	Bytes only;
 
-	if (!exchange_is_read(x))
+	if (!httpresponse_require_get(x))
 		return;
 	run = mcx_alloc0(x->mcx, sizeof(*run));
 	run->x = x;
@@ -181,7 +182,7 @@ run_health(HealthRun *run)
 		reason = "ALARM NOSPACE";
 	else if (has_alarm(ALARM_CORRUPT) && !is_excluded(x, "CORRUPT"))
 		reason = "ALARM CORRUPT";
-	while (exchange_query_next(x, "serializable", &at, &value))
+	while (httprequest_query_next(x, "serializable", &at, &value))
 		is_local |= bytes_equal_cstr(value, "true");
 	if (reason == NULL && !is_local &&
 		atomic_load(&raftstatus_get()->leader_id) == 0)
@@ -216,9 +217,9 @@ respond_health(HealthRun *run, const char *reason)
 			   reason == NULL ? "true" : "false");
 	jsontext_put_string(&out, bytes_from_cstr(reason == NULL ? "" : reason));
 	buf_printf(&out, reason == NULL ? "}" : "}\n");
-	exchange_respond(x, reason == NULL ? 200 : 503,
-					 reason == NULL ? CONTENT_JSON : CONTENT_TEXT,
-					 buf_bytes(&out));
+	httpresponse_send(x, reason == NULL ? 200 : 503,
+					  reason == NULL ? CONTENT_JSON : CONTENT_TEXT,
+					  buf_bytes(&out));
 }
 
 /* ---- /livez and /readyz: each check by itself ---- */
@@ -269,7 +270,7 @@ respond_checks(HealthRun *run)
 {
 	HttpExchange *x = run->x;
 	bool has_failed = false;
-	bool is_verbose = exchange_query_has(x, "verbose");
+	bool is_verbose = httprequest_query_has(x, "verbose");
 	Buf out;
 
 	for (int c = 0; c < CHECKS; c++)
@@ -287,8 +288,9 @@ respond_checks(HealthRun *run)
 	}
 	if (!has_failed)
 		buf_printf(&out, "ok\n");
-	exchange_add_field(x, "x-content-type-options", BYTES_LITERAL("nosniff"));
-	exchange_respond(x, has_failed ? 503 : 200, CONTENT_TEXT, buf_bytes(&out));
+	httpresponse_add_field(x, "x-content-type-options",
+						   BYTES_LITERAL("nosniff"));
+	httpresponse_send(x, has_failed ? 503 : 200, CONTENT_TEXT, buf_bytes(&out));
 }
 
 /* Does the query have exclude=NAME? */
@@ -298,7 +300,7 @@ is_excluded(const HttpExchange *x, const char *name)
 	size_t at = 0;
 	Bytes value;
 
-	while (exchange_query_next(x, "exclude", &at, &value))
+	while (httprequest_query_next(x, "exclude", &at, &value))
 		if (bytes_equal_cstr(value, name))
 			return true;
 	return false;

@@ -5,7 +5,7 @@
 #ifndef PROTOCOL_HTTP_HEALTHZ_H
 #define PROTOCOL_HTTP_HEALTHZ_H
 
-#include "protocol/http/exchange.h"
+#include "protocol/http/httprequest.h"
 
 extern bool healthz_is_path(Bytes path);
 /*

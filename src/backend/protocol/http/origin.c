@@ -70,7 +70,7 @@ bool
 origin_is_same(const HttpExchange *x)
 {
 	const char *scheme = x->transport->conn->is_tls ? "https://" : "http://";
-	const Bytes origin = exchange_field(x, "origin");
+	const Bytes origin = httprequest_field(x, "origin");
 	const size_t n = strlen(scheme);
 
 	return bytes_has_prefix(origin, scheme) &&

@@ -31,7 +31,8 @@
 #include "gateway.h"
 #include "healthz.h"
 #include "metrics.h"
-#include "protocol/http/exchange.h"
+#include "protocol/http/httprequest.h"
+#include "protocol/http/httpresponse.h"
 #include "protocol/http/origin.h"
 #include "protocol/http/route.h"
 #include "request/dispatch/dispatch.h"
@@ -66,7 +67,7 @@ static size_t route_held_bytes(const HttpExchange *x);
 static void route_destroy(HttpExchange *x);
 
 const HttpHandlerOps gateway_handler = {
-	.create = exchange_create,
+	.create = httprequest_create,
 	.start = route_start,
 	.body = route_body,
 	.end_of_body = route_end_of_body,
@@ -116,7 +117,7 @@ route_start(HttpExchange *x)
 							  err_info(refuse_with)->grpc_code,
 							  err_info(refuse_with)->text);
 	else if (bytes_equal_cstr(x->head->method, "OPTIONS"))
-		exchange_respond(x, 200, NULL, BYTES_EMPTY);
+		httpresponse_send(x, 200, NULL, BYTES_EMPTY);
 	else
 		route(x);
 }
@@ -210,7 +211,7 @@ check_host(HttpExchange *x)
 	if (is_allowed_host(x))
 		return true;
 	limitlog_report(LIMIT_HOST);
-	exchange_respond(x, 421, CONTENT_TEXT, BYTES_LITERAL(text));
+	httpresponse_send(x, 421, CONTENT_TEXT, BYTES_LITERAL(text));
 	return false;
 }
 
@@ -241,7 +242,7 @@ is_allowed_host(const HttpExchange *x)
 static bool
 is_safe_under_any_host(const HttpExchange *x)
 {
-	const Bytes origin = exchange_field(x, "origin");
+	const Bytes origin = httprequest_field(x, "origin");
 	const bool is_enforced = store_pin()->auth_enabled;
 
 	store_unpin();
@@ -257,19 +258,20 @@ is_safe_under_any_host(const HttpExchange *x)
 static void
 add_cors_fields(HttpExchange *x)
 {
-	Bytes origin = exchange_field(x, "origin");
+	Bytes origin = httprequest_field(x, "origin");
 
 	if (list_has(guc_cors, BYTES_LITERAL("*")))
 		origin = BYTES_LITERAL("*");
 	else if (origin.len == 0 || !list_has(guc_cors, origin))
 		return;
-	exchange_add_field(x, "access-control-allow-methods",
-					   BYTES_LITERAL("POST, GET, OPTIONS, PUT, DELETE"));
-	exchange_add_field(x, "access-control-allow-origin", origin);
-	exchange_add_field(x, "access-control-allow-headers",
-					   BYTES_LITERAL("accept, content-type, authorization"));
+	httpresponse_add_field(x, "access-control-allow-methods",
+						   BYTES_LITERAL("POST, GET, OPTIONS, PUT, DELETE"));
+	httpresponse_add_field(x, "access-control-allow-origin", origin);
+	httpresponse_add_field(
+		x, "access-control-allow-headers",
+		BYTES_LITERAL("accept, content-type, authorization"));
 	if (!bytes_equal_cstr(origin, "*"))
-		exchange_add_field(x, "vary", BYTES_LITERAL("Origin"));
+		httpresponse_add_field(x, "vary", BYTES_LITERAL("Origin"));
 }
 
 /*
@@ -291,7 +293,7 @@ static bool
 is_of_foreign_page(const HttpExchange *x)
 {
 	const HttpConn *conn = x->transport->conn;
-	Bytes origin = exchange_field(x, "origin");
+	Bytes origin = httprequest_field(x, "origin");
 
 	if (origin.len == 0 || list_has(guc_cors, origin) || origin_is_same(x))
 		return false;
@@ -329,7 +331,7 @@ route_call(HttpExchange *x)
 	else if (!bytes_equal_cstr(x->head->method, "POST") &&
 			 !x->head->is_websocket)
 	{
-		exchange_add_field(x, "allow", BYTES_LITERAL("POST"));
+		httpresponse_add_field(x, "allow", BYTES_LITERAL("POST"));
 		gateway_respond_error(x, 405, GRPC_UNIMPLEMENTED, "Method Not Allowed");
 	}
 	else if (is_of_foreign_page(x))
@@ -367,8 +369,8 @@ respond_metrics(HttpExchange *x)
 {
 	if (x->transport->conn->is_for_metrics &&
 		!atomic_load(&raftstatus_get()->is_ready))
-		exchange_respond(x, 503, CONTENT_TEXT,
-						 BYTES_LITERAL("the member waits for its cluster\n"));
+		httpresponse_send(x, 503, CONTENT_TEXT,
+						  BYTES_LITERAL("the member waits for its cluster\n"));
 	else
 		respond_written(x, METRICS_CONTENT, metrics_write);
 }
@@ -380,8 +382,8 @@ respond_version(HttpExchange *x)
 							   "\",\"etcdcluster\":\"" ETCD_CLUSTER_VERSION
 							   "\",\"storage\":\"" ETCD_CLUSTER_VERSION "\"}";
 
-	if (exchange_is_read(x))
-		exchange_respond(x, 200, CONTENT_JSON, BYTES_LITERAL(text));
+	if (httpresponse_require_get(x))
+		httpresponse_send(x, 200, CONTENT_JSON, BYTES_LITERAL(text));
 }
 
 /*
@@ -394,28 +396,29 @@ respond_written(HttpExchange *x, const char *content_type,
 {
 	Buf out;
 
-	if (!exchange_is_read(x))
+	if (!httpresponse_require_get(x))
 		return;
 	if (x->transport->conn->is_tls && !x->transport->conn->has_certificate &&
 		guc_trusted_ca_file[0] != '\0')
 	{
-		exchange_respond(
+		httpresponse_send(
 			x, 403, CONTENT_TEXT,
 			BYTES_LITERAL("this page needs a client certificate\n"));
 		return;
 	}
 	buf_init(&out, NULL);
 	write(&out);
-	exchange_respond(x, 200, content_type, buf_bytes(&out));
+	httpresponse_send(x, 200, content_type, buf_bytes(&out));
 	buf_free(&out);
 }
 
 static void
 respond_not_found(HttpExchange *x)
 {
-	exchange_add_field(x, "x-content-type-options", BYTES_LITERAL("nosniff"));
-	exchange_respond(x, 404, CONTENT_TEXT,
-					 BYTES_LITERAL("404 page not found\n"));
+	httpresponse_add_field(x, "x-content-type-options",
+						   BYTES_LITERAL("nosniff"));
+	httpresponse_send(x, 404, CONTENT_TEXT,
+					  BYTES_LITERAL("404 page not found\n"));
 }
 
 /* ---- small things ---- */

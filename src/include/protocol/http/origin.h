@@ -5,7 +5,7 @@
 #ifndef PROTOCOL_HTTP_ORIGIN_H
 #define PROTOCOL_HTTP_ORIGIN_H
 
-#include "protocol/http/exchange.h"
+#include "protocol/http/httprequest.h"
 
 /*
  * The field Host without its port; for "[::1]:2379" the address within the
