@@ -14,8 +14,8 @@
 /* this layer and below */
 #include "raftworker/memberreport.h"
 
-#define HBA (1U << POLICY_PART_HBA)
-#define MODULES (1U << POLICY_PART_MODULES)
+#define HBA (1U << MEMBER_POLICY_HBA)
+#define MODULES (1U << MEMBER_POLICY_MODULES)
 
 static void
 put_part(Buf *frame, const char *name, bool is_local, uint64_t digest)
@@ -54,18 +54,18 @@ test_later_release(void **state)
 										"-and-a-very-long-suffi");
 	assert_int_equal(report.policy.known, HBA);
 	assert_int_equal(report.policy.local, HBA);
-	assert_int_equal(report.policy.digests[POLICY_PART_HBA], 2);
+	assert_int_equal(report.policy.digests[MEMBER_POLICY_HBA], 2);
 	buf_free(&frame);
 }
 
 static void
 test_compare(void **state)
 {
-	PolicyDigest own = {
+	MemberPolicyDigest own = {
 		.known = HBA | MODULES,
-		.digests = {[POLICY_PART_HBA] = 1, [POLICY_PART_MODULES] = 1},
+		.digests = {[MEMBER_POLICY_HBA] = 1, [MEMBER_POLICY_MODULES] = 1},
 	};
-	PolicyDigest other = {.known = HBA};
+	MemberPolicyDigest other = {.known = HBA};
 
 	/* an older release does not know all parts */
 	assert_int_equal(memberreport_compare(&own, &other), HBA);
@@ -78,16 +78,16 @@ test_compare(void **state)
 static void
 test_names(void **state)
 {
-	PolicyParts parts;
+	MemberPolicyParts parts;
 	Buf names = {0};
 
-	assert_true(policypart_parse(" modules,, hba_file ", &parts));
+	assert_true(memberpolicy_parse_parts(" modules,, hba_file ", &parts));
 	assert_int_equal(parts, HBA | MODULES);
-	policypart_put_names(parts, &names);
+	memberpolicy_put_part_names(parts, &names);
 	assert_true(bytes_equal_cstr(buf_bytes(&names), "hba_file, modules"));
-	assert_true(policypart_parse("all", &parts));
-	assert_int_equal(parts, (1U << POLICY_PART_COUNT) - 1);
-	assert_false(policypart_parse("hba_file,hba", &parts));
+	assert_true(memberpolicy_parse_parts("all", &parts));
+	assert_int_equal(parts, (1U << MEMBER_POLICY_NPARTS) - 1);
+	assert_false(memberpolicy_parse_parts("hba_file,hba", &parts));
 	buf_free(&names);
 }
 

@@ -22,7 +22,7 @@
 #include "authn/hba/hba_check.h"
 #include "authn/module/manager.h"
 #include "authstore/authstore.h"
-#include "common/policypart.h"
+#include "common/memberpolicy.h"
 #include "hbareload.h"
 #include "storage/ipc/published.h"
 
@@ -305,7 +305,7 @@ static void
 describe_module(const ModuleTrial *trial, uint32_t position, Buf *inputs)
 {
 	Cursor options = cursor_make(buf_bytes(&trial->options));
-	PolicyInput input = {.part = POLICY_PART_MODULES};
+	MemberPolicyInput input = {.part = MEMBER_POLICY_MODULES};
 	Bytes option = BYTES_EMPTY;
 	Buf text = {0};
 
@@ -315,7 +315,7 @@ describe_module(const ModuleTrial *trial, uint32_t position, Buf *inputs)
 		buf_printf(&text, "%" PRIu32 " %s ", position, trial->module);
 		buf_put_bytes(&text, option);
 		input.text = buf_bytes(&text);
-		policypart_add_input(inputs, &input);
+		memberpolicy_add_input(inputs, &input);
 	} while (module_setting_next(&options, &option, &input.path));
 	buf_free(&text);
 }

@@ -81,8 +81,8 @@
 #include "hbareload.h"
 #include "initialperms.h"
 #include "machine.h"
+#include "memberpolicy_inputs.h"
 #include "oom.h"
-#include "policyinputs.h"
 #include "postmaster/admission/admission.h"
 #include "postmaster/admission/clientaddr.h"
 #include "postmaster/heapholes.h"
@@ -258,7 +258,7 @@ PostmasterMain(void)
 		elog_fatal("%s", error);
 	offer_tls_to_console();
 	if (!tokencheck_setting(error, sizeof(error)) ||
-		!policyinputs_check_setting(error, sizeof(error)) ||
+		!memberpolicy_inputs_check_setting(error, sizeof(error)) ||
 		!clientaddr_check_setting(error, sizeof(error)))
 		elog_fatal("%s", error);
 	module_find_program();
@@ -695,7 +695,7 @@ create_shared_memory(void)
 				   strerror(errno));
 	tlsreload_publish();
 	hbareload_publish();
-	policyinputs_publish(listeners, nclients);
+	memberpolicy_inputs_publish(listeners, nclients);
 	publish_settings();
 }
 
@@ -1316,7 +1316,7 @@ reload(void)
 	/* the authenticator takes good keys of JWTs even after a failure */
 	if (pidfile.reload_failed)
 		(void) tokencheck_setting(error, sizeof(error));
-	policyinputs_publish(listeners, nclients);
+	memberpolicy_inputs_publish(listeners, nclients);
 	/* children reopen the log files, even if the settings are wrong */
 	tell_children_to_reload();
 	if (!pidfile.reload_failed)
@@ -1355,7 +1355,7 @@ take_files(char *error, size_t error_size)
 		return false;
 	return datakeys_check_settings(error, error_size) &&
 		   clientaddr_check_setting(error, error_size) &&
-		   policyinputs_check_setting(error, error_size) &&
+		   memberpolicy_inputs_check_setting(error, error_size) &&
 		   tokencheck_setting(error, error_size) &&
 		   hbareload_check(error, error_size) &&
 		   tlsreload_reload(error, error_size) &&
@@ -1386,7 +1386,7 @@ tell_children_to_reload(void)
 static void
 recheck_clients(void)
 {
-	policyinputs_publish(listeners, nclients);
+	memberpolicy_inputs_publish(listeners, nclients);
 	if (guc_trusted_ca_file[0] == '\0')
 		return;
 	control_bump_certificate_generation();

@@ -27,9 +27,9 @@
 #include "hbareload.h"
 #include "initialperms.h"
 #include "machine.h"
+#include "memberpolicy_inputs.h"
 #include "net/listen.h"
 #include "net/tls/expiry.h"
-#include "policyinputs.h"
 #include "postmaster/admission/clientaddr.h"
 #include "postmaster/postmaster.h"
 #include "postmaster/tlsreload.h"
@@ -253,7 +253,7 @@ check_rules(void)
 
 	module_find_program();
 	if (clientaddr_check_setting(error, sizeof(error)) &&
-		policyinputs_check_setting(error, sizeof(error)) &&
+		memberpolicy_inputs_check_setting(error, sizeof(error)) &&
 		hbareload_check(error, sizeof(error)))
 		return true;
 	elog_error("%s", error);

@@ -14,7 +14,7 @@
 
 /* this layer and below */
 #include "authn/jwt/token_jwt.h"
-#include "common/policypart.h"
+#include "common/memberpolicy.h"
 #include "tokencheck.h"
 
 /* Of the last keys that were good.  The authenticator keeps those, too. */
@@ -35,8 +35,8 @@ tokencheck_setting(char *error, size_t error_size)
 void
 tokencheck_describe(Buf *inputs)
 {
-	policypart_add_text(
-		inputs, POLICY_PART_TOKENS,
+	memberpolicy_add_text(
+		inputs, MEMBER_POLICY_TOKENS,
 		bytes_make(guc_auth_token, strcspn(guc_auth_token, ",")));
 	buf_append(inputs, key_inputs.data, key_inputs.len);
 }
@@ -57,7 +57,8 @@ open_jwt(const void *setting, Buf *inputs, char *error, size_t error_size)
 
 		snprintf(text, sizeof(text), "%s %" PRIx64,
 				 token_jwt_alg_name(provider), id);
-		policypart_add_text(inputs, POLICY_PART_TOKENS, bytes_from_cstr(text));
+		memberpolicy_add_text(inputs, MEMBER_POLICY_TOKENS,
+							  bytes_from_cstr(text));
 	}
 	return true;
 }

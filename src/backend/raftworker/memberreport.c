@@ -10,23 +10,23 @@
 /* this layer and below */
 #include "memberreport.h"
 
-static bool get_part(Cursor *cur, PolicyDigest *policy);
+static bool get_part(Cursor *cur, MemberPolicyDigest *policy);
 
 void
 memberreport_encode(const MemberReport *report, Buf *out)
 {
-	const PolicyDigest *policy = &report->policy;
+	const MemberPolicyDigest *policy = &report->policy;
 
 	Assert(report->newest_format != 0);
 	buf_put_u16(out, report->newest_format);
 	buf_put_u8(out, report->is_new);
 	buf_put_bytes(out, bytes_from_cstr(report->release));
 	buf_put_u8(out, (uint8_t) __builtin_popcount(policy->known));
-	for (PolicyPart part = 0; part < POLICY_PART_COUNT; part++)
+	for (MemberPolicyPart part = 0; part < MEMBER_POLICY_NPARTS; part++)
 	{
 		if ((policy->known & 1U << part) == 0)
 			continue;
-		buf_put_bytes(out, bytes_from_cstr(policypart_name(part)));
+		buf_put_bytes(out, bytes_from_cstr(memberpolicy_part_name(part)));
 		buf_put_u8(out, (policy->local & 1U << part) != 0);
 		buf_put_u64(out, policy->digests[part]);
 	}
@@ -70,12 +70,13 @@ memberreport_decode(Bytes frame, MemberReport *report)
 	return true;
 }
 
-PolicyParts
-memberreport_compare(const PolicyDigest *own, const PolicyDigest *other)
+MemberPolicyParts
+memberreport_compare(const MemberPolicyDigest *own,
+					 const MemberPolicyDigest *other)
 {
-	PolicyParts different = 0;
+	MemberPolicyParts different = 0;
 
-	for (PolicyPart part = 0; part < POLICY_PART_COUNT; part++)
+	for (MemberPolicyPart part = 0; part < MEMBER_POLICY_NPARTS; part++)
 	{
 		if (own->digests[part] != other->digests[part])
 			different |= 1U << part;
@@ -87,21 +88,21 @@ memberreport_compare(const PolicyDigest *own, const PolicyDigest *other)
  * Read one part's digest.  A part that this release does not know is skipped.
  */
 static bool
-get_part(Cursor *cur, PolicyDigest *policy)
+get_part(Cursor *cur, MemberPolicyDigest *policy)
 {
 	Bytes name;
 	uint8_t is_local;
 	uint64_t digest;
-	PolicyPart part;
+	MemberPolicyPart part;
 
 	if (!cursor_get_bytes(cur, &name) || !cursor_get_u8(cur, &is_local) ||
 		!cursor_get_u64(cur, &digest))
 		return false;
-	part = policypart_find(name);
-	if (part == POLICY_PART_COUNT)
+	part = memberpolicy_find_part(name);
+	if (part == MEMBER_POLICY_NPARTS)
 		return true;
 	policy->known |= 1U << part;
-	policy->local |= (PolicyParts) (is_local != 0) << part;
+	policy->local |= (MemberPolicyParts) (is_local != 0) << part;
 	policy->digests[part] = digest;
 	return true;
 }

@@ -15,23 +15,23 @@
 #include <stdbool.h>
 #include <stdint.h>
 
-#include "common/policypart.h"
+#include "common/memberpolicy.h"
 #include "lib/buf.h"
 #include "storage/ipc/raftstatus.h"
 
-typedef struct PolicyDigest
+typedef struct MemberPolicyDigest
 {
-	PolicyParts known; /* the parts that have a digest; 0: none computed yet */
-	PolicyParts local; /* meant to differ: the setting local_policy */
-	uint64_t digests[POLICY_PART_COUNT];
-} PolicyDigest;
+	MemberPolicyParts known; /* those with a digest; 0: none computed yet */
+	MemberPolicyParts local; /* meant to differ: the setting local_policy */
+	uint64_t digests[MEMBER_POLICY_NPARTS];
+} MemberPolicyDigest;
 
 typedef struct MemberReport
 {
 	uint16_t newest_format;
 	bool is_new; /* the member has not served clients yet */
 	char release[STATUS_RELEASE_BYTES]; /* letters, digits and "+-._~?" */
-	PolicyDigest policy;
+	MemberPolicyDigest policy;
 	MemberEncryption encryption;
 } MemberReport;
 
@@ -44,7 +44,7 @@ extern bool memberreport_decode(Bytes frame, MemberReport *report);
  * The parts that both digests have, and in which they differ, without those
  * that are local in `own`.
  */
-extern PolicyParts memberreport_compare(const PolicyDigest *own,
-										const PolicyDigest *other);
+extern MemberPolicyParts memberreport_compare(const MemberPolicyDigest *own,
+											  const MemberPolicyDigest *other);
 
 #endif /* RAFTWORKER_MEMBERREPORT_H */

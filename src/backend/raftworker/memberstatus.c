@@ -27,8 +27,8 @@
 
 /* this layer and below */
 #include "common/dataformat.h"
+#include "memberpolicy_digest.h"
 #include "memberreport.h"
-#include "policydigest.h"
 #include "raftworker/bootstrap/datadir.h"
 #include "raftworker/transport/peer.h"
 #include "raftworker/worker_internal.h"
@@ -46,7 +46,7 @@ typedef struct Peer
 	uint64_t id;	 /* 0: the entry is free */
 	bool is_current; /* the report has come over the present connection */
 	MemberReport report;
-	PolicyParts logged; /* the difference that the log has named last */
+	MemberPolicyParts logged; /* the difference that the log has named last */
 } Peer;
 
 static MemberReport own;
@@ -57,11 +57,11 @@ static int64_t next_look_ms;
 
 static void send_report(void);
 static void show_member(MemberStatus *status);
-static void log_difference(Peer *peer, PolicyParts parts);
+static void log_difference(Peer *peer, MemberPolicyParts parts);
 static bool matches_another(bool is_new_cluster);
 static void refuse_to_serve(void);
 static bool can_compare(const Peer *peer);
-static PolicyParts unconfirmed_parts(const Peer *peer);
+static MemberPolicyParts unconfirmed_parts(const Peer *peer);
 static Peer *find_peer(uint64_t id);
 
 /*
@@ -79,7 +79,7 @@ memberstatus_init(void)
 						  MEMBER_ENCRYPTION_ON :
 						  MEMBER_ENCRYPTION_OFF,
 	};
-	policydigest_start();
+	memberpolicy_digest_start();
 }
 
 /*
@@ -131,7 +131,7 @@ memberstatus_work(void)
 {
 	int64_t now_ms = clock_coarse_ms();
 
-	if (policydigest_take(&own.policy))
+	if (memberpolicy_digest_take(&own.policy))
 		next_send_ms = next_look_ms = 0;
 	if (now_ms < next_look_ms)
 		return;
@@ -210,7 +210,7 @@ show_member(MemberStatus *status)
 	uint64_t id = atomic_load(&status->id);
 	Peer *peer = find_peer(id);
 	const MemberReport *report = id == consensus->own_id ? &own : &none;
-	PolicyParts parts = 0;
+	MemberPolicyParts parts = 0;
 
 	if (id == 0)
 		return;
@@ -234,7 +234,7 @@ show_member(MemberStatus *status)
  * Log the parts in which a member's policy differs, whenever that set changes.
  */
 static void
-log_difference(Peer *peer, PolicyParts parts)
+log_difference(Peer *peer, MemberPolicyParts parts)
 {
 	char label[MEMBER_LABEL_BYTES];
 	Buf names = {0};
@@ -249,7 +249,7 @@ log_difference(Peer *peer, PolicyParts parts)
 		elog_info("the access policy of member %s no longer differs", label);
 		return;
 	}
-	policypart_put_names(parts, &names);
+	memberpolicy_put_part_names(parts, &names);
 	elog_write(
 		LOG_LEVEL_WARNING,
 		"A client may be refused by one member and served by the other.",
@@ -289,7 +289,7 @@ refuse_to_serve(void)
 {
 	static int64_t since_ms;
 	static int64_t next_hand_over_ms;
-	PolicyParts parts = 0;
+	MemberPolicyParts parts = 0;
 	bool has_compared = false;
 	Buf names = {0};
 
@@ -314,7 +314,7 @@ refuse_to_serve(void)
 	else
 	{
 		buf_printf(&names, "These parts differ: ");
-		policypart_put_names(parts, &names);
+		memberpolicy_put_part_names(parts, &names);
 	}
 	buf_append(&names, ".", 2);
 	elog_write(
@@ -340,10 +340,10 @@ can_compare(const Peer *peer)
  * local parts are among them, because they say nothing about the rest of the
  * cluster.
  */
-static PolicyParts
+static MemberPolicyParts
 unconfirmed_parts(const Peer *peer)
 {
-	const PolicyDigest *other = &peer->report.policy;
+	const MemberPolicyDigest *other = &peer->report.policy;
 
 	return memberreport_compare(&own.policy, other) |
 		   (other->local & ~own.policy.local);

@@ -24,7 +24,7 @@
 /* this layer and below */
 #include "authn/authenticator/rescue.h"
 #include "backup/etcddir.h"
-#include "common/policypart.h"
+#include "common/memberpolicy.h"
 #include "net/listen.h"
 #include "raftworker/archive/archive.h"
 #include "raftworker/bootstrap/datadir.h"
@@ -243,8 +243,8 @@ is_configured_file(const char *path)
 {
 	static uint64_t generation;
 	static Buf policy;
-	PolicyParts local;
-	PolicyInput input;
+	MemberPolicyParts local;
+	MemberPolicyInput input;
 	Cursor cur;
 
 	if (own_role != SANDBOX_WORKER)
@@ -255,10 +255,10 @@ is_configured_file(const char *path)
 		published_take_settings();
 	}
 	policy.len = 0;
-	(void) published_get(PUBLISHED_POLICY, &policy);
+	(void) published_get(PUBLISHED_MEMBER_POLICY, &policy);
 	cur = cursor_make(buf_bytes(&policy));
 	(void) cursor_get_u32(&cur, &local);
-	while (policypart_next_input(&cur, &input))
+	while (memberpolicy_next_input(&cur, &input))
 	{
 		if (bytes_equal(input.path, bytes_from_cstr(path)))
 			return true;

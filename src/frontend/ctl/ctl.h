@@ -207,7 +207,7 @@ extern bool ctl_members_remove(CtlMembers *members, const char *name);
 extern bool ctl_members_share_host(const CtlMember *a, const CtlMember *b);
 extern void ctl_members_format(const CtlMembers *members, Buf *out);
 
-/* ---- ctl_policy.c: HBA rules, modules and other shared settings ---- */
+/* ---- ctl_memberpolicy.c: HBA rules, modules and other shared settings ---- */
 
 /*
  * Both functions write files into dir, the absolute path of a new member's
@@ -219,9 +219,9 @@ extern void ctl_members_format(const CtlMembers *members, Buf *out);
  * For init --auth: HBA rules, a limit on failed logins, and an audit.
  * shares_host: some members of the cluster run on the same host.
  */
-extern void ctl_policy_create(const CtlOptions *options, const char *dir,
-							  bool shares_host, Buf *settings);
-extern void ctl_policy_print_logins(const CtlOptions *options);
+extern void ctl_memberpolicy_create(const CtlOptions *options, const char *dir,
+									bool shares_host, Buf *settings);
+extern void ctl_memberpolicy_print_logins(const CtlOptions *options);
 
 /*
  * The policy of the member in source_dir, for the last one of members.  Prints
@@ -229,12 +229,15 @@ extern void ctl_policy_print_logins(const CtlOptions *options);
  * NULL if dir is the data directory.  target_dir is the path of dir on the new
  * member's host.
  */
-extern const char *ctl_policy_copy(const char *source_dir, const char *dir,
-								   const char *target_dir,
-								   const CtlMembers *members, Buf *settings);
+extern const char *ctl_memberpolicy_copy(const char *source_dir,
+										 const char *dir,
+										 const char *target_dir,
+										 const CtlMembers *members,
+										 Buf *settings);
 
 /* End the program if a single server could not write its audit. */
-extern void ctl_policy_check_audit(const CtlOptions *options, const char *dir);
+extern void ctl_memberpolicy_check_audit(const CtlOptions *options,
+										 const char *dir);
 
 /* ---- certificates ---- */
 

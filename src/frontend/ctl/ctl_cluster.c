@@ -10,7 +10,7 @@
  *  DIR/admin/peer-ca.*         the CA of members
  *  DIR/admin/root.*            client certificate with CN=root
  *  DIR/NAME/claviger.conf      a member's settings
- *  DIR/NAME/claviger_*.conf    its HBA rules and maps (ctl_policy.c)
+ *  DIR/NAME/claviger_*.conf    its HBA rules and maps (ctl_memberpolicy.c)
  *  DIR/NAME/tls/               its certificates and keys; no key of a CA
  *
  * DIR/NAME is the member's data directory, unless DIR was given with -C.  Then
@@ -166,7 +166,7 @@ ctl_cluster_init(const CtlOptions *options)
 			buf_printf(&shared, "data_dir = \"%s\";\n", cluster.data_dirs[i]);
 		create_policy(member, token, &shared);
 		if (options->with_auth)
-			ctl_policy_create(options, dir, any_share_host(), &shared);
+			ctl_memberpolicy_create(options, dir, any_share_host(), &shared);
 		if (options->with_web)
 			put_web_setting(member, &shared);
 		if (cluster.is_for_systemd)
@@ -217,8 +217,8 @@ ctl_cluster_add(const CtlOptions *options)
 		options->source_dir != NULL ? options->source_dir : find_source(nold);
 	buf_init(&shared, cluster.mcx);
 	cluster.data_dirs[nold] =
-		ctl_policy_copy(source_dir, begin_member(member), target_dir(member),
-						&cluster.members, &shared);
+		ctl_memberpolicy_copy(source_dir, begin_member(member),
+							  target_dir(member), &cluster.members, &shared);
 	if (cluster.is_for_systemd &&
 		(!has_config_dir(member) ||
 		 strcmp(cluster.data_dirs[nold], CTL_UNIT_DATA_DIR) != 0))
@@ -650,7 +650,8 @@ remove_entry(const char *path, const struct stat *st, int kind, struct FTW *ftw)
 	return remove(path);
 }
 
-/* The member's own settings.  ctl_policy.c does not copy these from another. */
+/* The member's own settings.  ctl_memberpolicy.c does not copy these from
+ * another. */
 static void
 put_own_settings(const CtlMember *member, Buf *out)
 {
@@ -719,7 +720,7 @@ print_next_steps(const CtlOptions *options)
 			"  clavsql -D %s -U root -c 'SELECT name, is_leader FROM members'\n",
 			options->has_config_dir ? cluster.data_dirs[0] :
 									  target_dir(&cluster.members.all[0]));
-		ctl_policy_print_logins(options);
+		ctl_memberpolicy_print_logins(options);
 	}
 	else
 		printf(

@@ -199,7 +199,7 @@ init_server(const CtlOptions *options)
 		buf_printf(&settings, "data_dir = \"%s\";\n", data_dir);
 	}
 	if (options->with_auth)
-		ctl_policy_check_audit(options, dir);
+		ctl_memberpolicy_check_audit(options, dir);
 	ctl_encrypt_init(options, &settings);
 	if (options->with_auth)
 		setenv("CLAVIGER_INITIAL_AUTH", "true", true);
@@ -209,7 +209,7 @@ init_server(const CtlOptions *options)
 	if (options->with_tls)
 		put_tls_settings(&settings, &tls);
 	if (options->with_auth)
-		ctl_policy_create(options, dir, false, &settings);
+		ctl_memberpolicy_create(options, dir, false, &settings);
 	write_settings(path, &settings);
 	if (options->has_config_dir)
 		ctl_require_config_file(data_dir);
@@ -220,7 +220,7 @@ init_server(const CtlOptions *options)
 	if (options->with_tls)
 		print_tls_steps(&tls);
 	if (options->with_auth)
-		ctl_policy_print_logins(options);
+		ctl_memberpolicy_print_logins(options);
 	return CTL_OK;
 }
 

@@ -11,8 +11,8 @@
 
 /* this layer and below */
 #include "authn/hba/hba.h"
+#include "common/memberpolicy.h"
 #include "common/modulewire.h"
-#include "common/policypart.h"
 #include "tokenize.h"
 
 static void put_lines(Bytes text, const HbaRule *rule, Buf *out);
@@ -33,11 +33,11 @@ hba_describe(const Hba *hba, Bytes maps, Buf *inputs)
 		return;
 	while ((rule = hba_next_rule(hba, rule)) != NULL)
 		put_lines(rule->text, rule, &text);
-	policypart_add_text(inputs, POLICY_PART_HBA, buf_bytes(&text));
+	memberpolicy_add_text(inputs, MEMBER_POLICY_HBA, buf_bytes(&text));
 	text.len = 0;
 	put_lines(maps, NULL, &text);
 	if (text.len > 0)
-		policypart_add_text(inputs, POLICY_PART_IDENT, buf_bytes(&text));
+		memberpolicy_add_text(inputs, MEMBER_POLICY_IDENT, buf_bytes(&text));
 	buf_free(&text);
 }
 

@@ -12,7 +12,7 @@
 #include "utils/guc.h"
 
 /* this layer and below */
-#include "common/policypart.h"
+#include "common/memberpolicy.h"
 #include "request/callhistory.h"
 #include "request/rpcstats.h"
 #include "rowaccess.h"
@@ -80,7 +80,8 @@ put_report(RowScan *scan, RowValue *row, const MemberStatus *member)
 	row[0] = row_text(bytes_from_cstr(mcx_strdup(mcx, release)));
 	row[1] = row_number(format);
 	buf_init(&parts, mcx);
-	policypart_put_names(atomic_load(&member->policy_difference), &parts);
+	memberpolicy_put_part_names(atomic_load(&member->policy_difference),
+								&parts);
 	row[2] = parts.len > 0 ? row_text(buf_bytes(&parts)) : row_literal("");
 	encryption = atomic_load(&member->encryption);
 	if (encryption != MEMBER_ENCRYPTION_UNKNOWN)

@@ -12,11 +12,11 @@
 #include "utils/elog.h"
 
 /* this layer and below */
-#include "common/policypart.h"
+#include "common/memberpolicy.h"
 #include "tls_internal.h"
 
 static void describe_list(X509_CRL *crl, Buf *inputs);
-static void add_hash(Buf *inputs, PolicyPart part, Bytes bytes);
+static void add_hash(Buf *inputs, MemberPolicyPart part, Bytes bytes);
 
 /*
  * Append a policy input for each trusted CA, revocation list and permitted host
@@ -38,7 +38,8 @@ tls_context_describe(const TlsContext *tls, Buf *inputs)
 
 		if (len <= 0)
 			elog_fatal("out of memory");
-		add_hash(inputs, POLICY_PART_CLIENT_CAS, bytes_make(der, (size_t) len));
+		add_hash(inputs, MEMBER_POLICY_CLIENT_CAS,
+				 bytes_make(der, (size_t) len));
 		OPENSSL_free(der);
 	}
 	for (uint32_t i = 0; i < policy->nlists; i++)
@@ -47,7 +48,7 @@ tls_context_describe(const TlsContext *tls, Buf *inputs)
 	{
 		Bytes name = bytes_from_cstr(policy->hostnames + at);
 
-		policypart_add_text(inputs, POLICY_PART_CERT_HOSTNAMES, name);
+		memberpolicy_add_text(inputs, MEMBER_POLICY_CERT_HOSTNAMES, name);
 		at += name.len + 1;
 	}
 }
@@ -77,18 +78,18 @@ describe_list(X509_CRL *crl, Buf *inputs)
 		buf_put_bytes(&text, bytes_make(ASN1_STRING_get0_data(serial),
 										(size_t) ASN1_STRING_length(serial)));
 	}
-	add_hash(inputs, POLICY_PART_CRL, buf_bytes(&text));
+	add_hash(inputs, MEMBER_POLICY_CRL, buf_bytes(&text));
 	buf_free(&text);
 }
 
 /* A list can have millions of entries, so the input is only their hash. */
 static void
-add_hash(Buf *inputs, PolicyPart part, Bytes bytes)
+add_hash(Buf *inputs, MemberPolicyPart part, Bytes bytes)
 {
 	uint8_t hash[EVP_MAX_MD_SIZE];
 	unsigned len;
 
 	if (EVP_Digest(bytes.data, bytes.len, hash, &len, EVP_sha256(), NULL) != 1)
 		elog_fatal("could not compute a SHA-256");
-	policypart_add_text(inputs, part, bytes_make(hash, len));
+	memberpolicy_add_text(inputs, part, bytes_make(hash, len));
 }

@@ -8,7 +8,7 @@
 #include "server.h"
 
 /* this layer and below */
-#include "common/policypart.h"
+#include "common/memberpolicy.h"
 #include "metrics.h"
 #include "state/membership/member.h"
 
@@ -67,12 +67,12 @@ static void
 put_difference(Buf *out, const MemberStatus *member)
 {
 	uint64_t id = atomic_load(&member->id);
-	PolicyParts parts = atomic_load(&member->policy_difference);
+	MemberPolicyParts parts = atomic_load(&member->policy_difference);
 
 	if (id == 0 || atomic_load(&member->newest_format) == 0)
 		return;
-	for (PolicyPart part = 0; part < POLICY_PART_COUNT; part++)
+	for (MemberPolicyPart part = 0; part < MEMBER_POLICY_NPARTS; part++)
 		buf_printf(out,
 				   POLICY_METRIC "{member=\"%" PRIx64 "\",part=\"%s\"} %d\n",
-				   id, policypart_name(part), (parts & 1U << part) != 0);
+				   id, memberpolicy_part_name(part), (parts & 1U << part) != 0);
 }

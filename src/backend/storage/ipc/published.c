@@ -49,7 +49,7 @@ static const struct
 	/* the options of the HBA rules, and a line for each module */
 	[PUBLISHED_MODULES] = {"the list of modules", 4 * MIB},
 	/* a word of one byte in those files takes four here */
-	[PUBLISHED_POLICY] = {"the inputs of the policy digest", 16 * MIB},
+	[PUBLISHED_MEMBER_POLICY] = {"the inputs of the policy digest", 16 * MIB},
 	/* revocation lists of large CAs have tens of megabytes */
 	[PUBLISHED_TRUST] = {"trusted_ca_file and client_crl_file", 128 * MIB},
 };

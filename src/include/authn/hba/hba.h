@@ -193,8 +193,8 @@ extern bool hba_map(const Hba *hba, const HbaRule *rule, Bytes system,
 					Buf *users);
 
 /*
- * Add the inputs of the policy digest (common/policypart.h) for rules and maps.
- * hba may be NULL; maps is the text that hba_parse() has got.
+ * Add the inputs of the policy digest (common/memberpolicy.h) for rules and
+ * maps. hba may be NULL; maps is the text that hba_parse() has got.
  */
 extern void hba_describe(const Hba *hba, Bytes maps, Buf *inputs);
 

@@ -23,11 +23,11 @@
 
 typedef enum PublishedText
 {
-	PUBLISHED_SETTINGS, /* guc_export() */
-	PUBLISHED_TRUST,	/* tls_context_trust() */
-	PUBLISHED_HBA,		/* hba_encode_files() */
-	PUBLISHED_POLICY,	/* postmaster/policyinputs.c */
-	PUBLISHED_MODULES,	/* module_info_add() */
+	PUBLISHED_SETTINGS,		 /* guc_export() */
+	PUBLISHED_TRUST,		 /* tls_context_trust() */
+	PUBLISHED_HBA,			 /* hba_encode_files() */
+	PUBLISHED_MEMBER_POLICY, /* postmaster/memberpolicy_inputs.c */
+	PUBLISHED_MODULES,		 /* module_info_add() */
 	PUBLISHED_COUNT
 } PublishedText;
 

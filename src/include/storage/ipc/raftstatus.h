@@ -61,7 +61,8 @@ typedef struct MemberStatus
 	/* as the member has reported itself; all zero while it is not connected */
 	_Atomic char release[STATUS_RELEASE_BYTES];
 	_Atomic uint32_t newest_format;
-	_Atomic uint32_t policy_difference; /* PolicyParts, against this member */
+	/* the MemberPolicyParts that differ from those of this member */
+	_Atomic uint32_t policy_difference;
 	_Atomic MemberEncryption encryption;
 } MemberStatus;
 

@@ -1,8 +1,9 @@
 /*
- * policyinputs.c
+ * memberpolicy_inputs.c
  *    Tells the raft worker which access policy is in force at this member.
  *
- *  PUBLISHED_POLICY := the parts of local_policy u32, inputs (policypart.h)
+ *  PUBLISHED_MEMBER_POLICY := the parts of local_policy u32, inputs
+ * (memberpolicy.h)
  *
  * The inputs come from what has been loaded, and not from the files.  So a
  * member whose files were edited, but whose reload was forgotten or has failed,
@@ -16,25 +17,25 @@
 #include "utils/guc.h"
 
 /* this layer and below */
-#include "common/policypart.h"
+#include "common/memberpolicy.h"
 #include "hbareload.h"
-#include "policyinputs.h"
+#include "memberpolicy_inputs.h"
 #include "postmaster/tlsreload.h"
 #include "storage/ipc/published.h"
 #include "tokencheck.h"
 
 static bool serves_hosts_without_tls(const Listener *listeners, int n);
-static void add_number(Buf *inputs, PolicyPart part, int64_t number);
+static void add_number(Buf *inputs, MemberPolicyPart part, int64_t number);
 
 bool
-policyinputs_check_setting(char *error, size_t error_size)
+memberpolicy_inputs_check_setting(char *error, size_t error_size)
 {
-	PolicyParts parts;
+	MemberPolicyParts parts;
 	Buf names = {0};
 
-	if (policypart_parse(guc_local_policy, &parts))
+	if (memberpolicy_parse_parts(guc_local_policy, &parts))
 		return true;
-	policypart_put_names(UINT32_MAX, &names);
+	memberpolicy_put_part_names(UINT32_MAX, &names);
 	(void) errtext_fail(error, error_size,
 						"local_policy \"%s\": the parts are %.*s, and all",
 						guc_local_policy, (int) names.len, names.data);
@@ -44,28 +45,28 @@ policyinputs_check_setting(char *error, size_t error_size)
 
 /*
  * Publish the inputs in the format shown above.  local_policy must have passed
- * policyinputs_check_setting().
+ * memberpolicy_inputs_check_setting().
  */
 void
-policyinputs_publish(const Listener *listeners, int nlisteners)
+memberpolicy_inputs_publish(const Listener *listeners, int nlisteners)
 {
-	PolicyParts local;
+	MemberPolicyParts local;
 	Buf text = {0};
 
-	(void) policypart_parse(guc_local_policy, &local);
+	(void) memberpolicy_parse_parts(guc_local_policy, &local);
 	buf_put_u32(&text, local);
 	hbareload_describe(&text);
 	tokencheck_describe(&text);
-	add_number(&text, POLICY_PART_RBAC, guc_rbac);
-	add_number(&text, POLICY_PART_AUDIT_REQUIRED, guc_audit_required);
-	add_number(&text, POLICY_PART_PASSWORD_GRACE, guc_password_grace);
-	add_number(&text, POLICY_PART_CERT_AUTH, guc_client_cert_auth);
-	add_number(&text, POLICY_PART_LISTENERS,
+	add_number(&text, MEMBER_POLICY_RBAC, guc_rbac);
+	add_number(&text, MEMBER_POLICY_AUDIT_REQUIRED, guc_audit_required);
+	add_number(&text, MEMBER_POLICY_PASSWORD_GRACE, guc_password_grace);
+	add_number(&text, MEMBER_POLICY_CERT_AUTH, guc_client_cert_auth);
+	add_number(&text, MEMBER_POLICY_LISTENERS,
 			   serves_hosts_without_tls(listeners, nlisteners));
-	add_number(&text, POLICY_PART_CERT_OPTIONAL, guc_client_cert_optional);
+	add_number(&text, MEMBER_POLICY_CERT_OPTIONAL, guc_client_cert_optional);
 	if (tlsreload_context() != NULL)
 		tls_context_describe(tlsreload_context(), &text);
-	(void) published_set(PUBLISHED_POLICY, buf_bytes(&text));
+	(void) published_set(PUBLISHED_MEMBER_POLICY, buf_bytes(&text));
 	buf_free(&text);
 }
 
@@ -86,10 +87,10 @@ serves_hosts_without_tls(const Listener *listeners, int n)
 }
 
 static void
-add_number(Buf *inputs, PolicyPart part, int64_t number)
+add_number(Buf *inputs, MemberPolicyPart part, int64_t number)
 {
 	char text[32];
 
 	snprintf(text, sizeof(text), "%" PRId64, number);
-	policypart_add_text(inputs, part, bytes_from_cstr(text));
+	memberpolicy_add_text(inputs, part, bytes_from_cstr(text));
 }

@@ -1,5 +1,5 @@
 /*
- * policypart.h
+ * memberpolicy.h
  *    The parts of a member's access policy, and the inputs of their digests.
  *
  * The access policy is all that decides access and is not replicated: HBA
@@ -13,49 +13,51 @@
  * The order of the inputs does not count.  doc/design/policy.md has the
  * reasons.
  */
-#ifndef COMMON_POLICYPART_H
-#define COMMON_POLICYPART_H
+#ifndef COMMON_MEMBERPOLICY_H
+#define COMMON_MEMBERPOLICY_H
 
 #include <stdbool.h>
 #include <stdint.h>
 
 #include "lib/buf.h"
 
-typedef enum PolicyPart
+typedef enum MemberPolicyPart
 {
-#define POLICY_PART(symbol, name) symbol,
-#include "common/policypartlist.h"
-#undef POLICY_PART
-	POLICY_PART_COUNT
-} PolicyPart;
+#define MEMBER_POLICY_PART(symbol, name) symbol,
+#include "common/memberpolicylist.h"
+#undef MEMBER_POLICY_PART
+	MEMBER_POLICY_NPARTS
+} MemberPolicyPart;
 
 /* a set of parts: bit 1 << part for each */
-typedef uint32_t PolicyParts;
+typedef uint32_t MemberPolicyParts;
 
-typedef struct PolicyInput
+typedef struct MemberPolicyInput
 {
-	PolicyPart part;
+	MemberPolicyPart part;
 	Bytes text; /* the same on members that decide alike */
 	Bytes path; /* not empty: the contents of this file belong to the text */
-} PolicyInput;
+} MemberPolicyInput;
 
-extern const char *policypart_name(PolicyPart part);
-/* POLICY_PART_COUNT if no part has the name. */
-extern PolicyPart policypart_find(Bytes name);
+extern const char *memberpolicy_part_name(MemberPolicyPart part);
+/* MEMBER_POLICY_NPARTS if no part has the name. */
+extern MemberPolicyPart memberpolicy_find_part(Bytes name);
 
 /* Append the names of a set, with ", " between them and without a zero byte. */
-extern void policypart_put_names(PolicyParts parts, Buf *out);
+extern void memberpolicy_put_part_names(MemberPolicyParts parts, Buf *out);
 
 /*
  * Read names that are separated by commas, or "all".  Returns false if a name
  * is unknown.
  */
-extern bool policypart_parse(const char *list, PolicyParts *parts);
+extern bool memberpolicy_parse_parts(const char *list,
+									 MemberPolicyParts *parts);
 
-extern void policypart_add_input(Buf *inputs, const PolicyInput *input);
+extern void memberpolicy_add_input(Buf *inputs, const MemberPolicyInput *input);
 /* The same for an input without a file. */
-extern void policypart_add_text(Buf *inputs, PolicyPart part, Bytes text);
+extern void memberpolicy_add_text(Buf *inputs, MemberPolicyPart part,
+								  Bytes text);
 /* False at the end.  The input borrows from the list. */
-extern bool policypart_next_input(Cursor *inputs, PolicyInput *input);
+extern bool memberpolicy_next_input(Cursor *inputs, MemberPolicyInput *input);
 
-#endif /* COMMON_POLICYPART_H */
+#endif /* COMMON_MEMBERPOLICY_H */

@@ -1,12 +1,12 @@
 /*
- * policydigest.c
+ * memberpolicy_digest.c
  *    Computes the digest of this member's access policy.
  *
- * The postmaster publishes the inputs (postmaster/policyinputs.c).  Some inputs
- * name a file of a module.  Modules read their files again without a reload, so
- * a thread looks once a second whether the inputs or those files have changed.
- * The consensus thread must not wait for a file system, and the postmaster must
- * not have a file with passwords in its memory.
+ * The postmaster publishes the inputs (postmaster/memberpolicy_inputs.c).  Some
+ * inputs name a file of a module.  Modules read their files again without a
+ * reload, so a thread looks once a second whether the inputs or those files
+ * have changed. The consensus thread must not wait for a file system, and the
+ * postmaster must not have a file with passwords in its memory.
  *
  * The digest of a part is the sum of the hashes of its inputs, so their order
  * does not matter.  64 bits are enough to detect mistakes, and members trust
@@ -30,7 +30,7 @@
 #include "utils/elog.h"
 
 /* this layer and below */
-#include "policydigest.h"
+#include "memberpolicy_digest.h"
 #include "raftworker/worker_internal.h"
 #include "storage/ipc/published.h"
 
@@ -39,21 +39,21 @@
 
 /* protected by lock */
 static pthread_mutex_t lock = PTHREAD_MUTEX_INITIALIZER;
-static PolicyDigest newest;
+static MemberPolicyDigest newest;
 
 static _Atomic bool has_news;
 
 static void *policy_main(void *arg);
 static void append_marks(Bytes text, Buf *out);
-static bool compute(Bytes text, PolicyDigest *digest);
-static bool add_input(const PolicyInput *input, uint64_t *sum);
+static bool compute(Bytes text, MemberPolicyDigest *digest);
+static bool add_input(const MemberPolicyInput *input, uint64_t *sum);
 static int hash_file(EVP_MD_CTX *hash, const char *path);
 static void hash_bytes(EVP_MD_CTX *hash, const void *data, size_t len);
-static void copy_path(const PolicyInput *input, char path[PATH_MAX]);
+static void copy_path(const MemberPolicyInput *input, char path[PATH_MAX]);
 
 /* Thread: consensus. */
 void
-policydigest_start(void)
+memberpolicy_digest_start(void)
 {
 	pthread_detach(thread_start(policy_main, "the policy thread"));
 }
@@ -63,7 +63,7 @@ policydigest_start(void)
  * Thread: consensus.
  */
 bool
-policydigest_take(PolicyDigest *digest)
+memberpolicy_digest_take(MemberPolicyDigest *digest)
 {
 	if (!atomic_load_explicit(&has_news, memory_order_relaxed))
 		return false;
@@ -88,10 +88,10 @@ policy_main(void *arg)
 	(void) pthread_setname_np(pthread_self(), "clav policy");
 	for (;; nanosleep(&(struct timespec) {.tv_sec = INTERVAL_SEC}, NULL))
 	{
-		PolicyDigest digest;
+		MemberPolicyDigest digest;
 
 		text.len = state.len = 0;
-		if (!published_get(PUBLISHED_POLICY, &text))
+		if (!published_get(PUBLISHED_MEMBER_POLICY, &text))
 			continue;
 		buf_append(&state, text.data, text.len);
 		append_marks(buf_bytes(&text), &state);
@@ -114,12 +114,12 @@ static void
 append_marks(Bytes text, Buf *out)
 {
 	Cursor cur = cursor_make(text);
-	PolicyParts local;
-	PolicyInput input;
+	MemberPolicyParts local;
+	MemberPolicyInput input;
 	char path[PATH_MAX];
 
 	(void) cursor_get_u32(&cur, &local);
-	while (policypart_next_input(&cur, &input))
+	while (memberpolicy_next_input(&cur, &input))
 	{
 		FileMark mark;
 
@@ -134,16 +134,16 @@ append_marks(Bytes text, Buf *out)
  * *digest is filled in anyway.
  */
 static bool
-compute(Bytes text, PolicyDigest *digest)
+compute(Bytes text, MemberPolicyDigest *digest)
 {
 	static bool was_complete = true;
 	Cursor cur = cursor_make(text);
-	PolicyInput input;
+	MemberPolicyInput input;
 	bool is_complete = true;
 
-	*digest = (PolicyDigest) {.known = (1U << POLICY_PART_COUNT) - 1};
+	*digest = (MemberPolicyDigest) {.known = (1U << MEMBER_POLICY_NPARTS) - 1};
 	(void) cursor_get_u32(&cur, &digest->local);
-	while (policypart_next_input(&cur, &input))
+	while (memberpolicy_next_input(&cur, &input))
 	{
 		if (add_input(&input, &digest->digests[input.part]))
 			continue;
@@ -162,7 +162,7 @@ compute(Bytes text, PolicyDigest *digest)
  * other member; the function then returns false with errno set.
  */
 static bool
-add_input(const PolicyInput *input, uint64_t *sum)
+add_input(const MemberPolicyInput *input, uint64_t *sum)
 {
 	uint64_t own_id = atomic_load(&raftstatus_get()->member_id);
 	EVP_MD_CTX *hash = EVP_MD_CTX_new();
@@ -223,7 +223,7 @@ hash_bytes(EVP_MD_CTX *hash, const void *data, size_t len)
 }
 
 static void
-copy_path(const PolicyInput *input, char path[PATH_MAX])
+copy_path(const MemberPolicyInput *input, char path[PATH_MAX])
 {
 	snprintf(path, PATH_MAX, "%.*s", (int) input->path.len,
 			 input->path.len > 0 ? (const char *) input->path.data : "");

@@ -1,5 +1,5 @@
 /*
- * ctl_policy.c
+ * ctl_memberpolicy.c
  *    The settings and files that all members share: the first HBA rules of a
  *    cluster, and the copy for a new member.
  *
@@ -117,8 +117,8 @@ static bool ends_with(const char *text, const char *end);
  * both of whom can replace root's password anyway (clav_ctl rescue).
  */
 void
-ctl_policy_create(const CtlOptions *options, const char *dir, bool shares_host,
-				  Buf *settings)
+ctl_memberpolicy_create(const CtlOptions *options, const char *dir,
+						bool shares_host, Buf *settings)
 {
 	const struct passwd *user = getpwuid(geteuid());
 	const char *target_dir =
@@ -160,9 +160,10 @@ ctl_policy_create(const CtlOptions *options, const char *dir, bool shares_host,
 	put_modules(options, settings);
 }
 
-/* Tell the operator how clients log in under ctl_policy_create()'s rules. */
+/* Tell the operator how clients log in under ctl_memberpolicy_create()'s rules.
+ */
 void
-ctl_policy_print_logins(const CtlOptions *options)
+ctl_memberpolicy_print_logins(const CtlOptions *options)
 {
 	printf(
 		"authentication is on; root has no password, and other users need a certificate %s (" HBA_FILE
@@ -174,8 +175,9 @@ ctl_policy_print_logins(const CtlOptions *options)
 
 /* Copy the policy of a member.  Returns the new member's data_dir, or NULL. */
 const char *
-ctl_policy_copy(const char *source_dir, const char *dir, const char *target_dir,
-				const CtlMembers *members, Buf *settings)
+ctl_memberpolicy_copy(const char *source_dir, const char *dir,
+					  const char *target_dir, const CtlMembers *members,
+					  Buf *settings)
 {
 	Buf system = {.mcx = settings->mcx};
 
@@ -225,7 +227,7 @@ ctl_policy_copy(const char *source_dir, const char *dir, const char *target_dir,
  * otherwise fail only at its first start.
  */
 void
-ctl_policy_check_audit(const CtlOptions *options, const char *dir)
+ctl_memberpolicy_check_audit(const CtlOptions *options, const char *dir)
 {
 	const char *file = audit_file(options, dir);
 	const char *parent = dirname((char *) ctl_text("%s", file));
