@@ -21,7 +21,7 @@
 
 /* this layer and below */
 #include "altercheck.h"
-#include "state/mvcc/prefixusage.h"
+#include "state/mvcc/prefixsize.h"
 #include "storage/cow/store.h"
 #include "storage/ipc/control.h"
 #include "storage/ipc/raftstatus.h"
@@ -71,7 +71,7 @@ altercheck_run(const void *variable, char *error, size_t error_size)
 static bool
 data_fits_quota(char *error, size_t error_size)
 {
-	const uint64_t claimed = prefixusage_store_claimed(store_pin());
+	const uint64_t claimed = prefixsize_store_claimed(store_pin());
 	const uint64_t needed = claimed + claimed / 19 + SPARE_DATA_BYTES;
 
 	store_unpin();
@@ -173,7 +173,7 @@ static bool
 segments_fit_disk(char *error, size_t error_size)
 {
 	const uint64_t most =
-		atomic_load(&raftstatus_get()->usage.disk_free_bytes) /
+		atomic_load(&raftstatus_get()->resources.disk_free_bytes) /
 		SEGMENTS_ON_DISK;
 
 	return (uint64_t) guc_raft_log_segment_bytes <= most ||

@@ -37,7 +37,7 @@
 /* this layer and below */
 #include "raftworker/worker_internal.h"
 #include "state/mvcc/mvcc.h"
-#include "state/mvcc/prefixusage.h"
+#include "state/mvcc/prefixsize.h"
 #include "state/watch/registry.h"
 #include "storage/cow/store.h"
 #include "storage/ipc/control.h"
@@ -152,7 +152,7 @@ mempressure_admit(const LogOp *op)
 	 * With ignore_value, a short transaction can copy many long values.  Such
 	 * operations count as expensive, so only one is under way at a time.
 	 */
-	stored_bytes = prefixusage_claim(store_pin(), op);
+	stored_bytes = prefixsize_claim(store_pin(), op);
 	store_unpin();
 	return stored_bytes > 2 * own_bytes + server_budget.entry_bytes ?
 			   ERR_OUT_OF_MEMORY :

@@ -32,9 +32,9 @@
 
 #define INTERVAL_SEC 1
 
-static void *usage_main(void *arg);
+static void *rusage_main(void *arg);
 static void publish(void);
-static void publish_memory(ProcessUsage *usage);
+static void publish_memory(ProcessResources *resources);
 static uint64_t count_fds(void);
 
 void
@@ -42,16 +42,17 @@ rusage_start(void)
 {
 	pthread_t thread;
 
-	atomic_store(&raftstatus_get()->usage.started_ms, clock_ms(CLOCK_BOOTTIME));
+	atomic_store(&raftstatus_get()->resources.started_ms,
+				 clock_ms(CLOCK_BOOTTIME));
 	/* so that the first backend finds numbers */
 	publish();
-	thread = thread_start(usage_main, "the usage thread");
+	thread = thread_start(rusage_main, "the usage thread");
 	/* the thread ends with the process */
 	pthread_detach(thread);
 }
 
 static void *
-usage_main(void *arg)
+rusage_main(void *arg)
 {
 	(void) pthread_setname_np(pthread_self(), "clav usage");
 	for (;;)
@@ -67,25 +68,25 @@ usage_main(void *arg)
 static void
 publish(void)
 {
-	ProcessUsage *usage = &raftstatus_get()->usage;
+	ProcessResources *resources = &raftstatus_get()->resources;
 	struct timespec cpu;
 	struct rlimit limit;
 	struct statvfs disk;
 	uint64_t nfds = count_fds();
 
 	if (clock_gettime(CLOCK_PROCESS_CPUTIME_ID, &cpu) == 0)
-		atomic_store(&usage->cpu_us, (uint64_t) cpu.tv_sec * 1000000 +
-										 (uint64_t) cpu.tv_nsec / 1000);
+		atomic_store(&resources->cpu_us, (uint64_t) cpu.tv_sec * 1000000 +
+											 (uint64_t) cpu.tv_nsec / 1000);
 	if (getrlimit(RLIMIT_NOFILE, &limit) == 0)
-		atomic_store(&usage->max_fds, limit.rlim_cur);
+		atomic_store(&resources->max_fds, limit.rlim_cur);
 	if (nfds > 0)
-		atomic_store(&usage->open_fds, nfds);
-	publish_memory(usage);
+		atomic_store(&resources->open_fds, nfds);
+	publish_memory(resources);
 	if (statvfs(guc_data_dir, &disk) == 0)
 	{
-		atomic_store(&usage->disk_free_bytes,
+		atomic_store(&resources->disk_free_bytes,
 					 (uint64_t) disk.f_bavail * disk.f_frsize);
-		atomic_store(&usage->disk_bytes,
+		atomic_store(&resources->disk_bytes,
 					 (uint64_t) disk.f_blocks * disk.f_frsize);
 	}
 }
@@ -95,7 +96,7 @@ publish(void)
  * stay.
  */
 static void
-publish_memory(ProcessUsage *usage)
+publish_memory(ProcessResources *resources)
 {
 	int fd = open("/proc/self/statm", O_RDONLY | O_CLOEXEC);
 	uint64_t page = (uint64_t) sysconf(_SC_PAGESIZE);
@@ -111,8 +112,8 @@ publish_memory(ProcessUsage *usage)
 		return;
 	text[n] = '\0';
 	/* pages of address space, and of resident memory */
-	atomic_store(&usage->virtual_bytes, strtoull(text, &end, 10) * page);
-	atomic_store(&usage->resident_bytes, strtoull(end, NULL, 10) * page);
+	atomic_store(&resources->virtual_bytes, strtoull(text, &end, 10) * page);
+	atomic_store(&resources->resident_bytes, strtoull(end, NULL, 10) * page);
 }
 
 /* 0 if /proc cannot be read. */

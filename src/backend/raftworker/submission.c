@@ -47,7 +47,7 @@
 #include "state/lease/renewal.h"
 #include "state/membership/format.h"
 #include "state/mvcc/mvcc.h"
-#include "state/mvcc/prefixusage.h"
+#include "state/mvcc/prefixsize.h"
 #include "storage/bdb/persist.h"
 #include "storage/cow/store.h"
 #include "storage/ipc/control.h"
@@ -680,11 +680,11 @@ check_user_quota(void)
 	if (identity->user.len == 0)
 		return ERR_NONE;
 	v = store_pin();
-	claim = prefixusage_claim(v, &me.op);
-	is_refused = claim > 0 &&
-				 prefixusage_store_claimed(v) + claim >
-					 quota - quota / ROOT_QUOTA_PART &&
-				 auth_is_limited(v, identity, NULL);
+	claim = prefixsize_claim(v, &me.op);
+	is_refused =
+		claim > 0 &&
+		prefixsize_store_claimed(v) + claim > quota - quota / ROOT_QUOTA_PART &&
+		auth_is_limited(v, identity, NULL);
 	store_unpin();
 	if (!is_refused)
 		return ERR_NONE;

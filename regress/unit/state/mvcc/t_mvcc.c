@@ -29,7 +29,7 @@
 #include "etcdserverpb.pb-c.h"
 #include "state/lease/lease.h"
 #include "state/mvcc/mvcc.h"
-#include "state/mvcc/prefixusage.h"
+#include "state/mvcc/prefixsize.h"
 #include "state/mvcc/vlog.h"
 #include "storage/cow/store.h"
 

@@ -223,10 +223,10 @@ random_pieces_do_not_overlap(void **state)
 		{
 			(void) slab_trim(f->slab);
 			slab_trim_gaps(f->slab);
-			assert_int_equal(slab_usage(f->slab).backed_bytes,
-							 slab_usage(f->slab).run_bytes);
+			assert_int_equal(slab_stats(f->slab).backed_bytes,
+							 slab_stats(f->slab).run_bytes);
 		}
-		assert_int_equal(slab_usage(f->slab).used_bytes, expected);
+		assert_int_equal(slab_stats(f->slab).used_bytes, expected);
 	}
 	for (uint32_t i = 0; i < NPIECES; i++)
 	{
@@ -236,9 +236,9 @@ random_pieces_do_not_overlap(void **state)
 		assert_null(slab_free(f->slab, pieces[i].p, pieces[i].size));
 	}
 	assert_null(slab_check(f->slab));
-	assert_int_equal(slab_usage(f->slab).used_bytes, 0);
+	assert_int_equal(slab_stats(f->slab).used_bytes, 0);
 	/* at most one empty chunk for each class is left */
-	assert_true(slab_usage(f->slab).run_bytes <= 72 * 128 * SLAB_PAGE_BYTES);
+	assert_true(slab_stats(f->slab).run_bytes <= 72 * 128 * SLAB_PAGE_BYTES);
 	free(pieces);
 }
 
@@ -247,7 +247,7 @@ free_extents_go_back(void **state)
 {
 	Fixture *f = *state;
 	void *pieces[60];
-	SlabUsage usage;
+	SlabStats stats;
 
 	for (uint32_t i = 0; i < lengthof(pieces); i++)
 	{
@@ -258,9 +258,9 @@ free_extents_go_back(void **state)
 	assert_int_equal(f->nbacked, lengthof(pieces));
 	for (uint32_t i = 0; i < lengthof(pieces); i++)
 		assert_null(slab_free(f->slab, pieces[i], SLAB_EXTENT_BYTES));
-	usage = slab_usage(f->slab);
-	assert_int_equal(usage.used_bytes, 0);
-	assert_int_equal(usage.free_extents, SLAB_KEEP_EXTENTS);
+	stats = slab_stats(f->slab);
+	assert_int_equal(stats.used_bytes, 0);
+	assert_int_equal(stats.free_extents, SLAB_KEEP_EXTENTS);
 	assert_int_equal(f->nbacked, SLAB_KEEP_EXTENTS);
 	assert_int_equal(f->nreleases, lengthof(pieces) - SLAB_KEEP_EXTENTS);
 
@@ -309,7 +309,7 @@ wrong_frees_are_refused(void **state)
 	Fixture *f = *state;
 	uint8_t *small = slab_alloc(f->slab, 200);
 	uint8_t *large = slab_alloc(f->slab, 100000);
-	size_t used = slab_usage(f->slab).used_bytes;
+	size_t used = slab_stats(f->slab).used_bytes;
 	int other;
 
 	assert_non_null(slab_free(f->slab, &other, 200));
@@ -320,13 +320,13 @@ wrong_frees_are_refused(void **state)
 	assert_non_null(slab_free(f->slab, large, 200));
 	assert_non_null(slab_free(f->slab, large, 200000));
 	assert_non_null(slab_free(f->slab, large + SLAB_PAGE_BYTES, 96000));
-	assert_int_equal(slab_usage(f->slab).used_bytes, used);
+	assert_int_equal(slab_stats(f->slab).used_bytes, used);
 
 	assert_null(slab_free(f->slab, small, 200));
 	assert_non_null(slab_free(f->slab, small, 200));
 	assert_null(slab_free(f->slab, large, 100000));
 	assert_non_null(slab_free(f->slab, large, 100000));
-	assert_int_equal(slab_usage(f->slab).used_bytes, 0);
+	assert_int_equal(slab_stats(f->slab).used_bytes, 0);
 	assert_null(slab_check(f->slab));
 }
 

@@ -420,8 +420,8 @@ fn_pg_postmaster_start_time(sqlite3_context *context, int n,
 	int64_t boot_ms = clock_realtime_ms() - clock_ms(CLOCK_BOOTTIME);
 	char text[TIMETEXT_BYTES];
 
-	timetext_write(boot_ms + atomic_load(&raftstatus_get()->usage.started_ms),
-				   text);
+	timetext_write(
+		boot_ms + atomic_load(&raftstatus_get()->resources.started_ms), text);
 	sqlite3_result_text(context, text, -1, SQLITE_TRANSIENT);
 }
 

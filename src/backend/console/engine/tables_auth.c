@@ -16,7 +16,7 @@
 #include "arraytext.h"
 #include "authstore/usage.h"
 #include "rowaccess.h"
-#include "state/mvcc/prefixusage.h"
+#include "state/mvcc/prefixsize.h"
 #include "tables.h"
 
 /* a walk over users or roles, and over what each of them has */
@@ -404,7 +404,7 @@ role_limits_next(RowScan *scan, RowValue *row)
 		row[1] = row_stored(cowitem_key(s->limit));
 		row[2] = row_number(container_of(s->limit, ByteLimit, item)->max_bytes);
 		row[3] =
-			row_number((int64_t) prefixusage_read(v, cowitem_key(s->limit)));
+			row_number((int64_t) prefixsize_read(v, cowitem_key(s->limit)));
 		s->limit = cowtree_next(&s->limits);
 		return ROW_FOUND;
 	}

@@ -20,7 +20,7 @@
 #include "request/rpcstats.h"
 #include "state/alarm/alarm.h"
 #include "state/membership/member.h"
-#include "state/mvcc/prefixusage.h"
+#include "state/mvcc/prefixsize.h"
 #include "storage/ipc/control.h"
 #include "storage/ipc/namedcounter.h"
 #include "storage/ipc/raftstatus.h"
@@ -69,9 +69,9 @@ GAUGE_GET(get_applied, s->v->applied_index)
 GAUGE_GET(get_quota, guc_effective_quota())
 GAUGE_GET(get_tables_bytes, atomic_load(&s->status->db_size_bytes))
 GAUGE_GET(get_bytes_in_use, store_bytes_in_use(s->v))
-GAUGE_GET(get_claimed, prefixusage_store_claimed(s->v))
-GAUGE_GET(get_disk, atomic_load(&s->status->usage.disk_bytes))
-GAUGE_GET(get_disk_free, atomic_load(&s->status->usage.disk_free_bytes))
+GAUGE_GET(get_claimed, prefixsize_store_claimed(s->v))
+GAUGE_GET(get_disk, atomic_load(&s->status->resources.disk_bytes))
+GAUGE_GET(get_disk_free, atomic_load(&s->status->resources.disk_free_bytes))
 GAUGE_GET(get_store_limit, atomic_load(&s->status->store_data_limit_bytes))
 GAUGE_GET(get_store_used, atomic_load(&store_status()->used_bytes))
 GAUGE_GET(get_store_retired, atomic_load(&store_status()->retired_bytes))

@@ -24,23 +24,23 @@ static void put_number(Buf *out, const char *name, const char *help,
 void
 metrics_write_process(Buf *out)
 {
-	const ProcessUsage *usage = &raftstatus_get()->usage;
+	const ProcessResources *resources = &raftstatus_get()->resources;
 	int64_t boot_ms = clock_realtime_ms() - clock_ms(CLOCK_BOOTTIME);
-	uint64_t nfds = atomic_load(&usage->open_fds);
-	uint64_t max_fds = atomic_load(&usage->max_fds);
+	uint64_t nfds = atomic_load(&resources->open_fds);
+	uint64_t max_fds = atomic_load(&resources->max_fds);
 
 	put_seconds(out, "process_cpu_seconds_total", "counter",
 				"Processor time of the raft worker.",
-				(double) atomic_load(&usage->cpu_us) / 1e6);
+				(double) atomic_load(&resources->cpu_us) / 1e6);
 	put_seconds(out, "process_start_time_seconds", "gauge",
 				"When the raft worker was started, since 1970.",
-				(double) (boot_ms + atomic_load(&usage->started_ms)) / 1e3);
+				(double) (boot_ms + atomic_load(&resources->started_ms)) / 1e3);
 	put_number(out, "process_virtual_memory_bytes",
 			   "Address space of the raft worker; most of it is only reserved.",
-			   atomic_load(&usage->virtual_bytes));
+			   atomic_load(&resources->virtual_bytes));
 	put_number(out, "process_resident_memory_bytes",
 			   "Resident memory of the raft worker, the shared store included.",
-			   atomic_load(&usage->resident_bytes));
+			   atomic_load(&resources->resident_bytes));
 	put_number(out, "process_open_fds", "Open descriptors of the raft worker.",
 			   nfds);
 	put_number(out, "os_fd_used", "The same.", nfds);

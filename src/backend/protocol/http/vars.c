@@ -18,7 +18,7 @@ static void put_raft_status(Buf *out);
 void
 vars_write(Buf *out)
 {
-	uint64_t max_fds = atomic_load(&raftstatus_get()->usage.max_fds);
+	uint64_t max_fds = atomic_load(&raftstatus_get()->resources.max_fds);
 
 	buf_printf(out, "{\n");
 	if (max_fds > 0)

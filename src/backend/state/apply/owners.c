@@ -15,7 +15,7 @@
 #include "authstore/authstore.h"
 #include "state/apply/owners.h"
 #include "state/lease/lease.h"
-#include "state/mvcc/prefixusage.h"
+#include "state/mvcc/prefixsize.h"
 
 static void find_tightest(const StoreVersion *v, const RoleEntry *role,
 						  const LogOp *op, TightestLimit *tightest);
@@ -29,7 +29,7 @@ owners_check_bytes(const StoreVersion *v, const LogOp *op,
 	Bytes name;
 
 	*tightest = (TightestLimit) {.left_bytes = INT64_MAX};
-	if (likely(v->prefix_usages.nitems == 0) ||
+	if (likely(v->prefix_sizes.nitems == 0) ||
 		!auth_is_limited(v, &op->identity, &roles))
 		return ERR_NONE;
 	while (role_names_next(&roles, &name))
@@ -50,7 +50,7 @@ owners_count_limits(const StoreVersion *v, const Identity *identity)
 	Bytes name;
 	uint64_t n = 0;
 
-	if (likely(v->prefix_usages.nitems == 0) ||
+	if (likely(v->prefix_sizes.nitems == 0) ||
 		!auth_is_limited(v, identity, &roles))
 		return 0;
 	while (role_names_next(&roles, &name))
@@ -68,7 +68,7 @@ owners_choose_prefixes(StoreVersion *draft)
 {
 	COWTREE_FOREACH (item, &draft->roles)
 		want_prefixes(draft, container_of(item, RoleEntry, item));
-	prefixusage_drop_unwanted(draft);
+	prefixsize_drop_unwanted(draft);
 }
 
 /* A lease gets an owner only if its entry has a limit on leases. */
@@ -120,13 +120,13 @@ find_tightest(const StoreVersion *v, const RoleEntry *role, const LogOp *op,
 	{
 		const ByteLimit *limit = container_of(item, ByteLimit, item);
 		Bytes prefix = cowitem_key(item);
-		uint64_t cost = prefixusage_cost(v, op, prefix);
+		uint64_t cost = prefixsize_cost(v, op, prefix);
 		int64_t left_bytes;
 
 		if (cost == 0)
 			continue;
 		left_bytes =
-			limit->max_bytes - (int64_t) (prefixusage_read(v, prefix) + cost);
+			limit->max_bytes - (int64_t) (prefixsize_read(v, prefix) + cost);
 		if (left_bytes < tightest->left_bytes)
 			*tightest = (TightestLimit) {role, prefix, left_bytes};
 	}
@@ -136,5 +136,5 @@ static void
 want_prefixes(StoreVersion *draft, const RoleEntry *role)
 {
 	COWTREE_FOREACH (item, &role->limits)
-		prefixusage_want(draft, cowitem_key(item));
+		prefixsize_want(draft, cowitem_key(item));
 }

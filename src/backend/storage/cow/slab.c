@@ -250,10 +250,10 @@ slab_rounded_bytes(size_t size)
 	return align_up(size, SLAB_PAGE_BYTES);
 }
 
-SlabUsage
-slab_usage(const Slab *slab)
+SlabStats
+slab_stats(const Slab *slab)
 {
-	return (SlabUsage) {
+	return (SlabStats) {
 		.used_bytes = slab->used_bytes,
 		.run_bytes = slab->run_pages * SLAB_PAGE_BYTES,
 		.backed_bytes = slab->backed_extents * SLAB_EXTENT_BYTES -

@@ -54,13 +54,13 @@ typedef struct SlabOps
 
 typedef struct Slab Slab;
 
-typedef struct SlabUsage
+typedef struct SlabStats
 {
 	size_t used_bytes;	 /* in pieces given out, rounded to their class */
 	size_t run_bytes;	 /* in runs of pages that hold such pieces */
 	size_t backed_bytes; /* in pages that are backed */
 	size_t free_extents; /* backed and wholly free */
-} SlabUsage;
+} SlabStats;
 
 /*
  * base and bytes are multiples of SLAB_EXTENT_BYTES; base may be any page if
@@ -96,7 +96,7 @@ extern void slab_trim_gaps(Slab *slab);
 /* the number of bytes that a piece of this size takes */
 extern size_t slab_rounded_bytes(size_t size);
 
-extern SlabUsage slab_usage(const Slab *slab);
+extern SlabStats slab_stats(const Slab *slab);
 extern size_t slab_total_bytes(const Slab *slab);
 
 /*

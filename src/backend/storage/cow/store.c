@@ -342,28 +342,28 @@ store_trim_gaps(void)
 size_t
 store_bytes_backed(void)
 {
-	return slab == NULL ? 0 : slab_usage(slab).backed_bytes;
+	return slab == NULL ? 0 : slab_stats(slab).backed_bytes;
 }
 
 size_t
 store_bytes_used(void)
 {
-	return slab == NULL ? 0 : slab_usage(slab).used_bytes;
+	return slab == NULL ? 0 : slab_stats(slab).used_bytes;
 }
 
 /* How many bytes the store can still take, by size and by free memory. */
 size_t
 store_bytes_free(void)
 {
-	SlabUsage usage;
+	SlabStats stats;
 
 	if (slab == NULL)
 		return 0;
-	usage = slab_usage(slab);
+	stats = slab_stats(slab);
 	/* the machine has no more memory: count only pages that exist */
 	if (atomic_load_explicit(&populate.failed, memory_order_relaxed))
-		return usage.backed_bytes - usage.run_bytes;
-	return slab_total_bytes(slab) - usage.run_bytes;
+		return stats.backed_bytes - stats.run_bytes;
+	return slab_total_bytes(slab) - stats.run_bytes;
 }
 
 void

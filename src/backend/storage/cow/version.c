@@ -94,7 +94,7 @@ static uint64_t oldest_hold(const HoldList *list);
 static uint32_t skip_none(uint32_t i);
 static uint64_t oldest_pinned_epoch(void);
 static bool free_before(uint64_t epoch);
-static void show_usage(void);
+static void show_stats(void);
 static void retired_push(const void *p, size_t size);
 static const Retired *retired_oldest(void);
 static void retired_pop(void);
@@ -359,7 +359,7 @@ store_reclaim(void)
 		is_finished ?
 			retired_bytes + (size_t) npins_read * RETIRED_BYTES_PER_PIN_WORD :
 			0;
-	show_usage();
+	show_stats();
 	return retired_bytes;
 }
 
@@ -373,7 +373,7 @@ store_reclaim_if_due(void)
 {
 	if (retired_bytes >= reclaim_due_bytes)
 		return store_reclaim();
-	show_usage();
+	show_stats();
 	return retired_bytes;
 }
 
@@ -490,7 +490,7 @@ free_before(uint64_t epoch)
 
 /* for the metrics */
 static void
-show_usage(void)
+show_stats(void)
 {
 	StoreStatus *status = &store_header->status;
 

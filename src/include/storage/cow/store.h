@@ -91,8 +91,8 @@ typedef struct StoreVersion
 	VersionLog log;
 	CowTree authors;	  /* state/mvcc/author.c */
 	uint32_t value_epoch; /* of the newest version: state/mvcc/valuecipher.h */
-	/* bytes under some prefixes: state/mvcc/prefixusage.h */
-	CowTree prefix_usages;
+	/* bytes under some prefixes: state/mvcc/prefixsize.h */
+	CowTree prefix_sizes;
 
 	/* auth state: UserEntry, RoleEntry (authstore/authstore.h) */
 	CowTree users;

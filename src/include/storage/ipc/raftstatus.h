@@ -18,7 +18,7 @@
  * The resources that the raft worker uses, measured once a second.  0: the
  * system did not tell.
  */
-typedef struct ProcessUsage
+typedef struct ProcessResources
 {
 	_Atomic int64_t started_ms; /* CLOCK_BOOTTIME */
 	_Atomic uint64_t cpu_us;
@@ -28,7 +28,7 @@ typedef struct ProcessUsage
 	_Atomic uint64_t max_fds;
 	_Atomic uint64_t disk_bytes; /* the file system of the data directory */
 	_Atomic uint64_t disk_free_bytes;
-} ProcessUsage;
+} ProcessResources;
 
 #define STATUS_MAX_MEMBERS 64
 #define STATUS_MAX_EVICTIONS 64
@@ -164,7 +164,7 @@ typedef struct RaftStatus
 	/* this member is new, and waits for an access policy like the others' */
 	_Atomic bool has_policy_mismatch;
 	MemberStatus members[STATUS_MAX_MEMBERS];
-	ProcessUsage usage;
+	ProcessResources resources;
 	/* raftworker/corrupt/corrupt_status.c */
 	struct SharedCorruptStatus *_Atomic corrupt_results;
 	PeerStatus peers;

@@ -1,5 +1,5 @@
 /*
- * prefixusage.c
+ * prefixsize.c
  *    Counts the bytes that are stored under chosen prefixes, history included.
  *
  * Each such prefix has a counter, which is an item of a tree in the
@@ -12,7 +12,7 @@
 /* this layer and below */
 #include "state/lease/lease.h"
 #include "state/mvcc/mvcc.h"
-#include "state/mvcc/prefixusage.h"
+#include "state/mvcc/prefixsize.h"
 
 /*
  * What a version counts beside key and value.  Apply decides by this number,
@@ -20,13 +20,13 @@
  */
 #define VERSION_BYTES 64
 
-typedef struct PrefixUsage
+typedef struct PrefixSize
 {
 	CowItem item;			/* the prefix */
 	_Atomic uint64_t bytes; /* written by the apply thread, read by all */
 	bool is_wanted;			/* apply thread only */
 	uint8_t prefix[];
-} PrefixUsage;
+} PrefixSize;
 
 /* a walk over the puts of an operation */
 typedef struct Costing
@@ -45,16 +45,16 @@ static uint64_t version_bytes(const KvVersion *kv);
 static size_t common_length(Bytes a, Bytes b);
 
 uint64_t
-prefixusage_read(const StoreVersion *v, Bytes prefix)
+prefixsize_read(const StoreVersion *v, Bytes prefix)
 {
-	const PrefixUsage *usage =
-		(const PrefixUsage *) cowtree_get(&v->prefix_usages, prefix);
+	const PrefixSize *size =
+		(const PrefixSize *) cowtree_get(&v->prefix_sizes, prefix);
 
-	return usage == NULL ? 0 : atomic_load(&usage->bytes);
+	return size == NULL ? 0 : atomic_load(&size->bytes);
 }
 
 uint64_t
-prefixusage_cost(const StoreVersion *v, const LogOp *op, Bytes prefix)
+prefixsize_cost(const StoreVersion *v, const LogOp *op, Bytes prefix)
 {
 	return op_cost(&(Costing) {.v = v, .prefix = prefix}, op);
 }
@@ -63,7 +63,7 @@ prefixusage_cost(const StoreVersion *v, const LogOp *op, Bytes prefix)
  * An overwrite needs no further tombstone, but finding that out costs a search.
  */
 uint64_t
-prefixusage_claim(const StoreVersion *v, const LogOp *op)
+prefixsize_claim(const StoreVersion *v, const LogOp *op)
 {
 	if (op->kind == LOGOP_LEASE_GRANT)
 		return LEASE_LIVE_BYTES;
@@ -71,50 +71,49 @@ prefixusage_claim(const StoreVersion *v, const LogOp *op)
 }
 
 void
-prefixusage_want(StoreVersion *draft, Bytes prefix)
+prefixsize_want(StoreVersion *draft, Bytes prefix)
 {
-	PrefixUsage *usage =
-		(PrefixUsage *) cowtree_get(&draft->prefix_usages, prefix);
+	PrefixSize *size = (PrefixSize *) cowtree_get(&draft->prefix_sizes, prefix);
 
-	if (usage == NULL)
+	if (size == NULL)
 	{
-		usage = store_alloc(sizeof(*usage) + prefix.len);
-		usage->item = (CowItem) {
+		size = store_alloc(sizeof(*size) + prefix.len);
+		size->item = (CowItem) {
 			.key_len = (uint32_t) prefix.len,
-			.key_offset = offsetof(PrefixUsage, prefix),
+			.key_offset = offsetof(PrefixSize, prefix),
 		};
 		if (prefix.len > 0)
-			memcpy(usage->prefix, prefix.data, prefix.len);
-		atomic_init(&usage->bytes, count_prefix(draft, prefix));
-		cowtree_put(&draft->prefix_usages, &usage->item);
+			memcpy(size->prefix, prefix.data, prefix.len);
+		atomic_init(&size->bytes, count_prefix(draft, prefix));
+		cowtree_put(&draft->prefix_sizes, &size->item);
 	}
-	usage->is_wanted = true;
+	size->is_wanted = true;
 }
 
 /*
- * Drop the counters that prefixusage_want() has not named since the last call.
+ * Drop the counters that prefixsize_want() has not named since the last call.
  */
 void
-prefixusage_drop_unwanted(StoreVersion *draft)
+prefixsize_drop_unwanted(StoreVersion *draft)
 {
 	CowCursor cursor;
 	const CowItem *item =
-		cowtree_seek(&draft->prefix_usages, &cursor, BYTES_EMPTY);
+		cowtree_seek(&draft->prefix_sizes, &cursor, BYTES_EMPTY);
 
 	while (item != NULL)
 	{
-		PrefixUsage *usage = (PrefixUsage *) item;
+		PrefixSize *size = (PrefixSize *) item;
 		Bytes prefix = cowitem_key(item);
 
-		if (usage->is_wanted)
+		if (size->is_wanted)
 		{
-			usage->is_wanted = false;
+			size->is_wanted = false;
 			item = cowtree_next(&cursor);
 			continue;
 		}
-		cowtree_delete(&draft->prefix_usages, prefix);
-		item = cowtree_seek(&draft->prefix_usages, &cursor, prefix);
-		store_retire(usage, sizeof(*usage) + prefix.len);
+		cowtree_delete(&draft->prefix_sizes, prefix);
+		item = cowtree_seek(&draft->prefix_sizes, &cursor, prefix);
+		store_retire(size, sizeof(*size) + prefix.len);
 	}
 }
 
@@ -125,7 +124,7 @@ prefixusage_drop_unwanted(StoreVersion *draft)
  * the key.
  */
 void
-prefixusage_add(StoreVersion *draft, const KvVersion *kv)
+prefixsize_add(StoreVersion *draft, const KvVersion *kv)
 {
 	Bytes key = kvversion_key(kv);
 	size_t common;
@@ -133,16 +132,16 @@ prefixusage_add(StoreVersion *draft, const KvVersion *kv)
 	for (size_t len = 0; len <= key.len; len = common + 1)
 	{
 		CowCursor cursor;
-		PrefixUsage *usage = (PrefixUsage *) cowtree_seek(
-			&draft->prefix_usages, &cursor, bytes_make(key.data, len));
+		PrefixSize *size = (PrefixSize *) cowtree_seek(
+			&draft->prefix_sizes, &cursor, bytes_make(key.data, len));
 
-		if (usage == NULL)
+		if (size == NULL)
 			return;
-		common = common_length(cowitem_key(&usage->item), key);
+		common = common_length(cowitem_key(&size->item), key);
 		if (common < len)
 			return;
-		if (common == usage->item.key_len)
-			atomic_fetch_add(&usage->bytes, version_bytes(kv));
+		if (common == size->item.key_len)
+			atomic_fetch_add(&size->bytes, version_bytes(kv));
 	}
 }
 
@@ -151,10 +150,10 @@ prefixusage_add(StoreVersion *draft, const KvVersion *kv)
  * limited prefixes.
  */
 void
-prefixusage_recount(StoreVersion *draft)
+prefixsize_recount(StoreVersion *draft)
 {
-	COWTREE_FOREACH (item, &draft->prefix_usages)
-		atomic_store(&((PrefixUsage *) item)->bytes,
+	COWTREE_FOREACH (item, &draft->prefix_sizes)
+		atomic_store(&((PrefixSize *) item)->bytes,
 					 count_prefix(draft, cowitem_key(item)));
 }
 
