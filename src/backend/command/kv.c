@@ -40,9 +40,6 @@
 /* between two checks whether the connection has room for a large response */
 #define ROOM_POLL_MS 20
 
-/* a response up to this size does not wait for the client */
-#define SMALL_RESPONSE_BYTES (16 * 1024)
-
 /* ends a read when it first looks at the clock: after 256 keys or 256 kB */
 #define PAST_DEADLINE_MS 1
 
@@ -65,7 +62,7 @@ static ReqResult compact_poll(Request *req);
 static KvOp *create_read(Request *req);
 static ReqResult serve_read(Request *req);
 static ErrCode read_response(Request *req, const StoreVersion *v);
-static bool connection_has_room(const Request *req);
+static bool has_room_for_long_read(const Request *req);
 static bool connection_is_full(const Request *req);
 static ReqResult await_room(Request *req);
 static void leave_queue(void *arg);
@@ -232,7 +229,7 @@ read_response(Request *req, const StoreVersion *v)
 	KvRead *read = req->handler.state;
 	const KvOp *op = &read->op;
 	const bool must_be_short =
-		!connection_has_room(req) || (nqueued_reads > 0 && !read->is_queued);
+		!has_room_for_long_read(req) || (nqueued_reads > 0 && !read->is_queued);
 	const int64_t deadline_ms =
 		must_be_short ? PAST_DEADLINE_MS : readpinned_deadline_ms(req);
 	MemContext *scratch = mcx_create(NULL, "read");
@@ -247,9 +244,10 @@ read_response(Request *req, const StoreVersion *v)
 								  &req->response.body, &counts);
 	mcx_destroy(scratch);
 	read->lacks_room =
-		must_be_short && (error == ERR_SNAPSHOT_TOO_OLD ||
-						  (req->response.body.len > SMALL_RESPONSE_BYTES &&
-						   connection_is_full(req)));
+		must_be_short &&
+		(error == ERR_SNAPSHOT_TOO_OLD ||
+		 (req->response.body.len > REQUEST_SMALL_RESPONSE_BYTES &&
+		  connection_is_full(req)));
 	if (read->lacks_room)
 		return ERR_OUT_OF_MEMORY;
 	if (op->kind == KVOP_TXN)
@@ -260,12 +258,9 @@ read_response(Request *req, const StoreVersion *v)
 
 /* Has the client read enough of its earlier responses for a long read? */
 static bool
-connection_has_room(const Request *req)
+has_room_for_long_read(const Request *req)
 {
-	const RequestOps *ops = req->protocol.ops;
-
-	return (ops->has_room == NULL || ops->has_room(req)) &&
-		   !connection_is_full(req);
+	return request_has_room(req) && !connection_is_full(req);
 }
 
 /* Is so much unsent that even a stream would have to stop? */
@@ -328,7 +323,7 @@ repeat_read(Request *req)
 {
 	const KvRead *read = req->handler.state;
 
-	if (!connection_has_room(req))
+	if (!has_room_for_long_read(req))
 		return await_room(req);
 	return mmgr_try_reserve(read->needed_bytes) &&
 				   buf_try_reserve(&req->response.body, read->buffer_bytes) ?

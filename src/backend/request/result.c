@@ -23,8 +23,6 @@
 #include "result.h"
 #include "state/mvcc/mvcc.h"
 
-/* a response up to this size does not wait */
-#define SMALL_RESPONSE_BYTES (16 * 1024)
 /* limit for all results that wait, without the values they refer to */
 #define WAITING_MAX_BYTES ((size_t) 64 * 1024 * 1024)
 /* for the header, which is put in front later */
@@ -41,7 +39,6 @@ typedef struct WaitingResult
 static size_t waiting_bytes;
 
 static bool find_room(Request *req, const Completion *done);
-static bool connection_has_room(Request *req);
 static ReqResult begin_waiting(Request *req, const Completion *done);
 static ReqResult poll_for_room(Request *req);
 static void end_waiting(void *arg);
@@ -60,7 +57,8 @@ result_take(Request *req, const Completion *done)
 		buf_append(&req->response.body, done->body, done->body_len);
 		return REQ_DONE;
 	}
-	if (response_bytes(done) <= SMALL_RESPONSE_BYTES || find_room(req, done))
+	if (response_bytes(done) <= REQUEST_SMALL_RESPONSE_BYTES ||
+		find_room(req, done))
 		return assemble(req, done);
 	return begin_waiting(req, done);
 }
@@ -72,16 +70,8 @@ find_room(Request *req, const Completion *done)
 	const size_t total = response_bytes(done);
 
 	return total > MVCC_MAX_RESPONSE_BYTES ||
-		   (connection_has_room(req) &&
+		   (request_has_room(req) &&
 			buf_try_reserve(&req->response.body, total + HEADER_ROOM_BYTES));
-}
-
-/* Has the client read enough of its earlier responses? */
-static bool
-connection_has_room(Request *req)
-{
-	return req->protocol.ops->has_room == NULL ||
-		   req->protocol.ops->has_room(req);
 }
 
 static ReqResult
@@ -90,7 +80,7 @@ begin_waiting(Request *req, const Completion *done)
 	WaitingResult *result;
 
 	if (waiting_bytes >= WAITING_MAX_BYTES ||
-		(done->body_len > SMALL_RESPONSE_BYTES &&
+		(done->body_len > REQUEST_SMALL_RESPONSE_BYTES &&
 		 !mmgr_try_reserve(done->body_len)))
 		return request_fail(req, ERR_RESPONSE_DROPPED);
 	result = mcx_alloc0(req->mcx, sizeof(*result));
@@ -115,7 +105,7 @@ poll_for_room(Request *req)
 	if (find_room(req, &result->done))
 		outcome = assemble(req, &result->done);
 	else if (store_hold_is_too_old(&result->hold) ||
-			 (connection_has_room(req) &&
+			 (request_has_room(req) &&
 			  clock_monotonic_ms() >= result->give_up_ms))
 		outcome = request_fail(req, ERR_RESPONSE_DROPPED);
 	else

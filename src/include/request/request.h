@@ -165,6 +165,9 @@ typedef struct RequestOps
 	void (*ready)(Request *req);
 } RequestOps;
 
+/* a response up to this size does not wait until the client has read others */
+#define REQUEST_SMALL_RESPONSE_BYTES (16 * 1024)
+
 /* a stream may send while fewer bytes than this wait for the client */
 #define REQUEST_BACKLOG_BYTES ((size_t) 256 * 1024)
 
@@ -351,5 +354,14 @@ struct Request
 	ReqTimer timer;
 	ReqResponse response;
 };
+
+/* Has the client read enough of its earlier responses for a large one? */
+static inline bool
+request_has_room(const Request *req)
+{
+	const RequestOps *ops = req->protocol.ops;
+
+	return ops->has_room == NULL || ops->has_room(req);
+}
 
 #endif /* REQUEST_REQUEST_H */
