@@ -157,17 +157,8 @@ drop_other_users(StoreVersion *draft, const PermChanges *changes,
 static bool
 is_maintenance_user(const StoreVersion *v, const UserEntry *user)
 {
-	RoleNameCursor roles = user_roles(user);
-	Bytes role;
-
-	if (user->phc_len > 0 || user->no_password || user->is_admin)
-		return false;
-	while (role_names_next(&roles, &role))
-	{
-		if (!auth_role_is_predefined_in(v, role))
-			return false;
-	}
-	return user->nroles > 0;
+	return user->phc_len == 0 && !user->no_password && user->nroles > 0 &&
+		   user_has_only_maintenance_roles(v, user);
 }
 
 /* Is this one of etcd's users? */

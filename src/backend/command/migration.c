@@ -111,13 +111,8 @@ count_key_users(const StoreVersion *v)
 	COWTREE_FOREACH (item, &v->users)
 	{
 		const UserEntry *user = container_of(item, UserEntry, item);
-		RoleNameCursor roles = user_roles(user);
-		bool uses_keys = user->is_admin;
-		Bytes role;
 
-		while (!uses_keys && role_names_next(&roles, &role))
-			uses_keys = !auth_role_is_predefined_in(v, role);
-		n += uses_keys;
+		n += !user_has_only_maintenance_roles(v, user);
 	}
 	return n;
 }

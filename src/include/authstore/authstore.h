@@ -221,6 +221,25 @@ extern int64_t user_role_until_s(const UserEntry *user, uint32_t i);
  */
 extern Membership *user_copy_memberships(const UserEntry *user);
 extern bool role_names_next(RoleNameCursor *cursor, Bytes *name);
+
+/*
+ * True if the user has no role, or only predefined ones other than root.  Roles
+ * that have ended count too, so apply may call this.
+ */
+static inline bool
+user_has_only_maintenance_roles(const StoreVersion *v, const UserEntry *user)
+{
+	RoleNameCursor roles = user_roles(user);
+	Bytes role;
+
+	while (role_names_next(&roles, &role))
+	{
+		if (!auth_role_is_predefined_in(v, role))
+			return false;
+	}
+	return !user->is_admin;
+}
+
 extern bool role_names_contain(RoleNameCursor names, Bytes role);
 extern bool user_has_role(const UserEntry *user, Bytes role);
 
