@@ -17,16 +17,12 @@
 /* this layer and below */
 #include "authstore/authstore.h"
 
+/* this directory */
+#include "fuzz.h"
+
 #define NAME BYTES_LITERAL("fuzz")
 
 extern int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
-
-static void
-require(bool condition)
-{
-	if (!condition)
-		abort();
-}
 
 static void
 start_once(void)

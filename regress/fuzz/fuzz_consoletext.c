@@ -16,14 +16,10 @@
 #include "common/timetext.h"
 #include "console/engine/arraytext.h"
 
-extern int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
+/* this directory */
+#include "fuzz.h"
 
-static void
-require(bool condition)
-{
-	if (!condition)
-		abort();
-}
+extern int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
 
 static void
 rewrite(Bytes text, Buf *out)

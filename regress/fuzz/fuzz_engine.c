@@ -17,6 +17,9 @@
 /* this layer and below */
 #include "raft/engine.h"
 
+/* this directory */
+#include "fuzz.h"
+
 #define OWN_ID 1
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
@@ -29,13 +32,6 @@ typedef struct World
 	uint64_t commit_index;
 	bool is_installing;
 } World;
-
-static void
-require(bool condition)
-{
-	if (!condition)
-		abort();
-}
 
 static void follow(World *w, const EngineUpdate *update, bool writes);
 

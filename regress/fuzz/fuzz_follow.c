@@ -20,14 +20,10 @@
 #include "state/snapshot/snapcheck.h"
 #include "state/snapshot/walk.h"
 
-extern int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
+/* this directory */
+#include "fuzz.h"
 
-static void
-require(bool condition)
-{
-	if (!condition)
-		abort();
-}
+extern int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
 
 /* Records of users have checksums, so the bits of one byte stand for them. */
 static Bytes

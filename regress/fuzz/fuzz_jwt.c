@@ -29,17 +29,13 @@
 #include "authn/jwt/token_jwt.h"
 #include "claviger/jose.h"
 
+/* this directory */
+#include "fuzz.h"
+
 #define SECRET "0123456789abcdef0123456789abcdef"
 #define NOW INT64_C(1700000000)
 
 extern int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
-
-static void
-require(bool condition)
-{
-	if (!condition)
-		abort();
-}
 
 static JwtProvider *
 open_provider(void)

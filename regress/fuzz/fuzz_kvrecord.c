@@ -9,14 +9,10 @@
 /* this layer and below */
 #include "state/mvcc/kvrecord.h"
 
-extern int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
+/* this directory */
+#include "fuzz.h"
 
-static void
-require(bool condition)
-{
-	if (!condition)
-		abort();
-}
+extern int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
 
 static void
 try_key(Bytes input)

@@ -14,14 +14,10 @@
 #include "state/lease/lease.h"
 #include "state/lease/renewal.h"
 
-extern int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
+/* this directory */
+#include "fuzz.h"
 
-static void
-require(bool condition)
-{
-	if (!condition)
-		abort();
-}
+extern int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
 
 static void
 try_record(Bytes key, Bytes input)

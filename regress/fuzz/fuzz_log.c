@@ -18,6 +18,9 @@
 /* this layer and below */
 #include "raft/segment.h"
 
+/* this directory */
+#include "fuzz.h"
+
 #define REPAIR_HEADER 1
 #define REPAIR_RECORDS 2
 
@@ -31,13 +34,6 @@ typedef struct Seen
 } Seen;
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
-
-static void
-require(bool condition)
-{
-	if (!condition)
-		abort();
-}
 
 static void
 put_u32(uint8_t *at, uint32_t v)

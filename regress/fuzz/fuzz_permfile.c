@@ -17,6 +17,9 @@
 #include "authstore/permhistory.h"
 #include "console/permplan.h"
 
+/* this directory */
+#include "fuzz.h"
+
 #define ROOT BYTES_LITERAL(AUTH_ROOT_USER)
 #define NOW_S 1700000000
 #define FIRST_STATE \
@@ -28,13 +31,6 @@
 extern int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
 
 static MemContext *mcx;
-
-static void
-require(bool condition)
-{
-	if (!condition)
-		abort();
-}
 
 static bool
 apply_changes(Bytes changes)

@@ -16,6 +16,9 @@
 #include "utils/elog.h"
 #include "utils/guc.h"
 
+/* this directory */
+#include "fuzz.h"
+
 extern int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
 
 /* a string that is not ended leaves some bytes in libconfig 1.5's scanner */
@@ -25,13 +28,6 @@ const char *
 __lsan_default_suppressions(void)
 {
 	return "leak:libconfig.so\n";
-}
-
-static void
-require(bool condition)
-{
-	if (!condition)
-		abort();
 }
 
 /* A setting that is merged into a valid text must be the one that counts. */

@@ -15,18 +15,14 @@
 /* what the tests share */
 #include "usage_rows.h"
 
+/* this directory */
+#include "fuzz.h"
+
 #define USER BYTES_LITERAL("u")
 #define SUBJECT BYTES_LITERAL("uu")
 #define ROLE BYTES_LITERAL("r")
 
 extern int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
-
-static void
-require(bool condition)
-{
-	if (!condition)
-		abort();
-}
 
 /* The user has permissions, so that ranges are merged within their edges. */
 static void

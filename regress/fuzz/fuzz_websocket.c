@@ -18,6 +18,9 @@
 
 #include "http_feed.h"
 
+/* this directory */
+#include "fuzz.h"
+
 #define HANDSHAKE \
 	" HTTP/1.1\r\nHost: h\r\nUpgrade: websocket\r\n" \
 	"Connection: Upgrade\r\nSec-WebSocket-Version: 13\r\n" \
@@ -46,13 +49,6 @@ pull_all(HttpSession *session)
 
 	while ((out = http_session_pull(session)).len > 0)
 		buf_append(&output, out.data, out.len);
-}
-
-static void
-require(bool condition)
-{
-	if (!condition)
-		abort();
 }
 
 static void
