@@ -77,7 +77,7 @@ see(terminal, '\n', '(1 row)', 'and runs a statement again')
 terminal.wait_for(PROMPT)
 
 # ---- words that a newcomer tries ----
-see(terminal, 'help\n', 'explain a statement', 'help lists the commands')
+see(terminal, 'help\n', 'show help on a statement', 'help lists the commands')
 terminal.wait_for(PROMPT)
 see(terminal, "SELECT 'a\nquit\n", 'A statement is unfinished', 'quit within a statement gets a hint')
 see(terminal, "';\n", 'a\\nquit', 'and stays a part of it')

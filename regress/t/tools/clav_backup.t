@@ -113,5 +113,5 @@ behind.stop()
 foreign.stop()
 
 server.stop()
-refused('dead server', 'could not ask', ETCDCTL_DIAL_TIMEOUT='100ms', ETCDCTL_COMMAND_TIMEOUT='100ms')
+refused('dead server', 'could not query', ETCDCTL_DIAL_TIMEOUT='100ms', ETCDCTL_COMMAND_TIMEOUT='100ms')
 tap.done()

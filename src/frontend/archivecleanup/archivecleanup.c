@@ -120,13 +120,14 @@ static void
 print_help(void)
 {
 	printf(
-		"clav_archivecleanup removes the files of an archive that a snapshot replaces.\n"
+		"clav_archivecleanup removes archive files that a snapshot has made unnecessary.\n"
 		"\n"
 		"usage: clav_archivecleanup DIR FILE [OPTION ...]\n"
 		"\n"
-		"  -n, --dry-run                   print the files and remove none\n"
+		"  -n, --dry-run                   list the files without removing them\n"
 		"  -h, --help    -V, --version\n"
 		"\n"
-		"DIR is the archive, and FILE the oldest snapshot that you keep of a member.\n"
-		"Only files of that snapshot's timeline are removed.  The server may be running.\n");
+		"DIR is the archive directory, and FILE is the oldest of a member's snapshots\n"
+		"that you want to keep.  Only files in that snapshot's timeline are removed.\n"
+		"The server does not have to be stopped.\n");
 }

@@ -26,18 +26,21 @@ clav_backup saves a verified snapshot of a running server and removes old ones.
 Usage: clav_backup [OPTION ...] DIR
 
 Options:
-  -k, --keep N         number of snapshots that stay in DIR (7)
-  -r, --reserve MIB    fail rather than leave less space on the disk (512)
-  -a, --archive DIR    also clean this archive up to the oldest snapshot
+  -k, --keep N         number of snapshots to keep in DIR (default 7)
+  -r, --reserve MIB    fail rather than leave less than this much free disk
+                       space (default 512)
+  -a, --archive DIR    also remove the files in this archive that precede the
+                       oldest snapshot
   -h, --help           show this help
   -V, --version        show the version
 
-The server and the user are named as for etcdctl, in ETCDCTL_ENDPOINTS,
+Specify the server and the user as for etcdctl, with ETCDCTL_ENDPOINTS,
 ETCDCTL_USER, ETCDCTL_PASSWORD, ETCDCTL_CACERT, ETCDCTL_CERT and ETCDCTL_KEY.
-Of several endpoints, the most up-to-date one that answers gives the snapshot.
-The user needs the role clav_snapshot.  ETCDCTL_DIAL_TIMEOUT is 30s unless set.
+If there are several endpoints, the snapshot is taken from the most up-to-date
+one that responds.  The user must have the role clav_snapshot.
+ETCDCTL_DIAL_TIMEOUT defaults to 30s.
 
-Exit status: 0 done, 1 failed, 2 wrong use.
+Exit status: 0 success, 1 failure, 2 usage error.
 END
 }
 
@@ -62,7 +65,7 @@ read_options() {
 	done
 	[[ $keep =~ ^[1-9][0-9]{0,8}$ ]] || fail "--keep must be a number, 1 or more" 2
 	[[ $reserve_mib =~ ^(0|[1-9][0-9]{0,11})$ ]] || fail "--reserve must be a number of MiB" 2
-	[[ $# -eq 2 && -n $2 ]] || fail "name one directory; see --help" 2
+	[[ $# -eq 2 && -n $2 ]] || fail "specify one directory; see --help" 2
 	dir=$(realpath -m -- "$2")
 	if ((EUID == 0)); then
 		require_root_owns "$(realpath -ms -- "$2")"
@@ -96,13 +99,13 @@ live_endpoints() {
 	for endpoint in "${endpoints[@]}"; do
 		if ! status=$(ETCDCTL_ENDPOINTS=$endpoint ETCDCTL_COMMAND_TIMEOUT=${ETCDCTL_COMMAND_TIMEOUT:-30s} \
 			ETCDCTL_WRITE_OUT=fields etcdctl endpoint status 2>&1) || ! index=$(field RaftAppliedIndex "$status"); then
-			echo "clav_backup: could not ask the server $endpoint: ${status##*$'\n'}" >&2
+			echo "clav_backup: could not query the server $endpoint: ${status##*$'\n'}" >&2
 			continue
 		fi
 		[ "${cluster:=$(field ClusterID "$status")}" = "$(field ClusterID "$status")" ] ||
 			fail "$endpoint and ${live[0]#* } belong to different clusters"
 		[ "$(field Leader "$status")" != 0 ] ||
-			echo "clav_backup: $endpoint knows no leader, so its state may be old" >&2
+			echo "clav_backup: $endpoint has no leader, so its state may be stale" >&2
 		live+=("$index $endpoint")
 	done
 	printf '%s\n' "${live[@]}" | sort -s -k1,1nr | cut -d ' ' -f 2
@@ -119,7 +122,7 @@ fetch() {
 		output=$(ulimit -f "$room_kib" && ETCDCTL_ENDPOINTS=$endpoint etcdctl snapshot save "$1" 2>&1 </dev/null) && return
 		echo "clav_backup: could not save a snapshot of $endpoint (with space for $room_kib KiB): ${output##*$'\n'}" >&2
 	done <<<"$endpoints"
-	fail "no server has given a snapshot"
+	fail "no server provided a snapshot"
 }
 
 # Verify the snapshot $1, and print its revision.  It need not be encrypted, even
@@ -158,7 +161,7 @@ clean_archive() {
 		[[ $summary =~ \"applied_index\":([0-9]+).*\"timeline\":\"([0-9a-f]+) ]] || continue
 		lines+=("${BASH_REMATCH[2]} ${BASH_REMATCH[1]} $file")
 	done
-	((${#lines[@]} > 0)) || fail "--archive is given, but the server does not archive"
+	((${#lines[@]} > 0)) || fail "--archive was specified, but the server is not archiving"
 	printf '%s\n' "${lines[@]}" | sort -k1,1 -k2,2n | uniq -w 16 | while read -r _ _ file; do
 		"$bindir/clav_archivecleanup" -- "$archive" "$file"
 	done
@@ -167,7 +170,7 @@ clean_archive() {
 read_options "$@"
 mkdir -p "$dir"
 exec {lock}<"$dir"
-flock -n "$lock" || fail "another clav_backup is working in $dir"
+flock -n "$lock" || fail "another clav_backup is running in $dir"
 
 # etcdctl writes to a file with the ending .part first.
 partial=$dir/.incomplete

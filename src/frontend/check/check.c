@@ -240,13 +240,13 @@ print_help(void)
 		"\n"
 		"usage: clav_check --data-dir DIR [OPTION ...]\n"
 		"\n"
-		"  -D, --data-dir DIR    the data directory; it is not changed\n"
+		"  -D, --data-dir DIR    data directory to check; it is not modified\n"
 		"  -C, --config-dir DIR  configuration directory; supplies -D and the master key\n"
-		"  -T, --temp-dir DIR    where to put a temporary copy of tables and log\n"
-		"                        (default $TMPDIR, else /var/tmp)\n" KEYOPTIONS_HELP
+		"  -T, --temp-dir DIR    directory for a temporary copy of the tables and the log\n"
+		"                        (default $TMPDIR, or /var/tmp if that is not set)\n" KEYOPTIONS_HELP
 		"  -h, --help    -V, --version\n"
 		"\n"
-		"Exit status: 0 the data is valid, 1 a server refuses it, 2 wrong usage,\n"
-		"3 the check could not be completed, 4 a server loads the data, but it\n"
-		"has flaws.\n");
+		"Exit status: 0 the data is valid, 1 a server would reject the data, 2 usage\n"
+		"error, 3 the check could not be completed, 4 a server would load the data, but\n"
+		"the check found errors.\n");
 }

@@ -51,35 +51,36 @@ static void run_connection_info(Session *session, const char *argument);
 static void run_shell(Session *session, const char *argument);
 
 static const Command commands[] = {
-	{"\\?", run_help, "", "this list"},
+	{"\\?", run_help, "", "show this help"},
 	{"\\h", run_statement_help, "[STATEMENT]",
-	 "explain a statement, or list them"},
-	{"\\q", run_quit, "", "quit; also exit, quit and Ctrl-D"},
-	{"\\dt", describe_tables, "[BEGINNING]", "the tables"},
-	{"\\d", describe_table, "[TABLE]", "the columns of a table"},
-	{"\\du", describe_users, "[BEGINNING]", "users with their roles"},
-	{"\\dr", describe_roles, "[BEGINNING]", "roles with their permissions"},
-	{"\\x", run_expanded, "", "a line for each value, or a table again"},
-	{"\\json", run_json, "", "JSON, or a table again"},
-	{"\\csv", run_csv, "", "CSV, or a table again"},
-	{"\\a", run_unaligned, "", "values with | between them, or a table again"},
-	{"\\t", run_rows_only, "", "rows without names of columns, or with them"},
-	{"\\null", run_null, "[TEXT]", "what stands for a value that is NULL"},
-	{"\\pager", run_pager, "", "show long results in $PAGER, or at once"},
+	 "show help on a statement, or list all statements"},
+	{"\\q", run_quit, "", "quit (or use exit, quit or Ctrl-D)"},
+	{"\\dt", describe_tables, "[PREFIX]", "list tables"},
+	{"\\d", describe_table, "[TABLE]", "describe the columns of a table"},
+	{"\\du", describe_users, "[PREFIX]", "list users and their roles"},
+	{"\\dr", describe_roles, "[PREFIX]", "list roles and their permissions"},
+	{"\\x", run_expanded, "", "toggle expanded output (one line per value)"},
+	{"\\json", run_json, "", "toggle JSON output"},
+	{"\\csv", run_csv, "", "toggle CSV output"},
+	{"\\a", run_unaligned, "",
+	 "toggle unaligned output (values separated by |)"},
+	{"\\t", run_rows_only, "", "toggle the display of column names"},
+	{"\\null", run_null, "[TEXT]", "set the text that is shown for NULL"},
+	{"\\pager", run_pager, "", "toggle the use of $PAGER for long results"},
 	{"\\o", run_output, "[FILE]",
-	 "write results to a file, or to the terminal again"},
+	 "send results to a file, or back to the terminal"},
 	{"\\i", run_script, "FILE", "run a script"},
-	{"\\g", run_again, "",
-	 "run the statement before it, or the last one again"},
+	{"\\g", run_again, "", "run the current statement, or repeat the last one"},
 	{"\\e", external_editor_run, "[FILE]",
-	 "edit that statement or a file; run it if changed"},
+	 "edit the statement or a file, and run it if changed"},
 	{"\\watch", run_watch, "[SECONDS]",
-	 "run the statement again and again, until Ctrl-C"},
-	{"\\timing", run_timing, "", "show how long statements take, or not"},
-	{"\\c", run_connect, "[USER]", "connect again, perhaps as another user"},
+	 "run the statement repeatedly until Ctrl-C"},
+	{"\\timing", run_timing, "", "toggle the timing of statements"},
+	{"\\c", run_connect, "[USER]", "reconnect, optionally as another user"},
 	{"\\password", run_password, "[USER]", "change a password"},
-	{"\\conninfo", run_connection_info, "", "who you are, and where"},
-	{"\\!", run_shell, "[COMMAND]", "run a command of the shell"},
+	{"\\conninfo", run_connection_info, "",
+	 "show the current user and connection"},
+	{"\\!", run_shell, "[COMMAND]", "run a shell command"},
 };
 
 static const Command *find_command(const char *name);
@@ -159,9 +160,10 @@ find_command(const char *name)
 static void
 run_help(Session *session, const char *argument UNUSED)
 {
-	fputs("A statement ends with a semicolon and may have several lines.  "
-		  "Tab completes.\n\n",
-		  session->out);
+	fputs(
+		"Statements end with a semicolon and can span lines.  Press Tab to complete.\n"
+		"\n",
+		session->out);
 	for (size_t i = 0; i < lengthof(commands); i++)
 		fprintf(session->out, "  %-9s %-12s %s\n", commands[i].name,
 				commands[i].operand, commands[i].text);

@@ -32,66 +32,72 @@ void
 help_print_usage(FILE *out)
 {
 	fputs(
-		"clavsql is the console of a running Claviger server.  It takes SQL: queries\n"
-		"about keys, users, permissions and sessions, and statements that change them.\n"
+		"clavsql is the SQL console for a running Claviger server.  Use it to query and\n"
+		"modify keys, users, permissions and sessions.\n"
 		"\n"
 		"usage: clavsql [OPTION ...] [CONNECTION]\n"
 		"       clavsql [OPTION ...] dump | plan FILE | apply FILE [CONNECTION]\n"
 		"\n"
-		"Three things to begin with:\n"
+		"Getting started:\n"
 		"\n"
-		"  Look around.  \\dt lists the tables, \\h the statements, Tab completes.\n"
+		"  Explore a server.  \\dt lists tables, \\h lists statements, Tab completes.\n"
 		"      clavsql -D /var/lib/claviger\n"
 		"\n"
-		"  Find out who may do what, and change it.\n"
+		"  Review and change permissions.\n"
 		"      clavsql -U root -c \"EXPLAIN WHO CAN WRITE PREFIX '/app/'\"\n"
 		"      clavsql -U root -c \"GRANT READ ON PREFIX '/app/' TO app\"\n"
 		"\n"
-		"  Use it in scripts.\n"
+		"  Run queries from a script.\n"
 		"      clavsql --json -c \"SELECT key, version FROM keys LIMIT 5\"\n"
 		"      clavsql -At -c \"SELECT count(*) FROM sessions\"\n"
 		"\n"
-		"Where to connect (default: the server of -D, else localhost:2378):\n"
-		"  -D, --data-dir DIR        the server with this data directory, by its Unix\n"
-		"                            socket (or CLAVIGER_DATA_DIR)\n"
-		"  -h, --host HOST           name or address of the server\n"
-		"  -p, --port PORT           port of its console\n"
-		"  -U, --user NAME           default: CLAVIGER_USER, else your name on this\n"
-		"                            machine\n"
-		"  --username NAME           the same, as psql calls it\n"
-		"  --password-file FILE      its first line (or CLAVIGER_PASSWORD)\n"
-		"  -w, --no-password         never ask for a password\n"
+		"Connection options (default: the server given by -D, or localhost:2378):\n"
+		"  -D, --data-dir DIR        connect to the Unix socket of the server that uses\n"
+		"                            this data directory (or set CLAVIGER_DATA_DIR)\n"
+		"  -h, --host HOST           server host name or address\n"
+		"  -p, --port PORT           console port of the server\n"
+		"  -U, --user NAME           user name (default: CLAVIGER_USER, or your\n"
+		"                            operating system user name)\n"
+		"  --username NAME           same as --user, for compatibility with psql\n"
+		"  --password-file FILE      read the password from the first line of FILE\n"
+		"                            (or set CLAVIGER_PASSWORD)\n"
+		"  -w, --no-password         never prompt for a password\n"
 		"  --sslmode MODE            disable, prefer, require, verify-ca, verify-full\n"
 		"  --cacert FILE  --cert FILE  --key FILE\n"
-		"  CONNECTION                as PostgreSQL has it: \"host=kv user=alice\" or\n"
+		"  CONNECTION                a PostgreSQL connection string, such as\n"
+		"                            \"host=kv user=alice\" or\n"
 		"                            postgresql://alice@kv:2378/?sslmode=verify-full\n"
 		"\n"
-		"What to run (default: what is typed, or stdin):\n"
-		"  -c, --command STATEMENT   statements or backslash commands; may be repeated\n"
-		"  -f, --file FILE           a script; - is stdin\n"
-		"  -k, --keep-going          go on after an error, instead of stopping there\n"
+		"Input options (default: read from the terminal or stdin):\n"
+		"  -c, --command STATEMENT   run statements or backslash commands; repeatable\n"
+		"  -f, --file FILE           run a script; - means stdin\n"
+		"  -k, --keep-going          continue after an error\n"
 		"\n"
-		"Permissions as a file:\n"
+		"Permissions files:\n"
 		"  dump                      print users, roles and permissions\n"
-		"  --roles PATTERN           of dump: only the roles that are LIKE this\n"
-		"  plan FILE                 show what the file would change, and who would lose\n"
-		"  apply FILE                make these changes in one step\n"
-		"  --plan ID                 of apply: this plan, even if it breaks a user\n"
+		"  --roles PATTERN           with dump, print only roles that match this LIKE\n"
+		"                            pattern\n"
+		"  plan FILE                 show what the file would change, and which users\n"
+		"                            would lose access\n"
+		"  apply FILE                apply the file's changes in one step\n"
+		"  --plan ID                 with apply, apply this plan even if it revokes\n"
+		"                            access that a user relies on\n"
 		"\n"
-		"How results look:\n"
-		"  --json                    as JSON, for programs\n"
-		"  --csv                     as comma-separated values\n"
-		"  -A, --no-align            values with | between them\n"
-		"  -t, --tuples-only         no names of columns, no number of rows\n"
-		"  -q, --quiet               only rows and errors: no GRANT after a GRANT\n"
-		"  -x, --expanded            a line for each value\n"
-		"  -o, --output FILE         write results to this file\n"
+		"Output options:\n"
+		"  --json                    print results as JSON\n"
+		"  --csv                     print results as comma-separated values\n"
+		"  -A, --no-align            print unaligned values, separated by |\n"
+		"  -t, --tuples-only         omit column names and the row count\n"
+		"  -q, --quiet               print only rows and errors, without command tags\n"
+		"  -x, --expanded            print each value on its own line\n"
+		"  -o, --output FILE         write results to FILE\n"
 		"\n"
-		"About this program:\n"
+		"General options:\n"
 		"  --help   -V, --version\n"
 		"\n"
-		"Exit status: 0 all done, 1 a statement failed, 2 no connection, 3 wrong usage.\n"
-		"Of plan also: 4 there are changes, 5 and they may break a user.\n",
+		"Exit status: 0 success, 1 a statement failed, 2 connection failure, 3 usage\n"
+		"error.  plan exits with 4 if there are changes, or with 5 if the changes may\n"
+		"revoke access that a user relies on.\n",
 		out);
 }
 
@@ -108,7 +114,7 @@ help_print_statement(FILE *out, const char *name)
 
 	if (len == 0)
 	{
-		fputs("\\h NAME explains one of these statements:\n", out);
+		fputs("Type \\h NAME for help on one of these statements:\n", out);
 		for (size_t i = 0; i < lengthof(statements); i++)
 			fprintf(out, "  %-16s %s\n", statements[i].name,
 					statements[i].text);
@@ -129,7 +135,8 @@ help_print_statement(FILE *out, const char *name)
 		is_found = true;
 	}
 	if (!is_found)
-		fprintf(out, "There is no statement \"%.*s\".  Did you mean \\h %s?\n",
+		fprintf(out,
+				"There is no statement named \"%.*s\".  Did you mean \\h %s?\n",
 				(int) len, name, nearest_name(name, names));
 }
 

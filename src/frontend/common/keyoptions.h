@@ -25,8 +25,9 @@ enum
 /* clang-format on */
 
 #define KEYOPTIONS_HELP \
-	"  --encryption-key-file FILE    has master keys, or the private recovery key\n" \
-	"  --encryption-key-command CMD  prints them\n" \
+	"  --encryption-key-file FILE    read master keys or the private recovery key\n" \
+	"                                from FILE\n" \
+	"  --encryption-key-command CMD  read those keys from the output of CMD\n" \
 	"  --allow-unauthenticated       accept input that no master key authenticates\n"
 
 /* Note such an option; each may be repeated.  False for any other option. */

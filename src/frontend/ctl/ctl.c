@@ -41,33 +41,35 @@ typedef struct CtlCommand
 static const CtlCommand commands[] = {
 	{"init", ctl_init,
 	 "prepare a data directory with a commented settings file", TARGET_BOTH},
-	{"start", ctl_start, "start a server and wait until it serves",
+	{"start", ctl_start, "start the server and wait until it is ready",
 	 TARGET_DATA},
-	{"stop", ctl_stop, "stop it: smart, fast or immediate (-m)", TARGET_DATA},
-	{"restart", ctl_restart,
-	 "check the settings, stop it, and repeat its start", TARGET_DATA},
-	{"status", ctl_status, "say whether it runs, and where it listens",
+	{"stop", ctl_stop, "stop the server (see -m for the shutdown modes)",
 	 TARGET_DATA},
-	{"reload", ctl_reload, "read settings and certificates again", TARGET_DATA},
+	{"restart", ctl_restart, "check the settings, then restart as last started",
+	 TARGET_DATA},
+	{"status", ctl_status,
+	 "show whether the server is running and where it listens", TARGET_DATA},
+	{"reload", ctl_reload, "reload settings and certificates", TARGET_DATA},
 	{"rotate-key", ctl_rotate_key,
-	 "reload, fetch the master key, and make a new data key", TARGET_DATA},
+	 "reload, fetch the master key, and generate a new data key", TARGET_DATA},
 	{"force-new-cluster", ctl_force_new_cluster,
-	 "start it as the only member, after the quorum is lost", TARGET_DATA},
-	{"issue", ctl_issue, "make a client certificate for a USER", TARGET_CONFIG},
+	 "start the server as the only member after quorum loss", TARGET_DATA},
+	{"issue", ctl_issue, "issue a client certificate for USER", TARGET_CONFIG},
 	{"revoke", ctl_revoke,
-	 "revoke the client certificate in a FILE, on all members", TARGET_DATA},
-	{"renew", ctl_renew, "make new certificates for the servers and root",
+	 "revoke the client certificate in FILE on all members", TARGET_DATA},
+	{"renew", ctl_renew, "issue new certificates for the servers and for root",
 	 TARGET_CONFIG},
 	{"expiry", ctl_expiry,
-	 "list certificates, CAs and CRLs, and when they expire", TARGET_CONFIG},
+	 "list certificates, CAs and CRLs with their expiration dates",
+	 TARGET_CONFIG},
 	{"change-ca", ctl_change_ca,
-	 "take a STEP to a new CA: trust, reissue, then drop", TARGET_CONFIG},
-	{"rescue", ctl_rescue, "give root a new password at the next start",
-	 TARGET_DATA},
+	 "run one STEP of a CA change: trust, reissue, then drop", TARGET_CONFIG},
+	{"rescue", ctl_rescue,
+	 "set a new password for root, effective at the next start", TARGET_DATA},
 	{"move-config", ctl_move_config,
 	 "move settings, rules and private keys from -D to -C", TARGET_BOTH},
-	{"hba-check", ctl_hba_check, "show the HBA rule for a USER from an ADDRESS",
-	 TARGET_DATA},
+	{"hba-check", ctl_hba_check,
+	 "show the HBA rule that matches USER and ADDRESS", TARGET_DATA},
 };
 
 static const CtlCommand *find_command(const char *name);
@@ -372,45 +374,49 @@ print_help(FILE *out)
 		fprintf(out, "  %-17s  %s\n", commands[i].name, commands[i].text);
 	fprintf(
 		out,
-		"\nOptions:\n"
-		"  -D, --data-dir DIR   data directory (or CLAVIGER_DATA_DIR)\n"
-		"  -C, --config-dir DIR  configuration directory, whose claviger.conf names\n"
-		"                       the data directory (or CLAVIGER_CONFIG_FILE)\n"
-		"  -l, --log FILE       start: append the server's log to FILE\n"
-		"  -m, --mode MODE      stop, restart: smart (finish running requests),\n"
-		"                       fast (cut them), immediate (no checkpoint)\n"
-		"  -t, --timeout SEC    how long to wait (60)\n"
-		"      --tls            init: make a CA and certificates as well\n"
-		"      --hosts LIST     init --tls: names and addresses of the\n"
-		"                       server (localhost,127.0.0.1); init --cluster:\n"
-		"                       additional ones for every member\n"
-		"      --cluster LIST   init: a directory in DIR for each member, with\n"
-		"                       TLS: NAME=HOST[:CLIENT_PORT[:PEER_PORT]],...\n"
-		"      --systemd        init --cluster: each directory is for /etc/claviger on\n"
-		"                       its host, with an archive, compaction and metrics\n"
-		"      --ca-cert FILE   init --cluster: use this existing CA for clients\n"
-		"      --ca-key FILE    the private key of that CA\n"
-		"      --auth           init --tls or --cluster: authentication, an audit and\n"
-		"                       a limit on failed logins are on from the start\n"
-		"      --passwords      init --auth: users may log in with a\n"
-		"                       password instead of a certificate\n"
-		"      --web            init --cluster --auth: the web console, on port 2377\n"
-		"      --audit-file FILE  init --auth: where the audit is written\n"
-		"      --encrypt PATH   init: encrypt the data with the keys in PATH, creating\n"
-		"                       any that are missing; -C defaults to PATH\n"
-		"      --add MEMBER     init: one more member for the cluster in DIR\n"
-		"      --remove NAME    init: take a member off the list of the cluster in DIR\n"
-		"      --from PATH      init --add: the member's directory whose settings and\n"
-		"                       rules it gets (the first one in DIR)\n"
-		"      --days N         issue: the lifetime (365); expiry: exit with 4 if\n"
-		"                       something expires within N days (30)\n"
-		"      --ca-dir DIR     issue, renew, expiry, change-ca: where the CA of a\n"
-		"                       single server is, if not in its directory tls\n"
-		"      --peer           change-ca: the CA of members, not of clients\n"
-		"      --force          issue: replace the user's files; change-ca: take\n"
-		"                       a step that could cut members or clients off;\n"
-		"                       revoke: even a CA, or its own certificate\n"
+		"\n"
+		"Options:\n"
+		"  -D, --data-dir DIR    data directory (or set CLAVIGER_DATA_DIR)\n"
+		"  -C, --config-dir DIR  configuration directory, whose claviger.conf specifies\n"
+		"                        the data directory (or set CLAVIGER_CONFIG_FILE)\n"
+		"  -l, --log FILE        start: append the server log to FILE\n"
+		"  -m, --mode MODE       stop, restart: smart (finish running requests),\n"
+		"                        fast (cancel them), immediate (skip the checkpoint)\n"
+		"  -t, --timeout SEC     seconds to wait (default 60)\n"
+		"      --tls             init: also generate a CA and certificates\n"
+		"      --hosts LIST      init --tls: the server's host names and addresses\n"
+		"                        (default localhost,127.0.0.1); init --cluster:\n"
+		"                        additional names and addresses for every member\n"
+		"      --cluster LIST    init: create a directory in DIR for each member, with\n"
+		"                        TLS; LIST is NAME=HOST[:CLIENT_PORT[:PEER_PORT]],...\n"
+		"      --systemd         init --cluster: prepare each directory for use as\n"
+		"                        /etc/claviger on its host, with archiving, compaction\n"
+		"                        and metrics enabled\n"
+		"      --ca-cert FILE    init --cluster: use this existing CA for clients\n"
+		"      --ca-key FILE     private key of the CA given by --ca-cert\n"
+		"      --auth            init --tls or --cluster: enable authentication, an audit\n"
+		"                        log and a limit on failed logins from the first start\n"
+		"      --passwords       init --auth: allow users to log in with a password\n"
+		"                        instead of a certificate\n"
+		"      --web             init --cluster --auth: serve the web console on port\n"
+		"                        2377\n"
+		"      --audit-file FILE  init --auth: write the audit log to FILE\n"
+		"      --encrypt PATH    init: encrypt the data with the keys in PATH, creating\n"
+		"                        any that are missing; -C defaults to PATH\n"
+		"      --add MEMBER      init: add a member to the cluster in DIR\n"
+		"      --remove NAME     init: remove a member from the member list in DIR\n"
+		"      --from PATH       init --add: copy settings and rules from this member\n"
+		"                        directory (default: the first one in DIR)\n"
+		"      --days N          issue: certificate lifetime (default 365); expiry: exit\n"
+		"                        with 4 if anything expires within N days (default 30)\n"
+		"      --ca-dir DIR      issue, renew, expiry, change-ca: location of a single\n"
+		"                        server's CA, if it is not in the server's tls directory\n"
+		"      --peer            change-ca: change the peer CA instead of the client CA\n"
+		"      --force           issue: overwrite the user's files; change-ca: run a step\n"
+		"                        even if it could cut off members or clients; revoke:\n"
+		"                        allow revoking a CA or the certificate used to connect\n"
 		"  -h, --help    -V, --version\n"
-		"\nExit status: 0 done, 1 failed, 2 wrong use, 3 not running,\n"
-		"4 something expires.\n");
+		"\n"
+		"Exit status: 0 success, 1 failure, 2 usage error, 3 the server is not running,\n"
+		"4 a certificate or CRL has expired or expires soon.\n");
 }

@@ -61,10 +61,10 @@ check(const CtlOptions *options, MemContext *mcx)
 
 	if (options->noperands < 2)
 	{
-		fprintf(
-			stderr,
-			"usage: clav_ctl hba-check -D DIR USER ADDRESS [ROLE ...]\n"
-			"ADDRESS is an IP address, or \"local\" for a Unix socket; ROLEs are those of the user.\n");
+		fprintf(stderr,
+				"usage: clav_ctl hba-check -D DIR USER ADDRESS [ROLE ...]\n"
+				"ADDRESS is an IP address, or \"local\" for a Unix socket.\n"
+				"ROLE lists the roles of the user.\n");
 		return CTL_USAGE;
 	}
 	user.name = bytes_from_cstr(options->operands[0]);

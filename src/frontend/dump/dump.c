@@ -493,26 +493,24 @@ print_help(FILE *out)
 {
 	fprintf(
 		out,
-		"clav_dump writes a snapshot in a readable form, one JSON object a "
-		"line.\n"
+		"clav_dump prints a snapshot in readable form, one JSON object per line.\n"
 		"\n"
 		"usage: clav_dump FILE [OPTION ...]\n"
 		"       clav_dump --endpoint HOST:PORT [OPTION ...]\n"
 		"\n"
 		"  -e, --endpoint URL        take a snapshot of a running server\n"
-		"  -u, --user NAME:PASSWORD  log in as (an admin, if auth is on)\n"
+		"  -u, --user NAME:PASSWORD  log in as this user (an administrator, if\n"
+		"                            authentication is enabled)\n"
 		"  --cacert FILE  --cert FILE  --key FILE\n"
-		"  -s, --summary             only what the file is and how much is "
-		"in it\n"
-		"  --show-password-hashes    users with the hashes of their "
-		"passwords\n"
-		"  --skip-hash-check         read a file whose SHA-256 does not "
-		"match\n"
-		"  --for-etcd                the summary, and warnings of what etcd would lose\n"
-		"  --decrypt-to FILE         write an encrypted snapshot in etcd's format\n"
+		"  -s, --summary             print only a summary of the file and its contents\n"
+		"  --show-password-hashes    include the users' password hashes\n"
+		"  --skip-hash-check         read the file even if its SHA-256 does not match\n"
+		"  --for-etcd                print the summary, and warn about anything that\n"
+		"                            would be lost by restoring into etcd\n"
+		"  --decrypt-to FILE         decrypt the snapshot into FILE, in etcd's format\n"
 		"  -C, --config-dir DIR      configuration directory; supplies the master key\n" KEYOPTIONS_HELP
 		"  -h, --help    -V, --version\n"
 		"\n"
-		"A snapshot file is made by \"etcdctl snapshot save FILE\".\n"
-		"FILE may also be a snapshot or a data directory of etcd.\n");
+		"To create a snapshot file, run \"etcdctl snapshot save FILE\".\n"
+		"FILE can also be an etcd snapshot or an etcd data directory.\n");
 }

@@ -22,16 +22,15 @@ guc_print_help(FILE *out)
 		out,
 		"Usage: claviger [--flag=value ...]\n"
 		"\n"
-		"A key-value server with etcd's v3 API.  On an empty data "
-		"directory it\nmakes a new cluster and serves.\n"
+		"A key-value server that implements the etcd v3 API.  If the data directory is\n"
+		"empty, the server creates a new cluster.\n"
 		"\n"
 		"  -h, --help    --version\n"
-		"  --check             look whether a start with these settings would "
-		"succeed,\n"
-		"                      change nothing, and end\n"
-		"  --init-only         create the data directory, and end\n"
-		"  --print-sample      print a settings file with all defaults\n"
-		"  --print-manual      print all settings, and etcd's other flags, in Markdown\n");
+		"  --check             check whether the server would start with these settings,\n"
+		"                      then exit without changing anything\n"
+		"  --init-only         create the data directory, then exit\n"
+		"  --print-sample      print a settings file that shows all defaults\n"
+		"  --print-manual      print all settings and etcd's other flags as Markdown\n");
 	for (size_t i = 0; i < guc_nentries; i++)
 	{
 		const GucEntry *entry = &guc_entries[i];
@@ -47,14 +46,14 @@ guc_print_help(FILE *out)
 					entry->text);
 		}
 	}
-	fprintf(out,
-			"\n"
-			"Each flag is also a setting in claviger.conf (with underscores) "
-			"and an\n"
-			"environment variable: CLAVIGER_DATA_DIR, ETCD_DATA_DIR.  The "
-			"command line\n"
-			"is stronger than CLAVIGER_, that than ETCD_, that than the file.\n"
-			"Other flags of etcd are accepted with a warning.\n");
+	fprintf(
+		out,
+		"\n"
+		"Each flag can also be set in claviger.conf (with underscores) or in an\n"
+		"environment variable, such as CLAVIGER_DATA_DIR or ETCD_DATA_DIR.  The command\n"
+		"line has the highest precedence, followed by CLAVIGER_ variables, ETCD_\n"
+		"variables and the file.  Other etcd flags are accepted with a warning, except\n"
+		"for a few that would be unsafe to ignore.\n");
 }
 
 void
