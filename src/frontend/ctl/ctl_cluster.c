@@ -528,7 +528,7 @@ write_snapshot_env(const CtlMember *member)
 {
 	const char *tls = path_of(target_dir(member), "tls");
 	const char *text =
-		ctl_text("# Settings of claviger-snapshot.service; see install.md.\n"
+		ctl_text("# Settings for claviger-snapshot.service; see install.md.\n"
 				 "SNAPSHOT_OPTIONS=--archive " CTL_UNIT_ARCHIVE_DIR "\n"
 				 "ETCDCTL_ENDPOINTS=https://%s:%d\n"
 				 "ETCDCTL_CACERT=%s/ca.crt\n"

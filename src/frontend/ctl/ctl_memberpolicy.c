@@ -135,7 +135,7 @@ ctl_memberpolicy_create(const CtlOptions *options, const char *dir,
 	policy.shares_host = shares_host;
 	buf_printf(
 		&rules,
-		"# Keep this file the same on all members.  hba.md explains it.\n"
+		"# Keep this file identical on all members.  See hba.md for the format.\n"
 		"# TYPE   USER  ADDRESS  METHOD  OPTIONS\n"
 		"console  root  local    peer    map=operators\n");
 	if (options->with_web)

@@ -470,9 +470,9 @@ test_every_etcd_flag(void **state)
 		}
 	}
 	good("--snapshot-count", "10000", "--pre-vote", "--v2-deprecation=x", NULL);
-	assert_true(log_has("command line: setting \"snapshot_count\" is accepted "
-						"and ignored; DETAIL: The tables follow the log all "
-						"the time; see checkpoint_bytes."));
+	assert_true(log_has(
+		"command line: setting \"snapshot_count\" is accepted "
+		"and ignored; DETAIL: The tables are updated continuously from the log; see checkpoint_bytes."));
 	assert_true(log_has("\"pre_vote\" is accepted"));
 	assert_true(log_has("\"v2_deprecation\" is accepted"));
 }
@@ -482,8 +482,8 @@ static void
 test_dangerous_flags_are_refused(void **state)
 {
 	load_bad("--discovery", "https://discovery.etcd.io/x", NULL);
-	assert_non_null(strstr(error, "\"discovery\" is refused: No cluster is "
-								  "discovered"));
+	assert_non_null(strstr(
+		error, "\"discovery\" is refused: There is no discovery service"));
 	load_bad("--discovery-token=x", NULL);
 	load_bad("--discovery-endpoints=http://a:1", NULL);
 	load_bad("--proxy=on", NULL);
@@ -1302,8 +1302,7 @@ test_yaml_security(void **state)
 	bad_file(
 		"discovery-config:\n  client: {endpoints: [a]}\n",
 		":2: setting "
-		"\"discovery_endpoints\" is refused: No cluster is discovered: the "
-		"member would run alone, beside those it was to join.");
+		"\"discovery_endpoints\" is refused: There is no discovery service, so the member would run alone instead of joining the others.");
 }
 
 static void

@@ -59,16 +59,14 @@ guc_print_help(FILE *out)
 void
 guc_print_sample(FILE *out)
 {
-	fprintf(out,
-			"# claviger.conf: settings, in libconfig syntax.\n"
-			"#\n"
-			"# Every setting is shown with its default, commented out.  Take "
-			"the # away to\n"
-			"# change one.  The command line and the environment are stronger "
-			"than this\n"
-			"# file.  After a change: clav_ctl reload; what is marked \"at "
-			"start\" needs a\n"
-			"# restart.\n");
+	fprintf(
+		out,
+		"# claviger.conf: server settings, in libconfig syntax.\n"
+		"#\n"
+		"# Every setting is shown with its default value, commented out.  To change a\n"
+		"# setting, remove the # and edit the value.  The command line and the\n"
+		"# environment take precedence over this file.  After editing the file, run\n"
+		"# clav_ctl reload.  Settings marked \"at start\" require a restart.\n");
 	for (size_t i = 0; i < guc_nentries; i++)
 	{
 		const GucEntry *entry = &guc_entries[i];
@@ -94,24 +92,29 @@ guc_print_manual(FILE *out)
 	char name[128];
 	bool is_ignored_table = false;
 
-	fprintf(out,
-			"# Settings\n"
-			"\n"
-			"Made from `src/include/utils/guclist.h` by "
-			"`guc_print_manual()`; do not edit.\n"
-			"\n"
-			"Each setting can be given, from strong to weak, on the command "
-			"line (`--data-dir D`),\n"
-			"in the environment (`CLAVIGER_DATA_DIR`, then `ETCD_DATA_DIR`) "
-			"or in the file\n"
-			"(`data_dir = \"D\";`, libconfig syntax; `--config-file`, else "
-			"`claviger.conf` in the data\n"
-			"directory). Times take `ms`, `s`, `m`, `h`; sizes take `kB`, "
-			"`MB`, `GB`, `KiB`, `MiB`,\n"
-			"`GiB`; a bare number counts in the setting's unit. What says "
-			"*reload* is taken over by\n"
-			"`clav_ctl reload`, the rest needs a restart. A mistake anywhere "
-			"changes nothing.\n");
+	fprintf(
+		out,
+		"# Settings\n"
+		"\n"
+		"This chapter lists all server settings. It is generated from\n"
+		"`src/include/utils/guclist.h` by `guc_print_manual()`; do not edit it.\n"
+		"\n"
+		"A setting can be specified in the following places, in order of precedence:\n"
+		"\n"
+		"1. On the command line, as in `--data-dir D`.\n"
+		"2. In the environment, as in `CLAVIGER_DATA_DIR` or, with lower precedence,\n"
+		"   `ETCD_DATA_DIR`.\n"
+		"3. In the settings file, in libconfig syntax, as in `data_dir = \"D\";`. The\n"
+		"   server reads the file named by `--config-file`, or by default `claviger.conf`\n"
+		"   in the data directory.\n"
+		"\n"
+		"Times accept the units `ms`, `s`, `m` and `h`. Sizes accept `kB`, `MB`, `GB`,\n"
+		"`KiB`, `MiB` and `GiB`. A number without a unit is interpreted in the unit that\n"
+		"is listed for the setting.\n"
+		"\n"
+		"Changes to settings marked *reload* take effect when you run `clav_ctl reload`.\n"
+		"Settings marked *start* require a restart. If any setting is invalid, a reload\n"
+		"changes nothing.\n");
 	for (size_t i = 0; i < guc_nentries; i++)
 	{
 		const GucEntry *entry = &guc_entries[i];
@@ -119,8 +122,10 @@ guc_print_manual(FILE *out)
 		if (entry->kind == GUC_KIND_GROUP)
 			fprintf(
 				out,
-				"\n## %s\n\n"
-				"| flag | default | unit or kind, range | when | meaning |\n"
+				"\n"
+				"## %s\n"
+				"\n"
+				"| Flag | Default | Unit or type, range | When | Description |\n"
 				"|---|---|---|---|---|\n",
 				entry->text);
 		if (entry->variable == NULL)
@@ -139,11 +144,19 @@ guc_print_manual(FILE *out)
 		if (entry->kind < GUC_KIND_IGNORED || entry->kind == GUC_KIND_GROUP)
 			continue;
 		if (!is_ignored_table)
-			fprintf(out,
-					"\n## Other flags of etcd\n\n"
-					"Accepted; the first kind means a setting of ours, the "
-					"others do nothing and give a warning.\n\n"
-					"| flag | instead |\n|---|---|\n");
+			fprintf(
+				out,
+				"\n"
+				"## Other flags of etcd\n"
+				"\n"
+				"The server also recognizes the following etcd flags. A flag marked \"same as\" is\n"
+				"an alias for a Claviger setting. The others have no effect and cause a warning,\n"
+				"except for `--discovery`, `--discovery-token`, `--discovery-endpoints` and\n"
+				"`--proxy`. These would be unsafe to ignore, so the server refuses to start\n"
+				"unless their value is empty, `off` or `false`.\n"
+				"\n"
+				"| Flag | Notes |\n"
+				"|---|---|\n");
 		is_ignored_table = true;
 		fprintf(out, "| `--%s` | %s%s%s |\n",
 				flag_name(entry, name, sizeof(name)),
