@@ -63,7 +63,7 @@ def take_over(admin):
         timeout 120 sh -c 'until grep "following at revision" follower && [ -s acknowledged ]; do sleep 0.3; done'
         {REHEARSE}{SWITCH}
         wait $!
-        wc -l <acknowledged >before; : >renewals''', 'all checks have passed.*writes paused for')
+        wc -l <acknowledged >before; : >renewals''', 'all checks passed.*writes paused for')
     admin.soon('the application writes again', 'cd /deb; [ $(wc -l <acknowledged) -gt $(($(cat before) + 1)) ]')
     admin.soon('it renews its lease', 'grep -a "keepalived with TTL(30)" /deb/renewals')
     admin.soon('it has stopped writing', 'cd /deb; touch enough; [ -e all-acknowledged ]')

@@ -201,21 +201,21 @@ def test_changing_files():
 def test_secrets():
     os.link(KEY, path('same'))
     for name, file in ('a key', KEY), ('a hard link to a key', path('same')), ('the directory of a key', path('')):
-        TAP.like(failure_of(new_server('host all all naughty file=' + file)), 'the sandbox would let it read',
+        TAP.like(failure_of(new_server('host all all naughty file=' + file)), 'the sandbox would let the module read',
                  'a module that declares %s does not start' % name)
     key = write('peer.key', '')
     TAP.like(failure_of(new_server('host all all naughty file=' + key, '--peer-client-key-file=' + key)),
-             'would let it read "%s"' % key, '  nor one that declares the file of a setting *key_file')
+             'would let the module read "%s"' % key, '  nor one that declares the file of a setting *key_file')
     server = new_server('host all all naughty file=' + key).start()
     with open(os.path.join(server.data, 'claviger.conf'), 'w') as file:
         file.write('peer_client_key_file = "%s";' % key)
     server.process.send_signal(signal.SIGHUP)
-    TAP.ok(claviger.wait_until(lambda: 'would let it read' in open(server.log).read()), '  and no reload makes its file a key')
+    TAP.ok(claviger.wait_until(lambda: 'would let the module read' in open(server.log).read()), '  and no reload makes its file a key')
     server.stop()
     server = new_server('host all all naughty file=' + path('parent'))
     server.data = path('parent/data')
     os.mkdir(path('parent'))
-    TAP.like(failure_of(server), 'would let it read "%s"' % server.data, '  or a directory above the data')
+    TAP.like(failure_of(server), 'would let the module read "%s"' % server.data, '  or a directory above the data')
 
 
 def test_other_systems():
@@ -241,7 +241,7 @@ def test_other_systems():
         return
     server = new_server('host all all naughty')
     server.popen = {'preexec_fn': seccomp.without_landlock()}
-    TAP.like(failure_of(server), 'the sandbox needs Landlock.*--module-sandbox=false', 'without Landlock no module starts')
+    TAP.like(failure_of(server), 'the sandbox requires Landlock.*--module-sandbox=false', 'without Landlock no module starts')
     server.args.append('--module-sandbox=false')
     TAP.equal(server.start().stop(), 0, '  unless the setting allows it')
     TAP.like(by_hand('naughty', 'start', preexec_fn=seccomp.without_filters()), 'needs seccomp(.|\n)*refused',

@@ -171,7 +171,7 @@ def test_permanent_refusals():
     for role in ENTRA[:30]:
         ROOT.ask('CREATE ROLE "%s"' % role)
     check_refusal('too many stored roles', sign('carol', *ENTRA), 'more than 1024 bytes together')
-    check_refusal('a long name', sign('x' * 1025, 'r'), 'name has more than 1024 bytes')
+    check_refusal('a long name', sign('x' * 1025, 'r'), 'name is longer than 1024 bytes')
     check_refusal('a stored user who does not exist', sign('carol', issuer='stored'), 'no stored user has this name')
     set_rules(RULES.replace('naughty', 'password'))
     for what, token, reason in (('too long', 'x' * 33000, 'more than 32768 bytes'),

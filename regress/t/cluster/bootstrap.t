@@ -32,7 +32,7 @@ def test_first_member(cluster):
     try:
         for command in 'start', 'status':
             status, text = ctl(command, cluster[0])
-            TAP.ok(status == 0 and 'waits for other members' in text, 'clav_ctl %s: the first member waits' % command, text)
+            TAP.ok(status == 0 and 'is waiting for other members' in text, 'clav_ctl %s: the first member waits' % command, text)
     finally:
         ctl('stop', cluster[0])
     log = cluster[0].log_text()

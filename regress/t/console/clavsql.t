@@ -66,7 +66,7 @@ TAP.equal(json.loads(sql('--json', '-c', query)[1]), [{'key': EVIL_KEY}], 'and c
 # ---- wrong usage, and no server ----
 TAP.equal([sql('--wrong')[0], sql('-c')[0], sql('words')[0]], [3, 3, 3], 'wrong usage: status 3')
 status, out, error = run('-D', server.dir, '-c', 'SELECT 1')
-TAP.ok(status == 2 and 'no server listens' in error, 'a data directory without a server: status 2', error)
+TAP.ok(status == 2 and 'no server is listening' in error, 'a data directory without a server: status 2', error)
 status, out, error = run('-h', '127.0.0.1', '-p', str(claviger.free_port()), '-c', 'SELECT 1')
 TAP.equal(status, 2, 'no server at an address: status 2')
 

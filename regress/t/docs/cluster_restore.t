@@ -48,7 +48,7 @@ def test_first_start():
     TAP.ok(SHELL.attempt('CLAVIGER_INITIAL_CLUSTER_STATE=new CLAVIGER_INJECT=init-tables-made=kill clav_ctl start -D c/m1').returncode != 0, 'a first start is killed')
     start('m3', 'm1')
     TAP.ok(claviger.wait_until(lambda: 'cluster ID mismatch' in open(SHELL.path('m3.log')).read(), 60) and
-           'waits for other members' in SHELL.run('clav_ctl status -D c/m3'), 'a member without initial_auth finds no cluster')
+           'is waiting for other members' in SHELL.run('clav_ctl status -D c/m3'), 'a member without initial_auth finds no cluster')
     SHELL.run('clav_ctl stop -m immediate -D c/m3; rm -r c/m3; mv m3.prepared c/m3')
     start('m2', 'm3')
     SHELL.run('etcdctl endpoint health')

@@ -190,7 +190,7 @@ one.start()
 other = archiving.directory(one)
 for name in ('claviger.lock', 'claviger.pid', '.s.PGSQL.2378'):
     os.symlink(one.data + '/' + name, other + '/' + name)
-TAP.like(tool('clavsql', '-D', other, '-U', 'root', '-c', 'SELECT 1')[1], 'no server listens', 'clavsql follows no link to another server')
+TAP.like(tool('clavsql', '-D', other, '-U', 'root', '-c', 'SELECT 1')[1], 'no server is listening', 'clavsql follows no link to another server')
 TAP.equal(tool('clav_ctl', 'status', '-D', other)[0], 3, 'nor does clav_ctl')
 members.enable_auth()
 one.stop()

@@ -89,8 +89,8 @@ def test_targets():
             (['--target-revision', 1000], 'target was not reached'),
             (['--target-index', 1000], 'target was not reached'),
             (['--target-time', '2999-01-01T00:00Z'], 'target was not reached'),
-            (['--target-revision', 3], 'before the snapshot'),
-            (['--target-time', '2001-01-01 00:00+01'], 'before the snapshot'),
+            (['--target-revision', 3], 'earlier than the snapshot'),
+            (['--target-time', '2001-01-01 00:00+01'], 'earlier than the snapshot'),
             (['--target-time', '2999-01-01 00:00'], 'zone'),
             (['--target-index', 50, '--target-revision', 25], 'only one target'),
             (['--initial-cluster', 'default=http://a:1,b=http://b:1'], 'recover once')):
@@ -160,7 +160,7 @@ def test_server():
     for path in files(copy):
         if other['timeline'] not in path:
             os.remove(path)
-    TAP.says(recover(base, copy), 'no file of timeline', 'the new history does not continue an old snapshot')
+    TAP.says(recover(base, copy), 'no files for timeline', 'the new history does not continue an old snapshot')
     TAP.says(recover(base, copy, '--timeline', other['timeline']), 'another history', 'even if it is named')
 
 

@@ -60,7 +60,7 @@ def test_failures():
     for options, more, pattern in [
             (['--exact'], {'inject': 'keystream-write@5=kill'}, 'could not read the keys.*exit 1'),
             (['--exact', '--prefix=/q/'], {}, 'no keys with this prefix.*exit 1'),
-            (['--target-revision=9999'], {}, 'only the revisions.*exit 1'),
+            (['--target-revision=9999'], {}, 'only revisions.*exit 1'),
             ([], {'access': [LOGIN]}, 'no key was given.*exit 1'),
             ([], {'access': [KEY]}, 'user name is empty.*exit 1'),
             (['--prefix='], {}, 'exit 2'), (['-D', member.dir + '/new'], {}, 'exit 2'), (['--if-revision=5'], {}, 'exit 2')]:

@@ -192,7 +192,7 @@ def test_altered(path, directory):
 
 
 def test_usage(path, directory):
-    for args, want in ((('--bump-revision', '5'), 'go together'), (('--mark-compacted',), 'go together'),
+    for args, want in ((('--bump-revision', '5'), 'must be used together'), (('--mark-compacted',), 'must be used together'),
                        (('--bump-revision', 'x'), 'not a number'), (('--bump-revision', '-5'), 'not a number'),
                        (('--replace=perhaps',), 'neither true nor false'),
                        (('more',), 'one snapshot file'), (('--initial-advertise-peer-urls', 'x'), 'URL')):

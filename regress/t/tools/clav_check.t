@@ -189,7 +189,7 @@ def check_damage():
 def check_failures():
     restore('killed')
     write('claviger.version', 'format 1\n')
-    TAP.ok('If another release has written' in check().stdout, 'the advice also fits an older format')
+    TAP.ok('If the data was written by another release' in check().stdout, 'the advice also fits an older format')
     restore('killed')
     for name, action in (('a full disk', 'error:28'), ('a killed child', 'kill')):
         expect(name + ' is no damage', UNKNOWN, '', env={'CLAVIGER_INJECT': 'bdb-recovered=' + action})
@@ -223,9 +223,9 @@ def check_spool():
     expect('a spool after kill -9', VALID, '^$')
     partial = glob.glob(DATA + '/archive/*.partial')[0]
     flip(partial, os.path.getsize(partial) - 1)
-    expect('a torn spool file', VALID, 'partial" are unfinished or damaged')
+    expect('a torn spool file', VALID, 'partial" are incomplete or damaged')
     write('archive/timeline', 'timel')
-    expect('a damaged timeline', FLAWED, '(?s)does not start.*Remove the file')
+    expect('a damaged timeline', FLAWED, '(?s)will not start.*Remove the file')
     os.unlink(DATA + '/archive/timeline')
     expect('the hint helps', VALID, '')
     os.mkdir(DATA + '/archive/timeline')
@@ -261,7 +261,7 @@ def check_cluster():
         TAP.ok(result.returncode == VALID and re.search(wanted, result.stdout), 'member %s' % member, result)
     copy(DATA + '.new/tables/member.db', cluster[0].data + '/tables/member.db')
     result = run('clav_check', '-D', cluster[0].data, '-T', TEMP)
-    TAP.ok(result.returncode == FLAWED and 'missing in the table of members' in result.stderr, 'other members', result)
+    TAP.ok(result.returncode == FLAWED and 'missing from the members table' in result.stderr, 'other members', result)
 
 
 def damage_at_random():

@@ -41,11 +41,11 @@ def etcdctl(arguments):
 
 
 def test_usage():
-    expect(['status', '-D', DATA], 3, 'no server runs')
-    expect(['stop', '-D', DATA], 3, 'no server runs')
+    expect(['status', '-D', DATA], 3, 'no server is running')
+    expect(['stop', '-D', DATA], 3, 'no server is running')
     expect(['frobnicate', '-D', DATA], 2, 'unknown command "frobnicate"')
     expect(['start'], 2, 'no data directory')
-    expect(['start', '-D', DATA, 'x'], 2, 'behind "--"')
+    expect(['start', '-D', DATA, 'x'], 2, 'after "--"')
 
     # A settings file of etcd names the data directory itself.
     pathlib.Path(DIR, 'etcd.yaml').write_text('data-dir: %s/other\n' % DIR)
@@ -62,12 +62,12 @@ def test_init_and_start():
               0, "the server's certificate passes a strict check")
     TAP.equal(os.stat(DATA + '/tls/ca.key').st_mode & 0o777, 0o600, 'keys are for the owner only')
     TAP.equal(os.stat(DATA).st_mode & 0o777, 0o700, 'and so is the directory')
-    expect(['init', '-D', DATA, '--tls'], 1, 'has certificates already')
+    expect(['init', '-D', DATA, '--tls'], 1, 'already contains certificates')
 
     expect(['start', '-D', DATA, '-l', DIR + '/log', '--', *URLS, '--log-outputs', 'default'], 0,
            r'server started \(process \d+\), listening on ' + re.escape(URL))
     TAP.ok(not os.path.exists('default'), 'the log output "default" is no file')
-    expect(['start', '-D', DATA], 1, 'already runs')
+    expect(['start', '-D', DATA], 1, 'is already running')
     command = re.search(r'(?m)^  etcdctl (--endpoints=.*)$', shown)[1].replace('localhost:2379', '127.0.0.1:%d' % PORT)
     TAP.like(claviger.etcdctl(*command.split())[1], 'is healthy', 'the command that init shows connects')
     expect(['status', '-D', DATA], 0, 'ready, listening on https:')
@@ -102,7 +102,7 @@ def test_reload():
     # clav_ctl does not wait for ever for a stopped postmaster.
     pid = int(re.search(r'process (\d+)', ctl('status', '-D', DATA)[1])[1])
     os.kill(pid, signal.SIGSTOP)
-    expect(reload + ['-t', '1'], 1, 'has not said within 1 seconds')
+    expect(reload + ['-t', '1'], 1, 'did not report within 1 seconds')
     os.kill(pid, signal.SIGCONT)
 
 
@@ -112,7 +112,7 @@ def test_restart():
     restart = ['restart', '-D', data]
     pid = lambda: re.search(r'process (\d+)', ctl('status', '-D', data)[1])[1]
     put = lambda size: claviger.etcdctl('--endpoints=' + url, 'put', 'k', 'v' * size)[1]
-    expect(restart, 3, 'no server runs')
+    expect(restart, 3, 'no server is running')
     expect(['start', '-D', 'again', '-l', 'again.log', '--', '--listen-client-urls', url], 0, 'server started', cwd=DIR,
            ETCD_MAX_REQUEST_BYTES='2000', CLAVIGER_PASSWORD='sesame')
     TAP.ok(b'sesame' not in pathlib.Path(data, 'claviger.opts').read_bytes(), "a client's password is not written down")
@@ -132,7 +132,7 @@ def test_restart():
     expect(restart, 1, '(?s)could not open log file.*not restarted')
     os.rmdir(DIR + '/again.log')
     os.rename(data, data + '.moved')
-    expect(['restart', '-D', data + '.moved'], 1, 'no longer leads to its data')
+    expect(['restart', '-D', data + '.moved'], 1, 'no longer points to its data')
     os.rename(data + '.moved', data)
     record = pathlib.Path(data, 'claviger.opts')
     good = record.read_bytes()
@@ -157,7 +157,7 @@ def test_restart():
     record.write_bytes(good + b"--name=it's\0")
     record.chmod(0o600)
     os.kill(int(before), signal.SIGSTOP)
-    command = expect(restart + ['-t', '1'], 1, 'the restart has failed', CLAVIGER_MAX_REQUEST_BYTES='9000').split('\n')[-2]
+    command = expect(restart + ['-t', '1'], 1, 'the restart failed', CLAVIGER_MAX_REQUEST_BYTES='9000').split('\n')[-2]
     os.kill(int(before), signal.SIGCONT)
     claviger.wait_until(lambda: ctl('status', '-D', data)[0] == 3 and not os.path.exists('/proc/%s/fd/0' % before))
     output = claviger.run('bash', '-c', command, env={**ENVIRONMENT, 'CLAVIGER_MAX_REQUEST_BYTES': '9000',
@@ -169,7 +169,7 @@ def test_restart():
 def test_stop():
     expect(['stop', '-D', DATA, '-m', 'gently'], 2, 'unknown mode')
     expect(['stop', '-D', DATA], 0, 'server stopped')
-    expect(['status', '-D', DATA], 3, 'no server runs')
+    expect(['status', '-D', DATA], 3, 'no server is running')
 
 
 def test_failed_start():
@@ -183,7 +183,7 @@ def test_failed_start():
 
     if IS_INSTALLED:
         return TAP.skip('an installed server has no injection points')
-    expect(['start', '-D', DATA, '-t', '2', *elsewhere], 1, '(?s)does not serve after 2 seconds.*tables stand at index',
+    expect(['start', '-D', DATA, '-t', '2', *elsewhere], 1, '(?s)is not ready after 2 seconds.*tables stand at index',
            CLAVIGER_INJECT='consensus-before-ready=sleep:600000')
     ctl('stop', '-D', DATA, '-m', 'immediate')
 

@@ -71,7 +71,7 @@ def test_refusals():
     ca = lambda cert, key=None: '--ca-cert %s.pem --ca-key %s-key.pem' % (cert, key or cert)
     for options, message in ((ca('top', 'rsa'), 'not the key of any'), (ca('leaf'), 'not a CA'), (ca('expired', 'old'), 'has expired'),
                              (ca('orphan'), 'has expired'), (ca('narrow'), 'subtree'), (ca('servers'), 'purpose'),
-                             ('--ca-cert top.pem --ca-key top.pem', 'a private key'), ('--ca-cert top.pem', 'require each other'),
+                             ('--ca-cert top.pem --ca-key top.pem', 'a private key'), ('--ca-cert top.pem', 'must be used together'),
                              ('-- --max-txn-ops=x', 'max_txn_ops'), ('-- --max-txn-ops 5', 'NAME=VALUE'),
                              ('--hosts lb:2379', 'neither a host name'), ('--web', '--auth'), ('--systemd', 'requires -C')):
         done = SHELL.attempt('clav_ctl init -D no --cluster a=h ' + options)

@@ -119,7 +119,7 @@ def interrupted_steps():
     TAP.equal(shell.run('! cmp -s old.crt c/admin/ca.crt; cmp c/admin/ca.crt c/a/tls/ca.crt; %s >&2; grep -c BEGIN c/admin/ca.crt; ls c/admin/ca*'
                         % is_usable).split()[-3:], ['1', 'c/admin/ca.crt', 'c/admin/ca.key'], 'only the new CA is left')
     shell.run('clav_ctl init -D far --cluster a=host.invalid; mv far/a gone; clav_ctl change-ca -D far trust')
-    TAP.like(shell.attempt('clav_ctl change-ca -D far reissue').stdout, 'member a cannot be asked', 'a remote member must answer')
+    TAP.like(shell.attempt('clav_ctl change-ca -D far reissue').stdout, 'could not contact member a', 'a remote member must answer')
     TAP.equal(shell.attempt('clav_ctl change-ca -D far --force reissue').returncode, 0, 'unless the step is forced')
 
 
@@ -188,10 +188,10 @@ def change_ca_under_load():
         copy_to('m3')
         take(option + 'reissue')
         copy_to('m1', 'm3')
-        is_refused(option + 'drop', 'member m2 has no certificate of the new CA')
+        is_refused(option + 'drop', 'member m2 does not have a certificate from the new CA')
         copy_to('m2')
         if not option:
-            is_refused('drop', 'app.crt is of the old CA')
+            is_refused('drop', 'app.crt was issued by the old CA')
             run('clav_ctl issue -D %s --force app' % admin)
             connect()
             let_write()
@@ -288,9 +288,9 @@ def added_member():
     TAP.ok('not copied: /etc/peers.crl' in printed and 'jwt.key of auth_token is a link' in printed and not os.path.lexists(shell.path('c/d/jwt.key')),
            'files outside the directory are listed and not copied', printed)
     TAP.unlike(shell.run('cat c/d/claviger.conf'), '(?m)^local_policy', 'a new member is not excused from the comparison of policies')
-    TAP.ok(os.path.exists(shell.path('c/d/rules/a b')) and 'left out' not in printed, 'a copy from another path serves as the source', printed)
+    TAP.ok(os.path.exists(shell.path('c/d/rules/a b')) and 'omitted' not in printed, 'a copy from another path serves as the source', printed)
     done = shell.attempt('mv fetched/claviger.auto.conf .; ln -s ../claviger.auto.conf fetched; clav_ctl init -D c --add e=host5 --from fetched')
-    TAP.ok(done.returncode == 1 and 'leads out of its directory' in done.stdout, 'no settings are read through a link', done.stdout)
+    TAP.ok(done.returncode == 1 and 'points outside its directory' in done.stdout, 'no settings are read through a link', done.stdout)
 
 
 def main():

@@ -180,7 +180,7 @@ def test_trial():
             server('Auth/UserChangePassword', name='root', password='se:cret')
         catches_up(follower, 'after its tokens became invalid')
     follower.end()
-    expect(CHECK, 1, 'follows etcd', 'the check refuses a trial copy')
+    expect(CHECK, 1, 'is following etcd', 'the check refuses a trial copy')
     expect(CHECK, 1, 'is not Claviger', 'etcd is not compared with itself', TO=side('to', old))
     expect(RUN, 1, 'certificate verify failed', 'an unknown CA', FROM='--from ' + old.url)
     new.stop()
@@ -188,7 +188,7 @@ def test_trial():
         file.write('hostssl all all cert\n')
     new.command = lambda: in_foreground('claviger --data-dir trial $SETTINGS --hba-file hba.conf')
     new.start()
-    expect('clav_follow switch ${FROM%--*} ${TO%--*} --stop-command true', 1, 'accepts none', 'a switch that would lock out passwords')
+    expect('clav_follow switch ${FROM%--*} ${TO%--*} --stop-command true', 1, 'does not accept passwords', 'a switch that would lock out passwords')
     new.stop()
 
 
@@ -201,12 +201,12 @@ def test_switch_over(root):
         root('Lease/LeaseGrant', ID=SHORT_LEASE, TTL=60)
         root('KV/Put', key=b'/short', lease=SHORT_LEASE)
     real = make_server(SWITCH, 'data')
-    expect(CHECK, 0, '2 leases, 2 users, 2 roles\nthe servers are equal', 'the check passes')
+    expect(CHECK, 0, '2 leases, 2 users, 2 roles\nthe servers have identical data', 'the check passes')
     TAP.ok(real.events(seen + 1) == root.events(seen + 1), 'a watch resumes')
     alice = real.with_token(real('Auth/Authenticate', name='alice', password='late').token)
     TAP.equal([claviger.error_of(lambda: alice('KV/Range', key=key)) is None for key in (b'/app/1', b'/long')],
               [True, False], 'a user has the latest password, and the same permissions')
-    expect(CHECK, 0, 'are equal', 'a login does not disturb the check')
+    expect(CHECK, 0, 'have identical data', 'a login does not disturb the check')
     expect(RUN, 1, 'has never had keys', 'a forgotten follower leaves the real server alone')
 
     keeper.end()

@@ -103,7 +103,7 @@ def check_damage(data):
     expect(dump(data), 1, r'02.log" is damaged: the checksum of its header is wrong\n$', 'a damaged header')
     flip(second, 20)
     flip_entry(data, last)
-    expect(dump(data), 0, 'unfinished write at offset %(offset)d' % last, 'a torn tail')
+    expect(dump(data), 0, 'incomplete write at offset %(offset)d' % last, 'a torn tail')
     flip_entry(data, last)
     add_segment(data, last['index'] - 1, 3, b'from a newer release')
     TAP.equal([(e['index'] - last['index'], e.get('replaced')) for e in entries(data)[-4:]],

@@ -63,7 +63,7 @@ def new_server():
     refused('ln data/claviger.keyring link; ' + CHECK, 'remove the other link')
     run('rm link data/claviger.external')
     refused('clav_ctl init -D other --encrypt keys', 'another directory with -C')
-    refused('clav_ctl init -D other -C other/conf', 'must not lie')
+    refused('clav_ctl init -D other -C other/conf', 'must be outside the data directory')
     refused('clav_ctl init -D other --tls --' + KEY, 'with -C')
 
 

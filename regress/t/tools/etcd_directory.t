@@ -188,7 +188,7 @@ def test_replaced_files():
     TAP.like(refusal(server), 'was imported before', "lost data is not replaced by etcd's older data")
 
     data = restored()
-    TAP.like(tool('clav_restore', SNAPSHOT, '-D', data)[1], 'has the data of an etcd', "clav_restore does not cover etcd's data")
+    TAP.like(tool('clav_restore', SNAPSHOT, '-D', data)[1], 'contains etcd data', "clav_restore does not cover etcd's data")
     prepared = new_path()
     tool('clav_ctl', 'init', '-D', prepared, '--', *SMALL)
     shutil.copytree(data + '/member', prepared + '/member', ignore=shutil.ignore_patterns('wal'))

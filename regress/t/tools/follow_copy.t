@@ -30,7 +30,7 @@ def follow(token, operation):
         'clavigerpb.Migration/Follow', messages.FollowRequest(operation=operation), messages.FollowResponse))
 
 
-def copy(name, text='all checks have passed'):
+def copy(name, text='all checks passed'):
     pair.switch('--dry-run').expect(TAP, 0, text, name)
     TAP.ok(keys(pair.new) == keys(pair.old), name + ': the keys are equal')
 
@@ -135,7 +135,7 @@ def test_changed_users():
     for step, options, method, fields in changes:
         switch = pair.switch_until(step, *options)
         old.call('Auth/' + method, **fields)
-        switch.release(step).expect(TAP, 1, 'have changed during the switch', '%s at %s ends the switch' % (method, step))
+        switch.release(step).expect(TAP, 1, 'changed during the switch', '%s at %s ends the switch' % (method, step))
         TAP.equal(pair.writable(), 'old', 'and etcd writes again')
     TAP.ok('carol' not in new.call('Auth/UserList').users, 'a change at a fenced etcd is not copied by that switch')
 

@@ -40,9 +40,9 @@ def fails(pair, tool, text, name):
 def test_failures(pair):
     fails(pair, pair.switch(stop='if'), 'syntax error', 'a mistyped stop command')
     fails(pair, pair.switch(stop='./typo now'), 'cannot execute', 'a missing script')
-    fails(pair, pair.switch(stop='false'), 'fence is lifted', 'a stop command that fails')
+    fails(pair, pair.switch(stop='false'), 'fence was lifted', 'a stop command that fails')
     for step in FENCED_STEPS:
-        fails(pair, pair.switch(inject=step + '=kill'), 'fence is lifted', 'a crash at ' + step)
+        fails(pair, pair.switch(inject=step + '=kill'), 'fence was lifted', 'a crash at ' + step)
     tool = pair.switch_until('follow-prepared')
     tool.terminate()
     fails(pair, tool, 'interrupted', 'SIGTERM')
@@ -59,9 +59,9 @@ def test_failures(pair):
     for step in 'follow-copied', 'follow-stopped':
         tool = pair.switch_until(step)
         alarm(pair, 'DEACTIVATE', alarm(pair, 'GET')[0].memberID, pb.CORRUPT)
-        fails(pair, tool.release(step), 'has disarmed', 'the fence is lifted by hand at ' + step)
+        fails(pair, tool.release(step), 'was disarmed', 'the fence is lifted by hand at ' + step)
     tool = pair.switch_until('follow-prepared')
-    pair.tool('abort').expect(TAP, 0, 'fence is lifted', 'abort beside a switch')
+    pair.tool('abort').expect(TAP, 0, 'fence was lifted', 'abort beside a switch')
     fails(pair, tool.release('follow-prepared'), 'has taken over', 'that switch cannot promote')
 
 
@@ -77,7 +77,7 @@ def test_kills(pair, writer):
     tool = pair.switch('--from-login', moving.new_path(b'root:x'))
     tool.expect(TAP, 1, 'authentication failed', 'an etcd that refuses is not gone')
     TAP.like(tool.text(), 'could not begin', 'and the fence is not reported as lifted')
-    pair.tool('abort').expect(TAP, 0, 'fence is lifted', 'abort cancels it')
+    pair.tool('abort').expect(TAP, 0, 'fence was lifted', 'abort cancels it')
     wait_for_write(writer, pair.old)
     pair.switch(stop=pair.kill_command() + '; false').expect(TAP, 1, 'incomplete', 'a failure after etcd was stopped')
     pair.new[0].kill9()
@@ -106,7 +106,7 @@ def test_locked_out():
     pair.old[0].call('Auth/UserAdd', name='admin', password='pw')
     pair.old[0].call('Auth/UserGrantRole', user='admin', role='root')
     options = ['--from-login', moving.new_path(b'admin:pw')]
-    fails(pair, pair.switch(*options), 'do not work at the new cluster', "HBA rules that refuse etcd's credentials")
+    fails(pair, pair.switch(*options), 'do not work on the new cluster', "HBA rules that refuse etcd's credentials")
     pair.switch(*options, '--skip-login-check').expect(TAP, 0, 'promoted', 'the operator can accept that')
     pair.end()
 

@@ -52,7 +52,7 @@ main(int argc, char **argv)
 	else if (c == 'V')
 		printf("clav_archivecleanup %s\n", CLAVIGER_VERSION);
 	else if (c != -1 || optind != argc - 2)
-		errx(EXIT_USAGE, "give an archive directory and a snapshot file");
+		errx(EXIT_USAGE, "specify an archive directory and a snapshot file");
 	else
 	{
 		read_snapshot(argv[optind + 1], &meta);

@@ -305,7 +305,7 @@ await_events(Bench *bench, uint64_t nevents)
 		wait_once(bench, 100);
 	if (bench->nevents != nevents && bench->result.errors++ == 0)
 		snprintf(bench->result.first_error, sizeof(bench->result.first_error),
-				 "%" PRIu64 " events of %" PRIu64 " came", bench->nevents,
+				 "received %" PRIu64 " of %" PRIu64 " events", bench->nevents,
 				 nevents);
 }
 
@@ -382,7 +382,7 @@ await_watches(Bench *bench, uint64_t nwatches)
 		wait_once(bench, 100);
 	if (bench->nwatches < nwatches)
 	{
-		fprintf(stderr, "clav_bench: only %" PRIu64 " watches were made\n",
+		fprintf(stderr, "clav_bench: only %" PRIu64 " watches were created\n",
 				bench->nwatches);
 		exit(1);
 	}
@@ -419,7 +419,7 @@ on_event(Slot *slot, Bytes body)
 
 	if (n < 0 && bench->result.errors++ == 0)
 		snprintf(bench->result.first_error, sizeof(bench->result.first_error),
-				 "a watch has ended");
+				 "a watch ended unexpectedly");
 	/* the response to its creation */
 	if (n == 0)
 		bench->nwatches++;
@@ -517,7 +517,7 @@ make_leases(Bench *bench)
 	}
 	if (bench->result.errors > 0)
 	{
-		fprintf(stderr, "clav_bench: no leases: %s\n",
+		fprintf(stderr, "clav_bench: could not grant leases: %s\n",
 				bench->result.first_error);
 		exit(1);
 	}
@@ -613,7 +613,8 @@ on_response(void *arg, const ClientResponse *response)
 	{
 		if (response_ttl(response->message) == 0 && bench->result.errors++ == 0)
 			snprintf(bench->result.first_error,
-					 sizeof(bench->result.first_error), "a lease is gone");
+					 sizeof(bench->result.first_error),
+					 "a lease no longer exists");
 		histogram_add(&bench->result.latency, response->latency_us);
 	}
 	else if (bench->is_sending && bench->options->op != BENCH_WATCH)

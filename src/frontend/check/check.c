@@ -52,14 +52,16 @@ static const struct option long_options[] = {
 	{NULL, 0, NULL, 0}};
 
 static const char *const outcome_texts[] = {
-	[OUTCOME_VALID] = "valid: a server starts with this data",
+	[OUTCOME_VALID] = "valid: a server can start with this data",
 	[OUTCOME_REFUSED] =
-		"unusable: a server of this release refuses this data\n\n"
-		"If another release has written the data, use that release.  If not:\n" REPLACE_ADVICE,
+		"unusable: a server of this release would reject this data\n"
+		"\n"
+		"If the data was written by another release, use that release.  Otherwise:\n" REPLACE_ADVICE,
 	[OUTCOME_UNKNOWN] = "unknown: the check could not be completed",
 	[OUTCOME_FLAWED] =
-		"flawed: a server loads this data, but see the errors "
-		"above\n\nUnless an error has a hint of its own:\n" REPLACE_ADVICE,
+		"flawed: a server can load this data, but see the errors above\n"
+		"\n"
+		"Unless an error above has its own hint:\n" REPLACE_ADVICE,
 };
 
 static Options read_options(int argc, char **argv);
@@ -137,7 +139,7 @@ read_options(int argc, char **argv)
 	options.data_dir =
 		keyoptions_read_config(options.data_dir, OUTCOME_UNKNOWN);
 	if (options.data_dir == NULL || optind < argc)
-		errx(EXIT_USAGE, "give one data directory with --data-dir");
+		errx(EXIT_USAGE, "specify one data directory with --data-dir");
 	if (options.temp_dir == NULL || options.temp_dir[0] == '\0')
 		options.temp_dir = snapinput_temporary_dir();
 	return options;
@@ -155,13 +157,13 @@ make_scratch_dir(const Options *options, char *path)
 	if (realpath(options->temp_dir, temp) == NULL)
 		err(OUTCOME_UNKNOWN, "could not open \"%s\"", options->temp_dir);
 	if (snprintf(path, PATH_MAX, "%s/clav_check.XXXXXX", temp) >= PATH_MAX)
-		errx(EXIT_USAGE, "the path of --temp-dir is too long");
+		errx(EXIT_USAGE, "the --temp-dir path is too long");
 	if (bytes_has_prefix(bytes_from_cstr(path), data) &&
 		path[strlen(data)] == '/')
 		errx(EXIT_USAGE, "--temp-dir must be outside the data directory");
 	if (mkdtemp(path) == NULL)
-		err(OUTCOME_UNKNOWN, "could not make a directory in --temp-dir \"%s\"",
-			temp);
+		err(OUTCOME_UNKNOWN,
+			"could not create a directory in --temp-dir \"%s\"", temp);
 }
 
 static CheckOutcome

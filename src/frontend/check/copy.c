@@ -62,7 +62,7 @@ copy_and_enter(const char *data_dir, const char *scratch_dir)
 	if (data_fd < 0 ||
 		(fstatat(data_fd, MARKER_FILE, &st, AT_SYMLINK_NOFOLLOW) != 0 &&
 		 fstatat(data_fd, "tables", &st, AT_SYMLINK_NOFOLLOW) != 0))
-		elog_fatal("found no data of Claviger in \"%s\": %s", data_dir,
+		elog_fatal("no Claviger data found in \"%s\": %s", data_dir,
 				   strerror(errno));
 	if (chdir(scratch_dir) != 0 || mkdir(COPY_DIR, 0700) != 0 ||
 		chdir(COPY_DIR) != 0)
@@ -97,7 +97,7 @@ become_owner(const struct stat *st)
 		(account != NULL ? initgroups(account->pw_name, group) :
 						   setgroups(0, NULL)) != 0 ||
 		setgid(group) != 0 || setuid(st->st_uid) != 0)
-		elog_fatal("could not become the owner of the data (uid %u): %s",
+		elog_fatal("could not switch to the owner of the data (uid %u): %s",
 				   (unsigned) st->st_uid, strerror(errno));
 }
 
@@ -137,9 +137,10 @@ static bool
 is_wanted(const char *name)
 {
 	if (strcmp(name, "DB_CONFIG") == 0)
-		elog_fatal_hint(NULL,
-						"Claviger does not make this file.  Move it away.",
-						"tables with a file DB_CONFIG cannot be checked");
+		elog_fatal_hint(
+			NULL,
+			"Claviger does not create this file.  Move it out of the directory.",
+			"cannot check tables that have a DB_CONFIG file");
 	return !datadir_ignores(name) &&
 		   !bytes_has_prefix(bytes_from_cstr(name), "spare");
 }
@@ -228,9 +229,8 @@ fail_to_read(const char *path)
 static void
 fail_to_write(void)
 {
-	elog_fatal_hint(NULL,
-					"Name a directory with room for tables and log with "
-					"--temp-dir.",
-					"could not write the copy of the data: %s",
-					strerror(errno));
+	elog_fatal_hint(
+		NULL,
+		"Use --temp-dir to specify a directory with enough space for the tables and the log.",
+		"could not write the copy of the data: %s", strerror(errno));
 }

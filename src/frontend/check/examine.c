@@ -60,7 +60,7 @@ examine_copy(volatile CheckOutcome *result)
 		set_outcome(OUTCOME_REFUSED);
 		elog_fatal_hint(
 			NULL, KEYWRAP_UNAUTHENTICATED_HINT,
-			"the directory is not encrypted, so a server with a master key refuses it");
+			"the directory is not encrypted, so a server with a master key would reject it");
 	}
 
 	set_outcome(OUTCOME_REFUSED);
@@ -216,16 +216,16 @@ report_dry_run(const DryRun *dry_run)
 			"force_new_cluster was interrupted: the next start removes "
 			"all other members");
 	if (dry_run->has_mismatch)
-		elog_write(LOG_LEVEL_ERROR, NULL,
-				   "Start the member.  It fetches the "
-				   "state of another one before it serves.",
-				   "this member has differed from the majority");
+		elog_write(
+			LOG_LEVEL_ERROR, NULL,
+			"Start the member.  It will fetch the state from another member before it serves clients.",
+			"this member has diverged from the majority");
 	if (dry_run->undecodable_index != 0)
-		elog_write(LOG_LEVEL_ERROR,
-				   "The entry has been applied here, but a member "
-				   "that lags may still need it.",
-				   NULL, "log entry %" PRIu64 " cannot be decoded",
-				   dry_run->undecodable_index);
+		elog_write(
+			LOG_LEVEL_ERROR,
+			"The entry has been applied here, but a lagging member may still need it.",
+			NULL, "log entry %" PRIu64 " cannot be decoded",
+			dry_run->undecodable_index);
 	return (uint64_t) dry_run->has_mismatch + (dry_run->undecodable_index != 0);
 }
 
@@ -272,7 +272,7 @@ verify_spool(void)
 	if (rc == 0 || rc == ENOENT)
 		return 0;
 	elog_write(LOG_LEVEL_ERROR,
-			   "A server with archive_directory does not start.",
+			   "The server will not start if archive_directory is set.",
 			   SPOOL_STATE_HINT, "could not read \"%s\": %s", path,
 			   rc == EBADMSG ? "it is damaged" : strerror(rc));
 	return 1;
@@ -297,10 +297,9 @@ verify_spool_file(const char *path)
 		bad_bytes = cursor_left(&reader.rest);
 	}
 	if (bad_bytes > 0)
-		elog_write(LOG_LEVEL_WARNING, "The archive may get a gap.",
-				   "Take a snapshot after the start.",
-				   "the last %zu bytes of "
-				   "\"%s\" are unfinished or damaged",
+		elog_write(LOG_LEVEL_WARNING, "This may leave a gap in the archive.",
+				   "Take a snapshot after starting the server.",
+				   "the last %zu bytes of \"%s\" are incomplete or damaged",
 				   bad_bytes, path);
 	buf_free(&contents);
 }

@@ -47,7 +47,7 @@ invariants_check(const StoreVersion *v, uint64_t own_id)
 	if (v->follow.phase != FOLLOW_COPYING)
 		check_history(v);
 	if (nflaws > MAX_SHOWN_FLAWS)
-		elog_error("%" PRIu64 " further flaws are not shown",
+		elog_error("%" PRIu64 " more errors are not shown",
 				   nflaws - MAX_SHOWN_FLAWS);
 	return nflaws;
 }
@@ -108,7 +108,7 @@ static void
 check_member_is_known(const StoreVersion *v, uint64_t id)
 {
 	if (member_find(v, id) == NULL && member_find_removed(v, id) == NULL)
-		flaw("member %" PRIx64 " is missing in the table of members", id);
+		flaw("member %" PRIx64 " is missing from the members table", id);
 }
 
 /*
@@ -132,7 +132,7 @@ check_history(const StoreVersion *v)
 			continue;
 		check_no_gap(revision, kv->mod_revision - 1);
 		if (kv->sub_revision != (kv->mod_revision == revision ? next_sub : 0))
-			flaw("a part of revision %" PRId64 " is missing", kv->mod_revision);
+			flaw("part of revision %" PRId64 " is missing", kv->mod_revision);
 		if (!follows_previous(kv))
 			flaw("revision %" PRId64 ".%" PRIu32
 				 " does not follow the previous "

@@ -180,7 +180,7 @@ read_options(int argc, char **argv, Options *options, Session *session)
 		if (target->password == NULL)
 		{
 			fprintf(stderr,
-					"clavsql: could not take a password from \"%s\": %s\n",
+					"clavsql: could not read a password from \"%s\": %s\n",
 					options->password_file, why);
 			exit(EXIT_WRONG_USAGE);
 		}
@@ -266,7 +266,7 @@ read_option(int c, Options *options, Session *session)
 			break;
 		case OPTION_PLAN:
 			if (optarg[0] == '\0')
-				fail_usage("%s needs the id of a plan", "--plan");
+				fail_usage("%s requires a plan ID", "--plan");
 			options->plan_id = optarg;
 			break;
 		case OPTION_HELP:
@@ -290,16 +290,16 @@ take_command(int argc, char **argv, Options *options)
 		strcmp(word, "plan") == 0 || strcmp(word, "apply") == 0;
 
 	if (options->roles != NULL && strcmp(word, "dump") != 0)
-		fail_usage("%s is for dump", "--roles");
+		fail_usage("%s can only be used with dump", "--roles");
 	if (options->plan_id != NULL && strcmp(word, "apply") != 0)
-		fail_usage("%s is for apply", "--plan");
+		fail_usage("%s can only be used with apply", "--plan");
 	if (!has_file && strcmp(word, "dump") != 0)
 		return;
 	if (options->nactions > 0)
-		fail_usage("%s excludes -c and -f", word);
+		fail_usage("%s cannot be used with -c or -f", word);
 	options->command = argv[optind++];
 	if (has_file && optind == argc)
-		fail_usage("%s needs a file", word);
+		fail_usage("%s requires a file name", word);
 	if (has_file)
 		options->file = argv[optind++];
 }
@@ -315,8 +315,7 @@ take_connection(Target *target, char *argument)
 
 	if (!is_uri && strchr(argument, '=') == NULL)
 		fail_usage(
-			"\"%s\" is no connection; write \"host=... user=...\", a URI, "
-			"or options",
+			"\"%s\" is not a connection string; use \"host=... user=...\", a URI, or options",
 			argument);
 	target->conninfo = secret_take_argument(argument, is_uri ? ':' : '=');
 }
@@ -331,7 +330,7 @@ fail_usage(const char *format, const char *what)
 		fprintf(stderr, format, what);
 		fputc('\n', stderr);
 	}
-	fputs("clavsql --help explains the options.\n", stderr);
+	fputs("Try \"clavsql --help\" for more information.\n", stderr);
 	exit(EXIT_WRONG_USAGE);
 }
 
@@ -358,5 +357,5 @@ greet(Session *session)
 {
 	fputs("clavsql " CLAVIGER_VERSION ".  ", stdout);
 	command_run(session, "\\conninfo", &(Buf) {0});
-	puts("\\? lists the commands, \\h the statements, \\dt the tables.");
+	puts("Type \\? for commands, \\h for statements, or \\dt for tables.");
 }

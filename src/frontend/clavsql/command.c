@@ -119,8 +119,7 @@ command_run(Session *session, const char *line, Buf *statement)
 		for (size_t i = 0; i < lengthof(commands); i++)
 			names[i] = commands[i].name;
 		session_fail(session,
-					 "there is no command %s; did you mean %s?  "
-					 "\\? lists them",
+					 "unknown command %s; did you mean %s?  Type \\? for help",
 					 name, nearest_name(name, names));
 	}
 	else
@@ -211,11 +210,11 @@ static void
 toggle_format(Session *session, Format format)
 {
 	static const char *const names[] = {
-		[FORMAT_ALIGNED] = "Results are tables.",
-		[FORMAT_EXPANDED] = "Results have a line for each value.",
-		[FORMAT_UNALIGNED] = "Results are values with | between them.",
-		[FORMAT_CSV] = "Results are CSV.",
-		[FORMAT_JSON] = "Results are JSON."};
+		[FORMAT_ALIGNED] = "Output format is table.",
+		[FORMAT_EXPANDED] = "Output format is expanded.",
+		[FORMAT_UNALIGNED] = "Output format is unaligned.",
+		[FORMAT_CSV] = "Output format is CSV.",
+		[FORMAT_JSON] = "Output format is JSON."};
 
 	session->style.format =
 		session->style.format == format ? FORMAT_ALIGNED : format;
@@ -227,7 +226,7 @@ run_rows_only(Session *session, const char *argument UNUSED)
 {
 	session->style.rows_only = !session->style.rows_only;
 	say(session, session->style.rows_only ? "Only rows are shown." :
-											"Names of columns are shown.");
+											"Column names are shown.");
 }
 
 static void
@@ -242,7 +241,7 @@ static void
 run_pager(Session *session, const char *argument UNUSED)
 {
 	session->uses_pager = !session->uses_pager;
-	say(session, session->uses_pager ? "Long results go to the pager." :
+	say(session, session->uses_pager ? "The pager is used for long results." :
 									   "The pager is off.");
 }
 
@@ -250,8 +249,7 @@ static void
 run_timing(Session *session, const char *argument UNUSED)
 {
 	session->shows_times = !session->shows_times;
-	say(session,
-		session->shows_times ? "Times are shown." : "Times are not shown.");
+	say(session, session->shows_times ? "Timing is on." : "Timing is off.");
 }
 
 static void
@@ -282,7 +280,7 @@ static void
 run_script(Session *session, const char *argument)
 {
 	if (argument[0] == '\0')
-		session_fail(session, "\\i needs the name of a file");
+		session_fail(session, "\\i requires a file name");
 	else
 		(void) input_run_file(session, argument);
 }
@@ -309,7 +307,7 @@ run_watch(Session *session, const char *argument)
 		seconds = WATCH_SECONDS;
 	if (*end != '\0' || !(seconds > 0 && seconds <= MAX_WATCH_SECONDS))
 	{
-		session_fail(session, "\\watch takes a number of seconds");
+		session_fail(session, "\\watch requires a number of seconds");
 		return;
 	}
 	if (session->last.len == 0)
@@ -398,7 +396,7 @@ run_password(Session *session, const char *argument)
 	constant = PQescapeLiteral(session->conn, password, strlen(password));
 	buf_init(&statement, NULL);
 	if (name == NULL || constant == NULL)
-		session_fail(session, "the name and the password must be UTF-8");
+		session_fail(session, "the user name and password must be valid UTF-8");
 	else
 	{
 		buf_printf(&statement, "ALTER USER %s PASSWORD %s", name, constant);
@@ -434,15 +432,16 @@ ask_new_password(Session *session, const char *user)
 	snprintf(prompt, sizeof(prompt), "New password for %s: ", user);
 	first = password_ask(prompt);
 	if (first != NULL)
-		second = password_ask("The same again: ");
+		second = password_ask("Enter it again: ");
 	if (second != NULL && strcmp(first, second) == 0)
 	{
 		secret_free(second);
 		return first;
 	}
-	session_fail(session, second == NULL ?
-							  "no password was typed" :
-							  "the two differ; the password stays as it was");
+	session_fail(session,
+				 second == NULL ?
+					 "no password was entered" :
+					 "passwords do not match; the password was not changed");
 	secret_free(first);
 	secret_free(second);
 	return NULL;
@@ -458,12 +457,13 @@ run_connection_info(Session *session, const char *argument UNUSED)
 
 	if (conn == NULL)
 	{
-		fputs("There is no connection.\n", session->out);
+		fputs("You are not connected to a server.\n", session->out);
 		return;
 	}
 	connect_describe(conn, where, sizeof(where));
 	version = PQparameterStatus(conn, "server_version");
-	fprintf(session->out, "You are \"%s\" at %s (%s), server version %s.\n",
+	fprintf(session->out,
+			"You are connected as \"%s\" at %s (%s), server version %s.\n",
 			PQuser(conn), where,
 			PQsslInUse(conn) ? PQsslAttribute(conn, "protocol") :
 			where[0] == '/'	 ? "a Unix socket" :

@@ -182,11 +182,12 @@ find_socket(const Target *target)
 					   directory :
 					   shorten(directory);
 	}
-	fprintf(stderr,
-			"clavsql: no server listens in \"%s\": %s\n"
-			"HINT:  Does it run?  clav_ctl status -D %s\n"
-			"If it has no Unix socket, name its address with -h and -p.\n",
-			target->data_dir, strerror(errno), target->data_dir);
+	fprintf(
+		stderr,
+		"clavsql: no server is listening in \"%s\": %s\n"
+		"HINT:  Check whether the server is running: clav_ctl status -D %s\n"
+		"If it has no Unix socket, specify its address with -h and -p.\n",
+		target->data_dir, strerror(errno), target->data_dir);
 	free(directory);
 	return NULL;
 }
@@ -241,8 +242,8 @@ explain_failure(const Target *target, const PGconn *conn)
 	else if (target->user == NULL && target->conninfo == NULL &&
 			 environment("CLAVIGER_USER") == NULL &&
 			 PQconnectionUsedPassword(conn))
-		fprintf(stderr,
-				"HINT:  You did not say who you are, so the user was "
-				"\"%s\".  Name another one with -U.\n",
-				PQuser(conn));
+		fprintf(
+			stderr,
+			"HINT:  No user name was specified, so \"%s\" was used.  Specify another user with -U.\n",
+			PQuser(conn));
 }

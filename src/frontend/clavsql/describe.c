@@ -42,7 +42,8 @@ describe_table(Session *session, const char *argument)
 					 " WHERE relname = %s LIMIT 1",
 					 argument);
 	if (PQntuples(rows) == 0)
-		session_fail(session, "there is no table \"%s\"; \\dt lists them",
+		session_fail(session,
+					 "table \"%s\" does not exist; \\dt lists the tables",
 					 argument);
 	else
 		(void) query_print(

@@ -83,12 +83,12 @@ edit_file(Session *session, const char *path)
 	if (setenv(FILE_VARIABLE, path, 1) != 0 ||
 		system("eval \"${VISUAL:-${EDITOR:-vi}}\" '\"$" FILE_VARIABLE "\"'") !=
 			0)
-		session_fail(session, "the editor has failed; nothing is run");
+		session_fail(session, "the editor failed; nothing was run");
 	else if (!read_lines(path, &after))
 		session_fail(session, "could not read \"%s\": %s", path,
 					 file_read_strerror(errno));
 	else if (bytes_equal(buf_bytes(&before), buf_bytes(&after)))
-		fputs("The text is unchanged, so nothing is run.\n", stderr);
+		fputs("The text is unchanged, so nothing was run.\n", stderr);
 	else
 	{
 		buf_append(&session->edited, after.data, after.len);

@@ -66,7 +66,7 @@ input_run_file(Session *session, const char *path)
 	{
 		session_fail(session, "could not run \"%s\": %s", path,
 					 file == NULL ? strerror(errno) :
-									"scripts call each other too deeply");
+									"scripts are nested too deeply");
 		if (file != NULL)
 			fclose(file);
 		return false;
@@ -159,7 +159,7 @@ run_plain_word(Input *input, Bytes line)
 			return true;
 		}
 		printf(
-			"A statement is unfinished.  Ctrl-C discards it; then type %s.\n",
+			"The current statement is incomplete.  Press Ctrl-C to discard it, then type %s.\n",
 			words[i][0]);
 	}
 	return false;

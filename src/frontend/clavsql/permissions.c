@@ -82,8 +82,8 @@ permissions_plan(Session *session, const char *path, bool applies,
 	if (applies && status == EXIT_PLAN_BREAKS && !is_reviewed)
 		fprintf(
 			stderr,
-			"clavsql: nothing was changed, because the plan may break a user\n"
-			"HINT:  If that is right, add --plan %s\n",
+			"clavsql: nothing was changed, because the plan may revoke access that a user relies on\n"
+			"HINT:  If this is intended, add --plan %s\n",
 			plan_id);
 	else if (applies && rows != NULL && plan_id != NULL)
 	{
@@ -113,7 +113,7 @@ read_permissions(Session *session, const char *path)
 		problem = rc == EFBIG ? "it is larger than 1 MiB" : strerror(rc);
 	else if (memchr(text.data, '\0', text.len) != NULL ||
 			 !utf8_is_valid(buf_bytes(&text)))
-		problem = "it is not a text in UTF-8";
+		problem = "it is not valid UTF-8 text";
 	buf_put_u8(&text, '\0');
 	if (problem == NULL)
 		return (char *) text.data;

@@ -201,8 +201,9 @@ next_result(Session *session)
 				session->is_over = true;
 			if (++ncancels > MAX_CANCELS || !send_cancel(session->conn))
 			{
-				session_fail(session, "the server does not answer; the "
-									  "connection is closed");
+				session_fail(
+					session,
+					"the server is not responding; the connection was closed");
 				PQfinish(session->conn);
 				session->conn = NULL;
 				return NULL;
@@ -250,7 +251,8 @@ take_result(Session *session, PrintProgress *progress, PGresult *result)
 			copy_out(session);
 			return true;
 		case PGRES_COPY_IN:
-			PQputCopyEnd(session->conn, "clavsql sends no data");
+			PQputCopyEnd(session->conn,
+						 "clavsql does not support sending COPY data");
 			return true;
 		case PGRES_EMPTY_QUERY:
 			return true;
@@ -302,6 +304,6 @@ check_connection(Session *session)
 	session->conn = NULL;
 	session->is_unreachable = true;
 	if (session->is_interactive)
-		fputs("The connection is lost.  The next statement connects again.\n",
+		fputs("The connection was lost.  The next statement will reconnect.\n",
 			  stderr);
 }

@@ -204,7 +204,8 @@ client_call(Client *client, CallKind kind, const char *path,
 	client->outstanding += kind != CALL_STREAM;
 	if (nghttp2_submit_request(client->session, NULL, headers, nheaders,
 							   &provider, call) < 0)
-		(void) fail(client, "the connection takes no more calls", NULL);
+		(void) fail(client, "the connection does not accept any more calls",
+					NULL);
 }
 
 uint32_t

@@ -50,7 +50,7 @@ keyoptions_take(int option, const char *value)
 	if (option != KEYOPTION_FILE && option != KEYOPTION_COMMAND)
 		return false;
 	if (ngiven == MAX_OPTIONS)
-		elog_fatal("there are more than %d options for keys", MAX_OPTIONS);
+		elog_fatal("more than %d key options were specified", MAX_OPTIONS);
 	given[ngiven].option = option;
 	given[ngiven++].value = value;
 	return true;

@@ -64,7 +64,7 @@ remote_read_login(const char *path)
 	if (line == NULL)
 		elog_fatal("could not read a login file: %s", why);
 	if (strchr(line, ':') == NULL)
-		elog_fatal("a login file must have the line NAME:PASSWORD");
+		elog_fatal("a login file must contain the line NAME:PASSWORD");
 	return line;
 }
 
@@ -157,7 +157,7 @@ remote_next(Remote *remote, int timeout_ms, Bytes *response)
 		if (!client_wait(remote->client, timeout_ms))
 		{
 			snprintf(remote->error, sizeof(remote->error),
-					 "\"%s\" does not answer", remote->options->endpoint);
+					 "\"%s\" is not responding", remote->options->endpoint);
 			return REMOTE_SILENT;
 		}
 	}
@@ -247,7 +247,7 @@ log_in(Remote *remote)
 	fields = cursor_make(response);
 	if (!pbfields_next_of(&fields, FIELD_TOKEN, &token) || token.len == 0 ||
 		token.len >= sizeof(remote->token))
-		return remote_fail(remote, "the server gave no token");
+		return remote_fail(remote, "the server did not return a token");
 	memcpy(remote->token, token.data, token.len);
 	remote->token[token.len] = '\0';
 	return true;
@@ -283,7 +283,7 @@ check_status(Remote *remote)
 		return true;
 	if (remote->status < 0)
 		return remote_fail(remote, "%s", remote->text);
-	snprintf(remote->error, sizeof(remote->error), "\"%s\" answered %s: %s",
+	snprintf(remote->error, sizeof(remote->error), "\"%s\" returned %s: %s",
 			 remote->options->endpoint, strrchr(remote->path, '/') + 1,
 			 remote->text);
 

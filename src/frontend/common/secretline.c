@@ -69,7 +69,7 @@ find_fault(Bytes line)
 	if (line.len > SECRETLINE_MAX_BYTES)
 		return "the first line is too long";
 	if (!utf8_is_text(line))
-		return "the first line is not text in UTF-8";
+		return "the first line is not valid UTF-8 text";
 	if (line.data[line.len - 1] == '\r')
 		return "the first line ends with several carriage returns";
 	return NULL;

@@ -24,7 +24,7 @@
 /* of SnapshotResponse */
 #define FIELD_BLOB 3
 #define TEMPORARY_HINT \
-	"Set TMPDIR to a directory with room for a copy of the data."
+	"Set TMPDIR to a directory with enough space for a copy of the data."
 
 static FILE *create_temporary(void);
 static bool download(Remote *remote, FILE *file);
@@ -123,7 +123,7 @@ create_temporary(void)
 	fd = mkostemp(path, O_CLOEXEC);
 	if (fd < 0 || unlink(path) != 0 || (file = fdopen(fd, "w+")) == NULL)
 		elog_fatal_hint(NULL, TEMPORARY_HINT,
-						"could not make a temporary file in \"%s\": %s", dir,
+						"could not create a temporary file in \"%s\": %s", dir,
 						strerror(errno));
 	return file;
 }

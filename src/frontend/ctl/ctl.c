@@ -250,10 +250,10 @@ main(int argc, char **argv)
 	}
 	else if (options.nserver_args > 0 && strcmp(argv[optind - 1], "--") != 0)
 	{
-		fprintf(stderr,
-				"clav_ctl: \"%s\" is not an option; settings of the "
-				"server go behind \"--\"\n",
-				argv[optind]);
+		fprintf(
+			stderr,
+			"clav_ctl: \"%s\" is not an option; put server settings after \"--\"\n",
+			argv[optind]);
 		return CTL_USAGE;
 	}
 	/* the CA may be on a machine without the data directory */
@@ -271,9 +271,10 @@ main(int argc, char **argv)
 					  command->target);
 	if (options.config_dir == NULL)
 	{
-		fprintf(stderr,
-				"clav_ctl: no data directory; use -D DIR or -C DIR, or set "
-				"CLAVIGER_DATA_DIR or " CONFIG_FILE_VARIABLE "\n");
+		fprintf(
+			stderr,
+			"clav_ctl: no data directory specified; use -D DIR or -C DIR, or set CLAVIGER_DATA_DIR or " CONFIG_FILE_VARIABLE
+			"\n");
 		return CTL_USAGE;
 	}
 	if (options.timeout_sec <= 0)
@@ -326,8 +327,7 @@ find_directories(CtlOptions *options, CtlTarget target)
 	{
 		if (is_encrypted)
 			ctl_fail(
-				"the configuration must be outside the encrypted data directory; name its directory with -C, "
-				"or move it with \"clav_ctl move-config -D %s -C DIR\"",
+				"the configuration must be outside the encrypted data directory; specify its directory with -C, or move it with \"clav_ctl move-config -D %s -C DIR\"",
 				options->data_dir);
 		options->config_dir = options->data_dir;
 	}
@@ -344,8 +344,8 @@ find_directories(CtlOptions *options, CtlTarget target)
 		ctl_is_cluster(options) &&
 		*ctl_glob(options->config_dir, "*/" KEYRING_FILE) != NULL)
 		ctl_fail(
-			"%s has encrypted data directories; run \"clav_ctl move-config\" with -C DIR/NAME for each member, "
-			"move " CTL_ADMIN_DIR " into DIR too, and use -C DIR",
+			"%s contains encrypted data directories; run \"clav_ctl move-config\" with -C DIR/NAME for each member, move " CTL_ADMIN_DIR
+			" into DIR too, and use -C DIR",
 			options->config_dir);
 }
 
@@ -359,7 +359,7 @@ read_days(const char *text, int *days)
 	*days = (int) n;
 	if (end != text && *end == '\0' && n >= 0 && n <= CTL_MAX_DAYS)
 		return true;
-	fprintf(stderr, "clav_ctl: --days must be a number of at most %d\n",
+	fprintf(stderr, "clav_ctl: --days must be a number no greater than %d\n",
 			CTL_MAX_DAYS);
 	return false;
 }

@@ -49,13 +49,13 @@ ctl_make_certificates(const char *dir, const char *hosts)
 			   &(CertRequest) {"root", NULL, "clientAuth", CTL_LEAF_DAYS},
 			   certs[0], keys[0], &certs[2], &keys[2]);
 	if (!ok && errno == EEXIST)
-		fprintf(stderr,
-				"clav_ctl: %s has certificates already; move them away "
-				"to make new ones\n",
-				dir);
+		fprintf(
+			stderr,
+			"clav_ctl: %s already contains certificates; move them elsewhere to generate new ones\n",
+			dir);
 	else if (!ok)
 	{
-		fprintf(stderr, "clav_ctl: could not make certificates in %s: %s\n",
+		fprintf(stderr, "clav_ctl: could not create certificates in %s: %s\n",
 				dir,
 				errno != 0 ? strerror(errno) :
 							 ERR_reason_error_string(ERR_peek_last_error()));

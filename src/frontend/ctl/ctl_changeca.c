@@ -127,8 +127,8 @@ trust(void)
 	printf("both CAs are in %s\n", file(".crt"));
 	if (!change.options->is_for_peers)
 		printf(
-			"give that file to every client, and restart it: most clients read their CAs only once\n"
-			"a client without the new CA cannot connect after the next step\n");
+			"distribute that file to every client and restart the clients, because most read their CAs only once\n"
+			"a client without the new CA will be unable to connect after the next step\n");
 	printf("next: %s\n", command("reissue"));
 }
 
@@ -154,8 +154,8 @@ reissue(void)
 		exit(CTL_FAILED);
 	if (!change.options->is_for_peers)
 		printf(
-			"give every client a new certificate (\"clav_ctl issue --force\"), and let it connect again;\n"
-			"the next step ends the connections that were opened with old ones; the console shows them:\n"
+			"issue a new certificate to every client (\"clav_ctl issue --force\") and have it reconnect;\n"
+			"the next step closes connections that use old certificates; to list them in the console:\n"
 			"  SELECT certificate_issuer, username, count(*) FROM sessions GROUP BY 1, 2\n");
 	printf("next: %s\n", command("drop"));
 }
@@ -166,7 +166,7 @@ drop(void)
 {
 	if (!read_change())
 	{
-		printf("no change of this CA is under way\n");
+		printf("no change of this CA is in progress\n");
 		return;
 	}
 	if (!signs_with_new())
@@ -182,7 +182,7 @@ drop(void)
 	(void) unlink(file("-old.crt"));
 	printf("only the new CA is in %s\n", file(".crt"));
 	if (!change.options->is_for_peers)
-		printf("give that file to every client\n");
+		printf("distribute that file to every client\n");
 	printf("this was the last step\n");
 }
 
@@ -322,7 +322,8 @@ count_unready_members(Need need)
 		if (ctl_exists(path) &&
 			!(need == NEEDS_TRUST ? trusts_new(path) : has_new_issuer(path)))
 			problem = ctl_text(
-				"%s is still that of the old CA; repeat the step before", path);
+				"%s is still based on the old CA; repeat the previous step",
+				path);
 		else if (member->host[0] != '\0')
 		{
 			int tries = change.options->is_for_peers ? PEER_TRIES : 1;
@@ -358,7 +359,7 @@ ask_member(const CtlMember *member, Need need)
 	if (fd < 0 && errno == ECONNREFUSED && member->is_loopback)
 		return NULL;
 	if (fd < 0)
-		return ctl_text("member %s cannot be asked at %s: %s", member->name,
+		return ctl_text("could not contact member %s at %s: %s", member->name,
 						member->host, strerror(errno));
 	ctx = SSL_CTX_new(TLS_client_method());
 	ssl = ctx == NULL ? NULL : SSL_new(ctx);
@@ -371,13 +372,13 @@ ask_member(const CtlMember *member, Need need)
 		is_trusted |= X509_NAME_cmp(sk_X509_NAME_value(names, i),
 									X509_get_subject_name(change.new)) == 0;
 	if (cert == NULL)
-		problem = "does not answer with TLS";
+		problem = "does not respond with TLS";
 	/* a member that names no CA checks no certificates */
 	else if (!is_trusted && sk_X509_NAME_num(names) > 0)
 		problem = "does not trust the new CA yet; copy the files to its host";
 	else if (need == NEEDS_CERTIFICATE && !pem_is_issuer(change.new, cert))
 		problem =
-			"has no certificate of the new CA yet; copy the files to its host";
+			"does not have a certificate from the new CA yet; copy the files to its host";
 	SSL_free(ssl);
 	SSL_CTX_free(ctx);
 	close(fd);
@@ -446,7 +447,7 @@ count_old_clients(void)
 		{
 			fprintf(
 				stderr,
-				"clav_ctl: %s is of the old CA; issue it again, or delete it if no client needs it\n",
+				"clav_ctl: %s was issued by the old CA; reissue it, or delete it if no client needs it\n",
 				*path);
 			n++;
 		}
@@ -461,7 +462,7 @@ refuse_if_any(int nproblems)
 {
 	if (nproblems > 0 && !change.options->is_forced)
 		ctl_fail(
-			"nothing was changed, because this step could cut members or clients off; --force takes it all the same");
+			"nothing was changed, because this step could cut off members or clients; use --force to run it anyway");
 }
 
 /* ---- names ---- */

@@ -129,9 +129,9 @@ ctl_cluster_init(const CtlOptions *options)
 		return CTL_USAGE;
 	cluster.is_for_systemd = options->is_for_systemd;
 	if (any_share_host() && cluster.is_for_systemd)
-		ctl_fail("with --systemd, each member needs a host of its own");
+		ctl_fail("with --systemd, each member needs its own host");
 	if (any_share_host() && options->audit_file != NULL)
-		ctl_fail("members on one host cannot share the file of --audit-file");
+		ctl_fail("members on the same host cannot share the --audit-file");
 	take_hosts(bytes_from_cstr(options->hosts != NULL ? options->hosts : ""));
 	for (int i = 0; i < options->nserver_args; i++)
 		take_setting(options->server_args[i]);
@@ -223,7 +223,7 @@ ctl_cluster_add(const CtlOptions *options)
 		(!has_config_dir(member) ||
 		 strcmp(cluster.data_dirs[nold], CTL_UNIT_DATA_DIR) != 0))
 		ctl_fail(
-			"under systemd, a member needs a host of its own, and --from must name a copy of another member's " CTL_UNIT_CONFIG_DIR);
+			"under systemd, a member needs its own host, and --from must name a copy of another member's " CTL_UNIT_CONFIG_DIR);
 	check_trust(member, "ca.crt", &cluster.ca);
 	check_trust(member, "peer-ca.crt", &cluster.peer_ca);
 	mark_data_dir(member);
@@ -253,7 +253,7 @@ ctl_cluster_remove(const CtlOptions *options)
 		return CTL_USAGE;
 	write_members();
 	printf(
-		"%s is off the list; \"etcdctl member remove\" removes it from the running cluster\n",
+		"%s was removed from the member list; run \"etcdctl member remove\" to remove it from the running cluster\n",
 		options->old_member);
 	print_revocation(options->old_member);
 	return CTL_OK;
@@ -277,7 +277,7 @@ ctl_cluster_renew(const CtlOptions *options)
 				   member->host);
 	}
 	printf(
-		"the new certificates last %d days; running members take them by themselves\n",
+		"the new certificates are valid for %d days; running members load them automatically\n",
 		CTL_LEAF_DAYS);
 	return CTL_OK;
 }
@@ -452,15 +452,13 @@ find_source(int nmembers)
 		if (!member->is_loopback &&
 			access(path_of(dir, MARKER_FILE), F_OK) != 0)
 			printf(
-				"%s has not run here: if its settings or rules were changed on %s, "
-				"fetch its directory, and name that with --from\n",
+				"%s has not run here: if its settings or rules were changed on %s, copy its directory here and specify it with --from\n",
 				member->name, member->host);
 		return dir;
 	}
 	fprintf(
 		stderr,
-		"clav_ctl: %s has no directory of a member, whose settings and rules the new one "
-		"needs; fetch one, and name it with --from\n",
+		"clav_ctl: %s contains no member directory from which to copy settings and rules; copy one here and specify it with --from\n",
 		cluster.dir);
 	exit(CTL_FAILED);
 }
@@ -598,7 +596,7 @@ static void
 prepare_data_dirs(const char *parent)
 {
 	if (ctl_exists(cluster.admin))
-		ctl_fail("%s exists already", cluster.admin);
+		ctl_fail("%s already exists", cluster.admin);
 	for (int i = 0; i < cluster.members.n; i++)
 	{
 		cluster.data_dirs[i] = cluster.is_for_systemd ?
@@ -607,7 +605,7 @@ prepare_data_dirs(const char *parent)
 		if (!cluster.is_for_systemd &&
 			datadir_has(cluster.data_dirs[i], SETTINGS_FILE))
 			ctl_fail(
-				"%s has settings already; move them with \"clav_ctl move-config\"",
+				"%s already contains settings; move them with \"clav_ctl move-config\"",
 				cluster.data_dirs[i]);
 	}
 	for (int i = 0; i < cluster.members.n; i++)
@@ -707,7 +705,7 @@ static void
 print_next_steps(const CtlOptions *options)
 {
 	printf(
-		"start the members; they serve as soon as all of them have started:\n");
+		"start the members; they will accept clients once all of them have started:\n");
 	for (int i = 0; i < cluster.members.n; i++)
 		print_start(&cluster.members.all[i]);
 	printf("connect as the user root:\n");
@@ -724,10 +722,10 @@ print_next_steps(const CtlOptions *options)
 	}
 	else
 		printf(
-			"authentication is off: each certificate of the CA may do everything (see --auth)\n");
+			"authentication is off: any certificate issued by the CA has full access (see --auth)\n");
 	printf(
-		"keep %s secret: its keys can make certificates for every user and member\n"
-		"the certificates last %d days; \"clav_ctl renew -%c %s\" makes new ones\n",
+		"keep %s secret: its keys can issue certificates for every user and member\n"
+		"the certificates are valid for %d days; \"clav_ctl renew -%c %s\" issues new ones\n",
 		cluster.admin, CTL_LEAF_DAYS, options->has_config_dir ? 'C' : 'D',
 		cluster.dir);
 }

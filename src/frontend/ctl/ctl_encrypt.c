@@ -145,7 +145,7 @@ make_master_key(const char *dir)
 	secret_wipe(&key, sizeof(key));
 	secret_wipe(text.data, text.len);
 	buf_free(&text);
-	printf("made the master key %s/" MASTER_FILE
+	printf("created the master key %s/" MASTER_FILE
 		   "; keep it out of backups of the data\n",
 		   dir);
 }
@@ -161,18 +161,18 @@ make_recovery_key(const char *dir)
 	if (datadir_has(dir, RECOVERY_FILE))
 		errx(CTL_FAILED,
 			 "%s has " RECOVERY_FILE " without " RECOVERY_PUBLIC_FILE
-			 "; make that with openssl pkey -pubout",
+			 "; create the latter with openssl pkey -pubout",
 			 dir);
 	key = EVP_RSA_gen(RECOVERY_BITS);
 	if (key == NULL || private_half == NULL || public_half == NULL ||
 		PEM_write_bio_PrivateKey(private_half, key, NULL, NULL, 0, NULL,
 								 NULL) != 1 ||
 		PEM_write_bio_PUBKEY(public_half, key) != 1)
-		errx(CTL_FAILED, "could not make a recovery key");
+		errx(CTL_FAILED, "could not generate a recovery key");
 	write_pem(dir, RECOVERY_FILE, private_half);
 	write_pem(dir, RECOVERY_PUBLIC_FILE, public_half);
 	EVP_PKEY_free(key);
-	printf("made the recovery key %s/" RECOVERY_FILE
+	printf("created the recovery key %s/" RECOVERY_FILE
 		   "; move it to a safe place off this machine\n",
 		   dir);
 }

@@ -64,7 +64,8 @@ ctl_expiry(const CtlOptions *options)
 	list_matches(ca_dir, CTL_CLIENTS_DIR "/*.crt");
 	/* a script must not take a wrong directory for a good one */
 	if (nlisted == 0)
-		ctl_fail("the settings of %s name no certificate", options->config_dir);
+		ctl_fail("the settings of %s do not specify any certificate",
+				 options->config_dir);
 	printf("%d of %d expire within %d days, or have expired\n", nexpiring,
 		   nlisted, days);
 	return nexpiring > 0 ? CTL_EXPIRING : CTL_OK;
@@ -83,7 +84,7 @@ list_settings(const CtlOptions *options)
 
 	if (!ctl_read_settings(ctl_server_args(options, NULL)))
 		ctl_fail(
-			"the settings have a mistake; \"claviger --check --%s %s\" shows it",
+			"the settings are invalid; run \"claviger --check --%s %s\" for details",
 			options->has_config_dir ? "config-file" : "data-dir",
 			options->has_config_dir ? configdir_file() : options->data_dir);
 	if (guc_auto_tls && guc_cert_file[0] == '\0')

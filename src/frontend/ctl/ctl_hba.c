@@ -72,7 +72,7 @@ check(const CtlOptions *options, MemContext *mcx)
 	if (!origin.is_local &&
 		!hba_parse_address(options->operands[1], origin.address))
 	{
-		fprintf(stderr, "clav_ctl: \"%s\" is no IP address\n",
+		fprintf(stderr, "clav_ctl: \"%s\" is not an IP address\n",
 				options->operands[1]);
 		return CTL_USAGE;
 	}
@@ -96,7 +96,7 @@ check(const CtlOptions *options, MemContext *mcx)
 		if (warning != NULL)
 			fprintf(stderr, "clav_ctl: warning: %s\n", warning);
 		printf("There is no " HBA_FILE
-			   "%s: everybody may log in from everywhere, as with etcd.\n",
+			   "%s: any user can log in from any address, as with etcd.\n",
 			   warning != NULL ? " in force" : "");
 		return CTL_OK;
 	}
@@ -177,7 +177,7 @@ print_rules(const Hba *hba, const HbaOrigin *origin, const HbaUser *user,
 	const HbaRule *rule = first;
 
 	if (rule == NULL)
-		printf("%sno rule fits: refused\n", kind);
+		printf("%sno rule matches: refused\n", kind);
 	while (rule != NULL)
 	{
 		printf("%s" HBA_FILE " line %d: %.*s\n", rule == first ? kind : "",
@@ -193,14 +193,16 @@ static void
 explain(const HbaRule *rule)
 {
 	static const char *const texts[] = {
-		[HBA_TRUST] = "any password will do",
+		[HBA_TRUST] = "any password is accepted",
 		[HBA_CERT] = "the client's certificate must name the user",
-		[HBA_PASSWORD] = "a login with the password, and then tokens",
-		[HBA_TOKEN] = "tokens of the server, but no login",
-		[HBA_PEER] = "the user of the operating system must be this user",
+		[HBA_PASSWORD] =
+			"the client logs in with a password and then uses tokens",
+		[HBA_TOKEN] =
+			"tokens issued by the server are accepted, but logins are not",
+		[HBA_PEER] = "the operating system user must match this user",
 		[HBA_REJECT] = "refused",
 		[HBA_MODULE] =
-			"the module decides; if it does not know this kind of credentials:",
+			"the module decides; if it does not recognize this type of credential:",
 	};
 
 	if (rule->clientcert != HBA_CLIENTCERT_OFF)
@@ -210,5 +212,6 @@ explain(const HbaRule *rule)
 				   "");
 	printf("    %s\n", texts[rule->method]);
 	if (rule->is_cert_sufficient)
-		printf("    or only a certificate whose CN is the user\n");
+		printf(
+			"    alternatively, a certificate whose CN is the user is sufficient\n");
 }

@@ -79,7 +79,7 @@ pem_store_ca(const char *stem, const Pair *ca)
 		subject_of(ca->cert));
 	if (pem_days_left(ca->cert) < CTL_LEAF_DAYS)
 		warnx(
-			"the CA expires in %d days, and all its certificates with it; run \"clav_ctl change-ca\" before then",
+			"the CA expires in %d days, and so do all certificates that it has issued; run \"clav_ctl change-ca\" before then",
 			pem_days_left(ca->cert));
 }
 

@@ -103,7 +103,7 @@ check_options(const CtlOptions *options)
 	if (options->with_auth && options->new_member != NULL)
 		errx(
 			CTL_USAGE,
-			"with --add, authentication is set as for the other members; leave --auth out");
+			"--auth cannot be used with --add, which copies the authentication settings of the other members");
 	if (options->with_auth && options->cluster == NULL && !options->with_tls)
 		errx(CTL_USAGE, "--auth requires --tls or --cluster");
 	if (options->audit_file != NULL && !options->with_auth)
@@ -113,11 +113,12 @@ check_options(const CtlOptions *options)
 	if (options->key_dir != NULL && options->new_member != NULL)
 		errx(
 			CTL_USAGE,
-			"with --add, encryption is set as for the other members; leave --encrypt out");
+			"--encrypt cannot be used with --add, which copies the encryption settings of the other members");
 	if (options->data_dir == NULL && options->new_member == NULL &&
 		options->old_member == NULL)
-		errx(CTL_USAGE,
-			 "no data directory; use -D DIR or set CLAVIGER_DATA_DIR");
+		errx(
+			CTL_USAGE,
+			"no data directory specified; use -D DIR or set CLAVIGER_DATA_DIR");
 }
 
 /* The same for the options that only a cluster has. */
@@ -128,8 +129,9 @@ check_cluster_options(const CtlOptions *options)
 
 	if ((options->ca_cert != NULL) != (options->ca_key != NULL) ||
 		(options->ca_cert != NULL && !is_new))
-		errx(CTL_USAGE,
-			 "--ca-cert and --ca-key require each other, and --cluster");
+		errx(
+			CTL_USAGE,
+			"--ca-cert and --ca-key must be used together, and require --cluster");
 	if (options->with_passwords && !options->with_auth)
 		errx(CTL_USAGE, "--passwords requires --auth");
 	if (options->with_web && !(is_new && options->with_auth))
@@ -145,7 +147,7 @@ check_cluster_options(const CtlOptions *options)
 	if (is_new && strcmp(options->data_dir, CTL_UNIT_DATA_DIR) != 0)
 		errx(CTL_USAGE,
 			 "with --systemd, the data directory is " CTL_UNIT_DATA_DIR
-			 "; leave -D out");
+			 "; omit -D");
 }
 
 /* End the program if a path is in the data directory, or is another user's. */
@@ -163,7 +165,7 @@ check_directories(const CtlOptions *options)
 	{
 		if (outside[i] != NULL &&
 			pathwalk_enters(outside[i], options->data_dir))
-			errx(CTL_USAGE, "%s must not lie in the data directory",
+			errx(CTL_USAGE, "%s must be outside the data directory",
 				 outside[i]);
 	}
 	for (size_t i = 0; i < lengthof(written); i++)
@@ -190,7 +192,9 @@ init_server(const CtlOptions *options)
 	buf_init(&settings, mcx_create(NULL, "settings"));
 	if (options->with_auth &&
 		(datadir_has(data_dir, MARKER_FILE) || ctl_exists(path)))
-		ctl_fail("--auth is for a new server, but its data or %s exists", path);
+		ctl_fail(
+			"--auth is only for a new server, but its data or %s already exists",
+			path);
 	if (options->has_config_dir)
 	{
 		check_existing_settings(options, path);
@@ -240,7 +244,7 @@ check_existing_settings(const CtlOptions *options, const char *path)
 	if (strcmp(ctl_absolute_path(guc_data_dir),
 			   ctl_absolute_path(options->data_dir)) != 0)
 		ctl_fail(
-			"%s is for the data directory %s; set its data_dir, or name another directory with -C",
+			"%s is for the data directory %s; set its data_dir, or specify another directory with -C",
 			path, guc_data_dir);
 }
 
@@ -255,7 +259,7 @@ check_existing_data(const CtlOptions *options)
 
 	if (options->key_dir == NULL && datadir_has(dir, SETTINGS_FILE))
 		ctl_fail(
-			"%s has settings already; move them with \"clav_ctl move-config\"",
+			"%s already contains settings; move them with \"clav_ctl move-config\"",
 			dir);
 	if (options->key_dir == NULL || datadir_has(dir, KEYRING_FILE))
 		return;
@@ -266,7 +270,7 @@ check_existing_data(const CtlOptions *options)
 	ctl_peek_settings(options);
 	if (etcddir_exists(dir) && !guc_encrypt_existing_data)
 		ctl_fail(
-			"%s contains the data of an etcd; to import and encrypt it, add \"-- --encrypt-existing-data\"",
+			"%s contains etcd data; to import and encrypt it, add \"-- --encrypt-existing-data\"",
 			dir);
 }
 
@@ -279,7 +283,7 @@ init_members(const CtlOptions *options)
 	{
 		fprintf(
 			stderr,
-			"clav_ctl: --add copies the settings of a member, so it takes neither --cluster nor settings\n");
+			"clav_ctl: --add copies the settings of a member, so it cannot be used with --cluster or with settings\n");
 		return CTL_USAGE;
 	}
 	return options->cluster != NULL ? ctl_cluster_init(options) :
@@ -305,8 +309,9 @@ prepare_tls(const CtlOptions *options, const char *dir, TlsSetup *tls)
 				 is_ipv6 ? "[" : "", len, host,
 				 is_ipv6 ? "]" : "") >= (int) sizeof(tls->endpoint))
 	{
-		fprintf(stderr, "clav_ctl: the directory's or the first host's "
-						"name is too long\n");
+		fprintf(
+			stderr,
+			"clav_ctl: the directory name or the first host name is too long\n");
 		return false;
 	}
 	tls->listen = strcmp(tls->endpoint, "https://localhost:2379") == 0 ?
@@ -336,9 +341,9 @@ write_settings(const char *path, const Buf *added)
 				   (int) added->len, added->data);
 	if ((errno = file_create(path, buf_bytes(&text))) == EEXIST)
 	{
-		warnx("%s exists and is left as it is", path);
+		warnx("%s already exists and was left unchanged", path);
 		if (added->len > 0)
-			warnx("add these lines if it lacks them:\n%.*s",
+			warnx("add these lines if they are missing:\n%.*s",
 				  (int) added->len - 1, added->data);
 		return;
 	}
@@ -366,8 +371,7 @@ print_tls_steps(const TlsSetup *tls)
 {
 	printf(
 		"connect as the user root:\n"
-		"  etcdctl --endpoints=%s --cacert=%s/ca.crt --cert=%s/root.crt "
-		"--key=%s/root.key endpoint health\n"
-		"keep %s/ca.key elsewhere: it can make certificates for every user\n",
+		"  etcdctl --endpoints=%s --cacert=%s/ca.crt --cert=%s/root.crt --key=%s/root.key endpoint health\n"
+		"keep %s/ca.key elsewhere: it can issue certificates for every user\n",
 		tls->endpoint, tls->dir, tls->dir, tls->dir, tls->dir);
 }

@@ -67,7 +67,7 @@ ctl_lock_ca_dir(const CtlOptions *options)
 			dir);
 	if (!ctl_exists(ctl_text("%s/ca.key", dir)))
 		ctl_fail(
-			"there is no %s/ca.key; name the directory of \"init --cluster\" with -C or -D, or that of a single server's CA with --ca-dir",
+			"%s/ca.key does not exist; specify the directory created by \"init --cluster\" with -C or -D, or a single server's CA directory with --ca-dir",
 			dir);
 	fd = open(dir, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
 	must(fd >= 0 && flock(fd, LOCK_EX) == 0, "lock", dir);
@@ -89,29 +89,30 @@ ctl_issue(const CtlOptions *options)
 		days == 0)
 	{
 		fprintf(stderr, "clav_ctl: %s\n",
-				days == 0 ?
-					"a certificate lasts at least one day" :
-					"the user's name must be good as the name of a file");
+				days == 0 ? "a certificate must be valid for at least one day" :
+							"the user name must be usable as a file name");
 		return CTL_USAGE;
 	}
 	dir = ctl_lock_ca_dir(options);
 	stem = ctl_text("%s/" CTL_CLIENTS_DIR "/%s", dir, user);
 	if (!options->is_forced && (ctl_exists(ctl_text("%s.crt", stem)) ||
 								ctl_exists(ctl_text("%s.key", stem))))
-		ctl_fail("%s.crt or its key exists; --force replaces them", stem);
+		ctl_fail(
+			"%s.crt or its key already exists; use --force to replace them",
+			stem);
 	ca = pem_read_pair(ctl_text("%s/ca", dir));
 	days_left = pem_days_left(ca.cert);
 	if (options->days < 0 && days_left > 0 && days_left < days)
 		days = days_left;
 	if (days_left < days)
 		ctl_fail(
-			"the CA expires within %d days; give fewer --days, or run \"clav_ctl change-ca\"",
+			"the CA expires within %d days; reduce --days, or run \"clav_ctl change-ca\"",
 			days);
 	ctl_make_dir(ctl_text("%s/" CTL_CLIENTS_DIR, dir));
 	keep_replaced(stem);
 	pem_issue(stem, &(CertRequest) {user, NULL, "clientAuth", days}, &ca);
 	printf(
-		"the certificate of %s lasts %d days; the client needs these files:\n"
+		"the certificate for %s is valid for %d days; the client needs these files:\n"
 		"  --cacert=%s/ca%s --cert=%s.crt --key=%s.key\n",
 		user, days, dir, ca.chain != NULL ? PEM_CHAIN_SUFFIX : ".crt", stem,
 		stem);
@@ -148,8 +149,8 @@ ctl_renew_locked(const CtlOptions *options, const char *ca_dir)
 			names = alternative_names(old);
 	}
 	if (names == NULL)
-		ctl_fail("%s.crt names no host, or is not of a CA in %s/ca.crt", server,
-				 ca_dir);
+		ctl_fail("%s.crt names no host, or was not issued by a CA in %s/ca.crt",
+				 server, ca_dir);
 	pem_issue(ctl_text("%s/root", ca_dir),
 			  &(CertRequest) {"root", NULL, "clientAuth", CTL_LEAF_DAYS}, &ca);
 	pem_issue(server,
@@ -157,7 +158,7 @@ ctl_renew_locked(const CtlOptions *options, const char *ca_dir)
 							  CTL_LEAF_DAYS},
 			  &ca);
 	printf(
-		"%s.crt and %s/root.crt are new and last %d days; a running server takes its own by itself\n",
+		"%s.crt and %s/root.crt were renewed and are valid for %d days; a running server loads its new certificate automatically\n",
 		server, ca_dir, CTL_LEAF_DAYS);
 	X509_free(old);
 	pem_free_pair(&ca);
@@ -180,7 +181,7 @@ keep_replaced(const char *stem)
 	old = pem_read_certificates(path);
 	kept = ctl_text("%s.%s.replaced", stem, pem_serial(sk_X509_value(old, 0)));
 	pem_write_certificates(kept, old);
-	printf("the earlier certificate stays valid unless you revoke it: %s\n",
+	printf("the previous certificate remains valid unless you revoke it: %s\n",
 		   kept);
 	sk_X509_pop_free(old, X509_free);
 }

@@ -128,7 +128,7 @@ ctl_memberpolicy_create(const CtlOptions *options, const char *dir,
 
 	if (user == NULL)
 		errx(CTL_FAILED,
-			 "user id %u has no name, which the console's rule needs",
+			 "user id %u has no user name, which the console rule requires",
 			 (unsigned) geteuid());
 	policy.mcx = settings->mcx;
 	policy.dir = dir;
@@ -194,20 +194,20 @@ ctl_memberpolicy_copy(const char *source_dir, const char *dir,
 
 	if (source_has(KEYRING_FILE))
 		ctl_fail(
-			"%s is an encrypted data directory; name a member's configuration directory with --from",
+			"%s is an encrypted data directory; specify a member's configuration directory with --from",
 			policy.source);
-	printf("taking settings and rules from %s\n", policy.source);
+	printf("copying settings and rules from %s\n", policy.source);
 	copy_settings(SETTINGS_FILE, inspect_setting, settings);
 	copy_settings(SETTINGS_FILE, adapt_setting, settings);
 	if (policy.data_dir != NULL)
 	{
 		printf(
-			"not copied: the settings of ALTER SYSTEM; repeat them at the new member\n");
+			"not copied: settings made with ALTER SYSTEM; repeat them on the new member\n");
 		return policy.data_dir;
 	}
 	if (policy.has_master_key)
 		ctl_fail(
-			"the settings in %s name a master key but no data_dir; name a member's configuration directory with --from",
+			"the settings in %s specify a master key but no data_dir; specify a member's configuration directory with --from",
 			policy.source);
 	if (source_has(SYSTEM_FILE))
 	{
@@ -243,7 +243,7 @@ ctl_memberpolicy_check_audit(const CtlOptions *options, const char *dir)
 	/* the parent of DATA.audit is created with the data directory */
 	else if (errno != ENOENT || options->audit_file != NULL)
 		ctl_fail(
-			"the audit cannot be written to %s: %s; name another file with --audit-file",
+			"the audit log cannot be written to %s: %s; specify another file with --audit-file",
 			file, strerror(errno));
 }
 
@@ -262,7 +262,7 @@ put_modules(const CtlOptions *options, Buf *settings)
 		settings,
 		"modules = \"auth_delay; audit_log file=\\\"%s\\\" chain=on only=logins,denied,auth,writes,snapshots\";\n",
 		file);
-	printf("the audit goes to %s\n", file);
+	printf("the audit log is written to %s\n", file);
 	ctl_program_path(options, "../lib/claviger/audit_log.so", module,
 					 sizeof(module));
 	if (!ctl_exists(module))
@@ -301,7 +301,8 @@ copy_settings(const char *name, GucEdit edit, Buf *out)
 	char error[1024];
 
 	if (realpath(path, real) != NULL && below(policy.source, real) == NULL)
-		errx(CTL_FAILED, "%s is a link that leads out of its directory", path);
+		errx(CTL_FAILED, "%s is a link that points outside its directory",
+			 path);
 	if (!guc_copy_file(path, edit, out, error, sizeof(error)))
 		errx(CTL_FAILED, "%s", error);
 }
@@ -349,7 +350,7 @@ adapt_setting(const char *name, const char *value)
 	if (strcmp(name, "host_whitelist") == 0 && strcmp(value, "*") != 0)
 		return mcx_printf(policy.mcx, "%s,%s", value, policy.member->host);
 	if (strncmp(name, "peer_cert_allowed_", strlen("peer_cert_allowed_")) == 0)
-		printf("%s must admit the new member, on all members\n", name);
+		printf("%s must allow the new member on all members\n", name);
 	return value;
 }
 
@@ -428,8 +429,8 @@ adapt_url(const char *name, const char *text)
 		if (strcmp(url.host, every_host[i]) == 0)
 			return text;
 	}
-	printf("left out: %s of %s; give the new member an address of its own\n",
-		   text, name);
+	printf("omitted: %s in %s; give the new member its own address\n", text,
+		   name);
 	return NULL;
 }
 
@@ -498,7 +499,7 @@ report_outside(const char *origin, const char *path, PathUse use)
 	printf("not copied: %s of %s; the new member needs %s on %s\n", path,
 		   origin,
 		   use == PATH_READ || use == PATH_RULES ? "the same file" :
-												   "to write there",
+												   "write access to that path",
 		   policy.member->host);
 }
 
@@ -537,8 +538,7 @@ copy_entry(const char *origin, const char *name, PathUse use)
 		err(CTL_FAILED, "could not find %s of %s", from, origin);
 	if (below(policy.source, real) == NULL)
 		printf(
-			"not copied: %s of %s is a link that leads out of the directory; "
-			"the new member needs its file as %s\n",
+			"not copied: %s of %s is a link that points outside the directory; the new member needs its file as %s\n",
 			from, origin, to);
 	else if ((dir = opendir(real)) != NULL)
 	{

@@ -60,8 +60,8 @@ ctl_members_read(CtlMembers *members, const char *path)
 
 	if (rc != 0)
 		fprintf(stderr,
-				"clav_ctl: could not read %s: %s; use the directory that "
-				"\"init --cluster\" has made\n",
+				"clav_ctl: could not read %s: %s; use the directory created "
+				"by \"init --cluster\"\n",
 				path, file_read_strerror(rc));
 	buf_put_u8(&text, '\0');
 	is_valid = rc == 0 && ctl_members_add(members, (const char *) text.data);
@@ -80,7 +80,7 @@ ctl_members_remove(CtlMembers *members, const char *name)
 	if (i == members->n || members->n == 1)
 	{
 		fprintf(stderr, "clav_ctl: member \"%s\" is %s\n", name,
-				i == members->n ? "not in the list" : "the only one");
+				i == members->n ? "not in the list" : "the only member");
 		return false;
 	}
 	for (members->n--; i < members->n; i++)
@@ -112,13 +112,13 @@ add_member(CtlMembers *members, const char *text)
 	if (!parse_member(text, &member))
 		return "is not NAME=HOST[:CLIENT_PORT[:PEER_PORT]]";
 	if (members->n == CTL_MAX_MEMBERS)
-		return "is one too many";
+		return "exceeds the maximum number of members";
 	if (member.name[0] == '.' || strcmp(member.name, CTL_ADMIN_DIR) == 0)
-		return "has a name that is reserved";
+		return "has a reserved name";
 	for (int i = 0; i < members->n; i++)
 	{
 		if (strcmp(members->all[i].name, member.name) == 0)
-			return "has the name of another one";
+			return "has the same name as another member";
 	}
 	for (int port = FIRST_PORT; member.client_port == 0; port += PORT_STEP)
 	{
@@ -129,7 +129,7 @@ add_member(CtlMembers *members, const char *text)
 	}
 	if (member.client_port == member.peer_port ||
 		shares_a_port(members, &member))
-		return "has a port that is taken";
+		return "uses a port that is already taken";
 	members->all[members->n++] = member;
 	return NULL;
 }

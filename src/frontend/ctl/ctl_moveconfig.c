@@ -144,7 +144,7 @@ open_directories(const CtlOptions *options)
 			"the configuration directory and the working directory must be outside the data directory");
 	if (datadir_has(move.data.path, LOCK_FILE) &&
 		flock(open_node(&move.data, LOCK_FILE).fd, LOCK_EX | LOCK_NB) != 0)
-		ctl_fail("a server runs on %s; stop it first", move.data.path);
+		ctl_fail("a server is running on %s; stop it first", move.data.path);
 	move.config = make_directory(ctl_absolute_path(options->config_dir));
 }
 
@@ -225,7 +225,7 @@ fold_system_file(const char *text)
 					   &system, error, sizeof(error)))
 		ctl_fail("%s: %s", file.path, error);
 	buf_put_u8(&system, '\0');
-	printf("taking these settings from %s:\n%s", file.path, system.data);
+	printf("using these settings from %s:\n%s", file.path, system.data);
 	guc_merge_texts(text, (const char *) system.data, &merged);
 	return (const char *) merged.data;
 }
@@ -349,15 +349,15 @@ print_next_steps(void)
 
 	printf(
 		"the settings are in %s\n"
-		"warning: the moved files were trusted as they are; if the volume has been in other hands, review them before you start\n",
+		"warning: the moved files were trusted as they are; if anyone else has had access to the volume, review them before you start the server\n",
 		file);
 	if (move.has_keys)
 		printf(
-			"replace the private keys that were on the volume: its copies and free blocks still contain them\n");
+			"replace the private keys that were on the volume: copies of the volume and its free blocks still contain them\n");
 	printf(
 		"correct the flags and environment variables that name moved files\n"
-		"if a log, an audit or an archive was moved, make sure that the server can write to it\n"
-		"a log of \"clav_ctl start -l\" is not moved; if it is in the data directory, move it yourself\n"
+		"if a log, an audit log or an archive was moved, make sure that the server can write to it\n"
+		"a log written by \"clav_ctl start -l\" is not moved; if it is in the data directory, move it yourself\n"
 		"under systemd, add this line to /etc/default/claviger:\n"
 		"  " CONFIG_FILE_VARIABLE "=%s\n"
 		"otherwise, from now on start the server with:\n",

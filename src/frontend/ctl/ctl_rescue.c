@@ -70,8 +70,7 @@ ctl_rescue(const CtlOptions *options)
 	if (!write_request(options->data_dir, phc))
 		return CTL_FAILED;
 	printf(
-		"root gets the new password, and the role root, when the server of %s starts "
-		"the next time\n",
+		"root will get the new password and the role root the next time the server for %s starts\n",
 		options->data_dir);
 	if (keyring_current() != NULL)
 		printf("the request expires in %d minutes\n", RESCUE_LIFETIME_SEC / 60);
@@ -105,9 +104,9 @@ read_password(void)
 											secretline_read(STDIN_FILENO, &why);
 
 	if (password == NULL)
-		fprintf(stderr, "clav_ctl: could not take the password: %s\n", why);
+		fprintf(stderr, "clav_ctl: could not read the password: %s\n", why);
 	else if (password[0] == '\0' || strlen(password) > AUTH_MAX_PASSWORD_BYTES)
-		fprintf(stderr, "clav_ctl: a password has 1 to %d bytes\n",
+		fprintf(stderr, "clav_ctl: a password must be 1 to %d bytes long\n",
 				AUTH_MAX_PASSWORD_BYTES);
 	else
 		return password;
@@ -119,7 +118,7 @@ read_password(void)
 static char *
 ask_twice(const char **why)
 {
-	char *typed = getpass("New password of root: ");
+	char *typed = getpass("New password for root: ");
 	char *password = typed == NULL ? NULL : strdup(typed);
 	bool is_same;
 
@@ -130,7 +129,7 @@ ask_twice(const char **why)
 	if (is_same)
 		return password;
 	secret_free(password);
-	*why = "the passwords differ";
+	*why = "passwords do not match";
 	return NULL;
 }
 

@@ -109,8 +109,9 @@ ctl_restart(const CtlOptions *options)
 
 	if (options->nserver_args > 0 || options->log_file != NULL)
 	{
-		fprintf(stderr, "clav_ctl: restart repeats the last start; use stop "
-						"and start for other flags or another log file\n");
+		fprintf(
+			stderr,
+			"clav_ctl: restart repeats the last start; use stop and start to change the flags or the log file\n");
 		return CTL_USAGE;
 	}
 	status = ctl_server_pid(options, &pid);
@@ -119,11 +120,10 @@ ctl_restart(const CtlOptions *options)
 	mcx = mcx_create(NULL, "restart");
 	if (!read_record(options->data_dir, pid, mcx, &record))
 	{
-		fprintf(stderr,
-				"clav_ctl: there is no record that this user has started the "
-				"server (process %d) with clav_ctl; restart it as the user and "
-				"in the way that it was started\n",
-				(int) pid);
+		fprintf(
+			stderr,
+			"clav_ctl: there is no record that this user started the server (process %d) with clav_ctl; restart it as the same user and in the same way as it was started\n",
+			(int) pid);
 		return CTL_FAILED;
 	}
 	again.data_dir = record.strings[OPTS_DATA_DIR];
@@ -133,7 +133,8 @@ ctl_restart(const CtlOptions *options)
 	again.nserver_args = (int) (record.n - record.separator - 1);
 	if (!restore_environment(&record, mcx) || !can_start_again(&again, pid))
 	{
-		fprintf(stderr, "clav_ctl: not restarted; the server goes on\n");
+		fprintf(stderr,
+				"clav_ctl: not restarted; the server is still running\n");
 		return CTL_FAILED;
 	}
 	status = ctl_stop(&again);
@@ -248,17 +249,17 @@ can_start_again(const CtlOptions *again, pid_t pid)
 	named.data_dir = guc_data_dir;
 	if (ctl_server_pid(&named, &found) != CTL_OK || found != pid)
 	{
-		fprintf(stderr,
-				"clav_ctl: the new server would use %s, and that path no "
-				"longer leads to its data\n",
-				guc_data_dir);
+		fprintf(
+			stderr,
+			"clav_ctl: the new server would use %s, and that path no longer points to its data\n",
+			guc_data_dir);
 		return false;
 	}
 	if (guc_force_new_cluster)
 	{
-		fprintf(stderr,
-				"clav_ctl: the server has force_new_cluster, which would "
-				"remove all other members; stop it, and start it without\n");
+		fprintf(
+			stderr,
+			"clav_ctl: the server was started with force_new_cluster, which would remove all other members again; stop it, then start it without that setting\n");
 		return false;
 	}
 	/* the descriptors end with this program */
@@ -272,8 +273,8 @@ print_start_command(const StartRecord *record, const CtlOptions *again,
 					char **callers_environment)
 {
 	fputs(
-		"clav_ctl: the restart has failed; when the server has stopped, start "
-		"it with:\n  cd",
+		"clav_ctl: the restart failed; when the server has stopped, start it with:\n"
+		"  cd",
 		stderr);
 	print_word(record->strings[OPTS_WORKING_DIR]);
 	fputs(" && env", stderr);

@@ -51,7 +51,7 @@ ctl_revoke(const CtlOptions *options)
 	if (!is_done && options->noperands == 1 && options->data_dir != NULL &&
 		ctl_is_cluster(options))
 		ctl_fail(
-			"%s is the directory of a cluster; run this command on the host of any member, with -D and that member's data directory",
+			"%s is a cluster directory; run this command on the host of any member, with -D and that member's data directory",
 			options->data_dir);
 	return is_done ? CTL_OK : CTL_FAILED;
 }
@@ -65,7 +65,7 @@ put_statement(const char *path, bool is_forced, Buf *sql)
 
 	if (!is_forced && X509_check_ca(cert) != 0)
 		ctl_fail(
-			"%s is the certificate of a CA, so all of its clients would be refused; --force revokes it anyway",
+			"%s is a CA certificate, so all of its clients would be refused; use --force to revoke it anyway",
 			path);
 	certinfo_put_name(X509_get_issuer_name(cert), &issuer);
 	buf_printf(sql, "REVOKE CERTIFICATE SERIAL '");

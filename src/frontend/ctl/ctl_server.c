@@ -37,7 +37,7 @@
 #define MISMATCH_TEXT \
 	"this new member serves no clients until its access policy matches that of another member; its log names the parts that differ"
 #define WAITING_TEXT \
-	"it waits for other members, and serves when enough of them run"
+	"the server is waiting for other members and will accept clients when enough of them are running"
 
 static int start_with(const CtlOptions *options, const char *flag);
 static int find_server(const CtlOptions *options, PidFile *pidfile);
@@ -73,7 +73,7 @@ ctl_force_new_cluster(const CtlOptions *options)
 	snprintf(marker, sizeof(marker), "%s/claviger.version", options->data_dir);
 	if (access(marker, F_OK) == 0)
 		return start_with(options, "--force-new-cluster");
-	fprintf(stderr, "clav_ctl: no data of a member in %s: %s\n",
+	fprintf(stderr, "clav_ctl: no member data found in %s: %s\n",
 			options->data_dir, strerror(errno));
 	return CTL_FAILED;
 }
@@ -90,7 +90,8 @@ start_with(const CtlOptions *options, const char *flag)
 
 	if (status == CTL_OK)
 	{
-		fprintf(stderr, "clav_ctl: a server already runs on %s (process %d)\n",
+		fprintf(stderr,
+				"clav_ctl: a server is already running on %s (process %d)\n",
 				options->data_dir, (int) pidfile.pid);
 		return CTL_FAILED;
 	}
@@ -222,15 +223,15 @@ wait_until_ready(const CtlOptions *options, pid_t pid, StartLog *log)
 				puts(WAITING_TEXT);
 			if (options->log_file == NULL && log->read_fds[1] < 0)
 				printf(
-					"its log is not kept; start it with -l FILE to keep it\n");
+					"the server log is discarded; start the server with -l FILE to keep it\n");
 			return CTL_OK;
 		}
 		sleep_ms(POLL_MS);
 	}
-	fprintf(stderr,
-			"clav_ctl: the server (process %d) does not serve after "
-			"%d seconds; it is left running\n",
-			(int) pid, options->timeout_sec);
+	fprintf(
+		stderr,
+		"clav_ctl: the server (process %d) is not ready after %d seconds; it is left running\n",
+		(int) pid, options->timeout_sec);
 	return CTL_FAILED;
 }
 
@@ -247,7 +248,7 @@ report_exit(int status)
 		fprintf(stderr, "clav_ctl: the server was ended by signal %d (%s)\n",
 				WTERMSIG(status), strsignal(WTERMSIG(status)));
 	else
-		fprintf(stderr, "clav_ctl: the server ended with status %d\n",
+		fprintf(stderr, "clav_ctl: the server exited with status %d\n",
 				WEXITSTATUS(status));
 }
 
@@ -293,10 +294,10 @@ ctl_stop(const CtlOptions *options)
 		}
 		sleep_ms(POLL_MS);
 	}
-	fprintf(stderr,
-			"clav_ctl: the server (process %d) still runs after %d "
-			"seconds; try -m fast\n",
-			(int) pidfile.pid, options->timeout_sec);
+	fprintf(
+		stderr,
+		"clav_ctl: the server (process %d) is still running after %d seconds; try -m fast\n",
+		(int) pidfile.pid, options->timeout_sec);
 	return CTL_FAILED;
 }
 
@@ -307,10 +308,10 @@ ctl_status(const CtlOptions *options)
 	int status = find_server(options, &pidfile);
 
 	if (status == CTL_NOT_RUNNING)
-		printf("no server runs on %s\n", options->data_dir);
+		printf("no server is running on %s\n", options->data_dir);
 	if (status != CTL_OK)
 		return status;
-	printf("server runs on %s: process %d, %s%s%s\n", options->data_dir,
+	printf("server is running on %s: process %d, %s%s%s\n", options->data_dir,
 		   (int) pidfile.pid, pidfile.state,
 		   pidfile.addresses[0] != '\0' ? ", listening on " : "",
 		   pidfile.addresses);
@@ -347,15 +348,15 @@ ctl_reload(const CtlOptions *options)
 			return report_reload(&pidfile);
 		if (!lock_is_held(options->data_dir, NULL))
 		{
-			fprintf(stderr, "clav_ctl: the server has ended\n");
+			fprintf(stderr, "clav_ctl: the server has exited\n");
 			return CTL_NOT_RUNNING;
 		}
 		sleep_ms(POLL_MS);
 	}
-	fprintf(stderr,
-			"clav_ctl: the server (process %d) has not said within %d "
-			"seconds whether it took the settings; see its log\n",
-			(int) pid, options->timeout_sec);
+	fprintf(
+		stderr,
+		"clav_ctl: the server (process %d) did not report within %d seconds whether it accepted the settings; see its log\n",
+		(int) pid, options->timeout_sec);
 	return CTL_FAILED;
 }
 
@@ -446,10 +447,10 @@ find_server(const CtlOptions *options, PidFile *pidfile)
 	{
 		if (errno != EACCES)
 			return CTL_NOT_RUNNING;
-		fprintf(stderr,
-				"clav_ctl: could not look into %s: %s; run clav_ctl as "
-				"the user to whom the directory belongs\n",
-				options->data_dir, strerror(errno));
+		fprintf(
+			stderr,
+			"clav_ctl: could not access %s: %s; run clav_ctl as the owner of the directory\n",
+			options->data_dir, strerror(errno));
 		return CTL_FAILED;
 	}
 	/*
@@ -472,7 +473,8 @@ signal_server(const CtlOptions *options, int signo, PidFile *pidfile)
 	int status = find_server(options, pidfile);
 
 	if (status == CTL_NOT_RUNNING)
-		fprintf(stderr, "clav_ctl: no server runs on %s\n", options->data_dir);
+		fprintf(stderr, "clav_ctl: no server is running on %s\n",
+				options->data_dir);
 	if (status != CTL_OK ||
 		signal_as_owner(options->data_dir, pidfile->pid, signo))
 		return status;

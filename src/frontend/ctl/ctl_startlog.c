@@ -34,7 +34,7 @@ startlog_open(StartLog *log, const char *log_file, const char *log_outputs)
 	{
 		if (pipe2(fds, O_CLOEXEC) != 0)
 		{
-			fprintf(stderr, "clav_ctl: could not make a pipe: %s\n",
+			fprintf(stderr, "clav_ctl: could not create a pipe: %s\n",
 					strerror(errno));
 			return false;
 		}
@@ -103,7 +103,7 @@ startlog_print(StartLog *log, FILE *out)
 		}
 	}
 	if (len > 0)
-		fprintf(out, "clav_ctl: the last lines of its log:\n");
+		fprintf(out, "clav_ctl: last lines of the server log:\n");
 	fwrite(text, 1, len, out);
 }
 

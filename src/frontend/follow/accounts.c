@@ -60,9 +60,8 @@ accounts_check(Follower *f, const StoreVersion *etcd)
 						user_phc(user, phc)) != PASSWORD_MATCHES))
 		elog_fatal_hint(
 			NULL,
-			"Use root's certificate without --to-login, or give root the same "
-			"password in both clusters.",
-			"the login at the new cluster would not work with etcd's users");
+			"Use root's certificate without --to-login, or set the same password for root in both clusters.",
+			"the login to the new cluster would not work with etcd's users");
 }
 
 /* Send the users and roles of a snapshot, unless they have been sent. */

@@ -40,12 +40,12 @@ void
 fence_lift(Side *from, uint64_t session)
 {
 	if (call_alarm(from, ACTION(DEACTIVATE), session) == NULL)
-		elog_fatal_hint(NULL,
-						"If etcd is fenced, run \"clav_follow abort\" when it "
-						"answers again.",
-						"%s", remote_error(from->remote));
+		elog_fatal_hint(
+			NULL,
+			"If etcd is fenced, run \"clav_follow abort\" when it is reachable again.",
+			"%s", remote_error(from->remote));
 	elog_write(LOG_LEVEL_WARNING, NULL, HINT_REVIEW_USERS,
-			   "the fence is lifted: etcd accepts writes again");
+			   "the fence was lifted: etcd accepts writes again");
 }
 
 /* End the program unless this user may change alarms. */
@@ -99,8 +99,7 @@ fence_check_no_alarms(Side *side)
 	if (list->n_alarms > 0)
 		elog_fatal_hint(
 			NULL,
-			"Remove its cause first.  CORRUPT may be the fence of a switch to "
-			"another cluster.",
+			"Resolve the alarm first.  CORRUPT may be the fence of a switch to another cluster.",
 			"\"%s\" has the alarm %s for member %" PRIx64,
 			side->options.endpoint, alarm_name(list->alarms[0]->alarm),
 			list->alarms[0]->memberid);

@@ -61,7 +61,7 @@ main(int argc, char **argv)
 	if (strcmp(command, "abort") == 0)
 	{
 		switch_abort(f);
-		elog_info("no switch is under way");
+		elog_info("no switch is in progress");
 		return EXIT_SUCCESS;
 	}
 	if (strcmp(command, "keep-leases") == 0)
@@ -161,11 +161,12 @@ read_options(int argc, char **argv)
 	if (strcmp(argv[optind], "switch") != 0)
 	{
 		if (switch_options.stop_command != NULL || switch_options.is_dry_run)
-			exit_usage("only switch takes --stop-command and --dry-run");
+			exit_usage(
+				"--stop-command and --dry-run can only be used with switch");
 	}
 	else if (switch_options.stop_command == NULL ||
 			 switch_options.stop_command[0] == '\0')
-		exit_usage("switch needs a --stop-command");
+		exit_usage("switch requires --stop-command");
 	return argv[optind];
 }
 
@@ -209,7 +210,7 @@ check_all(Side *from, Side *to)
 	if (follow_is_active(&state))
 		elog_fatal_hint(
 			NULL, "Use \"clav_follow switch --dry-run\".",
-			"check is for a restored cluster, and this one follows etcd");
+			"check is only for a restored cluster, but this cluster is following etcd");
 	(void) keyoptions_read_config(NULL, EXIT_FAILURE);
 	keyoptions_load();
 	if (!is_equal)
@@ -223,7 +224,7 @@ check_all(Side *from, Side *to)
 		printf("keys were written during the check\n");
 		is_equal = false;
 	}
-	puts(is_equal ? "the servers are equal" :
+	puts(is_equal ? "the servers have identical data" :
 					"the servers differ: do not move the clients");
 	return is_equal;
 }

@@ -23,9 +23,8 @@
 #define REPORT_INTERVAL_MS 5000
 
 #define HINT_REVIEW_USERS \
-	"Review etcd's users and roles: before release 3.6, a fenced etcd may let any client change them."
-#define HINT_START_OVER \
-	"Create the new cluster again, with empty data directories."
+	"Review etcd's users and roles: before etcd 3.6, a fenced etcd may let any client change them."
+#define HINT_START_OVER "Recreate the new cluster with empty data directories."
 
 /* a connection to one of the two clusters */
 typedef struct Side

@@ -156,7 +156,7 @@ keep(Side *side)
 		if (code != reported_code && code == 0)
 			elog_info("renewing the leases of \"%s\"", side->options.endpoint);
 		else if (code != reported_code)
-			elog_warning("leases are not renewed: %s",
+			elog_warning("leases are not being renewed: %s",
 						 remote_error(side->remote));
 		reported_code = code;
 		/* the server may be restored again meanwhile */

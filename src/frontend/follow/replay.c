@@ -56,8 +56,8 @@ replay_take_over(Follower *f, bool may_abort)
 	(void) side_revision(&f->from);
 	if (f->from.cluster_id == f->to.cluster_id)
 		elog_fatal_hint(
-			"Patroni refuses a lower raft term under the same id.",
-			"Create the new cluster with another initial_cluster_token.",
+			"Patroni rejects a lower raft term under the same cluster ID.",
+			"Create the new cluster with a different initial_cluster_token.",
 			"--from and --to have the same cluster id");
 	if (f->state.phase == FOLLOW_NONE)
 		return;
@@ -105,7 +105,8 @@ replay_until(Follower *f, int64_t revision)
 			progress_ms = clock_monotonic_ms();
 		else if (clock_monotonic_ms() - progress_ms > stall_ms)
 		{
-			(void) remote_fail(f->watch.remote, "the watch sends no events");
+			(void) remote_fail(f->watch.remote,
+							   "the watch is not delivering events");
 			watch_failed(f);
 			stall_ms *= 2;
 		}
@@ -247,7 +248,7 @@ receive(Follower *f)
 			if (event != REMOTE_FAILED)
 				(void) remote_fail(watch->remote, "the watch has ended: %s",
 								   response != NULL ? response->cancel_reason :
-													  "no reason is known");
+													  "reason unknown");
 			watch_failed(f);
 		}
 	}

@@ -109,7 +109,7 @@ side_retry(Side *side)
 		side->options.timeout_ms < REMOTE_TIMEOUT_MS / 4)
 		side->options.timeout_ms *= 2;
 	if (side->nfailures <= side->nmembers)
-		elog_warning("trying again: %s", remote_error(side->remote));
+		elog_warning("retrying: %s", remote_error(side->remote));
 	if (side->nfailures >= side->nmembers)
 		usleep(RETRY_PAUSE_US);
 	return true;
@@ -129,11 +129,11 @@ side_give_up(const Side *side)
 			 side->options.cert_file == NULL && !side->has_answered)
 		hint = "The server may require https, or a client certificate.";
 	else if (strstr(error, "authentication is not enabled") != NULL)
-		hint = "Leave out the login file for this cluster.";
+		hint = "Omit the login file for this cluster.";
 	else if (strstr(error, "permission denied") != NULL ||
 			 strstr(error, "user name is empty") != NULL)
 		hint =
-			"Give the login file or certificate of a user with the role root.";
+			"Specify the login file or certificate of a user with the role root.";
 	elog_fatal_hint(NULL, hint, "%s", error);
 }
 

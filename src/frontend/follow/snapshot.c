@@ -60,7 +60,7 @@ snapshot_copy(Follower *f)
 	if (file->state.kv_revision < f->revision && f->state.phase != FOLLOW_NONE)
 		elog_fatal_hint(
 			"etcd may have been restored from a backup.", HINT_START_OVER,
-			"the copy is at revision %" PRId64 ", but etcd only at %" PRId64,
+			"the copy is at revision %" PRId64 ", but etcd is only at %" PRId64,
 			f->revision, file->state.kv_revision);
 	accounts_check(f, &file->state);
 	target_check_quota(f, file->state.live_bytes);
@@ -162,7 +162,7 @@ take_record(void *arg, const SnapRecord *record)
 	if (!followkey_precedes(&key, f->revision, f->state.next_sub))
 		target_add_key(f, &key);
 	if (report_is_due(f))
-		elog_info("copying: %" PRIu64 " of %" PRIu64 " versions of keys",
+		elog_info("copying: %" PRIu64 " of %" PRIu64 " key versions",
 				  copy->nseen, copy->file->nversions);
 	copy->nseen++;
 	return 0;

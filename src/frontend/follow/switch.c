@@ -120,9 +120,10 @@ switch_run(Follower *f, const SwitchOptions *options)
 			return EXIT_SUCCESS;
 		if (a.progress->step == STEP_BEGIN)
 		{
-			elog_write(LOG_LEVEL_ERROR,
-					   "If an earlier switch was incomplete, it still is.",
-					   NULL, "the switch could not begin");
+			elog_write(
+				LOG_LEVEL_ERROR,
+				"If an earlier switch was incomplete, it remains incomplete.",
+				NULL, "the switch could not begin");
 			return EXIT_FAILURE;
 		}
 		if (run_in_child(&a, roll_back) != EXIT_SUCCESS)
@@ -136,7 +137,7 @@ switch_run(Follower *f, const SwitchOptions *options)
 		if (status != EXIT_REPEAT)
 			break;
 	}
-	elog_error("the switch was not made");
+	elog_error("the switch was not performed");
 	return EXIT_FAILURE;
 }
 
@@ -149,7 +150,7 @@ switch_abort(Follower *f)
 		elog_fatal(
 			"the new cluster has been promoted, so etcd must stay fenced");
 	if (f->state.phase == FOLLOW_NONE)
-		elog_fatal("the new cluster does not follow an etcd");
+		elog_fatal("the new cluster is not following an etcd cluster");
 	replay_take_over(f, true);
 }
 
@@ -211,11 +212,10 @@ attempt(Attempt *a)
 	if (f->state.phase == FOLLOW_PREPARED && !a->options->is_dry_run &&
 		etcd_is_gone(&f->from))
 	{
-		elog_info(
-			"etcd does not answer; finishing the switch that was prepared");
+		elog_info("etcd is not responding; finishing the prepared switch");
 		target_begin_session(f);
 		if (f->state.phase != FOLLOW_PREPARED)
-			elog_fatal("the switch was aborted meanwhile");
+			elog_fatal("the switch was aborted in the meantime");
 		begin_step(a, STEP_PREPARE);
 		stop_etcd(a);
 		promote(a);
@@ -225,7 +225,7 @@ attempt(Attempt *a)
 	check(a);
 	if (a->options->is_dry_run)
 	{
-		elog_info("all checks have passed");
+		elog_info("all checks passed");
 		return;
 	}
 	fenced_ms = clock_monotonic_ms();
@@ -247,7 +247,7 @@ etcd_is_gone(Side *from)
 		strstr(remote_error(from->remote), "certificate") != NULL)
 		elog_fatal_hint(
 			NULL,
-			"Correct the options for etcd.  If its address now leads to the new cluster, name the stopped members in --from.",
+			"Correct the options for etcd.  If its address now points to the new cluster, list the stopped members in --from.",
 			"%s", remote_error(from->remote));
 	return true;
 }
@@ -280,7 +280,7 @@ check(Attempt *a)
 	{
 		/* the next snapshot repairs a deletion that etcd's watch has omitted */
 		target_set_phase(f, FOLLOW_COPYING);
-		repeat("the keys could not be shown to be equal");
+		repeat("could not verify that the keys are equal");
 	}
 	(void) INJECTION_POINT("follow-compared");
 	if (stamp_has_changed(a))
@@ -336,10 +336,10 @@ check_accounts(const Attempt *a)
 		elog_fatal_hint(
 			NULL,
 			"Add an HBA rule with the method password, or, if all clients use certificates, add --skip-login-check.",
-			"etcd's users have passwords, but the new cluster accepts none");
+			"etcd's users have passwords, but the new cluster does not accept passwords");
 	if (!stamp_suffices(a) && f->snapshot_bytes > QUICK_SNAPSHOT_BYTES)
 		elog_fatal_hint(
-			"Only a snapshot shows it, which would take too long during the pause.",
+			"Detecting a change requires a snapshot, which would take too long while writes are paused.",
 			"Make sure that no password is changed while this command runs, and "
 			"add --passwords-unchanged.",
 			"this etcd cannot report whether a password has changed");
@@ -362,8 +362,8 @@ try_etcds_credentials(const Follower *f)
 		(f->etcd_authenticates || remote_code(remote) == REMOTE_UNAVAILABLE))
 		elog_fatal_hint(
 			remote_error(remote),
-			"Check its CA and HBA rules.  If you have tried the credentials of the applications there, add --skip-login-check.",
-			"the credentials for etcd do not work at the new cluster");
+			"Check its CA and HBA rules.  If you have tested the applications' credentials there, add --skip-login-check.",
+			"the credentials for etcd do not work on the new cluster");
 	remote_destroy(remote);
 }
 
@@ -389,7 +389,7 @@ try_etcds_names(const Follower *f)
 			elog_write(
 				LOG_LEVEL_WARNING, NULL,
 				"Add its host to the certificates of all members.",
-				"clients that keep the address \"%s\" will refuse the new cluster's certificate",
+				"clients that keep the address \"%s\" will reject the new cluster's certificate",
 				options.verify_as);
 		remote_destroy(remote);
 	}
@@ -457,7 +457,7 @@ refuse_changed_accounts(Attempt *a)
 {
 	target_set_phase(a->f, FOLLOW_STREAMING);
 	elog_fatal_hint(NULL, HINT_REVIEW_USERS,
-					"etcd's users or roles have changed during the switch");
+					"etcd's users or roles changed during the switch");
 }
 
 /* Run the operator's command, because a fenced etcd still answers reads. */
@@ -466,9 +466,9 @@ stop_etcd(Attempt *a)
 {
 	elog_info("running the stop command");
 	if (!run_shell(a, "-c"))
-		elog_fatal_hint(NULL,
-						"Undo what it has done, if clients return to etcd.",
-						"the stop command has failed");
+		elog_fatal_hint(
+			NULL, "If clients return to etcd, undo the effects of the command.",
+			"the stop command failed");
 	(void) INJECTION_POINT("follow-stopped");
 }
 
@@ -484,7 +484,8 @@ check_after_stop(Attempt *a)
 		return;
 	if (!authstamp_equal(&stamp, &a->stamp))
 		refuse_changed_accounts(a);
-	elog_warning("etcd still runs; stop it, because its reads will be stale");
+	elog_warning(
+		"etcd is still running; stop it, because its reads will be stale");
 }
 
 /* End the attempt if somebody has lifted the fence.  False: no response. */
@@ -501,7 +502,7 @@ check_fence(Attempt *a)
 	if (is_intact && revision == f->revision)
 		return true;
 	target_set_phase(f, FOLLOW_STREAMING);
-	elog_fatal("somebody has disarmed etcd's fence, or raised another alarm");
+	elog_fatal("etcd's fence was disarmed, or another alarm was raised");
 }
 
 /* From here on the fence is never lifted. */
@@ -615,6 +616,6 @@ kill_own_group(int signo)
 static void
 repeat(const char *reason)
 {
-	elog_warning("this attempt is given up: %s", reason);
+	elog_warning("abandoning this attempt: %s", reason);
 	exit(EXIT_REPEAT);
 }

@@ -80,7 +80,7 @@ target_begin_session(Follower *f)
 		if (f->state.phase == FOLLOW_PROMOTED)
 			elog_fatal("the new cluster has already been promoted");
 		if (f->state.session != 0 && f->state.source_id != op.next.source_id)
-			elog_fatal("the new cluster follows another etcd");
+			elog_fatal("the new cluster is following a different etcd cluster");
 		op.next.session =
 			f->state.session != 0 ? f->state.session + 1 : first_session();
 	} while (!submit(f, &op));
@@ -110,7 +110,7 @@ target_check_quota(Follower *f, uint64_t data_bytes)
 	if (data_bytes > quota - quota / QUOTA_RESERVE_PART)
 		elog_fatal_hint(NULL, "Raise quota_backend_bytes, or compact etcd.",
 						"etcd's data needs %" PRIu64
-						" bytes, and the quota of the new cluster is %" PRIu64,
+						" bytes, but the quota of the new cluster is %" PRIu64,
 						data_bytes, quota);
 }
 
@@ -237,7 +237,7 @@ submit(Follower *f, FollowOp *op)
 		hint = "Give the new cluster more quota, memory or disk space, and "
 			   "disarm its alarm.  The copy then continues where it stopped.";
 	else if (strstr(remote_error(f->to.remote), " large") != NULL)
-		hint = "Raise max_request_bytes of the new cluster.";
+		hint = "Raise max_request_bytes on the new cluster.";
 	elog_fatal_hint(NULL, hint, "%s", remote_error(f->to.remote));
 }
 

@@ -152,10 +152,11 @@ read_options(int argc, char **argv, Dump *dump)
 		data_dir = default_dir;
 	if ((data_dir != NULL) + (optind < argc) + dump->is_archive != 1)
 		errx(EXIT_USAGE,
-			 "give either --data-dir or the paths of segments or --archive");
+			 "specify exactly one of --data-dir, segment paths and --archive");
 	if (dump->is_archive ? dump->with_offsets : dump->reader.timeline != 0)
-		errx(EXIT_USAGE,
-			 "--timeline is for an archive, and --offsets for segments");
+		errx(
+			EXIT_USAGE,
+			"--timeline applies only to an archive, and --offsets only to segments");
 	if (dump->filter.first_index > dump->filter.last_index)
 		errx(EXIT_USAGE, "--start is greater than --end");
 	keyoptions_load();
@@ -259,7 +260,8 @@ parse_kinds(char *list, Filter *filter)
 		while (kind < KIND_COUNT && strcmp(name, describe_kind(kind)) != 0)
 			kind++;
 		if (kind == KIND_COUNT)
-			errx(EXIT_USAGE, "there is no kind \"%s\"; see --list-kinds", name);
+			errx(EXIT_USAGE, "unknown entry kind \"%s\"; see --list-kinds",
+				 name);
 		filter->kinds[kind] = true;
 	}
 }

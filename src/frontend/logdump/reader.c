@@ -167,7 +167,7 @@ add_directory(Reader *reader, const char *path)
 		report_errno(reader, path);
 	else if (reader->nfiles == nbefore)
 	{
-		warnx("directory \"%s\" holds no log segment", path);
+		warnx("directory \"%s\" contains no log segments", path);
 		reader->has_failed = true;
 	}
 	closedir(dir);
@@ -347,7 +347,7 @@ report_end(Reader *reader, SegmentFile *file, const SegmentScan *scan)
 	file->next_index = scan->next_index;
 	if (scan->end == SEGMENT_TORN && file->last_valid == UINT64_MAX)
 		warnx(
-			"log segment \"%s\" ends with an unfinished write at offset %" PRIu64
+			"log segment \"%s\" ends with an incomplete write at offset %" PRIu64
 			", index %" PRIu64,
 			file->path, scan->chain.offset, scan->next_index);
 }
@@ -371,7 +371,7 @@ read_front(Reader *reader, SegmentFile *file, uint64_t size, Buf *room,
 	if (is_read)
 		file->file_bytes = (uint64_t) st.st_size;
 	else if (errno == ENOENT && lstat(file->path, &st) != 0)
-		warnx("log segment \"%s\" has been recycled meanwhile", file->path);
+		warnx("log segment \"%s\" was recycled in the meantime", file->path);
 	else
 		report_errno(reader, file->path);
 	if (fd >= 0)

@@ -238,7 +238,7 @@ call(const ClavModule *module, const ModuleRequest *request,
 		case MODULE_CALLS:
 			break;
 	}
-	clav_log(CLAV_ERROR, "the module is no authentication method");
+	clav_log(CLAV_ERROR, "the module is not an authentication method");
 	return CLAV_UNAVAILABLE;
 }
 
@@ -308,8 +308,7 @@ report_policy(const ClavModule *module, const ModuleRequest *request)
 		report.result = (uint8_t) module->limit(&subject, &policy);
 	if (policy.encoded.len > MAX_POLICY_BYTES)
 	{
-		clav_log(CLAV_ERROR,
-				 "a user is refused: the ranges have more than %d bytes",
+		clav_log(CLAV_ERROR, "user rejected: the ranges exceed %d bytes",
 				 MAX_POLICY_BYTES);
 		clav_policy_rule(&policy, "the ranges have too many bytes");
 		report.result = CLAV_REFUSED;
@@ -317,7 +316,7 @@ report_policy(const ClavModule *module, const ModuleRequest *request)
 	if (missing.roles_bytes > MAX_ROLES_BYTES)
 	{
 		clav_log(CLAV_ERROR,
-				 "a user is refused: the module asks for too many roles");
+				 "user rejected: the module requests too many roles");
 		clav_policy_rule(&policy, "the module asks for too many roles");
 		report.result = CLAV_REFUSED;
 	}
@@ -363,19 +362,19 @@ check_grant(ClavResult *result, const ClavGrant *grant)
 		fault = "its result is not a ClavResult";
 	else if (*result == CLAV_OK &&
 			 (grant->user == NULL || grant->user[0] == '\0'))
-		fault = "it accepts a login and names no user";
+		fault = "it accepted a login without naming a user";
 	else if (*result == CLAV_OK && strlen(grant->user) > MAX_NAME_BYTES)
-		excess = "the name has more than 1024 bytes";
+		excess = "the name is longer than 1024 bytes";
 	else if (*result == CLAV_OK && grant->roles_bytes > MAX_ROLES_BYTES)
-		excess = "the names of the roles have more than 60 kB together";
+		excess = "the role names exceed 60 kB in total";
 	if (fault != NULL)
 	{
-		clav_log(CLAV_ERROR, "the module has a fault: %s", fault);
+		clav_log(CLAV_ERROR, "the module has a bug: %s", fault);
 		*result = CLAV_UNAVAILABLE;
 	}
 	else if (excess != NULL)
 	{
-		clav_log(CLAV_WARNING, "a user is refused: %s", excess);
+		clav_log(CLAV_WARNING, "user rejected: %s", excess);
 		*result = CLAV_REFUSED;
 	}
 }

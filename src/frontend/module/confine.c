@@ -82,8 +82,9 @@ confine_module(const ClavModule *module, const ConfineOptions *options)
 	/* Landlock confines only this thread, and those that it starts later */
 	if (!__libc_single_threaded)
 	{
-		clav_log(CLAV_ERROR, "the sandbox cannot confine a thread that has "
-							 "begun before start()");
+		clav_log(
+			CLAV_ERROR,
+			"the sandbox cannot confine a thread that was created before start()");
 		return false;
 	}
 	abi = landlock_abi();
@@ -319,10 +320,10 @@ are_secrets_closed(const ConfineOptions *options)
 			continue;
 		if (fd >= 0)
 			close(fd);
-		clav_log(CLAV_ERROR,
-				 "the sandbox would let it read \"%s\", which has keys or data "
-				 "of the server: move that, or give the module its own files",
-				 secret);
+		clav_log(
+			CLAV_ERROR,
+			"the sandbox would let the module read \"%s\", which contains the server's keys or data: move those, or give the module its own files",
+			secret);
 		return false;
 	}
 	return true;
@@ -345,10 +346,9 @@ report(ClavLogLevel level, const char *state, const char *detail)
 static bool
 fail(const char *what)
 {
-	clav_log(CLAV_ERROR,
-			 "the sandbox needs %s: %s; with --module-sandbox=false (for "
-			 "clav_module: --no-sandbox) modules run without it, and can read "
-			 "the server's keys and data",
-			 what, strerror(errno));
+	clav_log(
+		CLAV_ERROR,
+		"the sandbox requires %s: %s; with --module-sandbox=false (for clav_module: --no-sandbox) modules run without it, and can read the server's keys and data",
+		what, strerror(errno));
 	return false;
 }

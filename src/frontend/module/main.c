@@ -147,7 +147,7 @@ load(const char *dir, const char *name)
 
 	if (strchr(name, '/') != NULL)
 	{
-		clav_log(CLAV_ERROR, "\"%s\" is no name of a module", name);
+		clav_log(CLAV_ERROR, "\"%s\" is not a valid module name", name);
 		return NULL;
 	}
 	if (asprintf(&path, "%s/%s.so", dir == NULL ? own_dir : dir, name) < 0)
@@ -161,11 +161,11 @@ load(const char *dir, const char *name)
 		return NULL;
 	module = dlsym(library, "clav_module");
 	if (module == NULL || module->name == NULL)
-		clav_log(CLAV_ERROR, "%s.so is no module of Claviger", name);
+		clav_log(CLAV_ERROR, "%s.so is not a Claviger module", name);
 	else if (module->api != CLAV_MODULE_API)
 		clav_log(CLAV_ERROR,
-				 "module \"%s\" is built for version %" PRIu32 " of the "
-				 "interface, this server has version %d: build it anew",
+				 "module \"%s\" was built for interface version %" PRIu32
+				 ", but this server has version %d: rebuild the module",
 				 name, module->api, CLAV_MODULE_API);
 	else
 		return module;
@@ -410,7 +410,7 @@ report_to_person(const ModuleReport *report)
 					(int) report->text.len, report->text.data, report->n);
 			break;
 		case MODULE_RECHECK_ALL:
-			fprintf(stderr, "all tokens are to be checked again\n");
+			fprintf(stderr, "all tokens must be checked again\n");
 			break;
 		case MODULE_SANDBOX:
 			if (!is_starting)
@@ -472,7 +472,7 @@ describe(const ClavModule *module)
 	{
 		printf("\t%s", s->name);
 		if (s->initial == NULL)
-			printf(" (must be given)");
+			printf(" (required)");
 		else if (s->initial[0] != '\0')
 			printf("=%s", s->initial);
 		printf("\t%s\n", s->text);

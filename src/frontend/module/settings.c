@@ -81,7 +81,7 @@ settings_take(const ClavModule *module, Bytes list)
 			continue;
 		if (value->setting->initial == NULL)
 		{
-			clav_log(CLAV_ERROR, "the option \"%s\" is missing",
+			clav_log(CLAV_ERROR, "required option \"%s\" is missing",
 					 value->setting->name);
 			return false;
 		}
@@ -160,14 +160,14 @@ take_value(Value *value, const char *text)
 		case CLAV_BOOL:
 			if (parse_bool(text, &value->number))
 				return true;
-			clav_log(CLAV_ERROR, "%s=%s: this must be on or off", name, text);
+			clav_log(CLAV_ERROR, "%s=%s: value must be on or off", name, text);
 			return false;
 		case CLAV_FILE:
 		case CLAV_LOCAL_FILE:
 			if (text[0] == '/' && access(text, R_OK) == 0)
 				return true;
 			if (text[0] != '/')
-				clav_log(CLAV_ERROR, "%s=%s: this must be an absolute path",
+				clav_log(CLAV_ERROR, "%s=%s: value must be an absolute path",
 						 name, text);
 			else
 				clav_log(CLAV_ERROR, "%s=%s: %s", name, text, strerror(errno));
@@ -184,13 +184,13 @@ take_int(Value *value, const char *text)
 	const ClavSetting *setting = value->setting;
 
 	if (!parse_int(text, &value->number))
-		clav_log(CLAV_ERROR, "%s=%s: this must be a whole number",
+		clav_log(CLAV_ERROR, "%s=%s: value must be a whole number",
 				 setting->name, text);
 	else if ((setting->least != 0 || setting->greatest != 0) &&
 			 (value->number < setting->least ||
 			  value->number > setting->greatest))
 		clav_log(CLAV_ERROR,
-				 "%s=%s: this must be between %" PRId64 " and %" PRId64,
+				 "%s=%s: value must be between %" PRId64 " and %" PRId64,
 				 setting->name, text, setting->least, setting->greatest);
 	else
 		return true;
@@ -242,8 +242,9 @@ get(const char *name)
 
 	if (value != NULL)
 		return value;
-	clav_log(CLAV_ERROR,
-			 "the module asks for the setting \"%s\", which is not in its list",
-			 name);
+	clav_log(
+		CLAV_ERROR,
+		"the module requested the setting \"%s\", which is not in its list",
+		name);
 	exit(1);
 }

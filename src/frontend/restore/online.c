@@ -405,10 +405,10 @@ fail(const Online *o, uint32_t nunconfirmed)
 			o->options->is_exact && o->options->last_rev == 0 ?
 				mcx_printf(
 					o->mcx,
-					"Remove the cause, then continue with --if-revision %" PRId64
+					"Fix the problem, then continue with --if-revision %" PRId64
 					".",
 					o->revision) :
-				"Remove the cause before you continue.",
+				"Fix the problem before you continue.",
 			"%s", remote_error(o->remote));
 	if (nunconfirmed > 0)
 		detail = mcx_printf(o->mcx,

@@ -79,7 +79,7 @@ recover_add_timeline(Recovery *recovery, const char *text)
 	uint64_t timeline;
 
 	if (!archive_parse_timeline(text, &timeline))
-		return "a timeline has 16 hexadecimal digits";
+		return "a timeline ID must have 16 hexadecimal digits";
 	return archive_choice_add(&recovery->choice, timeline) ?
 			   NULL :
 			   "too many timelines";
@@ -94,7 +94,7 @@ recover_set_target(Recovery *recovery, TargetKind kind, const char *text)
 	char *end;
 
 	if (recovery->target_kind != TARGET_END)
-		return "give only one target";
+		return "specify only one target";
 	recovery->target_kind = kind;
 	if (kind == TARGET_TIME)
 		return strlen(text) > DATE_BYTES &&
@@ -102,7 +102,7 @@ recover_set_target(Recovery *recovery, TargetKind kind, const char *text)
 					   timetext_read(bytes_from_cstr(text), 0,
 									 &recovery->target) ?
 				   NULL :
-				   "give date, time and zone, as in 2026-12-25T14:30:00.250Z or \"2026-12-25 15:30+01\"";
+				   "specify a date, time and time zone, as in 2026-12-25T14:30:00.250Z or \"2026-12-25 15:30+01\"";
 	errno = 0;
 	recovery->target = strtoll(text, &end, 10);
 	return errno == 0 && *end == '\0' && recovery->target > 0 ?
@@ -121,9 +121,9 @@ recover_check_options(const Recovery *recovery)
 					   recovery->choice.ntimelines == 0 &&
 					   recovery->output == NULL ?
 				   NULL :
-				   "a target, --timeline and --output need --archive";
+				   "recovery targets, --timeline and --output require --archive";
 	if (recovery->output != NULL && access(recovery->output, F_OK) == 0)
-		return "the file of --output exists already";
+		return "the --output file already exists";
 	/* no two recoveries give the same state: see void_tokens() in replay.c */
 	if (!recovery->is_for_prefix && bootstrap_names_other_members())
 		return "for a cluster, recover once with --output FILE, and restore each member from FILE";
@@ -155,9 +155,10 @@ recover_run(Recovery *recovery, SnapFile *file)
 	replay_begin(file);
 	snapfile_close(file);
 	if (recovery->target_kind != TARGET_END && position(&p) > recovery->target)
-		elog_fatal_hint(NULL, "Begin with an earlier snapshot.",
-						"the target lies before the snapshot, which has %s",
-						describe(&p));
+		elog_fatal_hint(
+			NULL, "Start from an earlier snapshot.",
+			"the target is earlier than the snapshot, which is at %s",
+			describe(&p));
 	choose_timelines(recovery, &p.base);
 	replay_to_target(&p);
 	if (recovery->target_kind == TARGET_END)
@@ -178,15 +179,15 @@ recover_run(Recovery *recovery, SnapFile *file)
 	if (recovery->is_for_prefix && recovery->target_kind == TARGET_END)
 		elog_write(
 			LOG_LEVEL_WARNING, NULL,
-			"To take back a change, name the revision before it with --target-revision.",
-			"without a target, the whole archive was replayed");
+			"To revert a change, specify the preceding revision with --target-revision.",
+			"no target was specified, so the whole archive was replayed");
 	if (recovery->is_for_prefix)
 		return file;
 	elog_write(
 		LOG_LEVEL_WARNING, NULL,
 		"Repeat those changes before clients connect. "
 		"clav_logdump --archive DIR --start INDEX lists the archived ones.",
-		"any users, passwords and permissions that were withdrawn after index %" PRIu64
+		"any users, passwords and permissions that were removed or revoked after index %" PRIu64
 		" are valid again",
 		p.index);
 	return file;
@@ -201,16 +202,17 @@ choose_timelines(Recovery *recovery, const SnapMeta *base)
 	if (base->cluster_id == 0)
 		elog_fatal_hint(
 			NULL,
-			"Begin with a snapshot that Claviger has made after the move.",
-			"no archive continues a snapshot of etcd");
+			"Start from a snapshot that Claviger created after the migration.",
+			"an archive cannot be replayed on top of an etcd snapshot");
 	/* the snapshot's last entry is read too, to compare it */
 	choice->first_index = base->applied_index;
 	if (base->timeline != 0 && !archive_choice_add(choice, base->timeline))
 		elog_fatal("too many timelines");
 	if (choice->ntimelines == 0)
-		elog_fatal_hint(NULL,
-						"Name the timeline that continues it with --timeline.",
-						"the snapshot is not from a member that was archiving");
+		elog_fatal_hint(
+			NULL,
+			"Use --timeline to specify the timeline that continues from the snapshot.",
+			"the snapshot is not from a member that was archiving");
 	for (uint32_t i = 0; i < recovery->files.n; i++)
 	{
 		if (archive_choice_has(choice, recovery->files.files[i].name.timeline))
@@ -218,8 +220,8 @@ choose_timelines(Recovery *recovery, const SnapMeta *base)
 	}
 	elog_fatal_hint(
 		"Other timelines belong to other clusters, members or histories.",
-		"Name the right archive. To use that of another member, add --timeline.",
-		"the archive has no file of timeline " ARCHIVE_TIMELINE,
+		"Specify the correct archive. To use another member's archive, add --timeline.",
+		"the archive has no files for timeline " ARCHIVE_TIMELINE,
 		choice->timelines[0]);
 }
 
@@ -252,7 +254,7 @@ replay_to_target(Progress *p)
 		if (!replay_record(&record))
 			elog_fatal("timeline " ARCHIVE_TIMELINE
 					   " belongs to another history: its entry %" PRIu64
-					   " does not fit the state at %s",
+					   " does not match the state at %s",
 					   source.timeline, record.entry.index, describe(p));
 		keep_key(p, source.wrapped_key);
 		p->index = record.entry.index;
@@ -276,9 +278,7 @@ check_end(const Progress *p, uint64_t known_index)
 			NULL,
 			hint != NULL ?
 				hint :
-				"The newest entries are in the old data "
-				"directory: add --archive DATADIR/archive. Or give no target, to "
-				"recover to the end.",
+				"The newest entries are in the old data directory: add --archive DATADIR/archive. To recover to the end of the archive instead, omit the target.",
 			"the target was not reached: the archive has no "
 			"entry after %s",
 			describe(p));
@@ -288,7 +288,7 @@ check_end(const Progress *p, uint64_t known_index)
 						describe(p));
 	if (known_index < p->index)
 		elog_fatal_hint(NULL, "Restore the snapshot without --archive.",
-						"the archive ends before the snapshot, which has %s",
+						"the archive ends before the snapshot, which is at %s",
 						describe(p));
 }
 
@@ -385,8 +385,7 @@ warn_of_successors(const Progress *p)
 			is_successor(p, &list->files[i]))
 			elog_write(
 				LOG_LEVEL_WARNING, NULL,
-				"If the server was restored since this snapshot, "
-				"begin with a snapshot that was taken after that.",
+				"If the server was restored after this snapshot was taken, start from a snapshot taken after that restore.",
 				"the archive has a later timeline of this member, " ARCHIVE_TIMELINE
 				", which was not replayed",
 				timeline);

@@ -278,7 +278,7 @@ read_options(int argc, char **argv, Options *options)
 		}
 	}
 	if (optind != argc - 1)
-		errx(EXIT_USAGE, "give the name of one snapshot file");
+		errx(EXIT_USAGE, "specify exactly one snapshot file");
 	options->file = argv[optind];
 
 	/*
@@ -286,7 +286,8 @@ read_options(int argc, char **argv, Options *options)
 	 * old data for newer data than it has seen.
 	 */
 	if (options->mark_compacted != (options->bump_revision > 0))
-		errx(EXIT_USAGE, "--bump-revision and --mark-compacted go together");
+		errx(EXIT_USAGE,
+			 "--bump-revision and --mark-compacted must be used together");
 }
 
 /* As with etcdutl, --option means --option=true; text is NULL then. */
@@ -383,13 +384,13 @@ check_online_options(const Options *options)
 	/* an unset shell variable must not select all keys */
 	if (options->prefix == NULL || options->prefix[0] == '\0' ||
 		remote->endpoint == NULL)
-		errx(EXIT_USAGE, "give --endpoint and a --prefix that is not empty");
+		errx(EXIT_USAGE, "specify --endpoint and a non-empty --prefix");
 	if ((remote->cert_file == NULL) != (remote->key_file == NULL))
-		errx(EXIT_USAGE, "--cert and --key go together");
+		errx(EXIT_USAGE, "--cert and --key must be used together");
 	if (remote->user != NULL && options->login_file != NULL)
-		errx(EXIT_USAGE, "give only one of --user and --login");
+		errx(EXIT_USAGE, "specify only one of --user and --login");
 	if (options->online.last_rev > 0 && !options->online.is_exact)
-		errx(EXIT_USAGE, "--if-revision needs --exact");
+		errx(EXIT_USAGE, "--if-revision requires --exact");
 	if (problem != NULL)
 		errx(EXIT_USAGE, "%s", problem);
 }
@@ -408,10 +409,10 @@ check_destination(const Options *options)
 			options->is_trial || options->replaces || options->no_encryption)
 			errx(
 				EXIT_USAGE,
-				"--output goes without --data-dir, --bump-revision, --replace, --trial and --no-encryption");
+				"--output cannot be used with --data-dir, --bump-revision, --replace, --trial or --no-encryption");
 	}
 	else if (options->data_dir == NULL || options->data_dir[0] == '\0')
-		errx(EXIT_USAGE, "give the new data directory with --data-dir");
+		errx(EXIT_USAGE, "specify the new data directory with --data-dir");
 }
 
 /* Read the settings of -C, which name the target unless an option does. */
@@ -477,14 +478,14 @@ check_encryption(const Options *options, const SnapFile *file)
 	if (options->data_dir != NULL &&
 		(file->key != NULL || datadir_has(options->data_dir, KEYRING_FILE)) &&
 		!keywrap_has_master_key() && !options->no_encryption)
-		elog_fatal_hint(NULL,
-						"Give -C DIR or --encryption-key-file, or "
-						"use --no-encryption.",
-						"there is no master key for the new data directory");
+		elog_fatal_hint(
+			NULL,
+			"Specify -C DIR or --encryption-key-file, or use --no-encryption.",
+			"there is no master key for the new data directory");
 	if (keyoptions_allow_unauthenticated() && !keywrap_has_keys() &&
 		!options->no_encryption)
 		elog_write(
-			LOG_LEVEL_WARNING, NULL, "For an encrypted server, give -C DIR.",
+			LOG_LEVEL_WARNING, NULL, "For an encrypted server, specify -C DIR.",
 			"--allow-unauthenticated was given without a key; the result is not encrypted");
 }
 
@@ -497,7 +498,7 @@ bump_revision(SnapFile *file, int64_t nrevisions)
 	StoreVersion *state = &file->state;
 
 	if (nrevisions > SNAPFILE_MAX_NUMBER / 2 - state->kv_revision)
-		elog_fatal("revision %" PRId64 " cannot be moved on by %" PRId64,
+		elog_fatal("revision %" PRId64 " cannot be advanced by %" PRId64,
 				   state->kv_revision, nrevisions);
 	state->kv_revision += nrevisions;
 	state->compacted_revision = state->kv_revision;
@@ -513,14 +514,14 @@ set_following(StoreVersion *state, bool is_trial)
 {
 	if (state->follow.phase == FOLLOW_COPYING)
 		elog_fatal(
-			"the snapshot is incomplete: it was taken while clav_follow was copying an etcd");
+			"the snapshot is incomplete: it was taken while clav_follow was copying data from etcd");
 	if (follow_is_active(&state->follow))
 		elog_warning(
 			"the snapshot was taken before the switch from etcd, which may have later writes");
 	if (state->compacted_revision < state->follow.compacted)
 		state->compacted_revision = state->follow.compacted;
 	if (is_trial && state->format < logop_format(LOGOP_FOLLOW))
-		elog_fatal("--trial needs a snapshot of etcd");
+		elog_fatal("--trial requires an etcd snapshot");
 	state->follow = is_trial ?
 						(FollowState) {FOLLOW_STREAMING,
 									   .compacted = state->compacted_revision,
@@ -591,15 +592,16 @@ supervise(const Options *options, pid_t pid, int channel)
 		(void) take_turns(channel);
 	}
 	if (waitpid(pid, &status, 0) == pid && WIFSIGNALED(status))
-		elog_error("restoring was ended by signal %d", WTERMSIG(status));
+		elog_error("the restore was terminated by signal %d", WTERMSIG(status));
 	if (is_checked && !is_filled)
 	{
 		target_abandon();
-		elog_error("nothing was restored; what had been made is removed");
+		elog_error("nothing was restored; the partial result was removed");
 	}
 	if (old_dir != NULL)
-		printf("the former data is in %s; remove it when you need it no more\n",
-			   old_dir);
+		printf(
+			"the previous data is in %s; remove it when you no longer need it\n",
+			old_dir);
 	return is_filled && status == 0 ? EXIT_SUCCESS : EXIT_FAILURE;
 }
 
@@ -618,14 +620,15 @@ print_result(const Options *options, const SnapFile *file)
 {
 	const StoreVersion *state = &file->state;
 
-	printf("restored revision %" PRId64 " into %s: %" PRIu64 " versions of "
-		   "keys, %" PRIu64 " leases, %" PRIu64 " users, %" PRIu64 " roles\n",
+	printf("restored revision %" PRId64 " into %s: %" PRIu64
+		   " key versions, %" PRIu64 " leases, %" PRIu64 " users, %" PRIu64
+		   " roles\n",
 		   state->kv_revision, options->data_dir, file->nversions,
 		   state->leases.nitems, state->users.nitems, state->roles.nitems);
 	if (keywrap_has_master_key())
 		printf("the data is encrypted\n");
 	if (guc_initial_cluster[0] != '\0')
-		printf("this is the member %s of %s\n", guc_name, guc_initial_cluster);
+		printf("this is member %s of %s\n", guc_name, guc_initial_cluster);
 	else if (guc_discovery_srv[0] != '\0')
 		printf("the SRV records of %s list the members\n", guc_discovery_srv);
 	else
@@ -702,7 +705,7 @@ send_prefix(Options *options, const KeyRange *keys, FILE *out)
 	revision = recovery->target_kind == TARGET_REVISION ? recovery->target :
 														  v->kv_revision;
 	if (revision < v->compacted_revision || revision > v->kv_revision)
-		elog_fatal("the snapshot has only the revisions %" PRId64
+		elog_fatal("the snapshot contains only revisions %" PRId64
 				   " to %" PRId64,
 				   v->compacted_revision > 0 ? v->compacted_revision : 1,
 				   v->kv_revision);

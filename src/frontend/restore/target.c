@@ -75,9 +75,10 @@ target_check(const char *data_dir, bool may_replace)
 	if (access(data_dir, F_OK) != 0 && errno == ENOENT)
 		return;
 	if (filetrust_is_unsafe_for_root(data_dir))
-		elog_fatal_hint("A server of that user could not read root's files.",
-						"Run clav_restore as that user, with runuser -u.",
-						"directory \"%s\" belongs to another user", data_dir);
+		elog_fatal_hint(
+			"A server running as that user would be unable to read files owned by root.",
+			"Run clav_restore as that user, with runuser -u.",
+			"directory \"%s\" belongs to another user", data_dir);
 	/* the "log" of some other program is not to be moved */
 	if (!datadir_has(data_dir, MARKER_FILE) &&
 		!datadir_has(data_dir, LOCK_FILE))
@@ -87,17 +88,17 @@ target_check(const char *data_dir, bool may_replace)
 		datadir_find(data_dir, datadir_is_data, name))
 		elog_fatal_hint(
 			NULL,
-			"Name another directory, or use --replace, which keeps the data in a subdirectory.",
-			"directory \"%s\" is not empty: it has the data of a server (\"%s\")",
+			"Specify another directory, or use --replace, which keeps the data in a subdirectory.",
+			"directory \"%s\" is not empty: it contains server data (\"%s\")",
 			data_dir, name);
 	if (!may_replace && etcddir_exists(data_dir))
 		elog_fatal_hint(
 			NULL,
-			"Name another directory.  With --replace, etcd's files stay but are not imported.",
-			"directory \"%s\" has the data of an etcd", data_dir);
+			"Specify another directory.  With --replace, etcd's files are kept but are not imported.",
+			"directory \"%s\" contains etcd data", data_dir);
 	target.dir = data_dir;
 	if (datadir_find(data_dir, is_data_elsewhere, name))
-		elog_fatal_hint("The former data could not be moved aside.",
+		elog_fatal_hint("The existing data could not be moved aside.",
 						"Restore into another directory.",
 						"\"%s/%s\" is a link or a mount point", data_dir, name);
 }
@@ -260,7 +261,7 @@ keep_altered_settings(void)
 	else
 		elog_write(LOG_LEVEL_WARNING, NULL,
 				   "Repeat the ALTER SYSTEM statements that you need.",
-				   "\"%s\" %sis moved aside with the former data", path,
+				   "\"%s\" %sis moved aside with the previous data", path,
 				   keywrap_has_keys() ? "cannot be authenticated, and " : "");
 	buf_free(&text);
 }
@@ -352,7 +353,7 @@ step(int rc)
 		rc = INJECTION_POINT("restore-step");
 	if (rc != 0)
 		elog_fatal_hint(
-			"No data is lost.", "Remove the cause, and run clav_restore again.",
-			"could not put the restored data in place in \"%s\": %s",
+			"No data was lost.", "Fix the problem, and run clav_restore again.",
+			"could not move the restored data into place in \"%s\": %s",
 			target.dir, strerror(rc));
 }

@@ -22,13 +22,11 @@
 #define KEYWRAP_TOOL_HINT \
 	(keywrap_has_keys() ? \
 		 NULL : \
-		 "Give the server's configuration directory with -C DIR.  Without one, " \
-		 "use --encryption-key-file or --encryption-key-command.")
+		 "Specify the server's configuration directory with -C DIR.  Without one, use --encryption-key-file or --encryption-key-command.")
 
 /* for a tool that refuses input because of keywrap_master_is_required() */
 #define KEYWRAP_UNAUTHENTICATED_HINT \
-	"Anybody could have created it.  If you trust its origin, use " \
-	"--allow-unauthenticated."
+	"Anyone could have created it.  If you trust its origin, use --allow-unauthenticated."
 
 typedef struct DataKey
 {
