@@ -269,7 +269,7 @@ def wait_restart(server, position, seconds=60):
     """True when the postmaster has noticed the death of the raft worker and is
     ready again; what the log says since `position` tells, because until the
     postmaster gets to run the pid file says what was true before."""
-    begun_again = re.compile(r'raft worker (was )?ended .*ready to serve', re.DOTALL)
+    begun_again = re.compile(r'raft worker (was terminated|exited|(was )?ended) .*ready to serve', re.DOTALL)
     # the pid file may change after the log
     wait_until(lambda: server.process.poll() is not None or
                begun_again.search(log_since(server, position)) and server.state() == 'ready', seconds)

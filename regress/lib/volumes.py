@@ -112,7 +112,7 @@ def alarms(member):
 
 def is_short(member):
     log = member.log_text()
-    return log.rfind('is nearly full') > log.rfind('has room again')
+    return log.rfind('is nearly full') > log.rfind('has enough free space again')
 
 
 def free_space(member, **keys):

@@ -26,12 +26,11 @@ dataformat_require(uint64_t format, const char *owner)
 {
 	if (dataformat_is_supported(format))
 		return;
-	elog_fatal_hint(NULL,
-					"Start a release that supports this format.  See "
-					"doc/upgrade.md for the way to another release.",
-					"%s has format %" PRIu64 ", which is %s than this release "
-					"supports (%d to %d)",
-					owner, format,
-					format < DATA_FORMAT_OLDEST ? "older" : "newer",
-					DATA_FORMAT_OLDEST, dataformat_newest());
+	elog_fatal_hint(
+		NULL,
+		"Start a release that supports this format.  See doc/upgrade.md for how to change releases.",
+		"%s has format %" PRIu64 ", which is %s than this release "
+		"supports (%d to %d)",
+		owner, format, format < DATA_FORMAT_OLDEST ? "older" : "newer",
+		DATA_FORMAT_OLDEST, dataformat_newest());
 }

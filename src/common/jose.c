@@ -197,7 +197,8 @@ jwk_fits(const Jwk *key, const JwsAlg *alg, char *reason, size_t reason_size)
 	/* libjwt does not verify at all if the key is empty */
 	if (key->pkey == NULL)
 		return (key->verify_text.len > 0 && key->verify_text.len <= INT_MAX) ||
-			   errtext_fail(reason, reason_size, "an empty or too long secret");
+			   errtext_fail(reason, reason_size,
+							"a secret that is empty or too long");
 	bits = EVP_PKEY_get_bits(key->pkey);
 	if ((alg->family == FAMILY_RS || alg->family == FAMILY_PS) &&
 		(bits < JWK_MIN_RSA_BITS || bits > JWK_MAX_RSA_BITS))
@@ -263,7 +264,7 @@ jws_parse(Jws *jws, const char *text, size_t len)
 		load_object(jws, bytes_make(parts[0], lens[0]), &is_ambiguous);
 	jws->is_jws = jws->header != NULL || is_ambiguous;
 	if (jws->header == NULL)
-		return is_ambiguous ? "the header has a member twice" :
+		return is_ambiguous ? "the header has a duplicate member" :
 							  "the header is malformed";
 	jws->alg = json_string_value(json_object_get(jws->header, "alg"));
 	jws->kid = json_string_value(json_object_get(jws->header, "kid"));

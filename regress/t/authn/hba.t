@@ -153,7 +153,7 @@ def test_listener_for_both():
 def test_root_locked_out(server):
     def warns(rules):
         position = os.path.getsize(server.log)
-        return set_rules(server, rules.replace('; ', '\n')) or 'no rule lets the user root log in' in faults.log_since(server, position)
+        return set_rules(server, rules.replace('; ', '\n')) or 'no rule allows the user root to log in' in faults.log_since(server, position)
 
     for rules in ('host alice all password', 'host root all token', 'host +root all reject; host all all password',
                   'host root 10.0.0.0/8 reject; host all 10.1.0.0/16 password',
@@ -161,7 +161,7 @@ def test_root_locked_out(server):
         TAP.equal(warns(rules), True, 'a warning that root is locked out: ' + rules)
     TAP.ok(text_of(lambda: token_of(server, 'root', 'root')), 'and root is')
     TAP.like(claviger.run(os.path.join(claviger.BINDIR, 'clav_ctl'), 'reload', '-D', server.data)[1],
-             'settings reloaded\nwarning: .* no rule lets the user root log in$', 'clav_ctl reload says so')
+             'settings reloaded\nwarning: .* no rule allows the user root to log in$', 'clav_ctl reload says so')
     for rules in ('local root peer; host root all reject', 'host +root all password', 'console /^r local peer',
                   'hostnossl root all reject; host all all password', 'host root 10.0.0.0/16 reject; host all 10.0.0.0/8 password',
                   'host root ::/0 reject; host all all password'):
@@ -174,8 +174,8 @@ def test_mistakes(server):
     TAP.ok(said and 'claviger_hba.conf line 2 column 14: module nosuchmodule' in said, 'clav_ctl reload names the line', str(said))
     TAP.equal(text_of(lambda: token_of(server, 'alice', 'anything')), None, 'and the old rules stay')
     said = set_rules(server, 'host all all auth_delay\n')
-    TAP.ok(said and 'no authentication method' in said, 'a module that is no method', str(said))
-    for modules, why in (('password_policy, auth_delay', 'semicolon'), ('example password_file=/etc/hostname', 'name it in claviger_hba.conf')):
+    TAP.ok(said and 'not an authentication method' in said, 'a module that is no method', str(said))
+    for modules, why in (('password_policy, auth_delay', 'semicolon'), ('example password_file=/etc/hostname', 'list it in claviger_hba.conf')):
         with open(os.path.join(server.data, 'claviger.conf'), 'w') as file:
             file.write('modules = "%s";\n' % modules)
         said = set_rules(server, 'host all all password\n')

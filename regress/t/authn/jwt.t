@@ -179,7 +179,7 @@ def check_exchange(server, claims):
     TAP.equal(read_with(server, token_of(server, 'alice', 'alice')), None, 'new tokens are signed with the second')
     position = os.path.getsize(server.log)
     install('rubbish', 'one')
-    TAP.ok(wait_for(lambda: 'stay as they were' in claviger.log_since(server, position)), 'a bad file is logged')
+    TAP.ok(wait_for(lambda: 'keeping the previous JWT keys' in claviger.log_since(server, position)), 'a bad file is logged')
     TAP.equal(read_with(server, new), None, 'and changes nothing')
     status, output = claviger.run(os.path.join(claviger.BINDIR, 'clav_ctl'), 'reload', '-D', server.data)
     TAP.ok(status == 1 and 'jwt.pub' in output, 'clav_ctl reload fails, and names the file', output)

@@ -27,7 +27,7 @@ for end in ('', '\n', '\r\n', '\r'):
     status, output = server.clavsql('--password-file', write('password', ROOT_PASSWORD + end), '-c', 'SELECT 1', password='')
     TAP.ok(status == 0, '%r: clavsql reads the password file' % end, output)
     position = os.path.getsize(server.log)
-    TAP.equal((outcome(lambda: server.login('root', ROOT_PASSWORD + end)), 'line end' in claviger.log_since(server, position)),
+    TAP.equal((outcome(lambda: server.login('root', ROOT_PASSWORD + end)), 'ends with a newline' in claviger.log_since(server, position)),
               (BAD_LOGIN, True) if end else (None, False), '%r: a password is compared exactly, and the log explains that' % end)
 TAP.equal(outcome(lambda: server.login('token', TOKEN + '\nx')), BAD_LOGIN, 'a second line is not ignored')
 TAP.done()

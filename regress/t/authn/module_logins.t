@@ -135,7 +135,7 @@ def test_long_queue():
     errors = [login.error() for login in logins]
     DIRECTORY.seconds = 0
     TAP.equal(errors, [None] * FLOOD, 'logins wait for longer than module_timeout while the module answers')
-    TAP.equal(claviger.log_since(SERVER, position).count('its process is killed'), 0, 'and no process is killed')
+    TAP.equal(claviger.log_since(SERVER, position).count('killing its process'), 0, 'and no process is killed')
 
 
 # ---- lockouts ----

@@ -224,7 +224,7 @@ def naughty_modules():
     TAP.equal(log_in('eve'), None, 'and others log in')
     TAP.ok(claviger.metric(server, 'claviger_module_naughty_logins_total') >= 9, '/metrics has the counter of the module')
     log = open(server.log).read()
-    TAP.ok('ended by signal 11' in log and 'not responded in time' in log, 'the log says what happened', log[-1500:])
+    TAP.ok('terminated by signal 11' in log and 'not respond in time' in log, 'the log says what happened', log[-1500:])
     TAP.equal(text_of(lambda: token_of(server, 'root', 'root')), None, 'root has a password')
     authenticator = claviger.auxiliary(server, 'authentica')
     os.kill(authenticator, 9)

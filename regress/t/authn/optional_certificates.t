@@ -194,7 +194,7 @@ def test_reload(member):
     TAP.ok(wait_until(lambda: text_of(alice, 'KV/Put', key=b'k') == INVALID), 'a new clientcert ends the token of an open connection')
     TAP.unlike(member.log_text(), 'closing the connection', 'a reload leaves connections without a certificate open')
     configure(member)
-    TAP.like(configure(member, has_ca=False), 'line 3: clientcert needs trusted_ca_file', 'a rule that no client can satisfy is refused')
+    TAP.like(configure(member, has_ca=False), 'line 3: clientcert requires trusted_ca_file', 'a rule that no client can satisfy is refused')
     alice = log_in_alice(member)
     configure(member, optional='false')
     TAP.ok(wait_until(lambda: text_of(alice, 'KV/Put', key=b'k')) and curl(member.url + '/version') == '000',

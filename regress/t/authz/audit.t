@@ -356,7 +356,7 @@ def main():
     check_hashes(server)
     check_logins(server)
     check_names(server)
-    TAP.ok(wait_for(lambda: 'events are missing in the audit' in faults.log_since(server, 0)), 'the log tells of lost events')
+    TAP.ok(wait_for(lambda: 'events are missing from the audit log' in faults.log_since(server, 0)), 'the log tells of lost events')
     TAP.equal(server.stop(), 0, 'stops in order')
     TAP.done()
 

@@ -227,7 +227,7 @@ def check_example(members):
     token = login(member, 'alice')
 
     def effects():
-        return (root.ask('SELECT count(*) FROM denials'), re.findall(r'.* is refused: .*', member.log_text()),
+        return (root.ask('SELECT count(*) FROM denials'), re.findall(r'.* rejected: .*', member.log_text()),
                 root.ask('SELECT username FROM sessions WHERE pid = %d' % root.pid),
                 [claviger.metric(member, name) for name in ('claviger_permission_denied_total',
                                                             'claviger_logins_failed_total')])

@@ -182,8 +182,8 @@ def test_changing_files():
     broker = int(subprocess.check_output(['pgrep', '-P', str(worker)]))
     os.kill(broker, signal.SIGKILL)
     TAP.ok(wait_until(lambda: claviger.raft_worker(target) != worker) and target.wait_ready().put(),
-           'a worker whose broker has died is replaced')
-    TAP.like(lambda: open(target.log).read(), 'its file broker has died', '  the log names the cause')
+           'a worker whose broker died is replaced')
+    TAP.like(lambda: open(target.log).read(), 'its file broker died', '  the log names the cause')
     TAP.equal(target.stop(), 0, '  and stops')
 
 

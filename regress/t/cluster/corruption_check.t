@@ -187,7 +187,7 @@ def test_hindered_repair(cluster):
     arm(victim, 'full')
     miss(cluster, victim, lambda member: member.put('hindered', 'v'))
     victim.wait_exit()
-    TAP.ok('so the server stops' in victim.log_text(), 'a member that cannot mark its tables stops')
+    TAP.ok('so the server is stopping' in victim.log_text(), 'a member that cannot mark its tables stops')
 
     open(victim.data + '/tables/differs', 'w').close()
     cluster.isolate(victim)
@@ -239,7 +239,7 @@ def test_after_start(cluster):
     with open(second.data + '/tables/differs', 'w') as mark:
         mark.write('%x\n' % leader.id)
     second.launch()
-    lagging.wait_log(third, 'tables that differed')
+    lagging.wait_log(third, 'diverged tables')
     cluster.start().etcdctl('alarm', 'disarm')
     TAP.ok(third.put('k', 'v') and lagging.are_equal(cluster), 'the operator chooses a state, and all members get it')
 

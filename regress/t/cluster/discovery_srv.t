@@ -143,13 +143,13 @@ def test_certificates():
     cluster.start(cluster[:2])[0].put('a', '1')
     TAP.ok(claviger.wait_until(lambda: 'hostname mismatch' in cluster[0].log_text()) and cluster[2].state() != 'ready',
            'without one, the CAs of the system count, and a certificate needs the domain too', cluster.logs())
-    TAP.like(cluster[0].log_text, 'WARNING: members are verified with the CAs of the system', 'which gets a warning')
+    TAP.like(cluster[0].log_text, 'WARNING: members are verified against the system CAs', 'which gets a warning')
     reload = lambda: claviger.run(os.path.join(claviger.BINDIR, 'clav_ctl'), 'reload', '-D', cluster[0].data)
     TAP.equal(reload()[0], 0, 'and does not prevent a reload')
     cluster.kill9()
     member = cluster[0]
     TAP.like(claviger.run(*member.command(), '--check', '--peer-client-cert-auth', env=member.env)[1],
-             'peer_client_cert_auth needs peer_trusted_ca_file', 'they do not stand in for a CA that the settings need')
+             'peer_client_cert_auth requires peer_trusted_ca_file', 'they do not stand in for a CA that the settings need')
     with open(member.data + '/claviger.conf', 'w') as file:
         file.write('peer_trusted_ca_file = "%s";' % authority.ca)
     cluster.start(cluster[:2])
@@ -169,7 +169,7 @@ def test_refusals():
         TAP.ok(got[0] == status and text in got[1], name, '%d %s' % got)
 
     expect('no records', 1, PLAIN + ': no such record', {})
-    expect('a name server that fails', 1, PLAIN + ': no name server gave an answer', {PLAIN: SERVFAIL})
+    expect('a name server that fails', 1, PLAIN + ': no name server responded', {PLAIN: SERVFAIL})
     expect('the root as target', 1, 'error querying DNS SRV records', {PLAIN: [srv('.', 1)]})
     expect('no record of this member', 1, 'cannot find local etcd member "m1" in SRV records', {PLAIN: [srv(host(member), 1)]})
     zone['far.' + DOMAIN] = [(A, socket.inet_aton('127.0.0.2'))]
@@ -183,14 +183,14 @@ def test_refusals():
            '--initial-cluster=m1=' + member.peer_url)
     expect('a suffix alone', 2, 'needs discovery_srv', {}, '--discovery-srv=', '--discovery-srv-name=a')
     expect('--check queries too', 1, 'no such record', {}, '--check')
-    expect('it follows the search list, and passes over a CNAME', 0, 'these settings are good',
+    expect('it follows the search list, and passes over a CNAME', 0, 'these settings are valid',
            {PLAIN: [(CNAME, encode(PLAIN)), own]}, '--check', '--discovery-srv=example')
     TAP.equal(len(listed(member.start())), 1, 'a single record is a single server, also after those failed starts')
     member.stop()
-    expect('--check of a member with data needs no records', 0, 'these settings are good', {PLAIN: SERVFAIL}, '--check')
+    expect('--check of a member with data needs no records', 0, 'these settings are valid', {PLAIN: SERVFAIL}, '--check')
     member.wipe()
     claviger.run(*member.command(), '--init-only', '--discovery-srv=')
-    expect('the directory of a single server, as from a restore', 1, 'was made for a single server', {PLAIN: [own, srv(host(member), 1)]})
+    expect('the directory of a single server, as from a restore', 1, 'was created for a single server', {PLAIN: [own, srv(host(member), 1)]})
 
 
 def main():

@@ -63,7 +63,7 @@ def writes_during(cluster, key, event):
 def change_of_leader(cluster):
     writes_during(cluster, b'killed', lambda leader: leader.kill9()).start()
     old = writes_during(cluster, b'stopped', lambda leader: leader.stop())
-    TAP.ok('no longer leads' in old.log_text(), 'a leader hands over before it stops', old.log_text())
+    TAP.ok('is no longer the leader' in old.log_text(), 'a leader hands over before it stops', old.log_text())
     old.start()
 
     # the log of the old leader has the write, and the new leader replaces it

@@ -104,7 +104,7 @@ def test_too_old(cluster, m1, m2, m3):
     TAP.like(refusal_of_start(m3), 'the data has format 5, which is newer', 'and the tables, if the marker was changed')
     cluster.remove(m3)
     new = cluster.add()
-    TAP.like(refusal_of_start(new), 'the dialled member has format 5, and the dialling member supports at most 4',
+    TAP.like(refusal_of_start(new), 'the dialed member has format 5, and the dialing member supports at most 4',
              'a member that is too old cannot join')
     new.newest = NEXT
     new.start()

@@ -108,7 +108,7 @@ def test_swap():
         shutil.rmtree(late.data)
         shutil.copytree(late.data + '.saved', late.data)
         launch(late, fault).wait_exit()
-        wait_log(launch(late), 'tables stand at index %s, log at index %s' % (index, index))
+        wait_log(launch(late), 'tables are at index %s, log at index %s' % (index, index))
         TAP.equal(table_dirs(late), ['tables'], 'the swap goes on after ' + fault)
     cluster.start()
     TAP.ok(are_equal(cluster), 'and the member takes part again')
@@ -125,7 +125,7 @@ def test_log_is_kept():
     os.rename(late.data + '.tables', tables + '.new')
     open(tables + '.new/fit-log', 'w').close()
     wait_log(launch(late), 'log at index')
-    at, log_at = map(int, re.search(r'stand at index (\d+), log at index (\d+)', late.log_text()).groups())
+    at, log_at = map(int, re.search(r'are at index (\d+), log at index (\d+)', late.log_text()).groups())
     TAP.ok(at < last <= log_at, 'entries behind a snapshot stay in the log', late.log_text())
 
 

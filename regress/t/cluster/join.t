@@ -53,7 +53,7 @@ def test_limits():
     begin_fetch(new)
     TAP.ok('joining' in ctl('status', new)[1], 'clav_ctl status says that the member joins')
     TAP.equal(new.stop(), 0, 'a stop interrupts that')
-    TAP.ok(wait_log(first, 'takes it too slowly'), 'the sender drops a snapshot that is not taken')
+    TAP.ok(wait_log(first, 'is receiving it too slowly'), 'the sender drops a snapshot that is not taken')
     os.remove(HOLD)
 
     restart_first('--quota-backend-bytes=2000000', '--snapshot-send-rate=500000')

@@ -52,12 +52,12 @@ def silence(cluster, m1, m2):
     TAP.ok(all(map(ends, silent[:30])), 'the oldest silent connections make room')
     TAP.equal(peerwire.greet(slow), 'accepted', 'but not an older one of another host')
     m2.pause()
-    logs(m1, 'stream to member %x: the member is silent' % m2.id, 'a stopped member is noticed')
+    logs(m1, 'stream to member %x: the member is not responding' % m2.id, 'a stopped member is noticed')
     m2.resume()
     TAP.ok(can_write(m2), 'and comes back while non-members hold the port')
-    before = m1.log_text().count('the member is silent')
+    before = m1.log_text().count('the member is not responding')
     cluster.cut(m2, m1, both=False)
-    TAP.ok(wait_until(lambda: m1.log_text().count('the member is silent') > before, 60),
+    TAP.ok(wait_until(lambda: m1.log_text().count('the member is not responding') > before, 60),
            'a partition in one direction is noticed')
     cluster.heal()
     TAP.ok(can_write(m2), 'and its end')
@@ -96,7 +96,7 @@ def wrong_settings():
                '%s refuses http for other hosts' % (flags or ['the start'])[0], done.stderr)
     member = Cluster(1)[0]
     member.listen_peer_url = member.peer_url.replace('http:', 'https:')
-    logs(member.start(), 'needs peer_cert_file', 'a member that is alone starts with wrong peer settings')
+    logs(member.start(), 'requires peer_cert_file', 'a member that is alone starts with wrong peer settings')
     error = claviger.error_of(lambda: member.call('Cluster/MemberAdd', peerURLs=['http://127.0.0.1:1']))
     TAP.ok('cannot listen for other members' in str(error), 'and adds no member, with which it could not start again', str(error))
 

@@ -215,7 +215,7 @@ def test_move_of_single_server():
     old, new = cluster[0], cluster.add()
     new.write(hba_file='')
     new.launch()
-    cluster.wait(lambda: new.state() == 'mismatch' and 'has caught up and votes' in old.log_text(), 'its vote')
+    cluster.wait(lambda: new.state() == 'mismatch' and 'has caught up and is now a voter' in old.log_text(), 'its vote')
     cluster.remove(old, via=old)
     old.wait_exit()
     TAP.ok(not new.serves(), 'a new member does not serve just because it is left alone')

@@ -93,7 +93,7 @@ first = cluster[0]
 cluster_id = first.put('key', 'value').header.cluster_id
 first.call('Auth/UserAdd', name='alice', password='secret')
 a, b, c = (cluster.add(args=['--election-timeout=20000']) for _ in range(3))
-cluster.wait(lambda: b'so far' in ask(c.id, index=127)[0] and kind_of(a.id) == kind_of(b.id) == HEAD,
+cluster.wait(lambda: b'has not reached' in ask(c.id, index=127)[0] and kind_of(a.id) == kind_of(b.id) == HEAD,
              'the new members in the configuration')
 test_callers()
 test_senders()

@@ -186,7 +186,7 @@ def test_socket_stays():
         server.start()
         path = os.path.join(server.data, '.s.PGSQL.2378')
         TAP.equal((os.path.exists(path) and console.Client(server, path=path).value('SELECT 1') == '1',
-                   'no console there' in open(server.log).read()), (has_socket, False),
+                   'the console is not listening on this address' in open(server.log).read()), (has_socket, False),
                   'the socket in the data directory with listen_console="%s"' % setting)
         server.kill9()
 

@@ -134,7 +134,7 @@ def test_read_only(server):
 def test_settings(server):
     root = console.Client(server)
     root.ask('ALTER SYSTEM SET max_connections = 77')
-    TAP.ok('next start' in str(root.notices), 'a setting that needs a restart')
+    TAP.ok('next server start' in str(root.notices), 'a setting that needs a restart')
     TAP.equal(root.error("ALTER SYSTEM SET log_level = '%s'" % ('x' * 40000)), '54000', 'a value larger than a mailbox')
     root.ask("ALTER SYSTEM SET log_level = 'error'; RELOAD")
     TAP.ok(wait_until(lambda: root.value('SHOW log_level') == 'error'), 'another one needs a reload only')

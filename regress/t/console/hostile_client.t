@@ -133,7 +133,7 @@ def test_statement_without_a_pause(server):
     client = console.Client(server, statement_timeout='100ms')
     text = columns(1600, 'length(t)') + " FROM (SELECT replace($1, 'x', '%s') AS t OFFSET 0) l" % (15 * 'x')
     TAP.equal(exchange(client, *run(text, MEGABYTE)), 'closed', 'a statement that cannot be cancelled ends its process')
-    TAP.ok(wait_until(lambda: 'backend %d was ended because its statement computed' % client.pid in open(server.log).read()),
+    TAP.ok(wait_until(lambda: 'backend %d was terminated because its statement used the CPU' % client.pid in open(server.log).read()),
            'the log has the reason')
     client.close()
 

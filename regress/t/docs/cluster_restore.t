@@ -88,13 +88,13 @@ def test_single_server():
     TAP.equal(shell.run('etcdctl get k --print-value-only; clav_ctl stop -D data').split()[0], 'saved', 'a single server is restored')
     TAP.like(SHELL.attempt('clav_restore %s -D c/m1 --replace' % shell.path('backup.db')).stdout, 'authentication is off in the snapshot',
              'a restore does not turn the authentication of initial_auth off')
-    for flags, message in (('--initial-auth', 'was made with authentication off'),
-                           ('--initial-cluster default=http://localhost:2380,b=http://b:2380', 'was made for a single server')):
+    for flags, message in (('--initial-auth', 'was created with authentication off'),
+                           ('--initial-cluster default=http://localhost:2380,b=http://b:2380', 'was created for a single server')):
         for fill in 'clav_ctl init -D new', 'clav_restore backup.db -D new':
             done = shell.attempt('rm -rf new new.log; %s; clav_ctl start -D new -l new.log -- %s' % (fill, flags))
             TAP.ok(done.returncode != 0 and message in shell.run('cat new.log'), 'after %s, no start with %s' % (fill, flags), done.stdout)
     TAP.like(shell.run('clav_ctl start -D data -l server.log -- --initial-auth; clav_ctl stop -D data; cat server.log'),
-             'authentication is off; initial_auth counts only', 'a server that has run without the setting warns')
+             'authentication is off; initial_auth applies only', 'a server that has run without the setting warns')
 
 
 test_first_start()

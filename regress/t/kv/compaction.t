@@ -153,7 +153,7 @@ def test_stop():
     took = time.time() - begin
     TAP.ok(took < 8 * claviger.SLOW, 'in a few seconds', took)
     log = open(world.server.log).read()
-    TAP.ok('are left to the next start' in log, 'and says what it has left', log[-1000:])
+    TAP.ok('are deferred to the next start' in log, 'and says what it has left', log[-1000:])
 
     del world.server.env['CLAVIGER_INJECT']
     for turn in ('the next start', 'another, after an orderly stop'):
@@ -168,7 +168,7 @@ def test_stop():
         # so that the tables have it too
         world.client.call(MA + 'Defragment', E.DefragmentRequest(), E.DefragmentResponse)
         world.stop()
-    loaded = re.findall(r'tables loaded in \d+ ms: (\d+) versions', faults.log_since(world.server, position))
+    loaded = re.findall(r'tables loaded in \d+ ms: (\d+) key versions', faults.log_since(world.server, position))
     TAP.equal(loaded, ['128'], 'whose tables have nothing else then')
 
 

@@ -49,7 +49,7 @@ class Connection(http.client.HTTPConnection):
 
 
 def refusals():
-    return re.findall(r'refused a JWT: the (\w+)', open(SERVER.log).read())
+    return re.findall(r'rejected a JWT: the (\w+)', open(SERVER.log).read())
 
 
 faults.set_up_auth(SERVER)

@@ -325,7 +325,7 @@ def sort_and_delete_210000_keys(server, client):
     client.do('KV/Txn', success=[{'request_delete_range': {'prev_kv': True, **ALL}}])
 
 
-@case('a transaction that writes reads too much')
+@case('a write transaction reads too much')
 def txn_writes_and_reads_210000_keys(server, client):
     client.fill(210000, 1)
     client.do('KV/Txn', success=[{'request_range': ALL}, {'request_put': {'key': b'a'}}])

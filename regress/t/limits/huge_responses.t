@@ -72,7 +72,7 @@ def main():
     server.stop()
     server.args[-1] = '--memory-limit=%d' % (2 * GIB)
     with_little_memory(server.start(300))
-    TAP.ok('ended by signal' not in server.log_text(), 'no process is killed', server.log_text())
+    TAP.ok('terminated by signal' not in server.log_text(), 'no process is killed', server.log_text())
     server.stop()
 
 

@@ -108,7 +108,7 @@ class Trial(cluster.Cluster):
         self.peak, self.failed_probes, began = (0,), [], time.monotonic()
         outcome = pressure()
         print('# %s: peak %d MiB %s, %d s; %s' % (name, sum(self.peak), self.peak, time.monotonic() - began, outcome))
-        deaths = [line for member in self for line in re.findall(r'.*(?:ended by signal|PANIC).*', member.log_text())]
+        deaths = [line for member in self for line in re.findall(r'.*(?:terminated by signal|PANIC).*', member.log_text())]
         if not TAP.equal(([group.kills() for group in self.cgroups], deaths, self.failed_probes), ([0, 0, 0], [], []),
                          '%d MiB, %s: no process is killed, and probes answer' % (self.mib, name)):
             print(self.logs(), file=sys.stderr)

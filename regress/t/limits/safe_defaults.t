@@ -11,7 +11,7 @@ from httpconn import HttpConn, enable_auth
 
 TAP = claviger.Tap()
 HARD = resource.getrlimit(resource.RLIMIT_CORE)[1]
-OPEN = 'authentication is off: everybody'
+OPEN = 'authentication is off: anyone'
 
 
 def core_limit(server):
@@ -33,7 +33,7 @@ has_namespaces = subprocess.run(['unshare', '-n', 'true'], stderr=subprocess.DEV
 server = claviger.Server(claviger.CHEAP_LOGINS).start()
 TAP.equal(core_limit(server), 0, 'no core files')
 log = claviger.log_since(server, 0)
-TAP.equal('the server runs as root' in log, os.geteuid() == 0, 'a warning if the server runs as root')
+TAP.equal('the server is running as root' in log, os.geteuid() == 0, 'a warning if the server runs as root')
 TAP.ok(OPEN not in log, 'none of loopback')
 client = HttpConn(server)
 TAP.equal((client.post('auth/user/add', {'name': 'bob', 'hashedPassword': 'x'}), b'UserChangePassword' in client.body),

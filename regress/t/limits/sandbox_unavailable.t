@@ -13,7 +13,7 @@ TAP = claviger.Tap()
 
 
 def test_library_without_memory():
-    backend = ['--worker-sandbox=false'], 'could not make the filter'
+    backend = ['--worker-sandbox=false'], 'could not create the system call filter'
     worker = [], 'could not restrict the system calls'
     for how, (args, message) in ('success', backend), ('crash', backend), ('loop', backend), ('success', worker), ('crash', worker):
         server = claviger.Server(args, env={'LD_PRELOAD': os.path.join(claviger.BUILDDIR, 'fault', 'badfilter.so'), 'BADFILTER': how})
@@ -38,7 +38,7 @@ def main():
         pass
     TAP.ok(server.process.poll() not in (None, 0), 'does not start')
     log = open(server.log).read()
-    TAP.ok('the system has no filters for system calls' in log and '--backend-sandbox=false' in log,
+    TAP.ok('the system does not support system call filters' in log and '--backend-sandbox=false' in log,
            'and says why, and with which setting it would', log)
 
     server.args.append('--backend-sandbox=false')

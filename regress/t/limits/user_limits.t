@@ -186,7 +186,7 @@ def test_quota(member):
               'a user who writes without end is refused')
     TAP.ok(0.94 < member.status().dbSize / QUOTA < 0.95, 'at 95 % of the quota', member.status().dbSize)
     TAP.equal([bob.put(b'b', 5000), root.put(b'r', 100000), bob.grant()], [NO_SPACE, None, NO_SPACE], 'so are other users, but not root')
-    TAP.equal((len(member.call('Maintenance/Alarm').alarms), 'writes of user "eve"' in member.log_text()), (0, True),
+    TAP.equal((len(member.call('Maintenance/Alarm').alarms), 'writes from user "eve"' in member.log_text()), (0, True),
               'there is no alarm, but a warning')
     compact(member)
     TAP.equal(eve.put(b'k', 200000), None, 'a compaction ends the refusals')

@@ -571,6 +571,6 @@ for tls in (False, True):
     TAP.ok(is_let_in(target), '%s: served after all that' % target.name)
     TAP.equal(target.server.stop(), 0, '%s: the server stops cleanly' % target.name)
     log = open(target.server.log).read()
-    TAP.ok('ended by signal' not in log and 'FATAL' not in log and 'PANIC' not in log,
+    TAP.ok('terminated by signal' not in log and 'FATAL' not in log and 'PANIC' not in log,
            '%s: no backend has crashed' % target.name, log[-2000:])
 TAP.done()

@@ -20,7 +20,7 @@ SIZES = (1025, 30000, 40000, 70000, 400000)
 # a transaction, its operation, and the request in it
 MAX_DEPTH = 3
 NO_ANSWER = (grpc.StatusCode.DEADLINE_EXCEEDED, grpc.StatusCode.UNAVAILABLE, grpc.StatusCode.INTERNAL)
-DEATH = re.compile(r'.*(?:Assertion|by signal|PANIC|FATAL|is killed|impossible length).*')
+DEATH = re.compile(r'.*(?:Assertion|by signal|PANIC|FATAL|killing its process|impossible length).*')
 serials = itertools.count()
 
 

@@ -78,7 +78,7 @@ def renewal():
     server = claviger.Server(tls=True, args=['--client-cert-auth'] + volume.args(
         cert_file='crt', key_file='key', trusted_ca_file='ca', client_crl_file='crl')).start()
     TAP.equal(served(server), ['first'], 'the certificate of the start')
-    TAP.equal(lines(server, 'the revocation list of .* was to be replaced by 2020-02-01 .*; it stays in force'), 1,
+    TAP.equal(lines(server, 'the revocation list of .* was due to be replaced by 2020-02-01 .*; it remains in effect'), 1,
               'a list past its date prevents no start, and the log says so')
     volume.put(crt='second.crt', key='second.key', ca='ca.crt', crl='nobody.crl')
     TAP.equal(served(server), ['second'], 'another volume counts for the next connection')
@@ -86,7 +86,7 @@ def renewal():
     # one after the other
     shutil.copy(at('first.crt'), os.path.join(volume.path, 'crt'))
     TAP.equal([served(server) for _ in range(3)], [['second']] * 3, 'a certificate without its key is not served')
-    TAP.equal(lines(server, 'certificates not reloaded: .*the key does not belong to the certificate'), 1,
+    TAP.equal(lines(server, 'certificates not reloaded: .*the key does not match the certificate'), 1,
               'and the log says so once')
     shutil.copy(at('first.key'), os.path.join(volume.path, 'key'))
     TAP.equal(served(server), ['first'], 'with its key it is')

@@ -148,7 +148,7 @@ def standstill(server):
     signer = claviger.auxiliary(server, 'signer')
     os.kill(signer, signal.SIGSTOP)
     TAP.ok(outcome(server, 'p256', seconds=60) is not True, 'the signer stands still: a handshake ends with its time')
-    TAP.ok(wait_until(lambda: 'the signer gave no signature' in claviger.log_since(server, 0)), 'and the log says why',
+    TAP.ok(wait_until(lambda: 'the signer did not return a signature' in claviger.log_since(server, 0)), 'and the log says why',
            claviger.log_since(server, 0)[-1500:])
     TAP.ok(session.is_served(), 'a connection that is there goes on')
     TAP.ok(wait_until(lambda: claviger.auxiliary(server, 'signer') not in (None, signer)), 'after 10 s it is replaced')

@@ -50,7 +50,7 @@ def test_missing_and_full():
     base = save(one)
     os.rename(ARCHIVE, ARCHIVE + '.away')
     one.put('while missing', 'x')
-    wait_log(one, 'archiving fails')
+    wait_log(one, 'archiving failed')
     names = ('failures_total', 'pending_bytes', 'lag_seconds')
     TAP.ok(claviger.wait_until(lambda: all(metric(one, name) > 0 for name in names), step=0.2) and
            not os.path.exists(ARCHIVE), 'a missing archive shows in the metrics, and is not created')
@@ -72,7 +72,7 @@ def test_hanging():
     one.start()
     for _ in range(12):
         one.put('big', 'x' * 10000)
-    TAP.says(one.log_text(), 'archive_max_pending_bytes is reached', 'writes go on while the archive hangs')
+    TAP.says(one.log_text(), 'archive_max_pending_bytes has been reached', 'writes go on while the archive hangs')
     TAP.ok(metric(one, 'pending_bytes') < 80000 and metric(one, 'last_gap_time_seconds') > 0,
            'the spool is bounded, and the metrics show the gap')
     os.remove(hold)

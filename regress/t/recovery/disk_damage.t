@@ -113,7 +113,7 @@ def check_log():
     position = os.path.getsize(server.log)
     server.start()
     text = log_since(server, position)
-    TAP.ok(re.search(r'WARNING: the last write to log segment ".*%s" was not finished: cut at offset %d, the log ends '
+    TAP.ok(re.search(r'WARNING: the last write to log segment ".*%s" was incomplete: truncated at offset %d, the log ends '
                      r'at index %d' % (segments[-1], offset, index - 1), text),
            'a torn last write is cut, with a warning', text)
     after = read_state(server)
@@ -224,11 +224,11 @@ def check_tables(server, before):
 FAILING = (
     ('log-before-write', 28, r'PANIC: could not write \d+ entries from index \d+ to the log: No space left'),
     ('log-before-sync', 5, r'PANIC: could not write \d+ entries from index \d+ to the log: Input/output error'),
-    ('log-spare-before-write', 5, r'PANIC: could not prepare a segment of the log: Input/output error'),
-    ('log-spare-before-sync', 5, r'PANIC: could not prepare a segment of the log: Input/output error'),
-    ('log-renamed', 5, r'PANIC: could not (write \d+ entries|prepare a segment).*Input/output error'),
-    ('log-before-recycle', 5, r'PANIC: could not recycle segments of the log: Input/output error'),
-    ('log-before-dir-sync', 5, r'PANIC: could not recycle segments of the log: Input/output error'),
+    ('log-spare-before-write', 5, r'PANIC: could not prepare a log segment: Input/output error'),
+    ('log-spare-before-sync', 5, r'PANIC: could not prepare a log segment: Input/output error'),
+    ('log-renamed', 5, r'PANIC: could not (write \d+ entries|prepare a log segment).*Input/output error'),
+    ('log-before-recycle', 5, r'PANIC: could not recycle log segments: Input/output error'),
+    ('log-before-dir-sync', 5, r'PANIC: could not recycle log segments: Input/output error'),
     ('persist-in-transaction', 28, r'PANIC: could not write to the tables in ".*": No space left'),
     ('persist-before-commit', 5, r'PANIC: could not commit to the tables in ".*": Input/output error'),
     ('persist-before-checkpoint', 28, r'PANIC: could not checkpoint the tables in ".*": No space left'),
@@ -330,7 +330,7 @@ def main():
     check_tables(server, before)
     check_errors()
     if may_mount():
-        check_full_disk('log', 6, r'PANIC: could not (write \d+ entries|prepare a segment).*No space left')
+        check_full_disk('log', 6, r'PANIC: could not (write \d+ entries|prepare a log segment).*No space left')
         check_full_disk('tables', 40, r'PANIC: could not .* the tables in ".*": No space left')
     else:
         TAP.skip('full disks need root, to mount a small tmpfs')

@@ -68,7 +68,7 @@ def check_stop_of_backend(server, points):
     server.process.send_signal(signal.SIGTERM)
     TAP.ok(says(server, 'stop requested', position), 'a stop while a backend begins')
     TAP.equal(end_of(server), 0, 'the server stops in order')
-    TAP.ok('ended by signal' not in log_since(server, position), 'and the backend by itself', log_since(server, position))
+    TAP.ok('terminated by signal' not in log_since(server, position), 'and the backend by itself', log_since(server, position))
     client.close()
 
 
@@ -93,7 +93,7 @@ def check_stop_of_worker(server, points):
     server.process.send_signal(signal.SIGTERM)
     TAP.ok(says(server, 'stop requested', position), 'a stop while the raft worker begins')
     TAP.equal(end_of(server), 0, 'the server stops in order')
-    TAP.ok('ended by signal' not in log_since(server, position), 'and the worker by itself', log_since(server, position))
+    TAP.ok('terminated by signal' not in log_since(server, position), 'and the worker by itself', log_since(server, position))
 
 
 def check_stop_while_starting_over(server, points, signo):

@@ -142,10 +142,10 @@ for name, args, message in (
         ('a missing file', ['--encryption-key-file=/nowhere'], 'key file "/nowhere": No such file'),
         ('a wrong key', [key(OTHER)], 'it needs master key %s or recovery key' % after['master_key']),
         ('a wrong key, also for a conversion', [key(OTHER), CONVERT], 'it needs master key'),
-        ('only the recovery key', [key(PRIVATE)], 'a master key must stand before'),
+        ('only the recovery key', [key(PRIVATE)], 'a master key must precede'),
         ('the private half as the public one', [WITH_KEY[0], '--encryption-recovery-key-file=' + key_file(PRIVATE)],
-         'belongs offline'),
-        ('a command that fails', ['--encryption-key-command=cat %s; exit 3' % KEYS], 'ended with status 3'),
+         'should be kept offline'),
+        ('a command that fails', ['--encryption-key-command=cat %s; exit 3' % KEYS], 'exited with status 3'),
         ('an endless command', ['--encryption-key-command=yes'], 'File too large'),
         ('a slow command', ['--encryption-key-command=sleep 600', '--encryption-key-timeout=100ms'], 'within 100 ms'),
         ('a slow file', ['--encryption-key-file=' + FIFO, '--encryption-key-timeout=100ms'], 'timed out')):
@@ -234,7 +234,7 @@ for path in planted:
 TAP.like(refusal_with(old_roles), 'a row has been removed, added or replaced', 'so does a role from before a revocation')
 
 # ---- the master key is lost ----
-TAP.like(refusal(one, key(OTHER, PRIVATE)), 'only the recovery key opens', 'the recovery key proves no origin')
+TAP.like(refusal(one, key(OTHER, PRIVATE)), 'only the recovery key can decrypt', 'the recovery key proves no origin')
 one.args = [key(OTHER, PRIVATE), CONVERT]
 one.start().stop()
 one.args = ['--encryption-key-command=cat ' + key_file(OTHER), '--encrypt-snapshots=false']
@@ -246,7 +246,7 @@ one.stop()
 
 # ---- backups ----
 status, text = tool('clav_dump', latest)
-TAP.ok(status == 1 and 'no key was given' in text, 'a snapshot needs a key', text)
+TAP.ok(status == 1 and 'no key was provided' in text, 'a snapshot needs a key', text)
 TAP.ok(archiving.summary(latest)['encrypted'], 'its summary does not')
 status, text = tool('clav_dump', latest, key(SECOND), '--decrypt-to', one.dir + '/for-etcd')
 TAP.equal((status, claviger.etcdctl('snapshot', 'status', one.dir + '/for-etcd')[0]), (0, 0), 'clav_dump decrypts it for etcd')
@@ -293,7 +293,7 @@ TAP.like(tool('clav_restore', one.dir + '/plain-base', '--archive', ARCHIVE, *ME
 
 os.makedirs(new.data + '/member/snap')
 shutil.copy(plain, new.data + '/member/snap/db')
-TAP.like(refusal(new, key(OTHER)), 'data of etcd is not encrypted', 'nobody can plant the data of etcd')
+TAP.like(refusal(new, key(OTHER)), 'etcd data in ".*" is not encrypted', 'nobody can plant the data of etcd')
 shutil.rmtree(new.data)
 
 # ---- input that no master key authenticates ----

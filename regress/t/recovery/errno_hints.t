@@ -81,7 +81,7 @@ if TAP.requires(os.geteuid() == 0, 'files of another user need root'):
         if path.endswith(('claviger.pid', 'claviger.conf', 'data')) or 'log/spare-' in path:
             continue
         os.chown(path, 0, 0)
-        see(os.path.relpath(path, server.data) + ' of another user', start(server), 'look at the owner')
+        see(os.path.relpath(path, server.data) + ' of another user', start(server), 'check the owner')
         os.chown(path, user, user)
     TAP.ok('ready to serve' in start(server), 'with the owner put right it starts')
 
@@ -102,10 +102,10 @@ if os.geteuid() == 0 and subprocess.run(['mount', '-t', 'tmpfs', '-o', 'size=24m
         client.close()
         claviger.wait_until(lambda: 'No space left' in open(server.log).read())
         server.kill9()
-        see('the disk becomes full', open(server.log).read(), 'make room')
-        see('a start on a full disk', start(server), 'make room')
+        see('the disk becomes full', open(server.log).read(), 'free up some space')
+        see('a start on a full disk', start(server), 'free up some space')
         subprocess.run(['mount', '-o', 'remount,ro', disk], check=True)
-        see('a start on a read-only disk', start(server), 'mount it for writing')
+        see('a start on a read-only disk', start(server), 'mount it read-write')
     finally:
         server.kill9()
         subprocess.run(['umount', '-l', disk], check=True)

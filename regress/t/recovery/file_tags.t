@@ -241,5 +241,5 @@ one.wipe()
 one.args = ['--encryption-key-file=' + key_file(master_key()), '--encryption-recovery-key-file=' + key_file(public)]
 one.start().stop()
 write(KEYS, THIRD, private)
-TAP.like(refusal(one, *ARGS), 'only the recovery key opens', "an attacker's directory is refused despite the recovery key")
+TAP.like(refusal(one, *ARGS), 'only the recovery key can decrypt', "an attacker's directory is refused despite the recovery key")
 TAP.done()

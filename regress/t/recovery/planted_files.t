@@ -108,7 +108,7 @@ def live(name, key):
 def starts(member):
     def waits():
         """For another member, to compare its policy or to fetch its data."""
-        return member is one and re.search('has differed from the majority|serves no clients', member.log_text())
+        return member is one and re.search('has diverged from the majority|serves no clients', member.log_text())
 
     def is_ready():
         return os.path.isfile(member.data + '/claviger.pid') and member.state() == 'ready'

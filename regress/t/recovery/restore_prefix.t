@@ -61,7 +61,7 @@ def test_failures():
             (['--exact'], {'inject': 'keystream-write@5=kill'}, 'could not read the keys.*exit 1'),
             (['--exact', '--prefix=/q/'], {}, 'no keys with this prefix.*exit 1'),
             (['--target-revision=9999'], {}, 'only revisions.*exit 1'),
-            ([], {'access': [LOGIN]}, 'no key was given.*exit 1'),
+            ([], {'access': [LOGIN]}, 'no key was provided.*exit 1'),
             ([], {'access': [KEY]}, 'user name is empty.*exit 1'),
             (['--prefix='], {}, 'exit 2'), (['-D', member.dir + '/new'], {}, 'exit 2'), (['--if-revision=5'], {}, 'exit 2')]:
         TAP.like(restore(*options, **more), '(?s)' + pattern, 'fails: %s %s' % (options[:1], pattern))

@@ -223,7 +223,7 @@ def test_cut_short(path, directory):
         wait_until(lambda: not claviger._group_lives(process.pid, server.data), 30)
         code, text = run(os.path.join(claviger.BINDIR, 'claviger'), '--data-dir', server.data,
                          '--listen-client-urls', server.url, '--advertise-client-urls', server.url)
-        TAP.ok(code != 0 and 'left half restored' in text, 'killed at %s: no start' % point, text)
+        TAP.ok(code != 0 and 'only partially restored' in text, 'killed at %s: no start' % point, text)
 
 
 def files_of(directory):
@@ -268,7 +268,7 @@ def test_in_place(source, path):
             break
         if os.path.exists(server.data + '/claviger.restore'):
             text = run(os.path.join(claviger.BINDIR, 'claviger'), '--check', '--data-dir', server.data)[1]
-            wrong += [(step, text)] * ('left half restored' not in text or 'before-restore.*; remove' not in restore('--replace')[1])
+            wrong += [(step, text)] * ('only partially restored' not in text or 'before-restore.*; remove' not in restore('--replace')[1])
         now = files_of(server.data)
         wrong += [(step, name) for name, content in before.items()
                   if now.get(name if name.endswith('.conf') else 'before-restore.1/' + name) != content]
@@ -280,7 +280,7 @@ def test_in_place(source, path):
     server.stop()
 
     os.makedirs(server.dir + '/other/log')
-    TAP.like(run(RESTORE, path, '-D', server.dir + '/other', '--replace')[1], 'not made by claviger', "another program's directory is refused")
+    TAP.like(run(RESTORE, path, '-D', server.dir + '/other', '--replace')[1], 'not created by claviger', "another program's directory is refused")
 
 
 def test_dump(source, path):

@@ -65,7 +65,7 @@ def hanging(results):
         pass
     error = faults.error_of(lambda: put(client, b'k', b'new'))
     results['disk: a write fails in time'] = error is not None and error[1] == 'etcdserver: request timed out'
-    results['disk: logged'] = has_logged(server, 'the disk does not respond')
+    results['disk: logged'] = has_logged(server, 'the disk is not responding')
     status, text = livez(server)
     results['disk: /livez fails'] = status == 503 and PROGRESS in text
     results['disk: reads go on'] = get(client, b'k', serializable=True).kvs[0].value == b'v'
@@ -87,7 +87,7 @@ def hanging_spool(results):
     with open(hangs, 'w'):
         pass
     faults.error_of(lambda: put(client, b'k', b'new'))
-    results['spool: logged'] = has_logged(server, 'the disk does not respond')
+    results['spool: logged'] = has_logged(server, 'the disk is not responding')
     client.close()
     server.process.kill()
     results['spool: the worker ends with the postmaster'] = bool(select.select([worker], [], [], 120)[0])

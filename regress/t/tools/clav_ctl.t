@@ -85,7 +85,7 @@ def test_reload():
     conf.write_text(good)
     expect(reload, 0, r'\Asettings reloaded\n\Z')
     conf.write_text(good + 'max_txn_ops = 7;\n')
-    expect(reload, 0, 'these changes need a restart: max_txn_ops$')
+    expect(reload, 0, 'these changes require a restart: max_txn_ops$')
     conf.write_text(good + 'max_txn_ops = "many";\n')
     expect(reload, 1, r'not reloaded: .*claviger\.conf:\d+: .*max_txn_ops')
     TAP.equal(etcdctl('get a'), 'a\nb\n', 'and the server goes on')
@@ -183,7 +183,7 @@ def test_failed_start():
 
     if IS_INSTALLED:
         return TAP.skip('an installed server has no injection points')
-    expect(['start', '-D', DATA, '-t', '2', *elsewhere], 1, '(?s)is not ready after 2 seconds.*tables stand at index',
+    expect(['start', '-D', DATA, '-t', '2', *elsewhere], 1, '(?s)is not ready after 2 seconds.*tables are at index',
            CLAVIGER_INJECT='consensus-before-ready=sleep:600000')
     ctl('stop', '-D', DATA, '-m', 'immediate')
 

@@ -59,7 +59,7 @@ def new_server():
     TAP.like(run('clav_restore snap -C keys --replace; clav_check -C keys'), '(?s)is encrypted.*valid', 'the data tools take -C')
     TAP.like(run('clav_logdump -C keys; clav_dump -C keys snap'), '"r"', 'so do the dump tools')
     refused('clav_check -D data', '-C DIR')
-    refused('clav_restore snap --replace -D data' + KEY, 'give -C DIR', 'a restore without the settings, even after a restore')
+    refused('clav_restore snap --replace -D data' + KEY, 'use -C DIR', 'a restore without the settings, even after a restore')
     refused('ln data/claviger.keyring link; ' + CHECK, 'remove the other link')
     run('rm link data/claviger.external')
     refused('clav_ctl init -D other --encrypt keys', 'another directory with -C')
@@ -136,8 +136,8 @@ def cluster():
         clav_ctl init -C c --add d=localhost; clav_ctl renew -C c; clav_ctl issue -C c app; clav_ctl expiry -C c
         clav_ctl change-ca -C c --peer trust''')
     for name in 'ad':
-        refused('claviger --check --data-dir volumes/' + name, 'give -C DIR')
-    TAP.like(run('claviger --check --config-file c/d/claviger.conf; ls c/d/audit'), 'good; data directory ".*/volumes/d"',
+        refused('claviger --check --data-dir volumes/' + name, 'use -C DIR')
+    TAP.like(run('claviger --check --config-file c/d/claviger.conf; ls c/d/audit'), 'valid; data directory ".*/volumes/d"',
              'a new member has its own data directory and audit')
     TAP.like(run('clav_ctl init -D plain --cluster a=h --auth; clav_ctl init -D plain --add b=h; cat plain/b/claviger.conf'),
              'plain/b.audit', 'without -C the audit is beside the data directory')
@@ -146,14 +146,14 @@ def cluster():
 def mistakes():
     run('clav_ctl init -D d1 -C c1 --tls')
     for command in 'clav_ctl start -D d1', 'claviger --check --data-dir d1', 'clav_ctl hba-check -D d1 root ::1':
-        refused(command, 'give -C DIR')
+        refused(command, 'use -C DIR')
     run(START % 'c1' + '; touch c1/claviger_hba.conf; ' + ETCDCTL.format('c1/tls', 'root') + 'snapshot save plain.snap')
     for command in 'hba-check -C c1 root ::1', 'reload -C c1':
-        TAP.like(run('clav_ctl ' + command), 'is not in force', command + ' warns of unused rules')
+        TAP.like(run('clav_ctl ' + command), 'is not in use', command + ' warns of unused rules')
     run('clav_ctl stop -D d1')
     TAP.like(run('clav_restore plain.snap -D bare --allow-unauthenticated'), 'result is not encrypted', 'a restore without a key warns')
     TAP.unlike(run('clav_ctl move-config -D bare -C deep/er/bare'), 'private keys', 'move-config creates parents, and mentions only keys that exist')
-    refused('claviger --check --data-dir bare', 'give -C DIR')
+    refused('claviger --check --data-dir bare', 'use -C DIR')
     refused('mkdir -p used/a; touch used/a/claviger.conf; clav_ctl init -D used/a -C ran', 'move-config')
     refused('clav_ctl init -D used -C again --cluster b=127.0.0.1,a=192.0.2.1', 'move-config')
     TAP.equal(run('ls used'), 'a\n', 'and marks no other member')
@@ -212,7 +212,7 @@ def move_config():
         done = SHELL.attempt(AGAIN + 'mkdir -m 755 new; %s; %s; ls new/users; claviger --check --config-file new/claviger.conf --encrypt-existing-data %s'
                              '; ! find new/* -maxdepth 0 -perm -o+r ! -name claviger.conf | grep .' % (commands, MOVE, KEY))
         TAP.ok(done.returncode == 0, 'settings ' + name, done.stdout)
-    TAP.like(run('echo >new/claviger.conf; claviger --check --config-file new/claviger.conf'), 'is not in force', 'rules that no setting names cause a warning')
+    TAP.like(run('echo >new/claviger.conf; claviger --check --config-file new/claviger.conf'), 'is not in use', 'rules that no setting names cause a warning')
     if os.geteuid() == 0:
         TAP.equal(run(AGAIN + 'chown -R 1234:5678 old; %s >log; find new -printf "%%U:%%G\\n" | uniq' % MOVE), '1234:5678\n', 'root keeps the owner')
     else:

@@ -46,7 +46,7 @@ def see_volume(name, directory_mode, **popen):
     server.popen = popen
     first = put(server.start(), b'a')
     with open(server.log) as log:
-        TAP.ok('is open to other users (mode %04o)' % directory_mode in log.read(), name + ': starts, and warns')
+        TAP.ok('is accessible to other users (mode %04o)' % directory_mode in log.read(), name + ': starts, and warns')
     TAP.equal((mode(server.data, 'tables'), mode(server.data, 'log')), (0o700, 0o700), '  the data is closed to others')
     twin = claviger.Server()
     twin.data, twin.popen = server.data, popen
@@ -103,7 +103,7 @@ if TAP.requires(os.geteuid() == 0, 'files of another user need root'):
     os.mkdir(server.data, 0o755)
     server.popen = {'user': USER, 'group': USER, 'extra_groups': []}
     text = refusal(server)
-    TAP.ok('Permission denied; HINT: ' in text and 'look at the owner' in text, 'a volume without permissions: a hint at the owner',
+    TAP.ok('Permission denied; HINT: ' in text and 'check the owner' in text, 'a volume without permissions: a hint at the owner',
            text)
 
 server = claviger.Server()
@@ -120,6 +120,6 @@ TAP.ok('holds "log"' in text and 'HINT' in text, "another program's log is refus
 TAP.equal(os.listdir(server.data), ['log'], 'and stays as it was')
 os.rename(os.path.join(server.data, 'log'), os.path.join(server.data, 'config'))
 put(server.start(), b'a')
-TAP.like(lambda: open(server.log).read(), 'WARNING.*has other files, such as "config"', 'other files get a warning')
+TAP.like(lambda: open(server.log).read(), 'WARNING.*contains other files, such as "config"', 'other files get a warning')
 server.stop()
 TAP.done()

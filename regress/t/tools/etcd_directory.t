@@ -62,7 +62,7 @@ def test_default_directory():
     TAP.ok(login(server.start(), 'root', 'root-pw'), "without --data-dir the server finds etcd's default directory")
     server.stop()
     os.mkdir(server.dir + '/default.claviger')
-    TAP.ok(server.launch().process.wait() != 0 and 'name one of them' in open(server.log).read(), 'and does not guess between two')
+    TAP.ok(server.launch().process.wait() != 0 and 'specify one of them' in open(server.log).read(), 'and does not guess between two')
 
 
 def test_restore_with_key():
@@ -80,8 +80,8 @@ def test_stopped_etcd():
     TAP.equal(check(old.data)[0], 0, '--check can run beside it')
     old.process.kill()
     old.process.wait()
-    TAP.like(refusal(server_on(old.data)), "may lack etcd's last changes.*Start this etcd", 'and a killed one')
-    TAP.like(check(old.data)[1], "may lack etcd's last changes", 'also by --check')
+    TAP.like(refusal(server_on(old.data)), "may be missing etcd's latest changes.*Start this etcd", 'and a killed one')
+    TAP.like(check(old.data)[1], "may be missing etcd's latest changes", 'also by --check')
     root = login(old.start(), 'root', 'root-pw')
     header = root('KV/Put', key=b'in etcd').header
     # etcd 3.4 does not save its index for these
@@ -172,7 +172,7 @@ def test_unapplied_entries():
 def test_replaced_files():
     server = server_on(restored(), TWO)
     server.start().stop()
-    TAP.like(lambda: open(server.log).read(), 'WARNING.*was made for a single server', 'a list of more members only warns')
+    TAP.like(lambda: open(server.log).read(), 'WARNING.*was created for a single server', 'a list of more members only warns')
     os.utime(server.data + '/member/snap/db', (0, 0))
     server.start().stop()
     TAP.like(lambda: open(server.log).read(), 'WARNING.*were copied, or restored again', 'so does a copy of the directory')
@@ -183,9 +183,9 @@ def test_replaced_files():
     server = server_on(restored())
     server.start().stop()
     tool('clav_restore', SNAPSHOT, '-D', server.data, '--replace')
-    TAP.like(refusal(server_on(server.data, TWO)), 'FATAL.*was made for a single server', 'after clav_restore that list is refused')
+    TAP.like(refusal(server_on(server.data, TWO)), 'FATAL.*was created for a single server', 'after clav_restore that list is refused')
     remove_own_data(server.data)
-    TAP.like(refusal(server), 'was imported before', "lost data is not replaced by etcd's older data")
+    TAP.like(refusal(server), 'was already imported', "lost data is not replaced by etcd's older data")
 
     data = restored()
     TAP.like(tool('clav_restore', SNAPSHOT, '-D', data)[1], 'contains etcd data', "clav_restore does not cover etcd's data")

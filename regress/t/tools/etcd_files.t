@@ -84,7 +84,7 @@ def test_damage():
             (snapshot(key={revision(3): message(b'k', 2, 3, 1)}), 'but was created at 2'),
             (snapshot(key={revision(2**63 - 1): b''}), 'key is malformed'),
             (b'CLAVSNAP' + bytes(536), 'the format of earlier builds'),
-            (b'text' * 200, 'not a database'),
+            (b'text' * 200, 'not an etcd or Claviger database'),
             (snapshot(claviger={b'\0': struct.pack('<I8Q', 99, *[0] * 8)}), 'does not support its data format, 99'),
             (snapshot(claviger={b'\0': HEADER[:-1]}), 'header is malformed'),
             (snapshot(claviger={b'\3u': b''}), 'out of place'),
@@ -93,7 +93,7 @@ def test_damage():
             (snapshot(claviger={b'\0': HEADER, b'\16m': b''}), 'no table of snapshot files'),
             (snapshot(lease={bytes(7) + b'\1': message(1, 0)}), 'lease is malformed'),
             (snapshot(authUsers={b'u': message(b'u', BCRYPT, [b'root', b'app'])}), 'user is malformed'),
-            (snapshot(authRoles={b'r' * 1025: message(b'r' * 1025)}), 'more than 1024 bytes')):
+            (snapshot(authRoles={b'r' * 1025: message(b'r' * 1025)}), 'longer than 1024 bytes')):
         text = refusal(new_path(contents))
         TAP.ok(reason in text, 'refused: ' + reason, text)
     TAP.ok(dump(new_path(body), '--skip-hash-check') == dump(new_path(GOOD)), 'a bare database, on request')
@@ -115,7 +115,7 @@ def test_odd_users():
     found, text = dump(path)
     text += dump(path, '--for-etcd')[1]
     TAP.ok(all(part in text for part in ('"slow" needs a new password', 'loses role "clav_snapshot"',
-                                         'role "\\xff" is left out')), 'losses are named', text)
+                                         'role "\\xff" is omitted')), 'losses are named', text)
     found = [record for record in found if record.get('table') == 'user']
     TAP.equal([(user['name'], user['roles']) for user in found if user['has_password']], [('sly', ['\ufffd'])],
               'hashes and roles that give nothing in etcd do not come along')
@@ -128,7 +128,7 @@ def test_odd_keys():
                                                                   b'finishedCompactRev': revision(2)})))
     TAP.equal({n: kvs[0].lease for n, kvs in history(Session(server))[0].items()}, {3: 9, 4: 0},
               'a compaction is finished, and a key loses a lease that does not exist')
-    TAP.equal(text.count('"k" stays without a lease'), 1, 'which is said once')
+    TAP.equal(text.count('"k" is kept without a lease'), 1, 'which is said once')
 
 
 def test_full_disk():

@@ -47,7 +47,7 @@ def test_cluster():
     for member in cluster:
         _, text = tool('clav_restore', path, '-D', member.data, '--name', member.name, '--initial-cluster',
                        cluster.initial_cluster(), '--initial-advertise-peer-urls', member.peer_url)
-    TAP.ok('NOSPACE is left out' in text, 'an alarm is named', text)
+    TAP.ok('NOSPACE is omitted' in text, 'an alarm is named', text)
     cluster.start()
     TAP.equal([cluster[0].get(key) for key in 'abc'], [b'3', b'2', b'4'], 'three members form a cluster')
     TAP.equal(sorted(history(Session(cluster[0]))[0]), [1000004, 1000005], 'with the bumped revision')
@@ -141,7 +141,7 @@ def test_accounts(server):
     path = save(server, 'ann:ann-pw')
     text = tool('clav_dump', '--for-etcd', path)[1]
     TAP.ok(text.count('needs a new password') == 1 and '"ann" needs' in text and '"clav_snapshot"' in text and
-           'role "app" loses its limits' in text, 'lost passwords, permissions and limits are listed', text)
+           'role "app" loses its storage limits' in text, 'lost passwords, permissions and limits are listed', text)
 
     new = start_etcd(path)
     TAP.ok(not any(login(new, name, typed) for name in ('root', 'ann', 'machine') for typed in ('', name + '-pw')),

@@ -55,8 +55,8 @@ def check_certificates(server):
                                 ('the extended key usage lacks', ours.issue('mail', usage='emailProtection'), 1)):
         text = 'cert_file "%s" would be refused by %%s: %s' % (pair[0], cause)
         expect('client port: ' + cause, server, 0, text % 'clients', *as_client_port(pair))
-        expect('peer: ' + cause, server, status, 'peer_' + text % 'members that dial this one', *as_peer(pair), *cluster)
-        expect('peer client: ' + cause, server, status, 'peer_client_' + text % 'members that this one dials',
+        expect('peer: ' + cause, server, status, 'peer_' + text % 'members that connect to this one', *as_peer(pair), *cluster)
+        expect('peer client: ' + cause, server, status, 'peer_client_' + text % 'members that this one connects to',
                *as_dialler(pair), *cluster)
     expect('a peer certificate must serve for dialling too', server, 1, 'lacks clientAuth', *as_peer(only_server), *cluster)
     expect('a member that is alone needs no good one', server, 0, 'expired', *as_peer(expired))
@@ -70,7 +70,7 @@ def check_certificates(server):
     expect('a host name that is not allowed', server, 0, 'none of its subject alternative names is allowed',
            *as_peer(good), *cluster, '--peer-cert-allowed-hostname=b')
     for flags in as_client_port, as_peer, as_dialler:
-        expect('the key of another certificate, ' + flags.__name__, server, 1, 'the key does not belong to the certificate',
+        expect('the key of another certificate, ' + flags.__name__, server, 1, 'the key does not match the certificate',
                *flags((good[0], revoked[1])), *cluster * (flags != as_client_port))
     server.start().stop()
     expect('a member with data may have another URL by now', server, 0, 'no subject alternative name', *as_peer(elsewhere), *cluster)
@@ -81,7 +81,7 @@ def main():
     pki, file = os.path.join(server.dir, 'pki'), os.path.join(server.dir, 'settings')
     os.mkdir(pki)
     claviger.make_certificates(pki)
-    expect('a directory that is not there yet', server, 0, 'these settings are good',
+    expect('a directory that is not there yet', server, 0, 'these settings are valid',
            '--log-outputs', 'default,systemd/journal,%s/new.log' % server.dir)
     TAP.ok(not os.path.exists(server.data), 'is not made')
     TAP.ok(not os.path.exists(server.dir + '/new.log'), 'nor is the log')
@@ -95,7 +95,7 @@ def main():
            '--listen-metrics-urls', 'http://192.0.2.1:2381')
     expect('a key that is none', server, 1, 'key_file', '--cert-file', pki + '/server.crt', '--key-file', pki + '/ca.crt',
            '--listen-client-urls', 'https://' + server.endpoint)
-    expect('no key, because the start makes one', server, 0, 'these settings are good', '--auto-tls',
+    expect('no key, because the start makes one', server, 0, 'these settings are valid', '--auto-tls',
            '--listen-client-urls', 'https://' + server.endpoint)
     TAP.ok(not os.path.exists(server.data), 'which --check does not')
     expect('a log file that cannot be made', server, 1, 'could not write log file "/no/such/log"',
@@ -104,11 +104,11 @@ def main():
     expect('a mistake in the HBA rules', server, 1, 'line 1', '--hba-file', file)
     expect('a module that is not there', server, 1, 'module nosuchmodule', '--modules', 'nosuchmodule')
     expect('a module that refuses its options', server, 1, 'module password_policy', '--modules', 'password_policy min_length=x')
-    expect('an audit that nobody keeps', server, 1, 'names no module that keeps an audit', '--audit-required')
+    expect('an audit that nobody keeps', server, 1, 'does not include an audit module', '--audit-required')
     os.mkdir(pki + '/tables')
-    expect('a directory of somebody else', server, 1, 'not made by claviger', '--data-dir', pki)
+    expect('a directory of somebody else', server, 1, 'not created by claviger', '--data-dir', pki)
     got = check(server, '--data-dir', pki, '--log-outputs', '/no/such/log')
-    TAP.ok('not made by claviger' in got[1] and 'log file' in got[1], 'several mistakes are told at once', got[1])
+    TAP.ok('not created by claviger' in got[1] and 'log file' in got[1], 'several mistakes are told at once', got[1])
 
     expect('a list that lacks this member', server, 1, "couldn't find local name", '--initial-cluster=m1=http://localhost:2380')
     for command in 'gateway', 'grpc-proxy':
@@ -117,7 +117,7 @@ def main():
     check_certificates(server)
 
     server.start()
-    expect('beside a running server', server, 0, 'these settings are good')
+    expect('beside a running server', server, 0, 'these settings are valid')
     TAP.equal(server.state(), 'ready', 'which goes on')
     server.stop()
     TAP.done()

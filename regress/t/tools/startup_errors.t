@@ -88,7 +88,7 @@ def test_data_directory_and_port():
     foreign = Server()
     os.mkdir(foreign.data, 0o700)
     write_file(os.path.join(foreign.data, 'log'), 'x')
-    expect_no_start('a directory that is not ours', foreign, 'not made by claviger')
+    expect_no_start('a directory that is not ours', foreign, 'not created by claviger')
 
     TAP.equal(server.start().etcdctl('get', 'a'), (0, 'a\nb\n'), 'after all this the data is as it was')
     TAP.equal(server.stop(), 0, 'the server stops cleanly')

@@ -192,7 +192,7 @@ def test_settings():
            '--trusted-ca-file=' + authority.ca, '--client-cert-auth']
     for arguments, text in [(['--listen-web=http://0.0.0.0:1'], 'cross the network in clear'),
                             (['--listen-web=unix:///tmp/web'], 'must begin with http:// or https://'),
-                            (['--listen-web=https://127.0.0.1:1'], 'needs cert_file'),
+                            (['--listen-web=https://127.0.0.1:1'], 'requires cert_file'),
                             (['--listen-web=http://127.0.0.1:1', *tls], 'without the certificate')]:
         status, output = claviger.run(*claviger.Server(arguments).command(), '--check')
         TAP.ok(status != 0 and text in output, 'refused: ' + arguments[0], output)

@@ -435,13 +435,13 @@ test_what_cannot_be_is_refused(void **state)
 	disk.applied_term = 1;
 	expect_refused("index 3");
 	disk.applied_index = 0;
-	expect_refused("not initialised");
+	expect_refused("not initialized");
 	disk.applied_index = 1;
 	disk.first_index = 3;
 	expect_refused("does not reach");
 	disk.first_index = 2;
 	disk.configuration.len -= 8;
-	expect_refused("not initialised");
+	expect_refused("not initialized");
 	disk.configuration.len += 8;
 	engine_destroy(start_engine());
 }

@@ -44,7 +44,8 @@ connuser_find_os_user(const Conn *conn, HandshakeStart *start)
 						  found->pw_name) >= sizeof(start->os_user))
 	{
 		start->os_user[0] = '\0';
-		elog_warning("the user behind a Unix socket is not known");
+		elog_warning(
+			"could not identify the operating system user of a Unix socket connection");
 	}
 }
 
@@ -72,7 +73,7 @@ connuser_decide(int slot, const ClientNames *client, ConnectionAuth *auth)
 	if (user.len > AUTH_MAX_NAME_BYTES)
 	{
 		elog_warning(
-			"the connection has no user: its certificate gives a name of %zu bytes",
+			"the connection has no user: the name in its certificate is %zu bytes long",
 			user.len);
 		user.len = 0;
 	}

@@ -279,7 +279,7 @@ call_authenticator(const SessionToken *token, Bytes items, int64_t until_ms)
 	is_overdue = state == MAILBOX_WAITING;
 	if (state != MAILBOX_REPLIED)
 		elog_warning(
-			"the authenticator has given no key for a value within %d ms",
+			"the authenticator did not provide the key for a value within %d ms",
 			TIMEOUT_MS);
 	return reply;
 }

@@ -191,7 +191,7 @@ usage_owns_row(Bytes key)
 const char *
 usage_load(StoreVersion *draft, Bytes key, Bytes record)
 {
-	static const char problem[] = "the record is not one of the record of use";
+	static const char problem[] = "the record is not a usage record";
 	Cursor cur = cursor_make(record);
 	EntryParts parts;
 	uint8_t version;

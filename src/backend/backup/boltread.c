@@ -131,7 +131,7 @@ get_meta(Bytes file, size_t offset, BoltFile *bolt)
 	if (cursor_get_u32(&cur, &magic) && bswap_32(magic) == BOLT_MAGIC)
 		return "it was written by a big-endian machine";
 	if (magic != BOLT_MAGIC && offset == 0)
-		return "it is not a database of etcd or Claviger";
+		return "it is not an etcd or Claviger database";
 	if (magic != BOLT_MAGIC || checksum != bolt_checksum(meta) ||
 		!cursor_get_u32(&cur, &version) || version != BOLT_VERSION ||
 		!cursor_get_u32(&cur, &bolt->page_bytes) ||

@@ -116,16 +116,17 @@ etcddir_open(const char *dir, const char *wal_dir, EtcdCluster *cluster)
 		elog_fatal_hint(
 			NULL,
 			errno == EACCES ?
-				"Give etcd's files to this user with chown -R." :
-				"Name a snapshot file, or the data directory of an etcd.",
+				"Use chown -R to make this user the owner of etcd's files." :
+				"Specify a snapshot file or an etcd data directory.",
 			"could not open \"%s\": %s", path, problem);
 	source = etcddb_open(mcx, path, contents);
 	etcddb_require(source);
 	if (access(log_dir, F_OK) != 0 && errno == ENOENT)
-		elog_fatal_hint(NULL,
-						"If etcd had --wal-dir, give the server that setting "
-						"too, or make " LOG_DIR " a link to that directory.",
-						"etcd's log \"%s\" is missing", log_dir);
+		elog_fatal_hint(
+			NULL,
+			"If etcd used --wal-dir, specify the same setting for this server, or make " LOG_DIR
+			" a link to that directory.",
+			"etcd's log \"%s\" is missing", log_dir);
 	if ((problem = check_stop(log_dir, source, &wal)) != NULL)
 		refuse(dir, problem);
 	read_cluster(source, &wal, cluster);
@@ -201,7 +202,8 @@ refuse(const char *dir, const char *doubt)
 	elog_fatal_hint(
 		NULL,
 		"Start this etcd, put any key, and stop it with SIGTERM; or run " SAVE_HINT,
-		"the database in \"%s\" may lack etcd's last changes: %s", dir, doubt);
+		"the database in \"%s\" may be missing etcd's latest changes: %s", dir,
+		doubt);
 }
 
 static const char *
@@ -251,7 +253,7 @@ check_stop(const char *log_dir, const EtcdDb *source, EtcdWal *wal)
 	if (wal->last_index == 0 || wal->last_index < meta->applied_index)
 		return "the end of the log is missing";
 	if (wal->has_run && wal->snapshot_index > meta->applied_index)
-		return "etcd was receiving the data of its leader";
+		return "etcd was receiving data from its leader";
 	return NULL;
 }
 

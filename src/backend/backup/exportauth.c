@@ -155,11 +155,10 @@ warn_of_role(const RoleEntry *role, MemContext *mcx)
 	Bytes name = cowitem_key(&role->item);
 
 	if (!utf8_is_valid(name))
-		elog_warning("role %s is left out: its name is not UTF-8",
+		elog_warning("role %s is omitted: its name is not UTF-8",
 					 quote_text(mcx, name));
 	else if (role->limits.nitems > 0)
-		elog_warning("role %s loses its limits on bytes",
-					 quote_text(mcx, name));
+		elog_warning("role %s loses its storage limits", quote_text(mcx, name));
 }
 
 /*
@@ -177,7 +176,7 @@ warn_of_user(const UserEntry *user, MemContext *mcx)
 
 	if (!utf8_is_valid(cowitem_key(&user->item)))
 	{
-		elog_warning("user %s is left out: its name is not UTF-8", name);
+		elog_warning("user %s is omitted: its name is not UTF-8", name);
 		return false;
 	}
 	if (user->no_login)
@@ -193,9 +192,8 @@ warn_of_user(const UserEntry *user, MemContext *mcx)
 	for (uint32_t i = 0; role_names_next(&cursor, &role); i++)
 	{
 		if (user_role_until_s(user, i) != 0)
-			elog_warning(
-				"user %s loses role %s, which was granted until a time", name,
-				quote_text(mcx, role));
+			elog_warning("user %s loses role %s, which was granted temporarily",
+						 name, quote_text(mcx, role));
 		else if (auth_role_is_predefined(role) &&
 				 !bytes_equal_cstr(role, AUTH_ROOT_ROLE))
 			elog_warning("user %s loses the predefined permissions of role %s",

@@ -88,8 +88,7 @@ take_role(void *arg, Bytes name, Bytes value)
 		return BAD_ROLE;
 	if (!bytes_equal(role, name))
 		elog_warning(
-			"role %s is renamed to %s: its name would give more permissions "
-			"here",
+			"role %s is renamed to %s: its name would grant more permissions here",
 			quote_text(import->mcx, name), quote_text(import->mcx, role));
 	while (problem == NULL &&
 		   pbfields_next_of(&cur, ETCD_ROLE_PERM, &permission))
@@ -112,10 +111,10 @@ take_permission(AuthImport *import, Bytes role, Bytes permission)
 	if (fields[ETCD_PERM_TYPE].integer > PERM_READWRITE ||
 		range->begin.len == 0 || keyrange_is_empty(range))
 	{
-		elog_warning("a permission of role %s on %s is left out: its range or "
-					 "type is not valid",
-					 quote_text(import->mcx, role),
-					 quote_text(import->mcx, range->begin));
+		elog_warning(
+			"a permission of role %s on %s is omitted: its range or type is not valid",
+			quote_text(import->mcx, role),
+			quote_text(import->mcx, range->begin));
 		return NULL;
 	}
 	op.role.perm_type = (uint32_t) fields[ETCD_PERM_TYPE].integer;
@@ -206,6 +205,6 @@ role_name_here(const AuthImport *import, Bytes name)
 static const char *
 name_problem(const AuthImport *import, Bytes name)
 {
-	return mcx_printf(import->mcx, "the name %s has more than %d bytes",
+	return mcx_printf(import->mcx, "the name %s is longer than %d bytes",
 					  quote_text(import->mcx, name), AUTH_MAX_NAME_BYTES);
 }

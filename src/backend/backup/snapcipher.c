@@ -187,7 +187,7 @@ snapcipher_decrypt(Bytes file, DataKey *key, Buf *out, char *error,
 	head = cursor_make(
 		bytes_make(file.data + SUMMARY_BYTES, HEAD_BYTES - SUMMARY_BYTES));
 	if (!cursor_get_bytes(&head, &wrapped))
-		return errtext_fail(error, error_size, "its head is damaged");
+		return errtext_fail(error, error_size, "its header is damaged");
 	if (!keywrap_open_file_key(wrapped, key, &file_key, error, error_size))
 		return false;
 

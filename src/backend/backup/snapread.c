@@ -139,14 +139,15 @@ snapfile_open(const char *path, bool skip_hash_check)
 
 	if (problem != NULL)
 		elog_fatal("could not open snapshot \"%s\": %s", path,
-				   errno == EWOULDBLOCK ? "etcd is running on it" : problem);
+				   errno == EWOULDBLOCK ? "it is in use by a running etcd" :
+										  problem);
 	if (bytes_has_prefix(contents, FORMER_MAGIC))
-		elog_fatal_hint(NULL,
-						"Convert it with \"clav_dump --format etcd\" of the "
-						"build that has made it.",
-						"snapshot \"%s\" cannot be used: it has the format of "
-						"earlier builds",
-						path);
+		elog_fatal_hint(
+			NULL,
+			"Convert it with \"clav_dump --format etcd\" from the build that created it.",
+			"snapshot \"%s\" cannot be used: it has the format of "
+			"earlier builds",
+			path);
 	if (snapcipher_peek(contents, &(SnapSummary) {0}))
 	{
 		/* no tag covers the key that is wrapped for the recovery key */
@@ -288,7 +289,7 @@ snapfile_scan(const SnapFile *file, SnapRecordFn visit, void *arg)
 	if (scan.rc == 0 &&
 		bolt_scan(&file->source->bolt, "key", convert_version, &scan) != NULL &&
 		scan.rc == 0)
-		elog_fatal("snapshot \"%s\" has changed while it was read",
+		elog_fatal("snapshot \"%s\" changed while it was being read",
 				   file->source->path);
 	buf_free(&scan.value);
 	return scan.rc;
@@ -364,13 +365,12 @@ check_hash(const char *path, Bytes file)
 	uint8_t hash[SNAPFILE_HASH_BYTES];
 
 	if (file.len % SECTOR_BYTES != SNAPFILE_HASH_BYTES)
-		elog_fatal_hint("A copy of etcd's member/snap/db may lack the last "
-						"changes; --skip-hash-check accepts it.",
-						"Name etcd's data directory, or a file of \"etcdctl "
-						"snapshot save\".",
-						"snapshot \"%s\" cannot be used: it has no SHA-256 at "
-						"its end",
-						path);
+		elog_fatal_hint(
+			"A copy of etcd's member/snap/db may be missing the latest changes; --skip-hash-check accepts it.",
+			"Specify etcd's data directory, or a file created by \"etcdctl snapshot save\".",
+			"snapshot \"%s\" cannot be used: it has no SHA-256 at "
+			"its end",
+			path);
 	if (EVP_Digest(file.data, nbytes, hash, NULL, EVP_sha256(), NULL) != 1)
 		elog_fatal("could not compute a SHA-256");
 	if (memcmp(hash, file.data + nbytes, sizeof(hash)) != 0)
@@ -542,12 +542,11 @@ read_auth(SnapFile *file, const OwnBucket *own)
 		return;
 	}
 	if (own->state.format != 0 && file->source->problem == NULL)
-		elog_write(LOG_LEVEL_WARNING,
-				   "Limits, predefined roles and argon2id hashes from before "
-				   "are left out.",
-				   NULL,
-				   "etcd has changed users or roles since Claviger had this "
-				   "data");
+		elog_write(
+			LOG_LEVEL_WARNING,
+			"Earlier limits, predefined roles and argon2id hashes are omitted.",
+			NULL,
+			"etcd has changed users or roles since this data was last used by Claviger");
 	importauth_read(file->source, state);
 }
 
@@ -598,11 +597,11 @@ report_alarm(void *arg, Bytes key, Bytes value)
 	if (!pbfields_read(key, "ii", fields))
 		return "an alarm is malformed";
 	if (fields[ALARM_TYPE].integer == TYPE_NOSPACE)
-		elog_warning("etcd's alarm NOSPACE is left out");
+		elog_warning("etcd's alarm NOSPACE is omitted");
 	else if (fields[ALARM_TYPE].integer != 0)
-		elog_warning("etcd's alarm CORRUPT is left out; make sure that this is "
-					 "not the data of member %" PRIx64,
-					 fields[ALARM_MEMBER].integer);
+		elog_warning(
+			"etcd's alarm CORRUPT is omitted; make sure that this is not the data of member %" PRIx64,
+			fields[ALARM_MEMBER].integer);
 	return NULL;
 }
 
@@ -698,9 +697,8 @@ warn_of_orphan(const void *node, VISIT order, void *mcx)
 	const KvRecord *kv = *(KvRecord *const *) node;
 
 	if (order == postorder || order == leaf)
-		elog_warning(
-			"key %s stays without a lease: etcd has lost lease %" PRIx64,
-			quote_text(mcx, kv->key), (uint64_t) kv->lease);
+		elog_warning("key %s is kept without a lease: etcd lost lease %" PRIx64,
+					 quote_text(mcx, kv->key), (uint64_t) kv->lease);
 }
 
 static int

@@ -314,15 +314,16 @@ is_kill_over(PendingKill *pending, Reply *reply)
 	if (poll(&(struct pollfd) {.fd = pending->pidfd, .events = POLLIN}, 1, 0) >
 		0)
 	{
-		elog_info("ended the connection of process %d, by the console",
-				  pending->pid);
+		elog_info(
+			"terminated the connection of process %d at the request of the console",
+			pending->pid);
 		return true;
 	}
 	if (pending->is_forced && waited_ms >= KILL_TIMEOUT_MS)
 	{
 		refuse_request(
 			reply, "58000",
-			"the process of the session was killed, but has not ended yet");
+			"the session's process was killed but has not exited yet");
 		return true;
 	}
 	if (!pending->is_forced && waited_ms >= KILL_GRACE_MS)
@@ -345,7 +346,7 @@ set(const ServiceRequest *service, Reply *reply)
 	if (guc_alter_system(name, service->kind == SERVICE_RESET ? NULL : value,
 						 altercheck_run, reply->text, sizeof(reply->text)))
 		elog_info(
-			"setting %s was changed in claviger.auto.conf, by the console",
+			"setting %s was changed in claviger.auto.conf from the console",
 			name);
 	else
 		reply->sqlstate = "22023";
@@ -356,10 +357,10 @@ set(const ServiceRequest *service, Reply *reply)
 static void
 reload(Reply *reply)
 {
-	elog_info("reload, by the console");
+	elog_info("reload requested from the console");
 	/* if it has ended, this process has another parent */
 	if (getppid() != postmaster || kill(postmaster, SIGHUP) != 0)
-		refuse_request(reply, "58000", "the postmaster does not respond");
+		refuse_request(reply, "58000", "the postmaster is not responding");
 }
 
 /*

@@ -78,7 +78,7 @@ data_fits_quota(char *error, size_t error_size)
 	return (uint64_t) guc_effective_quota() >= needed ||
 		   errtext_fail(error, error_size,
 						"quota_backend_bytes must be at least %" PRIu64
-						" for the present data, or writes would be refused",
+						" for the existing data, or writes would be refused",
 						needed);
 }
 
@@ -92,7 +92,7 @@ data_fits_memory(char *error, size_t error_size)
 	return (uint64_t) guc_effective_shared_memory() >= needed ||
 		   errtext_fail(error, error_size,
 						"shared_memory_size must be at least %" PRIu64
-						" for the present data, or writes would be refused",
+						" for the existing data, or writes would be refused",
 						needed);
 }
 
@@ -122,7 +122,7 @@ data_fits_budget(char *error, size_t error_size)
 		return true;
 	return errtext_fail(
 		error, error_size,
-		"max_connections, max_request_bytes and persist_queue_bytes would leave only %zu bytes of memory for the present data, and writes would be refused",
+		"max_connections, max_request_bytes and persist_queue_bytes would leave only %zu bytes of memory for the existing data, and writes would be refused",
 		next.data_bytes);
 }
 
@@ -179,6 +179,6 @@ segments_fit_disk(char *error, size_t error_size)
 	return (uint64_t) guc_raft_log_segment_bytes <= most ||
 		   errtext_fail(error, error_size,
 						"raft_log_segment_bytes must be at most %" PRIu64
-						" for the free space on the disk",
+						" to fit into the free disk space",
 						most);
 }

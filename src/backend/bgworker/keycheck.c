@@ -161,8 +161,8 @@ report(CheckResult result)
 	{
 		next_warning_ms = clock_monotonic_ms() + WARNING_INTERVAL_MS;
 		elog_write(
-			LOG_LEVEL_WARNING, "The server could not start again.",
-			"Do not stop it.  Put the key back, or put a new key in its place, run clav_ctl rotate-key, and take a new snapshot.",
+			LOG_LEVEL_WARNING, "The server would be unable to restart.",
+			"Do not stop the server.  Restore the key, or replace it with a new key, run clav_ctl rotate-key, and take a new snapshot.",
 			"master key " KEY_ID " is missing: encryption_key_file \"%s\" %s",
 			check.key_id, guc_encryption_key_file, problems[result]);
 	}

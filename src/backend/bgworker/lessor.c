@@ -560,7 +560,7 @@ final_checkpoint(void)
 		return;
 	checkpoint_all();
 	if (!auxprocess_wait_outstanding(FINAL_CHECKPOINT_MS))
-		elog_warning("stops without having noted how much is left of leases");
+		elog_warning("stopping without recording the remaining time of leases");
 }
 
 /* ---- the heap ---- */

@@ -187,12 +187,13 @@ sign_task(const Task *task, uint8_t *signature, size_t size)
 	if (!signing_decode(bytes_make(task->text, task->text_bytes), &request))
 		return refuse_signature(task->slot, "it is not for a TLS handshake");
 	if (!is_first(task->slot))
-		return refuse_signature(task->slot, "the connection had its signature");
+		return refuse_signature(
+			task->slot, "the connection has already received its signature");
 	pthread_mutex_lock(&lock);
 	key = find_key(request.key_id);
 	pthread_mutex_unlock(&lock);
 	if (key == NULL)
-		return refuse_signature(task->slot, "the key is not in force");
+		return refuse_signature(task->slot, "the key is not in use");
 	len = signing_sign(key, &request, signature, size);
 	EVP_PKEY_free(key);
 	return len;

@@ -606,7 +606,7 @@ static void
 on_withdrawn(Request *req)
 {
 	if (req->response.error != ERR_NONE)
-		elog_debug("the key of a cancelled request was not deleted: %s",
+		elog_debug("the key of a canceled request was not deleted: %s",
 				   err_info(req->response.error)->text);
 	request_destroy(req);
 }

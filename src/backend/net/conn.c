@@ -123,7 +123,7 @@ conn_create(int fd, TlsContext *tls)
 	if (tls == NULL)
 		conn->is_established = true;
 	else if (!attach_tls(conn, tls))
-		failed(conn, "OpenSSL could not make a session");
+		failed(conn, "OpenSSL could not create a session");
 	return conn;
 }
 
@@ -214,7 +214,7 @@ conn_expect_host(Conn *conn, const char *host)
 	conn->expected_host = strcpy(xmalloc(strlen(host) + 1), host);
 	if (!conn->is_broken &&
 		!tls_session_expect_host(conn->ssl, conn->expected_host))
-		failed(conn, "OpenSSL refuses the host name");
+		failed(conn, "OpenSSL rejected the host name");
 }
 
 /*
@@ -733,7 +733,7 @@ socket_failed(Conn *conn, const char *what, int error)
 {
 	conn->is_reset = error == 0 || error == ECONNRESET || error == EPIPE;
 	return failed(conn, "%s: %s", what,
-				  error != 0 ? strerror(error) : "the peer has gone");
+				  error != 0 ? strerror(error) : "the peer disconnected");
 }
 
 /* Set the error text.  The connection cannot be used any more. */

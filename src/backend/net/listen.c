@@ -276,7 +276,7 @@ complain_of_syntax(ListenJob *job, const ListenUrl *url, UrlError error,
 	if (error == URL_NO_HOST)
 		return complain(
 			job,
-			"listen URL \"%s\" has no host; say 0.0.0.0 or [::] for all addresses",
+			"listen URL \"%s\" has no host; use 0.0.0.0 or [::] for all addresses",
 			url->text);
 	if (error == URL_BAD_PORT)
 		return complain(
@@ -388,7 +388,7 @@ open_address(ListenJob *job, const ListenUrl *url, const struct addrinfo *ai,
 	if (job->use == LISTENER_FOR_WEB && !url->is_tls && !is_loopback(text))
 		return complain(
 			job,
-			"could not listen on %s: passwords would cross the network in clear; use https://, or a loopback address",
+			"could not listen on %s: passwords would cross the network in clear text; use https://, or a loopback address",
 			url->text);
 	if (join_listener(job, url, text))
 		return true;
@@ -497,7 +497,7 @@ unix_file_is_stale(ListenJob *job, const ListenUrl *url,
 	if (!S_ISSOCK(st.st_mode))
 		return complain(
 			job,
-			"could not listen on %s: there is a file of that name which is not a socket; remove it or choose another path",
+			"could not listen on %s: a file with that name exists and is not a socket; remove it or choose another path",
 			url->text);
 	fd = socket(AF_UNIX, SOCK_STREAM | SOCK_CLOEXEC | SOCK_NONBLOCK, 0);
 	if (fd < 0)
@@ -682,7 +682,7 @@ cannot_listen(ListenJob *job, const ListenUrl *url, const char *address,
 			break;
 		case EACCES:
 			hint = url->is_unix ? "; check the permissions of the directory" :
-								  "; ports below 1024 need privileges";
+								  "; ports below 1024 require privileges";
 			break;
 		case EADDRNOTAVAIL:
 			hint = "; no interface of this machine has this address";

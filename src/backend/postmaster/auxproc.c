@@ -167,9 +167,10 @@ auxproc_on_exit(const Child *child, int status, bool is_running)
 		return;
 	}
 	if (WIFSIGNALED(status))
-		elog_warning("%s was ended by signal %d", proc->name, WTERMSIG(status));
+		elog_warning("%s was terminated by signal %d", proc->name,
+					 WTERMSIG(status));
 	else
-		elog_warning("%s ended with status %d", proc->name,
+		elog_warning("%s exited with status %d", proc->name,
 					 WEXITSTATUS(status));
 	fail(proc);
 }
@@ -228,7 +229,7 @@ check_progress(AuxProc *proc)
 	set_outage(proc, proc->outage_ms + lost_ms);
 	if (timeout_ms == 0 || proc->lost_ms < timeout_ms)
 		return;
-	elog_error("killing the stalled %s, to replace it", proc->name);
+	elog_error("killing the stalled %s in order to replace it", proc->name);
 	pmchild_signal_process(proc->pid, SIGKILL);
 	proc->lost_ms = 0;
 }

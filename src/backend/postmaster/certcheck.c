@@ -73,10 +73,10 @@ certcheck_peers(bool has_peers, const char *listed_urls)
 		listed_urls != NULL ? listed_urls : guc_initial_advertise_peer_urls;
 	OwnCertificate accepting = {peer_verifying_context(TLS_ACCEPTS_PEERS),
 								"peer_cert_file", guc_peer_cert_file,
-								"members that dial this one"};
+								"members that connect to this one"};
 	OwnCertificate dialling = {peer_verifying_context(TLS_DIALS_PEERS),
 							   "peer_cert_file", guc_peer_cert_file,
-							   "members that this one dials"};
+							   "members that this one connects to"};
 	bool is_needed = has_peers && strstr(urls, "http://") == NULL &&
 					 strstr(urls, "unix://") == NULL;
 	bool is_good = true;
@@ -130,10 +130,10 @@ check_trust(const OwnCertificate *own, const TlsContext *verifier,
 	const char *cause = tls_own_refusal(own->tls, verifier);
 	char detail[256];
 
-	snprintf(detail, sizeof(detail),
-			 "This holds if they verify with this server's %s and the settings "
-			 "that go with it.",
-			 ca_setting);
+	snprintf(
+		detail, sizeof(detail),
+		"This assumes that they verify certificates with this server's %s and related settings.",
+		ca_setting);
 	if (cause != NULL)
 		report(own, LOG_LEVEL_WARNING, cause, detail);
 }

@@ -116,9 +116,9 @@ datakeys_rotate(char *error, size_t error_size)
 	if (store_fd < 0)
 		snprintf(
 			why, sizeof(why),
-			"this member is not encrypted; that needs a start with encrypt_existing_data");
+			"this member is not encrypted; to encrypt it, restart it with encrypt_existing_data");
 	else if (!encrypt_is_configured())
-		snprintf(why, sizeof(why), "the settings name no master key");
+		snprintf(why, sizeof(why), "no master key is configured");
 	else if (run_in_child(rotate_in_child, NULL, why, sizeof(why)))
 	{
 		(void) datadir_remove(guc_data_dir, ROTATE_FILE);

@@ -103,7 +103,7 @@ hbareload_warning(void)
 		return guc_unused_rules_warning();
 	if (hba_admits_from_anywhere(hba_current(), &root))
 		return NULL;
-	return HBA_FILE ": no rule lets the user root log in";
+	return HBA_FILE ": no rule allows the user root to log in";
 }
 
 void
@@ -211,9 +211,10 @@ try_rules(const void *arg, Buf *results, char *error, size_t error_size)
 	if (!hba_install(buf_bytes(text), error, error_size))
 		return false;
 	if ((rule = find_rule_without_ca()) != NULL)
-		return errtext_fail(
-			error, error_size,
-			HBA_FILE " line %d: clientcert needs trusted_ca_file", rule->line);
+		return errtext_fail(error, error_size,
+							HBA_FILE
+							" line %d: clientcert requires trusted_ca_file",
+							rule->line);
 	if ((warning = hbareload_warning()) != NULL)
 		elog_warning("%s", warning);
 	hba_describe(hba_current(), hba_maps_text(), &inputs);
@@ -233,8 +234,7 @@ try_rules(const void *arg, Buf *results, char *error, size_t error_size)
 	if (guc_audit_required && (all & MODULE_HAS(MODULE_AUDIT)) == 0)
 		return errtext_fail(
 			error, error_size,
-			"audit_required is on, but the setting \"modules\" names no module "
-			"that keeps an audit");
+			"audit_required is on, but the setting \"modules\" does not include an audit module");
 	while (hba_current() != NULL &&
 		   (rule = hba_next_module(hba_current(), rule)) != NULL)
 	{

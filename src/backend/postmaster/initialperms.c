@@ -36,7 +36,7 @@ initialperms_read(void)
 		elog_fatal_hint(
 			NULL,
 			"Remove the setting, and run \"clavsql apply\" after the start.",
-			"initial_permissions_file is set, but the data directory has the users and roles of etcd");
+			"initial_permissions_file is set, but the data directory contains users and roles from etcd");
 	buf_init(&text, mcx_create(NULL, "initial permissions"));
 	if ((errno = file_read(path, FILE_NO_LIMIT, &text)) != 0)
 		elog_fatal("could not read initial_permissions_file \"%s\": %s", path,

@@ -90,7 +90,7 @@ machine_set_budget(const char *root)
 	if (guc_memory_limit > machine_memory_bytes(root))
 		elog_write(
 			LOG_LEVEL_WARNING,
-			"The kernel may kill processes of the server under load.", NULL,
+			"The kernel may kill server processes under load.", NULL,
 			"memory_limit exceeds the memory of the machine or its cgroup");
 }
 
@@ -148,7 +148,7 @@ log_budget(const BudgetInput *input)
 					 guc_max_connections, nempty);
 	if (budget->is_overcommitted)
 		elog_write(LOG_LEVEL_WARNING,
-				   "The kernel may kill processes of the server under load.",
+				   "The kernel may kill server processes under load.",
 				   "Give the server more memory, or lower argon2_memory or "
 				   "auth_hash_slots.",
 				   "%zu MiB of memory is not enough for these settings",

@@ -142,9 +142,9 @@ kill_store_holders(void)
 			continue;
 		pid = pmchild_kill_once(slot);
 		if (pid != 0)
-			elog_warning("killing process %d: it does not give shared memory "
-						 "back",
-						 (int) pid);
+			elog_warning(
+				"killing process %d: it is not releasing shared memory",
+				(int) pid);
 	}
 }
 

@@ -120,7 +120,7 @@ pmchild_await_broker(void)
 	Assert(broker_fd >= 0);
 	if (poll(&(struct pollfd) {.fd = broker_fd}, 1, BROKER_WAIT_MS) == 0)
 		elog_warning(
-			"the file broker has not ended; a file system may be hanging");
+			"the file broker has not exited; a file system may be hanging");
 	close(broker_fd);
 	broker_fd = -1;
 }

@@ -266,10 +266,10 @@ PostmasterMain(void)
 		!hbareload_take(error, sizeof(error)))
 		elog_fatal("%s", error);
 	if (!sandbox_prepare(error, sizeof(error)))
-		elog_fatal_hint(NULL,
-						"With --backend-sandbox=false the server starts "
-						"all the same; doc/security.md says what is lost.",
-						"%s", error);
+		elog_fatal_hint(
+			NULL,
+			"To start the server anyway, use --backend-sandbox=false; doc/security.md describes the consequences.",
+			"%s", error);
 
 	if (!elog_make_pipe())
 		elog_fatal("could not create a pipe for the log: %s", strerror(errno));
@@ -423,18 +423,17 @@ initialise_in_child(void)
 		if (is_import)
 			import_abandon(guc_data_dir);
 		if (had_data)
-			elog_fatal_hint(NULL, "The lines above say why.",
-							"data directory \"%s\" could not be opened",
-							guc_data_dir);
-		elog_fatal_hint(NULL,
-						"The lines above say why.  The next start begins "
-						"with it again.",
-						"data directory \"%s\" could not be initialised",
-						guc_data_dir);
+			elog_fatal_hint(
+				NULL, "See the preceding log messages for the cause.",
+				"data directory \"%s\" could not be opened", guc_data_dir);
+		elog_fatal_hint(
+			NULL,
+			"See the preceding log messages for the cause.  The next start will retry the initialization.",
+			"data directory \"%s\" could not be initialized", guc_data_dir);
 	}
 	munmap(initial_status, sizeof(*initial_status));
 	if (!had_data)
-		elog_info("data directory \"%s\" initialised", guc_data_dir);
+		elog_info("data directory \"%s\" initialized", guc_data_dir);
 }
 
 /* In that child.  The key provider is asked before anything is written. */
@@ -601,7 +600,7 @@ try_console(const char *url)
 	if (n > 0)
 		nlisteners += n;
 	else
-		elog_info("no console there: %s",
+		elog_info("the console is not listening on this address: %s",
 				  nlisteners == MAX_LISTENERS ? "too many listeners" : error);
 }
 
@@ -882,8 +881,8 @@ note_waiting(void)
 	if (!is_waiting)
 		return;
 	set_state(PM_WAITING);
-	elog_info("waiting for other members: clients are served when a majority "
-			  "has elected a leader");
+	elog_info(
+		"waiting for other members: clients will be served once a majority has elected a leader");
 	sdnotify_waiting();
 }
 
@@ -921,37 +920,33 @@ watch_worker(void)
 		case STALL_NONE:
 			return;
 		case STALL_STOPPED:
-			elog_write(LOG_LEVEL_ERROR, NULL,
-					   "If it stays so for "
-					   "worker_stall_timeout, it is replaced.",
-					   "the raft worker has made no progress for %d s: its "
-					   "process is stopped",
-					   STALL_MS / 1000);
+			elog_write(
+				LOG_LEVEL_ERROR, NULL,
+				"If it remains stopped for worker_stall_timeout, it will be replaced.",
+				"the raft worker has made no progress for %d s: its "
+				"process is stopped",
+				STALL_MS / 1000);
 			break;
 		case STALL_DISK:
 			elog_write(
 				LOG_LEVEL_ERROR, NULL,
-				"Look at the disk of the data "
-				"directory.  Writes time out until it responds.",
-				"the raft worker has made no progress for %d s: the disk "
-				"does not respond",
+				"Check the disk that holds the data directory.  Writes will time out until it responds.",
+				"the raft worker has made no progress for %d s: the disk is not responding",
 				STALL_MS / 1000);
 			break;
 		case STALL_OVER:
 			elog_info("the raft worker makes progress again");
 			break;
 		case STALL_END_WORKER:
-			elog_error("ending the stopped raft worker, to replace it");
+			elog_error(
+				"terminating the stopped raft worker in order to replace it");
 			pmchild_signal_worker(SIGKILL);
 			break;
 		case STALL_WORKER_STAYS:
 			elog_write(
 				LOG_LEVEL_ERROR, NULL,
-				"Look at the disk of the data "
-				"directory.  No other raft worker starts before this one "
-				"is gone.",
-				"the raft worker cannot be ended: it waits "
-				"in the kernel");
+				"Check the disk that holds the data directory.  A new raft worker cannot start until this one has exited.",
+				"the raft worker cannot be terminated: it is blocked in the kernel");
 			break;
 	}
 }
@@ -1074,11 +1069,11 @@ on_worker_exit(int status)
 		return;
 	}
 	if (WIFSIGNALED(status))
-		elog_error("raft worker was ended by signal %d", WTERMSIG(status));
+		elog_error("raft worker was terminated by signal %d", WTERMSIG(status));
 	else if (WEXITSTATUS(status) == BROKER_LOST_STATUS)
-		elog_error("raft worker ended because its file broker has died");
+		elog_error("raft worker exited because its file broker died");
 	else
-		elog_error("raft worker ended with status %d", WEXITSTATUS(status));
+		elog_error("raft worker exited with status %d", WEXITSTATUS(status));
 	if (!worker_was_ready || state == PM_STOPPING_WORKER ||
 		state == PM_STOPPING_AUXILIARIES || state == PM_DRAINING)
 	{
@@ -1101,7 +1096,7 @@ begin_restart(void)
 
 	if (pause_ms > 0)
 		elog_warning("stopping all backends to start over from disk in %" PRId64
-					 " ms: the raft worker has ended soon after a start",
+					 " ms: the raft worker exited soon after starting",
 					 pause_ms);
 	else
 		elog_warning("stopping all backends to start over from disk");
@@ -1126,7 +1121,7 @@ begin_start_over(void)
 	auxproc_signal_all(SIGKILL);
 	if (is_stop_wanted)
 		return;
-	elog_info("starting over from disk, as the raft worker has requested");
+	elog_info("starting over from disk, at the request of the raft worker");
 	publish_state("starting");
 	sdnotify_starting_over();
 }
@@ -1139,10 +1134,10 @@ on_client_exit(const Child *child, int status)
 
 	if (signo == CONSOLELIMIT_BUSY_SIGNAL)
 		elog_warning(
-			"backend %d was ended because its statement computed for %d s without a pause",
+			"backend %d was terminated because its statement used the CPU for %d s without a pause",
 			(int) child->pid, CONSOLELIMIT_BUSY_SECONDS);
 	else if (signo != 0)
-		elog_warning("backend %d was ended by signal %d", (int) child->pid,
+		elog_warning("backend %d was terminated by signal %d", (int) child->pid,
 					 signo);
 	/* the server itself ends backends with these three */
 	if (signo != 0 && signo != SIGKILL && signo != SIGQUIT &&
@@ -1246,7 +1241,7 @@ begin_stop(int signo)
 		return;
 	elog_info(signo == SIGTERM ?
 				  "stop requested: finishing running requests" :
-				  "fast stop requested: ending running requests");
+				  "fast stop requested: terminating running requests");
 	publish_state("stopping");
 	set_state(PM_DRAINING);
 	pmchild_signal_clients(signo);
@@ -1298,10 +1293,10 @@ reload(void)
 	heapholes_release();
 	pidfile.reload_failed = !guc_reload(take_files, text, size);
 	if (pidfile.reload_failed)
-		elog_write(LOG_LEVEL_ERROR, NULL,
-				   "All settings, certificates, HBA rules and modules stay as "
-				   "they were.",
-				   "settings not reloaded: %s", text);
+		elog_write(
+			LOG_LEVEL_ERROR, NULL,
+			"All settings, certificates, HBA rules and modules remain unchanged.",
+			"settings not reloaded: %s", text);
 	else
 	{
 		publish_settings();
@@ -1337,7 +1332,7 @@ compose_reload_remark(char *text, size_t size)
 		buf_printf(&line, "warning: %s%s", warning,
 				   text[0] != '\0' ? "; " : "");
 	if (text[0] != '\0')
-		buf_printf(&line, "these changes need a restart: %s", text);
+		buf_printf(&line, "these changes require a restart: %s", text);
 	buf_put_u8(&line, 0);
 	snprintf(text, size, "%s", (const char *) line.data);
 	buf_free(&line);

@@ -53,7 +53,7 @@ selfcert_prepare(const Listener *listeners, int n, char *error,
 	char names[2048];
 
 	if (guc_auto_tls && !is_requested())
-		elog_warning("auto_tls is ignored: cert_file and key_file are given");
+		elog_warning("auto_tls is ignored: cert_file and key_file are set");
 	if (!is_requested())
 		return true;
 	if (snprintf(cert_path, sizeof(cert_path), "%s/fixtures/client/cert.pem",
@@ -65,13 +65,12 @@ selfcert_prepare(const Listener *listeners, int n, char *error,
 	if (access(cert_path, F_OK) == 0 && access(key_path, F_OK) == 0)
 		return true;
 	if (!collect_hosts(listeners, n, names, sizeof(names)))
-		return errtext_fail(
-			error, error_size,
-			"auto_tls: the names of the listeners are too long");
+		return errtext_fail(error, error_size,
+							"auto_tls: the listener names are too long");
 	if (!run_in_child(make_certificate, names, error, error_size))
 		return false;
-	elog_info("auto_tls: made the self-signed certificate %s for %s", cert_path,
-			  names);
+	elog_info("auto_tls: created the self-signed certificate %s for %s",
+			  cert_path, names);
 	return true;
 }
 
@@ -110,7 +109,7 @@ make_certificate(const void *names, char *error, size_t error_size)
 	else
 		tls_error_text(reason, sizeof(reason));
 	return errtext_fail(error, error_size,
-						"auto_tls: could not make \"%s\": %s", cert_path,
+						"auto_tls: could not create \"%s\": %s", cert_path,
 						reason);
 }
 

@@ -87,7 +87,7 @@ startcheck_run(void)
 		initialperms_read();
 	if (etcddir_exists(guc_data_dir) && !datadir_is_initialised(guc_data_dir))
 		import_check(guc_data_dir);
-	printf("claviger: these settings are good; data directory \"%s\"\n",
+	printf("claviger: these settings are valid; data directory \"%s\"\n",
 		   guc_data_dir);
 	return 0;
 }
@@ -198,7 +198,8 @@ check_peers(const char *listed_urls)
 	if (has_peers)
 		elog_error("%s", error);
 	else
-		elog_warning("this member can start only if it is alone: %s", error);
+		elog_warning("this member can start only as a single server: %s",
+					 error);
 	return !has_peers;
 }
 

@@ -48,8 +48,8 @@ startwarn_check_user(void)
 {
 	if (geteuid() == 0)
 		elog_write(LOG_LEVEL_WARNING, NULL,
-				   "Give the server a user of its own.",
-				   "the server runs as root");
+				   "Run the server as a dedicated user.",
+				   "the server is running as root");
 }
 
 /* Warns at the start, and whenever authentication has been turned off. */
@@ -64,18 +64,17 @@ startwarn_check_listeners(const Listener *listeners, int n)
 		return;
 	was_off = is_off;
 	if (is_off && guc_initial_auth)
-		elog_write(LOG_LEVEL_WARNING, NULL, "Run \"etcdctl auth enable\".",
-				   "authentication is off; initial_auth counts only for a new "
-				   "cluster");
+		elog_write(
+			LOG_LEVEL_WARNING, NULL, "Run \"etcdctl auth enable\".",
+			"authentication is off; initial_auth applies only to a new cluster");
 	for (int i = 0; i < n && is_off; i++)
 	{
 		if (is_public(&listeners[i]))
-			elog_write(LOG_LEVEL_WARNING, NULL,
-					   "Run \"etcdctl auth enable\", or "
-					   "demand client certificates with trusted_ca_file.",
-					   "authentication is off: everybody who reaches %s can "
-					   "read and change all data",
-					   listeners[i].address);
+			elog_write(
+				LOG_LEVEL_WARNING, NULL,
+				"Run \"etcdctl auth enable\", or require client certificates with trusted_ca_file.",
+				"authentication is off: anyone who can reach %s can read and change all data",
+				listeners[i].address);
 	}
 }
 
@@ -92,7 +91,7 @@ warn_if_permissive(void)
 		due_ms = clock_coarse_ms() + PERMISSIVE_WARNING_MS;
 		elog_write(
 			LOG_LEVEL_WARNING, NULL,
-			"Say AUTH ENABLE in the console when EXPLAIN AUTH ENABLE finds nothing.",
+			"Run AUTH ENABLE in the console once EXPLAIN AUTH ENABLE reports no problems.",
 			"authentication is permissive: keys are not protected, and requests without permission are carried out");
 	}
 }

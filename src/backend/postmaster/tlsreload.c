@@ -264,10 +264,10 @@ reload(void)
 	if (fresh == NULL)
 	{
 		if (strcmp(error, complaint) != 0)
-			elog_write(LOG_LEVEL_ERROR, NULL,
-					   "New connections go on with the "
-					   "certificates loaded before.",
-					   "certificates not reloaded: %s", error);
+			elog_write(
+				LOG_LEVEL_ERROR, NULL,
+				"New connections continue to use the previously loaded certificates.",
+				"certificates not reloaded: %s", error);
 		strcpy(complaint, error);
 		return false;
 	}
@@ -358,6 +358,6 @@ warn_of_open_key(void)
 	struct stat st;
 
 	if (stat(selfcert_key_file(), &st) == 0 && (st.st_mode & S_IROTH) != 0)
-		elog_warning("key_file \"%s\" can be read by everybody",
+		elog_warning("key_file \"%s\" is readable by all users",
 					 selfcert_key_file());
 }

@@ -173,8 +173,7 @@ check_start(const EngineStart *start, char *error, size_t error_size)
 									ENGINE_MAX_MEMBERS) == 0)
 		return errtext_fail(
 			error, error_size,
-			"the tables hold no cluster "
-			"configuration: the data directory was not initialised");
+			"the tables hold no cluster configuration: the data directory was not initialized");
 	if (start->first_index == 0 ||
 		start->first_index > start->applied_index + 1 ||
 		start->first_index + start->nentries <= start->applied_index)
@@ -196,13 +195,13 @@ check_start(const EngineStart *start, char *error, size_t error_size)
 			return errtext_fail(error, error_size,
 								"the log's entry at index %" PRIu64
 								" (term %" PRIu64
-								") does not fit the entries before it",
+								") is inconsistent with the preceding entries",
 								entry->index, entry->term);
 		term = entry->term;
 	}
 	if (start->term < term || start->term < start->applied_term)
 		return errtext_fail(error, error_size,
-							"the vote file knows term %" PRIu64
+							"the vote file has term %" PRIu64
 							", but the log holds entries of term %" PRIu64
 							": it is older than the log",
 							start->term,

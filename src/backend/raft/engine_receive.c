@@ -202,9 +202,8 @@ fits_committed(const RaftEngine *engine, const EngineMessage *m, uint64_t index,
 	if (own == 0 || own == term || m->term < raft_current_term(&engine->raft) ||
 		index > raft_commit_index(&engine->raft))
 		return true;
-	elog_error("member %" PRIx64 " wants entry %" PRIu64
-			   " to be of term %" PRIu64
-			   ", but it is committed with term %" PRIu64,
+	elog_error("member %" PRIx64 " claims that entry %" PRIu64
+			   " has term %" PRIu64 ", but it is committed with term %" PRIu64,
 			   m->from, index, term, own);
 	return false;
 }

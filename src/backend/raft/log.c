@@ -181,8 +181,8 @@ log_create(const LogOptions *options, uint64_t first_index, char *error,
 	if (fd >= 0)
 		close(fd);
 	if (rc != 0)
-		snprintf(error, error_size, "could not make log segment \"%s\": %s", to,
-				 strerror(rc));
+		snprintf(error, error_size, "could not create log segment \"%s\": %s",
+				 to, strerror(rc));
 	log_close(log);
 	return rc == 0;
 }
@@ -595,7 +595,7 @@ list_dir(RaftLog *log, char *error, size_t error_size)
 	if (log->nsegments == 0)
 	{
 		snprintf(error, error_size,
-				 "log directory \"%s\" holds no segment; " DAMAGE_ADVICE,
+				 "log directory \"%s\" contains no segments; " DAMAGE_ADVICE,
 				 log->dir);
 		return false;
 	}
@@ -785,10 +785,10 @@ read_segment(RaftLog *log, uint32_t i, Loader *loader, char *error,
 		return true;
 
 	if (scan.end == SEGMENT_TORN)
-		elog_warning("the last write to log segment \"%s\" was not finished: "
-					 "cut at offset %" PRIu64
-					 ", the log ends at index %" PRIu64,
-					 path, scan.chain.offset, scan.next_index - 1);
+		elog_warning(
+			"the last write to log segment \"%s\" was incomplete: truncated at offset %" PRIu64
+			", the log ends at index %" PRIu64,
+			path, scan.chain.offset, scan.next_index - 1);
 	/* behind a write that was cut short the log goes on in a new segment */
 	log->is_closed = scan.end != SEGMENT_CLEAN;
 	log->chain = scan.chain;
@@ -826,7 +826,7 @@ check_bounds(const RaftLog *log, uint64_t min_index, char *error,
 		snprintf(error, error_size,
 				 "the log in \"%s\" ends at index %" PRIu64
 				 ", but the tables hold everything up to index %" PRIu64
-				 "; part of the log is gone; " DAMAGE_ADVICE,
+				 "; part of the log is missing; " DAMAGE_ADVICE,
 				 log->dir, log->next_index - 1, min_index);
 		return false;
 	}
@@ -834,8 +834,8 @@ check_bounds(const RaftLog *log, uint64_t min_index, char *error,
 	{
 		snprintf(error, error_size,
 				 "the log in \"%s\" begins at index %" PRIu64
-				 ", but the tables end at index %" PRIu64 "; what lies between "
-				 "is gone; " DAMAGE_ADVICE,
+				 ", but the tables end at index %" PRIu64
+				 "; the entries in between are missing; " DAMAGE_ADVICE,
 				 log->dir, first, min_index);
 		return false;
 	}

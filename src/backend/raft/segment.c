@@ -136,13 +136,13 @@ segment_header_decode(Bytes file, SegmentHeader *header, const char **why)
 		!cursor_get_u64(&cur, &header->salt) || !cursor_get_u32(&cur, &zero) ||
 		!cursor_get_u32(&cur, &header->crc))
 		return false;
-	*why = "it does not begin as a log segment does";
+	*why = "it does not begin with a log segment header";
 	if (magic != SEGMENT_MAGIC)
 		return false;
 	*why = "the checksum of its header is wrong";
 	if (crc_of(file.data, SEGMENT_HEADER_BYTES - 4, 0) != header->crc)
 		return false;
-	*why = "it was written in a format that this version does not know";
+	*why = "it was written in a format that this version does not support";
 	header->is_encrypted = version == SEGMENT_FORMAT_ENCRYPTED;
 	if ((version != SEGMENT_FORMAT_VERSION && !header->is_encrypted) ||
 		header_bytes != SEGMENT_HEADER_BYTES)
@@ -163,7 +163,7 @@ segment_header_fits(const SegmentHeader *header, uint64_t number,
 	else if (header->cluster_id != cluster_id)
 		*why = "it belongs to another cluster";
 	else if (file_bytes < header->size)
-		*why = "it is shorter than it was made";
+		*why = "it is shorter than when it was created";
 	return *why == NULL;
 }
 
@@ -251,7 +251,7 @@ segment_judge_first_batch(uint64_t number, SegmentScan *scan)
 	if (scan->end != SEGMENT_DAMAGED && scan->end_batch == 1 && number > 1)
 	{
 		scan->end = SEGMENT_DAMAGED;
-		scan->why = "its first batch is not whole, and was once";
+		scan->why = "its first batch was once complete but is now incomplete";
 	}
 }
 

@@ -637,7 +637,7 @@ trim_if_requested(void)
 	bytes = store_trim();
 	/* the heap too; the other threads go on meanwhile */
 	(void) malloc_trim(0);
-	elog_info("defragmented memory: %zu bytes given back", bytes);
+	elog_info("defragmented memory: %zu bytes released", bytes);
 }
 
 /* A value without data stands for a removal. */

@@ -186,10 +186,11 @@ add_or_promote(const StoreVersion *v)
 		const EngineMember *known = find_member(&newest, info.id);
 
 		if (known == NULL && newest.n < ENGINE_MAX_MEMBERS)
-			return change(CHANGE_ADD, &info, "gets the log");
+			return change(CHANGE_ADD, &info, "starts receiving the log");
 		if (known != NULL && known->role == MEMBER_LEARNER &&
 			!info.is_learner && is_caught_up(info.id))
-			return change(CHANGE_PROMOTE, &info, "has caught up and votes");
+			return change(CHANGE_PROMOTE, &info,
+						  "has caught up and is now a voter");
 	}
 	return false;
 }

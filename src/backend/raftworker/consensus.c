@@ -171,7 +171,7 @@ consensus_awaits_apply(void)
 void
 consensus_end_as_orphan(void)
 {
-	elog_error("the postmaster is gone: ending at once");
+	elog_error("the postmaster has exited: exiting immediately");
 	_exit(ELOG_EXIT_FATAL);
 }
 
@@ -311,8 +311,8 @@ respond(const NodeResponse *a)
 	if (a->waiter.slot == OWN_READ)
 	{
 		if (a->outcome != OUTCOME_READ && consensus->leader_id == 0)
-			elog_warning("no leader yet: this member serves clients when it "
-						 "reaches a majority of the members");
+			elog_warning(
+				"no leader yet: this member will serve clients once it can reach a majority of the members");
 		me.startup_phase =
 			a->outcome == OUTCOME_READ ? STARTUP_PUBLISHING : STARTUP_MUST_READ;
 		consensus_wake();

@@ -83,5 +83,6 @@ report_leader(const NodeUpdate *update)
 				  update->role == ENGINE_LEADER ? " (this one)" : "",
 				  update->term);
 	else if (update->leader_id == 0 && state.leader_id != 0)
-		elog_info("member %" PRIx64 " no longer leads", state.leader_id);
+		elog_info("member %" PRIx64 " is no longer the leader",
+				  state.leader_id);
 }

@@ -113,20 +113,18 @@ report_change(const DiskSpace *space)
 			 " MiB to be able to delete, compact and defragment.",
 			 space->available_bytes >> 20, diskspace_needed(space) >> 20);
 	if (is_short)
-		elog_write(LOG_LEVEL_WARNING, detail,
-				   "Make room on the volume, or delete keys, compact and "
-				   "defragment.  Then run \"etcdctl alarm disarm\".  "
-				   "If the volume is too small for the reserve, set "
-				   "disk_reserve to false.",
-				   "the volume of \"%s\" is nearly full%s", space->dir,
-				   atomic_load(&raftstatus_get()->is_learner) ?
-					   "" :
-					   ": raising alarm NOSPACE");
+		elog_write(
+			LOG_LEVEL_WARNING, detail,
+			"Free up space on the volume, or delete keys, compact and defragment.  Then run \"etcdctl alarm disarm\".  If the volume is too small for the reserve, set disk_reserve to false.",
+			"the volume of \"%s\" is nearly full%s", space->dir,
+			atomic_load(&raftstatus_get()->is_learner) ?
+				"" :
+				": raising alarm NOSPACE");
 	else
 		elog_write(
 			LOG_LEVEL_INFO, detail,
-			"If the alarm NOSPACE was raised, it stays on until you disarm it.",
-			"the volume of \"%s\" has room again", space->dir);
+			"If the alarm NOSPACE was raised, it remains active until you disarm it.",
+			"the volume of \"%s\" has enough free space again", space->dir);
 }
 
 /*

@@ -239,7 +239,7 @@ do_work(bool is_idle)
 		read_entries(read);
 	if (trim > 0 && (rc = log_trim(raft_log, trim)) != 0)
 		/* PANIC: see the head of this file */
-		elog_panic("could not recycle segments of the log: %s", strerror(rc));
+		elog_panic("could not recycle log segments: %s", strerror(rc));
 	first_affordable = log_fit(raft_log, diskspace_log_budget());
 	if (is_idle)
 		prepare_spare(false);
@@ -354,11 +354,10 @@ prepare_spare(bool is_bulk)
 	if (rc == ENOSPC || rc == EDQUOT)
 	{
 		if (!spare_is_missing)
-			elog_write(LOG_LEVEL_WARNING, NULL,
-					   "Make room before the running "
-					   "segment is full, or the server will stop.",
-					   "could not prepare a segment of the log: %s",
-					   strerror(rc));
+			elog_write(
+				LOG_LEVEL_WARNING, NULL,
+				"Free up disk space before the current segment is full, or the server will stop.",
+				"could not prepare a log segment: %s", strerror(rc));
 		spare_is_missing = true;
 		/* try again when the next batch has been written */
 		has_spare = true;
@@ -366,7 +365,7 @@ prepare_spare(bool is_bulk)
 	}
 	/* PANIC: see the head of this file */
 	if (rc != 0 && rc != EAGAIN)
-		elog_panic("could not prepare a segment of the log: %s", strerror(rc));
+		elog_panic("could not prepare a log segment: %s", strerror(rc));
 	has_spare = rc == 0;
 	spare_is_missing = spare_is_missing && !has_spare;
 }

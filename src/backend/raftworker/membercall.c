@@ -101,13 +101,14 @@ membercall_serve(PeerCall *call, uint64_t from, Bytes frame)
 	else if (request.member_id != atomic_load(&raftstatus_get()->member_id))
 		buf_printf(&reply, "58000another member has the member's peer URL");
 	else if (!atomic_load(&raftstatus_get()->is_ready))
-		buf_printf(&reply, "57P03the member serves no clients yet");
+		buf_printf(&reply, "57P03the member is not serving clients yet");
 	else
 	{
 		if (request.kind == MEMBERREQUEST_KILL)
-			elog_info("the console of member %" PRIx64
-					  " asks to end the connection of process %" PRIu32,
-					  from, request.pid);
+			elog_info(
+				"the console of member %" PRIx64
+				" requested termination of the connection of process %" PRIu32,
+				from, request.pid);
 		if (!call_admin_worker(frame, &reply))
 			buf_printf(&reply, "58000the member's admin worker did not reply");
 	}
@@ -230,7 +231,8 @@ forward(const Waiting *waiting, Buf *reply)
 			 atomic_load(&status->connected_since_ms) == 0)
 		buf_printf(reply, "58000the member is not connected");
 	else if (clock_monotonic_ms() - waiting->since_ms > CALL_TIMEOUT_MS)
-		buf_printf(reply, "53000too many requests wait for other members");
+		buf_printf(reply,
+				   "53000too many requests are waiting for other members");
 	else
 		buf_append(&urls, member_info(member).peer_urls.data,
 				   member->peer_urls_len);

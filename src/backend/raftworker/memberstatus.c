@@ -253,7 +253,7 @@ log_difference(Peer *peer, MemberPolicyParts parts)
 	elog_write(
 		LOG_LEVEL_WARNING,
 		"A client may be refused by one member and served by the other.",
-		"Give both the same settings and files, and reload.  If the difference is meant, name the parts in local_policy.",
+		"Use the same settings and files on both members, and reload.  If the difference is intended, list the parts in local_policy.",
 		"the access policy of member %s differs from that of this member in %.*s",
 		label, (int) names.len, names.data);
 	buf_free(&names);
@@ -319,7 +319,7 @@ refuse_to_serve(void)
 	buf_append(&names, ".", 2);
 	elog_write(
 		LOG_LEVEL_ERROR, (const char *) names.data,
-		"Copy the settings and files of another member, and reload.  If the difference is meant, name the parts in local_policy.",
+		"Copy the settings and files of another member, and reload.  If the difference is intended, list the parts in local_policy.",
 		"this new member serves no clients until its access policy matches that of another member");
 	buf_free(&names);
 }

@@ -234,7 +234,7 @@ mempressure_check_response(uint32_t slot, ApplyResult *result)
 		return;
 	apply_drop_response(result);
 	if (may_warn())
-		elog_warning("dropping responses: backends have not taken %zu bytes",
+		elog_warning("dropping responses: backends have not read %zu bytes",
 					 ring_unread_bytes());
 }
 
@@ -278,10 +278,10 @@ wait_for_memory(void)
 	if (is_told_to_stop() || !atomic_load(&raftstatus_get()->is_ready))
 		return false;
 	if (may_warn())
-		elog_write(LOG_LEVEL_ERROR, "Reads go on.",
+		elog_write(LOG_LEVEL_ERROR, "Reads continue to be served.",
 				   "Give the server more "
 				   "memory or address space.",
-				   "apply waits for memory");
+				   "applying log entries is blocked until memory is available");
 	show_full(true);
 	registry_wake_all();
 	mark_too_old(store_epoch_to_expire(0));
@@ -423,7 +423,7 @@ show_full(bool is_full_now)
 			"refusing writes: the store uses %zu bytes of memory, and reserves %zu for deleting its keys",
 			page_bytes(), deletion_bytes());
 	else
-		elog_info("accepting writes again: the store has memory");
+		elog_info("accepting writes again: the store has enough memory");
 }
 
 /* ---- holders ---- */
@@ -465,7 +465,7 @@ mark_too_old(uint64_t epoch)
 		return;
 	atomic_store(&store_status()->too_old_epoch, epoch);
 	if (may_warn())
-		elog_warning("ending the readers of old snapshots, to free memory");
+		elog_warning("terminating readers of old snapshots to free memory");
 }
 
 /*

@@ -49,7 +49,7 @@ overload_work(void)
 	next_attempt_ms = clock_coarse_ms() + guc_request_timeout_ms();
 	elog_write(
 		LOG_LEVEL_WARNING, NULL, "Check the disk of this member.",
-		"handing leadership over: this member cannot keep up with the others");
+		"transferring leadership: this member cannot keep up with the others");
 }
 
 /* The limit leaves room for all that the members may have under way. */

@@ -154,8 +154,8 @@ take_message(uint64_t from, Bytes frame)
 		if (consensus_step(&(NodeEvent) {.kind = NODE_MESSAGE, .message = &m}))
 			return true;
 	}
-	elog_error("member %" PRIx64 " has sent a malformed message: "
-			   "kind %d, %zu bytes",
+	elog_error("member %" PRIx64
+			   " sent a malformed message: kind %d, %zu bytes",
 			   from, (int) m.kind, frame.len);
 	return false;
 }

@@ -35,7 +35,7 @@ rollback_check_mark(const char *log_dir)
 {
 	if (datadir_has(log_dir, ROLLBACK_FILE))
 		refuse(
-			"An earlier start has noticed that, and has made the file log/" ROLLBACK_FILE
+			"An earlier start detected this and created the file log/" ROLLBACK_FILE
 			".");
 }
 
@@ -86,7 +86,7 @@ rollback_take_match(uint64_t from, Bytes frame)
 		elog_error("could not create \"%s/%s\": %s", text, ROLLBACK_FILE,
 				   strerror(rc));
 	snprintf(text, sizeof(text),
-			 "It has acknowledged entry %" PRIu64 " to member %" PRIx64
+			 "It acknowledged entry %" PRIu64 " to member %" PRIx64
 			 ", but its log lacks that entry.",
 			 index, from);
 	refuse(text);
@@ -97,9 +97,7 @@ refuse(const char *detail)
 {
 	elog_fatal_hint(
 		detail,
-		"Remove the member (etcdctl member remove), add it again, and "
-		"start it with an empty data directory.  If no copy was put back, check "
-		"that the disk keeps synced writes.",
+		"Remove the member (etcdctl member remove), add it again, and start it with an empty data directory.  If the directory was not restored from a copy, check that the disk preserves synced writes.",
 		"this member has lost acknowledged writes: its data directory is an "
 		"older copy, or was emptied");
 }

@@ -315,7 +315,7 @@ static Outcome
 receive(Fetch *f, PeerCall *call, SnapFrameKind kind, SnapFrame *frame)
 {
 	if (is_cancelled(f))
-		return fail(f, FETCH_BROKEN, "the server stops");
+		return fail(f, FETCH_BROKEN, "the server is stopping");
 	if (!peercall_receive(call, &f->frame))
 		return fail(f, FETCH_BROKEN, "%s", peercall_error(call));
 	if (!snapwire_decode(buf_bytes(&f->frame), frame))
@@ -422,9 +422,9 @@ finish_tables(Fetch *f)
 	int rc;
 
 	if (f->nauth != 2)
-		return fail(f, FETCH_SPOILED,
-					"the snapshot does not say whether "
-					"authentication is on");
+		return fail(
+			f, FETCH_SPOILED,
+			"the snapshot does not record whether authentication is on");
 	rc = bulk_finish(f->tables);
 	bulk_close(f->tables);
 	f->tables = NULL;

@@ -222,7 +222,7 @@ snapshot_send_sweep(void)
 				   "For a slow network, lower "
 				   "snapshot_min_rate.",
 				   "dropped the snapshot for member %" PRIx64
-				   ": the member takes it too slowly",
+				   ": the member is receiving it too slowly",
 				   dropped);
 }
 
@@ -283,10 +283,12 @@ may_have_snapshot(Sender *s, uint64_t *index)
 	if (!is_member)
 		return decline(s, SNAPFRAME_REFUSED, "the caller is not a member");
 	if (!is_in_raft)
-		return decline(s, SNAPFRAME_WAIT,
-					   "no leader has taken the caller in yet");
+		return decline(
+			s, SNAPFRAME_WAIT,
+			"no leader has added the caller to the configuration yet");
 	if (*index < s->request.index)
-		return decline(s, SNAPFRAME_WAIT, "the sender has not come so far yet");
+		return decline(s, SNAPFRAME_WAIT,
+					   "the sender has not reached the requested index yet");
 	return true;
 }
 

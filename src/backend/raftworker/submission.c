@@ -694,7 +694,7 @@ check_user_quota(void)
 		elog_write(
 			LOG_LEVEL_WARNING, NULL,
 			"Delete keys and compact, or raise quota_backend_bytes.",
-			"the quota is nearly reached: refusing writes of user \"%.*s\"",
+			"the quota is nearly reached: refusing writes from user \"%.*s\"",
 			(int) identity->user.len, identity->user.data);
 	}
 	return ERR_NO_SPACE;
@@ -757,8 +757,7 @@ authorize_sender(const RaftWaiter *who, const Identity *identity,
 
 	if (error == ERR_INTERNAL)
 		elog_error(
-			"a backend asks in the name of a client that it does not have: "
-			"slot %u, request %" PRIu64,
+			"a backend submitted a request for a client that it does not serve: slot %u, request %" PRIu64,
 			who->slot, who->request_id);
 	return error == ERR_NONE ? authorize_request(v, identity, needs) : error;
 }

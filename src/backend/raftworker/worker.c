@@ -294,7 +294,7 @@ load_log(const PersistMeta *meta, RaftNode *node)
 	if (log == NULL)
 		elog_fatal("%s", error);
 	atomic_store(&raftstatus_get()->last_index, log_last_index(log));
-	elog_info("tables stand at index %" PRIu64 ", log at index %" PRIu64,
+	elog_info("tables are at index %" PRIu64 ", log at index %" PRIu64,
 			  meta->applied_index, log_last_index(log));
 	return log;
 }

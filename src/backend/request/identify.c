@@ -332,7 +332,7 @@ look_up(Request *req, const StoreVersion *v)
 	if (req->auth.was_off || len == 0 || len > SESSIONTOKEN_MAX_BYTES)
 	{
 		if (!req->auth.was_off && len > 0)
-			elog_info("a token is refused: it has more than %d bytes",
+			elog_info("token rejected: it is longer than %d bytes",
 					  SESSIONTOKEN_MAX_BYTES);
 		identify_set_token(req, NULL);
 		set_result(req, credentials.has_token && !req->auth.was_off ?

@@ -358,7 +358,7 @@ refuse_no_space(Request *req, const LogOp *refused)
 	elog_write(LOG_LEVEL_WARNING, NULL,
 			   "Delete keys and compact, then clear "
 			   "the alarm, or raise quota_backend_bytes.",
-			   "the quota on stored bytes is reached: raising alarm NOSPACE");
+			   "the storage quota has been reached: raising alarm NOSPACE");
 	req->wait.on_completion = on_alarm_proposed;
 	return submit_entry(req, &op);
 }

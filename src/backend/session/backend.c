@@ -376,9 +376,9 @@ handshake(void)
 				break;
 			case CONN_CLOSED:
 				/* load balancers do this every second to check the server */
-				elog_debug("%s closed the connection before its TLS handshake "
-						   "was done",
-						   conn_peer_name(backend.conn));
+				elog_debug(
+					"%s closed the connection before its TLS handshake completed",
+					conn_peer_name(backend.conn));
 				return false;
 			case CONN_FAILED:
 				counter_add(COUNTER_HANDSHAKES_FAILED, 1);
@@ -917,9 +917,9 @@ on_timers(void)
 	if (backend.needs_auth_enabled && backend.deadline_ms < 0 &&
 		!is_certificate_optional())
 	{
-		elog_info("closing the connection of %s: it has no client certificate, "
-				  "and authentication or client_cert_optional is off now",
-				  conn_peer_name(backend.conn));
+		elog_info(
+			"closing the connection of %s: it has no client certificate, and authentication or client_cert_optional is now off",
+			conn_peer_name(backend.conn));
 		end_session_by(clock_coarse_ms() + DEAD_END_LIFETIME_MS);
 	}
 }

@@ -104,7 +104,8 @@ make_cancel_key(void)
 	while (key == 0)
 	{
 		if (getrandom(&key, sizeof(key), 0) != sizeof(key))
-			elog_fatal("could not make a random number: %s", strerror(errno));
+			elog_fatal("could not generate a random number: %s",
+					   strerror(errno));
 	}
 	atomic_store(&control_self()->cancel_key, key);
 	return key;

@@ -89,8 +89,7 @@ sandbox_prepare(char *error, size_t error_size)
 		return true;
 	if (!make_filter(why, sizeof(why)))
 		return errtext_fail(error, error_size,
-							"could not make the filter for system calls: %s",
-							why);
+							"could not create the system call filter: %s", why);
 	if (run_in_child(try_filter, NULL, error, error_size))
 		return true;
 	filter.len = 0;
@@ -150,7 +149,7 @@ sandbox_enter_verifier(int signal_fd, int event_fd)
 
 	verifier_wakeup_fd = event_fd;
 	if (filter.len > 0 && !make_filter(why, sizeof(why)))
-		elog_fatal("could not make the filter for system calls: %s", why);
+		elog_fatal("could not create the system call filter: %s", why);
 	sandbox_enter(signal_fd);
 }
 
@@ -173,15 +172,15 @@ static bool
 try_filter(const void *unused, char *error, size_t error_size)
 {
 	if (!install(instructions))
-		return errtext_fail(error, error_size,
-							"the system has no filters for system "
-							"calls: %s",
-							strerror(errno));
+		return errtext_fail(
+			error, error_size,
+			"the system does not support system call filters: %s",
+			strerror(errno));
 	/* without the filter, a call for no bytes succeeds */
 	if (mprotect(NULL, 0, PROT_READ) != 0 && errno == EPERM)
 		return true;
 	return errtext_fail(error, error_size,
-						"the filter for system calls has no effect");
+						"the system call filter has no effect");
 }
 
 /* Sanitizers and injection points open files and send signals at any moment. */
@@ -298,5 +297,5 @@ compile(const void *arg, char *error, size_t error_size)
 		 seccomp_export_bpf(rules, *fd);
 	if (errno == ENOMEM)
 		return errtext_fail(error, error_size, "out of memory");
-	return rc == 0 || errtext_fail(error, error_size, "libseccomp refuses it");
+	return rc == 0 || errtext_fail(error, error_size, "libseccomp rejected it");
 }

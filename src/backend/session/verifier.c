@@ -342,9 +342,9 @@ find_loss(const ConnectionAuth *recorded, const ConnectionAuth *now)
 		return "it has no certificate";
 	if (memcmp(&recorded->certificate, &now->certificate,
 			   sizeof(now->certificate)) != 0)
-		return "its certificate is not the recorded one";
+		return "its certificate does not match the recorded one";
 	if (recorded->user.len > 0 && !bytes_equal(recorded->user, now->user))
-		return "the rules give it another user now";
+		return "the rules now map it to a different user";
 	return NULL;
 }
 

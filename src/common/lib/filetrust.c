@@ -105,7 +105,7 @@ filetrust_check_tree(const char *dir, char *error, size_t error_size)
 				e->fts_path, kind,
 				S_ISLNK(e->fts_statp->st_mode) ?
 					"if it is yours, replace it with a copy or a mount of its target" :
-					"move it away");
+					"move it elsewhere");
 		else if (!S_ISDIR(e->fts_statp->st_mode) && e->fts_statp->st_nlink > 1)
 			ok = errtext_fail(
 				error, error_size,

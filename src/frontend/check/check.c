@@ -223,7 +223,8 @@ wait_for_child(pid_t pid, const sigset_t *signals, int *status)
 	}
 	if (ended < 0 || !WIFSIGNALED(*status))
 		return ended == pid;
-	warnx("the check was ended by a signal: %s", strsignal(WTERMSIG(*status)));
+	warnx("the check was terminated by a signal: %s",
+		  strsignal(WTERMSIG(*status)));
 	return false;
 }
 

@@ -351,7 +351,7 @@ take_setting(const char *argument)
 	if (!guc_set(name, value + 1, error, sizeof(error)))
 		ctl_fail("%s", error);
 	if (strstr(cluster.overrides, ctl_text("\n%s = ", name)) != NULL)
-		ctl_fail("%s is given twice", name);
+		ctl_fail("%s is specified more than once", name);
 	cluster.overrides =
 		ctl_text("%s\n%s = \"%s\";\n", cluster.overrides, name, value + 1);
 }

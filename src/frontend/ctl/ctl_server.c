@@ -245,7 +245,8 @@ static void
 report_exit(int status)
 {
 	if (WIFSIGNALED(status))
-		fprintf(stderr, "clav_ctl: the server was ended by signal %d (%s)\n",
+		fprintf(stderr,
+				"clav_ctl: the server was terminated by signal %d (%s)\n",
 				WTERMSIG(status), strsignal(WTERMSIG(status)));
 	else
 		fprintf(stderr, "clav_ctl: the server exited with status %d\n",

@@ -22,7 +22,7 @@
 #define MEMBERREQUEST_MAX_REPLY_BYTES (35 * 1024)
 /* the reason for a kind or a table that a member does not know */
 #define MEMBERREQUEST_UNKNOWN \
-	"the member runs an older release, which does not know this request"
+	"the member runs an older release, which does not support this request"
 
 /* these numbers are sent on the wire */
 typedef enum MemberRequestKind

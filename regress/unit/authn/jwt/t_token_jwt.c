@@ -31,10 +31,10 @@
 /* the secret of HS256, in hmac.key */
 #define SECRET "0123456789abcdef0123456789abcdef"
 
-#define BAD_SIGNATURE "the signature is not that of a known key"
+#define BAD_SIGNATURE "the signature does not match any known key"
 #define BAD_ALG "the header's alg is not the configured one"
 #define BAD_BASE64 "a part of the token is not base64url"
-#define TWICE "the header has a member twice"
+#define TWICE "the header has a duplicate member"
 #define BAD_PARTS "the token does not have three parts"
 
 /* tests run in here, so that settings hold short names */
@@ -680,7 +680,7 @@ test_secret_with_line_end(void **state)
 	assert_good(provider, craft(HS256_HEADER, strlen(HS256_HEADER), GOOD_CLAIMS,
 								strlen(GOOD_CLAIMS), secret, strlen(secret)));
 	assert_refused(provider, craft_text(HS256_HEADER, GOOD_CLAIMS),
-				   "the issuer omits the line end of the HMAC secret");
+				   "the issuer omits the trailing newline of the HMAC secret");
 	token_jwt_close(provider);
 }
 
@@ -772,7 +772,8 @@ test_options(void **state)
 		{"jwt,pub-key,sign-method=RS256", "\"pub-key\" is not OPTION=VALUE"},
 		{"jwt,pub-key=a=b,sign-method=RS256",
 		 "\"pub-key=a=b\" is not OPTION=VALUE"},
-		{"jwt,ttl=5m,ttl=5m,sign-method=RS256", "ttl is given twice"},
+		{"jwt,ttl=5m,ttl=5m,sign-method=RS256",
+		 "ttl is specified more than once"},
 		{"jwt,sign-method=RS256", "pub-key and priv-key are missing"},
 		{"jwt,pub-key=rsa.pub,sign-method=HS256", "priv-key is missing"},
 		{"jwt,pub-key=rsa.pub,sign-method=RS256,ttl=300",
@@ -910,40 +911,42 @@ test_keys_refused(void **state)
 		 "pub-key \"nofile\" cannot be read: No such file"},
 		{"RS256", "priv-key=.",
 		 "priv-key \".\" cannot be read: Is a directory"},
-		{"RS256", "pub-key=empty", "pub-key \"empty\" holds no public key"},
+		{"RS256", "pub-key=empty", "pub-key \"empty\" contains no public key"},
 		{"RS256", "priv-key=rsa.pub",
-		 "priv-key \"rsa.pub\" holds no private key"},
-		{"RS256", "pub-key=rsa.pem", "pub-key \"rsa.pem\" holds a private key"},
+		 "priv-key \"rsa.pub\" contains no private key"},
+		{"RS256", "pub-key=rsa.pem",
+		 "pub-key \"rsa.pem\" contains a private key"},
 		{"RS256", "pub-key=p256.pub",
-		 "holds a key of type EC, but RS256 needs RSA"},
+		 "contains a key of type EC, but RS256 needs RSA"},
 		{"RS256", "priv-key=ed.pem",
-		 "holds a key of type ED25519, but RS256 needs RSA"},
+		 "contains a key of type ED25519, but RS256 needs RSA"},
 		{"PS256", "priv-key=pss.pem",
-		 "holds a key of type RSA-PSS, but PS256 needs RSA"},
+		 "contains a key of type RSA-PSS, but PS256 needs RSA"},
 		{"ES256", "pub-key=rsa.pub",
-		 "holds a key of type RSA, but ES256 needs EC"},
+		 "contains a key of type RSA, but ES256 needs EC"},
 		{"ES256", "pub-key=p384.pub",
 		 "on the curve secp384r1, but ES256 needs prime256v1"},
 		{"ES512", "priv-key=p256.pem",
 		 "on the curve prime256v1, but ES512 needs secp521r1"},
 		{"EdDSA", "pub-key=ed448.pub",
-		 "holds a key of type ED448, but EdDSA needs ED25519"},
+		 "contains a key of type ED448, but EdDSA needs ED25519"},
 		{"RS256", "pub-key=small.pub",
 		 "RSA key of 1024 bits, but RS256 needs 2048 to 8192"},
 		{"RS256", "priv-key=small.pem",
 		 "RSA key of 1024 bits, but RS256 needs 2048 to 8192"},
 		{"RS256", "pub-key=rsa.pub,priv-key=rsa2.pem",
-		 "priv-key \"rsa2.pem\" does not belong to the key in pub-key"},
+		 "priv-key \"rsa2.pem\" does not match the key in pub-key"},
 		{"RS256", "pub-key=rsa.pub,priv-key=nofile",
 		 "priv-key \"nofile\" cannot be read"},
-		{"RS256", "priv-key=locked.pem", "has a passphrase"},
-		{"RS256", "priv-key=locked1.pem", "has a passphrase"},
+		{"RS256", "priv-key=locked.pem", "is protected by a passphrase"},
+		{"RS256", "priv-key=locked1.pem", "is protected by a passphrase"},
 		{"RS256", "pub-key=torn.pub", "that is damaged"},
 		{"RS256", "pub-key=torn2.pub", "that is damaged"},
-		{"RS256", "priv-key=torn.pem", "holds a private key that is damaged"},
+		{"RS256", "priv-key=torn.pem",
+		 "contains a private key that is damaged"},
 		{"RS256", "pub-key=mixed.pub",
-		 "holds a certificate after a public key"},
-		{"RS256", "pub-key=many.pub", "holds more than 8 keys"},
+		 "contains a certificate after a public key"},
+		{"RS256", "pub-key=many.pub", "contains more than 8 keys"},
 		{"RS256", "pub-key=large", "is larger than 65536 bytes"},
 		{"HS256", "priv-key=short.key",
 		 "has 31 bytes, but the secret of HS256 needs 32"},
@@ -1019,7 +1022,7 @@ test_keys_are_exchanged(void **state)
 	run("cp p256.pub now.pub");
 	assert_false(token_jwt_reload(a, error, sizeof(error)));
 	assert_non_null(
-		strstr(error, "pub-key \"now.pub\" holds a key of type EC"));
+		strstr(error, "pub-key \"now.pub\" contains a key of type EC"));
 	assert_true(token_jwt_can_sign(a));
 	assert_good(a, old);
 	assert_good(a, new);

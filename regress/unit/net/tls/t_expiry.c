@@ -97,7 +97,7 @@ test_lists_and_the_future(void **state)
 	list.is_list = true;
 	expiry_add(&validity, &list);
 	assert_string_equal(warned(&validity, NOW - 100), "");
-	assert_non_null(strstr(warned(&validity, NOW + 1), "it stays in force"));
+	assert_non_null(strstr(warned(&validity, NOW + 1), "it remains in effect"));
 	assert_string_equal(warned(&validity, NOW + DAY), "");
 
 	strcpy(early.serial, "0B");

@@ -1179,13 +1179,14 @@ test_bad_files(void **state)
 	options.cert_file = "";
 	assert_refused(options, "needs both cert_file and key_file");
 	options.cert_file = path("server.key");
-	assert_refused(options, "nothing of the expected kind in PEM format");
+	assert_refused(options,
+				   "the file contains no PEM data of the expected type");
 	options = plain_options();
 	options.key_file = path("server.pem");
 	assert_refused(options, "key_file");
 	options.key_file = path("other.key");
 	assert_refused(options,
-				   "the key does not belong to the certificate in cert_file");
+				   "the key does not match the certificate in cert_file");
 	write_text("junk.pem",
 			   "-----BEGIN CERTIFICATE-----\nabc\n-----END CERTIFICATE-----\n");
 	options = plain_options();
@@ -1200,14 +1201,14 @@ test_bad_files(void **state)
 	options.trusted_ca_file = path("none");
 	assert_refused(options, "No such file or directory");
 	options.trusted_ca_file = NULL;
-	assert_refused(options, "client_cert_auth needs trusted_ca_file");
+	assert_refused(options, "client_cert_auth requires trusted_ca_file");
 	options.client_cert_auth = false;
 	options.crl_file = path("empty");
-	assert_refused(options, "client_crl_file needs trusted_ca_file");
+	assert_refused(options, "client_crl_file requires trusted_ca_file");
 	options.crl_file = NULL;
 	options.allowed_hostnames = "a";
 	assert_refused(options,
-				   "client_cert_allowed_hostname needs trusted_ca_file");
+				   "client_cert_allowed_hostname requires trusted_ca_file");
 }
 
 /* as for programs that want one file */
@@ -1300,7 +1301,7 @@ test_encrypted_key(void **state)
 							  NULL, NULL);
 	fclose(file);
 	options.key_file = path("secret.key");
-	assert_refused(options, "the private key has a passphrase");
+	assert_refused(options, "the private key is protected by a passphrase");
 }
 
 static void
@@ -1311,7 +1312,8 @@ test_bad_crls(void **state)
 	options.crl_file = path("none");
 	assert_refused(options, "client_crl_file");
 	options.crl_file = path("ca.pem");
-	assert_refused(options, "there is no revocation list in it (PEM or DER)");
+	assert_refused(options,
+				   "the file contains no revocation list (PEM or DER)");
 	write_text("junk.crl",
 			   "-----BEGIN X509 CRL-----\nabc\n-----END X509 CRL-----\n");
 	options.crl_file = path("junk.crl");

@@ -704,7 +704,7 @@ test_empty(void **state)
 	fresh();
 	expect_prefix(0, 0);
 	expect_end(spawn(initialise, NULL), ELOG_EXIT_FATAL);
-	expect_log("there are tables in");
+	expect_log("tables already exist in");
 	/* and those are as they were */
 	expect_prefix(0, 0);
 	remove_home();
@@ -1013,8 +1013,7 @@ test_refusals(void **state)
 		 "(\"appliedIndex\"): the record "
 		 "is missing"},
 		{TABLE_META, B("appliedTerm"), NUMBER("\7"),
-		 "term 7 does not fit "
-		 "applied index 0"},
+		 "term 7 is inconsistent with applied index 0"},
 		{TABLE_META, B("kvRevision"), NUMBER("\0"),
 		 "a revision is never "
 		 "below 1"},
@@ -1064,8 +1063,7 @@ test_refusals(void **state)
 		{TABLE_LEASE, B("\0\0\0\0\0\0\0\1"), B("\2\144\0"), "not a lease"},
 		{TABLE_LEASE, B("\1"), B("\1\144\0"), "the key is not a lease id"},
 		{TABLE_KEY, KEY("\1", "\0"), B("\1\0\1\1\7\1k"),
-		 "revision 1.0 hangs "
-		 "on lease 7, which does not exist"},
+		 "revision 1.0 is attached to lease 7, which does not exist"},
 		{TABLE_ALARM, B("a"), B("\1"), "the key is not an alarm"},
 		{TABLE_ALARM, B("\0\0\0\0\0\0\0\1\0\0\0\7"), B("\1"),
 		 "the key is not an alarm"},

@@ -219,7 +219,7 @@ test_flag_mistakes(void **state)
 	bad("flag provided but not defined: --name; did you mean \"--name\"?",
 		"---name=x");
 	bad("flag provided but not defined: -; see --help", "--=x");
-	bad("command line: flag \"--name\" needs a value", "--name");
+	bad("command line: flag \"--name\" requires a value", "--name");
 }
 
 static void
@@ -460,7 +460,7 @@ test_every_etcd_flag(void **state)
 		if (!is_bool)
 		{
 			snprintf(needs, sizeof(needs),
-					 "command line: flag \"%s\" needs a value", flag);
+					 "command line: flag \"%s\" requires a value", flag);
 			bad(needs, flag);
 		}
 		else
@@ -521,8 +521,7 @@ test_compaction(void **state)
 	bad("command line: setting \"auto_compaction_mode\": must be periodic or "
 		"revision, not \"x\"",
 		"--auto-compaction-mode=x");
-	bad("command line: setting \"auto_compaction_retention\": \"x\" is neither "
-		"hours nor a duration",
+	bad("command line: setting \"auto_compaction_retention\": \"x\" is neither a number of hours nor a duration",
 		"--auto-compaction-retention=x");
 	good("--auto-compaction-retention=", "--metrics=", NULL);
 	assert_int_equal(guc_effective_auto_compaction_retention(), 0);
@@ -617,8 +616,7 @@ test_bad_numbers(void **state)
 		{"", "\"\" is not a time such as 500ms, 5s or 2h"},
 		{"1e3", "\"1e3\" is not a time such as 500ms, 5s or 2h"},
 		{" 5", "\" 5\" is not a time such as 500ms, 5s or 2h"},
-		{"9999999999999999999",
-		 "\"9999999999999999999\" is too large a number"},
+		{"9999999999999999999", "\"9999999999999999999\" is too large"},
 		{"9999999999999h", "\"9999999999999h\" is not a time such as 500ms, "
 						   "5s or 2h"},
 		{".s", "\".s\" is not a time such as 500ms, 5s or 2h"},
@@ -668,10 +666,10 @@ test_urls(void **state)
 		{"http://a:1,", "\"\" is not a URL (scheme://host:port)"},
 		{"http://a", "\"http://a\" lacks a port (host:port)"},
 		{"http://:2379", "\"http://:2379\" lacks a host (host:port)"},
-		{"http://a:1/x", "\"http://a:1/x\" must not hold a path"},
-		{"http://a?x:1", "\"http://a?x:1\" must not hold a path"},
+		{"http://a:1/x", "\"http://a:1/x\" must not contain a path"},
+		{"http://a?x:1", "\"http://a?x:1\" must not contain a path"},
 		{"http://[a]b]:1", "\"http://[a]b]:1\" lacks a port (host:port)"},
-		{"http://u@a:1", "\"http://u@a:1\" must not hold a user"},
+		{"http://u@a:1", "\"http://u@a:1\" must not contain a user name"},
 		{"http://a:65536", "\"http://a:65536\" has no valid port"},
 		{"http://a:", "\"http://a:\" has no valid port"},
 		{"http://a:+1", "\"http://a:+1\" has no valid port"},
@@ -680,12 +678,13 @@ test_urls(void **state)
 		{"http://[::1]", "\"http://[::1]\" lacks a port (host:port)"},
 		{"http://[]:1",
 		 "\"http://[]:1\" must have an IPv6 address in brackets"},
-		{"http://a b:1", "\"http://a b:1\" holds a blank"},
+		{"http://a b:1", "\"http://a b:1\" contains a space"},
 		{"unix://", "\"unix://\" names no socket"},
-		{"https://a:1", "a URL with https or unixs needs cert_file and "
+		{"https://a:1", "a URL with https or unixs requires cert_file and "
 						"key_file, or auto_tls"},
-		{"http://a:1,unixs:///x", "a URL with https or unixs needs cert_file "
-								  "and key_file, or auto_tls"},
+		{"http://a:1,unixs:///x",
+		 "a URL with https or unixs requires cert_file "
+		 "and key_file, or auto_tls"},
 	};
 
 	for (size_t i = 0; i < lengthof(cases); i++)
@@ -790,7 +789,7 @@ test_http_urls(void **state)
 		"--listen-client-urls=http://b:1,http://a:1",
 		"--listen-client-http-urls=http://a:1");
 	bad("command line: setting \"listen_client_http_urls\": a URL with https "
-		"or unixs needs cert_file and key_file, or auto_tls",
+		"or unixs requires cert_file and key_file, or auto_tls",
 		"--listen-client-http-urls=https://a:1");
 }
 
@@ -830,9 +829,9 @@ test_choices(void **state)
 	assert_string_equal(guc_log_level, "error");
 	assert_string_equal(guc_metrics, "basic");
 	bad("command line: setting \"name\": must not be empty", "--name=");
-	bad("command line: setting \"name\": must not hold '=' or ','",
+	bad("command line: setting \"name\": must not contain '=' or ','",
 		"--name=a,b");
-	bad("command line: setting \"name\": must not hold control characters",
+	bad("command line: setting \"name\": must not contain control characters",
 		"--name=a\nb");
 }
 
@@ -849,16 +848,15 @@ test_together(void **state)
 	bad("command line: setting \"heartbeat_interval\": election_timeout "
 		"(1000 ms) must be at least five times heartbeat_interval (201 ms)",
 		"--heartbeat-interval=201");
-	bad("command line: setting \"cert_file\": needs key_file as well",
+	bad("command line: setting \"cert_file\": requires key_file as well",
 		"--cert-file", pem);
-	bad("command line: setting \"key_file\": needs cert_file as well",
+	bad("command line: setting \"key_file\": requires cert_file as well",
 		"--key-file", pem);
-	bad("command line: setting \"client_cert_auth\": needs trusted_ca_file",
+	bad("command line: setting \"client_cert_auth\": requires trusted_ca_file",
 		"--client-cert-auth");
-	bad("command line: setting \"client_crl_file\": needs trusted_ca_file",
+	bad("command line: setting \"client_crl_file\": requires trusted_ca_file",
 		"--client-crl-file", pem);
-	bad("command line: setting \"client_cert_allowed_hostname\": needs "
-		"trusted_ca_file",
+	bad("command line: setting \"client_cert_allowed_hostname\": requires trusted_ca_file",
 		"--client-cert-allowed-hostname=a");
 	bad("command line: setting \"tls_max_version\": TLS1.2 is lower than "
 		"tls_min_version (TLS1.3)",
@@ -880,9 +878,9 @@ test_together(void **state)
 	bad(message, "--trusted-ca-file", dir);
 
 	good("--cert-file", pem, "--key-file", pem, NULL);
-	assert_true(log_has("some of listen_client_urls are without TLS"));
+	assert_true(log_has("some URLs in listen_client_urls do not use TLS"));
 	good("--client-cert-auth", "--trusted-ca-file", pem, NULL);
-	assert_true(log_has("client_cert_auth has no effect on those"));
+	assert_true(log_has("client_cert_auth has no effect on URLs"));
 }
 
 static void
@@ -978,7 +976,7 @@ test_file_errors(void **state)
 	char message[512];
 
 	snprintf(message, sizeof(message),
-			 ":3: setting \"rbac\" was given before (%s:2)", file);
+			 ":3: setting \"rbac\" was already specified (%s:2)", file);
 	bad_file("\nrbac = true;\nrbac = true;\n", message);
 	bad_file("# rbac = true;\nname = \"rbac = \"; rbac\n: true; rbac=false;",
 			 message);
@@ -1013,12 +1011,10 @@ test_file_errors(void **state)
 	bad_file("config_file = \"x\";\n", ":1: setting \"config_file\" is not "
 									   "allowed in the file itself");
 	snprintf(message, sizeof(message),
-			 ":2: setting \"max_txn_ops\" was given "
-			 "before (%s:1)",
-			 file);
+			 ":2: setting \"max_txn_ops\" was already specified (%s:1)", file);
 	bad_file("max-txn-ops = 5;\nmax_txn_ops = 6;\n", message);
 	bad_file("client_cert_auth = true;\n", ":1: setting \"client_cert_auth\": "
-										   "needs trusted_ca_file");
+										   "requires trusted_ca_file");
 }
 
 static void
@@ -1043,7 +1039,7 @@ test_file_unreadable(void **state)
 	f = fopen(file, "w");
 	fwrite("name = \"a\";\0\n", 1, 13, f);
 	fclose(f);
-	bad(in_file(": the settings file holds a zero byte"), "--config-file",
+	bad(in_file(": the settings file contains a zero byte"), "--config-file",
 		file);
 	f = fopen(file, "w");
 	for (int i = 0; i < 1200; i++)
@@ -1079,9 +1075,9 @@ test_file_in_data_dir(void **state)
 	assert_string_equal(guc_data_dir, dir);
 	assert_string_equal(guc_name, "other");
 	write_file("data_dir = \"/elsewhere\";\n");
-	bad(in_file(":1: setting \"data_dir\" is not allowed in a settings file "
-				"inside the data directory; name a configuration "
-				"directory with -C, or the file with --config-file"),
+	bad(in_file(
+			":1: setting \"data_dir\" is not allowed in a settings file "
+			"inside the data directory; specify a configuration directory with -C, or the file with --config-file"),
 		"--data-dir", dir);
 	/* named, it may */
 	good("--config-file", file, NULL);
@@ -1240,7 +1236,7 @@ test_yaml(void **state)
 		"name: x\nname: y\n\"<<\": {name: z}\nquota-backend-bytes: 8.589934592e+09\n"
 		"grpc-keepalive-timeout: 5e+09\nenable-grpc-gateway: n\n");
 	assert_string_equal(guc_name, "y");
-	assert_true(log_has(":1: another key replaces \"name\""));
+	assert_true(log_has(":1: \"name\" is overridden by another key"));
 	assert_true(guc_quota_backend_bytes == INT64_C(8589934592));
 	assert_int_equal(guc_grpc_keepalive_timeout, 5000);
 	assert_false(guc_enable_grpc_gateway);
@@ -1277,13 +1273,13 @@ test_yaml_security(void **state)
 	assert_false(guc_peer_skip_client_san_verification);
 	/* a restriction that would not be in force */
 	bad_file("client-cert-auth: false\nclient-cert-auth: true\n",
-			 ":2: setting \"client_cert_auth\": needs trusted_ca_file");
+			 ":2: setting \"client_cert_auth\": requires trusted_ca_file");
 	write_file("client-transport-security: {allowed-hostname: [a], "
 			   "Allowed-Hostname: []}\n");
 	assert_false(guc_load(
 		3, (char *[]) {(char *) "claviger", (char *) "--config-file", file},
 		&command, error, sizeof(error)));
-	assert_non_null(strstr(error, "was given before"));
+	assert_non_null(strstr(error, "was already specified"));
 	bad_file("client-transport-security:\n  client-cert-auht: true\n",
 			 ":2: unknown setting \"client-cert-auht\" in "
 			 "\"client-transport-security\"");
@@ -1295,10 +1291,10 @@ test_yaml_security(void **state)
 			 "\"tls-min-verson\"; did you mean \"tls_min_version\"?");
 	bad_file("client-transport-security: true\n",
 			 ":1: "
-			 "\"client-transport-security\" must hold settings of its own "
+			 "\"client-transport-security\" must contain nested settings "
 			 "(name: value)");
 	bad_file("a: &a\n  client-cert-auth: true\n<<: *a\n",
-			 ":2: setting \"client_cert_auth\": needs trusted_ca_file");
+			 ":2: setting \"client_cert_auth\": requires trusted_ca_file");
 	bad_file(
 		"discovery-config:\n  client: {endpoints: [a]}\n",
 		":2: setting "
@@ -1337,17 +1333,17 @@ test_yaml_alone(void **state)
 	assert_string_equal(guc_name, "default");
 	assert_int_equal(guc_max_txn_ops, 128);
 	assert_int_equal(guc_max_concurrent_streams, 5);
-	assert_true(log_has("is YAML, so flags and environment variables do not "
-						"count, as with etcd: name (command line), discovery "
-						"(command line), max_txn_ops (environment variable "
-						"ETCD_MAX_TXN_OPS)"));
+	assert_true(log_has(
+		"is YAML, so flags and environment variables are ignored, as with etcd: name (command line), discovery "
+		"(command line), max_txn_ops (environment variable "
+		"ETCD_MAX_TXN_OPS)"));
 	write_file("max-concurrent-streams: 6\n");
 	assert_int_equal(ftruncate(log_fd, 0), 0);
 	assert_true(guc_reload(NULL, error, sizeof(error)));
 	assert_int_equal(guc_max_concurrent_streams, 6);
 	assert_string_equal(guc_name, "default");
-	assert_false(log_has("do not count"));
-	assert_false(log_has("cannot change"));
+	assert_false(log_has("are ignored"));
+	assert_false(log_has("cannot be changed"));
 	write_file("max-concurrent-streams: x\n");
 	assert_false(guc_reload(NULL, error, sizeof(error)));
 	assert_int_equal(guc_max_concurrent_streams, 6);
@@ -1401,10 +1397,9 @@ test_reload(void **state)
 	assert_int_equal(guc_max_connections, 50);
 	assert_string_equal(guc_name, "default");
 	assert_string_equal(guc_data_dir, "default.claviger");
-	assert_true(log_has("setting \"max_connections\" cannot change while the "
-						"server runs; HINT: Restart the server to bring it "
-						"into force."));
-	assert_true(log_has("setting \"name\" cannot change while"));
+	assert_true(log_has(
+		"setting \"max_connections\" cannot be changed while the server is running; HINT: Restart the server to apply the change."));
+	assert_true(log_has("setting \"name\" cannot be changed while"));
 	assert_true(log_has("setting \"max_concurrent_streams\" changed"));
 	assert_false(log_has("accepted and ignored"));
 
@@ -1481,7 +1476,7 @@ test_bad_import(void **state)
 			 "cors=x\0tls_max_version=TLS1.2\0tls_min_version=TLS1.3\0"),
 		 "is lower than tls_min_version"},
 		{BYTES_LITERAL("cors=x\0client_cert_auth=true\0"),
-		 "needs trusted_ca_file"},
+		 "requires trusted_ca_file"},
 		{BYTES_LITERAL("cors=x\0name=m2\0"), "cannot be read"},
 		{BYTES_LITERAL("cors=x\0unknown=1\0"), "cannot be read"},
 		{BYTES_LITERAL("cors=x\0cors\0"), "cannot be read"},

@@ -105,7 +105,7 @@ auditqueue_work(void)
 		buf_init(&work->events, NULL);
 		if (!complete_all(&work->requester, &service, &work->events))
 		{
-			elog_error("the event of slot %d for the audit is malformed",
+			elog_error("the audit event of slot %d is malformed",
 					   work->requester.slot);
 			finish(work, ERR_INTERNAL);
 			continue;
@@ -241,9 +241,9 @@ report_losses(void)
 	if (lost > lost_before)
 		elog_write(
 			LOG_LEVEL_WARNING, NULL,
-			"With audit_required, no request is answered without its event.",
+			"With audit_required, no request is answered until its event is recorded.",
 			"%" PRIu64
-			" events are missing in the audit: a module has failed, or a process was killed",
+			" events are missing from the audit log: a module failed, or a process was killed",
 			lost - lost_before);
 	lost_before = lost;
 	return -1;

@@ -56,7 +56,7 @@ authconfig_reload(uint64_t reload_generation)
 	if (jwt != NULL)
 		tokencache_reset(reload_generation);
 	if (jwt != NULL && !token_jwt_reload(jwt, error, sizeof(error)))
-		elog_error("the keys of JWTs stay as they were: %s", error);
+		elog_error("keeping the previous JWT keys: %s", error);
 	take_rules();
 	authconfig_choose_modules();
 }
@@ -121,11 +121,11 @@ take_rules(void)
 	buf_init(&text, NULL);
 	/* the postmaster has parsed the same text */
 	if (!published_get(PUBLISHED_HBA, &text))
-		elog_error("the HBA rules could not be read again");
+		elog_error("could not reload the HBA rules");
 	else if (hba_is_installed(buf_bytes(&text)))
 		elog_debug("the HBA rules have not changed");
 	else if (!hba_install(buf_bytes(&text), error, sizeof(error)))
-		elog_error("the HBA rules stay as they were: %s", error);
+		elog_error("keeping the previous HBA rules: %s", error);
 	else
 	{
 		serial++;

@@ -206,10 +206,10 @@ run_job(HashJob *job)
 	else
 		verify_hash(job);
 	if (job->error != ERR_NONE)
-		elog_write(LOG_LEVEL_ERROR, NULL,
-				   "Lower argon2_memory or "
-				   "auth_hash_slots if memory is short.",
-				   "a password hash could not be computed");
+		elog_write(
+			LOG_LEVEL_ERROR, NULL,
+			"Lower argon2_memory or auth_hash_slots if the server is low on memory.",
+			"a password hash could not be computed");
 	secret_wipe(job->password, job->password_len);
 	job->took_ms = clock_monotonic_ms() - job->begun_ms;
 }

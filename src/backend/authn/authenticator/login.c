@@ -310,7 +310,7 @@ send_refusal(PasswordWork *work)
 		const char *hint =
 			bytes_strip_line_end(password).len == password.len ?
 				NULL :
-				"The password has a line end, which is ignored only after a token.";
+				"The password ends with a newline, which is ignored only after a token.";
 
 		counter_add(COUNTER_LOGINS_FAILED, 1);
 		/* quoted, so that a name cannot imitate the rest of the line */
@@ -582,14 +582,14 @@ try_next_rule(PasswordWork *work)
 			!work->is_trusted && (!may_log_in || rule->method != HBA_PASSWORD);
 		(void) hba_address_text(&work->origin, address);
 		if (rule == NULL)
-			elog_info("a login from %s is refused: no HBA rule permits it",
+			elog_info("login from %s rejected: no HBA rule permits it",
 					  address);
 		else if (work->is_barred)
 			elog_info(
-				"a login from %s is refused by the HBA rule in line %d%s",
-				address, rule->line,
+				"login from %s rejected by the HBA rule on line %d%s", address,
+				rule->line,
 				lacks_certificate ?
-					": the client lacks the certificate that clientcert demands" :
+					": the client lacks the certificate that clientcert requires" :
 					"");
 		begin_hash(work);
 		return;
@@ -724,7 +724,7 @@ may_name(const PasswordWork *work, const Identity *identity)
 	store_unpin();
 	if (!is_permitted)
 		elog_warning(
-			"module %s may not name the user %.*s: the HBA rule in line %d is not the first that fits this user, or the client lacks the certificate that clientcert demands",
+			"module %s cannot authenticate user %.*s: the HBA rule on line %d is not the first one that matches this user, or the client lacks the certificate that clientcert requires",
 			work->rule->module, (int) identity->user.len, identity->user.data,
 			work->rule->line);
 	return is_permitted;

@@ -25,7 +25,7 @@ moduleuser_identity(const ModuleReport *response, const StoreVersion *v,
 
 	if (reason == NULL)
 		return ERR_NONE;
-	elog_warning("user \"%.*s\" of a module is refused: %s",
+	elog_warning("user \"%.*s\" from a module was rejected: %s",
 				 (int) response->user.len, response->user.data, reason);
 	return ERR_AUTH_FAILED;
 }

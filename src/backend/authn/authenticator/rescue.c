@@ -133,7 +133,7 @@ discard(void)
 	step = RESCUE_NOTHING;
 	elog_write(LOG_LEVEL_WARNING, NULL,
 			   "If root still needs a new password, run clav_ctl rescue again.",
-			   "\"%s\" has expired, and is discarded", path);
+			   "\"%s\" has expired and was discarded", path);
 	(void) unlink(path);
 }
 
@@ -191,13 +191,13 @@ finish(void)
 	auditqueue_note_rescue(requester);
 	if (unlink(path) != 0)
 		elog_error(
-			"could not remove \"%s\", so the next start sets the password of root again: %s",
+			"could not remove \"%s\", so root's password will be set again at the next start: %s",
 			path, strerror(errno));
 	if (has_password)
 		elog_warning("root has a new password: clav_ctl rescue, %s", requester);
 	else
 		elog_write(
 			LOG_LEVEL_ERROR, NULL, "Use a certificate with the name root.",
-			"clav_ctl rescue, %s: root was added without a password, and has none now",
+			"clav_ctl rescue, %s: root was created without a password and still has none",
 			requester);
 }

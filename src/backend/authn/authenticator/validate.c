@@ -343,7 +343,7 @@ verify_jwt(Bytes token, int64_t now_s, JwtClaims *claims)
 	counter_add(COUNTER_JWT_VERIFICATIONS, 1);
 	if (!token_jwt_verify(authconfig_jwt(), token, now_s, claims, &why))
 	{
-		elog_debug("refused a JWT: %s", why);
+		elog_debug("rejected a JWT: %s", why);
 		return false;
 	}
 	tokencache_add(token, now_s, claims);
@@ -412,8 +412,8 @@ check_credential(TokenWork *work, const StoreVersion *v)
 		log_refusal(
 			&work->origin,
 			hba_permits_certificate(v, &work->origin, &reply->identity) ?
-				"no HBA rule permits its user there" :
-				"the client lacks the certificate that clientcert demands");
+				"no HBA rule permits its user on this connection" :
+				"the client lacks the certificate that clientcert requires");
 		reply->error = ERR_INVALID_AUTH_TOKEN;
 	}
 	if (reply->error != ERR_NONE)
@@ -556,7 +556,8 @@ call_next_issuer(TokenWork *work)
 	while (work->rule != NULL && work->rule->method != HBA_MODULE);
 	if (work->rule == NULL)
 	{
-		log_refusal(&work->origin, "neither the server nor a module knows it");
+		log_refusal(&work->origin,
+					"neither the server nor a module recognizes it");
 		work->reply.error = ERR_INVALID_AUTH_TOKEN;
 		finish(work);
 		return;
@@ -628,7 +629,7 @@ accept_module_user(TokenWork *work, const ModuleReport *response)
 	{
 		log_refusal(
 			&work->origin,
-			"the HBA rule of its module does not decide about its user, or the client lacks the certificate that clientcert demands");
+			"the HBA rule of its module does not apply to its user, or the client lacks the certificate that clientcert requires");
 		error = ERR_AUTH_FAILED;
 	}
 	work->reply = (AuthReply) {
@@ -693,7 +694,7 @@ call_next_policy(TokenWork *work)
 		SESSIONAUTH_MAX_PRIVILEGE_BYTES)
 	{
 		elog_error(
-			"the modules give a user more than %d bytes of ranges and roles",
+			"the modules assign more than %d bytes of ranges and roles to a user",
 			SESSIONAUTH_MAX_PRIVILEGE_BYTES);
 		work->module = BYTES_EMPTY;
 		refuse_user(
@@ -768,9 +769,8 @@ are_all_kept(Bytes roles)
 	if (!is_kept)
 		elog_write(
 			LOG_LEVEL_ERROR, NULL,
-			"Add the role, or remove the module's rule about it.",
-			"users with roles from a module get no access: a module asks for the role "
-			"\"%.*s\", which does not exist",
+			"Create the role, or remove the module's rule that refers to it.",
+			"users with roles from a module are denied access: a module refers to the role \"%.*s\", which does not exist",
 			(int) name.len, name.data);
 	return is_kept;
 }
@@ -937,5 +937,5 @@ log_refusal(const HbaOrigin *origin, const char *reason)
 	char address[ADDRESS_TEXT_BYTES];
 
 	(void) hba_address_text(origin, address);
-	elog_info("a token from %s is refused: %s", address, reason);
+	elog_info("token from %s rejected: %s", address, reason);
 }

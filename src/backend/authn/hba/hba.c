@@ -200,17 +200,18 @@ hba_parse_modules(const char *text, MemContext *mcx, HbaModule **list,
 		if (line.fields[0].n > 1)
 			return tokenize_complain(
 				&reader, &line, line.fields[0].words[1].column,
-				"put a semicolon between modules, not a comma");
+				"separate modules with semicolons, not commas");
 		if (!read_method(&reader, &line, &line.fields[0].words[0], &rule))
 			return false;
 		if (rule.rule.method != HBA_MODULE)
-			return tokenize_complain(&reader, &line, 1, "\"%s\" is no module",
+			return tokenize_complain(&reader, &line, 1,
+									 "\"%s\" is not a module",
 									 hba_method_name(&rule.rule));
 		if (!read_options(&reader, &line, 1, NULL, &rule))
 			return false;
 		if (rule.rule.clientcert != HBA_CLIENTCERT_OFF)
 			return tokenize_complain(&reader, &line, 1,
-									 "clientcert is an option of HBA rules");
+									 "clientcert is allowed only in HBA rules");
 		(*list)[(*n)++] = (HbaModule) {rule.rule.module, rule.rule.settings};
 	}
 	return error[0] == '\0';
@@ -523,17 +524,17 @@ read_rule(HbaReader *reader, const HbaLine *line, const IdentMap *maps,
 	if (line->n < 2)
 		return tokenize_complain(
 			reader, line, (int) line->text.len + 1,
-			"the user is missing: a name, +role, /pattern or all");
+			"the user is missing: expected a name, +role, /pattern or all");
 	if (!read_users(reader, line, rule) ||
 		(rule->type != TYPE_LOCAL && !read_address(reader, line, &at, rule)))
 		return false;
 	if (at >= line->n)
 		return tokenize_complain(
 			reader, line, (int) line->text.len + 1,
-			"the method is missing: trust, cert, password, token, peer, reject or a module");
+			"the method is missing: expected trust, cert, password, token, peer, reject or a module");
 	if (line->fields[at].n > 1)
 		return tokenize_complain(reader, line, line->fields[at].words[1].column,
-								 "a rule has one method");
+								 "a rule can have only one method");
 	if (!read_method(reader, line, &line->fields[at].words[0], rule))
 		return false;
 	rule->columns_digest = digest_columns(rule);
@@ -558,7 +559,7 @@ read_type(HbaReader *reader, const HbaLine *line, Rule *rule)
 	}
 	return tokenize_complain(
 		reader, line, word->column,
-		"\"%.*s\" is no type of connection: local, host, hostssl, hostnossl or console",
+		"\"%.*s\" is not a connection type: expected local, host, hostssl, hostnossl or console",
 		(int) word->text.len, word->text.data);
 }
 
@@ -616,12 +617,12 @@ read_address(HbaReader *reader, const HbaLine *line, uint32_t *at, Rule *rule)
 	if (*at >= line->n)
 		return tokenize_complain(
 			reader, line, (int) line->text.len + 1,
-			"the address is missing: 10.0.0.0/8, for example, or all");
+			"the address is missing: expected a network such as 10.0.0.0/8, or all");
 	word = &line->fields[*at].words[0];
 	if (line->fields[*at].n > 1)
 		return tokenize_complain(reader, line,
 								 line->fields[*at].words[1].column,
-								 "a rule has one address");
+								 "a rule can have only one address");
 	(*at)++;
 	rule->is_any_address = tokenize_word_is(word, "all");
 	rule->is_local =
@@ -635,14 +636,15 @@ read_address(HbaReader *reader, const HbaLine *line, uint32_t *at, Rule *rule)
 	if (word->text.len >= sizeof(text) ||
 		!hba_parse_address(text, rule->address))
 		return tokenize_complain(reader, line, word->column,
-								 "\"%.*s\" is no IP address",
+								 "\"%.*s\" is not an IP address",
 								 (int) word->text.len, word->text.data);
 	is_ipv4 = hba_address_is_ipv4(rule->address);
 	bits = is_ipv4 ? 32 : 128;
 	if (slash != NULL && !read_prefix(slash + 1, is_ipv4, &bits))
 		return tokenize_complain(
 			reader, line, word->column + (int) (slash - text) + 1,
-			"the length of the network must be 0 to %d", is_ipv4 ? 32 : 128);
+			"the network prefix length must be between 0 and %d",
+			is_ipv4 ? 32 : 128);
 	/* as in PostgreSQL, a mask may follow instead */
 	if (slash == NULL && *at < line->n &&
 		read_mask(&line->fields[*at].words[0], is_ipv4, &bits))
@@ -653,7 +655,7 @@ read_address(HbaReader *reader, const HbaLine *line, uint32_t *at, Rule *rule)
 		if ((rule->address[bit / 8] & (0x80 >> bit % 8)) != 0)
 			return tokenize_complain(
 				reader, line, word->column,
-				"\"%.*s\" has bits behind the length of the network",
+				"\"%.*s\" has bits set beyond the network prefix length",
 				(int) word->text.len, word->text.data);
 	}
 	return true;
@@ -725,7 +727,7 @@ read_method(HbaReader *reader, const HbaLine *line, const HbaWord *word,
 		if (!(c >= 'a' && c <= 'z') && !(c >= '0' && c <= '9') && c != '_')
 			return tokenize_complain(
 				reader, line, word->column,
-				"\"%.*s\" is neither a method nor the name of a module",
+				"\"%.*s\" is neither a method nor a module name",
 				(int) word->text.len, word->text.data);
 	}
 	rule->rule.method = HBA_MODULE;
@@ -776,7 +778,7 @@ read_option(HbaReader *reader, const HbaLine *line, const HbaWord *word,
 
 	if (equals == NULL || equals == word->text.data)
 		return tokenize_complain(reader, line, word->column,
-								 "an option has the form name=value");
+								 "an option must have the form name=value");
 	name = bytes_make(word->text.data, (size_t) (equals - word->text.data));
 	value = bytes_make(equals + 1, word->text.len - name.len - 1);
 	if (bytes_equal_cstr(name, "clientcert") && rule->rule.method != HBA_REJECT)
@@ -816,7 +818,7 @@ read_clientcert(HbaReader *reader, const HbaLine *line, const HbaWord *word,
 				   "with the method cert, clientcert can only be verify-full");
 	if (rule->clientcert != HBA_CLIENTCERT_OFF || rule->is_cert_sufficient)
 		return tokenize_complain(reader, line, word->column,
-								 "clientcert is given twice");
+								 "clientcert is specified more than once");
 	if (rule->method == HBA_PASSWORD && bytes_equal_cstr(value, "sufficient"))
 	{
 		rule->is_cert_sufficient = true;
@@ -837,13 +839,13 @@ check_rule(HbaReader *reader, const HbaLine *line, const Rule *rule)
 	if (rule->rule.method == HBA_PEER && !rule->is_local)
 		return tokenize_complain(
 			reader, line, 1,
-			"the method peer is for connections of the type local");
+			"the method peer requires the connection type local");
 	if ((rule->rule.method == HBA_CERT || rule->rule.is_cert_sufficient ||
 		 rule->rule.clientcert != HBA_CLIENTCERT_OFF) &&
 		(rule->type == TYPE_HOST || rule->type == TYPE_HOSTNOSSL))
 		return tokenize_complain(
 			reader, line, 1,
-			"%s is for connections of the types hostssl, local and console",
+			"%s requires the connection type hostssl, local or console",
 			rule->rule.method == HBA_CERT ? "the method cert" : "clientcert");
 	return true;
 }

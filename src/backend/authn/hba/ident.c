@@ -105,10 +105,10 @@ ident_apply(const IdentMap *maps, const char *name, Bytes system, Buf *users)
 		result = entry_fits(&maps->entries[i], system, &part);
 		if (result == REGEXP_FAILED)
 		{
-			elog_warning(IDENT_FILE
-						 ": a regular expression of map \"%s\" "
-						 "reached a limit, so the client gets no user",
-						 name);
+			elog_warning(
+				IDENT_FILE
+				": a regular expression of map \"%s\" reached a limit, so the client is not mapped to a user",
+				name);
 			return false;
 		}
 		if (result == REGEXP_MATCH)
@@ -142,13 +142,14 @@ read_entry(HbaReader *reader, const HbaLine *line, Entry *entry)
 
 	if (line->n != 3)
 		return tokenize_complain(
-			reader, line, 1, "a line has three fields: map, system name, user");
+			reader, line, 1,
+			"a line must have three fields: map, system name, user");
 	for (uint32_t i = 0; i < line->n; i++)
 	{
 		if (line->fields[i].n > 1)
-			return tokenize_complain(reader, line,
-									 line->fields[i].words[1].column,
-									 "put a name with commas in quotes");
+			return tokenize_complain(
+				reader, line, line->fields[i].words[1].column,
+				"a name that contains commas must be quoted");
 	}
 	system = &line->fields[1].words[0];
 	name = system->text;

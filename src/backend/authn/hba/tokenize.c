@@ -156,10 +156,10 @@ scan_word(Scanner *s, HbaWord *word)
 	word->text = buf_bytes(&text);
 	if (in_quotes)
 		return tokenize_complain(s->reader, s->line, word->column,
-								 "a quote is not closed");
+								 "unterminated quoted string");
 	if (word->text.len == 0 && !word->is_quoted)
 		return tokenize_complain(s->reader, s->line, word->column,
-								 "a word is missing beside the comma");
+								 "a word is missing before or after a comma");
 	return true;
 }
 

@@ -111,7 +111,7 @@ token_jwt_load_keys(const JwtOptions *options, JwtKeys *keys, char *error,
 		return errtext_fail(
 			error, error_size,
 			is_hmac ?
-				"priv-key is missing: %s takes its secret from that file" :
+				"priv-key is missing: %s reads its secret from that file" :
 				"pub-key and priv-key are missing: %s needs one of them",
 			jws_alg_name(options->alg));
 	if (is_hmac)
@@ -153,10 +153,10 @@ load_secret(KeyFile *file, JwtKeys *keys)
 	if (!load_key_file(file))
 		return false;
 	if (file->len < MIN_SECRET_BYTES)
-		return complain(file,
-						"has %zu bytes, but the secret of %s needs %d or "
-						"more; make one with \"openssl rand -hex 32\"",
-						file->len, jws_alg_name(file->alg), MIN_SECRET_BYTES);
+		return complain(
+			file,
+			"has %zu bytes, but the secret of %s needs %d or more; generate one with \"openssl rand -hex 32\"",
+			file->len, jws_alg_name(file->alg), MIN_SECRET_BYTES);
 	bio = BIO_new_mem_buf(file->data, (int) file->len);
 	while (!is_public && next_key(bio, &part, &pkey))
 	{
@@ -172,7 +172,7 @@ load_secret(KeyFile *file, JwtKeys *keys)
 	/* not the secret's SHA-256, which HMAC uses in place of a long secret */
 	if (HMAC(EVP_sha256(), file->data, (int) file->len, (const uint8_t *) "kid",
 			 3, hash, NULL) == NULL)
-		return complain(file, "holds a secret that cannot be used");
+		return complain(file, "contains a secret that cannot be used");
 	set_kid(&keys->keys[keys->nkeys], hash);
 	keys->keys[keys->nkeys++].jwk = jwk_from_secret(file->data, file->len);
 	keys->private_key = jwk_from_secret(file->data, file->len);
@@ -197,23 +197,25 @@ load_public(KeyFile *file, JwtKeys *keys)
 	while (is_good && part != PEM_CERTIFICATE && next_key(bio, &part, &pkey))
 	{
 		if (part == PEM_PRIVATE || part == PEM_ENCRYPTED)
-			is_good =
-				complain(file, "holds a private key; give priv-key that "
-							   "file, and pub-key one with public keys only");
+			is_good = complain(
+				file,
+				"contains a private key; use that file for priv-key, and a file with only public keys for pub-key");
 		else if (pkey == NULL)
-			is_good = complain(file, "holds a public key or certificate that "
-									 "is damaged or of an unknown kind");
+			is_good = complain(
+				file,
+				"contains a public key or certificate that is damaged or of an unknown type");
 		else if (part == PEM_CERTIFICATE && keys->nkeys > 0)
-			is_good =
-				complain(file, "holds a certificate after a public key; "
-							   "of several keys each must be a public key");
+			is_good = complain(
+				file,
+				"contains a certificate after a public key; a file with several keys must contain only public keys");
 		else
 			is_good = add_key(file, keys, pkey);
 		EVP_PKEY_free(pkey);
 	}
 	BIO_free(bio);
 	if (is_good && keys->nkeys == 0)
-		return complain(file, "holds no public key or certificate in PEM form");
+		return complain(file,
+						"contains no public key or certificate in PEM format");
 	return is_good;
 }
 
@@ -238,14 +240,15 @@ load_private(KeyFile *file, JwtKeys *keys)
 	}
 	BIO_free(bio);
 	if (part == PEM_ENCRYPTED)
-		return complain(file,
-						"has a passphrase, which nobody is there to type; "
-						"remove it with \"openssl pkey -in FILE -out FILE\"");
+		return complain(
+			file,
+			"is protected by a passphrase, which the server cannot prompt for; remove it with \"openssl pkey -in FILE -out FILE\"");
 	if (pkey == NULL && (part == PEM_PRIVATE || part == PEM_DAMAGED))
-		return complain(file, "holds a private key that is damaged or of an "
-							  "unknown kind");
+		return complain(
+			file,
+			"contains a private key that is damaged or of an unknown type");
 	if (pkey == NULL)
-		return complain(file, "holds no private key in PEM form");
+		return complain(file, "contains no private key in PEM format");
 	keys->private_key = make_jwk(file, pkey, true);
 	is_good = keys->private_key != NULL && pair_keys(file, keys, pkey);
 	EVP_PKEY_free(pkey);
@@ -267,10 +270,11 @@ pair_keys(const KeyFile *file, JwtKeys *keys, EVP_PKEY *pkey)
 	while (i < keys->nkeys && EVP_PKEY_eq(keys->keys[i].pkey, pkey) != 1)
 		i++;
 	if (i == keys->nkeys)
-		return complain(file, "does not belong to %s in pub-key",
+		return complain(file, "does not match %s in pub-key",
 						keys->nkeys == 1 ? "the key" : "any of the keys");
 	if (!signs_for(file->alg, keys->private_key, keys->keys[i].jwk))
-		return complain(file, "makes signatures that its public key refuses");
+		return complain(
+			file, "produces signatures that its public key does not verify");
 	keys->private_at = i;
 	return true;
 }
@@ -289,7 +293,7 @@ add_key(const KeyFile *file, JwtKeys *keys, EVP_PKEY *pkey)
 
 	Assert(pkey != NULL);
 	if (keys->nkeys == TOKEN_JWT_MAX_KEYS)
-		return complain(file, "holds more than %d keys", TOKEN_JWT_MAX_KEYS);
+		return complain(file, "contains more than %d keys", TOKEN_JWT_MAX_KEYS);
 	key->jwk = make_jwk(file, pkey, false);
 	if (key->jwk == NULL)
 		return false;
@@ -299,7 +303,7 @@ add_key(const KeyFile *file, JwtKeys *keys, EVP_PKEY *pkey)
 	if (len <= 0 || SHA256(der, (size_t) len, hash) == NULL)
 	{
 		OPENSSL_free(der);
-		return complain(file, "holds a key that cannot be written as DER");
+		return complain(file, "contains a key that cannot be written as DER");
 	}
 	OPENSSL_free(der);
 	set_kid(key, hash);
@@ -345,7 +349,7 @@ make_jwk(const KeyFile *file, EVP_PKEY *pkey, bool is_private)
 		strcpy(reason, "a key of type ED448, but EdDSA needs ED25519");
 	}
 	jwk_free(jwk);
-	(void) complain(file, "holds %s", reason);
+	(void) complain(file, "contains %s", reason);
 	return NULL;
 }
 

@@ -98,7 +98,8 @@ take_option(char *option, const char *values[OPTION_COUNT], char *text,
 		if (strcmp(option, names[i]) != 0)
 			continue;
 		if (values[i] != NULL)
-			return errtext_fail(text, text_size, "%s is given twice", option);
+			return errtext_fail(text, text_size,
+								"%s is specified more than once", option);
 		values[i] = value;
 		return true;
 	}

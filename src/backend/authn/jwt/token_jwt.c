@@ -147,7 +147,7 @@ token_jwt_sign(const JwtProvider *provider, Bytes user, const JwtLogin *login,
 	*why = "there is no private key to sign with";
 	if (keys->private_key == NULL)
 		return false;
-	*why = "the user's name is empty, too long, or has a zero byte";
+	*why = "the user name is empty, is too long, or contains a zero byte";
 	if (user.len == 0 || user.len > AUTH_MAX_NAME_BYTES ||
 		memchr(user.data, '\0', user.len) != NULL)
 		return false;
@@ -156,7 +156,7 @@ token_jwt_sign(const JwtProvider *provider, Bytes user, const JwtLogin *login,
 					   (json_int_t) (now_s + provider->options.ttl_sec), "jti",
 					   id, "revision", (json_int_t) login->revision, "username",
 					   (const char *) user.data, user.len);
-	*why = "the user's name is not UTF-8";
+	*why = "the user name is not valid UTF-8";
 	if (claims == NULL)
 		return false;
 	set_number(claims, "clav_cluster", login->cluster);
@@ -167,7 +167,7 @@ token_jwt_sign(const JwtProvider *provider, Bytes user, const JwtLogin *login,
 	text = jws_sign(claims, provider->options.alg, keys->private_key,
 					keys->nkeys > 1 ? keys->keys[keys->private_at].kid : NULL);
 	json_decref(claims);
-	*why = "the signature could not be made";
+	*why = "could not create the signature";
 	if (text == NULL)
 		return false;
 	buf_append(token, text, strlen(text));
@@ -246,8 +246,8 @@ explain_bad_signature(const JwtProvider *provider, const Jws *jws)
 	const Jwk *stripped = provider->keys.stripped_secret;
 
 	if (stripped != NULL && jws_verify(jws, provider->options.alg, stripped))
-		return "the issuer omits the line end of the HMAC secret";
-	return "the signature is not that of a known key";
+		return "the issuer omits the trailing newline of the HMAC secret";
+	return "the signature does not match any known key";
 }
 
 /*

@@ -237,7 +237,8 @@ module_send_for(const LoginQueueEntry *client, ModuleUse *use,
 	/* authenticator/auditqueue.c limits the number of events */
 	if (use->nqueued <= MAX_QUEUE || request->call == MODULE_AUDIT)
 		return;
-	elog_warning("module %s: too many requests wait for it", use->module);
+	elog_warning("module %s: too many requests are waiting for it",
+				 use->module);
 	if (client->origin != NULL)
 		waiting = container_of(loginqueue_displace(use->turns), WaitingRequest,
 							   client);
@@ -591,7 +592,7 @@ on_started(ModuleUse *use, Proc *proc, const ModuleReport *response)
 		return;
 	}
 	/* the module has logged why */
-	elog_error("module %s does not accept its settings any more", use->module);
+	elog_error("module %s no longer accepts its settings", use->module);
 	end_process(use, proc, true);
 	use->pause_until_ms = clock_monotonic_ms() + START_PAUSE_MS;
 	fail_queue(use, INT64_MAX);
@@ -629,11 +630,11 @@ reap(ModuleUse *use, Proc *proc)
 	if (!proc->is_expected && WIFSIGNALED(status) &&
 		WTERMSIG(status) != SIGKILL)
 		elog_error(
-			"module %s: its process was ended by signal %d; the request that it worked on has failed",
+			"module %s: its process was terminated by signal %d; the request in progress failed",
 			use->module, WTERMSIG(status));
 	else if (!proc->is_expected)
 		elog_error(
-			"module %s: its process has ended; the request that it worked on has failed",
+			"module %s: its process exited; the request in progress failed",
 			use->module);
 	*proc = (Proc) {.state = PROC_NONE};
 }
@@ -652,9 +653,9 @@ handle_timeouts(ModuleUse *use, int64_t now_ms)
 		if ((proc->state != PROC_BUSY && proc->state != PROC_STARTING) ||
 			proc->until_ms > now_ms)
 			continue;
-		elog_error("module %s has not responded in time: its process is killed "
-				   "(limit: module_timeout)",
-				   use->module);
+		elog_error(
+			"module %s did not respond in time: killing its process (limit: module_timeout)",
+			use->module);
 		end_process(use, proc, true);
 	}
 	fail_queue(use, now_ms);
@@ -792,21 +793,21 @@ module_try(ModuleTrial *trial, char *error, size_t error_size)
 			break;
 	}
 	if (!is_good && error[0] == '\0')
-		snprintf(error, error_size, "it does not start");
+		snprintf(error, error_size, "it failed to start");
 	else if (is_good && trial->is_method &&
 			 (report.n & MODULE_HAS(MODULE_AUTHENTICATE)) == 0)
 	{
 		is_good = false;
 		snprintf(
 			error, error_size,
-			"it is no authentication method: name it in the setting \"modules\"");
+			"it is not an authentication method: list it in the setting \"modules\"");
 	}
 	else if (is_good && !trial->is_method &&
 			 (report.n & ~MODULE_HAS(MODULE_AUTHENTICATE)) == 0)
 	{
 		is_good = false;
 		snprintf(error, error_size,
-				 "it is an authentication method: name it in " HBA_FILE);
+				 "it is an authentication method: list it in " HBA_FILE);
 	}
 	if (is_good)
 		buf_append(&trial->options, report.options.data, report.options.len);

@@ -140,14 +140,14 @@ static void
 warn_of_end(const ValidityDate *date, int64_t left_s)
 {
 	static const char renew[] =
-		"Replace the file; the next connection uses what is in it then.";
+		"Replace the file; new connections will use its new contents.";
 	char until[64];
 
 	validity_format_time(until, sizeof(until), date->until_s);
 	if (date->is_list)
 		elog_write(
 			LOG_LEVEL_WARNING, NULL, renew,
-			"%s: the revocation list of \"%s\" was to be replaced by %s; it stays in force",
+			"%s: the revocation list of \"%s\" was due to be replaced by %s; it remains in effect",
 			date->setting, date->subject, until);
 	else if (left_s <= 0)
 		elog_write(

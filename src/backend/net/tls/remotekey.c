@@ -337,7 +337,7 @@ signature_sign(void *data, unsigned char *out, size_t *len, size_t size,
 	*len = sign_remotely == NULL ? 0 : sign_remotely(&request, out, size);
 	if (*len == 0)
 		ERR_raise_data(ERR_LIB_USER, ERR_R_OPERATION_FAIL,
-					   "the signer gave no signature");
+					   "the signer did not return a signature");
 	return *len > 0;
 }
 

@@ -182,7 +182,7 @@ tls_load_key(const TlsContext *tls, const TlsOptions *options, char *error,
 	if (is_encrypted)
 		tls_complain(
 			&job,
-			"%s \"%s\": the private key has a passphrase, which nobody is there to type; remove it with \"openssl pkey -in FILE -out FILE\"",
+			"%s \"%s\": the private key is protected by a passphrase, which the server cannot prompt for; remove it with \"openssl pkey -in FILE -out FILE\"",
 			tls_names(&job)->key, path);
 	else if (key == NULL)
 		tls_complain_openssl(&job, tls_names(&job)->key, path);
@@ -192,7 +192,7 @@ tls_load_key(const TlsContext *tls, const TlsOptions *options, char *error,
 	else
 		tls_complain(
 			&job,
-			"%s \"%s\": the key does not belong to the certificate in %s \"%s\"",
+			"%s \"%s\": the key does not match the certificate in %s \"%s\"",
 			tls_names(&job)->key, path, tls_names(&job)->cert,
 			options->cert_file);
 	ERR_clear_error();
@@ -352,7 +352,7 @@ begin_context(TlsJob *job)
 	{
 		free(job->policy);
 		SSL_CTX_free(job->ctx);
-		return tls_complain(job, "OpenSSL could not make a context");
+		return tls_complain(job, "OpenSSL could not create a context");
 	}
 	job->validity = xcalloc(1, sizeof(*job->validity));
 	buf_init(&job->trust, NULL);
@@ -492,17 +492,17 @@ set_ciphers(TlsJob *job)
 		return tls_complain(
 			job, "cipher_suites names no suite with forward secrecy");
 	if (tls13[0] != '\0' && SSL_CTX_set_ciphersuites(job->ctx, tls13) != 1)
-		return tls_complain(job, "cipher_suites: OpenSSL refuses \"%s\"",
+		return tls_complain(job, "cipher_suites: OpenSSL rejected \"%s\"",
 							tls13);
 	if (tls12[0] != '\0' && SSL_CTX_set_cipher_list(job->ctx, tls12) != 1)
-		return tls_complain(job, "cipher_suites: OpenSSL refuses \"%s\"",
+		return tls_complain(job, "cipher_suites: OpenSSL rejected \"%s\"",
 							tls12);
 	if (tls12[0] == '\0')
 	{
 		if (SSL_CTX_get_max_proto_version(job->ctx) == TLS1_2_VERSION)
 			return tls_complain(
 				job,
-				"cipher_suites has nothing for TLS 1.2, and tls_max_version allows nothing else");
+				"cipher_suites contains no suite for TLS 1.2, and tls_max_version allows nothing else");
 		SSL_CTX_set_min_proto_version(job->ctx, TLS1_3_VERSION);
 	}
 	return true;
@@ -658,7 +658,8 @@ use_self_signed(TlsJob *job)
 
 	X509_free(cert);
 	EVP_PKEY_free(key);
-	return is_good || tls_complain(job, "OpenSSL could not make a certificate");
+	return is_good ||
+		   tls_complain(job, "OpenSSL could not create a certificate");
 }
 
 /*
@@ -684,12 +685,14 @@ set_client_certificates(TlsJob *job)
 	if (!tls_is_set(options->trusted_ca_file))
 	{
 		if (options->client_cert_auth)
-			return tls_complain(job, "client_cert_auth needs trusted_ca_file");
+			return tls_complain(job,
+								"client_cert_auth requires trusted_ca_file");
 		if (tls_is_set(options->crl_file))
-			return tls_complain(job, "client_crl_file needs trusted_ca_file");
+			return tls_complain(job,
+								"client_crl_file requires trusted_ca_file");
 		if (tls_is_set(options->allowed_hostnames))
 			return tls_complain(
-				job, "client_cert_allowed_hostname needs trusted_ca_file");
+				job, "client_cert_allowed_hostname requires trusted_ca_file");
 	}
 	return tls_read_trust(job) && tls_use_trust(job);
 }
@@ -784,7 +787,8 @@ tls_complain_openssl(TlsJob *job, const char *setting, const char *path)
 	{
 		ERR_clear_error();
 		return tls_complain(
-			job, "%s \"%s\": nothing of the expected kind in PEM format",
+			job,
+			"%s \"%s\": the file contains no PEM data of the expected type",
 			setting, path);
 	}
 	tls_error_text(reason, sizeof(reason));

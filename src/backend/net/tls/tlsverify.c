@@ -416,7 +416,7 @@ load_lists(TlsJob *job, Bytes text)
 	ERR_clear_error();
 	if (job->policy->nlists == 0)
 		return tls_complain(
-			job, "%s \"%s\": there is no revocation list in it (PEM or DER)",
+			job, "%s \"%s\": the file contains no revocation list (PEM or DER)",
 			tls_names(job)->crl, path);
 	return true;
 }

@@ -141,7 +141,7 @@ transcript_bind(TlsContext *tls, TranscriptBinding *binding)
 
 	Assert(tls_context_checks_clients(tls));
 	if (getrandom(random, sizeof(random), 0) != sizeof(random))
-		elog_fatal("could not make a random number: %s", strerror(errno));
+		elog_fatal("could not generate a random number: %s", strerror(errno));
 	buf_put_hex(&digits, bytes_make(random, sizeof(random)));
 	memcpy(binding->nonce, digits.data, sizeof(binding->nonce));
 	buf_free(&digits);
@@ -173,9 +173,9 @@ transcript_verify(Bytes transcript, const TranscriptBinding *binding,
 		return "the handshake is malformed";
 	if (memmem(parts.certificate_request.data, parts.certificate_request.len,
 			   binding->nonce, sizeof(binding->nonce)) == NULL)
-		return "the handshake is that of another connection";
+		return "the handshake belongs to another connection";
 	if (!shows_server(&parts, binding->server_digest))
-		return "the handshake is that of another server";
+		return "the handshake belongs to another server";
 	if (!tls_context_checks_clients(trust))
 		return "no CA is trusted";
 	return verify_client(&parts, trust, client);
@@ -247,7 +247,7 @@ verify_client(const Transcript *parts, const TlsContext *trust,
 			  TranscriptClient *client)
 {
 	STACK_OF(X509) *chain = sk_X509_new_null();
-	const char *reason = "the certificates are malformed, or too many";
+	const char *reason = "the certificates are malformed or too numerous";
 	Buf content = {0};
 
 	if (chain != NULL && read_chain(parts, chain))
@@ -258,7 +258,7 @@ verify_client(const Transcript *parts, const TlsContext *trust,
 		  is_signature(parts->certificate_verify,
 					   X509_get0_pubkey(sk_X509_value(chain, 0)),
 					   buf_bytes(&content))))
-		reason = "the client's signature is wrong";
+		reason = "the client's signature is invalid";
 	if (reason == NULL)
 	{
 		tls_certificate_names(sk_X509_value(chain, 0), &client->names);

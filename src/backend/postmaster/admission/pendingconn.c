@@ -53,7 +53,7 @@ pendingconn_init(uint32_t max)
 	cells = mmap(NULL, ncells * sizeof(Cell), PROT_READ | PROT_WRITE,
 				 MAP_PRIVATE | MAP_ANONYMOUS, -1, 0);
 	if (cells == MAP_FAILED || pthread_atfork(NULL, NULL, forget_in_child) != 0)
-		elog_fatal("out of memory: cannot make the list of connections");
+		elog_fatal("out of memory: cannot allocate the connection list");
 }
 
 PendingConn *

@@ -177,7 +177,8 @@ grpc_session_receive(GrpcSession *session, Bytes data)
 	}
 	else if (n < 0 && !session->is_ending)
 	{
-		elog_debug("HTTP/2 connection is over: %s", nghttp2_strerror((int) n));
+		elog_debug("HTTP/2 connection has ended: %s",
+				   nghttp2_strerror((int) n));
 		session->is_broken = true;
 	}
 	if (n < 0)
@@ -355,7 +356,7 @@ h2_create(GrpcSession *session)
 	nghttp2_option_set_no_http_messaging(option, 1);
 	if (nghttp2_session_server_new3(&h2, h2_callbacks(), session, option,
 									&mem) != 0)
-		elog_fatal("nghttp2 could not make a session");
+		elog_fatal("nghttp2 could not create a session");
 	nghttp2_option_del(option);
 	return h2;
 }
@@ -399,7 +400,7 @@ submit_settings(GrpcSession *session)
 			session->h2, NGHTTP2_FLAG_NONE, 0,
 			session->is_unauthenticated != NULL ? PREAUTH_WINDOW_BYTES :
 												  CONNECTION_WINDOW_BYTES) != 0)
-		elog_fatal("nghttp2 does not take our settings");
+		elog_fatal("nghttp2 rejected the server's settings");
 }
 
 /* The client has authenticated: open the windows to their usual size. */

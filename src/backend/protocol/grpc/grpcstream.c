@@ -580,7 +580,7 @@ announce_window(GrpcSession *session)
 							   grpcstream_small_window(session->max_streams)};
 
 	if (nghttp2_submit_settings(session->h2, NGHTTP2_FLAG_NONE, &entry, 1) != 0)
-		elog_fatal("nghttp2 does not take our settings");
+		elog_fatal("nghttp2 rejected the server's settings");
 }
 
 static void

@@ -134,29 +134,32 @@ static const Gauge gauges[] = {
 	{"etcd_server_proposals_applied_total",
 	 "Index of the last applied entry of the log.", get_applied},
 	{"etcd_server_proposals_pending",
-	 "Entries in the log that are not applied.", get_pending},
-	{"etcd_server_quota_backend_bytes", "Quota on stored bytes.", get_quota},
+	 "Log entries that have not been applied yet.", get_pending},
+	{"etcd_server_quota_backend_bytes", "Storage quota in bytes.", get_quota},
 	/*
 	 * Usual alerts compare the first value with the quota, and the second with
 	 * the first.  So both are the bytes that the quota counts; the size of the
 	 * table files does not matter for it.
 	 */
 	{"etcd_mvcc_db_total_size_in_bytes",
-	 "Bytes that the quota counts: keys, values, headers and leases.",
+	 "Bytes counted toward the quota: keys, values, headers and leases.",
 	 get_bytes_in_use},
-	{"etcd_mvcc_db_total_size_in_use_in_bytes", "The same.", get_bytes_in_use},
+	{"etcd_mvcc_db_total_size_in_use_in_bytes",
+	 "The same value as etcd_mvcc_db_total_size_in_bytes.", get_bytes_in_use},
 	{"etcd_debugging_mvcc_db_total_size_in_bytes",
-	 "The same, as etcd 3.3 called it.", get_bytes_in_use},
+	 "Bytes counted toward the quota, under the name used by etcd 3.3.",
+	 get_bytes_in_use},
 	{"claviger_quota_claimed_bytes",
-	 "Bytes that the quota counts for users without the role root: each key with its later tombstone.",
+	 "Bytes counted toward the quota for users without the role root, including a future tombstone for each key.",
 	 get_claimed},
 	{"claviger_disk_size_bytes",
 	 "Size of the file system of the data directory; 0 if it is not known.",
 	 get_disk},
-	{"claviger_disk_free_bytes", "Bytes of it that the server can still use.",
+	{"claviger_disk_free_bytes",
+	 "Bytes that the server can still use on the data directory's file system.",
 	 get_disk_free},
 	{"claviger_tables_bytes",
-	 "Size of the tables on disk, log files of Berkeley DB included.",
+	 "Size of the tables on disk, including Berkeley DB log files.",
 	 get_tables_bytes},
 	{"etcd_mvcc_db_open_read_transactions",
 	 "Processes that are reading a version of the store, this one included.",
@@ -167,24 +170,25 @@ static const Gauge gauges[] = {
 	 get_compacted},
 	{"etcd_debugging_auth_revision", "Revision of users and roles.",
 	 get_auth_revision},
-	{"etcd_debugging_mvcc_keys_total", "Keys, without those that were deleted.",
-	 get_live_keys},
+	{"etcd_debugging_mvcc_keys_total",
+	 "Number of keys, excluding deleted ones.", get_live_keys},
 	{"claviger_store_used_bytes",
-	 "Bytes of shared memory that hold keys, trees, users and roles, and what waits for readers.",
+	 "Bytes of shared memory that hold keys, trees, users and roles, or are retained for readers.",
 	 get_store_used},
 	{"claviger_store_retired_bytes",
-	 "Bytes of it that nobody can reach any more, but readers that began earlier.",
+	 "Bytes of shared memory that only earlier readers can still reach.",
 	 get_store_retired},
 	{"claviger_store_response_bytes",
-	 "Bytes of it in responses that their backends have not taken.",
+	 "Bytes of shared memory in responses that their backends have not read yet.",
 	 get_store_responses},
 	{"claviger_store_data_limit_bytes",
-	 "Used bytes, without retired ones and responses, at which this member refuses writes.",
+	 "Memory use in bytes, excluding retired memory and responses, at which this member refuses writes.",
 	 get_store_limit},
 	{"claviger_store_full",
 	 "1 while this member refuses writes for lack of memory.", get_store_full},
 	{"claviger_store_keys",
-	 "Keys in the index; deleted ones until they are compacted.", get_keys},
+	 "Keys in the index, including deleted keys that are not yet compacted.",
+	 get_keys},
 	{"claviger_auth_enabled", "Whether authentication is on: 1 or 0.",
 	 get_auth_enabled},
 	{"claviger_auth_permissive",
@@ -195,22 +199,22 @@ static const Gauge gauges[] = {
 	{"claviger_leases", "Leases.", get_leases},
 	{"claviger_members", "Members of the cluster, learners included.",
 	 get_members},
-	{"claviger_raft_term", "Term of the member.", get_term},
+	{"claviger_raft_term", "Raft term of this member.", get_term},
 	{"etcd_debugging_mvcc_watcher_total", "Watches.", get_watches},
-	{"etcd_debugging_mvcc_watch_stream_total", "Streams of watches.",
+	{"etcd_debugging_mvcc_watch_stream_total", "Number of watch streams.",
 	 get_watch_streams},
 	{"claviger_streams", "Requests and streams that are open.", get_streams},
-	{"claviger_watch_ranges", "Ranges of keys that connections watch.",
+	{"claviger_watch_ranges", "Key ranges that connections are watching.",
 	 get_watch_ranges},
 	{"claviger_open_connections",
-	 "Connections that are served, those for metrics and the console included.",
+	 "Connections being served, including metrics and console connections.",
 	 get_connections},
-	{"claviger_max_connections", "Greatest number of client connections.",
+	{"claviger_max_connections", "Maximum number of client connections.",
 	 get_max_connections},
 	{"claviger_memory_limit_bytes",
 	 "Memory that the server divides among its parts.", get_memory_limit},
 	{"claviger_backend_memory_limit_bytes",
-	 "Memory that the data currently leaves for connections.",
+	 "Memory currently available to connections after subtracting the data.",
 	 get_backend_limit},
 	{"claviger_backend_memory_bytes", "Memory that connections have claimed.",
 	 get_backend_used},
@@ -321,7 +325,7 @@ put_names(Buf *out, const GaugeSource *s)
 	buf_printf(out, "etcd_server_id{server_id=\"%" PRIx64 "\"} 1\n",
 			   atomic_load(&s->status->member_id));
 	metrics_put_head(out, "etcd_server_version", "gauge",
-					 "1 for the release of etcd whose API this is.");
+					 "1 for the etcd release whose API the server implements.");
 	buf_printf(out, "etcd_server_version{server_version=\"%s\"} 1\n",
 			   ETCD_API_VERSION);
 	metrics_put_head(out, "etcd_cluster_version", "gauge",
@@ -342,7 +346,7 @@ put_alarms(Buf *out, const GaugeSource *s)
 	static const AlarmType types[] = {ALARM_NO_SPACE, ALARM_CORRUPT};
 
 	metrics_put_head(out, "etcd_debugging_server_alarms", "gauge",
-					 "Whether an alarm is on, for any member: 1 or 0.");
+					 "Whether an alarm is active on any member: 1 or 0.");
 	for (size_t i = 0; i < lengthof(types); i++)
 		buf_printf(out,
 				   "etcd_debugging_server_alarms{server_id=\"%" PRIx64
@@ -362,7 +366,7 @@ put_peers(Buf *out, const GaugeSource *s)
 {
 	static const PeerGauge peer_gauges[] = {
 		{"etcd_network_active_peers",
-		 "Whether this member reaches the other one: 1 or 0.",
+		 "Whether this member can reach the other one: 1 or 0.",
 		 get_is_connected},
 		{"claviger_peer_lag_entries",
 		 "Log entries by which the other member is behind.", member_lag},
@@ -478,7 +482,7 @@ static void
 put_rpcs(Buf *out)
 {
 	put_rpc_counter(out, "grpc_server_started_total",
-					"Calls begun, in JSON too.", get_started);
+					"Calls started, including JSON calls.", get_started);
 	put_rpc_counter(out, "grpc_server_msg_received_total", "Messages received.",
 					get_received);
 	put_rpc_counter(out, "grpc_server_msg_sent_total", "Messages sent.",
@@ -494,7 +498,7 @@ put_versions(Buf *out)
 
 	metrics_put_head(
 		out, name, "counter",
-		"Requests begun, by the version of the API that the client names.");
+		"Requests started, by the API version that the client specifies.");
 	for (uint32_t i = 0; i < 2 * RPCSTATS_VERSIONS; i++)
 	{
 		bool is_stream = i % 2 == 1;
@@ -533,7 +537,7 @@ static void
 put_rpc_handled(Buf *out)
 {
 	metrics_put_head(out, "grpc_server_handled_total", "counter",
-					 "Calls ended, by their code.");
+					 "Calls completed, by status code.");
 	for (int id = RPC_NONE + 1; id < RPC_COUNT; id++)
 	{
 		const RpcInfo *rpc = rpc_info(id);

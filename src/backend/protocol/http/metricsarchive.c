@@ -26,15 +26,15 @@ metrics_write_archive(Buf *out)
 		"Index of the last entry in the archive.",
 		(double) status->archived_index);
 	put(out, "claviger_archive_pending_bytes", "gauge",
-		"Bytes in the data directory that wait for the archive.",
+		"Bytes in the data directory waiting to be archived.",
 		(double) status->pending_bytes);
 	put(out, "claviger_archive_lag_seconds", "gauge",
-		"Age of the oldest entry that waits for the archive.",
+		"Age of the oldest entry waiting to be archived.",
 		since_ms == 0 ? 0 : (double) (clock_realtime_ms() - since_ms) / 1e3);
 	put(out, "claviger_archive_failures_total", "counter",
 		"Failed attempts to archive.", (double) status->failures);
 	put(out, "claviger_archive_last_gap_time_seconds", "gauge",
-		"When the archive last got a gap, in seconds since 1970; 0 means never.",
+		"Time of the most recent gap in the archive, in seconds since 1970; 0 means never.",
 		(double) status->gap_ms / 1e3);
 }
 

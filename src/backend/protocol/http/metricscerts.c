@@ -36,7 +36,7 @@ put_certificates(Buf *out, const CertExpiry *validity)
 
 	metrics_put_head(
 		out, name, "gauge",
-		"When a certificate in force expires, in seconds since 1970.");
+		"When a certificate in use expires, in seconds since 1970.");
 	for (uint32_t i = 0; i < validity->n; i++)
 	{
 		const ValidityDate *date = &validity->dates[i];
@@ -67,7 +67,7 @@ put_lists(Buf *out, const CertExpiry *validity)
 		if (!has_head)
 			metrics_put_head(
 				out, name, "gauge",
-				"When a revocation list is to be replaced, in seconds since 1970; it stays in force.");
+				"When a revocation list is due to be replaced, in seconds since 1970; it remains in effect afterward.");
 		has_head = true;
 		buf_printf(out, "%s{setting=\"%s\"", name, date->setting);
 		put_label(out, "issuer", date->subject);

@@ -28,7 +28,7 @@ metrics_write_members(Buf *out)
 	const RaftStatus *status = raftstatus_get();
 
 	metrics_put_value(out, "claviger_data_format", "gauge",
-					  "The data format in force.", store_pin()->format);
+					  "The data format in use.", store_pin()->format);
 	store_unpin();
 	metrics_put_head(
 		out, RELEASE_METRIC, "gauge",

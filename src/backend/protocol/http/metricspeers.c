@@ -26,7 +26,7 @@ static const TrafficCounter counters[] = {
 	 "Bytes received from the other member.", "From",
 	 offsetof(PeerTraffic, received_bytes)},
 	{"etcd_network_peer_sent_failures_total",
-	 "Messages that found no connection.", "To",
+	 "Messages that could not be sent because there was no connection.", "To",
 	 offsetof(PeerTraffic, sent_failures)},
 	{"etcd_network_peer_received_failures_total",
 	 "Messages that were not valid.", "From",
@@ -55,7 +55,7 @@ metrics_write_peers(Buf *out)
 		peers->refused_hellos);
 	metrics_put_value(
 		out, "claviger_peer_other_cluster", "gauge",
-		"Whether this member has lately met a member of another cluster: 1 or 0.",
+		"Whether this member has recently encountered a member of another cluster: 1 or 0.",
 		peers->other_cluster_id != 0);
 	if (!peers->has_peers)
 		return;

@@ -30,10 +30,10 @@ metrics_write_process(Buf *out)
 	uint64_t max_fds = atomic_load(&resources->max_fds);
 
 	put_seconds(out, "process_cpu_seconds_total", "counter",
-				"Processor time of the raft worker.",
+				"CPU time of the raft worker.",
 				(double) atomic_load(&resources->cpu_us) / 1e6);
 	put_seconds(out, "process_start_time_seconds", "gauge",
-				"When the raft worker was started, since 1970.",
+				"When the raft worker was started, in seconds since 1970.",
 				(double) (boot_ms + atomic_load(&resources->started_ms)) / 1e3);
 	put_number(out, "process_virtual_memory_bytes",
 			   "Address space of the raft worker; most of it is only reserved.",
@@ -43,10 +43,11 @@ metrics_write_process(Buf *out)
 			   atomic_load(&resources->resident_bytes));
 	put_number(out, "process_open_fds", "Open descriptors of the raft worker.",
 			   nfds);
-	put_number(out, "os_fd_used", "The same.", nfds);
+	put_number(out, "os_fd_used", "The same value as process_open_fds.", nfds);
 	put_number(out, "process_max_fds",
 			   "Descriptors that the raft worker may open.", max_fds);
-	put_number(out, "os_fd_limit", "The same.", max_fds);
+	put_number(out, "os_fd_limit", "The same value as process_max_fds.",
+			   max_fds);
 }
 
 static void

@@ -71,14 +71,14 @@ put_maintenance(Buf *out)
 		const char *help;
 		RpcId rpc;
 	} rows[] = {
-		{"etcd_mvcc_hash_duration_seconds", "Time of a Hash.",
+		{"etcd_mvcc_hash_duration_seconds", "Duration of Hash calls.",
 		 RPC_MAINTENANCE_HASH},
-		{"etcd_mvcc_hash_rev_duration_seconds", "Time of a HashKV.",
+		{"etcd_mvcc_hash_rev_duration_seconds", "Duration of HashKV calls.",
 		 RPC_MAINTENANCE_HASH_KV},
 		{"etcd_disk_backend_snapshot_duration_seconds",
 		 "Time to send a snapshot.", RPC_MAINTENANCE_SNAPSHOT},
-		{"etcd_disk_backend_defrag_duration_seconds", "Time of a Defragment.",
-		 RPC_MAINTENANCE_DEFRAGMENT},
+		{"etcd_disk_backend_defrag_duration_seconds",
+		 "Duration of Defragment calls.", RPC_MAINTENANCE_DEFRAGMENT},
 	};
 
 	for (size_t i = 0; i < lengthof(rows); i++)
@@ -100,7 +100,7 @@ put_ranges(Buf *out)
 	RpcStats stats;
 
 	rpcstats_get(RPC_KV_RANGE, &stats);
-	metrics_put_head(out, name, "histogram", "Time of a Range.");
+	metrics_put_head(out, name, "histogram", "Duration of Range calls.");
 	put_labelled(out, name, "success=\"false\"", &stats.times[0]);
 	put_labelled(out, name, "success=\"true\"", &stats.times[1]);
 }
@@ -163,8 +163,7 @@ put_operations(Buf *out)
 {
 	static const char name[] = "etcd_server_apply_duration_seconds";
 
-	metrics_put_head(out, name, "histogram",
-					 "Time to apply an operation of the log.");
+	metrics_put_head(out, name, "histogram", "Time to apply a log operation.");
 	for (uint32_t i = 0; i < 2 * OPSTATS_KINDS; i++)
 	{
 		bool succeeded = i % 2 == 1;
@@ -190,7 +189,7 @@ put_rpcs(Buf *out)
 	static const char name[] = "grpc_server_handling_seconds";
 
 	metrics_put_head(out, name, "histogram",
-					 "Time from the request to its end.");
+					 "Time from the start of a request to its completion.");
 	for (int id = RPC_NONE + 1; id < RPC_COUNT; id++)
 	{
 		const RpcInfo *rpc = rpc_info(id);

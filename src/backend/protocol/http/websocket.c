@@ -154,7 +154,7 @@ websocket_check_head(HttpHead1 *head1, const char **why)
 	}
 	if (version == NULL || !bytes_equal_cstr(version->value, "13"))
 	{
-		*why = "the version of WebSocket is 13";
+		*why = "the WebSocket version must be 13";
 		return 426;
 	}
 	if (key == NULL || !is_key(key->value))
@@ -164,7 +164,7 @@ websocket_check_head(HttpHead1 *head1, const char **why)
 	}
 	if (head->body_bytes != 0)
 	{
-		*why = "a request for a WebSocket has no body";
+		*why = "a WebSocket request must not have a body";
 		return 400;
 	}
 	head->is_websocket = true;
@@ -257,12 +257,13 @@ take_subprotocol(HttpHead1 *head, HttpField *field, const char **why)
 		value = httphead_trim(bytes_make(value.data + 1, value.len - 1));
 	if (!httphead_is_token(value))
 	{
-		*why = "the WebSocket protocol Bearer is followed by one token";
+		*why = "the WebSocket protocol Bearer must be followed by one token";
 		return 400;
 	}
 	if (find_once(&head->head, "authorization", &is_twice) != NULL)
 	{
-		*why = "a token in Authorization and one in Sec-WebSocket-Protocol";
+		*why =
+			"a token cannot be sent in both Authorization and Sec-WebSocket-Protocol";
 		return 400;
 	}
 	*field = (HttpField) {BYTES_LITERAL("authorization"), value};

@@ -113,8 +113,7 @@ archive_scan_next(ArchiveScan *scan, ArchiveRecord *record,
 			!archive_records_agree(record, &other->record))
 			elog_fatal_hint(
 				NULL,
-				"Leave out the timeline or the files of the history that you "
-				"do not want.",
+				"Omit the timeline or the files of the history that you do not want.",
 				"\"%s\" and \"%s\" belong to different histories: "
 				"they disagree about entry %" PRIu64,
 				scan->open[0].file->path, other->file->path, scan->next_index);
@@ -224,9 +223,9 @@ open_key(const ArchiveScan *scan, OpenFile *open)
 
 	if (wrapped.len == 0 && scan->choice.skips_plaintext)
 	{
-		elog_warning("\"%s\" is left out: it is not encrypted, unlike the "
-					 "snapshot",
-					 open->file->path);
+		elog_warning(
+			"\"%s\" is skipped: it is not encrypted, unlike the snapshot",
+			open->file->path);
 		return false;
 	}
 	if (wrapped.len == 0 && keywrap_master_is_required())
@@ -258,7 +257,7 @@ advance(OpenFile *open, uint64_t index)
 		}
 		if (cursor_left(&reader->rest) > 0 ||
 			reader->next_index <= open->file->name.last_index)
-			elog_warning("\"%s\" is damaged or cut at entry %" PRIu64
+			elog_warning("\"%s\" is damaged or truncated at entry %" PRIu64
 						 " (byte %zu of %zu)",
 						 open->file->path, reader->next_index,
 						 open->contents.len - cursor_left(&reader->rest),

@@ -93,9 +93,10 @@ archiver_stop(void)
 			.tv_sec = clock_realtime_ms() / 1000 + STOP_WAIT_SEC,
 		});
 	if (status->pending_bytes > 0)
-		elog_warning("%" PRIu64
-					 " bytes in \"%s\" are not archived until the next start",
-					 status->pending_bytes, spool_dir);
+		elog_warning(
+			"%" PRIu64
+			" bytes in \"%s\" will not be archived until the next start",
+			status->pending_bytes, spool_dir);
 }
 
 /* False if the data directory has no timeline yet. */
@@ -130,7 +131,7 @@ begin_timeline(uint64_t applied_index)
 		elog_fatal("could not create \"%s/%s\": %s", spool_dir,
 				   SPOOL_STATE_FILE, strerror(errno));
 	elog_write(LOG_LEVEL_INFO, NULL,
-			   "Take a snapshot, because a recovery begins with one.",
+			   "Take a snapshot, because recovery must start from one.",
 			   "a new timeline begins after index %" PRIu64, applied_index);
 }
 
@@ -188,7 +189,7 @@ move_closed_files(void)
 						 archive_dir))
 		return false;
 	if (warn_again_ms != 0)
-		elog_info("archiving works again");
+		elog_info("archiving has resumed");
 	warn_again_ms = 0;
 	return true;
 }
@@ -298,10 +299,10 @@ succeeds(int rc, const char *action, const char *path)
 	if (clock_monotonic_ms() < warn_again_ms)
 		return false;
 	warn_again_ms = clock_monotonic_ms() + WARN_MS;
-	elog_write(LOG_LEVEL_WARNING,
-			   "Entries wait in the data directory, up to "
-			   "archive_max_pending_bytes. The server tries again each second.",
-			   NULL, "archiving fails: could not %s \"%s\": %s", action, path,
-			   strerror(rc));
+	elog_write(
+		LOG_LEVEL_WARNING,
+		"Entries wait in the data directory, up to archive_max_pending_bytes. The server retries every second.",
+		NULL, "archiving failed: could not %s \"%s\": %s", action, path,
+		strerror(rc));
 	return false;
 }

@@ -184,7 +184,7 @@ spool_end_batch(void)
 	/* The tables wait for the spool, so a stall here counts as theirs. */
 	atomic_fetch_add(&raftstatus_get()->table_waits, 1);
 	if (!has_room())
-		lose_batch("archive_max_pending_bytes is reached");
+		lose_batch("archive_max_pending_bytes has been reached");
 	else if ((rc = write_batch()) != 0)
 	{
 		spool.pause_until_ms = clock_monotonic_ms() + FAILURE_PAUSE_MS;
@@ -321,10 +321,11 @@ has_room(void)
 
 	spool.is_half_full = pending > spool.max_bytes / 2;
 	if (spool.is_half_full && !was_half_full)
-		elog_write(LOG_LEVEL_WARNING,
-				   "At archive_max_pending_bytes the archive gets a gap.", NULL,
-				   "%" PRIu64 " bytes in \"%s\" wait for the archive", pending,
-				   spool.dir);
+		elog_write(
+			LOG_LEVEL_WARNING,
+			"If archive_max_pending_bytes is reached, the archive will have a gap.",
+			NULL, "%" PRIu64 " bytes in \"%s\" are waiting to be archived",
+			pending, spool.dir);
 	if (spool.is_losing)
 		return !spool.is_half_full &&
 			   clock_monotonic_ms() >= spool.pause_until_ms;
@@ -339,7 +340,7 @@ lose_batch(const char *why)
 		return;
 	spool.is_losing = true;
 	elog_write(LOG_LEVEL_ERROR,
-			   "The server goes on, and its own data is complete.",
+			   "The server continues to run, and its own data is complete.",
 			   SPOOL_GAP_HINT,
 			   "entries from index %" PRIu64
 			   " are not kept for the archive in \"%s\": %s",

@@ -9,8 +9,7 @@
 #include "raftworker/archive/archive.h"
 
 #define SPOOL_GAP_HINT \
-	"No recovery can pass the gap with this member's archive alone. " \
-	"Take a new snapshot as soon as archiving works."
+	"Recovery cannot proceed past the gap with this member's archive alone. Take a new snapshot as soon as archiving resumes."
 
 extern void spool_open(const char *dir, const ArchiveHeader *header);
 extern void spool_close(void);

@@ -88,7 +88,7 @@ datadir_check_owner(const char *data_dir)
 
 	if (stat(data_dir, &st) != 0)
 		elog_fatal_hint(NULL, elog_errno_hint(errno),
-						"could not look at data directory \"%s\": %s", data_dir,
+						"could not access data directory \"%s\": %s", data_dir,
 						strerror(errno));
 	if (!S_ISDIR(st.st_mode))
 		elog_fatal("data directory \"%s\" is not a directory", data_dir);
@@ -98,19 +98,17 @@ datadir_check_owner(const char *data_dir)
 			(st.st_mode & S_IWOTH) != 0 ?
 				"Other users can replace the data with their own files." :
 				"The data is in subdirectories with mode 0700.",
-			"If no other user needs the directory, close it "
-			"with chmod 700.",
-			"data directory \"%s\" is open to other "
-			"users (mode %04o)",
+			"If no other user needs the directory, restrict it with chmod 700.",
+			"data directory \"%s\" is accessible to other users (mode %04o)",
 			data_dir, (unsigned) st.st_mode & 07777);
 
 	datadir_path(path, data_dir, MARKER_FILE);
 	if (geteuid() == 0 && stat(path, &st) == 0 && st.st_uid != 0)
-		elog_fatal_hint(NULL,
-						"Run the server as that user, or give the "
-						"directory to root with chown -R.",
-						"the data in \"%s\" belongs to another user (uid %u)",
-						data_dir, (unsigned) st.st_uid);
+		elog_fatal_hint(
+			NULL,
+			"Run the server as that user, or make root the owner of the directory with chown -R.",
+			"the data in \"%s\" belongs to another user (uid %u)", data_dir,
+			(unsigned) st.st_uid);
 }
 
 /*
@@ -133,11 +131,11 @@ datadir_lock(const char *data_dir)
 						"could not open lock file \"%s\": %s", path,
 						strerror(errno));
 	if (!take_lock(path, &holder))
-		elog_fatal_hint(NULL,
-						"Stop that server first, or name another "
-						"directory with --data-dir.",
-						"data directory \"%s\" is in use by process %d",
-						data_dir, (int) holder);
+		elog_fatal_hint(
+			NULL,
+			"Stop that server first, or specify another directory with --data-dir.",
+			"data directory \"%s\" is in use by process %d", data_dir,
+			(int) holder);
 	remove_stale_files(data_dir);
 	datadir_use_reserve(data_dir, "tables", reserve_draw_if_full);
 	n = snprintf(text, sizeof(text), "%d\n", (int) getpid());
@@ -158,7 +156,7 @@ datadir_is_initialised(const char *data_dir)
 	check_makers(data_dir);
 	if (datadir_has(data_dir, RESTORE_FILE))
 		elog_fatal_hint(NULL, "Run clav_restore again.",
-						"data directory \"%s\" was left half restored",
+						"data directory \"%s\" was only partially restored",
 						data_dir);
 	if (datadir_has(data_dir, MARKER_FILE))
 	{
@@ -184,10 +182,10 @@ datadir_read_format(const char *data_dir)
 		elog_fatal_hint(NULL, elog_errno_hint(rc), "could not read \"%s\": %s",
 						path, strerror(rc));
 	if (sscanf(text, "format %d\n", &format) != 1 || format < 1)
-		elog_fatal_hint(NULL, DAMAGE_HINT,
-						"\"%s\" is damaged: it does not tell the format of the "
-						"data directory",
-						path);
+		elog_fatal_hint(
+			NULL, DAMAGE_HINT,
+			"\"%s\" is damaged: it does not specify the format of the data directory",
+			path);
 	return format;
 }
 
@@ -248,11 +246,11 @@ datadir_warn_of_unknown(const char *dir)
 	char name[NAME_MAX + 1];
 
 	if (!datadir_has(dir, SETTINGS_FILE) && datadir_find(dir, is_unknown, name))
-		elog_write(LOG_LEVEL_WARNING, NULL,
-				   "If you expected data here, check --data-dir.",
-				   "the new data directory \"%s\" has other files, such as "
-				   "\"%s\"",
-				   dir, name);
+		elog_write(
+			LOG_LEVEL_WARNING, NULL,
+			"If you expected data here, check --data-dir.",
+			"the new data directory \"%s\" contains other files, such as \"%s\"",
+			dir, name);
 }
 
 bool
@@ -451,10 +449,8 @@ check_makers(const char *data_dir)
 		if (!datadir_ignores(e->d_name) &&
 			filetrust_has_untrusted_owner(data_dir, e->d_name, &owner))
 			elog_fatal_hint(
-				"Other users can write into the directory, and may "
-				"have prepared it.",
-				"If the data is yours, run the server as that user, or give "
-				"the data to the server's user with chown -R.",
+				"Other users can write to the directory and may have planted the data.",
+				"If the data is yours, run the server as that user, or make the server's user its owner with chown -R.",
 				"\"%s/%s\" belongs to another user (uid %u)", data_dir,
 				e->d_name, (unsigned) owner);
 	}
@@ -515,12 +511,11 @@ check_contents(const char *data_dir)
 	char name[NAME_MAX + 1];
 
 	if (datadir_find(data_dir, is_in_the_way, name))
-		elog_fatal_hint("The server needs that name for its data.",
-						"Move it away, or name another directory with "
-						"--data-dir.",
-						"directory \"%s\" holds \"%s\", and was not made by "
-						"claviger",
-						data_dir, name);
+		elog_fatal_hint(
+			"The server needs that name for its data.",
+			"Move it elsewhere, or specify another directory with --data-dir.",
+			"directory \"%s\" contains \"%s\" but was not created by claviger",
+			data_dir, name);
 }
 
 /* FATAL unless this release supports the directory's format. */

@@ -101,7 +101,7 @@ query(Records *records, const char *service, const char *scheme)
 		buf_printf(&records->problems, " %s: %s.", name,
 				   h_errno == HOST_NOT_FOUND || h_errno == NO_DATA ?
 					   "no such record" :
-					   "no name server gave an answer");
+					   "no name server responded");
 	else if (len > NS_MAXMSG ||
 			 !read_response(records, bytes_make(response, (size_t) len),
 							scheme))

@@ -85,7 +85,7 @@ encrypt_load_keys(char *error, size_t error_size)
 		return false;
 	if (!keywrap_has_master_key())
 		return errtext_fail(error, error_size,
-							"a master key must stand before the recovery key");
+							"a master key must precede the recovery key");
 	return guc_encryption_recovery_key_file[0] == '\0' ||
 		   keyprovider_load_recovery_file(guc_encryption_recovery_key_file,
 										  timeout_ms, error, error_size);
@@ -150,15 +150,15 @@ encrypt_check_data_dir(const char *data_dir)
 		if (has_keyring)
 			elog_fatal_hint(
 				NULL,
-				"Give -C DIR, or --config-file to the server.  Without a settings file, set encryption_key_file or encryption_key_command.",
+				"Specify -C DIR, or pass --config-file to the server.  Without a settings file, set encryption_key_file or encryption_key_command.",
 				"data directory \"%s\" is encrypted", data_dir);
 		return;
 	}
 	if (has_keyring && !encrypt_read_keyring(data_dir, error, sizeof(error)))
-		elog_fatal_hint(NULL,
-						"Add the earlier master key, or the private recovery "
-						"key, behind the current master key.",
-						"%s", error);
+		elog_fatal_hint(
+			NULL,
+			"Add the previous master key or the private recovery key after the current master key.",
+			"%s", error);
 	if (!filecheck_settings(error, sizeof(error)))
 		elog_fatal("%s", error);
 	filecheck_force(data_dir);
@@ -167,14 +167,14 @@ encrypt_check_data_dir(const char *data_dir)
 	if (!has_keyring)
 		elog_fatal_hint(
 			NULL,
-			"If its data is encrypted, put the file back.  Otherwise "
-			"start once with encrypt_existing_data, or without a key.",
+			"If its data is encrypted, restore the file.  Otherwise start once with encrypt_existing_data, or without a key.",
 			"data directory \"%s\" has no " KEYRING_FILE, data_dir);
 	if (!keywrap_has_master_key_id(keyring_current()->master_id))
 		elog_fatal_hint(
-			"Anybody with the public recovery key could have created it.",
+			"Anyone with the public recovery key could have created it.",
 			"If you trust its origin, start once with encrypt_existing_data.",
-			"only the recovery key opens data directory \"%s\"", data_dir);
+			"only the recovery key can decrypt data directory \"%s\"",
+			data_dir);
 	if (keyring_is_converting())
 		elog_fatal_hint(
 			NULL,
@@ -195,7 +195,7 @@ encrypt_check_empty_dir(const char *data_dir)
 	for (size_t i = 0; encrypt_is_configured() && i < lengthof(names); i++)
 	{
 		if (datadir_has(data_dir, names[i]))
-			elog_fatal_hint(NULL, "Move it away.",
+			elog_fatal_hint(NULL, "Move it out of the directory.",
 							"\"%s/%s\" cannot be authenticated, because the "
 							"directory has no data",
 							data_dir, names[i]);
@@ -313,7 +313,7 @@ begin_conversion(const char *data_dir)
 						"this member is fetching or installing a snapshot");
 	datadir_path(dir, data_dir, "log");
 	if (log_is_encrypted(dir))
-		elog_fatal_hint(NULL, "Put the file back.",
+		elog_fatal_hint(NULL, "Restore the file.",
 						"data directory \"%s\" is encrypted, but has "
 						"no " KEYRING_FILE,
 						data_dir);
@@ -359,7 +359,7 @@ drop_older_keys(const char *data_dir)
 	if (!rewrite(data_dir, error, sizeof(error)))
 	{
 		if (keyring_is_converting())
-			elog_fatal_hint("The next start begins with it again.", NULL, "%s",
+			elog_fatal_hint("The next start will try again.", NULL, "%s",
 							error);
 		elog_write(LOG_LEVEL_WARNING,
 				   "The older data keys stay in use until the next start.",
@@ -428,10 +428,10 @@ warn_of_plaintext(const char *data_dir)
 	char name[NAME_MAX + 1];
 
 	if (datadir_find(data_dir, is_former_data, name))
-		elog_write(LOG_LEVEL_WARNING, NULL,
-				   "Remove it when you need it no more.",
-				   "\"%s/%s\" has former data, which stays unencrypted",
-				   data_dir, name);
+		elog_write(
+			LOG_LEVEL_WARNING, NULL, "Remove it when you no longer need it.",
+			"\"%s/%s\" contains previous data, which remains unencrypted",
+			data_dir, name);
 }
 
 /* Is this etcd's directory, or data that a restore has set aside? */

@@ -51,10 +51,10 @@ bootstrap_force_new_cluster(const char *data_dir)
 		elog_fatal_hint(NULL, elog_errno_hint(rc),
 						"could not create \"%s/%s\": %s", data_dir, FORCE_FILE,
 						strerror(rc));
-	elog_write(LOG_LEVEL_WARNING, NULL,
-			   "Leave the setting out at the next start, "
-			   "or members that join meanwhile are removed too.",
-			   "force_new_cluster: this member becomes the only one");
+	elog_write(
+		LOG_LEVEL_WARNING, NULL,
+		"Remove the setting before the next start, or any members that have joined by then will also be removed.",
+		"force_new_cluster: this member becomes the only one");
 }
 
 /* Before any other thread writes.  Starts over if it has changed the tables. */
@@ -179,7 +179,7 @@ remove_others(StoreVersion *draft, uint64_t own_id)
 		MemberInfo info = member_info(member_remove(draft, id));
 
 		write_member(&info);
-		elog_info("member %" PRIx64 " is removed by force", id);
+		elog_info("member %" PRIx64 " was forcibly removed", id);
 	}
 }
 

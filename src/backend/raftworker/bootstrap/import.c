@@ -35,9 +35,8 @@
 #define STAMP_FORMAT \
 	"records %" SCNx32 "\nlog index %" SCNu64 "\ntime %" SCNd64 "\n"
 #define CHOICE_HINT \
-	"To keep Claviger's data, move the subdirectory \"member\" away.  To " \
-	"import etcd's instead, stop the server, and move " MARKER_FILE \
-	", " STAMP_FILE ", tables, log and archive away, as far as they exist."
+	"To keep Claviger's data, move the subdirectory \"member\" elsewhere.  To import etcd's instead, stop the server, and move " MARKER_FILE \
+	", " STAMP_FILE ", tables, log and archive elsewhere, if they exist."
 
 typedef enum StampMatch
 {
@@ -65,18 +64,16 @@ import_open(const char *data_dir, MemContext *mcx, Import *import)
 	/* anybody could have put it in the place of encrypted data */
 	if (!encrypt_admits_plaintext())
 		elog_fatal_hint(
-			NULL,
-			"If you have put it there, start once with encrypt_existing_data.",
-			"the data of etcd is not encrypted, in \"%s\"", data_dir);
+			NULL, "If you put it there, start once with encrypt_existing_data.",
+			"the etcd data in \"%s\" is not encrypted", data_dir);
 	if (!datadir_has(data_dir, PROGRESS_FILE) &&
 		datadir_has(data_dir, STAMP_FILE) &&
 		match_stamp(data_dir, &stamp) != STAMP_DIFFERS)
 		elog_fatal_hint(
-			"A second import would lack all changes since the first.",
-			"Restore a snapshot of Claviger.  To import etcd's data again, "
-			"remove the file " STAMP_FILE ".",
-			"the data of etcd in \"%s\" was imported before, but Claviger's "
-			"data is missing",
+			"A second import would lose all changes made since the first.",
+			"Restore a Claviger snapshot.  To import etcd's data again, remove the file " STAMP_FILE
+			".",
+			"the etcd data in \"%s\" was already imported, but Claviger's data is missing",
 			data_dir);
 	store_create_private();
 	*import = (Import) {.file = etcddir_open(data_dir, guc_wal_dir, &cluster)};
@@ -92,22 +89,22 @@ import_report(const Import *import)
 	const SnapFile *file = import->file;
 	const StoreVersion *state = &file->state;
 
-	elog_write(LOG_LEVEL_INFO,
-			   "etcd's files are unchanged, and will not get later changes.",
-			   "Move the subdirectory \"member\" away when you no longer need "
-			   "it as the way back.",
-			   "imported revision %" PRId64 " as member %" PRIx64 " of %u: "
-			   "%" PRIu64 " versions of keys, %" PRIu64 " leases, %" PRIu64
-			   " users, %" PRIu64 " roles; authentication is %s",
-			   state->kv_revision, import->members.own->id, import->members.n,
-			   file->nversions, state->leases.nitems, state->users.nitems,
-			   state->roles.nitems, state->auth_enabled ? "on" : "off");
+	elog_write(
+		LOG_LEVEL_INFO,
+		"etcd's files are unchanged and will not receive later changes.",
+		"Move the subdirectory \"member\" elsewhere once you no longer need it to return to etcd.",
+		"imported revision %" PRId64 " as member %" PRIx64 " of %u: %" PRIu64
+		" key versions, %" PRIu64 " leases, %" PRIu64 " users, %" PRIu64
+		" roles; authentication is %s",
+		state->kv_revision, import->members.own->id, import->members.n,
+		file->nversions, state->leases.nitems, state->users.nitems,
+		state->roles.nitems, state->auth_enabled ? "on" : "off");
 	if (state->users.nitems > 0 &&
 		strcmp(guc_password_encryption, "bcrypt") != 0)
-		elog_write(LOG_LEVEL_INFO, NULL,
-				   "To keep the passwords for a way back to etcd, set "
-				   "password_encryption to bcrypt.",
-				   "logins will replace etcd's password hashes by argon2id");
+		elog_write(
+			LOG_LEVEL_INFO, NULL,
+			"To keep the passwords usable for a return to etcd, set password_encryption to bcrypt.",
+			"logins will replace etcd's password hashes with argon2id hashes");
 }
 
 /*
@@ -148,7 +145,7 @@ import_check_etcd_files(const char *data_dir)
 	if (!encrypt_admits_plaintext())
 	{
 		elog_write(LOG_LEVEL_WARNING, "Claviger serves its own data.",
-				   "Move the subdirectory \"member\" away.",
+				   "Move the subdirectory \"member\" elsewhere.",
 				   "etcd's files in \"%s\" are not encrypted, and are ignored",
 				   data_dir);
 		return;
@@ -163,17 +160,17 @@ import_check_etcd_files(const char *data_dir)
 	if (match != STAMP_DIFFERS)
 		return;
 	if (stamp.is_unused || datadir_has(data_dir, UNUSED_FILE))
-		elog_fatal_hint(NULL, CHOICE_HINT,
-						"\"%s\" has the data of Claviger, and other data that "
-						"was restored for etcd or copied there",
-						data_dir);
-	elog_write(LOG_LEVEL_WARNING,
-			   "Claviger serves its own data, without the changes that clients "
-			   "have made in etcd since then.",
-			   CHOICE_HINT,
-			   "etcd has run in \"%s\" since Claviger's data was made, or its "
-			   "files there cannot be read",
-			   data_dir);
+		elog_fatal_hint(
+			NULL, CHOICE_HINT,
+			"\"%s\" contains both Claviger's data and other data that was restored for etcd or copied there",
+			data_dir);
+	elog_write(
+		LOG_LEVEL_WARNING,
+		"Claviger serves its own data, without the changes that clients "
+		"have made in etcd since then.",
+		CHOICE_HINT,
+		"etcd has run in \"%s\" since Claviger's data was created, or its files there cannot be read",
+		data_dir);
 }
 
 /*
@@ -230,12 +227,11 @@ take_members(const char *data_dir, const EtcdCluster *cluster,
 {
 	if (cluster->has_run && cluster->nmembers > 1 && !guc_force_new_cluster)
 		elog_fatal_hint(
-			"The other members may have later writes, and Claviger cannot be "
-			"in one cluster with etcd.",
+			"The other members may have later writes, and Claviger cannot share a cluster with etcd members.",
 			"Start etcd again, stop the clients, and run \"etcdctl snapshot "
 			"save\".  Then restore each member from that file into an empty "
 			"directory, and start Claviger there.",
-			"\"%s\" has the data of one of %u members of an etcd cluster",
+			"\"%s\" contains the data of one of %u members of an etcd cluster",
 			data_dir, cluster->nmembers);
 	for (uint32_t i = 0; i < cluster->nmembers; i++)
 	{
@@ -272,12 +268,12 @@ add_member(const EtcdMember *member, InitialCluster *first, MemContext *mcx)
 	for (uint32_t i = 0; i < first->n; i++)
 		is_valid = is_valid && first->members[i].id != member->id;
 	if (!is_valid)
-		elog_fatal_hint("Its id or a URL is not valid here, or "
-						"there are too many members.",
-						"clav_restore takes the data without the members.",
-						"etcd's member %" PRIx64 " at %s cannot be imported",
-						member->id,
-						quote_text(mcx, bytes_from_cstr(member->peer_urls)));
+		elog_fatal_hint(
+			"Its id or a URL is not valid here, or "
+			"there are too many members.",
+			"clav_restore can restore the data without the member list.",
+			"etcd's member %" PRIx64 " at %s cannot be imported", member->id,
+			quote_text(mcx, bytes_from_cstr(member->peer_urls)));
 	first->members[first->n++] = (InitialMember) {
 		.id = member->id,
 		.name = member->name,

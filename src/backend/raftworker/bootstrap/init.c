@@ -56,10 +56,9 @@
 #define FIRST_TERM 1
 
 #define SINGLE_MESSAGE \
-	"initial_cluster names other members, but data directory \"%s\" was made " \
-	"for a single server"
+	"initial_cluster names other members, but data directory \"%s\" was created for a single server"
 #define SINGLE_DETAIL \
-	"Each member would be a cluster of its own, with data of its own."
+	"Each member would form a separate cluster with its own data."
 #define SINGLE_HINT \
 	"Restore into an empty directory, with the --name, --initial-cluster and " \
 	"--initial-advertise-peer-urls of this member.  For a single server, " \
@@ -158,17 +157,17 @@ bootstrap_check_first_start(const PersistMeta *meta)
 		return;
 	if (guc_initial_auth && !v->auth_enabled)
 		elog_fatal_hint(
-			"The setting counts only when the directory is filled.",
+			"The setting takes effect only when the directory is initialized.",
 			"Start with an empty directory; or remove the setting, and run \"etcdctl auth enable\".",
-			"initial_auth is set, but data directory \"%s\" was made with authentication off",
+			"initial_auth is set, but data directory \"%s\" was created with authentication off",
 			guc_data_dir);
 	if (guc_initial_permissions_file[0] != '\0' && v->roles.nitems == 0 &&
 		v->users.nitems <= 1)
 		elog_write(
 			LOG_LEVEL_WARNING,
-			"The setting counts only when an empty directory is filled.",
+			"The setting takes effect only when an empty directory is initialized.",
 			"Run \"clavsql apply\" with the file.",
-			"initial_permissions_file is set, but the cluster begins without roles");
+			"initial_permissions_file is set, but the cluster is starting without roles");
 	if (guc_force_new_cluster || member_count(v, meta->member_id).voters > 0 ||
 		!bootstrap_names_other_members())
 		return;
@@ -235,7 +234,7 @@ initialise_from_etcd(const char *data_dir, MemContext *mcx)
 	Import import;
 	NewCluster cluster;
 
-	elog_info("importing the data of etcd in \"%s\"", data_dir);
+	elog_info("importing the etcd data in \"%s\"", data_dir);
 	import_open(data_dir, mcx, &import);
 	cluster = cluster_from_file(&import.members, import.file, mcx);
 	if (import.cluster_id != 0)
@@ -268,7 +267,7 @@ cluster_from_file(const InitialCluster *members, SnapFile *file,
 
 	if (guc_initial_auth && !v->auth_enabled)
 		elog_fatal_hint(
-			NULL, "If that is meant, remove initial_auth from the settings.",
+			NULL, "If this is intended, remove initial_auth from the settings.",
 			"initial_auth is set, but authentication is off in the snapshot");
 	if (v->live_bytes > (uint64_t) guc_effective_quota() / 4 * 3)
 		elog_warning("the data takes about %" PRIu64 " MiB; the server needs "
@@ -527,6 +526,6 @@ make_log(const char *data_dir, uint64_t cluster_id)
 	(void) INJECTION_POINT("init-log-made");
 	rc = vote_create(path, FIRST_TERM, 0);
 	if (rc != 0)
-		elog_fatal("could not make the vote file in \"%s\": %s", path,
+		elog_fatal("could not create the vote file in \"%s\": %s", path,
 				   strerror(rc));
 }

@@ -87,12 +87,12 @@ initial_cluster_read(MemContext *mcx)
 	if (uses_discovery())
 		return first;
 	if (first->own == NULL)
-		elog_fatal_hint(NULL,
-						"Give this member one of the names in "
-						"initial-cluster.",
-						"couldn't find local name \"%s\" "
-						"in the initial cluster configuration",
-						guc_name);
+		elog_fatal_hint(
+			NULL,
+			"Set this member's name to one of the names in initial-cluster.",
+			"couldn't find local name \"%s\" "
+			"in the initial cluster configuration",
+			guc_name);
 	if (!urls_normalize(bytes_from_cstr(first->own->peer_urls), &normal))
 		elog_fatal("a member has at most %d peer URLs", URLS_MAX);
 	check_advertised(first->own->peer_urls);
@@ -302,7 +302,7 @@ check_advertised(const char *listed)
 		elog_fatal_hint(match == URLMATCH_UNRESOLVED ?
 							"A host name does not resolve." :
 							NULL,
-						"Write the same URLs in both settings.",
+						"Use the same URLs in both settings.",
 						"--initial-cluster has %s=%s but missing from "
 						"--initial-advertise-peer-urls=%s",
 						guc_name, listed, advertised);

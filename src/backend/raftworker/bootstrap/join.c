@@ -321,8 +321,7 @@ find_view(const InitialCluster *first, MemContext *mcx, Survey *survey)
 		refuse_if_used(survey, view->own_id);
 	elog_fatal_hint(
 		view->is_unresolved ? "A host name does not resolve." : NULL,
-		"Add the member first, and give it the initial-cluster "
-		"that etcdctl member add prints.",
+		"Add the member first, and start it with the initial-cluster that etcdctl member add prints.",
 		"error validating "
 		"peerURLs {ClusterID:%" PRIx64 "}: %s",
 		view->cluster_id,
@@ -444,9 +443,9 @@ refuse_if_used(const Survey *survey, uint64_t id)
 	const char *reason = why_not_new(survey, id);
 
 	if (reason != NULL)
-		elog_fatal_hint("With an empty data directory it has forgotten its "
-						"votes and the writes that it has confirmed.",
-						REPLACE_HINT, "member %" PRIx64 " %s", id, reason);
+		elog_fatal_hint(
+			"With an empty data directory, the member has lost its votes and the writes that it acknowledged.",
+			REPLACE_HINT, "member %" PRIx64 " %s", id, reason);
 }
 
 static void

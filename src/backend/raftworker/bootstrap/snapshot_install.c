@@ -135,7 +135,7 @@ snapshot_install_tables(const char *data_dir)
 	{
 		step(remove_dir(data_dir, MISMATCHED_DIR), data_dir);
 		step(datadir_rename(data_dir, OLD_DIR, MISMATCHED_DIR), data_dir);
-		elog_info("the tables that differed are kept in \"%s/%s\"", data_dir,
+		elog_info("the diverged tables are kept in \"%s/%s\"", data_dir,
 				  MISMATCHED_DIR);
 	}
 	else if (datadir_has(data_dir, OLD_DIR))
@@ -248,7 +248,8 @@ step(int rc, const char *dir)
 	if (rc == 0)
 		rc = INJECTION_POINT("swap-step");
 	if (rc != 0)
-		elog_fatal_hint("The next start goes on with it.", elog_errno_hint(rc),
+		elog_fatal_hint("The next start will resume the installation.",
+						elog_errno_hint(rc),
 						"could not install the fetched snapshot in \"%s\": %s",
 						dir, strerror(rc));
 }

@@ -196,8 +196,8 @@ may_go_on(void)
 
 	if (store_hold_is_too_old(hashed))
 	{
-		elog_warning("this member skips a corruption check: %" PRIu64
-					 " bytes of memory wait to be freed",
+		elog_warning("skipping a corruption check on this member: %" PRIu64
+					 " bytes of memory are waiting to be freed",
 					 retired);
 		return false;
 	}

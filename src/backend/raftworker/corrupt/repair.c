@@ -73,9 +73,9 @@ repair_if_marked(void)
 	if (access(mark_path, F_OK) != 0 && errno == ENOENT)
 		return;
 	mark = read_mark();
-	elog_write(LOG_LEVEL_WARNING, NULL, CORRUPT_CHECK_HINT,
-			   "this member has differed from the majority: it serves again "
-			   "when it has fetched a snapshot from another member");
+	elog_write(
+		LOG_LEVEL_WARNING, NULL, CORRUPT_CHECK_HINT,
+		"this member has diverged from the majority: it will serve clients again after fetching a snapshot from another member");
 	(void) INJECTION_POINT("repair-before-fetch");
 	/*
 	 * The snapshot is never older than the tables, so the log reaches back to
@@ -102,10 +102,11 @@ repair_mark(const Round *round)
 	if ((rc = write_mark(round)) == 0)
 		return;
 	/* without the mark, the next worker would serve this state again */
-	elog_write(LOG_LEVEL_ERROR,
-			   "This member differs from the majority, so the server stops.",
-			   elog_errno_hint(rc), "could not write file \"%s\": %s",
-			   mark_path, strerror(rc));
+	elog_write(
+		LOG_LEVEL_ERROR,
+		"This member differs from the majority, so the server is stopping.",
+		elog_errno_hint(rc), "could not write file \"%s\": %s", mark_path,
+		strerror(rc));
 	if (getppid() == postmaster)
 		(void) kill(postmaster, SIGINT);
 }
@@ -136,7 +137,7 @@ write_mark(const Round *round)
 	}
 	fd = open(mark_path, O_WRONLY | O_SYNC | O_CLOEXEC);
 	if (fd < 0 || write(fd, ids.data, ids.len) < 0)
-		elog_warning("could not name the majority in file \"%s\": %s",
+		elog_warning("could not record the majority in file \"%s\": %s",
 					 mark_path, strerror(errno));
 	if (fd >= 0)
 		close(fd);
@@ -164,10 +165,10 @@ read_mark(void)
 	if (mark.nsources == 0)
 		add_other_members(&mark);
 	if (mark.nsources == 0)
-		elog_fatal_hint(NULL, CORRUPT_CHECK_HINT,
-						"file \"%s\" asks for a snapshot from "
-						"another member, but there is none",
-						mark_path);
+		elog_fatal_hint(
+			NULL, CORRUPT_CHECK_HINT,
+			"file \"%s\" asks for a snapshot from another member, but there is no other member",
+			mark_path);
 	return mark;
 }
 

@@ -148,7 +148,7 @@ admit_incoming(IncomingConn *incoming)
 	if (++me.nthreads <= MAX_THREADS && task_start(serve, incoming))
 		return;
 	me.nthreads--;
-	admit_close(incoming, "there is no thread for it");
+	admit_close(incoming, "no thread is available for it");
 }
 
 /*

@@ -176,7 +176,7 @@ try_address(Dial *dial, const ListenUrl *url, const HostAddress *address)
 	{
 		note_failure(
 			dial, url->text, PEERERROR_HANDSHAKE,
-			"TLS needs peer_cert_file and peer_key_file, or peer_auto_tls");
+			"TLS requires peer_cert_file and peer_key_file, or peer_auto_tls");
 		return NULL;
 	}
 	if (url->is_tls && !url->is_unix)
@@ -249,7 +249,7 @@ say_hello(Dial *dial, const ListenUrl *url, PeerConn *peerconn)
 		!binding_names_member(peerconn->conn, url->text))
 	{
 		note_failure(dial, url->text, PEERERROR_HANDSHAKE,
-					 "the certificate there is for another peer URL");
+					 "the certificate presented is for a different peer URL");
 		return false;
 	}
 	if (!wire_get_reply(&frame, &reply))

@@ -204,7 +204,7 @@ check_listeners(const Listener *list, int n, bool has_peers, char *error,
 		if (listener->is_tls && !rules.has_tls)
 			return errtext_fail(
 				error, error_size,
-				"peer URL %s needs peer_cert_file and peer_key_file, or peer_auto_tls",
+				"peer URL %s requires peer_cert_file and peer_key_file, or peer_auto_tls",
 				listener->url);
 		if (has_peers && !authenticates(listener) && !is_local(listener) &&
 			!rules.allows_unauthenticated)
@@ -236,7 +236,7 @@ warn_of_risks(const Listener *list, int n)
 			continue;
 		elog_write(
 			LOG_LEVEL_WARNING,
-			"Every process that reaches this address can read and change all data.",
+			"Any process that can reach this address can read and modify all data.",
 			"Use https with peer_cert_file, peer_key_file and peer_trusted_ca_file.",
 			"members on %s are not authenticated", list[i].url);
 	}

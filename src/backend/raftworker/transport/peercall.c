@@ -108,7 +108,7 @@ static bool
 is_usable(PeerCall *call)
 {
 	if (task_is_stopping())
-		return peerconn_fail(call->peerconn, "the server stops");
+		return peerconn_fail(call->peerconn, "the server is stopping");
 	return call->peerconn->error[0] == '\0' &&
 		   peerconn_is_still_trusted(call->peerconn);
 }

@@ -214,14 +214,14 @@ wait_for(PeerConn *peerconn, ConnResult wanted, int64_t deadline_ms)
 					 deadline_ms) ||
 		   peerconn_fail(peerconn, errno == ETIMEDOUT ?
 									   "the other side did not reply in time" :
-									   "the server stops");
+									   "the server is stopping");
 }
 
 static ConnResult
 note_result(PeerConn *peerconn, ConnResult result)
 {
 	if (result == CONN_CLOSED)
-		peerconn_fail(peerconn, "the other side has closed the connection");
+		peerconn_fail(peerconn, "the other side closed the connection");
 	else if (result == CONN_FAILED)
 		peerconn_fail(peerconn, conn_error(peerconn->conn));
 	return result;

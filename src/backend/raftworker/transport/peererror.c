@@ -25,8 +25,7 @@
 #define OTHER_CLUSTER_MS 10000
 
 #define HANDSHAKE_HINT \
-	"Compare the peer URLs (port, http or https) and the " \
-	"peer_* settings of both members.  The log of the other member may say more."
+	"Compare the peer URLs (port, http or https) and the peer_* settings of both members.  The log of the other member may have more details."
 
 typedef struct LoggedLine
 {
@@ -44,25 +43,26 @@ static const struct
 		 "Upgrade the member with the lower number; see doc/upgrade.md."},
 	[WIRE_OTHER_CLUSTER] =
 		{"cluster ID mismatch",
-		 "Compare --initial-cluster, --initial-cluster-token, --initial-auth and --initial-permissions-file: they must be the same at the first start of all members, and so must the snapshot of a restore.  A member that was started with others needs an empty data directory."},
+		 "Compare --initial-cluster, --initial-cluster-token, --initial-auth and --initial-permissions-file: they must be the same at the first start of all members, and so must the snapshot of a restore.  A member that was started with different values needs an empty data directory."},
 	[WIRE_WRONG_MEMBER] =
 		{"member ID mismatch",
 		 "Compare the peer URLs in \"etcdctl member list\" with --listen-peer-urls and --data-dir of each member."},
 	[WIRE_REMOVED] =
-		{"the dialling member has been permanently removed from the cluster",
-		 "Stop the removed member.  To use it again, add it anew with an empty data directory."},
+		{"the dialing member has been permanently removed from the cluster",
+		 "Stop the removed member.  To use it again, add it back with an empty data directory."},
 	[WIRE_ALONE] =
-		{"the dialled member is alone in its cluster",
+		{"the dialed member is alone in its cluster",
 		 "Announce a new member with \"etcdctl member add\" before it starts."},
 	[WIRE_WRONG_ADDRESS] =
 		{"the certificate does not name the address that the connection comes from",
-		 "Add the address or its name to the certificate, or set --peer-skip-client-san-verification on the dialled member."},
-	[WIRE_BUSY] = {"the dialled member serves too many calls", NULL},
+		 "Add the address or its name to the certificate, or set --peer-skip-client-san-verification on the dialed member."},
+	[WIRE_BUSY] = {"the dialed member is serving too many calls", NULL},
 	[WIRE_WRONG_CERTIFICATE] =
-		{"the certificate is not that of the member",
-		 "Compare the certificate with the peer URLs in \"etcdctl member list\", and announce a new member before it starts.  If the dialled member has missed a change of the members, move the leadership to a member that it knows."},
-	[WIRE_REFUSED] = {"refused for a reason that this release does not know",
-					  "See the log of the dialled member."},
+		{"the certificate does not belong to the member",
+		 "Compare the certificate with the peer URLs in \"etcdctl member list\", and announce a new member before it starts.  If the dialed member has missed a membership change, transfer leadership to a member that it knows."},
+	[WIRE_REFUSED] =
+		{"refused for a reason that this release does not recognize",
+		 "See the log of the dialed member."},
 };
 
 static pthread_mutex_t lock = PTHREAD_MUTEX_INITIALIZER;
@@ -111,7 +111,7 @@ peererror_report_unbound(uint64_t id, const char *reason)
 			 "the certificate of member %" PRIx64 " is not bound to it", id);
 	write_line(
 		PEERERROR_UNBOUND, what, reason,
-		"A removed member with such a certificate can pass for another member until the certificate is revoked.  See \"Members\" in doc/certificates.md.");
+		"A removed member with such a certificate can impersonate another member until the certificate is revoked.  See \"Members\" in doc/certificates.md.");
 }
 
 /* A report at the same moment may be lost; the next one follows in a second. */
@@ -133,22 +133,22 @@ peererror_explain(const WireHello *hello, const WireReply *reply, char *text,
 	if (reply->result == WIRE_OTHER_CLUSTER)
 		snprintf(text, size,
 				 "%s: a member of cluster %" PRIx64
-				 " has dialled one of cluster %" PRIx64,
+				 " has dialed one of cluster %" PRIx64,
 				 reason, hello->cluster_id, reply->cluster_id);
 	else if (reply->result == WIRE_OTHER_FORMAT &&
 			 reply->format > hello->newest_format)
 		snprintf(
 			text, size,
-			"%s: the dialled member has format %d, and the dialling member supports at most %d",
+			"%s: the dialed member has format %d, and the dialing member supports at most %d",
 			reason, reply->format, hello->newest_format);
 	else if (reply->result == WIRE_OTHER_FORMAT)
 		snprintf(
 			text, size,
-			"%s: the dialling member has format %d, and the dialled member supports at most %d",
+			"%s: the dialing member has format %d, and the dialed member supports at most %d",
 			reason, hello->oldest_format, reply->format);
 	else if (reply->result == WIRE_WRONG_MEMBER)
 		snprintf(text, size,
-				 "%s: member %" PRIx64 " has dialled %" PRIx64
+				 "%s: member %" PRIx64 " has dialed %" PRIx64
 				 " and reached %" PRIx64,
 				 reason, hello->from, hello->to, reply->member_id);
 	else

@@ -108,7 +108,7 @@ peerstream_send(PeerStream *stream, uint8_t kind, Bytes frame)
 		(frame.len > WIRE_MAX_FRAME_BYTES ||
 		 peerconn_unsent_bytes(stream->peerconn) + frame.len >
 			 MAX_UNSENT_BYTES))
-		abandon(stream, "too many bytes are unsent");
+		abandon(stream, "too much data is waiting to be sent");
 	if (stream->peerconn == NULL)
 	{
 		add_to(&stream->traffic->sent_failures, 1);
@@ -167,7 +167,7 @@ peerstream_tick(PeerStream *stream)
 	if (peerconn == NULL)
 		return;
 	if (!stream->is_paused && ++stream->silent_ticks > me.max_silent_ticks)
-		abandon(stream, "the member is silent");
+		abandon(stream, "the member is not responding");
 	else if (!peerconn_is_still_trusted(peerconn))
 		abandon(stream, peerconn->error);
 	else if (peerconn_unsent_bytes(peerconn) == 0)

@@ -156,10 +156,10 @@ peertls_refresh(void)
 	if (note_changes(&now))
 	{
 		if (!load(&now, error, sizeof(error)))
-			elog_write(wants_warnings ? LOG_LEVEL_ERROR : LOG_LEVEL_WARNING,
-					   NULL,
-					   "Members go on with the certificates loaded before.",
-					   "peer certificates not reloaded: %s", error);
+			elog_write(
+				wants_warnings ? LOG_LEVEL_ERROR : LOG_LEVEL_WARNING, NULL,
+				"Peer connections continue to use the previously loaded certificates.",
+				"peer certificates not reloaded: %s", error);
 		else if (in_force.rules.has_tls && wants_warnings)
 		{
 			elog_info("peer certificates reloaded");
@@ -182,15 +182,15 @@ peertls_warn(void)
 	if (peertls_rules().admits_clients)
 		elog_write(
 			LOG_LEVEL_WARNING,
-			"A client whose certificate is like a member's can act as a member, and so read and change all data.",
-			"Give peer_trusted_ca_file a CA of its own, or name the members in peer_cert_allowed_cn or peer_cert_allowed_hostname.",
+			"A client whose certificate resembles a member's can act as a member, and can then read and modify all data.",
+			"Use a separate CA for peer_trusted_ca_file, or list the members in peer_cert_allowed_cn or peer_cert_allowed_hostname.",
 			"clients and members have the same CA");
 	if (peertls_rules().trusts_system)
 		elog_write(
 			LOG_LEVEL_WARNING,
 			"The holder of any certificate for the domain of discovery_srv can act as a member.",
-			"Give the members a CA of their own in peer_trusted_ca_file.",
-			"members are verified with the CAs of the system");
+			"Use a dedicated CA for the members in peer_trusted_ca_file.",
+			"members are verified against the system CAs");
 }
 
 void
@@ -376,21 +376,21 @@ find_contradiction(const PeerSettings *from)
 	const TlsOptions *tls = &from->tls;
 
 	if (is_set(tls->cert_file) != is_set(tls->key_file))
-		return "peer_cert_file and peer_key_file must be given together";
+		return "peer_cert_file and peer_key_file must be set together";
 	if (is_set(from->client_cert_file) != is_set(from->client_key_file))
-		return "peer_client_cert_file and peer_client_key_file must be given together";
+		return "peer_client_cert_file and peer_client_key_file must be set together";
 	if (is_set(tls->trusted_ca_file))
 		return is_set(tls->cert_file) ?
 				   NULL :
-				   "peer_trusted_ca_file needs peer_cert_file";
+				   "peer_trusted_ca_file requires peer_cert_file";
 	if (from->demands_ca)
-		return "peer_client_cert_auth needs peer_trusted_ca_file";
+		return "peer_client_cert_auth requires peer_trusted_ca_file";
 	if (is_set(tls->crl_file))
-		return "peer_crl_file needs peer_trusted_ca_file";
+		return "peer_crl_file requires peer_trusted_ca_file";
 	if (is_set(tls->allowed_common_names))
-		return "peer_cert_allowed_cn needs peer_trusted_ca_file";
+		return "peer_cert_allowed_cn requires peer_trusted_ca_file";
 	if (is_set(tls->allowed_hostnames))
-		return "peer_cert_allowed_hostname needs peer_trusted_ca_file";
+		return "peer_cert_allowed_hostname requires peer_trusted_ca_file";
 	return NULL;
 }
 

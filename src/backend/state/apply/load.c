@@ -76,8 +76,8 @@ apply_load_tables(const TableReader *reader, const PersistMeta *meta)
 	(void) INJECTION_POINT("load-after-keys");
 	attach_keys_to_leases(draft);
 	store_publish();
-	elog_info("tables loaded in %" PRId64 " ms: %" PRIu64 " versions of keys, "
-			  "revision %" PRId64 ", applied index %" PRIu64,
+	elog_info("tables loaded in %" PRId64 " ms: %" PRIu64
+			  " key versions, revision %" PRId64 ", applied index %" PRIu64,
 			  clock_monotonic_ms() - begin_ms, nversions, meta->kv_revision,
 			  meta->applied_index);
 }
@@ -184,8 +184,7 @@ attach_keys_to_leases(StoreVersion *draft)
 		return;
 	kvrecord_key(kv->mod_revision, kv->sub_revision, key);
 	table_refuse(TABLE_KEY, bytes_make(key, sizeof(key)),
-				 "revision %" PRId64 ".%" PRIu32 " hangs on lease %" PRIx64
-				 ", which does not "
-				 "exist",
+				 "revision %" PRId64 ".%" PRIu32
+				 " is attached to lease %" PRIx64 ", which does not exist",
 				 kv->mod_revision, kv->sub_revision, (uint64_t) kv->lease);
 }

@@ -77,7 +77,7 @@ snapshot_check_record(const SnapRecord *record, int64_t revision,
 		case SNAP_ALARMS:
 			return alarm_load(NULL, key, value);
 	}
-	return "this version knows no such records";
+	return "this version does not support these records";
 }
 
 const char *

@@ -311,7 +311,7 @@ watch_registered(const Completion *done)
 	 * for ever
 	 */
 	if (done->error != ERR_NONE)
-		elog_fatal("the raft worker does not take what this backend watches");
+		elog_fatal("the raft worker rejected this backend's watch ranges");
 	group.confirmed = group.sent;
 	group.is_sending = false;
 	group.is_due = true;

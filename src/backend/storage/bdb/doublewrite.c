@@ -308,7 +308,7 @@ put_back(void)
 	if (rc == 0 &&
 		doublewrite_decode(bytes_make(batch, (size_t) n), put_back_page, &rc))
 		elog_debug(
-			"the pages that were written last have been restored to their tables");
+			"the most recently written pages have been restored to their tables");
 	free(batch);
 	return rc;
 }

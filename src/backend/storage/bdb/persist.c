@@ -175,8 +175,8 @@ persist_initialise(const TableOps *ops, const char *dir,
 	int rc = ops->open(dir, true, &env);
 
 	if (rc == EEXIST)
-		elog_fatal_hint(NULL, "Give an empty data directory.",
-						"there are tables in \"%s\" already", dir);
+		elog_fatal_hint(NULL, "Specify an empty data directory.",
+						"tables already exist in \"%s\"", dir);
 	if (rc != 0)
 		elog_fatal("could not create tables in \"%s\": %s", dir,
 				   ops->text(NULL, rc));
@@ -460,8 +460,8 @@ leave_rest(void)
 		batch_destroy(batch);
 	}
 	if (n > 0)
-		elog_info(
-			"%" PRIu64 " changes of the tables are left to the next start", n);
+		elog_info("%" PRIu64 " table changes are deferred to the next start",
+				  n);
 }
 
 uint64_t

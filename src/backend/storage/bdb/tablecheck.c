@@ -180,7 +180,7 @@ scan_dir(TablesDir *dir)
 			strncasecmp(name, "__db", strlen("__db")) == 0)
 			elog_fatal_hint(
 				"Berkeley DB would act on it without any authentication.",
-				"Find out who has created the file, and remove it.",
+				"Find out who created the file, and remove it.",
 				"\"%s/%s\" does not belong to the encrypted tables", dir->path,
 				name);
 		if (!bytes_has_prefix(bytes_from_cstr(name), LOG_PREFIX))

@@ -119,17 +119,16 @@ tables_read_meta(const TableReader *reader, PersistMeta *meta)
 	if (keyring_current() == NULL && tables_are_encrypted(reader))
 		elog_fatal_hint(
 			NULL,
-			"Put claviger.keyring back, and set encryption_key_file "
-			"or encryption_key_command.",
+			"Restore claviger.keyring, and set encryption_key_file or encryption_key_command.",
 			"the tables are encrypted, but there is no keyring");
 	format = get_number(reader, META_FORMAT);
 	if (format != TABLES_FORMAT_VERSION)
-		elog_fatal_hint(NULL,
-						"Start the release that wrote them, or give "
-						"another data directory.",
-						"the tables have format %" PRIu64 "; this release "
-						"reads format %d",
-						format, TABLES_FORMAT_VERSION);
+		elog_fatal_hint(
+			NULL,
+			"Start the release that wrote them, or specify another data directory.",
+			"the tables have format %" PRIu64 "; this release "
+			"reads format %d",
+			format, TABLES_FORMAT_VERSION);
 	meta->cluster_id = get_number(reader, META_CLUSTER_ID);
 	if (meta->cluster_id == 0)
 		table_refuse(TABLE_META, META_CLUSTER_ID, "a cluster id is never 0");
@@ -140,7 +139,8 @@ tables_read_meta(const TableReader *reader, PersistMeta *meta)
 	meta->applied_term = get_number(reader, META_APPLIED_TERM);
 	if ((meta->applied_index == 0) != (meta->applied_term == 0))
 		table_refuse(TABLE_META, META_APPLIED_TERM,
-					 "term %" PRIu64 " does not fit applied index %" PRIu64,
+					 "term %" PRIu64
+					 " is inconsistent with applied index %" PRIu64,
 					 meta->applied_term, meta->applied_index);
 	meta->kv_revision = get_revision(reader, META_KV_REVISION);
 	if (meta->kv_revision < 1)

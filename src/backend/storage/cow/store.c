@@ -277,12 +277,12 @@ store_alloc(size_t size)
 	while (unlikely((p = store_try_alloc(size)) == NULL))
 	{
 		if (waiter == NULL || !waiter())
-			elog_fatal_hint(NULL,
-							"Give the server more memory or address "
-							"space, and raise shared_memory_size.",
-							"out of memory in the store: cannot get %zu bytes, "
-							"%zu of %zu bytes are in use",
-							size, store_bytes_used(), reserved_bytes);
+			elog_fatal_hint(
+				NULL,
+				"Give the server more memory or address "
+				"space, and raise shared_memory_size.",
+				"out of memory in the store: cannot allocate %zu bytes, %zu of %zu bytes are in use",
+				size, store_bytes_used(), reserved_bytes);
 	}
 	return p;
 }
@@ -486,7 +486,8 @@ commit_extent(void *arg, size_t offset, bool is_fresh)
 		return true;
 	}
 	if (!commit_has_failed)
-		elog_error("could not get memory for the store: %s", strerror(errno));
+		elog_error("could not allocate memory for the store: %s",
+				   strerror(errno));
 	commit_has_failed = true;
 	return false;
 }
@@ -512,9 +513,9 @@ back_pages(void *arg, size_t offset, size_t bytes, bool is_backed)
 	if (madvise((uint8_t *) store_header + HEADER_BYTES + offset, bytes,
 				MADV_REMOVE) == 0)
 		return true;
-	elog_warning("could not give memory of the store back: %s; it is kept "
-				 "for use from now on",
-				 strerror(errno));
+	elog_warning(
+		"could not release store memory: %s; it will be kept for reuse from now on",
+		strerror(errno));
 	release_is_supported = false;
 	return false;
 }
@@ -635,8 +636,8 @@ populate_main(void *arg)
 		}
 		else if (errno == EINVAL)
 		{
-			elog_info("this kernel cannot populate memory ahead; the store "
-					  "does without");
+			elog_info(
+				"this kernel cannot prefault memory; continuing without prefaulting");
 			break;
 		}
 		else
@@ -645,7 +646,7 @@ populate_main(void *arg)
 				elog_write(LOG_LEVEL_WARNING, NULL,
 						   "Lower quota_backend_bytes, or give the machine or "
 						   "its cgroup more memory.",
-						   "cannot get memory ahead for the store: %s",
+						   "cannot preallocate memory for the store: %s",
 						   strerror(errno));
 			failed = true;
 		}

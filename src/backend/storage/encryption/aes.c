@@ -89,7 +89,7 @@ aes_begin(Aes *aes, const uint8_t *key, const uint8_t *counter)
 	Assert((counter == NULL) == (aes->counter_bytes == 0));
 	if (aes->init(aes->context, key, aes->key_bytes, counter,
 				  aes->counter_bytes, NULL) != 1)
-		elog_fatal("AES has failed");
+		elog_fatal("AES operation failed");
 }
 
 /* Encrypt the next bytes.  In CTR mode, decrypting is the same operation. */
@@ -100,7 +100,7 @@ aes_apply(Aes *aes, Bytes in, uint8_t *out)
 
 	if (aes->update(aes->context, out, &len, in.len, in.data, in.len) != 1 ||
 		len != in.len)
-		elog_fatal("AES has failed");
+		elog_fatal("AES operation failed");
 }
 
 /* Find a function of the named algorithm.  A missing one is FATAL. */

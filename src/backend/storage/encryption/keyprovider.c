@@ -166,19 +166,19 @@ run_command(const char *command, int64_t timeout_ms, KeyText *text, char *error,
 	close(output[0]);
 
 	if (rc == ETIMEDOUT)
-		return errtext_fail(error, error_size,
-							"the key command did not end within %" PRId64 " ms",
-							timeout_ms);
+		return errtext_fail(
+			error, error_size,
+			"the key command did not finish within %" PRId64 " ms", timeout_ms);
 	if (rc != 0)
 		return errtext_fail(error, error_size,
 							"could not run the key command: %s", strerror(rc));
 	if (WIFSIGNALED(status))
 		return errtext_fail(error, error_size,
-							"the key command was ended by signal %d",
+							"the key command was terminated by signal %d",
 							WTERMSIG(status));
 	return WEXITSTATUS(status) == 0 ||
 		   errtext_fail(error, error_size,
-						"the key command ended with status %d",
+						"the key command exited with status %d",
 						WEXITSTATUS(status));
 }
 

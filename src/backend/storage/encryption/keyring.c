@@ -197,7 +197,7 @@ keyring_decode(Bytes file, char *error, size_t error_size)
 	if (!cursor_get_raw(&cur, strlen(MAGIC), &magic) ||
 		!bytes_equal_cstr(magic, MAGIC) || !cursor_get_bytes(&cur, &wrapped))
 		return errtext_fail(error, error_size,
-							"it is damaged, or of another release");
+							"it is damaged or was written by another release");
 	if (!keywrap_open_data_key(wrapped, &current, error, error_size))
 		return false;
 	is_valid =

@@ -80,10 +80,10 @@ keywrap_add_keys(Bytes text, char *error, size_t error_size)
 
 		if (bytes_has_prefix(line, PEM_BEGIN))
 			return read_recovery_key(rest, true, &private_recovery) ||
-				   errtext_fail(error, error_size,
-								"line %d does not begin a private RSA key "
-								"without a passphrase",
-								number);
+				   errtext_fail(
+					   error, error_size,
+					   "line %d is not the start of an RSA private key without a passphrase",
+					   number);
 		if (line.len == 0 || line.data[0] == '#')
 			continue;
 		if (nmaster_keys == MAX_MASTER_KEYS)
@@ -108,8 +108,9 @@ keywrap_set_recovery_key(Bytes text, char *error, size_t error_size)
 {
 	if (text.len > 0 &&
 		memmem(text.data, text.len, "PRIVATE", strlen("PRIVATE")) != NULL)
-		return errtext_fail(error, error_size,
-							"this is the private half, which belongs offline");
+		return errtext_fail(
+			error, error_size,
+			"this is the private key, which should be kept offline");
 	return read_recovery_key(text, false, &public_recovery) ||
 		   errtext_fail(error, error_size,
 						"this is not a public RSA key of %d to %d bits in PEM",
@@ -249,7 +250,7 @@ keywrap_open_data_key(Bytes wrapped, DataKey *key, char *error,
 		if (master_is_required)
 			return errtext_fail(
 				error, error_size,
-				"the recovery key does not prove who created it; give master key " KEY_ID
+				"the recovery key does not prove who created it; provide master key " KEY_ID
 				", or use --allow-unauthenticated if you trust its origin",
 				key->master_id);
 		/* otherwise a forged key could claim one of our master keys */
@@ -262,10 +263,11 @@ keywrap_open_data_key(Bytes wrapped, DataKey *key, char *error,
 	if (key->recovery_id != 0)
 		snprintf(other, sizeof(other), " or recovery key " KEY_ID,
 				 key->recovery_id);
-	return errtext_fail(
-		error, error_size, "it needs master key " KEY_ID "%s, but %s",
-		key->master_id, other,
-		keywrap_has_keys() ? "other keys were given" : "no key was given");
+	return errtext_fail(error, error_size,
+						"it needs master key " KEY_ID "%s, but %s",
+						key->master_id, other,
+						keywrap_has_keys() ? "different keys were provided" :
+											 "no key was provided");
 }
 
 /*

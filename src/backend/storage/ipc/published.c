@@ -68,12 +68,11 @@ published_set(PublishedText which, Bytes text)
 	Assert(!seqlock_is_writing(&entry->lock));
 	if (text.len > kinds[which].max_bytes)
 	{
-		elog_write(LOG_LEVEL_WARNING, NULL,
-				   "Restart the server, or let clients "
-				   "connect again, to bring the change into force for all.",
-				   "%s are too large for running connections to take over: %zu "
-				   "bytes of at most %zu",
-				   kinds[which].name, text.len, kinds[which].max_bytes);
+		elog_write(
+			LOG_LEVEL_WARNING, NULL,
+			"Restart the server, or have clients reconnect, to apply the change to all connections.",
+			"%s are too large to pass to existing connections: %zu bytes, but the limit is %zu",
+			kinds[which].name, text.len, kinds[which].max_bytes);
 		return false;
 	}
 	/* no reader misses a text that has not changed */

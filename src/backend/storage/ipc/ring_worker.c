@@ -579,7 +579,7 @@ reject(uint32_t slot, uint64_t generation, const char *what)
 		return;
 	atomic_store(&ring_control(slot)->rejected_generation, generation);
 	elog_write(LOG_LEVEL_ERROR, "Its requests get no more replies.", NULL,
-			   "backend %d (slot %u) broke the rules of its rings: %s",
+			   "backend %d (slot %u) violated the ring protocol: %s",
 			   (int) control_pid((int) slot), slot, what);
 	wakeup_send((int) slot);
 }

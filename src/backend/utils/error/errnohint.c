@@ -40,28 +40,22 @@ elog_errno_hint(int errnum)
 	switch (errnum)
 	{
 		case ENOSPC:
-			return "The disk is full: make room on it.";
+			return "The disk is full: free up some space.";
 		case EDQUOT:
-			return "The disk quota of the server's user is used up: raise it, "
-				   "or make room.";
+			return "The server's user has exceeded its disk quota: raise the quota or free up some space.";
 		case EROFS:
-			return "The file system is read-only: mount it for writing, or name "
-				   "the directory in ReadWritePaths= of the systemd unit.  The "
-				   "kernel's log may say more.";
+			return "The file system is read-only: mount it read-write, or list the directory in ReadWritePaths= of the systemd unit.  The kernel log may have more details.";
 		case EACCES:
 		case EPERM:
-			return "The server's user has no right to this: look at the owner "
-				   "and the mode of the file and of the directories above it.";
+			return "The server's user lacks permission: check the owner and mode of the file and its parent directories.";
 		case EMFILE:
-			return "The process has too many files open: raise its limit "
-				   "(ulimit -n, or LimitNOFILE in a unit of systemd).";
+			return "The process has too many files open: raise its limit (ulimit -n, or LimitNOFILE in a systemd unit).";
 		case ENFILE:
 			return "The machine has too many files open: raise fs.file-max.";
 		case ENOMEM:
-			return "There is not enough memory: give the machine or the "
-				   "server's cgroup more.";
+			return "There is not enough memory: add memory to the machine or raise the limit of the server's cgroup.";
 		case EIO:
-			return "The disk does not work: look at the kernel's log.";
+			return "The disk reported an error: check the kernel log.";
 		default:
 			return NULL;
 	}

@@ -72,7 +72,8 @@ limitlog_report_client(LimitId id, const char *client)
 	}
 	nskipped = atomic_exchange(&state->nskipped[id], 0);
 	snprintf(detail, sizeof(detail),
-			 "Further cases since the last such line: %" PRIu64 ".", nskipped);
+			 "Additional occurrences since the last such message: %" PRIu64 ".",
+			 nskipped);
 	elog_write(limits[id].level, nskipped > 0 ? detail : NULL, NULL,
 			   "%s (limit: %s%s%s)", limits[id].message,
 			   limits[id].setting != NULL ? limits[id].setting : "fixed",

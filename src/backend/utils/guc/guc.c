@@ -217,7 +217,7 @@ guc_reload(GucTrial take_files, char *text, size_t size)
 	 * mistake
 	 */
 	if (!elog_reopen() && getpid() == loader_pid)
-		elog_error("could not open the log files again: %s", strerror(errno));
+		elog_error("could not reopen the log files: %s", strerror(errno));
 	guc_draft_init(&draft, text, size);
 	draft.is_reload = true;
 	ok = draft_fill(&draft, saved_argc, saved_argv, &command) &&
@@ -574,15 +574,13 @@ draft_read_default_file(GucDraft *draft)
 	if (lstat(path, &st) == 0)
 		return guc_draft_fail(
 			draft,
-			"the settings of \"%s\" are in a configuration directory; give -C DIR, "
-			"or name its claviger.conf with --config-file or CLAVIGER_CONFIG_FILE; "
-			"if you no longer use that directory, remove \"%s\"",
+			"the settings of \"%s\" are in a configuration directory; use -C DIR, or specify its claviger.conf with --config-file or CLAVIGER_CONFIG_FILE; if you no longer use that directory, remove \"%s\"",
 			dir, path);
 	path = mcx_printf(draft->mcx, "%s/claviger.conf", dir);
 	if (filetrust_has_untrusted_owner(dir, "claviger.conf", &owner))
 		return guc_draft_fail(draft,
 							  "%s: the settings file belongs to another "
-							  "user (uid %u), and other users can write into "
+							  "user (uid %u), and other users can write to "
 							  "its directory",
 							  path, (unsigned) owner);
 	buf_init(&text, draft->mcx);
@@ -610,7 +608,7 @@ draft_settle_data_dir(GucDraft *draft)
 	return value->string == own || lstat(own, &st) != 0 ||
 		   guc_draft_fail(
 			   draft,
-			   "both \"%s\" and \"%s\" exist; name one of them with --data-dir",
+			   "both \"%s\" and \"%s\" exist; specify one of them with --data-dir",
 			   own, of_etcd);
 }
 
@@ -713,11 +711,11 @@ draft_assign(const GucDraft *draft, bool all)
 			snprintf(draft->error + used, draft->error_size - used, "%s%s",
 					 used == 0 ? "" : ", ", entry->name);
 			if (is_loader)
-				elog_write(LOG_LEVEL_WARNING, NULL,
-						   "Restart the server to bring it into force.",
-						   "%s: setting \"%s\" cannot change while the server "
-						   "runs",
-						   value->where, entry->name);
+				elog_write(
+					LOG_LEVEL_WARNING, NULL,
+					"Restart the server to apply the change.",
+					"%s: setting \"%s\" cannot be changed while the server is running",
+					value->where, entry->name);
 		}
 	}
 	apply_log_settings();

@@ -171,11 +171,11 @@ check_name(GucDraft *draft, const GucEntry *entry, GucValue *value)
 		return fail(draft, value, "must not be empty");
 	/* they separate the names in initial_cluster */
 	if (strpbrk(value->string, "=,") != NULL)
-		return fail(draft, value, "must not hold '=' or ','");
+		return fail(draft, value, "must not contain '=' or ','");
 	for (const char *p = value->string; *p != '\0'; p++)
 	{
 		if (iscntrl((unsigned char) *p))
-			return fail(draft, value, "must not hold control characters");
+			return fail(draft, value, "must not contain control characters");
 	}
 	if (strlen(value->string) > 255)
 		return fail(draft, value, "must not be longer than 255 bytes");
@@ -456,9 +456,10 @@ check_compaction(GucDraft *draft)
 		guc_etcd_adapt_retention(draft, entry_of(draft, retention), retention))
 		return true;
 	return fail(draft, retention,
-				by_revision ? "\"%s\" is not a number of "
-							  "revisions" :
-							  "\"%s\" is neither hours nor a duration",
+				by_revision ?
+					"\"%s\" is not a number of "
+					"revisions" :
+					"\"%s\" is neither a number of hours nor a duration",
 				retention->string);
 }
 
@@ -478,26 +479,24 @@ check_certificates(GucDraft *draft)
 		const char *missing;
 	} listen[] = {
 		{VALUE(draft, listen_client_urls),
-		 "a URL with https or unixs needs "
-		 "cert_file and key_file, or auto_tls"},
+		 "a URL with https or unixs requires cert_file and key_file, or auto_tls"},
 		{VALUE(draft, listen_client_http_urls),
-		 "a URL with https or unixs "
-		 "needs cert_file and key_file, or auto_tls"},
+		 "a URL with https or unixs requires cert_file and key_file, or auto_tls"},
 		{VALUE(draft, listen_metrics_urls),
 		 "client TLS key/cert (--cert-file, "
 		 "--key-file) must be provided for metrics secure url"},
 		{VALUE(draft, listen_console),
-		 "a URL with postgresqls needs cert_file and key_file, or auto_tls"},
+		 "a URL with postgresqls requires cert_file and key_file, or auto_tls"},
 		{VALUE(draft, listen_web),
-		 "a URL with https needs cert_file and key_file, or auto_tls"},
+		 "a URL with https requires cert_file and key_file, or auto_tls"},
 	};
 	bool has_cert = cert->string[0] != '\0';
 	bool has_key = key->string[0] != '\0';
 
 	if (has_cert && !has_key)
-		return fail(draft, cert, "needs key_file as well");
+		return fail(draft, cert, "requires key_file as well");
 	if (has_key && !has_cert)
-		return fail(draft, key, "needs cert_file as well");
+		return fail(draft, key, "requires cert_file as well");
 	for (size_t i = 0; i < lengthof(listen); i++)
 	{
 		if (!has_cert && !VALUE(draft, auto_tls)->boolean &&
@@ -512,12 +511,12 @@ check_certificates(GucDraft *draft)
 							 "http://"))
 		return fail(
 			draft, VALUE(draft, listen_web),
-			"a URL with http would let clients in without the certificate that trusted_ca_file demands; use https");
+			"a URL with http would admit clients without the certificate that trusted_ca_file requires; use https");
 	if (has_cert && !draft->is_reload &&
 		guc_urls_have_scheme(listen[0].urls->string, "http://", "unix://"))
-		elog_write(LOG_LEVEL_WARNING, NULL, "Write https:// or unixs://.",
-				   "certificates are given, but some of listen_client_urls "
-				   "are without TLS");
+		elog_write(
+			LOG_LEVEL_WARNING, NULL, "Use https:// or unixs://.",
+			"certificates are configured, but some URLs in listen_client_urls do not use TLS");
 	return true;
 }
 
@@ -548,9 +547,9 @@ check_client_certificates(GucDraft *draft)
 	}
 	if (auth->boolean && !draft->is_reload &&
 		guc_urls_have_scheme(listen->string, "http://", "unix://"))
-		elog_write(LOG_LEVEL_WARNING, NULL, "Write https:// or unixs://.",
-				   "client_cert_auth has no effect on those of "
-				   "listen_client_urls that are without TLS");
+		elog_write(
+			LOG_LEVEL_WARNING, NULL, "Use https:// or unixs://.",
+			"client_cert_auth has no effect on URLs in listen_client_urls that do not use TLS");
 	return true;
 }
 
@@ -591,7 +590,8 @@ check_encryption(GucDraft *draft)
 	const GucValue *existing = VALUE(draft, encrypt_existing_data);
 
 	if (file->string[0] != '\0' && command->string[0] != '\0')
-		return fail(draft, command, "does not go with encryption_key_file");
+		return fail(draft, command,
+					"cannot be used together with encryption_key_file");
 	if (file->string[0] != '\0' || command->string[0] != '\0' ||
 		(recovery->string[0] == '\0' && !existing->boolean))
 		return true;

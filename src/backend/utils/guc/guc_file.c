@@ -105,8 +105,8 @@ guc_read_text(GucDraft *draft, const char *path, bool may_miss, Buf *text)
 								  "user?" :
 								  "");
 	if (memchr(text->data, '\0', text->len) != NULL)
-		return guc_draft_fail(draft, "%s: the settings file holds a zero byte",
-							  path);
+		return guc_draft_fail(
+			draft, "%s: the settings file contains a zero byte", path);
 	buf_put_u8(text, '\0');
 	return true;
 }
@@ -183,8 +183,8 @@ add_assignment(GucDraft *draft, const char *path, Assignments *seen,
 	{
 		if (bytes_equal(seen->all[i].name, assignment.name))
 			return guc_draft_fail(
-				draft, "%s:%d: setting \"%.*s\" was given before (%s:%d)", path,
-				assignment.line, (int) assignment.name.len,
+				draft, "%s:%d: setting \"%.*s\" was already specified (%s:%d)",
+				path, assignment.line, (int) assignment.name.len,
 				assignment.name.data, path, seen->all[i].line);
 	}
 	array_reserve(draft->mcx, seen->all, seen->cap, seen->n + 1);
@@ -320,9 +320,7 @@ take_setting(GucDraft *draft, const char *where, const config_setting_t *item,
 	if (entry->variable == &guc_data_dir && in_data_dir)
 		return guc_draft_fail(
 			draft,
-			"%s: setting \"data_dir\" is not allowed in "
-			"a settings file inside the data directory; name a "
-			"configuration directory with -C, or the file with --config-file",
+			"%s: setting \"data_dir\" is not allowed in a settings file inside the data directory; specify a configuration directory with -C, or the file with --config-file",
 			where);
 	return guc_take_from_file(draft, entry, value_text(draft, item), where);
 }
@@ -340,9 +338,9 @@ guc_take_from_file(GucDraft *draft, const GucEntry *entry, const char *text,
 							  where);
 	/* a name has several spellings */
 	if (guc_draft_value(draft, entry)->source == draft->file_source)
-		return guc_draft_fail(draft, "%s: setting \"%s\" was given before (%s)",
-							  where, entry->name,
-							  guc_draft_value(draft, entry)->where);
+		return guc_draft_fail(
+			draft, "%s: setting \"%s\" was already specified (%s)", where,
+			entry->name, guc_draft_value(draft, entry)->where);
 	if (text == NULL)
 		return guc_draft_fail(draft,
 							  "%s: setting \"%s\": must be a string, a "

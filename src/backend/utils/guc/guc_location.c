@@ -109,7 +109,7 @@ guc_unused_rules_warning(void)
 	snprintf(rules, sizeof(rules), "%s/claviger_hba.conf", dirname(file));
 	if (guc_config_file[0] == '\0' || lstat(rules, &st) != 0)
 		return NULL;
-	return "claviger_hba.conf beside the settings file is not in force; name it in the setting hba_file";
+	return "claviger_hba.conf next to the settings file is not in use; specify it in the setting hba_file";
 }
 
 /*
@@ -200,8 +200,7 @@ check_command_owner(GucDraft *draft)
 		if (stat(paths[i], &st) == 0 && st.st_uid != 0)
 			return guc_draft_fail(
 				draft,
-				"root does not run encryption_key_command, because \"%s\" belongs to another user; "
-				"run this as that user, with runuser -u",
+				"encryption_key_command will not be run as root, because \"%s\" belongs to another user; run this as that user, with runuser -u",
 				paths[i]);
 	}
 	return true;

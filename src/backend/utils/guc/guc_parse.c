@@ -102,8 +102,7 @@ guc_parse_int(const GucEntry *entry, const char *text, int64_t *value,
 								entry->unit);
 	}
 	else if (errno == ERANGE)
-		return errtext_fail(reason, reason_size, "\"%s\" is too large a number",
-							text);
+		return errtext_fail(reason, reason_size, "\"%s\" is too large", text);
 	if (number < entry->min || number > entry->max)
 		return errtext_fail(reason, reason_size,
 							"%lld%s%s is outside the range %" PRId64

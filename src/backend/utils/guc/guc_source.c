@@ -68,7 +68,7 @@ guc_read_command_line(GucDraft *draft, int argc, char *const *argv,
 			(strcmp(arg, "gateway") == 0 || strcmp(arg, "grpc-proxy") == 0))
 			return guc_draft_fail(
 				draft,
-				"this program has no %s; etcd's own works in front of Claviger: run \"etcd %s start --endpoints=...\", and read in doc/clients.md what it means for permissions",
+				"this program has no %s; etcd's own works in front of Claviger: run \"etcd %s start --endpoints=...\", and see doc/clients.md for the effect on permissions",
 				arg, arg);
 		if (is_end || arg[0] != '-' || arg[1] == '\0')
 			return guc_draft_fail(draft, "\"%s\" is not a valid flag", arg);
@@ -153,13 +153,11 @@ guc_drop_given(GucDraft *draft, const char *yaml_path)
 	}
 	buf_put_u8(&names, '\0');
 	if (names.len > 1 && !draft->is_reload)
-		elog_write(LOG_LEVEL_WARNING, NULL,
-				   "Move them into the file, or write "
-				   "the file as claviger.conf (name = value;), beside which "
-				   "they count.",
-				   "%s is YAML, so flags and environment variables do not "
-				   "count, as with etcd: %s",
-				   yaml_path, (const char *) names.data);
+		elog_write(
+			LOG_LEVEL_WARNING, NULL,
+			"Move them into the file, or convert the file to claviger.conf syntax (name = value;), which can be combined with flags and environment variables.",
+			"%s is YAML, so flags and environment variables are ignored, as with etcd: %s",
+			yaml_path, (const char *) names.data);
 	return guc_draft_put(draft, file->entry, file->text, file->source,
 						 file->where);
 }
@@ -229,8 +227,8 @@ read_flag(GucDraft *draft, int argc, char *const *argv, int *i,
 	else if (*i < argc)
 		value = argv[(*i)++];
 	else
-		return guc_draft_fail(draft, "command line: flag \"%s\" needs a value",
-							  arg);
+		return guc_draft_fail(
+			draft, "command line: flag \"%s\" requires a value", arg);
 	give(draft, entry, value, GUC_SOURCE_COMMAND_LINE, "command line");
 	return true;
 }

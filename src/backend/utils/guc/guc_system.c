@@ -56,8 +56,7 @@ guc_read_system(GucDraft *draft)
 	if (filetrust_has_untrusted_owner(dir, SYSTEM_FILE, &owner))
 		return guc_draft_fail(
 			draft,
-			"%s: the file belongs to another user (uid %u), and other users can write into "
-			"its directory",
+			"%s: the file belongs to another user (uid %u), and other users can write to its directory",
 			path, (unsigned) owner);
 	buf_init(&text, draft->mcx);
 	draft->file_source = GUC_SOURCE_SYSTEM;
@@ -120,7 +119,7 @@ guc_alter_system(const char *name, const char *value, GucAlterCheck check,
 	ok = ok && guc_try_next_start(&draft, entry, check);
 	ok = ok && write_system(&draft, guc_data_dir);
 	if (ok && entry->when == GUC_START)
-		snprintf(text, size, "\"%s\" changes at the next start of the server",
+		snprintf(text, size, "\"%s\" will take effect at the next server start",
 				 entry->name);
 	mcx_destroy(draft.mcx);
 	return ok;

@@ -47,9 +47,9 @@ guc_url_problem(const char *url)
 	if (parts.is_unix || parts.rest.len == 0)
 		return problems[error];
 	if (parts.tail.len > 0)
-		return "must not hold a path";
+		return "must not contain a path";
 	if (strchr(url, '@') != NULL)
-		return "must not hold a user";
+		return "must not contain a user name";
 	if (error != URL_OK)
 		return problems[error];
 	if (parts.port_text.len > strlen("65535"))
@@ -57,7 +57,7 @@ guc_url_problem(const char *url)
 	for (const char *p = url; *p != '\0'; p++)
 	{
 		if (isspace((unsigned char) *p) || iscntrl((unsigned char) *p))
-			return "holds a blank";
+			return "contains a space";
 	}
 	return NULL;
 }

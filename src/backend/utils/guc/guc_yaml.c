@@ -166,7 +166,7 @@ guc_read_yaml(GucDraft *draft, const char *path, const Buf *text)
 	if (!yaml_parser_load(&parser, &file.document))
 		ok = guc_draft_fail(
 			draft, "%s:%zu: %s", path, parser.problem_mark.line + 1,
-			parser.problem != NULL ? parser.problem : "this is no YAML");
+			parser.problem != NULL ? parser.problem : "invalid YAML");
 	else
 	{
 		ok = take_document(&file);
@@ -215,7 +215,8 @@ take_pairs(YamlFile *file, const yaml_node_t *mapping, const char *block)
 			 has_key(list.pairs, list.n, key + strlen(OLD_PREFIX))))
 		{
 			if (!file->draft->is_reload)
-				elog_warning("%s: another key replaces \"%s\"", where, key);
+				elog_warning("%s: \"%s\" is overridden by another key", where,
+							 key);
 		}
 		else if (!take_pair(file, block, guc_lower(file->draft->mcx, key),
 							pair->value, where))
@@ -322,10 +323,10 @@ take_block(YamlFile *file, const char *block, const yaml_node_t *value,
 	if (is_null(value))
 		return true;
 	if (value->type != YAML_MAPPING_NODE)
-		return guc_draft_fail(file->draft,
-							  "%s: \"%s\" must hold settings of its "
-							  "own (name: value)",
-							  where, block);
+		return guc_draft_fail(
+			file->draft,
+			"%s: \"%s\" must contain nested settings (name: value)", where,
+			block);
 	return take_pairs(file, value, block);
 }
 

@@ -61,7 +61,7 @@ run_in_child(ChildFn work, const void *arg, char *error, size_t error_size)
 			error[n] = '\0';
 		else
 			snprintf(error, error_size,
-					 "a child of the postmaster ended with status %d", status);
+					 "a child of the postmaster exited with status %d", status);
 	}
 	close(errors[0]);
 	close(errors[1]);

@@ -43,7 +43,7 @@ confine_process(const Confinement *confinement)
 	{
 		is_complete = warn_of_missing(
 			"seccomp with notifications",
-			"This process can read and write all files of its user.");
+			"This process can read and write all files that its user can access.");
 		possible.broker_policy = NULL;
 		possible.writable = everything;
 	}
@@ -54,8 +54,8 @@ confine_process(const Confinement *confinement)
 		is_complete = warn_of_missing(
 			"Landlock",
 			channel < 0 && possible.writable != NULL ?
-				"This process can read and write all files of its user." :
-				"This process can read all files of its user.");
+				"This process can read and write all files that its user can access." :
+				"This process can read all files that its user can access.");
 	else if (!landlock_enforce(&possible))
 		elog_fatal("could not restrict the file access of this process: %s",
 				   strerror(errno));
