@@ -134,7 +134,7 @@ def password(console):
     for _ in range(2):
         terminal.wait_for(r'(password for user "app"|again): $')
         terminal.type('new-secret\n')
-    TAP.ok(terminal.wait_for("say ALTER USER u PASSWORD '...'"), r'\password says what to do', terminal.text)
+    TAP.ok(terminal.wait_for("use ALTER USER u PASSWORD '...'"), r'\password says what to do', terminal.text)
     terminal.close()
     TAP.equal(console.psql('select 1', '-At').stdout, '1\n', r'\password has changed nothing')
 

@@ -106,7 +106,7 @@ def test_evicted(m1, m2):
     session.error("REVOKE TOKEN '%s'" % fingerprint(token))
     m1.put('k', 'later')
     TAP.ok(told(watch) != 'later', 'the watch of an evicted token can be ended')
-    TAP.like(str(session.notices), 'typing errors', 'a notice says that the server does not know the fingerprint')
+    TAP.like(str(session.notices), 'for typos', 'a notice says that the server does not know the fingerprint')
     token = KINDS['JWT'](m2)
     watch = m1.watch(token)
     session = m1.console()

@@ -62,7 +62,7 @@ def test_statements(cluster, m1, m2, m3):
     session = m3.console()
     session.ask('GRANT temporary TO ann')
     TAP.equal([end_of(member) for member in cluster], [end] * 3, 'UserGrantRole and GRANT do not make it permanent')
-    TAP.like(str(session.notices), 'still ends at', 'the console says so')
+    TAP.like(str(session.notices), 'still expires at', 'the console says so')
     watch = m2.watch(ann)
     session.ask("GRANT temporary TO ann UNTIL 'infinity'")
     set_clocks(cluster, LATER)

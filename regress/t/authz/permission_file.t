@@ -109,10 +109,10 @@ def test_refusals(cluster, m1, m2, m3):
     before = m1.ask('DUMP PERMISSIONS')
     for what, (status, output), message in (
             ('a stale plan', m3.apply(team('team_b'), '--plan', stale), 'changed since the plan'),
-            ('a file without the role of root', m1.apply("MANAGE ROLES LIKE '%';"), 'take the role root from the user root'),
+            ('a file without the role of root', m1.apply("MANAGE ROLES LIKE '%';"), 'revoke the role root from the user root'),
             ('an end for the role of root', m1.apply("MANAGE USERS LIKE 'root'; GRANT root TO root UNTIL '2099-01-01';"),
              'must keep the role root'),
-            ('a password', m2.apply(team('team_b') + "CREATE USER eve PASSWORD 'x';"), 'line 6: .* no passwords'),
+            ('a password', m2.apply(team('team_b') + "CREATE USER eve PASSWORD 'x';"), 'line 6: .* cannot contain passwords'),
             ('a role outside MANAGE', m2.apply(team('team_b') + 'GRANT root TO ann;'), 'line 6: .* not manage the role "root"'),
             ('a false assertion', m3.apply(team('team_b') + "ASSERT ONLY root CAN READ KEY 'k';"), 'assertion failed.*team_b'),
             ('a plain user\'s dump', m3.clavsql('dump', user='bob', password='bob'), DENIED),

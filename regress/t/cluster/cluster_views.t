@@ -26,7 +26,7 @@ from clusterauth import outcome
 TAP = claviger.Tap()
 ANSWER, CALL = 129, 131
 MAGIC, ROWS, KILL = b'\xc0', 1, 2
-LACKS = '01000: the result lacks rows of member '
+LACKS = '01000: the result is missing rows from member '
 MEMBERS = "SELECT DISTINCT member FROM sessions WHERE protocol = 'console' ORDER BY 1"
 
 
@@ -213,7 +213,7 @@ def test_member_down():
     for program in 'psql', os.path.join(claviger.BINDIR, 'clavsql'):
         done = claviger.run(program, '-h', m1.dir, '-p', '5432', '-U', 'root', '-c', MEMBERS,
                             env=dict(os.environ, PGPASSWORD=ROOT_PASSWORD, CLAVIGER_PASSWORD=ROOT_PASSWORD))
-        TAP.like(done[1], 'WARNING: +the result lacks rows of member m3', os.path.basename(program) + ' shows the warning')
+        TAP.like(done[1], 'WARNING: +the result is missing rows from member m3', os.path.basename(program) + ' shows the warning')
 
 
 def test_other_releases():

@@ -40,7 +40,7 @@ def test_tls():
     server.args[-1] = usual.replace('postgresql:', 'postgresqls:')
     server.start()
     TAP.equal(login(server, settings='sslmode=require'), 'root', 'postgresqls:// with TLS')
-    TAP.ok('the server demands TLS' in login(server), 'without TLS it refuses a client')
+    TAP.ok('the server requires TLS' in login(server), 'without TLS it refuses a client')
     server.stop()
 
     server.args[-1] = usual
@@ -54,7 +54,7 @@ def test_tls():
     TAP.ok('password authentication failed' in login(server, settings=certificate, password='wrong'), 'and must be right')
     TAP.ok('certificate required' in login(server, settings='sslmode=require'), 'no certificate: refused')
     console.Client(server, path=server.socket_path).ask('AUTH DISABLE')
-    TAP.ok('the server demands a certificate' in login(server), 'nor does a client in clear come in, when there are no users')
+    TAP.ok('the server requires a certificate' in login(server), 'nor does a client in clear come in, when there are no users')
     TAP.equal(login(server, settings=certificate), 'root', 'but one with a certificate')
     TAP.equal(login(server, host=server.dir), 'root', 'and one on the Unix socket')
     server.kill9()

@@ -117,7 +117,7 @@ def test_targets():
     TAP.like(error.code + error.hint, '72000.*first write', 'a time before the first write')
     TAP.equal([root.error("RESTORE '/t/k' TO TIME '%s'" % time) for time in ('now', '2999-01-01')], [None, '22008'], 'a time in the future')
     root.ask("RESTORE '/t/' TO TIME 'now'")
-    TAP.like(root.notices[-1], 'write PREFIX', 'a restore that matches no key says so')
+    TAP.like(root.notices[-1], 'use PREFIX', 'a restore that matches no key says so')
     root.ask('COMPACT TO %d' % bad)
     for text, code in [('TO REVISION 0', '22003'), ('TO REVISION 99999', '22003'), ("TO TIME 'soon'", '22007'), ('TO TIME 5', '0A000'),
                        ("TO TIME '%s'" % at, '72000'), ('TO REVISION %d' % (bad - 1), '72000'), ('TO REVISION %d' % bad, None)]:
@@ -190,7 +190,7 @@ def test_permissions(mode):
     TAP.equal(len(alice.ask('EXPLAIN UNDO REVISION %d' % revision)), 7, 'the dry run needs only READ')
     TAP.like('\n'.join(alice.notices), 'would fail', 'and warns')
     error = refusal(lambda: alice.ask('UNDO REVISION %d' % revision))
-    TAP.equal((error.code, error.hint, state(kv, b'/team/')), ('42501', "The statement needs WRITE on '/team/z'.", {}),
+    TAP.equal((error.code, error.hint, state(kv, b'/team/')), ('42501', "The statement requires WRITE on '/team/z'.", {}),
               'without WRITE on the last key, not even the first batch is written')
     alice.ask("RESTORE PREFIX '/team/rw/' TO REVISION %d" % (revision - 1))
     TAP.equal(root.ask("SELECT username, value FROM keys WHERE key LIKE '/team/%'"), [['alice', 'v']] * 6, 'the caller is the author')

@@ -599,14 +599,14 @@ def test_failures():
     browser.visit('cluster')
     TAP.like(browser.read('tr', 'unreachable'), '^m3', 'a dead member')
     browser.visit('denials')
-    TAP.ok(browser.find('.notice', 'lacks rows of member m3'), 'denials say that they lack its rows')
+    TAP.ok(browser.find('.notice', 'is missing rows from member m3'), 'denials say that they lack its rows')
     company[0].kill9()
     TAP.like(browser.read('[role=alert]'), 'does not answer(.|\n)*out of date', 'the server of the page is dead')
     company.start()
     browser.wait(lambda: not browser.all('[role=alert]') and browser.all('.panel'), 'the recovery')
     TAP.equal(browser.complaints(), [], 'the page recovers by itself, and no script has failed')
     browser.driver.get(company[1].web_url.replace('127.0.0.1', 'rebound.example'))
-    TAP.like(browser.text(), 'not a name of the server', 'a foreign name gets no page')
+    TAP.like(browser.text(), 'does not name this server', 'a foreign name gets no page')
 
 
 company = Company()

@@ -194,7 +194,7 @@ test_a_file_changes_only_its_roles(void **state)
 									"GRANT READ ON KEY 'k' TO a_read;\n"
 									"CREATE USER ann;\n"
 									"GRANT a_read TO ann;\n");
-	expect_error("-- nothing\n;", "42601", "the file has no statement");
+	expect_error("-- nothing\n;", "42601", "the file contains no statements");
 	expect_error("CREATE ROLE c", "42501", "line 1: the file does not manage");
 	expect_error("MANAGE ROLES LIKE 'a%'; GRANT READ ON ALL KEYS TO b_read",
 				 "42501", "line 1");
@@ -227,8 +227,8 @@ test_no_file_locks_root_out(void **state)
 {
 	PermChanges changes;
 
-	expect_error("MANAGE ROLES LIKE '%'", "0LP01", "the file would take");
-	expect_error("MANAGE USERS LIKE 'r%'", "0LP01", "the file would take");
+	expect_error("MANAGE ROLES LIKE '%'", "0LP01", "the file would revoke");
+	expect_error("MANAGE USERS LIKE 'r%'", "0LP01", "the file would revoke");
 	expect_error("MANAGE ROLES LIKE '%'; GRANT root TO root;\n"
 				 "GRANT root TO root UNTIL '2999-01-01'",
 				 "0LP01", "line 2");

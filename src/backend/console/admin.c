@@ -108,11 +108,11 @@ admin_plan(const Statement *statement, bool is_admin, MemContext *mcx,
 		case STATEMENT_ASSERT_CANNOT:
 		case STATEMENT_ASSERT_ONLY:
 			(void) console_fail(error, "0A000",
-								"%s belongs in a file of permissions",
+								"%s is allowed only in a permissions file",
 								statement->tag);
 			strcpy(
 				error->hint,
-				"Such a file is not a script: use clavsql plan FILE and clavsql apply FILE.");
+				"A permissions file is not a script.  Use clavsql plan FILE and clavsql apply FILE.");
 			return false;
 		case STATEMENT_DISCARD_USAGE:
 			return discard_usage(&p);
@@ -126,7 +126,7 @@ admin_plan(const Statement *statement, bool is_admin, MemContext *mcx,
 		case STATEMENT_AUTH_PERMISSIVE:
 			add_logop(&p, &(LogOp) {.kind = LOGOP_AUTH_PERMISSIVE});
 			plan->notice =
-				"keys are not protected: requests without permission are noted, and carried out";
+				"keys are not protected: requests without permission are recorded but still executed";
 			return true;
 		case STATEMENT_AUTH_DISABLE:
 			add_step(&p, RPC_AUTH_AUTH_DISABLE,
@@ -214,7 +214,7 @@ note_temporary_roles(Planner *p, const PermStatement *change)
 			m->until_s != 0)
 			p->plan->notice = mcx_printf(
 				p->mcx,
-				"the role \"%s\" of \"%s\" still ends at %s; UNTIL 'infinity' would make it permanent",
+				"the role \"%s\" of \"%s\" still expires at %s; UNTIL 'infinity' would make it permanent",
 				reportrows_name(p->mcx, part.role),
 				reportrows_name(p->mcx, part.user),
 				reportrows_time(p->mcx, m->until_s));
@@ -245,11 +245,11 @@ alter_user(Planner *p)
 	{
 		(void) console_fail(
 			p->error, "55000",
-			"user \"%s\" was created without a password, and cannot get one",
+			"user \"%s\" was created without a password and cannot be given one",
 			s->names[0]);
 		strcpy(
 			p->error->hint,
-			"DROP USER and CREATE USER ... PASSWORD make the user anew, with IN ROLE for the roles.");
+			"Recreate the user with DROP USER and CREATE USER ... PASSWORD, adding IN ROLE for the roles.");
 		return false;
 	}
 	if (s->user_clause == USER_CLAUSE_NONE)
@@ -277,7 +277,7 @@ change_password(Planner *p)
 
 	if (!s->has_password)
 		return console_fail(p->error, "0A000",
-							"the password of a user cannot be removed");
+							"a user's password cannot be removed");
 	if (guc_password_grace > 0)
 		p->plan->notice =
 			"password_grace keeps the old password valid; if it has leaked, add DISCARD OLD PASSWORD";
@@ -357,7 +357,7 @@ nobody_would_break(Planner *p)
 			 detail.len > 0 ? (const char *) detail.data : "");
 	strcpy(
 		p->error->hint,
-		"EXPLAIN AUTH ENABLE lists all.  Grant what is missing, say DISCARD USAGE for clients that have changed, or say AUTH ENABLE FORCE.");
+		"EXPLAIN AUTH ENABLE lists them all.  Grant the missing permissions, run DISCARD USAGE for clients that have changed, or use AUTH ENABLE FORCE.");
 	return false;
 }
 
@@ -369,8 +369,7 @@ discard_usage(Planner *p)
 	uint8_t *subject = mcx_alloc(p->mcx, USAGE_SUBJECT_BYTES);
 
 	if (name.len > AUTH_MAX_NAME_BYTES)
-		return console_fail(p->error, "42622",
-							"the name of the user is too long");
+		return console_fail(p->error, "42622", "the user name is too long");
 	if (name.len > 0 && p->is_admin && !is_known_user(name))
 		return console_fail(p->error, "42704", "user \"%s\" does not exist",
 							p->statement->name);
@@ -528,13 +527,13 @@ kill_session(Planner *p)
 	if (has_id ? !memberrequest_for_session(text_of(p, s->value), &request) :
 				 !is_alone)
 	{
-		(void) console_fail(p->error, "22023",
-							has_id ?
-								"this is not the id of a session" :
-								"a pid does not name a session in a cluster");
+		(void) console_fail(
+			p->error, "22023",
+			has_id ? "invalid session id" :
+					 "a pid does not identify a session in a cluster");
 		strcpy(
 			p->error->hint,
-			"Say KILL SESSION 'id', with the column id of the table sessions.");
+			"Use KILL SESSION 'id' with a value from the id column of the sessions table.");
 		return false;
 	}
 	add_service(
@@ -590,7 +589,7 @@ finalize_upgrade(Planner *p)
 				op.format.number);
 		strcpy(
 			p->error->hint,
-			"Start all members with the new release, or remove those that are gone.");
+			"Start all members with the new release, or remove members that no longer exist.");
 	}
 	store_unpin();
 	add_logop(p, &op);
@@ -642,7 +641,7 @@ revoke_token(Planner *p)
 	buf_put_hex(&digits, bytes_make(hash, TOKEN_HASH_BYTES));
 	p->plan->notice = mcx_printf(
 		p->mcx,
-		"fingerprint %.*s is now revoked, but this member knows no such token; check it for typing errors",
+		"fingerprint %.*s is now revoked, but this member does not know such a token; check the fingerprint for typos",
 		(int) digits.len, digits.data);
 	return true;
 }
@@ -700,11 +699,11 @@ read_fingerprint(Planner *p, uint8_t hash[TOKEN_HASH_BYTES])
 	{
 		(void) console_fail(
 			p->error, "22023",
-			"the fingerprint of a token has %d hexadecimal digits",
+			"a token fingerprint must have %d hexadecimal digits",
 			TOKEN_HASH_BYTES * 2);
 		snprintf(
 			p->error->hint, sizeof(p->error->hint),
-			"SELECT fingerprint, username FROM tokens shows them.  REVOKE TOKEN SECRET takes the token itself.");
+			"SELECT fingerprint, username FROM tokens lists the fingerprints.  REVOKE TOKEN SECRET accepts the token itself.");
 	}
 	return is_good;
 }

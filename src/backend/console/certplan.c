@@ -80,11 +80,11 @@ certplan_notice(const CertificateOp *op, MemContext *mcx)
 		nconnections += is_used_by(slot, op);
 	if (nconnections > 0)
 		return mcx_printf(
-			mcx, "the certificate was in use by %u connection%s at this member",
+			mcx, "the certificate was in use by %u connection%s on this member",
 			nconnections, nconnections == 1 ? "" : "s");
 	if (is_trusted_ca(op->issuer, mcx))
 		return "no client of this member is using the certificate, so the serial number could not be checked";
-	return "the issuer was not found in trusted_ca_file, and no client of this member is using the certificate: check the spelling (certificates of members need peer_crl_file)";
+	return "the issuer was not found in trusted_ca_file, and no client of this member is using the certificate: check the spelling (use peer_crl_file to revoke member certificates)";
 }
 
 /* Is the certificate in the chain of this slot's client? */

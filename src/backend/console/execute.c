@@ -85,7 +85,7 @@ execute_warns_of_permissive(ConsoleError *warning)
 	*warning = (ConsoleError) {
 		.sqlstate = "01000",
 		.message =
-			"authentication is permissive: keys are not protected, and requests without permission are carried out",
+			"authentication is permissive: keys are not protected, and requests without permission are still executed",
 		.hint = "EXPLAIN AUTH ENABLE shows who would be refused."};
 	return true;
 }
@@ -361,7 +361,7 @@ end_login(ConsoleSession *session, ConsoleError *error)
 	if (session->login_error == ERR_PERMISSION_DENIED)
 	{
 		session->is_over = true;
-		strcpy(error->hint, "The console needs the role " AUTH_ROLE_CONSOLE
+		strcpy(error->hint, "The console requires the role " AUTH_ROLE_CONSOLE
 							" or " AUTH_ROOT_ROLE ".");
 	}
 	return EXECUTE_FAILED;
@@ -380,7 +380,7 @@ execute_note_lost_login(ConsoleSession *session, ErrCode code,
 	session->is_over = true;
 	strcpy(
 		error->hint,
-		"The login has ended, or users, their passwords or the rules for hosts have changed.  Connect again.");
+		"The login has expired, or users, passwords or HBA rules have changed.  Reconnect to continue.");
 }
 
 /* Keep the token that Authenticate has returned, and ask for its identity. */

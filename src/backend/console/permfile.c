@@ -94,7 +94,7 @@ permfile_run(PermModel *model, Bytes text, int64_t now_s, ConsoleError *error)
 	{
 		(void) console_fail(
 			error, "0LP01",
-			"the file would take the role root from the user root");
+			"the file would revoke the role root from the user root");
 		strcpy(error->hint,
 			   "Add GRANT root TO root, or manage fewer roles and users.");
 		return false;
@@ -160,7 +160,7 @@ parse(PermFile *file, Bytes text)
 	}
 	/* the empty output of a failed dump must not be taken for a valid file */
 	return !is_empty ||
-		   console_fail(file->error, "42601", "the file has no statement");
+		   console_fail(file->error, "42601", "the file contains no statements");
 }
 
 /* Count the newlines in the first nbytes of the text. */
@@ -214,27 +214,30 @@ check_form(const PermFile *file, const Statement *s)
 	secret_wipe((void *) s->password.data, s->password.len);
 	if (s->has_password)
 		return console_fail(file->error, "42601",
-							"a file of permissions has no passwords");
+							"a permissions file cannot contain passwords");
 	if (pass_of(s) == PASS_NONE && s->kind != STATEMENT_EMPTY)
 	{
-		(void) console_fail(file->error, "42601",
-							"a file of permissions cannot have this statement");
+		(void) console_fail(
+			file->error, "42601",
+			"this statement is not allowed in a permissions file");
 		strcpy(
 			file->error->hint,
-			"It describes a state with MANAGE, CREATE, GRANT, ALTER ROLE ... LIMIT and ASSERT.  What it leaves out is removed.");
+			"The file describes the desired state with MANAGE, CREATE, GRANT, ALTER ROLE ... LIMIT and ASSERT.  Anything that it omits is removed.");
 		return false;
 	}
 	for (uint32_t i = 0; i < s->nnames + s->nroles; i++)
 	{
 		if (!reportrows_can_quote(bytes_from_cstr(
 				i < s->nnames ? s->names[i] : s->roles[i - s->nnames])))
-			return console_fail(file->error, "22021", "a name is not UTF-8");
+			return console_fail(file->error, "22021",
+								"a name is not valid UTF-8");
 	}
 	if (!sql_read_until(s, two_days_s, &until_s, file->error) ||
 		!sql_read_until(s, 2 * two_days_s, &later_until_s, file->error))
 		return false;
 	return until_s == later_until_s ||
-		   console_fail(file->error, "22007", "in a file, UNTIL needs a date");
+		   console_fail(file->error, "22007",
+						"in a permissions file, UNTIL requires a date");
 }
 
 /* ---- running ---- */
@@ -364,7 +367,7 @@ check_managed(const PermFile *file, const Statement *s)
 						"the file does not manage the role \"%s\"", outside);
 	strcpy(
 		file->error->hint,
-		"MANAGE ROLES LIKE 'pattern' makes the file responsible for roles and for who has them; MANAGE USERS LIKE 'pattern' for all roles of users.");
+		"MANAGE ROLES LIKE 'pattern' makes the file responsible for the matching roles and their members; MANAGE USERS LIKE 'pattern' makes it responsible for all roles of the matching users.");
 	return false;
 }
 
@@ -401,9 +404,11 @@ check_in_force(const PermFile *file, const Statement *s)
 		}
 	}
 	return is_in_force ||
-		   console_fail(
-			   file->error, "42710", "another statement gives a different %s",
-			   s->kind == STATEMENT_LIMIT_ROLE ? "limit" : "end to the role");
+		   console_fail(file->error, "42710",
+						"another statement specifies a different %s",
+						s->kind == STATEMENT_LIMIT_ROLE ?
+							"limit" :
+							"expiration time for the role");
 }
 
 /*

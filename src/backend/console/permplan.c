@@ -139,8 +139,8 @@ permplan_make_entry(const StoreVersion *v, const Statement *s, MemContext *mcx,
 			"users, roles or the file have changed since the plan");
 		strcpy(
 			error->detail,
-			"A plan also ends when it would break another user than before.");
-		strcpy(error->hint, "Nothing was changed.  Make a new plan.");
+			"A plan also becomes invalid if it would now break a different user.");
+		strcpy(error->hint, "Nothing was changed.  Create a new plan.");
 		return false;
 	}
 	*op = plan.op;

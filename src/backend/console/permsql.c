@@ -32,7 +32,7 @@ permsql_read(const Statement *s, MemContext *mcx, PermStatement *result,
 		return true;
 	(void) console_fail(error, "54000",
 						"the statement names too many users or roles");
-	strcpy(error->hint, "Divide it into several statements.");
+	strcpy(error->hint, "Split it into several statements.");
 	return false;
 }
 
@@ -48,7 +48,7 @@ permsql_read_until(const Statement *s, MemContext *mcx, int64_t *until_s,
 	if (*until_s != 0 && *until_s <= now_s)
 		return console_fail(
 			error, "22008",
-			"the time after UNTIL has passed; the server's time is %s",
+			"the time after UNTIL is in the past; the server's time is %s",
 			reportrows_time(mcx, now_s));
 	return true;
 }
@@ -185,7 +185,7 @@ describe(const PermModel *model, const PermPart *part, ErrCode code,
 				role);
 			snprintf(
 				error->hint, sizeof(error->hint),
-				"SELECT * FROM permissions WHERE role = '%s' shows what it has.",
+				"SELECT * FROM permissions WHERE role = '%s' shows the role's permissions.",
 				role);
 			return false;
 		case ERR_INVALID_AUTH_MGMT:
@@ -193,7 +193,7 @@ describe(const PermModel *model, const PermPart *part, ErrCode code,
 				return console_fail(error, "22023",
 									"the role root cannot have a limit");
 			if (part->kind == PERMSTATEMENT_GRANT_KEYS)
-				return console_fail(error, "22023", "the range has no keys");
+				return console_fail(error, "22023", "the key range is empty");
 			return console_fail(error, "0LP01",
 								"the user root must keep the role root");
 		default:
@@ -211,7 +211,7 @@ describe_missing_role(const PermPart *part, const char *role,
 	if (part->kind == PERMSTATEMENT_GRANT_KEYS)
 		strcpy(
 			error->hint,
-			"A user gets permissions by a role: CREATE ROLE r, GRANT ... TO r, GRANT r TO the user.");
+			"Users get permissions through roles: CREATE ROLE r, GRANT ... TO r, then GRANT r TO the user.");
 	if (part->kind == PERMSTATEMENT_DROP_ROLE)
 		strcpy(error->hint, "Users are removed with DROP USER.");
 	return false;

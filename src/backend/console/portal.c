@@ -36,7 +36,7 @@
 /* RESTORE and UNDO REVISION return to the event loop after this time */
 #define UNDO_SLICE_US 10000
 #define NOTICE_NO_ROLLBACK \
-	"the change is made at once; ROLLBACK does not undo it"
+	"the change takes effect immediately; ROLLBACK does not undo it"
 
 static ExecuteResult advance(Portal *portal, uint32_t max_rows,
 							 const RowSink *rows, ConsoleError *error);
@@ -391,7 +391,7 @@ set_setting(Portal *portal, ConsoleError *error)
 	(void) console_fail(error, "42704",
 						"unrecognized configuration parameter \"%s\"", s->name);
 	snprintf(error->hint, sizeof(error->hint),
-			 "Settings of the server are changed with ALTER SYSTEM SET.");
+			 "Use ALTER SYSTEM SET to change server settings.");
 	return false;
 }
 
@@ -1109,13 +1109,13 @@ fail_step(Portal *portal, const AdminStep *step, ConsoleError *error)
 	(void) console_fail(error, portal->sqlstate, "%s", portal->message);
 	if (code == ERR_ROOT_USER_NOT_EXIST)
 		strcpy(error->hint,
-			   "Say first: CREATE USER root PASSWORD '...' IN ROLE root");
+			   "First run: CREATE USER root PASSWORD '...' IN ROLE root");
 	if (code == ERR_ROOT_ROLE_NOT_EXIST)
-		strcpy(error->hint, "Say first: GRANT root TO root");
+		strcpy(error->hint, "First run: GRANT root TO root");
 	if (code == ERR_ALREADY_RETAINED)
 		strcpy(
 			error->hint,
-			"When no client uses it any more, run ALTER USER ... DISCARD OLD PASSWORD.");
+			"Once no client uses the old password, run ALTER USER ... DISCARD OLD PASSWORD.");
 	if (code == ERR_USER_NOT_FOUND && s->kind == STATEMENT_ALTER_USER)
 		(void) console_fail(
 			error, portal->sqlstate, "user \"%s\" does not exist",
@@ -1214,7 +1214,7 @@ on_compared(void *arg, const SubRequestResult *result)
 					 "a key in the range was written after revision %" PRId64,
 					 revision);
 		else if (revision == 0)
-			strcpy(portal->message, "the key exists already");
+			strcpy(portal->message, "the key already exists");
 		else
 			snprintf(portal->message, sizeof(portal->message),
 					 "the key is not at revision %" PRId64

@@ -173,8 +173,9 @@ reports_prepare(const Statement *statement, const Identity *reader,
 		(void) console_fail(error, "42704", "user \"%s\" does not exist",
 							statement->names[0]);
 		if (hba_uses_method(HBA_MODULE))
-			snprintf(error->hint, sizeof(error->hint),
-					 "Name the roles of a module's user with IN ROLE.");
+			snprintf(
+				error->hint, sizeof(error->hint),
+				"Use IN ROLE to specify the roles of a user from a module.");
 		return false;
 	}
 	if (!find_origin(statement, &request.origin))
@@ -182,7 +183,7 @@ reports_prepare(const Statement *statement, const Identity *reader,
 							"\"%s\" is neither an IP address nor \"local\"",
 							statement->address);
 	if (!encode_roles(statement, &roles))
-		return console_fail(error, "42622", "the name of a role is too long");
+		return console_fail(error, "42622", "the role name is too long");
 	request.roles = buf_bytes(&roles);
 	*service = (ServiceRequest) {.kind = SERVICE_EXPLAIN, .explain = request};
 	return true;

@@ -60,7 +60,7 @@ savepoint_run(ConsoleSession *session, const Statement *s, ConsoleError *error)
 	if (target->nchanges != session->nchanges)
 		return console_fail(
 			error, "0A000",
-			"cannot roll back to savepoint \"%s\": changes since then were made at once and cannot be undone",
+			"cannot roll back to savepoint \"%s\": changes since then have already taken effect and cannot be undone",
 			s->name);
 	savepoint_release_after(session, target);
 	settings_restore(session->settings, target->settings);

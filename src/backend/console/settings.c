@@ -41,7 +41,7 @@ static const Setting known[] = {
 	{"is_superuser", "off"},
 	{"key_output", "hex"},
 	{"lock_timeout", "0"},
-	{"password_encryption", "argon2id: say ALTER USER u PASSWORD '...'"},
+	{"password_encryption", "argon2id: use ALTER USER u PASSWORD '...'"},
 	{"search_path", "\"$user\", public"},
 	{"server_encoding", "UTF8"},
 	{"server_version", "15.0 (Claviger)"},

@@ -45,8 +45,8 @@ suggestrows_put(const StoreVersion *v, const char *user, Report *report,
 		return console_fail(error, "22021", "the name is not UTF-8");
 	if (entry == NULL || entry->items.len == 0)
 	{
-		(void) console_fail(error, "02000", "no use by \"%s\" is recorded",
-							user);
+		(void) console_fail(error, "02000",
+							"no activity is recorded for \"%s\"", user);
 		strcpy(
 			error->hint,
 			"Check the name, and look for its failed logins in denials.  Nothing is recorded while authentication is off, or before FINALIZE UPGRADE.");

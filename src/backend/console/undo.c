@@ -291,7 +291,7 @@ find_time(const char *time, const StoreVersion *v, int64_t *revision,
 		time_ms > vlog_get(&v->log, v->log.end - 1)->time_ms)
 	{
 		(void) console_fail(error, "22008", "the time is in the future");
-		strcpy(error->hint, "A time without a zone is taken as UTC.");
+		strcpy(error->hint, "A time without a zone is interpreted as UTC.");
 		return false;
 	}
 	if (*revision != 0)
@@ -333,7 +333,8 @@ fail_scan(Undo *undo, ErrCode code)
 			"clav_restore --prefix restores keys from a snapshot or the archive.");
 	if (code != ERR_PERMISSION_DENIED)
 		return UNDO_CONTINUE;
-	strcpy(undo->failure.hint, "The statement needs READ on all of its keys.");
+	strcpy(undo->failure.hint,
+		   "The statement requires READ on all of its keys.");
 	required_init(&access, undo->step_mcx);
 	required_add_range(&access, NEED_READ, &KEYRANGE_ALL);
 	return refuse(undo, &access);
@@ -391,7 +392,8 @@ check_write(Undo *undo, const KeyChange *change)
 		return UNDO_CONTINUE;
 	set_failure(undo, code);
 	snprintf(undo->failure.hint, sizeof(undo->failure.hint),
-			 "The statement needs WRITE on %s%s.", key_text(undo, change->key),
+			 "The statement requires WRITE on %s%s.",
+			 key_text(undo, change->key),
 			 change->lease != 0 ? ", and access to its lease" : "");
 	return refuse(undo, &access);
 }
@@ -529,9 +531,7 @@ explain_lack_of_space(Undo *undo)
 
 	snprintf(
 		undo->failure.hint, sizeof(undo->failure.hint),
-		"The old and the restored versions must both fit.  Make room without "
-		"compacting the revision that you restore, and run the statement again%s.  "
-		"Or save a snapshot, compact, and use clav_restore --prefix.",
+		"The old and the restored versions must both fit.  Free up space without compacting the revision that you restore, and run the statement again%s.  Or save a snapshot, compact, and use clav_restore --prefix.",
 		guard);
 }
 
@@ -602,11 +602,10 @@ end_statement(Undo *undo, const RowSink *rows)
 
 	undo->phase = PHASE_END;
 	if (undo->scan.keys != NULL && undo->position.nkeys == 0)
-		rows->warn(
-			rows->arg,
-			undo->scan.keys->kind == KEYRANGE_POINT ?
-				"the history has no such key; for a folder, write PREFIX" :
-				"the history has no key in this range");
+		rows->warn(rows->arg,
+				   undo->scan.keys->kind == KEYRANGE_POINT ?
+					   "the history has no such key; for a folder, use PREFIX" :
+					   "the history has no key in this range");
 	if (undo->is_dry_run)
 		return UNDO_DONE;
 	for (size_t i = 0; i < size_min(counts[KEYACTION_SKIP], MAX_NAMED_KEYS);

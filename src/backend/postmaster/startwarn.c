@@ -92,7 +92,7 @@ warn_if_permissive(void)
 		elog_write(
 			LOG_LEVEL_WARNING, NULL,
 			"Run AUTH ENABLE in the console once EXPLAIN AUTH ENABLE reports no problems.",
-			"authentication is permissive: keys are not protected, and requests without permission are carried out");
+			"authentication is permissive: keys are not protected, and requests without permission are still executed");
 	}
 }
 

@@ -79,7 +79,7 @@ start(HttpExchange *x)
 							   bytes_from_cstr(fixed_fields[i][1]));
 	/* with TLS the browser compares the host with the certificate */
 	if (!conn->is_tls && !origin_is_own_host(origin_host_name(x->head->host)))
-		refuse(x, 421, "this Host is not a name of the server\n");
+		refuse(x, 421, "the Host header does not name this server\n");
 	else if (conn->refuse_with != ERR_NONE)
 		refuse(x, 503, err_info(conn->refuse_with)->text);
 	else if (bytes_equal_cstr(x->path, "/login"))
@@ -102,7 +102,7 @@ start_call(HttpExchange *x, WebCallKind kind)
 		refuse(x, 405, "Method Not Allowed\n");
 	}
 	else if (!origin_is_same(x))
-		refuse(x, 403, "the field Origin must name this server\n");
+		refuse(x, 403, "the Origin header must name this server\n");
 	else if (!is_json(httprequest_field(x, "content-type")))
 		refuse(x, 415, "the body must be " CONTENT_JSON "\n");
 	else

@@ -138,12 +138,12 @@ webcall_body(HttpExchange *x, Bytes data)
 	while (call->split.why == NULL && cursor_get_u8(&input, &c))
 	{
 		if (c != ' ' && c != '\t' && c != '\r' && c != '\n')
-			call->split.why = "more follows the object";
+			call->split.why = "unexpected data after the object";
 	}
 	if (call->split.why == NULL)
 		return;
 	(void) console_fail(&error, call->split.is_too_large ? "54000" : "08P01",
-						"the body is refused: %s", call->split.why);
+						"invalid request body: %s", call->split.why);
 	refuse(call, call->split.is_too_large ? 413 : 400, &error);
 }
 
@@ -244,10 +244,11 @@ read_request(WebCall *call)
 
 	Assert(call->phase == PHASE_BODY && call->is_body_complete);
 	if (is_valid && call->kind == WEBCALL_SQL && request->sql == NULL)
-		is_valid = console_fail(&error, "08P01", "the body has no member sql");
-	if (is_valid && (request->user == NULL) != (request->password == NULL))
 		is_valid =
-			console_fail(&error, "08P01", "user and password belong together");
+			console_fail(&error, "08P01", "the body has no \"sql\" member");
+	if (is_valid && (request->user == NULL) != (request->password == NULL))
+		is_valid = console_fail(&error, "08P01",
+								"user and password must be sent together");
 	if (!is_valid)
 		refuse(call, 400, &error);
 	else if (call->kind == WEBCALL_LOGIN)
@@ -295,7 +296,7 @@ step_login(WebCall *call)
 		refuse_login(call, &error);
 	else if (demand != LOGIN_ACCEPTED)
 	{
-		(void) console_fail(&error, "28000", "a login is needed");
+		(void) console_fail(&error, "28000", "login required");
 		refuse_login(call, &error);
 	}
 	else if (!call->x->transport->conn->claim_slot())

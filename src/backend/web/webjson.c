@@ -47,7 +47,7 @@ webjson_read_request(Bytes text, MemContext *mcx, WebRequest *request,
 					"parameters", &parameters, "read_only", &is_read_only) != 0)
 		return console_fail(
 			error, "08P01",
-			"the body has an unknown member, or one of a wrong type");
+			"the body has an unknown member, or a member of the wrong type");
 	request->is_read_only = is_read_only != 0;
 	return parameters == NULL ||
 		   read_parameters(parameters, mcx, request, error);

@@ -26,7 +26,7 @@ is_expected(const char *answer)
 	static const char *const expected[] = {
 		"42703 column \"created\" does not exist",
 		"42883 function \"f\" does not exist",
-		"0A000 not supported: pg_terminate_backend(); say KILL and the pid",
+		"0A000 not supported: pg_terminate_backend(); use KILL with the pid",
 		"0A000 not supported: pg_reload_conf(); say RELOAD",
 	};
 

@@ -589,7 +589,7 @@ test_functions_of_time(void **state)
 		{"extract('hour', 7200)", "2"},
 		{"extract('YEAR', '2026-12-23')", "2026"},
 		{"extract('moon', '2026-12-23')",
-		 "22P02 invalid input syntax: there is no unit \"moon\""},
+		 "22P02 invalid input syntax: unrecognized unit \"moon\""},
 		{"date_trunc('week', '2026-12-23 08:00')",
 		 "2026-12-21 00:00:00.000+00"},
 		{"date_trunc('quarter', '2026-12-23 08:00')",
@@ -632,7 +632,7 @@ test_functions_of_the_catalogue(void **state)
 		{"pg_current_user()", "tester"},
 		{"current_schemas(1)", "{pg_catalog,public}"},
 		{"pg_terminate_backend(1)",
-		 "0A000 not supported: pg_terminate_backend(); say KILL and the pid"},
+		 "0A000 not supported: pg_terminate_backend(); use KILL with the pid"},
 	};
 
 	add_people();

@@ -220,7 +220,7 @@ test_no_encryption(void **state)
 	client.answer.len = 0;
 	client_send(&client, SSL_REQUEST, 0);
 	assert_string_equal(client_read(&client),
-						"E(FATAL 08P01 encryption was asked for twice)");
+						"E(FATAL 08P01 encryption was requested twice)");
 }
 
 static void
@@ -257,7 +257,7 @@ test_password_in_clear(void **state)
 		memmem(client.answer.data, client.answer.len, "sslmode=require", 15));
 	assert_string_equal(
 		client_read(&client),
-		"E(FATAL 28000 the connection is not encrypted, and a password could be read on its way)");
+		"E(FATAL 28000 the connection is not encrypted, so a password could be intercepted)");
 }
 
 static void
@@ -269,7 +269,7 @@ test_without_certificate(void **state)
 	message.len = 0;
 	assert_string_equal(
 		client_read(&client),
-		"E(FATAL 28000 the server demands a certificate of each client)");
+		"E(FATAL 28000 the server requires a certificate from every client)");
 }
 
 static void
@@ -332,7 +332,7 @@ test_simple_errors(void **state)
 	PUT('F', "");
 	assert_string_equal(
 		ask(),
-		"E(ERROR 0A000 function calls are not supported by the protocol of this server) Z(I)");
+		"E(ERROR 0A000 the function call protocol is not supported) Z(I)");
 }
 
 static void

@@ -429,11 +429,11 @@ fn_pg_postmaster_start_time(sqlite3_context *context, int n,
 #define REFUSED(name, instead) \
 	void fn_##name(sqlite3_context *context, int n, sqlite3_value **args) \
 	{ \
-		fn_fail(context, "not supported: " #name "(); say " instead); \
+		fn_fail(context, "not supported: " #name "(); use " instead); \
 	}
 
-REFUSED(pg_cancel_backend, "KILL and the pid")
-REFUSED(pg_terminate_backend, "KILL and the pid")
+REFUSED(pg_cancel_backend, "KILL with the pid")
+REFUSED(pg_terminate_backend, "KILL with the pid")
 REFUSED(pg_reload_conf, "RELOAD")
 
 /* In FROM, the grammar replaces this function with the table. */

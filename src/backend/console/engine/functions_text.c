@@ -402,7 +402,9 @@ fn_encode(sqlite3_context *context, int n, sqlite3_value **args)
 		fn_give_text(context, buf_bytes(&out));
 	}
 	else
-		fn_fail(context, "unrecognized encoding; there are hex and base64");
+		fn_fail(
+			context,
+			"unrecognized encoding; the supported encodings are hex and base64");
 	buf_free(&buf);
 	buf_free(&out);
 }
@@ -430,7 +432,8 @@ fn_decode(sqlite3_context *context, int n, sqlite3_value **args)
 							 text.len, &bytes.len);
 	}
 	if (bytes.len == 0 && text.len > 0)
-		fn_fail(context, "invalid input syntax: hex and base64 can be decoded");
+		fn_fail(context,
+				"invalid input syntax: only hex and base64 can be decoded");
 	else
 	{
 		keytext_put_hex(&out, buf_bytes(&bytes));

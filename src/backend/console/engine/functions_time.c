@@ -107,7 +107,7 @@ fn_extract(sqlite3_context *context, int n, sqlite3_value **args)
 	if (is_known)
 		give_seconds(context, result);
 	else
-		fn_fail(context, "invalid input syntax: there is no unit \"%.50s\"",
+		fn_fail(context, "invalid input syntax: unrecognized unit \"%.50s\"",
 				field);
 }
 
@@ -130,7 +130,7 @@ fn_date_trunc(sqlite3_context *context, int n, sqlite3_value **args)
 		unit++;
 	if (unit == lengthof(units))
 	{
-		fn_fail(context, "invalid input syntax: there is no unit \"%.50s\"",
+		fn_fail(context, "invalid input syntax: unrecognized unit \"%.50s\"",
 				field);
 		return;
 	}

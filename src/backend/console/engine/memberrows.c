@@ -214,7 +214,8 @@ make_warning(const MemberRows *rows, Bytes reason)
 		member_name(store_pin(), rows->members[rows->member], rows->mcx);
 
 	store_unpin();
-	return mcx_printf(rows->mcx, "the result lacks rows of member %s: %s", name,
+	return mcx_printf(rows->mcx,
+					  "the result is missing rows from member %s: %s", name,
 					  mcx_strndup(rows->mcx, reason.data,
 								  size_min(reason.len, MAX_REASON_BYTES)));
 }

@@ -78,7 +78,8 @@ typedef struct RowColumn
 #define ROW_COLUMN(name, type, comment) {name, type, comment, false}
 #define ROW_COLUMN_OR_NULL(name, type, comment) {name, type, comment, true}
 #define ROW_COLUMN_MEMBER \
-	ROW_COLUMN("member", PG_TEXT, "Name of the member that has this row.")
+	ROW_COLUMN("member", PG_TEXT, \
+			   "Name of the member that this row comes from.")
 
 typedef struct RowSource RowSource;
 

@@ -122,7 +122,7 @@ sqlexec_prepare_process(void)
 	uint8_t byte;
 
 	if (!fiber_prepare())
-		elog_fatal("no memory for the console: %s", strerror(errno));
+		elog_fatal("out of memory in the console: %s", strerror(errno));
 	limit_allocator();
 	sqlite3_initialize();
 	/* opens /dev/urandom */
@@ -263,8 +263,7 @@ sqlexec_next(SqlExecQuery *query, const ConsoleValue **values,
 	{
 		(void) console_fail(
 			error, "72000",
-			"the query was ended because its snapshot holds memory "
-			"that the server needs");
+			"the query was canceled because its snapshot holds memory that the server needs");
 		snprintf(error->hint, sizeof(error->hint),
 				 "See the setting read_snapshot_max_bytes.");
 		limitlog_report(LIMIT_SNAPSHOT_BYTES);
@@ -274,7 +273,7 @@ sqlexec_next(SqlExecQuery *query, const ConsoleValue **values,
 	{
 		(void) console_fail(
 			error, "72000",
-			"the query has read one version of the store for too long");
+			"the query has been reading one version of the store for too long");
 		snprintf(error->hint, sizeof(error->hint),
 				 "The limit is the setting read_snapshot_max_age, %" PRId64
 				 " ms.",

@@ -102,7 +102,7 @@ sqlexec_fail(sqlite3 *db, int rc, ConsoleError *error)
 		if (strcmp(phrase->sqlstate, "42703") == 0)
 			snprintf(
 				error->hint, sizeof(error->hint),
-				"A text has single quotes; in double quotes stands the name of a column.");
+				"String constants use single quotes; double quotes enclose a column name.");
 		return false;
 	}
 	return console_fail(error, "22000", "%s", text);
@@ -118,9 +118,9 @@ fail_by_code(int rc, ConsoleError *error)
 			(void) console_fail(error, "53200", "out of memory");
 			snprintf(
 				error->detail, sizeof(error->detail),
-				"The query needs more memory than a connection to the console may use.");
+				"The query needs more memory than a console connection is allowed to use.");
 			snprintf(error->hint, sizeof(error->hint),
-					 "Ask for fewer rows, or leave out ORDER BY and GROUP BY.");
+					 "Select fewer rows, or omit ORDER BY and GROUP BY.");
 			return true;
 		case SQLITE_AUTH:
 			(void) console_fail(error, "42501", "permission denied");

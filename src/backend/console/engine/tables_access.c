@@ -55,20 +55,21 @@ tokens_next(RowScan *scan, RowValue *row)
 
 static const RowColumn tokens_columns[] = {
 	ROW_COLUMN("fingerprint", PG_TEXT,
-			   "SHA-256 of the token's random part; REVOKE TOKEN takes it."),
-	ROW_COLUMN("username", PG_TEXT, "Whose token it is."),
+			   "SHA-256 of the token's random part; accepted by REVOKE TOKEN."),
+	ROW_COLUMN("username", PG_TEXT, "The user that the token belongs to."),
 	ROW_COLUMN(
 		"source", PG_TEXT,
 		"password: a login; module: a module has authenticated the user."),
 	ROW_COLUMN("login_index", PG_INT8, "Log index of the login."),
-	ROW_COLUMN("expires", PG_TIMESTAMPTZ, "When it ends if it is not used."),
+	ROW_COLUMN("expires", PG_TIMESTAMPTZ,
+			   "When the token expires if it is not used."),
 };
 
 const RowSource table_tokens = {
 	.schema = "public",
 	.name = "tokens",
 	.oid = 20021,
-	.comment = "Simple tokens that are valid now.",
+	.comment = "Simple tokens that are currently valid.",
 	ROW_COLUMNS(tokens_columns),
 	.has_tokens = true,
 	.usual_rows = 100,
@@ -181,25 +182,26 @@ denied_next(RowScan *scan, RowValue *row)
 
 static const RowColumn denials_columns[] = {
 	ROW_COLUMN_MEMBER,
-	ROW_COLUMN("at", PG_TIMESTAMPTZ, "When it was."),
+	ROW_COLUMN("at", PG_TIMESTAMPTZ, "When the request was denied."),
 	ROW_COLUMN("username", PG_TEXT,
-			   "Who was refused; empty: nobody was logged in."),
+			   "The user who was denied; empty: no user was logged in."),
 	ROW_COLUMN("address", PG_TEXT, "Where the request came from."),
-	ROW_COLUMN("rpc", PG_TEXT, "What was called."),
+	ROW_COLUMN("rpc", PG_TEXT, "The call that was made."),
 	ROW_COLUMN("wanted", PG_TEXT, "READ, WRITE, ADMINISTER, or LOGIN."),
 	ROW_COLUMN_OR_NULL(
 		"keys", PG_TEXT,
-		"The keys that it was about, as GRANT takes them; long ones are cut.  Of others, administrators and auditors see them."),
+		"The keys involved, in GRANT syntax; long keys are truncated.  Only administrators and auditors see the keys of other users."),
 	ROW_COLUMN("reason", PG_TEXT,
-			   "The error that the client got, or would have got."),
-	ROW_COLUMN_OR_NULL("module", PG_TEXT, "The module whose policy refused."),
+			   "The error that the client received, or would have received."),
+	ROW_COLUMN_OR_NULL("module", PG_TEXT,
+					   "The module whose policy denied the request."),
 	ROW_COLUMN_OR_NULL(
 		"rule", PG_TEXT,
-		"The rule of that policy.  Administrators and auditors see it."),
+		"The rule of that policy.  Visible to administrators and auditors."),
 	ROW_COLUMN("enforced", PG_BOOL,
-			   "False: permissive mode has let the request go on."),
+			   "False if permissive mode allowed the request to proceed."),
 	ROW_COLUMN_OR_NULL("missing_role", PG_TEXT,
-					   "The predefined role that the call needs."),
+					   "The predefined role that the call requires."),
 	ROW_COLUMN_OR_NULL(
 		"token", PG_TEXT,
 		"Fingerprint of the request's token.  Visible to its user, administrators and auditors."),
@@ -212,7 +214,7 @@ static const RowColumn denials_columns[] = {
 					   "The issuer of that certificate."),
 	ROW_COLUMN_OR_NULL(
 		"unproved", PG_TEXT,
-		"If the certificate itself was refused: its subject.  Anybody can claim such a certificate."),
+		"If the certificate itself was rejected, its subject.  Anyone can present a certificate with this subject."),
 };
 
 const RowSource table_denials = {
@@ -220,7 +222,7 @@ const RowSource table_denials = {
 	.name = "denials",
 	.oid = 20022,
 	.comment =
-		"The last requests of each connection that were refused, also logins, at all members.",
+		"The most recent denied requests and logins of each connection, on all members.",
 	ROW_COLUMNS(denials_columns),
 	.is_cluster_wide = true,
 	.usual_rows = 100,

@@ -59,7 +59,7 @@ static void put_permission(RowScan *scan, RowValue *row, uint32_t type,
 #define COLUMN_KNOWN_SINCE \
 	ROW_COLUMN_OR_NULL( \
 		"known_since", PG_TIMESTAMPTZ, \
-		"The record of use has all that this user did from then on; NULL: nothing is recorded.")
+		"The usage record covers all of this user's activity since this time; NULL: nothing is recorded.")
 
 /* ---- users ---- */
 
@@ -110,7 +110,7 @@ static const RowColumn users_columns[] = {
 	ROW_COLUMN("name", PG_TEXT, "The user's name."),
 	ROW_COLUMN("roles", PG_TEXT_ARRAY, "Roles that the user has."),
 	ROW_COLUMN("is_admin", PG_BOOL,
-			   "Whether one of them is root: such a user may do everything."),
+			   "Whether the user has the role root, which permits everything."),
 	ROW_COLUMN("has_password", PG_BOOL,
 			   "Whether the user may log in with a password."),
 	ROW_COLUMN(
@@ -118,13 +118,13 @@ static const RowColumn users_columns[] = {
 		"Revision at which the password was set; older tokens are invalid."),
 	ROW_COLUMN_OR_NULL(
 		"password_scheme", PG_TEXT,
-		"How the password is hashed: algorithm, version and cost.  The hash is shown to nobody."),
+		"How the password is hashed: algorithm, version and cost.  The hash itself is never shown."),
 	ROW_COLUMN_OR_NULL(
 		"last_login", PG_TIMESTAMPTZ,
-		"The last login with a password, or up to an hour before it."),
+		"Time of the last password login; can be up to an hour too early."),
 	ROW_COLUMN_OR_NULL(
 		"last_used", PG_TIMESTAMPTZ,
-		"The same for any request; NULL: none since known_since."),
+		"Time of the last request, with the same precision; NULL: none since known_since."),
 	COLUMN_KNOWN_SINCE,
 	ROW_COLUMN(
 		"can_login", PG_BOOL,
@@ -169,8 +169,9 @@ roles_next(RowScan *scan, RowValue *row)
 
 static const RowColumn roles_columns[] = {
 	ROW_COLUMN("name", PG_TEXT, "The role's name."),
-	ROW_COLUMN("permissions", PG_INT8,
-			   "Number of its permissions (table permissions)."),
+	ROW_COLUMN(
+		"permissions", PG_INT8,
+		"Number of permissions that the role has (see the permissions table)."),
 };
 
 const RowSource table_roles = {
@@ -247,11 +248,11 @@ permissions_next(RowScan *scan, RowValue *row)
 
 #define PERMISSION_COLUMNS \
 	ROW_COLUMN("access", PG_TEXT, "READ, WRITE or READWRITE."), \
-		ROW_COLUMN("keys", PG_TEXT, "The keys, in the words of GRANT."), \
+		ROW_COLUMN("keys", PG_TEXT, "The keys, in GRANT syntax."), \
 		ROW_COLUMN("range_begin", PG_TEXT, "The first key."), \
 		ROW_COLUMN_OR_NULL( \
 			"range_end", PG_TEXT, \
-			"The key behind the last one; NULL: a single key, or no end.")
+			"The exclusive end of the range; NULL: a single key, or no upper bound.")
 
 static const RowColumn permissions_columns[] = {
 	ROW_COLUMN("role", PG_TEXT, "A role."),
@@ -366,15 +367,15 @@ effective_next(RowScan *scan, RowValue *row)
 static const RowColumn effective_columns[] = {
 	ROW_COLUMN("username", PG_TEXT, "A user."),
 	PERMISSION_COLUMNS,
-	ROW_COLUMN("role", PG_TEXT, "The role that gives this permission."),
+	ROW_COLUMN("role", PG_TEXT, "The role that grants this permission."),
 	ROW_COLUMN_OR_NULL(
 		"last_used", PG_TIMESTAMPTZ,
-		"When the user last used it, or up to an hour before; NULL: not since known_since."),
+		"When the user last used the permission; can be up to an hour too early.  NULL: not since known_since."),
 	ROW_COLUMN_OR_NULL(
 		"used_access", PG_TEXT,
 		"What the user did with these keys: READ, WRITE or READWRITE."),
 	ROW_COLUMN("is_approximate", PG_BOOL,
-			   "Whether last_used may be the use of other keys nearby."),
+			   "Whether last_used may reflect the use of other keys nearby."),
 	COLUMN_KNOWN_SINCE,
 	COLUMN_VALID_UNTIL,
 };
@@ -383,7 +384,7 @@ const RowSource table_effective_permissions = {
 	.schema = "public",
 	.name = "effective_permissions",
 	.oid = 20007,
-	.comment = "What each user may do, and by which role.",
+	.comment = "What each user may do, and through which role.",
 	ROW_COLUMNS(effective_columns),
 	.usual_rows = 1000,
 	.state_bytes = sizeof(AuthScan),
@@ -418,19 +419,19 @@ role_limits_next(RowScan *scan, RowValue *row)
 
 static const RowColumn role_limits_columns[] = {
 	ROW_COLUMN("role", PG_TEXT, "A role."),
-	ROW_COLUMN("prefix", PG_TEXT, "A prefix of keys."),
+	ROW_COLUMN("prefix", PG_TEXT, "A key prefix."),
 	ROW_COLUMN("max_bytes", PG_INT8,
 			   "The role's users may fill the prefix up to this size."),
 	ROW_COLUMN(
 		"used_bytes", PG_INT8,
-		"Bytes under the prefix now, with the history that is not compacted."),
+		"Bytes currently stored under the prefix, including history that is not yet compacted."),
 };
 
 const RowSource table_role_limits = {
 	.schema = "public",
 	.name = "role_limits",
 	.oid = 20041,
-	.comment = "Limits of roles on stored bytes.",
+	.comment = "Storage limits of roles.",
 	ROW_COLUMNS(role_limits_columns),
 	.usual_rows = 100,
 	.state_bytes = sizeof(AuthScan),
@@ -497,18 +498,18 @@ usage_next(RowScan *scan, RowValue *row)
 
 static const RowColumn usage_columns[] = {
 	ROW_COLUMN_OR_NULL("username", PG_TEXT,
-					   "A user; NULL: clients without one."),
+					   "A user; NULL: unauthenticated clients."),
 	ROW_COLUMN_OR_NULL("address", PG_TEXT,
-					   "Where clients without a user came from."),
+					   "Where unauthenticated clients connected from."),
 	ROW_COLUMN(
 		"access", PG_TEXT,
-		"READ, WRITE, LOGIN, ANY USER, or the predefined role that the calls need."),
-	ROW_COLUMN_OR_NULL("keys", PG_TEXT, "The keys, in the words of GRANT."),
+		"READ, WRITE, LOGIN, ANY USER, or the predefined role that the calls require."),
+	ROW_COLUMN_OR_NULL("keys", PG_TEXT, "The keys, in GRANT syntax."),
 	ROW_COLUMN("is_merged", PG_BOOL,
 			   "Whether only some of these keys were used."),
-	ROW_COLUMN("first_used", PG_TIMESTAMPTZ, "The first such use."),
+	ROW_COLUMN("first_used", PG_TIMESTAMPTZ, "Time of the first use."),
 	ROW_COLUMN("last_used", PG_TIMESTAMPTZ,
-			   "The last one, or up to an hour before it."),
+			   "Time of the last use; can be up to an hour too early."),
 	COLUMN_KNOWN_SINCE,
 };
 
@@ -516,7 +517,7 @@ const RowSource table_usage = {
 	.schema = "public",
 	.name = "usage",
 	.oid = 20042,
-	.comment = "The record of use: what each user has done, at any member.",
+	.comment = "The usage record: what each user has done, on any member.",
 	ROW_COLUMNS(usage_columns),
 	.usual_rows = 1000,
 	.state_bytes = sizeof(UsageScan),

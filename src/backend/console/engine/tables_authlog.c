@@ -37,15 +37,15 @@ static const RowColumn authlog_columns[] = {
 	ROW_COLUMN("number", PG_INT8, "Position in the order of all changes."),
 	ATTRIBUTION_COLUMNS,
 	ROW_COLUMN("statement", PG_TEXT, "The effect, written as a statement."),
-	ROW_COLUMN_OR_NULL("target_user", PG_TEXT, "The user that it names."),
-	ROW_COLUMN_OR_NULL("target_role", PG_TEXT, "The role that it names."),
+	ROW_COLUMN_OR_NULL("target_user", PG_TEXT, "The user named in the change."),
+	ROW_COLUMN_OR_NULL("target_role", PG_TEXT, "The role named in the change."),
 };
 
 const RowSource table_permission_history = {
 	.schema = "public",
 	.name = "permission_history",
 	.oid = 20090,
-	.comment = "The latest changes of users, roles and credentials.",
+	.comment = "The latest changes to users, roles and credentials.",
 	ROW_COLUMNS(authlog_columns),
 	.usual_rows = 10000,
 	.state_bytes = sizeof(uint64_t),

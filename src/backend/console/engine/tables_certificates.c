@@ -50,11 +50,14 @@ certificates_next(RowScan *scan, RowValue *row)
 static const RowColumn certificates_columns[] = {
 	ROW_COLUMN("setting", PG_TEXT, "The setting that names the file."),
 	ROW_COLUMN("kind", PG_TEXT, "certificate or revocation list."),
-	ROW_COLUMN("subject", PG_TEXT, "The subject; of a list, its issuer."),
+	ROW_COLUMN(
+		"subject", PG_TEXT,
+		"The subject of a certificate, or the issuer of a revocation list."),
 	ROW_COLUMN_OR_NULL("serial", PG_TEXT,
 					   "A certificate's serial number, in hexadecimal."),
-	ROW_COLUMN("expires", PG_TIMESTAMPTZ,
-			   "When the certificate expires, or the list is to be replaced."),
+	ROW_COLUMN(
+		"expires", PG_TIMESTAMPTZ,
+		"When the certificate expires, or the list is due to be replaced."),
 };
 
 const RowSource table_certificates = {
@@ -103,7 +106,7 @@ static const RowColumn revoked_columns[] = {
 	ROW_COLUMN("issuer", PG_TEXT, "The issuer, as the statement spelled it."),
 	ROW_COLUMN("revoked_at", PG_TIMESTAMPTZ, "When it was revoked."),
 	ROW_COLUMN("revoked_by", PG_TEXT,
-			   "Who revoked it; empty: nobody was logged in."),
+			   "Who revoked it; empty: no user was logged in."),
 };
 
 const RowSource table_revoked_certificates = {

@@ -127,32 +127,31 @@ static const RowColumn members_columns[] = {
 	ROW_COLUMN("name", PG_TEXT, "Its name; empty: it has not started yet."),
 	ROW_COLUMN("peer_urls", PG_TEXT, "Where other members reach it."),
 	ROW_COLUMN("client_urls", PG_TEXT, "Where clients reach it."),
-	ROW_COLUMN("is_learner", PG_BOOL,
-			   "Whether it gets no vote until it is promoted."),
+	ROW_COLUMN(
+		"is_learner", PG_BOOL,
+		"Whether it is a learner, which cannot vote until it is promoted."),
 	ROW_COLUMN("is_leader", PG_BOOL,
-			   "Whether it leads, as far as this member knows."),
+			   "Whether it is the leader, as far as this member knows."),
 	ROW_COLUMN(
 		"is_this", PG_BOOL,
-		"Whether it is the member that runs the query.  Only that one fills the next four columns."),
+		"Whether it is the member that runs the query.  The next four columns are filled only for that member."),
 	ROW_COLUMN_OR_NULL("term", PG_INT8, "Its raft term."),
 	ROW_COLUMN_OR_NULL("last_index", PG_INT8, "The last entry of its log."),
-	ROW_COLUMN_OR_NULL("commit_index", PG_INT8,
-					   "The last entry that is agreed."),
-	ROW_COLUMN_OR_NULL("applied_index", PG_INT8,
-					   "The last entry that is carried out."),
+	ROW_COLUMN_OR_NULL("commit_index", PG_INT8, "The last committed entry."),
+	ROW_COLUMN_OR_NULL("applied_index", PG_INT8, "The last applied entry."),
 	ROW_COLUMN_OR_NULL(
 		"has_vote", PG_BOOL,
-		"Whether it votes.  A new member does when it has caught up."),
+		"Whether it votes.  A new member votes once it has caught up."),
 	ROW_COLUMN_OR_NULL("is_connected", PG_BOOL,
-					   "Whether the member that runs the query reaches it."),
+					   "Whether the member that runs the query can reach it."),
 	ROW_COLUMN_OR_NULL(
 		"match_index", PG_INT8,
-		"The last entry that it has stored, as the leader has last reported."),
+		"The last entry that it has stored, as last reported by the leader."),
 	ROW_COLUMN_OR_NULL(
 		"lag", PG_INT8,
-		"Entries by which it is behind the foremost member in that report."),
+		"Number of entries by which it lags the most advanced member in that report."),
 	ROW_COLUMN("data_format", PG_INT8,
-			   "The data format in force in the cluster."),
+			   "The data format that the cluster uses."),
 	ROW_COLUMN_OR_NULL("release", PG_TEXT, "The release that the member runs."),
 	ROW_COLUMN_OR_NULL("newest_format", PG_INT8,
 					   "The newest data format that this release supports."),
@@ -192,16 +191,17 @@ alarms_next(RowScan *scan, RowValue *row)
 }
 
 static const RowColumn alarms_columns[] = {
-	ROW_COLUMN("member", PG_TEXT, "Id of the member that has raised it."),
-	ROW_COLUMN("alarm", PG_TEXT,
-			   "NOSPACE: nothing can be put; CORRUPT: nothing can be changed."),
+	ROW_COLUMN("member", PG_TEXT, "ID of the member that raised the alarm."),
+	ROW_COLUMN(
+		"alarm", PG_TEXT,
+		"NOSPACE: puts are rejected; CORRUPT: all changes are rejected."),
 };
 
 const RowSource table_alarms = {
 	.schema = "public",
 	.name = "alarms",
 	.oid = 20016,
-	.comment = "Alarms that are on.",
+	.comment = "Active alarms.",
 	ROW_COLUMNS(alarms_columns),
 	.state_bytes = sizeof(ClusterScan),
 	.next = alarms_next,
@@ -237,11 +237,12 @@ static const RowColumn storage_columns[] = {
 			   "Revision of the last compaction; 0: none."),
 	ROW_COLUMN("auth_revision", PG_INT8, "Revision of users and roles."),
 	ROW_COLUMN("keys", PG_INT8, "Number of keys."),
-	ROW_COLUMN("bytes", PG_INT8, "Bytes that the quota counts."),
+	ROW_COLUMN("bytes", PG_INT8, "Bytes counted toward the quota."),
 	ROW_COLUMN("quota_bytes", PG_INT8, "The quota (quota_backend_bytes)."),
-	ROW_COLUMN("memory_bytes", PG_INT8, "Shared memory that the data takes."),
-	ROW_COLUMN("retired_bytes", PG_INT8,
-			   "Part of it that is kept only for readers of older versions."),
+	ROW_COLUMN("memory_bytes", PG_INT8, "Shared memory used by the data."),
+	ROW_COLUMN(
+		"retired_bytes", PG_INT8,
+		"Shared memory that is retained only for readers of older versions."),
 	ROW_COLUMN("disk_bytes", PG_INT8, "Size of the tables on disk."),
 };
 
@@ -249,7 +250,7 @@ const RowSource table_storage = {
 	.schema = "public",
 	.name = "storage",
 	.oid = 20017,
-	.comment = "How much is stored, and what it takes: one row.",
+	.comment = "The amount of data stored and the space it uses, in one row.",
 	ROW_COLUMNS(storage_columns),
 	.usual_rows = 1,
 	.state_bytes = sizeof(ClusterScan),
@@ -380,12 +381,12 @@ calls_next(RowScan *scan, RowValue *row)
 static const RowColumn calls_columns[] = {
 	ROW_COLUMN("service", PG_TEXT, "Service of etcd's API."),
 	ROW_COLUMN("method", PG_TEXT, "Method of the service."),
-	ROW_COLUMN("started", PG_INT8, "Calls that have begun."),
-	ROW_COLUMN("ended", PG_INT8, "Calls that have ended."),
-	ROW_COLUMN("failed", PG_INT8, "Those of them that ended with an error."),
+	ROW_COLUMN("started", PG_INT8, "Calls started."),
+	ROW_COLUMN("ended", PG_INT8, "Calls completed."),
+	ROW_COLUMN("failed", PG_INT8, "Calls that completed with an error."),
 	ROW_COLUMN("received", PG_INT8, "Messages from clients."),
 	ROW_COLUMN("sent", PG_INT8, "Messages to clients."),
-	ROW_COLUMN("seconds", PG_FLOAT8, "How long the calls took, together."),
+	ROW_COLUMN("seconds", PG_FLOAT8, "Total duration of the calls."),
 };
 
 const RowSource table_calls = {
@@ -453,8 +454,8 @@ static const RowColumn call_history_columns[] = {
 	ROW_COLUMN("service", PG_TEXT, "Service of etcd's API."),
 	ROW_COLUMN("method", PG_TEXT, "Method of the service."),
 	ROW_COLUMN("ended", PG_INT8, "Calls that ended in the period."),
-	ROW_COLUMN("failed", PG_INT8, "Those of them that ended with an error."),
-	ROW_COLUMN("seconds", PG_FLOAT8, "How long the calls took, together."),
+	ROW_COLUMN("failed", PG_INT8, "Calls that completed with an error."),
+	ROW_COLUMN("seconds", PG_FLOAT8, "Total duration of the calls."),
 };
 
 const RowSource table_call_history = {

@@ -84,9 +84,10 @@ corruption_checks_next(RowScan *scan, RowValue *row)
 }
 
 static const RowColumn corruption_checks_columns[] = {
-	ROW_COLUMN("at", PG_TIMESTAMPTZ, "When this member had hashed its tables."),
+	ROW_COLUMN("at", PG_TIMESTAMPTZ,
+			   "When this member finished hashing its tables."),
 	ROW_COLUMN("log_index", PG_INT8,
-			   "The entry of the log at which the members were compared."),
+			   "The log entry at which the members were compared."),
 	ROW_COLUMN("is_latest", PG_BOOL,
 			   "Whether it is the latest corruption check."),
 	ROW_COLUMN("member", PG_TEXT, "Id of a member."),

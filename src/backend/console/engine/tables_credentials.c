@@ -37,17 +37,17 @@ static const RowColumn credentials_columns[] = {
 		"simple token; bearer token: a JWT or a module's token; or connection."),
 	ROW_COLUMN_OR_NULL(
 		"uses_old_password", PG_BOOL,
-		"Whether DISCARD OLD PASSWORD would withdraw it; NULL: unknown."),
+		"Whether DISCARD OLD PASSWORD would invalidate it; NULL: unknown."),
 	ROW_COLUMN_OR_NULL(
 		"fingerprint", PG_TEXT,
-		"As REVOKE TOKEN takes it.  Visible to its user, administrators and auditors."),
+		"The fingerprint that REVOKE TOKEN accepts.  Visible to its user, administrators and auditors."),
 };
 
 const RowSource table_session_credentials = {
 	.schema = "public",
 	.name = "session_credentials",
 	.oid = 20060,
-	.comment = "Credentials that open connections use, at all members.",
+	.comment = "Credentials that open connections use, on all members.",
 	ROW_COLUMNS(credentials_columns),
 	.is_cluster_wide = true,
 	.usual_rows = 100,

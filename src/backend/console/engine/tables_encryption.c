@@ -57,10 +57,11 @@ static const RowColumn encryption_columns[] = {
 					   "Id of the recovery key, if there is one."),
 	ROW_COLUMN_OR_NULL("data_key", PG_TEXT,
 					   "Id of the key that encrypts new records."),
-	ROW_COLUMN_OR_NULL("rotated_at", PG_TIMESTAMPTZ, "When that key was made."),
+	ROW_COLUMN_OR_NULL("rotated_at", PG_TIMESTAMPTZ,
+					   "When that key was generated."),
 	ROW_COLUMN_OR_NULL(
 		"older_keys", PG_INT8,
-		"Earlier data keys that records may still have; 0 after a restart."),
+		"Earlier data keys that may still be in use for some records; 0 after a restart."),
 };
 
 const RowSource table_encryption = {

@@ -100,7 +100,8 @@ leases_next(RowScan *scan, RowValue *row)
 static const RowColumn leases_columns[] = {
 	ROW_COLUMN("id", PG_INT8,
 			   "The lease's id, as in the column lease of keys."),
-	ROW_COLUMN("hex", PG_TEXT, "The same, as etcdctl writes it."),
+	ROW_COLUMN("hex", PG_TEXT,
+			   "The lease ID in the format that etcdctl prints."),
 	ROW_COLUMN("ttl", PG_INT8,
 			   "Seconds that the lease lives after each keepalive."),
 	ROW_COLUMN_OR_NULL(
@@ -109,7 +110,7 @@ static const RowColumn leases_columns[] = {
 	ROW_COLUMN("keys", PG_INT8, "Number of keys that are attached to it."),
 	ROW_COLUMN_OR_NULL(
 		"owner", PG_TEXT,
-		"The user who has granted it; NULL: none, or one whom the reader may not see."),
+		"The user who created the lease; NULL: none, or a user that you are not permitted to see."),
 };
 
 const RowSource table_leases = {

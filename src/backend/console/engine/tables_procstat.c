@@ -57,10 +57,10 @@ static const RowColumn watches_columns[] = {
 	ROW_COLUMN_MEMBER,
 	ROW_COLUMN("pid", PG_INT4, "Process of the connection, as in sessions."),
 	ROW_COLUMN("username", PG_TEXT,
-			   "Who watches; empty: nobody was logged in."),
+			   "The user who is watching; empty: no user was logged in."),
 	ROW_COLUMN_OR_NULL(
 		"keys", PG_TEXT,
-		"What is watched, as GRANT takes it; long keys are cut.  Of others, administrators and auditors see it."),
+		"The watched keys, in GRANT syntax; long keys are truncated.  Only administrators and auditors see the keys of other users."),
 	ROW_COLUMN("since", PG_TIMESTAMPTZ, "When the watch began."),
 };
 
@@ -68,8 +68,7 @@ const RowSource table_watches = {
 	.schema = "public",
 	.name = "watches",
 	.oid = 20023,
-	.comment =
-		"Watches of clients at all members, at most 500 of each connection.",
+	.comment = "Client watches on all members, up to 500 per connection.",
 	ROW_COLUMNS(watches_columns),
 	.is_cluster_wide = true,
 	.usual_rows = 100,
@@ -113,8 +112,8 @@ static const RowColumn log_columns[] = {
 	ROW_COLUMN("at", PG_TIMESTAMPTZ, "When it was written."),
 	ROW_COLUMN("level", PG_TEXT, "info, warning, error, fatal or panic."),
 	ROW_COLUMN("process", PG_TEXT, "The process that wrote it."),
-	ROW_COLUMN("pid", PG_INT4, "Its number."),
-	ROW_COLUMN("message", PG_TEXT, "What it wrote; long ones are cut."),
+	ROW_COLUMN("pid", PG_INT4, "The process ID."),
+	ROW_COLUMN("message", PG_TEXT, "The message; long messages are truncated."),
 };
 
 const RowSource table_log = {

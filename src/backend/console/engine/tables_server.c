@@ -164,7 +164,7 @@ static const RowColumn sessions_columns[] = {
 	ROW_COLUMN_MEMBER,
 	ROW_COLUMN(
 		"id", PG_TEXT,
-		"Names the session in the whole cluster; KILL SESSION takes it."),
+		"Identifies the session within the cluster; accepted by KILL SESSION."),
 	ROW_COLUMN("pid", PG_INT4,
 			   "Process that serves the connection, on the member's machine."),
 	ROW_COLUMN(
@@ -172,8 +172,8 @@ static const RowColumn sessions_columns[] = {
 		"The user of the last request or login, or else of the certificate; empty: none."),
 	ROW_COLUMN("address", PG_TEXT, "Where the connection comes from."),
 	ROW_COLUMN("state", PG_TEXT,
-			   "handshake, idle or active: a call or a statement is open."),
-	ROW_COLUMN_OR_NULL("rpc", PG_TEXT, "The call that runs; NULL: none."),
+			   "handshake, idle, or active (a call or statement is open)."),
+	ROW_COLUMN_OR_NULL("rpc", PG_TEXT, "The call that is running; NULL: none."),
 	ROW_COLUMN("streams", PG_INT4,
 			   "Calls, streams and statements that are open."),
 	ROW_COLUMN("watches", PG_INT4, "Watches on these streams."),
@@ -182,10 +182,10 @@ static const RowColumn sessions_columns[] = {
 					   "grpc, http, console or web; NULL: not known yet."),
 	ROW_COLUMN("tls", PG_BOOL, "Whether the connection is encrypted."),
 	ROW_COLUMN("certificate", PG_BOOL,
-			   "Whether the client has shown a certificate."),
+			   "Whether the client presented a certificate."),
 	ROW_COLUMN(
 		"wait", PG_TEXT,
-		"What the connection waits for: client, raft worker or authenticator."),
+		"What the connection is waiting for: client, raft worker or authenticator."),
 	ROW_COLUMN("received", PG_INT8, "Bytes from the client."),
 	ROW_COLUMN("sent", PG_INT8, "Bytes to the client."),
 	ROW_COLUMN_OR_NULL(
@@ -204,7 +204,7 @@ const RowSource table_sessions = {
 	.schema = "public",
 	.name = "sessions",
 	.oid = 20010,
-	.comment = "Connections of clients, at all members.",
+	.comment = "Client connections on all members.",
 	ROW_COLUMNS(sessions_columns),
 	.is_cluster_wide = true,
 	.usual_rows = 100,
@@ -251,7 +251,7 @@ static const RowColumn processes_columns[] = {
 	ROW_COLUMN("since", PG_TIMESTAMPTZ, "When it was started."),
 	ROW_COLUMN_OR_NULL(
 		"reading", PG_FLOAT8,
-		"Seconds that it has read one version of the store; NULL: it reads none."),
+		"Seconds for which it has been reading one version of the store; NULL: it is not reading."),
 };
 
 const RowSource table_processes = {
@@ -290,14 +290,14 @@ settings_next(RowScan *scan, RowValue *row)
 
 static const RowColumn settings_columns[] = {
 	ROW_COLUMN("name", PG_TEXT, "The setting's name, as in claviger.conf."),
-	ROW_COLUMN("value", PG_TEXT, "The value that is in force."),
+	ROW_COLUMN("value", PG_TEXT, "The current value."),
 	ROW_COLUMN("unit", PG_TEXT, "Unit of the value; empty: none."),
-	ROW_COLUMN("default_value", PG_TEXT, "The value without any setting."),
+	ROW_COLUMN("default_value", PG_TEXT, "The default value."),
 	ROW_COLUMN(
 		"needs_restart", PG_BOOL,
-		"Whether a change has to wait for a restart; others need a reload."),
-	ROW_COLUMN("topic", PG_TEXT, "What the setting belongs to."),
-	ROW_COLUMN("description", PG_TEXT, "What it does."),
+		"Whether a change requires a restart; otherwise a reload is sufficient."),
+	ROW_COLUMN("topic", PG_TEXT, "The group that the setting belongs to."),
+	ROW_COLUMN("description", PG_TEXT, "Description of the setting."),
 };
 
 const RowSource table_settings = {
@@ -339,7 +339,7 @@ hba_file_rules_next(RowScan *scan, RowValue *row)
 
 static const RowColumn hba_file_rules_columns[] = {
 	ROW_COLUMN("line", PG_INT4,
-			   "Line in claviger_hba.conf.  The first rule that fits decides."),
+			   "Line in claviger_hba.conf.  The first matching rule applies."),
 	ROW_COLUMN("rule", PG_TEXT, "The rule."),
 	ROW_COLUMN("method", PG_TEXT, "The authentication method."),
 };
@@ -348,7 +348,7 @@ const RowSource table_hba_file_rules = {
 	.schema = "public",
 	.name = "hba_file_rules",
 	.oid = 20013,
-	.comment = "Who may connect from where; without rules, everyone.",
+	.comment = "Who can connect from where; without rules, anyone can connect.",
 	ROW_COLUMNS(hba_file_rules_columns),
 	.state_bytes = sizeof(ServerScan),
 	.next = hba_file_rules_next,
@@ -419,7 +419,7 @@ const RowSource table_modules = {
 	.name = "modules",
 	.oid = 20014,
 	.comment =
-		"Modules of the setting modules and of HBA rules, and their sandboxes.",
+		"Modules named in the setting modules or in HBA rules, and their sandboxes.",
 	ROW_COLUMNS(modules_columns),
 	.state_bytes = sizeof(ServerScan),
 	.next = modules_next,

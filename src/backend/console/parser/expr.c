@@ -123,7 +123,7 @@ expr_text(Parser *p, Expr *e, Binding binding)
 	if (e->is_set)
 		parser_fail_hint(p, e->at, "0A000",
 						 "set-returning functions are not supported here",
-						 "Call it in FROM, or as a column of its own.");
+						 "Call it in FROM, or as a separate column.");
 	if (e->binding < binding)
 		return text_fill(p, "(@)", e->text);
 	return e->text;
@@ -493,7 +493,7 @@ expr_check_escape(Parser *p, uint32_t at, Bytes string)
 {
 	if (!bytes_equal_cstr(string, "\\"))
 		parser_fail(p, at, "0A000",
-					"LIKE has no other escape character than the backslash");
+					"LIKE supports only the backslash as an escape character");
 }
 
 /* ---- constants beside values ---- */

@@ -318,7 +318,7 @@ query_sort_text(Parser *p, const Query *query, Sort *sorts)
 			nulls_first = strcmp(sort->nulls, "first") == 0;
 			if (!nulls_first && strcmp(sort->nulls, "last") != 0)
 				parser_fail(p, sort->nulls_at, "42601",
-							"NULLS is followed by FIRST or LAST");
+							"NULLS must be followed by FIRST or LAST");
 		}
 		if (nulls_first == sort->is_descending &&
 			(is_combined || may_be_null(sorted_expr(query, sort->by))))
@@ -460,7 +460,7 @@ query_from_table(Parser *p, uint32_t at, const char *schema, const char *name,
 
 	if (alias->columns != NULL)
 		parser_fail(p, at, "0A000",
-					"names for the columns of a table are not supported");
+					"column aliases for a table are not supported");
 	if (schema != NULL)
 		scope_add_unknown(p);
 	if (schema != NULL && strcmp(schema, "information_schema") == 0)

@@ -186,7 +186,7 @@ statement_copy(Parser *p, uint32_t at, const char *to, const char *target,
 	if (strcmp(to, "to") != 0 || strcmp(target, "stdout") != 0)
 		parser_fail_hint(
 			p, at, "0A000", "COPY to or from a file is not supported",
-			"Say COPY (query) TO STDOUT, or \\copy (query) to 'file' in psql.");
+			"Use COPY (query) TO STDOUT, or \\copy (query) to 'file' in psql.");
 	statement_is(p, STATEMENT_COPY, "COPY");
 	statement_check_words(p, at, options, "format text csv header true on");
 	for (uint32_t i = 0; options != NULL && i < options->n; i++)

@@ -28,8 +28,8 @@ typedef struct Hint
 static const Hint foreign[] = {
 	{"create", "user", NULL},
 	{"create", "role", NULL},
-	{"create", "group", "Say CREATE ROLE name."},
-	{"create", "policy", "Say GRANT READ ON PREFIX 'p' TO role."},
+	{"create", "group", "Use CREATE ROLE name."},
+	{"create", "policy", "Use GRANT READ ON PREFIX 'p' TO role."},
 	{"create", NULL, STORE},
 	{"drop", "user", NULL},
 	{"drop", "role", NULL},
@@ -39,11 +39,11 @@ static const Hint foreign[] = {
 	{"alter", "system", NULL},
 	{"alter", "cluster", "Members are added and removed with etcdctl member."},
 	{"alter", NULL, STORE},
-	{"insert", NULL, "Say PUT 'key' 'value'."},
-	{"update", NULL, "Say PUT 'key' 'value'."},
-	{"merge", NULL, "Say PUT 'key' 'value'."},
-	{"delete", "from", "Say DELETE KEY 'k', or DELETE PREFIX 'p'."},
-	{"truncate", NULL, "Say DELETE ALL KEYS."},
+	{"insert", NULL, "Use PUT 'key' 'value'."},
+	{"update", NULL, "Use PUT 'key' 'value'."},
+	{"merge", NULL, "Use PUT 'key' 'value'."},
+	{"delete", "from", "Use DELETE KEY 'k', or DELETE PREFIX 'p'."},
+	{"truncate", NULL, "Use DELETE ALL KEYS."},
 	{"explain", "access", NULL},
 	{"explain", "who", NULL},
 	{"explain", "grant", NULL},
@@ -54,8 +54,8 @@ static const Hint foreign[] = {
 	{"explain", "restore", NULL},
 	{"explain", "undo", NULL},
 	{"explain", NULL,
-	 "Say EXPLAIN ACCESS user READ KEY 'k', EXPLAIN WHO CAN READ KEY 'k', or EXPLAIN before GRANT, REVOKE, DROP or AUTH ENABLE."},
-	{"vacuum", NULL, "Say COMPACT to forget old versions of keys."},
+	 "Use EXPLAIN ACCESS user READ KEY 'k', EXPLAIN WHO CAN READ KEY 'k', or EXPLAIN before GRANT, REVOKE, DROP or AUTH ENABLE."},
+	{"vacuum", NULL, "Use COMPACT to discard old versions of keys."},
 	{"analyze", NULL, STORE},
 	{"reindex", NULL, STORE},
 	{"cluster", NULL, STORE},
@@ -63,8 +63,10 @@ static const Hint foreign[] = {
 	{"lock", NULL, STORE},
 	{"do", NULL, STORE},
 	{"call", NULL, STORE},
-	{"listen", NULL, "Changes of keys are told by etcd's API (watch)."},
-	{"notify", NULL, "Changes of keys are told by etcd's API (watch)."},
+	{"listen", NULL,
+	 "To be notified of key changes, use the watch call of the etcd API."},
+	{"notify", NULL,
+	 "To be notified of key changes, use the watch call of the etcd API."},
 	{"prepare", NULL,
 	 "Use the extended protocol: your driver's prepared statements."},
 	{"execute", NULL,
@@ -188,11 +190,10 @@ sqlhint_syntax_error(Parser *p)
 					(int) size_min(len, 63),
 					(const char *) p->text.data + p->token_at);
 	if (form != NULL)
-		snprintf(p->error->hint, sizeof(p->error->hint), "The form is: %s.",
+		snprintf(p->error->hint, sizeof(p->error->hint), "The syntax is: %s.",
 				 form->hint);
 	else if (p->token_at == first)
 		snprintf(
 			p->error->hint, sizeof(p->error->hint),
-			"Statements begin with SELECT, SHOW, SET, GRANT, REVOKE, CREATE, ALTER, DROP, "
-			"EXPLAIN, GET, PUT or DELETE, and a few rarer words.");
+			"Statements begin with SELECT, SHOW, SET, GRANT, REVOKE, CREATE, ALTER, DROP, EXPLAIN, GET, PUT or DELETE, among others.");
 }

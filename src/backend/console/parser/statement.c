@@ -104,7 +104,7 @@ statement_password(Parser *p, uint32_t at, Bytes password)
 {
 	if (is_verifier(password))
 		parser_fail_hint(
-			p, at, "22023", "the password is hashed already",
+			p, at, "22023", "the password is already hashed",
 			"The server hashes passwords itself: ALTER USER name PASSWORD 'text'.");
 	p->statement->has_password = true;
 	p->statement->password = mcx_bytes_dup(p->mcx, password);
@@ -142,7 +142,7 @@ check_login(Parser *p, uint32_t at)
 	if (p->statement->user_clause == USER_CLAUSE_NOLOGIN &&
 		p->statement->has_password)
 		parser_fail_hint(
-			p, at, "42601", "NOLOGIN excludes a password",
+			p, at, "42601", "NOLOGIN cannot be combined with a password",
 			"A user without a password can log in with a certificate only.");
 }
 
@@ -164,7 +164,7 @@ statement_access(Parser *p, uint32_t at, const NameList *names)
 				name, "read select readwrite write insert update delete"))
 			parser_fail_hint(
 				p, at, "42601", "unrecognized privilege",
-				"The privileges are READ, WRITE and READWRITE.  For a role, say GRANT role TO user or REVOKE role FROM user.");
+				"The privileges are READ, WRITE and READWRITE.  For a role, use GRANT role TO user or REVOKE role FROM user.");
 	}
 	p->statement->access = access;
 }
@@ -205,7 +205,7 @@ void
 statement_key(Parser *p, uint32_t at, Bytes key)
 {
 	if (key.len == 0)
-		parser_fail(p, at, "22023", "a key has at least one byte");
+		parser_fail(p, at, "22023", "a key must not be empty");
 	p->statement->keys = (KeyRange) {
 		.kind = KEYRANGE_POINT,
 		.begin = mcx_bytes_dup(p->mcx, statement_bytes(p, key)),
@@ -232,8 +232,8 @@ statement_range(Parser *p, uint32_t at, Bytes begin, Bytes end)
 	keys->end = mcx_bytes_dup(p->mcx, statement_bytes(p, end));
 	if (keyrange_is_empty(keys))
 		parser_fail_hint(
-			p, at, "22023", "the range has no keys",
-			"RANGE 'a' TO 'b' has the keys from a on that come before b.");
+			p, at, "22023", "the key range is empty",
+			"RANGE 'a' TO 'b' includes the keys from a up to, but not including, b.");
 }
 
 /* There is no empty key, and etcd's API writes the first one as a zero byte. */

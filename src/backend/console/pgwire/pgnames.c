@@ -92,7 +92,7 @@ admit(PgNames *names, const char *name, size_t bytes, bool is_many,
 	(void) console_fail(error, "54000",
 						"too many prepared statements and portals are open");
 	strcpy(error->hint,
-		   "Close those that are not needed, or say DEALLOCATE ALL.");
+		   "Close those that are not needed, or run DEALLOCATE ALL.");
 	return false;
 }
 

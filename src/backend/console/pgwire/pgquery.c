@@ -260,8 +260,7 @@ handle(PgQuery *q, char type, Bytes body, ConsoleError *error)
 			break;
 		case 'F':
 			is_done = console_fail(
-				error, "0A000",
-				"function calls are not supported by the protocol of this server");
+				error, "0A000", "the function call protocol is not supported");
 			break;
 		default:
 			/* Flush: responses are sent at once anyway */

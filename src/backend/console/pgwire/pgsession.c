@@ -384,7 +384,7 @@ begin_startup(PgSession *session, const PgStartup *startup)
 		case PGSTARTUP_GSS:
 			if (*has_asked)
 			{
-				end_with(session, "08P01", "encryption was asked for twice");
+				end_with(session, "08P01", "encryption was requested twice");
 				break;
 			}
 			*has_asked = true;
@@ -428,7 +428,8 @@ refuse_clear(PgSession *session)
 	bool needs_certificate = session->conn.lacks_certificate;
 	ConsoleError error;
 
-	(void) console_fail(&error, "28000", "the server demands %s of each client",
+	(void) console_fail(&error, "28000",
+						"the server requires %s from every client",
 						needs_certificate ? "a certificate" : "TLS");
 	snprintf(error.hint, sizeof(error.hint),
 			 "Connect with sslmode=require%s, or to the Unix socket.",
@@ -496,11 +497,11 @@ request_password(PgSession *session)
 	}
 	(void) console_fail(
 		&error, "28000",
-		"the connection is not encrypted, and a password could be read on its way");
+		"the connection is not encrypted, so a password could be intercepted");
 	strcpy(
 		error.hint,
 		session->conn.offers_tls ?
-			"Connect with TLS, such as with sslmode=require." :
+			"Connect with TLS, for example with sslmode=require." :
 			"Use a Unix socket, or give the server a certificate (--cert-file) and connect with TLS.");
 	end_with_error(session, &error);
 }
@@ -707,7 +708,7 @@ end_with(PgSession *session, const char *sqlstate, const char *message)
 static void
 end_with_error(PgSession *session, const ConsoleError *error)
 {
-	elog_debug("console session ends: %s", error->message);
+	elog_debug("console session ended: %s", error->message);
 	pgmessage_error(&session->output, "FATAL", error);
 	end(session);
 }
