@@ -30,7 +30,7 @@ static Rules rules;
 static WatchedFile file;
 
 static const ClavSetting settings[] = {
-	{"file", CLAV_FILE, NULL, "File with one rule on each line."},
+	{"file", CLAV_FILE, NULL, "Rules file, with one rule per line."},
 	{NULL, CLAV_STRING, NULL, NULL}};
 
 static size_t add_to_policy(const Rule *rule, ClavPolicy *policy);
@@ -55,13 +55,13 @@ work(void)
 		return FILE_LOOK_MS;
 	if (load())
 	{
-		clav_log(CLAV_INFO, "%s: %u rules are in force", file.path,
+		clav_log(CLAV_INFO, "%s: %u rules are in effect", file.path,
 				 rules.nrules);
 		clav_recheck_all();
 	}
 	else
-		clav_log(CLAV_WARNING, "%s: the rules read before stay in force",
-				 file.path);
+		clav_log(CLAV_WARNING,
+				 "%s: the previously loaded rules remain in effect", file.path);
 	return FILE_LOOK_MS;
 }
 
@@ -95,7 +95,7 @@ limit(const ClavSubject *subject, ClavPolicy *policy)
 			"the keys in the rules for this user have more than 2000 bytes together";
 	if (client.fault != NULL)
 	{
-		clav_log(CLAV_ERROR, "user \"%s\" gets no access: %s",
+		clav_log(CLAV_ERROR, "user \"%s\" is denied access: %s",
 				 clav_subject_user(subject), client.fault);
 		clav_policy_rule(policy, "%s", client.fault);
 		/* a time zone may be installed later; the rules stay too large */
@@ -169,11 +169,10 @@ is_whole(const char *text, size_t bytes)
 	if (bytes == 0 || text[bytes - 1] != '\n')
 		clav_log(
 			CLAV_ERROR,
-			"%s: the file does not end with a newline, so a part of it may be "
-			"missing",
+			"%s: the file does not end with a newline, so part of it may be missing",
 			file.path);
 	else if (strlen(text) != bytes)
-		clav_log(CLAV_ERROR, "%s: the file has a zero byte", file.path);
+		clav_log(CLAV_ERROR, "%s: the file contains a zero byte", file.path);
 	else
 		return true;
 	return false;

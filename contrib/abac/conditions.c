@@ -30,8 +30,7 @@ condition_set_pattern(Condition *condition, const char *word)
 	size_t bytes = strlen(word);
 
 	if (bytes < 3 || word[bytes - 1] != '/')
-		return "a regular expression stands between two / and has no spaces; a name that "
-			   "begins with / needs quotation marks";
+		return "a regular expression must be enclosed in slashes and contain no spaces; a name that begins with / must be quoted";
 	if (bytes - 2 > MAX_PATTERN_BYTES)
 		return "the regular expression is longer than 256 bytes";
 	condition->kind = CONDITION_USER_PATTERN;
@@ -58,17 +57,18 @@ condition_set_address(Condition *condition, const char *word)
 	condition->kind = CONDITION_NETWORK;
 	snprintf(text, sizeof(text), "%.*s", (int) bytes, word);
 	if (bytes >= sizeof(text) || !parse_address(text, address))
-		return "an address is written like 192.0.2.7, 10.0.0.0/8, 2001:db8::/32 or local";
+		return "expected an address such as 192.0.2.7, 10.0.0.0/8, 2001:db8::/32 or local";
 	first_bit = strchr(text, ':') == NULL ? IPV4_PREFIX_BITS : 0;
 	bits = 128 - first_bit;
 	if (word[bytes] == '/' && !parse_bits(word + bytes + 1, bits, &bits))
-		return first_bit > 0 ? "after the / stands a number from 0 to 32" :
-							   "after the / stands a number from 0 to 128";
+		return first_bit > 0 ?
+				   "the prefix length must be a number from 0 to 32" :
+				   "the prefix length must be a number from 0 to 128";
 	condition->network.bits = first_bit + bits;
 	for (unsigned i = condition->network.bits; i < 128; i++)
 	{
 		if ((address->s6_addr[i / 8] & 0x80 >> i % 8) != 0)
-			return "the address has more bits than the number after the / says";
+			return "the address has bits set beyond the prefix length";
 	}
 	return NULL;
 }

@@ -212,7 +212,7 @@ parse_condition(Parser *parser, Rule *rule)
 	int test;
 
 	if (rule->nconditions == RULE_MAX_CONDITIONS)
-		return fail(parser, "a rule has at most %d conditions",
+		return fail(parser, "a rule can have at most %d conditions",
 					RULE_MAX_CONDITIONS);
 	if (!find_word(parser, words, &choice))
 		return false;
@@ -271,7 +271,7 @@ has_control_character(const Parser *parser)
 	{
 		scan.word_column = scan.column;
 		if ((unsigned char) *scan.at < ' ' && *scan.at != '\t')
-			return !fail(&scan, "here is a control character");
+			return !fail(&scan, "unexpected control character");
 	}
 	return false;
 }
@@ -352,14 +352,14 @@ read_quoted(Parser *parser)
 			(parser->at[1] == '"' || parser->at[1] == '\\'))
 			skip(parser, 1);
 		if (*parser->at == '\0')
-			return fail(parser, "the second quotation mark is missing");
+			return fail(parser, "the closing quotation mark is missing");
 		*end++ = *parser->at;
 		skip(parser, 1);
 	}
 	skip(parser, 1);
 	if (*parser->at != '\0' && strchr(SPACES, *parser->at) == NULL)
 		return fail(parser,
-					"after the second quotation mark must stand a space");
+					"the closing quotation mark must be followed by a space");
 	end_word(parser, end);
 	return true;
 }

@@ -35,7 +35,7 @@ static bool get_local_time(const char *zone, int64_t time_s, struct tm *local);
 const char *
 window_set_days(Window *window, const char *word)
 {
-	static const char fault[] = "days are written like Mon-Fri, or Mon,Wed,Fri";
+	static const char fault[] = "expected days such as Mon-Fri or Mon,Wed,Fri";
 
 	window->days = 0;
 	for (;;)
@@ -69,9 +69,9 @@ window_set_times(Window *window, const char *word)
 	if (!take_time(&word, &window->begin_min) || *word++ != '-' ||
 		!take_time(&word, &window->end_min) || *word != '\0' ||
 		window->begin_min == DAY_MIN)
-		return "times are written like 08:00-18:00, from 00:00 to 24:00";
+		return "expected times such as 08:00-18:00, between 00:00 and 24:00";
 	if (window->begin_min == window->end_min)
-		return "the window ends when it begins; a whole day is 00:00-24:00";
+		return "the window has the same start and end; use 00:00-24:00 for a whole day";
 	return NULL;
 }
 
@@ -81,7 +81,7 @@ window_set_zone(Window *window, const char *word)
 	window->zone = word;
 	return is_zone(word) ? NULL :
 						   "there is no such time zone in " ZONES
-						   "; write one like Europe/Berlin or UTC";
+						   "; use a name such as Europe/Berlin or UTC";
 }
 
 /*

@@ -40,28 +40,26 @@ static int64_t
 
 static const ClavSetting settings[] = {
 	{"file", CLAV_LOCAL_STRING, "",
-	 "File for the events.  It is created if it is missing."},
+	 "File to write events to.  It is created if it does not exist."},
 	{"sync", CLAV_STRING, "1",
-	 "When events must be on the disk: on (before the client gets its "
-	 "response), off, or after so many seconds."},
+	 "When to sync events to disk: on (before the client gets its response), off, or a delay in seconds."},
 	{"chain", CLAV_BOOL, "off",
-	 "Add hashes, so that a removed or altered line is noticed."},
+	 "Add hashes, so that a removed or altered line can be detected."},
 	{"stdout", CLAV_BOOL, "off",
 	 "Write the events to the server's standard output."},
 	{"syslog", CLAV_BOOL, "off", "Send the events to syslog."},
 	{"syslog_socket", CLAV_LOCAL_STRING, "/dev/log",
-	 "Where the syslog service listens."},
+	 "Address of the syslog service."},
 	{"timeout_ms", CLAV_INT, "3000",
-	 "How long syslog or the reader of stdout may take for an event.", 1,
+	 "Time allowed for syslog or the reader of stdout to accept an event.", 1,
 	 60000},
 	{"only", CLAV_STRING, "",
-	 "Classes of events to keep, with commas: denied, writes, reads, "
-	 "auth, logins, snapshots.  Default: all."},
+	 "Comma-separated event classes to record: denied, writes, reads, auth, logins, snapshots.  Default: all."},
 	{NULL, CLAV_STRING, NULL, NULL}};
 
 static const ClavMetric metrics[] = {
-	{"events_total", "Events that were kept."},
-	{"failures_total", "Events that could not be kept."},
+	{"events_total", "Events recorded."},
+	{"failures_total", "Events that could not be recorded."},
 	{NULL, NULL}};
 
 static const char *fault_of_settings(void);
@@ -170,11 +168,11 @@ fault_of_settings(void)
 	if (!read_sync(clav_setting("sync")))
 		return "sync must be on, off, or a number of seconds from 1 to 3600";
 	if (!are_classes(clav_setting("only")))
-		return "only must name classes: denied, writes, reads, auth, logins, snapshots";
+		return "the option \"only\" must list event classes: denied, writes, reads, auth, logins, snapshots";
 	if (!has_file_or_stdout && clav_setting_int("syslog") == 0)
-		return "stdout=on, file=PATH or syslog=on is missing";
+		return "one of stdout=on, file=PATH or syslog=on is required";
 	if (!has_file_or_stdout && clav_setting_int("chain") != 0)
-		return "chain=on needs a file or stdout=on";
+		return "chain=on requires a file or stdout=on";
 	if (file[0] != '\0' && file[0] != '/')
 		return "file must be an absolute path";
 	return NULL;
@@ -252,11 +250,11 @@ fault_of_event(const char *event, bool *is_wanted)
 	for (const char *c = event; *c != '\0'; c++)
 	{
 		if ((unsigned char) *c < ' ')
-			return "it has a control character";
+			return "it contains a control character";
 	}
 	object = json_loads(event, JSON_REJECT_DUPLICATES | JSON_ALLOW_NUL, NULL);
 	if (json_object_size(object) == 0)
-		fault = "it is no JSON object with members";
+		fault = "it is not a non-empty JSON object";
 	else if (json_object_get(object, "seq") != NULL ||
 			 json_object_get(object, "hash") != NULL)
 		fault = "it has a member that this module adds";
@@ -326,7 +324,7 @@ begin_file(void)
 	const char *fault = trail_begin(clav_setting("file"), &last);
 
 	if (fault == NULL && clav_setting_int("chain") != 0 && last.hash[0] == '\0')
-		return "its last line has no hash; chain=on needs a new file";
+		return "its last line has no hash; chain=on requires a new file";
 	return fault;
 }
 
@@ -359,7 +357,7 @@ complain(const char *where, const char *fault)
 	if (clock_now_ms() < next_ms)
 		return false;
 	next_ms = clock_now_ms() + COMPLAINT_PAUSE_MS;
-	clav_log(CLAV_ERROR, "an event could not be kept: %s: %s", where, fault);
+	clav_log(CLAV_ERROR, "could not record an event: %s: %s", where, fault);
 	return false;
 }
 
@@ -367,7 +365,7 @@ __attribute__((visibility("default"))) const ClavModule clav_module = {
 	.api = CLAV_MODULE_API,
 	.name = "audit_log",
 	.text =
-		"Writes down who did what, as JSON lines in a file, in syslog or on stdout.",
+		"Records who did what, as JSON lines in a file, in syslog or on stdout.",
 	.settings = settings,
 	.metrics = metrics,
 	/* the lines have one order */

@@ -71,7 +71,7 @@ write_all(const char *text, size_t bytes, bool is_pipe, int64_t deadline_ms)
 
 		is_stalled = !wait_for_room(is_pipe && bytes > PIPE_BUF, deadline_ms);
 		if (is_stalled)
-			return "the reader took no line within timeout_ms";
+			return "the reader did not accept the line within timeout_ms";
 		n = write(STDOUT_FILENO, text, bytes);
 		if (n < 0 && errno != EAGAIN && errno != EINTR)
 			return strerror(errno);

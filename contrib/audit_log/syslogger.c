@@ -42,8 +42,9 @@ syslogger_send(const char *socket_path, int timeout_ms, const Line *line)
 						sizeof(timeout)) != 0 ||
 			 connect(fd, (struct sockaddr *) &address, sizeof(address)) != 0 ||
 			 !send_line(fd, line))
-		fault = errno == EAGAIN ? "the service took no line within timeout_ms" :
-								  strerror(errno);
+		fault = errno == EAGAIN ?
+					"the service did not accept the line within timeout_ms" :
+					strerror(errno);
 	if (fd >= 0)
 		close(fd);
 	return fault;

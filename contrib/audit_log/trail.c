@@ -122,7 +122,7 @@ open_file(const char *path)
 		return fault;
 	close(fd);
 	fd = -1;
-	return "this is no regular file";
+	return "not a regular file";
 }
 
 /* Lock the file, in at most LOCK_TRIES further attempts. */
@@ -165,8 +165,8 @@ read_last(off_t file_bytes, LineMark *last)
 	if (pread(fd, text, bytes, file_bytes - (off_t) bytes) != (ssize_t) bytes)
 		return "the last line cannot be read";
 	if (!line_find_last(text, bytes, last))
-		return "the file has other lines than those of this module: move it away";
+		return "the file contains lines that this module did not write: move it elsewhere";
 	if (text[bytes - 1] != '\n' && write(fd, "\n", 1) != 1)
-		return "the last line was cut off and cannot be ended";
+		return "the last line is incomplete and could not be terminated";
 	return NULL;
 }

@@ -70,25 +70,26 @@ typedef struct Origin
 
 static const ClavSetting settings[] = {
 	{"attempts", CLAV_INT, "5",
-	 "How many wrong passwords lock a user out from an address.", 1, 1000000},
+	 "Number of wrong passwords after which a user is locked out from an address.",
+	 1, 1000000},
 	{"address_attempts", CLAV_INT, "50",
-	 "How many wrong passwords lock out an address; 0: none do.", 0, 1000000},
+	 "Number of wrong passwords after which an address is locked out; 0 means never.",
+	 0, 1000000},
 	{"window_seconds", CLAV_INT, "300",
-	 "Wrong passwords count if they come within this time.", 1, 1000000},
+	 "Time window in which wrong passwords are counted.", 1, 1000000},
 	{"lock_seconds", CLAV_INT, "30",
-	 "How long the first lock lasts; each further one "
-	 "lasts twice as long.",
+	 "Duration of the first lockout; each subsequent lockout lasts twice as long.",
 	 1, 1000000},
 	{"max_lock_seconds", CLAV_INT, "900",
-	 "How long a lock lasts at most.  After as long without "
-	 "a lock, the next one is a first one again.",
+	 "Maximum duration of a lockout.  After this much time without a lockout, the duration is reset.",
 	 1, 1000000},
 	{"entries", CLAV_INT, "65536",
-	 "How many users and addresses are held in memory.", 16, 10000000},
+	 "Number of users and addresses tracked in memory.", 16, 10000000},
 	{NULL, CLAV_STRING, NULL, NULL}};
 
 static const ClavMetric metrics[] = {
-	{"lockouts_total", "Locks of users and addresses after wrong passwords."},
+	{"lockouts_total",
+	 "Lockouts of users and addresses after wrong passwords."},
 	{NULL, NULL}};
 
 static bool is_local_root(const ClavLogin *login);
@@ -114,7 +115,7 @@ start(void)
 	if (clav_setting_int("lock_seconds") <=
 		clav_setting_int("max_lock_seconds"))
 		return suspects_init((size_t) clav_setting_int("entries"));
-	clav_log(CLAV_ERROR, "lock_seconds must not be more than max_lock_seconds");
+	clav_log(CLAV_ERROR, "lock_seconds must not exceed max_lock_seconds");
 	return false;
 }
 

@@ -38,9 +38,9 @@ static const char *decoy;					/* NULL: no user has a password */
 
 static const ClavSetting settings[] = {
 	{"file", CLAV_FILE, NULL,
-	 "File with lines NAME:HASH or NAME:HASH:ROLE,ROLE."},
+	 "File with lines of the form NAME:HASH or NAME:HASH:ROLE,ROLE."},
 	{"tokens", CLAV_FILE, "",
-	 "File with lines SHA256:NAME or SHA256:NAME:ROLE,ROLE."},
+	 "File with lines of the form SHA256:NAME or SHA256:NAME:ROLE,ROLE."},
 	{NULL, CLAV_STRING, NULL, NULL}};
 
 static void choose_decoy(void);
@@ -147,7 +147,7 @@ fault_of_token(const TableLine *line)
 {
 	if (strlen(line->key) != 2 * SHA256_BYTES ||
 		line->key[strspn(line->key, "0123456789abcdef")] != '\0')
-		return "the line does not begin with a SHA-256 of 64 digits in lower case";
+		return "the line does not begin with a SHA-256 hash of 64 lowercase hexadecimal digits";
 	return line->value[0] == '\0' ? "the user is missing" : NULL;
 }
 
@@ -204,7 +204,8 @@ grant_line(ClavGrant *grant, const char *user, const char *roles)
 __attribute__((visibility("default"))) const ClavModule clav_module = {
 	.api = CLAV_MODULE_API,
 	.name = "auth_file",
-	.text = "Users and tokens from files that are held in memory.",
+	.text =
+		"Authenticates users and tokens from files, which are held in memory.",
 	.settings = settings,
 	.start = start,
 	.authenticate = authenticate,

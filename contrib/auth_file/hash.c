@@ -49,7 +49,7 @@ hash_fault(const char *hash)
 	/* crypt(3) mistakes many plain words for old DES hashes */
 	return crypt_checksalt(hash) == CRYPT_SALT_OK ?
 			   NULL :
-			   "this is no password hash that crypt(3) or Argon2 knows, or a weak one";
+			   "the password hash is weak, or is not supported by crypt(3) or Argon2";
 }
 
 ClavResult
@@ -79,7 +79,7 @@ argon2_fault(const char *hash)
 		3)
 		return "this Argon2 hash is malformed";
 	return kib > ARGON2_MAX_KIB || passes > ARGON2_MAX_PASSES ?
-			   "this Argon2 hash needs more than 1 GB of memory or 100 passes" :
+			   "this Argon2 hash requires more than 1 GB of memory or 100 passes" :
 			   NULL;
 }
 

@@ -40,7 +40,7 @@ table_read(Table *table)
 	table->contents = contents;
 	if ((table->file.read.st_mode & S_IROTH) != 0)
 		clav_log(CLAV_WARNING,
-				 "%s can be read by everybody on this machine: use chmod o-r",
+				 "%s is readable by all users on this machine: use chmod o-r",
 				 table->file.path);
 	return true;
 }
@@ -52,7 +52,8 @@ table_refresh(Table *table)
 		return false;
 	if (table_read(table))
 		return true;
-	clav_log(CLAV_WARNING, "%s: what was read before stays in force",
+	clav_log(CLAV_WARNING,
+			 "%s: the previously loaded contents remain in effect",
 			 table->file.path);
 	return false;
 }
@@ -101,7 +102,7 @@ parse(const Table *table, TableContents *contents)
 			continue;
 		line->number = number;
 		fault = has_control_character(text, bytes) ?
-					"the line has a control character" :
+					"the line contains a control character" :
 					split(text, line);
 		if (fault == NULL)
 			fault = table->fault_of(line);
@@ -128,7 +129,7 @@ split(char *text, TableLine *line)
 	if (line->value == NULL)
 		return "the line has no colon";
 	if (line->key[0] == '\0')
-		return "nothing stands before the first colon";
+		return "the field before the first colon is empty";
 	return text == NULL ? NULL : fault_of_roles(text);
 }
 

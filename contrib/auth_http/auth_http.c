@@ -26,21 +26,22 @@
 #define MAX_RESPONSE_BYTES (64 * 1024)
 
 static const ClavSetting settings[] = {
-	{"url", CLAV_STRING, NULL, "Where the service is asked."},
+	{"url", CLAV_STRING, NULL, "URL of the service."},
 	{"ca_file", CLAV_FILE, "",
-	 "Authorities that may certify the service; without it, those of the system."},
+	 "CA certificates for verifying the service; default: the system CAs."},
 	{"cert_file", CLAV_LOCAL_FILE, "",
-	 "Certificate that is shown to the service."},
-	{"key_file", CLAV_LOCAL_FILE, "", "Its private key."},
+	 "Client certificate to present to the service."},
+	{"key_file", CLAV_LOCAL_FILE, "", "Private key of the client certificate."},
 	{"insecure", CLAV_BOOL, "off",
-	 "Allow http to other machines: passwords can be read on the way."},
-	{"timeout_ms", CLAV_INT, "3000", "How long a response may take.", 1, 60000},
+	 "Allow http to remote hosts, which exposes passwords on the network."},
+	{"timeout_ms", CLAV_INT, "3000", "Time to wait for a response.", 1, 60000},
 	{"cache_seconds", CLAV_INT, "0",
-	 "How long the service is not asked again about credentials that it has accepted.",
-	 0, 86400},
+	 "How long to cache credentials that the service has accepted.", 0, 86400},
 	{"on_failure", CLAV_STRING, "refuse",
 	 "\"cached\": use an older response if the service does not respond."},
-	{"stale_seconds", CLAV_INT, "300", "How old that may be.", 0, 30 * 86400},
+	{"stale_seconds", CLAV_INT, "300",
+	 "Maximum age of a cached response that is used after a failure.", 0,
+	 30 * 86400},
 	{NULL, CLAV_STRING, NULL, NULL}};
 
 static const ClavMetric metrics[] = {
@@ -77,14 +78,14 @@ start(void)
 	uses_old_responses = strcmp(on_failure, "cached") == 0;
 	if (!uses_old_responses && strcmp(on_failure, "refuse") != 0)
 	{
-		clav_log(CLAV_ERROR, "on_failure=%s: this must be refuse or cached",
+		clav_log(CLAV_ERROR, "on_failure=%s: value must be refuse or cached",
 				 on_failure);
 		return false;
 	}
 	if ((clav_setting("cert_file")[0] == '\0') !=
 		(clav_setting("key_file")[0] == '\0'))
 	{
-		clav_log(CLAV_ERROR, "cert_file and key_file need each other");
+		clav_log(CLAV_ERROR, "cert_file and key_file must be set together");
 		return false;
 	}
 	return is_url_safe(clav_setting("url")) && cache_start();
@@ -105,11 +106,11 @@ authenticate(const ClavLogin *login, ClavGrant *grant)
 	if (request == NULL)
 	{
 		clav_log(CLAV_INFO,
-				 "a client has shown neither a password nor a token");
+				 "a client presented neither a password nor a token");
 		return CLAV_REFUSED;
 	}
 	if (!cache_id(request, &id))
-		clav_log(CLAV_ERROR, "OpenSSL cannot make an HMAC");
+		clav_log(CLAV_ERROR, "OpenSSL could not compute an HMAC");
 	else if ((response = cache_find(&id, clav_setting_int("cache_seconds"))) !=
 			 NULL)
 	{
@@ -139,7 +140,7 @@ is_url_safe(const char *url)
 		curl_url_get(parts, CURLUPART_HOST, &host, 0) != CURLUE_OK ||
 		(strcmp(scheme, "https") != 0 && strcmp(scheme, "http") != 0))
 		clav_log(CLAV_ERROR,
-				 "url is no URL that begins with https:// or http://");
+				 "url must be a URL that begins with https:// or http://");
 	else if (strcmp(scheme, "http") == 0 && !is_loopback(host) &&
 			 !clav_setting_int("insecure"))
 		clav_log(
@@ -236,7 +237,8 @@ ask(const char *request, const CacheId *id, ClavGrant *grant)
 	free(response.text);
 	if (old_response == NULL)
 		return result;
-	clav_log(CLAV_WARNING, "an older response of the service lets a client in");
+	clav_log(CLAV_WARNING,
+			 "accepted a client based on an older response from the service");
 	clav_count("cached_total", 1);
 	return fill_grant(old_response, grant, &expires_s);
 }
@@ -267,12 +269,12 @@ send_request(const char *request, HttpsResponse *response)
 			return CLAV_OK;
 		case 401:
 		case 403:
-			clav_log(CLAV_INFO, "the service refuses a login");
+			clav_log(CLAV_INFO, "the service rejected a login");
 			return CLAV_REFUSED;
 		case 404:
 			return CLAV_NOT_MINE;
 		default:
-			clav_log(CLAV_WARNING, "the service responds with status %ld",
+			clav_log(CLAV_WARNING, "the service returned status %ld",
 					 response->status);
 			return CLAV_UNAVAILABLE;
 	}
@@ -295,18 +297,18 @@ fill_grant(const char *response, ClavGrant *grant, int64_t *expires_s)
 
 	*expires_s = INT64_MAX;
 	if (user == NULL)
-		fault = "\"user\" is no name";
+		fault = "\"user\" is not a valid name";
 	else if (stored != NULL && !json_is_boolean(stored))
 		fault = "\"stored\" is neither true nor false";
 	else if (expires != NULL && !claim_time(expires, expires_s))
-		fault = "\"expires\" is no time";
+		fault = "\"expires\" is not a valid time";
 	else if (json_is_true(stored))
 		clav_grant_stored_user(grant, user);
 	else
 	{
 		clav_grant_user(grant, user);
 		if (!claim_roles(json_object_get(json, "roles"), "", "", grant))
-			fault = "\"roles\" is no list of names";
+			fault = "\"roles\" is not a list of names";
 	}
 	if (expires != NULL)
 		clav_grant_expires(grant, *expires_s);
@@ -319,14 +321,15 @@ fill_grant(const char *response, ClavGrant *grant, int64_t *expires_s)
 	}
 	if (time(NULL) < *expires_s)
 		return CLAV_OK;
-	clav_log(CLAV_INFO, "the service accepts a login that has expired");
+	clav_log(CLAV_INFO,
+			 "the service accepted a login that has already expired");
 	return CLAV_REFUSED;
 }
 
 __attribute__((visibility("default"))) const ClavModule clav_module = {
 	.api = CLAV_MODULE_API,
 	.name = "auth_http",
-	.text = "A web service decides who the client is.",
+	.text = "Authenticates clients through a web service.",
 	.settings = settings,
 	.metrics = metrics,
 	.declare = declare,

@@ -47,7 +47,7 @@ cache_start(void)
 {
 	if (RAND_bytes(key, sizeof(key)) == 1)
 		return true;
-	clav_log(CLAV_ERROR, "OpenSSL has no random numbers");
+	clav_log(CLAV_ERROR, "OpenSSL could not generate random numbers");
 	return false;
 }
 

@@ -23,41 +23,41 @@ static const ClavSetting settings[] = {
 	{"jwks_url", CLAV_STRING, "",
 	 "https URL of the issuer's public keys (JWKS); default: by discovery from issuer."},
 	{"jwks_port", CLAV_INT, "443",
-	 "Port that discovery may name for the keys, besides the issuer's.", 1,
-	 65535},
+	 "Port that discovery may specify for the keys, in addition to the issuer's port.",
+	 1, 65535},
 	{"bearer_token_file", CLAV_LOCAL_FILE, "",
-	 "File with a token for the requests to the issuer."},
+	 "File with a token for requests to the issuer."},
 	{"ca_file", CLAV_FILE, "",
-	 "Authorities that may certify the issuer; without it, those of the system."},
-	{"timeout_ms", CLAV_INT, "3000", "How long reading the keys may take.", 1,
+	 "CA certificates for verifying the issuer; default: the system CAs."},
+	{"timeout_ms", CLAV_INT, "3000", "Time allowed for fetching the keys.", 1,
 	 60000},
-	{"refresh_seconds", CLAV_INT, "300",
-	 "Pause between two readings of the keys.", 1, 86400},
-	{"refetch_seconds", CLAV_INT, "10",
-	 "Least time between two readings for tokens with an unknown key.", 1,
+	{"refresh_seconds", CLAV_INT, "300", "Interval between key refreshes.", 1,
 	 86400},
+	{"refetch_seconds", CLAV_INT, "10",
+	 "Minimum interval between refreshes triggered by tokens with an unknown key.",
+	 1, 86400},
 	{"max_stale_seconds", CLAV_INT, "3600",
-	 "How long the keys stay good if they cannot be read again.", 0,
+	 "How long the keys remain valid if they cannot be refreshed.", 0,
 	 30 * 86400},
 	{"issuer", CLAV_STRING, "",
-	 "Only tokens with this \"iss\" count; without it, all."},
+	 "Accept only tokens with this \"iss\"; default: any issuer."},
 	{"audience", CLAV_STRING, "",
-	 "List with commas; one of them must be in the token's \"aud\"."},
+	 "Comma-separated audiences; the token's \"aud\" must contain one of them."},
 	{"required_claims", CLAV_STRING, "",
-	 "List of claim=value with commas; a token must have all."},
+	 "Comma-separated claim=value pairs; a token must have all of them."},
 	{"algorithms", CLAV_STRING,
 	 "RS256,RS384,RS512,PS256,PS384,PS512,ES256,ES384,ES512,EdDSA",
-	 "Signatures that are accepted."},
+	 "Accepted signature algorithms."},
 	{"leeway", CLAV_INT, "10",
 	 "Seconds by which the issuer's clock may differ.", 0, 3600},
-	{"user_claim", CLAV_STRING, "sub", "Claim with the name of the user."},
-	{"roles_claim", CLAV_STRING, "", "Claim with the roles of the user."},
+	{"user_claim", CLAV_STRING, "sub", "Claim that contains the user name."},
+	{"roles_claim", CLAV_STRING, "", "Claim that contains the user's roles."},
 	{"roles_separator", CLAV_STRING, "",
-	 "Characters at which a string in roles_claim is split; without it, it is one name."},
+	 "Characters at which a string in roles_claim is split; by default, the string is a single role name."},
 	{"role_prefix", CLAV_STRING, "",
-	 "Only roles that begin so count; it is taken off."},
+	 "Use only roles that begin with this prefix, and strip the prefix."},
 	{"stored_user", CLAV_BOOL, "",
-	 "The user must be one of the server's; on without roles_claim."},
+	 "Require the user to exist in the server; on if roles_claim is not set."},
 	{NULL, CLAV_STRING, NULL, NULL}};
 
 static const ClavMetric metrics[] = {
@@ -108,9 +108,9 @@ start(void)
 	if (clav_setting_int("stored_user") &&
 		clav_setting("roles_claim")[0] != '\0')
 	{
-		clav_log(CLAV_ERROR,
-				 "with stored_user=on the roles are those in the server: "
-				 "leave out roles_claim");
+		clav_log(
+			CLAV_ERROR,
+			"with stored_user=on, the roles stored in the server apply: omit roles_claim");
 		return false;
 	}
 	return jwkset_start();
@@ -133,8 +133,8 @@ authenticate(const ClavLogin *login, ClavGrant *grant)
 	else if (fault != NULL)
 		result = token_refuse(fault);
 	else if (token.claims == NULL)
-		result =
-			token_refuse("its claims are no JSON object, or have a name twice");
+		result = token_refuse(
+			"its claims are not a JSON object, or contain a duplicate name");
 	else
 		result = judge(&token, grant);
 	jws_free(&token);
@@ -192,7 +192,7 @@ check_algorithms(void)
 		if (alg == NULL || jws_alg_is_hmac(alg))
 		{
 			clav_log(CLAV_ERROR,
-					 "algorithms: \"%s\" is none that can be allowed",
+					 "algorithms: \"%s\" is not a supported algorithm",
 					 json_string_value(name));
 			return false;
 		}
@@ -244,13 +244,13 @@ claims_fault(const json_t *claims)
 	int64_t time_s;
 
 	if (!claim_time(json_object_get(claims, "exp"), &time_s))
-		return "it has no time at which it expires (\"exp\")";
+		return "it has no expiration time (\"exp\")";
 	if (now >= time_s + leeway)
 		return "it has expired";
 	if (nbf != NULL && (!claim_time(nbf, &time_s) || now < time_s - leeway))
 		return "it is not valid yet (\"nbf\")";
 	if (iat != NULL && (!claim_time(iat, &time_s) || now < time_s - leeway))
-		return "it was made in the future (\"iat\")";
+		return "it was issued in the future (\"iat\")";
 	if (!is_for_us(json_object_get(claims, "aud")))
 		return "it is for another audience (\"aud\")";
 	/* OpenID Connect Core, section 5.1; some issuers never send this claim */
@@ -293,7 +293,7 @@ has_required_claims(const json_t *claims)
 
 		has_all = has_value(claim, equals + 1);
 		if (!has_all)
-			clav_log(CLAV_INFO, "a token is refused: its claim \"%.*s\" %s",
+			clav_log(CLAV_INFO, "token rejected: its claim \"%.*s\" %s",
 					 (int) (equals - item), item,
 					 json_is_real(claim) ?
 						 "is a number, but not a 64-bit integer" :
@@ -346,7 +346,7 @@ give(const json_t *claims, ClavGrant *grant)
 	int64_t expires_s = 0;
 
 	if (user == NULL)
-		return token_refuse("user_claim is no name of a user");
+		return token_refuse("user_claim is not a valid user name");
 	if (is_stored)
 		clav_grant_stored_user(grant, user);
 	else
@@ -355,7 +355,7 @@ give(const json_t *claims, ClavGrant *grant)
 		!claim_roles(find_claim(claims, roles_claim),
 					 clav_setting("roles_separator"),
 					 clav_setting("role_prefix"), grant))
-		return token_refuse("roles_claim is no list of roles");
+		return token_refuse("roles_claim is not a list of roles");
 	claim_time(json_object_get(claims, "exp"), &expires_s);
 	clav_grant_expires(grant, expires_s + clav_setting_int("leeway"));
 	return CLAV_OK;
@@ -381,7 +381,7 @@ find_claim(const json_t *claims, const char *path)
 __attribute__((visibility("default"))) const ClavModule clav_module = {
 	.api = CLAV_MODULE_API,
 	.name = "auth_jwt",
-	.text = "Tokens (JWT) of an external issuer.",
+	.text = "Accepts tokens (JWTs) from an external issuer.",
 	.settings = settings,
 	.metrics = metrics,
 	/* each further process would ask the issuer for itself */

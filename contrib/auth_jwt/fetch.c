@@ -53,7 +53,7 @@ fetch_check_settings(void)
 		return true;
 	clav_log(
 		CLAV_ERROR,
-		"give jwks_file, or a jwks_url or an issuer that begins with " SCHEME);
+		"specify jwks_file, or a jwks_url or an issuer that begins with " SCHEME);
 	return false;
 }
 
@@ -140,7 +140,7 @@ discover(const Fetch *fetch)
 				 issuer);
 	else if (jwks_uri == NULL || !is_https(jwks_uri))
 		clav_log(CLAV_WARNING,
-				 "\"jwks_uri\" in the discovery document is no https URL");
+				 "\"jwks_uri\" in the discovery document is not an https URL");
 	else
 		result = strdup(jwks_uri);
 	json_decref(document);
@@ -173,7 +173,7 @@ get(const Fetch *fetch, const char *url, size_t *bytes)
 	if (response.status == 200)
 		return response.text;
 	clav_log(
-		CLAV_WARNING, "the issuer responds with status %ld%s", response.status,
+		CLAV_WARNING, "the issuer returned status %ld%s", response.status,
 		request.bearer_token == fetch->bearer_token ?
 			"" :
 			"; the host in \"jwks_uri\" gets the bearer token only if jwks_url names it");

@@ -66,7 +66,7 @@ jwkset_start(void)
 										*/
 	if (clav_setting("jwks_url")[0] != '\0')
 	{
-		clav_log(CLAV_ERROR, "give only one of jwks_file and jwks_url");
+		clav_log(CLAV_ERROR, "specify only one of jwks_file and jwks_url");
 		return false;
 	}
 	file.path = clav_setting("jwks_file");
@@ -115,12 +115,12 @@ jwkset_verify(const Jws *token, const JwsAlg *alg)
 		case MATCH_SIGNED:
 			return CLAV_OK;
 		case MATCH_FORGED:
-			return token_refuse("its signature is wrong");
+			return token_refuse("its signature is invalid");
 		case MATCH_NO_KEY:
 			break;
 	}
 	if (is_readable)
-		return token_refuse("the issuer has no key that fits it");
+		return token_refuse("the issuer has no matching key");
 	clav_log(
 		CLAV_WARNING,
 		"a token has an unknown key, and the issuer's keys cannot be read");
@@ -130,7 +130,7 @@ jwkset_verify(const Jws *token, const JwsAlg *alg)
 ClavResult
 token_refuse(const char *reason)
 {
-	clav_log(CLAV_INFO, "a token is refused: %s", reason);
+	clav_log(CLAV_INFO, "token rejected: %s", reason);
 	return CLAV_REFUSED;
 }
 
@@ -194,10 +194,10 @@ parse(const char *text, size_t bytes)
 	if (json_array_size(list) > MAX_KEYS)
 		clav_log(CLAV_WARNING, "the JWKS has more than %d keys", MAX_KEYS);
 	else if (new_jwks == NULL)
-		clav_log(CLAV_WARNING, "the JWKS is malformed in line %d: %s",
+		clav_log(CLAV_WARNING, "the JWKS is malformed at line %d: %s",
 				 error.line, error.text);
 	else if (!json_is_array(list))
-		clav_log(CLAV_WARNING, "the JWKS has no list \"keys\"");
+		clav_log(CLAV_WARNING, "the JWKS has no \"keys\" list");
 	else
 		return new_jwks;
 	json_decref(new_jwks);
@@ -233,7 +233,7 @@ take_keys(json_t *new_jwks)
 	}
 	if (nkeys == 0)
 		clav_log(CLAV_WARNING,
-				 "the JWKS has no key that can be used: nobody gets in");
+				 "the JWKS has no usable key: all tokens will be rejected");
 	json_decref(jwks);
 	jwks = new_jwks;
 }

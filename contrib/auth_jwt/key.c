@@ -77,7 +77,7 @@ key_read(Key *key, json_t *jwk)
 	if (is_rsa && !jwk_fits(key->jwk, jws_alg_find("RS256"), NULL, 0))
 	{
 		key_free(key);
-		return "it has less than 2048 or more than 8192 bits";
+		return "it has fewer than 2048 or more than 8192 bits";
 	}
 	key->json = json_incref(jwk);
 	return NULL;
@@ -132,7 +132,7 @@ purpose_fault(const json_t *jwk)
 					  strcmp(text_of(jwk, "use"), "sig") == 0 ||
 					  strcmp(text_of(jwk, "use"), "jwt-svid") == 0))
 		return NULL;
-	return "it is not there to verify signatures";
+	return "it is not intended for verifying signatures";
 }
 
 static EVP_PKEY *

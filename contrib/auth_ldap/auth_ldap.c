@@ -29,36 +29,37 @@
 
 static const ClavSetting settings[] = {
 	{"uri", CLAV_STRING, NULL,
-	 "Servers, ldaps://HOST:PORT or ldap://HOST:PORT, separated by blanks."},
+	 "Servers, ldaps://HOST:PORT or ldap://HOST:PORT, separated by spaces."},
 	{"starttls", CLAV_BOOL, "off", "Encrypt connections to ldap:// addresses."},
 	{"ca_file", CLAV_FILE, "",
-	 "Certificates that sign those of the servers; default: the system's."},
+	 "CA certificates for verifying the servers; default: the system CAs."},
 	{"insecure", CLAV_BOOL, "off",
-	 "Allow to send passwords to other machines without encryption."},
+	 "Allow sending passwords to remote hosts without encryption."},
 	{"timeout_ms", CLAV_INT, "3000",
-	 "Time for connecting and for each operation; divided by the number of servers.",
+	 "Timeout for connecting and for each operation; divided by the number of servers.",
 	 1, 600000},
 	{"prefix", CLAV_STRING, "",
-	 "Text before the user name in the name of the entry, such as uid=."},
+	 "Text before the user name in the DN of the user's entry, such as uid=."},
 	{"suffix", CLAV_STRING, "",
-	 "Text after the user name in the name of the user's entry."},
+	 "Text after the user name in the DN of the user's entry."},
 	{"basedn", CLAV_STRING, "",
-	 "Search the user below this entry, instead of prefix and suffix."},
-	{"binddn", CLAV_STRING, "", "Search as this entry; default: anonymously."},
+	 "Search for the user below this entry instead of using prefix and suffix."},
+	{"binddn", CLAV_STRING, "",
+	 "Bind as this entry for searches; default: anonymous."},
 	{"bindpasswd_file", CLAV_LOCAL_FILE, "",
 	 "File whose first line is the password of binddn."},
 	{"searchattribute", CLAV_STRING, "uid",
 	 "Attribute that holds the user name."},
 	{"searchfilter", CLAV_STRING, "",
-	 "Filter with $username; default: searchattribute has this value."},
+	 "Search filter with $username; default: match the user name against searchattribute."},
 	{"group_basedn", CLAV_STRING, "",
-	 "Search groups below this entry; each gives the user a role."},
+	 "Search for groups below this entry; each group gives the user a role."},
 	{"group_filter", CLAV_STRING, "(member=$dn)",
 	 "Filter for a user's groups, with $dn or $username."},
 	{"group_attribute", CLAV_STRING, "cn",
 	 "Attribute that holds the name of the group."},
 	{"role_prefix", CLAV_STRING, "",
-	 "Only groups whose names begin so are roles; it is taken off."},
+	 "Use only groups whose names begin with this prefix, and strip the prefix."},
 	{NULL, CLAV_STRING, NULL, NULL}};
 
 static char *uris[MAX_URIS];
@@ -132,7 +133,7 @@ authenticate(const ClavLogin *login, ClavGrant *grant)
 __attribute__((visibility("default"))) const ClavModule clav_module = {
 	.api = CLAV_MODULE_API,
 	.name = "auth_ldap",
-	.text = "An LDAP directory checks the password.",
+	.text = "Checks passwords against an LDAP directory.",
 	.settings = settings,
 	.declare = declare,
 	.start = start,
@@ -150,7 +151,7 @@ settings_fit(void)
 
 	if (is_set("basedn") == (is_set("prefix") || is_set("suffix")))
 		fault =
-			"either basedn, or prefix and suffix, must say where the users are";
+			"either basedn, or prefix and suffix, must be set to locate users";
 	else if (!is_set("basedn") &&
 			 (strcmp(prefix + strcspn(prefix, "="), "=") != 0 ||
 			  clav_setting("suffix")[0] != ','))
@@ -160,7 +161,7 @@ settings_fit(void)
 			 strstr(clav_setting("searchfilter"), "$username") == NULL)
 		fault = "searchfilter must contain $username";
 	else if (is_set("binddn") != is_set("bindpasswd_file"))
-		fault = "binddn and bindpasswd_file need each other";
+		fault = "binddn and bindpasswd_file must be set together";
 	if (fault != NULL)
 		clav_log(CLAV_ERROR, "%s", fault);
 	return fault == NULL;
@@ -200,16 +201,15 @@ is_safe(const char *uri)
 
 	if (ldap_url_parse(uri, &url) != LDAP_URL_SUCCESS)
 	{
-		clav_log(CLAV_ERROR, "uri: \"%s\" is no address of an LDAP server",
-				 uri);
+		clav_log(CLAV_ERROR, "uri: \"%s\" is not an LDAP server address", uri);
 		return false;
 	}
 	if (url->lud_host == NULL || url->lud_host[0] == '\0')
-		fault = "the name of the machine is missing";
+		fault = "the host name is missing";
 	else if (strcmp(url->lud_scheme, "ldaps") == 0)
 		fault = NULL;
 	else if (strcmp(url->lud_scheme, "ldap") != 0)
-		fault = "this must begin with ldaps:// or ldap://";
+		fault = "it must begin with ldaps:// or ldap://";
 	else if (!clav_setting_int("starttls") && !clav_setting_int("insecure") &&
 			 strcmp(url->lud_host, "localhost") != 0 &&
 			 strcmp(url->lud_host, "127.0.0.1") != 0 &&
@@ -252,7 +252,7 @@ read_bind_password(void)
 	bind_password[strcspn(bind_password, "\r\n")] = '\0';
 	if (is_read && bind_password[0] != '\0')
 		return true;
-	clav_log(CLAV_ERROR, "%s has no password", path);
+	clav_log(CLAV_ERROR, "%s contains no password", path);
 	return false;
 }
 
@@ -427,6 +427,6 @@ bind_for_search(LDAP *ld)
 			directory_bind(ld, clav_setting("binddn"), bind_password);
 
 	if (result == CLAV_REFUSED)
-		clav_log(CLAV_ERROR, "the directory refuses binddn or its password");
+		clav_log(CLAV_ERROR, "the directory rejected binddn or its password");
 	return result == CLAV_OK;
 }

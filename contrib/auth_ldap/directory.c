@@ -77,12 +77,12 @@ directory_open(const char *uri)
 	if (rc == LDAP_SUCCESS)
 		return ld;
 	/* libldap has no name for the errors of TLS */
-	log_failure(ld,
-				is_connected ?
-					"encrypting (the certificate must be for this machine, "
-					"and signed by one in ca_file)" :
-					"connecting",
-				rc);
+	log_failure(
+		ld,
+		is_connected ?
+			"encrypting (the certificate must match the host name and be signed by a CA in ca_file)" :
+			"connecting",
+		rc);
 	directory_close(ld);
 	return NULL;
 }

@@ -22,9 +22,9 @@
 static const ClavSetting settings[] = {
 	{"service", CLAV_STRING, "claviger", "Name of the PAM service."},
 	{"confdir", CLAV_LOCAL_FILE, "",
-	 "Directory with the file of the service; default: the system's."},
+	 "Directory that contains the service's PAM file; default: the system directory."},
 	{"role", CLAV_STRING, "",
-	 "Roles of all users, separated by commas; default: as stored."},
+	 "Comma-separated roles for all users; default: each user's stored roles."},
 	{NULL, CLAV_STRING, NULL, NULL}};
 
 static pam_handle_t *begin(const char *user, const char *password);
@@ -98,7 +98,7 @@ begin(const char *user, const char *password)
 
 	if (rc == PAM_SUCCESS)
 		return pam;
-	clav_log(CLAV_ERROR, "PAM does not start the service \"%s\": %s", service,
+	clav_log(CLAV_ERROR, "PAM could not start the service \"%s\": %s", service,
 			 pam_strerror(pam, rc));
 	return NULL;
 }
@@ -173,7 +173,7 @@ result_of(pam_handle_t *pam, int rc)
 		case PAM_AUTHTOK_EXPIRED:
 			return CLAV_REFUSED;
 		default:
-			clav_log(CLAV_ERROR, "PAM cannot check a login: %s",
+			clav_log(CLAV_ERROR, "PAM could not check a login: %s",
 					 pam_strerror(pam, rc));
 			return CLAV_UNAVAILABLE;
 	}
@@ -194,7 +194,7 @@ grant_user(pam_handle_t *pam, ClavGrant *grant)
 
 	if (rc != PAM_SUCCESS || user == NULL)
 	{
-		clav_log(CLAV_ERROR, "PAM does not name the user");
+		clav_log(CLAV_ERROR, "PAM did not return a user name");
 		return false;
 	}
 	errno = 0;
@@ -202,7 +202,7 @@ grant_user(pam_handle_t *pam, ClavGrant *grant)
 		user = account->pw_name;
 	else if (errno != 0 && errno != ENOENT && errno != ESRCH)
 	{
-		clav_log(CLAV_ERROR, "the system's user database fails: %s",
+		clav_log(CLAV_ERROR, "could not query the system user database: %s",
 				 strerror(errno));
 		return false;
 	}

@@ -104,7 +104,7 @@ file_read(WatchedFile *file, size_t max_bytes, size_t *bytes)
 	if (fd < 0 || fstat(fd, &status) != 0)
 		clav_log(CLAV_ERROR, "%s: %s", path, strerror(errno));
 	else if (!S_ISREG(status.st_mode))
-		clav_log(CLAV_ERROR, "%s: this is no regular file", path);
+		clav_log(CLAV_ERROR, "%s: not a regular file", path);
 	else if ((uint64_t) status.st_size > max_bytes)
 		clav_log(CLAV_ERROR, "%s: the file is larger than %zu bytes", path,
 				 max_bytes);
@@ -112,7 +112,7 @@ file_read(WatchedFile *file, size_t max_bytes, size_t *bytes)
 		clav_log(CLAV_ERROR, "%s: there is not enough memory", path);
 	else if (!file_fill(fd, text, (size_t) status.st_size))
 	{
-		clav_log(CLAV_ERROR, "%s: the file cannot be read to its end", path);
+		clav_log(CLAV_ERROR, "%s: could not read the entire file", path);
 		free(text);
 		text = NULL;
 	}

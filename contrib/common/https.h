@@ -161,7 +161,7 @@ https_request(const HttpsRequest *request, HttpsResponse *response)
 				 "the service's response is longer than %zu bytes",
 				 request->max_bytes);
 	else
-		clav_log(CLAV_WARNING, "the service does not respond: %s",
+		clav_log(CLAV_WARNING, "the service did not respond: %s",
 				 detail[0] != '\0' ? detail : curl_easy_strerror(error));
 	free(response->text);
 	response->text = NULL;

@@ -39,7 +39,8 @@ start(void)
 	password[strcspn(password, "\r\n")] = '\0';
 	if (is_read && password[0] != '\0')
 		return true;
-	clav_log(CLAV_ERROR, "%s has no password", clav_setting("password_file"));
+	clav_log(CLAV_ERROR, "%s contains no password",
+			 clav_setting("password_file"));
 	return false;
 }
 
@@ -65,7 +66,7 @@ authenticate(const ClavLogin *login, ClavGrant *grant)
 __attribute__((visibility("default"))) const ClavModule clav_module = {
 	.api = CLAV_MODULE_API,
 	.name = "example",
-	.text = "Guests with one common password.",
+	.text = "Lets guests log in with a shared password.",
 	.settings = settings,
 	.metrics = metrics,
 	.start = start,

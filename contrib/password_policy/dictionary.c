@@ -39,7 +39,7 @@ dictionary_load(const char *path)
 
 	/* opening a pipe would wait for a writer */
 	if (stat(path, &status) == 0 && !S_ISREG(status.st_mode))
-		fault = "this is no regular file";
+		fault = "not a regular file";
 	else if ((file = fopen(path, "re")) == NULL)
 		fault = strerror(errno);
 	else
@@ -47,7 +47,7 @@ dictionary_load(const char *path)
 	if (file != NULL)
 		fclose(file);
 	if (fault == NULL && nwords == 0)
-		fault = "the file has no passwords";
+		fault = "the file contains no passwords";
 	if (fault != NULL)
 	{
 		clav_log(CLAV_ERROR, "%s: %s", path, fault);
@@ -94,7 +94,7 @@ read_words(FILE *file)
 		text_to_lower(word);
 		words[nwords++] = number_of(word);
 	}
-	return ferror(file) ? "the file cannot be read to its end" : NULL;
+	return ferror(file) ? "could not read the entire file" : NULL;
 }
 
 /* FNV-1a, of characters instead of bytes */

@@ -29,18 +29,16 @@
 static char demands[1024]; /* the missed requirements, for the client */
 
 static const ClavSetting settings[] = {
-	{"min_length", CLAV_INT, "12", "How many characters a password must have.",
-	 1, TEXT_MAX_CHARS},
+	{"min_length", CLAV_INT, "12",
+	 "Minimum number of characters in a password.", 1, TEXT_MAX_CHARS},
 	{"min_classes", CLAV_INT, "0",
-	 "How many kinds of characters a password must have: lower-case "
-	 "letters, upper-case letters, digits, others.",
+	 "Minimum number of character classes in a password (lowercase letters, uppercase letters, digits, others).",
 	 0, NCLASSES},
-	{"dictionary", CLAV_FILE, "",
-	 "File with a forbidden password on each line."},
-	{"cracklib", CLAV_BOOL, "off", "Ask cracklib, too."},
+	{"dictionary", CLAV_FILE, "", "File of forbidden passwords, one per line."},
+	{"cracklib", CLAV_BOOL, "off", "Also check passwords with cracklib."},
 	{"cracklib_dictionary", CLAV_LOCAL_STRING,
 	 "/var/cache/cracklib/cracklib_dict",
-	 "Dictionary of cracklib, without .pwd at its end."},
+	 "Path of the cracklib dictionary, without the .pwd suffix."},
 	{NULL, CLAV_STRING, NULL, NULL}};
 
 static void demand(const char *format, ...)
@@ -184,7 +182,7 @@ cracklib_works(void)
 
 	if (reason == NULL)
 		return true;
-	clav_log(CLAV_ERROR, "cracklib does not work with the dictionary %s: %s",
+	clav_log(CLAV_ERROR, "cracklib cannot use the dictionary %s: %s",
 			 clav_setting("cracklib_dictionary"), reason);
 	return false;
 }
@@ -192,7 +190,7 @@ cracklib_works(void)
 __attribute__((visibility("default"))) const ClavModule clav_module = {
 	.api = CLAV_MODULE_API,
 	.name = "password_policy",
-	.text = "Refuses new passwords that are easy to guess.",
+	.text = "Rejects new passwords that are easy to guess.",
 	.settings = settings,
 	/*
 	 * passwords change rarely, and a large dictionary should be in memory once

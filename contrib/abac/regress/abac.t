@@ -145,7 +145,7 @@ def test_changes():
     TAP.equal(keys(module, 'ann'), 'b', 'the new rules are in force')
 
     rules('deny read key c for all', 'deny read key d fro all')
-    TAP.ok(module.wait_for(lambda: 'stay in force' in module.log) and
+    TAP.ok(module.wait_for(lambda: 'remain in effect' in module.log) and
            path('rules') + ', line 2, column 17: expected for' in module.log, 'a mistake is logged with its position',
            module.log)
     TAP.equal(keys(module, 'ann'), 'b', 'the old rules stay')
@@ -153,7 +153,7 @@ def test_changes():
                               ('a zero byte', 'deny read key c for all\n\0\n', 'zero byte')):
         module.log = ''
         write('rules', text)
-        TAP.ok(module.wait_for(lambda: 'stay in force' in module.log) and words in module.log, what + ' is refused',
+        TAP.ok(module.wait_for(lambda: 'remain in effect' in module.log) and words in module.log, what + ' is refused',
                module.log)
     module.log = ''
     os.unlink(path('rules'))
@@ -175,21 +175,21 @@ def test_mistakes():
             (21, 'expected all, user or role', 'deny read key a for ann'),
             (25, 'expected if, unless, during or outside', 'deny read key a for all ann'),
             (28, 'expected user, role or address', 'deny read key a for all if local'),
-            (15, 'the second quotation mark', 'deny read key "a for all'),
-            (15, 'after the second quotation mark', 'deny read key "a"b for all'),
-            (26, 'regular expression stands', 'deny read key a for user /a'),
-            (26, 'regular expression stands', 'deny read key a for user /a b/'),
+            (15, 'the closing quotation mark is missing', 'deny read key "a for all'),
+            (15, 'must be followed by a space', 'deny read key "a"b for all'),
+            (26, 'regular expression must be enclosed', 'deny read key a for user /a'),
+            (26, 'regular expression must be enclosed', 'deny read key a for user /a b/'),
             (26, 'missing closing', 'deny read key a for user /(/'),
             (26, 'not supported', 'deny read key a for user /(*UTF)a/'),
             (26, 'longer than 256', 'deny read key a for user /%s/' % ('a' * 257)),
-            (36, 'more bits', 'deny read key a for all if address 10.0.0.1/8'),
+            (36, 'bits set beyond', 'deny read key a for all if address 10.0.0.1/8'),
             (36, 'from 0 to 32', 'deny read key a for all if address 10.0.0.0/33'),
-            (36, 'an address is written', 'deny read key a for all if address 10.0.0/8'),
-            (32, 'days are written', 'deny read key a for all during Mon-Fry 08:00-18:00 UTC'),
-            (36, 'times are written', 'deny read key a for all during Mon 8:00-18:00 UTC'),
-            (36, 'times are written', 'deny read key a for all during Mon 08:00-24:01 UTC'),
-            (36, 'times are written', 'deny read key a for all during Mon 08:'),
-            (36, 'ends when it begins', 'deny read key a for all during Mon 08:00-08:00 UTC'),
+            (36, 'expected an address such as', 'deny read key a for all if address 10.0.0/8'),
+            (32, 'expected days such as', 'deny read key a for all during Mon-Fry 08:00-18:00 UTC'),
+            (36, 'expected times such as', 'deny read key a for all during Mon 8:00-18:00 UTC'),
+            (36, 'expected times such as', 'deny read key a for all during Mon 08:00-24:01 UTC'),
+            (36, 'expected times such as', 'deny read key a for all during Mon 08:'),
+            (36, 'same start and end', 'deny read key a for all during Mon 08:00-08:00 UTC'),
             (48, 'no such time zone', 'deny read key a for all during Mon 08:00-18:00 Europe/Berln'),
             (48, 'no such time zone', 'deny read key a for all during Mon 08:00-18:00 ../../../etc/passwd'),
             (47, 'expected a time zone', 'deny read key a for all during Mon 08:00-18:00'),
@@ -202,7 +202,7 @@ def test_mistakes():
     TAP.ok('larger than' in try_module('abac', {'file': path('rules')}, 'start').stderr, 'no start: a huge file')
     os.unlink(path('rules'))
     os.mkfifo(path('rules'))
-    TAP.ok('no regular file' in try_module('abac', {'file': path('rules')}, 'start').stderr, 'no start: a pipe')
+    TAP.ok('not a regular file' in try_module('abac', {'file': path('rules')}, 'start').stderr, 'no start: a pipe')
 
 
 test_rules()

@@ -50,7 +50,7 @@ def test_lines():
                         ('a member twice', '{"a":1,"a":2}'), ('a number', '{"seq":7}'),
                         ('a hash', '{"a":1,"hash":"x"}'), ('nothing', ''), ('depth', '{"a":' + '[' * 50000)):
         TAP.equal(module.ask('audit', event=event).result, 'unavailable', 'refused: ' + what)
-    TAP.ok(module.log.count('\n') == 1 and 'no JSON object' in module.log, 'with one log line', module.log)
+    TAP.ok(module.log.count('\n') == 1 and 'not a non-empty JSON object' in module.log, 'with one log line', module.log)
     TAP.equal([module.counts['failures_total'], len(events('plain'))], [9, 2], 'the file stays as it was')
     TAP.equal(module.ask('audit', event=' {"a":"%s"} ' % ('x' * 60000)).result, 'ok', 'a large event, and spaces around')
     TAP.equal(keep(module, keys=[{'access': 'read', 'key': 'a\0', 'range_end': '\0'}]), 'ok', 'zero bytes, as in a read of all keys')
@@ -170,9 +170,9 @@ def test_settings():
     os.mkfifo(path('pipe'))
     with open(path('notes'), 'w') as file:
         file.write('{"something": "else"}\n')
-    for words, options in (('is missing', {}), ('needs a file', {'syslog': 'on', 'chain': 'on'}),
+    for words, options in (('is required', {}), ('requires a file', {'syslog': 'on', 'chain': 'on'}),
                            ('absolute path', {'file': 'audit'}), ('No such file', {'file': path('none/audit')}),
-                           ('no regular file', {'file': path('pipe')}), ('move it away', {'file': path('notes')}),
+                           ('not a regular file', {'file': path('pipe')}), ('move it elsewhere', {'file': path('notes')}),
                            ('has no hash', {'file': path('plain'), 'chain': 'on'}),
                            ('sync must', {'file': path('new'), 'sync': '0'}), ('sync must', {'file': path('new'), 'sync': ''}),
                            ('only must', {'file': path('new'), 'only': 'writes,read'}),

@@ -98,7 +98,7 @@ def test_changes():
     TAP.equal(module.login('ann', 'argon secret').result, 'refused', 'the user who was removed stays outside')
 
     write(USERS, 'ann:' + ARGON, 'bob:nonsense')
-    TAP.ok(module.wait_for(lambda: 'stays in force' in module.log) and USERS + ', line 2: ' in module.log,
+    TAP.ok(module.wait_for(lambda: 'remain in effect' in module.log) and USERS + ', line 2: ' in module.log,
            'a broken file is reported with its line', module.log)
     TAP.equal([module.login(user, 'argon secret').result for user in ('ann', 'bob')], ['refused', 'ok'],
               'the table stays as it was')
@@ -134,8 +134,8 @@ def test_changes():
 
 def test_faults():
     start_fails('line 2: the line has no colon', 'no colon', '#', 'secret')
-    start_fails('line 1: this is no password hash', 'a password in clear', 'ann:secret')
-    start_fails('or a weak one', 'a weak hash', 'ann:' + MD5)
+    start_fails('line 1: the password hash is weak, or is not supported', 'a password in clear', 'ann:secret')
+    start_fails('is weak', 'a weak hash', 'ann:' + MD5)
     start_fails('malformed', 'half a hash', 'ann:$argon2id$v=19$m=64')
     start_fails('1 GB', 'a hash that needs too much memory', 'ann:' + ARGON.replace('m=64', 'm=99999999'))
     start_fails('lines 1 and 3', 'a user twice', 'ann:*', 'bob:*', 'ann:*')
@@ -143,7 +143,7 @@ def test_faults():
     start_fails('control character', 'a carriage return within a line', 'ann:*\rbob:*')
     start_fails('a role is empty', 'an empty role', 'ann:*:a,,b')
     start_fails('a role is empty', 'a colon without roles', 'ann:*:')
-    start_fails('nothing stands', 'no name', ':*')
+    start_fails('before the first colon is empty', 'no name', ':*')
     os.truncate(USERS, 1 << 30)
     run = Module('auth_file', file=USERS)
     TAP.ok(not run.started and 'larger than' in run.log, 'no start: a huge file', run.log)
@@ -151,7 +151,7 @@ def test_faults():
     os.unlink(USERS)
     os.mkfifo(USERS)
     run = Module('auth_file', file=USERS)
-    TAP.ok(not run.started and 'no regular file' in run.log, 'no start, and no wait: a pipe', run.log)
+    TAP.ok(not run.started and 'not a regular file' in run.log, 'no start, and no wait: a pipe', run.log)
     run.stop()
     os.unlink(USERS)
 
@@ -163,7 +163,7 @@ def test_faults():
     run.stop()
     write(USERS, 'ann:' + ARGON + ':' + ','.join(['a' * 1000] * 62))
     run = Module('auth_file', file=USERS)
-    TAP.ok(run.login('ann', 'argon secret').result == 'refused' and 'more than 60 kB' in run.log,
+    TAP.ok(run.login('ann', 'argon secret').result == 'refused' and 'exceed 60 kB' in run.log,
            'roles that are too long let nobody in', run.log)
     run.stop()
     write(USERS, 'ann:$argon2id$v=19$m=64,t=1,p=1$!$!')

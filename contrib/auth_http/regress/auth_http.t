@@ -83,11 +83,11 @@ def check_bad_responses(identities, module):
             ('no user', 200, {'roles': ['root']}, 'unavailable', '"user"'),
             ('an empty user', 200, {'user': ''}, 'unavailable', '"user"'),
             ('a zero byte in the name', 200, {'user': 'root\0x'}, 'unavailable', '"user"'),
-            ('a long name', 200, {'user': 'x' * 1025}, 'refused', 'more than 1024 bytes'),
+            ('a long name', 200, {'user': 'x' * 1025}, 'refused', 'longer than 1024 bytes'),
             ('roles that are numbers', 200, dict(good, roles=['root', 1]), 'unavailable', '"roles"'),
             ('a name that is too long for a role', 200, dict(good, roles=['x' * 1025]), 'ok', ''),
             ('more roles than fit', 200, dict(good, roles=['x%d' % i for i in range(7000)]), 'refused',
-             'more than 60 kB'),
+             'exceed 60 kB'),
             ('"stored" as text', 200, dict(good, stored='false'), 'unavailable', '"stored"'),
             ('"expires" as text', 200, dict(good, expires='never'), 'unavailable', '"expires"'),
             ('"expires" in the past', 200, dict(good, expires=1), 'refused', 'expired'),
@@ -102,7 +102,7 @@ def check_failures(identities, service):
     module = Module('auth_http', url=service.url, ca_file=path('ca.pem'), timeout_ms=300)
     identities.pause = 1
     begin = time.monotonic()
-    check(module, 'the service is slow', 'unavailable', 'does not respond')
+    check(module, 'the service is slow', 'unavailable', 'did not respond')
     TAP.ok(time.monotonic() - begin < 0.9 * claviger.SLOW, 'the module does not wait longer than timeout_ms')
     identities.pause = 0
     check(module, 'and is well again', 'ok')
@@ -126,7 +126,7 @@ def check_client_certificate(identities):
     check(module, 'the module shows its certificate', 'ok')
     module.stop()
     module = Module('auth_http', **options)
-    check(module, 'without one the service does not respond', 'unavailable', 'does not respond')
+    check(module, 'without one the service does not respond', 'unavailable', 'did not respond')
     module.stop()
     service.stop()
 
@@ -167,12 +167,12 @@ def check_cache(identities):
     service.stop()
     time.sleep(1)
     check(modules[0], 'it is stopped: the old response lets the client in', 'ok', 'older response')
-    check(modules[0], 'but not one whom it has refused since', 'unavailable', 'does not respond', **revoked)
+    check(modules[0], 'but not one whom it has refused since', 'unavailable', 'did not respond', **revoked)
     check(modules[0], 'nor one with another password', 'unavailable', user='alice', password='other')
-    check(modules[1], 'on_failure=refuse: nobody gets in after cache_seconds', 'unavailable', 'does not respond')
-    check(modules[2], 'nor without a cache', 'unavailable', 'does not respond')
+    check(modules[1], 'on_failure=refuse: nobody gets in after cache_seconds', 'unavailable', 'did not respond')
+    check(modules[2], 'nor without a cache', 'unavailable', 'did not respond')
     time.sleep(2)
-    check(modules[0], 'nor after stale_seconds', 'unavailable', 'does not respond')
+    check(modules[0], 'nor after stale_seconds', 'unavailable', 'did not respond')
     for module in modules:
         module.stop()
     identities.reply = None
@@ -181,10 +181,10 @@ def check_cache(identities):
 def check_options(service):
     for options, log in (
             ({}, 'missing'), ({'url': 'http://192.0.2.1/'}, 'clear text'), ({'url': 'http://127.0.0.1.a.example/'}, 'clear'),
-            ({'url': 'http://127.0.0.1@a.example/'}, 'clear text'), ({'url': 'ftp://127.0.0.1/'}, 'no URL'),
-            ({'url': 'file:///etc/passwd'}, 'no URL'), ({'url': '127.0.0.1'}, 'no URL'),
+            ({'url': 'http://127.0.0.1@a.example/'}, 'clear text'), ({'url': 'ftp://127.0.0.1/'}, 'must be a URL'),
+            ({'url': 'file:///etc/passwd'}, 'must be a URL'), ({'url': '127.0.0.1'}, 'must be a URL'),
             ({'url': service.url, 'timeout_ms': 0}, 'between'), ({'url': service.url, 'on_failure': 'allow'}, 'refuse or'),
-            ({'url': service.url, 'cert_file': path('client.pem')}, 'need each other')):
+            ({'url': service.url, 'cert_file': path('client.pem')}, 'must be set together')):
         module = Module('auth_http', **options)
         TAP.ok(not module.started and log in module.log, 'the module does not start with %s' % options, module.log)
         module.stop()

@@ -116,11 +116,11 @@ def check_algorithms():
         check(module, algorithm + ' as an access token', text, 'ok')
         head, _, signature = text.split('.')
         check(module, 'but not with other claims', '.'.join((head, b64(claims(sub='root')), signature)), 'refused',
-              'signature is wrong')
+              'signature is invalid')
     check(module, 'EdDSA with Ed448', token('Ed448', 'EdDSA'), 'ok')
     check(module, 'without kid all keys that fit are tried', token('P-384', 'ES384', kid=None), 'ok')
-    check(module, 'an RSA key is no EC key', token('RSA', 'RS256', alg='ES256'), 'refused', 'no key that fits')
-    check(module, 'PS256 is not RS256', token('RSA', 'PS256', alg='RS256'), 'refused', 'signature is wrong')
+    check(module, 'an RSA key is no EC key', token('RSA', 'RS256', alg='ES256'), 'refused', 'no matching key')
+    check(module, 'PS256 is not RS256', token('RSA', 'PS256', alg='RS256'), 'refused', 'signature is invalid')
     text = token('P-256', 'ES256')
     check(module, 'an EC signature of zeros', text[:text.rindex('.') + 1] + b64(bytes(64)), 'refused', 'signature')
     check(module, 'an EC signature that is too short', text[:text.rindex('.') + 1] + b64(bytes(8)), 'refused',
@@ -139,7 +139,7 @@ def check_vectors():
     text = ('eyJhbGciOiJFUzI1NiJ9.eyJpc3MiOiJqb2UiLA0KICJleHAiOjEzMDA4MTkzODAsDQogImh0dHA6Ly9leGFtcGxlLmNvbS9pc19y'
             'b290Ijp0cnVlfQ.DtEhU3ljbEg8L38VWAfUAqOyKAM6-Xx-F4GawxaepmXFCgfTjDxw5djxLa8ISlSApmWQxfKTUJqPP3-Kg6NU1Q')
     check(module, 'RFC 7515, A.3: the signature is right, the token is of 2011', text, 'refused', 'has expired')
-    check(module, 'and with another signature it is wrong', text.replace('.DtE', '.DtF'), 'refused', 'no key that fits')
+    check(module, 'and with another signature it is wrong', text.replace('.DtE', '.DtF'), 'refused', 'no matching key')
 
     private = bytes.fromhex('302e020100300506032b657004220420') + unb64('nWGxne_9WmC6hEr0kuwsxERJxWl7MmkZcDusAxyuf2A')
     openssl('pkey', '-inform', 'DER', '-out', path('rfc.key'), data=private)
@@ -169,7 +169,7 @@ def check_claims(key):
             ('with a 20-digit exp', {'exp': 10 ** 19}, 'refused', '"exp"'),
             ('with a 20-digit number in another claim', {'id': 10 ** 19}, 'ok', ''),
             ('not valid yet', {'nbf': now + 60}, 'refused', '"nbf"'),
-            ('made in the future', {'iat': now + 60}, 'refused', '"iat"'),
+            ('issued in the future', {'iat': now + 60}, 'refused', '"iat"'),
             ('for somebody else', {'aud': 'another'}, 'refused', '"aud"'),
             ('for nobody', {'aud': None}, 'refused', '"aud"'),
             ('for several', {'aud': ['another', 'claviger']}, 'ok', ''),
@@ -178,7 +178,7 @@ def check_claims(key):
             ('without a user', {'sub': None}, 'refused', 'user_claim'),
             ('of a user with a line end', {'sub': 'alice\nroot'}, 'refused', 'user_claim'),
             ('of a user who is a list', {'sub': ['root']}, 'refused', 'user_claim'),
-            ('of a user with a long name', {'sub': 'x' * 1025}, 'refused', 'more than 1024 bytes')):
+            ('of a user with a long name', {'sub': 'x' * 1025}, 'refused', 'longer than 1024 bytes')):
         check(module, 'a token ' + name, token(payload=claims(**changes)), result, log)
     check_forgeries(module, key)
     module.stop()
@@ -195,19 +195,19 @@ def check_forgeries(module, key):
     twice = json.dumps(twice)[:-1] + ', "sub": "root"}'
     bad = 'refused'
     for name, text, result, log in (
-            ('with altered claims', '.'.join((head, root, signature)), bad, 'signature is wrong'),
-            ('without a signature', '.'.join((head, root, '')), bad, 'signature is wrong'),
+            ('with altered claims', '.'.join((head, root, signature)), bad, 'signature is invalid'),
+            ('without a signature', '.'.join((head, root, '')), bad, 'signature is invalid'),
             ('with alg none', '.'.join((b64({'alg': 'none'}), root, '')), bad, 'not allowed'),
             ('with alg None', '.'.join((b64({'alg': 'None'}), root, signature)), bad, 'not allowed'),
             ('without alg', '.'.join((b64({'kid': 'rsa'}), root, signature)), bad, 'not allowed'),
             ('with HS256 and the public key as secret', '.'.join((mac_head, root, mac)), bad, 'not allowed'),
             ('with crit', token(crit=['b64'], b64=False), bad, 'member crit'),
-            ('with its own key', token('foreign', jwk=key, kid='rsa'), bad, 'signature is wrong'),
+            ('with its own key', token('foreign', jwk=key, kid='rsa'), bad, 'signature is invalid'),
             ('with a claim twice', '.'.join((head, b64(twice.encode()), signature)), bad, 'twice'),
             ('with alg twice', '.'.join((b64(b'{"alg":"RS256","alg":"none"}'), root, signature)), bad, 'twice'),
-            ('with claims that are no JSON', '.'.join((head, b64(b'{"iss'), signature)), bad, 'no JSON object'),
-            ('with claims that are a list', '.'.join((head, b64([1]), signature)), bad, 'no JSON object'),
-            ('with claims of 10000 brackets', '.'.join((head, b64(b'[' * 10000), signature)), bad, 'no JSON object'),
+            ('with claims that are no JSON', '.'.join((head, b64(b'{"iss'), signature)), bad, 'not a JSON object'),
+            ('with claims that are a list', '.'.join((head, b64([1]), signature)), bad, 'not a JSON object'),
+            ('with claims of 10000 brackets', '.'.join((head, b64(b'[' * 10000), signature)), bad, 'not a JSON object'),
             ('with a header of 10000 brackets', '.'.join((b64(b'{"a":' * 2000), payload, signature)), 'not mine', ''),
             ('with four parts', good + '.', 'not mine', ''),
             ('with two parts', head + '.' + payload, 'not mine', ''),
@@ -283,13 +283,13 @@ def check_options():
 def check_file(one, two):
     module = Module('auth_jwt', jwks_file=write('file.jwks', jwks(one)), max_stale_seconds=1, refetch_seconds=1)
     first, second = token('rsa'), token('two', 'ES256')
-    check(module, 'a key that is not in the file', second, 'refused', 'no key that fits')
+    check(module, 'a key that is not in the file', second, 'refused', 'no matching key')
     write('file.jwks', jwks(one, two))
     TAP.ok(module.wait_for(lambda: module.login(token=second).result == 'ok'), 'counts soon after it is')
     write('file.jwks', jwks(two))
     TAP.ok(module.wait_for(lambda: module.rechecks == 1, 1),
            'a key was removed: within a second all clients are checked again')
-    check(module, 'and its tokens are refused', first, 'refused', 'no key that fits')
+    check(module, 'and its tokens are refused', first, 'refused', 'no matching key')
     write('file.jwks', 'garbage')
     TAP.ok(module.wait_for(lambda: 'malformed' in module.log), 'a broken file is reported', module.log)
     check(module, 'and changes nothing at first', second, 'ok')
@@ -299,8 +299,8 @@ def check_file(one, two):
            dict(two, y=two['x']), dict(two, x='AA'), dict(one, key_ops=['encrypt']), dict(one, alg='RS512')]
     write('file.jwks', jwks(*odd))
     module.wait_for(lambda: 'key 1 of the JWKS is not used' in module.log)
-    check(module, 'keys that cannot be used are none', second, 'refused', 'no key that fits')
-    check(module, 'a key with alg is for that only', first, 'refused', 'no key that fits')
+    check(module, 'keys that cannot be used are none', second, 'refused', 'no matching key')
+    check(module, 'a key with alg is for that only', first, 'refused', 'no matching key')
     module.stop()
 
 
@@ -318,7 +318,7 @@ def check_url(one, two):
     check(module, 'keys from a URL', first, 'ok')
     check(module, 'an unknown key', foreign, 'refused')
     state['response'] = 200, jwks(one, two)
-    check(module, 'a new key leads to no new request at once', second, 'refused', 'no key that fits')
+    check(module, 'a new key leads to no new request at once', second, 'refused', 'no matching key')
     TAP.equal(service.requests, 2, 'one request at the start, one for the first unknown key')
     time.sleep(2)
     check(module, 'but after refetch_seconds', second, 'ok')
@@ -374,7 +374,7 @@ def check_removal_at_url(one, two):
     state[0] = jwks(two)
     TAP.ok(module.wait_for(lambda: module.rechecks == 1, 3),
            'a key that the URL no longer has: all clients are checked again')
-    check(module, 'its tokens are refused', token(), 'refused', 'no key that fits')
+    check(module, 'its tokens are refused', token(), 'refused', 'no matching key')
     check(usual, 'with the default of refresh_seconds the key still counts', token(), 'ok')
     TAP.equal(usual.counts['fetches_total'], 1, 'because the issuer was not asked again')
     usual.stop()

@@ -279,7 +279,7 @@ def test_groups(plain):
           'alice', 'alice-pw', 'ok: user alice, roles: readers')
     check('a wrong password gets no roles', options, 'alice', 'wrong', 'refused')
     check('the password of binddn is wrong', dict(options, bindpasswd_file=write('wrong', 'wrong\n')),
-          'alice', 'alice-pw', 'unavailable', 'refuses binddn')
+          'alice', 'alice-pw', 'unavailable', 'rejected binddn')
 
 
 def test_tls(slapd):
@@ -360,15 +360,15 @@ def test_settings():
         report, lines = module(options, 'start')
         TAP.ok(report == 'refused' and log in lines, what, '%r, %r' % (report, lines))
 
-    refuses('start: no users', 'where the users are', uri='ldaps://x')
-    refuses('start: users in two ways', 'where the users are', uri='ldaps://x', basedn='x', prefix='x')
+    refuses('start: no users', 'to locate users', uri='ldaps://x')
+    refuses('start: users in two ways', 'to locate users', uri='ldaps://x', basedn='x', prefix='x')
     refuses('start: a name that is no entry', 'use basedn', uri='ldaps://x', suffix='@example.org')
     refuses('start: passwords would be readable', 'unencrypted', uri='ldaps://x ldap://127.0.0.1.test', basedn='x')
     refuses('start: another protocol', 'must begin with', uri='ldapi://x', basedn='x')
-    refuses('start: an address without a machine', 'machine is missing', uri='ldap:///', basedn='x')
-    refuses('start: no address', 'no address', uri='ldap.example.org', basedn='x')
+    refuses('start: an address without a machine', 'host name is missing', uri='ldap:///', basedn='x')
+    refuses('start: no address', 'not an LDAP server address', uri='ldap.example.org', basedn='x')
     refuses('start: a filter without the user', 'must contain', uri='ldaps://x', basedn='x', searchfilter='(uid=x)')
-    refuses('start: binddn without a password', 'need each other', uri='ldaps://x', basedn='x', binddn='x')
+    refuses('start: binddn without a password', 'must be set together', uri='ldaps://x', basedn='x', binddn='x')
     refuses('start: no time', 'timeout_ms', uri='ldaps://x', basedn='x', timeout_ms=0)
     TAP.equal(module({'uri': 'ldap://x', 'basedn': 'x', 'insecure': 'on'}, 'start')[0], 'ok',
               'start: insecure=on allows that, and no server is needed')

@@ -144,7 +144,7 @@ def test_broken():
         TAP.ok(report == want and log in module.log, 'a stack with pam_%s.so' % name, report + ' ' + module.log)
         module.stop()
     module = start('none')
-    TAP.ok(not module.started and 'does not start the service "none"' in module.log, 'start: no such service',
+    TAP.ok(not module.started and 'could not start the service "none"' in module.log, 'start: no such service',
            module.log)
     module.stop()
 

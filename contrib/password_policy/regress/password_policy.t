@@ -77,12 +77,12 @@ def test_dictionary():
     module.stop()
 
     write(DICTIONARY, '')
-    start_fails('has no passwords', 'an empty dictionary', dictionary=DICTIONARY)
-    start_fails('no regular file', 'a directory', dictionary=path(''))
+    start_fails('contains no passwords', 'an empty dictionary', dictionary=DICTIONARY)
+    start_fails('not a regular file', 'a directory', dictionary=path(''))
     os.unlink(DICTIONARY)
     start_fails('No such file', 'no dictionary', dictionary=DICTIONARY)
     os.mkfifo(DICTIONARY)
-    start_fails('no regular file', 'a pipe', dictionary=DICTIONARY)
+    start_fails('not a regular file', 'a pipe', dictionary=DICTIONARY)
 
 
 def test_cracklib():
@@ -95,12 +95,12 @@ def test_cracklib():
     good(module, 'vK3 trumpet over marble', 'a long name', user='n' * 1024)
     os.truncate(copy + '.pwi', 3)
     report = module.ask('check_password', 'alice', 'vK3 trumpet over marble')
-    TAP.ok(report.result == 'unavailable' and 'cracklib does not work' in module.log,
+    TAP.ok(report.result == 'unavailable' and 'cracklib cannot use' in module.log,
            'no change of passwords while its dictionary is damaged', module.log)
     TAP.ok('trumpet' not in module.log, 'the password is not logged')
     module.stop()
-    start_fails('cracklib does not work', 'a damaged dictionary of cracklib', cracklib='on', cracklib_dictionary=copy)
-    start_fails('cracklib does not work', 'none', cracklib='on', cracklib_dictionary='/nonexistent')
+    start_fails('cracklib cannot use', 'a damaged dictionary of cracklib', cracklib='on', cracklib_dictionary=copy)
+    start_fails('cracklib cannot use', 'none', cracklib='on', cracklib_dictionary='/nonexistent')
 
 
 test_rules()
