@@ -58,7 +58,7 @@ export function show(parameters, signal) {
 
 		addGrantedKeys(root, wanted.flatMap(subject => subject.grants));
 		replace(wanted.length === 0 ?
-			empty('Nobody to show', 'Change the filter, or look under ', link('users', {}, 'Users and roles'), '.') :
+			empty('Nothing to show', 'Change the filter, or look under ', link('users', {}, 'Users and roles'), '.') :
 			el('table',
 				el('thead', el('tr',
 					['Keys', byUser ? 'Users with access' : 'Roles with access', user.seesAll && 'In total']
@@ -73,7 +73,7 @@ export function show(parameters, signal) {
 			switcher('Show', 'access', [['Roles', {}, !byUser], ['Users', {by: 'users'}, byUser]]), filter),
 		el('section.card', panel({load, signal, render: ({isUseUnknown, isRbacOff, since}) => [
 			isRbacOff && notice('warning', 'The setting rbac is off: modules may allow more than these marks show.'),
-			isUseUnknown && notice('info', 'The record of use is too long for this page to mark unused access.'),
+			isUseUnknown && notice('info', 'The usage record is too large for this page to mark unused access.'),
 			grid, legend(since),
 		]}), source(`${PERMISSIONS_SQL};\n${USAGE_SQL};\n${RBAC_SQL};\n\n${TREE_SQL}`)),
 	];
@@ -222,7 +222,7 @@ function legend(since) {
 		[{access: 'WRITE'}, 'may write'],
 		[{access: 'READ', isPartial: true}, 'partly: only some of the keys'],
 		[{access: 'READ', isUnused: true}, since === null ? 'unused' :
-			el('span', 'unused since the record began, ', time(since))],
+			el('span', 'unused since recording began, ', time(since))],
 	].map(([example, text]) => el('li', mark(example), text)));
 }
 
@@ -260,7 +260,7 @@ function explain(subject, range) {
 	dialog(title, (close, signal) => el('div.body',
 		subject.isUser ? ACCESSES.map(access => explainUser(subject.name, access, range, signal)) :
 			explainRole(subject.name, range, signal),
-		subject.uses && [el('h3', 'Recorded use'), table([
+		subject.uses && [el('h3', 'Recorded usage'), table([
 			!subject.isUser && ['User', use => userLink(use.username)],
 			['Access', use => permission(use.access, use.keys)],
 			['Last used', use => time(use.last_used)],

@@ -147,11 +147,11 @@ async function endLogin() {
 		if (token === ownToken)
 			await run('LOGOUT', {signal: AbortSignal.timeout(LOGOUT_MS)});
 		else
-			reason += ' The token that you have entered stays valid.';
+			reason += ' The token that you entered remains valid.';
 	} catch (error) {
 		/* another tab may have ended the same token */
 		if (!error.sqlstate?.startsWith('28'))
-			reason += ' The server could not end the token, which stays valid until it expires.';
+			reason += ' The server could not revoke the token, which remains valid until it expires.';
 		if (error.sqlstate === undefined || error.sqlstate === '08006') {
 			token = null;
 			showOnly(`${reason} Reload the page to log in.`);
@@ -281,11 +281,11 @@ async function* linesOf(response, signal) {
 
 function lostConnection(signal) {
 	signal?.throwIfAborted();
-	throw new SqlError({sqlstate: '08006', message: 'the server does not answer'});
+	throw new SqlError({sqlstate: '08006', message: 'the server is not responding'});
 }
 
 function refusal(fields) {
 	if (isLoggedIn && fields.sqlstate.startsWith('28'))
-		reload(user.name === '' ? 'Authentication is on now. Log in.' : 'Your login has ended. Log in again.');
+		reload(user.name === '' ? 'Authentication is now enabled. Please log in.' : 'Your login has ended. Log in again.');
 	return new SqlError(fields);
 }

@@ -51,7 +51,7 @@ export function confirmChange({title, text, fields = [], make, review, report, v
 				put(problem, failure(error));
 			}
 			put(preview, change && [el('h3', 'Statement'), statement(change.shown ?? change.sql)]);
-			put(effects, change?.dryRun && [el('h3', 'Dry run'), loading('Finding the effects')]);
+			put(effects, change?.dryRun && [el('h3', 'Dry run'), loading('Checking the effects')]);
 			submit.disabled = !change || Boolean(change.dryRun);
 			if (change?.dryRun)
 				setTimeout(tryOut, DRY_RUN_DELAY_MS, change);
@@ -124,9 +124,9 @@ function summaryOf({sql, shown = sql}) {
 export function outcomeOf(error) {
 	/* a lost connection, a timeout, a server that stops */
 	if (/^(08|57|58|XX)/.test(error.sqlstate))
-		return el('p', 'The change may have been made. Look before you send it again.');
+		return el('p', 'The change may have been applied. Check before you submit it again.');
 	return error.results?.length > 0 &&
-		el('p', `Carried out before the error: ${error.results.map(result => result.tag).join(', ')}.`);
+		el('p', `Executed before the error: ${error.results.map(result => result.tag).join(', ')}.`);
 }
 
 /* rows: of EXPLAIN GRANT and its kind, or of EXPLAIN APPLY PERMISSIONS */

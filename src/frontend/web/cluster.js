@@ -20,8 +20,8 @@ const QUOTA_WARNING = 0.8;
 const LAG_WARNING = 1000;
 
 const ALARMS = {
-	NOSPACE: 'The quota is reached or a disk is nearly full, and puts are refused. Make room, and then disarm the alarm.',
-	CORRUPT: 'Members differ in their data, and all changes are refused.',
+	NOSPACE: 'The quota is reached or a disk is nearly full, and puts are refused. Free up space, and then disarm the alarm.',
+	CORRUPT: 'The members have different data, and all changes are refused.',
 };
 
 /* the time of a stream or of a lock says nothing about the server */
@@ -58,7 +58,7 @@ function render(members, alarms, [storage], certificates, calls) {
 		storage ? [
 			el('div.pair', charts(calls, own)),
 			section(['Certificates of member ', el('bdi', own)], certificateTable(certificates)),
-		] : notice('info', 'Storage, calls and certificates need the role clav_status.'),
+		] : notice('info', 'Storage, calls and certificates require the role clav_status.'),
 	];
 }
 
@@ -69,7 +69,7 @@ function storageFacts({revision, keys, bytes, quota_bytes: quota, is_encrypted: 
 		['Keys', [count(keys), el('small', `at revision ${count(revision)}`)]],
 		['Quota', quota > 0 ? [
 			`${Math.round(part * 100)} % `, part >= QUOTA_WARNING && badge('warning', 'nearly full'),
-			el('meter', {max: 1, high: QUOTA_WARNING, value: part, 'aria-label': 'Use of the quota'}),
+			el('meter', {max: 1, high: QUOTA_WARNING, value: part, 'aria-label': 'Quota usage'}),
 			el('small', `${size(bytes)} of ${size(quota)}`),
 		] : ['none', el('small', `${size(bytes)} stored`)]],
 		['Encryption at rest', isEncrypted ? 'on' : 'off'],
@@ -112,11 +112,11 @@ function certificateTable(certificates) {
 
 function charts(calls, own) {
 	const periods = value => calls.map(row => ({end: +row.at, length: row.period * 1000, value: value(row)}));
-	const card = (title, options) => section([title, ' at member ', el('bdi', own)], calls.length === 0 ?
+	const card = (title, options) => section([title, ' on member ', el('bdi', own)], calls.length === 0 ?
 		empty('No calls in the last hour') : chart({title, now: serverNow(), ...options}));
 
 	return [
-		card('Calls on keys', {periods: periods(row => row.calls / row.period), unit: 'a second', isZeroBetween: true}),
+		card('Calls on keys', {periods: periods(row => row.calls / row.period), unit: 'per second', isZeroBetween: true}),
 		card('Mean latency', {periods: periods(row => row.seconds * 1000 / row.calls), unit: 'ms'}),
 	];
 }

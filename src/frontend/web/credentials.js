@@ -19,8 +19,8 @@ const OLD_PASSWORD_SQL = 'SELECT count(*) AS n FROM session_credentials WHERE us
 export function setPassword({name, has_old_password: hasOld}) {
 	const password = passwordFields();
 	const clause = select([
-		['', 'Ends now, unless password_grace is set'],
-		[' DISCARD OLD PASSWORD', 'Ends now in any case: it has leaked'],
+		['', 'Expires now, unless password_grace is set'],
+		[' DISCARD OLD PASSWORD', 'Expires now regardless, because it has leaked'],
 		...hasOld ? [] : [
 			...['1 hour', '1 day', '7 days'].map(span =>
 				[` RETAIN CURRENT PASSWORD UNTIL ${quote(span)}`, `Stays valid for ${span}`]),
@@ -30,7 +30,7 @@ export function setPassword({name, has_old_password: hasOld}) {
 
 	confirmChange({
 		title: 'Set a password',
-		text: 'When the current password ends, so do its tokens, watches and console sessions.',
+		text: 'When the current password expires, its tokens, watches and console sessions are terminated.',
 		fields: [password.fields, user.isAdmin && field('The current password', clause)],
 		make: () => password.value() ? withPassword(password.value(),
 			constant => `ALTER USER ${quoteName(name)} PASSWORD ${constant}${clause.value}`) : null,
@@ -46,7 +46,7 @@ export async function discardOldPassword(name) {
 	confirmChange({
 		title: 'Discard the old password',
 		text: [warnings(rows.warnings), rows[0].n > 0 ?
-			notice('warning', `It is still in use: this ends ${plural(rows[0].n, 'login')} of connected clients.`) :
+			notice('warning', `It is still in use: this terminates ${plural(rows[0].n, 'login')} of connected clients.`) :
 			'No connected client is known to use it.'],
 		make: () => ({sql: `ALTER USER ${quoteName(name)} DISCARD OLD PASSWORD`}),
 		verb: 'Discard',
@@ -79,7 +79,7 @@ export function revokeToken(fingerprint) {
 
 	confirmChange({
 		title: 'Revoke a token',
-		text: 'The watches of this login end. A client that has the password can log in again.',
+		text: 'The watches of this login are canceled. A client that has the password can log in again.',
 		fields: fingerprint ? [] : [field('Token', secret, 'Paste the token that has leaked.')],
 		make: () => fingerprint ? {sql: `REVOKE TOKEN ${quote(fingerprint)}`} :
 			secret.value ? withPassword(secret.value, constant => `REVOKE TOKEN SECRET ${constant}`) : null,
@@ -99,7 +99,7 @@ export function revokeCertificate(session) {
 		text: 'All members close the connections that use this certificate, and refuse new ones.',
 		fields: [
 			field('Serial number', serial),
-			isCut && notice('info', 'The name of the issuer is too long for the list of sessions. Enter it in full.'),
+			isCut && notice('info', 'The issuer name is truncated in the session list. Enter it in full.'),
 			field('Issuer', issuer, '“openssl x509 -noout -serial -issuer” prints both.'),
 		],
 		make: () => serial.value && issuer.value ?

@@ -50,8 +50,8 @@ export function show(parameters, signal) {
 
 	addEventListener('changed', () => last = undefined, {signal});
 	return [
-		heading('Denials', user.seesAll ? 'The last refused requests of each connection, at all members.' :
-			'The last refused requests that you may see, at all members.', el('span.live', 'Live'), list.filter),
+		heading('Denials', user.seesAll ? 'The most recent denied requests of each connection, on all members.' :
+			'The most recent denied requests that you are allowed to see, on all members.', el('span.live', 'Live'), list.filter),
 		el('section.card', panel({load, render: data => render(list, data), signal, everyMs: POLL_MS}),
 			source(DENIALS_SQL)),
 	];
@@ -70,11 +70,11 @@ function render(list, [denials, permissions]) {
 		], '', row => row.username],
 		['Request and reason', row => [
 			row.keys ? permission(row.wanted, row.keys) : literal((row.rpc ?? '').replace(/^.*[./]/, '')),
-			el('small', reasonOf(row), !row.enforced && ' Permissive mode has carried it out.'),
+			el('small', reasonOf(row), !row.enforced && ' Permissive mode allowed it.'),
 		], '', row => row.keys ?? row.rpc],
 		['What would help', row => remedyFor(model, row), 'remedy'],
-	], denials, empty('No request was refused', 'New denials appear here by themselves.')),
-	denials.length === MAX_ROWS && el('p.small', `Only ${count(MAX_ROWS)} are listed. The table denials has all.`)];
+	], denials, empty('No request was refused', 'New denials appear here automatically.')),
+	denials.length === MAX_ROWS && el('p.small', `Only ${count(MAX_ROWS)} are listed. Query the denials table to see all of them.`)];
 }
 
 /* The hosts that sent the request, each with the member that refused it. */
@@ -89,7 +89,7 @@ function reasonOf(row) {
 	if (row.module)
 		return ['The policy of the module ', el('bdi', row.module), ' refused it. ', el('bdi', row.rule)];
 	if (row.missing_role)
-		return `Needs the role ${row.missing_role}.`;
+		return `Requires the role ${row.missing_role}.`;
 	if (row.keys && row.reason.endsWith('permission denied'))
 		return `No role of the user covers ${row.keys.startsWith('KEY') ? 'this key' : 'all of these keys'}.`;
 	return sentence(row.reason);
@@ -110,17 +110,17 @@ function remedyFor(model, row) {
 /* Why no grant is proposed; undefined if one is. */
 function obstacleTo(model, row) {
 	if (row.module)
-		return 'No grant: change the policy of the module.';
+		return 'A grant will not help: change the policy of the module.';
 	if (row.username === '' || row.wanted === 'LOGIN')
-		return 'No grant: check the password or token, and the HBA rules.';
+		return 'A grant will not help: check the password or token, and the HBA rules.';
 	if (!user.seesAll && row.username !== user.name)
-		return 'Administrators see what would help.';
+		return 'Only administrators can see suggestions.';
 	if (bytesOf(row.username).length >= NAME_BYTES)
-		return 'The name is cut here. Look for the user under Users and roles.';
+		return 'The name is truncated here. Look for the user under Users and roles.';
 	if (!model.users.has(row.username))
-		return 'The user is not stored: a module gives the roles, or the user must be created.';
+		return 'The user is not stored: a module assigns the roles, or the user must be created.';
 	if (!row.reason.endsWith('permission denied') || (!row.keys && !row.missing_role))
-		return 'No single grant.';
+		return 'No single grant would help.';
 	if (row.missing_role === 'root')
 		return 'Only administrators may do this.';
 	return undefined;
@@ -131,7 +131,7 @@ function remedyByRole(model, row) {
 
 	if (isAdmin || memberships.some(({role}) => role === row.missing_role))
 		return badge('ok', 'granted since');
-	return proposal(row, `Give the role ${row.missing_role}`,
+	return proposal(row, `Grant the role ${row.missing_role}`,
 		`GRANT ${quoteName(row.missing_role)} TO ${quoteName(row.username)}`,
 		() => grantRole([row.missing_role], [row.username]));
 }
@@ -145,7 +145,7 @@ function remedyByKeys(model, row) {
 	const ranges = isCut ? around : [refused, ...around];
 
 	if (ranges.length === 0 || (refused.end !== null && refused.end <= refused.begin && !isCut))
-		return muted('These keys are cut here, or they are no range.');
+		return muted('These keys are truncated here, or do not form a range.');
 	if (covers(rangesWith(grantsOfUser(model, row.username), row.wanted), ranges[0]))
 		return badge('ok', 'granted since');
 	const [way] = waysToGrant(model, row.username, row.wanted, ranges[0]);

@@ -26,7 +26,7 @@ export function folderPage(path, mayWrite, signal) {
 		put(actions, path !== '' && versions.length > 0 && mayWrite(range) &&
 			[button('Restore…', () => restoreTo(range)), n > 0 && button('Delete…', () => remove(path))]);
 		return facts([user.isAdmin ? 'Keys' : 'Keys that you may read', count(n)],
-			['Size of the values', size(bytes ?? 0)],
+			['Total value size', size(bytes ?? 0)],
 			['Newest value', time(at, n > 0 ? 'not recorded' : 'none')]);
 	}
 
@@ -76,7 +76,7 @@ function changeSection(range, mayWrite, signal) {
 				['Who', row => [author(row), el('small.tight', `revision ${count(row.revision)}`)], 'who'],
 				['', row => row.compacted ? muted('compacted') :
 					mayUndo(row) && button('Undo…', () => undo(row.revision), 'quiet'), 'actions'],
-			], rows, empty('No changes', 'The history reaches back to the last compaction.')),
+			], rows, empty('No changes', 'The history goes back to the last compaction.')),
 			rows.length === limit && el('p.small', button('Show older changes', () => load(5 * limit), 'quiet')),
 		];
 
@@ -123,7 +123,7 @@ SELECT key, size, at FROM keys WHERE ${rangeCondition(range)} ORDER BY key LIMIT
 			notice('warning', el('strong', `This deletes ${plural(totals.n, 'key')} (${size(totals.bytes)}). `),
 				'You can undo it until the next compaction',
 				totals.leased > 0 &&
-					`, but for ${plural(totals.leased, 'key')} with a lease only until that lease ends`,
+					`, but for ${plural(totals.leased, 'key')} with a lease, only until that lease expires`,
 				'. ',
 				'If a key is written after this preview, nothing is deleted.'),
 			table([

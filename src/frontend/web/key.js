@@ -75,7 +75,7 @@ async function read(key, signal) {
 	const [[row]] = await query(VALUE_SQL, {parameters: [textOf(key)], signal});
 
 	if (row === undefined)
-		throw new Error('the key is gone');
+		throw new Error('the key no longer exists');
 	return {value: bytesOf(row.value), revision: row.mod_revision};
 }
 
@@ -109,7 +109,7 @@ function compare(key, revision) {
 		sql: VERSIONS_SQL, parameters: [textOf(key), revision], signal,
 		render([after, before]) {
 			if (after?.revision !== revision)
-				return empty('This change is compacted');
+				return empty('This change has been compacted');
 			return [
 				el('p.muted', before ? `Compared with revision ${count(before.revision)}.` :
 					'No earlier version is kept.'),
@@ -124,7 +124,7 @@ function valueDifferences(before, after) {
 	const [a, b] = [before, after].map(readable);
 
 	return before !== after && a.text === b.text && a.kind === 'JSON' ?
-		el('p', 'Only the white space in the JSON differs.') : differences(a.text, b.text);
+		el('p', 'Only the whitespace in the JSON differs.') : differences(a.text, b.text);
 }
 
 /* ---- changes ---- */

@@ -126,7 +126,7 @@ export function show(parameters, signal) {
 			checkbox('Show deleted keys', {checked: hasDeleted, onchange}),
 			el('form', {onsubmit, role: 'search'}, search), create),
 		el('div.split', el('section.card', panel({load, signal, render: hasKeys => hasKeys ? list :
-			empty('No keys', prefix ? 'You may read no key with this prefix.' : 'There is no key that you may read.'),
+			empty('No keys', prefix ? 'There is no key with this prefix that you may read.' : 'There is no key that you may read.'),
 		}), source(TREE_SQL)), detail),
 	];
 }

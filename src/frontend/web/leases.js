@@ -48,7 +48,7 @@ function showList(signal) {
 				!isFollower && ['Expires in', row => duration(row.remaining), 'number', row => Number(row.remaining)],
 			], rows, empty('No leases')),
 			isFollower && el('p.small', 'Only the leader knows when a lease expires, and this member is a follower.'),
-			rows.length === MAX_ROWS && el('p.small', `Only ${count(MAX_ROWS)} are listed. The table leases has all.`),
+			rows.length === MAX_ROWS && el('p.small', `Only ${count(MAX_ROWS)} are listed. Query the leases table to see all of them.`),
 		];
 	}
 
@@ -67,7 +67,7 @@ function showLease(id, signal) {
 		section('Attached keys', [
 			table([['Key', ({key}) => link('keys', {key}, keyName(bytesOf(key)))]], keys,
 				row?.keys === '0' ? empty('No keys') :
-				empty('No keys to show', 'The lease has ended, or you may not read all of its keys.')),
+				empty('No keys to show', 'The lease no longer exists, or you may not read all of its keys.')),
 			keys.length === MAX_ROWS && el('p.small', `The first ${count(MAX_ROWS)} are listed.`),
 		]),
 	];

@@ -117,8 +117,8 @@ function showFrame() {
 	function showBanners() {
 		document.body.classList.toggle('idle', isIdle());
 		put(banners,
-			isIdle() && notice('info', 'Hidden while you are away. Press a key to go on.'),
-			user.name === '' && notice('warning', 'Authentication is off: every client may do everything. ',
+			isIdle() && notice('info', 'Hidden while you are away. Press a key to continue.'),
+			user.name === '' && notice('warning', 'Authentication is off: every client has full access. ',
 				button('Turn on…', enableAuthentication)),
 			user.warning && notice('warning', sentence(user.warning)));
 	}
@@ -134,7 +134,7 @@ function showFrame() {
 		el('aside.side', brand(), el('nav', {'aria-label': 'Views'}, links), el('div.account',
 			el('div', el('bdi.name', user.name || 'No login'), member),
 			button(icon('theme'), switchTheme, 'quiet', {'aria-label': 'Switch between light and dark'}),
-			hasToken() && button('Log out', logOut, 'quiet', {title: 'Sends LOGOUT, unless you have entered a token'}))),
+			hasToken() && button('Log out', logOut, 'quiet', {title: 'Sends LOGOUT, unless you logged in with a token'}))),
 		el('main', banners, content),
 		el('div.toasts', {role: 'status'}));
 	showBanners();

@@ -19,9 +19,9 @@ export const PREDEFINED_ROLES = new Map([
 	['clav_console', 'using the console'],
 	['clav_status', 'seeing the state of the server'],
 	['clav_auditor', 'seeing all users, permissions and sessions'],
-	['clav_snapshot', 'saving snapshots, which have all values'],
+	['clav_snapshot', 'saving snapshots, which contain all values'],
 	['clav_compact', 'compacting and defragmenting'],
-	['clav_password', 'changing the own password'],
+	['clav_password', "changing one's own password"],
 ]);
 
 export const PERMISSIONS_SQL = `SELECT name, is_admin, has_password, can_login, last_login, last_used, known_since,
@@ -105,7 +105,7 @@ export function waysToGrant(model, name, access, range) {
 		addRole(name, unusedRoleName(model, name)),
 		...own.filter(role => !isPersonal(role)).map(extendRole),
 		...fitting.map(role => ({
-			label: `Give the role ${role.name}, with all that it has`,
+			label: `Grant the role ${role.name}, with all of its permissions`,
 			make: () => explained(`GRANT ${quoteName(role.name)} TO ${quoteName(name)}`),
 		})),
 	];
@@ -116,7 +116,7 @@ export async function grantToUser(name, access, ranges) {
 	const model = arrange(await query(PERMISSIONS_SQL));
 
 	if (!model.users.has(name))
-		throw new Error('the user does not exist any more');
+		throw new Error('the user no longer exists');
 	const ways = waysToGrant(model, name, access, ranges[0]);
 	const keys = select(ranges.map((range, i) => [i, rangeText(range)]));
 	const way = select(ways.map(({label}, i) => [i, label]));
@@ -193,7 +193,7 @@ export function grantToRole(role, range) {
 }
 
 export function revokeFromRole({role, access, range}) {
-	confirmRemoval('Take a permission away', 'Revoke',
+	confirmRemoval('Revoke a permission', 'Revoke',
 		`REVOKE ${access} ON ${rangeText(range)} FROM ${quoteName(role)}`);
 }
 
@@ -202,10 +202,10 @@ export function grantRole(roles, users) {
 	const role = select(roles.map(name =>
 		[name, PREDEFINED_ROLES.has(name) ? `${name}: ${PREDEFINED_ROLES.get(name)}` : name]));
 	const name = select(users);
-	const until = select([['', 'No end'], '1 hour', '8 hours', '7 days', '30 days']);
+	const until = select([['', 'No expiration'], '1 hour', '8 hours', '7 days', '30 days']);
 
 	confirmChange({
-		title: 'Give a role',
+		title: 'Grant a role',
 		fields: [field('Role', role), field('User', name), field('For', until)],
 		make: () => role.value && name.value ?
 			explained(`GRANT ${quoteName(role.value)} TO ${quoteName(name.value)}` +
@@ -216,22 +216,22 @@ export function grantRole(roles, users) {
 }
 
 export function revokeRole({role, username}) {
-	confirmRemoval('Take a role away', 'Revoke', `REVOKE ${quoteName(role)} FROM ${quoteName(username)}`);
+	confirmRemoval('Revoke a role', 'Revoke', `REVOKE ${quoteName(role)} FROM ${quoteName(username)}`);
 }
 
 /* ---- authentication ---- */
 
 /* If root exists, the second statement gives it the password that was typed. */
 export function enableAuthentication() {
-	const password = passwordFields('For the user root, who may do everything.');
+	const password = passwordFields('For the user root, who has full access.');
 	const mode = select([
-		['AUTH ENABLE PERMISSIVE', 'Permissive: only note what would be refused'],
+		['AUTH ENABLE PERMISSIVE', 'Permissive: only record what would be refused'],
 		['AUTH ENABLE', 'On: refuse every client that lacks a permission'],
 	]);
 
 	confirmChange({
 		title: 'Turn authentication on',
-		text: 'If clients use this server already, begin with permissive mode. It protects no keys, ' +
+		text: 'If clients already use this server, begin with permissive mode. It protects no keys, ' +
 			'but shows which roles they need.',
 		fields: [password.fields, field('Mode', mode)],
 		make: () => password.value() ? withPassword(password.value(), constant =>

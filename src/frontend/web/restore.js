@@ -34,7 +34,7 @@ export function restoreTo(range, revision) {
 
 	confirmChange({
 		title: ['Restore ', keyName(range.begin)],
-		text: revision ? `The key gets the value that it had at revision ${count(revision)}.` :
+		text: revision ? `The key is restored to the value that it had at revision ${count(revision)}.` :
 			'The folder returns to an earlier state, which discards later writes. ' +
 			'To keep them, undo a single change instead.',
 		fields: revision ? [] : [field('Time (UTC) or revision', point)],
@@ -49,7 +49,7 @@ export function restoreTo(range, revision) {
 export function undo(revision) {
 	confirmChange({
 		title: `Undo revision ${count(revision)}`,
-		text: 'This takes back the whole revision, so you need access to all of its keys, even in other folders. ' +
+		text: 'This reverts the whole revision, so you need access to all of its keys, even in other folders. ' +
 			'Keys that have changed since are left alone.',
 		make: () => explained(`UNDO REVISION ${BigInt(revision)}`),
 		review,

@@ -109,7 +109,7 @@ function kill({id, username, address}) {
 	confirmChange({
 		title: 'End a session',
 		text: ['The connection of ', el('bdi.name', username || 'a client without a user'),
-			` from ${address} ends. Its token stays valid, so the client can connect again.`],
+			` from ${address} is closed. Its token remains valid, so the client can connect again.`],
 		make: () => ({sql: `KILL SESSION ${quote(id)}`}),
 		verb: 'End session',
 		isRemoval: true,

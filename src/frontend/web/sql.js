@@ -61,7 +61,7 @@ export function show(parameters, signal) {
 
 	function fail(error, sql, isReadOnly) {
 		if (error.name === 'AbortError')
-			put(output, notice('warning', 'Cancelled.', !isReadOnly && ' Changes that were made until then stay.'));
+			put(output, notice('warning', 'Canceled.', !isReadOnly && ' Changes that were already made remain in effect.'));
 		else if (isReadOnly && error.sqlstate === SQLSTATE_READ_ONLY) {
 			put(output);
 			ask(sql, () => send(sql, false));
@@ -77,8 +77,8 @@ export function show(parameters, signal) {
 	}
 
 	return [
-		heading('SQL', 'Any statements of the console. Each run is a session of its own.'),
-		el('section.card.editor', input, el('div.actions', start, cancel, muted('Ctrl+Enter runs the text.'))),
+		heading('SQL', 'Run any console statements. Each run uses a separate session.'),
+		el('section.card.editor', input, el('div.actions', start, cancel, muted('Press Ctrl+Enter to run.'))),
 		output,
 		section('Tables', panel({
 			load: () => query(TABLES_SQL, {signal}),
@@ -91,7 +91,7 @@ export function show(parameters, signal) {
 
 function ask(sql, proceed) {
 	dialog('This changes the server', close => el('div.body',
-		el('p', 'Each change counts at once, and no transaction undoes it.'),
+		el('p', 'Each change takes effect immediately and cannot be rolled back.'),
 		statement(sql),
 		el('footer', button('Cancel', close, '', {autofocus: true}), button('Run', () => {
 			close();

@@ -52,7 +52,7 @@ function showList(name, signal) {
 
 	return [
 		heading('Users and roles', user.seesAll ? 'A user has roles, and a role has permissions on keys.' :
-			'You see yourself and your roles. Administrators and auditors see all.',
+			'You see yourself and your roles. Administrators and auditors see all users and roles.',
 			list.filter, user.isAdmin && action && button(...action, 'primary')),
 		listSwitcher('users', lists, current),
 		el('section.card', queryPanel({sql, render: (...results) => draw(list, results), signal})),
@@ -114,7 +114,7 @@ function grantText({access, range}) {
 
 function lastUse({last_used: last, known_since: since}) {
 	if (last === null && since !== null)
-		return [badge('warning', 'unused'), el('small', 'record began ', time(since))];
+		return [badge('warning', 'unused'), el('small', 'recording began ', time(since))];
 	return time(last, 'not recorded');
 }
 
@@ -178,10 +178,10 @@ function userPage(name, results) {
 		facts(['Logs in with', !row.can_login ? disabledBadge() : row.has_password ? 'a password' : 'a certificate or module'],
 			['Last login', time(row.last_login, 'none')], ['Last request', lastUse(row)]),
 		section('Roles', membershipTable(row.memberships, ['Role', held => roleLink(held.role)], 'No roles'),
-			user.isAdmin && button('Give a role…', () => grantRole(lacking, [name]))),
+			user.isAdmin && button('Grant a role…', () => grantRole(lacking, [name]))),
 		section('Permissions', table([
 			['Permission', grant => permission(grant.access, grant.keys)],
-			['By the role', grant => roleLink(grant.role)],
+			['Through role', grant => roleLink(grant.role)],
 			['Last used', grant => [lastUse(grant), grant.used_access && grant.used_access !== grant.access &&
 				el('small', `only ${grant.used_access}`)]],
 		], permissions, empty('No permissions on keys'))),
@@ -201,8 +201,8 @@ function suggestion(name, signal) {
 			const statements = rows.flatMap(row => STATEMENT.exec(row.statement) ?? []);
 			const apply = () => confirmChange({
 				title: 'Apply the suggestion', verb: 'Apply', make: () => ({sql: statements.join('\n')}),
-				text: 'Read each line: it follows from what the client has done, and in permissive mode a client ' +
-					'can do anything. The statements only add, so there is no dry run.',
+				text: 'Review each line: it is based on what the client has done, and in permissive mode a client ' +
+					'can do anything. The statements only add permissions, so there is no dry run.',
 			});
 			const needsRole = text => /^(-- )?GRANT (READ|WRITE|root |clav_)/.test(text);
 
@@ -277,8 +277,8 @@ function rolePage(name, results) {
 		], role.grants, empty('No permissions on keys')),
 		mayChange && button('Grant…', () => grantToRole(name))),
 		section('Users', membershipTable(role.memberships, ['User', row => userLink(row.username)], 'No stored users'),
-			user.isAdmin && button('Give to a user…', () => grantRole([name], others))),
-		limits.length > 0 && section('Limits on stored bytes', table([
+			user.isAdmin && button('Grant to a user…', () => grantRole([name], others))),
+		limits.length > 0 && section('Storage limits', table([
 			['Prefix', limit => literal(limit.prefix)],
 			['Used', limit => size(limit.used_bytes), 'number'],
 			['Limit', limit => size(limit.max_bytes), 'number'],

@@ -51,7 +51,7 @@ function textEditor(input, stored) {
 	const join = (text, blank) => joinJson(text, blank) + (stored.endsWith('\n') ? '\n' : '');
 	const blank = ['', ' '].find(candidate => wasJson && join(stored, candidate) === stored);
 	const isIndented = blank !== undefined;
-	const override = checkbox('Save it although it is not valid JSON');
+	const override = checkbox('Save even though it is not valid JSON');
 
 	function constant() {
 		const typed = input.value;
@@ -132,7 +132,7 @@ function hexEditor(input, bytes) {
 	input.wrap = 'off';
 	input.value = linesOf(bytes).map(digitsOf).join('\n');
 	input.addEventListener('scroll', () => beside.scrollTop = input.scrollTop);
-	return {fields: field('Value, in hexadecimal digits', el('div.hex', input, beside)), constant};
+	return {fields: field('Value (hexadecimal)', el('div.hex', input, beside)), constant};
 }
 
 /* Offset, digits and text side by side, like hexdump -C. */

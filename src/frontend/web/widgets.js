@@ -240,7 +240,7 @@ export function passwordFields(help) {
 	const [first, second] = [0, 1].map(() => el('input', {type: 'password', autocomplete: 'new-password'}));
 
 	return {
-		fields: [field('Password', first, help), field('Repeat it', second)],
+		fields: [field('Password', first, help), field('Confirm password', second)],
 		value: () => first.value === second.value ? first.value : null,
 	};
 }
@@ -401,7 +401,7 @@ export function panel({load, render, signal, everyMs}) {
 	}
 
 	function fail(error) {
-		put(problem, failure(error, shown && el('p', 'What follows is out of date.'),
+		put(problem, failure(error, shown && el('p', 'The data below is out of date.'),
 			el('p', button('Try again', refresh))));
 		markStale();
 	}
