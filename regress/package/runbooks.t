@@ -111,7 +111,7 @@ def test_disk():
     check('the volume and the file are found', investigate, 'NOSPACE.*100%.*/foreign')
     kv2.must('rm /var/lib/claviger/foreign')
     check('the members are defragmented', defragment, '(Finished defragmenting.*){3}')
-    kv2.soon('the member has room', 'journalctl -u claviger | grep "has room again"')
+    kv2.soon('the member has room', 'journalctl -u claviger | grep "has enough free space again"')
     check('writes resume', f'{disarm}{AS_BILLING} put /billing/large y', 'OK')
 
 

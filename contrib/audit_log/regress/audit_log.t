@@ -175,8 +175,8 @@ def test_settings():
                            ('not a regular file', {'file': path('pipe')}), ('move it elsewhere', {'file': path('notes')}),
                            ('has no hash', {'file': path('plain'), 'chain': 'on'}),
                            ('sync must', {'file': path('new'), 'sync': '0'}), ('sync must', {'file': path('new'), 'sync': ''}),
-                           ('only must', {'file': path('new'), 'only': 'writes,read'}),
-                           ('only must', {'file': path('new'), 'only': 'writes,'})):
+                           ('"only" must', {'file': path('new'), 'only': 'writes,read'}),
+                           ('"only" must', {'file': path('new'), 'only': 'writes,'})):
         run = try_module('audit_log', options, 'start')
         TAP.ok(run.returncode == 1 and words in run.stderr, 'no start: %s' % words, run.stderr)
 

@@ -180,7 +180,7 @@ def check_huge_request():
     TAP.equal(text_of(lambda: get(claviger.Client(server, token=token_of(server, 'alice', 'alice')), b'a')),
               'claviger: the credentials could not be checked, try again', 'a user with 66 kB of role names has no access')
     log = faults.log_since(server, position)
-    TAP.ok('too large' in log and 'killing' not in log, "the log says why, and the module's process goes on", log)
+    TAP.ok('too large' in log and 'killing' not in log and 'killed' not in log, "the log says why, and the module's process goes on", log)
     server.kill9()
 
 

@@ -154,7 +154,7 @@ def test_replacement(cluster, m1, m2, m3):
     TAP.like(claviger.run(os.path.join(claviger.BINDIR, 'clav_ctl'), 'status', '-D', m4.data)[1], 'access policy', 'and clav_ctl')
     console = m1.console()
     console.ask('SELECT * FROM sessions')
-    TAP.like(str(console.notices), 'member m4: the member serves no clients yet', 'and a view of the cluster')
+    TAP.like(str(console.notices), 'member m4: the member is not serving clients yet', 'and a view of the cluster')
     cluster.wait(lambda: m1.console().value("SELECT has_vote FROM members WHERE name = 'm4'") == 't', 'its vote')
 
     def has_led():
