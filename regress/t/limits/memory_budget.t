@@ -271,7 +271,7 @@ def overtaken_request():
 def pending_connections():
     """Each could fill its socket's receive buffer, which counts for a cgroup of version 2."""
     held = [claviger.open_connection(SERVER) for _ in range(200)]
-    TAP.ok(is_logged('too many connections are idle'), 'few connections may wait for a process')
+    TAP.ok(is_logged('too many connections have sent nothing'), 'few connections may wait for a process')
     close(held)
 
 

@@ -641,7 +641,7 @@ revoke_token(Planner *p)
 	buf_put_hex(&digits, bytes_make(hash, TOKEN_HASH_BYTES));
 	p->plan->notice = mcx_printf(
 		p->mcx,
-		"fingerprint %.*s is now revoked, but this member does not know such a token; check the fingerprint for typos",
+		"fingerprint %.*s is now revoked, but this member does not recognize the token; check the fingerprint for typos",
 		(int) digits.len, digits.data);
 	return true;
 }

@@ -380,7 +380,7 @@ execute_note_lost_login(ConsoleSession *session, ErrCode code,
 	session->is_over = true;
 	strcpy(
 		error->hint,
-		"The login has expired, or users, passwords or HBA rules have changed.  Reconnect to continue.");
+		"The login has expired or was revoked, or users, passwords or HBA rules have changed.  Reconnect to continue.");
 }
 
 /* Keep the token that Authenticate has returned, and ask for its identity. */

@@ -40,7 +40,7 @@ ctl_revoke(const CtlOptions *options)
 	{
 		fprintf(
 			stderr,
-			"usage: clav_ctl revoke [-D DIR] [--force] FILE [-- CLAVSQL OPTION ...]\n");
+			"usage: clav_ctl revoke [-D DIR] [--force] FILE [-- CLAVSQL_OPTION ...]\n");
 		return CTL_USAGE;
 	}
 	put_statement(options->operands[0], options->is_forced, &sql);
