@@ -26,9 +26,9 @@ def test_logins():
 
 def test_files():
     for what, options, log in (
-            ('an empty file', {'password_file': write('empty', '')}, 'has no password'),
-            ('an empty line', {'password_file': write('line', '\nwelcome\n')}, 'has no password'),
-            ('a directory', {'password_file': path('')}, 'has no password'),
+            ('an empty file', {'password_file': write('empty', '')}, 'contains no password'),
+            ('an empty line', {'password_file': write('line', '\nwelcome\n')}, 'contains no password'),
+            ('a directory', {'password_file': path('')}, 'contains no password'),
             ('no file', {'password_file': path('none')}, 'No such file'),
             ('no option', {}, 'is missing')):
         module = Module('example', **options)

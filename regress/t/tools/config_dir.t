@@ -37,7 +37,7 @@ def new_server():
     encrypting.write(SHELL.path('keys/recovery.pub'), encrypting.recovery_key()[1])
     TAP.like(run('clav_ctl init -D data --tls --auth --encrypt keys'), 'start -C .*/keys ', 'init puts the settings beside the keys')
     for command in 'start', 'force-new-cluster', 'rescue':
-        refused('clav_ctl %s -D data' % command, 'ive -C DIR')
+        refused('clav_ctl %s -D data' % command, '-C DIR, or')
     run('sed -i "2i hostssl guest all password" keys/claviger_hba.conf; clav_ctl issue -C keys alice; clav_ctl renew -C keys;'
         'clav_ctl expiry -C keys; clav_ctl hba-check -C keys root ::1;' + START % 'keys')
     root = ETCDCTL.format('keys/tls', 'root')
