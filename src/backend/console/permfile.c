@@ -159,8 +159,8 @@ parse(PermFile *file, Bytes text)
 		text = bytes_make(text.data + one.len, text.len - one.len);
 	}
 	/* the empty output of a failed dump must not be taken for a valid file */
-	return !is_empty ||
-		   console_fail(file->error, "42601", "the file contains no statements");
+	return !is_empty || console_fail(file->error, "42601",
+									 "the file contains no statements");
 }
 
 /* Count the newlines in the first nbytes of the text. */
