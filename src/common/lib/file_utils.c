@@ -49,6 +49,19 @@ file_read(const char *path, size_t max_bytes, Buf *out)
 	return rc;
 }
 
+int
+file_read_any(const char *path, size_t max_bytes, Buf *out)
+{
+	int fd = open(path, O_RDONLY | O_NOCTTY | O_CLOEXEC);
+	int rc;
+
+	if (fd < 0)
+		return errno;
+	rc = file_read_fd(fd, max_bytes, out);
+	close(fd);
+	return rc;
+}
+
 /* The buffer grows only when it is full. */
 int
 file_read_fd(int fd, size_t max_bytes, Buf *out)

@@ -23,6 +23,9 @@
  */
 extern int file_read(const char *path, size_t max_bytes, Buf *out);
 
+/* The same for a file of any type.  A FIFO blocks until it has a writer. */
+extern int file_read_any(const char *path, size_t max_bytes, Buf *out);
+
 /* The same for the rest of an open file, which may also be a pipe. */
 extern int file_read_fd(int fd, size_t max_bytes, Buf *out);
 

@@ -357,7 +357,7 @@ make_jwk(const KeyFile *file, EVP_PKEY *pkey, bool is_private)
 
 /*
  * Read the whole file into file->data.  The caller calls free_key_file(), also
- * after a failure.
+ * after a failure.  The file may be a FIFO, which keeps the key off the disk.
  */
 static bool
 load_key_file(KeyFile *file)
@@ -367,14 +367,13 @@ load_key_file(KeyFile *file)
 
 	/* the buffer must not move, because that would leave copies of the key */
 	file->data = buf_reserve(&text, TOKEN_JWT_MAX_FILE_BYTES + 1);
-	rc = file_read(file->name, TOKEN_JWT_MAX_FILE_BYTES, &text);
+	rc = file_read_any(file->name, TOKEN_JWT_MAX_FILE_BYTES, &text);
 	Assert(text.data == file->data);
 	file->len = text.len;
 	if (rc == EFBIG)
 		return complain(file, "is larger than %zu bytes",
 						TOKEN_JWT_MAX_FILE_BYTES);
-	return rc == 0 ||
-		   complain(file, "cannot be read: %s", file_read_strerror(rc));
+	return rc == 0 || complain(file, "cannot be read: %s", strerror(rc));
 }
 
 static void

@@ -42,7 +42,8 @@ tls_load_chain(TlsJob *job)
 	/* in pages of its own, which the kernel takes back with their contents */
 	text.data = mmap(NULL, text.cap, PROT_READ | PROT_WRITE,
 					 MAP_PRIVATE | MAP_ANONYMOUS, -1, 0);
-	rc = text.data == MAP_FAILED ? errno : file_read(path, text.cap - 1, &text);
+	rc = text.data == MAP_FAILED ? errno :
+								   file_read_any(path, text.cap - 1, &text);
 	if (rc == 0)
 	{
 		BIO *bio;
@@ -57,7 +58,7 @@ tls_load_chain(TlsJob *job)
 	if (rc != 0)
 		return tls_complain(job, "%s \"%s\": %s", tls_names(job)->cert, path,
 							rc == EFBIG ? "the file is too long" :
-										  file_read_strerror(rc));
+										  strerror(rc));
 	return is_good || tls_complain_openssl(job, tls_names(job)->cert, path);
 }
 
