@@ -52,7 +52,7 @@ def check_responses(identities, service):
     TAP.equal(identities.seen, {'token': 'a-token-of-alice', 'address': '192.0.2.7'}, 'is sent as such')
     check(module, 'as password of "token"', 'ok', user='token', password='a-token-of-alice')
     check(module, 'as user name', 'ok', user='a-token-of-alice')
-    check(module, 'a wrong password', 'refused', 'refuses', user='alice', password='wrong"}\\')
+    check(module, 'a wrong password', 'refused', 'rejected a login', user='alice', password='wrong"}\\')
     TAP.equal(identities.seen['password'], 'wrong"}\\', 'is one text, whatever is in it')
     TAP.equal(len(service.connections), 1, 'all requests used one connection')
     before = service.requests
@@ -74,7 +74,7 @@ def check_responses(identities, service):
 def check_bad_responses(identities, module):
     good = {'user': 'alice', 'roles': ['reader']}
     for name, status, reply, result, log in (
-            ('status 401', 401, good, 'refused', 'refuses'), ('status 404', 404, good, 'not mine', ''),
+            ('status 401', 401, good, 'refused', 'rejected a login'), ('status 404', 404, good, 'not mine', ''),
             ('status 500', 500, good, 'unavailable', 'status 500'), ('status 201', 201, good, 'unavailable', 'status 201'),
             ('a redirect', 302, good, 'unavailable', 'status 302'),
             ('nothing', 200, '', 'unavailable', 'malformed'), ('a list', 200, [good], 'unavailable', 'malformed'),

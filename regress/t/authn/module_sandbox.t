@@ -244,7 +244,7 @@ def test_other_systems():
     TAP.like(failure_of(server), 'the sandbox requires Landlock.*--module-sandbox=false', 'without Landlock no module starts')
     server.args.append('--module-sandbox=false')
     TAP.equal(server.start().stop(), 0, '  unless the setting allows it')
-    TAP.like(by_hand('naughty', 'start', preexec_fn=seccomp.without_filters()), 'needs seccomp(.|\n)*refused',
+    TAP.like(by_hand('naughty', 'start', preexec_fn=seccomp.without_filters()), 'requires seccomp(.|\n)*refused',
              'nor without seccomp')
     server = new_server('host all all auth_pam')
     server.popen = {'preexec_fn': seccomp.without_landlock()}

@@ -174,7 +174,7 @@ def test_permanent_refusals():
     check_refusal('a long name', sign('x' * 1025, 'r'), 'name is longer than 1024 bytes')
     check_refusal('a stored user who does not exist', sign('carol', issuer='stored'), 'no stored user has this name')
     set_rules(RULES.replace('naughty', 'password'))
-    for what, token, reason in (('too long', 'x' * 33000, 'more than 32768 bytes'),
+    for what, token, reason in (('too long', 'x' * 33000, 'longer than 32768 bytes'),
                                 ('of an unknown issuer', sign('carol', issuer='other'), 'neither the server nor a module recognizes it')):
         position = os.path.getsize(SERVER.log)
         TAP.ok(read_with(token) == INVALID and wait_until(lambda: reason in claviger.log_since(SERVER, position), 5),

@@ -127,7 +127,7 @@ def catch_up(cluster):
 
 def test_closed_while_off(member, when):
     TAP.equal([curl(member.url + '/version', name) for name in (None, 'web')], ['000', '200'], when + ' the handshake demands a certificate')
-    TAP.like(psql(member, 'alice') + psql(member, 'alice', mode='disable'), '(?s)^psql: error.*demands a certificate', 'so does the console')
+    TAP.like(psql(member, 'alice') + psql(member, 'alice', mode='disable'), '(?s)^psql: error.*requires a certificate', 'so does the console')
 
 
 def test_clients(cluster):

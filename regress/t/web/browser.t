@@ -188,7 +188,7 @@ def test_folder_deletion():
     company[2].put('/values/late', '1', lease=company[2].call('Lease/LeaseGrant', TTL=3600).ID)
     browser.click('footer button', 'Delete')
     browser.click('button', 'Preview again')
-    TAP.like(browser.read('.notice', 'This deletes 3 keys'), '1 key with a lease only until', 'a lease limits the undo')
+    TAP.like(browser.read('.notice', 'This deletes 3 keys'), '1 key with a lease, only until', 'a lease limits the undo')
     TAP.equal(len(stored('/values/')), 3, 'a folder that has changed since the preview is not deleted')
     browser.confirm('Delete')
     TAP.equal(stored('/values/'), {}, 'until it has been previewed again')

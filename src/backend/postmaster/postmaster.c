@@ -1295,7 +1295,7 @@ reload(void)
 	if (pidfile.reload_failed)
 		elog_write(
 			LOG_LEVEL_ERROR, NULL,
-			"All settings, certificates, HBA rules and modules remain unchanged.",
+			"The previous settings, certificates, HBA rules and modules remain in effect.",
 			"settings not reloaded: %s", text);
 	else
 	{

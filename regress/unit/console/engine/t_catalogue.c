@@ -27,7 +27,7 @@ is_expected(const char *answer)
 		"42703 column \"created\" does not exist",
 		"42883 function \"f\" does not exist",
 		"0A000 not supported: pg_terminate_backend(); use KILL with the pid",
-		"0A000 not supported: pg_reload_conf(); say RELOAD",
+		"0A000 not supported: pg_reload_conf(); use RELOAD",
 	};
 
 	for (size_t i = 0; i < lengthof(expected); i++)
@@ -127,7 +127,7 @@ test_show_all_settings(void **state)
 	assert_response(query, "bytea_output");
 	assert_response(
 		"SELECT pg_show_all_settings()",
-		"0A000 not supported: pg_show_all_settings(); say SELECT * FROM pg_settings");
+		"0A000 not supported: pg_show_all_settings(); use SELECT * FROM pg_settings");
 }
 
 /* What people type. */

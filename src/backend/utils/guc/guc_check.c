@@ -535,14 +535,14 @@ check_client_certificates(GucDraft *draft)
 	if (VALUE(draft, trusted_ca_file)->string[0] == '\0')
 	{
 		if (auth->boolean)
-			return fail(draft, auth, "needs trusted_ca_file");
+			return fail(draft, auth, "requires trusted_ca_file");
 		if (optional->boolean)
-			return fail(draft, optional, "needs trusted_ca_file");
+			return fail(draft, optional, "requires trusted_ca_file");
 		/* without a CA, this restriction would silently not be in force */
 		for (size_t i = 0; i < lengthof(demands); i++)
 		{
 			if (demands[i]->string[0] != '\0')
-				return fail(draft, demands[i], "needs trusted_ca_file");
+				return fail(draft, demands[i], "requires trusted_ca_file");
 		}
 	}
 	if (auth->boolean && !draft->is_reload &&
