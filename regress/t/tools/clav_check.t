@@ -162,7 +162,7 @@ def check_damage():
             ('an unknown entry', 'killed', lambda: add_segment(DATA, index + 1, term, b'x'), REFUSED, 'decoded'),
             ('the same if it is applied', 'stopped',
              lambda: add_segment(DATA, applied['index'], applied['term'], b'x'), FLAWED, 'decoded'),
-            ('a bad configuration', 'killed', lambda: add_segment(DATA, index + 1, term, b'x', 3), REFUSED, 'fit'),
+            ('a bad configuration', 'killed', lambda: add_segment(DATA, index + 1, term, b'x', 3), REFUSED, 'inconsistent'),
             ('a bad older vote', 'killed', lambda: flip(vote, 20), VALID, 'one of the two copies'),
             ('a bad newer vote', 'killed', lambda: flip(vote, 532), REFUSED, 'older than the log'),
             ('no vote', 'killed', lambda: os.unlink(vote), REFUSED, 'vote" is missing'),
@@ -205,7 +205,7 @@ def check_failures():
     TAP.ok(result.returncode == UNKNOWN and 'in use' in result.stderr, 'a running server', result)
     SERVER.kill9()
     write('tables/differs')
-    expect('a member that has differed', FLAWED, 'differed')
+    expect('a member that has differed', FLAWED, 'diverged')
     write('tables/DB_CONFIG', 'set_lg_dir %s/tables\n' % DATA)
     expect('Berkeley DB is not led to the original', UNKNOWN, 'DB_CONFIG')
 

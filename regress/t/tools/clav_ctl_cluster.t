@@ -262,7 +262,7 @@ def added_member():
     shell.run('clav_ctl stop -D c/c; echo "host nobody all reject" >>c/c/claviger_hba.conf; touch c/c/claviger.new')
     TAP.like(shell.attempt('clav_ctl start -D c/c -l c.log').stdout, 'is left running', 'a new member with other rules waits')
     shell.run('sed -i /nobody/d c/c/claviger_hba.conf; clav_ctl restart -D c/c')
-    TAP.like(printed, 'left out: http://127.0.0.1.*\nleft out: postgresql://', 'the ports of another member are not taken along')
+    TAP.like(printed, 'omitted: http://127.0.0.1.*\nomitted: postgresql://', 'the ports of another member are not taken along')
     TAP.like(shell.attempt(etcdctl('c') + 'put /secret/a b').stdout, 'permission denied', "a module's rules hold at a new member")
     TAP.like(shell.run('cat c/c/logs/audit'), '/secret/a', 'which keeps an audit of its own')
     TAP.equal(shell.run('clavsql -D c/c -U root -At -c "SHOW max_txn_ops" -c "SHOW audit_required" -c "SHOW quota_backend_bytes"').split(),
