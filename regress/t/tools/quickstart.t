@@ -27,5 +27,5 @@ check('without a package it reaches the build', 'the build failed')
 for package in ('claviger', 'claviger-tools'):
     check('it does not hide the package ' + package, 'would hide', INSTALLED=package)
 check('a prefix and a port allow it', 'the build failed', INSTALLED='claviger', prefix=work, CLAVIGER_PORT='12379')
-check('it does not take over the directory of another user', 'belongs to', CLAVIGER_HOME=work)
+check('it does not take over the directory of another user', 'does not belong to', CLAVIGER_HOME=work)
 tap.done()
