@@ -23,6 +23,7 @@ def find(*tops):
     return sorted(os.path.join(directory, name) for top in tops for directory, _, names in os.walk(top) for name in names)
 
 
+TOP_DOCUMENTS = ['README', 'CHANGELOG', 'CONTRIBUTING', 'LICENSE', 'SECURITY']
 FILES = ['README'] + find('contrib', 'doc', 'regress', 'src')
 TEXTS = {path: read(path) for path in FILES if re.search(r'\.([chy]|md)$|(^|/)README$', path)}
 DOCUMENTS = {path: text for path, text in TEXTS.items() if re.search(r'README$|^doc/', path)}
@@ -139,6 +140,14 @@ def diary_entries():
         yield from ('%s: %s' % (path, found) for found in re.findall('|'.join(patterns), text))
 
 
+def long_lines():
+    """Commands, tables and headings cannot be wrapped, and neither can a single link or code span."""
+    for path in TOP_DOCUMENTS + [name for name in DOCUMENTS if re.match(r'doc/.*(\.md|README)$|contrib/.*README$', name)]:
+        for line in re.sub(r'(?ms)^ *```.*?^ *```|^(    |\t|[|#!])[^\n]*', '', read(path)).splitlines():
+            if len(line) > 80 and ' ' in re.sub(r'^ *(- |\d+\. )?|`.*?`', '', line):
+                yield '%s: %s' % (path, line)
+
+
 packages = claviger.run('bash', '-c', '. src/tools/packages.sh && echo $PACKAGES_BUILD')[1].split()
 TAP.ok(len(packages) > 5, 'packages.sh names packages', packages)
 TAP.is_empty((name for name in packages if not re.search(r'(?<![\w-])%s(?![\w-])' % re.escape(name), TEXTS['README'])),
@@ -153,6 +162,7 @@ TAP.is_empty(missing_listed_files(), 'each file that a README lists under "Files
 TAP.is_empty(unnamed_sources(), "each .c file of src/backend is named in its directory's README")
 TAP.is_empty((name for name in glob.glob('*.md', root_dir='doc') if name != 'index.md' and '(%s)' % name not in TEXTS['doc/index.md']),
             'doc/index.md lists each chapter')
+TAP.is_empty(long_lines(), 'prose is wrapped at 80 columns')
 TAP.is_empty(diary_entries(), 'the chapters name no dates, commits or tests')
 TAP.is_empty((name for name in re.findall(r'(?m)^RPC\(\w+, "[\w.]+", "(\w+)"', TEXTS['src/include/request/rpclist.h'])
              if '`%s`' % name not in TEXTS['doc/authorization.md']), 'doc/authorization.md says what each RPC needs')
