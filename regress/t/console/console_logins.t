@@ -4,6 +4,7 @@
 that the console has changed."""
 import os
 import pwd
+import signal
 import sys
 import time
 
@@ -77,7 +78,8 @@ def test_hba_file_rules(server):
         file.write('os %s root\n' % me)
     with open(os.path.join(server.data, 'claviger_hba.conf'), 'w') as file:
         file.write('local root peer map=os\nhost alice all password\nhost all all reject\n')
-    console.Client(server).ask('RELOAD')
+    # not by RELOAD: the reload closes root's session, possibly before the statement has been answered
+    server.process.send_signal(signal.SIGHUP)
     TAP.ok(wait_until(lambda: refusal(lambda: console.Client(server)) == '28P01'), 'a rule keeps root out of the port')
     TAP.equal(refusal(lambda: console.Client(server, 'alice')), None, 'but not alice')
     TAP.equal(local('root'), None, 'on the Unix socket, the operating system says that this is root')
@@ -85,7 +87,7 @@ def test_hba_file_rules(server):
     root = console.Client(server, path=server.socket_path)
     TAP.equal(len(root.ask('SELECT * FROM hba_file_rules')), 3, 'the rules are a table')
     os.remove(os.path.join(server.data, 'claviger_hba.conf'))
-    root.ask('RELOAD')
+    server.process.send_signal(signal.SIGHUP)
     TAP.ok(wait_until(lambda: refusal(lambda: console.Client(server)) is None), 'without rules, root gets in')
 
 
