@@ -2,6 +2,7 @@
 """A new cluster forms only of members that agree."""
 import os
 import signal
+import socket
 import sys
 
 sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), '..', '..', 'lib'))
@@ -80,8 +81,10 @@ def test_auto():
         m1.call('Cluster/MemberAdd', peerURLs=[member.peer_url.replace('127.0.0.1', host)])
         return member.start().get('k')
 
+    with socket.create_server(('127.0.0.1', m3.port)):
+        TAP.ok(is_refused(launch(m3), 'Address already in use'), 'auto: a client port that is in use is reported before the wait', m3.log_text())
     m3.args.append('--hba-file=' + m3.dir + '/absent')
-    TAP.ok(is_refused(launch(m3), '/absent'), 'auto: a mistake in the configuration is reported before the wait', m3.log_text())
+    TAP.ok(is_refused(launch(m3), '/absent'), 'so is a mistake in the configuration', m3.log_text())
     m3.args[-1] = '--initial-cluster-token=other'
     TAP.ok(stay_empty(*map(launch, cluster)) and wait_log(m3, 'cluster ID mismatch'), 'members that disagree found nothing')
     TAP.like(ctl('reload', m3)[1], 'restart it instead', 'a member that waits cannot reload')

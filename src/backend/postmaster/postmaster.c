@@ -168,6 +168,7 @@ static int wait_for_initialisation(pid_t pid, const sigset_t *signals);
 static void note_initial_waiting(int64_t since_ms);
 static bool any_listener_needs_tls(void);
 static void open_listeners(void);
+static void try_listeners(void);
 static void open_more_listeners(const char *urls, ListenerUse use);
 static void open_console(void);
 static void try_console(const char *url);
@@ -379,7 +380,10 @@ prepare_data_dir(void)
 	if (had_data)
 		import_check_etcd_files(guc_data_dir);
 	else if (bootstrap_is_auto() && bootstrap_names_other_members())
+	{
+		try_listeners();
 		startcheck_before_waiting();
+	}
 	datakeys_init();
 	if (had_data && !encrypt_is_configured())
 		encrypt_check_data_dir(guc_data_dir);
@@ -548,6 +552,18 @@ open_listeners(void)
 	open_more_listeners(guc_listen_web, LISTENER_FOR_WEB);
 	if (guc_listen_console[0] != '\0')
 		open_console();
+}
+
+/*
+ * FATAL if an address is in use.  A member that waits for the others opens its
+ * listeners only after clav_ctl has reported success.
+ */
+static void
+try_listeners(void)
+{
+	open_listeners();
+	listen_close(listeners, nlisteners);
+	nlisteners = nclients = 0;
 }
 
 static void
