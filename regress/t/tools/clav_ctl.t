@@ -46,6 +46,15 @@ def test_usage():
     expect(['frobnicate', '-D', DATA], 2, 'unknown command "frobnicate"')
     expect(['start'], 2, 'no data directory')
     expect(['start', '-D', DATA, 'x'], 2, 'after "--"')
+    expect(['start', DATA], 2, 'use -D')
+    for mistake in ['strat'], ['start', '--tsl'], ['--tsl']:
+        expect(mistake, 2, r'\A.*\nTry "clav_ctl --help".*\n\Z')
+
+    init = ['init', '-D', DIR + '/cluster', '--cluster', 'a=localhost,b=localhost']
+    expect(init, 0, 'is ready')
+    expect(init, 1, 'already contains a cluster')
+    expect(['start', '-D', DIR + '/cluster'], 1, "contains the directories of a cluster's members")
+    TAP.equal(sorted(os.listdir(DIR + '/cluster')), ['a', 'admin', 'b'], 'no server was started there')
 
     # A settings file of etcd names the data directory itself.
     pathlib.Path(DIR, 'etcd.yaml').write_text('data-dir: %s/other\n' % DIR)

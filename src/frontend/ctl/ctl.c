@@ -75,6 +75,7 @@ static const CtlCommand commands[] = {
 static const CtlCommand *find_command(const char *name);
 static void find_directories(CtlOptions *options, CtlTarget target);
 static bool read_days(const char *text, int *days);
+static int refer_to_help(void);
 static void print_help(FILE *out);
 
 int
@@ -127,6 +128,8 @@ main(int argc, char **argv)
 			print_help(stdout);
 		return CTL_OK;
 	}
+	if (c == '?')
+		return refer_to_help();
 	if (c != -1 || optind >= argc)
 	{
 		print_help(stderr);
@@ -136,8 +139,7 @@ main(int argc, char **argv)
 	if (command == NULL)
 	{
 		fprintf(stderr, "clav_ctl: unknown command \"%s\"\n", argv[optind]);
-		print_help(stderr);
-		return CTL_USAGE;
+		return refer_to_help();
 	}
 
 	optind++;
@@ -222,7 +224,7 @@ main(int argc, char **argv)
 				print_help(stdout);
 				return CTL_OK;
 			default:
-				return CTL_USAGE;
+				return refer_to_help();
 		}
 	}
 	options.nserver_args = argc - optind;
@@ -252,7 +254,7 @@ main(int argc, char **argv)
 	{
 		fprintf(
 			stderr,
-			"clav_ctl: \"%s\" is not an option; put server settings after \"--\"\n",
+			"clav_ctl: \"%s\" is not an option; use -D for a data directory, and put server settings after \"--\"\n",
 			argv[optind]);
 		return CTL_USAGE;
 	}
@@ -362,6 +364,14 @@ read_days(const char *text, int *days)
 	fprintf(stderr, "clav_ctl: --days must be a number no greater than %d\n",
 			CTL_MAX_DAYS);
 	return false;
+}
+
+/* Follows an error message, which the full help would push off the screen. */
+static int
+refer_to_help(void)
+{
+	fputs("Try \"clav_ctl --help\" for the commands and options.\n", stderr);
+	return CTL_USAGE;
 }
 
 static void

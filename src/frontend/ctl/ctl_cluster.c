@@ -147,6 +147,10 @@ ctl_cluster_init(const CtlOptions *options)
 		pem_check_issue(&request, &cluster.ca);
 	}
 
+	if (ctl_is_cluster(options))
+		ctl_fail(
+			"%s already contains a cluster; use --add to add a member, or choose another directory",
+			options->config_dir);
 	ctl_make_dir(options->config_dir);
 	find_directory(options);
 	if (options->has_config_dir)
