@@ -74,7 +74,7 @@ TAP.equal(status, 2, 'no server at an address: status 2')
 TAP.equal(sql('-U', 'root', '-c', "CREATE USER root PASSWORD 'secret'", '-c', 'CREATE ROLE root', '-c', 'GRANT root TO root',
               '-c', 'AUTH ENABLE')[0], 0, 'authentication is switched on')
 status, out, error = sql('-w', '-U', 'alice', '-c', 'SELECT 1')
-TAP.ok(status == 2 and 'CLAVIGER_PASSWORD' in error, 'without a password: status 2, and a hint', error)
+TAP.ok(status == 2 and 'CLAVIGER_PASSWORD' in error and 'for the user "' in error, 'without a password: status 2, and a hint', error)
 TAP.equal(sql('-U', 'root', '-At', '-c', 'SELECT current_user', env={'CLAVIGER_PASSWORD': 'secret'}), (0, 'root\n', ''),
           'the password from the environment')
 TAP.equal(sql('-U', 'root', '-c', '\\! echo "[$CLAVIGER_PASSWORD]"', env={'CLAVIGER_PASSWORD': 'secret'})[1], '[]\n',

@@ -237,8 +237,10 @@ explain_failure(const Target *target, const PGconn *conn)
 	fputs("clavsql: ", stderr);
 	safetext_print(stderr, PQerrorMessage(conn));
 	if (PQconnectionNeedsPassword(conn))
-		fputs("HINT:  Set CLAVIGER_PASSWORD, or use --password-file FILE.\n",
-			  stderr);
+		fprintf(
+			stderr,
+			"HINT:  Supply a password for the user \"%s\" in CLAVIGER_PASSWORD or with --password-file, or specify another user with -U.\n",
+			PQuser(conn));
 	else if (target->user == NULL && target->conninfo == NULL &&
 			 environment("CLAVIGER_USER") == NULL &&
 			 PQconnectionUsedPassword(conn))
