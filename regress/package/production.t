@@ -19,7 +19,7 @@ ADOPT = ' --ca-cert etcd-ca.crt --ca-key etcd-ca.key --hosts etcd1,etcd2,etcd3 -
 FOLLOW, REHEARSE, SWITCH = re.findall(r'(?ms)^```sh\n(.*?)^```', document.read('migration.md').split('\n## ')[1])
 AT_ETCD = 'cd /deb; export ETCDCTL_ENDPOINTS=https://etcd1:2379,https://etcd2:2379,https://etcd3:2379 ETCDCTL_CACERT=etcd-ca.crt\n'
 AS_APP = AT_ETCD + 'export ETCDCTL_USER=app:secret\n'
-REPLACE = document.blocks('production.md', 'Replace a member')[0]
+REPLACE, REVOKE = document.blocks('production.md', 'Replace a member')
 AS_BILLING = 'cd /srv/claviger/admin/clients; ETCDCTL_CERT=billing.crt ETCDCTL_KEY=billing.key etcdctl'
 
 
@@ -99,8 +99,8 @@ with hosts() as systems:
     admin.check('after a restart of each, two members serve', f'{VARIABLES}{AS_BILLING} get /billing/rate', 'rate\n1')
     admin.check('the commands of a restore succeed', VARIABLES + '''
         ETCDCTL_ENDPOINTS=https://kv2:2379 etcdctl snapshot save restore.snap
-        for host in $HOSTS; do ssh $host 'cat >/var/backups/claviger/restore.snap' <restore.snap; done
-        ''' + document.blocks('production.md', 'Restore')[0], 'the data is encrypted')
+        SNAPSHOT=restore.snap
+        ''' + ''.join(document.blocks('production.md', 'Restore')), 'the data is encrypted')
     admin.soon('the restored cluster has the key', f'{VARIABLES}{AS_BILLING} get /billing/rate | grep rate')
     admin.soon('all members are back', VARIABLES + 'etcdctl endpoint health')
 
@@ -111,6 +111,9 @@ with hosts() as systems:
     systems[3].must('systemctl stop claviger')
     admin.check('the commands of a replacement succeed', f'set -x -o pipefail; cd /deb\n{VARIABLES}{REPLACE}HOSTS=kv4\n{LOOPS}')
     admin.check('the new member has the key', f'{VARIABLES}ETCDCTL_ENDPOINTS=https://kv4:2379; {AS_BILLING} get /billing/rate', 'rate\n1')
+    backup = 'ETCDCTL_ENDPOINTS=https://kv4:2379 ETCDCTL_CERT=/srv/claviger/kv3/tls/backup.crt ETCDCTL_KEY=/srv/claviger/kv3/tls/backup.key etcdctl member list'
+    systems[1].must('systemctl start claviger')
+    admin.check("the old host's certificate works until it is revoked", f'{VARIABLES}{backup}\n{REVOKE}! {backup}')
 
     # a running server with a settings file in its data directory stands for one of release 1.0
     systems[1].check('an upgrade does not stop a server that could not start again', '''

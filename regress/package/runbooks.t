@@ -12,7 +12,7 @@ import document
 from production import APPLICATIONS, INIT, SNAPSHOTS, START, hosts
 from systems import tap
 
-OPTIONS = ' --passwords -- --quota-backend-bytes=16MiB --archive-timeout=1s\n'
+OPTIONS = ' --passwords -- --quota-backend-bytes=16MiB\n'
 AS_BILLING = 'ETCDCTL_CERT=/srv/claviger/admin/clients/billing.crt ETCDCTL_KEY=/srv/claviger/admin/clients/billing.key etcdctl'
 AS_SHOP = 'env -u ETCDCTL_CERT -u ETCDCTL_KEY etcdctl --user shop --password'
 LOGIN = '''curl -s --cacert $ETCDCTL_CACERT https://kv2:2379/v3/auth/authenticate -d '{"name":"shop","password":"%s"}' |
@@ -89,8 +89,6 @@ def test_deleted_prefix():
     must(f'{AS_BILLING} del --prefix /billing/')
     revision = re.search(r'(\d+) \|.*\| billing ', must(find))[1]
     must(f'etcdctl put /other x; etcdctl compaction --physical {int(revision) + 1}')
-    kv1.soon('the archive has the deletion', 'clav_logdump -C /etc/claviger --archive /var/backups/claviger/archive | '
-             f'grep "revision_after={revision} "')
     check('the audit has its revision', fetch, f'"revision":{revision},.*\\.snap')
     check('the keys are recovered', f'REVISION={revision} SNAPSHOT=$(ls backups/*.snap)\n{restore}')
     check_cluster('with values that are newer than the snapshot')

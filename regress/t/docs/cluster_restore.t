@@ -69,7 +69,8 @@ def test_root_password():
 
 def test_restore():
     values = lambda: [SHELL.run(at(name) + 'etcdctl get k --print-value-only') for name in NAMES]
-    SHELL.run(at('m2') + 'etcdctl put k spoilt; rm c/m2/claviger.version; echo >c/m3/claviger.version\n' + RESTORE)
+    TAP.like(SHELL.run(at('m2') + 'etcdctl put k spoilt; rm c/m2/claviger.version; echo >c/m3/claviger.version\n' + RESTORE),
+             'repeat any later revocations', 'clav_restore warns that revoked access is back')
     TAP.equal(values(), ['saved\n'] * 3, 'damaged members are restored in their own directories')
     check_access('after that')
     SHELL.run(STOP + 'mv c/admin admin; rm -r c\n' + INIT.strip() + ' --ca-cert admin/ca.crt --ca-key admin/ca.key; cp admin/root.* c/admin\n' +

@@ -220,7 +220,7 @@ choose_timelines(Recovery *recovery, const SnapMeta *base)
 	}
 	elog_fatal_hint(
 		"Other timelines belong to other clusters, members or histories.",
-		"Specify the correct archive. To use another member's archive, add --timeline.",
+		"Specify the correct archive. The newest entries are in the subdirectory archive of the member's data directory. To use another member's archive, add --timeline.",
 		"the archive has no files for timeline " ARCHIVE_TIMELINE,
 		choice->timelines[0]);
 }
