@@ -111,7 +111,6 @@
 #include "tokencheck.h"
 #include "watchdog.h"
 
-#define MAX_LISTENERS 32
 #define AUXILIARY_SLOTS (1 + AUX_COUNT) /* raft worker and auxiliaries */
 /* time for auxiliary processes to end when the server stops */
 #define AUXILIARY_STOP_MS 10000
@@ -168,7 +167,6 @@ static int wait_for_initialisation(pid_t pid, const sigset_t *signals);
 static void note_initial_waiting(int64_t since_ms);
 static bool any_listener_needs_tls(void);
 static void open_listeners(void);
-static void try_listeners(void);
 static void open_more_listeners(const char *urls, ListenerUse use);
 static void open_console(void);
 static void try_console(const char *url);
@@ -380,10 +378,7 @@ prepare_data_dir(void)
 	if (had_data)
 		import_check_etcd_files(guc_data_dir);
 	else if (bootstrap_is_auto() && bootstrap_names_other_members())
-	{
-		try_listeners();
 		startcheck_before_waiting();
-	}
 	datakeys_init();
 	if (had_data && !encrypt_is_configured())
 		encrypt_check_data_dir(guc_data_dir);
@@ -552,18 +547,6 @@ open_listeners(void)
 	open_more_listeners(guc_listen_web, LISTENER_FOR_WEB);
 	if (guc_listen_console[0] != '\0')
 		open_console();
-}
-
-/*
- * FATAL if an address is in use.  A member that waits for the others opens its
- * listeners only after clav_ctl has reported success.
- */
-static void
-try_listeners(void)
-{
-	open_listeners();
-	listen_close(listeners, nlisteners);
-	nlisteners = nclients = 0;
 }
 
 static void

@@ -38,8 +38,13 @@
 #include "raftworker/worker.h"
 #include "tokencheck.h"
 
+typedef bool (*UrlCheck)(const char *urls, ListenerUse use, char *error,
+						 size_t error_size);
+
 static bool check_client_files(const void *arg, char *error, size_t error_size);
-static bool check_addresses(void);
+static bool check_listen_urls(UrlCheck check);
+static bool check_ports(const char *urls, ListenerUse use, char *error,
+						size_t error_size);
 static bool check_certificates(void);
 static bool check_peers(const char *listed_urls);
 static bool check_log_files(void);
@@ -64,7 +69,7 @@ startcheck_run(void)
 	/* ignore log_level, which is meant for the running server */
 	elog_set_level(LOG_LEVEL_INFO);
 	/* check all of these, so that one run reports all errors */
-	has_addresses = check_addresses();
+	has_addresses = check_listen_urls(listen_check);
 	has_certificates = check_certificates();
 	has_log_files = check_log_files();
 	has_tokens = check_tokens();
@@ -94,14 +99,16 @@ startcheck_run(void)
 
 /*
  * clav_ctl reports success for an empty member that waits for others, but the
- * server loads these files only after the wait.  A child checks them, so that
- * the postmaster holds no private key.
+ * server opens its listeners and loads its files only after the wait.  A child
+ * checks the files, so that the postmaster holds no private key.
  */
 void
 startcheck_before_waiting(void)
 {
 	char error[1024];
 
+	if (!check_listen_urls(check_ports))
+		elog_fatal("could not listen for clients");
 	if (!run_in_child(check_client_files, NULL, error, sizeof(error)))
 		elog_fatal("%s", error);
 }
@@ -114,11 +121,9 @@ check_client_files(const void *arg, char *error, size_t error_size)
 		   errtext_fail(error, error_size, "the configuration is invalid");
 }
 
-/*
- * Could the server listen on its URLs?  Logs the first mistake of each setting.
- */
+/* Apply the check to each setting that has listen URLs.  True if all pass. */
 static bool
-check_addresses(void)
+check_listen_urls(UrlCheck check)
 {
 	const struct
 	{
@@ -138,12 +143,30 @@ check_addresses(void)
 	for (size_t i = 0; i < lengthof(lists); i++)
 	{
 		if (lists[i].urls[0] == '\0' ||
-			listen_check(lists[i].urls, lists[i].use, error, sizeof(error)))
+			check(lists[i].urls, lists[i].use, error, sizeof(error)))
 			continue;
 		elog_error("%s", error);
 		is_good = false;
 	}
 	return is_good;
+}
+
+/*
+ * A UrlCheck: are the ports free?  A host that is not an address of this
+ * machine passes, because it may become one while the member waits.
+ */
+static bool
+check_ports(const char *urls, ListenerUse use, char *error, size_t error_size)
+{
+	Listener listeners[MAX_LISTENERS];
+	int n;
+
+	if (!listen_check(urls, use, error, error_size))
+		return true;
+	n = listen_open(urls, use, listeners, lengthof(listeners), error,
+					error_size);
+	listen_close(listeners, n);
+	return n >= 0;
 }
 
 /*

@@ -5,6 +5,9 @@
 #ifndef POSTMASTER_POSTMASTER_H
 #define POSTMASTER_POSTMASTER_H
 
+/* the listeners for clients, metrics and the consoles together */
+#define MAX_LISTENERS 32
+
 /* runs until told to stop; returns the exit status of the program */
 extern int PostmasterMain(void);
 
@@ -14,7 +17,7 @@ extern int PostmasterMain(void);
  */
 extern int startcheck_run(void);
 
-/* FATAL if the certificates, token keys or HBA rules would fail the start. */
+/* FATAL if the ports, certificates, token keys or HBA rules are unusable. */
 extern void startcheck_before_waiting(void);
 
 /* only fill an empty data directory; returns the exit status */
