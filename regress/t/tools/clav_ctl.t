@@ -52,8 +52,10 @@ def test_usage():
 
     init = ['init', '-D', DIR + '/cluster', '--cluster', 'a=localhost,b=localhost']
     expect(init, 0, 'is ready')
-    expect(init, 1, 'already contains a cluster')
-    expect(['start', '-D', DIR + '/cluster'], 1, "contains the directories of a cluster's members")
+    expect(init, 1, 'admin already exists; use --add')
+    expect(init[:2] + [DIR + '/members', '-C', DIR + '/configuration'] + init[3:], 0, 'is ready')
+    for command, directory in ('start', 'cluster'), ('init', 'cluster'), ('start', 'members'):
+        expect([command, '-D', DIR + '/' + directory], 1, "contains the directories of a cluster's members")
     TAP.equal(sorted(os.listdir(DIR + '/cluster')), ['a', 'admin', 'b'], 'no server was started there')
 
     # A settings file of etcd names the data directory itself.

@@ -84,6 +84,7 @@ extern int ctl_revoke(const CtlOptions *options);
 
 /* Create the data directory if necessary, and EXTERNAL_FILE in it, or exit. */
 extern void ctl_require_config_file(const char *data_dir);
+extern void ctl_reject_cluster_dir(const char *data_dir);
 extern void ctl_put_sample_settings(Buf *out);
 
 /* Write the path of another program of this installation. */

@@ -149,7 +149,8 @@ ctl_cluster_init(const CtlOptions *options)
 
 	if (ctl_is_cluster(options))
 		ctl_fail(
-			"%s already contains a cluster; use --add to add a member, or choose another directory",
+			"%s/" CTL_ADMIN_DIR
+			" already exists; use --add to extend an existing cluster, or choose another directory",
 			options->config_dir);
 	ctl_make_dir(options->config_dir);
 	find_directory(options);
@@ -599,8 +600,6 @@ end_member(const CtlMember *member, const Buf *shared)
 static void
 prepare_data_dirs(const char *parent)
 {
-	if (ctl_exists(cluster.admin))
-		ctl_fail("%s already exists", cluster.admin);
 	for (int i = 0; i < cluster.members.n; i++)
 	{
 		cluster.data_dirs[i] = cluster.is_for_systemd ?

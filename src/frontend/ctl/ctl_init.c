@@ -80,6 +80,21 @@ ctl_require_config_file(const char *data_dir)
 		 "write to", data_dir);
 }
 
+/*
+ * End the program if this is the parent of members' directories.  Taken for a
+ * data directory, it would become a server without TLS or authentication.
+ */
+void
+ctl_reject_cluster_dir(const char *data_dir)
+{
+	if (!datadir_has(data_dir, MARKER_FILE) &&
+		(datadir_has(data_dir, CTL_ADMIN_DIR "/members") ||
+		 *ctl_glob(data_dir, "*/" EXTERNAL_FILE) != NULL))
+		ctl_fail(
+			"%s contains the directories of a cluster's members; specify the directory of one member",
+			data_dir);
+}
+
 /* Append the sample settings file.  This resets all settings to defaults. */
 void
 ctl_put_sample_settings(Buf *out)
@@ -189,6 +204,7 @@ init_server(const CtlOptions *options)
 		options->has_config_dir ? basename(configdir_file()) : SETTINGS_FILE);
 	TlsSetup tls;
 
+	ctl_reject_cluster_dir(data_dir);
 	buf_init(&settings, mcx_create(NULL, "settings"));
 	if (options->with_auth &&
 		(datadir_has(data_dir, MARKER_FILE) || ctl_exists(path)))

@@ -28,7 +28,6 @@
 
 /* this layer and below */
 #include "postmaster/pidfile.h"
-#include "raftworker/bootstrap/datadir.h"
 
 /* this program */
 #include "ctl.h"
@@ -98,13 +97,7 @@ start_with(const CtlOptions *options, const char *flag)
 	}
 	if (status != CTL_NOT_RUNNING)
 		return status;
-	/* that would create a server without TLS or authentication */
-	if (datadir_has(options->data_dir, CTL_ADMIN_DIR "/members") &&
-		!datadir_has(options->data_dir, MARKER_FILE))
-		errx(
-			CTL_FAILED,
-			"%s contains the directories of a cluster's members; start each of them with -D %s/NAME",
-			options->data_dir, options->data_dir);
+	ctl_reject_cluster_dir(options->data_dir);
 	if (options->log_file != NULL &&
 		pathwalk_enters(options->log_file, options->data_dir))
 	{
