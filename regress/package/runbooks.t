@@ -12,7 +12,8 @@ import document
 from production import APPLICATIONS, INIT, SNAPSHOTS, START, hosts
 from systems import tap
 
-OPTIONS = ' --passwords -- --quota-backend-bytes=16MiB\n'
+# with this archive_timeout, the deletion is certain to be missing from the archive
+OPTIONS = ' --passwords -- --quota-backend-bytes=16MiB --archive-timeout=1h\n'
 AS_BILLING = 'ETCDCTL_CERT=/srv/claviger/admin/clients/billing.crt ETCDCTL_KEY=/srv/claviger/admin/clients/billing.key etcdctl'
 AS_SHOP = 'env -u ETCDCTL_CERT -u ETCDCTL_KEY etcdctl --user shop --password'
 LOGIN = '''curl -s --cacert $ETCDCTL_CACERT https://kv2:2379/v3/auth/authenticate -d '{"name":"shop","password":"%s"}' |
@@ -52,6 +53,7 @@ def test_password():
     replace, investigate, as_administrator = blocks('A leaked password')
     must(f'''sql "CREATE USER shop PASSWORD 'leaked' IN ROLE billing"; {AS_SHOP} leaked put /billing/by-attacker x''')
     token = must(LOGIN % 'leaked')
+    check('a token of the leaked password works', PUT_WITH_TOKEN % token, '("revision".*){3}')
     check('the new password works', f'{replace}{AS_SHOP} "$PASSWORD" put /billing/by-shop x', 'OK')
     check('the leaked one does not', f'! {AS_SHOP} leaked get /billing/rate', 'authentication failed')
     check('nor does its token', PUT_WITH_TOKEN % token, '(invalid auth token.*){3}')
@@ -72,9 +74,10 @@ def test_token():
 
 def test_certificate():
     revoke, issue, investigate = blocks('A leaked certificate')
-    must('cp /srv/claviger/admin/clients/billing.* .')
+    as_attacker = 'ETCDCTL_CERT=billing.crt ETCDCTL_KEY=billing.key etcdctl get /billing/rate'
+    check('the leaked certificate works', 'cp /srv/claviger/admin/clients/billing.* .; ' + as_attacker, 'rate\n1.5')
     check('the certificate is replaced, and the audit has its use', revoke + issue + investigate, '"user":"billing"[^\n]*KV/Put')
-    check('the leaked certificate is refused', '! ETCDCTL_CERT=billing.crt ETCDCTL_KEY=billing.key etcdctl get /billing/rate')
+    check('the leaked certificate is refused', '! ' + as_attacker)
     check_cluster('the new one works')
 
 

@@ -625,9 +625,10 @@ print_result(const Options *options, const SnapFile *file)
 		   " roles\n",
 		   state->kv_revision, options->data_dir, file->nversions,
 		   state->leases.nitems, state->users.nitems, state->roles.nitems);
-	if (state->users.nitems > 0)
+	/* recover.c gives this warning after a replay */
+	if (state->users.nitems > 0 && !options->recovery.has_archive)
 		printf(
-			"users and credentials are as they were in the backup; repeat any later revocations and password changes\n");
+			"users and credentials are as they were in the snapshot; repeat any later revocations and password changes\n");
 	if (keywrap_has_master_key())
 		printf("the data is encrypted\n");
 	if (guc_initial_cluster[0] != '\0')
