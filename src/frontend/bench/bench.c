@@ -373,13 +373,20 @@ make_watches(Bench *bench)
 	await_watches(bench, nrequests * (size_t) bench->options->connections);
 }
 
+/* Ends the program if the server confirms no watch for DRAIN_SECONDS. */
 static void
 await_watches(Bench *bench, uint64_t nwatches)
 {
 	int64_t end_us = clock_monotonic_us() + DRAIN_SECONDS * 1000000;
 
 	while (bench->nwatches < nwatches && clock_monotonic_us() < end_us)
+	{
+		uint64_t before = bench->nwatches;
+
 		wait_once(bench, 100);
+		if (bench->nwatches > before)
+			end_us = clock_monotonic_us() + DRAIN_SECONDS * 1000000;
+	}
 	if (bench->nwatches < nwatches)
 	{
 		fprintf(stderr, "clav_bench: only %" PRIu64 " watches were created\n",
