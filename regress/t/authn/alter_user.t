@@ -248,6 +248,9 @@ def test_backup_and_lockout(member):
 def main():
     cluster = start(2)
     test_model('simple', cluster)
+    cluster.stop()
+    # the model's connections may still carry a token of a retained password
+    cluster = start(2)
     test_sessions(cluster)
     cluster.stop()
     for name, args in ('simple', []), ('JWT', [JWT]):
