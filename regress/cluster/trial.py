@@ -42,6 +42,7 @@ NEW_CELLS_PER_ROUND = 2
 # SIGKILL is ours, and the postmaster ends backends with SIGQUIT.
 ALARMING_LINE = re.compile(r'PANIC|FATAL|TRAP|[Aa]ssert|signal (?![39]\b)\d+|CORRUPT|differs|frame is not valid')
 FULL_DISK_LINE = re.compile(r'No space left')
+SEQUEL_LINE = re.compile(r'see the previous messages|See the preceding log messages')
 LEADER_LINE = re.compile(r'member (?P<id>\w+) .*leads term (?P<term>\d+)')
 SNAPSHOT_LINE = re.compile(r'fetched a snapshot')
 # errors after which clients try another member
@@ -181,8 +182,16 @@ class Trial:
                     yield member, line
 
     def alarming_lines(self):
-        return ['%s: %s' % (member, line) for member, line in self.log_lines() if ALARMING_LINE.search(line) and
-                not (member in self.had_full_disk and FULL_DISK_LINE.search(line))]
+        """A full disk excuses its own lines, and those with which the parent processes pass its failure on."""
+        found, is_excused = [], {}
+        for member, line in self.log_lines():
+            if not ALARMING_LINE.search(line):
+                continue
+            is_excused[member] = (is_excused.get(member) if SEQUEL_LINE.search(line) else
+                                  member in self.had_full_disk and FULL_DISK_LINE.search(line))
+            if not is_excused[member]:
+                found.append('%s: %s' % (member, line))
+        return found
 
     def disputed_terms(self):
         leaders = collections.defaultdict(set)
