@@ -94,6 +94,8 @@ def test_failures(server):
     old = connect(server)
     TAP.equal(old.put(), 200, 'a connection')
     verifier = claviger.auxiliary(server, 'verifier')
+    # the connection that a verifier is checking when it dies is closed, so let it finish with `old`
+    wait_until(lambda: open('/proc/%d/stat' % verifier).read().rsplit(') ', 1)[1][0] == 'S')
     os.kill(verifier, signal.SIGSTOP)
     waiting = connect(server)
     TAP.equal([old.put(), connect(server, None).put()], [200, 400], 'the verifier stands still: other clients go on')
