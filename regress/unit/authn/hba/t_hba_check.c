@@ -87,6 +87,10 @@ test_module_renames_its_user(void **state)
 	second = hba_find_for_identity(v, &tls, &shown, NULL);
 	assert_true(hba_permits_module_user(v, &tls, &external, &stored, second));
 	assert_false(hba_permits_module_user(v, &tls, &external, &shown, second));
+
+	install("host alice all same\nhost all all same");
+	second = hba_find_for_identity(v, &tls, &shown, NULL);
+	assert_false(hba_permits_module_user(v, &tls, &external, &shown, second));
 }
 
 /* Passwords pass from the console's module to a general rule; tokens do not. */
@@ -102,6 +106,50 @@ test_after_console_module(void **state)
 	assert_true(hba_permits_module_user(v, &tls, &stored, NULL, second));
 	assert_true(hba_permits_module_user(v, &web, &stored, &stored, second));
 	assert_false(hba_permits_module_user(v, &web, &stored, NULL, second));
+}
+
+/* The module of bob's rule has recognized a token of alice. */
+static void
+test_rule_of_another_user(void **state)
+{
+	const HbaOrigin web = {.is_tls = true, .is_console = true};
+	const Identity bob = {.kind = IDENTITY_TOKEN, .user = B("bob")};
+	const struct
+	{
+		const char *rules;
+		bool is_permitted;
+	} cases[] = {
+		{"host bob all m f=a\nhost all all m f=a", true},
+		{"host bob all m f=a\nhost all all m f=b", false},
+		{"host bob all m f=a\nhost all all other f=a", false},
+		{"host bob all m f=a", false},
+		{"host bob all m f=a\nhost all all token", false},
+		{"host alice all other\nhost bob all m\nhost all all m", true},
+		{"host bob all m\nhost alice all other\nhost all all m", false},
+		{"host bob all m\nhost alice all reject\nhost all all m", false},
+		{"host bob all m\nhostssl all all m clientcert=verify-ca", false},
+		{"console bob all m\nhost all all m", true},
+		{"console alice all other\nconsole bob all m\nhost all all m", false},
+		{"console alice all other\nhost bob all m\nconsole all all m", true},
+	};
+	const StoreVersion *v = store_draft();
+
+	for (size_t i = 0; i < lengthof(cases); i++)
+	{
+		Identity user = external;
+		const HbaRule *rule;
+
+		install(cases[i].rules);
+		rule = hba_find_for_identity(v, &web, &bob, NULL);
+		if (hba_permits_module_user(v, &web, &user, NULL, rule) !=
+			cases[i].is_permitted)
+			fail_msg("case %zu: %s", i, cases[i].rules);
+		if (!cases[i].is_permitted)
+			continue;
+		user.credential.method = hba_module_method(v, &web, &user, rule);
+		if (!hba_permits_token(v, &web, &user))
+			fail_msg("case %zu: the token of the login is refused", i);
+	}
 }
 
 /* A login at alice's first rule, and its token after a change of the rules. */
@@ -171,6 +219,7 @@ main(void)
 		cmocka_unit_test(test_tokens),
 		cmocka_unit_test(test_module_renames_its_user),
 		cmocka_unit_test(test_after_console_module),
+		cmocka_unit_test(test_rule_of_another_user),
 		cmocka_unit_test(test_module_ids),
 		cmocka_unit_test(test_trust_with_clientcert),
 		cmocka_unit_test(test_clientcert_after_failed_search),

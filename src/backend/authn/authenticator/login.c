@@ -724,7 +724,7 @@ may_name(const PasswordWork *work, const Identity *identity)
 	store_unpin();
 	if (!is_permitted)
 		elog_warning(
-			"module %s cannot authenticate user %.*s: the HBA rule on line %d is not the first one that matches this user, or the client lacks the certificate that clientcert requires",
+			"module %s cannot authenticate user %.*s: the first HBA rule that matches this user differs from the rule on line %d or does not match the name in the login, or the client lacks the certificate that clientcert requires",
 			work->rule->module, (int) identity->user.len, identity->user.data,
 			work->rule->line);
 	return is_permitted;

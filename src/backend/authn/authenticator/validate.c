@@ -16,8 +16,8 @@
  * A token that is not the server's own may be one of another issuer.  Its check
  * can be slow, so the backend must request it separately
  * (SERVICE_ISSUER_TOKEN).  The modules that the rules name are called in their
- * order, until one does not return "not mine".  The rule counts only if it is
- * also the first one for the user whom the module names.
+ * order, until one does not return "not mine".  The answer counts only if the
+ * first rule for the user whom it names asks that module in the same way.
  *
  * Then the modules of the setting `modules` may give the user a policy.  They
  * also get the user of a connection without a token (SERVICE_CONNECTION_USER).
@@ -602,7 +602,7 @@ on_issuer(void *arg, const ModuleReport *response)
 		finish(work);
 }
 
-/* Accept the user whom a module has named, if its rule applies to them. */
+/* Accept the user whom a module has named, if their rules allow it. */
 static void
 accept_module_user(TokenWork *work, const ModuleReport *response)
 {
@@ -629,7 +629,7 @@ accept_module_user(TokenWork *work, const ModuleReport *response)
 	{
 		log_refusal(
 			&work->origin,
-			"the HBA rule of its module does not apply to its user, or the client lacks the certificate that clientcert requires");
+			"the first HBA rule that matches its user does not name the module that recognized it, with the same options, or the client lacks the certificate that clientcert requires");
 		error = ERR_AUTH_FAILED;
 	}
 	work->reply = (AuthReply) {

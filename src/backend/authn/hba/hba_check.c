@@ -33,6 +33,9 @@ static uint32_t nhooks;
 static MemContext *current_mcx;			 /* of all of them */
 static uint64_t generation = UINT64_MAX; /* see hba_set_generation() */
 
+static bool asks_alike(const HbaRule *rule, const HbaRule *answered);
+static bool rule_fits(const StoreVersion *v, const HbaOrigin *origin,
+					  const Identity *identity, const HbaRule *rule);
 static bool accepts_method(const StoreVersion *v, const HbaOrigin *origin,
 						   const Identity *identity, const HbaRule *first);
 static bool identity_has_role(const HbaUser *user, Bytes role);
@@ -172,34 +175,36 @@ hba_permits_certificate(const StoreVersion *v, const HbaOrigin *origin,
 }
 
 /*
- * May the user whom this rule's module has named log in?  The rule must be the
- * first one for that user, apart from module rules that were also tried and
- * declined.  Otherwise a module could bypass an earlier rule by renaming the
- * user.
+ * May the user whom this rule's module has named log in?  The user's first rule
+ * must ask the same module in the same way, apart from module rules that were
+ * also tried and declined.  Otherwise a module could bypass an earlier rule by
+ * renaming the user.
  */
 bool
 hba_permits_module_user(const StoreVersion *v, const HbaOrigin *origin,
 						const Identity *identity, const Identity *shown,
 						const HbaRule *rule)
 {
-	const HbaRule *first = hba_find_for_identity(v, origin, identity, NULL);
+	const HbaRule *own = NULL;
+	bool has_console_module = false;
 
-	while (first != NULL && first != rule && first->method == HBA_MODULE)
+	for (;;)
 	{
-		const HbaRule *called =
-			shown == NULL ? first :
-							hba_find_for_identity(v, origin, shown, NULL);
-
-		/* a rule for all listeners must not weaken the console's */
-		if (shown == NULL && first->is_for_console && !rule->is_for_console)
+		own = hba_find_for_identity(v, origin, identity, own);
+		if (own == NULL || own->method != HBA_MODULE ||
+			(shown != NULL && !rule_fits(v, origin, shown, own)))
 			return false;
-		while (called != NULL && called != first)
-			called = hba_find_for_identity(v, origin, shown, called);
-		if (called == NULL)
+		if (asks_alike(own, rule))
+			break;
+		/* only the modules above the rule have been called, and declined */
+		if (own->line > rule->line)
 			return false;
-		first = hba_find_for_identity(v, origin, identity, first);
+		has_console_module |= own->is_for_console;
 	}
-	return first == rule && hba_permits_certificate(v, origin, identity);
+	/* a rule for all listeners must not weaken the console's */
+	if (shown == NULL && has_console_module && !own->is_for_console)
+		return false;
+	return hba_permits_certificate(v, origin, identity);
 }
 
 /*
@@ -211,13 +216,15 @@ hba_module_method(const StoreVersion *v, const HbaOrigin *origin,
 				  const Identity *identity, const HbaRule *rule)
 {
 	LoginMethod method = {.accepted_by = rule->module_id};
-	const HbaRule *earlier = hba_find_for_identity(v, origin, identity, NULL);
+	const HbaRule *own = hba_find_for_identity(v, origin, identity, NULL);
 
-	while (earlier != NULL && earlier != rule && earlier->method == HBA_MODULE)
+	while (own != NULL && own->method == HBA_MODULE && !asks_alike(own, rule))
 	{
-		method.declined_by = hba_add_declined(method.declined_by, earlier);
-		earlier = hba_find_for_identity(v, origin, identity, earlier);
+		method.declined_by = hba_add_declined(method.declined_by, own);
+		own = hba_find_for_identity(v, origin, identity, own);
 	}
+	if (own != NULL && asks_alike(own, rule))
+		method.accepted_by = own->module_id;
 	return method;
 }
 
@@ -283,6 +290,32 @@ bool
 hba_uses_roles(void)
 {
 	return names_roles;
+}
+
+/*
+ * Does the rule name the same module and options as the one whose module has
+ * answered?  If so, that answer holds for both.
+ */
+static bool
+asks_alike(const HbaRule *rule, const HbaRule *answered)
+{
+	Assert(answered->method == HBA_MODULE);
+	return rule->method == HBA_MODULE &&
+		   strcmp(rule->module, answered->module) == 0 &&
+		   bytes_equal(rule->settings, answered->settings);
+}
+
+/* Is this one of the rules that match the origin and the user? */
+static bool
+rule_fits(const StoreVersion *v, const HbaOrigin *origin,
+		  const Identity *identity, const HbaRule *rule)
+{
+	const HbaRule *found = NULL;
+
+	do
+		found = hba_find_for_identity(v, origin, identity, found);
+	while (found != NULL && found != rule);
+	return found != NULL;
 }
 
 /*

@@ -80,10 +80,11 @@ extern bool hba_permits_certificate(const StoreVersion *v,
 									const Identity *identity);
 
 /*
- * May the module of this rule let this user in?  No earlier rule may decide
- * about the user: each one that fits must name a module that was called too,
- * and has returned "not mine".  The modules that were called are those of the
- * rules that fit the user `shown`; NULL: all, because a token shows no name.
+ * May the module of this rule let this user in?  The user's own rule must name
+ * the same module with the same module options; it need not be this rule.  No
+ * earlier rule may decide about the user: each one that fits must name a module
+ * that was called, and has returned "not mine".  All of these rules must also
+ * fit `shown`, the name in the login; NULL for a token, which shows no name.
  * A token never passes from a rule of the type console to one of another type.
  * The origin must also have the certificate that the user needs.
  */

@@ -1,0 +1,58 @@
+#!/usr/bin/python3
+"""Several HBA rules name one module with the same options: each user is judged by the first of them that matches."""
+import hashlib
+import http.client
+import json
+import os
+import sys
+
+sys.path[:0] = [os.path.join(os.path.dirname(os.path.abspath(__file__)), '..', '..', d) for d in ('lib', 'fault')]
+import claviger
+import clusterauth
+from cluster import Cluster
+from modulehost import write
+
+TAP = claviger.Tap()
+TOKENS = {user: os.urandom(32).hex() for user in ('ann', 'bob', 'dave')}
+LINES = ''.join('%s:%s\n' % (hashlib.sha256(token.encode()).hexdigest(), user) for user, token in TOKENS.items())
+MODULE, OTHER = ('auth_file file=%s tokens=%s' % (write('users', ''), write(name, LINES)) for name in ('one', 'two'))
+# Each case has a client address of its own: the USER and METHOD columns of its rules, and the users whom they admit.
+CASES = {
+    'a rule for one user comes first': ([('token,dave', MODULE), ('all', MODULE)], {'ann', 'bob', 'dave'}),
+    'no rule matches bob': ([('token,dave', MODULE), ('token,ann', MODULE)], {'ann', 'dave'}),
+    'a rule between them rejects bob': ([('token,dave', MODULE), ('bob', 'reject'), ('all', MODULE)], {'ann', 'dave'}),
+    "bob's rule between them has other options": ([('token,dave', MODULE), ('token,bob', OTHER), ('all', MODULE)], {'ann', 'dave'}),
+}
+ADDRESS = {case: '127.0.0.%d' % i for i, case in enumerate(CASES, 2)}
+
+
+def post(case, url, body, **fields):
+    """The response, or None if the request is refused."""
+    connection = http.client.HTTPConnection('127.0.0.1', cluster[0].port, timeout=60 * claviger.SLOW, source_address=(ADDRESS[case], 0))
+    connection.request('POST', url, json.dumps(body), fields)
+    response = connection.getresponse()
+    text = response.read()
+    connection.close()
+    return json.loads(text) if response.status == 200 else None
+
+
+def accepts(case, token):
+    return post(case, '/v3/auth/user/list', {}, Authorization=token) is not None
+
+
+def accepts_login(case, token):
+    """Logs in as etcdctl does, and uses the token of that login."""
+    response = post(case, '/v3/auth/authenticate', {'name': 'token', 'password': token})
+    return response is not None and accepts(case, response['token'])
+
+
+rules = ['host %s %s %s\n' % (users, ADDRESS[case], method) for case in CASES for users, method in CASES[case][0]]
+rules += ['host all 127.0.0.1 password\n', 'local all password\n']
+cluster = Cluster(1, kind=clusterauth.Member, args=['--hba-file=' + write('hba', ''.join(rules))]).start()
+cluster[0].console().ask(''.join('CREATE USER %s IN ROLE root;' % user for user in TOKENS))
+cluster.enable_auth()
+for case, (_, admitted) in CASES.items():
+    TAP.equal({user for user in TOKENS if accepts(case, TOKENS[user])}, admitted, case + ': tokens in requests')
+    TAP.equal({user for user in TOKENS if accepts_login(case, TOKENS[user])}, admitted, case + ': tokens in logins')
+cluster.stop()
+TAP.done()
