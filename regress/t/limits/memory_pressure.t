@@ -249,7 +249,10 @@ def run(mib):
     trial = Trial(mib)
     print('#', re.search('memory budget.*', trial[0].log_text())[0])
     TAP.equal(list(trial.check('logins', trial.logins)), ['ok'], 'all logins succeed')
-    TAP.equal(list(trial.check('large writes', trial.uploads)), ['ok'], 'all large writes succeed')
+    outcomes = trial.check('large writes', trial.uploads)
+    # On a starved machine, a new connection can displace one whose token has not been checked for seconds.
+    nevicted = sum(n for text, n in outcomes.items() if re.search('Socket closed|reset by peer', text))
+    TAP.ok(outcomes['ok'] + nevicted == outcomes.total() and nevicted <= 2, 'large writes take turns', outcomes)
     trial.check('connections, then history', lambda: trial.connections(lambda: trial.fill(50000, 100)))
     trial.check('recovery beside connections', lambda: trial.connections(trial.recover))
     trial.check('values of 50 kB, and catching up', trial.catch_up)

@@ -75,9 +75,11 @@ static void kill_store_holders(void);
 static void check_backends(void);
 static Shortage find_shortage(void);
 static int find_overtaken(size_t *weight);
+static bool waits_for_own_user(int slot, const size_t by_user[USER_BUCKETS],
+							   size_t anonymous_weight);
 static void close_connections(int64_t bytes, int waiter, size_t spared_weight);
 static Child *choose_victim(int waiter, size_t spared_weight);
-static void weigh_users(size_t by_user[USER_BUCKETS]);
+static size_t weigh_users(size_t by_user[USER_BUCKETS]);
 static bool may_close(const Child *child);
 static bool ranks_before(const Rank *a, const Rank *b);
 static uint64_t user_of(int slot);
@@ -226,9 +228,9 @@ static int
 find_overtaken(size_t *weight)
 {
 	size_t by_user[USER_BUCKETS];
+	const size_t anonymous_weight = weigh_users(by_user);
 	int found = -1;
 
-	weigh_users(by_user);
 	for (int slot = 0; slot < (int) control_slots_used(); slot++)
 	{
 		const Child *child = pmchild_find_client(slot);
@@ -244,7 +246,27 @@ find_overtaken(size_t *weight)
 		found = slot;
 		*weight = own;
 	}
+	if (found >= 0 && waits_for_own_user(found, by_user, anonymous_weight))
+		return -1;
 	return found;
+}
+
+/*
+ * Does this request fit into the reserve, and does its user already hold as
+ * much as anybody else?  Then it is only queued behind that user's other
+ * requests.  Closing unauthenticated connections would hit probes, and
+ * connections of the same user whose tokens have not been checked yet.
+ */
+static bool
+waits_for_own_user(int slot, const size_t by_user[USER_BUCKETS],
+				   size_t anonymous_weight)
+{
+	size_t most = anonymous_weight;
+
+	for (size_t i = 0; i < USER_BUCKETS; i++)
+		most = size_max(most, by_user[i]);
+	return needed_bytes(slot) <= server_budget.request_bytes &&
+		   by_user[user_of(slot) % USER_BUCKETS] == most;
 }
 
 /* Free this many bytes, as far as choose_victim() finds connections. */
@@ -293,7 +315,7 @@ choose_victim(int waiter, size_t spared_weight)
 	size_t by_user[USER_BUCKETS];
 	Rank best = {.child = NULL};
 
-	weigh_users(by_user);
+	(void) weigh_users(by_user);
 	for (int slot = 0; slot < nslots; slot++)
 	{
 		Rank rank = {.child = pmchild_find_client(slot)};
@@ -322,14 +344,26 @@ choose_victim(int waiter, size_t spared_weight)
 	return best.child;
 }
 
-/* Add up what the connections of each user hold. */
-static void
+/*
+ * Add up what the connections of each user hold.  Returns the sum for those
+ * that have not authenticated.
+ */
+static size_t
 weigh_users(size_t by_user[USER_BUCKETS])
 {
+	size_t anonymous_weight = 0;
+
 	memset(by_user, 0, USER_BUCKETS * sizeof(*by_user));
 	for (int slot = 0; slot < (int) control_slots_used(); slot++)
-		if (may_close(pmchild_find_client(slot)))
+	{
+		if (!may_close(pmchild_find_client(slot)))
+			continue;
+		if (admission_has_identity(slot))
 			by_user[user_of(slot) % USER_BUCKETS] += weight_of(slot);
+		else
+			anonymous_weight += weight_of(slot);
+	}
+	return anonymous_weight;
 }
 
 /*
@@ -381,8 +415,6 @@ weight_of(int slot)
 {
 	const size_t claimed_mib = workmem_claimed_bytes(slot) / BUDGET_MIB;
 
-	if (!admission_has_identity(slot))
-		return 0;
 	return BUDGET_CONNECTION_BYTES + CLAIM_WEIGHT * claimed_mib * BUDGET_MIB;
 }
 
