@@ -115,7 +115,7 @@ switch_run(Follower *f, const SwitchOptions *options)
 	{
 		int status;
 
-		*a.progress = (Progress) {STEP_BEGIN};
+		*a.progress = (Progress) {.step = STEP_BEGIN};
 		if ((status = run_in_child(&a, attempt)) == EXIT_SUCCESS)
 			return EXIT_SUCCESS;
 		if (a.progress->step == STEP_BEGIN)

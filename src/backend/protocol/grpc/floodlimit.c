@@ -31,11 +31,11 @@ static const FloodRule rules[FLOOD_KINDS] = {
 	 * second
 	 */
 	[FLOOD_RESET] = {"RST_STREAM", 4000, 1000, 1, 1},
-	[FLOOD_SETTINGS] = {"SETTINGS", 100, 5, 0},
-	[FLOOD_PING] = {"PING", 500, 10, 2},
+	[FLOOD_SETTINGS] = {"SETTINGS", 100, 5, 0, 0},
+	[FLOOD_PING] = {"PING", 500, 10, 2, 0},
 	[FLOOD_WINDOW_UPDATE] = {"WINDOW_UPDATE", 5000, 100, 4, 2},
-	[FLOOD_EMPTY] = {"empty", 200, 20, 1},
-	[FLOOD_OTHER] = {"PRIORITY", 500, 20, 1},
+	[FLOOD_EMPTY] = {"empty", 200, 20, 1, 0},
+	[FLOOD_OTHER] = {"PRIORITY", 500, 20, 1, 0},
 };
 
 static int64_t burst_of(const FloodLimit *limit, int kind);
