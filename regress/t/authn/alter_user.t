@@ -183,7 +183,7 @@ def test_other_credentials(member):
     root.ask('ALTER USER eve LOGIN; ALTER USER bot LOGIN')
     root.ask("ALTER USER root PASSWORD 'next' RETAIN CURRENT PASSWORD")
     TAP.equal(attempts(), [None] * 3, 'LOGIN admits them again')
-    TAP.equal(root.ask("SELECT DISTINCT uses_old_password FROM sessions WHERE protocol = 'console'"), [['t']], 'a console session continues too')
+    TAP.equal(root.ask("SELECT uses_old_password FROM sessions WHERE pid = %d" % root.pid), [['t']], 'a console session continues too')
 
 
 def test_upgrade(member):
