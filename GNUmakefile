@@ -73,6 +73,10 @@ $(foreach t,$(TOOLS),$(eval $(t): $(call objects_in,src/frontend/$(patsubst clav
 	$(TOOLS_ARCHIVE) $(ARCHIVE)))
 # Modules see the functions in exports.list, and no other symbol of the program.
 $(MODULE): LINK_WITH = -Wl,--dynamic-list=src/frontend/module/exports.list
+# AddressSanitizer intercepts crypt_r(), and finds the real one only if it is there at startup.
+ifeq ($(FLAVOUR),asan)
+$(MODULE): LINK_WITH += -Wl,--no-as-needed -lcrypt -Wl,--as-needed
+endif
 $(MODULE): $(BUILDDIR)/src/common/jose.o
 
 $(BIN)/clav_backup: src/frontend/backup/clav_backup.sh src/include/server.h

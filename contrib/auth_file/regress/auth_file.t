@@ -1,4 +1,5 @@
 #!/usr/bin/python3
+# build: asan
 """auth_file: hashes of all kinds, tokens, and files that change, break and vanish."""
 import hashlib
 import os

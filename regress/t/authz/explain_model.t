@@ -1,5 +1,4 @@
 #!/usr/bin/python3
-# check-long: no asan
 """EXPLAIN ACCESS against real requests, on three members.
 
 Users, roles, limits, abac rules, HBA rules, addresses and requests come from a seed (SEED,
