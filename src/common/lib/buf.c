@@ -59,7 +59,8 @@ buf_reserve(Buf *buf, size_t n)
 	Assert(buf->len <= buf->cap && n < SIZE_MAX / 4);
 	if (unlikely(buf->cap - buf->len < n))
 		grow(buf, n);
-	return buf->data + buf->len;
+	/* C does not allow an offset from NULL, not even 0 */
+	return buf->len == 0 ? buf->data : buf->data + buf->len;
 }
 
 /* The same, but returns false if the server cannot spare the memory now. */
@@ -237,7 +238,9 @@ cursor_get_raw(Cursor *cur, size_t n, Bytes *b)
 	if (cursor_left(cur) < n)
 		return false;
 	*b = bytes_make(cur->pos, n);
-	cur->pos += n;
+	/* an empty input may have the pointer NULL */
+	if (n > 0)
+		cur->pos += n;
 	return true;
 }
 
