@@ -40,7 +40,8 @@ TAP.ok(member.status().dbSize < 0.6 * monitoring.QUOTA and value('quota_claimed_
 TAP.equal((value('no_space_refusals_total'), value('limit_refusals_total')), (2, 0), 'refusals are counted')
 TAP.ok(value('store_used_bytes') < value('store_data_limit_bytes'), 'the limit of the memory')
 TAP.ok(0 < value('disk_free_bytes') < value('disk_size_bytes') == shutil.disk_usage(member.data).total, 'the disk')
-TAP.ok(claviger.wait_until(lambda: value('open_connections') == 2), 'connections: the client and this page')
+# each look opens a connection, whose backend needs time to exit
+TAP.ok(claviger.wait_until(lambda: value('open_connections') == 2, 30, 0.25 * claviger.SLOW), 'connections: the client and this page')
 for signo, crashes in ((signal.SIGKILL, 0), (signal.SIGSYS, 1)):
     connection, pid = claviger.connect(member)
     os.kill(pid, signo)

@@ -104,8 +104,8 @@ def test_stalled(server, client):
             seen = answer.events[-1].kv.mod_revision
     TAP.equal(seen, last, 'who reads is told everything meanwhile')
     # 20 MB have passed
-    TAP.ok(all(rss_kb(wire.pid) < 8000 for wire in stalled), 'the stalled ones hold a bounded amount of memory',
-           str([rss_kb(wire.pid) for wire in stalled]))
+    TAP.ok(all(rss_kb(wire.pid) < (12000 if claviger.SANITIZER else 8000) for wire in stalled),
+           'the stalled ones hold a bounded amount of memory', str([rss_kb(wire.pid) for wire in stalled]))
     start = time.time()
     client.call(KV + 'Compact', E.CompactionRequest(revision=last, physical=True), E.CompactionResponse)
     TAP.ok(time.time() - start < 20 * claviger.SLOW, 'a compaction does not wait for them', '%.1f s' % (time.time() - start))
