@@ -5,7 +5,8 @@
  *
  * The first byte chooses among these three.  Whatever the record takes must be
  * valid, load again from its rows as the same state, and be counted right.  An
- * item of a backend must not be forgotten.
+ * item of a backend must not be forgotten, unless the data format lacks its
+ * kind.
  */
 #include "server.h"
 
@@ -91,7 +92,9 @@ try_items(Bytes items, UsageRows *rows)
 		usage_apply(&change, buf_bytes(&reports));
 	}
 	for (cur = cursor_make(items); usageitem_next(&cur, &item);)
-		require(is_recorded(&item));
+		require(is_recorded(&item) ||
+				(item.kind == USAGE_AUDITOR &&
+				 store_draft()->format < AUTH_ROLE_AUDITOR_FORMAT));
 	usageset_free(&set);
 	usageedges_free(&edges);
 }
