@@ -22,7 +22,7 @@
 #include <stdlib.h>
 #include <string.h>
 
-#define CLAVIGER_VERSION "1.0.0"
+#define CLAVIGER_VERSION "1.1.0"
 
 /*
  * The etcd release whose API we speak; what Maintenance.Status calls
