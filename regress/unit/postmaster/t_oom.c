@@ -121,14 +121,21 @@ connect_clients(uint64_t user, int n, uint32_t claimed_mib)
 	return claim;
 }
 
-/* Ann has waited 5 s for more memory than is free.  Let the postmaster look. */
+/* Add a connection that has waited 5 s for this much memory. */
 static void
-overtake_ann(uint32_t wanted_mib)
+connect_waiter(uint64_t user, uint32_t wanted_mib)
 {
-	WorkMemClaim *claim = connect_clients(ANN, 1, 0);
+	WorkMemClaim *claim = connect_clients(user, 1, 0);
 
 	claim->wanted_kb = wanted_mib * 1024;
 	claim->waiting_since_ms = clock_monotonic_ms() - 5000;
+}
+
+/* Ann waits for more memory than is free.  Let the postmaster look. */
+static void
+overtake_ann(uint32_t wanted_mib)
+{
+	connect_waiter(ANN, wanted_mib);
 	server_budget.pool_bytes -=
 		(size_t) workmem_free_bytes() - (wanted_mib - 1) * BUDGET_MIB;
 	oom_evict();
@@ -166,16 +173,36 @@ test_waiting_behind_another_user(void **state)
 	assert_true(count_closed(BOB) > 0);
 }
 
-/* They hold one connection more than Ann, and much less than she asks for. */
+/* They weigh a little more than Ann, and much less than she would. */
 static void
 test_waiting_behind_anonymous_clients(void **state)
 {
 	connect_clients(BOB, 2, 0);
-	connect_clients(ANN, 4, 0);
-	connect_clients(ANONYMOUS, 6, 0);
-	overtake_ann(RESERVE_MIB - 1);
+	connect_clients(ANN, 1, 3);
+	connect_clients(ANONYMOUS, 20, 0);
+	overtake_ann(3);
 	assert_true(count_closed(ANONYMOUS) > 0);
 	assert_int_equal(count_closed(BOB), 0);
+}
+
+static void
+test_idle_connections_are_no_queue(void **state)
+{
+	connect_clients(ANN, 10, 0);
+	connect_clients(ANONYMOUS, 5, 0);
+	overtake_ann(3);
+	assert_int_equal(count_closed(ANONYMOUS), 5);
+}
+
+/* Bob would hold less than Ann, but only waits behind his own requests. */
+static void
+test_two_waiters(void **state)
+{
+	connect_clients(BOB, 2, 2);
+	connect_waiter(BOB, 1);
+	connect_clients(ANONYMOUS, 5, 0);
+	overtake_ann(RESERVE_MIB - 1);
+	assert_int_equal(count_closed(ANONYMOUS), 5);
 }
 
 static void
@@ -209,6 +236,9 @@ main(void)
 										teardown),
 		cmocka_unit_test_setup_teardown(test_waiting_behind_anonymous_clients,
 										setup, teardown),
+		cmocka_unit_test_setup_teardown(test_idle_connections_are_no_queue,
+										setup, teardown),
+		cmocka_unit_test_setup_teardown(test_two_waiters, setup, teardown),
 		cmocka_unit_test_setup_teardown(test_nobody_is_served, setup, teardown),
 		cmocka_unit_test_setup_teardown(
 			test_large_request_displaces_anonymous_clients, setup, teardown),

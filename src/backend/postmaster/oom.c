@@ -75,8 +75,8 @@ static void kill_store_holders(void);
 static void check_backends(void);
 static Shortage find_shortage(void);
 static int find_overtaken(size_t *weight);
-static bool waits_for_own_user(int slot, const size_t by_user[USER_BUCKETS],
-							   size_t anonymous_weight);
+static size_t find_own_queue(const size_t by_user[USER_BUCKETS],
+							 size_t anonymous_weight, size_t *bucket);
 static void close_connections(int64_t bytes, int waiter, size_t spared_weight);
 static Child *choose_victim(int waiter, size_t spared_weight);
 static size_t weigh_users(size_t by_user[USER_BUCKETS]);
@@ -223,12 +223,19 @@ find_shortage(void)
  * Small requests can take turns forever in what another user leaves, so their
  * progress does not help a larger one.  Returns the slot that has waited too
  * long and whose user would hold the least, and sets *weight to that; or -1.
+ *
+ * A request that is queued behind those of its own user does not count.  Only
+ * unauthenticated connections could be closed for it, which may be probes, or
+ * that user's own connections whose tokens have not been checked yet.
  */
 static int
 find_overtaken(size_t *weight)
 {
 	size_t by_user[USER_BUCKETS];
 	const size_t anonymous_weight = weigh_users(by_user);
+	size_t heaviest;
+	const size_t queued_bytes =
+		find_own_queue(by_user, anonymous_weight, &heaviest);
 	int found = -1;
 
 	for (int slot = 0; slot < (int) control_slots_used(); slot++)
@@ -243,30 +250,39 @@ find_overtaken(size_t *weight)
 				checked_ms - OVERTAKEN_MS ||
 			!admission_has_identity(slot) || (found >= 0 && own >= *weight))
 			continue;
+		if (user_of(slot) % USER_BUCKETS == heaviest &&
+			needed_bytes(slot) <= queued_bytes)
+			continue;
 		found = slot;
 		*weight = own;
 	}
-	if (found >= 0 && waits_for_own_user(found, by_user, anonymous_weight))
-		return -1;
 	return found;
 }
 
 /*
- * Does this request fit into the reserve, and does its user already hold as
- * much as anybody else?  Then it is only queued behind that user's other
- * requests.  Closing unauthenticated connections would hit probes, and
- * connections of the same user whose tokens have not been checked yet.
+ * Set *bucket to that of the user who holds the most.  Returns up to which size
+ * that user's requests are only queued behind each other: they must fit into
+ * the reserve, and into what the user has claimed already.  Returns 0 if the
+ * unauthenticated clients hold more than any user.
  */
-static bool
-waits_for_own_user(int slot, const size_t by_user[USER_BUCKETS],
-				   size_t anonymous_weight)
+static size_t
+find_own_queue(const size_t by_user[USER_BUCKETS], size_t anonymous_weight,
+			   size_t *bucket)
 {
-	size_t most = anonymous_weight;
+	size_t claimed = 0;
 
-	for (size_t i = 0; i < USER_BUCKETS; i++)
-		most = size_max(most, by_user[i]);
-	return needed_bytes(slot) <= server_budget.request_bytes &&
-		   by_user[user_of(slot) % USER_BUCKETS] == most;
+	*bucket = 0;
+	for (size_t i = 1; i < USER_BUCKETS; i++)
+		if (by_user[i] > by_user[*bucket])
+			*bucket = i;
+	if (anonymous_weight > by_user[*bucket])
+		return 0;
+	for (int slot = 0; slot < (int) control_slots_used(); slot++)
+		if (may_close(pmchild_find_client(slot)) &&
+			admission_has_identity(slot) &&
+			user_of(slot) % USER_BUCKETS == *bucket)
+			claimed += workmem_claimed_bytes(slot);
+	return size_min(claimed, server_budget.request_bytes);
 }
 
 /* Free this many bytes, as far as choose_victim() finds connections. */
