@@ -34,15 +34,22 @@ from lagging import tool
 TAP = claviger.Tap()
 RELEASES = pathlib.Path(claviger.TOP, 'regress', 'data', 'releases')
 KINDS = ('plain', 'encrypted')
-TABLES = ('keys', 'history', 'lease_keys', 'memberships', 'permissions', 'role_limits')
+TABLES = ('keys', 'history', 'lease_keys', 'memberships', 'permissions', 'revoked_certificates', 'role_limits', 'users')
 BEFORE_SNAPSHOT = """
     PUT '/app/a' 'first'; PUT '/app/a' 'second'; PUT '/app/gone' 'x'; PUT '/secret' 'x';
     CREATE ROLE app; GRANT READWRITE ON PREFIX '/app/' TO app; ALTER ROLE app LIMIT '1MB' ON PREFIX '/app/';
-    CREATE USER ann PASSWORD 'old' IN ROLE app; CREATE USER gone PASSWORD 'gone' IN ROLE app"""
+    CREATE USER ann PASSWORD 'old' IN ROLE app; CREATE USER gone PASSWORD 'gone' IN ROLE app;
+    CREATE USER off PASSWORD 'off'; ALTER USER off NOLOGIN;
+    CREATE USER two PASSWORD 'old'; ALTER USER two PASSWORD 'new' RETAIN CURRENT PASSWORD;
+    REVOKE CERTIFICATE SERIAL '01' ISSUER 'CN=ca'; REVOKE CERTIFICATE SERIAL '02' ISSUER 'CN=ca';
+    PUT '/app/large' '%s'""" % ('large' * 2000)
 AFTER_SNAPSHOT = """
     DELETE '/app/gone'; PUT '/app/b' 'late'; ALTER USER ann PASSWORD 'new'; DROP USER gone;
     CREATE ROLE reader; GRANT READ ON KEY '/secret' TO reader; REVOKE READ ON KEY '/secret' FROM reader;
-    GRANT reader TO ann UNTIL '2999-01-01 00:00Z'"""
+    GRANT reader TO ann UNTIL '2999-01-01 00:00Z'; ALTER USER off LOGIN; ALTER USER two NOLOGIN;
+    ALTER USER off PASSWORD 'new' RETAIN CURRENT PASSWORD; ALTER USER two DISCARD OLD PASSWORD;
+    REINSTATE CERTIFICATE SERIAL '01' ISSUER 'CN=ca'; REVOKE CERTIFICATE SERIAL '03' ISSUER 'CN=ca';
+    PUT '/app/larger' '%s'""" % ('larger' * 2000)
 
 
 def key_options(place):
@@ -74,8 +81,9 @@ def record_server(place):
     shutil.copy(archiving.save(member), place / 'base.db')
     member.restart().put('/app/leased', 'x', lease=1)
     member.console().ask(AFTER_SNAPSHOT)
-    # by name, because a later release may add columns
-    queries = ['SELECT %s FROM %s ORDER BY 1, 2' % (', '.join('"%s"' % row[1] for row in columns(member) if row[0] == table), table)
+    # by name, because a later release may add columns; without those that a login or a restore changes
+    stable = [row for row in columns(member) if row[1] not in ('last_login', 'last_used', 'credential_revision')]
+    queries = ['SELECT %s FROM %s ORDER BY 1, 2' % (', '.join('"%s"' % row[1] for row in stable if row[0] == table), table)
                for table in TABLES]
     (place / 'rows.json').write_text(json.dumps({query: member.console().ask(query) for query in queries}, indent=1))
     (place.parent / 'names.json').write_text(json.dumps(names(member), indent=1))
@@ -117,7 +125,9 @@ def test_directory(place, name):
     member = new_member(place, '--archive-directory=%s/archive' % place)
     shutil.copytree(place / 'data', member.data)
     check_state(member.start(), place, name + ' directory')
-    TAP.is_empty(set(json.loads((place.parent / 'names.json').read_text())) - set(names(member)), name + ': no name is gone')
+    # the names were recorded with encryption, which adds a metric
+    if place.name == KINDS[-1]:
+        TAP.is_empty(set(json.loads((place.parent / 'names.json').read_text())) - set(names(member)), name + ': no name is gone')
     member.stop()
 
 
