@@ -15,7 +15,8 @@ from systems import tap
 # with this archive_timeout, the deletion is certain to be missing from the archive
 OPTIONS = ' --passwords -- --quota-backend-bytes=16MiB --archive-timeout=1h\n'
 AS_BILLING = 'ETCDCTL_CERT=/srv/claviger/admin/clients/billing.crt ETCDCTL_KEY=/srv/claviger/admin/clients/billing.key etcdctl'
-AS_SHOP = 'env -u ETCDCTL_CERT -u ETCDCTL_KEY etcdctl --user shop --password'
+# on a busy machine, hashing a password can outlast etcdctl's default of 2 s
+AS_SHOP = 'env -u ETCDCTL_CERT -u ETCDCTL_KEY etcdctl --dial-timeout 30s --command-timeout 30s --user shop --password'
 LOGIN = '''curl -s --cacert $ETCDCTL_CACERT https://kv2:2379/v3/auth/authenticate -d '{"name":"shop","password":"%s"}' |
     sed 's/.*"token":"\\([^"]*\\).*/\\1/' '''
 PUT_WITH_TOKEN = '''for host in $HOSTS; do
