@@ -127,6 +127,7 @@ connect_waiter(uint64_t user, uint32_t wanted_mib)
 {
 	WorkMemClaim *claim = connect_clients(user, 1, 0);
 
+	claim->served_ms = 0;
 	claim->wanted_kb = wanted_mib * 1024;
 	claim->waiting_since_ms = clock_monotonic_ms() - 5000;
 }
@@ -194,6 +195,16 @@ test_idle_connections_are_no_queue(void **state)
 	assert_int_equal(count_closed(ANONYMOUS), 5);
 }
 
+static void
+test_own_queue_stands_still(void **state)
+{
+	connect_clients(ANN, 1, 6)->served_ms = 0;
+	connect_clients(BOB, 1, 0);
+	connect_clients(ANONYMOUS, 5, 0);
+	overtake_ann(3);
+	assert_int_equal(count_closed(ANONYMOUS), 5);
+}
+
 /* Bob would hold less than Ann, but only waits behind his own requests. */
 static void
 test_two_waiters(void **state)
@@ -238,6 +249,8 @@ main(void)
 										setup, teardown),
 		cmocka_unit_test_setup_teardown(test_idle_connections_are_no_queue,
 										setup, teardown),
+		cmocka_unit_test_setup_teardown(test_own_queue_stands_still, setup,
+										teardown),
 		cmocka_unit_test_setup_teardown(test_two_waiters, setup, teardown),
 		cmocka_unit_test_setup_teardown(test_nobody_is_served, setup, teardown),
 		cmocka_unit_test_setup_teardown(

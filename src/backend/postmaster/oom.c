@@ -77,6 +77,7 @@ static Shortage find_shortage(void);
 static int find_overtaken(size_t *weight);
 static size_t find_own_queue(const size_t by_user[USER_BUCKETS],
 							 size_t anonymous_weight, size_t *bucket);
+static bool was_served_recently(int slot);
 static void close_connections(int64_t bytes, int waiter, size_t spared_weight);
 static Child *choose_victim(int waiter, size_t spared_weight);
 static size_t weigh_users(size_t by_user[USER_BUCKETS]);
@@ -208,8 +209,7 @@ find_shortage(void)
 		if (atomic_load(&store_status()->auth_enabled) &&
 			!admission_has_identity(slot))
 			continue;
-		found.has_progress |= atomic_load(&claim->served_ms) > long_ago_ms &&
-							  atomic_load(&claim->served_ms) <= checked_ms;
+		found.has_progress |= was_served_recently(slot);
 		if (workmem_wanted_bytes(slot) > 0 &&
 			atomic_load(&claim->waiting_since_ms) <= long_ago_ms &&
 			(found.waiter < 0 ||
@@ -263,13 +263,15 @@ find_overtaken(size_t *weight)
  * Set *bucket to that of the user who holds the most.  Returns up to which size
  * that user's requests are only queued behind each other: they must fit into
  * the reserve, and into what the user has claimed already.  Returns 0 if the
- * unauthenticated clients hold more than any user.
+ * unauthenticated clients hold more than any user, or if the queue stands
+ * still.
  */
 static size_t
 find_own_queue(const size_t by_user[USER_BUCKETS], size_t anonymous_weight,
 			   size_t *bucket)
 {
 	size_t claimed = 0;
+	bool has_progress = false;
 
 	*bucket = 0;
 	for (size_t i = 1; i < USER_BUCKETS; i++)
@@ -281,8 +283,21 @@ find_own_queue(const size_t by_user[USER_BUCKETS], size_t anonymous_weight,
 		if (may_close(pmchild_find_client(slot)) &&
 			admission_has_identity(slot) &&
 			user_of(slot) % USER_BUCKETS == *bucket)
+		{
 			claimed += workmem_claimed_bytes(slot);
-	return size_min(claimed, server_budget.request_bytes);
+			has_progress |= was_served_recently(slot);
+		}
+	return has_progress ? size_min(claimed, server_budget.request_bytes) : 0;
+}
+
+/* Has this backend recently returned memory that it had waited for? */
+static bool
+was_served_recently(int slot)
+{
+	const int64_t served_ms =
+		atomic_load(&control_slot(slot)->work_mem.served_ms);
+
+	return served_ms > checked_ms - PATIENCE_MS && served_ms <= checked_ms;
 }
 
 /* Free this many bytes, as far as choose_victim() finds connections. */
