@@ -234,6 +234,14 @@ groups:
           summary: "{{ $labels.instance }} is not being compared with the other members."
           runbook: monitoring.md#clavigernotcompared
 
+      - alert: ClavigerClocksDiffer
+        expr: abs(claviger_peer_clock_offset_seconds) > 1
+        for: 2m
+        labels: {severity: warning}
+        annotations:
+          summary: "The clocks of {{ $labels.instance }} and member {{ $labels.To }} differ by {{ $value | humanizeDuration }}."
+          runbook: monitoring.md#clavigerclocksdiffer
+
       - alert: ClavigerUpgradeNotFinalized
         expr: min by (job) (claviger_member_newest_data_format) > on (job) max by (job) (claviger_data_format)
         for: 1d

@@ -10,6 +10,7 @@
 
 /* this layer and below */
 #include "net/listen.h"
+#include "raftworker/clocksample.h"
 #include "raftworker/memberreport.h"
 #include "raftworker/transport/peer.h"
 #include "raftworker/transport/urlmatch.h"
@@ -79,12 +80,31 @@ check_urls(const char *urls)
 	}
 }
 
+/* Any probe that can be decoded gives an offset without an overflow. */
+static void
+write_probe(const PeerProbe *probe, Buf *out)
+{
+	const ClockSample sample = {
+		.received_us = probe->sent_us,
+		.realtime_ms = probe->realtime_ms,
+	};
+	Buf body = {0};
+
+	if (clocksample_least_offset_ms(
+			clocksample_offset(&sample, probe->sent_us, 0)) < 0)
+		abort();
+	clocksample_encode_probe(probe, &body);
+	wire_put_frame(out, PEER_FRAME_PROBE, buf_bytes(&body));
+	buf_free(&body);
+}
+
 static void
 write_again(const WireFrame *frame, Buf *out)
 {
 	WireHello hello;
 	WireReply reply;
 	MemberReport report;
+	PeerProbe probe;
 
 	buf_init(out, NULL);
 	if (wire_get_hello(frame, &hello))
@@ -97,6 +117,9 @@ write_again(const WireFrame *frame, Buf *out)
 	else if (frame->kind == PEER_FRAME_STATUS &&
 			 memberreport_decode(frame->body, &report))
 		write_report(&report, out);
+	else if (frame->kind == PEER_FRAME_PROBE &&
+			 clocksample_decode_probe(frame->body, &probe))
+		write_probe(&probe, out);
 	else
 		wire_put_frame(out, frame->kind, frame->body);
 }

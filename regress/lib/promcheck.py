@@ -47,7 +47,7 @@ def check_histogram(name, samples, complain):
 
 def check(text):
     """(complaints, {(sample name, labels): value})"""
-    complaints, families, samples, order = [], {}, {}, []
+    complaints, families, samples, order, seen = [], {}, {}, [], set()
     complain = complaints.append
     if not text.endswith('\n'):
         complain('the last line has no end')
@@ -84,8 +84,9 @@ def check(text):
             if math.isnan(value) or (family['type'] != 'gauge' and value < 0):
                 complain('impossible: ' + line)
             key = (name, labels)
-            if (name, tuple(sorted(labels))) in {(n, tuple(sorted(l))) for n, l in family['samples']}:
+            if (name, frozenset(labels)) in seen:
                 complain('twice: ' + line)
+            seen.add((name, frozenset(labels)))
             family['samples'][key] = value
             samples[key] = value
     for name, family in families.items():

@@ -60,6 +60,8 @@ CASES = [
     ('MembersDiffered', 'claviger_corruption_checks_failed_total 0x60 1|1'),
     ('NotCompared', 'claviger_corruption_checks_total 4|4+0.2', 'claviger_members 3'),
     ('NotCompared', 'claviger_corruption_checks_total 0', 'claviger_members 3|1'),
+    ('ClocksDiffer', 'claviger_peer_clock_offset_seconds{To="b"} 1.5|0.9'),
+    ('ClocksDiffer', 'claviger_peer_clock_offset_seconds{To="b"} -1.5|0 -3600 0'),
     ('UpgradeNotFinalized', 'claviger_data_format 4', 'claviger_member_newest_data_format{member="a"} 5',
      'claviger_member_newest_data_format{member="b"} 5|4'),
     ('UpgradeNotFinalized', 'claviger_data_format 4|4x30 5', 'claviger_member_newest_data_format{member="a"} 5'),

@@ -371,6 +371,7 @@ DASHBOARD = '''
     etcd_debugging_mvcc_put_total etcd_debugging_mvcc_delete_total etcd_debugging_mvcc_txn_total
     etcd_debugging_mvcc_range_total etcd_debugging_mvcc_db_compaction_keys_total etcd_debugging_auth_revision
     etcd_debugging_mvcc_keys_total etcd_debugging_mvcc_watcher_total etcd_debugging_mvcc_watch_stream_total
+    etcd_debugging_mvcc_slow_watcher_total etcd_server_heartbeat_send_failures_total
     etcd_debugging_mvcc_events_total etcd_debugging_mvcc_total_put_size_in_bytes
     etcd_debugging_mvcc_current_revision etcd_debugging_mvcc_compact_revision
     etcd_debugging_lease_granted_total etcd_debugging_lease_revoked_total etcd_debugging_lease_renewed_total
@@ -434,6 +435,32 @@ def dashboards():
     server.start()
     TAP.equal(read_one('etcd_debugging_mvcc_keys_total'), 2, 'as many keys after a restart')
     TAP.equal(server.stop(), 0, 'stops in order')
+
+
+def slow_watchers():
+    server = claviger.Server().start()
+    slow = lambda: claviger.metric(server, 'etcd_debugging_mvcc_slow_watcher_total')
+    streams = [claviger.open_connection(server, receive_buffer=65536) for _ in range(4)]
+    for stream, key in zip(streams, 'aaab'):
+        stream.sendall(b'POST /v3/watch HTTP/1.1\r\nHost: localhost\r\nContent-Length: 33\r\n\r\n{"create_request":{"key":"%s"}}'
+                       % b64(key).encode())
+        stream.recv(100)
+    TAP.ok(wait_until(lambda: slow() == 0), 'watches that are up to date are not slow')
+    for _ in range(100):
+        post(server, '/v3/kv/put', {'key': b64('a'), 'value': b64('v' * 1000000)})
+        if slow() == 3:
+            break
+    TAP.equal(slow(), 3, 'the watches whose clients do not read their events are slow')
+    streams[0].close()
+    TAP.ok(wait_until(lambda: slow() == 2), 'a slow watch is no longer counted after its client has left')
+    os.kill(claviger.backend_of(server, streams[1]), signal.SIGKILL)
+    TAP.ok(wait_until(lambda: slow() == 1), 'nor after its backend was killed')
+    post(server, '/v3/kv/put', {'key': b64('a'), 'value': b64('the last')})
+    tail = b''
+    while b64('the last').encode() not in tail and (data := streams[2].recv(1 << 20)):
+        tail = tail[-20:] + data
+    TAP.ok(wait_until(lambda: slow() == 0), 'nor after its client has caught up')
+    server.stop()
 
 
 def cors_and_host():
@@ -536,6 +563,7 @@ def main():
     TAP.equal(server.stop(), 0, 'stops in order')
     metrics()
     dashboards()
+    slow_watchers()
     cors_and_host()
     settings_of_running_connections()
     metrics_listener()

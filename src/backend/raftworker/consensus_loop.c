@@ -33,6 +33,7 @@
 
 /* this layer and below */
 #include "diskspace.h"
+#include "peerprobe.h"
 #include "raftworker/bootstrap/encrypt.h"
 #include "raftworker/corrupt/corrupt_check.h"
 #include "raftworker/snapshot_transfer.h"
@@ -120,6 +121,7 @@ consensus_run(void)
 			consensus_step(&(NodeEvent) {.kind = NODE_TIMER});
 		confchange_work();
 		memberstatus_work();
+		peerprobe_work();
 		overload_work();
 		renewals_work();
 		corrupt_check_work();

@@ -19,6 +19,7 @@
 #include "diskspace.h"
 #include "raftworker/transport/peer.h"
 #include "raftworker/worker_internal.h"
+#include "storage/ipc/control.h"
 
 /* a stream with so many unsent bytes takes no more entries */
 #define STREAM_BYTES ((size_t) 2 * 1024 * 1024)
@@ -49,6 +50,7 @@ static uint32_t next_reader; /* the backlogs take turns */
 
 static Buf encoded; /* the message that leaves */
 
+static void count_late_heartbeats(void);
 static bool awaits_voter(uint64_t old_index);
 static bool has_absent_voter(uint64_t old_index);
 static void add_to_backlog(const EngineMessage *m);
@@ -79,6 +81,7 @@ replicate_flush(void)
 	if (reader != NULL && atomic_load(&log_step.is_done))
 		send_from_disk();
 	peer_flush();
+	count_late_heartbeats();
 	for (uint32_t i = 0, first = next_reader; i < nbacklogs; i++)
 	{
 		/* until the socket is full, because only then it wakes this thread */
@@ -116,6 +119,28 @@ replicate_entries_to_keep(uint64_t index)
 	}
 	*oldest = index;
 	return (uint32_t) size_min(keep, UINT32_MAX);
+}
+
+/*
+ * Count a failed heartbeat for each other member if the leader has sent nothing
+ * for two heartbeat intervals, which is etcd's rule.  Messages leave only in
+ * replicate_flush(), and the loop calls that at least once in each interval
+ * unless it is held up.  The count does not depend on the present role, because
+ * a leader that was held up for long has just been deposed.
+ */
+static void
+count_late_heartbeats(void)
+{
+	static int64_t flushed_ms;
+	static uint32_t nfollowers; /* at that time */
+	const int64_t now_ms = clock_coarse_ms();
+
+	if (nfollowers > 0 && now_ms - flushed_ms > 2 * guc_heartbeat_interval)
+		counter_add(COUNTER_HEARTBEATS_FAILED, nfollowers);
+	flushed_ms = now_ms;
+	nfollowers = consensus->role == ENGINE_LEADER ?
+					 engine_nmembers(node_engine(consensus->node)) - 1 :
+					 0;
 }
 
 /*

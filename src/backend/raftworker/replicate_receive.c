@@ -20,6 +20,7 @@
 /* this layer and below */
 #include "common/logop.h"
 #include "membercall.h"
+#include "peerprobe.h"
 #include "raftworker/corrupt/corrupt_check.h"
 #include "raftworker/memberrequest.h"
 #include "raftworker/snapshot_transfer.h"
@@ -93,6 +94,8 @@ on_frame(uint64_t from, PeerFrameKind kind, Bytes frame)
 			return corrupt_check_on_frame(from, frame);
 		case PEER_FRAME_STATUS:
 			return memberstatus_take_frame(from, frame);
+		case PEER_FRAME_PROBE:
+			return peerprobe_take_frame(from, frame);
 		default:
 			/* a later release may have more to say */
 			return true;
@@ -105,6 +108,7 @@ on_connected(uint64_t id)
 	consensus_step(&(NodeEvent) {.kind = NODE_CONNECTED, .connected_to = id});
 	corrupt_check_on_connected();
 	memberstatus_on_connected(id);
+	peerprobe_on_connected();
 }
 
 static void

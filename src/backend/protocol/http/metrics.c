@@ -35,6 +35,7 @@ typedef struct GaugeSource
 	uint64_t connections;
 	uint64_t streams;
 	uint64_t watches;
+	uint64_t slow_watches;
 	uint64_t reads; /* processes that have a version pinned */
 } GaugeSource;
 
@@ -91,6 +92,7 @@ GAUGE_GET(get_members, s->v->members.nitems)
 GAUGE_GET(get_term, atomic_load(&s->status->term))
 GAUGE_GET(get_streams, s->streams)
 GAUGE_GET(get_watches, s->watches)
+GAUGE_GET(get_slow_watches, s->slow_watches)
 GAUGE_GET(get_reads, s->reads)
 GAUGE_GET(get_watch_ranges, atomic_load(&s->status->watch_ranges))
 GAUGE_GET(get_connections, s->connections)
@@ -201,6 +203,9 @@ static const Gauge gauges[] = {
 	 get_members},
 	{"claviger_raft_term", "Raft term of this member.", get_term},
 	{"etcd_debugging_mvcc_watcher_total", "Watches.", get_watches},
+	{"etcd_debugging_mvcc_slow_watcher_total",
+	 "Watches that are behind the store, because they are reading history or their clients are slow.",
+	 get_slow_watches},
 	{"etcd_debugging_mvcc_watch_stream_total", "Number of watch streams.",
 	 get_watch_streams},
 	{"claviger_streams", "Requests and streams that are open.", get_streams},
@@ -297,6 +302,8 @@ count_slots(GaugeSource *s)
 			atomic_load_explicit(&slot->pin.epoch, memory_order_relaxed) != 0;
 		s->watches +=
 			atomic_load_explicit(&slot->nwatches, memory_order_relaxed);
+		s->slow_watches +=
+			atomic_load_explicit(&slot->nslow_watches, memory_order_relaxed);
 		s->streams +=
 			atomic_load_explicit(&slot->nstreams, memory_order_relaxed);
 	}

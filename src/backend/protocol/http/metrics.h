@@ -10,6 +10,7 @@
 
 #include "lib/buf.h"
 #include "request/request.h"
+#include "storage/ipc/control.h"
 
 /* the whole page */
 extern void metrics_write(Buf *out);
@@ -24,6 +25,14 @@ extern void metrics_put_value(Buf *out, const char *name, const char *type,
 
 /* for the label grpc_type */
 extern const char *metrics_kind_name(RpcKind kind);
+
+/*
+ * One series of a histogram whose bounds double from first_us on.  labels has
+ * no braces, and may be empty.
+ */
+extern void metrics_put_buckets(Buf *out, const char *name, const char *labels,
+								uint64_t first_us, uint32_t nbuckets,
+								const HistogramValues *values);
 
 /* histograms */
 extern void metrics_write_times(Buf *out);

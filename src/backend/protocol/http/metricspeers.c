@@ -1,6 +1,7 @@
 /*
  * metricspeers.c
- *    What the connections between members have carried, and how they failed.
+ *    What the connections between members have carried, how they failed, and
+ *    what the probes on them have measured.
  *
  * The bytes are those of the frames on streams, without TLS, keepalives and
  * calls.
@@ -38,6 +39,8 @@ static const TrafficCounter counters[] = {
 
 static void put_traffic(Buf *out, const RaftStatus *status,
 						const TrafficCounter *counter);
+static void put_round_trips(Buf *out, const PeerStatus *peers);
+static void put_clock_offsets(Buf *out, const PeerStatus *peers);
 
 void
 metrics_write_peers(Buf *out)
@@ -66,6 +69,8 @@ metrics_write_peers(Buf *out)
 			(uint64_t) peers->valid_until_s);
 	for (size_t i = 0; i < lengthof(counters); i++)
 		put_traffic(out, status, &counters[i]);
+	put_round_trips(out, peers);
+	put_clock_offsets(out, peers);
 }
 
 static void
@@ -88,5 +93,50 @@ put_traffic(Buf *out, const RaftStatus *status, const TrafficCounter *counter)
 					   atomic_load(&status->member_id));
 		buf_printf(out, "=\"%" PRIx64 "\"} %" PRIu64 "\n", id,
 				   atomic_load(value));
+	}
+}
+
+/* Write a histogram for each other member, even if it has never replied. */
+static void
+put_round_trips(Buf *out, const PeerStatus *peers)
+{
+	static const char name[] = "etcd_network_peer_round_trip_time_seconds";
+
+	metrics_put_head(out, name, "histogram",
+					 "Time from a probe to the reply of the other member.");
+	for (size_t i = 0; i < lengthof(peers->traffic); i++)
+	{
+		const PeerTraffic *traffic = &peers->traffic[i];
+		const uint64_t id = traffic->id;
+		HistogramValues values = {.sum_us = traffic->round_trip_sum_us};
+		char labels[32];
+
+		if (id == 0)
+			continue;
+		for (uint32_t bucket = 0; bucket <= ROUND_TRIP_BUCKETS; bucket++)
+			values.counts[bucket] = traffic->round_trips[bucket];
+		snprintf(labels, sizeof(labels), "To=\"%" PRIx64 "\"", id);
+		metrics_put_buckets(out, name, labels, ROUND_TRIP_FIRST_US,
+							ROUND_TRIP_BUCKETS, &values);
+	}
+}
+
+/* Write the offset of each member's clock, unless it is unknown. */
+static void
+put_clock_offsets(Buf *out, const PeerStatus *peers)
+{
+	static const char name[] = "claviger_peer_clock_offset_seconds";
+
+	metrics_put_head(
+		out, name, "gauge",
+		"Time by which the other member's clock is at least ahead (negative: behind).");
+	for (size_t i = 0; i < lengthof(peers->traffic); i++)
+	{
+		const PeerTraffic *traffic = &peers->traffic[i];
+		const uint64_t id = traffic->id;
+
+		if (id != 0 && traffic->has_clock_offset)
+			buf_printf(out, "%s{To=\"%" PRIx64 "\"} %.3f\n", name, id,
+					   (double) traffic->clock_offset_ms / 1e3);
 	}
 }

@@ -26,9 +26,6 @@ static void put_rpcs(Buf *out);
 static const char *request_type(const RpcInfo *rpc, char *text, size_t size);
 static void put_labelled(Buf *out, const char *name, const char *labels,
 						 const HistogramValues *values);
-static void put_buckets(Buf *out, const char *name, const char *labels,
-						uint64_t first_us, uint32_t nbuckets,
-						const HistogramValues *values);
 
 void
 metrics_write_times(Buf *out)
@@ -53,8 +50,8 @@ put_plain(Buf *out)
 
 		histogram_get(i, &values);
 		metrics_put_head(out, info->name, "histogram", info->help);
-		put_buckets(out, info->name, "", info->first_us, info->nbuckets,
-					&values);
+		metrics_put_buckets(out, info->name, "", info->first_us, info->nbuckets,
+							&values);
 	}
 }
 
@@ -87,8 +84,8 @@ put_maintenance(Buf *out)
 
 		rpcstats_get(rows[i].rpc, &stats);
 		metrics_put_head(out, rows[i].name, "histogram", rows[i].help);
-		put_buckets(out, rows[i].name, "", STAT_TIMES_FIRST_US,
-					STAT_TIMES_BUCKETS, &stats.times[1]);
+		metrics_put_buckets(out, rows[i].name, "", STAT_TIMES_FIRST_US,
+							STAT_TIMES_BUCKETS, &stats.times[1]);
 	}
 }
 
@@ -218,34 +215,6 @@ put_labelled(Buf *out, const char *name, const char *labels,
 	for (uint32_t i = 0; i <= STAT_TIMES_BUCKETS; i++)
 		n += values->counts[i];
 	if (n > 0)
-		put_buckets(out, name, labels, STAT_TIMES_FIRST_US, STAT_TIMES_BUCKETS,
-					values);
-}
-
-/*
- * Write a histogram.  Counts are cumulative, as Prometheus expects.  labels
- * has no braces, and may be empty.
- */
-static void
-put_buckets(Buf *out, const char *name, const char *labels, uint64_t first_us,
-			uint32_t nbuckets, const HistogramValues *values)
-{
-	const char *comma = labels[0] == '\0' ? "" : ",";
-	char braced[LABEL_BYTES + 3] = "";
-	uint64_t sum = 0;
-
-	for (uint32_t i = 0; i < nbuckets; i++)
-	{
-		sum += values->counts[i];
-		buf_printf(out, "%s_bucket{%s%sle=\"%g\"} %" PRIu64 "\n", name, labels,
-				   comma, (double) (first_us << i) / 1e6, sum);
-	}
-	sum += values->counts[nbuckets];
-	buf_printf(out, "%s_bucket{%s%sle=\"+Inf\"} %" PRIu64 "\n", name, labels,
-			   comma, sum);
-	if (labels[0] != '\0')
-		snprintf(braced, sizeof(braced), "{%s}", labels);
-	buf_printf(out, "%s_sum%s %.6f\n", name, braced,
-			   (double) values->sum_us / 1e6);
-	buf_printf(out, "%s_count%s %" PRIu64 "\n", name, braced, sum);
+		metrics_put_buckets(out, name, labels, STAT_TIMES_FIRST_US,
+							STAT_TIMES_BUCKETS, values);
 }

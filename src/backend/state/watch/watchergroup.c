@@ -84,6 +84,7 @@ static struct
 	WatchTree tree;
 	LIST_HEAD(, Watch) all;
 	TAILQ_HEAD(, Watch) behind;
+	uint32_t nbehind;
 	LIST_HEAD(, Watch) touched; /* those with a batch in this scan */
 	bool is_following; /* true: scan for synced watches; false: for those behind
 						*/
@@ -133,6 +134,7 @@ static void end(Watch *watch, const StoreVersion *v, ErrCode error);
 static bool is_eligible(Watch *watch);
 static void fall_behind(Watch *watch, uint64_t position);
 static void leave_behind(Watch *watch);
+static void set_nbehind(uint32_t nbehind);
 static void all_fall_behind(uint64_t position);
 static void untouch(Watch *watch);
 static void tell_how_far(void);
@@ -598,6 +600,7 @@ fall_behind(Watch *watch, uint64_t position)
 	watch->is_stalled = false;
 	watch->is_behind = true;
 	TAILQ_INSERT_TAIL(&group.behind, watch, behind_link);
+	set_nbehind(group.nbehind + 1);
 }
 
 /* Harmless if the watch is not behind. */
@@ -608,9 +611,20 @@ leave_behind(Watch *watch)
 	if (!watch->is_behind)
 		return;
 	TAILQ_REMOVE(&group.behind, watch, behind_link);
+	set_nbehind(group.nbehind - 1);
 	watch->is_behind = false;
 	group.nscanning -= watch->is_scanning;
 	watch->is_scanning = false;
+}
+
+/* Count the watches that are behind; /metrics calls them slow watchers. */
+static void
+set_nbehind(uint32_t nbehind)
+{
+	Assert((nbehind == 0) == TAILQ_EMPTY(&group.behind));
+	group.nbehind = nbehind;
+	atomic_store_explicit(&control_self()->nslow_watches, nbehind,
+						  memory_order_relaxed);
 }
 
 /* Let each watch that was up to date catch up from this position of the log. */

@@ -155,8 +155,6 @@ static int own_slot = -1;
 
 static size_t lay_out(const ControlSizes *sizes,
 					  size_t offsets[SUBSYSTEM_COUNT]);
-static uint32_t histogram_bucket(uint64_t first_us, uint32_t nbuckets,
-								 uint64_t us);
 static CounterShard *own_shard(void);
 static uint32_t claimed_words(const ControlSizes *sizes);
 static size_t counters_offset(const ControlSizes *sizes);
@@ -622,6 +620,17 @@ stat_get(uint32_t cell)
 	return sum;
 }
 
+/* The first bucket whose bound is not below us; nbuckets if there is none. */
+uint32_t
+histogram_bucket(uint64_t first_us, uint32_t nbuckets, uint64_t us)
+{
+	uint32_t bucket = 0;
+
+	while (bucket < nbuckets && us > first_us << bucket)
+		bucket++;
+	return bucket;
+}
+
 /*
  * Count a duration; a negative one counts as 0.  Does nothing without a control
  * area.
@@ -707,17 +716,6 @@ control_subsystem(SubsystemId id)
 
 /* ---- static ---- */
 
-/* The first bucket whose bound is not below us; nbuckets if there is none. */
-static uint32_t
-histogram_bucket(uint64_t first_us, uint32_t nbuckets, uint64_t us)
-{
-	uint32_t bucket = 0;
-
-	while (bucket < nbuckets && us > first_us << bucket)
-		bucket++;
-	return bucket;
-}
-
 /* Any shard is correct, also after a move to another processor or an error. */
 static CounterShard *
 own_shard(void)
@@ -783,6 +781,7 @@ blank_slot(ProcSlot *slot)
 	atomic_store(&slot->heartbeats, 0);
 	atomic_store(&slot->nstreams, 0);
 	atomic_store(&slot->nwatches, 0);
+	atomic_store(&slot->nslow_watches, 0);
 	atomic_store(&slot->current_rpc, 0);
 	atomic_store(&slot->wait, 0);
 	atomic_store(&slot->protocol, 0);

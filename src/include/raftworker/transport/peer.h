@@ -38,7 +38,8 @@ typedef enum PeerFrameKind
 	PEER_FRAME_HASH = 3,	 /* hashes of the sender's state */
 	PEER_FRAME_MATCH =
 		4, /* the last entry that the receiver has acknowledged */
-	PEER_FRAME_STATUS = 5 /* the sender's release and access policy */
+	PEER_FRAME_STATUS = 5, /* the sender's release and access policy */
+	PEER_FRAME_PROBE = 6 /* measures the round trip and the receiver's clock */
 } PeerFrameKind;
 
 /* the stream to a member, or why there is none */

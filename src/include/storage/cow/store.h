@@ -241,7 +241,7 @@ extern StoreStatus *store_status(void); /* read-only outside the worker */
  * Memory at a fixed address that the store does not interpret.  It is zeroed at
  * first, and has the protection of the store: only the writer can change it.
  */
-#define STORE_FIXED_AREA_BYTES (16 * 1024)
+#define STORE_FIXED_AREA_BYTES (24 * 1024)
 extern void *store_fixed_area(void);
 
 extern size_t store_reserved_bytes(void);

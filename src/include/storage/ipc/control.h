@@ -128,9 +128,10 @@ typedef struct ProcSlot
 	/* written by the owner; a torn read only shows in the activity view */
 	int64_t started_ms; /* CLOCK_REALTIME */
 	_Atomic uint32_t nwatches;
-	_Atomic uint16_t current_rpc; /* RpcId, 0 = none */
-	_Atomic uint16_t wait;		  /* SlotWait */
-	_Atomic uint16_t protocol;	  /* SlotProtocol */
+	_Atomic uint32_t nslow_watches; /* those that are behind the store */
+	_Atomic uint16_t current_rpc;	/* RpcId, 0 = none */
+	_Atomic uint16_t wait;			/* SlotWait */
+	_Atomic uint16_t protocol;		/* SlotProtocol */
 	_Atomic bool is_tls;
 	_Atomic bool has_certificate;
 	_Atomic uint64_t received;	 /* bytes from the client, */
@@ -392,6 +393,10 @@ typedef struct HistogramValues
 	uint64_t sum_us;
 } HistogramValues;
 
+/* the bucket for a time, from 0 to nbuckets, which is the one without a bound
+ */
+extern uint32_t histogram_bucket(uint64_t first_us, uint32_t nbuckets,
+								 uint64_t time_us);
 /* two relaxed atomic additions */
 extern void histogram_observe(HistogramId id, int64_t us);
 extern void histogram_get(HistogramId id, HistogramValues *values);

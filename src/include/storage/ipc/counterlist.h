@@ -45,6 +45,7 @@ COUNTER(COUNTER_LEASES_REVOKED, "etcd_debugging_lease_revoked_total", "Leases re
 COUNTER(COUNTER_LEASES_EXPIRED, "etcd_debugging_server_lease_expired_total", "Leases revoked because they expired.")
 COUNTER(COUNTER_LEASES_RENEWED, "etcd_debugging_lease_renewed_total", "Keepalives that renewed a lease.")
 COUNTER(COUNTER_LEADER_CHANGES, "etcd_server_leader_changes_seen_total", "Leader changes that this member has seen.")
+COUNTER(COUNTER_HEARTBEATS_FAILED, "etcd_server_heartbeat_send_failures_total", "Heartbeats that this member, as the leader, failed to send within two heartbeat intervals.")
 COUNTER(COUNTER_CLIENT_RECEIVED_BYTES, "etcd_network_client_grpc_received_bytes_total", "Bytes of messages from clients, without their framing.")
 COUNTER(COUNTER_CLIENT_SENT_BYTES, "etcd_network_client_grpc_sent_bytes_total", "Bytes of messages to clients, without their framing.")
 COUNTER(COUNTER_HTTP_REQUESTS, "claviger_http_requests_total", "HTTP requests other than gRPC.")

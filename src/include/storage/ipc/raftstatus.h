@@ -66,6 +66,10 @@ typedef struct MemberStatus
 	_Atomic MemberEncryption encryption;
 } MemberStatus;
 
+/* etcd's buckets: each bound is twice the one before it, up to 3.3 s */
+#define ROUND_TRIP_FIRST_US 100
+#define ROUND_TRIP_BUCKETS 16
+
 /* the streams to and from one other member; written by the consensus thread */
 typedef struct PeerTraffic
 {
@@ -75,6 +79,13 @@ typedef struct PeerTraffic
 	_Atomic uint64_t sent_failures;		/* frames that found no stream */
 	_Atomic uint64_t received_failures; /* frames that ended a stream */
 	_Atomic uint64_t disconnects;
+
+	/* measured by raftworker/peerprobe.c; the last bucket has no bound */
+	_Atomic uint64_t round_trips[ROUND_TRIP_BUCKETS + 1];
+	_Atomic uint64_t round_trip_sum_us;
+	_Atomic bool has_clock_offset;
+	/* the member's clock is ahead (negative: behind) by at least this much */
+	_Atomic int64_t clock_offset_ms;
 } PeerTraffic;
 
 /* written by the threads of raftworker/transport/ */

@@ -1,0 +1,98 @@
+#!/usr/bin/python3
+"""Members measure round trips, late heartbeats and the offsets of their clocks, and tell a slow member from a wrong clock."""
+import os
+import sys
+import urllib.request
+
+HERE = os.path.dirname(os.path.abspath(__file__))
+sys.path[:0] = [os.path.join(HERE, '..', '..', 'lib'), os.path.join(HERE, '..', '..', 'fault')]
+import claviger
+import clusterauth
+import promcheck
+from cluster import Cluster
+
+TAP = claviger.Tap()
+ROUND_TRIP = 'etcd_network_peer_round_trip_time_seconds'
+HEARTBEATS = 'etcd_server_heartbeat_send_failures_total'
+
+
+def value(member, name, other, **labels):
+    """The sample of `member` that concerns `other`, or None."""
+    samples = promcheck.check(urllib.request.urlopen(member.url + '/metrics').read().decode())[1]
+    wanted = dict(labels, To='%x' % other.id)
+    return next((samples[key] for key in samples if key[0] == name and dict(key[1]) == wanted), None)
+
+
+def offset(member, other):
+    return value(member, 'claviger_peer_clock_offset_seconds', other)
+
+
+def wait(condition):
+    return claviger.wait_until(condition, 60, 0.1)
+
+
+def wait_probes(member, other, n):
+    """Wait for n further replies, which come once a second."""
+    before = value(member, ROUND_TRIP + '_count', other)
+    cluster.wait(lambda: value(member, ROUND_TRIP + '_count', other) >= before + n, 'replies to probes')
+
+
+def shows_offset(member, other, seconds):
+    return wait(lambda: abs((offset(member, other) or 0) - seconds) < 0.5)
+
+
+def clock_lines(member):
+    return [line for line in member.log_text().splitlines() if 'the clock of member' in line]
+
+
+# A stream outlasts a silence of two election timeouts.
+cluster = Cluster(3, ['--election-timeout=4000'], links=True, kind=clusterauth.Member)
+for member in cluster:
+    member.set_clock(0)
+cluster.start()
+leader = cluster.leader()
+near, far = cluster.followers()
+TAP.ok(wait(lambda: all(offset(member, other) == 0 for member in cluster for other in cluster.others(member))),
+       'members with the same clock measure no offset')
+
+# This delays the probes of one member, and the replies to the other.
+cluster.cut(near, far, both=False)
+wait_probes(near, leader, 4)
+cluster.heal()
+for member, other, what in (near, far, 'probe'), (far, near, 'reply'):
+    TAP.ok(wait(lambda: value(member, ROUND_TRIP + '_count', other) > value(member, ROUND_TRIP + '_bucket', other, le='1.6384')),
+           'a delayed %s is counted as a long round trip' % what)
+TAP.ok(value(near, ROUND_TRIP + '_sum', far) > 2, 'the delays are added to the sum of the round trips')
+
+before = [claviger.metric(member, HEARTBEATS) for member in (leader, near, far)]
+leader.pause()
+wait_probes(near, far, 2)
+leader.resume()
+TAP.ok(wait(lambda: claviger.metric(leader, HEARTBEATS) >= before[0] + 2),
+       'a leader that was held up counts a failed heartbeat for each follower')
+far.pause()
+wait_probes(near, leader, 2)
+far.resume()
+wait_probes(far, near, 1)
+TAP.equal(claviger.metric(far, HEARTBEATS), before[2], 'a follower that was held up counts no failed heartbeat')
+TAP.is_empty([line for member in cluster for line in clock_lines(member)], 'no delay is mistaken for a wrong clock')
+
+far.set_clock(3600)
+TAP.ok(shows_offset(near, far, 3600) and shows_offset(far, near, -3600), 'both members measure a clock that is an hour ahead')
+TAP.equal(offset(near, leader), 0, 'the other two members still agree')
+far.put('key', 'value')
+TAP.equal(near.get('key'), b'value', 'the member with the wrong clock continues to serve')
+far.set_clock(0)
+wait(lambda: len(clock_lines(near)) > 1)
+far.set_clock(-5)
+TAP.ok(shows_offset(near, far, -5), 'a clock that is five seconds behind is measured')
+lines = clock_lines(near)
+TAP.ok(len(lines) == 2 and far.name in lines[0] and ' s ahead of ' in lines[0] and 'no longer differs' in lines[1],
+       'the log reports the difference and its end, but not a further jump within a minute', lines)
+TAP.ok(any(' s behind ' in line for line in clock_lines(far)), 'the member with the wrong clock logs a warning too')
+
+far.kill9()
+TAP.ok(wait(lambda: value(near, 'etcd_network_peer_sent_failures_total', far) > 2),
+       'the probes for a member that is down count as send failures')
+TAP.ok(wait(lambda: offset(near, far) is None), 'the offset of a member that is down expires')
+TAP.done()
