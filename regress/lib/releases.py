@@ -12,7 +12,7 @@ import claviger
 import clusterauth
 import faults
 
-OLD, NEXT, NEWEST = 4, 5, 6
+OLD, NEXT, NEWEST = 4, 5, 7
 FEATURE = 'DISCARD USAGE'
 ARGS = ['--heartbeat-interval=50', '--election-timeout=500']
 FIRST_RELEASE_COMMIT = '9b1421511168f7bf48c731b9ae4a9f58b2e7b988'

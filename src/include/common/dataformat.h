@@ -18,7 +18,7 @@
 #define DATA_FORMAT_FIRST 4
 
 #define DATA_FORMAT_OLDEST 4
-#define DATA_FORMAT_NEWEST 6
+#define DATA_FORMAT_NEWEST 7
 
 /* DATA_FORMAT_NEWEST, or less in a test of upgrades.  Any thread. */
 extern uint16_t dataformat_newest(void);
