@@ -17,6 +17,11 @@
 	"This is a key-value store: SELECT reads its tables, " \
 	"PUT 'key' 'value' writes a key, DELETE KEY 'key' deletes it."
 
+/* It does not repeat the name, which may be of the form user:password. */
+#define QUOTE_NAME \
+	"If a name contains characters other than letters, digits and " \
+	"underscores, write it in double quotes, as in \"team-a\"."
+
 typedef struct Hint
 {
 	const char *first;
@@ -122,6 +127,7 @@ static const Hint forms[] = {
 };
 
 static const Hint *find(const Hint *hints, size_t n, const ScanWord *words);
+static bool splits_name(const Parser *p);
 
 /*
  * Fail with a hint if the first words are those of an SQL statement that the
@@ -163,6 +169,26 @@ find(const Hint *hints, size_t n, const ScanWord *words)
 }
 
 /*
+ * Is the unexpected token a punctuation mark in the middle of what may be meant
+ * as one name, such as team-a or a.b@c?  In a query, it would be an operator.
+ */
+static bool
+splits_name(const Parser *p)
+{
+	const uint8_t *text = p->text.data;
+	const size_t at = p->token_at;
+	size_t begin = at;
+
+	if (p->in_query || p->has_secret || at >= p->text.len || text[at] == 0 ||
+		strchr("-.@:/+", text[at]) == NULL)
+		return false;
+	while (begin > 0 && (isalnum(text[begin - 1]) || text[begin - 1] == '_' ||
+						 text[begin - 1] >= 0x80))
+		begin--;
+	return begin < at && !isdigit(text[begin]);
+}
+
+/*
  * Report a syntax error, with the form of the statement as a hint.  The message
  * never quotes a string or a password.
  */
@@ -189,7 +215,9 @@ sqlhint_syntax_error(Parser *p)
 		parser_fail(p, p->token_at, "42601", "syntax error at or near \"%.*s\"",
 					(int) size_min(len, 63),
 					(const char *) p->text.data + p->token_at);
-	if (form != NULL)
+	if (splits_name(p))
+		strcpy(p->error->hint, QUOTE_NAME);
+	else if (form != NULL)
 		snprintf(p->error->hint, sizeof(p->error->hint), "The syntax is: %s.",
 				 form->hint);
 	else if (p->token_at == first)
