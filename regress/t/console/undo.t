@@ -87,10 +87,12 @@ class History:
         counts = [[action for action, _ in plan.values()].count(name) for name in ('create', 'update', 'delete', 'skip')]
         ntransactions = (sum(counts[:3]) + 3) // 4
         row = [str(n) for n in counts + [ntransactions]] + [str(self.revision + ntransactions) if ntransactions else None]
-        got = ({bytes_of(key): (action, reason) for key, action, reason, _, _ in root.ask('EXPLAIN ' + text)},
+        summary = [None, 'total', '%d created, %d updated, %d deleted, %d skipped' % tuple(counts), str(last), None]
+        *listed, last_row = root.ask('EXPLAIN ' + text)
+        got = ({bytes_of(key): (action, reason) for key, action, reason, _, _ in listed}, last_row,
                root.ask(text), state(kv, b'/m/'), root.ask(text)[0][4])
-        if got != (plan, [row], want, '0'):
-            problems.append('%s: %r instead of %r' % (text, got, (plan, row, want)))
+        if got != (plan, summary, [row], want, '0'):
+            problems.append('%s: %r instead of %r' % (text, got, (plan, summary, row, want)))
         self.catch_up()
         return plan.values()
 
@@ -112,7 +114,7 @@ def test_targets():
     bad = put(kv, b'/t/k', b'bad')
     root.ask("RESTORE '/t/k' TO TIME '%s'" % at)
     TAP.equal(state(kv, b'/t/'), {b'/t/k': (b'good', 0)}, 'TO TIME includes the changes of that moment')
-    TAP.equal(root.ask('EXPLAIN UNDO REVISION 1'), [], 'revision 1 has no changes')
+    TAP.equal(root.ask('EXPLAIN UNDO REVISION 1')[:-1], [], 'revision 1 has no changes')
     error = refusal(lambda: root.ask("RESTORE '/t/k' TO TIME '%s2001-01-01 01:00+01:00'" % (' ' * 2000)))
     TAP.like(error.code + error.hint, '72000.*first write', 'a time before the first write')
     TAP.equal([root.error("RESTORE '/t/k' TO TIME '%s'" % time) for time in ('now', '2999-01-01')], [None, '22008'], 'a time in the future')
@@ -152,7 +154,7 @@ def test_sizes():
 def test_sessions():
     undo = 'UNDO REVISION %d' % lose(kv, b'/s/', 6)
     root.ask('BEGIN READ ONLY')
-    TAP.equal((len(root.ask('EXPLAIN ' + undo)), root.error(undo)), (6, '25006'), 'a read-only transaction allows only the dry run')
+    TAP.equal((len(root.ask('EXPLAIN ' + undo)[:-1]), root.error(undo)), (6, '25006'), 'a read-only transaction allows only the dry run')
     root.ask('ROLLBACK')
     page = web.Client(WEB_PORT)
     page.login('root')
@@ -187,7 +189,7 @@ def test_permissions(mode):
     for i in range(6):
         put(kv, b'/team/rw/%d' % i)
     revision = delete(kv, b'/team/')
-    TAP.equal(len(alice.ask('EXPLAIN UNDO REVISION %d' % revision)), 7, 'the dry run needs only READ')
+    TAP.equal(len(alice.ask('EXPLAIN UNDO REVISION %d' % revision)[:-1]), 7, 'the dry run needs only READ')
     TAP.like('\n'.join(alice.notices), 'would fail', 'and warns')
     error = refusal(lambda: alice.ask('UNDO REVISION %d' % revision))
     TAP.equal((error.code, error.hint, state(kv, b'/team/')), ('42501', "The statement requires WRITE on '/team/z'.", {}),

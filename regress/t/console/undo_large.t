@@ -47,7 +47,7 @@ snapshot = server.dir + '/snapshot'
 server.etcdctl('--user=root:root', 'snapshot', 'save', snapshot)
 
 undo = 'UNDO REVISION %d' % delete(kv, b'/k/')
-TAP.equal(len(timed('EXPLAIN UNDO', lambda: root.ask('EXPLAIN ' + undo))), NKEYS, 'the dry run lists all keys')
+TAP.equal(len(timed('EXPLAIN UNDO', lambda: root.ask('EXPLAIN ' + undo))[:-1]), NKEYS, 'the dry run lists all keys')
 timed('UNDO', lambda: root.ask(undo))
 TAP.ok(contents() == want, 'UNDO REVISION')
 print('# backend:', *[line.strip() for line in open('/proc/%d/status' % root.pid) if line.startswith('RssAnon')])

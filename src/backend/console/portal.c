@@ -1035,9 +1035,6 @@ run_undo(Portal *portal, uint32_t max_rows, const RowSink *rows,
 		portal->held = step == UNDO_ROW ? undo_row(portal->undo) : NULL;
 	} while ((step == UNDO_CONTINUE || step == UNDO_ROW) &&
 			 clock_monotonic_us() < end_us);
-	if (step == UNDO_DONE && portal->prepared->statement->is_explained)
-		snprintf(portal->message, sizeof(portal->message), "%s",
-				 undo_notice(portal->undo));
 	if (step == UNDO_DONE)
 		return finish(portal);
 	if (step != UNDO_FAILED)

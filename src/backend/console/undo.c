@@ -109,6 +109,7 @@ static bool is_refusal(ErrCode code);
 static void count_batch(Undo *undo);
 static UndoStep end_check(Undo *undo, const RowSink *rows);
 static UndoStep end_statement(Undo *undo, const RowSink *rows);
+static UndoStep make_summary(Undo *undo);
 static UndoStep make_row(Undo *undo, const char *const *texts);
 static const char *number_text(const Undo *undo, uint64_t number);
 static const char *revision_text(const Undo *undo, int64_t revision);
@@ -180,16 +181,6 @@ const ConsoleValue *
 undo_row(const Undo *undo)
 {
 	return undo->row.values;
-}
-
-/* The totals of a dry run, after UNDO_DONE. */
-const char *
-undo_notice(const Undo *undo)
-{
-	Assert(undo->is_dry_run && undo->phase == PHASE_END);
-	return mcx_printf(undo->step_mcx, "dry run up to revision %" PRId64 ": %s",
-					  undo->scan.last_rev,
-					  keychange_describe(&undo->counts, undo->step_mcx));
 }
 
 /* Is a request of this statement running?  False for NULL. */
@@ -594,7 +585,7 @@ end_check(Undo *undo, const RowSink *rows)
 	return UNDO_PAUSE;
 }
 
-/* Report the skipped keys and the totals, unless this is a dry run. */
+/* Report the totals, and the skipped keys unless a dry run has listed them. */
 static UndoStep
 end_statement(Undo *undo, const RowSink *rows)
 {
@@ -607,7 +598,7 @@ end_statement(Undo *undo, const RowSink *rows)
 					   "the history has no such key; for a folder, use PREFIX" :
 					   "the history has no key in this range");
 	if (undo->is_dry_run)
-		return UNDO_DONE;
+		return make_summary(undo);
 	for (size_t i = 0; i < size_min(counts[KEYACTION_SKIP], MAX_NAMED_KEYS);
 		 i++)
 		rows->warn(rows->arg, (const char *) undo->skipped[i].data);
@@ -622,6 +613,19 @@ end_statement(Undo *undo, const RowSink *rows)
 							  number_text(undo, counts[KEYACTION_SKIP]),
 							  number_text(undo, undo->ntransactions),
 							  revision_text(undo, undo->written_rev)});
+}
+
+/*
+ * The last row of a dry run.  It is not a notice, because clients print those
+ * above the rows, where a long list would hide it.
+ */
+static UndoStep
+make_summary(Undo *undo)
+{
+	return make_row(undo, (const char *const[]) {
+							  NULL, "total",
+							  keychange_describe(&undo->counts, undo->step_mcx),
+							  revision_text(undo, undo->scan.last_rev), NULL});
 }
 
 /* Set the row of undo_row(), with a text for each of reports_columns(). */

@@ -37,7 +37,6 @@ typedef enum UndoStep
 extern Undo *undo_begin(const UndoCaller *caller, ConsoleError *error);
 extern UndoStep undo_step(Undo *undo, const RowSink *rows, ConsoleError *error);
 extern const ConsoleValue *undo_row(const Undo *undo);
-extern const char *undo_notice(const Undo *undo);
 extern bool undo_is_waiting(const Undo *undo);
 extern bool undo_has_failed(const Undo *undo);
 extern void undo_explain_failure(const Undo *undo, ConsoleError *error);

@@ -39,7 +39,7 @@ export function restoreTo(range, revision) {
 			'To keep them, undo a single change instead.',
 		fields: revision ? [] : [field('Time (UTC) or revision', point)],
 		make,
-		review: (rows, sql) => review(rows, `${sql} IF REVISION ${newestRevision(rows)}`),
+		review: (rows, sql) => review(rows, `${sql} IF REVISION ${BigInt(rows.at(-1).mod_revision)}`),
 		report,
 		verb: 'Restore',
 	});
@@ -58,16 +58,10 @@ export function undo(revision) {
 	});
 }
 
-/* Every write since the dry run began has a higher revision than this.  A skipped key may be such a write. */
-function newestRevision(rows) {
-	return rows.filter(row => row.action !== 'skip').map(row => BigInt(row.mod_revision))
-		.reduce((a, b) => a > b ? a : b, 0n);
-}
-
-/* For confirmChange(): the keys of a dry run, grouped by what happens to them. */
+/* For confirmChange(): the keys of a dry run, grouped by what happens to them.  The last row has the totals. */
 function review(rows, sql) {
 	const groups = Map.groupBy(rows, row => row.action);
-	const hasEffect = rows.some(row => row.action !== 'skip');
+	const hasEffect = rows.slice(0, -1).some(row => row.action !== 'skip');
 	const group = (keys, level, outcome) => keys && el('details.outcome', {open: keys.length <= OPEN_KEYS},
 		el('summary', badge(level, `${plural(keys.length, 'key')} will be ${outcome}`)),
 		table([
