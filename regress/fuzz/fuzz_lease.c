@@ -37,6 +37,7 @@ try_record(Bytes key, Bytes input)
 	require(bytes_equal(key, bytes_make(again, sizeof(again))));
 	lease.granted_sec = record.granted_sec;
 	lease.remaining_sec = record.remaining_sec;
+	lease.since_revision = record.since_revision;
 	if (record.owner.len > 0)
 	{
 		lease.owner = xcalloc(1, sizeof(LeaseOwner) + record.owner.len);
@@ -45,7 +46,8 @@ try_record(Bytes key, Bytes input)
 		memcpy(lease.owner->name, record.owner.data, record.owner.len);
 	}
 	buf_init(&out, NULL);
-	lease_encode(&lease, &out);
+	lease_encode(&lease, LEASE_SINCE_FORMAT - (record.since_revision == 0),
+				 &out);
 	free(lease.owner);
 	require(bytes_equal(input, buf_bytes(&out)));
 	buf_free(&out);

@@ -784,6 +784,12 @@ lease_find(const StoreVersion *v, int64_t id)
 	return NULL;
 }
 
+const LeaseEntry *
+lease_find_since(const StoreVersion *v, int64_t id, int64_t revision)
+{
+	return lease_find(v, id);
+}
+
 uint64_t
 lease_nkeys(const LeaseEntry *lease)
 {

@@ -30,6 +30,7 @@ class History:
     def __init__(self, seed):
         self.random = random.Random(seed)
         self.leases = []
+        self.granted = {}               # the revision at the latest grant of each lease ID
         self.first = self.revision = put(kv, b'/n')
         self.versions = {}
         self.written = {}               # the keys that each revision has changed
@@ -48,7 +49,9 @@ class History:
         elif dice < 0.2 and self.leases:
             call(kv, 'Lease/LeaseRevoke', ID=self.leases.pop(0))
         elif dice < 0.3 and self.written:
-            self.leases.append(call(kv, 'Lease/LeaseGrant', TTL=9000).ID)
+            unused = [lease for lease in self.granted if lease not in self.leases]
+            self.leases.append(call(kv, 'Lease/LeaseGrant', ID=choose(unused[-1:] * 2 + [0]), TTL=9000).ID)
+            self.granted[self.leases[-1]] = self.revision
         else:
             call(kv, 'KV/Txn', success=[
                 {'request_delete_range': {'key': key}} if i == 3 else
@@ -81,6 +84,8 @@ class History:
                 del want[key]
             elif old[key][1] not in [0] + self.leases:
                 plan[key] = ('skip', 'lease is gone')
+            elif self.granted.get(old[key][1], 0) > target:
+                plan[key] = ('skip', 'lease ID may have been reused')
             else:
                 plan[key] = ('update' if key in want else 'create', None)
                 want[key] = old[key]
@@ -104,7 +109,7 @@ def test_model():
             history.change()
         seen.update(history.check_statement(problems))
     TAP.is_empty(problems, 'plan, result and keys match the model, and a second run writes nothing')
-    TAP.equal(len(seen), 5, 'every action and reason has occurred')
+    TAP.equal(len(seen), 6, 'every action and reason has occurred')
 
 
 def test_targets():

@@ -60,6 +60,13 @@ def test_lease():
     TAP.equal((session.rows()[0][:4], session.notices[-1]), (['8', '0', '0', '1'], "01000: skipped '/l/04x': lease is gone"),
               'a lease is revoked')
 
+    put(kv, b'/r/04x', lease=call(kv, 'Lease/LeaseGrant', ID=lease, TTL=9000).ID)
+    with running(server, 'UNDO REVISION %d' % lose(kv, b'/r/', 8)) as session:
+        call(kv, 'Lease/LeaseRevoke', ID=lease)
+        call(kv, 'Lease/LeaseGrant', ID=lease, TTL=9000)
+    TAP.equal((session.rows()[0][:4], session.notices[-1]), (['8', '0', '0', '1'], "01000: skipped '/r/04x': lease ID may have been reused"),
+              'a lease is replaced by another with its ID between the check and the write')
+
 
 def test_compaction():
     with running(server, 'UNDO REVISION %d' % lose(kv, b'/c/', 12)) as session:

@@ -96,9 +96,11 @@ def test_races():
         for key in theirs:
             put(kv, key, b'theirs')
         call(kv, 'Lease/LeaseRevoke', ID=1)
+        call(kv, 'Lease/LeaseGrant', ID=1, TTL=9000)
     del saved[b'/p/leased']
     TAP.like(finish(process), '39 created, 0 updated, 0 deleted, 5 skipped\nexit 0', 'keys and leases change meanwhile')
-    TAP.equal(state(kv, b'/p/'), {**saved, **theirs}, 'no write is lost')
+    TAP.equal(state(kv, b'/p/'), {**saved, **theirs}, 'no write is lost, and no key gets the new lease with the old ID')
+    TAP.like(restore('--dry-run'), "skip '/p/leased': lease ID may have been reused", 'a dry run recognizes a reused lease ID')
 
     delete(kv, b'/p/')
     process = launch(inject='online-before-txn@8=stop')

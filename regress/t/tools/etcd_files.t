@@ -18,7 +18,7 @@ TAP = claviger.Tap()
 GOOD = sample('3.7-full')
 BCRYPT = b'$2a$04$' + b'.' * 53
 PAGE = 16384
-HEADER = struct.pack('<I8Q', 4, *[0] * 8)     # of our own bucket
+HEADER = struct.pack('<I8Q', 4, 1, *[0] * 7)     # of our own bucket
 
 
 def varint(n):
@@ -87,6 +87,7 @@ def test_damage():
             (b'text' * 200, 'not an etcd or Claviger database'),
             (snapshot(claviger={b'\0': struct.pack('<I8Q', 99, *[0] * 8)}), 'does not support its data format, 99'),
             (snapshot(claviger={b'\0': HEADER[:-1]}), 'header is malformed'),
+            (snapshot(claviger={b'\0': HEADER[:4] + bytes(64)}), 'revision is out of range'),
             (snapshot(claviger={b'\3u': b''}), 'out of place'),
             (snapshot(claviger={b'\0': HEADER, b'\5k': b''}), 'out of place'),
             (snapshot(claviger={b'\0': HEADER, b'\3u': b''}), 'a user is malformed (bucket "claviger")'),

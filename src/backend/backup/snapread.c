@@ -109,7 +109,7 @@ static const char *note_cluster(void *arg, Bytes key, Bytes value);
 static const char *take_revision(void *arg, Bytes key, Bytes value);
 static int compare_revisions(const void *a, const void *b);
 static void read_auth(SnapFile *file, const OwnBucket *own);
-static void read_leases(SnapFile *file, const OwnBucket *own);
+static void complete_leases(StoreVersion *state, const OwnBucket *own);
 static const char *take_lease(void *arg, Bytes key, Bytes value);
 static const char *report_alarm(void *arg, Bytes key, Bytes value);
 static void survey_keys(SnapFile *file);
@@ -226,9 +226,10 @@ snapfile_load(EtcdDb *source)
 		bolt_has_bucket(&source->bolt, REVISIONS_BUCKET))
 		etcddb_scan(source, REVISIONS_BUCKET, take_revision, file);
 	read_auth(file, &own);
-	read_leases(file, &own);
+	etcddb_scan(source, "lease", take_lease, state);
 	etcddb_scan(source, "alarm", report_alarm, NULL);
 	survey_keys(file);
+	complete_leases(state, &own);
 	if (!own.etcd_has_run && own.state.kv_revision == state->kv_revision &&
 		own.state.compacted_revision == state->compacted_revision)
 	{
@@ -468,6 +469,8 @@ take_own_header(OwnBucket *own, Bytes value)
 		!cursor_get_u64(&cur, &meta->applied_term) ||
 		!cursor_get_u64(&cur, &meta->timeline) || cursor_left(&cur) != 0)
 		return "the header is malformed";
+	if (revision < 1 || revision > INT64_MAX)
+		return "the revision is out of range";
 	own->state.format = format;
 	own->state.kv_revision = (int64_t) revision;
 	own->state.compacted_revision = (int64_t) compacted;
@@ -551,24 +554,24 @@ read_auth(SnapFile *file, const OwnBucket *own)
 }
 
 /*
- * Load etcd's leases.  Remaining times and owners come from our own bucket,
- * unless etcd has run on the data.
+ * Add to etcd's leases what only our own bucket records, unless etcd has run on
+ * the data.  The revision must be set.
  */
 static void
-read_leases(SnapFile *file, const OwnBucket *own)
+complete_leases(StoreVersion *state, const OwnBucket *own)
 {
-	etcddb_scan(file->source, "lease", take_lease, &file->state);
+	lease_reset_since(state, NULL, NULL);
 	if (own->etcd_has_run)
 		return;
 	COWTREE_FOREACH (item, &own->state.leases)
 	{
 		const LeaseEntry *lease = lease_from_item(item);
 
-		if (lease_set_remaining(&file->state, lease->id,
-								lease->remaining_sec) &&
-			lease->owner != NULL)
-			lease_set_owner(&file->state, lease->id,
-							cowitem_key(&lease->owner->item));
+		if (!lease_set_remaining(state, lease->id, lease->remaining_sec))
+			continue;
+		lease_set_since(state, lease->id, lease->since_revision);
+		if (lease->owner != NULL)
+			lease_set_owner(state, lease->id, cowitem_key(&lease->owner->item));
 	}
 }
 

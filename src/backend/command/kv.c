@@ -334,7 +334,10 @@ repeat_read(Request *req)
 static ReqResult
 txn_propose(Request *req, const TxnOp *txn)
 {
+	const Etcdserverpb__TxnRequest *message = req->message;
 	LogOp op = {.kind = LOGOP_TXN, .txn = *txn};
 
+	op.txn.lease_revision =
+		message->lease_revision > 0 ? message->lease_revision : 0;
 	return request_propose(req, &op, NULL);
 }

@@ -190,7 +190,8 @@ static ErrCode
 time_to_live_response(Request *req, const StoreVersion *v)
 {
 	const Etcdserverpb__LeaseTimeToLiveRequest *message = req->message;
-	const LeaseEntry *lease = lease_find(v, message->id);
+	const LeaseEntry *lease =
+		lease_find_since(v, message->id, message->lease_revision);
 	LeaseKeyCursor cursor;
 
 	pbwire_put_int(&req->response.body, TTL_ID, message->id);

@@ -104,7 +104,7 @@ static void add_to_batch(Undo *undo, const UndoItem *item);
 static UndoStep end_batch(Undo *undo);
 static void on_written(void *arg, const SubRequestResult *result);
 static void explain_lack_of_space(Undo *undo);
-static bool has_lost_lease(const UndoBatch *batch);
+static bool has_lost_lease(const Undo *undo);
 static bool is_refusal(ErrCode code);
 static void count_batch(Undo *undo);
 static UndoStep end_check(Undo *undo, const RowSink *rows);
@@ -464,10 +464,10 @@ end_batch(Undo *undo)
 	Assert(!undo->is_dry_run);
 	(void) INJECTION_POINT("undo-before-txn");
 	undo->is_waiting = true;
-	subrequest_rpc(
-		undo->caller.subreq, RPC_KV_TXN,
-		keychange_make_txn(undo->batch.changes, undo->batch.n, undo->batch_mcx),
-		on_written, undo);
+	subrequest_rpc(undo->caller.subreq, RPC_KV_TXN,
+				   keychange_make_txn(undo->batch.changes, undo->batch.n,
+									  undo->scan.target_rev, undo->batch_mcx),
+				   on_written, undo);
 	return UNDO_CONTINUE;
 }
 
@@ -491,7 +491,7 @@ on_written(void *arg, const SubRequestResult *result)
 		count_batch(undo);
 	}
 	else if (code == ERR_NONE ||
-			 (code == ERR_LEASE_NOT_FOUND && has_lost_lease(&undo->batch)))
+			 (code == ERR_LEASE_NOT_FOUND && has_lost_lease(undo)))
 	{
 		undoscan_move(&undo->position, undo->batch_start.nkeys,
 					  buf_bytes(&undo->batch_start.key));
@@ -528,14 +528,16 @@ explain_lack_of_space(Undo *undo)
 
 /* Would another scan skip a key of this batch because its lease is gone? */
 static bool
-has_lost_lease(const UndoBatch *batch)
+has_lost_lease(const Undo *undo)
 {
+	const UndoBatch *batch = &undo->batch;
 	const StoreVersion *v = store_pin();
 	bool is_lost = false;
 
 	for (uint32_t i = 0; i < batch->n && !is_lost; i++)
 		is_lost = batch->changes[i].lease != 0 &&
-				  !lease_exists(v, batch->changes[i].lease);
+				  lease_find_since(v, batch->changes[i].lease,
+								   undo->scan.target_rev) == NULL;
 	store_unpin();
 	return is_lost;
 }

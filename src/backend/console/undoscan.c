@@ -164,6 +164,9 @@ choose_action(const Reading *r, const KvVersion *newest, const KvVersion *old)
 		item->skip_reason = SKIP_CHANGED_LATER;
 	else if (change->lease != 0 && !lease_exists(r->v, change->lease))
 		item->skip_reason = SKIP_LEASE_GONE;
+	else if (change->lease != 0 &&
+			 lease_find_since(r->v, change->lease, r->scan->target_rev) == NULL)
+		item->skip_reason = SKIP_LEASE_REUSED;
 	else if (item->bytes > r->scan->max_bytes)
 		item->skip_reason = SKIP_TOO_LARGE;
 	else if (old == NULL)

@@ -811,7 +811,7 @@ open_peer_port(void)
 /*
  * Encode the operation as the checks have left it, with this member's time in
  * place of any that the sender has claimed.  Release 1.0 can decode neither a
- * time nor the description of a credential.
+ * time nor the description of a credential, and 1.1 no lease revision.
  */
 static RaftEntry *
 make_entry(const Submission *s)
@@ -822,6 +822,8 @@ make_entry(const Submission *s)
 	store_unpin();
 	if (format < CREDENTIAL_INFO_FORMAT)
 		me.op.identity.credential = (CredentialInfo) {.is_known = false};
+	if (format < LEASE_SINCE_FORMAT && me.op.kind == LOGOP_TXN)
+		me.op.txn.lease_revision = 0;
 	me.op.time_ms = format < ATTRIBUTION_FORMAT ? 0 : attribution_now_ms();
 	buf_init(&encoded, me.scratch);
 	(void) buf_reserve(&encoded, s->payload.len + ENTRY_SLACK_BYTES);

@@ -397,6 +397,8 @@ dump_lease(const SnapRecord *record)
 		   ",\"remaining_ttl\":%" PRId64,
 		   (uint64_t) lease.id, lease.granted_sec,
 		   lease.remaining_sec > 0 ? lease.remaining_sec : lease.granted_sec);
+	if (lease.since_revision != 0)
+		printf(",\"since_revision\":%" PRId64, lease.since_revision);
 	if (lease.owner.len > 0)
 		put_text("owner", lease.owner);
 }

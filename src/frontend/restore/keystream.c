@@ -24,6 +24,7 @@ typedef struct RecordHeader
 	uint32_t key_len;
 	uint32_t value_len;
 	int64_t lease;
+	int64_t revision; /* the same in all records */
 } RecordHeader;
 
 static void write_record(FILE *out, RecordHeader header, Bytes data);
@@ -51,9 +52,10 @@ keystream_write(FILE *out, const StoreVersion *v, const KeyRange *keys,
 		buf_append(&data, key.data, key.len);
 		/* this can fail only in a backend */
 		(void) valuecipher_read(kv, &data);
-		write_record(
-			out, (RecordHeader) {(uint32_t) key.len, kv->value_len, kv->lease},
-			buf_bytes(&data));
+		write_record(out,
+					 (RecordHeader) {(uint32_t) key.len, kv->value_len,
+									 kv->lease, revision},
+					 buf_bytes(&data));
 	}
 	write_record(out, (RecordHeader) {0}, BYTES_LITERAL(""));
 	buf_free(&data);
@@ -88,9 +90,10 @@ keystream_next(KeyStream *stream)
 		key = bytes_make(record.data, header.key_len);
 		value = bytes_make(record.data + key.len, header.value_len);
 		if (!keyrange_contains(stream->keys, key) ||
-			bytes_compare(key, stream->current.key) <= 0)
+			bytes_compare(key, stream->current.key) <= 0 || header.revision < 1)
 			elog_fatal(
 				"the process that reads the backup sent an unexpected key");
+		stream->revision = header.revision;
 	}
 	buf_free(&stream->record);
 	stream->record = record;

@@ -19,6 +19,7 @@ typedef struct KeyStream
 	const KeyRange *keys;
 
 	KeyChange current; /* key, value and lease; the key is empty at the end */
+	int64_t revision;  /* whose state the keys show; set with the first key */
 	Buf record;
 } KeyStream;
 

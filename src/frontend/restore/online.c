@@ -34,6 +34,8 @@
 #define PAGE_BYTES (4 * 1024 * 1024)
 /* of RangeResponse */
 #define FIELD_KVS 2
+/* of LeaseTimeToLiveRequest */
+#define FIELD_LEASE_REVISION 1000
 
 #define SKIP_LEASE_DENIED "no access to its lease"
 
@@ -41,6 +43,7 @@ typedef struct Online
 {
 	const OnlineOptions *options;
 	const KeyRange *keys;
+	int64_t target_rev; /* of the backup */
 	Remote *remote;
 	MemContext *mcx;
 
@@ -53,7 +56,7 @@ typedef struct Online
 	KeyChange live; /* in page; the key is empty at the end */
 
 	int64_t last_lease; /* the lease that was looked up last */
-	bool has_last_lease;
+	const char *last_skip_reason;
 
 	KeyChange batch[BATCH_KEYS];
 	uint32_t nbatched;
@@ -67,7 +70,8 @@ static void next_live_key(Online *o);
 static void read_page(Online *o);
 static bool request_page(Online *o, Bytes *response);
 static void compare_key(Online *o, const KeyChange *old, const KeyChange *live);
-static bool has_lease(Online *o, int64_t lease);
+static const char *check_lease(Online *o, int64_t lease);
+static bool has_lease(Online *o, int64_t lease, int64_t revision);
 static void add_to_batch(Online *o, const KeyChange *change);
 static void flush_batch(Online *o);
 static void write_changes(Online *o, const KeyChange *changes, uint32_t n);
@@ -99,6 +103,7 @@ online_restore(const OnlineOptions *options, KeyStream *backup)
 	keystream_next(backup);
 	if (old->key.len == 0)
 		elog_fatal("the backup has no keys with this prefix");
+	o.target_rev = backup->revision;
 	next_live_key(&o);
 	while (old->key.len > 0 || (options->is_exact && o.live.key.len > 0))
 	{
@@ -209,6 +214,7 @@ compare_key(Online *o, const KeyChange *old, const KeyChange *live)
 {
 	const OnlineOptions *options = o->options;
 	KeyChange change = old != NULL ? *old : (KeyChange) {.key = live->key};
+	const char *skip_reason;
 
 	if (old == NULL && !options->is_exact)
 		return;
@@ -222,33 +228,47 @@ compare_key(Online *o, const KeyChange *old, const KeyChange *live)
 	if ((live != NULL && !options->is_exact) ||
 		(options->last_rev > 0 && change.mod_revision > options->last_rev))
 		report_key(o, &change, SKIP_CHANGED_LATER);
-	else if (change.lease != 0 && !has_lease(o, change.lease))
-		report_key(o, &change, SKIP_LEASE_GONE);
+	else if ((skip_reason = check_lease(o, change.lease)) != NULL)
+		report_key(o, &change, skip_reason);
 	else if (options->is_dry_run)
 		report_key(o, &change, NULL);
 	else
 		add_to_batch(o, &change);
 }
 
-/* Does the cluster have this lease?  It reports a TTL of -1 if not. */
+/* Why can a key of the backup not have its lease (0: none)?  NULL: it can. */
+static const char *
+check_lease(Online *o, int64_t lease)
+{
+	if (lease == 0)
+		return NULL;
+	if (lease != o->last_lease)
+		o->last_skip_reason = has_lease(o, lease, o->target_rev) ? NULL :
+							  has_lease(o, lease, 0) ? SKIP_LEASE_REUSED :
+													   SKIP_LEASE_GONE;
+	o->last_lease = lease;
+	return o->last_skip_reason;
+}
+
+/*
+ * Has the cluster had this lease since the revision, or, for revision 0, does
+ * it have the lease at all?  It reports a TTL of -1 if not.
+ */
 static bool
-has_lease(Online *o, int64_t lease)
+has_lease(Online *o, int64_t lease, int64_t revision)
 {
 	PbField fields[4]; /* header, ID, TTL */
 	Buf request = {0};
 	Bytes response;
 
-	if (lease == o->last_lease)
-		return o->has_last_lease;
 	pbwire_put_int(&request, 1, lease);
+	pbwire_put_int(&request, FIELD_LEASE_REVISION, revision);
 	if (!remote_call(o->remote, "/etcdserverpb.Lease/LeaseTimeToLive",
 					 buf_bytes(&request), &response))
 		fail(o, 0);
 	buf_free(&request);
 	check_response(o, pbfields_read(response, "bii", fields));
-	o->last_lease = lease;
-	o->has_last_lease = (int64_t) fields[3].integer >= 0;
-	return o->has_last_lease;
+	return (int64_t) fields[3].integer >= 0;
 }
 
 /* ---- writing ---- */
@@ -299,7 +319,8 @@ write_changes(Online *o, const KeyChange *changes, uint32_t n)
 static const char *
 send_txn(Online *o, const KeyChange *changes, uint32_t n)
 {
-	const ProtobufCMessage *txn = keychange_make_txn(changes, n, o->batch_mcx);
+	const ProtobufCMessage *txn =
+		keychange_make_txn(changes, n, o->target_rev, o->batch_mcx);
 	uint8_t *request =
 		mcx_alloc(o->batch_mcx, protobuf_c_message_get_packed_size(txn));
 	const size_t len = protobuf_c_message_pack(txn, request);

@@ -24,6 +24,7 @@ typedef enum KeyAction
 /* the reasons for KEYACTION_SKIP, as users see them */
 #define SKIP_CHANGED_LATER "changed later"
 #define SKIP_LEASE_GONE "lease is gone"
+#define SKIP_LEASE_REUSED "lease ID may have been reused"
 #define SKIP_TOO_LARGE "too large"
 
 typedef struct KeyChange
@@ -45,7 +46,8 @@ extern const char *keychange_describe(const KeyCounts *counts, MemContext *mcx);
 extern size_t keychange_bytes(size_t key_len, size_t value_len);
 extern KeyChange keychange_copy(const KeyChange *change, MemContext *mcx);
 extern ProtobufCMessage *keychange_make_txn(const KeyChange *changes,
-											uint32_t n, MemContext *mcx);
+											uint32_t n, int64_t target_rev,
+											MemContext *mcx);
 extern bool keychange_read_response(Bytes response, int64_t *revision);
 
 #endif /* COMMON_KEYCHANGE_H */

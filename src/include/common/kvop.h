@@ -108,6 +108,11 @@ typedef struct TxnOp
 	CompareOp *compares;
 	KvOp *success;
 	KvOp *failure;
+	/*
+	 * outermost transaction only: puts accept only leases that have existed
+	 * since this revision (lease_find_since()); 0: any lease
+	 */
+	int64_t lease_revision;
 } TxnOp;
 
 struct KvOp

@@ -804,6 +804,10 @@ apply_format(ApplyState *apply, const FormatOp *op)
 		format_encode(apply->draft->format, record_begin(apply));
 		record_put(apply, TABLE_META, FORMAT_KEY);
 	}
+	/* until now, each member had its own idea of the past of leases */
+	if (before < LEASE_SINCE_FORMAT &&
+		apply->draft->format >= LEASE_SINCE_FORMAT)
+		lease_reset_since(apply->draft, persist_lease, apply);
 	/* clients still hold JWTs without an id; LOGOP_ISSUER sets the real end */
 	if (before < CREDENTIAL_INFO_FORMAT &&
 		apply->draft->format >= CREDENTIAL_INFO_FORMAT &&
@@ -972,7 +976,7 @@ persist_lease(void *arg, int64_t id)
 							  bytes_make(key, sizeof(key)));
 		return;
 	}
-	lease_encode(lease, record_begin(apply));
+	lease_encode(lease, apply->draft->format, record_begin(apply));
 	record_put(apply, TABLE_LEASE, bytes_make(key, sizeof(key)));
 }
 

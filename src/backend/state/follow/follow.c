@@ -89,8 +89,11 @@ follow_apply(StoreVersion *draft, const FollowOp *op, const FollowSink *sink)
 	*state = op->next;
 	draft->kv_revision = op->revision;
 	compact(draft);
-	if (state->phase == FOLLOW_PROMOTED)
-		lease_restart_all(draft, clock_monotonic_ms());
+	if (state->phase != FOLLOW_PROMOTED)
+		return;
+	lease_restart_all(draft, clock_monotonic_ms());
+	/* etcd's history does not show when an id was used again */
+	lease_reset_since(draft, sink->on_lease, sink->arg);
 }
 
 /* The row is a version byte and the encoded FollowState. */

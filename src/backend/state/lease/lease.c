@@ -24,11 +24,14 @@
 #include "state/lease/lease.h"
 #include "storage/bdb/tables.h"
 
-static LeaseEntry *entry_create(int64_t id, int64_t granted_sec,
-								int64_t remaining_sec);
+/* the version of a record that has since_revision */
+#define SINCE_RECORD_VERSION (TABLES_RECORD_VERSION + 1)
+
+static LeaseEntry *entry_create(const LeaseRecord *record);
 static LeaseEntry *entry_writable(StoreVersion *draft, int64_t id);
 static LeaseOwner *owner_acquire(StoreVersion *draft, Bytes user);
 static void owner_release(StoreVersion *draft, LeaseOwner *owner);
+static bool get_since(Cursor *cur, uint8_t version, int64_t *revision);
 static bool get_owner(Cursor *cur, Bytes *owner);
 static bool get_seconds(Cursor *cur, int64_t *sec);
 
@@ -49,6 +52,21 @@ bool
 lease_exists(const StoreVersion *v, int64_t id)
 {
 	return lease_find(v, id) != NULL;
+}
+
+/*
+ * A lease ends only after its keys have left it, which takes a revision.  So if
+ * a key had the id at a revision, any later lease with that id was granted at a
+ * higher one.
+ */
+const LeaseEntry *
+lease_find_since(const StoreVersion *v, int64_t id, int64_t revision)
+{
+	const LeaseEntry *lease = lease_find(v, id);
+
+	return lease != NULL && revision > 0 && lease->since_revision > revision ?
+			   NULL :
+			   lease;
 }
 
 uint64_t
@@ -83,6 +101,9 @@ lease_keys_next(LeaseKeyCursor *cursor)
 ErrCode
 lease_grant(StoreVersion *draft, int64_t id, int64_t ttl_sec)
 {
+	const LeaseRecord record = {
+		.id = id, .granted_sec = ttl_sec, .since_revision = draft->kv_revision};
+
 	/*
 	 * the backend has refused this already; if it came through, lease_decode()
 	 * would refuse the record at the next start
@@ -91,7 +112,7 @@ lease_grant(StoreVersion *draft, int64_t id, int64_t ttl_sec)
 		return ERR_LEASE_TTL_TOO_LARGE;
 	if (lease_exists(draft, id))
 		return ERR_LEASE_EXIST;
-	cowtree_put(&draft->leases, &entry_create(id, ttl_sec, 0)->item);
+	cowtree_put(&draft->leases, &entry_create(&record)->item);
 	draft->live_bytes += LEASE_LIVE_BYTES;
 	return ERR_NONE;
 }
@@ -108,6 +129,39 @@ lease_set_granted(StoreVersion *draft, int64_t id, int64_t ttl_sec)
 	lease->remaining_sec = 0;
 	atomic_store(&lease->clock->deadline_ms,
 				 clock_monotonic_ms() + ttl_sec * 1000);
+}
+
+/* For a lease whose past is known from elsewhere. */
+void
+lease_set_since(StoreVersion *draft, int64_t id, int64_t revision)
+{
+	LeaseEntry *lease = entry_writable(draft, id);
+
+	Assert(revision > 0);
+	if (lease != NULL)
+		lease->since_revision = revision;
+}
+
+/* Each change invalidates the cursor, so each step searches again. */
+void
+lease_reset_since(StoreVersion *draft, void (*on_lease)(void *arg, int64_t id),
+				  void *arg)
+{
+	/* a key with a zero byte behind it, which sorts just after that key */
+	uint8_t after[LEASE_KEY_BYTES + 1] = {0};
+	const CowItem *item;
+	CowCursor cursor;
+
+	while ((item = cowtree_seek(&draft->leases, &cursor,
+								bytes_make(after, sizeof(after)))) != NULL)
+	{
+		const int64_t id = lease_from_item(item)->id;
+
+		lease_set_since(draft, id, draft->kv_revision);
+		if (on_lease != NULL)
+			on_lease(arg, id);
+		lease_key(id, after);
+	}
 }
 
 void
@@ -226,12 +280,17 @@ lease_key(int64_t id, uint8_t key[LEASE_KEY_BYTES])
 }
 
 void
-lease_encode(const LeaseEntry *lease, Buf *out)
+lease_encode(const LeaseEntry *lease, uint32_t format, Buf *out)
 {
+	const bool has_since = format >= LEASE_SINCE_FORMAT;
+
 	Assert(lease->remaining_sec < lease->granted_sec);
-	buf_put_u8(out, TABLES_RECORD_VERSION);
+	Assert(!has_since || lease->since_revision > 0);
+	buf_put_u8(out, has_since ? SINCE_RECORD_VERSION : TABLES_RECORD_VERSION);
 	buf_put_varint(out, (uint64_t) lease->granted_sec);
 	buf_put_varint(out, (uint64_t) lease->remaining_sec);
+	if (has_since)
+		buf_put_varint(out, (uint64_t) lease->since_revision);
 	if (lease->owner != NULL)
 		buf_put_bytes(out, cowitem_key(&lease->owner->item));
 }
@@ -246,9 +305,10 @@ lease_decode(Bytes key, Bytes record, LeaseRecord *lease)
 	uint64_t id;
 
 	if (key.len != LEASE_KEY_BYTES || !cursor_get_u64be(&key_cur, &id) ||
-		!cursor_get_u8(&cur, &version) || version != TABLES_RECORD_VERSION ||
+		!cursor_get_u8(&cur, &version) ||
 		!get_seconds(&cur, &lease->granted_sec) ||
 		!get_seconds(&cur, &lease->remaining_sec) ||
+		!get_since(&cur, version, &lease->since_revision) ||
 		!get_owner(&cur, &lease->owner))
 		return false;
 	lease->id = (int64_t) id;
@@ -263,9 +323,9 @@ lease_load(StoreVersion *draft, Bytes key, Bytes record)
 
 	if (!lease_decode(key, record, &lease) || lease_exists(draft, lease.id))
 		return false;
-	cowtree_put(
-		&draft->leases,
-		&entry_create(lease.id, lease.granted_sec, lease.remaining_sec)->item);
+	if (lease.since_revision == 0)
+		lease.since_revision = draft->kv_revision;
+	cowtree_put(&draft->leases, &entry_create(&lease)->item);
 	lease_set_owner(draft, lease.id, lease.owner);
 	draft->live_bytes += LEASE_LIVE_BYTES;
 	return true;
@@ -287,25 +347,28 @@ lease_load_keys(StoreVersion *draft)
 
 /* ---- static ---- */
 
-/* A lease whose time begins now. */
+/* A lease whose time begins now.  It has no owner yet. */
 static LeaseEntry *
-entry_create(int64_t id, int64_t granted_sec, int64_t remaining_sec)
+entry_create(const LeaseRecord *record)
 {
 	LeaseEntry *lease = store_alloc(sizeof(*lease));
 	LeaseClock *clock = store_alloc(sizeof(*clock));
-	int64_t left_sec = remaining_sec > 0 ? remaining_sec : granted_sec;
+	const int64_t left_sec =
+		record->remaining_sec > 0 ? record->remaining_sec : record->granted_sec;
 
-	Assert(remaining_sec >= 0 && remaining_sec < granted_sec);
+	Assert(record->remaining_sec >= 0 &&
+		   record->remaining_sec < record->granted_sec);
 	*lease = (LeaseEntry) {
 		.item.key_len = LEASE_KEY_BYTES,
 		.item.key_offset = offsetof(LeaseEntry, key),
-		.id = id,
-		.granted_sec = granted_sec,
-		.remaining_sec = remaining_sec,
+		.id = record->id,
+		.granted_sec = record->granted_sec,
+		.remaining_sec = record->remaining_sec,
+		.since_revision = record->since_revision,
 		.changed = store_draft()->number,
 		.clock = clock,
 	};
-	lease_key(id, lease->key);
+	lease_key(record->id, lease->key);
 	atomic_init(&clock->deadline_ms, clock_monotonic_ms() + left_sec * 1000);
 	return lease;
 }
@@ -359,6 +422,21 @@ owner_release(StoreVersion *draft, LeaseOwner *owner)
 		return;
 	cowtree_delete(&draft->lease_owners, cowitem_key(&owner->item));
 	store_retire(owner, sizeof(*owner) + owner->item.key_len);
+}
+
+/* The field that depends on the record's version; false for an unknown one. */
+static bool
+get_since(Cursor *cur, uint8_t version, int64_t *revision)
+{
+	uint64_t v;
+
+	*revision = 0;
+	if (version != SINCE_RECORD_VERSION)
+		return version == TABLES_RECORD_VERSION;
+	if (!cursor_get_short_varint(cur, &v) || v == 0 || v > INT64_MAX)
+		return false;
+	*revision = (int64_t) v;
+	return true;
 }
 
 /* The record of a lease without an owner ends before this field. */

@@ -118,7 +118,8 @@ extern void valueref_shift(const Buf *out, size_t start, size_t inserted);
 /*
  * mvcc_put() in two halves: the first changes nothing, the second cannot fail
  */
-extern ErrCode mvcc_put_check(const StoreVersion *v, const PutOp *op);
+extern ErrCode mvcc_put_check(const StoreVersion *v, const PutOp *op,
+							  int64_t lease_revision);
 extern void mvcc_put_checked(MvccWrite *w, const PutOp *op, Buf *out);
 
 #endif /* STATE_MVCC_MVCC_INTERNAL_H */

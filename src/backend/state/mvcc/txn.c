@@ -66,6 +66,7 @@ typedef struct TxnRun
 	MemContext *scratch;
 	Buf *out; /* NULL: no response wanted */
 	size_t out_start;
+	int64_t lease_revision; /* of the outermost transaction */
 
 	/*
 	 * one byte for each transaction that runs, outer before nested: did its
@@ -135,7 +136,8 @@ mvcc_txn(MvccWrite *w, const TxnOp *op, bool *succeeded, Buf *out)
 				  .w = w,
 				  .counts = &w->counts,
 				  .scratch = w->scratch,
-				  .out = out};
+				  .out = out,
+				  .lease_revision = op->lease_revision};
 	ErrCode error;
 
 	Assert(w->next_sub == 0);
@@ -245,7 +247,7 @@ put_check(TxnRun *run, const KvOp *op)
 	switch (op->kind)
 	{
 		case KVOP_PUT:
-			return mvcc_put_check(run->v, &op->put);
+			return mvcc_put_check(run->v, &op->put, run->lease_revision);
 		case KVOP_RANGE:
 		case KVOP_DELETE:
 			return ERR_NONE;

@@ -81,20 +81,24 @@ mvcc_put(MvccWrite *w, const PutOp *op, Buf *out)
 	 */
 	if (op->lease != 0 && !lease_exists(w->draft, op->lease))
 		return ERR_LEASE_NOT_FOUND;
-	error = mvcc_put_check(w->draft, op);
+	error = mvcc_put_check(w->draft, op, 0);
 	if (error == ERR_NONE)
 		mvcc_put_checked(w, op, out);
 	return error;
 }
 
-/* Everything about a put that can fail. v is the state before the put. */
+/*
+ * Everything about a put that can fail.  v is the state before the put, and
+ * lease_revision is as in TxnOp.
+ */
 ErrCode
-mvcc_put_check(const StoreVersion *v, const PutOp *op)
+mvcc_put_check(const StoreVersion *v, const PutOp *op, int64_t lease_revision)
 {
 	if ((op->ignore_value || op->ignore_lease) &&
 		mvcc_get(v, op->key, 0) == NULL)
 		return ERR_KEY_NOT_FOUND;
-	if (op->lease != 0 && !lease_exists(v, op->lease))
+	if (op->lease != 0 &&
+		lease_find_since(v, op->lease, lease_revision) == NULL)
 		return ERR_LEASE_NOT_FOUND;
 	return ERR_NONE;
 }

@@ -31,6 +31,9 @@
  * version of a live key.  Compaction frees no version that a pinned reader
  * could see as the newest (state/mvcc/compact.c).
  *
+ * Clients choose ids and may use one again, so an id and since_revision
+ * together identify a lease.  RESTORE needs that (doc/design/undo.md).
+ *
  * Rules and errors: doc/reference/etcd-data.md 7.
  */
 #ifndef STATE_LEASE_LEASE_H
@@ -50,6 +53,9 @@
 
 /* what a lease counts for in StoreVersion.live_bytes */
 #define LEASE_LIVE_BYTES 256
+
+/* the first data format in which LeaseEntry.since_revision is replicated */
+#define LEASE_SINCE_FORMAT 7
 
 /* the deadline of an expired lease, which can only be revoked */
 #define LEASE_OVER INT64_MIN
@@ -77,7 +83,9 @@ typedef struct LeaseEntry
 	int64_t id;
 	int64_t granted_sec;
 	int64_t remaining_sec; /* by the last checkpoint; 0: granted_sec */
-	uint64_t changed;	   /* number of the draft that made this entry */
+	/* the revision at its grant, or a later one if that is not known */
+	int64_t since_revision;
+	uint64_t changed; /* number of the draft that made this entry */
 	LeaseClock *clock;
 	LeaseOwner *owner;	   /* NULL: none */
 	const KvVersion *only; /* the one key, while the tree is empty */
@@ -90,6 +98,14 @@ typedef struct LeaseEntry
 /* NULL: there is none */
 extern const LeaseEntry *lease_find(const StoreVersion *v, int64_t id);
 extern bool lease_exists(const StoreVersion *v, int64_t id);
+
+/*
+ * Like lease_find(), but NULL also if the lease may have been granted after the
+ * revision.  A key that had this id at that revision then had another lease.  A
+ * revision below 1 accepts any lease.
+ */
+extern const LeaseEntry *lease_find_since(const StoreVersion *v, int64_t id,
+										  int64_t revision);
 
 static inline const LeaseEntry *
 lease_from_item(const CowItem *item)
@@ -156,6 +172,19 @@ extern ErrCode lease_grant(StoreVersion *draft, int64_t id, int64_t ttl_sec);
 /* Give a lease, which must exist, another valid time to live, from now on. */
 extern void lease_set_granted(StoreVersion *draft, int64_t id, int64_t ttl_sec);
 
+/* Set the since_revision of a lease.  Does nothing if there is no such lease.
+ */
+extern void lease_set_since(StoreVersion *draft, int64_t id, int64_t revision);
+
+/*
+ * Set the since_revision of all leases to the current revision, where their
+ * past is unknown.  on_lease, unless it is NULL, is called for each.  Takes
+ * O(n log n).
+ */
+extern void lease_reset_since(StoreVersion *draft,
+							  void (*on_lease)(void *arg, int64_t id),
+							  void *arg);
+
 /* Give a lease, which must exist, to a user; an empty name means to nobody. */
 extern void lease_set_owner(StoreVersion *draft, int64_t id, Bytes user);
 
@@ -189,22 +218,24 @@ extern void lease_detach(StoreVersion *draft, int64_t id, Bytes key);
 
 #define LEASE_KEY_BYTES sizeof(uint64_t)
 extern void lease_key(int64_t id, uint8_t key[LEASE_KEY_BYTES]);
-extern void lease_encode(const LeaseEntry *lease, Buf *out);
+extern void lease_encode(const LeaseEntry *lease, uint32_t format, Buf *out);
 
 typedef struct LeaseRecord
 {
 	int64_t id;
 	int64_t granted_sec;
 	int64_t remaining_sec;
-	Bytes owner; /* empty: none; borrows from the record */
+	int64_t
+		since_revision; /* 0: the record is from before LEASE_SINCE_FORMAT */
+	Bytes owner;		/* empty: none; borrows from the record */
 } LeaseRecord;
 
 /* false for what lease_key() and lease_encode() cannot have written */
 extern bool lease_decode(Bytes key, Bytes record, LeaseRecord *lease);
 
 /*
- * Add a lease without keys to the draft.  Returns false if the record is not
- * valid or the lease exists already.
+ * Add a lease without keys to a draft whose revision is set.  Returns false if
+ * the record is not valid or the lease exists already.
  */
 extern bool lease_load(StoreVersion *draft, Bytes key, Bytes record);
 

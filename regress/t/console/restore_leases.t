@@ -1,0 +1,69 @@
+#!/usr/bin/python3
+"""A restored key gets its own lease back and never a later one with the same ID, wherever the state has been since."""
+import os
+import sys
+
+sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), '..', '..', 'lib'))
+sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), '..', '..', 'fault'))
+import claviger
+import cluster
+import clusterauth
+import releases
+
+TAP = claviger.Tap()
+REUSED = 'lease ID may have been reused'
+
+
+def lose_keys(member, first_id):
+    """Delete two keys with leases, and replace the second lease.  Returns the revision of the deletion."""
+    for key, lease in ('/l/kept', first_id), ('/l/reused', first_id + 1):
+        member.put(key, 'v', lease=member.call('Lease/LeaseGrant', ID=lease, TTL=9000).ID)
+    revision = member.call('KV/DeleteRange', key=b'/l/', range_end=b'/l0').header.revision
+    member.call('Lease/LeaseRevoke', ID=first_id + 1)
+    member.call('Lease/LeaseGrant', ID=first_id + 1, TTL=9000)
+    return revision
+
+
+def reasons(member, revision):
+    return [row[2] for row in member.ask('EXPLAIN UNDO REVISION %d' % revision)[:-1]]
+
+
+members = cluster.Cluster(3, releases.ARGS, kind=releases.Member)
+for member in members:
+    member.newest = 6
+members.start()
+old = lose_keys(members[0], -2)
+TAP.equal(reasons(members[1], old), [None, REUSED], 'format 6 tells the two leases apart while the member runs')
+TAP.equal(members[1].ask("RESTORE '/l/kept' TO REVISION %d; DELETE KEY '/l/kept'" % (old - 1))[0][0], '1', 'and restores a key with its lease')
+for member in members:
+    member.switch(releases.NEWEST)
+releases.wait_reports(members)
+members[0].ask('FINALIZE UPGRADE')
+TAP.equal([member.ask("EXPLAIN RESTORE '/l/kept' TO REVISION %d" % (old - 1))[0][2] for member in members], [REUSED] * 3,
+          'after the upgrade, no member vouches for the past of older leases')
+
+members[0].put('/l/old', 'v', lease=-2)
+since = members[0].call('KV/DeleteRange', key=b'/l/old').header.revision
+new = lose_keys(members[0], 3)
+
+
+def check(member, name):
+    TAP.equal(reasons(member, since) + reasons(member, new), [None, None, REUSED], 'leases are told apart ' + name)
+
+
+check(members[1], 'in format 7')
+members[0].call('KV/Compact', revision=old, physical=True)
+members.stop()
+members.start()
+check(members[2], 'after a restart')
+TAP.equal(len({member.call('Maintenance/Hash').hash for member in members}), 1, 'all members have the same state')
+learner = members.add(learner=True)
+learner.newest = releases.NEWEST
+members.promote(learner.start())
+check(learner, 'at a new member')
+path = members[0].save(None)
+members.kill9()
+restored = cluster.Cluster(1, kind=clusterauth.Member)[0].restore(path).start()
+check(restored, 'after a restore')
+restored.stop()
+TAP.done()
