@@ -148,6 +148,8 @@ def test_upgrade():
 CLUSTER = cluster.Cluster(3, kind=clusterauth.Member)
 for MEMBER, OFFSET in zip(CLUSTER, (0, HOUR, -YEAR)):
     MEMBER.set_clock(OFFSET)
+    # console/restore_time.t shows what wrong clocks do from format 7 on
+    MEMBER.env['CLAVIGER_INJECT'] = ','.join(releases.injections(6))
 CLUSTER.start()
 AUTHORS = {CLUSTER[0].put('anonymous', 'v').header.revision: None}
 CLUSTER.enable_auth()

@@ -39,6 +39,7 @@
 #include "importauth.h"
 #include "ownbucket.h"
 #include "state/mvcc/author.h"
+#include "state/mvcc/timehorizon.h"
 #include "state/snapshot/snapcheck.h"
 #include "state/snapshot/walk.h"
 
@@ -230,6 +231,11 @@ snapfile_load(EtcdDb *source)
 	etcddb_scan(source, "alarm", report_alarm, NULL);
 	survey_keys(file);
 	complete_leases(state, &own);
+	/* etcd's revisions have no time, and must not follow any that is trusted */
+	if (own.state.kv_revision == state->kv_revision)
+		state->time_horizon = own.state.time_horizon;
+	else if (own.state.format >= TIME_HORIZON_FORMAT)
+		state->time_horizon.revision = state->kv_revision;
 	if (!own.etcd_has_run && own.state.kv_revision == state->kv_revision &&
 		own.state.compacted_revision == state->compacted_revision)
 	{
@@ -350,6 +356,7 @@ snapfile_table_name(SnapTable table)
 		[SNAP_REVOKED_TOKENS] = "revoked token",
 		[SNAP_AUTH_LOG] = "permission history",
 		[SNAP_FOLLOW] = "follow",
+		[SNAP_TIME_HORIZON] = "time horizon",
 	};
 
 	Assert(table >= SNAP_AUTH && table < lengthof(names));

@@ -18,20 +18,17 @@
 
 /* lib and utils */
 #include "lib/array.h"
-#include "utils/clock.h"
 #include "utils/guc.h"
 #include "utils/injection.h"
 
 /* this layer and below */
 #include "authz/authorize.h"
 #include "common/keytext.h"
-#include "common/timetext.h"
 #include "reports.h"
 #include "state/lease/lease.h"
-#include "state/mvcc/author.h"
-#include "state/mvcc/vlog.h"
 #include "undo.h"
 #include "undoscan.h"
+#include "undotime.h"
 
 /* limits the memory of a batch if max_txn_ops is very large */
 #define MAX_BATCH_KEYS 1024
@@ -40,8 +37,6 @@
 #define MAX_NAMED_BYTES 100
 /* for the counts and the time, by which an entry can exceed an empty one */
 #define ENTRY_SLACK_BYTES 64
-/* a client's clock may be so far ahead */
-#define CLOCK_SLACK_MS 5000
 
 typedef enum UndoPhase
 {
@@ -90,8 +85,6 @@ struct Undo
 
 static bool choose_revisions(const Statement *s, const StoreVersion *v,
 							 UndoScan *scan, ConsoleError *error);
-static bool find_time(const char *time, const StoreVersion *v,
-					  int64_t *revision, ConsoleError *error);
 static size_t max_batch_bytes(const Identity *writer, MemContext *mcx);
 static UndoStep fail_scan(Undo *undo, ErrCode code);
 static void set_failure(Undo *undo, ErrCode code);
@@ -243,7 +236,7 @@ choose_revisions(const Statement *s, const StoreVersion *v, UndoScan *scan,
 	int64_t revision = s->target_revision;
 
 	if (s->target_time != NULL &&
-		!find_time(s->target_time, v, &revision, error))
+		!undotime_find(s->target_time, scan, v, &revision, error))
 		return false;
 	if (revision < 1 || revision > v->kv_revision)
 		return console_fail(error, err_info(ERR_FUTURE_REV)->sqlstate,
@@ -259,40 +252,6 @@ choose_revisions(const Statement *s, const StoreVersion *v, UndoScan *scan,
 						 s->number :
 						 v->kv_revision;
 	return true;
-}
-
-/*
- * Find the revision of TO TIME.  No message may show it, because that would
- * reveal when the keys of other users were written.
- */
-static bool
-find_time(const char *time, const StoreVersion *v, int64_t *revision,
-		  ConsoleError *error)
-{
-	int64_t time_ms;
-
-	if (!timetext_read(bytes_from_cstr(time), clock_realtime_ms(), &time_ms))
-	{
-		(void) console_fail(error, "22007", "invalid time after TO TIME");
-		strcpy(error->hint, "Write a time such as '2027-01-05 09:00:00Z'.");
-		return false;
-	}
-	*revision = author_revision_at(v, time_ms);
-	if (*revision != 0 && time_ms > clock_realtime_ms() + CLOCK_SLACK_MS &&
-		time_ms > vlog_get(&v->log, v->log.end - 1)->time_ms)
-	{
-		(void) console_fail(error, "22008", "the time is in the future");
-		strcpy(error->hint, "A time without a zone is interpreted as UTC.");
-		return false;
-	}
-	if (*revision != 0)
-		return true;
-	(void) console_fail(error, err_info(ERR_COMPACTED)->sqlstate,
-						"the history has no revision for this time");
-	strcpy(
-		error->hint,
-		"The time may precede the first write.  Use TO REVISION for changes by etcd or from before FINALIZE UPGRADE, and clav_restore --prefix for compacted ones.");
-	return false;
 }
 
 /* The room for changes in a log entry, which also contains the identity. */

@@ -28,7 +28,6 @@ typedef struct Reading
 static ErrCode read_in_range(const Reading *r, const UndoPosition *position);
 static ErrCode read_in_revision(const Reading *r, const UndoPosition *position);
 static ErrCode examine(const Reading *r, const KvVersion *newest);
-static bool may_read(const Reading *r, Bytes key);
 static void choose_action(const Reading *r, const KvVersion *newest,
 						  const KvVersion *old);
 
@@ -61,6 +60,17 @@ undoscan_move(UndoPosition *position, uint64_t nkeys, Bytes key)
 	position->nkeys = nkeys;
 	position->key.len = 0;
 	buf_append(&position->key, key.data, key.len);
+}
+
+/* Does the user have READ on this key in this version? */
+bool
+undoscan_may_read(const UndoScan *scan, const StoreVersion *v, Bytes key)
+{
+	AccessOp read = {.need = NEED_READ,
+					 .range = {.kind = KEYRANGE_POINT, .begin = key}};
+
+	return authorize(v, scan->reader, &(AccessList) {.ops = &read, .n = 1}) ==
+		   ERR_NONE;
 }
 
 /* RESTORE: the next key of the range, which may be a deleted one. */
@@ -114,7 +124,7 @@ examine(const Reading *r, const KvVersion *newest)
 	r->item->change.key = mcx_bytes_dup(r->mcx, key);
 	if (newest->mod_revision <= r->scan->target_rev)
 		return ERR_NONE;
-	if (!may_read(r, key))
+	if (!undoscan_may_read(r->scan, r->v, key))
 		return ERR_PERMISSION_DENIED;
 	Assert(r->scan->target_rev > 0);
 	old = mvcc_get(r->v, key, r->scan->target_rev);
@@ -133,17 +143,6 @@ examine(const Reading *r, const KvVersion *newest)
 	r->item->change.value = buf_bytes(&value);
 	choose_action(r, newest, old);
 	return ERR_NONE;
-}
-
-/* Does the user have READ on this key now? */
-static bool
-may_read(const Reading *r, Bytes key)
-{
-	AccessOp read = {.need = NEED_READ,
-					 .range = {.kind = KEYRANGE_POINT, .begin = key}};
-
-	return authorize(r->v, r->scan->reader,
-					 &(AccessList) {.ops = &read, .n = 1}) == ERR_NONE;
 }
 
 /* Complete the item of a key that differs.  old is NULL if it did not exist. */

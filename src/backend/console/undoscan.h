@@ -7,6 +7,7 @@
 
 #include "common/keychange.h"
 #include "common/logop.h"
+#include "storage/cow/store.h"
 #include "utils/errcodes.h"
 
 typedef struct UndoScan
@@ -39,5 +40,7 @@ typedef struct UndoItem
 extern ErrCode undoscan_read(const UndoScan *scan, const UndoPosition *position,
 							 MemContext *mcx, UndoItem *item);
 extern void undoscan_move(UndoPosition *position, uint64_t nkeys, Bytes key);
+extern bool undoscan_may_read(const UndoScan *scan, const StoreVersion *v,
+							  Bytes key);
 
 #endif /* CONSOLE_UNDOSCAN_H */

@@ -93,6 +93,7 @@ consensus_init(const ConsensusStart *start)
 	consensus_begin(start, &update);
 	submission_init();
 	memberstatus_init();
+	clockcheck_init();
 }
 
 /*
@@ -122,6 +123,7 @@ consensus_run(void)
 		confchange_work();
 		memberstatus_work();
 		peerprobe_work();
+		clockcheck_work();
 		overload_work();
 		renewals_work();
 		corrupt_check_work();

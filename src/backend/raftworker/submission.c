@@ -36,7 +36,6 @@
 #include "authstore/authstore.h"
 #include "authstore/passwordpair.h"
 #include "authz/authorize.h"
-#include "common/attribution.h"
 #include "common/logop.h"
 #include "diskspace.h"
 #include "fairqueue.h"
@@ -816,15 +815,16 @@ open_peer_port(void)
 static RaftEntry *
 make_entry(const Submission *s)
 {
-	const uint32_t format = store_pin()->format;
+	const StoreVersion *v = store_pin();
+	const uint32_t format = v->format;
 	Buf encoded;
 
+	clockcheck_stamp(&me.op, v);
 	store_unpin();
 	if (format < CREDENTIAL_INFO_FORMAT)
 		me.op.identity.credential = (CredentialInfo) {.is_known = false};
 	if (format < LEASE_SINCE_FORMAT && me.op.kind == LOGOP_TXN)
 		me.op.txn.lease_revision = 0;
-	me.op.time_ms = format < ATTRIBUTION_FORMAT ? 0 : attribution_now_ms();
 	buf_init(&encoded, me.scratch);
 	(void) buf_reserve(&encoded, s->payload.len + ENTRY_SLACK_BYTES);
 	logop_encode(&me.op, &encoded);

@@ -24,6 +24,7 @@
 
 /* this layer and below */
 #include "backup/snapcipher.h"
+#include "common/attribution.h"
 #include "common/timetext.h"
 #include "raftworker/worker.h"
 
@@ -43,6 +44,9 @@ typedef struct Progress
 	uint64_t index;
 	int64_t revision;
 	int64_t time_ms;
+
+	/* the last replayed entry that was proposed after a target time, or 0 */
+	uint64_t late_index;
 } Progress;
 
 /* Progress.key, which outlives its file */
@@ -50,6 +54,10 @@ static DataKey first_key;
 
 static void choose_timelines(Recovery *recovery, const SnapMeta *base);
 static void replay_to_target(Progress *p);
+static void check_times(const Progress *p, ArchiveScan *scan,
+						ArchiveRecord *record);
+static void refuse_time(const Progress *p, uint64_t index)
+	__attribute__((noreturn));
 static void check_end(const Progress *p, uint64_t known_index);
 static void refuse_gap(const Progress *p, uint64_t last_missing)
 	__attribute__((noreturn));
@@ -250,7 +258,10 @@ replay_to_target(Progress *p)
 			refuse_gap(p, record.entry.index - 1);
 		if (recovery->target_kind == TARGET_TIME &&
 			record.entry.index > p->index && record.time_ms > recovery->target)
+		{
+			check_times(p, scan, &record);
 			break;
+		}
 		if (!replay_record(&record))
 			elog_fatal("timeline " ARCHIVE_TIMELINE
 					   " belongs to another history: its entry %" PRIu64
@@ -260,8 +271,53 @@ replay_to_target(Progress *p)
 		p->index = record.entry.index;
 		p->revision = record.revision;
 		p->time_ms = record.time_ms;
+		if (recovery->target_kind == TARGET_TIME &&
+			replay_proposal(&record).time_ms - ATTRIBUTION_TOLERANCE_MS >
+				recovery->target)
+			p->late_index = p->index;
 	}
 	(void) archive_scan_end(scan);
+}
+
+/*
+ * The replay has stopped before *record, by the clock of the member that
+ * archived it.  FATAL unless the times at which the entries were proposed agree
+ * with that, and no member has reported a clock error since the last replayed
+ * revision.  This reads the rest of the archive, because an error is often
+ * noticed only later.
+ */
+static void
+check_times(const Progress *p, ArchiveScan *scan, ArchiveRecord *record)
+{
+	ArchiveHeader source;
+
+	if (p->late_index != 0)
+		refuse_time(p, p->late_index);
+	if (store_draft()->time_horizon.revision == p->revision)
+		refuse_time(p, p->index);
+	do
+	{
+		const Proposal proposal = replay_proposal(record);
+
+		if (proposal.has_clock_error ||
+			proposal.time_ms < p->recovery->target - ATTRIBUTION_TOLERANCE_MS)
+			refuse_time(p, record->entry.index);
+	} while (archive_scan_next(scan, record, &source));
+}
+
+/* Exit because of what the entry at this index shows about the clocks. */
+static void
+refuse_time(const Progress *p, uint64_t index)
+{
+	char detail[256];
+
+	snprintf(detail, sizeof(detail),
+			 "By those times, the recovery would end at %s.", describe(p));
+	elog_fatal_hint(
+		detail,
+		"Find the last good entry with clav_logdump --archive DIR, and specify it with --target-index or --target-revision.",
+		"the recorded times cannot be trusted for this target: a clock was wrong or was not checked, or an entry was delayed, near entry %" PRIu64,
+		index);
 }
 
 /* The records have ended.  FATAL unless that is the target and the true end. */

@@ -9,9 +9,17 @@
 #include "backup/snapfile.h"
 #include "raftworker/archive/archive.h"
 
+/* as in LogOp */
+typedef struct Proposal
+{
+	int64_t time_ms;
+	bool has_clock_error;
+} Proposal;
+
 extern void replay_begin(const SnapFile *file);
 extern bool replay_record(const ArchiveRecord *record);
 extern bool replay_matches(const ArchiveRecord *record);
+extern Proposal replay_proposal(const ArchiveRecord *record);
 extern Bytes replay_end(SnapMeta meta);
 
 #endif /* REPLAY_H */

@@ -199,6 +199,13 @@ extern bool memberstatus_take_frame(uint64_t from, Bytes frame);
  */
 extern bool memberstatus_may_serve(void);
 
+/* ---- clockcheck.c.  Thread: consensus. ---- */
+
+extern void clockcheck_init(void);
+extern void clockcheck_work(void);
+/* For each submitted operation; v is the published version. */
+extern void clockcheck_stamp(LogOp *op, const StoreVersion *v);
+
 /* ---- authfence.c.  Thread: consensus. ---- */
 
 extern ErrCode authfence_admit(LogOp *op);

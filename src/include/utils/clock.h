@@ -41,6 +41,16 @@ clock_realtime_ms(void)
 	return clock_ms(CLOCK_REALTIME);
 }
 
+/*
+ * CLOCK_REALTIME at the zero of CLOCK_MONOTONIC.  NTP adjusts the rates of both
+ * clocks alike, so this changes only if the clock is set or the machine sleeps.
+ */
+static inline int64_t
+clock_origin_ms(void)
+{
+	return clock_realtime_ms() - clock_monotonic_ms();
+}
+
 /* the last second of the year 9999, since 1970; no stored time is later */
 #define CLOCK_MAX_S UINT64_C(253402300799)
 

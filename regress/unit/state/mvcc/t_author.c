@@ -14,6 +14,7 @@
 /* this layer and below */
 #include "state/mvcc/author.h"
 #include "state/mvcc/mvcc.h"
+#include "state/mvcc/timehorizon.h"
 
 #define KEY BYTES_LITERAL("k")
 #define FAR_MS (10 * ATTRIBUTION_MAX_SKEW_MS)
@@ -25,6 +26,7 @@ setup(void **state)
 	assert_true(store_create((size_t) 64 * 1024 * 1024));
 	store_attach_writer();
 	store_set_wipe_freed(true);
+	store_draft()->format = TIME_HORIZON_FORMAT;
 	mvcc_compact_resume(store_draft());
 	return 0;
 }
@@ -70,7 +72,7 @@ compact(int64_t revision)
 static int64_t
 revision_at(int64_t time_ms)
 {
-	return author_revision_at(store_draft(), time_ms);
+	return timehorizon_revision_at(store_draft(), time_ms);
 }
 
 static void
@@ -109,8 +111,9 @@ test_revisions_without_a_time(void **state)
 }
 
 static void
-test_clock_far_ahead(void **state)
+test_clock_far_ahead_in_format_6(void **state)
 {
+	store_draft()->format = ATTRIBUTION_FORMAT;
 	put_at(100);
 	put_at(FAR_MS);
 	compact(2);
@@ -119,21 +122,57 @@ test_clock_far_ahead(void **state)
 	assert_int_equal(put_at(FAR_MS - ATTRIBUTION_MAX_SKEW_MS), FAR_MS);
 	assert_int_equal(put_at(300), 300);
 	assert_int_equal(put_at(400), 400);
-	assert_int_equal(revision_at(299), 0);
-	assert_int_equal(revision_at(399), 6);
-	assert_int_equal(revision_at(FAR_MS), 7);
 }
 
 static void
-test_clock_far_behind(void **state)
+test_horizon(void **state)
 {
-	put_at(FAR_MS);
-	compact(2);
 	put_at(100);
-	put_at(200);
-	put_at(FAR_MS + 1);
-	assert_int_equal(revision_at(FAR_MS / 2), 0);
-	assert_int_equal(revision_at(FAR_MS), 4);
+	put_at(FAR_MS);
+	assert_false(timehorizon_sees_future(store_draft(),
+										 FAR_MS - ATTRIBUTION_TOLERANCE_MS));
+	assert_true(timehorizon_sees_future(store_draft(),
+										FAR_MS - ATTRIBUTION_TOLERANCE_MS - 1));
+	assert_true(timehorizon_advance(store_draft(), 3));
+	assert_false(timehorizon_advance(store_draft(), 3));
+	assert_int_equal(revision_at(FAR_MS), 0);
+
+	/* a revision with a clock error neither causes nor ends a doubt */
+	assert_int_equal(put_at(2 * FAR_MS), 2 * FAR_MS);
+	assert_true(timehorizon_advance(store_draft(), 3));
+	assert_true(timehorizon_sees_future(store_draft(), 200));
+	assert_false(timehorizon_sees_future(store_draft(), FAR_MS));
+	compact(3);
+	assert_true(timehorizon_sees_future(store_draft(), 200));
+	compact(4);
+	assert_false(timehorizon_sees_future(store_draft(), 200));
+
+	assert_int_equal(put_at(300), 300);
+	assert_int_equal(put_at(200), 300);
+	assert_int_equal(put_at(400), 400);
+	assert_int_equal(revision_at(299), 0);
+	assert_int_equal(revision_at(399), 6);
+	assert_int_equal(revision_at(3 * FAR_MS), 7);
+}
+
+static void
+test_horizon_row(void **state)
+{
+	const StoreVersion v = {.time_horizon = {9, 4}};
+	StoreVersion loaded = {.kv_revision = 8};
+	Buf row = {0};
+
+	timehorizon_encode(&v, &row);
+	assert_non_null(
+		timehorizon_load(&loaded, TIME_HORIZON_KEY, buf_bytes(&row)));
+	loaded.kv_revision = 9;
+	for (size_t n = 0; n < row.len; n++)
+		assert_non_null(timehorizon_load(&loaded, TIME_HORIZON_KEY,
+										 bytes_make(row.data, n)));
+	assert_null(timehorizon_load(&loaded, TIME_HORIZON_KEY, buf_bytes(&row)));
+	assert_memory_equal(&loaded.time_horizon, &v.time_horizon,
+						sizeof(TimeHorizon));
+	buf_free(&row);
 }
 
 static void
@@ -165,9 +204,13 @@ main(void)
 {
 #define TEST(test) cmocka_unit_test_setup_teardown(test, setup, teardown)
 	const struct CMUnitTest tests[] = {
-		TEST(test_search_against_a_scan), TEST(test_revisions_without_a_time),
-		TEST(test_clock_far_ahead),		  TEST(test_clock_far_behind),
-		TEST(test_long_name_counts),	  TEST(test_names),
+		TEST(test_search_against_a_scan),
+		TEST(test_revisions_without_a_time),
+		TEST(test_clock_far_ahead_in_format_6),
+		TEST(test_horizon),
+		TEST(test_horizon_row),
+		TEST(test_long_name_counts),
+		TEST(test_names),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);

@@ -51,6 +51,7 @@
 #include "state/mvcc/author.h"
 #include "state/mvcc/kvrecord.h"
 #include "state/mvcc/mvcc.h"
+#include "state/mvcc/timehorizon.h"
 #include "state/mvcc/valuecipher.h"
 #include "storage/bdb/tables.h"
 #include "storage/ipc/control.h"
@@ -97,6 +98,7 @@ static ErrCode entry_authorize(ApplyState *apply, const Entry *entry);
 static ErrCode entry_dispatch(ApplyState *apply, Entry *entry);
 static ErrCode apply_kv(ApplyState *apply, Entry *entry);
 static void write_begin(ApplyState *apply, const LogOp *op, MvccWrite *w);
+static void advance_time_horizon(ApplyState *apply, int64_t before);
 static ErrCode apply_lease_grant(ApplyState *apply, Entry *entry);
 static ErrCode apply_lease_revoke(ApplyState *apply, Entry *entry);
 static ErrCode apply_lease_renew(ApplyState *apply, Entry *entry);
@@ -328,6 +330,7 @@ index_check(const StoreVersion *draft, uint64_t index)
 static ErrCode
 entry_execute(ApplyState *apply, Entry *entry)
 {
+	const int64_t revision = apply->draft->kv_revision;
 	ErrCode error = entry_authorize(apply, entry);
 	TightestLimit limit;
 
@@ -345,7 +348,10 @@ entry_execute(ApplyState *apply, Entry *entry)
 		INJECTION_POINT("apply-skip-entry") != 0)
 		return ERR_INTERNAL;
 	apply->auth_log = authlog_begin(apply->draft, &entry->op, &apply->auth);
-	return entry_dispatch(apply, entry);
+	error = entry_dispatch(apply, entry);
+	if (error == ERR_NONE && unlikely(entry->op.has_clock_error))
+		advance_time_horizon(apply, revision);
+	return error;
 }
 
 static ErrCode
@@ -410,6 +416,9 @@ entry_dispatch(ApplyState *apply, Entry *entry)
 		case LOGOP_CORRUPT_CHECK:
 			entry->result->is_corrupt_check = true;
 			return ERR_NONE;
+		case LOGOP_CLOCK_ERROR:
+			/* only its has_clock_error matters */
+			return ERR_NONE;
 		case LOGOP_ANY_FOLLOW:
 			return apply_follow(apply, entry);
 		case LOGOP_FORMAT:
@@ -472,7 +481,19 @@ write_begin(ApplyState *apply, const LogOp *op, MvccWrite *w)
 {
 	mvcc_write_begin(w, apply->draft, &apply->on_version, apply->scratch);
 	w->attribution = attribution_make(
-		&op->identity, author_next_time_ms(apply->draft, op->time_ms));
+		&op->identity, op->has_clock_error ?
+						   op->time_ms :
+						   author_next_time_ms(apply->draft, op->time_ms));
+}
+
+/* No revision so far has a time on which RESTORE may rely. */
+static void
+advance_time_horizon(ApplyState *apply, int64_t before)
+{
+	if (!timehorizon_advance(apply->draft, before))
+		return;
+	timehorizon_encode(apply->draft, record_begin(apply));
+	record_put(apply, TABLE_META, TIME_HORIZON_KEY);
 }
 
 static ErrCode
@@ -808,6 +829,10 @@ apply_format(ApplyState *apply, const FormatOp *op)
 	if (before < LEASE_SINCE_FORMAT &&
 		apply->draft->format >= LEASE_SINCE_FORMAT)
 		lease_reset_since(apply->draft, persist_lease, apply);
+	/* and no member checked its clock */
+	if (before < TIME_HORIZON_FORMAT &&
+		apply->draft->format >= TIME_HORIZON_FORMAT)
+		advance_time_horizon(apply, apply->draft->kv_revision);
 	/* clients still hold JWTs without an id; LOGOP_ISSUER sets the real end */
 	if (before < CREDENTIAL_INFO_FORMAT &&
 		apply->draft->format >= CREDENTIAL_INFO_FORMAT &&

@@ -28,6 +28,7 @@
 #include "state/membership/format.h"
 #include "state/membership/member.h"
 #include "state/mvcc/mvcc.h"
+#include "state/mvcc/timehorizon.h"
 
 typedef struct Loader
 {
@@ -135,6 +136,8 @@ load_record(StoreVersion *draft, TableId table, Bytes key, Bytes record)
 	switch (table)
 	{
 		case TABLE_META:
+			if (bytes_equal(key, TIME_HORIZON_KEY))
+				return timehorizon_load(draft, key, record);
 			return bytes_equal(key, FOLLOW_KEY) ?
 					   follow_load(draft, key, record) :
 					   NULL;

@@ -10,6 +10,7 @@
 
 /* this layer and below */
 #include "state/mvcc/author.h"
+#include "state/mvcc/timehorizon.h"
 #include "state/mvcc/vlog.h"
 
 /* of a name; the row of a put has this much room within KVVERSION_QUOTA_BYTES
@@ -55,47 +56,10 @@ author_name_quota_bytes(Bytes name)
 }
 
 /*
- * Times ascend in the version log, apart from revisions that have none, and
- * those whose time author_next_time_ms() has found to be wrong.  The search
- * treats both as very old, and fails if it ends at one.
- */
-int64_t
-author_revision_at(const StoreVersion *v, int64_t time_ms)
-{
-	const VersionLog *log = &v->log;
-	const uint64_t first = vlog_seek(log, v->compacted_revision);
-	uint64_t low = first;
-	uint64_t high = log->end;
-	const int64_t last_ms = low < high ? vlog_get(log, high - 1)->time_ms : 0;
-	const int64_t first_ms = low < high ? vlog_get(log, low)->time_ms : 0;
-	const KvVersion *found;
-
-	/* an earlier time further on comes from a clock that was far behind */
-	if (time_ms < first_ms && first_ms <= last_ms)
-		high = low;
-	while (low < high)
-	{
-		const uint64_t middle = low + (high - low) / 2;
-		const int64_t middle_ms = vlog_get(log, middle)->time_ms;
-
-		if (middle_ms <= time_ms || middle_ms > last_ms)
-			low = middle + 1;
-		else
-			high = middle;
-	}
-	/* a mistyped year must not select the empty store */
-	if (low == first)
-		return 0;
-	found = vlog_get(log, low - 1);
-	return found->time_ms == 0 || found->time_ms > last_ms ?
-			   0 :
-			   found->mod_revision;
-}
-
-/*
- * Time does not run backwards.  But one write with a clock that was years ahead
- * would then stop it for years.  So a time that is far ahead is abandoned once
- * it has stood still since the compacted revision.
+ * Time does not run backwards above the time horizon.  Format 6 has no horizon,
+ * and one write with a clock that was years ahead would stop time for years. So
+ * there, a time that is far ahead is abandoned once it has stood still since
+ * the compacted revision.
  *
  * Only versions from the compacted revision on are read, because members remove
  * the others at different moments.
@@ -109,9 +73,11 @@ author_next_time_ms(const StoreVersion *draft, int64_t proposed_ms)
 	const KvVersion *oldest;
 
 	if (last == NULL || last->mod_revision < draft->compacted_revision ||
+		last->mod_revision <= draft->time_horizon.revision ||
 		proposed_ms >= last->time_ms)
 		return proposed_ms;
-	if (proposed_ms == 0 || draft->compacted_revision == 0 ||
+	if (draft->format >= TIME_HORIZON_FORMAT || proposed_ms == 0 ||
+		draft->compacted_revision == 0 ||
 		last->time_ms - proposed_ms <= ATTRIBUTION_MAX_SKEW_MS)
 		return last->time_ms;
 	oldest = vlog_get(log, vlog_seek(log, draft->compacted_revision));

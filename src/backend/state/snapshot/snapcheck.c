@@ -23,6 +23,7 @@
 #include "state/membership/member.h"
 #include "state/mvcc/kvrecord.h"
 #include "state/mvcc/mvcc.h"
+#include "state/mvcc/timehorizon.h"
 #include "state/snapshot/snapcheck.h"
 
 /*
@@ -72,6 +73,9 @@ snapshot_check_record(const SnapRecord *record, int64_t revision,
 			return authlog_load(NULL, key, value);
 		case SNAP_FOLLOW:
 			return follow_load(&(StoreVersion) {0}, key, value);
+		case SNAP_TIME_HORIZON:
+			return timehorizon_load(&(StoreVersion) {.kv_revision = revision},
+									key, value);
 		case SNAP_MEMBERS:
 			return member_load(NULL, key, value);
 		case SNAP_ALARMS:
@@ -110,6 +114,8 @@ snapshot_load_record(StoreVersion *state, const SnapRecord *record)
 			return authlog_load(state, key, value);
 		case SNAP_FOLLOW:
 			return follow_load(state, key, value);
+		case SNAP_TIME_HORIZON:
+			return timehorizon_load(state, key, value);
 		case SNAP_MEMBERS:
 		case SNAP_ALARMS:
 			break;
@@ -121,12 +127,13 @@ TableId
 snapshot_table_id(SnapTable table)
 {
 	static const TableId ids[] = {
-		[SNAP_AUTH] = TABLE_AUTH,	  [SNAP_ROLES] = TABLE_ROLES,
-		[SNAP_USERS] = TABLE_USERS,	  [SNAP_LEASES] = TABLE_LEASE,
-		[SNAP_KEYS] = TABLE_KEY,	  [SNAP_MEMBERS] = TABLE_MEMBER,
-		[SNAP_ALARMS] = TABLE_ALARM,  [SNAP_META] = TABLE_META,
-		[SNAP_USAGE] = TABLE_AUTH,	  [SNAP_REVOKED_TOKENS] = TABLE_AUTH,
-		[SNAP_AUTH_LOG] = TABLE_AUTH, [SNAP_FOLLOW] = TABLE_META,
+		[SNAP_AUTH] = TABLE_AUTH,		  [SNAP_ROLES] = TABLE_ROLES,
+		[SNAP_USERS] = TABLE_USERS,		  [SNAP_LEASES] = TABLE_LEASE,
+		[SNAP_KEYS] = TABLE_KEY,		  [SNAP_MEMBERS] = TABLE_MEMBER,
+		[SNAP_ALARMS] = TABLE_ALARM,	  [SNAP_META] = TABLE_META,
+		[SNAP_USAGE] = TABLE_AUTH,		  [SNAP_REVOKED_TOKENS] = TABLE_AUTH,
+		[SNAP_AUTH_LOG] = TABLE_AUTH,	  [SNAP_FOLLOW] = TABLE_META,
+		[SNAP_TIME_HORIZON] = TABLE_META,
 	};
 
 	Assert(table >= SNAP_AUTH && table < lengthof(ids));

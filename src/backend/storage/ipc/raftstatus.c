@@ -9,6 +9,7 @@
 #include "server.h"
 
 /* this layer and below */
+#include "common/attribution.h"
 #include "storage/cow/store.h"
 #include "storage/ipc/raftstatus.h"
 
@@ -28,4 +29,12 @@ RaftStatus *
 raftstatus_get(void)
 {
 	return substitute != NULL ? substitute : store_fixed_area();
+}
+
+/* Steps within the tolerance add up, because the reference stays as it is. */
+bool
+raftstatus_clock_was_set(int64_t origin_ms)
+{
+	return llabs(origin_ms - atomic_load(&raftstatus_get()->clock_origin_ms)) >
+		   ATTRIBUTION_TOLERANCE_MS;
 }

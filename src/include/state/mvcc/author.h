@@ -17,13 +17,6 @@
 /* The name points into the store, and is valid as long as kv is. */
 extern Attribution author_get(const KvVersion *kv);
 
-/*
- * The newest revision whose time is not later than time_ms (since 1970).
- * Returns 0 if there is none, or if it is compacted or may be one without a
- * time.  Takes O(log n).
- */
-extern int64_t author_revision_at(const StoreVersion *v, int64_t time_ms);
-
 /* What the name adds to the size of the version for the quota; usually 0. */
 extern size_t author_quota_bytes(const KvVersion *kv);
 

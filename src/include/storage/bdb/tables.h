@@ -26,6 +26,7 @@
  *                                          version, u64 big-endian; for
  *                                          "configuration" its bytes
  *             "dataFormat"                 state/membership/format.h
+ *             "timeHorizon"                state/mvcc/timehorizon.h
  *             "digest"                     storage/bdb/rowcipher.c
  *
  * Encryption at rest covers the records, but not the keys of the rows.  So a

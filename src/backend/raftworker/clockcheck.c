@@ -1,0 +1,157 @@
+/*
+ * clockcheck.c
+ *    Gives entries their time, and tells the cluster when it may be wrong.
+ *
+ * This member doubts its clock while any of these holds:
+ *
+ *  - the clock has been set, which shows against CLOCK_MONOTONIC;
+ *  - it does not agree with a majority of the clocks that were measured;
+ *  - the newest revision that came without a clock error is in its future.
+ *
+ * An entry that writes keys then carries has_clock_error, with which apply
+ * moves the time horizon past it (state/mvcc/timehorizon.h).  The doubt also
+ * extends to the entries that this member has proposed before without that
+ * flag, because it may be the earlier reading that was wrong.  If there are
+ * any, the member proposes a LOGOP_CLOCK_ERROR, which has the flag and does
+ * nothing else.  So a member that writes no keys disturbs the history at most
+ * once after its start.
+ *
+ * No request is ever refused or delayed here.  See doc/design/history.md.
+ *
+ * Thread: consensus.
+ */
+#include "server.h"
+
+/* lib and utils */
+#include "utils/clock.h"
+#include "utils/elog.h"
+
+/* this layer and below */
+#include "common/attribution.h"
+#include "peerprobe.h"
+#include "raftworker/worker_internal.h"
+#include "state/mvcc/timehorizon.h"
+#include "storage/ipc/raftstatus.h"
+
+/* between two checks, and between two attempts to report an error */
+#define CHECK_INTERVAL_MS 250
+
+static struct
+{
+	int64_t next_check_ms;
+	bool is_outvoted; /* as of the last check */
+	/* it may have given a revision a time that no report covers */
+	bool has_vouched;
+	int64_t reported_revision; /* the horizon must reach it */
+} me;
+
+static const char *find_doubt(const StoreVersion *v, int64_t now_ms,
+							  int64_t origin_ms);
+static bool is_outvoted(void);
+static void warn(const char *doubt);
+
+/* The process that ran before this one may have vouched for any time. */
+void
+clockcheck_init(void)
+{
+	me.has_vouched = true;
+	atomic_store(&raftstatus_get()->clock_origin_ms, clock_origin_ms());
+}
+
+/* Set op->time_ms and op->has_clock_error, as far as the format has them. */
+void
+clockcheck_stamp(LogOp *op, const StoreVersion *v)
+{
+	op->time_ms = v->format < ATTRIBUTION_FORMAT ? 0 : attribution_now_ms();
+	op->has_clock_error = false;
+	if (v->format < TIME_HORIZON_FORMAT || !logop_has(op->kind, OP_WRITES_KEYS))
+		return;
+	op->has_clock_error =
+		find_doubt(v, op->time_ms, op->time_ms - clock_monotonic_ms()) != NULL;
+	me.has_vouched |= !op->has_clock_error;
+}
+
+/*
+ * Check the clock, and report an error until the report has been applied.  Only
+ * then does a clock that was set become the new reference.
+ */
+void
+clockcheck_work(void)
+{
+	RaftStatus *status = raftstatus_get();
+	const StoreVersion *v;
+	const char *doubt = NULL;
+	int64_t origin_ms;
+	bool must_report;
+
+	if (clock_coarse_ms() < me.next_check_ms || consensus->is_stopping ||
+		consensus->leader_id == 0 || !atomic_load(&status->is_ready))
+		return;
+	me.next_check_ms = clock_coarse_ms() + CHECK_INTERVAL_MS;
+	origin_ms = clock_origin_ms();
+	me.is_outvoted = is_outvoted();
+	v = store_pin();
+	if (v->format >= TIME_HORIZON_FORMAT && me.has_vouched)
+		doubt = find_doubt(v, clock_realtime_ms(), origin_ms);
+	if (doubt != NULL)
+	{
+		me.has_vouched = false;
+		me.reported_revision = v->kv_revision;
+	}
+	must_report =
+		doubt != NULL || v->time_horizon.revision < me.reported_revision;
+	store_unpin();
+
+	if (doubt != NULL)
+		warn(doubt);
+	if (must_report)
+		consensus_propose(&(LogOp) {.kind = LOGOP_CLOCK_ERROR,
+									.time_ms = attribution_now_ms(),
+									.has_clock_error = true});
+	else if (raftstatus_clock_was_set(origin_ms))
+		atomic_store(&status->clock_origin_ms, origin_ms);
+}
+
+/* Why may the clock be wrong?  NULL: nothing suggests it. */
+static const char *
+find_doubt(const StoreVersion *v, int64_t now_ms, int64_t origin_ms)
+{
+	if (raftstatus_clock_was_set(origin_ms))
+		return "the clock of this member was set";
+	if (me.is_outvoted)
+		return "the clock of this member differs from those of the other members";
+	if (timehorizon_sees_future(v, now_ms))
+		return "a revision has a time that is in the future by this member's clock";
+	return NULL;
+}
+
+/* Do at least half of the known clocks, with this one, certainly differ? */
+static bool
+is_outvoted(void)
+{
+	int balance = 1;
+
+	for (size_t i = 0; i < STATUS_MAX_MEMBERS; i++)
+	{
+		const uint64_t id = atomic_load(&raftstatus_get()->members[i].id);
+		ClockOffset offset;
+
+		if (id != 0 && peerprobe_clock_offset(id, &offset))
+			balance += llabs(clocksample_least_offset_ms(offset)) >
+							   ATTRIBUTION_TOLERANCE_MS ?
+						   -1 :
+						   1;
+	}
+	return balance <= 0;
+}
+
+/* Tell the operator what a doubt costs. */
+static void
+warn(const char *doubt)
+{
+	elog_write(
+		LOG_LEVEL_WARNING,
+		"RESTORE ... TO TIME no longer accepts earlier times.  TO REVISION is not affected.",
+		"Keep the clocks of all members synchronized, for example with NTP.",
+		"%s", doubt);
+}
