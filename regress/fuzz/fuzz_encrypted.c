@@ -2,8 +2,7 @@
  * fuzz_encrypted.c
  *    Arbitrary bytes as a text with keys, as a keyring and as an encrypted
  *    snapshot.  They are also laid over a valid keyring and a valid snapshot,
- *    which must then be refused or give the same contents.  The same goes for
- *    a text file with a tag.
+ *    which must then be refused.  The same goes for a text file with a tag.
  */
 #include "server.h"
 
@@ -34,16 +33,20 @@ lay_over(Buf *file, Bytes input)
 	return changes != 0;
 }
 
-static void
+/* True if the file is accepted. */
+static bool
 read_snapshot(Bytes file)
 {
 	Buf database = {0};
+	HeaderCheck check;
 	DataKey key;
+	bool is_accepted =
+		snapcipher_decrypt(file, &key, &database, &check, error, sizeof(error));
 
-	if (snapcipher_decrypt(file, &key, &database, error, sizeof(error)) &&
-		!bytes_equal(buf_bytes(&database), DATABASE))
+	if (is_accepted && !bytes_equal(buf_bytes(&database), DATABASE))
 		abort();
 	buf_free(&database);
+	return is_accepted;
 }
 
 /* No input is authentic before it gets a tag, or under another name. */
@@ -66,6 +69,7 @@ LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 	Bytes input = bytes_make(data, size);
 	Buf keyring = {0};
 	Buf snapshot = {0};
+	bool is_changed;
 
 	(void) keywrap_add_keys(input, error, sizeof(error));
 	(void) keywrap_set_recovery_key(input, error, sizeof(error));
@@ -78,12 +82,13 @@ LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 	snapcipher_write(keyring_current(),
 					 &(SnapSummary) {.database_bytes = DATABASE.len}, DATABASE,
 					 &snapshot);
+	is_changed = lay_over(&snapshot, input);
 	snapfile_append_hash(&snapshot);
 
 	try_tag(input);
-	read_snapshot(input);
-	(void) lay_over(&snapshot, input);
-	read_snapshot(buf_bytes(&snapshot));
+	(void) read_snapshot(input);
+	if (is_changed == read_snapshot(buf_bytes(&snapshot)))
+		abort();
 	(void) keyring_decode(input, error, sizeof(error));
 	if (lay_over(&keyring, input) ==
 		keyring_decode(buf_bytes(&keyring), error, sizeof(error)))

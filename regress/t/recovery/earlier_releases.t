@@ -116,6 +116,9 @@ def test_backup(place, name):
     status, text = tool('clav_restore', place / 'base.db', '--archive', place / 'archive', '-D', member.data, '--name', member.name,
                         '--initial-advertise-peer-urls', member.peer_url, *key_options(place))
     TAP.ok(status == 0, name + ': snapshot and archive are restored', text)
+    release = tuple(int(part) for part in re.findall(r'\d+', name))
+    TAP.equal(text.count('could not verify the part'), int(place.name == 'encrypted' and release < (2,)),
+              name + ': one warning if a header has no MAC, and none otherwise')
     check_state(member.start(), place, name + ', restored')
     member.stop()
 

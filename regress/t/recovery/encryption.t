@@ -263,11 +263,12 @@ def checks(data, *keys):
 for name, data in (('flipped', whole[:5000] + bytes([whole[5000] ^ 1]) + whole[5001:]),
                    ('swapped', whole[:2048] + whole[2048 + CHUNK:2048 + 2 * CHUNK] + whole[2048:2048 + CHUNK] +
                     whole[2048 + 2 * CHUNK:]),
-                   ('cut', whole[:-CHUNK]), ('redated', whole[:24] + bytes(8) + whole[32:])):
+                   ('cut', whole[:-CHUNK]), ('redated', whole[:24] + bytes(8) + whole[32:]),
+                   ('differently wrapped', whole[:300] + bytes([whole[300] ^ 1]) + whole[301:])):
     TAP.equal([checks(data), checks(data[:-32] + hashlib.sha256(data[:-32]).digest(), key(SECOND))], [False, False],
               'a %s snapshot is refused; with a key even if its SHA-256 fits' % name)
-TAP.equal([checks(data, key(SECOND)) for data in (whole, whole[:300] + bytes([whole[300] ^ 1]) + whole[301:])], [True, False],
-          'the master key does not hide damage in the part for the recovery key')
+status, text = tool('clav_dump', '--summary', latest, key(SECOND))
+TAP.ok(status == 0 and 'could not verify' not in text, 'the unchanged snapshot is verified in full', text)
 
 new = Cluster(1, [key(OTHER)])[0]
 MEMBER = ['--data-dir', new.data, '--name', new.name, '--initial-advertise-peer-urls', new.peer_url]
@@ -325,6 +326,9 @@ third = second + 8 + struct.unpack_from('<I', whole, second + 4)[0]
 for data, message in (
         (whole[:second] + frame(whole[second + 8:third - 1] + bytes([whole[third - 1] ^ 1]), timeline) + whole[third:],
          'is not authentic'),
+        # byte 100 is meant for the master key
+        (whole[:8] + frame(whole[16:100] + bytes([whole[100] ^ 1]) + whole[101:second], 0) + whole[second:],
+         'its header is not authentic'),
         (whole[:8] + frame(b'\2' + whole[17:52], 0) + whole[second:], 'it is not encrypted')):
     with open(path, 'wb') as file:
         file.write(data)

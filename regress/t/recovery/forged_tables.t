@@ -9,6 +9,7 @@ import sys
 
 sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), '..', '..', 'lib'))
 import claviger
+import inspecting
 from cluster import Cluster
 from encrypting import count, files, fill, has_key_store, key_file, master_key, memory_has, refusal, write
 from lagging import tool
@@ -136,6 +137,16 @@ for name, message, *change in (
     is_refused(name, message)
 patch('authRoles', 0, 48, 'I', 1)
 is_refused('a table in which a changed role would keep its old row', 'another kind of database')
+
+# the doublewrite file can replace any page
+forged = bytearray(leaf)
+forged[field(leaf, 34, 'H') + 40] ^= 1
+forged[28:32] = bytes(4)
+struct.pack_into('=I', forged, 28, checksum(forged))
+batch = b'\6key.db' + struct.pack('<Q', leaves[0] * PAGE) + b'\x80\x80\1' + forged
+with open(TABLES + '/doublewrite', 'r+b') as file:
+    file.write(b'CLAVDBW2' + struct.pack('<QI', len(batch), inspecting._crc(batch, 0)) + batch)
+is_refused('a changed row in the doublewrite file', 'is not authentic')
 
 size = os.path.getsize(TABLES + '/key.db')
 with open(TABLES + '/key.db', 'ab') as file:

@@ -10,9 +10,12 @@
  *             last one is filled with zeros
  *
  * The context of a chunk is the summary and the chunk's number, so chunks
- * cannot be moved, and the file cannot be truncated.  etcdctl saves only files
- * whose size modulo 512 is that of the SHA-256.  The hash also lets a backup
- * job without keys check what it has saved.
+ * cannot be moved, and the file cannot be truncated.  The first chunk has a
+ * header MAC (envelope.h) for the whole head, unless a release up to 1.1 wrote
+ * the file.
+ *
+ * etcdctl saves only files whose size modulo 512 is that of the SHA-256.  The
+ * hash also lets a backup job without keys check what it has saved.
  */
 #include "server.h"
 
@@ -31,6 +34,7 @@
 struct SnapEncryptor
 {
 	EnvelopeKey key;
+	uint8_t head[HEAD_BYTES];
 	Buf context; /* begins with the summary */
 	uint64_t nchunks;
 	uint64_t left_bytes; /* of the database */
@@ -72,6 +76,7 @@ snapcipher_begin(MemContext *mcx, Bytes file_key, const SnapSummary *summary,
 	buf_put_bytes(out, wrapped);
 	while (out->len < end)
 		buf_put_u8(out, 0);
+	memcpy(e->head, out->data + end - HEAD_BYTES, HEAD_BYTES);
 	return e;
 }
 
@@ -88,14 +93,20 @@ snapcipher_encrypt(SnapEncryptor *e, Buf *plain, Buf *out)
 		   plain->len - done >= size_min(e->left_bytes, PLAIN_BYTES))
 	{
 		size_t n = size_min(e->left_bytes, PLAIN_BYTES);
+		Bytes context = chunk_context(&e->context, e->nchunks);
+		Bytes chunk;
 
 		if (n < PLAIN_BYTES)
 		{
 			(void) buf_reserve(plain, PLAIN_BYTES);
 			memset(plain->data + done + n, 0, PLAIN_BYTES - n);
 		}
-		envelope_encrypt(&e->key, chunk_context(&e->context, e->nchunks++),
-						 bytes_make(plain->data + done, PLAIN_BYTES), out);
+		chunk = bytes_make(plain->data + done, PLAIN_BYTES);
+		if (e->nchunks++ == 0)
+			envelope_encrypt_with_header(
+				&e->key, context, bytes_make(e->head, HEAD_BYTES), chunk, out);
+		else
+			envelope_encrypt(&e->key, context, chunk, out);
 		e->left_bytes -= n;
 		done += n;
 	}
@@ -168,8 +179,8 @@ snapcipher_peek(Bytes file, SnapSummary *summary)
  * trailing SHA-256.  After a failure, out may contain the first chunks.
  */
 bool
-snapcipher_decrypt(Bytes file, DataKey *key, Buf *out, char *error,
-				   size_t error_size)
+snapcipher_decrypt(Bytes file, DataKey *key, Buf *out, HeaderCheck *check,
+				   char *error, size_t error_size)
 {
 	size_t start = out->len;
 	SnapSummary summary;
@@ -199,11 +210,18 @@ snapcipher_decrypt(Bytes file, DataKey *key, Buf *out, char *error,
 									   CHUNK_BYTES),
 							out))
 		n++;
+	if (n > 0)
+		*check = envelope_check_header(
+			&file_key, chunk_context(&context, 0),
+			bytes_make(file.data, HEAD_BYTES),
+			bytes_make(file.data + HEAD_BYTES, CHUNK_BYTES));
 	buf_free(&context);
 	secret_wipe(&file_key, sizeof(file_key));
 	if (out->len - start < summary.database_bytes)
 		return errtext_fail(error, error_size,
 							"chunk %" PRIu64 " is not authentic", n);
+	if (*check == HEADER_FORGED)
+		return errtext_fail(error, error_size, "its header is not authentic");
 	out->len = start + summary.database_bytes;
 	return true;
 }

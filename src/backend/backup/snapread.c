@@ -394,12 +394,16 @@ open_encrypted(MemContext *mcx, const char *path, Bytes contents)
 	DataKey *key = mcx_alloc(mcx, sizeof(*key));
 	Buf database = {.mcx = mcx};
 	char error[256];
+	HeaderCheck check;
 	SnapFile *file;
 
 	mcx_on_reset(mcx, wipe_data_key, key);
-	if (!snapcipher_decrypt(contents, key, &database, error, sizeof(error)))
+	if (!snapcipher_decrypt(contents, key, &database, &check, error,
+							sizeof(error)))
 		elog_fatal_hint(NULL, KEYWRAP_TOOL_HINT,
 						"could not decrypt snapshot \"%s\": %s", path, error);
+	if (check == HEADER_UNVERIFIED)
+		keywrap_warn_unverified(key, path);
 	file = snapfile_load(etcddb_open(mcx, path, buf_bytes(&database)));
 	etcddb_require(file->source);
 	file->key = key;

@@ -148,7 +148,7 @@ segment_header_decode(Bytes file, SegmentHeader *header, const char **why)
 		header_bytes != SEGMENT_HEADER_BYTES)
 		return false;
 	*why = "its header is malformed";
-	return header->number > 0 && header->first_index > 0 &&
+	return zero == 0 && header->number > 0 && header->first_index > 0 &&
 		   header->size >= SEGMENT_HEADER_BYTES;
 }
 

@@ -6,21 +6,25 @@
 #include "server.h"
 
 /* system */
+#include <fcntl.h>
 #include <ftw.h>
 #include <setjmp.h>
 #include <stdarg.h>
 #include <sys/stat.h>
+#include <unistd.h>
 
 /* libraries */
 #include <cmocka.h>
 
 /* this layer and below */
 #include "storage/bdb/bulk.h"
+#include "storage/bdb/pagecheck.h"
 #include "storage/encryption/keyring.h"
 
 #define B(s) BYTES_LITERAL(s)
 #define ROW "revision:sub"
 #define CHUNK(n) B(ROW "\0\0\0" n)
+#define PAGE_BYTES 16384
 #define RAW (&bdb_table_ops)
 #define HEX_16 "0123456789abcdef"
 #define DIFFERS "a row has been removed, added or replaced"
@@ -140,6 +144,62 @@ test_flipped(void **state)
 	change(RAW, TABLE_ROLES, B("a"), buf_bytes(&a));
 	assert_string_equal(load(home), FORGED);
 	buf_free(&a);
+}
+
+/* Write a page of the table of roles, with a correct checksum. */
+static void
+write_page(int fd, uint32_t number, const uint8_t *contents)
+{
+	const size_t sum_offset = number == 0 ? 492 : 28;
+	uint8_t page[PAGE_BYTES];
+	uint32_t sum = 0;
+
+	memcpy(page, contents, sizeof(page));
+	memset(page + sum_offset, 0, sizeof(sum));
+	for (size_t i = 0; i < (number == 0 ? 512 : sizeof(page)); i++)
+		sum = sum * 33 + page[i];
+	memcpy(page + sum_offset, &sum, sizeof(sum));
+	assert_int_equal(pwrite(fd, page, sizeof(page), number * PAGE_BYTES),
+					 sizeof(page));
+}
+
+/*
+ * Pages are not authenticated.  A changed header that passes the check of pages
+ * must not change what is read.
+ */
+static void
+test_page_headers(void **state)
+{
+	/* of the metadata page and of the leaf, with its four offsets */
+	static const size_t header_bytes[] = {92, 40};
+	uint8_t page[PAGE_BYTES];
+	PageCheckResult result;
+	const char *rows;
+	char path[96];
+	int fd;
+
+	snprintf(path, sizeof(path), "%s/authRoles.db", home);
+	fd = open(path, O_RDWR);
+	for (uint32_t number = 0; number < lengthof(header_bytes); number++)
+	{
+		assert_int_equal(pread(fd, page, sizeof(page), number * PAGE_BYTES),
+						 sizeof(page));
+		for (size_t at = 0; at < header_bytes[number]; at++)
+		{
+			page[at] ^= 1;
+			write_page(fd, number, page);
+			page[at] ^= 1;
+			if (pagecheck_file(fd, 1, &result) != 0)
+				continue;
+			rows = load(home);
+			if (strcmp(rows, "AB") != 0 && strcmp(rows, DIFFERS) != 0)
+				fail_msg("byte %zu of page %u: %s", at, number, rows);
+		}
+		write_page(fd, number, page);
+		assert_int_equal(pagecheck_file(fd, 1, &result), 0);
+		assert_string_equal(load(home), "AB");
+	}
+	close(fd);
 }
 
 static void
@@ -309,6 +369,7 @@ main(void)
 		cmocka_unit_test_setup_teardown(test_chunks, setup, teardown),
 		cmocka_unit_test_setup_teardown(test_forged_chunks, setup, teardown),
 		cmocka_unit_test_setup_teardown(test_flipped, setup, teardown),
+		cmocka_unit_test_setup_teardown(test_page_headers, setup, teardown),
 		cmocka_unit_test_setup_teardown(test_swapped, setup, teardown),
 		cmocka_unit_test_setup_teardown(test_removed, setup, teardown),
 		cmocka_unit_test_setup_teardown(test_old, setup, teardown),

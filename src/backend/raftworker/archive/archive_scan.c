@@ -272,14 +272,23 @@ static bool
 decrypt(OpenFile *open)
 {
 	const ArchiveHeader *header = &open->reader.header;
+	HeaderCheck check;
 
-	if (header->wrapped_key.len == 0 ||
-		archive_decrypt_record(header, &open->key->key, &open->record,
-							   &open->plain))
+	if (header->wrapped_key.len == 0)
 		return true;
-	elog_warning("\"%s\" is damaged: entry %" PRIu64 " is not authentic",
-				 open->file->path, open->record.entry.index);
-	return false;
+	if (!archive_decrypt_record(header, &open->key->key, &open->record,
+								&open->plain, &check))
+	{
+		elog_warning("\"%s\" is damaged: entry %" PRIu64 " is not authentic",
+					 open->file->path, open->record.entry.index);
+		return false;
+	}
+	if (check == HEADER_FORGED)
+		elog_warning("\"%s\" is damaged: its header is not authentic",
+					 open->file->path);
+	else if (check == HEADER_UNVERIFIED)
+		keywrap_warn_unverified(open->key, open->file->path);
+	return check != HEADER_FORGED;
 }
 
 static void

@@ -15,7 +15,8 @@
  *
  * In format 3 the data of each entry is an envelope, whose context has the
  * other fields of the record and the ids of the header.  So files are moved and
- * checked for torn writes without a key.
+ * checked for torn writes without a key.  Each envelope has a header MAC
+ * (envelope.h) for the wrapped key, unless a release up to 1.1 wrote it.
  *
  *  TIMELINE-FIRST-TAG.partial        in a data directory; may end in a torn write
  *  TIMELINE-FIRST-LAST-TAG.archive   complete; the name shows if the file was cut
@@ -152,15 +153,18 @@ archive_encrypt_record(const ArchiveHeader *header, const EnvelopeKey *key,
 	RecordContext context = context_of(header, record);
 
 	room->len = 0;
-	envelope_encrypt(key, bytes_make(&context, sizeof(context)),
-					 record->entry.data, room);
+	envelope_encrypt_with_header(key, bytes_make(&context, sizeof(context)),
+								 header->wrapped_key, record->entry.data, room);
 	record->entry.data = buf_bytes(room);
 }
 
-/* The reverse.  False if the record is not authentic. */
+/*
+ * The reverse.  False if the record is not authentic.  Otherwise *check says
+ * whether the record was written with the wrapped key of this header.
+ */
 bool
 archive_decrypt_record(const ArchiveHeader *header, const EnvelopeKey *key,
-					   ArchiveRecord *record, Buf *room)
+					   ArchiveRecord *record, Buf *room, HeaderCheck *check)
 {
 	RecordContext context = context_of(header, record);
 
@@ -168,6 +172,8 @@ archive_decrypt_record(const ArchiveHeader *header, const EnvelopeKey *key,
 	if (!envelope_decrypt(key, bytes_make(&context, sizeof(context)),
 						  record->entry.data, room))
 		return false;
+	*check = envelope_check_header(key, bytes_make(&context, sizeof(context)),
+								   header->wrapped_key, record->entry.data);
 	record->entry.data = buf_bytes(room);
 	return true;
 }

@@ -236,9 +236,9 @@ tag_file(const char *dir, const char *name, TagChoice choice)
  * Returns 0, EBADMSG for a forgery, or another errno.  A file without a header
  * is removed, as in the archive thread.
  *
- * Nothing authenticates the part of a wrapped key that is meant for the
- * recovery key, so a file with any but the current one is rewritten.  On a full
- * disk it is enough that a master key opens the file: archiving it frees space.
+ * A file with any but the current wrapped key is rewritten, which saves its
+ * records even if that key was tampered with.  On a full disk it is enough that
+ * a master key opens the file: archiving it frees space.
  */
 static int
 check_spool_file(const char *dir, const ArchiveFile *file)
@@ -303,6 +303,7 @@ encrypt_again(ArchiveReader reader, const EnvelopeKey *old_key, Buf *out)
 	ArchiveRecord record;
 	Buf plain = {0};
 	Buf envelope = {0};
+	HeaderCheck ignored; /* the old wrapped key is not kept */
 
 	header.wrapped_key = keywrap_wrapped(key);
 	out->len = 0;
@@ -315,7 +316,7 @@ encrypt_again(ArchiveReader reader, const EnvelopeKey *old_key, Buf *out)
 				old_key != NULL ?
 					old_key :
 					keyring_find(envelope_key_id(record.entry.data)),
-				&record, &plain);
+				&record, &plain, &ignored);
 		archive_encrypt_record(&header, &key->key, &record, &envelope);
 		archive_put_record(header.timeline, &record, out);
 	}

@@ -13,6 +13,7 @@
 #include <pthread.h>
 
 /* libraries */
+#include <openssl/crypto.h>
 #include <openssl/rand.h>
 
 /* lib and utils */
@@ -23,10 +24,20 @@
 
 #define NONCES_AT_ONCE 32
 
+/* the parts of a nonce that has a header MAC */
+#define MARKER "CLAVHDR1"
+#define MARKER_BYTES (sizeof(MARKER) - 1)
+#define MAC_BYTES 8
+#define MAC_OFFSET (XAES_NONCE_BYTES - MAC_BYTES)
+
 static _Thread_local uint8_t nonces[NONCES_AT_ONCE][XAES_NONCE_BYTES];
 static _Thread_local int nnonces; /* unused ones */
 static pthread_once_t once = PTHREAD_ONCE_INIT;
 
+static void put_envelope(const EnvelopeKey *key, const uint8_t *nonce,
+						 Bytes context, Bytes plain, Buf *out);
+static void header_mac(const EnvelopeKey *key, const uint8_t *nonce,
+					   Bytes context, Bytes header, uint8_t *mac);
 static void take_nonce(uint8_t *nonce);
 static void watch_forks(void);
 static void drop_nonces(void);
@@ -48,15 +59,26 @@ envelope_make_key(EnvelopeKey *key)
 void
 envelope_encrypt(const EnvelopeKey *key, Bytes context, Bytes plain, Buf *out)
 {
-	size_t size = XAES_NONCE_BYTES + plain.len + XAES_TAG_BYTES;
-	uint8_t *nonce;
+	uint8_t nonce[XAES_NONCE_BYTES];
 
-	Assert(key->id != 0);
-	buf_put_u32(out, key->id);
-	nonce = buf_reserve(out, size);
 	take_nonce(nonce);
-	xaes_encrypt(key->secret, nonce, context, plain, nonce + XAES_NONCE_BYTES);
-	out->len += size;
+	put_envelope(key, nonce, context, plain, out);
+}
+
+/*
+ * The MAC covers the context, so the nonces of two different contexts still
+ * differ in 128 unpredictable bits.
+ */
+void
+envelope_encrypt_with_header(const EnvelopeKey *key, Bytes context,
+							 Bytes header, Bytes plain, Buf *out)
+{
+	uint8_t nonce[XAES_NONCE_BYTES];
+
+	take_nonce(nonce);
+	memcpy(nonce, MARKER, MARKER_BYTES);
+	header_mac(key, nonce, context, header, nonce + MAC_OFFSET);
+	put_envelope(key, nonce, context, plain, out);
 }
 
 /*
@@ -87,6 +109,27 @@ envelope_decrypt(const EnvelopeKey *key, Bytes context, Bytes envelope,
 }
 
 /*
+ * The envelope's tag depends on its nonce, so nobody without the key can remove
+ * the marker from an envelope that decrypts.
+ */
+HeaderCheck
+envelope_check_header(const EnvelopeKey *key, Bytes context, Bytes header,
+					  Bytes envelope)
+{
+	const uint8_t *nonce;
+	uint8_t mac[MAC_BYTES];
+
+	Assert(envelope_key_id(envelope) == key->id);
+	nonce = envelope.data + sizeof(key->id);
+	if (memcmp(nonce, MARKER, MARKER_BYTES) != 0)
+		return HEADER_UNVERIFIED;
+	header_mac(key, nonce, context, header, mac);
+	return CRYPTO_memcmp(mac, nonce + MAC_OFFSET, MAC_BYTES) == 0 ?
+			   HEADER_AUTHENTIC :
+			   HEADER_FORGED;
+}
+
+/*
  * Return the id for looking up the key.  Nothing is authenticated at this
  * point.
  */
@@ -97,6 +140,36 @@ envelope_key_id(Bytes envelope)
 	uint32_t id;
 
 	return envelope.len >= ENVELOPE_BYTES && cursor_get_u32(&cur, &id) ? id : 0;
+}
+
+/* Append an envelope with this nonce. */
+static void
+put_envelope(const EnvelopeKey *key, const uint8_t *nonce, Bytes context,
+			 Bytes plain, Buf *out)
+{
+	const size_t size = plain.len + XAES_TAG_BYTES;
+
+	Assert(key->id != 0);
+	buf_put_u32(out, key->id);
+	buf_append(out, nonce, XAES_NONCE_BYTES);
+	xaes_encrypt(key->secret, nonce, context, plain, buf_reserve(out, size));
+	out->len += size;
+}
+
+/* Compute MAC_BYTES over the front of the nonce, the context and the header. */
+static void
+header_mac(const EnvelopeKey *key, const uint8_t *nonce, Bytes context,
+		   Bytes header, uint8_t *mac)
+{
+	uint8_t whole[XAES_TAG_BYTES];
+	Buf message = {0};
+
+	buf_append(&message, nonce, MAC_OFFSET);
+	buf_put_bytes(&message, context);
+	buf_append(&message, header.data, header.len);
+	xaes_mac(key->secret, buf_bytes(&message), whole);
+	memcpy(mac, whole, MAC_BYTES);
+	buf_free(&message);
 }
 
 /* Copy a nonce that has not been used before from this thread's supply. */

@@ -14,6 +14,9 @@
  * Anyone can wrap a key of their own with the public recovery key.  So data
  * that only the recovery key has opened is confidential, but not proven to be
  * ours.  A master key is tried first for that reason.
+ *
+ * Neither key authenticates the part that is meant for the other.  Each file
+ * that holds a wrapped key must authenticate all of it with the key inside.
  */
 #include "server.h"
 
@@ -268,6 +271,28 @@ keywrap_open_data_key(Bytes wrapped, DataKey *key, char *error,
 						key->master_id, other,
 						keywrap_has_keys() ? "different keys were provided" :
 											 "no key was provided");
+}
+
+/*
+ * Opening a key verifies only the part for the key that was used.  The other
+ * part may even have been removed.  An archive has many files, so only the
+ * first one is named.
+ */
+void
+keywrap_warn_unverified(const DataKey *key, const char *path)
+{
+	static bool has_warned;
+
+	if (has_warned)
+		return;
+	has_warned = true;
+	elog_write(
+		LOG_LEVEL_WARNING,
+		"The file is from release 1.1 or earlier, which did not authenticate that part.  The data itself is verified.  Further files of this kind are not reported.",
+		"If you rely on that key, repeat the command with it alone.",
+		"could not verify the part of \"%s\" that is meant for %s key", path,
+		keywrap_has_master_key_id(key->master_id) ? "a recovery" :
+													"the master");
 }
 
 /*

@@ -43,6 +43,7 @@ static pthread_key_t contexts_of_thread;
 static EVP_CIPHER_CTX *begin_message(const uint8_t *key, const uint8_t *nonce,
 									 Bytes aad, bool encrypts);
 static void update(EVP_CIPHER_CTX *ctx, Bytes in, uint8_t *out);
+static Contexts *contexts_with_key(const uint8_t *key);
 static Contexts *get_contexts(void);
 static void create_thread_key(void);
 static void destroy_contexts(void *arg);
@@ -91,21 +92,25 @@ xaes_decrypt(const uint8_t key[XAES_KEY_BYTES],
 	return EVP_CipherFinal_ex(gcm, tag, &n) == 1;
 }
 
+/* A message of one block could reveal half of a derived key. */
+void
+xaes_mac(const uint8_t key[XAES_KEY_BYTES], Bytes message,
+		 uint8_t out[XAES_TAG_BYTES])
+{
+	static_assert(XAES_TAG_BYTES == CMAC_BYTES, "both are one block of AES");
+	Assert(message.len > CMAC_BYTES);
+	cmac_compute(&contexts_with_key(key)->cmac, message, out);
+}
+
 /* Returns this thread's GCM, with the derived key, the nonce and the aad. */
 static EVP_CIPHER_CTX *
 begin_message(const uint8_t *key, const uint8_t *nonce, Bytes aad,
 			  bool encrypts)
 {
-	Contexts *c = get_contexts();
+	Contexts *c = contexts_with_key(key);
 	uint8_t m[CMAC_BYTES] = {0, 0, 'X', 0}; /* M1, and then M2 */
 	uint8_t derived[2][CMAC_BYTES];
 
-	if (!c->has_key || CRYPTO_memcmp(c->key, key, XAES_KEY_BYTES) != 0)
-	{
-		cmac_set_key(&c->cmac, key);
-		memcpy(c->key, key, XAES_KEY_BYTES);
-		c->has_key = true;
-	}
 	memcpy(m + sizeof(m) - HALF_NONCE_BYTES, nonce, HALF_NONCE_BYTES);
 	for (uint8_t i = 0; i < 2; i++)
 	{
@@ -132,6 +137,21 @@ update(EVP_CIPHER_CTX *ctx, Bytes in, uint8_t *out)
 		check(in.len <= INT_MAX &&
 			  EVP_CipherUpdate(ctx, out, &n, in.data, (int) in.len) == 1 &&
 			  (size_t) n == in.len);
+}
+
+/* Return this thread's contexts, with the CMAC set to this key. */
+static Contexts *
+contexts_with_key(const uint8_t *key)
+{
+	Contexts *c = get_contexts();
+
+	if (!c->has_key || CRYPTO_memcmp(c->key, key, XAES_KEY_BYTES) != 0)
+	{
+		cmac_set_key(&c->cmac, key);
+		memcpy(c->key, key, XAES_KEY_BYTES);
+		c->has_key = true;
+	}
+	return c;
 }
 
 /* Return this thread's contexts, which are created on first use. */

@@ -75,7 +75,8 @@ extern void archive_encrypt_record(const ArchiveHeader *header,
 								   ArchiveRecord *record, Buf *room);
 extern bool archive_decrypt_record(const ArchiveHeader *header,
 								   const EnvelopeKey *key,
-								   ArchiveRecord *record, Buf *room);
+								   ArchiveRecord *record, Buf *room,
+								   HeaderCheck *check);
 extern bool archive_records_agree(const ArchiveRecord *a,
 								  const ArchiveRecord *b);
 

@@ -8,6 +8,11 @@
  * record belongs.  It is authenticated but not stored, so an envelope cannot be
  * decrypted at another place.  Each kind of record begins its context with a
  * label of its own.  Any thread; a failure of OpenSSL is FATAL.
+ *
+ * An envelope can also authenticate the header of its file, in a way that
+ * releases up to 1.1 ignore (doc/design/keys.md).  Its nonce is then
+ *
+ *  nonce := "CLAVHDR1", 8 random bytes, header MAC (8 bytes)
  */
 #ifndef STORAGE_ENCRYPTION_ENVELOPE_H
 #define STORAGE_ENCRYPTION_ENVELOPE_H
@@ -30,6 +35,13 @@ typedef struct EnvelopeKey
 	uint8_t secret[XAES_KEY_BYTES];
 } EnvelopeKey;
 
+typedef enum HeaderCheck
+{
+	HEADER_AUTHENTIC,
+	HEADER_UNVERIFIED, /* the envelope was made without a header MAC */
+	HEADER_FORGED
+} HeaderCheck;
+
 /* A random key with a random id. */
 extern void envelope_make_key(EnvelopeKey *key);
 
@@ -43,6 +55,20 @@ extern void envelope_encrypt(const EnvelopeKey *key, Bytes context, Bytes plain,
  */
 extern bool envelope_decrypt(const EnvelopeKey *key, Bytes context,
 							 Bytes envelope, Buf *out);
+
+/*
+ * envelope_encrypt() with a header MAC.  Only a few envelopes with the same key
+ * may have the same context.  header must not lie in out.
+ */
+extern void envelope_encrypt_with_header(const EnvelopeKey *key, Bytes context,
+										 Bytes header, Bytes plain, Buf *out);
+
+/*
+ * Was the envelope made for this header?  The result can be trusted only if
+ * envelope_decrypt() has accepted the same key, context and envelope.
+ */
+extern HeaderCheck envelope_check_header(const EnvelopeKey *key, Bytes context,
+										 Bytes header, Bytes envelope);
 
 /* The id of the key that an envelope names; 0 if it is too short to be one. */
 extern uint32_t envelope_key_id(Bytes envelope);

@@ -76,6 +76,8 @@ extern bool keywrap_master_is_required(void);
 extern void keywrap_make_data_key(DataKey *key);
 extern bool keywrap_open_data_key(Bytes wrapped, DataKey *key, char *error,
 								  size_t error_size);
+/* Tell the user of a tool that this key is from a file without a header MAC. */
+extern void keywrap_warn_unverified(const DataKey *key, const char *path);
 
 /*
  * Make a random key for one file.  Appends the secret to out, and behind it the

@@ -29,4 +29,11 @@ extern bool xaes_decrypt(const uint8_t key[XAES_KEY_BYTES],
 						 const uint8_t nonce[XAES_NONCE_BYTES], Bytes aad,
 						 Bytes encrypted, uint8_t *out);
 
+/*
+ * AES-256-CMAC with the same key.  XAES derives its keys with this function
+ * from messages of one block, so the message must be longer than that.
+ */
+extern void xaes_mac(const uint8_t key[XAES_KEY_BYTES], Bytes message,
+					 uint8_t out[XAES_TAG_BYTES]);
+
 #endif /* STORAGE_ENCRYPTION_XAES_H */
