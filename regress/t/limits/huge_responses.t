@@ -48,8 +48,8 @@ def with_enough_memory(server):
         del kvs
     TAP.equal(error_of(lambda: server.call('KV/Txn', success=[dict(request_range=ALL)] * 3)),
               (grpc.StatusCode.RESOURCE_EXHAUSTED,
-               'claviger: the response is larger than 255 MB; request it in parts, or with RangeStream'),
-              'a response of 3 GB is refused, with the text of release 1.0')
+               'claviger: the response takes 2 GiB or more; request it in parts, or with RangeStream'),
+              'a response of 3 GB is refused, and the text names the limit')
 
 
 def with_little_memory(server):

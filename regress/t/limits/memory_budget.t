@@ -140,6 +140,7 @@ def amplified_requests():
     big = dict(key=b'big/', range_end=b'big0')
     copies = [dict(request_put=dict(key=b'big/%02d' % n, ignore_value=True)) for n in range(14)]
     TAP.like(str(error_of(lambda: SERVER.call('KV/Txn', success=copies))), 'memory_limit', 'a transaction cannot copy much data')
+    TAP.like(claviger.log_since(SERVER, 0), r'with ignore_value \(limit: memory_limit', 'the log names that cause')
     TAP.equal(error_of(lambda: SERVER.call('KV/Txn', success=copies[-1:])), None, 'but it can copy a large value')
     sort = [dict(request_range=dict(limit=1, sort_target=4, **big)), dict(request_put=dict(key=b'k', value=b'sorted'))]
     TAP.like(str(error_of(lambda: SERVER.call('KV/Txn', success=sort))), 'was carried out', 'a write that sorts much loses its response')

@@ -185,6 +185,8 @@ def test_full(server, client):
     errors = [error_of(lambda: put(client, b'f%02d' % i, b'v' * MB)) for i in range(24)]
     TAP.equal((errors[0], errors[-1]), (None, NO_SPACE), 'a full store refuses puts')
     TAP.equal(error_of(lambda: call(client, 'Lease/LeaseGrant', TTL=60)), NO_SPACE, 'and leases')
+    log = claviger.log_since(server, 0)
+    TAP.ok('fills the memory (limit: memory_limit' in log and 'limit: quota' not in log, 'the log blames the memory, not the quota', log)
     wire = without_window(server, b'KV/RangeStream', E.RangeRequest(**LARGE))
     TAP.equal(len(get(client, **LARGE).kvs), 16, 'it reads')
     TAP.equal(len(call(client, 'KV/DeleteRange', key=b'f', range_end=b'g', prev_kv=True).prev_kvs),

@@ -188,6 +188,7 @@ def test_quota(member):
     TAP.equal([bob.put(b'b', 5000), root.put(b'r', 100000), bob.grant()], [NO_SPACE, None, NO_SPACE], 'so are other users, but not root')
     TAP.equal((len(member.call('Maintenance/Alarm').alarms), 'writes from user "eve"' in member.log_text()), (0, True),
               'there is no alarm, but a warning')
+    TAP.like(member.log_text(), r'reserved for administrators \(limit: quota_backend_bytes', 'the log names that part of the quota')
     compact(member)
     TAP.equal(eve.put(b'k', 200000), None, 'a compaction ends the refusals')
 

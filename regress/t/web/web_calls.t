@@ -108,6 +108,8 @@ def test_logins():
     client.token = connect('alice').token
     TAP.equal(client.post('/login'), [{'is_admin': False, 'sees_all': False, 'user': 'alice'}], 'each request has the user of its own token')
     TAP.equal(client.refusal("GET 'k'"), (200, '42501'), 'and the permissions of that user')
+    denied = json.loads(client.request('POST', '/sql', json.dumps({'sql': "PUT 'k' 'v'"}))[2])['error']
+    TAP.equal(denied.get('may_have_effect'), False, 'the error of a denied change says that it has had no effect')
     admin.ask('REVOKE clav_console FROM alice')
     TAP.equal(client.refusal('SELECT 1'), (403, '42501'), 'a revocation counts at once')
     admin.ask('GRANT clav_console TO alice')

@@ -140,7 +140,7 @@ snapshot_ends_for_who_takes_too_little(void **state)
 	requests_expire(clock_monotonic_ms() + 1800);
 	assert_int_equal(world.answer.n, 1);
 	assert_string_equal(err_info(world.answer.error)->symbol,
-						"ERR_SNAPSHOT_TOO_OLD");
+						"ERR_CLIENT_TOO_SLOW");
 	assert_int_equal(world.holds, 0);
 	guc_read_snapshot_max_age = 10000;
 	guc_snapshot_min_rate = 1048576;

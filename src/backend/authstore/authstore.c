@@ -608,8 +608,9 @@ user_grant_role(const Change *change, const LogOp *op)
 	is_new = !user_has_role(user, granted.role);
 	if (!is_new && op->kind == LOGOP_USER_GRANT_ROLE)
 		return ERR_NONE;
-	if ((is_new && user->nroles >= AUTH_MAX_USER_ROLES) ||
-		(granted.until_s != 0 && is_role_of_root(op->grant.user, granted.role)))
+	if (is_new && user->nroles >= AUTH_MAX_USER_ROLES)
+		return ERR_TOO_MANY_USER_ROLES;
+	if (granted.until_s != 0 && is_role_of_root(op->grant.user, granted.role))
 		return ERR_INVALID_AUTH_MGMT;
 	roles = user_copy_memberships(user);
 	n = roles_remove(roles, user->nroles, granted.role);
@@ -726,7 +727,7 @@ role_grant_permission(const Change *change, const LogOp *op)
 		return ERR_INVALID_AUTH_MGMT;
 	if (range->begin.len > AUTH_MAX_PERM_KEY_BYTES ||
 		range->end.len > AUTH_MAX_PERM_KEY_BYTES)
-		return ERR_REQUEST_TOO_LARGE;
+		return ERR_PERMISSION_KEY_TOO_LONG;
 	old = auth_role(change->draft, op->role.name);
 	if (old == NULL)
 		return ERR_ROLE_NOT_FOUND;
@@ -769,7 +770,7 @@ role_limit(const Change *change, const LogOp *op)
 	if (bytes_equal_cstr(op->limit.role, AUTH_ROOT_ROLE))
 		return ERR_INVALID_AUTH_MGMT;
 	if (op->limit.prefix.len > AUTH_MAX_PERM_KEY_BYTES)
-		return ERR_REQUEST_TOO_LARGE;
+		return ERR_PERMISSION_KEY_TOO_LONG;
 	if (old == NULL)
 		return ERR_ROLE_NOT_FOUND;
 	if (op->limit.max_bytes < 0 &&

@@ -416,7 +416,7 @@ grant_role(PermModel *m, const PermPart *part)
 		return ERR_NONE;
 	p = FIND(&part->role, user->roles, user->nroles, bytes_compare_pointed);
 	if (!p.is_found && user->nroles >= AUTH_MAX_USER_ROLES)
-		return ERR_REQUEST_TOO_LARGE;
+		return ERR_TOO_MANY_USER_ROLES;
 	if (!p.is_found)
 		*INSERT(m->mcx, user->roles, user->nroles, user->roles_cap, p.at) =
 			(Membership) {part->role, until_s};

@@ -109,8 +109,10 @@ convert_txn(const Etcdserverpb__TxnRequest *message, uint64_t max_ops,
 	ErrCode error;
 
 	/* check the numbers before allocating memory for them */
-	if (here > max_ops || depth > KVREQUEST_MAX_TXN_DEPTH)
+	if (here > max_ops)
 		return ERR_TOO_MANY_OPS;
+	if (depth > KVREQUEST_MAX_TXN_DEPTH)
+		return ERR_TXN_TOO_DEEP;
 	*op = (TxnOp) {0};
 	error = convert_compares(message, mcx, op);
 	/* nested transactions share the operations that this level leaves */

@@ -161,10 +161,7 @@ defragment_end(Request *req)
 	const int rc = atomic_load(&raftstatus_get()->defragment_rc);
 
 	if (rc == ENOSPC || rc == EDQUOT)
-		return request_fail_text(
-			req, ERR_NO_SPACE, -1,
-			"claviger: not enough disk space to defragment; "
-			"delete more keys and compact, or enlarge the volume");
+		return request_fail(req, ERR_NO_SPACE_TO_DEFRAGMENT);
 	return rc == 0 ? REQ_DONE : request_fail(req, ERR_INTERNAL);
 }
 

@@ -159,7 +159,7 @@ range_slice(Request *req)
 	if (store_hold_is_too_old(&state->hold))
 		return request_fail(req, ERR_SNAPSHOT_RECLAIMED);
 	if (readpinned_is_too_slow(req, state->began_ms, state->sent_bytes, &taken))
-		return request_fail(req, ERR_SNAPSHOT_TOO_OLD);
+		return request_fail(req, ERR_CLIENT_TOO_SLOW);
 	error = request_recheck_access(req, store_pin(), &state->access);
 	store_unpin();
 	if (error != ERR_NONE)

@@ -7,7 +7,6 @@
 /* lib and utils */
 #include "utils/clock.h"
 #include "utils/guc.h"
-#include "utils/limitlog.h"
 
 /* this layer and below */
 #include "readpinned.h"
@@ -34,6 +33,10 @@ readpinned_run(Request *req, const AccessList *access, ReadPinnedFn respond)
 		error = respond(req, v);
 	}
 	store_unpin();
+	/* the read cannot tell which of the two deadlines it was given */
+	if (error == ERR_SNAPSHOT_TOO_OLD && req->protocol.deadline_ms > 0 &&
+		req->protocol.deadline_ms <= clock_monotonic_ms())
+		error = ERR_DEADLINE_EXCEEDED;
 	return error == ERR_NONE ? REQ_DONE : request_fail(req, error);
 }
 
@@ -82,13 +85,10 @@ readpinned_is_too_slow(const Request *req, int64_t began_ms,
 
 	Assert(began_ms > 0);
 	*taken = sent_bytes > backlog ? sent_bytes - backlog : 0;
-	if (due_ms <= 0 ||
-		(double) *taken >=
-			(double) due_ms / 1000 * (double) guc_snapshot_min_rate ||
-		!is_compaction_pending())
-		return false;
-	limitlog_report(LIMIT_SNAPSHOT_RATE);
-	return true;
+	return due_ms > 0 &&
+		   (double) *taken <
+			   (double) due_ms / 1000 * (double) guc_snapshot_min_rate &&
+		   is_compaction_pending();
 }
 
 /* Has a compaction yet to remove its versions?  It may wait for this reader. */

@@ -253,7 +253,7 @@ send_slice(Request *req)
 	if (store_hold_is_too_old(&state->hold))
 		return request_fail(req, ERR_SNAPSHOT_RECLAIMED);
 	if (is_too_slow(req))
-		return request_fail(req, ERR_SNAPSHOT_TOO_OLD);
+		return request_fail(req, ERR_CLIENT_TOO_SLOW);
 	error = request_recheck_access(req, store_pin(), &state->access);
 	store_unpin();
 	if (error != ERR_NONE)

@@ -337,8 +337,8 @@ check_create(WatchStream *stream, const StoreVersion *v,
 		return "mvcc: duplicate watch ID provided on the WatchStream";
 	if (total_bytes > WATCHES_MAX_BYTES)
 	{
-		limitlog_report(LIMIT_WATCH_BYTES);
-		return reason_of(ERR_TOO_MANY_REQUESTS);
+		limitlog_report_error(ERR_WATCHES_TOO_LARGE);
+		return reason_of(ERR_WATCHES_TOO_LARGE);
 	}
 	return NULL;
 }
@@ -544,10 +544,9 @@ on_events(Watch *watch, const StoreVersion *v, const KvVersion *const *kvs,
 		(void) request_fail(req, ERR_NO_VALUE_KEY);
 	else
 		(void) request_fail_text(
-			req, ERR_OUT_OF_MEMORY,
-			workmem_can_fit(bytes / 8 * 9) ? GRPC_UNAVAILABLE : -1,
-			"claviger: the server has no memory for the events of one revision "
-			"(memory_limit); watch with fragment, or without prev_kv");
+			req, ERR_WATCH_OUT_OF_MEMORY,
+			workmem_can_fit(bytes / 8 * 9) ? GRPC_UNAVAILABLE : -1, "%s",
+			err_info(ERR_WATCH_OUT_OF_MEMORY)->text);
 	request_resume(req, REQ_FAILED);
 }
 

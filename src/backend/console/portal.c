@@ -1067,15 +1067,7 @@ change(Portal *portal, ConsoleError *error)
 			const AdminStep *step = &portal->plan.steps[portal->next_step++];
 
 			portal->has_result = false;
-
-			/*
-			 * Classes 42 and 0L are refusals: no permission, no such name or
-			 * grant, or the name is taken.  After others, such as a timeout,
-			 * the change may count.
-			 */
-			if (portal->sqlstate != NULL &&
-				(strncmp(portal->sqlstate, "42", 2) == 0 ||
-				 strncmp(portal->sqlstate, "0L", 2) == 0))
+			if (!err_may_have_effect(portal->error_code))
 				portal->prepared->session->nchanges--;
 			if (portal->sqlstate != NULL)
 				return fail_step(portal, step, error);
@@ -1120,6 +1112,7 @@ fail_step(Portal *portal, const AdminStep *step, ConsoleError *error)
 	if (step->op != NULL && step->op->kind == LOGOP_STATEMENT &&
 		portal->prepared->session->is_admin)
 		permsql_explain_refusal(&step->op->statement, code, portal->mcx, error);
+	error->code = code;
 	portal->state = PORTAL_DONE;
 	return EXECUTE_FAILED;
 }

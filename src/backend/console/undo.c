@@ -98,7 +98,6 @@ static UndoStep end_batch(Undo *undo);
 static void on_written(void *arg, const SubRequestResult *result);
 static void explain_lack_of_space(Undo *undo);
 static bool has_lost_lease(const Undo *undo);
-static bool is_refusal(ErrCode code);
 static void count_batch(Undo *undo);
 static UndoStep end_check(Undo *undo, const RowSink *rows);
 static UndoStep end_statement(Undo *undo, const RowSink *rows);
@@ -460,8 +459,9 @@ on_written(void *arg, const SubRequestResult *result)
 	{
 		(void) console_fail(&undo->failure, err_info(code)->sqlstate, "%s",
 							result->text);
-		undo->is_in_doubt = !is_refusal(code);
-		if (code == ERR_NO_SPACE || code == ERR_BYTE_LIMIT)
+		undo->is_in_doubt = err_may_have_effect(code);
+		undo->failure.code = code;
+		if (err_as_received(code) == ERR_NO_SPACE || code == ERR_BYTE_LIMIT)
 			explain_lack_of_space(undo);
 	}
 	undo->is_waiting = false;
@@ -499,15 +499,6 @@ has_lost_lease(const Undo *undo)
 								   undo->scan.target_rev) == NULL;
 	store_unpin();
 	return is_lost;
-}
-
-/* Does this error prove that the transaction has no effect? */
-static bool
-is_refusal(ErrCode code)
-{
-	return code == ERR_PERMISSION_DENIED || code == ERR_NO_SPACE ||
-		   code == ERR_BYTE_LIMIT || code == ERR_TOO_MANY_REQUESTS ||
-		   code == ERR_REQUEST_TOO_LARGE || code == ERR_LEASE_NOT_FOUND;
 }
 
 /* Add the batch to the totals, and begin the next at the current position. */

@@ -90,14 +90,16 @@ diskalarm_admit(const LogOp *op, size_t entry_bytes)
 	bool is_refused;
 
 	if (unlikely(is_short) && logop_cost(op) > 0)
-		return ERR_NO_SPACE;
+		return ERR_DISK_FULL;
 	if (entry_bytes <= max_bytes + identity->roles.len + identity->policy.len)
 		return ERR_NONE;
 	v = store_pin();
 	is_refused = (is_short || alarm_is_on(v, ALARM_NO_SPACE)) &&
 				 auth_is_limited(v, identity, NULL);
 	store_unpin();
-	return is_refused ? ERR_NO_SPACE : ERR_NONE;
+	if (!is_refused)
+		return ERR_NONE;
+	return is_short ? ERR_DISK_FULL : ERR_NO_SPACE;
 }
 
 /* Log the beginning or the end of a shortage. */

@@ -144,7 +144,7 @@ mempressure_admit(const LogOp *op)
 
 	if (own_bytes > 0 &&
 		unlikely(atomic_load(&raftstatus_get()->store_is_full)))
-		return ERR_NO_SPACE;
+		return ERR_STORE_FULL;
 	if (own_bytes == 0 || op->kind != LOGOP_TXN)
 		return ERR_NONE;
 
@@ -155,7 +155,7 @@ mempressure_admit(const LogOp *op)
 	stored_bytes = prefixsize_claim(store_pin(), op);
 	store_unpin();
 	return stored_bytes > 2 * own_bytes + server_budget.entry_bytes ?
-			   ERR_OUT_OF_MEMORY :
+			   ERR_TXN_COPIES_TOO_MUCH :
 			   ERR_NONE;
 }
 

@@ -461,7 +461,7 @@ take_one(const Submission *s, const RaftWaiter *who, RaftEntry **batch,
 	else if (s->kind == SUBMIT_DEFRAGMENT)
 		defragment(s, who);
 	else if (consensus->is_stopping)
-		submission_response(who, ERR_STOPPED);
+		submission_response(who, ERR_STOPPING);
 	else if (s->kind == SUBMIT_CLUSTER)
 		submission_response(who, move_leader(s, who));
 	else if (s->kind == SUBMIT_READ)
@@ -696,7 +696,7 @@ check_user_quota(void)
 			"the quota is nearly reached: refusing writes from user \"%.*s\"",
 			(int) identity->user.len, identity->user.data);
 	}
-	return ERR_NO_SPACE;
+	return ERR_USER_QUOTA_EXCEEDED;
 }
 
 /* Does logoplist.h allow this process to submit this kind of operation? */

@@ -237,8 +237,9 @@ audit_late_result(const Completion *done)
 bool
 audit_is_awaited(Request *req, ErrCode *error)
 {
-	*error = req->audit.has_failed && guc_audit_required ? ERR_NOT_AUDITED :
-														   ERR_NONE;
+	*error = req->audit.has_failed && guc_audit_required ?
+				 ERR_RESPONSE_NOT_AUDITED :
+				 ERR_NONE;
 	req->audit.delays_response =
 		guc_audit_required && req->audit.nevents > 0 && !req->audit.has_failed;
 	return req->audit.delays_response;

@@ -97,15 +97,14 @@ auditeffect_put(Buf *out, Bytes plan, const Completion *done)
 	const bool is_txn = plan.data[0] == STEP_TXN;
 	EventList list;
 
-	walk.is_applied =
-		(done->error == ERR_NONE || done->error == ERR_RESPONSE_DROPPED) &&
-		(!is_txn || done->trace_len > 0);
+	walk.is_applied = err_info(done->error)->effect == EFFECT_APPLIED &&
+					  (!is_txn || done->trace_len > 0);
 	if (done->trace_len > 0)
 		walk.trace = cursor_make(bytes_make(
 			(const uint8_t *) done->body + done->body_len, done->trace_len));
 	buf_printf(out, ",\"outcome\":\"%s\"",
 			   walk.is_applied					? "applied" :
-			   completion_may_have_effect(done) ? "unknown" :
+			   err_may_have_effect(done->error) ? "unknown" :
 												  "failed");
 	if (walk.is_applied && is_txn)
 		put_succeeded(out, walk.count);

@@ -295,7 +295,7 @@ continue_from_ring(Request *req, const Completion *done)
 {
 	Assert(req->wait.on_completion != NULL || req->wait.on_read != NULL);
 	if (req->pending.ring_kind == SUBMIT_LOGOP &&
-		!completion_may_have_effect(done))
+		!err_may_have_effect(done->error))
 		req->pending.nproposals--;
 	if (req->wait.on_completion != NULL)
 		return req->wait.on_completion(req, done);

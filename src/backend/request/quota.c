@@ -40,7 +40,7 @@ quota_check(const StoreVersion *v, const LogOp *op)
 		v->leases.nitems >= quota / LEASE_SHARE / LEASE_LIVE_BYTES)
 		return ERR_TOO_MANY_LEASES;
 	if (v->live_bytes > quota || cost > quota - v->live_bytes)
-		return ERR_NO_SPACE;
+		return ERR_QUOTA_EXCEEDED;
 	return ERR_NONE;
 }
 

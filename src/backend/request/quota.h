@@ -10,7 +10,7 @@
 #include "utils/errcodes.h"
 
 /*
- * Returns ERR_NO_SPACE if the operation would exceed the quota, and
+ * Returns ERR_QUOTA_EXCEEDED if the operation would exceed the quota, and
  * ERR_TOO_MANY_LEASES if leases use up their part of it.  An operation that
  * stores nothing is always allowed.
  */

@@ -108,7 +108,7 @@ request_propose(Request *req, LogOp *op, ReqCompletionFn on_completion)
 	uint32_t format;
 
 	Assert(req->state != REQ_RECEIVED && req->state != REQ_FINISHED);
-	if (error == ERR_NO_SPACE)
+	if (error == ERR_QUOTA_EXCEEDED)
 		return refuse_no_space(req, op);
 	if (error != ERR_NONE)
 		return request_fail(req, error);
@@ -335,7 +335,7 @@ begin_wait(Request *req)
  * raises the alarm, and is answered when the alarm is on.  Other users are only
  * refused: they could not clear the alarm.
  *
- * The refusal may come from an alarm that was cleared since, so the quota is
+ * The refusal may come from an earlier version of the store, so the quota is
  * checked again.
  */
 static ReqResult
@@ -349,12 +349,12 @@ refuse_no_space(Request *req, const LogOp *refused)
 	const StoreVersion *v = store_pin();
 	AccessList admin = {.ops = &(AccessOp) {.need = NEED_ADMIN}, .n = 1};
 	bool raises = !alarm_is_on(v, ALARM_NO_SPACE) &&
-				  quota_check(v, refused) == ERR_NO_SPACE &&
+				  quota_check(v, refused) == ERR_QUOTA_EXCEEDED &&
 				  authorize(v, &req->auth.identity, &admin) == ERR_NONE;
 
 	store_unpin();
 	if (!raises)
-		return request_fail(req, ERR_NO_SPACE);
+		return request_fail(req, ERR_QUOTA_EXCEEDED);
 	elog_write(LOG_LEVEL_WARNING, NULL,
 			   "Delete keys and compact, then clear "
 			   "the alarm, or raise quota_backend_bytes.",
@@ -367,7 +367,7 @@ refuse_no_space(Request *req, const LogOp *refused)
 static ReqResult
 on_alarm_proposed(Request *req, const Completion *done)
 {
-	return request_fail(req, ERR_NO_SPACE);
+	return request_fail(req, ERR_QUOTA_EXCEEDED);
 }
 
 static void

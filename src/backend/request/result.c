@@ -79,9 +79,10 @@ begin_waiting(Request *req, const Completion *done)
 {
 	WaitingResult *result;
 
-	if (waiting_bytes >= WAITING_MAX_BYTES ||
-		(done->body_len > REQUEST_SMALL_RESPONSE_BYTES &&
-		 !mmgr_try_reserve(done->body_len)))
+	if (waiting_bytes >= WAITING_MAX_BYTES)
+		return request_fail(req, ERR_RESPONSE_DROPPED_UNREAD);
+	if (done->body_len > REQUEST_SMALL_RESPONSE_BYTES &&
+		!mmgr_try_reserve(done->body_len))
 		return request_fail(req, ERR_RESPONSE_DROPPED);
 	result = mcx_alloc0(req->mcx, sizeof(*result));
 	result->done = *done;
@@ -104,9 +105,10 @@ poll_for_room(Request *req)
 
 	if (find_room(req, &result->done))
 		outcome = assemble(req, &result->done);
-	else if (store_hold_is_too_old(&result->hold) ||
-			 (request_has_room(req) &&
-			  clock_monotonic_ms() >= result->give_up_ms))
+	else if (store_hold_is_too_old(&result->hold))
+		outcome = request_fail(req, ERR_RESPONSE_DROPPED_RECLAIMED);
+	else if (request_has_room(req) &&
+			 clock_monotonic_ms() >= result->give_up_ms)
 		outcome = request_fail(req, ERR_RESPONSE_DROPPED);
 	else
 		return request_wait_until(req, clock_monotonic_ms() + POLL_MS,
@@ -147,7 +149,7 @@ assemble(Request *req, const Completion *done)
 	size_t at = 0;
 
 	if (total > MVCC_MAX_RESPONSE_BYTES)
-		return request_fail(req, ERR_RESPONSE_DROPPED);
+		return request_fail(req, ERR_RESPONSE_DROPPED_TOO_LARGE);
 	buf_reserve(&req->response.body, total + HEADER_ROOM_BYTES);
 	for (uint32_t i = 0; i < done->nvaluerefs; i++)
 	{
@@ -155,9 +157,7 @@ assemble(Request *req, const Completion *done)
 		buf_append(&req->response.body, fields + at, refs[i].offset - at);
 		/* not ERR_NO_VALUE_KEY, after which a client would write again */
 		if (!valueref_read(&refs[i], done->nvaluerefs - i, &req->response.body))
-			return request_fail_text(
-				req, ERR_RESPONSE_DROPPED, -1,
-				"claviger: the request was carried out, but a value of its response could not be decrypted");
+			return request_fail(req, ERR_RESPONSE_DROPPED_NO_KEY);
 		at = refs[i].offset;
 	}
 	buf_append(&req->response.body, fields + at, fields_len - at);

@@ -88,7 +88,7 @@ servicecall_start(Request *req, SessionToken *token,
 	{
 		secret_wipe(text.data, text.len);
 		buf_free(&text);
-		return ERR_REQUEST_TOO_LARGE;
+		return ERR_SERVICE_REQUEST_TOO_LARGE;
 	}
 	if (queue->length == 0)
 		STAILQ_INIT(&queue->waiting);

@@ -26,8 +26,8 @@ typedef void (*ServiceCallDoneFn)(Request *req, const ServiceRequest *service,
  * Copy service and append it to its queue.  It is sent in the name of token,
  * unless that is NULL.  The request becomes pending
  * (request/pending.h); req is NULL if no request waits for the reply.  Returns
- * ERR_REQUEST_TOO_LARGE if the call of a request does not fit into a mailbox.
- * A call without a request must fit.
+ * ERR_SERVICE_REQUEST_TOO_LARGE if the call of a request does not fit into a
+ * mailbox. A call without a request must fit.
  */
 extern ErrCode servicecall_start(Request *req, SessionToken *token,
 								 const ServiceRequest *service,

@@ -121,7 +121,7 @@ finish(Request *req)
 		request_fail(req, ERR_INTERNAL);
 	}
 	if (has_missed_leader(req))
-		request_fail(req, ERR_NO_LEADER);
+		request_fail(req, ERR_TIMEOUT_NO_LEADER);
 	else if (must_hide_no_leader(req))
 		request_fail(req, ERR_STREAM_NO_LEADER);
 	/* a write that may have been committed keeps its result */
@@ -159,7 +159,8 @@ static bool
 has_missed_leader(const Request *req)
 {
 	if (req->response.error != ERR_TIMEOUT &&
-		req->response.error != ERR_DEADLINE_EXCEEDED)
+		req->response.error != ERR_DEADLINE_EXCEEDED &&
+		req->response.error != ERR_NO_LEADER_IN_TIME)
 		return false;
 	return (req->rpc->id == RPC_LEASE_LEASE_KEEP_ALIVE ||
 			req->rpc->id == RPC_LEASE_LEASE_TIME_TO_LIVE ||
@@ -186,10 +187,12 @@ must_hide_no_leader(const Request *req)
 static void
 count_failure(ErrCode error)
 {
+	const LimitId limit = err_info(error)->limit;
+
 	counter_add(COUNTER_REQUESTS_FAILED, 1);
-	if (error == ERR_NO_SPACE)
+	if (err_as_received(error) == ERR_NO_SPACE)
 		counter_add(COUNTER_NO_SPACE, 1);
-	else if (error == ERR_BYTE_LIMIT || error == ERR_LEASE_LIMIT ||
-			 error == ERR_TOO_MANY_LEASES)
+	else if (limit == LIMIT_PREFIX_BYTES || limit == LIMIT_USER_LEASES ||
+			 limit == LIMIT_LEASES)
 		counter_add(COUNTER_OVER_LIMIT, 1);
 }

@@ -103,6 +103,9 @@ webjson_put_error(Buf *out, const ConsoleError *error)
 	webjson_put_member(out, "hint", bytes_from_cstr(error->hint));
 	if (error->position > 0)
 		buf_printf(out, ",\"position\":%d", error->position);
+	if (error->code != ERR_NONE)
+		buf_printf(out, ",\"may_have_effect\":%s",
+				   err_may_have_effect(error->code) ? "true" : "false");
 	buf_printf(out, "}}\n");
 }
 

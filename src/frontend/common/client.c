@@ -70,6 +70,7 @@ struct Client
 	Buf output;					   /* frames from nghttp2 */
 	size_t output_sent;
 	char error[256];
+	ClientFailure failure;
 };
 
 static const char *read_host(const char *endpoint, char *host, size_t size);
@@ -81,6 +82,7 @@ static Call *take_call(Client *client);
 static void wipe_and_free(Buf *buf);
 static void gather_frames(Client *client);
 static size_t bytes_moved(Client *client, ssize_t n);
+static void classify_failure(Client *client, ClientFailure otherwise);
 static bool fail(Client *client, const char *what, const char *why);
 static bool next_message(Cursor *cur, Bytes *message);
 static ssize_t read_request(nghttp2_session *session, int32_t stream_id,
@@ -171,6 +173,12 @@ const char *
 client_error(const Client *client)
 {
 	return client->error[0] != '\0' ? client->error : NULL;
+}
+
+ClientFailure
+client_failure(const Client *client)
+{
+	return client->failure;
 }
 
 void
@@ -364,6 +372,7 @@ connect_tls(Client *client, SSL_CTX *tls, const char *host)
 			return true;
 	} while (errno == EINTR);
 	reason = ERR_reason_error_string(ERR_peek_last_error());
+	classify_failure(client, CLIENT_FAILURE_OTHER);
 	return fail(client, "TLS handshake failed",
 				reason != NULL ? reason : "no response");
 }
@@ -457,12 +466,39 @@ bytes_moved(Client *client, ssize_t n)
 		would_block =
 			error == SSL_ERROR_WANT_READ || error == SSL_ERROR_WANT_WRITE;
 	}
-	if (!would_block)
-		(void) fail(client, "the connection broke",
-					client->ssl != NULL ?
-						ERR_reason_error_string(ERR_peek_last_error()) :
-						NULL);
+	if (would_block)
+		return 0;
+	classify_failure(client, CLIENT_FAILURE_BROKEN);
+	(void) fail(client, "the connection broke",
+				client->ssl != NULL ?
+					ERR_reason_error_string(ERR_peek_last_error()) :
+					NULL);
 	return 0;
+}
+
+/* Set the kind of the first failure from OpenSSL's queue, before fail(). */
+static void
+classify_failure(Client *client, ClientFailure otherwise)
+{
+	if (client_error(client) != NULL)
+		return;
+	switch (client->ssl != NULL ? ERR_GET_REASON(ERR_peek_last_error()) : 0)
+	{
+		case SSL_R_CERTIFICATE_VERIFY_FAILED:
+			client->failure = CLIENT_FAILURE_SERVER_CERTIFICATE;
+			break;
+		case SSL_R_SSLV3_ALERT_BAD_CERTIFICATE:
+		case SSL_R_SSLV3_ALERT_CERTIFICATE_EXPIRED:
+		case SSL_R_SSLV3_ALERT_CERTIFICATE_REVOKED:
+		case SSL_R_SSLV3_ALERT_CERTIFICATE_UNKNOWN:
+		case SSL_R_SSLV3_ALERT_UNSUPPORTED_CERTIFICATE:
+		case SSL_R_TLSV1_ALERT_UNKNOWN_CA:
+		case SSL_R_TLSV13_ALERT_CERTIFICATE_REQUIRED:
+			client->failure = CLIENT_FAILURE_OWN_CERTIFICATE;
+			break;
+		default:
+			client->failure = otherwise;
+	}
 }
 
 /* why may be NULL.  Returns false. */

@@ -51,6 +51,15 @@ typedef struct ClientResponse
  */
 typedef bool (*ResponseFn)(void *arg, const ClientResponse *response);
 
+/* the failures of a connection that tools tell apart */
+typedef enum ClientFailure
+{
+	CLIENT_FAILURE_OTHER,
+	CLIENT_FAILURE_BROKEN,			   /* the connection was closed or reset */
+	CLIENT_FAILURE_SERVER_CERTIFICATE, /* the client rejects the server's */
+	CLIENT_FAILURE_OWN_CERTIFICATE	   /* the server rejects the client's */
+} ClientFailure;
+
 typedef struct Client Client;
 
 /*
@@ -70,6 +79,8 @@ extern void client_close(Client *client);
 
 /* Why the connection is unusable, for good; NULL while it works. */
 extern const char *client_error(const Client *client);
+/* The kind of that failure; CLIENT_FAILURE_OTHER if there is none. */
+extern ClientFailure client_failure(const Client *client);
 
 /* Queue a call; client_flush() sends it.  The requests are copied. */
 extern void client_call(Client *client, CallKind kind, const char *path,

@@ -39,7 +39,10 @@ struct Remote
 	int status; /* gRPC code; -1: none seen */
 	char text[256];
 
+	/* the last failure */
 	char error[1024];
+	ErrCode errcode;
+	ClientFailure failure;
 };
 
 static bool make_ready(Remote *remote);
@@ -49,6 +52,8 @@ static bool exchange(Remote *remote, const char *path, Bytes request,
 static void submit(Remote *remote, CallKind kind, const char *path,
 				   const Bytes *requests, size_t nrequests);
 static bool check_status(Remote *remote);
+static ErrCode errcode_of(const char *text);
+static bool fail_connection(Remote *remote);
 static bool on_response(void *arg, const ClientResponse *response);
 
 /*
@@ -150,7 +155,7 @@ remote_next(Remote *remote, int timeout_ms, Bytes *response)
 			return REMOTE_FAILED;
 		if (client_error(remote->client) != NULL)
 		{
-			(void) remote_fail(remote, "%s", client_error(remote->client));
+			(void) fail_connection(remote);
 			return REMOTE_FAILED;
 		}
 		remote->messages.len = 0;
@@ -158,6 +163,8 @@ remote_next(Remote *remote, int timeout_ms, Bytes *response)
 		{
 			snprintf(remote->error, sizeof(remote->error),
 					 "\"%s\" is not responding", remote->options->endpoint);
+			remote->errcode = ERR_UNKNOWN;
+			remote->failure = CLIENT_FAILURE_OTHER;
 			return REMOTE_SILENT;
 		}
 	}
@@ -183,6 +190,8 @@ remote_fail(Remote *remote, const char *fmt, ...)
 			 remote->options->endpoint, reason);
 	remote_disconnect(remote);
 	remote->status = REMOTE_UNAVAILABLE;
+	remote->errcode = ERR_UNKNOWN;
+	remote->failure = CLIENT_FAILURE_OTHER;
 	return false;
 }
 
@@ -190,6 +199,18 @@ int
 remote_code(const Remote *remote)
 {
 	return remote->status > 0 ? remote->status : REMOTE_UNAVAILABLE;
+}
+
+ErrCode
+remote_errcode(const Remote *remote)
+{
+	return remote->errcode;
+}
+
+ClientFailure
+remote_failure(const Remote *remote)
+{
+	return remote->failure;
 }
 
 const char *
@@ -215,7 +236,7 @@ make_ready(Remote *remote)
 									 on_response, remote);
 		SSL_CTX_free(tls);
 		if (client_error(remote->client) != NULL)
-			return remote_fail(remote, "%s", client_error(remote->client));
+			return fail_connection(remote);
 	}
 	return remote->options->user == NULL || remote->token[0] != '\0' ||
 		   log_in(remote);
@@ -286,16 +307,55 @@ check_status(Remote *remote)
 	snprintf(remote->error, sizeof(remote->error), "\"%s\" returned %s: %s",
 			 remote->options->endpoint, strrchr(remote->path, '/') + 1,
 			 remote->text);
+	remote->errcode = errcode_of(remote->text);
+	remote->failure = CLIENT_FAILURE_OTHER;
 
-	/*
-	 * etcd refuses a JWT with one of these texts after any change of
-	 * permissions.
-	 */
-	if (strstr(remote->text, "revision of auth store is old") != NULL ||
-		strstr(remote->text, "revision in header is old") != NULL)
+	/* etcd refuses a JWT like this after any change of permissions */
+	if (remote->errcode == ERR_AUTH_OLD_REVISION)
 		remote->status = REMOTE_UNAUTHENTICATED;
 	if (remote->status == REMOTE_UNAUTHENTICATED)
 		secret_wipe(remote->token, sizeof(remote->token));
+	return false;
+}
+
+/*
+ * The error that the text of a status stands for.  For some calls, etcd passes
+ * on the error of its auth store without translating it.  gRPC's own refusal of
+ * a large request ends with the two sizes.
+ */
+static ErrCode
+errcode_of(const char *text)
+{
+	static const struct
+	{
+		const char *text;
+		ErrCode code;
+	} untranslated[] = {
+		{"auth: revision in header is old", ERR_AUTH_OLD_REVISION},
+		{"auth: permission denied", ERR_PERMISSION_DENIED},
+		{"auth: user name is empty", ERR_USER_EMPTY},
+		{"auth: authentication is not enabled", ERR_AUTH_NOT_ENABLED},
+	};
+
+	for (size_t i = 0; i < lengthof(untranslated); i++)
+	{
+		if (strcmp(text, untranslated[i].text) == 0)
+			return untranslated[i].code;
+	}
+	if (bytes_has_prefix(bytes_from_cstr(text),
+						 "grpc: received message larger than max ("))
+		return ERR_REQUEST_TOO_LARGE;
+	return err_from_text(text);
+}
+
+/* remote_fail() with the failure of the connection. */
+static bool
+fail_connection(Remote *remote)
+{
+	const ClientFailure failure = client_failure(remote->client);
+
+	(void) remote_fail(remote, "%s", client_error(remote->client));
+	remote->failure = failure;
 	return false;
 }
 

@@ -11,6 +11,7 @@
 
 #include "client.h"
 #include "lib/buf.h"
+#include "utils/errcodes.h"
 
 /* how long a server may be silent when it owes a response */
 #define REMOTE_TIMEOUT_MS 60000
@@ -67,6 +68,11 @@ extern const char *remote_token(Remote *remote);
 extern bool remote_fail(Remote *remote, const char *fmt, ...)
 	__attribute__((format(printf, 2, 3)));
 extern int remote_code(const Remote *remote);
+/* The server's error; ERR_UNKNOWN if it sent none, or none of errlist.h. */
+extern ErrCode remote_errcode(const Remote *remote);
+/* CLIENT_FAILURE_OTHER unless the connection has failed. */
+extern ClientFailure remote_failure(const Remote *remote);
+/* A text for the user.  Decisions use the three functions above. */
 extern const char *remote_error(const Remote *remote);
 
 #endif /* FRONTEND_COMMON_REMOTE_H */

@@ -69,14 +69,14 @@ bool
 side_failure_may_pass(const Side *side)
 {
 	const int code = remote_code(side->remote);
-	const char *error = remote_error(side->remote);
+	const ErrCode error = remote_errcode(side->remote);
 
 	return code == REMOTE_UNAVAILABLE || code == REMOTE_DEADLINE_EXCEEDED ||
 		   code == REMOTE_CANCELLED || code == REMOTE_UNKNOWN ||
-		   code == REMOTE_UNAUTHENTICATED ||
-		   strstr(error, "too many requests") != NULL ||
-		   strstr(error, "too many connections") != NULL ||
-		   strstr(error, "not supported for learner") != NULL;
+		   code == REMOTE_UNAUTHENTICATED || error == ERR_TOO_MANY_REQUESTS ||
+		   error == ERR_TOO_MANY_CONNECTIONS ||
+		   error == ERR_USER_CONNECTION_LIMIT ||
+		   error == ERR_NOT_SUPPORTED_FOR_LEARNER;
 }
 
 /*
@@ -119,22 +119,23 @@ side_retry(Side *side)
 void
 side_give_up(const Side *side)
 {
-	const char *error = remote_error(side->remote);
+	const ErrCode error = remote_errcode(side->remote);
+	const ClientFailure failure = remote_failure(side->remote);
 	const char *hint = NULL;
 
-	if (strstr(error, "certificate verify failed") != NULL)
+	if (failure == CLIENT_FAILURE_SERVER_CERTIFICATE)
 		hint =
 			"Check the CA in --from-cacert or --to-cacert, and that the server's certificate contains this host name.";
-	else if (strstr(error, "connection broke") != NULL &&
+	else if ((failure == CLIENT_FAILURE_BROKEN ||
+			  failure == CLIENT_FAILURE_OWN_CERTIFICATE) &&
 			 side->options.cert_file == NULL && !side->has_answered)
 		hint = "The server may require https, or a client certificate.";
-	else if (strstr(error, "authentication is not enabled") != NULL)
+	else if (error == ERR_AUTH_NOT_ENABLED)
 		hint = "Omit the login file for this cluster.";
-	else if (strstr(error, "permission denied") != NULL ||
-			 strstr(error, "user name is empty") != NULL)
+	else if (error == ERR_PERMISSION_DENIED || error == ERR_USER_EMPTY)
 		hint =
 			"Specify the login file or certificate of a user with the role root.";
-	elog_fatal_hint(NULL, hint, "%s", error);
+	elog_fatal_hint(NULL, hint, "%s", remote_error(side->remote));
 }
 
 /* A call with encoded messages.  The response is valid until the next call. */

@@ -244,7 +244,8 @@ etcd_is_gone(Side *from)
 	if (side_read_revision(from, &(int64_t) {0}))
 		return false;
 	if (!side_failure_may_pass(from) ||
-		strstr(remote_error(from->remote), "certificate") != NULL)
+		remote_failure(from->remote) == CLIENT_FAILURE_SERVER_CERTIFICATE ||
+		remote_failure(from->remote) == CLIENT_FAILURE_OWN_CERTIFICATE)
 		elog_fatal_hint(
 			NULL,
 			"Correct the options for etcd.  If its address now points to the new cluster, list the stopped members in --from.",
@@ -385,7 +386,7 @@ try_etcds_names(const Follower *f)
 
 		options.verify_as = f->from.members[i];
 		if (!remote_call(remote, PATH_FOLLOW, BYTES_EMPTY, &response) &&
-			strstr(remote_error(remote), "certificate verify failed") != NULL)
+			remote_failure(remote) == CLIENT_FAILURE_SERVER_CERTIFICATE)
 			elog_write(
 				LOG_LEVEL_WARNING, NULL,
 				"Add its host to the certificates of all members.",

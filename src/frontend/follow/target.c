@@ -27,7 +27,6 @@ static uint64_t first_session(void);
 static void send_batches(Follower *f, FollowPhase phase);
 static void send_next(Follower *f, FollowOp *op);
 static bool submit(Follower *f, FollowOp *op);
-static bool has_failed_with(const Side *side, ErrCode error);
 static NORETURN void exit_replaced(const Follower *f);
 
 /* Read the cluster's state.  The result is valid until its next call. */
@@ -229,23 +228,16 @@ submit(Follower *f, FollowOp *op)
 	is_done = side_call(&f->to, PATH_FOLLOW, &request.base,
 						&clavigerpb__follow_response__descriptor) != NULL;
 	buf_free(&encoded);
-	if (is_done || has_failed_with(&f->to, ERR_FOLLOW_CONFLICT))
+	if (is_done || remote_errcode(f->to.remote) == ERR_FOLLOW_CONFLICT)
 		return is_done;
-	if (has_failed_with(&f->to, ERR_FOLLOW_NOT_EMPTY))
+	if (remote_errcode(f->to.remote) == ERR_FOLLOW_NOT_EMPTY)
 		hint = HINT_START_OVER;
-	else if (has_failed_with(&f->to, ERR_NO_SPACE))
+	else if (remote_errcode(f->to.remote) == ERR_NO_SPACE)
 		hint = "Give the new cluster more quota, memory or disk space, and "
 			   "disarm its alarm.  The copy then continues where it stopped.";
-	else if (strstr(remote_error(f->to.remote), " large") != NULL)
+	else if (remote_errcode(f->to.remote) == ERR_REQUEST_TOO_LARGE)
 		hint = "Raise max_request_bytes on the new cluster.";
 	elog_fatal_hint(NULL, hint, "%s", remote_error(f->to.remote));
-}
-
-/* Was this the error of the last call? */
-static bool
-has_failed_with(const Side *side, ErrCode error)
-{
-	return strstr(remote_error(side->remote), err_info(error)->text) != NULL;
 }
 
 /* This is how "run" normally ends, when "switch" is started. */

@@ -77,12 +77,13 @@ static void flush_batch(Online *o);
 static void write_changes(Online *o, const KeyChange *changes, uint32_t n);
 static const char *send_txn(Online *o, const KeyChange *changes, uint32_t n);
 static void require_write(Online *o, const KeyChange *denied);
-static bool has_failed_with(const Online *o, ErrCode code);
 static void report_key(Online *o, const KeyChange *change,
 					   const char *skip_reason);
 static void check_response(Online *o, bool is_valid);
 static void fail(const Online *o, uint32_t nunconfirmed)
 	__attribute__((noreturn));
+static void fail_because(const Online *o, uint32_t nunconfirmed,
+						 const char *message) __attribute__((noreturn));
 
 /* Print a line for each key that differs, and the totals.  FATAL on failure. */
 void
@@ -334,18 +335,16 @@ send_txn(Online *o, const KeyChange *changes, uint32_t n)
 		check_response(o, keychange_read_response(response, &revision));
 		return revision != 0 ? NULL : SKIP_CHANGED_LATER;
 	}
-	if (has_failed_with(o, ERR_PERMISSION_DENIED))
+	if (remote_errcode(o->remote) == ERR_PERMISSION_DENIED)
 	{
 		if (n == 1)
 			require_write(o, changes);
 		return SKIP_LEASE_DENIED;
 	}
-	if (has_failed_with(o, ERR_LEASE_NOT_FOUND))
+	if (remote_errcode(o->remote) == ERR_LEASE_NOT_FOUND)
 		return SKIP_LEASE_GONE;
-	/* the last text is that of gRPC's own limit */
-	if (has_failed_with(o, ERR_TOO_MANY_OPS) ||
-		has_failed_with(o, ERR_REQUEST_TOO_LARGE) ||
-		strstr(remote_error(o->remote), "larger than max") != NULL)
+	if (remote_errcode(o->remote) == ERR_TOO_MANY_OPS ||
+		remote_errcode(o->remote) == ERR_REQUEST_TOO_LARGE)
 		return SKIP_TOO_LARGE;
 	fail(o, n);
 }
@@ -367,17 +366,9 @@ require_write(Online *o, const KeyChange *denied)
 		return;
 	}
 	keytext_put_constant(&key, denied->key);
-	(void) remote_fail(o->remote, "%s for %.*s",
-					   err_info(ERR_PERMISSION_DENIED)->text, (int) key.len,
-					   key.data);
-	fail(o, 0);
-}
-
-/* Many errors share a status code, so this compares the text. */
-static bool
-has_failed_with(const Online *o, ErrCode code)
-{
-	return strstr(remote_error(o->remote), err_info(code)->text) != NULL;
+	fail_because(o, 0,
+				 mcx_printf(o->mcx, "%s for %.*s", remote_error(o->remote),
+							(int) key.len, key.data));
 }
 
 /* ---- reporting ---- */
@@ -413,14 +404,22 @@ check_response(Online *o, bool is_valid)
 static void
 fail(const Online *o, uint32_t nunconfirmed)
 {
+	fail_because(o, nunconfirmed, remote_error(o->remote));
+}
+
+/* The same with another message than that of the call. */
+static void
+fail_because(const Online *o, uint32_t nunconfirmed, const char *message)
+{
+	const ErrCode error = remote_errcode(o->remote);
 	const char *detail = mcx_printf(o->mcx, "Keys so far: %s.",
 									keychange_describe(&o->counts, o->mcx));
 
 	fflush(stdout);
 	if (o->options->is_dry_run || o->revision == 0)
-		elog_fatal("%s", remote_error(o->remote));
-	if (has_failed_with(o, ERR_PERMISSION_DENIED) ||
-		has_failed_with(o, ERR_NO_SPACE) || has_failed_with(o, ERR_BYTE_LIMIT))
+		elog_fatal("%s", message);
+	if (error == ERR_PERMISSION_DENIED || error == ERR_NO_SPACE ||
+		error == ERR_BYTE_LIMIT)
 		elog_fatal_hint(
 			detail,
 			o->options->is_exact && o->options->last_rev == 0 ?
@@ -430,8 +429,8 @@ fail(const Online *o, uint32_t nunconfirmed)
 					".",
 					o->revision) :
 				"Fix the problem before you continue.",
-			"%s", remote_error(o->remote));
-	if (nunconfirmed > 0)
+			"%s", message);
+	if (nunconfirmed > 0 && err_may_have_effect(error))
 		detail = mcx_printf(o->mcx,
 							"%s A transaction for the next %" PRIu32
 							" keys was not confirmed.",
@@ -444,5 +443,5 @@ fail(const Online *o, uint32_t nunconfirmed)
 					   " to continue.",
 					   o->revision) :
 			"Run the command again to continue.",
-		"%s", remote_error(o->remote));
+		"%s", message);
 }

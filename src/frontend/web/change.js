@@ -122,8 +122,8 @@ function summaryOf({sql, shown = sql}) {
 
 /* What a failed request may have changed all the same. */
 export function outcomeOf(error) {
-	/* a lost connection, a timeout, a server that stops */
-	if (/^(08|57|58|XX)/.test(error.sqlstate))
+	/* The server judges a write that has failed, but not one whose connection or statement was cut off. */
+	if (error.may_have_effect ?? /^(08|57|58|XX)/.test(error.sqlstate))
 		return el('p', 'The change may have been applied. Check before you submit it again.');
 	return error.results?.length > 0 &&
 		el('p', `Executed before the error: ${error.results.map(result => result.tag).join(', ')}.`);

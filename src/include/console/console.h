@@ -9,6 +9,7 @@
 #include <stdint.h>
 
 #include "lib/bytes.h"
+#include "utils/errcodes.h"
 
 /* an error as PostgreSQL's clients show it; texts end with a zero byte */
 typedef struct ConsoleError
@@ -20,6 +21,7 @@ typedef struct ConsoleError
 	int position;	/* in characters of the statement, from 1; 0: none */
 	char name[256]; /* of what does not exist, to find its position; empty: not
 					   known */
+	ErrCode code;	/* of the write that has failed; ERR_NONE: none has */
 } ConsoleError;
 
 /* Set the error.  Returns false, so that a parser can end with it. */

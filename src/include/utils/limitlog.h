@@ -9,14 +9,6 @@
 
 #include "utils/errcodes.h"
 
-typedef enum LimitId
-{
-#define LIMIT(symbol, level, setting, message) symbol,
-#include "utils/limitlist.h"
-#undef LIMIT
-	LIMIT_COUNT
-} LimitId;
-
 /* All zero at the start.  Every process writes it. */
 typedef struct LimitLogState
 {
@@ -32,7 +24,7 @@ extern void limitlog_set_client(const char *name);
 /* Any thread may report. */
 extern void limitlog_report(LimitId id);
 extern void limitlog_report_client(LimitId id, const char *client);
-/* Does nothing for an error that does not stand for one limit. */
+/* Report the limit that errlist.h gives for the error, if any. */
 extern void limitlog_report_error(ErrCode error);
 
 #endif /* UTILS_LIMITLOG_H */

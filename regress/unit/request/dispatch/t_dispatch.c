@@ -660,7 +660,7 @@ deep_nesting_ends_with_an_error(void **state)
 	len = nest_txn(bytes, cap, 160000, NULL, 0);
 	assert_true(len > 1024 * 1024);
 	double_send_bytes(RPC_KV_TXN, NULL, bytes_make(bytes, len));
-	expect_error(ERR_TOO_MANY_OPS);
+	expect_error(ERR_TXN_TOO_DEEP);
 	assert_string_equal(world.answer.text, "etcdserver: too many operations "
 										   "in txn request");
 
@@ -716,11 +716,11 @@ nesting_bound_is_the_logs(void **state)
 
 	len = nest_txn(bytes, sizeof(bytes), LOGOP_MAX_TXN_DEPTH, put, sizeof(put));
 	double_send_bytes(RPC_KV_TXN, NULL, bytes_make(bytes, len));
-	expect_error(ERR_TOO_MANY_OPS);
+	expect_error(ERR_TXN_TOO_DEEP);
 	/* an empty one at the bottom can still be unpacked */
 	len = nest_txn(bytes, sizeof(bytes), LOGOP_MAX_TXN_DEPTH, NULL, 0);
 	double_send_bytes(RPC_KV_TXN, NULL, bytes_make(bytes, len));
-	expect_error(ERR_TOO_MANY_OPS);
+	expect_error(ERR_TXN_TOO_DEEP);
 	assert_int_equal(world.nsubmitted, 1);
 }
 
@@ -1081,7 +1081,7 @@ quota_refuses_what_adds(void **state)
 	assert_true(op.alarm.member_id == TEST_MEMBER_ID);
 	assert_int_equal(world.answer.n, 0);
 	double_complete(&(Completion) {.error = ERR_TIMEOUT});
-	expect_error(ERR_NO_SPACE);
+	expect_error(ERR_QUOTA_EXCEEDED);
 	assert_string_equal(world.answer.text,
 						"etcdserver: mvcc: database space exceeded");
 	world.version.live_bytes = 5000;

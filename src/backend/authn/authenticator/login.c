@@ -1018,7 +1018,7 @@ issue_token(PasswordWork *work)
 	if (work->token.len > 0)
 		return_token(work);
 	else if (!propose_login(work))
-		refuse(work, ERR_TOO_MANY_REQUESTS);
+		refuse(work, ERR_LOGIN_QUEUE_FULL);
 }
 
 /*
@@ -1035,7 +1035,7 @@ prepare_token(PasswordWork *work)
 		else if (issuer_setup_propose(on_issuer_setup, work))
 			return;
 		else
-			work->error = ERR_TOO_MANY_REQUESTS;
+			work->error = ERR_LOGIN_QUEUE_FULL;
 	}
 	audit_login(work);
 }

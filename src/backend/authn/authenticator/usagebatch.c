@@ -216,7 +216,7 @@ note_user(const Identity *identity, Bytes items)
 
 /*
  * Queue the items that the usage record lacks, stamped with this member's time
- * instead of the backend's.  Returns ERR_TOO_MANY_REQUESTS if the queue is
+ * instead of the backend's.  Returns ERR_USAGE_QUEUE_FULL if the queue is
  * full.
  */
 static ErrCode
@@ -242,7 +242,7 @@ note_items(const Identity *identity, Bytes subject, Cursor items)
 		if (usage != NULL)
 			(void) usageset_add(&usage->set, &item, &edges);
 		else
-			error = ERR_TOO_MANY_REQUESTS;
+			error = ERR_USAGE_QUEUE_FULL;
 	}
 	usageedges_free(&edges);
 	store_unpin();

@@ -346,7 +346,7 @@ feed(GrpcStream *stream, Bytes *data)
 		}
 		if (result == GRPC_FRAME_MORE)
 		{
-			limitlog_report(LIMIT_HELD_BYTES);
+			limitlog_report_error(ERR_TOO_MANY_REQUESTS);
 			grpcstream_refuse(stream, status_of_error(ERR_TOO_MANY_REQUESTS));
 		}
 		else if (result != GRPC_FRAME_COMPLETE)

@@ -199,7 +199,7 @@ grpcstream_data(GrpcStream *stream, Bytes data)
 			 (stream->reserved_bytes == 0 ||
 			  is_unauthenticated(stream->session)))
 	{
-		limitlog_report(LIMIT_HELD_BYTES);
+		limitlog_report_error(ERR_TOO_MANY_REQUESTS);
 		grpcstream_refuse(stream, status_of_error(ERR_TOO_MANY_REQUESTS));
 	}
 	else if (result == GRPC_FRAME_MORE)
@@ -360,8 +360,8 @@ grpcstream_expire_all(GrpcSession *session)
 										  stream->req, ERR_DEADLINE_EXCEEDED));
 		else if (receive_ms <= session->now_ms)
 		{
-			limitlog_report(LIMIT_REQUEST_TIME);
-			grpcstream_refuse(stream, status_of_error(ERR_TIMEOUT));
+			limitlog_report_error(ERR_REQUEST_INCOMPLETE);
+			grpcstream_refuse(stream, status_of_error(ERR_REQUEST_INCOMPLETE));
 		}
 		else
 		{

@@ -531,7 +531,7 @@ request_finished(Request *req)
 		respond_status(call, status_of_request(req));
 	else if (call->rpc->kind == RPC_UNARY && !has_memory_for_json(req))
 	{
-		limitlog_report(LIMIT_RESPONSE_MEMORY);
+		limitlog_report_error(ERR_RESPONSE_DROPPED);
 		refuse_call(call, ERR_RESPONSE_DROPPED, -1, NULL);
 	}
 	else if (call->rpc->kind == RPC_UNARY)

@@ -161,8 +161,7 @@ spool_add(const LogEntry *entry, const ApplyResult *result)
 	record = (ArchiveRecord) {
 		.entry = *entry,
 		.time_ms = clock_realtime_ms(),
-		.is_refused =
-			result->error != ERR_NONE && result->error != ERR_RESPONSE_DROPPED,
+		.is_refused = err_info(result->error)->effect != EFFECT_APPLIED,
 		.revision = store_draft()->kv_revision,
 		.auth_revision = store_draft()->auth_revision,
 	};

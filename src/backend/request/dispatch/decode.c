@@ -54,7 +54,7 @@
 typedef struct Scan
 {
 	const char *why;  /* the error; NULL: none so far */
-	bool exceeds;	  /* nested too deep, or too many elements */
+	ErrCode excess;	  /* ERR_TXN_TOO_DEEP, ERR_TOO_MANY_OPS or ERR_NONE */
 	uint64_t nfields; /* at all depths */
 } Scan;
 
@@ -79,7 +79,7 @@ decode_message(const ProtobufCMessageDescriptor *type, Bytes wire,
 			   MemContext *mcx, void **message, const char **why)
 {
 	ProtobufCAllocator arena = {arena_alloc, arena_free, mcx};
-	Scan scan = {NULL, false, 0};
+	Scan scan = {NULL, ERR_NONE, 0};
 
 	Assert(mcx != NULL);
 	scan_message(&scan, type, wire, 1);
@@ -88,8 +88,8 @@ decode_message(const ProtobufCMessageDescriptor *type, Bytes wire,
 		*why = scan.why;
 		return ERR_INTERNAL;
 	}
-	if (scan.exceeds)
-		return ERR_TOO_MANY_OPS;
+	if (scan.excess != ERR_NONE)
+		return scan.excess;
 	*message = protobuf_c_message_unpack(type, &arena, wire.len, wire.data);
 	if (*message == NULL)
 	{
@@ -168,7 +168,7 @@ scan_field(Scan *scan, const ProtobufCFieldDescriptor *field,
 	{
 		/* no need to look inside: decode_message() unpacks nothing then */
 		if (depth >= MAX_MESSAGE_DEPTH)
-			scan->exceeds = true;
+			scan->excess = ERR_TXN_TOO_DEEP;
 		else
 			scan_message(scan, field->descriptor, content, depth + 1);
 	}
@@ -210,7 +210,7 @@ count_field(Scan *scan, const ProtobufCFieldDescriptor *field, uint32_t seen)
 		return false;
 	}
 	if (seen > (uint64_t) guc_max_txn_ops)
-		scan->exceeds = true;
+		scan->excess = ERR_TOO_MANY_OPS;
 	return true;
 }
 
@@ -226,7 +226,7 @@ count_any_field(Scan *scan)
 
 	if (++scan->nfields <= max)
 		return true;
-	if (!scan->exceeds)
+	if (scan->excess == ERR_NONE)
 	{
 		limitlog_report(LIMIT_TXN_OPS);
 		scan->why = "too many fields";

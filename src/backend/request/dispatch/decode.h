@@ -17,9 +17,9 @@
  * Decode `wire` into *message, which is allocated in mcx.
  *
  * ERR_INTERNAL: the bytes are no message of this type; *why is set to a string
- * constant that describes the error.  ERR_TOO_MANY_OPS: the message is
- * well-formed, but has more operations or deeper nesting than a transaction may
- * have; *message is not set.
+ * constant that describes the error.  ERR_TOO_MANY_OPS or ERR_TXN_TOO_DEEP: the
+ * message is well-formed, but exceeds a limit of transactions; *message is not
+ * set.
  */
 extern ErrCode decode_message(const ProtobufCMessageDescriptor *type,
 							  Bytes wire, MemContext *mcx, void **message,

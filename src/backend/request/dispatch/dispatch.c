@@ -99,8 +99,7 @@ decode_and_run(Request *req, Bytes wire)
 
 /*
  * Do the common checks, identify the client, and call the handler.  `decoded`
- * is ERR_NONE or ERR_TOO_MANY_OPS; etcd reports the latter after the common
- * checks.
+ * is ERR_NONE or an exceeded limit, which etcd reports after the common checks.
  */
 static ReqResult
 run_handler(Request *req, ErrCode decoded)

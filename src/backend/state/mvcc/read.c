@@ -621,7 +621,7 @@ read_values(const KvArray *kvs, RankedKv *ranked, ReadBudget *budget,
 	for (size_t i = 0; i < kvs->n; i++)
 		total += kvs->items[i]->value_len;
 	if (total > MVCC_MAX_RESPONSE_BYTES)
-		return ERR_RESPONSE_TOO_LARGE;
+		return ERR_SORT_TOO_LARGE;
 	if (valueref_drops_response(kvs->out, total))
 		return ERR_NONE;
 	/* so that the buffer does not move */

@@ -85,29 +85,8 @@ limitlog_report_client(LimitId id, const char *client)
 void
 limitlog_report_error(ErrCode error)
 {
-	static const struct
-	{
-		ErrCode error;
-		LimitId id;
-	} causes[] = {
-		{ERR_BYTE_LIMIT, LIMIT_PREFIX_BYTES},
-		{ERR_LEASE_LIMIT, LIMIT_USER_LEASES},
-		{ERR_OUT_OF_MEMORY, LIMIT_REQUEST_MEMORY},
-		{ERR_REQUEST_TOO_LARGE, LIMIT_REQUEST_BYTES},
-		{ERR_RESPONSE_DROPPED, LIMIT_RESPONSE_MEMORY},
-		{ERR_RESPONSE_TOO_LARGE, LIMIT_RESPONSE_BYTES},
-		{ERR_SNAPSHOT_RECLAIMED, LIMIT_SNAPSHOT_BYTES},
-		{ERR_SNAPSHOT_TOO_OLD, LIMIT_SNAPSHOT_AGE},
-		{ERR_TOO_MANY_LEARNERS, LIMIT_LEARNERS},
-		{ERR_TOO_MANY_LEASES, LIMIT_LEASES},
-		{ERR_TOO_MANY_LOGINS, LIMIT_LOGINS},
-		{ERR_TOO_MANY_OPS, LIMIT_TXN_OPS},
-		{ERR_TXN_READS_TOO_MUCH, LIMIT_TXN_READS},
-	};
-
-	for (size_t i = 0; i < lengthof(causes); i++)
-		if (causes[i].error == error)
-			limitlog_report(causes[i].id);
+	if (err_info(error)->limit != LIMIT_NONE)
+		limitlog_report(err_info(error)->limit);
 }
 
 /* Is a line due?  Only one of several simultaneous callers gets true. */

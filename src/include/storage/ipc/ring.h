@@ -72,14 +72,6 @@ typedef struct Completion
 	uint32_t nvaluerefs; /* at the front of body; see common/valueref.h */
 } Completion;
 
-/* Each other error of the raft worker says that the proposal was refused. */
-static inline bool
-completion_may_have_effect(const Completion *done)
-{
-	return done->error == ERR_NONE || done->error == ERR_TIMEOUT ||
-		   done->error == ERR_RESPONSE_DROPPED;
-}
-
 /* a payload may be this much longer than max_request_bytes */
 #define RING_PAYLOAD_SLACK (64 * 1024)
 
