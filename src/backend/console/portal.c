@@ -1112,7 +1112,7 @@ fail_step(Portal *portal, const AdminStep *step, ConsoleError *error)
 	if (step->op != NULL && step->op->kind == LOGOP_STATEMENT &&
 		portal->prepared->session->is_admin)
 		permsql_explain_refusal(&step->op->statement, code, portal->mcx, error);
-	error->code = code;
+	error->code = step == portal->plan.steps ? code : ERR_PARTLY_DONE;
 	portal->state = PORTAL_DONE;
 	return EXECUTE_FAILED;
 }

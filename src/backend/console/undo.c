@@ -460,7 +460,6 @@ on_written(void *arg, const SubRequestResult *result)
 		(void) console_fail(&undo->failure, err_info(code)->sqlstate, "%s",
 							result->text);
 		undo->is_in_doubt = err_may_have_effect(code);
-		undo->failure.code = code;
 		if (err_as_received(code) == ERR_NO_SPACE || code == ERR_BYTE_LIMIT)
 			explain_lack_of_space(undo);
 	}
