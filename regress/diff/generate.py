@@ -13,6 +13,7 @@ KEYS = [b'a', b'b', b'c', b'd', b'e', b'ab', b'abc', b'p/', b'p/1', b'p/2', b'p/
         b'q/2', b'\x00', b'\x01', b'a\x00', b'\xff', b'\xff\xff', b'\xff\x01', b'long/' + b'k' * 300]
 USERS = ['root', 'ann', 'bob', 'eve']
 ROLES = ['root', 'reader', 'writer', 'both']
+# no user gets the empty one, because only etcd accepts it in a login (doc/api.md)
 PASSWORDS = ['', 'one', 'two']
 NAMED_LEASES = [7, 8, 9, 1000, -3]
 
@@ -303,7 +304,7 @@ class Generator:
             user = 'never'
         make = {
             'UserAdd': lambda: E.AuthUserAddRequest(
-                name='' if self.chance(2) else user, password=rnd.choice(PASSWORDS),
+                name='' if self.chance(2) else user, password=rnd.choice(PASSWORDS) or 'one',
                 options=A.UserAddOptions(no_password=True) if self.chance(10) else None),
             'UserGet': lambda: E.AuthUserGetRequest(name=user),
             'UserList': E.AuthUserListRequest,

@@ -84,11 +84,11 @@ def check_logins(server):
     for name, user, password in (('wrong password', 'alice', 'x'), ('no such user', 'nobody', 'x'),
                                  ('no-password user', 'nopass', 'x'), ('no-password user, empty', 'nopass', ''),
                                  ('empty name', '', 'x'), ('empty password of one who has one', 'alice', ''),
+                                 ('a user who was added with an empty password', 'empty', ''),
                                  ('a name that no user can have', 'a' * 1025, 'x'),
                                  ('a name larger than a mailbox', 'a' * 40000, 'x'),
                                  ('a name larger than all mailboxes of a slot', 'a' * 1000000, 'x')):
         TAP.equal(error_of(lambda: token_of(server, user, password)), BAD_LOGIN, 'login refused: ' + name)
-    TAP.equal(error_of(lambda: get(with_token(server, token_of(server, 'empty', '')))), None, 'an empty password is one')
     with_old = claviger.Client(server, token='oldAndBad.1')
     TAP.equal(error_of(lambda: auth(with_old, 'Authenticate', name='alice', password='alice')), None,
               'an old token beside a login is not looked at')

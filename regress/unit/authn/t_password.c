@@ -69,7 +69,6 @@ test_hash_and_verify(void **state)
 	static const uint8_t zeros[3] = {'a', 0, 'b'};
 	uint8_t longest[1024];
 	Bytes passwords[] = {
-		BYTES_EMPTY,
 		BYTES_LITERAL("secret"),
 		BYTES_LITERAL("secret2"),
 		bytes_make(zeros, 1),
@@ -88,6 +87,24 @@ test_hash_and_verify(void **state)
 		for (size_t j = 0; j < lengthof(passwords); j++)
 			assert_int_equal(matches(passwords[j], bytes_from_cstr(phc)),
 							 i == j);
+	}
+}
+
+/* Even its own hash does not accept an empty password, by either method. */
+static void
+test_empty_never_matches(void **state)
+{
+	const Bytes empty[] = {BYTES_EMPTY, BYTES_LITERAL("\0"),
+						   BYTES_LITERAL("\0secret")};
+	PasswordCost cost = cheap;
+	char phc[PASSWORD_PHC_BYTES];
+
+	for (size_t i = 0; i < 2 * lengthof(empty); i++)
+	{
+		cost.prefers_bcrypt = i % 2 != 0;
+		assert_true(password_hash(empty[i / 2], &cost, phc));
+		assert_int_equal(password_check(empty[i / 2], bytes_from_cstr(phc)),
+						 PASSWORD_MISMATCH);
 	}
 }
 
@@ -132,7 +149,6 @@ test_bcrypt(void **state)
 	} vectors[] = {
 		{"U*U", "$2a$05$CCCCCCCCCCCCCCCCCCCCC.E5YPO9kmyuRGyh0XouQYb4YMJKvyOeW"},
 		{"a", "$2a$06$m0CrhHm10qJ3lXRY.5zDGO3rS2KdeeWLuGmsfGlMfOxih58VYVfxe"},
-		{"", "$2a$06$DCq7YPn5Rq63x1Lad4cll.TV4S6ytwfsfvkgY8jIucDrjc8deX1s."},
 	};
 	static const char *const malformed[] = {
 		"$2a$05$CCCCCCCCCCCCCCCCCCCCC.E5YPO9kmyuRGyh0XouQYb4YMJKvyOe",
@@ -541,6 +557,7 @@ main(void)
 {
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test(test_hash_and_verify),
+		cmocka_unit_test(test_empty_never_matches),
 		cmocka_unit_test(test_salt_is_random),
 		cmocka_unit_test(test_memory_of_a_hash_is_given_back),
 		cmocka_unit_test(test_known_responses),

@@ -228,10 +228,12 @@ user_add_without_password(void **state)
 	double_complete(&(Completion) {0});
 	expect_done();
 
-	/* an empty password is hashed like any other */
+	/* an empty password gives no hash, but a password can be set later */
 	send_user_add("root", "bob", "", false);
-	assert_int_equal(world.nservices, 1);
-	double_hash_done();
+	assert_int_equal(world.nservices, 0);
+	op = double_submitted_op();
+	assert_false(op.user.no_password);
+	assert_int_equal(op.user.phc.len, 0);
 	double_complete(&(Completion) {0});
 	expect_done();
 }

@@ -83,6 +83,7 @@ static bool hash_bcrypt(Bytes password, char phc[PASSWORD_PHC_BYTES]);
 static bool fits_bcrypt(Bytes password);
 static uint32_t bcrypt_rounds(Bytes text);
 static PasswordResult check_bcrypt(Bytes password, Bytes text);
+static PasswordResult check_argon2(Bytes password, Bytes phc);
 static uint32_t memory_for(const PasswordCost *cost);
 static PasswordResult compute(Bytes password, const Phc *phc,
 							  uint8_t hash[MAX_HASH_BYTES]);
@@ -128,24 +129,20 @@ password_make_unmatchable(const PasswordCost *cost,
 	return true;
 }
 
-/* Accepts argon2id hashes in PHC form, and the bcrypt hashes of etcd. */
+/*
+ * Accepts argon2id hashes in PHC form, and the bcrypt hashes of etcd.  An empty
+ * password is hashed too, so that it takes as long as any wrong one.
+ */
 PasswordResult
 password_check(Bytes password, Bytes phc)
 {
-	Phc stored;
-	uint8_t hash[MAX_HASH_BYTES];
-	PasswordResult result;
+	const PasswordResult result = password_is_bcrypt(phc) ?
+									  check_bcrypt(password, phc) :
+									  check_argon2(password, phc);
 
-	if (password_is_bcrypt(phc))
-		return check_bcrypt(password, phc);
-	if (!parse_phc(phc, &stored))
-		return PASSWORD_MALFORMED;
-	result = compute(password, &stored, hash);
-	if (result == PASSWORD_MATCHES &&
-		CRYPTO_memcmp(hash, stored.hash, stored.hash_len) != 0)
-		result = PASSWORD_MISMATCH;
-	secret_wipe(hash, sizeof(hash));
-	return result;
+	return result == PASSWORD_MATCHES && password_is_empty(password) ?
+			   PASSWORD_MISMATCH :
+			   result;
 }
 
 bool
@@ -293,6 +290,24 @@ check_bcrypt(Bytes password, Bytes text)
 }
 
 /* ---- argon2id ---- */
+
+/* Compare a password with a PHC string, which may be malformed. */
+static PasswordResult
+check_argon2(Bytes password, Bytes phc)
+{
+	Phc stored;
+	uint8_t hash[MAX_HASH_BYTES];
+	PasswordResult result;
+
+	if (!parse_phc(phc, &stored))
+		return PASSWORD_MALFORMED;
+	result = compute(password, &stored, hash);
+	if (result == PASSWORD_MATCHES &&
+		CRYPTO_memcmp(hash, stored.hash, stored.hash_len) != 0)
+		result = PASSWORD_MISMATCH;
+	secret_wipe(hash, sizeof(hash));
+	return result;
+}
 
 static uint32_t
 memory_for(const PasswordCost *cost)

@@ -152,7 +152,7 @@ drop_other_users(StoreVersion *draft, const PermChanges *changes,
 
 /*
  * Did a file of permissions create the user, only for predefined roles other
- * than root?  Any other user has a hash, or is marked as having no password.
+ * than root?  Such a user has no hash, and is not marked as having no password.
  */
 static bool
 is_maintenance_user(const StoreVersion *v, const UserEntry *user)

@@ -102,8 +102,10 @@ command_auth_status(Request *req)
 
 /*
  * UserAdd.  hashedPassword is ignored if a password or no_password is given
- * too.  On its own it is rejected, because the user would get the empty
- * password.
+ * too.  On its own it is rejected, because etcd would ignore it as well.
+ *
+ * With an empty password the user gets no hash, as in UserChangePassword.
+ * Unlike no_password, that lets an administrator set a password later.
  */
 ReqResult
 command_user_add(Request *req)
@@ -127,9 +129,8 @@ command_user_add(Request *req)
 		error = check_new_user(&op, password);
 	if (error != ERR_NONE)
 		return request_fail(req, error);
-	if (op.user.no_password)
+	if (op.user.no_password || password_is_empty(password))
 		return request_propose(req, &op, NULL);
-	/* an empty password is allowed, unlike no password */
 	return propose_hashed(req, &(NewPassword) {.op = op, .password = password});
 }
 

@@ -50,6 +50,7 @@ typedef struct Planner
 
 static void *copy_message(MemContext *mcx, const void *message, size_t size);
 static void add_step(Planner *p, RpcId rpc, void *message);
+static bool check_new_password(Planner *p);
 static bool change_permissions(Planner *p);
 static void note_temporary_roles(Planner *p, const PermStatement *change);
 static bool alter_user(Planner *p);
@@ -97,9 +98,9 @@ admin_plan(const Statement *statement, bool is_admin, MemContext *mcx,
 		case STATEMENT_GRANT_KEYS:
 		case STATEMENT_REVOKE_KEYS:
 		case STATEMENT_LIMIT_ROLE:
-			return change_permissions(&p);
+			return check_new_password(&p) && change_permissions(&p);
 		case STATEMENT_ALTER_USER:
-			return alter_user(&p);
+			return check_new_password(&p) && alter_user(&p);
 		case STATEMENT_APPLY:
 			return apply_file(&p);
 		case STATEMENT_MANAGE_ROLES:
@@ -180,6 +181,29 @@ add_step(Planner *p, RpcId rpc, void *message)
 
 /* ---- users and roles ---- */
 
+/* Reject a password with which no client could log in.  False with an error. */
+static bool
+check_new_password(Planner *p)
+{
+	const Statement *s = p->statement;
+
+	if (!s->has_password)
+		return true;
+	if (s->password.len == 0)
+	{
+		(void) console_fail(p->error, "22023", "the new password is empty");
+		if (s->kind == STATEMENT_CREATE_USER)
+			strcpy(
+				p->error->hint,
+				"Omit PASSWORD for a user who logs in only with a certificate or through a module.");
+		return false;
+	}
+	if (memchr(s->password.data, '\0', s->password.len) != NULL)
+		return console_fail(p->error, "22023",
+							"a password cannot contain a zero byte");
+	return true;
+}
+
 /* Plan CREATE, DROP, GRANT, REVOKE or ALTER ROLE.  Apply decides about them. */
 static bool
 change_permissions(Planner *p)
@@ -254,9 +278,6 @@ alter_user(Planner *p)
 	}
 	if (s->user_clause == USER_CLAUSE_NONE)
 		return change_password(p);
-	if (s->has_password &&
-		(s->password.len == 0 || s->password.data[0] == '\0'))
-		return console_fail(p->error, "22023", "the new password is empty");
 	if (!permsql_read_until(s, p->mcx, &op.user.until_s, p->error))
 		return false;
 	/* every data format can replace a password that has leaked */

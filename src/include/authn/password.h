@@ -61,7 +61,17 @@ typedef enum PasswordResult
 	PASSWORD_NOT_COMPUTED /* there was no memory or no thread */
 } PasswordResult;
 
-/* Is this the password of the hash?  Compares in constant time. */
+/* Is the password empty, at least for code that reads it as a C string? */
+static inline bool
+password_is_empty(Bytes password)
+{
+	return password.len == 0 || password.data[0] == '\0';
+}
+
+/*
+ * Is this the password of the hash?  Compares in constant time.  An empty
+ * password never matches, although etcd and release 1.1 stored hashes of it.
+ */
 extern PasswordResult password_check(Bytes password, Bytes phc);
 
 /*

@@ -185,7 +185,8 @@ extern void clav_grant_role(ClavGrant *grant, const char *role);
 /*
  * The client was authenticated by clav_login_token(), not by a password.  After
  * a login the client then goes on with this token instead of one of the server,
- * so the module checks it again and can revoke it.
+ * so the module checks it again and can revoke it.  Without this call, the
+ * server refuses a login whose password is empty.
  */
 extern void clav_grant_by_token(ClavGrant *grant);
 

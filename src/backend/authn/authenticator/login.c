@@ -671,7 +671,10 @@ on_method(void *arg, const ModuleReport *response)
 	/* a token says nothing about the password of its user */
 	if (response->n == MODULE_CREDENTIAL_OTHER)
 		work->canonical_user = mcx_bytes_dup(work->mcx, response->user);
-	if (response->result == CLAV_OK)
+	/* whatever the module says, only a token as the name needs no password */
+	if (response->result == CLAV_OK &&
+		(response->n == MODULE_TOKEN_AS_NAME ||
+		 !password_is_empty(buf_bytes(&work->secret))))
 	{
 		const StoreVersion *v = store_pin();
 
