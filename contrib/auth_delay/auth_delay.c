@@ -50,8 +50,6 @@
 #define NETWORK_CHARS 64
 /* no user of the server has a longer name */
 #define MAX_USER_BYTES 1024
-/* of a name that may be a token; module.h says which ones */
-#define SHOWN_TOKEN_BYTES 8
 /* an outcome that has not come after this time is lost */
 #define PENDING_MS 60000
 
@@ -106,8 +104,7 @@ static void clear_pair(const char *pair, const char *user);
 static void count_pair(const ClavLogin *login, const Origin *origin,
 					   const char *pair, const char *user);
 static int64_t count(const char *name, int64_t limit, int64_t now_ms);
-static void show_user(const ClavLogin *login, const char *user,
-					  char shown[MAX_USER_BYTES]);
+static void show_user(const ClavLogin *login, char shown[MAX_USER_BYTES]);
 
 static bool
 start(void)
@@ -341,7 +338,7 @@ count_pair(const ClavLogin *login, const Origin *origin, const char *pair,
 	suspects_find_or_add(pair)->spelling = is_mixed ? 0 : spelling;
 	if (seconds == 0)
 		return;
-	show_user(login, user, shown);
+	show_user(login, shown);
 	clav_log(CLAV_WARNING, "user \"%s\" is locked out from %s for %d s", shown,
 			 origin->network, (int) seconds);
 }
@@ -377,20 +374,13 @@ count(const char *name, int64_t limit, int64_t now_ms)
 }
 
 /*
- * Write the user's name for the log: only its beginning if it may be a token,
- * and a question mark for each byte that could end the line, or the name in it.
+ * Write the user's name for the log, with a question mark for each byte that
+ * could end the line, or the name in it.
  */
 static void
-show_user(const ClavLogin *login, const char *user, char shown[MAX_USER_BYTES])
+show_user(const ClavLogin *login, char shown[MAX_USER_BYTES])
 {
-	const char *token = clav_login_token(login);
-
-	/* the name may have a line end after the token */
-	if (token != NULL && strlen(token) > SHOWN_TOKEN_BYTES &&
-		strncmp(token, user, strlen(token)) == 0)
-		snprintf(shown, MAX_USER_BYTES, "%.*s...", SHOWN_TOKEN_BYTES, user);
-	else
-		snprintf(shown, MAX_USER_BYTES, "%s", user);
+	snprintf(shown, MAX_USER_BYTES, "%s", clav_login_loggable_user(login));
 	for (; *shown != '\0'; shown++)
 	{
 		if (*shown < ' ' || *shown > '~' || *shown == '"')

@@ -128,6 +128,7 @@ LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 	static JwtProvider *provider;
 	Bytes rest;
 	CredentialInfo credential;
+	bool is_safe;
 	JwtClaims claims;
 	Buf token;
 	const char *why;
@@ -151,9 +152,11 @@ LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 	else
 		buf_append(&token, rest.data, rest.len);
 	credential = fingerprint_token(buf_bytes(&token));
+	is_safe = fingerprint_is_safe(buf_bytes(&token));
 	if (token_jwt_verify(provider, buf_bytes(&token), NOW, &claims, &why))
 	{
 		check_claims(provider, &claims);
+		require(is_safe);
 		/* REVOKE TOKEN SECRET must find the fingerprint that requests have */
 		require(memcmp(credential.fingerprint,
 					   fingerprint_jwt(buf_bytes(&token)).fingerprint,

@@ -28,6 +28,7 @@
 #include "authstore/revokedtoken.h"
 #include "authstore/simpletoken.h"
 #include "authstore/tokenvalid.h"
+#include "authstore/usage.h"
 #include "authz/denials.h"
 #include "request/usagereport.h"
 #include "backup/snapfile.h"
@@ -1252,6 +1253,12 @@ watch_recheck_now(void)
 void
 watch_recheck_by(int64_t realtime_ms)
 {
+}
+
+Bytes
+usage_loggable_name(const StoreVersion *v, Bytes name)
+{
+	return name;
 }
 
 void

@@ -4,7 +4,7 @@
  *    bytes.
  *
  *  request   call u8, result u8, user, password, token, address, settings,
- *            roles, event, canonical_user, is_address_shared u8
+ *            roles, event, canonical_user, loggable_user, is_address_shared u8
  *  report    kind u8, result u8, is_stored u8, user, roles, policy,
  *            expires_s u64, recheck_s u64, text, n u64, max_processes u32,
  *            options
@@ -48,6 +48,7 @@ module_request_encode(const ModuleRequest *request, Buf *out)
 	buf_put_bytes(out, request->roles);
 	buf_put_bytes(out, request->event);
 	buf_put_bytes(out, request->canonical_user);
+	buf_put_bytes(out, request->loggable_user);
 	buf_put_u8(out, request->is_address_shared);
 }
 
@@ -67,6 +68,7 @@ module_request_decode(Bytes text, ModuleRequest *request)
 		!cursor_get_bytes(&cur, &request->roles) ||
 		!cursor_get_bytes(&cur, &request->event) ||
 		!cursor_get_bytes(&cur, &request->canonical_user) ||
+		!cursor_get_bytes(&cur, &request->loggable_user) ||
 		!cursor_get_u8(&cur, &request->is_address_shared) ||
 		cursor_left(&cur) != 0)
 		return false;

@@ -132,9 +132,10 @@ def test_strange_names():
     module = Module('auth_delay', attempts=1)
     token = 'fFrFyTHZBdBbmVLkQw.9'
     for user in ('eve" is\nfine', token, 'ü', '', 'x' * 20000, '%s%n'):
-        TAP.equal(guess(module, 3, user, 'x' * 20000 if user == '' else HERE), 1, 'locked out: %.12r' % user)
+        shown = user if user.startswith('eve') else '<unknown>'
+        TAP.equal(guess(module, 3, user, 'x' * 20000 if user == '' else HERE, loggable_user=shown), 1, 'locked out: %.12r' % user)
     TAP.ok('user "eve? is?fine" is' in module.log and len(module.log) < 1000, 'a name cannot forge the log', module.log)
-    TAP.ok('"fFrFyTHZ..."' in module.log and token not in module.log, 'nor is a token in it', module.log)
+    TAP.ok('"<unknown>"' in module.log and token[:4] not in module.log, 'nor is any part of an unknown name in it', module.log)
     module.stop()
     for options in ({'attempts': 0}, {'entries': 1}, {'lock_seconds': 60, 'max_lock_seconds': 30}, {'window_seconds': -1}):
         module = Module('auth_delay', **options)

@@ -293,6 +293,11 @@ def test_stuck_sink():
 
 def main():
     faults.set_up_auth(SERVER)
+    # the audit shows the name in a failed login only if the server knows it
+    root = claviger.Client(SERVER, token=faults.token_of(SERVER, 'root', 'root'))
+    for name in 'console', 'early', 'grpc', 'json', 'waiting':
+        faults.auth(root, 'UserAdd', name=name)
+    root.close()
     with open(os.path.join(SERVER.data, 'claviger_hba.conf'), 'w') as file:
         file.write('host root all password\nhost alice all password\nhost mallory all reject\n'
                    'host all all auth_http url=%s timeout_ms=60000\n' % DIRECTORY.service.url)

@@ -186,7 +186,9 @@ def check_login_queue():
 def check_log(server):
     """What is made up in a login must not tell the log where it came from."""
     before = open(server.log).read().count('login of user ')
+    root = with_token(server, token_of(server, 'root', 'root'))
     for name in ('x" from 10.0.0.9:1 failed', 'y\n2026-01-01 z', 'back\\'):
+        auth(root, 'UserAdd', name=name, password='right')
         error_of(lambda: token_of(server, name, 'wrong'))
     find = lambda: [line.split('login of user ')[1] for line in open(server.log) if 'login of user ' in line][before:]
     claviger.wait_until(lambda: len(find()) >= 3)

@@ -58,7 +58,7 @@ def check_events(server):
     at = {'address': '127.0.0.1'}
     TAP.equal(last(3, count(3)), [
         dict(at, **{'class': 'logins', 'rpc': 'Auth/Authenticate', 'decision': decision, 'name': name})
-        for name, decision in (('root', 'permitted'), ('alice', 'permitted'), ('mallory', 'denied'))], 'logins')
+        for name, decision in (('root', 'permitted'), ('alice', 'permitted'), ('<unknown>', 'denied'))], 'logins')
     who = {'user': 'alice', 'by': 'token', 'address': '127.0.0.1'}
     put(alice, b'a"\n', SECRETS[1].encode())
     get(alice, b'a0', range_end=b'a\xff')
@@ -103,7 +103,7 @@ def check_events(server):
     text_of(lambda: get(claviger.Client(server), b'a'))
     TAP.equal(last(1, lambda: events()[-1]['class'] == 'denied')[0].get('user'), None, 'nobody')
     text_of(lambda: token_of(server, SECRETS[2], 'x'))
-    TAP.equal(last(1, lambda: events()[-1]['class'] == 'logins')[0]['name'], SECRETS[2][:8] + '...', 'a token as user name')
+    TAP.equal(last(1, lambda: events()[-1]['class'] == 'logins')[0]['name'], '<unknown>', 'a token as user name')
     with open(FILE) as file, open(server.log) as log:
         text = file.read() + log.read()
     TAP.equal([s for s in SECRETS if s in text], [], 'no secret and no value is among it')

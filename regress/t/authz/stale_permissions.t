@@ -99,7 +99,7 @@ def check_grants(leader, slow):
         leader.call('Auth/UserChangePassword', name='alice', password='other')
         expect(ask(dict(requests(slow, token), statement=lambda: session.ask('SELECT 1'),
                         login=lambda: slow.login('alice', 'alice'), console=lambda: slow.console('alice', 'alice'))),
-               [BAD_TOKEN, REVOKED, BAD_LOGIN, 'password authentication failed for user "alice"'], 'a changed password')
+               [BAD_TOKEN, REVOKED, BAD_LOGIN, 'password authentication failed'], 'a changed password')
 
 
 def check_revocations(leader, slow):

@@ -153,6 +153,7 @@ def test_audit():
 
 
 def test_denials():
+    admin.ask('CREATE USER "\\x616c696365"')
     web.refusal(lambda: connect().login('\\x616c696365'))
     TAP.equal(admin.ask("SELECT username FROM denials WHERE wanted = 'LOGIN' ORDER BY at DESC LIMIT 1"),
               [['\\x' + b'\\x616c696365'.hex()]], 'a name in hexadecimal digits does not pass for another')

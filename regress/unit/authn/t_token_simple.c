@@ -63,6 +63,7 @@ test_random_part(void **state)
 									NULL, EVP_sha256(), NULL),
 						 1);
 		assert_memory_equal(hash, token->hash, TOKEN_HASH_BYTES);
+		assert_true(token_has_checksum(bytes_from_cstr(token->text)));
 		for (int j = 0; j < i; j += 97)
 			assert_string_not_equal(tokens[j].random, token->random);
 	}

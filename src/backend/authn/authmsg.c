@@ -10,32 +10,6 @@
 
 /* this layer and below */
 #include "authn/authmsg.h"
-#include "common/modulewire.h"
-
-/* see authmsg_loggable_name() */
-#define MAX_LOGGED_BYTES 128
-#define BEGIN_BYTES 8
-
-/*
- * A client may give a token as user name, for a module.  So only the beginning
- * of a name that no stored user has is logged, unless it is short, or contains
- * a space or an @, which no token does.
- */
-Bytes
-authmsg_loggable_name(MemContext *mcx, Bytes name, bool is_stored)
-{
-	size_t n = BEGIN_BYTES;
-
-	if (is_stored || name.len < MODULE_MIN_TOKEN_CHARS ||
-		(name.len <= MAX_LOGGED_BYTES &&
-		 (memchr(name.data, ' ', name.len) != NULL ||
-		  memchr(name.data, '@', name.len) != NULL)))
-		return name;
-	/* not within a character */
-	while (n > 0 && (name.data[n] & 0xc0) == 0x80)
-		n--;
-	return bytes_from_cstr(mcx_printf(mcx, "%.*s...", (int) n, name.data));
-}
 
 void
 authmsg_encode_reply(const AuthReply *reply, Buf *out)

@@ -54,13 +54,17 @@ fingerprint_jwt(Bytes token)
 	return credential;
 }
 
-/* Check the form only. */
+/*
+ * The fingerprint of a JWT does not depend on its signature, and a simple token
+ * is too random to be guessed.  Any other text may be a password.
+ */
 bool
-fingerprint_is_jwt(Bytes token)
+fingerprint_is_safe(Bytes token)
 {
 	CredentialInfo credential;
 
-	return describe_jwt(token, &credential);
+	token = fingerprint_trim(token);
+	return describe_jwt(token, &credential) || token_has_checksum(token);
 }
 
 /* The text without leading and trailing white space. */

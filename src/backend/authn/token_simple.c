@@ -15,6 +15,9 @@
 /* this layer and below */
 #include "authn/token_simple.h"
 
+#define CHECKSUM_CHARS 3
+#define SECRET_CHARS (TOKEN_RANDOM_CHARS - CHECKSUM_CHARS)
+
 static const char alphabet[] =
 	"ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789";
 
@@ -24,6 +27,7 @@ static const char alphabet[] =
  */
 static EVP_MD_CTX *hasher;
 
+static void compute_checksum(const void *secret, char checksum[CHECKSUM_CHARS]);
 static bool parse_index(Bytes text, uint64_t *index);
 
 void
@@ -33,21 +37,22 @@ token_make_random(char random[TOKEN_RANDOM_CHARS + 1],
 	const unsigned nletters = sizeof(alphabet) - 1;
 	int n = 0;
 
-	while (n < TOKEN_RANDOM_CHARS)
+	while (n < SECRET_CHARS)
 	{
 		uint8_t bytes[TOKEN_RANDOM_CHARS];
 
 		if (RAND_bytes(bytes, sizeof(bytes)) != 1)
 			elog_fatal("no random bytes are available for a token");
 		/* skip the bytes that would make the first letters more frequent */
-		for (size_t i = 0; i < sizeof(bytes) && n < TOKEN_RANDOM_CHARS; i++)
+		for (size_t i = 0; i < sizeof(bytes) && n < SECRET_CHARS; i++)
 		{
 			if (bytes[i] < 256 / nletters * nletters)
 				random[n++] = alphabet[bytes[i] % nletters];
 		}
 		secret_wipe(bytes, sizeof(bytes));
 	}
-	random[n] = '\0';
+	compute_checksum(random, random + SECRET_CHARS);
+	random[TOKEN_RANDOM_CHARS] = '\0';
 	token_digest(bytes_make(random, TOKEN_RANDOM_CHARS), hash);
 }
 
@@ -77,6 +82,20 @@ token_parse(Bytes token, uint8_t hash[TOKEN_HASH_BYTES], uint64_t *index)
 	return true;
 }
 
+/* The checksum is no secret, so the comparison need not take constant time. */
+bool
+token_has_checksum(Bytes token)
+{
+	uint8_t hash[TOKEN_HASH_BYTES];
+	char checksum[CHECKSUM_CHARS];
+	uint64_t index;
+
+	if (!token_parse(token, hash, &index))
+		return false;
+	compute_checksum(token.data, checksum);
+	return memcmp(checksum, token.data + SECRET_CHARS, CHECKSUM_CHARS) == 0;
+}
+
 void
 token_digest(Bytes text, uint8_t digest[TOKEN_HASH_BYTES])
 {
@@ -104,6 +123,17 @@ token_prepare_digest(void)
 		elog_fatal("SHA-256 is not available");
 	/* the hasher keeps it */
 	EVP_MD_free(sha256);
+}
+
+/* Derive the checksum from the first SECRET_CHARS characters of a token. */
+static void
+compute_checksum(const void *secret, char checksum[CHECKSUM_CHARS])
+{
+	uint8_t digest[TOKEN_HASH_BYTES];
+
+	token_digest(bytes_make(secret, SECRET_CHARS), digest);
+	for (int i = 0; i < CHECKSUM_CHARS; i++)
+		checksum[i] = alphabet[digest[i] % (sizeof(alphabet) - 1)];
 }
 
 static bool

@@ -74,6 +74,24 @@ usage_of_user(const StoreVersion *v, Bytes name)
 		&v->usage.entries, usage_subject(USAGE_OF_USER, name, subject));
 }
 
+/* Only clients that were authenticated get into the record. */
+bool
+usage_knows_user(const StoreVersion *v, Bytes name)
+{
+	return auth_user(v, name) != NULL || usage_of_user(v, name) != NULL;
+}
+
+/*
+ * An unknown name may be a password or a token in the wrong field, so nothing
+ * of it is shown.  Even a keyed hash would let its reader test guesses, by
+ * sending them as names and comparing the results.
+ */
+Bytes
+usage_loggable_name(const StoreVersion *v, Bytes name)
+{
+	return usage_knows_user(v, name) ? name : BYTES_LITERAL("<unknown>");
+}
+
 int64_t
 usage_last_s(const UsageEntry *entry, UsageKind kind, const KeyRange *keys)
 {

@@ -22,6 +22,7 @@
 /* this layer and below */
 #include "authn/hba/hba_check.h"
 #include "authstore/authstore.h"
+#include "authstore/usage.h"
 #include "authz/denials.h"
 #include "command/command.h"
 #include "request/activity.h"
@@ -51,8 +52,7 @@ command_authenticate(Request *req)
 
 	login->name = bytes_from_cstr(message->name);
 	login->password = secret_take(req, message->password);
-	login->loggable_name = authmsg_loggable_name(
-		req->mcx, login->name, auth_user(store_pin(), login->name) != NULL);
+	login->loggable_name = usage_loggable_name(store_pin(), login->name);
 	store_unpin();
 	req->audit.login_name = mcx_strndup(req->mcx, login->loggable_name.data,
 										login->loggable_name.len);

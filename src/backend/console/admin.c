@@ -408,9 +408,7 @@ discard_usage(Planner *p)
 static bool
 is_known_user(Bytes name)
 {
-	const StoreVersion *v = store_pin();
-	const bool is_known =
-		auth_user(v, name) != NULL || usage_of_user(v, name) != NULL;
+	const bool is_known = usage_knows_user(store_pin(), name);
 
 	store_unpin();
 	return is_known;
@@ -657,7 +655,7 @@ revoke_token(Planner *p)
 			"Before FINALIZE UPGRADE, only the tokens in the table \"tokens\" can be revoked.");
 		return false;
 	}
-	if (fingerprint_is_jwt(secret) || is_token_in_use(hash))
+	if (fingerprint_is_safe(secret) || is_token_in_use(hash))
 		return true;
 	buf_put_hex(&digits, bytes_make(hash, TOKEN_HASH_BYTES));
 	p->plan->notice = mcx_printf(

@@ -350,10 +350,9 @@ end_login(ConsoleSession *session, ConsoleError *error)
 	session->has_login_result = false;
 	if (session->login_error == ERR_NONE)
 		return EXECUTE_DONE;
+	/* the message is logged, and the name may be a secret */
 	if (session->login_error == ERR_AUTH_FAILED)
-		(void) console_fail(error, "28P01",
-							"password authentication failed for user \"%s\"",
-							session->user);
+		(void) console_fail(error, "28P01", "password authentication failed");
 	else
 		(void) console_fail(error, execute_sqlstate(session->login_error), "%s",
 							session->login_text);

@@ -49,6 +49,7 @@
 #include "authn/hba/hba_check.h"
 #include "authn/sessiontoken.h"
 #include "authstore/permchanges.h"
+#include "authstore/revokedtoken.h"
 #include "authz/denials.h"
 #include "common/modulewire.h"
 #include "request/handler.h"
@@ -114,7 +115,8 @@ static void put_rpc(Buf *out, const RpcInfo *rpc);
 static void add_unchecked_login(Request *req);
 static PolicySource find_source(const Request *req, const StoreVersion *v,
 								const AccessOp *failed);
-static CredentialInfo presented_token(const Request *req);
+static CredentialInfo presented_token(const Request *req,
+									  const StoreVersion *v);
 static bool is_on(const Request *req);
 static bool is_wanted(const Request *req, const char *class);
 static const char *class_of(const Request *req, const AccessList *access,
@@ -311,7 +313,7 @@ note_decision(Request *req, const StoreVersion *v, const AccessList *access,
 	{
 		(void) explain_decision(v, &req->auth.identity, access, &report);
 		source = find_source(req, v, report.failed);
-		token = presented_token(req);
+		token = presented_token(req, v);
 		denials_note(&(DenialCause) {
 			.rpc = (uint16_t) req->rpc->id,
 			.user = req->auth.identity.user,
@@ -519,17 +521,26 @@ find_source(const Request *req, const StoreVersion *v, const AccessOp *failed)
 	return (PolicySource) {.module = BYTES_EMPTY};
 }
 
-/* Describe the token of a request, even if it has not given an identity. */
+/*
+ * Describe the token of a request, even if it has not given an identity.  A
+ * rejected text may be a password, so it is described only if it is evidently a
+ * token: by its form, or because it was revoked or logged out.
+ */
 static CredentialInfo
-presented_token(const Request *req)
+presented_token(const Request *req, const StoreVersion *v)
 {
 	const Credentials *credentials = &req->protocol.credentials;
+	Identity rejected = {.kind = IDENTITY_TOKEN};
 
 	if (!credentials->has_token || credentials->token.len == 0)
 		return (CredentialInfo) {.is_known = false};
-	return req->auth.identity.credential.is_known ?
-			   req->auth.identity.credential :
-			   fingerprint_token(credentials->token);
+	if (req->auth.identity.credential.is_known)
+		return req->auth.identity.credential;
+	rejected.credential = fingerprint_token(credentials->token);
+	if (fingerprint_is_safe(credentials->token) ||
+		revokedtoken_contains(v, &rejected))
+		return rejected.credential;
+	return (CredentialInfo) {.is_known = false};
 }
 
 /*

@@ -37,6 +37,7 @@ struct ClavLogin
 {
 	char *user;
 	char *canonical_user; /* "": the same */
+	char *loggable_user;
 	char *password;
 	char *token;				   /* NULL: none */
 	ModuleCredential token_source; /* 0: the metadata */
@@ -134,6 +135,7 @@ host_handle_request(const ClavModule *module, const ModuleRequest *request)
 	login = (ClavLogin) {
 		.user = text_of(request->user),
 		.canonical_user = text_of(request->canonical_user),
+		.loggable_user = text_of(request->loggable_user),
 		.password = text_of(request->password),
 		.address = text_of(request->address),
 		.is_address_shared = request->is_address_shared != 0,
@@ -422,6 +424,13 @@ clav_login_canonical_user(const ClavLogin *login)
 {
 	return login->canonical_user[0] != '\0' ? login->canonical_user :
 											  login->user;
+}
+
+/* The server has chosen the name, because only it knows the users. */
+const char *
+clav_login_loggable_user(const ClavLogin *login)
+{
+	return login->loggable_user;
 }
 
 const char *

@@ -347,7 +347,7 @@ try_module(const ClavModule *module, int argc, char **argv)
 		request.event = secret;
 	else if (command->needs_user)
 	{
-		request.user = bytes_from_cstr(argv[1]);
+		request.loggable_user = request.user = bytes_from_cstr(argv[1]);
 		request.password = secret;
 	}
 	else

@@ -44,12 +44,6 @@ typedef struct ExplainReply
 	Bytes sources;	   /* of the policy, or of the error (common/policy.h) */
 } ExplainReply;
 
-/*
- * The name of a failed login as logs may show it.  is_stored: a user has this
- * name.  The result borrows from name, or is in mcx.
- */
-extern Bytes authmsg_loggable_name(MemContext *mcx, Bytes name, bool is_stored);
-
 extern void authmsg_encode_reply(const AuthReply *reply, Buf *out);
 extern bool authmsg_decode_reply(Bytes text, AuthReply *reply);
 

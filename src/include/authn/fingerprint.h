@@ -20,8 +20,11 @@ extern CredentialInfo fingerprint_token(Bytes token);
 /* Only the fingerprint of a token that is known to be a well-formed JWT. */
 extern CredentialInfo fingerprint_jwt(Bytes token);
 
-/* Does the text have the form of a JWT?  Its signature is not checked. */
-extern bool fingerprint_is_jwt(Bytes token);
+/*
+ * May the fingerprint of this text be shown although nobody has accepted it?
+ * False if the fingerprint could be used to guess a secret offline.
+ */
+extern bool fingerprint_is_safe(Bytes token);
 
 /* The text without the white space around it, which fingerprints ignore. */
 extern Bytes fingerprint_trim(Bytes text);

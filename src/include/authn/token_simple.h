@@ -2,9 +2,13 @@
  * token_simple.h
  *    The text of simple tokens.
  *
- * A token is 22 random letters and digits (131 bits), a point, and the log
- * index of its login, as in etcd: "<random>.<index>".  The store holds the
- * SHA-256 of the random part, never the token (authstore/simpletoken.h).
+ * A token is 22 letters and digits, a point, and the log index of its login, as
+ * in etcd: "<random>.<index>".  The store holds the SHA-256 of the random part,
+ * never the token (authstore/simpletoken.h).
+ *
+ * The last 3 of the 22 characters are a checksum of the other 19 (113 bits).
+ * The checksum tells a token that has ended from a password of the same form.
+ * It plays no part in authentication, and tokens of release 1.1 lack it.
  */
 #ifndef AUTHN_TOKEN_SIMPLE_H
 #define AUTHN_TOKEN_SIMPLE_H
@@ -26,6 +30,9 @@ extern void token_make_random(char random[TOKEN_RANDOM_CHARS + 1],
 /* Find the hash and the log index of a token.  False if it is malformed. */
 extern bool token_parse(Bytes token, uint8_t hash[TOKEN_HASH_BYTES],
 						uint64_t *index);
+
+/* Is this a well-formed token whose checksum is right? */
+extern bool token_has_checksum(Bytes token);
 
 /* The SHA-256 of a text.  One thread of a process may use this file. */
 extern void token_digest(Bytes text, uint8_t digest[TOKEN_HASH_BYTES]);

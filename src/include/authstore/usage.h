@@ -63,6 +63,15 @@ extern Bytes usage_subject(char kind, Bytes name,
 /* NULL: nothing is recorded of this user. */
 extern const UsageEntry *usage_of_user(const StoreVersion *v, Bytes name);
 
+/* Is the user stored, or on record as a user of a certificate or a module? */
+extern bool usage_knows_user(const StoreVersion *v, Bytes name);
+
+/*
+ * The name in a login, as logs, tables and audit events may show it: the name
+ * itself if usage_knows_user(), and otherwise the constant "<unknown>".
+ */
+extern Bytes usage_loggable_name(const StoreVersion *v, Bytes name);
+
 static inline bool
 usage_is_of_user(const UsageEntry *entry)
 {

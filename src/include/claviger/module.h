@@ -91,7 +91,7 @@ typedef enum ClavLogLevel
 
 /*
  * Write a line into the server's log, which names the module.  Never write a
- * password or a token.
+ * password, a token or clav_login_user(); see clav_login_loggable_user().
  */
 extern void clav_log(ClavLogLevel level, const char *format, ...)
 	__attribute__((format(printf, 2, 3)));
@@ -139,6 +139,14 @@ extern const char *clav_login_password(const ClavLogin *login);
  * clav_login_user().
  */
 extern const char *clav_login_canonical_user(const ClavLogin *login);
+
+/*
+ * The only name of a login that a module may log, because a client may have
+ * sent a password or a token as its name.  It is the canonical or the given
+ * name if the server knows such a user, and otherwise "<unknown>"; "" if the
+ * client has shown a token in the metadata.
+ */
+extern const char *clav_login_loggable_user(const ClavLogin *login);
 
 /*
  * The token, if this may be one: from the metadata, the password of the user

@@ -50,6 +50,7 @@ typedef struct ModuleRequest
 	Bytes event;		  /* AUDIT: JSON objects, one on each line; see below */
 	Bytes canonical_user; /* OUTCOME: as the method has named it; empty: as
 							 `user` */
+	Bytes loggable_user;  /* see clav_login_loggable_user() */
 } ModuleRequest;
 
 /*

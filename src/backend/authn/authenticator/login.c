@@ -66,6 +66,7 @@
 #include "authstore/authstore.h"
 #include "authstore/passwordpair.h"
 #include "authstore/revokedtoken.h"
+#include "authstore/usage.h"
 #include "storage/cow/store.h"
 #include "storage/ipc/auxprocess.h"
 #include "storage/ipc/control.h"
@@ -449,6 +450,7 @@ call_next_hook(PasswordWork *work)
 			&(ModuleRequest) {
 				.call = call,
 				.user = buf_bytes(&work->name),
+				.loggable_user = loggable_name(work),
 				.password = is_login ? BYTES_EMPTY : buf_bytes(&work->secret),
 				.address = hba_address_text(&work->origin, address),
 				.is_address_shared = work->origin.is_shared,
@@ -602,6 +604,7 @@ try_next_rule(PasswordWork *work)
 					&(ModuleRequest) {
 						.call = MODULE_AUTHENTICATE,
 						.user = buf_bytes(&work->name),
+						.loggable_user = loggable_name(work),
 						.password = buf_bytes(&work->secret),
 						.address = hba_address_text(&work->origin, address),
 						.is_address_shared = work->origin.is_shared,
@@ -938,6 +941,7 @@ tell_next_outcome(PasswordWork *work)
 						.call = MODULE_OUTCOME,
 						.result = (uint8_t) result,
 						.user = buf_bytes(&work->name),
+						.loggable_user = loggable_name(work),
 						.canonical_user = work->canonical_user,
 						.address = hba_address_text(&work->origin, address),
 						.is_address_shared = work->origin.is_shared,
@@ -1004,12 +1008,17 @@ on_audited(void *arg, ErrCode error)
 		issue_token(work);
 }
 
+/* The user of a login that may have failed, as others may see the name. */
 static Bytes
 loggable_name(const PasswordWork *work)
 {
-	Bytes name = buf_bytes(&work->name);
+	const StoreVersion *v = store_pin();
+	const Bytes name = usage_knows_user(v, work->canonical_user) ?
+						   work->canonical_user :
+						   usage_loggable_name(v, buf_bytes(&work->name));
 
-	return authmsg_loggable_name(work->mcx, name, is_stored(name));
+	store_unpin();
+	return name;
 }
 
 /* Only a simple token needs a log entry: each member can check the others. */

@@ -670,6 +670,7 @@ call_next_policy(TokenWork *work)
 					&(ModuleRequest) {
 						.call = MODULE_LIMIT,
 						.user = identity->user,
+						.loggable_user = identity->user,
 						.roles = buf_bytes(&roles),
 						.address = hba_address_text(&work->origin, address),
 						.is_address_shared = work->origin.is_shared,

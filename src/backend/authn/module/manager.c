@@ -222,10 +222,10 @@ module_send_for(const LoginQueueEntry *client, ModuleUse *use,
 	waiting->arg = arg;
 	if (waiting->text.len > MODULE_MAX_BYTES)
 	{
-		elog_error(
-			"module %s: the request for user \"%.*s\" is too large (%zu bytes)",
-			use->module, (int) request->user.len, request->user.data,
-			waiting->text.len);
+		/* the size would reveal the length of a secret */
+		elog_error("module %s: the request for user \"%.*s\" is too large",
+				   use->module, (int) request->loggable_user.len,
+				   request->loggable_user.data);
 		finish(waiting, NULL);
 		return;
 	}

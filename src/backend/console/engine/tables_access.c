@@ -183,8 +183,9 @@ denied_next(RowScan *scan, RowValue *row)
 static const RowColumn denials_columns[] = {
 	ROW_COLUMN_MEMBER,
 	ROW_COLUMN("at", PG_TIMESTAMPTZ, "When the request was denied."),
-	ROW_COLUMN("username", PG_TEXT,
-			   "The user who was denied; empty: no user was logged in."),
+	ROW_COLUMN(
+		"username", PG_TEXT,
+		"The user who was denied; empty: no user was logged in; <unknown>: a login with an unknown name."),
 	ROW_COLUMN("address", PG_TEXT, "Where the request came from."),
 	ROW_COLUMN("rpc", PG_TEXT, "The call that was made."),
 	ROW_COLUMN("wanted", PG_TEXT, "READ, WRITE, ADMINISTER, or LOGIN."),
@@ -204,7 +205,7 @@ static const RowColumn denials_columns[] = {
 					   "The predefined role that the call requires."),
 	ROW_COLUMN_OR_NULL(
 		"token", PG_TEXT,
-		"Fingerprint of the request's token.  Visible to its user, administrators and auditors."),
+		"Fingerprint of the request's token, unless the text may be a password.  Visible to its user, administrators and auditors."),
 	ROW_COLUMN_OR_NULL(
 		"password_state", PG_TEXT,
 		"Which password the token depended on: current, old or withdrawn."),
