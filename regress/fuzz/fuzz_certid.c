@@ -4,7 +4,7 @@
  *    certificate.
  *
  * A serial number that was read must stay the same when it is read again,
- * because operators copy it from the table revoked_certificates.
+ * because operators copy it from the table permission_history.
  */
 #include "server.h"
 
@@ -18,16 +18,21 @@ LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 {
 	const Bytes text = bytes_make(data, size);
 	Buf serial = {0};
+	Buf written = {0};
 	Buf again = {0};
 
-	if (certid_read_serial(text, &serial) &&
-		!(certid_read_serial(buf_bytes(&serial), &again) &&
-		  bytes_equal(buf_bytes(&serial), buf_bytes(&again))))
-		abort();
+	if (certid_read_serial(text, &serial) != SERIAL_MALFORMED)
+	{
+		certid_put_serial(&written, buf_bytes(&serial));
+		if (certid_read_serial(buf_bytes(&written), &again) != SERIAL_VALID ||
+			!bytes_equal(buf_bytes(&serial), buf_bytes(&again)))
+			abort();
+	}
 	(void) certid_names_match(text, certid_read_issuer(text));
 	if (revokedcert_load(NULL, BYTES_LITERAL("certificate/"), text) == NULL)
 		abort();
 	buf_free(&serial);
+	buf_free(&written);
 	buf_free(&again);
 	return 0;
 }

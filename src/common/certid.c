@@ -30,6 +30,8 @@
 /* this layer and below */
 #include "common/certid.h"
 
+static bool may_be_decimal(Bytes text);
+static bool has_whole_bytes(Bytes text);
 static bool put_canonical_name(Bytes name, Buf *out);
 static void read_attribute(Bytes *rest, char separator, Buf *out);
 static uint8_t read_escape(Bytes *rest);
@@ -37,16 +39,23 @@ static bool skip_word(Bytes *text, const char *word);
 static Bytes trim(Bytes text);
 static uint8_t take_byte(Bytes *text);
 
-/* Convert a serial number to pairs of upper-case digits. */
-bool
+/*
+ * Convert a serial number to pairs of upper-case digits.  Go programs and many
+ * CAs print serial numbers in decimal, so the text must show that it is
+ * hexadecimal.  Choosing the reading that matches a known certificate would not
+ * be safe: with consecutive numbers, both readings exist.
+ */
+SerialResult
 certid_read_serial(Bytes text, Buf *serial)
 {
 	const uint8_t *open;
 	Buf digits = {0};
-	bool has_digit = false;
+	bool is_marked;
+	bool is_valid;
 
 	text = trim(text);
-	if (!skip_word(&text, "serial="))
+	is_marked = skip_word(&text, "serial=");
+	if (!is_marked)
 		(void) skip_word(&text, "serial number:");
 	/* "openssl x509 -text" prints a small number as "4096 (0x1000)" */
 	if (text.len > 0 && text.data[text.len - 1] == ')' &&
@@ -54,17 +63,14 @@ certid_read_serial(Bytes text, Buf *serial)
 		text = bytes_make(open + 1, text.len - (size_t) (open - text.data) - 2);
 	if (skip_word(&text, "-") || skip_word(&text, "(negative)"))
 		buf_put_u8(serial, '-');
-	(void) skip_word(&text, "0x");
-	for (size_t i = 0; i < text.len; i++)
+	is_marked |= skip_word(&text, "0x");
+	is_valid = text.len > 0 && has_whole_bytes(text);
+	for (size_t i = 0; i < text.len && is_valid; i++)
 	{
 		const int digit = hex_digit(text.data[i]);
 
-		if (text.data[i] == ':')
-			continue;
-		has_digit = digit >= 0;
-		if (!has_digit)
-			break;
-		if (digit > 0 || digits.len > 0)
+		is_valid = digit >= 0 || text.data[i] == ':';
+		if (digit > 0 || (digit == 0 && digits.len > 0))
 			buf_printf(&digits, "%X", (unsigned) digit);
 	}
 	if (digits.len == 0)
@@ -73,7 +79,20 @@ certid_read_serial(Bytes text, Buf *serial)
 		buf_put_u8(serial, '0');
 	buf_append(serial, digits.data, digits.len);
 	buf_free(&digits);
-	return has_digit;
+	if (!is_valid)
+		return SERIAL_MALFORMED;
+	return !is_marked && may_be_decimal(text) ? SERIAL_AMBIGUOUS : SERIAL_VALID;
+}
+
+/* The sign comes before the "0x". */
+void
+certid_put_serial(Buf *out, Bytes serial)
+{
+	if (skip_word(&serial, "-"))
+		buf_put_u8(out, '-');
+	if (may_be_decimal(serial))
+		buf_printf(out, "0x");
+	buf_append(out, serial.data, serial.len);
 }
 
 /* Remove the label.  The issuer may have been copied from its CA's subject. */
@@ -148,6 +167,39 @@ certid_refusal_text(CertRefusal refusal)
 			break;
 	}
 	return "certificate is not acceptable";
+}
+
+/*
+ * Could this be a decimal number with another value than in hexadecimal?  No
+ * program pads a decimal serial number with zeros.
+ */
+static bool
+may_be_decimal(Bytes text)
+{
+	for (size_t i = 0; i < text.len; i++)
+	{
+		if (text.data[i] < '0' || text.data[i] > '9')
+			return false;
+	}
+	return text.len > 1 && text.data[0] != '0';
+}
+
+/*
+ * If the text has colons, do they separate pairs of characters?  "1:2" could
+ * mean 0x12 or 0x0102.
+ */
+static bool
+has_whole_bytes(Bytes text)
+{
+	Assert(text.len > 0);
+	if (memchr(text.data, ':', text.len) == NULL)
+		return true;
+	for (size_t i = 0; i < text.len; i++)
+	{
+		if ((text.data[i] == ':') != (i % 3 == 2))
+			return false;
+	}
+	return text.len % 3 == 2;
 }
 
 /*

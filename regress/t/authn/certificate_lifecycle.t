@@ -232,7 +232,7 @@ def test_spellings():
     for subject, number in zip(subjects, (0x8f << 144, 4096, 0)):
         files = make(subject, serial=number)
         text = openssl(files, '-text')
-        serials = [serial(files), hex(number), text[text.index('Serial Number'):text.index('Signature Alg')]]
+        serials = [openssl(files, '-serial'), hex(number), text[text.index('Serial Number'):text.index('Signature Alg')]]
         issuers = [subject, text[text.index('Issuer:'):text.index('Validity')]] + [
             openssl(files, '-issuer', '-nameopt', option) for option in ('RFC2253', 'oneline,-esc_msb', 'compat')]
         status, output = ctl('revoke', files[0], '--', '-h', C[0].dir, '-p', '5432')

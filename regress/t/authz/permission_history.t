@@ -66,7 +66,7 @@ def test_credentials():
     for statement in ("REVOKE TOKEN '%s'" % clusterauth.fingerprint(SERVER.login('ann', 'secret')),
                       "ALTER USER ann PASSWORD 'new' RETAIN CURRENT PASSWORD UNTIL '2100-01-01 00:00:00+00'",
                       'ALTER USER ann DISCARD OLD PASSWORD', 'ALTER USER ann NOLOGIN', 'ALTER USER ann LOGIN',
-                      "REVOKE CERTIFICATE SERIAL '12' ISSUER 'CN=ca' FORCE", "REINSTATE CERTIFICATE SERIAL '12' ISSUER 'CN=ca'",
+                      "REVOKE CERTIFICATE SERIAL '0x12' ISSUER 'CN=ca' FORCE", "REINSTATE CERTIFICATE SERIAL '0x12' ISSUER 'CN=ca'",
                       'AUTH ENABLE PERMISSIVE', 'AUTH ENABLE FORCE'):
         TAP.equal(recorded(statement), [statement.replace("'new'", '<hidden>').removesuffix(' FORCE')], statement[:32])
     TAP.equal(recorded('ALTER USER ann LOGIN; GRANT clav_password TO ann'), [], 'a statement without effect leaves no record')

@@ -22,6 +22,8 @@
 /* this layer and below */
 #include "admin.h"
 #include "authn/fingerprint.h"
+#include "authn/hba/hba_check.h"
+#include "authn/tokencache.h"
 #include "authstore/revokedtoken.h"
 #include "authstore/simpletoken.h"
 #include "authstore/usage.h"
@@ -44,6 +46,9 @@ typedef struct Planner
 	ConsoleError *error;
 } Planner;
 
+/* a warning takes no further remark once it is this long */
+#define MAX_REMARKS_BYTES 250
+
 /* a message of this type, allocated with the plan */
 #define NEW_MESSAGE(p, type, init) \
 	((type *) copy_message((p)->mcx, &(type) init, sizeof(type)))
@@ -52,7 +57,9 @@ static void *copy_message(MemContext *mcx, const void *message, size_t size);
 static void add_step(Planner *p, RpcId rpc, void *message);
 static bool check_new_password(Planner *p);
 static bool change_permissions(Planner *p);
-static void note_temporary_roles(Planner *p, const PermStatement *change);
+static void note_skipped_parts(Planner *p, const PermStatement *change);
+static const char *describe_skipped(const PermModel *model,
+									const PermPart *part);
 static bool alter_user(Planner *p);
 static bool change_password(Planner *p);
 static bool has_no_password(const char *name);
@@ -68,9 +75,13 @@ static bool kill_session(Planner *p);
 static void plan_admin_request(Planner *p);
 static bool finalize_upgrade(Planner *p);
 static bool revoke_token(Planner *p);
+static bool check_unknown_token(Planner *p, Bytes secret);
+static bool is_known_token(const uint8_t *fingerprint);
 static Bytes bare_token(Bytes text);
 static bool is_token_in_use(const uint8_t *fingerprint);
-static bool read_fingerprint(Planner *p, uint8_t hash[TOKEN_HASH_BYTES]);
+static bool read_fingerprint(Bytes digits, uint8_t hash[TOKEN_HASH_BYTES]);
+static bool fail_with_hint(Planner *p, const char *sqlstate,
+						   const char *message, const char *hint);
 static void add_logop(Planner *p, const LogOp *op);
 static void add_service(Planner *p, const ServiceRequest *service);
 static char *text_of(Planner *p, Bytes b);
@@ -214,36 +225,69 @@ change_permissions(Planner *p)
 		return false;
 	add_logop(p, &op);
 	if (p->is_admin)
-		note_temporary_roles(p, &op.statement);
-	if (p->statement->user_clause == USER_CLAUSE_NOLOGIN)
+		note_skipped_parts(p, &op.statement);
+	if (p->plan->notice == NULL &&
+		p->statement->user_clause == USER_CLAUSE_NOLOGIN)
 		p->plan->notice =
 			"a certificate or a module can still authenticate this user; ALTER USER ... NOLOGIN prevents that";
 	return true;
 }
 
-/* Tell the client if a GRANT leaves the end of a role as it is. */
+/*
+ * Tell the client about the parts that do less than they say.  The other parts
+ * may change something, so the result of the statement would not show that.
+ */
 static void
-note_temporary_roles(Planner *p, const PermStatement *change)
+note_skipped_parts(Planner *p, const PermStatement *change)
 {
-	const PermModel model = permmodel_load_named(
-		store_pin(), &(PermStatement) {.users = change->users}, p->mcx);
+	const PermModel model = permmodel_load_named(store_pin(), change, p->mcx);
 	PermPart part = permstatement_parts(change);
+	Buf text = {.mcx = p->mcx};
 
-	while (p->plan->notice == NULL && permstatement_next(&part))
+	while (permstatement_next(&part))
 	{
-		const Membership *m =
-			userdef_membership(permmodel_user(&model, part.user), part.role);
+		const char *remark = describe_skipped(&model, &part);
 
-		if (part.kind == PERMSTATEMENT_GRANT_ROLE && m != NULL &&
-			m->until_s != 0)
-			p->plan->notice = mcx_printf(
-				p->mcx,
-				"the role \"%s\" of \"%s\" still expires at %s; UNTIL 'infinity' would make it permanent",
-				reportrows_name(p->mcx, part.role),
-				reportrows_name(p->mcx, part.user),
-				reportrows_time(p->mcx, m->until_s));
+		if (remark == NULL)
+			continue;
+		if (text.len >= MAX_REMARKS_BYTES)
+		{
+			buf_printf(&text, "; and more");
+			break;
+		}
+		buf_printf(&text, "%s%s", text.len > 0 ? "; " : "", remark);
 	}
 	store_unpin();
+	if (text.len > 0)
+		p->plan->notice = text_of(p, buf_bytes(&text));
+}
+
+/* What a part leaves undone, in the model's memory; NULL if nothing. */
+static const char *
+describe_skipped(const PermModel *model, const PermPart *part)
+{
+	MemContext *mcx = model->mcx;
+	const UserDef *user = permmodel_user(model, part->user);
+	const Membership *m = userdef_membership(user, part->role);
+
+	if (part->kind == PERMSTATEMENT_DROP_USER && user == NULL)
+		return mcx_printf(mcx, "user \"%s\" does not exist, skipping",
+						  reportrows_name(mcx, part->user));
+	if (part->kind == PERMSTATEMENT_DROP_ROLE &&
+		permmodel_role(model, part->role) == NULL)
+		return mcx_printf(mcx, "role \"%s\" does not exist, skipping",
+						  reportrows_name(mcx, part->role));
+	if (part->kind == PERMSTATEMENT_CREATE_USER && user != NULL)
+		return mcx_printf(
+			mcx, "user \"%s\" already exists, so its password is unchanged",
+			reportrows_name(mcx, part->user));
+	if (part->kind == PERMSTATEMENT_GRANT_ROLE && m != NULL && m->until_s != 0)
+		return mcx_printf(
+			mcx,
+			"the role \"%s\" of \"%s\" still expires at %s; UNTIL 'infinity' would make it permanent",
+			reportrows_name(mcx, part->role), reportrows_name(mcx, part->user),
+			reportrows_time(mcx, m->until_s));
+	return NULL;
 }
 
 /*
@@ -627,35 +671,30 @@ revoke_token(Planner *p)
 	uint8_t *hash = op.authenticate.token_hash;
 	const Bytes secret = bare_token(p->statement->password);
 	Buf digits = {.mcx = p->mcx};
-	const StoreVersion *v;
-	bool is_unknown;
-	bool is_old_format;
+	JwtClaims claims;
+	bool is_revoked;
 
 	if (p->statement->has_password && secret.len == 0)
 		return console_fail(p->error, "22023", "the token is empty");
 	if (p->statement->has_password)
 		memcpy(hash, fingerprint_token(secret).fingerprint, TOKEN_HASH_BYTES);
-	else if (!read_fingerprint(p, hash))
-		return false;
+	else if (!read_fingerprint(p->statement->value, hash))
+		return fail_with_hint(
+			p, "22023", "a token fingerprint must have 64 hexadecimal digits",
+			"SELECT fingerprint, username FROM tokens lists the fingerprints.  REVOKE TOKEN SECRET accepts the token itself.");
 	add_logop(p, &op);
-
-	v = store_pin();
-	is_unknown = p->is_admin && simpletoken_find_hash(v, hash) == NULL;
-	is_old_format = v->format < CREDENTIAL_INFO_FORMAT;
-	if (p->is_admin && revokedtoken_is_revoked(v, hash))
-		p->plan->notice = "the token was already revoked";
-	store_unpin();
-	if (!is_unknown || p->plan->notice != NULL)
+	if (!p->is_admin)
 		return true;
-	if (is_old_format)
-	{
-		(void) console_fail(p->error, "42704", "there is no such token");
-		strcpy(
-			p->error->hint,
-			"Before FINALIZE UPGRADE, only the tokens in the table \"tokens\" can be revoked.");
+
+	is_revoked = revokedtoken_is_revoked(store_pin(), hash);
+	store_unpin();
+	if (is_revoked)
+		p->plan->notice = "the token was already revoked";
+	if (is_known_token(hash))
+		return true;
+	if (!check_unknown_token(p, secret))
 		return false;
-	}
-	if (fingerprint_is_safe(secret) || is_token_in_use(hash))
+	if (secret.len > 0 && tokencache_find(secret, clock_realtime_s(), &claims))
 		return true;
 	buf_put_hex(&digits, bytes_make(hash, TOKEN_HASH_BYTES));
 	p->plan->notice = mcx_printf(
@@ -663,6 +702,59 @@ revoke_token(Planner *p)
 		"fingerprint %.*s is now revoked, but this member does not recognize the token; check the fingerprint for typos",
 		(int) digits.len, digits.data);
 	return true;
+}
+
+/*
+ * Reject an unknown token if the statement is evidently a mistake.  Carrying it
+ * out would not revoke the intended token, and could publish a secret or its
+ * hash in the history of permissions.  False with an error.
+ */
+static bool
+check_unknown_token(Planner *p, Bytes secret)
+{
+	const Statement *s = p->statement;
+	const bool is_old_format = store_pin()->format < CREDENTIAL_INFO_FORMAT;
+	uint8_t hash[TOKEN_HASH_BYTES] = {0};
+
+	store_unpin();
+	if (is_old_format)
+		return fail_with_hint(
+			p, "42704", "there is no such token",
+			"Before FINALIZE UPGRADE, only the tokens in the table \"tokens\" can be revoked.");
+	if (!s->has_password &&
+		is_known_token(fingerprint_token(s->value).fingerprint))
+		return fail_with_hint(p, "22023",
+							  "this is a token, not a token's fingerprint",
+							  "Write REVOKE TOKEN SECRET 'token'.");
+	if (s->has_password && read_fingerprint(secret, hash) &&
+		is_known_token(hash))
+		return fail_with_hint(
+			p, "22023", "this is a token's fingerprint, not a token",
+			"Write REVOKE TOKEN 'fingerprint', without SECRET.");
+	if (s->has_password && !fingerprint_is_safe(secret) &&
+		!hba_uses_method(HBA_MODULE))
+		return fail_with_hint(
+			p, "22023",
+			"this is neither a simple token nor a JWT, and no module accepts other tokens",
+			"Check the token for typos.  For a fingerprint, write REVOKE TOKEN 'fingerprint', without SECRET.");
+	return true;
+}
+
+/*
+ * Can this fingerprint be revoked, and is it that of a simple token, of a token
+ * that is in use on this member, or of one that was revoked?
+ */
+static bool
+is_known_token(const uint8_t *fingerprint)
+{
+	const StoreVersion *v = store_pin();
+	const bool is_known =
+		simpletoken_find_hash(v, fingerprint) != NULL ||
+		revokedtoken_is_revoked(v, fingerprint) ||
+		(v->format >= CREDENTIAL_INFO_FORMAT && is_token_in_use(fingerprint));
+
+	store_unpin();
+	return is_known;
 }
 
 /* The token in a text that may be the value of an Authorization header. */
@@ -700,11 +792,10 @@ is_token_in_use(const uint8_t *fingerprint)
 	return false;
 }
 
-/* Decode the statement's hexadecimal digits.  False with an error. */
+/* Decode a fingerprint.  False unless the text has just its digits. */
 static bool
-read_fingerprint(Planner *p, uint8_t hash[TOKEN_HASH_BYTES])
+read_fingerprint(Bytes digits, uint8_t hash[TOKEN_HASH_BYTES])
 {
-	Bytes digits = p->statement->value;
 	bool is_good = digits.len == TOKEN_HASH_BYTES * 2;
 
 	for (size_t i = 0; i < digits.len && is_good; i++)
@@ -714,17 +805,17 @@ read_fingerprint(Planner *p, uint8_t hash[TOKEN_HASH_BYTES])
 		is_good = digit >= 0;
 		hash[i / 2] = (uint8_t) (hash[i / 2] << 4 | (digit & 0xf));
 	}
-	if (!is_good)
-	{
-		(void) console_fail(
-			p->error, "22023",
-			"a token fingerprint must have %d hexadecimal digits",
-			TOKEN_HASH_BYTES * 2);
-		snprintf(
-			p->error->hint, sizeof(p->error->hint),
-			"SELECT fingerprint, username FROM tokens lists the fingerprints.  REVOKE TOKEN SECRET accepts the token itself.");
-	}
 	return is_good;
+}
+
+/* Set the error of the statement, and return false. */
+static bool
+fail_with_hint(Planner *p, const char *sqlstate, const char *message,
+			   const char *hint)
+{
+	(void) console_fail(p->error, sqlstate, "%s", message);
+	snprintf(p->error->hint, sizeof(p->error->hint), "%s", hint);
+	return false;
 }
 
 static void

@@ -9,8 +9,12 @@
  */
 #include "server.h"
 
+/* libraries */
+#include <openssl/bn.h>
+
 /* lib and utils */
 #include "utils/clock.h"
+#include "utils/elog.h"
 
 /* this layer and below */
 #include "authn/connauth.h"
@@ -18,6 +22,7 @@
 #include "certplan.h"
 #include "net/tls/expiry.h"
 
+static bool read_serial(Bytes text, Buf *serial, ConsoleError *error);
 static bool is_used_by(int slot, const CertificateOp *op);
 static bool is_trusted_ca(Bytes name, MemContext *mcx);
 
@@ -34,10 +39,8 @@ certplan_make_entry(const Statement *s, MemContext *mcx, LogOp *op,
 		s->issuer.len >= CERTIFICATE_OP_MAX_BYTES)
 		return console_fail(error, "22001",
 							"the serial number or the issuer is too long");
-	if (!certid_read_serial(s->value, &serial))
-		return console_fail(
-			error, "22023",
-			"the serial number must be hexadecimal, such as '4F1A' or '4f:1a'");
+	if (!read_serial(s->value, &serial, error))
+		return false;
 	certificate.serial = buf_bytes(&serial);
 	certificate.issuer = certid_read_issuer(s->issuer);
 	if (certificate.issuer.len == 0)
@@ -85,6 +88,40 @@ certplan_notice(const CertificateOp *op, MemContext *mcx)
 	if (is_trusted_ca(op->issuer, mcx))
 		return "no client of this member is using the certificate, so the serial number could not be checked";
 	return "the issuer was not found in trusted_ca_file, and no client of this member is using the certificate: check the spelling (use peer_crl_file to revoke member certificates)";
+}
+
+/*
+ * Append the serial number to a buffer that has a memory context.  Returns
+ * false with an error, whose hint spells both readings of an ambiguous number.
+ */
+static bool
+read_serial(Bytes text, Buf *serial, ConsoleError *error)
+{
+	const SerialResult result = certid_read_serial(text, serial);
+	const char *digits = mcx_strndup(serial->mcx, serial->data, serial->len);
+	const char *sign = digits[0] == '-' ? "-" : "";
+	BIGNUM *number = NULL;
+	char *converted;
+
+	if (result == SERIAL_VALID)
+		return true;
+	if (result == SERIAL_MALFORMED)
+		return console_fail(
+			error, "22023",
+			"the serial number must be hexadecimal, such as '0x4F1A' or '4f:1a'");
+	digits += strspn(digits, "-0");
+	if (BN_dec2bn(&number, digits) == 0 ||
+		(converted = BN_bn2hex(number)) == NULL)
+		elog_fatal("could not convert a serial number");
+	(void) console_fail(error, "22023",
+						"the serial number could be decimal or hexadecimal");
+	snprintf(
+		error->hint, sizeof(error->hint),
+		"If it is hexadecimal, as in the console's tables and the output of openssl x509 -serial, write SERIAL '%s0x%s'.  If it is decimal, write SERIAL '%s0x%s'.",
+		sign, digits, sign, converted);
+	OPENSSL_free(converted);
+	BN_free(number);
+	return false;
 }
 
 /* Is the certificate in the chain of this slot's client? */

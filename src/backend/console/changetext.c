@@ -8,6 +8,7 @@
 #include "server.h"
 
 /* this layer and below */
+#include "common/certid.h"
 #include "common/keytext.h"
 #include "console/changetext.h"
 #include "reportrows.h"
@@ -32,9 +33,9 @@ static const char *const templates[] = {
 	[CHANGE_NOLOGIN] = "ALTER USER $u NOLOGIN",
 	[CHANGE_LOGIN] = "ALTER USER $u LOGIN",
 	[CHANGE_REVOKE_TOKEN] = "REVOKE TOKEN '$x'",
-	[CHANGE_REVOKE_CERTIFICATE] = "REVOKE CERTIFICATE SERIAL $i ISSUER $s",
+	[CHANGE_REVOKE_CERTIFICATE] = "REVOKE CERTIFICATE SERIAL $n ISSUER $s",
 	[CHANGE_REINSTATE_CERTIFICATE] =
-		"REINSTATE CERTIFICATE SERIAL $i ISSUER $s",
+		"REINSTATE CERTIFICATE SERIAL $n ISSUER $s",
 	[CHANGE_AUTH_ENABLE] = "AUTH ENABLE",
 	[CHANGE_AUTH_PERMISSIVE] = "AUTH ENABLE PERMISSIVE",
 	[CHANGE_AUTH_DISABLE] = "AUTH DISABLE",
@@ -90,6 +91,10 @@ field_text(MemContext *mcx, const AuthChange *change, char letter)
 					   mcx_printf(mcx, "%" PRId64, change->max_bytes);
 		case 'i':
 			return text_of(mcx, keytext_put_constant, change->id);
+		case 'n':
+			return text_of(
+				mcx, keytext_put_constant,
+				bytes_from_cstr(text_of(mcx, certid_put_serial, change->id)));
 		case 's':
 			return text_of(mcx, keytext_put_constant, change->issuer);
 		default:

@@ -93,7 +93,8 @@ struct Portal
 	bool has_result;
 	const char *sqlstate; /* NULL: no error */
 	ErrCode error_code;
-	char message[512]; /* of the error, or a notice */
+	char message[512];		  /* of the error, or a notice */
+	bool has_changed_nothing; /* apply has said so */
 
 	SqlExecReader reader;
 	uint64_t auth_stamp;	/* store_permission_stamp() at the start */

@@ -81,6 +81,7 @@ static ExecuteResult run_undo(Portal *portal, uint32_t max_rows,
 							  const RowSink *rows, ConsoleError *error);
 static void resume_undo(void *arg, bool may_have_written);
 static ExecuteResult change(Portal *portal, ConsoleError *error);
+static void write_notice(Portal *portal);
 static ExecuteResult fail_step(Portal *portal, const AdminStep *step,
 							   ConsoleError *error);
 static void send_step(Portal *portal);
@@ -1074,18 +1075,31 @@ change(Portal *portal, ConsoleError *error)
 		}
 		if (portal->next_step == portal->plan.n)
 		{
-			if (portal->plan.notice != NULL)
-				snprintf(portal->message, sizeof(portal->message), "%s",
-						 portal->plan.notice);
-			if (portal->prepared->session->transaction == 'T' &&
-				portal->message[0] == '\0')
-				strcpy(portal->message, NOTICE_NO_ROLLBACK);
+			write_notice(portal);
 			return finish(portal);
 		}
 		send_step(portal);
 		if (!portal->has_result)
 			return EXECUTE_PENDING;
 	}
+}
+
+/* Compose the warning of a plan whose steps have all succeeded. */
+static void
+write_notice(Portal *portal)
+{
+	const char *notice =
+		portal->plan.notice != NULL ? portal->plan.notice : portal->message;
+	const char *outcome = "";
+
+	if (portal->has_changed_nothing)
+		outcome = notice[0] == '\0' ? "the statement changed nothing" : "";
+	else if (portal->prepared->session->transaction == 'T')
+		outcome = NOTICE_NO_ROLLBACK;
+	snprintf(portal->message, sizeof(portal->message), "%s",
+			 mcx_printf(portal->mcx, "%s%s%s", notice,
+						notice[0] != '\0' && outcome[0] != '\0' ? "; " : "",
+						outcome));
 }
 
 /* End the statement.  The errors of etcd's API lack names and hints. */
@@ -1134,10 +1148,9 @@ send_step(Portal *portal)
 	if (step->service != NULL)
 		subrequest_service(session->subreq, step->service, on_service, portal);
 	else if (step->op != NULL)
-		subrequest_propose(
-			session->subreq, step->op, s->has_password ? &s->password : NULL,
-			step->op->kind == LOGOP_STATEMENT ? on_statement : on_changed,
-			portal);
+		subrequest_propose(session->subreq, step->op,
+						   s->has_password ? &s->password : NULL, on_statement,
+						   portal);
 	else
 		subrequest_rpc(session->subreq, step->rpc, step->message,
 					   step->rpc == RPC_KV_DELETE_RANGE ? on_deleted :
@@ -1157,7 +1170,10 @@ on_changed(void *arg, const SubRequestResult *result)
 	execute_resume(portal->prepared->session);
 }
 
-/* A statement that had nothing to change does not prevent ROLLBACK TO. */
+/*
+ * The result of an operation for the log.  If it had nothing to change, the
+ * client is told so, and ROLLBACK TO remains possible.
+ */
 static void
 on_statement(void *arg, const SubRequestResult *result)
 {
@@ -1165,7 +1181,10 @@ on_statement(void *arg, const SubRequestResult *result)
 
 	if (result->error == ERR_NONE &&
 		bytes_equal(result->response, BYTES_LITERAL("\0")))
+	{
 		portal->prepared->session->nchanges--;
+		portal->has_changed_nothing = true;
+	}
 	on_changed(portal, result);
 }
 

@@ -53,6 +53,7 @@ static ReqResult wait_for_batches(Request *req);
 static ReqResult wait_for_entries(Request *req);
 static ReqResult call_service(Request *req);
 static ReqResult propose(Request *req);
+static ReqResult on_altered(Request *req, const Completion *done);
 static ReqResult on_service(Request *req, const AuthReply *reply);
 static ErrCode authorize_for(Request *req, AccessOp need, const KeyRange *keys);
 
@@ -447,7 +448,18 @@ propose(Request *req)
 		return command_perm_statement(req, &op.statement, subreq->password);
 	if (logop_changes_password(&op))
 		return command_set_password(req, &op, *subreq->password);
-	return request_propose(req, &op, NULL);
+	return request_propose(req, &op,
+						   op.kind == LOGOP_USER_ALTER ? on_altered : NULL);
+}
+
+/* Respond like command_perm_statement(): has the operation changed anything? */
+static ReqResult
+on_altered(Request *req, const Completion *done)
+{
+	if (done->error != ERR_NONE)
+		return request_fail(req, done->error);
+	buf_put_u8(&req->response.body, done->count != 0);
+	return REQ_DONE;
 }
 
 static ReqResult

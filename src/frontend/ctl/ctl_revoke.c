@@ -19,6 +19,7 @@
 #include "utils/mmgr.h"
 
 /* this layer and below */
+#include "common/certid.h"
 #include "net/tls/certinfo.h"
 
 /* this program */
@@ -60,22 +61,34 @@ ctl_revoke(const CtlOptions *options)
 static void
 put_statement(const char *path, bool is_forced, Buf *sql)
 {
-	X509 *cert = pem_read_certificate(path);
+	STACK_OF(X509) *certs = pem_read_certificates(path);
+	X509 *cert = sk_X509_value(certs, 0);
+	Buf serial = {0};
 	Buf issuer = {0};
 
+	/* a chain names one client, but a bundle would be revoked only in part */
+	for (int i = 1; i < sk_X509_num(certs); i++)
+	{
+		if (X509_check_ca(sk_X509_value(certs, i)) == 0)
+			ctl_fail(
+				"%s contains a client certificate that is not the first one; put each certificate to revoke into a file of its own",
+				path);
+	}
 	if (!is_forced && X509_check_ca(cert) != 0)
 		ctl_fail(
 			"%s is a CA certificate, so all of its clients would be refused; use --force to revoke it anyway",
 			path);
 	certinfo_put_name(X509_get_issuer_name(cert), &issuer);
 	buf_printf(sql, "REVOKE CERTIFICATE SERIAL '");
-	certinfo_put_serial(cert, sql);
+	certinfo_put_serial(cert, &serial);
+	certid_put_serial(sql, buf_bytes(&serial));
 	buf_printf(sql, "' ISSUER ");
 	buf_put_quoted(sql, buf_bytes(&issuer), '\'', '\'');
 	buf_printf(sql, "%s;", is_forced ? " FORCE" : "");
 	buf_put_u8(sql, '\0');
 	buf_free(&issuer);
-	X509_free(cert);
+	buf_free(&serial);
+	sk_X509_pop_free(certs, X509_free);
 }
 
 /* Run the statement, by default as root.  Returns true if it has succeeded. */

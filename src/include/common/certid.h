@@ -52,12 +52,25 @@ typedef struct RefusedCertificate
 	CertSummary summary;
 } RefusedCertificate;
 
+typedef enum SerialResult
+{
+	SERIAL_VALID,
+	SERIAL_MALFORMED,
+	SERIAL_AMBIGUOUS /* it would be another number if it were decimal */
+} SerialResult;
+
 /*
- * Append a serial number in the form of `openssl x509 -serial`.  The text is
- * hexadecimal, as any option of that command prints it.  Returns false if the
- * text is not a serial number.
+ * Append a serial number in the form of `openssl x509 -serial`, without its
+ * label.  The text is hexadecimal, as any option of that command prints it.
+ * After SERIAL_AMBIGUOUS, the hexadecimal reading has been appended.
  */
-extern bool certid_read_serial(Bytes text, Buf *serial);
+extern SerialResult certid_read_serial(Bytes text, Buf *serial);
+
+/*
+ * Append a result of certid_read_serial() so that it can be read again: with
+ * "0x" if it would be ambiguous.
+ */
+extern void certid_put_serial(Buf *out, Bytes serial);
 
 /*
  * Return the distinguished name in a line that openssl has printed, without its

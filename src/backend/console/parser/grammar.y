@@ -915,10 +915,10 @@ user_options:
 ;
 
 user_option:
-	PASSWORD password
-	| NOLOGIN						{ statement_no_login(p, @1); }
-	| IN ROLE accounts				{ statement_roles(p, $3); }
-	| LOGIN
+	PASSWORD password				{ statement_option(p, @1, USER_OPTION_PASSWORD); }
+	| NOLOGIN						{ statement_option(p, @1, USER_OPTION_LOGIN); statement_no_login(p, @1); }
+	| IN ROLE accounts				{ statement_option(p, @1, USER_OPTION_ROLES); statement_roles(p, $3); }
+	| LOGIN							{ statement_option(p, @1, USER_OPTION_LOGIN); }
 	| NAME							{ statement_check_word(p, @1, $1, "encrypted"); }
 ;
 

@@ -59,6 +59,9 @@ typedef struct Parser
 	bool in_query;	 /* which words are keywords? */
 	Bytes secret;	 /* a password, to be wiped */
 
+	/* statement.c */
+	uint32_t user_options; /* each UserOption that was given */
+
 	/* scope.c, query.c */
 	struct Scope *scope;	 /* of the innermost SELECT */
 	struct NamedQuery *with; /* the newest first */

@@ -129,6 +129,17 @@ is_verifier(Bytes password)
 	return true;
 }
 
+/* Reject a repeated option, of which only one could take effect. */
+void
+statement_option(Parser *p, uint32_t at, UserOption option)
+{
+	if ((p->user_options & option) != 0)
+		parser_fail_hint(
+			p, at, "42601", "conflicting or redundant options",
+			"Give each option once: CREATE USER name [PASSWORD 'text' | NOLOGIN] [IN ROLE role, ...].");
+	p->user_options |= option;
+}
+
 void
 statement_no_login(Parser *p, uint32_t at)
 {

@@ -29,6 +29,16 @@ extern void statement_size(Parser *p, uint32_t at, Bytes size);
 /* a user or role whose name is a string constant */
 extern const char *statement_account(Parser *p, uint32_t at, Bytes string);
 extern void statement_password(Parser *p, uint32_t at, Bytes password);
+
+typedef enum UserOption
+{
+	USER_OPTION_PASSWORD = 1 << 0,
+	USER_OPTION_LOGIN = 1 << 1, /* or NOLOGIN */
+	USER_OPTION_ROLES = 1 << 2
+} UserOption;
+
+/* CREATE USER takes each of these once */
+extern void statement_option(Parser *p, uint32_t at, UserOption option);
 /* NOLOGIN: excludes a password */
 extern void statement_no_login(Parser *p, uint32_t at);
 /* READ, WRITE, READWRITE, or PostgreSQL's SELECT, INSERT, UPDATE, DELETE */
