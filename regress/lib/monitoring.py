@@ -19,7 +19,7 @@ QUOTA = 2000000
 
 def start_cluster(size):
     """With certificates, a revocation list, archives, encryption and authentication.  cluster.eve is the token of a plain user."""
-    cluster = Cluster(size, ['--quota-backend-bytes=%d' % QUOTA], peer_tls=True)
+    cluster = Cluster(size, ['--quota-backend-bytes=%d' % QUOTA, '--metrics=extensive'], peer_tls=True)
     files = os.path.join(cluster.certificates, 'clients')
     authority = certs.Authority(files)
     authority.issue('server')

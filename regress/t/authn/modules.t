@@ -7,6 +7,7 @@ import subprocess
 import sys
 import threading
 import time
+import urllib.request
 
 sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), '..', '..', 'fault'))
 import faults
@@ -211,6 +212,8 @@ def revocation_at_url():
 def naughty_modules():
     server = start('host root all password\nhost all all naughty\n', ['--module-timeout', '1000'])
     log_in = lambda user, password='good': text_of(lambda: token_of(server, user, password))
+    counter = lambda: b'\nclaviger_module_naughty_logins_total 0\n' in urllib.request.urlopen(server.url + '/metrics').read()
+    TAP.ok(claviger.wait_until(counter), 'the counter of a module exists before its first event')
     TAP.equal([log_in('eve'), log_in('eve', 'bad')], [None, FAILED], 'a module that gives roles')
     client = claviger.Client(server, token=token_of(server, 'eve', 'good'))
     TAP.equal([text_of(lambda: put(client, b'a1', b'x')), text_of(lambda: put(client, b'z', b'x'))], [None, DENIED],

@@ -1,5 +1,6 @@
 #!/usr/bin/python3
-"""The metrics that doc/monitoring names exist, and those for its alerts have the right values."""
+"""The metrics that doc/monitoring names exist, its counters from the start, and those for its alerts have the right values."""
+import itertools
 import os
 import re
 import shutil
@@ -13,6 +14,14 @@ import monitoring
 import promcheck
 
 TAP = claviger.Tap()
+# the counters and histograms of which etcd's alert rules take a rate
+ETCD_SELECTORS = '''
+    etcd_network_peer_sent_failures_total etcd_network_peer_round_trip_time_seconds_bucket
+    etcd_server_leader_changes_seen_total etcd_server_proposals_failed_total
+    etcd_disk_wal_fsync_duration_seconds_bucket etcd_disk_backend_commit_duration_seconds_bucket
+    grpc_server_handling_seconds_bucket{grpc_type="unary"}
+    grpc_server_handled_total{grpc_code=~"DataLoss|DeadlineExceeded|FailedPrecondition|Internal|ResourceExhausted|Unavailable|Unknown"}
+    '''
 cluster = monitoring.start_cluster(2)
 member = cluster[0]
 
@@ -21,7 +30,41 @@ def value(name):
     return claviger.metric(member, 'claviger_' + name)
 
 
+def scrape():
+    """{name: [labels of each series]}, and the names of the counters."""
+    page = urllib.request.urlopen(member.url + '/metrics').read().decode()
+    series = {}
+    for name, labels in promcheck.check(page)[1]:
+        series.setdefault(name, []).append(dict(labels))
+    return series, re.findall(r'(?m)^# TYPE (\w+) counter$', page)
+
+
+def selected(expression):
+    """(name, labels) for each combination of the label values that the expression names.  A selector
+    without a method stands for all methods, and one without a result for both results."""
+    for name, matchers in re.findall(r'\b(\w+_(?:total|bucket))\b(\{.*?\}|)', expression, re.S):
+        named = {label: values.split('|') for label, values in re.findall(r'(\w+)=~?"(.*?)"', matchers) if label != 'job'}
+        if name.startswith('grpc_server_'):
+            named['grpc_method'] = [rpc['grpc_method'] for rpc in fresh['grpc_server_started_total']
+                                    if rpc['grpc_type'] in named.get('grpc_type', [rpc['grpc_type']])]
+        if any('success' in labels for labels in fresh.get(name, [])):
+            named['success'] = ['false', 'true']
+        for values in itertools.product(*named.values()):
+            yield name, dict(zip(named, values))
+
+
+fresh, counters = scrape()
+for whose, expression in ('our', ' '.join(rule['expr'] for rule in monitoring.RULES)), ("etcd's", ETCD_SELECTORS):
+    wanted = list(selected(expression))
+    missing = [(name, labels) for name, labels in wanted if not any(labels.items() <= have.items() for have in fresh.get(name, []))]
+    TAP.ok(wanted and not missing, 'the %d series that %s alerts use exist before their first event' % (len(wanted), whose), missing[:10])
+
 monitoring.fill(cluster)
+claviger.error_of(lambda: member.login('eve', 'wrong'))
+cluster.etcdctl('lease', 'revoke', '1', members=[member])
+later, counters = scrape()
+TAP.is_empty([name + str(labels) for name in counters for labels in later.get(name, []) if labels not in fresh.get(name, [])],
+             'no counter gains a series when clients arrive and requests fail')
 claviger.wait_until(lambda: b'master_key' in urllib.request.urlopen(member.url + '/metrics').read())
 complaints, samples = promcheck.check(urllib.request.urlopen(member.url + '/metrics').read().decode())
 TAP.equal(complaints, [], 'the page is well-formed')

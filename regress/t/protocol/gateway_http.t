@@ -345,7 +345,7 @@ def metrics():
     _, samples = read()
     seen = {dict(labels)['client_api_version']: n for (name, labels), n in samples.items()
             if name == 'etcd_server_client_requests_total' and dict(labels)['type'] == 'unary'}
-    TAP.equal({name: n for name, n in seen.items() if name != 'unknown'}, {'3.5': 2, '3.6': 1, 'other': 5},
+    TAP.equal({name: n for name, n in seen.items() if n and name != 'unknown'}, {'3.5': 2, '3.6': 1, 'other': 5},
               'clients by their version; what they make up is one label')
     before = get('etcd_network_client_grpc_received_bytes_total')
     post(server, '/v3/kv/put', {'key': b64('k' * 1000)})

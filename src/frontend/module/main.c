@@ -59,6 +59,7 @@ static bool is_starting; /* report_to_person() says nothing of success */
 static const ClavModule *load(const char *dir, const char *name);
 static char *default_dir(void);
 static int serve(const ClavModule *module, const char *name);
+static void announce_counters(const ClavModule *module);
 static void work_until_request(const ClavModule *module);
 static void report_to_server(const ModuleReport *report);
 static void send_count(void);
@@ -222,9 +223,21 @@ serve(const ClavModule *module, const char *name)
 		/* without its settings, the module cannot do anything */
 		if (!is_good)
 			return 1;
+		if (request.call == MODULE_START)
+			announce_counters(module);
 		work_until_request(module);
 	}
 	return 0;
+}
+
+/* Make the module's counters appear in /metrics before their first event. */
+static void
+announce_counters(const ClavModule *module)
+{
+	for (const ClavMetric *m = module->metrics; m != NULL && m->name != NULL;
+		 m++)
+		clav_count(m->name, 0);
+	send_count();
 }
 
 /*

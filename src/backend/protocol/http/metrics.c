@@ -7,6 +7,9 @@
  * (doc/operations.md, Health and metrics).  Everything comes from shared
  * memory, one pinned version for all that concerns the store; no user name, key
  * or token is in it.
+ *
+ * A counter is written even while it is zero.  Prometheus computes a rate from
+ * two samples, so it misses the events with which a series first appears.
  */
 #include "server.h"
 
@@ -497,7 +500,7 @@ put_rpcs(Buf *out)
 	put_rpc_handled(out);
 }
 
-/* One line for each client version that was seen. */
+/* One line for each client version and type of request. */
 static void
 put_versions(Buf *out)
 {
@@ -511,11 +514,10 @@ put_versions(Buf *out)
 		bool is_stream = i % 2 == 1;
 		uint64_t n = rpcstats_get_version(i / 2, is_stream);
 
-		if (n > 0)
-			buf_printf(
-				out, "%s{type=\"%s\",client_api_version=\"%s\"} %" PRIu64 "\n",
-				name, is_stream ? "stream" : "unary",
-				rpcstats_version_name(i / 2), n);
+		buf_printf(out,
+				   "%s{type=\"%s\",client_api_version=\"%s\"} %" PRIu64 "\n",
+				   name, is_stream ? "stream" : "unary",
+				   rpcstats_version_name(i / 2), n);
 	}
 }
 
@@ -552,19 +554,11 @@ put_rpc_handled(Buf *out)
 
 		rpcstats_get(id, &stats);
 		for (int code = 0; code < RPCSTATS_CODES; code++)
-		{
-			/*
-			 * Leave out codes that never occurred, except OK: a dashboard that
-			 * subtracts ended calls from begun ones needs that line.
-			 */
-			if (stats.handled[code] == 0 && code != 0)
-				continue;
 			buf_printf(out,
 					   "grpc_server_handled_total{grpc_code=\"%s\","
 					   "grpc_method=\"%s\",grpc_service=\"%s\","
 					   "grpc_type=\"%s\"} %" PRIu64 "\n",
 					   rpcstats_code_name(code), rpc->method, rpc->service,
 					   metrics_kind_name(rpc->kind), stats.handled[code]);
-		}
 	}
 }

@@ -2,6 +2,11 @@
  * metricstimes.c
  *    The histograms of /metrics: how long requests, applied operations and
  *    writes take.
+ *
+ * A series takes 21 lines, and there are more than a hundred types of requests
+ * and operations.  So only the series that alerts use exist from the start, as
+ * counters do (metrics.c): those of the KV service, and of extensive metrics.
+ * The others appear with their first observation, as in etcd.
  */
 #include "server.h"
 
@@ -26,6 +31,7 @@ static void put_rpcs(Buf *out);
 static const char *request_type(const RpcInfo *rpc, char *text, size_t size);
 static void put_labelled(Buf *out, const char *name, const char *labels,
 						 const HistogramValues *values);
+static bool is_empty(const HistogramValues *values);
 
 void
 metrics_write_times(Buf *out)
@@ -115,6 +121,8 @@ put_requests(Buf *out)
 					 "Time from a request to its response, by its type.");
 	for (int id = RPC_NONE + 1; id < RPC_COUNT; id++)
 	{
+		const bool is_kv =
+			strcmp(rpc_info(id)->service, "etcdserverpb.KV") == 0;
 		char type[LABEL_BYTES / 2];
 		RpcStats stats;
 
@@ -127,7 +135,8 @@ put_requests(Buf *out)
 
 			snprintf(labels, sizeof(labels), "type=\"%s\",success=\"%s\"", type,
 					 succeeded ? "true" : "false");
-			put_labelled(out, name, labels, &stats.times[succeeded]);
+			if (is_kv || !is_empty(&stats.times[succeeded]))
+				put_labelled(out, name, labels, &stats.times[succeeded]);
 		}
 	}
 }
@@ -173,7 +182,8 @@ put_operations(Buf *out)
 		snprintf(labels, sizeof(labels),
 				 "version=\"v3\",op=\"%s\",success=\"%s\"", opstats_name(i / 2),
 				 succeeded ? "true" : "false");
-		put_labelled(out, name, labels, &times);
+		if (!is_empty(&times))
+			put_labelled(out, name, labels, &times);
 	}
 }
 
@@ -205,16 +215,23 @@ put_rpcs(Buf *out)
 	}
 }
 
-/* Write one series, unless nothing was counted in it. */
+/* Write one series with the buckets of stat_observe(). */
 static void
 put_labelled(Buf *out, const char *name, const char *labels,
 			 const HistogramValues *values)
 {
-	uint64_t n = 0;
+	metrics_put_buckets(out, name, labels, STAT_TIMES_FIRST_US,
+						STAT_TIMES_BUCKETS, values);
+}
 
+/* Has nothing been counted in this series? */
+static bool
+is_empty(const HistogramValues *values)
+{
 	for (uint32_t i = 0; i <= STAT_TIMES_BUCKETS; i++)
-		n += values->counts[i];
-	if (n > 0)
-		metrics_put_buckets(out, name, labels, STAT_TIMES_FIRST_US,
-							STAT_TIMES_BUCKETS, values);
+	{
+		if (values->counts[i] > 0)
+			return false;
+	}
+	return true;
 }
