@@ -61,8 +61,8 @@
 /* of submissions; no request has such a number */
 #define FIRST_ID (UINT64_C(1) << 40)
 
-extern void __real_sandbox_enter(int signal_fd);
-extern void __wrap_sandbox_enter(int signal_fd);
+extern void __real_sandbox_enter(int signal_fd, int client_fd);
+extern void __wrap_sandbox_enter(int signal_fd, int client_fd);
 extern void __real_dispatch_request(Request *req, Bytes message);
 extern void __wrap_dispatch_request(Request *req, Bytes message);
 
@@ -88,12 +88,12 @@ on_fault(int signo)
 
 /* A handler cannot be installed later. */
 void
-__wrap_sandbox_enter(int signal_fd)
+__wrap_sandbox_enter(int signal_fd, int client_fd)
 {
 	signal(SIGSEGV, on_fault);
 	signal(SIGBUS, on_fault);
 	postmaster = getppid();
-	__real_sandbox_enter(signal_fd);
+	__real_sandbox_enter(signal_fd, client_fd);
 }
 
 static int

@@ -27,8 +27,8 @@
 /* keys are requested for so many epochs that have not begun */
 #define FUTURE_EPOCHS 3
 
-extern void __real_sandbox_enter(int signal_fd);
-extern void __wrap_sandbox_enter(int signal_fd);
+extern void __real_sandbox_enter(int signal_fd, int client_fd);
+extern void __wrap_sandbox_enter(int signal_fd, int client_fd);
 extern void __real_dispatch_request(Request *req, Bytes message);
 extern void __wrap_dispatch_request(Request *req, Bytes message);
 
@@ -50,7 +50,7 @@ static char found[1024]; /* the tags, each after a blank */
 
 /* The shared mappings, and the heap and data that the postmaster has left. */
 void
-__wrap_sandbox_enter(int signal_fd)
+__wrap_sandbox_enter(int signal_fd, int client_fd)
 {
 	FILE *maps = fopen("/proc/self/maps", "re");
 	char line[512];
@@ -73,7 +73,7 @@ __wrap_sandbox_enter(int signal_fd)
 		}
 	}
 	fclose(maps);
-	__real_sandbox_enter(signal_fd);
+	__real_sandbox_enter(signal_fd, client_fd);
 }
 
 static void

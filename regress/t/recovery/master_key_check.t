@@ -59,7 +59,8 @@ with open(key_file(OTHER)) as key:
     configure('encryption_key_file = "/dev/fd/%d";' % key.fileno())
     member.popen = {'pass_fds': [key.fileno()]}
     worker = '/proc/%d/fd/' % claviger.raft_worker(member.start())
-    TAP.equal(os.readlink(worker + str(key.fileno())), '/dev/null', 'the raft worker does not inherit the descriptor of a key')
+    TAP.equal(claviger.run('find', worker, '-ignore_readdir_race', '-lname', os.path.realpath(key.name)), (0, ''),
+              'the raft worker does not inherit the descriptor of a key')
 TAP.equal(claviger.run('find', worker, '-ignore_readdir_race', '-lname', '*data keys*', '-printf', '%M')[1], 'lr-x------',
           'and can only read the key store')
 TAP.done()

@@ -30,6 +30,7 @@
 #include "console/memberrows.h"
 #include "datakeys.h"
 #include "heartbeat.h"
+#include "postmaster/admission/admission.h"
 #include "postmaster/tlsreload.h"
 #include "storage/ipc/control.h"
 #include "storage/ipc/raftstatus.h"
@@ -283,6 +284,8 @@ start(AuxProc *proc)
 		proc == &procs[AUX_AUTHENTICATOR] || proc == &procs[AUX_ADMIN_WORKER] ?
 			datakeys_fork() :
 			pmchild_fork();
+	if (pid == 0)
+		admission_close_permit_fd();
 	/* the authenticator does this itself, after it has started its threads */
 	if (pid == 0 && proc != &procs[AUX_AUTHENTICATOR])
 		priority_lower(0);

@@ -39,6 +39,7 @@ static int death_pipe[2] = {-1, -1};
 /* reaches its end of file when a child and its file broker have ended */
 static int broker_fd = -1;
 
+static void close_broker_fd(void);
 static bool is_client(const Child *child);
 
 void
@@ -77,8 +78,7 @@ pmchild_fork(void)
 	(void) INJECTION_POINT("child-begins");
 	close_in_child();
 	close(death_pipe[1]);
-	if (broker_fd >= 0)
-		close(broker_fd);
+	close_broker_fd();
 
 	/*
 	 * SIGTERM, SIGINT, SIGHUP and CONTROL_STOP_SIGNAL stay blocked, and one of
@@ -106,6 +106,8 @@ pmchild_fork_with_broker(pid_t (*fork_fn)(void))
 	broker_fd = ends[0];
 	if ((pid = fork_fn()) != 0)
 		close(ends[1]);
+	else
+		close_broker_fd();
 	return pid;
 }
 
@@ -121,8 +123,7 @@ pmchild_await_broker(void)
 	if (poll(&(struct pollfd) {.fd = broker_fd}, 1, BROKER_WAIT_MS) == 0)
 		elog_warning(
 			"the file broker has not exited; a file system may be hanging");
-	close(broker_fd);
-	broker_fd = -1;
+	close_broker_fd();
 }
 
 int
@@ -260,6 +261,15 @@ pmchild_is_stopped(pid_t pid)
 	return waitid(P_PID, (id_t) pid, &info, WSTOPPED | WNOHANG | WNOWAIT) ==
 			   0 &&
 		   info.si_pid == pid;
+}
+
+/* Harmless if the pipe is closed already. */
+static void
+close_broker_fd(void)
+{
+	if (broker_fd >= 0)
+		close(broker_fd);
+	broker_fd = -1;
 }
 
 static bool

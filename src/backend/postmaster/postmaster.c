@@ -184,6 +184,7 @@ static void warm_openssl(void);
 static void warm_libc(void);
 static int compare_bytes(const void *a, const void *b);
 static void close_in_child(void);
+static bool is_in_settings(const char *path, const void *unused);
 static void run_loop(void);
 static void stop_if_removed(void);
 static bool is_admitting(void);
@@ -357,6 +358,28 @@ close_in_child(void)
 	tlsreload_close_keystore();
 	datakeys_enter_child();
 	elog_close_pipe_end();
+	inherited_close(is_in_settings, NULL);
+}
+
+/*
+ * An InheritedFilter: does a setting contain this path, perhaps as one of its
+ * options?  A child that enters a sandbox applies a stricter filter then.
+ */
+static bool
+is_in_settings(const char *path, const void *unused)
+{
+	GucInfo setting;
+
+	for (size_t i = 0; guc_describe(i, &setting); i++)
+	{
+		for (const char *at = setting.value; (at = strstr(at, path)) != NULL;)
+		{
+			at += strlen(path);
+			if (*at < '0' || *at > '9')
+				return true;
+		}
+	}
+	return false;
 }
 
 /* ---- start ---- */
@@ -446,6 +469,7 @@ initialise(void)
 	elog_set_process_name("initialise");
 	proctitle_set("initialise");
 	(void) prctl(PR_SET_PDEATHSIG, SIGKILL);
+	elog_keep_only_outputs();
 	snapshot_install_find_tables(guc_data_dir, tables_dir);
 	if (had_data)
 		tables = tablecheck_begin(tables_dir, datakeys_enter_child);
@@ -715,6 +739,7 @@ start_raft_worker(void)
 		elog_fatal("could not fork the raft worker: %s", strerror(errno));
 	if (pid == 0)
 	{
+		admission_close_permit_fd();
 		raftworker_set_death_fd(pmchild_death_fd());
 		raftworker_set_client_urls(listen_fill_in_ports(
 			guc_advertise_client_urls, listeners, nclients));

@@ -101,6 +101,8 @@ RaftWorkerMain(int slot)
 	set_signals();
 	limit_free_heap();
 	worker_sandbox_enter(SANDBOX_WORKER, guc_data_dir, NULL);
+	/* not earlier, because the broker must be able to reopen /dev/stdout */
+	elog_keep_only_outputs();
 	priority_lower(NICE_OFFSET);
 
 	store_attach_writer();

@@ -265,7 +265,7 @@ attach(const BackendStart *start)
 	control_seal();
 	if (may_send)
 		handshake_allow_send();
-	sandbox_enter(backend.signal_fd);
+	sandbox_enter(backend.signal_fd, start->fd);
 	backend.reload_generation = start->reload_generation;
 	hba_set_generation(start->reload_generation);
 	backend.certificate_generation = start->certificate_generation;

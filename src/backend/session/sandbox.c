@@ -14,6 +14,8 @@
  * Allowed calls with conditions:
  *  ioctl     is the log a terminal?
  *  read      signals.  An eventfd that others wait for must not be read.
+ *  shutdown  the client's socket.  Standard error may be a socket too, and all
+ *            processes share it.
  *  mmap      private memory without a file, not executable: for malloc()
  *  madvise   MADV_DONTNEED for malloc_trim(), which changes no shared memory;
  *            MADV_REMOVE for exactly the backend's own submission ring
@@ -40,6 +42,7 @@
 
 /* lib and utils */
 #include "lib/errtext.h"
+#include "utils/confine.h"
 #include "utils/elog.h"
 #include "utils/guc.h"
 #include "utils/runchild.h"
@@ -54,6 +57,8 @@
 #define COMPILE_MAX_SECONDS 2
 /* stands for the descriptor that read() may use, until sandbox_enter() */
 #define READABLE_FD 0x7ac0ffeeu
+/* likewise for the client's socket */
+#define CLIENT_FD 0x7ac0ffefu
 /* likewise for the halves of the address of the ring, and for its size */
 #define RING_HIGH 0x7ac0ff01u
 #define RING_LOW 0x7ac0ff02u
@@ -116,19 +121,22 @@ sandbox_raise_oom_score(bool is_console)
 }
 
 void
-sandbox_enter(int signal_fd)
+sandbox_enter(int signal_fd, int client_fd)
 {
 	/* a copy, so that the page with the original stays shared */
 	struct sock_filter own[MAX_INSTRUCTIONS];
 	const Bytes ring = ring_own_pages();
 
 	Assert(ring.len <= UINT32_MAX);
+	inherited_close(NULL, NULL);
 	/* these values differ from one backend to the next */
 	for (int i = 0; i < filter.len; i++)
 	{
 		own[i] = instructions[i];
 		if (own[i].k == READABLE_FD)
 			own[i].k = (uint32_t) signal_fd;
+		else if (own[i].k == CLIENT_FD)
+			own[i].k = (uint32_t) client_fd;
 		else if (own[i].k == RING_HIGH)
 			own[i].k = (uint32_t) ((uint64_t) (uintptr_t) ring.data >> 32);
 		else if (own[i].k == RING_LOW)
@@ -150,7 +158,7 @@ sandbox_enter_verifier(int signal_fd, int event_fd)
 	verifier_wakeup_fd = event_fd;
 	if (filter.len > 0 && !make_filter(why, sizeof(why)))
 		elog_fatal("could not create the system call filter: %s", why);
-	sandbox_enter(signal_fd);
+	sandbox_enter(signal_fd, -1);
 }
 
 /* Put the filter into force for this process.  Returns false with errno set. */
@@ -247,7 +255,6 @@ compile(const void *arg, char *error, size_t error_size)
 		SCMP_SYS(brk),
 		SCMP_SYS(munmap),
 		SCMP_SYS(close),
-		SCMP_SYS(shutdown),
 		SCMP_SYS(rt_sigreturn),
 		SCMP_SYS(rt_sigprocmask),
 		SCMP_SYS(rt_sigtimedwait),
@@ -281,6 +288,8 @@ compile(const void *arg, char *error, size_t error_size)
 	rc = rc ||
 		 seccomp_rule_add(rules, SCMP_ACT_ALLOW, SCMP_SYS(read), 1,
 						  SCMP_A0(SCMP_CMP_EQ, READABLE_FD, 0)) ||
+		 seccomp_rule_add(rules, SCMP_ACT_ALLOW, SCMP_SYS(shutdown), 1,
+						  SCMP_A0(SCMP_CMP_EQ, CLIENT_FD, 0)) ||
 		 seccomp_rule_add(
 			 rules, SCMP_ACT_ALLOW, SCMP_SYS(mmap), 2,
 			 SCMP_A2(SCMP_CMP_MASKED_EQ, PROT_EXEC, 0),

@@ -23,10 +23,11 @@ extern void sandbox_raise_oom_score(bool is_console);
 
 /*
  * In a backend, when all its descriptors are there.  It can read() signal_fd
- * only.  Cannot be undone.  Does nothing if sandbox_prepare() has not
- * succeeded; FATAL if the system refuses now.
+ * only, and shutdown() client_fd only (-1: none).  Closes the descriptors that
+ * the server has inherited.  Cannot be undone.  Installs no filter if
+ * sandbox_prepare() has not succeeded; FATAL if the system refuses now.
  */
-extern void sandbox_enter(int signal_fd);
+extern void sandbox_enter(int signal_fd, int client_fd);
 
 /* The same for the verifier, which can also read event_fd and wake backends. */
 extern void sandbox_enter_verifier(int signal_fd, int event_fd);

@@ -37,7 +37,8 @@ typedef struct PathList
 #define BROKER_NOFOLLOW 0x08 /* do not open it if it is a symbolic link */
 
 /*
- * The rights for a path, which is untrusted.  Runs in the broker's main thread.
+ * The rights for a path, which is untrusted.  Runs in the broker's main thread,
+ * and in confine_process().
  */
 typedef unsigned (*BrokerPolicy)(const char *path);
 
@@ -77,9 +78,11 @@ typedef struct Confinement
 
 /*
  * Confine this process, which must have a single thread, for the rest of its
- * life.  If the system lacks Landlock or seccomp, this logs a warning, applies
- * the other, and returns false.  Any other failure is FATAL.  A build with a
- * sanitizer confines nothing, and returns false.
+ * life.  The process loses the descriptors that its program has inherited,
+ * unless the confinement grants their paths.  If the system lacks Landlock or
+ * seccomp, this logs a warning, applies the other, and returns false.  Any
+ * other failure is FATAL.  A build with a sanitizer confines nothing, and
+ * returns false.
  */
 extern bool confine_process(const Confinement *confinement);
 
@@ -102,6 +105,19 @@ extern int broker_start(const Confinement *confinement);
  * False with errno set.
  */
 extern bool broker_hand_over(int channel, int listener);
+
+/* ---- inherited.c ---- */
+
+/* Does the process need this path, which is like /dev/fd/7 or /dev/stdin? */
+typedef bool (*InheritedFilter)(const char *path, const void *arg);
+
+/*
+ * Close the descriptors that were open when the program began, except standard
+ * output, standard error, and those that is_needed() accepts (NULL: none).
+ * Standard input becomes /dev/null; FATAL if that cannot be opened.  For a
+ * process with a single thread.  A further call can close more.
+ */
+extern void inherited_close(InheritedFilter is_needed, const void *arg);
 
 /* ---- pathlist.c ---- */
 

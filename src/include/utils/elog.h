@@ -105,6 +105,11 @@ extern void elog_use_pipe(void);
 /* the end to copy from, -1: no pipe; only processes that copy keep it open */
 extern int elog_pipe_end(void);
 extern void elog_close_pipe_end(void);
+/*
+ * For a confined process that writes the log files itself: close the pipe, and
+ * give up standard output unless the log goes there.
+ */
+extern void elog_keep_only_outputs(void);
 /* Copy the lines that wait, a limited number.  False if there was none. */
 extern bool elog_copy_lines(int pipe_end);
 

@@ -876,7 +876,7 @@ ask_in_sandbox(void)
 		{"count(*) > 20 FROM pg_class", "1"},
 	};
 
-	sandbox_enter(0);
+	sandbox_enter(0, -1);
 	check(cases, lengthof(cases));
 }
 

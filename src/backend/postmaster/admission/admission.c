@@ -233,6 +233,14 @@ admission_fd(void)
 	return admission.waitset;
 }
 
+/* Only backends ask for permits. */
+void
+admission_close_permit_fd(void)
+{
+	close(admission.permit_fd);
+	admission.permit_fd = -1;
+}
+
 int64_t
 admission_next_ms(void)
 {

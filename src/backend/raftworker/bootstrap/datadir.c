@@ -43,6 +43,7 @@
 static int lock_fd = -1;
 
 static bool make_with_parents(char *path);
+static int open_for_lock(const char *path, int write_fd);
 static bool take_lock(const char *path, pid_t *holder);
 static void remove_stale_files(const char *data_dir);
 static void check_format(const char *data_dir);
@@ -114,6 +115,10 @@ datadir_check_owner(const char *data_dir)
 /*
  * Lock the directory, and write this process's id to the lock file.  FATAL if
  * another server has the lock.
+ *
+ * All children inherit the lock, so that no server starts while a process of
+ * its predecessor could still serve or write.  Their descriptor is read-only,
+ * because clav_ctl trusts the file and a backend must not fill the volume.
  */
 void
 datadir_lock(const char *data_dir)
@@ -121,12 +126,13 @@ datadir_lock(const char *data_dir)
 	char path[PATH_MAX];
 	char text[32] = "";
 	pid_t holder;
+	int write_fd;
 	int n;
 
 	datadir_check_owner(data_dir);
 	datadir_path(path, data_dir, LOCK_FILE);
-	lock_fd = open(path, O_RDWR | O_CREAT | O_NOFOLLOW | O_CLOEXEC, 0600);
-	if (lock_fd < 0)
+	write_fd = open(path, O_RDWR | O_CREAT | O_NOFOLLOW | O_CLOEXEC, 0600);
+	if (write_fd < 0 || (lock_fd = open_for_lock(path, write_fd)) < 0)
 		elog_fatal_hint(NULL, elog_errno_hint(errno),
 						"could not open lock file \"%s\": %s", path,
 						strerror(errno));
@@ -139,10 +145,12 @@ datadir_lock(const char *data_dir)
 	remove_stale_files(data_dir);
 	datadir_use_reserve(data_dir, "tables", reserve_draw_if_full);
 	n = snprintf(text, sizeof(text), "%d\n", (int) getpid());
-	if (ftruncate(lock_fd, 0) != 0 || pwrite(lock_fd, text, (size_t) n, 0) != n)
+	if (ftruncate(write_fd, 0) != 0 ||
+		pwrite(write_fd, text, (size_t) n, 0) != n)
 		elog_fatal_hint(NULL, elog_errno_hint(errno),
 						"could not write lock file \"%s\": %s", path,
 						strerror(errno));
+	close(write_fd);
 	close_to_others(data_dir);
 }
 
@@ -363,6 +371,21 @@ datadir_clear(const char *path, const char *kept)
 	}
 	closedir(dir);
 	return rc != 0 ? rc : file_sync_dir(path);
+}
+
+/*
+ * Return a new descriptor of the lock file, or -1 with errno set.  It is
+ * read-only unless the file system, like NFS, refuses to lock such a one.
+ */
+static int
+open_for_lock(const char *path, int write_fd)
+{
+	const int fd = open(path, O_RDONLY | O_NOFOLLOW | O_NONBLOCK | O_CLOEXEC);
+
+	if (fd < 0 || flock(fd, LOCK_EX | LOCK_NB) == 0 || errno != EBADF)
+		return fd;
+	close(fd);
+	return fcntl(write_fd, F_DUPFD_CLOEXEC, 0);
 }
 
 /*

@@ -268,6 +268,14 @@ elog_close_pipe_end(void)
 	logpipe_close_reader();
 }
 
+/* The counterpart of elog_use_pipe(); a process calls only one of them. */
+void
+elog_keep_only_outputs(void)
+{
+	give_up_stdout();
+	logpipe_close_writer();
+}
+
 bool
 elog_copy_lines(int pipe_end)
 {
@@ -427,7 +435,7 @@ wants_json(const LogOutput *output)
 }
 
 /*
- * Standard output may carry the audit, which a compromised backend must not
+ * Standard output may carry the audit, which a compromised process must not
  * write.  So keep it only if the log needs it.
  *
  * If the server was started without standard output, the descriptor is one of

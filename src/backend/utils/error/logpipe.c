@@ -55,6 +55,15 @@ logpipe_close_reader(void)
 	ends[0] = -1;
 }
 
+/* For a process that never calls logpipe_write(). */
+void
+logpipe_close_writer(void)
+{
+	if (ends[1] >= 0)
+		close(ends[1]);
+	ends[1] = -1;
+}
+
 void
 logpipe_write(uint8_t output, char *message, size_t len)
 {

@@ -24,6 +24,7 @@ extern bool logpipe_create(void);
 /* the end to read from; -1: there is no pipe */
 extern int logpipe_reader(void);
 extern void logpipe_close_reader(void);
+extern void logpipe_close_writer(void);
 
 /*
  * message has room for the head before the line.  If the pipe stays full, the

@@ -148,9 +148,13 @@ broker_start(const Confinement *confinement)
 	if (broker_pid == 0)
 	{
 		proctitle_set("file broker");
+		close(ends[0]);
 		if (prctl(PR_SET_PDEATHSIG, SIGKILL) == 0 && getppid() == parent &&
 			(broker.listener = receive_listener(ends[1])) >= 0)
+		{
+			close(ends[1]);
 			serve();
+		}
 		_exit(1);
 	}
 	close(broker.memory);

@@ -17,6 +17,7 @@
 
 static const char *const everything[] = {"/", NULL};
 
+static bool grants_path(const char *path, const void *arg);
 static bool warn_of_missing(const char *feature, const char *consequence);
 
 /*
@@ -50,6 +51,7 @@ confine_process(const Confinement *confinement)
 	if (possible.broker_policy != NULL &&
 		(channel = broker_start(&possible)) < 0)
 		elog_fatal("could not start the file broker: %s", strerror(errno));
+	inherited_close(grants_path, confinement);
 	if (landlock_abi() < 0)
 		is_complete = warn_of_missing(
 			"Landlock",
@@ -67,6 +69,17 @@ confine_process(const Confinement *confinement)
 		elog_fatal("could not restrict the system calls of this process: %s",
 				   strerror(errno));
 	return is_complete;
+}
+
+/* The InheritedFilter of a Confinement. */
+static bool
+grants_path(const char *path, const void *arg)
+{
+	const Confinement *confinement = arg;
+
+	return pathlist_contains(confinement->readable, path) ||
+		   (confinement->broker_policy != NULL &&
+			confinement->broker_policy(path) != 0);
 }
 
 /* Log that the system lacks a feature, with errno.  Returns false. */

@@ -32,6 +32,9 @@ extern int admission_fd(void);
 extern int64_t admission_next_ms(void);
 extern void admission_work(bool serves_clients);
 
+/* Call in a new child that is not a backend. */
+extern void admission_close_permit_fd(void);
+
 /* has the client of the backend in this slot authenticated? */
 extern bool admission_has_identity(int slot);
 
