@@ -79,6 +79,8 @@ for variable in monitoring.DASHBOARD['templating']['list'][1:]:
     text, label = re.fullmatch(r'label_values\((.*), (\w+)\)', variable['query']).groups()
     TAP.ok(label in query(text)[0]['metric'], 'the variable has values: ' + label)
 TAP.ok(soon(lambda: set(active()) <= UNSTEADY), 'a healthy cluster has no alerts', active())
+selectors = {text for rule in monitoring.RULES for text in SELECTOR.findall(rule['expr'])}
+TAP.equal([text for text in selectors if not soon(lambda: query(text))], [], 'each selector of the rules finds series')
 
 os.rename(first.archive, first.archive + '.gone')
 first.put('a', '')
@@ -96,10 +98,7 @@ raises('a member dies', 'MemberDown', 'PeerUnreachable')
 TAP.ok(soon(lambda: 'Unavailable' not in active()), 'two members are enough')
 cluster[1].kill9()
 raises('a second one dies', 'NoLeader', 'Unavailable')
-claviger.error_of(lambda: first.get('a'))
 
-selectors = {text for rule in monitoring.RULES for text in SELECTOR.findall(rule['expr'])}
-TAP.equal([text for text in selectors if not soon(lambda: query(text))], [], 'each selector of the rules finds series')
 TAP.equal([rule['health'] for group in ask('rules')['groups'] for rule in group['rules']],
           ['ok'] * len(monitoring.RULES), 'each rule is evaluated without an error')
 TAP.equal([text for text in active().values() if re.search('<|  |^ ', text)], [], 'the summaries are filled in')
