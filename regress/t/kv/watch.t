@@ -6,6 +6,7 @@ import os
 import subprocess
 import sys
 import time
+from concurrent.futures import ThreadPoolExecutor
 
 sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), '..', '..', 'lib'))
 import claviger
@@ -210,6 +211,39 @@ def test_progress(server, client):
     stream.close()
 
 
+def test_progress_before_start(server, client):
+    """A client resumes from the last progress, so that must not lie before the start of the watch."""
+    rev = put(client, b'elsewhere')
+    # each stream has an ordinary watch, and one with a start near the current revision, in either order
+    streams = {}
+    for start in (0, rev - 1, rev, rev + 1, rev + 2, 1 << 62):
+        for order in ((1, 2), (2, 1)):
+            stream = streams[start, order] = watching.Stream(client)
+            for id in order:
+                stream.send(create_request=E.WatchCreateRequest(key=b'quiet', watch_id=id, progress_notify=True,
+                                                                start_revision=start if id == 2 else 0))
+
+    def told(stream):
+        """The IDs that get progress at rev: -1 on request, the others periodically."""
+        stream.send(progress_request=E.WatchProgressRequest())
+        ids = []
+        # two notifications of the ordinary watch enclose a whole period
+        while ids.count(1) < 2:
+            answer = stream.get(30)
+            if not answer.created and answer.header.revision == rev:
+                ids.append(answer.watch_id)
+        return set(ids)
+
+    for when in ('at first', 'one revision later'):
+        with ThreadPoolExecutor(len(streams)) as pool:
+            got = dict(zip(streams, pool.map(told, streams.values())))
+        TAP.equal(got, {(start, order): {1} if start > rev else {-1, 1, 2} for start, order in streams},
+                  'a watch gets progress if and only if the store has reached its start, ' + when)
+        rev = put(client, b'elsewhere')
+    for stream in streams.values():
+        stream.close()
+
+
 def test_before_any_watch(server, _):
     """What a new connection asks before it has made a watch; kube-apiserver does so."""
     client = claviger.Client(server)
@@ -296,8 +330,8 @@ def test_etcdctl(server, client):
 def main():
     server = claviger.Server(args=['--watch-progress-notify-interval', '2s', '--max-request-bytes', '1572864']).start()
     client = claviger.Client(server)
-    for test in (test_follow, test_many_on_a_stream, test_options, test_compaction, test_progress, test_before_any_watch,
-                 test_fragments, test_etcdctl):
+    for test in (test_follow, test_many_on_a_stream, test_options, test_compaction, test_progress,
+                 test_progress_before_start, test_before_any_watch, test_fragments, test_etcdctl):
         test(server, client)
     test_deletions_at_compaction(server, client)
     # a stop cuts streams and does not wait for them

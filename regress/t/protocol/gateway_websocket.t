@@ -234,6 +234,12 @@ def streams(server):
     answers = [ws.next()['result'] for _ in range(2)]
     TAP.equal(sorted((a['watch_id'], a.get('canceled', False)) for a in answers), [('-1', False), ('7', True)],
               'Watch: progress; canceled')
+    ws.send('{"create_request":{"key":"%s","watch_id":8,"start_revision":1000000}}{"progress_request":{}}' % b64('z'))
+    answers = [ws.next()['result']]
+    for i in range(2):
+        must(server, '/v3/kv/put', {'key': b64('w'), 'value': b64('v')})
+        answers.append(ws.next()['result'])
+    TAP.equal([a.get('watch_id') for a in answers], ['8', None, None], 'Watch: no progress before the start of a watch')
     began = time.time()
     messages, code = ws.close(4000).rest_of_it()
     TAP.equal((messages, code), ([], 4000), 'Watch: ends with the client')

@@ -89,6 +89,7 @@ typedef struct StreamWatch
 	Watch watch; /* first */
 	struct WatchStream *stream;
 	int64_t id;
+	int64_t requested_revision; /* the client's start_revision; 0: none */
 	bool fragment;
 	bool notify; /* gets periodic progress messages */
 	bool no_put;
@@ -167,7 +168,8 @@ static void wait_for_iteration(WatchStream *stream);
 static void stop_waiting(WatchStream *stream);
 static void iteration_end(const StoreVersion *v);
 static void send_periodic_progress(WatchStream *stream, const StoreVersion *v);
-static bool all_synced(const WatchStream *stream);
+static bool answer_progress_request(WatchStream *stream, const StoreVersion *v);
+static bool starts_after(const StreamWatch *sw, const StoreVersion *v);
 static void set_timer(WatchStream *stream);
 static const char *reason_of(ErrCode error);
 
@@ -392,6 +394,7 @@ watch_make(WatchStream *stream, const KeyRange *range,
 	sw->bytes = bytes + watchtree_range_bytes(range);
 	sw->stream = stream;
 	sw->id = free_id(stream, params->watch_id);
+	sw->requested_revision = params->start_revision;
 	sw->watch.prev_kv = params->prev_kv;
 	sw->fragment = params->fragment;
 	sw->notify = params->progress_notify;
@@ -781,11 +784,8 @@ iteration_end(const StoreVersion *v)
 		if (stream->wants_notify)
 			send_periodic_progress(stream, v);
 		stream->wants_notify = false;
-		/* etcd drops the request if a watch is behind; here it waits */
-		if (stream->wants_progress && stream->n > 0 && !all_synced(stream))
+		if (stream->wants_progress && !answer_progress_request(stream, v))
 			continue;
-		if (stream->wants_progress && stream->n > 0)
-			send_progress(stream, REFUSED_ID, v->kv_revision);
 		stream->wants_progress = false;
 		stop_waiting(stream);
 	}
@@ -803,23 +803,45 @@ send_periodic_progress(WatchStream *stream, const StoreVersion *v)
 	LIST_FOREACH (sw, &stream->all, link)
 	{
 		if (sw->notify && !sw->had_events && watch_is_synced(&sw->watch) &&
-			sw->watch.start_revision <= v->kv_revision + 1 &&
-			request_may_send(stream->req))
+			!starts_after(sw, v) && request_may_send(stream->req))
 			send_progress(stream, sw->id, v->kv_revision);
 		sw->had_events = false;
 	}
 }
 
-/* Has each watch of the stream caught up with the store? */
+/*
+ * Answer a progress request with one message, which the client applies to all
+ * watches of the stream.  As in etcd, the request is dropped if the stream has
+ * no watch, or one that starts later.  Returns false if the request must wait
+ * for a watch that is catching up; etcd drops that request too.
+ */
 static bool
-all_synced(const WatchStream *stream)
+answer_progress_request(WatchStream *stream, const StoreVersion *v)
 {
 	const StreamWatch *sw;
 
 	LIST_FOREACH (sw, &stream->all, link)
+	{
+		if (starts_after(sw, v))
+			return true;
 		if (!watch_is_synced(&sw->watch))
 			return false;
+	}
+	if (stream->n > 0)
+		send_progress(stream, REFUSED_ID, v->kv_revision);
 	return true;
+}
+
+/*
+ * Did the client ask for a start after the revision of v?  Such a watch must
+ * get no progress, because the client would resume from there after a
+ * reconnect.  That includes a start at the very next revision: older Go clients
+ * resume at the revision of the progress, not after it.
+ */
+static bool
+starts_after(const StreamWatch *sw, const StoreVersion *v)
+{
+	return sw->requested_revision > v->kv_revision;
 }
 
 /* ---- time ---- */
