@@ -83,7 +83,7 @@ def test_form(world):
     TAP.ok(good and left == 0, 'chunks say how much remains')
     TAP.equal(messages[-1].blob, hashlib.sha256(data).digest(), 'the SHA-256 of all is last')
     TAP.equal(messages[-1].remaining_bytes, 0, 'with nothing behind it')
-    TAP.equal((len(data) % 512, {m.version for m in messages}), (0, {'3.5.0'}),
+    TAP.equal((len(data) % 512, {m.version for m in messages}), (0, {'3.7.0'}),
               'of a length by which etcd\'s clients find the hash')
 
 

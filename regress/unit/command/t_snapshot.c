@@ -71,7 +71,7 @@ snapshot_counts_down_and_ends_with_a_hash(void **state)
 	got = last_message();
 	assert_int_equal(got->remaining_bytes, 0);
 	assert_int_equal(got->blob.len, 32);
-	assert_string_equal(got->version, "3.5.0");
+	assert_string_equal(got->version, "3.7.0");
 	assert_null(got->header);
 	etcdserverpb__snapshot_response__free_unpacked(got, NULL);
 	assert_int_equal(world.asked[0].need, NEED_ROLE_OR_ADMIN);

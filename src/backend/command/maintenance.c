@@ -320,8 +320,10 @@ status_response(Request *req, const StoreVersion *v)
 	const RaftStatus *status = raftstatus_get();
 	uint64_t leader = atomic_load(&status->leader_id);
 	Buf *out = &req->response.body;
+	char version[ETCD_VERSION_BYTES];
 
-	pbwire_put_bytes(out, STATUS_VERSION, BYTES_LITERAL(ETCD_API_VERSION));
+	pbwire_put_bytes(out, STATUS_VERSION,
+					 bytes_from_cstr(guc_emulated_etcd_version));
 	/* clients compare this size with the quota and with the size in use */
 	pbwire_put_uint(out, STATUS_DB_SIZE, store_bytes_in_use(v));
 	pbwire_put_uint(out, STATUS_LEADER, leader);
@@ -339,7 +341,7 @@ status_response(Request *req, const StoreVersion *v)
 	pbwire_put_uint(out, STATUS_DB_SIZE_IN_USE, store_bytes_in_use(v));
 	pbwire_put_uint(out, STATUS_IS_LEARNER, atomic_load(&status->is_learner));
 	pbwire_put_bytes(out, STATUS_STORAGE_VERSION,
-					 BYTES_LITERAL(ETCD_CLUSTER_VERSION));
+					 bytes_from_cstr(guc_etcd_minor_version(".0", version)));
 	pbwire_put_int(out, STATUS_DB_SIZE_QUOTA, guc_effective_quota());
 	/* an empty message means that no downgrade is active */
 	pbwire_put_bytes_always(out, STATUS_DOWNGRADE_INFO, BYTES_EMPTY);

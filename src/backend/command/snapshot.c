@@ -354,13 +354,15 @@ send_chunks(Request *req)
 static bool
 send_blob(Request *req, Bytes blob, uint64_t remaining)
 {
+	char version[ETCD_VERSION_BYTES];
 	Buf fields;
 
 	buf_init(&fields, NULL);
 	pbwire_put_uint(&fields, RESPONSE_REMAINING_BYTES, remaining);
 	pbwire_put_bytes(&fields, RESPONSE_BLOB, blob);
+	/* Clients only display this.  The file itself names no version. */
 	pbwire_put_bytes(&fields, RESPONSE_VERSION,
-					 BYTES_LITERAL(ETCD_CLUSTER_VERSION));
+					 bytes_from_cstr(guc_etcd_minor_version(".0", version)));
 	request_send(req, &fields);
 	buf_free(&fields);
 	return req->response.error == ERR_NONE;

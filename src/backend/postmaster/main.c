@@ -128,7 +128,8 @@ openssl_free(void *p, const char *file, int line)
 
 /*
  * Scripts read the first lines as etcd prints them.  etcd also prints the
- * version of Go, which has no counterpart here.
+ * version of Go, which has no counterpart here.  No settings have been read, so
+ * the version of etcd is the default.
  */
 static void
 print_version(void)
@@ -137,8 +138,8 @@ print_version(void)
 
 	(void) uname(&machine);
 	printf("etcd Version: %s\nGit SHA: %s\nclaviger %s (commit %s, Linux %s)\n",
-		   ETCD_API_VERSION, CLAVIGER_COMMIT, CLAVIGER_VERSION, CLAVIGER_COMMIT,
-		   machine.machine);
+		   guc_emulated_etcd_version, CLAVIGER_COMMIT, CLAVIGER_VERSION,
+		   CLAVIGER_COMMIT, machine.machine);
 }
 
 /* Is this flag, which is no setting, in argv?  If so, remove it. */

@@ -13,6 +13,7 @@
 #include <stdbool.h>
 #include <stdint.h>
 #include <stdio.h>
+#include <string.h>
 
 #include "lib/buf.h"
 #include "lib/bytes.h"
@@ -211,6 +212,24 @@ extern int64_t guc_effective_quota(void); /* 0 = 2 GiB, <0 = INT64_MAX */
 extern int64_t guc_effective_auto_compaction_retention(void);
 extern bool guc_metrics_are_extensive(void);
 extern int64_t guc_effective_shared_memory(void);
+
+/* room for emulated_etcd_version, whose numbers have at most three digits */
+#define ETCD_VERSION_BYTES sizeof("999.999.999")
+
+/*
+ * Write emulated_etcd_version without its patch number, followed by suffix,
+ * which is "" or ".0".  etcd gives the versions of its cluster and its storage
+ * in these forms.  Returns out.
+ */
+static inline const char *
+guc_etcd_minor_version(const char *suffix, char out[ETCD_VERSION_BYTES])
+{
+	const char *version = guc_emulated_etcd_version;
+
+	snprintf(out, ETCD_VERSION_BYTES, "%.*s%s",
+			 (int) (strrchr(version, '.') - version), version, suffix);
+	return out;
+}
 
 /* How long a request waits for the cluster, as in etcd. */
 static inline int64_t

@@ -66,6 +66,7 @@ GUC_INT(election_timeout, 1000, 5, 50000, "ms", GUC_START, "Time without a leade
 GUC_BOOL(strict_reconfig_check, true, GUC_RELOAD, "Reject membership changes while too few members have started or are connected.")
 GUC_INT(max_learners, 1, 0, 63, "", GUC_RELOAD, "Maximum number of learners in the cluster.")
 GUC_ALIAS(experimental_max_learners, max_learners)
+GUC_STRING(emulated_etcd_version, "3.7.1", GUC_RELOAD, "Version of etcd that the server reports to clients, as MAJOR.MINOR.PATCH; 3.4.0 or later. The default is the release whose API the server implements. The setting does not change how requests are handled.")
 GUC_INT(quota_backend_bytes, 0, INT64_MIN, INT64_MAX, "bytes", GUC_START, "Storage quota; 0 means 2 GiB, and a negative value disables the quota.")
 GUC_INT(max_txn_ops, 128, 1, 100000, "", GUC_START, "Maximum number of operations in a transaction.")
 GUC_INT(max_request_bytes, 1572864, 1024, 104857600, "bytes", GUC_START, "Maximum size of a request.")

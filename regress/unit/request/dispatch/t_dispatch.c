@@ -331,7 +331,7 @@ status_tells_what_the_member_knows(void **state)
 	expect_done();
 	answer = etcdserverpb__status_response__unpack(NULL, world.answer.len,
 												   world.answer.bytes);
-	assert_string_equal(answer->version, ETCD_API_VERSION);
+	assert_string_equal(answer->version, guc_emulated_etcd_version);
 	assert_int_equal(answer->leader, 0);
 	assert_int_equal(answer->raftindex, 12);
 	assert_int_equal(answer->raftappliedindex, 11);
@@ -343,7 +343,7 @@ status_tells_what_the_member_knows(void **state)
 	assert_string_equal(answer->errors[0], "etcdserver: no leader");
 	assert_non_null(answer->downgradeinfo);
 	/* the storage version is the release of the version */
-	assert_memory_equal(answer->storageversion, ETCD_API_VERSION, 4);
+	assert_memory_equal(answer->storageversion, guc_emulated_etcd_version, 4);
 	etcdserverpb__status_response__free_unpacked(answer, NULL);
 }
 

@@ -330,21 +330,21 @@ put_gauges(Buf *out, const GaugeSource *s)
 static void
 put_names(Buf *out, const GaugeSource *s)
 {
+	char version[ETCD_VERSION_BYTES];
+
 	metrics_put_head(out, "etcd_server_id", "gauge",
 					 "1 for the id of this member, in hexadecimal.");
 	buf_printf(out, "etcd_server_id{server_id=\"%" PRIx64 "\"} 1\n",
 			   atomic_load(&s->status->member_id));
 	metrics_put_head(out, "etcd_server_version", "gauge",
-					 "1 for the etcd release whose API the server implements.");
+					 "1 for the version of etcd that the server reports.");
 	buf_printf(out, "etcd_server_version{server_version=\"%s\"} 1\n",
-			   ETCD_API_VERSION);
+			   guc_emulated_etcd_version);
 	metrics_put_head(out, "etcd_cluster_version", "gauge",
 					 "1 for the version of the cluster.");
 	/* etcd leaves out the last part here */
-	buf_printf(out, "etcd_cluster_version{cluster_version=\"%.*s\"} 1\n",
-			   (int) (strrchr(ETCD_CLUSTER_VERSION, '.') -
-					  (const char *) ETCD_CLUSTER_VERSION),
-			   ETCD_CLUSTER_VERSION);
+	buf_printf(out, "etcd_cluster_version{cluster_version=\"%s\"} 1\n",
+			   guc_etcd_minor_version("", version));
 	metrics_put_head(out, "claviger_version", "gauge",
 					 "1 for the version of the server.");
 	buf_printf(out, "claviger_version{version=\"%s\"} 1\n", CLAVIGER_VERSION);

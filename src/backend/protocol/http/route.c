@@ -378,12 +378,17 @@ respond_metrics(HttpExchange *x)
 static void
 respond_version(HttpExchange *x)
 {
-	static const char text[] = "{\"etcdserver\":\"" ETCD_API_VERSION
-							   "\",\"etcdcluster\":\"" ETCD_CLUSTER_VERSION
-							   "\",\"storage\":\"" ETCD_CLUSTER_VERSION "\"}";
+	char minor[ETCD_VERSION_BYTES];
+	char text[64 + 3 * ETCD_VERSION_BYTES];
 
-	if (httpresponse_require_get(x))
-		httpresponse_send(x, 200, CONTENT_JSON, BYTES_LITERAL(text));
+	if (!httpresponse_require_get(x))
+		return;
+	guc_etcd_minor_version(".0", minor);
+	snprintf(
+		text, sizeof(text),
+		"{\"etcdserver\":\"%s\",\"etcdcluster\":\"%s\",\"storage\":\"%s\"}",
+		guc_emulated_etcd_version, minor, minor);
+	httpresponse_send(x, 200, CONTENT_JSON, bytes_from_cstr(text));
 }
 
 /*

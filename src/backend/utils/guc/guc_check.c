@@ -35,6 +35,8 @@ static bool check_initial_cluster(GucDraft *draft, const GucEntry *entry,
 								  GucValue *value);
 static bool check_cluster_state(GucDraft *draft, const GucEntry *entry,
 								GucValue *value);
+static bool check_etcd_version(GucDraft *draft, const GucEntry *entry,
+							   GucValue *value);
 static bool check_tls_version(GucDraft *draft, const GucEntry *entry,
 							  GucValue *value);
 static bool check_auth_token(GucDraft *draft, const GucEntry *entry,
@@ -64,6 +66,7 @@ static const struct
 	{&guc_initial_advertise_peer_urls, check_urls},
 	{&guc_initial_cluster, check_initial_cluster},
 	{&guc_initial_cluster_state, check_cluster_state},
+	{&guc_emulated_etcd_version, check_etcd_version},
 	{&guc_tls_min_version, check_tls_version},
 	{&guc_tls_max_version, check_tls_version},
 	{&guc_auth_token, check_auth_token},
@@ -231,6 +234,37 @@ check_cluster_state(GucDraft *draft, const GucEntry *entry, GucValue *value)
 		return true;
 	return fail(draft, value, "must be new, existing or auto, not \"%s\"",
 				value->string);
+}
+
+/*
+ * Accept only what every client can parse: Patroni fails on a suffix, and
+ * kube-apiserver on a leading zero.  Below 3.4, JSON clients would choose paths
+ * and login methods of that time.
+ */
+static bool
+check_etcd_version(GucDraft *draft, const GucEntry *entry, GucValue *value)
+{
+	const char *text = value->string;
+	long numbers[3];
+
+	for (size_t i = 0; i < lengthof(numbers); i++)
+	{
+		const size_t ndigits = strspn(text, "0123456789");
+		const char end = i + 1 < lengthof(numbers) ? '.' : '\0';
+
+		if (ndigits == 0 || ndigits > 3 || (ndigits > 1 && text[0] == '0') ||
+			text[ndigits] != end)
+			return fail(draft, value,
+						"must be three numbers such as 3.6.0, not \"%s\"",
+						value->string);
+		numbers[i] = strtol(text, NULL, 10);
+		text += ndigits + 1;
+	}
+	Assert(strlen(value->string) < ETCD_VERSION_BYTES);
+	if (numbers[0] < 3 || (numbers[0] == 3 && numbers[1] < 4))
+		return fail(draft, value, "must be 3.4.0 or later, not \"%s\"",
+					value->string);
+	return true;
 }
 
 static bool
