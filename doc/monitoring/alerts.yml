@@ -113,11 +113,11 @@ groups:
 
   - name: claviger-capacity
     rules:
-      # With authentication, users are refused by the claimed size, not by dbSize.
+      # With authentication, users are refused by the claimed size, not by dbSizeInUse.
       - record: claviger:quota_used:ratio
         expr: |
           (claviger_quota_claimed_bytes and claviger_auth_enabled == 1
-            or etcd_mvcc_db_total_size_in_bytes{job=~"claviger.*"})
+            or etcd_mvcc_db_total_size_in_use_in_bytes{job=~"claviger.*"})
           / etcd_server_quota_backend_bytes{job=~"claviger.*"}
 
       - alert: ClavigerQuotaHigh

@@ -71,7 +71,7 @@ TAP.ok(contents() == want, 'clav_restore --prefix')
 TAP.like(timed('clav_restore again', lambda: claviger.run(*tool, '--exact'))[1], ': 0 created, 0 updated, 0 deleted', 'nothing is left to do')
 
 # Old versions of another key leave room for the deletions, and for about half of the keys.
-while call(kv, 'Maintenance/Status').dbSize < QUOTA - 200 * NKEYS:
+while call(kv, 'Maintenance/Status').dbSizeInUse < QUOTA - 200 * NKEYS:
     put(kv, b'/ballast', bytes(1 << 20))
 good = delete(kv, b'/k/') - 1
 restore = "RESTORE PREFIX '/k/' TO REVISION %d" % good
@@ -83,7 +83,7 @@ TAP.like('%s\n%s' % (error, error.detail), r'^53100: .*space exceeded\nKeys so f
 restore += re.search(r' IF REVISION \d+', error.hint)[0]
 TAP.equal((root.error(restore), count()), ('53100', done), 'without room a second run changes nothing')
 root.ask('COMPACT TO %d' % good)
-assert claviger.wait_until(lambda: call(kv, 'Maintenance/Status').dbSize < QUOTA / 2)
+assert claviger.wait_until(lambda: call(kv, 'Maintenance/Status').dbSizeInUse < QUOTA / 2)
 server.etcdctl('--user=root:root', 'alarm', 'disarm')
 TAP.equal(root.ask(restore)[0][:4], [str(NKEYS - done), '0', '0', '0'], 'after a compaction up to its target, RESTORE does the rest')
 TAP.ok(contents() == want, 'and all keys are back')

@@ -41,7 +41,7 @@ def ask(user, method, member=first, **fields):
 def others_go_on(what, users):
     """Also empties the store."""
     cluster.wait_applied()
-    size = first.status().dbSize
+    size = first.status().dbSizeInUse
     TAP.ok(0.4 < size / QUOTA < 0.95, what + ': the store stays below 95 %', str(size))
     TAP.equal([ask(user, 'KV/Put', key=b'k') for user in users], [None] * len(users), ' and '.join(users) + ' can write')
     first.call('KV/DeleteRange', **BELOW_Z)
@@ -50,7 +50,7 @@ def others_go_on(what, users):
     cluster.wait_applied()
     TAP.equal({member.status().header.revision for member in cluster}, {revision}, 'the members agree')
     first.call('KV/Compact', revision=revision, physical=True)
-    cluster.wait(lambda: all(member.status().dbSize < QUOTA / 10 for member in cluster), 'the compaction')
+    cluster.wait(lambda: all(member.status().dbSizeInUse < QUOTA / 10 for member in cluster), 'the compaction')
     first.put('z', '')
 
 

@@ -63,6 +63,27 @@ command_status(Request *req)
 							   status_response);
 }
 
+/*
+ * The dbSize of Status and of the metrics, in bytes.  Tools read it in two
+ * ways: dbSize - dbSizeInUse is what a defragmentation would release, and
+ * dbSize / quota is how close the store is to NOSPACE.  Both hold in etcd,
+ * where free pages count toward the quota.  Here they do not count, so they are
+ * added only up to three quarters of the quota, which is below the usual
+ * thresholds of alerts.  A larger dbSize is exactly the size that the quota
+ * counts.
+ */
+uint64_t
+command_db_size(const StoreVersion *v)
+{
+	const uint64_t in_use = store_bytes_in_use(v);
+	const uint64_t limit = (uint64_t) guc_effective_quota() / 4 * 3;
+
+	if (in_use >= limit)
+		return in_use;
+	return in_use + size_min(atomic_load(&raftstatus_get()->reclaimable_bytes),
+							 limit - in_use);
+}
+
 /* List the active alarms that this member knows. */
 static ErrCode
 alarm_list(Request *req, const StoreVersion *v)
@@ -324,8 +345,7 @@ status_response(Request *req, const StoreVersion *v)
 
 	pbwire_put_bytes(out, STATUS_VERSION,
 					 bytes_from_cstr(guc_emulated_etcd_version));
-	/* clients compare this size with the quota and with the size in use */
-	pbwire_put_uint(out, STATUS_DB_SIZE, store_bytes_in_use(v));
+	pbwire_put_uint(out, STATUS_DB_SIZE, command_db_size(v));
 	pbwire_put_uint(out, STATUS_LEADER, leader);
 	pbwire_put_uint(out, STATUS_RAFT_INDEX, atomic_load(&status->commit_index));
 	pbwire_put_uint(out, STATUS_RAFT_TERM, atomic_load(&status->term));

@@ -65,6 +65,8 @@
 #define LONG_IDLE_MS 1000
 /* after so many rounds without work the thread sleeps for LONG_IDLE_MS */
 #define QUIET_ROUNDS 50
+/* see checkpoint_after_compaction() */
+#define LARGE_COMPACTION_BYTES (1024 * 1024)
 
 typedef struct Applied
 {
@@ -97,6 +99,7 @@ static void follow_format(void);
 static void respond(Applied *a);
 static void submit_changes(uint64_t work_bytes);
 static int64_t idle_round(uint32_t *quiet, bool is_idle);
+static void checkpoint_after_compaction(uint64_t removed_bytes, bool is_done);
 static bool may_remove(int64_t revision);
 static void trim_if_requested(void);
 static void persist_put_change(void *arg, int table, Bytes key, Bytes value);
@@ -582,13 +585,15 @@ idle_round(uint32_t *quiet, bool is_idle)
 	const uint64_t live_bytes = store_draft()->live_bytes;
 	bool is_more =
 		!persist_has_room_for_removals() || apply_idle_step(apply_state);
+	const uint64_t removed_bytes = live_bytes - store_draft()->live_bytes;
 	bool is_sweeping;
 	size_t waiting;
 
 	(void) INJECTION_POINT("apply-idle");
+	checkpoint_after_compaction(removed_bytes, !is_more);
 	/* store removals together with the index at which they were made */
 	if (has_changes)
-		submit_changes(live_bytes - store_draft()->live_bytes);
+		submit_changes(removed_bytes);
 	ring_collect_bodies();
 	registry_wake_due();
 	is_sweeping = registry_sweep();
@@ -608,6 +613,24 @@ idle_round(uint32_t *quiet, bool is_idle)
 		return QUIET_IDLE_MS;
 	}
 	return LONG_IDLE_MS;
+}
+
+/*
+ * Ask for a checkpoint at the end of a large compaction, of which this round
+ * has removed removed_bytes.  The free space in the tables is measured at a
+ * checkpoint, and maintenance jobs look at it soon after they have compacted.
+ */
+static void
+checkpoint_after_compaction(uint64_t removed_bytes, bool is_done)
+{
+	static uint64_t total_bytes;
+
+	total_bytes += removed_bytes;
+	if (!is_done || total_bytes < LARGE_COMPACTION_BYTES)
+		return;
+	total_bytes = 0;
+	persist_urge_checkpoint();
+	has_changes = true;
 }
 
 /*

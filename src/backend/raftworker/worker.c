@@ -69,6 +69,7 @@ static void set_signals(void);
 static void limit_free_heap(void);
 static void exit_at_once(int signo);
 static void load_tables(PersistMeta *meta);
+static void measure_tables(void);
 static void before_table_write(void);
 static void on_table_progress(void);
 static void on_durable(void *arg, uint64_t index, uint64_t term);
@@ -230,7 +231,17 @@ load_tables(PersistMeta *meta)
 	atomic_store(&status->cluster_id, meta->cluster_id);
 	atomic_store(&status->member_id, meta->member_id);
 	atomic_store(&status->commit_index, meta->applied_index);
+	measure_tables();
+}
+
+/* Publish the sizes of the tables, after a checkpoint or their recovery. */
+static void
+measure_tables(void)
+{
+	RaftStatus *status = raftstatus_get();
+
 	atomic_store(&status->db_size_bytes, persist_size_bytes());
+	atomic_store(&status->reclaimable_bytes, persist_reclaimable_bytes());
 }
 
 /* Thread: persist.  The archive and the reserve stay ahead of the tables. */
@@ -255,7 +266,7 @@ on_table_progress(void)
 static void
 on_durable(void *arg, uint64_t index, uint64_t term)
 {
-	atomic_store(&raftstatus_get()->db_size_bytes, persist_size_bytes());
+	measure_tables();
 	diskspace_measure();
 	consensus_durable(index, term);
 }
@@ -266,7 +277,7 @@ on_defragmented(void *arg, uint64_t seq, int rc)
 {
 	RaftStatus *status = raftstatus_get();
 
-	atomic_store(&status->db_size_bytes, persist_size_bytes());
+	measure_tables();
 	diskspace_measure();
 	consensus_wake();
 	atomic_store(&status->defragment_rc, rc);

@@ -2,9 +2,8 @@
  * command.h
  *    The handlers of the RPCs in rpclist.h.
  *
- * All functions are ReqHandlers.  Each checks the fields of the request and the
- * client's permissions, and then reads from a pinned version or proposes a log
- * operation.
+ * A handler checks the fields of the request and the client's permissions, and
+ * then reads from a pinned version or proposes a log operation.
  */
 #ifndef COMMAND_COMMAND_H
 #define COMMAND_COMMAND_H
@@ -90,6 +89,8 @@ extern ReqResult command_hash_kv(Request *req);
 extern ReqResult command_snapshot(Request *req);
 extern ReqResult command_move_leader(Request *req);
 extern ReqResult command_downgrade(Request *req);
+/* dbSize in bytes: at least store_bytes_in_use(v), for a pinned version */
+extern uint64_t command_db_size(const StoreVersion *v);
 extern ReqResult command_follow(Request *req);
 extern ReqResult command_health_check(Request *req);
 extern ReqResult command_health_list(Request *req);

@@ -228,6 +228,7 @@ storage_next(RowScan *scan, RowValue *row)
 	row[6] = row_number((int64_t) atomic_load(&store_status()->used_bytes));
 	row[7] = row_number((int64_t) atomic_load(&store_status()->retired_bytes));
 	row[8] = row_number((int64_t) atomic_load(&status->db_size_bytes));
+	row[9] = row_number((int64_t) atomic_load(&status->reclaimable_bytes));
 	return ROW_FOUND;
 }
 
@@ -244,6 +245,9 @@ static const RowColumn storage_columns[] = {
 		"retired_bytes", PG_INT8,
 		"Shared memory that is retained only for readers of older versions."),
 	ROW_COLUMN("disk_bytes", PG_INT8, "Size of the tables on disk."),
+	ROW_COLUMN(
+		"reclaimable_bytes", PG_INT8,
+		"Estimate of the disk space that a defragmentation would release."),
 };
 
 const RowSource table_storage = {

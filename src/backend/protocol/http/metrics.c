@@ -18,6 +18,7 @@
 #include "utils/guc.h"
 
 /* this layer and below */
+#include "command/command.h"
 #include "metrics.h"
 #include "request/dispatch/dispatch.h"
 #include "request/rpcstats.h"
@@ -72,6 +73,8 @@ GAUGE_GET(get_committed, atomic_load(&s->status->commit_index))
 GAUGE_GET(get_applied, s->v->applied_index)
 GAUGE_GET(get_quota, guc_effective_quota())
 GAUGE_GET(get_tables_bytes, atomic_load(&s->status->db_size_bytes))
+GAUGE_GET(get_reclaimable, atomic_load(&s->status->reclaimable_bytes))
+GAUGE_GET(get_db_size, command_db_size(s->v))
 GAUGE_GET(get_bytes_in_use, store_bytes_in_use(s->v))
 GAUGE_GET(get_claimed, prefixsize_store_claimed(s->v))
 GAUGE_GET(get_disk, atomic_load(&s->status->resources.disk_bytes))
@@ -141,19 +144,15 @@ static const Gauge gauges[] = {
 	{"etcd_server_proposals_pending",
 	 "Log entries that have not been applied yet.", get_pending},
 	{"etcd_server_quota_backend_bytes", "Storage quota in bytes.", get_quota},
-	/*
-	 * Usual alerts compare the first value with the quota, and the second with
-	 * the first.  So both are the bytes that the quota counts; the size of the
-	 * table files does not matter for it.
-	 */
 	{"etcd_mvcc_db_total_size_in_bytes",
+	 "Bytes in use plus reclaimable bytes, which are added only up to three quarters of the quota.",
+	 get_db_size},
+	{"etcd_mvcc_db_total_size_in_use_in_bytes",
 	 "Bytes counted toward the quota: keys, values, headers and leases.",
 	 get_bytes_in_use},
-	{"etcd_mvcc_db_total_size_in_use_in_bytes",
-	 "The same value as etcd_mvcc_db_total_size_in_bytes.", get_bytes_in_use},
 	{"etcd_debugging_mvcc_db_total_size_in_bytes",
-	 "Bytes counted toward the quota, under the name used by etcd 3.3.",
-	 get_bytes_in_use},
+	 "The name that etcd 3.3 uses for etcd_mvcc_db_total_size_in_bytes.",
+	 get_db_size},
 	{"claviger_quota_claimed_bytes",
 	 "Bytes counted toward the quota for users without the role root, including a future tombstone for each key.",
 	 get_claimed},
@@ -166,6 +165,9 @@ static const Gauge gauges[] = {
 	{"claviger_tables_bytes",
 	 "Size of the tables on disk, including Berkeley DB log files.",
 	 get_tables_bytes},
+	{"claviger_tables_reclaimable_bytes",
+	 "Estimate of the disk space that a defragmentation would release.",
+	 get_reclaimable},
 	{"etcd_mvcc_db_open_read_transactions",
 	 "Processes that are reading a version of the store, this one included.",
 	 get_reads},

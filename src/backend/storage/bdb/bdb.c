@@ -41,6 +41,7 @@
 /* this layer and below */
 #include "chunk.h"
 #include "doublewrite.h"
+#include "freespace.h"
 #include "guard.h"
 #include "persist_internal.h"
 #include "storage/bdb/reserve.h"
@@ -109,6 +110,7 @@ static int bdb_get(TableEnv *env, TableId table, Bytes key, Buf *out,
 static int bdb_scan(TableEnv *env, TableId table,
 					bool (*fn)(void *arg, Bytes key, Bytes value), void *arg);
 static uint64_t bdb_size_bytes(TableEnv *env);
+static uint64_t bdb_reclaimable_bytes(TableEnv *env);
 static const char *bdb_text(TableEnv *env, int code);
 
 static int find_tables(const char *dir);
@@ -133,6 +135,7 @@ const TableOps bdb_table_ops = {
 	.get = bdb_get,
 	.scan = bdb_scan,
 	.size_bytes = bdb_size_bytes,
+	.reclaimable_bytes = bdb_reclaimable_bytes,
 	.text = bdb_text,
 };
 
@@ -520,6 +523,28 @@ bdb_size_bytes(TableEnv *env)
 			sum += (uint64_t) st.st_size;
 	}
 	closedir(dir);
+	return sum;
+}
+
+/* TableOps.reclaimable_bytes.  A file that cannot be opened adds nothing. */
+static uint64_t
+bdb_reclaimable_bytes(TableEnv *env)
+{
+	uint64_t sum = 0;
+
+	for (int i = 0; i < TABLE_COUNT; i++)
+	{
+		char path[PATH_MAX + 64];
+		int fd;
+
+		snprintf(path, sizeof(path), "%s/%s.db", env->dir,
+				 table_name((TableId) i));
+		fd = open(path, O_RDONLY | O_CLOEXEC | O_NOFOLLOW);
+		if (fd < 0)
+			continue;
+		sum += freespace_estimate(fd);
+		close(fd);
+	}
 	return sum;
 }
 

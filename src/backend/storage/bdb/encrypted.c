@@ -56,6 +56,7 @@ static int encrypted_get(TableEnv *env, TableId table, Bytes key, Buf *out,
 						 bool *found);
 static int encrypted_scan(TableEnv *env, TableId table, ScanFn fn, void *arg);
 static uint64_t encrypted_size_bytes(TableEnv *env);
+static uint64_t encrypted_reclaimable_bytes(TableEnv *env);
 static const char *encrypted_text(TableEnv *env, int code);
 
 static int verify_digest(EncryptedEnv *e);
@@ -79,6 +80,7 @@ static const TableOps encrypted_table_ops = {
 	.get = encrypted_get,
 	.scan = encrypted_scan,
 	.size_bytes = encrypted_size_bytes,
+	.reclaimable_bytes = encrypted_reclaimable_bytes,
 	.text = encrypted_text,
 };
 
@@ -225,6 +227,12 @@ static uint64_t
 encrypted_size_bytes(TableEnv *env)
 {
 	return inner->size_bytes(own(env)->inner);
+}
+
+static uint64_t
+encrypted_reclaimable_bytes(TableEnv *env)
+{
+	return inner->reclaimable_bytes(own(env)->inner);
 }
 
 static const char *

@@ -119,6 +119,7 @@ typedef struct Persist
 	uint64_t defragment_done;
 	TableId defragment_table;
 	Buf defragment_from;
+	uint64_t defragment_left_bytes; /* reclaimable after the previous pass */
 	uint64_t committed_index;
 	uint64_t committed_term;
 	uint64_t bytes_since_checkpoint;
@@ -149,6 +150,7 @@ static void write_batches(BatchQueue *batches);
 static bool defragment_is_due(void);
 static bool is_defragmenting(void);
 static void defragment_step(void);
+static bool needs_another_pass(void);
 static void apply_changes(const Batch *batch);
 static void put_progress(const Batch *last);
 static void put_number(Bytes name, uint64_t number);
@@ -470,6 +472,12 @@ persist_size_bytes(void)
 	return persist.options.ops->size_bytes(persist.env);
 }
 
+uint64_t
+persist_reclaimable_bytes(void)
+{
+	return persist.options.ops->reclaimable_bytes(persist.env);
+}
+
 static Batch *
 batch_create(void)
 {
@@ -721,6 +729,7 @@ is_defragmenting(void)
 	pthread_mutex_unlock(&persist.lock);
 	persist.defragment_table = 0;
 	persist.defragment_from.len = 0;
+	persist.defragment_left_bytes = UINT64_MAX;
 	return persist.defragment_running != 0;
 }
 
@@ -752,11 +761,30 @@ defragment_step(void)
 		return;
 	/* this shortens the files and removes old log files */
 	checkpoint();
+	persist.defragment_table = 0;
+	if (rc == 0 && needs_another_pass())
+		return;
 	persist.defragment_done = persist.defragment_running;
 	persist.defragment_running = 0;
 	if (persist.options.on_defragmented != NULL)
 		persist.options.on_defragmented(persist.options.arg,
 										persist.defragment_done, rc);
+}
+
+/*
+ * A pass over the tables frees pages as it merges leaves, and can leave them in
+ * the middle of a file.  Only the next pass moves the end of the file there.
+ * Passes continue while each halves the remainder, so they end even if clients
+ * keep freeing space.
+ */
+static bool
+needs_another_pass(void)
+{
+	const uint64_t before = persist.defragment_left_bytes;
+
+	persist.defragment_left_bytes = persist_reclaimable_bytes();
+	return persist.defragment_left_bytes > 0 &&
+		   persist.defragment_left_bytes < before / 2;
 }
 
 /* Thread: persist, in a transaction. */

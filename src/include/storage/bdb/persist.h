@@ -131,5 +131,10 @@ extern void persist_limit_backlog(uint64_t bytes);
 extern void persist_stop(void);
 /* the size of the environment's files; any thread, between open and stop */
 extern uint64_t persist_size_bytes(void);
+/*
+ * About what a defragmentation would release, as of the last checkpoint.
+ * Thread: persist, or the opening one before persist_start_thread().
+ */
+extern uint64_t persist_reclaimable_bytes(void);
 
 #endif /* STORAGE_BDB_PERSIST_H */

@@ -107,6 +107,8 @@ typedef struct TableOps
 	int (*scan)(TableEnv *env, TableId table,
 				bool (*fn)(void *arg, Bytes key, Bytes value), void *arg);
 	uint64_t (*size_bytes)(TableEnv *env);
+	/* about what compact would release, as of the last checkpoint */
+	uint64_t (*reclaimable_bytes)(TableEnv *env);
 	const char *(*text)(TableEnv *env, int code);
 } TableOps;
 

@@ -150,6 +150,7 @@ typedef struct RaftStatus
 	_Atomic uint64_t commit_index;
 	_Atomic uint64_t last_index;
 	_Atomic uint64_t db_size_bytes;		   /* Berkeley DB files on disk */
+	_Atomic uint64_t reclaimable_bytes;	   /* of those, by a defragmentation */
 	_Atomic uint64_t store_response_bytes; /* not yet read by backends */
 	/* more data makes the store full */
 	_Atomic uint64_t store_data_limit_bytes;

@@ -1,0 +1,121 @@
+#!/usr/bin/python3
+"""dbSize - dbSizeInUse is what a defragmentation releases, and dbSize does not make the quota look fuller than it is."""
+import glob
+import os
+import random
+import sys
+
+sys.path[:0] = [os.path.join(os.path.dirname(os.path.abspath(__file__)), '..', '..', name) for name in ('lib', 'fault')]
+import claviger
+import clusterauth
+from cluster import Cluster
+
+TAP = claviger.Tap()
+MIB = 1 << 20
+RANDOM = random.Random(1)
+SIZES = {'small': lambda: 300, 'nine to a page': lambda: 1700, 'chunked': lambda: 4200, 'large': lambda: 200000,
+         'mixed': lambda: int(2 ** RANDOM.uniform(4, 15))}
+# whether to delete the i-th of n keys
+PATTERNS = {'the older half': lambda i, n: i < n / 2, 'two of three': lambda i, n: i % 3 > 0,
+            'a random 40 %': lambda i, n: RANDOM.random() < 0.4}
+
+
+def start(*args):
+    """Only a compaction or a defragmentation causes a checkpoint."""
+    cluster = Cluster(1, kind=clusterauth.Member, args=['--checkpoint-interval=3600000', '--max-txn-ops=1000', *args])
+    cluster.start()
+    return cluster[0]
+
+
+def gap(member):
+    status = member.status()
+    return status.dbSize - status.dbSizeInUse
+
+
+def file_bytes(member):
+    return sum(os.path.getsize(path) for path in glob.glob(member.data + '/tables/*.db'))
+
+
+def write(member, size, total):
+    """Returns the keys."""
+    keys = []
+    while total > 0:
+        batch, left = [], min(total, MIB)
+        while left > 0 and len(batch) < 1000:
+            keys.append(b'k%07d' % len(keys))
+            batch.append({'request_put': {'key': keys[-1], 'value': bytes(size())}})
+            left -= len(batch[-1]['request_put']['value'])
+            total -= len(batch[-1]['request_put']['value'])
+        member.call('KV/Txn', success=batch)
+    return keys
+
+
+def remove(member, keys):
+    for i in range(0, len(keys), 1000):
+        member.call('KV/Txn', success=[{'request_delete_range': {'key': key}} for key in keys[i:i + 1000]])
+    member.call('KV/Compact', revision=member.put('last', '').header.revision, physical=True)
+
+
+def estimate(member):
+    return claviger.metric(member, 'claviger_tables_reclaimable_bytes')
+
+
+def check_defragmentation(member, what):
+    """The oracle is the change in the size of the files."""
+    claviger.wait_until(lambda: gap(member) > MIB, 20)
+    promised, before = gap(member), file_bytes(member)
+    member.call('Maintenance/Defragment')
+    released, rest = before - file_bytes(member), gap(member)
+    figures = '%s: files %d kB, promised %d, released %d, then promised %d' % (
+        what, before >> 10, promised >> 10, released >> 10, rest >> 10)
+    print('# ' + figures)
+    TAP.ok(released > MIB and abs(promised - released) < before / 8, what + ': the gap is what a defragmentation releases', figures)
+    TAP.ok(rest < before / 50, what + ': no gap is left afterwards', figures)
+
+
+def test_gap():
+    member = start()
+    TAP.equal(gap(member), 0, 'an empty store has no gap')
+    for name, size in SIZES.items():
+        for pattern, is_deleted in PATTERNS.items():
+            keys = write(member, size, 4 * MIB)
+            remove(member, [key for i, key in enumerate(keys) if is_deleted(i, len(keys))])
+            check_defragmentation(member, '%s values, %s deleted' % (name, pattern))
+            member.call('KV/DeleteRange', key=b'k', range_end=b'l')
+            remove(member, [])
+            member.call('Maintenance/Defragment')
+
+    # more pages than samples
+    keys = write(member, SIZES['mixed'], 36 * MIB)
+    member.call('Maintenance/Defragment')
+    remove(member, keys[::2])
+    claviger.wait_until(lambda: gap(member) > MIB, 20)
+    status = member.status()
+    TAP.equal([claviger.metric(member, name) for name in (
+        'etcd_mvcc_db_total_size_in_bytes', 'etcd_debugging_mvcc_db_total_size_in_bytes', 'etcd_mvcc_db_total_size_in_use_in_bytes',
+        'claviger_tables_reclaimable_bytes')], [status.dbSize, status.dbSize, status.dbSizeInUse, gap(member)], 'the metrics agree with Status')
+    TAP.equal(member.ask('SELECT bytes, reclaimable_bytes FROM storage'), [[str(status.dbSizeInUse), str(gap(member))]],
+              'the console agrees with Status')
+    member.kill9()
+    check_defragmentation(member.start(), 'a large table after a crash')
+    member.stop()
+
+
+def test_quota():
+    quota = 8 * MIB
+    member = start('--quota-backend-bytes=%d' % quota)
+    remove(member, write(member, SIZES['chunked'], 7 * MIB))
+    TAP.ok(claviger.wait_until(lambda: estimate(member) > 0.8 * quota, 20), 'the files have nearly a quota of free space', estimate(member))
+    sizes = []
+    while not claviger.error_of(lambda: member.put('k%d' % len(sizes), bytes(100000))):
+        status = member.status()
+        sizes.append((status.dbSize, status.dbSizeInUse))
+    TAP.equal([pair for pair in sizes if pair[0] != max(pair[1], quota * 3 // 4)], [],
+              'dbSize exceeds three quarters of the quota only if the data does, and then equals it')
+    TAP.ok(sizes[0][1] < 0.05 * quota and sizes[-1][0] > 0.95 * quota, 'from an empty store to NOSPACE', sizes)
+    member.stop()
+
+
+test_gap()
+test_quota()
+TAP.done()
