@@ -4,6 +4,7 @@
 
 doc/design/sandbox.md explains what these descriptors allow.  A new kind of process fails this test until it is listed."""
 import collections
+import fcntl
 import os
 import re
 import signal
@@ -267,6 +268,14 @@ check_tool('clav_check', ['-D', member.data], [TOOL + NEEDS({mode + ' own pipe':
 check_tool('clav_logdump', ['-D', member.data], [TOOL], 'clav_logdump')
 check_tool('clav_dump', [path('snapshot')], [TOOL], 'clav_dump')
 check_tool('clav_dump', ['/dev/stdin'], [TOOL + NEEDS({'read snapshot': 1})], 'clav_dump /dev/stdin', open(path('snapshot')))
+os.symlink('/dev/stdin', path('link'))
+check_tool('clav_dump', [path('link')], [TOOL + NEEDS({'read snapshot': 1})], 'clav_dump with a link to /dev/stdin', open(path('snapshot')))
+TAP.equal(claviger.run('sh', '-c', 'exec "$0" --encryption-key-file "$1/master.key" /dev/fd/5/snapshot 5<"$1"',
+                       os.path.join(claviger.BINDIR, 'clav_dump'), os.path.dirname(path('snapshot')))[0], 0,
+          'a tool reads a file below a descriptor of its directory')
+with open(path('snapshot')) as locked:
+    fcntl.flock(locked, fcntl.LOCK_EX)
+    check_tool('clav_logdump', ['-D', member.data], [TOOL + NEEDS({'read snapshot': 1})], "a tool that holds its parent's lock", locked)
 check_tool('clav_restore', snapshot + ['--output', path('later')], [TOOL], 'clav_restore --output')
 check_tool('clav_restore', snapshot + ['-D', path('restored')], [TOOL + NEEDS({'unix socket': 2})], 'clav_restore -D')
 TAP.done()

@@ -79,10 +79,10 @@ typedef struct Confinement
 /*
  * Confine this process, which must have a single thread, for the rest of its
  * life.  The process loses the descriptors that its program has inherited,
- * unless the confinement grants their paths.  If the system lacks Landlock or
- * seccomp, this logs a warning, applies the other, and returns false.  Any
- * other failure is FATAL.  A build with a sanitizer confines nothing, and
- * returns false.
+ * unless the confinement grants their files or they hold a lock.  If the system
+ * lacks Landlock or seccomp, this logs a warning, applies the other, and
+ * returns false.  Any other failure is FATAL.  A build with a sanitizer
+ * confines nothing, and returns false.
  */
 extern bool confine_process(const Confinement *confinement);
 
@@ -110,6 +110,9 @@ extern bool broker_hand_over(int channel, int listener);
 
 /* Does the process need this path, which is like /dev/fd/7 or /dev/stdin? */
 typedef bool (*InheritedFilter)(const char *path, const void *arg);
+
+/* Has the program's parent taken a lock through the descriptor of this path? */
+extern bool inherited_holds_lock(const char *path);
 
 /*
  * Close the descriptors that were open when the program began, except standard

@@ -6,18 +6,21 @@
 
 /* system */
 #include <signal.h>
+#include <sys/stat.h>
 #include <time.h>
 
 /* libraries */
 #include <openssl/crypto.h>
 
 /* lib and utils */
+#include "lib/pathwalk.h"
 #include "utils/confine.h"
 #include "utils/elog.h"
 
 static const char *const everything[] = {"/", NULL};
 
 static bool grants_path(const char *path, const void *arg);
+static bool leads_to_any(const char *descriptor, const char *const *paths);
 static bool warn_of_missing(const char *feature, const char *consequence);
 
 /*
@@ -71,15 +74,42 @@ confine_process(const Confinement *confinement)
 	return is_complete;
 }
 
-/* The InheritedFilter of a Confinement. */
+/*
+ * The InheritedFilter of a Confinement.  A wrapper such as flock(1) may rely on
+ * this process to hold its lock.
+ */
 static bool
 grants_path(const char *path, const void *arg)
 {
 	const Confinement *confinement = arg;
 
-	return pathlist_contains(confinement->readable, path) ||
+	return leads_to_any(path, confinement->readable) ||
+		   leads_to_any(path, confinement->writable) ||
 		   (confinement->broker_policy != NULL &&
-			confinement->broker_policy(path) != 0);
+			confinement->broker_policy(path) != 0) ||
+		   inherited_holds_lock(path);
+}
+
+/* Is one of the paths that of the descriptor, below it, or a link to its file?
+ */
+static bool
+leads_to_any(const char *descriptor, const char *const *paths)
+{
+	const size_t len = strlen(descriptor);
+
+	for (; paths != NULL && *paths != NULL; paths++)
+	{
+		const char *path = *paths;
+		struct stat st;
+
+		if (strncmp(path, descriptor, len) == 0 &&
+			(path[len] == '\0' || path[len] == '/'))
+			return true;
+		if (lstat(path, &st) == 0 && S_ISLNK(st.st_mode) &&
+			pathwalk_is_same(descriptor, path))
+			return true;
+	}
+	return false;
 }
 
 /* Log that the system lacks a feature, with errno.  Returns false. */

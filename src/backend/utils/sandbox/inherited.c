@@ -20,6 +20,7 @@
 #include <unistd.h>
 
 /* lib and utils */
+#include "lib/file_utils.h"
 #include "utils/confine.h"
 #include "utils/elog.h"
 #include "utils/mmgr.h"
@@ -45,6 +46,25 @@ inherited_close(InheritedFilter is_needed, const void *arg)
 		release(fds[i]);
 		fds[i] = fds[--nfds];
 	}
+}
+
+/* Only /proc shows whether a lock belongs to a particular descriptor. */
+bool
+inherited_holds_lock(const char *path)
+{
+	char info_path[64];
+	Buf info = {0};
+	int fd;
+	bool has_lock;
+
+	if (sscanf(path, "/proc/self/fd/%d", &fd) != 1)
+		return false;
+	snprintf(info_path, sizeof(info_path), "/proc/self/fdinfo/%d", fd);
+	has_lock =
+		file_read(info_path, FILE_NO_LIMIT, &info) == 0 &&
+		memmem(info.data, info.len, "\nlock:", strlen("\nlock:")) != NULL;
+	buf_free(&info);
+	return has_lock;
 }
 
 /* Find the open descriptors; without /proc, only those below FD_SETSIZE. */
