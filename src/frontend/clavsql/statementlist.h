@@ -35,7 +35,7 @@ STATEMENT("UNDO REVISION",
 		  "Revert the changes of one revision, keeping all later writes.  EXPLAIN is a dry run.",
 		  "UNDO REVISION 4712;")
 STATEMENT("CREATE USER",
-		  "CREATE USER [IF NOT EXISTS] name [PASSWORD 'x'] [NOLOGIN] [IN ROLE role, ...]",
+		  "CREATE USER [IF NOT EXISTS] name [PASSWORD 'x' | NOLOGIN] [IN ROLE role, ...]",
 		  "Create a user.  A user without a password logs in with a certificate.",
 		  "CREATE USER alice PASSWORD 'correct horse' IN ROLE app;")
 STATEMENT("ALTER USER",

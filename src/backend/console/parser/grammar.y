@@ -960,7 +960,12 @@ password:
 
 /* READ, WRITE; SELECT, INSERT and so on, which psql completes */
 access:
-	accounts						{ statement_access(p, @1, $1); }
+	accounts
+		{
+			/* in GRANT team-a, the next token is the mistake */
+			if (!sqlhint_splits_name(p))
+				statement_access(p, @1, $1);
+		}
 	| ALL							{ p->statement->access = ACCESS_READ | ACCESS_WRITE; }
 	| ALL NAME
 		{

@@ -87,7 +87,7 @@ static const Hint foreign[] = {
 /* the form of each statement of ours */
 static const Hint forms[] = {
 	{"create", "user",
-	 "CREATE USER [IF NOT EXISTS] name [PASSWORD 'text'] [NOLOGIN] [IN ROLE role, ...]"},
+	 "CREATE USER [IF NOT EXISTS] name [PASSWORD 'text' | NOLOGIN] [IN ROLE role, ...]"},
 	{"create", "role", "CREATE ROLE [IF NOT EXISTS] name, ..."},
 	{"alter", "user",
 	 "ALTER USER name PASSWORD 'text' [RETAIN CURRENT PASSWORD [UNTIL 'time']], or ALTER USER name [PASSWORD 'text'] DISCARD OLD PASSWORD, or ALTER USER name LOGIN | NOLOGIN [FORCE]"},
@@ -99,6 +99,8 @@ static const Hint forms[] = {
 	{"grant", NULL,
 	 "GRANT role TO user [UNTIL 'time'], or GRANT READ | WRITE | ALL ON " KEYS
 	 " TO role"},
+	{"revoke", "certificate",
+	 "REVOKE CERTIFICATE SERIAL 'number' ISSUER 'name' [FORCE]"},
 	{"revoke", NULL,
 	 "REVOKE role FROM user, or REVOKE READ | WRITE | ALL ON " KEYS
 	 " FROM role"},
@@ -127,7 +129,6 @@ static const Hint forms[] = {
 };
 
 static const Hint *find(const Hint *hints, size_t n, const ScanWord *words);
-static bool splits_name(const Parser *p);
 
 /*
  * Fail with a hint if the first words are those of an SQL statement that the
@@ -156,24 +157,12 @@ sqlhint_refuse_foreign(Parser *p)
 	parser_fail_hint(p, at, "0A000", message, hint->hint);
 }
 
-/* The first line whose words are those of the statement. */
-static const Hint *
-find(const Hint *hints, size_t n, const ScanWord *words)
-{
-	for (size_t i = 0; i < n; i++)
-		if (strcmp(hints[i].first, words[0].text) == 0 &&
-			(hints[i].second == NULL ||
-			 strcmp(hints[i].second, words[1].text) == 0))
-			return &hints[i];
-	return NULL;
-}
-
 /*
- * Is the unexpected token a punctuation mark in the middle of what may be meant
+ * Is the last token a punctuation mark in the middle of what may be meant
  * as one name, such as team-a or a.b@c?  In a query, it would be an operator.
  */
-static bool
-splits_name(const Parser *p)
+bool
+sqlhint_splits_name(const Parser *p)
 {
 	const uint8_t *text = p->text.data;
 	const size_t at = p->token_at;
@@ -186,6 +175,18 @@ splits_name(const Parser *p)
 						 text[begin - 1] >= 0x80))
 		begin--;
 	return begin < at && !isdigit(text[begin]);
+}
+
+/* The first line whose words are those of the statement. */
+static const Hint *
+find(const Hint *hints, size_t n, const ScanWord *words)
+{
+	for (size_t i = 0; i < n; i++)
+		if (strcmp(hints[i].first, words[0].text) == 0 &&
+			(hints[i].second == NULL ||
+			 strcmp(hints[i].second, words[1].text) == 0))
+			return &hints[i];
+	return NULL;
 }
 
 /*
@@ -215,7 +216,7 @@ sqlhint_syntax_error(Parser *p)
 		parser_fail(p, p->token_at, "42601", "syntax error at or near \"%.*s\"",
 					(int) size_min(len, 63),
 					(const char *) p->text.data + p->token_at);
-	if (splits_name(p))
+	if (sqlhint_splits_name(p))
 		strcpy(p->error->hint, QUOTE_NAME);
 	else if (form != NULL)
 		snprintf(p->error->hint, sizeof(p->error->hint), "The syntax is: %s.",

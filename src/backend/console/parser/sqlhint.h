@@ -13,6 +13,9 @@
  */
 extern void sqlhint_refuse_foreign(Parser *p);
 
+/* Does the last token split a name that lacks quotes, such as team-a? */
+extern bool sqlhint_splits_name(const Parser *p);
+
 /* Refuse the statement at its last token, with the form that it should have. */
 extern void sqlhint_syntax_error(Parser *p);
 
