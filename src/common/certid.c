@@ -20,6 +20,7 @@
 #include <strings.h>
 
 /* libraries */
+#include <openssl/bn.h>
 #include <openssl/evp.h>
 
 /* lib and utils */
@@ -35,6 +36,7 @@ static bool has_whole_bytes(Bytes text);
 static bool put_canonical_name(Bytes name, Buf *out);
 static void read_attribute(Bytes *rest, char separator, Buf *out);
 static uint8_t read_escape(Bytes *rest);
+static bool is_same_number(Bytes decimal, bool is_negative, Bytes hex);
 static bool skip_word(Bytes *text, const char *word);
 static Bytes trim(Bytes text);
 static uint8_t take_byte(Bytes *text);
@@ -50,6 +52,8 @@ certid_read_serial(Bytes text, Buf *serial)
 {
 	const uint8_t *open;
 	Buf digits = {0};
+	Bytes decimal = BYTES_EMPTY;
+	bool is_negative;
 	bool is_marked;
 	bool is_valid;
 
@@ -60,8 +64,12 @@ certid_read_serial(Bytes text, Buf *serial)
 	/* "openssl x509 -text" prints a small number as "4096 (0x1000)" */
 	if (text.len > 0 && text.data[text.len - 1] == ')' &&
 		(open = memchr(text.data, '(', text.len)) != NULL)
-		text = bytes_make(open + 1, text.len - (size_t) (open - text.data) - 2);
-	if (skip_word(&text, "-") || skip_word(&text, "(negative)"))
+	{
+		decimal = bytes_make(text.data, (size_t) (open - text.data));
+		text = bytes_make(open + 1, text.len - decimal.len - 2);
+	}
+	is_negative = skip_word(&text, "-") || skip_word(&text, "(negative)");
+	if (is_negative)
 		buf_put_u8(serial, '-');
 	is_marked |= skip_word(&text, "0x");
 	is_valid = text.len > 0 && has_whole_bytes(text);
@@ -78,6 +86,9 @@ certid_read_serial(Bytes text, Buf *serial)
 	if (digits.len % 2 != 0)
 		buf_put_u8(serial, '0');
 	buf_append(serial, digits.data, digits.len);
+	if (decimal.len > 0 && is_valid)
+		is_valid =
+			is_same_number(trim(decimal), is_negative, buf_bytes(&digits));
 	buf_free(&digits);
 	if (!is_valid)
 		return SERIAL_MALFORMED;
@@ -182,6 +193,27 @@ may_be_decimal(Bytes text)
 			return false;
 	}
 	return text.len > 1 && text.data[0] != '0';
+}
+
+/* Is the text the decimal form of these valid hexadecimal digits? */
+static bool
+is_same_number(Bytes decimal, bool is_negative, Bytes hex)
+{
+	Buf digits = {0};
+	BIGNUM *number = NULL;
+	char *expected = NULL;
+	bool is_same;
+
+	buf_printf(&digits, "%s%.*s", is_negative ? "-" : "", (int) hex.len,
+			   (const char *) hex.data);
+	buf_put_u8(&digits, '\0');
+	is_same = BN_hex2bn(&number, (const char *) digits.data) > 0 &&
+			  (expected = BN_bn2dec(number)) != NULL &&
+			  bytes_equal_cstr(decimal, expected);
+	OPENSSL_free(expected);
+	BN_free(number);
+	buf_free(&digits);
+	return is_same;
 }
 
 /*

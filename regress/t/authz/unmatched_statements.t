@@ -98,6 +98,8 @@ def test_serials():
     TAP.is_empty(unhelpful, 'the hint for an ambiguous serial number offers the right spelling for each reading')
     TAP.is_empty([text for text in ('1:2', '01:2', '1:02', '01::02', ':01', '01:') if revoked_by(text) is not None],
                  'colons must separate whole bytes')
+    TAP.is_empty([text for text in ('4096 (0x2000)', 'AB, CD (0x3000)', '18 (-0x12)', '0 (0x10000000000000000)') if revoked_by(text) is not None],
+                 'a decimal and a hexadecimal spelling must agree')
     TAP.like(remark(SERIAL % ('REINSTATE', '4096')), 'decimal', 'REINSTATE rejects an ambiguous serial number too')
 
 

@@ -347,6 +347,11 @@ def test_credentials():
     browser.click('button', 'Reinstate', row='4F1A')
     browser.confirm('Reinstate')
     TAP.ok(browser.find('.empty', 'No certificate'), 'a certificate is revoked and reinstated')
+    browser.module('credentials.js', "m.revokeCertificate({certificate_serial: '1000', certificate_issuer: 'CN=ca'})")
+    browser.confirm('Revoke')
+    browser.click('button', 'Reinstate', row='1000')
+    browser.confirm('Reinstate')
+    TAP.ok(browser.find('.empty', 'No certificate'), 'so is one whose serial number has only digits')
     for length, expected in (254, 254), (255, 0):
         browser.module('credentials.js', "m.revokeCertificate({certificate_issuer: 'CN='.padEnd(arguments[0], 'x')})", length)
         TAP.equal(len(browser.all('input')[1].get_property('value')), expected, 'only a complete issuer is filled in: %d' % length)

@@ -279,7 +279,8 @@ describe_skipped(const PermModel *model, const PermPart *part)
 						  reportrows_name(mcx, part->role));
 	if (part->kind == PERMSTATEMENT_CREATE_USER && user != NULL)
 		return mcx_printf(
-			mcx, "user \"%s\" already exists, so its password is unchanged",
+			mcx,
+			"user \"%s\" already exists, so only IN ROLE takes effect; ALTER USER sets PASSWORD or NOLOGIN",
 			reportrows_name(mcx, part->user));
 	if (part->kind == PERMSTATEMENT_GRANT_ROLE && m != NULL && m->until_s != 0)
 		return mcx_printf(
@@ -735,8 +736,8 @@ check_unknown_token(Planner *p, Bytes secret)
 		!hba_uses_method(HBA_MODULE))
 		return fail_with_hint(
 			p, "22023",
-			"this is neither a simple token nor a JWT, and no module accepts other tokens",
-			"Check the token for typos.  For a fingerprint, write REVOKE TOKEN 'fingerprint', without SECRET.");
+			"the server does not know this token, and no module could accept it",
+			"Check the token for typos.  To revoke it anyway, write REVOKE TOKEN 'fingerprint', without SECRET.  The fingerprint is the token's SHA-256.");
 	return true;
 }
 

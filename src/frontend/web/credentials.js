@@ -90,7 +90,7 @@ export function revokeToken(fingerprint) {
 
 /* A row of the table sessions fills in the fields.  A truncated issuer would match no certificate. */
 export function revokeCertificate(session) {
-	const serial = textInput({value: session?.certificate_serial});
+	const serial = textInput({value: session && asHexadecimal(session.certificate_serial)});
 	const isCut = bytesOf(session?.certificate_issuer ?? '').length >= ISSUER_BYTES;
 	const issuer = textInput({value: isCut ? '' : session?.certificate_issuer, placeholder: 'CN=Our CA'});
 
@@ -114,9 +114,14 @@ export function reinstateCertificate({serial, issuer}) {
 	confirmChange({
 		title: 'Reinstate a certificate',
 		text: 'The certificate is accepted again, unless a revocation list contains it.',
-		make: () => ({sql: `REINSTATE ${certificateText(serial, issuer)}`}),
+		make: () => ({sql: `REINSTATE ${certificateText(asHexadecimal(serial), issuer)}`}),
 		verb: 'Reinstate',
 	});
+}
+
+/* The server rejects a serial number from its own tables if it could be decimal. */
+function asHexadecimal(serial) {
+	return serial?.replace(/^(-?)(?=\d+$)/, (_, sign) => sign + '0x');
 }
 
 function certificateText(serial, issuer) {
