@@ -69,20 +69,18 @@ keychange_copy(const KeyChange *change, MemContext *mcx)
 
 /*
  * Build a TxnRequest that makes all of the changes, or none if any key is no
- * longer in the expected state.  It fails with ERR_LEASE_NOT_FOUND unless each
- * lease has existed since target_rev, the revision whose state is restored.  It
+ * longer in the expected state.  The caller has checked the leases, and the
+ * transaction fails with ERR_LEASE_NOT_FOUND if one has been replaced since. It
  * borrows the keys and values.
  */
 ProtobufCMessage *
-keychange_make_txn(const KeyChange *changes, uint32_t n, int64_t target_rev,
-				   MemContext *mcx)
+keychange_make_txn(const KeyChange *changes, uint32_t n, MemContext *mcx)
 {
 	Etcdserverpb__TxnRequest *txn = mcx_alloc(mcx, sizeof(*txn));
 	GuardedOp *ops = mcx_alloc(mcx, n * sizeof(*ops));
 
 	Assert(n > 0);
 	etcdserverpb__txn_request__init(txn);
-	txn->lease_revision = target_rev;
 	txn->n_compare = txn->n_success = n;
 	txn->compare = mcx_alloc(mcx, n * sizeof(*txn->compare));
 	txn->success = mcx_alloc(mcx, n * sizeof(*txn->success));
@@ -91,6 +89,8 @@ keychange_make_txn(const KeyChange *changes, uint32_t n, int64_t target_rev,
 		fill_op(&ops[i], &changes[i]);
 		txn->compare[i] = &ops[i].compare;
 		txn->success[i] = &ops[i].op;
+		if (changes[i].lease_revision > txn->lease_revision)
+			txn->lease_revision = changes[i].lease_revision;
 	}
 	return &txn->base;
 }

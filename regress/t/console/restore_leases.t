@@ -66,4 +66,13 @@ members.kill9()
 restored = cluster.Cluster(1, kind=clusterauth.Member)[0].restore(path).start()
 check(restored, 'after a restore')
 restored.stop()
+
+# The backup is from a history that was abandoned, and its lease ID is in use in the new one.
+fresh = cluster.Cluster(1, kind=clusterauth.Member)[0].start()
+fresh.call('Lease/LeaseGrant', ID=-2, TTL=9000)
+while fresh.put('/other', 'v').header.revision < new:
+    pass
+TAP.like(claviger.run(os.path.join(claviger.BINDIR, 'clav_restore'), path, '--prefix=/l/', '--target-revision=%d' % (since - 1),
+                      '--endpoint', fresh.url)[1], "skip '/l/old': " + REUSED, 'a lease of another history is not taken for the old one')
+fresh.stop()
 TAP.done()

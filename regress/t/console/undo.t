@@ -92,7 +92,8 @@ class History:
         counts = [[action for action, _ in plan.values()].count(name) for name in ('create', 'update', 'delete', 'skip')]
         ntransactions = (sum(counts[:3]) + 3) // 4
         row = [str(n) for n in counts + [ntransactions]] + [str(self.revision + ntransactions) if ntransactions else None]
-        summary = [None, 'total', '%d created, %d updated, %d deleted, %d skipped' % tuple(counts), str(last), None]
+        totals = '%d created, %d updated, %d deleted, %d skipped' % tuple(counts) + ', in %d transactions' % ntransactions * (ntransactions > 1)
+        summary = [None, 'total', totals, str(last), None]
         *listed, last_row = root.ask('EXPLAIN ' + text)
         got = ({bytes_of(key): (action, reason) for key, action, reason, _, _ in listed}, last_row,
                root.ask(text), state(kv, b'/m/'), root.ask(text)[0][4])
@@ -196,6 +197,7 @@ def test_permissions(mode):
     revision = delete(kv, b'/team/')
     TAP.equal(len(alice.ask('EXPLAIN UNDO REVISION %d' % revision)[:-1]), 7, 'the dry run needs only READ')
     TAP.like('\n'.join(alice.notices), 'would fail', 'and warns')
+    TAP.like(alice.ask('EXPLAIN UNDO REVISION %d' % revision)[-1][2], 'WRITE would be denied', 'the summary repeats that warning')
     error = refusal(lambda: alice.ask('UNDO REVISION %d' % revision))
     TAP.equal((error.code, error.hint, state(kv, b'/team/')), ('42501', "The statement requires WRITE on '/team/z'.", {}),
               'without WRITE on the last key, not even the first batch is written')

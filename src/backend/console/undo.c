@@ -422,10 +422,10 @@ end_batch(Undo *undo)
 	Assert(!undo->is_dry_run);
 	(void) INJECTION_POINT("undo-before-txn");
 	undo->is_waiting = true;
-	subrequest_rpc(undo->caller.subreq, RPC_KV_TXN,
-				   keychange_make_txn(undo->batch.changes, undo->batch.n,
-									  undo->scan.target_rev, undo->batch_mcx),
-				   on_written, undo);
+	subrequest_rpc(
+		undo->caller.subreq, RPC_KV_TXN,
+		keychange_make_txn(undo->batch.changes, undo->batch.n, undo->batch_mcx),
+		on_written, undo);
 	return UNDO_CONTINUE;
 }
 
@@ -573,9 +573,16 @@ end_statement(Undo *undo, const RowSink *rows)
 static UndoStep
 make_summary(Undo *undo)
 {
+	const char *text = keychange_describe(&undo->counts, undo->step_mcx);
+
+	if (undo->ntransactions > 1)
+		text = mcx_printf(undo->step_mcx, "%s, in %" PRIu64 " transactions",
+						  text, undo->ntransactions);
+	if (undo->lacks_write)
+		text =
+			mcx_printf(undo->step_mcx, "%s, but WRITE would be denied", text);
 	return make_row(undo, (const char *const[]) {
-							  NULL, "total",
-							  keychange_describe(&undo->counts, undo->step_mcx),
+							  NULL, "total", text,
 							  revision_text(undo, undo->scan.last_rev), NULL});
 }
 

@@ -158,6 +158,7 @@ choose_action(const Reading *r, const KvVersion *newest, const KvVersion *old)
 		keychange_bytes(change->key.len, old != NULL ? old->value_len : 0);
 	change->mod_revision = newest->mod_revision;
 	change->lease = old != NULL ? old->lease : 0;
+	change->lease_revision = change->lease != 0 ? r->scan->target_rev : 0;
 	change->action = KEYACTION_SKIP;
 	if (newest->mod_revision > r->scan->last_rev)
 		item->skip_reason = SKIP_CHANGED_LATER;

@@ -13,6 +13,7 @@
 #include "utils/injection.h"
 
 /* this layer and below */
+#include "state/lease/lease.h"
 #include "state/mvcc/mvcc.h"
 #include "state/mvcc/valuecipher.h"
 
@@ -24,7 +25,8 @@ typedef struct RecordHeader
 	uint32_t key_len;
 	uint32_t value_len;
 	int64_t lease;
-	int64_t revision; /* the same in all records */
+	int64_t lease_revision;
+	int64_t mod_revision;
 } RecordHeader;
 
 static void write_record(FILE *out, RecordHeader header, Bytes data);
@@ -45,16 +47,20 @@ keystream_write(FILE *out, const StoreVersion *v, const KeyRange *keys,
 	{
 		const Bytes key = cowitem_key(item);
 		const KvVersion *kv = mvcc_get(v, key, revision);
+		const LeaseEntry *lease;
 
 		if (kv == NULL)
 			continue;
+		lease = lease_find_since(v, kv->lease, revision);
 		data.len = 0;
 		buf_append(&data, key.data, key.len);
 		/* this can fail only in a backend */
 		(void) valuecipher_read(kv, &data);
 		write_record(out,
 					 (RecordHeader) {(uint32_t) key.len, kv->value_len,
-									 kv->lease, revision},
+									 kv->lease,
+									 lease != NULL ? lease->since_revision : 0,
+									 kv->mod_revision},
 					 buf_bytes(&data));
 	}
 	write_record(out, (RecordHeader) {0}, BYTES_LITERAL(""));
@@ -90,15 +96,17 @@ keystream_next(KeyStream *stream)
 		key = bytes_make(record.data, header.key_len);
 		value = bytes_make(record.data + key.len, header.value_len);
 		if (!keyrange_contains(stream->keys, key) ||
-			bytes_compare(key, stream->current.key) <= 0 || header.revision < 1)
+			bytes_compare(key, stream->current.key) <= 0)
 			elog_fatal(
 				"the process that reads the backup sent an unexpected key");
-		stream->revision = header.revision;
 	}
 	buf_free(&stream->record);
 	stream->record = record;
-	stream->current =
-		(KeyChange) {.key = key, .value = value, .lease = header.lease};
+	stream->current = (KeyChange) {.key = key,
+								   .value = value,
+								   .lease = header.lease,
+								   .lease_revision = header.lease_revision,
+								   .mod_revision = header.mod_revision};
 }
 
 /* Write one record, or fail. */

@@ -18,8 +18,12 @@ typedef struct KeyStream
 	FILE *in;
 	const KeyRange *keys;
 
-	KeyChange current; /* key, value and lease; the key is empty at the end */
-	int64_t revision;  /* whose state the keys show; set with the first key */
+	/*
+	 * Key, value, lease and mod_revision; the key is empty at the end.
+	 * lease_revision is the since_revision of the lease in the backup, or 0 if
+	 * it has ended there.
+	 */
+	KeyChange current;
 	Buf record;
 } KeyStream;
 

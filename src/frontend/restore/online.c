@@ -43,7 +43,6 @@ typedef struct Online
 {
 	const OnlineOptions *options;
 	const KeyRange *keys;
-	int64_t target_rev; /* of the backup */
 	Remote *remote;
 	MemContext *mcx;
 
@@ -70,7 +69,7 @@ static void next_live_key(Online *o);
 static void read_page(Online *o);
 static bool request_page(Online *o, Bytes *response);
 static void compare_key(Online *o, const KeyChange *old, const KeyChange *live);
-static const char *check_lease(Online *o, int64_t lease);
+static const char *check_lease(Online *o, const KeyChange *old);
 static bool has_lease(Online *o, int64_t lease, int64_t revision);
 static void add_to_batch(Online *o, const KeyChange *change);
 static void flush_batch(Online *o);
@@ -104,7 +103,6 @@ online_restore(const OnlineOptions *options, KeyStream *backup)
 	keystream_next(backup);
 	if (old->key.len == 0)
 		elog_fatal("the backup has no keys with this prefix");
-	o.target_rev = backup->revision;
 	next_live_key(&o);
 	while (old->key.len > 0 || (options->is_exact && o.live.key.len > 0))
 	{
@@ -229,7 +227,7 @@ compare_key(Online *o, const KeyChange *old, const KeyChange *live)
 	if ((live != NULL && !options->is_exact) ||
 		(options->last_rev > 0 && change.mod_revision > options->last_rev))
 		report_key(o, &change, SKIP_CHANGED_LATER);
-	else if ((skip_reason = check_lease(o, change.lease)) != NULL)
+	else if (old != NULL && (skip_reason = check_lease(o, old)) != NULL)
 		report_key(o, &change, skip_reason);
 	else if (options->is_dry_run)
 		report_key(o, &change, NULL);
@@ -237,17 +235,33 @@ compare_key(Online *o, const KeyChange *old, const KeyChange *live)
 		add_to_batch(o, &change);
 }
 
-/* Why can a key of the backup not have its lease (0: none)?  NULL: it can. */
+/*
+ * Why can a key of the backup not have its lease?  NULL if it can, or has none.
+ *
+ * The backup may be from another cluster, or from a history that a recovery has
+ * abandoned.  Their revisions are unrelated to the cluster's, so the lease must
+ * have been granted at exactly the same revision in both, and the cluster must
+ * have reached the revision of the key.  The second call also exposes a server
+ * that ignores the revision, such as etcd.
+ */
 static const char *
-check_lease(Online *o, int64_t lease)
+check_lease(Online *o, const KeyChange *old)
 {
+	const int64_t lease = old->lease;
+	const int64_t since = old->lease_revision;
+
 	if (lease == 0)
 		return NULL;
-	if (lease != o->last_lease)
-		o->last_skip_reason = has_lease(o, lease, o->target_rev) ? NULL :
-							  has_lease(o, lease, 0) ? SKIP_LEASE_REUSED :
-													   SKIP_LEASE_GONE;
+	if (lease == o->last_lease)
+		return o->last_skip_reason;
 	o->last_lease = lease;
+	if (since > 0 && old->mod_revision <= o->revision &&
+		has_lease(o, lease, since) &&
+		(since == 1 || !has_lease(o, lease, since - 1)))
+		o->last_skip_reason = NULL;
+	else
+		o->last_skip_reason =
+			has_lease(o, lease, 0) ? SKIP_LEASE_REUSED : SKIP_LEASE_GONE;
 	return o->last_skip_reason;
 }
 
@@ -320,8 +334,7 @@ write_changes(Online *o, const KeyChange *changes, uint32_t n)
 static const char *
 send_txn(Online *o, const KeyChange *changes, uint32_t n)
 {
-	const ProtobufCMessage *txn =
-		keychange_make_txn(changes, n, o->target_rev, o->batch_mcx);
+	const ProtobufCMessage *txn = keychange_make_txn(changes, n, o->batch_mcx);
 	uint8_t *request =
 		mcx_alloc(o->batch_mcx, protobuf_c_message_get_packed_size(txn));
 	const size_t len = protobuf_c_message_pack(txn, request);

@@ -33,7 +33,8 @@ typedef struct KeyChange
 	Bytes key;
 	Bytes value;
 	int64_t lease;
-	int64_t mod_revision; /* of the version to update or delete */
+	int64_t lease_revision; /* the lease must have existed since then */
+	int64_t mod_revision;	/* of the version to update or delete */
 } KeyChange;
 
 typedef struct KeyCounts
@@ -46,8 +47,7 @@ extern const char *keychange_describe(const KeyCounts *counts, MemContext *mcx);
 extern size_t keychange_bytes(size_t key_len, size_t value_len);
 extern KeyChange keychange_copy(const KeyChange *change, MemContext *mcx);
 extern ProtobufCMessage *keychange_make_txn(const KeyChange *changes,
-											uint32_t n, int64_t target_rev,
-											MemContext *mcx);
+											uint32_t n, MemContext *mcx);
 extern bool keychange_read_response(Bytes response, int64_t *revision);
 
 #endif /* COMMON_KEYCHANGE_H */
