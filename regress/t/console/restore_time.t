@@ -199,25 +199,34 @@ def test_right_clocks():
     restored.stop()
 
 
-def test_bystander():
-    """A member's wrong clock matters only if clients write keys through that member."""
+def test_majority_wrong():
+    """Two members agree on the wrong time, and no client writes through the third."""
     members = start(3)
-    members[2].set_clock(-HOUR)
-    members.wait(lambda: 'was set' in members[2].log_text(), 'the report')
-    moment = wait_trusted(members[:2])
-    members[2].set_clock(HOUR)
-    members[2].call('Lease/LeaseGrant', TTL=600)
-    members.wait(lambda: claviger.metric(members[0], 'claviger_peer_clock_offset_seconds{To="%x"}' % members[2].id) > 60, 'the new offset')
-    write(members[1])
-    TAP.equal(judge(members[0], moment), 'exact', 'a wrong clock at a member that writes no keys does not prevent a restore')
+    base = archiving.save(members[0])
+    wait_trusted(members)
+    for member in members[:2]:
+        member.set_clock(-5)
+    members.wait(lambda: all('was set' in member.log_text() for member in members[:2]), 'the reports')
+    members[0].call('KV/Compact', revision=write(members[0]))
+    members.wait(lambda: 'has just been set' not in str(plan(members[0], "TIME 'now'")), 'the new time')
+    moments = []
+    for key in KEYS:
+        revision = write(members[0], key)
+        moments.append((now(), revision))
+    TAP.equal({judge(member, moment) for member in members for moment in moments}, {'refused'}, 'a majority of wrong clocks is not trusted')
+    TAP.equal(set(recover_to(members, base, moments)), {'refused'}, 'nor in a recovery')
     members.kill9()
 
 
 def test_upgrade():
     members = start(1, newest=6)
     member = members[0]
-    revision = write(member)
+    base, revision = archiving.save(member), write(member)
     old = (now(), revision)
+    write(member)
+    archiving.wait_archived(member)
+    TAP.says(archiving.recover(base, members.archive, '--target-time', old[0]), 'revision %d,' % revision,
+             'a recovery in format 6 refuses a time, and offers the revision')
     TAP.like(plan(member, "TIME '%s'" % old[0]), REFUSED + '.*FINALIZE UPGRADE', 'format 6 refuses TO TIME')
     member.env['CLAVIGER_INJECT'] = ''
     member.restart().ask('FINALIZE UPGRADE')
@@ -232,6 +241,14 @@ def test_archive():
         revision = write(members[0], key)
         moments.append((now(), revision))
     TAP.equal(recover_to(members, base, moments), ['exact'] * len(KEYS), 'with a right clock, every recovery to a time is exact')
+    members[0].set_clock(HOUR)
+    write(members[0])
+    members[0].set_clock(0)
+    at, revision = wait_trusted(members)
+    write(members[0])
+    archiving.wait_archived(members[0])
+    TAP.says(archiving.recover(base, members.archive, '--target-time', at), 'revision %d,' % revision,
+             'after a clock error, a refused recovery offers the revision at the target')
     members.stop()
 
 
@@ -240,7 +257,7 @@ test_random(3, int(os.environ.get('ROUNDS', 4)))
 test_wrong_at_start(-8 * HOUR).stop()
 test_offer()
 test_right_clocks()
-test_bystander()
+test_majority_wrong()
 test_upgrade()
 test_archive()
 TAP.done()

@@ -119,6 +119,10 @@ def test_backup(place, name):
     release = tuple(int(part) for part in re.findall(r'\d+', name))
     TAP.equal(text.count('could not verify the part'), int(place.name == 'encrypted' and release < (2,)),
               name + ': one warning if a header has no MAC, and none otherwise')
+    output = os.path.join(member.dir, 'recovered')
+    tool('clav_restore', place / 'base.db', '--archive', place / 'archive', '--output', output, *key_options(place))
+    TAP.equal(tool('clav_dump', '--summary', output, *key_options(place))[1].count('could not verify the part'), text.count('could not verify the part'),
+              name + ': a recovery does not vouch for a header that it could not verify')
     check_state(member.start(), place, name + ', restored')
     member.stop()
 

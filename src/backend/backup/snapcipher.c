@@ -35,6 +35,7 @@ struct SnapEncryptor
 {
 	EnvelopeKey key;
 	uint8_t head[HEAD_BYTES];
+	bool omits_header_mac;
 	Buf context; /* begins with the summary */
 	uint64_t nchunks;
 	uint64_t left_bytes; /* of the database */
@@ -102,7 +103,7 @@ snapcipher_encrypt(SnapEncryptor *e, Buf *plain, Buf *out)
 			memset(plain->data + done + n, 0, PLAIN_BYTES - n);
 		}
 		chunk = bytes_make(plain->data + done, PLAIN_BYTES);
-		if (e->nchunks++ == 0)
+		if (e->nchunks++ == 0 && !e->omits_header_mac)
 			envelope_encrypt_with_header(
 				&e->key, context, bytes_make(e->head, HEAD_BYTES), chunk, out);
 		else
@@ -137,6 +138,7 @@ snapcipher_write(const DataKey *key, const SnapSummary *summary, Bytes database,
 	keywrap_make_file_key(key, &file_key);
 	e = snapcipher_begin(mcx, buf_bytes(&file_key), summary, out);
 	secret_wipe(file_key.data, file_key.len);
+	e->omits_header_mac = key->is_unverified;
 	for (size_t at = 0; at < database.len; at += PLAIN_BYTES)
 	{
 		buf_append(&plain, database.data + at,

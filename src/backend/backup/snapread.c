@@ -402,7 +402,8 @@ open_encrypted(MemContext *mcx, const char *path, Bytes contents)
 							sizeof(error)))
 		elog_fatal_hint(NULL, KEYWRAP_TOOL_HINT,
 						"could not decrypt snapshot \"%s\": %s", path, error);
-	if (check == HEADER_UNVERIFIED)
+	key->is_unverified = check == HEADER_UNVERIFIED;
+	if (key->is_unverified)
 		keywrap_warn_unverified(key, path);
 	file = snapfile_load(etcddb_open(mcx, path, buf_bytes(&database)));
 	etcddb_require(file->source);

@@ -5,16 +5,14 @@
  * This member doubts its clock while any of these holds:
  *
  *  - the clock has been set, which shows against CLOCK_MONOTONIC;
- *  - it does not agree with a majority of the clocks that were measured;
+ *  - another member's clock differs from it, whichever of them is wrong;
  *  - the newest revision that came without a clock error is in its future.
  *
- * An entry that writes keys then carries has_clock_error, with which apply
- * moves the time horizon past it (state/mvcc/timehorizon.h).  The doubt also
- * extends to the entries that this member has proposed before without that
- * flag, because it may be the earlier reading that was wrong.  If there are
- * any, the member proposes a LOGOP_CLOCK_ERROR, which has the flag and does
- * nothing else.  So a member that writes no keys disturbs the history at most
- * once after its start.
+ * Its entries then carry has_clock_error, with which apply moves the time
+ * horizon past them (state/mvcc/timehorizon.h).  A new doubt also extends to
+ * all times for which this member has vouched before, because it may be the
+ * earlier reading that was wrong.  So the member proposes a LOGOP_CLOCK_ERROR,
+ * which has the flag and does nothing else, in case no client writes.
  *
  * No request is ever refused or delayed here.  See doc/design/history.md.
  *
@@ -39,15 +37,15 @@
 static struct
 {
 	int64_t next_check_ms;
-	bool is_outvoted; /* as of the last check */
-	/* it may have given a revision a time that no report covers */
+	bool clocks_differ; /* as of the last check */
+	/* it has been without a doubt since the last report */
 	bool has_vouched;
 	int64_t reported_revision; /* the horizon must reach it */
 } me;
 
 static const char *find_doubt(const StoreVersion *v, int64_t now_ms,
 							  int64_t origin_ms);
-static bool is_outvoted(void);
+static bool clocks_differ(void);
 static void warn(const char *doubt);
 
 /* The process that ran before this one may have vouched for any time. */
@@ -64,7 +62,7 @@ clockcheck_stamp(LogOp *op, const StoreVersion *v)
 {
 	op->time_ms = v->format < ATTRIBUTION_FORMAT ? 0 : attribution_now_ms();
 	op->has_clock_error = false;
-	if (v->format < TIME_HORIZON_FORMAT || !logop_has(op->kind, OP_WRITES_KEYS))
+	if (v->format < TIME_HORIZON_FORMAT)
 		return;
 	op->has_clock_error =
 		find_doubt(v, op->time_ms, op->time_ms - clock_monotonic_ms()) != NULL;
@@ -82,6 +80,7 @@ clockcheck_work(void)
 	const StoreVersion *v;
 	const char *doubt = NULL;
 	int64_t origin_ms;
+	bool is_new;
 	bool must_report;
 
 	if (clock_coarse_ms() < me.next_check_ms || consensus->is_stopping ||
@@ -89,20 +88,18 @@ clockcheck_work(void)
 		return;
 	me.next_check_ms = clock_coarse_ms() + CHECK_INTERVAL_MS;
 	origin_ms = clock_origin_ms();
-	me.is_outvoted = is_outvoted();
+	me.clocks_differ = clocks_differ();
 	v = store_pin();
-	if (v->format >= TIME_HORIZON_FORMAT && me.has_vouched)
+	if (v->format >= TIME_HORIZON_FORMAT)
 		doubt = find_doubt(v, clock_realtime_ms(), origin_ms);
-	if (doubt != NULL)
-	{
-		me.has_vouched = false;
+	is_new = doubt != NULL && me.has_vouched;
+	me.has_vouched = doubt == NULL;
+	if (is_new)
 		me.reported_revision = v->kv_revision;
-	}
-	must_report =
-		doubt != NULL || v->time_horizon.revision < me.reported_revision;
+	must_report = is_new || v->time_horizon.revision < me.reported_revision;
 	store_unpin();
 
-	if (doubt != NULL)
+	if (is_new)
 		warn(doubt);
 	if (must_report)
 		consensus_propose(&(LogOp) {.kind = LOGOP_CLOCK_ERROR,
@@ -118,31 +115,28 @@ find_doubt(const StoreVersion *v, int64_t now_ms, int64_t origin_ms)
 {
 	if (raftstatus_clock_was_set(origin_ms))
 		return "the clock of this member was set";
-	if (me.is_outvoted)
-		return "the clock of this member differs from those of the other members";
+	if (me.clocks_differ)
+		return "the clocks of the members differ";
 	if (timehorizon_sees_future(v, now_ms))
 		return "a revision has a time that is in the future by this member's clock";
 	return NULL;
 }
 
-/* Do at least half of the known clocks, with this one, certainly differ? */
+/* Does the clock of any other member certainly differ from this one? */
 static bool
-is_outvoted(void)
+clocks_differ(void)
 {
-	int balance = 1;
-
 	for (size_t i = 0; i < STATUS_MAX_MEMBERS; i++)
 	{
 		const uint64_t id = atomic_load(&raftstatus_get()->members[i].id);
 		ClockOffset offset;
 
-		if (id != 0 && peerprobe_clock_offset(id, &offset))
-			balance += llabs(clocksample_least_offset_ms(offset)) >
-							   ATTRIBUTION_TOLERANCE_MS ?
-						   -1 :
-						   1;
+		if (peerprobe_clock_offset(id, &offset) &&
+			llabs(clocksample_least_offset_ms(offset)) >
+				ATTRIBUTION_TOLERANCE_MS)
+			return true;
 	}
-	return balance <= 0;
+	return false;
 }
 
 /* Tell the operator what a doubt costs. */

@@ -27,6 +27,7 @@
 #include "common/attribution.h"
 #include "common/timetext.h"
 #include "raftworker/worker.h"
+#include "state/mvcc/timehorizon.h"
 
 /* this program */
 #include "recover.h"
@@ -45,8 +46,7 @@ typedef struct Progress
 	int64_t revision;
 	int64_t time_ms;
 
-	/* the last replayed entry that was proposed after a target time, or 0 */
-	uint64_t late_index;
+	bool has_late_entry; /* one that was proposed after the target time */
 } Progress;
 
 /* Progress.key, which outlives its file */
@@ -56,8 +56,6 @@ static void choose_timelines(Recovery *recovery, const SnapMeta *base);
 static void replay_to_target(Progress *p);
 static void check_times(const Progress *p, ArchiveScan *scan,
 						ArchiveRecord *record);
-static void refuse_time(const Progress *p, uint64_t index)
-	__attribute__((noreturn));
 static void check_end(const Progress *p, uint64_t known_index);
 static void refuse_gap(const Progress *p, uint64_t last_missing)
 	__attribute__((noreturn));
@@ -68,7 +66,7 @@ static bool is_successor(const Progress *p, const ArchiveFile *file);
 static int64_t position(const Progress *p);
 static bool is_at_target(const Progress *p);
 static const char *describe(const Progress *p);
-static void keep_key(Progress *p, Bytes wrapped);
+static void keep_key(Progress *p, const ArchiveHeader *source);
 static void write_encrypted_output(const char *path, const SnapFile *file);
 static void write_output(const char *path, Bytes file);
 
@@ -267,14 +265,14 @@ replay_to_target(Progress *p)
 					   " belongs to another history: its entry %" PRIu64
 					   " does not match the state at %s",
 					   source.timeline, record.entry.index, describe(p));
-		keep_key(p, source.wrapped_key);
+		keep_key(p, &source);
 		p->index = record.entry.index;
 		p->revision = record.revision;
 		p->time_ms = record.time_ms;
 		if (recovery->target_kind == TARGET_TIME &&
 			replay_proposal(&record).time_ms - ATTRIBUTION_TOLERANCE_MS >
 				recovery->target)
-			p->late_index = p->index;
+			p->has_late_entry = true;
 	}
 	(void) archive_scan_end(scan);
 }
@@ -289,35 +287,36 @@ replay_to_target(Progress *p)
 static void
 check_times(const Progress *p, ArchiveScan *scan, ArchiveRecord *record)
 {
+	const StoreVersion *v = store_draft();
+	const int64_t target = p->recovery->target;
+	bool is_trusted = !p->has_late_entry && v->format >= TIME_HORIZON_FORMAT &&
+					  v->time_horizon.revision < p->revision;
+	Progress offer = *p;
 	ArchiveHeader source;
+	char detail[256];
 
-	if (p->late_index != 0)
-		refuse_time(p, p->late_index);
-	if (store_draft()->time_horizon.revision == p->revision)
-		refuse_time(p, p->index);
 	do
 	{
 		const Proposal proposal = replay_proposal(record);
 
 		if (proposal.has_clock_error ||
-			proposal.time_ms < p->recovery->target - ATTRIBUTION_TOLERANCE_MS)
-			refuse_time(p, record->entry.index);
+			proposal.time_ms < target - ATTRIBUTION_TOLERANCE_MS)
+			is_trusted = false;
+		if (proposal.time_ms > target)
+			continue;
+		offer.index = record->entry.index;
+		offer.revision = record->revision;
+		offer.time_ms = proposal.time_ms;
 	} while (archive_scan_next(scan, record, &source));
-}
-
-/* Exit because of what the entry at this index shows about the clocks. */
-static void
-refuse_time(const Progress *p, uint64_t index)
-{
-	char detail[256];
-
+	if (is_trusted)
+		return;
 	snprintf(detail, sizeof(detail),
-			 "By those times, the recovery would end at %s.", describe(p));
+			 "The last entry before the target seems to be at %s.",
+			 describe(&offer));
 	elog_fatal_hint(
 		detail,
 		"Find the last good entry with clav_logdump --archive DIR, and specify it with --target-index or --target-revision.",
-		"the recorded times cannot be trusted for this target: a clock was wrong or was not checked, or an entry was delayed, near entry %" PRIu64,
-		index);
+		"the recorded times cannot be trusted for this target: a clock was wrong, was set or was not checked, or entries were archived late");
 }
 
 /* The records have ended.  FATAL unless that is the target and the true end. */
@@ -501,14 +500,16 @@ describe(const Progress *p)
 
 /* What comes from an encrypted file of the archive must stay encrypted. */
 static void
-keep_key(Progress *p, Bytes wrapped)
+keep_key(Progress *p, const ArchiveHeader *source)
 {
+	const Bytes wrapped = source->wrapped_key;
 	char error[256];
 
 	if (p->key != NULL || wrapped.len == 0)
 		return;
 	if (!keywrap_open_data_key(wrapped, &first_key, error, sizeof(error)))
 		elog_fatal("could not decrypt the archive: %s", error);
+	first_key.is_unverified = source->is_unverified;
 	p->key = &first_key;
 }
 

@@ -271,7 +271,7 @@ advance(OpenFile *open, uint64_t index)
 static bool
 decrypt(OpenFile *open)
 {
-	const ArchiveHeader *header = &open->reader.header;
+	ArchiveHeader *header = &open->reader.header;
 	HeaderCheck check;
 
 	if (header->wrapped_key.len == 0)
@@ -283,6 +283,7 @@ decrypt(OpenFile *open)
 					 open->file->path, open->record.entry.index);
 		return false;
 	}
+	header->is_unverified = check == HEADER_UNVERIFIED;
 	if (check == HEADER_FORGED)
 		elog_warning("\"%s\" is damaged: its header is not authentic",
 					 open->file->path);

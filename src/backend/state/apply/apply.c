@@ -349,7 +349,8 @@ entry_execute(ApplyState *apply, Entry *entry)
 		return ERR_INTERNAL;
 	apply->auth_log = authlog_begin(apply->draft, &entry->op, &apply->auth);
 	error = entry_dispatch(apply, entry);
-	if (error == ERR_NONE && unlikely(entry->op.has_clock_error))
+	if (error == ERR_NONE && unlikely(entry->op.has_clock_error) &&
+		apply->draft->format >= TIME_HORIZON_FORMAT)
 		advance_time_horizon(apply, revision);
 	return error;
 }

@@ -34,6 +34,8 @@ typedef struct ArchiveHeader
 	uint64_t member_id;
 	uint64_t first_index;
 	Bytes wrapped_key; /* the data key (keywrap.h); empty: not encrypted */
+	bool
+		is_unverified; /* set by a scan: the current record has no header MAC */
 } ArchiveHeader;
 
 typedef struct ArchiveRecord

@@ -38,6 +38,8 @@ typedef struct DataKey
 	uint32_t recovery_id; /* 0: none */
 	uint32_t wrapped_len;
 	uint8_t wrapped[KEYWRAP_MAX_BYTES];
+	/* it is from a file without a header MAC, so no new file may get one */
+	bool is_unverified;
 } DataKey;
 
 static inline Bytes
