@@ -7,7 +7,10 @@
 
 #include <stdbool.h>
 
-/* What has become of a write that ends with an error? */
+/*
+ * What has become of a proposal that ends with an error?  A call that proposes
+ * several times, such as Lock, may have written before.
+ */
 typedef enum ErrEffect
 {
 	EFFECT_NONE,	/* it has changed nothing, and never will */

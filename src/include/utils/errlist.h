@@ -17,7 +17,8 @@
  * Each cause has a line of its own.  Where etcd has one error for several of
  * our causes, their lines share its text and codes.  A tool that receives the
  * text gets the first of these lines (err_from_text()), so that line must not
- * have EFFECT_NONE unless all of them do.
+ * have EFFECT_NONE unless all of them do.  An error that is sent with another
+ * text (request_fail_text()) arrives as ERR_UNKNOWN.
  *
  * No include guard: expanded where needed.
  */
