@@ -124,7 +124,8 @@ confine_and_check_tables(void)
 	snapshot_install_find_tables(".", dir);
 	if (is_encrypted)
 		tables = tablecheck_begin(dir, NULL);
-	(void) confine_process(&(Confinement) {.writable = CONFINE_PATHS(".")});
+	(void) confine_process(
+		&(Confinement) {.writable = CONFINE_PATHS("."), .keeps_locks = true});
 	if (is_encrypted)
 		tablecheck_end(&tables);
 }

@@ -47,8 +47,9 @@ snapinput_confine(const PathList *inputs, const char *output)
 
 	if (output != NULL)
 		pathlist_add(&writable, "%s", dirname(strdupa(output)));
-	(void) confine_process(
-		&(Confinement) {.readable = inputs->paths, .writable = writable.paths});
+	(void) confine_process(&(Confinement) {.readable = inputs->paths,
+										   .writable = writable.paths,
+										   .keeps_locks = true});
 }
 
 SnapFile *

@@ -113,7 +113,8 @@ main(int argc, char **argv)
 	elog_set_format(LOG_FORMAT_CONSOLE);
 	read_options(argc, argv, &dump);
 	reader_list_paths(&dump.reader, &inputs);
-	(void) confine_process(&(Confinement) {.readable = inputs.paths});
+	(void) confine_process(
+		&(Confinement) {.readable = inputs.paths, .keeps_locks = true});
 	if (dump.is_archive)
 		reader_run_archive(&dump.reader, dump.filter.first_index,
 						   dump.filter.last_index);

@@ -72,6 +72,9 @@ typedef struct Confinement
 	 */
 	BrokerPolicy broker_policy;
 	const char *const *broker_directories;
+
+	/* for tools: keep inherited descriptors that hold a lock, for flock(1) */
+	bool keeps_locks;
 } Confinement;
 
 /* ---- confine.c ---- */
@@ -79,8 +82,8 @@ typedef struct Confinement
 /*
  * Confine this process, which must have a single thread, for the rest of its
  * life.  The process loses the descriptors that its program has inherited,
- * unless the confinement grants their files or they hold a lock.  If the system
- * lacks Landlock or seccomp, this logs a warning, applies the other, and
+ * unless the confinement grants their files or keeps their locks.  If the
+ * system lacks Landlock or seccomp, this logs a warning, applies the other, and
  * returns false.  Any other failure is FATAL.  A build with a sanitizer
  * confines nothing, and returns false.
  */

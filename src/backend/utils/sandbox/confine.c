@@ -74,10 +74,7 @@ confine_process(const Confinement *confinement)
 	return is_complete;
 }
 
-/*
- * The InheritedFilter of a Confinement.  A wrapper such as flock(1) may rely on
- * this process to hold its lock.
- */
+/* The InheritedFilter of a Confinement. */
 static bool
 grants_path(const char *path, const void *arg)
 {
@@ -87,11 +84,10 @@ grants_path(const char *path, const void *arg)
 		   leads_to_any(path, confinement->writable) ||
 		   (confinement->broker_policy != NULL &&
 			confinement->broker_policy(path) != 0) ||
-		   inherited_holds_lock(path);
+		   (confinement->keeps_locks && inherited_holds_lock(path));
 }
 
-/* Is one of the paths that of the descriptor, below it, or a link to its file?
- */
+/* Is one of the paths the descriptor's, below it, or a link to its file? */
 static bool
 leads_to_any(const char *descriptor, const char *const *paths)
 {
