@@ -74,5 +74,12 @@ while fresh.put('/other', 'v').header.revision < new:
     pass
 TAP.like(claviger.run(os.path.join(claviger.BINDIR, 'clav_restore'), path, '--prefix=/l/', '--target-revision=%d' % (since - 1),
                       '--endpoint', fresh.url)[1], "skip '/l/old': " + REUSED, 'a lease of another history is not taken for the old one')
-fresh.stop()
+first = cluster.Cluster(1, kind=clusterauth.Member)[0].start()
+first.put('/l/first', 'v', lease=first.call('Lease/LeaseGrant', ID=7, TTL=9000).ID)
+etcd = cluster.Cluster(1, kind=cluster.EtcdMember)[0].start()
+etcd.put('/other', 'v', lease=etcd.call('Lease/LeaseGrant', ID=7, TTL=9000).ID)
+TAP.like(claviger.run(os.path.join(claviger.BINDIR, 'clav_restore'), first.save(None), '--prefix=/l/', '--endpoint', etcd.url)[1],
+         "skip '/l/first': " + REUSED, 'nor is a lease of a server that cannot tell leases apart')
+for server in fresh, first, etcd:
+    server.stop()
 TAP.done()

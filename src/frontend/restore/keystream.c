@@ -26,7 +26,6 @@ typedef struct RecordHeader
 	uint32_t value_len;
 	int64_t lease;
 	int64_t lease_revision;
-	int64_t mod_revision;
 } RecordHeader;
 
 static void write_record(FILE *out, RecordHeader header, Bytes data);
@@ -59,8 +58,7 @@ keystream_write(FILE *out, const StoreVersion *v, const KeyRange *keys,
 		write_record(out,
 					 (RecordHeader) {(uint32_t) key.len, kv->value_len,
 									 kv->lease,
-									 lease != NULL ? lease->since_revision : 0,
-									 kv->mod_revision},
+									 lease != NULL ? lease->since_revision : 0},
 					 buf_bytes(&data));
 	}
 	write_record(out, (RecordHeader) {0}, BYTES_LITERAL(""));
@@ -105,8 +103,7 @@ keystream_next(KeyStream *stream)
 	stream->current = (KeyChange) {.key = key,
 								   .value = value,
 								   .lease = header.lease,
-								   .lease_revision = header.lease_revision,
-								   .mod_revision = header.mod_revision};
+								   .lease_revision = header.lease_revision};
 }
 
 /* Write one record, or fail. */

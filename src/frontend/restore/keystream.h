@@ -19,7 +19,7 @@ typedef struct KeyStream
 	const KeyRange *keys;
 
 	/*
-	 * Key, value, lease and mod_revision; the key is empty at the end.
+	 * Key, value and lease; the key is empty at the end.
 	 * lease_revision is the since_revision of the lease in the backup, or 0 if
 	 * it has ended there.
 	 */

@@ -241,7 +241,7 @@ compare_key(Online *o, const KeyChange *old, const KeyChange *live)
  * The backup may be from another cluster, or from a history that a recovery has
  * abandoned.  Their revisions are unrelated to the cluster's, so the lease must
  * have been granted at exactly the same revision in both, and the cluster must
- * have reached the revision of the key.  The second call also exposes a server
+ * have passed that revision.  The second call also exposes a server
  * that ignores the revision, such as etcd.
  */
 static const char *
@@ -255,9 +255,8 @@ check_lease(Online *o, const KeyChange *old)
 	if (lease == o->last_lease)
 		return o->last_skip_reason;
 	o->last_lease = lease;
-	if (since > 0 && old->mod_revision <= o->revision &&
-		has_lease(o, lease, since) &&
-		(since == 1 || !has_lease(o, lease, since - 1)))
+	if (since > 0 && since < o->revision && has_lease(o, lease, since) &&
+		!has_lease(o, lease, since > 1 ? since - 1 : -1))
 		o->last_skip_reason = NULL;
 	else
 		o->last_skip_reason =

@@ -64,7 +64,7 @@ lease_find_since(const StoreVersion *v, int64_t id, int64_t revision)
 {
 	const LeaseEntry *lease = lease_find(v, id);
 
-	return lease != NULL && revision > 0 && lease->since_revision > revision ?
+	return lease != NULL && revision != 0 && lease->since_revision > revision ?
 			   NULL :
 			   lease;
 }

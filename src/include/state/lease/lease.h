@@ -101,8 +101,8 @@ extern bool lease_exists(const StoreVersion *v, int64_t id);
 
 /*
  * Like lease_find(), but NULL also if the lease may have been granted after the
- * revision.  A key that had this id at that revision then had another lease.  A
- * revision below 1 accepts any lease.
+ * revision.  A key that had this id at that revision then had another lease.
+ * The revision 0 accepts any lease, and a negative one none.
  */
 extern const LeaseEntry *lease_find_since(const StoreVersion *v, int64_t id,
 										  int64_t revision);
