@@ -108,7 +108,7 @@ read_serial(Bytes text, Buf *serial, ConsoleError *error)
 	if (result == SERIAL_MALFORMED)
 		return console_fail(
 			error, "22023",
-			"the serial number must be hexadecimal, without spaces, such as '0x4F1A' or '4f:1a'");
+			"the serial number must be one hexadecimal number, such as '0x4F1A' or '4f:1a'");
 	digits += strspn(digits, "-0");
 	if (BN_dec2bn(&number, digits) == 0 ||
 		(converted = BN_bn2hex(number)) == NULL)

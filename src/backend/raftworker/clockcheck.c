@@ -122,18 +122,23 @@ find_doubt(const StoreVersion *v, int64_t now_ms, int64_t origin_ms)
 	return NULL;
 }
 
-/* Does the clock of any other member certainly differ from this one? */
+/*
+ * Does the clock of any other member certainly differ from this one?  The error
+ * of a measurement varies, so a difference ends only at half the tolerance.
+ */
 static bool
 clocks_differ(void)
 {
+	const int64_t limit_ms =
+		ATTRIBUTION_TOLERANCE_MS / (me.clocks_differ ? 2 : 1);
+
 	for (size_t i = 0; i < STATUS_MAX_MEMBERS; i++)
 	{
 		const uint64_t id = atomic_load(&raftstatus_get()->members[i].id);
 		ClockOffset offset;
 
 		if (peerprobe_clock_offset(id, &offset) &&
-			llabs(clocksample_least_offset_ms(offset)) >
-				ATTRIBUTION_TOLERANCE_MS)
+			llabs(clocksample_least_offset_ms(offset)) > limit_ms)
 			return true;
 	}
 	return false;

@@ -293,7 +293,7 @@ check_times(const Progress *p, ArchiveScan *scan, ArchiveRecord *record)
 					  v->time_horizon.revision < p->revision;
 	Progress offer = *p;
 	ArchiveHeader source;
-	char detail[256];
+	Buf detail = {0};
 
 	do
 	{
@@ -310,11 +310,14 @@ check_times(const Progress *p, ArchiveScan *scan, ArchiveRecord *record)
 	} while (archive_scan_next(scan, record, &source));
 	if (is_trusted)
 		return;
-	snprintf(detail, sizeof(detail),
-			 "The last entry before the target seems to be at %s.",
-			 describe(&offer));
+	buf_printf(&detail, "The last entry before the target seems to be at %s",
+			   describe(p));
+	if (offer.revision != p->revision)
+		buf_printf(&detail, ", or as late as %s", describe(&offer));
+	buf_put_u8(&detail, '.');
+	buf_put_u8(&detail, '\0');
 	elog_fatal_hint(
-		detail,
+		(const char *) detail.data,
 		"Find the last good entry with clav_logdump --archive DIR, and specify it with --target-index or --target-revision.",
 		"the recorded times cannot be trusted for this target: a clock was wrong, was set or was not checked, or entries were archived late");
 }

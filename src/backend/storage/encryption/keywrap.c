@@ -288,7 +288,7 @@ keywrap_warn_unverified(const DataKey *key, const char *path)
 	has_warned = true;
 	elog_write(
 		LOG_LEVEL_WARNING,
-		"Release 1.1 and earlier did not authenticate that part of a backup, and neither does a recovery from such a backup.  The data itself is verified.  Further files of this kind are not reported.",
+		"That part is not authenticated in backups from release 1.1 or earlier, or in files recovered from them.  The data itself is verified.  Further files of this kind are not reported.",
 		"If you rely on that key, repeat the command with it alone.",
 		"could not verify the part of \"%s\" that is meant for %s key", path,
 		keywrap_has_master_key_id(key->master_id) ? "a recovery" :

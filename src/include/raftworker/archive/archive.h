@@ -34,8 +34,8 @@ typedef struct ArchiveHeader
 	uint64_t member_id;
 	uint64_t first_index;
 	Bytes wrapped_key; /* the data key (keywrap.h); empty: not encrypted */
-	bool
-		is_unverified; /* set by a scan: the current record has no header MAC */
+	/* set by a scan: the current record has no header MAC */
+	bool is_unverified;
 } ArchiveHeader;
 
 typedef struct ArchiveRecord
