@@ -251,6 +251,12 @@ def test_savepoints():
     TAP.equal([roll_back(session, 'DROP USER nobody') for session in consoles], [['42704', None]] * 3,
               'each member rolls back to a savepoint after a refused change')
     TAP.equal([roll_back(session, "PUT 'saved' '1'") for session in consoles], [[None, '0A000']] * 3, 'and none after a change')
+    TAP.equal(roll_back(root, "KILL SESSION '%s0'" % id_of(m1, spare)), ['42704', None],
+              'a refusal by the admin worker is no change either')
+    held = m2.points.arm(*clusterauth.HOLD)
+    put, rollback = roll_back(consoles[1], "PUT 'saved' '3'")
+    m2.points.disarm(held)
+    TAP.equal((put is not None, rollback), (True, '0A000'), 'ROLLBACK TO fails after a change whose outcome is unknown')
     TAP.equal([root.error('BEGIN' + '; SAVEPOINT a' * 1000), root.error('SAVEPOINT a'), root.error('ROLLBACK TO a; COMMIT')],
               [None, '54000', None], 'a transaction has at most 1000 savepoints')
 
@@ -262,7 +268,7 @@ def test_no_quorum():
     TAP.equal((rows, len(warnings)), (['m1'], 2), 'without a quorum a member shows its own rows')
     TAP.equal(root.error("KILL SESSION '%s'" % id_of(m1, spare)), None, 'and ends its own sessions')
     put, rollback = roll_back(root, "PUT 'saved' '2'")
-    TAP.equal((put is not None, rollback), (True, '0A000'), 'ROLLBACK TO fails after a change whose outcome is unknown')
+    TAP.equal((put is not None, rollback), (True, None), 'ROLLBACK TO works after a change that has reached no log')
 
 
 authority = certs.Authority()

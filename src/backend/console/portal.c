@@ -1257,6 +1257,9 @@ on_service(void *arg, const SubRequestResult *result)
 		memcmp(result->response.data, "00000", SQLSTATE_CHARS) != 0)
 		portal->sqlstate =
 			mcx_strndup(portal->mcx, result->response.data, SQLSTATE_CHARS);
+	/* a service has no ErrCode, and refuses with class 42 before it acts */
+	if (has_response && bytes_has_prefix(result->response, "42"))
+		portal->prepared->session->nchanges--;
 	execute_resume(portal->prepared->session);
 }
 
