@@ -165,6 +165,10 @@ def test_offer():
               'a refusal offers the changes around the time, and none to other keys')
     TAP.equal(member.ask("RESTORE PREFIX '/k/' TO REVISION %d" % good)[0][:3], ['1', '0', '0'],
               'the revision on offer repairs the accident')
+    member.ask("CREATE USER root PASSWORD '%s' IN ROLE root; CREATE USER eve PASSWORD 'eve' IN ROLE clav_console;"
+               'AUTH ENABLE PERMISSIVE' % cluster.ROOT_PASSWORD)
+    error = refusal(lambda: member.console('eve', 'eve').ask("EXPLAIN RESTORE PREFIX '/k/' TO TIME '%s'" % at))
+    TAP.unlike(str(error) + (error.detail or ''), r'revision \d', 'a user who may not read the keys is offered no revision')
     member.stop()
 
 
