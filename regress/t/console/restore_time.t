@@ -178,7 +178,7 @@ def test_right_clocks():
     early = wait_trusted(members)
     members[1].set_clock(HOUR)
     write(members[1])
-    members.wait(lambda: 'was set' in members[1].log_text(), 'the report')
+    members.wait(lambda: all('no longer accepts earlier times' in member.log_text() for member in members), 'the reports')
     members[1].set_clock(0)
     late = wait_trusted(members)
     write(members[2])

@@ -19,9 +19,8 @@ typedef struct KeyStream
 	const KeyRange *keys;
 
 	/*
-	 * Key, value and lease; the key is empty at the end.
-	 * lease_revision is the since_revision of the lease in the backup, or 0 if
-	 * it has ended there.
+	 * Key, value and lease; the key is empty at the end.  lease_revision is the
+	 * since_revision of the lease in the backup, or 0 if it has ended there.
 	 */
 	KeyChange current;
 	Buf record;

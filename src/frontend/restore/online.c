@@ -241,8 +241,8 @@ compare_key(Online *o, const KeyChange *old, const KeyChange *live)
  * The backup may be from another cluster, or from a history that a recovery has
  * abandoned.  Their revisions are unrelated to the cluster's, so the lease must
  * have been granted at exactly the same revision in both, and the cluster must
- * have passed that revision.  The second call also exposes a server
- * that ignores the revision, such as etcd.
+ * have passed that revision.  The second call also exposes a server that
+ * ignores the revision, such as etcd.
  */
 static const char *
 check_lease(Online *o, const KeyChange *old)
