@@ -19,6 +19,7 @@
 #include "utils/elog.h"
 
 /* this layer and below */
+#include "common/attribution.h"
 #include "peerprobe.h"
 #include "raftworker/transport/peer.h"
 #include "state/membership/member.h"
@@ -32,8 +33,6 @@
  */
 #define REPEAT_MS 100
 #define SAMPLE_VALID_MS (5 * PROBE_INTERVAL_MS)
-/* the alert ClavigerClocksDiffer has the same threshold */
-#define WARNING_OFFSET_MS 1000
 /* between two warnings about a member whose clock keeps jumping */
 #define WARNING_INTERVAL_MS 60000
 
@@ -183,7 +182,7 @@ publish_offset(const ProbedPeer *peer)
 }
 
 /*
- * Warn when the clocks certainly differ by more than the threshold, and say
+ * Warn when the clocks certainly differ by more than the tolerance, and say
  * when they are certainly within half of it again.
  */
 static void
@@ -196,9 +195,10 @@ log_offset(ProbedPeer *peer)
 	if (!peerprobe_clock_offset(peer->id, &offset))
 		return;
 	size_ms = llabs(offset.offset_ms);
-	if (peer->is_reported ? size_ms + offset.error_ms > WARNING_OFFSET_MS / 2 :
-							size_ms - offset.error_ms <= WARNING_OFFSET_MS ||
-								clock_coarse_ms() < peer->next_warning_ms)
+	if (peer->is_reported ?
+			size_ms + offset.error_ms > ATTRIBUTION_TOLERANCE_MS / 2 :
+			size_ms - offset.error_ms <= ATTRIBUTION_TOLERANCE_MS ||
+				clock_coarse_ms() < peer->next_warning_ms)
 		return;
 	peer->is_reported = !peer->is_reported;
 	member_label(store_pin(), peer->id, label);

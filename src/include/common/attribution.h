@@ -23,7 +23,10 @@
 /* A clock that differs by more than this is wrong, and not just imprecise. */
 #define ATTRIBUTION_MAX_SKEW_MS (INT64_C(24) * 3600 * 1000)
 
-/* Clocks that differ by no more than this agree (doc/history.md, "Clocks"). */
+/*
+ * Clocks that differ by no more than this agree (doc/history.md, "Clocks"). The
+ * alert ClavigerClocksDiffer has the same threshold.
+ */
 #define ATTRIBUTION_TOLERANCE_MS 1000
 
 /* these numbers are stored */
