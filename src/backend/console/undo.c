@@ -97,7 +97,7 @@ static void add_to_batch(Undo *undo, const UndoItem *item);
 static UndoStep end_batch(Undo *undo);
 static void on_written(void *arg, const SubRequestResult *result);
 static void explain_lack_of_space(Undo *undo);
-static bool has_lost_lease(const Undo *undo);
+static bool has_lost_lease(const UndoBatch *batch);
 static void count_batch(Undo *undo);
 static UndoStep end_check(Undo *undo, const RowSink *rows);
 static UndoStep end_statement(Undo *undo, const RowSink *rows);
@@ -449,7 +449,7 @@ on_written(void *arg, const SubRequestResult *result)
 		count_batch(undo);
 	}
 	else if (code == ERR_NONE ||
-			 (code == ERR_LEASE_NOT_FOUND && has_lost_lease(undo)))
+			 (code == ERR_LEASE_NOT_FOUND && has_lost_lease(&undo->batch)))
 	{
 		undoscan_move(&undo->position, undo->batch_start.nkeys,
 					  buf_bytes(&undo->batch_start.key));
@@ -486,16 +486,15 @@ explain_lack_of_space(Undo *undo)
 
 /* Would another scan skip a key of this batch because its lease is gone? */
 static bool
-has_lost_lease(const Undo *undo)
+has_lost_lease(const UndoBatch *batch)
 {
-	const UndoBatch *batch = &undo->batch;
 	const StoreVersion *v = store_pin();
 	bool is_lost = false;
 
 	for (uint32_t i = 0; i < batch->n && !is_lost; i++)
 		is_lost = batch->changes[i].lease != 0 &&
 				  lease_find_since(v, batch->changes[i].lease,
-								   undo->scan.target_rev) == NULL;
+								   batch->changes[i].lease_revision) == NULL;
 	store_unpin();
 	return is_lost;
 }
