@@ -1,6 +1,6 @@
 #!/usr/bin/python3
 # check-long: only
-"""A cluster of the real release 1.0.0 is upgraded to this build, downgraded, upgraded again and finalized.
+"""A cluster of the real previous release is upgraded to this build, downgraded, upgraded again and finalized.
 
 It has 200 users and 100 roles.  Meanwhile etcd's Go client writes to all members, and etcdctl watches a key and renews a
 lease.  rolling_upgrade.t takes the same steps in CI, where this build plays both releases.
@@ -20,8 +20,8 @@ from cluster import ROOT_PASSWORD, Cluster
 from clusterauth import BAD_TOKEN, DENIED, outcome
 
 TAP = claviger.Tap()
-OLD, NEW = 5, releases.NEWEST
-BINDIRS = {OLD: releases.first_release(TAP), NEW: claviger.BINDIR}
+OLD, NEW = releases.OLD, releases.NEWEST
+BINDIRS = {OLD: releases.previous_release(TAP), NEW: claviger.BINDIR}
 WRITERS = 4
 LEASE = 1
 UNAVAILABLE = 14
@@ -107,15 +107,16 @@ def replace(member):
         member.start()
         cluster.wait(lambda: cluster[0].ask('SELECT count(*) FROM members WHERE has_vote') == [['3']], 'the vote')
     TAP.equal(load.failures_during(join), [], 'no call fails while a member of format %d is replaced' % member.newest)
-    TAP.like(member.log_text(), 'fetched a snapshot', 'it has a snapshot of the other release')
+    TAP.like(member.log_text(), 'fetched a snapshot', 'the new member has fetched a snapshot from the other release')
 
 
 problem = goclient.build()
-if not TAP.ok(not problem, 'the program builds', problem):
+if not TAP.ok(not problem, 'the Go client program builds', problem):
     TAP.done()
 cluster = Cluster(3, releases.ARGS + ['--snapshot-catchup-entries=100', '--corrupt-check-time=2s'], peer_tls=True, kind=Member).start()
 cluster.enable_auth()
-TAP.equal(cluster[0].ask('SELECT DISTINCT release, newest_format FROM members WHERE is_this'), [['1.0.0', str(OLD)]], 'release 1.0.0 runs')
+TAP.equal(cluster[0].ask('SELECT DISTINCT release, newest_format FROM members WHERE is_this'), [[releases.PREVIOUS_RELEASE, str(OLD)]],
+          'the cluster runs the previous release')
 add_teams()
 first_token = cluster[0].login('b0', 'b')
 endpoints = [member.endpoint for member in cluster]
@@ -147,7 +148,7 @@ cluster.wait_applied()
 TAP.equal([(member.in_force(), member.marker()) for member in cluster], [(NEW, NEW)] * 3, 'all members have the new format')
 TAP.is_empty(load.lost_or_repeated(lambda key: m1.get(key).decode()),
              'none of %d puts is lost or applied twice' % sum(map(len, load.results)))
-TAP.equal([outcome(lambda: member.get('k0', token=first_token)) for member in cluster], [None] * 3, 'a token of 1.0.0 is still valid')
+TAP.equal([outcome(lambda: member.get('k0', token=first_token)) for member in cluster], [None] * 3, 'a token of the previous release is still valid')
 written = [value for value, in m1.ask("SELECT value FROM history WHERE key = 'k0' ORDER BY revision")]
 watch.wait_for('\n%s\n' % written[-1])
 TAP.ok([line for line in watch.lines() if line.startswith('0/')] == written, 'the watch has seen each of %d writes once' % len(written))
@@ -155,12 +156,13 @@ TAP.ok(keep_alive.process.poll() is None and m1.get('/team0/leased') == b'x', 't
 ctl.stop()
 TAP.ok(all(m1.ask(query) == m2.ask(query) == m3.ask(query) and len(m1.ask(query)) > 100 for query in TABLES),
        'the members have the same users and permissions')
-TAP.ok(claviger.wait_until(lambda: m1.ask('SELECT DISTINCT result FROM corruption_checks') == [['equal']], 60), 'and the same state')
+TAP.ok(claviger.wait_until(lambda: m1.ask('SELECT DISTINCT result FROM corruption_checks') == [['equal']], 60),
+       'the corruption check finds the same state on all members')
 TAP.unlike(''.join(open(member.log).read() for member in cluster), 'differs from the majority|has no majority|PANIC',
            'no corruption check has ever found a difference')
 
 m1.stop()
 m1.newest = OLD
 m1.launch()
-TAP.ok(m1.wait_exit() != 0 and 'newer than this release supports' in m1.log_text(), '1.0.0 refuses the finalized directory', m1.log_text())
+TAP.ok(m1.wait_exit() != 0 and 'newer than this release supports' in m1.log_text(), 'the previous release refuses the finalized directory', m1.log_text())
 TAP.done()

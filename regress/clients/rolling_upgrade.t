@@ -9,7 +9,7 @@ import claviger
 import goclient
 import releases
 from cluster import ROOT_PASSWORD, Cluster
-from releases import NEXT, OLD
+from releases import NEWEST, OLD
 
 TAP = claviger.Tap()
 WRITERS = 4
@@ -18,7 +18,7 @@ UNAVAILABLE = 14
 
 def main():
     problem = goclient.build()
-    if not TAP.ok(not problem, 'the program builds', problem):
+    if not TAP.ok(not problem, 'the Go client program builds', problem):
         return
     cluster = Cluster(3, releases.ARGS, kind=releases.Member).start()
     cluster.enable_auth()
@@ -42,25 +42,26 @@ def main():
         old.stop()
         cluster.remove(old)
         new = cluster.add()
-        new.newest = NEXT
+        new.newest = NEWEST
         new.start()
         load.endpoints = [member.endpoint for member in cluster]
         releases.wait_reports(cluster)
 
-    TAP.equal(load.failures_during(lambda: roll(NEXT)), [], 'no call fails on the way up')
-    TAP.equal(load.failures_during(replace), [], 'nor while a member is replaced')
+    TAP.equal(load.failures_during(lambda: roll(NEWEST)), [], 'no call fails during a rolling upgrade')
+    TAP.equal(load.failures_during(replace), [], 'no call fails while a member is replaced')
     TAP.equal([member.marker() for member in cluster], [OLD] * 3, 'the new member has taken the format of the cluster')
     failures = load.failures_during(kill)
     TAP.ok(len(failures) <= WRITERS and all(result['Code'] == UNAVAILABLE for result in failures),
            'a kill fails only the calls that the member was serving: %d' % len(failures), failures)
-    TAP.equal(load.failures_during(lambda: roll(OLD)), [], 'no call fails on the way back')
-    TAP.equal(load.failures_during(lambda: roll(NEXT)), [], 'nor on the way up again')
-    TAP.equal(load.failures_during(lambda: cluster.followers()[0].ask('FINALIZE UPGRADE')), [], 'nor at FINALIZE UPGRADE')
+    TAP.equal(load.failures_during(lambda: roll(OLD)), [], 'no call fails during a rolling downgrade')
+    TAP.equal(load.failures_during(lambda: roll(NEWEST)), [], 'no call fails during a second rolling upgrade')
+    TAP.equal(load.failures_during(lambda: cluster.followers()[0].ask('FINALIZE UPGRADE')), [],
+              'no call fails during FINALIZE UPGRADE')
     load.end()
 
     cluster.wait_applied()
-    TAP.equal([(member.in_force(), member.marker()) for member in cluster], [(NEXT, NEXT)] * 3, 'all have the next format')
-    TAP.equal(cluster[0].ask(releases.FEATURE), [], 'its feature works')
+    TAP.equal([(member.in_force(), member.marker()) for member in cluster], [(NEWEST, NEWEST)] * 3, 'all members have the new format')
+    TAP.ok(releases.has_newest_feature(cluster[0]), 'the features of the new format are available')
     TAP.is_empty(load.lost_or_repeated(lambda key: cluster[0].get(key).decode()),
                  'none of %d puts is lost or applied twice' % sum(map(len, load.results)))
     cluster.wait_applied()

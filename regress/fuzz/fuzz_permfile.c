@@ -156,7 +156,6 @@ LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 		require(store_create((size_t) 1 << 30));
 		store_attach_writer();
 		store_draft()->auth_revision = 1;
-		store_draft()->format = logop_format(LOGOP_STATEMENT);
 		store_draft()->auth_enabled = true;
 	}
 	require(apply_file(FIRST_STATE, NOW_S) > 0);

@@ -92,9 +92,7 @@ try_items(Bytes items, UsageRows *rows)
 		usage_apply(&change, buf_bytes(&reports));
 	}
 	for (cur = cursor_make(items); usageitem_next(&cur, &item);)
-		require(is_recorded(&item) ||
-				(item.kind == USAGE_AUDITOR &&
-				 store_draft()->format < AUTH_ROLE_AUDITOR_FORMAT));
+		require(is_recorded(&item));
 	usageset_free(&set);
 	usageedges_free(&edges);
 }
@@ -129,8 +127,6 @@ LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 	if (size == 0)
 		return 0;
 	start_once();
-	/* both ways to merge */
-	store_draft()->format = USAGE_FULLEST_FORMAT - size % 2;
 	input = bytes_make(data + 1, size - 1);
 	rows = (UsageRows) {.mcx = mcx_create(NULL, "rows")};
 	change = usage_rows_change(&rows);

@@ -1,7 +1,7 @@
 """Members that play the two releases of an upgrade.
 
-Member plays an earlier release with this build, without its newest data formats (src/common/dataformat.c).
-first_release() provides the real programs of release 1.0.0.
+Member plays the previous release with this build, without its newest data format (src/common/dataformat.c).
+previous_release() provides the real programs of that release.
 """
 import os
 import re
@@ -12,28 +12,28 @@ import claviger
 import clusterauth
 import faults
 
-OLD, NEXT, NEWEST = 4, 5, 7
-FEATURE = 'DISCARD USAGE'
+OLD, NEWEST = 6, 7
 ARGS = ['--heartbeat-interval=50', '--election-timeout=500']
-FIRST_RELEASE_COMMIT = '9b1421511168f7bf48c731b9ae4a9f58b2e7b988'
+PREVIOUS_RELEASE, PREVIOUS_COMMIT = '1.1.0', '45a3770255571ff0e1e404060a70070955c8446d'
 
 
-def first_release(tap):
-    """The directory with the programs of 1.0.0: OLD_BINDIR, or a build from the history.  Skips the test if there is neither."""
+def previous_release(tap):
+    """The directory with its programs: OLD_BINDIR, or a build from the history.  Skips the test if there is neither."""
     if 'OLD_BINDIR' in os.environ:
         return os.environ['OLD_BINDIR']
-    if subprocess.run(['git', '-C', claviger.TOP, 'cat-file', '-e', FIRST_RELEASE_COMMIT]).returncode != 0:
+    if subprocess.run(['git', '-C', claviger.TOP, 'cat-file', '-e', PREVIOUS_COMMIT]).returncode != 0:
         tap.skip('this tree has no history; set OLD_BINDIR')
         tap.done()
     source = tempfile.mkdtemp(prefix='release-', dir=claviger._tmp)
     subprocess.run('git -C %s archive %s | tar -x && env -u MAKEFLAGS -u BUILDDIR -u FLAVOUR make -s -j2 all >&2'
-                   % (claviger.TOP, FIRST_RELEASE_COMMIT), shell=True, cwd=source, check=True)
+                   % (claviger.TOP, PREVIOUS_COMMIT), shell=True, cwd=source, check=True)
     return source + '/build/bin'
 
 
 def injections(newest):
     """The items of CLAVIGER_INJECT with which a program supports no format above `newest`."""
-    return ['previous-release=error:%d' % (NEWEST - newest)] * (newest < NEWEST)
+    assert newest in (OLD, NEWEST)
+    return ['previous-release=error:1'] * (newest == OLD)
 
 
 class Member(clusterauth.Member):
@@ -60,6 +60,11 @@ class Member(clusterauth.Member):
 
     def in_force(self):
         return claviger.metric(self, 'claviger_data_format')
+
+
+def has_newest_feature(member):
+    """Does the member permit what needs the newest format?  This is RESTORE TO TIME, which fails for other reasons too."""
+    return 'FINALIZE UPGRADE' not in str(member.ask("EXPLAIN RESTORE KEY 'k' TO TIME '2001-01-01 00:00Z'"))
 
 
 def wait_reports(cluster, among=None):

@@ -115,11 +115,9 @@ with hosts() as systems:
     systems[1].must('systemctl start claviger')
     admin.check("the old host's certificate works until it is revoked", f'{VARIABLES}{backup}\n{REVOKE}! {backup}')
 
-    # a running server with a settings file in its data directory stands for one of release 1.0
-    systems[1].check('an upgrade does not stop a server that could not start again', '''
+    systems[1].check('an upgrade does not stop a server whose data format is too old to start again', '''
         systemctl start claviger; pid=$(systemctl show -p MainPID claviger)
-        grep -v ^data_dir /etc/claviger/claviger.conf >/var/lib/claviger/claviger.conf; rm /etc/claviger/claviger.conf
+        sed -i '1s/.*/format 5/' /var/lib/claviger/claviger.version
         dpkg -i /deb/claviger_*.deb
-        [ $pid = $(systemctl show -p MainPID claviger) ]''', 'still runs the old release')
-    systems[1].check('the steps of upgrade.md start it', document.blocks('upgrade.md', 'Encrypted members of release 1.0')[0])
+        [ $pid = $(systemctl show -p MainPID claviger) ]''', 'FINALIZE UPGRADE with release 1.1')
 tap.done()

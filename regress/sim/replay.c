@@ -27,6 +27,7 @@
 #include "storage/ipc/control.h"
 
 /* what the tests share */
+#include "format_row.h"
 #include "plain_value.h"
 
 #define STORE_BYTES ((size_t) 128 * 1024 * 1024)
@@ -201,7 +202,7 @@ start_world(void)
 
 	rows_clear(&live);
 	buf_put_u8(&meta.configuration, 1);
-	persist_initialise(&row_ops, "rows", &meta, NULL, NULL);
+	persist_initialise(&row_ops, "rows", &meta, fill_format_row, NULL);
 	buf_free(&meta.configuration);
 	rows_copy(&durable, &live);
 	load_world(1);

@@ -1058,7 +1058,7 @@ role_names_next(RoleNameCursor *cursor, Bytes *name)
 }
 
 bool
-auth_role_is_predefined_in(const StoreVersion *v, Bytes role)
+auth_role_is_predefined(Bytes role)
 {
 	return false;
 }

@@ -12,8 +12,8 @@
 #include "common/dataformat.h"
 
 /*
- * With the injection point, one build plays all releases of an upgrade:
- * "error:N" takes the newest N formats away.
+ * With the injection point, one build plays both releases of an upgrade:
+ * "error:1" takes the newest format away.
  */
 uint16_t
 dataformat_newest(void)
@@ -21,16 +21,23 @@ dataformat_newest(void)
 	return DATA_FORMAT_NEWEST - INJECTION_POINT("previous-release");
 }
 
+/* The remedy is in the text, because some callers can give no hint. */
+const char *
+dataformat_problem(uint64_t format)
+{
+	Assert(!dataformat_is_supported(format));
+	if (format >= DATA_FORMAT_OLDEST)
+		return "newer than this release supports; use a later release";
+	return "older than this release supports; start or restore it with release " PREVIOUS_RELEASE
+		   " and run FINALIZE UPGRADE there first";
+}
+
+/* For callers that cannot continue without the data. */
 void
 dataformat_require(uint64_t format, const char *owner)
 {
-	if (dataformat_is_supported(format))
-		return;
-	elog_fatal_hint(
-		NULL,
-		"Start a release that supports this format.  See doc/upgrade.md for how to change releases.",
-		"%s has format %" PRIu64 ", which is %s than this release "
-		"supports (%d to %d)",
-		owner, format, format < DATA_FORMAT_OLDEST ? "older" : "newer",
-		DATA_FORMAT_OLDEST, dataformat_newest());
+	if (!dataformat_is_supported(format))
+		elog_fatal_hint(NULL, "See \"Data formats\" in doc/upgrade.md.",
+						"%s has format %" PRIu64 ", which is %s", owner, format,
+						dataformat_problem(format));
 }

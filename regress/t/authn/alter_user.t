@@ -17,7 +17,6 @@ import certs
 import claviger
 import clusterauth
 import console
-import releases
 from cluster import Cluster, call
 from clusterauth import BAD_LOGIN, BAD_TOKEN, audit_events, outcome, reads, told, writes
 from modulehost import write
@@ -36,10 +35,9 @@ CHANGES = {
 Login = collections.namedtuple('Login', 'password token watch')
 
 
-def start(size, *args, newest=releases.NEWEST):
-    cluster = Cluster(size, ARGS + list(args), kind=releases.Member)
+def start(size, *args):
+    cluster = Cluster(size, ARGS + list(args), kind=clusterauth.Member)
     for member in cluster:
-        member.newest = newest
         member.set_clock(0)
     cluster.start().enable_auth()
     return cluster
@@ -186,24 +184,6 @@ def test_other_credentials(member):
     TAP.equal(root.ask("SELECT uses_old_password FROM sessions WHERE pid = %d" % root.pid), [['t']], 'a console session continues too')
 
 
-def test_upgrade(member):
-    member.add_user('app')
-    for kind in 'retain', 'discard', 'nologin', 'login':
-        TAP.like(member.ask('ALTER USER app ' + CHANGES[kind].format('x')), 'needs data format 6', 'format 5 refuses ' + kind)
-    member.ask("ALTER USER app PASSWORD 'one' DISCARD OLD PASSWORD")
-    TAP.equal(logins(member, 'app', 'app', 'one'), [BAD_LOGIN, None], 'but it replaces a leaked password')
-    token = member.login('app', 'one')
-    member.ask("ALTER USER app PASSWORD 'two'")
-    TAP.equal(reads([member], token), [BAD_TOKEN], 'password_grace withdraws tokens, as in release 1.0')
-    member.switch(releases.NEWEST).console().ask('FINALIZE UPGRADE')
-    token = member.login('app', 'one')
-    writes([member], token)
-    TAP.equal(member.ask("SELECT uses_old_password FROM session_credentials WHERE username = 'app'"), [[None]],
-              'the grace period continues after the upgrade, but its users are unknown')
-    member.ask('ALTER USER app DISCARD OLD PASSWORD')
-    TAP.equal(reads([member], token) + logins(member, 'app', 'one', 'two'), [BAD_TOKEN, BAD_LOGIN, None], 'DISCARD withdraws them')
-
-
 def test_refusals(member):
     root = member.console()
     root.ask("CREATE USER own PASSWORD 'own' IN ROLE clav_console, clav_password; APPLY PERMISSIONS $$ MANAGE USERS LIKE 'none'; CREATE USER none $$")
@@ -263,8 +243,8 @@ def main():
         else:
             test_other_credentials(cluster[0])
         cluster.stop()
-    cluster = start(1, newest=releases.NEXT)
-    test_upgrade(cluster[0])
+    cluster = start(1)
+    cluster[0].ask("CREATE USER app PASSWORD 'two'")
     test_refusals(cluster[0])
     test_backup_and_lockout(cluster[0])
     cluster.stop()

@@ -1,5 +1,5 @@
 #!/usr/bin/python3
-"""A JWT key and a peer certificate may come from a FIFO that an agent keeps filling, as in release 1.0."""
+"""A JWT key and a peer certificate may come from a FIFO that an agent keeps filling."""
 import os
 import subprocess
 import sys

@@ -19,9 +19,7 @@ sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), '..'
 import faults
 import claviger
 import grpc
-import releases
 from claviger import error_of
-from cluster import Cluster
 from faults import AU, E, KV, get, put, token_of, wait_for
 
 TAP = claviger.Tap()
@@ -205,16 +203,6 @@ def check_verify_only():
     TAP.equal(server.stop(), 0, 'stops in order')
 
 
-def check_old_format():
-    cluster = Cluster(1, ['--auth-token=jwt,sign-method=ES256,priv-key=' + path('ec.key')], kind=releases.Member)
-    cluster[0].newest = releases.NEXT
-    cluster.start().enable_auth()
-    claims = json.loads(unb64(cluster.token.split('.')[1]))
-    TAP.equal([read_with(cluster[0], es256(each)) for each in (claims, dict(claims, revision=10**6))], [None, BAD_TOKEN],
-              'format 5 also refuses a revision from the future')
-    cluster.stop()
-
-
 def check_bad_settings():
     for options, text in (('sign-method=RS256', 'key'), ('sign-method=none,pub-key=x', 'sign-method'),
                           ('sign-method=RS256,pub-key=/nowhere', '/nowhere'),
@@ -246,7 +234,6 @@ def main():
     check_exchange(server, json.loads(unb64(token_of(server, 'alice', 'alice').split('.')[1])))
     TAP.equal(server.stop(), 0, 'stops in order')
     check_verify_only()
-    check_old_format()
     check_bad_settings()
     TAP.done()
 

@@ -8,7 +8,7 @@ import sys
 
 sys.path[:0] = [os.path.join(os.path.dirname(os.path.abspath(__file__)), '..', '..', d) for d in ('lib', 'fault')]
 import claviger
-import releases
+import clusterauth
 import watching
 import web
 from cluster import Cluster
@@ -23,10 +23,9 @@ HASH = '$6$rounds=1000$saltsalt$LAV5VE5Y7w1d73x1mFNspYWUpazfmwv2SoepNXNKJ/otop/Z
 OPAQUE = [os.urandom(32).hex() for _ in range(20)]
 
 
-class Member(releases.Member):
+class Member(clusterauth.Member):
     def __init__(self, *arguments):
         super().__init__(*arguments)
-        self.newest = releases.NEWEST
         self.web_port = claviger.free_port()
         self.args += ['--listen-web=http://127.0.0.1:%d' % self.web_port]
 
@@ -188,25 +187,6 @@ def test_histories(cluster, withdrawn, base):
         m2.stop()
 
 
-def test_upgrade():
-    cluster = new_cluster(1)
-    member = cluster[0]
-    member.newest = releases.NEXT
-    set_up(cluster)
-    jwt, revoked = KINDS['JWT'](member), KINDS['JWT'](member)
-    member.args = [argument.replace('ttl=1h', 'ttl=10m') for argument in member.args]
-    member.set_clock(0)
-    member.switch(releases.NEWEST)
-    simple = KINDS['simple'](member)
-    TAP.equal((member.log_out(jwt), WAYS['text'](member, jwt)[:5]), ((200, '55000'), '42704'), 'format 5 cannot withdraw a JWT')
-    member.console().ask('FINALIZE UPGRADE')
-    member.log_out(revoked)
-    check_tokens(cluster, [jwt, simple, KINDS['JWT'](member)], [revoked], 'earlier tokens survive the upgrade, and can be withdrawn')
-    member.set_clock(20 * 60)
-    TAP.equal(web.Client(member.web_port, jwt).refusal('SELECT 1'), (401, '28000'), 'a JWT without a cluster lasts one more ttl')
-    cluster.stop()
-
-
 def test_console_module():
     write('hba', 'console bob,token all auth_file file=%s\n' % path('users') + open(path('hba')).read())
     cluster = set_up(new_cluster(1))
@@ -232,7 +212,6 @@ def main():
     test_secrets(cluster[0])
     withdrawn += test_flood(cluster, cluster[0])
     test_histories(cluster, withdrawn, base)
-    test_upgrade()
     test_console_module()
     TAP.done()
 

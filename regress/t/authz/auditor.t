@@ -13,7 +13,6 @@ sys.path[:0] = [os.path.join(HERE, '..', '..', directory) for directory in ('lib
 import claviger
 import clusterauth
 import console
-import releases
 from cluster import Cluster
 from clusterauth import DENIED, outcome
 
@@ -105,23 +104,6 @@ def check_same(root, auditor, statement):
     TAP.ok(claviger.wait_until(agree, 30), 'as for root: ' + statement[:70], last)
 
 
-def test_old_format(cluster, member):
-    """In format 5 the name is that of an ordinary role, as it is for release 1.0."""
-    root = member.console()
-    TAP.equal(console.sqlstate(lambda: root.ask('GRANT clav_auditor TO root')), '42704', 'format 5 lacks the role')
-    root.ask('CREATE ROLE clav_auditor')
-    token = member.add_user('early', 'clav_auditor')
-    TAP.equal([outcome(lambda: member.call('Auth/UserList', token=token)), console.sqlstate(lambda: member.console('early', 'early'))],
-              [DENIED, '42501'], 'and a role of that name permits nothing')
-    TAP.equal(root.value("SELECT missing_role FROM denials WHERE rpc LIKE '%UserList'"), 'root', 'the denial names root')
-    for each in cluster:
-        each.switch(6)
-    releases.wait_reports(cluster)
-    member.console().ask('FINALIZE UPGRADE')
-    TAP.equal(outcome(lambda: member.call('Auth/UserList', token=member.login('early', 'early'))), None, 'until FINALIZE UPGRADE')
-    member.call('Auth/RoleDelete', role='clav_auditor')
-
-
 def run_shop(root, member):
     """Give each table a row of another user, at this member.  Returns the user's watch."""
     root.ask("CREATE ROLE shop; GRANT READWRITE ON PREFIX '/shop/' TO shop; ALTER ROLE shop LIMIT 100000 ON PREFIX '/shop/'")
@@ -178,18 +160,19 @@ def test_other_roles(cluster, root, auditor):
 
 
 def main():
-    cluster = Cluster(2, ['--corrupt-check-time=1s', '--auth-token-ttl=3600'], kind=releases.Member)
+    cluster = Cluster(2, ['--corrupt-check-time=1s', '--auth-token-ttl=3600'], kind=clusterauth.Member)
     here, there = cluster
     rules = write(here, 'hba', 'host all 192.0.2.1/32 naughty\nhost all all password\nlocal all password\n')
     for member in cluster:
         member.args.append('--hba-file=' + rules)
-        member.newest = 5
     cluster.start().enable_auth()
-    test_old_format(cluster, here)
 
     root = here.console()
     root.ask("CREATE USER auditor PASSWORD 'auditor' IN ROLE clav_auditor; CREATE USER guest PASSWORD 'guest' IN ROLE clav_console")
     root.ask(REFUSED['REVOKE_CERTIFICATE'])
+    # a use that has lost its permission gives EXPLAIN AUTH ENABLE a row
+    here.call('Auth/UserList', token=here.add_user('early', 'clav_auditor'))
+    root.ask('REVOKE clav_auditor FROM early')
     watch = run_shop(root, there)
     auditor = here.console('auditor', 'auditor')
     test_tables(root, auditor)

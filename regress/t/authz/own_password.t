@@ -87,19 +87,6 @@ def test_grace_and_certificates():
     cluster.stop()
 
 
-def test_old_format():
-    """In format 4 the name is that of an ordinary role."""
-    cluster = Cluster(1, kind=releases.Member).start()
-    cluster.enable_auth()
-    member = cluster[0].switch(releases.NEXT)
-    TAP.like(member.ask('GRANT clav_password TO root'), 'role', 'format 4 lacks the role')
-    member.console().ask('CREATE ROLE clav_password')
-    TAP.equal(change(member, member.add_user('ann', 'clav_password'), 'ann'), DENIED, 'and a role of that name permits nothing')
-    member.console().ask('FINALIZE UPGRADE')
-    TAP.equal(change(member, member.login('ann', 'ann'), 'ann'), None, 'until FINALIZE UPGRADE')
-    cluster.stop()
-
-
 def main():
     for kind, args in ('simple', []), ('JWT', [JWT]):
         cluster = start(3, *args)
@@ -109,7 +96,6 @@ def main():
         test_age(kind, cluster, *cluster)
         cluster.stop()
     test_grace_and_certificates()
-    test_old_format()
     TAP.done()
 
 

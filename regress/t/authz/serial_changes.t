@@ -2,7 +2,7 @@
 """Concurrent statements and RPCs at three members have the results, and leave the state, of some serial order.
 
 Each round sends a few random changes of the same users and roles at once.  A model then tries all their orders.
-Environment: SEED, and SERIAL_ROUNDS for each data format.
+Environment: SEED and SERIAL_ROUNDS.
 """
 import collections
 import concurrent.futures
@@ -16,7 +16,6 @@ sys.path[:0] = [os.path.join(HERE, '..', '..', 'lib'), os.path.join(HERE, '..', 
 import claviger
 import clusterauth
 import grpc
-import releases
 from cluster import Cluster
 
 TAP = claviger.Tap()
@@ -60,7 +59,7 @@ def each(*lists):
     return [[fact] for fact in facts(*lists)]
 
 
-def random_change(data_format):
+def random_change():
     """A request is a statement, or an RPC with its fields."""
     users, roles = (RANDOM.sample(names, RANDOM.randint(1, 2)) for names in (USERS, ROLES))
     user, role, to, of = users[0], roles[0], ', '.join(users), ', '.join(roles)
@@ -89,14 +88,11 @@ def random_change(data_format):
         Change(('RoleAdd', dict(name=role)), excludes=[(role,)], adds=[(role,)]),
         Change(('RoleDelete', dict(role=role)), each([role]), removes=[(role,)]),
         Change(('UserDelete', dict(name=user)), each([user]), removes=[(user,)]),
+        Change(f"CREATE USER {user} PASSWORD 'pw' IN ROLE {of}", each(roles), [(user,)],
+               adds=[(user,)] + facts([user], roles)),
+        Change(f'DROP ROLE {of}', each(roles), removes=facts(roles)),
+        Change(f'DROP USER {to}', each(users), removes=facts(users)),
     ]
-    if data_format >= 6:
-        changes += [
-            Change(f"CREATE USER {user} PASSWORD 'pw' IN ROLE {of}", each(roles), [(user,)],
-                   adds=[(user,)] + facts([user], roles)),
-            Change(f'DROP ROLE {of}', each(roles), removes=facts(roles)),
-            Change(f'DROP USER {to}', each(users), removes=facts(users)),
-        ]
     return RANDOM.choice(changes)
 
 
@@ -126,13 +122,13 @@ def read_state(session):
     return {fact for fact in state if fact[0] in USERS + ROLES}
 
 
-def test_random_rounds(cluster, data_format):
+def test_random_rounds(cluster):
     members = [cluster[i % 3] for i in range(CHANGES_OF_ROUND)]
     sessions = [member.console() for member in members]
     state, wrong, counts = set(), [], collections.Counter()
     with concurrent.futures.ThreadPoolExecutor(len(members)) as pool:
         for _ in range(ROUNDS):
-            changes = [random_change(data_format) for _ in members]
+            changes = [random_change() for _ in members]
             outcomes = list(pool.map(send, members, sessions, changes))
             if UNKNOWN in outcomes:
                 cluster.wait_applied()
@@ -140,13 +136,13 @@ def test_random_rounds(cluster, data_format):
             counts.update(outcomes)
             if not can_end_in(state, before, list(zip(changes, outcomes))):
                 wrong.append((before, [change.request for change in changes], outcomes, state))
-    TAP.ok(not wrong, f'format {data_format}: each round has a serial order', f'{len(wrong)} have none, such as {wrong[:1]}')
+    TAP.ok(not wrong, 'each round has a serial order', f'{len(wrong)} have none, such as {wrong[:1]}')
     TAP.ok(counts[DONE] > ROUNDS and counts[REFUSED] > ROUNDS / 2 and counts[UNKNOWN] < ROUNDS / 4,
-           f'format {data_format}: changes succeed and are refused: {dict(counts)}')
+           f'changes succeed and are refused: {dict(counts)}')
     TAP.equal([read_state(session) for session in sessions[:3]], [state] * 3, 'all members have the same state')
 
 
-def test_no_revoke_is_lost(cluster, data_format):
+def test_no_revoke_is_lost(cluster):
     sessions = [member.console() for member in cluster]
     sessions[2].ask('CREATE ROLE IF NOT EXISTS r')
     left = []
@@ -157,16 +153,16 @@ def test_no_revoke_is_lost(cluster, data_format):
         for session in sessions[:2]:
             session.rows()
         left += sessions[2].ask("SELECT access FROM permissions WHERE role = 'r'")
-    TAP.equal(left, [], f'format {data_format}: REVOKE READ beside REVOKE WRITE leaves nothing')
+    TAP.equal(left, [], 'REVOKE READ beside REVOKE WRITE leaves nothing')
 
 
-def test_all_or_nothing(cluster, data_format):
+def test_all_or_nothing(cluster):
     session = cluster[0].console()
     session.ask("CREATE ROLE p, q; CREATE USER ann PASSWORD 'ann' IN ROLE p, q; CREATE USER bob; "
                 "GRANT ALL ON KEY 'k' TO p, q; REVOKE WRITE ON KEY 'k' FROM p, q")
     token = cluster[0].login('ann', 'ann')
     TAP.equal(clusterauth.reads(cluster[:1], token) + clusterauth.writes(cluster[:1], token), [None, clusterauth.DENIED],
-              f'format {data_format}: statements with several parts take effect')
+              'statements with several parts take effect')
     before = session.ask('DUMP PERMISSIONS')
     for statement, error in (
             ('CREATE ROLE fresh, p', '42710: role "p" already exists'),
@@ -203,28 +199,20 @@ def test_audit_of_many_parts(cluster):
            claviger.metric(cluster[0], 'claviger_audit_lost_total') == 0, 'a long statement loses no audit events')
 
 
-def start(size, data_format):
-    cluster = Cluster(size, ['--election-timeout=2000'], kind=releases.Member)
+def start(size):
+    cluster = Cluster(size, ['--election-timeout=2000'], kind=clusterauth.Member)
     for member in cluster:
         member.audit = os.path.join(member.dir, 'audit')
         member.args += ['--modules=audit_log only=auth file=' + member.audit]
-        member.newest = data_format
     cluster.start().enable_auth()
     return cluster
 
 
 def main():
-    for data_format in 6, 5, 4:
-        cluster = start(3 if data_format >= 5 else 1, data_format)
-        if data_format >= 5:
-            test_no_revoke_is_lost(cluster, data_format)
-            test_random_rounds(cluster, data_format)
-        test_all_or_nothing(cluster, data_format)
-        if data_format >= 6:
-            test_audit(cluster)
-        if data_format >= 5:
-            test_audit_of_many_parts(cluster)
-        cluster.stop()
+    cluster = start(3)
+    for test in test_no_revoke_is_lost, test_random_rounds, test_all_or_nothing, test_audit, test_audit_of_many_parts:
+        test(cluster)
+    cluster.stop()
     TAP.done()
 
 

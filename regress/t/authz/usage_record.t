@@ -175,19 +175,6 @@ def test_forgetting(cluster, m1, m2, m3, m4):
     TAP.equal(m3.ask('SELECT DISTINCT known_since FROM users'), [[None]], 'and no answer claims to know anything')
 
 
-def test_upgrade():
-    cluster = Cluster(1, kind=releases.Member).start()
-    cluster.enable_auth()
-    member = cluster[0].switch(releases.NEXT)
-    member.get('early', token=member.add_user('ann'))
-    member.console().ask('EXPLAIN DROP USER ann')       # waits for the reports
-    TAP.equal(member.ask('SELECT * FROM usage'), [], 'format 4 has no record')
-    member.console().ask('FINALIZE UPGRADE')
-    member.get('late', token=member.login('ann', 'ann'))
-    expect(cluster, 'ann', {LOGIN, ('READ', "KEY 'late'")}, 'the record begins with FINALIZE UPGRADE')
-    cluster.stop()
-
-
 def main():
     cluster = Cluster(3, releases.ARGS, kind=clusterauth.Member).start()
     cluster.enable_auth()
@@ -195,7 +182,6 @@ def main():
     for test in test_what_counts, test_bounds, test_privacy, test_explain, test_survival, test_forgetting:
         test(cluster, *cluster)
     cluster.stop()
-    test_upgrade()
     TAP.done()
 
 

@@ -134,22 +134,11 @@ def test_quota_warning(member):
              'a restore counts long names as the quota does')
 
 
-def test_upgrade():
-    member = cluster.Cluster(1, kind=clusterauth.Member)[0]
-    member.env['CLAVIGER_INJECT'] = ','.join(releases.injections(5))
-    member.start().stop()
-    del member.env['CLAVIGER_INJECT']
-    member.start().ask("PUT 'old' 'v'; CREATE ROLE old; FINALIZE UPGRADE; PUT 'new' 'v'; CREATE ROLE later")
-    TAP.equal(member.ask('SELECT key, count(at), author_kind FROM history GROUP BY 1, 3 ORDER BY 1'),
-              [['new', '1', 'anonymous'], ['old', '0', None]], 'revisions from before format 6 have no record')
-    TAP.equal(member.ask('SELECT statement FROM permission_history'), [['CREATE ROLE later']], 'nor have changes of permissions')
-
-
 CLUSTER = cluster.Cluster(3, kind=clusterauth.Member)
 for MEMBER, OFFSET in zip(CLUSTER, (0, HOUR, -YEAR)):
     MEMBER.set_clock(OFFSET)
     # console/restore_time.t shows what wrong clocks do from format 7 on
-    MEMBER.env['CLAVIGER_INJECT'] = ','.join(releases.injections(6))
+    MEMBER.env['CLAVIGER_INJECT'] = ','.join(releases.injections(releases.OLD))
 CLUSTER.start()
 AUTHORS = {CLUSTER[0].put('anonymous', 'v').header.revision: None}
 CLUSTER.enable_auth()
@@ -159,5 +148,4 @@ test_visibility(MEMBER)
 test_leases(MEMBER)
 test_jump(MEMBER)
 test_quota_warning(MEMBER)
-test_upgrade()
 TAP.done()

@@ -1,7 +1,7 @@
 #!/usr/bin/python3
 # check-long: only
 # check-long: no asan
-"""An encrypted cluster that release 1.0.0 has created is upgraded member by member.
+"""An encrypted cluster that the real previous release has created is upgraded member by member, with clav_ctl.
 
 The old release is built from the history, unless OLD_BINDIR names its programs.
 """
@@ -47,45 +47,37 @@ def check(when):
     TAP.equal([etcdctl(name, 'get --prefix key --print-value-only').split() for name in PORTS], [written] * 3, 'all members have all values ' + when)
 
 
-def stop(name):
+def switch(name, programs=''):
+    """Restart a member with the programs in another directory, and write while it is down."""
     run('clav_ctl stop -D data/' + name)
     write(PORTS.keys() - {name})
+    run('{0}clav_ctl start -C conf/{1} -l {1}.log'.format(programs, name))
 
 
-def upgrade(name):
-    run('clav_ctl move-config -D data/{0} -C conf/{0}; clav_ctl start -C conf/{0} -l {0}.log'.format(name))
-    check('after the upgrade of ' + name)
-
-
-SHELL.env['OLD'] = releases.first_release(TAP)
-run('$OLD/clav_ctl init -D data --auth --encrypt keys --cluster ' +
+SHELL.env['OLD'] = releases.previous_release(TAP)
+run('$OLD/clav_ctl init -D data -C conf --auth --encrypt keys --cluster ' +
     ','.join('%s=127.0.0.1:%d:%d' % (name, port, claviger.free_port()) for name, port in PORTS.items()))
-run('cp data/admin/{ca.crt,root.*} .; for m in a b c; do $OLD/clav_ctl start -D data/$m -l $m.log; done')
+run('cp conf/admin/{ca.crt,root.*} .; for m in a b c; do $OLD/clav_ctl start -C conf/$m -l $m.log; done')
 check('under the old release')
 sql('a', 'ALTER SYSTEM SET max_txn_ops = 77')
 for name in PORTS:
-    TAP.like(SHELL.attempt('clav_ctl restart -D data/' + name).stdout, '(?s)move-config.*not restarted', 'a restart leaves the old server running')
-    stop(name)
-    TAP.like(SHELL.attempt('clav_ctl start -D data/' + name).stdout, 'clav_ctl move-config -D data/' + name, 'a start names the command')
-    upgrade(name)
-    TAP.equal(sql(name, 'SELECT policy_difference FROM members'), [], 'the policies are equal')
+    switch(name)
+    check('after the upgrade of ' + name)
+    TAP.equal(sql(name, 'SELECT policy_difference FROM members'), [], 'the members agree on their security settings')
 
 sql('a', 'ALTER SYSTEM SET max_learners = 2')
-stop('a')
-run('CLAVIGER_CONFIG_FILE=conf/a/claviger.conf $OLD/clav_ctl start -D data/a -l a.log')
+switch('a', '$OLD/')
 check('after a downgrade')
-TAP.equal(sql('a', 'SELECT count(*) FROM hba_file_rules'), ['2'], 'the old release has the moved rules')
 sql('a', 'ALTER SYSTEM SET console_max_rows = 999')
-stop('a')
-upgrade('a')
-TAP.equal([sql('a', 'SHOW ' + name) for name in ('max_txn_ops', 'max_learners', 'console_max_rows')], [['77'], ['2'], ['999']], 'no setting is lost')
+switch('a')
+TAP.equal([sql('a', 'SHOW ' + name) for name in ('max_txn_ops', 'max_learners', 'console_max_rows')], [['77'], ['2'], ['999']],
+          'each release keeps the settings that the other has made with ALTER SYSTEM')
 
-TAP.equal(sql('a', 'SELECT DISTINCT data_format FROM members'), ['5'], 'the old format is in force')
+TAP.equal(sql('a', 'SELECT DISTINCT data_format FROM members'), [str(releases.OLD)], 'the old format is still in force')
 sql('a', 'FINALIZE UPGRADE')
-TAP.like(SHELL.attempt('clav_ctl renew -D data').stdout, 'move admin', 'renew puts no key into the data directories')
-run('mv data/admin conf; clav_ctl renew -C conf; for m in a b c; do clav_ctl restart -C conf/$m; done')
+run('clav_ctl renew -C conf; for m in a b c; do clav_ctl restart -C conf/$m; done')
 check('after FINALIZE UPGRADE, new certificates and a restart')
-TAP.unlike(' '.join(sql('b', 'SELECT data_format FROM members')), '5', 'the new format is in force')
+TAP.equal(sql('b', 'SELECT DISTINCT data_format FROM members'), [str(releases.NEWEST)], 'the new format is in force')
 run('for m in a b c; do clav_ctl stop -C conf/$m; clav_check -C conf/$m; done')
-TAP.equal(SHELL.attempt('grep -rl -e "PRIVATE KEY" -e value0 data').stdout, '', 'the volumes have no private key and no value')
+TAP.equal(SHELL.attempt('grep -rl -e "PRIVATE KEY" -e value0 data').stdout, '', 'the volumes contain no private key and no value')
 TAP.done()

@@ -12,11 +12,10 @@ import claviger
 import releases
 from cluster import Cluster
 from clusterauth import HOLD
-from releases import FEATURE, NEXT, OLD
+from releases import NEWEST, OLD, has_newest_feature
 
 TAP = claviger.Tap()
 FINALIZE = 'FINALIZE UPGRADE'
-NEEDS_FORMAT = '55000: claviger: this needs data format 5, and the cluster has format 4; .* run FINALIZE UPGRADE'
 
 
 def start_cluster(newest, **more):
@@ -40,7 +39,7 @@ def refusal_of_start(member):
     return member.log_text() if member.launch().wait_exit() == 1 else ''
 
 
-def tool(name, *arguments, newest=NEXT):
+def tool(name, *arguments, newest=NEWEST):
     env = dict(os.environ, CLAVIGER_INJECT=','.join(releases.injections(newest)))
     return claviger.run(os.path.join(claviger.BINDIR, name), *arguments, env=env)
 
@@ -48,16 +47,17 @@ def tool(name, *arguments, newest=NEXT):
 def test_refusals(cluster, m1, m2, m3):
     release = tool('clav_ctl', '--version')[1].split()[1]
     TAP.equal(m3.ask('SELECT name, release, newest_format, data_format FROM members ORDER BY name'),
-              [['m1', release, '5', '4'], ['m2', release, '5', '4'], ['m3', release, '4', '4']], 'members shows each release')
-    TAP.ok('claviger_member_newest_data_format{member="%x",release="%s"} 5\n' % (m1.id, release) in
-           urllib.request.urlopen(m3.url + '/metrics').read().decode(), 'and so does a metric')
-    TAP.like(m1.ask(FEATURE), NEEDS_FORMAT, 'a feature of the next format is refused')
+              [['m1', release, '7', '6'], ['m2', release, '7', '6'], ['m3', release, '6', '6']],
+              'the table members shows the release and formats of each member')
+    TAP.ok('claviger_member_newest_data_format{member="%x",release="%s"} 7\n' % (m1.id, release) in
+           urllib.request.urlopen(m3.url + '/metrics').read().decode(), 'a metric shows the newest format of another member')
+    TAP.ok(not has_newest_feature(m1), 'a feature of the next format is refused')
     for member in m1, m3:
-        TAP.equal(member.ask(FINALIZE), '55000: member %x (m3) does not support data format 5' % m3.id,
+        TAP.equal(member.ask(FINALIZE), '55000: member %x (m3) does not support data format 7' % m3.id,
                   '%s does not finalize while one member is old' % member)
-    m3.switch(NEXT)
+    m3.switch(NEWEST)
     releases.wait_reports(cluster)
-    TAP.like(m1.ask(FEATURE), NEEDS_FORMAT, 'the format does not rise by itself')
+    TAP.ok(not has_newest_feature(m1), 'the format does not rise by itself')
     m1.add_user('ann', 'clav_console')
     TAP.like(m1.ask(FINALIZE, user='ann', password='ann'), '^42501', 'only an administrator finalizes')
 
@@ -65,17 +65,18 @@ def test_refusals(cluster, m1, m2, m3):
     cluster.move_leader(m1)
     cluster.isolate(m3)
     cluster.wait(lambda: m1.ask("SELECT release FROM members WHERE name = 'm3'") == [[None]], 'the end of the stream')
-    TAP.equal(m1.ask(FINALIZE), not_connected, 'not while a member is cut off')
-    TAP.like(m1.ask(FINALIZE, user='ann', password='ann'), '^42501', 'which only an administrator is told')
+    TAP.equal(m1.ask(FINALIZE), not_connected, 'FINALIZE UPGRADE is refused while a member is cut off')
+    TAP.like(m1.ask(FINALIZE, user='ann', password='ann'), '^42501', 'only an administrator is told which member is missing')
     cluster.heal()
     m3.stop()
     releases.wait_reports(cluster)
-    TAP.equal(m2.ask(FINALIZE), not_connected, 'not while a member is down')
+    TAP.equal(m2.ask(FINALIZE), not_connected, 'FINALIZE UPGRADE is refused while a member is down')
     m3.start()
     releases.wait_reports(cluster)
     learner = cluster.add(learner=True)
     cluster.wait_applied(cluster.running())
-    TAP.equal(m2.ask(FINALIZE), '55000: member %x is not connected' % learner.id, 'not while a learner has never started')
+    TAP.equal(m2.ask(FINALIZE), '55000: member %x is not connected' % learner.id,
+              'FINALIZE UPGRADE is refused while a learner has never started')
     cluster.remove(learner)
     TAP.equal(in_force(cluster), [(OLD, OLD)] * 3, 'the refusals have changed nothing')
 
@@ -85,11 +86,11 @@ def test_kills(cluster, m1, m2, m3):
     cluster.move_leader(m1)
     releases.wait_reports(cluster)
     armed = [m2.points.arm('format-before-marker', 'kill'), m3.points.arm('format-after-marker', 'kill')]
-    TAP.equal(m1.ask(FINALIZE), [], 'FINALIZE UPGRADE')
-    TAP.equal(m1.marker(), NEXT, 'the directory is marked before the response')
+    TAP.equal(m1.ask(FINALIZE), [], 'FINALIZE UPGRADE succeeds when all members support the format')
+    TAP.equal(m1.marker(), NEWEST, 'claviger.version has the new format before the statement returns')
     cluster.wait(lambda: not any(map(os.path.exists, armed)), 'the kills')
-    TAP.equal(in_force(cluster), [(NEXT, NEXT)] * 3, 'members that were killed on the way have the format too')
-    TAP.equal([member.ask(FEATURE) for member in cluster], [[]] * 3, 'the feature works at each member')
+    TAP.equal(in_force(cluster), [(NEWEST, NEWEST)] * 3, 'members that were killed while finalizing have the new format too')
+    TAP.ok(all(map(has_newest_feature, cluster)), 'each member permits the features of the new format')
     releases.wait_reports(cluster)
     TAP.equal(m2.ask(FINALIZE), [], 'a second FINALIZE UPGRADE does no harm')
 
@@ -97,75 +98,77 @@ def test_kills(cluster, m1, m2, m3):
 def test_too_old(cluster, m1, m2, m3):
     m3.stop()
     m3.newest = OLD
-    TAP.like(refusal_of_start(m3), r'has format 5, which is newer than this release supports \(4 to 4\)',
+    TAP.like(refusal_of_start(m3), 'has format 7, which is newer than this release supports',
              'the old release refuses the directory')
     with open(os.path.join(m3.data, 'claviger.version'), 'w') as file:
-        file.write('format 4\n')
-    TAP.like(refusal_of_start(m3), 'the data has format 5, which is newer', 'and the tables, if the marker was changed')
+        file.write('format 6\n')
+    TAP.like(refusal_of_start(m3), 'the data has format 7, which is newer',
+             'the old release refuses the tables, even if claviger.version was edited')
     cluster.remove(m3)
     new = cluster.add()
-    TAP.like(refusal_of_start(new), 'the dialed member has format 5, and the dialing member supports at most 4',
+    TAP.like(refusal_of_start(new), 'the dialed member has format 7, and the dialing member supports at most 6',
              'a member that is too old cannot join')
-    new.newest = NEXT
+    new.newest = NEWEST
     new.start()
-    TAP.equal(in_force(cluster), [(NEXT, NEXT)] * 3, 'with the next release it joins, and takes the format')
+    TAP.equal(in_force(cluster), [(NEWEST, NEWEST)] * 3, 'with the new release, the member joins and adopts the format')
 
 
 def test_snapshots(cluster, before):
     after = os.path.join(cluster[0].dir, 'after.db')
     cluster.etcdctl('snapshot', 'save', after, members=[cluster[0]])
-    TAP.like(tool('clav_restore', after, '-D', after + '.old', newest=OLD)[1], 'does not support its data format',
+    TAP.like(tool('clav_restore', after, '-D', after + '.old', newest=OLD)[1], 'has format 7, which is newer',
              'the old release refuses a later snapshot')
-    TAP.like(tool('clav_dump', after)[1], '"format":5', 'clav_dump shows the format')
+    TAP.like(tool('clav_dump', after)[1], '"format":7', 'clav_dump shows the format')
     cluster[0].stop()
     recovered = os.path.join(cluster[0].dir, 'recovered.db')
     recovery = before, '--archive', cluster[0].args[-1].split('=')[1], '--output', recovered
-    TAP.like(tool('clav_restore', *recovery, newest=OLD)[1], 'has format 5', 'and the archive')
+    TAP.like(tool('clav_restore', *recovery, newest=OLD)[1], 'has format 7',
+             'the old release refuses an archive that contains FINALIZE UPGRADE')
     tool('clav_restore', *recovery)
-    for path, number in (before, OLD), (after, NEXT), (recovered, NEXT):
+    for path, number in (before, OLD), (after, NEWEST), (recovered, NEWEST):
         member = Cluster(1, kind=releases.Member)[0]
-        member.newest = NEXT
+        member.newest = NEWEST
         tool('clav_restore', path, '-D', member.data)
         marker = member.marker()
-        TAP.equal((marker, member.start().in_force()), (number, number), '%s keeps format %d' % (os.path.basename(path), number))
+        TAP.equal((marker, member.start().in_force()), (number, number), 'a restore of %s keeps format %d' % (os.path.basename(path), number))
         member.stop()
 
 
 def test_back_too_late():
     """A member has told that it supports the format, and goes back before it has applied the entry."""
-    cluster = start_cluster([NEXT] * 3)
+    cluster = start_cluster([NEWEST] * 3)
     leader, (late, _) = cluster.leader(), cluster.followers()
     held = late.points.arm(*HOLD)
-    TAP.equal(leader.ask(FINALIZE), [], 'a majority has the entry')
+    TAP.equal(leader.ask(FINALIZE), [], 'FINALIZE UPGRADE succeeds before a slow member has applied it')
     late.kill9()
     late.points.disarm(held)
-    TAP.equal(leader.ask(FEATURE), [], 'the others use the format')
+    TAP.ok(has_newest_feature(leader), 'the other members use the new format')
     late.newest = OLD
     late.launch()
     TAP.ok(claviger.wait_until(lambda: 'no data format in common' in late.log_text() and late.state() == 'waiting'),
-           'the member that went back is refused, and serves nobody', late.log_text())
-    late.switch(NEXT)
-    TAP.equal(in_force(cluster), [(NEXT, NEXT)] * 3, 'it catches up with the next release')
+           'a member that was downgraded too late is refused, and serves no clients', late.log_text())
+    late.switch(NEWEST)
+    TAP.equal(in_force(cluster), [(NEWEST, NEWEST)] * 3, 'the downgraded member catches up once it runs the new release')
     cluster.stop()
 
 
 def test_new_cluster():
     cluster = Cluster(3, releases.ARGS, kind=releases.Member)
     m1, m2, m3 = cluster
-    m1.newest = m2.newest = NEXT
+    m1.newest = m2.newest = NEWEST
     m3.launch()
     cluster.start([m1, m2])
-    TAP.equal([m1.in_force(), m2.marker()], [NEXT, NEXT], 'a new cluster begins with the newest format')
+    TAP.equal([m1.in_force(), m2.marker()], [NEWEST, NEWEST], 'a new cluster begins with the newest format')
     m3.stop()
-    m3.newest = NEXT
+    m3.newest = NEWEST
     m3.launch()
     TAP.ok(claviger.wait_until(lambda: 'cluster ID mismatch' in m3.log_text()),
-           'a member that began with another format is not of this cluster', m3.log_text())
+           'a member that was initialized with another format is refused', m3.log_text())
     cluster.stop()
 
 
 def main():
-    cluster = start_cluster([NEXT, NEXT, OLD], links=True)
+    cluster = start_cluster([NEWEST, NEWEST, OLD], links=True)
     before = os.path.join(cluster[0].dir, 'before.db')
     cluster.etcdctl('snapshot', 'save', before, members=[cluster[0]])
     for test in test_refusals, test_kills, test_too_old:

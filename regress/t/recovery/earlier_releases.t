@@ -1,5 +1,6 @@
 #!/usr/bin/python3
-"""This build reads the files of each release, and still has its names (doc/upgrade.md, "What stays stable").
+"""This build reads the files of the previous release, and still has its names (doc/upgrade.md, "What stays stable").
+It refuses the files of the release before that one, and leaves them unchanged.
 
     earlier_releases.t --record     adds the release of this build to regress/data/releases
 
@@ -27,6 +28,7 @@ import archiving
 import claviger
 import clusterauth
 import encrypting
+import releases
 from cluster import Cluster
 from clusterauth import BAD_LOGIN, DENIED, outcome
 from lagging import tool
@@ -104,11 +106,11 @@ def record(top):
 
 def check_state(member, place, name):
     rows = json.loads((place / 'rows.json').read_text())
-    TAP.equal({query: member.ask(query) for query in rows}, rows, name + ': keys, history, leases and permissions')
+    TAP.equal({query: member.ask(query) for query in rows}, rows, name + ': keys, history, leases and permissions are the same')
     token = member.login('ann', 'new')
     TAP.equal([outcome(lambda: member.login('ann', 'old')), outcome(lambda: member.login('gone', 'gone')),
                outcome(lambda: member.get('/secret', token=token)), member.put('/app/b', 'x', token=token, prev_kv=True).prev_kv.value],
-              [BAD_LOGIN, BAD_LOGIN, DENIED, b'late'], name + ': logins and decisions')
+              [BAD_LOGIN, BAD_LOGIN, DENIED, b'late'], name + ': passwords and permissions have the same effect')
 
 
 def test_backup(place, name):
@@ -134,16 +136,36 @@ def test_directory(place, name):
     check_state(member.start(), place, name + ' directory')
     # the names were recorded with encryption, which adds a metric
     if place.name == KINDS[-1]:
-        TAP.is_empty(set(json.loads((place.parent / 'names.json').read_text())) - set(names(member)), name + ': no name is gone')
+        TAP.is_empty(set(json.loads((place.parent / 'names.json').read_text())) - set(names(member)), name + ': no setting, metric or column has disappeared')
     member.stop()
+
+
+def test_too_old(place, name):
+    member = new_member(place)
+    shutil.copytree(place / 'data', member.data)
+    target, data, key = os.path.join(member.dir, 'target'), ('-D', member.data), key_options(place)
+    before = encrypting.files(member.data), encrypting.files(str(place))
+    for command in (('claviger', *member.command()[1:]), ('claviger', *member.command()[1:], '--check'),
+                    ('clav_ctl', 'start', *data, '--', *key), ('clav_ctl', 'rescue', *data, '--', *key),
+                    ('clav_check', *data, *key), ('clav_dump', place / 'base.db', *key),
+                    ('clav_restore', place / 'base.db', '-D', target, *key),
+                    ('clav_restore', place / 'base.db', '--archive', place / 'archive', '--output', target, *key)):
+        status, text = tool(*command)
+        TAP.ok(status != 0 and re.search('has format 5, which is older.*release 1.1 and run FINALIZE UPGRADE', text),
+               '%s: %s %s fails, and explains the way through release 1.1' % (name, command[0], os.path.basename(command[1])), text)
+    TAP.ok((encrypting.files(member.data), encrypting.files(str(place))) == before and not os.path.exists(target),
+           name + ': no refused command has changed or created a file')
 
 
 def test_release(path, top):
     subprocess.run(['tar', '-xJf', path, '--no-same-owner', '-C', top], check=True)
     for kind in KINDS:
         name = '%s, %s' % (path.name.removesuffix('.tar.xz'), kind)
-        test_backup(top / kind, name)
-        test_directory(top / kind, name)
+        if int((top / kind / 'data' / 'claviger.version').read_text().split()[1]) < releases.OLD:
+            test_too_old(top / kind, name)
+        else:
+            test_backup(top / kind, name)
+            test_directory(top / kind, name)
 
 
 if '--record' in sys.argv:

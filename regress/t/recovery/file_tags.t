@@ -13,7 +13,6 @@ import archiving
 import claviger
 import console
 import inspecting
-import releases
 from cluster import ROOT_PASSWORD
 from encrypting import (CONVERT, files, forged_vote, key_file, marked, master_key, put_file, recovery_key, refusal,
                         rotate, write)
@@ -65,8 +64,7 @@ def rescue(password, *args, prefix=()):
                           input=password + '\n', text=True, capture_output=True)
 
 
-# ---- an interrupted conversion, in the data format of release 1.0 ----
-one.env['CLAVIGER_INJECT'] = ','.join(releases.injections(5))
+# ---- an interrupted conversion ----
 one.start()
 sql('ALTER SYSTEM SET max_txn_ops = 200')
 one.stop()
@@ -84,21 +82,12 @@ shutil.rmtree(one.data)
 os.rename(one.dir + '/copy', one.data)
 
 # ---- vote and timeline ----
-put_file(VOTE, b''.join(read(VOTE)[at:at + 44].ljust(512, b'\0') for at in (0, 512)))
 untagged = read(TIMELINE).split(b'#')[0]
-put_file(TIMELINE, untagged)
-last = b'CLVGVOTE' + struct.pack('<IIQQQ', 1, 0, 2 ** 64 - 2, 9, 0)
-last += struct.pack('<I', inspecting._crc(last, 0))
-TAP.like(refusal_with(VOTE, last), 'vote.*too large', "the vote's sequence number cannot wrap around")
-one.args = [KEY]
 one.start()
-one.args = ARGS
 TAP.equal(sql('SHOW max_txn_ops'), [['200']], 'a conversion keeps the settings of ALTER SYSTEM')
-sql('FINALIZE UPGRADE')
-one.restart().stop()
-TAP.equal(read(TIMELINE)[:25], untagged[:25], 'an upgrade accepts vote and timeline without tags, even while archiving is off')
-TAP.like(refusal_with(TIMELINE, untagged), 'timeline": it is damaged', 'afterwards the timeline needs one')
-TAP.like(refusal_with(VOTE, forged_vote(read(VOTE))), 'vote" is damaged: it is not authentic', 'and so does the vote')
+one.stop()
+TAP.like(refusal_with(TIMELINE, untagged), 'timeline": it is damaged', 'a timeline file without a tag is refused')
+TAP.like(refusal_with(VOTE, forged_vote(read(VOTE))), 'vote" is damaged: it is not authentic', 'a vote file with a forged tag is refused')
 put_file(one.data + '/tables/fit-log', b'')
 early = b'CLVGVOTE' + struct.pack('<IIQQQ', 1, 0, 2, 0, 0)
 vote = read(VOTE)

@@ -21,15 +21,15 @@ def refusal(member):
 def test_numbers():
     member = Cluster(1).start()[0]
     member.put('k', 'v')
-    TAP.equal(peerwire.greet(peerwire.connect(member), (1, 3)), 'other format', 'a member with format 3 is refused')
+    TAP.equal(peerwire.greet(peerwire.connect(member), (4, 5)), 'other format', 'a member of release 1.0 is refused')
     member.stop()
     marker = pathlib.Path(member.data, 'claviger.version')
     original = marker.read_text()
-    for number, age in (3, 'older'), (99, 'newer'):
+    for number, age in (5, 'older'), (99, 'newer'):
         marker.write_text('format %d\n' % number)
-        TAP.ok('has format %d, which is %s' % (number, age) in refusal(member), age + ' data is refused')
+        TAP.ok('has format %d, which is %s' % (number, age) in refusal(member), 'a directory whose format is %s than the supported ones is refused' % age)
     marker.write_text(original)
-    TAP.equal(member.start().get('k'), b'v', 'the refused directory is unchanged')
+    TAP.equal(member.start().get('k'), b'v', 'the refused directory still works with its true format')
     member.stop()
 
 
@@ -39,7 +39,7 @@ def test_commands():
     shell.run('$OLD/clav_ctl init -D data; $OLD/clav_ctl start -D data -l server.log; etcdctl put k1 v')
     shell.run(''.join(document.blocks('upgrade.md', 'A single server')) + 'etcdctl put k2 v')
     shell.run(''.join(document.blocks('upgrade.md', 'Downgrade')))
-    TAP.equal(shell.run('etcdctl get --prefix k').split(), ['k1', 'v'], 'the commands go back to the snapshot')
+    TAP.equal(shell.run('etcdctl get --prefix k').split(), ['k1', 'v'], "the manual's downgrade restores the snapshot")
     shell.run('clav_ctl stop -D data')
 
 

@@ -16,7 +16,6 @@ import time
 sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), '..', '..', 'lib'))
 sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), '..', '..', 'fault'))
 import claviger
-import releases
 import volumes
 from cluster import Cluster
 from volumes import MIB
@@ -26,12 +25,12 @@ volumes.enter_namespace(TAP)
 DISK = os.environ.get('FILE_SYSTEM', 'ext4')
 
 
-def trial(nmembers, kind, megabytes, size, limit, data_format=releases.NEWEST):
+def trial(nmembers, kind, megabytes, size, limit):
     """limit says what stops the writes: the quota, the volume, or another program that fills it."""
-    name = '%d on %s of %d MiB, values of %d, %s, format %d' % (nmembers, kind, megabytes, size, limit, data_format)
+    name = '%d on %s of %d MiB, values of %d, %s' % (nmembers, kind, megabytes, size, limit)
     if not re.search(os.environ.get('ONLY', ''), name):
         return
-    with started(nmembers, megabytes, '--quota-backend-bytes=%d' % (256 * MIB * (limit == 'quota')), kind=kind, data_format=data_format) as members:
+    with started(nmembers, megabytes, '--quota-backend-bytes=%d' % (256 * MIB * (limit == 'quota')), kind=kind) as members:
         one = members.leader()
         first = one.put('k/', '') and next(volumes.NUMBERS)
         written = 1
@@ -53,21 +52,16 @@ def trial(nmembers, kind, megabytes, size, limit, data_format=releases.NEWEST):
         error = volumes.error_of(volumes.free_space, one, key=b'k/', range_end=b'k/%09d' % (first + written * 3 // 4))
         after = os.path.getsize(one.data + '/tables/key.db')
         print('# the table has shrunk from %d to %d MiB in %d s' % (before // MIB, after // MIB, time.monotonic() - begun), flush=True)
-        if data_format < 6 and 'could not defragment' in one.log_text():
-            TAP.ok('not enough disk space to defragment' in error, '  the client learns that the defragmentation has failed')
-            volumes.free_space(one)
-        else:
-            TAP.equal(error, '', '  it deletes, compacts and defragments')
+        TAP.equal(error, '', '  it deletes, compacts and defragments')
         for member in members.others(one):
             member.call('Maintenance/Defragment', 300)
         TAP.ok(volumes.resumes(one), '  it recovers without outside help')
 
 
 @contextlib.contextmanager
-def started(nmembers, megabytes, *args, kind='tmpfs', data_format=releases.NEWEST):
+def started(nmembers, megabytes, *args, kind='tmpfs'):
     """A running cluster with a volume for each member."""
-    members = Cluster(nmembers, ['--raft-log-segment-bytes=%d' % (16 * MIB), '--election-timeout=5000', *args],
-                      env={'CLAVIGER_INJECT': ','.join(releases.injections(data_format))})
+    members = Cluster(nmembers, ['--raft-log-segment-bytes=%d' % (16 * MIB), '--election-timeout=5000', *args])
     with contextlib.ExitStack() as stack:
         for member in members:
             stack.enter_context(volumes.mounted(member, megabytes, kind))
@@ -75,13 +69,6 @@ def started(nmembers, megabytes, *args, kind='tmpfs', data_format=releases.NEWES
         yield members
         TAP.equal([line for member in members for line in open(member.log) if re.search('PANIC|FATAL|ERROR.*No space', line)][:5],
                   [], '  no write has failed')
-
-
-def long_keys():
-    with started(1, 512, data_format=5) as members:
-        volumes.write(members[0], 0, key_size=4200)
-        volumes.fill(members[0].data)
-        TAP.equal(volumes.error_of(volumes.free_space, members[0]), '', 'the reserve holds the tombstones of long keys in format 5')
 
 
 def burst(nmembers=1, megabytes=256):
@@ -134,7 +121,7 @@ def short_learner():
             TAP.equal(volumes.alarms(members[0]), [], 'a learner raises no alarm')
 
 
-for case in (long_keys, burst, burst_in_cluster, absent_voter, lost_voter, short_learner):
+for case in (burst, burst_in_cluster, absent_voter, lost_voter, short_learner):
     if re.search(os.environ.get('ONLY', ''), case.__name__):
         case()
 trial(1, DISK, 1024, 4200, 'quota')
@@ -144,6 +131,4 @@ trial(1, 'tmpfs', 256, 100, 'volume')
 trial(1, DISK, 512, 1000000, 'volume')
 trial(3, DISK, 320, 20000, 'volume')
 trial(1, DISK, 1024, 20000, 'filler')
-trial(1, 'tmpfs', 512, 4200, 'volume', 5)
-trial(1, 'tmpfs', 512, 1000000, 'volume', 5)
 TAP.done()

@@ -1,5 +1,5 @@
 #!/usr/bin/python3
-"""Values take little more than their size in the tables, however they get there; but only from format 6 on."""
+"""Values take little more than their size in the tables, however they get there."""
 import os
 import subprocess
 import sys
@@ -7,7 +7,6 @@ import sys
 sys.path[:0] = [os.path.join(os.path.dirname(os.path.abspath(__file__)), '..', '..', name) for name in ('lib', 'fault')]
 import archiving
 import claviger
-import releases
 import volumes
 from cluster import Cluster
 from encrypting import key_file, master_key
@@ -33,11 +32,6 @@ def check_copy(member, how):
     TAP.ok(member.call('KV/Range', serializable=True, **volumes.ALL).kvs == CONTENTS and
            os.path.getsize(member.data + '/tables/key.db') < 1.1 * BYTES, 'the same contents and size after ' + how)
 
-
-members = Cluster(1, env={'CLAVIGER_INJECT': ','.join(releases.injections(5))})
-members.start()
-TAP.ok(growth(members[0], 4200) > 3, 'format 5 has no chunks')
-members.kill9()
 
 members = Cluster(1)
 members.start()

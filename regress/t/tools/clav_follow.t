@@ -1,5 +1,5 @@
 #!/usr/bin/python3
-"""The commands that clav_follow has had since release 1.0: a trial copy, and the checks of a move by snapshot."""
+"""clav_follow without a switch: a trial copy, and the checks of a move by snapshot."""
 import concurrent.futures
 import os
 import re

@@ -18,7 +18,7 @@ TAP = claviger.Tap()
 GOOD = sample('3.7-full')
 BCRYPT = b'$2a$04$' + b'.' * 53
 PAGE = 16384
-HEADER = struct.pack('<I8Q', 4, 1, *[0] * 7)     # of our own bucket
+HEADER = struct.pack('<I8Q', 6, 1, *[0] * 7)     # of our own bucket
 
 
 def varint(n):
@@ -83,9 +83,9 @@ def test_damage():
             (snapshot(key={revision(2): message(b'k', 2, 2, 1), revision(2) + b't': message(b'k')}), 'used twice'),
             (snapshot(key={revision(3): message(b'k', 2, 3, 1)}), 'but was created at 2'),
             (snapshot(key={revision(2**63 - 1): b''}), 'key is malformed'),
-            (b'CLAVSNAP' + bytes(536), 'the format of earlier builds'),
             (b'text' * 200, 'not an etcd or Claviger database'),
-            (snapshot(claviger={b'\0': struct.pack('<I8Q', 99, *[0] * 8)}), 'does not support its data format, 99'),
+            (snapshot(claviger={b'\0': struct.pack('<I8Q', 99, *[0] * 8)}), 'has format 99, which is newer'),
+            (snapshot(claviger={b'\0': struct.pack('<I8Q', 5, *[0] * 8)}), 'has format 5, which is older'),
             (snapshot(claviger={b'\0': HEADER[:-1]}), 'header is malformed'),
             (snapshot(claviger={b'\0': HEADER[:4] + bytes(64)}), 'revision is out of range'),
             (snapshot(claviger={b'\3u': b''}), 'out of place'),
@@ -97,6 +97,9 @@ def test_damage():
             (snapshot(authRoles={b'r' * 1025: message(b'r' * 1025)}), 'longer than 1024 bytes')):
         text = refusal(new_path(contents))
         TAP.ok(reason in text, 'refused: ' + reason, text)
+    used_by_etcd = dict(cluster={b'clusterVersion': b'3.5.0'})
+    TAP.equal(dump(new_path(snapshot(claviger={b'\0': struct.pack('<I8Q', 5, *[0] * 8), b'\3u': b''}, **used_by_etcd)))[0],
+              dump(new_path(snapshot(**used_by_etcd)))[0], "etcd's data is imported even if release 1.0 has used it earlier")
     TAP.ok(dump(new_path(body), '--skip-hash-check') == dump(new_path(GOOD)), 'a bare database, on request')
     for name in 'etcd-3.4-killed', 'etcd-3.7-killed':
         directory = new_path()

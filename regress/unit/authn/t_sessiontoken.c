@@ -18,10 +18,12 @@
 #include "authn/service.h"
 #include "authn/sessiontoken.h"
 #include "authn/tokencache.h"
+#include "authstore/revokedtoken.h"
 #include "authstore/simpletoken.h"
 #include "common/modulewire.h"
 #include "postmaster/subsystems.h"
 
+#define ISSUER_ID 7
 #define LOGIN_INDEX 31
 #define IDLE_MS 60000
 
@@ -266,6 +268,7 @@ setup(void **state)
 	alice = simpletoken_find(store_draft(), LOGIN_INDEX)->owner;
 	alice.user = B("alice");
 	alice.login_index = LOGIN_INDEX;
+	store_draft()->issuer.id = ISSUER_ID;
 	store_publish();
 	mailbox.state = MAILBOX_REPLIED;
 	mailbox.nchecks = 0;
@@ -358,6 +361,7 @@ static void
 test_hit(void **state)
 {
 	const JwtClaims claims = {.key_id = 1,
+							  .cluster = ISSUER_ID,
 							  .revision = alice.cred_rev,
 							  .expires_s = INT64_MAX,
 							  .user_len = 5,
@@ -630,7 +634,7 @@ test_revoked_token(void **state)
 	SessionToken *token = accepted("t", alice, (SessionAuth) {0});
 
 	sessiontoken_release(accepted("cached", alice, (SessionAuth) {0}));
-	assert_true(simpletoken_revoke(login_entry(), hash));
+	assert_int_equal(revokedtoken_revoke(login_entry(), hash), ERR_NONE);
 	store_draft()->auth_revision++;
 	work();
 	expect_withdrawal(token, "t");

@@ -57,6 +57,7 @@ setup(void **state)
 	test_now_ms = NOW_S * 1000;
 	mcx = mcx_create(NULL, "test");
 	unit_store_open();
+	store_draft()->issuer.id = 7;
 	enable_auth();
 	add_user("alice");
 	tokencache_reset(0);
@@ -84,6 +85,7 @@ static void
 add_jwt(Bytes token, Bytes user, uint64_t revision)
 {
 	JwtClaims claims = {.key_id = 1,
+						.cluster = store_draft()->issuer.id,
 						.revision = revision,
 						.expires_s = NOW_S + 100,
 						.user_len = (uint32_t) user.len};
@@ -310,7 +312,7 @@ test_simple_token(void **state)
 
 	assert_true(hits(token) && hits(revoked));
 	assert_true(token_parse(revoked, hash, &index));
-	assert_true(simpletoken_revoke(next_entry(), hash));
+	simpletoken_remove(next_entry(), hash);
 	assert_false(hits(revoked));
 	test_now_ms += TTL_SEC * 1000;
 	assert_true(hits(token));

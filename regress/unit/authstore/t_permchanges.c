@@ -300,17 +300,9 @@ test_no_store_memory_leaks(void **state)
 	assert_int_equal(settled_bytes(), used);
 }
 
-/* In format 5, apply must decide as release 1.0 does. */
 static void
-test_predefined_roles_follow_the_format(void **state)
+test_predefined_role_exists_and_stays(void **state)
 {
-	store_draft()->format = AUTH_ROLE_AUDITOR_FORMAT - 1;
-	check_refused(PLAN(USERS(USER("bob", AUTH_ROLE_AUDITOR, 0))),
-				  ERR_ROLE_NOT_FOUND);
-	add_role(AUTH_ROLE_AUDITOR);
-	apply_ok(PLAN(DROP(AUTH_ROLE_AUDITOR)));
-
-	store_draft()->format = AUTH_ROLE_AUDITOR_FORMAT;
 	apply_ok(PLAN(USERS(USER("bob", AUTH_ROLE_AUDITOR, 0))));
 	add_role(AUTH_ROLE_AUDITOR);
 	check_refused(PLAN(DROP(AUTH_ROLE_AUDITOR)), ERR_INVALID_AUTH_MGMT);
@@ -357,7 +349,7 @@ main(void)
 		TEST(test_dropping_roles_rewrites_a_user_once),
 		TEST(test_a_watch_survives_changes_that_take_nothing),
 		TEST(test_no_store_memory_leaks),
-		TEST(test_predefined_roles_follow_the_format),
+		TEST(test_predefined_role_exists_and_stays),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);

@@ -5,6 +5,7 @@
 #include "server.h"
 
 /* this layer and below */
+#include "authstore/entry.h"
 #include "authstore/simpletoken.h"
 #include "authstore/tokenvalid.h"
 
@@ -14,6 +15,7 @@
 static uint32_t max_logins;
 static uint32_t max_per_user;
 static int64_t now_ms;
+static int nremoved_rows;
 
 static int
 setup(void **state)
@@ -35,6 +37,7 @@ static void
 on_row(void *arg, Bytes key, Bytes record)
 {
 	assert_true(simpletoken_owns_row(key));
+	nremoved_rows += record.len == 0;
 }
 
 static const SimpleTokenChange *
@@ -85,13 +88,24 @@ report(void (*apply)(const SimpleTokenChange *, Bytes), uint64_t index,
 	buf_free(&uses);
 }
 
-static bool
+/* Leave the state that REVOKE TOKEN of release 1.0 has left. */
+static void
 revoke_login(uint64_t index)
 {
 	uint8_t hash[TOKEN_HASH_BYTES] = {0};
+	Buf key = {0};
+	Buf record = {0};
 
 	memcpy(hash, &index, sizeof(index));
-	return simpletoken_revoke(next_entry(), hash);
+	simpletoken_remove(next_entry(), hash);
+	buf_printf(&key, "revoked/");
+	buf_put_u64be(&key, index);
+	buf_put_u8(&record, AUTH_RECORD_VERSION);
+	authrecord_close(&record, 0, buf_bytes(&key));
+	assert_null(simpletoken_load(store_draft(), buf_bytes(&key),
+								 buf_bytes(&record), 0));
+	buf_free(&key);
+	buf_free(&record);
 }
 
 static bool
@@ -153,24 +167,29 @@ test_void(void **state)
 	assert_true(store_draft()->logins.invalid_up_to > other);
 }
 
+/* In format 6, apply must decide as release 1.1 does. */
 static void
-test_no_revocation_is_forgotten(void **state)
+test_list_of_release_1_0(void **state)
 {
-	uint64_t alive = log_in("alice");
-	uint64_t first = log_in("alice");
+	const uint64_t alive = log_in("alice");
+	const uint64_t expired = log_in("alice");
+	uint64_t last = 0;
 
-	assert_true(revoke_login(first));
-	assert_false(revoke_login(first));
-	for (int i = 0; i < SIMPLETOKEN_MAX_REVOKED + 5; i++)
+	report(simpletoken_expire, expired, 0);
+	for (int i = 0; i < SIMPLETOKEN_MAX_REVOKED; i++)
 	{
-		assert_true(revoke_login(log_in("bob")));
-		assert_true(simpletoken_is_revoked(store_draft(), first));
-		assert_false(simpletoken_is_revoked(store_draft(), alive));
+		assert_false(simpletoken_is_revoked(store_draft(), expired));
+		revoke_login(last = log_in("bob"));
+		assert_true(simpletoken_is_revoked(store_draft(), last));
 	}
-	assert_int_equal(store_draft()->logins.revoked.nitems,
-					 SIMPLETOKEN_MAX_REVOKED);
-	assert_true(revoke_login(alive));
-	assert_true(simpletoken_is_revoked(store_draft(), alive));
+	assert_true(simpletoken_is_revoked(store_draft(), expired));
+	assert_false(simpletoken_is_revoked(store_draft(), alive));
+
+	nremoved_rows = 0;
+	simpletoken_drop_revoked(next_entry());
+	assert_int_equal(nremoved_rows, SIMPLETOKEN_MAX_REVOKED);
+	assert_int_equal(store_draft()->logins.revoked.nitems, 0);
+	assert_true(exists(alive) && !exists(last));
 }
 
 static void
@@ -224,7 +243,7 @@ test_revoked_token_is_invalid(void **state)
 							   .login_index = add("eve", B("\1\0\0\0r"))};
 
 	assert_true(token_is_valid(store_draft(), &identity, NULL));
-	assert_true(revoke_login(identity.login_index));
+	revoke_login(identity.login_index);
 	assert_false(token_is_valid(store_draft(), &identity, NULL));
 }
 
@@ -236,7 +255,7 @@ main(void)
 		WITH_STORE(test_least_recently_used_gives_way),
 		WITH_STORE(test_use_and_expiry_in_any_order),
 		WITH_STORE(test_void),
-		WITH_STORE(test_no_revocation_is_forgotten),
+		WITH_STORE(test_list_of_release_1_0),
 		WITH_STORE(test_rows_give_the_same_state),
 		WITH_STORE(test_revoked_token_is_invalid),
 	};

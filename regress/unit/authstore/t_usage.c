@@ -270,22 +270,6 @@ test_damaged_rows_are_refused(void **state)
 	assert_non_null(usage_load(NULL, buf_bytes(&key), buf_bytes(&row)));
 }
 
-/* A compromised backend can report a kind that release 1.0 does not store. */
-static void
-test_auditing_needs_its_format(void **state)
-{
-	Buf reports = {.mcx = mcx};
-
-	put_use(&reports, USAGE_OF_USER, B("a"), BYTES_EMPTY,
-			use_of(USAGE_AUDITOR, KEYRANGE_ALL, T0));
-	store_draft()->format = AUTH_ROLE_AUDITOR_FORMAT - 1;
-	apply(buf_bytes(&reports));
-	assert_null(entry_of("a"));
-	store_draft()->format = AUTH_ROLE_AUDITOR_FORMAT;
-	apply(buf_bytes(&reports));
-	assert_int_equal(usage_last_s(entry_of("a"), USAGE_AUDITOR, NULL), T0);
-}
-
 int
 main(void)
 {
@@ -299,7 +283,6 @@ main(void)
 		TEST(test_discard),
 		TEST(test_a_malformed_report_ends_the_entry),
 		TEST(test_damaged_rows_are_refused),
-		TEST(test_auditing_needs_its_format),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);

@@ -25,14 +25,10 @@ renew_edges(void)
 	edges = usage_edges(store_draft(), B("u"), BYTES_EMPTY);
 }
 
-/* all tests run with both ways to merge */
-static uint32_t data_format = USAGE_FULLEST_FORMAT - 1;
-
 static int
 setup(void **state)
 {
 	(void) setup_store(state);
-	store_draft()->format = data_format;
 	add_user("u");
 	add_role("r");
 	give_role("u", "r");
@@ -325,8 +321,6 @@ main(void)
 		TEST(test_a_stale_range_gets_no_new_time),
 		TEST(test_invalid_encodings),
 	};
-	const int nfailed = cmocka_run_group_tests(tests, NULL, NULL);
 
-	data_format = USAGE_FULLEST_FORMAT;
-	return nfailed + cmocka_run_group_tests(tests, NULL, NULL);
+	return cmocka_run_group_tests(tests, NULL, NULL);
 }

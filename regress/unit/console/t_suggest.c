@@ -262,18 +262,12 @@ test_merged_ranges_prove_nothing(void **state)
 }
 
 static void
-test_merging_depends_on_the_format(void **state)
+test_merging_stops_at_a_colon(void **state)
 {
 	store("/apps/shop:1");
 	store("/apps/dormant:1");
 	use_keys("new", "/apps/shop:", 100);
 	expect("new", "READWRITE PREFIX '/apps/shop:'; ", NULL);
-
-	usage_discard(&(UsageChange) {store_draft(), ignore_row, NULL}, BYTES_EMPTY,
-				  0);
-	store_draft()->format = USAGE_FULLEST_FORMAT - 1;
-	use_keys("old", "/apps/shop:", 100);
-	expect("old", "", "-- GRANT READWRITE ON PREFIX '/apps/' ");
 }
 
 static void
@@ -449,7 +443,7 @@ main(void)
 		SUGGEST_TEST(test_keys_of_others_need_not_exist),
 		SUGGEST_TEST(test_reading_is_no_reason_to_write),
 		SUGGEST_TEST(test_merged_ranges_prove_nothing),
-		SUGGEST_TEST(test_merging_depends_on_the_format),
+		SUGGEST_TEST(test_merging_stops_at_a_colon),
 		SUGGEST_TEST(test_revoked_access_does_not_return),
 		SUGGEST_TEST(test_flat_keys),
 		SUGGEST_TEST(test_a_lock_outlives_its_lease),

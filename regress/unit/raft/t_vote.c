@@ -5,6 +5,7 @@
 #include "server.h"
 
 /* system */
+#include <endian.h>
 #include <fcntl.h>
 #include <setjmp.h>
 #include <stdarg.h>
@@ -12,6 +13,7 @@
 
 /* libraries */
 #include <cmocka.h>
+#include <isa-l/crc.h>
 
 /* lib and utils */
 #include "utils/elog.h"
@@ -102,6 +104,22 @@ test_round_trip(void **state)
 	expect_vote(19, UINT64_MAX - 19);
 }
 
+/* After a wrap-around, the older slot would look like the newer one. */
+static void
+test_sequence_cannot_wrap(void **state)
+{
+	uint8_t bytes[FILE_BYTES];
+	uint32_t crc;
+
+	file_read(bytes);
+	/* magic and two u32 precede the sequence number */
+	memset(bytes + 16, 0xff, sizeof(uint64_t));
+	crc = htole32(crc32_iscsi(bytes, SLOT_USED_BYTES - sizeof(crc), 0));
+	memcpy(bytes + SLOT_USED_BYTES - sizeof(crc), &crc, sizeof(crc));
+	file_write(bytes, FILE_BYTES);
+	assert_int_equal(vote_store(dir, 2, 0), EOVERFLOW);
+}
+
 /* Each byte of the slot that was just written: the vote before it stands. */
 static void
 test_torn_store(void **state)
@@ -172,6 +190,7 @@ main(void)
 #define VOTE_TEST(fn) cmocka_unit_test_setup_teardown(fn, set_up, tear_down)
 	const struct CMUnitTest tests[] = {
 		VOTE_TEST(test_round_trip),
+		VOTE_TEST(test_sequence_cannot_wrap),
 		VOTE_TEST(test_torn_store),
 		VOTE_TEST(test_lost_votes_are_errors),
 	};

@@ -38,12 +38,9 @@ test_later_release(void **state)
 	buf_put_u8(&frame, 2);
 	put_part(&frame, "unknown", false, 1);
 	put_part(&frame, "hba_file", true, 2);
+	buf_put_u8(&frame, 2);
 	for (size_t len = 0; len < frame.len; len++)
 		assert_false(memberreport_decode(bytes_make(frame.data, len), &report));
-	/* the report of release 1.0 ends here */
-	assert_true(memberreport_decode(buf_bytes(&frame), &report));
-	assert_int_equal(report.encryption, MEMBER_ENCRYPTION_UNKNOWN);
-	buf_put_u8(&frame, 2);
 	buf_put_u64(&frame, 0);
 	assert_true(memberreport_decode(buf_bytes(&frame), &report));
 	assert_int_equal(report.encryption, MEMBER_ENCRYPTION_ON);

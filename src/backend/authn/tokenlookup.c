@@ -49,8 +49,7 @@ static void look_up_simple(const StoreVersion *v, const SimpleToken *token,
 static bool look_up_jwt(const StoreVersion *v, Bytes token,
 						const TokenLookupOps *ops, AuthReply *reply);
 static CredentialInfo describe_jwt(Bytes token, const JwtClaims *claims);
-static bool is_for_this_cluster(const StoreVersion *v, const JwtClaims *claims,
-								int64_t now_s);
+static bool is_for_this_cluster(const StoreVersion *v, const JwtClaims *claims);
 
 size_t
 tokenlookup_shmem_size(const ControlSizes *sizes)
@@ -172,7 +171,7 @@ look_up_jwt(const StoreVersion *v, Bytes token, const TokenLookupOps *ops,
 		return true;
 	is_up_to_date = claims.revision <= v->auth_revision &&
 					(claims.cluster == 0 || v->issuer.id != 0);
-	if (!is_for_this_cluster(v, &claims, now_s))
+	if (!is_for_this_cluster(v, &claims))
 		return is_up_to_date;
 	*reply = (AuthReply) {
 		.identity.kind = IDENTITY_TOKEN,
@@ -221,8 +220,7 @@ describe_jwt(Bytes token, const JwtClaims *claims)
  * alone does not prove that, because it outlives a restore.
  */
 static bool
-is_for_this_cluster(const StoreVersion *v, const JwtClaims *claims,
-					int64_t now_s)
+is_for_this_cluster(const StoreVersion *v, const JwtClaims *claims)
 {
 	/* a new password would not invalidate such a token */
 	const bool is_from_future = claims->revision > v->auth_revision;
@@ -230,8 +228,6 @@ is_for_this_cluster(const StoreVersion *v, const JwtClaims *claims,
 	if (claims->cluster != 0)
 		return claims->cluster == v->issuer.id && !is_from_future;
 	/* another issuer may be ahead until LOGOP_ISSUER has raised our revision */
-	if (claims->is_verify_only)
-		return !is_from_future || v->issuer.min_revision == 0;
-	return !is_from_future && (v->format < CREDENTIAL_INFO_FORMAT ||
-							   (uint64_t) now_s < v->issuer.grace_until_s);
+	return claims->is_verify_only &&
+		   (!is_from_future || v->issuer.min_revision == 0);
 }

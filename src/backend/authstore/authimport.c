@@ -96,7 +96,7 @@ plan_roles(const StoreVersion *v, PermChanges *changes, MemContext *mcx)
 		const Bytes name = cowitem_key(item);
 
 		if (!permchanges_sets_role(changes, name) &&
-			!auth_role_is_predefined_in(v, name))
+			!auth_role_is_predefined(name))
 			changes->dropped_roles[changes->ndropped++] = name;
 	}
 }
@@ -120,7 +120,7 @@ keep_predefined_roles(const StoreVersion *v, UserDef *user, MemContext *mcx)
 	{
 		const Bytes role = old.roles[i].role;
 
-		if (auth_role_is_predefined_in(v, role) &&
+		if (auth_role_is_predefined(role) &&
 			!bytes_equal_cstr(role, AUTH_ROOT_ROLE) &&
 			userdef_membership(user, role) == NULL)
 			roles[n++] = old.roles[i];
@@ -158,7 +158,7 @@ static bool
 is_maintenance_user(const StoreVersion *v, const UserEntry *user)
 {
 	return user->phc_len == 0 && !user->no_password && user->nroles > 0 &&
-		   user_has_only_maintenance_roles(v, user);
+		   user_has_only_maintenance_roles(user);
 }
 
 /* Is this one of etcd's users? */

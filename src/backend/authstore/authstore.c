@@ -169,7 +169,7 @@ auth_check_changes(const StoreVersion *v, const PermChanges *changes)
 	}
 	for (uint32_t i = 0; i < changes->ndropped; i++)
 	{
-		if (auth_role_is_predefined_in(v, changes->dropped_roles[i]))
+		if (auth_role_is_predefined(changes->dropped_roles[i]))
 			return ERR_INVALID_AUTH_MGMT;
 	}
 	for (uint32_t i = 0; i < changes->ndropped; i++)
@@ -465,14 +465,12 @@ retain_password(const Change *change, const UserEntry *user, const LogOp *op)
 
 /*
  * Store a new password.  If phc retains the previous one, the tokens of that
- * password stay valid, except in the data formats of release 1.0.
+ * password stay valid.
  */
 static void
 set_password(const Change *change, const UserEntry *old, Bytes phc)
 {
-	const bool keeps_tokens =
-		passwordpair_split(phc).earlier.len > 0 &&
-		change->draft->format >= logop_format(LOGOP_USER_ALTER);
+	const bool keeps_tokens = passwordpair_split(phc).earlier.len > 0;
 	UserParts parts = user_parts(old, phc);
 
 	bump_revision(change);

@@ -101,10 +101,7 @@ auth_predefined_role(uint32_t i)
 	return i < lengthof(names) ? bytes_from_cstr(names[i]) : BYTES_EMPTY;
 }
 
-/*
- * Is the role predefined in the newest data format?  Such a role works by its
- * name, even if it was never added.
- */
+/* A predefined role works by its name, even if it was never added. */
 bool
 auth_role_is_predefined(Bytes role)
 {
@@ -118,24 +115,10 @@ auth_role_is_predefined(Bytes role)
 	return false;
 }
 
-/*
- * The same for the data format of v.  Before the format that introduces a
- * predefined role, its name is that of an ordinary role.
- */
-bool
-auth_role_is_predefined_in(const StoreVersion *v, Bytes role)
-{
-	if (bytes_equal_cstr(role, AUTH_ROLE_PASSWORD))
-		return v->format >= AUTH_ROLE_PASSWORD_FORMAT;
-	if (bytes_equal_cstr(role, AUTH_ROLE_AUDITOR))
-		return v->format >= AUTH_ROLE_AUDITOR_FORMAT;
-	return auth_role_is_predefined(role);
-}
-
 bool
 auth_role_is_known(const StoreVersion *v, Bytes name)
 {
-	return auth_role(v, name) != NULL || auth_role_is_predefined_in(v, name);
+	return auth_role(v, name) != NULL || auth_role_is_predefined(name);
 }
 
 /*

@@ -50,8 +50,8 @@
 enum
 {
 	USER_RECORD_NO_PASSWORD = 1,
-	USER_RECORD_HAS_ENDS = 2,	 /* from data format 5 on */
-	USER_RECORD_NO_LOGIN = 4,	 /* from data format 6 on */
+	USER_RECORD_HAS_ENDS = 2,
+	USER_RECORD_NO_LOGIN = 4,
 	USER_RECORD_HAS_OLD_REV = 8, /* likewise */
 	USER_RECORD_ALL_FLAGS = 15
 };
@@ -306,7 +306,7 @@ crc_add(uint32_t crc, Bytes b)
 
 /*
  * Append a user record.  Optional fields are written only when they are needed,
- * so that a user without them stays readable in older data formats.
+ * so that a user without them keeps its short record.
  */
 static void
 put_user(const UserParts *user, Buf *out)

@@ -1,6 +1,6 @@
 /*
  * revokedtoken.c
- *    The tokens that REVOKE TOKEN and LOGOUT have withdrawn, from format 6 on.
+ *    The tokens that REVOKE TOKEN and LOGOUT have withdrawn.
  *
  * One tree contains four kinds of entries.  Their keys are also the keys of
  * their rows in the table "auth", and begin with "withdrawn/":

@@ -15,9 +15,9 @@
  *
  *  "login///" index    hash, ttl u32, expires, issued, age at last use, index
  *                      of last use (u64 each), identity_encode() of the owner
- *                      (from format 6 on with a credential, whose fingerprint
- *                      is left zero because it is the hash)
- *  "revoked/" index    nothing
+ *                      (the fingerprint of its credential is left zero, because
+ *                      it is the hash)
+ *  "revoked/" index    nothing; only in format 6, and left by release 1.0
  *  "voidupto" index    nothing; at most one row
  *
  * Backends can read all of this.  No token can be made from its hash.
@@ -144,9 +144,9 @@ simpletoken_count_newer(const StoreVersion *v, const SimpleToken *token)
 }
 
 /*
- * Has this token been revoked in the list used before format 6?  A full list
- * forgets its lowest index.  Every removed token below the list is therefore
- * treated as revoked, even if it has only expired.
+ * Nothing adds to this list.  It is kept until format 7 only because members
+ * that run release 1.1 hash it and decide by it.  For them, a full list also
+ * covers every removed token below its lowest index.
  */
 bool
 simpletoken_is_revoked(const StoreVersion *v, uint64_t index)
@@ -180,6 +180,9 @@ simpletoken_add(const SimpleTokenChange *change, const LogOp *op,
 		.owner.user = op->authenticate.user,
 		.owner.cred_rev = op->authenticate.cred_rev,
 		.owner.roles = is_stored ? BYTES_EMPTY : op->authenticate.roles,
+		.owner.credential = {.is_known = true,
+							 .method = op->authenticate.method,
+							 .position = change->draft->auth_revision},
 		.ttl_sec = op->authenticate.ttl_sec,
 		.expires_s = op->authenticate.expires_s < 0 ?
 						 1 :
@@ -194,12 +197,6 @@ simpletoken_add(const SimpleTokenChange *change, const LogOp *op,
 	Assert(op->authenticate.max_logins > 0 &&
 		   op->authenticate.max_per_user > 0);
 	memcpy(token.hash, op->authenticate.token_hash, TOKEN_HASH_BYTES);
-	if (change->draft->format >= CREDENTIAL_INFO_FORMAT)
-		token.owner.credential = (CredentialInfo) {
-			.is_known = true,
-			.method = op->authenticate.method,
-			.position = change->draft->auth_revision,
-		};
 	trim_owner(change, &token.owner, op->authenticate.max_per_user - 1);
 	if (change->draft->logins.by_use.nitems < nbefore)
 		limitlog_report(LIMIT_USER_TOKENS);
@@ -283,29 +280,20 @@ simpletoken_remove(const SimpleTokenChange *change,
 		remove_token(change, token);
 }
 
-/* Remove a token and remember its index, so that running requests end too. */
-bool
-simpletoken_revoke(const SimpleTokenChange *change,
-				   const uint8_t hash[TOKEN_HASH_BYTES])
+/* The tokens in the list were removed when they were revoked. */
+void
+simpletoken_drop_revoked(const SimpleTokenChange *change)
 {
-	const SimpleToken *token = simpletoken_find_hash(change->draft, hash);
 	CowTree *revoked = &change->draft->logins.revoked;
+	uint64_t index;
 
-	if (token == NULL)
-		return false;
-	link_revoked(change->draft, token->index);
-	put_row(change, ROW_REVOKED, token->index);
-	remove_token(change, token);
-	if (revoked->nitems > SIMPLETOKEN_MAX_REVOKED)
+	while ((index = index_after(revoked, 0)) != 0)
 	{
-		uint64_t lowest = index_after(revoked, 0);
-
 		store_retire(
-			cowtree_delete(revoked, cowitem_key(item_at(revoked, lowest))),
+			cowtree_delete(revoked, cowitem_key(item_at(revoked, index))),
 			sizeof(RevokedEntry));
-		remove_row(change, ROW_REVOKED, lowest);
+		remove_row(change, ROW_REVOKED, index);
 	}
-	return true;
 }
 
 void

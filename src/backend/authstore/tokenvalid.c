@@ -13,8 +13,7 @@
 #include "authstore/simpletoken.h"
 #include "authstore/tokenvalid.h"
 
-static bool depends_on_password(const StoreVersion *v,
-								const Identity *identity);
+static bool depends_on_password(const Identity *identity);
 
 bool
 token_is_valid(const StoreVersion *v, const Identity *identity,
@@ -27,15 +26,12 @@ token_is_valid(const StoreVersion *v, const Identity *identity,
 		*user = stored;
 	if (revokedtoken_contains(v, identity))
 		return false;
-	/*
-	 * a simple token ends when authentication is disabled, or by REVOKE TOKEN
-	 * before format 6
-	 */
+	/* a simple token also ends when authentication is disabled */
 	if (index != 0 &&
 		(index <= v->logins.invalid_up_to || simpletoken_is_revoked(v, index)))
 		return false;
 	/* the user may have been deleted, added again, or given a new password */
-	if (depends_on_password(v, identity))
+	if (depends_on_password(identity))
 		return user_accepts_revision(stored, identity->cred_rev);
 	if (identity->kind == IDENTITY_TOKEN)
 		return stored != NULL && !stored->no_login;
@@ -55,7 +51,7 @@ token_password(const StoreVersion *v, const Identity *identity)
 {
 	const UserEntry *user = auth_user(v, identity->user);
 
-	if (!depends_on_password(v, identity))
+	if (!depends_on_password(identity))
 		return TOKEN_PASSWORD_NONE;
 	if (!user_accepts_revision(user, identity->cred_rev))
 		return TOKEN_PASSWORD_WITHDRAWN;
@@ -80,13 +76,11 @@ token_password_name(uint32_t password)
 
 /*
  * Does a new password withdraw this credential?  A token of another issuer
- * would be accepted again at once, so its streams continue.  Before format 6,
- * apply cannot tell such a token from the server's own.
+ * would be accepted again at once, so its streams continue.
  */
 static bool
-depends_on_password(const StoreVersion *v, const Identity *identity)
+depends_on_password(const Identity *identity)
 {
 	return identity->kind == IDENTITY_TOKEN &&
-		   (identity->credential.method.accepted_by != LOGIN_ELSEWHERE ||
-			v->format < CREDENTIAL_INFO_FORMAT);
+		   identity->credential.method.accepted_by != LOGIN_ELSEWHERE;
 }

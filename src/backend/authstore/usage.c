@@ -263,9 +263,6 @@ add_report(const UsageChange *change, const EntryParts *report)
 		usageset_decode(&set, old->items);
 	while (usageitem_next(&reported, &item))
 	{
-		/* a member of an earlier release cannot decode this item, and stops */
-		if (item.kind == USAGE_AUDITOR && v->format < AUTH_ROLE_AUDITOR_FORMAT)
-			break;
 		if (v->usage.since_s == 0)
 			set_since(change, item.first_s);
 		(void) usageset_add(&set, &item, &edges);
@@ -322,10 +319,7 @@ is_stored(const StoreVersion *v, const UsageEntry *entry)
 	return usage_is_of_user(entry) && auth_user(v, usage_name(entry)) != NULL;
 }
 
-/*
- * Set the time from which the record is complete.  0 removes the row, so that
- * data format 4 never has one.
- */
+/* Set the time from which the record is complete.  0 removes the row. */
 static void
 set_since(const UsageChange *change, int64_t since_s)
 {

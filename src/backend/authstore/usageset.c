@@ -5,7 +5,7 @@
  * Above USAGE_MAX_RANGES, the items of one directory become that directory.  It
  * is the fullest of those in which no subdirectory could be merged, so that a
  * busy queue does not displace the details about two secrets.  Among equals,
- * and before USAGE_FULLEST_FORMAT, it is the one with the longest name.
+ * it is the one with the longest name.
  *
  * The edges of the user's permissions cut the key space into cells, and the
  * directory is cut down to the cell of its items:
@@ -458,21 +458,17 @@ make_candidate(const KeyRange *a, const KeyRange *b, UsageEdges *edges)
 {
 	Candidate candidate = {.directory = keyrange_common_directory(a, b),
 						   .cell = cell_of(edges, a->begin)};
+	const Bytes directory = keypath_common_directory(keyrange_common_prefix(a),
+													 keyrange_common_prefix(b));
 
 	candidate.is_in_cell = keyrange_covers(&candidate.cell, a) &&
 						   keyrange_covers(&candidate.cell, b);
 	if (!candidate.is_in_cell)
 		candidate.cell = KEYRANGE_ALL;
-	if (edges->v->format >= USAGE_FULLEST_FORMAT)
+	if (directory.len > 0)
 	{
-		const Bytes directory = keypath_common_directory(
-			keyrange_common_prefix(a), keyrange_common_prefix(b));
-
-		if (directory.len > 0)
-		{
-			candidate.directory = directory;
-			candidate.weight = 1;
-		}
+		candidate.directory = directory;
+		candidate.weight = 1;
 	}
 	return candidate;
 }

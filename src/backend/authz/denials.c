@@ -110,14 +110,7 @@ missing_role(const AccessOp *failed)
 	if (failed->need == NEED_ADMIN)
 		return BYTES_LITERAL(AUTH_ROOT_ROLE);
 	if (failed->need == NEED_AUDITOR)
-	{
-		const bool has_auditors =
-			store_pin()->format >= AUTH_ROLE_AUDITOR_FORMAT;
-
-		store_unpin();
-		return bytes_from_cstr(has_auditors ? AUTH_ROLE_AUDITOR :
-											  AUTH_ROOT_ROLE);
-	}
+		return BYTES_LITERAL(AUTH_ROLE_AUDITOR);
 	return (failed->need == NEED_ROLE_OR_ADMIN ||
 			failed->need == NEED_ROLE_OR_AUDITOR) &&
 				   auth_role_is_predefined(failed->name) ?

@@ -398,9 +398,8 @@ permitted_to(const PermModel *model, const Subject *subject, int64_t time_s)
 static void
 add_role(Permitted *permitted, const PermModel *model, Bytes role)
 {
-	const UsageKind own = permmodel_is_predefined(model, role) ?
-							  usagekind_of_role(role) :
-							  USAGE_KINDS;
+	const UsageKind own =
+		auth_role_is_predefined(role) ? usagekind_of_role(role) : USAGE_KINDS;
 	const RoleDef *def = permmodel_role(model, role);
 
 	for (uint32_t i = 0; def != NULL && i < def->nlimits; i++)

@@ -134,17 +134,6 @@ permmodel_user(const PermModel *model, Bytes name)
 }
 
 /*
- * Is the role predefined in the model's data format?  A new cluster has the
- * newest format.
- */
-bool
-permmodel_is_predefined(const PermModel *model, Bytes role)
-{
-	return model->v != NULL ? auth_role_is_predefined_in(model->v, role) :
-							  auth_role_is_predefined(role);
-}
-
-/*
  * Do two roles have the same permissions and limits?  Their names are not
  * compared.  A permission of an unknown type grants nothing, so it is ignored.
  */
@@ -408,7 +397,7 @@ grant_role(PermModel *m, const PermPart *part)
 	if (user == NULL)
 		return ERR_USER_NOT_FOUND;
 	if (permmodel_role(m, part->role) == NULL &&
-		!permmodel_is_predefined(m, part->role))
+		!auth_role_is_predefined(part->role))
 		return ERR_ROLE_NOT_FOUND;
 	if (until_s != 0 && is_root(part->user) && is_root(part->role))
 		return ERR_INVALID_AUTH_MGMT;

@@ -314,8 +314,7 @@ choose_item(Chooser *c, AccessState *a, const UsageItem *item)
 /*
  * Step 2.  The range's stored keys count as the user's if they are all in one
  * directory, or if the user writes there.  The latter is not enough for a range
- * that may be the parent of what was used: a truncated key, or a range that an
- * older data format has merged.
+ * that may be the parent of what was used, because its key is truncated.
  */
 static void
 choose_merged(Chooser *c, AccessState *a, const KeyRange *keys)
@@ -323,8 +322,7 @@ choose_merged(Chooser *c, AccessState *a, const KeyRange *keys)
 	const Bytes path = keyrange_common_prefix(keys);
 	const bool writes =
 		a == &c->write || rangeset_covers(&c->write.granted, keys);
-	const bool is_tight =
-		c->v->format >= USAGE_FULLEST_FORMAT && path.len < USAGE_KEY_BYTES;
+	const bool is_tight = path.len < USAGE_KEY_BYTES;
 	const bool is_one_owner =
 		keypath_is_named(path, usage_name(c->entry)) || is_flat(c->v, keys);
 	RangeSet parts = set_of(c->mcx, keys);

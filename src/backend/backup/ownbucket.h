@@ -14,9 +14,8 @@
  * through etcd it may be stale, and must not bring back a permission or a
  * password.  snapread.c has the conditions under which each part counts.
  *
- * From format 6 on, the bucket "clavigerRevisions" maps each revision (u64,
- * big-endian) to its attribution.  It stays true in etcd, which reuses no
- * revision.
+ * The bucket "clavigerRevisions" maps each revision (u64, big-endian) to its
+ * attribution.  It stays true in etcd, which reuses no revision.
  */
 #ifndef BACKUP_OWNBUCKET_H
 #define BACKUP_OWNBUCKET_H

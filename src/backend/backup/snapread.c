@@ -50,6 +50,7 @@ typedef struct OwnBucket
 	SnapMeta meta;
 	StoreVersion state; /* format 0: there is no such bucket */
 	bool etcd_has_run;
+	bool is_ignored; /* too old to read, and a mere leftover in etcd's data */
 } OwnBucket;
 
 /* SnapFile.revisions is a sorted array of these */
@@ -96,8 +97,8 @@ enum
 /* pages are multiples of this, so the size of a file shows if it has a hash */
 #define SECTOR_BYTES 512
 #define TRANSACTION_RECORDS 4000
-/* development builds had a format of their own */
-#define FORMER_MAGIC "CLAVSNAP"
+#define OMITTED_DETAIL \
+	"Earlier limits, predefined roles and argon2id hashes are omitted."
 
 static SnapFile *open_encrypted(MemContext *mcx, const char *path,
 								Bytes contents);
@@ -142,13 +143,6 @@ snapfile_open(const char *path, bool skip_hash_check)
 		elog_fatal("could not open snapshot \"%s\": %s", path,
 				   errno == EWOULDBLOCK ? "it is in use by a running etcd" :
 										  problem);
-	if (bytes_has_prefix(contents, FORMER_MAGIC))
-		elog_fatal_hint(
-			NULL,
-			"Convert it with \"clav_dump --format etcd\" from the build that created it.",
-			"snapshot \"%s\" cannot be used: it has the format of "
-			"earlier builds",
-			path);
 	if (snapcipher_peek(contents, &(SnapSummary) {0}))
 	{
 		/* no tag covers the key that is wrapped for the recovery key */
@@ -223,7 +217,7 @@ snapfile_load(EtcdDb *source)
 	read_own_bucket(source, &own);
 	state->format =
 		own.state.format != 0 ? own.state.format : dataformat_newest();
-	if (own.state.format >= ATTRIBUTION_FORMAT &&
+	if (own.state.format != 0 &&
 		bolt_has_bucket(&source->bolt, REVISIONS_BUCKET))
 		etcddb_scan(source, REVISIONS_BUCKET, take_revision, file);
 	read_auth(file, &own);
@@ -428,8 +422,12 @@ read_own_bucket(EtcdDb *source, OwnBucket *own)
 {
 	if (source->problem != NULL || !bolt_has_bucket(&source->bolt, OWN_BUCKET))
 		return;
-	etcddb_scan(source, OWN_BUCKET, take_own_record, own);
 	etcddb_scan(source, "cluster", note_cluster, own);
+	etcddb_scan(source, OWN_BUCKET, take_own_record, own);
+	if (own->is_ignored)
+		elog_write(
+			LOG_LEVEL_WARNING, OMITTED_DETAIL, NULL,
+			"an old release of Claviger once used this data; only etcd's part of it is imported");
 }
 
 /*
@@ -448,6 +446,8 @@ take_own_record(void *arg, Bytes key, Bytes value)
 
 	if (bytes_equal(key, OWN_HEADER_KEY))
 		return take_own_header(own, value);
+	if (own->is_ignored)
+		return NULL;
 	if (own->state.format == 0 || row.table == SNAP_KEYS ||
 		row.table == SNAP_META)
 		return "a record is out of place";
@@ -469,10 +469,14 @@ take_own_header(OwnBucket *own, Bytes value)
 	uint64_t created;
 
 	if (cursor_get_u32(&cur, &format) && !dataformat_is_supported(format))
-		return mcx_printf(own->mcx,
-						  "this release does not support its data format, "
-						  "%" PRIu32,
-						  format);
+	{
+		own->is_ignored = own->etcd_has_run && format < DATA_FORMAT_OLDEST;
+		return own->is_ignored ?
+				   NULL :
+				   mcx_printf(own->mcx,
+							  "it has format %" PRIu32 ", which is %s", format,
+							  dataformat_problem(format));
+	}
 	if (!cursor_get_u64(&cur, &revision) || !cursor_get_u64(&cur, &compacted) ||
 		!cursor_get_u64(&cur, &meta->cluster_id) ||
 		!cursor_get_u64(&cur, &meta->member_id) ||
@@ -558,9 +562,7 @@ read_auth(SnapFile *file, const OwnBucket *own)
 	}
 	if (own->state.format != 0 && file->source->problem == NULL)
 		elog_write(
-			LOG_LEVEL_WARNING,
-			"Earlier limits, predefined roles and argon2id hashes are omitted.",
-			NULL,
+			LOG_LEVEL_WARNING, OMITTED_DETAIL, NULL,
 			"etcd has changed users or roles since this data was last used by Claviger");
 	importauth_read(file->source, state);
 }

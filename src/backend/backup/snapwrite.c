@@ -124,9 +124,7 @@ snapwriter_step(SnapWriter *w)
 		w->nsteps++;
 		return true;
 	}
-	if (buckets[w->bucket].step != step_attribution ||
-		w->content.v->format >= ATTRIBUTION_FORMAT)
-		bolt_end_bucket(w->bolt, buckets[w->bucket].name);
+	bolt_end_bucket(w->bolt, buckets[w->bucket].name);
 	w->nsteps = 0;
 	if (++w->bucket == lengthof(buckets))
 		bolt_end_file(w->bolt);
@@ -297,7 +295,7 @@ step_attribution(SnapWriter *w)
 {
 	const KvVersion *kv;
 
-	if (w->content.v->format < ATTRIBUTION_FORMAT || !next_version(w, &kv))
+	if (!next_version(w, &kv))
 		return false;
 	if (kv != NULL && kv->time_ms != 0 && kv->mod_revision > w->last_revision)
 	{

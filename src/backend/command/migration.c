@@ -112,7 +112,7 @@ count_key_users(const StoreVersion *v)
 	{
 		const UserEntry *user = container_of(item, UserEntry, item);
 
-		n += !user_has_only_maintenance_roles(v, user);
+		n += !user_has_only_maintenance_roles(user);
 	}
 	return n;
 }

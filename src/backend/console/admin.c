@@ -714,14 +714,8 @@ static bool
 check_unknown_token(Planner *p, Bytes secret)
 {
 	const Statement *s = p->statement;
-	const bool is_old_format = store_pin()->format < CREDENTIAL_INFO_FORMAT;
 	uint8_t hash[TOKEN_HASH_BYTES] = {0};
 
-	store_unpin();
-	if (is_old_format)
-		return fail_with_hint(
-			p, "42704", "there is no such token",
-			"Before FINALIZE UPGRADE, only the tokens in the table \"tokens\" can be revoked.");
 	if (!s->has_password &&
 		is_known_token(fingerprint_token(s->value).fingerprint))
 		return fail_with_hint(p, "22023",
@@ -742,17 +736,16 @@ check_unknown_token(Planner *p, Bytes secret)
 }
 
 /*
- * Can this fingerprint be revoked, and is it that of a simple token, of a token
- * that is in use on this member, or of one that was revoked?
+ * Is this the fingerprint of a simple token, of a token that is in use on this
+ * member, or of one that was revoked?
  */
 static bool
 is_known_token(const uint8_t *fingerprint)
 {
 	const StoreVersion *v = store_pin();
-	const bool is_known =
-		simpletoken_find_hash(v, fingerprint) != NULL ||
-		revokedtoken_is_revoked(v, fingerprint) ||
-		(v->format >= CREDENTIAL_INFO_FORMAT && is_token_in_use(fingerprint));
+	const bool is_known = simpletoken_find_hash(v, fingerprint) != NULL ||
+						  revokedtoken_is_revoked(v, fingerprint) ||
+						  is_token_in_use(fingerprint);
 
 	store_unpin();
 	return is_known;

@@ -275,7 +275,7 @@ remove_managed(const PermFile *file)
 
 		if (!manages(file, STATEMENT_MANAGE_ROLES, name))
 			model->roles[nkept++] = model->roles[i];
-		else if (permmodel_is_predefined(model, name))
+		else if (auth_role_is_predefined(name))
 			model->roles[nkept++] = (RoleDef) {.name = name};
 	}
 	model->nroles = nkept;
@@ -428,7 +428,7 @@ check_assertion(const PermFile *file, const Statement *s, uint32_t access)
 		const Bytes role = bytes_from_cstr(s->roles[i]);
 		const RangeSet keys = keys_of_role(model, role, access);
 
-		if (!permmodel_is_predefined(model, role) &&
+		if (!auth_role_is_predefined(role) &&
 			permmodel_role(model, role) == NULL)
 			return console_fail(file->error, "42704",
 								"role \"%s\" does not exist", s->roles[i]);

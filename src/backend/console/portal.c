@@ -620,20 +620,12 @@ can_change(const Portal *portal, ConsoleError *error)
 	return true;
 }
 
-/* Does the session have a token that LOGOUT can end in this data format? */
+/* Does the session have a token that LOGOUT can end? */
 static bool
 can_log_out(const Identity *identity, ConsoleError *error)
 {
-	const uint32_t format = store_pin()->format;
-
-	store_unpin();
-	if (!identity_has_token(identity))
-		return console_fail(error, "55000", "this session has no token");
-	if (format < CREDENTIAL_INFO_FORMAT && identity->login_index == 0)
-		return console_fail(
-			error, "55000",
-			"only a simple token can be logged out before FINALIZE UPGRADE");
-	return true;
+	return identity_has_token(identity) ||
+		   console_fail(error, "55000", "this session has no token");
 }
 
 /* The authenticator gives them in several parts. */

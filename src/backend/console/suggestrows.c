@@ -49,7 +49,7 @@ suggestrows_put(const StoreVersion *v, const char *user, Report *report,
 							"no activity is recorded for \"%s\"", user);
 		strcpy(
 			error->hint,
-			"Check the name, and look for its failed logins in denials.  Nothing is recorded while authentication is off, or before FINALIZE UPGRADE.");
+			"Check the name, and look for its failed logins in denials.  Nothing is recorded while authentication is off.");
 		return false;
 	}
 	put_script(report, v, entry);

@@ -526,7 +526,6 @@ follow_format(void)
 	(void) INJECTION_POINT("format-before-marker");
 	peer_set_format(
 		bootstrap_raise_format(guc_data_dir, store_draft()->format));
-	tables_set_format(store_draft()->format);
 	(void) INJECTION_POINT("format-after-marker");
 }
 

@@ -56,11 +56,11 @@ clockcheck_init(void)
 	atomic_store(&raftstatus_get()->clock_origin_ms, clock_origin_ms());
 }
 
-/* Set op->time_ms and op->has_clock_error, as far as the format has them. */
+/* Set op->time_ms, and op->has_clock_error if the format has it. */
 void
 clockcheck_stamp(LogOp *op, const StoreVersion *v)
 {
-	op->time_ms = v->format < ATTRIBUTION_FORMAT ? 0 : attribution_now_ms();
+	op->time_ms = attribution_now_ms();
 	op->has_clock_error = false;
 	if (v->format < TIME_HORIZON_FORMAT)
 		return;

@@ -33,12 +33,9 @@
 /* two more files of Berkeley DB's log */
 #define TABLES_WORK_BYTES (32 * MIB)
 /* a tombstone goes to its table, and about twice to Berkeley DB's log */
-#define CHUNKED_TOMBSTONE_FACTOR 3
-#define UNCHUNKED_TOMBSTONE_FACTOR 6
-/* the tables grow by less than this factor of a change, with chunks or without
- */
-#define CHUNKED_FACTOR 2
-#define UNCHUNKED_FACTOR 4
+#define TOMBSTONE_FACTOR 3
+/* the tables grow by less than this factor of a change */
+#define GROWTH_FACTOR 2
 /* the reserve follows the backlog in these steps, which saves system calls */
 #define BACKLOG_STEP_BYTES (4 * MIB)
 /* one part in so many of the available space */
@@ -59,7 +56,7 @@ static LogIo log_io;
 
 /* atomic: written by the apply thread */
 static _Atomic uint64_t deletion_bytes; /* to delete all keys */
-static _Atomic uint64_t growth_factor;	/* 0: the tables are not loaded yet */
+static _Atomic bool is_loaded;			/* the tables are in the store */
 
 /* held during a measurement, and never by consensus; before `lock` */
 static pthread_mutex_t measure_lock = PTHREAD_MUTEX_INITIALIZER;
@@ -112,12 +109,8 @@ diskspace_log_io(void)
 void
 diskspace_note_store(const StoreVersion *v)
 {
-	const bool has_chunks = v->format >= TABLES_CHUNK_FORMAT;
-
-	deletion_bytes =
-		v->tombstones_due *
-		(has_chunks ? CHUNKED_TOMBSTONE_FACTOR : UNCHUNKED_TOMBSTONE_FACTOR);
-	growth_factor = has_chunks ? CHUNKED_FACTOR : UNCHUNKED_FACTOR;
+	deletion_bytes = v->tombstones_due * TOMBSTONE_FACTOR;
+	is_loaded = true;
 }
 
 /*
@@ -130,7 +123,7 @@ diskspace_measure(void)
 {
 	pthread_mutex_lock(&measure_lock);
 	measured_backlog = persist_backlog_bytes();
-	if (growth_factor > 0 && !datadir_has(guc_data_dir, PART_DIR) &&
+	if (is_loaded && !datadir_has(guc_data_dir, PART_DIR) &&
 		!datadir_has(guc_data_dir, NEW_DIR))
 		measure_volumes();
 	pthread_mutex_unlock(&measure_lock);
@@ -153,7 +146,7 @@ diskspace_get(uint64_t unapplied_bytes)
 	pthread_mutex_lock(&lock);
 	space = latest;
 	pthread_mutex_unlock(&lock);
-	space.backlog_bytes += unapplied_bytes * growth_factor;
+	space.backlog_bytes += unapplied_bytes * GROWTH_FACTOR;
 	return space;
 }
 
@@ -196,7 +189,7 @@ measure_volumes(void)
 	const uint64_t for_tables = TABLES_WORK_BYTES + deletion_bytes;
 	const DiskSpace tables = measure_volume(
 		tables_reserve_dir, for_tables + (is_shared ? for_log : 0),
-		backlog * growth_factor);
+		backlog * GROWTH_FACTOR);
 	const DiskSpace log =
 		is_shared ? tables : measure_volume(log_reserve_dir, for_log, 0);
 	const uint64_t least =
@@ -208,7 +201,7 @@ measure_volumes(void)
 		tables.available_bytes + diskspace_needed(&log))
 		tightest = log;
 	room = size_less(tightest.available_bytes, diskspace_needed(&tightest));
-	pending_budget = size_max(room / growth_factor / PENDING_SHARE, MIB);
+	pending_budget = size_max(room / GROWTH_FACTOR / PENDING_SHARE, MIB);
 	log_budget = log.available_bytes / RAFT_LOG_SHARE;
 	persist_limit_backlog(size_max(least / CHECKPOINT_SHARE, MIB));
 

@@ -35,7 +35,7 @@ memberreport_encode(const MemberReport *report, Buf *out)
 
 /*
  * Decode another member's report.  The release is truncated and sanitized, and
- * fields that an older release does not send are left zero.
+ * fields that a later release appends are ignored.
  */
 bool
 memberreport_decode(Bytes frame, MemberReport *report)
@@ -65,8 +65,11 @@ memberreport_decode(Bytes frame, MemberReport *report)
 		if (!get_part(&cur, &report->policy))
 			return false;
 	}
-	if (cursor_get_u8(&cur, &encryption) && encryption <= MEMBER_ENCRYPTION_ON)
-		report->encryption = (MemberEncryption) encryption;
+	if (!cursor_get_u8(&cur, &encryption) ||
+		(encryption != MEMBER_ENCRYPTION_OFF &&
+		 encryption != MEMBER_ENCRYPTION_ON))
+		return false;
+	report->encryption = (MemberEncryption) encryption;
 	return true;
 }
 

@@ -3,7 +3,7 @@
  *    What a member tells the others about its release and its access policy.
  *
  *  report := newest format u16, is new u8, release, number of parts u8, parts,
- *            encryption u8 (not in release 1.0)
+ *            encryption u8
  *  part   := name, is local u8, digest u64
  *
  * Texts have their lengths before them.  Unknown parts, and bytes behind the

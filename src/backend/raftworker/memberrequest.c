@@ -16,7 +16,7 @@
 /* member, process id and start time, because process ids are not unique */
 #define SESSION_ID_FORMAT "%" PRIx64 "-%" PRIu32 "-%" PRIu64
 
-/* on the wire; release 1.0 treats an auditor as an ordinary user */
+/* these numbers are sent to other members */
 typedef enum ObserverRank
 {
 	RANK_USER = 0,

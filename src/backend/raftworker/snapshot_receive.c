@@ -30,7 +30,6 @@
 #include "raftworker/bootstrap/snapshot_install.h"
 #include "raftworker/snapshot_transfer.h"
 #include "raftworker/worker_internal.h"
-#include "state/membership/format.h"
 #include "state/membership/member.h"
 #include "state/snapshot/snapcheck.h"
 #include "state/snapshot/snapwire.h"
@@ -76,7 +75,7 @@ typedef struct Fetch
 	BulkTables *tables;
 	uint64_t position;
 	uint64_t nbytes;
-	int nauth; /* of the two records that must exist */
+	int nrequired; /* of the three records that must exist */
 } Fetch;
 
 /* consensus thread only, and fixed once the thread runs */
@@ -256,7 +255,7 @@ begin_anew(Fetch *f)
 	snapshot_install_abandon(f->data_dir);
 	f->tables = NULL;
 	f->position = f->nbytes = 0;
-	f->nauth = 0;
+	f->nrequired = 0;
 	if (getrandom(&f->snapshot_id, sizeof(f->snapshot_id), 0) !=
 		sizeof(f->snapshot_id))
 		elog_fatal("could not get random bytes: %s", strerror(errno));
@@ -405,13 +404,11 @@ take_record(Fetch *f, const SnapRecord *record)
 		return fail(f, FETCH_SPOILED, "record %" PRIu64 ": %s", f->position,
 					problem);
 	f->position++;
-	if (record->table == SNAP_AUTH &&
-		(bytes_equal(record->key, AUTH_KEY_ENABLED) ||
-		 bytes_equal(record->key, AUTH_KEY_REVISION)))
-		f->nauth++;
-	if (record->table == SNAP_META)
-		bulk_set_format(f->tables,
-						(uint32_t) format_decode(record->key, record->value));
+	if (record->table == SNAP_META ||
+		(record->table == SNAP_AUTH &&
+		 (bytes_equal(record->key, AUTH_KEY_ENABLED) ||
+		  bytes_equal(record->key, AUTH_KEY_REVISION))))
+		f->nrequired++;
 	return disk_outcome(f, bulk_put(f->tables, snapshot_table_id(record->table),
 									record->key, record->value));
 }
@@ -421,10 +418,10 @@ finish_tables(Fetch *f)
 {
 	int rc;
 
-	if (f->nauth != 2)
+	if (f->nrequired != 3)
 		return fail(
 			f, FETCH_SPOILED,
-			"the snapshot does not record whether authentication is on");
+			"the snapshot does not record its data format, or whether authentication is on");
 	rc = bulk_finish(f->tables);
 	bulk_close(f->tables);
 	f->tables = NULL;

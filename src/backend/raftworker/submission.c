@@ -609,8 +609,7 @@ check_format(void)
 
 /*
  * Keep an administrative operation out of the log unless its user is permitted.
- * Apply checks again, but is more lenient about alarms, because it must agree
- * with release 1.0.
+ * Apply checks again.
  */
 static ErrCode
 check_administrative(void)
@@ -809,8 +808,8 @@ open_peer_port(void)
 
 /*
  * Encode the operation as the checks have left it, with this member's time in
- * place of any that the sender has claimed.  Release 1.0 can decode neither a
- * time nor the description of a credential, and 1.1 no lease revision.
+ * place of any that the sender has claimed.  Release 1.1 cannot decode a lease
+ * revision.
  */
 static RaftEntry *
 make_entry(const Submission *s)
@@ -821,8 +820,6 @@ make_entry(const Submission *s)
 
 	clockcheck_stamp(&me.op, v);
 	store_unpin();
-	if (format < CREDENTIAL_INFO_FORMAT)
-		me.op.identity.credential = (CredentialInfo) {.is_known = false};
 	if (format < LEASE_SINCE_FORMAT && me.op.kind == LOGOP_TXN)
 		me.op.txn.lease_revision = 0;
 	buf_init(&encoded, me.scratch);

@@ -120,7 +120,7 @@ RaftWorkerMain(int slot)
 	snapshot_install_tables(guc_data_dir);
 	diskspace_init(tables_dir, log_dir);
 	load_tables(&meta);
-	filecheck_vote_and_timeline(guc_data_dir, store_draft()->format);
+	filecheck_vote(guc_data_dir);
 	bootstrap_check_first_start(&meta);
 	options = log_options(&meta);
 	snapshot_install_fit_log(guc_data_dir, &options, &meta);

@@ -61,7 +61,6 @@ static SessionToken *find_token(const Identity *identity);
 static void set_token(UserUsage *usage, SessionToken *token);
 static void note_need(Noting *noting, const AccessOp *op);
 static UsageKind kind_of_role_need(const Noting *noting, Bytes role);
-static UsageKind kind_of_auditing(const Noting *noting);
 static void note_lease(Noting *noting, UsageKind kind, const LeaseEntry *lease);
 static const UsageItem *note_keys(Noting *noting, UsageKind kind,
 								  KeyRange keys);
@@ -81,7 +80,7 @@ usagereport_note(const StoreVersion *v, const Identity *identity,
 	UserUsage *usage;
 	Noting noting = {.v = v, .identity = identity};
 
-	if (!usage_is_kept(v) || identity->kind == IDENTITY_INTERNAL ||
+	if (!store_authenticates(v) || identity->kind == IDENTITY_INTERNAL ||
 		identity->user.len > AUTH_MAX_NAME_BYTES ||
 		(access->n == 1 && access->ops[0].need == NEED_NOBODY))
 		return;
@@ -205,11 +204,11 @@ note_need(Noting *noting, const AccessOp *op)
 			Assert(kind != USAGE_KINDS);
 			break;
 		case NEED_AUDITOR:
-			kind = kind_of_auditing(noting);
+			kind = USAGE_AUDITOR;
 			break;
 		case NEED_SELF_OR_AUDITOR:
 			if (!bytes_equal(op->name, noting->identity->user))
-				kind = kind_of_auditing(noting);
+				kind = USAGE_AUDITOR;
 			break;
 		case NEED_ROLE_OR_AUDITOR:
 			kind = kind_of_role_need(noting, op->name);
@@ -231,26 +230,15 @@ static UsageKind
 kind_of_role_need(const Noting *noting, Bytes role)
 {
 	const RoleNameCursor held = noting->edges.roles;
-	const UsageKind auditing = kind_of_auditing(noting);
 	const bool is_auditor =
-		auditing == USAGE_AUDITOR &&
 		role_names_contain(held, BYTES_LITERAL(AUTH_ROLE_AUDITOR));
 
 	if (role_names_contain(held, role))
-		return auth_role_is_predefined_in(noting->v, role) ?
-				   usagekind_of_role(role) :
-				   USAGE_IDENTITY;
+		return auth_role_is_predefined(role) ? usagekind_of_role(role) :
+											   USAGE_IDENTITY;
 	return bytes_equal_cstr(role, AUTH_ROLE_CONSOLE) && !is_auditor ?
 			   USAGE_CONSOLE :
-			   auditing;
-}
-
-/* The kind for what an auditor may do.  In earlier formats that needs root. */
-static UsageKind
-kind_of_auditing(const Noting *noting)
-{
-	return noting->v->format >= AUTH_ROLE_AUDITOR_FORMAT ? USAGE_AUDITOR :
-														   USAGE_ADMIN;
+			   USAGE_AUDITOR;
 }
 
 /*

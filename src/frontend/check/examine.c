@@ -269,7 +269,7 @@ verify_spool(void)
 		verify_spool_file(list.files[i].path);
 	archive_list_free(&list);
 
-	rc = archive_read_state(path, store_draft()->format, &state);
+	rc = archive_read_state(path, &state);
 	if (rc == 0 || rc == ENOENT)
 		return 0;
 	elog_write(LOG_LEVEL_ERROR,

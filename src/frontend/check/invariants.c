@@ -91,9 +91,6 @@ check_members(const StoreVersion *v, uint64_t own_id)
 	uint32_t n = engine_configuration_decode(v->configuration, members,
 											 lengthof(members));
 
-	/* earlier releases made their data directories without a record */
-	if (n == 1 && members[0].id == own_id && v->members.nitems == 0)
-		return;
 	if (member_find_removed(v, own_id) != NULL)
 		flaw("this member has been removed from its cluster");
 	check_member_is_known(v, own_id);

@@ -59,27 +59,20 @@ describe_table(Session *session, const char *argument)
 	PQclear(rows);
 }
 
-#define USERS_QUERY(can_login) \
-	"SELECT name AS \"User\"," \
-	" array_to_string(roles, ', ') AS \"Roles\"," \
-	" CASE WHEN is_admin THEN 'everything'" \
-	" ELSE 'what its roles allow' END AS \"May do\"," \
-	" CASE WHEN NOT " can_login " THEN 'nothing (NOLOGIN)'" \
-	" WHEN has_password THEN 'password ' || coalesce(password_scheme, '')" \
-	" ELSE 'certificate' END AS \"Logs in with\"" \
-	" FROM users WHERE starts_with(name, %s) ORDER BY 1"
-
-/* A server of release 1.0 lacks the column can_login. */
 void
 describe_users(Session *session, const char *argument)
 {
-	PGresult *columns = query_ask(session, "SELECT * FROM users LIMIT 0");
-
-	if (PQfnumber(columns, "can_login") >= 0)
-		(void) query_print(session, USERS_QUERY("can_login"), argument);
-	else
-		(void) query_print(session, USERS_QUERY("true"), argument);
-	PQclear(columns);
+	(void) query_print(
+		session,
+		"SELECT name AS \"User\","
+		" array_to_string(roles, ', ') AS \"Roles\","
+		" CASE WHEN is_admin THEN 'everything'"
+		" ELSE 'what its roles allow' END AS \"May do\","
+		" CASE WHEN NOT can_login THEN 'nothing (NOLOGIN)'"
+		" WHEN has_password THEN 'password ' || coalesce(password_scheme, '')"
+		" ELSE 'certificate' END AS \"Logs in with\""
+		" FROM users WHERE starts_with(name, %s) ORDER BY 1",
+		argument);
 }
 
 void

@@ -27,6 +27,7 @@
 #include "authn/authenticator/rescue.h"
 #include "authn/password.h"
 #include "authstore/authstore.h"
+#include "raftworker/bootstrap/datadir.h"
 #include "raftworker/bootstrap/encrypt.h"
 #include "storage/encryption/keyring.h"
 
@@ -57,6 +58,9 @@ ctl_rescue(const CtlOptions *options)
 	char phc[PASSWORD_PHC_BYTES];
 	bool is_hashed;
 
+	/* FATAL for a format that this release cannot start */
+	if (datadir_has(options->data_dir, MARKER_FILE))
+		datadir_check_format(options->data_dir);
 	open_keyring(options);
 	if ((password = read_password()) == NULL)
 		return CTL_FAILED;

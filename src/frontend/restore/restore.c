@@ -520,8 +520,6 @@ set_following(StoreVersion *state, bool is_trial)
 			"the snapshot was taken before the switch from etcd, which may have later writes");
 	if (state->compacted_revision < state->follow.compacted)
 		state->compacted_revision = state->follow.compacted;
-	if (is_trial && state->format < logop_format(LOGOP_FOLLOW))
-		elog_fatal("--trial requires an etcd snapshot");
 	state->follow = is_trial ?
 						(FollowState) {FOLLOW_STREAMING,
 									   .compacted = state->compacted_revision,

@@ -3,8 +3,7 @@
  *    The history of permissions: who changed users, roles and credentials, and
  *    when.
  *
- * It is replicated state from data format 6 on, and bounded: a new record
- * displaces the oldest ones.
+ * It is replicated state, and bounded: a new record displaces the oldest ones.
  */
 #ifndef AUTHSTORE_AUTHLOG_H
 #define AUTHSTORE_AUTHLOG_H

@@ -46,9 +46,6 @@
 	"clav_status" /* tables about the server; hashes of readable data */
 #define AUTH_ROLE_AUDITOR \
 	"clav_auditor" /* seeing who may do what, and who does */
-/* the first data formats in which these roles are predefined */
-#define AUTH_ROLE_PASSWORD_FORMAT 5
-#define AUTH_ROLE_AUDITOR_FORMAT 6
 
 #define AUTH_MAX_NAME_BYTES 1024
 #define AUTH_MAX_PASSWORD_BYTES 1024
@@ -168,8 +165,6 @@ extern const UserEntry *auth_user(const StoreVersion *v, Bytes name);
 extern bool user_accepts_revision(const UserEntry *user, uint64_t cred_rev);
 /* root, and the predefined roles above */
 extern bool auth_role_is_predefined(Bytes role);
-/* The same in the data format of v.  Apply must use this one. */
-extern bool auth_role_is_predefined_in(const StoreVersion *v, Bytes role);
 /* The name of the ith predefined role, a constant; empty after the last one. */
 extern Bytes auth_predefined_role(uint32_t i);
 /* Can a user get this role?  Those above can be had without being added. */
@@ -227,14 +222,14 @@ extern bool role_names_next(RoleNameCursor *cursor, Bytes *name);
  * that have ended count too, so apply may call this.
  */
 static inline bool
-user_has_only_maintenance_roles(const StoreVersion *v, const UserEntry *user)
+user_has_only_maintenance_roles(const UserEntry *user)
 {
 	RoleNameCursor roles = user_roles(user);
 	Bytes role;
 
 	while (role_names_next(&roles, &role))
 	{
-		if (!auth_role_is_predefined_in(v, role))
+		if (!auth_role_is_predefined(role))
 			return false;
 	}
 	return !user->is_admin;

@@ -1,6 +1,6 @@
 /*
  * revokedtoken.h
- *    The tokens that REVOKE TOKEN and LOGOUT have withdrawn, from format 6 on.
+ *    The tokens that REVOKE TOKEN and LOGOUT have withdrawn.
  *
  * The limits are part of the state machine.  doc/design/revocation.md has the
  * reasons.

@@ -9,9 +9,6 @@
  *  revoked, logged out it is removed, and listed in authstore/revokedtoken.h
  *  invalidated         its user has new credentials, or auth was disabled
  *
- * Before format 6, a logout is an expiry, and a revocation lists the index
- * here.
- *
  * The authenticators measure idle time, and say through the log what has been
  * used and what has expired (authn/authenticator/token_ttl.c).
  * doc/design/tokens.md has the reasons.
@@ -22,12 +19,16 @@
 #include <stdbool.h>
 #include <stdint.h>
 
+#include "common/dataformat.h"
 #include "common/logop.h"
 #include "lib/buf.h"
 #include "storage/cow/store.h"
 
-/* revocations that are remembered one by one; part of the state machine */
-#define SIMPLETOKEN_MAX_REVOKED 1024
+/* the data format that drops the revocation list of release 1.0 */
+#define SIMPLETOKEN_NO_LIST_FORMAT 7
+ASSERT_FORMAT_IS_NEWEST(SIMPLETOKEN_NO_LIST_FORMAT);
+#define SIMPLETOKEN_MAX_REVOKED 1024 /* the capacity of that list */
+
 #define SIMPLETOKEN_ROW_KEY_BYTES 16
 
 typedef struct SimpleToken
@@ -60,7 +61,7 @@ extern const SimpleToken *simpletoken_find_hash(
 /* How many tokens were issued or used after the last use of this one. */
 extern uint64_t simpletoken_count_newer(const StoreVersion *v,
 										const SimpleToken *token);
-/* Must requests that run with this token end?  False for index 0. */
+/* Did release 1.0 revoke this token?  False for index 0. */
 extern bool simpletoken_is_revoked(const StoreVersion *v, uint64_t index);
 
 /* ---- changing (Thread: apply) ---- */
@@ -91,9 +92,8 @@ extern void simpletoken_log_out(const SimpleTokenChange *change,
 /* Remove a token, if it exists.  Reads all tokens. */
 extern void simpletoken_remove(const SimpleTokenChange *change,
 							   const uint8_t hash[TOKEN_HASH_BYTES]);
-/* REVOKE TOKEN before format 6.  Returns false if there is no such token. */
-extern bool simpletoken_revoke(const SimpleTokenChange *change,
-							   const uint8_t hash[TOKEN_HASH_BYTES]);
+/* Empty the revocation list of release 1.0. */
+extern void simpletoken_drop_revoked(const SimpleTokenChange *change);
 /* Remove the tokens that a stored user no longer accepts; with an empty name,
  * all tokens. */
 extern void simpletoken_invalidate_all(const SimpleTokenChange *change,

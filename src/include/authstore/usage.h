@@ -46,16 +46,6 @@ typedef struct UsageEntry
 
 /* ---- reading; results are valid while the version is pinned ---- */
 
-/*
- * Are uses recorded?  Not before the data format has the record, because until
- * then some member may report none.
- */
-static inline bool
-usage_is_kept(const StoreVersion *v)
-{
-	return store_authenticates(v) && v->format >= logop_format(LOGOP_USAGE);
-}
-
 /* kind: USAGE_OF_x.  The result points into out. */
 extern Bytes usage_subject(char kind, Bytes name,
 						   uint8_t out[USAGE_SUBJECT_BYTES]);

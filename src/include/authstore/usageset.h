@@ -21,8 +21,6 @@
 #define USAGE_KEY_BYTES 128 /* a longer key counts as its prefix */
 /* a repeated use changes the time of the last use only after so long */
 #define USAGE_REFRESH_S (30 * 60)
-/* from this data format on, a set merges its fullest directory first */
-#define USAGE_FULLEST_FORMAT 6
 
 /* these numbers are in the log: never renumber */
 typedef enum UsageKind
@@ -39,7 +37,7 @@ typedef enum UsageKind
 	USAGE_STATUS,
 	USAGE_CONSOLE,
 	USAGE_PASSWORD,
-	USAGE_AUDITOR, /* from AUTH_ROLE_AUDITOR_FORMAT on */
+	USAGE_AUDITOR,
 	USAGE_KINDS
 } UsageKind;
 

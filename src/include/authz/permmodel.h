@@ -37,8 +37,6 @@ extern PermModel permmodel_load_named(const StoreVersion *v,
 /* NULL: there is none.  Valid until a role or user is added or dropped. */
 extern RoleDef *permmodel_role(const PermModel *model, Bytes name);
 extern UserDef *permmodel_user(const PermModel *model, Bytes name);
-/* Does the data format in force predefine this role? */
-extern bool permmodel_is_predefined(const PermModel *model, Bytes role);
 
 /* Either may be NULL. */
 extern bool permmodel_roles_are_equal(const RoleDef *a, const RoleDef *b);

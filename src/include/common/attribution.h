@@ -14,9 +14,6 @@
 #include "common/identity.h"
 #include "lib/codec.h"
 
-/* the first data format whose log entries have a time */
-#define ATTRIBUTION_FORMAT 6
-
 /* no user of the server or of a module has a longer name */
 #define ATTRIBUTION_MAX_NAME_BYTES 1024
 

@@ -14,11 +14,23 @@
 #include <stdbool.h>
 #include <stdint.h>
 
-/* the format of tables and snapshots that name none; never changes */
+/* A release runs its own format and the one before it. */
+#define DATA_FORMAT_NEWEST 7
+#define DATA_FORMAT_OLDEST (DATA_FORMAT_NEWEST - 1)
+
+/* the release that brings older data to DATA_FORMAT_OLDEST */
+#define PREVIOUS_RELEASE "1.1"
+
+/* the format of tables that name none */
 #define DATA_FORMAT_FIRST 4
 
-#define DATA_FORMAT_OLDEST 4
-#define DATA_FORMAT_NEWEST 7
+/*
+ * Follows the definition of a constant on which code branches.  When the next
+ * format is added, the build fails until the branch for the old one is deleted.
+ */
+#define ASSERT_FORMAT_IS_NEWEST(format) \
+	_Static_assert((format) == DATA_FORMAT_NEWEST, \
+				   "all supported formats have this; remove " #format)
 
 /* DATA_FORMAT_NEWEST, or less in a test of upgrades.  Any thread. */
 extern uint16_t dataformat_newest(void);
@@ -30,7 +42,13 @@ dataformat_is_supported(uint64_t format)
 }
 
 /*
- * FATAL, with the numbers of both sides, unless this release supports the
+ * Why this release cannot use an unsupported format, and which release can.
+ * The text is a constant, and completes "has format N, which is ".
+ */
+extern const char *dataformat_problem(uint64_t format);
+
+/*
+ * FATAL, with the number and the way out, unless this release supports the
  * format.  `owner` begins the message, as in "the table \"meta\"".
  */
 extern void dataformat_require(uint64_t format, const char *owner);

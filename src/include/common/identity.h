@@ -27,9 +27,6 @@ typedef enum IdentityKind
 
 #define CREDENTIAL_FINGERPRINT_BYTES 32
 
-/* the first data format whose log entries may contain a CredentialInfo */
-#define CREDENTIAL_INFO_FORMAT 6
-
 /* values of LoginMethod.accepted_by; stored in logs, rows and JWTs */
 #define LOGIN_UNKNOWN 0 /* signed by etcd, or from before format 6 */
 #define LOGIN_BY_TRUST 1

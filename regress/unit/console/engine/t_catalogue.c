@@ -90,7 +90,7 @@ test_psql(void **state)
 		"SELECT r.rolname, r.rolsuper, r.rolcanlogin, ARRAY(SELECT b.rolname FROM pg_catalog.pg_auth_members m "
 		"JOIN pg_catalog.pg_roles b ON (m.roleid = b.oid) WHERE m.member = r.oid) as memberof "
 		"FROM pg_catalog.pg_roles r WHERE r.rolname !~ '^pg_' ORDER BY 1",
-		"alice|f|t|{app} app|f|f|{} bob|f|t|{clav_status} clav_compact|f|f|{} clav_console|f|f|{} clav_snapshot|f|f|{} clav_status|f|f|{} other|f|f|{} root|t|t|{root} root|t|f|{}");
+		"alice|f|t|{app} app|f|f|{} bob|f|t|{clav_status} clav_auditor|f|f|{} clav_compact|f|f|{} clav_console|f|f|{} clav_password|f|f|{} clav_snapshot|f|f|{} clav_status|f|f|{} other|f|f|{} root|t|t|{root} root|t|f|{}");
 	assert_response(
 		"SELECT n.nspname, c.relname, c.relkind, pg_catalog.pg_get_userbyid(c.relowner) FROM pg_catalog.pg_class c "
 		"LEFT JOIN pg_catalog.pg_namespace n ON n.oid = c.relnamespace WHERE c.relkind IN ('v','') "

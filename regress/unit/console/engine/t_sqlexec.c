@@ -196,7 +196,7 @@ test_users(void **state)
 		"alice|READ|PREFIX '/a/'|app alice|READWRITE|KEY 'it''s'|app root|READWRITE|ALL KEYS|root");
 	assert_rows(
 		"SELECT rolname, rolsuper, rolcanlogin FROM pg_roles",
-		"alice|f|t bob|f|t root|t|t app|f|f clav_status|f|f other|f|f root|t|f clav_snapshot|f|f clav_compact|f|f clav_console|f|f");
+		"alice|f|t bob|f|t root|t|t app|f|f clav_status|f|f other|f|f root|t|f clav_snapshot|f|f clav_compact|f|f clav_console|f|f clav_password|f|f clav_auditor|f|f");
 	assert_rows(
 		"SELECT u.rolname, r.rolname FROM pg_auth_members m JOIN pg_roles u ON u.oid = m.member "
 		"JOIN pg_roles r ON r.oid = m.roleid",

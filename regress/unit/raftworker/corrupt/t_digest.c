@@ -156,11 +156,12 @@ test_each_table(void **state)
 	assert_int_equal(changed(), T(MEMBERS));
 	change_permissions();
 
-	/* If this hash changes, DIGEST_DEFINITION must change with it. */
+	/* Release 1.1 has this hash in format 6.  If it changes, DIGEST_DEFINITION
+	 * must change with it. */
 	for (DigestTable t = 0; t < DIGEST_TABLES; t++)
 		all = all * 31 + last.hashes[t];
 	assert_int_equal(DIGEST_DEFINITION, 1);
-	assert_int_equal(all, UINT64_C(0x452a9dfcad063871));
+	assert_int_equal(all, UINT64_C(0x88db355cdd41b0d9));
 }
 
 /* Members remove old versions at their own speeds, also across compactions. */

@@ -849,7 +849,6 @@ test_logout_ends_only_an_own_token(void **state)
 	assert_null(simpletoken_find(store_draft(), second));
 	/* otherwise every user could end the queries and watches of others */
 	assert_int_equal(store_draft()->auth_revision, revision);
-	assert_false(simpletoken_is_revoked(store_draft(), second));
 	assert_non_null(simpletoken_find(store_draft(), first));
 	world_close();
 }
@@ -870,7 +869,10 @@ test_member_publish(void **state)
 	op.member.id = 0x1234;
 	op.member.name = B("m1");
 	op.member.client_urls = B("http://127.0.0.1:2379");
-	op.member.peer_urls = B("http://127.0.0.1:2380");
+	op.member.peer_urls = B("http://elsewhere:2380");
+	member_put(
+		store_draft(),
+		&(MemberInfo) {.id = 0x1234, .peer_urls = B("http://127.0.0.1:2380")});
 	assert_int_equal(run(&op), ERR_NONE);
 	row = row_find(TABLE_MEMBER, bytes_make(key, 8), &found);
 	assert_true(found);

@@ -113,7 +113,7 @@ test_revisions_without_a_time(void **state)
 static void
 test_clock_far_ahead_in_format_6(void **state)
 {
-	store_draft()->format = ATTRIBUTION_FORMAT;
+	store_draft()->format = TIME_HORIZON_FORMAT - 1;
 	put_at(100);
 	put_at(FAR_MS);
 	compact(2);

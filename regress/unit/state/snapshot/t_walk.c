@@ -257,8 +257,8 @@ static void
 test_all_tables(void **state)
 {
 	static const SnapTable want[] = {
-		SNAP_AUTH,	SNAP_AUTH,	 SNAP_ROLES, SNAP_USERS,
-		SNAP_USERS, SNAP_LEASES, SNAP_KEYS,
+		SNAP_META,	SNAP_AUTH,	SNAP_AUTH,	 SNAP_ROLES,
+		SNAP_USERS, SNAP_USERS, SNAP_LEASES, SNAP_KEYS,
 	};
 	SnapshotWalk walk;
 	SnapRecord record;
@@ -276,7 +276,7 @@ test_all_tables(void **state)
 	{
 		assert_true(n < lengthof(want));
 		assert_int_equal(record.table, want[n]);
-		if (n == 3)
+		if (n == 4)
 			assert_true(bytes_equal(record.key, B("alice")));
 		n++;
 	}

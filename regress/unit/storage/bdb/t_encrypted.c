@@ -261,13 +261,13 @@ test_copy(void **state)
 	assert_true(keyring_add_new_key());
 	change(tables_ops(), TABLE_KEY, B("k"), B("K"));
 	assert_int_equal(mkdir(copy, 0700), 0);
-	assert_int_equal(bulk_copy(home, copy, TABLES_CHUNK_FORMAT), 0);
+	assert_int_equal(bulk_copy(home, copy), 0);
 
 	change(RAW, TABLE_ROLES, B("a"), BYTES_EMPTY);
-	assert_string_equal(tables_ops()->text(NULL, bulk_copy(home, dir, 0)),
+	assert_string_equal(tables_ops()->text(NULL, bulk_copy(home, dir)),
 						DIFFERS);
 	change(RAW, TABLE_META, B("digest"), BYTES_EMPTY);
-	assert_string_equal(tables_ops()->text(NULL, bulk_copy(home, dir, 0)),
+	assert_string_equal(tables_ops()->text(NULL, bulk_copy(home, dir)),
 						NO_DIGEST);
 
 	keyring_drop_older();
@@ -316,7 +316,6 @@ test_chunks(void **state)
 	static const size_t sizes[] = {70000, 2000, 2001, 16351, 16352, 16353, 0};
 	const TableOps *const both[] = {RAW, tables_ops()};
 
-	tables_set_format(TABLES_CHUNK_FORMAT);
 	for (size_t k = 0; k < lengthof(both); k++)
 	{
 		for (size_t i = 0; i < lengthof(sizes); i++)
@@ -336,7 +335,6 @@ test_forged_chunks(void **state)
 	Buf rows[lengthof(keys)];
 	Buf old;
 
-	tables_set_format(TABLES_CHUNK_FORMAT);
 	change(ops, TABLE_KEY, B(ROW), long_record(7000));
 	old = stored(TABLE_KEY, keys[1]);
 	change(ops, TABLE_KEY, B(ROW), long_record(7000));

@@ -38,6 +38,9 @@
 #include "state/mvcc/mvcc.h"
 #include "storage/bdb/persist.h"
 
+/* what the tests share */
+#include "format_row.h"
+
 #define B(s) BYTES_LITERAL(s)
 #define NKEYS 40
 #define ENTRIES 1500
@@ -661,7 +664,7 @@ initialise(const Life *life)
 
 	buf_init(&meta.configuration, NULL);
 	buf_append(&meta.configuration, "conf", 4);
-	persist_initialise(&bdb_table_ops, home, &meta, NULL, NULL);
+	persist_initialise(&bdb_table_ops, home, &meta, fill_format_row, NULL);
 	buf_free(&meta.configuration);
 }
 

@@ -67,7 +67,6 @@ find_due(int64_t now_s)
 
 			if (user->first_end_s != 0)
 				role_end_s = clock_earlier(role_end_s, user->first_end_s);
-			/* never true before format 6, which introduces the entry */
 			if (user->old_cred_rev != 0)
 				password_end_s =
 					clock_earlier(password_end_s, user->old_until_s);

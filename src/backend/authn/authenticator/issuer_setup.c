@@ -20,8 +20,6 @@
 #include "storage/ipc/auxprocess.h"
 
 #define RETRY_MS 500
-/* allows for members whose clocks differ, or that apply the upgrade late */
-#define GRACE_MARGIN_S 60
 
 /* Propose the entry when it is due.  staleness_probe.c wakes the process. */
 void
@@ -42,8 +40,7 @@ issuer_setup_is_due(void)
 	const JwtProvider *jwt = authconfig_jwt();
 	const StoreVersion *v = store_pin();
 	const bool is_due =
-		jwt != NULL && v->format >= CREDENTIAL_INFO_FORMAT &&
-		store_authenticates(v) &&
+		jwt != NULL && store_authenticates(v) &&
 		(token_jwt_can_sign(jwt) ? v->issuer.id : v->issuer.min_revision) == 0;
 
 	store_unpin();
@@ -62,9 +59,6 @@ issuer_setup_propose(AuxiliaryDoneFn done, void *arg)
 	const JwtProvider *jwt = authconfig_jwt();
 	LogOp op = {
 		.kind = LOGOP_ISSUER,
-		.issuer.grace_until_s =
-			(uint64_t) (clock_realtime_s() + token_jwt_ttl_s(jwt) +
-						GRACE_MARGIN_S),
 		.issuer.min_revision =
 			token_jwt_can_sign(jwt) ? 0 : (uint64_t) clock_realtime_ms(),
 	};

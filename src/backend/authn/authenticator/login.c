@@ -1153,6 +1153,7 @@ propose_login(PasswordWork *work)
 		.authenticate.ttl_sec = (uint32_t) guc_auth_token_ttl,
 		.authenticate.is_stored = identity->kind == IDENTITY_TOKEN,
 		.authenticate.roles = identity->roles,
+		.authenticate.method = work->method,
 		.authenticate.expires_s = work->expires_s,
 		.authenticate.issued_ms = clock_realtime_ms(),
 		.authenticate.max_logins = (uint32_t) guc_token_cache_size,
@@ -1161,9 +1162,6 @@ propose_login(PasswordWork *work)
 
 	memcpy(op.authenticate.token_hash, identity->credential.fingerprint,
 		   TOKEN_HASH_BYTES);
-	if (store_pin()->format >= CREDENTIAL_INFO_FORMAT)
-		op.authenticate.method = work->method;
-	store_unpin();
 	return auxprocess_propose(&op, on_login, work);
 }
 

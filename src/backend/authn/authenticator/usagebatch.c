@@ -231,7 +231,8 @@ note_items(const Identity *identity, Bytes subject, Cursor items)
 	ErrCode error = ERR_NONE;
 	UsageItem item;
 
-	while (usage_is_kept(v) && (v->auth_permissive || identity->user.len > 0) &&
+	while (store_authenticates(v) &&
+		   (v->auth_permissive || identity->user.len > 0) &&
 		   error == ERR_NONE && usageitem_next(&items, &item))
 	{
 		item.first_s = item.last_s = now_s;

@@ -71,7 +71,6 @@ put_report(RowScan *scan, RowValue *row, const MemberStatus *member)
 	MemContext *mcx = rowsource_row_memory(scan);
 	uint32_t format = member != NULL ? atomic_load(&member->newest_format) : 0;
 	char release[STATUS_RELEASE_BYTES];
-	MemberEncryption encryption;
 	Buf parts;
 
 	if (format == 0)
@@ -83,9 +82,8 @@ put_report(RowScan *scan, RowValue *row, const MemberStatus *member)
 	memberpolicy_put_part_names(atomic_load(&member->policy_difference),
 								&parts);
 	row[2] = parts.len > 0 ? row_text(buf_bytes(&parts)) : row_literal("");
-	encryption = atomic_load(&member->encryption);
-	if (encryption != MEMBER_ENCRYPTION_UNKNOWN)
-		row[3] = row_number(encryption == MEMBER_ENCRYPTION_ON);
+	row[3] =
+		row_number(atomic_load(&member->encryption) == MEMBER_ENCRYPTION_ON);
 }
 
 /*
@@ -158,9 +156,8 @@ static const RowColumn members_columns[] = {
 	ROW_COLUMN_OR_NULL(
 		"policy_difference", PG_TEXT,
 		"The parts of its access policy that differ from those of the member that runs the query."),
-	ROW_COLUMN_OR_NULL(
-		"is_encrypted", PG_BOOL,
-		"Whether it encrypts its data at rest.  Release 1.0 does not report this."),
+	ROW_COLUMN_OR_NULL("is_encrypted", PG_BOOL,
+					   "Whether it encrypts its data at rest."),
 };
 
 const RowSource table_members = {

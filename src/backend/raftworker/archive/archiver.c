@@ -108,7 +108,7 @@ load_state(void)
 	int rc;
 
 	snprintf(path, sizeof(path), "%s/%s", spool_dir, SPOOL_STATE_FILE);
-	rc = archive_read_state(path, store_draft()->format, &state);
+	rc = archive_read_state(path, &state);
 	if (rc == ENOENT)
 		return false;
 	if (rc != 0)

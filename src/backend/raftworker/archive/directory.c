@@ -57,12 +57,9 @@ archive_list_free(ArchiveList *list)
 	*list = (ArchiveList) {0};
 }
 
-/*
- * Read the SPOOL_STATE_FILE of a member whose tables have this data format.
- * EBADMSG means that it is damaged or forged.
- */
+/* Read a SPOOL_STATE_FILE.  EBADMSG means that it is damaged or forged. */
 int
-archive_read_state(const char *path, uint32_t format, SpoolState *state)
+archive_read_state(const char *path, SpoolState *state)
 {
 	Buf text = {0};
 	int rc = file_read(path, FILE_NO_LIMIT, &text);
@@ -74,8 +71,7 @@ archive_read_state(const char *path, uint32_t format, SpoolState *state)
 				"timeline %16" SCNx64 " archived %18" SCNu64 " gap %18" SCNd64,
 				&state->timeline, &state->archived_index,
 				&state->gap_ms) != 3 ||
-		 state->timeline == 0 ||
-		 (!is_authentic && format >= FILETAG_REQUIRED_FORMAT)))
+		 state->timeline == 0 || !is_authentic))
 		rc = EBADMSG;
 	buf_free(&text);
 	return rc;

@@ -46,7 +46,6 @@ static bool make_with_parents(char *path);
 static int open_for_lock(const char *path, int write_fd);
 static bool take_lock(const char *path, pid_t *holder);
 static void remove_stale_files(const char *data_dir);
-static void check_format(const char *data_dir);
 static void check_makers(const char *data_dir);
 static void close_to_others(const char *data_dir);
 static bool is_expected(const char *name);
@@ -168,7 +167,7 @@ datadir_is_initialised(const char *data_dir)
 						data_dir);
 	if (datadir_has(data_dir, MARKER_FILE))
 	{
-		check_format(data_dir);
+		datadir_check_format(data_dir);
 		return true;
 	}
 	/* after a crash during initialisation the next one begins again */
@@ -195,6 +194,16 @@ datadir_read_format(const char *data_dir)
 			"\"%s\" is damaged: it does not specify the format of the data directory",
 			path);
 	return format;
+}
+
+/* FATAL unless this release supports the format in the directory's marker. */
+void
+datadir_check_format(const char *data_dir)
+{
+	char owner[PATH_MAX + 32];
+
+	snprintf(owner, sizeof(owner), "data directory \"%s\"", data_dir);
+	dataformat_require((uint64_t) datadir_read_format(data_dir), owner);
 }
 
 bool
@@ -539,14 +548,4 @@ check_contents(const char *data_dir)
 			"Move it elsewhere, or specify another directory with --data-dir.",
 			"directory \"%s\" contains \"%s\" but was not created by claviger",
 			data_dir, name);
-}
-
-/* FATAL unless this release supports the directory's format. */
-static void
-check_format(const char *data_dir)
-{
-	char owner[PATH_MAX + 32];
-
-	snprintf(owner, sizeof(owner), "data directory \"%s\"", data_dir);
-	dataformat_require((uint64_t) datadir_read_format(data_dir), owner);
 }

@@ -73,7 +73,7 @@ dryrun_replay_log(const char *data_dir, DryRun *dryrun)
 	};
 	RaftLog *log;
 
-	filecheck_vote_and_timeline(data_dir, store_draft()->format);
+	filecheck_vote(data_dir);
 	datadir_path(dir, data_dir, "log");
 	snapshot_install_fit_log(data_dir, &options, meta);
 	log = log_load(&options, meta->applied_index, take_entry, &replay, error,

@@ -406,8 +406,7 @@ rewrite_tables(const char *data_dir, char *error, size_t error_size)
 							"fetching or installing a snapshot");
 	datadir_path(from, data_dir, "tables");
 	if ((rc = snapshot_install_begin(data_dir, to)) != 0 ||
-		(rc = bulk_copy(from, to, (uint32_t) datadir_read_format(data_dir))) !=
-			0 ||
+		(rc = bulk_copy(from, to)) != 0 ||
 		(rc = snapshot_install_copy(data_dir)) != 0)
 	{
 		snapshot_install_abandon(data_dir);

@@ -28,15 +28,7 @@
 
 #define REJECTED_SUFFIX ".rejected"
 
-/* which files tag_file() gives a new tag */
-typedef enum TagChoice
-{
-	TAG_IF_AUTHENTIC,
-	TAG_UNLESS_AUTHENTIC
-} TagChoice;
-
-static void check_vote(const char *log_dir, uint32_t format);
-static int tag_file(const char *dir, const char *name, TagChoice choice);
+static int renew_tag(const char *dir, const char *name);
 static int check_spool_file(const char *dir, const ArchiveFile *file);
 static bool encrypt_from_own_key(const ArchiveReader *reader, Buf *out);
 static bool encrypt_again(ArchiveReader reader, const EnvelopeKey *old_key,
@@ -44,27 +36,32 @@ static bool encrypt_again(ArchiveReader reader, const EnvelopeKey *old_key,
 static int reject_spool_file(const char *path);
 
 /*
- * FATAL if the vote is forged.  While the format admits the files of release
- * 1.0, tag the vote and the timeline instead, even if archiving is off.
- *
- * format is that of the tables, which are authenticated.  Call this as soon as
- * they are loaded, because any write of the vote gives it a valid tag.
+ * FATAL if the vote is forged, because its term would spread to the other
+ * members.  Call this before any write of the vote, which gives it a valid tag.
  */
 void
-filecheck_vote_and_timeline(const char *data_dir, uint32_t format)
+filecheck_vote(const char *data_dir)
 {
-	char dir[PATH_MAX];
+	char log_dir[PATH_MAX];
+	char error[1024];
+	uint64_t term;
+	uint64_t voted_for;
 	int rc;
 
 	if (keyring_current() == NULL)
 		return;
-	datadir_path(dir, data_dir, "log");
-	check_vote(dir, format);
-	datadir_path(dir, data_dir, SPOOL_DIR);
-	if (format < FILETAG_REQUIRED_FORMAT &&
-		(rc = tag_file(dir, SPOOL_STATE_FILE, TAG_UNLESS_AUTHENTIC)) != 0)
-		elog_warning("could not add a tag to \"%s/" SPOOL_STATE_FILE "\": %s",
-					 dir, strerror(rc));
+	datadir_path(log_dir, data_dir, "log");
+	if ((rc = vote_check_tag(log_dir)) == 0)
+		return;
+	/* a missing or unreadable vote has a more precise message */
+	if (!vote_load(log_dir, &term, &voted_for, error, sizeof(error)))
+		elog_fatal("%s", error);
+	if (rc == EBADMSG)
+		elog_fatal_hint(NULL, DAMAGE_HINT,
+						"vote file \"%s/vote\" is damaged: it is not authentic",
+						log_dir);
+	elog_fatal("could not verify vote file \"%s/vote\": %s", log_dir,
+			   strerror(rc));
 }
 
 /* Is the claviger.auto.conf that this process has parsed authentic? */
@@ -105,8 +102,8 @@ filecheck_renew_tags(const char *data_dir, char *error, size_t error_size)
 
 	datadir_path(spool_dir, data_dir, SPOOL_DIR);
 	datadir_path(log_dir, data_dir, "log");
-	if ((rc = tag_file(data_dir, SYSTEM_FILE, TAG_IF_AUTHENTIC)) == 0 &&
-		(rc = tag_file(spool_dir, SPOOL_STATE_FILE, TAG_IF_AUTHENTIC)) == 0 &&
+	if ((rc = renew_tag(data_dir, SYSTEM_FILE)) == 0 &&
+		(rc = renew_tag(spool_dir, SPOOL_STATE_FILE)) == 0 &&
 		(rc = vote_check_tag(log_dir)) == 0)
 		rc = vote_renew_tag(log_dir);
 	return rc == 0 || rc == EBADMSG ||
@@ -117,8 +114,8 @@ filecheck_renew_tags(const char *data_dir, char *error, size_t error_size)
 
 /*
  * Leave only authentic files in the spool, because the archive thread copies
- * them out of the directory unchecked.  Others are renamed instead of refused:
- * after a rotation by release 1.0, no key may be left for a genuine file.
+ * them out of the directory unchecked.  Others are renamed instead of refused,
+ * because a gap in the archive must not keep the member from starting.
  */
 void
 filecheck_spool(const char *data_dir)
@@ -189,32 +186,12 @@ filecheck_write_rescue(const char *data_dir, Bytes request)
 	buf_free(&file);
 }
 
-/* The term of a forged vote would spread to the other members. */
-static void
-check_vote(const char *log_dir, uint32_t format)
-{
-	char error[1024];
-	uint64_t term;
-	uint64_t voted_for;
-	int rc = vote_check_tag(log_dir);
-
-	/* a missing or unreadable vote has a more precise message */
-	if (rc != 0 && !vote_load(log_dir, &term, &voted_for, error, sizeof(error)))
-		elog_fatal("%s", error);
-	if (rc == EBADMSG && format < FILETAG_REQUIRED_FORMAT)
-		rc = vote_renew_tag(log_dir);
-	if (rc == EBADMSG)
-		elog_fatal_hint(NULL, DAMAGE_HINT,
-						"vote file \"%s/vote\" is damaged: it is not authentic",
-						log_dir);
-	if (rc != 0)
-		elog_fatal("could not verify vote file \"%s/vote\": %s", log_dir,
-				   strerror(rc));
-}
-
-/* Tag with the current key.  Returns 0, also without a file, or an errno. */
+/*
+ * Tag a file with the current key if it is authentic.  Returns 0, also without
+ * a file, or an errno.
+ */
 static int
-tag_file(const char *dir, const char *name, TagChoice choice)
+renew_tag(const char *dir, const char *name)
 {
 	char path[PATH_MAX];
 	Buf text = {0};
@@ -222,8 +199,7 @@ tag_file(const char *dir, const char *name, TagChoice choice)
 
 	datadir_path(path, dir, name);
 	rc = file_read(path, FILE_NO_LIMIT, &text);
-	if (rc == 0 &&
-		filetag_check(name, buf_bytes(&text)) == (choice == TAG_IF_AUTHENTIC))
+	if (rc == 0 && filetag_check(name, buf_bytes(&text)))
 	{
 		filetag_set(name, &text);
 		rc = file_replace(dir, name, buf_bytes(&text));

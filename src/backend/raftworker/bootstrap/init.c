@@ -385,7 +385,6 @@ make_initial_state(const char *data_dir, NewCluster *cluster)
 	engine_configuration_encode(voters, first->n, &meta.configuration);
 
 	datadir_path(path, data_dir, "tables");
-	tables_set_format(cluster->state.format);
 	persist_initialise(tables_ops(), path, &meta, fill_tables, cluster);
 	buf_free(&meta.configuration);
 	sync_dir(path);
@@ -408,8 +407,7 @@ cluster_id_of(const NewCluster *cluster)
 	if (cluster->members->n > 1)
 	{
 		buf_append(&origin, state->origin.data, state->origin.len);
-		if (state->format > DATA_FORMAT_FIRST)
-			format_encode(state->format, &origin);
+		format_encode(state->format, &origin);
 	}
 	id = initial_cluster_cluster_id(cluster->members, buf_bytes(&origin));
 	buf_free(&origin);
@@ -425,7 +423,7 @@ fill_tables(void *arg, const TableOps *ops, TableEnv *env)
 
 	for (uint32_t i = 0; rc == 0 && i < cluster->members->n; i++)
 		rc = put_member(&cluster->members->members[i], ops, env);
-	if (rc == 0 && cluster->state.format > DATA_FORMAT_FIRST)
+	if (rc == 0)
 		rc = put_format(cluster->state.format, ops, env);
 	if (rc == 0)
 		rc = ops->commit(env);

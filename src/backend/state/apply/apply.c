@@ -702,20 +702,15 @@ apply_logout(ApplyState *apply, const Identity *identity)
 	return ERR_NONE;
 }
 
-/* Withdraw any token; before format 6, only a simple token that has a row. */
+/* Withdraw the token with this fingerprint, even if the server does not know
+ * it. */
 static ErrCode
 apply_token_revoke(ApplyState *apply, const uint8_t *fingerprint)
 {
 	const SimpleTokenChange change = login_change(apply);
-	ErrCode error;
+	const ErrCode error = revokedtoken_revoke(&change, fingerprint);
 
-	if (apply->draft->format < CREDENTIAL_INFO_FORMAT)
-	{
-		if (simpletoken_revoke(&change, fingerprint))
-			note_token_withdrawn(apply);
-		return ERR_NONE;
-	}
-	if ((error = revokedtoken_revoke(&change, fingerprint)) != ERR_NONE)
+	if (error != ERR_NONE)
 		return error;
 	simpletoken_remove(&change, fingerprint);
 	record_change(apply, &(AuthChange) {CHANGE_REVOKE_TOKEN,
@@ -775,30 +770,19 @@ usage_change(ApplyState *apply)
 	return (UsageChange) {apply->draft, persist_auth_row, apply};
 }
 
-/*
- * A member's own name and client URLs.  Only an empty table gets a new record:
- * earlier releases made their data directories without one.
- */
+/* Record a member's own name and client URLs, unless it has been removed. */
 static void
 apply_member_publish(ApplyState *apply, const Entry *entry)
 {
 	const LogOp *op = &entry->op;
-	MemberInfo info = {
-		.id = op->member.id,
-		.name = op->member.name,
-		.peer_urls = op->member.peer_urls,
-		.client_urls = op->member.client_urls,
-	};
-	const MemberEntry *before = member_find(apply->draft, info.id);
+	const MemberEntry *member = member_find(apply->draft, op->member.id);
+	MemberInfo info;
 
-	if (before != NULL)
-	{
-		info.is_learner = before->is_learner;
-		info.peer_urls = member_info(before).peer_urls;
-	}
-	else if (apply->draft->members.nitems > 0 ||
-			 member_find_removed(apply->draft, info.id) != NULL)
+	if (member == NULL)
 		return;
+	info = member_info(member);
+	info.name = op->member.name;
+	info.client_urls = op->member.client_urls;
 	member_put(apply->draft, &info);
 	persist_member(apply, member_find(apply->draft, info.id));
 }
@@ -814,35 +798,26 @@ apply_member_change(ApplyState *apply, const Entry *entry)
 	return error;
 }
 
-/* Change the data format, and persist it if it has changed. */
+/* Raise the data format, and convert the state that format 7 treats
+ * differently. */
 static ErrCode
 apply_format(ApplyState *apply, const FormatOp *op)
 {
-	uint32_t before = apply->draft->format;
-	ErrCode error = format_apply(apply->draft, op);
+	const SimpleTokenChange change = login_change(apply);
+	const uint32_t before = apply->draft->format;
+	const ErrCode error = format_apply(apply->draft, op);
 
-	if (apply->draft->format != before)
-	{
-		format_encode(apply->draft->format, record_begin(apply));
-		record_put(apply, TABLE_META, FORMAT_KEY);
-	}
+	if (apply->draft->format == before)
+		return error;
+	Assert(error == ERR_NONE && apply->draft->format == DATA_FORMAT_NEWEST);
+	format_encode(apply->draft->format, record_begin(apply));
+	record_put(apply, TABLE_META, FORMAT_KEY);
 	/* until now, each member had its own idea of the past of leases */
-	if (before < LEASE_SINCE_FORMAT &&
-		apply->draft->format >= LEASE_SINCE_FORMAT)
-		lease_reset_since(apply->draft, persist_lease, apply);
+	lease_reset_since(apply->draft, persist_lease, apply);
 	/* and no member checked its clock */
-	if (before < TIME_HORIZON_FORMAT &&
-		apply->draft->format >= TIME_HORIZON_FORMAT)
-		advance_time_horizon(apply, apply->draft->kv_revision);
-	/* clients still hold JWTs without an id; LOGOP_ISSUER sets the real end */
-	if (before < CREDENTIAL_INFO_FORMAT &&
-		apply->draft->format >= CREDENTIAL_INFO_FORMAT &&
-		store_authenticates(apply->draft))
-	{
-		apply->draft->issuer.grace_until_s = UINT64_MAX;
-		persist_issuer(apply);
-	}
-	return error;
+	advance_time_horizon(apply, apply->draft->kv_revision);
+	simpletoken_drop_revoked(&change);
+	return ERR_NONE;
 }
 
 /* An operation of clav_follow.  Of its parts, only the first can fail. */

@@ -51,6 +51,7 @@ apply_load_tables(const TableReader *reader, const PersistMeta *meta)
 {
 	int64_t begin_ms = clock_monotonic_ms();
 	StoreVersion *draft = store_draft();
+	uint64_t format = DATA_FORMAT_FIRST;
 	uint64_t nversions;
 
 	draft->kv_revision = meta->kv_revision;
@@ -61,7 +62,9 @@ apply_load_tables(const TableReader *reader, const PersistMeta *meta)
 							meta->configuration_index);
 
 	/* first, because the format says how to read the other tables */
-	(void) table_scan(reader, TABLE_META, take_format, draft);
+	(void) table_scan(reader, TABLE_META, take_format, &format);
+	dataformat_require(format, "the data");
+	draft->format = (uint32_t) format;
 	load_table(reader, draft, TABLE_META);
 	load_auth(reader, draft, AUTH_KEY_ENABLED);
 	load_auth(reader, draft, AUTH_KEY_REVISION);
@@ -87,15 +90,11 @@ apply_load_tables(const TableReader *reader, const PersistMeta *meta)
 static void
 take_format(void *arg, Bytes key, Bytes record)
 {
-	StoreVersion *draft = arg;
-	uint64_t format = format_decode(key, record);
+	uint64_t *format = arg;
 
-	if (!bytes_equal(key, FORMAT_KEY))
-		return;
-	if (format == 0)
+	if (bytes_equal(key, FORMAT_KEY) &&
+		(*format = format_decode(key, record)) == 0)
 		table_refuse(TABLE_META, key, "the record is not a data format");
-	dataformat_require(format, "the data");
-	draft->format = (uint32_t) format;
 }
 
 /* Two records of "auth" must exist, so each is read by its key. */

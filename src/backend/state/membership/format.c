@@ -67,7 +67,7 @@ format_apply(StoreVersion *draft, const FormatOp *op)
 void
 format_encode(uint32_t format, Buf *out)
 {
-	Assert(format > DATA_FORMAT_FIRST);
+	Assert(dataformat_is_supported(format));
 	buf_put_u8(out, TABLES_RECORD_VERSION);
 	buf_put_u64be(out, format);
 }
@@ -81,7 +81,7 @@ format_decode(Bytes key, Bytes record)
 
 	if (!bytes_equal(key, FORMAT_KEY) || !cursor_get_u8(&cur, &version) ||
 		version != TABLES_RECORD_VERSION || !cursor_get_u64be(&cur, &format) ||
-		cursor_left(&cur) > 0 || format <= DATA_FORMAT_FIRST)
+		cursor_left(&cur) > 0)
 		return 0;
 	return format;
 }

@@ -26,6 +26,8 @@
 #include "state/mvcc/timehorizon.h"
 #include "state/snapshot/snapcheck.h"
 
+static const char *check_format(uint64_t format);
+
 /*
  * Returns NULL if the record is well formed, otherwise the reason.  Changes
  * nothing.
@@ -62,9 +64,7 @@ snapshot_check_record(const SnapRecord *record, int64_t revision,
 		case SNAP_KEYS:
 			return kvrecord_read(key, value, revision, &kv);
 		case SNAP_META:
-			return dataformat_is_supported(format_decode(key, value)) ?
-					   NULL :
-					   "this release does not support its data format";
+			return check_format(format_decode(key, value));
 		case SNAP_USAGE:
 			return usage_load(NULL, key, value);
 		case SNAP_REVOKED_TOKENS:
@@ -138,4 +138,17 @@ snapshot_table_id(SnapTable table)
 
 	Assert(table >= SNAP_AUTH && table < lengthof(ids));
 	return ids[table];
+}
+
+/* Returns NULL if this release supports the format, otherwise the reason. */
+static const char *
+check_format(uint64_t format)
+{
+	if (dataformat_is_supported(format))
+		return NULL;
+	return format == 0 ?
+			   "the record is not a data format" :
+		   format < DATA_FORMAT_OLDEST ?
+			   "its data format is too old; run FINALIZE UPGRADE in the cluster first" :
+			   "this release does not support its data format";
 }

@@ -20,7 +20,6 @@
 #include "authstore/revokedcert.h"
 #include "authstore/revokedtoken.h"
 #include "authstore/usage.h"
-#include "common/dataformat.h"
 #include "state/follow/follow.h"
 #include "state/lease/lease.h"
 #include "state/membership/format.h"
@@ -150,8 +149,6 @@ stage_next(SnapshotWalk *walk, SnapRecord *record)
 	switch (walk->stage)
 	{
 		case WALK_FORMAT:
-			if (walk->v->format <= DATA_FORMAT_FIRST)
-				return false;
 			format_encode(walk->v->format, &walk->record);
 			return put_single(walk, SNAP_META, FORMAT_KEY, record);
 		case WALK_AUTH_ENABLED:

@@ -88,8 +88,6 @@ typedef struct Scan
 	void *arg;
 } Scan;
 
-/* see tables_set_format() */
-static _Atomic uint32_t data_format;
 /* the last errno that the library has reported; 0: none */
 static _Atomic int system_error;
 
@@ -138,12 +136,6 @@ const TableOps bdb_table_ops = {
 	.reclaimable_bytes = bdb_reclaimable_bytes,
 	.text = bdb_text,
 };
-
-void
-tables_set_format(uint32_t format)
-{
-	atomic_store(&data_format, format);
-}
 
 int
 table_verify(const char *dir, TableId table)
@@ -257,9 +249,9 @@ bdb_put(TableEnv *env, TableId table, Bytes key, Bytes value)
 		return EFBIG;
 	if (!chunk_is_possible(table, key))
 		return db->put(db, env->txn, &k, &v, 0);
-	rc = chunk_insert_record(db, env->txn, key, value, data_format);
+	rc = chunk_insert_record(db, env->txn, key, value);
 	if (rc == DB_KEYEXIST && (rc = bdb_remove(env, table, key)) == 0)
-		rc = chunk_insert_record(db, env->txn, key, value, data_format);
+		rc = chunk_insert_record(db, env->txn, key, value);
 	return rc;
 }
 
@@ -390,7 +382,7 @@ find_stop(DB *db, const Buf *from, Buf *stop, uint64_t *bytes)
 
 /*
  * The library moves the records of whole leaves, so a step runs past its stop.
- * With long records from before TABLES_CHUNK_FORMAT, that can add hundreds of
+ * With long records that release 1.0 stored whole, that can add hundreds of
  * megabytes to its transaction.  Could the volume take twice as much log?
  */
 static bool

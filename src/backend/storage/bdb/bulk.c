@@ -45,7 +45,6 @@ typedef struct BulkTable
 struct BulkTables
 {
 	BulkTable tables[TABLE_COUNT];
-	uint32_t format;
 	bool is_encrypted;
 	RowCipher cipher; /* if so */
 };
@@ -88,12 +87,6 @@ bulk_open(const char *dir, const PersistMeta *meta, BulkTables **result)
 		bulk_close(bulk);
 	*result = rc == 0 ? bulk : NULL;
 	return rc;
-}
-
-void
-bulk_set_format(BulkTables *bulk, uint32_t format)
-{
-	bulk->format = format;
 }
 
 int
@@ -152,7 +145,7 @@ bulk_close(BulkTables *bulk)
  * exempt from doublewrite.c, which notices pages of zeros.
  */
 int
-bulk_copy(const char *from_dir, const char *to_dir, uint32_t format)
+bulk_copy(const char *from_dir, const char *to_dir)
 {
 	TableReader from;
 	Copy copy = {.to = NULL};
@@ -161,8 +154,6 @@ bulk_copy(const char *from_dir, const char *to_dir, uint32_t format)
 	if (rc != 0)
 		return rc;
 	rc = bulk_open(to_dir, NULL, &copy.to);
-	if (rc == 0)
-		bulk_set_format(copy.to, format);
 	doublewrite_exempt_thread(false);
 	for (; rc == 0 && copy.table < TABLE_COUNT; copy.table++)
 		rc = from.ops->scan(from.env, copy.table, copy_row, &copy);
@@ -223,7 +214,7 @@ put_row(BulkTables *bulk, TableId id, Bytes key, Bytes value)
 		table->unwritten_bytes = 0;
 	}
 	if (chunk_is_possible(id, key))
-		rc = chunk_insert_record(table->db, NULL, key, value, bulk->format);
+		rc = chunk_insert_record(table->db, NULL, key, value);
 	else
 		rc = table->db->put(table->db, NULL, &k, &v, DB_NOOVERWRITE);
 	if (rc != ENOMEM)

@@ -3,8 +3,8 @@
  *    Stores the long records of the table "key" in several rows.
  *
  * Berkeley DB gives a record of more than a quarter page whole overflow pages,
- * so 4200 bytes would take 16 kB.  From TABLES_CHUNK_FORMAT on, a long record
- * is therefore split, much as PostgreSQL's TOAST does it:
+ * so 4200 bytes would take 16 kB.  A long record is therefore split, much as
+ * PostgreSQL's TOAST does it:
  *
  *  key                    header: HEADER_MARK, length of the record u32be
  *  key, number u32be      chunks, numbered from 0
@@ -15,7 +15,8 @@
  * This happens below encrypted.c, which sees only whole records.  So a record's
  * tag covers the contents and the order of all its chunks.  No whole record
  * looks like a header: an envelope is longer, and plaintext begins with
- * TABLES_RECORD_VERSION.
+ * TABLES_RECORD_VERSION.  Tables that began with release 1.0 may still contain
+ * long records that are whole.
  */
 #include "server.h"
 
@@ -41,19 +42,18 @@ static uint32_t load_number(const uint8_t *from);
 static void store_number(uint8_t *to, uint32_t number);
 
 /*
- * Insert a record, in chunks if it is long and the data format allows them.
+ * Insert a record, in chunks if it is long.
  * Returns DB_KEYEXIST, without a change, if there is a record with this key.
  */
 int
-chunk_insert_record(DB *db, DB_TXN *txn, Bytes key, Bytes record,
-					uint32_t format)
+chunk_insert_record(DB *db, DB_TXN *txn, Bytes key, Bytes record)
 {
 	uint8_t header[HEADER_BYTES] = {HEADER_MARK};
 	uint8_t row_key[CHUNK_KEY_BYTES];
 	int rc;
 
 	Assert(record.len <= UINT32_MAX && !is_header(record));
-	if (format < TABLES_CHUNK_FORMAT || record.len <= SMALL_CHUNK_BYTES)
+	if (record.len <= SMALL_CHUNK_BYTES)
 		return insert_row(db, txn, key, record);
 	store_number(header + 1, (uint32_t) record.len);
 	rc = insert_row(db, txn, key, bytes_make(header, sizeof(header)));

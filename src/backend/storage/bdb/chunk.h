@@ -36,8 +36,7 @@ chunk_is_possible(TableId table, Bytes key)
 	return table == TABLE_KEY && key.len == TABLE_KEY_BYTES;
 }
 
-extern int chunk_insert_record(DB *db, DB_TXN *txn, Bytes key, Bytes record,
-							   uint32_t format);
+extern int chunk_insert_record(DB *db, DB_TXN *txn, Bytes key, Bytes record);
 extern int chunk_remove_all(DB *db, DB_TXN *txn, Bytes key);
 extern bool chunk_take_row(ChunkReader *reader, TableId table, Bytes *key,
 						   Bytes *value);

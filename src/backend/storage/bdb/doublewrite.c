@@ -80,8 +80,6 @@
 #include "storage/bdb/reserve.h"
 
 #define MAGIC 0x3257424456414c43u /* "CLAVDBW2" */
-/* "CLAVDBW1": a batch of an earlier build, which has copies of all pages */
-#define EARLIER_MAGIC 0x3157424456414c43u
 /* pending pages are written when they take this much, even without a sync */
 #define BATCH_BYTES ((size_t) 4 * 1024 * 1024)
 /*
@@ -243,8 +241,7 @@ doublewrite_decode(Bytes batch,
 	uint32_t crc;
 	Bytes body;
 
-	if (!cursor_get_u64(&cur, &magic) ||
-		(magic != MAGIC && magic != EARLIER_MAGIC) ||
+	if (!cursor_get_u64(&cur, &magic) || magic != MAGIC ||
 		!cursor_get_u64(&cur, &body_bytes) || body_bytes > FILE_BYTES ||
 		!cursor_get_u32(&cur, &crc) ||
 		!cursor_get_raw(&cur, (size_t) body_bytes, &body) ||

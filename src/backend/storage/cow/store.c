@@ -415,7 +415,7 @@ write_header(int fd, void *base, size_t bytes)
 	header.first.number = 1;
 	header.first.kv_revision = 1;
 	header.first.auth_revision = 1;
-	header.first.format = DATA_FORMAT_FIRST;
+	header.first.format = DATA_FORMAT_OLDEST;
 	atomic_init(&header.root, &where->first);
 	atomic_init(&header.epoch, 1);
 	n = pwrite(fd, &header, sizeof(header), 0);

@@ -4,8 +4,7 @@
  *
  *  file := body, "# tag ", an envelope in hexadecimal, newline
  *
- * The envelope is empty, and its context contains the name and the body.  To
- * release 1.0 the tag is a comment.
+ * The envelope is empty, and its context contains the name and the body.
  */
 #include "server.h"
 

@@ -54,6 +54,8 @@
 
 /* The data format that the marker names.  FATAL if it cannot be read. */
 extern int datadir_read_format(const char *data_dir);
+/* FATAL unless this release supports that format. */
+extern void datadir_check_format(const char *data_dir);
 
 /* path has PATH_MAX bytes; FATAL if they are too few */
 extern void datadir_path(char *path, const char *dir, const char *name);

@@ -10,7 +10,7 @@
 
 #include "lib/buf.h"
 
-extern void filecheck_vote_and_timeline(const char *data_dir, uint32_t format);
+extern void filecheck_vote(const char *data_dir);
 extern bool filecheck_settings(char *error, size_t error_size);
 extern void filecheck_force(const char *data_dir);
 extern bool filecheck_renew_tags(const char *data_dir, char *error,

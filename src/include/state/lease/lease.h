@@ -43,6 +43,7 @@
 #include <stdbool.h>
 #include <stdint.h>
 
+#include "common/dataformat.h"
 #include "lib/buf.h"
 #include "state/mvcc/kvversion.h"
 #include "storage/cow/store.h"
@@ -56,6 +57,7 @@
 
 /* the first data format in which LeaseEntry.since_revision is replicated */
 #define LEASE_SINCE_FORMAT 7
+ASSERT_FORMAT_IS_NEWEST(LEASE_SINCE_FORMAT);
 
 /* the deadline of an expired lease, which can only be revoked */
 #define LEASE_OVER INT64_MIN

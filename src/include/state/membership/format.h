@@ -3,7 +3,7 @@
  *    The data format in force, on which the members have agreed.
  *
  * The format is StoreVersion.format, and the row FORMAT_KEY of table "meta":
- * a version byte and a u64 big-endian.  With DATA_FORMAT_FIRST there is no row.
+ * a version byte and a u64 big-endian.
  */
 #ifndef STATE_MEMBERSHIP_FORMAT_H
 #define STATE_MEMBERSHIP_FORMAT_H

@@ -10,11 +10,13 @@
 #ifndef STATE_MVCC_TIMEHORIZON_H
 #define STATE_MVCC_TIMEHORIZON_H
 
+#include "common/dataformat.h"
 #include "lib/buf.h"
 #include "storage/cow/store.h"
 
 /* the first data format in which members check their clocks */
 #define TIME_HORIZON_FORMAT 7
+ASSERT_FORMAT_IS_NEWEST(TIME_HORIZON_FORMAT);
 
 /* of the row in the table "meta", which exists unless the horizon is 0 */
 #define TIME_HORIZON_KEY BYTES_LITERAL("timeHorizon")

@@ -17,8 +17,6 @@ typedef struct BulkTables BulkTables;
 /* dir exists and is empty.  The table "meta" is filled, unless meta is NULL. */
 extern int bulk_open(const char *dir, const PersistMeta *meta,
 					 BulkTables **result);
-/* Write the following records in this data format instead of the oldest. */
-extern void bulk_set_format(BulkTables *bulk, uint32_t format);
 /* Fastest in the order of the keys.  A key that comes twice is an error. */
 extern int bulk_put(BulkTables *bulk, TableId table, Bytes key, Bytes value);
 /* Make the files durable; the caller syncs the directory. */
@@ -30,6 +28,6 @@ extern void bulk_close(BulkTables *bulk);
  * All of the above for a copy of closed tables, encrypted with the current data
  * key.  No other thread may use tables.
  */
-extern int bulk_copy(const char *from_dir, const char *to_dir, uint32_t format);
+extern int bulk_copy(const char *from_dir, const char *to_dir);
 
 #endif /* STORAGE_BDB_BULK_H */

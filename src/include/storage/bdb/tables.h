@@ -43,8 +43,6 @@
 
 #define TABLES_RECORD_VERSION 1
 #define TABLES_FORMAT_VERSION 1
-/* the first data format with chunks (storage/bdb/chunk.c) */
-#define TABLES_CHUNK_FORMAT 6
 /* of a key in the table "key" */
 #define TABLE_KEY_BYTES 12
 
@@ -116,13 +114,6 @@ extern const TableOps bdb_table_ops;
 /* These, or ones that encrypt the records if the process has a keyring. */
 extern const TableOps *tables_ops(void);
 extern const char *table_name(TableId table);
-
-/*
- * Set the data format in which this process writes through TableOps; at first
- * it is the oldest.  Releases without that format must already be kept out of
- * the data directory.  Any thread.
- */
-extern void tables_set_format(uint32_t format);
 
 /*
  * Check all pages of a table, also those that no scan reads.  The environment

@@ -47,7 +47,7 @@ typedef struct SimpleTokenTable
 	CowTree by_index;
 	CowTree by_use;
 	CowTree by_owner;
-	CowTree revoked;
+	CowTree revoked; /* left by release 1.0; see simpletoken_is_revoked() */
 	/* log index: simple tokens up to here are invalid */
 	uint64_t invalid_up_to;
 } SimpleTokenTable;
@@ -56,10 +56,7 @@ typedef struct SimpleTokenTable
 typedef struct TokenIssuer
 {
 	uint64_t id; /* 0: not yet chosen */
-	/*
-	 * after an upgrade, JWTs without an id are accepted until then (since 1970)
-	 */
-	uint64_t grace_until_s;
+	uint64_t grace_until_s; /* unused; release 1.1 compares it with its own */
 	uint64_t min_revision; /* the highest of any IssuerOp */
 } TokenIssuer;
 

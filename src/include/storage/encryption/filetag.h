@@ -9,12 +9,6 @@
 
 #include "lib/buf.h"
 
-/*
- * Release 1.0 writes no tag into the vote and the spool's state.  So these need
- * one only from this data format on, and get it at any start before.
- */
-#define FILETAG_REQUIRED_FORMAT 6
-
 /* Give the text a tag, in place of any earlier one.  No keyring: no change. */
 extern void filetag_set(const char *name, Buf *text);
 

@@ -37,8 +37,7 @@ typedef struct ProcessResources
 /* Does a member encrypt at rest?  The numbers are sent to other members. */
 typedef enum MemberEncryption
 {
-	MEMBER_ENCRYPTION_UNKNOWN, /* release 1.0 does not report it */
-	MEMBER_ENCRYPTION_OFF,
+	MEMBER_ENCRYPTION_OFF = 1,
 	MEMBER_ENCRYPTION_ON
 } MemberEncryption;
 
