@@ -98,13 +98,11 @@ put_file(VOTE, vote)
 
 # ---- claviger.auto.conf ----
 genuine = read(AUTO)
-TAP.like(refusal_with(AUTO, b'max_txn_ops = 200;\n'), 'no valid tag.*move-config', 'settings without a tag are refused')
+TAP.like(refusal_with(AUTO, b'max_txn_ops = 200;\n'), 'no valid tag.*copy the settings that you trust', 'settings without a tag are refused')
 TAP.ok('is not allowed' in refusal_with(AUTO, b'log_outputs = "%s/planted";\n' % one.dir.encode()) and
        not os.path.exists(one.dir + '/planted'), 'a setting that names a file has no effect before that')
 put_file(AUTO, b'encryption_key_command = "planted";\n')
 TAP.like(tool('clav_check', '-D', one.data, KEY)[1], '(?s)no valid tag.*unusable', 'clav_check refuses forged settings')
-TAP.like(tool('clav_ctl', 'move-config', '-D', one.data, '-C', one.dir + '/config')[1], 'ALTER SYSTEM cannot set',
-         'move-config adopts no key command')
 put_file(AUTO, genuine)
 shutil.rmtree(ARCHIVE)
 one.start().put('b', 'spooled')

@@ -67,7 +67,6 @@ check('clav_ctl renew -D cluster')
 check('clav_ctl change-ca -D cluster trust')
 check('clav_ctl init -D parent/data --tls --auth')
 check('clav_ctl rescue -D parent/data', 'password\n')
-check('clav_ctl move-config -D parent/data -C moved')
 check('clav_ctl init -D encrypted -C config --encrypt keys')
 
 server = Cluster(1).start()[0]

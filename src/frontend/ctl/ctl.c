@@ -66,8 +66,6 @@ static const CtlCommand commands[] = {
 	 "run one STEP of a CA change: trust, reissue, then drop", TARGET_CONFIG},
 	{"rescue", ctl_rescue,
 	 "set a new password for root, effective at the next start", TARGET_DATA},
-	{"move-config", ctl_move_config,
-	 "move settings, rules and private keys from -D to -C", TARGET_BOTH},
 	{"hba-check", ctl_hba_check,
 	 "show the HBA rule that matches USER and ADDRESS", TARGET_DATA},
 };
@@ -329,8 +327,7 @@ find_directories(CtlOptions *options, CtlTarget target)
 	{
 		if (is_encrypted)
 			ctl_fail(
-				"the configuration must be outside the encrypted data directory; specify its directory with -C, or move it with \"clav_ctl move-config -D %s -C DIR\"",
-				options->data_dir);
+				"the configuration must be outside the encrypted data directory; specify its directory with -C, or move it " GUC_MOVE_HINT);
 		options->config_dir = options->data_dir;
 	}
 	else if (datadir_has(options->config_dir, KEYRING_FILE))
@@ -346,8 +343,8 @@ find_directories(CtlOptions *options, CtlTarget target)
 		ctl_is_cluster(options) &&
 		*ctl_glob(options->config_dir, "*/" KEYRING_FILE) != NULL)
 		ctl_fail(
-			"%s contains encrypted data directories; run \"clav_ctl move-config\" with -C DIR/NAME for each member, move " CTL_ADMIN_DIR
-			" into DIR too, and use -C DIR",
+			"%s contains encrypted data directories; move the configuration of each member to DIR/NAME " GUC_MOVE_HINT
+			", move " CTL_ADMIN_DIR " into DIR too, and use -C DIR",
 			options->config_dir);
 }
 

@@ -73,7 +73,6 @@ extern int ctl_restart(const CtlOptions *options);
 extern int ctl_status(const CtlOptions *options);
 extern int ctl_reload(const CtlOptions *options);
 extern int ctl_rotate_key(const CtlOptions *options);
-extern int ctl_move_config(const CtlOptions *options);
 extern int ctl_rescue(const CtlOptions *options);
 extern int ctl_hba_check(const CtlOptions *options);
 extern int ctl_issue(const CtlOptions *options);

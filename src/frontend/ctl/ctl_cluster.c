@@ -607,9 +607,8 @@ prepare_data_dirs(const char *parent)
 								   path_of(parent, cluster.members.all[i].name);
 		if (!cluster.is_for_systemd &&
 			datadir_has(cluster.data_dirs[i], SETTINGS_FILE))
-			ctl_fail(
-				"%s already contains settings; move them with \"clav_ctl move-config\"",
-				cluster.data_dirs[i]);
+			ctl_fail("%s already contains settings; move them " GUC_MOVE_HINT,
+					 cluster.data_dirs[i]);
 	}
 	for (int i = 0; i < cluster.members.n; i++)
 		mark_data_dir(&cluster.members.all[i]);

@@ -274,9 +274,7 @@ check_existing_data(const CtlOptions *options)
 	const char *dir = options->data_dir;
 
 	if (options->key_dir == NULL && datadir_has(dir, SETTINGS_FILE))
-		ctl_fail(
-			"%s already contains settings; move them with \"clav_ctl move-config\"",
-			dir);
+		ctl_fail("%s already contains settings; move them " GUC_MOVE_HINT, dir);
 	if (options->key_dir == NULL || datadir_has(dir, KEYRING_FILE))
 		return;
 	if (datadir_has(dir, MARKER_FILE) || datadir_has(dir, SETTINGS_FILE))

@@ -123,11 +123,11 @@ target_check_trust(const char *data_dir)
 	for (int i = 0; guc_config_entries[i] != NULL; i++)
 	{
 		if (datadir_has(data_dir, guc_config_entries[i]))
-			elog_fatal_hint(
-				NULL,
-				"If you trust it, move it with clav_ctl move-config.  Otherwise remove it.",
-				"\"%s/%s\" cannot be authenticated", data_dir,
-				guc_config_entries[i]);
+			elog_fatal_hint(NULL,
+							"If you trust it, move it " GUC_MOVE_HINT
+							".  Otherwise remove it.",
+							"\"%s/%s\" cannot be authenticated", data_dir,
+							guc_config_entries[i]);
 	}
 }
 

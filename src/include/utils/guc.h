@@ -70,9 +70,10 @@ extern bool guc_load(int argc, char **argv, GucCommand *command, char *error,
  * you use a file or a command that the settings name.
  */
 extern bool guc_peek(int argc, char **argv, char *error, size_t error_size);
-/* The same from the text of a file alone; data_dir may stay empty. */
-extern bool guc_peek_text(const char *path, const char *text, char *error,
-						  size_t error_size);
+
+/* completes "move it", in messages about configuration in a data directory */
+#define GUC_MOVE_HINT \
+	"as described under \"Moving the configuration\" in doc/operations.md"
 
 /*
  * If the data directory is encrypted, or has_key: does it contain no

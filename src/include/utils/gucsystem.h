@@ -12,8 +12,8 @@
 #define SYSTEM_FILE_NOT_AUTHENTIC \
 	"\"%s/" SYSTEM_FILE \
 	"\" has no valid tag, so it was edited, or written by " \
-	"release 1.0 or another server; review the file, then either remove it " \
-	"or adopt its settings with clav_ctl move-config"
+	"another server; review the file, copy the settings that you trust " \
+	"into claviger.conf, and remove it"
 
 /* as in storage/encryption/filetag.h */
 typedef struct GucTagOps

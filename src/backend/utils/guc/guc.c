@@ -184,27 +184,6 @@ guc_peek(int argc, char **argv, char *error, size_t error_size)
 	return ok;
 }
 
-/* Assign the settings of a text, and defaults.  path is for messages. */
-bool
-guc_peek_text(const char *path, const char *text, char *error,
-			  size_t error_size)
-{
-	GucDraft draft;
-	Buf copy;
-	bool ok;
-
-	guc_draft_init(&draft, error, error_size);
-	draft.is_reload = true;
-	buf_init(&copy, draft.mcx);
-	buf_append(&copy, text, strlen(text) + 1);
-	ok = guc_is_yaml(text) ? guc_read_yaml(&draft, path, &copy) :
-							 guc_read_libconfig(&draft, path, &copy, false);
-	if (ok)
-		assign_quietly(&draft, true);
-	mcx_destroy(draft.mcx);
-	return ok;
-}
-
 bool
 guc_reload(GucTrial take_files, char *text, size_t size)
 {

@@ -23,8 +23,6 @@
 /* this layer and below */
 #include "guc_internal.h"
 
-#define MOVE_COMMAND "\"clav_ctl move-config -D %s -C DIR\""
-
 const char *const guc_config_entries[] = {
 	"claviger.conf", "claviger_hba.conf", "claviger_ident.conf",
 	"tls",			 "fixtures",		  NULL};
@@ -149,9 +147,10 @@ check_all(GucDraft *draft)
 		return guc_draft_fail(
 			draft,
 			"%s/%s: an encrypted data directory must not contain configuration or private keys; "
-			"if you trust its files, move them with " MOVE_COMMAND
-			"; if you did not put them there, remove them",
-			dir, found, dir);
+			"if you trust its files, move them " GUC_MOVE_HINT
+			"; if you did not put them there, remove them; "
+			"if the directory is from release 1.0, upgrade it with release 1.1 first",
+			dir, found);
 	if (!draft->is_reload && !check_working_dir(draft))
 		return false;
 	if (command->string[0] != '\0' && !check_command_owner(draft))
@@ -266,9 +265,8 @@ check_path(GucDraft *draft, const char *what, const char *path)
 	return (path[0] == '/' || check_working_dir(draft)) &&
 		   guc_draft_fail(
 			   draft,
-			   "%s: \"%s\" must be outside the encrypted data directory; " MOVE_COMMAND
-			   " moves the files that the settings file and the HBA rules name",
-			   what, path, dir);
+			   "%s: \"%s\" must be outside the encrypted data directory; move it " GUC_MOVE_HINT,
+			   what, path);
 }
 
 /* Fail if relative paths begin in the data directory. */

@@ -112,8 +112,7 @@ typedef struct SpoolState
 
 extern int archive_list_add(ArchiveList *list, const char *dir);
 extern void archive_list_free(ArchiveList *list);
-extern int archive_read_state(const char *path,
-							  SpoolState *state);
+extern int archive_read_state(const char *path, SpoolState *state);
 
 /* ---- archive_scan.c: for tools ---- */
 

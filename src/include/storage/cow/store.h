@@ -55,9 +55,9 @@ typedef struct SimpleTokenTable
 /* the cluster as the issuer of JWTs; see authstore/issuer.h */
 typedef struct TokenIssuer
 {
-	uint64_t id; /* 0: not yet chosen */
+	uint64_t id;			/* 0: not yet chosen */
 	uint64_t grace_until_s; /* unused; release 1.1 compares it with its own */
-	uint64_t min_revision; /* the highest of any IssuerOp */
+	uint64_t min_revision;	/* the highest of any IssuerOp */
 } TokenIssuer;
 
 /* the record of use; see authstore/usage.c */
