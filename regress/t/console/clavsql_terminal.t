@@ -1,9 +1,9 @@
 #!/usr/bin/python3
 """clavsql at a terminal: lines, the Tab key, history, Ctrl-C, passwords without echo."""
 import os
+import re
 import subprocess
 import sys
-import time
 
 sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), '..', '..', 'lib'))
 import claviger
@@ -14,7 +14,7 @@ CLAVSQL = os.path.join(claviger.BINDIR, 'clavsql')
 PROMPT = 'root@local> '
 ENDLESS = 'WITH RECURSIVE t(x) AS (SELECT 1 UNION ALL SELECT x + 1 FROM t) SELECT count(*) FROM t;'
 
-server = claviger.Server().start()
+server = claviger.Server(['--read-snapshot-max-age=600s']).start()
 arguments = [CLAVSQL, '-D', server.data, '-U', 'root']
 environment = {'HOME': server.dir, 'PAGER': 'cat', 'CLAVIGER_PASSWORD': ''}
 del os.environ['HOME']
@@ -29,6 +29,12 @@ def see(terminal, keys, text, name):
     return TAP.ok(shown is not None, name, 'shown: ' + repr(terminal.raw[-1000:])) and shown
 
 
+def wait_for_state(state):
+    """Wait until the server shows the terminal's session in this state."""
+    query = "SELECT state FROM sessions WHERE pid = %d" % backend
+    assert claviger.wait_until(lambda: claviger.run(*arguments, '-Atc', query, env=environment)[1] == state + '\n')
+
+
 terminal = Terminal(arguments, environment)
 TAP.ok(terminal.wait_for(PROMPT), 'a prompt', terminal.raw)
 
@@ -36,9 +42,13 @@ TAP.ok(terminal.wait_for(PROMPT), 'a prompt', terminal.raw)
 see(terminal, "SELECT 'a;\n", "'> ", 'another prompt within a string')
 see(terminal, "b', 2;\n", 'a;\\nb', 'a statement ends at a semicolon that is in no string')
 terminal.wait_for(PROMPT)
+terminal.type('SELECT pg_backend_pid();\n')
+backend = int(re.search(r'(?m)^ +(\d+)$', terminal.wait_for('(1 row)'))[1])
+terminal.wait_for(PROMPT)
+wait_for_state('idle')
 see(terminal, ENDLESS + '\n', '\n', 'a query without end')
 # the echo comes before the statement is sent, and until then Ctrl-C drops the line
-time.sleep(claviger.SLOW)
+wait_for_state('active')
 see(terminal, '\x03', 'ERROR:', 'is cancelled by Ctrl-C')
 terminal.wait_for(PROMPT)
 see(terminal, 'SELECT (\n\x03', PROMPT, 'a statement that is being typed is dropped by it')

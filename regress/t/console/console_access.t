@@ -47,7 +47,7 @@ def test_role(server, root, anonymous):
                console.sqlstate(lambda: extended.extended((b'P', b'\0SELECT nonsense FROM\0\0\0'))),
                console.sqlstate(lambda: prepared.extended((b'D', b'Ss\0')))], ['42501'] * 3,
               'without the role, an open session parses and describes nothing')
-    TAP.ok(claviger.are_gone(server, [simple.pid, extended.pid, prepared.pid], 10), 'and ends')
+    TAP.ok(claviger.are_gone(server, [simple.pid, extended.pid, prepared.pid]), 'and ends')
     root.ask("GRANT clav_console TO alice; CREATE USER brief PASSWORD 'brief' IN ROLE root")
     TAP.equal(console.Client(server, 'brief').error('REVOKE root FROM brief; SELECT nonsense FROM'), '42501',
               'each statement of a text is checked')

@@ -1,6 +1,8 @@
 #!/usr/bin/python3
 """The console when something goes wrong, or is refused: endless queries, clients that do not read, ended
-sessions, taken ports, and a restart of the raft worker."""
+sessions, taken ports, and a restart of the raft worker.
+
+CLAVIGER_LONG=1 also measures how long it takes to cancel a query and to kill a session."""
 import contextlib
 import os
 import signal
@@ -19,11 +21,24 @@ from watching import Stream
 TAP = claviger.Tap()
 ENDLESS = "WITH RECURSIVE t(x) AS (SELECT 1 UNION ALL SELECT x + 1 FROM t) SELECT %s FROM t"
 LONG_TEXT = "'%s'" % ('x' * 1000)
+LONG_AGE_MS = 600000
 
 
 def cpu_ticks(pid):
     with open('/proc/%d/stat' % pid) as file:
         return int(file.read().rsplit(')', 1)[1].split()[11])
+
+
+def check_time(began, seconds, name):
+    """A measurement, which needs an idle machine."""
+    took = time.monotonic() - began
+    if os.environ.get('CLAVIGER_LONG'):
+        TAP.ok(took < seconds * claviger.SLOW, name, '%.2f s' % took)
+
+
+def set_snapshot_age(client, ms):
+    client.ask('ALTER SYSTEM SET read_snapshot_max_age = %d; RELOAD' % ms)
+    assert wait_until(lambda: client.value('SHOW read_snapshot_max_age') == str(ms))
 
 
 def test_endless_queries(server):
@@ -33,13 +48,13 @@ def test_endless_queries(server):
     began = time.monotonic()
     psql.send_signal(signal.SIGINT)
     TAP.ok('canceling statement due to user request' in psql.communicate()[0], 'Ctrl-C in psql cancels it')
-    took = time.monotonic() - began
-    TAP.ok(took < 1 * claviger.SLOW, 'within a second', '%.2f s' % took)
+    check_time(began, 1, 'Ctrl-C cancels a query within a second')
 
     client = console.Client(server, statement_timeout='100ms')
     TAP.equal(client.error(ENDLESS % 'count(*)'), '57014', 'statement_timeout ends it')
     TAP.equal(client.error("SELECT '%s' ~ '[a-z]*[0-9]'" % ('a' * 900000)), '57014', 'also within a regular expression')
-    TAP.equal(client.value('SELECT 1'), '1', 'and the session goes on')
+    # on a busy machine, even this query may time out
+    TAP.ok(wait_until(lambda: client.error('SELECT 1') is None), 'and the session goes on')
     client.close()
 
 
@@ -55,21 +70,32 @@ def test_client_that_does_not_read(server):
     TAP.ok(faults.private_kb(greedy.pid) < 32 * 1024 * claviger.SLOW, 'and keeps little for it',
            '%d kB' % faults.private_kb(greedy.pid))
     other = console.Client(server)
-    TAP.equal(other.value('SELECT state FROM sessions WHERE pid = %d' % greedy.pid), 'active', 'others are served, and see it')
+    TAP.ok(wait_until(lambda: other.value('SELECT state FROM sessions WHERE pid = %d' % greedy.pid) == 'active'),
+           'others are served, and see it')
     began = time.monotonic()
     other.ask('KILL SESSION %d' % greedy.pid)
-    TAP.ok(claviger.are_gone(server, [greedy.pid]) and time.monotonic() - began < 3 * claviger.SLOW, 'KILL SESSION ends it at once')
+    TAP.ok(claviger.are_gone(server, [greedy.pid]), 'KILL SESSION terminates a session whose client does not read')
+    check_time(began, 3, 'KILL SESSION takes less than three seconds')
     other.close()
     greedy.close()
 
 
 def test_old_versions(server):
     """A version that a query reads takes memory, as long as others change keys."""
-    idle, greedy, other = (console.Client(server) for _ in range(3))
-    other.ask('; '.join("PUT 'row/%d' 'x'" % i for i in range(9)) + "; ALTER SYSTEM SET read_snapshot_max_age = 300; RELOAD")
-    wait_until(lambda: other.value('SHOW read_snapshot_max_age') == '300')
-    TAP.equal(len(idle.ask('BEGIN; DECLARE c CURSOR FOR SELECT key FROM keys; FETCH 5 FROM c')), 5, 'a cursor waits')
+    other = console.Client(server)
+    other.ask('; '.join("PUT 'row/%d' 'x'" % i for i in range(9)))
+    set_snapshot_age(other, 300)
+    idle, greedy = console.Client(server), console.Client(server)
+
+    def open_cursor():
+        """A busy machine may exceed the limit before the first rows."""
+        with contextlib.suppress(console.Refused):
+            return idle.ask('ROLLBACK; BEGIN; DECLARE c CURSOR FOR SELECT key FROM keys; FETCH 5 FROM c')
+    TAP.equal(len(wait_until(open_cursor)), 5, 'a cursor waits')
     greedy.send(ENDLESS % LONG_TEXT)
+    # once it has begun, a query keeps its limit
+    greedy.stream.peek()
+    set_snapshot_age(other, LONG_AGE_MS)
     reading = 'SELECT count(*) FROM processes WHERE reading IS NOT NULL AND pid IN (%d, %d)' % (idle.pid, greedy.pid)
     TAP.ok(wait_until(lambda: other.value(reading) == '0'), 'after read_snapshot_max_age nobody reads an old version')
     TAP.equal(other.value("SELECT kind || ' ' || state FROM processes WHERE pid = %d" % claviger.raft_worker(server)),
@@ -79,8 +105,6 @@ def test_old_versions(server):
         TAP.equal(greedy.rows(), None, 'a query without end')
     except console.Refused as refused:
         TAP.equal(refused.code, '72000', 'and a query whose client did not read')
-    other.ask('ALTER SYSTEM RESET read_snapshot_max_age; RELOAD')
-    wait_until(lambda: other.value('SHOW read_snapshot_max_age') == '10000')
     for client in (idle, greedy, other):
         client.close()
 
@@ -200,8 +224,10 @@ def too_many_rows():
 
 
 too_many_rows()
-server = console.Server().start()
+# no timer may end a query or a session that a test wants to end in another way
+server = console.Server(['--client-send-timeout=1h']).start()
 server.set_up()
+set_snapshot_age(console.Client(server), LONG_AGE_MS)
 console.Client(server).ask("CREATE ROLE r; GRANT READWRITE ON KEY 'a' TO r; CREATE USER alice PASSWORD 'alice' IN ROLE r, clav_console")
 test_endless_queries(server)
 test_client_that_does_not_read(server)

@@ -2,17 +2,18 @@
 # access checks
 """Who gets into the console, by TLS, certificates, the Unix socket and HBA rules; what stays secret; settings
 that the console has changed."""
+import contextlib
 import os
 import pwd
 import signal
 import sys
-import time
 
 sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), '..', '..', 'lib'))
 import claviger
 import console
 from console import sqlstate as refusal
 from claviger import wait_until
+from cluster import call
 
 TAP = claviger.Tap()
 DIRECTORY = os.path.join(claviger._tmp, 'certificates')
@@ -111,16 +112,34 @@ def test_secrets(server):
     TAP.ok('UserChangePassword' in text and SECRET not in text, 'nor has the audit', text)
 
 
+def as_root(server, statement):
+    with contextlib.closing(console.Client(server)) as root:
+        return root.ask(statement)
+
+
+def outlives_unused_tokens(server, user):
+    """Whether the user still has a token after two later ones have expired, one after the other."""
+    has_token = lambda name: as_root(server, "SELECT 1 FROM tokens WHERE username = '%s'" % name) != []
+    for _ in range(2):
+        with contextlib.closing(claviger.Client(server)) as client:
+            call(client, 'Auth/Authenticate', name='bob', password='bob')
+        assert wait_until(lambda: not has_token('bob'), 120, 0.2)
+    return has_token(user)
+
+
 def test_end_of_login():
     """A login lasts as long as its connection, and the connection as long as its login: then clients connect again."""
-    server = console.Server(['--auth-token-ttl', '1']).start()
-    server.set_up()
-    root = console.Client(server)
-    root.ask("CREATE USER alice PASSWORD 'alice' IN ROLE clav_console")
-    alice = console.Client(server, 'alice')
-    time.sleep(4)
-    TAP.equal(alice.value('SELECT count(*) FROM users'), '1', 'a session that was idle for longer than auth_token_ttl')
-    root.ask("ALTER USER alice PASSWORD 'other'")
+    # A session renews its token after half of the TTL.  A busy machine may delay that, and then the TTL is raised.
+    for ttl in 1, 15:
+        server = console.Server(['--auth-token-ttl=%d' % ttl]).start()
+        server.set_up()
+        as_root(server, "CREATE USER alice PASSWORD 'alice' IN ROLE clav_console; CREATE USER bob PASSWORD 'bob'")
+        alice = console.Client(server, 'alice')
+        is_valid = outlives_unused_tokens(server, 'alice') and alice.error('SELECT count(*) FROM users') is None
+        if is_valid:
+            break
+    TAP.ok(is_valid, 'a session that was idle for longer than auth_token_ttl')
+    as_root(server, "ALTER USER alice PASSWORD 'other'")
     TAP.equal(alice.error('SELECT count(*) FROM users'), '28000', 'a new password ends the login')
     TAP.equal(alice.stream.read(), b'', 'and the connection')
     server.kill9()

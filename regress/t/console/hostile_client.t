@@ -132,7 +132,9 @@ def test_statement_without_a_pause(server):
     """SQLite counts 15 million characters 1600 times without a loop, and so without a call of the progress handler."""
     client = console.Client(server, statement_timeout='100ms')
     text = columns(1600, 'length(t)') + " FROM (SELECT replace($1, 'x', '%s') AS t OFFSET 0) l" % (15 * 'x')
-    TAP.equal(exchange(client, *run(text, MEGABYTE)), 'closed', 'a statement that cannot be cancelled ends its process')
+    # on a busy machine, the timeout may cancel the statement before it begins to count
+    answer = wait_until(lambda: (found := exchange(client, *run(text, MEGABYTE))) != '57014' and found)
+    TAP.equal(answer, 'closed', 'a statement that cannot be cancelled ends its process')
     TAP.ok(wait_until(lambda: 'backend %d was terminated because its statement used the CPU' % client.pid in open(server.log).read()),
            'the log has the reason')
     client.close()

@@ -18,6 +18,7 @@ from restoring import delete, lose, put, refusal, state, stopped
 TAP = claviger.Tap()
 ARGS = ['--max-txn-ops=4']
 ENV = {'CLAVIGER_INJECT': 'undo-before-txn@2=stop'}
+CLOCK_MONOTONIC_COARSE = 6      # the clock of the server's timeouts
 
 
 @contextlib.contextmanager
@@ -27,6 +28,13 @@ def running(at, statement, user='root'):
     session.send(statement)
     with stopped(session.pid):
         yield session
+
+
+def wait_for_deadline(seconds):
+    """Wait until the statement_timeout of a stopped session has expired.  The session cannot report that, but its
+    timer was started before it stopped."""
+    deadline = time.clock_gettime(CLOCK_MONOTONIC_COARSE) + seconds
+    assert claviger.wait_until(lambda: time.clock_gettime(CLOCK_MONOTONIC_COARSE) > deadline, seconds + 30)
 
 
 def check_account(session, prefix, code, name):
@@ -85,7 +93,7 @@ def test_timeout():
             break
         delete(kv, b'/t/')
     with stopped(session.pid):
-        time.sleep(seconds + 0.05)
+        wait_for_deadline(seconds)
     error = check_account(session, b'/t/', '57014', 'statement_timeout')
     put(kv, b'/t/39', b'theirs')
     session.ask('RESET statement_timeout')
@@ -117,7 +125,7 @@ def test_failure_and_timeout():
             break
     with stopped(held()[0]):
         call(kv, 'Maintenance/Alarm', action='ACTIVATE', memberID=member, alarm='NOSPACE')
-        time.sleep(seconds + 0.05)
+        wait_for_deadline(seconds)
     TAP.like(str(answer.exception()), 'space exceeded', 'a timeout does not hide the failure of a batch')
     call(kv, 'Maintenance/Alarm', action='DEACTIVATE', memberID=member, alarm='NOSPACE')
 

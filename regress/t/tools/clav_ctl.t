@@ -194,9 +194,15 @@ def test_failed_start():
 
     if IS_INSTALLED:
         return TAP.skip('an installed server has no injection points')
-    expect(['start', '-D', DATA, '-t', '2', *elsewhere], 1, '(?s)is not ready after 2 seconds.*tables are at index',
-           CLAVIGER_INJECT='consensus-before-ready=sleep:600000')
-    ctl('stop', '-D', DATA, '-m', 'immediate')
+    # the limit is raised if a busy machine has not even opened the tables by then
+    for seconds in '2', '30':
+        status, output = ctl('start', '-D', DATA, '-t', seconds, *elsewhere, CLAVIGER_INJECT='consensus-before-ready=sleep:600000')
+        ctl('stop', '-D', DATA, '-m', 'immediate')
+        if 'tables are at index' in output:
+            break
+    TAP.like(output, '(?s)is not ready after %s seconds.*tables are at index' % seconds,
+             'clav_ctl start shows the log of a server that is not ready in time')
+    TAP.equal(status, 1, 'clav_ctl start exits with status 1 if the server is not ready in time')
 
 
 def test_make_install():

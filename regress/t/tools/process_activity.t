@@ -131,7 +131,9 @@ def client_gives_up():
     held = points.arm('apply-before-batch', 'hold')
     put = client.channel.unary_unary('/etcdserverpb.KV/Put').future(pb.PutRequest(key=b'a').SerializeToString())
     shows(server, '- 127.0.0.1 Put')
-    time.sleep(0.002)           # the put must reach both limits
+    # the put began before its title appeared, so it is over both limits of 1 ms by then
+    slow_at = time.monotonic() + 0.002
+    wait_until(lambda: time.monotonic() > slow_at)
     lines = logged(server, lambda: put.cancel() and shows(server, '- 127.0.0.1 idle'))
     TAP.equal(lines, [('WARNING', 'Put', 'Canceled', '')], 'one line for both limits, also if the client gives up')
     points.disarm(held)

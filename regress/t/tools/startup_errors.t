@@ -4,6 +4,7 @@ import glob
 import os
 import pwd
 import re
+import select
 import signal
 import subprocess
 import sys
@@ -149,15 +150,24 @@ def test_max_connections():
     TAP.equal(server.stop(signal.SIGINT), 0, 'a fast stop ends open connections')
 
 
-def test_unfinished_handshakes():
-    server = Server(GOOD_TLS + ['--handshake-timeout=2s'], tls=True).start()
+def open_silent_connections(server):
     silent = [claviger.open_connection(server) for _ in range(20)]
     silent[0].sendall(b'\x16\x03\x01\x02\x00\x01')      # the beginning of a ClientHello
     silent[1].sendall(b'GET / HTTP/1.1\r\n\r\n')
-    TAP.equal(server.etcdctl('--cacert', CA.ca, 'put', 'a', 'b'), (0, 'OK\n'), 'served beside 20 silent connections')
-    # the default timeout of 10 s would be too late
-    TAP.ok(all(is_closed(connection, 8) for connection in silent), 'silent connections are closed after handshake_timeout')
-    TAP.equal(server.etcdctl('--cacert', CA.ca, 'get', 'a'), (0, 'a\nb\n'), 'the server goes on')
+    return silent
+
+
+def test_unfinished_handshakes():
+    """If the setting were ignored, the older connections to the server with the long timeout would be closed first."""
+    patient, server = (Server(GOOD_TLS + ['--handshake-timeout=' + limit], tls=True).start() for limit in ('600s', '2s'))
+    older = open_silent_connections(patient)
+    TAP.equal(patient.etcdctl('--cacert', CA.ca, 'put', 'a', 'b'), (0, 'OK\n'), 'served beside 20 silent connections')
+    TAP.ok(all(is_closed(connection, 60) for connection in open_silent_connections(server)),
+           'silent connections are closed after handshake_timeout')
+    del older[1]                # refused at once, because it does not speak TLS
+    TAP.equal(select.select(older, [], [], 0)[0], [], 'silent connections stay open until handshake_timeout expires')
+    patient.kill9()
+    TAP.equal(server.etcdctl('--cacert', CA.ca, 'put', 'a', 'b'), (0, 'OK\n'), 'the server goes on')
     TAP.equal(server.stop(), 0, 'the server stops cleanly')
 
 

@@ -16,6 +16,7 @@ P = claviger.load_protos()
 E = P['etcdserverpb']
 TAP = claviger.Tap()
 KV, AU, MA, LE = ('etcdserverpb.%s/' % name for name in ('KV', 'Auth', 'Maintenance', 'Lease'))
+WATCHDOG_USEC = 300000
 
 
 class Manager:
@@ -24,7 +25,7 @@ class Manager:
     def __init__(self, address):
         self.socket = socket.socket(socket.AF_UNIX, socket.SOCK_DGRAM)
         self.socket.bind(address)
-        self.messages = []
+        self.npings = 0             # that next() has skipped
 
     def next(self, seconds=60):
         """The next message that is no ping; None if there is none."""
@@ -36,6 +37,7 @@ class Manager:
                 return None
             if message != 'WATCHDOG=1':
                 return message
+            self.npings += 1
 
     def is_pinged(self, seconds):
         self.socket.settimeout(seconds)
@@ -53,10 +55,18 @@ class Manager:
             pass
 
 
+def reload():
+    """Returns the postmaster's clock in microseconds."""
+    server.process.send_signal(signal.SIGHUP)
+    usec = int(manager.next().rpartition('=')[2])
+    assert manager.next() == 'READY=1'
+    return usec
+
+
 server = claviger.Server()
 path = os.path.join(server.dir, 'notify')
 manager = Manager(path)
-server.env.update(NOTIFY_SOCKET=path, WATCHDOG_USEC='300000')
+server.env.update(NOTIFY_SOCKET=path, WATCHDOG_USEC=str(WATCHDOG_USEC))
 server.start()
 TAP.ok(manager.next().startswith('READY=1\n'), 'the manager is told when the server is ready')
 server.process.send_signal(signal.SIGHUP)
@@ -68,7 +78,11 @@ worker = claviger.raft_worker(server)
 os.kill(worker, signal.SIGSTOP)
 wait_until(lambda: 'has made no progress' in open(server.log).read(), 60)
 manager.forget()
-TAP.ok(not manager.is_pinged(1), 'but not while the raft worker makes no progress')
+# The postmaster sends a ping that is due before it handles a signal, so reloads show that it has left one out.
+due_usec = reload() + WATCHDOG_USEC
+manager.npings = 0
+assert wait_until(lambda: reload() > due_usec, step=0.1) and reload()
+TAP.equal(manager.npings, 0, 'but not while the raft worker makes no progress')
 os.kill(worker, signal.SIGCONT)
 TAP.ok(manager.is_pinged(60), 'and again when it does')
 

@@ -38,11 +38,11 @@ UNSTABLE = '#!/bin/sh\nmkdir %s/seen 2>/dev/null && { echo "not ok 1 - too late"
 FUZZ_FINDS = '#!/bin/sh\nprintf "#512\\tNEW    cov: 9\\nERROR: libFuzzer: deadly signal\\n"; exit 77\n'
 
 PYTHON_SERVER = '''#!/usr/bin/python3
-import sys, time
+import signal, sys
 sys.path.insert(0, %r)
 import claviger
 print('# server %%d' %% claviger.Server().start().process.pid, file=sys.stderr, flush=True)
-time.sleep(600)
+signal.pause()
 ''' % LIB
 
 

@@ -586,14 +586,21 @@ def test_from_the_start():
 
 
 def test_idle():
+    """The test takes over the timers of a live view, and fires them itself."""
+    browser.script('''window.held = {setInterval, callbacks: []};
+        window.setInterval = callback => void held.callbacks.push(callback)''')
     browser.visit('denials')
-    TAP.equal(browser.script('''
-        const [now, send] = [Date.now, fetch];
+    browser.script('window.setInterval = held.setInterval')
+    requests_after = lambda minutes: browser.script('''
+        const [now, send, minutes] = [Date.now, fetch, arguments[0]];
         let requests = 0;
-        Date.now = () => now() + 16 * 60 * 1000;
+        Date.now = () => now() + minutes * 60 * 1000;
         window.fetch = (...all) => (requests++, send(...all));
-        return new Promise(done => setTimeout(() => done(requests), 2500))
-            .finally(() => [Date.now, window.fetch] = [now, send])'''), 0, 'an idle page sends nothing')
+        held.callbacks.forEach(callback => callback());
+        return new Promise(done => setTimeout(() => done(requests)))
+            .finally(() => [Date.now, window.fetch] = [now, send])''', minutes)
+    TAP.equal(requests_after(16), 0, 'an idle page sends nothing')
+    TAP.ok(requests_after(0) > 0, 'a page that is in use refreshes its view when the timer fires')
     # the page may have hidden its view meanwhile
     browser.press(Keys.ESCAPE)
     browser.wait(lambda: browser.text('h1'), 'the view')

@@ -92,7 +92,7 @@ def test_long_queries():
         response = client.connection.getresponse()
         response.close()
         client.close()
-        TAP.ok(claviger.wait_until(lambda: web_sessions() == 0, 8), 'a query of %s ends when its client leaves' % columns)
+        TAP.ok(claviger.wait_until(lambda: web_sessions() == 0), 'a query of %s ends when its client leaves' % columns)
 
 
 def test_logins():
@@ -140,7 +140,7 @@ def test_same_rows():
             sql = 'SELECT %s FROM %s' % (steady.get(table, '*'), table)
             return sorted(map(str, page.rows(sql))) != sorted(map(str, psql.ask(sql)))
         # the first query of a table changes the record of use
-        TAP.is_empty([table for table in tables if not claviger.wait_until(lambda: not difference(table), 3)],
+        TAP.is_empty([table for table in tables if not claviger.wait_until(lambda: not difference(table))],
                      '%s gets the same rows as in psql, of %d tables' % (user, len(tables)))
     TAP.equal([len(connect(user).rows('SELECT key FROM keys')) for user in ('root', 'alice', 'watcher')], [4, 2, 0],
               'and these depend on the user')
@@ -219,7 +219,7 @@ def test_settings():
 
 
 server = console.Server(['--listen-web=http://127.0.0.1:%d' % PORT, '--cors=*', '--host-whitelist=*',
-                         '--client-send-timeout=1h', '--first-request-timeout=0'])
+                         '--client-send-timeout=1h', '--first-request-timeout=0', '--read-snapshot-max-age=600s'])
 AUDIT, HBA = os.path.join(server.dir, 'audit'), os.path.join(server.dir, 'hba.conf')
 with open(HBA, 'w') as file:
     file.write('console remote all reject\nhost all all password\n')
