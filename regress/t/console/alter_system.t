@@ -71,7 +71,7 @@ def check(title, values):
     size = len(call(root, 'KV/Range', key=b'big0').kvs[0].value)
     # one reset may depend on another
     left = [name for name in [name for name in accepted if alter(name)] if alter(name)]
-    TAP.equal((size, left), (10**6, []), '%s: %d accepted' % (title, len(accepted)))
+    TAP.equal((size, left), (10**6, []), 'the server works after a restart with %s (%d accepted)' % (title, len(accepted)))
     root.close()
 
 
@@ -87,65 +87,75 @@ configure('')
 faults.set_up_auth(server.start())
 restart()
 TAP.equal([alter('shared_memory_size', 1), alter('shared_memory_size', 2**62), alter('quota_backend_bytes', 1),
-           alter('quota_backend_bytes', -2**63)], [REFUSED] * 4, 'sizes with which no server works')
+           alter('quota_backend_bytes', -2**63)], [REFUSED] * 4, 'ALTER SYSTEM rejects sizes with which no server can run')
 SMALL = [('quota_backend_bytes', '5MB'), ('shared_memory_size', '70MB')]
-TAP.equal([alter(*each) or alter(each[0]) for each in SMALL], [None] * 2, 'small sizes suit an empty store')
+TAP.equal([alter(*each) or alter(each[0]) for each in SMALL], [None] * 2,
+          'a small quota or memory size is accepted for an empty store')
 for i in range(20 if ROUNDS else 6):
     call(root, 'KV/Put', key=b'big%d' % i, value=bytes(10**6))
-TAP.equal([alter(*each) for each in SMALL], [REFUSED] * 2, 'but not one with data')
+TAP.equal([alter(*each) for each in SMALL], [REFUSED] * 2,
+          'a quota or memory size that is too small for the data is rejected')
 
 for name, value, other, conflict in (('heartbeat_interval', 200, 'election_timeout', 500),
                                      ('auto_compaction_retention', '5m', 'auto_compaction_mode', 'revision')):
-    TAP.equal([alter(name, value), alter(other, conflict), alter(name)], [None, REFUSED, None], 'a conflict with a pending ' + name)
+    TAP.equal([alter(name, value), alter(other, conflict), alter(name)], [None, REFUSED, None],
+              'ALTER SYSTEM rejects a value that conflicts with a pending ' + name)
 TAP.equal([alter('election_timeout', 5000), alter('heartbeat_interval', 1000), alter('election_timeout'),
-           alter('heartbeat_interval'), alter('election_timeout')], [None, None, REFUSED, None, None], 'a RESET is checked too')
+           alter('heartbeat_interval'), alter('election_timeout')], [None, None, REFUSED, None, None],
+          'ALTER SYSTEM RESET is rejected if the default conflicts with another setting')
 configure('quota_backend_bytes = 1; shared_memory_size = 1;')
-TAP.equal([alter(name, '1GB') for name, _ in SMALL], [None] * 2, 'two bad values of the settings file can be overridden')
-TAP.equal([alter(name) for name, _ in SMALL], [REFUSED] * 2, 'and are not uncovered again')
+TAP.equal([alter(name, '1GB') for name, _ in SMALL], [None] * 2,
+          'ALTER SYSTEM can override two invalid values in the settings file')
+TAP.equal([alter(name) for name, _ in SMALL], [REFUSED] * 2,
+          'RESET is rejected if it would expose an invalid value in the settings file')
 configure('')
 
 server.args.append('--shared-memory-size=1GB')
 restart()
 server.args.pop()
-TAP.equal(alter('shared_memory_size', 1), REFUSED, 'a value is checked even if a flag overrides it')
+TAP.equal(alter('shared_memory_size', 1), REFUSED, 'ALTER SYSTEM validates a value even if a flag overrides it')
 restart()
 
 VALUES = {row[0]: extremes(*row) for row in SETTINGS if alter(row[0]) is None}
-TAP.ok(len(VALUES) >= 37, 'the alterable settings were found')
+TAP.ok(len(VALUES) >= 37, 'the test finds at least 37 settings that ALTER SYSTEM can change')
 VALUES['quota_backend_bytes'].append(2**63 - 2)      # the maximum means no quota
 alter('heartbeat_interval', VALUES['heartbeat_interval'][0])
 VALUES['election_timeout'].insert(0, nearest('election_timeout', 1000, 1))
 print('#', VALUES)
-check('all lowest', {name: values[0] for name, values in VALUES.items()})
-check('all highest', {name: values[-1] for name, values in VALUES.items()})
-check('the largest automatic store', {'quota_backend_bytes': 2**62})
+check('all settings at their lowest values', {name: values[0] for name, values in VALUES.items()})
+check('all settings at their highest values', {name: values[-1] for name, values in VALUES.items()})
+check('the largest quota', {'quota_backend_bytes': 2**62})
 if ROUNDS:
     check('the slowest timers', {'election_timeout': 50000, 'heartbeat_interval': 10000})
 for name, values in VALUES.items() if ROUNDS else ():
     for value in values:
         check('%s = %s' % (name, value), {name: value})
 for i in range(ROUNDS):
-    check('combination %d' % i, {name: random.choice(VALUES[name]) for name in random.sample(list(VALUES), 20)})
+    check('random combination %d' % i, {name: random.choice(VALUES[name]) for name in random.sample(list(VALUES), 20)})
 
 # these settings take memory from the data
 GREEDY = [('max_request_bytes', '100MB'), ('persist_queue_bytes', '1GB')]
 server.args.append('--memory-limit=160MiB')
 restart()
-TAP.equal([alter(*each) or alter(each[0]) for each in GREEDY], [None] * 2, 'large buffers suit a small store')
+TAP.equal([alter(*each) or alter(each[0]) for each in GREEDY], [None] * 2,
+          'large buffers are accepted while the store is small')
 while claviger.metric(server, 'claviger_store_used_bytes') < claviger.metric(server, 'claviger_store_data_limit_bytes') - 2**21:
     call(root, 'KV/Put', key=b'filler', value=bytes(10**6))
-TAP.equal([alter(*each) for each in GREEDY], [REFUSED] * 2, 'but not one that needs their memory')
-TAP.equal([alter('max_request_bytes', '1MB')] + [alter(name) for name, _ in GREEDY], [None] * 3, 'values that take none are accepted')
+TAP.equal([alter(*each) for each in GREEDY], [REFUSED] * 2,
+          'large buffers are rejected if the stored data needs their memory')
+TAP.equal([alter('max_request_bytes', '1MB')] + [alter(name) for name, _ in GREEDY], [None] * 3,
+          'values that need no additional memory are accepted when the store is full')
 server.args.pop()
 
-if TAP.requires(not claviger.SANITIZER, 'a sanitizer needs unlimited addresses'):
+if TAP.requires(not claviger.SANITIZER, 'a sanitizer needs an unlimited address space'):
     server.popen = {'preexec_fn': lambda: resource.setrlimit(resource.RLIMIT_AS, (2**35, 2**35))}
     restart()
     for row in SETTINGS:
         if row[0] in ('shared_memory_size', 'max_request_bytes', 'quota_backend_bytes', 'max_connections'):
             highest = VALUES[row[0]][-1]
-            TAP.equal(alter(row[0], highest), REFUSED, 'limited addresses restrict ' + row[0])
+            TAP.equal(alter(row[0], highest), REFUSED,
+                      'a limited address space lowers the highest accepted value of ' + row[0])
             if ROUNDS:
                 usual = {'max_connections': 1000, 'max_request_bytes': 2**20}.get(row[0], 2**30)
-                check('  to a value that works', {row[0]: nearest(row[0], usual, highest)})
+                check('the highest value that fits in a limited address space', {row[0]: nearest(row[0], usual, highest)})
 TAP.done()

@@ -35,31 +35,33 @@ def reload(server, name, text):
 
 
 def test_role(server, root, anonymous):
-    TAP.equal(anonymous.error('SELECT nonsense FROM'), '28000', 'a session from before AUTH ENABLE parses nothing')
+    TAP.equal(anonymous.error('SELECT nonsense FROM'), '28000',
+              'a session opened before AUTH ENABLE is rejected before its SQL is parsed')
     root.ask("CREATE USER nobody PASSWORD 'nobody'")
     TAP.equal([login(server, 'nobody'), login(server, 'nobody', password='wrong'), login(server, 'alice')],
-              ['42501', '28P01', None], 'a login needs the role clav_console')
-    TAP.equal(login(server, 'unknown'), '28P01', 'an unknown user is refused like a wrong password')
+              ['42501', '28P01', None], 'a console login requires the role clav_console')
+    TAP.equal(login(server, 'unknown'), '28P01', 'an unknown user gets the same error as a wrong password')
     simple, extended, prepared = (console.Client(server, 'alice') for _ in range(3))
     prepared.extended((b'P', b's\0SELECT 1\0\0\0'))
     root.ask('REVOKE clav_console FROM alice')
     TAP.equal([simple.error('SELECT nonsense FROM'),
                console.sqlstate(lambda: extended.extended((b'P', b'\0SELECT nonsense FROM\0\0\0'))),
                console.sqlstate(lambda: prepared.extended((b'D', b'Ss\0')))], ['42501'] * 3,
-              'without the role, an open session parses and describes nothing')
-    TAP.ok(claviger.are_gone(server, [simple.pid, extended.pid, prepared.pid]), 'and ends')
+              'an open session cannot parse or describe statements after losing clav_console')
+    TAP.ok(claviger.are_gone(server, [simple.pid, extended.pid, prepared.pid]),
+           'sessions are terminated when their user loses clav_console')
     root.ask("GRANT clav_console TO alice; CREATE USER brief PASSWORD 'brief' IN ROLE root")
     TAP.equal(console.Client(server, 'brief').error('REVOKE root FROM brief; SELECT nonsense FROM'), '42501',
-              'each statement of a text is checked')
+              'console access is checked again for each statement of a query string')
 
 
 def test_slots(server):
     for path, share in ((None, 32), (server.socket_path, 8)):
         held = [console.Client(server, 'bob', path=path) for _ in range(share)]
         TAP.equal([login(server, 'bob', path=path), login(server, 'alice', path=path)], ['53300', None],
-                  'one user gets %d slots, and others get in' % share)
+                  'one user is limited to %d console slots, and other users can still log in' % share)
         held.pop().close()
-        TAP.ok(wait_until(lambda: login(server, 'bob', path=path) is None), 'a closed session gives its slot back')
+        TAP.ok(wait_until(lambda: login(server, 'bob', path=path) is None), 'a closed session frees its slot')
         for client in held:
             client.close()
 
@@ -70,14 +72,17 @@ def test_hba_file_rules(server):
            'console all all reject\nhost root all reject\nhost all all password\nlocal all password\n')
     wait_until(lambda: login(server, 'alice'))
     TAP.equal([login(server, 'root'), login(server, 'alice'), login(server, 'bob')], [None, '28P01', '28P01'],
-              'rules of the type console decide at its port')
+              "HBA rules of the type console apply to the console's port")
     TAP.equal([login(server, user, path=server.socket_path) for user in ('root', 'alice')] +
-              [login(server, 'bob', password='wrong', path=server.socket_path)], ['28P01', '28P01', None], 'and at its socket')
+              [login(server, 'bob', password='wrong', path=server.socket_path)], ['28P01', '28P01', None],
+              "HBA rules of the type console apply to the console's Unix socket")
     TAP.equal([claviger.error_of(lambda: faults.token_of(server, user, user)) is None for user in ('root', 'alice')],
-              [False, True], "but not for etcd's clients")
-    TAP.ok('console: claviger_hba.conf line 3' in clav_ctl(server, 'hba-check', 'alice', '10.0.0.1'), 'hba-check shows them')
+              [False, True], 'HBA rules of the type console do not apply to etcd clients')
+    TAP.ok('console: claviger_hba.conf line 3' in clav_ctl(server, 'hba-check', 'alice', '10.0.0.1'),
+           'clav_ctl hba-check shows the matching console rule')
     reload(server, 'claviger_hba.conf', 'local all password\nhost all all password\n')
-    TAP.ok(wait_until(lambda: login(server, 'alice') is None), 'the other types fit the console too')
+    TAP.ok(wait_until(lambda: login(server, 'alice') is None),
+           'HBA rules of the types local and host also match console logins')
 
 
 def test_client_that_never_logs_in(server):
@@ -105,7 +110,7 @@ def test_long_names(server, root):
     claviger.error_of(lambda: faults.put(other, b'/refused', b''))
     query = "SELECT keys FROM watches UNION ALL SELECT keys FROM denials WHERE keys LIKE '%refused%'"
     TAP.equal([console.Client(server, short).ask(query), root.ask(query)], [[], [["KEY '/app/watched'"], ["KEY '/refused'"]]],
-              'a name that was cut is not taken for that of another user')
+              'a user does not see the watches and denials of a user with a longer, similar name')
     other.close()
 
 
@@ -120,15 +125,16 @@ def test_cursors(server):
     for client, text in ((portal, b'SELECT key FROM keys'), (report, b"EXPLAIN ACCESS alice READ KEY '/app/2'")):
         client.ask('BEGIN')
         rows.append(client.extended((b'P', b'\0%s\0\0\0' % text), (b'B', b'p\0\0' + 6 * b'\0'), one_more))
-    TAP.equal([len(some) for some in rows], [1, 1, 1], 'a cursor and two portals are suspended')
+    TAP.equal([len(some) for some in rows], [1, 1, 1], 'a cursor and two portals each return one row and are suspended')
     position = os.path.getsize(server.log)
     reload(server, 'rules', 'deny read key /app/2 for user alice\n')
     wait_until(lambda: claviger.log_since(server, position).count('a token of user alice is no longer valid') >= 3)
     # the authenticator logs before it tells a backend, but checks a new login only after that
     login(server, 'bob')
     TAP.equal([cursor.error('FETCH 1 FROM c')] + [console.sqlstate(lambda: client.extended(one_more)) for client in (portal, report)],
-              ['40001'] * 3, 'a new deny rule ends them')
-    TAP.equal(cursor.ask('ROLLBACK; SELECT key FROM keys'), [['/app/1']], 'and the session goes on with its new permissions')
+              ['40001'] * 3, 'a new deny rule cancels open cursors and suspended portals')
+    TAP.equal(cursor.ask('ROLLBACK; SELECT key FROM keys'), [['/app/1']],
+              'a session continues with its new permissions after its cursor is canceled')
 
 
 def main():
@@ -145,7 +151,7 @@ def main():
     test_client_that_never_logs_in(server)
     test_hba_file_rules(server)
     test_cursors(server)
-    TAP.equal(server.stop(), 0, 'stops in order')
+    TAP.equal(server.stop(), 0, 'the server shuts down cleanly')
     TAP.done()
 
 

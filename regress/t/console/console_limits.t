@@ -44,17 +44,18 @@ def set_snapshot_age(client, ms):
 def test_endless_queries(server):
     psql = server.begin_psql('-A', '-t', '-c', 'SELECT pg_backend_pid()', '-c', ENDLESS % 'count(*)')
     backend = int(psql.stdout.readline())
-    TAP.ok(wait_until(lambda: cpu_ticks(backend) > 20), 'a query without end works')
+    TAP.ok(wait_until(lambda: cpu_ticks(backend) > 20), 'an endless query keeps its backend busy')
     began = time.monotonic()
     psql.send_signal(signal.SIGINT)
-    TAP.ok('canceling statement due to user request' in psql.communicate()[0], 'Ctrl-C in psql cancels it')
+    TAP.ok('canceling statement due to user request' in psql.communicate()[0], 'Ctrl-C in psql cancels an endless query')
     check_time(began, 1, 'Ctrl-C cancels a query within a second')
 
     client = console.Client(server, statement_timeout='100ms')
-    TAP.equal(client.error(ENDLESS % 'count(*)'), '57014', 'statement_timeout ends it')
-    TAP.equal(client.error("SELECT '%s' ~ '[a-z]*[0-9]'" % ('a' * 900000)), '57014', 'also within a regular expression')
+    TAP.equal(client.error(ENDLESS % 'count(*)'), '57014', 'statement_timeout cancels an endless query')
+    TAP.equal(client.error("SELECT '%s' ~ '[a-z]*[0-9]'" % ('a' * 900000)), '57014',
+              'statement_timeout cancels a slow regular expression match')
     # on a busy machine, even this query may time out
-    TAP.ok(wait_until(lambda: client.error('SELECT 1') is None), 'and the session goes on')
+    TAP.ok(wait_until(lambda: client.error('SELECT 1') is None), 'a session remains usable after a statement timeout')
     client.close()
 
 
@@ -66,12 +67,13 @@ def test_client_that_does_not_read(server):
     def has_settled():
         used.append(cpu_ticks(greedy.pid))
         return len(used) > 5 and used[-1] == used[-5]
-    TAP.ok(wait_until(has_settled, 60, 0.05), 'the server waits for a client that does not read')
-    TAP.ok(faults.private_kb(greedy.pid) < 32 * 1024 * claviger.SLOW, 'and keeps little for it',
+    TAP.ok(wait_until(has_settled, 60, 0.05), 'a backend stops using the CPU while its client does not read')
+    TAP.ok(faults.private_kb(greedy.pid) < 32 * 1024 * claviger.SLOW,
+           'a backend buffers little for a client that does not read',
            '%d kB' % faults.private_kb(greedy.pid))
     other = console.Client(server)
     TAP.ok(wait_until(lambda: other.value('SELECT state FROM sessions WHERE pid = %d' % greedy.pid) == 'active'),
-           'others are served, and see it')
+           'another session is served and sees the blocked session as active')
     began = time.monotonic()
     other.ask('KILL SESSION %d' % greedy.pid)
     TAP.ok(claviger.are_gone(server, [greedy.pid]), 'KILL SESSION terminates a session whose client does not read')
@@ -91,20 +93,21 @@ def test_old_versions(server):
         """A busy machine may exceed the limit before the first rows."""
         with contextlib.suppress(console.Refused):
             return idle.ask('ROLLBACK; BEGIN; DECLARE c CURSOR FOR SELECT key FROM keys; FETCH 5 FROM c')
-    TAP.equal(len(wait_until(open_cursor)), 5, 'a cursor waits')
+    TAP.equal(len(wait_until(open_cursor)), 5, 'a cursor returns its first rows and stays open')
     greedy.send(ENDLESS % LONG_TEXT)
     # once it has begun, a query keeps its limit
     greedy.stream.peek()
     set_snapshot_age(other, LONG_AGE_MS)
     reading = 'SELECT count(*) FROM processes WHERE reading IS NOT NULL AND pid IN (%d, %d)' % (idle.pid, greedy.pid)
-    TAP.ok(wait_until(lambda: other.value(reading) == '0'), 'after read_snapshot_max_age nobody reads an old version')
+    TAP.ok(wait_until(lambda: other.value(reading) == '0'), 'queries release their snapshots after read_snapshot_max_age')
     TAP.equal(other.value("SELECT kind || ' ' || state FROM processes WHERE pid = %d" % claviger.raft_worker(server)),
-              'server active', 'that table does not take the raft worker for a client')
-    TAP.equal(idle.error('FETCH 5 FROM c'), '72000', 'the cursor is told so')
+              'server active', 'the table processes shows the raft worker as an active server process')
+    TAP.equal(idle.error('FETCH 5 FROM c'), '72000',
+              'a cursor older than read_snapshot_max_age fails with "snapshot too old"')
     try:
-        TAP.equal(greedy.rows(), None, 'a query without end')
+        TAP.equal(greedy.rows(), None, 'an endless query whose client does not read ends with an error')
     except console.Refused as refused:
-        TAP.equal(refused.code, '72000', 'and a query whose client did not read')
+        TAP.equal(refused.code, '72000', 'a query whose client does not read fails with "snapshot too old"')
     for client in (idle, greedy, other):
         client.close()
 
@@ -113,9 +116,9 @@ def test_ended_sessions(server):
     root, alice = console.Client(server), console.Client(server, 'alice')
     root.ask('KILL SESSION %d' % alice.pid)
     try:
-        TAP.equal(alice.rows(), None, 'a killed session')
+        TAP.equal(alice.rows(), None, 'a killed session ends with an error')
     except console.Refused as refused:
-        TAP.equal(refused.code, '57P01', 'a killed session is told so')
+        TAP.equal(refused.code, '57P01', 'a killed session receives SQLSTATE 57P01')
     check_revocation(server, root, restarts=False)
     check_revocation(server, root, restarts=True)
     root.close()
@@ -124,10 +127,11 @@ def test_ended_sessions(server):
 def check_revocation(server, root, restarts):
     token = faults.token_of(server, 'alice', 'alice')
     watch = Stream(claviger.Client(server, token=token))
-    TAP.ok(watch.create(key=b'a').created, 'alice watches a key')
+    TAP.ok(watch.create(key=b'a').created, 'a user can create a watch with a token')
     # apply wakes only the backends that have a watch; the authenticator must wake this one
     idle = Stream(claviger.Client(server, token=token))
-    TAP.ok(idle.create(key=b'a', start_revision=-1).canceled, 'and has a stream without a watch')
+    TAP.ok(idle.create(key=b'a', start_revision=-1).canceled,
+           'a watch with an invalid revision is canceled, leaving an idle stream')
     (fingerprint,), = root.ask("SELECT fingerprint FROM tokens WHERE username = 'alice' AND source = 'password' "
                                'ORDER BY login_index DESC LIMIT 1')
     if restarts:
@@ -136,9 +140,9 @@ def check_revocation(server, root, restarts):
         TAP.ok(wait_until(lambda: claviger.auxiliary(server, 'authentica') not in (None, old)),
                'the authenticator restarts while the watch is idle')
     root.ask("REVOKE TOKEN '%s'" % fingerprint)
-    TAP.ok(watch.ended(), 'REVOKE TOKEN ends the watch')
-    TAP.ok(idle.ended(), 'and the other stream')
-    TAP.ok(not faults.token_works(server, token), 'and the token')
+    TAP.ok(watch.ended(), 'REVOKE TOKEN terminates a watch that uses the token')
+    TAP.ok(idle.ended(), 'REVOKE TOKEN terminates a stream that has no watch')
+    TAP.ok(not faults.token_works(server, token), 'a token is rejected after REVOKE TOKEN')
 
 
 def test_port_is_full(server):
@@ -147,10 +151,12 @@ def test_port_is_full(server):
     for sock in silent:
         sock.sendall(b'\0')
     local = console.Client(server, path=server.socket_path)
-    TAP.ok(wait_until(lambda: int(local.value('SELECT count(*) FROM sessions')) > 60), 'when the port is full, the Unix socket answers')
+    TAP.ok(wait_until(lambda: int(local.value('SELECT count(*) FROM sessions')) > 60),
+           "the Unix socket serves queries while the console's port is full")
     late = console.Client(server)
-    TAP.equal(late.value('SELECT 1'), '1', 'and the port makes room')
-    TAP.equal(open('/proc/%d/oom_score_adj' % local.pid).read(), '%d\n' % min(1000, int(open('/proc/self/oom_score_adj').read()) + 1000), 'and ends first if there is no memory')
+    TAP.equal(late.value('SELECT 1'), '1', 'a new client can log in at a port that silent clients have filled')
+    TAP.equal(open('/proc/%d/oom_score_adj' % local.pid).read(), '%d\n' % min(1000, int(open('/proc/self/oom_score_adj').read()) + 1000),
+              'a console backend is the first choice of the OOM killer')
     for client in silent + [local, late]:
         client.close()
 
@@ -163,12 +169,12 @@ def test_restart_of_raft_worker(server):
     position = os.path.getsize(server.log)
     os.kill(claviger.raft_worker(server), signal.SIGKILL)
     try:
-        TAP.equal(client.rows(), None, 'a query during a restart of the raft worker')
+        TAP.equal(client.rows(), None, 'a running query does not survive a restart of the raft worker')
     except OSError:
-        TAP.ok(True, 'a restart of the raft worker ends the connection')
-    TAP.ok(claviger.wait_restart(server, position), 'the server starts again')
+        TAP.ok(True, 'a restart of the raft worker closes console connections')
+    TAP.ok(claviger.wait_restart(server, position), 'the server becomes ready again after the raft worker is killed')
     client = console.Client(server)
-    TAP.equal(client.ask("GET 'kept'"), [['kept', '1']], 'and a new session finds everything')
+    TAP.equal(client.ask("GET 'kept'"), [['kept', '1']], "a key written before the raft worker's restart is still present")
     client.close()
 
 
@@ -188,18 +194,18 @@ def start_while_port_is_taken():
 def test_addresses():
     server = wait_until(start_while_port_is_taken, 60)
     TAP.like(lambda: claviger.log_since(server, 0), 'could not listen on postgresql://localhost:2378',
-             'a taken port is in the log, and the server starts')
+             "the server starts and logs a message if the console's port is in use")
 
     clients = [claviger.Client(server) for _ in range(3)]
     for client in clients[:2]:
         faults.put(client, b'a', b'x')
-    TAP.ok(claviger.error_of(lambda: faults.put(clients[2], b'a', b'x')), 'max_connections are used up')
+    TAP.ok(claviger.error_of(lambda: faults.put(clients[2], b'a', b'x')), 'a client beyond max_connections is rejected')
     path = os.path.join(server.data, '.s.PGSQL.2378')
     TAP.equal(console.Client(server, path=path).value('SELECT count(*) > 2 FROM sessions'), 't',
-              'the console answers nevertheless')
+              'the console is available when max_connections is reached')
     for client in clients:
         client.close()
-    TAP.equal(server.stop(), 0, 'stops in order')
+    TAP.equal(server.stop(), 0, 'the server shuts down cleanly')
 
 
 def test_socket_stays():
@@ -211,15 +217,15 @@ def test_socket_stays():
         path = os.path.join(server.data, '.s.PGSQL.2378')
         TAP.equal((os.path.exists(path) and console.Client(server, path=path).value('SELECT 1') == '1',
                    'the console is not listening on this address' in open(server.log).read()), (has_socket, False),
-                  'the socket in the data directory with listen_console="%s"' % setting)
+                  'the data directory has a console socket unless listen_console is empty: "%s"' % setting)
         server.kill9()
 
 
 def too_many_rows():
     server = console.Server(['--console-max-rows=100']).start()
     client = console.Client(server)
-    TAP.equal(client.error(ENDLESS % 'x'), '54000', 'console_max_rows ends a query without end')
-    TAP.equal(len(client.ask(ENDLESS % 'x' + ' LIMIT 100')), 100, 'so many rows are permitted')
+    TAP.equal(client.error(ENDLESS % 'x'), '54000', 'console_max_rows stops an endless query')
+    TAP.equal(len(client.ask(ENDLESS % 'x' + ' LIMIT 100')), 100, 'a query may return exactly console_max_rows rows')
     server.kill9()
 
 
@@ -235,7 +241,7 @@ test_old_versions(server)
 test_ended_sessions(server)
 test_port_is_full(server)
 test_restart_of_raft_worker(server)
-TAP.equal(server.stop(), 0, 'stops in order')
+TAP.equal(server.stop(), 0, 'the server shuts down cleanly')
 test_addresses()
 test_socket_stays()
 TAP.done()

@@ -34,15 +34,16 @@ def test_tls():
     ca = "sslrootcert='%s' " % file('ca.crt')
     server = console.Server(['--cert-file', file('server.crt'), '--key-file', file('server.key')], tls=True).start()
     server.set_up()
-    TAP.equal(login(server, settings='sslmode=require'), 'root', 'TLS and a password')
-    TAP.equal(login(server, settings='sslmode=verify-full ' + ca), 'root', 'the server proves who it is')
-    TAP.equal(login(server, settings='sslmode=disable'), 'root', 'on this machine, the password may come in clear')
+    TAP.equal(login(server, settings='sslmode=require'), 'root', 'a password login succeeds over TLS')
+    TAP.equal(login(server, settings='sslmode=verify-full ' + ca), 'root',
+              "a client can verify the console's certificate with verify-full")
+    TAP.equal(login(server, settings='sslmode=disable'), 'root', 'a loopback client may send its password without TLS')
     server.stop()
     usual = server.args[-1]
     server.args[-1] = usual.replace('postgresql:', 'postgresqls:')
     server.start()
-    TAP.equal(login(server, settings='sslmode=require'), 'root', 'postgresqls:// with TLS')
-    TAP.ok('the server requires TLS' in login(server), 'without TLS it refuses a client')
+    TAP.equal(login(server, settings='sslmode=require'), 'root', 'a postgresqls:// listener accepts a client that uses TLS')
+    TAP.ok('the server requires TLS' in login(server), 'a postgresqls:// listener rejects a client that does not use TLS')
     server.stop()
 
     server.args[-1] = usual
@@ -51,14 +52,19 @@ def test_tls():
     certificate = ca + "sslcert='%s' sslkey='%s' sslmode=verify-full" % (file('alice.crt'), file('alice.key'))
     console.Client(server, path=server.socket_path).ask("CREATE USER alice PASSWORD 'alice' IN ROLE clav_console")
     TAP.equal(login(server, settings=certificate, user='alice', password='wrong'), 'alice',
-              'a certificate instead of a password')
-    TAP.equal(login(server, settings=certificate), 'root', 'with the certificate of another, the password counts')
-    TAP.ok('password authentication failed' in login(server, settings=certificate, password='wrong'), 'and must be right')
-    TAP.ok('certificate required' in login(server, settings='sslmode=require'), 'no certificate: refused')
+              'a client certificate logs its user in without the password')
+    TAP.equal(login(server, settings=certificate), 'root',
+              "a client with another user's certificate can log in by password")
+    TAP.ok('password authentication failed' in login(server, settings=certificate, password='wrong'),
+           "another user's certificate does not make a wrong password acceptable")
+    TAP.ok('certificate required' in login(server, settings='sslmode=require'),
+           'client_cert_auth rejects a TLS client without a certificate')
     console.Client(server, path=server.socket_path).ask('AUTH DISABLE')
-    TAP.ok('the server requires a certificate' in login(server), 'nor does a client in clear come in, when there are no users')
-    TAP.equal(login(server, settings=certificate), 'root', 'but one with a certificate')
-    TAP.equal(login(server, host=server.dir), 'root', 'and one on the Unix socket')
+    TAP.ok('the server requires a certificate' in login(server),
+           'client_cert_auth rejects a plaintext client even if authentication is off')
+    TAP.equal(login(server, settings=certificate), 'root',
+              'a client with a certificate is accepted if authentication is off')
+    TAP.equal(login(server, host=server.dir), 'root', 'the Unix socket requires no certificate if authentication is off')
     server.kill9()
 
 
@@ -69,7 +75,7 @@ def test_unix_sockets_only():
     server.start().stop()
     log = open(server.log).read()
     TAP.ok('console on %s/' % server.data in log and ':2378' not in log,
-           'no port for the console, if the permissions of sockets decide who comes in', log)
+           'the console opens no TCP port if clients use only Unix sockets', log)
 
 
 def test_hba_file_rules(server):
@@ -81,15 +87,18 @@ def test_hba_file_rules(server):
         file.write('local root peer map=os\nhost alice all password\nhost all all reject\n')
     # not by RELOAD: the reload closes root's session, possibly before the statement has been answered
     server.process.send_signal(signal.SIGHUP)
-    TAP.ok(wait_until(lambda: refusal(lambda: console.Client(server)) == '28P01'), 'a rule keeps root out of the port')
-    TAP.equal(refusal(lambda: console.Client(server, 'alice')), None, 'but not alice')
-    TAP.equal(local('root'), None, 'on the Unix socket, the operating system says that this is root')
-    TAP.equal(local('alice'), '28P01', 'and not alice')
+    TAP.ok(wait_until(lambda: refusal(lambda: console.Client(server)) == '28P01'),
+           "an HBA rule rejects root at the console's port")
+    TAP.equal(refusal(lambda: console.Client(server, 'alice')), None,
+              'an HBA rule that rejects root still admits another user')
+    TAP.equal(local('root'), None, 'peer authentication logs root in on the Unix socket')
+    TAP.equal(local('alice'), '28P01', 'peer authentication does not admit a user without a mapping')
     root = console.Client(server, path=server.socket_path)
-    TAP.equal(len(root.ask('SELECT * FROM hba_file_rules')), 3, 'the rules are a table')
+    TAP.equal(len(root.ask('SELECT * FROM hba_file_rules')), 3, 'the table hba_file_rules lists the HBA rules')
     os.remove(os.path.join(server.data, 'claviger_hba.conf'))
     server.process.send_signal(signal.SIGHUP)
-    TAP.ok(wait_until(lambda: refusal(lambda: console.Client(server)) is None), 'without rules, root gets in')
+    TAP.ok(wait_until(lambda: refusal(lambda: console.Client(server)) is None),
+           'root can log in again after the HBA file is removed')
 
 
 def test_secrets(server):
@@ -100,16 +109,21 @@ def test_secrets(server):
     statements = ["ALTER USER alice PASSWORD '%s'", "CREATE USER bob PASSWORD '%s' IN ROLE none", "ALTER USER none PASSWORD '%s'",
                   "CREATE USER carol PASSWORD '%s' NOLOGIN", "ALTER USER alice PASSWORD '%s", 'ALTER USER alice PASSWORD %s']
     TAP.equal([root.error(statement % SECRET) for statement in statements],
-              [None, '42704', '42704', '42601', '42601', '42601'], 'statements with passwords')
-    TAP.equal(refusal(lambda: console.Client(server, 'alice', SECRET + 'x')), '28P01', 'a wrong password')
-    TAP.equal(refusal(lambda: console.Client(server, 'alice', SECRET)), None, 'the new password is good')
+              [None, '42704', '42704', '42601', '42601', '42601'],
+              'valid and invalid statements with passwords return the expected SQLSTATEs')
+    TAP.equal(refusal(lambda: console.Client(server, 'alice', SECRET + 'x')), '28P01',
+              'a console login with a wrong password is rejected')
+    TAP.equal(refusal(lambda: console.Client(server, 'alice', SECRET)), None, 'a password set with ALTER USER is accepted')
     tables = [name for name, in observer.ask("SELECT relname FROM pg_class WHERE relkind = 'v' AND relnamespace = 'public'::regnamespace")]
-    TAP.ok(len(tables) > 15, '%d tables' % len(tables))
-    TAP.equal([name for name in tables if SECRET in str(observer.ask('SELECT * FROM ' + name))], [], 'have no password')
-    TAP.ok('ALTER' not in open(server.log).read() and SECRET not in open(server.log).read(), 'nor has the log')
+    TAP.ok(len(tables) > 15, 'the console lists more than 15 tables (%d)' % len(tables))
+    TAP.equal([name for name in tables if SECRET in str(observer.ask('SELECT * FROM ' + name))], [],
+              'no table contains a password')
+    TAP.ok('ALTER' not in open(server.log).read() and SECRET not in open(server.log).read(),
+           'the debug log contains neither statements nor passwords')
     with open(AUDIT) as events:
         text = events.read()
-    TAP.ok('UserChangePassword' in text and SECRET not in text, 'nor has the audit', text)
+    TAP.ok('UserChangePassword' in text and SECRET not in text,
+           'the audit log records a password change without the password', text)
 
 
 def as_root(server, statement):
@@ -138,31 +152,35 @@ def test_end_of_login():
         is_valid = outlives_unused_tokens(server, 'alice') and alice.error('SELECT count(*) FROM users') is None
         if is_valid:
             break
-    TAP.ok(is_valid, 'a session that was idle for longer than auth_token_ttl')
+    TAP.ok(is_valid, 'a session stays logged in when it is idle for longer than auth_token_ttl')
     as_root(server, "ALTER USER alice PASSWORD 'other'")
-    TAP.equal(alice.error('SELECT count(*) FROM users'), '28000', 'a new password ends the login')
-    TAP.equal(alice.stream.read(), b'', 'and the connection')
+    TAP.equal(alice.error('SELECT count(*) FROM users'), '28000', "a password change invalidates the user's open session")
+    TAP.equal(alice.stream.read(), b'', "a password change closes the user's console connection")
     server.kill9()
 
 
 def test_read_only(server):
     session = console.Client(server, options='-c default_transaction_read_only=on')
     session.ask('DISCARD ALL')
-    TAP.equal(session.error("PUT 'k' 'v'"), '25006', 'DISCARD ALL returns to the options of the connection')
-    TAP.equal(console.Client(server).error("SET TRANSACTION READ ONLY; PUT 'k' 'v'"), '25006', 'the mode lasts to the end of a message')
+    TAP.equal(session.error("PUT 'k' 'v'"), '25006', 'DISCARD ALL keeps the read-only option of the connection')
+    TAP.equal(console.Client(server).error("SET TRANSACTION READ ONLY; PUT 'k' 'v'"), '25006',
+              'SET TRANSACTION READ ONLY applies to the rest of the query string')
 
 
 def test_settings(server):
     root = console.Client(server)
     root.ask('ALTER SYSTEM SET max_connections = 77')
-    TAP.ok('next server start' in str(root.notices), 'a setting that needs a restart')
-    TAP.equal(root.error("ALTER SYSTEM SET log_level = '%s'" % ('x' * 40000)), '54000', 'a value larger than a mailbox')
+    TAP.ok('next server start' in str(root.notices), 'ALTER SYSTEM says when a setting requires a restart')
+    TAP.equal(root.error("ALTER SYSTEM SET log_level = '%s'" % ('x' * 40000)), '54000',
+              'ALTER SYSTEM rejects a value of 40000 bytes as too large')
     root.ask("ALTER SYSTEM SET log_level = 'error'; RELOAD")
-    TAP.ok(wait_until(lambda: root.value('SHOW log_level') == 'error'), 'another one needs a reload only')
-    TAP.equal(server.stop(), 0, 'stops in order')
+    TAP.ok(wait_until(lambda: root.value('SHOW log_level') == 'error'),
+           'ALTER SYSTEM SET log_level takes effect after RELOAD')
+    TAP.equal(server.stop(), 0, 'the server shuts down cleanly')
     server.start()
     root = console.Client(server)
-    TAP.equal([root.value('SHOW max_connections'), root.value('SHOW log_level')], ['77', 'error'], 'both outlive a restart')
+    TAP.equal([root.value('SHOW max_connections'), root.value('SHOW log_level')], ['77', 'error'],
+              'settings changed with ALTER SYSTEM survive a restart')
 
     path = os.path.join(server.data, 'claviger.auto.conf')
     with open(path, 'a') as file:
@@ -170,17 +188,19 @@ def test_settings(server):
     where = '%s:%d: syntax error' % (path, len(open(path).readlines()))
     position = os.path.getsize(server.log)
     root.ask('RELOAD')
-    TAP.ok(wait_until(lambda: where in claviger.log_since(server, position)), 'RELOAD leaves a broken file alone, and says where it is',
+    TAP.ok(wait_until(lambda: where in claviger.log_since(server, position)),
+           'RELOAD logs the position of a syntax error in claviger.auto.conf',
            where + '\n' + claviger.log_since(server, position))
-    TAP.equal(root.value('SHOW log_level'), 'error', 'nothing changes')
-    TAP.equal(root.error('ALTER SYSTEM SET max_connections = 78'), '22023', 'nor does ALTER SYSTEM write into it')
+    TAP.equal(root.value('SHOW log_level'), 'error', 'a failed RELOAD leaves the settings unchanged')
+    TAP.equal(root.error('ALTER SYSTEM SET max_connections = 78'), '22023',
+              'ALTER SYSTEM fails while claviger.auto.conf has a syntax error')
     server.stop()
     position = os.path.getsize(server.log)
     try:
         server.start()
     except RuntimeError:
         pass
-    TAP.ok(where in claviger.log_since(server, position), 'a start fails for the same reason')
+    TAP.ok(where in claviger.log_since(server, position), 'a start reports the syntax error in claviger.auto.conf')
 
 
 os.mkdir(DIRECTORY)

@@ -77,7 +77,7 @@ def test_fetch_outlives_its_cursor(server):
         client.ask('CLOSE c; DECLARE c CURSOR FOR SELECT ' + query)
         answer = exchange(client, bind(name=b'f'), (b'E', 5 * b'\0'))
         TAP.equal(answer[b'C'] if isinstance(answer, dict) else answer, expected,
-                  'and runs only with the same columns: SELECT ' + query)
+                  'a prepared FETCH runs on a redeclared cursor only if the columns match: SELECT ' + query)
         client.close()
 
 
@@ -85,27 +85,28 @@ def test_cancelled_fetch(server):
     client = console.Client(server)
     client.ask('BEGIN; DECLARE c CURSOR FOR WITH RECURSIVE t(x) AS (SELECT 1 UNION ALL SELECT x + 1 FROM t) '
                'SELECT count(*) FROM t; SET statement_timeout = 50')
-    TAP.equal(client.error('FETCH 1 FROM c'), '57014', 'a FETCH is cancelled while its query is paused')
-    TAP.equal(exchange(client, parse('SELECT 1')), '25P02', 'no query is compiled in the failed transaction')
-    TAP.equal(exchange(client, (b'D', b'Pc\0')), '34000', 'and the cursor is closed')
+    TAP.equal(client.error('FETCH 1 FROM c'), '57014', 'statement_timeout cancels a FETCH while its query is paused')
+    TAP.equal(exchange(client, parse('SELECT 1')), '25P02', 'Parse is rejected in a failed transaction')
+    TAP.equal(exchange(client, (b'D', b'Pc\0')), '34000', 'a cursor is closed after its FETCH is canceled')
     client.close()
 
 
 def test_text_stays_text(server):
     client = console.Client(server)
     TAP.equal(client.ask("SELECT -'-1'::int, '\nsqlite_version() --'"), [['1', '\nsqlite_version() --']],
-              'two minus signs do not begin a comment')
+              'a negated negative constant does not start an SQL comment')
     client.close()
 
 
 def test_memory(server):
     """The sizes are about three times the limit, and no larger, so that a failure does not harm the machine."""
     for what, expected, messages in (
-            ('one parameter in many columns', '54000', run(columns(400, '$1'), MEGABYTE)),
-            ('results of functions', '53200', run(columns(400, 'concat($1, #)'), MEGABYTE)),
-            ('aggregates', 'closed', run(columns(40, 'length(array_agg($1) FILTER (WHERE i > -#))') +
+            ('a query that repeats one parameter in many columns', '54000', run(columns(400, '$1'), MEGABYTE)),
+            ('a query with large function results', '53200', run(columns(400, 'concat($1, #)'), MEGABYTE)),
+            ('a query with large aggregates', 'closed', run(columns(40, 'length(array_agg($1) FILTER (WHERE i > -#))') +
                                          ' FROM generate_series(1, 10) g(i)', MEGABYTE)),
-            ('compiled patterns', 'closed', run(columns(1500, ' OR '.join("i ~ '(%sx){1500}#'" % c for c in 'abcde')) +
+            ('a query with many compiled patterns',
+             'closed', run(columns(1500, ' OR '.join("i ~ '(%sx){1500}#'" % c for c in 'abcde')) +
                                                 ' FROM generate_series(1, 2) g(i)'))):
         if expected == 'closed' and claviger.SANITIZER:
             TAP.skip(what + ': a build with a sanitizer has no memory limit')
@@ -115,16 +116,17 @@ def test_memory(server):
         before = int(status_of(client.pid, 'VmHWM'))
         logged = os.path.getsize(server.log)
         answer = exchange(client, *messages)
-        TAP.equal(answer if isinstance(answer, str) else 'done', expected, what + ' cannot exceed the limit')
+        TAP.equal(answer if isinstance(answer, str) else 'done', expected, what + ' is stopped at the memory limit')
         if answer == 'closed':
-            TAP.ok(wait_until(lambda: 'out of memory' in open(server.log).read()[logged:]), 'the log has the reason')
+            TAP.ok(wait_until(lambda: 'out of memory' in open(server.log).read()[logged:]),
+                   'the log reports that the backend ran out of memory')
         elif TAP.requires(not claviger.SANITIZER, 'memory cannot be measured under a sanitizer'):
             used = int(status_of(client.pid, 'VmHWM')) - before
-            TAP.ok(used < LIMIT_KB, 'the process has stayed below it', '%d kB' % used)
+            TAP.ok(used < LIMIT_KB, "the backend's peak memory stays below the limit", '%d kB' % used)
         client.close()
 
     client = console.Client(server)
-    TAP.ok(b'D' in exchange(client, *run(columns(16, '$1'), MEGABYTE)), 'a row of 16 MB is sent')
+    TAP.ok(b'D' in exchange(client, *run(columns(16, '$1'), MEGABYTE)), 'a row of 16 MB is within the memory limit')
     client.close()
 
 
@@ -134,9 +136,9 @@ def test_statement_without_a_pause(server):
     text = columns(1600, 'length(t)') + " FROM (SELECT replace($1, 'x', '%s') AS t OFFSET 0) l" % (15 * 'x')
     # on a busy machine, the timeout may cancel the statement before it begins to count
     answer = wait_until(lambda: (found := exchange(client, *run(text, MEGABYTE))) != '57014' and found)
-    TAP.equal(answer, 'closed', 'a statement that cannot be cancelled ends its process')
+    TAP.equal(answer, 'closed', 'a backend is terminated if its statement cannot be canceled')
     TAP.ok(wait_until(lambda: 'backend %d was terminated because its statement used the CPU' % client.pid in open(server.log).read()),
-           'the log has the reason')
+           'the log reports that the backend was terminated for using the CPU without a pause')
     client.close()
 
 
@@ -144,7 +146,7 @@ def test_kill_of_a_stuck_session(server):
     root, stuck = console.Client(server), console.Client(server)
     os.kill(stuck.pid, signal.SIGSTOP)
     TAP.equal(root.error('KILL SESSION %d' % stuck.pid), None, 'KILL SESSION succeeds for a process that handles no signals')
-    TAP.ok(has_ended(stuck.pid), 'and the process has ended by then')
+    TAP.ok(has_ended(stuck.pid), 'a stuck backend has exited when KILL SESSION returns')
     for client in (root, stuck):
         client.close()
 
@@ -156,5 +158,5 @@ test_text_stays_text(server)
 test_memory(server)
 test_kill_of_a_stuck_session(server)
 test_statement_without_a_pause(server)
-TAP.equal(server.stop(), 0, 'stops in order')
+TAP.equal(server.stop(), 0, 'the server shuts down cleanly')
 TAP.done()

@@ -61,23 +61,31 @@ def test_tables(root, alice):
     tables = root.ask('SELECT nspname, relname FROM pg_class c JOIN pg_namespace n ON n.oid = c.relnamespace')
     public = {name for schema, name in tables if schema == 'public'}
     TAP.is_empty([name for name in public - EMPTY_TABLES
-                  if not claviger.wait_until(lambda: root.ask('SELECT 1 FROM %s LIMIT 1' % name), step=0.2)], 'root sees rows in the tables')
+                  if not claviger.wait_until(lambda: root.ask('SELECT 1 FROM %s LIMIT 1' % name), step=0.2)],
+                 'root sees rows in every table that the test has populated')
     rows = {name: alice.ask('SELECT * FROM %s.%s' % (schema, name)) for schema, name in tables}
-    TAP.equal([(name, row) for name in rows for row in rows[name] if 'hidden' in str(row)], [], 'no table shows alice a hidden name')
-    TAP.is_empty([name for name in public - HER_TABLES if rows[name]], 'the tables about the server and other users are empty')
-    TAP.equal([[row[0] for row in rows[name]] for name in ('keys', 'history')], [['/app/open']] * 2, 'she sees the key that she may read')
+    TAP.equal([(name, row) for name in rows for row in rows[name] if 'hidden' in str(row)], [],
+              'no table shows an ordinary user the name of a hidden object')
+    TAP.is_empty([name for name in public - HER_TABLES if rows[name]],
+                 'tables about the server and other users are empty for an ordinary user')
+    TAP.equal([[row[0] for row in rows[name]] for name in ('keys', 'history')], [['/app/open']] * 2,
+              'keys and history show an ordinary user only the readable key')
     TAP.equal(alice.ask('SELECT DISTINCT member FROM pg_auth_members'), alice.ask("SELECT oid FROM pg_roles WHERE rolname = 'alice'"),
-              'and only her own memberships')
+              'pg_auth_members shows an ordinary user no memberships of others')
 
 
 def test_functions(root, alice):
     for name in 'hidden_user', 'hidden_role':
         oid = root.value("SELECT oid FROM pg_roles WHERE rolname = '%s'" % name)
-        TAP.equal([who.value('SELECT pg_get_userbyid(%s)' % oid) == name for who in (root, alice)], [True, False], 'the name of ' + name)
+        TAP.equal([who.value('SELECT pg_get_userbyid(%s)' % oid) == name for who in (root, alice)], [True, False],
+                  'pg_get_userbyid() reveals to root, but not to an ordinary user, the name of ' + name)
         TAP.equal([who.error("SELECT '%s'::regrole" % name) for who in (root, alice)],
-                  [None, alice.error("SELECT 'missing'::regrole")], 'the existence of ' + name)
-    TAP.equal([who.value("SELECT pg_database_size('claviger') > 0") for who in (root, alice)], ['t', 'f'], 'the size of the store')
-    TAP.equal([who.error("SELECT current_setting('data_dir')") is None for who in (root, alice)], [True, False], 'a setting')
+                  [None, alice.error("SELECT 'missing'::regrole")],
+                  'a cast to regrole hides from an ordinary user the existence of ' + name)
+    TAP.equal([who.value("SELECT pg_database_size('claviger') > 0") for who in (root, alice)], ['t', 'f'],
+              'pg_database_size() hides the size of the store from an ordinary user')
+    TAP.equal([who.error("SELECT current_setting('data_dir')") is None for who in (root, alice)], [True, False],
+              'current_setting() hides data_dir from an ordinary user')
 
 
 def test_errors(root, alice):
@@ -85,19 +93,21 @@ def test_errors(root, alice):
     for statement in ("CREATE USER u PASSWORD 'p' IN ROLE missing", "ALTER USER hidden_service PASSWORD 'p'", 'GRANT missing TO alice',
                       "REVOKE READ ON KEY 'k' FROM hidden_role", 'DISCARD USAGE FOR USER missing',
                       "APPLY PERMISSIONS 'MANAGE nothing'"):
-        TAP.equal((alice.error(statement), root.error(statement) in (None, '42501')), ('42501', False), 'only root learns why: ' + statement)
+        TAP.equal((alice.error(statement), root.error(statement) in (None, '42501')), ('42501', False),
+                  'root gets a specific error, an ordinary user only "permission denied": ' + statement)
 
 
 def test_call_history(root, alice):
     """Its first row appears after up to ten seconds."""
     query = 'SELECT 1 FROM call_history LIMIT 1'
-    TAP.equal([claviger.wait_until(lambda: root.ask(query), step=0.2), alice.ask(query)], [[['1']], []], 'the history of calls')
+    TAP.equal([claviger.wait_until(lambda: root.ask(query), step=0.2), alice.ask(query)], [[['1']], []],
+              'call_history has rows for root and is empty for an ordinary user')
 
 
 def test_auditor(root, alice):
     root.ask('GRANT clav_auditor TO alice')
     TAP.equal([[key in str(who.ask('SELECT * FROM usage')) for key in ('/hidden/key', '/app/hidden')] for who in (root, alice)],
-              [[True, True], [True, False]], 'as an auditor she sees the keys that others use, unless a module denies them to her')
+              [[True, True], [True, False]], 'an auditor sees the keys that others use, except those that a module denies')
 
 
 def main():
@@ -108,7 +118,7 @@ def main():
     for test in test_tables, test_functions, test_errors, test_auditor, test_call_history:
         test(root, alice)
     watch.close()
-    TAP.equal(server.stop(), 0, 'the server stops in order')
+    TAP.equal(server.stop(), 0, 'the server shuts down cleanly')
     TAP.done()
 
 

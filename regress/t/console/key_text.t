@@ -41,15 +41,16 @@ keys = store({b'/billing/a\0b', b'/billing/a\\x00b', b'\\x41', b'A'} |
 keys = store({*keys, *(text.encode() for session in (person, program) for text, in session.ask(QUERY))})
 shown, sent = ({key: text for key, (text,) in zip(keys, session.ask(QUERY))} for session in (person, program))
 
-TAP.equal(shown[b'/billing/a\0b'], r"E'/billing/a\x00b'", 'only the odd byte is escaped')
-TAP.equal(sent[b'/billing/a\0b'], '\\x' + b'/billing/a\0b'.hex(), 'programs still get hex')
-TAP.equal(len(set(shown.values())), len(keys), 'no two keys look the same')
-TAP.equal(clavsql('-t', '-c', QUERY).split(), list(shown.values()), "clavsql's tables have the readable form")
+TAP.equal(shown[b'/billing/a\0b'], r"E'/billing/a\x00b'", 'the readable form of a key escapes only its unprintable byte')
+TAP.equal(sent[b'/billing/a\0b'], '\\x' + b'/billing/a\0b'.hex(), 'a key with a NUL byte is sent as hex by default')
+TAP.equal(len(set(shown.values())), len(keys), 'no two keys have the same readable form')
+TAP.equal(clavsql('-t', '-c', QUERY).split(), list(shown.values()), "clavsql's tables show keys in their readable form")
 TAP.equal(clavsql('-t', '-c', "SET key_output = 'escape'; {0}; RESET key_output; {0}".format(QUERY)).split(),
-          2 * list(shown.values()), 'whatever key_output is')
-TAP.equal(clavsql('-At', '-c', QUERY), ''.join(text + '\n' for text in sent.values()), 'and its output for programs does not')
+          2 * list(shown.values()), "clavsql's tables show the readable form regardless of key_output")
+TAP.equal(clavsql('-At', '-c', QUERY), ''.join(text + '\n' for text in sent.values()),
+          "clavsql's unaligned output does not use the readable form")
 TAP.equal(person.ask("SELECT key FROM keys WHERE key LIKE '/billing/%'"), [[shown[key]] for key in keys if key.startswith(b'/billing/')],
-          'LIKE matches the bytes')
+          "LIKE matches a key's bytes rather than its readable form")
 
 wrong = []
 person.ask('CREATE ROLE r')
@@ -59,15 +60,17 @@ for key in keys:
         wrong += [statement + constant for statement in ('GET ', 'SELECT key, value FROM keys WHERE key = ')
                   if person.ask(statement + constant) != [[shown[key], key.hex()]]]
     person.ask('GRANT READ ON KEY %s TO r' % pasted)
-TAP.is_empty(wrong, 'both forms find their key')
+TAP.is_empty(wrong, 'both the readable and the hex form of a key find that key')
 
 dump = clavsql('dump')
-TAP.ok(r"KEY E'/billing/a\x00b'" in dump, 'a file of permissions has the readable form', dump[:500])
+TAP.ok(r"KEY E'/billing/a\x00b'" in dump, 'clavsql dump writes keys in their readable form', dump[:500])
 with open(os.path.join(server.dir, 'permissions.sql'), 'w') as file:
     file.write(dump)
 person.ask('DROP ROLE r')
 clavsql('apply', file.name)
-TAP.equal(sorted(each.key for each in call(client, 'Auth/RoleGet', role='r').perm), keys, 'and restores the same permissions')
+TAP.equal(sorted(each.key for each in call(client, 'Auth/RoleGet', role='r').perm), keys,
+          'clavsql apply restores the dumped permissions for the same keys')
 server.stop()
-TAP.like(claviger.run(os.path.join(claviger.BINDIR, 'clav_logdump'), '--prefix=/billing/a', server.data)[1], r'key="/billing/a\\x00b"', 'clav_logdump')
+TAP.like(claviger.run(os.path.join(claviger.BINDIR, 'clav_logdump'), '--prefix=/billing/a', server.data)[1], r'key="/billing/a\\x00b"',
+         'clav_logdump escapes a NUL byte in a key')
 TAP.done()

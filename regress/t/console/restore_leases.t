@@ -33,14 +33,15 @@ for member in members:
     member.newest = 6
 members.start()
 old = lose_keys(members[0], -2)
-TAP.equal(reasons(members[1], old), [None, REUSED], 'format 6 tells the two leases apart while the member runs')
-TAP.equal(members[1].ask("RESTORE '/l/kept' TO REVISION %d; DELETE KEY '/l/kept'" % (old - 1))[0][0], '1', 'and restores a key with its lease')
+TAP.equal(reasons(members[1], old), [None, REUSED], 'in format 6, a running member detects that a lease ID was reused')
+TAP.equal(members[1].ask("RESTORE '/l/kept' TO REVISION %d; DELETE KEY '/l/kept'" % (old - 1))[0][0], '1',
+          'in format 6, RESTORE restores a key whose lease still exists')
 for member in members:
     member.switch(releases.NEWEST)
 releases.wait_reports(members)
 members[0].ask('FINALIZE UPGRADE')
 TAP.equal([member.ask("EXPLAIN RESTORE '/l/kept' TO REVISION %d" % (old - 1))[0][2] for member in members], [REUSED] * 3,
-          'after the upgrade, no member vouches for the past of older leases')
+          'after the upgrade, every member treats older lease IDs as possibly reused')
 
 members[0].put('/l/old', 'v', lease=-2)
 since = members[0].call('KV/DeleteRange', key=b'/l/old').header.revision
@@ -48,7 +49,8 @@ new = lose_keys(members[0], 3)
 
 
 def check(member, name):
-    TAP.equal(reasons(member, since) + reasons(member, new), [None, None, REUSED], 'leases are told apart ' + name)
+    TAP.equal(reasons(member, since) + reasons(member, new), [None, None, REUSED],
+              'UNDO skips only the key whose lease ID was reused ' + name)
 
 
 check(members[1], 'in format 7')
@@ -64,7 +66,7 @@ check(learner, 'at a new member')
 path = members[0].save(None)
 members.kill9()
 restored = cluster.Cluster(1, kind=clusterauth.Member)[0].restore(path).start()
-check(restored, 'after a restore')
+check(restored, 'after a restore from a snapshot')
 restored.stop()
 
 # The backup is from a history that was abandoned, and its lease ID is in use in the new one.
@@ -73,13 +75,14 @@ fresh.call('Lease/LeaseGrant', ID=-2, TTL=9000)
 while fresh.put('/other', 'v').header.revision < new:
     pass
 TAP.like(claviger.run(os.path.join(claviger.BINDIR, 'clav_restore'), path, '--prefix=/l/', '--target-revision=%d' % (since - 1),
-                      '--endpoint', fresh.url)[1], "skip '/l/old': " + REUSED, 'a lease of another history is not taken for the old one')
+                      '--endpoint', fresh.url)[1], "skip '/l/old': " + REUSED,
+         'clav_restore skips a key whose lease ID is in use in a different history')
 first = cluster.Cluster(1, kind=clusterauth.Member)[0].start()
 first.put('/l/first', 'v', lease=first.call('Lease/LeaseGrant', ID=7, TTL=9000).ID)
 etcd = cluster.Cluster(1, kind=cluster.EtcdMember)[0].start()
 etcd.put('/other', 'v', lease=etcd.call('Lease/LeaseGrant', ID=7, TTL=9000).ID)
 TAP.like(claviger.run(os.path.join(claviger.BINDIR, 'clav_restore'), first.save(None), '--prefix=/l/', '--endpoint', etcd.url)[1],
-         "skip '/l/first': " + REUSED, 'nor is a lease of a server that cannot tell leases apart')
+         "skip '/l/first': " + REUSED, 'clav_restore skips a leased key if the target is etcd, which cannot detect reuse')
 for server in fresh, first, etcd:
     server.stop()
 TAP.done()

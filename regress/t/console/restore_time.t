@@ -117,7 +117,7 @@ def test_random(size, nrounds):
     name = '%d member%s' % (size, 's' * (size > 1))
     TAP.is_empty(set(outcomes) - {'exact', 'refused'}, name + ': RESTORE TO TIME is exact or refused')
     TAP.ok(min(outcomes.count('exact'), outcomes.count('refused')) > 2 * nrounds,
-           '%s: both outcomes occur (%d exact, %d refused)' % (name, outcomes.count('exact'), outcomes.count('refused')))
+           '%s: random clock jumps lead to both exact and refused restores (%d exact, %d refused)' % (name, outcomes.count('exact'), outcomes.count('refused')))
     TAP.is_empty(set(recovered) - {'exact', 'refused'}, name + ': clav_restore --target-time is exact or refused')
     members.kill9()
 
@@ -162,9 +162,9 @@ def test_offer():
     lost = member.call('KV/DeleteRange', key=b'/k/1').header.revision
     error = refusal(lambda: member.console().ask("RESTORE PREFIX '/k/' TO TIME '%s'" % at))
     TAP.equal(re.findall(r'revision (\d+)', error.detail), [str(good), str(lost)],
-              'a refusal offers the changes around the time, and none to other keys')
+              'a refused RESTORE suggests the revisions around that time, for its own keys only')
     TAP.equal(member.ask("RESTORE PREFIX '/k/' TO REVISION %d" % good)[0][:3], ['1', '0', '0'],
-              'the revision on offer repairs the accident')
+              'RESTORE to the suggested revision brings the deleted key back')
     member.ask("CREATE USER root PASSWORD '%s' IN ROLE root; CREATE USER eve PASSWORD 'eve' IN ROLE clav_console;"
                'AUTH ENABLE PERMISSIVE' % cluster.ROOT_PASSWORD)
     error = refusal(lambda: member.console('eve', 'eve').ask("EXPLAIN RESTORE PREFIX '/k/' TO TIME '%s'" % at))
@@ -217,8 +217,10 @@ def test_majority_wrong():
     for key in KEYS:
         revision = write(members[0], key)
         moments.append((now(), revision))
-    TAP.equal({judge(member, moment) for member in members for moment in moments}, {'refused'}, 'a majority of wrong clocks is not trusted')
-    TAP.equal(set(recover_to(members, base, moments)), {'refused'}, 'nor in a recovery')
+    TAP.equal({judge(member, moment) for member in members for moment in moments}, {'refused'},
+              'RESTORE TO TIME is refused if a majority of the clocks is wrong')
+    TAP.equal(set(recover_to(members, base, moments)), {'refused'},
+              'clav_restore --target-time is refused if a majority of the clocks was wrong')
     members.kill9()
 
 
@@ -231,10 +233,11 @@ def test_upgrade():
     archiving.wait_archived(member)
     TAP.says(archiving.recover(base, members.archive, '--target-time', old[0]), 'revision %d,' % revision,
              'a recovery in format 6 refuses a time, and offers the revision')
-    TAP.like(plan(member, "TIME '%s'" % old[0]), REFUSED + '.*FINALIZE UPGRADE', 'format 6 refuses TO TIME')
+    TAP.like(plan(member, "TIME '%s'" % old[0]), REFUSED + '.*FINALIZE UPGRADE', 'RESTORE TO TIME is refused in format 6')
     member.env['CLAVIGER_INJECT'] = ''
     member.restart().ask('FINALIZE UPGRADE')
-    TAP.ok(wait_trusted(members) and judge(member, old) == 'refused', 'after the upgrade, only later times are accepted')
+    TAP.ok(wait_trusted(members) and judge(member, old) == 'refused',
+           'after the upgrade, RESTORE accepts only times that follow the upgrade')
     member.stop()
 
 
@@ -244,7 +247,8 @@ def test_archive():
     for key in KEYS:
         revision = write(members[0], key)
         moments.append((now(), revision))
-    TAP.equal(recover_to(members, base, moments), ['exact'] * len(KEYS), 'with a right clock, every recovery to a time is exact')
+    TAP.equal(recover_to(members, base, moments), ['exact'] * len(KEYS),
+              'with a correct clock, every recovery to a time is exact')
     members[0].set_clock(HOUR)
     write(members[0])
     members[0].set_clock(0)

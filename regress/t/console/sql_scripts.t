@@ -52,5 +52,6 @@ with concurrent.futures.ThreadPoolExecutor(3) as pool:
         expected = read('expected', name + '.out')
         difference = difflib.unified_diff(expected.splitlines(), printed.result().splitlines(), 'expected', protocol,
                                           lineterm='')
-        TAP.ok(printed.result() == expected, '%s, %s protocol' % (name, protocol), '\n'.join(difference))
+        TAP.ok(printed.result() == expected,
+               '%s.sql prints the expected output with the %s protocol' % (name, protocol), '\n'.join(difference))
 TAP.done()

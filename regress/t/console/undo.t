@@ -109,8 +109,8 @@ def test_model():
         for _ in range(3):
             history.change()
         seen.update(history.check_statement(problems))
-    TAP.is_empty(problems, 'plan, result and keys match the model, and a second run writes nothing')
-    TAP.equal(len(seen), 6, 'every action and reason has occurred')
+    TAP.is_empty(problems, 'RESTORE, UNDO and their dry runs match the model, and a second run writes nothing')
+    TAP.equal(len(seen), 6, 'the random statements cover every action and every reason to skip a key')
 
 
 def test_targets():
@@ -119,19 +119,21 @@ def test_targets():
     claviger.wait_until(lambda: put(kv, b'/clock') and root.value("SELECT at FROM keys WHERE key = '/clock'") != at)
     bad = put(kv, b'/t/k', b'bad')
     root.ask("RESTORE '/t/k' TO TIME '%s'" % at)
-    TAP.equal(state(kv, b'/t/'), {b'/t/k': (b'good', 0)}, 'TO TIME includes the changes of that moment')
-    TAP.equal(root.ask('EXPLAIN UNDO REVISION 1')[:-1], [], 'revision 1 has no changes')
+    TAP.equal(state(kv, b'/t/'), {b'/t/k': (b'good', 0)}, 'RESTORE TO TIME includes the changes made at exactly that time')
+    TAP.equal(root.ask('EXPLAIN UNDO REVISION 1')[:-1], [], 'EXPLAIN UNDO REVISION 1 lists no changes')
     error = refusal(lambda: root.ask("RESTORE '/t/k' TO TIME '%s2001-01-01 01:00+01:00'" % (' ' * 2000)))
-    TAP.like(error.code + error.hint, '72000.*first write', 'a time before the first write')
-    TAP.equal([root.error("RESTORE '/t/k' TO TIME '%s'" % time) for time in ('now', '2999-01-01')], [None, '22008'], 'a time in the future')
+    TAP.like(error.code + error.hint, '72000.*first write', 'RESTORE rejects a time before the first write, with a hint')
+    TAP.equal([root.error("RESTORE '/t/k' TO TIME '%s'" % time) for time in ('now', '2999-01-01')], [None, '22008'],
+              "RESTORE accepts the time 'now' and rejects a time in the future")
     root.ask("RESTORE '/t/' TO TIME 'now'")
-    TAP.like(root.notices[-1], 'use PREFIX', 'a restore that matches no key says so')
+    TAP.like(root.notices[-1], 'use PREFIX', 'a RESTORE that matches no key suggests PREFIX')
     root.ask('COMPACT TO %d' % bad)
     for text, code in [('TO REVISION 0', '22003'), ('TO REVISION 99999', '22003'), ("TO TIME 'soon'", '22007'), ('TO TIME 5', '0A000'),
                        ("TO TIME '%s'" % at, '72000'), ('TO REVISION %d' % (bad - 1), '72000'), ('TO REVISION %d' % bad, None)]:
         TAP.equal(root.error("RESTORE PREFIX '/t/' " + text), code, text)
-    TAP.equal(root.error('UNDO REVISION %d' % bad), '72000', 'UNDO needs the revision before its own')
-    TAP.equal(root.error("APPLY PERMISSIONS 'UNDO REVISION 5'"), '42601', 'a file of permissions cannot contain it')
+    TAP.equal(root.error('UNDO REVISION %d' % bad), '72000',
+              'UNDO REVISION fails if the preceding revision has been compacted')
+    TAP.equal(root.error("APPLY PERMISSIONS 'UNDO REVISION 5'"), '42601', 'APPLY PERMISSIONS rejects an UNDO statement')
 
 
 def test_etcd_history():
@@ -144,8 +146,10 @@ def test_etcd_history():
     claviger.run(os.path.join(claviger.BINDIR, 'clav_restore'), archiving.save(source[0]), '-D', imported.data)
     source.kill9()
     session = console.Client(imported.start(), path=imported.socket_path)
-    TAP.equal(session.error("RESTORE 'k' TO TIME 'yesterday'"), '72000', 'TO TIME does not guess at revisions without a time')
-    TAP.equal(session.ask("UNDO REVISION 3; GET 'k'"), [['0', '1', '0', '0', '1', '4'], ['k', 'old']], 'one revision changed a key twice')
+    TAP.equal(session.error("RESTORE 'k' TO TIME 'yesterday'"), '72000',
+              'RESTORE TO TIME is refused for imported revisions, which have no time')
+    TAP.equal(session.ask("UNDO REVISION 3; GET 'k'"), [['0', '1', '0', '0', '1', '4'], ['k', 'old']],
+              'UNDO restores a key that one etcd revision has both deleted and written')
     imported.stop()
 
 
@@ -153,19 +157,22 @@ def test_sizes():
     put(kv, b'/big/' + b'k' * 40000)
     root.notices.clear()
     TAP.equal(root.ask('UNDO REVISION %d' % lose(kv, b'/big/', 4, b'v' * 30000))[0][:5], ['4', '0', '0', '1', '2'],
-              'batches stay within max_request_bytes')
-    TAP.like('\n'.join(root.notices), r"needs 2 transactions.*\n.*skipped '/big/k+'\.\.\.: too large", 'with warnings')
+              'UNDO splits its writes into batches that fit in max_request_bytes')
+    TAP.like('\n'.join(root.notices), r"needs 2 transactions.*\n.*skipped '/big/k+'\.\.\.: too large",
+             'UNDO warns about several transactions and about a key that is too large')
 
 
 def test_sessions():
     undo = 'UNDO REVISION %d' % lose(kv, b'/s/', 6)
     root.ask('BEGIN READ ONLY')
-    TAP.equal((len(root.ask('EXPLAIN ' + undo)[:-1]), root.error(undo)), (6, '25006'), 'a read-only transaction allows only the dry run')
+    TAP.equal((len(root.ask('EXPLAIN ' + undo)[:-1]), root.error(undo)), (6, '25006'),
+              'a read-only transaction allows EXPLAIN UNDO but not UNDO')
     root.ask('ROLLBACK')
     page = web.Client(WEB_PORT)
     page.login('root')
-    TAP.equal(web.refusal(lambda: page.post('/sql', sql=undo, read_only=True)), (200, '25006'), 'so does the web console')
-    TAP.equal(page.rows(undo)[0][0], '6', 'POST /sql restores')
+    TAP.equal(web.refusal(lambda: page.post('/sql', sql=undo, read_only=True)), (200, '25006'),
+              'a read-only request of the web console cannot run UNDO')
+    TAP.equal(page.rows(undo)[0][0], '6', 'UNDO works through POST /sql')
 
     undo = 'UNDO REVISION %d' % delete(kv, b'/s/')
     bind = lambda name, text: [(b'P', b'\0%s\0\0\0' % text.encode()), (b'B', name + b'\0\0' + 6 * b'\0')]
@@ -173,8 +180,9 @@ def test_sessions():
     root.ask('BEGIN; SAVEPOINT a')
     rows = root.extended(*bind(b'p', 'EXPLAIN ' + undo), fetch(b'p', 2), fetch(b'p', 1), *bind(b'q', undo), fetch(b'q', 1))
     TAP.equal([row[0] for row in rows], ['/s/00', '/s/01', '/s/02', '6'], 'a dry run can be suspended while another portal runs')
-    TAP.like(root.notices[-1], 'ROLLBACK does not undo', 'a transaction block gets a warning')
-    TAP.equal(root.error('ROLLBACK TO a'), '0A000', 'ROLLBACK TO fails')
+    TAP.like(root.notices[-1], 'ROLLBACK does not undo',
+             'UNDO in a transaction block warns that ROLLBACK does not revert it')
+    TAP.equal(root.error('ROLLBACK TO a'), '0A000', 'ROLLBACK TO a savepoint fails after an UNDO')
     root.ask('ROLLBACK')
 
 
@@ -187,29 +195,33 @@ def test_permissions(mode):
     for text in ('UNDO REVISION %d' % by_policy, 'UNDO REVISION %d' % by_role, "RESTORE PREFIX '/app/' TO REVISION %d" % (by_policy - 1),
                  "RESTORE PREFIX '/empty/' TO REVISION %d" % by_role):
         errors = [refusal(lambda: alice.ask(words + text)) for words in ('', 'EXPLAIN ')]
-        TAP.equal([error.code for error in errors], ['42501'] * 2, '%s: READ is needed for %s' % (mode, text))
+        TAP.equal([error.code for error in errors], ['42501'] * 2,
+                  '%s: a user without READ on all keys cannot run or explain %s' % (mode, text))
         TAP.unlike(repr([(str(e), e.detail, e.hint) for e in errors] + alice.notices + alice.ask('TABLE denials; TABLE usage')),
-                   'hidden', 'and no key is named')
+                   'hidden', 'a denied RESTORE or UNDO reveals no unreadable key')
 
     put(kv, b'/team/z')
     for i in range(6):
         put(kv, b'/team/rw/%d' % i)
     revision = delete(kv, b'/team/')
-    TAP.equal(len(alice.ask('EXPLAIN UNDO REVISION %d' % revision)[:-1]), 7, 'the dry run needs only READ')
-    TAP.like('\n'.join(alice.notices), 'would fail', 'and warns')
-    TAP.like(alice.ask('EXPLAIN UNDO REVISION %d' % revision)[-1][2], 'WRITE would be denied', 'the summary repeats that warning')
+    TAP.equal(len(alice.ask('EXPLAIN UNDO REVISION %d' % revision)[:-1]), 7, 'EXPLAIN UNDO requires only READ')
+    TAP.like('\n'.join(alice.notices), 'would fail',
+             'EXPLAIN UNDO warns a user without WRITE that the statement would fail')
+    TAP.like(alice.ask('EXPLAIN UNDO REVISION %d' % revision)[-1][2], 'WRITE would be denied',
+             'the summary row of EXPLAIN UNDO says that WRITE would be denied')
     error = refusal(lambda: alice.ask('UNDO REVISION %d' % revision))
     TAP.equal((error.code, error.hint, state(kv, b'/team/')), ('42501', "The statement requires WRITE on '/team/z'.", {}),
-              'without WRITE on the last key, not even the first batch is written')
+              'UNDO writes nothing if the user lacks WRITE on the last key')
     alice.ask("RESTORE PREFIX '/team/rw/' TO REVISION %d" % (revision - 1))
-    TAP.equal(root.ask("SELECT username, value FROM keys WHERE key LIKE '/team/%'"), [['alice', 'v']] * 6, 'the caller is the author')
+    TAP.equal(root.ask("SELECT username, value FROM keys WHERE key LIKE '/team/%'"), [['alice', 'v']] * 6,
+              'restored keys are attributed to the user who ran RESTORE')
 
 
 def test_audit():
     for words in [('alice', 'Txn', '"RESTORE"'), ('alice', '"UNDO REVISION"', '/team/z', 'denied'), ('"EXPLAIN"', '"revision '),
                   ('"RESTORE"', '"target":"2001-01-01 00:00:00')]:
         TAP.ok(claviger.wait_until(lambda: any(all(word in line for word in words) for line in open(server.dir + '/audit'))),
-               'the audit has an event with ' + ', '.join(words))
+               'the audit log contains an event with ' + ', '.join(words))
 
 
 WEB_PORT = claviger.free_port()
@@ -232,5 +244,5 @@ test_permissions('enforcing')
 test_audit()
 root.ask('AUTH ENABLE PERMISSIVE')
 test_permissions('permissive')
-TAP.equal(server.stop(), 0, 'stops in order')
+TAP.equal(server.stop(), 0, 'the server shuts down cleanly')
 TAP.done()

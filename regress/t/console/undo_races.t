@@ -51,13 +51,15 @@ def test_writes():
     put(kv, b'/w/05x', b'bad')
     theirs = [b'/w/00', b'/w/04', b'/w/05', b'/w/05x', b'/w/09', b'/w/new']
     with running(server, "RESTORE PREFIX '/w/' TO REVISION %d" % good) as session:
-        TAP.ok(b'needs 4 transactions' in session.stream.peek(), 'batches are announced beforehand')
+        TAP.ok(b'needs 4 transactions' in session.stream.peek(),
+               'RESTORE announces the number of transactions before it has finished')
         for key in theirs:
             put(kv, key, b'theirs')
-    TAP.equal(session.rows()[0][:4], ['9', '0', '0', '5'], 'keys that change meanwhile are skipped')
-    TAP.equal(state(kv, b'/w/'), {**state(kv, b'/w/', good), **{key: (b'theirs', 0) for key in theirs}}, 'no write is lost')
+    TAP.equal(session.rows()[0][:4], ['9', '0', '0', '5'], 'RESTORE skips keys that are changed while it runs')
+    TAP.equal(state(kv, b'/w/'), {**state(kv, b'/w/', good), **{key: (b'theirs', 0) for key in theirs}},
+              'RESTORE overwrites no concurrent write')
     TAP.equal(re.findall("skipped '(.*)': changed later", '\n'.join(session.notices)), [key.decode() for key in theirs[1:]],
-              'each is named once')
+              'RESTORE reports each skipped key once')
 
 
 def test_lease():
@@ -66,20 +68,22 @@ def test_lease():
     with running(server, 'UNDO REVISION %d' % lose(kv, b'/l/', 8)) as session:
         call(kv, 'Lease/LeaseRevoke', ID=lease)
     TAP.equal((session.rows()[0][:4], session.notices[-1]), (['8', '0', '0', '1'], "01000: skipped '/l/04x': lease is gone"),
-              'a lease is revoked')
+              'UNDO skips a key whose lease is revoked between the check and the write')
 
     put(kv, b'/r/04x', lease=call(kv, 'Lease/LeaseGrant', ID=lease, TTL=9000).ID)
     with running(server, 'UNDO REVISION %d' % lose(kv, b'/r/', 8)) as session:
         call(kv, 'Lease/LeaseRevoke', ID=lease)
         call(kv, 'Lease/LeaseGrant', ID=lease, TTL=9000)
     TAP.equal((session.rows()[0][:4], session.notices[-1]), (['8', '0', '0', '1'], "01000: skipped '/r/04x': lease ID may have been reused"),
-              'a lease is replaced by another with its ID between the check and the write')
+              'UNDO skips a key whose lease ID is reused between the check and the write')
 
 
 def test_compaction():
     with running(server, 'UNDO REVISION %d' % lose(kv, b'/c/', 12)) as session:
         root.ask('COMPACT')
-    TAP.like(check_account(session, b'/c/', '72000', 'a compaction').hint, 'clav_restore', 'the hint names the tool')
+    TAP.like(check_account(session, b'/c/', '72000',
+                           'an UNDO that a compaction interrupts reports the keys it has created').hint, 'clav_restore',
+             'the hint after a compaction recommends clav_restore')
 
 
 def test_timeout():
@@ -94,11 +98,12 @@ def test_timeout():
         delete(kv, b'/t/')
     with stopped(session.pid):
         wait_for_deadline(seconds)
-    error = check_account(session, b'/t/', '57014', 'statement_timeout')
+    error = check_account(session, b'/t/', '57014', 'a RESTORE that times out reports the keys it has created')
     put(kv, b'/t/39', b'theirs')
     session.ask('RESET statement_timeout')
     session.ask(restore + re.search(r' IF REVISION \d+', error.hint)[0])
-    TAP.equal([value for value, _ in state(kv, b'/t/').values()], [b'v'] * 39 + [b'theirs'], 'the hint continues it, and keeps a later write')
+    TAP.equal([value for value, _ in state(kv, b'/t/').values()], [b'v'] * 39 + [b'theirs'],
+              "the hint's statement completes an interrupted RESTORE and keeps a later write")
 
 
 def test_quota():
@@ -106,9 +111,10 @@ def test_quota():
     member = call(kv, 'Maintenance/Status').header.member_id
     with running(server, undo) as session:
         call(kv, 'Maintenance/Alarm', action='ACTIVATE', memberID=member, alarm='NOSPACE')
-    check_account(session, b'/q/', '53100', 'no space is left')
+    check_account(session, b'/q/', '53100', 'an UNDO that a NOSPACE alarm interrupts reports the keys it has created')
     call(kv, 'Maintenance/Alarm', action='DEACTIVATE', memberID=member, alarm='NOSPACE')
-    TAP.equal(session.ask(undo)[0][:4], ['8', '0', '0', '0'], 'the second run does the rest')
+    TAP.equal(session.ask(undo)[0][:4], ['8', '0', '0', '0'],
+              'a second UNDO restores the remaining keys after the alarm is cleared')
 
 
 def test_failure_and_timeout():
@@ -134,14 +140,16 @@ def test_revocation():
     root.ask("CREATE ROLE app; GRANT ALL ON PREFIX '/r/' TO app; CREATE USER alice PASSWORD 'alice' IN ROLE app, clav_console")
     with running(server, 'UNDO REVISION %d' % lose(kv, b'/r/', 12), 'alice') as session:
         root.ask('REVOKE app FROM alice')
-    check_account(session, b'/r/', '(42501|40001)', 'the role is revoked')
-    TAP.equal(len(state(kv, b'/r/')), 4, 'nothing is written afterwards')
+    check_account(session, b'/r/', '(42501|40001)',
+                  'an UNDO whose user loses a role fails and reports the keys it has created')
+    TAP.equal(len(state(kv, b'/r/')), 4, "UNDO writes nothing after its user's role is revoked")
 
 
 def test_disconnect():
     with running(server, 'UNDO REVISION %d' % lose(kv, b'/d/', 20)) as session:
         session.close()
-    TAP.ok(claviger.are_gone(server, [session.pid]) and len(state(kv, b'/d/')) % 4 == 0, 'a client that leaves gets whole batches')
+    TAP.ok(claviger.are_gone(server, [session.pid]) and len(state(kv, b'/d/')) % 4 == 0,
+           'UNDO writes only whole batches if its client disconnects')
 
 
 def test_cluster():
@@ -164,16 +172,18 @@ def test_cluster():
         members.isolate(follower)
     reader.send('EXPLAIN ' + undo)
     error = refusal(session.rows)
-    TAP.like(error.detail, '4 created.*next 4 keys is unknown', 'the leader is lost')
+    TAP.like(error.detail, '4 created.*next 4 keys is unknown',
+             "an UNDO that loses the leader reports that the last batch's outcome is unknown")
     TAP.unlike(str(error), 'canceling', 'a batch that may have been written is not reported as canceled')
-    TAP.ok(console.sqlstate(reader.rows), 'a member that is cut off does not plan on its old state')
+    TAP.ok(console.sqlstate(reader.rows), 'EXPLAIN UNDO fails on a partitioned member instead of using stale data')
     members.heal()
     members.leader()
     members.wait_applied()
     put(other, b'/k/15', b'theirs')
     session.ask('SET statement_timeout = 0')
     claviger.wait_until(lambda: session.error(undo) is None, 60)
-    TAP.equal([value for value, _ in state(other, b'/k/').values()], [b'v'] * 15 + [b'theirs'], 'the second run completes it')
+    TAP.equal([value for value, _ in state(other, b'/k/').values()], [b'v'] * 15 + [b'theirs'],
+              'a second UNDO completes the first after the partition heals')
     members.stop()
 
 
@@ -184,6 +194,6 @@ root = console.Client(server)
 kv = claviger.Client(server, token=faults.token_of(server, 'root', 'root'))
 for test in test_writes, test_lease, test_compaction, test_timeout, test_quota, test_failure_and_timeout, test_revocation, test_disconnect:
     test()
-TAP.equal(server.stop(), 0, 'stops in order')
+TAP.equal(server.stop(), 0, 'the server shuts down cleanly')
 test_cluster()
 TAP.done()
