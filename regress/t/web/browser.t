@@ -31,11 +31,11 @@ def test_login():
     browser.driver.get(company[0].web_url + '/#/denials')
     browser.fill('User', 'root')
     browser.fill('Password', 'wrong\n')
-    TAP.like(browser.read('[role=alert]'), 'authentication failed', 'a wrong password')
+    TAP.like(browser.read('[role=alert]'), 'authentication failed', 'the login page shows an error for a wrong password')
     browser.log_in('root')
-    TAP.equal(browser.text('h1'), 'Denials', 'the login leads to the address')
+    TAP.equal(browser.text('h1'), 'Denials', 'the page opens the requested view after the login')
     TAP.equal(browser.script('return [document.cookie, localStorage.length, sessionStorage.length]'), ['', 0, 0],
-              'the browser stores nothing')
+              'a login stores nothing in cookies or web storage')
 
 
 def test_reload():
@@ -58,23 +58,25 @@ def test_reload():
 
 def test_from_denial_to_grant():
     rates = {'key': b'/billing/rates'}
-    TAP.ok(is_refused(company[2], 'shop', 'KV/Range', **rates), 'a request at another member is refused')
+    TAP.ok(is_refused(company[2], 'shop', 'KV/Range', **rates), 'a request without permission is denied at another member')
     browser.click('button', 'Grant', row='/billing/rates')
     browser.find('dialog .badge', 'gains')
-    TAP.ok(is_refused(company[2], 'shop', 'KV/Range', **rates), 'the denial appears by itself, and its dry run changes nothing')
-    TAP.like(browser.confirm('Grant'), "GRANT READ ON KEY '/billing/rates' TO 'shop'", 'the dialog shows its statement')
+    TAP.ok(is_refused(company[2], 'shop', 'KV/Range', **rates),
+           "a new denial appears without a reload, and the grant's dry run changes nothing")
+    TAP.like(browser.confirm('Grant'), "GRANT READ ON KEY '/billing/rates' TO 'shop'",
+             'the grant dialog shows the statement that it will run')
     TAP.equal([is_refused(member, 'shop', 'KV/Range', **rates) for member in company], [False] * 3,
-              'after two clicks the request succeeds at all members')
-    TAP.ok(browser.find('.badge', 'granted since'), 'and the row says so')
+              'a denied request succeeds at all members after a grant from the denials view')
+    TAP.ok(browser.find('.badge', 'granted since'), 'a denial is marked as granted after the grant')
 
     host = {'key': b'/config/database/host', 'value': b'x'}
     is_refused(company[1], 'alice', 'KV/Put', **host)
     browser.click('button', 'Grant', row='/config/database/host')
-    TAP.like(browser.confirm('Grant'), r'gains\s+alice: WRITE', 'a new role has a dry run too')
+    TAP.like(browser.confirm('Grant'), r'gains\s+alice: WRITE', 'a grant that creates a role also shows a dry run')
     TAP.equal([is_refused(company[1], user, 'KV/Put', **host) for user in ('alice', 'bob')], [False, True],
-              'a role that others have is not extended')
+              'a grant for one user does not extend a role that other users have')
     is_refused(company[1], 'reports', 'Auth/AuthDisable')
-    TAP.unlike(browser.read('tr', 'AuthDisable'), 'Grant', 'the role root is not proposed')
+    TAP.unlike(browser.read('tr', 'AuthDisable'), 'Grant', 'the denials view offers no grant for a call that requires root')
 
 
 def test_access():
@@ -84,26 +86,32 @@ def test_access():
     cells = browser.script('return [...document.querySelectorAll(".cell")].map(cell => cell.ariaLabel)')
     TAP.is_empty({"billing, PREFIX '/billing/': read, write", "reporting, PREFIX '/billing/': partly read (unused)",
                   "shop, KEY '/billing/rates': read",
-                  "legacy_import, PREFIX '/import/': read (unused), write (unused)"} - set(cells), 'the cells of roles')
-    TAP.equal(browser.all('.cell', "shop, PREFIX '/billing/invoices/'"), [], 'a row omits roles without access')
+                  "legacy_import, PREFIX '/import/': read (unused), write (unused)"} - set(cells),
+                 'the access matrix shows the permissions of each role')
+    TAP.equal(browser.all('.cell', "shop, PREFIX '/billing/invoices/'"), [],
+              'a row of the access matrix omits roles without access')
     browser.press(Keys.RIGHT, Keys.ENTER)
     browser.click('button', 'Revoke')
-    TAP.like(browser.read('[role=alert]'), 'would be refused', 'by keyboard to a cell; a revocation warns of what it breaks')
+    TAP.like(browser.read('[role=alert]'), 'would be refused',
+             'a revocation opened by keyboard warns of the requests that it would break')
     browser.press(Keys.ESCAPE)
-    TAP.ok(not is_refused(company[0], 'billing', 'KV/Range', key=b'/billing/rates'), 'Escape has sent nothing')
+    TAP.ok(not is_refused(company[0], 'billing', 'KV/Range', key=b'/billing/rates'),
+           'closing the dialog with Escape revokes nothing')
     browser.visit('access')
     browser.click('button', "with access to PREFIX '/billing/'")
     browser.find('td.who')
     TAP.equal([cell.text for cell in browser.all('td.who')], ['alice', 'billing', 'importer', 'reports', 'root', 'shop'],
-              'a row lists everybody who has access')
+              'a row of the access matrix lists every user who has access')
     browser.visit('access?by=users')
     browser.click('button.cell', "reports, PREFIX '/billing/'")
-    TAP.ok(browser.find('td', "DENIED: nothing covers '/billing/'"), "a user's cell is explained by the server")
+    TAP.ok(browser.find('td', "DENIED: nothing covers '/billing/'"),
+           "a user's cell in the access matrix shows the server's explanation")
     TAP.ok(browser.find('.badge', 'denied, with exceptions'), 'partial access is not shown as a plain denial')
     browser.press(Keys.ESCAPE)
     company.admin.ask('GRANT clav_snapshot TO reports')
     browser.visit('access')
-    TAP.ok(browser.find('button.cell', "clav_snapshot, PREFIX '/billing/': read"), 'a snapshot counts as reading')
+    TAP.ok(browser.find('button.cell', "clav_snapshot, PREFIX '/billing/': read"),
+           'the access matrix shows clav_snapshot as read access')
     company.admin.ask('REVOKE clav_snapshot FROM reports')
 
 
@@ -111,11 +119,11 @@ def test_keys():
     lease = company[0].call('Lease/LeaseGrant', TTL=3600).ID
     company[0].put('/config/database/password', 'swordfish\nline 2', lease=lease)
     browser.visit('keys?key=/config/database/password')
-    TAP.unlike(browser.driver.page_source, 'swordfish', 'a value is not in the page')
+    TAP.unlike(browser.driver.page_source, 'swordfish', 'the page does not contain a value until the user asks for it')
     browser.click('button', 'Show value')
-    TAP.equal(browser.read('pre.value'), 'swordfish\nline 2', 'until a click')
+    TAP.equal(browser.read('pre.value'), 'swordfish\nline 2', '"Show value" displays the value')
     browser.click('button', 'Differences')
-    TAP.equal(browser.read('ins'), '+ line 2', 'the differences of a change')
+    TAP.equal(browser.read('ins'), '+ line 2', '"Differences" shows the line that a change has added')
     browser.press(Keys.ESCAPE)
 
     browser.click('button', 'Edit')
@@ -148,14 +156,17 @@ def test_values():
     browser.visit('keys?key=/values/json')
     browser.click('button', 'Edit')
     shown = browser.find('textarea').get_property('value')
-    TAP.equal(shown, '{\n  "b": 12345678901234567890,\n  "2": 1.10,\n  "1": [],\n  "b": "\\u00e9, \\"{"\n}', 'JSON is indented')
+    TAP.equal(shown, '{\n  "b": 12345678901234567890,\n  "2": 1.10,\n  "1": [],\n  "b": "\\u00e9, \\"{"\n}',
+              'the editor indents JSON without changing its numbers or keys')
     browser.paste(shown[:-1])
-    TAP.ok(browser.find('[role=alert]', 'not valid JSON') and not browser.all('footer button', 'Save'), 'and checked')
+    TAP.ok(browser.find('[role=alert]', 'not valid JSON') and not browser.all('footer button', 'Save'),
+           'the editor does not offer to save invalid JSON')
     browser.click('input[type=checkbox]')
-    TAP.ok(browser.find('footer button', 'Save'), 'unless the user insists')
+    TAP.ok(browser.find('footer button', 'Save'), 'invalid JSON can be saved after the user ticks the checkbox')
     browser.paste(shown.replace('[]', '[ 7 ]'))
     browser.confirm('Save')
-    TAP.equal(company[1].get('/values/json').decode(), text.replace('[]', '[7]'), 'only the edit is saved')
+    TAP.equal(company[1].get('/values/json').decode(), text.replace('[]', '[7]'),
+              'saving JSON keeps the original formatting apart from the edit')
 
     chance = random.Random(SEED)
     atoms = ['1e999', '-0.0', '{}', '[ ]', '"\\\\"', '" ,: \'"', text, '"é"']
@@ -171,27 +182,30 @@ def test_values():
     browser.visit('keys?search=s/Nu')
     browser.click('td a', '/values/Nul\\x00name')
     browser.click('button', 'Show value')
-    TAP.like(browser.read('pre.value'), '^0000  6b 38 73 00 ff +k8s··$', 'a search finds a name with NUL; binary is hex and text')
+    TAP.like(browser.read('pre.value'), '^0000  6b 38 73 00 ff +k8s··$',
+             'a search finds a key that contains NUL, and a binary value is shown as a hex dump')
     for search, n in (r'l\x00na', 1), (r'\x00&deleted=1', 1), (r'\x4eul', 1), (r'\xc0', 0):
         browser.visit('keys?search=' + search)
-        TAP.equal((len(browser.all('td a')), browser.all('[role=alert]')), (n, []), 'an escape matches a whole byte: ' + search)
+        TAP.equal((len(browser.all('td a')), browser.all('[role=alert]')), (n, []),
+                  'an escape in a search matches a whole byte: ' + search)
     browser.visit('keys?search=%25')
-    TAP.ok(browser.find('.empty', 'No key matches'), 'a search has no wildcards')
+    TAP.ok(browser.find('.empty', 'No key matches'), 'a percent sign in a search is not a wildcard')
 
 
 def test_folder_deletion():
     browser.visit('keys?folder=/values/')
     TAP.equal(browser.read('.node', '/values/').split(), ['/values/', '2', str(sum(map(len, stored('/values/').values()))), 'B'],
-              'a folder has a count and a size')
+              'a folder shows the number and the size of its keys')
     browser.click('button', 'Delete')
     browser.find('.notice', 'This deletes 2 keys')
     company[2].put('/values/late', '1', lease=company[2].call('Lease/LeaseGrant', TTL=3600).ID)
     browser.click('footer button', 'Delete')
     browser.click('button', 'Preview again')
-    TAP.like(browser.read('.notice', 'This deletes 3 keys'), '1 key with a lease, only until', 'a lease limits the undo')
+    TAP.like(browser.read('.notice', 'This deletes 3 keys'), '1 key with a lease, only until',
+             'the deletion dialog warns that a leased key can be restored only for a limited time')
     TAP.equal(len(stored('/values/')), 3, 'a folder that has changed since the preview is not deleted')
     browser.confirm('Delete')
-    TAP.equal(stored('/values/'), {}, 'until it has been previewed again')
+    TAP.equal(stored('/values/'), {}, 'a changed folder can be deleted after a new preview')
     browser.visit('keys?deleted=1&search=/values/')
     TAP.equal([len(browser.all('tbody tr', text)) for text in ('', 'deleted')], [3, 3], 'a search shows the last change of each key')
 
@@ -206,30 +220,35 @@ def test_incident():
         company[2].put(key, value)
     browser.visit('keys')
     browser.click('label', 'Only deletions')
-    TAP.like(browser.read('tr', '4 keys deleted'), r'(?s)^/billing/invoices/.* UTC\s+billing\s', 'who deleted what, and when')
+    TAP.like(browser.read('tr', '4 keys deleted'), r'(?s)^/billing/invoices/.* UTC\s+billing\s',
+             'the list of changes shows who deleted which keys, and when')
     browser.click('a', prefix, row='4 keys deleted')
     browser.find('.node', '2026-0001deleted')
     TAP.equal(len(browser.all('.leaf .deleted')), 3, 'the tree shows the keys that are still deleted')
     browser.click('button', 'Undo', row='4 keys deleted')
     browser.find('summary', '3 keys will be brought back')
-    TAP.equal(stored(prefix), later, 'the dry run changes nothing')
-    TAP.like(browser.confirm('Undo'), r'2026-0004\s+changed later', 'and names what it leaves alone')
+    TAP.equal(stored(prefix), later, 'the dry run of an undo changes nothing')
+    TAP.like(browser.confirm('Undo'), r'2026-0004\s+changed later', 'the undo dialog lists the keys that it will skip')
     TAP.equal(stored(prefix), {**before, **later}, 'the undo brings the keys back, and keeps the later writes')
 
     browser.visit('keys?folder=' + prefix)
     browser.click('button', 'Restore')
     browser.fill('Time', "'")
-    TAP.ok(browser.find('[role=alert]') and not browser.all('footer button', 'Restore'), 'no restore without a dry run')
+    TAP.ok(browser.find('[role=alert]') and not browser.all('footer button', 'Restore'),
+           'the restore dialog offers no button while its dry run fails')
     browser.fill('Time', str(revision - 1))
     browser.find('.statement', 'TO REVISION %d IF' % (revision - 1))
     company[2].put(prefix + 'unseen', '1')
-    TAP.like(browser.confirm('Restore'), '(?s)1 key will be deleted.*1 key will be overwritten', 'a restore says what it discards')
-    TAP.equal(stored(prefix), {**before, prefix.encode() + b'unseen': b'1'}, 'and spares what was written after the dry run')
+    TAP.like(browser.confirm('Restore'), '(?s)1 key will be deleted.*1 key will be overwritten',
+             'the restore dialog says which keys it will delete and overwrite')
+    TAP.equal(stored(prefix), {**before, prefix.encode() + b'unseen': b'1'},
+              'a restore keeps a key that was written after the dry run')
 
     browser.visit('keys?key=\\x' + b'/values/Nul\0name'.hex())
     browser.click('.notice button', 'Restore')
     browser.confirm('Restore')
-    TAP.equal(stored('/values/'), {b'/values/Nul\0name': b'k8s\0\xff'}, 'one deleted key is restored')
+    TAP.equal(stored('/values/'), {b'/values/Nul\0name': b'k8s\0\xff'},
+              'a single deleted key can be restored from its page')
 
     company[0].put('/timed/key', '1')
     browser.visit('keys?folder=/timed/')
@@ -252,14 +271,17 @@ def test_write_during_dry_run():
             send(path, {...options, body: options.body.replace(/EXPLAIN RESTORE PREFIX '.busy[^"]*/, `$& IF REVISION ${began}`)})''', began)
     browser.click('button', 'Restore')
     browser.fill('Time', str(good))
-    TAP.like(browser.confirm('Restore'), '1 key will be left alone', 'a key is written during the dry run')
-    TAP.equal(stored('/busy/'), {b'/busy/damaged': b'good', b'/busy/written': b'theirs'}, 'and the restore does leave it alone')
+    TAP.like(browser.confirm('Restore'), '1 key will be left alone',
+             'the restore dialog says that it will skip a key written during the dry run')
+    TAP.equal(stored('/busy/'), {b'/busy/damaged': b'good', b'/busy/written': b'theirs'},
+              'a restore skips a key that was written during the dry run')
 
 
 def test_compacted():
     company.admin.ask("PUT '/compacted/old' '1'; PUT '/other' '1'; COMPACT; PUT '/compacted/new' '1'")
     browser.visit('keys?folder=/compacted/')
-    TAP.equal(['Undo' in browser.read('tr', name) for name in ('/old', '/new')], [False, True], 'a compacted revision has no Undo')
+    TAP.equal(['Undo' in browser.read('tr', name) for name in ('/old', '/new')], [False, True],
+              'a compacted revision has no Undo button')
     company.admin.ask("DELETE '/compacted/old'")
     browser.visit('keys?key=/compacted/old')
     browser.click('.notice button', 'Restore')
@@ -275,7 +297,7 @@ def test_slow_query():
         window.setTimeout = later;
         timers[0]();
         return [panel.querySelector('.loading')?.textContent, panel.querySelectorAll('[role=alert]').length]'''),
-              ['Still waiting for the server…', 0], 'a slow query is not an error')
+              ['Still waiting for the server…', 0], 'a slow query shows a waiting message instead of an error')
 
 
 def test_lists():
@@ -292,10 +314,10 @@ def test_lists():
     is_refused(company[2], 'billing', 'KV/Put', key=b'/sorted')
     browser.wait(lambda: 'at m3' in browser.read('tr', '/sorted'), 'the second member')
     browser.find('[type=search]').send_keys(' sorted covers')
-    TAP.equal(users(), ['billing'], 'the filter finds each member of a row, and text that only the page has')
+    TAP.equal(users(), ['billing'], 'the filter matches every member of a denial, and text that the page has added')
     browser.visit('leases')
     browser.click('td a')
-    TAP.ok(browser.find('td a', '/config/database/password'), 'a lease leads to its keys')
+    TAP.ok(browser.find('td a', '/config/database/password'), 'the page of a lease lists its keys')
 
 
 def test_sessions():
@@ -306,9 +328,9 @@ def test_sessions():
     clients = [console.Client(member, user) for member, user in zip(company, ('job9', 'job11', 'job2'))]
     browser.visit('sessions')
     browser.find('[type=search]').send_keys('JOB')
-    TAP.equal(sorted(users()), ['job11', 'job2', 'job9'], 'sessions are filtered')
+    TAP.equal(sorted(users()), ['job11', 'job2', 'job9'], 'the search box filters the list of sessions')
     browser.click('th button', 'Member')
-    TAP.equal(users(), ['job9', 'job11', 'job2'], 'and sorted by member')
+    TAP.equal(users(), ['job9', 'job11', 'job2'], 'the list of sessions can be sorted by member')
     browser.click('th button', 'User')
     browser.click('th button', 'User')
     clients.append(console.Client(company[1], 'job10'))
@@ -328,12 +350,12 @@ def test_credentials():
     browser.click('button', 'Set password')
     browser.press('new', Keys.TAB, 'new', Keys.TAB, Keys.END)
     browser.confirm('Set password')
-    TAP.equal(works('old', 'new'), [True, True], 'a password is retained')
+    TAP.equal(works('old', 'new'), [True, True], 'the password dialog can retain the previous password')
     for verb, expected in ('Discard', [False, True]), ('Disable', [False, False]), ('Enable', [False, True]):
         browser.click('button', verb)
         browser.confirm(verb)
-        TAP.equal(works('old', 'new'), expected, 'the button ' + verb)
-    TAP.ok(browser.find('tr', 'rootALTER USER dave NOLOGIN'), "the user's history says who did it")
+        TAP.equal(works('old', 'new'), expected, "the user's passwords work as expected after the button " + verb)
+    TAP.ok(browser.find('tr', 'rootALTER USER dave NOLOGIN'), "a user's history shows who disabled the user")
     token = company[0].login('dave', 'new')
     browser.visit('sessions?list=credentials')
     browser.click('button', 'Revoke a token')
@@ -346,15 +368,17 @@ def test_credentials():
     browser.confirm('Revoke')
     browser.click('button', 'Reinstate', row='4F1A')
     browser.confirm('Reinstate')
-    TAP.ok(browser.find('.empty', 'No certificate'), 'a certificate is revoked and reinstated')
+    TAP.ok(browser.find('.empty', 'No certificate'), 'a certificate can be revoked and reinstated from the page')
     browser.module('credentials.js', "m.revokeCertificate({certificate_serial: '1000', certificate_issuer: 'CN=ca'})")
     browser.confirm('Revoke')
     browser.click('button', 'Reinstate', row='1000')
     browser.confirm('Reinstate')
-    TAP.ok(browser.find('.empty', 'No certificate'), 'so is one whose serial number has only digits')
+    TAP.ok(browser.find('.empty', 'No certificate'),
+           'a certificate whose serial number has only digits can be revoked and reinstated')
     for length, expected in (254, 254), (255, 0):
         browser.module('credentials.js', "m.revokeCertificate({certificate_issuer: 'CN='.padEnd(arguments[0], 'x')})", length)
-        TAP.equal(len(browser.all('input')[1].get_property('value')), expected, 'only a complete issuer is filled in: %d' % length)
+        TAP.equal(len(browser.all('input')[1].get_property('value')), expected,
+                  'the dialog prefills an issuer only if it cannot be truncated: %d characters' % length)
         browser.click('footer button', 'Cancel')
 
 
@@ -362,14 +386,14 @@ def test_sql():
     browser.visit('sql')
     run_sql("SELECT 1; DELETE PREFIX '/shop/carts/'")
     browser.find('dialog footer button', 'Run')
-    TAP.ok(company[1].get('/shop/carts/1041'), 'the SQL box asks before a change')
+    TAP.ok(company[1].get('/shop/carts/1041'), 'the SQL view asks for confirmation before it modifies data')
     browser.click('footer button', 'Run')
-    TAP.ok(browser.find('.tag', 'DELETE 2'), 'and then makes it')
+    TAP.ok(browser.find('.tag', 'DELETE 2'), 'the SQL view runs a modifying statement after confirmation')
     run_sql("BEGIN READ WRITE; PUT 'never' '1'")
     browser.click('footer button', 'Cancel')
-    TAP.equal(company[1].get('never'), None, 'no text gets around the question')
+    TAP.equal(company[1].get('never'), None, 'BEGIN READ WRITE does not bypass the confirmation')
     run_sql('SELECT 1;\nSELECT nothing FROM keys')
-    TAP.equal(browser.read('mark'), 'nothing', 'an error points to its place')
+    TAP.equal(browser.read('mark'), 'nothing', 'the SQL view highlights the position of an error')
 
 
 def test_same_rows(user):
@@ -385,7 +409,7 @@ def test_same_rows(user):
             [...row.cells].map(cell => cell.querySelector('.literal')?.textContent ?? null))''')
         if shown != psql.ask(sql):
             different.append('%s: %s' % (table, shown))
-    TAP.is_empty(different, 'the page shows %s the rows of psql' % user)
+    TAP.is_empty(different, 'the SQL view shows %s the same rows as psql' % user)
 
 
 def test_other_user():
@@ -399,41 +423,46 @@ def test_other_user():
     browser.log_out()
     browser.driver.close()
     browser.driver.switch_to.window(first)
-    TAP.ok(browser.find('.login .notice', 'You have logged out'), 'a new tab has the login, and its logout ends the first tab')
+    TAP.ok(browser.find('.login .notice', 'You have logged out'),
+           'a new tab shares the login, and logging out there logs out the first tab')
     TAP.equal(int(company.admin.value("SELECT count(*) FROM tokens WHERE username = 'root'")), int(token[0][0]) - 1,
-              'and the token')
+              'logging out in another tab revokes the token')
     browser.log_in('alice')
     browser.visit('keys')
-    TAP.equal([node.text for node in browser.all('.node .literal')], ['/billing/', '/config/', '/shop/'], 'alice sees only her keys')
+    TAP.equal([node.text for node in browser.all('.node .literal')], ['/billing/', '/config/', '/shop/'],
+              'an ordinary user sees only readable keys in the tree')
     test_same_rows('alice')
     for view, buttons in [('key=/config/database/host', ['Edit…', 'Delete…', 'Restore…']), ('key=/config/database/password', []),
                           ('folder=/shop/', []), ('folder=/config/features/', ['Restore…', 'Delete…', 'Undo…'])]:
         browser.visit('keys?' + view)
-        TAP.equal(change_buttons(), ['New key…'] + buttons, 'she is offered only what she may do: ' + view)
+        TAP.equal(change_buttons(), ['New key…'] + buttons, 'an ordinary user is offered only permitted actions: ' + view)
     for view in 'access', 'denials', 'users', 'users?user=alice', 'leases', 'cluster', 'sessions':
         browser.visit(view)
-        TAP.equal(browser.all('[role=alert]') + browser.all('button', 'Grant'), [], 'and %s without errors or grants' % view)
+        TAP.equal(browser.all('[role=alert]') + browser.all('button', 'Grant'), [],
+                  'an ordinary user sees the view %s without errors or Grant buttons' % view)
     company.admin.ask("ALTER USER alice PASSWORD 'new'")
     # the live view may have noticed already, and then there is no link to click
     browser.script('location.hash = "#/keys"')
-    TAP.ok(browser.find('.login .notice', 'Your login has ended'), 'a new password ends her page')
+    TAP.ok(browser.find('.login .notice', 'Your login has ended'), "a password change logs the user's page out")
     company.admin.ask("CREATE USER auditor PASSWORD 'auditor' IN ROLE clav_auditor")
     browser.log_in('auditor')
     for view in ['access', 'keys', 'denials', 'users', 'users?user=alice', 'users?role=shop', 'leases', 'cluster', 'sessions',
                  'sessions?list=credentials', 'sessions?list=revoked', 'keys?folder=/billing/', 'users?list=history']:
         browser.visit(view)
-        TAP.equal(browser.all('[role=alert]') + change_buttons(), [], 'an auditor: %s without errors or buttons' % view)
+        TAP.equal(browser.all('[role=alert]') + change_buttons(), [],
+                  'an auditor sees the view %s without errors or buttons that modify data' % view)
     TAP.ok(browser.all('td', 'GRANT clav_auditor TO auditor'), 'an auditor sees the history of permissions')
     browser.log_out()
     token = web.Client(company[0].web_port).login('auditor').token
     browser.script('const field = document.querySelector("[name=token]"); field.value = arguments[0]; field.form.requestSubmit()', token)
     browser.log_out()
-    TAP.equal(company.admin.value("SELECT count(*) FROM tokens WHERE username = 'auditor'"), '1', 'a pasted token is only forgotten')
+    TAP.equal(company.admin.value("SELECT count(*) FROM tokens WHERE username = 'auditor'"), '1',
+              'logging out does not revoke a token that the user has pasted')
     browser.log_in('root')
     company.admin.ask('ALTER USER auditor NOLOGIN')
     for view in 'users', 'users?user=auditor':
         browser.visit(view)
-        TAP.ok(browser.all('.badge', 'NOLOGIN'), view + ' marks a disabled user')
+        TAP.ok(browser.all('.badge', 'NOLOGIN'), view + ' shows a NOLOGIN badge for a disabled user')
 
 
 def test_logout_without_server():
@@ -465,7 +494,7 @@ def test_markup():
         text = browser.script('return document.body.textContent + document.title')
         TAP.equal((expected in text, '\u202e' in text, browser.complaints(),
                    browser.script('return document.querySelectorAll("body :is(b, script, img:not([src$=svg]))").length')),
-                  (True, False, [], 0), 'markup is text in ' + where)
+                  (True, False, [], 0), 'HTML markup is displayed as plain text in ' + where)
 
     for view in ['access', 'access?by=users', 'users', 'users?list=roles', 'users?user=' + quoted, 'users?role=' + quoted,
                  'sessions', 'sessions?list=watches', 'sessions?list=credentials',
@@ -495,12 +524,13 @@ def test_markup():
     check('a denial and its dialog')
     browser.confirm('Grant')
     TAP.equal([row[:4] for row in admin.ask('SELECT * FROM permissions') if row not in before],
-              [[MARKUP, 'WRITE', 'KEY E' + name.replace('\u202e', r'\xe2\x80\xae'), MARKUP]], 'the grant is for exactly that name and key')
+              [[MARKUP, 'WRITE', 'KEY E' + name.replace('\u202e', r'\xe2\x80\xae'), MARKUP]],
+              'a grant from a denial uses the exact name and key, even if they contain markup')
 
     TAP.equal(browser.script('''return [() => document.body.innerHTML = '<b>', () => document.createElement('script').text = '1']
         .map(attempt => { try { attempt() } catch (error) { return error.name } })'''), ['TypeError'] * 2,
-              'the policy is in force')
-    TAP.ok(browser.complaints(), 'and this test would see a violation')
+              'the content security policy blocks innerHTML and script text')
+    TAP.ok(browser.complaints(), 'the browser logs violations of the content security policy')
 
 
 def test_keys_against_the_server():
@@ -520,7 +550,7 @@ def test_keys_against_the_server():
         const [rows] = await query("SELECT keys FROM permissions WHERE role = 'odd'");
         return [...new Set(rows.map(row => m.rangeText(m.parseRange(row.keys)))).symmetricDifference(ranges)]
         ''', [key.hex() for key in keys])
-    TAP.is_empty(problems, 'ranges come back from the server as they were sent')
+    TAP.is_empty(problems, 'random key ranges survive a round trip between the page and the server')
     leaves = browser.module('tree.js', '''
         const {hexOf} = await import('./keyrange.js');
         const leaves = async node => {
@@ -533,14 +563,14 @@ def test_keys_against_the_server():
         };
         return leaves(m.treeOf(''))''')
     stored = [kv.key for kv in company[0].call('KV/Range', key=b'\0', range_end=b'\0', keys_only=True).kvs]
-    TAP.ok(keys <= set(stored), 'keys reach the server as they are')
-    TAP.equal(sorted(leaves), [key.hex() for key in stored], 'the tree has each key once')
+    TAP.ok(keys <= set(stored), 'random keys reach the server unchanged')
+    TAP.equal(sorted(leaves), [key.hex() for key in stored], 'the tree lists each key exactly once')
     TAP.equal(browser.module('diff.js', '''
         const lines = () => Array.from({length: Math.random() * 9}, () => 'abc'[Math.random() * 3 | 0]);
         const without = (diff, sign) => diff.filter(line => line.sign !== sign).map(line => line.text).join();
         return Array.from({length: 2000}, () => [lines(), lines()]).filter(([a, b]) =>
             without(m.diffLines(a, b), '+') !== a.join() || without(m.diffLines(a, b), '-') !== b.join())'''), [],
-              'differences give both texts')
+              'both texts can be reconstructed from their line differences')
 
 
 def test_long_texts():
@@ -551,7 +581,8 @@ def test_long_texts():
     browser.find('pre.value')
     elements, characters = browser.script(
         'return [document.querySelectorAll("*").length, document.querySelector(".tree").textContent.length]')
-    TAP.ok(elements < 3000 and characters < 20000, 'hidden characters in masses do not flood the page', (elements, characters))
+    TAP.ok(elements < 3000 and characters < 20000,
+           'long runs of control characters do not flood the page with elements', (elements, characters))
     for n in 990, 100000:
         company[0].put(b'long/' + b'a' * n + b'\0z', '')
     browser.visit(r'keys?search=\x00z')
@@ -561,7 +592,8 @@ def test_long_texts():
 def test_from_the_start():
     console.Client(company[1]).ask('AUTH DISABLE')
     browser.driver.get(company[1].web_url)
-    TAP.ok(browser.find('button', 'everybody with access to ALL KEYS'), 'without authentication, everybody has access')
+    TAP.ok(browser.find('button', 'everybody with access to ALL KEYS'),
+           'the access view says that everybody has access while authentication is off')
     browser.click('button', 'Turn on')
     browser.fill('Password', 'first')
     browser.fill('Confirm password', 'first')
@@ -582,7 +614,8 @@ def test_from_the_start():
     browser.visit('users?user=carol')
     browser.click('button', 'Apply')
     browser.confirm('Apply')
-    TAP.ok(browser.find('tr', "WRITE ON KEY '/shop/carts/7'carol_role"), 'from no authentication to a user with a suggested role')
+    TAP.ok(browser.find('tr', "WRITE ON KEY '/shop/carts/7'carol_role"),
+           'the page can enable authentication, create a user and apply a suggested role')
 
 
 def test_idle():
@@ -599,7 +632,7 @@ def test_idle():
         held.callbacks.forEach(callback => callback());
         return new Promise(done => setTimeout(() => done(requests)))
             .finally(() => [Date.now, window.fetch] = [now, send])''', minutes)
-    TAP.equal(requests_after(16), 0, 'an idle page sends nothing')
+    TAP.equal(requests_after(16), 0, 'an idle page sends no requests')
     TAP.ok(requests_after(0) > 0, 'a page that is in use refreshes its view when the timer fires')
     # the page may have hidden its view meanwhile
     browser.press(Keys.ESCAPE)
@@ -609,16 +642,18 @@ def test_idle():
 def test_failures():
     company[2].kill9()
     browser.visit('cluster')
-    TAP.like(browser.read('tr', 'unreachable'), '^m3', 'a dead member')
+    TAP.like(browser.read('tr', 'unreachable'), '^m3', 'the cluster view shows a killed member as unreachable')
     browser.visit('denials')
-    TAP.ok(browser.find('.notice', 'is missing rows from member m3'), 'denials say that they lack its rows')
+    TAP.ok(browser.find('.notice', 'is missing rows from member m3'),
+           'the denials view warns that the rows of a killed member are missing')
     company[0].kill9()
-    TAP.like(browser.read('[role=alert]'), 'is not responding(.|\n)*out of date', 'the server of the page is dead')
+    TAP.like(browser.read('[role=alert]'), 'is not responding(.|\n)*out of date',
+             'the page warns that its data is out of date when its server is down')
     company.start()
     browser.wait(lambda: not browser.all('[role=alert]') and browser.all('.panel'), 'the recovery')
     TAP.equal(browser.complaints(), [], 'the page recovers by itself, and no script has failed')
     browser.driver.get(company[1].web_url.replace('127.0.0.1', 'rebound.example'))
-    TAP.like(browser.text(), 'does not name this server', 'a foreign name gets no page')
+    TAP.like(browser.text(), 'does not name this server', 'the server refuses to serve the page under a foreign host name')
 
 
 company = Company()
