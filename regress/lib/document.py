@@ -78,7 +78,8 @@ class Shell:
             got = re.sub(ignored, '', got).rstrip('\n')
             pattern = '.*'.join(map(re.escape, want.rstrip('\n').split('...')))
             tap.ok(re.fullmatch(pattern, got, re.S) and (status == '0' or 'error' in want.lower()),
-                   '$ ' + command.split('\n')[0].replace('#', ' '), 'status %s:\n%s\nwant:\n%s' % (status, got, want))
+                   'the output matches the document: $ ' + command.split('\n')[0].replace('#', ' '),
+                   'status %s:\n%s\nwant:\n%s' % (status, got, want))
 
 
 def start_with_certificates(shell):

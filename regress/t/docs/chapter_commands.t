@@ -28,18 +28,20 @@ def connects(client):
 def test_lost_password():
     logs_in = lambda password: works('etcdctl --user root:%s user list' % password)
     SHELL.run(*blocks('lost-password.md', 'With another administrator'), stdin='second\n')
-    TAP.ok(logs_in('second'), "root's certificate sets the password")
+    TAP.ok(logs_in('second'), "a lost root password can be reset with root's certificate")
     SHELL.run(*blocks('lost-password.md', 'With the data directory'), stdin='third\n')
     claviger.wait_until(lambda: 'root has a new password' in open(SHELL.path('server.log')).read())
-    TAP.ok(logs_in('third') and not logs_in('second'), 'so does clav_ctl rescue')
+    TAP.ok(logs_in('third') and not logs_in('second'), "clav_ctl rescue replaces root's password")
 
 
 def test_recipe(heading, user, permitted, refused):
     SHELL.run('issue ca %s clientAuth' % user)
     as_user = 'ETCDCTL_CERT=ca/%s.crt ETCDCTL_KEY=ca/%s.key etcdctl ' % (user, user)
-    TAP.equal([request for request in permitted if not works(as_user + request)], [], '%s: %s has what it needs' % (heading, user))
+    TAP.equal([request for request in permitted if not works(as_user + request)], [],
+              'recipe "%s": %s can make the requests that it needs' % (heading, user))
     TAP.equal([request for request in refused + ['put /other c', 'user list']
-               if 'permission denied' not in SHELL.attempt(as_user + request).stdout], [], 'and no more')
+               if 'permission denied' not in SHELL.attempt(as_user + request).stdout], [],
+              "a recipe's user is denied all other requests")
 
 
 def test_recipes():
@@ -57,30 +59,32 @@ def test_recipes():
     SHELL.run('issue ca grafana clientAuth')
     TAP.equal(SHELL.run("""clavsql -h localhost -p %d -U grafana --cacert ca/ca.crt --cert ca/grafana.crt --key ca/grafana.key \\
         -At -c 'SELECT count(*) > 0 FROM metrics' -c 'SELECT count(*) FROM keys'""" % CONSOLE_PORT), 't\n0\n',
-              'the dashboard sees metrics, and no keys')
+              "the dashboard's user can read metrics but no keys")
 
 
 def test_certificates():
     SHELL.run(*blocks('certificates.md', 'More certificates'))
-    TAP.ok(connects('ca/clients/alice'), 'a new client connects')
+    TAP.ok(connects('ca/clients/alice'), 'a client can connect with a newly issued certificate')
     before = open(SHELL.path('data/tls/server.crt')).read()
     SHELL.run(*blocks('certificates.md', 'Rotating'))
     shown = SHELL.attempt('openssl s_client -connect ' + URL.removeprefix('https://')).stdout
-    TAP.ok(open(SHELL.path('data/tls/server.crt')).read() in shown and before not in shown, 'the server shows its new certificate', shown)
+    TAP.ok(open(SHELL.path('data/tls/server.crt')).read() in shown and before not in shown,
+           'the server presents its new certificate after a rotation', shown)
     SHELL.run('export CLAVIGER_PASSWORD=third\n' + ''.join(blocks('certificates.md', 'Revoking')))
     TAP.ok(connects('ca/root') and not connects('ca/clients/alice'), 'only the revoked certificate is refused')
     listed = SHELL.run(*blocks('certificates.md', 'Expiry'))
     TAP.equal(re.findall(r'(?m)^  ok +\S+ +(\w+) .*?"CN=(.*?)"', listed),
               [('certificate', 'claviger'), ('CA', 'Claviger CA'), ('certificate', 'root'),
-               ('certificate', 'alice')], 'expiry lists the files of the settings and of clients')
+               ('certificate', 'alice')], 'clav_ctl expiry lists the certificates of the settings and of clients')
 
     SHELL.run('mkdir old; cp ca/root.* ca/clients/alice.* old/')
     admitted = [['old/root'], ['old/root', 'ca/clients/alice'], ['ca/clients/alice']]
     for step, clients in zip(blocks('certificates.md', 'Changing the CA'), admitted, strict=True):
         SHELL.run(step)
         TAP.equal([c for c in ('old/alice', 'old/root', 'ca/clients/alice') if connects(c)], clients,
-                  'a step of changing the CA admits ' + ' and '.join(clients))
-    TAP.ok(connects('ca/root') and open(SHELL.path('ca/ca.crt')).read().count('BEGIN') == 1, 'clients need the old CA no more')
+                  'this step of changing the CA admits exactly ' + ' and '.join(clients))
+    TAP.ok(connects('ca/root') and open(SHELL.path('ca/ca.crt')).read().count('BEGIN') == 1,
+           'after the change, clients connect with only the new CA')
     SHELL.run(*blocks('certificates.md', 'Members'))
 
 

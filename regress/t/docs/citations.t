@@ -149,14 +149,14 @@ def long_lines():
 
 
 packages = claviger.run('bash', '-c', '. src/tools/packages.sh && echo $PACKAGES_BUILD')[1].split()
-TAP.ok(len(packages) > 5, 'packages.sh names packages', packages)
+TAP.ok(len(packages) > 5, 'packages.sh lists the packages that a build needs', packages)
 TAP.is_empty((name for name in packages if not re.search(r'(?<![\w-])%s(?![\w-])' % re.escape(name), TEXTS['README'])),
-            'README has all of them')
+            'README lists every package that a build needs')
 TAP.is_empty(missing_links_and_paths(), 'each link and each full path in a document leads to a file')
 TAP.is_empty(missing_short_paths(), 'each file that is cited as dir/file.c or dir/file.h exists')
 TAP.is_empty(missing_server_tests(), 'each cited server test exists')
 TAP.is_empty(missing_unit_tests(), 'each cited unit test exists')
-TAP.ok(len(reference_citations()) > 20, 'comments cite doc/reference')
+TAP.ok(len(reference_citations()) > 20, 'the test finds more than 20 citations of doc/reference')
 TAP.is_empty(missing_sections(), 'each cited section of doc/reference exists')
 TAP.is_empty(missing_listed_files(), 'each file that a README lists under "Files" exists')
 TAP.is_empty(unnamed_sources(), "each .c file of src/backend is named in its directory's README")

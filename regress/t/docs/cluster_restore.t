@@ -39,20 +39,23 @@ def check_access(when):
     TAP.equal([name for name in NAMES if 'permission denied' not in SHELL.attempt(
         at(name) + 'ETCDCTL_CERT=c/admin/clients/mallory.crt ETCDCTL_KEY=c/admin/clients/mallory.key etcdctl get k').stdout], [],
         when + ', each member refuses a certificate of the CA whose user is unknown')
-    TAP.equal([ask(name, 'SELECT name, has_password FROM users') for name in NAMES], ['root|f\n'] * 3, 'and the operator has each console')
+    TAP.equal([ask(name, 'SELECT name, has_password FROM users') for name in NAMES], ['root|f\n'] * 3,
+              "the operator can use each member's console, and root has no password")
 
 
 def test_first_start():
     """m3 lacks the setting at first.  m1 is killed while it makes its initial state."""
     SHELL.run(INIT + 'cp -a c/m3 m3.prepared; sed -i /^initial_auth/d c/m3/claviger.conf')
-    TAP.ok(SHELL.attempt('CLAVIGER_INITIAL_CLUSTER_STATE=new CLAVIGER_INJECT=init-tables-made=kill clav_ctl start -D c/m1').returncode != 0, 'a first start is killed')
+    TAP.ok(SHELL.attempt('CLAVIGER_INITIAL_CLUSTER_STATE=new CLAVIGER_INJECT=init-tables-made=kill clav_ctl start -D c/m1').returncode != 0,
+           'the injection point kills a member during its first start')
     start('m3', 'm1')
     TAP.ok(claviger.wait_until(lambda: 'cluster ID mismatch' in open(SHELL.path('m3.log')).read(), 60) and
-           'is waiting for other members' in SHELL.run('clav_ctl status -D c/m3'), 'a member without initial_auth finds no cluster')
+           'is waiting for other members' in SHELL.run('clav_ctl status -D c/m3'),
+           'a member without initial_auth cannot join a cluster that has it')
     SHELL.run('clav_ctl stop -m immediate -D c/m3; rm -r c/m3; mv m3.prepared c/m3')
     start('m2', 'm3')
     SHELL.run('etcdctl endpoint health')
-    check_access('from the start')
+    check_access('after the first start')
     checks = lambda: set(ask('m1', 'SELECT name, result FROM corruption_checks').split())
     TAP.ok(claviger.wait_until(lambda: checks() == {name + '|equal' for name in NAMES}, 60), 'the members have the same state', str(checks()))
 
@@ -61,9 +64,9 @@ def test_root_password():
     logs_in = lambda password: SHELL.attempt(at('m1') + 'etcdctl --user root --password="%s" user list' % password).returncode == 0
     SHELL.run('etcdctl put k saved;' + at('m1') + SAVE + 'cp c/m1/claviger_hba.conf rules\n'
               'echo "hostssl all all password" >c/m1/claviger_hba.conf; clav_ctl reload -D c/m1')
-    TAP.ok(not logs_in('root'), 'root has no password')
+    TAP.ok(not logs_in('root'), 'root cannot log in with a password after clav_ctl init --auth')
     ask('m2', "ALTER USER root PASSWORD 'root'")
-    TAP.ok(claviger.wait_until(lambda: logs_in('root')), 'but can get one')
+    TAP.ok(claviger.wait_until(lambda: logs_in('root')), 'root can log in with a password that was set in the console')
     SHELL.run('cp rules c/m1/claviger_hba.conf; clav_ctl reload -D c/m1')
 
 
@@ -72,13 +75,14 @@ def test_restore():
     TAP.like(SHELL.run(at('m2') + 'etcdctl put k spoilt; rm c/m2/claviger.version; echo >c/m3/claviger.version\n' + RESTORE),
              'repeat any later revocations', 'clav_restore warns that revoked access is back')
     TAP.equal(values(), ['saved\n'] * 3, 'damaged members are restored in their own directories')
-    check_access('after that')
+    check_access('after a restore')
     SHELL.run(STOP + 'mv c/admin admin; rm -r c\n' + INIT.strip() + ' --ca-cert admin/ca.crt --ca-key admin/ca.key; cp admin/root.* c/admin\n' +
               RESTORE.split('\n', 1)[1].replace(' --replace', '').replace('clav_restore', '[ $m = m3 ] || clav_restore'))
-    TAP.equal(values(), ['saved\n'] * 3, 'so are the new directories of init, for clients with their old certificates; an empty member joins them')
+    TAP.equal(values(), ['saved\n'] * 3,
+              'a restore into new directories serves old client certificates, and an empty member joins')
     SHELL.run(STOP)
     TAP.like(SHELL.attempt('clav_restore backup.db -D c/m1 --replace --archive .').stdout, 'recover once',
-             'members do not each replay an archive')
+             'clav_restore refuses to replay an archive into a single member of a cluster')
 
 
 def test_single_server():
@@ -86,16 +90,19 @@ def test_single_server():
     shell = document.Shell(CLAVIGER_LISTEN_CLIENT_URLS=url, ETCDCTL_ENDPOINTS=url, CLAVIGER_RAFT_LOG_SEGMENT_BYTES='1048576')
     shell.run('clav_ctl start -D data -l server.log; etcdctl put k saved; etcdctl snapshot save backup.db; etcdctl put k spoilt\n' +
               document.blocks('operations.md', 'Backup and restore')[0])
-    TAP.equal(shell.run('etcdctl get k --print-value-only; clav_ctl stop -D data').split()[0], 'saved', 'a single server is restored')
+    TAP.equal(shell.run('etcdctl get k --print-value-only; clav_ctl stop -D data').split()[0], 'saved',
+              'the commands of doc/operations.md restore a single server')
     TAP.like(SHELL.attempt('clav_restore %s -D c/m1 --replace' % shell.path('backup.db')).stdout, 'authentication is off in the snapshot',
-             'a restore does not turn the authentication of initial_auth off')
+             'clav_restore refuses a snapshot without authentication if initial_auth is set')
     for flags, message in (('--initial-auth', 'was created with authentication off'),
                            ('--initial-cluster default=http://localhost:2380,b=http://b:2380', 'was created for a single server')):
         for fill in 'clav_ctl init -D new', 'clav_restore backup.db -D new':
             done = shell.attempt('rm -rf new new.log; %s; clav_ctl start -D new -l new.log -- %s' % (fill, flags))
-            TAP.ok(done.returncode != 0 and message in shell.run('cat new.log'), 'after %s, no start with %s' % (fill, flags), done.stdout)
+            TAP.ok(done.returncode != 0 and message in shell.run('cat new.log'),
+                   'after %s, the server refuses to start with %s' % (fill, flags), done.stdout)
     TAP.like(shell.run('clav_ctl start -D data -l server.log -- --initial-auth; clav_ctl stop -D data; cat server.log'),
-             'authentication is off; initial_auth applies only', 'a server that has run without the setting warns')
+             'authentication is off; initial_auth applies only',
+             'a server with existing data warns that initial_auth has no effect')
 
 
 test_first_start()

@@ -61,7 +61,7 @@ def check_page(name):
     page = document.read(name)
     prompts = [line for block in BLOCK.findall(page) for line in block.split('\n') if PROMPT.match(line)]
     printed = transcripts(server, [PROMPT.sub('', line) for line in prompts])
-    TAP.equal(len(printed), len(prompts), '%s: %d examples' % (name, len(prompts)))
+    TAP.equal(len(printed), len(prompts), '%s: psql runs all %d examples' % (name, len(prompts)))
 
     def with_answers(block):
         return ''.join((line + '\n' + printed.pop(0)).rstrip('\n') + '\n' for line in block[1].split('\n') if PROMPT.match(line))
@@ -73,10 +73,10 @@ def check_page(name):
         with open(os.path.join(claviger.TOP, 'doc', name), 'w') as file:
             file.write(fresh)
     else:
-        TAP.ok(fresh == page, 'doc/%s says what psql prints' % name,
+        TAP.ok(fresh == page, 'the examples in doc/%s match the output of psql' % name,
                '\n'.join(difflib.unified_diff(page.split('\n'), fresh.split('\n'), name, 'psql', lineterm='')))
     del clients
-    TAP.equal(server.stop(), 0, 'stops in order')
+    TAP.equal(server.stop(), 0, 'the server shuts down cleanly')
 
 
 check_page('console.md')

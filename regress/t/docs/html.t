@@ -50,18 +50,19 @@ def unrendered_markdown(pages):
 
 
 done = subprocess.run(['make', '-s', '-C', claviger.TOP, 'html', 'BUILDDIR=' + BUILD], capture_output=True, text=True)
-TAP.equal(done.returncode, 0, 'make html')
-TAP.equal(done.stdout + done.stderr, '', 'without a warning')
+TAP.equal(done.returncode, 0, 'make html succeeds')
+TAP.equal(done.stdout + done.stderr, '', 'make html prints no warnings')
 os.chdir(BUILD + '/html')
 pages = {path: Page(path) for path in glob.glob('**/*.html', recursive=True) if path != '404.html'}
 chapters = [path[:-len('md')] + 'html' for path in glob.glob('**/*.md', root_dir=claviger.TOP + '/doc', recursive=True)]
-TAP.ok(len(chapters) > 40 and set(chapters) <= set(pages), 'each chapter is a page')
-TAP.is_empty(dead_links(pages), 'each link leads to a file, and to a heading in it')
+TAP.ok(len(chapters) > 40 and set(chapters) <= set(pages), 'each chapter has an HTML page')
+TAP.is_empty(dead_links(pages), 'each link points to an existing file and heading')
 TAP.is_empty(('%s: %s' % (path, url.geturl()) for path, page in pages.items() for url in page.resources if url.netloc),
             'no page loads anything from another host')
 TAP.is_empty(unrendered_markdown(pages), 'lists and tables are rendered')
 linked = {os.path.normpath(os.path.join(os.path.dirname(path), url.path)) for path, page in pages.items() for url in page.links}
 TAP.is_empty(set(pages) - linked, 'a link leads to each page')
 with open('search/search_index.json') as file:
-    TAP.is_empty(set(chapters) - {entry['location'] or 'index.html' for entry in json.load(file)['docs']}, 'the search knows each chapter')
+    TAP.is_empty(set(chapters) - {entry['location'] or 'index.html' for entry in json.load(file)['docs']},
+                 'the search index contains every chapter')
 TAP.done()

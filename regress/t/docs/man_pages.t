@@ -50,12 +50,14 @@ def test_pages():
         options = [item for item in items('share/man/man1/%s.1' % name) if item[0].startswith('-')]
         listed = {flag for term, _ in options for flag in re.findall(r'(?:^|, )(-[\w-]+)', term)}
         TAP.equal(parsed_options(name) - listed, set(), name + ': the help lists each option that is parsed')
-        TAP.equal(listed - parsed_options(name), set(), name + ': and no other')
-        TAP.equal([term for term, text in options if not text], [], name + ': each has a text')
-        TAP.ok(name in SHELL.run(name + ' --version'), name + ' --version')
+        TAP.equal(listed - parsed_options(name), set(), name + ': the help lists no option that is not parsed')
+        TAP.equal([term for term, text in options if not text], [], name + ': each option in the help has a description')
+        TAP.ok(name in SHELL.run(name + ' --version'), name + " --version prints the program's name")
     TAP.equal({term.split()[0] for term, _ in items('share/man/man5/claviger.conf.5')},
-              settings() - {'data_dir', 'config_file'}, 'claviger.conf(5) has each setting of the file')
-    TAP.equal(SHELL.attempt('mandoc -Tlint -Wwarning share/man/*/*').stdout, '', 'mandoc finds no mistake')
+              settings() - {'data_dir', 'config_file'},
+              'claviger.conf(5) documents exactly the settings that the file accepts')
+    TAP.equal(SHELL.attempt('mandoc -Tlint -Wwarning share/man/*/*').stdout, '',
+              'mandoc reports no warnings for the man pages')
 
 
 def example(name):
@@ -69,7 +71,7 @@ def test_examples():
     SHELL.run('cat >data/claviger.conf; clav_ctl start -D data -l server.log', example('claviger.conf'))
     SHELL.run('umask 077; echo new >pw; etcdctl user add root:old; etcdctl del /app/x')
     for name in 'clav_bench', 'clav_dump', 'clav_restore', 'clav_module', 'clav_logdump':
-        TAP.ok(SHELL.run(example(name)), name + ': the examples work')
+        TAP.ok(SHELL.run(example(name)), name + ': the examples of the man page work')
     SHELL.run('clav_ctl stop -D data')
 
 
@@ -93,7 +95,8 @@ def test_completion(argv, setup):
         terminal.wait_for('line ')
         line = terminal.wait_for(' end') or ''
         terminal.wait_for('go=')
-        TAP.equal(line.removesuffix(' end').rstrip('/='), case.replace('|', ''), '%s: %s' % (argv[0], case))
+        TAP.equal(line.removesuffix(' end').rstrip('/='), case.replace('|', ''),
+                  '%s completes the word at the bar: %s' % (argv[0], case))
     terminal.type('exit\n')
     terminal.end()
 

@@ -67,7 +67,7 @@ TAP.is_empty([name + str(labels) for name in counters for labels in later.get(na
              'no counter gains a series when clients arrive and requests fail')
 claviger.wait_until(lambda: b'master_key' in urllib.request.urlopen(member.url + '/metrics').read())
 complaints, samples = promcheck.check(urllib.request.urlopen(member.url + '/metrics').read().decode())
-TAP.equal(complaints, [], 'the page is well-formed')
+TAP.equal(complaints, [], 'the /metrics page is well-formed')
 for what in ('RULES', 'DASHBOARD', 'MANUAL'):
     named = set(re.findall(r'\b(?:claviger|etcd|grpc_server|process)_\w+', str(getattr(monitoring, what))))
     missing = named - {name for name, labels in samples}
@@ -79,15 +79,19 @@ TAP.is_empty([name for name, rule in monitoring.ALERTS.items() if rule['annotati
              'each alert points to its section, or to a runbook that the section links to')
 
 TAP.ok(member.status().dbSize < 0.6 * monitoring.QUOTA and value('quota_claimed_bytes') > 0.94 * monitoring.QUOTA,
-       'the claimed size explains a refusal that dbSize does not')
-TAP.equal((value('no_space_refusals_total'), value('limit_refusals_total')), (2, 0), 'refusals are counted')
-TAP.ok(value('store_used_bytes') < value('store_data_limit_bytes'), 'the limit of the memory')
-TAP.ok(0 < value('disk_free_bytes') < value('disk_size_bytes') == shutil.disk_usage(member.data).total, 'the disk')
+       'quota_claimed_bytes is close to the quota although dbSize is far below it')
+TAP.equal((value('no_space_refusals_total'), value('limit_refusals_total')), (2, 0),
+          'writes refused for lack of space are counted separately from limit refusals')
+TAP.ok(value('store_used_bytes') < value('store_data_limit_bytes'), 'store_used_bytes is below store_data_limit_bytes')
+TAP.ok(0 < value('disk_free_bytes') < value('disk_size_bytes') == shutil.disk_usage(member.data).total,
+       'the disk metrics match the file system of the data directory')
 # each look opens a connection, whose backend needs time to exit
-TAP.ok(claviger.wait_until(lambda: value('open_connections') == 2, 30, 0.25 * claviger.SLOW), 'connections: the client and this page')
+TAP.ok(claviger.wait_until(lambda: value('open_connections') == 2, 30, 0.25 * claviger.SLOW),
+       'open_connections counts the client and the scrape')
 for signo, crashes in ((signal.SIGKILL, 0), (signal.SIGSYS, 1)):
     connection, pid = claviger.connect(member)
     os.kill(pid, signo)
     claviger.are_gone(member, [pid])
-    TAP.equal(value('backend_crashes_total'), crashes, 'crashes after ' + signo.name)
+    TAP.equal(value('backend_crashes_total'), crashes,
+              'backend_crashes_total counts SIGSYS but not SIGKILL, checked after ' + signo.name)
 TAP.done()

@@ -38,6 +38,6 @@ def check_readme():
 check_readme()
 for name in 'tutorial.md', 'authentication.md', 'authorization.md', 'least-privilege.md':
     commands = document.examples(document.read(name))
-    TAP.ok(len(commands) > 15, name + ' has examples')
+    TAP.ok(len(commands) > 15, name + ' contains more than 15 examples')
     new_shell().check_examples(TAP, commands, IGNORED)
 TAP.done()
