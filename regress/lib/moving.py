@@ -173,4 +173,5 @@ def compare(tap, got, want, name):
     for part in want:
         # printing these values takes longer than the rest of the test
         is_equal = got[part] == want[part]
-        tap.ok(is_equal, '%s: %s' % (name, part), '' if is_equal else '%.3000r\n%.3000r' % (got[part], want[part]))
+        tap.ok(is_equal, '%s: clients see no difference in "%s"' % (name, part),
+               '' if is_equal else '%.3000r\n%.3000r' % (got[part], want[part]))

@@ -29,8 +29,9 @@ def names():
 def refused(name, message, *options, **variables):
     before = names()
     done = backup('--keep=1', *options, **variables)
-    tap.ok(done.returncode != 0 and message in done.stdout and 'sesame' not in done.stdout, name + ': fails', done.stdout)
-    tap.equal(names(), before, name + ': the directory is unchanged')
+    tap.ok(done.returncode != 0 and message in done.stdout and 'sesame' not in done.stdout,
+           name + ': clav_backup fails with the expected message', done.stdout)
+    tap.equal(names(), before, name + ': the snapshot directory is unchanged')
 
 
 def path_with(program, script):
@@ -47,10 +48,12 @@ for command in ('put k ' + 'v' * 20000, 'user add root:r', 'user add idle:sesame
     subprocess.run(['etcdctl'] + command.split(), env=environment, check=True, capture_output=True)
 
 done = backup()
-tap.ok(done.returncode == 0 and 'sesame' not in done.stdout, 'the role clav_snapshot suffices', done.stdout)
+tap.ok(done.returncode == 0 and 'sesame' not in done.stdout,
+       'the role clav_snapshot is sufficient for a backup', done.stdout)
 first, = store.iterdir()
-tap.ok(first.name.endswith('Z-r2.snap'), 'the name has the revision', first.name)
-tap.equal([p.stat().st_mode & 0o777 for p in (store, first)], [0o700, 0o600], 'only the owner can read it')
+tap.ok(first.name.endswith('Z-r2.snap'), "the snapshot's file name contains its revision", first.name)
+tap.equal([p.stat().st_mode & 0o777 for p in (store, first)], [0o700, 0o600],
+          'only the owner can read the snapshot and its directory')
 first.unlink()
 
 old = ['2001010%dT000000Z-r1.snap' % day for day in range(1, 5)]
@@ -58,40 +61,42 @@ lasting = {'before-upgrade.snap', '20000101T000000Z-r10.snap'}
 for name in [*old, *lasting, '.incomplete.part']:
     (store / name).touch()
 backup('--keep=3')
-tap.equal(names() & set(old), set(old[2:]), 'the oldest snapshots are removed')
-tap.ok(lasting <= names(), 'other files and later revisions stay', names())
-tap.equal(len(names() - lasting), 3, 'the remains of a killed run are removed')
+tap.equal(names() & set(old), set(old[2:]), '--keep removes the oldest snapshots')
+tap.ok(lasting <= names(), '--keep spares other files and snapshots of later revisions', names())
+tap.equal(len(names() - lasting), 3, 'the partial file of a killed run is removed')
 
 show = path_with('etcdctl', 'echo "waits $ETCDCTL_DIAL_TIMEOUT $ETCDCTL_COMMAND_TIMEOUT."; exit 1')
-refused('a busy server gets time for the login', 'waits 30s 30s.', PATH=show,
+refused('a failing etcdctl, which gets time limits of 30 s by default', 'waits 30s 30s.', PATH=show,
         ETCDCTL_DIAL_TIMEOUT='', ETCDCTL_COMMAND_TIMEOUT='')
-refused("the operator's time limit", 'waits 1s 2s.', PATH=show, ETCDCTL_DIAL_TIMEOUT='1s', ETCDCTL_COMMAND_TIMEOUT='2s')
+refused("a failing etcdctl, which gets the operator's time limits",
+        'waits 1s 2s.', PATH=show, ETCDCTL_DIAL_TIMEOUT='1s', ETCDCTL_COMMAND_TIMEOUT='2s')
 refused('--keep=0', '1 or more', '--keep=0')
 refused('wrong password', 'authentication failed', ETCDCTL_PASSWORD='sesame2')
 refused('user without the role', 'permission denied', ETCDCTL_USER='idle')
 refused('full disk', 'no space', '--reserve=999999999999')
-refused('snapshot reaches the reserve', 'space for 8 KiB', '--reserve=1', PATH=path_with('df', 'echo 1032'))
+refused('snapshot that would use the reserved space', 'space for 8 KiB', '--reserve=1', PATH=path_with('df', 'echo 1032'))
 refused('damaged snapshot', 'damaged', PATH=path_with(
     'etcdctl', '%s "$@" && if [ "$3" ]; then echo x | dd of="$3" bs=1 seek=9000 conv=notrunc; fi' % shutil.which('etcdctl')))
 lock = os.open(store, os.O_RDONLY)
 fcntl.flock(lock, fcntl.LOCK_EX)
-refused('two at one time', 'another clav_backup')
+refused('two runs at the same time', 'another clav_backup')
 os.close(lock)
 
 if tap.requires(os.geteuid() == 0, 'files of another user need root'):
     for name, path in ('in', store), ('below', store.parent):
         os.chown(path, 54321, -1)
-        refused('root %s the directory of another user' % name, 'belongs to another user')
+        refused('root writing %s a directory of another user' % name, 'belongs to another user')
         os.chown(path, 0, -1)
     real, store = store, store.with_name('link')
     store.symlink_to(real)
     os.lchown(store, 54321, -1)
-    refused('root behind the link of another user', 'belongs to another user')
+    refused('root writing through a symbolic link of another user', 'belongs to another user')
     store = real
 
 (store / '29990101T000000Z-r1.snap').touch()
 backup('--keep=1')
-tap.equal([name[16:] for name in names() - lasting], ['-r2.snap'], 'the new snapshot stays when the clock went back')
+tap.equal([name[16:] for name in names() - lasting], ['-r2.snap'],
+          '--keep spares the new snapshot even if the clock was set back')
 
 # A second server with the same cluster id stands for a member that lags.
 behind = Server(CHEAP_LOGINS).start()
@@ -105,13 +110,14 @@ fails_at = lambda pattern: path_with('etcdctl', 'case "$1 $ETCDCTL_ENDPOINTS" in
 several = 'dead:1,%s,%s' % (behind.url, server.url)
 done = backup(ETCDCTL_ENDPOINTS=several, PATH=fails_at('*dead:1'))
 tap.ok(done.returncode == 0 and '-r2.snap' in done.stdout and behind.url not in done.stdout,
-       'of several endpoints, the one that is furthest gives the snapshot', done.stdout)
+       'the snapshot comes from the endpoint with the highest revision', done.stdout)
 done = backup(ETCDCTL_ENDPOINTS=several, PATH=fails_at('*dead:1 | "snapshot %s"' % server.url))
-tap.ok(done.returncode == 0 and "-r1.snap'" in done.stdout, 'if that one fails, the next one does', done.stdout)
+tap.ok(done.returncode == 0 and "-r1.snap'" in done.stdout,
+       'the next endpoint is used if the most current one fails', done.stdout)
 refused('endpoints of two clusters', 'different clusters', ETCDCTL_ENDPOINTS=server.url + ',' + foreign.url)
 behind.stop()
 foreign.stop()
 
 server.stop()
-refused('dead server', 'could not query', ETCDCTL_DIAL_TIMEOUT='100ms', ETCDCTL_COMMAND_TIMEOUT='100ms')
+refused('stopped server', 'could not query', ETCDCTL_DIAL_TIMEOUT='100ms', ETCDCTL_COMMAND_TIMEOUT='100ms')
 tap.done()

@@ -88,27 +88,29 @@ class Etcd:
 
 def all_operations(name, url, ca=None):
     user = ('-u', 'u:u')
-    works(name + ': put', url, '-o', 'put', '-c', '4', *user, ca=ca)
-    works(name + ': put after loading all keys', url, '-o', 'put', '-L', *user, ca=ca)
-    a = works(name + ': range', url, '-o', 'range', '-c', '2', '-s', '8', *user, ca=ca)
-    works(name + ': serializable range', url, '-o', 'range', '--serializable', *user, ca=ca)
-    works(name + ': mixed', url, '-o', 'mixed', '-r', '50', '-c', '4', *user, ca=ca)
-    works(name + ': login', url, '-o', 'login', *user, ca=ca)
-    works(name + ': watch', url, '-o', 'watch', '-c', '2', '-s', '3', *user, ca=ca)
+    works(name + ': the put benchmark runs without errors', url, '-o', 'put', '-c', '4', *user, ca=ca)
+    works(name + ': the put benchmark runs without errors after loading all keys', url, '-o', 'put', '-L', *user, ca=ca)
+    a = works(name + ': the range benchmark runs without errors', url, '-o', 'range', '-c', '2', '-s', '8', *user, ca=ca)
+    works(name + ': the serializable range benchmark runs without errors',
+          url, '-o', 'range', '--serializable', *user, ca=ca)
+    works(name + ': the mixed benchmark runs without errors', url, '-o', 'mixed', '-r', '50', '-c', '4', *user, ca=ca)
+    works(name + ': the login benchmark runs without errors', url, '-o', 'login', *user, ca=ca)
+    works(name + ': the watch benchmark runs without errors', url, '-o', 'watch', '-c', '2', '-s', '3', *user, ca=ca)
     status, paced, lines, _ = bench(url, '-o', 'watch', '--put-rate', '5', *user, ca=ca, seconds=1)
-    TAP.ok(status == 0 and 1 <= paced['requests'] <= 6, name + ': watch at a given rate', lines)
-    works(name + ': kubernetes', url, '-o', 'kubernetes', '-c', '2', *user, ca=ca)
-    works(name + ': keepalive', url, '-o', 'keepalive', '-c', '2', '-s', '3', *user, ca=ca)
-    works(name + ': connect', url, '-o', 'connect', *user, ca=ca)
+    TAP.ok(status == 0 and 1 <= paced['requests'] <= 6, name + ': the watch benchmark does not exceed --put-rate', lines)
+    works(name + ': the kubernetes benchmark runs without errors', url, '-o', 'kubernetes', '-c', '2', *user, ca=ca)
+    works(name + ': the keepalive benchmark runs without errors',
+          url, '-o', 'keepalive', '-c', '2', '-s', '3', *user, ca=ca)
+    works(name + ': the connect benchmark runs without errors', url, '-o', 'connect', *user, ca=ca)
     status, _, lines, stderr = bench(url, '-o', 'idle', '-c', '20', *user, ca=ca)
-    TAP.ok(status == 0 and lines[0] == 'idle', name + ': idle', stderr)
+    TAP.ok(status == 0 and lines[0] == 'idle', name + ': the idle benchmark opens its connections', stderr)
     return a
 
 
 own = claviger.Server(args=claviger.CHEAP_LOGINS).start()
 set_up(own.url)
 all_operations('plain', own.url)
-TAP.equal(count(own), 100, 'the keys are there')
+TAP.equal(count(own), 100, 'the benchmarks leave 100 keys in the store')
 
 certificates = tempfile.TemporaryDirectory(prefix='claviger-certs-')
 ca = claviger.make_certificates(certificates.name)
@@ -116,7 +118,7 @@ secure = claviger.Server(args=['--cert-file', certificates.name + '/server.crt',
                                certificates.name + '/server.key'] + claviger.CHEAP_LOGINS, tls=True).start()
 set_up(secure.url, ca)
 all_operations('TLS', secure.url, ca)
-TAP.equal(count(secure, ca), 100, 'TLS: the keys are there')
+TAP.equal(count(secure, ca), 100, 'the benchmarks over TLS leave 100 keys in the store')
 
 etcd = Etcd()
 set_up(etcd.url)
@@ -126,21 +128,22 @@ etcd.stop()
 # what cannot work
 status, a, _, stderr = bench(own.url, '-o', 'range')
 TAP.ok(status == 1 and a is None and 'too many errors' in stderr or status == 1 and a['errors'] > 0,
-       'without a token: errors, and they are counted', stderr)
+       'clav_bench fails and reports errors if its requests lack a token', stderr)
 status, _, _, stderr = bench(own.url, '-o', 'range', '-u', 'u:wrong')
-TAP.ok(status == 1 and 'login failed' in stderr, 'a wrong password ends it', stderr)
+TAP.ok(status == 1 and 'login failed' in stderr, 'clav_bench fails if the password is wrong', stderr)
 status, _, _, stderr = bench('http://127.0.0.1:1', '-o', 'range')
-TAP.ok(status == 1 and 'could not connect' in stderr, 'nobody there', stderr)
+TAP.ok(status == 1 and 'could not connect' in stderr, 'clav_bench fails if it cannot connect', stderr)
 status, _, _, stderr = bench(secure.url, '-o', 'range', ca=os.devnull)
-TAP.ok(status == 1 and 'CA certificates' in stderr, 'a CA file without a CA', stderr)
+TAP.ok(status == 1 and 'CA certificates' in stderr, 'clav_bench fails if the CA file contains no certificate', stderr)
 status, _, _, stderr = bench(secure.url, '-o', 'range', '-u', 'u:u')
-TAP.ok(status == 1 and 'certificate verify failed' in stderr, 'a server with an unknown CA gets no password', stderr)
+TAP.ok(status == 1 and 'certificate verify failed' in stderr,
+       'clav_bench refuses to log in at a server with an unknown CA', stderr)
 status, counted, lines, _ = bench(own.url, '-o', 'range', '-u', 'u:u', '--requests', '20', seconds=3600)
 TAP.ok(status == 0 and counted['requests'] >= 20, '--requests ends a run early', lines)
 for wrong in (['-o', 'nothing'], ['-c', '0'], ['-o', 'login'], ['-u', 'nocolon'], ['surplus'],
               ['-o', 'watch', '-v', '7'], ['-o', 'kubernetes', '-s', '2']):
     status, _, _, stderr = bench(own.url, *wrong)
-    TAP.ok(status == 2 and 'Usage' in stderr, 'refused: ' + ' '.join(wrong), stderr)
+    TAP.ok(status == 2 and 'Usage' in stderr, 'clav_bench reports a usage error for ' + ' '.join(wrong), stderr)
 
 if os.environ.get('CLAVIGER_LONG'):
     program = os.path.join(claviger.TOP, 'src', 'tools', 'benchmark')
@@ -149,7 +152,8 @@ if os.environ.get('CLAVIGER_LONG'):
                             env=dict(os.environ, BUILDDIR=claviger.BUILDDIR))
     with open(program) as file:
         sections = file.read().count('\n@section(')
-    TAP.ok(result.returncode == 0 and open(page).read().count('\n### ') == sections, 'src/tools/benchmark --small',
+    TAP.ok(result.returncode == 0 and open(page).read().count('\n### ') == sections,
+           'src/tools/benchmark --small writes every section of its report',
            result.stdout[-2000:] + result.stderr)
 
 own.stop()

@@ -145,42 +145,49 @@ def check_damage():
     vote, keys = DATA + '/log/vote', DATA + '/tables/key.db'
     first, second, third = (segment_path(DATA, n) for n in (1, 2, 3))
     for name, state, damage, status, message in (
-            ('a stop in order', 'stopped', lambda: None, VALID, '^$'),
+            ('a clean shutdown', 'stopped', lambda: None, VALID, '^$'),
             ('kill -9', 'killed', lambda: None, VALID, '^$'),
-            ('a torn tail', 'killed', lambda: flip_entry(DATA, log[-1]), VALID, 'was incomplete'),
-            ('the same in an applied entry', 'stopped', lambda: flip_entry(DATA, applied), REFUSED, 'log is missing'),
-            ('a damaged entry', 'killed', lambda: flip_entry(DATA, log[-3]), REFUSED,
+            ('a torn write at the end of the log', 'killed', lambda: flip_entry(DATA, log[-1]), VALID, 'was incomplete'),
+            ('a torn write in an applied entry', 'stopped', lambda: flip_entry(DATA, applied), REFUSED, 'log is missing'),
+            ('a damaged log entry', 'killed', lambda: flip_entry(DATA, log[-3]), REFUSED,
              'offset %(offset)d, index %(index)d' % log[-3]),
-            ('a damaged header', 'killed', lambda: flip(second, 20), REFUSED, 'checksum of its header'),
-            ('a short segment', 'killed', lambda: os.truncate(third, 500000), REFUSED, 'shorter'),
-            ('no first segment', 'killed', lambda: os.unlink(first), VALID, '^$'),
-            ('no second segment', 'killed', lambda: os.unlink(second), REFUSED, '02.log" is missing'),
-            ('a gap before the log', 'new', lambda: (take('killed', 'log'), os.unlink(first)), REFUSED, 'between'),
-            ('a foreign segment', 'killed', lambda: add_segment(DATA, index + 1, term, b'', 2, b'x'), REFUSED,
+            ('a damaged segment header', 'killed', lambda: flip(second, 20), REFUSED, 'checksum of its header'),
+            ('a truncated log segment', 'killed', lambda: os.truncate(third, 500000), REFUSED, 'shorter'),
+            ('the loss of the first log segment', 'killed', lambda: os.unlink(first), VALID, '^$'),
+            ('the loss of the second log segment', 'killed', lambda: os.unlink(second), REFUSED, '02.log" is missing'),
+            ('a gap between the tables and the log',
+             'new', lambda: (take('killed', 'log'), os.unlink(first)), REFUSED, 'between'),
+            ('a log segment of another cluster',
+             'killed', lambda: add_segment(DATA, index + 1, term, b'', 2, b'x'), REFUSED,
              'another cluster'),
-            ('a replaced entry', 'killed', lambda: add_segment(DATA, index, term, b'', 2), VALID, '^$'),
-            ('an unknown entry', 'killed', lambda: add_segment(DATA, index + 1, term, b'x'), REFUSED, 'decoded'),
-            ('the same if it is applied', 'stopped',
+            ('a replaced log entry', 'killed', lambda: add_segment(DATA, index, term, b'', 2), VALID, '^$'),
+            ('an undecodable log entry', 'killed', lambda: add_segment(DATA, index + 1, term, b'x'), REFUSED, 'decoded'),
+            ('an undecodable log entry that is already applied', 'stopped',
              lambda: add_segment(DATA, applied['index'], applied['term'], b'x'), FLAWED, 'decoded'),
-            ('a bad configuration', 'killed', lambda: add_segment(DATA, index + 1, term, b'x', 3), REFUSED, 'inconsistent'),
-            ('a bad older vote', 'killed', lambda: flip(vote, 20), VALID, 'one of the two copies'),
-            ('a bad newer vote', 'killed', lambda: flip(vote, 532), REFUSED, 'older than the log'),
-            ('no vote', 'killed', lambda: os.unlink(vote), REFUSED, 'vote" is missing'),
-            ('another format', 'killed', lambda: write('claviger.version', 'format 99\n'), REFUSED, 'format 99'),
-            ('half a restore', 'stopped', lambda: os.rename(DATA + '/claviger.version', DATA + '/claviger.restore'),
+            ('an invalid configuration entry',
+             'killed', lambda: add_segment(DATA, index + 1, term, b'x', 3), REFUSED, 'inconsistent'),
+            ('damage to the older copy of the vote', 'killed', lambda: flip(vote, 20), VALID, 'one of the two copies'),
+            ('damage to the newer copy of the vote', 'killed', lambda: flip(vote, 532), REFUSED, 'older than the log'),
+            ('the loss of the vote file', 'killed', lambda: os.unlink(vote), REFUSED, 'vote" is missing'),
+            ('an unknown data format', 'killed', lambda: write('claviger.version', 'format 99\n'), REFUSED, 'format 99'),
+            ('an interrupted restore', 'stopped', lambda: os.rename(DATA + '/claviger.version', DATA + '/claviger.restore'),
              REFUSED, 'only partially restored'),
-            ('half a swap', 'new', interrupt_swap, VALID, '^$'),
-            ('a damaged page', 'stopped', lambda: flip(keys, 2 * PAGE - 30), REFUSED, 'checksum'),
+            ('an interrupted snapshot installation', 'new', interrupt_swap, VALID, '^$'),
+            ('a damaged table page', 'stopped', lambda: flip(keys, 2 * PAGE - 30), REFUSED, 'checksum'),
             ('a damaged free page', 'stopped', lambda: flip(keys, free_page(keys) + 900), FLAWED, 'table "key"'),
             ('a page of zeros', 'stopped', lambda: overwrite(keys, PAGE, bytes(PAGE)), REFUSED, 'zeros'),
             ('a sector of zeros', 'killed', lambda: overwrite(DATA + '/tables/authRoles.db', PAGE, bytes(512)),
              REFUSED, 'zeros'),
-            ('no roles', 'stopped', lambda: os.unlink(DATA + '/tables/authRoles.db'), REFUSED, 'authRoles'),
-            ('old leases', 'killed', lambda: take('new', 'tables/lease.db'), REFUSED, 'is attached to lease 7'),
-            ('old roles', 'killed', lambda: take('new', 'tables/authRoles.db'), FLAWED, '"alice" has the role "r"'),
-            ('old users', 'killed', lambda: take('new', 'tables/authUsers.db'), FLAWED, 'no user root'),
-            ('old auth state', 'killed', lambda: take('new', 'tables/auth.db'), FLAWED, 'newer than auth revision'),
-            ('old keys', 'killed', lambda: take('new', 'tables/key.db'), FLAWED, 'revisions 14 to 14 are missing')):
+            ('the loss of the roles table',
+             'stopped', lambda: os.unlink(DATA + '/tables/authRoles.db'), REFUSED, 'authRoles'),
+            ('an outdated lease table',
+             'killed', lambda: take('new', 'tables/lease.db'), REFUSED, 'is attached to lease 7'),
+            ('an outdated roles table',
+             'killed', lambda: take('new', 'tables/authRoles.db'), FLAWED, '"alice" has the role "r"'),
+            ('an outdated users table', 'killed', lambda: take('new', 'tables/authUsers.db'), FLAWED, 'no user root'),
+            ('an outdated auth table', 'killed', lambda: take('new', 'tables/auth.db'), FLAWED, 'newer than auth revision'),
+            ('an outdated key table',
+             'killed', lambda: take('new', 'tables/key.db'), FLAWED, 'revisions 14 to 14 are missing')):
         restore(state)
         damage()
         expect(name, status, message, with_server=True)
@@ -189,25 +196,29 @@ def check_damage():
 def check_failures():
     restore('killed')
     write('claviger.version', 'format 1\n')
-    TAP.ok('If the data was written by another release' in check().stdout, 'the advice also fits an older format')
+    TAP.ok('If the data was written by another release' in check().stdout,
+           'for an older format, the advice mentions that another release may have written it')
     restore('killed')
-    for name, action in (('a full disk', 'error:28'), ('a killed child', 'kill')):
-        expect(name + ' is no damage', UNKNOWN, '', env={'CLAVIGER_INJECT': 'bdb-recovered=' + action})
+    for name, action in (('a full disk during clav_check', 'error:28'), ('a killed child of clav_check', 'kill')):
+        expect(name + ' is not reported as damage', UNKNOWN, '', env={'CLAVIGER_INJECT': 'bdb-recovered=' + action})
     process = launch('clav_check', '-D', DATA, '-T', TEMP, env={'CLAVIGER_INJECT': 'check-copied=stop'})
     process.stderr.readline()
-    TAP.equal([entry.stat().st_mode & 0o777 for entry in os.scandir(TEMP)], [0o700], 'the copy is private')
+    TAP.equal([entry.stat().st_mode & 0o777 for entry in os.scandir(TEMP)], [0o700],
+              'only the owner can access the temporary copy')
     process.send_signal(signal.SIGTERM)
-    TAP.equal((finish(process).returncode, os.listdir(TEMP)), (UNKNOWN, []), 'a signal removes it')
+    TAP.equal((finish(process).returncode, os.listdir(TEMP)), (UNKNOWN, []),
+              'clav_check removes its temporary copy on SIGTERM')
     TAP.equal([run('clav_check', *args).returncode for args in ([], ['-D', DATA, '-T', DATA], ['-D', TEMP])],
-              [USAGE, USAGE, UNKNOWN], 'wrong options and directories')
+              [USAGE, USAGE, UNKNOWN], 'clav_check rejects invalid options and a directory without data')
     SERVER.start()
     result = check()
-    TAP.ok(result.returncode == UNKNOWN and 'in use' in result.stderr, 'a running server', result)
+    TAP.ok(result.returncode == UNKNOWN and 'in use' in result.stderr,
+           'clav_check refuses the directory of a running server', result)
     SERVER.kill9()
     write('tables/differs')
-    expect('a member that has differed', FLAWED, 'diverged')
+    expect('clav_check reports a member that has diverged', FLAWED, 'diverged')
     write('tables/DB_CONFIG', 'set_lg_dir %s/tables\n' % DATA)
-    expect('Berkeley DB is not led to the original', UNKNOWN, 'DB_CONFIG')
+    expect('clav_check refuses a DB_CONFIG file, which could point at the original', UNKNOWN, 'DB_CONFIG')
 
 
 def check_spool():
@@ -220,19 +231,19 @@ def check_spool():
     client.close()
     SERVER.kill9()
     SERVER.args = plain
-    expect('a spool after kill -9', VALID, '^$')
+    expect('an archive spool is valid after kill -9', VALID, '^$')
     partial = glob.glob(DATA + '/archive/*.partial')[0]
     flip(partial, os.path.getsize(partial) - 1)
-    expect('a torn spool file', VALID, 'partial" are incomplete or damaged')
+    expect('a torn spool file is reported, but the directory is valid', VALID, 'partial" are incomplete or damaged')
     write('archive/timeline', 'timel')
-    expect('a damaged timeline', FLAWED, '(?s)will not start.*Remove the file')
+    expect('a damaged timeline file is reported with a hint to remove it', FLAWED, '(?s)will not start.*Remove the file')
     os.unlink(DATA + '/archive/timeline')
-    expect('the hint helps', VALID, '')
+    expect('the directory is valid after the damaged timeline file is removed', VALID, '')
     os.mkdir(DATA + '/archive/timeline')
-    expect('a timeline that is no file', UNKNOWN, 'not a regular file')
+    expect('clav_check refuses a timeline that is not a regular file', UNKNOWN, 'not a regular file')
     shutil.rmtree(DATA + '/archive')
     os.symlink('nowhere', DATA + '/archive')
-    expect('a spool on a missing volume', UNKNOWN, 'could not read "archive"')
+    expect('clav_check gives no result if the spool is on a missing volume', UNKNOWN, 'could not read "archive"')
 
 
 def check_other_user():
@@ -242,10 +253,11 @@ def check_other_user():
     restore('killed')
     subprocess.run(['chown', '-R', '54321:54321', DATA], check=True)
     before = stamps(with_bytes=True)
-    expect("root checks another user's directory", VALID, '^$')
-    TAP.equal(stamps(with_bytes=True), before, 'no byte has changed')
+    expect("root can check another user's directory", VALID, '^$')
+    TAP.equal(stamps(with_bytes=True), before, "a check by root changes no file of another user's directory")
     os.symlink(DATA + '.new/log/vote', DATA + '/log/link')
-    expect('it reads with the permissions of that user', UNKNOWN, 'uid 54321: Permission denied')
+    expect("clav_check as root reads with the permissions of the directory's owner",
+           UNKNOWN, 'uid 54321: Permission denied')
 
 
 def check_cluster():
@@ -258,10 +270,12 @@ def check_cluster():
     cluster[0].stop()
     for member in cluster:
         result = run('clav_check', '-D', member.data, '-T', TEMP)
-        TAP.ok(result.returncode == VALID and re.search(wanted, result.stdout), 'member %s' % member, result)
+        TAP.ok(result.returncode == VALID and re.search(wanted, result.stdout),
+               'clav_check reports the expected hash and membership for member %s' % member, result)
     copy(DATA + '.new/tables/member.db', cluster[0].data + '/tables/member.db')
     result = run('clav_check', '-D', cluster[0].data, '-T', TEMP)
-    TAP.ok(result.returncode == FLAWED and 'missing from the members table' in result.stderr, 'other members', result)
+    TAP.ok(result.returncode == FLAWED and 'missing from the members table' in result.stderr,
+           'clav_check reports a members table that contradicts the configuration', result)
 
 
 def damage_at_random():
@@ -291,7 +305,8 @@ def check_random_damage(rounds):
         result = check()
         problem = disagreement(result)
         statuses[result.returncode] += 1
-        TAP.ok(not problem, '%s, %s: %d' % (state, name, result.returncode), '%s\n%s' % (result, problem))
+        TAP.ok(not problem, 'clav_check agrees with the server after random damage (%s, %s): status %d' % (state, name, result.returncode),
+               '%s\n%s' % (result, problem))
     print('# exit statuses after random damage: %s' % dict(statuses))
 
 
@@ -305,7 +320,7 @@ def check_random_kills(rounds):
         writers = faults.Writers(SERVER, 3, token=root.token, value=b'v' * RANDOM.choice([10, 3000, 40000]))
         time.sleep(RANDOM.random() / 3)
         dump = run('clav_logdump', DATA, '--stats')
-        TAP.ok(dump.returncode == 0, 'clav_logdump beside the writers', dump)
+        TAP.ok(dump.returncode == 0, 'clav_logdump succeeds while clients are writing', dump)
         call(root, 'KV/DeleteRange', key=b'w/1', range_end=b'w/3')
         call(root, 'KV/Compact', revision=faults.put(root, b'a', b''), physical=i % 2 == 0)
         if i % 3 == 0:
@@ -314,7 +329,7 @@ def check_random_kills(rounds):
         SERVER.kill9()
         writers.end()
         root.close()
-        expect('kill %d under load' % i, VALID, '', with_server=True)
+        expect('the directory is valid after kill %d under load' % i, VALID, '', with_server=True)
 
 
 def main():

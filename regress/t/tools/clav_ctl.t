@@ -56,36 +56,40 @@ def test_usage():
     expect(init[:2] + [DIR + '/members', '-C', DIR + '/configuration'] + init[3:], 0, 'is ready')
     for command, directory in ('start', 'cluster'), ('init', 'cluster'), ('start', 'members'):
         expect([command, '-D', DIR + '/' + directory], 1, "contains the directories of a cluster's members")
-    TAP.equal(sorted(os.listdir(DIR + '/cluster')), ['a', 'admin', 'b'], 'no server was started there')
+    TAP.equal(sorted(os.listdir(DIR + '/cluster')), ['a', 'admin', 'b'],
+              "no server is started in a directory that holds a cluster's members")
 
     # A settings file of etcd names the data directory itself.
     pathlib.Path(DIR, 'etcd.yaml').write_text('data-dir: %s/other\n' % DIR)
     expect(['start', '-D', DATA, '--', '--config-file', DIR + '/etcd.yaml'], 1, 'names the data directory .*other, not')
-    TAP.ok(not os.path.exists(DIR + '/other'), 'no server was started')
+    TAP.ok(not os.path.exists(DIR + '/other'), 'no server is started if the settings file names another data directory')
 
 
 def test_init_and_start():
     # Most people type a relative name.  The settings must hold in any working directory.
     shown = expect(['init', '-D', 'data', '--tls'], 0, 'data directory %s is ready' % re.escape(DATA), cwd=DIR)
     for name in 'claviger.conf tls/ca.crt tls/ca.key tls/server.crt tls/server.key tls/root.crt tls/root.key'.split():
-        TAP.ok(os.path.isfile(os.path.join(DATA, name)), name + ' is there')
+        TAP.ok(os.path.isfile(os.path.join(DATA, name)), name + ' is created by clav_ctl init --tls')
     TAP.equal(claviger.run('openssl', 'verify', '-x509_strict', '-CAfile', DATA + '/tls/ca.crt', DATA + '/tls/server.crt')[0],
               0, "the server's certificate passes a strict check")
-    TAP.equal(os.stat(DATA + '/tls/ca.key').st_mode & 0o777, 0o600, 'keys are for the owner only')
-    TAP.equal(os.stat(DATA).st_mode & 0o777, 0o700, 'and so is the directory')
+    TAP.equal(os.stat(DATA + '/tls/ca.key').st_mode & 0o777, 0o600, "only the owner can read the CA's private key")
+    TAP.equal(os.stat(DATA).st_mode & 0o777, 0o700, 'only the owner can access the data directory')
     expect(['init', '-D', DATA, '--tls'], 1, 'already contains certificates')
 
     expect(['start', '-D', DATA, '-l', DIR + '/log', '--', *URLS, '--log-outputs', 'default'], 0,
            r'server started \(process \d+\), listening on ' + re.escape(URL))
-    TAP.ok(not os.path.exists('default'), 'the log output "default" is no file')
+    TAP.ok(not os.path.exists('default'), '--log-outputs default does not create a file named "default"')
     expect(['start', '-D', DATA], 1, 'is already running')
     command = re.search(r'(?m)^  etcdctl (--endpoints=.*)$', shown)[1].replace('localhost:2379', '127.0.0.1:%d' % PORT)
-    TAP.like(claviger.etcdctl(*command.split())[1], 'is healthy', 'the command that init shows connects')
+    TAP.like(claviger.etcdctl(*command.split())[1], 'is healthy',
+             'the etcdctl command that init prints connects to the server')
     expect(['status', '-D', DATA], 0, 'ready, listening on https:')
 
-    TAP.equal(etcdctl('user add root --no-password'), 'User root created\n', 'the certificates work')
-    TAP.equal(etcdctl('auth enable'), 'Authentication Enabled\n', 'CN=root is the administrator')
-    TAP.equal(etcdctl('put a b'), 'OK\n', 'and may write')
+    TAP.equal(etcdctl('user add root --no-password'), 'User root created\n',
+              'etcdctl can add a user with the generated certificates')
+    TAP.equal(etcdctl('auth enable'), 'Authentication Enabled\n',
+              "etcdctl can enable authentication with root's certificate")
+    TAP.equal(etcdctl('put a b'), 'OK\n', "root's certificate can write after authentication is enabled")
 
 
 def test_reload():
@@ -99,14 +103,14 @@ def test_reload():
     expect(reload, 0, 'these changes require a restart: max_txn_ops$')
     conf.write_text(good + 'max_txn_ops = "many";\n')
     expect(reload, 1, r'not reloaded: .*claviger\.conf:\d+: .*max_txn_ops')
-    TAP.equal(etcdctl('get a'), 'a\nb\n', 'and the server goes on')
+    TAP.equal(etcdctl('get a'), 'a\nb\n', 'the server keeps serving after a reload with an invalid setting')
     conf.write_text(good)
 
     certificate = pathlib.Path(DATA, 'tls/server.crt')
     kept = certificate.rename(DATA + '/tls/kept.crt')
     certificate.write_text('garbage\n')
     expect(reload, 1, r'not reloaded: .*server\.crt')
-    TAP.equal(etcdctl('get a'), 'a\nb\n', 'and new connections get the old certificate')
+    TAP.equal(etcdctl('get a'), 'a\nb\n', 'new connections still succeed after a reload with an invalid certificate')
     kept.rename(certificate)
     expect(reload, 0, 'settings reloaded')
 
@@ -126,12 +130,15 @@ def test_restart():
     expect(restart, 3, 'no server is running')
     expect(['start', '-D', 'again', '-l', 'again.log', '--', '--listen-client-urls', url], 0, 'server started', cwd=DIR,
            ETCD_MAX_REQUEST_BYTES='2000', CLAVIGER_PASSWORD='sesame')
-    TAP.ok(b'sesame' not in pathlib.Path(data, 'claviger.opts').read_bytes(), "a client's password is not written down")
+    TAP.ok(b'sesame' not in pathlib.Path(data, 'claviger.opts').read_bytes(),
+           'claviger.opts does not record CLAVIGER_PASSWORD')
     for _ in range(2):
         before = pid()
         expect(restart, 0, r'(?s)server stopped.*server started.*' + re.escape(url), CLAVIGER_MAX_REQUEST_BYTES='9000')
-        TAP.ok(pid() != before and put(10) == 'OK\n' and 'too large' in put(3000), 'the new server has the earlier settings')
-    TAP.equal(pathlib.Path(DIR, 'again.log').read_text().count('ready to serve client requests'), 3, 'and the same log file')
+        TAP.ok(pid() != before and put(10) == 'OK\n' and 'too large' in put(3000),
+               'a restarted server keeps the flags and environment of its first start')
+    TAP.equal(pathlib.Path(DIR, 'again.log').read_text().count('ready to serve client requests'), 3,
+              'a restarted server writes to the same log file')
 
     before = pid()
     expect(restart + ['--', '--name=x'], 2, 'repeats the last start')
@@ -173,7 +180,7 @@ def test_restart():
     claviger.wait_until(lambda: ctl('status', '-D', data)[0] == 3 and not os.path.exists('/proc/%s/fd/0' % before))
     output = claviger.run('bash', '-c', command, env={**ENVIRONMENT, 'CLAVIGER_MAX_REQUEST_BYTES': '9000',
                                                       'PATH': os.path.abspath(claviger.BINDIR) + ':/usr/bin'})[1]
-    TAP.ok(url in output and 'too large' in put(3000), 'after a failure, the command that it prints starts the server', output)
+    TAP.ok(url in output and 'too large' in put(3000), 'the command that a failed restart prints starts the server', output)
     ctl('stop', '-D', data)
 
 
@@ -190,7 +197,7 @@ def test_failed_start():
     elsewhere = ['--', *URLS, '--log-outputs=%s/log2' % DIR]
     with socket.create_server(('127.0.0.1', PORT)):
         output = expect(['start', '-D', DATA, *elsewhere], 1, 'could not listen on .*:%d' % PORT)
-    TAP.unlike(output, 'max.txn.ops', '  without the earlier error')
+    TAP.unlike(output, 'max.txn.ops', 'a failed start does not repeat the error of an earlier start')
 
     if IS_INSTALLED:
         return TAP.skip('an installed server has no injection points')
@@ -214,14 +221,14 @@ def test_make_install():
     # only some tools, because each link of a release takes seconds; install.t installs all
     status = subprocess.run(['make', '-s', '-C', claviger.TOP, 'install', 'prefix=' + prefix, 'TOOL_NAMES=ctl bench', *flavour],
                             stdout=sys.stderr).returncode
-    TAP.equal(status, 0, 'make install')
+    TAP.equal(status, 0, 'make install succeeds')
     for name in 'claviger', 'clav_ctl', 'clav_bench':
-        TAP.ok(os.access(prefix + '/bin/' + name, os.X_OK), 'bin/%s is there' % name)
+        TAP.ok(os.access(prefix + '/bin/' + name, os.X_OK), 'make install installs bin/%s' % name)
     TAP.like(claviger.run(prefix + '/bin/claviger', '--version', env=ENVIRONMENT)[1],
              r'^etcd Version: 3\.\d+\.\d+\nGit SHA: \S+\nclaviger \d+\.\d+\.\d+ \(commit \S+, Linux \S+\)\n$',
-             "and runs; etcd's lines come first")
+             "the installed claviger --version prints etcd's version lines first")
     TAP.equal(b'CLAVIGER_INJECT names' in pathlib.Path(prefix, 'bin/claviger').read_bytes(), bool(claviger.SANITIZER),
-              'the server has injection points only in a flavour that was asked for by name')
+              'the installed server has injection points only if a sanitizer build was requested')
 
 
 test_usage()

@@ -58,9 +58,11 @@ def test_kinds_of_ca():
             cd {name}; clav_ctl init -D . --add b=i --hosts i; clav_ctl renew -D .; clav_ctl issue -D . app
             openssl verify -CAfile ../{name}.pem -verify_hostname lb.example -verify_ip fd00::1 ?/tls/server.crt
             openssl verify -CAfile ../{name}.pem admin/root.crt admin/clients/app.crt''')
-        TAP.ok(done.returncode == 0 and ('the CA expires in' in done.stdout) == (name == 'short'), 'the CA "%s" is used' % name, done.stdout)
+        TAP.ok(done.returncode == 0 and ('the CA expires in' in done.stdout) == (name == 'short'),
+               'clav_ctl issues valid certificates from the existing CA "%s"' % name, done.stdout)
     peer = run('openssl x509 -in rsa/b/tls/peer.crt -noout -issuer -ext subjectAltName')
-    TAP.ok('Claviger peer CA' in peer and 'lb.example' not in peer, 'peer certificates have their own CA, and no shared name', peer)
+    TAP.ok('Claviger peer CA' in peer and 'lb.example' not in peer,
+           'peer certificates come from their own CA and omit the names of --hosts', peer)
 
 
 def test_refusals():
@@ -75,7 +77,8 @@ def test_refusals():
                              ('-- --max-txn-ops=x', 'max_txn_ops'), ('-- --max-txn-ops 5', 'NAME=VALUE'),
                              ('--hosts lb:2379', 'neither a host name'), ('--web', '--auth'), ('--systemd', 'requires -C')):
         done = SHELL.attempt('clav_ctl init -D no --cluster a=h ' + options)
-        TAP.ok(done.returncode != 0 and message in done.stdout and not os.path.exists(SHELL.path('no')), options + ' is refused', done.stdout)
+        TAP.ok(done.returncode != 0 and message in done.stdout and not os.path.exists(SHELL.path('no')),
+               options + ' is refused by clav_ctl init, which creates nothing', done.stdout)
 
 
 def start(options):
@@ -90,31 +93,36 @@ def test_logins():
         ca child $(by sub); cert below ann $(by child); cat child.pem >>below.pem''')
     refused = lambda key: re.findall('clients of "CN=(.*)" will be refused',
                                      run(f'clav_ctl init -D by-{key} --cluster a=h --ca-cert chain.pem --ca-key {key}-key.pem'))
-    TAP.equal([refused('sub'), refused('top')], [['top'], []], 'init reports that a parent is refused, but not a subordinate CA')
+    TAP.equal([refused('sub'), refused('top')], [['top'], []],
+              'init warns that clients of a parent CA will be refused, but not of a subordinate CA')
     start('--passwords')
     TAP.equal([writes('ann.pem', 'ann-key.pem'), writes('c/admin/root.crt', 'c/admin/root.key'), writes(Authorization=login('secret'))],
-              [True] * 3, 'an old certificate, a new one and a password are each enough')
-    TAP.ok(writes('below.pem', 'below-key.pem'), "so is a subordinate CA's certificate")
+              [True] * 3, 'an existing certificate, a new certificate and a password each authenticate a client')
+    TAP.ok(writes('below.pem', 'below-key.pem'), 'a certificate from a subordinate CA authenticates a client')
     TAP.equal([writes(), login('wrong'), writes('bob.pem', 'bob-key.pem'), writes('forged.pem', 'forged-key.pem')], [False, None, False, False],
-              "but not a wrong password, an unknown user, or a sibling CA's certificate for root")
-    TAP.ok(claviger.wait_until(lambda: re.search('"user":"ann".*"method":"cert"', run('cat c/a.audit'))), 'the audit names the method')
+              'missing credentials, a wrong password, an unknown user and a sibling CA are rejected')
+    TAP.ok(claviger.wait_until(lambda: re.search('"user":"ann".*"method":"cert"', run('cat c/a.audit'))),
+           'the audit log records that a user logged in by certificate')
     TAP.like(run(f'''mkdir saved; ETCDCTL_ENDPOINTS=https://127.0.0.1:{PORT} ETCDCTL_CACERT=c/a/tls/ca.crt \
         ETCDCTL_CERT=c/admin/root.crt ETCDCTL_KEY=c/admin/root.key clav_backup saved; ls saved'''), 'snap', 'clav_backup needs only the intermediate CA')
     console = f'clavsql -h 127.0.0.1 -p {CONSOLE_PORT} --cacert c/admin/ca-chain.crt --cert ann.pem --key ann-key.pem -Atc "SELECT 1" -U '
     TAP.equal([SHELL.attempt('CLAVIGER_PASSWORD=wrong ' + console + user).stdout == '1\n' for user in ('ann', 'root')], [True, False],
-              'a certificate opens the console, for its own user only')
+              'a certificate logs in to the console only as its own user')
     issued = 'c/admin/clients/ann.crt', 'c/admin/clients/ann.key'
-    TAP.ok('ca-chain.crt' in run('clav_ctl issue -D c ann') and writes(*issued), 'issue uses that CA')
+    TAP.ok('ca-chain.crt' in run('clav_ctl issue -D c ann') and writes(*issued), 'clav_ctl issue signs with the adopted CA')
     run('clav_ctl revoke -D c/a ann.pem; clav_ctl revoke -D c/a ' + issued[0])
     TAP.equal([writes('ann.pem', 'ann-key.pem'), writes(*issued)], [False, False], 'old and new certificates can be revoked')
     TAP.equal(run('''rm -r c/admin/clients; for step in trust reissue drop; do clav_ctl change-ca -D c $step; done >/dev/null
-        cat c/admin/ca*.crt c/a/tls/{ca,server}.crt | grep -c BEGIN'''), '3\n', 'change-ca leaves nothing of the old chain')
+        cat c/admin/ca*.crt c/a/tls/{ca,server}.crt | grep -c BEGIN'''), '3\n',
+              'change-ca removes every certificate of the old chain')
     run('clav_ctl stop -m immediate -D c/a')
 
     start('--web')
     status, text = post('/login', {'user': 'ann', 'password': 'secret'}, port=WEB_PORT, Origin='https://127.0.0.1:%d' % WEB_PORT)
-    TAP.ok(status == 200 and 'listen_web = "https://127.0.0.1:2377"' in run('cat c/a/claviger.conf'), 'with --web, a password opens the web console', text)
-    TAP.equal([login('secret'), writes(Authorization=json.loads(text)['token'])], [None, False], 'but not the client port')
+    TAP.ok(status == 200 and 'listen_web = "https://127.0.0.1:2377"' in run('cat c/a/claviger.conf'),
+           'with --web, a user can log in to the web console by password', text)
+    TAP.equal([login('secret'), writes(Authorization=json.loads(text)['token'])], [None, False],
+              'with --web, the client port accepts neither passwords nor web tokens')
     run('clav_ctl stop -m immediate -D c/a')
 
 
@@ -134,11 +142,13 @@ def test_switch():
     warning = 'clients that keep the address "%s"' % url
     TAP.ok(warning in run(switch + ' --dry-run'), "a dry run notices that the certificate lacks etcd's address")
     run('echo 127.0.0.2 >final/admin/hosts; clav_ctl renew -C final; clav_ctl reload -C final/a')
-    TAP.ok(claviger.wait_until(lambda: warning not in run(switch + ' --dry-run')), 'until it has been renewed')
-    TAP.like(run(switch), 'writes paused for', 'the switch to a cluster with TLS and encryption')
-    TAP.equal([writes(Authorization=login('secret')), writes()], [True, False], "a user writes with etcd's CA and password")
+    TAP.ok(claviger.wait_until(lambda: warning not in run(switch + ' --dry-run')),
+           "the dry run stops warning once the certificate includes etcd's address")
+    TAP.like(run(switch), 'writes paused for', 'clav_follow switches to a cluster with TLS and encryption')
+    TAP.equal([writes(Authorization=login('secret')), writes()], [True, False],
+              "after the switch, a client can write with etcd's CA and password")
     run('clav_ctl stop -C final/a')
-    TAP.equal(run('grep -rl marked- data || true'), '', 'the copy is encrypted')
+    TAP.equal(run('grep -rl marked- data || true'), '', 'the copied keys and values are encrypted on disk')
 
 
 def test_settings():
@@ -150,15 +160,18 @@ def test_settings():
 def test_systemd():
     """regress/package/production.t runs these files."""
     text = run('clav_ctl init -C s --cluster a=h,b=i,c=j --systemd --auth --encrypt s; clav_ctl init -C s --remove a --add d=k; clav_ctl init -C s --remove c')
-    TAP.equal(run('cut -d= -f1 s/admin/members').split(), ['b', 'd'], '--remove takes members off the list')
-    TAP.equal(re.findall('revoke .*/(.)/tls/backup.crt', text), ['a', 'c'], 'and names the certificates to revoke')
+    TAP.equal(run('cut -d= -f1 s/admin/members').split(), ['b', 'd'], '--remove deletes members from the member list')
+    TAP.equal(re.findall('revoke .*/(.)/tls/backup.crt', text), ['a', 'c'], '--remove names the certificates to revoke')
     for name in 'bd':
         text = run(f'cd s/{name}; cmp master.key ../master.key; grep -h ^[a-zA-Z] claviger.conf snapshot.env')
         TAP.equal(set(re.findall(r'/etc/claviger/([\w/.-]+)', text)) | {'claviger.conf', 'snapshot.env'},
-                  set(run(f'find s/{name} -type f -printf "%P "').split()), name + ' has exactly the files that its settings name')
-        TAP.ok(SHELL.dir not in text and 'data_dir = "/var/lib/claviger";' in text and 'state = "auto"' in text, 'and needs no edit', text)
+                  set(run(f'find s/{name} -type f -printf "%P "').split()),
+                  name + ": the member's directory contains exactly the files that its settings name")
+        TAP.ok(SHELL.dir not in text and 'data_dir = "/var/lib/claviger";' in text and 'state = "auto"' in text,
+               'the settings generated by --systemd contain the final paths', text)
     for options in '--remove x', '--remove b --remove d', '--remove b --add e=k':
-        TAP.ok(SHELL.attempt('clav_ctl init -C s ' + options).returncode != 0 and run('wc -l <s/admin/members') == '2\n', options + ' is refused')
+        TAP.ok(SHELL.attempt('clav_ctl init -C s ' + options).returncode != 0 and run('wc -l <s/admin/members') == '2\n',
+               options + ' is refused by clav_ctl init, which keeps the member list')
 
 
 test_kinds_of_ca()

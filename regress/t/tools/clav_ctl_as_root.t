@@ -31,8 +31,8 @@ def is_signalled(user):
 
 
 if os.geteuid() == 0:
-    tap.ok(is_signalled(SERVICE_USER), 'root stops a process of the service user')
-    tap.ok(not is_signalled(0), 'but no process of root')
+    tap.ok(is_signalled(SERVICE_USER), 'clav_ctl stop as root signals a process of the service user')
+    tap.ok(not is_signalled(0), 'clav_ctl stop as root does not signal a root process named in the pid file')
 else:
-    tap.skip('needs root')
+    tap.skip("signaling another user's process requires root")
 tap.done()

@@ -43,17 +43,19 @@ def follow(line):
     for command in printed:
         results = []
         wait_until(lambda: results.append(run(command)) or results[-1].returncode == 0 or 'clav_ctl' in command, 60, 1)
-        TAP.ok(results[-1].returncode == 0, 'the printed %s works' % command.split()[0], results[-1].stdout)
+        TAP.ok(results[-1].returncode == 0,
+               'the %s command that clav_ctl prints succeeds' % command.split()[0], results[-1].stdout)
     return printed[-1]
 
 
 def lists():
     for wrong in ',', 'a', 'a=', 'a=h:0', 'a=h:5:5', 'a=h,a=i', 'a=h:5,b=h:6', '..=h', 'a/b=h', 'admin=h', 'a=h"', 'a=[::1':
         TAP.ok(run('clav_ctl init -D %s --cluster %s' % (DIR, shlex.quote(wrong))).returncode == 2 and not os.path.exists(DIR),
-               'the list %s is refused' % wrong)
+               'clav_ctl init rejects the member list %s' % wrong)
     run('clav_ctl init -D %s2 --cluster a=h,b=h,c=[2001:db8::1],d=h:7' % DIR)
     TAP.equal(read(DIR + '2/admin/members').split(),
-              ['a=h:2379:2380', 'b=h:2389:2390', 'c=[2001:db8::1]:2379:2380', 'd=h:7:8'], 'ports that are left out')
+              ['a=h:2379:2380', 'b=h:2389:2390', 'c=[2001:db8::1]:2379:2380', 'd=h:7:8'],
+              'clav_ctl init fills in ports that the member list omits')
 
 
 def retired_ca():
@@ -67,7 +69,7 @@ def retired_ca():
             TAP.ok(done.returncode == 1 and 'has a CA that' in done.stdout and shell.attempt('diff -r c before').returncode == 0,
                    '%s does not bring a retired %s back' % (command, name), done.stdout)
     shell.run('cat new/ca.crt c/admin/peer-ca.crt >both; cp both c/b/tls/peer-ca.crt; clav_ctl renew -D c')
-    TAP.equal(shell.attempt('cmp both c/b/tls/peer-ca.crt').stdout, '', 'renew leaves a second trusted CA in place')
+    TAP.equal(shell.attempt('cmp both c/b/tls/peer-ca.crt').stdout, '', 'clav_ctl renew keeps a second trusted CA')
 
 
 def issue_and_expiry():
@@ -76,25 +78,27 @@ def issue_and_expiry():
     shell.run('clav_ctl init -D c --cluster a=h,b=i; umask 0; clav_ctl issue -D c --days 10 alice; cp -a c before')
     TAP.equal(shell.run('''cd c/admin; stat -c %a clients/alice.key; openssl verify -x509_strict -purpose sslclient -CAfile ca.crt clients/alice.crt
                         openssl x509 -in clients/alice.crt -noout -subject -nameopt RFC2253'''),
-              '600\nclients/alice.crt: OK\nsubject=CN=alice\n', 'issue makes a client certificate, and a key for the owner only')
+              '600\nclients/alice.crt: OK\nsubject=CN=alice\n',
+              'clav_ctl issue creates a client certificate and a key that only the owner can read')
     TAP.equal([status('issue -D c ' + more) for more in ('alice', '--days 4000 bob', 'x' * 65, '../ca', '--days 0 bob', '--days 1y bob', '')],
-              [1, 1, 1, 2, 2, 2, 2], 'issue refuses a second certificate, one that outlives the CA, and wrong arguments')
+              [1, 1, 1, 2, 2, 2, 2],
+              "clav_ctl issue rejects a duplicate, a lifetime beyond the CA's, and invalid arguments")
     full = shell.attempt("trap '' XFSZ; ulimit -f 0; clav_ctl issue -D c --force alice")
     TAP.ok(full.returncode == 1 and shell.attempt('diff -r c before').returncode == 0,
-           'neither these nor a full disk change a file', full.stdout)
+           'clav_ctl issue changes no file if it is rejected or the disk is full', full.stdout)
 
     TAP.equal([status('expiry -D c' + more) for more in (' --days 9', ' --days 10', '', '/a', '/a --days 365', '/nowhere')],
-              [0, 4, 4, 0, 4, 1], 'the exit status of expiry, for a cluster and for a member')
+              [0, 4, 4, 0, 4, 1], 'clav_ctl expiry returns the right exit status for a cluster and for a member')
     serial = shell.run('openssl x509 -in c/admin/clients/alice.crt -noout -serial').strip().split('=')[1]
     TAP.like(shell.attempt('clav_ctl expiry -D c').stdout,
              r'alice.crt\n  EXPIRES  20\S+Z  certificate  subject "CN=alice"  issuer "CN=Claviger CA"  serial %s\n1 of 12 ' % serial,
-             'expiry names the certificate')
+             'clav_ctl expiry names the certificate that is about to expire')
     shell.run('clav_ctl issue -D c --force alice; cmp before/admin/clients/alice.crt c/admin/clients/alice.%s.replaced' % serial)
-    TAP.equal(status('expiry -D c'), 0, '--force replaces the certificate, and keeps the earlier one')
+    TAP.equal(status('expiry -D c'), 0, 'clav_ctl issue --force replaces a certificate and keeps the previous one')
     shell.run('head -n 3 c/admin/ca.crt >>c/a/tls/peer-ca.crt')
-    TAP.equal(status('expiry -D c/a'), 1, 'expiry fails on a damaged file')
+    TAP.equal(status('expiry -D c/a'), 1, 'clav_ctl expiry fails on a damaged file')
     shell.run('mv c/a c/removed; cp -a c/removed c/a; rm c/a/tls/*.crt')
-    TAP.equal(status('expiry -D c'), 0, 'the directory of a member that is no longer listed does not count')
+    TAP.equal(status('expiry -D c'), 0, 'clav_ctl expiry ignores the directory of a member that is no longer listed')
 
 
 def interrupted_steps():
@@ -102,7 +106,8 @@ def interrupted_steps():
     # LeakSanitizer fails under strace
     shell = document.Shell(LSAN_OPTIONS='detect_leaks=0')
     shell.run('clav_ctl init -D c --cluster %s; cp c/admin/ca.crt old.crt' % member('a', 'localhost'))
-    TAP.like(shell.attempt('clav_ctl change-ca -D c reissue').stdout, 'first run: .* trust', 'reissue needs trust')
+    TAP.like(shell.attempt('clav_ctl change-ca -D c reissue').stdout, 'first run: .* trust',
+             'change-ca reissue requires the step trust first')
     can_kill = shell.attempt('strace -o /dev/null true').returncode == 0
     is_usable = 'openssl verify -CAfile c/a/tls/ca.crt c/a/tls/server.crt c/admin/root.crt'
     for step in 'trust', 'reissue', 'drop':
@@ -112,15 +117,19 @@ def interrupted_steps():
                                          % (kills + 1, command)).returncode != 0 and kills < 20:
             kills += 1
             shell.run('; '.join([is_usable, command, is_usable]))
-        TAP.ok(not can_kill or 0 < kills < 20, step + ' can be repeated after a kill', kills)
+        TAP.ok(not can_kill or 0 < kills < 20, step + ' (a step of change-ca) can be repeated after it was killed', kills)
         shell.run(command + '; ' + command)
         if step == 'trust':
-            TAP.like(shell.attempt('clav_ctl change-ca -D c drop').stdout, 'first run: .* reissue', 'drop needs reissue')
+            TAP.like(shell.attempt('clav_ctl change-ca -D c drop').stdout, 'first run: .* reissue',
+                     'change-ca drop requires the step reissue first')
     TAP.equal(shell.run('! cmp -s old.crt c/admin/ca.crt; cmp c/admin/ca.crt c/a/tls/ca.crt; %s >&2; grep -c BEGIN c/admin/ca.crt; ls c/admin/ca*'
-                        % is_usable).split()[-3:], ['1', 'c/admin/ca.crt', 'c/admin/ca.key'], 'only the new CA is left')
+                        % is_usable).split()[-3:], ['1', 'c/admin/ca.crt', 'c/admin/ca.key'],
+              'only the new CA remains after change-ca drop')
     shell.run('clav_ctl init -D far --cluster a=host.invalid; mv far/a gone; clav_ctl change-ca -D far trust')
-    TAP.like(shell.attempt('clav_ctl change-ca -D far reissue').stdout, 'could not contact member a', 'a remote member must answer')
-    TAP.equal(shell.attempt('clav_ctl change-ca -D far --force reissue').returncode, 0, 'unless the step is forced')
+    TAP.like(shell.attempt('clav_ctl change-ca -D far reissue').stdout, 'could not contact member a',
+             'change-ca reissue fails if a remote member is unreachable')
+    TAP.equal(shell.attempt('clav_ctl change-ca -D far --force reissue').returncode, 0,
+              'change-ca --force proceeds although a member is unreachable')
 
 
 def change_ca_before_add():
@@ -167,11 +176,12 @@ def change_ca_under_load():
     def take(step):
         done = []
         wait_until(lambda: done.append(run('clav_ctl change-ca -D %s %s' % (admin, step))) or done[-1].returncode == 0, 60)
-        TAP.ok(done[-1].returncode == 0 and re.search('next: clav_ctl|last step', done[-1].stdout), 'change-ca ' + step, done[-1].stdout)
+        TAP.ok(done[-1].returncode == 0 and re.search('next: clav_ctl|last step', done[-1].stdout),
+               'this step of change-ca succeeds under load: ' + step, done[-1].stdout)
 
     def is_refused(step, reason):
         done = run('clav_ctl change-ca -D %s %s' % (admin, step))
-        TAP.ok(done.returncode == 1 and reason in done.stdout, '%s is refused: %s' % (step, reason), done.stdout)
+        TAP.ok(done.returncode == 1 and reason in done.stdout, 'change-ca %s is refused: %s' % (step, reason), done.stdout)
 
     run('clav_ctl issue -D %s app' % admin)
     connect()
@@ -206,19 +216,21 @@ def change_ca_under_load():
     stop.set()
     for writer in writers:
         writer.join()
-    TAP.equal([error for error in errors if error], [], 'no call has failed')
+    TAP.equal([error for error in errors if error], [], 'no client request fails while both CAs are changed')
 
 
 def first_start():
     """A member that comes after the election fetches a snapshot, and closes its streams to start over."""
     members = ','.join(member(name, 'localhost') for name in 'abc')
-    TAP.like(follow('clav_ctl init -D %s3 --cluster %s --auth' % (DIR, members)), 'clavsql', 'init --auth prints the way to the console')
+    TAP.like(follow('clav_ctl init -D %s3 --cluster %s --auth' % (DIR, members)), 'clavsql',
+             'init --auth prints a clavsql command for the console')
     # an orderly stop closes the streams in the same way, also if the member has needed no snapshot
     run('clav_ctl stop -D %s3/c' % DIR)
-    TAP.ok(wait_until(lambda: 'lost the stream to' in read('%s3/a.log' % DIR)), 'the log has the end of a stream')
+    TAP.ok(wait_until(lambda: 'lost the stream to' in read('%s3/a.log' % DIR)),
+           'a member logs that the stream to a stopped member has ended')
     warnings = [line for name in 'ab' for line in read('%s3/%s.log' % (DIR, name)).split('\n') if 'WARNING' in line]
     TAP.equal([line for line in warnings if 'lost the stream' in line], [],
-              'a healthy first start warns of no broken connection')
+              'a normal first start logs no warning about a lost stream')
     for name in 'ab':
         run('clav_ctl stop -m immediate -D %s3/%s' % (DIR, name))
 
@@ -258,39 +270,46 @@ def added_member():
     for name in 'bc':
         printed = shell.run('clav_ctl init -D c --add ' + members[name])
         for command in (line for line in printed.split('\n') if line.startswith('  ')):
-            TAP.ok(wait_until(lambda: shell.attempt(command).returncode == 0, 60, 0.5), 'the printed %s works' % command.split()[0])
+            TAP.ok(wait_until(lambda: shell.attempt(command).returncode == 0, 60, 0.5),
+                   'the %s command that clav_ctl prints succeeds' % command.split()[0])
     shell.run('clav_ctl stop -D c/c; echo "host nobody all reject" >>c/c/claviger_hba.conf; touch c/c/claviger.new')
-    TAP.like(shell.attempt('clav_ctl start -D c/c -l c.log').stdout, 'is left running', 'a new member with other rules waits')
+    TAP.like(shell.attempt('clav_ctl start -D c/c -l c.log').stdout, 'is left running',
+             'a new member with different HBA rules waits instead of serving')
     shell.run('sed -i /nobody/d c/c/claviger_hba.conf; clav_ctl restart -D c/c')
-    TAP.like(printed, 'omitted: http://127.0.0.1.*\nomitted: postgresql://', 'the ports of another member are not taken along')
-    TAP.like(shell.attempt(etcdctl('c') + 'put /secret/a b').stdout, 'permission denied', "a module's rules hold at a new member")
-    TAP.like(shell.run('cat c/c/logs/audit'), '/secret/a', 'which keeps an audit of its own')
+    TAP.like(printed, 'omitted: http://127.0.0.1.*\nomitted: postgresql://',
+             'init --add omits the listen addresses of the source member')
+    TAP.like(shell.attempt(etcdctl('c') + 'put /secret/a b').stdout, 'permission denied',
+             "a module's rules are enforced at a new member")
+    TAP.like(shell.run('cat c/c/logs/audit'), '/secret/a', 'a new member writes its own audit log')
     TAP.equal(shell.run('clavsql -D c/c -U root -At -c "SHOW max_txn_ops" -c "SHOW audit_required" -c "SHOW quota_backend_bytes"').split(),
-              ['7', 'true', '5000000000'], 'and has the settings, also those of ALTER SYSTEM')
-    TAP.equal(shell.run('clavsql -D c/c -U root -At -c "SELECT policy_difference FROM members"').strip(), '', 'the members find their policies equal')
+              ['7', 'true', '5000000000'], 'a new member inherits the settings, including those of ALTER SYSTEM')
+    TAP.equal(shell.run('clavsql -D c/c -U root -At -c "SELECT policy_difference FROM members"').strip(), '',
+              'the members report no policy differences')
     shell.run('for m in a b c; do clav_ctl stop -m immediate -D c/$m; done')
     TAP.equal(shell.attempt("""for f in jwt.key rules/users 'rules/a b' tls/{clients.crl,ca.crt,peer-ca.crt} claviger_ident.conf; do
             cmp "c/a/$f" "c/c/$f"; done
         sed "/^host/s|/c/a/|/c/c/|" c/a/claviger_hba.conf | cmp - c/c/claviger_hba.conf
         diff <(grep token c/a/claviger.conf | grep ^initial) <(grep token c/c/claviger.conf | grep ^initial)
         grep -h ^[a-z] c/c/*.conf | grep /c/a/ || ls c/c/rules | grep unnamed""").stdout, '',
-              'the files that settings name are equal, and no path leads to the old member')
-    TAP.ok(os.path.isdir(shell.path('c/c/wal')), 'the archive has its directory')
+              'a new member has copies of the configured files and no path to the source member')
+    TAP.ok(os.path.isdir(shell.path('c/c/wal')), "init --add creates the new member's archive directory")
 
     add = 'clav_ctl init -D c --add d=host4 '
     shell.run('mv c/a fetched; rm -r c/b c/c; cp -a c before; mv fetched/jwt.key .')
     for options, message in ('', '--from'), ('--from fetched', 'jwt.key of auth_token'), ('--from /', 'claviger.conf'):
         done = shell.attempt(add + options)
         TAP.ok(done.returncode == 1 and message in done.stdout and shell.attempt('diff -r c before').returncode == 0,
-               'no member is prepared without %s' % message, done.stdout)
+               'init --add changes nothing if it lacks %s' % message, done.stdout)
     printed = shell.run("""ln -s $PWD/c/admin/ca.key fetched/jwt.key
         echo 'peer_crl_file = "/etc/peers.crl"; local_policy = "all";' >>fetched/claviger.conf; """ + add + '--from fetched')
     TAP.ok('not copied: /etc/peers.crl' in printed and 'jwt.key of auth_token is a link' in printed and not os.path.lexists(shell.path('c/d/jwt.key')),
-           'files outside the directory are listed and not copied', printed)
-    TAP.unlike(shell.run('cat c/d/claviger.conf'), '(?m)^local_policy', 'a new member is not excused from the comparison of policies')
-    TAP.ok(os.path.exists(shell.path('c/d/rules/a b')) and 'omitted' not in printed, 'a copy from another path serves as the source', printed)
+           "init --add lists files outside the member's directory without copying them", printed)
+    TAP.unlike(shell.run('cat c/d/claviger.conf'), '(?m)^local_policy', 'a new member does not inherit local_policy')
+    TAP.ok(os.path.exists(shell.path('c/d/rules/a b')) and 'omitted' not in printed,
+           "--from accepts a copy of a member's directory at another path", printed)
     done = shell.attempt('mv fetched/claviger.auto.conf .; ln -s ../claviger.auto.conf fetched; clav_ctl init -D c --add e=host5 --from fetched')
-    TAP.ok(done.returncode == 1 and 'points outside its directory' in done.stdout, 'no settings are read through a link', done.stdout)
+    TAP.ok(done.returncode == 1 and 'points outside its directory' in done.stdout,
+           'init --add refuses a settings file that links outside its directory', done.stdout)
 
 
 def main():
@@ -302,17 +321,19 @@ def main():
     added_member()
     init = 'clav_ctl init -D %s --cluster %s,%s' % (DIR, member('m1', 'localhost'), member('m2', '127.0.0.2'))
     health = follow(init)
-    TAP.ok('same CA' not in read('m1.log') and 'not authenticated' not in read('m1.log'), 'the members warn of no risk')
-    TAP.equal(glob.glob(DIR + '/m*/tls/*ca.key'), [], 'and have no key of a CA')
+    TAP.ok('same CA' not in read('m1.log') and 'not authenticated' not in read('m1.log'),
+           'the members log no warning about a shared CA or unauthenticated peers')
+    TAP.equal(glob.glob(DIR + '/m*/tls/*ca.key'), [], "no member's directory contains a CA's private key")
     key = read('admin/ca.key')
-    TAP.ok(run(init).returncode == 1 and read('admin/ca.key') == key, 'a second init changes nothing')
+    TAP.ok(run(init).returncode == 1 and read('admin/ca.key') == key, "a second clav_ctl init fails and keeps the CA's key")
 
     run('clav_ctl renew -D ' + DIR)
-    TAP.ok(wait_until(lambda: 'peer certificates reloaded' in read('m2.log'), 60), 'members take renewed certificates')
+    TAP.ok(wait_until(lambda: 'peer certificates reloaded' in read('m2.log'), 60),
+           'running members reload renewed certificates')
     change_ca_before_add()
     follow('clav_ctl init -D %s --add %s' % (DIR, member('m3', '127.0.0.1')))
     TAP.ok(wait_until(lambda: run(health + ' --cluster').stdout.count('is healthy') == 3, 60, 1),
-           'three members are healthy', read('m3.log'))
+           'all three members are healthy after one is added', read('m3.log'))
     TAP.ok(not has_key(int(read('m3/claviger.pid').split()[0]), DIR + '/m3/tls/peer.key'),
            'joining leaves no private key in the postmaster')
     change_ca_under_load()

@@ -138,7 +138,7 @@ def make_server(commands, directory):
     new.kill9()
     shutil.rmtree(directory, ignore_errors=True)
     restore, start = commands.rsplit('\n', 1)
-    expect(restore, 0, 'restored revision', 'a snapshot becomes the directory ' + directory)
+    expect(restore, 0, 'restored revision', 'clav_restore restores an etcd snapshot into the directory ' + directory)
     new.data = os.path.abspath(directory)
     new.command = lambda: in_foreground(start)
     return Root(new.start())
@@ -174,21 +174,22 @@ def test_trial():
         follower = Background(RUN)
         root('KV/DeleteRange', key=b'/many/0', range_end=b'/many/2')
         root('KV/Put', key=b'/large', value=b'x' * 1000000)
-        catches_up(follower, 'the copy follows a writer')
-        expect(CHECK_KEYS, 0, r'equal: 2\d\d keys', 'keys are compared meanwhile')
+        catches_up(follower, 'the trial copy catches up while a client writes to etcd')
+        expect(CHECK_KEYS, 0, r'equal: 2\d\d keys', 'the key comparison succeeds while a client writes to etcd')
         for server in root, copy:
             server('Auth/UserChangePassword', name='root', password='se:cret')
-        catches_up(follower, 'after its tokens became invalid')
+        catches_up(follower, 'clav_follow catches up after a password change invalidates its tokens')
     follower.end()
-    expect(CHECK, 1, 'is following etcd', 'the check refuses a trial copy')
-    expect(CHECK, 1, 'is not Claviger', 'etcd is not compared with itself', TO=side('to', old))
-    expect(RUN, 1, 'certificate verify failed', 'an unknown CA', FROM='--from ' + old.url)
+    expect(CHECK, 1, 'is following etcd', 'clav_follow check refuses a trial copy')
+    expect(CHECK, 1, 'is not Claviger', 'clav_follow check refuses to compare etcd with itself', TO=side('to', old))
+    expect(RUN, 1, 'certificate verify failed', 'clav_follow rejects an etcd with an unknown CA', FROM='--from ' + old.url)
     new.stop()
     with open('hba.conf', 'w') as file:
         file.write('hostssl all all cert\n')
     new.command = lambda: in_foreground('claviger --data-dir trial $SETTINGS --hba-file hba.conf')
     new.start()
-    expect('clav_follow switch ${FROM%--*} ${TO%--*} --stop-command true', 1, 'does not accept passwords', 'a switch that would lock out passwords')
+    expect('clav_follow switch ${FROM%--*} ${TO%--*} --stop-command true', 1, 'does not accept passwords',
+           'a switch is refused if the new server does not accept passwords')
     new.stop()
 
 
@@ -201,46 +202,50 @@ def test_switch_over(root):
         root('Lease/LeaseGrant', ID=SHORT_LEASE, TTL=60)
         root('KV/Put', key=b'/short', lease=SHORT_LEASE)
     real = make_server(SWITCH, 'data')
-    expect(CHECK, 0, '2 leases, 2 users, 2 roles\nthe servers have identical data', 'the check passes')
-    TAP.ok(real.events(seen + 1) == root.events(seen + 1), 'a watch resumes')
+    expect(CHECK, 0, '2 leases, 2 users, 2 roles\nthe servers have identical data',
+           'clav_follow check finds identical data after a move by snapshot')
+    TAP.ok(real.events(seen + 1) == root.events(seen + 1), 'a watch sees the same events on the new server as on etcd')
     alice = real.with_token(real('Auth/Authenticate', name='alice', password='late').token)
     TAP.equal([claviger.error_of(lambda: alice('KV/Range', key=key)) is None for key in (b'/app/1', b'/long')],
-              [True, False], 'a user has the latest password, and the same permissions')
-    expect(CHECK, 0, 'have identical data', 'a login does not disturb the check')
-    expect(RUN, 1, 'has never had keys', 'a forgotten follower leaves the real server alone')
+              [True, False], 'after the move, a user has the latest password and the same permissions')
+    expect(CHECK, 0, 'have identical data', 'clav_follow check still passes after a login at the new server')
+    expect(RUN, 1, 'has never had keys', 'clav_follow run refuses to write to a server that is in production')
 
     keeper.end()
     leases = lambda: [server('Lease/LeaseTimeToLive', ID=SHORT_LEASE, keys=True) for server in (root, real)]
-    TAP.equal([(lease.grantedTTL, lease.keys) for lease in leases()], [(60, [b'/short'])] * 2, 'a lease has its time and keys')
+    TAP.equal([(lease.grantedTTL, lease.keys) for lease in leases()], [(60, [b'/short'])] * 2,
+              'a lease has the same TTL and keys on both servers')
     wait_until(lambda: all(lease.TTL < 59 for lease in leases()), step=0.2)
     keeper = Background(KEEP)
-    TAP.ok(wait_until(lambda: all(lease.TTL >= 59 for lease in leases()), step=0.05), 'both servers renew it')
+    TAP.ok(wait_until(lambda: all(lease.TTL >= 59 for lease in leases()), step=0.05),
+           'keep-leases renews a lease on both servers')
     return keeper
 
 
 def test_late_changes(root, real):
     root('Lease/LeaseGrant', ID=9, TTL=600)
-    expect(CHECK, 1, 'lease "0+9": only at --from', 'the check finds a late lease')
+    expect(CHECK, 1, 'lease "0+9": only at --from', 'clav_follow check finds a lease that exists only in etcd')
     real('Lease/LeaseGrant', ID=9, TTL=601)
-    expect(CHECK, 1, 'lease "0+9": differs', 'a lease with another time')
+    expect(CHECK, 1, 'lease "0+9": differs', 'clav_follow check finds a lease with a different TTL')
     root('Auth/UserChangePassword', name='alice', password='later')
-    expect(CHECK, 1, '(?m)^auth .*differs', 'a late password')
+    expect(CHECK, 1, '(?m)^auth .*differs', 'clav_follow check finds a password that was changed after the snapshot')
     for server, value in (root, b'a'), (real, b'b'):
         server('KV/Put', key=b'/mark', value=value)
         server('KV/Put', key=b'/mark')
-    expect(CHECK, 1, 'history of key "/mark"', 'another history')
+    expect(CHECK, 1, 'history of key "/mark"', 'clav_follow check finds a key with a different history')
     real('KV/Put', key=b'/after')
-    expect(CHECK, 1, 'revision: ', 'a late write')
+    expect(CHECK, 1, 'revision: ', 'clav_follow check finds a difference in the revisions')
 
 
 def test_way_back(real):
     old.kill9()
-    expect(BACK, 0, 'alice', 'the data moves out', ETCDCTL_ENDPOINTS=new.url)
+    expect(BACK, 0, 'alice',
+           'clav_dump --for-etcd names the user who is affected by a move back', ETCDCTL_ENDPOINTS=new.url)
     shell('etcdctl snapshot restore back.db --data-dir %s/data' % old.dir).check_returncode()
     old.start()
     # root has got an argon2id hash, and uses its certificate to set a password again
     shell('etcdctl user passwd root --interactive=false <root.password').check_returncode()
-    expect(CHECK_KEYS, 0, 'at revision %d' % real.revision(), 'etcd has the keys again')
+    expect(CHECK_KEYS, 0, 'at revision %d' % real.revision(), 'etcd has the same keys after the move back')
 
 
 fill(Root(old.start()))

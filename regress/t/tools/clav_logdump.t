@@ -41,7 +41,7 @@ def fill(server):
 
 def check_fields(data, token):
     text = dump('-D', data)
-    TAP.equal((text.returncode, text.stderr), (0, ''), 'reads the log of a running server')
+    TAP.equal((text.returncode, text.stderr), (0, ''), 'clav_logdump reads the log of a running server')
     for part in ('index=2 term=2 kind=barrier\n', 'kind=user-grant-role name="alice" role="r"',
                  'kind=role-grant-permission role="r" permission=readwrite key="a" range_end="b"',
                  'kind=lease-grant lease=abc ttl_sec=3000',
@@ -51,10 +51,13 @@ def check_fields(data, token):
                  'failure=[{kind=txn compare=[] success=[{kind=delete-range key="a/2"}] failure=[]}] user="root"'):
         TAP.ok(part in text.stdout, part[:60].strip(), text.stdout)
     full = dump(data, '--values').stdout + dump(data, '--values', '--json').stdout
-    TAP.equal((text.stdout.count('secret'), full.count('secret')), (0, 4), 'values only on request')
-    TAP.equal(re.findall('argon2|[0-9a-f]{32}|' + re.escape(token), full), [], 'no hash and no token')
-    TAP.equal(re.findall(r'[^ -~\n]|\nindex=1 ', full), [], 'printable ASCII only, and no forged line')
-    TAP.equal([e['key'] for e in entries(data, '-p', 'h')], [HOSTILE, r'\x68ff00'], 'JSON loses nothing of a key')
+    TAP.equal((text.stdout.count('secret'), full.count('secret')), (0, 4), 'values are printed only with --values')
+    TAP.equal(re.findall('argon2|[0-9a-f]{32}|' + re.escape(token), full), [],
+              'the output contains no password hash and no token')
+    TAP.equal(re.findall(r'[^ -~\n]|\nindex=1 ', full), [],
+              'a hostile key can neither print control characters nor forge a line')
+    TAP.equal([e['key'] for e in entries(data, '-p', 'h')], [HOSTILE, r'\x68ff00'],
+              'the JSON output preserves every byte of a key')
 
 
 def check_filters(data):
@@ -66,13 +69,16 @@ def check_filters(data):
     puts = entries(data, '-p', 'z', '--offsets')
     TAP.equal(entries(data, '-p', 'z', '--stats')[-1],
               dict(kind='total', entries=12, replaced=0, bytes=sum(e['record_bytes'] for e in puts),
-                   first_index=puts[0]['index'], last_index=puts[-1]['index']), 'statistics')
-    TAP.equal(entries(*(segment_path(data, n) for n in (3, 1, 2))), entries(data), 'files in any order')
+                   first_index=puts[0]['index'], last_index=puts[-1]['index']),
+              '--stats totals the entries that match the filter')
+    TAP.equal(entries(*(segment_path(data, n) for n in (3, 1, 2))), entries(data),
+              'segment files can be given in any order')
     TAP.equal([dump(*args).returncode for args in ([], [data, '-k', 'x'], [data, '-s', '-1'], [data + '/none'],
                                                    [data + '/tables'], [data, data])],
-              [2, 2, 2, 3, 3, 3], 'wrong options and paths')
+              [2, 2, 2, 3, 3, 3], 'invalid options exit with status 2, and invalid paths with status 3')
     with open('/dev/full', 'w') as full:
-        TAP.equal(dump(data, '-e', 2, stdout=full).returncode, 3, 'a full disk')
+        TAP.equal(dump(data, '-e', 2, stdout=full).returncode, 3,
+                  'clav_logdump exits with status 3 if it cannot write its output')
 
 
 def expect(result, status, message, name):
@@ -92,23 +98,28 @@ def check_damage(data):
     before = entries(data, '--offsets')
     early, last, second = before[5], before[-1], segment_path(data, 2)
     flip_entry(data, early)
-    expect(dump(data), 1, '01.log" is damaged at offset %(offset)d, index %(index)d' % early, 'the place of damage')
-    TAP.equal(entries(data, '--offsets')[-1], last, 'later segments are still printed')
+    expect(dump(data), 1, '01.log" is damaged at offset %(offset)d, index %(index)d' % early,
+           'clav_logdump reports the offset and index of a damaged entry')
+    TAP.equal(entries(data, '--offsets')[-1], last, 'the segments after a damaged entry are still printed')
     expect(dump_across(lambda: flip_entry(data, early), segment_path(data, 1)), 0, 'fires at passage 1$',
-           'a write that the first read has missed is no damage')
-    expect(dump_across(lambda: os.rename(second, second + '.x'), data), 0, 'recycled', 'nor is a recycled segment')
-    expect(dump(data), 1, 'missing between', 'a missing segment')
+           'an entry that is written during the first read is not reported as damage')
+    expect(dump_across(lambda: os.rename(second, second + '.x'), data), 0, 'recycled',
+           'a segment that is recycled during the dump is not reported as damage')
+    expect(dump(data), 1, 'missing between', 'clav_logdump reports a missing segment')
     os.rename(second + '.x', second)
     flip(second, 20)
-    expect(dump(data), 1, r'02.log" is damaged: the checksum of its header is wrong\n$', 'a damaged header')
+    expect(dump(data), 1, r'02.log" is damaged: the checksum of its header is wrong\n$',
+           'clav_logdump reports a damaged segment header')
     flip(second, 20)
     flip_entry(data, last)
-    expect(dump(data), 0, 'incomplete write at offset %(offset)d' % last, 'a torn tail')
+    expect(dump(data), 0, 'incomplete write at offset %(offset)d' % last,
+           'a torn write at the end of the log is reported without failing')
     flip_entry(data, last)
     add_segment(data, last['index'] - 1, 3, b'from a newer release')
     TAP.equal([(e['index'] - last['index'], e.get('replaced')) for e in entries(data)[-4:]],
               [(-2, None), (-1, True), (0, True), (-1, None)], 'replaced entries are marked')
-    expect(dump(data, '-k', 'put'), 1, 'at offset 64 .* cannot be decoded; another release', 'an unknown entry')
+    expect(dump(data, '-k', 'put'), 1, 'at offset 64 .* cannot be decoded; another release',
+           'clav_logdump reports an entry that it cannot decode')
 
 
 def check_cluster():
@@ -118,8 +129,10 @@ def check_cluster():
         member.put('k', 'v')
     added = cluster[0].call('Cluster/MemberAdd', peerURLs=[cluster.new_member().peer_url], isLearner=True).member
     found = claviger.wait_until(lambda: entries(cluster[0].data, '-k', 'configuration'), step=0.1)
-    TAP.equal([m['member'] for m in found[0]['members'] if m.get('learner')], ['%x' % added.ID], 'a configuration')
-    TAP.ok(any('forwarded' in e for e in entries(cluster[0].data, '-k', 'put,member-publish')), 'a forwarded entry')
+    TAP.equal([m['member'] for m in found[0]['members'] if m.get('learner')], ['%x' % added.ID],
+              'a configuration entry lists the added learner')
+    TAP.ok(any('forwarded' in e for e in entries(cluster[0].data, '-k', 'put,member-publish')),
+           'an entry that a follower has forwarded is marked as forwarded')
     cluster.kill9()
 
 

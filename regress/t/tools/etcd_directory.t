@@ -62,7 +62,8 @@ def test_default_directory():
     TAP.ok(login(server.start(), 'root', 'root-pw'), "without --data-dir the server finds etcd's default directory")
     server.stop()
     os.mkdir(server.dir + '/default.claviger')
-    TAP.ok(server.launch().process.wait() != 0 and 'specify one of them' in open(server.log).read(), 'and does not guess between two')
+    TAP.ok(server.launch().process.wait() != 0 and 'specify one of them' in open(server.log).read(),
+           'the server refuses to choose between default.etcd and default.claviger')
 
 
 def test_restore_with_key():
@@ -76,12 +77,15 @@ def test_stopped_etcd():
     etcd_restore(new_path(sample('3.4-compacted')), old.data, '--name=one', '--initial-cluster=one=http://a:1',
                  '--initial-advertise-peer-urls=http://a:1')
     old.start()
-    TAP.like(refusal(server_on(old.data)), 'etcd is running.*Stop etcd', 'a running etcd is refused')
-    TAP.equal(check(old.data)[0], 0, '--check can run beside it')
+    TAP.like(refusal(server_on(old.data)), 'etcd is running.*Stop etcd',
+             'the server refuses the directory of a running etcd')
+    TAP.equal(check(old.data)[0], 0, 'claviger --check passes on the directory of a running etcd')
     old.process.kill()
     old.process.wait()
-    TAP.like(refusal(server_on(old.data)), "may be missing etcd's latest changes.*Start this etcd", 'and a killed one')
-    TAP.like(check(old.data)[1], "may be missing etcd's latest changes", 'also by --check')
+    TAP.like(refusal(server_on(old.data)), "may be missing etcd's latest changes.*Start this etcd",
+             'the server refuses the directory of a killed etcd')
+    TAP.like(check(old.data)[1], "may be missing etcd's latest changes",
+             'claviger --check reports the directory of a killed etcd')
     root = login(old.start(), 'root', 'root-pw')
     header = root('KV/Put', key=b'in etcd').header
     # etcd 3.4 does not save its index for these
@@ -90,28 +94,30 @@ def test_stopped_etcd():
     assert not login(old, 'alice', 'alice-pw').may('KV/Put', key=b'denied')
     want = view_of_copy(old, SAMPLE_USERS)
     stop_etcd(old)
-    TAP.equal(check(old.data)[0], 0, 'which passes after a clean stop')
+    TAP.equal(check(old.data)[0], 0, 'claviger --check passes after etcd has shut down cleanly')
 
     before = files_of(old.data + '/member')
     server = server_on(old.data, '--password-encryption=bcrypt').start()
     TAP.like(lambda: open(server.log).read(), r'imported revision %d .* 5 users, .*authentication is on' % header.revision,
-             'the log says what was imported')
-    compare(TAP, view(server, SAMPLE_USERS), want, 'the directory of a stopped etcd')
+             'the log reports the imported revision, users and authentication state')
+    compare(TAP, view(server, SAMPLE_USERS), want, "after the import of a stopped etcd's directory")
     root = login(server, 'root', 'root-pw')
     now = root('KV/Put', key=b'in claviger').header
-    TAP.equal((now.cluster_id, now.member_id), (header.cluster_id, header.member_id), "the ids are etcd's")
+    TAP.equal((now.cluster_id, now.member_id), (header.cluster_id, header.member_id),
+              "the server keeps etcd's cluster ID and member ID")
 
     root('Auth/UserChangePassword', name='bob', password='new')
     root('Auth/UserAdd', name='long', password='x' * 73)
     back = new_etcd()
     etcd_restore(save(server, 'root:root-pw'), back.data)
     TAP.ok(login(back.start(), 'alice', 'alice-pw') and login(back, 'bob', 'new'),
-           'with password_encryption bcrypt the way back costs no password')
-    TAP.ok(login(server, 'long', 'x' * 73) and not login(server, 'long', 'x' * 72), 'a long password is not cut')
+           'with password_encryption=bcrypt, passwords survive a move back to etcd')
+    TAP.ok(login(server, 'long', 'x' * 73) and not login(server, 'long', 'x' * 72),
+           'a password longer than 72 bytes is not truncated')
     back.kill9()
 
     server.stop()
-    TAP.ok(files_of(old.data + '/member') == before, "etcd's files are untouched")
+    TAP.ok(files_of(old.data + '/member') == before, "the import leaves etcd's files unchanged")
     os.utime(old.data + '/member/snap/db', (0, 0))      # as after a copy
     server.start().stop()
     text = open(server.log).read()
@@ -121,14 +127,15 @@ def test_stopped_etcd():
     stop_etcd(old)
     keys = lambda: [kv.key for kv in login(server, 'root', 'root-pw')('KV/Range', **ALL).kvs if b'in ' in kv.key]
     server.start()
-    TAP.like(lambda: open(server.log).read(), 'WARNING.*etcd has run in .*HINT', 'a warning if etcd has run again')
-    TAP.equal(keys(), [b'in claviger', b'in etcd'], 'and the server keeps its own data')
+    TAP.like(lambda: open(server.log).read(), 'WARNING.*etcd has run in .*HINT',
+             'the server warns if etcd has run in the directory since the import')
+    TAP.equal(keys(), [b'in claviger', b'in etcd'], 'the server keeps its own data if etcd has run since the import')
     server.stop()
     os.remove(server.log)
     remove_own_data(old.data)
     server.start()
     TAP.ok(keys() == [b'again in etcd', b'in etcd'] and 'etcd has run' not in open(server.log).read(),
-           "the hint's steps take etcd's data", open(server.log).read())
+           "following the hint imports etcd's newer data", open(server.log).read())
     server.stop()
     old.kill9()
 
@@ -157,50 +164,60 @@ def test_unapplied_entries():
         stop_etcd(old)
         os.symlink(old.data + '/member/wal', copy + '/member/wal')
         os.utime(copy + '/member/snap/db')
-        TAP.like(check(copy)[1], 'only known to be in the log', 'a database without the last ' + rpc)
-        TAP.equal(check(old.data)[0], 0, 'and one with it')
+        TAP.like(check(copy)[1], 'only known to be in the log',
+                 'claviger --check reports an etcd database that lacks the last ' + rpc)
+        TAP.equal(check(old.data)[0], 0, 'claviger --check accepts an etcd database that contains the last change')
     Session(old.start())('Lease/LeaseGrant', ID=80, TTL=5000)
     stop_etcd(old)
     open(old.data + '/member/wal/1.tmp', 'w').close()
-    TAP.like(check(old.data)[1], 'did not stop cleanly', 'the spare file may be that of a crash')
+    TAP.like(check(old.data)[1], 'did not stop cleanly', 'a leftover temporary WAL file is treated as a sign of a crash')
     Session(old.start())('KV/Put', key=b'k')
     stop_etcd(old)
-    TAP.equal(check(old.data)[0], 0, "but after the hint's steps it does not count")
+    TAP.equal(check(old.data)[0], 0, 'a leftover temporary WAL file is ignored after etcd has run and stopped cleanly')
     old.kill9()
 
 
 def test_replaced_files():
     server = server_on(restored(), TWO)
     server.start().stop()
-    TAP.like(lambda: open(server.log).read(), 'WARNING.*was created for a single server', 'a list of more members only warns')
+    TAP.like(lambda: open(server.log).read(), 'WARNING.*was created for a single server',
+             'an initial_cluster with more members than the imported directory only causes a warning')
     os.utime(server.data + '/member/snap/db', (0, 0))
     server.start().stop()
-    TAP.like(lambda: open(server.log).read(), 'WARNING.*were copied, or restored again', 'so does a copy of the directory')
+    TAP.like(lambda: open(server.log).read(), 'WARNING.*were copied, or restored again',
+             "the server warns if etcd's files were copied after the import")
     shutil.rmtree(server.data + '/member')
     os.rename(restored(new_path(sample('3.5-compacted'))) + '/member', server.data + '/member')
-    TAP.like(refusal(server_on(server.data)), 'other data that was restored for etcd', 'a second restore is not ignored')
+    TAP.like(refusal(server_on(server.data)), 'other data that was restored for etcd',
+             'the server refuses to start if different etcd data was restored after the import')
 
     server = server_on(restored())
     server.start().stop()
     tool('clav_restore', SNAPSHOT, '-D', server.data, '--replace')
-    TAP.like(refusal(server_on(server.data, TWO)), 'FATAL.*was created for a single server', 'after clav_restore that list is refused')
+    TAP.like(refusal(server_on(server.data, TWO)), 'FATAL.*was created for a single server',
+             'after clav_restore, an initial_cluster with more members is refused')
     remove_own_data(server.data)
-    TAP.like(refusal(server), 'was already imported', "lost data is not replaced by etcd's older data")
+    TAP.like(refusal(server), 'was already imported',
+             "the server does not import etcd's older data again if its own data is lost")
 
     data = restored()
-    TAP.like(tool('clav_restore', SNAPSHOT, '-D', data)[1], 'contains etcd data', "clav_restore does not cover etcd's data")
+    TAP.like(tool('clav_restore', SNAPSHOT, '-D', data)[1], 'contains etcd data',
+             'clav_restore refuses a directory that contains etcd data')
     prepared = new_path()
     tool('clav_ctl', 'init', '-D', prepared, '--', *SMALL)
     shutil.copytree(data + '/member', prepared + '/member', ignore=shutil.ignore_patterns('wal'))
-    TAP.like(refusal(server_on(prepared)), 'other data that', 'nor does the empty store of clav_ctl init')
+    TAP.like(refusal(server_on(prepared)), 'other data that',
+             'the server refuses etcd data beside the empty store of clav_ctl init')
     os.truncate(data + '/member/snap/db', 20000)
-    TAP.like(refusal(server_on(data)), 'end of the file is missing', 'a truncated database is refused')
+    TAP.like(refusal(server_on(data)), 'end of the file is missing', 'a truncated etcd database is refused')
     data = restored()
     os.rename(data + '/member/wal', data + '.wal')
-    TAP.like(refusal(server_on(data)), 'is missing.*--wal-dir', 'so is a database without its log')
-    TAP.equal(server_on(data, '--wal-dir', data + '.wal').start().stop(), 0, 'which wal_dir can name')
+    TAP.like(refusal(server_on(data)), 'is missing.*--wal-dir', 'an etcd database without its WAL is refused')
+    TAP.equal(server_on(data, '--wal-dir', data + '.wal').start().stop(), 0,
+              "the import finds etcd's WAL through --wal-dir")
     tool('clav_restore', SNAPSHOT, '-D', data, '--replace')
-    TAP.equal(server_on(data, '--wal-dir', data + '.wal').start().stop(), 0, 'also after a clav_restore, which does not know it')
+    TAP.equal(server_on(data, '--wal-dir', data + '.wal').start().stop(), 0,
+              'the server starts with --wal-dir after clav_restore has replaced its data')
     TAP.like(refusal(server_on(restored(new_path(sample('3.7-bumped-alarm'))), '--initial-auth')),
              'authentication is off', 'initial_auth refuses data without authentication')
 
@@ -224,11 +241,12 @@ def test_killed():
             server.process.terminate()
             server.process.wait(30 * claviger.SLOW)
         server.kill9()
-    TAP.equal(stuck, [], 'the import is killed or stopped at each step')
+    TAP.equal(stuck, [], 'the import reaches each injection point, where it is killed or stopped')
     server = server_on(data).start()
     reference = server_on(restored()).start()
-    compare(TAP, view(server, SAMPLE_USERS), view(reference, SAMPLE_USERS), 'after these kills')
-    TAP.ok(files_of(data + '/member') == before, "and etcd's files are untouched")
+    compare(TAP, view(server, SAMPLE_USERS), view(reference, SAMPLE_USERS),
+            'after an import that was interrupted at each step')
+    TAP.ok(files_of(data + '/member') == before, "interrupted imports leave etcd's files unchanged")
     server.kill9()
     reference.kill9()
 
@@ -244,7 +262,7 @@ def test_full_disk():
         return
     done = subprocess.run(inside + server_on(small).command(), capture_output=True, text=True, timeout=60 * claviger.SLOW)
     TAP.ok(done.stdout == '1 claviger.lock member\n' and 'No space left' in done.stderr,
-           'on a full disk the import fails, and gives the room back', done)
+           'an import on a full disk fails and removes its files', done)
 
 
 def test_cluster():
@@ -257,7 +275,8 @@ def test_cluster():
     for member in cluster[:2]:
         member.launch()
     cluster.wait(lambda: all(member.state() == 'waiting' for member in cluster), 'three waiting members')
-    TAP.like(odd.log_text, 'cluster ID mismatch.*the snapshot of a restore', 'members from different snapshots do not serve')
+    TAP.like(odd.log_text, 'cluster ID mismatch.*the snapshot of a restore',
+             'members restored from different snapshots report a cluster ID mismatch')
     odd.wipe()
     restore_member(SNAPSHOT, odd)
     # as with etcd, the members are those of the directory
@@ -270,7 +289,7 @@ def test_cluster():
 
     odd.wipe()
     restore_member(SNAPSHOT, odd)
-    TAP.like(refusal(odd), 'has already been bootstrapped', 'a member that has run cannot begin again')
+    TAP.like(refusal(odd), 'has already been bootstrapped', 'a member that has already run cannot be bootstrapped again')
     cluster.kill9()
 
 
@@ -280,10 +299,10 @@ def test_member_of_etcd():
     cluster.wait_applied()
     cluster.stop()
     TAP.like(refusal(server_on(cluster[0].data)), 'one of 2 members of an etcd cluster.*snapshot save',
-             'a member of a cluster that has run is refused')
+             'the directory of one member of a used etcd cluster is refused')
     server = server_on(cluster[0].data, '--force-new-cluster').start()
     TAP.equal((Session(server)('KV/Range', key=b'k').count, len(Session(server)('Cluster/MemberList').members)), (1, 1),
-              'unless it is to be the only member')
+              '--force-new-cluster imports one etcd member as a single-member cluster')
     server.kill9()
 
 

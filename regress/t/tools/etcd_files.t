@@ -96,18 +96,20 @@ def test_damage():
             (snapshot(authUsers={b'u': message(b'u', BCRYPT, [b'root', b'app'])}), 'user is malformed'),
             (snapshot(authRoles={b'r' * 1025: message(b'r' * 1025)}), 'longer than 1024 bytes')):
         text = refusal(new_path(contents))
-        TAP.ok(reason in text, 'refused: ' + reason, text)
+        TAP.ok(reason in text, 'clav_restore refuses a damaged snapshot with the message: ' + reason, text)
     used_by_etcd = dict(cluster={b'clusterVersion': b'3.5.0'})
     TAP.equal(dump(new_path(snapshot(claviger={b'\0': struct.pack('<I8Q', 5, *[0] * 8), b'\3u': b''}, **used_by_etcd)))[0],
               dump(new_path(snapshot(**used_by_etcd)))[0], "etcd's data is imported even if release 1.0 has used it earlier")
-    TAP.ok(dump(new_path(body), '--skip-hash-check') == dump(new_path(GOOD)), 'a bare database, on request')
+    TAP.ok(dump(new_path(body), '--skip-hash-check') == dump(new_path(GOOD)),
+           '--skip-hash-check accepts a database without a checksum')
     for name in 'etcd-3.4-killed', 'etcd-3.7-killed':
         directory = new_path()
         tarfile.open(os.path.join(SAMPLES, name + '.tar.gz')).extractall(directory)
         # as if the database had been copied last
         os.utime(os.path.join(directory, name, 'member/snap/db'), (2**32, 2**32))
         text = refusal(os.path.join(directory, name), '--skip-hash-check')
-        TAP.ok('to 14 are only' in text and 'etcdctl snapshot save' in text, 'refused: ' + name, text)
+        TAP.ok('to 14 are only' in text and 'etcdctl snapshot save' in text,
+               'clav_restore refuses the directory of a killed etcd: ' + name, text)
 
 
 def test_odd_users():
@@ -119,11 +121,13 @@ def test_odd_users():
     found, text = dump(path)
     text += dump(path, '--for-etcd')[1]
     TAP.ok(all(part in text for part in ('"slow" needs a new password', 'loses role "clav_snapshot"',
-                                         'role "\\xff" is omitted')), 'losses are named', text)
+                                         'role "\\xff" is omitted')),
+           'clav_dump reports the passwords and roles that cannot be carried over', text)
     found = [record for record in found if record.get('table') == 'user']
     TAP.equal([(user['name'], user['roles']) for user in found if user['has_password']], [('sly', ['\ufffd'])],
-              'hashes and roles that give nothing in etcd do not come along')
-    TAP.equal({user['credential_revision'] for user in found}, {77}, 'credentials are newer than stale JWTs')
+              'password hashes and roles that have no effect in etcd are not imported')
+    TAP.equal({user['credential_revision'] for user in found}, {77},
+              "imported credentials get etcd's auth revision, which invalidates older JWTs")
 
 
 def test_odd_keys():
@@ -131,8 +135,8 @@ def test_odd_keys():
     server, text = move_in(new_path(snapshot(key=versions, meta={b'scheduledCompactRev': revision(3),
                                                                   b'finishedCompactRev': revision(2)})))
     TAP.equal({n: kvs[0].lease for n, kvs in history(Session(server))[0].items()}, {3: 9, 4: 0},
-              'a compaction is finished, and a key loses a lease that does not exist')
-    TAP.equal(text.count('"k" is kept without a lease'), 1, 'which is said once')
+              'the import finishes a pending compaction and detaches a key from a missing lease')
+    TAP.equal(text.count('"k" is kept without a lease'), 1, 'the import reports a key with a missing lease once')
 
 
 def test_full_disk():
@@ -165,5 +169,6 @@ test_damage()
 test_odd_users()
 test_odd_keys()
 test_full_disk()
-TAP.like(refusal(new_path(GOOD), '--archive', '.'), 'on top of an etcd snapshot', 'no archive continues such a file')
+TAP.like(refusal(new_path(GOOD), '--archive', '.'), 'on top of an etcd snapshot',
+         'clav_restore refuses to replay an archive on top of an etcd snapshot')
 TAP.done()

@@ -33,10 +33,10 @@ def test_sample(name):
     before = start_etcd(path)
     want = view(before, SAMPLE_USERS)
     server, _ = move_in(path, claviger.Server(['--password-encryption=bcrypt']))
-    compare(TAP, view(server, SAMPLE_USERS), want, name + ' in Claviger')
+    compare(TAP, view(server, SAMPLE_USERS), want, name + ' after the move to Claviger')
     path = save(server, 'root:root-pw')
     after = start_etcd(path)
-    compare(TAP, view(after, SAMPLE_USERS), want, name + ' back in etcd')
+    compare(TAP, view(after, SAMPLE_USERS), want, name + ' after the move back to etcd')
     for each in before, server, after:
         each.kill9()
 
@@ -47,10 +47,12 @@ def test_cluster():
     for member in cluster:
         _, text = tool('clav_restore', path, '-D', member.data, '--name', member.name, '--initial-cluster',
                        cluster.initial_cluster(), '--initial-advertise-peer-urls', member.peer_url)
-    TAP.ok('NOSPACE is omitted' in text, 'an alarm is named', text)
+    TAP.ok('NOSPACE is omitted' in text, "clav_restore reports that etcd's NOSPACE alarm is omitted", text)
     cluster.start()
-    TAP.equal([cluster[0].get(key) for key in 'abc'], [b'3', b'2', b'4'], 'three members form a cluster')
-    TAP.equal(sorted(history(Session(cluster[0]))[0]), [1000004, 1000005], 'with the bumped revision')
+    TAP.equal([cluster[0].get(key) for key in 'abc'], [b'3', b'2', b'4'],
+              'three members restored from an etcd snapshot serve its keys')
+    TAP.equal(sorted(history(Session(cluster[0]))[0]), [1000004, 1000005],
+              "a restored cluster keeps etcd's bumped revision")
     path = save(cluster[0])
     TAP.equal(etcd_restore(path, new_path())['revision'], 1000005, "etcd's tool finds the revision of a snapshot")
     bumped = claviger.Server(FLAGS)
@@ -58,10 +60,11 @@ def test_cluster():
     path = save(bumped.start())
     new = start_etcd(path)
     TAP.equal((etcd_restore(path, new_path())['revision'], history(Session(new))), (1001005, history(Session(bumped))),
-              'also one at which no key has changed')
+              'etcd restores a snapshot whose revision was bumped without a key change')
     new.kill9()
     bumped.kill9()
-    TAP.ok(cluster[1].put('d', '5') and are_equal(cluster), 'and accept writes')
+    TAP.ok(cluster[1].put('d', '5') and are_equal(cluster),
+           'a cluster restored from an etcd snapshot accepts and replicates writes')
     cluster.kill9()
 
 
@@ -74,11 +77,13 @@ def test_directory():
         root('KV/Put', key=b'l/%d' % lease, lease=lease)
     root('Lease/LeaseRevoke', ID=7)
     text = refusal(data)
-    TAP.ok('etcd is running' in text and 'etcdctl snapshot save' in text, 'a running etcd is refused', text)
+    TAP.ok('etcd is running' in text and 'etcdctl snapshot save' in text,
+           'clav_restore refuses the directory of a running etcd', text)
     old.process.kill()
     old.process.wait()
     text = refusal(data)
-    TAP.ok('not stop cleanly' in text and 'etcdctl snapshot save' in text, 'and a killed one', text)
+    TAP.ok('not stop cleanly' in text and 'etcdctl snapshot save' in text,
+           'clav_restore refuses the directory of a killed etcd', text)
 
     # etcd 3.4 does not save its index for any of these
     root = Session(old.start())
@@ -96,17 +101,18 @@ def test_directory():
     stop_etcd(old)
     server, text = move_in(data)
     del want['users and roles']
-    compare(TAP, view(server, passwords), want, 'the directory of a stopped etcd')
+    compare(TAP, view(server, passwords), want, "after clav_restore of a stopped etcd's directory")
     TAP.ok('renamed to "etcd_etcd_clav_compact"' in text and
-           not login(server, 'ann', 'ann-pw').may('KV/Compact', revision=2), 'a predefined name gives nothing', text)
+           not login(server, 'ann', 'ann-pw').may('KV/Compact', revision=2),
+           'an etcd role with a predefined name is renamed and gains no privileges', text)
     root = login(server, 'root', 'root-pw')
     root('Lease/LeaseRevoke', ID=8)
-    TAP.equal(root('KV/Range', **ALL).count, 0, 'a key ends with its lease')
+    TAP.equal(root('KV/Range', **ALL).count, 0, 'an imported key is deleted when its lease is revoked')
 
     with open(os.path.join(data, 'member/wal/%016x-%016x.wal' % (0, 0)), 'r+b') as log:
         log.seek(log.read(10000).index(b'l/7'))
         log.write(b'x')
-    TAP.ok('is damaged' in refusal(data), 'a damaged log is refused')
+    TAP.ok('is damaged' in refusal(data), 'clav_restore refuses an etcd directory with a damaged WAL')
     server.kill9()
 
 
@@ -120,7 +126,7 @@ def test_tree(server):
     for side in root, Session(new):
         revision = side('KV/DeleteRange', key=b'001', range_end=b'991').header.revision
         side('KV/Compact', revision=revision, physical=True)
-    compare(TAP, view(new, {}), view(server, {}), 'etcd has compacted a tree of ours')
+    compare(TAP, view(new, {}), view(server, {}), 'after etcd has compacted a snapshot written by Claviger')
     new.kill9()
 
 
@@ -134,26 +140,30 @@ def test_accounts(server):
     console.Client(server, 'root', 'root-pw').ask("ALTER ROLE app LIMIT '1MB' ON PREFIX 'a/'")
     login(server, 'ann', 'ann-pw')('Lease/LeaseGrant', ID=5, TTL=5000)
     TAP.like(tool('clav_dump', '--for-etcd', save(server, 'ann:ann-pw'))[1], 'no administrator can log in',
-             'a locked etcd is announced')
+             'clav_dump --for-etcd warns if no administrator could log in to etcd')
     server.stop()
     server.args.append('--password-encryption=bcrypt')
     login(server.start(), 'root', 'root-pw')('Auth/UserChangePassword', name='root', password='nöu')
     path = save(server, 'ann:ann-pw')
     text = tool('clav_dump', '--for-etcd', path)[1]
     TAP.ok(text.count('needs a new password') == 1 and '"ann" needs' in text and '"clav_snapshot"' in text and
-           'role "app" loses its storage limits' in text, 'lost passwords, permissions and limits are listed', text)
+           'role "app" loses its storage limits' in text,
+           'clav_dump --for-etcd lists the passwords, roles and limits that would be lost', text)
 
     new = start_etcd(path)
     TAP.ok(not any(login(new, name, typed) for name in ('root', 'ann', 'machine') for typed in ('', name + '-pw')),
-           'no old or empty password is accepted')
+           'after the move back, etcd accepts neither an old nor an empty password')
     root = login(new, 'root', 'nöu')
-    TAP.equal(accounts(root)[0], dict(root=['app', 'root'], ann=['app'], machine=['root']), 'root has the new one')
-    TAP.ok(history(root) == history(login(server, 'root', 'nöu')), 'the revision of a compacted deletion stays')
+    TAP.equal(accounts(root)[0], dict(root=['app', 'root'], ann=['app'], machine=['root']),
+              "after the move back, root's bcrypt password works and users keep their roles")
+    TAP.ok(history(root) == history(login(server, 'root', 'nöu')),
+           'etcd keeps the revision of a compacted deletion after the move back')
     # a snapshot shows that etcd has run only after etcd has stored the version of its cluster
     assert claviger.wait_until(lambda: b'not_decided' not in urllib.request.urlopen('http://%s/version' % new.endpoint).read())
     unchanged = save(new, 'root:nöu')
     root('Auth/UserChangePassword', name='ann', password='other')
-    TAP.equal(permissions(login(new, 'ann', 'other')), permissions(login(server, 'ann', 'ann-pw')), 'so do the permissions')
+    TAP.equal(permissions(login(new, 'ann', 'other')), permissions(login(server, 'ann', 'ann-pw')),
+              'a user has the same permissions in etcd after the move back')
     root('Auth/UserRevokeRole', name='ann', role='app')
     test_own_bucket(path, unchanged, save(new, 'root:nöu'))
 
@@ -167,9 +177,10 @@ def test_own_bucket(ours, unchanged, changed):
     TAP.ok(records(data) == records(ours) and all(word in ''.join(records(data)) for word in
                                                   ('argon2id', 'max_bytes', '"owner":"ann"', 'clav_snapshot')),
            "etcd's restore keeps hashes, limits, owners and predefined roles")
-    TAP.equal(of(unchanged, 'auth', 'user', 'role'), of(ours, 'auth', 'user', 'role'), 'so does an etcd that changes no user')
+    TAP.equal(of(unchanged, 'auth', 'user', 'role'), of(ours, 'auth', 'user', 'role'),
+              "a running etcd preserves Claviger's users and roles if it changes none of them")
     TAP.ok('"cluster_id":"0"' in records(unchanged)[0] and 'owner' not in ''.join(of(unchanged, 'lease')),
-           'but its leases and its place in the log are its own')
+           "a snapshot of an etcd that has run drops Claviger's lease owners and cluster ID")
     server, text = move_in(changed)
     TAP.ok('etcd has changed users or roles' in text and not login(server, 'ann', 'ann-pw') and
            not login(server, 'ann', 'other').may('KV/Range', key=b'a/1'),

@@ -298,16 +298,16 @@ def main():
                   if not any(exception in text for exception in exceptions)],
                  'of %d cases, Claviger refuses only what etcd refuses or the manual lists' % len(cases))
     TAP.is_empty([exception for exception in exceptions if not any(exception in text for text in ours_alone.values())],
-                 'each exception in the manual has a case')
+                 'each exception in the manual is triggered by a test case')
     if IS_LONG:
         TAP.is_empty([name_of(case) for case in refusals
                       if case not in ours_alone and not etcd_refuses(['etcd'], case, cases[case])],
-                     'etcd refuses what the record says')
+                     'etcd still refuses every case that is recorded as refused')
         # a member that joins needs a cluster
         starts = ((case, refusal_of_start(PROGRAM, case)) for case in cases
                   if case not in refusals and 'existing' not in name_of(case))
         TAP.is_empty(['%r: %s' % (name_of(case), text) for case, text in starts if text is not None],
-                     'the server starts with all that --check accepts')
+                     'the server starts with every case that --check accepts')
     TAP.done()
 
 

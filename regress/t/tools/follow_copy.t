@@ -32,7 +32,7 @@ def follow(token, operation):
 
 def copy(name, text='all checks passed'):
     pair.switch('--dry-run').expect(TAP, 0, text, name)
-    TAP.ok(keys(pair.new) == keys(pair.old), name + ': the keys are equal')
+    TAP.ok(keys(pair.new) == keys(pair.old), name + ': both clusters have the same keys')
 
 
 def accounts(root):
@@ -43,23 +43,27 @@ def accounts(root):
 
 def test_refusals():
     new.call('Auth/UserAdd', name='local', password='pw')
-    TAP.ok('permission denied' in follow(new.login('local', 'pw'), BEGIN_SESSION), 'only an administrator may follow')
-    pair.tool('run', '--to', old.url).expect(TAP, 1, 'is not Claviger', 'etcd is not written to')
-    pair.tool('run', '--from', new.url).expect(TAP, 1, 'same cluster id', 'a cluster does not follow itself')
-    pair.tool('run', '--from-login', moving.new_path(b'root:x')).expect(TAP, 1, 'authentication failed', 'a wrong password')
+    TAP.ok('permission denied' in follow(new.login('local', 'pw'), BEGIN_SESSION),
+           'only an administrator may call Migration/Follow')
+    pair.tool('run', '--to', old.url).expect(TAP, 1, 'is not Claviger', 'clav_follow refuses an etcd as its target')
+    pair.tool('run', '--from', new.url).expect(TAP, 1, 'same cluster id', 'clav_follow refuses to copy a cluster to itself')
+    pair.tool('run', '--from-login', moving.new_path(b'root:x')).expect(TAP, 1, 'authentication failed',
+                                                                        'clav_follow fails if the password for etcd is wrong')
     new.call('Auth/UserGrantRole', user='local', role='root')
     pair.tool('run', '--to-login', moving.new_path(b'local:pw')).expect(
-        TAP, 1, "would not work with etcd's users", 'the tool does not lock itself out')
+        TAP, 1, "would not work with etcd's users",
+        "clav_follow refuses a login that would stop working once etcd's users are copied")
     new.call('Lease/LeaseGrant', ID=1, TTL=600)
-    pair.tool('run').expect(TAP, 1, 'has never had keys', 'a cluster that is in use')
+    pair.tool('run').expect(TAP, 1, 'has never had keys', 'clav_follow refuses a target that is already in use')
     new.call('Lease/LeaseRevoke', ID=1)
     new.call('Auth/AuthDisable')
     pair.new.token = None
     unprotected = Tool(['run', '--from', old.url, '--from-login', pair.login, '--to', new.url])
-    unprotected.expect(TAP, 1, 'etcd requires authentication', 'protected keys are not copied to an open cluster')
+    unprotected.expect(TAP, 1, 'etcd requires authentication',
+                       'clav_follow refuses to copy from an etcd with authentication to a cluster without it')
     new.call('Auth/AuthEnable')
     pair.new.token = new.login('root', ROOT_PASSWORD)
-    TAP.equal(pair.writable(), 'oldnew', 'after these refusals the cluster does not follow')
+    TAP.equal(pair.writable(), 'oldnew', 'both clusters still accept writes after clav_follow has refused to start')
 
 
 def test_first_copy():
@@ -72,25 +76,30 @@ def test_first_copy():
     old.put('a/1', 'leased', lease=-8)
     put_many(old, b'many/', 9000)
     pair.tool('run', inject='follow-before-send@3=kill').wait()
-    TAP.ok(0 < len(keys(pair.new)) < 9000, 'the tool is killed during the first copy')
-    TAP.ok('incomplete' in moving.refusal(moving.save(new, 'root:' + ROOT_PASSWORD)), 'a backup of that state is refused')
-    copy('the copy continues')
-    TAP.equal(new.call('Auth/UserList').users, ['alice', 'bob', 'root'], "the users are etcd's")
+    TAP.ok(0 < len(keys(pair.new)) < 9000, 'a kill during the first copy leaves only some of the keys')
+    TAP.ok('incomplete' in moving.refusal(moving.save(new, 'root:' + ROOT_PASSWORD)),
+           'clav_restore refuses a snapshot of an incomplete copy')
+    copy('an interrupted first copy is completed')
+    TAP.equal(new.call('Auth/UserList').users, ['alice', 'bob', 'root'], "etcd's users replace those of the target")
 
 
 def test_clients():
     alice = moving.Session(new, 'alice', 'pw')
     TAP.equal([alice.may('KV/Range', key=key, serializable=True) for key in (b'a/1', b'z')], [True, False],
-              'a user can try password and permissions with a serializable read')
+              'a following cluster serves logins and enforces permissions on serializable reads')
     root = moving.Session(new, 'root', ROOT_PASSWORD)
     for method, fields in {'KV/Range': dict(key=b'a'), 'KV/Put': dict(key=b'a'), 'KV/DeleteRange': dict(key=b'a'), 'KV/Txn': {},
                            'KV/Compact': dict(revision=2), 'Lease/LeaseGrant': dict(TTL=9), 'Lease/LeaseRevoke': dict(ID=-8),
                            'Lease/LeaseTimeToLive': dict(ID=5)}.items():
-        TAP.ok(FOLLOWING in refusal(lambda: root(method, **fields)), method + ' is refused, even for root')
+        TAP.ok(FOLLOWING in refusal(lambda: root(method, **fields)),
+               method + ' is refused by a following cluster, even for root')
     TAP.ok(FOLLOWING in refusal(lambda: root.client.stream('etcdserverpb.Lease/LeaseKeepAlive', pb.LeaseKeepAliveRequest(ID=5),
-                                                           pb.LeaseKeepAliveResponse)), 'a keepalive is not told that its lease is gone')
-    TAP.ok(FOLLOWING in root('Maintenance/Status').errors[0], 'the status says why')
-    TAP.ok('not the next one' in follow(root.client.token, BEGIN_SESSION), 'an operation of another session is refused')
+                                                           pb.LeaseKeepAliveResponse)),
+           'a following cluster refuses a keepalive instead of reporting the lease as expired')
+    TAP.ok(FOLLOWING in root('Maintenance/Status').errors[0],
+           'Status reports that a following cluster has not been promoted')
+    TAP.ok('not the next one' in follow(root.client.token, BEGIN_SESSION),
+           'Migration/Follow rejects an operation from another session')
 
 
 def test_run():
@@ -102,25 +111,28 @@ def test_run():
         member.start()
         old.put('a/2', member.name)
         pair.wait_copied()
-    TAP.ok(keys(pair.new) == keys(pair.old), 'the copy follows the largest value, a huge revision and crashes of both servers')
+    TAP.ok(keys(pair.new) == keys(pair.old),
+           'the copy keeps up with the largest value, a huge revision and crashes of both servers')
     old.call('KV/DeleteRange', key=b'largest')
     old.call('KV/Compact', revision=50)
     TAP.ok(claviger.wait_until(lambda: 'compacted' in refusal(lambda: new.get('a', revision=49, serializable=True)), 120, 0.1),
-           'it compacts when etcd does')
-    TAP.equal(new.get('a/1', revision=50, serializable=True), b'leased', 'and no further')
-    copy('a dry run beside the follower')
-    follower.expect(TAP, 0, 'has taken over', 'which then ends')
+           'the copy is compacted when etcd is compacted')
+    TAP.equal(new.get('a/1', revision=50, serializable=True), b'leased',
+              "the copy is not compacted beyond etcd's compaction revision")
+    copy('a dry run succeeds while clav_follow run is active')
+    follower.expect(TAP, 0, 'has taken over', 'clav_follow run exits when a dry run takes over')
 
 
 def test_lost_events():
     old.call('KV/DeleteRange', key=b'many/', range_end=b'many0')
     pair.tool('run', inject='follow-before-send@3=kill').wait()
-    TAP.ok(len(keys(pair.old)) < len(keys(pair.new)) < 1000, 'the tool is killed in the middle of a revision')
+    TAP.ok(len(keys(pair.old)) < len(keys(pair.new)) < 1000,
+           'a kill in the middle of a revision leaves that revision partly applied')
     old.call('KV/Compact', revision=revision(pair.old), physical=True)
-    copy('etcd compacts that revision')
+    copy('the copy recovers after etcd compacts a partly applied revision')
     old.put('a/1', 'again', lease=-8)
     old.call('KV/Compact', revision=old.call('KV/DeleteRange', key=b'a/2').header.revision, physical=True)
-    copy('etcd compacts past the follower', 'continuing from a new snapshot')
+    copy('the copy continues from a new snapshot after etcd compacts past it', 'continuing from a new snapshot')
     new.stop()
     status, text = tool('clav_check', '-D', new.data)
     TAP.ok(status == 0, 'clav_check accepts the gap in the history', text)
@@ -135,20 +147,23 @@ def test_changed_users():
     for step, options, method, fields in changes:
         switch = pair.switch_until(step, *options)
         old.call('Auth/' + method, **fields)
-        switch.release(step).expect(TAP, 1, 'changed during the switch', '%s at %s ends the switch' % (method, step))
-        TAP.equal(pair.writable(), 'old', 'and etcd writes again')
-    TAP.ok('carol' not in new.call('Auth/UserList').users, 'a change at a fenced etcd is not copied by that switch')
+        switch.release(step).expect(TAP, 1, 'changed during the switch',
+                                    '%s in etcd at the step %s aborts the switch' % (method, step))
+        TAP.equal(pair.writable(), 'old', 'only etcd accepts writes after an aborted switch')
+    TAP.ok('carol' not in new.call('Auth/UserList').users,
+           'a user added to a fenced etcd is not copied by the aborted switch')
 
 
 def test_backup_user():
     old.call('Auth/UserAdd', name='leaver', options=dict(no_password=True))
-    copy('a user without a password')
+    copy('a dry run copies a user without a password')
     session = console.Client(new, 'root', ROOT_PASSWORD, path=os.path.join(new.data, '.s.PGSQL.2378'))
     session.ask("APPLY PERMISSIONS $$ MANAGE USERS LIKE 'backup'; MANAGE USERS LIKE 'other'; CREATE USER backup; CREATE USER other $$")
     session.ask('GRANT clav_snapshot TO backup, other, leaver; GRANT alice TO other')
     old.call('Auth/UserDelete', name='leaver')
-    copy('that user is deleted')
-    TAP.equal({'backup', 'other', 'leaver'} & set(new.call('Auth/UserList').users), {'backup'}, "only a backup job's user is kept")
+    copy('a dry run succeeds after a user is deleted in etcd')
+    TAP.equal({'backup', 'other', 'leaver'} & set(new.call('Auth/UserList').users), {'backup'},
+              'of the users that etcd lacks, only one with just clav_snapshot is kept')
     new.call('Auth/UserDelete', name='backup')
 
 
@@ -164,17 +179,20 @@ def test_switch():
     old.call('Lease/LeaseGrant', ID=4, TTL=700)
     old.call('Lease/LeaseGrant', ID=5, TTL=800)
     old.put('a/3', 'late', lease=5)
-    switch.release('follow-before-fence').expect(TAP, 0, 'promoted', 'a switch while leases change')
+    switch.release('follow-before-fence').expect(TAP, 0, 'promoted',
+                                                 'a switch succeeds while leases are granted and revoked')
     new.kill9()
     new.start()
-    TAP.equal(pair.writable(), 'new', 'only the new cluster writes, also after a crash')
-    TAP.equal(new.call('Auth/UserGet', name='alice').roles, ['alice', 'clav_compact'], 'predefined roles are kept, except root')
+    TAP.equal(pair.writable(), 'new', 'only the new cluster accepts writes after the switch, even after a crash')
+    TAP.equal(new.call('Auth/UserGet', name='alice').roles, ['alice', 'clav_compact'],
+              'the switch keeps predefined roles granted on the target, except root')
     new.call('Auth/UserRevokeRole', name='alice', role='clav_compact')
     here, there = (moving.Session(member, 'root', ROOT_PASSWORD) for member in (new, old))
     for part in moving.history, moving.leases, accounts:
-        TAP.equal(part(here), part(there), part.__name__ + ' as in etcd')
-    TAP.equal([moving.login(new, 'alice', typed) is not None for typed in ('pw', 'late')], [False, True], 'with the last password')
-    pair.tool('run').expect(TAP, 1, 'already been promoted', 'a forgotten follower changes nothing')
+        TAP.equal(part(here), part(there), part.__name__ + ': the new cluster matches etcd after the switch')
+    TAP.equal([moving.login(new, 'alice', typed) is not None for typed in ('pw', 'late')], [False, True],
+              "only a user's latest password works after the switch")
+    pair.tool('run').expect(TAP, 1, 'already been promoted', 'clav_follow run refuses a cluster that has been promoted')
 
 
 def test_without_authentication():
@@ -185,9 +203,10 @@ def test_without_authentication():
     watch.create(key=b'a')
     command = ['switch', '--from', source.url, '--to', target.url, '--stop-command', 'true']
     Tool(command + ['--dry-run']).wait()
-    TAP.ok(FOLLOWING in str(watch.ended(120)), 'a watch from before the copy is ended')
-    Tool(command).expect(TAP, 0, 'promoted', 'a switch without authentication')
-    TAP.equal(moving.Session(target)('Auth/UserList').users, [], 'copies no users')
+    TAP.ok(FOLLOWING in str(watch.ended(120)), 'a watch that was opened before the copy began is terminated')
+    Tool(command).expect(TAP, 0, 'promoted', 'a switch succeeds between clusters without authentication')
+    TAP.equal(moving.Session(target)('Auth/UserList').users, [],
+              'a switch from an etcd without authentication copies no users')
     target.stop()
 
 
@@ -200,5 +219,5 @@ test_lost_events()
 test_changed_users()
 test_backup_user()
 test_switch()
-TAP.equal(new.stop(), 0, 'stops in order')
+TAP.equal(new.stop(), 0, 'the server shuts down cleanly')
 TAP.done()

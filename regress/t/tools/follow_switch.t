@@ -26,73 +26,81 @@ def wait_for_write(writer, cluster):
 
 def check_writes(pair, writer):
     order = [cluster for cluster, _ in itertools.groupby(each[0] for each in writer.acknowledged)]
-    TAP.ok(order == [pair.old, pair.new], 'etcd has acknowledged writes first, and then only the new cluster')
+    TAP.ok(order == [pair.old, pair.new], "etcd acknowledges no write after the new cluster's first one")
     pair.new.wait_applied()
     stored = {(kv.key, kv.mod_revision) for kv in keys(pair.new)}
-    TAP.equal({each[1:] for each in writer.acknowledged} - stored, set(), 'the new cluster has each with its revision')
+    TAP.equal({each[1:] for each in writer.acknowledged} - stored, set(),
+              'the new cluster has every acknowledged write at its original revision')
 
 
 def fails(pair, tool, text, name):
     tool.expect(TAP, 1, text, name)
-    TAP.equal(pair.writable(), 'old', name + ': etcd writes')
+    TAP.equal(pair.writable(), 'old', name + ', and only etcd accepts writes')
 
 
 def test_failures(pair):
-    fails(pair, pair.switch(stop='if'), 'syntax error', 'a mistyped stop command')
-    fails(pair, pair.switch(stop='./typo now'), 'cannot execute', 'a missing script')
-    fails(pair, pair.switch(stop='false'), 'fence was lifted', 'a stop command that fails')
+    fails(pair, pair.switch(stop='if'), 'syntax error', 'a switch fails if the stop command has a syntax error')
+    fails(pair, pair.switch(stop='./typo now'), 'cannot execute', 'a switch fails if the stop script is missing')
+    fails(pair, pair.switch(stop='false'), 'fence was lifted', 'a switch lifts the fence if the stop command fails')
     for step in FENCED_STEPS:
-        fails(pair, pair.switch(inject=step + '=kill'), 'fence was lifted', 'a crash at ' + step)
+        fails(pair, pair.switch(inject=step + '=kill'), 'fence was lifted', 'the fence is lifted after a crash at ' + step)
     tool = pair.switch_until('follow-prepared')
     tool.terminate()
-    fails(pair, tool, 'interrupted', 'SIGTERM')
-    pair.switch('--timeout=1', stop='sleep 600').expect(TAP, 1, 'longer than 1 s', 'a stop command that hangs')
+    fails(pair, tool, 'interrupted', 'SIGTERM interrupts a prepared switch')
+    pair.switch('--timeout=1', stop='sleep 600').expect(TAP, 1, 'longer than 1 s',
+                                                        'a switch fails if the stop command exceeds --timeout')
     # a slow machine may need more than that second to lift the fence
     pair.tool('abort').wait()
     alarm(pair, 'ACTIVATE', 7, pb.CORRUPT)
-    pair.switch().expect(TAP, 1, 'has the alarm CORRUPT', 'an alarm of another origin prevents the switch')
-    TAP.equal(len(alarm(pair, 'DEACTIVATE', 7, pb.CORRUPT)), 1, 'and is left alone')
+    pair.switch().expect(TAP, 1, 'has the alarm CORRUPT', 'an existing CORRUPT alarm in etcd prevents a switch')
+    TAP.equal(len(alarm(pair, 'DEACTIVATE', 7, pb.CORRUPT)), 1,
+              'a refused switch leaves an existing CORRUPT alarm in place')
     tool = pair.switch_until('follow-fenced')
     alarm(pair, 'ACTIVATE', 7, pb.CORRUPT)
-    tool.release('follow-fenced').expect(TAP, 1, 'another alarm', 'a switch to a second cluster is noticed')
+    tool.release('follow-fenced').expect(TAP, 1, 'another alarm',
+                                         'a switch fails if another alarm appears while etcd is fenced')
     alarm(pair, 'DEACTIVATE', 7, pb.CORRUPT)
     for step in 'follow-copied', 'follow-stopped':
         tool = pair.switch_until(step)
         alarm(pair, 'DEACTIVATE', alarm(pair, 'GET')[0].memberID, pb.CORRUPT)
-        fails(pair, tool.release(step), 'was disarmed', 'the fence is lifted by hand at ' + step)
+        fails(pair, tool.release(step), 'was disarmed', 'a switch fails if the fence is lifted by hand at ' + step)
     tool = pair.switch_until('follow-prepared')
-    pair.tool('abort').expect(TAP, 0, 'fence was lifted', 'abort beside a switch')
-    fails(pair, tool.release('follow-prepared'), 'has taken over', 'that switch cannot promote')
+    pair.tool('abort').expect(TAP, 0, 'fence was lifted', 'clav_follow abort lifts the fence of a running switch')
+    fails(pair, tool.release('follow-prepared'), 'has taken over', 'a switch cannot promote after an abort')
 
 
 def test_kills(pair, writer):
     lock = moving.new_path(b'')
     pair.switch(stop='flock %s sh -c "echo locked; sleep 600"' % lock).until('locked\n').kill9()
-    TAP.equal(os.system('flock -w 120 %s true' % lock), 0, 'the stop command ends with the tool')
+    TAP.equal(os.system('flock -w 120 %s true' % lock), 0, 'the stop command is terminated when clav_follow is killed')
     for step in FENCED_STEPS:
         pair.switch_until(step).kill9()
-        TAP.equal(pair.writable(), '', 'killed at %s: neither cluster writes' % step)
-    pair.tool('run').expect(TAP, 1, 'a switch has begun', 'a follower does not decide about a prepared switch')
-    pair.switch('--dry-run').expect(TAP, 1, 'a switch has begun', 'nor does a dry run')
+        TAP.equal(pair.writable(), '', 'neither cluster accepts writes after clav_follow is killed at %s' % step)
+    pair.tool('run').expect(TAP, 1, 'a switch has begun', 'clav_follow run refuses to start while a switch is prepared')
+    pair.switch('--dry-run').expect(TAP, 1, 'a switch has begun', 'a dry run refuses to start while a switch is prepared')
     tool = pair.switch('--from-login', moving.new_path(b'root:x'))
-    tool.expect(TAP, 1, 'authentication failed', 'an etcd that refuses is not gone')
-    TAP.like(tool.text(), 'could not begin', 'and the fence is not reported as lifted')
-    pair.tool('abort').expect(TAP, 0, 'fence was lifted', 'abort cancels it')
+    tool.expect(TAP, 1, 'authentication failed', 'a switch does not treat an etcd that rejects its login as stopped')
+    TAP.like(tool.text(), 'could not begin', 'a switch that cannot log in to etcd says that it could not begin')
+    pair.tool('abort').expect(TAP, 0, 'fence was lifted', 'clav_follow abort lifts the fence of a killed switch')
     wait_for_write(writer, pair.old)
-    pair.switch(stop=pair.kill_command() + '; false').expect(TAP, 1, 'incomplete', 'a failure after etcd was stopped')
+    pair.switch(stop=pair.kill_command() + '; false').expect(TAP, 1, 'incomplete',
+                                                             'a switch that fails after etcd was stopped reports that it is incomplete')
     pair.new[0].kill9()
     pair.new.start()
-    pair.switch(inject='follow-promoted=kill').expect(TAP, 1, 'may have been promoted', 'a crash in doubt')
-    pair.switch('--to', '127.0.0.1:%d' % claviger.free_port()).expect(TAP, 1, 'could not begin', 'the doubt remains without an answer')
+    pair.switch(inject='follow-promoted=kill').expect(TAP, 1, 'may have been promoted',
+                                                      'a crash during the promotion reports that the cluster may have been promoted')
+    pair.switch('--to', '127.0.0.1:%d' % claviger.free_port()).expect(TAP, 1, 'could not begin',
+                                                                      'a repeated switch says that it could not begin if the new cluster is unreachable')
     pair.old.start()
-    pair.tool('abort').expect(TAP, 1, 'must stay fenced', 'after the promotion there is no abort')
-    pair.switch().expect(TAP, 0, 'already been promoted', 'and nothing left to do')
+    pair.tool('abort').expect(TAP, 1, 'must stay fenced', 'clav_follow abort is refused after the promotion')
+    pair.switch().expect(TAP, 0, 'already been promoted',
+                         'a repeated switch succeeds if the cluster has already been promoted')
     TAP.equal(pair.writable(), 'new', 'etcd is still fenced after a restart')
 
 
 def test_single_members():
     pair = Pair()
-    pair.switch('--dry-run').expect(TAP, 0, 'passed', 'an empty etcd is copied')
+    pair.switch('--dry-run').expect(TAP, 0, 'passed', 'a dry run passes for an empty etcd')
     with Writer(pair) as writer:
         test_failures(pair)
         test_kills(pair, writer)
@@ -106,8 +114,10 @@ def test_locked_out():
     pair.old[0].call('Auth/UserAdd', name='admin', password='pw')
     pair.old[0].call('Auth/UserGrantRole', user='admin', role='root')
     options = ['--from-login', moving.new_path(b'admin:pw')]
-    fails(pair, pair.switch(*options), 'do not work on the new cluster', "HBA rules that refuse etcd's credentials")
-    pair.switch(*options, '--skip-login-check').expect(TAP, 0, 'promoted', 'the operator can accept that')
+    fails(pair, pair.switch(*options), 'do not work on the new cluster',
+          "a switch fails if the new cluster's HBA rules reject etcd's credentials")
+    pair.switch(*options, '--skip-login-check').expect(TAP, 0, 'promoted',
+                                                       "--skip-login-check allows a switch although etcd's credentials are rejected")
     pair.end()
 
 
@@ -118,11 +128,13 @@ def test_no_users():
     command = ['switch', '--from', pair.old[0].url, '--to', new.url, '--to-login', pair.login, '--stop-command', 'true', '--dry-run']
     new.call('Auth/UserAdd', name='backup', password='pw')
     new.call('Auth/UserGrantRole', user='backup', role='clav_snapshot')
-    Tool(command).expect(TAP, 1, 'admits only root', "the clients of an open etcd would be locked out, in spite of a backup job's user")
-    Tool(command + ['--skip-login-check']).expect(TAP, 0, 'passed', 'unless they log in as root or through a module')
+    Tool(command).expect(TAP, 1, 'admits only root',
+                         'a dry run fails if only root and a backup user could log in after the switch')
+    Tool(command + ['--skip-login-check']).expect(TAP, 0, 'passed',
+                                                  '--skip-login-check accepts a new cluster that admits only root')
     new.call('Auth/RoleAdd', name='app')
     new.call('Auth/UserGrantRole', user='backup', role='app')
-    Tool(command).expect(TAP, 0, 'passed', 'or a user has a role for keys')
+    Tool(command).expect(TAP, 0, 'passed', 'a dry run passes once a user of the new cluster has an ordinary role')
     pair.end()
 
 
@@ -139,12 +151,15 @@ def test_compactions():
     compact()
     tool.release('follow-before-fence').until('follow-fenced')
     old.call('Auth/UserAdd', token='', name='intruder', password='pw')
-    fails(pair, tool.release('follow-fenced'), "Review etcd's users", 'a compaction just before the fence')
-    TAP.equal(pair.new[0].call('Auth/UserList').users, ['root'], 'no second attempt copies what the fence has let in')
+    fails(pair, tool.release('follow-fenced'), "Review etcd's users",
+          'a switch fails if etcd is compacted just before the fence')
+    TAP.equal(pair.new[0].call('Auth/UserList').users, ['root'],
+              'a user added while etcd is fenced is not copied by a retry')
     tool = pair.switch_until('follow-compared')
     compact()
-    tool.release('follow-compared').expect(TAP, 0, 'promoted', 'after an earlier compaction the checks are repeated')
-    TAP.equal(tool.text().count('fencing etcd'), 1, 'without a needless pause')
+    tool.release('follow-compared').expect(TAP, 0, 'promoted',
+                                           'a switch succeeds if etcd is compacted after the first comparison')
+    TAP.equal(tool.text().count('fencing etcd'), 1, 'a switch fences etcd only once after an early compaction')
     pair.end()
 
 
@@ -162,7 +177,8 @@ def test_lost_leaders():
         pair.new[0].resume()
         pair.new.wait_applied()
         pair.new.leader().kill9()
-        tool.release('follow-stopped').expect(TAP, 0, 'promoted', "etcd's leader dies; the new cluster's hangs, and its successor dies")
+        tool.release('follow-stopped').expect(TAP, 0, 'promoted',
+                                              "a switch survives the loss of etcd's leader and of two leaders of the new cluster")
         pair.new.start()
         wait_for_write(writer, pair.new)
     check_writes(pair, writer)
@@ -181,11 +197,12 @@ def test_leases():
     tool.release('follow-before-fence').until('follow-prepared')
     first = keys(pair.old)[0]
     is_gone = lambda: new.get(first.key, serializable=True) is None
-    TAP.ok(not claviger.wait_until(is_gone, int(first.key) + 2, 0.2), 'no lease expires during a long pause')
+    TAP.ok(not claviger.wait_until(is_gone, int(first.key) + 2, 0.2),
+           'no lease expires while a switch is paused for longer than the TTL')
     began = time.monotonic()
     tool.release('follow-prepared').wait()
     TAP.ok(claviger.wait_until(is_gone, 120, 0.1), 'leases expire after the promotion')
-    TAP.ok(time.monotonic() - began > int(first.key) - 0.1, 'but only after their full time')
+    TAP.ok(time.monotonic() - began > int(first.key) - 0.1, 'a lease gets its full TTL after the promotion')
     pair.end()
 
 

@@ -32,20 +32,21 @@ tap.equal({'bin/claviger', 'bin/clav_backup', 'include/claviger/module.h', 'lib/
           set(), 'programs, headers and modules are installed')
 tap.equal(files(pathlib.Path(TOP, 'doc')) - files(prefix / 'share/doc/claviger'), set(), 'all documents are installed')
 tap.equal([p for p in destdir.rglob('*') if p.stat().st_mode & 0o7777 not in (0o644, 0o755)], [],
-          'modes do not depend on the umask')
+          'the modes of installed files do not depend on the umask')
 
 units = {p.name: p.read_text() for p in (prefix / 'lib/systemd/system').iterdir()}
-tap.equal(len(units), 6, 'six units')
+tap.equal(len(units), 6, 'six systemd units are installed')
 for name, text in sorted(units.items()):
-    tap.ok(not re.search(r'@\w+@|[<>]', text) and ('%i' in text) == ('@' in name), name + ' has no marks left', text)
+    tap.ok(not re.search(r'@\w+@|[<>]', text) and ('%i' in text) == ('@' in name),
+           name + ' contains no unexpanded placeholders', text)
     if name.endswith('.service'):
         tap.ok('ExecStart=/opt/kv/bin/' in text and 'ProtectSystem=strict' in text,
-               name + ' has the prefix and the hardening', text)
+               name + ' uses the installation prefix and ProtectSystem=strict', text)
 
 foreign = {'opt/kv/bin/clav_mine', 'opt/kv/lib/claviger/mine.so', 'opt/kv/share/doc/claviger/notes'}
 for name in foreign:
     (destdir / name).touch()
 make('uninstall')
 tap.equal(files(destdir), foreign, 'uninstall removes all of our files, and no others')
-tap.ok(not (prefix / 'include/claviger').exists(), 'and our empty directories')
+tap.ok(not (prefix / 'include/claviger').exists(), 'uninstall removes our empty directories')
 tap.done()

@@ -35,7 +35,8 @@ def main():
     run = subprocess.run([os.path.join(installed, 'bin', 'clav_module'), 'example',
                           'password_file=' + write('password', 'secret\n'), 'login', 'guest-ann'], input='secret\n',
                          stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True)
-    TAP.ok('ok: user guest-ann, roles: guest\n' in run.stdout, 'the installed clav_module loads it', run.stdout)
+    TAP.ok('ok: user guest-ann, roles: guest\n' in run.stdout,
+           'the installed clav_module loads a module built outside the tree', run.stdout)
     TAP.done()
 
 

@@ -36,7 +36,7 @@ def titles(server):
 
 
 def shows(server, text):
-    TAP.ok(wait_until(lambda: 'claviger: ' + text in titles(server)), 'a title is: ' + text, titles(server))
+    TAP.ok(wait_until(lambda: 'claviger: ' + text in titles(server)), 'a process has the title: ' + text, titles(server))
 
 
 def logged(server, action):
@@ -65,7 +65,7 @@ def check_titles(server, alice, eve):
     for name in ('raft worker', 'lessor', 'compactor', 'authenticator', 'admin worker'):
         shows(server, name)
     TAP.equal(title(server.process.pid).split('\0'), server.command(), 'the postmaster keeps its command line')
-    TAP.equal(logged(server, lambda: call(alice, 'KV/Range', key=b'a')), [], 'by default nothing is logged')
+    TAP.equal(logged(server, lambda: call(alice, 'KV/Range', key=b'a')), [], 'requests are not logged by default')
     shows(server, 'alice 127.0.0.1 idle')
     error_of(lambda: call(eve, 'KV/Range', key=b'a'))
     shows(server, 'e?ve??[2J"%n'.ljust(63, 'x') + ' 127.0.0.1 idle')
@@ -79,31 +79,36 @@ def check_lines(server, root, alice, eve):
 
     change(root, 'log_min_duration', 0)
     TAP.equal(wait_until(lambda: [line for line in put(alice) if line[1] == 'Put']), [('LOG', 'Put', 'OK', 'alice')],
-              'a reload reaches open connections')
-    TAP.equal(put(JsonClient(server, token=alice.token)), [('LOG', 'Put', 'OK', 'alice')], 'JSON')
-    TAP.equal(wait_until(lambda: put(eve)), [('LOG', 'Put', 'PermissionDenied', HOSTILE[:63])], 'a hostile name')
+              'a reloaded log_min_duration applies to open connections')
+    TAP.equal(put(JsonClient(server, token=alice.token)), [('LOG', 'Put', 'OK', 'alice')],
+              'a request through the JSON gateway is logged')
+    TAP.equal(wait_until(lambda: put(eve)), [('LOG', 'Put', 'PermissionDenied', HOSTILE[:63])],
+              'a hostile user name is escaped and truncated in the log')
     TAP.equal(logged(server, lambda: error_of(lambda: log_in(server, 'hush'))),
-              [('LOG', 'Authenticate', 'InvalidArgument', '')], 'a name that is not authenticated is left out')
+              [('LOG', 'Authenticate', 'InvalidArgument', '')], 'the user name of a failed login is not logged')
     wait_until(lambda: logged(server, lambda: root.ask('SELECT 1')))
     for outcome in ('OK', '42710'):
         TAP.equal(logged(server, lambda: root.error("CREATE USER bob PASSWORD 'hush'")),
-                  [('LOG', 'CREATE ROLE', outcome, 'root')], 'one line for a statement: ' + outcome)
+                  [('LOG', 'CREATE ROLE', outcome, 'root')], 'a statement is logged once, with the outcome ' + outcome)
     lines = logged(server, lambda: root.ask('BEGIN; DECLARE c CURSOR FOR SELECT 1; FETCH 1 FROM c; COMMIT'))
-    TAP.equal([line[1] for line in lines], ['BEGIN', 'DECLARE CURSOR', 'FETCH', 'COMMIT'], 'a cursor')
+    TAP.equal([line[1] for line in lines], ['BEGIN', 'DECLARE CURSOR', 'FETCH', 'COMMIT'],
+              'each statement of a cursor is logged')
 
     busy = console.Client(server, 'alice', 'hush')
     busy.send(ENDLESS)
     shows(server, 'alice 127.0.0.1 SELECT')
     busy.close()
-    TAP.ok(wait_until(lambda: 'statement="SELECT" outcome=57014' in claviger.log_since(server, 0)), 'a query that is left')
+    TAP.ok(wait_until(lambda: 'statement="SELECT" outcome=57014' in claviger.log_since(server, 0)),
+           'a query whose client disconnects is logged as canceled')
 
     alice.call('v3lockpb.Lock/Lock', LOCKS.LockRequest(name=b'l'), LOCKS.LockResponse)
     alice.first('etcdserverpb.Watch/Watch', pb.WatchRequest(create_request=dict(key=b'a')), pb.WatchResponse, True)
     wait_until(lambda: claviger.metric(server, 'etcd_debugging_mvcc_watch_stream_total') == 0)
     change(root, 'log_min_duration', '1h')
-    TAP.ok(wait_until(lambda: not put(alice)), 'faster requests are not logged')
+    TAP.ok(wait_until(lambda: not put(alice)), 'requests faster than log_min_duration are not logged')
     text = '\n'.join(re.findall('duration: .*', claviger.log_since(server, 0)))
-    TAP.equal([word for word in ('Lock', 'Watch', 'hush', alice.token) if word in text], [], 'nor locks, streams or secrets')
+    TAP.equal([word for word in ('Lock', 'Watch', 'hush', alice.token) if word in text], [],
+              'the duration log contains no lock calls, streams or secrets')
 
 
 def in_the_sandbox():
@@ -117,7 +122,8 @@ def in_the_sandbox():
     check_titles(server, alice, eve)
     check_lines(server, root, alice, eve)
     change_file(server, root, 'update_process_title = false;')
-    TAP.ok(wait_until(lambda: not any('127.0.0.1' in text for text in titles(server))), 'titles can be turned off')
+    TAP.ok(wait_until(lambda: not any('127.0.0.1' in text for text in titles(server))),
+           'update_process_title = false removes client addresses from the titles')
     shows(server, 'backend')
     change_file(server, root, 'update_process_title = true;')
     shows(server, 'alice 127.0.0.1 idle')
@@ -135,7 +141,8 @@ def client_gives_up():
     slow_at = time.monotonic() + 0.002
     wait_until(lambda: time.monotonic() > slow_at)
     lines = logged(server, lambda: put.cancel() and shows(server, '- 127.0.0.1 idle'))
-    TAP.equal(lines, [('WARNING', 'Put', 'Canceled', '')], 'one line for both limits, also if the client gives up')
+    TAP.equal(lines, [('WARNING', 'Put', 'Canceled', '')],
+              'a canceled request that exceeds both duration limits is logged once')
     points.disarm(held)
     server.stop()
 

@@ -23,9 +23,10 @@ def check(name, last_words, **env):
     tap.ok(last_words in done.stderr, name, done.stderr)
 
 
-check('without a package it reaches the build', 'the build failed')
+check('quickstart proceeds to the build if no Claviger package is installed', 'the build failed')
 for package in ('claviger', 'claviger-tools'):
-    check('it does not hide the package ' + package, 'would hide', INSTALLED=package)
-check('a prefix and a port allow it', 'the build failed', INSTALLED='claviger', prefix=work, CLAVIGER_PORT='12379')
-check('it does not take over the directory of another user', 'does not belong to', CLAVIGER_HOME=work)
+    check('quickstart refuses to shadow the installed package ' + package, 'would hide', INSTALLED=package)
+check('quickstart proceeds beside a package if a prefix and a port are given',
+      'the build failed', INSTALLED='claviger', prefix=work, CLAVIGER_PORT='12379')
+check('quickstart refuses a directory that belongs to another user', 'does not belong to', CLAVIGER_HOME=work)
 tap.done()

@@ -40,15 +40,16 @@ json_server = claviger.Server(['--logger=zap', '--log-format=json', '--log-level
 json_server.start()
 json_server.stop()
 entries = lines(json_server.log)
-TAP.equal([(problem(line), line) for line in entries if problem(line)], [], 'each line is an object with etcd\'s fields')
+TAP.equal([(problem(line), line) for line in entries if problem(line)], [],
+          "each line of the JSON log is an object with etcd's fields")
 entries = [json.loads(line) for line in entries]
 TAP.equal({'postmaster', 'raft worker'} - {entry['process'] for entry in entries}, set(),
-          'those of other processes too')
+          'the JSON log contains lines of the postmaster and the raft worker')
 texts = '\n'.join(entry['msg'] for entry in entries)
 TAP.ok('ready to serve client requests' in texts and 'serving client traffic insecurely' in texts,
-       'with the texts that etcd\'s tests wait for', texts)
+       "the JSON log contains the messages that etcd's tests wait for", texts)
 TAP.ok(any('"logger" is accepted and ignored' in entry['msg'] for entry in entries),
-       'and with what was said before the settings were known', texts)
+       'the JSON log includes messages from before the settings were read', texts)
 
 # ---- a file that is moved away ----
 server = claviger.Server()
@@ -56,7 +57,7 @@ log = os.path.join(server.dir, 'claviger.log')
 server.args += ['--log-outputs', log]
 server.start()
 connection, backend = claviger.connect(server, first=b'GET /health HTTP/1.1\r\nHost: localhost\r\n\r\n')
-TAP.ok(connection.recv(100).startswith(b'HTTP/1.1 200'), 'a connection is served')
+TAP.ok(connection.recv(100).startswith(b'HTTP/1.1 200'), 'a server that logs to a file serves a connection')
 TAP.equal(lines(server.log), [], 'with a log file nothing goes to standard error')
 
 
@@ -86,11 +87,12 @@ FLOOD = rawhttp2.PREFACE[1:] + rawhttp2.frame(rawhttp2.SETTINGS) * 300
 rude, rude_backend = claviger.connect(server)
 before, after, left = rotate(log + '.1')
 TAP.ok(not {backend, rude_backend} & before and len(before) >= 5,
-       'postmaster, worker and auxiliaries have the file open, backends do not', repr(before))
-TAP.equal((after, left), (before, set()), 'all of them open it again on reload')
+       'the postmaster, raft worker and auxiliaries have the log file open, but backends do not', repr(before))
+TAP.equal((after, left), (before, set()), 'every process reopens the log file on reload')
 rude.sendall(FLOOD)
 TAP.ok(wait_until(lambda: any(b'closing a connection' in line and b'[%d]' % rude_backend in line
-                              for line in lines(log))), 'the line of a backend comes into the new file', repr(lines(log)))
+                              for line in lines(log))),
+       "a backend's message goes to the new log file after a rotation", repr(lines(log)))
 rude.close()
 
 # ---- a backend writes while nobody copies its lines ----
@@ -102,13 +104,14 @@ rude.sendall(rawhttp2.PREFACE[1:] + rawhttp2.frame(rawhttp2.SETTINGS) + rawhttp2
 TAP.ok(claviger.are_gone(server, [rude_backend]), 'a backend does not wait for the logger')
 os.kill(killed, signal.SIGKILL)
 TAP.ok(wait_until(lambda: any(b'[%d]' % rude_backend in line for line in lines(log))),
-       'the next logger copies what the killed one has not', repr(lines(log)))
+       'a new logger writes the messages that the killed logger had left', repr(lines(log)))
 rude.close()
 with open(os.path.join(server.data, 'claviger.conf'), 'w') as file:
     file.write('max_txn_ops = "many";\n')
 before, after, left = rotate(log + '.2')
-TAP.equal((after, left), (before, set()), 'also when the settings have a mistake')
-TAP.ok(wait_until(lambda: any(b'settings not reloaded' in line for line in lines(log))), 'which the new file names')
+TAP.equal((after, left), (before, set()), 'the log file is reopened even if the reloaded settings are invalid')
+TAP.ok(wait_until(lambda: any(b'settings not reloaded' in line for line in lines(log))),
+       'a failed reload is reported in the new log file')
 connection.close()
 server.stop()
 
@@ -162,10 +165,10 @@ answer = probe.call('grpc.health.v1.Health/Check', P['health'].HealthCheckReques
                     P['health'].HealthCheckResponse)
 probe.close()
 wait_until(lambda: len(claviger.children(server)) == 1)
-TAP.equal((answer.status, lines(server.log)), (1, before), 'checks of a load balancer leave no line in the log')
+TAP.equal((answer.status, lines(server.log)), (1, before), 'health checks of a load balancer are not logged')
 secured(ssl.create_default_context())
 TAP.ok(wait_until(lambda: b'rejected connection on client endpoint' in b'\n'.join(lines(server.log))),
-       'a client that refuses the certificate does')
+       "a client that rejects the server's certificate is logged")
 server.stop()
 
 # ---- the journal ----

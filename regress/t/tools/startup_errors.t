@@ -53,20 +53,20 @@ def is_closed(connection, seconds):
 
 def test_owner_of_data(server):
     if os.geteuid() != 0:
-        return TAP.skip('needs root')
+        return TAP.skip('files of another user need root')
     paths = [server.data] + glob.glob(server.data + '/*')
     for path in paths:
         os.chown(path, pwd.getpwnam('nobody').pw_uid, -1)
-    expect_no_start('owner of the data', server, 'belongs to another user.*HINT')
+    expect_no_start('data that belongs to another user', server, 'belongs to another user.*HINT')
     TAP.like(claviger.run(os.path.join(claviger.BINDIR, 'claviger'), '--check', '--data-dir', server.data)[1],
-             'belongs to another user', 'claviger --check says so too')
+             'belongs to another user', 'claviger --check reports data that belongs to another user')
     for path in paths:
         os.chown(path, 0, -1)
 
 
 def test_data_directory_and_port():
     server = Server().start()
-    TAP.equal(server.etcdctl('put', 'a', 'b'), (0, 'OK\n'), 'a server runs')
+    TAP.equal(server.etcdctl('put', 'a', 'b'), (0, 'OK\n'), 'the first server accepts a write')
 
     second = Server()
     second.url = server.url
@@ -74,7 +74,8 @@ def test_data_directory_and_port():
     twin = Server()
     twin.data = server.data
     expect_no_start('data directory in use', twin, 'data directory .* in use by process %d' % server.process.pid)
-    TAP.equal(server.etcdctl('get', 'a'), (0, 'a\nb\n'), 'the first server is undisturbed')
+    TAP.equal(server.etcdctl('get', 'a'), (0, 'a\nb\n'),
+              'the first server keeps serving after others fail to take its port and directory')
     TAP.equal(server.stop(), 0, 'the server stops cleanly')
 
     test_owner_of_data(server)
@@ -89,18 +90,18 @@ def test_data_directory_and_port():
     foreign = Server()
     os.mkdir(foreign.data, 0o700)
     write_file(os.path.join(foreign.data, 'log'), 'x')
-    expect_no_start('a directory that is not ours', foreign, 'not created by claviger')
+    expect_no_start('a directory that Claviger did not create', foreign, 'not created by claviger')
 
-    TAP.equal(server.start().etcdctl('get', 'a'), (0, 'a\nb\n'), 'after all this the data is as it was')
+    TAP.equal(server.start().etcdctl('get', 'a'), (0, 'a\nb\n'), 'the data is intact after the failed starts')
     TAP.equal(server.stop(), 0, 'the server stops cleanly')
 
 
 def test_settings():
     expect_no_start('unknown flag', Server(['--no-such-flag=1']), 'no-such-flag')
     expect_no_start('value out of range', Server(['--heartbeat-interval=0']), 'heartbeat.interval')
-    expect_no_start('not a number', Server(['--max-txn-ops=many']), 'max.txn.ops')
+    expect_no_start('non-numeric value', Server(['--max-txn-ops=many']), 'max.txn.ops')
     expect_no_start('bad URL', Server(['--listen-client-urls', 'gopher://localhost:1']), 'gopher')
-    for name, line, pattern in (('settings file', 'log_level = 17;', r'bad\.conf:2: .*log_level'),
+    for name, line, pattern in (('wrong type in the settings file', 'log_level = 17;', r'bad\.conf:2: .*log_level'),
                                 ('settings file that does not parse', 'log_level == ;', r'bad\.conf:2: ')):
         server = Server()
         server.args = ['--config-file', write_file(server.dir + '/bad.conf', 'max_txn_ops = 10;\n%s\n' % line)]
@@ -114,7 +115,7 @@ def test_certificates():
     for name, args, pattern in (
             ('TLS without certificate', [], 'cert.file'),
             ('certificate without key', ['--cert-file', CERT], 'key.file'),
-            ('no such file', ['--cert-file', '/no-such.crt', '--key-file', KEY], r'no-such\.crt'),
+            ('missing certificate file', ['--cert-file', '/no-such.crt', '--key-file', KEY], r'no-such\.crt'),
             ('key of another certificate', ['--cert-file', CERT, '--key-file', other_key], r'server\.crt|elsewhere\.key'),
             ('garbage for a certificate', ['--cert-file', garbage, '--key-file', KEY], 'garbage'),
             ('client certificates without a CA', GOOD_TLS + ['--client-cert-auth'], 'trusted.ca.file'),
@@ -141,13 +142,15 @@ def test_max_connections():
         status, output = server.etcdctl('--command-timeout=2s', '--dial-timeout=2s', 'put', 'a', 'b')
         if status == 0 or claviger.wait_until(lambda: 'too many connections' in claviger.log_since(server, 0), 1):
             break
-    TAP.ok(status != 0, 'one connection too many is refused')
-    TAP.like(output, 'too many connections|context deadline exceeded', '  with an error')
-    TAP.like(lambda: claviger.log_since(server, 0), 'too many connections.*limit: max_connections', '  and the setting in the log')
+    TAP.ok(status != 0, 'a connection beyond max_connections is refused')
+    TAP.like(output, 'too many connections|context deadline exceeded',
+             'etcdctl reports an error for a connection beyond max_connections')
+    TAP.like(lambda: claviger.log_since(server, 0), 'too many connections.*limit: max_connections',
+             'the log names max_connections as the reason for a refused connection')
     held.pop().close()
     TAP.ok(claviger.wait_until(lambda: server.etcdctl('put', 'a', 'b') == (0, 'OK\n')),
-           'a closed connection makes room again')
-    TAP.equal(server.stop(signal.SIGINT), 0, 'a fast stop ends open connections')
+           'a new client is accepted after another connection closes')
+    TAP.equal(server.stop(signal.SIGINT), 0, 'a fast shutdown succeeds with connections open')
 
 
 def open_silent_connections(server):
@@ -161,13 +164,15 @@ def test_unfinished_handshakes():
     """If the setting were ignored, the older connections to the server with the long timeout would be closed first."""
     patient, server = (Server(GOOD_TLS + ['--handshake-timeout=' + limit], tls=True).start() for limit in ('600s', '2s'))
     older = open_silent_connections(patient)
-    TAP.equal(patient.etcdctl('--cacert', CA.ca, 'put', 'a', 'b'), (0, 'OK\n'), 'served beside 20 silent connections')
+    TAP.equal(patient.etcdctl('--cacert', CA.ca, 'put', 'a', 'b'), (0, 'OK\n'),
+              'a client is served while 20 silent connections are open')
     TAP.ok(all(is_closed(connection, 60) for connection in open_silent_connections(server)),
            'silent connections are closed after handshake_timeout')
     del older[1]                # refused at once, because it does not speak TLS
     TAP.equal(select.select(older, [], [], 0)[0], [], 'silent connections stay open until handshake_timeout expires')
     patient.kill9()
-    TAP.equal(server.etcdctl('--cacert', CA.ca, 'put', 'a', 'b'), (0, 'OK\n'), 'the server goes on')
+    TAP.equal(server.etcdctl('--cacert', CA.ca, 'put', 'a', 'b'), (0, 'OK\n'),
+              'the server keeps serving after it has closed silent connections')
     TAP.equal(server.stop(), 0, 'the server stops cleanly')
 
 
@@ -178,8 +183,8 @@ def test_bytes_of_no_protocol():
                  preface + b'\x00\x00\x04\x08' + bytes(9)):
         with claviger.open_connection(server) as connection:
             connection.sendall(data)
-            TAP.ok(is_closed(connection, 60), 'bytes of no protocol end the connection', repr(data))
-    TAP.equal(server.etcdctl('put', 'a', 'b'), (0, 'OK\n'), 'the server goes on')
+            TAP.ok(is_closed(connection, 60), 'the server closes a connection that sends invalid bytes', repr(data))
+    TAP.equal(server.etcdctl('put', 'a', 'b'), (0, 'OK\n'), 'the server keeps serving after it has received invalid bytes')
     TAP.equal(server.stop(), 0, 'the server stops cleanly')
 
 

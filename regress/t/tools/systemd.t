@@ -68,11 +68,11 @@ path = os.path.join(server.dir, 'notify')
 manager = Manager(path)
 server.env.update(NOTIFY_SOCKET=path, WATCHDOG_USEC=str(WATCHDOG_USEC))
 server.start()
-TAP.ok(manager.next().startswith('READY=1\n'), 'the manager is told when the server is ready')
+TAP.ok(manager.next().startswith('READY=1\n'), 'systemd is notified when the server is ready')
 server.process.send_signal(signal.SIGHUP)
-TAP.ok(re.match(r'RELOADING=1\nMONOTONIC_USEC=\d+$', manager.next()), 'when it reloads')
-TAP.equal(manager.next(), 'READY=1', 'and when that is done')
-TAP.ok(manager.is_pinged(60), 'the watchdog is pinged')
+TAP.ok(re.match(r'RELOADING=1\nMONOTONIC_USEC=\d+$', manager.next()), 'systemd is notified when a reload begins')
+TAP.equal(manager.next(), 'READY=1', 'systemd is notified when a reload has finished')
+TAP.ok(manager.is_pinged(60), "the server pings systemd's watchdog")
 
 worker = claviger.raft_worker(server)
 os.kill(worker, signal.SIGSTOP)
@@ -82,13 +82,13 @@ manager.forget()
 due_usec = reload() + WATCHDOG_USEC
 manager.npings = 0
 assert wait_until(lambda: reload() > due_usec, step=0.1) and reload()
-TAP.equal(manager.npings, 0, 'but not while the raft worker makes no progress')
+TAP.equal(manager.npings, 0, 'the watchdog is not pinged while the raft worker is stalled')
 os.kill(worker, signal.SIGCONT)
-TAP.ok(manager.is_pinged(60), 'and again when it does')
+TAP.ok(manager.is_pinged(60), 'watchdog pings resume when the raft worker makes progress')
 
 server.process.send_signal(signal.SIGTERM)
-TAP.ok(manager.next().startswith('STOPPING=1\n'), 'the manager is told when it stops')
-TAP.equal(server.process.wait(60 * claviger.SLOW), 0, 'which it does')
+TAP.ok(manager.next().startswith('STOPPING=1\n'), 'systemd is notified when the server begins to shut down')
+TAP.equal(server.process.wait(60 * claviger.SLOW), 0, 'the server exits with status 0 on SIGTERM')
 
 # ---- a stop as systemd does it: SIGTERM to all processes of the unit ----
 server = claviger.Server().start()
@@ -98,11 +98,12 @@ for pid in own:
     os.kill(pid, signal.SIGTERM)
 client = claviger.Client(server)
 client.call(KV + 'Put', E.PutRequest(key=b'a', value=b'b'), E.PutResponse)
-TAP.ok(set(own) <= {p.pid for p in claviger.processes(server)}, 'the raft worker and its helpers end after the clients')
+TAP.ok(set(own) <= {p.pid for p in claviger.processes(server)},
+       'the raft worker and the auxiliary processes ignore a direct SIGTERM')
 client.close()
 connection.close()
 os.killpg(server.process.pid, signal.SIGTERM)
-TAP.equal(server.process.wait(60 * claviger.SLOW), 0, 'so that the server stops in order')
+TAP.equal(server.process.wait(60 * claviger.SLOW), 0, 'the server shuts down cleanly if all its processes receive SIGTERM')
 
 # ---- a hardened unit ----
 if seccomp.is_possible():
@@ -114,23 +115,25 @@ if seccomp.is_possible():
     server.env['ASAN_OPTIONS'] = server.env.get('ASAN_OPTIONS', '') + ':detect_leaks=0'
     server.popen = {'preexec_fn': seccomp.hardened()}
     server.start()
-    TAP.ok(manager.next().startswith('READY=1\n'), 'a server with the filter of a hardened unit is ready')
+    TAP.ok(manager.next().startswith('READY=1\n'),
+           'the server becomes ready under the system call filter of a hardened unit')
     client = claviger.Client(server)
     lease = client.call(LE + 'LeaseGrant', E.LeaseGrantRequest(TTL=100), E.LeaseGrantResponse).ID
     client.call(KV + 'Put', E.PutRequest(key=b'a', value=b'b', lease=lease), E.PutResponse)
     client.call(MA + 'Defragment', E.DefragmentRequest(), E.DefragmentResponse)
-    TAP.ok(client.stream(MA + 'Snapshot', E.SnapshotRequest(), E.SnapshotResponse), '  takes a snapshot')
+    TAP.ok(client.stream(MA + 'Snapshot', E.SnapshotRequest(), E.SnapshotResponse),
+           'the server sends a snapshot in a hardened unit')
     client.call(AU + 'UserAdd', E.AuthUserAddRequest(name='root', password='x'), E.AuthUserAddResponse)
     client.call(AU + 'UserGrantRole', E.AuthUserGrantRoleRequest(user='root', role='root'), E.AuthUserGrantRoleResponse)
     client.call(AU + 'AuthEnable', E.AuthEnableRequest(), E.AuthEnableResponse)
     client.token = client.call(AU + 'Authenticate', E.AuthenticateRequest(name='root', password='x'),
                                E.AuthenticateResponse).token
     answer = client.call(KV + 'Range', E.RangeRequest(key=b'a'), E.RangeResponse)
-    TAP.equal(answer.kvs[0].value, b'b', '  and answers after a login')
+    TAP.equal(answer.kvs[0].value, b'b', 'the server serves an authenticated read in a hardened unit')
     client.close()
     os.kill(claviger.raft_worker(server), signal.SIGKILL)
-    TAP.ok(claviger.wait_restart(server, 0), '  starts over')
-    TAP.equal(server.stop(), 0, '  and stops')
+    TAP.ok(claviger.wait_restart(server, 0), 'the server restarts a killed raft worker in a hardened unit')
+    TAP.equal(server.stop(), 0, 'the server shuts down cleanly in a hardened unit')
     with open(server.log) as log:
-        TAP.ok('not permitted' not in log.read(), '  the log has nothing about calls that were refused')
+        TAP.ok('not permitted' not in log.read(), 'the log reports no denied system call in a hardened unit')
 TAP.done()

@@ -66,22 +66,25 @@ def test_counts():
         status, output = run_tests(write_program(name, "#!/bin/sh\necho '%s'\n" % text))
         _, failed, skipped = counts
         TAP.equal((status, output.splitlines()[-1], output.count('failed: g/' + name), output.count('skipped: g/%s: why' % name)),
-                  (min(failed, 1), '%d passed, %d failed, %d skipped' % counts, min(failed, 1), skipped), 'the summary of ' + name)
+                  (min(failed, 1), '%d passed, %d failed, %d skipped' % counts, min(failed, 1), skipped),
+                  'regress/run reports the right counts and exit status for ' + name)
 
 
 def test_failures():
     status, output = run_tests(write_program('unstable.t', UNSTABLE % DIRECTORY))
     TAP.equal(status, 1, 'a test that would pass a second time fails the run')
-    TAP.ok('not ok 1 - too late' in output, 'the end of its log is shown', output)
+    TAP.ok('not ok 1 - too late' in output, "regress/run shows the end of a failed test's log", output)
     status, output = run_tests('sh -c "exit 3"', 'false', '/nowhere/program', 'true')
-    TAP.equal((status, output.splitlines()[-1]), (1, '1 passed, 3 failed, 0 skipped'), 'programs without a count count as one check')
+    TAP.equal((status, output.splitlines()[-1]), (1, '1 passed, 3 failed, 0 skipped'),
+              'a program that prints no results counts as one check')
 
 
 def test_variants():
     program = write_program('variant', '#!/bin/sh\necho "$N passed, 0 failed"\n')
     _, output = run_tests('N=1 ' + program, 'N=20 ' + program)
     logs = [name for name in os.listdir(os.path.join(DIRECTORY, 'logs', 'g')) if 'variant' in name]
-    TAP.equal((len(logs), output.splitlines()[-1]), (2, '21 passed, 0 failed, 0 skipped'), 'programs that differ in a variable have a log each')
+    TAP.equal((len(logs), output.splitlines()[-1]), (2, '21 passed, 0 failed, 0 skipped'),
+              'runs of one program with different variables have separate logs')
 
 
 def test_report_of_fuzz_target():
@@ -107,7 +110,7 @@ def test_nothing_left_behind():
         test.send_signal(signo)
         test.wait()
         TAP.ok(claviger.wait_until(lambda: not os.path.exists('/proc/%d' % server)),
-               '%s to %s ends the server too' % (signo.name, os.path.basename(command[0])))
+               "sending %s to %s also terminates the test's server" % (signo.name, os.path.basename(command[0])))
 
 
 test_counts()

@@ -32,7 +32,8 @@ SERVER.start().etcdctl('snapshot', 'save', SNAPSHOT)
 SERVER.etcdctl('put', 'a', 'b')
 SERVER.stop()
 
-TAP.equal(run(KEY, 'clav_dump', SNAPSHOT), (0, {'read write socket signal'}, False), 'the attacks succeed while a tool fetches its key')
+TAP.equal(run(KEY, 'clav_dump', SNAPSHOT), (0, {'read write socket signal'}, False),
+          "the test's attacks succeed before the sandbox is entered, while the key is read")
 for case in (('log/vote', 'clav_check', '-D', SERVER.data),
              ('claviger.keyring', 'clav_logdump', '-D', SERVER.data),
              (ARCHIVE, 'clav_logdump', '--archive', ARCHIVE),
@@ -40,12 +41,13 @@ for case in (('log/vote', 'clav_check', '-D', SERVER.data),
              (SNAPSHOT, 'clav_dump', SNAPSHOT, '--decrypt-to', OUT + '/plain.db'),
              (SNAPSHOT, 'clav_restore', SNAPSHOT, '--archive', ARCHIVE, '-D', OUT + '/data'),
              (SNAPSHOT, 'clav_restore', SNAPSHOT, '--archive', ARCHIVE, '--output', OUT + '/later.db')):
-    TAP.equal(run(*case), (0, {''}, False), 'confined: ' + ' '.join(case[1:]).replace(SERVER.dir + '/', ''))
+    TAP.equal(run(*case), (0, {''}, False),
+              'the sandbox blocks all attacks in ' + ' '.join(case[1:]).replace(SERVER.dir + '/', ''))
 if seccomp.is_possible():
     TAP.equal(run(SNAPSHOT, 'clav_dump', SNAPSHOT, preexec_fn=seccomp.without_landlock()), (0, {'read'}, True),
-              'without Landlock a tool warns, and continues with the filter')
+              'without Landlock, a tool warns and continues with only the seccomp filter')
 SERVER.start()
 TAP.equal(run(SNAPSHOT, 'clav_restore', SNAPSHOT, '--archive', ARCHIVE, '--target-revision=2', '--prefix=a', '--endpoint', SERVER.url),
-          (0, {''}, False), 'confined: the child of clav_restore --prefix')
+          (0, {''}, False), 'the sandbox blocks all attacks in the child of clav_restore --prefix')
 SERVER.stop()
 TAP.done()

@@ -48,19 +48,20 @@ server = prepare('claviger.init', 'x')
 precious = os.path.join(server.dir, 'precious')
 os.makedirs(os.path.join(precious, 'kept'))
 os.symlink(precious, os.path.join(server.data, 'log'))
-see_refusal(server, 'an initialisation that another user has begun is not completed')
-TAP.equal(os.listdir(precious), ['kept'], 'and nothing is removed where a link leads')
+see_refusal(server, 'the server refuses to complete an initialization that another user has begun')
+TAP.equal(os.listdir(precious), ['kept'], 'the server removes nothing from the target of a planted link')
 
 victim = os.path.join(server.dir, 'victim')
 with open(victim, 'w') as file:
     file.write('precious')
-see_refusal(prepare('claviger.lock', target=victim), 'a link in the place of the lock is not followed')
-TAP.equal(open(victim).read(), 'precious', 'and the file keeps its contents')
+see_refusal(prepare('claviger.lock', target=victim), "the server refuses a lock file that is another user's symbolic link")
+TAP.equal(open(victim).read(), 'precious', 'the target of a planted lock file link keeps its contents')
 
-see_refusal(prepare('claviger.conf', 'max_connections = 7;'), 'another user cannot give settings')
+see_refusal(prepare('claviger.conf', 'max_connections = 7;'),
+            "the server refuses another user's settings file in a world-writable directory")
 
 server = prepare('claviger.conf', 'max_connections = 7;')
 os.chmod(server.data, 0o755)
 server.start()
-TAP.equal(server.stop(), 0, 'where nobody else can write, the administrator has put the file there')
+TAP.equal(server.stop(), 0, "another user's settings file is accepted if only the owner can write the directory")
 TAP.done()
