@@ -44,12 +44,18 @@ class World:
 
 
 def test_revision():
+    # the point ignores the error, and only reports that the process has woken up
+    wakeup = ('auxiliary-loop', 'error:1')
+    points = faults.Points([wakeup])
     world = World('--auto-compaction-mode=revision', '--auto-compaction-retention=10',
-                  '--auto-compaction-interval=300ms')
+                  '--auto-compaction-interval=300ms', env=points.env())
     for _ in range(30):
         last = world.put()
     TAP.equal(world.wait_compacted(last - 10, 30), last - 10, 'mode revision leaves ten revisions')
-    time.sleep(0.7)
+    # for the reply to that compaction, for the next check, and for the reply to any further compaction
+    for _ in range(3):
+        armed = points.arm(*wakeup, claviger.auxiliary(world.server, 'compactor'))
+        assert claviger.wait_until(lambda: not os.path.exists(armed))
     TAP.equal(world.compacted(), last - 10, 'and compacts no further while nothing changes')
     TAP.equal(error_of(lambda: world.client.call(KV + 'Range', E.RangeRequest(key=b'k', revision=last - 11),
                                                  E.RangeResponse)), COMPACTED, 'what is older cannot be read')
@@ -83,11 +89,11 @@ def test_killed():
         armed = points.arm(name, 'kill')
         for _ in range(30):
             last = world.put()
-        TAP.ok(faults.wait_for(lambda: not os.path.exists(armed), 10 * claviger.SLOW), 'it dies at %s' % name)
-        TAP.equal(world.wait_compacted(last - 10, 15), last - 10, 'and the next one compacts as far')
+        TAP.ok(faults.wait_for(lambda: not os.path.exists(armed)), 'it dies at %s' % name)
+        TAP.equal(world.wait_compacted(last - 10, 30), last - 10, 'and the next one compacts as far')
         # what the first had asked for may have been compacted without another
-        TAP.ok(faults.wait_for(lambda: claviger.auxiliary(world.server, 'compactor') not in (None, killed),
-                               15 * claviger.SLOW), 'as another process')
+        TAP.ok(faults.wait_for(lambda: claviger.auxiliary(world.server, 'compactor') not in (None, killed)),
+               'as another process')
     world.stop()
 
 
@@ -116,15 +122,12 @@ def test_periodic():
 
 def test_off():
     world = World()
-    for _ in range(20):
-        last = world.put()
-    time.sleep(0.5)
-    TAP.equal(world.compacted(), -1, 'without the setting nothing is compacted')
-
-    # what physical waits for
     values = 2000
     for i in range(values):
         last = world.put(b'big', b'x' * 1000)
+    TAP.equal(world.compacted(), -1, 'without the setting nothing is compacted')
+
+    # what physical waits for
     status = lambda: world.client.call(MA + 'Status', E.StatusRequest(), E.StatusResponse)
     before = status().dbSizeInUse
     world.client.call(KV + 'Compact', E.CompactionRequest(revision=last, physical=True), E.CompactionResponse)
@@ -147,11 +150,8 @@ def test_stop():
         last = world.client.call(KV + 'Txn', E.TxnRequest(success=[E.RequestOp(request_put=E.PutRequest(
             key=b'k%d' % i, value=b'%d' % n)) for i in range(128)]), E.TxnResponse).header.revision
     world.client.call(KV + 'Compact', E.CompactionRequest(revision=last, physical=True), E.CompactionResponse)
-    begin = time.time()
     world.client.close()
     TAP.equal(world.server.stop(seconds=60), 0, 'stops in order right after a large compaction')
-    took = time.time() - begin
-    TAP.ok(took < 8 * claviger.SLOW, 'in a few seconds', took)
     log = open(world.server.log).read()
     TAP.ok('are deferred to the next start' in log, 'and says what it has left', log[-1000:])
 

@@ -17,7 +17,7 @@ TAP = claviger.Tap()
 KV, MA = 'etcdserverpb.KV/', 'etcdserverpb.Maintenance/'
 MB = 1024 * 1024
 # where one may have to wait for it, and for how long
-POINT, HOLD, FOR_EVER = 'persist-defragment-step', 'sleep:5000', 'sleep:600000'
+POINT, HOLD, FOR_EVER = 'persist-defragment-step', 'hold', 'sleep:600000'
 
 
 def directory_bytes(path):
@@ -69,17 +69,15 @@ def main():
     TAP.ok(all(wait_until(lambda: claviger.error_of(lambda: c.call(MA + 'Status', E.StatusRequest(), E.StatusResponse)) is None)
                for c in others), 'four clients')
     threads = [threading.Thread(target=defragment, args=(c,)) for c in others]
-    armed = points.arm(POINT, HOLD)
+    position, armed = os.path.getsize(server.log), points.arm(POINT, HOLD)
     for t in threads:
         t.start()
-    TAP.ok(wait_until(lambda: not os.path.exists(armed), 30), 'four ask for it')
-    puts = 0
-    while all(t.is_alive() for t in threads):
-        put(b'meanwhile')
-        puts += 1
+    TAP.ok(wait_until(lambda: POINT + ' fires' in claviger.log_since(server, position)), 'four ask for it')
+    errors = {claviger.error_of(lambda: put(b'meanwhile')) for _ in range(20)}
+    TAP.equal((errors, [t.is_alive() for t in threads]), ({None}, [True] * 4), 'puts go on in the middle of it')
+    points.disarm(armed)
     for t in threads:
         t.join()
-    TAP.ok(puts > 10, 'puts go on in the middle of it', puts)
 
     done = subprocess.run(['etcdctl', '--endpoints', server.endpoint, 'defrag'], env=claviger.etcdctl_environment(),
                           stdout=subprocess.PIPE, stderr=subprocess.STDOUT, universal_newlines=True,

@@ -5,7 +5,6 @@ import os
 import signal
 import subprocess
 import sys
-import time
 
 sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), '..', '..', 'lib'))
 import claviger
@@ -14,7 +13,7 @@ from claviger import wait_until
 P = claviger.load_protos()
 E, C = P['etcdserverpb'], P['v3electionpb']
 TAP = claviger.Tap()
-KV, EL = 'etcdserverpb.KV/', 'v3electionpb.Election/'
+KV, LE, EL = 'etcdserverpb.KV/', 'etcdserverpb.Lease/', 'v3electionpb.Election/'
 
 
 def get(c, prefix):
@@ -24,6 +23,10 @@ def get(c, prefix):
 
 def leader_of(c, name):
     return c.call(EL + 'Leader', C.LeaderRequest(name=name), C.LeaderResponse).kv
+
+
+def lease_exists(c, lease):
+    return lease in [each.ID for each in c.call(LE + 'LeaseLeases', E.LeaseLeasesRequest(), E.LeaseLeasesResponse).leases]
 
 
 def test_etcdctl(server, c):
@@ -38,12 +41,14 @@ def test_etcdctl(server, c):
     TAP.ok(key.startswith('x/'), 'etcdctl lock')
     second = start('lock', 'x', '--ttl=5')
     TAP.ok(wait_until(lambda: len(get(c, b'x/')) == 2, 30), 'a second etcdctl waits')
-    time.sleep(7)
+    first_lease = get(c, b'x/')[0].lease
+    # without keepalives, their leases would expire before this one
+    later = c.call(LE + 'LeaseGrant', E.LeaseGrantRequest(TTL=6), E.LeaseGrantResponse).ID
+    assert wait_until(lambda: not lease_exists(c, later), 60, 0.1)
     TAP.equal(len(get(c, b'x/')), 2, 'both keep their leases alive')
     first.kill()
-    since = time.time()
     TAP.ok(second.stdout.readline().startswith('x/'), 'the first one is killed: the second gets the lock')
-    TAP.ok(time.time() - since < 5 + 20 * claviger.SLOW, 'when the lease ends')
+    TAP.ok(not lease_exists(c, first_lease), 'when the lease ends')
     second.send_signal(signal.SIGINT)
     second.wait(30 * claviger.SLOW)
     TAP.ok(wait_until(lambda: not get(c, b'x/'), 20), 'and gives it back')

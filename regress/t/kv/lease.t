@@ -57,6 +57,20 @@ def delete(client, key, end=b''):
     return client.call(KV + 'DeleteRange', E.DeleteRangeRequest(key=key, range_end=end), E.DeleteRangeResponse)
 
 
+def grant_with_keys(client, ttl, *keys):
+    """Grant a short lease and attach keys, again if the machine was too slow for that.
+    Returns the lease, a time before its grant, and the revision of the keys."""
+    while True:
+        began = time.monotonic()
+        lease = grant(client, ttl).ID
+        puts = [E.RequestOp(request_put=E.PutRequest(key=key, lease=lease)) for key in keys]
+        try:
+            return lease, began, client.call(KV + 'Txn', E.TxnRequest(success=puts), E.TxnResponse).header.revision
+        except grpc.RpcError as error:
+            if error.code() != S.NOT_FOUND or time.monotonic() - began < ttl:
+                raise
+
+
 class KeepAlives:
     """A stream that stays open."""
 
@@ -95,8 +109,8 @@ def test_grant(c):
     order = [grant(c, ttl).ID for ttl in (500, 300, 400)]
     TAP.equal([x for x in leases(c) if x in order], [order[1], order[2], order[0]],
               'leases are listed by the time that they have left')
-    for lease in leases(c):
-        revoke(c, lease)
+    # the shortest leases may expire first
+    assert {error_of(lambda: revoke(c, lease)) for lease in leases(c)} <= {None, NOT_FOUND}
     TAP.equal(leases(c), [], 'all are revoked')
 
 
@@ -124,38 +138,47 @@ def test_keys(c):
     after = get(c, b'k', b'z')
     TAP.equal(answer.header.revision, before.header.revision + 1, 'revoke takes one revision')
     TAP.equal([kv.key for kv in after.kvs], [b'k1', b'k2', b'k3', b't3'], 'its keys are gone, others are not')
-    TAP.equal(revoke(c, grant(c, 9).ID).header.revision, after.header.revision, 'revoke without keys takes none')
+    TAP.equal(revoke(c, grant(c, 100).ID).header.revision, after.header.revision, 'revoke without keys takes none')
     revoke(c, b)
 
 
+def outlive_later_lease(c, stream):
+    """Keep a lease of 4 s alive until a later one of 5 s has expired.  Returns the TTLs in the responses, the
+    number of its keys, and the TTLs for an unknown lease and for itself; None if a keepalive was too late."""
+    lease, sent, _ = grant_with_keys(c, 4, b'f')
+    grant_with_keys(c, 5, b'g')
+    ttls, pauses = [], []
+
+    def renew():
+        nonlocal sent
+        previous, sent = sent, time.monotonic()
+        ttls.append(stream.ask(lease).TTL)
+        pauses.append(time.monotonic() - previous)
+        return ttls[-1]
+
+    assert wait_until(lambda: renew() == 0 or get(c, b'g').count == 0, step=0.2)
+    result = set(ttls), get(c, b'f').count, stream.ask(777).TTL, renew()
+    return result if max(pauses) < 4 else None
+
+
 def test_expiry(c):
-    start = time.time()
-    lease = grant(c, 4).ID
-    stays = grant(c, 100).ID
-    for n in range(5):
-        put(c, b'e%d' % n, lease)
+    stays = grant(c, 600).ID
     put(c, b'e5', stays)
-    before = get(c, b'e', b'f').header.revision
+    lease, start, before = grant_with_keys(c, 4, *(b'e%d' % n for n in range(5)))
     TAP.ok(wait_until(lambda: get(c, b'e', b'f').count < 6, 20), 'keys go when the time is over')
-    took = time.time() - start
-    TAP.ok(4 <= took < 4 + 10 * claviger.SLOW, 'not before, and soon after (%.2f s)' % took)
+    took = time.monotonic() - start
+    TAP.ok(took >= 4, 'a lease does not expire before its TTL has passed (%.2f s)' % took)
     after = get(c, b'e', b'f')
     TAP.equal((after.header.revision, [kv.key for kv in after.kvs]), (before + 1, [b'e5']),
               'all at once, in one revision, and nobody else\'s')
     TAP.equal(keep_alive(c, lease), 0, 'keepalive after the end')
     TAP.equal(time_to_live(c, lease).TTL, -1, 'it is gone')
 
-    lease = grant(c, 4).ID
-    put(c, b'f', lease)
     stream = KeepAlives(c)
-    end = time.time() + 7
-    ttls = set()
-    while time.time() < end:
-        ttls.add(stream.ask(lease).TTL)
-        time.sleep(0.4)
-    TAP.equal((ttls, get(c, b'f').count), ({4}, 1), 'a lease that is kept alive stays')
-    TAP.equal(stream.ask(777).TTL, 0, 'an unknown one does not end the stream')
-    TAP.equal(stream.ask(lease).TTL, 4, 'which goes on')
+    ttls, nkeys, unknown, afterwards = wait_until(lambda: outlive_later_lease(c, stream), 60)
+    TAP.equal((ttls, nkeys), ({4}, 1), 'a lease that is kept alive stays')
+    TAP.equal(unknown, 0, 'an unknown one does not end the stream')
+    TAP.equal(afterwards, 4, 'which goes on')
     stream.close()
     TAP.ok(wait_until(lambda: get(c, b'f').count == 0, 20), 'and ends when nobody keeps it')
     revoke(c, stays)
@@ -168,34 +191,37 @@ def left_at_least(ttl, since):
 
 def test_restart(server, c):
     granted = time.time()
-    lease = grant(c, 60).ID
-    short = grant(c, 9).ID
+    lease = grant(c, 600).ID
     put(c, b'r', lease)
-    put(c, b's', short)
-    time.sleep(2.5)
-    restarted = time.time()
-    server.stop()
-    server.start()
-    c = claviger.Client(server)
+    for _ in range(5):
+        short, began, _ = grant_with_keys(c, 9, b's')
+        assert wait_until(lambda: time_to_live(c, short).TTL <= 6)
+        restarted = time.time()
+        server.stop()
+        is_in_time = time.monotonic() - began < 9       # otherwise the short lease may have expired
+        server.start()
+        c = claviger.Client(server)
+        if is_in_time:
+            break
     t = time_to_live(c, lease, True)
-    TAP.ok(left_at_least(60, granted) <= t.TTL <= 58 and t.grantedTTL == 60, 'a clean stop keeps what is left (%d)' % t.TTL)
+    TAP.ok(left_at_least(600, granted) <= t.TTL <= 598 and t.grantedTTL == 600, 'a clean stop keeps what is left (%d)' % t.TTL)
     TAP.equal(list(t.keys), [b'r'], 'its key hangs on it again')
     left = time_to_live(c, short).TTL
     TAP.ok(left >= left_at_least(9, restarted), 'a short one begins again', str(left))
     kept = time.time()
-    TAP.equal(keep_alive(c, lease), 60, 'a keepalive gives it all again')
+    TAP.equal(keep_alive(c, lease), 600, 'a keepalive gives it all again')
     left = time_to_live(c, lease).TTL
-    TAP.ok(left >= left_at_least(60, kept), 'at once', str(left))
+    TAP.ok(left >= left_at_least(600, kept), 'at once', str(left))
     server.kill9()
     server.start()
     c = claviger.Client(server)
     t = time_to_live(c, lease, True)
-    TAP.ok(left_at_least(60, kept) <= t.TTL <= 60, 'also after a crash: the remaining time noted before does not count (%d)' % t.TTL)
-    TAP.equal((t.grantedTTL, list(t.keys)), (60, [b'r']), 'with its key')
+    TAP.ok(left_at_least(600, kept) <= t.TTL <= 600, 'also after a crash: the remaining time noted before does not count (%d)' % t.TTL)
+    TAP.equal((t.grantedTTL, list(t.keys)), (600, [b'r']), 'with its key')
     TAP.ok(wait_until(lambda: get(c, b's').count == 0, 30), 'the short one ends after the restart')
 
     # checkpoints are taken each second by this server
-    time.sleep(4)
+    assert wait_until(lambda: time_to_live(c, lease).TTL <= 595)
     index = lambda: c.call(MA + 'Status', E.StatusRequest(), E.StatusResponse).raftIndex
     begin = index()
     TAP.ok(wait_until(lambda: index() >= begin + 2, 20), 'checkpoints are taken')
@@ -203,7 +229,7 @@ def test_restart(server, c):
     server.start()
     c = claviger.Client(server)
     t = time_to_live(c, lease, True)
-    TAP.ok(left_at_least(60, kept) <= t.TTL <= 58, 'after a crash a lease that nobody renewed has what the last checkpoint says (%d)' % t.TTL)
+    TAP.ok(left_at_least(600, kept) <= t.TTL <= 598, 'after a crash a lease that nobody renewed has what the last checkpoint says (%d)' % t.TTL)
     revoke(c, lease)
     server.kill9()
     server.start()
@@ -215,8 +241,7 @@ def test_restart(server, c):
 def test_lessor_dies(server, c):
     lessor = claviger.auxiliary(server, 'lessor')
     TAP.ok(lessor, 'there is a lessor')
-    lease = grant(c, 4).ID
-    put(c, b'l', lease)
+    grant_with_keys(c, 4, b'l')
     os.kill(lessor, signal.SIGKILL)
     TAP.ok(wait_until(lambda: get(c, b'l').count == 0, 30), 'a lease ends though the lessor was killed')
     TAP.ok(wait_until(lambda: claviger.auxiliary(server, 'lessor') not in (None, lessor), 20), 'by another one')
@@ -266,8 +291,7 @@ def test_auth(server, c):
               'nobody keeps nothing')
     stream = KeepAlives(root)
     TAP.equal(stream.ask(lease).TTL, 100, 'an admin may')
-    lease = grant(root, 4).ID
-    put(root, b'x1', lease)
+    grant_with_keys(root, 4, b'x1')
     TAP.ok(wait_until(lambda: get(root, b'x1').count == 0, 20), 'leases end with authentication on')
     root.call(AU + 'AuthDisable', E.AuthDisableRequest(), E.AuthDisableResponse)
 

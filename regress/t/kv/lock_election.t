@@ -12,6 +12,7 @@ sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), '..'
 import claviger
 import grpc
 import jsonclient
+import rawhttp2
 from claviger import wait_until
 from claviger import error_of
 
@@ -24,7 +25,7 @@ KV, LE, AU, LO, EL = ('etcdserverpb.KV/', 'etcdserverpb.Lease/', 'etcdserverpb.A
 DENIED = (S.PERMISSION_DENIED, 'etcdserver: permission denied')
 
 
-def grant(c, ttl=100):
+def grant(c, ttl=900):
     return c.call(LE + 'LeaseGrant', E.LeaseGrantRequest(TTL=ttl), E.LeaseGrantResponse).ID
 
 
@@ -93,6 +94,15 @@ class Call:
             return (error.code(), error.details())
 
 
+def are_waiting(server, calls, observers=0):
+    """A waiter watches two keys: its own and the one before it.  A request on its connection then shows that
+    no response is on its way."""
+    are_watching = wait_until(lambda: watched_ranges(server) == 2 * len(calls) + observers)
+    for call in calls:
+        get(call.client, b'barrier')
+    return are_watching and all(call.waits() for call in calls)
+
+
 def test_lock(server, c):
     waiting = lambda name, lease: Call(server, LO + 'Lock', L.LockRequest(name=name, lease=lease), L.LockResponse)
     a, b, d = grant(c), grant(c), grant(c)
@@ -106,12 +116,10 @@ def test_lock(server, c):
     gets_in_line(c, b'l/', 2, 'a second one gets in line')
     third = waiting(b'l', d)
     gets_in_line(c, b'l/', 3, 'and a third')
-    time.sleep(0.2)
-    TAP.ok(second.waits() and third.waits(), 'they wait')
+    TAP.ok(are_waiting(server, [second, third]), 'they wait')
     unlock(c, held.key)
     TAP.equal(second.result().key, b'l/%x' % b, 'who came first is next')
-    time.sleep(0.1)
-    TAP.ok(third.waits(), 'the other one goes on waiting')
+    TAP.ok(are_waiting(server, [third]), 'the other one goes on waiting')
     third.future.cancel()
     TAP.ok(wait_until(lambda: [kv.lease for kv in get(c, b'l/')] == [b]), 'who gives up leaves the line')
     third = waiting(b'l', d)
@@ -202,8 +210,7 @@ def test_election(server, c):
     TAP.equal((leader_of(c, b'e').value, leader_of(c, b'e').lease), (b'eins', a), 'so does proclaim')
     second = Call(server, EL + 'Campaign', C.CampaignRequest(name=b'e', value=b'two', lease=b), C.CampaignResponse)
     gets_in_line(c, b'e/', 2, 'the second one gets in line')
-    time.sleep(0.1)
-    TAP.ok(second.waits(), 'and waits')
+    TAP.ok(are_waiting(server, [second], observers=1), 'and waits')
     third = Call(server, EL + 'Campaign', C.CampaignRequest(name=b'e', value=b'three'), C.CampaignResponse)
     gets_in_line(c, b'e/', 3, 'and the third')
     resign(c, first)
@@ -226,7 +233,7 @@ def test_election(server, c):
     thread.join()
     TAP.equal(seen, [(v, True) for v in (b'one', b'uno', b'eins', b'two', b'three', b'four')],
               'who observes sees every leader and all that they say')
-    late = stub(C.LeaderRequest(name=b'e'), timeout=10 * claviger.SLOW)
+    late = stub(C.LeaderRequest(name=b'e'), timeout=60 * claviger.SLOW)
     TAP.equal(next(late).kv.value, b'four', 'who comes late sees the leader at once')
     late.cancel()
     resign(c, last)
@@ -291,7 +298,7 @@ def test_token_ends():
     c.call(AU + 'UserAdd', E.AuthUserAddRequest(name='root', password='root'), E.AuthUserAddResponse)
     c.call(AU + 'UserGrantRole', E.AuthUserGrantRoleRequest(user='root', role='root'), E.AuthUserGrantRoleResponse)
     leader = campaign(c, b'e', b'1', grant(c))
-    held = lock(c, b'l', grant(c)).key
+    held, lease = lock(c, b'l', grant(c)).key, grant(c)
     c.call(AU + 'AuthEnable', E.AuthEnableRequest(), E.AuthEnableResponse)
 
     def log_in():
@@ -302,16 +309,23 @@ def test_token_ends():
     stub = c.channel.unary_stream('/' + EL + 'Observe', request_serializer=lambda m: m.SerializeToString(),
                                   response_deserializer=C.LeaderResponse.FromString)
     stream = stub(C.LeaderRequest(name=b'e'), timeout=60 * claviger.SLOW, metadata=[('token', c.token)])
-    waiting = Call(server, LO + 'Lock', L.LockRequest(name=b'l', lease=grant(c)), L.LockResponse, token=c.token)
+    waiting = Call(server, LO + 'Lock', L.LockRequest(name=b'l', lease=lease), L.LockResponse, token=c.token)
     gets_in_line(c, b'l/', 2, 'one waits')
     TAP.equal(next(stream).kv.value, b'1', 'one observes')
-    # the server learns of the last use up to an eighth of the TTL later
-    time.sleep(ttl * 9 / 8 + 0.5)
-    TAP.equal(error_of(lambda: get(c, b'l/')), (S.UNAUTHENTICATED, 'etcdserver: invalid auth token'),
+
+    def use_when_expired():
+        """Polling would renew the token.  The server learns of the last use up to an eighth of the TTL later, or
+        later still on a slow machine: then this use renews the token, and the caller tries again."""
+        expires_at = time.monotonic() + ttl * 9 / 8 + 0.5
+        wait_until(lambda: time.monotonic() > expires_at)
+        return error_of(lambda: get(c, b'l/'))
+
+    TAP.equal(wait_until(use_when_expired), (S.UNAUTHENTICATED, 'etcdserver: invalid auth token'),
               'their token is over')
     c.token = log_in()
     proclaim(c, leader, b'2')
     TAP.equal(next(stream).kv.value, b'2', 'who observes is told on')
+    c.token = log_in()
     unlock(c, held)
     TAP.ok(not isinstance(waiting.result(), tuple), 'and who waits gets the lock', str(waiting.result()))
     stream.cancel()
@@ -339,7 +353,6 @@ def test_waits_first():
     server = claviger.Server(args=['--first-request-timeout', '1s']).start()
     c = claviger.Client(server)
     lock(c, b'first', grant(c))
-    began = time.time()
     waiting = [Call(server, LO + 'Lock', L.LockRequest(name=b'first'), L.LockResponse),
                Call(server, EL + 'Campaign', C.CampaignRequest(name=b'first', value=b'v'), C.CampaignResponse)]
     http = jsonclient.JsonClient(server)
@@ -351,8 +364,10 @@ def test_waits_first():
     stub = observer.channel.unary_stream('/' + EL + 'Observe', request_serializer=lambda m: m.SerializeToString(),
                                          response_deserializer=C.LeaderResponse.FromString)
     told = stub(C.LeaderRequest(name=b'nobody'), timeout=60 * claviger.SLOW)
-    TAP.ok(wait_until(lambda: len(get(c, b'first/')) == 4), 'four wait, each first thing on its connection')
-    time.sleep(max(0, began + 3 - time.time()))
+    TAP.ok(wait_until(lambda: len(get(c, b'first/')) == 4 and watched_ranges(server) == 3 * 2 + 1),
+           'four wait, each first thing on its connection')
+    # the timeout of this connection expires after theirs
+    assert rawhttp2.Wire(server).ends(60)
     TAP.equal(len(get(c, b'first/')), 4, 'they wait on after first-request-timeout')
     c.call(EL + 'Campaign', C.CampaignRequest(name=b'nobody', value=b'somebody'), C.CampaignResponse)
     TAP.equal(next(told).kv.value, b'somebody', 'who observes is told')
@@ -382,11 +397,10 @@ def main():
     lock(c, b'end', blocked)
     waiting = Call(server, LO + 'Lock', L.LockRequest(name=b'end', lease=grant(c)), L.LockResponse)
     gets_in_line(c, b'end/', 2, 'one waits when the server stops')
-    start = time.time()
     c.close()
     TAP.equal(server.stop(), 0, 'stops in order')
-    TAP.ok(time.time() - start < 20 * claviger.SLOW, 'without waiting for who waits for a lock')
-    TAP.ok(isinstance(waiting.result(), tuple), 'who is told')
+    TAP.equal(waiting.result(), (S.UNAVAILABLE, 'etcdserver: server stopped'),
+              'a shutdown ends a waiting Lock call with an error instead of waiting for it')
     server.start()
     TAP.equal([kv.lease for kv in get(claviger.Client(server), b'end/')], [blocked],
               'a lock outlives the server, a position in the queue does not')

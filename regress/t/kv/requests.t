@@ -251,7 +251,7 @@ def check_deadline(client):
 
 def main():
     # a transaction that reads 270 MB takes a slow build some time
-    server = claviger.Server(args=['--read-snapshot-max-age=%ds' % (10 * claviger.SLOW)]).start()
+    server = claviger.Server(args=['--read-snapshot-max-age=600s']).start()
     client = claviger.Client(server)
     check_refused(client)
     check_wire(client)

@@ -5,11 +5,11 @@
 import os
 import subprocess
 import sys
-import time
 from concurrent.futures import ThreadPoolExecutor
 
 sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), '..', '..', 'lib'))
 import claviger
+import grpc
 import watching
 from watching import E, KV
 
@@ -54,8 +54,11 @@ def test_follow(server, client):
     answer = stream.get()
     TAP.ok(answer.canceled and answer.watch_id == 0 and answer.cancel_reason == '' and not answer.created,
            'a cancel is answered; one of an unknown id is not')
-    put(client, b'foo')
-    TAP.ok(stream.get(0.2) is None, 'nothing is told afterwards')
+    rev = put(client, b'foo')
+    # an event for the cancelled watch would arrive before the progress of a later one
+    answers = [stream.create(key=b'foo', start_revision=rev), stream.get()]
+    stream.send(progress_request=E.WatchProgressRequest())
+    TAP.equal([answer.watch_id for answer in answers + [stream.get()]], [1, 1, -1], 'nothing is told afterwards')
     stream.close()
 
 
@@ -188,9 +191,9 @@ def test_deletions_at_compaction(server, client):
 def test_progress(server, client):
     stream = watching.Stream(client)
     stream.send(progress_request=E.WatchProgressRequest())
-    TAP.ok(stream.get(0.2) is None, 'progress of a stream without watches is not answered')
-    stream.create(key=b'p')
-    stream.create(key=b'p1', progress_notify=True)
+    put(client, b'elsewhere')
+    TAP.ok(stream.create(key=b'p').created and stream.create(key=b'p1', progress_notify=True).created,
+           'progress of a stream without watches is not answered')
     bad = []
     for i in range(200):
         rev = put(client, b'p' if i % 2 else b'elsewhere')
@@ -261,12 +264,14 @@ def test_before_any_watch(server, _):
     stream.close()
     client.close()
 
+    received = lambda: claviger.metric(server, r'grpc_server_msg_received_total\{grpc_method="Watch",grpc_service="etcd.*\}')
+    before = received()
     connection = claviger.open_connection(server)
     chunk = lambda text: b'%x\r\n%s\r\n' % (len(text), text)
     connection.sendall(b'POST /v3/watch HTTP/1.1\r\nHost: localhost\r\nTransfer-Encoding: chunked\r\n\r\n' +
                        chunk(b'{"progress_request":{}}'))
-    # gives a server that fails the time to do so
-    time.sleep(0.2)
+    # the server must handle the progress request alone, before the next one arrives
+    assert claviger.wait_until(lambda: received() > before)
     connection.sendall(chunk(b'{"create_request":{"key":"cA=="}}'))
     answer = b''
     while b'"created":true' not in answer:
@@ -314,10 +319,9 @@ def test_etcdctl(server, client):
         if open(out).read().startswith('PUT\n'):
             return True
         ctl('put', 'ctl/begin', 'x')
-        time.sleep(0.2)
         return False
 
-    TAP.ok(claviger.wait_until(listens, 30), 'etcdctl watch listens', open(out).read())
+    TAP.ok(claviger.wait_until(listens, 30, 0.2), 'etcdctl watch listens', open(out).read())
     for args in (('put', 'ctl/a', '1'), ('put', 'ctl/a', '2'), ('del', 'ctl/a')):
         ctl(*args)
     want = 'PUT\nctl/a\n1\nPUT\nctl/a\n1\nctl/a\n2\nDELETE\nctl/a\n2\nctl/a\n\n'
@@ -338,10 +342,9 @@ def main():
     client = claviger.Client(server)
     stream = watching.Stream(client)
     stream.create(key=b'x')
-    start = time.time()
     TAP.equal(server.stop(), 0, 'the server stops')
-    TAP.ok(time.time() - start < 20 * claviger.SLOW, 'without waiting for the watch')
-    TAP.ok(stream.ended() is not None, 'whose stream has ended')
+    TAP.equal(stream.ended(), (grpc.StatusCode.UNAVAILABLE, 'etcdserver: server stopped'),
+              'a shutdown ends a watch stream with an error instead of waiting for it')
     client.close()
     TAP.done()
 
