@@ -4,12 +4,12 @@ a connection that makes no others keeps its slot only until another client needs
 import json
 import os
 import sys
-import time
 
 sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), '..', '..', 'lib'))
 import claviger
 import jsonclient
 from claviger import b64, wait_until
+from rawhttp2 import Wire
 
 TAP = claviger.Tap()
 P = claviger.load_protos()
@@ -35,7 +35,7 @@ def enable_auth(server):
 
 
 def main():
-    server = claviger.Server(args=['--max-connections=5', '--first-request-timeout=%ds' % TIMEOUT]).start()
+    server = claviger.Server(args=['--max-connections=6', '--first-request-timeout=%ds' % TIMEOUT]).start()
     token = enable_auth(server)
     TAP.ok(wait_until(lambda: len(claviger.children(server)) == 1), 'the connection that enabled auth has gone')
 
@@ -63,12 +63,16 @@ def main():
         'a token': backend_for(lambda: post(user, '/v3/kv/range', {'key': b64('a')}, token)),
         'a password': backend_for(lambda: post(login, '/v3/auth/authenticate', {'name': 'root', 'password': 'p'})),
     }
-    time.sleep(3 * TIMEOUT)
+    # this connection sends no request, and its timeout expires after theirs would
+    idle = Wire(server)
+    assert claviger.are_gone(server, [idle.pid], 60)
     here = claviger.children(server)
     TAP.equal([name for name, pid in {**unproven, **proven}.items() if pid not in here], [],
               'while there is room all may stay')
 
-    newcomers = []
+    # this one takes the last slot
+    newcomers = [jsonclient.Connection(server)]
+    assert post(newcomers[0], '/v3/kv/range', {'key': b64('a')}, token)[0] == 200
     for name, pid in unproven.items():
         newcomers.append(jsonclient.Connection(server))
         TAP.equal(post(newcomers[-1], '/v3/kv/range', {'key': b64('a')}, token)[0], 200, 'a newcomer is served')

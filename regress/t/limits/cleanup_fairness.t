@@ -2,6 +2,8 @@
 """The server cleans up after one user without delaying another: keys in a Lock queue, and expired leases.
 Apply or the lessor is held meanwhile, so no result depends on the speed of the machine."""
 import os
+import re
+import signal
 import sys
 import time
 
@@ -14,7 +16,9 @@ TAP = claviger.Tap()
 THROTTLED, PROPOSED = 'claviger_proposals_throttled_total', 'claviger_proposals_total'
 LEASE = 'etcdserverpb.Lease/'
 L = faults.P['v3lockpb']
-POINTS = faults.Points([('apply-before-batch', 'hold'), ('lessor-before-revoke', 'hold')])
+# the point ignores the error, and only reports that a backend has passed
+AWAITS_REPLY = ('backend-awaits-reply', 'error:1')
+POINTS = faults.Points([('apply-before-batch', 'hold'), ('lessor-before-revoke', 'hold'), AWAITS_REPLY])
 # LAST_WORDS_MS of backend.c
 LAST_WORDS_SECONDS = 5
 
@@ -43,20 +47,46 @@ def grant(client, seconds):
     return client.call(LEASE + 'LeaseGrant', E.LeaseGrantRequest(TTL=seconds), E.LeaseGrantResponse).ID
 
 
+def wakeups(pid):
+    """How often a process has slept, or None if it has exited."""
+    try:
+        with open('/proc/%d/status' % pid) as file:
+            return int(re.search(r'^voluntary_ctxt_switches:\s*(\d+)', file.read(), re.M)[1])
+    except OSError:
+        return None
+
+
+def close_and_outlast_last_words(client):
+    """Returns when the backend has noticed that LAST_WORDS_MS have passed since the end of its connection."""
+    armed = POINTS.arm(*AWAITS_REPLY, client.pid)
+    client.close()
+    assert wait_until(lambda: not os.path.exists(armed))
+    expires_at = time.monotonic() + LAST_WORDS_SECONDS
+    wait_until(lambda: time.monotonic() > expires_at)
+    before = wakeups(client.pid)
+    wait_until(lambda: (now := wakeups(client.pid)) is None or now > before + 2)
+
+
 def waiters_leave():
     server, root, alice = start('--election-timeout=50000', '--max-txn-ops=300')
     put_keys(alice, b'a-many', 300)
 
     def waiter(name, n):
         put_keys(root, name + b'/holder', 1)
-        client = claviger.Client(server, token=alice.token)
+        others, client = claviger.backends(server), claviger.Client(server, token=alice.token)
         client.calls = [later(client, 'v3lockpb.Lock/Lock', L.LockRequest(name=name, lease=grant(alice, 9000)))
                         for _ in range(n)]
         assert wait_until(lambda: count(root, name) == n + 1)
+        client.pid, = claviger.backends(server) - others
         return client
 
     # the removals of these long keys cost more than the overdraft
     modest, greedy = waiter(b'a-lock1', 1), waiter(b'a-lock2' + b'x' * 100000, 10)
+    # its entries for the usage record would be counted as proposals; the write follows any that it has sent
+    authenticator = claviger.auxiliary(server, 'authentica')
+    os.kill(authenticator, signal.SIGSTOP)
+    assert wait_until(lambda: faults.is_stopped(authenticator))
+    put_keys(root, b'barrier', 1)
     hold = POINTS.arm('apply-before-batch', 'hold')
     proposed, throttled = metric(server, PROPOSED), metric(server, THROTTLED)
     expensive = E.TxnRequest(success=[E.RequestOp(request_put=E.PutRequest(key=b'a')),
@@ -64,16 +94,14 @@ def waiters_leave():
     alice.calls = [later(alice, KV + 'Txn', expensive) for _ in range(2)]
     TAP.ok(wait_until(lambda: metric(server, THROTTLED) > throttled and metric(server, PROPOSED) > proposed),
            'the budget of alice is spent')
-    # an entry for the record of use may follow; there is only one until it is applied
-    time.sleep(1)
     proposed, backends = metric(server, PROPOSED), claviger.backends(server)
     modest.close()
-    TAP.ok(wait_until(lambda: metric(server, PROPOSED) > proposed, 10), "the removal of a waiter's key passes the queue of its user")
-    greedy.close()
-    time.sleep(LAST_WORDS_SECONDS + 0.5)
+    TAP.ok(wait_until(lambda: metric(server, PROPOSED) > proposed), "the removal of a waiter's key passes the queue of its user")
+    close_and_outlast_last_words(greedy)
     TAP.ok(metric(server, PROPOSED) < proposed + 11, 'removals beyond the overdraft wait')
+    os.kill(authenticator, signal.SIGCONT)
     os.unlink(hold)
-    TAP.ok(wait_until(lambda: count(root, b'a-lock') == 2, 10), 'and are not lost, however long they wait')
+    TAP.ok(wait_until(lambda: count(root, b'a-lock') == 2), 'and are not lost, however long they wait')
     TAP.ok(claviger.are_gone(server, backends - claviger.backends(server)), 'then the slots are free')
     TAP.equal(server.stop(), 0, 'stops in order')
 
@@ -85,8 +113,11 @@ def expired_before_roots(nleases, nkeys):
     for i in range(nleases):
         put_keys(alice, b'a%d/' % i, nkeys, grant(alice, 1))
     revision = put_keys(root, b'lock', 1, grant(root, 1))
-    # the shortest lease has 2 s, and the lessor's next walk is due a second later
-    time.sleep(3.1)
+    # the shortest lease has 2 s, and the lessor's next walk is due at most a second after it was held
+    expires_at = time.monotonic() + 2
+    assert wait_until(lambda: 'lessor-before-revoke fires' in claviger.log_since(server, 0))
+    due_at = max(expires_at, time.monotonic() + 1)
+    wait_until(lambda: time.monotonic() > due_at)
     os.unlink(hold)
     TAP.ok(wait_until(lambda: count(root, b'a') + count(root, b'lock') == 0), 'all leases expire')
     n = next(i for i in range(nleases + 1) if count(root, b'lock', revision + i + 1) == 0)

@@ -12,7 +12,6 @@ import os
 import re
 import signal
 import sys
-import time
 
 sys.path[:0] = [os.path.join(os.path.dirname(os.path.abspath(__file__)), '..', '..', name) for name in ('lib', 'fault')]
 import claviger
@@ -24,8 +23,11 @@ SECRET = os.urandom(16).hex().encode()
 KEY = os.path.join(claviger._tmp, 'secret')
 with open(KEY, 'wb') as key_file:
     key_file.write(SECRET)
+# the point ignores the error, and only reports that a backend has sent its request
+SENT = ('mailbox-sent', 'error:1')
+POINTS = faults.Points([SENT])
 SERVER = claviger.Server(['--auth-token=jwt,sign-method=HS256,priv-key=' + KEY, '--log-level=debug',
-                          '--first-request-timeout=0'] + claviger.CHEAP_LOGINS).start()
+                          '--first-request-timeout=0'] + claviger.CHEAP_LOGINS, env=POINTS.env()).start()
 
 
 def b64(data):
@@ -59,10 +61,11 @@ authenticator = claviger.auxiliary(SERVER, 'authentica')
 flood = [Connection('127.0.0.1') for _ in range(FLOOD)]
 neighbour = Connection('127.0.0.2')
 os.kill(authenticator, signal.SIGSTOP)
+triggers = [POINTS.arm(*SENT, claviger.backend_of(SERVER, connection.sock)) for connection in flood + [neighbour]]
 neighbour.read_with(expired_token(SECRET))
 for connection in flood:
     connection.read_with(expired_token(b'guess'))
-time.sleep(1)
+assert claviger.wait_until(lambda: not any(map(os.path.exists, triggers)))
 for connection in flood[FLOOD // 2:]:
     connection.close()
 os.kill(authenticator, signal.SIGCONT)

@@ -34,7 +34,7 @@ for args, wanted in (([], [0] * 7), (['--backend-nice=15'], [0, 0, 10, 15, 15, 1
     # the authenticator has started when it has hashed a password
     connection.ask('POST', '/v3/auth/user/add', '{"name": "u", "password": "u"}')
     wanted = [min(step, 19 - OWN) for step in wanted]
-    claviger.wait_until(lambda: steps(server) == wanted, 10)
+    claviger.wait_until(lambda: steps(server) == wanted)
     TAP.equal(steps(server), wanted,
               'postmaster, fast lane, raft worker, and all others, with %s' % args)
     connection.close()
