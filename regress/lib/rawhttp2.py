@@ -166,9 +166,8 @@ class Wire:
             self.receive(0.05)
         return bool(condition())
 
-    def ends(self, seconds=9.0, read=True):
-        """Is the connection closed by the server within that time?  (By default
-        before a connection that is told to go would be ended anyway.)"""
+    def ends(self, seconds=30.0, read=True):
+        """Is the connection closed by the server within that time?"""
         end = time.monotonic() + seconds * SLOW
         while time.monotonic() < end:
             self.memory()

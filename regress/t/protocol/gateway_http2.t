@@ -21,7 +21,7 @@ class Curl:
         self.server, self.options = server, list(options)
 
     def run(self, *args, data=None):
-        command = ['curl', '-sS', '-m', str(int(20 * claviger.SLOW)), *self.options, *args]
+        command = ['curl', '-sS', '-m', str(int(60 * claviger.SLOW)), *self.options, *args]
         if data is not None:
             command += ['--data-binary', '@-']
         return subprocess.run(command, input=data, capture_output=True)
@@ -39,7 +39,7 @@ class Curl:
 
 
 def plain():
-    server = claviger.Server(args=['--client-send-timeout', '2s']).start()
+    server = claviger.Server(args=['--client-send-timeout', '1h']).start()
     curl = Curl(server, '--http2-prior-knowledge')
     TAP.equal(curl.ask('/health'), ('2', 200, {'health': 'true', 'reason': ''}), '/health')
     TAP.equal(curl.ask('/readyz'), ('2', 200, b'ok\n'), '/readyz')

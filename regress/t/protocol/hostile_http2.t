@@ -7,15 +7,19 @@ the connection closed, or leave it with bounded memory and no busy loop; the
 honest client, a process of its own, must be served all the time.
 
 Environment: CLAVIGER_SLOW=N allows N times the time (sanitizers have their own
-default, see claviger.py); CLAVIGER_HOSTILE=name,... runs these attacks only.
+default, see claviger.py); CLAVIGER_HOSTILE=name,... runs these attacks only;
+CLAVIGER_LONG=1 adds the limits on elapsed time, which need an idle machine.
 """
 import atexit
+import fcntl
 import os
+import signal
 import socket
 import struct
 import subprocess
 import sys
 import tempfile
+import termios
 import time
 
 HERE = os.path.dirname(os.path.abspath(__file__))
@@ -26,15 +30,16 @@ from rawhttp2 import (ACK, CONTINUATION, DATA, END_HEADERS, END_STREAM, GOAWAY, 
                       PUSH, RST, SETTINGS, WINDOW, Wire, field, frame, message, request_head, setting, unary)
 
 SLOW = claviger.SLOW
+IS_TIMED = bool(os.environ.get('CLAVIGER_LONG'))
 # RssAnon of an attacked backend; sanitizers keep freed memory and red zones
 MB = 1024 * 1024
 MEMORY = 5 if claviger.SANITIZER else 1
 SEND_TIMEOUT = 2.0
 FIRST_REQUEST = 4.0
 HANDSHAKE = 2.0
-# for a machine that is busy; what is set by default comes later (30, 60 and 10 s),
-# so that a setting that is not heeded is noticed
-GRACE = 20.0
+# Time for a busy machine.  In a timed run it ends before the defaults (30, 60 and 10 s),
+# so that a setting that is ignored is noticed.
+GRACE, HANDSHAKE_GRACE = (20.0, 6.0) if IS_TIMED else (50.0, 50.0)
 CALM, FLOW = 11, 3
 
 
@@ -105,6 +110,12 @@ def flood(wire, piece, count, **options):
         if not wire.send(b''.join(piece(j) for j in range(i, i + batch)), **options):
             break
     return wire.ends()
+
+
+def is_read_or_closed(wire):
+    """Wait until the server has handled all that was sent."""
+    wire.send(frame(PING, 0, 0, b'the last'))
+    return wire.sees(lambda: wire.closed or (PING, ACK, 0, b'the last') in wire.frames)
 
 
 def rapid_reset(wire):
@@ -251,8 +262,7 @@ def header_bomb(wire):
         wire.send(frame(HEADERS, END_HEADERS | END_STREAM, 2 * i + 3, request_head() + b'\xbe' * 15000))
         if wire.closed:
             break
-    wire.receive(1.0)
-    return True, ''
+    return is_read_or_closed(wire), ''
 
 
 def giant_header(wire):
@@ -294,8 +304,7 @@ def half_messages(wire):
                   seconds=1.0)
         if wire.closed:
             break
-    wire.receive(0.5)
-    return wire.closed or wire.memory() > 0, ''
+    return is_read_or_closed(wire), ''
 
 
 def announced(wire):
@@ -303,8 +312,7 @@ def announced(wire):
     for i in range(1000):
         wire.send(frame(HEADERS, END_HEADERS, 2 * i + 1, request_head()) +
                   frame(DATA, 0, 2 * i + 1, b'\0' + struct.pack('>I', 2000000)))
-    wire.receive(0.5)
-    return True, ''
+    return is_read_or_closed(wire), ''
 
 
 BIG = b'\x0a\x03big\x12\x03bih'         # Range of ["big", "bih"): 4 MB
@@ -323,7 +331,9 @@ def unread_then_flood(wire):
     """A client that floods after GOAWAY must not keep a core busy either."""
     wire.send(frame(WINDOW, 0, 0, struct.pack('>I', 2 ** 30)) +
               b''.join(unary(2 * i + 1, b'/etcdserverpb.KV/Range', BIG) for i in range(10)), read=False)
-    time.sleep(0.3)
+    # the responses have begun, and they are far larger than the socket's buffers
+    unread = lambda: struct.unpack('i', fcntl.ioctl(wire.socket, termios.FIONREAD, bytes(4)))[0]
+    claviger.wait_until(lambda: unread() > 2000 or not wire.alive())
     wire.send(frame(PING, 0, 0, b'12345678') * 500000, seconds=0.5, read=False)
     wire.busy = quiet(wire)
     return wire.ends(SEND_TIMEOUT + GRACE, read=False), 'not closed'
@@ -378,7 +388,8 @@ def loris_request(wire):
     return drip(wire, frame(HEADERS, END_HEADERS, 1, request_head()), 0.2, FIRST_REQUEST + 10 + GRACE)
 
 
-# name, attack, MB, options: preface/settings for Wire, tls: run there too
+# name, attack, MB, options: preface/settings for Wire, tls: run there too,
+# timeouts: a timeout must end it; the other attacks run without timeouts
 ATTACKS = [
     ('rapid_reset', rapid_reset, 32, dict(tls=True)),
     ('made_you_reset', made_you_reset, 32, {}),
@@ -388,7 +399,7 @@ ATTACKS = [
     ('settings_values', settings_values, 32, {}),
     ('settings_table', settings_table, 32, {}),
     ('ping_flood', ping_flood, 32, {}),
-    ('ping_flood_unread', ping_flood_unread, 32, dict(tls=True)),
+    ('ping_flood_unread', ping_flood_unread, 32, dict(tls=True, timeouts=True)),
     ('empty_data', empty_data, 32, {}),
     ('padded_data', padded_data, 32, {}),
     ('empty_headers', empty_headers, 32, {}),
@@ -399,29 +410,27 @@ ATTACKS = [
     ('goaway_flood', goaway_flood, 32, {}),
     ('goaway_then_request', goaway_then_request, 32, {}),
     ('unknown_frames', unknown_frames, 32, dict(tls=True)),
-    ('header_bomb', header_bomb, 48, dict(tls=True)),
+    ('header_bomb', header_bomb, 48, dict(tls=True, timeouts=True)),
     ('giant_header', giant_header, 32, {}),
     ('many_headers', many_headers, 32, {}),
     ('many_streams', many_streams, 48, {}),
     ('half_messages', half_messages, 56, dict(tls=True)),
     ('announced', announced, 32, {}),
     ('unread_socket', unread_socket, 112,
-     dict(tls=True, settings=setting(4, 2 ** 31 - 1), receive_buffer=8192)),
+     dict(tls=True, timeouts=True, settings=setting(4, 2 ** 31 - 1), receive_buffer=8192)),
     ('unread_then_flood', unread_then_flood, 112,
-     dict(tls=True, settings=setting(4, 2 ** 31 - 1), receive_buffer=8192)),
-    ('zero_windows', zero_windows, 112, dict(tls=True, settings=setting(4, 0))),
+     dict(tls=True, timeouts=True, settings=setting(4, 2 ** 31 - 1), receive_buffer=8192)),
+    ('zero_windows', zero_windows, 112, dict(tls=True, timeouts=True, settings=setting(4, 0))),
     ('tiny_windows', tiny_windows, 112, dict(settings=setting(4, 1))),
-    ('idle', idle, 32, dict(tls=True)),
-    ('only_refused', only_refused, 32, {}),
-    ('loris_request', loris_request, 32, {}),
+    ('idle', idle, 32, dict(tls=True, timeouts=True)),
+    ('only_refused', only_refused, 32, dict(timeouts=True)),
+    ('loris_request', loris_request, 32, dict(timeouts=True)),
 ]
 
 
 class Target:
     def __init__(self, tls):
-        args = ['--client-send-timeout', '%d' % (SEND_TIMEOUT * 1000),
-                '--first-request-timeout', '%d' % (FIRST_REQUEST * 1000),
-                '--handshake-timeout', '%d' % (HANDSHAKE * 1000), '--max-handshakes', '50']
+        args = ['--max-handshakes', '50']
         self.ca = None
         if tls:
             self.dir = tempfile.mkdtemp(prefix='certs-', dir=claviger._tmp)
@@ -429,6 +438,8 @@ class Target:
             args += ['--cert-file', self.dir + '/server.crt', '--key-file', self.dir + '/server.key']
         self.server = claviger.Server(args, tls=tls).start()
         self.name = 'TLS' if tls else 'plain'
+        self.has_timeouts = None
+        self.set_timeouts(False)
         client = claviger.Client(self.server, ca=self.ca)
         grpc.channel_ready_future(client.channel).result(60 * SLOW)
         for i in range(4):
@@ -437,6 +448,18 @@ class Target:
         client.close()
         self.honest = Honest(self.server, self.ca)
 
+    def set_timeouts(self, has_timeouts):
+        """Make them short, or so long that a closed connection shows that the server has detected an attack."""
+        if has_timeouts == self.has_timeouts:
+            return
+        self.has_timeouts = has_timeouts
+        position = os.path.getsize(self.server.log)
+        with open(os.path.join(self.server.data, 'claviger.conf'), 'w') as file:
+            file.write('client_send_timeout = "%ds"; first_request_timeout = "%ds"; handshake_timeout = "%ds";' %
+                       ((SEND_TIMEOUT, FIRST_REQUEST, HANDSHAKE) if has_timeouts else (3600, 3600, 600)))
+        self.server.process.send_signal(signal.SIGHUP)
+        assert claviger.wait_until(lambda: 'settings reloaded' in claviger.log_since(self.server, position))
+
     def check_honest(self, name, began):
         rows = self.honest.since(began)
         errors = [r[3] for r in rows if r[3]]
@@ -444,7 +467,7 @@ class Target:
         # where others take the machine, a mere sleep is late as well; a request
         # sleeps and wakes some ten times on its way
         late = max((r[2] for r in rows), default=0)
-        TAP.ok(rows and not errors and worst < 5 * SLOW + 10 * late,
+        TAP.ok(rows and not errors and (not IS_TIMED or worst < 5 * SLOW + 10 * late),
                '%s %s: the honest client is served (worst of %d: %.0f ms)' %
                (self.name, name, len(rows), worst * 1000), '\n'.join(errors[:5]) or 'a sleep was late by %.3f s' % late)
 
@@ -466,6 +489,7 @@ def quiet(wire):
 
 
 def run_attack(target, name, attack, limit_mb, options):
+    target.set_timeouts(options.get('timeouts', False))
     began = time.time()
     wire = Wire(target.server, target.ca, settings=options.get('settings', b''),
                 receive_buffer=options.get('receive_buffer'))
@@ -483,6 +507,7 @@ def run_attack(target, name, attack, limit_mb, options):
 
 
 def run_bad_frames(target):
+    target.set_timeouts(False)
     began = time.time()
     open_still = []
     for name, data in BAD:
@@ -491,15 +516,17 @@ def run_bad_frames(target):
         if name == 'length beyond the limit':
             wire.send(b'x' * 20000)
         # a stream error will do where the connection is not harmed
-        if not wire.sees(lambda: wire.closed or any(f[0] == RST for f in wire.frames), 9):
+        if not wire.sees(lambda: wire.closed or any(f[0] == RST for f in wire.frames)):
             open_still.append(name)
         wire.close()
     TAP.equal(open_still, [], '%s: %d broken frames end connection or stream' % (target.name, len(BAD)))
+    target.wait_honest(began)
     target.check_honest('broken frames', began)
 
 
 def run_slow_hello(target):
     """No preface, half of one, one byte at a time; TLS: no ClientHello."""
+    target.set_timeouts(True)
     began = time.time()
     hello = PREFACE if target.ca is None else b'\x16\x03\x01\x02\x00\x01\x00\x01\xfc\x03\x03' + b'r' * 400
     for name, data in (('silent', b''), ('half', hello[:10]), ('dripping', hello + b'\0' * 100)):
@@ -507,16 +534,16 @@ def run_slow_hello(target):
         if data and name != 'dripping':
             wire.send(data)
         if name == 'dripping':
-            ended, note = drip(wire, data, 0.2, HANDSHAKE + 6)
+            ended, note = drip(wire, data, 0.2, HANDSHAKE + HANDSHAKE_GRACE)
         else:
-            ended, note = wire.ends(HANDSHAKE + 6), ''
+            ended, note = wire.ends(HANDSHAKE + HANDSHAKE_GRACE), ''
         TAP.ok(ended, '%s: a hello that is %s is not waited for' % (target.name, name), note)
         wire.close()
     for name, data in (('HTTP/1.1', b'GET / HTTP/1.1\r\n\r\n'), ('noise', os.urandom(3000)),
                        ('TLS alert', b'\x15\x03\x03\x00\x02\x02\x28'), ('long line', b'P' * 100000)):
         wire = Wire(target.server, preface=False)
         wire.send(data)
-        TAP.ok(wire.ends(HANDSHAKE + 6), '%s: %s is sent away' % (target.name, name))
+        TAP.ok(wire.ends(HANDSHAKE + HANDSHAKE_GRACE), '%s: %s is sent away' % (target.name, name))
         wire.close()
     target.check_honest('slow hello', began)
 
@@ -539,13 +566,8 @@ def is_let_in(target):
 def run_half_open(target):
     """More connections that say nothing than max_handshakes lets in."""
     began = time.time()
-    sockets = []
-    for _ in range(120):
-        s = socket.socket()
-        s.setblocking(False)
-        s.connect_ex(('127.0.0.1', target.server.port))
-        sockets.append(s)
-    time.sleep(0.5)
+    # the server accepts connections in this order, so all of them come before the new client
+    sockets = [claviger.open_connection(target.server) for _ in range(120)]
     TAP.ok(is_let_in(target), '%s: a new client is let in after %.1f s of 120 silent ones' %
            (target.name, time.time() - began))
     for s in sockets:

@@ -142,15 +142,26 @@ def death(server):
     TAP.ok(not os.path.exists(trigger) and 'signer-request-taken fires' in claviger.log_since(server, 0), 'which happened')
 
 
+def configure(server, handshake_timeout, worker_stall_timeout):
+    position = os.path.getsize(server.log)
+    with open(os.path.join(server.data, 'claviger.conf'), 'w') as file:
+        file.write('handshake_timeout = "%s"; worker_stall_timeout = "%s";' % (handshake_timeout, worker_stall_timeout))
+    server.process.send_signal(signal.SIGHUP)
+    assert wait_until(lambda: 'settings reloaded' in claviger.log_since(server, position))
+
+
 def standstill(server):
+    """Only one of the two timeouts is short at a time."""
     session = Session(server, 'p256')
     TAP.ok(session.is_served(), 'a connection')
     signer = claviger.auxiliary(server, 'signer')
+    configure(server, '4s', '1h')
     os.kill(signer, signal.SIGSTOP)
     TAP.ok(outcome(server, 'p256', seconds=60) is not True, 'the signer stands still: a handshake ends with its time')
     TAP.ok(wait_until(lambda: 'the signer did not return a signature' in claviger.log_since(server, 0)), 'and the log says why',
            claviger.log_since(server, 0)[-1500:])
     TAP.ok(session.is_served(), 'a connection that is there goes on')
+    configure(server, '10m', '1s')
     TAP.ok(wait_until(lambda: claviger.auxiliary(server, 'signer') not in (None, signer)), 'after 10 s it is replaced')
     TAP.equal(outcome(server, 'p256'), True, 'and the next one signs')
 
@@ -173,9 +184,9 @@ def main():
     make_keys()
     use('rsa')
     server = claviger.Server(tls=True, env={'CLAVIGER_INJECT': 'signer-request-taken?%s=kill' % at('trigger')}, args=[
-        '--cert-file', at('server.crt'), '--key-file', at('server.key'), '--worker-stall-timeout=1s',
-        # over before a signer that stands still is replaced
-        '--handshake-timeout=%d' % min(4000 * claviger.SLOW, 8000)]).start()
+        '--cert-file', at('server.crt'), '--key-file', at('server.key')])
+    del server.env['CLAVIGER_WORKER_STALL_TIMEOUT']
+    configure(server.start(), '10m', '1h')
     kinds(server)
     old_client(server)
     memory(server)
