@@ -117,7 +117,8 @@ def test_random(size, nrounds):
     name = '%d member%s' % (size, 's' * (size > 1))
     TAP.is_empty(set(outcomes) - {'exact', 'refused'}, name + ': RESTORE TO TIME is exact or refused')
     TAP.ok(min(outcomes.count('exact'), outcomes.count('refused')) > 2 * nrounds,
-           '%s: random clock jumps lead to both exact and refused restores (%d exact, %d refused)' % (name, outcomes.count('exact'), outcomes.count('refused')))
+           '%s: random clock jumps lead to both exact and refused restores (%d exact, %d refused)' %
+           (name, outcomes.count('exact'), outcomes.count('refused')))
     TAP.is_empty(set(recovered) - {'exact', 'refused'}, name + ': clav_restore --target-time is exact or refused')
     members.kill9()
 

@@ -130,7 +130,8 @@ def test_targets():
     root.ask('COMPACT TO %d' % bad)
     for text, code in [('TO REVISION 0', '22003'), ('TO REVISION 99999', '22003'), ("TO TIME 'soon'", '22007'), ('TO TIME 5', '0A000'),
                        ("TO TIME '%s'" % at, '72000'), ('TO REVISION %d' % (bad - 1), '72000'), ('TO REVISION %d' % bad, None)]:
-        TAP.equal(root.error("RESTORE PREFIX '/t/' " + text), code, text)
+        TAP.equal(root.error("RESTORE PREFIX '/t/' " + text), code,
+                  'RESTORE %s %s' % (text, 'fails with SQLSTATE ' + code if code else 'succeeds'))
     TAP.equal(root.error('UNDO REVISION %d' % bad), '72000',
               'UNDO REVISION fails if the preceding revision has been compacted')
     TAP.equal(root.error("APPLY PERMISSIONS 'UNDO REVISION 5'"), '42601', 'APPLY PERMISSIONS rejects an UNDO statement')

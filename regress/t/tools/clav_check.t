@@ -190,7 +190,9 @@ def check_damage():
              'killed', lambda: take('new', 'tables/key.db'), FLAWED, 'revisions 14 to 14 are missing')):
         restore(state)
         damage()
-        expect(name, status, message, with_server=True)
+        result = {VALID: 'valid', REFUSED: 'unusable', FLAWED: 'flawed'}[status]
+        expect('after %s, clav_check finds the directory %s, and a server agrees' % (name, result), status, message,
+               with_server=True)
 
 
 def check_failures():

@@ -30,8 +30,9 @@ def ctl(*arguments, cwd=None, **environment):
 def expect(arguments, want_status, pattern, **more):
     """Check the exit status and the output of clav_ctl, and return the output."""
     status, output = ctl(*arguments, **more)
-    TAP.like(output, pattern, 'clav_ctl ' + ' '.join(arguments))
-    TAP.equal(status, want_status, '  exit status %d' % want_status)
+    command = 'clav_ctl ' + ' '.join(arguments).replace(DIR + '/', '')
+    TAP.like(output, pattern, '%s prints /%s/' % (command, pattern))
+    TAP.equal(status, want_status, '%s exits with status %d' % (command, want_status))
     return output
 
 

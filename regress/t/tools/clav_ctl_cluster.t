@@ -138,7 +138,7 @@ def change_ca_before_add():
     os.symlink(DIR, shell.path('cluster'))
     old = read('admin/peer-ca.crt')
     for step in document.blocks('certificates.md', 'Changing the CA of a cluster')[0].splitlines():
-        TAP.ok(wait_until(lambda: shell.attempt(step).returncode == 0, 60), step)
+        TAP.ok(wait_until(lambda: shell.attempt(step).returncode == 0, 60), 'the documented step succeeds: ' + step)
     shell.run('clav_ctl renew -D cluster')
     TAP.ok(old not in read('m1/tls/peer-ca.crt') and
            shell.attempt('openssl verify -CAfile cluster/m1/tls/peer-ca.crt cluster/m1/tls/peer.crt').returncode == 0,

@@ -49,7 +49,7 @@ def check_fields(data, token):
                  'kind=txn compare=[{key="c" target=value result=not-equal value_bytes=6}] '
                  'success=[{kind=range key="r" limit=2}] '
                  'failure=[{kind=txn compare=[] success=[{kind=delete-range key="a/2"}] failure=[]}] user="root"'):
-        TAP.ok(part in text.stdout, part[:60].strip(), text.stdout)
+        TAP.ok(part in text.stdout, 'the output contains ' + part[:60].strip(), text.stdout)
     full = dump(data, '--values').stdout + dump(data, '--values', '--json').stdout
     TAP.equal((text.stdout.count('secret'), full.count('secret')), (0, 4), 'values are printed only with --values')
     TAP.equal(re.findall('argon2|[0-9a-f]{32}|' + re.escape(token), full), [],
@@ -65,7 +65,8 @@ def check_filters(data):
                         ('-p a/', 'role-grant-permission put txn delete-range'), ('-p b', ''), ('-p c', 'txn'),
                         (r'-p \x68ff', 'put'), ('-k delete-range', 'txn delete-range'),
                         ('-k delete-range -p a/1', 'delete-range'), ('-k auth-enable,txn', 'auth-enable txn')):
-        TAP.equal([e['kind'] for e in entries(data, *args.split())], kinds.split(), args)
+        TAP.equal([e['kind'] for e in entries(data, *args.split())], kinds.split(),
+                  'the filter %s selects %s' % (args, kinds or 'nothing'))
     puts = entries(data, '-p', 'z', '--offsets')
     TAP.equal(entries(data, '-p', 'z', '--stats')[-1],
               dict(kind='total', entries=12, replaced=0, bytes=sum(e['record_bytes'] for e in puts),

@@ -33,7 +33,7 @@ STARTS = [
         'ETCD_LISTEN_CLIENT_URLS': 'http://127.0.0.1:{c}', 'ETCD_ADVERTISE_CLIENT_URLS': 'http://127.0.0.1:{c}',
         'ETCD_INITIAL_CLUSTER': 'host.example=http://localhost:2380', 'ETCD_INITIAL_CLUSTER_STATE': 'new',
         'ETCD_HEARTBEAT_INTERVAL': '100', 'ETCD_PROXY': 'off', 'ETCD_STRICT_RECONFIG_CHECK': 'true'}, None),
-    ('a container by its environment', '', {
+    ('a container with environment variables', '', {
         'ALLOW_NONE_AUTHENTICATION': 'yes', 'ETCD_VERSION': '3.5.21', 'ETCD_NAME': 'etcd', 'ETCD_DATA_DIR': '{dir}/data',
         'ETCD_LISTEN_CLIENT_URLS': 'http://0.0.0.0:{c}', 'ETCD_ADVERTISE_CLIENT_URLS': 'http://etcd:{c}',
         'ETCD_INITIAL_CLUSTER_TOKEN': 'etcd-cluster', 'ETCD_AUTO_COMPACTION_RETENTION': '', 'ETCD_LOG_LEVEL': 'info',
@@ -52,7 +52,7 @@ STARTS = [
         --listen-client-urls=http://127.0.0.1:{c} --listen-peer-urls=http://localhost:0 --unsafe-no-fsync=true''', {}, None),
     ('tests of Patroni', '--data-dir {dir}/etcd --enable-v2=true --listen-client-urls http://127.0.0.1:{c} '
      '--advertise-client-urls http://127.0.0.1:{c}', {}, None),
-    ('a file, as k3s writes it', '--config-file={dir}/config', {}, '''\
+    ('a file written by k3s', '--config-file={dir}/config', {}, '''\
 advertise-client-urls: https://127.0.0.1:{c}
 client-transport-security:
   cert-file: {pki}/server.crt
@@ -82,7 +82,7 @@ peer-transport-security:
   trusted-ca-file: {pki}/ca.crt
 snapshot-count: 10000
 '''),
-    ('a file in JSON', '', {'ETCD_CONFIG_FILE': '{dir}/config'}, '''{{
+    ('a JSON file', '', {'ETCD_CONFIG_FILE': '{dir}/config'}, '''{{
 \t"name": "m", "data-dir": "{dir}/etcd",
 \t"listen-client-urls": "http://127.0.0.1:{c}, http://localhost:{c2}", "advertise-client-urls": "http://127.0.0.1:{c}"
 }}'''),
@@ -110,7 +110,8 @@ def try_start(pki, whose, flags, environment, file):
     ready = claviger.wait_until(lambda: server.process.poll() is not None or
                                 'ready to serve' in open(server.log).read(), 60)
     answer = ready and etcdctl(server, names['c'], pki, is_tls, 'put', 'k', 'v')
-    TAP.ok(answer == 'OK\n', whose, '%r\n%s' % (answer, open(server.log).read()))
+    TAP.ok(answer == 'OK\n', 'the server starts and accepts a write with the etcd configuration of ' + whose,
+           '%r\n%s' % (answer, open(server.log).read()))
     if server.process.poll() is None:
         server.stop(signal.SIGTERM)
     server.process = None

@@ -83,14 +83,14 @@ def test_kills(pair, writer):
     TAP.like(tool.text(), 'could not begin', 'a switch that cannot log in to etcd says that it could not begin')
     pair.tool('abort').expect(TAP, 0, 'fence was lifted', 'clav_follow abort lifts the fence of a killed switch')
     wait_for_write(writer, pair.old)
-    pair.switch(stop=pair.kill_command() + '; false').expect(TAP, 1, 'incomplete',
-                                                             'a switch that fails after etcd was stopped reports that it is incomplete')
+    pair.switch(stop=pair.kill_command() + '; false').expect(
+        TAP, 1, 'incomplete', 'a switch that fails after etcd was stopped reports that it is incomplete')
     pair.new[0].kill9()
     pair.new.start()
     pair.switch(inject='follow-promoted=kill').expect(TAP, 1, 'may have been promoted',
                                                       'a crash during the promotion reports that the cluster may have been promoted')
-    pair.switch('--to', '127.0.0.1:%d' % claviger.free_port()).expect(TAP, 1, 'could not begin',
-                                                                      'a repeated switch says that it could not begin if the new cluster is unreachable')
+    pair.switch('--to', '127.0.0.1:%d' % claviger.free_port()).expect(
+        TAP, 1, 'could not begin', 'a repeated switch says that it could not begin if the new cluster is unreachable')
     pair.old.start()
     pair.tool('abort').expect(TAP, 1, 'must stay fenced', 'clav_follow abort is refused after the promotion')
     pair.switch().expect(TAP, 0, 'already been promoted',

@@ -17,7 +17,8 @@ def make(directory, *words):
     """make succeeds, without a warning."""
     run = subprocess.run(['make', '-s', '-C', directory] + list(words), stdout=subprocess.PIPE,
                          stderr=subprocess.STDOUT, text=True)
-    TAP.equal((run.returncode, run.stdout), (0, ''), ' '.join(['make'] + [re.sub('=/.*', '=...', word) for word in words]))
+    TAP.equal((run.returncode, run.stdout), (0, ''),
+              ' '.join(['make'] + [re.sub('=/.*', '=...', word) for word in words]) + ' succeeds without warnings')
 
 
 def main():

@@ -35,7 +35,7 @@ def expect_no_start(name, server, pattern):
         status = None
         server.kill9()
     TAP.ok(status not in (0, None), name + ': the server exits with an error', 'exit status %s' % status)
-    TAP.like(lambda: claviger.log_since(server, position), pattern, '  and the log says why')
+    TAP.like(lambda: claviger.log_since(server, position), pattern, name + ': the log says why the server cannot start')
 
 
 def is_closed(connection, seconds):

@@ -68,7 +68,7 @@ def look(name):
         if DIRECTORY:
             suffix = '-dark' if scheme == 'dark' else '-narrow' if width == 400 else ''
             browser.driver.save_screenshot(os.path.join(DIRECTORY, name + suffix + '.png'))
-    tap.is_empty(faults + browser.complaints(), name)
+    tap.is_empty(faults + browser.complaints(), 'the view "%s" fits, is readable and causes no errors' % name)
 
 
 if LOAD_SECONDS:
