@@ -76,61 +76,72 @@ def test_reached_and_cleared(world):
     delete = E.RequestOp(request_delete_range=E.DeleteRangeRequest(key=b'fill1'))
     read = E.RequestOp(request_range=E.RangeRequest(key=b'fill0'))
 
-    TAP.equal(world.alarm(), [], 'no alarm at the beginning')
-    TAP.equal(fill(world), NO_SPACE, 'the quota refuses a put')
-    TAP.equal(world.alarm(), [(member, E.NOSPACE)], 'and has raised the alarm')
-    TAP.equal(world.alarm(alarm=E.CORRUPT), [], 'which is not one of another type')
-    TAP.equal(list(world.status().errors), ['memberID:%d alarm:NOSPACE ' % member], 'Status tells of it')
+    TAP.equal(world.alarm(), [], 'a new server has no alarms')
+    TAP.equal(fill(world), NO_SPACE, 'a put beyond the quota is refused')
+    TAP.equal(world.alarm(), [(member, E.NOSPACE)], 'exceeding the quota raises the NOSPACE alarm')
+    TAP.equal(world.alarm(alarm=E.CORRUPT), [], 'a request for CORRUPT alarms does not list the NOSPACE alarm')
+    TAP.equal(list(world.status().errors), ['memberID:%d alarm:NOSPACE ' % member], 'Status reports the NOSPACE alarm')
     status = world.status()
-    TAP.ok(QUOTA / 2 < status.dbSizeInUse <= QUOTA, 'bytes in use are those of the quota', status.dbSizeInUse)
-    TAP.equal(status.dbSizeQuota, QUOTA, 'and so is the quota')
+    TAP.ok(QUOTA / 2 < status.dbSizeInUse <= QUOTA,
+           'dbSizeInUse is close to the quota when the alarm is raised', status.dbSizeInUse)
+    TAP.equal(status.dbSizeQuota, QUOTA, 'Status reports the configured quota')
     size, in_use, quota = [claviger.metric(world.server, 'etcd_' + name) for name in (
         'mvcc_db_total_size_in_bytes', 'mvcc_db_total_size_in_use_in_bytes', 'server_quota_backend_bytes')]
     TAP.equal((size, in_use, quota), (status.dbSize, status.dbSizeInUse, status.dbSizeQuota),
-              'the metrics tell the same as Status')
+              'the size and quota metrics match Status')
     TAP.ok(size / quota > 0.95 and in_use / size > 0.5,
            'the alert etcdDatabaseQuotaLowSpace fires, etcdDatabaseHighFragmentationRatio does not', (size, in_use, quota))
-    TAP.equal(error_of(lambda: world.put(b'tiny')), NO_SPACE, 'the smallest put is refused now')
-    TAP.equal(error_of(lambda: world.txn(read, failure=[put])), NO_SPACE, 'so is a put in a branch not taken')
+    TAP.equal(error_of(lambda: world.put(b'tiny')), NO_SPACE, 'even a tiny put is refused during the NOSPACE alarm')
+    TAP.equal(error_of(lambda: world.txn(read, failure=[put])), NO_SPACE,
+              'a transaction with a put in the branch not taken is refused during the alarm')
     lease = lambda: world.client.call('etcdserverpb.Lease/LeaseGrant', E.LeaseGrantRequest(TTL=60), E.LeaseGrantResponse)
-    TAP.equal(error_of(lease), NO_SPACE, 'so is a lease')
-    TAP.equal(len(world.txn(read).responses), 1, 'reading goes on')
-    TAP.ok(world.txn(delete).responses[0].response_delete_range.deleted == 1, 'and deleting in a transaction')
+    TAP.equal(error_of(lease), NO_SPACE, 'LeaseGrant is refused during the NOSPACE alarm')
+    TAP.equal(len(world.txn(read).responses), 1, 'a read-only transaction succeeds during the NOSPACE alarm')
+    TAP.ok(world.txn(delete).responses[0].response_delete_range.deleted == 1,
+           'a transaction that deletes succeeds during the NOSPACE alarm')
 
     world.restart()
     TAP.equal(world.alarm(), [(member, E.NOSPACE)], 'the alarm survives kill -9')
-    TAP.equal(error_of(lambda: world.put(b'tiny')), NO_SPACE, 'and still forbids')
+    TAP.equal(error_of(lambda: world.put(b'tiny')), NO_SPACE, 'puts are still refused after the restart with an alarm')
 
-    TAP.equal(world.alarm(A.DEACTIVATE, E.NOSPACE, member + 1), [], 'another member\'s is not this one')
-    TAP.equal(world.alarm(A.DEACTIVATE, E.NOSPACE, member), [(member, E.NOSPACE)], 'it can be cleared')
-    TAP.equal(world.alarm(A.DEACTIVATE, E.NOSPACE, member), [], 'once')
-    TAP.equal(fill(world), NO_SPACE, 'and comes back while there is no room')
+    TAP.equal(world.alarm(A.DEACTIVATE, E.NOSPACE, member + 1), [],
+              "deactivating another member's alarm clears nothing")
+    TAP.equal(world.alarm(A.DEACTIVATE, E.NOSPACE, member), [(member, E.NOSPACE)],
+              'deactivating the NOSPACE alarm returns the cleared alarm')
+    TAP.equal(world.alarm(A.DEACTIVATE, E.NOSPACE, member), [],
+              'deactivating the NOSPACE alarm a second time clears nothing')
+    TAP.equal(fill(world), NO_SPACE, 'puts are refused again if the alarm is cleared without freeing space')
 
-    TAP.ok(world.delete(b'fill', b'film').deleted > 10, 'deleting frees nothing yet')
+    TAP.ok(world.delete(b'fill', b'film').deleted > 10, 'DeleteRange succeeds during the NOSPACE alarm')
     world.compact_all()
-    TAP.ok(world.status().dbSizeInUse < QUOTA / 10, 'compacting does', world.status().dbSizeInUse)
-    TAP.equal(error_of(lambda: world.put(b'tiny')), NO_SPACE, 'the alarm does not go by itself')
-    TAP.equal(world.etcdctl('alarm', 'list'), 'memberID:%d alarm:NOSPACE' % member, 'etcdctl alarm list')
-    TAP.equal(world.etcdctl('alarm', 'disarm'), 'memberID:%d alarm:NOSPACE' % member, 'etcdctl alarm disarm')
-    TAP.equal(world.etcdctl('alarm', 'list'), '', 'it is gone')
-    TAP.ok(world.put(b'tiny', 1000).header.revision > 1, 'and writing works again')
+    TAP.ok(world.status().dbSizeInUse < QUOTA / 10,
+           'a compaction frees the space of the deleted keys', world.status().dbSizeInUse)
+    TAP.equal(error_of(lambda: world.put(b'tiny')), NO_SPACE,
+              'the NOSPACE alarm stays active after space has been freed')
+    TAP.equal(world.etcdctl('alarm', 'list'), 'memberID:%d alarm:NOSPACE' % member,
+              'etcdctl alarm list shows the NOSPACE alarm')
+    TAP.equal(world.etcdctl('alarm', 'disarm'), 'memberID:%d alarm:NOSPACE' % member,
+              'etcdctl alarm disarm prints the cleared alarm')
+    TAP.equal(world.etcdctl('alarm', 'list'), '', 'etcdctl alarm list is empty after disarm')
+    TAP.ok(world.put(b'tiny', 1000).header.revision > 1, 'puts succeed again after the alarm is disarmed')
     world.restart()
-    TAP.equal(world.alarm(), [], 'it stays gone after a crash')
+    TAP.equal(world.alarm(), [], 'a disarmed alarm does not return after a crash')
 
 
 def test_corrupt(world):
-    TAP.equal(world.alarm(A.ACTIVATE, E.CORRUPT, 7), [(7, E.CORRUPT)], 'CORRUPT can be raised by hand')
-    TAP.equal(world.alarm(A.ACTIVATE, E.CORRUPT, 7), [(7, E.CORRUPT)], 'twice, with the same answer')
-    TAP.equal(error_of(lambda: world.put(b'a')), CORRUPT, 'a put is refused')
-    TAP.equal(error_of(lambda: world.delete(b'a')), CORRUPT, 'a delete is refused')
-    TAP.equal(error_of(world.compact_all), CORRUPT, 'a compaction is refused')
-    TAP.equal(list(world.status().errors), ['memberID:7 alarm:CORRUPT '], 'Status tells')
+    TAP.equal(world.alarm(A.ACTIVATE, E.CORRUPT, 7), [(7, E.CORRUPT)], 'the CORRUPT alarm can be activated manually')
+    TAP.equal(world.alarm(A.ACTIVATE, E.CORRUPT, 7), [(7, E.CORRUPT)],
+              'activating the CORRUPT alarm again returns the same response')
+    TAP.equal(error_of(lambda: world.put(b'a')), CORRUPT, 'a put is refused during the CORRUPT alarm')
+    TAP.equal(error_of(lambda: world.delete(b'a')), CORRUPT, 'a delete is refused during the CORRUPT alarm')
+    TAP.equal(error_of(world.compact_all), CORRUPT, 'a compaction is refused during the CORRUPT alarm')
+    TAP.equal(list(world.status().errors), ['memberID:7 alarm:CORRUPT '], 'Status reports the CORRUPT alarm')
     world.restart()
-    TAP.equal(error_of(lambda: world.put(b'a')), CORRUPT, 'also after a crash')
-    TAP.equal(world.alarm(A.ACTIVATE, E.NONE), [], 'raising none raises none')
-    TAP.equal(world.alarm(A.ACTIVATE, 99, 1), [], 'nor does a type that nobody knows')
-    TAP.equal(world.alarm(A.DEACTIVATE, E.CORRUPT, 7), [(7, E.CORRUPT)], 'it can be cleared')
-    TAP.equal(error_of(lambda: world.put(b'a')), None, 'and writing works again')
+    TAP.equal(error_of(lambda: world.put(b'a')), CORRUPT, 'the CORRUPT alarm still blocks puts after a crash')
+    TAP.equal(world.alarm(A.ACTIVATE, E.NONE), [], 'activating the alarm type NONE raises no alarm')
+    TAP.equal(world.alarm(A.ACTIVATE, 99, 1), [], 'activating an unknown alarm type raises no alarm')
+    TAP.equal(world.alarm(A.DEACTIVATE, E.CORRUPT, 7), [(7, E.CORRUPT)], 'the CORRUPT alarm can be deactivated')
+    TAP.equal(error_of(lambda: world.put(b'a')), None, 'puts succeed again after the CORRUPT alarm is cleared')
 
 
 def test_refused_raises_none():
@@ -145,14 +156,14 @@ def test_refused_raises_none():
     TAP.equal(answers, [(grpc.StatusCode.INVALID_ARGUMENT, 'etcdserver: user name is empty'),
                         (grpc.StatusCode.PERMISSION_DENIED, 'etcdserver: permission denied'), 0, NO_SPACE, 1],
               'a put beyond the quota raises the alarm only if it is permitted')
-    TAP.equal(world.server.stop(), 0, 'stops in order')
+    TAP.equal(world.server.stop(), 0, 'the server shuts down cleanly')
 
 
 def main():
     world = World()
     test_reached_and_cleared(world)
     test_corrupt(world)
-    TAP.equal(world.server.stop(), 0, 'stops in order')
+    TAP.equal(world.server.stop(), 0, 'the server shuts down cleanly')
     test_refused_raises_none()
     TAP.done()
 

@@ -40,7 +40,7 @@ class World:
 
     def stop(self):
         self.client.close()
-        TAP.equal(self.server.stop(), 0, 'stops in order')
+        TAP.equal(self.server.stop(), 0, 'the server shuts down cleanly')
 
 
 def test_revision():
@@ -51,22 +51,24 @@ def test_revision():
                   '--auto-compaction-interval=300ms', env=points.env())
     for _ in range(30):
         last = world.put()
-    TAP.equal(world.wait_compacted(last - 10, 30), last - 10, 'mode revision leaves ten revisions')
+    TAP.equal(world.wait_compacted(last - 10, 30), last - 10, 'auto compaction in revision mode retains ten revisions')
     # for the reply to that compaction, for the next check, and for the reply to any further compaction
     for _ in range(3):
         armed = points.arm(*wakeup, claviger.auxiliary(world.server, 'compactor'))
         assert claviger.wait_until(lambda: not os.path.exists(armed))
-    TAP.equal(world.compacted(), last - 10, 'and compacts no further while nothing changes')
+    TAP.equal(world.compacted(), last - 10, 'auto compaction goes no further while there are no writes')
     TAP.equal(error_of(lambda: world.client.call(KV + 'Range', E.RangeRequest(key=b'k', revision=last - 11),
-                                                 E.RangeResponse)), COMPACTED, 'what is older cannot be read')
+                                                 E.RangeResponse)), COMPACTED,
+              'a read below the auto-compacted revision fails')
 
     killed = claviger.auxiliary(world.server, 'compactor')
-    TAP.ok(killed, 'the compactor is a process of its own')
+    TAP.ok(killed, 'the compactor runs as a separate process')
     os.kill(killed, signal.SIGKILL)
     for _ in range(30):
         last = world.put()
-    TAP.equal(world.wait_compacted(last - 10, 30), last - 10, 'it is started again when it dies')
-    TAP.ok(claviger.auxiliary(world.server, 'compactor') not in (None, killed), 'as another process')
+    TAP.equal(world.wait_compacted(last - 10, 30), last - 10, 'auto compaction continues after the compactor is killed')
+    TAP.ok(claviger.auxiliary(world.server, 'compactor') not in (None, killed),
+           'a new process replaces the killed compactor')
 
     world.client.close()
     world.server.kill9()
@@ -74,7 +76,8 @@ def test_revision():
     world.client = claviger.Client(world.server)
     for _ in range(30):
         last = world.put()
-    TAP.equal(world.wait_compacted(last - 10, 30), last - 10, 'and goes on after a crash of all')
+    TAP.equal(world.wait_compacted(last - 10, 30), last - 10,
+              'auto compaction continues after the whole server crashes')
     world.stop()
 
 
@@ -89,11 +92,13 @@ def test_killed():
         armed = points.arm(name, 'kill')
         for _ in range(30):
             last = world.put()
-        TAP.ok(faults.wait_for(lambda: not os.path.exists(armed)), 'it dies at %s' % name)
-        TAP.equal(world.wait_compacted(last - 10, 30), last - 10, 'and the next one compacts as far')
+        TAP.ok(faults.wait_for(lambda: not os.path.exists(armed)),
+               'the compactor is killed at the injection point %s' % name)
+        TAP.equal(world.wait_compacted(last - 10, 30), last - 10,
+                  'the compaction is completed although the compactor died during it')
         # what the first had asked for may have been compacted without another
         TAP.ok(faults.wait_for(lambda: claviger.auxiliary(world.server, 'compactor') not in (None, killed)),
-               'as another process')
+               'a new process replaces the compactor that died during a compaction')
     world.stop()
 
 
@@ -107,16 +112,17 @@ def test_periodic():
         world.put()
         time.sleep(0.02)
     took = time.time() - began
-    TAP.ok(world.compacted() >= early, 'mode periodic compacts what is old')
-    TAP.ok(took > 0.7, 'not before the retention has passed', took)
+    TAP.ok(world.compacted() >= early, 'auto compaction in periodic mode compacts old revisions')
+    TAP.ok(took > 0.7, 'periodic compaction waits until the retention period has passed', took)
     for _ in range(20):
         began = time.time()
         recent = world.put()
         is_left = world.compacted() < recent
         if time.time() - began < 0.7:       # else it has a right to be gone
             break
-    TAP.ok(is_left, 'and leaves what is young')
-    TAP.equal(world.wait_compacted(recent, 30), recent, 'until that is old')
+    TAP.ok(is_left, 'periodic compaction keeps revisions newer than the retention period')
+    TAP.equal(world.wait_compacted(recent, 30), recent,
+              'periodic compaction compacts the latest revision once it is old enough')
     world.stop()
 
 
@@ -125,19 +131,19 @@ def test_off():
     values = 2000
     for i in range(values):
         last = world.put(b'big', b'x' * 1000)
-    TAP.equal(world.compacted(), -1, 'without the setting nothing is compacted')
+    TAP.equal(world.compacted(), -1, 'nothing is compacted automatically by default')
 
     # what physical waits for
     status = lambda: world.client.call(MA + 'Status', E.StatusRequest(), E.StatusResponse)
     before = status().dbSizeInUse
     world.client.call(KV + 'Compact', E.CompactionRequest(revision=last, physical=True), E.CompactionResponse)
     after = status().dbSizeInUse
-    TAP.ok(before > values * 1000 and after < 100000, 'physical compaction has freed it when it answers',
+    TAP.ok(before > values * 1000 and after < 100000, 'a physical compaction has freed the space when it responds',
            (before, after))
     done = subprocess.run(['etcdctl', '--endpoints', world.server.endpoint, 'compaction', '--physical',
                            str(world.put())], env=claviger.etcdctl_environment(), stdout=subprocess.PIPE,
                           timeout=60 * claviger.SLOW, universal_newlines=True)
-    TAP.ok(done.stdout.startswith('compacted revision'), 'etcdctl compaction --physical', done.stdout)
+    TAP.ok(done.stdout.startswith('compacted revision'), 'etcdctl compaction --physical succeeds', done.stdout)
     world.stop()
 
 
@@ -151,25 +157,27 @@ def test_stop():
             key=b'k%d' % i, value=b'%d' % n)) for i in range(128)]), E.TxnResponse).header.revision
     world.client.call(KV + 'Compact', E.CompactionRequest(revision=last, physical=True), E.CompactionResponse)
     world.client.close()
-    TAP.equal(world.server.stop(seconds=60), 0, 'stops in order right after a large compaction')
+    TAP.equal(world.server.stop(seconds=60), 0, 'the server shuts down cleanly right after a large compaction')
     log = open(world.server.log).read()
-    TAP.ok('are deferred to the next start' in log, 'and says what it has left', log[-1000:])
+    TAP.ok('are deferred to the next start' in log,
+           'a shutdown defers pending table changes to the next start, and logs that', log[-1000:])
 
     del world.server.env['CLAVIGER_INJECT']
-    for turn in ('the next start', 'another, after an orderly stop'):
+    for turn in ('the first restart', 'the second restart'):
         position = os.path.getsize(world.server.log)
         world.server.start()
         world.client = claviger.Client(world.server)
         answer = world.client.call(KV + 'Range', E.RangeRequest(key=b'k', range_end=b'l'), E.RangeResponse)
         TAP.equal((answer.header.revision, {kv.value for kv in answer.kvs}, len(answer.kvs), world.compacted()),
-                  (last, {b'399'}, 128, last), '%s has all keys, and history up to where it was compacted' % turn)
+                  (last, {b'399'}, 128, last), 'after %s, all keys and the compacted revision are intact' % turn)
         status = lambda: world.client.call(MA + 'Status', E.StatusRequest(), E.StatusResponse)
-        TAP.ok(claviger.wait_until(lambda: status().dbSizeInUse < 40000), 'and removes the rest', status().dbSizeInUse)
+        TAP.ok(claviger.wait_until(lambda: status().dbSizeInUse < 40000),
+               'the compacted versions are removed after a restart', status().dbSizeInUse)
         # so that the tables have it too
         world.client.call(MA + 'Defragment', E.DefragmentRequest(), E.DefragmentResponse)
         world.stop()
     loaded = re.findall(r'tables loaded in \d+ ms: (\d+) key versions', faults.log_since(world.server, position))
-    TAP.equal(loaded, ['128'], 'whose tables have nothing else then')
+    TAP.equal(loaded, ['128'], 'the tables finally contain only the current key versions')
 
 
 def main():

@@ -69,13 +69,14 @@ def check_defragmentation(member, what):
     figures = '%s: files %d kB, promised %d, released %d, then promised %d' % (
         what, before >> 10, promised >> 10, released >> 10, rest >> 10)
     print('# ' + figures)
-    TAP.ok(released > MIB and abs(promised - released) < before / 8, what + ': the gap is what a defragmentation releases', figures)
-    TAP.ok(rest < before / 50, what + ': no gap is left afterwards', figures)
+    TAP.ok(released > MIB and abs(promised - released) < before / 8,
+           what + ': dbSize - dbSizeInUse predicts the space that Defragment releases', figures)
+    TAP.ok(rest < before / 50, what + ': dbSize is close to dbSizeInUse after Defragment', figures)
 
 
 def test_gap():
     member = start()
-    TAP.equal(gap(member), 0, 'an empty store has no gap')
+    TAP.equal(gap(member), 0, 'dbSize equals dbSizeInUse in an empty store')
     for name, size in SIZES.items():
         for pattern, is_deleted in PATTERNS.items():
             keys = write(member, size, 4 * MIB)
@@ -93,9 +94,10 @@ def test_gap():
     status = member.status()
     TAP.equal([claviger.metric(member, name) for name in (
         'etcd_mvcc_db_total_size_in_bytes', 'etcd_debugging_mvcc_db_total_size_in_bytes', 'etcd_mvcc_db_total_size_in_use_in_bytes',
-        'claviger_tables_reclaimable_bytes')], [status.dbSize, status.dbSize, status.dbSizeInUse, gap(member)], 'the metrics agree with Status')
+        'claviger_tables_reclaimable_bytes')], [status.dbSize, status.dbSize, status.dbSizeInUse, gap(member)],
+              'the size metrics match Status')
     TAP.equal(member.ask('SELECT bytes, reclaimable_bytes FROM storage'), [[str(status.dbSizeInUse), str(gap(member))]],
-              'the console agrees with Status')
+              "the console's table storage matches Status")
     member.kill9()
     check_defragmentation(member.start(), 'a large table after a crash')
     member.stop()
@@ -105,14 +107,16 @@ def test_quota():
     quota = 8 * MIB
     member = start('--quota-backend-bytes=%d' % quota)
     remove(member, write(member, SIZES['chunked'], 7 * MIB))
-    TAP.ok(claviger.wait_until(lambda: estimate(member) > 0.8 * quota, 20), 'the files have nearly a quota of free space', estimate(member))
+    TAP.ok(claviger.wait_until(lambda: estimate(member) > 0.8 * quota, 20),
+           'the reclaimable bytes approach the quota after all keys are compacted away', estimate(member))
     sizes = []
     while not claviger.error_of(lambda: member.put('k%d' % len(sizes), bytes(100000))):
         status = member.status()
         sizes.append((status.dbSize, status.dbSizeInUse))
     TAP.equal([pair for pair in sizes if pair[0] != max(pair[1], quota * 3 // 4)], [],
               'dbSize exceeds three quarters of the quota only if the data does, and then equals it')
-    TAP.ok(sizes[0][1] < 0.05 * quota and sizes[-1][0] > 0.95 * quota, 'from an empty store to NOSPACE', sizes)
+    TAP.ok(sizes[0][1] < 0.05 * quota and sizes[-1][0] > 0.95 * quota,
+           'the sizes that Status reported range from an empty store to NOSPACE', sizes)
     member.stop()
 
 

@@ -38,7 +38,7 @@ def main():
     put = lambda key, value=b'': client.call(KV + 'Put', E.PutRequest(key=key, value=value), E.PutResponse)
     defragment = lambda c: c.call(MA + 'Defragment', E.DefragmentRequest(), E.DefragmentResponse, timeout=60)
     defragment(client)
-    TAP.ok(True, 'there is nothing to do at the beginning')
+    TAP.ok(True, 'Defragment succeeds on an empty store')
 
     for i in range(1500):
         last = put(b'key%05d' % i, b'x' * 100 * 1024).header.revision
@@ -48,16 +48,17 @@ def main():
     want = client.call(MA + 'HashKV', E.HashKVRequest(), E.HashKVResponse).hash
     # the tables are written behind
     TAP.ok(wait_until(lambda: directory_bytes(server.data + '/tables') > 100 * MB, 30),
-           'compaction alone leaves the files as long as they were', directory_bytes(server.data + '/tables'))
+           'a compaction alone does not shrink the table files', directory_bytes(server.data + '/tables'))
     full, held = directory_bytes(server.data + '/tables'), shared_bytes(server)
     defragment(client)
     tables, memory = directory_bytes(server.data + '/tables'), shared_bytes(server)
-    TAP.ok(tables < 20 * MB, 'of 150 MB in the tables most is given back', tables)
+    TAP.ok(tables < 20 * MB, 'Defragment shrinks the table files from 150 MB to less than 20 MB', tables)
     print('# tables %d -> %d MB, memory %d -> %d MB' % tuple(n // MB for n in (full, tables, held, memory)))
-    TAP.ok(memory < held - 20 * MB, 'and what compaction kept of the memory', (held, memory))
+    TAP.ok(memory < held - 20 * MB, 'Defragment releases the memory that the compaction had kept', (held, memory))
     told = claviger.metric(server, 'claviger_tables_bytes')
-    TAP.ok(told < 100 * MB, 'a metric tells of it', told)
-    TAP.equal(client.call(MA + 'HashKV', E.HashKVRequest(), E.HashKVResponse).hash, want, 'nothing has changed')
+    TAP.ok(told < 100 * MB, 'claviger_tables_bytes reports the smaller size after Defragment', told)
+    TAP.equal(client.call(MA + 'HashKV', E.HashKVRequest(), E.HashKVResponse).hash, want,
+              'Defragment does not change the result of HashKV')
 
     # others go on meanwhile, and several at once are one
     for i in range(20000 // 128):
@@ -67,14 +68,16 @@ def main():
     others = [claviger.Client(server) for _ in range(4)]
     # connected, so that nothing but the defragmentation takes time
     TAP.ok(all(wait_until(lambda: claviger.error_of(lambda: c.call(MA + 'Status', E.StatusRequest(), E.StatusResponse)) is None)
-               for c in others), 'four clients')
+               for c in others), 'four more clients connect')
     threads = [threading.Thread(target=defragment, args=(c,)) for c in others]
     position, armed = os.path.getsize(server.log), points.arm(POINT, HOLD)
     for t in threads:
         t.start()
-    TAP.ok(wait_until(lambda: POINT + ' fires' in claviger.log_since(server, position)), 'four ask for it')
+    TAP.ok(wait_until(lambda: POINT + ' fires' in claviger.log_since(server, position)),
+           'a defragmentation starts when four clients request it at once')
     errors = {claviger.error_of(lambda: put(b'meanwhile')) for _ in range(20)}
-    TAP.equal((errors, [t.is_alive() for t in threads]), ({None}, [True] * 4), 'puts go on in the middle of it')
+    TAP.equal((errors, [t.is_alive() for t in threads]), ({None}, [True] * 4),
+              'puts succeed while a defragmentation is in progress')
     points.disarm(armed)
     for t in threads:
         t.join()
@@ -82,20 +85,22 @@ def main():
     done = subprocess.run(['etcdctl', '--endpoints', server.endpoint, 'defrag'], env=claviger.etcdctl_environment(),
                           stdout=subprocess.PIPE, stderr=subprocess.STDOUT, universal_newlines=True,
                           timeout=60 * claviger.SLOW)
-    TAP.ok('Finished defragmenting etcd member' in done.stdout, 'etcdctl defrag', done.stdout)
+    TAP.ok('Finished defragmenting etcd member' in done.stdout, 'etcdctl defrag succeeds', done.stdout)
 
     want = client.call(MA + 'HashKV', E.HashKVRequest(), E.HashKVResponse).hash
     armed = points.arm(POINT, FOR_EVER)
     asked = claviger.Client(server).channel.unary_unary(
         '/' + MA + 'Defragment', request_serializer=lambda m: m.SerializeToString(),
         response_deserializer=E.DefragmentResponse.FromString).future(E.DefragmentRequest())
-    TAP.ok(wait_until(lambda: not os.path.exists(armed), 30), 'once more')
+    TAP.ok(wait_until(lambda: not os.path.exists(armed), 30),
+           'another defragmentation starts, during which the server will be killed')
     server.kill9()
     server.start()
     client = claviger.Client(server)
-    TAP.equal(client.call(MA + 'HashKV', E.HashKVRequest(), E.HashKVResponse).hash, want, 'killed in the middle')
+    TAP.equal(client.call(MA + 'HashKV', E.HashKVRequest(), E.HashKVResponse).hash, want,
+              'kill -9 during a defragmentation does not change the result of HashKV')
     asked.cancel()
-    TAP.equal(server.stop(), 0, 'stops in order')
+    TAP.equal(server.stop(), 0, 'the server shuts down cleanly')
     TAP.done()
 
 

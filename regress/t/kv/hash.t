@@ -51,7 +51,7 @@ class World:
 
 def test_equal_states(world):
     empty = world.hash_kv()
-    TAP.equal(empty.compact_revision, -1, 'never compacted is -1')
+    TAP.equal(empty.compact_revision, -1, 'HashKV reports compact_revision -1 before any compaction')
     status = world.client.call(MA + 'Status', E.StatusRequest(), E.StatusResponse)
     TAP.ok(empty.hash and world.hash() and status.dbSizeInUse and status.dbSize >= status.dbSizeInUse,
            'an empty store has a hash and a size', str(status))
@@ -60,53 +60,60 @@ def test_equal_states(world):
     world.delete(b'k3')
     old = world.hash_kv(last - 10)
     new = world.hash_kv()
-    TAP.equal((new.header.revision, new.hash_revision), (last + 1, last + 1), 'the newest revision, if none is asked')
-    TAP.ok(old.hash != new.hash and old.hash_revision == last - 10, 'another revision, another hash')
-    TAP.equal(world.hash_kv(last + 1).hash, new.hash, 'asked for by its number it is the same')
+    TAP.equal((new.header.revision, new.hash_revision), (last + 1, last + 1),
+              'HashKV without a revision hashes the current revision')
+    TAP.ok(old.hash != new.hash and old.hash_revision == last - 10,
+           'HashKV returns a different hash for an older revision')
+    TAP.equal(world.hash_kv(last + 1).hash, new.hash,
+              'HashKV returns the same hash if the current revision is given explicitly')
     whole = world.hash()
     world.put(b'more')
-    TAP.equal(world.hash_kv(last + 1).hash, new.hash, 'and later on, too')
-    TAP.ok(world.hash() != whole, 'Hash is of the current state')
-    TAP.equal(error_of(lambda: world.hash_kv(last + 100)), FUTURE, 'none of the future')
-    TAP.equal(error_of(lambda: world.hash_kv(-1)), COMPACTED, 'none before the first revision')
+    TAP.equal(world.hash_kv(last + 1).hash, new.hash, 'the hash of a revision is unchanged by later writes')
+    TAP.ok(world.hash() != whole, 'the result of Hash changes with a put')
+    TAP.equal(error_of(lambda: world.hash_kv(last + 100)), FUTURE, 'HashKV rejects a future revision')
+    TAP.equal(error_of(lambda: world.hash_kv(-1)), COMPACTED, 'HashKV rejects a negative revision as compacted')
 
     whole = world.hash()
     world.restart(world.server.stop)
-    TAP.equal((world.hash_kv(last + 1).hash, world.hash()), (new.hash, whole), 'the same after a restart')
+    TAP.equal((world.hash_kv(last + 1).hash, world.hash()), (new.hash, whole),
+              'Hash and HashKV are unchanged after a restart')
     world.restart(world.server.kill9)
-    TAP.equal((world.hash_kv(last + 1).hash, world.hash()), (new.hash, whole), 'and after kill -9')
+    TAP.equal((world.hash_kv(last + 1).hash, world.hash()), (new.hash, whole),
+              'Hash and HashKV are unchanged after kill -9')
 
     revisions = range(last - 5, last + 2)
     hashes = lambda: [world.hash_kv(r).hash for r in revisions]
     before, compacted = hashes(), world.hash_kv(last - 5)
-    TAP.equal(len(set(before)), len(revisions), 'each revision has its own')
+    TAP.equal(len(set(before)), len(revisions), 'each revision has a different hash')
     world.compact(last - 5, physical=True)
-    TAP.equal(world.hash_kv().compact_revision, last - 5, 'tells the compacted revision')
-    TAP.equal(error_of(lambda: world.hash_kv(last - 6)), COMPACTED, 'what was before it is gone')
+    TAP.equal(world.hash_kv().compact_revision, last - 5, 'HashKV reports the compacted revision')
+    TAP.equal(error_of(lambda: world.hash_kv(last - 6)), COMPACTED, 'HashKV rejects a revision below the compacted one')
     after = world.hash_kv(last - 5)
     # etcd's clients compare all three
     TAP.equal((after.hash, after.compact_revision, after.header.revision),
               (compacted.hash, compacted.compact_revision, compacted.header.revision),
-              'the compacted revision itself is answered as before')
-    TAP.equal(hashes(), before, 'a compaction makes no difference')
+              'HashKV of the compacted revision responds as it did before the compaction')
+    TAP.equal(hashes(), before, 'a compaction does not change the hashes of the remaining revisions')
     world.compact(last - 4)
     TAP.equal((world.hash_kv(last - 4).hash, world.hash_kv(last - 4).compact_revision), (before[1], last - 5),
-              'nor does the next one')
+              'a second compaction does not change the hash of its revision')
     world.restart(world.server.kill9)
-    TAP.equal([world.hash_kv(r).hash for r in revisions[1:]], before[1:], 'nor a restart')
+    TAP.equal([world.hash_kv(r).hash for r in revisions[1:]], before[1:],
+              'the hashes are unchanged by a crash after a compaction')
     # the compaction of a deletion
     gone = last + 1
     world.put(b'k3')
     before = world.hash_kv(gone).hash
     world.compact(gone, physical=True)
-    TAP.equal(world.hash_kv(gone).hash, before, 'nor the compaction of a revision that deletes')
+    TAP.equal(world.hash_kv(gone).hash, before, 'compacting at a revision with a deletion does not change its hash')
     world.compact(gone + 1)
-    TAP.equal(world.hash_kv().compact_revision, gone + 1, 'who names no revision is told the compacted one')
+    TAP.equal(world.hash_kv().compact_revision, gone + 1,
+              'HashKV without a revision reports the latest compacted revision')
 
     whole, keys = world.hash(), world.hash_kv().hash
     world.client.call(AU + 'RoleAdd', E.AuthRoleAddRequest(name='r'), E.AuthRoleAddResponse)
-    TAP.ok(world.hash() != whole, 'a role counts for Hash')
-    TAP.equal(world.hash_kv().hash, keys, 'and not for HashKV')
+    TAP.ok(world.hash() != whole, 'adding a role changes the result of Hash')
+    TAP.equal(world.hash_kv().hash, keys, 'adding a role does not change the result of HashKV')
 
 
 def fill(world):
@@ -138,16 +145,17 @@ def test_others_go_on(world):
         good = good and len(set(hashes)) == 20 and hashes == hashes[:20] * HASHES
         if n > 2:
             break
-    TAP.ok(good, 'twenty hashes of twenty revisions')
-    TAP.ok(seen, 'reads of the connection see its writes meanwhile')
-    TAP.ok(n > 2, 'and do not wait for the hashes', n)
+    TAP.ok(good, 'concurrent HashKV calls return one stable hash for each revision')
+    TAP.ok(seen, "reads see the connection's writes while its HashKV calls run")
+    TAP.ok(n > 2, 'puts and reads do not wait for HashKV calls on the same connection', n)
 
 
 def test_etcdctl(world):
     done = subprocess.run(['etcdctl', '--endpoints', world.server.endpoint, 'endpoint', 'hashkv'],
                           env=claviger.etcdctl_environment(), timeout=60 * claviger.SLOW, stdout=subprocess.PIPE,
                           universal_newlines=True)
-    TAP.equal(done.stdout.strip(), '%s, %d' % (world.server.endpoint, world.hash_kv().hash), 'etcdctl endpoint hashkv')
+    TAP.equal(done.stdout.strip(), '%s, %d' % (world.server.endpoint, world.hash_kv().hash),
+              'etcdctl endpoint hashkv prints the hash of HashKV')
 
 
 def main():
@@ -155,7 +163,7 @@ def main():
     test_equal_states(world)
     test_others_go_on(world)
     test_etcdctl(world)
-    TAP.equal(world.server.stop(), 0, 'stops in order')
+    TAP.equal(world.server.stop(), 0, 'the server shuts down cleanly')
     TAP.done()
 
 

@@ -92,53 +92,60 @@ class KeepAlives:
 
 def test_grant(c):
     g = grant(c, 100)
-    TAP.ok(0 < g.ID < 2 ** 63 and g.TTL == 100 and g.error == '', 'a positive id, and the time asked for')
-    TAP.ok(g.header.revision == 1 and g.header.member_id != 0 and g.header.raft_term != 0, 'header is filled in')
-    TAP.equal(grant(c, 0).TTL, 2, 'no time is raised to the minimum')
-    TAP.equal(grant(c, -5).TTL, 2, 'a negative time, too')
-    TAP.equal(grant(c, 9000000000).TTL, 9000000000, 'the greatest time')
+    TAP.ok(0 < g.ID < 2 ** 63 and g.TTL == 100 and g.error == '',
+           'LeaseGrant returns a positive ID and the requested TTL')
+    TAP.ok(g.header.revision == 1 and g.header.member_id != 0 and g.header.raft_term != 0,
+           'the response header of LeaseGrant is filled in')
+    TAP.equal(grant(c, 0).TTL, 2, 'a TTL of 0 is raised to the minimum')
+    TAP.equal(grant(c, -5).TTL, 2, 'a negative TTL is raised to the minimum')
+    TAP.equal(grant(c, 9000000000).TTL, 9000000000, 'the maximum TTL is granted')
     TAP.equal(error_of(lambda: grant(c, 9000000001)), (S.OUT_OF_RANGE, 'etcdserver: too large lease TTL'),
-              'more than the greatest time')
-    TAP.equal(grant(c, 50, lease=-7).ID, -7, 'a negative id, if the client wants it')
+              'a TTL above the maximum is rejected')
+    TAP.equal(grant(c, 50, lease=-7).ID, -7, 'a client may choose a negative lease ID')
     TAP.equal(error_of(lambda: grant(c, 50, lease=-7)), (S.FAILED_PRECONDITION, 'etcdserver: lease already exists'),
-              'an id in use')
-    TAP.equal(error_of(lambda: revoke(c, 12345)), NOT_FOUND, 'revoke of nothing')
+              'a lease ID that is in use is rejected')
+    TAP.equal(error_of(lambda: revoke(c, 12345)), NOT_FOUND, 'revoking an unknown lease fails with NOT_FOUND')
     t = time_to_live(c, 12345, keys=True)
-    TAP.equal((t.ID, t.TTL, t.grantedTTL, list(t.keys)), (12345, -1, 0, []), 'time to live of nothing')
-    TAP.equal(keep_alive(c, 12345), 0, 'keepalive of nothing')
+    TAP.equal((t.ID, t.TTL, t.grantedTTL, list(t.keys)), (12345, -1, 0, []),
+              'LeaseTimeToLive reports TTL -1 for an unknown lease')
+    TAP.equal(keep_alive(c, 12345), 0, 'a keepalive for an unknown lease returns TTL 0')
     order = [grant(c, ttl).ID for ttl in (500, 300, 400)]
     TAP.equal([x for x in leases(c) if x in order], [order[1], order[2], order[0]],
-              'leases are listed by the time that they have left')
+              'leases are listed in the order of their remaining time')
     # the shortest leases may expire first
     assert {error_of(lambda: revoke(c, lease)) for lease in leases(c)} <= {None, NOT_FOUND}
-    TAP.equal(leases(c), [], 'all are revoked')
+    TAP.equal(leases(c), [], 'the list of leases is empty after all are revoked')
 
 
 def test_keys(c):
     a, b = grant(c, 100).ID, grant(c, 100).ID
     for key in (b'k1', b'k2', b'k3'):
         put(c, key, a)
-    TAP.equal(sorted(time_to_live(c, a, True).keys), [b'k1', b'k2', b'k3'], 'what was put hangs on the lease')
-    TAP.equal(list(time_to_live(c, a).keys), [], 'keys only when asked for')
+    TAP.equal(sorted(time_to_live(c, a, True).keys), [b'k1', b'k2', b'k3'], 'keys put with a lease are attached to it')
+    TAP.equal(list(time_to_live(c, a).keys), [], 'LeaseTimeToLive lists the keys only on request')
     put(c, b'k1', b)
     put(c, b'k2')
     put(c, b'k3', ignore_lease=True)
     TAP.equal((sorted(time_to_live(c, a, True).keys), sorted(time_to_live(c, b, True).keys)), ([b'k3'], [b'k1']),
-              'a put moves, takes off, or leaves it')
+              'a put moves a key to another lease, detaches it, or keeps it with ignore_lease')
     delete(c, b'k3')
     put(c, b'k3')
-    TAP.equal(list(time_to_live(c, a, True).keys), [], 'a delete takes off')
-    TAP.equal(error_of(lambda: put(c, b'k4', 99)), NOT_FOUND, 'put on a lease that is not there')
+    TAP.equal(list(time_to_live(c, a, True).keys), [], 'a delete detaches the key from its lease')
+    TAP.equal(error_of(lambda: put(c, b'k4', 99)), NOT_FOUND, 'a put with an unknown lease fails with NOT_FOUND')
     op = lambda key, lease: E.RequestOp(request_put=E.PutRequest(key=key, value=b'v', lease=lease))
     c.call(KV + 'Txn', E.TxnRequest(success=[op(b't1', a), op(b't2', a), op(b't3', b)]), E.TxnResponse)
-    TAP.equal(sorted(time_to_live(c, a, True).keys), [b't1', b't2'], 'puts of a transaction')
-    TAP.equal(get(c, b't1').kvs[0].lease, a, 'the key names its lease')
+    TAP.equal(sorted(time_to_live(c, a, True).keys), [b't1', b't2'],
+              'the puts of a transaction attach their keys to leases')
+    TAP.equal(get(c, b't1').kvs[0].lease, a, 'Range returns the lease of a key')
     before = get(c, b'k', b'z')
     answer = revoke(c, a)
     after = get(c, b'k', b'z')
-    TAP.equal(answer.header.revision, before.header.revision + 1, 'revoke takes one revision')
-    TAP.equal([kv.key for kv in after.kvs], [b'k1', b'k2', b'k3', b't3'], 'its keys are gone, others are not')
-    TAP.equal(revoke(c, grant(c, 100).ID).header.revision, after.header.revision, 'revoke without keys takes none')
+    TAP.equal(answer.header.revision, before.header.revision + 1,
+              'a revoke deletes all keys of the lease in one revision')
+    TAP.equal([kv.key for kv in after.kvs], [b'k1', b'k2', b'k3', b't3'],
+              'a revoke deletes the keys of that lease and no others')
+    TAP.equal(revoke(c, grant(c, 100).ID).header.revision, after.header.revision,
+              'revoking a lease without keys creates no revision')
     revoke(c, b)
 
 
@@ -165,22 +172,22 @@ def test_expiry(c):
     stays = grant(c, 600).ID
     put(c, b'e5', stays)
     lease, start, before = grant_with_keys(c, 4, *(b'e%d' % n for n in range(5)))
-    TAP.ok(wait_until(lambda: get(c, b'e', b'f').count < 6, 20), 'keys go when the time is over')
+    TAP.ok(wait_until(lambda: get(c, b'e', b'f').count < 6, 20), 'the keys of a lease are deleted when it expires')
     took = time.monotonic() - start
     TAP.ok(took >= 4, 'a lease does not expire before its TTL has passed (%.2f s)' % took)
     after = get(c, b'e', b'f')
     TAP.equal((after.header.revision, [kv.key for kv in after.kvs]), (before + 1, [b'e5']),
-              'all at once, in one revision, and nobody else\'s')
-    TAP.equal(keep_alive(c, lease), 0, 'keepalive after the end')
-    TAP.equal(time_to_live(c, lease).TTL, -1, 'it is gone')
+              'an expiry deletes only the keys of that lease, all in one revision')
+    TAP.equal(keep_alive(c, lease), 0, 'a keepalive for an expired lease returns TTL 0')
+    TAP.equal(time_to_live(c, lease).TTL, -1, 'LeaseTimeToLive reports TTL -1 for an expired lease')
 
     stream = KeepAlives(c)
     ttls, nkeys, unknown, afterwards = wait_until(lambda: outlive_later_lease(c, stream), 60)
-    TAP.equal((ttls, nkeys), ({4}, 1), 'a lease that is kept alive stays')
-    TAP.equal(unknown, 0, 'an unknown one does not end the stream')
-    TAP.equal(afterwards, 4, 'which goes on')
+    TAP.equal((ttls, nkeys), ({4}, 1), 'a lease that is kept alive outlives its TTL')
+    TAP.equal(unknown, 0, 'a keepalive for an unknown lease returns TTL 0 on an open stream')
+    TAP.equal(afterwards, 4, 'a keepalive stream continues after an unknown lease')
     stream.close()
-    TAP.ok(wait_until(lambda: get(c, b'f').count == 0, 20), 'and ends when nobody keeps it')
+    TAP.ok(wait_until(lambda: get(c, b'f').count == 0, 20), 'a lease expires once its keepalives stop')
     revoke(c, stays)
 
 
@@ -204,47 +211,52 @@ def test_restart(server, c):
         if is_in_time:
             break
     t = time_to_live(c, lease, True)
-    TAP.ok(left_at_least(600, granted) <= t.TTL <= 598 and t.grantedTTL == 600, 'a clean stop keeps what is left (%d)' % t.TTL)
-    TAP.equal(list(t.keys), [b'r'], 'its key hangs on it again')
+    TAP.ok(left_at_least(600, granted) <= t.TTL <= 598 and t.grantedTTL == 600,
+           'a clean restart preserves the remaining time of a lease (%d)' % t.TTL)
+    TAP.equal(list(t.keys), [b'r'], 'a key is still attached to its lease after a restart')
     left = time_to_live(c, short).TTL
-    TAP.ok(left >= left_at_least(9, restarted), 'a short one begins again', str(left))
+    TAP.ok(left >= left_at_least(9, restarted), 'a short lease gets its full TTL again after a restart', str(left))
     kept = time.time()
-    TAP.equal(keep_alive(c, lease), 600, 'a keepalive gives it all again')
+    TAP.equal(keep_alive(c, lease), 600, 'a keepalive after a restart returns the full TTL')
     left = time_to_live(c, lease).TTL
-    TAP.ok(left >= left_at_least(600, kept), 'at once', str(left))
+    TAP.ok(left >= left_at_least(600, kept), 'a keepalive resets the remaining time immediately', str(left))
     server.kill9()
     server.start()
     c = claviger.Client(server)
     t = time_to_live(c, lease, True)
-    TAP.ok(left_at_least(600, kept) <= t.TTL <= 600, 'also after a crash: the remaining time noted before does not count (%d)' % t.TTL)
-    TAP.equal((t.grantedTTL, list(t.keys)), (600, [b'r']), 'with its key')
-    TAP.ok(wait_until(lambda: get(c, b's').count == 0, 30), 'the short one ends after the restart')
+    TAP.ok(left_at_least(600, kept) <= t.TTL <= 600,
+           'a checkpoint from before a keepalive does not shorten the lease after a crash (%d)' % t.TTL)
+    TAP.equal((t.grantedTTL, list(t.keys)), (600, [b'r']), 'a lease keeps its granted TTL and its key after a crash')
+    TAP.ok(wait_until(lambda: get(c, b's').count == 0, 30), 'a short lease expires after the restarts')
 
     # checkpoints are taken each second by this server
     assert wait_until(lambda: time_to_live(c, lease).TTL <= 595)
     index = lambda: c.call(MA + 'Status', E.StatusRequest(), E.StatusResponse).raftIndex
     begin = index()
-    TAP.ok(wait_until(lambda: index() >= begin + 2, 20), 'checkpoints are taken')
+    TAP.ok(wait_until(lambda: index() >= begin + 2, 20),
+           'the remaining time of an idle lease is checkpointed in the log')
     server.kill9()
     server.start()
     c = claviger.Client(server)
     t = time_to_live(c, lease, True)
-    TAP.ok(left_at_least(600, kept) <= t.TTL <= 598, 'after a crash a lease that nobody renewed has what the last checkpoint says (%d)' % t.TTL)
+    TAP.ok(left_at_least(600, kept) <= t.TTL <= 598,
+           'after a crash, an idle lease has the remaining time of its last checkpoint (%d)' % t.TTL)
     revoke(c, lease)
     server.kill9()
     server.start()
     c = claviger.Client(server)
-    TAP.equal((leases(c), get(c, b'r').count), ([], 0), 'a revoke is as durable as a put')
+    TAP.equal((leases(c), get(c, b'r').count), ([], 0), 'a revoke survives a crash')
     return c
 
 
 def test_lessor_dies(server, c):
     lessor = claviger.auxiliary(server, 'lessor')
-    TAP.ok(lessor, 'there is a lessor')
+    TAP.ok(lessor, 'the lessor process is running')
     grant_with_keys(c, 4, b'l')
     os.kill(lessor, signal.SIGKILL)
-    TAP.ok(wait_until(lambda: get(c, b'l').count == 0, 30), 'a lease ends though the lessor was killed')
-    TAP.ok(wait_until(lambda: claviger.auxiliary(server, 'lessor') not in (None, lessor), 20), 'by another one')
+    TAP.ok(wait_until(lambda: get(c, b'l').count == 0, 30), 'a lease expires even though the lessor was killed')
+    TAP.ok(wait_until(lambda: claviger.auxiliary(server, 'lessor') not in (None, lessor), 20),
+           'a new process replaces the killed lessor')
 
 
 def test_auth(server, c):
@@ -267,32 +279,33 @@ def test_auth(server, c):
     lease = grant(user, 100).ID
     put(user, b'a1', lease)
     stream = KeepAlives(user)
-    TAP.equal(stream.ask(lease).TTL, 100, 'one may keep one\'s own lease')
+    TAP.equal(stream.ask(lease).TTL, 100, 'a user may renew a lease whose keys the user may write')
     put(root, b'z1', lease)
-    TAP.equal(error_of(lambda: stream.ask(lease)), denied, 'not any more when another\'s key hangs on it')
-    TAP.equal(error_of(lambda: stream.ask(lease)), denied, 'and that has ended the stream')
+    TAP.equal(error_of(lambda: stream.ask(lease)), denied,
+              'a keepalive is denied once a forbidden key is attached to the lease')
+    TAP.equal(error_of(lambda: stream.ask(lease)), denied, 'a denied keepalive terminates its stream')
     delete(root, b'z1')
     stream = KeepAlives(user)
-    TAP.equal(stream.ask(lease).TTL, 100, 'again when the key is gone')
+    TAP.equal(stream.ask(lease).TTL, 100, 'a keepalive is permitted again after the forbidden key is deleted')
     put(user, b'a2', lease)
-    TAP.equal(stream.ask(lease).TTL, 100, 'a key of one\'s own does no harm')
+    TAP.equal(stream.ask(lease).TTL, 100, 'a keepalive is still permitted after a permitted key is attached')
     root.call(AU + 'UserRevokeRole', E.AuthUserRevokeRoleRequest(name='user', role='user'),
               E.AuthUserRevokeRoleResponse)
-    TAP.equal(error_of(lambda: stream.ask(lease)), denied, 'a right that is taken away counts on an open stream')
+    TAP.equal(error_of(lambda: stream.ask(lease)), denied, 'revoking a role takes effect on an open keepalive stream')
     stream = KeepAlives(user)
     empty = grant(user, 100).ID
-    TAP.equal(stream.ask(empty).TTL, 100, 'a lease without keys is anybody\'s')
+    TAP.equal(stream.ask(empty).TTL, 100, 'a user without permissions may renew a lease without keys')
     root.call(AU + 'UserChangePassword', E.AuthUserChangePasswordRequest(name='user', password='x'),
               E.AuthUserChangePasswordResponse)
     TAP.equal(error_of(lambda: stream.ask(empty)), (S.UNAVAILABLE, 'claviger: the token is no longer valid, log in again'),
-              'a withdrawn token ends the stream')
+              'a password change terminates a keepalive stream with the old token')
     stream = KeepAlives(claviger.Client(server))
     TAP.equal(error_of(lambda: stream.ask(empty)), (S.INVALID_ARGUMENT, 'etcdserver: user name is empty'),
-              'nobody keeps nothing')
+              'a keepalive without a token is rejected')
     stream = KeepAlives(root)
-    TAP.equal(stream.ask(lease).TTL, 100, 'an admin may')
+    TAP.equal(stream.ask(lease).TTL, 100, "root may renew another user's lease")
     grant_with_keys(root, 4, b'x1')
-    TAP.ok(wait_until(lambda: get(root, b'x1').count == 0, 20), 'leases end with authentication on')
+    TAP.ok(wait_until(lambda: get(root, b'x1').count == 0, 20), 'leases expire while authentication is enabled')
     root.call(AU + 'AuthDisable', E.AuthDisableRequest(), E.AuthDisableResponse)
 
 
@@ -305,7 +318,7 @@ def main():
     c = test_restart(server, c)
     test_lessor_dies(server, c)
     test_auth(server, c)
-    TAP.equal(server.stop(), 0, 'stops in order')
+    TAP.equal(server.stop(), 0, 'the server shuts down cleanly')
     TAP.done()
 
 

@@ -97,7 +97,7 @@ def test_many(server, c):
     granted = time.time()
     in_flight(c, KV + 'Put', (E.PutRequest(key=b'm/%d' % n, value=b'v', lease=n + 1) for n in range(0, LEASES, 10)),
               E.PutResponse)
-    TAP.ok(granted - start < ttl, '%d leases granted in %.1f s' % (LEASES, granted - start))
+    TAP.ok(granted - start < ttl, '%d leases are granted within their TTL (%.1f s)' % (LEASES, granted - start))
     stub = c.channel.stream_stream('/' + LE + 'LeaseKeepAlive', request_serializer=lambda m: m.SerializeToString(),
                                    response_deserializer=E.LeaseKeepAliveResponse.FromString)
     # all of them end at about one moment
@@ -105,8 +105,9 @@ def test_many(server, c):
                                 timeout=60 * claviger.SLOW)]
     now = time.time()
     alive = sum(1 for t in kept if t == ttl)
-    TAP.equal(len(kept), LEASES, 'all are kept alive on one stream (%d in %.1f s)' % (LEASES, now - granted))
-    TAP.ok(alive > LEASES * 0.9, 'as good as all in time (%d)' % alive)
+    TAP.equal(len(kept), LEASES,
+              'one stream answers a keepalive for every lease (%d in %.1f s)' % (LEASES, now - granted))
+    TAP.ok(alive > LEASES * 0.9, 'over 90 percent of the leases are renewed before they expire (%d)' % alive)
     left = [0, 0]
 
     def begins():
@@ -115,16 +116,16 @@ def test_many(server, c):
         return left[1] <= alive * 0.95
 
     with Putter(server) as putter:
-        TAP.ok(wait_until(begins, ttl + 30), 'they begin to end')
+        TAP.ok(wait_until(begins, ttl + 30), 'the leases begin to expire')
         first, n = left
-        TAP.ok(wait_until(lambda: count(c) == 0, LEASES / RATE + 60), 'all end')
+        TAP.ok(wait_until(lambda: count(c) == 0, LEASES / RATE + 60), 'all leases expire')
         took = time.time() - first
-    TAP.equal((count(c), keys(c)), (0, 0), 'with their keys')
-    TAP.ok(took > n / RATE * 0.6, 'no faster than %d a second (%d in %.1f s)' % (RATE, n, took))
-    TAP.ok(took < (LEASES / RATE * 2 + 30) * claviger.SLOW, 'and not much slower')
+    TAP.equal((count(c), keys(c)), (0, 0), 'the keys of all expired leases are deleted')
+    TAP.ok(took > n / RATE * 0.6, 'no more than %d leases are revoked per second (%d in %.1f s)' % (RATE, n, took))
+    TAP.ok(took < (LEASES / RATE * 2 + 30) * claviger.SLOW, 'expired leases are revoked at close to the maximum rate')
     # a machine that is busy otherwise delays both
     TAP.ok(putter.n > 20 and putter.slowest < max(2 * claviger.SLOW, took / 2),
-           'puts go on meanwhile (%d, the slowest took %.3f s)' % (putter.n, putter.slowest))
+           'puts continue while many leases expire (%d, the slowest took %.3f s)' % (putter.n, putter.slowest))
 
 
 def test_keys_first(server, c):
@@ -140,9 +141,9 @@ def test_keys_first(server, c):
         os.kill(lessor, signal.SIGCONT)
     wait_until(lambda: keys(c) == 0, 30)
     left = count(c)
-    TAP.ok(left > LEASES / 10, 'a lease with a key ends before those without that ended earlier (%d left)' % left)
-    TAP.ok(wait_until(lambda: count(c) == 0, LEASES / RATE + 60), 'which end as well')
-    TAP.equal(keys(c), 0, 'and no key is left')
+    TAP.ok(left > LEASES / 10, 'an expired lease with a key is revoked before older empty leases (%d left)' % left)
+    TAP.ok(wait_until(lambda: count(c) == 0, LEASES / RATE + 60), 'the expired leases without keys are revoked too')
+    TAP.equal(keys(c), 0, 'no key remains after all leases have expired')
 
 
 def test_flood(server, c):
@@ -164,10 +165,10 @@ def test_flood(server, c):
     text = load.communicate()[0].split('\n')[0]
     TAP.ok(load.returncode == 0, 'a flood of keepalives is answered (%s)' % text)
     TAP.ok(putter.n > 20 and putter.slowest < max(1.5 * claviger.SLOW, took / 2),
-           'puts go on meanwhile (%d, the slowest took %.3f s)' % (putter.n, putter.slowest))
+           'puts continue during a flood of keepalives (%d, the slowest took %.3f s)' % (putter.n, putter.slowest))
     # ASan keeps up to 64 MB of freed memory in each of the six backends
     TAP.ok(peak - before < 64 * 1024 * (7 if claviger.SANITIZER else 1),
-           'memory does not grow (%d kB more, backends included)' % (peak - before))
+           'memory stays bounded during a flood of keepalives (%d kB more, backends included)' % (peak - before))
 
     # one that sends and does not read
     lease = c.call(LE + 'LeaseGrant', E.LeaseGrantRequest(TTL=100), E.LeaseGrantResponse).ID
@@ -191,9 +192,10 @@ def test_flood(server, c):
         nobody_waits = wait_until(lambda: putter.n > 5, 20)
     done.set()
     answers.cancel()
-    TAP.ok(after - before < 16 * 1024, 'nor for a client that does not read (%d sent, %d kB more)' %
+    TAP.ok(after - before < 16 * 1024,
+           'memory stays bounded if a client reads no keepalive responses (%d sent, %d kB more)' %
            (sent[0], after - before))
-    TAP.ok(nobody_waits, 'and nobody waits for that client')
+    TAP.ok(nobody_waits, 'a client that reads no keepalive responses does not block puts')
 
 
 def test_quota():
@@ -206,13 +208,13 @@ def test_quota():
             lambda: c.call(LE + 'LeaseGrant', E.LeaseGrantRequest(ID=n + 1, TTL=1000), E.LeaseGrantResponse))
         n += error is None
     TAP.ok(1000 < n < 2000 and error == (grpc.StatusCode.RESOURCE_EXHAUSTED, 'claviger: too many leases'),
-           'leases count for the quota (%d)' % n, repr(error))
-    TAP.equal(claviger.error_of(lambda: put(c, b'a')), None, 'others may put')
+           'the quota limits the number of leases (%d)' % n, repr(error))
+    TAP.equal(claviger.error_of(lambda: put(c, b'a')), None, 'puts succeed when the limit on leases is reached')
     c.call(LE + 'LeaseRevoke', E.LeaseRevokeRequest(ID=1), E.LeaseRevokeResponse)
-    TAP.equal(count(c), n - 1, 'revoke goes on')
+    TAP.equal(count(c), n - 1, 'LeaseRevoke succeeds when the limit on leases is reached')
     c.call(LE + 'LeaseGrant', E.LeaseGrantRequest(ID=1, TTL=1000), E.LeaseGrantResponse)
     TAP.equal(c.stream(LE + 'LeaseKeepAlive', E.LeaseKeepAliveRequest(ID=2), E.LeaseKeepAliveResponse)[0].TTL, 1000,
-              'and so do keepalives')
+              'keepalives succeed when the limit on leases is reached')
     server.stop()
 
 
@@ -223,7 +225,7 @@ def main():
     test_many(server, c)
     test_keys_first(server, c)
     test_flood(server, c)
-    TAP.equal(server.stop(), 0, 'stops in order')
+    TAP.equal(server.stop(), 0, 'the server shuts down cleanly')
     TAP.done()
 
 

@@ -107,53 +107,59 @@ def test_lock(server, c):
     waiting = lambda name, lease: Call(server, LO + 'Lock', L.LockRequest(name=name, lease=lease), L.LockResponse)
     a, b, d = grant(c), grant(c), grant(c)
     held = lock(c, b'l', a)
-    TAP.equal(held.key, b'l/%x' % a, 'the key is name and lease')
-    TAP.ok(held.header.revision > 0 and held.header.member_id != 0, 'the header is filled in')
+    TAP.equal(held.key, b'l/%x' % a, 'the key of a lock consists of its name and the lease ID')
+    TAP.ok(held.header.revision > 0 and held.header.member_id != 0, 'the response header of Lock is filled in')
     kv = get(c, b'l/')[0]
-    TAP.equal((kv.key, kv.value, kv.lease), (held.key, b'', a), 'and lies in the store')
-    TAP.equal(lock(c, b'l', a).key, held.key, 'the same lease has it again')
+    TAP.equal((kv.key, kv.value, kv.lease), (held.key, b'', a),
+              'the key of a lock is stored with its lease and an empty value')
+    TAP.equal(lock(c, b'l', a).key, held.key, 'Lock succeeds again with the lease that holds the lock')
     second = waiting(b'l', b)
-    gets_in_line(c, b'l/', 2, 'a second one gets in line')
+    gets_in_line(c, b'l/', 2, 'a second client joins the queue of a lock')
     third = waiting(b'l', d)
-    gets_in_line(c, b'l/', 3, 'and a third')
-    TAP.ok(are_waiting(server, [second, third]), 'they wait')
+    gets_in_line(c, b'l/', 3, 'a third client joins the queue of a lock')
+    TAP.ok(are_waiting(server, [second, third]), 'both clients wait while the lock is held')
     unlock(c, held.key)
-    TAP.equal(second.result().key, b'l/%x' % b, 'who came first is next')
-    TAP.ok(are_waiting(server, [third]), 'the other one goes on waiting')
+    TAP.equal(second.result().key, b'l/%x' % b, 'the first waiter gets the lock after Unlock')
+    TAP.ok(are_waiting(server, [third]), 'the second waiter keeps waiting after the first gets the lock')
     third.future.cancel()
-    TAP.ok(wait_until(lambda: [kv.lease for kv in get(c, b'l/')] == [b]), 'who gives up leaves the line')
+    TAP.ok(wait_until(lambda: [kv.lease for kv in get(c, b'l/')] == [b]), 'a cancelled Lock call leaves the queue')
     third = waiting(b'l', d)
-    gets_in_line(c, b'l/', 2, 'another one')
+    gets_in_line(c, b'l/', 2, 'a client joins the queue again after a cancellation')
     third.client.close()
-    TAP.ok(wait_until(lambda: [kv.lease for kv in get(c, b'l/')] == [b]), 'whose connection ends, too')
+    TAP.ok(wait_until(lambda: [kv.lease for kv in get(c, b'l/')] == [b]),
+           'a Lock call leaves the queue when its connection closes')
     # the text is the client's or the server's, whoever looks at the clock first
-    TAP.equal(error_of(lambda: lock(c, b'l', d, timeout=0.5))[0], S.DEADLINE_EXCEEDED, 'a client has waited long enough')
-    TAP.ok(wait_until(lambda: [kv.lease for kv in get(c, b'l/')] == [b]), 'it leaves the queue as well')
+    TAP.equal(error_of(lambda: lock(c, b'l', d, timeout=0.5))[0], S.DEADLINE_EXCEEDED,
+              'a waiting Lock call fails at its deadline')
+    TAP.ok(wait_until(lambda: [kv.lease for kv in get(c, b'l/')] == [b]),
+           'a Lock call leaves the queue when its deadline passes')
 
     third = waiting(b'l', d)
-    gets_in_line(c, b'l/', 2, 'and again')
+    gets_in_line(c, b'l/', 2, 'a client joins the queue again after a timeout')
     revoke(c, b)
-    TAP.equal(third.result().key, b'l/%x' % d, 'a lease that ends gives the lock away')
+    TAP.equal(third.result().key, b'l/%x' % d, "revoking the holder's lease passes the lock to the waiter")
     second = waiting(b'l', a)
-    gets_in_line(c, b'l/', 2, 'the first one as well')
+    gets_in_line(c, b'l/', 2, 'a former holder joins the queue again')
     revoke(c, a)
-    TAP.equal(second.result(), (S.UNKNOWN, 'mutex: session is expired'), 'a client that loses its lease waits no longer')
+    TAP.equal(second.result(), (S.UNKNOWN, 'mutex: session is expired'),
+              'a waiting Lock call fails when its lease is revoked')
     own = Call(server, LO + 'Lock', L.LockRequest(name=b'l'), L.LockResponse)
-    gets_in_line(c, b'l/', 2, 'and one without a lease')
+    gets_in_line(c, b'l/', 2, 'a Lock call without a lease joins the queue')
     unlock(c, b'l/%x' % d)
     key = own.result().key
     kv = get(c, b'l/')[0]
     ttl = c.call(LE + 'LeaseTimeToLive', E.LeaseTimeToLiveRequest(ID=kv.lease), E.LeaseTimeToLiveResponse)
-    TAP.equal((key, ttl.grantedTTL), (b'l/%x' % kv.lease, 60), 'without a lease one of 60 s is made')
+    TAP.equal((key, ttl.grantedTTL), (b'l/%x' % kv.lease, 60), 'a Lock call without a lease gets a new lease of 60 s')
     unlock(c, key)
-    TAP.equal(unlock(c, key).header.revision, unlock(c, key).header.revision, 'unlock of nothing changes nothing')
+    TAP.equal(unlock(c, key).header.revision, unlock(c, key).header.revision,
+              'Unlock of a missing key creates no revision')
     TAP.equal(error_of(lambda: unlock(c, b'')), (S.INVALID_ARGUMENT, 'etcdserver: key is not provided'),
-              'unlock without a key')
+              'Unlock without a key is rejected')
     TAP.equal(error_of(lambda: lock(c, b'l', 4711)), (S.NOT_FOUND, 'etcdserver: requested lease not found'),
-              'lock with a lease that is not there')
+              'Lock with an unknown lease fails with NOT_FOUND')
 
     c.call(LE + 'LeaseGrant', E.LeaseGrantRequest(TTL=100, ID=-26), E.LeaseGrantResponse)
-    TAP.equal(lock(c, b'n', -26).key, b'n/-1a', 'a lease with a negative number')
+    TAP.equal(lock(c, b'n', -26).key, b'n/-1a', 'the key of a lock shows a negative lease ID with its sign')
     revoke(c, -26)
 
     # many at once: never two, and all get it
@@ -176,13 +182,14 @@ def test_lock(server, c):
     for t in threads:
         t.join()
     TAP.equal((len(done), max(most), len(get(c, b'many/'))), (40, 1, 0),
-              'eight clients, five times each: one at a time')
+              'eight competing clients each get the lock five times, one at a time')
 
 
 def test_election(server, c):
     a, b = grant(c), grant(c)
-    TAP.equal(error_of(lambda: leader_of(c, b'e')), (S.UNKNOWN, 'election: no leader'), 'nobody leads')
-    TAP.ok(wait_until(lambda: watched_ranges(server) == 0, 20), 'and nobody waits')
+    TAP.equal(error_of(lambda: leader_of(c, b'e')), (S.UNKNOWN, 'election: no leader'),
+              'Leader fails for an election without candidates')
+    TAP.ok(wait_until(lambda: watched_ranges(server) == 0, 20), 'no watch remains after all Lock calls have ended')
     seen = []
     stub = claviger.Client(server).channel.unary_stream(
         '/' + EL + 'Observe', request_serializer=lambda m: m.SerializeToString(),
@@ -198,43 +205,48 @@ def test_election(server, c):
 
     thread = threading.Thread(target=observe)
     thread.start()
-    TAP.ok(wait_until(lambda: watched_ranges(server) == 1, 20), 'somebody observes')
+    TAP.ok(wait_until(lambda: watched_ranges(server) == 1, 20), 'an Observe call starts watching the election')
     first = campaign(c, b'e', b'one', a)
     kv = leader_of(c, b'e')
     TAP.equal((first.name, first.key, first.rev, first.lease), (b'e', b'e/%x' % a, kv.create_revision, a),
-              'the first one leads')
-    TAP.equal(kv.value, b'one', 'with its value')
+              'the first candidate becomes the leader')
+    TAP.equal(kv.value, b'one', 'Leader returns the value of the campaign')
     again = campaign(c, b'e', b'uno', a)
-    TAP.equal((again.rev, leader_of(c, b'e').value), (first.rev, b'uno'), 'campaigning again proclaims')
+    TAP.equal((again.rev, leader_of(c, b'e').value), (first.rev, b'uno'),
+              'a repeated Campaign of the leader updates its value')
     proclaim(c, first, b'eins')
-    TAP.equal((leader_of(c, b'e').value, leader_of(c, b'e').lease), (b'eins', a), 'so does proclaim')
+    TAP.equal((leader_of(c, b'e').value, leader_of(c, b'e').lease), (b'eins', a),
+              "Proclaim updates the leader's value and keeps its lease")
     second = Call(server, EL + 'Campaign', C.CampaignRequest(name=b'e', value=b'two', lease=b), C.CampaignResponse)
-    gets_in_line(c, b'e/', 2, 'the second one gets in line')
-    TAP.ok(are_waiting(server, [second], observers=1), 'and waits')
+    gets_in_line(c, b'e/', 2, 'a second candidate joins the election')
+    TAP.ok(are_waiting(server, [second], observers=1), 'the second candidate waits while there is a leader')
     third = Call(server, EL + 'Campaign', C.CampaignRequest(name=b'e', value=b'three'), C.CampaignResponse)
-    gets_in_line(c, b'e/', 3, 'and the third')
+    gets_in_line(c, b'e/', 3, 'a third candidate joins the election')
     resign(c, first)
     led = second.result()
-    TAP.equal((led.leader.key, leader_of(c, b'e').value), (b'e/%x' % b, b'two'), 'until the first one resigns')
+    TAP.equal((led.leader.key, leader_of(c, b'e').value), (b'e/%x' % b, b'two'),
+              'the second candidate is elected when the leader resigns')
     TAP.equal(error_of(lambda: proclaim(c, first, b'x')), (S.UNKNOWN, 'election: not leader'),
-              'who has resigned proclaims nothing')
+              'Proclaim fails after the leader has resigned')
     before = leader_of(c, b'e').mod_revision
     resign(c, first)
-    TAP.equal(leader_of(c, b'e').mod_revision, before, 'and can resign once more')
+    TAP.equal(leader_of(c, b'e').mod_revision, before, 'a repeated Resign does not affect the new leader')
     for call in (lambda: proclaim(c, None, b'x'), lambda: resign(c, None)):
-        TAP.equal(error_of(call), (S.UNKNOWN, '"leader" field must be provided'), 'the leader must be named')
+        TAP.equal(error_of(call), (S.UNKNOWN, '"leader" field must be provided'),
+                  'Proclaim and Resign require the field leader')
     revoke(c, b)
-    TAP.ok(not isinstance(third.result(), tuple), 'a lease that ends gives the lead away')
-    TAP.equal(leader_of(c, b'e').value, b'three', 'to the next one')
+    TAP.ok(not isinstance(third.result(), tuple), "the next Campaign call succeeds when the leader's lease is revoked")
+    TAP.equal(leader_of(c, b'e').value, b'three',
+              "Leader returns the next candidate after the leader's lease is revoked")
     resign(c, third.result().leader)
     last = campaign(c, b'e', b'four')
     wait_until(lambda: len(seen) == 6, 20)
     stream.cancel()
     thread.join()
     TAP.equal(seen, [(v, True) for v in (b'one', b'uno', b'eins', b'two', b'three', b'four')],
-              'who observes sees every leader and all that they say')
+              'an observer sees every leader and every proclaimed value')
     late = stub(C.LeaderRequest(name=b'e'), timeout=60 * claviger.SLOW)
-    TAP.equal(next(late).kv.value, b'four', 'who comes late sees the leader at once')
+    TAP.equal(next(late).kv.value, b'four', 'a new observer immediately sees the current leader')
     late.cancel()
     resign(c, last)
 
@@ -259,25 +271,27 @@ def test_auth(server, c):
     root, user = claviger.Client(server, token=log_in('root')), claviger.Client(server, token=token)
     nobody = claviger.Client(server)
     empty = (S.INVALID_ARGUMENT, 'etcdserver: user name is empty')
-    TAP.ok(lock(user, b'mine').key.startswith(b'mine/'), 'one may lock one\'s own')
+    TAP.ok(lock(user, b'mine').key.startswith(b'mine/'),
+           'a user may lock a name with READWRITE permission on its prefix')
     leases = lambda: {s.ID for s in root.call(LE + 'LeaseLeases', E.LeaseLeasesRequest(), E.LeaseLeasesResponse).leases}
     before = leases()
-    for what, name in (('another\'s', b'theirs'), ('what one may not read', b'blind')):
-        TAP.equal(error_of(lambda: lock(user, name)), DENIED, 'not ' + what)
-        TAP.equal(error_of(lambda: campaign(user, name, b'v')), DENIED, 'nor be elected')
-        TAP.equal(error_of(lambda: leader_of(user, name)), DENIED, 'nor see who is')
-    TAP.equal(leases() - before, set(), 'and no lease is made for it')
-    TAP.equal(error_of(lambda: lock(nobody, b'mine')), empty, 'nobody locks nothing')
-    TAP.equal(error_of(lambda: unlock(nobody, get(root, b'mine/')[0].key)), empty, 'and unlocks nothing')
+    for what, name in (('a name without any permission', b'theirs'), ('a name with only WRITE permission', b'blind')):
+        TAP.equal(error_of(lambda: lock(user, name)), DENIED, 'Lock is denied for ' + what)
+        TAP.equal(error_of(lambda: campaign(user, name, b'v')), DENIED,
+                  'Campaign is denied without READWRITE permission')
+        TAP.equal(error_of(lambda: leader_of(user, name)), DENIED, 'Leader is denied without READ permission')
+    TAP.equal(leases() - before, set(), 'a denied Lock or Campaign creates no lease')
+    TAP.equal(error_of(lambda: lock(nobody, b'mine')), empty, 'Lock without a token is rejected')
+    TAP.equal(error_of(lambda: unlock(nobody, get(root, b'mine/')[0].key)), empty, 'Unlock without a token is rejected')
     lock(root, b'theirs')
     waiting = Call(server, LO + 'Lock', L.LockRequest(name=b'theirs'), L.LockResponse, token=root.token)
-    gets_in_line(root, b'theirs/', 2, 'root waits')
+    gets_in_line(root, b'theirs/', 2, 'root joins the queue of a held lock')
     for waiting.client.token, answer in ((token, DENIED), (None, empty)):
         TAP.equal(error_of(lambda: lock(waiting.client, b'theirs')), answer,
                   'a call on the same connection has the permissions of its own token')
     waiting.future.cancel()
     waiting = Call(server, LO + 'Lock', L.LockRequest(name=b'mine'), L.LockResponse, token=token)
-    gets_in_line(root, b'mine/', 2, 'one waits')
+    gets_in_line(root, b'mine/', 2, 'a user joins the queue of a permitted lock')
     stub = user.channel.unary_stream('/' + EL + 'Observe', request_serializer=lambda m: m.SerializeToString(),
                                      response_deserializer=C.LeaderResponse.FromString)
     stream = stub(C.LeaderRequest(name=b'mine'), timeout=60 * claviger.SLOW, metadata=[('token', token)])
@@ -286,7 +300,8 @@ def test_auth(server, c):
               E.AuthUserRevokeRoleResponse)
     unlock(root, get(root, b'mine/')[0].key)
     TAP.equal(waiting.result(), DENIED, 'a user who loses the permission while waiting does not get the lock')
-    TAP.equal(error_of(lambda: next(stream)), DENIED, 'and who observes is told nothing more')
+    TAP.equal(error_of(lambda: next(stream)), DENIED,
+              'an Observe stream is terminated when its user loses the permission')
     root.call(AU + 'AuthDisable', E.AuthDisableRequest(), E.AuthDisableResponse)
 
 
@@ -310,8 +325,8 @@ def test_token_ends():
                                   response_deserializer=C.LeaderResponse.FromString)
     stream = stub(C.LeaderRequest(name=b'e'), timeout=60 * claviger.SLOW, metadata=[('token', c.token)])
     waiting = Call(server, LO + 'Lock', L.LockRequest(name=b'l', lease=lease), L.LockResponse, token=c.token)
-    gets_in_line(c, b'l/', 2, 'one waits')
-    TAP.equal(next(stream).kv.value, b'1', 'one observes')
+    gets_in_line(c, b'l/', 2, 'a client joins the queue of a lock with a short-lived token')
+    TAP.equal(next(stream).kv.value, b'1', 'a client observes an election with a short-lived token')
 
     def use_when_expired():
         """Polling would renew the token.  The server learns of the last use up to an eighth of the TTL later, or
@@ -321,16 +336,17 @@ def test_token_ends():
         return error_of(lambda: get(c, b'l/'))
 
     TAP.equal(wait_until(use_when_expired), (S.UNAUTHENTICATED, 'etcdserver: invalid auth token'),
-              'their token is over')
+              'the token expires although its Lock and Observe calls are open')
     c.token = log_in()
     proclaim(c, leader, b'2')
-    TAP.equal(next(stream).kv.value, b'2', 'who observes is told on')
+    TAP.equal(next(stream).kv.value, b'2', 'an observer still receives updates after its token has expired')
     c.token = log_in()
     unlock(c, held)
-    TAP.ok(not isinstance(waiting.result(), tuple), 'and who waits gets the lock', str(waiting.result()))
+    TAP.ok(not isinstance(waiting.result(), tuple),
+           'a waiter still gets the lock after its token has expired', str(waiting.result()))
     stream.cancel()
     c.close()
-    TAP.equal(server.stop(), 0, 'stops in order')
+    TAP.equal(server.stop(), 0, 'the server shuts down cleanly')
 
 
 def test_middle_leaves(server, c):
@@ -339,13 +355,13 @@ def test_middle_leaves(server, c):
     leases, calls = [grant(c), grant(c)], []
     for lease in leases:
         calls.append(Call(server, LO + 'Lock', L.LockRequest(name=b'middle', lease=lease), L.LockResponse))
-        gets_in_line(c, b'middle/', len(calls) + 1, 'a client waits')
+        gets_in_line(c, b'middle/', len(calls) + 1, 'a client joins a queue whose middle waiter will leave')
     wait_until(lambda: watched_ranges(server) == 4)
     revoke(c, leases[0])
     wait_until(lambda: watched_ranges(server) <= 2)
     unlock(c, held)
     TAP.equal([isinstance(call.result(), tuple) for call in calls], [True, False],
-              'the second loses its lease, and the third gets the lock')
+              'the last waiter gets the lock after the one before it loses its lease')
 
 
 def test_waits_first():
@@ -365,23 +381,25 @@ def test_waits_first():
                                          response_deserializer=C.LeaderResponse.FromString)
     told = stub(C.LeaderRequest(name=b'nobody'), timeout=60 * claviger.SLOW)
     TAP.ok(wait_until(lambda: len(get(c, b'first/')) == 4 and watched_ranges(server) == 3 * 2 + 1),
-           'four wait, each first thing on its connection')
+           'Lock, Campaign and Observe wait as the first requests of their connections')
     # the timeout of this connection expires after theirs
     assert rawhttp2.Wire(server).ends(60)
-    TAP.equal(len(get(c, b'first/')), 4, 'they wait on after first-request-timeout')
+    TAP.equal(len(get(c, b'first/')), 4, 'waiting calls stay in the queue beyond first_request_timeout')
     c.call(EL + 'Campaign', C.CampaignRequest(name=b'nobody', value=b'somebody'), C.CampaignResponse)
-    TAP.equal(next(told).kv.value, b'somebody', 'who observes is told')
+    TAP.equal(next(told).kv.value, b'somebody', 'an observer receives a leader after first_request_timeout has passed')
     for i in range(3):
         unlock(c, get(c, b'first/')[0].key)
         wait_until(lambda: sum(not call.waits() for call in waiting) + len(seen) > i)
-    TAP.ok(all(not isinstance(call.result(), tuple) for call in waiting), 'a lock and an election come to their turn',
+    TAP.ok(all(not isinstance(call.result(), tuple) for call in waiting),
+           'gRPC Lock and Campaign calls succeed after waiting beyond first_request_timeout',
            str([call.result() for call in waiting]))
     thread.join(20 * claviger.SLOW)
-    TAP.ok(seen and seen[0].key.startswith(b'first/'), 'and a lock over HTTP')
+    TAP.ok(seen and seen[0].key.startswith(b'first/'),
+           'an HTTP Lock call succeeds after waiting beyond first_request_timeout')
     told.cancel()
     for client in (observer, c, http):
         client.close()
-    TAP.equal(server.stop(), 0, 'stops in order')
+    TAP.equal(server.stop(), 0, 'the server shuts down cleanly')
 
 
 def main():
@@ -396,14 +414,14 @@ def main():
     blocked = grant(c)
     lock(c, b'end', blocked)
     waiting = Call(server, LO + 'Lock', L.LockRequest(name=b'end', lease=grant(c)), L.LockResponse)
-    gets_in_line(c, b'end/', 2, 'one waits when the server stops')
+    gets_in_line(c, b'end/', 2, 'a client joins the queue of a lock before the shutdown')
     c.close()
-    TAP.equal(server.stop(), 0, 'stops in order')
+    TAP.equal(server.stop(), 0, 'the server shuts down cleanly')
     TAP.equal(waiting.result(), (S.UNAVAILABLE, 'etcdserver: server stopped'),
               'a shutdown ends a waiting Lock call with an error instead of waiting for it')
     server.start()
     TAP.equal([kv.lease for kv in get(claviger.Client(server), b'end/')], [blocked],
-              'a lock outlives the server, a position in the queue does not')
+              'a held lock survives a restart, but a position in the queue does not')
     server.stop()
     TAP.done()
 

@@ -63,14 +63,14 @@ def reset():
 
 
 def check(method):
-    for name, deleted in (('waits', []), ('holds', [HOLDER]), ('has made the key anew', [HOLDER, KEY])):
+    for name, deleted in (('is waiting', []), ('holds the lock', [HOLDER]), ('has recreated the key', [HOLDER, KEY])):
         reset()
         with Attempt(method).cancelled_late():
             for key in deleted:
                 delete(key)
             retry = Attempt(method)
         delete(HOLDER)
-        TAP.ok(retry.holds(), '%s: a retry that %s keeps the key' % (method, name))
+        TAP.ok(retry.holds(), '%s: the late cleanup of a cancelled call spares a retry that %s' % (method, name))
         retry.close()
 
     reset()
@@ -78,13 +78,13 @@ def check(method):
     with Attempt(method).cancelled_late():
         delete(HOLDER)
         assert first.holds()
-    TAP.ok(has_key(), 'an earlier call that holds keeps it too')
+    TAP.ok(has_key(), 'the late cleanup of a cancelled call spares an earlier call that holds the lock')
     first.close()
 
     reset()
     for attempt in (Attempt(method), Attempt(method)):
         attempt.close()
-    TAP.ok(not has_key(), 'the key goes when both calls are cancelled')
+    TAP.ok(not has_key(), 'the key is deleted when both calls with its lease are cancelled')
 
 
 def cancel_during_put(method):
@@ -105,7 +105,7 @@ for method in REQUESTS:
     delete(HOLDER)
     Attempt(method).close()
     cancel_during_put(method)
-    TAP.ok(has_key(), 'and does not release a lock that its lease holds')
+    TAP.ok(has_key(), 'a call that is cancelled during its put does not release a lock that its lease holds')
 CLIENT.close()
-TAP.equal(SERVER.stop(), 0, 'stops in order')
+TAP.equal(SERVER.stop(), 0, 'the server shuts down cleanly')
 TAP.done()

@@ -21,12 +21,14 @@ def check(client, name, **fields):
     """The parts together are what Range answers."""
     want = client.call(KV + 'Range', E.RangeRequest(**fields), E.RangeResponse)
     parts = [p.range_response for p in stream(client, **fields)]
-    TAP.ok(len(parts) >= 1 and [kv for p in parts for kv in p.kvs] == list(want.kvs), '%s: the keys' % name)
+    TAP.ok(len(parts) >= 1 and [kv for p in parts for kv in p.kvs] == list(want.kvs),
+           '%s: RangeStream returns the same keys as Range' % name)
     TAP.equal((parts[-1].count, parts[-1].more, parts[-1].header.revision), (want.count, want.more, want.header.revision),
-              '%s: count, more and revision in the last part' % name)
-    TAP.ok(not any(p.count or p.more or p.HasField('header') for p in parts[:-1]), '%s: and only there' % name)
+              '%s: the last chunk has the count, more and revision of Range' % name)
+    TAP.ok(not any(p.count or p.more or p.HasField('header') for p in parts[:-1]),
+           '%s: only the last chunk has a header, count or more' % name)
     # kube-apiserver takes the revision of a page from the message with its last key
-    TAP.ok(all(p.kvs for p in parts) or len(parts) == 1, '%s: no part without keys' % name)
+    TAP.ok(all(p.kvs for p in parts) or len(parts) == 1, '%s: no chunk is empty unless it is the only one' % name)
     return parts
 
 
@@ -39,14 +41,15 @@ def main():
     middle = client.call(KV + 'DeleteRange', E.DeleteRangeRequest(key=b'k00100', range_end=b'k00200'),
                          E.DeleteRangeResponse).header.revision
     all_keys = dict(key=b'k', range_end=b'l')
-    parts = check(client, 'all', **all_keys)
-    TAP.ok(len(parts[0].kvs) == 10 and len(parts[1].kvs) == 20 and len(parts) > 5, 'parts begin small and grow')
-    TAP.ok(max(p.ByteSize() for p in parts) < 3200000, 'up to about the size of a request')
+    parts = check(client, 'all keys', **all_keys)
+    TAP.ok(len(parts[0].kvs) == 10 and len(parts[1].kvs) == 20 and len(parts) > 5,
+           'RangeStream chunks start small and grow')
+    TAP.ok(max(p.ByteSize() for p in parts) < 3200000, 'RangeStream chunks grow only to about the maximum request size')
     check(client, 'older revision', revision=middle - 1, **all_keys)
     check(client, 'limit', limit=17, **all_keys)
-    check(client, 'limit at the end of a part', limit=10, **all_keys)
-    check(client, 'limit beyond', limit=100000, **all_keys)
-    check(client, 'limit that is just all', limit=2900, **all_keys)
+    check(client, 'limit at the end of a chunk', limit=10, **all_keys)
+    check(client, 'limit above the number of keys', limit=100000, **all_keys)
+    check(client, 'limit equal to the number of keys', limit=2900, **all_keys)
     check(client, 'limit of one', limit=1, **all_keys)
     check(client, 'limit and older revision', limit=500, revision=middle - 1, **all_keys)
     for i in (7, 2000, 30, 500):
@@ -55,26 +58,28 @@ def main():
         check(client, 'sort target %d' % target, sort_target=target, **all_keys)
         check(client, 'sort target %d, limit' % target, sort_target=target, limit=17, **all_keys)
     check(client, 'sort target, count only', sort_target=E.RangeRequest.MOD, count_only=True, **all_keys)
-    check(client, 'sort target, no key', sort_target=E.RangeRequest.MOD, key=b'nothing')
+    check(client, 'sort target, missing key', sort_target=E.RangeRequest.MOD, key=b'nothing')
     check(client, 'keys only', keys_only=True, serializable=True, **all_keys)
     check(client, 'from a key', key=b'k02990', range_end=b'\0')
     check(client, 'one key', key=b'k00001')
-    check(client, 'no key', key=b'nothing')
+    check(client, 'missing key', key=b'nothing')
     check(client, 'empty range', key=b'l', range_end=b'k')
-    TAP.equal(len(check(client, 'count only', count_only=True, **all_keys)), 1, 'count only is one part')
+    TAP.equal(len(check(client, 'count only', count_only=True, **all_keys)), 1,
+              'RangeStream with count_only sends a single chunk')
     for name, fields, want in (
-            ('sort order', dict(sort_order=E.RangeRequest.DESCEND, key=b'k'),
+            ('a descending sort order', dict(sort_order=E.RangeRequest.DESCEND, key=b'k'),
              (grpc.StatusCode.UNIMPLEMENTED, 'RangeStream does not support custom sort orders')),
-            ('sort target with an order', dict(sort_order=E.RangeRequest.ASCEND, sort_target=E.RangeRequest.MOD, key=b'k'),
+            ('a sort target with an explicit order',
+             dict(sort_order=E.RangeRequest.ASCEND, sort_target=E.RangeRequest.MOD, key=b'k'),
              (grpc.StatusCode.UNIMPLEMENTED, 'RangeStream does not support custom sort orders')),
-            ('filter', dict(min_mod_revision=3, key=b'k'),
+            ('a revision filter', dict(min_mod_revision=3, key=b'k'),
              (grpc.StatusCode.UNIMPLEMENTED, 'RangeStream does not support revision filters')),
-            ('no key given', dict(), (grpc.StatusCode.INVALID_ARGUMENT, 'etcdserver: key is not provided')),
-            ('future', dict(key=b'k', revision=99999),
+            ('an empty key', dict(), (grpc.StatusCode.INVALID_ARGUMENT, 'etcdserver: key is not provided')),
+            ('a future revision', dict(key=b'k', revision=99999),
              (grpc.StatusCode.OUT_OF_RANGE, 'etcdserver: mvcc: required revision is a future revision'))):
-        TAP.equal(claviger.error_of(lambda: stream(client, **fields)), want, '%s is refused' % name)
+        TAP.equal(claviger.error_of(lambda: stream(client, **fields)), want, 'RangeStream with %s is refused' % name)
     client.close()
-    TAP.equal(server.stop(), 0, 'the server stops')
+    TAP.equal(server.stop(), 0, 'the server shuts down cleanly')
 
     # a client that does not read its parts loses the stream, and the server keeps its memory
     server = claviger.Server(args=['--read-snapshot-max-age', '1s', '--snapshot-min-rate', '1000000']).start()
@@ -91,13 +96,15 @@ def main():
 
     # a sanitizer keeps what was freed
     slack = 112000000 if claviger.SANITIZER else 0
-    TAP.ok(claviger.wait_until(lambda: holds(5000000, 10**9), 20), 'parts are made for a client that gives no window')
-    TAP.ok(claviger.wait_until(lambda: holds(0, 16000000 + slack), 20), 'and cost little', str(wire.memory()))
+    TAP.ok(claviger.wait_until(lambda: holds(5000000, 10**9), 20),
+           'RangeStream builds a chunk for a client that grants no flow-control window')
+    TAP.ok(claviger.wait_until(lambda: holds(0, 16000000 + slack), 20),
+           'a stalled RangeStream holds little memory', str(wire.memory()))
     client.call(KV + 'Compact', E.CompactionRequest(revision=20, physical=True), E.CompactionResponse)
-    TAP.ok(True, 'and holds up no compaction')
+    TAP.ok(True, 'a stalled RangeStream does not block a physical compaction')
     wire.close()
     client.close()
-    TAP.equal(server.stop(), 0, 'the server stops')
+    TAP.equal(server.stop(), 0, 'the server shuts down cleanly')
     TAP.done()
 
 

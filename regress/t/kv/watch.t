@@ -37,28 +37,32 @@ def events(answer):
 def test_follow(server, client):
     stream = watching.Stream(client)
     created = stream.create(key=b'foo')
-    TAP.ok(created.created and created.watch_id == 0 and not created.canceled, 'a watch is created, with id 0')
-    TAP.ok(created.header.revision >= 1 and created.header.cluster_id != 0, 'and a header')
+    TAP.ok(created.created and created.watch_id == 0 and not created.canceled,
+           'the first watch of a stream is created with ID 0')
+    TAP.ok(created.header.revision >= 1 and created.header.cluster_id != 0,
+           'the response to a watch creation has a header')
     rev = put(client, b'foo', b'bar')
     answer = stream.get()
-    TAP.equal(events(answer), [(0, b'foo', rev, b'bar')], 'a put is told')
-    TAP.ok(answer.header.revision >= rev and answer.watch_id == 0, 'with the revision in the header')
+    TAP.equal(events(answer), [(0, b'foo', rev, b'bar')], 'a watch receives a put event')
+    TAP.ok(answer.header.revision >= rev and answer.watch_id == 0,
+           'an event response has the watch ID and a current header revision')
     put(client, b'fop')
     rev = delete(client, b'foo')
     answer = stream.get()
-    TAP.equal(events(answer), [(1, b'foo', rev, b'')], 'a deletion is told, and no other key')
+    TAP.equal(events(answer), [(1, b'foo', rev, b'')], 'a watch receives a delete event, and no events for other keys')
     kv = answer.events[0].kv
-    TAP.ok(kv.create_revision == 0 and kv.version == 0, 'with key and mod_revision alone')
+    TAP.ok(kv.create_revision == 0 and kv.version == 0, 'a delete event has no create_revision and no version')
     stream.send(cancel_request=E.WatchCancelRequest(watch_id=77))
     stream.send(cancel_request=E.WatchCancelRequest(watch_id=0))
     answer = stream.get()
     TAP.ok(answer.canceled and answer.watch_id == 0 and answer.cancel_reason == '' and not answer.created,
-           'a cancel is answered; one of an unknown id is not')
+           'a cancel request is answered unless its watch ID is unknown')
     rev = put(client, b'foo')
     # an event for the cancelled watch would arrive before the progress of a later one
     answers = [stream.create(key=b'foo', start_revision=rev), stream.get()]
     stream.send(progress_request=E.WatchProgressRequest())
-    TAP.equal([answer.watch_id for answer in answers + [stream.get()]], [1, 1, -1], 'nothing is told afterwards')
+    TAP.equal([answer.watch_id for answer in answers + [stream.get()]], [1, 1, -1],
+              'a cancelled watch receives no further events')
     stream.close()
 
 
@@ -66,31 +70,34 @@ def test_many_on_a_stream(server, client):
     stream = watching.Stream(client)
     TAP.equal([stream.create(key=b'm').watch_id, stream.create(key=b'm', range_end=b'n', watch_id=1).watch_id,
                stream.create(key=b'm1', watch_id=7).watch_id, stream.create(key=b'm2').watch_id],
-              [0, 1, 7, 2], 'ids are given in order, passing over those in use')
+              [0, 1, 7, 2], 'watch IDs are assigned in order, skipping those in use')
     refused = stream.create(key=b'm', watch_id=7)
     TAP.ok(refused.created and refused.canceled and refused.watch_id == -1 and
-           refused.cancel_reason == 'mvcc: duplicate watch ID provided on the WatchStream', 'an id is used once',
+           refused.cancel_reason == 'mvcc: duplicate watch ID provided on the WatchStream',
+           'a duplicate watch ID is refused',
            str(refused))
     refused = stream.create(key=b'n', range_end=b'm')
     TAP.ok(refused.created and refused.canceled and refused.watch_id == -1 and
-           refused.cancel_reason == 'mvcc: watcher range is empty', 'an empty range is refused', str(refused))
+           refused.cancel_reason == 'mvcc: watcher range is empty',
+           'a watch on an empty range is refused', str(refused))
     refused = stream.create(key=b'n', start_revision=-1)
     TAP.ok(refused.canceled and
            refused.cancel_reason == 'etcdserver: mvcc: required revision has been compacted',
-           'a negative revision is refused', str(refused))
+           'a watch with a negative start revision is refused', str(refused))
     rev = put(client, b'm1')
     got = sorted((a.watch_id, a.events[0].kv.mod_revision) for a in (stream.get(), stream.get()))
-    TAP.equal(got, [(1, rev), (7, rev)], 'each watch is told for itself')
+    TAP.equal(got, [(1, rev), (7, rev)], 'each matching watch of a stream gets its own response')
     rev = client.call(KV + 'Txn', E.TxnRequest(success=[
         E.RequestOp(request_put=E.PutRequest(key=k, value=b'x')) for k in (b'm3', b'm4', b'm5')]),
         E.TxnResponse).header.revision
     answer = stream.get()
     TAP.equal(events(answer), [(0, k, rev, b'x') for k in (b'm3', b'm4', b'm5')],
-              'the events of a transaction come together, in order')
+              'the events of a transaction arrive in one response, in order')
     stream.send()
     stream.half_close()
     rev = put(client, b'm')
-    TAP.equal(sorted(stream.get().watch_id for _ in range(2)), [0, 1], 'a half-closed stream is told on')
+    TAP.equal(sorted(stream.get().watch_id for _ in range(2)), [0, 1],
+              'a half-closed watch stream still receives events')
     stream.close()
 
 
@@ -104,11 +111,12 @@ def test_options(server, client):
     answer = stream.get()
     TAP.equal([(e.type, e.kv.value, e.prev_kv.value) for e in answer.events],
               [(0, b'1', b''), (0, b'2', b'1'), (1, b'', b'2'), (0, b'3', b'')],
-              'history from a revision on, with what was there before')
+              'a watch replays history from its start revision, with prev_kv')
     stream.create(key=b'o', start_revision=base, filters=[NOPUT])
-    TAP.equal(events(stream.get()), [(1, b'o', base + 2, b'')], 'filter NOPUT')
+    TAP.equal(events(stream.get()), [(1, b'o', base + 2, b'')], 'the filter NOPUT leaves only delete events')
     stream.create(key=b'o', start_revision=base, filters=[NODELETE])
-    TAP.equal([e[2] for e in events(stream.get())], [base, base + 1, last], 'filter NODELETE')
+    TAP.equal([e[2] for e in events(stream.get())], [base, base + 1, last],
+              'the filter NODELETE leaves only put events')
     stream.create(key=b'o', start_revision=base, filters=[NODELETE, NOPUT])
     stream.create(key=b'o', start_revision=last + 3)
     for i in range(4):
@@ -118,19 +126,21 @@ def test_options(server, client):
     while sum(told.values()) < 10:
         got.append(stream.get())
         told[got[-1].watch_id] = told.get(got[-1].watch_id, 0) + len(got[-1].events)
-    TAP.equal(told, {0: 4, 2: 4, 4: 2}, 'each is told what it asked for')
+    TAP.equal(told, {0: 4, 2: 4, 4: 2}, 'each watch receives the events that match its filters and start revision')
     TAP.equal([e[2] for a in got if a.watch_id == 4 for e in events(a)], [last + 3, last + 4],
-              'a start in the future is waited for')
-    TAP.ok(not any(a.events for a in got if a.watch_id == 3), 'what filters leave nothing of is not told')
+              'a watch with a future start revision receives events from that revision on')
+    TAP.ok(not any(a.events for a in got if a.watch_id == 3),
+           'a watch that filters out puts and deletes receives no events')
     stream.close()
     # the empty key means the lowest one; all keys
     stream = watching.Stream(client)
     stream.create(key=b'', range_end=b'\0')
     rev = put(client, b'\0', b'low')
-    TAP.equal(events(stream.get()), [(0, b'\0', rev, b'low')], 'all keys')
+    TAP.equal(events(stream.get()), [(0, b'\0', rev, b'low')],
+              'a watch on all keys receives an event for the lowest key')
     stream.create(key=b'')
     rev = put(client, b'\0', b'low')
-    TAP.equal(sorted(stream.get().watch_id for _ in range(2)), [0, 1], 'the empty key is 0x00')
+    TAP.equal(sorted(stream.get().watch_id for _ in range(2)), [0, 1], 'a watch on the empty key watches the key 0x00')
     stream.close()
 
 
@@ -145,13 +155,14 @@ def test_compaction(server, client):
     answer = stream.get()
     TAP.ok(answer.canceled and answer.compact_revision == last - 1 and answer.watch_id == 1 and
            answer.header.revision == 0 and answer.cancel_reason == '' and not answer.events,
-           'a compacted start is cancelled, with the revision to begin with', str(answer))
+           'a watch that starts below the compacted revision is cancelled with compact_revision', str(answer))
     stream.create(key=b'c', start_revision=last - 1, prev_kv=True)
     answer = stream.get()
     TAP.equal([(e.kv.mod_revision, e.prev_kv.mod_revision) for e in answer.events], [(last - 1, 0), (last, last - 1)],
-              'the compacted revision itself can be watched, what was before it is gone')
+              'a watch can start at the compacted revision, whose event has no prev_kv')
     last = put(client, b'c', b'y')
-    TAP.equal(sorted(stream.get().watch_id for _ in range(2)), [0, 2], 'watches that are up to date do not mind')
+    TAP.equal(sorted(stream.get().watch_id for _ in range(2)), [0, 2],
+              'a compaction does not affect watches that are up to date')
     stream.close()
 
 
@@ -169,22 +180,27 @@ def test_deletions_at_compaction(server, client):
     new = put(client, b'gone', b'new')
     want = [(1, b'gone', rev, b''), (0, b'gone', new, b'new')]
     compact(client, rev)
-    TAP.equal(told(key=b'gone', start_revision=rev), want, 'a deletion at the compacted revision is told, then the put')
-    TAP.equal(told(key=b'gone', start_revision=rev, prev_kv=True), want, 'without what was there before')
+    TAP.equal(told(key=b'gone', start_revision=rev), want,
+              "a watch from the compacted revision receives that revision's deletion")
+    TAP.equal(told(key=b'gone', start_revision=rev, prev_kv=True), want,
+              'a watch with prev_kv also receives the deletion at the compacted revision')
     for name in (b'pre/1', b'pre/2', b'pre/3'):
         put(client, name)
     rev = delete(client, b'pre/', b'pre0')
     last = put(client, b'pre/2', b'again')
     want = [(1, b'pre/%d' % i, rev, b'') for i in (1, 2, 3)] + [(0, b'pre/2', last, b'again')]
     compact(client, rev)
-    TAP.equal(told(key=b'pre/', range_end=b'pre0', start_revision=rev), want, 'so is that of a prefix')
+    TAP.equal(told(key=b'pre/', range_end=b'pre0', start_revision=rev), want,
+              'a watch from the compacted revision receives the deletion of a prefix')
     client.close()
     server.kill9()
     server.start()
     client = claviger.Client(server)
-    TAP.equal(told(key=b'pre/', range_end=b'pre0', start_revision=rev), want, 'also after kill -9')
+    TAP.equal(told(key=b'pre/', range_end=b'pre0', start_revision=rev), want,
+              'the deletions at the compacted revision can still be watched after kill -9')
     compact(client, last)
-    TAP.equal(told(key=b'pre/', range_end=b'pre0', start_revision=last), want[-1:], 'until the next compaction')
+    TAP.equal(told(key=b'pre/', range_end=b'pre0', start_revision=last), want[-1:],
+              "a watch from the next compacted revision receives only that revision's put")
     client.close()
 
 
@@ -193,7 +209,7 @@ def test_progress(server, client):
     stream.send(progress_request=E.WatchProgressRequest())
     put(client, b'elsewhere')
     TAP.ok(stream.create(key=b'p').created and stream.create(key=b'p1', progress_notify=True).created,
-           'progress of a stream without watches is not answered')
+           'a progress request on a stream without watches is not answered')
     bad = []
     for i in range(200):
         rev = put(client, b'p' if i % 2 else b'elsewhere')
@@ -207,10 +223,10 @@ def test_progress(server, client):
                 break
         if answer.header.revision < rev or (i % 2 and seen != rev):
             bad.append((i, rev, seen, answer))
-    TAP.equal(bad, [], 'progress is exact: never ahead of an event, and not behind')
+    TAP.equal(bad, [], 'a progress response is never stale and never overtakes an event')
     answer = stream.get(30)
     TAP.ok(answer is not None and answer.watch_id == 1 and not answer.events and answer.header.revision == rev,
-           'a quiet watch is told how far it is', str(answer))
+           'an idle watch receives a periodic progress notification', str(answer))
     stream.close()
 
 
@@ -256,11 +272,13 @@ def test_before_any_watch(server, _):
     stream.send(cancel_request=E.WatchCancelRequest(watch_id=3))
     stream.send(progress_request=E.WatchProgressRequest())
     put(client, b'elsewhere')
-    TAP.ok(stream.create(key=b'n', range_end=b'm').canceled, 'a new connection: nothing but a refused create is answered')
+    TAP.ok(stream.create(key=b'n', range_end=b'm').canceled,
+           'a new connection without watches ignores progress and cancel requests')
     stream.send(progress_request=E.WatchProgressRequest())
     put(client, b'elsewhere')
     TAP.ok(stream.create(key=b'early', start_revision=rev).created and
-           events(stream.get()) == [(0, b'early', rev, b'v')], 'and the stream is as good as before')
+           events(stream.get()) == [(0, b'early', rev, b'v')],
+           'a watch works after progress requests on a stream without watches')
     stream.close()
     client.close()
 
@@ -279,7 +297,7 @@ def test_before_any_watch(server, _):
         if not more:
             break
         answer += more
-    TAP.ok(b'"created":true' in answer, 'the same over HTTP', answer)
+    TAP.ok(b'"created":true' in answer, 'an HTTP watch is created after a progress request without watches', answer)
     connection.close()
 
 
@@ -297,9 +315,10 @@ def test_fragments(server, client):
     while sum(len(a.events) for a in got) < 24:
         got.append(stream.get())
     TAP.ok(all(a.ByteSize() < 1572864 + 524288 + 1000 for a in got), 'fragments have a bounded size')
-    TAP.ok(any(a.fragment for a in got) and not got[-1].fragment, 'all but the last say that more comes')
+    TAP.ok(any(a.fragment for a in got) and not got[-1].fragment,
+           'fragmented responses set the flag fragment, except for the last one')
     TAP.equal([e.kv.mod_revision for a in got for e in a.events], [base] * 4 + [base + 1 + i for i in range(20)],
-              'none is missing')
+              'fragmented responses contain all events in order')
     stream.close()
 
 
@@ -321,14 +340,14 @@ def test_etcdctl(server, client):
         ctl('put', 'ctl/begin', 'x')
         return False
 
-    TAP.ok(claviger.wait_until(listens, 30, 0.2), 'etcdctl watch listens', open(out).read())
+    TAP.ok(claviger.wait_until(listens, 30, 0.2), 'etcdctl watch starts to print events', open(out).read())
     for args in (('put', 'ctl/a', '1'), ('put', 'ctl/a', '2'), ('del', 'ctl/a')):
         ctl(*args)
     want = 'PUT\nctl/a\n1\nPUT\nctl/a\n1\nctl/a\n2\nDELETE\nctl/a\n2\nctl/a\n\n'
     claviger.wait_until(lambda: open(out).read().endswith(want), 30)
     process.terminate()
     process.wait()
-    TAP.equal(open(out).read()[-len(want):], want, 'etcdctl watch shows what it shows with etcd')
+    TAP.equal(open(out).read()[-len(want):], want, 'etcdctl watch --prev-kv prints the same output as with etcd')
 
 
 def main():
@@ -342,7 +361,7 @@ def main():
     client = claviger.Client(server)
     stream = watching.Stream(client)
     stream.create(key=b'x')
-    TAP.equal(server.stop(), 0, 'the server stops')
+    TAP.equal(server.stop(), 0, 'the server shuts down cleanly')
     TAP.equal(stream.ended(), (grpc.StatusCode.UNAVAILABLE, 'etcdserver: server stopped'),
               'a shutdown ends a watch stream with an error instead of waiting for it')
     client.close()

@@ -42,14 +42,16 @@ def test_many(server, client):
     for i in range(MANY):
         stream.send(create_request=E.WatchCreateRequest(key=b'many/%05d' % i))
     ids = [stream.get().watch_id for _ in range(MANY)]
-    TAP.equal(ids, list(range(MANY)), '%d watches on one stream' % MANY)
-    TAP.ok(wait_until(lambda: ranges(server) == MANY, 20), 'are registered', str(ranges(server)))
+    TAP.equal(ids, list(range(MANY)), '%d watches are created on one stream' % MANY)
+    TAP.ok(wait_until(lambda: ranges(server) == MANY, 20),
+           'all watches of the stream are registered', str(ranges(server)))
     backend, = claviger.backends(server) - before
-    TAP.ok(rss_kb(backend) < 40000, 'and cost their backend little', '%d kB' % rss_kb(backend))
+    TAP.ok(rss_kb(backend) < 40000, '10000 watches use less than 40 MB in their backend', '%d kB' % rss_kb(backend))
     for i in range(0, MANY, 1000):
         rev = put(client, b'many/%05d' % i)
         answer = stream.get()
-        if not TAP.ok(answer.watch_id == i and answer.events[0].kv.mod_revision == rev, 'number %d is told' % i):
+        if not TAP.ok(answer.watch_id == i and answer.events[0].kv.mod_revision == rev,
+                      'watch number %d receives its event' % i):
             break
     # all on one key, besides
     for i in range(1000):
@@ -58,12 +60,13 @@ def test_many(server, client):
         stream.get()
     rev = put(client, b'hot')
     told = {stream.get().watch_id for _ in range(1000)}
-    TAP.equal(len(told), 1000, 'a thousand on one key are all told')
+    TAP.equal(len(told), 1000, 'a thousand watches on one key all receive the event')
     stream.send(progress_request=E.WatchProgressRequest())
-    TAP.equal(stream.get().header.revision, rev, 'and the stream knows that it is through')
+    TAP.equal(stream.get().header.revision, rev, 'a progress request among many watches returns the current revision')
     stream.close()
     watcher.close()
-    TAP.ok(wait_until(lambda: ranges(server) == 0, 20), 'nothing is left when they go', str(ranges(server)))
+    TAP.ok(wait_until(lambda: ranges(server) == 0, 20),
+           'all watches are unregistered when their client disconnects', str(ranges(server)))
 
 
 def answers_of(wire):
@@ -88,7 +91,8 @@ def test_stalled(server, client):
     good_client = claviger.Client(server)
     good = watching.Stream(good_client)
     good.create(key=b's/', range_end=b's0')
-    TAP.ok(wait_until(lambda: ranges(server) == 3, 20), 'two stalled watchers and one that reads', str(ranges(server)))
+    TAP.ok(wait_until(lambda: ranges(server) == 3, 20),
+           'two stalled watches and an active one are registered', str(ranges(server)))
     kilobyte = b'x' * 1024
     for i in range(1000):
         client.call(KV + 'Txn', E.TxnRequest(success=[
@@ -102,24 +106,26 @@ def test_stalled(server, client):
         answer = good.get(1)
         if answer is not None and answer.events:
             seen = answer.events[-1].kv.mod_revision
-    TAP.equal(seen, last, 'who reads is told everything meanwhile')
+    TAP.equal(seen, last, 'an active watcher receives events up to the last revision beside stalled ones')
     # 20 MB have passed
     TAP.ok(all(rss_kb(wire.pid) < (12000 if claviger.SANITIZER else 8000) for wire in stalled),
-           'the stalled ones hold a bounded amount of memory', str([rss_kb(wire.pid) for wire in stalled]))
+           'stalled watchers hold a bounded amount of memory', str([rss_kb(wire.pid) for wire in stalled]))
     start = time.time()
     client.call(KV + 'Compact', E.CompactionRequest(revision=last, physical=True), E.CompactionResponse)
-    TAP.ok(time.time() - start < 20 * claviger.SLOW, 'a compaction does not wait for them', '%.1f s' % (time.time() - start))
-    TAP.equal(put(client, b's/end'), last + 1, 'and the server serves on')
+    TAP.ok(time.time() - start < 20 * claviger.SLOW,
+           'a compaction does not wait for stalled watchers', '%.1f s' % (time.time() - start))
+    TAP.equal(put(client, b's/end'), last + 1, 'puts succeed after a compaction beside stalled watchers')
     # a client that reads again learns how far it got, and from where to go on
     window = (1 << 30).to_bytes(4, 'big')
     stalled[1].send(rawhttp2.frame(rawhttp2.WINDOW, 0, 0, window) + rawhttp2.frame(rawhttp2.WINDOW, 0, 1, window))
     wait_until(lambda: stalled[1].receive(0.1) and answers_of(stalled[1])[-1].canceled)
     answers = answers_of(stalled[1])
     told = [e.kv.mod_revision for a in answers for e in a.events]
-    TAP.equal(told, [told[0] + i // 20 for i in range(len(told))], 'who reads again is told first what was waiting')
+    TAP.equal(told, [told[0] + i // 20 for i in range(len(told))],
+              'a stalled watcher that resumes first receives the buffered events in order')
     TAP.ok(told[-1] < last and answers[-1].canceled and answers[-1].compact_revision == last and
            answers[-1].cancel_reason == '' and not answers[-1].events,
-           'and then that its watch is cancelled, because the rest is compacted', str(answers[-1])[:500])
+           'a stalled watcher that resumes is cancelled because the rest was compacted', str(answers[-1])[:500])
     for wire in stalled:
         wire.close()
     good.close()
@@ -132,12 +138,14 @@ def test_kill(server, client):
     stream = watching.Stream(victim)
     for i in range(100):
         stream.create(key=b'kill/%d' % i, range_end=b'\0')
-    TAP.ok(wait_until(lambda: ranges(server) == 100, 20), 'a hundred ranges are registered', str(ranges(server)))
+    TAP.ok(wait_until(lambda: ranges(server) == 100, 20),
+           'a hundred watched ranges are registered', str(ranges(server)))
     backend, = claviger.backends(server) - before
     os.kill(backend, signal.SIGKILL)
-    TAP.ok(stream.ended() is not None, 'a backend is killed, its stream ends')
-    TAP.ok(wait_until(lambda: ranges(server) == 0, 20), 'and leaves nothing registered', str(ranges(server)))
-    TAP.ok(put(client, b'kill/5') > 0, 'the others go on')
+    TAP.ok(stream.ended() is not None, 'a watch stream ends when its backend is killed')
+    TAP.ok(wait_until(lambda: ranges(server) == 0, 20),
+           'the watches of a killed backend are unregistered', str(ranges(server)))
+    TAP.ok(put(client, b'kill/5') > 0, "other clients can write after a watcher's backend is killed")
     stream.close()
     victim.close()
 
@@ -151,7 +159,7 @@ def main():
     for test in (test_many, test_stalled, test_kill):
         test(server, client)
     client.close()
-    TAP.equal(server.stop(), 0, 'the server stops')
+    TAP.equal(server.stop(), 0, 'the server shuts down cleanly')
     TAP.done()
 
 
