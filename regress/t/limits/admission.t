@@ -28,8 +28,9 @@ def without_grace():
     position = os.path.getsize(server.log)
     os.kill(claviger.raft_worker(server), signal.SIGKILL)
     claviger.wait_restart(server, position)
-    TAP.ok(len(claviger.sockets_of(claviger.raft_worker(server))) < 10, 'nor does a new raft worker inherit them')
-    TAP.equal(silent[0].log_in('root').post(), 200, 'a silent connection is served when it speaks')
+    TAP.ok(len(claviger.sockets_of(claviger.raft_worker(server))) < 10,
+           'a restarted raft worker does not inherit the sockets of pending connections')
+    TAP.equal(silent[0].log_in('root').post(), 200, 'a silent connection is served once it sends a request')
     close_all(server, silent + [root])
 
     inside = [HttpConn(server, 2).work_as('alice'), HttpConn(server, 3).get()] + [HttpConn(server, 2).get() for _ in range(10)]
@@ -38,24 +39,27 @@ def without_grace():
         conn.http.request('GET', '/health')
     root = HttpConn(server).log_in('root')
     TAP.equal(readable(waiting), [], 'on a full server root is served before an address with many pending connections')
-    TAP.equal(readable(inside), [2], 'the oldest unauthenticated client of that address is evicted, and no other')
+    TAP.equal(readable(inside), [2],
+              'the oldest unauthenticated client of the busiest address is evicted, and no other')
     os.kill(claviger.backend_of(server, inside[3].sock), signal.SIGSTOP)
-    TAP.equal(HttpConn(server).log_in('root').post(), 200, 'a stopped backend makes room too')
+    TAP.equal(HttpConn(server).log_in('root').post(), 200,
+              'root gets a slot even if the backend to be evicted is stopped')
     close_all(server, inside + waiting + [root])
 
     users = [HttpConn(server, 2).work_as('alice') for _ in range(12)]
-    TAP.equal(HttpConn(server).log_in('alice').post(), 429, 'a user cannot keep a reserved slot')
-    TAP.equal(HttpConn(server).post(), 429, 'nor can an unauthenticated client')
+    TAP.equal(HttpConn(server).log_in('alice').post(), 429, 'an ordinary user cannot keep a reserved slot')
+    TAP.equal(HttpConn(server).post(), 429, 'an unauthenticated client cannot keep a reserved slot')
     flood = [HttpConn(server, 2).get() for _ in range(2)] + [HttpConn(server, 2) for _ in range(10)]
     roots = [HttpConn(server).log_in('root') for _ in range(2)]
     TAP.equal([root.post() for root in roots], [200, 200], 'root gets the reserved slots, although unauthenticated clients had them')
-    TAP.equal((HttpConn(server).post(), readable(users + roots)), (429, []), 'beyond them the server refuses, and closes no user')
+    TAP.equal((HttpConn(server).post(), readable(users + roots)), (429, []),
+              'with all reserved slots taken, a new client is refused and no user is evicted')
 
     scrapers = [HttpConn(server, 2, port).get('/livez') for _ in range(32)]
     HttpConn(server, 1, port).get('/livez')
-    TAP.equal(readable(scrapers), [0], 'a probe is answered although the port for metrics is full too')
+    TAP.equal(readable(scrapers), [0], 'a probe is answered even if the metrics port is full')
     close_all(server, users + flood + roots + scrapers)
-    TAP.equal(server.stop(), 0, 'stops in order')
+    TAP.equal(server.stop(), 0, 'the server shuts down cleanly')
 
 
 def attempt(server, name):
@@ -81,35 +85,38 @@ def start_with_bob(*args):
 def default_user_limit():
     server = start_with_bob('--max-connections=20')
     alice = [attempt(server, 'alice') for _ in range(19)]
-    TAP.equal(list(map(bool, alice)), [True] * 18 + [False], 'by default a user leaves a tenth of the slots')
+    TAP.equal(list(map(bool, alice)), [True] * 18 + [False],
+              'by default, one user can take only 90 % of the connection slots')
     wait_until(lambda: len(claviger.children(server)) == 1 + 18)
     bob = [attempt(server, 'bob') for _ in range(2)]
-    TAP.equal((all(bob), readable(alice[:18])), (True, []), 'another user gets them')
-    TAP.equal(server.stop(), 0, 'stops in order')
+    TAP.equal((all(bob), readable(alice[:18])), (True, []),
+              'another user gets the remaining slots without evicting the first')
+    TAP.equal(server.stop(), 0, 'the server shuts down cleanly')
 
 
 def user_limit():
     server = start_with_bob('--max-connections-per-user=3')
     alice = [HttpConn(server).work_as('alice'), attempt(server, 'alice'), HttpConn(server)]
     alice[2].headers = alice[0].headers
-    TAP.equal(alice[2].post(), 403, 'a user has connections up to the limit')
+    TAP.equal(alice[2].post(), 403, 'a user can open connections up to max_connections_per_user')
     by_token, by_login = HttpConn(server), HttpConn(server).log_in('alice')
     by_token.headers = alice[0].headers
     for what, late in (('token', by_token), ('login', by_login)):
         TAP.equal((late.post(), b'claviger: too many connections for this user' in late.body), (429, True),
-                  'one more is refused after a ' + what)
-        TAP.ok(wait_until(late.is_readable), 'and closed')
+                  'a connection beyond max_connections_per_user is refused when it uses a ' + what)
+        TAP.ok(wait_until(late.is_readable), 'a connection beyond max_connections_per_user is closed')
     TAP.equal((claviger.metric(server, 'claviger_connections_refused_total'),
                'max_connections_per_user, client: user "alice"' in claviger.log_since(server, 0)), (2, True),
-              'the refusals are counted and logged')
+              'refusals by max_connections_per_user are counted and logged')
     others = [HttpConn(server).log_in(name) for name in ['root'] * 5 + ['bob']]
-    TAP.equal([other.post() for other in others], [200] * 5 + [403], 'root has no limit, and bob has a separate one')
+    TAP.equal([other.post() for other in others], [200] * 5 + [403],
+              'max_connections_per_user does not apply to root, and counts each user separately')
     alice[1].log_in('bob').post()
-    TAP.equal(attempt(server, 'alice'), None, 'a connection still counts after a login as another user')
+    TAP.equal(attempt(server, 'alice'), None, 'a connection still counts for its user after a login as another user')
     os.kill(claviger.backend_of(server, alice[0].sock), signal.SIGKILL)
     TAP.ok(wait_until(lambda: alice.append(attempt(server, 'alice')) or alice[-1]), 'a crashed backend frees its slot')
-    TAP.equal(attempt(server, 'alice'), None, 'and only that one')
-    TAP.equal(server.stop(), 0, 'stops in order')
+    TAP.equal(attempt(server, 'alice'), None, "a crashed backend frees only one of its user's slots")
+    TAP.equal(server.stop(), 0, 'the server shuts down cleanly')
 
 
 def logins_without_request():
@@ -118,10 +125,12 @@ def logins_without_request():
     logins = [HttpConn(server, 2).log_in('alice') for _ in range(11)]
     working = HttpConn(server)
     working.headers = logins[0].headers
-    TAP.equal((working.post(), readable(logins)), (403, []), 'connections that have only logged in do not count, and stay')
-    TAP.equal((bool(attempt(server, 'bob')), readable(logins)), (True, [0]), 'on a full server they make room')
-    TAP.equal(logins[1].post(), 429, 'the first request counts')
-    TAP.equal(server.stop(), 0, 'stops in order')
+    TAP.equal((working.post(), readable(logins)), (403, []),
+              'connections that have only logged in stay open and do not count for their user')
+    TAP.equal((bool(attempt(server, 'bob')), readable(logins)), (True, [0]),
+              'on a full server, a connection that has only logged in is evicted')
+    TAP.equal(logins[1].post(), 429, 'a logged-in connection counts for its user from its first request')
+    TAP.equal(server.stop(), 0, 'the server shuts down cleanly')
 
 
 def user_limit_without_token():
@@ -134,8 +143,8 @@ def user_limit_without_token():
     server.start()
     alice, roots = [HttpConn(server, 2).get() for _ in range(3)], [HttpConn(server).get() for _ in range(3)]
     TAP.equal([conn.post() for conn in alice + roots], [403, 403, 429] + [200] * 3,
-              'the limit also holds for a user without a token, and spares root')
-    TAP.equal(server.stop(), 0, 'stops in order')
+              'max_connections_per_user applies to users of a trust rule, except root')
+    TAP.equal(server.stop(), 0, 'the server shuts down cleanly')
 
 
 def by_address():
@@ -144,16 +153,19 @@ def by_address():
     server.popen = {'preexec_fn': lambda: resource.setrlimit(resource.RLIMIT_NOFILE, (150, 150))}
     server.start()
     known = [HttpConn(server, 12) for _ in range(4)]
-    TAP.equal([conn.post() for conn in known], [200] * 4, 'without authentication a read counts as an identity')
+    TAP.equal([conn.post() for conn in known], [200] * 4,
+              'with authentication off, clients that read are exempt from the per-address limit')
     balanced = [HttpConn(server, 11).get() for _ in range(4)]
     anonymous = [HttpConn(server, 12).get() for _ in range(3)]
     TAP.equal(readable(anonymous), [0], 'an address at its limit evicts its own oldest unauthenticated client')
-    TAP.equal(readable(known + balanced), [], 'the limit spares known clients and load balancers')
+    TAP.equal(readable(known + balanced), [],
+              'the per-address limit spares clients that have made a request, and load balancers')
     silent = [HttpConn(server, 2) for _ in range(300)]
-    TAP.equal(HttpConn(server).post(), 200, 'a client is served beside more silent ones than there are descriptors')
-    TAP.ok(wait_until(silent[0].is_readable) and 'open files' not in claviger.log_since(server, 0), 'the oldest were closed')
+    TAP.equal(HttpConn(server).post(), 200, 'a client is served when silent connections outnumber the file descriptors')
+    TAP.ok(wait_until(silent[0].is_readable) and 'open files' not in claviger.log_since(server, 0),
+           'the oldest silent connection is closed before the descriptors run out')
     close_all(server, known + balanced + anonymous + silent)
-    TAP.equal(server.stop(), 0, 'stops in order')
+    TAP.equal(server.stop(), 0, 'the server shuts down cleanly')
     for text in ('10.0.0.0/33', '10.0.0.0/', '::1,proxy'):
         server.args = ['--check', '--load-balancers=' + text]
         TAP.equal(server.launch().process.wait(), 1, 'load_balancers refuses ' + text)

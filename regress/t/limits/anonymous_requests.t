@@ -37,7 +37,8 @@ def enable_auth(server):
 def main():
     server = claviger.Server(args=['--max-connections=6', '--first-request-timeout=%ds' % TIMEOUT]).start()
     token = enable_auth(server)
-    TAP.ok(wait_until(lambda: len(claviger.children(server)) == 1), 'the connection that enabled auth has gone')
+    TAP.ok(wait_until(lambda: len(claviger.children(server)) == 1),
+           'the backend of the connection that enabled authentication exits')
 
     def backend_for(act):
         """The backend of the one connection that act() opens."""
@@ -68,21 +69,23 @@ def main():
     assert claviger.are_gone(server, [idle.pid], 60)
     here = claviger.children(server)
     TAP.equal([name for name, pid in {**unproven, **proven}.items() if pid not in here], [],
-              'while there is room all may stay')
+              'connections with only public requests stay open while slots are free')
 
     # this one takes the last slot
     newcomers = [jsonclient.Connection(server)]
     assert post(newcomers[0], '/v3/kv/range', {'key': b64('a')}, token)[0] == 200
     for name, pid in unproven.items():
         newcomers.append(jsonclient.Connection(server))
-        TAP.equal(post(newcomers[-1], '/v3/kv/range', {'key': b64('a')}, token)[0], 200, 'a newcomer is served')
-        TAP.ok(claviger.are_gone(server, [pid]), 'the connection that has only asked for %s ends' % name)
+        TAP.equal(post(newcomers[-1], '/v3/kv/range', {'key': b64('a')}, token)[0], 200,
+                  'a new client with a token is served on a full server')
+        TAP.ok(claviger.are_gone(server, [pid]), 'a connection that has only requested %s is evicted' % name)
     here = claviger.children(server)
-    TAP.equal([name for name, pid in proven.items() if pid not in here], [], 'those with a token or a password stay')
-    TAP.equal(check(), 1, 'a health checker connects again by itself')
+    TAP.equal([name for name, pid in proven.items() if pid not in here], [],
+              'connections with a token or a password are not evicted')
+    TAP.equal(check(), 1, 'an evicted health checker reconnects and is served')
     for client in (checker, watcher, pages, user, login, *newcomers):
         client.close()
-    TAP.equal(server.stop(), 0, 'stops in order')
+    TAP.equal(server.stop(), 0, 'the server shuts down cleanly')
     TAP.done()
 
 

@@ -93,17 +93,21 @@ def waiters_leave():
                                  E.RequestOp(request_range=E.RangeRequest(key=b'a-m', range_end=b'a-n'))])
     alice.calls = [later(alice, KV + 'Txn', expensive) for _ in range(2)]
     TAP.ok(wait_until(lambda: metric(server, THROTTLED) > throttled and metric(server, PROPOSED) > proposed),
-           'the budget of alice is spent')
+           "expensive transactions exhaust the user's budget and are throttled")
     proposed, backends = metric(server, PROPOSED), claviger.backends(server)
     modest.close()
-    TAP.ok(wait_until(lambda: metric(server, PROPOSED) > proposed), "the removal of a waiter's key passes the queue of its user")
+    TAP.ok(wait_until(lambda: metric(server, PROPOSED) > proposed),
+           "the removal of a lock waiter's key bypasses its user's throttled queue")
     close_and_outlast_last_words(greedy)
-    TAP.ok(metric(server, PROPOSED) < proposed + 11, 'removals beyond the overdraft wait')
+    TAP.ok(metric(server, PROPOSED) < proposed + 11,
+           "removals of waiters' keys are throttled beyond the user's overdraft")
     os.kill(authenticator, signal.SIGCONT)
     os.unlink(hold)
-    TAP.ok(wait_until(lambda: count(root, b'a-lock') == 2), 'and are not lost, however long they wait')
-    TAP.ok(claviger.are_gone(server, backends - claviger.backends(server)), 'then the slots are free')
-    TAP.equal(server.stop(), 0, 'stops in order')
+    TAP.ok(wait_until(lambda: count(root, b'a-lock') == 2),
+           "throttled removals of waiters' keys are applied even after a long wait")
+    TAP.ok(claviger.are_gone(server, backends - claviger.backends(server)),
+           'the backends of disconnected waiters exit once their keys are removed')
+    TAP.equal(server.stop(), 0, 'the server shuts down cleanly')
 
 
 def expired_before_roots(nleases, nkeys):
@@ -127,7 +131,7 @@ def expired_before_roots(nleases, nkeys):
 
 waiters_leave()
 before = expired_before_roots(60, 1)
-TAP.ok(before <= 22, 'the owners of expired leases take turns', str(before))
+TAP.ok(before <= 22, 'expired leases are revoked round robin by owner', str(before))
 before = expired_before_roots(5, 4096)
-TAP.ok(before <= 2, 'an owner has one large revoke on its way at a time', str(before))
+TAP.ok(before <= 2, 'an owner has only one large lease revocation in flight at a time', str(before))
 TAP.done()

@@ -57,22 +57,25 @@ def monitoring():
     clients += connect(server.port, 20)
     for path in (b'/livez', b'/readyz', b'/health', b'/metrics'):
         answer = ask(server, port, REQUEST.replace(b'/version', path))
-        TAP.ok(answer.startswith('HTTP/1.1 200 '), path.decode() + ' while clients take all slots', answer[:200])
+        TAP.ok(answer.startswith('HTTP/1.1 200 '),
+               path.decode() + ' is answered on the metrics port while all client slots are taken', answer[:200])
     for sock in clients:
         sock.close()
-    TAP.ok(wait_until(lambda: len(claviger.children(server)) == 1), 'the clients have gone')
+    TAP.ok(wait_until(lambda: len(claviger.children(server)) == 1),
+           'the backends of the closed client connections exit')
 
     scrapers = connect(port, 100, b'G')
-    TAP.ok(wait_until(lambda: len(claviger.children(server)) == 1 + 32), 'a flood on the other port has 32 slots')
+    TAP.ok(wait_until(lambda: len(claviger.children(server)) == 1 + 32),
+           'a flood on the metrics port gets only 32 backends')
     idle = connect(server.port, 4)
     for sock in idle:
         claviger.backend_of(server, sock)
-    TAP.ok(ask(server).startswith('HTTP/1.1 200 '), 'and clients have all of theirs')
+    TAP.ok(ask(server).startswith('HTTP/1.1 200 '), 'clients keep all their slots during a flood on the metrics port')
     for sock in scrapers:
         sock.close()
     TAP.ok(ask(server, port, REQUEST.replace(b'/version', b'/livez')).startswith('HTTP/1.1 200 '),
-           'a probe that waited there is answered when the flood is over')
-    TAP.equal(server.stop(), 0, 'stops in order')
+           'a probe on the metrics port is answered after the flood ends')
+    TAP.equal(server.stop(), 0, 'the server shuts down cleanly')
 
 
 def main():
@@ -85,8 +88,9 @@ def main():
         sock.sendall(REQUEST)
         sockets.append(sock)
     answers = [answer_of(sock) for sock in sockets]
-    TAP.equal([a for a in answers if not a.startswith('HTTP/1.1 200 ')], [], '%d clients come at one time' % CLIENTS)
-    TAP.equal(refused(server), 0, 'none is refused')
+    TAP.equal([a for a in answers if not a.startswith('HTTP/1.1 200 ')], [],
+              '%d simultaneous clients are all served' % CLIENTS)
+    TAP.equal(refused(server), 0, 'no connection is refused during a connection storm')
 
     began = time.monotonic()
     silent = connect(server.port, HANDSHAKES)
@@ -95,18 +99,21 @@ def main():
         claviger.backend_of(server, sock)
     answer = ask(server)
     TAP.ok(answer.startswith('HTTP/1.1 200 ') and time.monotonic() - began >= TIMEOUT / 10,
-           'a stalled handshake gives way after a tenth of its time',
+           'a stalled handshake is evicted for a new client after a tenth of handshake_timeout',
            (time.monotonic() - began, answer))
     for _ in range(20):
         ask(server)
     with open(server.log) as log:
         lines = log.read().count('too many connections')
-    TAP.ok(1 <= lines <= 1 + (time.monotonic() - began) / 10, 'the log has a line every 10 s at most', lines)
+    TAP.ok(1 <= lines <= 1 + (time.monotonic() - began) / 10,
+           "'too many connections' is logged at most once every 10 s", lines)
     for sock in silent:
         sock.close()
-    TAP.ok(wait_until(lambda: ask(server).startswith('HTTP/1.1 200 ')), 'and let in when they have gone')
-    TAP.ok(claviger.metric(server, 'claviger_connections_evicted_total') > 0, 'that is counted')
-    TAP.equal(server.stop(), 0, 'stops in order')
+    TAP.ok(wait_until(lambda: ask(server).startswith('HTTP/1.1 200 ')),
+           'a new client is served after the stalled connections close')
+    TAP.ok(claviger.metric(server, 'claviger_connections_evicted_total') > 0,
+           'evicted connections are counted in the metrics')
+    TAP.equal(server.stop(), 0, 'the server shuts down cleanly')
     TAP.done()
 
 

@@ -60,7 +60,8 @@ def users_take_turns(server, points):
         requests = metric(server, REQUESTS)
         calls = alices_calls()
         wait_until(lambda: metric(server, REQUESTS) >= requests + len(calls))
-        TAP.ok(wait_until(lambda: metric(server, THROTTLED) >= throttled + n_throttled), 'operations of alice wait')
+        TAP.ok(wait_until(lambda: metric(server, THROTTLED) >= throttled + n_throttled),
+               "a user's expensive operations on many connections are throttled")
         seen = metric(server, counter)
         last = roots(root, b'turn')
         wait_until(lambda: metric(server, counter) > seen)
@@ -68,10 +69,10 @@ def users_take_turns(server, points):
         return sum(revision(call) < revision(last) for call in calls)
 
     n = behind_alice(lambda: [expensive_later(client, b'a') for client in alices], EXPENSIVE - 1, expensive_later, THROTTLED)
-    TAP.ok(n <= 2, 'more connections give a user no more turns', str(n))
+    TAP.ok(n <= 2, 'more connections give a user no larger share of expensive operations', str(n))
     large = E.PutRequest(key=b'a', value=b'v' * 1400000)
     n = behind_alice(lambda: [later(client, 'Put', large, E.PutResponse) for client in alices * 2], 5, put_later, PROPOSED)
-    TAP.ok(n == 14, 'plain puts count by their size, over all connections: another user waits for 19 MB', str(n))
+    TAP.ok(n == 14, 'large puts are throttled by size over all connections of a user, at 19 MB', str(n))
 
 
 def main():
@@ -92,40 +93,43 @@ def main():
     proposed = metric(server, PROPOSED)
     hold = points.arm('apply-before-batch', 'hold')
     first = expensive_later(greedy, b'hit')
-    TAP.ok(reaches(PROPOSED, proposed + 1), 'the first expensive operation is logged')
+    TAP.ok(reaches(PROPOSED, proposed + 1), 'the first expensive operation is proposed immediately')
     requests = metric(server, REQUESTS)
     calls = [expensive_later(greedy, b'hit') for _ in range(EXPENSIVE)]
-    TAP.ok(reaches(REQUESTS, requests + EXPENSIVE) and reaches(THROTTLED, 1), 'the next ones wait outside the log')
+    TAP.ok(reaches(REQUESTS, requests + EXPENSIVE) and reaches(THROTTLED, 1),
+           'further expensive operations are throttled before they reach the log')
     put = put_later(honest, b'cheap')
-    TAP.ok(reaches(PROPOSED, proposed + 2), 'a cheap one of another client passes them')
+    TAP.ok(reaches(PROPOSED, proposed + 2), "another client's cheap put overtakes the throttled operations")
 
     for call in calls:
         call.cancel()
-    TAP.ok(reaches(WITHDRAWN, EXPENSIVE), 'what the client has cancelled is dropped')
+    TAP.ok(reaches(WITHDRAWN, EXPENSIVE), 'throttled operations are dropped when the client cancels them')
     requests = metric(server, REQUESTS)
     waiting = [expensive_later(greedy, b'mine') for _ in range(EXPENSIVE)]
-    TAP.ok(reaches(REQUESTS, requests + EXPENSIVE), 'expensive ones wait again')
+    TAP.ok(reaches(REQUESTS, requests + EXPENSIVE), 'the server receives a second batch of expensive operations')
     turn = expensive_later(other, b'turn')
-    TAP.ok(reaches(REQUESTS, requests + EXPENSIVE + 1), 'one of another client, too')
-    TAP.equal(metric(server, PROPOSED), proposed + 2, 'and nothing else was logged')
+    TAP.ok(reaches(REQUESTS, requests + EXPENSIVE + 1), "the server receives another client's expensive operation")
+    TAP.equal(metric(server, PROPOSED), proposed + 2, 'no throttled operation is proposed while apply is held')
     os.unlink(hold)
 
     TAP.equal([error_of(call.result) for call in [first, put, turn] + waiting], [None] * (3 + EXPENSIVE),
-              'all are answered when apply goes on')
-    TAP.equal(version(honest, b'hit'), 1, 'nothing that was cancelled was carried out')
-    TAP.ok(revision(turn) <= sorted(map(revision, waiting))[1], 'the other client did not wait for all of them')
+              'all throttled operations succeed when apply resumes')
+    TAP.equal(version(honest, b'hit'), 1, 'no cancelled operation was applied')
+    TAP.ok(revision(turn) <= sorted(map(revision, waiting))[1],
+           "a client's expensive operation does not wait for another client's whole queue")
 
     # what is in the log makes later ones expensive: a value that grows, read many times at once
     hold = points.arm('apply-before-batch', 'hold')
     proposed = metric(server, PROPOSED)
     throttled = metric(server, THROTTLED)
     grow = later(greedy, 'Put', E.PutRequest(key=b'grows', value=b'v' * 1000000), E.PutResponse)
-    TAP.ok(reaches(PROPOSED, proposed + 1), 'a large value is logged and not yet applied')
+    TAP.ok(reaches(PROPOSED, proposed + 1), 'a large put is proposed while apply is held')
     reads = [later(greedy, 'Txn', E.TxnRequest(success=[E.RequestOp(request_put=E.PutRequest(key=b'mine'))] + [
         E.RequestOp(request_range=E.RangeRequest(key=b'grows'))] * 20), E.TxnResponse) for _ in range(2)]
-    TAP.ok(reaches(THROTTLED, throttled + 1), 'transactions that will answer it 20 times wait for each other')
+    TAP.ok(reaches(THROTTLED, throttled + 1), 'transactions that read a large, not yet applied value are throttled')
     os.unlink(hold)
-    TAP.equal([error_of(call.result) for call in [grow] + reads], [None] * 3, 'and are carried out')
+    TAP.equal([error_of(call.result) for call in [grow] + reads], [None] * 3,
+              'the throttled reads of a large value succeed when apply resumes')
 
     # the client goes away with everything open
     hold = points.arm('apply-before-batch', 'hold')
@@ -136,17 +140,18 @@ def main():
     backend, = claviger.backends(server) - before
     throttled = metric(server, THROTTLED)
     calls = [expensive_later(leaving, b'left') for _ in range(EXPENSIVE)]
-    TAP.ok(reaches(THROTTLED, throttled + 1), 'a client has operations in the log and outside')
+    TAP.ok(reaches(THROTTLED, throttled + 1), 'the operations of a client that will disconnect are throttled')
     leaving.close()
-    TAP.ok(claviger.are_gone(server, {backend}), 'the client goes, and its process')
+    TAP.ok(claviger.are_gone(server, {backend}),
+           'the backend of a client with throttled operations exits when it disconnects')
     os.unlink(hold)
     faults.put(honest, b'after', b'v')
     TAP.equal((metric(server, PROPOSED) - proposed, version(honest, b'left')), (2, 1),
-              'what had not reached the log is not carried out')
+              'the throttled operations of a disconnected client are not applied')
     for client in (greedy, other, honest):
         client.close()
     users_take_turns(server, points)
-    TAP.equal(server.stop(), 0, 'stops in order')
+    TAP.equal(server.stop(), 0, 'the server shuts down cleanly')
     TAP.done()
 
 

@@ -70,10 +70,10 @@ for connection in flood[FLOOD // 2:]:
     connection.close()
 os.kill(authenticator, signal.SIGCONT)
 statuses = {connection.getresponse().status for connection in flood[:FLOOD // 2] + [neighbour]}
-TAP.equal(statuses, {401}, 'all tokens are refused')
+TAP.equal(statuses, {401}, 'the forged and the expired tokens are all rejected')
 TAP.ok(refusals().index('token') <= 4, 'the token from another address is checked before the forged ones', refusals())
 later = [Connection('127.0.0.1').read_with(valid) for _ in range(FLOOD)]
 TAP.equal({connection.getresponse().status for connection in later}, {200},
-          'the slots of connections that closed in the queue serve new ones')
-TAP.equal(SERVER.stop(), 0, 'the server stops in order')
+          'the slots of connections that closed while queued serve new connections')
+TAP.equal(SERVER.stop(), 0, 'the server shuts down cleanly')
 TAP.done()

@@ -31,18 +31,18 @@ def put_at_once(server, name, n, size):
     before = get(client, key=b'k').header.revision
     calls = [put_later(client, b'%s/%05d' % (name, i), b'%d.' % i * (size // 6)) for i in range(n)]
     errors = [error for error in (error_of(call.result) for call in calls) if error]
-    TAP.equal(errors[:3], [], '%d puts of %d bytes at one time on one connection' % (n, size))
+    TAP.equal(errors[:3], [], '%d concurrent puts of %d bytes on one connection all succeed' % (n, size))
     if errors:
         return
     TAP.equal(sorted(call.result().header.revision for call in calls), list(range(before + 1, before + n + 1)),
-              'a revision for each')
+              'each concurrent put gets its own revision')
     bad = []
     for first in range(0, n, 50):
         for kv in get(client, key=b'%s/%05d' % (name, first), range_end=b'%s/%05d' % (name, first + 50)).kvs:
             i = int(kv.key[-5:])
             if kv.value != b'%d.' % i * (size // 6) or kv.version != 1:
                 bad.append(i)
-    TAP.equal(bad, [], 'and its own value')
+    TAP.equal(bad, [], 'each concurrent put stores its value exactly once')
 
 
 def is_settled(pid):
@@ -68,14 +68,16 @@ def worker_stands(server, n, size):
     os.kill(worker, signal.SIGSTOP)
     calls = [put_later(client, b'stands/%05d' % i, b'x' * size) for i in range(n)]
     TAP.ok(wait_until(lambda: is_settled(backend), step=0.02) and private_kb(backend) < MEMORY_KB,
-           '%d MB for a worker that stands: its backend stays small' % (n * size // 1000000), private_kb(backend))
+           'a backend stays small while %d MB of puts wait for a stopped raft worker' % (n * size // 1000000),
+           private_kb(backend))
     print('# memory %d kB' % private_kb(backend), flush=True)
     TAP.equal((error_of(lambda: get(other, serializable=True, key=b'k')), [call for call in calls if call.done()]),
-              (None, []), 'others read meanwhile, and nobody has been refused')
+              (None, []), 'while the raft worker is stopped, serializable reads succeed and no put is refused')
     os.kill(worker, signal.SIGCONT)
     TAP.equal([error for error in (error_of(call.result) for call in calls) if error][:3], [],
-              'when it goes on all is done')
-    TAP.equal(get(other, key=b'stands/', range_end=b'stands0', count_only=True).count, n, 'and is there')
+              'all waiting puts succeed when the raft worker resumes')
+    TAP.equal(get(other, key=b'stands/', range_end=b'stands0', count_only=True).count, n,
+              'all waiting puts are stored after the raft worker resumes')
 
 
 def worker_stands_too_long(server, n, size):
@@ -87,12 +89,13 @@ def worker_stands_too_long(server, n, size):
     errors = {error_of(call.result) for call in calls}
     # the client's own timer or the server's ends a call
     TAP.equal([(code.name, text) for code, text in errors if code.name != 'DEADLINE_EXCEEDED' and text != 'etcdserver: request timed out'],
-              [], 'calls with a deadline end there')
+              [], 'puts that wait for a stopped raft worker fail at their deadline')
     os.kill(worker, signal.SIGCONT)
-    TAP.equal(error_of(lambda: put_later(client, b'after', b'x').result()), None, 'the connection goes on')
+    TAP.equal(error_of(lambda: put_later(client, b'after', b'x').result()), None,
+              'a connection is still usable after its puts have timed out')
     # what was read, or on its way, when it went on has been done as well, as in etcd; nothing twice
     TAP.equal([kv.key for kv in get(client, key=b'long/', range_end=b'long0', keys_only=True).kvs if kv.version != 1],
-              [], 'nothing is done twice')
+              [], 'no put that timed out is applied twice')
 
 
 def main():
@@ -104,7 +107,7 @@ def main():
     put_at_once(server, b'small', 3000, 120)
     worker_stands(server, 300, 100000)
     worker_stands_too_long(server, 300, 100000)
-    TAP.equal(server.stop(), 0, 'stops in order')
+    TAP.equal(server.stop(), 0, 'the server shuts down cleanly')
     TAP.done()
 
 

@@ -37,13 +37,16 @@ def test_first_request():
     for wire in defrag, upload:
         wire.sees(lambda: wire.frames)
     idle = begin(server, b'')
-    TAP.ok(idle.sees(lambda: idle.goaway() is not None) and is_logged(server, 'first_request_timeout'), 'an idle connection is ended')
+    TAP.ok(idle.sees(lambda: idle.goaway() is not None) and is_logged(server, 'first_request_timeout'),
+           'first_request_timeout ends an idle connection, and is logged')
     idle.ends(60)
     for wire in defrag, upload:
         wire.receive(0)
-    TAP.equal([defrag.goaway(), upload.goaway()], [None, None], 'older ones that defragment or send many bytes are not')
+    TAP.equal([defrag.goaway(), upload.goaway()], [None, None],
+              'first_request_timeout spares connections that defragment or send many bytes')
     points.disarm(held)
-    TAP.ok(defrag.sees(lambda: any(f[0] == HEADERS for f in defrag.frames)), 'the defragmentation gets its response')
+    TAP.ok(defrag.sees(lambda: any(f[0] == HEADERS for f in defrag.frames)),
+           'a Defragment that outlasts first_request_timeout gets its response')
     server.kill9()
 
 
@@ -61,8 +64,8 @@ def test_streams():
     for stream in streams:
         stream.cancel()
     put()
-    TAP.equal(claviger.backends(server), backends, 'the connection survives their cancellation')
-    TAP.unlike(claviger.log_since(server, 0), 'limit: fixed', 'and no flood is reported')
+    TAP.equal(claviger.backends(server), backends, 'a connection survives the cancellation of 5500 watch streams')
+    TAP.unlike(claviger.log_since(server, 0), 'limit: fixed', 'cancelling 5500 watch streams is not logged as a flood')
     client.close()
     server.kill9()
 
@@ -91,9 +94,11 @@ def test_fixed_limit():
         wire.send(b''.join(unary(stream, b'/etcdserverpb.Watch/Watch', WATCH) for stream in range(3, 19, 2)))
         wire.sees(lambda: any(f[2] == 17 for f in wire.frames))
     wire.send(frame(HEADERS, END_HEADERS, 19, request_head()))
-    TAP.ok(wire.sees(lambda: any(f[0] == RST for f in wire.frames)), 'a limit that is set does not grow')
-    TAP.ok(is_logged(server, 'max_concurrent_streams'), 'the log names it')
-    TAP.ok(claviger.log_since(server, 0).count('(limit: ') <= 1 + (time.monotonic() - began) / 9, 'once in ten seconds for all connections')
+    TAP.ok(wire.sees(lambda: any(f[0] == RST for f in wire.frames)),
+           'a stream beyond an explicit max_concurrent_streams is reset')
+    TAP.ok(is_logged(server, 'max_concurrent_streams'), 'the log names max_concurrent_streams as the limit')
+    TAP.ok(claviger.log_since(server, 0).count('(limit: ') <= 1 + (time.monotonic() - began) / 9,
+           'a limit is logged only once in ten seconds for all connections')
     server.kill9()
 
 
@@ -105,7 +110,8 @@ def test_last_slots(max_connections):
     user.sees(lambda: any(f[0] == HEADERS for f in user.frames))
     idle = [begin(server, b'') for _ in range(100)]
     # with the usual grace of 20 s for each, this would take minutes
-    TAP.ok(idle[10].sees(lambda: idle[10].goaway() is not None), 'idle clients leave the last slots sooner when many wait for them')
+    TAP.ok(idle[10].sees(lambda: idle[10].goaway() is not None),
+           'idle clients are evicted from the last slots sooner when many clients wait')
     server.kill9()
 
 
@@ -113,7 +119,8 @@ def test_long_queue():
     """One ordinary slot is left, and all clients in the queue would keep it for the whole grace."""
     server = claviger.Server(['--max-connections=1', '--handshake-timeout=20s']).start()
     stalled = [begin(server, frame(HEADERS, END_HEADERS, 1, request_head())) for _ in range(24)]
-    TAP.ok(is_logged(server, 'reserved_connections'), 'a long queue for the last slot moves on to the reserved slots', len(stalled))
+    TAP.ok(is_logged(server, 'reserved_connections'),
+           'a long queue for the last ordinary slot spills over into the reserved slots', len(stalled))
     server.kill9()
 
 

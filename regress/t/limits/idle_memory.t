@@ -54,7 +54,7 @@ def main():
     TAP.ok(grown <= 280, "reloads hardly grow the postmaster's heap: %d kB" % grown)
     kb = backend_kb(server, ca)
     TAP.ok(0 < kb <= MAX_KB, 'a backend has a small heap after reloads: %d kB' % kb)
-    TAP.equal(server.stop(), 0, 'stops in order')
+    TAP.equal(server.stop(), 0, 'the server shuts down cleanly')
 
 
 main()

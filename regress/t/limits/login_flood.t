@@ -89,7 +89,8 @@ def run_fairness():
     client = claviger.Client(SERVER)
     login(client)
     flood = Flood('Authenticate', auth_message('Authenticate', name='alice', password='wrong'))
-    TAP.ok(flood.wire.sees(lambda: flood.fill() or flood.answered() > 0), 'a flood of logins has begun')
+    TAP.ok(flood.wire.sees(lambda: flood.fill() or flood.answered() > 0),
+           'the server starts to answer a flood of logins')
     errors, behind = [], []
     for _ in range(10):
         flood.fill()
@@ -99,19 +100,22 @@ def run_fairness():
         except grpc.RpcError as error:
             errors.append((error.code(), error.details()))
         behind.append(failed_logins() - before)
-    TAP.equal(errors, [], 'logins beside a flood of them on another connection succeed')
+    TAP.equal(errors, [], 'logins succeed during a flood of logins on another connection')
     # some run at the same time; who stood behind all of it would wait for 40
-    TAP.ok(max(behind) < QUEUE / 2, 'and are not held up', 'so many of the flood came before: %r' % behind)
+    TAP.ok(max(behind) < QUEUE / 2,
+           "a login does not wait behind another connection's flood of logins",
+           'so many of the flood came before: %r' % behind)
     flood.wire.memory()
     TAP.ok(flood.wire.peak < (40 if not claviger.SANITIZER else 400) * MB,
-           'and its backend stays small (%.0f MB)' % (flood.wire.peak / MB))
+           'the backend of a flood of logins stays small (%.0f MB)' % (flood.wire.peak / MB))
 
     flood.fill()
     before = failed_logins()
     flood.wire.close()
     login(client)
     behind = failed_logins() - before
-    TAP.ok(behind < QUEUE / 2, 'what the flood has left behind is soon gone', '%d came before' % behind)
+    TAP.ok(behind < QUEUE / 2,
+           'the queued logins of a closed connection do not delay a new login', '%d came before' % behind)
     client.close()
 
 
@@ -142,7 +146,7 @@ def run_costs_nothing():
     flood.wire.close()
     hash_cpu = cpu / max(n, 1)
     before = log_index()
-    TAP.ok(hash_cpu > 0.002, 'a login of nobody costs a hash as any other (%.1f ms CPU)' % (hash_cpu * 1000))
+    TAP.ok(hash_cpu > 0.002, 'a login as an unknown user costs a password hash too (%.1f ms CPU)' % (hash_cpu * 1000))
     for method, fields in (('UserAdd', dict(name='x', password='y' * 100)),
                            ('UserChangePassword', dict(name='alice', password='y' * 100)),
                            ('UserDelete', dict(name='alice')),
@@ -150,9 +154,9 @@ def run_costs_nothing():
         flood = Flood(method, auth_message(method, **fields))
         cpu, n = cpu_of(flood, 300, 50)
         TAP.ok(n >= 300 and cpu < n * hash_cpu / 5,
-               '%d anonymous %s cost no hash (%.2f ms CPU each)' % (n, method, cpu / max(n, 1) * 1000))
+               '%d anonymous %s requests cost no password hash (%.2f ms CPU each)' % (n, method, cpu / max(n, 1) * 1000))
         flood.wire.close()
-    TAP.equal(log_index(), before, 'and no entry in the raft log')
+    TAP.equal(log_index(), before, 'anonymous auth management requests add no entry to the raft log')
 
 
 def run_bloated():
@@ -168,9 +172,10 @@ def run_bloated():
             flood.fill(500)
             flood.wire.receive(0.05)
         TAP.ok(not flood.wire.closed and 0 < flood.wire.peak < (64 if not claviger.SANITIZER else 400) * MB,
-               '%d logins with %s: %.0f MB' % (flood.sent, name, flood.wire.peak / MB))
+               'a backend stays small with %d queued logins that have %s (%.0f MB)' %
+               (flood.sent, name, flood.wire.peak / MB))
         flood.wire.close()
-    TAP.equal(server.stop(), 0, 'that server stops cleanly')
+    TAP.equal(server.stop(), 0, 'the server shuts down cleanly after the oversized logins')
 
 
 prepare(SERVER)
@@ -178,7 +183,7 @@ run_fairness()
 run_costs_nothing()
 run_bloated()
 client = claviger.Client(SERVER)
-TAP.ok(login(client).token, 'a login after all that')
+TAP.ok(login(client).token, 'a login succeeds after the floods')
 client.close()
 TAP.equal(SERVER.stop(), 0, 'the server stops cleanly')
 TAP.done()

@@ -71,7 +71,7 @@ def behind_flood(flood, flood_login, honest, honest_login):
 def check_served_before(what, flood, name, honest):
     index = behind_flood(flood, (name, name), honest, ('root', 'root')).index()
     before = sum(connection.index() < index for connection in flood)
-    TAP.ok(before <= 4, 'root enters a full queue, and is served before ' + what, before)
+    TAP.ok(before <= 4, "root's login enters a full queue and overtakes a flood from " + what, before)
 
 
 def test_order():
@@ -83,7 +83,7 @@ def test_refusal_waits():
     flood = connections()
     probe = behind_flood(flood, ('nobody', 'guess'), Connection(), ('alice', 'guess'))
     TAP.ok('authentication failed' in probe.answer()['message'] and len(answered(flood)) > 4,
-           'another user is hashed early, but not refused early', len(answered(flood)))
+           'a wrong password that overtakes a flood is not rejected early', len(answered(flood)))
     for connection in flood:
         connection.answer()
 
@@ -97,9 +97,10 @@ def test_gone():
         connection.close()
     faults.only_worker_left(SERVER)
     POINTS.disarm(held)
-    TAP.ok(Connection().ask('root', 'root').index(), 'root logs in after a flood that has hung up')
+    TAP.ok(Connection().ask('root', 'root').index(),
+           'root logs in after the clients of a login flood have disconnected')
     TAP.equal(claviger.metric(SERVER, 'claviger_logins_failed_total') - failed, 1,
-              'only the hash that had begun was computed, and its failure counts')
+              'of the logins of disconnected clients, only the one already being hashed is counted')
 
 
 faults.set_up_auth(SERVER)

@@ -104,32 +104,39 @@ def connections_then_data():
     late = claviger.Client(SERVER)
     watch = rawgrpc.RPCS['etcdserverpb.Watch/Watch']
     TAP.equal(error_of(lambda: late.first('etcdserverpb.Watch/Watch', watch.request(create_request=dict(key=b'w')), watch.response, True)),
-              (grpc.StatusCode.UNAVAILABLE, error), 'a watch gets the status on which clients try again')
+              (grpc.StatusCode.UNAVAILABLE, error),
+              'a watch refused for lack of memory gets the retryable status UNAVAILABLE')
     late.close()
-    TAP.equal(status_of('GET', '/livez'), 200, 'a probe is still answered')
+    TAP.equal(status_of('GET', '/livez'), 200, '/livez is answered when the memory for connections is used up')
 
     for n in range(1000):
         error = error_of(lambda: SERVER.put('/%04d' % n, VALUE))
         if error and 'space exceeded' in error[1]:
             break
-    TAP.ok(20 * MIB < metric('store_used_bytes') < 30 * MIB, 'the data gets its whole share all the same, and then puts are refused', error)
-    TAP.ok(is_logged('connections: the data leaves them only'), 'connections were closed for it')
-    TAP.ok(metric('max_connections') < 25, 'and the metric shows how many fit now')
-    TAP.ok(wait_until(lambda: error_of(lambda: SERVER.call('KV/DeleteRange', key=b'k')) is None), 'a key can be deleted')
-    TAP.equal({len(watch.next().events) for watch in watches}, {1}, 'the connections with a stream were spared')
+    TAP.ok(20 * MIB < metric('store_used_bytes') < 30 * MIB,
+           'data can fill its whole share of memory despite many connections, but no more', error)
+    TAP.ok(is_logged('connections: the data leaves them only'), 'connections are closed to make room for data')
+    TAP.ok(metric('max_connections') < 25, 'claviger_max_connections drops when data takes the memory')
+    TAP.ok(wait_until(lambda: error_of(lambda: SERVER.call('KV/DeleteRange', key=b'k')) is None),
+           'a key can be deleted when the memory is full')
+    TAP.equal({len(watch.next().events) for watch in watches}, {1},
+              'connections with a watch stream are not closed to make room for data')
     close(held)
 
 
 def large_responses():
-    TAP.equal(in_parallel(6, 'KV/Range', limit=50, **ALL), {None: 6}, 'large reads take turns')
+    TAP.equal(in_parallel(6, 'KV/Range', limit=50, **ALL), {None: 6},
+              'concurrent large reads all succeed within the memory budget')
     for name, fields in (('a response', {}), ('a sort', dict(limit=1, sort_target=4))):
         TAP.like(str(error_of(lambda: SERVER.call('KV/Range', timeout=30, **fields, **ALL))), 'RESOURCE_EXHAUSTED.*memory_limit',
-                 name + ' that can never fit is refused without a wait, with the name of the setting')
+                 name + ' that can never fit is refused immediately, naming memory_limit')
     body = json.dumps(dict(key=claviger.b64('/'), range_end=claviger.b64('0'), limit=80))
-    TAP.equal(status_of('POST', '/v3/kv/range', body), 429, 'so is a response that does not fit as JSON')
+    TAP.equal(status_of('POST', '/v3/kv/range', body), 429,
+              'a response that does not fit into memory as JSON gets the status 429')
     sql = console.Client(SERVER)
-    TAP.equal(console.sqlstate(lambda: sql.ask('SELECT value FROM keys ORDER BY value, key DESC')), '53200', 'and a query')
-    TAP.equal(sql.value('SELECT 1'), '1', 'whose session continues')
+    TAP.equal(console.sqlstate(lambda: sql.ask('SELECT value FROM keys ORDER BY value, key DESC')), '53200',
+              'a console query that does not fit into memory fails with SQLSTATE 53200')
+    TAP.equal(sql.value('SELECT 1'), '1', 'a console session continues after a query has run out of memory')
     sql.close()
 
 
@@ -139,12 +146,16 @@ def amplified_requests():
         SERVER.put('big/%02d' % n, bytes(1200000))
     big = dict(key=b'big/', range_end=b'big0')
     copies = [dict(request_put=dict(key=b'big/%02d' % n, ignore_value=True)) for n in range(14)]
-    TAP.like(str(error_of(lambda: SERVER.call('KV/Txn', success=copies))), 'memory_limit', 'a transaction cannot copy much data')
-    TAP.like(claviger.log_since(SERVER, 0), r'with ignore_value \(limit: memory_limit', 'the log names that cause')
-    TAP.equal(error_of(lambda: SERVER.call('KV/Txn', success=copies[-1:])), None, 'but it can copy a large value')
+    TAP.like(str(error_of(lambda: SERVER.call('KV/Txn', success=copies))), 'memory_limit',
+             'a transaction that copies many large values with ignore_value is refused')
+    TAP.like(claviger.log_since(SERVER, 0), r'with ignore_value \(limit: memory_limit',
+             'the log names ignore_value as the cause of a refusal by memory_limit')
+    TAP.equal(error_of(lambda: SERVER.call('KV/Txn', success=copies[-1:])), None,
+              'a transaction can copy one large value with ignore_value')
     sort = [dict(request_range=dict(limit=1, sort_target=4, **big)), dict(request_put=dict(key=b'k', value=b'sorted'))]
-    TAP.like(str(error_of(lambda: SERVER.call('KV/Txn', success=sort))), 'was carried out', 'a write that sorts much loses its response')
-    TAP.equal(SERVER.get('k'), b'sorted', 'and takes effect')
+    TAP.like(str(error_of(lambda: SERVER.call('KV/Txn', success=sort))), 'was carried out',
+             'a write transaction that sorts too much data loses its response')
+    TAP.equal(SERVER.get('k'), b'sorted', 'a write transaction that lost its response still takes effect')
 
     connection = rawgrpc.Connection(SERVER.port)
     for target in (0, 3):
@@ -157,15 +168,16 @@ def amplified_requests():
     SERVER.call('KV/DeleteRange', **big)
     with contextlib.suppress(rawgrpc.Failed):
         watch.next()
-    TAP.like(str(watch.status), 'memory_limit', 'events that cannot fit end their stream')
-    TAP.equal(rawgrpc.Call(connection, 'etcdserverpb.KV/Range', key=b'k').next().count, 1, 'and not the connection')
+    TAP.like(str(watch.status), 'memory_limit', 'a watch stream is terminated if its events cannot fit into memory')
+    TAP.equal(rawgrpc.Call(connection, 'etcdserverpb.KV/Range', key=b'k').next().count, 1,
+              'the connection survives a watch stream that ran out of memory')
     close([connection])
     compact()
 
 
 def compact():
     SERVER.call('KV/Compact', revision=SERVER.put('k', 'v').header.revision, physical=True)
-    TAP.ok(wait_until(lambda: metric('max_connections') > 40, 60, 0.1), 'a compaction frees the memory')
+    TAP.ok(wait_until(lambda: metric('max_connections') > 40, 60, 0.1), 'a compaction frees memory for connections')
 
 
 def previous_values():
@@ -194,7 +206,8 @@ def large_events():
         sizes = pool.map(lambda watch: len(watch.next().events[0].kv.value), watches)
         SERVER.put('w', bytes(1000000))
         TAP.equal(set(sizes), {1000000}, 'all watchers get a large event')
-    TAP.ok(wait_until(lambda: metric('backend_memory_bytes') < 20 * MIB, 60, 0.1), 'and keep no buffers afterwards')
+    TAP.ok(wait_until(lambda: metric('backend_memory_bytes') < 20 * MIB, 60, 0.1),
+           'watchers release their buffers after a large event')
     close(held)
 
 
@@ -206,7 +219,8 @@ def unread_responses():
         for _ in range(12):
             rawgrpc.Call(connection, 'etcdserverpb.Watch/Watch', is_stalled=True, create_request=dict(start_revision=1, **ALL))
     TAP.ok(wait_until(lambda: metric('backend_memory_bytes') > 12 * MIB, 60, 0.1), 'clients that do not read hold memory')
-    TAP.equal(len(SERVER.call('KV/Range', limit=30, **ALL).kvs), 30, 'a client that reads is served beside them')
+    TAP.equal(len(SERVER.call('KV/Range', limit=30, **ALL).kvs), 30,
+              'a client that reads is served beside watchers that do not')
     close(held)
 
     held = [rawgrpc.Connection(SERVER.port) for _ in range(7)]
@@ -216,7 +230,8 @@ def unread_responses():
     for connection in held:
         with contextlib.suppress(rawgrpc.Failed):
             rawgrpc.Call(connection, 'etcdserverpb.KV/Range', is_stalled=True, limit=40, **ALL).wait_for(1)
-    TAP.ok(wait_until(lambda: metric('connections_evicted_total') > evicted), 'when they hold all of it, they are closed for a waiting request')
+    TAP.ok(wait_until(lambda: metric('connections_evicted_total') > evicted),
+           'clients that hold all memory with unread responses are evicted for a waiting request')
     close(held)
 
 
@@ -229,7 +244,8 @@ def idle_probes():
     for connection in held:
         rawgrpc.Call(connection, 'etcdserverpb.KV/Range', key=b'k').next()
     TAP.equal(outcome(held[0], limit=45, **ALL), 'OK', 'a large read is served beside idle connections to the metrics port')
-    TAP.equal({outcome(connection, key=b'k') for connection in held}, {'OK'}, 'which are closed before those of clients')
+    TAP.equal({outcome(connection, key=b'k') for connection in held}, {'OK'},
+              'idle connections to the metrics port are evicted before client connections')
     close(held + probes)
 
 
@@ -239,8 +255,10 @@ def recovery():
         revision = SERVER.call('KV/DeleteRange', key=b'/%04d' % (n + 1), range_end=b'/%04d' % (n + 10)).header.revision
     SERVER.call('KV/Compact', revision=revision, physical=True)
     TAP.ok(wait_until(lambda: error_of(lambda: SERVER.put('k', 'v')) is None), 'after a compaction, puts are accepted again')
-    TAP.ok(wait_until(lambda: metric('max_connections') > 40, 60, 0.1), 'and connections get the memory between the remaining values')
-    TAP.equal({kv.value for kv in SERVER.call('KV/Range', **ALL).kvs}, {VALUE}, 'which are intact')
+    TAP.ok(wait_until(lambda: metric('max_connections') > 40, 60, 0.1),
+           'connections get the memory that a compaction frees between the remaining values')
+    TAP.equal({kv.value for kv in SERVER.call('KV/Range', **ALL).kvs}, {VALUE},
+              'the remaining values are intact after their memory is reclaimed')
 
 
 def overtaken_request():
@@ -272,7 +290,8 @@ def overtaken_request():
 def pending_connections():
     """Each could fill its socket's receive buffer, which counts for a cgroup of version 2."""
     held = [claviger.open_connection(SERVER) for _ in range(200)]
-    TAP.ok(is_logged('too many connections have sent nothing'), 'few connections may wait for a process')
+    TAP.ok(is_logged('too many connections have sent nothing'),
+           'the number of silent pending connections is limited by the memory budget')
     close(held)
 
 
@@ -284,10 +303,13 @@ if cgroup.IS_AVAILABLE:
     SERVER.prefix = GROUP.prefix
 else:
     SERVER.args += ['--memory-limit=%d' % (128 * MIB)]
-TAP.like(claviger.run(*SERVER.command(), '--check')[1], r'memory budget of 128 MiB: up to \d+ MiB of data', '--check shows the budget')
-TAP.like(claviger.run(*SERVER.command(), '--memory-limit=384', '--check')[1], 'memory_limit must be at least', 'and a forgotten unit')
+TAP.like(claviger.run(*SERVER.command(), '--check')[1], r'memory budget of 128 MiB: up to \d+ MiB of data',
+         '--check shows the memory budget')
+TAP.like(claviger.run(*SERVER.command(), '--memory-limit=384', '--check')[1], 'memory_limit must be at least',
+         '--check rejects a memory_limit whose unit was forgotten')
 SERVER.start().put('k', 'v')
-TAP.equal(in_parallel(12, 'KV/Txn', failure=[dict(request_put=dict(key=b'k', value=bytes(1400000)))]), {None: 12}, 'large writes take turns')
+TAP.equal(in_parallel(12, 'KV/Txn', failure=[dict(request_put=dict(key=b'k', value=bytes(1400000)))]), {None: 12},
+          'concurrent large writes all succeed within the memory budget')
 close([])
 connections_then_data()
 large_responses()

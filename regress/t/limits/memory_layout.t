@@ -43,5 +43,6 @@ if kernel_collapses():
     TAP.ok(claviger.wait_until(lambda: huge_kb_of_reader(server) > 0), 'a backend reads the store in huge pages')
 else:
     TAP.skip('this kernel gives no huge pages for shared memory')
-TAP.equal(huge_kb_of_reader(claviger.Server(['--huge-pages=false']).start()), 0, 'huge_pages=false leaves small pages')
+TAP.equal(huge_kb_of_reader(claviger.Server(['--huge-pages=false']).start()), 0,
+          'with huge_pages=false, the store uses no huge pages')
 TAP.done()

@@ -252,15 +252,17 @@ def run(mib):
     outcomes = trial.check('large writes', trial.uploads)
     # On a starved machine, a new connection can displace one whose token has not been checked for seconds.
     nevicted = sum(n for text, n in outcomes.items() if re.search('Socket closed|reset by peer', text))
-    TAP.ok(outcomes['ok'] + nevicted == outcomes.total() and nevicted <= 2, 'large writes take turns', outcomes)
+    TAP.ok(outcomes['ok'] + nevicted == outcomes.total() and nevicted <= 2,
+           'concurrent large writes succeed within the memory budget', outcomes)
     trial.check('connections, then history', lambda: trial.connections(lambda: trial.fill(50000, 100)))
     trial.check('recovery beside connections', lambda: trial.connections(trial.recover))
     trial.check('values of 50 kB, and catching up', trial.catch_up)
     TAP.equal(trial.check('large ranges', trial.ranges)['ok'], 11, 'all ranges succeed except that of the whole store')
     trial.check('large ranges as JSON', trial.gateway)
-    TAP.equal(trial.check('unread responses', trial.unread), 'ok', 'a client that reads is served')
+    TAP.equal(trial.check('unread responses', trial.unread), 'ok',
+              'a client that reads is served beside clients that do not')
     trial.check('queries', trial.queries)
-    TAP.equal(trial.check('a snapshot', trial.snapshot), 'ok', 'the snapshot is complete')
+    TAP.equal(trial.check('a snapshot', trial.snapshot), 'ok', 'a snapshot completes under the memory limit')
     trial.check('a new member', trial.replace)
     trial.check('recovery', trial.recover)
     trial.check('all together', trial.together)

@@ -83,13 +83,15 @@ def main():
     for name, request, n, fit in (('ranges', grpc_range(**ALL), 16, 13), ('transactions', grpc_txn, 16, 13),
                                   ('reads of one large value', grpc_range(key=b'l0'), 135, 129), ('ranges as JSON', json_range, 23, 20)):
         wire = burst(server, [request] * n + [short])
-        TAP.ok(n in begun(wire) and len(begun(wire)) <= fit + 1, name + ' wait for room, and a short range passes them', begun(wire))
+        TAP.ok(n in begun(wire) and len(begun(wire)) <= fit + 1,
+               name + ' beyond the buffer limit wait, and a short range overtakes them', begun(wire))
         wire.close()
 
     wire = burst(server, [grpc_range(**ALL)] * 16 + [grpc_range(key=b'l0')])
-    TAP.equal(begun(wire), list(range(13)) + [16], 'a read of one large value passes ranges too')
+    TAP.equal(begun(wire), list(range(13)) + [16], 'a read of one large value overtakes waiting ranges')
     read_all(wire, 17)
-    TAP.equal(sum(len(f[3]) for f in wire.frames if f[0] == h2.DATA) // MB, 16 * 5 + 1, 'all are answered when the client reads')
+    TAP.equal(sum(len(f[3]) for f in wire.frames if f[0] == h2.DATA) // MB, 16 * 5 + 1,
+              'all waiting reads are answered once the client reads')
     wire.close()
     withdrawn_while_waiting(server)
     members.stop()

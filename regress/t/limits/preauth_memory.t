@@ -22,7 +22,8 @@ def burst(server, token, n, size):
     calls = [put.future(request, timeout=120 * claviger.SLOW, metadata=[('token', token)] if token else [])
              for _ in range(n)]
     TAP.equal({claviger.error_of(call.result) for call in calls}, {None},
-              '%d first puts of %d bytes, %s a token' % (n, size, 'with' if token else 'without'))
+              '%d concurrent puts of %d bytes succeed as first requests, %s a token' %
+              (n, size, 'with' if token else 'without'))
     client.close()
 
 
@@ -37,9 +38,10 @@ def attack(server, name, pieces, settings=b''):
     wire.send(frame(PING, 0, 0, bytes(8)))
     is_read = wire.sees(lambda: any(f[:2] == (PING, ACK) for f in wire.frames))
     wire.memory()
-    TAP.ok(is_read, '%s: the backend reads it' % name, wire.goaway())
+    TAP.ok(is_read, '%s: the backend reads all frames of an unauthenticated client' % name, wire.goaway())
     if TAP.requires(not claviger.SANITIZER, 'memory cannot be measured under a sanitizer'):
-        TAP.ok(wire.peak - before < 1.6 * MB, '%s: the backend grows by %.1f MB' % (name, (wire.peak - before) / MB))
+        TAP.ok(wire.peak - before < 1.6 * MB,
+               "%s: the backend's memory stays bounded (grows by %.1f MB)" % (name, (wire.peak - before) / MB))
     wire.close()
 
 
@@ -56,11 +58,13 @@ def uploads(server, token):
     for conn in both:
         conn.sock.sendall(b'POST /v3/kv/put HTTP/1.1\r\nHost: localhost\r\nAuthorization: %s\r\n'
                              b'Content-Length: %d\r\n\r\n' % (token.encode(), len(body)) + body[:400000])
-    TAP.equal(HttpConn(server).log_in('root').post(), 200, 'a login needs no permit')
-    TAP.ok(claviger.wait_until(lambda: any(v.is_readable() for v in both)), 'one of two stalled uploads is closed')
+    TAP.equal(HttpConn(server).log_in('root').post(), 200,
+              'a login succeeds while the only anonymous upload permit is taken')
+    TAP.ok(claviger.wait_until(lambda: any(v.is_readable() for v in both)),
+           'one of two stalled anonymous uploads is closed when there is one permit')
     other = next(v for v in both if not v.is_readable())
     other.sock.sendall(body[400000:])
-    TAP.equal(other.sock.recv(12), b'HTTP/1.1 200', 'and the other one goes on')
+    TAP.equal(other.sock.recv(12), b'HTTP/1.1 200', 'the remaining anonymous upload completes')
     close_all(server, both)
 
 
@@ -75,5 +79,5 @@ attack(server, 'unfinished messages of streams', unfinished(200, 2000000, 4, b'/
 page = field(b':method', b'GET') + field(b':scheme', b'http') + field(b':path', b'/metrics') + field(b':authority', b'localhost')
 attack(server, 'unread pages', [frame(HEADERS, END_HEADERS | END_STREAM, i, page) for i in range(1, 800, 2)], setting(4, 0))
 uploads(server, token)
-TAP.equal(server.stop(), 0, 'stops in order')
+TAP.equal(server.stop(), 0, 'the server shuts down cleanly')
 TAP.done()

@@ -36,7 +36,7 @@ for args, wanted in (([], [0] * 7), (['--backend-nice=15'], [0, 0, 10, 15, 15, 1
     wanted = [min(step, 19 - OWN) for step in wanted]
     claviger.wait_until(lambda: steps(server) == wanted)
     TAP.equal(steps(server), wanted,
-              'postmaster, fast lane, raft worker, and all others, with %s' % args)
+              'the postmaster, hash threads, raft worker and others have the expected nice values with %s' % args)
     connection.close()
-    TAP.equal(server.stop(), 0, 'the server stops in order')
+    TAP.equal(server.stop(), 0, 'the server shuts down cleanly')
 TAP.done()

@@ -43,12 +43,14 @@ def others_go_on(what, users):
     cluster.wait_applied()
     size = first.status().dbSizeInUse
     TAP.ok(0.4 < size / QUOTA < 0.95, what + ': the store stays below 95 %', str(size))
-    TAP.equal([ask(user, 'KV/Put', key=b'k') for user in users], [None] * len(users), ' and '.join(users) + ' can write')
+    TAP.equal([ask(user, 'KV/Put', key=b'k') for user in users], [None] * len(users),
+              ' and '.join(users) + ' can still write after another user has filled the quota')
     first.call('KV/DeleteRange', **BELOW_Z)
     # a compaction keeps the tombstones of its own revision, so that has a short key
     revision = first.call('KV/DeleteRange', **ALL).header.revision
     cluster.wait_applied()
-    TAP.equal({member.status().header.revision for member in cluster}, {revision}, 'the members agree')
+    TAP.equal({member.status().header.revision for member in cluster}, {revision},
+              'all members have the same revision after the refused puts')
     first.call('KV/Compact', revision=revision, physical=True)
     cluster.wait(lambda: all(member.status().dbSizeInUse < QUOTA / 10 for member in cluster), 'the compaction')
     first.put('z', '')
@@ -57,7 +59,8 @@ def others_go_on(what, users):
 def long_keys(method, **fields):
     ask('eve', 'Lease/LeaseGrant', ID=1, TTL=9000)
     answers = {ask('eve', 'KV/Put', key=bytes([i]) * 90000, lease=1) for i in range(20)}
-    TAP.equal((answers, ask('eve', method, **fields)), ({None, NO_SPACE}, None), 'puts are refused, but not ' + method)
+    TAP.equal((answers, ask('eve', method, **fields)), ({None, NO_SPACE}, None),
+              "near the quota, a user's puts are refused but the user can still call " + method)
     others_go_on('long keys', ['root'])
 
 

@@ -62,26 +62,27 @@ def main():
     wire.sees(lambda: len(begun(wire)) == 13)
     wire.send(h2.unary(SHORT, b'/etcdserverpb.KV/Put', E.PutRequest(key=b'k').SerializeToString()))
     TAP.ok(wire.sees(lambda: SHORT in begun(wire)) and len(begun(wire)) == 14,
-           'a put passes long reads that wait for room')
+           'a put overtakes large reads that wait for buffer space')
     wire.send(window(1000))
-    TAP.ok(wire.sees(lambda: has_ended(wire, SHORT)), 'its answer gets the next window')
+    TAP.ok(wire.sees(lambda: has_ended(wire, SHORT)),
+           'the response to a put gets the next flow-control window before large responses')
     wire.close()
 
     wire = connect(server)
     wire.send(ranges(10) + get(b'k'))
     wire.sees(lambda: len(begun(wire)) == 11)
     TAP.ok(begun(wire).index(SHORT) <= 2 and len(begun(wire)) == 11,
-           'a short answer is made before long ones that were asked for earlier', begun(wire))
+           'a short response is built before large ones that were requested earlier', begun(wire))
     wire.close()
 
-    for key, name in ((b'k', 'a short answer'), (b'middle', 'one of 100 kB')):
+    for key, name in ((b'k', 'a short response'), (b'middle', 'a response of 100 kB')):
         wire = connect(server)
         made = claviger.metric(server, 'etcd_mvcc_range_total')
         wire.send(window(WIDE) + ranges(2), read=False)
         wait_until(lambda: claviger.metric(server, 'etcd_mvcc_range_total') == made + 2)
         wire.send(get(key), read=False)
         before = bytes_before_end(wire, SHORT)
-        TAP.ok(before < MB, name + ' has priority on a socket that is full', before)
+        TAP.ok(before < MB, name + ' overtakes large responses on a full socket', before)
         wire.close()
 
     wire = connect(server)
@@ -89,10 +90,11 @@ def main():
     wire.sees(lambda: len(begun(wire)) == 2)
     os.kill(wire.pid, signal.SIGTERM)
     wire.send(window(WIDE))
-    TAP.ok(wire.sees(lambda: has_ended(wire, 1) and has_ended(wire, 3)), 'long answers end, also during a shutdown')
+    TAP.ok(wire.sees(lambda: has_ended(wire, 1) and has_ended(wire, 3)),
+           'large responses are completed even during a shutdown')
     wire.close()
     client.close()
-    TAP.equal(server.stop(), 0, 'stops in order')
+    TAP.equal(server.stop(), 0, 'the server shuts down cleanly')
     TAP.done()
 
 

@@ -31,23 +31,25 @@ def log_of_public(server):
 resource.setrlimit(resource.RLIMIT_CORE, (HARD, HARD))
 has_namespaces = subprocess.run(['unshare', '-n', 'true'], stderr=subprocess.DEVNULL).returncode == 0
 server = claviger.Server(claviger.CHEAP_LOGINS).start()
-TAP.equal(core_limit(server), 0, 'no core files')
+TAP.equal(core_limit(server), 0, 'core files are disabled by default')
 log = claviger.log_since(server, 0)
-TAP.equal('the server is running as root' in log, os.geteuid() == 0, 'a warning if the server runs as root')
-TAP.ok(OPEN not in log, 'none of loopback')
+TAP.equal('the server is running as root' in log, os.geteuid() == 0,
+          'the server logs a warning if and only if it runs as root')
+TAP.ok(OPEN not in log, 'a loopback listener without authentication causes no warning')
 client = HttpConn(server)
 TAP.equal((client.post('auth/user/add', {'name': 'bob', 'hashedPassword': 'x'}), b'UserChangePassword' in client.body),
           (400, True), 'UserAdd with only a hash is refused, with a hint')
-TAP.equal(client.post('auth/user/add', {'name': 'bob', 'password': 'p'}), 200, 'and has made no user')
+TAP.equal(client.post('auth/user/add', {'name': 'bob', 'password': 'p'}), 200,
+          'the refused UserAdd has created no user')
 server.stop()
 if has_namespaces:
-    TAP.ok(OPEN in log_of_public(server), 'a warning of a public address without authentication')
+    TAP.ok(OPEN in log_of_public(server), 'a public listener without authentication causes a warning')
 server.args.append('--core-files')
 if claviger.SANITIZER == 'asan':        # which would lower the limit itself
     server.env['ASAN_OPTIONS'] = claviger.SANITIZER_ENV['ASAN_OPTIONS'] + ':disable_coredump=0'
-TAP.equal(core_limit(server.start()), HARD, 'core_files leaves the limit alone')
+TAP.equal(core_limit(server.start()), HARD, 'with core_files, the server leaves the core size limit unchanged')
 enable_auth(server)
 server.stop()
 if has_namespaces:
-    TAP.ok(OPEN not in log_of_public(server), 'none with authentication')
+    TAP.ok(OPEN not in log_of_public(server), 'a public listener with authentication causes no warning')
 TAP.done()

@@ -49,20 +49,23 @@ def ask(server, path, body=None):
 
 def pages():
     server = claviger.Server(env=ENV, args=['--metrics=extensive']).start()
-    TAP.equal([ask(server, path) for path in PAGES], [200] * 6 + [404], 'the pages of the gateway')
+    TAP.equal([ask(server, path) for path in PAGES], [200] * 6 + [404],
+              'the HTTP pages are served under the system call watch')
     # buffers that grow: realloc() must do without mremap()
     big = json.dumps({'key': claviger.b64('a'), 'value': claviger.b64('v' * 1000000)})
     TAP.equal([ask(server, '/v3/kv/' + path, body) for path, body in (
-        ('put', big), ('range', '{"key": "YQ=="}'), ('txn', big), ('range', '{"nonsense'))], [200, 200, 200, 400], 'JSON')
-    TAP.equal(server.stop(), 0, 'stops in order')
-    check(len(PAGES) + 4, 'needed no other system call')
+        ('put', big), ('range', '{"key": "YQ=="}'), ('txn', big), ('range', '{"nonsense'))], [200, 200, 200, 400],
+              'JSON requests are served under the system call watch')
+    TAP.equal(server.stop(), 0, 'the server shuts down cleanly')
+    check(len(PAGES) + 4, 'backends that serve pages and JSON make only the listed system calls')
 
 
 def others():
     for name, at_least in ('authz/rpc_matrix.t', 8), ('protocol/gateway_websocket.t', 10):
         run = subprocess.run([os.path.join(HERE, '..', name)], env=dict(os.environ, **ENV), stdout=subprocess.PIPE, text=True)
-        TAP.equal((run.returncode, re.findall('^not ok.*', run.stdout, re.M)), (0, []), name + ' passes')
-        check(at_least, 'and its backends needed no other system call')
+        TAP.equal((run.returncode, re.findall('^not ok.*', run.stdout, re.M)), (0, []),
+                  name + ' passes under the system call watch')
+        check(at_least, 'the backends of the nested test make only the listed system calls')
 
 
 def file_use_is_noticed():
@@ -72,7 +75,8 @@ def file_use_is_noticed():
     ask(server, '/version')
     server.stop()
     backends, refused = watched()
-    TAP.ok(backends == 1 and any(trigger in call for call in refused), 'a backend that uses a file is noticed', refused)
+    TAP.ok(backends == 1 and any(trigger in call for call in refused),
+           'the system call watch detects a backend that uses a file', refused)
 
 
 def main():

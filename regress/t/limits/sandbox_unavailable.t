@@ -22,7 +22,8 @@ def test_library_without_memory():
         except RuntimeError:
             pass
         log = open(server.log).read()
-        TAP.ok(server.process.poll() == 1 and message in log, 'no start after a %s without memory: %s' % (how, message), log)
+        TAP.ok(server.process.poll() == 1 and message in log,
+               'the server does not start if libseccomp, out of memory, ends in a %s: %s' % (how, message), log)
         server.kill9()
 
 
@@ -36,15 +37,15 @@ def main():
         server.start()
     except RuntimeError:
         pass
-    TAP.ok(server.process.poll() not in (None, 0), 'does not start')
+    TAP.ok(server.process.poll() not in (None, 0), 'the server does not start on a system without seccomp filters')
     log = open(server.log).read()
     TAP.ok('the system does not support system call filters' in log and '--backend-sandbox=false' in log,
-           'and says why, and with which setting it would', log)
+           'the log explains the missing filters and names --backend-sandbox=false', log)
 
     server.args.append('--backend-sandbox=false')
     server.start()
-    TAP.equal(server.state(), 'ready', 'starts with that setting')
-    TAP.equal(server.stop(), 0, 'stops in order')
+    TAP.equal(server.state(), 'ready', 'the server starts without seccomp filters with --backend-sandbox=false')
+    TAP.equal(server.stop(), 0, 'the server shuts down cleanly')
     test_library_without_memory()
 
 

@@ -83,14 +83,17 @@ def test_holders(server, client):
     cursor = console.Client(server)
     cursor.ask('BEGIN; DECLARE c CURSOR FOR SELECT key FROM keys; FETCH 5 FROM c')
     put(client, b'k', b'v')
-    TAP.equal(len(cursor.ask('FETCH 5 FROM c')), 5, 'a holder that costs little goes on')
+    TAP.equal(len(cursor.ask('FETCH 5 FROM c')), 5, 'a cursor that holds little memory survives a write')
     retire_2mb(client)
-    TAP.ok(wait_until(lambda: metric(server, RETIRED) < MB / 2), 'old versions beyond their share are freed')
-    TAP.equal(error_of(lambda: list(snapshot)), TOO_OLD, 'a snapshot ends with a clear error')
-    TAP.equal(cursor.error('FETCH 5 FROM c'), '72000', 'a cursor of the console too')
+    TAP.ok(wait_until(lambda: metric(server, RETIRED) < MB / 2),
+           'old versions beyond read_snapshot_max_bytes are freed')
+    TAP.equal(error_of(lambda: list(snapshot)), TOO_OLD,
+              'a Snapshot stream fails with a clear error when its version is reclaimed')
+    TAP.equal(cursor.error('FETCH 5 FROM c'), '72000',
+              'a console cursor fails with SQLSTATE 72000 when its version is reclaimed')
     wire.send(h2.frame(h2.SETTINGS, 0, 0, h2.setting(4, 65535)))
-    TAP.ok(wire.is_served(3), 'the connection of a RangeStream lives on')
-    TAP.ok('killing' not in claviger.log_since(server, 0), 'no process was killed')
+    TAP.ok(wire.is_served(3), 'the connection of a RangeStream survives when its version is reclaimed')
+    TAP.ok('killing' not in claviger.log_since(server, 0), 'no process is killed to reclaim old versions')
     for each in (narrow, wire, cursor):
         each.close()
 
@@ -103,7 +106,8 @@ def test_large_answers(server, client):
     answer = txn_later(other, op_range(key=b'l03'), nested, op_range(**SMALL), E.RequestOp(
         request_delete_range=E.DeleteRangeRequest(key=b'l08', range_end=b'm', prev_kv=True)))
     wait_until(lambda: faults.is_stopped(backend))
-    TAP.ok(wait_until(lambda: 0 < metric(server, RESPONSES) < MB / 4), 'an answer of 6 MB takes little shared memory')
+    TAP.ok(wait_until(lambda: 0 < metric(server, RESPONSES) < MB / 4),
+           'a transaction response of 6 MB takes little shared memory')
     fill_large(client)
     compact(client, physical=False)
     fill_large(client)
@@ -112,18 +116,20 @@ def test_large_answers(server, client):
     ranged, changed = inner.response_txn.responses
     TAP.ok([list(one.response_range.kvs), list(ranged.response_range.kvs), changed.response_put.prev_kv,
             len(small.response_range.kvs), list(deleted.response_delete_range.prev_kvs)] ==
-           [want[3:4], want, want[0], 3000, want[8:]], 'and is right after its values were replaced and compacted')
+           [want[3:4], want, want[0], 3000, want[8:]],
+           'a pending response is correct after its values were replaced and compacted')
     other.close()
     compact(client)
 
     huge = E.TxnRequest(success=[op_put(b'hit')] + [op_range(**LARGE)] * 15)
     wire = without_window(server, b'KV/Txn', huge, 300)
     TAP.ok(wait_until(lambda: get(client, b'hit').kvs[0].version == 300 and metric(server, RESPONSES) == 0, 90, 0.1),
-           '300 transactions with answers of 60 MB are carried out')
-    TAP.ok(0 < wire.memory() < 200 * MB * claviger.SLOW, 'their backend makes only the first answers', wire.peak)
+           '300 transactions with unread responses of 60 MB are all applied')
+    TAP.ok(0 < wire.memory() < 200 * MB * claviger.SLOW,
+           'a backend builds only the first of many large unread responses', wire.peak)
     retire_2mb(client)
     TAP.ok(wire.sees(lambda: sum(f[0] == h2.HEADERS and f[1] & h2.END_STREAM for f in wire.frames) == 298),
-           'the others are dropped when they hold too much')
+           'unbuilt responses are dropped when they hold too many old versions')
     wire.close()
 
     wire = without_window(server, b'KV/Txn', E.TxnRequest(success=[op_put(b'hit'), op_range(**LARGE)]), 17)
@@ -131,7 +137,7 @@ def test_large_answers(server, client):
     wire.sees(lambda: sum(f[0] == h2.HEADERS for f in wire.frames) == 16)
     wire.send(h2.frame(h2.RST, 0, 1, b'\0\0\0\x08'))
     TAP.ok(wire.sees(lambda: any(f[:3] == (h2.HEADERS, h2.END_HEADERS, 33) for f in wire.frames)),
-           'an answer that waits is made when its connection has room')
+           'a waiting response is built when its connection has room again')
     wire.close()
 
 
@@ -154,14 +160,16 @@ def test_stopped_backends(server, client):
     os.unlink(hold)
     wait_until(lambda: sum(kv.version for kv in get(client, b'unread').kvs) == 12 or not taker.alive())
     retire_2mb(client)
-    TAP.ok(metric(server, RESPONSES) < 6 * MB, 'unread answers beyond their share are dropped')
+    TAP.ok(metric(server, RESPONSES) < 6 * MB,
+           'the unread responses of a stopped backend are dropped beyond their share of memory')
     TAP.equal(error_of(txn_later(client, op_put(b'k'), op_range(**SMALL), op_range(**SMALL)).result), None,
-              'but not those of others')
+              'other clients still get their responses beside a stopped backend')
     TAP.ok(claviger.are_gone(server, {holder.pid, pinner.pid, taker.pid}),
-           'stopped backends with a hold, a pin or answers are killed')
-    TAP.ok(wait_until(lambda: metric(server, RETIRED) + metric(server, RESPONSES) < MB / 2), 'their memory is freed')
+           'stopped backends that hold a version, a pin or responses are killed')
+    TAP.ok(wait_until(lambda: metric(server, RETIRED) + metric(server, RESPONSES) < MB / 2),
+           'the shared memory of the killed backends is freed')
     os.kill(harmless.pid, signal.SIGCONT)
-    TAP.ok(harmless.is_served(3), 'one that holds nothing is left alone')
+    TAP.ok(harmless.is_served(3), 'a stopped backend that holds no shared memory is not killed')
     for wire in (holder, pinner, taker, harmless):
         wire.close()
 
@@ -169,30 +177,34 @@ def test_stopped_backends(server, client):
 def test_system_refuses(server, client):
     POINTS.arm('store-large-piece', 'error:12')
     TAP.equal((error_of(txn_later(client, op_put(b'done'), op_range(**SMALL)).result), get(client, b'done').count),
-              (DROPPED, 1), 'without memory for its answer an entry has its effect')
+              (DROPPED, 1), 'a transaction takes effect even if there is no memory for its response')
     hold = POINTS.arm('apply-awaits-memory', 'hold')
     POINTS.arm('store-large-piece', 'error:12')
     waiting = txn_later(client, op_put(b'half'), op_put(b'waits', b'v' * 100000))
-    TAP.ok(wait_until(lambda: metric(server, FULL) == 1), 'without memory for a value apply waits')
+    TAP.ok(wait_until(lambda: metric(server, FULL) == 1), 'apply waits when there is no memory for a value')
     TAP.equal((get(client, b'half').count, error_of(lambda: put(client, b'k', b'v'))), (0, NO_SPACE),
-              'reads go on, and writes are refused')
+              'while apply waits for memory, reads succeed and writes are refused')
     os.unlink(hold)
-    TAP.equal((error_of(waiting.result), get(client, b'waits').count), (None, 1), 'the entry is applied afterwards')
+    TAP.equal((error_of(waiting.result), get(client, b'waits').count), (None, 1),
+              'the waiting entry is applied once memory is available')
     wait_until(lambda: metric(server, FULL) == 0)
 
 
 def test_full(server, client):
     errors = [error_of(lambda: put(client, b'f%02d' % i, b'v' * MB)) for i in range(24)]
     TAP.equal((errors[0], errors[-1]), (None, NO_SPACE), 'a full store refuses puts')
-    TAP.equal(error_of(lambda: call(client, 'Lease/LeaseGrant', TTL=60)), NO_SPACE, 'and leases')
+    TAP.equal(error_of(lambda: call(client, 'Lease/LeaseGrant', TTL=60)), NO_SPACE, 'a full store refuses lease grants')
     log = claviger.log_since(server, 0)
-    TAP.ok('fills the memory (limit: memory_limit' in log and 'limit: quota' not in log, 'the log blames the memory, not the quota', log)
+    TAP.ok('fills the memory (limit: memory_limit' in log and 'limit: quota' not in log,
+           'the log names memory_limit, not the quota, as the cause of a full store', log)
     wire = without_window(server, b'KV/RangeStream', E.RangeRequest(**LARGE))
-    TAP.equal(len(get(client, **LARGE).kvs), 16, 'it reads')
+    TAP.equal(len(get(client, **LARGE).kvs), 16, 'a full store serves reads')
     TAP.equal(len(call(client, 'KV/DeleteRange', key=b'f', range_end=b'g', prev_kv=True).prev_kvs),
-              errors.count(None), 'and deletes')
-    TAP.equal(error_of(lambda: compact(client)), None, 'a holder cannot hold the compaction up')
-    TAP.ok(wait_until(lambda: error_of(lambda: put(client, b'k', b'v')) is None), 'writes go on by themselves')
+              errors.count(None), 'a full store accepts deletes')
+    TAP.equal(error_of(lambda: compact(client)), None,
+              'a stalled RangeStream cannot block the compaction of a full store')
+    TAP.ok(wait_until(lambda: error_of(lambda: put(client, b'k', b'v')) is None),
+           'writes are accepted again after the compaction, without disarming an alarm')
     wire.close()
 
 
@@ -210,7 +222,7 @@ def test_small_member():
         cluster.wait_applied()
         TAP.equal((small.call('Maintenance/HashKV').hash, error_of(lambda: small.put('k', 'v'))),
                   (large.call('Maintenance/HashKV').hash, NO_SPACE),
-                  'a member beyond its limit applies all entries and proposes no put' + when)
+                  'a member beyond its memory limit applies all entries but refuses new puts' + when)
     cluster.kill9()
 
 
@@ -223,15 +235,16 @@ def main():
     server = console.Server(args=ARGS, env=POINTS.env()).start()
     client, backend = connect(server)
     worker = claviger.raft_worker(server)
-    TAP.equal(oom_score(backend), min(1000, oom_score(worker) + 900), 'the kernel kills backends before the worker')
+    TAP.equal(oom_score(backend), min(1000, oom_score(worker) + 900),
+              'backends have a higher OOM score than the raft worker')
     for first in range(0, 3000, 100):
         call(client, 'KV/Txn', success=[op_put(b's%04d' % i) for i in range(first, first + 100)])
     fill_large(client)
     for test in (test_holders, test_large_answers, test_stopped_backends, test_system_refuses, test_full):
         test(server, client)
-    TAP.equal(claviger.raft_worker(server), worker, 'still the same raft worker')
+    TAP.equal(claviger.raft_worker(server), worker, 'the raft worker survives all memory shortages')
     client.close()
-    TAP.equal(server.stop(), 0, 'stops in order')
+    TAP.equal(server.stop(), 0, 'the server shuts down cleanly')
     test_small_member()
     TAP.done()
 

@@ -51,25 +51,30 @@ def main():
                          ('compares', {'compare': [compare()] * 127, 'success': [op_put(b'new')]}),
                          ('sorts of its own puts', {'success': [op_put(b'new', b'x' * 1000000), op_put(b'new2')] + [sorts] * 3}),
                          ('nested ranges', {'success': [op_put(b'new')] + [nested] * 20})):
-        TAP.equal(error_of(lambda: txn(**fields)), REFUSED, name + ' are refused')
+        TAP.equal(error_of(lambda: txn(**fields)), REFUSED,
+                  name + ' that read too much are refused in a write transaction')
         answer = get(b'new')
-        TAP.equal((answer.count, answer.header.revision), (0, revision), name + ': nothing was written')
-    TAP.equal(error_of(lambda: txn(failure=[op_put(b'new')] + [op_range()] * 127)), None, 'the branch that does not run')
+        TAP.equal((answer.count, answer.header.revision), (0, revision),
+                  name + ': a transaction that is refused for its reads writes nothing')
+    TAP.equal(error_of(lambda: txn(failure=[op_put(b'new')] + [op_range()] * 127)), None,
+              'reads in the branch that is not taken do not count toward the limit')
     answer = txn(compare=[compare()] * 10, success=[op_put(b'new'), op_range(), op_range(limit=1, sort_target=E.RangeRequest.CREATE)])
     TAP.equal((answer.succeeded, answer.responses[1].response_range.count, len(answer.responses[2].response_range.kvs)),
-              (True, KEYS, 1), 'what is within the bounds runs')
+              (True, KEYS, 1), 'a write transaction within the limit on reads succeeds')
     answer = txn(success=[op_put(b'new')] + [op_range(count_only=True)] * 126 + [op_range(limit=1)])
-    TAP.equal({r.response_range.count for r in answer.responses[1:]}, {KEYS}, 'counting keys does not look at them')
+    TAP.equal({r.response_range.count for r in answer.responses[1:]}, {KEYS},
+              'count_only ranges at the current revision do not count toward the limit')
     answer = txn(success=[op_range(count_only=True)] * 127)
-    TAP.equal(answer.responses[126].response_range.count, KEYS, 'one that only reads may read more')
+    TAP.equal(answer.responses[126].response_range.count, KEYS,
+              'a read-only transaction is exempt from the limit on reads')
     # the bounds do not count a value of the transaction itself that is the first of a sorted range
     last = E.RequestOp(request_txn=E.TxnRequest(success=[E.RequestOp(request_range=E.RangeRequest(
         key=b'k04998', range_end=b'l', limit=1, sort_order=E.RangeRequest.DESCEND))] * 100))
     TAP.like(str(error_of(lambda: txn(success=[op_put(b'kz', b'x' * 1500000)] + [last] * 15))), 'the request was carried out',
              'a response of more than 2 GiB is dropped')
-    TAP.equal(claviger.children(server)[0], worker, 'still the same raft worker')
+    TAP.equal(claviger.children(server)[0], worker, 'the raft worker survives all expensive transactions')
     client.close()
-    TAP.equal(server.stop(), 0, 'stops in order')
+    TAP.equal(server.stop(), 0, 'the server shuts down cleanly')
     TAP.done()
 
 

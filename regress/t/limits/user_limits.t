@@ -75,16 +75,19 @@ def compact(member):
 def test_leases(member):
     ann, eve, root = (User(member, name) for name in ('ann', 'eve', 'root'))
     answers = at_once(20, ann.grant)
-    TAP.equal((answers.count(None), answers.count(LEASE_LIMIT)), (3, 17), 'concurrent grants stop exactly at the limit')
-    TAP.equal([eve.grant(i) for i in (1, 2, 3, 4)], [None] * 3 + [LEASE_LIMIT], 'each user has a limit of its own')
-    TAP.equal(at_once(4, root.grant), [None] * 4, 'root has none')
+    TAP.equal((answers.count(None), answers.count(LEASE_LIMIT)), (3, 17),
+              'concurrent lease grants stop exactly at max_leases_per_user')
+    TAP.equal([eve.grant(i) for i in (1, 2, 3, 4)], [None] * 3 + [LEASE_LIMIT],
+              'max_leases_per_user counts each user separately')
+    TAP.equal(at_once(4, root.grant), [None] * 4, 'max_leases_per_user does not apply to root')
     root.call('Lease/LeaseRevoke', ID=3)
     TAP.equal(eve.grant(4), None, 'a revoke makes room for another lease')
     eve.put(b'leased', lease=2)
     sql(member).ask("DROP USER eve; CREATE USER eve PASSWORD 'eve'")
     TAP.equal(sql(member).ask('SELECT id, keys, owner FROM leases WHERE id < 10'), [['2', '1', None]],
-              'of the leases of a deleted user, only the one with a key runs on')
-    TAP.equal(at_once(3, User(member, 'eve').grant), [None] * 3, 'it does not count for a new user of that name')
+              'only those leases of a deleted user that have keys remain, without an owner')
+    TAP.equal(at_once(3, User(member, 'eve').grant), [None] * 3,
+              'the leases of a deleted user do not count for a new user of that name')
 
 
 def test_bytes(member):
@@ -92,29 +95,33 @@ def test_bytes(member):
     ann.put(b'/a/old')
     root.ask("ALTER ROLE app LIMIT '10kB' ON PREFIX '/a/'; ALTER ROLE app LIMIT 1000 ON PREFIX '/a/b/';"
              "ALTER ROLE app LIMIT 0 ON PREFIX '/a/a'")
-    TAP.equal([ann.put(b'/a/b/', 1001), ann.put(b'/a/b/')], [BYTE_LIMIT, None], 'a limit is exact')
-    TAP.equal(used(member), {'/a/': 2000, '/a/a': 0, '/a/b/': 1000}, 'earlier keys and nested prefixes count')
-    TAP.equal(at_once(20, lambda: ann.put(b'/a/k', 990)).count(None), 8, 'overwrites count, also concurrent ones')
-    TAP.equal(ann.call('KV/Put', key=b'/a/k', ignore_value=True), BYTE_LIMIT, 'so does a value that is kept')
+    TAP.equal([ann.put(b'/a/b/', 1001), ann.put(b'/a/b/')], [BYTE_LIMIT, None],
+              "a role's limit on bytes is enforced exactly")
+    TAP.equal(used(member), {'/a/': 2000, '/a/a': 0, '/a/b/': 1000},
+              'used_bytes includes keys older than the limit and keys under nested prefixes')
+    TAP.equal(at_once(20, lambda: ann.put(b'/a/k', 990)).count(None), 8,
+              "overwrites count toward a role's limit, even concurrent ones")
+    TAP.equal(ann.call('KV/Put', key=b'/a/k', ignore_value=True), BYTE_LIMIT,
+              "a put with ignore_value counts toward a role's limit")
     puts = [pb.RequestOp(request_put=pb.PutRequest(key=key)) for key in (b'/a/1', b'/a/2')]
     nested = pb.RequestOp(request_txn=pb.TxnRequest(success=puts[1:]))
     TAP.equal((ann.call('KV/Txn', success=[puts[0], nested]), member.get('/a/1')), (BYTE_LIMIT, None),
-              'a transaction is refused as a whole')
+              "a transaction that exceeds a role's limit is refused as a whole")
     TAP.equal([ann.put(b'/a'), bob.put(b'/a/k'), ann.call('KV/DeleteRange', key=b'/a/old')], [None] * 3,
-              'other keys, other roles and deletes are not limited')
+              "a role's limit does not affect other prefixes, other roles or deletes")
     compact(member)
-    TAP.equal((used(member)['/a/'], ann.put(b'/a/k')), (2000, None), 'a compaction makes room')
+    TAP.equal((used(member)['/a/'], ann.put(b'/a/k')), (2000, None), "a compaction makes room under a role's limit")
     ann.call('KV/DeleteRange', key=b'/a/k')
 
     remove = "ALTER ROLE app LIMIT NULL ON PREFIX '/a/a'"
     TAP.equal([console.Client(member, 'ann').error(remove), root.error(remove), root.error(remove), ann.put(b'/a/a')],
-              ['42501', None, '42704', None], 'only an administrator removes a limit')
+              ['42501', None, '42704', None], "only an administrator can remove a role's limit")
     TAP.equal([console.Client(member, name).value('SELECT count(*) FROM role_limits') for name in ('ann', 'bob')],
               ['2', '0'], 'users see the limits of their own roles')
     root.ask("CREATE ROLE brief; ALTER ROLE brief LIMIT 1 ON PREFIX '/a/'; ALTER ROLE brief LIMIT 1 ON PREFIX ''")
     before = used(member)['']
     bob.put(b'z')
-    TAP.equal(used(member)[''] - before, 1000, 'the empty prefix has all keys')
+    TAP.equal(used(member)[''] - before, 1000, 'a limit on the empty prefix counts all keys')
     root.ask('DROP ROLE brief')
 
 
@@ -123,22 +130,23 @@ def check_state(member, when):
     owners = dict(sql(member).ask('SELECT owner, count(*) FROM leases GROUP BY owner'))
     TAP.equal((owners, used(member), ann.grant(), ann.put(b'/a/b/')),
               ({None: '1', 'ann': '3', 'eve': '3', 'root': '4'}, {'/a/': 4068, '/a/b/': 1000}, LEASE_LIMIT, BYTE_LIMIT),
-              'owners and limits ' + when)
+              'lease owners and role limits are correct ' + when)
 
 
 def test_copies(cluster):
     first = cluster[0]
-    check_state(first, 'at first')
+    check_state(first, 'before any restart')
     first.kill9()
     cluster.start()
     check_state(first, 'after a crash')
     lagging.forget_log([first])
-    check_state(first.restart(), 'from the tables')
+    check_state(first.restart(), 'when loaded from the tables')
 
     path = os.path.join(first.dir, 'snapshot')
     cluster.etcdctl('snapshot', 'save', path)
     dump = lagging.tool('clav_dump', path)[1]
-    TAP.ok('"owner":"ann"' in dump and '{"max_bytes":1000,"prefix":"/a/b/"}]' in dump, 'clav_dump shows them')
+    TAP.ok('"owner":"ann"' in dump and '{"max_bytes":1000,"prefix":"/a/b/"}]' in dump,
+           'clav_dump shows lease owners and role limits')
     restored = with_console(Cluster(1, cluster.args)[0])
     lagging.tool('clav_restore', path, '--data-dir', restored.data)
     check_state(restored.start(), 'after a restore')
@@ -150,7 +158,7 @@ def test_copies(cluster):
     second.restart()
     cluster.leader()
     TAP.equal((User(second, 'ann').grant(), bool(lagging.are_equal(cluster))), (None, True),
-              'all members apply the limit of the member that was asked')
+              'all members apply the lease limit of the member that received the request')
 
 
 def test_foreign_leases(member):
@@ -162,14 +170,14 @@ def test_foreign_leases(member):
     una.grant(1)
     TAP.equal([listed(tom), shown('tom'), listed(una), shown('una')], [[], [], [1], [['1']]], 'only its owner sees an empty lease')
     TAP.equal([tom.put(b'/tom/k', lease=1), tom.put(b'/both/k', lease=1)], [DENIED, None],
-              'it can be handed to another user, for keys that the owner may write')
+              'another user may attach to an empty lease only keys that its owner may write')
     una.grant(2)
     una.put(b'/both/a', lease=2)
     put = pb.RequestOp(request_put=pb.PutRequest(key=b'/tom/k', lease=2))
     TAP.equal([tom.put(b'/tom/k', lease=2), tom.call('KV/Txn', success=[put]), tom.put(b'/both/b', lease=2)], [DENIED, DENIED, None],
-              'another user attaches only keys that the owner may write')
+              'another user may attach to a lease with keys only keys that its owner may write')
     TAP.equal([shown('tom'), una.call('Lease/LeaseRevoke', ID=2), User(member, 'root').call('Lease/LeaseRevoke', ID=1)], [[], None, None],
-              'so the lease stays with its owner')
+              'a lease stays with its owner after another user has attached keys')
     sql(member).ask('DROP USER una, tom')
 
 
@@ -177,20 +185,23 @@ def test_quota(member):
     bob, eve, root = (User(member, name) for name in ('bob', 'eve', 'root'))
     TAP.equal((at_once(510, eve.grant).count(None), bob.grant()), (QUOTA // 8192, None),
               'by default one user cannot take all leases')
-    TAP.equal(eve.put(b'k', 1400000), None, 'below 95 % of the quota a user may write any amount')
+    TAP.equal(eve.put(b'k', 1400000), None, 'below 95 % of the quota, a user may write a large value')
     for size in (1400000, 200000, 20000, 2000):
         answers = [None]
         while None in answers:
             answers = [eve.put(b'k', size)]
     TAP.equal((set(answers), eve.call('KV/Put', key=b'k', ignore_value=True)), ({NO_SPACE}, NO_SPACE),
-              'a user who writes without end is refused')
-    TAP.ok(0.94 < member.status().dbSize / QUOTA < 0.95, 'at 95 % of the quota', member.status().dbSize)
-    TAP.equal([bob.put(b'b', 5000), root.put(b'r', 100000), bob.grant()], [NO_SPACE, None, NO_SPACE], 'so are other users, but not root')
+              'a user who keeps writing is eventually refused')
+    TAP.ok(0.94 < member.status().dbSize / QUOTA < 0.95,
+           "a user's writes are refused at 95 % of the quota", member.status().dbSize)
+    TAP.equal([bob.put(b'b', 5000), root.put(b'r', 100000), bob.grant()], [NO_SPACE, None, NO_SPACE],
+              'at 95 % of the quota, all users except root are refused')
     TAP.equal((len(member.call('Maintenance/Alarm').alarms), 'writes from user "eve"' in member.log_text()), (0, True),
-              'there is no alarm, but a warning')
-    TAP.like(member.log_text(), r'reserved for administrators \(limit: quota_backend_bytes', 'the log names that part of the quota')
+              'reaching 95 % of the quota logs a warning but raises no alarm')
+    TAP.like(member.log_text(), r'reserved for administrators \(limit: quota_backend_bytes',
+             'the log says that the rest of the quota is reserved for administrators')
     compact(member)
-    TAP.equal(eve.put(b'k', 200000), None, 'a compaction ends the refusals')
+    TAP.equal(eve.put(b'k', 200000), None, 'users can write again after a compaction')
 
 
 limited = make_cluster('--max-leases-per-user=3')
