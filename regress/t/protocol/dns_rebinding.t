@@ -35,19 +35,22 @@ def test_default():
     metrics, public = claviger.free_port(), claviger.free_port()
     server = claviger.Server(args=['--listen-metrics-urls=http://127.0.0.1:%d,http://0.0.0.0:%d' % (metrics, public),
                                    '--advertise-client-urls=http://db.example:2379']).start()
-    for name, request, success in (('JSON', RANGE, 200), ('a WebSocket', ('GET', '/v3/watch', None, UPGRADE), 101),
+    for name, request, success in (('a JSON request', RANGE, 200), ('a WebSocket upgrade', ('GET', '/v3/watch', None, UPGRADE), 101),
                                    ('/debug/vars', ('GET', '/debug/vars'), 200), ('/health', ('GET', '/health'), 200)):
-        TAP.equal([status(server.port, host, *request) for host in (EVIL, 'localhost:2379')], [421, success], name)
+        TAP.equal([status(server.port, host, *request) for host in (EVIL, 'localhost:2379')], [421, success],
+                  name + ' gets 421 with a foreign Host, and succeeds with localhost')
     TAP.equal([status(port, EVIL, 'GET', '/metrics') for port in (server.port, metrics, public)], [421, 421, 200],
-              'metrics, on loopback listeners only')
-    TAP.equal([http2_status(server, host) for host in (EVIL, 'localhost')], ['421', '200'], ':authority of HTTP/2')
+              '/metrics rejects a foreign Host only on loopback listeners')
+    TAP.equal([http2_status(server, host) for host in (EVIL, 'localhost')], ['421', '200'],
+              'an HTTP/2 request with a foreign :authority gets 421')
     own = ['LocalHost', '127.0.0.1:1', '[::1]:2379', '192.0.2.1', 'DB.example:2379']
     foreign = ['localhost.evil.example', '127.0.0.1.evil.example', 'db.example.evil.example', 'db', 'x' * 300]
-    TAP.equal([host for host in own + foreign if status(server.port, host, *RANGE) != 421], own, "the server's own names")
+    TAP.equal([host for host in own + foreign if status(server.port, host, *RANGE) != 421], own,
+              'only localhost, IP addresses and the advertised name are accepted as Host')
     with socket.create_connection(('127.0.0.1', server.port)) as sock:
         sock.sendall(b'GET /health HTTP/1.0\r\n\r\n')
-        TAP.ok(b' 200 ' in sock.recv(100), "a load balancer's check without a Host")
-    TAP.ok(Wire(server).is_served(1), 'gRPC takes any :authority')
+        TAP.ok(b' 200 ' in sock.recv(100), 'a health check without a Host header is answered')
+    TAP.ok(Wire(server).is_served(1), 'gRPC accepts any :authority')
     server.kill9()
 
 
@@ -55,7 +58,7 @@ def test_settings():
     for setting, want in ('*', [200, 200]), ('evil.example', [200, 421]):
         server = claviger.Server(args=['--host-whitelist=' + setting]).start()
         TAP.equal([status(server.port, host, *RANGE) for host in (EVIL, 'localhost')], want,
-                  '--host-whitelist=%s means what it does in etcd' % setting)
+                  '--host-whitelist=%s has the same effect as in etcd' % setting)
         server.kill9()
 
 
@@ -74,15 +77,17 @@ def test_proxy():
         return connection.getresponse().status
 
     server.start()
-    TAP.equal(proxied(RANGE), 421, 'without authentication, only the Host protects the keys')
-    TAP.like(lambda: claviger.log_since(server, 0), 'limit: host_whitelist', 'the log names the setting')
+    TAP.equal(proxied(RANGE), 421, "without authentication, a proxy's foreign Host is rejected")
+    TAP.like(lambda: claviger.log_since(server, 0), 'limit: host_whitelist',
+             'the log names host_whitelist as the cause of a rejection')
     server.set_up()
     TAP.equal([proxied(request) for request in (('GET', '/version'), login, RANGE)], [200, 200, 400],
-              'with authentication a proxy is served')
-    TAP.equal(status(server.port, EVIL, *login), 421, 'a page still cannot try passwords')
-    TAP.equal(proxied(RANGE, '127.0.0.2'), 421, 'nor use a rule with trust')
+              'with authentication, a proxy with a foreign Host is served')
+    TAP.equal(status(server.port, EVIL, *login), 421,
+              'with authentication, a web page with a foreign Host still cannot log in')
+    TAP.equal(proxied(RANGE, '127.0.0.2'), 421, 'a request with a foreign Host cannot use a trust rule')
     server.psql('AUTH ENABLE PERMISSIVE;')
-    TAP.equal(proxied(RANGE), 421, 'nor permissive mode')
+    TAP.equal(proxied(RANGE), 421, 'a request with a foreign Host cannot use permissive mode')
     server.kill9()
 
 

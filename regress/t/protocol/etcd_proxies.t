@@ -33,13 +33,15 @@ def check(kind, cluster):
         return proxy.etcdctl('--user=alice:secret', *command)[1]
 
     TAP.equal(as_alice('put', '/alice/' + kind, 'v'), 'OK\n', kind + ': a user logs in and writes')
-    TAP.equal(as_alice('get', '--print-value-only', '/alice/' + kind), 'v\n', kind + ': and reads')
-    TAP.like(as_alice('get', '/secret'), 'permission denied', kind + ': only the keys of the role')
-    TAP.like(proxy.etcdctl('get', '/alice/' + kind)[1], 'user name is empty', kind + ': no key without a login')
-    TAP.like(proxy.etcdctl('--user=alice:wrong', 'get', 'a')[1], 'authentication failed', kind + ': a wrong password')
+    TAP.equal(as_alice('get', '--print-value-only', '/alice/' + kind), 'v\n', kind + ': a user reads a permitted key')
+    TAP.like(as_alice('get', '/secret'), 'permission denied', kind + ": a read outside the user's role is denied")
+    TAP.like(proxy.etcdctl('get', '/alice/' + kind)[1], 'user name is empty',
+             kind + ': a read without a login is rejected')
+    TAP.like(proxy.etcdctl('--user=alice:wrong', 'get', 'a')[1], 'authentication failed',
+             kind + ': a wrong password is rejected')
     lease = as_alice('lease', 'grant', '600').split()[1]
     TAP.like(as_alice('lease', 'keep-alive', '--once', lease), 'keepalived with TTL', kind + ': a lease is renewed')
-    TAP.equal(as_alice('lock', '/alice/lock', 'echo', 'locked'), 'locked\n', kind + ': a lock')
+    TAP.equal(as_alice('lock', '/alice/lock', 'echo', 'locked'), 'locked\n', kind + ': a user acquires a lock')
 
     alice = claviger.Client(proxy, token=cluster[0].login('alice', 'secret'))
     revision = cluster[0].put('/alice/watched', kind).header.revision
@@ -51,7 +53,8 @@ def check(kind, cluster):
         ended.wait()
     responses = alice.channel.stream_stream('/etcdserverpb.Watch/Watch', pb.WatchRequest.SerializeToString,
                                             pb.WatchResponse.FromString)(requests(), 60, [('token', alice.token)])
-    TAP.equal(next(r.events[0].kv.value for r in responses if r.events), kind.encode(), kind + ': a watch')
+    TAP.equal(next(r.events[0].kv.value for r in responses if r.events), kind.encode(),
+              kind + ': a watch receives its event')
     ended.set()
 
     # the manual warns of this

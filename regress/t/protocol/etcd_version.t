@@ -41,7 +41,8 @@ def reload(version):
 
 
 TAP.equal(reported(), expected('3.7', 1), 'the default is 3.7, so the Go client 3.7 does not reject an old cluster')
-TAP.like(claviger.run(member.program(), '--version')[1], r'^etcd Version: 3\.7\.1\n', '--version agrees')
+TAP.like(claviger.run(member.program(), '--version')[1], r'^etcd Version: 3\.7\.1\n',
+         '--version prints the default etcd version')
 for minor, patch in ('3.4', 0), ('3.10', 12), ('999.999', 999):
     reload('%s.%s' % (minor, patch))
     claviger.wait_until(lambda: reported() == expected(minor, patch), 30)
@@ -53,5 +54,5 @@ for reason, versions in {
         'must be 3.4.0 or later': ['3.3.99', '2.9.0', '0.0.0']}.items():
     TAP.equal([version for version in versions
                if reason not in str(claviger.run(member.program(), '--check', '--data-dir', member.data, '--emulated-etcd-version=' + version))],
-              [], 'the setting ' + reason)
+              [], 'emulated_etcd_version ' + reason)
 TAP.done()

@@ -41,41 +41,44 @@ def with_certificates(directory, with_auth, cors, names_count=True):
                              (['--client-cert-auth'] if names_count else []) +
                              (['--cors', cors] if cors else []), tls=True).start()
     browser = Browser(server, directory)
-    name = '%s, cors %s%s: ' % ('auth on' if with_auth else 'auth off', cors or 'as it is',
-                                '' if names_count else ', a certificate only lets in')
+    name = '%s, cors %s%s: ' % ('auth on' if with_auth else 'auth off', cors or 'by default',
+                                '' if names_count else ', without client-cert-auth')
     if with_auth:
         for path, body in (('user/add', {'name': 'root', 'password': 'r'}), ('role/add', {'name': 'root'}),
                            ('user/grant', {'user': 'root', 'role': 'root'}), ('enable', {})):
-            TAP.equal(browser.post(None, '/v3/auth/' + path, body)[0], 200, name + path)
+            TAP.equal(browser.post(None, '/v3/auth/' + path, body)[0], 200, name + '/v3/auth/%s succeeds' % path)
     put = {'key': b64('a'), 'value': b64('1')}
     own = server.url
-    TAP.equal(browser.post(None, '/v3/kv/put', put)[0], 200, name + 'no browser')
-    TAP.equal(browser.post(own, '/v3/kv/put', put)[0], 200, name + 'a page of our own')
+    TAP.equal(browser.post(None, '/v3/kv/put', put)[0], 200, name + 'a request without an Origin is served')
+    TAP.equal(browser.post(own, '/v3/kv/put', put)[0], 200, name + "a request from the server's own origin is served")
     evil = {'key': b64('a'), 'value': b64('evil')}
     for origin in ('https://evil.example', 'null', own.replace('https', 'http'), own + '.evil.example', own + '0', 'x'):
         for path in ('/v3/kv/put', '/v3beta/kv/put', '/v3alpha/kv/put'):
             status, answer = browser.post(origin, path, evil)
-            TAP.ok(status in (403, 404), name + 'refused: ' + origin + ' ' + path, str((status, answer)))
+            TAP.ok(status in (403, 404),
+                   name + 'a put is refused from the origin ' + origin + ' ' + path, str((status, answer)))
         TAP.equal(browser.post(origin, '/v3/kv/put', evil), (403, {'error': REFUSED, 'message': REFUSED, 'code': 7}),
-                  name + 'told why: ' + origin)
+                  name + 'the error explains the refusal of the origin ' + origin)
     for path in ('kv/range', 'watch', 'lease/grant', 'auth/user/list', 'maintenance/snapshot', 'cluster/member/list'):
-        TAP.equal(browser.post('https://evil.example', '/v3/' + path, {})[0], 403, name + 'refused: ' + path)
-    TAP.equal(browser.value(), b64('1'), name + 'nothing was written')
+        TAP.equal(browser.post('https://evil.example', '/v3/' + path, {})[0], 403,
+                  name + 'a foreign origin is refused on ' + path)
+    TAP.equal(browser.value(), b64('1'), name + 'the refused requests wrote nothing')
     TAP.equal(browser.post('https://good.example', '/v3/kv/put', put)[0], 200 if cors and 'good' in cors else 403,
-              name + 'an origin that cors names or not')
+              name + 'an origin is served only if cors lists it by name')
     # nobody's business, so everybody's
-    TAP.equal(browser.connection.ask('GET', '/version', None, {'Origin': 'https://evil.example'})[0], 200, name + '/version')
+    TAP.equal(browser.connection.ask('GET', '/version', None, {'Origin': 'https://evil.example'})[0], 200,
+              name + '/version is served to any origin')
     browser.connection.close()
-    TAP.equal(server.stop(), 0, name + 'stops in order')
+    TAP.equal(server.stop(), 0, name + 'the server shuts down cleanly')
 
 
 def without_certificates(args, status):
     server = claviger.Server(args).start()
     connection = jsonclient.Connection(server)
     TAP.equal(connection.ask('POST', '/v3/kv/put', json.dumps({'key': b64('a')}), {'Origin': 'https://some.example'})[0], status,
-              'a foreign page without certificates, %s' % (args or 'by default'))
+              'without client certificates, a foreign origin is served only if cors allows it (%s)' % (args or 'by default'))
     connection.close()
-    TAP.equal(server.stop(), 0, 'stops in order')
+    TAP.equal(server.stop(), 0, 'the server shuts down cleanly')
 
 
 def main():

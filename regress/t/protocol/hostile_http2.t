@@ -497,7 +497,7 @@ def run_attack(target, name, attack, limit_mb, options):
     share = max(wire.busy, quiet(wire))
     wire.memory()
     wire.close()
-    TAP.ok(holds, '%s %s: ended or borne as it should be' % (target.name, name), note)
+    TAP.ok(holds, '%s %s: the server ends or withstands the attack as expected' % (target.name, name), note)
     TAP.ok(0 < wire.peak <= limit_mb * MB * MEMORY,
            '%s %s: memory of the backend is bounded (%.0f of %d MB)' %
            (target.name, name, wire.peak / MB, limit_mb * MEMORY))
@@ -519,9 +519,9 @@ def run_bad_frames(target):
         if not wire.sees(lambda: wire.closed or any(f[0] == RST for f in wire.frames)):
             open_still.append(name)
         wire.close()
-    TAP.equal(open_still, [], '%s: %d broken frames end connection or stream' % (target.name, len(BAD)))
+    TAP.equal(open_still, [], '%s: each of %d malformed frames ends its connection or stream' % (target.name, len(BAD)))
     target.wait_honest(began)
-    target.check_honest('broken frames', began)
+    target.check_honest('malformed frames', began)
 
 
 def run_slow_hello(target):
@@ -537,13 +537,14 @@ def run_slow_hello(target):
             ended, note = drip(wire, data, 0.2, HANDSHAKE + HANDSHAKE_GRACE)
         else:
             ended, note = wire.ends(HANDSHAKE + HANDSHAKE_GRACE), ''
-        TAP.ok(ended, '%s: a hello that is %s is not waited for' % (target.name, name), note)
+        TAP.ok(ended, '%s: a stalled handshake (%s) is closed by handshake_timeout' % (target.name, name), note)
         wire.close()
     for name, data in (('HTTP/1.1', b'GET / HTTP/1.1\r\n\r\n'), ('noise', os.urandom(3000)),
                        ('TLS alert', b'\x15\x03\x03\x00\x02\x02\x28'), ('long line', b'P' * 100000)):
         wire = Wire(target.server, preface=False)
         wire.send(data)
-        TAP.ok(wire.ends(HANDSHAKE + HANDSHAKE_GRACE), '%s: %s is sent away' % (target.name, name))
+        TAP.ok(wire.ends(HANDSHAKE + HANDSHAKE_GRACE),
+               '%s: a connection that begins with invalid bytes (%s) is closed' % (target.name, name))
         wire.close()
     target.check_honest('slow hello', began)
 
@@ -568,7 +569,7 @@ def run_half_open(target):
     began = time.time()
     # the server accepts connections in this order, so all of them come before the new client
     sockets = [claviger.open_connection(target.server) for _ in range(120)]
-    TAP.ok(is_let_in(target), '%s: a new client is let in after %.1f s of 120 silent ones' %
+    TAP.ok(is_let_in(target), '%s: a new client is served beside 120 silent connections (after %.1f s)' %
            (target.name, time.time() - began))
     for s in sockets:
         s.close()
@@ -590,7 +591,7 @@ for tls in (False, True):
         run_slow_hello(target)
         run_half_open(target)
     target.honest.stop()
-    TAP.ok(is_let_in(target), '%s: served after all that' % target.name)
+    TAP.ok(is_let_in(target), '%s: a new client is served after all attacks' % target.name)
     TAP.equal(target.server.stop(), 0, '%s: the server stops cleanly' % target.name)
     log = open(target.server.log).read()
     TAP.ok('terminated by signal' not in log and 'FATAL' not in log and 'PANIC' not in log,

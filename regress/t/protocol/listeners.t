@@ -40,11 +40,13 @@ def both_on_one_port(tls, ca):
     server = claviger.Server(args=tls)
     server.args += ['--listen-client-urls', 'http://%s, https://%s' % (server.endpoint, server.endpoint)]
     server.start()
-    TAP.equal(status(server.endpoint), 'answered', 'gRPC without TLS')
-    TAP.equal(status(server.endpoint, ca), 'answered', 'gRPC with TLS on the same port')
-    TAP.equal(curl('http://%s/health' % server.endpoint), '200 1.1', 'HTTP without TLS')
-    TAP.equal(curl('https://%s/health' % server.endpoint, '--cacert', ca, '--http1.1'), '200 1.1', 'HTTP with TLS')
-    TAP.ok('(TLS and plain)' in open(server.log).read(), 'the log names both')
+    TAP.equal(status(server.endpoint), 'answered', 'a port with both schemes serves gRPC without TLS')
+    TAP.equal(status(server.endpoint, ca), 'answered', 'a port with both schemes serves gRPC with TLS')
+    TAP.equal(curl('http://%s/health' % server.endpoint), '200 1.1', 'a port with both schemes serves HTTP without TLS')
+    TAP.equal(curl('https://%s/health' % server.endpoint, '--cacert', ca, '--http1.1'), '200 1.1',
+              'a port with both schemes serves HTTP with TLS')
+    TAP.ok('(TLS and plain)' in open(server.log).read(),
+           'the log says that the port serves both TLS and plain connections')
     server.stop()
 
 
@@ -54,12 +56,15 @@ def http_apart(tls, ca):
     server.args += ['--listen-client-http-urls', 'http://%s,https://%s' % (http, https)]
     server.start()
     TAP.equal(status(server.endpoint), 'answered', 'listen_client_urls serve gRPC')
-    TAP.equal(curl('http://%s/health' % server.endpoint), '000 0', 'but no HTTP/1.1')
-    TAP.equal(curl('http://%s/health' % server.endpoint, '--http2-prior-knowledge'), '415 2', 'and no pages')
+    TAP.equal(curl('http://%s/health' % server.endpoint), '000 0',
+              'listen_client_urls serve no HTTP/1.1 if listen_client_http_urls is set')
+    TAP.equal(curl('http://%s/health' % server.endpoint, '--http2-prior-knowledge'), '415 2',
+              'listen_client_urls serve no pages over HTTP/2 if listen_client_http_urls is set')
     TAP.equal(status(http), 'UNIMPLEMENTED', 'listen_client_http_urls serve no gRPC')
-    TAP.equal(status(https, ca), 'UNIMPLEMENTED', 'nor with TLS')
-    TAP.equal(curl('http://%s/health' % http), '200 1.1', 'but pages')
-    TAP.equal(curl('https://%s/v3/maintenance/status' % https, '--cacert', ca, '-d', '{}'), '200 2', 'and JSON')
+    TAP.equal(status(https, ca), 'UNIMPLEMENTED', 'listen_client_http_urls serve no gRPC over TLS')
+    TAP.equal(curl('http://%s/health' % http), '200 1.1', 'listen_client_http_urls serve /health')
+    TAP.equal(curl('https://%s/v3/maintenance/status' % https, '--cacert', ca, '-d', '{}'), '200 2',
+              'listen_client_http_urls serve the JSON API over TLS')
     server.stop()
 
 
@@ -67,7 +72,8 @@ def chosen_ports():
     server = claviger.Server(args=['--listen-client-urls', 'http://127.0.0.1:0',
                                    '--advertise-client-urls', 'http://127.0.0.1:0']).start()
     server.endpoint = open(os.path.join(server.data, 'claviger.pid')).read().split('\n')[3].split('://')[1]
-    TAP.equal(client_urls(server), ['http://' + server.endpoint], 'port 0 is advertised as the port that it became')
+    TAP.equal(client_urls(server), ['http://' + server.endpoint],
+              'port 0 is advertised as the port that the system chose')
     server.stop()
 
 

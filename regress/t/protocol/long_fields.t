@@ -88,9 +88,10 @@ def main():
     for who in (None, 'alice', 'root'):
         position = os.path.getsize(server.log)
         ncalls, unanswered = sweep(claviger.Client(server, token=who and token_of(server, who, who)))
-        TAP.ok(ncalls > 200 and not unanswered, '%s: each of %d calls is answered' % (who or 'nobody', ncalls), unanswered)
-        TAP.equal(DEATH.findall(faults.log_since(server, position)), [], 'and no process has died')
-    TAP.equal(server.stop(), 0, 'stops in order')
+        TAP.ok(ncalls > 200 and not unanswered,
+               '%s: each of %d calls with an oversized field is answered' % (who or 'anonymous', ncalls), unanswered)
+        TAP.equal(DEATH.findall(faults.log_since(server, position)), [], 'no process dies from oversized fields')
+    TAP.equal(server.stop(), 0, 'the server shuts down cleanly')
     TAP.done()
 
 

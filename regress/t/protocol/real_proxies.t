@@ -56,14 +56,16 @@ wait_until(lambda: socket.socket().connect_ex(('127.0.0.1', HTTP_PORT)) == 0)
 for (proxy, target), port in ROUTES.items():
     if target == 'console':
         TAP.equal([SERVER.psql('SELECT 1', '-At', port=port, settings='sslmode=' + mode) for mode in ('disable', 'require')],
-                  ['1\n'] * 2, proxy + ': psql')
+                  ['1\n'] * 2, proxy + ': psql connects through the proxy with and without TLS')
         continue
     url = '%s://127.0.0.1:%d' % (target, port)
     TAP.equal(claviger.etcdctl('--endpoints=' + url, *['--cacert=' + CA] * (target == 'https'), '--user=root:root', 'put', 'a', 'b'),
-              (0, 'OK\n'), '%s, %s: etcdctl' % (proxy, target))
-    TAP.equal([login(url), login(url, BARRED)], ['200', '400'], '  HBA rules see the client')
-TAP.equal(login('http://127.0.0.1:%d' % HTTP_PORT), '200', "nginx's proxy_pass, with the upstream's name as Host")
-TAP.unlike(claviger.log_since(SERVER, 0), 'limit: ', 'no limit has acted')
+              (0, 'OK\n'), '%s, %s: etcdctl writes through the proxy' % (proxy, target))
+    TAP.equal([login(url), login(url, BARRED)], ['200', '400'],
+              'HBA rules match the address of the client behind the proxy')
+TAP.equal(login('http://127.0.0.1:%d' % HTTP_PORT), '200',
+          "a login succeeds through nginx's proxy_pass with the upstream's name as Host")
+TAP.unlike(claviger.log_since(SERVER, 0), 'limit: ', 'no proxied connection hits a limit')
 for process in proxies:
     process.terminate()
     process.wait()

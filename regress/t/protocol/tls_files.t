@@ -77,35 +77,37 @@ def renewal():
     volume = Volume('volume', crt='first.crt', key='first.key', ca='ca.crt', crl='nobody.crl')
     server = claviger.Server(tls=True, args=['--client-cert-auth'] + volume.args(
         cert_file='crt', key_file='key', trusted_ca_file='ca', client_crl_file='crl')).start()
-    TAP.equal(served(server), ['first'], 'the certificate of the start')
+    TAP.equal(served(server), ['first'], 'the server presents the configured certificate after its start')
     TAP.equal(lines(server, 'the revocation list of .* was due to be replaced by 2020-02-01 .*; it remains in effect'), 1,
-              'a list past its date prevents no start, and the log says so')
+              'an outdated CRL does not prevent the start, and is logged')
     volume.put(crt='second.crt', key='second.key', ca='ca.crt', crl='nobody.crl')
-    TAP.equal(served(server), ['second'], 'another volume counts for the next connection')
+    TAP.equal(served(server), ['second'],
+              'a certificate replaced in a Kubernetes volume takes effect for the next connection')
 
     # one after the other
     shutil.copy(at('first.crt'), os.path.join(volume.path, 'crt'))
     TAP.equal([served(server) for _ in range(3)], [['second']] * 3, 'a certificate without its key is not served')
     TAP.equal(lines(server, 'certificates not reloaded: .*the key does not match the certificate'), 1,
-              'and the log says so once')
+              'a certificate that does not match its key is logged once')
     shutil.copy(at('first.key'), os.path.join(volume.path, 'key'))
-    TAP.equal(served(server), ['first'], 'with its key it is')
+    TAP.equal(served(server), ['first'], 'the new certificate is served once its key is in place')
     with open(os.path.join(volume.path, 'crt'), 'w') as file:
         file.write(open(at('second.crt')).read()[:300])
         file.flush()
-        TAP.equal(served(server), ['first'], 'half a file changes nothing')
+        TAP.equal(served(server), ['first'], 'a half-written certificate file leaves the old certificate in use')
     os.remove(os.path.join(volume.path, 'crt'))
-    TAP.equal(served(server), ['first'], 'nor does one that is gone')
+    TAP.equal(served(server), ['first'], 'a missing certificate file leaves the old certificate in use')
     volume.put(crt='second.crt', key='second.key', ca='ca.crt', crl='nobody.crl')
     os.symlink('..data/crt', os.path.join(volume.path, 'crt'))
-    TAP.equal(served(server), ['second'], 'the next good one counts again')
+    TAP.equal(served(server), ['second'], 'a valid certificate takes effect again after invalid ones')
 
     alice, bob = (claviger.Watcher(server, DIRECTORY, name) for name in ('alice', 'bob'))
     volume.put(crt='second.crt', key='second.key', ca='ca.crt', crl='alice-late.crl')
-    TAP.equal(alice.end(), grpc.StatusCode.UNAVAILABLE, 'the revoked client loses its connection, though nobody connects')
+    TAP.equal(alice.end(), grpc.StatusCode.UNAVAILABLE,
+              'a new CRL disconnects a revoked client even if no new connection arrives')
     bob.put(b'1')
-    TAP.equal(bob.next_value(), b'1', 'the other one goes on')
-    TAP.equal(server.stop(), 0, 'stops in order')
+    TAP.equal(bob.next_value(), b'1', 'a client that is not revoked keeps its watch after a new CRL')
+    TAP.equal(server.stop(), 0, 'the server shuts down cleanly')
 
 
 def dates():
@@ -117,11 +119,12 @@ def dates():
             cert_file='crt', key_file='key', trusted_ca_file='ca', client_crl_file='crl')).start()
     TAP.equal(served(server), ['late'], 'an expired certificate is served')
     TAP.equal(lines(server, 'ERROR: cert_file: the certificate "O=test,CN=late" .* has expired: it was valid until 2020-02-01'), 1,
-              'the log says that it has expired')
+              'the log reports an expired certificate')
     check = subprocess.run([os.path.join(claviger.BINDIR, 'claviger'), '--check', '--data-dir', server.data,
                             '--listen-client-urls', 'https://' + server.endpoint] + volume.args(cert_file='crt', key_file='key'),
                            capture_output=True, text=True)
-    TAP.ok(check.returncode == 0 and 'CN=late" ' in check.stderr and 'has expired' in check.stderr, 'and so does --check',
+    TAP.ok(check.returncode == 0 and 'CN=late" ' in check.stderr and 'has expired' in check.stderr,
+           '--check reports an expired certificate but succeeds',
            check.stderr)
 
     def page():
@@ -130,14 +133,18 @@ def dates():
 
     find = lambda text: re.findall(text, page(), re.M)
     TAP.equal(find(r'^claviger_certificate_expiry_time_seconds\{setting="cert_file",subject="O=test,CN=late",'
-                   r'serial="\w+"\} (\d+)$'), ['1580515200'], 'the metric of the certificate')
+                   r'serial="\w+"\} (\d+)$'), ['1580515200'],
+              'the metrics report the expiry time of the server certificate')
     TAP.equal(find(r'^claviger_revocation_list_next_update_time_seconds\{setting="client_crl_file",'
-                   r'issuer="CN=test CA"\} (\d+)$'), ['1580515200'], 'that of the list')
-    TAP.equal(len(find('^claviger_certificate_expiry_time_seconds.*trusted_ca_file')), 1, 'that of the CA')
+                   r'issuer="CN=test CA"\} (\d+)$'), ['1580515200'],
+              'the metrics report the next update time of the CRL')
+    TAP.equal(len(find('^claviger_certificate_expiry_time_seconds.*trusted_ca_file')), 1,
+              'the metrics report the expiry time of the CA certificate')
     volume.put(crt='first.crt', key='first.key', ca='ca.crt', crl='alice-late.crl')
-    TAP.equal(served(server), ['first'], 'another certificate')
-    TAP.equal(len(find('^claviger_certificate_expiry_time_seconds.*CN=first')), 1, 'and its metric')
-    TAP.equal(server.stop(), 0, 'stops in order')
+    TAP.equal(served(server), ['first'], 'a valid certificate replaces an expired one without a restart')
+    TAP.equal(len(find('^claviger_certificate_expiry_time_seconds.*CN=first')), 1,
+              'the expiry metric follows a replaced certificate')
+    TAP.equal(server.stop(), 0, 'the server shuts down cleanly')
 
 
 def auto_tls():
@@ -149,22 +156,24 @@ def auto_tls():
         return subprocess.run(['curl', '-s', '--cacert', own, server.url + '/health'], stdout=subprocess.PIPE,
                               encoding='utf-8').stdout
 
-    TAP.ok('"health":"true"' in health(), 'a client that trusts the file connects')
+    TAP.ok('"health":"true"' in health(), 'a client that trusts the auto_tls certificate connects')
     first = open(own).read()
     end = subprocess.run(['openssl', 'x509', '-in', own, '-noout', '-checkend', str(729 * 86400)])
-    TAP.equal(end.returncode, 0, 'valid for two years')
+    TAP.equal(end.returncode, 0, 'the auto_tls certificate is valid for the configured two years')
     TAP.equal([oct(os.stat(os.path.join(os.path.dirname(own), f)).st_mode & 0o777) for f in ('.', 'key.pem')],
-              ['0o700', '0o600'], 'the key is for the server alone')
-    TAP.equal(server.stop(), 0, 'stops in order')
+              ['0o700', '0o600'], "only the server's user can read the auto_tls key")
+    TAP.equal(server.stop(), 0, 'the server shuts down cleanly')
     # killed between the two files
     os.rename(own, own + '.new')
     server.start()
-    TAP.ok('"health":"true"' in health() and open(own).read() != first, 'a key alone is replaced')
+    TAP.ok('"health":"true"' in health() and open(own).read() != first,
+           'auto_tls generates a new certificate if only the key is left')
     first = open(own).read()
     server.stop()
     server.start()
-    TAP.ok('"health":"true"' in health() and open(own).read() == first, 'both files are used again')
-    TAP.equal(server.stop(), 0, 'stops in order')
+    TAP.ok('"health":"true"' in health() and open(own).read() == first,
+           'auto_tls reuses its certificate after a restart')
+    TAP.equal(server.stop(), 0, 'the server shuts down cleanly')
 
 
 make_files()

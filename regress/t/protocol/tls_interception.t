@@ -67,7 +67,7 @@ def successful_attacks(has_tls):
         wire.deliver(attack(wire.put(name, 'keep-alive'), wire.put(name, 'close')))
         return next(((kv.version, kv.value.decode()) for kv in call(client, 'KV/Range', key=name.encode()).kvs), (0, VALUE))
 
-    TAP.equal(result('pass', lambda one, two: one + two), (2, VALUE), 'untouched requests are carried out')
+    TAP.equal(result('pass', lambda one, two: one + two), (2, VALUE), 'unmodified requests are executed')
     attacks = {
         'read': b64(VALUE).encode() in Wire(server, has_tls).put('read', 'close'),
         'alter': result('alter', lambda one, two: one + two[:at] + bytes([two[at] ^ 2]) + two[at + 1:])[1] != VALUE,
@@ -79,5 +79,5 @@ def successful_attacks(has_tls):
 
 
 TAP.equal(successful_attacks(False), ['read', 'alter', 'repeat', 'drop'], 'without TLS all attacks succeed')
-TAP.equal(successful_attacks(True), [], 'with TLS none does')
+TAP.equal(successful_attacks(True), [], 'with TLS no attack succeeds')
 TAP.done()

@@ -84,7 +84,8 @@ def kinds(server):
     for kind in KINDS:
         use(kind)
         for version in (ssl.TLSVersion.TLSv1_2, ssl.TLSVersion.TLSv1_3):
-            TAP.equal(outcome(server, kind, version=version), True, 'a key of the kind %s with %s' % (kind, version.name))
+            TAP.equal(outcome(server, kind, version=version), True,
+                      'a handshake succeeds with a key of type %s and %s' % (kind, version.name))
 
 
 def old_client(server):
@@ -93,7 +94,7 @@ def old_client(server):
     shown = subprocess.run(['openssl', 's_client', '-connect', server.endpoint, '-CAfile', at('rsa.crt'), '-verify_return_error',
                             '-tls1_2', '-sigalgs', 'RSA+SHA256'], stdin=subprocess.DEVNULL, capture_output=True, text=True)
     TAP.ok(shown.returncode == 0 and re.search(r'Peer signature type: (RSA|rsa_pkcs1_sha256)\n', shown.stdout),
-           'RSA with PKCS #1 padding', shown)
+           'a TLS 1.2 handshake succeeds with RSA and PKCS #1 padding', shown)
 
 
 def memory(server):
@@ -106,17 +107,19 @@ def memory(server):
         position = os.path.getsize(server.log)
         server.process.send_signal(signal.SIGHUP)
         wait_until(lambda: 'settings reloaded' in claviger.log_since(server, position))
-        TAP.ok(session.is_served(), 'the connection goes on after a reload')
+        TAP.ok(session.is_served(), 'a TLS connection survives a reload')
         # only root may read the signer's memory
         if TAP.requires(os.geteuid() == 0, "reading the signer's memory needs root"):
-            TAP.ok(has_trace(claviger.auxiliary(server, 'signer'), kind), 'the signer has the %s key' % kind)
+            TAP.ok(has_trace(claviger.auxiliary(server, 'signer'), kind),
+                   "the signer's memory contains the %s key" % kind)
         others = [p for p in claviger.processes(server) if p.lives and p.comm != 'clav signer']
-        TAP.ok(backend in [p.pid for p in others] and len(others) >= 4, 'others are the backend and the auxiliaries', others)
+        TAP.ok(backend in [p.pid for p in others] and len(others) >= 4,
+               'the processes searched for the key include the backend and the auxiliaries', others)
         TAP.equal([p.comm for p in others if has_trace(p.pid, kind)] + ['postmaster'] * has_trace(server.process.pid, kind), [],
-                  'neither they nor the postmaster have it')
+                  'no process except the signer has the private key in its memory')
         TAP.equal([p.comm for p in others if any('claviger keys' in os.readlink('/proc/%d/fd/%s' % (p.pid, fd))
                                                  for fd in os.listdir('/proc/%d/fd' % p.pid))], [],
-                  'nor the descriptor of the memory in which it is kept')
+                  'no child process except the signer has the descriptor of the key memory')
 
 
 def death(server):
@@ -125,21 +128,22 @@ def death(server):
     for signo, name in ((signal.SIGKILL, 'killed'), (signal.SIGABRT, 'aborted')):
         first = claviger.auxiliary(server, 'signer')
         os.kill(first, signo)
-        TAP.equal(outcome(server, 'p256'), True, 'the signer was %s: a client waits for the next one' % name)
-        TAP.ok(claviger.auxiliary(server, 'signer') not in (None, first), 'which is another process')
-        TAP.ok(session.is_served(), 'and a connection that is there goes on')
+        TAP.equal(outcome(server, 'p256'), True, 'a handshake waits for the next signer after the signer was %s' % name)
+        TAP.ok(claviger.auxiliary(server, 'signer') not in (None, first), 'a new process replaces the dead signer')
+        TAP.ok(session.is_served(), 'an established connection survives the death of the signer')
 
     # the files are gone, and the key in force is that of the start
     shutil.move(at('server.key'), at('kept'))
     os.kill(claviger.auxiliary(server, 'signer'), signal.SIGKILL)
-    TAP.equal(outcome(server, 'p256'), True, 'the next signer has the key without its file')
+    TAP.equal(outcome(server, 'p256'), True, 'a restarted signer has the key even if its file is gone')
     shutil.move(at('kept'), at('server.key'))
 
     # the signer dies with a request
     trigger = at('trigger')
     open(trigger, 'w').close()
-    TAP.equal(outcome(server, 'p256'), True, 'the signer dies with a request: the next one is asked')
-    TAP.ok(not os.path.exists(trigger) and 'signer-request-taken fires' in claviger.log_since(server, 0), 'which happened')
+    TAP.equal(outcome(server, 'p256'), True, 'a signature request is retried if the signer dies while handling it')
+    TAP.ok(not os.path.exists(trigger) and 'signer-request-taken fires' in claviger.log_since(server, 0),
+           'the injection point has killed the signer during a request')
 
 
 def configure(server, handshake_timeout, worker_stall_timeout):
@@ -153,17 +157,19 @@ def configure(server, handshake_timeout, worker_stall_timeout):
 def standstill(server):
     """Only one of the two timeouts is short at a time."""
     session = Session(server, 'p256')
-    TAP.ok(session.is_served(), 'a connection')
+    TAP.ok(session.is_served(), 'a TLS connection is served before the signer is stopped')
     signer = claviger.auxiliary(server, 'signer')
     configure(server, '4s', '1h')
     os.kill(signer, signal.SIGSTOP)
-    TAP.ok(outcome(server, 'p256', seconds=60) is not True, 'the signer stands still: a handshake ends with its time')
-    TAP.ok(wait_until(lambda: 'the signer did not return a signature' in claviger.log_since(server, 0)), 'and the log says why',
+    TAP.ok(outcome(server, 'p256', seconds=60) is not True, 'a handshake fails by timeout while the signer is stopped')
+    TAP.ok(wait_until(lambda: 'the signer did not return a signature' in claviger.log_since(server, 0)),
+           'the log says that the signer returned no signature',
            claviger.log_since(server, 0)[-1500:])
-    TAP.ok(session.is_served(), 'a connection that is there goes on')
+    TAP.ok(session.is_served(), 'an established connection is served while the signer is stopped')
     configure(server, '10m', '1s')
-    TAP.ok(wait_until(lambda: claviger.auxiliary(server, 'signer') not in (None, signer)), 'after 10 s it is replaced')
-    TAP.equal(outcome(server, 'p256'), True, 'and the next one signs')
+    TAP.ok(wait_until(lambda: claviger.auxiliary(server, 'signer') not in (None, signer)),
+           'a stalled signer is replaced after worker_stall_timeout')
+    TAP.equal(outcome(server, 'p256'), True, 'handshakes succeed after the stalled signer is replaced')
 
 
 def refusal():
@@ -173,11 +179,12 @@ def refusal():
     sessions = [Session(server, 'p256') for _ in range(3)]
     for s in sessions:
         s.tls.sendall(b'POST /v3/kv/range HTTP/1.1\r\nHost: h\r\nContent-Length: 14\r\n\r\n{"key":"YQ=="}')
-    TAP.ok(all(s.is_served() for s in sessions), 'all slots are taken')
+    TAP.ok(all(s.is_served() for s in sessions), 'three TLS connections take all slots')
     late = Session(server, 'p256')
     late.tls.sendall(REQUEST)
-    TAP.ok(b'too many connections' in late.tls.recv(65536), 'another client is told so')
-    TAP.equal(server.stop(), 0, 'stops in order')
+    TAP.ok(b'too many connections' in late.tls.recv(65536),
+           'a TLS client beyond max_connections completes its handshake and gets the reason')
+    TAP.equal(server.stop(), 0, 'the server shuts down cleanly')
 
 
 def main():
@@ -192,7 +199,7 @@ def main():
     memory(server)
     death(server)
     standstill(server)
-    TAP.equal(server.stop(), 0, 'stops in order')
+    TAP.equal(server.stop(), 0, 'the server shuts down cleanly')
     refusal()
     TAP.done()
 
