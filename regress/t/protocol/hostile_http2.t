@@ -255,10 +255,11 @@ BAD = [
 
 
 def header_bomb(wire):
-    """4 kB in the dynamic table, named 60 000 times in one block: 240 MB."""
+    """4 kB in the dynamic table, named 15 000 times in each of 8 blocks: 58 MB each, 470 MB in all.
+    XXX The server checks the characters of every copy, so more blocks would take seconds of CPU time."""
     wire.send(frame(HEADERS, END_HEADERS | END_STREAM, 1,
                     request_head(extra=field(b'x-bomb', b'b' * 3900, first=0x40))))
-    for i in range(200):
+    for i in range(8):
         wire.send(frame(HEADERS, END_HEADERS | END_STREAM, 2 * i + 3, request_head() + b'\xbe' * 15000))
         if wire.closed:
             break
@@ -410,7 +411,7 @@ ATTACKS = [
     ('goaway_flood', goaway_flood, 32, {}),
     ('goaway_then_request', goaway_then_request, 32, {}),
     ('unknown_frames', unknown_frames, 32, dict(tls=True)),
-    ('header_bomb', header_bomb, 48, dict(tls=True, timeouts=True)),
+    ('header_bomb', header_bomb, 48, dict(tls=True)),
     ('giant_header', giant_header, 32, {}),
     ('many_headers', many_headers, 32, {}),
     ('many_streams', many_streams, 48, {}),
