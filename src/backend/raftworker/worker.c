@@ -269,6 +269,7 @@ on_durable(void *arg, uint64_t index, uint64_t term)
 	measure_tables();
 	diskspace_measure();
 	consensus_durable(index, term);
+	counter_add(COUNTER_CHECKPOINTS, 1);
 }
 
 /* Thread: persist. */
