@@ -5,6 +5,7 @@ import atexit
 import http.client
 import json
 import os
+import random
 import resource
 import signal
 import socket
@@ -13,6 +14,7 @@ import subprocess
 import sys
 import tempfile
 import threading
+import time
 
 sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), '..', 'lib'))
 import claviger
@@ -332,3 +334,17 @@ def self_signed(directory):
                     '-addext', 'subjectAltName=IP:127.0.0.1'],
                    check=True, stdout=subprocess.DEVNULL, stderr=subprocess.DEVNULL)
     return cert, key
+
+
+def random_moment(longest_seconds):
+    """Choose when a fault strikes a load that is already running.  The test must pass for any delay."""
+    time.sleep(random.uniform(0, longest_seconds))
+
+
+def suspend(server, seconds):
+    """Stop all processes of a server until its timers of this length have expired.  A stopped server cannot be polled."""
+    os.killpg(server.process.pid, signal.SIGSTOP)
+    wait_until(lambda: is_stopped(server.process.pid))
+    expires_at = time.monotonic() + seconds
+    wait_until(lambda: time.monotonic() > expires_at, 2 * seconds, 0.1)
+    os.killpg(server.process.pid, signal.SIGCONT)

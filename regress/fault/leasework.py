@@ -26,7 +26,7 @@ class User(threading.Thread):
         self.stopping = threading.Event()
 
     def call(self, method, request, response):
-        return self.client.call(method, request, response, timeout=5)
+        return self.client.call(method, request, response)
 
     def run(self):
         rnd = random.Random(self.number)
@@ -57,7 +57,7 @@ class User(threading.Thread):
     def renew(self, lease, ttl):
         asked = time.time()
         answers = self.client.stream(LE + 'LeaseKeepAlive', E.LeaseKeepAliveRequest(ID=lease),
-                                     E.LeaseKeepAliveResponse, 5)
+                                     E.LeaseKeepAliveResponse)
         # a short one may have ended on a machine that is starved
         if [a.TTL for a in answers] != [ttl] and time.time() < self.leases[lease][1] + ttl:
             self.problems.append('lease %x of %d s was renewed with %r' % (lease, ttl, [a.TTL for a in answers]))

@@ -115,10 +115,16 @@ class Member(cluster.Member):
         held = self.points.arm(*HOLD)
 
         def ask(requests):
-            with concurrent.futures.ThreadPoolExecutor(len(requests)) as pool:
+            observer = next(member for member in self.cluster.running() if member is not self).console()
+            with contextlib.closing(observer), concurrent.futures.ThreadPoolExecutor(len(requests)) as pool:
                 futures = {name: pool.submit(outcome, request) for name, request in requests.items()}
-                # Time for wrong answers.  The right ones do not depend on it.
-                concurrent.futures.wait(futures.values(), 0.5)
+
+                def have_arrived():
+                    """Is each request either answered or waiting in the server?"""
+                    nanswered = sum(future.done() for future in futures.values())
+                    rows = observer.ask("SELECT streams FROM sessions WHERE member = '%s' AND wait <> 'client'" % self)
+                    return nanswered + sum(max(int(streams), 1) for streams, in rows) >= len(requests)
+                self.cluster.wait(have_arrived, 'the requests')
                 self.points.disarm(held)
             return {name: future.result() for name, future in futures.items()}
         try:

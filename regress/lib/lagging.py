@@ -3,6 +3,7 @@ import os
 import subprocess
 
 import claviger
+from cluster import pb
 
 # Short timeouts.  The log is forgotten at each checkpoint, and a snapshot has time.
 FLAGS = ['--heartbeat-interval=50', '--election-timeout=500', '--snapshot-catchup-entries=0',
@@ -56,3 +57,16 @@ def are_equal(cluster):
 
 def table_dirs(member):
     return sorted(name for name in os.listdir(member.data) if name.startswith('tables'))
+
+
+def put_uncommitted(leader, key, n=1):
+    """Leave n puts in the log of a leader that is cut off, unless it resigns first.  Their client gives up."""
+    def nstored():
+        return tool('clav_logdump', '--json', '-D', leader.data, '--prefix=' + key)[1].count('"%s"' % key)
+
+    client = claviger.Client(leader)
+    stub = client.channel.unary_unary('/etcdserverpb.KV/Put')
+    calls = [stub.future(pb.PutRequest(key=key.encode()).SerializeToString()) for _ in range(n)]
+    leader.cluster.wait(lambda: nstored() >= n or leader.status().leader != leader.id, 'the entries')
+    print('# %d of %d uncommitted puts are in the log of %s' % (nstored(), len(calls), leader))
+    client.close()

@@ -53,6 +53,11 @@ class Relays:
                 if member in (dialler, dialled):
                     _shut_down(*sockets)
 
+    def connections_to(self, member):
+        """The (dialler, socket) of each open connection to a member."""
+        with self._changed:
+            return {(dialler, inward) for dialler, dialled, inward, _ in self._connections if dialled is member}
+
     def _accept(self, listener, member):
         while True:
             inward, (_, port) = listener.accept()

@@ -74,8 +74,11 @@ def wait_out_of_service(cluster, member):
     cluster.wait(lambda: 'repair-before-fetch' in member.log_text(), 'the repair of %s' % member)
 
 
-def serves(member):
-    return error_of(lambda: member.get('k', serializable=True, timeout=0.5)) is None
+def begin_read(client, cluster):
+    """Send a serializable read.  Returns a function that waits for its value, which is None after an error."""
+    stub = client.channel.unary_unary('/etcdserverpb.KV/Range', pb.RangeRequest.SerializeToString, pb.RangeResponse.FromString)
+    call = stub.future(pb.RangeRequest(key=b'k', serializable=True), 120 * claviger.SLOW, [('token', cluster.token)])
+    return lambda: None if call.exception() else call.result().kvs[0].value
 
 
 def churn(member, stop):
@@ -142,21 +145,27 @@ def test_no_false_alarm(cluster):
 def test_follower(cluster):
     leader, (victim, other) = cluster.leader(), cluster.followers()
     arm(victim, 'stay')
+    client = claviger.Client(victim)
+    assert begin_read(client, cluster)()
     cluster.cut(victim, other)
     miss(cluster, victim, lambda member: member.put('k', 'missed'))
     wait_out_of_service(cluster, victim)
     cluster.heal()
-    TAP.ok(not serves(victim), 'a follower that has missed a put stops serving, though it hears only the leader')
+    state, read = victim.state(), begin_read(client, cluster)
     line = r'member %x \(%s\) differs from the majority at index \d+: keys\b(?! \w{16})' % (victim.id, victim)
     TAP.ok(cluster.wait(lambda: all(re.search(line, whole_log(m)) for m in cluster), line), 'all logs name it')
     leader.put('meanwhile', 'written')
 
     victim.kill9()
+    TAP.ok(state != 'ready' and read() is None, 'a follower that has missed a put stops serving, though it hears only the leader')
     victim.launch()
     wait_out_of_service(cluster, victim)
-    TAP.ok(not serves(victim), 'a restart does not make it serve')
+    client = claviger.Client(victim)
+    state, read = victim.state(), begin_read(client, cluster)
+    leader.put('meanwhile', 'written')
     disarm(victim, 'stay')
     wait_equal(cluster)
+    TAP.ok(state != 'ready' and read() in (None, b'missed'), 'a restart does not make it serve')
     TAP.equal([victim.get(key, serializable=True) for key in ('k', 'meanwhile')], [b'missed', b'written'],
               'it comes back with the state of the others, which went on')
     TAP.equal(sql(leader, "SELECT name, table_name, is_latest FROM corruption_checks WHERE result = 'differs'"),

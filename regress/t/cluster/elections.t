@@ -5,7 +5,6 @@ import os
 import signal
 import sys
 import threading
-import time
 
 sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), '..', '..', 'lib'))
 import claviger
@@ -34,6 +33,16 @@ def terms(cluster):
     return {member.status().raftTerm for member in cluster.running()}
 
 
+def reset_and_wait(cluster, member):
+    """Reset the connections of a member, and wait until all other members have dialled it again."""
+    def diallers():
+        return {dialler for dialler, _ in cluster.links.connections_to(member) - old}
+
+    old = cluster.links.connections_to(member)
+    cluster.links.reset(member)
+    cluster.wait(lambda: len(diallers()) == len(cluster) - 1, 'new connections')
+
+
 def no_elections(cluster):
     leader, before = cluster.leader(), terms(cluster)
     for member in list(cluster) + [leader] * 3:
@@ -44,8 +53,7 @@ def no_elections(cluster):
     for _ in range(3):
         leader.pause()
         for _ in range(2):
-            cluster.links.reset(leader)
-            time.sleep(0.2)
+            reset_and_wait(cluster, leader)
         leader.resume()
         terms(cluster)
     TAP.equal(terms(cluster), before, 'nor do stalls of the leader, with resets of its connections and of the next handshakes')

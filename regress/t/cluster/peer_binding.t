@@ -92,7 +92,7 @@ def test_clav_ctl():
               "a member can use its own id, and not another member's")
     remove(cluster, m3)
     TAP.equal(claims(m1, m3.stem, m2), [REFUSED] * 5, "a removed member's certificate is good for no id")
-    TAP.ok(claviger.wait_until(lambda: claims(m1, m4.stem, m2) == [REFUSED] * 5, 10), 'nor is that of a member that was never added')
+    TAP.ok(claviger.wait_until(lambda: claims(m1, m4.stem, m2) == [REFUSED] * 5), 'nor is that of a member that was never added')
     TAP.ok(WARNING not in cluster.logs(10 ** 6), 'no member warns of these certificates')
 
     m2.kill9()
@@ -130,7 +130,7 @@ def test_host_certificates():
                 return sock.sendall(keepalive) or sock.recv(100) == b''
             except OSError:
                 return True
-        TAP.ok(claviger.wait_until(has_ended, 20), "until the certificate's member is removed")
+        TAP.ok(claviger.wait_until(has_ended), "until the certificate's member is removed")
     m3.wait_exit()
     cluster.wait(lambda: claim(m1, m3.stem, m3.id) == 'removed', 'the removal')
     TAP.equal(claims(m1, m3.stem, m2), [REFUSED] * 5, "a removed host's certificate is good for no id")
@@ -144,7 +144,7 @@ def test_host_certificates():
     cluster.leader().call('Cluster/MemberAdd', peerURLs=[again.peer_url])
     cluster.members.append(again)
     again.start()
-    TAP.ok(claviger.wait_until(lambda: WARNING + 'it also names the removed member %x' % m3.id in cluster.logs(10 ** 6), 10),
+    TAP.ok(claviger.wait_until(lambda: WARNING + 'it also names the removed member %x' % m3.id in cluster.logs(10 ** 6)),
            'the host can be added again, with a warning')
     cluster.kill9()
 

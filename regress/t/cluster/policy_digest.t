@@ -3,6 +3,7 @@
 import os
 import pathlib
 import re
+import select
 import sys
 import urllib.request
 
@@ -76,8 +77,14 @@ class Member(clusterauth.Member):
         return {part for part, value in found if value == '1'} if found else None
 
     def serves(self):
-        """A refusal is a response too.  A member that is ready gets more time for it."""
-        error = claviger.error_of(lambda: self.call('KV/Range', 60 if self.state() == 'ready' else 0.5, '', key=b'k'))
+        """A refusal is a response too."""
+        if self.state() != 'ready':
+            with claviger.open_connection(self) as sock:
+                sock.sendall(b'GET /version HTTP/1.1\r\nHost: localhost\r\n\r\n')
+                # the postmaster would have accepted the earlier connection by the time it has served a later one
+                urllib.request.urlopen(self.metrics_url + '/livez', timeout=60 * claviger.SLOW).close()
+                return bool(claviger.backends_of(self, [sock.getsockname()[1]]) or select.select([sock], [], [], 0)[0])
+        error = claviger.error_of(lambda: self.call('KV/Range', token='', key=b'k'))
         return error is None or error[0] not in (grpc.StatusCode.DEADLINE_EXCEEDED, grpc.StatusCode.UNAVAILABLE)
 
 

@@ -7,7 +7,7 @@ import sys
 sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), '..', '..', 'lib'))
 import claviger
 from cluster import Cluster
-from lagging import are_equal, launch, tool
+from lagging import are_equal, launch, put_uncommitted, tool
 
 TAP = claviger.Tap()
 LOST = 'this member has lost acknowledged writes'
@@ -25,7 +25,7 @@ def put_back(member, copy):
 
 
 def stops(member, name):
-    claviger.wait_until(lambda: member.process.poll() is not None or member.state() == 'ready', 20)
+    claviger.wait_until(lambda: member.process.poll() is not None or member.state() == 'ready', 60)
     text = member.log_text()
     TAP.ok(member.process.poll() == 1 and LOST in text and 'etcdctl member remove' in text, name, text[-1000:])
     member.kill9()
@@ -76,8 +76,7 @@ TAP.ok(member.get('a') == b'acknowledged' and are_equal(cluster), 'a leader that
 
 # A leader that is cut off stores entries that the next leader replaces.
 cluster.isolate(third)
-for _ in range(10):
-    claviger.error_of(lambda: third.put('b', 'never', timeout=0.05 * claviger.SLOW))
+put_uncommitted(third, 'never', 10)
 longer = copy_of(third, 'longer')
 cluster.links.reset(third)
 cluster.heal()

@@ -18,7 +18,8 @@ from cluster import Cluster, pb, protos
 TAP = claviger.Tap()
 UNKNOWN, DEADLINE_EXCEEDED, UNAVAILABLE = 2, 4, 14
 TIMED_OUT = 'etcdserver: request timed out'
-DEADLINE = '%dm' % (1000 * claviger.SLOW)
+# long enough for a request to be proposed, but shorter than the server's own timeout of 6 s
+DEADLINE = '5S'
 
 # method, request, and the code after its deadline
 CALLS = [

@@ -8,9 +8,9 @@ sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), '..'
 sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), '..', '..', 'fault'))
 import claviger
 import clusterauth
-from archiving import Tap, archiving, contents, entries, metric, recover, save, summary, tool, wait_archived
+from archiving import Tap, archiving, contents, entries, metric, recover, save, summary, wait_archived
 from cluster import pb
-from lagging import FLAGS, forget_log, wait_log
+from lagging import FLAGS, forget_log, put_uncommitted, wait_log
 
 TAP = Tap()
 cluster = archiving(3, FLAGS + ['--archive-timeout=50ms'], links=True, kind=clusterauth.Member)
@@ -50,8 +50,7 @@ def test_deposed_leader():
     rest = cluster.others(old)
     other = summary(base[rest[0]])['timeline']
     cluster.isolate(old)
-    claviger.error_of(lambda: old.put('uncommitted', 'x', timeout=0.3))
-    print('# in the log of the old leader:', tool('clav_logdump', '-D', old.data, '--prefix=uncommitted')[1].strip())
+    put_uncommitted(old, 'uncommitted')
     wait_archived(old)
     old.kill9()
     cluster.links.reset(old)

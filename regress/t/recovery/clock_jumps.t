@@ -6,7 +6,6 @@ is suspended: no request fails, no token ends before its time, permissions stay 
 they are, and a start under a wrong clock finds all that was acknowledged."""
 import datetime
 import os
-import signal
 import struct
 import sys
 import time
@@ -77,9 +76,7 @@ def check_suspended(server, token, acknowledged):
     """Stopped for longer than an election takes."""
     writers = faults.Writers(server, 4, b'v/', token=token)
     wait_for(lambda: writers.errors or writers.count() > 50)
-    os.killpg(server.process.pid, signal.SIGSTOP)
-    time.sleep(3)
-    os.killpg(server.process.pid, signal.SIGCONT)
+    faults.suspend(server, 3)
     before = writers.count()
     went_on = wait_for(lambda: writers.errors or writers.count() >= before + 100, 60)
     acknowledged += writers.end()

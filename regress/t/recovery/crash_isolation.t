@@ -18,6 +18,7 @@ import time
 
 sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), '..', '..', 'fault'))
 import faults
+import console
 import grpc
 from faults import E, KV, claviger, error_of, get, put, raft_worker, wait_for
 from follower import Follower
@@ -123,7 +124,7 @@ def kill_at_random(server, token):
         victim.send_all()
     if random.random() < 0.5:
         victim.send_streams()
-    time.sleep(random.random() * random.choice((0.0005, 0.003, 0.02)))
+    faults.random_moment(random.choice((0.0005, 0.003, 0.02)))
     os.kill(victim.pid, signal.SIGKILL)
     gone = victim.is_gone()
     victim.close()
@@ -161,12 +162,12 @@ def use_all_slots(server, token, name):
     clients = [claviger.Client(server, token=token) for _ in range(CONNECTIONS)]
     errors = [e for e in (error_of(lambda: put(c, b'slots', b'x')) for c in clients) if e]
     more = claviger.Client(server, token=token)
-    refused = error_of(lambda: put(more, b'slots', b'x', timeout=3))
+    refused = error_of(lambda: put(more, b'slots', b'x'))
     more.close()
     for client in clients:
         client.close()
     TAP.equal(errors, [], '%s: all %d connections can be had at one time' % (name, CONNECTIONS))
-    TAP.ok(refused is not None, '%s: and not one more' % name)
+    TAP.ok(refused is not None and refused[0] != grpc.StatusCode.DEADLINE_EXCEEDED, '%s: and not one more' % name)
     TAP.ok(faults.only_worker_left(server), '%s: and all end' % name)
 
 
@@ -304,6 +305,7 @@ def check_authenticator(server, points):
     token = faults.token_of(server, 'root', 'root')
     writers = faults.Writers(server, 4, token=token)
     wait_for(lambda: writers.errors or min(len(one) for one in writers.acknowledged) > 0)
+    observer = console.Client(server, 'root', 'root', server.data + '/.s.PGSQL.2378')
     errors, again = [], []
     for _ in range(max(5, KILLS // 40)):
         position = os.path.getsize(server.log)
@@ -316,13 +318,14 @@ def check_authenticator(server, points):
         victim = authenticator(server)
         # one is computed, two wait
         wait_for(lambda: claviger.log_since(server, position).count('hash-taken') > 0)
-        time.sleep(0.1)
+        assert wait_for(lambda: observer.value("SELECT count(*) FROM sessions WHERE wait = 'authenticator'") == '3')
         os.kill(victim, signal.SIGKILL)
         points.disarm(held)
         for thread in logins:
             thread.join()
         errors += results
         again.append(error_of(lambda: faults.token_of(server, 'root', 'root')))
+    observer.close()
     acknowledged = writers.end()
     TAP.equal(set(errors), {None}, 'logins that the authenticator had when it died succeed')
     TAP.equal(set(again), {None}, 'and the next ones succeed')

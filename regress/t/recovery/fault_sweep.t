@@ -9,6 +9,7 @@ or descriptor is lost.
 SWEEP: how many n of each sweep in a running server (default 12, spread
 evenly; a quarter of it in sweeps over starts), or "all".
 SWEEP_ONLY: names of sweeps, with commas between them."""
+import contextlib
 import http.client
 import os
 import re
@@ -280,12 +281,27 @@ class Sweep:
         self.problems = []
         self.restarts = 0
 
+    def settle(self, whom):
+        """Wait for the background work of a scenario, unless the fault has struck: the raft worker writes a
+        checkpoint, and the backends exit."""
+        has_fired = lambda: self.control.read('fired') > 0
+        checkpoints = lambda: claviger.metric(self.server, 'claviger_checkpoints_total')
+        if whom != 'worker':
+            wait_for(lambda: has_fired() or len(claviger.children(self.server)) == 1)
+        elif not has_fired():
+            # the fault may strike during any of these requests
+            with contextlib.suppress(grpc.RpcError, OSError, http.client.HTTPException):
+                before = checkpoints()
+                token = faults.token_of(self.server, 'root', 'root')
+                with contextlib.closing(claviger.Client(self.server, token=token)) as root:
+                    put(root, b'checkpoint', b'x')
+                assert wait_for(lambda: has_fired() or checkpoints() > before, 60, 0.03), 'no checkpoint'
+
     def run(self, whom, what):
         """A fault in a running server."""
         self.control.arm(what, 0, **self.targets(whom))
         self.scenario()
-        # what goes on behind, too
-        time.sleep(0.15)
+        self.settle(whom)
         total, _ = self.control.disarm()
         fired = 0
         for nth in self.numbers(total):
@@ -293,7 +309,7 @@ class Sweep:
             position = os.path.getsize(self.server.log)
             self.control.arm(what, nth, **self.targets(whom))
             self.scenario()
-            wait_for(lambda: self.control.read('fired') > 0, 0.15)
+            self.settle(whom)
             did = self.control.disarm()[1]
             fired += did
             self.come_back(worker if did and whom == 'worker' else None, position, what == 'sync')
@@ -408,12 +424,12 @@ class Sweep:
             again and again is started after longer and longer pauses.)"""
             position = os.path.getsize(server.log)
             os.kill(server.process.pid, signal.SIGHUP)
-            wait_for(lambda: has_ended() or re.search('reloaded', faults.log_since(server, position)), 5)
+            wait_for(lambda: has_ended() or re.search('reloaded', faults.log_since(server, position)))
             write()
             lessor = find_lessor()
             if lessor and turn in (0, 4, 8) and not has_ended():
                 os.kill(lessor, signal.SIGKILL)
-                wait_for(lambda: has_ended() or find_lessor() not in (None, lessor), 5)
+                wait_for(lambda: has_ended() or find_lessor() not in (None, lessor))
             worker = children(server)[:1]
             if worker and not has_ended():
                 position = os.path.getsize(server.log)
@@ -435,21 +451,21 @@ class Sweep:
                 text = faults.log_since(server, position)
                 if 'FATAL' not in text:
                     self.problems.append('it ended and did not say why: %s' % text[-500:])
-                if not wait_for(lambda: not claviger._group_lives(server.process.pid, server.data), 10):
+                if not wait_for(lambda: not claviger._group_lives(server.process.pid, server.data)):
                     self.problems.append('it ended and left children')
                 server.kill9()
                 server.start()
             # whether it has ended or gone on: everything is there and works
-            if not wait_for(write, 10):
+            if not wait_for(write):
                 self.problems.append('no put afterwards')
-            if not wait_for(find_lessor, 10):
+            if not wait_for(find_lessor):
                 self.problems.append('no lessor afterwards')
             self.problems[before:] = ['n = %d: %s' % (nth, p) for p in self.problems[before:]]
             if len(self.problems) > 5:
                 break
         client = claviger.Client(server, ca=cert)
         # the signer may have died of the last fault, and be starting again
-        if wait_for(lambda: error_of(lambda: get(client, b'p/')) is None, 10):
+        if wait_for(lambda: error_of(lambda: get(client, b'p/')) is None):
             missing = faults.missing_of(client, acknowledged, b'p/')[0]
         else:
             missing = []

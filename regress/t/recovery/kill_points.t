@@ -158,7 +158,8 @@ class Trial:
         churn = []
         compactor = threading.Thread(target=self.compact, args=(client, stop, churn))
         compactor.start()
-        time.sleep(random.uniform(0.05, 0.4))
+        nputs = random.randint(10, 100)
+        wait_for(lambda: writers.errors or not user.is_alive() or writers.count() >= nputs and user.renewals, 60)
         if self.server.process.poll() is not None or not children(self.server):
             TAP.ok(False, '%s: the raft worker ended before it was struck' % name, open(self.server.log).read()[-4000:])
         self.restarted = time.time()    # no earlier than this
@@ -184,14 +185,14 @@ class Trial:
         seen; notes its revisions."""
         while not stop.wait(0.02):
             try:
-                churn.append(put(client, b'churn', b'x', 5))
-                client.call(KV + 'Compact', E.CompactionRequest(revision=self.follower.last), E.CompactionResponse, 5)
+                churn.append(put(client, b'churn', b'x'))
+                client.call(KV + 'Compact', E.CompactionRequest(revision=self.follower.last), E.CompactionResponse)
                 if self.watches:
                     JsonClient(self.server, token=client.token).first(
                         'etcdserverpb.Watch/Watch', E.WatchRequest(create_request=E.WatchCreateRequest(key=b'no')),
                         E.WatchResponse, True)
                 if self.defragments:
-                    client.call(MA + 'Defragment', E.DefragmentRequest(), E.DefragmentResponse, 5)
+                    client.call(MA + 'Defragment', E.DefragmentRequest(), E.DefragmentResponse)
             except grpc.RpcError as error:
                 if error.code() != grpc.StatusCode.OUT_OF_RANGE:
                     return

@@ -51,8 +51,9 @@ def main():
         users = [User(server, n * 10 + i) for i in range(3)]
         for user in users:
             user.start()
-        # some have ended by then, some are ending
-        time.sleep(0.3 if who != 'lessor' else 1.5)
+        # meanwhile the short leases of earlier rounds expire
+        nleases = 10 if who != 'lessor' else 50
+        wait_for(lambda: all(len(user.leases) >= nleases or not user.is_alive() for user in users), 60)
         restarted = time.time() if who != 'lessor' else 0       # no earlier than this
         fired = strike(server, points, who, point)
         died = time.time() if who != 'lessor' else 0

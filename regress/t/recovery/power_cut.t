@@ -18,7 +18,6 @@ import subprocess
 import sys
 import tempfile
 import threading
-import time
 
 sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), '..', '..', 'fault'))
 import faults
@@ -28,7 +27,7 @@ from faults import A, E, auth, claviger, get, grpc, put
 TAP = claviger.Tap()
 CUTS = int(os.environ.get('POWER_CUTS', '24'))
 SEED = int(os.environ.get('SEED', '1'))
-LOAD_SECONDS = float(os.environ.get('POWER_LOAD_SECONDS', '4'))
+CHANGES = int(os.environ.get('POWER_CHANGES', '1000'))
 # small, so that rotation, recycling and checkpoints are met as well
 ARGS = ['--argon2-memory=64', '--argon2-iterations=1', '--raft-log-segment-bytes=1048576', '--checkpoint-interval=150ms',
         '--snapshot-catchup-entries=20']
@@ -48,6 +47,7 @@ class Writer(threading.Thread):
         self.stopped = stop
         self.number = number
         self.revision = 0
+        self.nchanges = 0
         self.errors = []
 
     def run(self):
@@ -59,6 +59,7 @@ class Writer(threading.Thread):
             name = '%d-%d' % (self.number, i)
             try:
                 rng.choice(changes)(name)
+                self.nchanges += 1
             except grpc.RpcError as error:
                 self.errors.append((error.code(), error.details()))
                 return
@@ -116,7 +117,7 @@ def run(directory):
     writers = [Writer(server, mark, stop, i) for i in range(6)]
     for writer in writers:
         writer.start()
-    time.sleep(LOAD_SECONDS)
+    claviger.wait_until(lambda: any(w.errors for w in writers) or sum(w.nchanges for w in writers) >= CHANGES, 300)
     tables = os.path.join(server.data, 'tables')
     TAP.ok(claviger.wait_until(lambda: any(re.match(NEXT_LOG, name) for name in os.listdir(tables))),
            "the tables' log goes on in another file")
@@ -137,14 +138,17 @@ def kill_before_checkpoint(server, mark):
     """Leave commits in the tables' log that were written but not synced, so that recovery has work."""
     server.args = server.args + ['--checkpoint-interval=1h']
     writer = Writer(server.start(), mark, None, 'last')
+    logs = pathlib.Path(server.data, 'tables').glob
+    used_bytes = lambda: {log: len(log.read_bytes().rstrip(b'\0')) for log in logs('log.*')}
+    before = used_bytes()
     for i in range(20):
         writer.large('last-%d' % i)
     # the library writes its buffer of 1 MB when that is full, so the earlier puts are there with their commits
-    logs = pathlib.Path(server.data, 'tables').glob
     if os.environ.get('ENCRYPT_AT_REST'):
-        # no file shows how far the tables are
-        time.sleep(3 * claviger.SLOW)
-    elif not claviger.wait_until(lambda: any(b'k/last-12' in log.read_bytes() for log in logs('log.*'))):
+        is_written = lambda: sum(used - before.get(log, 0) for log, used in used_bytes().items()) > 16 * 400000
+    else:
+        is_written = lambda: any(b'k/last-12' in log.read_bytes() for log in logs('log.*'))
+    if not claviger.wait_until(is_written):
         sys.exit('the tables lag')
     server.kill9()
 

@@ -3,6 +3,7 @@
 # check-quick
 """Stop, restart, kill -9: users, roles, keys and revisions are as acknowledged,
 tokens are gone, and a dead backend costs its own connection only."""
+import contextlib
 import os
 import signal
 import sys
@@ -129,6 +130,14 @@ def check_acknowledged(server, acknowledged, how):
     return client
 
 
+def waits_for_lock(server):
+    """Does the postmaster sleep with the lock file open?"""
+    proc = '/proc/%d/' % server.process.pid
+    with contextlib.suppress(OSError):      # it has closed a descriptor
+        return (any(os.readlink(proc + 'fd/' + fd).endswith('claviger.lock') for fd in os.listdir(proc + 'fd')) and
+                open(proc + 'stat').read().rsplit(')', 1)[1].split()[0] == 'S')
+
+
 def main():
     server = claviger.Server(args=['--checkpoint-interval', '300ms', '--argon2-memory=64', '--argon2-iterations=1']).start()
     set_up(claviger.Client(server))
@@ -176,8 +185,10 @@ def main():
     os.kill(worker, signal.SIGSTOP)
     server.process.kill()
     server.process.wait()
-    threading.Timer(0.5, os.kill, (worker, signal.SIGCONT)).start()
-    TAP.equal(server.start().state(), 'ready', 'a start right after kill -9 of the postmaster')
+    server.launch()
+    claviger.wait_until(lambda: server.process.poll() is not None or waits_for_lock(server))
+    os.kill(worker, signal.SIGCONT)
+    TAP.equal(server.wait_ready().state(), 'ready', 'a start right after kill -9 of the postmaster')
 
     TAP.equal(server.stop(), 0, 'stops in order')
     TAP.done()

@@ -79,23 +79,8 @@ def main():
     revision = put(client, b'k', b'v')
     client.close()
     TAP.equal([kill_worker(server) for _ in range(6)], [0, 100, 200, 400, 800, 1600], 'the pauses grow')
-    set_longest(server, '100ms')
-    time.sleep(0.3)
-    TAP.equal(kill_worker(server), 0, 'and begin anew after one that has served well')
-    set_longest(server, '30s')
-    client = claviger.Client(server)
-    TAP.equal(get(client, b'k').kvs[0].mod_revision, revision, 'and what was acknowledged is there')
-    client.close()
 
-    for _ in range(2):
-        kill_worker(server)
-    position = os.path.getsize(server.log)
-    os.kill(raft_worker(server), signal.SIGKILL)
-    wait_for(lambda: 'start over from disk in' in faults.log_since(server, position))
-    client = claviger.Client(server)
-    TAP.equal(get(client, b'k').kvs[0].mod_revision, revision, 'a request made in the pause is answered behind it')
-    client.close()
-
+    # the next pause is the longest of this test, which leaves time for the stop
     position = os.path.getsize(server.log)
     os.kill(raft_worker(server), signal.SIGKILL)
     wait_for(lambda: 'start over from disk in' in faults.log_since(server, position))
@@ -105,6 +90,24 @@ def main():
     server.start()
     client = claviger.Client(server)
     TAP.equal(get(client, b'k').kvs[0].mod_revision, revision, 'the next start has everything')
+    client.close()
+
+    for _ in range(3):
+        kill_worker(server)
+    position = os.path.getsize(server.log)
+    os.kill(raft_worker(server), signal.SIGKILL)
+    wait_for(lambda: 'start over from disk in' in faults.log_since(server, position))
+    client = claviger.Client(server)
+    TAP.equal(get(client, b'k').kvs[0].mod_revision, revision, 'a request made in the pause is answered behind it')
+    client.close()
+
+    # a raft worker has served well when it has run for twice worker_restart_pause
+    set_longest(server, '100ms')
+    served_at = time.monotonic() + 2 * 0.1
+    wait_for(lambda: time.monotonic() > served_at)
+    TAP.equal(kill_worker(server), 0, 'and begin anew after one that has served well')
+    client = claviger.Client(server)
+    TAP.equal(get(client, b'k').kvs[0].mod_revision, revision, 'and what was acknowledged is there')
     client.close()
     TAP.equal(server.stop(), 0, 'stops in order')
     end_soon()

@@ -118,7 +118,8 @@ def test_sources():
     want = state(kv, b'/p/')
     claviger.wait_until(lambda: restore('--dry-run', '--archive', members.archive, '--target-revision=%d' % revision).endswith('exit 0'), step=0.3)
     moment = datetime.datetime.now(datetime.timezone.utc).isoformat(timespec='milliseconds')
-    time.sleep(0.1)
+    # the archive records whole milliseconds
+    claviger.wait_until(lambda: time.time() > datetime.datetime.fromisoformat(moment).timestamp() + 0.002)
     for target in '--target-revision=%d' % revision, '--target-time=' + moment:
         delete(kv, b'/p/')
         TAP.ok(claviger.wait_until(lambda: restore('--archive', members.archive, target).endswith('exit 0'), step=0.3),

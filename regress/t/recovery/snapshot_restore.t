@@ -123,8 +123,12 @@ def test_comes_back(source, path):
               (grpc.StatusCode.PERMISSION_DENIED, 'etcdserver: permission denied'), 'who may not may not')
     revision = bob.call(KV + 'Put', E.PutRequest(key=b'key1'), E.PutResponse).header.revision
     TAP.equal(revision, want[0] + 1, 'and it goes on with the next revision')
-    side.call(LE + 'LeaseGrant', E.LeaseGrantRequest(ID=1, TTL=1), E.LeaseGrantResponse)
-    side.call(KV + 'Put', E.PutRequest(key=b'short', lease=1), E.PutResponse)
+
+    def put_with_short_lease():
+        lease = side.call(LE + 'LeaseGrant', E.LeaseGrantRequest(TTL=1), E.LeaseGrantResponse).ID
+        side.call(KV + 'Put', E.PutRequest(key=b'short', lease=lease), E.PutResponse)
+    # the lease may expire before the put
+    assert wait_until(lambda: error_of(put_with_short_lease) is None)
     TAP.ok(wait_until(lambda: not side.call(KV + 'Range', E.RangeRequest(key=b'short'), E.RangeResponse).kvs),
            'leases expire, with authentication on')
     side.server.kill9()

@@ -19,6 +19,7 @@ TAP = claviger.Tap()
 H = claviger.load_protos()['health']
 SERVING, NOT_SERVING = H.HealthCheckResponse.SERVING, H.HealthCheckResponse.NOT_SERVING
 READY_PAGES = ('/readyz', '/health', '/health?serializable=true')
+STALL_TIMEOUT = 5       # seconds: the default of worker_stall_timeout
 HANG = ('auxiliary-heartbeat', 'sleep:600000')
 with open(os.path.join(claviger.TOP, 'src', 'include', 'storage', 'ipc', 'auxlist.h')) as listing:
     IS_ESSENTIAL = {name: flag == 'true' for name, flag in re.findall(r'(?m)^AUXILIARY\(.*"(.*)".* (\w+)\)', listing.read())}
@@ -110,23 +111,25 @@ def replacement(how):
 def successors(action):
     systemd = socket.socket(socket.AF_UNIX, socket.SOCK_DGRAM | socket.SOCK_NONBLOCK)
     systemd.bind(claviger._tmp + '/notify')
-    server = Server(CLAVIGER_INJECT='auxiliary-attached=' + action, NOTIFY_SOCKET=systemd.getsockname(), WATCHDOG_USEC='3000000')
+    server = Server(CLAVIGER_INJECT='auxiliary-attached=' + action, NOTIFY_SOCKET=systemd.getsockname(), WATCHDOG_USEC='2000000')
     yield '/livez fails', wait(lambda: not has_pinged(systemd) and 'makes no progress' in server.failure('/livez'))
     has_pinged(systemd)
-    time.sleep(2)
-    yield 'systemd is not pinged', not has_pinged(systemd)
+    # A ping is due within WATCHDOG_USEC.  The postmaster has run after that time if it has accepted a connection.
+    due_at = time.monotonic() + 2
+    yield 'systemd is not pinged', wait(lambda: time.monotonic() > due_at and server.failure('/livez')) and not has_pinged(systemd)
     yield 'until they work', wait(lambda: os.killpg(server.process.pid, signal.SIGCONT) or
                                   has_pinged(systemd) and server.is_healthy())
 
 
-def pause(seconds):
+def pause(witness):
+    """The witness is stopped after the pause.  When it is replaced, the others have been idle for the stall timeout."""
     server = Server()
     old = server.pids()
-    os.killpg(server.process.pid, signal.SIGSTOP)
-    time.sleep(seconds)
-    os.killpg(server.process.pid, signal.SIGCONT)
-    time.sleep(seconds)
-    yield 'neither a pause nor idleness is a stall', server.pids() == old and not server.has_logged('makes no progress')
+    faults.suspend(server, STALL_TIMEOUT + 1)
+    os.kill(old[witness], signal.SIGSTOP)
+    yield 'the stopped process is replaced', wait(lambda: server.pids()[witness] not in (None, old[witness]))
+    stalled = set(re.findall(r'the ([\w ]+?) makes no progress', claviger.log_since(server, 0)))
+    yield 'neither a pause nor idleness is a stall', {**server.pids(), witness: old[witness]} == old and stalled <= {witness}
 
 
 def full_pipe(name):
@@ -153,7 +156,8 @@ def main():
     claviger.make_certificates(claviger._tmp)
     TAP.equal(len(IS_ESSENTIAL), len(claviger.AUXILIARIES), 'all processes are listed')
     scenes = [(probes, name) for name in IS_ESSENTIAL]
-    scenes += [(replacement, 'stopped'), (replacement, 'hanging'), (successors, 'stop'), (pause, 6), (full_pipe, 'authenticator')]
+    scenes += [(replacement, 'stopped'), (replacement, 'hanging'), (successors, 'stop'), (full_pipe, 'authenticator')]
+    scenes += [(pause, 'lessor'), (pause, 'compactor')]
     with concurrent.futures.ThreadPoolExecutor(len(scenes)) as pool:
         for (scene, argument), results in zip(scenes, pool.map(list, [scene(argument) for scene, argument in scenes])):
             for what, is_ok in results:
