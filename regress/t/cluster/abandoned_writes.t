@@ -85,11 +85,12 @@ def leader_is_cut_off(cluster):
     cluster.heal()
     raw.wait(raw.stream)
     settle(old)
-    TAP.equal([new.get('k'), new.get('cancelled')], [b'new', b'new'], 'an old leader drops the puts that no client waits for')
+    TAP.equal([new.get('k'), new.get('cancelled')], [b'new', b'new'],
+              'a deposed leader drops the puts that their clients have abandoned')
     for user in ('deadline', 'cancel', 'json'):
-        TAP.equal(roles(new, user), [], 'and a grant that was given up: ' + user)
+        TAP.equal(roles(new, user), [], 'a deposed leader drops an abandoned role grant: ' + user)
     TAP.equal([kv.version for kv in new.call('KV/Range', key=b'awaited').kvs], [1],
-              'a put that is still awaited on the same connection is made once')
+              'a put that its client still awaits on the same connection is applied once')
 
 
 def follower_has_no_leader(cluster):
@@ -105,7 +106,8 @@ def follower_has_no_leader(cluster):
     revoke(leader, 'waiting')
     cluster.heal()
     settle(follower)
-    TAP.equal((leader.get('k'), roles(leader, 'waiting')), (b'newer', []), 'a follower drops what waited for a leader')
+    TAP.equal((leader.get('k'), roles(leader, 'waiting')), (b'newer', []),
+              'a follower drops abandoned writes that were waiting for a leader')
 
 
 def forward_is_delayed(cluster):
@@ -120,8 +122,9 @@ def forward_is_delayed(cluster):
     cluster.heal()
     awaited.wait(awaited.stream)
     settle(follower)
-    TAP.equal(roles(leader, 'delayed'), [], 'the leader refuses a grant that a revocation has overtaken')
-    TAP.equal(roles(leader, 'paused'), ['app'], 'such a grant is made if its client still waits')
+    TAP.equal(roles(leader, 'delayed'), [], 'the leader rejects an abandoned grant that arrives after a later revocation')
+    TAP.equal(roles(leader, 'paused'), ['app'],
+              'a grant that arrives after a revocation is applied if its client is still waiting')
 
 
 def statement_is_delayed(cluster):
@@ -140,7 +143,8 @@ def statement_is_delayed(cluster):
     os.kill(session.pid, signal.SIGCONT)
     claviger.are_gone(follower, [session.pid])
     settle(follower)
-    TAP.equal(roles(leader, 'delayed') + roles(leader, 'paused'), [], 'a statement that was overtaken is dropped as a whole')
+    TAP.equal(roles(leader, 'delayed') + roles(leader, 'paused'), [],
+              'an abandoned GRANT is dropped entirely if one of its users was revoked later')
 
 
 def backend_is_paused(cluster):
@@ -161,7 +165,7 @@ def backend_is_paused(cluster):
         os.kill(backend, signal.SIGCONT)
         claviger.are_gone(member, [backend])
         settle(member)
-        TAP.equal(roles(member, 'paused'), [], 'a grant that waited in a socket is dropped: ' + how)
+        TAP.equal(roles(member, 'paused'), [], 'an abandoned grant that was still in the socket buffer is dropped: ' + how)
 
 
 def backend_is_paused_before_it_submits(cluster):
@@ -177,7 +181,7 @@ def backend_is_paused_before_it_submits(cluster):
     os.kill(backend, signal.SIGCONT)
     claviger.are_gone(member, [backend])
     settle(member)
-    TAP.equal(roles(member, 'paused'), [], 'a grant does not follow a later revocation at its own member')
+    TAP.equal(roles(member, 'paused'), [], 'an abandoned grant is not applied after a later revocation on the same member')
 
 
 def cancellation_is_not_read(cluster):
@@ -196,7 +200,7 @@ def cancellation_is_not_read(cluster):
     cluster.heal()
     claviger.are_gone(follower, [backend])
     settle(follower)
-    TAP.equal(roles(leader, 'json'), [], 'a dropped grant is not proposed again while input is unread')
+    TAP.equal(roles(leader, 'json'), [], 'an abandoned grant is not proposed again while pipelined input is unread')
 
 
 def revocation_beside_a_script(cluster):
@@ -216,7 +220,7 @@ def revocation_beside_a_script(cluster):
         result = outcome(lambda: follower.call('Auth/UserRevokeRole', name='json', role='busy'))
         is_over.set()
     TAP.equal((result, [script.exception() for script in scripts]), (None, [None] * 3),
-              'a stream of changes does not starve a revocation at another member')
+              'continuous changes to a role do not starve a revocation on another member')
 
 
 def changes_at_all_members(cluster):
@@ -224,8 +228,9 @@ def changes_at_all_members(cluster):
         return outcome(lambda: cluster[number % 3].call('Auth/RoleGrantPermission', name='app',
                                                         perm=dict(key=b'%d' % number)))
     with concurrent.futures.ThreadPoolExecutor(12) as pool:
-        TAP.equal(set(pool.map(grant, range(120))), {None}, 'changes of one role at all members at once succeed')
-    TAP.equal(len(cluster[0].call('Auth/RoleGet', role='app').perm), 120, 'and are all made')
+        TAP.equal(set(pool.map(grant, range(120))), {None}, 'concurrent changes to one role through all members succeed')
+    TAP.equal(len(cluster[0].call('Auth/RoleGet', role='app').perm), 120,
+              'the role contains all 120 concurrently granted permissions')
 
 
 def main():
@@ -243,7 +248,7 @@ def main():
                  backend_is_paused_before_it_submits, cancellation_is_not_read, revocation_beside_a_script,
                  changes_at_all_members):
         test(cluster)
-    TAP.equal(len(cluster.hashes()), 1, 'the members agree')
+    TAP.equal(len(cluster.hashes()), 1, 'all members have the same revision and key hash')
     TAP.done()
 
 

@@ -136,29 +136,29 @@ def test_ipv6():
     cluster.start()
     TAP.ok(wait_connected(cluster), 'members on IPv6 addresses listen on 0.0.0.0, elect a leader, and log their connections')
     TAP.equal({u for m in m1.call('Cluster/MemberList').members for u in m.peerURLs}, {m.peer_url for m in cluster},
-              'the list has the spelling of initial_cluster')
+              'MemberList shows the peer URLs as initial_cluster spells them')
     TAP.like(str(claviger.error_of(lambda: m1.call('Cluster/MemberAdd', peerURLs=[url(m2, '[fd00:0::02]')]))),
-             'Peer URLs already exists', 'another spelling of an address is no new member')
+             'Peer URLs already exists', 'MemberAdd rejects another spelling of an existing peer address')
 
     m4 = announce(cluster, '[fd00::4]', 'IP:fd00::4', '--set-member-localaddr')
     m4.initial_cluster = cluster.initial_cluster().replace('fd00::', 'fd00::000')
     m4.args.append('--hba-file=' + rules)
-    TAP.equal(m4.start().status().header.member_id, m4.id, 'a member joins with other spellings')
+    TAP.equal(m4.start().status().header.member_id, m4.id, 'a member can join with differently spelled IPv6 addresses')
 
     hosts = '127.0.0.1', 'fd00::1'
     TAP.equal([get(host, port, '/health') for host in hosts for port in (web, metrics)], [200] * 4,
-              'the listeners for HTTP and metrics accept both families')
+              'the HTTP and metrics listeners accept both IPv4 and IPv6')
     cluster.enable_auth()
 
     def log_in(host):
         return claviger.etcdctl('--endpoints=%s:%d' % (host, m1.port), '--user=root:root-password', 'get', 'a')[0] == 0
     TAP.equal([log_in(host) for host in ('10.0.0.4', '[fd00::1]', '10.0.0.5')], [True, True, False],
-              'so does that for gRPC, where a rule for an IPv4 address holds')
+              'the gRPC listener accepts IPv4 and IPv6, and enforces an IPv4 HBA rule')
     sessions = 'select address from sessions'
     TAP.like(psql('127.0.0.1', console, sessions), r'\A(?!.*ffff)(?s:.*)127\.0\.0\.1:',
-             'an IPv4 client does not fit ::/0, and is shown as IPv4')
+             'an IPv4 client does not match ::/0 and is shown with its IPv4 address')
     TAP.ok(all('FATAL' in psql(host, console, sessions) for host in ('10.0.0.1', 'fd00::1')),
-           'the console applies the rules of each family')
+           'the console enforces both IPv4 and IPv6 HBA rules')
 
     m4.stop()
     advertise(m4, '[fd00::99]')
@@ -184,24 +184,25 @@ def test_names():
     for member in cluster:
         place(member, member.name + '.etcd.', 'DNS:*.etcd')
     advertise(m3, 'm2')
-    TAP.ok(is_refused(m3.launch(), 'but missing from'), 'an advertised name of another address is refused', m3.log_text())
+    TAP.ok(is_refused(m3.launch(), 'but missing from'),
+           'a member that advertises the host name of another address refuses to start', m3.log_text())
     for member, host in (m1, 'm1'), (m2, '[fd00::2]'), (m3, 'POD3'):
         advertise(member, host)
     wait_log(m1.launch(), 'waiting for the host names')
-    TAP.equal(m1.stop(), 0, 'a member that waits for a name can be stopped')
+    TAP.equal(m1.stop(), 0, 'a member shuts down cleanly while it waits for a host name to resolve')
     wait_log(m1.launch(), 'waiting for the host names')
     ADDRESSES['m1'] = ['10.0.0.1']
     cluster.start()
     TAP.ok(wait_connected(cluster), 'a cluster forms with short names, final dots, a wildcard, and two names for an address')
-    TAP.unlike(cluster.logs(), 'names none of', 'the wildcard names the URLs')
+    TAP.unlike(cluster.logs(), 'names none of', 'a wildcard certificate matches the peer URLs without a warning')
     TAP.equal([greet_from('10.0.0.%d' % n, m1) for n in (6, 5, 7, 2)], ['accepted'] + ['wrong address'] * 3,
-              'the name of the address must end like the wildcard, and resolve to the address')
+              "a peer's reverse DNS name must match the wildcard and resolve to its address")
 
     snapshot = os.path.join(DIR.name, 'snapshot')
     cluster.etcdctl('snapshot', 'save', snapshot, members=[m1])
     TAP.equal([tool('clav_restore', snapshot, '--data-dir', os.path.join(DIR.name, host), '--name=m1',
                     '--initial-cluster=' + cluster.initial_cluster(), '--initial-advertise-peer-urls=' + url(m1, host))[0]
-               for host in ('m1', 'm2')], [0, 1], 'clav_restore compares in the same way')
+               for host in ('m1', 'm2')], [0, 1], 'clav_restore compares peer URLs by their resolved addresses')
 
     m4 = announce(cluster, 'm4.etcd.', 'DNS:*.etcd')
     advertise(m4, 'm2')
@@ -213,7 +214,7 @@ def test_names():
     m2.kill9()
     del ADDRESSES['m2.etcd']
     TAP.equal(m4.start().status().header.member_id, m4.id,
-              'it joins with short names, though the name of a member that is down does not resolve')
+              "a member joins with short names even if a stopped member's name does not resolve")
     cluster.kill9()
 
 
@@ -227,7 +228,8 @@ def test_ambiguous_name():
     ADDRESSES.update(both=['10.0.0.4', '10.0.0.6'], all=['10.0.0.4', '10.0.0.6'])
     new.peer_url = url(new, 'both')
     new.initial_cluster = cluster.initial_cluster() + ',m3=' + url(new, 'all')
-    TAP.ok(is_refused(new.launch(), 'no match found'), 'a name that fits two members fits none', new.log_text())
+    TAP.ok(is_refused(new.launch(), 'no match found'),
+           'a member cannot join with a host name that matches two members', new.log_text())
     cluster.kill9()
 
 

@@ -50,8 +50,9 @@ def check(name):
     history, keys, _ = found[0]
     times = [seconds(row[2]) for row in history]
     TAP.ok(found[0] == found[1] == found[2], name + ': all members have the same records')
-    TAP.ok(keys and all(row[3] == AUTHORS[int(row[0])] for row in history + keys), 'each version has its author', history)
-    TAP.equal(times, sorted(times), 'and time does not run backwards')
+    TAP.ok(keys and all(row[3] == AUTHORS[int(row[0])] for row in history + keys),
+           'each key version records the user who wrote it', history)
+    TAP.equal(times, sorted(times), 'revision timestamps never decrease')
     return found[0]
 
 
@@ -59,7 +60,8 @@ def test_replication():
     write_randomly(CLUSTER, 60)
     CLUSTER[0].ask('DROP USER bob')
     del TOKENS['bob']
-    TAP.ok(any(row[3:] == ['bob', 'user', 't'] for row in map(list, check('wrong clocks')[0])), 'a deletion names a user who is gone')
+    TAP.ok(any(row[3:] == ['bob', 'user', 't'] for row in map(list, check('wrong clocks')[0])),
+           'the history still names the author of a deletion after that user is dropped')
 
     late = CLUSTER.followers()[0]
     late.kill9()
@@ -74,7 +76,7 @@ def test_replication():
 
     learner = CLUSTER.add(learner=True).start()
     CLUSTER.promote(learner)
-    TAP.equal(records(learner), before, 'a new member gets the records')
+    TAP.equal(records(learner), before, 'a new member receives the authors and timestamps of all revisions')
     CLUSTER.remove(learner)
     return before
 
@@ -89,7 +91,7 @@ def test_restore(before):
     restored[0].set_clock(0)
     member = restored[0].restore(path).start()
     restored.token = member.login('root', cluster.ROOT_PASSWORD)
-    TAP.equal(records(member), before, 'a restore keeps the records')
+    TAP.equal(records(member), before, 'a restore preserves the authors and timestamps of all revisions')
     return member
 
 
@@ -106,18 +108,21 @@ def test_leases(member):
     lease = member.call('Lease/LeaseGrant', TTL=600).ID
     member.put('revoked', 'v', lease=lease)
     member.call('Lease/LeaseRevoke', ID=lease)
-    TAP.equal(member.ask(deletion % 'revoked'), [['root', 'user']], 'the user who revokes a lease deletes its keys')
+    TAP.equal(member.ask(deletion % 'revoked'), [['root', 'user']],
+              'the user who revokes a lease is recorded as deleting its keys')
     claviger.wait_until(lambda: not claviger.error_of(lambda: member.put('expired', 'v', lease=member.call('Lease/LeaseGrant', TTL=1).ID)))
-    TAP.equal(claviger.wait_until(lambda: member.ask(deletion % 'expired'), step=0.2), [[None, 'server']], 'the server does when it expires')
+    TAP.equal(claviger.wait_until(lambda: member.ask(deletion % 'expired'), step=0.2), [[None, 'server']],
+              'the server is recorded as deleting the keys of an expired lease')
 
 
 def test_jump(member):
-    TAP.equal(offset_of_put(member), 1, 'time does not run backwards after a restore either')
+    TAP.equal(offset_of_put(member), 1, 'revision timestamps do not decrease after a restore')
     member.set_clock(YEAR)
     offset_of_put(member)
     member.set_clock(0)
     member.call('KV/Compact', revision=member.put('k', 'v').header.revision)
-    TAP.equal([offset_of_put(member), offset_of_put(member)], [YEAR / HOUR, 0], 'a time that is far ahead ends after a compaction')
+    TAP.equal([offset_of_put(member), offset_of_put(member)], [YEAR / HOUR, 0],
+              'timestamps return to the real time after a future one is compacted')
 
 
 def test_quota_warning(member):
@@ -131,7 +136,7 @@ def test_quota_warning(member):
         file.write('quota_backend_bytes = 1048576\n')
     _, output = claviger.run(os.path.join(claviger.BINDIR, 'clav_restore'), member.save(token), '-D', target)
     TAP.like(output, 'takes about %d MiB' % (int(member.ask('SELECT bytes FROM storage')[0][0]) >> 20),
-             'a restore counts long names as the quota does')
+             'clav_restore includes long author names in its quota estimate')
 
 
 CLUSTER = cluster.Cluster(3, kind=clusterauth.Member)

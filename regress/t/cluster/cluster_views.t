@@ -92,7 +92,7 @@ def instead_of(member, replies):
 
 def test_rows():
     TAP.equal([ask(session, MEMBERS) for session in consoles], [(['m1', 'm2', 'm3'], [])] * 3,
-              'each member shows the sessions of all')
+              'each member shows the sessions of all members')
     streams = [m2.watch(tokens['alice']), m3.watch(tokens['bob'])]
     outcome(lambda: m2.put('x', '', token=tokens['alice']))
     outcome(lambda: m3.put('y', '', token=tokens['bob']))
@@ -101,12 +101,14 @@ def test_rows():
     TAP.equal(ask(root, query)[0], ["m2|alice|KEY 'k'", "m2|alice|KEY 'x'", "m3|bob|KEY 'k'", "m3|bob|KEY 'y'"],
               'root sees the watches and denials of other members')
     alice, bob = m1.console('alice', 'alice'), m1.console('bob', 'bob')
-    TAP.equal(ask(alice, query)[0], ["m2|alice|KEY 'k'", "m2|alice|KEY 'x'"], 'a user sees only her own')
-    TAP.equal(ask(alice, 'SELECT DISTINCT username FROM sessions')[0], ['alice'], 'and her own sessions')
+    TAP.equal(ask(alice, query)[0], ["m2|alice|KEY 'k'", "m2|alice|KEY 'x'"],
+              "an ordinary user sees only that user's watches and denials")
+    TAP.equal(ask(alice, 'SELECT DISTINCT username FROM sessions')[0], ['alice'],
+              "an ordinary user sees only that user's sessions")
     TAP.equal(ask(bob, query)[0], ['m2|alice|None', 'm2|alice|None', "m3|bob|KEY 'k'", "m3|bob|KEY 'y'"],
-              'clav_status shows the rows of others without their keys')
+              "clav_status shows other users' watches and denials without their keys")
     TAP.equal(ask(root, 'SELECT member, s.protocol FROM watches JOIN sessions s USING (member, pid) ORDER BY 1')[0],
-              ['m2|grpc', 'm3|grpc'], 'the tables can be joined')
+              ['m2|grpc', 'm3|grpc'], 'the watches and sessions tables can be joined on member and pid')
     for stream in streams:
         stream.close()
 
@@ -115,7 +117,7 @@ def test_rows():
         stream.send(create_request=pb.WatchCreateRequest(key=b'%080d' % i, range_end=b'z' * 80))
     wait_until(lambda: stream.answers.qsize() == 500)
     TAP.equal(ask(root, "SELECT count(*), count(DISTINCT keys) FROM watches WHERE username = 'root'"),
-              (['500|500'], []), 'rows of several pages come once each')
+              (['500|500'], []), 'rows that another member sends in several pages appear exactly once')
     stream.close()
 
 
@@ -135,13 +137,14 @@ def test_users_and_certificates():
                   'a connection shows its certificate and its user before any request')
         sock.sendall(b'Host: localhost\r\n\r\n')
         sock.recv(1000)
-        TAP.equal(row_of(sock.getsockname()[1]), expected, 'and after a check of health, which has no user')
+        TAP.equal(row_of(sock.getsockname()[1]), expected,
+                  'a connection keeps its certificate and user after an anonymous health check')
 
     root.ask("CREATE USER carol PASSWORD 'carol'")
     query = "SELECT member, certificate_issuer FROM sessions WHERE username = 'carol'"
     client = claviger.Client(m3)
     call(client, 'Auth/Authenticate', name='carol', password='carol')
-    TAP.equal(ask(root, query)[0], ['m3|None'], 'a login gives a connection its user')
+    TAP.equal(ask(root, query)[0], ['m3|None'], 'the sessions table shows the user who has logged in on a connection')
 
 
 def test_kill():
@@ -151,19 +154,21 @@ def test_kill():
     TAP.equal([root.error('KILL SESSION ' + name) for name in (
         str(near.pid), "'m2'", "'%s-%s-0'" % (member, pid), "'%s-%s-%d'" % (member, pid, int(start) - 1),
         "'%x-%s-%s'" % (m3.id, pid, start), "'%x-%s-%s'" % (m1.id, pid, start), "'1-%s-%s'" % (pid, start))],
-        ['22023'] * 3 + ['42704'] * 4, 'a pid, an earlier session with the pid, or the wrong member kills nothing')
-    TAP.equal(m1.console('bob', 'bob').error("KILL SESSION '%s'" % session_id), '42501', 'only root may kill')
+        ['22023'] * 3 + ['42704'] * 4, 'KILL SESSION rejects a bare pid, a stale session id and the wrong member')
+    TAP.equal(m1.console('bob', 'bob').error("KILL SESSION '%s'" % session_id), '42501',
+              'KILL SESSION is denied to users other than root')
     TAP.equal([call_m2(0, ROWS)[:5], call_m2(0, KILL, pid=victim.pid)[:5], call_m2(12345, KILL, pid=victim.pid)[:5],
                call_m2(m1.id, KILL, is_admin=False, pid=victim.pid)[:5]], [b'42501'] * 4,
-              'a caller on the peer port must be a member, and kill for an administrator')
+              'the peer port rejects calls from non-members and kills on behalf of non-administrators')
     TAP.equal([call_m2(m1.id, ROWS)[:5], call_m2(m1.id, KILL, to=m3.id, pid=victim.pid)[:5], call_m2(m1.id, 99)[:5],
                call_m2(m1.id, ROWS, table=b'keys')[:5]], [b'00000', b'58000', b'0A000', b'0A000'],
-              'a member gets rows, but not of another member, kind or table')
-    TAP.equal([victim.value('SELECT 1'), near.value('SELECT 1')], ['1', '1'], 'the sessions have survived all that')
+              'the peer port serves rows to a member, but rejects a wrong recipient, call or table')
+    TAP.equal([victim.value('SELECT 1'), near.value('SELECT 1')], ['1', '1'],
+              'the sessions survive all rejected attempts to kill them')
     for member, session in (m2, victim), (m1, near):
         root.ask("KILL SESSION '%s'" % id_of(member, session))
         TAP.equal(session.socket.recv(1) in (b'', b'E') and claviger.are_gone(member, [session.pid]), True,
-                  'KILL SESSION at m1 ends a session of %s' % member)
+                  'KILL SESSION on m1 terminates a session on %s' % member)
 
 
 def test_compromised_backend():
@@ -172,7 +177,7 @@ def test_compromised_backend():
     outcome(lambda: call(client, 'KV/Put', key=b'be evil'))
     cluster.wait(lambda: 'evil: submit a put of root' in m1.log_text(), 'the attempts')
     TAP.equal(re.findall(r'evil: .* another member: (\w+)', m1.log_text()), ['refused'] * 3,
-              "the backend of a user of the console cannot claim root's permissions")
+              "a compromised backend cannot claim root's permissions on another member")
 
 
 def test_silent_member():
@@ -185,18 +190,21 @@ def test_silent_member():
     leaving.close()
     wait_until(lambda: 'SELECT' in open('/proc/%d/cmdline' % cancelled.pid).read())
     os.kill(cancelled.pid, signal.SIGUSR2)
-    TAP.equal(outcome(cancelled.rows), 'canceling statement due to user request', 'a statement that waits is cancelled')
-    TAP.ok(claviger.are_gone(m1, [leaving.pid]), 'a client may leave meanwhile')
+    TAP.equal(outcome(cancelled.rows), 'canceling statement due to user request',
+              'a statement that is waiting for another member can be cancelled')
+    TAP.ok(claviger.are_gone(m1, [leaving.pid]),
+           'a backend exits if its client disconnects while it waits for another member')
     TAP.equal((root.rows(), root.notices), ([['m1'], ['m2']], [LACKS + "m3: the member's admin worker did not reply"]),
-              'the wait for a member ends with a warning')
+              "a query returns partial rows and a warning if a member's admin worker does not reply")
     os.kill(worker, signal.SIGCONT)
-    TAP.ok(wait_until(lambda: ask(cancelled, MEMBERS) == (['m1', 'm2', 'm3'], [])), 'the cancelled session goes on')
+    TAP.ok(wait_until(lambda: ask(cancelled, MEMBERS) == (['m1', 'm2', 'm3'], [])),
+           'a session works again after its statement was cancelled')
 
     follower = next(member for member in cluster.followers() if member is not m1)
     follower.pause()
     rows, warnings = ask(root, MEMBERS)
     TAP.ok(len(rows) == 2 and len(warnings) == 1 and warnings[0].startswith(LACKS + follower.name),
-           'so does the wait for a member that is stopped', (rows, warnings))
+           'a query returns partial rows and a warning if a member is suspended', (rows, warnings))
     follower.resume()
     wait_complete()
 
@@ -206,14 +214,17 @@ def test_member_down():
     m3.kill9()
     down = LACKS + 'm3: the member is not connected'
     cluster.leader()
-    TAP.ok(wait_until(lambda: ask(root, MEMBERS) == (['m1', 'm2'], [down])), 'a member that is down is named')
-    TAP.equal(root.error("KILL SESSION '%s'" % session_id), '58000', 'and KILL SESSION there fails')
+    TAP.ok(wait_until(lambda: ask(root, MEMBERS) == (['m1', 'm2'], [down])),
+           'a warning names the member whose rows are missing because it is down')
+    TAP.equal(root.error("KILL SESSION '%s'" % session_id), '58000',
+              'KILL SESSION fails for a session on a member that is down')
     TAP.equal(ask(root, 'BEGIN; DECLARE c CURSOR FOR SELECT 1 FROM sessions, denials; FETCH 1 FROM c; COMMIT')[1],
-              [down], 'a cursor over two tables warns once, before its end')
+              [down], 'a cursor over two tables warns once about missing rows, before it is exhausted')
     for program in 'psql', os.path.join(claviger.BINDIR, 'clavsql'):
         done = claviger.run(program, '-h', m1.dir, '-p', '5432', '-U', 'root', '-c', MEMBERS,
                             env=dict(os.environ, PGPASSWORD=ROOT_PASSWORD, CLAVIGER_PASSWORD=ROOT_PASSWORD))
-        TAP.like(done[1], 'WARNING: +the result is missing rows from member m3', os.path.basename(program) + ' shows the warning')
+        TAP.like(done[1], 'WARNING: +the result is missing rows from member m3',
+                 os.path.basename(program) + ' shows the warning about missing rows')
 
 
 def test_other_releases():
@@ -225,11 +236,16 @@ def test_other_releases():
     replies = [None]
     with instead_of(m3, replies):
         for replies[0], rows, reason, name in (
-                (page(0, *row), ['carol|7|None'], None, 'an unknown column is skipped, and a missing one is NULL'),
-                (b'\x09the request is malformed', [], 'the member runs an older release', 'an older release is named'),
-                (page(0, *row[:3]), [], "the member's reply is malformed", 'half a row is refused'),
-                (page(0, *row * 3), [], "the member's reply is malformed", 'so is a reply that fits into no mailbox'),
-                (page(1, *row * 2), ['carol|7|None'], 'its table watches was truncated after', 'rows without end are truncated')):
+                (page(0, *row), ['carol|7|None'], None,
+                 'an unknown column from another member is skipped, and a missing one is NULL'),
+                (b'\x09the request is malformed', [], 'the member runs an older release',
+                 'a warning says that a member runs an older release'),
+                (page(0, *row[:3]), [], "the member's reply is malformed",
+                 'an incomplete row from another member is rejected'),
+                (page(0, *row * 3), [], "the member's reply is malformed",
+                 'a reply that is too large for a mailbox is rejected'),
+                (page(1, *row * 2), ['carol|7|None'], 'its table watches was truncated after',
+                 'an endless series of rows from another member is truncated')):
             def result():
                 found = ask(root, "SELECT DISTINCT username, pid, since FROM watches WHERE member = 'm3'")
                 return 'not connected' not in str(found) and found
@@ -250,9 +266,10 @@ def roll_back(session, statement):
 def test_savepoints():
     TAP.equal([roll_back(session, 'DROP USER nobody') for session in consoles], [['42704', None]] * 3,
               'each member rolls back to a savepoint after a refused change')
-    TAP.equal([roll_back(session, "PUT 'saved' '1'") for session in consoles], [[None, '0A000']] * 3, 'and none after a change')
+    TAP.equal([roll_back(session, "PUT 'saved' '1'") for session in consoles], [[None, '0A000']] * 3,
+              'ROLLBACK TO fails on each member after a successful change')
     TAP.equal(roll_back(root, "KILL SESSION '%s0'" % id_of(m1, spare)), ['42704', None],
-              'a refusal by the admin worker is no change either')
+              'ROLLBACK TO works after a statement that the admin worker has rejected')
     held = m2.points.arm(*clusterauth.HOLD)
     put, rollback = roll_back(consoles[1], "PUT 'saved' '3'")
     m2.points.disarm(held)
@@ -266,7 +283,8 @@ def test_no_quorum():
     cluster.wait(lambda: m1.call('Maintenance/Status').leader == 0, 'the loss of the leader')
     rows, warnings = ask(root, MEMBERS)
     TAP.equal((rows, len(warnings)), (['m1'], 2), 'without a quorum a member shows its own rows')
-    TAP.equal(root.error("KILL SESSION '%s'" % id_of(m1, spare)), None, 'and ends its own sessions')
+    TAP.equal(root.error("KILL SESSION '%s'" % id_of(m1, spare)), None,
+              'without a quorum a member can kill its own sessions')
     put, rollback = roll_back(root, "PUT 'saved' '2'")
     TAP.equal((put is not None, rollback), (True, None), 'ROLLBACK TO works after a change that has reached no log')
 

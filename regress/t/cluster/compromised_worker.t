@@ -121,7 +121,8 @@ def test_without_sandbox():
     target = Target('--worker-sandbox=false').start()
     TAP.is_empty([attack for attack in reads(target) + changes(target) if not target.attack(*attack) and attack[0] not in OPTIONAL],
                  'without the sandbox the attacks succeed')
-    TAP.like(target.text(), "WARNING: the raft worker's sandbox is off", '  and the log warns')
+    TAP.like(target.text(), "WARNING: the raft worker's sandbox is off",
+             "the log warns that the raft worker's sandbox is off")
     target.kill9()
 
 
@@ -129,17 +130,19 @@ def test_attacks():
     target = Target(preexec_fn=seccomp.hardened() if seccomp.is_possible() else None)
     target.args.append('--encryption-key-file=' + target.master_key)
     target.start()
-    TAP.like(target.text(), "the raft worker's sandbox is on", 'the log shows the sandbox, under the filter of the systemd unit')
+    TAP.like(target.text(), "the raft worker's sandbox is on",
+             'the sandbox is on under the system call filter of the systemd unit')
     planted = target.archived()[0]
     os.remove(planted)
     os.symlink(target.master_key, planted)
     for attack in reads(target) + changes(target) + [('race', target.master_key, target.peer_key), ('read', planted)]:
-        TAP.ok(not target.attack(*attack), 'no ' + ' '.join(map(str, attack)).replace(target.dir, ''))
+        TAP.ok(not target.attack(*attack), 'the sandbox blocks: ' + ' '.join(map(str, attack)).replace(target.dir, ''))
     with open('/proc/%d/maps' % claviger.raft_worker(target)) as maps:
         published = [line.split('-')[0] for line in maps if 'claviger published' in line]
-    TAP.equal([target.attack('unprotect', address) for address in published], [False], 'no change of the published settings')
+    TAP.equal([target.attack('unprotect', address) for address in published], [False],
+              'the raft worker cannot make the published settings writable')
     for attack in ('read', target.peer_key), ('read', '/proc/self/statm'), ('resolve', 'localhost'), ('tcp', target.port):
-        TAP.ok(target.attack(*attack), 'it may: %s %s' % attack)
+        TAP.ok(target.attack(*attack), 'the sandbox permits: %s %s' % attack)
     target.kill9()
 
 
@@ -157,22 +160,26 @@ def test_changing_files():
     for name in 'log', 'tables':
         os.rename(at('data/' + name), at(name))
         os.symlink(at(name), at('data/' + name))
-    TAP.ok(target.start().archived(), 'log and tables may be links, and the archive may appear later')
+    TAP.ok(target.start().archived(), 'archiving works if log and tables are symbolic links and the archive appears later')
     os.rename(at('backup'), at('unmounted'))
-    TAP.ok(target.archived(), '  or be replaced')
+    TAP.ok(target.archived(), 'archiving continues after the archive directory is replaced')
 
     mount('1')
     os.symlink('..data/key', at('volume/key'))
-    TAP.ok(not target.attack('read', at('volume/key')), 'a key is closed until the settings name it')
+    TAP.ok(not target.attack('read', at('volume/key')),
+           'the raft worker cannot read a key file that the settings do not name')
     target.configure(at('volume/key'))
     os.rename(at('file.log'), at('file.log.1'))
     target.process.send_signal(signal.SIGHUP)
-    TAP.ok(wait_until(lambda: target.attack('read', at('volume/key'))), '  and open after a reload')
-    TAP.ok(not target.attack('read', target.peer_key), '  which closes the former one')
+    TAP.ok(wait_until(lambda: target.attack('read', at('volume/key'))),
+           'the raft worker can read a newly configured key file after a reload')
+    TAP.ok(not target.attack('read', target.peer_key), 'the raft worker cannot read the former key file after a reload')
     mount('2')
-    TAP.ok(target.attack('read', at('volume/key')), '  and it stays open after an update of its volume')
+    TAP.ok(target.attack('read', at('volume/key')),
+           'the raft worker can still read its key file after a Kubernetes volume update')
     worker = claviger.raft_worker(target)
-    TAP.ok(wait_until(lambda: at('file.log') in map(os.path.realpath, glob.glob('/proc/%d/fd/*' % worker))), 'the log is rotated')
+    TAP.ok(wait_until(lambda: at('file.log') in map(os.path.realpath, glob.glob('/proc/%d/fd/*' % worker))),
+           'the raft worker reopens its log file after a rotation')
 
     os.mkfifo(at('log/hangs'))
     target.channel.send(b'read\t' + at('data/log/hangs').encode())
@@ -182,9 +189,9 @@ def test_changing_files():
     broker = int(subprocess.check_output(['pgrep', '-P', str(worker)]))
     os.kill(broker, signal.SIGKILL)
     TAP.ok(wait_until(lambda: claviger.raft_worker(target) != worker) and target.wait_ready().put(),
-           'a worker whose broker died is replaced')
-    TAP.like(lambda: open(target.log).read(), 'its file broker died', '  the log names the cause')
-    TAP.equal(target.stop(), 0, '  and stops')
+           'the raft worker is replaced when its file broker dies')
+    TAP.like(lambda: open(target.log).read(), 'its file broker died', 'the log reports that the file broker died')
+    TAP.equal(target.stop(), 0, 'the server shuts down cleanly after its file broker was replaced')
 
 
 def test_initialising_child():
@@ -199,22 +206,25 @@ def test_initialising_child():
 
 def test_other_systems():
     target = Target(env={'LD_PRELOAD': os.path.join(claviger.BUILDDIR, 'fault', 'oldlandlock.so')}).start()
-    TAP.is_empty(successes(target, reads(target) + changes(target)), 'the Landlock of Linux 6.1 is enough')
+    TAP.is_empty(successes(target, reads(target) + changes(target)),
+                 'the sandbox blocks all attacks with the Landlock of Linux 6.1')
     target.kill9()
     if not seccomp.is_possible():
         return
     target = Target(preexec_fn=seccomp.without_landlock()).start()
     TAP.like(target.text(), 'raft worker WARNING: the sandbox is incomplete, because Landlock', 'without Landlock the log warns')
-    TAP.ok(target.archived() and 'sandbox is on' not in target.text(), '  the server works')
-    TAP.is_empty(successes(target, changes(target)), '  and an attacker can only read')
+    TAP.ok(target.archived() and 'sandbox is on' not in target.text(),
+           'without Landlock the server works and does not claim that the sandbox is on')
+    TAP.is_empty(successes(target, changes(target)),
+                 'without Landlock the sandbox still blocks all attacks other than reads')
     target.kill9()
     for name, system in ('seccomp with notifications', seccomp.without_notifications()), ('seccomp', seccomp.without_filters()):
         target = Target('--backend-sandbox=false', preexec_fn=system).start()
         TAP.like(target.text(), 'raft worker WARNING: .* %s is not available' % name, 'without %s the log warns' % name)
-        TAP.ok(target.archived(), '  the server works')
+        TAP.ok(target.archived(), 'the server works with an incomplete seccomp sandbox')
         pid = target.process.pid
         TAP.is_empty(successes(target, [('spawn', '/bin/true'), ('ptrace', pid), ('read', '/proc/%d/mem' % pid)]),
-                     '  and programs and other processes remain out of reach')
+                     'with incomplete seccomp the raft worker cannot run programs or access other processes')
         target.kill9()
 
 
@@ -225,9 +235,11 @@ def test_core_file():
         return
     target = Target('--core-files', preexec_fn=lambda: resource.setrlimit(resource.RLIMIT_CORE, (65536, 65536)))
     target.popen['cwd'] = os.path.dirname(write(target.at('cwd/file')))
-    TAP.is_empty(successes(target.start(), [('write', target.at('cwd/file')), ('read', target.master_key)]), 'with core_files it is confined')
+    TAP.is_empty(successes(target.start(), [('write', target.at('cwd/file')), ('read', target.master_key)]),
+                 'the raft worker is still confined with core_files')
     os.kill(claviger.raft_worker(target), signal.SIGABRT)
-    TAP.ok(wait_until(lambda: any(map(os.path.getsize, glob.glob(target.at('cwd/core*'))))), '  and leaves a core file')
+    TAP.ok(wait_until(lambda: any(map(os.path.getsize, glob.glob(target.at('cwd/core*'))))),
+           'a confined raft worker leaves a core file when it aborts')
     target.kill9()
 
 
@@ -239,7 +251,8 @@ def test_unix_peers():
     cluster.start()
     cluster[1].kill9()
     TAP.ok(cluster[1].start().put('a', 'b'), 'members can use Unix sockets, and replace a stale one')
-    TAP.like(open(cluster[1].log).read(), 'WARNING: .* connect to all Unix sockets', '  and the log warns')
+    TAP.like(open(cluster[1].log).read(), 'WARNING: .* connect to all Unix sockets',
+             'the log warns that the raft worker can connect to all Unix sockets')
 
 
 test_without_sandbox()

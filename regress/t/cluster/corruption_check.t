@@ -101,40 +101,42 @@ def test_no_false_alarm(cluster):
     stop = threading.Event()
     load = threading.Thread(target=churn, args=(steady, stop), daemon=True)
     load.start()
-    TAP.ok(wait_equal(cluster), 'members are equal under writes, leases, logins and compactions')
+    TAP.ok(wait_equal(cluster), 'corruption checks pass during writes, leases, logins and compactions')
 
     arm(second, 'slow')
     cluster.wait(lambda: 'corrupt-check-before-hash' in second.log_text(), 'a held version')
     revision = second.put('k', 'later').header.revision
     error_of(lambda: second.call('KV/Compact', revision=revision))
     disarm(second, 'slow')
-    TAP.ok(wait_equal(cluster), 'and if one hashes only after later writes and a compaction')
+    TAP.ok(wait_equal(cluster), 'corruption checks pass if a member hashes only after later writes and a compaction')
 
     second.kill9()
     second.start()
-    TAP.ok(wait_equal(cluster), 'and after a crash')
+    TAP.ok(wait_equal(cluster), 'corruption checks pass after a member has crashed')
 
     third.stop()
     wait_equal(cluster)
     TAP.equal(sql(steady, "SELECT DISTINCT result FROM corruption_checks WHERE name = '%s'" % third), ['missing'],
-              'a member that is down is missing')
+              'corruption_checks shows a member that is down as missing')
     for n in range(60):
         steady.put('k', str(n))
     lagging.forget_log([steady, second])
     third.start()
-    TAP.ok(wait_equal(cluster) and 'fetched a snapshot' in third.log_text(), 'it is equal after a snapshot')
+    TAP.ok(wait_equal(cluster) and 'fetched a snapshot' in third.log_text(),
+           'corruption checks pass after a member has fetched a snapshot')
 
     cluster.remove(third)
     third.kill9()
     prepare(cluster.add()).start()
-    TAP.ok(wait_equal(cluster), 'and so is its replacement')
+    TAP.ok(wait_equal(cluster), 'corruption checks pass after a member is replaced')
     stop.set()
     load.join()
     cluster.wait(lambda: not steady.call('Lease/LeaseLeases').leases, 'the end of the leases')
     TAP.equal([m for m in cluster.all_members if re.search('(the|no) majority', whole_log(m))] + alarms(steady), [],
-              'no member has ever seen a difference')
+              'no healthy member has logged a difference or raised an alarm')
     TAP.ok(claviger.metric(steady, 'claviger_corruption_checks_total') >= 5, 'corruption checks are counted')
-    TAP.equal(sql(steady, 'SELECT count(*) FROM corruption_checks', 'alice', 'alice'), ['0'], 'a plain user sees no hashes')
+    TAP.equal(sql(steady, 'SELECT count(*) FROM corruption_checks', 'alice', 'alice'), ['0'],
+              'an ordinary user sees no rows in corruption_checks')
     shown = []
     for role in ('clav_status', 'clav_snapshot'):
         steady.call('Auth/UserGrantRole', user='alice', role=role)
@@ -153,11 +155,13 @@ def test_follower(cluster):
     cluster.heal()
     state, read = victim.state(), begin_read(client, cluster)
     line = r'member %x \(%s\) differs from the majority at index \d+: keys\b(?! \w{16})' % (victim.id, victim)
-    TAP.ok(cluster.wait(lambda: all(re.search(line, whole_log(m)) for m in cluster), line), 'all logs name it')
+    TAP.ok(cluster.wait(lambda: all(re.search(line, whole_log(m)) for m in cluster), line),
+           'every member logs which member has diverged')
     leader.put('meanwhile', 'written')
 
     victim.kill9()
-    TAP.ok(state != 'ready' and read() is None, 'a follower that has missed a put stops serving, though it hears only the leader')
+    TAP.ok(state != 'ready' and read() is None,
+           'a diverged follower stops serving reads, even if it can reach only the leader')
     victim.launch()
     wait_out_of_service(cluster, victim)
     client = claviger.Client(victim)
@@ -165,13 +169,15 @@ def test_follower(cluster):
     leader.put('meanwhile', 'written')
     disarm(victim, 'stay')
     wait_equal(cluster)
-    TAP.ok(state != 'ready' and read() in (None, b'missed'), 'a restart does not make it serve')
+    TAP.ok(state != 'ready' and read() in (None, b'missed'), 'a diverged follower serves no stale read after a restart')
     TAP.equal([victim.get(key, serializable=True) for key in ('k', 'meanwhile')], [b'missed', b'written'],
-              'it comes back with the state of the others, which went on')
+              'a repaired follower has the missed write and the writes made during its repair')
     TAP.equal(sql(leader, "SELECT name, table_name, is_latest FROM corruption_checks WHERE result = 'differs'"),
-              ['%s|keys|f' % victim], 'the console still names member and table')
-    TAP.ok(os.path.exists(victim.data + '/tables.differed/differs'), 'its old tables are kept')
-    TAP.ok(claviger.metric(leader, 'claviger_corruption_checks_failed_total') >= 1, 'the difference is counted')
+              ['%s|keys|f' % victim], 'corruption_checks still shows the diverged member and table after the repair')
+    TAP.ok(os.path.exists(victim.data + '/tables.differed/differs'),
+           'a repaired member keeps its diverged tables in tables.differed')
+    TAP.ok(claviger.metric(leader, 'claviger_corruption_checks_failed_total') >= 1,
+           'a failed corruption check is counted in the metrics')
 
 
 def test_leader(cluster):
@@ -181,14 +187,16 @@ def test_leader(cluster):
     arm(victim, 'stay')
     miss(cluster, victim, lambda member: grant(member, 'READ'))
     wait_out_of_service(cluster, victim)
-    TAP.ok(cluster.leader(cluster.others(victim)).put('k', 'by root'), 'a leader with other permissions gives way')
+    TAP.ok(cluster.leader(cluster.others(victim)).put('k', 'by root'),
+           'a leader whose permissions have diverged is replaced by another member')
     TAP.equal(sql(other, "SELECT name, table_name FROM corruption_checks WHERE result = 'differs'"),
-              ['%s|auth' % victim, '%s|roles' % victim], 'the tables are named')
+              ['%s|auth' % victim, '%s|roles' % victim], 'corruption_checks names the diverged auth and roles tables')
     disarm(victim, 'stay')
     wait_equal(cluster)
     TAP.equal(error_of(lambda: victim.put('k', 'by alice', token=token))[0], grpc.StatusCode.PERMISSION_DENIED,
-              'after the repair it enforces the permissions of the others')
-    TAP.equal([m for m in cluster if 'CORRUPT' in whole_log(m)] + alarms(other), [], 'no alarm was needed')
+              'a repaired member enforces the permissions of the majority')
+    TAP.equal([m for m in cluster if 'CORRUPT' in whole_log(m)] + alarms(other), [],
+              'no CORRUPT alarm is raised while a majority agrees')
 
 
 def test_hindered_repair(cluster):
@@ -196,15 +204,15 @@ def test_hindered_repair(cluster):
     arm(victim, 'full')
     miss(cluster, victim, lambda member: member.put('hindered', 'v'))
     victim.wait_exit()
-    TAP.ok('so the server is stopping' in victim.log_text(), 'a member that cannot mark its tables stops')
+    TAP.ok('so the server is stopping' in victim.log_text(), 'a member that cannot mark its tables as diverged shuts down')
 
     open(victim.data + '/tables/differs', 'w').close()
     cluster.isolate(victim)
     victim.launch()
     cluster.wait(lambda: 'fetching a snapshot' in victim.log_text(), 'a fetch')
-    TAP.equal(victim.stop(), 0, 'one that waits for a snapshot can be stopped')
+    TAP.equal(victim.stop(), 0, 'a diverged member shuts down cleanly while it waits for a snapshot')
     cluster.heal()
-    TAP.equal(victim.start().get('hindered'), b'v', 'an operator can mark the tables with an empty file')
+    TAP.equal(victim.start().get('hindered'), b'v', 'an empty tables/differs file makes a member repair its tables')
     wait_equal(cluster)
 
 
@@ -213,24 +221,28 @@ def test_no_majority(cluster):
     absent.stop()
     miss(cluster, victim, lambda member: member.put('k', 'disputed'))
     TAP.equal(cluster.wait(lambda: alarms(leader), 'the alarm'), [(0, pb.CORRUPT)],
-              'two members differ while the third is down: CORRUPT')
-    TAP.equal([error_of(lambda: m.put('k', 'v')) for m in (leader, victim)], [CORRUPT] * 2, 'both refuse writes')
-    TAP.equal([m.get('k') for m in (leader, victim)], [b'disputed', b'by root'], 'both keep their state, and serve reads')
-    TAP.ok(cluster.wait(lambda: '(%s) has no majority' % victim in leader.log_text(), 'a line'), 'the log names them')
+              'the CORRUPT alarm is raised if two members differ while the third is down')
+    TAP.equal([error_of(lambda: m.put('k', 'v')) for m in (leader, victim)], [CORRUPT] * 2,
+              'both disagreeing members reject writes during the CORRUPT alarm')
+    TAP.equal([m.get('k') for m in (leader, victim)], [b'disputed', b'by root'],
+              'both disagreeing members keep their own state and serve reads')
+    TAP.ok(cluster.wait(lambda: '(%s) has no majority' % victim in leader.log_text(), 'a line'),
+           "the leader's log names the member that has no majority")
     TAP.ok(leader.call('Maintenance/Alarm', action='DEACTIVATE', alarm='CORRUPT').alarms and
-           cluster.wait(lambda: alarms(leader), 'the alarm'), 'a cleared alarm comes back')
+           cluster.wait(lambda: alarms(leader), 'the alarm'),
+           'a cleared CORRUPT alarm is raised again while the members still differ')
 
     absent.start()
     wait_equal(cluster)
-    TAP.equal(victim.get('k'), b'disputed', 'the third member decides the dispute')
-    TAP.equal(error_of(lambda: leader.put('k', 'v')), CORRUPT, 'the alarm waits for the operator')
+    TAP.equal(victim.get('k'), b'disputed', 'the diverged member is repaired when the third member returns')
+    TAP.equal(error_of(lambda: leader.put('k', 'v')), CORRUPT, 'the CORRUPT alarm stays active after the repair')
     cluster.etcdctl('alarm', 'disarm')
-    TAP.ok(wait_equal(cluster) and victim.put('k', 'v'), 'etcdctl clears it')
+    TAP.ok(wait_equal(cluster) and victim.put('k', 'v'), 'writes succeed after etcdctl alarm disarm')
 
 
 def test_after_start(cluster):
     """The interval is the default, so only the start of a member compares."""
-    TAP.equal(cluster.stop(), [0] * 3, 'members that compare stop in order')
+    TAP.equal(cluster.stop(), [0] * 3, 'members that run corruption checks shut down cleanly')
     for member in cluster:
         member.args.remove(ARGS[0])
     cluster.start()
@@ -241,7 +253,7 @@ def test_after_start(cluster):
     third.restart()
     cluster.wait(lambda: alarms(leader), 'the alarm')
     TAP.equal([error_of(lambda: m.put('k', 'v')) for m in cluster], [CORRUPT] * 3,
-              'three different states are found when a member starts: no member writes')
+              'a startup check that finds three different states makes all members reject writes')
 
     # "After the alarm CORRUPT" in doc/cluster.md
     second.stop()
@@ -250,7 +262,8 @@ def test_after_start(cluster):
     second.launch()
     lagging.wait_log(third, 'diverged tables')
     cluster.start().etcdctl('alarm', 'disarm')
-    TAP.ok(third.put('k', 'v') and lagging.are_equal(cluster), 'the operator chooses a state, and all members get it')
+    TAP.ok(third.put('k', 'v') and lagging.are_equal(cluster),
+           'all members adopt the state of the member that the operator has chosen')
 
 
 def grant(member, kind):

@@ -96,24 +96,25 @@ def test_life_of_a_cluster():
     m1.put('a', '1')
     TAP.equal({row[1:] for row in listed(m1)},
               {(name, 'http://%s:%d' % (host(m), m.peer_port)) for name, m in zip(('m1', 'm2', '2'), cluster)},
-              'the records of the suffix are the members; one without an address too, with a number as its name')
-    TAP.equal(listed(m2), listed(m1), 'the members have the same list')
+              'the SRV records for the suffix define the members, including one that does not resolve')
+    TAP.equal(listed(m2), listed(m1), 'members that use SRV discovery have the same member list')
     zone[host(m3)] = address
     cluster.start()
-    TAP.equal(m3.get('a'), b'1', 'the third starts later')
+    TAP.equal(m3.get('a'), b'1', 'the third member can start later and gets the data')
 
     cluster.stop()
     records = zone.pop('_etcd-server-a._tcp.' + DOMAIN)
     queries.clear()
     cluster.start()
-    TAP.equal([name for name, kind in queries if kind == SRV], [], 'members with data start without a query for the records')
+    TAP.equal([name for name, kind in queries if kind == SRV], [],
+              'members with data start without querying the SRV records')
 
     m4 = cluster.new_member()
     m4.initial_state = 'existing'
     cluster._change(None, 'Cluster/MemberAdd', peerURLs=['http://%s:%d' % (host(m4), m4.peer_port)])
     zone['_etcd-server-a._tcp.' + DOMAIN] = records + [srv(host(m4), m4.peer_port)]
     zone[host(m4)] = address
-    TAP.equal(m4.start().get('a'), b'1', 'a member joins by the records')
+    TAP.equal(m4.start().get('a'), b'1', 'a new member joins through the SRV records')
     cluster.kill9()
 
 
@@ -130,32 +131,35 @@ def test_certificates():
 
     cluster = with_tls(lambda m: 'DNS:' + host(m), '--peer-trusted-ca-file=' + authority.ca).start()
     ids = ['%x' % row[0] for row in listed(cluster[0])]
-    TAP.equal(len(ids), 3, 'with a CA file, a certificate needs only the target of its record')
+    TAP.equal(len(ids), 3, 'with a CA file, a peer certificate needs to name only its SRV target')
     cluster.kill9()
     twin = EtcdMember(cluster, 'm1', cluster[0].args)
     twin.peer_url = twin.listen_peer_url = cluster[0].peer_url
     twin.launch()
-    TAP.ok(claviger.wait_until(lambda: all(id in twin.log_text() for id in ids)), 'etcd computes the same ids', twin.log_text())
+    TAP.ok(claviger.wait_until(lambda: all(id in twin.log_text() for id in ids)),
+           'etcd derives the same member IDs from the SRV records', twin.log_text())
     twin.kill9()
 
     cluster = with_tls(lambda m: 'DNS:' + host(m) + (',DNS:' + DOMAIN) * (m.name != 'm3'), env={'SSL_CERT_FILE': authority.ca})
     cluster[2].launch()
     cluster.start(cluster[:2])[0].put('a', '1')
     TAP.ok(claviger.wait_until(lambda: 'hostname mismatch' in cluster[0].log_text()) and cluster[2].state() != 'ready',
-           'without one, the CAs of the system count, and a certificate needs the domain too', cluster.logs())
-    TAP.like(cluster[0].log_text, 'WARNING: members are verified against the system CAs', 'which gets a warning')
+           'without a CA file, the system CAs are used and a certificate must also name the domain', cluster.logs())
+    TAP.like(cluster[0].log_text, 'WARNING: members are verified against the system CAs',
+             'the log warns that members are verified against the system CAs')
     reload = lambda: claviger.run(os.path.join(claviger.BINDIR, 'clav_ctl'), 'reload', '-D', cluster[0].data)
-    TAP.equal(reload()[0], 0, 'and does not prevent a reload')
+    TAP.equal(reload()[0], 0, 'a reload succeeds while the system CAs are in use')
     cluster.kill9()
     member = cluster[0]
     TAP.like(claviger.run(*member.command(), '--check', '--peer-client-cert-auth', env=member.env)[1],
-             'peer_client_cert_auth requires peer_trusted_ca_file', 'they do not stand in for a CA that the settings need')
+             'peer_client_cert_auth requires peer_trusted_ca_file',
+             'peer_client_cert_auth requires a CA file despite the system CAs')
     with open(member.data + '/claviger.conf', 'w') as file:
         file.write('peer_trusted_ca_file = "%s";' % authority.ca)
     cluster.start(cluster[:2])
     os.truncate(member.data + '/claviger.conf', 0)
     TAP.like(reload()[1], 'only by a restart',
-             'nor for one that a reload removes')
+             'a reload cannot replace the peer CA file with the system CAs')
     cluster.kill9()
 
 
@@ -168,29 +172,38 @@ def test_refusals():
         got = claviger.run(*member.command(), *flags, env=member.env)
         TAP.ok(got[0] == status and text in got[1], name, '%d %s' % got)
 
-    expect('no records', 1, PLAIN + ': no such record', {})
-    expect('a name server that fails', 1, PLAIN + ': no name server responded', {PLAIN: SERVFAIL})
-    expect('the root as target', 1, 'error querying DNS SRV records', {PLAIN: [srv('.', 1)]})
-    expect('no record of this member', 1, 'cannot find local etcd member "m1" in SRV records', {PLAIN: [srv(host(member), 1)]})
+    expect('startup fails if there are no SRV records', 1, PLAIN + ': no such record', {})
+    expect('startup fails if the name server fails', 1, PLAIN + ': no name server responded', {PLAIN: SERVFAIL})
+    expect('startup fails if the only SRV target is the root domain',
+           1, 'error querying DNS SRV records', {PLAIN: [srv('.', 1)]})
+    expect('startup fails if no SRV record matches this member',
+           1, 'cannot find local etcd member "m1" in SRV records', {PLAIN: [srv(host(member), 1)]})
     zone['far.' + DOMAIN] = [(A, socket.inet_aton('127.0.0.2'))]
-    expect('its port at another address', 1, 'cannot find local', {PLAIN: [srv('far.' + DOMAIN, member.peer_port)]})
-    expect('its record has the other scheme', 1, 'must have the scheme', {SSL: [own]})
-    for name, record in (('a target with a comma', srv('a,b=c', 1)), ('a short record', (SRV, b'\0\0\0')),
-                         ('a target beyond its record', (SRV, own[1][:-3])), ('a pointer out of the response', (SRV, bytes(6) + b'\xff\xff'))):
+    expect("startup fails if the member's port is listed only for another address",
+           1, 'cannot find local', {PLAIN: [srv('far.' + DOMAIN, member.peer_port)]})
+    expect("startup fails if the member's SRV record has the wrong scheme", 1, 'must have the scheme', {SSL: [own]})
+    for name, record in (('an SRV target with a comma is rejected', srv('a,b=c', 1)),
+                         ('a truncated SRV record is rejected', (SRV, b'\0\0\0')),
+                         ('an SRV target that exceeds its record is rejected', (SRV, own[1][:-3])),
+                         ('a DNS pointer beyond the response is rejected', (SRV, bytes(6) + b'\xff\xff'))):
         expect(name, 1, 'the response is malformed', {PLAIN: [own, record]})
-    expect('too many records, by TCP', 1, 'lists more than', {PLAIN: [own] + [srv(host(member), 1 + i) for i in range(100)]})
-    expect('with initial-cluster', 2, 'multiple discovery or bootstrap flags are set', {PLAIN: [own]},
+    expect('too many SRV records, sent over TCP, are rejected',
+           1, 'lists more than', {PLAIN: [own] + [srv(host(member), 1 + i) for i in range(100)]})
+    expect('--discovery-srv cannot be combined with --initial-cluster',
+           2, 'multiple discovery or bootstrap flags are set', {PLAIN: [own]},
            '--initial-cluster=m1=' + member.peer_url)
-    expect('a suffix alone', 2, 'needs discovery_srv', {}, '--discovery-srv=', '--discovery-srv-name=a')
-    expect('--check queries too', 1, 'no such record', {}, '--check')
-    expect('it follows the search list, and passes over a CNAME', 0, 'these settings are valid',
+    expect('--discovery-srv-name requires --discovery-srv',
+           2, 'needs discovery_srv', {}, '--discovery-srv=', '--discovery-srv-name=a')
+    expect('--check queries the SRV records', 1, 'no such record', {}, '--check')
+    expect('SRV discovery follows the DNS search list and skips a CNAME', 0, 'these settings are valid',
            {PLAIN: [(CNAME, encode(PLAIN)), own]}, '--check', '--discovery-srv=example')
-    TAP.equal(len(listed(member.start())), 1, 'a single record is a single server, also after those failed starts')
+    TAP.equal(len(listed(member.start())), 1, 'a single SRV record starts a one-member cluster, even after failed starts')
     member.stop()
     expect('--check of a member with data needs no records', 0, 'these settings are valid', {PLAIN: SERVFAIL}, '--check')
     member.wipe()
     claviger.run(*member.command(), '--init-only', '--discovery-srv=')
-    expect('the directory of a single server, as from a restore', 1, 'was created for a single server', {PLAIN: [own, srv(host(member), 1)]})
+    expect('a directory created for a single server is refused if SRV lists more members',
+           1, 'was created for a single server', {PLAIN: [own, srv(host(member), 1)]})
 
 
 def main():

@@ -48,7 +48,7 @@ def no_elections(cluster):
     for member in list(cluster) + [leader] * 3:
         cluster.links.reset(member)
         terms(cluster)
-    TAP.equal(terms(cluster), before, '%d members: resets at each member change no term' % len(cluster))
+    TAP.equal(terms(cluster), before, '%d members: connection resets at each member cause no election' % len(cluster))
 
     for _ in range(3):
         leader.pause()
@@ -56,7 +56,7 @@ def no_elections(cluster):
             reset_and_wait(cluster, leader)
         leader.resume()
         terms(cluster)
-    TAP.equal(terms(cluster), before, 'nor do stalls of the leader, with resets of its connections and of the next handshakes')
+    TAP.equal(terms(cluster), before, 'a suspended leader whose connections and handshakes are reset causes no election')
 
 
 def early_elections(cluster):

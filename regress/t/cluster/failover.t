@@ -28,10 +28,11 @@ def all_members_serve(cluster):
         writer = cluster[n % 3]
         header = writer.put('k', str(n)).header
         stale += [(n, reader) for reader in cluster.others(writer) if reader.get('k') != b'%d' % n]
-    TAP.equal(stale, [], 'each member reads at once what another one has acknowledged')
-    TAP.equal((header.member_id, header.revision), (writer.id, 31), 'the answer comes from the member that was asked')
+    TAP.equal(stale, [], 'each member immediately reads a write that another member has acknowledged')
+    TAP.equal((header.member_id, header.revision), (writer.id, 31),
+              'the response header names the member that received the request')
     TAP.equal(cluster.followers()[0].put('k', 'last', prev_kv=True).prev_kv.value, b'29',
-              'a forwarded write has its whole answer')
+              'a put through a follower returns prev_kv')
 
 
 def writes_during(cluster, key, event):
@@ -56,14 +57,15 @@ def writes_during(cluster, key, event):
         is_over.set()
     acknowledged = sum(writer.result() for writer in writers)
     TAP.equal(version(followers[0], key), acknowledged,
-              'the leader is %s: no request fails, and each write counts once' % key.decode())
+              'the leader is %s: no request fails, and each write is applied exactly once' % key.decode())
     return leader
 
 
 def change_of_leader(cluster):
     writes_during(cluster, b'killed', lambda leader: leader.kill9()).start()
     old = writes_during(cluster, b'stopped', lambda leader: leader.stop())
-    TAP.ok('is no longer the leader' in old.log_text(), 'a leader hands over before it stops', old.log_text())
+    TAP.ok('is no longer the leader' in old.log_text(),
+           'a leader transfers leadership before it shuts down', old.log_text())
     old.start()
 
     # the log of the old leader has the write, and the new leader replaces it
@@ -75,7 +77,7 @@ def change_of_leader(cluster):
     cluster.links.reset(old)
     cluster.heal()
     write.result()
-    TAP.equal(version(old, b'deposed'), 1, 'a write at a deposed leader goes to the next one')
+    TAP.equal(version(old, b'deposed'), 1, 'a write sent to a deposed leader is applied once by the next leader')
     TAP.equal(read.result(), b'after the cut', 'a deposed leader serves no stale read')
 
 
@@ -85,10 +87,12 @@ def time_away(cluster):
     for n in range(30):
         other.put('large%d' % n, b'v' * (1200000 if n % 10 == 0 else 100000))
     away.start()
-    TAP.ok(away.get('large29', serializable=True), 'a member serves only after it has caught up, from the log on disk')
+    TAP.ok(away.get('large29', serializable=True),
+           'a restarted member serves only after it has caught up from the log on disk')
     cluster.kill9()
     cluster.start()
-    TAP.ok(cluster[0].get('large29') and len(cluster.hashes()) == 1, 'all members are killed, and come back equal')
+    TAP.ok(cluster[0].get('large29') and len(cluster.hashes()) == 1,
+           'all members have the same data after all were killed and restarted')
 
 
 def no_quorum(cluster):
@@ -97,14 +101,14 @@ def no_quorum(cluster):
     in_log = POOL.submit(error_of, lambda: last.put('in doubt', 'x'))
     cluster.wait(lambda: last.status().leader == 0, 'the resignation')
     held_back = POOL.submit(error_of, lambda: last.put('refused', 'x'))
-    TAP.equal(last.get('k', serializable=True), b'after the cut', 'without a quorum serializable reads go on')
-    TAP.equal(error_of(lambda: last.get('k')), TIMED_OUT, 'a linearizable read times out')
-    TAP.equal(in_log.result(), TIMED_OUT, 'so does a write that the last leader took')
+    TAP.equal(last.get('k', serializable=True), b'after the cut', 'serializable reads succeed without a quorum')
+    TAP.equal(error_of(lambda: last.get('k')), TIMED_OUT, 'a linearizable read times out without a quorum')
+    TAP.equal(in_log.result(), TIMED_OUT, 'a write that the leader accepted before it lost its quorum times out')
     TAP.equal(held_back.result(), (grpc.StatusCode.DEADLINE_EXCEEDED, 'context deadline exceeded'),
-              'a write that found no leader has the error that etcd gives')
+              'a write without a leader fails with the same error as in etcd')
     cluster.heal()
     last.put('k', 'healed')
-    TAP.equal(last.get('refused'), None, 'that write is not made after the healing')
+    TAP.equal(last.get('refused'), None, 'a write that found no leader is not applied after the partition heals')
 
 
 def main():
@@ -113,7 +117,7 @@ def main():
     change_of_leader(cluster)
     time_away(cluster)
     no_quorum(cluster)
-    TAP.equal(cluster.stop(), [0, 0, 0], 'all members stop in order')
+    TAP.equal(cluster.stop(), [0, 0, 0], 'all members shut down cleanly')
     TAP.done()
 
 

@@ -52,29 +52,33 @@ def test_against_all_orders():
     histories = map(random_history, itertools.repeat(random.Random(1), 1000))
     results = {(has_order(set(h), model.INITIAL), not linear.check(h, model.INITIAL, model.step, model.only_observes))
                 for h in histories}
-    TAP.equal(results, {(True, True), (False, False)}, 'the search agrees with trying all orders')
+    TAP.equal(results, {(True, True), (False, False)}, 'the linearizability checker agrees with a brute-force search')
 
 
 def test_unknown_outcomes():
     revoke = op('revoke role', 1, 2, UNKNOWN)
     read = lambda begin, outcome: op('read', begin, begin + 1, outcome, password='first')
     TAP.ok(not judge.linearizable([revoke, read(3, OK), read(5, DENIED)], []),
-           'a revocation without an answer may take effect late')
-    TAP.ok(judge.linearizable([revoke, read(3, DENIED), read(5, OK)], []), 'but then it holds')
+           'the checker accepts an unanswered revocation that takes effect late')
+    TAP.ok(judge.linearizable([revoke, read(3, DENIED), read(5, OK)], []),
+           'the checker rejects a permitted read after a revocation has taken effect')
 
     put = op('put', 1, 2, UNKNOWN, value='a')
     once = [Change('c', 'a', 1, 2, 9)]
     old_then_new = [put, op('read', 3, 4, saw=EMPTY), op('read', 5, 6, saw=('a', 1))]
     TAP.ok(not judge.linearizable(old_then_new, once) + judge.written_once([put], once),
-           'a write without an answer may take effect late')
-    TAP.ok(not judge.linearizable(old_then_new[:2], []) + judge.written_once([put], []), 'or never')
-    TAP.ok(judge.written_once([put], once + [Change('c', 'a', 2, 3, 9)]), 'but not twice')
+           'the checker accepts an unanswered write that takes effect late')
+    TAP.ok(not judge.linearizable(old_then_new[:2], []) + judge.written_once([put], []),
+           'the checker accepts an unanswered write that never takes effect')
+    TAP.ok(judge.written_once([put], once + [Change('c', 'a', 2, 3, 9)]),
+           'the checker rejects an unanswered write that takes effect twice')
     TAP.ok(judge.linearizable([op('revoke key', 0, 0.5), dataclasses.replace(put, password='first')], once),
-           'and not without the right')
+           'the checker rejects an unanswered write that takes effect without permission')
     for outcome in (DENIED, NOT_SENT):
-        TAP.ok(judge.written_once([op('put', 1, 2, outcome, value='a')], once), '%s: must have no effect' % outcome)
+        TAP.ok(judge.written_once([op('put', 1, 2, outcome, value='a')], once),
+               'the checker rejects a write that takes effect despite the outcome %s' % outcome)
     TAP.ok(judge.revisions_rise([op('put', 1, 2, revision=5), op('read', 3, 4, revision=4)]),
-           'a revision that goes back is found')
+           'the checker detects a revision that decreases')
 
 
 def test_real_stale_read():
@@ -86,9 +90,11 @@ def test_real_stale_read():
     cluster.isolate(lagging)
     workload.as_root(lagging, cell, 'read')
     workload.as_root(cluster.leader(cluster.others(lagging)), cell, 'put')
-    TAP.equal(judge.linearizable(workload.operations, []), [], 'a member is cut off, and the others write')
+    TAP.equal(judge.linearizable(workload.operations, []), [],
+              'the checker accepts a history in which the majority writes during a partition')
     stale = workload.as_root(lagging, cell, 'read')
-    TAP.ok(str(stale) in ''.join(judge.linearizable(workload.operations, [])), 'its serializable read is found')
+    TAP.ok(str(stale) in ''.join(judge.linearizable(workload.operations, [])),
+           'the checker detects a stale serializable read from an isolated member')
 
 
 test_against_all_orders()

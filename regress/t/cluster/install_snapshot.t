@@ -56,19 +56,21 @@ def test_running_member():
     cluster.heal()
     wait_log(late, 'replacing the tables')
     late.wait_ready()
-    TAP.equal(claviger.error_of(lambda: list(watch))[0], grpc.StatusCode.UNAVAILABLE, 'its clients may try again')
-    TAP.ok(are_equal(cluster), 'a member that was cut off has the state of the others')
+    TAP.equal(claviger.error_of(lambda: list(watch))[0], grpc.StatusCode.UNAVAILABLE,
+              'a watch ends with Unavailable when its member installs a snapshot')
+    TAP.ok(are_equal(cluster), 'a partitioned member catches up through a snapshot')
     log = late.log_text()
-    TAP.ok(re.search('again from record [1-9]', log), 'a broken call was resumed', log)
-    TAP.ok('ERROR' not in log and 'by signal' not in log, 'starting over is no failure', log)
-    TAP.equal(late.get('twice', revision=old, token=cluster.token), b'1', 'history and tokens have come')
-    TAP.ok(late.login('root', ROOT_PASSWORD), 'and passwords')
-    TAP.equal(len(late.call('Maintenance/Alarm').alarms), 1, 'and alarms')
+    TAP.ok(re.search('again from record [1-9]', log), 'an interrupted snapshot transfer resumes where it stopped', log)
+    TAP.ok('ERROR' not in log and 'by signal' not in log, 'installing a snapshot logs no error and no crash', log)
+    TAP.equal(late.get('twice', revision=old, token=cluster.token), b'1',
+              'the installed snapshot contains the key history and the tokens')
+    TAP.ok(late.login('root', ROOT_PASSWORD), 'the installed snapshot contains the passwords')
+    TAP.equal(len(late.call('Maintenance/Alarm').alarms), 1, 'the installed snapshot contains the alarms')
     one.call('Maintenance/Alarm', action='DEACTIVATE', memberID=one.id, alarm='NOSPACE')
     one.call('Auth/AuthDisable')
     cluster.token = None
     late.kill9()
-    TAP.ok(late.start() and are_equal(cluster), 'the new tables take changes, and survive a crash')
+    TAP.ok(late.start() and are_equal(cluster), 'the installed tables accept changes and survive a crash')
 
 
 def test_compaction_meanwhile():
@@ -81,8 +83,9 @@ def test_compaction_meanwhile():
     forget_log(rest)
     os.remove(HOLD)
     late.wait_ready()
-    TAP.ok(are_equal(cluster), 'writes and a compaction go on during a fetch')
-    TAP.equal(late.log_text().count('fetched a snapshot'), 1, 'the log was kept for the member')
+    TAP.ok(are_equal(cluster), 'a member catches up despite writes and a compaction during its snapshot transfer')
+    TAP.equal(late.log_text().count('fetched a snapshot'), 1,
+              'the sender keeps its log during a transfer, so one snapshot is enough')
 
 
 def test_failures():
@@ -92,9 +95,11 @@ def test_failures():
         TAP.equal(table_dirs(late), ['tables', 'tables.part'], 'a crash at %s leaves the old tables' % point)
     launch(late, 'snapshot-before-write@2=error:28,bulk-before-sync=error:28')
     wait_log(late, 'starting over')
-    TAP.ok(re.search('gave up .* No space left', late.log_text()), 'on a full disk the member gives up')
+    TAP.ok(re.search('gave up .* No space left', late.log_text()),
+           'a member abandons a snapshot transfer when its disk is full')
     cluster.wait(lambda: late.log_text().count('fetching a snapshot from') > 1, 'the next fetch')
-    TAP.equal((late.stop(), table_dirs(late)), (0, ['tables']), 'it tries again, and a stop ends that')
+    TAP.equal((late.stop(), table_dirs(late)), (0, ['tables']),
+              'a shutdown during a repeated snapshot transfer is clean and removes the partial tables')
 
 
 def test_swap():
@@ -109,9 +114,9 @@ def test_swap():
         shutil.copytree(late.data + '.saved', late.data)
         launch(late, fault).wait_exit()
         wait_log(launch(late), 'tables are at index %s, log at index %s' % (index, index))
-        TAP.equal(table_dirs(late), ['tables'], 'the swap goes on after ' + fault)
+        TAP.equal(table_dirs(late), ['tables'], 'the installation of a snapshot resumes after ' + fault)
     cluster.start()
-    TAP.ok(are_equal(cluster), 'and the member takes part again')
+    TAP.ok(are_equal(cluster), 'the member rejoins after interrupted snapshot installations')
 
 
 def test_log_is_kept():
@@ -126,7 +131,7 @@ def test_log_is_kept():
     open(tables + '.new/fit-log', 'w').close()
     wait_log(launch(late), 'log at index')
     at, log_at = map(int, re.search(r'are at index (\d+), log at index (\d+)', late.log_text()).groups())
-    TAP.ok(at < last <= log_at, 'entries behind a snapshot stay in the log', late.log_text())
+    TAP.ok(at < last <= log_at, 'log entries newer than an installed snapshot are kept', late.log_text())
 
 
 test_running_member()

@@ -52,20 +52,23 @@ def test_limits():
     restart_first('--read-snapshot-max-age=100ms')
     begin_fetch(new)
     TAP.ok('joining' in ctl('status', new)[1], 'clav_ctl status says that the member joins')
-    TAP.equal(new.stop(), 0, 'a stop interrupts that')
-    TAP.ok(wait_log(first, 'is receiving it too slowly'), 'the sender drops a snapshot that is not taken')
+    TAP.equal(new.stop(), 0, 'a member shuts down cleanly while it is joining')
+    TAP.ok(wait_log(first, 'is receiving it too slowly'), 'the sender drops a snapshot that is received too slowly')
     os.remove(HOLD)
 
     restart_first('--quota-backend-bytes=2000000', '--snapshot-send-rate=500000')
     begin_fetch(new)
     fill()
     first.call('KV/Compact', revision=fill(), physical=True)
-    TAP.ok(wait_log(first, 'has to free its memory'), 'and one that keeps too much from a compaction')
+    TAP.ok(wait_log(first, 'has to free its memory'),
+           'the sender drops a snapshot that holds on to too much compacted data')
     os.remove(HOLD)
     new.wait_ready()
     cluster.promote(new)
-    TAP.ok('again from record 0' in new.log_text() and are_equal(cluster), 'the receiver begins anew, and joins')
-    TAP.ok(int(re.search(r'fetched a snapshot .* in (\d+) ms', new.log_text())[1]) >= 700, 'at the rate that is set')
+    TAP.ok('again from record 0' in new.log_text() and are_equal(cluster),
+           'the receiver restarts a dropped snapshot transfer and joins')
+    TAP.ok(int(re.search(r'fetched a snapshot .* in (\d+) ms', new.log_text())[1]) >= 700,
+           'a snapshot transfer is limited by snapshot_send_rate')
 
 
 def test_crash():
@@ -74,7 +77,7 @@ def test_crash():
     launch(third, 'init-before-marker=kill').wait_exit()
     third.start()
     TAP.ok(are_equal(cluster) and table_dirs(third) == ['tables'],
-           'a join is repeated after a crash; names and token do not count')
+           'a member joins after a crash, even with other member names and another cluster token')
 
 
 def test_restart():
@@ -83,7 +86,7 @@ def test_restart():
     last.command = lambda: command
     last.restart()
     TAP.equal(re.findall(r'accepting members on (\S+)', last.log_text()), [last.peer_url],
-              'without its initial settings a member listens at its URL, and opens no port without TLS')
+              'without its initial settings a member listens only at its stored TLS peer URL')
 
 
 cluster.start()

@@ -48,8 +48,8 @@ def test_renewal_before_expiry(cluster):
         time.sleep(0.5)
     os.unlink(hold_file(leader))
     cluster.wait(lambda: time_to_live(follower, lease) == -1, 'the end of the lease')
-    TAP.ok(time.monotonic() >= promised, 'a lease lasts as long as a follower has promised, and then ends')
-    TAP.equal(keep_alive(follower, lease), 0, 'an ended lease is not renewed')
+    TAP.ok(time.monotonic() >= promised, 'a lease renewed through a follower does not expire early while the leader lags')
+    TAP.equal(keep_alive(follower, lease), 0, 'an expired lease cannot be renewed')
 
 
 def test_time_is_kept(cluster, idle, renewed):
@@ -58,14 +58,14 @@ def test_time_is_kept(cluster, idle, renewed):
     began = time.monotonic()
     keep_alive(cluster.followers()[0], renewed)
     leader = cluster.move_leader(cluster.followers()[1])
-    TAP.ok(0 < time_to_live(leader, idle) <= before < LONG - 3, 'a new leader gives a lease no new time')
+    TAP.ok(0 < time_to_live(leader, idle) <= before < LONG - 3, 'a leadership transfer does not extend a lease')
     for member in cluster:
         member.restart()
         other = cluster.others(member)[0]
         TAP.ok(claviger.wait_until(lambda: time_to_live(member, idle) <= time_to_live(other, idle) + 3, step=0.1),
-               '%s learns the remaining time after its restart' % member)
+               '%s knows the remaining TTL of a lease after its restart' % member)
     TAP.ok(all(time_to_live(member, renewed) + 1 >= LONG - (time.monotonic() - began) for member in cluster),
-           'no member has lost the keepalive')
+           'a lease renewal survives a leadership transfer and the restart of each member')
 
 
 class Waiter:
@@ -94,12 +94,15 @@ def test_death_of_leader(cluster, idle):
         short = grant(old, 2)
         old.kill9()
         new = cluster.leader()
-        TAP.ok(0 < time_to_live(new, idle) <= before, 'the death of the leader gives a lease no new time')
-        TAP.ok(claviger.wait_until(lambda: time_to_live(new, short) == -1, step=0.1), 'the new leader ends leases')
+        TAP.ok(0 < time_to_live(new, idle) <= before, 'a crash of the leader does not extend a lease')
+        TAP.ok(claviger.wait_until(lambda: time_to_live(new, short) == -1, step=0.1),
+               'the new leader expires a lease granted by the crashed leader')
         for command, (first, second) in pairs.items():
-            TAP.ok(first.process.poll() is None and not second.has_won(), 'etcdctl %s: the winner stays' % command)
+            TAP.ok(first.process.poll() is None and not second.has_won(),
+                   'etcdctl %s: the holder keeps its place when the leader crashes' % command)
             first.process.send_signal(signal.SIGINT)
-            TAP.ok(claviger.wait_until(second.has_won, 90), 'etcdctl %s: the next one follows' % command)
+            TAP.ok(claviger.wait_until(second.has_won, 90),
+                   'etcdctl %s: the next waiter wins when the holder exits' % command)
     finally:
         for waiter in sum(pairs.values(), []):
             waiter.process.kill()
@@ -113,11 +116,11 @@ def test_without_quorum(cluster, lease):
     calls = {'KeepAlive': lambda: keep_alive(last, lease), 'TimeToLive': lambda: time_to_live(last, lease),
              'MemberPromote': lambda: last.call('Cluster/MemberPromote', ID=1)}
     errors = POOL.map(error_of, calls.values())
-    TAP.ok(lease in [found.ID for found in last.call('Lease/LeaseLeases').leases], 'without a quorum: LeaseLeases')
+    TAP.ok(lease in [found.ID for found in last.call('Lease/LeaseLeases').leases], 'LeaseLeases works without a quorum')
     TAP.equal(error_of(lambda: last.call('Cluster/MemberAdd', peerURLs=['http://127.0.0.1:1']))[1],
-              'etcdserver: unhealthy cluster', 'without a quorum: MemberAdd')
+              'etcdserver: unhealthy cluster', 'MemberAdd fails with "unhealthy cluster" without a quorum')
     for name, error in zip(calls, errors):
-        TAP.equal(error and error[1], 'etcdserver: no leader', 'without a quorum: ' + name)
+        TAP.equal(error and error[1], 'etcdserver: no leader', 'without a quorum the error is "no leader" for ' + name)
     TAP.ok(as_leader.result(), 'a leader that has just lost its majority renews no lease')
 
 

@@ -21,7 +21,7 @@ def test_automatic_compaction(cluster):
         cluster.move_leader(leader)
         revision = [cluster[2].put('a', '1') for _ in range(2 * RETENTION)][-1].header.revision
         TAP.ok(claviger.wait_until(lambda: compacted(cluster) == {revision - RETENTION}, step=0.2),
-               'all members are compacted while %s leads' % leader)
+               'automatic compaction reaches all members while %s is the leader' % leader)
 
 
 def test_quota(cluster):
@@ -30,18 +30,19 @@ def test_quota(cluster):
         error_of(lambda: small.put('big%d' % i, 'x' * 50000))
     for member in cluster:
         error = error_of(lambda: member.put('a', '2'))
-        TAP.ok(error and 'space exceeded' in error[1], "a follower's quota stops writes at %s" % member, error)
+        TAP.ok(error and 'space exceeded' in error[1],
+               'a follower that exceeds its quota makes %s reject writes' % member, error)
     TAP.equal([(alarm.memberID, alarm.alarm) for alarm in cluster[0].call('Maintenance/Alarm').alarms],
-              [(small.id, pb.NOSPACE)], 'the alarm names that follower')
+              [(small.id, pb.NOSPACE)], 'the NOSPACE alarm names the follower that exceeded its quota')
 
     revision = cluster[0].call('KV/DeleteRange', key=b'big', range_end=b'bih').header.revision
     small.call('KV/Compact', revision=revision, physical=True)
     TAP.ok(small.status().dbSizeInUse < 50000, 'a physical compaction at a follower has freed its memory')
     for command in ('defrag', '--cluster'), ('alarm', 'disarm'):
-        TAP.equal(cluster.etcdctl(*command).returncode, 0, 'etcdctl ' + ' '.join(command))
+        TAP.equal(cluster.etcdctl(*command).returncode, 0, 'the command succeeds: etcdctl ' + ' '.join(command))
     cluster.wait_applied()
-    TAP.ok(all(member.put('a', '3') for member in cluster), 'all members write again')
-    TAP.equal(len(cluster.hashes()), 1, 'and have the same keys')
+    TAP.ok(all(member.put('a', '3') for member in cluster), 'all members accept writes after the alarm is disarmed')
+    TAP.equal(len(cluster.hashes()), 1, 'all members have the same keys after the NOSPACE alarm')
 
 
 def main():
@@ -51,7 +52,7 @@ def main():
     cluster.start()
     test_automatic_compaction(cluster)
     test_quota(cluster)
-    TAP.equal(cluster.stop(), [0, 0, 0], 'all stop in order')
+    TAP.equal(cluster.stop(), [0, 0, 0], 'all members shut down cleanly')
     TAP.done()
 
 

@@ -22,7 +22,7 @@ REMOVED = 'the member has been permanently removed from the cluster'
 
 def refused(text, name, member, method, **fields):
     error = error_of(lambda: member.call(method, **fields))
-    TAP.ok(error is not None and text in error[1], '%s: %s' % (name, text), error)
+    TAP.ok(error is not None and text in error[1], '%s is rejected with "%s"' % (name, text), error)
 
 
 def ctl(cluster, pattern, *arguments, members=None):
@@ -32,7 +32,8 @@ def ctl(cluster, pattern, *arguments, members=None):
         return None if re.search('unhealthy cluster|in sync with leader', done.stderr) else done
     done = cluster.wait(attempt, 'etcdctl ' + ' '.join(arguments))
     found = re.search(pattern, done.stdout + done.stderr, re.S)
-    TAP.ok(done.returncode == 0 and found, 'etcdctl ' + ' '.join(a for a in arguments if not re.search(r'\d', a)),
+    TAP.ok(done.returncode == 0 and found,
+           'the command succeeds with the expected output: etcdctl ' + ' '.join(a for a in arguments if not re.search(r'\d', a)),
            done.stdout + done.stderr)
     return found
 
@@ -71,12 +72,13 @@ def remove(cluster, member, via):
 
 def test_second_member(cluster):
     second = add(cluster)
-    TAP.ok(cluster[0].put('a', '1'), 'writes go on before the second voter has started')
-    refused('not enough started', 'a third before that', cluster[0], 'Cluster/MemberAdd', peerURLs=[NOWHERE])
-    refused('not enough started', 'removal of the first', cluster[0], 'Cluster/MemberRemove', ID=cluster[0].id)
+    TAP.ok(cluster[0].put('a', '1'), 'writes succeed before the second voter has started')
+    refused('not enough started',
+            'adding a third member before the second has started', cluster[0], 'Cluster/MemberAdd', peerURLs=[NOWHERE])
+    refused('not enough started', 'removing the only started member', cluster[0], 'Cluster/MemberRemove', ID=cluster[0].id)
     TAP.equal(second.start().get('a'), b'1', 'the second member has the data')
     wait_voters(cluster, 2)
-    refused('unhealthy', 'a URL that would end the majority', second, 'Cluster/MemberUpdate', ID=second.id,
+    refused('unhealthy', 'a peer URL update that would break the quorum', second, 'Cluster/MemberUpdate', ID=second.id,
             peerURLs=[NOWHERE])
 
 
@@ -93,16 +95,21 @@ def test_new_address_of_one_of_two(cluster):
 def test_learner(cluster):
     voters = list(cluster)
     learner = add(cluster, '--learner')
-    refused('too many learner', 'a second learner', voters[1], 'Cluster/MemberAdd', peerURLs=[NOWHERE], isLearner=True)
-    refused('in sync with leader', 'promotion before the start', voters[1], 'Cluster/MemberPromote', ID=learner.id)
+    refused('too many learner',
+            'adding a second learner', voters[1], 'Cluster/MemberAdd', peerURLs=[NOWHERE], isLearner=True)
+    refused('in sync with leader',
+            'promoting a learner that has not started', voters[1], 'Cluster/MemberPromote', ID=learner.id)
     learner.start()
     TAP.ok(learner.status().isLearner and learner.get('a', serializable=True), 'a learner serves Status and stale reads')
     for method, fields in ('KV/Range', {'key': b'a'}), ('KV/Put', {'key': b'a'}), ('Cluster/MemberList', {}):
         refused('not supported for learner', method, learner, method, **fields)
-    TAP.equal([page(learner, path)[0] for path in ('/health', '/livez', '/readyz')], [200, 200, 503], 'its health pages')
-    refused('bad leader transferee', 'a learner as leader', cluster.leader(), 'Maintenance/MoveLeader', targetID=learner.id)
+    TAP.equal([page(learner, path)[0] for path in ('/health', '/livez', '/readyz')], [200, 200, 503],
+              'a learner passes /health and /livez, but fails /readyz')
+    refused('bad leader transferee',
+            'moving leadership to a learner', cluster.leader(), 'Maintenance/MoveLeader', targetID=learner.id)
     ctl(cluster, 'promoted', 'member', 'promote', '%x' % learner.id, members=voters[1:])
-    TAP.ok(cluster.wait(lambda: not error_of(lambda: learner.put('b', '1')), 'a write'), 'then it takes writes')
+    TAP.ok(cluster.wait(lambda: not error_of(lambda: learner.put('b', '1')), 'a write'),
+           'a promoted learner accepts writes')
 
 
 def test_three_endpoints(cluster):
@@ -114,7 +121,7 @@ def test_three_endpoints(cluster):
     target = cluster.followers()[0]
     refused('not leader', 'MoveLeader at a follower', target, 'Maintenance/MoveLeader', targetID=target.id)
     ctl(cluster, 'Leadership transferred', 'move-leader', '%x' % target.id)
-    TAP.equal(cluster.leader(), target, 'the target leads')
+    TAP.equal(cluster.leader(), target, 'the target of move-leader becomes the leader')
 
 
 def test_permissions(cluster):
@@ -123,8 +130,10 @@ def test_permissions(cluster):
     follower = cluster.followers()[0]
     follower.call('Auth/UserAdd', name='alice', password='alice')
     token = follower.login('alice', 'alice')
-    refused('permission denied', 'a user adds', follower, 'Cluster/MemberAdd', peerURLs=[NOWHERE], token=token)
-    refused('permission denied', 'a user removes', follower, 'Cluster/MemberRemove', ID=follower.id, token=token)
+    refused('permission denied',
+            'MemberAdd by an ordinary user', follower, 'Cluster/MemberAdd', peerURLs=[NOWHERE], token=token)
+    refused('permission denied',
+            'MemberRemove by an ordinary user', follower, 'Cluster/MemberRemove', ID=follower.id, token=token)
 
 
 def test_new_address(cluster):
@@ -139,15 +148,16 @@ def test_replacement(cluster):
     leader = cluster.leader()
     live, dead = cluster.others(leader)
     dead.pause()
-    refused('unhealthy', 'removal beside a member that has just frozen', live, 'Cluster/MemberRemove', ID=leader.id)
+    refused('unhealthy', 'removing a member just after another has frozen', live, 'Cluster/MemberRemove', ID=leader.id)
     dead.kill9()
     query = 'select name from members where not is_connected and lag > 0'
     TAP.ok(claviger.wait_until(lambda: sql(live, query) == dead.name, step=0.2), 'the console shows the dead member')
     TAP.ok('etcd_network_active_peers{Local="%x",Remote="%x"} 0' % (live.id, dead.id) in page(live, '/metrics')[1],
-           'so does /metrics')
-    refused('unhealthy', 'an addition before the removal', live, 'Cluster/MemberAdd', peerURLs=[NOWHERE])
+           '/metrics shows the dead member as an inactive peer')
+    refused('unhealthy',
+            'adding a member while a dead one is not yet removed', live, 'Cluster/MemberAdd', peerURLs=[NOWHERE])
     remove(cluster, dead, via=live)
-    TAP.equal(add(cluster).start().get('c'), b'1', 'the replacement has the data')
+    TAP.equal(add(cluster).start().get('c'), b'1', 'the member that replaces a dead one has the data')
     dead.launch()
     TAP.ok(dead.wait_exit() == 0 and REMOVED in dead.log_text(), 'the removed member stops at its next start')
     wait_voters(cluster, 3)
@@ -156,8 +166,8 @@ def test_replacement(cluster):
 def test_removal_of_leader(cluster):
     old = cluster.leader()
     remove(cluster, old, via=old)
-    TAP.ok(cluster[0].status().leader != old.id, 'the leader has handed over before its removal is answered')
-    TAP.ok(old.wait_exit() == 0 and REMOVED in old.log_text(), 'it stops by itself with status 0')
+    TAP.ok(cluster[0].status().leader != old.id, 'a leader transfers leadership before it acknowledges its own removal')
+    TAP.ok(old.wait_exit() == 0 and REMOVED in old.log_text(), 'a removed leader exits by itself with status 0')
 
 
 def test_calls_at_removed_member():
@@ -172,7 +182,7 @@ def test_calls_at_removed_member():
     with concurrent.futures.ThreadPoolExecutor() as pool:
         writer = pool.submit(error_of, put_forever)
         cluster.remove(member, via=cluster.leader())
-        TAP.unlike(writer.result()[1], 'timed out', 'a removed member does not let its calls wait for their timeout')
+        TAP.unlike(writer.result()[1], 'timed out', 'requests to a removed member fail without waiting for their timeout')
     cluster.kill9()
 
 
@@ -187,14 +197,15 @@ def test_each_removes_the_other(cluster):
     errors = cluster.wait(round_with_success, 'a removal')
     TAP.ok(errors.count(None) == 1, 'of two members that remove each other, one succeeds', errors)
     last = cluster[errors.index(None)]
-    TAP.equal(cluster.others(last)[0].wait_exit(), 0, 'the other one stops')
-    TAP.ok(last.restart().put('d', '1'), 'the last one goes on alone, also after a restart')
+    TAP.equal(cluster.others(last)[0].wait_exit(), 0, 'the loser of two mutual removals exits with status 0')
+    TAP.ok(last.restart().put('d', '1'), 'the last remaining member accepts writes after a restart')
 
 
 def test_without_peer_port():
     alone = Cluster(1)
     alone[0].peer_url = alone[0].listen_peer_url = alone[0].peer_url.replace('http', 'https')
-    refused('cannot listen for other members', 'https without a certificate', alone.start()[0], 'Cluster/MemberAdd',
+    refused('cannot listen for other members',
+            'MemberAdd on an https member without a certificate', alone.start()[0], 'Cluster/MemberAdd',
             peerURLs=[NOWHERE])
 
 

@@ -39,28 +39,34 @@ def garbage(m1):
         with peerwire.connect(m1) as sock:
             sock.sendall(text)
             ended += ends(sock)
-    TAP.equal(ended, 100, 'garbage ends its connection')
-    TAP.ok(claviger.metric(m1, 'claviger_peer_failed_handshakes_total') >= 100, 'and is counted')
-    TAP.ok(1 <= m1.log_text().count('refused a peer connection') <= 6, 'but seldom logged', m1.log_text())
-    TAP.equal(peerwire.greet(peerwire.connect(m1), (1, 9), b'new field'), 'accepted', 'a later release is accepted')
-    TAP.equal(peerwire.greet(peerwire.connect(m1), (8, 9)), 'other format', 'unless it has left this format behind')
+    TAP.equal(ended, 100, 'the peer port closes connections that send garbage')
+    TAP.ok(claviger.metric(m1, 'claviger_peer_failed_handshakes_total') >= 100,
+           'failed peer handshakes are counted in the metrics')
+    TAP.ok(1 <= m1.log_text().count('refused a peer connection') <= 6,
+           'log messages about refused peer connections are rate-limited', m1.log_text())
+    TAP.equal(peerwire.greet(peerwire.connect(m1), (1, 9), b'new field'), 'accepted',
+              'a hello from a later release with an unknown field is accepted')
+    TAP.equal(peerwire.greet(peerwire.connect(m1), (8, 9)), 'other format',
+              'a hello from a release that no longer supports this format is rejected')
 
 
 def silence(cluster, m1, m2):
     slow = peerwire.connect(m1)
     silent = [peerwire.connect(m1, '127.0.0.2') for _ in range(100)]
-    TAP.ok(all(map(ends, silent[:30])), 'the oldest silent connections make room')
-    TAP.equal(peerwire.greet(slow), 'accepted', 'but not an older one of another host')
+    TAP.ok(all(map(ends, silent[:30])), 'the oldest idle connections are evicted when the peer port is flooded')
+    TAP.equal(peerwire.greet(slow), 'accepted',
+              'a flood from one host does not evict an older connection from another host')
     m2.pause()
-    logs(m1, 'stream to member %x: the member is not responding' % m2.id, 'a stopped member is noticed')
+    logs(m1, 'stream to member %x: the member is not responding' % m2.id,
+         'the log reports that a suspended member is not responding')
     m2.resume()
-    TAP.ok(can_write(m2), 'and comes back while non-members hold the port')
+    TAP.ok(can_write(m2), 'a resumed member reconnects while non-members flood the peer port')
     before = m1.log_text().count('the member is not responding')
     cluster.cut(m2, m1, both=False)
     TAP.ok(wait_until(lambda: m1.log_text().count('the member is not responding') > before, 60),
-           'a partition in one direction is noticed')
+           'the log reports a one-way partition')
     cluster.heal()
-    TAP.ok(can_write(m2), 'and its end')
+    TAP.ok(can_write(m2), 'writes succeed again after a one-way partition heals')
     return silent
 
 
@@ -68,7 +74,7 @@ def metrics(m1, m2):
     m2.put('large', bytes(5 << 20))
     page = urllib.request.urlopen(m1.url + '/metrics').read().decode()
     TAP.ok(claviger.metric(m1, 'etcd_network_peer_received_bytes_total{From="%x"}' % m2.id) > 5 << 20,
-           'an entry above its own max_request_bytes reaches a member, and is counted')
+           'a member receives and counts an entry larger than its own max_request_bytes')
     TAP.equal(promcheck.check(page)[0], [], '/metrics is well formed')
 
 
@@ -77,12 +83,13 @@ def partial_list():
     lone, other = cluster
     lone.initial_cluster = 'm1=' + lone.peer_url
     lone.start()
-    TAP.equal(peerwire.greet(peerwire.connect(lone)), 'alone', 'a member that is alone accepts no call')
-    TAP.equal(list(lone.status().errors), [], 'and has no error')
+    TAP.equal(peerwire.greet(peerwire.connect(lone)), 'alone', 'a single-member cluster rejects peer calls')
+    TAP.equal(list(lone.status().errors), [], 'a rejected peer call causes no error in the status of a single member')
     other.launch()
     for member in cluster:
-        logs(member, '--initial-cluster-token', 'with different lists, %s says which flags to compare' % member)
-    TAP.ok('cluster ID mismatch' in str(lone.status().errors), 'the dialled member shows it in its status')
+        logs(member, '--initial-cluster-token', 'with different initial clusters, %s logs which flags to compare' % member)
+    TAP.ok('cluster ID mismatch' in str(lone.status().errors),
+           'Status reports a cluster ID mismatch on the member that was dialled')
     other.kill9()
     return lone
 
@@ -93,12 +100,15 @@ def wrong_settings():
     for flags in ['--check'], []:
         done = subprocess.run(member.command() + flags, capture_output=True, text=True, timeout=60 * claviger.SLOW)
         TAP.ok(done.returncode == 1 and 'peer_allow_unauthenticated' in done.stderr,
-               '%s refuses http for other hosts' % (flags or ['the start'])[0], done.stderr)
+               '%s refuses an unauthenticated http peer listener that other hosts can reach' % (flags or ['the start'])[0],
+               done.stderr)
     member = Cluster(1)[0]
     member.listen_peer_url = member.peer_url.replace('http:', 'https:')
-    logs(member.start(), 'requires peer_cert_file', 'a member that is alone starts with wrong peer settings')
+    logs(member.start(), 'requires peer_cert_file',
+         'a single member starts despite invalid peer TLS settings, and logs them')
     error = claviger.error_of(lambda: member.call('Cluster/MemberAdd', peerURLs=['http://127.0.0.1:1']))
-    TAP.ok('cannot listen for other members' in str(error), 'and adds no member, with which it could not start again', str(error))
+    TAP.ok('cannot listen for other members' in str(error),
+           'MemberAdd is rejected while the peer TLS settings are invalid', str(error))
 
 
 def main():
@@ -107,16 +117,17 @@ def main():
     m1, m2 = cluster
     m2.args += ['--max-request-bytes=%d' % (6 << 20)]
     cluster.start()
-    logs(m1, 'are not authenticated', 'http on loopback gives a warning')
+    logs(m1, 'are not authenticated', 'the log warns that http peers on loopback are not authenticated')
     metrics(m1, m2)
     garbage(m1)
     silent = silence(cluster, m1, m2)
     wrong_settings()
-    TAP.ok(all(map(ends, silent)), 'all silent connections end in time')
-    TAP.ok(wait_until(lambda: not lone.status().errors, 60, 0.2), 'the error of the status ends with the other cluster')
+    TAP.ok(all(map(ends, silent)), 'all idle connections to the peer port are eventually closed')
+    TAP.ok(wait_until(lambda: not lone.status().errors, 60, 0.2),
+           'the cluster ID mismatch disappears from Status after the other cluster stops')
     with peerwire.connect(m1), peerwire.connect(m1) as call:
         peerwire.greet(call)
-        TAP.equal(m1.stop(seconds=40), 0, 'a handshake and a call do not hold up the stop')
+        TAP.equal(m1.stop(seconds=40), 0, 'an open peer handshake and an open peer call do not block a shutdown')
     TAP.done()
 
 

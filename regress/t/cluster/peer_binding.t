@@ -89,18 +89,19 @@ def test_clav_ctl():
         use_certificate(member, '%s/%s/tls/peer' % (top, member.name), top + '/admin/peer-ca.crt')
     start(cluster)
     TAP.equal([claim(m1, m3.stem, sender) for sender in (m3.id, 0, m2.id)], [OK, OK, REFUSED],
-              "a member can use its own id, and not another member's")
+              "a peer certificate is accepted for its own member ID, but not for another member's")
     remove(cluster, m3)
-    TAP.equal(claims(m1, m3.stem, m2), [REFUSED] * 5, "a removed member's certificate is good for no id")
-    TAP.ok(claviger.wait_until(lambda: claims(m1, m4.stem, m2) == [REFUSED] * 5), 'nor is that of a member that was never added')
-    TAP.ok(WARNING not in cluster.logs(10 ** 6), 'no member warns of these certificates')
+    TAP.equal(claims(m1, m3.stem, m2), [REFUSED] * 5, "a removed member's certificate is rejected for every member ID")
+    TAP.ok(claviger.wait_until(lambda: claims(m1, m4.stem, m2) == [REFUSED] * 5),
+           'the certificate of a member that was never added is rejected for every member ID')
+    TAP.ok(WARNING not in cluster.logs(10 ** 6), 'the peer certificates from clav_ctl cause no binding warning')
 
     m2.kill9()
     TAP.equal([answers_in_place_of(m2, member.stem) for member in (m3, m2)], [False, True],
-              'a removed member that listens at the port of another member gets nothing')
+              "a removed member that listens at another member's port receives no data")
     cluster.wait(lambda: getattr(m1.status(), 'leader', 1) == 0, 'the loss of the leader')
     TAP.equal([claim(m1, member.stem, UNKNOWN) for member in (m3, m4)], [REFUSED, OK],
-              'a member without a leader admits members that it does not know yet, but no removed one')
+              'a member without a leader admits unknown members, but not removed ones')
 
     with open(top + '/admin/members', 'w') as file:
         file.write(line('m1', m1) + '\n')
@@ -121,7 +122,8 @@ def test_host_certificates():
     start(cluster)
     TAP.ok(WARNING not in cluster.logs(10 ** 6), 'certificates of different hosts cause no warning')
     with connect(m1, m3.stem) as sock:
-        TAP.equal(peerwire.greet(sock, cluster=m1.cluster_id, sender=UNKNOWN, to=m1.id), OK, 'an unknown id is admitted')
+        TAP.equal(peerwire.greet(sock, cluster=m1.cluster_id, sender=UNKNOWN, to=m1.id), OK,
+                  "a current member's host certificate is admitted with an unknown member ID")
         cluster.remove(m3)
         keepalive = struct.pack('<IB', 0, 130)
 
@@ -130,13 +132,14 @@ def test_host_certificates():
                 return sock.sendall(keepalive) or sock.recv(100) == b''
             except OSError:
                 return True
-        TAP.ok(claviger.wait_until(has_ended), "until the certificate's member is removed")
+        TAP.ok(claviger.wait_until(has_ended),
+               "a stream with an unknown member ID is closed when its certificate's member is removed")
     m3.wait_exit()
     cluster.wait(lambda: claim(m1, m3.stem, m3.id) == 'removed', 'the removal')
-    TAP.equal(claims(m1, m3.stem, m2), [REFUSED] * 5, "a removed host's certificate is good for no id")
+    TAP.equal(claims(m1, m3.stem, m2), [REFUSED] * 5, "a removed host's certificate is rejected for every member ID")
 
-    TAP.equal(claim(m1, DIR + '/hostless', m2.id, is_stream=True), OK, 'a certificate without a host works')
-    TAP.ok(WARNING + 'it names none' in m1.log_text(), 'with a warning')
+    TAP.equal(claim(m1, DIR + '/hostless', m2.id, is_stream=True), OK, 'a peer certificate that names no host is accepted')
+    TAP.ok(WARNING + 'it names none' in m1.log_text(), 'the log warns about a peer certificate that names no host')
 
     again = cluster.new_member()
     again.peer_port, again.initial_state = m3.peer_port, 'existing'
@@ -145,7 +148,7 @@ def test_host_certificates():
     cluster.members.append(again)
     again.start()
     TAP.ok(claviger.wait_until(lambda: WARNING + 'it also names the removed member %x' % m3.id in cluster.logs(10 ** 6)),
-           'the host can be added again, with a warning')
+           'a removed host can be added again with its old certificate, with a warning')
     cluster.kill9()
 
 

@@ -67,7 +67,8 @@ earlier = third.hold_one()
 second.hold_one()
 m2.launch()
 cluster.wait(lambda: m1.log_text().count(ESTABLISHED) > 1, 'a new connection')
-TAP.ok(is_open(earlier), 'a restarted member is reached before an earlier attempt has timed out', m1.log_text())
+TAP.ok(is_open(earlier),
+       'a restarted member is reached through a proxy without waiting for a silent attempt to time out', m1.log_text())
 
 m2.kill9()
 m1.kill9()
@@ -77,5 +78,5 @@ m1.launch()
 silent = third.hold_one()
 with peerwire.connect(m1) as idle:
     cluster.wait(lambda: not is_open(silent) and len(third.held) > 1, 'a second attempt')
-    TAP.ok(is_open(idle), 'an attempt without any reply is repeated before a handshake times out', m1.log_text())
+    TAP.ok(is_open(idle), 'a connection attempt without any reply is retried before the handshake timeout', m1.log_text())
 TAP.done()

@@ -109,19 +109,22 @@ def name_of_dialler(listener, name):
 
 def accepting(m1):
     TAP.equal(admitted(m1, 'first', 'named', 'hostless', 'client', None, 'foreign', 'expired', 'elsewhere'),
-              ['first', 'named', 'hostless', 'client'], 'a member needs a valid certificate of the CA, for its address')
-    logs(m1, 'certificate has expired', 'the log has the reason')
-    logs(m1, 'peer-skip-client-san-verification', 'and a hint for the wrong address')
-    TAP.equal(peerwire.greet(peerwire.connect(m1)), None, 'a hello without TLS gets no answer')
+              ['first', 'named', 'hostless', 'client'],
+              'a peer needs an unexpired certificate from the trusted CA that matches its address')
+    logs(m1, 'certificate has expired', 'the log reports that a peer certificate has expired')
+    logs(m1, 'peer-skip-client-san-verification', 'the log gives a hint for a peer certificate with the wrong address')
+    TAP.equal(peerwire.greet(peerwire.connect(m1)), None, 'a peer hello without TLS gets no response')
     reload(m1, peer_cert_allowed_cn='x, member', peer_skip_client_san_verification=True)
     TAP.equal(admitted(m1, 'first', 'elsewhere', 'named', 'foreign'), ['first', 'elsewhere'],
-              'allowed common names, from any address')
+              'only allowed common names are accepted, from any address if the SAN check is skipped')
     reload(m1, peer_cert_allowed_hostname='127.0.0.1')
-    TAP.equal(admitted(m1, 'first', 'named', 'hostless'), ['first'], 'allowed host names')
-    TAP.ok('same CA' not in m1.log_text(), 'no warning while members have their own CA')
+    TAP.equal(admitted(m1, 'first', 'named', 'hostless'), ['first'],
+              'peer_cert_allowed_hostname admits only certificates with that host')
+    TAP.ok('same CA' not in m1.log_text(), 'the log has no shared-CA warning while members have their own CA')
     reload(m1, trusted_ca_file=at('ca.crt'))
-    logs(m1, 'clients and members have the same CA', 'a warning if clients have it too')
-    TAP.equal(admitted(m1, 'first', 'hostless', 'client'), ['first'], 'and usual certificates of clients are refused')
+    logs(m1, 'clients and members have the same CA', 'the log warns if clients and members share a CA')
+    TAP.equal(admitted(m1, 'first', 'hostless', 'client'), ['first'],
+              'with a shared CA, ordinary client certificates are rejected on the peer port')
 
 
 def dialling(m1, m2):
@@ -132,21 +135,25 @@ def dialling(m1, m2):
         TAP.equal(name_of_dialler(listener, 'first'), 'client', 'a member dials with peer_client_cert_file')
         for name, what in (('foreign', 'of another CA'), ('elsewhere', 'of another host'),
                            ('client', 'for clients only'), ('second', 'that is revoked')):
-            TAP.equal(name_of_dialler(listener, name), None, 'and refuses a certificate ' + what)
-    logs(m1, 'server certificate refused: IP address mismatch', 'with the reason in its log')
+            TAP.equal(name_of_dialler(listener, name), None, 'a dialling member rejects a server certificate ' + what)
+    logs(m1, 'server certificate refused: IP address mismatch',
+         'a dialling member logs why it rejected a server certificate')
 
 
 def broken_reloads(m1):
     configure(m1, peer_key_file=at('second.key'))
     for what, done in (('clav_ctl reload', ctl_reload(m1)),
                        ('--check', subprocess.run(m1.command() + ['--check'], capture_output=True, text=True))):
-        TAP.ok(done.returncode == 1 and 'peer_key_file' in done.stderr, what + ' finds a wrong key', done.stderr)
+        TAP.ok(done.returncode == 1 and 'peer_key_file' in done.stderr,
+               what + ' detects a peer key that does not match its certificate', done.stderr)
     configure(m1, peer_trusted_ca_file='', peer_crl_file='')
     done = ctl_reload(m1)
-    TAP.ok(done.returncode == 1 and 'only by a restart' in done.stderr, 'a reload cannot switch the checks off', done.stderr)
+    TAP.ok(done.returncode == 1 and 'only by a restart' in done.stderr,
+           'a reload cannot turn off the verification of peer certificates', done.stderr)
     install('first.crt', 'list.crl')
-    logs(m1, 'peer certificates not reloaded: peer_crl_file', 'a broken file is noticed')
-    TAP.equal(admitted(m1, 'first', 'foreign'), ['first'], 'the old files stay in force')
+    logs(m1, 'peer certificates not reloaded: peer_crl_file', 'the log reports an invalid peer CRL file')
+    TAP.equal(admitted(m1, 'first', 'foreign'), ['first'],
+              'the previous peer certificates stay in effect after a failed reload')
 
 
 def revocation_and_expiry(m1, m2):
@@ -156,14 +163,14 @@ def revocation_and_expiry(m1, m2):
     install('second.crl', 'list.crl')
     for way in 'to', 'from':
         logs(m1, 'stream %s member %x: its certificate is no longer accepted' % (way, m2.id),
-             'a revocation ends the stream %s the member' % way)
-    logs(m2, 'certificate revoked', 'which learns the reason')
+             "revoking a member's certificate closes the stream %s that member" % way)
+    logs(m2, 'certificate revoked', 'a member logs that its certificate was rejected as revoked')
     give(m2, 'first')
-    TAP.ok(wait_until(can_write, 60), 'with new files it is back, without a signal')
+    TAP.ok(wait_until(can_write, 60), 'a revoked member reconnects with a new certificate, without a reload')
     if claviger.SANITIZER:
         return TAP.skip('expiry: the clock cannot be moved under a sanitizer')
     set_clock(31 * 86400)
-    logs(m1, 'member %x: its certificate has expired' % m2.id, 'expiry ends a stream')
+    logs(m1, 'member %x: its certificate has expired' % m2.id, "a stream is closed when the peer's certificate expires")
     set_clock(0)
 
 
@@ -190,7 +197,7 @@ def main():
     broken_reloads(m1)
     revocation_and_expiry(m1, m2)
     dialling(m1, m2)
-    TAP.equal(m1.stop(), 0, 'the member stops in order')
+    TAP.equal(m1.stop(), 0, 'the member shuts down cleanly')
     TAP.done()
 
 

@@ -26,9 +26,10 @@ def test_force(cluster):
     last.args.pop()
     launch(last, 'force-tables-written=kill').wait_exit()
     after = last.start().put('alone', '1').header
-    TAP.equal(names(last), [last.name], 'force-new-cluster goes on after crashes, without the flag')
+    TAP.equal(names(last), [last.name], 'force-new-cluster resumes after crashes, even without the flag')
     TAP.equal((after.cluster_id, after.member_id, after.revision, last.get('acknowledged')),
-              (before.cluster_id, before.member_id, before.revision + 1, b'1'), 'ids and writes stay')
+              (before.cluster_id, before.member_id, before.revision + 1, b'1'),
+              'force-new-cluster keeps the cluster ID, the member ID and acknowledged writes')
     launch(lost[0]).wait_exit()
     TAP.ok('removed' in lost[0].log_text(), 'an old member learns that it was removed', lost[0].log_text())
 
@@ -40,16 +41,16 @@ def test_force(cluster):
     os.kill(claviger.raft_worker(last), signal.SIGKILL)
     claviger.wait_restart(last, position)
     cluster.wait(last.status, 'the new worker')
-    TAP.equal(len(names(last)), 2, 'a member joins, and stays when only the raft worker starts again')
+    TAP.equal(len(names(last)), 2, 'a restart of only the raft worker does not repeat force-new-cluster')
     cluster.kill9()
     try:
         status, text = ctl('force-new-cluster', learner)
         TAP.ok(status == 0 and learner.put('a', 'b') and names(learner) == [learner.name],
-               'clav_ctl force-new-cluster, on a learner', text)
+               'clav_ctl force-new-cluster turns a learner into a single-member cluster', text)
     finally:
         ctl('stop', learner)
     learner.wipe()
-    TAP.equal(ctl('force-new-cluster', learner)[0], 1, 'but not without data')
+    TAP.equal(ctl('force-new-cluster', learner)[0], 1, 'clav_ctl force-new-cluster fails on an empty directory')
 
 
 def restore(member, path, *more):
@@ -71,10 +72,10 @@ def test_restore(path, other_path):
         TAP.ok(wait_log(launch(m2), 'cluster ID mismatch'), 'a member with %s cannot join a restored one' % name)
     restore(m2, path)
     cluster.start([m1, m2])
-    TAP.equal(m2.get('saved'), b'0', 'members that are restored alike form a cluster')
+    TAP.equal(m2.get('saved'), b'0', 'members restored from the same snapshot form a cluster')
     m3.initial_state = 'existing'
     m3.start()
-    TAP.ok(are_equal(cluster), 'a listed member that was not restored joins it as "existing"')
+    TAP.ok(are_equal(cluster), 'a listed member that was not restored joins the restored cluster as "existing"')
     cluster.kill9()
 
 

@@ -50,11 +50,12 @@ write(leader, member)
 newest = copy_of(member, 'newest')
 
 put_back(member, old)
-stops(launch(member), 'with an older copy and the same leader, the member stops and says what to do')
+stops(launch(member), 'a member rolled back under the same leader stops and logs what to do')
 cluster.isolate(member)
-stops(launch(member), 'it does not start again while it reaches no leader')
+stops(launch(member), 'a rolled-back member refuses to start again, even without reaching a leader')
 marked = copy_of(member, 'marked')
-TAP.ok(LOST in tool('clav_check', '-D', member.data)[1], 'clav_check says so too')
+TAP.ok(LOST in tool('clav_check', '-D', member.data)[1],
+       'clav_check reports that a rolled-back member has lost acknowledged writes')
 
 # No other member can tell it whether it has run before.
 member.wipe()
@@ -66,13 +67,14 @@ stops(member, 'a member with an emptied directory stops')
 
 put_back(member, newest)
 member.start()
-TAP.equal(member.get('a'), b'acknowledged', 'the newest directory still works')
+TAP.equal(member.get('a'), b'acknowledged', 'the member works again with the newest copy of its directory')
 
 member.kill9()
 cluster.move_leader(third)
 put_back(member, old)
 member.start()
-TAP.ok(member.get('a') == b'acknowledged' and are_equal(cluster), 'a leader that was elected meanwhile brings an older copy up to date')
+TAP.ok(member.get('a') == b'acknowledged' and are_equal(cluster),
+       'a newly elected leader brings a rolled-back member up to date')
 
 # A leader that is cut off stores entries that the next leader replaces.
 cluster.isolate(third)
@@ -83,11 +85,11 @@ cluster.heal()
 leader = cluster.leader()
 write(leader, third.start())
 put_back(third, longer)
-stops(launch(third), 'an older copy stops also if its log is longer, with other entries')
+stops(launch(third), 'a rolled-back member stops even if its log is longer, with uncommitted entries')
 
 cluster.kill9()
 put_back(member, marked)
 member.args.append('--force-new-cluster')
-TAP.equal(member.start().get('a'), None, 'a refused directory can still become a new cluster')
+TAP.equal(member.start().get('a'), None, 'force-new-cluster works on the directory of a rolled-back member')
 member.kill9()
 TAP.done()

@@ -78,30 +78,30 @@ def requests(side):
     update = lambda i, *u: (CL + 'MemberUpdate', E.MemberUpdateRequest(ID=i, peerURLs=u), E.MemberUpdateResponse)
     promote = lambda i: (CL + 'MemberPromote', E.MemberPromoteRequest(ID=i), E.MemberPromoteResponse)
     move = lambda i: (MA + 'MoveLeader', E.MoveLeaderRequest(targetID=i), E.MoveLeaderResponse)
-    yield 'list', (CL + 'MemberList', E.MemberListRequest(), E.MemberListResponse)
-    yield 'linearizable list', (CL + 'MemberList', E.MemberListRequest(linearizable=True), E.MemberListResponse)
-    yield 'add without URLs', add()
+    yield 'MemberList', (CL + 'MemberList', E.MemberListRequest(), E.MemberListResponse)
+    yield 'linearizable MemberList', (CL + 'MemberList', E.MemberListRequest(linearizable=True), E.MemberListResponse)
+    yield 'MemberAdd without URLs', add()
     for url in ('foo', 'http://1.2.3.4', 'ftp://1.2.3.4:1', 'http://1.2.3.4:1/x', 'http://1:2:3'):
-        yield 'add %s' % url, add(peerURLs=[url])
-    yield 'add a URL that is taken', add(peerURLs=[OTHER, peer])
-    yield 'add a learner whose URL is taken', add(peerURLs=[peer], isLearner=True)
-    yield 'remove one that is not there', remove(1)
-    yield 'remove the only one', remove(me)
-    yield 'update one that is not there', update(1, OTHER)
-    yield 'update one that is not there, with a bad URL', update(1, 'x')
-    yield 'update to what it was', update(me, peer)
-    yield 'promote one that is not there', promote(1)
-    yield 'promote a voter', promote(me)
-    yield 'move to one that is not there', move(1)
-    yield 'move to nobody', move(0)
-    yield 'move to where it is', move(me)
+        yield 'MemberAdd with the invalid URL %s' % url, add(peerURLs=[url])
+    yield 'MemberAdd with a URL that is in use', add(peerURLs=[OTHER, peer])
+    yield 'MemberAdd of a learner whose URL is in use', add(peerURLs=[peer], isLearner=True)
+    yield 'MemberRemove of an unknown member', remove(1)
+    yield 'MemberRemove of the only member', remove(me)
+    yield 'MemberUpdate of an unknown member', update(1, OTHER)
+    yield 'MemberUpdate of an unknown member with an invalid URL', update(1, 'x')
+    yield 'MemberUpdate to the current URL', update(me, peer)
+    yield 'MemberPromote of an unknown member', promote(1)
+    yield 'MemberPromote of a voter', promote(me)
+    yield 'MoveLeader to an unknown member', move(1)
+    yield 'MoveLeader to member ID 0', move(0)
+    yield 'MoveLeader to the current leader', move(me)
 
 
 def test_same(ours, etcd):
     for (name, request), (_, same) in zip(requests(ours), requests(etcd)):
-        TAP.equal(ours.outcome(*request), etcd.outcome(*same), name + ': as etcd')
+        TAP.equal(ours.outcome(*request), etcd.outcome(*same), name + ' has the same result as in etcd')
     TAP.equal(ours.outcome(CL + 'MemberRemove', E.MemberRemoveRequest(ID=ours.own_id), E.MemberRemoveResponse),
-              NOT_ENOUGH, 'the only member stays')
+              NOT_ENOUGH, 'the only member cannot be removed')
 
 
 def test_own(ours):
@@ -109,13 +109,14 @@ def test_own(ours):
     update = lambda url: ours.outcome(CL + 'MemberUpdate', E.MemberUpdateRequest(ID=ours.own_id, peerURLs=[url]),
                                       E.MemberUpdateResponse)
     for url in ('bad', OTHER + ',' + ours.peer):
-        TAP.equal(update(url), (S.INVALID_ARGUMENT, 'etcdserver: given member URLs are invalid'), 'update to ' + url)
+        TAP.equal(update(url), (S.INVALID_ARGUMENT, 'etcdserver: given member URLs are invalid'),
+                  'MemberUpdate rejects the invalid URL ' + url)
     for url in (OTHER, ours.peer):
         update(url)
-        TAP.equal(list(ours.members()[0].peerURLs), [url], 'update to ' + url)
-    TAP.equal(len(ours.members()), 1, 'there is still one member')
+        TAP.equal(list(ours.members()[0].peerURLs), [url], 'MemberUpdate changes the peer URL to ' + url)
+    TAP.equal(len(ours.members()), 1, 'the cluster still has one member after the updates')
     ours.client.call(KV + 'Put', E.PutRequest(key=b'k'), E.PutResponse)
-    TAP.ok(True, 'which can write')
+    TAP.ok(True, 'the member accepts writes after the updates')
 
 
 def test_downgrade(ours):
@@ -125,12 +126,13 @@ def test_downgrade(ours):
     form = (S.INVALID_ARGUMENT, 'etcdserver: wrong downgrade target version format')
     target = (S.INVALID_ARGUMENT, 'etcdserver: invalid downgrade target version')
     for version in ('', 'x', '3', '3.', '3.4.', '3.4.x', '3.4.0.1', '-3.4'):
-        TAP.equal(ask(D.VALIDATE, version), form, 'downgrade to %r: not a version' % version)
+        TAP.equal(ask(D.VALIDATE, version), form, 'Downgrade rejects %r as a malformed version' % version)
     for version in ('3.4', '3.4.0', '3.5.0', '2.0.0-rc.1'):
-        TAP.equal(ask(D.VALIDATE, version), target, 'downgrade to %r: no target' % version)
-    TAP.equal(ask(D.ENABLE, '3.4.0'), target, 'nor can it be enabled')
-    TAP.equal(ask(D.CANCEL), (S.FAILED_PRECONDITION, 'etcdserver: no inflight downgrade job'), 'none to cancel')
-    TAP.equal(ask(9), (S.UNKNOWN, 'etcdserver: unknown method'), 'an action that nobody knows')
+        TAP.equal(ask(D.VALIDATE, version), target, 'Downgrade rejects %r as an invalid target version' % version)
+    TAP.equal(ask(D.ENABLE, '3.4.0'), target, 'a downgrade cannot be enabled')
+    TAP.equal(ask(D.CANCEL), (S.FAILED_PRECONDITION, 'etcdserver: no inflight downgrade job'),
+              'cancelling a downgrade fails because none is in progress')
+    TAP.equal(ask(9), (S.UNKNOWN, 'etcdserver: unknown method'), 'Downgrade rejects an unknown action')
 
 
 def etcdctl(server, *args):
@@ -142,11 +144,12 @@ def etcdctl(server, *args):
 
 def test_etcdctl(server, ours):
     code, text = etcdctl(server, 'member', 'list')
-    TAP.ok(code == 0 and '%x, started, default, %s' % (ours.own_id, ours.peer) in text, 'etcdctl member list', text)
+    TAP.ok(code == 0 and '%x, started, default, %s' % (ours.own_id, ours.peer) in text,
+           'etcdctl member list shows the member', text)
     code, text = etcdctl(server, 'move-leader', '%x' % ours.own_id)
-    TAP.ok(code == 0 and 'Leadership transferred' in text, 'etcdctl move-leader to itself', text)
+    TAP.ok(code == 0 and 'Leadership transferred' in text, 'etcdctl move-leader to the current leader succeeds', text)
     code, text = etcdctl(server, 'endpoint', 'status')
-    TAP.ok(code == 0 and '%x' % ours.own_id in text, 'etcdctl endpoint status', text)
+    TAP.ok(code == 0 and '%x' % ours.own_id in text, 'etcdctl endpoint status shows the member ID', text)
 
 
 def main():
@@ -160,7 +163,7 @@ def main():
         test_etcdctl(server, ours)
     finally:
         etcd.stop()
-    TAP.equal(server.stop(), 0, 'stops in order')
+    TAP.equal(server.stop(), 0, 'the server shuts down cleanly')
     TAP.done()
 
 

@@ -26,7 +26,7 @@ def log_hangs(cluster):
     hold(slow, LOG)
     lease = other.call('Lease/LeaseGrant', TTL=2).ID
     TAP.ok(claviger.wait_until(lambda: other.call('Lease/LeaseTimeToLive', ID=lease).TTL == -1, step=0.2),
-           'leases expire although the log of the leader hangs', slow.log_text())
+           "leases expire even if the leader's log writes hang", slow.log_text())
     release(slow, LOG)
 
 
@@ -38,7 +38,8 @@ def apply_hangs(cluster):
         other.call('KV/DeleteRange', key=b'k' * 1000000)
         if other.status().leader != slow.id:
             break
-    TAP.ok(other.status().leader != slow.id, 'a leader does not gather unapplied entries without end')
+    TAP.ok(other.status().leader != slow.id,
+           'a leader whose apply hangs gives up leadership as unapplied entries accumulate')
     release(slow, APPLY)
 
 
@@ -60,10 +61,10 @@ def follower_hangs(cluster):
         leader.call('Lease/LeaseRevoke', ID=revoked)
         new = leader.call('Lease/LeaseGrant', TTL=90).ID
         TAP.equal(keep_alive(slow, [kept, revoked, new] + [kept] * 100, cluster.token), [60, 0, 90] + [60] * 100,
-                  'a follower whose log hangs answers keepalives, as the leader has applied them')
-        TAP.ok(not put.done(), 'a put waits for the disk')
+                  "a follower whose log writes hang answers keepalives with the leader's TTLs")
+        TAP.ok(not put.done(), "a put through a follower waits while that follower's log writes hang")
         release(slow, LOG)
-    TAP.equal(put.result(), None, 'and then succeeds')
+    TAP.equal(put.result(), None, "the waiting put succeeds when the follower's log writes resume")
 
     hold(slow, LOG)
     stub = claviger.Client(leader).channel.unary_unary('/etcdserverpb.KV/Put')
@@ -71,7 +72,8 @@ def follower_hangs(cluster):
     for _ in range(55):
         for call in [stub.future(request, metadata=[('token', cluster.token)]) for _ in range(200)]:
             call.result()
-    TAP.equal(keep_alive(slow, [new], cluster.token), [90], 'keepalives go on while many entries of the leader wait for the disk')
+    TAP.equal(keep_alive(slow, [new], cluster.token), [90],
+              'a follower answers keepalives while many entries wait for its disk')
     release(slow, LOG)
 
 

@@ -60,10 +60,10 @@ def answer(listener, *frames):
 
 def test_callers():
     TAP.equal([kind_of(0), kind_of(12345)], [REFUSED] * 2, 'only members get a snapshot')
-    TAP.equal(kind_of(a.id, DONE), REFUSED, 'a frame that is no request')
-    TAP.equal(kind_of(a.id, index=127), WAIT, 'no state is older than asked for')
-    TAP.equal(kind_of(a.id, snapshot_id=2, position=1), GONE, 'no other snapshot is resumed')
-    TAP.equal([kind_of(b.id), kind_of(c.id)], [HEAD, WAIT], 'two snapshots at a time')
+    TAP.equal(kind_of(a.id, DONE), REFUSED, 'the sender refuses a frame that is not a request')
+    TAP.equal(kind_of(a.id, index=127), WAIT, 'the sender defers a request for a snapshot newer than its state')
+    TAP.equal(kind_of(a.id, snapshot_id=2, position=1), GONE, 'a transfer cannot be resumed with another snapshot ID')
+    TAP.equal([kind_of(b.id), kind_of(c.id)], [HEAD, WAIT], 'the sender serves at most two snapshots at a time')
 
 
 def test_senders():
@@ -84,7 +84,7 @@ def test_senders():
             answer(listener, members)
             answer(listener, *frames)
         wait_log(a, text)
-        TAP.ok('tables.new' not in table_dirs(a), 'not taken: ' + text)
+        TAP.ok('tables.new' not in table_dirs(a), 'the receiver rejects an invalid snapshot: ' + text)
         a.wipe()
 
 

@@ -30,9 +30,10 @@ def check_waiting(when):
     cluster.wait(lambda: member.state() == 'waiting', 'a member that waits')
     client = socket.create_connection(('127.0.0.1', member.port), 60)
     client.sendall(b'GET /version HTTP/1.1\r\nHost: localhost\r\n\r\n')
-    TAP.equal([status(url + '/livez') for url in (PLAIN, TLS)], [200, 200], when + ': /livez passes')
-    TAP.equal({status(PLAIN + path) for path in OTHER_PAGES}, {503}, when + ': the other pages fail')
-    TAP.equal(select.select([client], [], [], 0)[0], [], when + ': the client port is silent')
+    TAP.equal([status(url + '/livez') for url in (PLAIN, TLS)], [200, 200], when + ': /livez passes without a quorum')
+    TAP.equal({status(PLAIN + path) for path in OTHER_PAGES}, {503},
+              when + ': the other health pages and /metrics return 503 without a quorum')
+    TAP.equal(select.select([client], [], [], 0)[0], [], when + ': the client port does not respond without a quorum')
     return client
 
 
@@ -43,11 +44,12 @@ member.args += ['--listen-metrics-urls=%s,%s' % (PLAIN, TLS), '--cert-file=%s/se
 member.launch()
 early = check_waiting('first start')
 cluster.start()
-TAP.equal(early.recv(12), b'HTTP/1.1 200', 'with a quorum the early client gets its answer')
-TAP.ok(claviger.wait_until(lambda: {status(PLAIN + path) for path in OTHER_PAGES} == {200}), 'and all pages pass')
+TAP.equal(early.recv(12), b'HTTP/1.1 200', 'a request sent before the quorum formed is answered afterwards')
+TAP.ok(claviger.wait_until(lambda: {status(PLAIN + path) for path in OTHER_PAGES} == {200}),
+       'all health pages and /metrics return 200 once there is a quorum')
 
 other.kill9()
 os.kill(claviger.raft_worker(member), signal.SIGKILL)
 check_waiting('new raft worker')
-TAP.equal(cluster.stop(), [0], 'a member that waits stops cleanly')
+TAP.equal(cluster.stop(), [0], 'a member that is waiting for a quorum shuts down cleanly')
 TAP.done()

@@ -66,10 +66,10 @@ def main():
         grant = pool.submit(json_status, member, '/v3/lease/grant')
     member.points.disarm(held)
     for (method, _, code), status in zip(CALLS, statuses):
-        TAP.equal(status.result(), (code, TIMED_OUT), '%s at its deadline' % method)
-    TAP.equal(read.result(), (DEADLINE_EXCEEDED, 'context deadline exceeded'), 'a read may be repeated')
-    TAP.equal(put.result(), (UNAVAILABLE, TIMED_OUT), 'a Put as JSON at its deadline')
-    TAP.equal(grant.result(), (UNKNOWN, TIMED_OUT), "LeaseGrant at the server's own timeout")
+        TAP.equal(status.result(), (code, TIMED_OUT), '%s times out with a status that clients do not retry' % method)
+    TAP.equal(read.result(), (DEADLINE_EXCEEDED, 'context deadline exceeded'), 'a read times out with DeadlineExceeded')
+    TAP.equal(put.result(), (UNAVAILABLE, TIMED_OUT), 'a JSON Put times out with a status that clients do not retry')
+    TAP.equal(grant.result(), (UNKNOWN, TIMED_OUT), "LeaseGrant fails with Unknown at the server's own timeout")
     TAP.done()
 
 
