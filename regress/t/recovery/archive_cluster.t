@@ -39,9 +39,9 @@ def test_refused_entry():
     leader.call('Maintenance/Alarm', action=pb.AlarmRequest.DEACTIVATE, **alarm)
     revision = follower.put('forwarded', 'x').header.revision
     want = state(leader)
-    TAP.ok(found and found[0]['refused'], 'apply has refused a committed entry')
+    TAP.ok(found and found[0]['refused'], 'the archive marks a committed put that NOSPACE rejected as refused')
     TAP.equal(recover(base, ARCHIVE, '--target-revision', revision), want,
-              'it stays refused, although the snapshot has no alarm')
+              'recovery does not apply a refused entry, even though the snapshot has no alarm')
 
 
 def test_deposed_leader():
@@ -58,18 +58,20 @@ def test_deposed_leader():
     cluster.leader(rest).put('committed', 'x')
     forget_log(rest)
     want = state(rest[0])
-    TAP.says(recover(base[old], ARCHIVE), 'Add --timeline', "the end of a dead member's timeline is not the end")
+    TAP.says(recover(base[old], ARCHIVE), 'Add --timeline',
+             "recovery from only a dead member's timeline asks for --timeline")
     both = ['--timeline', other, '--timeline', summary(base[rest[1]])['timeline']]
-    TAP.equal(recover(base[old], ARCHIVE, *both), want, 'the other members continue it')
+    TAP.equal(recover(base[old], ARCHIVE, *both), want,
+              "recovery continues a dead member's timeline with those of the other members")
 
     old.start()
     old.put('after the fetch', 'x')
     want = state(old)
     wait_log(old, 'the archive lacks entries')
-    TAP.ok(metric(old, 'last_gap_time_seconds') > 0, 'a member that has fetched a snapshot reports the gap')
-    TAP.says(recover(base[old], ARCHIVE), 'lacks entries', 'its timeline alone is refused')
+    TAP.ok(metric(old, 'last_gap_time_seconds') > 0, 'a member that has fetched a snapshot reports the gap in its archive')
+    TAP.says(recover(base[old], ARCHIVE), 'lacks entries', 'recovery from a timeline with a gap is refused')
     state(rest[0])
-    TAP.equal(recover(base[old], ARCHIVE, *both), want, 'the other members fill the gap')
+    TAP.equal(recover(base[old], ARCHIVE, *both), want, 'recovery fills a gap with the timelines of the other members')
     TAP.equal(entries(ARCHIVE, '--prefix=uncommitted'), [], 'no archive has the entry that was never committed')
 
 
@@ -83,7 +85,7 @@ def test_force_new_cluster():
     for _ in range(3):
         one.put('alone', 'x')
     want = state(one)
-    TAP.equal(recover(base, ARCHIVE), want, 'a timeline goes on through force_new_cluster')
+    TAP.equal(recover(base, ARCHIVE), want, 'a timeline continues across force_new_cluster')
     one.kill9()
 
 
@@ -93,7 +95,8 @@ def test_other_cluster():
     base = save(unarchived.start())
     TAP.ok(not os.path.exists(unarchived.data + '/archive') and 'timeline' not in summary(base),
            'without archiving there is no spool, and snapshots keep their format')
-    TAP.says(recover(base, ARCHIVE), 'not from a member that was archiving', 'such a snapshot needs --timeline')
+    TAP.says(recover(base, ARCHIVE), 'not from a member that was archiving',
+             'recovery from a snapshot taken without archiving needs --timeline')
     TAP.says(recover(base, ARCHIVE, '--timeline', entries(ARCHIVE)[0]['timeline']), 'another cluster',
              'the archive of another cluster is refused')
 

@@ -43,7 +43,7 @@ def test_kills():
         cluster.wait(one.status, 'an answer')
         is_complete(base, 'the archive is complete after a kill at ' + point)
     TAP.equal((len(os.listdir(ARCHIVE)), metric(one, 'last_gap_time_seconds')), (len(files(ARCHIVE)), 0),
-              'no temporary file stays, and no gap is reported')
+              'the kills leave no temporary file and no gap in the archive')
 
 
 def test_missing_and_full():
@@ -72,26 +72,27 @@ def test_hanging():
     one.start()
     for _ in range(12):
         one.put('big', 'x' * 10000)
-    TAP.says(one.log_text(), 'archive_max_pending_bytes has been reached', 'writes go on while the archive hangs')
+    TAP.says(one.log_text(), 'archive_max_pending_bytes has been reached',
+             'writes continue past archive_max_pending_bytes while the archive hangs')
     TAP.ok(metric(one, 'pending_bytes') < 80000 and metric(one, 'last_gap_time_seconds') > 0,
            'the spool is bounded, and the metrics show the gap')
     os.remove(hold)
     wait_archived(one)
-    TAP.ok(noted and entries(ARCHIVE, '--prefix=last words') == noted, 'an entry keeps its time over kill -9')
+    TAP.ok(noted and entries(ARCHIVE, '--prefix=last words') == noted, 'a spooled entry keeps its timestamp across kill -9')
     later = save(one)
     one.put('after the gap', 'x')
     is_complete(later, 'a new snapshot makes the archive usable again')
-    TAP.says(recover(base, ARCHIVE), 'lacks entries', 'no recovery passes the gap')
+    TAP.says(recover(base, ARCHIVE), 'lacks entries', 'recovery across a gap in the archive is refused')
 
 
 def test_full_data_disk():
     base = save(one)
     arm('spool-before-write', 'error:28')
     one.put('not spooled', 'x')
-    TAP.says(one.log_text(), '": No space left', 'a spool that cannot be written is an error in the log')
+    TAP.says(one.log_text(), '": No space left', 'a failed write to the spool is logged')
     claviger.wait_until(lambda: one.put('k', 'x') and one.log_text().count('for the archive again') == 2, step=0.2)
     wait_archived(one)
-    TAP.says(recover(base, ARCHIVE), 'lacks entries', 'and a gap')
+    TAP.says(recover(base, ARCHIVE), 'lacks entries', 'a failed write to the spool leaves a gap that recovery detects')
 
 
 def test_stop():
@@ -99,14 +100,14 @@ def test_stop():
     one.args[0] = '--archive-timeout=1h'
     hold = arm('archive-before-copy', 'hold')
     one.start()
-    TAP.ok(metric(one, 'pending_bytes') < 65536, 'entries that are applied again after a crash leave room for new ones')
+    TAP.ok(metric(one, 'pending_bytes') < 65536, 'entries replayed after a crash do not fill the spool')
     os.remove(hold)
     TAP.ok(metric(one, 'last_gap_time_seconds') > 0, 'the time of the last gap survives a restart')
     base = save(one)
     one.put('at the stop', 'x')
     want = contents(save(one))
     one.stop()
-    TAP.equal(recover(base, ARCHIVE), want, 'a stop archives the rest')
+    TAP.equal(recover(base, ARCHIVE), want, 'a shutdown archives all pending entries')
 
 
 one.env['CLAVIGER_INJECT'] = ','.join('%s?%s=%s' % (point, trigger(point, what), what) for point, what in ACTIONS)

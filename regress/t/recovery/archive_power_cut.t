@@ -54,6 +54,6 @@ for number, record in enumerate(records):
         want = contents(save(one))
         one.stop()
         got = recover(base, ARCHIVE)
-        TAP.ok(got == want and 'lacks entries' not in one.log_text(), 'a power cut leaves no gap',
+        TAP.ok(got == want and 'lacks entries' not in one.log_text(), 'a power cut leaves no gap in the archive',
                'record %d: %.500s' % (number, got))
 TAP.done()

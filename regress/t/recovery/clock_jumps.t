@@ -23,8 +23,9 @@ DAY, YEAR = 86400, 31557600
 NOW = int(time.time())
 # where the clock stands, in seconds from where it should
 JUMPS = (('a second back', -1), ('an hour ahead', 3600), ('an hour back', -3600), ('ten years ahead', 10 * YEAR),
-         ('a day behind that', 10 * YEAR - DAY), ('ten years back', -10 * YEAR), ('the first day of 1970', DAY - NOW),
-         ('beyond 2106', (1 << 32) + DAY - NOW), ('as it should', 0))
+         ('ten years ahead, less a day',
+          10 * YEAR - DAY), ('ten years back', -10 * YEAR), ('the first day of 1970', DAY - NOW),
+         ('beyond 2106', (1 << 32) + DAY - NOW), ('back to the real time', 0))
 
 
 class Clock:
@@ -68,7 +69,7 @@ def check_running(server, clock, token, acknowledged):
         text = faults.log_since(server, position)
         if not any(year_at(when + seconds) in text for when in (began, time.time())):
             problems.append('the server has not seen the jump: ' + text)
-        TAP.ok(not problems, 'the clock jumps, to: %s' % name, repr(problems))
+        TAP.ok(not problems, 'requests, tokens and permissions are unaffected by a clock jump: %s' % name, repr(problems))
     acknowledged += writers.end()
 
 
@@ -80,7 +81,7 @@ def check_suspended(server, token, acknowledged):
     before = writers.count()
     went_on = wait_for(lambda: writers.errors or writers.count() >= before + 100, 60)
     acknowledged += writers.end()
-    TAP.ok(went_on and not writers.errors, 'all processes stopped for 3 s: requests wait, and go on', writers.errors)
+    TAP.ok(went_on and not writers.errors, 'no request fails when all processes are suspended for 3 s', writers.errors)
 
 
 def check_starting(server, clock, acknowledged):
@@ -95,8 +96,8 @@ def check_starting(server, clock, acknowledged):
         missing += faults.missing_of(client, [pair for pair in acknowledged if pair[0].startswith(b'v/')], b'v/')[0]
         clock.set(0)
         TAP.ok(not missing and error_of(lambda: put(client, b'k', b'x')) is None,
-               'killed, and started with the clock %s: all of %d acknowledged puts are there, and the token lives on '
-               'when the clock is put right' % (name, len(acknowledged)), missing[:3])
+               'a restart with the clock %s keeps all %d acknowledged puts, and a token stays valid '
+               'when the clock is corrected' % (name, len(acknowledged)), missing[:3])
         client.close()
 
 
@@ -112,7 +113,7 @@ def main():
     check_running(server, clock, token, acknowledged)
     check_suspended(server, token, acknowledged)
     check_starting(server, clock, acknowledged)
-    TAP.equal(server.stop(), 0, 'stops in order')
+    TAP.equal(server.stop(), 0, 'the server shuts down cleanly')
     TAP.done()
 
 

@@ -158,7 +158,7 @@ def crash_at(server, points, point, token):
 
 def use_all_slots(server, token, name):
     """Each of max_connections can be had at one time, and works."""
-    TAP.ok(faults.only_worker_left(server), '%s: no backend is left' % name)
+    TAP.ok(faults.only_worker_left(server), '%s: all earlier backends have exited' % name)
     clients = [claviger.Client(server, token=token) for _ in range(CONNECTIONS)]
     errors = [e for e in (error_of(lambda: put(c, b'slots', b'x')) for c in clients) if e]
     more = claviger.Client(server, token=token)
@@ -166,9 +166,10 @@ def use_all_slots(server, token, name):
     more.close()
     for client in clients:
         client.close()
-    TAP.equal(errors, [], '%s: all %d connections can be had at one time' % (name, CONNECTIONS))
-    TAP.ok(refused is not None and refused[0] != grpc.StatusCode.DEADLINE_EXCEEDED, '%s: and not one more' % name)
-    TAP.ok(faults.only_worker_left(server), '%s: and all end' % name)
+    TAP.equal(errors, [], '%s: all %d connection slots can be used at the same time' % (name, CONNECTIONS))
+    TAP.ok(refused is not None and refused[0] != grpc.StatusCode.DEADLINE_EXCEEDED,
+           '%s: a connection beyond max_connections is refused' % name)
+    TAP.ok(faults.only_worker_left(server), '%s: all backends exit when their clients disconnect' % name)
 
 
 def put_one(server, token):
@@ -249,7 +250,7 @@ def check_backends():
     faults.set_up_auth(server)
     token = faults.token_of(server, 'root', 'root')
     worker = raft_worker(server)
-    use_all_slots(server, token, 'at first')
+    use_all_slots(server, token, 'before the crashes')
     fill_cache(server, token)
     # twice: files and heap grow with the first, too
     empty_store(server, token)
@@ -282,12 +283,12 @@ def check_backends():
     missed, requests, failures = under_load(server, points, KILLS, crash_next)
     TAP.equal(failures, [], 'crash of %d backends at %d points: none of %d requests of other connections failed'
               % (KILLS, len(ALL), requests))
-    TAP.equal(missed, [], 'each point fired and ended its process')
+    TAP.equal(missed, [], 'each injection point fired and terminated its backend')
     print('# ' + ', '.join('%s %d' % (p, counts[p]) for p in ALL), flush=True)
     revision = put_one(server, token)
     TAP.equal(follower.check([(b'one', revision)], revision), [],
-              'a watcher beside them has seen each of %d changes once and in order' % follower.events)
-    TAP.equal(follower.streams, 1, 'in one stream')
+              'a watcher sees each of %d changes once and in order while other backends crash' % follower.events)
+    TAP.equal(follower.streams, 1, "the watcher's stream is not interrupted by the crashes of other backends")
     follower.end()
 
     check_authenticator(server, points)
@@ -327,9 +328,10 @@ def check_authenticator(server, points):
         again.append(error_of(lambda: faults.token_of(server, 'root', 'root')))
     observer.close()
     acknowledged = writers.end()
-    TAP.equal(set(errors), {None}, 'logins that the authenticator had when it died succeed')
-    TAP.equal(set(again), {None}, 'and the next ones succeed')
-    TAP.equal(writers.errors, [], 'clients that are logged in go on (%d puts)' % len(acknowledged))
+    TAP.equal(set(errors), {None}, 'logins that are in progress when the authenticator dies succeed')
+    TAP.equal(set(again), {None}, 'logins succeed after the authenticator is replaced')
+    TAP.equal(writers.errors, [],
+              'logged-in clients keep writing when the authenticator dies (%d puts)' % len(acknowledged))
 
 
 def check_tokens_survive(server, points):
@@ -345,10 +347,10 @@ def check_tokens_survive(server, points):
         fired += wait_for(lambda: authenticator(server) not in (None, victim)) and not points.disarm(armed)
         tokens.append(faults.token_of(server, 'root', 'root'))
     acknowledged = writers.end()
-    TAP.equal((fired, writers.errors), (5, []), 'death during a login, 5 times: writers go on (%d puts)' %
+    TAP.equal((fired, writers.errors), (5, []), 'writers continue while the authenticator dies during 5 logins (%d puts)' %
               len(acknowledged))
     TAP.equal([error_of(lambda: get(claviger.Client(server, token=t), b'k')) for t in tokens], [None] * 10,
-              'and no token is lost')
+              'all tokens stay valid when the authenticator dies during a login')
 
 
 def check_stopped(server):
@@ -363,22 +365,24 @@ def check_stopped(server):
     written = error_of(lambda: put(root, b'k', b'v'))
     os.kill(victim, signal.SIGCONT)
     TAP.equal((changed, written), (None, None), 'while the authenticator is stopped, users can be deleted and keys written')
-    TAP.equal(error_of(lambda: faults.token_of(server, 'root', 'root')), None, 'and when it goes on, logins do')
+    TAP.equal(error_of(lambda: faults.token_of(server, 'root', 'root')), None,
+              'logins succeed after the stopped authenticator is resumed')
     root.close()
 
 
 def check_after(server, points, token, worker, before, store_before):
     # first, as whoever comes into a slot takes its pin
-    TAP.ok(faults.only_worker_left(server), 'the dead are gone')
+    TAP.ok(faults.only_worker_left(server), 'all crashed backends have been reaped')
     store_after = empty_store(server, token)
-    TAP.ok(store_after[0] < STORE_SLACK_BYTES, 'no pin is left: the store gets its memory back',
+    TAP.ok(store_after[0] < STORE_SLACK_BYTES, 'crashed backends leave no pin that keeps the store from freeing memory',
            '%d bytes wait for readers' % store_after[0])
-    TAP.ok(store_after[1] < store_before[1] + STORE_SLACK_BYTES, 'nothing is forgotten in the store',
+    TAP.ok(store_after[1] < store_before[1] + STORE_SLACK_BYTES, 'crashed backends leak no memory in the store',
            '%r before, %r after' % (store_before, store_after))
     print('# store: %r before, %r after' % (store_before, store_after), flush=True)
-    use_all_slots(server, token, 'after all')
-    TAP.ok(wait_for(lambda: claviger.metric(server, 'claviger_watch_ranges') == 0), 'what they watched is forgotten')
-    TAP.equal(raft_worker(server), worker, 'the raft worker has run all the time')
+    use_all_slots(server, token, 'after the crashes')
+    TAP.ok(wait_for(lambda: claviger.metric(server, 'claviger_watch_ranges') == 0),
+           'the watch ranges of crashed backends are released')
+    TAP.equal(raft_worker(server), worker, 'the raft worker survives all backend crashes')
     # it may just be writing a file: what leaks is there each time one looks
     fds = [name for name in before if name.endswith('fds')]
     after = measure(server)
@@ -387,13 +391,14 @@ def check_after(server, points, token, worker, before, store_before):
         time.sleep(0.1)
         after = measure(server)
     print('# before %r\n# after  %r' % (before, after), flush=True)
-    TAP.ok(all(after[name] <= before[name] for name in fds), 'no descriptor leaks', '%r\n%r' % (before, after))
+    TAP.ok(all(after[name] <= before[name] for name in fds),
+           'the raft worker and the postmaster leak no file descriptors', '%r\n%r' % (before, after))
     if TAP.requires(not claviger.SANITIZER, 'a sanitizer keeps freed memory, and looks for leaks itself'):
         TAP.ok(after['worker kB'] < before['worker kB'] + 8192 and after['postmaster kB'] < before['postmaster kB'] + 1024,
-               'no memory leaks in raft worker and postmaster', '%r\n%r' % (before, after))
+               'the raft worker and the postmaster leak no memory', '%r\n%r' % (before, after))
     check_stopped(server)
     start = time.time()
-    TAP.equal(server.stop(seconds=120), 0, 'stops in order')
+    TAP.equal(server.stop(seconds=120), 0, 'the server shuts down cleanly')
     print('# stopped in %.1f s' % (time.time() - start), flush=True)
 
 
@@ -431,12 +436,13 @@ def check_tls():
         fired += not points.disarm(armed) and gone
         for other in writers:
             put(other, b'a', b'%d' % tries)
-    TAP.equal(fired, n, 'death in %d TLS handshakes: other connections go on' % n)
+    TAP.equal(fired, n, 'other connections keep working while backends crash in %d TLS handshakes' % n)
     # the raft worker and the writers
-    TAP.ok(wait_for(lambda: len(claviger.children(server)) == 4), 'the dead are gone')
+    TAP.ok(wait_for(lambda: len(claviger.children(server)) == 4), 'all crashed backends have been reaped')
     more = [claviger.Client(server, ca=cert) for _ in range(5)]
-    TAP.equal([error_of(lambda: put(c, b'x', b'y')) for c in more], [None] * 5, 'and all slots can be used again')
-    TAP.equal(server.stop(signal.SIGINT), 0, 'stops in order')
+    TAP.equal([error_of(lambda: put(c, b'x', b'y')) for c in more], [None] * 5,
+              'all connection slots can be used after crashes in TLS handshakes')
+    TAP.equal(server.stop(signal.SIGINT), 0, 'the server shuts down cleanly')
 
 
 def main():

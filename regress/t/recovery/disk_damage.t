@@ -115,15 +115,15 @@ def check_log():
     text = log_since(server, position)
     TAP.ok(re.search(r'WARNING: the last write to log segment ".*%s" was incomplete: truncated at offset %d, the log ends '
                      r'at index %d' % (segments[-1], offset, index - 1), text),
-           'a torn last write is cut, with a warning', text)
+           'a torn last write is truncated from the log, with a warning', text)
     after = read_state(server)
     # on a slow machine, a short entry for the record of use follows the last put
     kept = before[0][:-1] if size > 20000 else before[0]
     TAP.equal((after[0], after[1]['users'], after[1]['roles']),
-              (kept, before[1]['users'], before[1]['roles']), 'everything before it is there')
+              (kept, before[1]['users'], before[1]['roles']), 'all data before a torn last write is preserved')
     server.kill9()
     server.start()
-    TAP.equal(read_state(server)[0], after[0], 'and after one more kill -9')
+    TAP.equal(read_state(server)[0], after[0], 'the data before a torn write survives another kill -9')
     server.kill9()
 
     restore = 'in a cluster, remove this member and add it again'
@@ -132,47 +132,53 @@ def check_log():
         entries = records(path)
         offset, size, index, _ = entries[len(entries) // 2]
         flip_at(path, offset + size - 9)
-        start_refused(server, 'damage in the middle of %s: refused, with file, offset and index' % where,
+        start_refused(server,
+                      'damage in the middle of %s prevents startup, and the log names file, offset and index' % where,
                       r'FATAL: log segment "%s" is damaged at offset %d, index %d' % (path, offset, index), restore)
     copy.restore()
     flip_at(last, 20)
-    start_refused(server, 'damaged header: refused', r'log segment "%s" is damaged: the checksum of its header' % last,
+    start_refused(server,
+                  'a damaged segment header prevents startup', r'log segment "%s" is damaged: the checksum of its header' % last,
                   restore)
     copy.restore()
     os.truncate(last, 500000)
-    start_refused(server, 'a segment cut short: refused', r'log segment "%s" is damaged: it is shorter' % last, restore)
+    start_refused(server,
+                  'a truncated log segment prevents startup', r'log segment "%s" is damaged: it is shorter' % last, restore)
     copy.restore()
     os.unlink(first)
     try:
         server.start()
         state = read_state(server)
-        TAP.equal((state[0], state[1]), before, 'the first segment gone: the tables have all that it held')
+        TAP.equal((state[0], state[1]), before, 'no data is lost without the first log segment if the tables cover it')
         server.kill9()
     except RuntimeError:
         server.kill9()
         TAP.ok(re.search('begins at index .* but the tables end at', open(server.log).read()),
-               'the first segment gone: refused')
+               'a missing first log segment prevents startup if the tables do not cover it')
     if len(segments) > 2:
         copy.restore()
         os.unlink(server.data + '/log/' + segments[1])
-        start_refused(server, 'a segment between gone: refused', r'log segment ".*%s" is missing' % segments[1], restore)
+        start_refused(server,
+                      'a missing log segment in the middle prevents startup', r'log segment ".*%s" is missing' % segments[1], restore)
 
     vote = server.data + '/log/vote'
     copy.restore()
     flip_at(vote, 20)
     position = os.path.getsize(server.log)
     server.start()
-    TAP.ok('one of the two copies in vote file' in log_since(server, position), 'one bad copy of the vote: a warning')
-    TAP.equal(read_state(server)[0], before[0], 'and everything is there')
+    TAP.ok('one of the two copies in vote file' in log_since(server, position),
+           'one damaged copy of the vote causes a warning')
+    TAP.equal(read_state(server)[0], before[0], 'no key is lost with one damaged copy of the vote')
     server.kill9()
     copy.restore()
     flip_at(vote, 20)
     flip_at(vote, 512 + 20)
-    start_refused(server, 'two bad copies of the vote: refused', r'vote file "%s" is damaged' % vote, 'must not forget')
+    start_refused(server,
+                  'two damaged copies of the vote prevent startup', r'vote file "%s" is damaged' % vote, 'must not forget')
     copy.restore()
     server.start()
-    TAP.equal(read_state(server), before, 'with the bytes put back all is as it was')
-    TAP.equal(server.stop(), 0, 'stops in order')
+    TAP.equal(read_state(server), before, 'the server has its original state once the log is restored')
+    TAP.equal(server.stop(), 0, 'the server shuts down cleanly')
     return server, before
 
 
@@ -201,21 +207,21 @@ def check_tables(server, before):
                 text = log_since(server, position)
                 TAP.ok(re.search(r'(table "%s"|tables/%s)' % (name[:-3], name), text) and
                        re.search('HINT: .*in a cluster, remove this member', text),
-                       'a flipped bit in page %d of %s: refused, and named' % (number, name), text)
+                       'a flipped bit in page %d of %s prevents startup, and the log names the table' % (number, name), text)
                 continue
             # a page that nothing refers to
             same = read_state(server) == before
             server.kill9()
             harmless += 1
-            TAP.ok(same, 'a flipped bit in page %d of %s: nothing reads it, all is as it was' % (number, name),
+            TAP.ok(same, 'a flipped bit in the unused page %d of %s changes no data' % (number, name),
                    log_since(server, position))
     copy.restore()
     os.unlink(server.data + '/tables/authRoles.db')
-    start_refused(server, 'a table gone: refused', r'could not open table "authRoles": No such file')
+    start_refused(server, 'a missing table prevents startup', r'could not open table "authRoles": No such file')
     copy.restore()
     server.start()
-    TAP.equal(read_state(server), before, 'with the bytes put back all is as it was')
-    TAP.equal(server.stop(), 0, 'stops in order')
+    TAP.equal(read_state(server), before, 'the server has its original state once the tables are restored')
+    TAP.equal(server.stop(), 0, 'the server shuts down cleanly')
     print('# %d pages that nothing reads' % harmless, flush=True)
 
 
@@ -260,9 +266,9 @@ def check_errors():
         missing, gaps, found = faults.missing_of(client, kept, b'e')
         client.close()
         TAP.ok(fired and ready and re.search(pattern, text) and len(re.findall('PANIC', text)) == 1,
-               '%s fails with errno %d: PANIC with its reason, no second try, and a restart' % (point, number), text)
-        TAP.equal((missing[:3], gaps[:3]), ([], []), '  all of %d acknowledged puts are there' % len(kept))
-    TAP.equal(server.stop(), 0, 'stops in order')
+               'a failure at %s with errno %d causes one PANIC that names the reason, and a restart' % (point, number), text)
+        TAP.equal((missing[:3], gaps[:3]), ([], []), 'all %d acknowledged puts survive the I/O error' % len(kept))
+    TAP.equal(server.stop(), 0, 'the server shuts down cleanly')
 
 
 # ---- full disks ----
@@ -302,13 +308,15 @@ def check_full_disk(part, megabytes, pattern):
         writers = faults.Writers(server, 4, b'f/', value=os.urandom(20000))
         full = wait_for(lambda: re.search(pattern, log_since(server, position)), 120)
         acknowledged = writers.end()
-        TAP.ok(full, 'no space left for the %s: PANIC, and it says so' % part, log_since(server, position)[-3000:])
+        TAP.ok(full,
+               'a full disk for the %s causes a PANIC that names the reason' % part, log_since(server, position)[-3000:])
         # with room for the little that a start writes it serves; else it ends
         client = claviger.Client(server)
         read = lambda: error_of(lambda: get(client, b'f/', range_end=b'f0', count_only=True)) is None
         served = wait_for(lambda: server.process.poll() is not None or read(), 60)
         TAP.ok(served and 'No space left' in log_since(server, position),
-               '  then what is there can be read, or it ends for the same reason', log_since(server, position)[-3000:])
+               'on a full disk the server either serves reads or exits with the same error',
+               log_since(server, position)[-3000:])
         client.close()
         server.kill9()
         disk.grow(512)
@@ -316,10 +324,10 @@ def check_full_disk(part, megabytes, pattern):
         client = claviger.Client(server)
         missing, gaps, found = faults.missing_of(client, acknowledged, b'f/')
         TAP.ok(len(acknowledged) > 50 and not missing and not gaps,
-               '  with space again all of %d acknowledged puts are there' % len(acknowledged), (missing[:3], gaps[:3]))
-        TAP.ok(put(client, b'g', b'h') > 1, '  and it goes on')
+               'all %d acknowledged puts are present once there is space again' % len(acknowledged), (missing[:3], gaps[:3]))
+        TAP.ok(put(client, b'g', b'h') > 1, 'writes succeed once there is space again')
         client.close()
-        TAP.equal(server.stop(), 0, '  stops in order')
+        TAP.equal(server.stop(), 0, 'the server shuts down cleanly')
     finally:
         server.kill9()
         disk.close()

@@ -53,9 +53,10 @@ def check_reload_of_backend(server, points):
     client = faults.Raw(server)
     child = stopped(server)
     server.process.send_signal(signal.SIGHUP)
-    TAP.ok(says(server, 'settings reloaded', position), 'a reload while a backend begins')
+    TAP.ok(says(server, 'settings reloaded', position), 'a reload completes while a backend is starting')
     os.kill(child, signal.SIGCONT)
-    TAP.ok(client.wait(client.send(KV + 'Range', E.RangeRequest(key=b'k'))), 'its client is served',
+    TAP.ok(client.wait(client.send(KV + 'Range', E.RangeRequest(key=b'k'))),
+           'a backend that was starting during a reload serves its client',
            log_since(server, position))
     client.close()
 
@@ -66,9 +67,10 @@ def check_stop_of_backend(server, points):
     client = faults.Raw(server)
     stopped(server)
     server.process.send_signal(signal.SIGTERM)
-    TAP.ok(says(server, 'stop requested', position), 'a stop while a backend begins')
-    TAP.equal(end_of(server), 0, 'the server stops in order')
-    TAP.ok('terminated by signal' not in log_since(server, position), 'and the backend by itself', log_since(server, position))
+    TAP.ok(says(server, 'stop requested', position), 'a shutdown request is accepted while a backend is starting')
+    TAP.equal(end_of(server), 0, 'the server shuts down cleanly while a backend is starting')
+    TAP.ok('terminated by signal' not in log_since(server, position),
+           'a starting backend exits by itself at shutdown, without being killed', log_since(server, position))
     client.close()
 
 
@@ -78,11 +80,12 @@ def check_reload_of_worker(server, points):
     launch(server)
     child = stopped(server)
     server.process.send_signal(signal.SIGHUP)
-    TAP.ok(says(server, 'settings reloaded', position), 'a reload while the raft worker begins')
+    TAP.ok(says(server, 'settings reloaded', position), 'a reload completes while the raft worker is starting')
     os.kill(child, signal.SIGCONT)
     TAP.ok(wait_for(lambda: server.process.poll() is not None or server.state() == 'ready') and
-           server.process.poll() is None, 'the server gets ready', log_since(server, position))
-    TAP.equal(raft_worker(server), child, 'with this worker')
+           server.process.poll() is None,
+           'the server becomes ready after a reload during startup', log_since(server, position))
+    TAP.equal(raft_worker(server), child, 'a starting raft worker survives a reload')
 
 
 def check_stop_of_worker(server, points):
@@ -91,9 +94,10 @@ def check_stop_of_worker(server, points):
     launch(server)
     stopped(server)
     server.process.send_signal(signal.SIGTERM)
-    TAP.ok(says(server, 'stop requested', position), 'a stop while the raft worker begins')
-    TAP.equal(end_of(server), 0, 'the server stops in order')
-    TAP.ok('terminated by signal' not in log_since(server, position), 'and the worker by itself', log_since(server, position))
+    TAP.ok(says(server, 'stop requested', position), 'a shutdown request is accepted while the raft worker is starting')
+    TAP.equal(end_of(server), 0, 'the server shuts down cleanly while the raft worker is starting')
+    TAP.ok('terminated by signal' not in log_since(server, position),
+           'a starting raft worker exits by itself at shutdown, without being killed', log_since(server, position))
 
 
 def check_stop_while_starting_over(server, points, signo):
@@ -101,16 +105,18 @@ def check_stop_while_starting_over(server, points, signo):
     the backends' ends."""
     server.start()
     client = faults.Raw(server)
-    TAP.ok(client.wait(client.send(KV + 'Put', E.PutRequest(key=b'k', value=b'v'))), 'a connection')
+    TAP.ok(client.wait(client.send(KV + 'Put', E.PutRequest(key=b'k', value=b'v'))),
+           'a put is answered before the raft worker is killed')
     position = os.path.getsize(server.log)
     points.arm(*REAPED)
     os.kill(raft_worker(server), signal.SIGKILL)
-    TAP.ok(wait_for(lambda: faults.is_stopped(server.process.pid)), 'everything is to start over')
+    TAP.ok(wait_for(lambda: faults.is_stopped(server.process.pid)),
+           'the postmaster begins a restart after the raft worker dies')
     server.process.send_signal(signo)
     os.kill(server.process.pid, signal.SIGCONT)
-    TAP.equal(end_of(server), 0, 'when a stop comes, the server stops in order: %s' % signo.name)
+    TAP.equal(end_of(server), 0, 'the server shuts down cleanly on %s during a restart' % signo.name)
     TAP.ok('not starting over' in log_since(server, position) and 'ready to serve' not in log_since(server, position),
-           'and has not started again', log_since(server, position))
+           'a shutdown request cancels the restart', log_since(server, position))
     client.close()
 
 
@@ -118,16 +124,17 @@ def check_stopped_backend(server):
     """A backend that is stopped holds up neither a restart nor a stop."""
     server.start()
     client = faults.Raw(server)
-    TAP.ok(client.wait(client.send(KV + 'Put', E.PutRequest(key=b'k', value=b'v'))), 'a connection')
+    TAP.ok(client.wait(client.send(KV + 'Put', E.PutRequest(key=b'k', value=b'v'))),
+           'a put is answered before the raft worker is killed')
     position = os.path.getsize(server.log)
     os.kill(claviger.backend_of(server, client.socket), signal.SIGSTOP)
     os.kill(raft_worker(server), signal.SIGKILL)
-    TAP.ok(claviger.wait_restart(server, position), 'the server starts over though a backend is stopped')
+    TAP.ok(claviger.wait_restart(server, position), 'the server restarts even though a backend is suspended')
     client.close()
     client = faults.Raw(server)
-    TAP.ok(client.wait(client.send(KV + 'Put', E.PutRequest(key=b'k', value=b'v'))), 'another connection')
+    TAP.ok(client.wait(client.send(KV + 'Put', E.PutRequest(key=b'k', value=b'v'))), 'a put is answered after the restart')
     os.kill(claviger.backend_of(server, client.socket), signal.SIGSTOP)
-    TAP.equal(server.stop(), 0, 'and stops in order')
+    TAP.equal(server.stop(), 0, 'the server shuts down cleanly even though a backend is suspended')
     client.close()
 
 
@@ -137,7 +144,7 @@ def main():
     check_reload_of_backend(server, points)
     check_stop_of_backend(server, points)
     check_reload_of_worker(server, points)
-    TAP.equal(server.stop(), 0, 'stops in order')
+    TAP.equal(server.stop(), 0, 'the server shuts down cleanly')
     check_stop_of_worker(server, points)
     for signo in (signal.SIGTERM, signal.SIGINT):
         check_stop_while_starting_over(server, points, signo)

@@ -39,7 +39,8 @@ def needs_option(what, program, *arguments):
     status, text = tool(program, *arguments)
     is_refused = status != 0 and ALLOW in text and not os.path.exists(OUTPUT)
     status, more = tool(program, *arguments, ALLOW)
-    TAP.ok(is_refused and status == 0, '%s accepts %s only on request' % (program, what), text[-500:] + more[-500:])
+    TAP.ok(is_refused and status == 0,
+           '%s accepts %s only with --allow-unauthenticated' % (program, what), text[-500:] + more[-500:])
     claviger.run('rm', '-rf', OUTPUT)
 
 
@@ -55,12 +56,12 @@ fill(one, 'bob', n=3, size=700000)
 one.call('Maintenance/Defragment')
 fill(one, 'carol')
 one.kill9()
-TAP.is_empty(marked(one.data, ARCHIVE, base), 'log, tables, spool, archive and snapshot have no marker after a kill')
+TAP.is_empty(marked(one.data, ARCHIVE, base), 'log, tables, spool, archive and snapshot contain no plaintext after a kill')
 one.start()
-TAP.equal(count(one), 43, 'the data is there after it')
+TAP.equal(count(one), 43, 'the encrypted data survives a kill')
 one.stop()
 TAP.is_empty([path for path, data in files(one.data, ARCHIVE, base).items() if b'Z' * 16 in data or b'\xa5' * 16 in data],
-             'no file has uninitialised memory, in which values may have been')
+             'no file contains uninitialised memory, which could reveal values')
 one.start()
 
 if os.geteuid() == 0 and not claviger.SANITIZER:
@@ -81,10 +82,12 @@ if os.geteuid() == 0 and not claviger.SANITIZER:
                 pass
         return found
     TRUSTED = {claviger.RAFT_WORKER, 'clav authentica', 'clav admin work'}
-    TAP.equal(holders(lambda pid: memory_has(pid, data_key)), TRUSTED, 'three processes have the data key')
+    TAP.equal(holders(lambda pid: memory_has(pid, data_key)), TRUSTED,
+              'only the raft worker, the authenticator and the admin worker hold the data key')
     TAP.equal(holders(lambda pid: memory_has(pid, bytes.fromhex(FIRST)) or memory_has(pid, FIRST.encode())), set(),
-              'none has the master key')
-    TAP.equal(holders(has_key_store), TRUSTED | {'postmaster'}, 'no backend has the key store')
+              'no process keeps the master key in memory')
+    TAP.equal(holders(has_key_store), TRUSTED | {'postmaster'},
+              'only the postmaster and the three trusted processes have the key store open')
 else:
     TAP.skip('only root can read the memory of processes, and not that of a sanitizer')
 
@@ -93,35 +96,37 @@ before = state(one)
 write(KEYS, 'nonsense')
 status, text = rotate(one)
 TAP.ok(status == 1 and 'line 1 is not a key' in text and state(one) == before, 'a rotation to a bad key fails', text)
-TAP.equal(tool('clav_ctl', 'reload', '-D', one.data)[0], 0, 'a reload does not ask the provider')
+TAP.equal(tool('clav_ctl', 'reload', '-D', one.data)[0], 0, 'a reload does not read the master key')
 position = os.path.getsize(one.log)
 os.kill(claviger.raft_worker(one), 9)
-TAP.ok(claviger.wait_restart(one, position), 'nor does a new raft worker')
+TAP.ok(claviger.wait_restart(one, position), 'a new raft worker starts without reading the master key')
 one._client = None
 write(KEYS, SECOND)
-TAP.equal(rotate(one)[0], 0, 'a running server rotates')
+TAP.equal(rotate(one)[0], 0, 'a running server rotates to a new master key')
 after = state(one)
 TAP.ok(after['master_key'] != before['master_key'] and after['recovery_key'] == before['recovery_key'] and
-       after['older_keys'] == '1', 'the console shows it', after)
+       after['older_keys'] == '1', 'the encryption table shows the new master key and one older data key', after)
 fill(one, 'dave')
 latest = os.path.join(one.dir, 'latest')
 TAP.equal(one.etcdctl('snapshot', 'save', latest)[0], 0, 'etcdctl saves an encrypted snapshot')
 one.stop()
 status, text = tool('clav_check', '-D', one.data, key(SECOND))
 TAP.ok(status == 0 and 'keys 63' in text, 'clav_check reads records of both data keys', text)
-TAP.equal(tool('clav_check', '-D', one.data)[0], 3, 'without a key it does not judge')
+TAP.equal(tool('clav_check', '-D', one.data)[0], 3, 'clav_check exits with status 3 if it has no key')
 status, text = tool('clav_logdump', '-D', one.data, '--values', *RECOVERY)
 TAP.ok(status == 0 and VALUE.decode() in text, 'clav_logdump reads the log with the recovery key', text[-500:])
-TAP.equal(tool('clav_logdump', '-D', one.data, key(FIRST))[0], 3, 'and not with the former master key')
+TAP.equal(tool('clav_logdump', '-D', one.data, key(FIRST))[0], 3,
+          'clav_logdump cannot read the log with the former master key')
 one.env['CLAVIGER_INJECT'] = 'bulk-before-sync=error:28,keyring-before-write=error:28'
 one.start()
 TAP.equal((count(one), state(one)['older_keys']), (63, '1'), 'on a full disk the start keeps the older data key')
 status, text = rotate(one)
-TAP.ok(status == 1 and 'No space' in text and state(one)['data_key'] == after['data_key'], 'and a rotation fails', text)
+TAP.ok(status == 1 and 'No space' in text and state(one)['data_key'] == after['data_key'],
+       'a rotation fails on a full disk and keeps the data key', text)
 one.env['CLAVIGER_INJECT'] = 'bulk-before-sync=error:28,keyring-after-write=error:5'
 one.restart()
 status, text = rotate(one)
-TAP.ok(status == 1 and 'not rotated' in text, 'also if the new keyring may not be durable', text)
+TAP.ok(status == 1 and 'not rotated' in text, 'a rotation fails if the new keyring may not be durable', text)
 del one.env['CLAVIGER_INJECT']
 one.restart()
 TAP.equal((count(one), state(one)['older_keys']), (63, '0'), 'a restart drops the older data key')
@@ -138,25 +143,28 @@ before = data_files()
 FIFO = os.path.join(one.dir, 'fifo')
 os.mkfifo(FIFO)
 for name, args, message in (
-        ('no setting', [], 'is encrypted'),
-        ('a missing file', ['--encryption-key-file=/nowhere'], 'key file "/nowhere": No such file'),
+        ('no key setting', [], 'is encrypted'),
+        ('a missing key file', ['--encryption-key-file=/nowhere'], 'key file "/nowhere": No such file'),
         ('a wrong key', [key(OTHER)], 'it needs master key %s or recovery key' % after['master_key']),
-        ('a wrong key, also for a conversion', [key(OTHER), CONVERT], 'it needs master key'),
+        ('a wrong key for a conversion', [key(OTHER), CONVERT], 'it needs master key'),
         ('only the recovery key', [key(PRIVATE)], 'a master key must precede'),
-        ('the private half as the public one', [WITH_KEY[0], '--encryption-recovery-key-file=' + key_file(PRIVATE)],
+        ('a private key as the public recovery key', [WITH_KEY[0], '--encryption-recovery-key-file=' + key_file(PRIVATE)],
          'should be kept offline'),
-        ('a command that fails', ['--encryption-key-command=cat %s; exit 3' % KEYS], 'exited with status 3'),
-        ('an endless command', ['--encryption-key-command=yes'], 'File too large'),
-        ('a slow command', ['--encryption-key-command=sleep 600', '--encryption-key-timeout=100ms'], 'within 100 ms'),
-        ('a slow file', ['--encryption-key-file=' + FIFO, '--encryption-key-timeout=100ms'], 'timed out')):
+        ('a key command that fails', ['--encryption-key-command=cat %s; exit 3' % KEYS], 'exited with status 3'),
+        ('a key command with endless output', ['--encryption-key-command=yes'], 'File too large'),
+        ('a key command that hangs',
+         ['--encryption-key-command=sleep 600', '--encryption-key-timeout=100ms'], 'within 100 ms'),
+        ('a key file that hangs', ['--encryption-key-file=' + FIFO, '--encryption-key-timeout=100ms'], 'timed out')):
     log = refusal(one, *args)
     TAP.ok(message in log and data_files() == before, name + ': the start fails, and no file changes', log)
 
 KEYRING = one.data + '/claviger.keyring'
 os.rename(KEYRING, one.dir + '/keyring')
 TAP.like(refusal(one, *WITH_KEY), 'has no claviger.keyring', 'deleting the keyring does not turn encryption off')
-TAP.like(refusal(one, *WITH_KEY, CONVERT), 'is encrypted, but has no', 'nor does it begin a conversion')
-TAP.like(refusal(one), 'tables are encrypted, but there is no keyring', 'nor does deleting the setting too')
+TAP.like(refusal(one, *WITH_KEY, CONVERT), 'is encrypted, but has no',
+         'deleting the keyring does not allow a new conversion')
+TAP.like(refusal(one), 'tables are encrypted, but there is no keyring',
+         'deleting both the keyring and the key setting does not turn encryption off')
 os.rename(one.dir + '/keyring', KEYRING)
 
 
@@ -213,7 +221,7 @@ def call_it_plain(header, records):
 
 for edit, message in ((flip, 'is not authentic'), (swap, 'is not authentic'), (remove, 'out of order'),
                       (remove_front, 'is not authentic|ends before index'), (call_it_plain, 'it is not encrypted')):
-    TAP.like(refusal_with(forged_segment(edit)), message, 'a changed log stops the start: ' + edit.__name__)
+    TAP.like(refusal_with(forged_segment(edit)), message, 'a tampered log prevents startup: ' + edit.__name__)
 last, header = max((path, bytearray(data[:60])) for path, data in files(one.data + '/log').items() if path.endswith('.log'))
 
 
@@ -228,28 +236,32 @@ def empty_segment(step):
 
 
 planted = [empty_segment(1), empty_segment(2)]
-TAP.like(refusal(one, *WITH_KEY), re.escape(planted[0]) + '" is damaged', 'so does a segment without records, even a replaced one')
+TAP.like(refusal(one, *WITH_KEY), re.escape(planted[0]) + '" is damaged',
+         'a planted empty log segment prevents startup, even if a later one replaces it')
 for path in planted:
     os.unlink(path)
-TAP.like(refusal_with(old_roles), 'a row has been removed, added or replaced', 'so does a role from before a revocation')
+TAP.like(refusal_with(old_roles), 'a row has been removed, added or replaced',
+         'a role table from before a revocation prevents startup')
 
 # ---- the master key is lost ----
-TAP.like(refusal(one, key(OTHER, PRIVATE)), 'only the recovery key can decrypt', 'the recovery key proves no origin')
+TAP.like(refusal(one, key(OTHER, PRIVATE)), 'only the recovery key can decrypt',
+         'the recovery key alone does not authenticate a data directory')
 one.args = [key(OTHER, PRIVATE), CONVERT]
 one.start().stop()
 one.args = ['--encryption-key-command=cat ' + key_file(OTHER), '--encrypt-snapshots=false']
 one.start()
-TAP.equal(count(one), 63, 'the recovery key opens the directory for a new master key, here from a command')
+TAP.equal(count(one), 63, 'the recovery key converts the directory to a new master key, read from a command')
 plain = archiving.save(one)
-TAP.equal(len(marked(plain)), 3, "a snapshot has etcd's format on request")
+TAP.equal(len(marked(plain)), 3, 'a snapshot is in plaintext with --encrypt-snapshots=false')
 one.stop()
 
 # ---- backups ----
 status, text = tool('clav_dump', latest)
-TAP.ok(status == 1 and 'no key was provided' in text, 'a snapshot needs a key', text)
-TAP.ok(archiving.summary(latest)['encrypted'], 'its summary does not')
+TAP.ok(status == 1 and 'no key was provided' in text, 'clav_dump needs a key to read an encrypted snapshot', text)
+TAP.ok(archiving.summary(latest)['encrypted'], 'the summary of an encrypted snapshot needs no key')
 status, text = tool('clav_dump', latest, key(SECOND), '--decrypt-to', one.dir + '/for-etcd')
-TAP.equal((status, claviger.etcdctl('snapshot', 'status', one.dir + '/for-etcd')[0]), (0, 0), 'clav_dump decrypts it for etcd')
+TAP.equal((status, claviger.etcdctl('snapshot', 'status', one.dir + '/for-etcd')[0]), (0, 0),
+          'clav_dump --decrypt-to writes a snapshot that etcdctl can read')
 whole = files(latest)[latest]
 CHUNK = 32768
 
@@ -266,7 +278,7 @@ for name, data in (('flipped', whole[:5000] + bytes([whole[5000] ^ 1]) + whole[5
                    ('cut', whole[:-CHUNK]), ('redated', whole[:24] + bytes(8) + whole[32:]),
                    ('differently wrapped', whole[:300] + bytes([whole[300] ^ 1]) + whole[301:])):
     TAP.equal([checks(data), checks(data[:-32] + hashlib.sha256(data[:-32]).digest(), key(SECOND))], [False, False],
-              'a %s snapshot is refused; with a key even if its SHA-256 fits' % name)
+              'a %s snapshot is rejected, and with a key even if its SHA-256 matches' % name)
 status, text = tool('clav_dump', '--summary', latest, key(SECOND))
 TAP.ok(status == 0 and 'could not verify' not in text, 'the unchanged snapshot is verified in full', text)
 
@@ -277,11 +289,11 @@ TAP.ok(status == 1 and 'no master key' in text, 'a restore does not drop encrypt
 status, text = tool('clav_restore', base, '--archive', ARCHIVE, '--output', new.dir + '/recovered', *RECOVERY)
 TAP.ok(status == 0, 'the recovery key alone replays an archive with two master keys', text)
 status, text = tool('clav_restore', new.dir + '/recovered', *MEMBER, key(OTHER), *RECOVERY)
-TAP.is_empty(marked(new.dir), 'the recovered snapshot and the restored directory have no marker')
+TAP.is_empty(marked(new.dir), 'the recovered snapshot and the restored directory contain no plaintext')
 TAP.equal((count(new.start()), new.get('b')), (63, b'2'), 'the restored member has all data')
 new.wipe()
 tool('clav_restore', latest, *MEMBER, *RECOVERY, '--no-encryption')
-TAP.ok(any(str(HASH) in line for line in marked(new.data)), 'with --no-encryption the markers are found')
+TAP.ok(any(str(HASH) in line for line in marked(new.data)), 'a restore with --no-encryption writes plaintext')
 for program in 'clav_check', 'clav_logdump':
     needs_option('a plaintext directory', program, '-D', new.data, key(OTHER))
 shutil.rmtree(new.data)
@@ -290,24 +302,27 @@ tool('clav_dump', base, key(FIRST), '--decrypt-to', one.dir + '/plain-base')
 status, text = tool('clav_restore', one.dir + '/plain-base', '--archive', ARCHIVE, '--output', new.dir + '/mixed', *RECOVERY)
 TAP.equal((status, marked(new.dir + '/mixed')), (0, []), 'an encrypted archive gives an encrypted file, also after a plain snapshot')
 TAP.like(tool('clav_restore', one.dir + '/plain-base', '--archive', ARCHIVE, *MEMBER, *RECOVERY)[1], 'no master key',
-         'and no plain directory')
+         'an encrypted archive is not restored to a plaintext directory by default')
 
 os.makedirs(new.data + '/member/snap')
 shutil.copy(plain, new.data + '/member/snap/db')
-TAP.like(refusal(new, key(OTHER)), 'etcd data in ".*" is not encrypted', 'nobody can plant the data of etcd')
+TAP.like(refusal(new, key(OTHER)), 'etcd data in ".*" is not encrypted',
+         'a server with a key refuses unencrypted etcd data in its directory')
 shutil.rmtree(new.data)
 
 # ---- input that no master key authenticates ----
 PLAIN = one.dir + '/plain-base'
-for what, *source in ('plaintext', PLAIN, key(FIRST, SECOND, OTHER)), ('what the recovery key opens', base, key(OTHER, PRIVATE)):
+for what, *source in ('plaintext', PLAIN, key(FIRST, SECOND, OTHER)), ('data that only the recovery key decrypts',
+                                                                       base, key(OTHER, PRIVATE)):
     needs_option(what, 'clav_restore', *source, '-D', OUTPUT)
     needs_option(what + ' for a plain directory', 'clav_restore', *source, '-D', OUTPUT, '--no-encryption')
     needs_option(what + ' for a file', 'clav_restore', *source, '--archive', ARCHIVE, '--output', OUTPUT)
     needs_option(what, 'clav_dump', '--summary', *source)
-needs_option('what the recovery key opens, for etcd', 'clav_dump', base, key(PRIVATE), '--decrypt-to', OUTPUT)
+needs_option('a snapshot to decrypt with the recovery key', 'clav_dump', base, key(PRIVATE), '--decrypt-to', OUTPUT)
 needs_option('an archive that partly needs the recovery key', 'clav_restore', base, '--archive', ARCHIVE, '--output', OUTPUT,
              key(FIRST, OTHER, PRIVATE))
-needs_option('such an archive', 'clav_logdump', '--archive', ARCHIVE, key(FIRST, OTHER, PRIVATE))
+needs_option('an archive that partly needs the recovery key',
+             'clav_logdump', '--archive', ARCHIVE, key(FIRST, OTHER, PRIVATE))
 os.environ['CLAVIGER_ENCRYPTION_KEY_FILE'] = KEYS
 needs_option('plaintext with a key in the environment', 'clav_restore', PLAIN, '-D', OUTPUT)
 del os.environ['CLAVIGER_ENCRYPTION_KEY_FILE']
@@ -333,19 +348,24 @@ for data, message in (
     with open(path, 'wb') as file:
         file.write(data)
     status, text = tool('clav_restore', base, '--archive', ARCHIVE, '--output', new.dir + '/forged', *RECOVERY)
-    TAP.ok(status == 1 and message in text, 'a changed archive file stops a recovery: ' + message, text)
-TAP.like(tool('clav_logdump', '--archive', ARCHIVE, key(FIRST, SECOND, OTHER))[1], 'is not encrypted', 'clav_logdump refuses that plain file')
-TAP.like(tool('clav_logdump', '--archive', ARCHIVE, key(SECOND))[1], 'it needs master key', 'an archive file names its key')
+    TAP.ok(status == 1 and message in text, 'a tampered archive file stops a recovery: ' + message, text)
+TAP.like(tool('clav_logdump', '--archive', ARCHIVE, key(FIRST, SECOND, OTHER))[1], 'is not encrypted',
+         'clav_logdump with a key rejects an unencrypted archive file')
+TAP.like(tool('clav_logdump', '--archive', ARCHIVE, key(SECOND))[1], 'it needs master key',
+         'clav_logdump names the master key that an archive file needs')
 
 # ---- clav_ctl init ----
 status, text = tool('clav_ctl', 'init', '-D', new.data, '--encrypt', new.dir + '/keys', '--', '--name', new.name,
                     '--initial-advertise-peer-urls', new.peer_url)
 new.args = ['--config-file', new.dir + '/keys/claviger.conf']
-TAP.ok(status == 0 and state(new.start())['recovery_key'], 'clav_ctl init sets up both keys', text)
+TAP.ok(status == 0 and state(new.start())['recovery_key'],
+       'clav_ctl init --encrypt sets up a master key and a recovery key', text)
 new.stop()
-needs_option('its recovery key', 'clav_check', '-D', new.data, '--encryption-key-file', new.dir + '/keys/recovery.key')
+needs_option('the recovery key from clav_ctl init',
+             'clav_check', '-D', new.data, '--encryption-key-file', new.dir + '/keys/recovery.key')
 os.remove(new.data + '/claviger.external')
 status, text = tool('clav_restore', PLAIN, *MEMBER, '--replace')
-TAP.ok(status == 1 and '--no-encryption' in text, 'without a key, plaintext does not replace encrypted data unasked', text)
+TAP.ok(status == 1 and '--no-encryption' in text,
+       'clav_restore replaces encrypted data with plaintext only with --no-encryption', text)
 needs_option('plaintext with a key in the settings', 'clav_restore', PLAIN, *MEMBER, '--replace', '-C', new.dir + '/keys')
 TAP.done()

@@ -69,12 +69,12 @@ def cut_power(one, numbers, name):
             problems.append('record %d: keys are lost' % number)
         one.kill9()
         problems += ['record %d: %s' % (number, line) for line in marked(one.data)]
-    TAP.is_empty(problems, '%s: %d of %d steps' % (name, len(moments), len(steps)))
+    TAP.is_empty(problems, '%s (power cut at %d of %d steps)' % (name, len(moments), len(steps)))
 
 
 one = journalled()
 one.args += ['--encryption-key-file=' + key_file(OLD), CONVERT]
-cut_power(one, rewrite(one), 'a conversion loses nothing, and leaves no marker')
+cut_power(one, rewrite(one), 'an interrupted conversion loses no data and leaves no plaintext')
 
 keys = key_file(OLD)
 one = journalled('--encryption-key-file=' + keys)
@@ -86,8 +86,8 @@ fill(one, 'carol', n=2)
 one.mark(keys=8)
 after = range(rotated, position(one))
 rewriting = rewrite(one)
-cut_power(one, range(first, rotated), 'a rotation loses nothing')
+cut_power(one, range(first, rotated), 'an interrupted key rotation loses no data')
 write(keys, NEW)
-cut_power(one, after, 'after it the new master key is enough')
-cut_power(one, rewriting, 'the rewrite at the next start loses nothing')
+cut_power(one, after, 'the new master key alone opens the data after a rotation')
+cut_power(one, rewriting, 'an interrupted re-encryption after a rotation loses no data')
 TAP.done()

@@ -32,7 +32,8 @@ def start(server):
 
 
 def see(name, text, hint):
-    TAP.ok(hint in text and not DANGEROUS.search(text), '%s: "%s"' % (name, hint), text)
+    TAP.ok(hint in text and not DANGEROUS.search(text),
+           '%s: the log advises "%s", and not to remove or restore data' % (name, hint), text)
 
 
 def put(client, size):
@@ -83,7 +84,7 @@ if TAP.requires(os.geteuid() == 0, 'files of another user need root'):
         os.chown(path, 0, 0)
         see(os.path.relpath(path, server.data) + ' of another user', start(server), 'check the owner')
         os.chown(path, user, user)
-    TAP.ok('ready to serve' in start(server), 'with the owner put right it starts')
+    TAP.ok('ready to serve' in start(server), 'the server starts once the file owners are corrected')
 
 # ---- a disk that is full, and one that is read-only ----
 disk = os.path.join(server.dir, 'disk')

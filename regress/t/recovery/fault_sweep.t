@@ -276,8 +276,9 @@ class Sweep:
         return sorted({1 + (2 * i + 1) * total // (2 * n) for i in range(n)})
 
     def report(self, name, numbers, fired, total):
-        TAP.ok(not self.problems and fired > 0, '%s: %d of %d calls made to fail, %d restarts, each request answered '
-               'or refused, nothing lost' % (name, fired, total, self.restarts), '\n'.join(self.problems[:10]) or 'no fault fired')
+        TAP.ok(not self.problems and fired > 0, '%s: with %d of %d calls failing and %d restarts, each request is answered '
+               'or refused, and no data is lost' % (name, fired, total, self.restarts),
+               '\n'.join(self.problems[:10]) or 'no fault fired')
         self.problems = []
         self.restarts = 0
 
@@ -479,10 +480,10 @@ class Sweep:
 
     def check_slots(self):
         token = faults.token_of(self.server, 'root', 'root')
-        TAP.ok(faults.only_worker_left(self.server), 'no backend is left')
+        TAP.ok(faults.only_worker_left(self.server), 'all backends have exited after the sweeps')
         clients = [claviger.Client(self.server, token=token) for _ in range(12)]
         errors = [e for e in (error_of(lambda: put(c, b'slots', b'x')) for c in clients) if e]
-        TAP.equal(errors, [], 'all connections can be had at one time afterwards')
+        TAP.equal(errors, [], 'all connection slots can be used after the sweeps')
         for client in clients:
             client.close()
 
@@ -510,9 +511,9 @@ def main():
             run()
             print('# %s: %.1f s' % (name, time.time() - start), flush=True)
     sweep.check(True)
-    TAP.equal(sweep.problems, [], 'all of %d acknowledged puts are there at the end' % len(sweep.acknowledged))
+    TAP.equal(sweep.problems, [], 'all %d acknowledged puts are present after the sweeps' % len(sweep.acknowledged))
     sweep.check_slots()
-    TAP.equal(sweep.server.stop(), 0, 'stops in order')
+    TAP.equal(sweep.server.stop(), 0, 'the server shuts down cleanly')
     TAP.done()
 
 

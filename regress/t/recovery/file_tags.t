@@ -77,7 +77,8 @@ one.start().put('a', 'secret')
 one.stop()
 one.args = ARGS
 shutil.copytree(one.data, one.dir + '/copy', ignore=shutil.ignore_patterns('.s.*'))
-TAP.like(refusal_with(KEYRING, converting, CONVERT), 'not encrypted with a key of', 'the keyring of an interrupted conversion opens no later data')
+TAP.like(refusal_with(KEYRING, converting, CONVERT), 'not encrypted with a key of',
+         'the keyring of an interrupted conversion cannot open later data')
 shutil.rmtree(one.data)
 os.rename(one.dir + '/copy', one.data)
 
@@ -93,30 +94,31 @@ early = b'CLVGVOTE' + struct.pack('<IIQQQ', 1, 0, 2, 0, 0)
 vote = read(VOTE)
 put_file(VOTE, early + struct.pack('<I', inspecting._crc(early, 0)))
 TAP.like(tool('clav_check', '-D', one.data, KEY)[1], 'not authentic', 'fit-log does not hide a forged vote from clav_check')
-TAP.like(refusal(one, *ARGS), 'not authentic', 'nor from the server')
+TAP.like(refusal(one, *ARGS), 'not authentic', 'fit-log does not hide a forged vote from the server')
 put_file(VOTE, vote)
 
 # ---- claviger.auto.conf ----
 genuine = read(AUTO)
 TAP.like(refusal_with(AUTO, b'max_txn_ops = 200;\n'), 'no valid tag.*copy the settings that you trust', 'settings without a tag are refused')
 TAP.ok('is not allowed' in refusal_with(AUTO, b'log_outputs = "%s/planted";\n' % one.dir.encode()) and
-       not os.path.exists(one.dir + '/planted'), 'a setting that names a file has no effect before that')
+       not os.path.exists(one.dir + '/planted'), 'a planted log_outputs setting is rejected before it creates a file')
 put_file(AUTO, b'encryption_key_command = "planted";\n')
 TAP.like(tool('clav_check', '-D', one.data, KEY)[1], '(?s)no valid tag.*unusable', 'clav_check refuses forged settings')
 put_file(AUTO, genuine)
 shutil.rmtree(ARCHIVE)
 one.start().put('b', 'spooled')
 put_file(AUTO, genuine.replace(b'= 200', b'= 201'))
-TAP.like(tool('clav_ctl', 'reload', '-D', one.data)[1], 'no valid tag', 'a reload refuses an altered file')
-TAP.like(claviger.run(*one.command(), '--check')[1], 'no valid tag', 'so does --check')
-TAP.equal(console.sqlstate(lambda: sql('ALTER SYSTEM SET max_learners = 2')), '22023', 'ALTER SYSTEM gives it no new tag')
+TAP.like(tool('clav_ctl', 'reload', '-D', one.data)[1], 'no valid tag', 'a reload rejects an altered claviger.auto.conf')
+TAP.like(claviger.run(*one.command(), '--check')[1], 'no valid tag', '--check rejects an altered claviger.auto.conf')
+TAP.equal(console.sqlstate(lambda: sql('ALTER SYSTEM SET max_learners = 2')), '22023',
+          'ALTER SYSTEM refuses to update an altered claviger.auto.conf')
 put_file(AUTO, genuine)
 write(KEYS, SECOND)
 rotate(one)
 sql('ALTER SYSTEM SET max_txn_ops = 300')
 TAP.equal(tool('clav_ctl', 'reload', '-D', one.data)[0], 0, 'ALTER SYSTEM works after a rotation')
 one.restart().restart()
-TAP.equal(sql('SHOW max_txn_ops'), [['300']], 'its settings outlive the older keys')
+TAP.equal(sql('SHOW max_txn_ops'), [['300']], 'ALTER SYSTEM settings survive the removal of older data keys')
 snapshot = archiving.save(one)
 one.stop()
 
@@ -133,7 +135,7 @@ one.start().stop()
 status, text = tool('clav_logdump', '--archive', ARCHIVE, '--values', KEY)
 TAP.ok(status == 0 and 'spooled' in text, 'the spool survives a rotation, and a forged wrapped key is not archived', text)
 TAP.equal((glob.glob(ARCHIVE + '/ffffffff*'), len(glob.glob(one.data + '/archive/*.rejected'))), ([], 1),
-          'nor is a genuine file under another name')
+          'a genuine spool file under another name is rejected, not archived')
 
 oldest = min(glob.glob(ARCHIVE + '/*'))
 data = read(oldest)
@@ -143,7 +145,7 @@ one.stop()
 header = data[12:52] + wrapped_key(read(max(glob.glob(ARCHIVE + '/*'))))
 spool_again(oldest, data[:8] + struct.pack('<I', inspecting._crc(header, 0xffffffff)) + header + data[12 + len(header):])
 one.start().stop()
-TAP.ok(read(oldest) == data, 'no archive file is replaced')
+TAP.ok(read(oldest) == data, 'a planted spool file does not overwrite an archive file')
 status, text = tool('clav_logdump', '--archive', ARCHIVE, KEY)
 TAP.ok(status == 0 and 'damaged' not in text, 'older records are not archived with the current wrapped key', text)
 os.remove(oldest)
@@ -152,7 +154,7 @@ one.env['CLAVIGER_INJECT'] = 'replace-before-rename=error:28'
 one.start().stop()
 del one.env['CLAVIGER_INJECT']
 one.start().stop()
-TAP.ok(os.path.exists(oldest), 'a genuine file survives a full disk and the removal of its data key')
+TAP.ok(os.path.exists(oldest), 'a genuine spool file survives a full disk and the removal of its data key')
 
 # ---- restore ----
 RESTORE = ['clav_restore', snapshot, '-D', one.data, '--replace', '--name', one.name,
@@ -162,15 +164,18 @@ one.start()
 TAP.equal(sql('SHOW max_txn_ops'), [['300']], 'a restore keeps authentic settings')
 one.stop()
 put_file(AUTO, b'max_txn_ops = 7;\n')
-TAP.ok('cannot be authenticated' in tool(*RESTORE)[1] and not os.path.exists(AUTO), 'and moves others aside')
+TAP.ok('cannot be authenticated' in tool(*RESTORE)[1] and not os.path.exists(AUTO),
+       'a restore moves unauthenticated settings aside')
 plain = one.dir + '/plain'
 PLANTED = {'claviger.rescue', 'claviger.auto.conf', 'member'}
 for name in 'claviger.lock', 'claviger.rescue', 'claviger.auto.conf', 'member/snap/db', 'claviger_hba.conf':
     put_file(plain + '/' + name, b'')
 DECRYPT = ['clav_restore', snapshot, '-D', plain, '--replace', '--no-encryption', KEY]
-TAP.like(tool(*DECRYPT)[1], 'claviger_hba.conf" cannot be authenticated', '--no-encryption refuses planted rules')
+TAP.like(tool(*DECRYPT)[1], 'claviger_hba.conf" cannot be authenticated',
+         'clav_restore --no-encryption refuses planted HBA rules')
 os.remove(plain + '/claviger_hba.conf')
-TAP.equal((tool(*DECRYPT)[0], PLANTED & set(os.listdir(plain))), (0, set()), 'and moves other planted files aside')
+TAP.equal((tool(*DECRYPT)[0], PLANTED & set(os.listdir(plain))), (0, set()),
+          'clav_restore --no-encryption moves other planted files aside')
 
 # ---- tools without a key ----
 one.start()
@@ -178,7 +183,7 @@ other = archiving.directory(one)
 for name in ('claviger.lock', 'claviger.pid', '.s.PGSQL.2378'):
     os.symlink(one.data + '/' + name, other + '/' + name)
 TAP.like(tool('clavsql', '-D', other, '-U', 'root', '-c', 'SELECT 1')[1], 'no server is listening', 'clavsql follows no link to another server')
-TAP.equal(tool('clav_ctl', 'status', '-D', other)[0], 3, 'nor does clav_ctl')
+TAP.equal(tool('clav_ctl', 'status', '-D', other)[0], 3, 'clav_ctl follows no link to another server')
 members.enable_auth()
 one.stop()
 os.mkdir(one.data + '/lost+found')
@@ -192,23 +197,25 @@ one.stop()
 
 # ---- rescue ----
 TAP.like(rescue('new').stderr, 'is encrypted', 'clav_ctl rescue needs the master key')
-TAP.equal((rescue('new', KEY).returncode, marked(RESCUE)), (0, []), 'its request reveals no hash')
+TAP.equal((rescue('new', KEY).returncode, marked(RESCUE)), (0, []), 'a rescue request file reveals no password hash')
 request, keyring = read(RESCUE), read(KEYRING)
 one.start()
 members.wait(lambda: not os.path.exists(RESCUE), 'the rescue')
 one.call('Auth/UserChangePassword', token=one.login('root', 'new'), name='root', password=ROOT_PASSWORD)
 one.stop()
 put_file(RESCUE, request)
-TAP.like(refusal_with(KEYRING, keyring), 'not encrypted with a key of', 'the request cannot be replayed with the keyring of its time')
+TAP.like(refusal_with(KEYRING, keyring), 'not encrypted with a key of',
+         'a rescue request cannot be replayed together with the keyring of its time')
 put_file(RESCUE, request)
 one.start()
-TAP.ok('is not valid, and has been removed' in one.log_text() and one.login('root', ROOT_PASSWORD), 'nor without')
+TAP.ok('is not valid, and has been removed' in one.log_text() and one.login('root', ROOT_PASSWORD),
+       'a replayed rescue request is removed and has no effect')
 if TAP.requires(not claviger.SANITIZER, 'faketime does not work with a sanitizer'):
     rescue('expired', KEY, prefix=['faketime', '-f', '-16m'])
     one.restart()
     members.wait(lambda: not os.path.exists(RESCUE), 'the end of the request')
     TAP.ok('has expired' in one.log_text() and one.login('root', ROOT_PASSWORD),
-           'a request expires, so that an earlier copy of the member cannot repeat it')
+           'an expired rescue request has no effect')
 rescue('newer', KEY)
 write(KEYS, THIRD, SECOND)
 one.restart()
@@ -218,9 +225,10 @@ one.stop()
 
 # ---- force_new_cluster ----
 put_file(one.data + '/claviger.force', b'')
-TAP.like(refusal(one, *ARGS), 'force_new_cluster is not set', 'claviger.force alone is refused')
-TAP.equal(tool('clav_check', '-D', one.data, KEY)[0], 1, 'also by clav_check')
-TAP.equal(refusal(one, *ARGS, '--force-new-cluster'), 'the server has started', 'the setting admits it')
+TAP.like(refusal(one, *ARGS), 'force_new_cluster is not set', 'claviger.force without force_new_cluster prevents startup')
+TAP.equal(tool('clav_check', '-D', one.data, KEY)[0], 1, 'clav_check rejects a planted claviger.force')
+TAP.equal(refusal(one, *ARGS, '--force-new-cluster'), 'the server has started',
+          'the server starts with claviger.force if force_new_cluster is set')
 
 # ---- a keyring that was made with the public recovery key ----
 private, public = recovery_key()

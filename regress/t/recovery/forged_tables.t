@@ -95,7 +95,8 @@ write(OUTSIDE + '/victim', 'unchanged')
 append_transaction(CREATE, 'control', b'', 1, 0o600)
 one.start()
 TAP.ok(os.path.exists(TABLES + '/control') and count(one) == 30, 'control: recovery executes a record that this test adds')
-TAP.is_empty([path for path, data in files(TABLES).items() if b'control' in data], 'the raft worker never sees that log')
+TAP.is_empty([path for path, data in files(TABLES).items() if b'control' in data],
+             'a forged Berkeley DB log is discarded after recovery')
 one.stop()
 reset()
 for name, *record in (
@@ -106,10 +107,10 @@ for name, *record in (
         ('removes a file', REMOVE, OUTSIDE + '/victim', bytes(20), 1),
         ('moves a table away', RENAME, 'key.db', OUTSIDE + '/new', b'', bytes(read_page('key', 0)[52:72]), 1)):
     append_transaction(*record)
-    is_refused('a record that ' + name, 'names a file outside')
+    is_refused('a log record that ' + name, 'names a file outside')
 append_transaction(CREATE, OUTSIDE + '/new', b'', 1, 0o600)
 os.rename(TABLES, TABLES + '.new')
-is_refused('such a record in a fetched snapshot', 'names a file outside')
+is_refused('a log record in a fetched snapshot that names an outside file', 'names a file outside')
 append_transaction(CREATE, 'DB_CONFIG', b'', 1, 0o600)
 is_refused('a record that creates DB_CONFIG', 'DB_CONFIG')
 for name in 'DB_CONFIG', '__db.001', '__db.rep.init':
@@ -126,13 +127,13 @@ for name, message, *change in (
         ('rows that a scan finds, but no search', 'out of order', 1, separators[1] + 12, 'B', 255),
         ('rows that a search finds, but no scan', 'list of leaves', leaves[0], 16, 'I', leaves[2]),
         ('a leaf beyond the tree', 'successor', leaves[-1], 16, 'I', overflow),
-        ('a cycle', 'used twice', 1, separators[1] + 4, 'I', 1),
+        ('a cycle in the B-tree', 'used twice', 1, separators[1] + 4, 'I', 1),
         ('a free page that is in use', 'used twice', 0, 28, 'I', leaves[1]),
         ('free space beyond the page', 'header is invalid', leaves[0], 22, 'H', 60000),
         ('free space that holds items', 'overlap', leaves[0], 22, 'H', PAGE),
         ('an item that exceeds its page', 'item is invalid', leaves[0], field(leaf, 32, 'H'), 'H', 4000),
         ('an overflow page that exceeds itself', 'overflow page', overflow, 22, 'H', 60000),
-        ('a page from the future', 'newer than the log', leaves[0], 0, 'I', 1000)):
+        ('a page that is newer than the log', 'newer than the log', leaves[0], 0, 'I', 1000)):
     patch('key', *change)
     is_refused(name, message)
 patch('authRoles', 0, 48, 'I', 1)
@@ -163,9 +164,11 @@ if os.geteuid() == 0 and not claviger.SANITIZER:
     child = int(open('/proc/{0}/task/{0}/children'.format(parent)).read().split()[0])    # the second is the file broker
     TAP.equal([(memory_has(pid, bytes.fromhex(MASTER)), has_key_store(pid)) for pid in (parent, child)],
               [(True, True), (False, False)], 'unlike its parent, the process that recovers has no key')
-    TAP.ok('Seccomp:\t2' in open('/proc/%d/status' % child).read(), 'it is confined')
+    TAP.ok('Seccomp:\t2' in open('/proc/%d/status' % child).read(),
+           'the process that recovers the tables runs under seccomp')
     os.kill(child, signal.SIGKILL)
-    TAP.ok(one.process.wait(60) != 0 and 'could not recover' in one.log_text(), 'its death stops the start')
+    TAP.ok(one.process.wait(60) != 0 and 'could not recover' in one.log_text(),
+           'startup fails if the process that recovers the tables dies')
 else:
     TAP.skip('only root can read the memory of processes, and not that of a sanitizer')
 
@@ -175,7 +178,8 @@ for step in 1, 2:
     log = refusal(one, *ARGS)
     del one.env['CLAVIGER_INJECT']
     one.start()
-    TAP.ok('tablecheck-step' in log and count(one) == 29 + step, 'a start succeeds after a crash at step %d' % step, log)
+    TAP.ok('tablecheck-step' in log and count(one) == 29 + step,
+           "startup succeeds after a crash at step %d of replacing the tables' log" % step, log)
     fill(one, 'user%d' % step, n=1)
     one.kill9()
 TAP.done()

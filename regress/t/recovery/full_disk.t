@@ -30,11 +30,11 @@ with volumes.mounted(one, 128):
     written = volumes.write(one, 200000)
     TAP.equal(members.wait(lambda: volumes.alarms(one), 'the alarm'), [one.id], 'a small volume raises NOSPACE')
     TAP.ok(claviger.wait_until(lambda: re.search('is nearly full.*MiB are free.*alarm disarm', one.log_text())),
-           '  the log says why, and what to do')
+           'the log reports the nearly full volume and how to clear the alarm')
     TAP.equal(['space exceeded' in volumes.error_of(one.call, 'KV/Txn', token=token, compare=[{'key': b'k/', 'target': 'VALUE', 'value': bytes(size)}],
                                                     success=[{'request_delete_range': {'key': b'k/'}}])
                for token, size in ((user, 100), (user, MIB), (members.token, MIB))], [False, True, False],
-              '  only root may send a large request that stores nothing')
+              'during NOSPACE only root may send a large request that stores nothing')
     one.kill9()
     volumes.fill(one.data)
     members.token = one.start().login('root', ROOT_PASSWORD)
@@ -43,14 +43,15 @@ with volumes.mounted(one, 128):
     filler = volumes.fill(one.data)
     pidfile = open(one.data + '/claviger.pid').read()
     one.process.send_signal(signal.SIGHUP)
-    TAP.ok(claviger.wait_until(lambda: open(one.data + '/claviger.pid').read() != pidfile), '  claviger.pid is still updated')
+    TAP.ok(claviger.wait_until(lambda: open(one.data + '/claviger.pid').read() != pidfile),
+           'claviger.pid is still updated on a full volume')
     volumes.free_space(one)
-    TAP.ok(os.path.getsize(one.data + '/tables/key.db') < MIB, '  root deletes, compacts and defragments')
+    TAP.ok(os.path.getsize(one.data + '/tables/key.db') < MIB, 'root can delete, compact and defragment on a full volume')
     os.unlink(filler)
-    TAP.ok(volumes.resumes(one), 'writes resume')
+    TAP.ok(volumes.resumes(one), 'writes resume after space is freed and the alarm is cleared')
     os.unlink(one.data + '/tables/reserve')
-    TAP.ok(claviger.wait_until(lambda: volumes.reserve(one) > 32), 'the reserve is restored')
-    TAP.is_empty(failures(one), 'no write has failed')
+    TAP.ok(claviger.wait_until(lambda: volumes.reserve(one) > 32), 'a deleted reserve file is created again')
+    TAP.is_empty(failures(one), 'no disk write has failed on the full volume')
 
 members = Cluster(1)
 one = members[0]
@@ -61,12 +62,13 @@ with volumes.mounted(one, 32):
     TAP.ok(claviger.wait_until(lambda: 'disk_reserve' in one.log_text()), 'on a tiny volume the hint names disk_reserve')
     filler = volumes.fill(one.data)
     one.call('KV/DeleteRange', key=b'x' * 9000)
-    TAP.ok('not kept for the archive' not in one.log_text(), '  the spool of the archive draws on the reserve')
+    TAP.ok('not kept for the archive' not in one.log_text(), 'the archive spool uses the reserve on a full volume')
     os.unlink(filler)
     one.stop()
     one.args += ['--disk-reserve=false']
     volumes.disarm(one.start())
-    TAP.equal((volumes.write(one, MIB, 1), volumes.reserve(one)), (1, 0), '  without the reserve, writes succeed')
+    TAP.equal((volumes.write(one, MIB, 1), volumes.reserve(one)), (1, 0),
+              'writes succeed on a tiny volume with disk_reserve off')
 
 members = Cluster(3)
 members.start()
@@ -77,11 +79,13 @@ with volumes.mounted(short, 32, subdirectory='log') as directory:
     other = members.others(short)[0]
     TAP.ok(volumes.reserve(short, 'log') > 0, 'a log on its own volume has its own reserve')
     filler = volumes.fill(directory)
-    TAP.equal(members.wait(lambda: volumes.alarms(other), 'the alarm'), [short.id], 'a follower raises NOSPACE')
-    TAP.equal(volumes.write(other, 100, 1), 0, '  the other members refuse writes')
+    TAP.equal(members.wait(lambda: volumes.alarms(other), 'the alarm'), [short.id],
+              'a follower with a full log volume raises NOSPACE')
+    TAP.equal(volumes.write(other, 100, 1), 0, "the other members reject writes while a follower's volume is full")
     volumes.disarm(other)
-    TAP.ok(claviger.wait_until(lambda: volumes.alarms(other)), '  the alarm returns while the volume is full')
+    TAP.ok(claviger.wait_until(lambda: volumes.alarms(other)),
+           'a cleared NOSPACE alarm returns while the volume is still full')
     os.unlink(filler)
-    TAP.ok(volumes.resumes(other), '  writes resume once there is room')
-    TAP.is_empty(failures(short), '  no write has failed')
+    TAP.ok(volumes.resumes(other), "writes resume once the follower's volume has room")
+    TAP.is_empty(failures(short), "no disk write has failed on the follower's full log volume")
 TAP.done()

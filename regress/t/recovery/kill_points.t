@@ -161,7 +161,7 @@ class Trial:
         nputs = random.randint(10, 100)
         wait_for(lambda: writers.errors or not user.is_alive() or writers.count() >= nputs and user.renewals, 60)
         if self.server.process.poll() is not None or not children(self.server):
-            TAP.ok(False, '%s: the raft worker ended before it was struck' % name, open(self.server.log).read()[-4000:])
+            TAP.ok(False, '%s: the raft worker runs until it is killed' % name, open(self.server.log).read()[-4000:])
         self.restarted = time.time()    # no earlier than this
         fired = strike()
         self.died = time.time()
@@ -232,7 +232,9 @@ class Trial:
              denied != (grpc.StatusCode.PERMISSION_DENIED, 'etcdserver: permission denied')),
             ('alice within the permissions: %r' % (allowed,), allowed),
         ) if value]
-        TAP.ok(not problems, '%s: %d acknowledged, all there' % (name, len(acknowledged)), '\n'.join(problems))
+        TAP.ok(not problems,
+               'kill at %s: all %d acknowledged puts, and the leases and permissions, survive' % (name, len(acknowledged)),
+               '\n'.join(problems))
 
     # ---- what strikes ----
 
@@ -313,7 +315,7 @@ def check_initialising():
             status = server.stop()
         except Exception as error:
             ok, status = False, error
-        TAP.ok(fired and ok and status == 0, 'initialisation killed at %s: the next start begins again' % point,
+        TAP.ok(fired and ok and status == 0, 'the server starts after its initialisation was killed at %s' % point,
                'fired: %s, put: %s, stop: %s\n%s' % (fired, ok, status, open(server.log).read()[-2000:]))
 
 
@@ -339,9 +341,10 @@ def main():
         turn += len(RUNNING) + 1
     trial.follower.end()
     TAP.ok(ONLY or trial.leases > trial.rounds / 2 and trial.renewals > trial.rounds / 8 and
-           trial.follower.streams > trial.rounds, '%d leases, %d times renewed; %d events in %d streams of the watcher'
+           trial.follower.streams > trial.rounds,
+           'the load was sufficient: %d leases, %d renewals, %d events in %d watch streams'
            % (trial.leases, trial.renewals, trial.follower.events, trial.follower.streams))
-    TAP.equal(trial.server.stop(), 0, 'stops in order')
+    TAP.equal(trial.server.stop(), 0, 'the server shuts down cleanly')
     print('# %d rounds, %d puts acknowledged' % (trial.rounds, trial.acknowledged), flush=True)
     check_initialising()
     TAP.done()

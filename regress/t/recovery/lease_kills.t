@@ -71,13 +71,14 @@ def main():
         renewed += sum(u.renewals for u in users)
         # what is left goes
         revoke_long(client, leases)
-        TAP.ok(not problems, '%s dies at %s: %d leases' % (who, point, granted), '\n'.join(problems[:5]))
+        TAP.ok(not problems,
+               'kill of %s at %s: all %d leases and their keys stay consistent' % (who, point, granted), '\n'.join(problems[:5]))
         client.close()
     client = claviger.Client(server)
     TAP.ok(wait_for(lambda: state_of(client)[:2] == ({}, {}), (SHORT + 30) * claviger.SLOW, 0.2),
-           'at last all leases and keys are gone', repr(state_of(client)[:2])[:2000])
-    TAP.ok(total > 100 and renewed > 10, '%d leases altogether, %d times renewed' % (total, renewed))
-    TAP.equal(server.stop(), 0, 'stops in order')
+           'all leases and their keys eventually expire', repr(state_of(client)[:2])[:2000])
+    TAP.ok(total > 100 and renewed > 10, 'the load was sufficient: %d leases and %d renewals' % (total, renewed))
+    TAP.equal(server.stop(), 0, 'the server shuts down cleanly')
     TAP.done()
 
 

@@ -310,7 +310,7 @@ NAMES[server] |= OF_SERVER | set(HANDMADE)
 one.prefix = learner.prefix = []
 TAP.is_empty({'claviger.rescue', 'claviger.force', 'log/vote', 'tables.new', 'archive/timeline', '.s.PGSQL.2378',
               '.claviger.auto.conf.tmp', 'restore.old', 'tables/reserve'}.difference(*NAMES.values()),
-             'the trace finds the known paths')
+             'strace finds all paths that the programs are known to use')
 
 
 # ---- attack ----
@@ -338,5 +338,7 @@ for program in PROGRAMS:
             problems += ['%s: different %s' % (name, part) for part in ([] if state == REFUSED else state)
                          if state[part] != EXPECTED[program][part] and UNNOTICED.get((attack, name)) != part]
         if names:
-            TAP.is_empty(problems, '%s, %s: %d paths, %d refused' % (program.__name__, attack, len(names), nrefused))
+            TAP.is_empty(problems,
+                         '%s refuses or is unaffected by the attack "%s": %d paths, %d refused'
+                         % (program.__name__, attack, len(names), nrefused))
 TAP.done()

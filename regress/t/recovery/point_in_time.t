@@ -80,10 +80,13 @@ def test_targets():
     accident, = entries(ARCHIVE, '--kind=delete-range', '--user=bob')
     before, = entries(ARCHIVE, '--kind=txn')
     want = contents(good)
-    TAP.equal(recover(base, ARCHIVE), contents(last), 'to the end, which archive_timeout has archived')
-    TAP.equal(recover(base, ARCHIVE, '--target-index', accident['index'] - 1), want, 'to the index before the accident')
-    TAP.equal(recover(middle, ARCHIVE, '--target-revision', accident['revision_after'] - 1), want, 'to a revision')
-    TAP.equal(recover(base, ARCHIVE, '--target-time', before['time']), want, 'to a time that clav_logdump prints')
+    TAP.equal(recover(base, ARCHIVE), contents(last), 'recovery without a target reaches the last archived entry')
+    TAP.equal(recover(base, ARCHIVE, '--target-index', accident['index'] - 1), want,
+              'recovery with --target-index stops before an accidental deletion')
+    TAP.equal(recover(middle, ARCHIVE, '--target-revision', accident['revision_after'] - 1), want,
+              'recovery with --target-revision stops at that revision')
+    TAP.equal(recover(base, ARCHIVE, '--target-time', before['time']), want,
+              'recovery with --target-time stops at a time that clav_logdump prints')
     TAP.equal([e['key'] for e in entries(ARCHIVE) if e.get('refused')], ['refused'], 'clav_logdump marks refused entries')
     for options, text in (
             (['--target-revision', 1000], 'target was not reached'),
@@ -94,8 +97,9 @@ def test_targets():
             (['--target-time', '2999-01-01 00:00'], 'zone'),
             (['--target-index', 50, '--target-revision', 25], 'only one target'),
             (['--initial-cluster', 'default=http://a:1,b=http://b:1'], 'recover once')):
-        TAP.says(recover(base, ARCHIVE, *options), text, 'refused: %s' % options)
-    TAP.equal({os.stat(path).st_mode & 0o777 for path in files(ARCHIVE)}, {0o600}, 'only the owner reads the archive')
+        TAP.says(recover(base, ARCHIVE, *options), text, 'recovery is refused with the options %s' % options)
+    TAP.equal({os.stat(path).st_mode & 0o777 for path in files(ARCHIVE)}, {0o600},
+              'archive files are readable only by their owner')
 
 
 def set_format(path, number):
@@ -122,46 +126,54 @@ def test_damage():
                                ('empty last', -1, lambda path: os.truncate(path, 0))):
         copy = copy_of_archive()
         harm(files(copy)[number])
-        TAP.says(recover(base, copy), 'the archive lacks entries', 'refused: %s file' % name)
-        TAP.equal(tool('clav_logdump', '--archive', copy, '--stats')[0], 1, 'and clav_logdump finds it')
-    TAP.equal(recover(base, copy, '--archive', ARCHIVE), contents(last), 'a second copy has the damaged entries')
+        TAP.says(recover(base, copy), 'the archive lacks entries',
+                 'recovery is refused with a damaged archive: %s file' % name)
+        TAP.equal(tool('clav_logdump', '--archive', copy, '--stats')[0], 1,
+                  'clav_logdump --stats detects a damaged archive')
+    TAP.equal(recover(base, copy, '--archive', ARCHIVE), contents(last),
+              'recovery takes damaged entries from a second copy of the archive')
     TAP.equal(recover(base, copy, '--target-revision', summary(good)['revision']), contents(good),
-              'damage after the target does not matter')
+              'damage after the target does not prevent recovery')
     copy = copy_of_archive()
     set_format(files(copy)[-1], 1)
-    TAP.says(recover(base, copy), 'has archive format 1', 'refused: a file of an earlier format')
+    TAP.says(recover(base, copy), 'has archive format 1', 'recovery refuses an archive file of an earlier format')
     copy = copy_of_archive()
     name = os.path.basename(files(copy)[-1])
     set_format(shutil.copy(files(copy)[-1], os.path.join(copy, 'f' * 16 + name[16:])), 1)
-    TAP.equal(recover(base, copy), contents(last), 'but not in a timeline that was not chosen')
+    TAP.equal(recover(base, copy), contents(last), 'recovery ignores a file of an earlier format in another timeline')
 
 
 def test_server():
     new = recovered_server(base)
     TAP.equal([outcome(lambda: new.login('ann', word)) for word in ('ann', 'second', 'third')],
-              [BAD_LOGIN, None, BAD_LOGIN], 'the password is that of the target')
+              [BAD_LOGIN, None, BAD_LOGIN], 'a recovered user has the password that was valid at the target')
     lease = new.call('Lease/LeaseTimeToLive', ID=2, keys=True)
-    TAP.ok(lease.TTL > 0 and sorted(lease.keys) == [b'a', b'b'], 'a lease runs, with its keys')
+    TAP.ok(lease.TTL > 0 and sorted(lease.keys) == [b'a', b'b'], 'a recovered lease is active and has its keys')
     while new.status().raftIndex < summary(last)['applied_index']:
         for _ in range(20):
             new.put('other', 'history')
     TAP.equal([outcome(lambda: new.get('a', token=token)) for token in (revoked, kept)], [BAD_TOKEN] * 2,
-              'old simple tokens are invalid')
+              'simple tokens from before a recovery are invalid')
     newer = save(new)
     other = summary(newer)
     new.stop()
-    TAP.equal(other['cluster_id'], summary(base)['cluster_id'], 'the new history has the same cluster id')
-    TAP.equal(recover(base, ARCHIVE), contents(last), 'but its files do not disturb the old one')
+    TAP.equal(other['cluster_id'], summary(base)['cluster_id'], 'a recovered server keeps the cluster ID')
+    TAP.equal(recover(base, ARCHIVE), contents(last),
+              "the recovered server's archive files do not affect recovery of the old timeline")
     TAP.says(messages_of_recovery(base), 'has a later timeline of this member, ' + other['timeline'],
              'a recovery of the abandoned history warns of the new one')
-    TAP.ok('later timeline' not in messages_of_recovery(newer), 'but not the other way round')
-    TAP.says(recover(base, ARCHIVE, '--timeline', other['timeline']), 'different histories', 'the two do not mix')
+    TAP.ok('later timeline' not in messages_of_recovery(newer),
+           'a recovery of the newest timeline gives no warning about a later one')
+    TAP.says(recover(base, ARCHIVE, '--timeline', other['timeline']), 'different histories',
+             'recovery refuses to combine the old and the new timeline')
     copy = copy_of_archive()
     for path in files(copy):
         if other['timeline'] not in path:
             os.remove(path)
-    TAP.says(recover(base, copy), 'no files for timeline', 'the new history does not continue an old snapshot')
-    TAP.says(recover(base, copy, '--timeline', other['timeline']), 'another history', 'even if it is named')
+    TAP.says(recover(base, copy), 'no files for timeline',
+             'recovery does not continue an old snapshot with the new timeline')
+    TAP.says(recover(base, copy, '--timeline', other['timeline']), 'another history',
+             'recovery refuses a diverged timeline even if --timeline names it')
 
 
 def test_jwt():
@@ -184,11 +196,14 @@ def test_cleanup():
     os.truncate(cut, 600)
     code, _ = tool('clav_archivecleanup', ARCHIVE, cut)
     listed = tool('clav_archivecleanup', '--dry-run', ARCHIVE, middle)[1].split()
-    TAP.equal((code, files(ARCHIVE)), (1, before), 'a damaged snapshot and --dry-run remove nothing')
+    TAP.equal((code, files(ARCHIVE)), (1, before),
+              'clav_archivecleanup removes nothing with a damaged snapshot or --dry-run')
     tool('clav_archivecleanup', ARCHIVE, middle)
-    TAP.ok(listed and sorted(files(ARCHIVE) + listed) == before, 'the cleanup removes the files that it has listed')
-    TAP.equal({os.path.basename(path)[:16] for path in listed}, {summary(middle)['timeline']}, 'of one timeline')
-    TAP.equal(recover(middle, ARCHIVE), contents(last), 'and leaves what the snapshot needs')
+    TAP.ok(listed and sorted(files(ARCHIVE) + listed) == before,
+           'clav_archivecleanup removes exactly the files that --dry-run lists')
+    TAP.equal({os.path.basename(path)[:16] for path in listed}, {summary(middle)['timeline']},
+              "clav_archivecleanup removes only files of the snapshot's timeline")
+    TAP.equal(recover(middle, ARCHIVE), contents(last), 'clav_archivecleanup keeps the files that the snapshot needs')
 
 
 def test_backup():
@@ -199,15 +214,16 @@ def test_backup():
     os.environ.update(claviger.etcdctl_environment(), ETCDCTL_ENDPOINTS=one.url, ETCDCTL_USER='root:' + ROOT_PASSWORD)
     code, text = tool('clav_backup', '--reserve=0', '--archive', ARCHIVE, place)
     TAP.ok(code == 0 and set(before) - set(files(ARCHIVE)), 'clav_backup cleans the archive', text)
-    TAP.equal(recover(good, ARCHIVE), contents(last), 'up to its oldest snapshot')
+    TAP.equal(recover(good, ARCHIVE), contents(last), 'clav_backup keeps the archive files that its oldest snapshot needs')
 
 
 def test_output():
     text = tool('clav_restore', good, '--archive', ARCHIVE, '--output', good + '.later')[1]
-    TAP.says(text, 'are valid again', 'a recovery warns of permissions that come back')
+    TAP.says(text, 'are valid again', 'a recovery warns that revoked permissions may be valid again')
     indexes = [entry['index'] for entry in entries(ARCHIVE, '--kind=put,login')]
     total = entries(ARCHIVE, '--kind=put,login', '--stats')[-1]
-    TAP.equal((total['first_index'], total['last_index']), (min(indexes), max(indexes)), '--stats spans all timelines')
+    TAP.equal((total['first_index'], total['last_index']), (min(indexes), max(indexes)),
+              'clav_logdump --stats covers all timelines')
 
     name = 'e\u009b2J\u202e\u00e4'
     for form in ('console', 'json'):
@@ -216,8 +232,10 @@ def test_output():
         outcome(lambda: new.get('a', token=new.login(name, 'e')))
         snapshot = save(new)
         new.stop()
-        TAP.says(new.log_text(), 'e\\u009b2J\\u202e\u00e4', 'a name cannot steer a terminal from the %s log' % form)
-    TAP.says(tool('clav_dump', snapshot)[1], 'e\\u009b2J\\u202e\u00e4', 'nor from a dump')
+        TAP.says(new.log_text(), 'e\\u009b2J\\u202e\u00e4',
+                 'control characters in a user name are escaped in the %s log' % form)
+    TAP.says(tool('clav_dump', snapshot)[1], 'e\\u009b2J\\u202e\u00e4',
+             'control characters in a user name are escaped by clav_dump')
 
 
 for test in (test_targets, test_damage, test_server, test_jwt, test_output, test_cleanup, test_backup):

@@ -120,7 +120,7 @@ def run(directory):
     claviger.wait_until(lambda: any(w.errors for w in writers) or sum(w.nchanges for w in writers) >= CHANGES, 300)
     tables = os.path.join(server.data, 'tables')
     TAP.ok(claviger.wait_until(lambda: any(re.match(NEXT_LOG, name) for name in os.listdir(tables))),
-           "the tables' log goes on in another file")
+           "the load makes the tables' log continue in a second file")
     stop.set()
     for writer in writers:
         writer.join()
@@ -277,10 +277,10 @@ def trial(journal, data, is_journalled, rng):
         if not when:
             break
         disk.replay(record)
-    TAP.equal(wrong, [], '%d power cuts, %s: the server starts, and all that was acknowledged is there (%d marks at the last)' %
-              (total, 'names as a journalling file system keeps them' if is_journalled else
-               'names only as their directory was synced', len(disk.marks)))
-    TAP.ok(len(disk.marks) > 50, 'and there was load')
+    TAP.equal(wrong, [], '%d power cuts, %s: the server starts with all acknowledged changes (%d at the last cut)' %
+              (total, 'journalling file system' if is_journalled else
+               'file names durable only after a directory sync', len(disk.marks)))
+    TAP.ok(len(disk.marks) > 50, 'more than 50 changes were acknowledged before the last power cut')
 
 
 def restore_trial(rng):
@@ -309,7 +309,7 @@ def restore_trial(rng):
                 wrong.append((number, served if isinstance(served, str) else len(served)))
         disk.replay(record)
     TAP.equal(wrong, [], '%d power cuts in the middle of clav_restore: nothing half restored is served' % len(when))
-    TAP.ok(restored_keys(disk, rng, 0) == keys, 'when it has ended all is durable')
+    TAP.ok(restored_keys(disk, rng, 0) == keys, 'all restored data is durable when clav_restore has finished')
     source.stop()
 
 

@@ -76,16 +76,16 @@ def main():
             bad.append((i, missing[:3]))
     for follower in followers:
         follower.end()
-    TAP.equal(bad, [], '%d kills of everything, 16 writers: each of %d acknowledged puts is there'
+    TAP.equal(bad, [], 'after %d kills of all processes under 16 writers, all %d acknowledged puts are present'
               % (KILLS, len(acknowledged)))
-    TAP.equal(bad_watches[:5], [], 'two watchers, with %d and %d streams, have each revision up to %d once and in order'
+    TAP.equal(bad_watches[:5], [], 'two watchers, with %d and %d streams, see each revision up to %d once and in order'
               % (followers[0].streams, followers[1].streams, revision))
-    TAP.equal(bad_leases[:5], [], 'and each of %d leases is as acknowledged' % leases)
+    TAP.equal(bad_leases[:5], [], 'all %d leases survive the kills as they were acknowledged' % leases)
     TAP.ok(len(acknowledged) > KILLS * 20 and through_gateway > KILLS and leases > KILLS and
-           min(f.streams for f in followers) >= KILLS, 'and there was load',
+           min(f.streams for f in followers) >= KILLS, 'enough puts, leases and watch streams were active during the kills',
            (len(acknowledged), through_gateway, leases))
     print('# slowest start %.2f s, last revision %d' % (slowest, revision), flush=True)
-    TAP.equal(server.stop(), 0, 'stops in order')
+    TAP.equal(server.stop(), 0, 'the server shuts down cleanly')
     TAP.done()
 
 

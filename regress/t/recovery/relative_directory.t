@@ -17,7 +17,8 @@ SERVER.start()
 TAP.ok(os.path.exists(FIRST_LOG), "Berkeley DB's log begins with its first file")
 for _ in range(20):
     SERVER.put('k', bytes(1000000))
-TAP.ok(claviger.wait_until(lambda: SERVER.put('k', 'v') and not os.path.exists(FIRST_LOG), step=0.1), 'a checkpoint removes it')
+TAP.ok(claviger.wait_until(lambda: SERVER.put('k', 'v') and not os.path.exists(FIRST_LOG), step=0.1),
+       'a checkpoint removes the first Berkeley DB log file in a relative data directory')
 TAP.ok(claviger.wait_until(lambda: claviger.metric(SERVER, 'claviger_checkpoints_total') > 0), 'checkpoints are counted in the metrics')
-TAP.equal(SERVER.stop(), 0, 'the server stops')
+TAP.equal(SERVER.stop(), 0, 'the server shuts down cleanly')
 TAP.done()

@@ -123,7 +123,7 @@ def check_acknowledged(server, acknowledged, how):
     found = {kv.key: kv.mod_revision for kv in answer.kvs}
     missing = [pair for pair in acknowledged if found.get(pair[0]) != pair[1]]
     TAP.ok(len(acknowledged) > 100 and not missing,
-           '%s: all of %d acknowledged puts are there' % (how, len(acknowledged)), missing[:5])
+           '%s: all %d acknowledged puts are present' % (how, len(acknowledged)), missing[:5])
     revisions = sorted(found.values())
     TAP.equal(revisions, list(range(revisions[0], revisions[0] + len(revisions))), '%s: revisions have no gap' % how)
     client.call(KV + 'DeleteRange', E.DeleteRangeRequest(key=b'w/', range_end=b'w0'), E.DeleteRangeResponse)
@@ -143,9 +143,10 @@ def main():
     set_up(claviger.Client(server))
     token = log_in(server, 'root', 'root')
     before = everything(token)
-    TAP.ok(before['enabled'] and before['users']['alice'] == ['r'], 'the state to be kept is made')
+    TAP.ok(before['enabled'] and before['users']['alice'] == ['r'],
+           "the test's users and roles exist, and authentication is enabled")
 
-    TAP.equal(server.stop(), 0, 'stops in order')
+    TAP.equal(server.stop(), 0, 'the server shuts down cleanly')
     token = check_same(server.start(), before, token, 'stop and start')
     server.kill9()
     token = check_same(server.start(), before, token, 'kill -9 of everything')
@@ -163,7 +164,8 @@ def main():
     worker = claviger.raft_worker(server)
     position = os.path.getsize(server.log)
     acknowledged = kill_under_load(server, lambda: os.kill(worker, signal.SIGKILL))
-    TAP.ok(claviger.wait_restart(server, position), 'the raft worker dies: ready again', open(server.log).read()[position:])
+    TAP.ok(claviger.wait_restart(server, position),
+           'the server becomes ready again after the raft worker is killed', open(server.log).read()[position:])
     TAP.equal(server.process.poll(), None, 'the postmaster outlives its raft worker')
     check_acknowledged(server, acknowledged, 'kill -9 of the raft worker')
 
@@ -171,14 +173,15 @@ def main():
     one, other = log_in(server, 'root', 'root'), log_in(server, 'root', 'root')
     put(other, b'a', b'1')
     mine = faults.Raw(server, one.token)
-    TAP.ok(mine.wait(mine.send(KV + 'Put', E.PutRequest(key=b'a', value=b'2'))), 'a connection of its own')
+    TAP.ok(mine.wait(mine.send(KV + 'Put', E.PutRequest(key=b'a', value=b'2'))),
+           'a put is answered on the connection whose backend will be killed')
     backend = claviger.backend_of(server, mine.socket)
     os.kill(backend, signal.SIGKILL)
-    TAP.ok(all(put(other, b'a', b'%d' % i) for i in range(50)), 'another connection goes on')
-    TAP.ok(not mine.wait(0), 'the dead one has ended')
+    TAP.ok(all(put(other, b'a', b'%d' % i) for i in range(50)), 'other connections keep working when a backend is killed')
+    TAP.ok(not mine.wait(0), 'the connection of a killed backend is closed')
     TAP.ok(claviger.wait_until(lambda: backend not in claviger.children(server)), 'the dead backend is reaped')
     TAP.ok(error_of(lambda: put(claviger.Client(server, token=one.token), b'a', b'3')) is None,
-           'and the same token works on a new connection')
+           "the token of a killed backend's client works on a new connection")
 
     # the postmaster alone: the next start waits for the lock that its children still have
     worker = claviger.raft_worker(server)
@@ -188,9 +191,10 @@ def main():
     server.launch()
     claviger.wait_until(lambda: server.process.poll() is not None or waits_for_lock(server))
     os.kill(worker, signal.SIGCONT)
-    TAP.equal(server.wait_ready().state(), 'ready', 'a start right after kill -9 of the postmaster')
+    TAP.equal(server.wait_ready().state(), 'ready',
+              'a start after kill -9 of the postmaster waits for the old children and succeeds')
 
-    TAP.equal(server.stop(), 0, 'stops in order')
+    TAP.equal(server.stop(), 0, 'the server shuts down cleanly')
     TAP.done()
 
 

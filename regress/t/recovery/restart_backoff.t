@@ -56,8 +56,8 @@ def end_soon():
             break
         pauses += [int(ms or 0) for ms in re.findall(r'start over from disk(?: in (\d+) ms)?',
                                                      faults.log_since(server, position))]
-    TAP.equal(pauses, [0, 100, 200, 400], 'a log that cannot be written: so do they')
-    TAP.equal(server.stop(), 0, 'stops in order')
+    TAP.equal(pauses, [0, 100, 200, 400], 'the restart delay doubles when each log write fails')
+    TAP.equal(server.stop(), 0, 'the server shuts down cleanly')
 
 
 def no_memory_to_start_over():
@@ -78,18 +78,21 @@ def main():
     client = claviger.Client(server)
     revision = put(client, b'k', b'v')
     client.close()
-    TAP.equal([kill_worker(server) for _ in range(6)], [0, 100, 200, 400, 800, 1600], 'the pauses grow')
+    TAP.equal([kill_worker(server) for _ in range(6)], [0, 100, 200, 400, 800, 1600],
+              'the restart delay doubles each time the raft worker is killed')
 
     # the next pause is the longest of this test, which leaves time for the stop
     position = os.path.getsize(server.log)
     os.kill(raft_worker(server), signal.SIGKILL)
     wait_for(lambda: 'start over from disk in' in faults.log_since(server, position))
-    TAP.equal(server.stop(), 0, 'a server that waits can be stopped')
-    TAP.ok('not starting over' in faults.log_since(server, position), 'and says that there is no checkpoint',
+    TAP.equal(server.stop(), 0, 'the server shuts down cleanly during a restart delay')
+    TAP.ok('not starting over' in faults.log_since(server, position),
+           'a shutdown during a restart delay logs that the server is not starting over',
            faults.log_since(server, position))
     server.start()
     client = claviger.Client(server)
-    TAP.equal(get(client, b'k').kvs[0].mod_revision, revision, 'the next start has everything')
+    TAP.equal(get(client, b'k').kvs[0].mod_revision, revision,
+              'acknowledged data survives a shutdown during a restart delay')
     client.close()
 
     for _ in range(3):
@@ -98,18 +101,20 @@ def main():
     os.kill(raft_worker(server), signal.SIGKILL)
     wait_for(lambda: 'start over from disk in' in faults.log_since(server, position))
     client = claviger.Client(server)
-    TAP.equal(get(client, b'k').kvs[0].mod_revision, revision, 'a request made in the pause is answered behind it')
+    TAP.equal(get(client, b'k').kvs[0].mod_revision, revision,
+              'a request sent during a restart delay is answered after the restart')
     client.close()
 
     # a raft worker has served well when it has run for twice worker_restart_pause
     set_longest(server, '100ms')
     served_at = time.monotonic() + 2 * 0.1
     wait_for(lambda: time.monotonic() > served_at)
-    TAP.equal(kill_worker(server), 0, 'and begin anew after one that has served well')
+    TAP.equal(kill_worker(server), 0, 'the restart delay is reset once a raft worker has run long enough')
     client = claviger.Client(server)
-    TAP.equal(get(client, b'k').kvs[0].mod_revision, revision, 'and what was acknowledged is there')
+    TAP.equal(get(client, b'k').kvs[0].mod_revision, revision,
+              'acknowledged data survives repeated restarts of the raft worker')
     client.close()
-    TAP.equal(server.stop(), 0, 'stops in order')
+    TAP.equal(server.stop(), 0, 'the server shuts down cleanly')
     end_soon()
     if TAP.requires(not claviger.SANITIZER, 'a sanitizer needs unlimited address space'):
         no_memory_to_start_over()

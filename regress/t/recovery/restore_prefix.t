@@ -43,15 +43,18 @@ def test_default():
     later = state(kv, b'/p/')
     plan = restore('--dry-run')
     TAP.equal(state(kv, b'/p/'), later, 'the dry run writes nothing')
-    TAP.like(plan, r"(?s)skip '/p/07': changed later.*skip '/p/lost': lease is gone.*41 created, 0 updated, 0 deleted, 2 skipped\nexit 0", 'it lists the keys')
-    TAP.equal(sorted(restore().splitlines()[:-2]), sorted(plan.splitlines()[:-2]), 'the real run does the same')
-    TAP.equal(state(kv, b'/p/'), {**saved, **later}, 'later writes are kept')
-    TAP.like(restore(), ': 0 created', 'a second run has nothing to do')
+    TAP.like(plan, r"(?s)skip '/p/07': changed later.*skip '/p/lost': lease is gone.*41 created, 0 updated, 0 deleted, 2 skipped\nexit 0",
+             'the dry run lists the skipped keys and the totals')
+    TAP.equal(sorted(restore().splitlines()[:-2]), sorted(plan.splitlines()[:-2]),
+              'the real run reports the same actions as the dry run')
+    TAP.equal(state(kv, b'/p/'), {**saved, **later}, 'a restore keeps keys that were written after the snapshot')
+    TAP.like(restore(), ': 0 created', 'a second restore creates no keys')
 
 
 def test_exact():
     revision = put(kv, b'/p/08', b'later')
-    TAP.like(restore('--exact', '--if-revision=%d' % (revision - 1)), '0 created, 1 updated, 1 deleted, 2 skipped', '--if-revision')
+    TAP.like(restore('--exact', '--if-revision=%d' % (revision - 1)), '0 created, 1 updated, 1 deleted, 2 skipped',
+             '--if-revision skips keys that were changed after that revision')
     restore('--exact')
     TAP.equal((state(kv, b'/p/'), len(state(kv, b'/q/'))), (saved, 1), '--exact restores the prefix, and nothing else')
 
@@ -64,8 +67,9 @@ def test_failures():
             ([], {'access': [LOGIN]}, 'no key was provided.*exit 1'),
             ([], {'access': [KEY]}, 'user name is empty.*exit 1'),
             (['--prefix='], {}, 'exit 2'), (['-D', member.dir + '/new'], {}, 'exit 2'), (['--if-revision=5'], {}, 'exit 2')]:
-        TAP.like(restore(*options, **more), '(?s)' + pattern, 'fails: %s %s' % (options[:1], pattern))
-    TAP.equal((state(kv, b'/p/'), len(state(kv, b'/q/'))), (saved, 1), 'none of them has changed a key')
+        TAP.like(restore(*options, **more), '(?s)' + pattern,
+                 'clav_restore --prefix %s fails with: %s' % (options[:1], pattern))
+    TAP.equal((state(kv, b'/p/'), len(state(kv, b'/q/'))), (saved, 1), 'no failed restore has changed a key')
 
 
 def test_permissions():
@@ -79,11 +83,13 @@ def test_permissions():
     grant('READ')
     output = restore(access=ann)
     TAP.like(output, "(?s)permission denied for '/p/leased'.*exit 1", 'without WRITE the tool fails, and names the key')
-    TAP.unlike(output, 'not confirmed|again', 'the refusal is definite')
+    TAP.unlike(output, 'not confirmed|again', 'a permission error is not reported as an uncertain outcome')
     grant('READWRITE')
     delete(kv, b'/p/')
-    TAP.like(restore(access=ann), "(?s)skip '/p/leased': no access to its lease.*41 created.*exit 0", 'a lease has a foreign key')
-    TAP.equal(set(saved) - set(state(kv, b'/p/')), {b'/p/leased'}, 'only that key is left out')
+    TAP.like(restore(access=ann), "(?s)skip '/p/leased': no access to its lease.*41 created.*exit 0",
+             'a key is skipped if its lease has a key that the user cannot write')
+    TAP.equal(set(saved) - set(state(kv, b'/p/')), {b'/p/leased'},
+              'all keys except the one with the inaccessible lease are restored')
 
 
 def test_races():
@@ -98,21 +104,25 @@ def test_races():
         call(kv, 'Lease/LeaseRevoke', ID=1)
         call(kv, 'Lease/LeaseGrant', ID=1, TTL=9000)
     del saved[b'/p/leased']
-    TAP.like(finish(process), '39 created, 0 updated, 0 deleted, 5 skipped\nexit 0', 'keys and leases change meanwhile')
-    TAP.equal(state(kv, b'/p/'), {**saved, **theirs}, 'no write is lost, and no key gets the new lease with the old ID')
+    TAP.like(finish(process), '39 created, 0 updated, 0 deleted, 5 skipped\nexit 0',
+             'keys and leases that change during a restore are skipped')
+    TAP.equal(state(kv, b'/p/'), {**saved, **theirs},
+              'no concurrent write is lost, and no key is attached to a reused lease ID')
     TAP.like(restore('--dry-run'), "skip '/p/leased': lease ID may have been reused", 'a dry run recognizes a reused lease ID')
 
     delete(kv, b'/p/')
     process = launch(inject='online-before-txn@8=stop')
     with stopped(process.pid):
         call(kv, 'Maintenance/Alarm', action='ACTIVATE', memberID=member.id, alarm='NOSPACE')
-    TAP.like(finish(process), '(?s)space exceeded.*so far: %d created.*exit 1' % len(state(kv, b'/p/')), 'a failure says what was done')
+    TAP.like(finish(process), '(?s)space exceeded.*so far: %d created.*exit 1' % len(state(kv, b'/p/')),
+             'a restore that fails midway reports how many keys it has created')
     call(kv, 'Maintenance/Alarm', action='DEACTIVATE', memberID=member.id, alarm='NOSPACE')
 
 
 def test_sources():
     restore('--exact', '--target-revision=3')
-    TAP.equal(list(state(kv, b'/p/')), [b'/p/00', b'/p/01'], 'an earlier revision of the snapshot')
+    TAP.equal(list(state(kv, b'/p/')), [b'/p/00', b'/p/01'],
+              '--target-revision restores an earlier revision from the snapshot')
 
     revision = put(kv, b'/p/archived')
     want = state(kv, b'/p/')
@@ -123,14 +133,16 @@ def test_sources():
     for target in '--target-revision=%d' % revision, '--target-time=' + moment:
         delete(kv, b'/p/')
         TAP.ok(claviger.wait_until(lambda: restore('--archive', members.archive, target).endswith('exit 0'), step=0.3),
-               'the archive with ' + target.split('=')[0])
-        TAP.equal(state(kv, b'/p/'), want, 'has the keys of that moment')
+               'a restore from the archive succeeds with ' + target.split('=')[0])
+        TAP.equal(state(kv, b'/p/'), want, 'a restore from the archive yields the keys as of its target')
 
     path = member.dir + '/etcd.db'
     with open(path, 'wb') as file:
         file.write(gzip.open(claviger.TOP + '/regress/data/etcd/etcd-3.7-full.db.gz').read())
-    TAP.like(restore('--prefix=hot', file=path), '(?s)not encrypted.*exit 1', 'with a key, plaintext is refused')
-    TAP.like(restore('--prefix=hot', file=path, access=[LOGIN]), "(?s)create 'hot'.*exit 0", 'a snapshot of etcd')
+    TAP.like(restore('--prefix=hot', file=path), '(?s)not encrypted.*exit 1',
+             'a plaintext snapshot is refused if a key is given')
+    TAP.like(restore('--prefix=hot', file=path, access=[LOGIN]), "(?s)create 'hot'.*exit 0",
+             'keys can be restored from an etcd snapshot')
 
 
 members = archiving.archiving(args=[KEY, '--max-txn-ops=8', '--max-request-bytes=65536', '--archive-timeout=1s'])
@@ -149,5 +161,5 @@ del saved[b'/p/lost']
 put(kv, b'/q/other')
 for test in test_default, test_exact, test_failures, test_permissions, test_races, test_sources:
     test()
-TAP.equal(members.stop(), [0], 'stops in order')
+TAP.equal(members.stop(), [0], 'the server shuts down cleanly')
 TAP.done()

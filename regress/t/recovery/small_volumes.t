@@ -45,17 +45,17 @@ def trial(nmembers, kind, megabytes, size, limit):
 
         one.kill9()
         volumes.fill(one.data)
-        TAP.equal(volumes.count(one.start()), written, '  it starts on a full volume, and has all writes')
+        TAP.equal(volumes.count(one.start()), written, 'the member starts on a full volume and has all writes')
         # the newer keys stay, so that the defragmentation has to move them
         before = os.path.getsize(one.data + '/tables/key.db')
         begun = time.monotonic()
         error = volumes.error_of(volumes.free_space, one, key=b'k/', range_end=b'k/%09d' % (first + written * 3 // 4))
         after = os.path.getsize(one.data + '/tables/key.db')
         print('# the table has shrunk from %d to %d MiB in %d s' % (before // MIB, after // MIB, time.monotonic() - begun), flush=True)
-        TAP.equal(error, '', '  it deletes, compacts and defragments')
+        TAP.equal(error, '', 'deletion, compaction and defragmentation succeed on a full volume')
         for member in members.others(one):
             member.call('Maintenance/Defragment', 300)
-        TAP.ok(volumes.resumes(one), '  it recovers without outside help')
+        TAP.ok(volumes.resumes(one), 'writes resume without freeing space outside the server')
 
 
 @contextlib.contextmanager
@@ -68,7 +68,7 @@ def started(nmembers, megabytes, *args, kind='tmpfs'):
         members.start()
         yield members
         TAP.equal([line for member in members for line in open(member.log) if re.search('PANIC|FATAL|ERROR.*No space', line)][:5],
-                  [], '  no write has failed')
+                  [], 'no disk write has failed on any member')
 
 
 def burst(nmembers=1, megabytes=256):
@@ -76,7 +76,7 @@ def burst(nmembers=1, megabytes=256):
         one = members.leader()
         members.token = volumes.add_user(one)
         TAP.ok(volumes.write(one, MIB, clients=48) > 55 and not any('is nearly full' in member.log_text() for member in members),
-               'a burst reaches the quota without a shortage')
+               'a burst of writes reaches the quota without a low-space warning')
 
 
 def burst_in_cluster():
@@ -118,7 +118,7 @@ def short_learner():
             volumes.fill(learner.start().data)
             members.wait(lambda: volumes.is_short(learner), 'the shortage')
             time.sleep(3)
-            TAP.equal(volumes.alarms(members[0]), [], 'a learner raises no alarm')
+            TAP.equal(volumes.alarms(members[0]), [], 'a learner with a full volume raises no alarm')
 
 
 for case in (burst, burst_in_cluster, absent_voter, lost_voter, short_learner):

@@ -57,7 +57,7 @@ class World:
 
     def stop(self):
         self.client.close()
-        TAP.equal(self.server.stop(), 0, 'stops in order')
+        TAP.equal(self.server.stop(), 0, 'the server shuts down cleanly')
 
 
 def dump(path):
@@ -80,11 +80,11 @@ def test_form(world):
     for m in messages[:-1]:
         left -= len(m.blob)
         good = good and m.remaining_bytes == left and 0 < len(m.blob) <= 32 * 1024 and not m.HasField('header')
-    TAP.ok(good and left == 0, 'chunks say how much remains')
-    TAP.equal(messages[-1].blob, hashlib.sha256(data).digest(), 'the SHA-256 of all is last')
-    TAP.equal(messages[-1].remaining_bytes, 0, 'with nothing behind it')
+    TAP.ok(good and left == 0, 'each snapshot chunk has the correct remaining_bytes')
+    TAP.equal(messages[-1].blob, hashlib.sha256(data).digest(), 'the last snapshot message is the SHA-256 of the data')
+    TAP.equal(messages[-1].remaining_bytes, 0, 'the last snapshot message has remaining_bytes 0')
     TAP.equal((len(data) % 512, {m.version for m in messages}), (0, {'3.7.0'}),
-              'of a length by which etcd\'s clients find the hash')
+              'the snapshot length is a multiple of 512, and each message has version 3.7.0')
 
 
 def test_whole_while_written(world):
@@ -127,8 +127,9 @@ def test_whole_while_written(world):
     stop.set()
     for t in threads:
         t.join()
-    TAP.equal((torn, missing, errors), (0, 0, []), 'six snapshots while 16 connections write: transactions are whole')
-    TAP.ok(taken == 6 and versions > 200, 'and there was something to see', versions)
+    TAP.equal((torn, missing, errors), (0, 0, []),
+              'snapshots taken while 16 connections write contain only complete transactions')
+    TAP.ok(taken == 6 and versions > 200, 'the snapshots taken under load contain more than 200 versions', versions)
 
 
 def test_flat(world):
@@ -136,12 +137,13 @@ def test_flat(world):
     client, stream = world.open()
     next(stream)
     backends = claviger.backends(world.server) - before
-    TAP.equal(len(backends), 1, 'a connection of its own')
+    TAP.equal(len(backends), 1, 'the snapshot stream has its own backend')
     pid = backends.pop()
     grown = anonymous_kb(pid)
     total = sum(len(m.blob) for m in stream)
-    TAP.ok(total > 30 * MB, 'all of it came', total)
-    TAP.ok(anonymous_kb(pid) < 16 * 1024 * (8 if claviger.SANITIZER else 1), 'the backend stays small',
+    TAP.ok(total > 30 * MB, 'a snapshot of more than 30 MB is received completely', total)
+    TAP.ok(anonymous_kb(pid) < 16 * 1024 * (8 if claviger.SANITIZER else 1),
+           "the backend's memory stays small while it sends a large snapshot",
            (grown, anonymous_kb(pid)))
     client.close()
 
@@ -160,7 +162,7 @@ def test_stalled():
         world.client.call(KV + 'Put', E.PutRequest(key=b'meanwhile'), E.PutResponse)
         return 'ended: the client took' in open(world.server.log).read()
 
-    TAP.ok(claviger.wait_until(is_ended, 30), 'who stops reading loses the stream')
+    TAP.ok(claviger.wait_until(is_ended, 30), 'a snapshot stream is terminated if its stalled client blocks a compaction')
     try:
         for _ in stream:
             pass
@@ -168,7 +170,8 @@ def test_stalled():
     except grpc.RpcError as e:
         error = (e.code(), e.details())
     TAP.equal(error, (grpc.StatusCode.RESOURCE_EXHAUSTED,
-                      'claviger: the request held its snapshot for too long'), 'and is told why')
+                      'claviger: the request held its snapshot for too long'),
+              'a stalled snapshot client gets ResourceExhausted with the reason')
     client.close()
     # somebody slow who does read gets all of it
     client, stream = world.open()
@@ -177,7 +180,7 @@ def test_stalled():
         total += len(m.blob)
         if total % (2 * MB) < 32 * 1024:
             time.sleep(0.05)
-    TAP.ok(total > 30 * MB, 'who reads slowly does not', total)
+    TAP.ok(total > 30 * MB, 'a client that reads slowly receives the whole snapshot', total)
     client.close()
     world.stop()
 
@@ -195,14 +198,15 @@ def test_history_goes_meanwhile(world):
         world.client.call(KV + 'Put', E.PutRequest(key=b'after%d' % i, value=b'x' * 10000), E.PutResponse)
     got += [m.blob for m in stream]
     client.close()
-    TAP.ok(len(got) > 900, 'the stream went on', len(got))
+    TAP.ok(len(got) > 900, 'a snapshot stream continues while its keys are deleted and compacted', len(got))
     path = world.save('history', b''.join(got))
     server = claviger.Server()
     done = subprocess.run([RESTORE, path, '--data-dir', server.data], stdout=subprocess.PIPE, stderr=subprocess.STDOUT)
-    TAP.equal(done.returncode, 0, 'a snapshot during which all was deleted and compacted is valid')
+    TAP.equal(done.returncode, 0, 'a snapshot can be restored even if its keys were compacted while it was sent')
     other = claviger.Client(server.start())
     back = hash_kv(other)
-    TAP.equal((back.hash, back.header.revision), (want.hash, want.header.revision), 'and holds what was there')
+    TAP.equal((back.hash, back.header.revision), (want.hash, want.header.revision),
+              'a snapshot contains the state from when it began, despite a compaction')
     other.close()
     server.stop()
     world.fill(32)
@@ -217,7 +221,7 @@ def test_backend_killed(world):
     os.kill(backend, signal.SIGKILL)
     last = world.client.call(KV + 'Put', E.PutRequest(key=b'last'), E.PutResponse).header.revision
     world.client.call(KV + 'Compact', E.CompactionRequest(revision=last, physical=True), E.CompactionResponse)
-    TAP.ok(True, 'a backend that is killed while it sends holds nothing')
+    TAP.ok(True, 'a backend killed while sending a snapshot does not block a physical compaction')
     client.close()
 
 
@@ -231,16 +235,17 @@ def test_cut_off(world):
         error = None
     except grpc.RpcError as e:
         error = e.code()
-    TAP.equal(error, grpc.StatusCode.UNAVAILABLE, 'kill -9 of the server ends the stream')
+    TAP.equal(error, grpc.StatusCode.UNAVAILABLE, 'a snapshot stream ends with Unavailable when the server is killed')
     client.close()
     partial = world.save('partial', b''.join(got))
     target = world.path('from-partial')
     done = subprocess.run([RESTORE, partial, '--data-dir', target], stdout=subprocess.PIPE, stderr=subprocess.STDOUT)
-    TAP.ok(done.returncode == 1 and b'cannot be used' in done.stdout, 'what came cannot be restored', done.stdout)
-    TAP.ok(not os.path.exists(target), 'and leaves nothing behind')
+    TAP.ok(done.returncode == 1 and b'cannot be used' in done.stdout,
+           'a partially received snapshot cannot be restored', done.stdout)
+    TAP.ok(not os.path.exists(target), 'a failed restore of a partial snapshot leaves no directory behind')
     world.server.start()
     world.client = claviger.Client(world.server)
-    TAP.ok(len(world.snapshot()) > 100, 'the next one is whole again')
+    TAP.ok(len(world.snapshot()) > 100, 'a snapshot can be taken after the server restarts')
 
 
 def test_etcdctl(world):
@@ -248,13 +253,14 @@ def test_etcdctl(world):
     done = subprocess.run(['etcdctl', '--endpoints', world.server.endpoint, 'snapshot', 'save', path],
                           env=claviger.etcdctl_environment(), timeout=120 * claviger.SLOW, stdout=subprocess.PIPE,
                           stderr=subprocess.STDOUT, universal_newlines=True)
-    TAP.ok(done.returncode == 0 and os.path.getsize(path) % 512 == 32, 'etcdctl snapshot save', done.stdout)
-    TAP.ok(dump(path), 'saves what can be read')
+    TAP.ok(done.returncode == 0 and os.path.getsize(path) % 512 == 32, 'etcdctl snapshot save succeeds', done.stdout)
+    TAP.ok(dump(path), 'clav_dump reads a snapshot that etcdctl has saved')
     world.server.kill9()
     done = subprocess.run(['etcdctl', '--endpoints', world.server.endpoint, '--command-timeout=2s', 'snapshot',
                            'save', world.path('none')], env=dict(os.environ, ETCDCTL_API='3'), timeout=60 * claviger.SLOW,
                           stdout=subprocess.DEVNULL, stderr=subprocess.DEVNULL)
-    TAP.ok(done.returncode != 0 and not os.path.exists(world.path('none')), 'and nothing from a dead server')
+    TAP.ok(done.returncode != 0 and not os.path.exists(world.path('none')),
+           'etcdctl snapshot save fails and writes no file if the server is down')
     world.server.start()
     world.client = claviger.Client(world.server)
 
@@ -273,7 +279,7 @@ def test_password_is_not_shown():
             process.wait()
             connection.close()
         TAP.ok(b'root:' in shown and b'pass' not in shown and b'word' not in shown,
-               os.path.basename(tool[0]) + ' does not show the password', shown)
+               os.path.basename(tool[0]) + ' hides the password in its command line', shown)
 
 
 def main():

@@ -78,18 +78,20 @@ def probes(name):
     server = Server('--worker-stall-timeout=0')
     statuses = server.client.channel.unary_stream(
         '/grpc.health.v1.Health/Watch', response_deserializer=H.HealthCheckResponse.FromString)(b'', timeout=200 * claviger.SLOW)
-    yield 'healthy at first', next(statuses).status == SERVING
+    yield 'gRPC health is SERVING before the stall', next(statuses).status == SERVING
     pid, reason = server.pids()[name], 'the %s makes no progress' % name
     os.kill(pid, signal.SIGSTOP)
     yield 'the stall is logged', wait(lambda: server.has_logged(reason))
     if IS_ESSENTIAL[name]:
-        yield 'the pages name the process', wait(lambda: all(reason in server.failure(page) for page in READY_PAGES))
-        yield 'gRPC health fails', server.grpc_health() == NOT_SERVING == next(statuses).status
+        yield 'the readiness pages fail and name the stalled process', \
+            wait(lambda: all(reason in server.failure(page) for page in READY_PAGES))
+        yield 'gRPC health is NOT_SERVING during the stall', server.grpc_health() == NOT_SERVING == next(statuses).status
     else:
-        yield 'the probes pass', wait(server.is_healthy)
+        yield 'the probes pass while a non-essential process is stalled', wait(server.is_healthy)
     os.kill(pid, signal.SIGCONT)
     yield 'the recovery is logged', wait(lambda: server.has_logged('the %s makes progress again' % name))
-    yield 'healthy again', wait(server.is_healthy) and (not IS_ESSENTIAL[name] or next(statuses).status == SERVING)
+    yield 'the probes pass again after the process resumes', \
+        wait(server.is_healthy) and (not IS_ESSENTIAL[name] or next(statuses).status == SERVING)
     yield 'the server stops cleanly', server.stop() == 0
 
 
@@ -105,19 +107,23 @@ def replacement(how):
             server.points.arm(*HANG, pid)
     for name, pid in old.items():
         yield 'the %s is replaced' % name, wait(lambda: server.pids()[name] not in (None, pid))
-    yield 'healthy again, with the same raft worker', wait(server.is_healthy) and claviger.raft_worker(server) == worker
+    yield 'the probes pass again, and the raft worker was not restarted', \
+        wait(server.is_healthy) and claviger.raft_worker(server) == worker
 
 
 def successors(action):
     systemd = socket.socket(socket.AF_UNIX, socket.SOCK_DGRAM | socket.SOCK_NONBLOCK)
     systemd.bind(claviger._tmp + '/notify')
     server = Server(CLAVIGER_INJECT='auxiliary-attached=' + action, NOTIFY_SOCKET=systemd.getsockname(), WATCHDOG_USEC='2000000')
-    yield '/livez fails', wait(lambda: not has_pinged(systemd) and 'makes no progress' in server.failure('/livez'))
+    yield '/livez fails if the replacement processes stall too', \
+        wait(lambda: not has_pinged(systemd) and 'makes no progress' in server.failure('/livez'))
     has_pinged(systemd)
     # A ping is due within WATCHDOG_USEC.  The postmaster has run after that time if it has accepted a connection.
     due_at = time.monotonic() + 2
-    yield 'systemd is not pinged', wait(lambda: time.monotonic() > due_at and server.failure('/livez')) and not has_pinged(systemd)
-    yield 'until they work', wait(lambda: os.killpg(server.process.pid, signal.SIGCONT) or
+    yield 'the systemd watchdog is not pinged while /livez fails', \
+        wait(lambda: time.monotonic() > due_at and server.failure('/livez')) and not has_pinged(systemd)
+    yield 'the probes pass and the watchdog is pinged once the processes resume', \
+        wait(lambda: os.killpg(server.process.pid, signal.SIGCONT) or
                                   has_pinged(systemd) and server.is_healthy())
 
 
@@ -129,7 +135,8 @@ def pause(witness):
     os.kill(old[witness], signal.SIGSTOP)
     yield 'the stopped process is replaced', wait(lambda: server.pids()[witness] not in (None, old[witness]))
     stalled = set(re.findall(r'the ([\w ]+?) makes no progress', claviger.log_since(server, 0)))
-    yield 'neither a pause nor idleness is a stall', {**server.pids(), witness: old[witness]} == old and stalled <= {witness}
+    yield 'neither a suspension of the whole server nor idleness counts as a stall', \
+        {**server.pids(), witness: old[witness]} == old and stalled <= {witness}
 
 
 def full_pipe(name):
@@ -146,7 +153,8 @@ def full_pipe(name):
         while filler.write(b'x'):
             pass
     os.kill(pid, signal.SIGSTOP)
-    yield 'the postmaster works while nobody reads its log', wait(lambda: claviger.auxiliary(server, name[:10]) not in (None, pid))
+    yield 'the postmaster replaces a stalled process even if its log pipe is full', \
+        wait(lambda: claviger.auxiliary(server, name[:10]) not in (None, pid))
     server.kill9()
     os.close(reader)
     os.close(writer)
@@ -154,7 +162,7 @@ def full_pipe(name):
 
 def main():
     claviger.make_certificates(claviger._tmp)
-    TAP.equal(len(IS_ESSENTIAL), len(claviger.AUXILIARIES), 'all processes are listed')
+    TAP.equal(len(IS_ESSENTIAL), len(claviger.AUXILIARIES), 'the test covers every auxiliary process in auxlist.h')
     scenes = [(probes, name) for name in IS_ESSENTIAL]
     scenes += [(replacement, 'stopped'), (replacement, 'hanging'), (successors, 'stop'), (full_pipe, 'authenticator')]
     scenes += [(pause, 'lessor'), (pause, 'compactor')]

@@ -45,14 +45,14 @@ def stopped(results):
     server, client = start(args=['--worker-stall-timeout=1s'])
     worker = raft_worker(server)
     os.kill(worker, signal.SIGSTOP)
-    results['stopped: logged'] = has_logged(server, 'its process is stopped')
-    results['stopped: replaced'] = claviger.wait_restart(server, 0, 120) and raft_worker(server) != worker
+    results['a suspended raft worker is reported in the log'] = has_logged(server, 'its process is stopped')
+    results['a suspended raft worker is replaced'] = claviger.wait_restart(server, 0, 120) and raft_worker(server) != worker
     client.close()
     client = claviger.Client(server)
-    results['stopped: the data is there'] = get(client, b'k').kvs[0].value == b'v'
-    results['stopped: /livez is well again'] = livez(server) == (200, 'ok\n')
+    results['the data survives the replacement of a suspended raft worker'] = get(client, b'k').kvs[0].value == b'v'
+    results['/livez passes after a suspended raft worker is replaced'] = livez(server) == (200, 'ok\n')
     client.close()
-    results['stopped: ends in order'] = server.stop() == 0
+    results['the server shuts down cleanly after its raft worker was replaced'] = server.stop() == 0
 
 
 def hanging(results):
@@ -64,18 +64,18 @@ def hanging(results):
     with open(hangs, 'w'):
         pass
     error = faults.error_of(lambda: put(client, b'k', b'new'))
-    results['disk: a write fails in time'] = error is not None and error[1] == 'etcdserver: request timed out'
-    results['disk: logged'] = has_logged(server, 'the disk is not responding')
+    results['a write times out while the disk hangs'] = error is not None and error[1] == 'etcdserver: request timed out'
+    results['a hanging disk is reported in the log'] = has_logged(server, 'the disk is not responding')
     status, text = livez(server)
-    results['disk: /livez fails'] = status == 503 and PROGRESS in text
-    results['disk: reads go on'] = get(client, b'k', serializable=True).kvs[0].value == b'v'
+    results['/livez fails while the disk hangs'] = status == 503 and PROGRESS in text
+    results['serializable reads succeed while the disk hangs'] = get(client, b'k', serializable=True).kvs[0].value == b'v'
     os.unlink(hangs)
-    results['disk: noticed when it answers'] = has_logged(server, 'makes progress again')
-    results['disk: /livez is well again'] = livez(server) == (200, 'ok\n')
-    results['disk: the same worker goes on'] = raft_worker(server) == worker
-    results['disk: what timed out was written'] = get(client, b'k').kvs[0].value == b'new'
+    results['the log reports when the disk responds again'] = has_logged(server, 'makes progress again')
+    results['/livez passes when the disk responds again'] = livez(server) == (200, 'ok\n')
+    results['a raft worker that waits for its disk is not replaced'] = raft_worker(server) == worker
+    results['a write that timed out is applied when the disk responds again'] = get(client, b'k').kvs[0].value == b'new'
     client.close()
-    results['disk: ends in order'] = server.stop() == 0
+    results['the server shuts down cleanly after its disk has hung'] = server.stop() == 0
 
 
 def hanging_spool(results):
@@ -87,10 +87,10 @@ def hanging_spool(results):
     with open(hangs, 'w'):
         pass
     faults.error_of(lambda: put(client, b'k', b'new'))
-    results['spool: logged'] = has_logged(server, 'the disk is not responding')
+    results['a hanging write to the archive spool is reported in the log'] = has_logged(server, 'the disk is not responding')
     client.close()
     server.process.kill()
-    results['spool: the worker ends with the postmaster'] = bool(select.select([worker], [], [], 120)[0])
+    results['a raft worker that hangs in the spool exits when the postmaster dies'] = bool(select.select([worker], [], [], 120)[0])
     server.kill9()
 
 
@@ -102,7 +102,7 @@ def stopped_at_the_end(results):
     os.kill(worker, signal.SIGSTOP)
     # the postmaster sees a process as stopped when all its threads are
     wait_for(lambda: all(faults.is_stopped(int(thread)) for thread in os.listdir('/proc/%d/task' % worker)))
-    results['end: a stopped worker ends in order'] = server.stop() == 0
+    results['the server shuts down cleanly while its raft worker is suspended'] = server.stop() == 0
 
 
 def main():
@@ -115,7 +115,7 @@ def main():
         scene.join()
     for name, result in sorted(results.items()):
         TAP.ok(result, name)
-    TAP.equal(len(results), 17, 'nothing was left out')
+    TAP.equal(len(results), 17, 'all 17 checks of the concurrent scenarios have run')
     TAP.done()
 
 

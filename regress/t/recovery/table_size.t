@@ -30,7 +30,8 @@ def growth(member, size):
 
 def check_copy(member, how):
     TAP.ok(member.call('KV/Range', serializable=True, **volumes.ALL).kvs == CONTENTS and
-           os.path.getsize(member.data + '/tables/key.db') < 1.1 * BYTES, 'the same contents and size after ' + how)
+           os.path.getsize(member.data + '/tables/key.db') < 1.1 * BYTES,
+           'the table has the same contents and about the same size after ' + how)
 
 
 members = Cluster(1)
@@ -38,7 +39,7 @@ members.start()
 one = members[0]
 for size in (1000, 1900, 3300, 4200, 8300, 17000, 1000000):
     ratio = growth(one, size)
-    TAP.ok(ratio < 1.5, 'values of %d bytes take %.2f times their size' % (size, ratio))
+    TAP.ok(ratio < 1.5, 'values of %d bytes take less than 1.5 times their size in the table (%.2f)' % (size, ratio))
 CONTENTS, BYTES = one.call('KV/Range', **volumes.ALL).kvs, table_bytes(one)
 
 snapshot = archiving.save(one)
