@@ -275,7 +275,7 @@ def expire(site, targets):
     site.reload(**site.settings)
     # a certificate is still valid during its last second
     ends = max(target.ends + (target.kind == CERTIFICATE) for target in targets)
-    time.sleep(max(0, ends + 0.05 - site.now()))
+    assert claviger.wait_until(lambda: site.now() > ends + 0.05, 120)
 
 
 def idle(site, targets):

@@ -125,3 +125,8 @@ class Call:
         response = self.rpc.response.FromString(bytes(self.data[5:end]))
         del self.data[:end]
         return response
+
+
+def catch_up(connection):
+    """Returns when the backend has handled all that was sent.  A health check needs no credential, and has no audit event."""
+    Call(connection, 'grpc.health.v1.Health/Check').next()

@@ -12,10 +12,9 @@
  * password is its target.
  *
  * In the setting `modules`: nobody reads keys below a/secret/, nobody writes
- * below a/fixed/, and the user barred may do nothing.  What the user slow may
- * do takes a second.  Users with the role r are allowed to read from a on, for
- * rbac=false.  Events of the audit are appended to the file `events`, as long
- * as its directory is there.
+ * below a/fixed/, and the user barred may do nothing.  Users with the role r
+ * are allowed to read from a on, for rbac=false.  Events of the audit are
+ * appended to the file `events`, as long as its directory is there.
  */
 #include <signal.h>
 #include <stdio.h>
@@ -116,8 +115,6 @@ limit(const ClavSubject *subject, ClavPolicy *policy)
 {
 	if (strcmp(clav_subject_user(subject), "barred") == 0)
 		return CLAV_REFUSED;
-	if (strcmp(clav_subject_user(subject), "slow") == 0)
-		sleep(1);
 	clav_deny_prefix(policy, CLAV_READ, "a/secret/");
 	clav_deny_prefix(policy, CLAV_WRITE, "a/fixed/");
 	if (clav_subject_has_role(subject, "r"))

@@ -4,7 +4,6 @@ import os
 import subprocess
 import sys
 import threading
-import time
 
 sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), '..', '..', 'lib'))
 import claviger
@@ -19,11 +18,13 @@ def fifo_of(path):
         while True:
             try:
                 with open(path, 'rb') as source, open(os.open(path + '.fifo', os.O_WRONLY), 'wb') as fifo:
+                    # the next copy goes into a new FIFO, or this reader might get it too
+                    os.mkfifo(path + '.next', 0o600)
+                    os.rename(path + '.next', path + '.fifo')
                     fifo.write(source.read())
             except OSError:
-                pass        # the reader has gone, or the test is over
-            # the reader must see the end before the next copy begins
-            time.sleep(0.3)
+                if not os.path.exists(path):    # otherwise only the reader has gone
+                    return
 
     os.mkfifo(path + '.fifo', 0o600)
     threading.Thread(target=feed, daemon=True).start()

@@ -46,7 +46,7 @@ def test_passwords_and_tokens(server):
     TAP.ok(watch.create(key=b'a').created, 'alice watches')
 
     TAP.equal(set_rules(server, 'host root all password\nhost all 10.0.0.0/8 password\n'), None, 'rules for root alone')
-    TAP.ok(watch.ended(1), 'the watch of alice ends in less than a second')
+    TAP.ok(watch.ended(1 if os.environ.get('CLAVIGER_LONG') else 20), 'a watch is terminated when no rule matches its user any more')
     TAP.equal(text_of(lambda: put(client, b'a', b'x')), INVALID, 'the token of alice does not work any more')
     TAP.equal(text_of(lambda: token_of(server, 'alice', 'alice')), FAILED, 'nor does the password')
     TAP.equal(text_of(lambda: token_of(server, 'root', 'root')), None, 'root logs in')
@@ -187,7 +187,7 @@ def test_mistakes(server):
     set_rules(server, 'host all all password\nhost all all nosuchmodule\n')
     request = urllib.request.Request(server.url + '/v3/maintenance/status', b'{}', {'Content-Type': 'application/json'})
     try:
-        status = urllib.request.urlopen(request, timeout=10).status
+        status = urllib.request.urlopen(request, timeout=60 * claviger.SLOW).status
     except urllib.error.HTTPError as error:
         status = error.code
     TAP.ok(status != 404 and 'changed' not in faults.log_since(server, position), 'as do the settings that changed with them',

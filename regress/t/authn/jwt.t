@@ -79,19 +79,20 @@ def read_with(server, token):
 
 
 def check_transcript(server):
+    before = int(time.time())
     token = token_of(server, 'alice', 'alice')
     head, claims, signature = token.split('.')
     TAP.equal(json.loads(unb64(head)), {'alg': 'RS256', 'typ': 'JWT'}, 'the header is as etcd writes it')
     claims = json.loads(unb64(claims))
     TAP.ok(sorted(claims) == ['clav_cluster', 'clav_method', 'exp', 'jti', 'revision', 'username'] and claims['username'] == 'alice' and
-           abs(claims['exp'] - time.time() - 600) < 60, "the claims include etcd's", claims)
+           before <= claims['exp'] - 600 <= time.time() + 1, "the claims include etcd's", claims)
     with open(path('signature'), 'wb') as file:
         file.write(unb64(signature))
     said = openssl('dgst', '-sha256', '-verify', path('one.pub'), '-signature', path('signature'),
                    data=token.rsplit('.', 1)[0].encode())
     TAP.equal(said, b'Verified OK\n', 'openssl verifies it with the public key')
     ctl = subprocess.run(['etcdctl', '--endpoints', 'http://127.0.0.1:%d' % server.port, '--user', 'alice:alice',
-                          'put', 'a', 'b'], env=dict(os.environ, ETCDCTL_API='3'), stdout=subprocess.PIPE,
+                          'put', 'a', 'b'], env=claviger.etcdctl_environment(), stdout=subprocess.PIPE,
                          stderr=subprocess.STDOUT, text=True)
     TAP.equal(ctl.stdout, 'OK\n', 'etcdctl logs in and writes')
     return claims
@@ -191,7 +192,7 @@ def check_verify_only():
     client.close()
     faults.set_up_auth(server)
     TAP.equal(error_of(lambda: token_of(server, 'alice', 'alice')), VERIFY_ONLY, 'a verify-only key makes no tokens')
-    claims = {'username': 'root', 'revision': 100, 'exp': int(time.time()) + 60}
+    claims = {'username': 'root', 'revision': 100, 'exp': int(time.time()) + 3600}
     token = es256(claims)
     root = claviger.Client(server, token=token)
     TAP.equal(error_of(lambda: get(root, b'a')), None, 'but checks those that others have signed')

@@ -27,6 +27,9 @@ TAP = claviger.Tap()
 FAILED = 'etcdserver: authentication failed, invalid user ID or password'
 NOT_AUDITED = 'claviger: the audit is not available, and no request is served without it'
 FLOOD = 30
+AWAITS = ('backend-awaits-reply', 'sleep:1')
+POINTS = faults.Points([AWAITS])
+CLEANUP_WAIT_S = 5      # the backend of a closed connection waits so long for work other than audit events
 AUDIT = os.path.join(claviger._tmp, 'audit')
 EVENTS = os.path.join(AUDIT, 'events')
 
@@ -36,7 +39,7 @@ class Directory:
 
     def __init__(self):
         self.asked = []
-        self.seconds = 0
+        self.turns = None           # a semaphore, if the test permits each check by itself
         self.is_open = threading.Event()
         self.is_open.set()
         self.service = webservice.Service(self.answer, certificate=None)
@@ -45,7 +48,8 @@ class Directory:
         login = json.loads(body)
         self.asked.append(login['user'])
         self.is_open.wait()
-        time.sleep(self.seconds)
+        if turns := self.turns:
+            turns.acquire()
         if login['password'] == 'key of frank':
             return 200, json.dumps({'user': 'frank', 'roles': ['r']})
         if login['password'] != 'right':
@@ -87,6 +91,14 @@ def wait_until_read():
     assert Login('root', 'root', '127.0.0.9').error() is None
 
 
+def hang_up(*connections):
+    """Close the test's only connections.  Returns when each backend waits for its unfinished work, or has exited."""
+    triggers = {pid: POINTS.arm(*AWAITS, pid) for pid in claviger.backends(SERVER)}
+    for connection in connections:
+        connection.close()
+    assert wait_until(lambda: not any(os.path.exists(triggers[pid]) for pid in claviger.children(SERVER) if pid in triggers))
+
+
 def reload(**settings):
     with open(os.path.join(SERVER.data, 'claviger.conf'), 'w') as file:
         file.writelines('%s = %s;\n' % (name, json.dumps(value)) for name, value in settings.items())
@@ -126,14 +138,21 @@ def test_long_queue():
     timeout = 1.5 * claviger.SLOW
     reload(module_processes=1, module_timeout=int(timeout * 1000))
     position = os.path.getsize(SERVER.log)
-    DIRECTORY.seconds = timeout / 20
+    DIRECTORY.turns = turns = threading.Semaphore(0)
     DIRECTORY.asked.clear()
     logins = [Login('user%d' % i, 'right') for i in range(FLOOD)]
-    wait_until(lambda: len(DIRECTORY.asked) >= 8, 60)
-    TAP.ok(Login('ann', 'guess').error() == FAILED and len(DIRECTORY.asked) > min(DIRECTORY.asked.index('ann') + 4, FLOOD),
-           'another user is checked early, but not refused early', DIRECTORY.asked)
+    guess, asked_before_refusal = None, []
+    while not asked_before_refusal or len(answered(logins)) < FLOOD:
+        time.sleep(timeout / 20)
+        turns.release()
+        if not guess and len(answered(logins)) >= 7:
+            guess = Login('ann', 'guess')
+        elif guess and not asked_before_refusal and answered([guess]):
+            asked_before_refusal = DIRECTORY.asked[:]
+    DIRECTORY.turns = None
+    TAP.ok(guess.error() == FAILED and len(asked_before_refusal) > min(DIRECTORY.asked.index('ann') + 4, FLOOD),
+           'another user is checked early, but not refused early', asked_before_refusal)
     errors = [login.error() for login in logins]
-    DIRECTORY.seconds = 0
     TAP.equal(errors, [None] * FLOOD, 'logins wait for longer than module_timeout while the module answers')
     TAP.equal(claviger.log_since(SERVER, position).count('killing its process'), 0, 'and no process is killed')
 
@@ -220,9 +239,7 @@ def test_hang_up_early():
     claviger.error_of(lambda: authenticate(faults.E.AuthenticateRequest(name='early', password='x' * 40000).SerializeToString()))
     for call in calls:
         call.cancel()
-    client.close()
-    login.close()
-    wait_until(lambda: len(claviger.children(SERVER)) == 1, 0.3)
+    hang_up(client, login)
     os.kill(authenticator, signal.SIGCONT)
     faults.only_worker_left(SERVER)
     wait_until(lambda: len(events(name='early')) >= 7, 30)
@@ -255,16 +272,17 @@ def test_backlog():
             call.cancel()
     TAP.like(grant.future(faults.E.LeaseGrantRequest(TTL=3600).SerializeToString(), 0.3, [('token', token)]).exception().details(),
              '(?i)deadline', 'a write whose event has no room waits')
-    client.close()
-    # a backend waits 5 s for its other work
-    time.sleep(5.5)
+    hang_up(client)
+    # nothing shows that this timer has expired, unless the backend exits, which it must not
+    expires = time.monotonic() + CLEANUP_WAIT_S + 0.5
+    wait_until(lambda: time.monotonic() > expires)
     lines = []
     def read():
         with open(os.open(pipe, os.O_RDWR)) as file:
             lines.extend(file)
     threading.Thread(target=read, daemon=True).start()
     wait_until(lambda: len(lines) == 1000 or len(claviger.children(SERVER)) == 1, 60)
-    wait_until(lambda: len(lines) == 1000, 2)
+    wait_until(lambda: len(lines) == 1000)
     TAP.equal([applied() - before, len(lines)], [1000, 1000], 'each applied write has its event')
 
 
@@ -284,8 +302,10 @@ def test_stuck_sink():
     TAP.ok(wait_until(lambda: lost() - before == 2 * 10 - 1, 30), 'the unsent events of a killed backend are counted', lost() - before)
     client.close()
     guess = Login('alice', 'guess')
-    wait_until_read()
-    TAP.equal(select.select([guess], [], [], 1)[0], [], 'a refusal waits for its event, and a successful login does not')
+    # otherwise, a refusal is delayed only by the time of the slowest hash
+    for _ in range(10):
+        wait_until_read()
+    TAP.equal(answered([guess]), [], 'a refusal waits for its event, and a successful login does not')
     with open(os.open(pipe, os.O_RDWR)):
         TAP.equal(guess.error(), FAILED, 'then it has its usual error')
         TAP.equal(SERVER.stop(), 0, 'the server stops cleanly')
@@ -315,5 +335,5 @@ def main():
 
 
 DIRECTORY = Directory()
-SERVER = console.Server(['--first-request-timeout=0']).start()
+SERVER = console.Server(['--first-request-timeout=0'], env=POINTS.env()).start()
 main()

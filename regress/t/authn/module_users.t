@@ -76,7 +76,7 @@ def check_refusal(what, token, reason):
     """In the metadata and in a login."""
     position = os.path.getsize(SERVER.log)
     TAP.equal([read_with(token), text_of(lambda: token_of(SERVER, 'token', token))], [INVALID, FAILED], 'refused: ' + what)
-    TAP.ok(wait_until(lambda: claviger.log_since(SERVER, position).count(reason) == 2, 5), 'the log says: ' + reason,
+    TAP.ok(wait_until(lambda: claviger.log_since(SERVER, position).count(reason) == 2), 'the log says: ' + reason,
            claviger.log_since(SERVER, position))
 
 
@@ -98,7 +98,7 @@ def test_user_added():
     ROOT.ask("CREATE USER eve PASSWORD 'eve'")
     TAP.equal([text_of(lambda: call(client)) for client in clients for call in (lambda c: get(c, b'a'), lambda c: put(c, b'a', b''))],
               [INVALID] * 4, 'a stored user of that name ends the tokens')
-    TAP.ok(all(wait_until(lambda: watch.is_over.is_set() or (not watch.answers.empty() and watch.get().canceled), 10)
+    TAP.ok(all(wait_until(lambda: watch.is_over.is_set() or (not watch.answers.empty() and watch.get().canceled))
                for watch in watches), 'and the watches')
     TAP.equal(ROOT.ask('SELECT owner FROM leases'), [[None]], 'and does not inherit the lease')
     TAP.equal(ROOT.ask("SELECT username, author_kind FROM keys WHERE key = 'a1'"), [['eve', 'module']], 'nor become the author of a key')
@@ -177,7 +177,7 @@ def test_permanent_refusals():
     for what, token, reason in (('too long', 'x' * 33000, 'longer than 32768 bytes'),
                                 ('of an unknown issuer', sign('carol', issuer='other'), 'neither the server nor a module recognizes it')):
         position = os.path.getsize(SERVER.log)
-        TAP.ok(read_with(token) == INVALID and wait_until(lambda: reason in claviger.log_since(SERVER, position), 5),
+        TAP.ok(read_with(token) == INVALID and wait_until(lambda: reason in claviger.log_since(SERVER, position)),
                'the log has the reason for a token that is ' + what, claviger.log_since(SERVER, position))
 
 

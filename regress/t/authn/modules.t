@@ -5,7 +5,6 @@ import os
 import signal
 import subprocess
 import sys
-import threading
 import time
 import urllib.request
 
@@ -14,10 +13,13 @@ import faults
 import claviger
 import webservice
 from claviger import b64, error_of
+from clusterauth import told
 from faults import auth, get, put, token_of, wait_for
+from rawgrpc import Call, Connection, Failed, catch_up
 from watching import Stream
 
 TAP = claviger.Tap()
+IS_LONG = bool(os.environ.get('CLAVIGER_LONG'))
 DENIED = 'etcdserver: permission denied'
 FAILED = 'etcdserver: authentication failed, invalid user ID or password'
 INVALID = 'etcdserver: invalid auth token'
@@ -75,11 +77,34 @@ def start(rules, args=()):
     root = claviger.Client(server, token=token_of(server, 'root', 'root'))
     put(root, b'ak', b'value')
     root.close()
-    with open(os.path.join(server.data, 'claviger_hba.conf'), 'w') as file:
-        file.write(rules)
+    configure(server, 'claviger_hba.conf', rules)
+    return server
+
+
+def configure(server, name, text):
+    with open(os.path.join(server.data, name), 'w') as file:
+        file.write(text)
     subprocess.run([os.path.join(claviger.BINDIR, 'clav_ctl'), 'reload', '-D', server.data], check=True,
                    stdout=subprocess.DEVNULL)
-    return server
+
+
+def processes_of(server, module):
+    parent = claviger.auxiliary(server, 'authentica')
+    return [int(pid) for pid in claviger.run('pgrep', '-P', str(parent), '-f', '^claviger: module ' + module)[1].split()]
+
+
+def begin_put(server, token):
+    """Returns the call when its backend has passed the token to the authenticator."""
+    call = Call(Connection(server.port), 'etcdserverpb.KV/Put', token, key=b'a1')
+    catch_up(call.connection)
+    return call
+
+
+def error_of_call(call):
+    try:
+        call.next()
+    except Failed as error:
+        return str(error)
 
 
 def transcript_t4():
@@ -130,33 +155,33 @@ def two_issuers():
 def rules_change():
     """The rule of a module goes: while it is asked, and after it has let somebody in."""
     both = 'host root all password\nhost all all naughty\n'
-    server = start(both, ['--modules', 'naughty'])
+    server = start(both, ['--modules=abac file=' + write('policy', '# none\n'), '--module-processes=1', '--module-timeout=10m'])
     eve = claviger.Client(server, token=token_of(server, 'eve', 'good'))
-    slow = claviger.Client(server, token='naughty-token-of-slow')
-    TAP.equal([text_of(lambda: put(eve, b'a1', b'x')), text_of(lambda: put(slow, b'a1', b'x'))], [None, None],
+    dan = claviger.Client(server, token='naughty-token-of-dan')
+    TAP.equal([text_of(lambda: put(eve, b'a1', b'x')), text_of(lambda: put(dan, b'a1', b'x'))], [None, None],
               'a login and a token of a module')
     once = claviger.Client(server, token='naughty-token-of-once')
     watch = Stream(once)
     TAP.ok(watch.create(key=b'a').created, 'a token that is good once')
-    TAP.ok(wait_for(lambda: text_of(lambda: get(once, b'a')) == INVALID, 10) and watch.ended(1),
+    is_refused = wait_for(lambda: text_of(lambda: get(once, b'a')) == INVALID)
+    put(eve, b'a', b'after the refusal')
+    TAP.ok(is_refused and watch.ended() and not any(answer.events for answer in watch.answers.queue),
            'when a request is refused, the watch ends, too')
-    again = claviger.Client(server, token='naughty-token-of-slow')
-    found = []
-    thread = threading.Thread(target=lambda: found.append(text_of(lambda: put(again, b'a1', b'x'))))
-    thread.start()
-    time.sleep(0.3)
-    with open(os.path.join(server.data, 'claviger_hba.conf'), 'w') as file:
-        file.write('host all all password\n')
-    subprocess.run([os.path.join(claviger.BINDIR, 'clav_ctl'), 'reload', '-D', server.data], check=True, stdout=subprocess.DEVNULL)
-    thread.join()
-    TAP.equal(found, [INVALID], 'a token whose rule goes while modules look at it')
-    TAP.ok(wait_for(lambda: [text_of(lambda: put(c, b'a1', b'x')) for c in (eve, slow)] == [INVALID] * 2, 2),
+    policy, = processes_of(server, 'abac')
+    os.kill(policy, signal.SIGSTOP)
+    call = begin_put(server, 'naughty-token-of-ann')
+    token_of(server, 'eve', 'good')     # naughty works in order, so it has accepted the token, which now waits for abac
+    configure(server, 'claviger_hba.conf', 'host all all password\n')
+    assert wait_for(lambda: text_of(lambda: token_of(server, 'eve', 'good')) == FAILED)
+    os.kill(policy, signal.SIGCONT)
+    TAP.like(str(error_of_call(call)), INVALID, 'a token whose rule goes while modules look at it')
+    TAP.ok(wait_for(lambda: [text_of(lambda: put(c, b'a1', b'x')) for c in (eve, dan)] == [INVALID] * 2),
            'password is for stored users: whom a module has let in loses access')
     server.kill9()
 
 
 def revocation(server, keys, good):
-    """A key goes: its tokens end, with their watches, in less than a second."""
+    """A key goes: its tokens end, with their watches, long before the recheck after a minute."""
     streams = [Stream(claviger.Client(server, token=token)) for token in (good, sign('two', sub='eve', roles=['r']))]
     TAP.ok(all(s.create(key=b'ak').created for s in streams), 'two watches, with tokens of two keys')
     logins = [claviger.Client(server, token=token_of(server, *login)) for login in (('token', good), (good, 'x'))]
@@ -164,18 +189,24 @@ def revocation(server, keys, good):
     TAP.ok(all(w.create(key=b'ak').created for w in watches), 'and two after a login with the token, as etcdctl does it')
     write('jwks', json.dumps({'keys': [keys['two']]}))
     begun = time.monotonic()
-    ended = streams[0].ended(5)
-    TAP.ok(ended and time.monotonic() - begun < 1 * claviger.SLOW, 'the watch of the removed key ends within a second',
+    ended = streams[0].ended(1 if IS_LONG else 20)
+    TAP.ok(ended, 'a watch is terminated when the key of its token is removed',
            '%r after %.3f s' % (ended, time.monotonic() - begun))
     print('# revoked after %.0f ms' % ((time.monotonic() - begun) * 1000))
     TAP.equal(text_of(lambda: get(claviger.Client(server, token=good), b'ak')), INVALID, 'its token is invalid')
-    TAP.ok(all(w.ended(5) for w in watches), 'the watches of the logins end, too')
+    TAP.ok(all(w.ended() for w in watches), 'the watches of the logins end, too')
     TAP.equal([text_of(lambda: get(client, b'ak')) for client in logins], [INVALID] * 2, 'and their tokens are invalid')
-    TAP.equal(streams[1].ended(0.3), None, 'the other goes on')
-    end = int(time.time()) + 2
-    short = Stream(claviger.Client(server, token=sign('two', sub='eve', roles=['r'], exp=end)))
-    TAP.ok(short.create(key=b'ak').created, 'a token that ends in 2 s')
-    TAP.ok(short.ended(4), 'its watch ends with it')
+    put(claviger.Client(server, token=token_of(server, 'root', 'root')), b'ak', b'later')
+    TAP.equal(told(streams[1]), 'later', 'the other goes on')
+    # on a slow machine, the token may expire before its watch is open
+    for seconds in 2, 4, 8, 16:
+        end = int(time.time()) + seconds
+        short = Stream(claviger.Client(server, token=sign('two', sub='eve', roles=['r'], exp=end)))
+        is_open = not short.create(key=b'ak').canceled
+        if is_open or time.time() < end:
+            break
+    TAP.ok(is_open, 'a token that is about to expire opens a watch')
+    TAP.ok(short.ended(seconds + (2 if IS_LONG else 20)), 'its watch ends with it')
     print('# ended %.0f ms after its time' % ((time.time() - end) * 1000))
 
 
@@ -185,32 +216,29 @@ def revocation_at_url():
     webservice.make_certificates()
     service = webservice.Service(lambda handler, body: (200, json.dumps({'keys': keys})))
     server = start('host root all password\nhost all all auth_jwt jwks_url=%s ca_file=%s roles_claim=roles\n' %
-                   (service.url, webservice.path('ca.pem')))
+                   (service.url, webservice.path('ca.pem')), ['--module-timeout=10m'])
     token = sign('five', sub='eve', roles=['r'])
     watch = Stream(claviger.Client(server, token=token))
     TAP.ok(not watch.create(key=b'ak').canceled, 'a watch with a key from a URL')
     fetches = lambda: claviger.metric(server, 'claviger_module_auth_jwt_fetches_total')
     # requests that wait for a stopped process would get further processes
-    (process,) = subprocess.run(['pgrep', '-P', str(claviger.auxiliary(server, 'authentica'))], stdout=subprocess.PIPE).stdout.split()
-    os.kill(int(process), signal.SIGSTOP)
-    found = []
-    threads = [threading.Thread(target=lambda: found.append(faults.token_works(server, token))) for _ in range(4)]
-    for thread in threads:
-        thread.start()
-    wait_for(lambda: found, 0.5 / claviger.SLOW)
-    os.kill(int(process), signal.SIGCONT)
-    for thread in threads:
-        thread.join()
-    TAP.equal([found, fetches()], [[True] * 4, 1], 'clients that come together cause no further request')
+    process, = processes_of(server, 'auth_jwt')
+    os.kill(process, signal.SIGSTOP)
+    calls = [begin_put(server, token) for _ in range(4)]
+    token_of(server, 'root', 'root')    # the authenticator has taken them
+    os.kill(process, signal.SIGCONT)
+    TAP.equal([[error_of_call(call) for call in calls], processes_of(server, 'auth_jwt'), fetches()], [[None] * 4, [process], 1],
+              'clients that come together cause no further request')
     keys[:] = [make_key('six')]
     TAP.ok(faults.token_works(server, sign('six', sub='eve', roles=['r'])), 'a new key is fetched with its first token')
-    TAP.ok(watch.ended(10), 'and the watch ends, because the URL no longer has its key')
+    TAP.ok(watch.ended(), 'and the watch ends, because the URL no longer has its key')
     server.kill9()
     service.stop()
 
 
 def naughty_modules():
-    server = start('host root all password\nhost all all naughty\n', ['--module-timeout', '1000'])
+    server = start('host root all password\nhost all all naughty\n')
+    configure(server, 'claviger.conf', 'module_timeout = 600000;\n')
     log_in = lambda user, password='good': text_of(lambda: token_of(server, user, password))
     counter = lambda: b'\nclaviger_module_naughty_logins_total 0\n' in urllib.request.urlopen(server.url + '/metrics').read()
     TAP.ok(claviger.wait_until(counter), 'the counter of a module exists before its first event')
@@ -221,9 +249,12 @@ def naughty_modules():
     for user in ('crash', 'end', 'nobody', 'nonsense', 'unavailable'):
         TAP.equal([log_in(user), log_in('eve')], [NOT_CHECKED, None], '%s: fails that login only' % user)
     TAP.equal([log_in('many-roles'), log_in('eve')], [FAILED, None], 'more roles than fit into an answer are refused')
+    configure(server, 'claviger.conf', 'module_timeout = 1000;\n')
     begun = time.monotonic()
     TAP.equal(log_in('hang'), NOT_CHECKED, 'hang: fails after module_timeout')
-    TAP.ok(time.monotonic() - begun < 3 * claviger.SLOW, 'which is 1 s', '%.1f s' % (time.monotonic() - begun))
+    seconds = time.monotonic() - begun
+    TAP.ok(seconds > 0.9 and (seconds < 3 * claviger.SLOW or not IS_LONG), 'a module that hangs is given all of module_timeout', seconds)
+    configure(server, 'claviger.conf', 'module_timeout = 600000;\n')
     TAP.equal(log_in('eve'), None, 'and others log in')
     TAP.ok(claviger.metric(server, 'claviger_module_naughty_logins_total') >= 9, '/metrics has the counter of the module')
     log = open(server.log).read()

@@ -12,9 +12,11 @@ sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), '..'
 import faults
 import claviger
 from claviger import error_of
+from clusterauth import Member
 from faults import AU, E, token_of, token_works, wait_for
 
 TAP = claviger.Tap()
+IS_LONG = bool(os.environ.get('CLAVIGER_LONG'))
 
 
 def set_hash(root, name, hashed):
@@ -44,7 +46,7 @@ def check_rotation(server):
     log_in = lambda *passwords: [error_of(lambda: token_of(server, 'alice', p)) is None for p in passwords]
     root = claviger.Client(server, token=token_of(server, 'root', 'root'))
     change = lambda password: faults.auth(root, 'UserChangePassword', name='alice', password=password)
-    configure(server, 'password_grace = 3;\n')
+    configure(server, 'password_grace = 3600;\n')
     change('second')
     TAP.equal(log_in('from etcd', 'second', 'third'), [True, True, False], 'password_grace: the earlier password works, too')
     change('third')
@@ -52,6 +54,8 @@ def check_rotation(server):
     TAP.ok('\n' not in hash_of(server, 'alice'), 'a dump shows the present hash')
     server.stop()
     server.start()
+    TAP.equal(log_in('second', 'third'), [True, True], 'the grace period of a password survives a restart')
+    Member.set_clock(server, 3601)
     TAP.ok(wait_for(lambda: log_in('second', 'third') == [False, True]), 'and it ends after its time')
     root.close()
     root = claviger.Client(server, token=token_of(server, 'root', 'root'))
@@ -68,11 +72,29 @@ def time_of(server, name):
     return time.monotonic() - begun
 
 
+def cost_of_hash(server, root, name):
+    """Give the user a password.  Returns the CPU seconds that its hash takes, which the load of the machine hardly affects."""
+    clock = ~claviger.auxiliary(server, 'authentica') << 3 | 2      # as clock_getcpuclockid() computes it
+    before = time.clock_gettime(clock)
+    faults.auth(root, 'UserChangePassword', name=name, password='expensive')
+    return time.clock_gettime(clock) - before
+
+
 def check_times(server):
     """A cheap old hash does not tell that its user exists."""
+    root = claviger.Client(server, token=token_of(server, 'root', 'root'))
+    faults.auth(root, 'UserAdd', name='bob', password='bob')
     configure(server, 'argon2_iterations = 1000;\n')
 
     time_of(server, 'nobody')
+    cost = min(cost_of_hash(server, root, 'bob') for _ in range(2))
+    faults.auth(root, 'UserDelete', name='bob')
+    root.close()
+    seconds = time_of(server, 'alice'), time_of(server, 'nobody')
+    TAP.ok(min(seconds) > cost / 3, 'a failed login takes the time of a current hash, even for a cheap hash or an unknown user',
+           (seconds, cost))
+    if not IS_LONG:
+        return
     # in turns, because the load of the machine changes
     pairs = [(time_of(server, 'alice'), time_of(server, 'nobody')) for _ in range(7)]
     alice, nobody = sorted(pairs, key=lambda pair: pair[0] / pair[1])[3]
@@ -84,7 +106,7 @@ def check_times(server):
 def check_first_guess(server):
     """Nor does a hash that costs more than those of today, also if nobody has logged in yet."""
     root = claviger.Client(server, token=token_of(server, 'root', 'root'))
-    faults.auth(root, 'UserChangePassword', name='alice', password='expensive')
+    cost = min(cost_of_hash(server, root, 'alice') for _ in range(2))
     root.close()
     with open(os.path.join(server.data, 'claviger.conf'), 'w') as conf:
         conf.write('argon2_iterations = 1;\n')
@@ -92,12 +114,17 @@ def check_first_guess(server):
     server.start()
     nobody, alice = min(time_of(server, 'nobody'), time_of(server, 'nobody')), time_of(server, 'alice')
     print('# the first wrong password for a user with an expensive hash %.0f ms, for nobody %.0f ms' % (alice * 1000, nobody * 1000))
-    TAP.ok(alice < 3 * nobody, 'the first wrong password takes as long for a user with an expensive hash as for nobody',
-           '%.3f and %.3f s' % (alice, nobody))
+    TAP.ok(nobody > cost / 3, 'after a start, the login of an unknown user is delayed to the cost of the most expensive hash',
+           (nobody, cost))
+    if IS_LONG:
+        TAP.ok(alice < 3 * nobody, 'the first wrong password takes as long for a user with an expensive hash as for nobody',
+               '%.3f and %.3f s' % (alice, nobody))
 
 
 def main():
-    server = claviger.Server(args=['--argon2-memory=64']).start()
+    server = claviger.Server(args=['--argon2-memory=64'])
+    Member.set_clock(server, 0)
+    server.start()
     with open(os.path.join(server.data, 'claviger.conf'), 'w') as conf:
         conf.write('argon2_iterations = 1;\n')
     server.stop()

@@ -5,7 +5,7 @@ stopped, and each way in which a token ends takes effect meanwhile.
 Values are not encrypted here, because only the authenticator has their keys.
 
 A token that a backend does not find waits for the stopped authenticator.  So "is not served" means that
-a short deadline passes; the same token is refused once the authenticator runs again.
+the backend responds to a later request first; the same token is refused once the authenticator runs again.
 """
 import base64
 import contextlib
@@ -28,11 +28,12 @@ from claviger import error_of, metric
 from cluster import Cluster
 from clusterauth import Member, fingerprint
 from faults import E, KV, UNAUTHENTICATED, auth, get, put, token_of, wait_for
+from rawgrpc import Call, Connection, Failed, catch_up
 from watching import Stream
 
 TAP = claviger.Tap()
 os.environ['CLAVIGER_MEMORY_ENCRYPTION'] = 'false'
-SHORT = 0.3                     # seconds for a request that must not be served
+SHORT = 0.3                     # the deadline of a write that must wait
 KEY_FILE = os.path.join(claviger._tmp, 'key')
 KEY, OTHER_KEY = 'k' * 32, 'o' * 32
 JWT = ['--auth-token=jwt,sign-method=HS256,ttl=1h,priv-key=' + KEY_FILE]
@@ -78,8 +79,21 @@ def read(server, token, timeout=60, **more):
     return on_new_connection(server, token, lambda client: get(client, b'a', timeout, **more))
 
 
-def is_served(server, token, **more):
-    return read(server, token, SHORT, **more) is None
+def is_served(server, token, serializable=False):
+    """Does a read on a new connection succeed before a later request that needs no authenticator?"""
+    with contextlib.closing(Connection(server.port)) as connection:
+        call = Call(connection, KV + 'Range', token, key=b'a', serializable=serializable)
+        if isinstance(server, Member) and not serializable:
+            # a follower asks the leader before it serves a read, and also before it refuses one
+            with contextlib.suppress(Failed):
+                Call(connection, KV + 'Range', key=b'a').next()
+        catch_up(connection)
+        return bool(call.data)
+
+
+def wait_past(moment):
+    """For a timer of the server whose expiry has no effect that could be polled."""
+    assert wait_for(lambda: time.monotonic() > moment)
 
 
 def txn(client, operation, timeout=60):
@@ -111,6 +125,7 @@ def start(*args, env=None):
     server.console = os.path.join(server.dir, '.s.PGSQL.5432')
     write(server.rules, RULES % '')
     server.args += ['--hba-file=' + server.rules, '--listen-console=unix://' + server.console]
+    Member.set_clock(server, 0)
     faults.set_up_auth(server.start())
     root = claviger.Client(server, token=token_of(server, 'root', 'root'))
     auth(root, 'RoleAdd', name='barred')
@@ -164,6 +179,7 @@ def check_reads(kind, server, root):
         TAP.equal(stream.get().events[0].kv.value, b'event', kind + ': a watch')
         TAP.equal(metric(server, 'claviger_token_cache_hits_total') - hits, 3, kind + ': the hits are counted')
         TAP.equal(error_of(lambda: get(alice, b'z'))[0], grpc.StatusCode.PERMISSION_DENIED, kind + ': permissions apply')
+        assert wait_for(lambda: is_served(server, token))
         TAP.ok(not is_served(server, token[:5] + ('A' if token[5] != 'A' else 'B') + token[6:]),
                kind + ': a token with another letter is not served')
         writes = [lambda: put(alice, b'a', b'early', SHORT),
@@ -245,6 +261,7 @@ def check_simple():
 
 def check_idle_time():
     ttl = 3
+    lifetime = ttl * 9 / 8 + 0.05       # the server adds the interval at which uses are reported
     points = faults.Points([('backend-awaits-reply', 'stop')])
     server, _ = start('--auth-token-ttl=%d' % ttl, env=points.env())
     for _ in range(10):
@@ -262,24 +279,24 @@ def check_idle_time():
     TAP.equal(errors, {None}, 'one read on each of many connections keeps a simple token alive')
     TAP.equal(read(server, idle), UNAUTHENTICATED, 'and no other token')
     for _ in range(10):
-        used, begun = token_of(server, 'alice', 'alice'), time.monotonic()
-        time.sleep(ttl - 1)
+        begun, used, issued = time.monotonic(), token_of(server, 'alice', 'alice'), time.monotonic()
+        wait_past(begun + ttl - 1)
         with stopped(server):
             points.arm('backend-awaits-reply', 'stop')
             read(server, used, 1)
             waiting = wait_for(lambda: [p.pid for p in claviger.processes(server)
                                         if p.is_stopped and p.comm == 'clav backend'], 2)
-        is_in_time = time.monotonic() - begun < ttl - 0.3
-        time.sleep(0.3)
+        token_of(server, 'root', 'root')        # the authenticator has caught up
+        is_in_time = time.monotonic() - begun < ttl
         for pid in waiting or ():
             os.kill(pid, signal.SIGCONT)
-        time.sleep(1.2)
+        wait_past(issued + lifetime)
         error = read(server, used)
         if is_in_time and time.monotonic() - begun < 2 * ttl - 1:
             break
     TAP.equal(error, None, 'a use counts even if the client has gone before the authenticator learns of it')
     with stopped(server):
-        time.sleep(ttl + 1)
+        wait_past(time.monotonic() + lifetime)
         TAP.ok(not is_served(server, used), 'an idle token is not served, though nobody has removed it')
     server.kill9()
 
@@ -295,9 +312,10 @@ def check_jwt():
     TAP.equal((errors, metric(server, VERIFICATIONS) - before), ({None}, 1), 'one verification for 25 connections')
     check_reads('JWT', server, root)
 
-    brief = sign(claims, 3 * claviger.SLOW)
+    brief = sign(claims, 600)
     TAP.equal(read(server, brief), None, 'a JWT with a short life is verified')
-    check_end('a JWT expires', server, brief, lambda: time.sleep(3 * claviger.SLOW), ends_watch=False)
+    check_end('a JWT expires', server, brief, lambda: Member.set_clock(server, 600), ends_watch=False)
+    Member.set_clock(server, 0)
     future = sign(dict(claims, revision=10 ** 6))
     read(server, future)
     with stopped(server):
@@ -306,7 +324,10 @@ def check_jwt():
     half = sign(claims, 4000)
     pid = authenticator(server)
     points.arm('tokencache-writing', 'stop')
-    TAP.ok(not is_served(server, half) and wait_for(lambda: faults.is_stopped(pid)) and not is_served(server, half),
+    first = Call(Connection(server.port), KV + 'Range', half, key=b'a')
+    is_writing = wait_for(lambda: faults.is_stopped(pid))
+    catch_up(first.connection)
+    TAP.ok(is_writing and not first.data and not is_served(server, half),
            'an entry that the authenticator has not finished is not served')
     TAP.equal(read(server, token), None, 'other entries are')
     write(KEY_FILE, OTHER_KEY)
@@ -376,18 +397,18 @@ def check_doubt():
     for name in ('rejected', 'promoted', 'other'):
         add_user(server, root, name)
         streams[name] = crowded_watch(server, name)
-    late = claviger.Client(server, token=token_of(server, 'rejected', 'rejected'))
-    put(late, b'a', b'')
+    late, token = Connection(server.port), token_of(server, 'rejected', 'rejected')
+    Call(late, KV + 'Put', token, key=b'a').next()
     with stopped(server):
         auth(root, 'UserGrantRole', user='promoted', role='barred')
         secret = put(root, b'a', b'secret')
         TAP.ok(goes_on(streams['other'], root), 'a new role of one user does not delay the watch of another')
         write(server.rules, RULES % 'host rejected all reject\n')
         reload(server)
-        stream = Stream(late)
-        stream.send(create_request=E.WatchCreateRequest(key=b'a'))
-        TAP.equal(stream.get(SHORT), None, 'after a reload, a new watch waits for the authenticator')
-    TAP.ok(stream.get().canceled and has_ended(streams['rejected']), 'a new rule refuses it, and ends the old one')
+        stream = Call(late, 'etcdserverpb.Watch/Watch', token, create_request=dict(key=b'a'))
+        catch_up(late)
+        TAP.ok(not stream.data and not stream.status, 'after a reload, a new watch waits for the authenticator')
+    TAP.ok(stream.next().canceled and has_ended(streams['rejected']), 'a new rule refuses it, and ends the old one')
     TAP.ok(streams['promoted'].ended() and
            all(event.kv.mod_revision < secret for answer in streams['promoted'].answers.queue for event in answer.events),
            'a watch gets no event after a role that a rule rejects, even if the authenticator is stopped')
@@ -452,6 +473,7 @@ def check_refused_use():
     token = token_of(server, 'alice', 'alice')
     write(server.rules, RULES % 'host alice all reject\n')
     reload(server)
+    assert wait_for(lambda: read(server, token))
     end = time.monotonic() + 5
     while time.monotonic() < end:
         read(server, token)
@@ -632,6 +654,8 @@ def check_cluster(kind, args):
         check_end('REVOKE TOKEN at another member', member, tokens['revoked'],
                   lambda: apply(lambda: leader.console().ask("REVOKE TOKEN '%s'" % fingerprint(tokens['revoked']))))
     with stopped(member):
+        last_probe = time.monotonic()
+        assert wait_for(lambda: is_served(member, tokens['cut']))
         with member.lagging() as ask:
             leader.call('Auth/UserDelete', name='late')
             outcomes = ask({'read': lambda: get(claviger.Client(member, token=tokens['late']), b'a', 2)})
@@ -639,7 +663,7 @@ def check_cluster(kind, args):
         TAP.equal(read(member, tokens['cut'], serializable=True), None, kind + ': a follower serves a serializable read')
         for other in cluster.others(member):
             other.pause()
-        time.sleep(2.1)
+        wait_past(last_probe + 2.1)
         TAP.ok(not is_served(member, tokens['cut'], serializable=True), kind + ': but not beyond auth_max_staleness')
     cluster.kill9()
 

@@ -143,8 +143,9 @@ def check_lifetime():
             break
     TAP.equal(outcomes, [None] * 5, 'a token in use outlives its lifetime')
     TAP.equal(error_of(lambda: get(idle)), BAD_TOKEN, 'an idle one does not')
-    time.sleep(2.5)
-    TAP.equal(error_of(lambda: get(used)), BAD_TOKEN, 'and the other neither, once idle')
+    # each attempt that succeeds renews the token, so the step is longer than its lifetime
+    TAP.equal(claviger.wait_until(lambda: error_of(lambda: get(used)), step=2.5), BAD_TOKEN,
+              'and the other neither, once idle')
     server.stop()
 
 

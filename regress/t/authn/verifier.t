@@ -121,7 +121,7 @@ def test_retry():
     """A server that has only P-256 asks the client for another key share."""
     with open(CA.file('openssl.cnf'), 'w') as file:
         file.write('openssl_conf = a\n[a]\nssl_conf = b\n[b]\nsystem_default = c\n[c]\nGroups = P-256\n')
-    server = start('--handshake-timeout=%d' % min(3000 * claviger.SLOW, 6000), env={'OPENSSL_CONF': CA.file('openssl.cnf')})
+    server = start(env={'OPENSSL_CONF': CA.file('openssl.cnf')})
     retried = connect(server)
     TAP.equal([[m[0] for m in retried.messages].count(transcript.CLIENT_HELLO), retried.put()], [2, 200],
               'a handshake with a HelloRetryRequest')
@@ -130,6 +130,9 @@ def test_retry():
     verifier = claviger.auxiliary(server, 'verifier')
     if TAP.requires(not claviger.SANITIZER, 'a build with a sanitizer has no system call filter'):
         TAP.like(open('/proc/%d/status' % verifier).read(), r'Seccomp:\s+2', 'the verifier has a filter for system calls')
+    with open(os.path.join(server.data, 'claviger.conf'), 'w') as file:
+        file.write('handshake_timeout = %d;\n' % min(3000 * claviger.SLOW, 6000))
+    assert claviger.run(os.path.join(claviger.BINDIR, 'clav_ctl'), 'reload', '-D', server.data)[0] == 0
     os.kill(verifier, signal.SIGSTOP)
     TAP.equal(connect(server).put(), None, 'without the verifier a client is not served')
     TAP.like(lambda: claviger.log_since(server, 0), 'the verifier has not accepted', 'and the log says why')

@@ -87,7 +87,7 @@ def check_events(server):
     wait_for(count(11))  # events of different connections have no order
     text_of(lambda: root.call('etcdserverpb.Maintenance/HashKV', E.HashKVRequest(), E.HashKVResponse))
     wait_for(count(12))
-    urllib.request.urlopen(server.url + '/health', timeout=10).close()
+    urllib.request.urlopen(server.url + '/health', timeout=60 * claviger.SLOW).close()
     get(alice, b'a')
     TAP.equal([(e['rpc'], e['class']) for e in last(3, count(13))],
               [('Lease/LeaseGrant', 'writes'), ('Maintenance/HashKV', 'denied'), ('KV/Range', 'reads')],
@@ -120,7 +120,7 @@ def check_required(server, alice):
                text_of(lambda: token_of(server, 'alice', 'alice'))], [NOT_AUDITED] * 3, 'audit_required: no answer')
     watch = Stream(alice)
     watch.send(create_request=E.WatchCreateRequest(key=b'a'))
-    TAP.ok(watch.ended(5), 'and no watch')
+    TAP.ok(watch.ended(), 'and no watch')
     os.rename(DIRECTORY + '.away', DIRECTORY)
     TAP.equal([text_of(lambda: get(alice, b'a')), text_of(lambda: put(alice, b'a1', b'x'))], [None, None], 'the sink works again')
     before = len(events())

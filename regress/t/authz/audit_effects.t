@@ -17,7 +17,7 @@ import faults
 from claviger import wait_until
 from cluster import call, pb
 from clusterauth import audit_events
-from rawgrpc import Call, Connection
+from rawgrpc import Call, Connection, catch_up
 from rawhttp2 import RST, frame
 
 TAP = claviger.Tap()
@@ -133,11 +133,6 @@ def test_dropped_response():
     TAP.equal(effect()['operations'], [{'op': 'delete', 'key': 'victim', 'deleted': 1}], 'but not the effect')
 
 
-def catch_up(connection):
-    """Returns when the backend has handled all that was sent.  Health checks have no events."""
-    Call(connection, 'grpc.health.v1.Health/Check').next()
-
-
 def test_client_leaves():
     worker = claviger.raft_worker(server)
     is_stopped = lambda: any(p.pid == worker and p.is_stopped for p in claviger.processes(server))
@@ -166,27 +161,34 @@ def test_client_leaves():
         TAP.ok(audit_events(FILE, user='root', **want), 'the client cancels and disconnects: %s' % want)
 
 
-def test_eviction():
-    """The postmaster evicts a backend with SIGINT."""
-    sql.ask('AUTH ENABLE PERMISSIVE')
+def evict_writer(key):
+    """The postmaster evicts a backend with SIGINT.  Returns whether the backend has waited, and the most that this took."""
     worker = claviger.raft_worker(server)
     connection = Connection(server.port)
     catch_up(connection)
     backend = claviger.backend_of(server, connection.socket)
     open(HOLD, 'w').close()
-    Call(connection, 'etcdserverpb.KV/Txn', None, success=[put(b'evicted')])
+    Call(connection, 'etcdserverpb.KV/Txn', None, success=[put(key.encode())])
     assert wait_until(lambda: faults.is_stopped(worker))
     trigger = '%s.end.%d' % (HOLD, backend)
     open(trigger, 'w').close()
     began = time.monotonic()
     os.kill(backend, signal.SIGINT)
-    TAP.ok(wait_until(lambda: not os.path.exists(trigger)), 'an evicted backend waits for an anonymous write')
+    has_waited = wait_until(lambda: not os.path.exists(trigger))
     os.kill(worker, signal.SIGCONT)
     wait_until(lambda: not os.path.exists('/proc/%d' % backend))
-    if time.monotonic() - began > 1.9:
-        TAP.skip('the machine is too slow for the 2 s that an evicted backend waits')
-        return
-    TAP.ok(audit_events(FILE, outcome='applied', operations=[{'op': 'put', 'key': 'evicted'}]), 'and audits its result')
+    return has_waited, time.monotonic() - began
+
+
+def test_eviction():
+    sql.ask('AUTH ENABLE PERMISSIVE')
+    # an evicted backend waits only 2 s, which a slow machine may miss
+    for key in ('evicted %d' % attempt for attempt in range(10)):
+        has_waited, seconds = evict_writer(key)
+        if not has_waited or seconds < 1.9:
+            break
+    TAP.ok(has_waited, 'an evicted backend waits for an anonymous write')
+    TAP.ok(audit_events(FILE, outcome='applied', operations=[{'op': 'put', 'key': key}]), 'and audits its result')
 
 
 server = console.Server(['--modules=audit_log sync=off file=' + FILE, '--audit-required', '--module-timeout=10m'],

@@ -10,7 +10,6 @@ import os
 import signal
 import sys
 import threading
-import time
 
 HERE = os.path.dirname(os.path.abspath(__file__))
 sys.path[:0] = [os.path.join(HERE, '..', '..', directory) for directory in ('lib', 'fault')]
@@ -97,8 +96,8 @@ for thread in threads:
 wait_until(lambda: all(served[name] >= flood[2] - 2 for name, flood in FLOODS.items()))
 other = claviger.Client(server, token=token)
 TAP.ok(all(call(other, 'KV/Put', key=b'other') for _ in range(20)), 'another client is not slowed down')
-time.sleep(float(os.environ.get('AUDIT_PAUSE', 0)))
-TAP.equal({name: served[name] for name, flood in FLOODS.items() if served[name] > flood[2]}, {}, 'each flood is slowed down')
+ahead = lambda: {name: served[name] for name, flood in FLOODS.items() if served[name] > flood[2]}
+TAP.equal(wait_until(ahead, float(os.environ.get('AUDIT_PAUSE', 0))), {}, 'each flood is slowed down')
 os.kill(module, signal.SIGCONT)
 for thread in threads:
     thread.join()

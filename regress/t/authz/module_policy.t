@@ -8,6 +8,7 @@ sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), '..'
 import faults
 import claviger
 from claviger import error_of
+from clusterauth import told
 from faults import E, auth, get, put, token_of, wait_for
 from watching import Stream
 
@@ -75,13 +76,13 @@ def check_tokens(server):
 
     reload(server, modules='"naughty"', rbac='false')
     # clav_ctl does not wait for the authenticator
-    wait_for(lambda: text_of(lambda: put(alice, b'a/open', b'x')) == DENIED, 1)
+    wait_for(lambda: text_of(lambda: put(alice, b'a/open', b'x')) == DENIED)
     TAP.equal([text_of(lambda: get(alice, b'a/open')), text_of(lambda: put(alice, b'a/open', b'x')),
                text_of(lambda: get(alice, b'zz')), text_of(lambda: get(alice, b'a/secret/x'))], [None, DENIED, None, DENIED],
               'rbac=false: what the module allows, and nothing else')
     TAP.equal(text_of(lambda: put(root, b'a/open', b'x')), None, 'but administrators may write')
     reload(server)
-    wait_for(lambda: text_of(lambda: get(alice, b'a/secret/x')) is None, 1)
+    wait_for(lambda: text_of(lambda: get(alice, b'a/secret/x')) is None)
     TAP.equal([text_of(lambda: get(alice, b'a/secret/x')), text_of(lambda: put(alice, b'a/fixed/x', b'x'))], [None, None],
               'the module goes, and so do its limits')
 
@@ -111,7 +112,8 @@ def check_certificates():
     watch = Stream(client('alice'))
     watch.create(key=b'a/open')
     reload(server)
-    TAP.equal(watch.ended(1), None, 'a reload that changes nothing for the certificate ends no watch')
+    put(client('alice'), b'a/open', b'later')
+    TAP.equal(told(watch), 'later', 'a reload that changes nothing for the certificate ends no watch')
     TAP.equal(server.stop(), 0, 'stops in order')
 
 
@@ -150,7 +152,7 @@ def check_many():
     with open(rules + '.new', 'w') as file:
         file.write('deny read everything for all\n')
     os.rename(rules + '.new', rules)
-    TAP.ok(all('permission denied' in watch.get(10).cancel_reason for watch in watches), 'all lose access soon after the rules change')
+    TAP.ok(all('permission denied' in watch.get().cancel_reason for watch in watches), 'all lose access soon after the rules change')
     server.kill9()
 
 

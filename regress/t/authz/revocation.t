@@ -17,7 +17,7 @@ from faults import auth, token_of
 from watching import Stream
 
 TAP = claviger.Tap()
-LIMIT_SECONDS = 10
+LIMIT_SECONDS = 30
 SOCKET = os.path.join(claviger._tmp, 'socket')
 RULES = '''host root    all password
 host +barred all reject

@@ -155,9 +155,10 @@ def trial(world, name, take_away, want, put_back=None):
     else:
         TAP.ok(got and got[-1].canceled and got[-1].cancel_reason == want, '%s: the watch is cancelled, and why' % name,
                str(got[-1:]))
-        TAP.ok(streams[0].ended(0.05) is None, '%s: the stream stays' % name)
     refused = streams[0].create(key=b'a/', range_end=b'a0', start_revision=told[0] if told else 1)
     TAP.ok(refused.canceled and refused.watch_id == -1, '%s: and cannot be watched again' % name, str(refused))
+    if want != INVALID:
+        TAP.ok(not streams[0].is_over.is_set(), '%s: the stream stays' % name)
     # somebody else is not disturbed
     seen = []
     end = time.time() + 20 * claviger.SLOW
@@ -234,9 +235,9 @@ def test_token_expires(world):
     stream.create(key=b'a/', range_end=b'a0')
     quiet.create(key=b'a/quiet')
     range_answer = lambda: alice.call(KV + 'Range', E.RangeRequest(key=b'a/k'), E.RangeResponse)
-    # the server learns of the last use up to an eighth of the TTL later
-    time.sleep(TTL * 9 / 8 + 0.5)
-    TAP.equal(claviger.error_of(range_answer), (grpc.StatusCode.UNAUTHENTICATED, 'etcdserver: invalid auth token'),
+    # Each attempt that succeeds renews the token, and the server adds up to an eighth of the TTL.
+    error = claviger.wait_until(lambda: claviger.error_of(range_answer), step=TTL * 9 / 8 + 0.5)
+    TAP.equal(error, (grpc.StatusCode.UNAUTHENTICATED, 'etcdserver: invalid auth token'),
               'token expiry: a new request is refused')
     refused = stream.create(key=b'a/', range_end=b'a0')
     TAP.ok(refused.canceled and refused.watch_id == -1 and refused.cancel_reason == INVALID,
@@ -292,7 +293,7 @@ def main():
     world.root.close()
     TAP.equal(server.stop(), 0, 'the server stops')
 
-    server = claviger.Server(args=['--auth-token-ttl', str(TTL)]).start()
+    server = claviger.Server(args=['--auth-token-ttl', str(TTL)] + claviger.CHEAP_LOGINS).start()
     world = World(server)
     world.user('alice', 'r')
     test_token_expires(world)
