@@ -47,16 +47,18 @@ def grant_suggested(tap, cluster, user):
     script = '\n'.join(rows or [])
     print('# ' + script.replace('\n', '\n# '))
     grants = [row.split(';')[0] for row in rows or [] if row.startswith('GRANT')]
-    tap.equal(sorted(grants), sorted(GRANTS[user] + ['GRANT %s_role TO %s' % (user, user)]), user + ': the suggested grants')
+    tap.equal(sorted(grants), sorted(GRANTS[user] + ['GRANT %s_role TO %s' % (user, user)]),
+              user + ': SUGGEST ROLE proposes exactly the expected grants')
     tap.equal([console.sqlstate(lambda: ask(member, script)) for member in (cluster[0], cluster[-1])], [None, None],
-              user + ': the statements run twice')
+              user + ': the suggested statements can be run twice')
     if user in OFFERS:
-        tap.ok('\n-- %s;' % OFFERS[user] in script, user + ': the wider grant is offered')
+        tap.ok('\n-- %s;' % OFFERS[user] in script, user + ': SUGGEST ROLE offers a wider grant as a comment')
         ask(cluster[0], OFFERS[user])
 
 
 def enable(tap, cluster):
-    return tap.ok(console.sqlstate(lambda: ask(cluster[0], 'AUTH ENABLE')) is None, 'AUTH ENABLE needs no FORCE',
+    return tap.ok(console.sqlstate(lambda: ask(cluster[0], 'AUTH ENABLE')) is None,
+                  'AUTH ENABLE succeeds without FORCE after the suggested grants',
                   ask(cluster[0], 'EXPLAIN AUTH ENABLE'))
 
 

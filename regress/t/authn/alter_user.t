@@ -120,35 +120,42 @@ def test_sessions(cluster):
     writes([member], old)
     writes([member], other)
     query = 'SELECT member FROM sessions WHERE uses_old_password AND id IN (SELECT session FROM session_credentials WHERE username = \'shop\')'
-    TAP.equal(root.ask(query), [], 'no session uses an old password')
+    TAP.equal(root.ask(query), [], 'no session is listed as using an old password before the change')
     root.ask("ALTER USER shop PASSWORD 'new' RETAIN CURRENT PASSWORD UNTIL '10 minutes'")
     member.get('k')
-    TAP.equal(root.ask(query), [[member.name]], 'a connection of another member does, although its last user does not')
+    TAP.equal(root.ask(query), [[member.name]],
+              'sessions lists a connection at another member on which any token has an old password')
     TAP.equal([cluster[0].ask("SELECT fingerprint FROM session_credentials WHERE username = 'shop'", user=user, password=user)
-               for user in ('guest', 'status')], [[], [[None]]], "other users see no row, and clav_status no fingerprint")
+               for user in ('guest', 'status')], [[], [[None]]],
+              'session_credentials hides rows from other users and fingerprints from clav_status')
     new = member.login('shop', 'new')
     for each in cluster:
         each.set_clock(700)
     cluster.wait(lambda: reads(cluster, old) == [BAD_TOKEN] * len(cluster), 'the end of UNTIL')
-    TAP.equal(logins(member, 'shop', 'shop') + reads([member], new) + root.ask(query), [BAD_LOGIN, None], 'UNTIL withdraws only the old password')
-    TAP.equal(root.ask("SELECT fingerprint FROM tokens WHERE username = 'shop'"), [[fingerprint(new)]], 'and removes its tokens')
+    TAP.equal(logins(member, 'shop', 'shop') + reads([member], new) + root.ask(query), [BAD_LOGIN, None],
+              'after UNTIL the old password is rejected, and tokens of the new one still work')
+    TAP.equal(root.ask("SELECT fingerprint FROM tokens WHERE username = 'shop'"), [[fingerprint(new)]],
+              'the tokens of an expired old password are removed from the table tokens')
 
 
 def test_audit(name, cluster, path):
     member = cluster[0]
     member.add_user('ann', 'clav_console')
     member.ask("ALTER USER ann PASSWORD 'secret word' RETAIN CURRENT PASSWORD")
-    TAP.ok('secret' not in str(audit_events(path, rpc='Auth/UserChangePassword', target_user='ann')[0]), name + ': the change has an event')
+    TAP.ok('secret' not in str(audit_events(path, rpc='Auth/UserChangePassword', target_user='ann')[0]),
+           name + ': the audit event of a password change does not contain the password')
     for state, password in ('current', 'secret word'), ('old', 'ann'):
         token = member.login('ann', password)
         reads([member], token)
         for rpc in 'Auth/Authenticate', 'KV/Range':
-            TAP.ok(audit_events(path, rpc=rpc, token=fingerprint(token), password_state=state), '%s: %s, %s password' % (name, rpc, state))
+            TAP.ok(audit_events(path, rpc=rpc, token=fingerprint(token), password_state=state),
+                   '%s: the audit event of %s shows that the %s password was used' % (name, rpc, state))
     member.ask('ALTER USER ann DISCARD OLD PASSWORD')
     reads([member], token)
-    TAP.ok(audit_events(path, refused_token=fingerprint(token)), name + ': the event of a withdrawn token names it')
+    TAP.ok(audit_events(path, refused_token=fingerprint(token)),
+           name + ': the audit event of a revoked token contains its fingerprint')
     TAP.equal(member.ask("SELECT count(*), min(password_state) FROM denials WHERE token = '%s'" % fingerprint(token)), [['2', 'old']],
-              name + ': and so do the denials')
+              name + ': denials lists a revoked token with the state of its password')
 
 
 def test_other_credentials(member):
@@ -166,22 +173,28 @@ def test_other_credentials(member):
     def attempts():
         clients = client, claviger.Client(member, token='of-a-module')
         return logins(member, 'eve', 'any') + [outcome(lambda: call(each, 'KV/Put', key=b'k')) for each in clients]
-    TAP.equal(attempts(), [None] * 3, 'CREATE USER ... NOLOGIN only excludes a password')
-    TAP.equal(root.ask("SELECT fingerprint FROM session_credentials WHERE kind = 'connection'"), [[None]], 'a certificate has no fingerprint')
+    TAP.equal(attempts(), [None] * 3, 'a user created with NOLOGIN can still use trust and a certificate')
+    TAP.equal(root.ask("SELECT fingerprint FROM session_credentials WHERE kind = 'connection'"), [[None]],
+              'session_credentials shows no token fingerprint for a certificate')
     root.ask('ALTER USER eve NOLOGIN; ALTER USER bot NOLOGIN')
     root.ask("APPLY PERMISSIONS $$ MANAGE USERS LIKE 'eve'; CREATE USER eve IN ROLE root, clav_status $$")
-    TAP.equal(attempts(), [BAD_LOGIN, clusterauth.DENIED, BAD_TOKEN], 'NOLOGIN refuses certificates, trust and modules, even after a file of permissions')
-    TAP.like(root.ask("EXPLAIN ACCESS eve READ KEY 'k'")[-1][-1], 'DENIED.*NOLOGIN', 'EXPLAIN ACCESS says so')
-    TAP.like(str([row for row in root.ask("EXPLAIN WHO CAN READ KEY 'k'") if row[0] == 'eve']), 'NOLOGIN', 'and WHO CAN')
-    TAP.like(member.log_text, r'eve.* failed.*\s*.*The user is disabled by NOLOGIN', 'and the log')
+    TAP.equal(attempts(), [BAD_LOGIN, clusterauth.DENIED, BAD_TOKEN],
+              'NOLOGIN blocks certificates, trust and modules, even after APPLY PERMISSIONS')
+    TAP.like(root.ask("EXPLAIN ACCESS eve READ KEY 'k'")[-1][-1], 'DENIED.*NOLOGIN',
+             'EXPLAIN ACCESS gives NOLOGIN as the reason for a denial')
+    TAP.like(str([row for row in root.ask("EXPLAIN WHO CAN READ KEY 'k'") if row[0] == 'eve']), 'NOLOGIN',
+             'EXPLAIN WHO CAN marks a user with NOLOGIN')
+    TAP.like(member.log_text, r'eve.* failed.*\s*.*The user is disabled by NOLOGIN',
+             'the log gives NOLOGIN as the reason for a failed login')
     root.ask('GRANT clav_auditor TO ann')
     users = claviger.run('env', 'CLAVIGER_USER=ann', 'CLAVIGER_PASSWORD=secret word', program('clavsql'),
                          '-h', member.dir, '-p', '5432', '-c', r'\du')[1]
-    TAP.like(users, 'eve .*NOLOGIN', 'and clavsql')
+    TAP.like(users, 'eve .*NOLOGIN', 'the user list of clavsql shows NOLOGIN')
     root.ask('ALTER USER eve LOGIN; ALTER USER bot LOGIN')
     root.ask("ALTER USER root PASSWORD 'next' RETAIN CURRENT PASSWORD")
-    TAP.equal(attempts(), [None] * 3, 'LOGIN admits them again')
-    TAP.equal(root.ask("SELECT uses_old_password FROM sessions WHERE pid = %d" % root.pid), [['t']], 'a console session continues too')
+    TAP.equal(attempts(), [None] * 3, 'ALTER USER ... LOGIN restores access by certificate, trust and module')
+    TAP.equal(root.ask("SELECT uses_old_password FROM sessions WHERE pid = %d" % root.pid), [['t']],
+              'a console session continues with a retained password')
 
 
 def test_refusals(member):
@@ -196,32 +209,38 @@ def test_refusals(member):
             (own, "own PASSWORD 'x' RETAIN CURRENT PASSWORD", '42501'), (own, "app PASSWORD 'x' DISCARD OLD PASSWORD", '42501')):
         TAP.equal(console.sqlstate(lambda: session.ask('ALTER USER ' + statement)), sqlstate, statement)
     own.ask("ALTER USER own PASSWORD 'x' DISCARD OLD PASSWORD")
-    TAP.equal(logins(member, 'own', 'own', 'x'), [BAD_LOGIN, None], 'users with clav_password replace their leaked password')
+    TAP.equal(logins(member, 'own', 'own', 'x'), [BAD_LOGIN, None],
+              'a user with clav_password can replace a leaked password at once')
 
 
 def test_backup_and_lockout(member):
     member.console().ask("ALTER USER app PASSWORD 'three' RETAIN CURRENT PASSWORD; ALTER USER own NOLOGIN")
     path = member.save(member.login('app', 'three'))
-    TAP.like(claviger.run(program('clav_dump'), '--for-etcd', path)[1], 'own.* has NOLOGIN', 'the way back to etcd names a disabled user')
+    TAP.like(claviger.run(program('clav_dump'), '--for-etcd', path)[1], 'own.* has NOLOGIN',
+             'clav_dump --for-etcd warns about a user with NOLOGIN')
     restored = Cluster(1, ARGS + ['--argon2-memory=128'], kind=clusterauth.Member)
     member = restored[0].restore(path)
     member.start()
-    TAP.equal(logins(member, 'app', 'three', 'two') + logins(member, 'own', 'x'), [None, None, BAD_LOGIN], 'a backup has both states')
+    TAP.equal(logins(member, 'app', 'three', 'two') + logins(member, 'own', 'x'), [None, None, BAD_LOGIN],
+              'a restored backup keeps retained passwords and NOLOGIN')
     old, app = member.login('app', 'two'), member.console('app', 'three')
     restored.wait(lambda: 'm=128' in app.value("SELECT password_scheme FROM users WHERE name = 'app'"), 'the new hash')
-    TAP.equal(reads([member], old) + logins(member, 'app', 'two'), [None, None], 'a new hash keeps the old password and its tokens')
+    TAP.equal(reads([member], old) + logins(member, 'app', 'two'), [None, None],
+              'rehashing the current password keeps the old password and its tokens valid')
     app.ask("ALTER USER root NOLOGIN FORCE; GRANT root TO none; ALTER USER own LOGIN; GRANT root TO own UNTIL '1 day'")
     TAP.equal(console.sqlstate(lambda: app.ask('ALTER USER app NOLOGIN')), '55000',
-              'administrators who are disabled, temporary or without a password do not count')
+              'NOLOGIN is refused if all other administrators are disabled, temporary or passwordless')
     app.ask('ALTER USER app NOLOGIN FORCE')
     member.stop()
     subprocess.run([program('clav_ctl'), 'rescue', '-D', member.data], input=b'rescued\n', check=True, capture_output=True)
     member.start()
     restored.wait(lambda: 'root has a new password' in member.log_text(), 'the rescue')
-    TAP.equal(logins(member, 'root', 'rescued') + logins(member, 'app', 'three'), [None, BAD_LOGIN], 'clav_ctl rescue enables root')
+    TAP.equal(logins(member, 'root', 'rescued') + logins(member, 'app', 'three'), [None, BAD_LOGIN],
+              'clav_ctl rescue lifts NOLOGIN from root, and from no other user')
     member.console('root', 'rescued').ask('AUTH DISABLE')
     member.console().ask('ALTER USER root NOLOGIN FORCE')
-    TAP.like(str(member.ask('AUTH ENABLE')), 'ALTER USER root LOGIN', 'AUTH ENABLE needs an enabled root')
+    TAP.like(str(member.ask('AUTH ENABLE')), 'ALTER USER root LOGIN',
+             'AUTH ENABLE fails with a hint while root has NOLOGIN')
     restored.stop()
 
 

@@ -145,17 +145,20 @@ def run(statement):
 def check_withdrawal(name, files, withdraw):
     places = list(zip(itertools.cycle(C), WAYS))
     lost, kept = ({way: member.open(way, who) for member, way in places} for who in (files, BYSTANDER))
-    TAP.is_empty([way for way in WAYS if not (works(lost[way]) and works(kept[way]))], name + ': all ways work before')
+    TAP.is_empty([way for way in WAYS if not (works(lost[way]) and works(kept[way]))],
+                 name + ': the certificate initially works on every kind of listener')
     silent = C[0].open('client', files)
     token = C[0].login('alice', 'alice')
     watches = [watch(C[1].grpc(files)), watch(C[2].grpc(files, token))]
     other = watch(C[2].grpc(BYSTANDER, token))
     withdraw()
     C[0].put('k', 'later')
-    TAP.is_empty([way for way, request in dict(lost, silent=silent).items() if works(request)], name + ': open connections are refused')
-    TAP.is_empty([way for member, way in places if member.admits(files, way)], name + ': so are new ones')
-    TAP.ok(all(map(ends_without_data, watches)), name + ': watches end without a later event')
-    TAP.ok(all(map(works, kept.values())) and clusterauth.told(other) == 'later', name + ': another certificate of the user works')
+    TAP.is_empty([way for way, request in dict(lost, silent=silent).items() if works(request)],
+                 name + ': requests on open connections are refused')
+    TAP.is_empty([way for member, way in places if member.admits(files, way)], name + ': new connections are refused')
+    TAP.ok(all(map(ends_without_data, watches)), name + ': watches are terminated without receiving a later event')
+    TAP.ok(all(map(works, kept.values())) and clusterauth.told(other) == 'later',
+           name + ': another certificate of the same user still works')
     other.close()
 
 
@@ -174,16 +177,18 @@ def test_expiry():
 def test_revocation():
     leaf, middle = make('/CN=alice', CA), make('/CN=middle', CA, is_ca=True)
     for name, files, revoked in ('revocation', leaf, leaf), ('revoked intermediate', make('/CN=alice', middle), middle):
-        check_withdrawal(name, files, lambda: TAP.like(run('REVOKE ' + named(revoked)), 'was in use by', name + ': is confirmed'))
+        check_withdrawal(name, files, lambda: TAP.like(run('REVOKE ' + named(revoked)), 'was in use by',
+                                                       name + ': REVOKE CERTIFICATE reports that the certificate was in use'))
         run('REINSTATE ' + named(revoked))
-        TAP.ok(all(member.admits(files) for member in C), name + ': can be undone')
+        TAP.ok(all(member.admits(files) for member in C),
+               name + ': REINSTATE CERTIFICATE restores access at every member')
     first = C[0].tls('client', leaf)
     first.sendall(b'GET /version HTTP/1.1\r\nHost: localhost\r\n\r\n')
     first.recv(1)
-    TAP.ok(not C[0].tls('client', leaf, first.session).session_reused, 'no TLS session is resumed')
+    TAP.ok(not C[0].tls('client', leaf, first.session).session_reused, 'the server does not resume TLS sessions')
     idle = watch(C[1].grpc(leaf))
     run('REVOKE ' + named(leaf))
-    TAP.ok(ends_without_data(idle), 'an idle connection is closed')
+    TAP.ok(ends_without_data(idle), 'REVOKE CERTIFICATE closes an idle connection')
 
 
 def test_writes_in_flight():
@@ -206,7 +211,8 @@ def test_writes_in_flight():
             assert wait_until(lambda: C.others(member)[0].get('k') == name.encode())
             withdraw()
             has_ended = ends_without_data(stream)
-        TAP.equal((has_ended, result.result()), (True, None), name + ': a committed write gets its result')
+        TAP.equal((has_ended, result.result()), (True, None),
+                  name + ': a committed write gets its response before the connection is closed')
         member.set_clock(0)
     os.remove(rules)
     member.restart()
@@ -222,7 +228,7 @@ def test_lagging_member():
         session.ask("PUT 'k' 'secret'")
         errors = ask({'put': lambda: call(writer, 'KV/Put', key=b'k'), 'get': lambda: call(reader, 'KV/Range', key=b'k')})
     TAP.ok(all(errors.values()) and member.get('k') == b'secret' and all(map(ends_without_data, watches)),
-           'a lagging member lets no write, read or event through', errors)
+           'a lagging member serves no write, read or event to a revoked certificate', errors)
 
 
 def test_spellings():
@@ -236,19 +242,25 @@ def test_spellings():
         issuers = [subject, text[text.index('Issuer:'):text.index('Validity')]] + [
             openssl(files, '-issuer', '-nameopt', option) for option in ('RFC2253', 'oneline,-esc_msb', 'compat')]
         status, output = ctl('revoke', files[0], '--', '-h', C[0].dir, '-p', '5432')
-        TAP.ok(status == 0 and 'check the spelling' in output, 'an unknown issuer is pointed out', output)
+        TAP.ok(status == 0 and 'check the spelling' in output, 'clav_ctl revoke warns about an unknown issuer', output)
         TAP.is_empty([pair for pair in zip(itertools.cycle(serials), issuers) for verb in ('REINSTATE', 'REVOKE')
-                      if session.error(verb + ' CERTIFICATE SERIAL $$%s$$ ISSUER $$%s$$' % pair)], 'spellings of serial %x' % number)
-    TAP.like(run('REVOKE ' + named(BYSTANDER).replace('serial=', 'f')), 'could not be checked', 'so is an unknown serial number')
+                      if session.error(verb + ' CERTIFICATE SERIAL $$%s$$ ISSUER $$%s$$' % pair)],
+                     'all common notations of serial number %x and its issuer are accepted' % number)
+    TAP.like(run('REVOKE ' + named(BYSTANDER).replace('serial=', 'f')), 'could not be checked',
+             'REVOKE CERTIFICATE warns about an unknown serial number')
     run('REVOKE ' + named(BYSTANDER).replace('Acme', 'Acne'))
-    TAP.ok(C[0].admits(BYSTANDER), 'serial number and issuer must both match')
+    TAP.ok(C[0].admits(BYSTANDER), 'a revocation applies only if both serial number and issuer match')
     ca = make('/CN=other CA', is_ca=True)[0]
-    TAP.equal([ctl('revoke', *force, ca, '--', '-h', C[0].dir, '-p', '5432')[0] for force in ([], ['--force'])], [1, 0], 'a CA needs --force')
+    TAP.equal([ctl('revoke', *force, ca, '--', '-h', C[0].dir, '-p', '5432')[0] for force in ([], ['--force'])], [1, 0],
+              'clav_ctl revoke requires --force for a CA certificate')
     os.makedirs(os.path.join(claviger._tmp, 'prepared', 'admin'))
-    TAP.like(ctl('revoke', '-D', os.path.join(claviger._tmp, 'prepared'), files[0])[1], "member's data directory", "a hint for a cluster's directory")
-    TAP.like(C[0].ask('REINSTATE ' + named(BYSTANDER)), 'not revoked', 'only a revocation can be undone')
+    TAP.like(ctl('revoke', '-D', os.path.join(claviger._tmp, 'prepared'), files[0])[1], "member's data directory",
+             "clav_ctl revoke gives a hint if -D names a cluster's directory")
+    TAP.like(C[0].ask('REINSTATE ' + named(BYSTANDER)), 'not revoked',
+             'REINSTATE CERTIFICATE fails for a certificate that is not revoked')
     for pair in ('1g', 'CN=a'), ('', 'CN=a'), ('1', 'Our CA'), ('1', ''):
-        TAP.like(str(C[0].ask("REVOKE CERTIFICATE SERIAL '%s' ISSUER '%s'" % pair)), 'must be', 'malformed: %r, %r' % pair)
+        TAP.like(str(C[0].ask("REVOKE CERTIFICATE SERIAL '%s' ISSUER '%s'" % pair)), 'must be',
+                 'REVOKE CERTIFICATE rejects the serial number %r with the issuer %r' % pair)
 
 
 def ctl(*arguments):
@@ -263,7 +275,8 @@ def test_audit():
     call(client, 'Auth/Authenticate', name='alice', password='alice')
     outcome(lambda: call(client, 'KV/Put', key=b'k'))
     for rpc in 'KV/Put', 'Auth/Authenticate':
-        TAP.ok(audit_events(member.audit, rpc=rpc, certificate_serial=serial(nobody)), 'the event of %s has the serial number' % rpc)
+        TAP.ok(audit_events(member.audit, rpc=rpc, certificate_serial=serial(nobody)),
+               "the audit event of %s contains the certificate's serial number" % rpc)
     session = C[0].console()
     denials = lambda files: session.ask("SELECT username, unproved, reason FROM denials WHERE certificate_serial = '%s'" % serial(files))
     run('REVOKE ' + named(revoked))
@@ -271,32 +284,40 @@ def test_audit():
     for files, reason in (revoked, 'is revoked'), (make('/CN=alice', CA, days=1), 'has expired'), (make('/CN=alice'), 'is from an unknown CA'):
         for _ in range(4):
             member.admits(files)
-        TAP.equal(wait_until(lambda: denials(files)), [['', 'CN=alice', 'certificate ' + reason]], 'one denial: ' + reason)
-        TAP.ok(audit_events(member.audit, user=None, unproved_serial=serial(files), error='certificate ' + reason), 'and an event')
+        TAP.equal(wait_until(lambda: denials(files)), [['', 'CN=alice', 'certificate ' + reason]],
+                  'denials has one row for repeated handshakes with a certificate that ' + reason)
+        TAP.ok(audit_events(member.audit, user=None, unproved_serial=serial(files), error='certificate ' + reason),
+               'a rejected certificate produces an audit event with the reason')
     member.set_clock(0)
     client.close()
     for _ in range(11):
         member.admits(make('/CN=flood'))
-    TAP.equal(denials(nobody), [['nobody', None, 'etcdserver: permission denied']], 'refused certificates displace no other denial')
+    TAP.equal(denials(nobody), [['nobody', None, 'etcdserver: permission denied']],
+              'a flood of rejected certificates does not displace other rows in denials')
 
 
 def test_subject_of_ca():
     files = make('/O=Acme, Inc./CN=Bob\'s CA', CA, extensions=['authorityKeyIdentifier=none', 'subjectKeyIdentifier=none'])
-    TAP.ok(not C[0].admits(files) and wait_until(lambda: 'same subject as its CA' in C[0].log_text()), 'the log names a subject of the CA')
+    TAP.ok(not C[0].admits(files) and wait_until(lambda: 'same subject as its CA' in C[0].log_text()),
+           "a certificate with its CA's subject is rejected, and the log says why")
     TAP.like(claviger.run(*C[0].command(), '--check', '--cert-file=' + files[0], '--key-file=' + files[1])[1],
-             'same subject as its CA', 'and so does --check')
+             'same subject as its CA', "--check reports a certificate that has its CA's subject")
 
 
 def test_durability():
     files = make('/CN=root', CA)
     session = C[0].sql(files, 'root')
     for own in files, CA:
-        TAP.like(str(outcome(lambda: session.ask('REVOKE ' + named(own)))), 'lock out', 'a session cannot revoke its own chain')
-    TAP.ok(works(lambda: session.ask('REVOKE %s FORCE' % named(files))), 'but with FORCE, and it learns the result')
+        TAP.like(str(outcome(lambda: session.ask('REVOKE ' + named(own)))), 'lock out',
+                 'a session cannot revoke its own certificate or CA without FORCE')
+    TAP.ok(works(lambda: session.ask('REVOKE %s FORCE' % named(files))),
+           'a session can revoke its own certificate with FORCE, and gets the result')
     listed = C[0].ask('SELECT * FROM revoked_certificates')
-    TAP.ok([serial(files), 'root'] in [row[::3] for row in listed], 'the table lists it', listed)
+    TAP.ok([serial(files), 'root'] in [row[::3] for row in listed],
+           'revoked_certificates lists the certificate and the user who revoked it', listed)
     run("CREATE USER viewer PASSWORD 'viewer' IN ROLE clav_console")
-    TAP.equal(C[0].ask('SELECT * FROM revoked_certificates', user='viewer', password='viewer'), [], 'but not to every user')
+    TAP.equal(C[0].ask('SELECT * FROM revoked_certificates', user='viewer', password='viewer'), [],
+              'an ordinary user sees no rows in revoked_certificates')
 
     def check(member, name):
         TAP.equal((member.ask('SELECT * FROM revoked_certificates'), member.admits(files), member.admits(BYSTANDER)),
@@ -309,7 +330,8 @@ def test_durability():
     check(joined, 'InstallSnapshot')
     saved = C[0].save(C[0].login('root', cluster.ROOT_PASSWORD))
     C.kill9()
-    TAP.like(claviger.run(os.path.join(claviger.BINDIR, 'clav_dump'), saved)[1], '"serial":"%s"' % serial(files), 'clav_dump shows it')
+    TAP.like(claviger.run(os.path.join(claviger.BINDIR, 'clav_dump'), saved)[1], '"serial":"%s"' % serial(files),
+             'clav_dump shows the revoked certificates in a snapshot')
     restored = cluster.Cluster(1, kind=Member)[0]
     restored.restore(saved)
     ctl('rescue', '-D', restored.data)
@@ -318,11 +340,12 @@ def test_durability():
     check(restored, 'a restore and a rescue')
     restored.ask('REINSTATE ' + named(files))
     restored.restart()
-    TAP.ok(restored.admits(files), 'after a rescue, root can reinstate the certificate for good')
+    TAP.ok(restored.admits(files), 'a certificate that root reinstates after a rescue stays valid across a restart')
     restored.call('Auth/AuthDisable', token=restored.login('root', cluster.ROOT_PASSWORD))
     stream = watch(restored.grpc(files))
     restored.ask("REVOKE %s; PUT 'k' 'later'" % named(files))
-    TAP.ok(ends_without_data(stream) and not restored.admits(files), 'a revocation also holds while authentication is off')
+    TAP.ok(ends_without_data(stream) and not restored.admits(files),
+           'a revoked certificate is rejected even while authentication is off')
     restored.kill9()
 
 

@@ -49,16 +49,17 @@ def main():
     auth(root, 'UserGrantRole', user='root', role='root')
     auth(root, 'AuthEnable')
     TAP.equal(error_of(lambda: auth(root, 'Authenticate', name='bob', password='bob')),
-              (S.INVALID_ARGUMENT, 'etcdserver: authentication failed, invalid user ID or password'), 'nobody gets a token')
+              (S.INVALID_ARGUMENT, 'etcdserver: authentication failed, invalid user ID or password'),
+              'Authenticate fails when auth_token is empty')
 
     lease = root.call('etcdserverpb.Lease/LeaseGrant', E.LeaseGrantRequest(TTL=1), E.LeaseGrantResponse).ID
     root.call('etcdserverpb.KV/Put', E.PutRequest(key=b'leased', lease=lease), E.PutResponse)
-    TAP.ok(claviger.wait_until(lambda: not get(root, b'leased').kvs), 'leases expire without tokens')
+    TAP.ok(claviger.wait_until(lambda: not get(root, b'leased').kvs), 'leases expire when auth_token is empty')
 
-    TAP.ok('"health":"true"' in health(http, 'root'), 'the listener for HTTP takes a good certificate')
-    TAP.equal(health(http, 'alice'), '', 'and refuses a revoked one')
-    TAP.equal(error_of(lambda: get(alice, b'a'))[0], S.UNAVAILABLE, 'as gRPC does')
-    TAP.equal(server.stop(), 0, 'stops in order')
+    TAP.ok('"health":"true"' in health(http, 'root'), 'the HTTP listener accepts a valid certificate')
+    TAP.equal(health(http, 'alice'), '', 'the HTTP listener rejects a revoked certificate')
+    TAP.equal(error_of(lambda: get(alice, b'a'))[0], S.UNAVAILABLE, 'the gRPC listener rejects a revoked certificate')
+    TAP.equal(server.stop(), 0, 'the server stops cleanly')
     TAP.done()
 
 

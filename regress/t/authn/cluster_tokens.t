@@ -40,8 +40,8 @@ def check_idle_time(cluster):
         # Was it in use, or did the machine let it lie for too long?
         if max(longest, time.monotonic() - last) < 1:
             break
-    TAP.equal(outcomes, VALID, 'a token in use at one member lives on at the others')
-    TAP.equal(reads(cluster, idle), VOID, 'an idle one ends everywhere')
+    TAP.equal(outcomes, VALID, 'a token that is in use at one member stays valid at the others')
+    TAP.equal(reads(cluster, idle), VOID, 'an idle token expires at every member')
     # Its time of issue lies in the future of the others, so only the removal keeps it from coming back.
     cluster.wait(lambda: b'op="LoginsExpired"' in urllib.request.urlopen(cluster[0].url + '/metrics').read(), 'its removal')
     return idle
@@ -50,23 +50,27 @@ def check_idle_time(cluster):
 def check_snapshot(cluster):
     leader, away = cluster.leader(), cluster.followers()[0]
     revoked = log_in(leader)
-    TAP.equal(reads(cluster, revoked), VALID, 'A5: a token is valid on every member')
+    TAP.equal(reads(cluster, revoked), VALID, 'a token is valid at every member')
     away.stop()
     leader.revoke(revoked)
     leader.call('Auth/RoleAdd', name='r')
     leader.call('Auth/RoleGrantPermission', name='r', perm=protos['authpb'].Permission(key=b'k'))
     token, granted = log_in(leader), leader.login('eve', 'good')
-    TAP.ok(bytes.fromhex(fingerprint(token)) not in leader.snapshot(token), 'a backup has no logins')
+    TAP.ok(bytes.fromhex(fingerprint(token)) not in leader.snapshot(token), 'a snapshot does not contain simple tokens')
     forget_log(cluster.running())
     cluster.start()
     cluster.wait_applied()
     TAP.ok('fetched a snapshot' in away.log_text(), 'a member catches up through a snapshot', away.log_text())
-    TAP.equal(reads(cluster, token), VALID, 'a token that it has missed is valid there')
-    TAP.equal(reads(cluster, granted), VALID, 'so is one whose roles a module has given')
-    TAP.equal(reads(cluster, revoked), VOID, 'a revocation that it has missed counts')
+    TAP.equal(reads(cluster, token), VALID,
+              'a token issued while a member was down is valid after it installs a snapshot')
+    TAP.equal(reads(cluster, granted), VALID,
+              'a token with roles from a module is valid after a member installs a snapshot')
+    TAP.equal(reads(cluster, revoked), VOID,
+              'a token revoked while a member was down is rejected after it installs a snapshot')
     cluster.stop()
     cluster.start()
-    TAP.equal(reads(cluster, token) + reads(cluster, revoked), VALID + VOID, 'both hold after a restart of all')
+    TAP.equal(reads(cluster, token) + reads(cluster, revoked), VALID + VOID,
+              'tokens and revocations survive a restart of the whole cluster')
     return token
 
 
@@ -86,9 +90,10 @@ def check_rescue(cluster):
                    check=True, capture_output=True)
     member.start()
     cluster.wait(lambda: 'root has a new password' in member.log_text(), 'the rescue')
-    TAP.equal([outcome(lambda: m.login('root', 'rescued')) for m in cluster], VALID, 'a rescue at a follower counts everywhere')
+    TAP.equal([outcome(lambda: m.login('root', 'rescued')) for m in cluster], VALID,
+              "clav_ctl rescue at a follower changes root's password at every member")
     cluster.token = member.login('root', 'rescued')
-    TAP.equal(len({m.call('Maintenance/Hash').hash for m in cluster}), 1, 'and the members have the same state')
+    TAP.equal(len({m.call('Maintenance/Hash').hash for m in cluster}), 1, 'all members have the same hash after a rescue')
 
 
 def check_simple():
@@ -107,10 +112,10 @@ def check_simple():
     cluster.stop()
     cluster.start()
     token = check_snapshot(cluster)
-    TAP.equal(reads(cluster, idle), VOID, 'an expired token does not come back')
+    TAP.equal(reads(cluster, idle), VOID, 'an expired token stays invalid after a restart with a longer TTL')
     check_downtime(cluster, token)
     check_rescue(cluster)
-    TAP.equal(reads([cluster.add().start()], cluster.token), [None], 'a new member knows the tokens')
+    TAP.equal(reads([cluster.add().start()], cluster.token), [None], 'a new member accepts existing tokens')
     cluster.kill9()
 
 
@@ -131,7 +136,8 @@ def check_jwt():
         new = leader.login('alice', 'new')
         TAP.equal(ask({'new': lambda: slow.put('k', '', token=new), 'old': lambda: slow.put('k', '', token=old),
                        'login': lambda: slow.login('alice', 'alice')}),
-                  {'new': None, 'old': BAD_TOKEN, 'login': BAD_LOGIN}, 'JWTs at a follower that has missed a new password')
+                  {'new': None, 'old': BAD_TOKEN, 'login': BAD_LOGIN},
+                  'a follower that has not applied a password change accepts only the new JWT')
 
     def rehashes_after_logins():
         for member in cluster:
@@ -142,13 +148,16 @@ def check_jwt():
         assert status == 0, log
         return log.count('user-rehash')
     before = rehashes_after_logins()
-    TAP.equal(rehashes_after_logins(), before, 'members with different costs do not hash a password in turn')
+    TAP.equal(rehashes_after_logins(), before, 'members with different hash costs do not keep rehashing a password')
 
     slow.set_clock(1800)
-    TAP.equal(reads([slow], log_in(leader)) + reads([leader], log_in(slow)), [None] * 2, 'clocks may differ by less than the ttl')
+    TAP.equal(reads([slow], log_in(leader)) + reads([leader], log_in(slow)), [None] * 2,
+              'JWTs work between members whose clocks differ by less than the TTL')
     slow.set_clock(7200)
-    TAP.equal(reads([slow], leader.add_user('bob')), [BAD_TOKEN], 'a clock that is further ahead ends the JWTs of others')
-    TAP.equal(reads(cluster, log_in(slow)), [None] * 2, 'the next login there helps')
+    TAP.equal(reads([slow], leader.add_user('bob')), [BAD_TOKEN],
+              "a member whose clock is ahead by more than the TTL rejects other members' JWTs")
+    TAP.equal(reads(cluster, log_in(slow)), [None] * 2,
+              'a JWT from the member whose clock is ahead works at every member')
     cluster.kill9()
 
 

@@ -376,7 +376,8 @@ def test_event(site, event):
     for client in clients:
         client.open(NEW)
     TAP.is_empty([line for client in clients for line in client.judge(may_time_out)],
-                 '%s: %s (%d cells)' % (site.name, event.name, sum(len(client.requests) for client in clients)))
+                 '%s: after the event "%s", all %d requests follow doc/credentials.md' %
+                 (site.name, event.name, sum(len(client.requests) for client in clients)))
     for connection in connections.values():
         connection.close()
 
@@ -394,7 +395,8 @@ def test_lost_permission(site):
             outcome = next(request, 'served')
         except Failed as error:
             outcome = str(error)
-        TAP.like(outcome, 'permission denied', '%s: a %s ends with its permission' % (site.name, driver_name.replace('_', ' ')))
+        TAP.like(outcome, 'permission denied',
+                 '%s: a %s is terminated when its permission is revoked' % (site.name, driver_name.replace('_', ' ')))
         client.connection.close()
 
 
@@ -413,7 +415,7 @@ def test_site(*arguments):
 def main():
     TAP.equal({each.rpc for each in DRIVERS if each.column == LASTING and each.group not in CONSOLE} | set(EXEMPT),
               {path for path, rpc in RPCS.items() if rpc.kind != 'RPC_UNARY' or 'RPC_FLAG_ENDLESS' in rpc.flags},
-              'each lasting request of rpclist.h has a driver or an exemption')
+              'the test covers or exempts each long-running RPC in rpclist.h')
     sites = [(SIMPLE, False, {MODULE_LOGIN, CERTIFICATE}), (JWT, True, FOREIGN_TOKENS | {CERTIFICATE})]
     for site in itertools.product((SIMPLE, JWT), (False, True)) if IS_FULL else sites:
         test_site(*site)

@@ -38,7 +38,7 @@ def test_user_add():
     check_refused('empty', 'a user who was added with it')
     TAP.ok(claviger.error_of(lambda: call(API, 'Auth/UserAdd', name='zero', password='\0x')), 'UserAdd rejects a password with a zero byte')
     call(API, 'Auth/UserChangePassword', name='empty', password='later')
-    TAP.ok(works('empty', 'later'), 'such a user can be given a password later')
+    TAP.ok(works('empty', 'later'), 'a user who was added with an empty password can be given one later')
     call(API, 'Auth/UserChangePassword', name='empty', password='')
     check_refused('empty', 'a user whose password was changed to the empty one')
 
@@ -47,10 +47,10 @@ def test_stored_hashes():
     for user, hashed in HASHES.items():
         ROOT.ask("CREATE USER %s PASSWORD 'x' IN ROLE clav_console" % user)
         call(API, 'Auth/UserChangePassword', name=user, hashedPassword=hashed)
-        check_refused(user, 'a stored %s hash of it' % user)
+        check_refused(user, 'a stored %s hash of the empty password' % user)
         ROOT.ask("ALTER USER %s PASSWORD 'new' RETAIN CURRENT PASSWORD" % user)
-        check_refused(user, 'a retained %s hash of it' % user)
-        TAP.ok(works(user, 'new'), 'but the new password beside the retained %s hash works' % user)
+        check_refused(user, 'a retained %s hash of the empty password' % user)
+        TAP.ok(works(user, 'new'), 'a new password works while the %s hash of an empty one is retained' % user)
 
 
 def test_statements():
@@ -64,7 +64,7 @@ def test_modules():
     users = write('users', 'filed:%s:clav_console\n' % HASHES['bcrypt'])
     tokens = write('tokens', '%s:holder:clav_console\n' % hashlib.sha256(TOKEN.encode()).hexdigest())
     SERVER.set_rules('host all all auth_file file=%s tokens=%s\n' % (users, tokens))
-    check_refused('filed', 'a user whom a module accepts with it')
+    check_refused('filed', 'a user whose empty password a module would accept')
     TAP.ok(works(TOKEN, ''), 'a token as the user name needs no password')
 
 

@@ -32,7 +32,8 @@ def etcdctl(name, *arguments):
 
 
 def expect(name, arguments, status, output):
-    TAP.equal(etcdctl(name, *arguments.split()), (status, output), '%s: %s' % (name, arguments))
+    TAP.equal(etcdctl(name, *arguments.split()), (status, output),
+              'etcdctl prints the expected output with the certificate "%s": %s' % (name, arguments))
 
 
 def expect_refused_handshake(name, reason):
@@ -41,9 +42,9 @@ def expect_refused_handshake(name, reason):
         status, output = etcdctl(name, *SHORT, 'get', 'hello')
         if status == 0 or re.search(pattern, claviger.log_since(SERVER, 0)):
             break
-    TAP.ok(status != 0, '%s is refused' % (name or 'no certificate'))
-    TAP.unlike(output, 'world|rooted', '  and sees nothing')
-    TAP.like(lambda: claviger.log_since(SERVER, 0), pattern, '  the log says: ' + reason)
+    TAP.ok(status != 0, 'etcdctl fails with the certificate "%s"' % (name or '(none)'))
+    TAP.unlike(output, 'world|rooted', 'a client whose handshake is rejected receives no data')
+    TAP.like(lambda: claviger.log_since(SERVER, 0), pattern, 'the log gives the reason for a failed handshake: ' + reason)
 
 
 expect('root', 'user add root:root', 0, 'User root created\n')
@@ -73,7 +74,8 @@ expect('nameless', 'alarm list', 1, NO_USER)
 expect('unknown', 'alarm list', 0, '')
 expect('unknown', 'get hello', 1, DENIED)
 expect('unknown', 'member list', 1, DENIED)
-TAP.like(etcdctl('unknown', 'endpoint', 'health')[1], ' is healthy: ', 'unknown: endpoint health')
+TAP.like(etcdctl('unknown', 'endpoint', 'health')[1], ' is healthy: ',
+         'endpoint health succeeds with a CN that matches no user')
 
 expect_refused_handshake('foreign', 'self.signed|unable to get (local )?issuer')
 expect_refused_handshake('late', 'expired')

@@ -37,10 +37,11 @@ TRANSCRIPT = [
 
 server = claviger.Server(claviger.CHEAP_LOGINS).start()
 for arguments, status, output in TRANSCRIPT:
-    TAP.equal(server.etcdctl(*arguments.split()), (status, output), 'etcdctl ' + arguments)
+    TAP.equal(server.etcdctl(*arguments.split()), (status, output),
+              'the output and exit status are as with etcd: etcdctl ' + arguments)
 
 log = claviger.log_since(server, 0)
-TAP.unlike(log, 'argon2', 'no hash in the log')
-TAP.unlike(log, 'alice:|wrong', 'no password in the log')
+TAP.unlike(log, 'argon2', 'the log contains no password hash')
+TAP.unlike(log, 'alice:|wrong', 'the log contains no password')
 TAP.equal(server.stop(), 0, 'the server stops cleanly')
 TAP.done()

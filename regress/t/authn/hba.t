@@ -43,27 +43,37 @@ def test_passwords_and_tokens(server):
     token = token_of(server, 'alice', 'alice')
     client = claviger.Client(server, token=token)
     watch = Stream(client)
-    TAP.ok(watch.create(key=b'a').created, 'alice watches')
+    TAP.ok(watch.create(key=b'a').created, 'a watch is created before any HBA rules exist')
 
-    TAP.equal(set_rules(server, 'host root all password\nhost all 10.0.0.0/8 password\n'), None, 'rules for root alone')
+    TAP.equal(set_rules(server, 'host root all password\nhost all 10.0.0.0/8 password\n'), None,
+              'the server reloads rules that admit only root from this address')
     TAP.ok(watch.ended(1 if os.environ.get('CLAVIGER_LONG') else 20), 'a watch is terminated when no rule matches its user any more')
-    TAP.equal(text_of(lambda: put(client, b'a', b'x')), INVALID, 'the token of alice does not work any more')
-    TAP.equal(text_of(lambda: token_of(server, 'alice', 'alice')), FAILED, 'nor does the password')
-    TAP.equal(text_of(lambda: token_of(server, 'root', 'root')), None, 'root logs in')
+    TAP.equal(text_of(lambda: put(client, b'a', b'x')), INVALID,
+              'an existing token is rejected when no rule matches its user')
+    TAP.equal(text_of(lambda: token_of(server, 'alice', 'alice')), FAILED, 'a login fails when no rule matches its user')
+    TAP.equal(text_of(lambda: token_of(server, 'root', 'root')), None,
+              'a login succeeds when a password rule matches its user')
 
-    TAP.equal(set_rules(server, 'host +reader all token\nhost all all password\n'), None, 'a rule for tokens only')
-    TAP.equal(text_of(lambda: token_of(server, 'alice', 'alice')), None, 'alice has not the role')
+    TAP.equal(set_rules(server, 'host +reader all token\nhost all all password\n'), None,
+              'the server reloads a rule with the method token')
+    TAP.equal(text_of(lambda: token_of(server, 'alice', 'alice')), None,
+              'a rule for a role does not apply to a user without that role')
     set_rules(server, 'host +r all token\nhost all all password\n')
-    TAP.equal(text_of(lambda: token_of(server, 'alice', 'alice')), FAILED, 'with the role, alice may not log in from here')
-    TAP.equal(text_of(lambda: put(claviger.Client(server, token=token), b'a', b'x')), None, 'but use a token')
+    TAP.equal(text_of(lambda: token_of(server, 'alice', 'alice')), FAILED,
+              'the method token rejects a login with a password')
+    TAP.equal(text_of(lambda: put(claviger.Client(server, token=token), b'a', b'x')), None,
+              'the method token accepts an existing token')
 
     set_rules(server, 'host alice all trust\nhost root all password\n')
-    TAP.equal(text_of(lambda: token_of(server, 'alice', 'anything')), None, 'trust: any password')
+    TAP.equal(text_of(lambda: token_of(server, 'alice', 'anything')), None, 'the method trust accepts any password')
     plain = claviger.Client(server)
-    TAP.equal(text_of(lambda: put(plain, b'a', b'x')), None, 'and without a login, the one user of the rule')
-    TAP.equal(text_of(lambda: token_of(server, 'nobody', 'x')), FAILED, 'no rule for a user: refused')
+    TAP.equal(text_of(lambda: put(plain, b'a', b'x')), None,
+              'a trust rule for one user gives that user to a client without a token')
+    TAP.equal(text_of(lambda: token_of(server, 'nobody', 'x')), FAILED,
+              'the login of an unknown user fails when no rule matches')
     set_rules(server, 'host alice,bob all trust\nhost root all password\n')
-    TAP.equal(text_of(lambda: put(claviger.Client(server), b'a', b'x')), NO_USER, 'two users in the rule: a connection is neither')
+    TAP.equal(text_of(lambda: put(claviger.Client(server), b'a', b'x')), NO_USER,
+              'a trust rule for two users gives no user to a client without a token')
 
 
 def test_refused_before(server):
@@ -76,8 +86,9 @@ def test_refused_before(server):
     watch.create(key=b'a')
     auth(root, 'RoleAdd', name='late')
     auth(root, 'UserGrantRole', user='alice', role='late')
-    TAP.ok(wait_for(lambda: text_of(lambda: get(alice, b'a')) == INVALID), 'a role changes which rule decides')
-    TAP.ok(watch.ended(), 'the watch ends without a reload')
+    TAP.ok(wait_for(lambda: text_of(lambda: get(alice, b'a')) == INVALID),
+           'a token is rejected once its user gets a role that a rule rejects')
+    TAP.ok(watch.ended(), 'a watch is terminated once its user gets a role that a rule rejects')
     auth(root, 'RoleDelete', role='late')
 
 
@@ -92,9 +103,10 @@ def test_peer():
     set_rules(server, 'local alice peer map=os\nhost all all reject\n', 'os %s alice\n' % me)
     server.endpoint = 'unix:' + path
     TAP.equal([text_of(lambda: put(claviger.Client(server), key, b'x')) for key in (b'a', b'z')],
-              [None, 'etcdserver: permission denied'], 'peer: the operating system names the user')
+              [None, 'etcdserver: permission denied'], 'the method peer maps the operating system user to a stored user')
     set_rules(server, 'local alice peer\nhost all all reject\n')
-    TAP.equal(text_of(lambda: put(claviger.Client(server), b'a', b'x')), NO_USER, 'without the map, the name is another')
+    TAP.equal(text_of(lambda: put(claviger.Client(server), b'a', b'x')), NO_USER,
+              'the method peer without a map rejects a different user name')
     server.kill9()
 
 
@@ -120,14 +132,16 @@ def test_certificates():
     set_rules(server, 'hostssl root all password\nhostssl all all cert map=people\n',
               'people alice.smith alice\npeople URI:/^spiffe://prod/(.*)$ \\1\npeople root root\n')
     write = lambda name: text_of(lambda: put(client(name), b'a', b'x'))
-    TAP.equal([write('alice.smith'), write('machine')], [None, None], 'cert: a CN, and a URI of the certificate, are mapped')
-    TAP.equal(write('liar'), NO_USER, 'a CN that looks like a URI is none')
+    TAP.equal([write('alice.smith'), write('machine')], [None, None],
+              'the method cert maps both a CN and a URI SAN to a user')
+    TAP.equal(write('liar'), NO_USER, 'a CN that looks like a URI does not match a map entry for URIs')
     TAP.equal([write('long1024'), write('long1025')], ['etcdserver: permission denied', NO_USER],
-              'a name that no user can have is none')
-    TAP.equal(write('root'), NO_USER, 'a certificate for root, whose rule demands a password')
+              'a mapped name longer than 1024 bytes gives no user')
+    TAP.equal(write('root'), NO_USER, "a certificate gives no user if that user's rule requires a password")
     for pattern, want in (('^x', None), (r'^(.|..)+\s', NO_USER)):
         set_rules(server, 'hostssl guest all cert map=people\nhostssl alice all trust\n', 'people URI:/%s guest\n' % pattern)
-        TAP.equal(write('long1024'), want, 'the next rule decides only if the search of a map has ended: ' + pattern)
+        TAP.equal(write('long1024'), want,
+                  "the next rule applies only if the map's regular expression stayed within its limit: " + pattern)
     server.kill9()
 
 
@@ -146,7 +160,8 @@ def test_listener_for_both():
                         ('hostssl all all reject\nhost all all password\n', [None, FAILED]),
                         ('hostssl all all password\n', [FAILED, None])):
         set_rules(server, rules)
-        TAP.equal(log_in(), want, 'plain and TLS on one port: ' + rules.split('\n')[0])
+        TAP.equal(log_in(), want,
+                  'on a port for both plain text and TLS, logins follow the rule: ' + rules.split('\n')[0])
     server.kill9()
 
 
@@ -158,28 +173,33 @@ def test_root_locked_out(server):
     for rules in ('host alice all password', 'host root all token', 'host +root all reject; host all all password',
                   'host root 10.0.0.0/8 reject; host all 10.1.0.0/16 password',
                   'host root 0.0.0.0/0 reject; host root ::/0 reject; host all all password'):
-        TAP.equal(warns(rules), True, 'a warning that root is locked out: ' + rules)
-    TAP.ok(text_of(lambda: token_of(server, 'root', 'root')), 'and root is')
+        TAP.equal(warns(rules), True, 'a reload warns that root is locked out by: ' + rules)
+    TAP.ok(text_of(lambda: token_of(server, 'root', 'root')), 'root cannot log in under rules that lock it out')
     TAP.like(claviger.run(os.path.join(claviger.BINDIR, 'clav_ctl'), 'reload', '-D', server.data)[1],
-             'settings reloaded\nwarning: .* no rule allows the user root to log in$', 'clav_ctl reload says so')
+             'settings reloaded\nwarning: .* no rule allows the user root to log in$',
+             'clav_ctl reload prints the warning that root is locked out')
     for rules in ('local root peer; host root all reject', 'host +root all password', 'console /^r local peer',
                   'hostnossl root all reject; host all all password', 'host root 10.0.0.0/16 reject; host all 10.0.0.0/8 password',
                   'host root ::/0 reject; host all all password'):
-        TAP.equal(warns(rules), False, 'no warning: ' + rules)
-    TAP.equal(text_of(lambda: token_of(server, 'root', 'root')), None, 'a reload has let root in again')
+        TAP.equal(warns(rules), False, 'a reload does not warn that root is locked out by: ' + rules)
+    TAP.equal(text_of(lambda: token_of(server, 'root', 'root')), None,
+              'root can log in again after the rules are corrected')
 
 
 def test_mistakes(server):
     said = set_rules(server, 'host all all password\nhost all all nosuchmodule\n')
-    TAP.ok(said and 'claviger_hba.conf line 2 column 14: module nosuchmodule' in said, 'clav_ctl reload names the line', str(said))
-    TAP.equal(text_of(lambda: token_of(server, 'alice', 'anything')), None, 'and the old rules stay')
+    TAP.ok(said and 'claviger_hba.conf line 2 column 14: module nosuchmodule' in said,
+           'clav_ctl reload reports the line and column of an invalid rule', str(said))
+    TAP.equal(text_of(lambda: token_of(server, 'alice', 'anything')), None,
+              'the old rules stay in force after a failed reload')
     said = set_rules(server, 'host all all auth_delay\n')
-    TAP.ok(said and 'not an authentication method' in said, 'a module that is no method', str(said))
+    TAP.ok(said and 'not an authentication method' in said,
+           'a rule that names a module without authentication is rejected', str(said))
     for modules, why in (('password_policy, auth_delay', 'semicolon'), ('example password_file=/etc/hostname', 'list it in claviger_hba.conf')):
         with open(os.path.join(server.data, 'claviger.conf'), 'w') as file:
             file.write('modules = "%s";\n' % modules)
         said = set_rules(server, 'host all all password\n')
-        TAP.ok(said and why in said, 'modules = "%s"' % modules, str(said))
+        TAP.ok(said and why in said, 'a reload rejects modules = "%s" with a hint' % modules, str(said))
     settings = os.path.join(server.data, 'claviger.conf')
     with open(settings, 'w') as file:
         file.write('argon2_memory = 64;\nenable_grpc_gateway = false;\n')
@@ -190,7 +210,8 @@ def test_mistakes(server):
         status = urllib.request.urlopen(request, timeout=60 * claviger.SLOW).status
     except urllib.error.HTTPError as error:
         status = error.code
-    TAP.ok(status != 404 and 'changed' not in faults.log_since(server, position), 'as do the settings that changed with them',
+    TAP.ok(status != 404 and 'changed' not in faults.log_since(server, position),
+           'a reload with invalid rules does not apply changed settings',
            '%s %s' % (status, faults.log_since(server, position)))
     os.unlink(settings)
     server.stop()
@@ -200,7 +221,8 @@ def test_mistakes(server):
         started = True
     except RuntimeError:
         started = False
-    TAP.ok(not started and 'line 2 column 14: module nosuchmodule' in faults.log_since(server, log), 'a start is refused')
+    TAP.ok(not started and 'line 2 column 14: module nosuchmodule' in faults.log_since(server, log),
+           'the server refuses to start with invalid rules')
     with open(os.path.join(server.data, 'claviger_hba.conf'), 'w') as file:
         file.write('host all all password\n')
     server.start()
@@ -215,27 +237,31 @@ def check(directory, *operands):
 def test_hba_check():
     directory = os.path.join(claviger._tmp, 'rules')
     os.mkdir(directory)
-    TAP.ok('as with etcd' in check(directory, 'alice', '10.1.2.3'), 'hba-check without a file')
+    TAP.ok('as with etcd' in check(directory, 'alice', '10.1.2.3'),
+           "hba-check reports etcd's behavior when there is no rules file")
     with open(os.path.join(directory, 'claviger_hba.conf'), 'w') as file:
         file.write('hostssl +staff 10.0.0.0/8 password\nhost all all example x=y\nhost all all reject\nlocal all peer\n')
     TAP.equal(check(directory, 'alice', '10.1.2.3', 'staff').split('\n')[0],
               'With TLS:    claviger_hba.conf line 1: hostssl +staff 10.0.0.0/8 password', 'hba-check shows the deciding line')
     text = check(directory, 'alice', '10.1.2.3')
     TAP.ok('With TLS:    claviger_hba.conf line 2: ' in text and '\nclaviger_hba.conf line 3: ' in text,
-           'and what follows a module', text)
-    TAP.ok('line 4: local all peer' in check(directory, 'alice', 'local'), 'also for a Unix socket')
+           "hba-check also shows the rule that follows a module's rule", text)
+    TAP.ok('line 4: local all peer' in check(directory, 'alice', 'local'), 'hba-check finds the rule for a Unix socket')
     with open(os.path.join(directory, 'claviger_hba.conf'), 'w') as file:
         file.write('\nhost all 10.0.0.0/33 password\n')
-    TAP.ok('claviger_hba.conf line 2 column 19: ' in check(directory, 'alice', '10.1.2.3'), 'and mistakes with their position')
+    TAP.ok('claviger_hba.conf line 2 column 19: ' in check(directory, 'alice', '10.1.2.3'),
+           'hba-check reports a syntax error with its line and column')
 
 
 def test_search_at_limit(server):
     """The first rule may be meant for the user of the second, so the third must not decide."""
     rules = 'host /^(a|aa)+$ all reject\nhost %s all trust\nhost root all trust\n'
     set_rules(server, rules % 'aa')
-    TAP.equal(text_of(lambda: put(claviger.Client(server), b'a', b'x')), None, 'a rejected user leaves it to a later rule')
+    TAP.equal(text_of(lambda: put(claviger.Client(server), b'a', b'x')), None,
+              'a trust rule for a rejected user is skipped in favor of a later one')
     set_rules(server, rules % ('a' * 60 + '!'))
-    TAP.equal(text_of(lambda: put(claviger.Client(server), b'a', b'x')), NO_USER, 'a search at its limit does not')
+    TAP.equal(text_of(lambda: put(claviger.Client(server), b'a', b'x')), NO_USER,
+              'no later trust rule applies if a regular expression reaches its limit')
 
 
 def test_costly_names(server):
@@ -255,8 +281,10 @@ def test_costly_names(server):
         connection.request('POST', '/v3/auth/authenticate', '{"name": "%s", "password": "x"}' % ('a' * 600))
     claviger.wait_until(lambda: looked_up() > before)
     put(honest, b'a', b'x')
-    TAP.ok(before < looked_up() < before + len(flood), 'a first write does not wait for all logins')
-    TAP.equal({connection.getresponse().status for connection in flood}, {400}, 'each login gets its refusal')
+    TAP.ok(before < looked_up() < before + len(flood),
+           'a write does not wait for a queue of logins with expensive rule searches')
+    TAP.equal({connection.getresponse().status for connection in flood}, {400},
+              'each login in a flood of expensive names gets an error response')
     for connection in flood:
         connection.close()
 
@@ -274,7 +302,7 @@ def main():
     test_peer()
     test_certificates()
     test_listener_for_both()
-    TAP.equal(server.stop(), 0, 'stops in order')
+    TAP.equal(server.stop(), 0, 'the server stops cleanly')
     TAP.done()
 
 

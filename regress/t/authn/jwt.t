@@ -82,26 +82,27 @@ def check_transcript(server):
     before = int(time.time())
     token = token_of(server, 'alice', 'alice')
     head, claims, signature = token.split('.')
-    TAP.equal(json.loads(unb64(head)), {'alg': 'RS256', 'typ': 'JWT'}, 'the header is as etcd writes it')
+    TAP.equal(json.loads(unb64(head)), {'alg': 'RS256', 'typ': 'JWT'}, "the JWT header is the same as etcd's")
     claims = json.loads(unb64(claims))
     TAP.ok(sorted(claims) == ['clav_cluster', 'clav_method', 'exp', 'jti', 'revision', 'username'] and claims['username'] == 'alice' and
-           before <= claims['exp'] - 600 <= time.time() + 1, "the claims include etcd's", claims)
+           before <= claims['exp'] - 600 <= time.time() + 1,
+           "the JWT contains etcd's claims, and expires after the configured TTL", claims)
     with open(path('signature'), 'wb') as file:
         file.write(unb64(signature))
     said = openssl('dgst', '-sha256', '-verify', path('one.pub'), '-signature', path('signature'),
                    data=token.rsplit('.', 1)[0].encode())
-    TAP.equal(said, b'Verified OK\n', 'openssl verifies it with the public key')
+    TAP.equal(said, b'Verified OK\n', "openssl verifies the server's JWT with the public key")
     ctl = subprocess.run(['etcdctl', '--endpoints', 'http://127.0.0.1:%d' % server.port, '--user', 'alice:alice',
                           'put', 'a', 'b'], env=claviger.etcdctl_environment(), stdout=subprocess.PIPE,
                          stderr=subprocess.STDOUT, text=True)
-    TAP.equal(ctl.stdout, 'OK\n', 'etcdctl logs in and writes')
+    TAP.equal(ctl.stdout, 'OK\n', 'etcdctl logs in and writes with a JWT')
     return claims
 
 
 def check_refusals(server, claims):
     head = {'alg': 'RS256', 'typ': 'JWT'}
     good = rs256('one', head, claims)
-    TAP.equal(read_with(server, good), None, 'a token that openssl signed with the key is good')
+    TAP.equal(read_with(server, good), None, "a JWT that openssl signed with the server's key is accepted")
     with open(path('one.pub'), 'rb') as file:
         public = file.read()
     text = b64(b'{"alg":"HS256","typ":"JWT"}') + '.' + good.split('.')[1]
@@ -121,7 +122,8 @@ def check_refusals(server, claims):
             ('empty', ''),
             ('of 60 kB', good + 'A' * 60000)):
         error = read_with(server, token)
-        TAP.ok(error == BAD_TOKEN or len(token) > 60000 and error is not None, 'refused: ' + name, error)
+        TAP.ok(error == BAD_TOKEN or len(token) > 60000 and error is not None,
+               'an invalid JWT is rejected: ' + name, error)
 
 
 def check_invalidation(server, claims):
@@ -130,13 +132,13 @@ def check_invalidation(server, claims):
     alice = claviger.Client(server, token=token_of(server, 'alice', 'alice'))
     bob = claviger.Client(server, token=token_of(server, 'bob', 'bob'))
     both = lambda: (error_of(lambda: get(alice, b'a')), error_of(lambda: get(bob, b'a')))
-    TAP.equal(both(), (None, None), 'two users read')
+    TAP.equal(both(), (None, None), 'the JWTs of two users both work before any change')
     faults.auth(root, 'UserAdd', name='carol', password='carol')
-    TAP.equal(both(), (None, None), 'a new user invalidates no token')
+    TAP.equal(both(), (None, None), 'adding a user invalidates no token')
     faults.auth(root, 'UserChangePassword', name='alice', password='new')
     TAP.equal(both(), (BAD_TOKEN, None), 'a new password invalidates the tokens of its user only')
     old = rs256('one', {'alg': 'RS256', 'typ': 'JWT'}, claims)
-    TAP.equal(read_with(server, old), BAD_TOKEN, 'on a new connection too')
+    TAP.equal(read_with(server, old), BAD_TOKEN, 'a JWT from before a password change is rejected on a new connection')
     faults.auth(root, 'UserChangePassword', name='alice', password='alice')
     for client in (root, alice, bob):
         client.close()
@@ -149,11 +151,12 @@ def check_death(server):
     victim = claviger.auxiliary(server, 'authentica')
     os.kill(victim, signal.SIGSTOP)
     TAP.equal([error_of(lambda: put(client, b'a', b'%d' % i)) for i in range(20)], [None] * 20,
-              'writes go on while the authenticator is stopped')
+              'writes continue while the authenticator is stopped')
     os.kill(victim, signal.SIGKILL)
-    TAP.equal(error_of(lambda: put(client, b'a', b'x')), None, 'and when it is dead')
-    TAP.ok(wait_for(lambda: claviger.auxiliary(server, 'authentica') not in (None, victim)), 'it is started again')
-    TAP.equal(read_with(server, token_of(server, 'alice', 'alice')), None, 'and serves logins')
+    TAP.equal(error_of(lambda: put(client, b'a', b'x')), None, 'writes continue after the authenticator is killed')
+    TAP.ok(wait_for(lambda: claviger.auxiliary(server, 'authentica') not in (None, victim)),
+           'a killed authenticator is restarted')
+    TAP.equal(read_with(server, token_of(server, 'alice', 'alice')), None, 'the restarted authenticator serves logins')
     client.close()
 
 
@@ -171,17 +174,19 @@ def check_exchange(server, claims):
         server.process.send_signal(signal.SIGHUP)
 
     install(keys['one'] + keys['two'], 'one')
-    TAP.ok(wait_for(lambda: read_with(server, new) is None), 'a second key is valid after a reload')
-    TAP.equal(read_with(server, old), None, 'beside the first')
+    TAP.ok(wait_for(lambda: read_with(server, new) is None), 'a JWT signed with an added key is accepted after a reload')
+    TAP.equal(read_with(server, old), None, 'a JWT signed with the first key stays valid after a key is added')
     install(keys['two'], 'two')
-    TAP.ok(wait_for(lambda: read_with(server, old) == BAD_TOKEN), 'the first key is refused when it has been removed')
-    TAP.equal(read_with(server, token_of(server, 'alice', 'alice')), None, 'new tokens are signed with the second')
+    TAP.ok(wait_for(lambda: read_with(server, old) == BAD_TOKEN), 'a JWT signed with a removed key is rejected')
+    TAP.equal(read_with(server, token_of(server, 'alice', 'alice')), None,
+              'new JWTs are signed with the new key after a rotation')
     position = os.path.getsize(server.log)
     install('rubbish', 'one')
-    TAP.ok(wait_for(lambda: 'keeping the previous JWT keys' in claviger.log_since(server, position)), 'a bad file is logged')
-    TAP.equal(read_with(server, new), None, 'and changes nothing')
+    TAP.ok(wait_for(lambda: 'keeping the previous JWT keys' in claviger.log_since(server, position)),
+           'an invalid key file is reported in the log')
+    TAP.equal(read_with(server, new), None, 'the previous keys stay in force after an invalid key file is loaded')
     status, output = claviger.run(os.path.join(claviger.BINDIR, 'clav_ctl'), 'reload', '-D', server.data)
-    TAP.ok(status == 1 and 'jwt.pub' in output, 'clav_ctl reload fails, and names the file', output)
+    TAP.ok(status == 1 and 'jwt.pub' in output, 'clav_ctl reload fails and names the invalid key file', output)
 
 
 def check_verify_only():
@@ -191,17 +196,20 @@ def check_verify_only():
     client.call(KV + 'Put', E.PutRequest(key=b'leased', value=b'x', lease=lease), E.PutResponse)
     client.close()
     faults.set_up_auth(server)
-    TAP.equal(error_of(lambda: token_of(server, 'alice', 'alice')), VERIFY_ONLY, 'a verify-only key makes no tokens')
+    TAP.equal(error_of(lambda: token_of(server, 'alice', 'alice')), VERIFY_ONLY,
+              'a server with only a public key issues no tokens')
     claims = {'username': 'root', 'revision': 100, 'exp': int(time.time()) + 3600}
     token = es256(claims)
     root = claviger.Client(server, token=token)
-    TAP.equal(error_of(lambda: get(root, b'a')), None, 'but checks those that others have signed')
-    TAP.ok(wait_for(lambda: not get(root, b'leased').kvs), 'and leases expire all the same')
+    TAP.equal(error_of(lambda: get(root, b'a')), None,
+              'a server with only a public key accepts JWTs that others have signed')
+    TAP.ok(wait_for(lambda: not get(root, b'leased').kvs), 'leases expire on a server with only a public key')
     faults.auth(root, 'UserChangePassword', name='root', password='new')
     TAP.equal(read_with(server, token), BAD_TOKEN, 'a new password invalidates a token whose revision was ahead')
-    TAP.equal(read_with(server, es256(dict(claims, revision=10**15))), BAD_TOKEN, 'no revision is high enough to escape that')
+    TAP.equal(read_with(server, es256(dict(claims, revision=10**15))), BAD_TOKEN,
+              'a JWT with a huge revision cannot outlast a password change')
     root.close()
-    TAP.equal(server.stop(), 0, 'stops in order')
+    TAP.equal(server.stop(), 0, 'the server stops cleanly')
 
 
 def check_bad_settings():
@@ -211,7 +219,8 @@ def check_bad_settings():
         run = subprocess.run([os.path.join(claviger.BINDIR, 'claviger'), '--data-dir', path('never'), '--auth-token',
                               'jwt,' + options, '--listen-client-urls', 'http://127.0.0.1:1'],
                              stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True, timeout=60)
-        TAP.ok(run.returncode != 0 and text in run.stdout, 'no start with ' + options.replace(DIR, ''), run.stdout[-300:])
+        TAP.ok(run.returncode != 0 and text in run.stdout,
+               'the server refuses to start with ' + options.replace(DIR, ''), run.stdout[-300:])
 
 
 def main():
@@ -227,13 +236,14 @@ def main():
     faults.auth(root, 'UserAdd', name='bob', password='bob')
     faults.auth(root, 'UserGrantRole', user='bob', role='r')
     root.close()
-    TAP.equal(error_of(lambda: token_of(server, 'alice', 'wrong')), BAD_LOGIN, 'a wrong password gives no token')
+    TAP.equal(error_of(lambda: token_of(server, 'alice', 'wrong')), BAD_LOGIN,
+              'a login with a wrong password is rejected')
     claims = check_transcript(server)
     check_refusals(server, claims)
     check_invalidation(server, claims)
     check_death(server)
     check_exchange(server, json.loads(unb64(token_of(server, 'alice', 'alice').split('.')[1])))
-    TAP.equal(server.stop(), 0, 'stops in order')
+    TAP.equal(server.stop(), 0, 'the server stops cleanly')
     check_verify_only()
     check_bad_settings()
     TAP.done()

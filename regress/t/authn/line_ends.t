@@ -23,11 +23,13 @@ server = cluster[0]
 # a shell's $(cat FILE) leaves the CR of a CR LF
 for end in ('', '\n', '\r\n', '\r'):
     TAP.equal([server.login('token', TOKEN + end), server.login(TOKEN + end, 'x')], [TOKEN, TOKEN],
-              '%r: a login with a token returns the bare token' % end)
+              'a login with a token that ends in %r returns the bare token' % end)
     status, output = server.clavsql('--password-file', write('password', ROOT_PASSWORD + end), '-c', 'SELECT 1', password='')
-    TAP.ok(status == 0, '%r: clavsql reads the password file' % end, output)
+    TAP.ok(status == 0, 'clavsql reads a password file that ends in %r' % end, output)
     position = os.path.getsize(server.log)
     TAP.equal((outcome(lambda: server.login('root', ROOT_PASSWORD + end)), 'ends with a newline' in claviger.log_since(server, position)),
-              (BAD_LOGIN, True) if end else (None, False), '%r: a password is compared exactly, and the log explains that' % end)
-TAP.equal(outcome(lambda: server.login('token', TOKEN + '\nx')), BAD_LOGIN, 'a second line is not ignored')
+              (BAD_LOGIN, True) if end else (None, False),
+              'a password followed by %r is compared exactly, and the log explains a mismatch' % end)
+TAP.equal(outcome(lambda: server.login('token', TOKEN + '\nx')), BAD_LOGIN,
+          'a token followed by a second line is rejected')
 TAP.done()

@@ -60,7 +60,7 @@ def test(name, provider):
     backend = claviger.backend_of(server, connection.socket)
     tokens = [login.next().token for login in in_batches(range(NTOKENS), lambda i: Call(
         connection, 'etcdserverpb.Auth/Authenticate', name='u%d' % (i % NUSERS), password='pw'))]
-    TAP.equal(len(set(tokens)), NTOKENS, name + ': all tokens differ')
+    TAP.equal(len(set(tokens)), NTOKENS, name + ': each login returns a different token')
     sizes = [memory_kb(backend)]
 
     def calls(method, numbers, fields):
@@ -74,25 +74,26 @@ def test(name, provider):
     watches = list(calls('Watch/Watch', watchers, lambda i: dict(create_request=dict(key=key(i)))))
     keepalives = list(calls('Lease/LeaseKeepAlive', lessees, lambda i: dict(ID=i)))
     TAP.equal(opened + outcomes(watches, lambda response: not response.canceled) + outcomes(keepalives), {True: 3 * NSTREAMS},
-              'each stream opens with a token of its own')
+              'hundreds of streams open on one connection, each with its own token')
     sizes.append(memory_kb(backend))
     for numbers in range(NSTREAMS, WARM_UP), range(WARM_UP, NTOKENS):
-        TAP.equal(put(numbers), {True: len(numbers)}, '%d further tokens write' % len(numbers))
+        TAP.equal(put(numbers), {True: len(numbers)}, '%d more tokens can write on the same connection' % len(numbers))
         sizes.append(memory_kb(backend))
     print('# private memory of the backend: %d kB after the logins, %d with streams, %d after %d tokens, %d after all' %
           (*sizes[:3], WARM_UP, sizes[3]))
-    TAP.ok(sizes[3] - sizes[2] < MAX_GROWTH_KB, 'the backend has stopped growing')
+    TAP.ok(sizes[3] - sizes[2] < MAX_GROWTH_KB, "the backend's memory stops growing once its token cache is full")
     TAP.equal(outcomes(calls('KV/Put', range(0, NTOKENS, 49), lambda i: dict(key=key(i + 1)))).keys(),
-              {'etcdserver: permission denied'}, "no token acts as its neighbor's user")
+              {'etcdserver: permission denied'}, 'no token gets the permissions of another token on the connection')
 
     server.process.send_signal(signal.SIGHUP)
     assert claviger.wait_until(lambda: 'settings reloaded' in claviger.log_since(server, 0))
     for i, keepalive in zip(lessees, keepalives):
         keepalive.send(ID=i)
-    TAP.equal(put(watchers), {True: NSTREAMS}, 'the first tokens write after a reload has put all in doubt')
+    TAP.equal(put(watchers), {True: NSTREAMS}, 'the oldest tokens can still write after a reload')
     TAP.equal(outcomes(watches, lambda response: [event.kv.value for event in response.events] == [b'v']), {True: NSTREAMS},
-              'all watches continue')
-    TAP.equal(outcomes(keepalives, lambda response: response.TTL > 0), {True: NSTREAMS}, 'all keepalives continue')
+              'all watches continue after a reload')
+    TAP.equal(outcomes(keepalives, lambda response: response.TTL > 0), {True: NSTREAMS},
+              'all keepalive streams continue after a reload')
     server.kill9()
 
 

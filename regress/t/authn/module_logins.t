@@ -116,8 +116,10 @@ def test_fair_turns():
     honest = Login('ann', 'right')
     wait_until_read()
     DIRECTORY.is_open.set()
-    TAP.equal([honest.error(), {login.error() for login in flood}], [None, {FAILED}], 'a login behind a flood succeeds')
-    TAP.ok(DIRECTORY.asked.index('ann') <= 4, 'and is served before it', DIRECTORY.asked.index('ann'))
+    TAP.equal([honest.error(), {login.error() for login in flood}], [None, {FAILED}],
+              'a login that is queued behind a flood of guesses succeeds')
+    TAP.ok(DIRECTORY.asked.index('ann') <= 4,
+           "a login is checked ahead of another user's flood of guesses", DIRECTORY.asked.index('ann'))
 
 
 def test_abandoned():
@@ -130,7 +132,7 @@ def test_abandoned():
     faults.only_worker_left(SERVER)
     DIRECTORY.is_open.set()
     TAP.equal([Login('ann', 'right').error(), DIRECTORY.asked], [None, ['eve', 'ann']],
-              'the module is not asked for clients that have gone')
+              'the module is not asked about logins whose clients have disconnected')
 
 
 def test_long_queue():
@@ -151,10 +153,11 @@ def test_long_queue():
             asked_before_refusal = DIRECTORY.asked[:]
     DIRECTORY.turns = None
     TAP.ok(guess.error() == FAILED and len(asked_before_refusal) > min(DIRECTORY.asked.index('ann') + 4, FLOOD),
-           'another user is checked early, but not refused early', asked_before_refusal)
+           'a wrong password is checked ahead of the queue, but its rejection is delayed', asked_before_refusal)
     errors = [login.error() for login in logins]
-    TAP.equal(errors, [None] * FLOOD, 'logins wait for longer than module_timeout while the module answers')
-    TAP.equal(claviger.log_since(SERVER, position).count('killing its process'), 0, 'and no process is killed')
+    TAP.equal(errors, [None] * FLOOD, 'queued logins may wait longer than module_timeout while the module responds')
+    TAP.equal(claviger.log_since(SERVER, position).count('killing its process'), 0,
+              "a long queue does not get the module's process killed")
 
 
 # ---- lockouts ----
@@ -168,21 +171,24 @@ def test_simultaneous():
     wait_until_read()
     DIRECTORY.is_open.set()
     TAP.equal([{login.error() for login in guesses}, len(DIRECTORY.asked)], [{FAILED}, 5],
-              'of many guesses at one time, five are checked')
+              'only five of many concurrent guesses are checked with attempts=5')
     for name, password in ('carol', 'right'), ('alice', 'alice'):
         DIRECTORY.close()
         logins = [Login(name, password) for _ in range(FLOOD)]
         wait_until_read()
         DIRECTORY.is_open.set()
-        TAP.equal({login.error() for login in logins}, {None}, 'many right passwords at one time all succeed: ' + name)
+        TAP.equal({login.error() for login in logins}, {None},
+                  'many concurrent logins with the correct password all succeed: ' + name)
 
 
 def test_names():
     TAP.equal([Login(name, 'right').error() for name in ('Bob', 'bob ', 'bob@mail', 'Carol@mail')], [FAILED] * 3 + [None],
-              'a lock holds for other spellings and aliases')
-    TAP.equal([Login(name, 'right').error() for name in ('Mallory', 'mallory@mail')], [FAILED] * 2, 'and so does an HBA rule')
+              'a lockout also applies to other spellings and aliases of the name')
+    TAP.equal([Login(name, 'right').error() for name in ('Mallory', 'mallory@mail')], [FAILED] * 2,
+              'an HBA reject rule also applies to other spellings and aliases of the name')
     TAP.equal([Login('erin', password).error() for password in ['guess'] * 4 + ['key of frank', 'guess', 'right']],
-              [FAILED] * 4 + [None] + [FAILED] * 2, 'a login as another user does not clear the count of the name')
+              [FAILED] * 4 + [None] + [FAILED] * 2,
+              "a login that yields another user does not reset the name's failure count")
 
 
 # ---- the audit ----
@@ -218,10 +224,10 @@ def test_hang_up():
     want = [('console', 'denied'), ('grpc', 'denied'), ('json', 'denied'), ('json-right', 'permitted'), ('waiting', 'denied')]
     found = lambda: sorted((event['name'], event['decision']) for event in events(rpc='Auth/Authenticate', address='127.0.0.1'))
     wait_until(lambda: found() == want, 30)
-    TAP.equal(found(), want, 'one event for each login, also if the client has given up')
+    TAP.equal(found(), want, 'each login has one audit event, even if the client has disconnected')
     count = lambda: claviger.metric(SERVER, 'claviger_logins_failed_total') - failed
     TAP.ok(wait_until(lambda: count() == 3, 30) and 'login of user "grpc" from 127.0.0.1:' in claviger.log_since(SERVER, 0),
-           'the wrong passwords are counted and logged', count())
+           'wrong passwords of disconnected clients are counted and logged', count())
     client.close()
 
 
@@ -243,13 +249,13 @@ def test_hang_up_early():
     os.kill(authenticator, signal.SIGCONT)
     faults.only_worker_left(SERVER)
     wait_until(lambda: len(events(name='early')) >= 7, 30)
-    TAP.equal(len(events(name='early')), 7, 'one event for each login whose password was not checked')
+    TAP.equal(len(events(name='early')), 7, 'a login that is abandoned before its password check has one audit event')
 
 
 def test_no_event():
     os.rename(AUDIT, AUDIT + '.away')
     TAP.equal([Login(*login).error() for login in (('alice', 'alice'), ('alice', 'guess'), ('ann', 'right'), ('ann', 'guess'))],
-              [NOT_AUDITED] * 4, 'without its event, a wrong password gets the answer of a right one')
+              [NOT_AUDITED] * 4, 'wrong and correct passwords get the same error while the audit is unavailable')
     os.rename(AUDIT + '.away', AUDIT)
 
 
@@ -271,7 +277,7 @@ def test_backlog():
         for call in calls:
             call.cancel()
     TAP.like(grant.future(faults.E.LeaseGrantRequest(TTL=3600).SerializeToString(), 0.3, [('token', token)]).exception().details(),
-             '(?i)deadline', 'a write whose event has no room waits')
+             '(?i)deadline', "a write waits while the backend's audit queue is full")
     hang_up(client)
     # nothing shows that this timer has expired, unless the backend exits, which it must not
     expires = time.monotonic() + CLEANUP_WAIT_S + 0.5
@@ -283,7 +289,8 @@ def test_backlog():
     threading.Thread(target=read, daemon=True).start()
     wait_until(lambda: len(lines) == 1000 or len(claviger.children(SERVER)) == 1, 60)
     wait_until(lambda: len(lines) == 1000)
-    TAP.equal([applied() - before, len(lines)], [1000, 1000], 'each applied write has its event')
+    TAP.equal([applied() - before, len(lines)], [1000, 1000],
+              'each applied write is audited, even if its client disconnected long before')
 
 
 def test_stuck_sink():
@@ -299,15 +306,16 @@ def test_stuck_sink():
         faults.put(client, b'k', b'')
     for backend in claviger.backends(SERVER):
         os.kill(backend, signal.SIGKILL)
-    TAP.ok(wait_until(lambda: lost() - before == 2 * 10 - 1, 30), 'the unsent events of a killed backend are counted', lost() - before)
+    TAP.ok(wait_until(lambda: lost() - before == 2 * 10 - 1, 30),
+           'the unsent audit events of a killed backend are counted as lost', lost() - before)
     client.close()
     guess = Login('alice', 'guess')
     # otherwise, a refusal is delayed only by the time of the slowest hash
     for _ in range(10):
         wait_until_read()
-    TAP.equal(answered([guess]), [], 'a refusal waits for its event, and a successful login does not')
+    TAP.equal(answered([guess]), [], 'a failed login waits for its audit event, but a successful one does not')
     with open(os.open(pipe, os.O_RDWR)):
-        TAP.equal(guess.error(), FAILED, 'then it has its usual error')
+        TAP.equal(guess.error(), FAILED, 'a failed login gets its usual error once its audit event is written')
         TAP.equal(SERVER.stop(), 0, 'the server stops cleanly')
 
 

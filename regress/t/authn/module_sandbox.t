@@ -126,29 +126,32 @@ def test_attacks():
     TAP.requires(LANDLOCK_ABI >= 4, 'Landlock cannot restrict TCP ports on this kernel')
     TAP.is_empty([attack for attack in failed if attack[0] not in OPTIONAL and (may_trace or attack[0] not in TRACING)],
                  'without the sandbox the attacks succeed')
-    TAP.equal(target.modules_table(), 'naughty|4|off', '  and the console says that it is off')
-    TAP.like(open(target.server.log).read(), r'(?i)warn.*module naughty: sandbox off', '  and the log warns')
+    TAP.equal(target.modules_table(), 'naughty|4|off', 'the table modules shows that the sandbox is off')
+    TAP.like(open(target.server.log).read(), r'(?i)warn.*module naughty: sandbox off',
+             'the log warns that the sandbox is off')
     target.stop()
 
     target = Target(options)
     for attack in attacks_on(target):
-        TAP.ok(not target.attack(*attack), 'in the sandbox: no %s %s' % attack)
+        TAP.ok(not target.attack(*attack), 'the sandbox blocks the attack "%s %s"' % attack)
     module = target.module()
     broker, = children(module)
-    TAP.is_empty([how for how in ('ptrace', 'getfd', 'signal') if target.attack(how, broker)], 'nor against its broker')
+    TAP.is_empty([how for how in ('ptrace', 'getfd', 'signal') if target.attack(how, broker)],
+                 'a module cannot trace or signal its broker, or take its descriptors')
     held = [os.readlink(fd.path).split(':')[0] for fd in os.scandir('/proc/%s/fd' % module)]
-    TAP.equal(sorted(held), ['/dev/null'] * 3 + ['socket'], 'the module has no descriptor but its socket')
+    TAP.equal(sorted(held), ['/dev/null'] * 3 + ['socket'], 'a module inherits no file descriptor except its socket')
     with open('/proc/%s/maps' % module) as maps, open('/proc/%s/mem' % module, 'rb', 0) as memory:
         areas = [[int(n, 16) for n in line.split()[0].split('-')] for line in maps if line.split()[1].startswith('rw')]
         text = b''.join(os.pread(memory.fileno(), end - begin, begin) for begin, end in areas)
     TAP.equal([mark in text for mark in (DECLARED.encode(), b'k' * 64, b'of the environment')], [True, False, False],
-              "its memory has its options, but not the server's key or environment")
+              "a module's memory contains its options, but not the server's key or environment")
     for attack in (('read', DECLARED), ('thread', DECLARED), ('write', target.events), ('tcp', SERVICE_PORT),
                    ('resolve', 'localhost'), ('signal', module)):
-        TAP.ok(target.attack(*attack), 'it may: %s %s' % attack)
+        TAP.ok(target.attack(*attack), 'the sandbox permits the declared access "%s %s"' % attack)
     summary = 'on, read %s, write %s, TCP port %d' % (DECLARED, target.events, SERVICE_PORT)
-    TAP.like(target.modules_table(), r'^naughty\|4\|' + summary, 'the console shows the sandbox')
-    TAP.like(open(target.server.log).read(), 'module naughty: sandbox ' + summary, '  and so does the log')
+    TAP.like(target.modules_table(), r'^naughty\|4\|' + summary, 'the table modules shows what the sandbox permits')
+    TAP.like(open(target.server.log).read(), 'module naughty: sandbox ' + summary,
+             'the log shows what the sandbox permits')
 
     os.kill(int(broker), signal.SIGKILL)
     TAP.ok(claviger.wait_until(lambda: children(target.authenticator) not in ([], [module])) and
@@ -156,7 +159,7 @@ def test_attacks():
     module = target.module()
     broker, = children(module)
     os.kill(int(module), signal.SIGKILL)
-    TAP.ok(claviger.wait_until(lambda: not is_running(broker)), 'a broker ends with its module')
+    TAP.ok(claviger.wait_until(lambda: not is_running(broker)), 'a broker exits when its module is killed')
     target.stop()
 
 
@@ -182,19 +185,23 @@ def test_changing_files():
     target = Target('file=%s syslog=on' % users, preexec_fn=seccomp.hardened() if seccomp.is_possible() else None)
     module = target.module()
     mount('2')
-    TAP.ok(target.attack('read', users), 'a declared file is read after an update of a volume')
-    TAP.ok(target.attack('read', write('volume/users', '3')), '  and after a rename')
+    TAP.ok(target.attack('read', users), 'a declared file stays readable after a Kubernetes volume update')
+    TAP.ok(target.attack('read', write('volume/users', '3')),
+           'a declared file stays readable after it is replaced by a rename')
     target.attack('write', target.events)
     os.rename(target.events, target.events + '.1')
-    TAP.ok(target.attack('write', target.events) and os.path.exists(target.events), 'a rotated file is created anew')
-    TAP.ok(not target.attack('read', target.events + '.1'), '  and the old one is closed to the module')
-    TAP.equal(target.module(), module, 'all in one process')
+    TAP.ok(target.attack('write', target.events) and os.path.exists(target.events),
+           'a module can create its output file again after rotation')
+    TAP.ok(not target.attack('read', target.events + '.1'), 'a module cannot read its rotated output file')
+    TAP.equal(target.module(), module, 'replacing declared files does not restart the module')
     os.remove(users)
     os.symlink(KEY, users)
     TAP.ok(not target.attack('read', users), 'a declared file that becomes a link to a key is refused')
-    TAP.ok(target.attack('datagram', path('syslog')), 'syslog is reached if it is declared')
-    TAP.ok(not target.attack('unix', target.server.socket_path), '  but the console is not')
-    TAP.is_empty([how for how in ('tcp', 'udp') if target.attack(how, SERVICE_PORT)], 'without a URL there is no network')
+    TAP.ok(target.attack('datagram', path('syslog')), 'a module that declares syslog can send to it')
+    TAP.ok(not target.attack('unix', target.server.socket_path),
+           'a module that declares syslog cannot connect to the console socket')
+    TAP.is_empty([how for how in ('tcp', 'udp') if target.attack(how, SERVICE_PORT)],
+                 'a module that declares no URL has no network access')
     target.stop()
 
 
@@ -205,17 +212,20 @@ def test_secrets():
                  'a module that declares %s does not start' % name)
     key = write('peer.key', '')
     TAP.like(failure_of(new_server('host all all naughty file=' + key, '--peer-client-key-file=' + key)),
-             'would let the module read "%s"' % key, '  nor one that declares the file of a setting *key_file')
+             'would let the module read "%s"' % key,
+             'a module that declares the file of a *key_file setting does not start')
     server = new_server('host all all naughty file=' + key).start()
     with open(os.path.join(server.data, 'claviger.conf'), 'w') as file:
         file.write('peer_client_key_file = "%s";' % key)
     server.process.send_signal(signal.SIGHUP)
-    TAP.ok(claviger.wait_until(lambda: 'would let the module read' in open(server.log).read()), '  and no reload makes its file a key')
+    TAP.ok(claviger.wait_until(lambda: 'would let the module read' in open(server.log).read()),
+           "a reload is rejected if it names a module's declared file as a key")
     server.stop()
     server = new_server('host all all naughty file=' + path('parent'))
     server.data = path('parent/data')
     os.mkdir(path('parent'))
-    TAP.like(failure_of(server), 'would let the module read "%s"' % server.data, '  or a directory above the data')
+    TAP.like(failure_of(server), 'would let the module read "%s"' % server.data,
+             'a module that declares a parent of the data directory does not start')
 
 
 def test_other_systems():
@@ -224,18 +234,23 @@ def test_other_systems():
                              stdout=subprocess.PIPE, stderr=subprocess.STDOUT, **more)
         return run.stdout
 
-    TAP.like(by_hand('naughty', 'login', 'attack-read', secret=KEY), '^refused', 'clav_module has the same sandbox')
-    TAP.like(by_hand('--no-sandbox', 'naughty', 'login', 'attack-read', secret=KEY), '^ok', '  unless it is turned off')
+    TAP.like(by_hand('naughty', 'login', 'attack-read', secret=KEY), '^refused',
+             'clav_module runs a module in the same sandbox as the server')
+    TAP.like(by_hand('--no-sandbox', 'naughty', 'login', 'attack-read', secret=KEY), '^ok',
+             'clav_module --no-sandbox runs a module unconfined')
     for url, ports in (('https://a', ', TCP port 443'), ('LDAP://[::1]/a:1', ', TCP port 389'),
                        ('http://u:1@a', ', TCP port 80'), ('x://[::1]:7?a', ', TCP port 7'), ('x://a', ''),
                        ('http://a:65536', ''), ('a:1', '')):
-        TAP.like(by_hand('naughty', 'url=' + url, 'start'), r'^sandbox: on%s(\n|, all)' % ports, 'the port of ' + url)
+        TAP.like(by_hand('naughty', 'url=' + url, 'start'), r'^sandbox: on%s(\n|, all)' % ports,
+                 'the sandbox derives the permitted TCP port, if any, from ' + url)
 
     old = {'env': {'LD_PRELOAD': os.path.join(claviger.BUILDDIR, 'fault', 'oldlandlock.so')}}
     TAP.like(by_hand('naughty', 'url=http://a', 'start', **old), 'on, TCP port 80, all other TCP ports',
-             'Linux 6.1: the sandbox says that ports are open')
-    TAP.like(by_hand('naughty', 'url=http://a', 'login', 'attack-tcp', secret=SERVICE_PORT, **old), '^ok', '  and they are')
-    TAP.like(by_hand('naughty', 'url=http://a', 'login', 'attack-read', secret=KEY, **old), '^refused', '  but files are not')
+             'with the Landlock of Linux 6.1, the sandbox reports that all TCP ports are open')
+    TAP.like(by_hand('naughty', 'url=http://a', 'login', 'attack-tcp', secret=SERVICE_PORT, **old), '^ok',
+             'with the Landlock of Linux 6.1, a module can reach an undeclared port')
+    TAP.like(by_hand('naughty', 'url=http://a', 'login', 'attack-read', secret=KEY, **old), '^refused',
+             'with the Landlock of Linux 6.1, undeclared files are still blocked')
 
     if not seccomp.is_possible():
         return
@@ -243,14 +258,16 @@ def test_other_systems():
     server.popen = {'preexec_fn': seccomp.without_landlock()}
     TAP.like(failure_of(server), 'the sandbox requires Landlock.*--module-sandbox=false', 'without Landlock no module starts')
     server.args.append('--module-sandbox=false')
-    TAP.equal(server.start().stop(), 0, '  unless the setting allows it')
+    TAP.equal(server.start().stop(), 0, 'without Landlock, a module starts with --module-sandbox=false')
     TAP.like(by_hand('naughty', 'start', preexec_fn=seccomp.without_filters()), 'requires seccomp(.|\n)*refused',
-             'nor without seccomp')
+             'without seccomp no module starts')
     server = new_server('host all all auth_pam')
     server.popen = {'preexec_fn': seccomp.without_landlock()}
     server.start()
-    TAP.like(server.psql('SELECT sandbox FROM modules', '-At', host=server.dir), '^off: PAM', 'PAM is shown as an exception')
-    TAP.like(lambda: open(server.log).read(), '(?i)warn.*module auth_pam: sandbox off: PAM', '  and the log warns')
+    TAP.like(server.psql('SELECT sandbox FROM modules', '-At', host=server.dir), '^off: PAM',
+             'the table modules shows that auth_pam runs without the sandbox')
+    TAP.like(lambda: open(server.log).read(), '(?i)warn.*module auth_pam: sandbox off: PAM',
+             'the log warns that auth_pam runs without the sandbox')
     server.stop()
 
 

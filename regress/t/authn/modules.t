@@ -115,27 +115,36 @@ def transcript_t4():
                    'host all  all password\n' % jwks)
     good = sign('one', sub='eve', roles=['r'])
     write('t', good)
-    TAP.equal(etcdctl(server, '--user', 'token:' + good, 'get', 'ak'), 'ak\nvalue', 'T4: --user="token:$(cat t)"')
-    TAP.equal(etcdctl(server, '--user', good, '--password', 'x', 'get', 'ak'), 'ak\nvalue', 'T4: --user="$(cat t)"')
+    TAP.equal(etcdctl(server, '--user', 'token:' + good, 'get', 'ak'), 'ak\nvalue',
+              'etcdctl can pass a module\'s token as the password of the user "token"')
+    TAP.equal(etcdctl(server, '--user', good, '--password', 'x', 'get', 'ak'), 'ak\nvalue',
+              "etcdctl can pass a module's token as the user name")
     client = claviger.Client(server, token=good)
-    TAP.equal(get(client, b'ak').kvs[0].value, b'value', 'T4: a raw token in the metadata')
-    TAP.equal(text_of(lambda: put(client, b'b', b'x')), DENIED, 'the roles of the grant decide')
-    TAP.equal(text_of(lambda: put(client, b'ak', b'x')), None, 'also in the log, for a user who is not stored')
-    TAP.equal(text_of(lambda: auth(client, 'UserList')), DENIED, 'and the user is no administrator')
-    TAP.equal(text_of(lambda: token_of(server, 'alice', 'alice')), None, 'a password is "not mine": the next rule decides')
+    TAP.equal(get(client, b'ak').kvs[0].value, b'value', "a module's token is accepted in gRPC metadata without a login")
+    TAP.equal(text_of(lambda: put(client, b'b', b'x')), DENIED,
+              'a write outside the roles that a module granted is denied')
+    TAP.equal(text_of(lambda: put(client, b'ak', b'x')), None,
+              'a user who is not stored can write with the roles that a module granted')
+    TAP.equal(text_of(lambda: auth(client, 'UserList')), DENIED,
+              "a module's user without the role root cannot list users")
+    TAP.equal(text_of(lambda: token_of(server, 'alice', 'alice')), None,
+              'a password that auth_jwt declines is checked by the next rule')
     for what, bad in (('altered', good[:-8] + 'AAAAAAAA'), ('of another issuer', sign('one', sub='eve', iss='other', roles=['r'])),
                       ('expired', sign('one', sub='eve', roles=['r'], exp=1000)), ('garbage', 'x.y.z')):
-        TAP.equal(text_of(lambda: get(claviger.Client(server, token=bad), b'ak')), INVALID, 'refused: ' + what)
-        TAP.equal(text_of(lambda: token_of(server, 'token', bad)), FAILED, 'as a password, too: ' + what)
+        TAP.equal(text_of(lambda: get(claviger.Client(server, token=bad), b'ak')), INVALID,
+                  'a request with an invalid token is rejected: ' + what)
+        TAP.equal(text_of(lambda: token_of(server, 'token', bad)), FAILED,
+                  'a login with an invalid token is rejected: ' + what)
     big = sign('two', sub='eve', roles=['r'], ballast='x' * 24000)
-    TAP.ok(32000 < len(big) <= 32768, 'a token of %d bytes' % len(big))
+    TAP.ok(32000 < len(big) <= 32768, 'the large test token (%d bytes) is just below the size limit' % len(big))
     TAP.equal([text_of(lambda: get(claviger.Client(server, token=big), b'ak')), text_of(lambda: token_of(server, 'token', big)),
-               text_of(lambda: token_of(server, big, 'x'))], [None, None, None], 'works in each form')
-    TAP.equal(etcdctl(server, '--user', 'token:' + big, 'get', 'ak'), 'ak\nx', 'also with etcdctl')
+               text_of(lambda: token_of(server, big, 'x'))], [None, None, None],
+              'a 32 kB token works as metadata, as a password and as a user name')
+    TAP.equal(etcdctl(server, '--user', 'token:' + big, 'get', 'ak'), 'ak\nx', 'a 32 kB token works with etcdctl')
     root = sign('one', sub='root', roles=['root'])
     TAP.equal([text_of(lambda: auth(claviger.Client(server, token=root), 'UserList')),
                text_of(lambda: token_of(server, 'token', root)), text_of(lambda: token_of(server, root, 'x'))],
-              [INVALID, FAILED, FAILED], 'no token makes somebody root, about whom another rule decides')
+              [INVALID, FAILED, FAILED], "a module's token cannot name root when an earlier rule matches root")
     revocation(server, keys, good)
     server.kill9()
 
@@ -148,7 +157,7 @@ def two_issuers():
     for name in ('three', 'four'):
         token = sign(name, iss=name, sub='eve', roles=['r'])
         TAP.equal([text_of(lambda: get(claviger.Client(server, token=token), b'ak')), text_of(lambda: token_of(server, 'token', token))],
-                  [None, None], 'a token of issuer ' + name)
+                  [None, None], 'with two auth_jwt rules, the server accepts a token of issuer ' + name)
     server.kill9()
 
 
@@ -159,14 +168,14 @@ def rules_change():
     eve = claviger.Client(server, token=token_of(server, 'eve', 'good'))
     dan = claviger.Client(server, token='naughty-token-of-dan')
     TAP.equal([text_of(lambda: put(eve, b'a1', b'x')), text_of(lambda: put(dan, b'a1', b'x'))], [None, None],
-              'a login and a token of a module')
+              'both a login and a token that a module accepts can write')
     once = claviger.Client(server, token='naughty-token-of-once')
     watch = Stream(once)
-    TAP.ok(watch.create(key=b'a').created, 'a token that is good once')
+    TAP.ok(watch.create(key=b'a').created, 'a token that its module will later reject opens a watch')
     is_refused = wait_for(lambda: text_of(lambda: get(once, b'a')) == INVALID)
     put(eve, b'a', b'after the refusal')
     TAP.ok(is_refused and watch.ended() and not any(answer.events for answer in watch.answers.queue),
-           'when a request is refused, the watch ends, too')
+           'a watch is terminated without further events once its token is rejected')
     policy, = processes_of(server, 'abac')
     os.kill(policy, signal.SIGSTOP)
     call = begin_put(server, 'naughty-token-of-ann')
@@ -174,30 +183,34 @@ def rules_change():
     configure(server, 'claviger_hba.conf', 'host all all password\n')
     assert wait_for(lambda: text_of(lambda: token_of(server, 'eve', 'good')) == FAILED)
     os.kill(policy, signal.SIGCONT)
-    TAP.like(str(error_of_call(call)), INVALID, 'a token whose rule goes while modules look at it')
+    TAP.like(str(error_of_call(call)), INVALID,
+             'a token is rejected if its rule is removed while modules are checking it')
     TAP.ok(wait_for(lambda: [text_of(lambda: put(c, b'a1', b'x')) for c in (eve, dan)] == [INVALID] * 2),
-           'password is for stored users: whom a module has let in loses access')
+           "a module's users lose access when its rule is replaced by the method password")
     server.kill9()
 
 
 def revocation(server, keys, good):
     """A key goes: its tokens end, with their watches, long before the recheck after a minute."""
     streams = [Stream(claviger.Client(server, token=token)) for token in (good, sign('two', sub='eve', roles=['r']))]
-    TAP.ok(all(s.create(key=b'ak').created for s in streams), 'two watches, with tokens of two keys')
+    TAP.ok(all(s.create(key=b'ak').created for s in streams), 'tokens signed with two different keys both open a watch')
     logins = [claviger.Client(server, token=token_of(server, *login)) for login in (('token', good), (good, 'x'))]
     watches = [Stream(client) for client in logins]
-    TAP.ok(all(w.create(key=b'ak').created for w in watches), 'and two after a login with the token, as etcdctl does it')
+    TAP.ok(all(w.create(key=b'ak').created for w in watches),
+           "a watch opens after a login with a module's token, as etcdctl does it")
     write('jwks', json.dumps({'keys': [keys['two']]}))
     begun = time.monotonic()
     ended = streams[0].ended(1 if IS_LONG else 20)
     TAP.ok(ended, 'a watch is terminated when the key of its token is removed',
            '%r after %.3f s' % (ended, time.monotonic() - begun))
     print('# revoked after %.0f ms' % ((time.monotonic() - begun) * 1000))
-    TAP.equal(text_of(lambda: get(claviger.Client(server, token=good), b'ak')), INVALID, 'its token is invalid')
-    TAP.ok(all(w.ended() for w in watches), 'the watches of the logins end, too')
-    TAP.equal([text_of(lambda: get(client, b'ak')) for client in logins], [INVALID] * 2, 'and their tokens are invalid')
+    TAP.equal(text_of(lambda: get(claviger.Client(server, token=good), b'ak')), INVALID,
+              'a token signed with a removed key is rejected')
+    TAP.ok(all(w.ended() for w in watches), 'watches opened after a login are terminated when the key is removed')
+    TAP.equal([text_of(lambda: get(client, b'ak')) for client in logins], [INVALID] * 2,
+              'tokens returned by a login are rejected when the key is removed')
     put(claviger.Client(server, token=token_of(server, 'root', 'root')), b'ak', b'later')
-    TAP.equal(told(streams[1]), 'later', 'the other goes on')
+    TAP.equal(told(streams[1]), 'later', 'a watch whose token has a remaining key continues')
     # on a slow machine, the token may expire before its watch is open
     for seconds in 2, 4, 8, 16:
         end = int(time.time()) + seconds
@@ -206,7 +219,7 @@ def revocation(server, keys, good):
         if is_open or time.time() < end:
             break
     TAP.ok(is_open, 'a token that is about to expire opens a watch')
-    TAP.ok(short.ended(seconds + (2 if IS_LONG else 20)), 'its watch ends with it')
+    TAP.ok(short.ended(seconds + (2 if IS_LONG else 20)), "a watch is terminated when its module's token expires")
     print('# ended %.0f ms after its time' % ((time.time() - end) * 1000))
 
 
@@ -219,7 +232,7 @@ def revocation_at_url():
                    (service.url, webservice.path('ca.pem')), ['--module-timeout=10m'])
     token = sign('five', sub='eve', roles=['r'])
     watch = Stream(claviger.Client(server, token=token))
-    TAP.ok(not watch.create(key=b'ak').canceled, 'a watch with a key from a URL')
+    TAP.ok(not watch.create(key=b'ak').canceled, 'a token whose key comes from jwks_url opens a watch')
     fetches = lambda: claviger.metric(server, 'claviger_module_auth_jwt_fetches_total')
     # requests that wait for a stopped process would get further processes
     process, = processes_of(server, 'auth_jwt')
@@ -228,10 +241,11 @@ def revocation_at_url():
     token_of(server, 'root', 'root')    # the authenticator has taken them
     os.kill(process, signal.SIGCONT)
     TAP.equal([[error_of_call(call) for call in calls], processes_of(server, 'auth_jwt'), fetches()], [[None] * 4, [process], 1],
-              'clients that come together cause no further request')
+              'concurrent clients cause no additional fetch of jwks_url')
     keys[:] = [make_key('six')]
-    TAP.ok(faults.token_works(server, sign('six', sub='eve', roles=['r'])), 'a new key is fetched with its first token')
-    TAP.ok(watch.ended(), 'and the watch ends, because the URL no longer has its key')
+    TAP.ok(faults.token_works(server, sign('six', sub='eve', roles=['r'])),
+           'a token with an unknown key causes a new fetch, and is then accepted')
+    TAP.ok(watch.ended(), 'a watch is terminated when its key disappears from jwks_url')
     server.kill9()
     service.stop()
 
@@ -241,48 +255,57 @@ def naughty_modules():
     configure(server, 'claviger.conf', 'module_timeout = 600000;\n')
     log_in = lambda user, password='good': text_of(lambda: token_of(server, user, password))
     counter = lambda: b'\nclaviger_module_naughty_logins_total 0\n' in urllib.request.urlopen(server.url + '/metrics').read()
-    TAP.ok(claviger.wait_until(counter), 'the counter of a module exists before its first event')
-    TAP.equal([log_in('eve'), log_in('eve', 'bad')], [None, FAILED], 'a module that gives roles')
+    TAP.ok(claviger.wait_until(counter), "a module's counter appears in /metrics before its first increment")
+    TAP.equal([log_in('eve'), log_in('eve', 'bad')], [None, FAILED],
+              'a module accepts a correct password and rejects a wrong one')
     client = claviger.Client(server, token=token_of(server, 'eve', 'good'))
     TAP.equal([text_of(lambda: put(client, b'a1', b'x')), text_of(lambda: put(client, b'z', b'x'))], [None, DENIED],
-              'the token of a login has them')
+              'a login token has exactly the roles that the module granted')
     for user in ('crash', 'end', 'nobody', 'nonsense', 'unavailable'):
-        TAP.equal([log_in(user), log_in('eve')], [NOT_CHECKED, None], '%s: fails that login only' % user)
-    TAP.equal([log_in('many-roles'), log_in('eve')], [FAILED, None], 'more roles than fit into an answer are refused')
+        TAP.equal([log_in(user), log_in('eve')], [NOT_CHECKED, None],
+                  'a misbehaving module (%s) fails only the current login' % user)
+    TAP.equal([log_in('many-roles'), log_in('eve')], [FAILED, None],
+              'a login fails if the module grants more roles than fit in its response')
     configure(server, 'claviger.conf', 'module_timeout = 1000;\n')
     begun = time.monotonic()
-    TAP.equal(log_in('hang'), NOT_CHECKED, 'hang: fails after module_timeout')
+    TAP.equal(log_in('hang'), NOT_CHECKED, 'a login fails after module_timeout if the module hangs')
     seconds = time.monotonic() - begun
     TAP.ok(seconds > 0.9 and (seconds < 3 * claviger.SLOW or not IS_LONG), 'a module that hangs is given all of module_timeout', seconds)
     configure(server, 'claviger.conf', 'module_timeout = 600000;\n')
-    TAP.equal(log_in('eve'), None, 'and others log in')
-    TAP.ok(claviger.metric(server, 'claviger_module_naughty_logins_total') >= 9, '/metrics has the counter of the module')
+    TAP.equal(log_in('eve'), None, 'logins work again after a hanging module is killed')
+    TAP.ok(claviger.metric(server, 'claviger_module_naughty_logins_total') >= 9,
+           "/metrics shows the current value of a module's counter")
     log = open(server.log).read()
-    TAP.ok('terminated by signal 11' in log and 'not respond in time' in log, 'the log says what happened', log[-1500:])
-    TAP.equal(text_of(lambda: token_of(server, 'root', 'root')), None, 'root has a password')
+    TAP.ok('terminated by signal 11' in log and 'not respond in time' in log,
+           "the log reports a module's crash and its timeout", log[-1500:])
+    TAP.equal(text_of(lambda: token_of(server, 'root', 'root')), None,
+              'root logs in by password while a module misbehaves')
     authenticator = claviger.auxiliary(server, 'authentica')
     os.kill(authenticator, 9)
     TAP.ok(wait_for(lambda: log_in('eve') is None), 'a new authenticator starts the module again')
-    TAP.equal(text_of(lambda: put(client, b'a1', b'x')), None, 'tokens of modules survive it')
+    TAP.equal(text_of(lambda: put(client, b'a1', b'x')), None,
+              'a token from a module login survives a restart of the authenticator')
     modules = lambda *which: set(subprocess.run(['pgrep', *which, '-f', '^claviger: module naughty'],
                                                 stdout=subprocess.PIPE).stdout.split())
     # other tests use this module, too
     own = wait_for(lambda: modules('-P', str(claviger.auxiliary(server, 'authentica'))))
-    TAP.ok(own, 'processes of the module run')
-    TAP.equal(server.stop(), 0, 'stops in order')
-    TAP.ok(wait_for(lambda: not own & modules()), 'and leaves none of them')
+    TAP.ok(own, 'the module runs in child processes of the authenticator')
+    TAP.equal(server.stop(), 0, 'the server stops cleanly')
+    TAP.ok(wait_for(lambda: not own & modules()), 'no module process remains after the server stops')
 
 
 def long_token_as_name():
     """The time of a search grows with the length, and the client is not authenticated yet."""
     server = start('host root all password\nhost /^naughty.*z all reject\nhost all all naughty\n')
     log_in = lambda user: text_of(lambda: token_of(server, 'naughty-token-of-' + user, 'x'))
-    TAP.equal(log_in('a' * 1000 + 'z'), FAILED, 'rules see the beginning of a token in the place of the name')
-    TAP.equal(log_in('a' * 1010 + 'z'), None, 'but no more than a name can have')
+    TAP.equal(log_in('a' * 1000 + 'z'), FAILED, 'HBA rules match the beginning of a token that is sent as the user name')
+    TAP.equal(log_in('a' * 1010 + 'z'), None,
+              'HBA rules see only the first 1024 bytes of a token that is sent as the user name')
     server.stop()
     server = start('host root all password\nhost /(a|aa)+x|z$ all reject\nhost all all naughty\n')
-    TAP.equal(log_in('aaay'), None, 'a short search ends, and the next rule decides')
-    TAP.equal(log_in('a' * 60 + 'z'), FAILED, 'a search that reaches its limit does not skip a rule that rejects')
+    TAP.equal(log_in('aaay'), None, 'the next rule applies when a regular expression finishes without a match')
+    TAP.equal(log_in('a' * 60 + 'z'), FAILED,
+              'a reject rule is not skipped when its regular expression reaches the search limit')
     server.stop()
 
 

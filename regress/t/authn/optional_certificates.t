@@ -126,17 +126,21 @@ def catch_up(cluster):
 
 
 def test_closed_while_off(member, when):
-    TAP.equal([curl(member.url + '/version', name) for name in (None, 'web')], ['000', '200'], when + ' the handshake demands a certificate')
-    TAP.like(psql(member, 'alice') + psql(member, 'alice', mode='disable'), '(?s)^psql: error.*requires a certificate', 'so does the console')
+    TAP.equal([curl(member.url + '/version', name) for name in (None, 'web')], ['000', '200'],
+              when + ', the handshake requires a certificate')
+    TAP.like(psql(member, 'alice') + psql(member, 'alice', mode='disable'), '(?s)^psql: error.*requires a certificate',
+             'the console requires a certificate while authentication is off')
 
 
 def test_clients(cluster):
-    TAP.equal([etcdctl(member, 'web', 'put', 'k', 'v') for member in cluster], ['OK'] * 3, 'a client with a certificate writes')
+    TAP.equal([etcdctl(member, 'web', 'put', 'k', 'v') for member in cluster], ['OK'] * 3,
+              'a client with a certificate can write at every member')
     for what, user in ('a password', 'alice:pw'), ('a JWT', 'token:' + sign('ci', 'ci-1')):
         TAP.equal([etcdctl(member, None, '--user=' + user, 'put', 'k', 'v') for member in cluster], ['OK'] * 3,
-                  'so does one with %s and no certificate' % what)
+                  'a client with %s and no certificate can write at every member' % what)
     m1, m2, m3 = cluster
-    TAP.equal(etcdctl(m1, None, 'get', 'k'), 'Error: ' + NO_USER, 'a client with neither has no user')
+    TAP.equal(etcdctl(m1, None, 'get', 'k'), 'Error: ' + NO_USER,
+              'a client with neither a certificate nor a token has no user')
     for user, password, certificate, error in (
             ('web', 'pw', None, FAILED), ('bob', 'pw', None, FAILED), ('bob', 'pw', 'web', None), ('bob', 'wrong', 'web', FAILED),
             ('carol', 'pw', None, FAILED), ('carol', 'pw', 'web', FAILED), ('carol', 'pw', 'carol', None),
@@ -144,10 +148,12 @@ def test_clients(cluster):
             ('token', sign('deploy', 'deploy-1'), 'deploy-1', None)):
         TAP.equal(text_of(connect(m2, certificate), 'Auth/Authenticate', name=user, password=password), error,
                   'the login of %s with the certificate %s %s' % (user, certificate, 'fails' if error else 'works'))
-    TAP.like(m2.log_text, 'line 6: the client lacks the certificate', 'the log has the reason')
+    TAP.like(m2.log_text, 'line 6: the client lacks the certificate',
+             'the log names the rule whose clientcert a login did not satisfy')
     TAP.equal([psql(m3, 'alice'), psql(m3, 'alice', mode='disable'), psql(m3, 'web', 'web'), psql(m3, 'carol', 'carol')], ['42'] * 4,
-              'psql gets in by the same rules')
-    TAP.like(psql(m3, 'carol'), 'password authentication failed', 'and not without a certificate that a rule demands')
+              'psql logins follow the same HBA rules')
+    TAP.like(psql(m3, 'carol'), 'password authentication failed',
+             'a psql login fails without the certificate that its rule requires')
 
 
 def test_tokens(cluster):
@@ -160,14 +166,16 @@ def test_tokens(cluster):
                        for member, certificate in zip(cluster, (None, 'web', user))], [INVALID, INVALID, None],
                       "%s with a token of %s needs that user's certificate" % (method, user))
     TAP.equal([curl(cluster[1].url + '/v3/kv/range', name, '-H', 'Authorization: ' + tokens['carol'], '-d', '{"key": "aw=="}')
-               for name in (None, 'carol')], ['401', '200'], 'also at the JSON gateway')
+               for name in (None, 'carol')], ['401', '200'],
+              'the JSON gateway accepts a token only with the certificate that its rule requires')
 
 
 def test_explanations(member):
     def explain(user, clause):
         return psql(member, 'root', 'root', statement=f"EXPLAIN ACCESS {user} WRITE KEY 'k' {clause}").split('|')[-1]
 
-    TAP.equal([explain(user, 'WITH TLS') for user in ('bob', 'carol')], ['PERMITTED'] * 2, 'EXPLAIN assumes the certificate that clientcert demands')
+    TAP.equal([explain(user, 'WITH TLS') for user in ('bob', 'carol')], ['PERMITTED'] * 2,
+              'EXPLAIN ACCESS assumes the certificate that clientcert requires')
 
 
 def test_handshake_and_pages(member):
@@ -175,10 +183,11 @@ def test_handshake_and_pages(member):
     for version in '1.2', '1.3':
         TAP.equal([curl(member.url + '/v3/auth/authenticate', name, '--tls-max', version, *login)
                    for name in (None, 'revoked', 'expired', 'unlisted', 'other/root')], ['200'] + ['000'] * 4,
-                  'TLS %s: an invalid certificate does not count as none' % version)
+                  'TLS %s: an invalid certificate fails the handshake, although none is required' % version)
     TAP.equal([curl(member.url + page) for page in ('/health', '/metrics', '/debug/vars')] + [curl(member.metrics_url + '/health')],
-              ['200', '403', '403', '000'], 'metrics and their listener still need a certificate')
-    TAP.equal([curl(url + '/metrics', 'web') for url in (member.url, member.metrics_url)], ['200'] * 2, 'and are served with one')
+              ['200', '403', '403', '000'], '/metrics, /debug/vars and the metrics listener still require a certificate')
+    TAP.equal([curl(url + '/metrics', 'web') for url in (member.url, member.metrics_url)], ['200'] * 2,
+              'metrics are served to a client with a certificate')
 
 
 def log_in_alice(member):
@@ -191,14 +200,16 @@ def log_in_alice(member):
 def test_reload(member):
     alice = log_in_alice(member)
     configure(member, 'hostssl alice all password clientcert=verify-ca\n' + RULES)
-    TAP.ok(wait_until(lambda: text_of(alice, 'KV/Put', key=b'k') == INVALID), 'a new clientcert ends the token of an open connection')
+    TAP.ok(wait_until(lambda: text_of(alice, 'KV/Put', key=b'k') == INVALID),
+           'adding clientcert to a rule invalidates a token on a connection without a certificate')
     TAP.unlike(member.log_text(), 'closing the connection', 'a reload leaves connections without a certificate open')
     configure(member)
-    TAP.like(configure(member, has_ca=False), 'line 3: clientcert requires trusted_ca_file', 'a rule that no client can satisfy is refused')
+    TAP.like(configure(member, has_ca=False), 'line 3: clientcert requires trusted_ca_file',
+             'a rule with clientcert is rejected when trusted_ca_file is not set')
     alice = log_in_alice(member)
     configure(member, optional='false')
     TAP.ok(wait_until(lambda: text_of(alice, 'KV/Put', key=b'k')) and curl(member.url + '/version') == '000',
-           'without the setting, open and new connections need a certificate')
+           'turning client_cert_optional off makes open and new connections need a certificate')
     configure(member)
 
 
@@ -209,8 +220,10 @@ def test_auth_disable(cluster):
     call(connect(cluster[0], 'root'), 'Auth/UserGrantRole', user='alice', role='root')
     TAP.equal(text_of(log_in_alice(cluster[0]), 'Auth/AuthDisable'), None, 'a client without a certificate gets the response to auth disable')
     catch_up(cluster)
-    TAP.ok(all([text_of(client, 'KV/Range', key=b'secret') for client in clients]), 'after auth disable, no open connection reads')
-    TAP.ok(wait_until(lambda: 'it has no client certificate' in cluster[2].log_text()), 'and the connection is closed')
+    TAP.ok(all([text_of(client, 'KV/Range', key=b'secret') for client in clients]),
+           'after auth disable, an open connection without a certificate cannot read')
+    TAP.ok(wait_until(lambda: 'it has no client certificate' in cluster[2].log_text()),
+           'after auth disable, a connection without a certificate is closed')
     test_closed_while_off(cluster[2], 'after auth disable')
 
 

@@ -48,20 +48,23 @@ def check_rotation(server):
     change = lambda password: faults.auth(root, 'UserChangePassword', name='alice', password=password)
     configure(server, 'password_grace = 3600;\n')
     change('second')
-    TAP.equal(log_in('from etcd', 'second', 'third'), [True, True, False], 'password_grace: the earlier password works, too')
+    TAP.equal(log_in('from etcd', 'second', 'third'), [True, True, False],
+              'both the previous and the new password work during password_grace')
     change('third')
-    TAP.equal(log_in('from etcd', 'second', 'third'), [False, True, True], 'but never three')
-    TAP.ok('\n' not in hash_of(server, 'alice'), 'a dump shows the present hash')
+    TAP.equal(log_in('from etcd', 'second', 'third'), [False, True, True],
+              'a second change during password_grace invalidates the oldest password')
+    TAP.ok('\n' not in hash_of(server, 'alice'), 'a dump shows only the current password hash')
     server.stop()
     server.start()
     TAP.equal(log_in('second', 'third'), [True, True], 'the grace period of a password survives a restart')
     Member.set_clock(server, 3601)
-    TAP.ok(wait_for(lambda: log_in('second', 'third') == [False, True]), 'and it ends after its time')
+    TAP.ok(wait_for(lambda: log_in('second', 'third') == [False, True]),
+           'the previous password expires after password_grace')
     root.close()
     root = claviger.Client(server, token=token_of(server, 'root', 'root'))
     configure(server, '')
     change('last')
-    TAP.equal(log_in('third', 'last'), [False, True], 'without the setting, a change is one at once')
+    TAP.equal(log_in('third', 'last'), [False, True], 'without password_grace, the previous password is rejected at once')
     root.close()
 
 
@@ -99,7 +102,7 @@ def check_times(server):
     pairs = [(time_of(server, 'alice'), time_of(server, 'nobody')) for _ in range(7)]
     alice, nobody = sorted(pairs, key=lambda pair: pair[0] / pair[1])[3]
     print('# a wrong password for a user with a cheap hash %.0f ms, for nobody %.0f ms' % (alice * 1000, nobody * 1000))
-    TAP.ok(0.7 < alice / nobody < 1.5, 'a wrong password takes as long for a user with an old hash as for nobody',
+    TAP.ok(0.7 < alice / nobody < 1.5, 'a failed login takes as long for a user with a cheap hash as for an unknown user',
            '%.3f and %.3f s' % (alice, nobody))
 
 
@@ -117,7 +120,7 @@ def check_first_guess(server):
     TAP.ok(nobody > cost / 3, 'after a start, the login of an unknown user is delayed to the cost of the most expensive hash',
            (nobody, cost))
     if IS_LONG:
-        TAP.ok(alice < 3 * nobody, 'the first wrong password takes as long for a user with an expensive hash as for nobody',
+        TAP.ok(alice < 3 * nobody, 'the first failed login takes as long for an expensive hash as for an unknown user',
                '%.3f and %.3f s' % (alice, nobody))
 
 
@@ -133,16 +136,19 @@ def main():
     root = claviger.Client(server, token=token_of(server, 'root', 'root'))
 
     bcrypt = '$2b$05$abcdefghijklmnopqrstuumClqAeC1tK4K7eciGWY67Tt6jJy6enu'     # of "from etcd"
-    TAP.equal(set_hash(root, 'alice', bcrypt), None, 'a hash of bcrypt is taken')
-    TAP.equal(hash_of(server, 'alice'), bcrypt, 'and stored')
-    TAP.ok(set_hash(root, 'alice', bcrypt.replace('$05$', '$31$')) is not None, 'one that would take days is refused')
-    TAP.ok(error_of(lambda: token_of(server, 'alice', 'from Etcd')) is not None, 'a wrong password is refused')
-    TAP.equal(hash_of(server, 'alice'), bcrypt, 'and changes nothing')
+    TAP.equal(set_hash(root, 'alice', bcrypt), None, 'UserChangePassword accepts a bcrypt hash')
+    TAP.equal(hash_of(server, 'alice'), bcrypt, 'a bcrypt hash is stored unchanged')
+    TAP.ok(set_hash(root, 'alice', bcrypt.replace('$05$', '$31$')) is not None,
+           'a bcrypt hash with an excessive cost is rejected')
+    TAP.ok(error_of(lambda: token_of(server, 'alice', 'from Etcd')) is not None,
+           'a wrong password is rejected for a bcrypt hash')
+    TAP.equal(hash_of(server, 'alice'), bcrypt, 'a failed login does not change the stored hash')
     first = token_of(server, 'alice', 'from etcd')
     TAP.ok(wait_for(lambda: hash_of(server, 'alice').startswith('$argon2id$v=19$m=64,t=1,p=1$')),
-           'the right one gets a new hash', hash_of(server, 'alice'))
+           'a successful login replaces a bcrypt hash with Argon2id', hash_of(server, 'alice'))
     second = token_of(server, 'alice', 'from etcd')
-    TAP.equal([token_works(server, first), token_works(server, second)], [True, True], 'tokens from before and after are valid')
+    TAP.equal([token_works(server, first), token_works(server, second)], [True, True],
+              'tokens issued before and after a rehash are both valid')
 
     position = os.path.getsize(server.log)
     with open(os.path.join(server.data, 'claviger.conf'), 'w') as conf:
@@ -151,17 +157,17 @@ def main():
     wait_for(lambda: 'reloaded' in faults.log_since(server, position))
     TAP.ok(wait_for(lambda: token_of(server, 'alice', 'from etcd') and
                     hash_of(server, 'alice').startswith('$argon2id$v=19$m=64,t=3,p=1$')),
-           'after a reload with a higher cost, the next login gets a new hash', hash_of(server, 'alice'))
-    TAP.ok(token_works(server, first), 'and the first token is still valid')
+           'the next login rehashes the password after the cost is raised', hash_of(server, 'alice'))
+    TAP.ok(token_works(server, first), 'an existing token stays valid after a second rehash')
     root.close()
     server.stop()
     server.start()
     TAP.equal([error_of(lambda: token_of(server, 'alice', p)) is None for p in ('from etcd', 'alice')], [True, False],
-              'the password works after a restart')
+              'a rehashed password works after a restart')
     check_rotation(server)
     check_times(server)
     check_first_guess(server)
-    TAP.equal(server.stop(), 0, 'stops in order')
+    TAP.equal(server.stop(), 0, 'the server stops cleanly')
     TAP.done()
 
 

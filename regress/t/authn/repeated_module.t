@@ -52,7 +52,9 @@ cluster = Cluster(1, kind=clusterauth.Member, args=['--hba-file=' + write('hba',
 cluster[0].console().ask(''.join('CREATE USER %s IN ROLE root;' % user for user in TOKENS))
 cluster.enable_auth()
 for case, (_, admitted) in CASES.items():
-    TAP.equal({user for user in TOKENS if accepts(case, TOKENS[user])}, admitted, case + ': tokens in requests')
-    TAP.equal({user for user in TOKENS if accepts_login(case, TOKENS[user])}, admitted, case + ': tokens in logins')
+    TAP.equal({user for user in TOKENS if accepts(case, TOKENS[user])}, admitted,
+              case + ': requests with a token are judged by the first matching rule')
+    TAP.equal({user for user in TOKENS if accepts_login(case, TOKENS[user])}, admitted,
+              case + ': logins with a token are judged by the first matching rule')
 cluster.stop()
 TAP.done()

@@ -68,32 +68,34 @@ def main():
         reload(server)
         alice.put(b'1')
         TAP.equal([w.next_value() for w in (alice, bob)], [b'1'] * 2,
-                  'a reload that changes nothing ends nothing')
+                  'watches continue after a reload that changes nothing')
         shutil.copy(at('alice.pem'), at('crl.pem'))
         begun = time.monotonic()
         reload(server)
-        TAP.equal(alice.end(), grpc.StatusCode.UNAVAILABLE, 'who was revoked is gone')
+        TAP.equal(alice.end(), grpc.StatusCode.UNAVAILABLE,
+                  'a reload closes the connection of a certificate in the new CRL')
         print('# revoked after %.0f ms' % ((time.monotonic() - begun) * 1000))
-        TAP.equal((error_of(lambda: alice.put(b'x')) or [None])[0], grpc.StatusCode.UNAVAILABLE, 'and does not come back')
+        TAP.equal((error_of(lambda: alice.put(b'x')) or [None])[0], grpc.StatusCode.UNAVAILABLE,
+                  'a client whose certificate is in the CRL cannot reconnect')
         bob.put(b'2')
-        TAP.equal(bob.next_value(), b'2', 'the other goes on')
+        TAP.equal(bob.next_value(), b'2', 'the watch of a client that is not in the CRL continues')
 
         # what cannot be loaded changes nothing
         os.rename(at('trusted.crt'), at('kept.crt'))
-        TAP.ok('settings not reloaded' in reload(server), 'a reload without the file of the CA')
+        TAP.ok('settings not reloaded' in reload(server), 'a reload fails when the CA file is missing')
         bob.put(b'3')
-        TAP.equal(bob.next_value(), b'3', 'the other goes on all the same')
+        TAP.equal(bob.next_value(), b'3', 'a watch continues after a failed reload')
         shutil.copy(at('other.crt'), at('trusted.crt'))
         # the backend must notice it without the verifier's help
         verifier = claviger.auxiliary(server, 'verifier')
         os.kill(verifier, signal.SIGSTOP)
         reload(server)
-        TAP.equal(bob.end(), grpc.StatusCode.UNAVAILABLE, 'no client stays connected when its CA is not trusted any more')
+        TAP.equal(bob.end(), grpc.StatusCode.UNAVAILABLE, 'a connection is closed when its CA is no longer trusted')
         os.kill(verifier, signal.SIGCONT)
         TAP.ok(claviger.wait_until(lambda: 'clav lessor' in openers(at('opens'), position)),
-               'other processes read the settings file again')
-        TAP.ok('clav backend' not in openers(at('opens'), position), 'no backend opened a file meanwhile')
-        TAP.equal(server.stop(), 0, 'stops in order')
+               "the test's file tracing sees the lessor reread the settings")
+        TAP.ok('clav backend' not in openers(at('opens'), position), 'backends open no file during reloads')
+        TAP.equal(server.stop(), 0, 'the server stops cleanly')
     TAP.done()
 
 

@@ -36,25 +36,25 @@ def main():
     faults.set_up_auth(server)
     server.stop()
 
-    TAP.equal(rescue(server.data, '')[0], 1, 'an empty password is refused')
-    TAP.equal(rescue(server.dir, 'new')[0], 1, 'and a directory without a server')
+    TAP.equal(rescue(server.data, '')[0], 1, 'clav_ctl rescue rejects an empty password')
+    TAP.equal(rescue(server.dir, 'new')[0], 1, 'clav_ctl rescue rejects a directory that is not a data directory')
     status, text = rescue(server.data, 'new\r')     # CR LF is not part of the password
-    TAP.ok(status == 0 and 'next time' in text, 'clav_ctl rescue says when it works', text)
+    TAP.ok(status == 0 and 'next time' in text, 'clav_ctl rescue says that it takes effect at the next start', text)
     with open(file, errors='replace') as request:
         TAP.ok('new' not in request.read() and os.stat(file).st_mode & 0o777 == 0o600,
-               'the password is not in the file, and nobody else reads it')
+               'the rescue file has mode 0600 and does not contain the password')
     position = os.path.getsize(server.log)
     server.start()
-    TAP.ok(wait_for(lambda: log_in(server, 'root', 'new')), 'root logs in with the new password')
-    TAP.ok(wait_for(lambda: not os.path.exists(file)), 'the file is gone')
+    TAP.ok(wait_for(lambda: log_in(server, 'root', 'new')), 'root logs in with the new password after a rescue')
+    TAP.ok(wait_for(lambda: not os.path.exists(file)), 'the server removes the rescue file after applying it')
     TAP.ok('root has a new password: clav_ctl rescue, uid %d' % os.getuid() in faults.log_since(server, position),
-           'the log tells it', faults.log_since(server, position))
+           'the log records the rescue and the uid that requested it', faults.log_since(server, position))
     TAP.equal([(e['class'], e['target_user'], 'uid %d' % os.getuid() in e['name']) for e in wait_for(lambda: rescues(audit))],
-              [('auth', 'root', True)], 'and so does the audit')
+              [('auth', 'root', True)], 'the audit log records the rescue and the uid that requested it')
     TAP.equal([log_in(server, 'root', 'root'), log_in(server, 'alice', 'alice')], [False, True],
-              'the old password is invalid, and those of others are not')
+              "a rescue invalidates root's old password and no other")
     root = claviger.Client(server, token=token_of(server, 'root', 'new'))
-    TAP.equal(error_of(lambda: put(root, b'z', b'1')), None, 'root may do everything')
+    TAP.equal(error_of(lambda: put(root, b'z', b'1')), None, 'root can write any key after a rescue')
 
     # without authentication even root may be gone, or a user like others
     auth(root, 'AuthDisable')
@@ -63,10 +63,10 @@ def main():
     server.stop()
     rescue(server.data, 'newer')
     server.start()
-    TAP.ok(wait_for(lambda: not os.path.exists(file)), 'root is deleted: the rescue adds that user')
+    TAP.ok(wait_for(lambda: not os.path.exists(file)), 'a rescue is applied even if the user root was deleted')
     client = claviger.Client(server)
-    TAP.equal(error_of(lambda: auth(client, 'AuthEnable')), None, 'with the role root')
-    TAP.ok(log_in(server, 'root', 'newer'), 'and the password')
+    TAP.equal(error_of(lambda: auth(client, 'AuthEnable')), None, 'a rescue recreates the user root with the role root')
+    TAP.ok(log_in(server, 'root', 'newer'), 'a recreated user root logs in with the rescue password')
     client.close()
 
     server.stop()
@@ -75,8 +75,8 @@ def main():
     position = os.path.getsize(server.log)
     server.start()
     TAP.ok(wait_for(lambda: 'run clav_ctl rescue again' in faults.log_since(server, position)) and
-           log_in(server, 'root', 'newer'), 'a file with something else is reported, and changes nothing')
-    TAP.equal(server.stop(), 0, 'stops in order')
+           log_in(server, 'root', 'newer'), 'a malformed rescue file is reported and changes nothing')
+    TAP.equal(server.stop(), 0, 'the server stops cleanly')
     TAP.done()
 
 

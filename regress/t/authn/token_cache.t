@@ -171,28 +171,35 @@ def check_reads(kind, server, root):
     alice = claviger.Client(server, token=token)
     hits = metric(server, 'claviger_token_cache_hits_total')
     with stopped(server):
-        TAP.equal(error_of(lambda: get(alice, b'a')), None, kind + ': Range on a new connection, without the authenticator')
+        TAP.equal(error_of(lambda: get(alice, b'a')), None,
+                  kind + ': a Range on a new connection is served while the authenticator is stopped')
         TAP.equal(on_new_connection(server, token, lambda c: txn(c, E.RequestOp(request_range=E.RangeRequest(key=b'a')))),
-                  None, kind + ': a Txn that only reads')
+                  None, kind + ': a read-only Txn is served while the authenticator is stopped')
         stream = watch(server, token)
         put(root, b'a', b'event')
-        TAP.equal(stream.get().events[0].kv.value, b'event', kind + ': a watch')
-        TAP.equal(metric(server, 'claviger_token_cache_hits_total') - hits, 3, kind + ': the hits are counted')
-        TAP.equal(error_of(lambda: get(alice, b'z'))[0], grpc.StatusCode.PERMISSION_DENIED, kind + ': permissions apply')
+        TAP.equal(stream.get().events[0].kv.value, b'event',
+                  kind + ': a new watch gets events while the authenticator is stopped')
+        TAP.equal(metric(server, 'claviger_token_cache_hits_total') - hits, 3,
+                  kind + ': token cache hits are counted in the metrics')
+        TAP.equal(error_of(lambda: get(alice, b'z'))[0], grpc.StatusCode.PERMISSION_DENIED,
+                  kind + ': permissions are enforced for a token from the cache')
         assert wait_for(lambda: is_served(server, token))
         TAP.ok(not is_served(server, token[:5] + ('A' if token[5] != 'A' else 'B') + token[6:]),
-               kind + ': a token with another letter is not served')
+               kind + ': an altered token is not served from the cache')
         writes = [lambda: put(alice, b'a', b'early', SHORT),
                   lambda: txn(alice, E.RequestOp(request_put=E.PutRequest(key=b'a', value=b'early')), SHORT)]
         errors = [error_of(request) for request in writes]
         # the client's timer or the server's ends a call, whichever fires first
         TAP.ok(all(code == grpc.StatusCode.DEADLINE_EXCEEDED or text == 'etcdserver: request timed out'
                    for code, text in errors), kind + ': writes wait for the authenticator', errors)
-    TAP.equal(error_of(lambda: put(alice, b'a', b'late')), None, kind + ': and work when it runs again')
+    TAP.equal(error_of(lambda: put(alice, b'a', b'late')), None,
+              kind + ': writes succeed once the authenticator continues')
     # a write whose deadline has only just passed at the client may still be applied
-    TAP.ok(any(stream.get().events[-1].kv.value == b'late' for _ in range(3)), kind + ': the watch goes on')
+    TAP.ok(any(stream.get().events[-1].kv.value == b'late' for _ in range(3)),
+           kind + ': a watch opened from the cache continues after the authenticator does')
     session = console.Client(server, 'root', 'root', server.console)
-    TAP.ok(wait_for(lambda: session.error('SUGGEST ROLE FOR USER reader') is None), kind + ': the usage is known')
+    TAP.ok(wait_for(lambda: session.error('SUGGEST ROLE FOR USER reader') is None),
+           kind + ': reads served from the cache reach the usage record')
     stream.close()
     alice.close()
 
@@ -201,11 +208,11 @@ def check_end(what, server, token, change, ends_watch=True):
     with stopped(server):
         stream = watch(server, token)
         change()
-        TAP.ok(not is_served(server, token), what + ': the token is not served')
+        TAP.ok(not is_served(server, token), what + ': the token is no longer served from the cache')
         if ends_watch:
-            TAP.ok(has_ended(stream), what + ': its watch ends')
-    TAP.equal(read(server, token), UNAUTHENTICATED, what + ': the authenticator refuses it')
-    TAP.ok(ends_watch or has_ended(stream), what + ': no watch is left')
+            TAP.ok(has_ended(stream), what + ": the token's watch is terminated while the authenticator is stopped")
+    TAP.equal(read(server, token), UNAUTHENTICATED, what + ': the authenticator rejects the token')
+    TAP.ok(ends_watch or has_ended(stream), what + ": the token's watch is terminated once the authenticator continues")
     stream.close()
 
 
@@ -226,7 +233,7 @@ def check_ends(kind, server, root):
         'rejected': reject,
     }
     for name, change in changes.items():
-        check_end('%s, user %s' % (kind, name), server, add_user(server, root, name), change,
+        check_end('%s, change of the user "%s"' % (kind, name), server, add_user(server, root, name), change,
                   ends_watch=name in ('deleted', 'twice'))
 
 
@@ -237,10 +244,10 @@ def check_death(kind, server, root):
         stream = watch(server, token)
         os.kill(pid, signal.SIGKILL)
     wait_for(lambda: authenticator(server) != pid)
-    TAP.equal(read(server, token), None, kind + ': the token outlives the authenticator')
+    TAP.equal(read(server, token), None, kind + ': a token stays valid after the authenticator is killed')
     write(server.rules, RULES % 'host orphan all reject\n')
     reload(server)
-    TAP.ok(has_ended(stream), kind + ': a watch from before its restart does not escape new rules')
+    TAP.ok(has_ended(stream), kind + ': new HBA rules terminate a watch opened before the authenticator restarted')
     stream.close()
 
 
@@ -256,7 +263,7 @@ def check_simple():
     # after the reload, root needs a new session authorization
     put(root, b'a', b'')
     check_end('auth is disabled and enabled', server, token_of(server, 'alice', 'alice'), off_and_on)
-    TAP.equal(server.stop(), 0, 'the server stops in order')
+    TAP.equal(server.stop(), 0, 'the server stops cleanly')
 
 
 def check_idle_time():
@@ -277,7 +284,7 @@ def check_idle_time():
         if longest < 1:
             break
     TAP.equal(errors, {None}, 'one read on each of many connections keeps a simple token alive')
-    TAP.equal(read(server, idle), UNAUTHENTICATED, 'and no other token')
+    TAP.equal(read(server, idle), UNAUTHENTICATED, 'an idle token expires while another token of the user is in use')
     for _ in range(10):
         begun, used, issued = time.monotonic(), token_of(server, 'alice', 'alice'), time.monotonic()
         wait_past(begun + ttl - 1)
@@ -294,10 +301,10 @@ def check_idle_time():
         error = read(server, used)
         if is_in_time and time.monotonic() - begun < 2 * ttl - 1:
             break
-    TAP.equal(error, None, 'a use counts even if the client has gone before the authenticator learns of it')
+    TAP.equal(error, None, 'a read renews a token even if the client disconnects before it is reported')
     with stopped(server):
         wait_past(time.monotonic() + lifetime)
-        TAP.ok(not is_served(server, used), 'an idle token is not served, though nobody has removed it')
+        TAP.ok(not is_served(server, used), 'an expired simple token is not served while the authenticator is stopped')
     server.kill9()
 
 
@@ -309,17 +316,18 @@ def check_jwt():
     token = sign(claims)
     errors = {read(server, token) for _ in range(20)}
     errors |= {on_new_connection(server, token, lambda c: put(c, b'a', b'')) for _ in range(5)}
-    TAP.equal((errors, metric(server, VERIFICATIONS) - before), ({None}, 1), 'one verification for 25 connections')
+    TAP.equal((errors, metric(server, VERIFICATIONS) - before), ({None}, 1),
+              'a JWT used on 25 connections is verified only once')
     check_reads('JWT', server, root)
 
     brief = sign(claims, 600)
-    TAP.equal(read(server, brief), None, 'a JWT with a short life is verified')
+    TAP.equal(read(server, brief), None, 'a JWT is accepted before it expires')
     check_end('a JWT expires', server, brief, lambda: Member.set_clock(server, 600), ends_watch=False)
     Member.set_clock(server, 0)
     future = sign(dict(claims, revision=10 ** 6))
     read(server, future)
     with stopped(server):
-        TAP.ok(not is_served(server, future), 'a JWT from the future of this member is left to the authenticator')
+        TAP.ok(not is_served(server, future), 'a JWT with a future auth revision is not served from the cache')
 
     half = sign(claims, 4000)
     pid = authenticator(server)
@@ -328,13 +336,14 @@ def check_jwt():
     is_writing = wait_for(lambda: faults.is_stopped(pid))
     catch_up(first.connection)
     TAP.ok(is_writing and not first.data and not is_served(server, half),
-           'an entry that the authenticator has not finished is not served')
-    TAP.equal(read(server, token), None, 'other entries are')
+           'a half-written token cache entry is not served')
+    TAP.equal(read(server, token), None, 'other token cache entries are served while one is half-written')
     write(KEY_FILE, OTHER_KEY)
     os.kill(pid, signal.SIGKILL)
     wait_for(lambda: authenticator(server) != pid)
     TAP.equal([read(server, sign(claims, key=OTHER_KEY)), read(server, token), read(server, half)],
-              [None, UNAUTHENTICATED, UNAUTHENTICATED], 'a new authenticator with another key drops all entries')
+              [None, UNAUTHENTICATED, UNAUTHENTICATED],
+              'an authenticator that restarts with another key drops all cached JWTs')
 
     def change_key():
         write(KEY_FILE, KEY)
@@ -343,7 +352,7 @@ def check_jwt():
     root = claviger.Client(server, token=token_of(server, 'root', 'root'))
     check_ends('JWT', server, root)
     check_death('JWT', server, root)
-    TAP.equal(server.stop(), 0, 'the server stops in order')
+    TAP.equal(server.stop(), 0, 'the server stops cleanly')
 
 
 def check_late_reply():
@@ -387,7 +396,7 @@ def check_late_reply():
     receive_until(b'EVENT')
     publish(make_key('next issuer'))
     TAP.ok(wait_for(lambda: metric(server, 'etcd_debugging_mvcc_watch_stream_total') == 0, 20),
-           'a late reply does not take a token away from the revalidation by its module')
+           "a module's token is still revalidated after a late reply to a cancelled request")
     server.kill9()
 
 
@@ -408,14 +417,15 @@ def check_doubt():
         stream = Call(late, 'etcdserverpb.Watch/Watch', token, create_request=dict(key=b'a'))
         catch_up(late)
         TAP.ok(not stream.data and not stream.status, 'after a reload, a new watch waits for the authenticator')
-    TAP.ok(stream.next().canceled and has_ended(streams['rejected']), 'a new rule refuses it, and ends the old one')
+    TAP.ok(stream.next().canceled and has_ended(streams['rejected']),
+           'a new reject rule cancels both a pending and a running watch')
     TAP.ok(streams['promoted'].ended() and
            all(event.kv.mod_revision < secret for answer in streams['promoted'].answers.queue for event in answer.events),
-           'a watch gets no event after a role that a rule rejects, even if the authenticator is stopped')
-    TAP.ok(goes_on(streams['other'], root), 'the watch of another user continues')
+           'a watch gets no event after its user gains a rejected role, even without the authenticator')
+    TAP.ok(goes_on(streams['other'], root), 'the watch of a user whom the new rules still admit continues')
     write(os.path.join(server.data, 'claviger.conf'), 'rbac = false\n')
     reload(server)
-    TAP.ok(has_ended(streams['other']), 'until rbac changes')
+    TAP.ok(has_ended(streams['other']), 'a watch is terminated when rbac is turned off')
     server.kill9()
 
 
@@ -448,13 +458,15 @@ def check_removed_key():
         keep()
         take_over()
         log_in()
-        TAP.ok(all(goes_on(stream, client) for stream in streams), what + ': nothing ends while all keys stay')
+        TAP.ok(all(goes_on(stream, client) for stream in streams),
+               what + ': watches continue while their JWT key is kept')
         remove()
         take_over()
         log_in()
         TAP.equal(error_of(lambda: auth(client, 'RoleAdd', name=what)), UNAUTHENTICATED,
                   what + ': an open connection cannot use the token of a removed key')
-        TAP.equal([bool(has_ended(stream)) for stream in streams], [True, True], what + ': its watches end')
+        TAP.equal([bool(has_ended(stream)) for stream in streams], [True, True],
+                  what + ': watches are terminated when their JWT key is removed')
 
     private, public = KEY_FILE + '.pem', KEY_FILE + '.pub'
     old, new = make_key('old'), make_key('new')
@@ -500,8 +512,9 @@ def check_reload_at_start(point):
     write(server.rules, RULES % 'host bob all reject\n')
     reload(server)
     os.kill(new, signal.SIGCONT)
-    TAP.ok(error_of(lambda: token_of(server, 'bob', 'bob')), 'a reload at %s: the new rules refuse a login' % point)
-    TAP.ok(has_ended(stream), 'and end a watch')
+    TAP.ok(error_of(lambda: token_of(server, 'bob', 'bob')),
+           'a reload while the authenticator starts (%s) applies to logins' % point)
+    TAP.ok(has_ended(stream), "a reload while the authenticator starts terminates a rejected user's watch")
     server.kill9()
 
 
@@ -519,8 +532,9 @@ def check_missed_reload():
     wait_for(lambda: authenticator(server) != pid)
     # the successor has begun when a login succeeds
     wait_for(lambda: error_of(lambda: token_of(server, 'root', 'root')) is None)
-    TAP.ok(error_of(lambda: put(bob, b'a', b'late')), 'the next authenticator applies a reload that the last has missed')
-    TAP.equal(error_of(lambda: put(root, b'a', b'')), None, 'and other tokens go on')
+    TAP.ok(error_of(lambda: put(bob, b'a', b'late')),
+           'a restarted authenticator applies a reload that its predecessor missed')
+    TAP.equal(error_of(lambda: put(root, b'a', b'')), None, 'other tokens keep working after a missed reload is applied')
     server.kill9()
 
 
@@ -532,7 +546,7 @@ def check_connection_limit():
         clients = [claviger.Client(server, token=token) for _ in range(3)]
         errors = [error_of(lambda: get(client, b'a')) for client in clients]
     TAP.ok(errors[:2] == [None, None] and 'too many connections' in str(errors[2]),
-           'a hit does not get round max_connections_per_user', errors)
+           'a token cache hit does not bypass max_connections_per_user', errors)
     server.kill9()
 
 
@@ -555,7 +569,8 @@ def check_closed_connection():
                 login.cancel()
             client.close()
         wait_for(lambda: pids[1] not in claviger.children(server))
-        TAP.ok(pids[0] in claviger.children(server), 'a closed connection with a hit frees its slot early')
+        TAP.ok(pids[0] in claviger.children(server),
+               'a closed connection frees its slot sooner after a cache hit than with a pending login')
     server.kill9()
 
 
@@ -595,8 +610,9 @@ def check_backlog():
             grown = growth_kb(alternate)
             TAP.ok(grown < 3000, 'usage reports of %s tokens do not pile up' % kind, grown)
             grown = growth_kb(give_up)
-            TAP.ok(grown < 3000, 'nor do the tokens of cancelled requests', grown)
-        TAP.equal(error_of(lambda: put(client, b'a', b'')), None, 'the connection goes on')
+            TAP.ok(grown < 3000, 'the tokens of cancelled requests do not pile up in the backend', grown)
+        TAP.equal(error_of(lambda: put(client, b'a', b'')), None,
+                  'a connection still works after the authenticator was stopped under load')
         client.close()
     server.kill9()
 
@@ -606,7 +622,7 @@ def check_audit():
     server, _ = start('--modules', 'naughty events=' + os.path.join(claviger._tmp, 'events'))
     token = token_of(server, 'alice', 'alice')
     with stopped(server):
-        TAP.ok(not is_served(server, token), 'with a module for audit or policy, every token waits for the authenticator')
+        TAP.ok(not is_served(server, token), 'the token cache is not used when an audit or policy module is loaded')
     server.kill9()
 
 
@@ -627,7 +643,7 @@ def check_audited_logins():
         get(client, b'a')
         reload(server)
     TAP.equal([(event['user'], event['method']) for event in map(json.loads, open(path)) if 'method' in event], [('alice', 'jwt')],
-              "the first use of a JWT is a login only if it is another issuer's")
+              'the first use of a JWT is audited as a login only if another issuer signed it')
     server.kill9()
 
 
@@ -659,12 +675,15 @@ def check_cluster(kind, args):
         with member.lagging() as ask:
             leader.call('Auth/UserDelete', name='late')
             outcomes = ask({'read': lambda: get(claviger.Client(member, token=tokens['late']), b'a', 2)})
-        TAP.ok(outcomes['read'] is not None, kind + ': a linearizable read at a lagging member knows each revocation')
-        TAP.equal(read(member, tokens['cut'], serializable=True), None, kind + ': a follower serves a serializable read')
+        TAP.ok(outcomes['read'] is not None,
+               kind + ': a lagging member does not serve a linearizable read to a deleted user')
+        TAP.equal(read(member, tokens['cut'], serializable=True), None,
+                  kind + ': a follower serves a serializable read while its authenticator is stopped')
         for other in cluster.others(member):
             other.pause()
         wait_past(last_probe + 2.1)
-        TAP.ok(not is_served(member, tokens['cut'], serializable=True), kind + ': but not beyond auth_max_staleness')
+        TAP.ok(not is_served(member, tokens['cut'], serializable=True),
+               kind + ': a follower stops serving serializable reads after auth_max_staleness')
     cluster.kill9()
 
 

@@ -75,6 +75,7 @@ for provider in 'simple', 'jwt,sign-method=HS256,ttl=1h,priv-key=' + write('key'
     tokens = {place: cluster[0].token_from(place) for place in ALL}
     for place, (_, accepted) in PLACES.items():
         TAP.equal({login for login in ALL if cluster[1].accepts(place, tokens[login])}, accepted,
-                  '%s tokens at another member, place "%s"' % (provider.split(',')[0], place))
+                  '%s tokens: the rule "%s" at another member accepts only tokens from equivalent logins' %
+                  (provider.split(',')[0], place))
     cluster.stop()
 TAP.done()

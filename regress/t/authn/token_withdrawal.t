@@ -85,15 +85,18 @@ def test_withdrawal(cluster, m1, m2, m3):
         watches = [m2.watch(respell(token)), m2.watch(other)]
         WAYS[way](m3, token)
         m1.put('k', 'later')
-        TAP.equal([told(watch) == 'later' for watch in watches], [False, True], '%s by %s: only its watch ends' % (kind, way))
+        TAP.equal([told(watch) == 'later' for watch in watches], [False, True],
+                  'revoking a %s token by %s terminates its watch and no other' % (kind, way))
         TAP.equal(reads(cluster, token) + reads(cluster, respell(token)) + reads(cluster, other), [BAD_TOKEN] * 6 + [None] * 3,
-                  'all members refuse it in each spelling')
+                  'all members reject a revoked token, even with the other valid ECDSA signature')
         if kind == 'module':
-            TAP.equal(outcome(lambda: m2.login('token', token)), BAD_LOGIN, 'it cannot log in again')
+            TAP.equal(outcome(lambda: m2.login('token', token)), BAD_LOGIN,
+                      "a module's revoked token cannot be used to log in")
         withdrawn.append(token)
         for watch in watches:
             watch.close()
-    TAP.equal([token for token in withdrawn for member in cluster if token in member.log_text()], [], 'no token is logged')
+    TAP.equal([token for token in withdrawn for member in cluster if token in member.log_text()], [],
+              'the log contains no revoked token')
     return withdrawn
 
 
@@ -104,12 +107,13 @@ def test_evicted(m1, m2):
     session = m1.console()
     session.error("REVOKE TOKEN '%s'" % fingerprint(token))
     m1.put('k', 'later')
-    TAP.ok(told(watch) != 'later', 'the watch of an evicted token can be ended')
-    TAP.like(str(session.notices), 'for typos', 'a notice says that the server does not know the fingerprint')
+    TAP.ok(told(watch) != 'later', 'REVOKE TOKEN terminates the watch of an evicted token')
+    TAP.like(str(session.notices), 'for typos', 'REVOKE TOKEN warns about a fingerprint that the server does not know')
     token = KINDS['JWT'](m2)
     watch = m1.watch(token)
     session = m1.console()
-    TAP.equal((session.error("REVOKE TOKEN '%s'" % fingerprint(token)), session.notices), (None, []), 'but not if the token is in use there')
+    TAP.equal((session.error("REVOKE TOKEN '%s'" % fingerprint(token)), session.notices), (None, []),
+              'REVOKE TOKEN does not warn about a JWT that is in use at the member')
     watch.close()
 
 
@@ -119,17 +123,19 @@ def test_retrying_watcher(member):
     reasons = {stream.create(key=b'k').cancel_reason.endswith('invalid auth token') for stream in streams[:-1]}
     streams[-1].send(create_request=watching.E.WatchCreateRequest(key=b'k'))
     TAP.equal((reasons, streams[-1].ended()[1]), ({True}, 'etcdserver: invalid auth token'),
-              'a client that retries with an invalid token cannot leave ever more streams open')
+              'a client that retries with an invalid token cannot keep unlimited streams open')
     client.close()
 
 
 def test_secrets(member):
     token, session = KINDS['JWT'](member), member.console()
     session.ask("REVOKE TOKEN SECRET ' Bearer %s'" % token)
-    TAP.equal((reads([member], token), session.notices), ([BAD_TOKEN], []), 'a JWT from a header is revoked without a warning')
+    TAP.equal((reads([member], token), session.notices), ([BAD_TOKEN], []),
+              'REVOKE TOKEN SECRET accepts a JWT with a Bearer prefix without a warning')
     session.ask("REVOKE TOKEN SECRET '%s'" % token)
-    TAP.like(str(session.notices), 'already revoked', 'a repetition is pointed out')
-    TAP.equal([session.error("REVOKE TOKEN SECRET '%s'" % text) for text in ('', ' ', 'Bearer ')], ['22023'] * 3, 'an empty secret is refused')
+    TAP.like(str(session.notices), 'already revoked', 'REVOKE TOKEN warns that a token is already revoked')
+    TAP.equal([session.error("REVOKE TOKEN SECRET '%s'" % text) for text in ('', ' ', 'Bearer ')], ['22023'] * 3,
+              'REVOKE TOKEN SECRET rejects an empty token')
 
 
 def test_flood(cluster, member):
@@ -155,12 +161,14 @@ def check_tokens(members, valid, invalid, name):
 def test_histories(cluster, withdrawn, base):
     m1, m2, _ = cluster
     own, foreign = [KINDS['JWT'](m1), KINDS['simple'](m1)], [KINDS['module'](m1)]
-    check_tokens([m2.restart(), cluster.add().start()], own + foreign, withdrawn, 'a restarted and a new member know the same')
+    check_tokens([m2.restart(), cluster.add().start()], own + foreign, withdrawn,
+                 'a restarted member and a new member know all tokens and revocations')
     snapshot = m2.save(cluster.token)
     cluster.stop()
 
     log = claviger.run(os.path.join(claviger.BINDIR, 'clav_logdump'), '-D', m1.data)[1]
-    TAP.is_empty([token for token in withdrawn if fingerprint(token) not in log], 'clav_logdump shows their fingerprints')
+    TAP.is_empty([token for token in withdrawn if fingerprint(token) not in log],
+                 'clav_logdump shows the fingerprints of revoked tokens')
 
     restored = new_cluster(3)
     for member in restored:
@@ -168,21 +176,23 @@ def test_histories(cluster, withdrawn, base):
     restored.token = cluster.token      # it is refused, so root logs in again
     restored.start()
     check_tokens(restored, foreign + [KINDS['JWT'](member) for member in restored], own + withdrawn,
-                 "a restore ends the server's tokens, and keeps the revocations of others")
+                 "a restore invalidates the server's own tokens and keeps revocations")
     restored.stop()
 
     recovered = new_cluster(1)[0]
     status, output = claviger.run(os.path.join(claviger.BINDIR, 'clav_restore'), base, '-D', recovered.data, '--name', recovered.name,
                                   '--archive', path('archive'))
     TAP.ok(status == 0, 'the archive can be replayed', output)
-    check_tokens([recovered.start()], foreign + [KINDS['JWT'](recovered)], own + withdrawn, 'so does point-in-time recovery')
+    check_tokens([recovered.start()], foreign + [KINDS['JWT'](recovered)], own + withdrawn,
+                 "point-in-time recovery invalidates the server's own tokens and keeps revocations")
     recovered.stop()
 
     for size in 'several members', 'one member':
         m2.args.append('--force-new-cluster')
         m2.start().args.pop()
         fresh = [KINDS['JWT'](m2), KINDS['simple'](m2)]
-        check_tokens([m2], foreign + fresh, own + withdrawn, 'and force_new_cluster after ' + size)
+        check_tokens([m2], foreign + fresh, own + withdrawn,
+                     "force_new_cluster invalidates the server's own tokens in a cluster of " + size)
         own = fresh
         m2.stop()
 
@@ -191,9 +201,11 @@ def test_console_module():
     write('hba', 'console bob,token all auth_file file=%s\n' % path('users') + open(path('hba')).read())
     cluster = set_up(new_cluster(1))
     member, token = cluster[0], KINDS['module'](cluster[0])
-    TAP.equal((reads(cluster, token), member.log_out(token)), ([None], (401, '28000')), "a module's token does not bypass the console's module")
+    TAP.equal((reads(cluster, token), member.log_out(token)), ([None], (401, '28000')),
+              'a token from an API module is rejected at a console that has another module')
     TAP.equal([web.refusal(lambda: web.Client(member.web_port).login(user, password))
-               for user, password in (('token', OPAQUE.pop()), ('bob', 'secret'))], [(401, '28P01'), None], 'nor does a login with it')
+               for user, password in (('token', OPAQUE.pop()), ('bob', 'secret'))], [(401, '28P01'), None],
+              'a web console login rejects a token from an API module, but accepts a password')
     cluster.stop()
 
 

@@ -63,35 +63,39 @@ def set_up(server):
 def check_form(server):
     token = token_of(server, 'alice', 'alice')
     random, index = token.split('.')
-    TAP.ok(len(random) >= 16 and random.isalnum() and index.isdigit(), 'a token is <random>.<index>', token)
-    TAP.ok(token_of(server, 'alice', 'alice') != token, 'and another one each time')
+    TAP.ok(len(random) >= 16 and random.isalnum() and index.isdigit(),
+           'a simple token has the form <random>.<index>', token)
+    TAP.ok(token_of(server, 'alice', 'alice') != token, 'each login returns a different token')
     alice = with_token(server, token)
-    TAP.equal(error_of(lambda: [get(with_token(server, token)) for _ in range(5)]), None, 'valid on every backend')
+    TAP.equal(error_of(lambda: [get(with_token(server, token)) for _ in range(5)]), None,
+              'a token is valid on every connection')
     nobody = claviger.Client(server)
     for name, metadata in (('authorization', [('authorization', token)]),
                            ('authorization with Bearer', [('authorization', 'Bearer ' + token)]),
                            ('token with Bearer', [('token', 'Bearer ' + token)])):
-        TAP.equal(error_of(lambda: get(nobody, metadata=metadata)), None, 'token in metadata: ' + name)
+        TAP.equal(error_of(lambda: get(nobody, metadata=metadata)), None,
+                  'a token is accepted in the metadata field ' + name)
     for name, bad in (('empty', ''), ('without index', random), ('other index', random + '.1'),
                       ('negative index', random + '.-1'), ('huge index', random + '.99999999999999999999999'),
                       ('altered', token[:5] + ('A' if token[5] != 'A' else 'B') + token[6:]),
                       ('two points', token + '.1'), ('Basic', 'Basic ' + token), ('bearer', 'bearer ' + token)):
-        TAP.equal(error_of(lambda: get(nobody, metadata=[('token', bad)])), BAD_TOKEN, 'bad token: ' + name)
+        TAP.equal(error_of(lambda: get(nobody, metadata=[('token', bad)])), BAD_TOKEN,
+                  'a malformed or forged token is rejected: ' + name)
     return alice
 
 
 def check_logins(server):
     for name, user, password in (('wrong password', 'alice', 'x'), ('no such user', 'nobody', 'x'),
                                  ('no-password user', 'nopass', 'x'), ('no-password user, empty', 'nopass', ''),
-                                 ('empty name', '', 'x'), ('empty password of one who has one', 'alice', ''),
+                                 ('empty name', '', 'x'), ('empty password for a user who has one', 'alice', ''),
                                  ('a user who was added with an empty password', 'empty', ''),
                                  ('a name that no user can have', 'a' * 1025, 'x'),
                                  ('a name larger than a mailbox', 'a' * 40000, 'x'),
                                  ('a name larger than all mailboxes of a slot', 'a' * 1000000, 'x')):
-        TAP.equal(error_of(lambda: token_of(server, user, password)), BAD_LOGIN, 'login refused: ' + name)
+        TAP.equal(error_of(lambda: token_of(server, user, password)), BAD_LOGIN, 'a login is rejected: ' + name)
     with_old = claviger.Client(server, token='oldAndBad.1')
     TAP.equal(error_of(lambda: auth(with_old, 'Authenticate', name='alice', password='alice')), None,
-              'an old token beside a login is not looked at')
+              'Authenticate ignores an invalid token in its metadata')
 
 
 def check_invalidation(server):
@@ -101,25 +105,29 @@ def check_invalidation(server):
     auth(root, 'UserAdd', name='carol', password='carol')
     auth(root, 'RoleAdd', name='other')
     TAP.equal((error_of(lambda: get(alice)), error_of(lambda: get(root))), (None, None),
-              'another user or role invalidates no token')
+              'adding a user or a role invalidates no token')
     auth(root, 'UserRevokeRole', name='alice', role='r')
-    TAP.equal(error_of(lambda: get(alice)), DENIED, 'a revoked role is gone with the next request')
+    TAP.equal(error_of(lambda: get(alice)), DENIED, 'a revoked role takes effect on the next request')
     auth(root, 'UserGrantRole', user='alice', role='r')
-    TAP.equal(error_of(lambda: get(alice)), None, 'a granted one is there, with the same token')
+    TAP.equal(error_of(lambda: get(alice)), None, 'a granted role takes effect for an existing token')
     auth(root, 'RoleRevokePermission', role='r', key=b'k')
-    TAP.equal((error_of(lambda: get(alice)), error_of(lambda: put(bob))), (DENIED, DENIED), 'so for permissions')
+    TAP.equal((error_of(lambda: get(alice)), error_of(lambda: put(bob))), (DENIED, DENIED),
+              'a revoked permission takes effect on the next request')
     auth(root, 'RoleGrantPermission', name='r', perm=A.Permission(permType=0, key=b'k'))
-    TAP.equal((error_of(lambda: get(alice)), error_of(lambda: put(bob))), (None, DENIED), 'READ is not WRITE')
+    TAP.equal((error_of(lambda: get(alice)), error_of(lambda: put(bob))), (None, DENIED),
+              'a READ permission allows reads but not writes')
     auth(root, 'UserChangePassword', name='alice', password='new')
     TAP.equal((error_of(lambda: get(alice)), error_of(lambda: get(bob))), (BAD_TOKEN, None),
               "a changed password invalidates the user's tokens and nobody else's")
-    TAP.equal(error_of(lambda: token_of(server, 'alice', 'alice')), BAD_LOGIN, 'the old password is gone')
+    TAP.equal(error_of(lambda: token_of(server, 'alice', 'alice')), BAD_LOGIN,
+              'the old password is rejected after a change')
     alice = with_token(server, token_of(server, 'alice', 'new'))
     auth(root, 'UserDelete', name='alice')
     TAP.equal(error_of(lambda: get(alice)), BAD_TOKEN, "a deleted user's token is invalid")
     auth(root, 'UserAdd', name='alice', password='new')
     auth(root, 'UserGrantRole', user='alice', role='r')
-    TAP.equal(error_of(lambda: get(alice)), BAD_TOKEN, 'and stays invalid when one of the name comes back')
+    TAP.equal(error_of(lambda: get(alice)), BAD_TOKEN,
+              "a deleted user's token stays invalid when the user is created again")
     auth(root, 'AuthDisable')
     auth(root, 'AuthEnable')
     TAP.equal(error_of(lambda: get(bob)), BAD_TOKEN, 'switching auth off invalidates all tokens')
@@ -141,11 +149,11 @@ def check_lifetime():
         # was it in use, or did the machine let it lie for too long?
         if longest < 1.9:
             break
-    TAP.equal(outcomes, [None] * 5, 'a token in use outlives its lifetime')
-    TAP.equal(error_of(lambda: get(idle)), BAD_TOKEN, 'an idle one does not')
+    TAP.equal(outcomes, [None] * 5, 'a token that is in use stays valid beyond auth_token_ttl')
+    TAP.equal(error_of(lambda: get(idle)), BAD_TOKEN, 'an idle token expires after auth_token_ttl')
     # each attempt that succeeds renews the token, so the step is longer than its lifetime
     TAP.equal(claviger.wait_until(lambda: error_of(lambda: get(used)), step=2.5), BAD_TOKEN,
-              'and the other neither, once idle')
+              'a token that was in use expires once it becomes idle')
     server.stop()
 
 
@@ -178,9 +186,10 @@ def check_login_queue():
         if None in outcomes or not set(outcomes) <= {refused, late}:
             break
     TAP.ok(was_full and None in outcomes and set(outcomes) <= {None, refused, late},
-           'logins beyond the queue are refused, the others succeed', outcomes)
-    TAP.equal(set(reads), {None}, 'reads go on meanwhile')
-    TAP.equal(error_of(lambda: token_of(server, 'bob', 'bob')), None, 'and afterwards a login works')
+           'logins beyond auth_hash_queue are refused, and the others succeed', outcomes)
+    TAP.equal(set(reads), {None}, 'reads continue while the login queue is full')
+    TAP.equal(error_of(lambda: token_of(server, 'bob', 'bob')), None,
+              'a login succeeds after the login queue has drained')
     server.stop()
 
 
@@ -195,7 +204,8 @@ def check_log(server):
     claviger.wait_until(lambda: len(find()) >= 3)
     lines = find()
     TAP.equal([line.rsplit(' from 127.0.0.1:', 1)[0] for line in lines],
-              ['"x\\" from 10.0.0.9:1 failed"', '"y\\x0a2026-01-01 z"', '"back\\\\"'], 'names of failed logins are quoted')
+              ['"x\\" from 10.0.0.9:1 failed"', '"y\\x0a2026-01-01 z"', '"back\\\\"'],
+              'the log escapes the user names of failed logins')
 
 
 def check_secrets(server):
@@ -227,7 +237,7 @@ def main():
     check_log(server)
     check_secrets(server)
     check_invalidation(server)
-    TAP.equal(server.stop(), 0, 'stops in order')
+    TAP.equal(server.stop(), 0, 'the server stops cleanly')
     check_lifetime()
     check_login_queue()
     TAP.done()

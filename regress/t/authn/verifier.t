@@ -79,42 +79,45 @@ def test_handshakes(server, clients):
     TAP.equal(connect(server, None).put(), 400, 'a client without a certificate has no user')
     for kind, files in clients.items():
         TAP.equal([connect(server, files, version).put() for version in transcript.VERSIONS], [200, 200],
-                  'a certificate of the kind %s gives its user in TLS 1.2 and 1.3' % kind)
+                  'a client certificate (%s) identifies its user in TLS 1.2 and 1.3' % kind)
     hashes = 'SHA256', 'SHA384', 'SHA512'
     schemes = [(kind, name + '+' + digest) for digest in hashes
                for kind, name in (('rsa', 'RSA'), ('rsa', 'RSA-PSS'), ('p384', 'ECDSA'))]
     schemes += [('rsa-pss', 'rsa_pss_pss_' + digest.lower()) for digest in hashes]
     TAP.equal([scheme for kind, scheme in schemes
-               if not s_client_puts(server, clients[kind], '-tls1_2', '-client_sigalgs', scheme)], [], 'all signature schemes')
+               if not s_client_puts(server, clients[kind], '-tls1_2', '-client_sigalgs', scheme)], [],
+              'the verifier accepts all RSA, RSA-PSS and ECDSA signature schemes')
     suites = 'TLS_AES_128_GCM_SHA256', 'TLS_AES_256_GCM_SHA384', 'TLS_CHACHA20_POLY1305_SHA256'
-    TAP.equal([suite for suite in suites if not s_client_puts(server, ROOT, '-ciphersuites', suite)], [], 'all suites of TLS 1.3')
+    TAP.equal([suite for suite in suites if not s_client_puts(server, ROOT, '-ciphersuites', suite)], [],
+              'the verifier accepts all TLS 1.3 cipher suites')
 
 
 def test_failures(server):
     old = connect(server)
-    TAP.equal(old.put(), 200, 'a connection')
+    TAP.equal(old.put(), 200, 'a client with a certificate can write')
     verifier = claviger.auxiliary(server, 'verifier')
     # the connection that a verifier is checking when it dies is closed, so let it finish with `old`
     wait_until(lambda: open('/proc/%d/stat' % verifier).read().rsplit(') ', 1)[1][0] == 'S')
     os.kill(verifier, signal.SIGSTOP)
     waiting = connect(server)
-    TAP.equal([old.put(), connect(server, None).put()], [200, 400], 'the verifier stands still: other clients go on')
+    TAP.equal([old.put(), connect(server, None).put()], [200, 400],
+              'open connections and clients without a certificate are served while the verifier is stopped')
     os.kill(verifier, signal.SIGKILL)
-    TAP.equal([waiting.put(), old.put()], [200, 200], 'it is killed: the next one finds the waiting client')
+    TAP.equal([waiting.put(), old.put()], [200, 200], 'a restarted verifier serves the client that was waiting')
 
     # no other connection is left that the verifier could be checking again
     for connection in old, waiting:
         connection.tls.close()
     wait_until(lambda: len(claviger.children(server)) == 1)
     open(TRIGGER, 'w').close()
-    TAP.equal(connect(server).put(), None, 'a handshake that ends the verifier is refused')
+    TAP.equal(connect(server).put(), None, 'a handshake that crashes the verifier is rejected')
     last = connect(server)
-    TAP.equal(last.put(), 200, 'and the next one is served')
+    TAP.equal(last.put(), 200, 'the next client is served after the verifier has crashed')
 
     open(TRIGGER, 'w').close()
     server.process.send_signal(signal.SIGHUP)
     TAP.ok(wait_until(lambda: 'the verifier has revoked it' in claviger.log_since(server, 0)),
-           'a connection is closed if checking it again ends the verifier')
+           'a connection is closed if rechecking it crashes the verifier')
 
 
 def test_retry():
@@ -124,20 +127,22 @@ def test_retry():
     server = start(env={'OPENSSL_CONF': CA.file('openssl.cnf')})
     retried = connect(server)
     TAP.equal([[m[0] for m in retried.messages].count(transcript.CLIENT_HELLO), retried.put()], [2, 200],
-              'a handshake with a HelloRetryRequest')
-    TAP.ok(s_client_puts(server, ROOT, '-ciphersuites', 'TLS_AES_128_GCM_SHA256'), 'also with SHA-256')
+              'the verifier accepts a handshake with a HelloRetryRequest')
+    TAP.ok(s_client_puts(server, ROOT, '-ciphersuites', 'TLS_AES_128_GCM_SHA256'),
+           'the verifier accepts a HelloRetryRequest with a SHA-256 cipher suite')
 
     verifier = claviger.auxiliary(server, 'verifier')
     if TAP.requires(not claviger.SANITIZER, 'a build with a sanitizer has no system call filter'):
-        TAP.like(open('/proc/%d/status' % verifier).read(), r'Seccomp:\s+2', 'the verifier has a filter for system calls')
+        TAP.like(open('/proc/%d/status' % verifier).read(), r'Seccomp:\s+2', 'the verifier runs under a seccomp filter')
     with open(os.path.join(server.data, 'claviger.conf'), 'w') as file:
         file.write('handshake_timeout = %d;\n' % min(3000 * claviger.SLOW, 6000))
     assert claviger.run(os.path.join(claviger.BINDIR, 'clav_ctl'), 'reload', '-D', server.data)[0] == 0
     os.kill(verifier, signal.SIGSTOP)
-    TAP.equal(connect(server).put(), None, 'without the verifier a client is not served')
-    TAP.like(lambda: claviger.log_since(server, 0), 'the verifier has not accepted', 'and the log says why')
+    TAP.equal(connect(server).put(), None, 'a new client with a certificate is not served while the verifier is stopped')
+    TAP.like(lambda: claviger.log_since(server, 0), 'the verifier has not accepted',
+             'the log reports that the verifier did not accept a handshake in time')
     os.kill(verifier, signal.SIGCONT)
-    TAP.equal(server.stop(), 0, 'stops in order')
+    TAP.equal(server.stop(), 0, 'the server stops cleanly')
 
 
 def main():
@@ -148,7 +153,7 @@ def main():
     # injection points turn the filter for system calls off
     server = start(env={'CLAVIGER_INJECT': 'verifier-checks?%s=kill' % TRIGGER})
     test_failures(server)
-    TAP.equal(server.stop(), 0, 'stops in order')
+    TAP.equal(server.stop(), 0, 'the server stops cleanly')
     test_retry()
     TAP.done()
 
