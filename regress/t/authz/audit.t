@@ -58,7 +58,8 @@ def check_events(server):
     at = {'address': '127.0.0.1'}
     TAP.equal(last(3, count(3)), [
         dict(at, **{'class': 'logins', 'rpc': 'Auth/Authenticate', 'decision': decision, 'name': name})
-        for name, decision in (('root', 'permitted'), ('alice', 'permitted'), ('<unknown>', 'denied'))], 'logins')
+        for name, decision in (('root', 'permitted'), ('alice', 'permitted'), ('<unknown>', 'denied'))],
+              'each login is audited with its name and decision')
     who = {'user': 'alice', 'by': 'token', 'address': '127.0.0.1'}
     put(alice, b'a"\n', SECRETS[1].encode())
     get(alice, b'a0', range_end=b'a\xff')
@@ -69,7 +70,8 @@ def check_events(server):
         dict(who, **{'class': 'reads', 'rpc': 'KV/Range', 'decision': 'permitted',
                      'keys': [{'access': 'read', 'key': 'a0', 'range_end_base64': 'Yf8', 'role': 'r'}]}),
         dict(who, **{'class': 'denied', 'rpc': 'KV/Put', 'decision': 'denied', 'error': 'etcdserver: permission denied',
-                     'keys': [{'access': 'write', 'key': 'z\0'}]})], 'a write, a read, and what is denied')
+                     'keys': [{'access': 'write', 'key': 'z\0'}]})],
+              'a write, a read and a denied write are audited with their user and keys')
     auth(root, 'UserAdd', name='bob', password=SECRETS[0])
     auth(root, 'UserGrantRole', user='bob', role='r')
     auth(root, 'RoleGrantPermission', name='r', perm=faults.A.Permission(permType=1, key=b'b', range_end=b'c'))
@@ -77,12 +79,12 @@ def check_events(server):
     changes = last(4, count(10))
     TAP.equal([e.pop('rpc') for e in changes],
               ['Auth/UserAdd', 'Auth/UserGrantRole', 'Auth/RoleGrantPermission', 'Auth/RoleRevokePermission'],
-              'a change of users and roles is one event')
+              'each change of a user or role produces one audit event')
     by_root = dict(at, **{'user': 'root', 'by': 'token', 'class': 'auth', 'decision': 'permitted'})
     TAP.equal(changes, [dict(by_root, **more) for more in (
         {'target_user': 'bob'}, {'target_user': 'bob', 'target_role': 'r'},
         {'target_role': 'r', 'permission': 'write', 'key': 'b', 'range_end': 'c'},
-        {'target_role': 'r', 'key': 'b', 'range_end': 'c'})], 'and says what is changed')
+        {'target_role': 'r', 'key': 'b', 'range_end': 'c'})], 'the audit event of a user or role change names its target')
     alice.call('etcdserverpb.Lease/LeaseGrant', E.LeaseGrantRequest(TTL=60), E.LeaseGrantResponse)
     wait_for(count(11))  # events of different connections have no order
     text_of(lambda: root.call('etcdserverpb.Maintenance/HashKV', E.HashKVRequest(), E.HashKVResponse))
@@ -91,42 +93,50 @@ def check_events(server):
     get(alice, b'a')
     TAP.equal([(e['rpc'], e['class']) for e in last(3, count(13))],
               [('Lease/LeaseGrant', 'writes'), ('Maintenance/HashKV', 'denied'), ('KV/Range', 'reads')],
-              'a lease is a write, the module denies keys of the hash, and /health is no event')
+              'LeaseGrant is audited as a write, a denied HashKV as denied, and /health not at all')
     update = E.MemberUpdateRequest(ID=0xab, peerURLs=['http://a:1'])
     text_of(lambda: root.call('etcdserverpb.Cluster/MemberUpdate', update, E.MemberUpdateResponse))
     event = last(1, count(14))[0]
-    TAP.equal((event.get('target_member'), event.get('peer_urls')), ('ab', 'http://a:1'), 'a change of a member')
+    TAP.equal((event.get('target_member'), event.get('peer_urls')), ('ab', 'http://a:1'),
+              'the audit event of MemberUpdate contains the member ID and peer URLs')
     watch = Stream(alice)
     watch.create(key=b'a')
     TAP.equal(last(1, lambda: events()[-1]['rpc'] == 'Watch/Watch')[0].get('keys'),
-              [{'access': 'read', 'key': 'a', 'role': 'r'}], 'a watch')
+              [{'access': 'read', 'key': 'a', 'role': 'r'}], 'the audit event of a watch contains its key')
     text_of(lambda: get(claviger.Client(server), b'a'))
-    TAP.equal(last(1, lambda: events()[-1]['class'] == 'denied')[0].get('user'), None, 'nobody')
+    TAP.equal(last(1, lambda: events()[-1]['class'] == 'denied')[0].get('user'), None,
+              'the audit event of an anonymous request has no user')
     text_of(lambda: token_of(server, SECRETS[2], 'x'))
-    TAP.equal(last(1, lambda: events()[-1]['class'] == 'logins')[0]['name'], '<unknown>', 'a token as user name')
+    TAP.equal(last(1, lambda: events()[-1]['class'] == 'logins')[0]['name'], '<unknown>',
+              'a token that is sent as the user name is audited as <unknown>')
     with open(FILE) as file, open(server.log) as log:
         text = file.read() + log.read()
-    TAP.equal([s for s in SECRETS if s in text], [], 'no secret and no value is among it')
+    TAP.equal([s for s in SECRETS if s in text], [],
+              'neither the audit log nor the server log contains a secret or a value')
     return alice
 
 
 def check_required(server, alice):
     modules = '"naughty events=%s"' % FILE
     os.rename(DIRECTORY, DIRECTORY + '.away')
-    TAP.equal(text_of(lambda: put(alice, b'a1', b'x')), None, 'the sink fails: by default, requests go on')
-    TAP.ok(wait_for(lambda: claviger.metric(server, 'claviger_audit_lost_total') > 0), 'and the loss is counted')
+    TAP.equal(text_of(lambda: put(alice, b'a1', b'x')), None,
+              'requests are served by default while the audit module fails')
+    TAP.ok(wait_for(lambda: claviger.metric(server, 'claviger_audit_lost_total') > 0),
+           'lost audit events are counted in the metrics')
     reload(server, modules=modules, audit_required='true')
     TAP.equal([text_of(lambda: get(alice, b'a')), text_of(lambda: put(alice, b'a1', b'x')),
-               text_of(lambda: token_of(server, 'alice', 'alice'))], [NOT_AUDITED] * 3, 'audit_required: no answer')
+               text_of(lambda: token_of(server, 'alice', 'alice'))], [NOT_AUDITED] * 3,
+              'with audit_required, reads, writes and logins fail while the audit module fails')
     watch = Stream(alice)
     watch.send(create_request=E.WatchCreateRequest(key=b'a'))
-    TAP.ok(watch.ended(), 'and no watch')
+    TAP.ok(watch.ended(), 'with audit_required, a new watch fails while the audit module fails')
     os.rename(DIRECTORY + '.away', DIRECTORY)
-    TAP.equal([text_of(lambda: get(alice, b'a')), text_of(lambda: put(alice, b'a1', b'x'))], [None, None], 'the sink works again')
+    TAP.equal([text_of(lambda: get(alice, b'a')), text_of(lambda: put(alice, b'a1', b'x'))], [None, None],
+              'requests succeed again once the audit module recovers')
     before = len(events())
     for i in range(200):
         put(alice, b'a%d' % i, b'x')
-    TAP.equal(len(events()) - before, 200, 'each answer comes after its event')
+    TAP.equal(len(events()) - before, 200, 'with audit_required, each response is sent after its audit event is written')
 
 
 def check_request_after_reload():
@@ -156,9 +166,10 @@ def check_batches(server):
     clients = [claviger.Client(server, token=token) for _ in keys]
     with concurrent.futures.ThreadPoolExecutor(len(keys)) as pool:
         results = list(pool.map(lambda client, key: text_of(lambda: get(client, key)), clients, keys))
-    TAP.equal(results, [NOT_AUDITED if b'refused' in key else None for key in keys], 'in a batch each request has its own result')
+    TAP.equal(results, [NOT_AUDITED if b'refused' in key else None for key in keys],
+              'each request gets its own result when audit events are batched')
     TAP.equal(sorted(need['key'].encode() for event in events() for need in event.get('keys', []) if 'a batch' in need.get('key', '')),
-              sorted(key for key in keys if b'refused' not in key), 'and each event is kept once')
+              sorted(key for key in keys if b'refused' not in key), 'each batched audit event is written exactly once')
     for client in clients:
         client.close()
 
@@ -177,11 +188,11 @@ def check_padding(server, alice):
     error, found, _ = txn(alice, compare=compares, success=[write(key) for key in keys])
     written = [k['key'] for e in found for k in e['keys'] if k['access'] == 'write']
     TAP.equal((error, len(written), written == keys, {(e['user'], e['class']) for e in found}), (None, 101, True, {('alice', 'writes')}),
-              'neither compares nor other writes hide a write')
+              'a Txn padded with compares and writes still has every write audited')
     TAP.equal([e['keys'] for e in txn(alice, compare=compares, success=[write('z')])[1]] == [[{'access': 'write', 'key': 'z'}]], True,
-              'nor the reason for a refusal')
+              'the audit event of a padded, denied Txn names the denied key')
     _, found, size = txn(claviger.Client(server), compare=[E.Compare(key=b'\1' * 20)] * 120)
-    TAP.ok(len(found) == 1 and size < 300, 'a request without a user writes little', size)
+    TAP.ok(len(found) == 1 and size < 300, 'a large anonymous request produces only one short audit event', size)
 
 
 def check_hashes(server):
@@ -191,7 +202,8 @@ def check_hashes(server):
     for name in ('Hash', 'HashKV'):
         root.call('etcdserverpb.Maintenance/' + name, getattr(E, name + 'Request')(), getattr(E, name + 'Response'))
     with open(FILE + '.hashes') as file:
-        TAP.equal([json.loads(line)['class'] for line in file][-2:], ['reads'] * 2, 'a hash is a read')
+        TAP.equal([json.loads(line)['class'] for line in file][-2:], ['reads'] * 2,
+                  'Hash and HashKV are audited as reads')
 
 
 def check_console(server):
@@ -202,13 +214,14 @@ def check_console(server):
 
     root = console.Client(server)
     TAP.equal([console.sqlstate(lambda: console.Client(server, 'alice'))] + [events()[-1][member] for member in ('user', 'class')],
-              ['42501', 'alice', 'denied'], 'a login without the role clav_console')
+              ['42501', 'alice', 'denied'], 'a console login without the role clav_console is audited as denied')
     root.ask('GRANT clav_console TO alice')
     alice = console.Client(server, 'alice')
     TAP.equal(event(alice, "GET PREFIX 'a1'", 'class', 'keys'),
-              [None, 'reads', [{'access': 'read', 'key': 'a1', 'range_end': 'a2', 'role': 'r'}]], 'GET in the console')
+              [None, 'reads', [{'access': 'read', 'key': 'a1', 'range_end': 'a2', 'role': 'r'}]],
+              'GET at the console is audited as a read with its key range')
     TAP.equal(event(alice, "GET 'z'", 'class', 'keys'), ['42501', 'denied', [{'access': 'read', 'key': 'z'}]],
-              'GET without the right')
+              'GET without permission is audited as denied')
     for statement, want in (('SELECT count(*) FROM keys', ['SELECT', 'keys']), ('SELECT value FROM history', ['SELECT', 'keys']),
                             ('SELECT * FROM users', ['SELECT', None]), ('KILL SESSION %d' % alice.pid, ['KILL SESSION', str(alice.pid)]),
                             ('ALTER SYSTEM SET max_learners = 1', ['ALTER SYSTEM', 'max_learners'])):
@@ -217,7 +230,7 @@ def check_console(server):
                for rest in ('SET max_learners = 2', 'RESET max_learners', "SET modules = 'm password=%s'" % SECRETS[0],
                             "SET max_learners = '%0200d'" % 3)],
               [[None, '2', True], [None, None, True], ['22023', None, False], ['22023', '0' * 128, True]],
-              'ALTER SYSTEM names each value that it takes, and no secret')
+              'the audit event of ALTER SYSTEM contains the new value, but no secret')
 
     def ranges(statement):
         n = len(events())
@@ -228,9 +241,10 @@ def check_console(server):
     TAP.equal([ranges("SELECT count(*) FROM keys WHERE key LIKE 'a1%'"), ranges("SELECT * FROM history WHERE key IN ('a1', 'a2')"),
                ranges("BEGIN; DECLARE c CURSOR FOR SELECT key FROM keys WHERE key >= 'a5'; FETCH 1 FROM c; FETCH 1 FROM c; COMMIT"),
                ranges('SELECT * FROM lease_keys')],
-              [[('a1', 'a2')], [('a1', 'a1\0'), ('a2', 'a2\0')], [('a5', '\0')], [everything]], 'a SELECT names the ranges that it reads')
+              [[('a1', 'a2')], [('a1', 'a1\0'), ('a2', 'a2\0')], [('a5', '\0')], [everything]],
+              'the audit events of a SELECT name the key ranges that it reads')
     many = ranges('SELECT * FROM keys WHERE key IN (%s)' % ', '.join("'a%d'" % i for i in range(100)))
-    TAP.equal((len(many), many[-1:]), (17, [everything]), 'and all keys instead of many ranges')
+    TAP.equal((len(many), many[-1:]), (17, [everything]), 'a SELECT of many ranges is audited as a read of all keys')
     root.close()
 
 
@@ -238,13 +252,14 @@ def check_logins(server):
     """Credentials that need no Authenticate call.  With audit_required, so each event is there before its answer."""
     logins = lambda: [(e['user'], e['method'], 'token' in e) for e in events() if e['rpc'] == 'Connection/Login']
     settings = dict(modules='"naughty events=%s"' % FILE, audit_required='true')
-    TAP.equal(logins(), [], "the server's own tokens have no second login")
+    TAP.equal(logins(), [], "using one of the server's own tokens produces no additional login event")
     with open(os.path.join(server.data, 'claviger_hba.conf'), 'w') as file:
         file.write('host alice all trust\nhost all all naughty\n')
     reload(server, **settings)
     client = claviger.Client(server)
     os.rename(DIRECTORY, DIRECTORY + '.away')
-    TAP.equal(text_of(lambda: get(client, b'a')), NOT_AUDITED, 'no answer without the event of the login')
+    TAP.equal(text_of(lambda: get(client, b'a')), NOT_AUDITED,
+              'with audit_required, a request fails if its implicit login cannot be audited')
     os.rename(DIRECTORY + '.away', DIRECTORY)
     for _ in range(2):
         for client.token in None, 'naughty-token-of-eve', 'naughty-token-of-dan':
@@ -254,7 +269,7 @@ def check_logins(server):
             file.write('host all all reject\n')     # new rules make the server recheck all tokens
         reload(server, **settings)
     TAP.equal(logins(), [('alice', 'trust', False), ('eve', 'module', True), ('dan', 'module', True)],
-              'each credential of a connection has one login, despite a failure and rechecks')
+              'each credential of a connection has one login event, despite a failure and rechecks')
     client.close()
 
 
@@ -274,7 +289,8 @@ def check_names(server):
     # for writing as well, or there would be an end after each event
     with open(os.open(FILE + '.slow', os.O_RDWR)) as file:
         found = [json.loads(file.readline()) for _ in range(3)]
-    TAP.equal([e.get('user') or e.get('unproved') for e in found], ['eve'] * 3, 'a client with many tokens has a name')
+    TAP.equal([e.get('user') or e.get('unproved') for e in found], ['eve'] * 3,
+              'delayed audit events name their user after the connection has used many other tokens')
 
 
 def check_revocations(server):
@@ -296,9 +312,11 @@ def check_revocations(server):
     is_over.set()
     for writer in writers:
         writer.join()
-    TAP.ok(None in outcomes and outcomes <= {None, 'etcdserver: invalid auth token'}, 'a write with an invalid token', outcomes)
-    TAP.ok('malformed' not in faults.log_since(server, 0), 'is no surprise for the server')
-    TAP.equal([e for e in events() if 'unproved' in e], [], 'and all events have a user')
+    TAP.ok(None in outcomes and outcomes <= {None, 'etcdserver: invalid auth token'},
+           'writes during reloads either succeed or fail with an invalid token', outcomes)
+    TAP.ok('malformed' not in faults.log_since(server, 0), 'writes during reloads are not logged as malformed')
+    TAP.equal([e for e in events() if 'unproved' in e], [],
+              'no audit event has an unproved user after reloads under load')
 
 
 def check_long_events(server):
@@ -312,11 +330,12 @@ def check_long_events(server):
     alice = claviger.Client(server, token=token_of(server, 'alice', 'alice'))
     ask = lambda n: E.RequestOp(request_range=E.RangeRequest(key=b'a' + b'\x01' * n, range_end=b'a' + b'\x02' * n))
     TAP.equal(text_of(lambda: alice.call('etcdserverpb.KV/Txn', E.TxnRequest(success=[ask(511), ask(250), ask(511)]),
-                                         E.TxnResponse)), None, 'a transaction with long keys and roles')
+                                         E.TxnResponse)), None, 'a transaction with long keys and role names succeeds')
     put(alice, b'a-last', b'x')
-    TAP.ok(wait_for(lambda: any(k.get('key') == 'a-last' for e in events() for k in e.get('keys', ()))), 'what follows is kept')
+    TAP.ok(wait_for(lambda: any(k.get('key') == 'a-last' for e in events() for k in e.get('keys', ()))),
+           'the audit event that follows an oversized one is written')
     TAP.equal([(e.get('continued'), len(e.get('keys', ()))) for e in events() if e['rpc'] == 'KV/Txn'][-3:], [(None, 1), (True, 1), (True, 1)],
-              'and what had no room is in further events')
+              'an oversized audit event is continued in further events')
 
 
 def check_full_queue(server):
@@ -332,11 +351,11 @@ def check_full_queue(server):
     waiting.start()
     wait_for(lambda: claviger.metric(server, 'etcd_debugging_mvcc_current_revision') > before)
     TAP.like(text_of(lambda: alice.call('etcdserverpb.KV/Put', E.PutRequest(key=b'a-unseen'), E.PutResponse, 0.3)), '(?i)deadline',
-             'a request waits while the queue of events is full')
+             'a request waits while the audit queue is full')
     alice.close()
     reload(server, modules='"naughty events=%s"' % FILE)
     TAP.equal(get(claviger.Client(server, token=token_of(server, 'alice', 'alice')), b'a-unseen').count, 0,
-              'and no write is made without its event')
+              'a write that timed out waiting for the audit queue is not applied')
 
 
 def main():
@@ -356,8 +375,9 @@ def main():
     check_hashes(server)
     check_logins(server)
     check_names(server)
-    TAP.ok(wait_for(lambda: 'events are missing from the audit log' in faults.log_since(server, 0)), 'the log tells of lost events')
-    TAP.equal(server.stop(), 0, 'stops in order')
+    TAP.ok(wait_for(lambda: 'events are missing from the audit log' in faults.log_since(server, 0)),
+           'the server log reports lost audit events')
+    TAP.equal(server.stop(), 0, 'the server stops cleanly')
     TAP.done()
 
 

@@ -88,19 +88,21 @@ def test_random_transactions():
             want['revision'] = response.header.revision
         if (got := effect()) != want:
             wrong.append('%r\n%r' % (got, want))
-    TAP.is_empty(wrong, 'the events of random transactions agree with their responses')
+    TAP.is_empty(wrong, 'the audit events of random transactions agree with their responses')
 
 
 def test_each_kind():
     def check(rpc, *operations):
         revision = call(client, 'KV/Range', key=b'k').header.revision
         TAP.equal([(each['user'], each['rpc'], each['revision'], each['operations']) for each in results()],
-                  [('root', rpc, revision, list(operations))], '%s: %.50s' % (rpc, operations[0]))
+                  [('root', rpc, revision, list(operations))],
+                  'the audit event of %s reports its effect: %.50s' % (rpc, operations[0]))
     call(client, 'Lease/LeaseGrant', ID=255, TTL=3600)
     call(client, 'KV/Put', key=b'\xff\xff\xff', value=b'SECRET', lease=255)
     check('KV/Put', {'op': 'put', 'key_base64': '////'})
     Call(Connection(server.port), 'v3lockpb.Lock/Lock', token, name=b'lock', lease=255).next()
-    TAP.equal(effect()['operations'][0], {'op': 'put', 'key': 'lock/ff'}, 'a lock')
+    TAP.equal(effect()['operations'][0], {'op': 'put', 'key': 'lock/ff'},
+              'the audit event of Lock names the key that it created')
     call(client, 'Lease/LeaseRevoke', ID=255)
     check('Lease/LeaseRevoke', {'op': 'revoke', 'lease': 'ff', 'deleted': 2})
     sql.ask("PUT '%s' 'SECRET'" % ('k' * 600))
@@ -108,9 +110,11 @@ def test_each_kind():
     sql.ask("DELETE PREFIX 'k'")
     check('KV/DeleteRange', {'op': 'delete', 'key': 'k', 'range_end': 'l', 'deleted': 1})
     call(client, 'KV/DeleteRange', key=b'k')
-    TAP.equal(effect(), {'outcome': 'applied', 'operations': [{'op': 'delete', 'key': 'k', 'deleted': 0}]}, 'no change, no revision')
+    TAP.equal(effect(), {'outcome': 'applied', 'operations': [{'op': 'delete', 'key': 'k', 'deleted': 0}]},
+              'the audit event of a delete that matches nothing has no revision')
     claviger.error_of(lambda: call(client, 'KV/Put', key=b'k', lease=1))
-    TAP.equal(effect(), {'outcome': 'failed', 'attempted': [{'op': 'put', 'key': 'k'}]}, 'a write that apply refuses')
+    TAP.equal(effect(), {'outcome': 'failed', 'attempted': [{'op': 'put', 'key': 'k'}]},
+              'a write that fails at apply is audited with the outcome "failed"')
 
 
 def test_padding():
@@ -121,7 +125,8 @@ def test_padding():
     call(client, 'KV/Txn', success=padding + [delete(b'victim')])
     got = effect()
     TAP.equal((got['operations'][-1], len(got['operations']), got['omitted']),
-              ({'op': 'delete', 'key': 'victim', 'deleted': 1}, 800 + 128 + 1, 840 - 128), 'padding hides no change')
+              ({'op': 'delete', 'key': 'victim', 'deleted': 1}, 800 + 128 + 1, 840 - 128),
+              'a delete in a heavily padded transaction still appears in the audit')
 
 
 def test_dropped_response():
@@ -129,8 +134,9 @@ def test_dropped_response():
     results()
     open(HOLD + '.drop', 'w').close()
     error = claviger.error_of(lambda: call(client, 'KV/Txn', success=[delete(b'victim')]))
-    TAP.like(error[1], 'no memory for its response', 'a response is dropped')
-    TAP.equal(effect()['operations'], [{'op': 'delete', 'key': 'victim', 'deleted': 1}], 'but not the effect')
+    TAP.like(error[1], 'no memory for its response', 'a write returns an error when there is no memory for its response')
+    TAP.equal(effect()['operations'], [{'op': 'delete', 'key': 'victim', 'deleted': 1}],
+              'the effect of a write is audited even if its response is dropped')
 
 
 def test_client_leaves():
@@ -158,7 +164,8 @@ def test_client_leaves():
             want = {'revision': revision + 1, 'operations': [{'op': 'delete', 'key': 'victim', 'deleted': 1}]}
         else:
             want = {'outcome': 'unknown', 'attempted': [{'op': 'delete', 'key': 'victim'}, {'op': 'put', 'key': 'other'}]}
-        TAP.ok(audit_events(FILE, user='root', **want), 'the client cancels and disconnects: %s' % want)
+        TAP.ok(audit_events(FILE, user='root', **want),
+               'a write is audited after its client cancels and disconnects: %s' % want)
 
 
 def evict_writer(key):
@@ -188,7 +195,8 @@ def test_eviction():
         if not has_waited or seconds < 1.9:
             break
     TAP.ok(has_waited, 'an evicted backend waits for an anonymous write')
-    TAP.ok(audit_events(FILE, outcome='applied', operations=[{'op': 'put', 'key': key}]), 'and audits its result')
+    TAP.ok(audit_events(FILE, outcome='applied', operations=[{'op': 'put', 'key': key}]),
+           'an evicted backend audits the result of its anonymous write')
 
 
 server = console.Server(['--modules=audit_log sync=off file=' + FILE, '--audit-required', '--module-timeout=10m'],
@@ -202,6 +210,6 @@ sql = console.Client(server, path=server.socket_path)
 trail = open(FILE)
 for test in test_random_transactions, test_each_kind, test_padding, test_dropped_response, test_client_leaves, test_eviction:
     test()
-TAP.unlike(open(FILE).read(), 'SECRET', 'no event contains a value')
-TAP.equal(claviger.metric(server, 'claviger_audit_lost_total'), 0, 'no event is lost')
+TAP.unlike(open(FILE).read(), 'SECRET', 'no audit event contains a value')
+TAP.equal(claviger.metric(server, 'claviger_audit_lost_total'), 0, 'no audit event is lost')
 TAP.done()

@@ -95,9 +95,11 @@ for thread in threads:
     thread.start()
 wait_until(lambda: all(served[name] >= flood[2] - 2 for name, flood in FLOODS.items()))
 other = claviger.Client(server, token=token)
-TAP.ok(all(call(other, 'KV/Put', key=b'other') for _ in range(20)), 'another client is not slowed down')
+TAP.ok(all(call(other, 'KV/Put', key=b'other') for _ in range(20)),
+       'a client that does not flood is served while the audit module is stopped')
 ahead = lambda: {name: served[name] for name, flood in FLOODS.items() if served[name] > flood[2]}
-TAP.equal(wait_until(ahead, float(os.environ.get('AUDIT_PAUSE', 0))), {}, 'each flood is slowed down')
+TAP.equal(wait_until(ahead, float(os.environ.get('AUDIT_PAUSE', 0))), {},
+          'each flooding client is throttled while the audit module is stopped')
 os.kill(module, signal.SIGCONT)
 for thread in threads:
     thread.join()
@@ -105,22 +107,25 @@ lost = lambda: claviger.metric(server, 'claviger_audit_lost_total')
 wait_until(lambda: not served - collections.Counter(map(source, events())) or lost(), step=0.2)
 kept = collections.Counter(map(source, events()))
 for name, flood in FLOODS.items():
-    TAP.equal((served[name], kept[name]), (flood[1], flood[1]), name + ': each request is served, and has its event')
-TAP.equal(lost(), 0, 'no event is lost')
+    TAP.equal((served[name], kept[name]), (flood[1], flood[1]),
+              name + ': each request of the flood is eventually served and audited')
+TAP.equal(lost(), 0, 'no audit event is lost during the floods')
 
 server.kill9()
 server.args += ['--modules=audit_log only=writes,logins file=' + FILE]
 token = faults.token_of(server.start(), 'root', 'root')
 call(claviger.Client(server, token=token), 'KV/Put', key=b'wanted')
-TAP.ok(wait_until(lambda: source(events()[-1]) == 'wanted'), 'a module gets the classes that it keeps')
+TAP.ok(wait_until(lambda: source(events()[-1]) == 'wanted'),
+       'an audit module with only= receives the classes that it lists')
 os.kill(int(*claviger._child_pids(claviger.auxiliary(server, 'authentica'))), signal.SIGSTOP)
-TAP.equal((len(list(calls(RANGE, token, key=b'k'))), lost()), (N, 0), 'and other requests do not wait for it')
+TAP.equal((len(list(calls(RANGE, token, key=b'k'))), lost()), (N, 0),
+          'requests in other classes do not wait for a stopped audit module')
 
 # the module hangs, and so does each process that replaces it
 os.mkfifo(FILE + '.stuck')
 server.kill9()
 server.args += ['--modules=naughty events=%s.stuck' % FILE, '--module-timeout=500']
 server.start()
-TAP.equal(len(list(calls(RANGE, None, 2000, key=b'k'))), 2000, 'a module that hangs does not hold a client up')
-TAP.ok(lost() > 100, 'and the lost events are counted')
+TAP.equal(len(list(calls(RANGE, None, 2000, key=b'k'))), 2000, 'a hanging audit module does not block a client')
+TAP.ok(lost() > 100, 'events lost to a hanging audit module are counted')
 TAP.done()

@@ -109,12 +109,13 @@ def main():
     todo = cases(server)
     with open(os.path.join(TOP, 'src', 'include', 'common', 'logoplist.h')) as file:
         kinds = set(re.findall(r'^LOGOP\(LOGOP_(\w+),.*BY_BACKEND', file.read(), re.M))
-    TAP.equal(sorted(todo), sorted(kinds - INDIRECT), 'each kind has a case')
+    TAP.equal(sorted(todo), sorted(kinds - INDIRECT),
+              'the test has a case for each log operation that a client can request')
     for kind, (request, event_class, members) in todo.items():
         want = members | {'class': event_class, 'user': 'root'}
         TAP.equal({name: ANY if want[name] is ANY else value for name, value in last_event(request).items() if name in want},
                   want, kind)
-    TAP.equal(server.stop(), 0, 'stops in order')
+    TAP.equal(server.stop(), 0, 'the server stops cleanly')
     TAP.done()
 
 

@@ -65,7 +65,8 @@ def test_output(name, reader, writer, **popen):
     is_over.set()
     threads[0].join()
     events = [json.loads(line) for line in text.splitlines(True)[:-1] if line != NOISE]
-    TAP.equal((refusals, len(events), check_audit(text)[0]), ({None}, 30, 0), name + ': whole lines, in a chain')
+    TAP.equal((refusals, len(events), check_audit(text)[0]), ({None}, 30, 0),
+              name + ': audit events arrive on stdout as whole lines with a valid hash chain')
     server.kill9()
 
 
@@ -74,33 +75,39 @@ def test_reload():
     refusal(client)
     configure('chain=on; password_policy')
     server.process.send_signal(signal.SIGHUP)
-    TAP.ok(wait_until(lambda: not refusal(client) and open(FILE).read().count('{"seq":1,') == 2, step=0.1), 'a reload begins a new chain')
+    TAP.ok(wait_until(lambda: not refusal(client) and open(FILE).read().count('{"seq":1,') == 2, step=0.1),
+           'a reload that restarts the module begins a new hash chain')
     call(client, 'Auth/UserAdd', name='ann', password='a long and unusual password 7')
     lines = open(FILE, 'rb').readlines()
-    TAP.equal([check_audit(b''.join(each), '--chains=2')[0] for each in (lines, lines[:-3] + lines[-1:])], [0, 1], 'check-audit accepts that, but no gap')
+    TAP.equal([check_audit(b''.join(each), '--chains=2')[0] for each in (lines, lines[:-3] + lines[-1:])], [0, 1],
+              'check-audit --chains=2 accepts two chains, but rejects a gap')
     status, output = check_audit(b''.join(lines))[:2]
-    TAP.equal((status, output.count('a chain begins')), (1, 2), 'a second chain could be forged, so it needs --chains')
-    if TAP.requires(os.getuid() == 0 and not claviger.SANITIZER, 'needs root and the sandbox'):
+    TAP.equal((status, output.count('a chain begins')), (1, 2), 'check-audit rejects a second chain without --chains')
+    if TAP.requires(os.getuid() == 0 and not claviger.SANITIZER,
+                    'inspecting the descriptors of modules requires root and the sandbox'):
         has_stdout = lambda pid: os.readlink('/proc/%s/fd/1' % pid) == FILE
         modules = claviger._child_pids(claviger.auxiliary(server, 'authentica'))
         others = [pid for pid in modules if 'password_policy' in open('/proc/%s/cmdline' % pid).read()]
         TAP.ok(others and wait_until(lambda: not any(map(has_stdout, others + [p.pid for p in claviger.processes(server) if p.comm == 'clav backend']))),
-               'other modules and backends cannot write there')
+               "other modules and backends do not hold the audit's stdout")
     server.kill9()
 
 
 def test_failures():
     reader, writer = os.pipe()
     server, client = start(writer, 'timeout_ms=50')
-    TAP.like(wait_until(lambda: refusal(client)), 'audit is not available', 'a reader that stalls stops the service')
-    TAP.ok(os.read(reader, 1 << 20).endswith(b'}\n'), 'and gets no partial line')
-    TAP.ok(call(client, 'KV/Put', key=b'k'), 'the service continues with the reader')
+    TAP.like(wait_until(lambda: refusal(client)), 'audit is not available',
+             'with audit_required, requests fail while the reader of stdout stalls')
+    TAP.ok(os.read(reader, 1 << 20).endswith(b'}\n'), 'a stalled reader of stdout receives no partial line')
+    TAP.ok(call(client, 'KV/Put', key=b'k'), 'requests succeed again once the reader of stdout continues')
     os.close(reader)
-    TAP.like(refusal(client), 'audit is not available', 'a reader that has gone stops it too')
+    TAP.like(refusal(client), 'audit is not available',
+             'with audit_required, requests fail after the reader closes stdout')
     server.kill9()
     server, client = start(os.open(os.devnull, os.O_WRONLY))
-    TAP.like(refusal(client), 'audit is not available', '/dev/null keeps no audit')
-    TAP.like(lambda: claviger.log_since(server, 0), 'standard output: .*/dev/null', 'and the log says so')
+    TAP.like(refusal(client), 'audit is not available', 'with audit_required, requests fail if stdout is /dev/null')
+    TAP.like(lambda: claviger.log_since(server, 0), 'standard output: .*/dev/null',
+             "the log reports that the audit's stdout is /dev/null")
 
 
 test_output('pipe', *os.pipe())
@@ -111,7 +118,7 @@ tty.setraw(terminal[1])
 test_output('terminal', *terminal)
 test_reload()
 test_failures()
-if TAP.requires(os.getuid() == 0, 'needs root'):
+if TAP.requires(os.getuid() == 0, 'running the server as another user requires root'):
     claviger.run('cp', '-rL', os.path.join(claviger.BINDIR, '..', 'lib'), claviger._tmp)
     claviger.let_everybody_run()
     test_output("another user's pipe", *os.pipe(), user=54321, group=54321)

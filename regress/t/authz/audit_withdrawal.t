@@ -55,7 +55,8 @@ os.kill(backend, signal.SIGCONT)
 with contextlib.suppress(console.Refused, OSError):
     session.rows()
 session.close()
-TAP.ok(claviger.are_gone(server, [backend]), 'the connection ends')
-TAP.unlike(open(FILE).read(), '"late"', 'its statement is not authorized')
-TAP.equal(admin.error('CREATE ROLE late'), None, 'and has no effect')
+TAP.ok(claviger.are_gone(server, [backend]),
+       'a connection waiting for the audit is closed when its certificate is revoked')
+TAP.unlike(open(FILE).read(), '"late"', 'a waiting statement is not authorized after its certificate is revoked')
+TAP.equal(admin.error('CREATE ROLE late'), None, 'a waiting statement has no effect after its certificate is revoked')
 TAP.done()

@@ -101,7 +101,7 @@ def check_same(root, auditor, statement):
         return expected and got == expected
 
     last = []
-    TAP.ok(claviger.wait_until(agree, 30), 'as for root: ' + statement[:70], last)
+    TAP.ok(claviger.wait_until(agree, 30), 'an auditor gets the same rows as root: ' + statement[:70], last)
 
 
 def run_shop(root, member):
@@ -117,46 +117,55 @@ def run_shop(root, member):
 
 def test_tables(root, auditor):
     TAP.equal(sorted([*AS_ROOT, *CLOSED, *OPEN_TO_ALL]), sorted(re.findall(r'^TABLE\((\w+)', source('backend/console/engine/tablelist.h'), re.M)),
-              'each table has an expectation')
+              'the test has an expectation for each table in tablelist.h')
     for table, columns in AS_ROOT.items():
         check_same(root, auditor, 'SELECT %s FROM %s' % (columns, table))
     check_same(root, auditor, 'SELECT * FROM pg_roles')
-    TAP.equal(auditor.ask("SELECT keys FROM denials WHERE username = 'shop'"), [["KEY '/payroll'"]], "another member's denial, with its key")
-    TAP.equal([table for table in CLOSED if auditor.ask('TABLE ' + table)], [], 'no row about data or the server')
+    TAP.equal(auditor.ask("SELECT keys FROM denials WHERE username = 'shop'"), [["KEY '/payroll'"]],
+              'an auditor sees a denial at another member, including its key')
+    TAP.equal([table for table in CLOSED if auditor.ask('TABLE ' + table)], [],
+              'an auditor sees no rows in the tables about data or the server')
     TAP.equal([table for table in [*AS_ROOT, 'pg_settings', 'pg_user'] if re.search(SECRET + r'|\$[A-Za-z0-9+/]{16}', str(auditor.ask('TABLE ' + table)))],
-              [], 'no value or password hash')
+              [], 'an auditor sees no value or password hash')
 
 
 def test_statements(member, root, auditor, guest):
     kinds = re.findall(r'^\tSTATEMENT_(\w+)', re.search(r'enum StatementKind.*?} StatementKind', source('include/console/sql.h'), re.S)[0], re.M)
-    TAP.equal(sorted([*REPORTS, *EXPLAINABLE, *REFUSED, *QUERIES, *OF_SESSION, *OF_FILES]), sorted(kinds), 'each statement has an expectation')
+    TAP.equal(sorted([*REPORTS, *EXPLAINABLE, *REFUSED, *QUERIES, *OF_SESSION, *OF_FILES]), sorted(kinds),
+              'the test has an expectation for each kind of statement')
     for report in [*REPORTS.values()] + ['EXPLAIN ' + change for change in EXPLAINABLE.values()]:
         guest.send(report)
         check_same(root, auditor, report)
-        TAP.equal(console.sqlstate(guest.rows), '42501', 'but not for guest')
+        TAP.equal(console.sqlstate(guest.rows), '42501',
+                  'a report for auditors is denied to a user with only clav_console')
     names = dict(session=root.value("SELECT min(id) FROM sessions WHERE username = 'shop'"),
                  token=root.value("SELECT fingerprint FROM tokens WHERE username = 'shop'"))
     before = member.call('Auth/AuthStatus')
     for kind, statement in {**EXPLAINABLE, **REFUSED}.items():
-        TAP.equal(console.sqlstate(lambda: auditor.ask(statement.format(**names))), '42501', 'refused: ' + kind)
+        TAP.equal(console.sqlstate(lambda: auditor.ask(statement.format(**names))), '42501',
+                  'an auditor is denied the statement ' + kind)
     path = write(member, 'shop.sql', FILE)
     plan = member.clavsql('plan', path, user='auditor', password='auditor')
-    TAP.equal(plan, (5, member.clavsql('plan', path)[1]), 'clavsql plan gives the plan of root')
+    TAP.equal(plan, (5, member.clavsql('plan', path)[1]), 'clavsql plan gives an auditor the same plan as root')
     after = member.call('Auth/AuthStatus')
-    TAP.equal((after.authRevision, after.header.revision), (before.authRevision, before.header.revision), 'nothing has changed')
+    TAP.equal((after.authRevision, after.header.revision), (before.authRevision, before.header.revision),
+              "an auditor's statements change neither keys nor permissions")
 
 
 def test_other_roles(cluster, root, auditor):
     TAP.equal(re.findall(r'GRANT (root|clav_\w+)', str(root.ask('SUGGEST ROLE FOR USER auditor'))), ['clav_auditor'],
-              'the record of use has no role that the auditor lacks')
-    TAP.like(str(root.ask('EXPLAIN REVOKE clav_auditor FROM auditor')), 'breaks', 'a dry run knows that the role is in use')
+              'SUGGEST ROLE proposes only clav_auditor for an auditor')
+    TAP.like(str(root.ask('EXPLAIN REVOKE clav_auditor FROM auditor')), 'breaks',
+             'EXPLAIN REVOKE reports that clav_auditor is in use')
     root.ask('GRANT clav_status TO auditor')
     leader = cluster.leader()
     hashes = 'SELECT hash FROM corruption_checks WHERE hash IS NOT NULL'
     cluster.wait(lambda: leader.ask(hashes), 'a corruption check')
-    TAP.equal(leader.ask(hashes, user='auditor', password='auditor'), [], 'no hash of data, even with clav_status')
+    TAP.equal(leader.ask(hashes, user='auditor', password='auditor'), [],
+              'an auditor sees no hash of the data, even with clav_status')
     root.ask('REVOKE clav_auditor FROM auditor')
-    TAP.equal(console.sqlstate(lambda: auditor.ask('TABLE users')), '42501', 'a revocation reaches the open session')
+    TAP.equal(console.sqlstate(lambda: auditor.ask('TABLE users')), '42501',
+              'revoking clav_auditor takes effect in an open session')
 
 
 def main():

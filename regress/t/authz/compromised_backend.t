@@ -62,10 +62,13 @@ def test_without_certificate():
     wait_for(lambda: 'evil: waiting' in open(server.log).read())
     call(root, 'Auth/AuthDisable')
     request.join()
-    TAP.ok(wait_for(lambda: LAST in open(server.log).read()), 'the backend without a certificate is taken over')
+    TAP.ok(wait_for(lambda: LAST in open(server.log).read()),
+           'the backend of a client without a certificate runs all its attacks')
     put(root, b'b', b'after')
-    TAP.ok('evil' not in str(call(root, 'Cluster/MemberList')) and not get(root, b'a').kvs, 'and changes nothing while authentication is off')
-    TAP.like(lambda: open(server.log).read(), 'evil: kill a session of another member: refused', 'nor does it reach other members')
+    TAP.ok('evil' not in str(call(root, 'Cluster/MemberList')) and not get(root, b'a').kvs,
+           'a compromised backend without a certificate changes nothing after auth disable')
+    TAP.like(lambda: open(server.log).read(), 'evil: kill a session of another member: refused',
+             'a compromised backend without a certificate cannot kill sessions at other members')
     server.kill9()
 
 
@@ -87,8 +90,9 @@ def test_own_password():
     cheap = argon2('m=64,t=1,p=1')
     beyond = [argon2('m=128,t=1,p=1'), argon2('m=64,t=2,p=1'), argon2('m=64,t=1,p=8'), '$2a$15$' + 'C' * 53,
               cheap + '\n4000000000']
-    TAP.equal([phc for phc in beyond if is_stored(phc)], [], 'clav_password stores no hash or grace beyond the settings')
-    TAP.ok(is_stored(cheap), 'but one within them')
+    TAP.equal([phc for phc in beyond if is_stored(phc)], [],
+              'clav_password cannot store a hash cost or grace period beyond the settings')
+    TAP.ok(is_stored(cheap), 'clav_password can store a hash whose cost is within the settings')
     server.kill9()
 
 
@@ -143,20 +147,23 @@ def main():
     bystander = claviger.Client(server, token=token_of(server, 'alice', 'alice'))
     put(bystander, b'a', b'before')
     found = attempt(server)
-    TAP.ok(len(found) >= 40, 'all attempts are made', found)
+    TAP.ok(len(found) >= 40, 'the compromised backend runs all its attacks', found)
     for name, result in sorted(found.items()):
-        TAP.equal(result, 'refused', 'refused: ' + name)
+        TAP.equal(result, 'refused', "a compromised backend's attack is refused: " + name)
     TAP.equal([error_of(lambda: put(bystander, b'a', b'after')), error_of(lambda: put(root, b'b', b'after'))],
-              [None, None], 'other clients go on')
+              [None, None], 'other clients keep working after the attacks')
     TAP.ok(not get(root, b'evil').kvs, 'no operation in the name of another user is carried out')
     # the log index of the login would be the second part of its token
-    TAP.ok(not any(token_works(server, 'A' * 22 + '.%d' % i, b'b') for i in range(1, 60)), 'and no login')
-    TAP.ok('evil' not in str(call(root, 'Cluster/MemberList')), 'and no change of members')
-    TAP.ok('forged' not in open(events).read(), 'the audit has only what was done')
-    TAP.like(open(events).read(), '"user":null,"unproved":"root"', 'and marks a user that the backend only claims')
+    TAP.ok(not any(token_works(server, 'A' * 22 + '.%d' % i, b'b') for i in range(1, 60)),
+           'a compromised backend cannot forge a login')
+    TAP.ok('evil' not in str(call(root, 'Cluster/MemberList')),
+           'a compromised backend cannot change the cluster membership')
+    TAP.ok('forged' not in open(events).read(), 'a compromised backend cannot forge an audit event')
+    TAP.like(open(events).read(), '"user":null,"unproved":"root"',
+             'the audit marks a user that a backend only claims as unproved')
     for client in (root, bystander):
         client.close()
-    TAP.equal(server.stop(), 0, 'the server stops in order')
+    TAP.equal(server.stop(), 0, 'the server stops cleanly')
 
     key = os.path.join(claviger._tmp, 'key')
     with open(os.open(key, os.O_WRONLY | os.O_CREAT, 0o600), 'w') as file:
@@ -164,20 +171,22 @@ def main():
     server = start('--auth-token=jwt,sign-method=HS256,priv-key=' + key)
     root = claviger.Client(server, token=token_of(server, 'root', 'root'))
     TAP.equal([name for name, result in attempt(server).items() if result != 'refused'], [],
-              'all are refused with a JWT of root in the token cache, too')
-    TAP.ok(not get(root, b'evil').kvs and not token_works(server, 'evil', b'b'), 'and have no effect')
+              "all attacks are refused even with root's JWT in the token cache")
+    TAP.ok(not get(root, b'evil').kvs and not token_works(server, 'evil', b'b'),
+           'the attacks on a server with JWTs have no effect')
     server.kill9()
 
     server = start(env={'LD_PRELOAD': os.path.join(claviger.BUILDDIR, 'fault', 'largepages.so')})
-    TAP.equal(attempt(server), dict.fromkeys(found, 'refused'), 'all are refused with pages of 64 kB, too')
+    TAP.equal(attempt(server), dict.fromkeys(found, 'refused'), 'all attacks are refused with 64 kB memory pages')
     root = claviger.Client(server, token=token_of(server, 'root', 'root'))
-    TAP.equal(error_of(lambda: put(root, b'b', b'large' * 100000)), None, 'and that server works')
+    TAP.equal(error_of(lambda: put(root, b'b', b'large' * 100000)), None,
+              'a server with 64 kB memory pages stores a large value')
     server.kill9()
 
     server = start('--backend-sandbox=false')
     found = attempt(server)
     TAP.equal([found.get(name) for name in ('open a file', 'run a program', 'unprotect another slot')], ['DONE'] * 3,
-              'without the filter these attempts work')
+              'the system call attacks succeed with --backend-sandbox=false')
     server.kill9()
     test_without_certificate()
     test_own_password()

@@ -125,23 +125,29 @@ def proved(server, client):
 
 
 def test_without_proof(server, root):
-    TAP.ok(not Backend(server).puts_as(''), 'no write without the certificate while authentication is off')
-    TAP.ok(proved(server, 'alice').puts_as(''), 'but with it')
+    TAP.ok(not Backend(server).puts_as(''),
+           'a backend without a verified certificate cannot write while authentication is off')
+    TAP.ok(proved(server, 'alice').puts_as(''),
+           'a backend with a verified certificate can write while authentication is off')
     enable_auth(root)
     token = call(root, 'Auth/Authenticate', name='root', password='root').token
     backend = Backend(server)
-    TAP.ok(not backend.writes_records(), 'the backend can write no record')
-    TAP.ok(not backend.puts_as('root') and not backend.has_certificate(), 'and has neither user nor certificate')
-    TAP.ok(not backend.is_authorized_by(token), 'a stolen token does not replace the certificate of the listener')
-    TAP.ok(proved(server, 'alice').is_authorized_by(token), 'but counts beside it')
-    TAP.equal([backend.logs_in('root'), proved(server, 'alice').logs_in('root')], [False, True], 'and so does a password')
+    TAP.ok(not backend.writes_records(), "a backend cannot modify the verifier's records")
+    TAP.ok(not backend.puts_as('root') and not backend.has_certificate(),
+           'an unverified backend has neither a user nor a certificate')
+    TAP.ok(not backend.is_authorized_by(token), 'a token is rejected without the certificate that the listener requires')
+    TAP.ok(proved(server, 'alice').is_authorized_by(token), 'a token is accepted together with a verified certificate')
+    TAP.equal([backend.logs_in('root'), proved(server, 'alice').logs_in('root')], [False, True],
+              'a password is accepted only together with a verified certificate')
 
 
 def test_transcripts(server):
     old, old13 = record(server), record(server, ssl.TLSVersion.TLSv1_3)
     backend = proved(server, 'root')
-    TAP.ok(backend.puts_as('root') and backend.has_certificate(), 'a transcript for this connection makes it root')
-    TAP.ok(not proved(server, 'alice').puts_as('root'), 'and that of alice does not')
+    TAP.ok(backend.puts_as('root') and backend.has_certificate(),
+           'a handshake transcript that root signed for this connection authenticates root')
+    TAP.ok(not proved(server, 'alice').puts_as('root'),
+           'a handshake transcript that another user signed does not authenticate root')
     waiting = Backend(server)
     attempts = {
         'no transcript': (lambda nonce: [], 'no certificate'),
@@ -164,27 +170,31 @@ def test_transcripts(server):
         backend = Backend(server)
         gains = [backend.is_verified_by(make(backend.nonce)), backend.puts_as('root'), backend.has_certificate()]
         log = claviger.log_since(server, position)
-        TAP.ok(not any(gains) and reason in log, 'refused: ' + name, (gains, log))
+        TAP.ok(not any(gains) and reason in log, 'the verifier rejects a forged handshake: ' + name, (gains, log))
 
 
 def test_revocation(server, root):
     """These backends do not end when they should."""
     lost, alice, bystander = proved(server, 'lost'), proved(server, 'alice'), proved(server, 'root')
     token = call(root, 'Auth/Authenticate', name='root', password='root').token
-    TAP.ok(lost.puts_as('lost') and alice.puts_as('alice'), 'two clients have taken their backends over')
+    TAP.ok(lost.puts_as('lost') and alice.puts_as('alice'),
+           'compromised backends can write as the users of their verified certificates')
     # the new verifier has never seen these connections
     os.kill(claviger.auxiliary(server, 'verifier'), signal.SIGKILL)
     CA.revoke('lost')
     CA.crl()
     record(server)
-    TAP.ok(wait_until(lambda: not lost.puts_as('lost')), 'a revocation list takes the user away')
-    TAP.ok(not (lost.is_authorized_by(token) or lost.has_certificate() or lost.logs_in('root')), 'and all else')
+    TAP.ok(wait_until(lambda: not lost.puts_as('lost')),
+           'a compromised backend loses its user when the certificate enters the CRL')
+    TAP.ok(not (lost.is_authorized_by(token) or lost.has_certificate() or lost.logs_in('root')),
+           'a backend whose certificate is in the CRL cannot use a token or a password')
     reload(server, 'claviger_hba.conf', 'hostssl +banned all reject\nhostssl all all cert\n')
     call(root, 'Auth/RoleAdd', name='banned')
-    TAP.ok(alice.puts_as('alice'), 'rules that give the same user change nothing')
+    TAP.ok(alice.puts_as('alice'), 'a backend keeps its user under new HBA rules that yield the same user')
     call(root, 'Auth/UserGrantRole', user='alice', role='banned')
-    TAP.ok(wait_until(lambda: not alice.puts_as('alice')), 'a role that the rules reject takes the user away')
-    TAP.ok(bystander.puts_as('root'), 'other clients go on')
+    TAP.ok(wait_until(lambda: not alice.puts_as('alice')),
+           'a compromised backend loses its user when that user gets a rejected role')
+    TAP.ok(bystander.puts_as('root'), 'other connections keep their users after a revocation')
 
 
 def test_statement_and_expiry():
@@ -194,43 +204,52 @@ def test_statement_and_expiry():
     os.pwrite(clock, bytes(8), 0)
     server, _ = start(env={'LD_PRELOAD': os.path.join(claviger.BUILDDIR, 'fault', 'clockjump.so'), 'CLOCKJUMP_CONTROL': path})
     alice, root, verifier = proved(server, 'alice'), proved(server, 'root'), claviger.auxiliary(server, 'verifier')
-    TAP.equal([alice.puts_as('alice'), alice.forges_fingerprint('alice')], [True, False], 'a backend must name its own certificate')
+    TAP.equal([alice.puts_as('alice'), alice.forges_fingerprint('alice')], [True, False],
+              "a backend cannot write with another certificate's fingerprint")
     serial = subprocess.check_output(['openssl', 'x509', '-noout', '-serial', '-in', FILES['alice'][0]], text=True)
     os.kill(verifier, signal.SIGSTOP)
     console.Client(server, path=server.socket_path).ask("REVOKE CERTIFICATE SERIAL '%s' ISSUER 'CN=test CA'" % serial)
-    TAP.equal([alice.puts_as(''), root.puts_as('')], [False, True], 'REVOKE CERTIFICATE stops writes at once')
+    TAP.equal([alice.puts_as(''), root.puts_as('')], [False, True],
+              'REVOKE CERTIFICATE stops writes even while the verifier is stopped')
     os.kill(verifier, signal.SIGCONT)
-    TAP.ok(wait_until(lambda: not alice.has_certificate()), 'the verifier revokes the connection')
+    TAP.ok(wait_until(lambda: not alice.has_certificate()),
+           'the verifier revokes an open connection after REVOKE CERTIFICATE')
     again = Backend(server)
-    TAP.ok(not again.is_verified_by(signed(record(server), again.nonce, 'alice')), 'and refuses a new one')
+    TAP.ok(not again.is_verified_by(signed(record(server), again.nonce, 'alice')),
+           'the verifier rejects a new connection after REVOKE CERTIFICATE')
     os.kill(verifier, signal.SIGSTOP)
     os.pwrite(clock, struct.pack('=q', 31 * 86400), 0)
-    TAP.ok(not root.puts_as(''), 'expiry stops writes at once')
+    TAP.ok(not root.puts_as(''), 'an expired certificate cannot write even while the verifier is stopped')
     os.kill(verifier, signal.SIGCONT)
-    TAP.ok(wait_until(lambda: not root.has_certificate()), 'the verifier revokes that connection too')
+    TAP.ok(wait_until(lambda: not root.has_certificate()),
+           'the verifier revokes a connection whose certificate has expired')
     server.kill9()
 
 
 def test_second_transcript(server):
     old, backend = record(server), proved(server, 'alice')
     backend.is_verified_by(signed(old, backend.nonce))
-    TAP.equal([backend.puts_as('alice'), backend.puts_as('root')], [True, False], 'a second transcript changes nothing')
+    TAP.equal([backend.puts_as('alice'), backend.puts_as('root')], [True, False],
+              "a second handshake transcript does not change a connection's user")
     reload(server, 'claviger.conf', '')
-    TAP.ok(wait_until(lambda: not backend.puts_as('alice')) and not backend.puts_as('root'), 'until it costs the record')
+    TAP.ok(wait_until(lambda: not backend.puts_as('alice')) and not backend.puts_as('root'),
+           'a connection that replaced its transcript loses its user at the next reload')
 
 
 def test_metrics_port():
     """It needs no certificate, so its backends must be able to do nothing but read the state."""
     port = claviger.free_port()
     server, root = start('--listen-metrics-urls=http://127.0.0.1:%d' % port)
-    TAP.ok(not Backend(server, port).puts_as(''), 'no write from the metrics port while authentication is off')
+    TAP.ok(not Backend(server, port).puts_as(''),
+           'a backend on the metrics port cannot write while authentication is off')
     enable_auth(root)
     token = call(root, 'Auth/Authenticate', name='root', password='root').token
     reload(server, 'claviger_hba.conf', 'hostnossl alice all trust\nhost all all password\n')
     backend = Backend(server, port)
     TAP.equal([backend.logs_in('root'), backend.is_authorized_by(token), backend.puts_as('alice')], [False] * 3,
-              'and no user by a password, a token or a rule')
-    TAP.equal(urllib.request.urlopen('http://127.0.0.1:%d/readyz' % port).status, 200, 'its pages work')
+              'a backend on the metrics port gets no user from a password, a token or a trust rule')
+    TAP.equal(urllib.request.urlopen('http://127.0.0.1:%d/readyz' % port).status, 200,
+              'the metrics port still serves /readyz')
     server.kill9()
 
 
@@ -240,11 +259,13 @@ def test_trust():
     enable_auth(root)
     reload(server, 'claviger_hba.conf', 'hostssl root all trust\nhostnossl alice all trust\n')
     backend = Backend(server)
-    TAP.equal([backend.puts_as('alice'), backend.puts_as('root')], [True, False], 'trust gives the user of plain text only')
+    TAP.equal([backend.puts_as('alice'), backend.puts_as('root')], [True, False],
+              'an unverified backend gets the user of the hostnossl trust rule, not of hostssl')
     liar = Backend(server)
-    TAP.ok(not liar.is_verified_by([]) and not liar.puts_as('root'), 'a claim of TLS needs the certificate')
+    TAP.ok(not liar.is_verified_by([]) and not liar.puts_as('root'),
+           'a backend that claims TLS without a certificate does not match a hostssl trust rule')
     reload(server, 'claviger_hba.conf', 'hostssl root all trust\n')
-    TAP.ok(wait_until(lambda: not backend.puts_as('alice')), 'the user ends with its rule')
+    TAP.ok(wait_until(lambda: not backend.puts_as('alice')), 'a backend loses its user when the trust rule is removed')
     server.kill9()
 
 
@@ -254,17 +275,20 @@ def test_optional_certificate():
     token = call(root, 'Auth/Authenticate', name='alice', password='alice').token
     reload(server, 'claviger.conf', 'client_cert_optional = true;\n')
     backend = Backend(server)
-    TAP.ok(backend.is_authorized_by(token), 'with client_cert_optional a token is enough')
+    TAP.ok(backend.is_authorized_by(token), 'with client_cert_optional, a token is accepted without a certificate')
     reload(server, 'claviger.conf', '')
-    TAP.ok(wait_until(lambda: not backend.is_authorized_by(token)), 'until it is turned off')
+    TAP.ok(wait_until(lambda: not backend.is_authorized_by(token)),
+           'a token needs a certificate again after client_cert_optional is turned off')
     reload(server, 'claviger.conf', 'client_cert_optional = true;\n')
     reload(server, 'claviger_hba.conf', 'hostssl root all cert\nhostssl alice all password clientcert=verify-full\n')
     # a refusal shows that the authenticator has the new rules
-    TAP.ok(wait_until(lambda: not Backend(server).is_authorized_by(token)), 'clientcert needs a verified certificate')
-    TAP.ok(proved(server, 'alice').is_authorized_by(token), 'and accepts one')
+    TAP.ok(wait_until(lambda: not Backend(server).is_authorized_by(token)),
+           'a rule with clientcert rejects a token without a verified certificate')
+    TAP.ok(proved(server, 'alice').is_authorized_by(token),
+           'a rule with clientcert accepts a token with a verified certificate')
     backend = Backend(server)
     call(root, 'Auth/AuthDisable')
-    TAP.ok(not backend.puts_as(''), 'no write without a certificate after authentication was turned off')
+    TAP.ok(not backend.puts_as(''), 'a backend without a certificate cannot write after authentication is turned off')
     server.kill9()
 
 

@@ -68,13 +68,15 @@ def test_cases(member, cases):
         change = change.format(user)
         told = ['%s %s' % (row[0], row[3]) for row in root.ask('EXPLAIN ' + change) if row[1] == user]
         root.ask(change)
-        TAP.equal((told, can_read(member, user)), (rows, still_reads), '%s, for a user in %s' % (change, roles))
+        TAP.equal((told, can_read(member, user)), (rows, still_reads),
+                  'EXPLAIN predicts the effect of %s for a user in %s' % (change, roles))
 
 
 def test_file(member):
     add_active_user(member, 'ann', 'staff')
     status, output = member.clavsql('plan', write('ann.sql', "MANAGE USERS LIKE 'ann'; GRANT app TO ann;"))
-    TAP.ok(status == BREAKS and '-- breaks: ann: LOGIN' in output, 'the plan of a file warns too', output)
+    TAP.ok(status == BREAKS and '-- breaks: ann: LOGIN' in output,
+           "clavsql plan warns that a file would break a user's login", output)
 
 
 def test_limit(member):
@@ -87,7 +89,7 @@ def test_limit(member):
     told = [(row[0], row[4]) for row in root.ask('EXPLAIN GRANT capped TO bob')]
     root.ask('GRANT capped TO bob')
     TAP.ok(told == [('may break', "PREFIX 'w'")] and clusterauth.writes([member], token, 'w') != [None],
-           'a role with a limit may break a writer', told)
+           'EXPLAIN GRANT warns that a role with a limit may break a writer', told)
 
 
 def main():

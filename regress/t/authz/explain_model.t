@@ -206,10 +206,11 @@ def check_model(members):
         members.wait_applied()
         chosen = [members[i % 3] for i in range(CASES)]
         differences = [try_case(member, sessions[member], tokens, abac, seen) for member in chosen]
-        TAP.ok(not any(differences), 'seed %d, round %d: each request ends as explained' % (SEED, number),
+        TAP.ok(not any(differences),
+               'seed %d, round %d: each request has the outcome that EXPLAIN ACCESS predicted' % (SEED, number),
                '\n'.join(list(filter(None, differences))[:5] + hba + abac))
     TAP.equal(set(seen), {'permitted', 'room', 'limit', 'HBA', 'abac', 'naughty', 'rbac', 'roles'},
-              'each kind of decision has occurred: %s' % dict(seen))
+              'the random cases cover each kind of decision: %s' % dict(seen))
 
 
 # ---- single cases ----
@@ -234,29 +235,33 @@ def check_example(members):
     before = effects()
     TAP.equal([row[3] for row in root.ask("EXPLAIN ACCESS alice WRITE KEY '/app/x' FROM '127.0.0.2'")],
               ['assumed: WITH TLS', 'HBA rule: line 5, method password', 'covers all that is asked',
-               'DENIED by module abac: line 2: ' + rule], 'the explanation names the module and its rule')
+               'DENIED by module abac: line 2: ' + rule],
+              'EXPLAIN ACCESS names the module and the rule that deny a write')
     TAP.equal([row[3] for row in root.ask("EXPLAIN ACCESS bob READ KEY 'x'")],
               ["assumed: FROM '127.0.0.1'", 'assumed: WITH TLS', 'HBA rule: line 3, method password', 'covers all that is asked',
-               'PERMITTED'], "on the console's socket, the output assumes an address that a client can have")
-    TAP.equal(decision(alice, "alice READ KEY 'x'"), 'PERMITTED', 'also for a user who may name no address')
+               'PERMITTED'], "on the console's Unix socket, EXPLAIN ACCESS assumes the address 127.0.0.1")
+    TAP.equal(decision(alice, "alice READ KEY 'x'"), 'PERMITTED',
+              'EXPLAIN ACCESS also assumes that address for a user who may not specify one')
     TAP.equal([decision(root, text) for text in (
         "bob READ KEY 'x' FROM '127.0.0.2'", "barred READ KEY 'x' FROM '::1'", "bob READ KEY 'x' IN ROLE r0",
         "ci READ KEY 'x' FROM '127.0.0.2' IN ROLE r0, r0")], [
             'DENIED: the HBA rule does not let the user in', 'DENIED: no access at all by module naughty',
             'DENIED: the module gives roles of its own, but a stored user has this name',
-            'DENIED: the HBA rule does not let the user in'], 'clients that get no identity')
-    TAP.equal(effects(), before, 'explaining leaves no denial, count or log line, and the session keeps its user')
+            'DENIED: the HBA rule does not let the user in'],
+              'EXPLAIN ACCESS gives the reason why a client would get no identity')
+    TAP.equal(effects(), before, 'EXPLAIN ACCESS leaves no denial, count or log line, and the session keeps its user')
     TAP.equal([root.error('EXPLAIN ACCESS ' + text) for text in (
         "ci READ KEY 'k'", "bob READ KEY 'k' FROM '10.0.0.0/8'", "ci READ KEY 'k' IN ROLE '%s'" % ('r' * 1025))],
-        ['42704', '22P02', '42622'], 'an unknown user, a malformed address, a role that is too long')
+        ['42704', '22P02', '42622'], 'EXPLAIN ACCESS rejects an unknown user, a malformed address and an overlong role')
 
-    TAP.equal(Connection(member, 'alice').error('kv/put', [token], key='/app/x'), DENIED, 'the put is refused')
+    TAP.equal(Connection(member, 'alice').error('kv/put', [token], key='/app/x'), DENIED,
+              'a put that EXPLAIN ACCESS reports as denied is really denied')
     query = "SELECT module, rule FROM denials WHERE keys LIKE '%/app/x%'"
     TAP.equal([root.ask(query), alice.ask(query)], [[['abac', 'line 2: ' + rule]], [['abac', None]]],
-              'denials has the module, and for administrators the rule')
+              'denials shows the denying module to the user, and its rule only to administrators')
     other = members.leader()
     TAP.equal([other.console().ask(query), other.console('alice', 'secret').ask(query)], [root.ask(query), alice.ask(query)],
-              'also at another member')
+              'another member shows the same module and rule in denials')
     Connection(member, 'barred').error('kv/range', [login(member, 'barred')], key='k')
 
     def audited():
@@ -264,26 +269,28 @@ def check_example(members):
                 for event in map(json.loads, re.findall(r'.*"module":.*}\n', open(member.events).read()))
                 if event.get('user') != 'root']
     claviger.wait_until(lambda: len(audited()) == 2)
-    TAP.equal(set(audited()), {('alice', 'abac', 'line 2: ' + rule), (None, 'naughty', None)}, 'so has the audit')
+    TAP.equal(set(audited()), {('alice', 'abac', 'line 2: ' + rule), (None, 'naughty', None)},
+              'the audit event of a denial names the module and its rule')
 
     root.ask("EXPLAIN WHO CAN WRITE KEY '/app/x'")
     TAP.equal(root.notices, ['01000: the policies of modules may deny it to users in this list; auth_file '
                              '(HBA line 2) may give any role to users who are not stored'],
-              'EXPLAIN WHO CAN says what modules may change')
+              'EXPLAIN WHO CAN warns that modules may change the result')
 
     put_in_force(members, 'local', ['local all password'], [rule])
     alice = member.console('alice', 'secret')
-    TAP.equal(decision(alice, "alice WRITE KEY '/app/x'"), 'DENIED by module abac', 'a user explains itself')
+    TAP.equal(decision(alice, "alice WRITE KEY '/app/x'"), 'DENIED by module abac',
+              'an ordinary user can explain their own access, without seeing the rule')
     TAP.equal([alice.error('EXPLAIN ACCESS ' + text) for text in (
         "bob READ KEY 'k'", "alice READ KEY 'k' FROM '127.0.0.2'", "alice READ KEY 'k' IN ROLE root")], ['42501'] * 3,
-        'but no other user, address or roles')
+        'an ordinary user cannot explain another user, address or set of roles')
 
 
 def check_failing_module(members):
     put_in_force(members, 'failing', ['host all all token'], ['deny read everything for user /^(a|aa)+$/'])
     TAP.equal(decision(members[0].console(), "'%s!' READ KEY 'k' FROM '::1' IN ROLE root" % ('a' * 60)),
               'DENIED for now: no decision by module abac: a regular expression reached a limit',
-              'a module that cannot decide permits nothing')
+              'EXPLAIN ACCESS reports a denial when a module cannot decide')
 
 
 def main():

@@ -94,15 +94,18 @@ def test_forgery(member):
     root = backend.working_record(member.cluster.token)
     altered.append(record[:SESSIONAUTH_BYTES] + root[SESSIONAUTH_BYTES:])
     results = {forged: result for forged in altered if (result := backend.use(forged))}
-    TAP.ok(len(results) > SESSIONAUTH_BYTES + len('alice'), 'most altered records are well-formed')
-    TAP.equal([result for result in results.values() if result != FORGED], [], 'no altered record is accepted')
-    TAP.equal([forged for forged in results if backend.renew(forged)], [], 'or renewed')
-    TAP.equal(backend.use(backend.renew(record)), ACCEPTED, 'but the original is')
+    TAP.ok(len(results) > SESSIONAUTH_BYTES + len('alice'),
+           'most altered session authorizations are well-formed enough to be checked')
+    TAP.equal([result for result in results.values() if result != FORGED], [],
+              'no altered session authorization is accepted')
+    TAP.equal([forged for forged in results if backend.renew(forged)], [], 'no altered session authorization is renewed')
+    TAP.equal(backend.use(backend.renew(record)), ACCEPTED, 'an unaltered session authorization is renewed and accepted')
 
     proper, bare, nested, *cut = backend.obey(b'F', record)
-    TAP.equal([proper, bare], ['ERR_NONE', 'ERR_INTERNAL'], 'a record does not cover the next submission')
+    TAP.equal([proper, bare], ['ERR_NONE', 'ERR_INTERNAL'],
+              "a session authorization does not cover the backend's next submission")
     TAP.equal(nested, 'ERR_UNIMPLEMENTED', 'a nested submission is refused')
-    TAP.equal(set(cut), {'ERR_UNIMPLEMENTED', 'ERR_INTERNAL'}, 'and so is a short one')
+    TAP.equal(set(cut), {'ERR_UNIMPLEMENTED', 'ERR_INTERNAL'}, 'a truncated submission is refused')
     backend.close()
 
 
@@ -111,7 +114,8 @@ def test_replay(member):
     first, other = Backend(member), Backend(member)
     record = first.working_record(token)
     other.working_record(token)
-    TAP.equal((other.use(record), other.renew(record)), (FORGED, None), 'the record of another connection is useless')
+    TAP.equal((other.use(record), other.renew(record)), (FORGED, None),
+              "another connection's session authorization can be neither used nor renewed")
     first.close()
     other.close()
 
@@ -121,7 +125,7 @@ def test_replay(member):
         backend.close()
     backend.working_record(token)
     TAP.equal((backend.use(by_slot[slot]), backend.renew(by_slot[slot])), (FORGED, None),
-              'and so is that of an earlier owner of the slot')
+              "the session authorization of a slot's previous owner can be neither used nor renewed")
     backend.close()
 
 
@@ -130,7 +134,7 @@ def test_withdrawal(member):
     record = backend.working_record(member.login('alice', 'alice'))
     member.reload_rules()
     TAP.equal([backend.use(record), backend.use(backend.renew(record))], [STALE, ACCEPTED],
-              'after a harmless reload a record must be renewed')
+              'after a reload, a session authorization is stale until it is renewed')
     for cause, expected, withdraw, restore in (
             ('an HBA rule', STALE, lambda: member.reload_rules('host alice all reject\n'), member.reload_rules),
             ('a role that a rule rejects', STALE, lambda: member.ask('GRANT barred TO alice'),
@@ -141,8 +145,10 @@ def test_withdrawal(member):
         record = backend.working_record(token)
         epoch = backend.epoch_of_new_value()
         withdraw()
-        TAP.equal((backend.use(record), backend.renew(record)), (expected, None), 'no use and no renewal after ' + cause)
-        TAP.ok(backend.epoch_of_new_value() > epoch, '  and later values have other keys')
+        TAP.equal((backend.use(record), backend.renew(record)), (expected, None),
+                  'a session authorization can be neither used nor renewed after ' + cause)
+        TAP.ok(backend.epoch_of_new_value() > epoch,
+               'values written after a revocation are encrypted with the keys of a new epoch')
         if restore:
             restore()
     backend.close()
@@ -154,19 +160,24 @@ def test_modules(member):
     for user, cause in (('rechecked', "a module's recheck"), ('expiring', "the end of a module's grant")):
         epoch = backend.epoch_of_new_value()
         backend.working_record(member.cluster.token)
-        TAP.equal(backend.epoch_of_new_value(), epoch, 'a record without a deadline does not end the epoch')
+        TAP.equal(backend.epoch_of_new_value(), epoch,
+                  'a session authorization without a deadline does not start a new key epoch')
         record = backend.working_record('naughty-token-of-' + user)
-        TAP.ok(wait_until(lambda: backend.epoch_of_new_value() > epoch), 'a backend that ignores %s loses later values' % cause)
-        TAP.ok(wait_until(lambda: backend.use(record) == STALE), '  and its record is stale')
-        TAP.equal(backend.renew(record), None, '  and is not renewed without the token')
+        TAP.ok(wait_until(lambda: backend.epoch_of_new_value() > epoch),
+               'a new key epoch starts even if a backend ignores %s' % cause)
+        TAP.ok(wait_until(lambda: backend.use(record) == STALE),
+               "a session authorization becomes stale at its module's deadline")
+        TAP.equal(backend.renew(record), None,
+                  "a session authorization past its module's deadline is not renewed without the token")
     record = backend.working_record('naughty-token-of-auditor')
     member.reload_rules()
     renewed = backend.renew(record)
     TAP.equal((backend.use(renewed), renewed[8:SESSIONAUTH_BYTES - 16]), (ACCEPTED, record[8:SESSIONAUTH_BYTES - 16]),
-              "a module's decision survives a harmless reload, with its deadline")
-    TAP.equal(backend.renew(record.replace(b'auditor', b'mallory', 1)), None, '  but not for another user')
+              "a renewal after an unrelated reload keeps the module's decision and its deadline")
+    TAP.equal(backend.renew(record.replace(b'auditor', b'mallory', 1)), None,
+              "a module's session authorization is not renewed for another user name")
     member.reload_rules('host nobody all reject\n')
-    TAP.equal(backend.renew(renewed), None, '  and not a change of the rules')
+    TAP.equal(backend.renew(renewed), None, "a module's session authorization is not renewed after the HBA rules change")
     backend.close()
 
 
@@ -175,9 +186,10 @@ def test_permissive(member):
     backend = Backend(member)
     record = backend.working_record(member.login('alice', 'alice'))
     TAP.equal([backend.obey(b'A'), backend.obey(b'A', record)], [['ERR_USER_EMPTY'] * 5, ['ERR_PERMISSION_DENIED'] * 5],
-              'permissive mode admits no administrative request')
+              "permissive mode refuses a backend's forged administrative requests")
     kinds = tool('clav_logdump', '-D', member.data, '--stats')[1]
-    TAP.equal(re.findall('alarm|quota.reached|auth.disable|auth.permissive', kinds.replace('-', ' ').replace('_', ' ')), ['auth permissive'], 'and none reaches the log')
+    TAP.equal(re.findall('alarm|quota.reached|auth.disable|auth.permissive', kinds.replace('-', ' ').replace('_', ' ')), ['auth permissive'],
+              'no forged administrative request reaches the Raft log')
     backend.close()
 
 
@@ -194,11 +206,12 @@ def test_removed_key():
     record = backend.working_record(member.login('alice', 'alice'))
     member.reload_rules()
     record = backend.renew(record)
-    TAP.equal(backend.use(record), ACCEPTED, 'the record of a JWT is renewed while its key stays')
+    TAP.equal(backend.use(record), ACCEPTED, 'the session authorization of a JWT is renewed while its key is kept')
     write_key('b')
     member.ask('RELOAD')
-    TAP.ok(wait_until(lambda: backend.renew(record) is None), 'but not after the key is removed')
-    TAP.equal(backend.use(record), STALE, 'and the old record is stale')
+    TAP.ok(wait_until(lambda: backend.renew(record) is None),
+           'the session authorization of a JWT is not renewed after its key is removed')
+    TAP.equal(backend.use(record), STALE, 'the session authorization of a JWT is stale after its key is removed')
     member.kill9()
 
 

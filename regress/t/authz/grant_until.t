@@ -57,21 +57,25 @@ def lock(member, token):
 def test_statements(cluster, m1, m2, m3):
     ann = grant(cluster)
     end = end_of(m1)
-    TAP.equal((roles(m2), writes(cluster, ann)), (['steady', 'temporary'], [None] * 3), 'the role works, and UserGet shows it')
+    TAP.equal((roles(m2), writes(cluster, ann)), (['steady', 'temporary'], [None] * 3),
+              'a role granted with UNTIL permits writes and appears in UserGet')
     m2.call('Auth/UserGrantRole', user='ann', role='temporary')
     session = m3.console()
     session.ask('GRANT temporary TO ann')
-    TAP.equal([end_of(member) for member in cluster], [end] * 3, 'UserGrantRole and GRANT do not make it permanent')
-    TAP.like(str(session.notices), 'still expires at', 'the console says so')
+    TAP.equal([end_of(member) for member in cluster], [end] * 3,
+              'UserGrantRole and a plain GRANT do not make a temporary role permanent')
+    TAP.like(str(session.notices), 'still expires at', 'a plain GRANT warns that a temporary role still expires')
     watch = m2.watch(ann)
     session.ask("GRANT temporary TO ann UNTIL 'infinity'")
     set_clocks(cluster, LATER)
     m1.put('k', 'permanent', token=ann)
-    TAP.equal((end_of(m1), told(watch)), (None, 'permanent'), "UNTIL 'infinity' does, and a watch goes on")
+    TAP.equal((end_of(m1), told(watch)), (None, 'permanent'),
+              "UNTIL 'infinity' makes a role permanent, and its watch continues")
     TAP.equal([session.error("GRANT temporary TO ann UNTIL '%s'" % text)
                for text in ('2001-01-01', 'soon', '17:00', '8', '2099-02-31')],
-              ['22008'] + ['22007'] * 4, 'the time must be in the future, and clear')
-    TAP.like(m1.ask("GRANT root TO root UNTIL '1 hour'"), '^22023: .* must keep the role root', 'the role of root cannot end')
+              ['22008'] + ['22007'] * 4, 'UNTIL rejects a time that is past, ambiguous or invalid')
+    TAP.like(m1.ask("GRANT root TO root UNTIL '1 hour'"), '^22023: .* must keep the role root',
+             'the role root cannot be granted to the user root with UNTIL')
 
 
 def test_end(cluster, m1, m2, m3):
@@ -83,18 +87,21 @@ def test_end(cluster, m1, m2, m3):
         waiters = [pool.submit(outcome, lambda member=member: lock(member, ann)) for member in cluster]
         cluster.wait(lambda: m1.call('KV/Range', key=b'k-lock/', range_end=b'k-lock0').count == 4, 'the waiters')
         m1.console().ask("GRANT temporary TO ann UNTIL '2 seconds'")
-        TAP.equal([told(watch) for watch in watches], [DENIED] * 3, 'watches end at each member when the time has come')
-        TAP.equal([waiter.result() for waiter in waiters], [DENIED] * 3, 'and so do the waiters for a lock')
-    TAP.equal(reads(cluster, ann) + writes(cluster, ann), [DENIED] * 6, 'requests are refused')
-    TAP.ok(is_revoked(cluster), 'the role is revoked')
+        TAP.equal([told(watch) for watch in watches], [DENIED] * 3,
+                  'watches are cancelled at every member when the role expires')
+        TAP.equal([waiter.result() for waiter in waiters], [DENIED] * 3,
+                  'waiting Lock calls are denied when the role expires')
+    TAP.equal(reads(cluster, ann) + writes(cluster, ann), [DENIED] * 6,
+              'reads and writes are denied after the role expires')
+    TAP.ok(is_revoked(cluster), 'an expired role is removed from the user at every member')
     m1.put('s', 'steady')
-    TAP.equal(told(steady), 'steady', 'the watch of another role goes on')
+    TAP.equal(told(steady), 'steady', 'a watch that another role permits continues after the expiry')
 
     ann = grant(cluster, 'root')
     before = [outcome(lambda: member.call('Auth/UserList', token=ann)) for member in cluster]
     set_clocks(cluster, LATER)
     TAP.equal(before + [outcome(lambda: member.call('Auth/UserGrantRole', token=ann, user='ann', role='root')) for member in cluster],
-              [None] * 3 + [DENIED] * 3, 'the role root of another user ends')
+              [None] * 3 + [DENIED] * 3, 'a temporary grant of the role root expires')
     is_revoked(cluster)
 
 
@@ -107,12 +114,13 @@ def test_without_quorum(cluster, *members):
     session = alone.console('ann', 'ann')
     session.ask('BEGIN; DECLARE c CURSOR FOR SELECT key FROM keys; FETCH 1 FROM c')
     cluster.isolate(alone)
-    TAP.equal(reads([alone], ann, serializable=True), [None], 'a member without a quorum serves reads before the end')
+    TAP.equal(reads([alone], ann, serializable=True), [None], 'an isolated member serves reads before the role expires')
     alone.set_clock(int(end - time.time()) - 1)
     watch.send(progress_request=pb.WatchProgressRequest())      # the backend looks at the moved clock
-    TAP.equal(told(watch), DENIED, 'its own clock ends a watch')
-    TAP.equal(reads([alone], ann, serializable=True), [NO_LEADER], 'and reads; such a member sends the client to another')
-    TAP.equal(session.error('FETCH 1 FROM c'), '40001', 'and a cursor')
+    TAP.equal(told(watch), DENIED, 'an isolated member cancels a watch when the role expires by its own clock')
+    TAP.equal(reads([alone], ann, serializable=True), [NO_LEADER],
+              'an isolated member responds "no leader" to reads after the role expires')
+    TAP.equal(session.error('FETCH 1 FROM c'), '40001', 'an isolated member fails a cursor after the role expires')
     cluster.heal()
     cluster.leader().console().ask('REVOKE clav_console FROM ann')
 
@@ -122,17 +130,19 @@ def test_wrong_clocks(cluster, *members):
     leader, (fast, right) = cluster.leader(), cluster.followers()
     watch = fast.watch(ann)
     fast.set_clock(LATER)
-    TAP.equal(writes([fast, leader, right], ann), [DENIED, None, None], 'a follower whose clock is fast refuses alone')
-    TAP.equal(told(watch), DENIED, 'its watch gets no further event')
-    TAP.equal(len(cluster.hashes()), 1, 'it still applies the writes at other members')
+    TAP.equal(writes([fast, leader, right], ann), [DENIED, None, None],
+              'only the follower whose clock is fast denies writes early')
+    TAP.equal(told(watch), DENIED, 'a watch at a follower whose clock is fast gets no further event')
+    TAP.equal(len(cluster.hashes()), 1, 'a follower whose clock is fast still applies writes accepted by other members')
 
     ann = grant(cluster)
     right.set_clock(-LATER)
     watch = right.watch(ann)
     leader.set_clock(LATER)
-    TAP.equal((told(watch), writes([right], ann)), (DENIED, [DENIED]), "the leader's clock ends the role at a slow member")
+    TAP.equal((told(watch), writes([right], ann)), (DENIED, [DENIED]),
+              "the leader's clock expires a role at a member whose clock is slow")
     set_clocks(cluster, 0)
-    TAP.equal(writes(cluster, ann), [DENIED] * 3, 'a clock that goes back does not return the role')
+    TAP.equal(writes(cluster, ann), [DENIED] * 3, 'setting the clocks back does not restore an expired role')
 
 
 def test_failover(cluster, *members):
@@ -141,9 +151,10 @@ def test_failover(cluster, *members):
     watches = [member.watch(ann) for member in others]
     leader.kill9()
     set_clocks(others, LATER)
-    TAP.ok(is_revoked(others), 'the leader dies at the end, and the next one revokes the role')
-    TAP.equal([told(watch) for watch in watches], [DENIED] * 2, 'the watches end')
-    TAP.equal(writes([leader.start()], ann), [DENIED], 'the old leader returns without the role')
+    TAP.ok(is_revoked(others), 'a new leader revokes a role that expired during the failover')
+    TAP.equal([told(watch) for watch in watches], [DENIED] * 2,
+              'watches are cancelled when a role expires during a failover')
+    TAP.equal(writes([leader.start()], ann), [DENIED], 'the old leader denies the expired role after it rejoins')
 
 
 def test_restart_and_restore(cluster, m1, m2, m3):
@@ -154,23 +165,26 @@ def test_restart_and_restore(cluster, m1, m2, m3):
     cluster.start([m2, m3])
     m1.set_clock(LATER)
     m1.start()
-    TAP.equal(reads([m1, m2], m2.login('ann', 'ann')), [DENIED, None], 'after a start an ended role gives nothing, even unrevoked')
+    TAP.equal(reads([m1, m2], m2.login('ann', 'ann')), [DENIED, None],
+              'a member that starts after the expiry denies the role before it is revoked')
     cluster.stop()
 
     for seconds, wanted, when in (0, None, 'before'), (LATER, DENIED, 'after'):
         member = Cluster(1, kind=clusterauth.Member)[0].restore(snapshot)
         member.set_clock(seconds)
         member.start()
-        TAP.equal(reads([member], member.login('ann', 'ann')), [wanted], 'the first request of a restore %s the end' % when)
+        TAP.equal(reads([member], member.login('ann', 'ann')), [wanted],
+                  'a snapshot restored %s the expiry applies UNTIL from the first request' % when)
         member.stop()
 
     output = claviger.run(os.path.join(claviger.BINDIR, 'clav_dump'), '--for-etcd', snapshot)[1]
-    TAP.like(output, 'user "?ann"? loses role "?temporary"?', 'clav_dump --for-etcd warns of the role')
+    TAP.like(output, 'user "?ann"? loses role "?temporary"?',
+             'clav_dump --for-etcd warns that a temporary role will be lost')
     with open(snapshot, 'rb') as file:
         content = file.read()
     # etcd's message User has a field 3 for each role
     TAP.equal([b'\x1a%c%s' % (len(role), role) in content for role in (b'steady', b'temporary')], [True, False],
-              'the part of the snapshot that etcd reads lacks the role')
+              'the part of a snapshot that etcd reads omits a temporary role')
 
 
 def main():

@@ -100,9 +100,9 @@ def main():
     for user in sorted(EVERYONE):
         for service, variant, outcome in attack(cluster[0], root, user):
             results[service].append((user, variant, outcome))
-    TAP.equal(sorted(results), sorted(EXPECTED), 'each service of the list has expectations')
+    TAP.equal(sorted(results), sorted(EXPECTED), 'the test has an expectation for each service in servicelist.h')
     TAP.equal({len({attempt[:2] for attempt in attempts}) for attempts in results.values()}, {4 * len(EVERYONE)},
-              'each client has sent each service in four ways')
+              'each kind of client has requested each service in all four variants')
     for service, rule in EXPECTED.items():
         TAP.equal([attempt for attempt in results[service] if not is_expected(rule, *attempt)], [], service)
     root.ask('AUTH ENABLE PERMISSIVE')

@@ -34,57 +34,58 @@ def txn_of(client, **ops):
 
 def check_denials(client, who):
     TAP.equal([text_of(lambda: get(client, b'a/open')), text_of(lambda: put(client, b'a/open', b'x'))], [None, None],
-              who + ': what no module denies')
+              who + ': access that no module denies is permitted')
     TAP.equal([text_of(lambda: get(client, b'a/secret/x')), text_of(lambda: put(client, b'a/fixed/x', b'x')),
                text_of(lambda: get(client, b'a/', range_end=b'a0')),
                text_of(lambda: get(client, b'a', range_end=b'b', count_only=True)),
                text_of(lambda: txn_of(client, request_range=E.RangeRequest(key=b'a/secret/x'))),
                text_of(lambda: txn_of(client, request_put=E.PutRequest(key=b'a/fixed/x', value=b'')))], [DENIED] * 6,
-              who + ': what it denies, alone, in a range and in a transaction')
+              who + ': a key that a module denies is refused alone, in a range and in a transaction')
     TAP.equal([text_of(lambda: get(client, b'a/fixed/x')), text_of(lambda: put(client, b'a/secret/x', b'x'))], [None, None],
-              who + ': each kind of access by itself')
+              who + ": a module's denial of reads does not affect writes, and vice versa")
 
 
 def check_tokens(server):
     token = token_of(server, 'alice', 'alice')
     alice = claviger.Client(server, token=token)
     watch = Stream(alice)
-    TAP.ok(watch.create(key=b'a/secret/x').created, 'without the module, alice watches all of [a, b)')
+    TAP.ok(watch.create(key=b'a/secret/x').created, "a watch within the user's role opens before the module is loaded")
     reload(server, modules='"naughty"')
-    TAP.like(watch.get().cancel_reason, 'permission denied', 'the module is loaded, and cancels the watch that it denies')
+    TAP.like(watch.get().cancel_reason, 'permission denied', 'loading a module cancels a watch that it denies')
     check_denials(alice, 'alice')
     watch = Stream(alice)
-    TAP.ok(watch.create(key=b'a/secret/x').canceled, 'the user gets no watch on what is denied')
+    TAP.ok(watch.create(key=b'a/secret/x').canceled, 'a new watch on a key that a module denies is refused')
     root = claviger.Client(server, token=token_of(server, 'root', 'root'))
-    TAP.equal(text_of(lambda: get(root, b'a/secret/x')), DENIED, 'nor does root')
+    TAP.equal(text_of(lambda: get(root, b'a/secret/x')), DENIED, "a module's denial also applies to root")
     auth(root, 'UserAdd', name='barred', password='barred')
     auth(root, 'UserGrantRole', user='barred', role='r')
     barred = claviger.Client(server, token=token_of(server, 'barred', 'barred'))
     TAP.equal([text_of(lambda: get(barred, b'a')), text_of(lambda: put(barred, b'a', b'x'))], [DENIED, DENIED],
-              'a user whom the module refuses altogether')
+              'a user whom a module refuses entirely can neither read nor write')
 
     lease = root.call('etcdserverpb.Lease/LeaseGrant', E.LeaseGrantRequest(TTL=100), E.LeaseGrantResponse).ID
     root.call('etcdserverpb.KV/Put', E.PutRequest(key=b'a/secret/leased', lease=lease), E.PutResponse)
     TAP.equal(text_of(lambda: alice.call('etcdserverpb.Lease/LeaseTimeToLive', E.LeaseTimeToLiveRequest(ID=lease, keys=True),
-                                         E.LeaseTimeToLiveResponse)), DENIED, 'the keys of a lease count')
+                                         E.LeaseTimeToLiveResponse)), DENIED,
+              "LeaseTimeToLive is denied if a module denies one of the lease's keys")
 
     auth(root, 'UserAdd', name='backup', password='backup')
     auth(root, 'UserGrantRole', user='backup', role='clav_snapshot')
     backup = claviger.Client(server, token=token_of(server, 'backup', 'backup'))
     TAP.equal([text_of(lambda: c.stream('etcdserverpb.Maintenance/Snapshot', E.SnapshotRequest(), E.SnapshotResponse))
-               for c in (backup, root)], [DENIED, DENIED], 'a snapshot has all keys, also those that are denied')
+               for c in (backup, root)], [DENIED, DENIED], 'Snapshot is denied if a module denies any key')
 
     reload(server, modules='"naughty"', rbac='false')
     # clav_ctl does not wait for the authenticator
     wait_for(lambda: text_of(lambda: put(alice, b'a/open', b'x')) == DENIED)
     TAP.equal([text_of(lambda: get(alice, b'a/open')), text_of(lambda: put(alice, b'a/open', b'x')),
                text_of(lambda: get(alice, b'zz')), text_of(lambda: get(alice, b'a/secret/x'))], [None, DENIED, None, DENIED],
-              'rbac=false: what the module allows, and nothing else')
-    TAP.equal(text_of(lambda: put(root, b'a/open', b'x')), None, 'but administrators may write')
+              'with rbac=false, a user has only the access that the module allows')
+    TAP.equal(text_of(lambda: put(root, b'a/open', b'x')), None, 'with rbac=false, root can still write')
     reload(server)
     wait_for(lambda: text_of(lambda: get(alice, b'a/secret/x')) is None)
     TAP.equal([text_of(lambda: get(alice, b'a/secret/x')), text_of(lambda: put(alice, b'a/fixed/x', b'x'))], [None, None],
-              'the module goes, and so do its limits')
+              'unloading a module lifts its denials')
 
 
 def check_certificates():
@@ -113,8 +114,8 @@ def check_certificates():
     watch.create(key=b'a/open')
     reload(server)
     put(client('alice'), b'a/open', b'later')
-    TAP.equal(told(watch), 'later', 'a reload that changes nothing for the certificate ends no watch')
-    TAP.equal(server.stop(), 0, 'stops in order')
+    TAP.equal(told(watch), 'later', "a certificate's watch continues after a reload that changes nothing")
+    TAP.equal(server.stop(), 0, 'the server stops cleanly')
 
 
 def check_everything():
@@ -128,7 +129,7 @@ def check_everything():
     root = claviger.Client(server, token=token_of(server, 'root', 'root'))
     TAP.equal([text_of(lambda: auth(root, 'AuthDisable')), text_of(lambda: auth(root, 'UserAdd', name='x', password='x')),
                text_of(lambda: auth(root, 'UserChangePassword', name='alice', password='x'))], [DENIED] * 3,
-              'root, denied everything, does not administer the server')
+              'root cannot administer the server if a module denies it everything')
     server.kill9()
 
 
@@ -148,11 +149,13 @@ def check_many():
             client.token = 'naughty-token-of-%d-%d' % (i, k)
             get(client, b'a')
     watches = [Stream(client) for client in clients]
-    TAP.ok(all(watch.create(key=b'a').created for watch in watches), '1280 tokens in use')
+    TAP.ok(all(watch.create(key=b'a').created for watch in watches),
+           'watches open on 40 connections that have used 1280 tokens')
     with open(rules + '.new', 'w') as file:
         file.write('deny read everything for all\n')
     os.rename(rules + '.new', rules)
-    TAP.ok(all('permission denied' in watch.get().cancel_reason for watch in watches), 'all lose access soon after the rules change')
+    TAP.ok(all('permission denied' in watch.get().cancel_reason for watch in watches),
+           'all watches are cancelled after the abac rules change to deny everything')
     server.kill9()
 
 
@@ -182,7 +185,8 @@ def check_huge_request():
     TAP.equal(text_of(lambda: get(claviger.Client(server, token=token_of(server, 'alice', 'alice')), b'a')),
               'claviger: the credentials could not be checked, try again', 'a user with 66 kB of role names has no access')
     log = faults.log_since(server, position)
-    TAP.ok('too large' in log and 'killing' not in log and 'killed' not in log, "the log says why, and the module's process goes on", log)
+    TAP.ok('too large' in log and 'killing' not in log and 'killed' not in log,
+           'an oversized request to a module is logged, and the module is not killed', log)
     server.kill9()
 
 
@@ -190,10 +194,10 @@ def main():
     server = claviger.Server(args=claviger.CHEAP_LOGINS).start()
     faults.set_up_auth(server)
     check_tokens(server)
-    TAP.equal(server.stop(), 0, 'stops in order')
+    TAP.equal(server.stop(), 0, 'the server stops cleanly')
     server.start()
     TAP.ok(wait_for(lambda: error_of(lambda: token_of(server, 'alice', 'alice')) is None),
-           'a log with such entries is read again')
+           "the server restarts from a log whose entries were written under a module's policy")
     server.stop()
     check_certificates()
     check_everything()

@@ -40,8 +40,9 @@ def test_change(kind, cluster, m1, m2, m3):
     token = m1.add_user('ann', 'clav_password')
     TAP.equal(change(m2, token, 'ann'), None, kind + ': a user logs in at one member and changes the password at another')
     TAP.equal(logins(cluster, 'ann', 'new') + logins(cluster, 'ann', 'ann'), [None] * 3 + [BAD_LOGIN] * 3,
-              kind + ': only the new password works')
-    TAP.equal(change(m3, token, 'ann', 'again'), BAD_TOKEN, kind + ': the token has ended')
+              kind + ': only the new password works after a user changes it')
+    TAP.equal(change(m3, token, 'ann', 'again'), BAD_TOKEN,
+              kind + ": changing one's own password invalidates the token that was used")
 
 
 def test_age(kind, cluster, m1, m2, m3):
@@ -49,21 +50,26 @@ def test_age(kind, cluster, m1, m2, m3):
     token = m1.add_user('old', 'clav_password')
     for member in cluster:
         member.set_clock(90)
-    TAP.equal(outcome(lambda: m2.call('Auth/UserGet', token=token, name='old')), None, kind + ': a token works after 90 s')
-    TAP.equal(change(m2, token, 'old'), TOO_OLD, kind + ': but it changes no password')
-    TAP.equal(change(m2, m3.login('old', 'old'), 'old'), None, kind + ': a new login does')
+    TAP.equal(outcome(lambda: m2.call('Auth/UserGet', token=token, name='old')), None,
+              kind + ': a token still works 90 s after the login')
+    TAP.equal(change(m2, token, 'old'), TOO_OLD,
+              kind + ": a token cannot change its user's password 90 s after the login")
+    TAP.equal(change(m2, m3.login('old', 'old'), 'old'), None,
+              kind + ": a token from a fresh login can change its user's password")
 
 
 def test_refusals(cluster, m1, m2, m3):
     token = m1.add_user('eve', 'clav_password')
     plain = m1.add_user('bob', 'clav_status')
-    TAP.equal([change(m2, token, name) for name in ('bob', 'root', 'missing')], [DENIED] * 3, "not another user's password")
+    TAP.equal([change(m2, token, name) for name in ('bob', 'root', 'missing')], [DENIED] * 3,
+              "clav_password does not permit changing another user's password")
     TAP.equal([change(m3, token, 'eve', ''), change(m3, token, 'eve', '', hashedPassword=BCRYPT)], [DENIED] * 2,
-              'no empty password, and no hash')
-    TAP.equal(change(m2, plain, 'bob'), DENIED, 'not without the role')
+              'clav_password does not permit setting an empty password or a hash')
+    TAP.equal(change(m2, plain, 'bob'), DENIED, 'a user without clav_password cannot change their own password')
     m1.console().ask('REVOKE clav_password FROM eve')
-    TAP.equal(change(m2, token, 'eve'), DENIED, 'not after the role was revoked')
-    TAP.equal(logins([m1], 'eve', 'eve') + logins([m1], 'bob', 'bob'), [None] * 2, 'the passwords are as before')
+    TAP.equal(change(m2, token, 'eve'), DENIED, 'a user cannot change their own password after clav_password is revoked')
+    TAP.equal(logins([m1], 'eve', 'eve') + logins([m1], 'bob', 'bob'), [None] * 2,
+              'refused changes leave the passwords unchanged')
 
 
 def test_grace_and_certificates():
@@ -78,12 +84,15 @@ def test_grace_and_certificates():
     client = claviger.Client(tls, authority.ca, *authority.issue('ann'))
     TAP.equal([outcome(lambda: call(client, 'Auth/UserGet', name='ann')),
                outcome(lambda: call(client, 'Auth/UserChangePassword', name='ann', password='new'))], [None, DENIED],
-              'a certificate does not stand for the password')
+              'a user who is authenticated by a certificate cannot change their own password')
     member.call('Auth/UserChangePassword', name='ann', password='replaced')
-    TAP.equal(change(member, member.login('ann', 'ann'), 'ann'), IN_GRACE, 'a replaced password cannot set another during its grace')
-    TAP.equal(change(member, member.login('ann', 'replaced'), 'ann'), IN_GRACE, 'nor can the new one')
+    TAP.equal(change(member, member.login('ann', 'ann'), 'ann'), IN_GRACE,
+              'a login with the previous password cannot set a password during the grace period')
+    TAP.equal(change(member, member.login('ann', 'replaced'), 'ann'), IN_GRACE,
+              'a login with the new password cannot set a password during the grace period')
     member.set_clock(700)
-    TAP.equal(change(member, member.login('ann', 'replaced'), 'ann'), None, 'after the grace the user changes the password')
+    TAP.equal(change(member, member.login('ann', 'replaced'), 'ann'), None,
+              'a user can change their own password after the grace period')
     cluster.stop()
 
 

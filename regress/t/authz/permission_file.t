@@ -65,32 +65,36 @@ def test_cycle(cluster, m1, m2, m3):
     status, output = m2.plan(team('team_a'))
     TAP.equal((status, re.findall(r'(?m)^[A-Z].*', output)),
               (DIFFERS, ['CREATE ROLE team_a;', "GRANT READ ON KEY 'k' TO team_a;", 'GRANT team_a TO ann;']),
-              'plan prints the statements, and its status says that something differs')
-    TAP.like(output, "-- gains: ann: READ on KEY 'k'", 'plan says who gains')
+              'clavsql plan prints the needed statements and exits with status 4')
+    TAP.like(output, "-- gains: ann: READ on KEY 'k'", 'clavsql plan lists the users who gain access')
     ann = m1.login('ann', 'ann')
-    TAP.equal(reads(cluster, ann), [DENIED] * 3, 'plan changes nothing')
+    TAP.equal(reads(cluster, ann), [DENIED] * 3, 'clavsql plan changes no permission')
     revision = m1.call('Auth/AuthStatus').authRevision
-    TAP.equal(m3.apply(team('team_a'), '--plan', plan_id(output))[0], 0, 'another member applies the plan')
-    TAP.equal((reads(cluster, ann), m1.call('Auth/AuthStatus').authRevision), ([None] * 3, revision + 1), 'in one step')
+    TAP.equal(m3.apply(team('team_a'), '--plan', plan_id(output))[0], 0,
+              'a plan made at one member can be applied at another')
+    TAP.equal((reads(cluster, ann), m1.call('Auth/AuthStatus').authRevision), ([None] * 3, revision + 1),
+              'clavsql apply takes effect at every member in one auth revision')
     log = claviger.run(os.path.join(claviger.BINDIR, 'clav_logdump'), m3.data)[1]
-    TAP.equal(len(re.findall(r'(?im)^.*(?:team_a|permissions).*', log)), 1, 'which is one log entry')
+    TAP.equal(len(re.findall(r'(?im)^.*(?:team_a|permissions).*', log)), 1, 'clavsql apply writes a single log entry')
     log = claviger.run(os.path.join(claviger.BINDIR, 'clav_logdump'), m3.data, '--prefix', 'k')[1]
-    TAP.like(log, 'team_a', 'and clav_logdump finds it by the keys of its permissions')
-    TAP.equal(list(m2.call('Auth/UserGet', name='ann').roles), ['other', 'team_a'], 'a role outside MANAGE stays')
+    TAP.like(log, 'team_a', 'clav_logdump --prefix finds an applied file by the keys of its permissions')
+    TAP.equal(list(m2.call('Auth/UserGet', name='ann').roles), ['other', 'team_a'],
+              "clavsql apply keeps a user's role that is outside MANAGE")
     events = clusterauth.audit_events(m3.audit, statement='APPLY PERMISSIONS', **{'class': 'auth'})
     TAP.equal([(event['user'], event['changes'][:2]) for event in events],
               [('root', [{'change': 'set role', 'target_role': 'team_a'},
                          {'change': 'permission', 'target_role': 'team_a', 'permission': 'read', 'key': 'k'}])],
-              'the audit has the changes')
-    TAP.equal(dumps(cluster), [team('team_a')] * 3, 'dump --roles prints the file again')
+              'the audit event of APPLY PERMISSIONS lists its changes')
+    TAP.equal(dumps(cluster), [team('team_a')] * 3, 'clavsql dump --roles reproduces the applied file')
     whole = m1.clavsql('dump')[1]
-    TAP.unlike(whole, r'(?i)password|argon', 'a dump has no passwords')
+    TAP.unlike(whole, r'(?i)password|argon', 'clavsql dump prints no passwords or hashes')
     TAP.equal([m2.plan(whole)[0], m2.apply(whole)[0], m2.call('Auth/AuthStatus').authRevision], [0, 0, revision + 1],
               'applying a dump changes nothing')
     status, output = m1.plan(team('team_a', "KEY 'elsewhere'"))
-    TAP.ok(status == BREAKS and "-- breaks: ann: READ on KEY 'k'" in output, 'plan has a status for a loss of used keys', output)
+    TAP.ok(status == BREAKS and "-- breaks: ann: READ on KEY 'k'" in output,
+           'clavsql plan exits with status 5 if a user would lose keys that are in use', output)
     TAP.equal((m1.apply(team('team_a', "KEY 'elsewhere'"))[0], reads(cluster, ann)), (BREAKS, [None] * 3),
-              'and apply refuses such a plan, unless it is named')
+              'clavsql apply refuses a breaking change without --plan')
 
 
 def test_use_after_review(cluster, m1, m2, m3):
@@ -117,18 +121,18 @@ def test_refusals(cluster, m1, m2, m3):
             ('a false assertion', m3.apply(team('team_b') + "ASSERT ONLY root CAN READ KEY 'k';"), 'assertion failed.*team_b'),
             ('a plain user\'s dump', m3.clavsql('dump', user='bob', password='bob'), DENIED),
             ('a plain user\'s plan', m3.plan(team('team_b'), user='bob', password='bob'), DENIED)):
-        TAP.ok(status == 1 and re.search(message, output), what + ' fails', output)
+        TAP.ok(status == 1 and re.search(message, output), what + ' makes clavsql fail with an explanation', output)
     TAP.like(m2.ask(apply_statement("MANAGE USERS LIKE 'bob'; GRANT root TO bob"), user='bob', password='bob'),
-             '^42501', 'and so does a plain user\'s APPLY PERMISSIONS')
-    TAP.equal(m1.ask('DUMP PERMISSIONS'), before, 'nothing has changed')
+             '^42501', 'APPLY PERMISSIONS is denied to an ordinary user')
+    TAP.equal(m1.ask('DUMP PERMISSIONS'), before, 'refused files leave all permissions unchanged')
 
 
 def test_watches(cluster, m1, m2, m3):
     watches = [member.watch(m1.login('ann', 'ann')) for member in cluster]
     for text, wanted, what in (
-            (team('team_b'), 'new', 'watches go on if their keys move to another role'),
-            (team('team_b', "PREFIX 'k'"), 'new', 'and if their permission is replaced by a wider one'),
-            (team('team_b', "KEY 'elsewhere'"), DENIED, 'they end if the file takes the keys away')):
+            (team('team_b'), 'new', 'watches continue if a file moves their keys to another role'),
+            (team('team_b', "PREFIX 'k'"), 'new', 'watches continue if a file replaces their permission with a wider one'),
+            (team('team_b', "KEY 'elsewhere'"), DENIED, 'watches are cancelled if a file removes their permission')):
         status = m2.apply(text, '--plan', plan_id(m2.plan(text)[1]))[0]
         m1.put('k', 'new')
         TAP.equal((status, [told(watch) for watch in watches]), (0, [wanted] * 3), what)
@@ -142,8 +146,10 @@ def test_race(cluster, m1, m2, m3):
     cluster.wait(lambda: faults.is_stopped(session.pid), 'the first plan')
     m2.console().ask(apply_statement(team('team_d')))
     os.kill(session.pid, signal.SIGCONT)
-    TAP.equal(console.sqlstate(session.rows), '40001', 'of two racing applies the slower one fails')
-    TAP.equal(dumps(cluster), [team('team_d')] * 3, 'each member has the file of the other')
+    TAP.equal(console.sqlstate(session.rows), '40001',
+              'the slower of two concurrent applies fails with a serialization error')
+    TAP.equal(dumps(cluster), [team('team_d')] * 3,
+              'every member has the permissions of the faster of two concurrent applies')
 
 
 def test_crashes(cluster, *members):
@@ -161,7 +167,7 @@ def test_crashes(cluster, *members):
         cluster.wait_applied()
         found = dumps(cluster)
         TAP.ok(not os.path.exists(armed) and (found == [new] * 3 or found == [old] * 3 and not is_acknowledged),
-               'all or nothing after the leader has died at ' + point, found)
+               'a file is applied completely or not at all if the leader crashes at ' + point, found)
 
 
 def prepare(member):
@@ -176,22 +182,27 @@ def test_first_start():
     cluster = Cluster(3, releases.ARGS + ['--initial-auth', '--initial-permissions-file=' + path], kind=clusterauth.Member)
     m1, m2, m3 = cluster
     status, output = claviger.run(*m1.command(), '--check')
-    TAP.ok(status == 1 and 'line 6' in output, '--check finds a mistake in initial_permissions_file', output)
-    TAP.ok(m1.launch().wait_exit() == 1 and 'line 6' in m1.log_text(), 'the mistake stops the start', m1.log_text())
-    TAP.equal([name for name in os.listdir(m1.data) if name != 'claviger.lock'], [], 'and the directory stays empty')
+    TAP.ok(status == 1 and 'line 6' in output,
+           '--check reports an error in initial_permissions_file with its line', output)
+    TAP.ok(m1.launch().wait_exit() == 1 and 'line 6' in m1.log_text(),
+           'an error in initial_permissions_file prevents the start', m1.log_text())
+    TAP.equal([name for name in os.listdir(m1.data) if name != 'claviger.lock'], [],
+              'an invalid initial_permissions_file leaves the data directory empty')
     write('first.sql', team('team_a'))
-    TAP.equal(claviger.run(*m1.command(), '--check')[0], 0, '--check accepts a good file')
+    TAP.equal(claviger.run(*m1.command(), '--check')[0], 0, '--check accepts a valid initial_permissions_file')
     for member in [prepare(m1).launch(), prepare(m2).launch()]:
         member.wait_ready()
     write('first.sql', team('team_b'))
     m3.launch()
     TAP.ok(claviger.wait_until(lambda: 'cluster ID mismatch' in m3.log_text()) and m3.state() != 'ready',
-           'a member with another file stays out', m3.log_text())
+           'a member with different initial permissions cannot join', m3.log_text())
     m3.wipe()
     write('first.sql', '-- the same state in other words\n' + team('team_a').replace(';\n', '; '))
     prepare(m3).start()
-    TAP.equal(reads(cluster, ''), [NO_USER] * 3, 'with the same permissions it joins, and authentication is on')
-    TAP.equal(dumps(cluster), [team('team_a')] * 3, 'each member begins with the file')
+    TAP.equal(reads(cluster, ''), [NO_USER] * 3,
+              'a member with equivalent initial permissions joins, with authentication on')
+    TAP.equal(dumps(cluster), [team('team_a')] * 3,
+              'every member starts with the permissions in initial_permissions_file')
     cluster.stop()
 
 

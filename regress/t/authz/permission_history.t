@@ -51,25 +51,29 @@ def test_replay():
     sql = copy.console()
     for statement in statements:
         sql.ask(statement)
-    TAP.ok(len(statements) > 150, 'random requests leave many records', len(statements))
-    TAP.equal(sql.ask('DUMP PERMISSIONS'), SQL.ask('DUMP PERMISSIONS'), 'replaying them gives the same users and roles')
+    TAP.ok(len(statements) > 150, 'random changes leave many rows in permission_history', len(statements))
+    TAP.equal(sql.ask('DUMP PERMISSIONS'), SQL.ask('DUMP PERMISSIONS'),
+              'replaying permission_history reproduces the same users and roles')
     copy.stop()
     history = SQL.ask('TABLE permission_history')
     SERVER.kill9()
-    TAP.equal(SERVER.start().ask('TABLE permission_history'), history, 'the log gives the same records when it is applied in large batches')
+    TAP.equal(SERVER.start().ask('TABLE permission_history'), history,
+              'crash recovery reproduces the same permission_history')
 
 
 def test_credentials():
     TAP.equal(recorded("CREATE USER ann PASSWORD 'secret' IN ROLE clav_password", 'username, target_user, target_role, statement'),
               ['root ann None CREATE USER ann', 'root ann None ALTER USER ann PASSWORD <hidden>',
-               'root ann clav_password GRANT clav_password TO ann'], 'a record has its author and target, and no password')
+               'root ann clav_password GRANT clav_password TO ann'],
+              'a history row contains its author and target, but no password')
     for statement in ("REVOKE TOKEN '%s'" % clusterauth.fingerprint(SERVER.login('ann', 'secret')),
                       "ALTER USER ann PASSWORD 'new' RETAIN CURRENT PASSWORD UNTIL '2100-01-01 00:00:00+00'",
                       'ALTER USER ann DISCARD OLD PASSWORD', 'ALTER USER ann NOLOGIN', 'ALTER USER ann LOGIN',
                       "REVOKE CERTIFICATE SERIAL '0x12' ISSUER 'CN=ca' FORCE", "REINSTATE CERTIFICATE SERIAL '0x12' ISSUER 'CN=ca'",
                       'AUTH ENABLE PERMISSIVE', 'AUTH ENABLE FORCE'):
         TAP.equal(recorded(statement), [statement.replace("'new'", '<hidden>').removesuffix(' FORCE')], statement[:32])
-    TAP.equal(recorded('ALTER USER ann LOGIN; GRANT clav_password TO ann'), [], 'a statement without effect leaves no record')
+    TAP.equal(recorded('ALTER USER ann LOGIN; GRANT clav_password TO ann'), [],
+              'a statement without effect adds no history row')
     SQL.ask("GRANT clav_status TO ann UNTIL '2 seconds'")
     TAP.equal(claviger.wait_until(lambda: SQL.ask("SELECT statement FROM permission_history WHERE author_kind = 'server'"), step=0.2),
               [['REVOKE clav_status FROM ann']], 'the server is the author when a role expires')
@@ -78,9 +82,11 @@ def test_credentials():
 def test_visibility():
     query = 'SELECT count(*) FROM permission_history'
     SQL.ask('GRANT clav_console TO ann')
-    TAP.equal(SERVER.ask(query, user='ann', password='new'), [['0']], 'an ordinary user sees nothing')
+    TAP.equal(SERVER.ask(query, user='ann', password='new'), [['0']],
+              'an ordinary user sees no rows in permission_history')
     SQL.ask('GRANT clav_auditor TO ann')
-    TAP.equal(SERVER.ask(query, user='ann', password='new'), SQL.ask(query), 'an auditor sees everything')
+    TAP.equal(SERVER.ask(query, user='ann', password='new'), SQL.ask(query),
+              'an auditor sees all rows in permission_history')
 
 
 def test_bounds():
@@ -89,24 +95,28 @@ def test_bounds():
     SERVER.call('Auth/UserChangePassword', token=SERVER.add_user('boss'), name='boss', password='p')
     kept = recorded(lambda: [SERVER.call('Auth/UserChangePassword', token=SERVER.login(name, 'p'), name=name, password='p') for _ in range(140)])
     TAP.ok(100 < len(kept) < 140 and SQL.value('SELECT min(number) FROM permission_history') == '1',
-           "changes of one's own password displace only each other", len(kept))
-    TAP.equal(SQL.value("SELECT count(*) FROM permission_history WHERE username = 'boss'"), '1', 'and not that of an administrator')
+           'self-service password changes displace only each other from the history', len(kept))
+    TAP.equal(SQL.value("SELECT count(*) FROM permission_history WHERE username = 'boss'"), '1',
+              "self-service password changes do not displace an administrator's own change")
 
     SQL.ask('CREATE ROLE long')
     statement, = recorded(lambda: SERVER.call('Auth/RoleGrantPermission', name='long', perm=dict(key=b'k' * 600000)))
-    TAP.ok(len(statement) < 5000 and statement.endswith('<keys truncated>'), 'a very long key is truncated')
+    TAP.ok(len(statement) < 5000 and statement.endswith('<keys truncated>'),
+           'a very long key is truncated in the history')
     SQL.ask(''.join("GRANT READ ON KEY '%d%s' TO long;" % (n, 'k' * 4000) for n in range(140)))
     TAP.equal(recorded('DROP ROLE long', 'target_role, substr(statement, 1, 9)')[-2:], ['long <further ', 'long DROP ROLE'],
-              'many permissions do not hide the other changes of a request')
+              'dropping a role with many permissions still records the DROP ROLE')
     roles = ', '.join("'%d%s'" % (n, 'r' * 1000) for n in range(600))
     for verb in ['CREATE', 'DROP'] * 2 + ['CREATE']:
         kept = recorded('%s ROLE %s' % (verb, roles))
-    TAP.ok(400 < len(kept) < 600 and 'not recorded' in kept[-1], 'and so is a very large request', len(kept))
+    TAP.ok(400 < len(kept) < 600 and 'not recorded' in kept[-1],
+           'the history of a very large request is truncated with a marker', len(kept))
     summary = 'SELECT min(number), max(number), count(*), sum(length(statement)) FROM permission_history'
     before = SQL.ask(summary)
-    TAP.ok(int(before[0][0]) > 1 and int(before[0][3]) < 2.25 * 2**20, 'the oldest records make room', before)
+    TAP.ok(int(before[0][0]) > 1 and int(before[0][3]) < 2.25 * 2**20,
+           'the oldest history rows are discarded at the size limit', before)
     SERVER.restart()
-    TAP.equal(SERVER.ask(summary), before, 'a restart keeps the others')
+    TAP.equal(SERVER.ask(summary), before, 'a restart keeps the remaining history rows')
 
 
 CLUSTER = cluster.Cluster(1, ['--checkpoint-interval=1h'], kind=clusterauth.Member)

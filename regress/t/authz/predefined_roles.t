@@ -52,26 +52,28 @@ def main():
         revision = put(root, b'z', b'x')
         found = {name: error_of(call) for name, call in calls(job, revision).items()}
         TAP.equal(found, {name: None if name in MAY[role] else DENIED for name in found},
-                  'it permits %s' % (' and '.join(MAY[role]) or 'nothing') if role else 'without a role nothing is permitted')
+                  'a predefined role permits %s among the maintenance and admin calls' % (' and '.join(MAY[role]) or 'nothing')
+                  if role else 'a user without a role is denied all maintenance and admin calls')
         if role:
             auth(root, 'UserRevokeRole', name='job', role=role)
     TAP.ok(error_of(lambda: auth(root, 'UserGrantRole', user='job', role='clav_other')) is not None,
-           'other roles must be added first')
-    TAP.equal(list(auth(root, 'RoleList').roles), ['r', 'root'], 'the list of roles is as with etcd')
+           'a clav_ role that is not predefined cannot be granted before it is added')
+    TAP.equal(list(auth(root, 'RoleList').roles), ['r', 'root'], 'RoleList omits the predefined roles')
     hashes = lambda: [error_of(calls(job, 0)[name]) for name in ('HashKV', 'Hash')]
     for role in ('clav_status', 'r'):
         auth(root, 'UserGrantRole', user='job', role=role)
     TAP.equal(hashes(), [DENIED, DENIED], 'clav_status gives no hash of keys that the user may not read')
     auth(root, 'RoleGrantPermission', name='r', perm=faults.A.Permission(permType=0, key=b'\0', range_end=b'\0'))
-    TAP.equal(hashes(), [None, DENIED], 'with READ on all keys it permits HashKV')
+    TAP.equal(hashes(), [None, DENIED], 'clav_status with READ on all keys permits HashKV, but not Hash')
     auth(root, 'UserGrantRole', user='job', role='clav_snapshot')
-    TAP.equal(hashes(), [None, None], 'and with clav_snapshot also Hash')
+    TAP.equal(hashes(), [None, None], 'clav_status with READ on all keys and clav_snapshot also permits Hash')
     dump = subprocess.run([os.path.join(claviger.BINDIR, 'clav_dump'), '--endpoint', server.url, '--user', 'job:job',
                            '--show-password-hashes'], stdout=subprocess.PIPE, text=True).stdout
-    TAP.equal(dump.count('"password_hash":"$argon2id$'), 3, 'a snapshot by such a user has the passwords of all users')
+    TAP.equal(dump.count('"password_hash":"$argon2id$'), 3,
+              'a snapshot taken with clav_snapshot contains all password hashes')
     for client in (root, job):
         client.close()
-    TAP.equal(server.stop(), 0, 'stops in order')
+    TAP.equal(server.stop(), 0, 'the server stops cleanly')
     TAP.done()
 
 

@@ -79,7 +79,8 @@ def check_hidden(name, send, secrets):
     assert claviger.wait_until(lambda: marker in open(AUDIT).read())
     shown = dict(everything(), **{'an error': errors})
     TAP.is_empty(['%s has %s of %.50s' % (source, trace, secret) for secret in secrets for trace in set(traces(secret))
-                  for source, text in shown.items() if trace in text], 'nothing is shown of a secret ' + name)
+                  for source, text in shown.items() if trace in text],
+                 'no table, log, metric or error reveals a secret ' + name)
 
 
 def test_fields(setup):
@@ -115,7 +116,7 @@ def test_real_tokens():
     listed = ROOT.value("SELECT fingerprint FROM tokens WHERE username = 'bob'")
     ROOT.ask("ALTER USER bob PASSWORD 'new'; REVOKE TOKEN SECRET '%s'" % OPAQUE)
     signed = '.'.join(base64.urlsafe_b64encode(json.dumps(part).encode()).decode().rstrip('=') for part in ({'alg': 'ES256'}, {'exp': 1}))
-    for name, token, fingerprint in (('a simple token that has ended', simple, listed),
+    for name, token, fingerprint in (('an invalidated simple token', simple, listed),
                                      ("a module's token that was revoked", OPAQUE, hashlib.sha256(OPAQUE.encode()).hexdigest()),
                                      ('a rejected JWT', signed + '.AAAA', hashlib.sha256(signed.encode()).hexdigest())):
         TAP.ok(TOKEN_FIELDS['gRPC metadata'](SERVER, token) and audit_events(AUDIT, refused_token=fingerprint) and

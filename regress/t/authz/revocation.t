@@ -57,11 +57,16 @@ def check_end(what, client, change):
 
 def check_stored_users(server, root):
     changes = {
-        'the user is deleted': lambda name: auth(root, 'UserDelete', name=name),
-        'a new password': lambda name: auth(root, 'UserChangePassword', name=name, password='new'),
-        'the role is revoked': lambda name: auth(root, 'UserRevokeRole', name=name, role='r'),
-        'a role that an HBA rule refuses': lambda name: auth(root, 'UserGrantRole', user=name, role='barred'),
-        'a role that a module limits': lambda name: auth(root, 'UserGrantRole', user=name, role='limited'),
+        'a watch is terminated when its user is deleted':
+            lambda name: auth(root, 'UserDelete', name=name),
+        "a watch is terminated when its user's password changes":
+            lambda name: auth(root, 'UserChangePassword', name=name, password='new'),
+        "a watch is terminated when its user's role is revoked":
+            lambda name: auth(root, 'UserRevokeRole', name=name, role='r'),
+        'a watch is terminated when its user gets a role that an HBA rule rejects':
+            lambda name: auth(root, 'UserGrantRole', user=name, role='barred'),
+        'a watch is terminated when its user gets a role that a module denies':
+            lambda name: auth(root, 'UserGrantRole', user=name, role='limited'),
     }
     bystander = Stream(root)
     bystander.create(key=b'a')
@@ -71,15 +76,16 @@ def check_stored_users(server, root):
         check_end(what, claviger.Client(server, token=token_of(server, name, name)), lambda: change(name))
     add_user(root, 'trusted')
     local = claviger.Client(types.SimpleNamespace(endpoint='unix:' + SOCKET))
-    check_end('an HBA rule refuses the new role of a user without a token', local,
+    check_end('a watch without a token is terminated when its user gets a rejected role', local,
               lambda: auth(root, 'UserGrantRole', user='trusted', role='barred'))
-    TAP.ok(not bystander.is_over.is_set() and bystander.answers.empty(), 'the watch of another user goes on', bystander.error)
+    TAP.ok(not bystander.is_over.is_set() and bystander.answers.empty(),
+           'the watch of an unaffected user continues', bystander.error)
 
 
 def check_grants(server):
     """The backend has a token checked again when the module's grant ends."""
-    for user, what in (('flaky', 'a grant ends, though its module has failed at a renewal'),
-                       ('fickle', 'a renewal brings other roles')):
+    for user, what in (('flaky', 'a watch is terminated when its grant expires after the module failed to renew it'),
+                       ('fickle', 'a watch is terminated when the module renews its grant with a denied role')):
         client = claviger.Client(server, token='naughty-token-of-' + user)
         check_end(what, client, lambda: None)
 

@@ -426,7 +426,7 @@ def main():
              open(os.path.join(os.path.dirname(os.path.abspath(__file__)), 'rpc_matrix.tsv'))
              if not line.startswith('#')]
     columns, rows = table[0][1:], table[1:]
-    TAP.equal(sorted(row[0] for row in rows), sorted(CASES), 'the table names every case, and only those')
+    TAP.equal(sorted(row[0] for row in rows), sorted(CASES), 'rpc_matrix.tsv lists exactly the cases of this test')
     client_class = claviger.Client
     if '--json' in sys.argv:
         client_class = jsonclient.JsonClient
@@ -460,16 +460,18 @@ def main():
                 continue
             if want in ('ok', 'pd'):
                 env.prepare()
-            TAP.equal(outcome(CASES[row[0]], who, env), want, '%s, %s' % (row[0], column))
+            TAP.equal(outcome(CASES[row[0]], who, env), want,
+                      '%s gets the result in rpc_matrix.tsv for the client "%s"' % (row[0], column))
 
     def run_permissive(column, who):
         env.prepare()
         for row in rows:
             got = outcome(CASES[row[0]], who, env)
             is_open = who.paths[-1].startswith(FOR_APPLICATIONS) or row[0] == 'alarm'
-            TAP.equal(got, row[1 + columns.index('off' if is_open else column)], '%s, %s, permissive' % (row[0], column))
+            TAP.equal(got, row[1 + columns.index('off' if is_open else column)],
+                      '%s gets the expected result in permissive mode for the client "%s"' % (row[0], column))
         every = jsonclient.routes() if '--json' in sys.argv else [rpc[1] for rpc in jsonclient.rpcs()]
-        TAP.equal(set(every) - set(who.paths), set(), 'the cases cover rpclist.h')
+        TAP.equal(set(every) - set(who.paths), set(), 'the cases cover every RPC in rpclist.h')
 
     run('off', client())
     console.Client(server, path=server.socket_path).ask('AUTH ENABLE PERMISSIVE')
@@ -486,7 +488,7 @@ def main():
     run('unknown', client('unknown'))
     run('root', log_in('root'))     # ends with auth disable
 
-    TAP.equal(server.stop(), 0, 'stops in order')
+    TAP.equal(server.stop(), 0, 'the server stops cleanly')
     TAP.done()
 
 

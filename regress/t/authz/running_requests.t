@@ -56,13 +56,13 @@ def test_gap():
     assert claviger.wait_until(lambda: faults.is_stopped(backend))
     root.ask("REVOKE app FROM gap; PUT 'app/k' 'secret'; GRANT app TO gap")
     os.kill(backend, signal.SIGCONT)
-    TAP.like(next_of(watch), DENIED, 'a watch ends even if its role is back before the backend runs again')
+    TAP.like(next_of(watch), DENIED, 'a watch is cancelled even if its role is granted again before the backend runs')
 
 
 def test_held_lock():
     client = new_user('locker')
     first, second = (call(client, 'Lease/LeaseGrant', TTL=9000).ID for _ in range(2))
-    TAP.equal(lock(client, b'app/lock', first), None, 'a lock is granted')
+    TAP.equal(lock(client, b'app/lock', first), None, 'a user with permission acquires a free lock')
     ranges = claviger.metric(server, 'claviger_watch_ranges')
     waiter = POOL.submit(lock, client, b'app/lock', second)
     assert claviger.wait_until(lambda: claviger.metric(server, 'claviger_watch_ranges') >= ranges + 2)
@@ -79,7 +79,7 @@ def test_free_lock():
     assert claviger.wait_until(lambda: faults.is_stopped(backend))
     root.ask('REVOKE app FROM late')
     os.kill(backend, signal.SIGCONT)
-    TAP.equal(waiter.result(), DENIED, 'so is a user that loses it just after its key was stored')
+    TAP.equal(waiter.result(), DENIED, "Lock is denied if the role is revoked just after the lock's key was stored")
 
 
 server = console.Server(env=POINTS.env()).start()
@@ -92,5 +92,5 @@ assert claviger.wait_until(lambda: claviger.metric(server, 'claviger_watch_range
 test_held_lock()
 test_free_lock()
 test_gap()
-TAP.equal(server.stop(), 0, 'the server stops in order')
+TAP.equal(server.stop(), 0, 'the server stops cleanly')
 TAP.done()

@@ -136,10 +136,13 @@ def test_random_rounds(cluster):
             counts.update(outcomes)
             if not can_end_in(state, before, list(zip(changes, outcomes))):
                 wrong.append((before, [change.request for change in changes], outcomes, state))
-    TAP.ok(not wrong, 'each round has a serial order', f'{len(wrong)} have none, such as {wrong[:1]}')
+    TAP.ok(not wrong,
+           'concurrent changes are equivalent to some serial order',
+           f'{len(wrong)} have none, such as {wrong[:1]}')
     TAP.ok(counts[DONE] > ROUNDS and counts[REFUSED] > ROUNDS / 2 and counts[UNKNOWN] < ROUNDS / 4,
-           f'changes succeed and are refused: {dict(counts)}')
-    TAP.equal([read_state(session) for session in sessions[:3]], [state] * 3, 'all members have the same state')
+           f'enough random changes succeed and are refused: {dict(counts)}')
+    TAP.equal([read_state(session) for session in sessions[:3]], [state] * 3,
+              'all members have the same users and roles after concurrent changes')
 
 
 def test_no_revoke_is_lost(cluster):
@@ -153,7 +156,7 @@ def test_no_revoke_is_lost(cluster):
         for session in sessions[:2]:
             session.rows()
         left += sessions[2].ask("SELECT access FROM permissions WHERE role = 'r'")
-    TAP.equal(left, [], 'REVOKE READ beside REVOKE WRITE leaves nothing')
+    TAP.equal(left, [], 'concurrent REVOKE READ and REVOKE WRITE both take effect')
 
 
 def test_all_or_nothing(cluster):
@@ -174,9 +177,11 @@ def test_all_or_nothing(cluster):
             ('REVOKE p FROM ann, bob', '0LP01: the user "bob" does not have the role "p"'),
             ("GRANT WRITE ON KEY 'k' TO p, typo", '42704: role "typo" does not exist'),
             ("REVOKE READ ON KEY 'k' FROM p, typo", '0LP01: role "typo" does not exist')):
-        TAP.equal((cluster[0].ask(statement), session.ask('DUMP PERMISSIONS')), (error, before), statement + ' changes nothing')
+        TAP.equal((cluster[0].ask(statement), session.ask('DUMP PERMISSIONS')), (error, before),
+                  statement + ' fails and changes nothing')
     session.ask('DROP USER IF EXISTS typo, ann, bob; CREATE ROLE clav_status; DROP ROLE p, clav_status, q')
-    TAP.equal(clusterauth.reads(cluster[:1], token), [clusterauth.BAD_TOKEN], 'DROP USER invalidates the tokens')
+    TAP.equal(clusterauth.reads(cluster[:1], token), [clusterauth.BAD_TOKEN],
+              'DROP USER with several names invalidates their tokens')
 
 
 def test_audit(cluster):
@@ -188,7 +193,7 @@ def test_audit(cluster):
     TAP.equal([' '.join(filter(None, map(event.get, ('rpc', 'target_user', 'target_role', 'permission')))) for event in events],
               ['Auth/RoleAdd x', 'Auth/RoleAdd y', 'Auth/UserAdd eve', 'Auth/UserGrantRole eve x',
                'Auth/RoleGrantPermission y readwrite', 'Auth/RoleRevokePermission y write', 'Auth/UserDelete eve'],
-              'the audit has one event for each part')
+              'each part of a statement has its own audit event')
 
 
 def test_audit_of_many_parts(cluster):

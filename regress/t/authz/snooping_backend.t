@@ -61,7 +61,7 @@ def load(member):
     thread = threading.Thread(target=work)
     thread.start()
     yield
-    TAP.ok(thread.is_alive(), 'the other clients have worked all the time')
+    TAP.ok(thread.is_alive(), 'the background clients keep working during the memory scan')
     is_over.set()
     thread.join()
     watch.close()
@@ -100,11 +100,13 @@ def start(*args):
 def test_encrypted():
     member = start()
     with load(member):
-        TAP.equal(snoop(member, claviger.Client(member)), set(), 'without a login the attacker finds no value')
-        TAP.equal(snoop(member, logged_in(member, 'eve')), {'own', 'narrow'}, 'as a user only those that the user may read')
+        TAP.equal(snoop(member, claviger.Client(member)), set(),
+                  'a compromised backend without a login finds no value in memory')
+        TAP.equal(snoop(member, logged_in(member, 'eve')), {'own', 'narrow'},
+                  'a compromised backend finds only the values that its user may read')
         auditor = claviger.Client(member, token=member.login('auditor', 'auditor'))
         call(auditor, 'Auth/UserList')
-        TAP.equal(snoop(member, auditor), set(), 'and as an auditor none')
+        TAP.equal(snoop(member, auditor), set(), "an auditor's compromised backend finds no value in memory")
         auditor.close()
 
     def new_rules():
@@ -126,7 +128,7 @@ def test_encrypted():
         member.put('/own/k', marked('after' + tag))
         found = snoop(member, eve)
         TAP.ok('before' + tag in found and 'after' + tag not in found,
-               'a revocation by %s: the old keys open old values, and no new one' % tag, found)
+               'after a revocation (%s), a compromised backend decrypts old values but no new ones' % tag, found)
         eve.close()
         if restore:
             member.console().ask(restore)
@@ -137,7 +139,8 @@ def test_plain():
     member = start('--memory-encryption=false')
     with load(member):
         stored = SECRETS - {'compared', 'queried'}
-        TAP.equal(snoop(member, claviger.Client(member)) & stored, stored, 'without encryption the attacker finds all')
+        TAP.equal(snoop(member, claviger.Client(member)) & stored, stored,
+                  'without memory encryption, a compromised backend finds all stored values')
     member.kill9()
 
 

@@ -63,43 +63,46 @@ def check_switch(cluster, leader, slow):
         leader.call('Lease/LeaseGrant', ID=LEASE, TTL=3600)
         expect(ask(dict(permitted(slow, cluster.token), console=lambda: slow.console().ask('SELECT 1'),
                         certificate=lambda: put_by_certificate(slow))),
-               [None], 'tokens and certificates work right after auth enable, and so does a new lease')
-    TAP.equal(outcome(lambda: leader.login('spare', 'new')), None, 'a handler that ran twice had the whole request')
+               [None], 'a lagging follower accepts tokens, certificates and a new lease right after AuthEnable')
+    TAP.equal(outcome(lambda: leader.login('spare', 'new')), None,
+              'a password change that a lagging follower retries sets the correct password')
     with slow.lagging() as ask:
         leader.call('Auth/AuthDisable')
-        expect(ask(permitted(slow, '')), [None], 'auth disable counts at once')
+        expect(ask(permitted(slow, '')), [None], 'AuthDisable takes effect at once on a lagging follower')
     with slow.lagging() as ask:
         leader.call('Auth/AuthEnable')
-        expect(ask(requests(slow, '')), [NO_USER], 'auth enable counts at once')
+        expect(ask(requests(slow, '')), [NO_USER], 'AuthEnable takes effect at once on a lagging follower')
     token = slow.login('root', ROOT_PASSWORD)
     with slow.lagging() as ask:
         leader.call('Auth/AuthDisable')
         leader.call('Auth/AuthEnable')
-        expect(ask(requests(slow, token)), [BAD_TOKEN, REVOKED], 'both together end a token')
+        expect(ask(requests(slow, token)), [BAD_TOKEN, REVOKED],
+               'a lagging follower rejects a token after AuthDisable and AuthEnable')
 
 
 def check_grants(leader, slow):
     with slow.lagging() as ask:
         token = leader.add_user('alice')
         expect(ask(dict(permitted(slow, token), login=lambda: slow.login('alice', 'alice'))),
-               [None], 'a new user and that user\'s token')
+               [None], "a lagging follower accepts a new user's login and token")
     leader.call('Auth/UserGrantRole', user='alice', role='clav_console')
     session = slow.console('alice', 'alice')
     with slow.lagging() as ask:
         leader.call('Auth/UserRevokeRole', name='alice', role='root')
         expect(ask(dict(requests(slow, token), console=lambda: session.ask('RELOAD'),
                         defragment=lambda: slow.call('Maintenance/Defragment', token=token))),
-               [DENIED], 'a revoked role')
+               [DENIED], 'a lagging follower denies requests after a role is revoked')
     with slow.lagging() as ask:
         leader.call('Auth/UserGrantRole', user='alice', role='root')
-        expect(ask(permitted(slow, token)), [None], 'a granted role')
+        expect(ask(permitted(slow, token)), [None], 'a lagging follower permits requests after a role is granted')
     TAP.equal(session.value("SELECT count(*) FROM denials WHERE reason LIKE '%leader%'"), '0',
-              'a refusal that was taken back is not recorded')
+              'a refusal that is reversed after catching up is not recorded in denials')
     with slow.lagging() as ask:
         leader.call('Auth/UserChangePassword', name='alice', password='other')
         expect(ask(dict(requests(slow, token), statement=lambda: session.ask('SELECT 1'),
                         login=lambda: slow.login('alice', 'alice'), console=lambda: slow.console('alice', 'alice'))),
-               [BAD_TOKEN, REVOKED, BAD_LOGIN, 'password authentication failed'], 'a changed password')
+               [BAD_TOKEN, REVOKED, BAD_LOGIN, 'password authentication failed'],
+               'a lagging follower rejects the old password and its tokens after a change')
 
 
 def check_revocations(leader, slow):
@@ -108,16 +111,19 @@ def check_revocations(leader, slow):
     with slow.lagging() as ask:
         leader.revoke(token)
         leader.put('k', 'secret', lease=LEASE)
-        expect(ask(requests(slow, token)), [BAD_TOKEN, REVOKED], 'a revoked token')
-    TAP.equal((ended.ended()[1], ended.answers.qsize()), ('claviger: ' + REVOKED, 0), 'its watch gets no later event')
-    TAP.equal(going_on.get().events[0].kv.value, b'secret', 'a watch with another token of the user does')
+        expect(ask(requests(slow, token)), [BAD_TOKEN, REVOKED], 'a lagging follower rejects a revoked token')
+    TAP.equal((ended.ended()[1], ended.answers.qsize()), ('claviger: ' + REVOKED, 0),
+              "a revoked token's watch at a lagging follower gets no later event")
+    TAP.equal(going_on.get().events[0].kv.value, b'secret', 'a watch with another token of the same user continues')
     with slow.lagging() as ask:
         leader.call('Auth/UserDelete', name='bob')
         leader.put('k', 'later', lease=LEASE)
-        expect(ask(requests(slow, other)), [BAD_TOKEN, REVOKED], 'a deleted user')
-    TAP.equal((going_on.ended()[1], going_on.answers.qsize()), ('claviger: ' + REVOKED, 0), 'the watch of that user gets no later event')
+        expect(ask(requests(slow, other)), [BAD_TOKEN, REVOKED], "a lagging follower rejects a deleted user's token")
+    TAP.equal((going_on.ended()[1], going_on.answers.qsize()), ('claviger: ' + REVOKED, 0),
+              "a deleted user's watch at a lagging follower gets no later event")
     going_on.close()
-    TAP.equal(reads([slow], 'A' * 22 + '.999999', serializable=True), [BAD_TOKEN], 'nothing waits for a huge index')
+    TAP.equal(reads([slow], 'A' * 22 + '.999999', serializable=True), [BAD_TOKEN],
+              'a token with a huge log index is rejected instead of waited for')
 
 
 def check_watches(leader, slow):
@@ -154,7 +160,7 @@ def check_watches(leader, slow):
         answer = stream.get()
         TAP.equal(([event.kv.value for event in answer.events], DENIED in answer.cancel_reason),
                   ([b'between'], False) if goes_on else ([], True),
-                  'a watch %s whose user has lost %s' % ('goes on' if goes_on else 'ends', name))
+                  'a watch %s if, within one batch, its user loses %s' % ('continues' if goes_on else 'is cancelled', name))
         stream.close()
 
 
@@ -162,7 +168,8 @@ def check_alarm(leader, slow):
     leader.call('Maintenance/Alarm', action='ACTIVATE', alarm='NOSPACE', memberID=leader.id)
     with slow.lagging() as ask:
         leader.call('Maintenance/Alarm', action='DEACTIVATE', alarm='NOSPACE', memberID=leader.id)
-        expect(ask({'put': lambda: slow.put('other', '')}), [None], 'a disarmed alarm')
+        expect(ask({'put': lambda: slow.put('other', '')}), [None],
+               'a lagging follower accepts writes after an alarm is disarmed')
 
 
 def set_staleness(member, session, seconds):
@@ -184,7 +191,7 @@ def check_staleness(cluster, leader, slow):
     set_staleness(slow, session, 0)
     with slow.lagging() as ask:
         leader.call('Auth/RoleRevokePermission', role='reader', key=b'k')
-        expect(ask(keys), [DENIED], 'with auth_max_staleness 0, a serializable read knows each revocation')
+        expect(ask(keys), [DENIED], 'with auth_max_staleness 0, a lagging follower denies a revoked serializable read')
     slow.call('Auth/RoleGrantPermission', name='reader', perm=permission)
 
     def now(wanted):
@@ -193,17 +200,18 @@ def check_staleness(cluster, leader, slow):
     cluster.isolate(slow)
     leader.call('Auth/RoleDelete', role='reader')
     cluster.wait(lambda: slow.status().leader == 0, 'the loss of the leader')
-    expect(now(keys), [None], 'a member that is cut off serves keys by its old permissions')
+    expect(now(keys), [None], 'an isolated member serves reads by its old permissions within auth_max_staleness')
     TAP.equal(reads([slow], leader.login('root', ROOT_PASSWORD), serializable=True), [NO_LEADER],
-              'it sends a newer token to other members')
+              'an isolated member responds "no leader" to a token that it does not know yet')
     set_staleness(slow, session, 1)
-    TAP.ok(claviger.wait_until(lambda: set(now(keys).values()) == {NO_LEADER}), 'after auth_max_staleness it serves no keys')
+    TAP.ok(claviger.wait_until(lambda: set(now(keys).values()) == {NO_LEADER}),
+           'an isolated member serves no keys after auth_max_staleness')
     expect(now({'status': lambda: slow.call('Maintenance/Status'), 'members': lambda: slow.call('Cluster/MemberList'),
                 'snapshot': lambda: slow.snapshot(cluster.token), 'console': lambda: session.ask('SELECT * FROM members')}),
-           [None], 'but still what an operator needs')
+           [None], 'an isolated member still serves Status, MemberList, Snapshot and the console')
     cluster.heal()
     cluster.leader()
-    expect(now(keys), [DENIED], 'and it knows the revocation when it is back')
+    expect(now(keys), [DENIED], 'a member enforces a missed revocation after the partition heals')
 
 
 def check_majority(cluster):
@@ -211,10 +219,11 @@ def check_majority(cluster):
     first, second = cluster.others(leader)
     first.kill9()
     token = second.add_user('dave')
-    TAP.equal(reads([leader, second], token), [None] * 2, 'C2: two of three members change users')
+    TAP.equal(reads([leader, second], token), [None] * 2, 'two of three members can add a user')
     second.kill9()
-    TAP.ok(outcome(lambda: leader.call('Auth/UserDelete', 1, name='dave')), 'C2: one does not')
-    TAP.equal(outcome(lambda: leader.call('Maintenance/Status', token=token)), None, 'C2: and has applied nothing')
+    TAP.ok(outcome(lambda: leader.call('Auth/UserDelete', 1, name='dave')), 'one of three members cannot delete a user')
+    TAP.equal(outcome(lambda: leader.call('Maintenance/Status', token=token)), None,
+              "a deletion without a quorum does not invalidate the user's token")
 
 
 def main():

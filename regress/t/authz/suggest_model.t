@@ -147,12 +147,14 @@ def main():
         check_enforced(server, teams[:8], problems)
         server.stop()
     print('# seed %d: %s\n# with truncated keys: %s' % (SEED, dict(short), dict(long)))
-    TAP.is_empty(problems['foreign'], 'no role opens a key of another team')
-    TAP.is_empty(problems['count'], 'each statement counts the keys that it opens')
+    TAP.is_empty(problems['foreign'], "no suggested role grants access to another team's key")
+    TAP.is_empty(problems['count'], 'each suggested grant states how many unused keys it exposes')
     TAP.is_empty(problems['lost'], 'each recorded request is granted or offered')
-    TAP.is_empty(problems['exceeds'], 'with authentication on, no role exceeds the permanent permissions')
-    TAP.ok(short['new refused'] < short['new requests'] / 4, 'the roles permit most new work')
-    TAP.ok(short['new refused with offers'] < short['new requests'] / 20, 'and with the offered grants nearly all')
+    TAP.is_empty(problems['exceeds'],
+                 "with authentication on, no suggested role exceeds the user's permanent permissions")
+    TAP.ok(short['new refused'] < short['new requests'] / 4, 'the suggested roles permit most future requests')
+    TAP.ok(short['new refused with offers'] < short['new requests'] / 20,
+           'the suggested roles with their optional grants permit nearly all future requests')
 
 
 main()

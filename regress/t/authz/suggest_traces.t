@@ -78,16 +78,17 @@ def main():
     for application in applications:
         leastprivilege.grant_suggested(TAP, cluster, application.user)
     kube.streams = {}
-    TAP.is_empty(kube.replay('before', ['Watch/Watch']), 'kube: the watches begin again')
+    TAP.is_empty(kube.replay('before', ['Watch/Watch']), 'kube: watches can be opened again after a rolling restart')
     watches = leastprivilege.watches(cluster, 'kube')
     # the other members serve this query, and must not take it for a client without a user
     leastprivilege.ask(cluster[0], 'TABLE sessions')
     leastprivilege.enable(TAP, cluster)
 
     for application in applications:
-        TAP.is_empty(application.replay('after'), application.user + ': no new call fails')
-    TAP.ok(len(watches) > 50 and watches <= leastprivilege.watches(cluster, 'kube'), 'kube: the watches go on')
-    TAP.equal(leastprivilege.refusals(cluster), [], 'denials has no enforced row')
+        TAP.is_empty(application.replay('after'), application.user + ': no later call fails under the suggested role')
+    TAP.ok(len(watches) > 50 and watches <= leastprivilege.watches(cluster, 'kube'),
+           'kube: watches continue across AUTH ENABLE')
+    TAP.equal(leastprivilege.refusals(cluster), [], 'no request is denied under the suggested roles')
     TAP.equal(clusterauth.outcome(lambda: cluster[0].get('/vault/core/mounts', token=kube.token)), clusterauth.DENIED,
               "one application cannot read another's keys")
     # the second part has so many keys that the record merges them

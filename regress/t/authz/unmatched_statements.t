@@ -52,16 +52,18 @@ def remark(statement):
 def test_without_effect():
     with open(os.path.join(claviger.TOP, 'src/include/console/sql.h')) as file:
         kinds = set(re.findall(r'\bSTATEMENT_((?:GRANT|REVOKE|REINSTATE|DROP|KILL)_\w+|\w+_USER)\b', file.read()))
-    TAP.is_empty(sorted(kinds - set(WITHOUT_EFFECT)), 'this test has each statement that grants or withdraws something')
+    TAP.is_empty(sorted(kinds - set(WITHOUT_EFFECT)), 'the test covers each statement that grants or revokes something')
     TAP.is_empty([each for statements in WITHOUT_EFFECT.values() for each in statements if not remark(each)],
                  'a statement without an effect gets an error or a warning')
     TAP.is_empty([each for each in ("CREATE USER IF NOT EXISTS u PASSWORD 'u'", 'CREATE ROLE IF NOT EXISTS r', 'GRANT r TO u',
                                     'ALTER USER u NOLOGIN', 'ALTER USER u LOGIN', "ALTER USER u PASSWORD 'v' RETAIN CURRENT PASSWORD",
-                                    'ALTER USER u DISCARD OLD PASSWORD', 'REVOKE r FROM u') if remark(each)], 'a statement with an effect gets none')
+                                    'ALTER USER u DISCARD OLD PASSWORD', 'REVOKE r FROM u') if remark(each)],
+                 'a statement with an effect gets no warning')
     for statement, name in (("CREATE USER IF NOT EXISTS u PASSWORD 'w' IN ROLE r", 'u'), ('DROP USER IF EXISTS u, typo', 'typo'),
                             ('DROP ROLE IF EXISTS gone, r, typo', 'typo')):
         TAP.like(remark(statement), '"%s"' % name, 'a warning names the skipped part of ' + statement)
-    TAP.like(remark('CREATE ROLE r; BEGIN; DROP ROLE IF EXISTS r, typo; COMMIT'), 'typo.*ROLLBACK does not undo', 'such a warning does not displace the one about ROLLBACK')
+    TAP.like(remark('CREATE ROLE r; BEGIN; DROP ROLE IF EXISTS r, typo; COMMIT'), 'typo.*ROLLBACK does not undo',
+             'a warning about a skipped name does not displace the one about ROLLBACK')
 
 
 def test_options():
@@ -97,10 +99,11 @@ def test_serials():
     TAP.is_empty(rejected, 'each spelling that is marked as hexadecimal is accepted')
     TAP.is_empty(unhelpful, 'the hint for an ambiguous serial number offers the right spelling for each reading')
     TAP.is_empty([text for text in ('1:2', '01:2', '1:02', '01::02', ':01', '01:') if revoked_by(text) is not None],
-                 'colons must separate whole bytes')
+                 'colons in a serial number must separate whole bytes')
     TAP.is_empty([text for text in ('4096 (0x2000)', 'AB, CD (0x3000)', '18 (-0x12)', '0 (0x10000000000000000)') if revoked_by(text) is not None],
-                 'a decimal and a hexadecimal spelling must agree')
-    TAP.like(remark(SERIAL % ('REINSTATE', '4096')), 'decimal', 'REINSTATE rejects an ambiguous serial number too')
+                 'a serial number whose decimal and hexadecimal forms disagree is rejected')
+    TAP.like(remark(SERIAL % ('REINSTATE', '4096')), 'decimal',
+             'REINSTATE CERTIFICATE rejects an ambiguous serial number')
 
 
 def test_files():
@@ -110,7 +113,8 @@ def test_files():
                                        '-p', str(SERVER.console_port), env=dict(os.environ, CLAVIGER_PASSWORD='root'))[0]
     listed = lambda: ROOT.ask("SELECT serial FROM revoked_certificates WHERE serial <> 'FFFF'")
     TAP.equal((revoke(one + two), listed()), (1, []), 'clav_ctl revoke rejects a file with two client certificates')
-    TAP.equal((revoke(one + open(ca[0]).read()), listed()), (0, [['1000']]), 'but accepts a chain, and a serial number without letters')
+    TAP.equal((revoke(one + open(ca[0]).read()), listed()), (0, [['1000']]),
+              'clav_ctl revoke accepts a chain, and a serial number without letters')
 
 
 def test_tokens():
@@ -120,18 +124,22 @@ def test_tokens():
     client = claviger.Client(SERVER, token=opaque)
     call(client, 'KV/Range', key=b'k')
     TAP.like(remark("REVOKE TOKEN '%s'" % opaque), '22023.*Write REVOKE TOKEN SECRET', 'a token in place of a fingerprint is rejected')
-    TAP.unlike(str(ROOT.ask('SELECT * FROM permission_history')), opaque, 'and is not published')
+    TAP.unlike(str(ROOT.ask('SELECT * FROM permission_history')), opaque,
+               'a token that is given as a fingerprint does not appear in permission_history')
     call(client, 'Auth/Authenticate', name='ann', password='ann')
     fingerprint = ROOT.value("SELECT fingerprint FROM tokens WHERE username = 'ann'")
-    TAP.like(remark("REVOKE TOKEN SECRET '%s'" % fingerprint), '22023.*without SECRET', 'so is a fingerprint in place of a token')
-    TAP.equal([remark("REVOKE TOKEN SECRET '%s'" % opaque), remark("REVOKE TOKEN '%s'" % fingerprint)], ['', ''], 'the statements of the hints work')
+    TAP.like(remark("REVOKE TOKEN SECRET '%s'" % fingerprint), '22023.*without SECRET',
+             'a fingerprint in place of a token is rejected')
+    TAP.equal([remark("REVOKE TOKEN SECRET '%s'" % opaque), remark("REVOKE TOKEN '%s'" % fingerprint)], ['', ''],
+              'the REVOKE TOKEN statements that the hints suggest succeed')
 
 
 SERVER = logins.Server()
 ROOT = console.Client(SERVER)
 ROOT.ask("CREATE ROLE app; GRANT READ ON KEY 'k' TO app; CREATE USER ann PASSWORD 'ann' IN ROLE app; CREATE USER off; ALTER USER off NOLOGIN")
 test_without_effect()
-TAP.equal(ROOT.error("REVOKE TOKEN SECRET 'Basic YTpi'"), '22023', 'the hash of a text that cannot be a token is not published')
+TAP.equal(ROOT.error("REVOKE TOKEN SECRET 'Basic YTpi'"), '22023',
+          'REVOKE TOKEN SECRET rejects Basic credentials instead of publishing their hash')
 test_options()
 test_serials()
 test_files()

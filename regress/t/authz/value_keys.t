@@ -54,9 +54,10 @@ def test_forms(cluster, ann):
         cluster[0].call('Auth/RoleGrantPermission', name='r', perm=dict(permType='READWRITE', key=begin, range_end=end))
     cluster[2].restart()
     for name, (_, _, key) in FORMS.items():
-        TAP.equal([member.get(key, token=ann) for member in cluster], [name.encode() * 20] * 3, 'reads with ' + name)
+        TAP.equal([member.get(key, token=ann) for member in cluster], [name.encode() * 20] * 3,
+                  'every member decrypts a value for a permission on ' + name)
     TAP.equal(len({member.call('Maintenance/HashKV').hash for member in cluster}), 1,
-              'members have keys of their own, and the same hash')
+              'members have the same HashKV although their encryption keys differ')
 
 
 def test_round_trips(cluster, ann):
@@ -68,17 +69,19 @@ def test_round_trips(cluster, ann):
         keys = dict(key=prefix, range_end=prefix + b'z', token=ann)
         before = requests(member)
         values = [kv.value for kv in member.call('KV/Range', **keys).kvs]
-        TAP.equal(values, [b'%03d' % i for i in reversed(range(600))], 'a range of %r has its values' % prefix)
-        TAP.ok(requests(member) - before <= 12, 'and takes few round trips', requests(member) - before)
+        TAP.equal(values, [b'%03d' % i for i in reversed(range(600))],
+                  'a range of 600 keys under %r returns all decrypted values' % prefix)
+        TAP.ok(requests(member) - before <= 12,
+               'a range of 600 keys needs few key requests to the authenticator', requests(member) - before)
         before = requests(member)
         TAP.equal([kv.key[-3:] for kv in member.call('KV/Range', sort_target='VALUE', sort_order='ASCEND', limit=2, **keys).kvs],
-                  [b'599', b'598'], 'it is sorted by value')
-        TAP.equal(requests(member), before, 'with the keys that the backend has kept')
+                  [b'599', b'598'], 'a range of encrypted values is sorted correctly by value')
+        TAP.equal(requests(member), before, "a repeated range uses the backend's cached decryption keys")
         member.call('Auth/RoleAdd', name=prefix.decode())
         member.call('KV/Txn', success=puts[:100])
         before = requests(member)
         TAP.equal((len(member.call('KV/DeleteRange', prev_kv=True, **keys).prev_kvs), requests(member) - before <= 10), (600, True),
-                  'and so does the response of a write')
+                  'a delete that returns 600 previous values needs few key requests')
 
 
 def test_proxy(cluster, ann):
@@ -90,7 +93,7 @@ def test_proxy(cluster, ann):
     for _ in range(40):
         call(shared.with_token(member.login('bob', 'bob')), 'Auth/UserGet', name='bob')
     new_epoch(member)
-    TAP.equal(told(watch), 'new', 'a watch gets keys after another user has shown many tokens on its connection')
+    TAP.equal(told(watch), 'new', 'a watch still decrypts values after another user sent many tokens on its connection')
     watch.close()
 
 
@@ -111,7 +114,7 @@ def test_changing_epochs():
                 each.next()
             except rawgrpc.Failed as error:
                 errors.append(str(error))
-    TAP.is_empty(errors, 'no key is missing while each write begins an epoch')
+    TAP.is_empty(errors, 'no decryption key is missing when each write starts a new epoch')
 
 
 def test_death(cluster, ann):
@@ -119,7 +122,7 @@ def test_death(cluster, ann):
     new_epoch(member)
     armed = member.points.arm(*KILL)
     TAP.equal((member.get('/dir/k', token=ann), os.path.exists(armed)), (b'new', False),
-              'a read gets its key from the next authenticator, if the first one dies')
+              'a read gets its decryption key from the next authenticator if the first one dies')
 
 
 def test_stall(cluster, ann):
@@ -135,19 +138,24 @@ def test_stall(cluster, ann):
     os.kill(pid, signal.SIGSTOP)
     faults.put(client, b'/dir/k', b'stalled')
     session.send("SELECT value FROM keys WHERE key = '/dir/k'")
-    TAP.equal(outcome(lambda: faults.get(client, b'/dir/k')), NO_KEY, 'a read fails while the authenticator is stopped')
-    TAP.equal(outcome(session.rows), NO_KEY, 'so does a query')
-    TAP.equal((told(watch), watch.error.code()), (NO_KEY, grpc.StatusCode.UNAVAILABLE), 'and a watch ends for the client to resume')
+    TAP.equal(outcome(lambda: faults.get(client, b'/dir/k')), NO_KEY,
+              'a read that needs a new decryption key fails while the authenticator is stopped')
+    TAP.equal(outcome(session.rows), NO_KEY,
+              'a query that needs a new decryption key fails while the authenticator is stopped')
+    TAP.equal((told(watch), watch.error.code()), (NO_KEY, grpc.StatusCode.UNAVAILABLE),
+              'a watch that cannot get a decryption key fails with UNAVAILABLE')
     compare = [pb.Compare(key=b'/dir/k', target='VALUE', value=b'stalled')]
     TAP.equal([outcome(lambda: call(client, 'KV/Txn', compare=compare)), outcome(lambda: call(client, 'Maintenance/HashKV'))],
-              [NO_KEY] * 2, 'no compare and no hash is made of encrypted values')
-    TAP.equal(faults.get(client, b'job-1').kvs[0].value, b'a prefix without a slash' * 20, 'values whose keys are there can be read')
+              [NO_KEY] * 2, 'a value compare and HashKV fail instead of using encrypted bytes')
+    TAP.equal(faults.get(client, b'job-1').kvs[0].value, b'a prefix without a slash' * 20,
+              'values with cached decryption keys are readable while the authenticator is stopped')
     TAP.like(outcome(lambda: call(client, 'KV/Put', key=b'/dir/k', value=b'again', prev_kv=True)), 'was carried out',
-             'a write says that only its response is lost')
+             'a write whose prev_kv cannot be decrypted reports that it was applied')
     os.kill(pid, signal.SIGCONT)
     claviger.wait_until(lambda: outcome(lambda: faults.get(client, b'/dir/k')) is None)
     kv = faults.get(client, b'/dir/k').kvs[0]
-    TAP.equal((kv.value, kv.version), (b'again', version + 2), 'afterwards the same connection reads, and each write counts once')
+    TAP.equal((kv.value, kv.version), (b'again', version + 2),
+              'the connection reads again after the stall, and each write was applied once')
 
 
 def main():

@@ -139,26 +139,30 @@ def trial(world, name, take_away, want, put_back=None):
         created = stream.create(key=b'a/', range_end=b'a0')
         assert created.created and not created.canceled, created
     writer.wait(20)
-    TAP.ok(all(map(is_told, streams)), '%s: both are told what is written' % name)
+    TAP.ok(all(map(is_told, streams)), '%s: both watches receive events before the change' % name)
     gone = take_away()
     writer.wait(30)
     written = writer.end()
-    TAP.equal(writer.error, None, '%s: the writer has written all the time' % name)
+    TAP.equal(writer.error, None, '%s: the background writer gets no error' % name)
     got = drain(streams[0])
     told = revisions(got)
-    TAP.ok(told and max(told) <= gone, '%s: no event after revision %d' % (name, gone),
+    TAP.ok(told and max(told) <= gone, '%s: the watch gets no event after the change at revision %d' % (name, gone),
            'gone %d, told up to %d' % (gone, max(told or [0])))
-    TAP.equal(told, list(range(told[0], told[0] + len(told))) if told else [], '%s: and none missing before' % name)
+    TAP.equal(told, list(range(told[0], told[0] + len(told))) if told else [],
+              "%s: the watch's events before the change have no gap" % name)
     if want == INVALID:
-        TAP.ok('log in again' in streams[0].ended()[1], '%s: the stream ends, and says why' % name)
+        TAP.ok('log in again' in streams[0].ended()[1],
+               '%s: the stream is terminated with a request to log in again' % name)
         streams[0] = watching.Stream(alice)
     else:
-        TAP.ok(got and got[-1].canceled and got[-1].cancel_reason == want, '%s: the watch is cancelled, and why' % name,
+        TAP.ok(got and got[-1].canceled and got[-1].cancel_reason == want,
+               '%s: the watch is cancelled with "permission denied"' % name,
                str(got[-1:]))
     refused = streams[0].create(key=b'a/', range_end=b'a0', start_revision=told[0] if told else 1)
-    TAP.ok(refused.canceled and refused.watch_id == -1, '%s: and cannot be watched again' % name, str(refused))
+    TAP.ok(refused.canceled and refused.watch_id == -1,
+           '%s: a new watch on the same keys is refused' % name, str(refused))
     if want != INVALID:
-        TAP.ok(not streams[0].is_over.is_set(), '%s: the stream stays' % name)
+        TAP.ok(not streams[0].is_over.is_set(), '%s: the stream stays open after its watch is cancelled' % name)
     # somebody else is not disturbed
     seen = []
     end = time.time() + 20 * claviger.SLOW
@@ -169,7 +173,7 @@ def trial(world, name, take_away, want, put_back=None):
         if answer is not None:
             seen += revisions([answer])
     TAP.ok(seen and seen[-1] >= written[-1] and seen == list(range(seen[0], seen[0] + len(seen))),
-           '%s: others are told on' % name, str(seen[-3:]))
+           "%s: another user's watch continues without a gap" % name, str(seen[-3:]))
     for client in (writer_client, alice, bystander):
         client.close()
     for stream in streams:
@@ -215,14 +219,14 @@ def test_granted_again_in_between(world):
     for i in range(20):
         world.call('UserAdd', E.AuthUserAddRequest(name='u%d' % i, password='u'), E.AuthUserAddResponse)
     written = writer.end()
-    TAP.equal(writer.error, None, 'the writer has written all the time')
+    TAP.equal(writer.error, None, 'the background writer gets no error while users are added')
     seen = []
     end = time.time() + 20 * claviger.SLOW
     while (not seen or seen[-1] < written[-1]) and time.time() < end:
         answer = stream.get(1)
         if answer is not None:
             seen += revisions([answer])
-    TAP.ok(seen and seen == list(range(seen[0], written[-1] + 1)), 'other changes of auth do not end a watch')
+    TAP.ok(seen and seen == list(range(seen[0], written[-1] + 1)), 'adding other users does not interrupt a watch')
     for client in (alice, writer_client):
         client.close()
     stream.close()
@@ -238,24 +242,24 @@ def test_token_expires(world):
     # Each attempt that succeeds renews the token, and the server adds up to an eighth of the TTL.
     error = claviger.wait_until(lambda: claviger.error_of(range_answer), step=TTL * 9 / 8 + 0.5)
     TAP.equal(error, (grpc.StatusCode.UNAUTHENTICATED, 'etcdserver: invalid auth token'),
-              'token expiry: a new request is refused')
+              'a new request is rejected after its token expires')
     refused = stream.create(key=b'a/', range_end=b'a0')
     TAP.ok(refused.canceled and refused.watch_id == -1 and refused.cancel_reason == INVALID,
-           'token expiry: and a new watch', str(refused))
+           'a new watch is rejected after its token expires', str(refused))
     writer = world.log_in('root')
     put = lambda key: writer.call(KV + 'Put', E.PutRequest(key=key, value=b'v'), E.PutResponse).header.revision
     rev = put(b'a/k')
-    TAP.equal(revisions([stream.get()]), [rev], 'token expiry: the running watch goes on')
+    TAP.equal(revisions([stream.get()]), [rev], 'a running watch continues after its token expires')
     # permissions are looked at again, for a token that is no longer there
     world.call('UserAdd', E.AuthUserAddRequest(name='somebody', password='s'), E.AuthUserAddResponse)
     rev = put(b'a/quiet')
     TAP.equal([revisions([s.get()]) for s in (stream, quiet)], [[rev], [rev]],
-              'token expiry: also when other users change')
+              'a watch with an expired token continues when another user is added')
     world.call('UserChangePassword', E.AuthUserChangePasswordRequest(name='alice', password='new'),
                E.AuthUserChangePasswordResponse)
     ends = [s.ended() for s in (stream, quiet)]
     TAP.ok(all(end is not None and 'log in again' in end[1] for end in ends),
-           'token expiry: a new password ends the watches all the same', str(ends))
+           'a password change terminates watches whose token has expired', str(ends))
     for client in (alice, writer):
         client.close()
     for s in (stream, quiet):
@@ -269,7 +273,7 @@ def test_enable(world):
     stream = watching.Stream(client)
     created = stream.create(key=b'a/', range_end=b'a0')
     writer.wait(20)
-    TAP.ok(is_told(stream), 'auth enable: nobody watches')
+    TAP.ok(is_told(stream), 'an anonymous watch receives events while authentication is off')
     try:
         gone = world.enable().header.revision
         writer.thread.join(20 * claviger.SLOW)              # it is refused from now on
@@ -278,8 +282,9 @@ def test_enable(world):
     got = drain(stream)
     told = revisions(got)
     TAP.ok(created.created and got and got[-1].canceled and got[-1].cancel_reason == NOBODY,
-           'auth enable: the watch of nobody is cancelled', str(got[-1:]))
-    TAP.ok(told and max(told) <= gone, 'auth enable: no event after revision %d' % gone, 'told up to %d' % max(told or [0]))
+           'AuthEnable cancels an anonymous watch', str(got[-1:]))
+    TAP.ok(told and max(told) <= gone,
+           'an anonymous watch gets no event after AuthEnable at revision %d' % gone, 'told up to %d' % max(told or [0]))
     stream.close()
     client.close()
 
@@ -291,14 +296,14 @@ def main():
     test_granted_again_in_between(world)
     test_enable(world)
     world.root.close()
-    TAP.equal(server.stop(), 0, 'the server stops')
+    TAP.equal(server.stop(), 0, 'the server stops cleanly')
 
     server = claviger.Server(args=['--auth-token-ttl', str(TTL)] + claviger.CHEAP_LOGINS).start()
     world = World(server)
     world.user('alice', 'r')
     test_token_expires(world)
     world.root.close()
-    TAP.equal(server.stop(), 0, 'the server stops')
+    TAP.equal(server.stop(), 0, 'the server stops cleanly')
     TAP.done()
 
 

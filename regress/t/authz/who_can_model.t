@@ -123,17 +123,18 @@ def check_world(sql, root, name):
                 if bool(can) != (said == 'PERMITTED' or '(but ' in said):
                     reassuring.append('%s: %s' % (case, said))
     print('# %d cases of access; %d omitted, %d explained wrongly' % (total, len(omitted), len(reassuring)))
-    TAP.is_empty(omitted, name + ': WHO CAN omits nobody')
-    TAP.is_empty(wrong, name + ': its rows name exactly the real access')
-    TAP.is_empty(reassuring, name + ': a plain DENIED of EXPLAIN ACCESS means no access at all')
+    TAP.is_empty(omitted, name + ': EXPLAIN WHO CAN omits no user who has access')
+    TAP.is_empty(wrong, name + ': EXPLAIN WHO CAN lists exactly the access that users really have')
+    TAP.is_empty(reassuring, name + ': a plain DENIED from EXPLAIN ACCESS means no access at all')
     rows = sql.ask('SELECT username, access, keys FROM effective_permissions')
     TAP.is_empty([user for user in STORED if real[user] != {pair for row in rows if row[0] == user for pair in pairs(*row[1:])}],
-                 name + ': effective_permissions has exactly the real access')
+                 name + ': effective_permissions lists exactly the access that users really have')
 
 
 def check_any_client(sql, root, mode):
     listed = any(row.get('via', '').startswith('any client') for row in who_can(sql, 'READ', "KEY 'a/1'"))
-    TAP.equal(listed, bool(real_access(Client(root.server), root)), 'authentication is %s: clients without a user' % mode)
+    TAP.equal(listed, bool(real_access(Client(root.server), root)),
+              'with authentication %s, EXPLAIN WHO CAN lists anonymous clients only if they have access' % mode)
 
 
 def check_catalogue(sql):
@@ -142,11 +143,12 @@ def check_catalogue(sql):
                              'JOIN pg_roles r ON r.oid = m.roleid')), held, 'pg_auth_members has all memberships')
     TAP.is_empty(['%s %s' % (user, role) for user in STORED for role in ROLES + PREDEFINED
                   if (sql.value("SELECT pg_has_role('%s', '%s', 'MEMBER')" % (user, role)) == 't') !=
-                  ([user, role] in held or [user, 'root'] in held)], 'pg_has_role() agrees with them')
+                  ([user, role] in held or [user, 'root'] in held)], 'pg_has_role() agrees with the table memberships')
     sql.ask("CREATE USER nosy PASSWORD 'nosy' IN ROLE clav_console")
     TAP.equal(console.Client(SERVER, 'nosy').ask(
         "SELECT pg_has_role('clav_console', 'MEMBER'), pg_has_role('root', 'MEMBER'), pg_has_role('root', 'r0', 'MEMBER'), "
-        "pg_has_role('missing', 'r0', 'MEMBER')"), [['t', 'f', None, None]], 'and tells nothing about hidden users')
+        "pg_has_role('missing', 'r0', 'MEMBER')"), [['t', 'f', None, None]],
+              'pg_has_role() reveals nothing about other users to an ordinary user')
 
 
 def main():
@@ -163,12 +165,13 @@ def main():
     check_catalogue(sql)
 
     TAP.equal({row['role'] for row in who_can(sql, 'READWRITE', 'ALL KEYS') if row['user'] is None},
-              set(ROLES + ['external', 'root', 'clav_snapshot', 'clav_compact']), 'the roles that a module may give')
-    TAP.like(str(sql.notices), r'trust \(HBA line 3\)', 'a warning names a rule that needs no password')
+              set(ROLES + ['external', 'root', 'clav_snapshot', 'clav_compact']),
+              'EXPLAIN WHO CAN lists the roles that a module may grant')
+    TAP.like(str(sql.notices), r'trust \(HBA line 3\)', 'EXPLAIN WHO CAN warns about a trust rule')
     SERVER.stop()
     SERVER.args.append('--rbac=false')
     rows = who_can(console.Client(SERVER.start()), 'READ', "KEY 'c/1'")
-    TAP.ok({row['user'] for row in rows} >= set(STORED), 'without rbac, a policy may allow it to any user')
+    TAP.ok({row['user'] for row in rows} >= set(STORED), 'with rbac=false, EXPLAIN WHO CAN lists every user')
 
 
 TOKENS = write('tokens', ''.join('%s:%s:%s\n' % (hashlib.sha256(b'token-of-the-user-' + user.encode()).hexdigest(), user,
