@@ -207,7 +207,8 @@ def test_refusals(member):
             (root, 'app RETAIN CURRENT PASSWORD', '42601'), (root, "app DISCARD OLD PASSWORD UNTIL '1 hour'", '42601'),
             (root, 'app DISCARD CURRENT PASSWORD', '0A000'), (root, 'root NOLOGIN', '55000'), (own, 'app NOLOGIN', '42501'),
             (own, "own PASSWORD 'x' RETAIN CURRENT PASSWORD", '42501'), (own, "app PASSWORD 'x' DISCARD OLD PASSWORD", '42501')):
-        TAP.equal(console.sqlstate(lambda: session.ask('ALTER USER ' + statement)), sqlstate, statement)
+        TAP.equal(console.sqlstate(lambda: session.ask('ALTER USER ' + statement)), sqlstate,
+                  'ALTER USER %s fails with SQLSTATE %s' % (statement, sqlstate))
     own.ask("ALTER USER own PASSWORD 'x' DISCARD OLD PASSWORD")
     TAP.equal(logins(member, 'own', 'own', 'x'), [BAD_LOGIN, None],
               'a user with clav_password can replace a leaked password at once')

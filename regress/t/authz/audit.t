@@ -225,7 +225,8 @@ def check_console(server):
     for statement, want in (('SELECT count(*) FROM keys', ['SELECT', 'keys']), ('SELECT value FROM history', ['SELECT', 'keys']),
                             ('SELECT * FROM users', ['SELECT', None]), ('KILL SESSION %d' % alice.pid, ['KILL SESSION', str(alice.pid)]),
                             ('ALTER SYSTEM SET max_learners = 1', ['ALTER SYSTEM', 'max_learners'])):
-        TAP.equal(event(root, statement, 'statement', 'target'), [None] + want, statement)
+        TAP.equal(event(root, statement, 'statement', 'target'), [None] + want,
+                  'the audit event names the kind and target of ' + statement)
     TAP.equal([event(root, 'ALTER SYSTEM ' + rest, 'value') + ['value' in events()[-1]]
                for rest in ('SET max_learners = 2', 'RESET max_learners', "SET modules = 'm password=%s'" % SECRETS[0],
                             "SET max_learners = '%0200d'" % 3)],

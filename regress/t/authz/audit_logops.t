@@ -114,7 +114,7 @@ def main():
     for kind, (request, event_class, members) in todo.items():
         want = members | {'class': event_class, 'user': 'root'}
         TAP.equal({name: ANY if want[name] is ANY else value for name, value in last_event(request).items() if name in want},
-                  want, kind)
+                  want, 'the audit event of the operation %s has the right class, user and target' % kind)
     TAP.equal(server.stop(), 0, 'the server stops cleanly')
     TAP.done()
 

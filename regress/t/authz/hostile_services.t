@@ -104,7 +104,8 @@ def main():
     TAP.equal({len({attempt[:2] for attempt in attempts}) for attempts in results.values()}, {4 * len(EVERYONE)},
               'each kind of client has requested each service in all four variants')
     for service, rule in EXPECTED.items():
-        TAP.equal([attempt for attempt in results[service] if not is_expected(rule, *attempt)], [], service)
+        TAP.equal([attempt for attempt in results[service] if not is_expected(rule, *attempt)], [],
+                  'the service %s is available only to the clients that are entitled to it' % service)
     root.ask('AUTH ENABLE PERMISSIVE')
     for user in 'anonymous', 'plain', 'clav_snapshot':
         TAP.equal([(service, *attempt) for service, *attempt in attack(cluster[0], root, user)

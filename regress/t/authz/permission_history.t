@@ -71,7 +71,8 @@ def test_credentials():
                       'ALTER USER ann DISCARD OLD PASSWORD', 'ALTER USER ann NOLOGIN', 'ALTER USER ann LOGIN',
                       "REVOKE CERTIFICATE SERIAL '0x12' ISSUER 'CN=ca' FORCE", "REINSTATE CERTIFICATE SERIAL '0x12' ISSUER 'CN=ca'",
                       'AUTH ENABLE PERMISSIVE', 'AUTH ENABLE FORCE'):
-        TAP.equal(recorded(statement), [statement.replace("'new'", '<hidden>').removesuffix(' FORCE')], statement[:32])
+        TAP.equal(recorded(statement), [statement.replace("'new'", '<hidden>').removesuffix(' FORCE')],
+                  'permission_history records ' + statement[:32])
     TAP.equal(recorded('ALTER USER ann LOGIN; GRANT clav_password TO ann'), [],
               'a statement without effect adds no history row')
     SQL.ask("GRANT clav_status TO ann UNTIL '2 seconds'")
