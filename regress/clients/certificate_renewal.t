@@ -12,12 +12,9 @@ import claviger
 import console
 import goclient
 from claviger import wait_until
+from scratch import path
 
 TAP = claviger.Tap()
-
-
-def path(name):
-    return os.path.join(claviger._tmp, name)
 
 
 def main():

@@ -20,7 +20,7 @@ import claviger
 import credentials
 import goclient
 from credentials import ANY_USER, CERTIFICATE, FOREIGN_TOKENS, JWT, MODULE_LOGIN, SIMPLE, TARGET, WITHDRAWN, Credential
-from modulehost import write
+from scratch import write
 
 TAP = claviger.Tap()
 IS_FULL = bool(os.environ.get('MATRIX_FULL'))

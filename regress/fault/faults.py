@@ -19,7 +19,8 @@ import time
 sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), '..', 'lib'))
 import claviger
 import grpc
-from claviger import error_of, log_since, raft_worker, wait_restart, wait_until
+from claviger import error_of, log_since, private_kb, raft_worker, wait_restart, wait_until
+from etcdapi import auth, get, put, token_of
 
 P = claviger.load_protos()
 E = P['etcdserverpb']
@@ -87,35 +88,6 @@ def is_stopped(pid):
 
 def count_fds(pid):
     return len(os.listdir('/proc/%d/fd' % pid))
-
-
-def private_kb(pid):
-    """Memory that is the process's own."""
-    for line in open('/proc/%d/status' % pid):
-        if line.startswith('RssAnon:'):
-            return int(line.split()[1])
-    return 0
-
-
-def put(client, key, value, timeout=60):
-    return client.call(KV + 'Put', E.PutRequest(key=key, value=value), E.PutResponse, timeout).header.revision
-
-
-def get(client, key, timeout=60, **more):
-    return client.call(KV + 'Range', E.RangeRequest(key=key, **more), E.RangeResponse, timeout)
-
-
-def auth(client, method, timeout=60, **fields):
-    name = method if method.startswith('Auth') else 'Auth' + method
-    return client.call(AU + method, getattr(E, name + 'Request')(**fields), getattr(E, name + 'Response'), timeout)
-
-
-def token_of(server, name, password, timeout=60, **tls):
-    client = claviger.Client(server, **tls)
-    try:
-        return auth(client, 'Authenticate', timeout, name=name, password=password).token
-    finally:
-        client.close()
 
 
 def set_up_auth(server):

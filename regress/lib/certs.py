@@ -33,6 +33,12 @@ keyUsage = critical,keyCertSign,cRLSign
 '''
 
 
+def openssl(*arguments, data=None):
+    """The standard output, as bytes, of an openssl command that must succeed.  `data` is its standard input."""
+    return subprocess.run(['openssl', *arguments], input=data, stdout=subprocess.PIPE, stderr=subprocess.PIPE,
+                          check=True).stdout
+
+
 def make(stem, subject, issuer=None, serial=None, days=30, is_ca=False, extensions=()):
     """Write STEM.crt, followed by its chain, and STEM.key; returns their paths.  issuer is an earlier result."""
     files = stem + '.crt', stem + '.key'

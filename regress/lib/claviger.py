@@ -9,6 +9,7 @@ import base64
 import contextlib
 import copy
 import fcntl
+import functools
 import importlib
 import os
 import random
@@ -23,6 +24,7 @@ import sys
 import tempfile
 import threading
 import time
+import urllib.error
 import urllib.request
 
 TOP = os.path.abspath(os.path.join(os.path.dirname(__file__), '..', '..'))
@@ -86,6 +88,7 @@ def sanitizer_report(server):
     return found and '# ' + text[max(0, found.start() - 200):found.start() + 8000].replace('\n', '\n# ')
 
 
+@functools.cache
 def load_protos():
     """The generated modules by package name."""
     proto = os.path.join(TOP, 'src', 'common', 'proto')
@@ -197,6 +200,12 @@ def raft_worker(server):
     if not found:
         raise RuntimeError('no raft worker:\n' + open(server.log).read()[-3000:])
     return found[-1]
+
+
+def private_kb(pid):
+    """The anonymous memory of a process, or 0 if it is a zombie."""
+    with open('/proc/%d/status' % pid) as file:
+        return next((int(line.split()[1]) for line in file if line.startswith('RssAnon:')), 0)
 
 
 def connections():
@@ -551,6 +560,21 @@ def error_of(call):
         return (error.code(), error.details())
 
 
+def text_of(call):
+    """The text of the refusal, or None when the call succeeds."""
+    error = error_of(call)
+    return error and error[1]
+
+
+def start_error(server):
+    """Start a server that is expected to fail.  Returns a text that contains its log."""
+    try:
+        server.start()
+        return 'it has started'
+    except RuntimeError as error:
+        return str(error)
+
+
 def b64(text):
     """A text, or bytes, as the JSON API has them."""
     return base64.b64encode(text if isinstance(text, bytes) else text.encode()).decode()
@@ -570,6 +594,26 @@ def run(*command, **more):
     return done.returncode, done.stdout
 
 
+def try_reload(server, conf=None, hba=None, ident=None):
+    """(exit status, output) of clav_ctl reload.  Each text that is given first replaces its configuration file."""
+    for name, text in ('claviger.conf', conf), ('claviger_hba.conf', hba), ('claviger_ident.conf', ident):
+        if text is not None:
+            with open(os.path.join(server.data, name), 'w') as file:
+                file.write(text)
+    return run(os.path.join(BINDIR, 'clav_ctl'), 'reload', '-D', server.data)
+
+
+def reload(server, **texts):
+    """Like try_reload(), but the reload must succeed."""
+    status, output = try_reload(server, **texts)
+    assert status == 0, output
+
+
+def reload_settings(server, **settings):
+    """Reload with only these settings in claviger.conf.  The caller quotes values that are strings."""
+    reload(server, conf=''.join('%s = %s;\n' % item for item in settings.items()))
+
+
 def etcdctl(*arguments):
     """(exit status, output) of etcdctl, without its JSON warnings, which contain times and random names.
     The time limits suit a busy machine; `arguments` may override them."""
@@ -578,10 +622,18 @@ def etcdctl(*arguments):
     return status, re.sub(r'(?m)^\{"level":.*\n', '', output)
 
 
+def page(server, path):
+    """(status, body) of a GET request to a server without TLS."""
+    try:
+        with urllib.request.urlopen(server.url + path, timeout=60 * SLOW) as response:
+            return response.status, response.read().decode()
+    except urllib.error.HTTPError as error:
+        return error.code, error.read().decode()
+
+
 def metric(server, name):
     """The value of one without labels, of a server without TLS."""
-    with urllib.request.urlopen(server.url + '/metrics', timeout=60 * SLOW) as page:
-        return int(float(re.search(r'^%s (\S+)$' % name, page.read().decode(), re.M).group(1)))
+    return int(float(re.search(r'^%s (\S+)$' % name, page(server, '/metrics')[1], re.M).group(1)))
 
 
 def wait_until(condition, seconds=30, step=0.01):

@@ -29,27 +29,14 @@ import claviger
 import etcd
 import grpc
 from claviger import wait_until
+from etcdapi import call, pb, protos
 from relay import Relays
-
-protos = claviger.load_protos()
-pb = protos['etcdserverpb']
 
 ROOT_PASSWORD = 'root-password'
 
 
 def _bytes(text):
     return text.encode() if isinstance(text, str) else text
-
-
-def call(client, method, timeout=60, **fields):
-    """call(client, 'KV/Put', key=b'a'): a unary method of etcdserverpb, with the fields of its request."""
-    service, name = method.split('/')
-    if service == 'Auth' and not name.startswith('Auth'):
-        name = 'Auth' + name
-    elif name == 'Compact':
-        name = 'Compaction'
-    return client.call('etcdserverpb.' + method, getattr(pb, name + 'Request')(**fields),
-                       getattr(pb, name + 'Response'), timeout)
 
 
 class Member(claviger.Server):

@@ -137,6 +137,13 @@ class Refusal(Exception):
     pass
 
 
+def replace_from_snapshot(members):
+    """Kill a cluster without authentication, and start one member from its snapshot.  Returns (member, snapshot file)."""
+    path = members[0].save(None)
+    members.kill9()
+    return cluster.Cluster(1, kind=Member)[0].restore(path).start(), path
+
+
 def fingerprint(token):
     return hashlib.sha256(token.split('.')[0].encode()).hexdigest()
 

@@ -24,7 +24,7 @@ from cluster import Cluster
 from cryptography import x509
 from cryptography.hazmat.primitives import serialization
 from cryptography.hazmat.primitives.asymmetric.ed25519 import Ed25519PrivateKey
-from modulehost import path, write
+from scratch import path, write
 
 # The user of a GUEST_TOKEN is not stored; the module supplies the roles.  HBA rules find the kind in the user's name.
 KINDS = SIMPLE, JWT, MODULE_TOKEN, GUEST_TOKEN, MODULE_LOGIN, CERTIFICATE = (

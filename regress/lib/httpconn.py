@@ -1,4 +1,5 @@
-"""Plain HTTP connections from chosen loopback addresses, for tests of admission."""
+"""Plain HTTP connections from chosen loopback addresses."""
+import contextlib
 import http.client
 import json
 import select
@@ -6,6 +7,15 @@ import select
 import claviger
 
 KEY = {'key': claviger.b64('a')}
+
+
+def post(port, path, text, source='127.0.0.1', **headers):
+    """(status, body as bytes) of one POST request, on a new connection from the address `source`."""
+    connection = http.client.HTTPConnection('127.0.0.1', port, 60 * claviger.SLOW, (source, 0))
+    with contextlib.closing(connection):
+        connection.request('POST', path, text, headers)
+        response = connection.getresponse()
+        return response.status, response.read()
 
 
 class HttpConn:

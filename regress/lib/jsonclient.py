@@ -83,6 +83,12 @@ class Connection:
         self.http = None
 
 
+def post(connection, path, body, token=None):
+    """(status, decoded response) of a request on a Connection.  The body is encoded as JSON."""
+    status, _, data = connection.ask('POST', path, json.dumps(body), {'Authorization': token} if token else None)
+    return status, json.loads(data)
+
+
 class JsonClient:
     ROUTES = routes()
 

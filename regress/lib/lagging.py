@@ -1,6 +1,5 @@
 """What the tests of bootstrap, snapshots and recovery share (t/43*)."""
 import os
-import subprocess
 
 import claviger
 from cluster import pb
@@ -12,9 +11,7 @@ FLAGS = ['--heartbeat-interval=50', '--election-timeout=500', '--snapshot-catchu
 
 def tool(name, *arguments):
     """(exit status, output)"""
-    done = subprocess.run([os.path.join(claviger.BINDIR, name), *arguments], stdout=subprocess.PIPE,
-                          stderr=subprocess.STDOUT, text=True, timeout=120 * claviger.SLOW)
-    return done.returncode, done.stdout
+    return claviger.run(os.path.join(claviger.BINDIR, name), *arguments)
 
 
 def ctl(command, member):

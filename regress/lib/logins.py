@@ -1,12 +1,11 @@
 """Each way to send a name and a password to a server, and each field that can carry a token."""
-import http.client
 import json
-import os
 import struct
 
 import claviger
 import console
 import grpc
+import httpconn
 from cluster import call
 
 
@@ -21,20 +20,13 @@ class Server(console.Server):
 
     def set_rules(self, text):
         """Use these HBA rules for all users but root."""
-        with open(os.path.join(self.data, 'claviger_hba.conf'), 'w') as file:
-            file.write('host root all password\n' + text)
-        status, output = claviger.run(os.path.join(claviger.BINDIR, 'clav_ctl'), 'reload', '-D', self.data)
-        assert status == 0, output
+        claviger.reload(self, hba='host root all password\n' + text)
 
 
 def post(port, path, body, **fields):
     """None if the status is 200, or else the body of the response."""
-    connection = http.client.HTTPConnection('127.0.0.1', port, timeout=60 * claviger.SLOW)
-    connection.request('POST', path, body, {'Origin': 'http://127.0.0.1:%d' % port, 'Content-Type': 'application/json', **fields})
-    response = connection.getresponse()
-    text = response.read().decode(errors='replace')
-    connection.close()
-    return None if response.status == 200 else text
+    status, text = httpconn.post(port, path, body, **{'Origin': 'http://127.0.0.1:%d' % port, 'Content-Type': 'application/json', **fields})
+    return None if status == 200 else text.decode(errors='replace')
 
 
 def over_grpc(server, method, token=None, **fields):

@@ -18,22 +18,6 @@ RESULTS = 'ok', 'refused', 'not mine', 'unavailable', 'defer'
 ANSWER, LOG, COUNT, RECHECK_ALL = 1, 2, 3, 4
 
 
-# ---- files ----
-
-def path(name):
-    """In a directory that is removed when the test ends."""
-    return os.path.join(claviger._tmp, name)
-
-
-def write(name, text, mode=0o600):
-    """Replace a file in one step, as an operator should.  Returns its path."""
-    with open(path(name + '.new'), 'wb') as file:
-        file.write(text if isinstance(text, bytes) else text.encode())
-    os.chmod(path(name + '.new'), mode)
-    os.rename(path(name + '.new'), path(name))
-    return path(name)
-
-
 # ---- for a person ----
 
 def try_module(name, options, *command, secret=''):

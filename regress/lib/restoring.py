@@ -6,18 +6,13 @@ import signal
 import claviger
 import console
 import faults
-from cluster import call
+from etcdapi import call, put
 
 
 def state(client, prefix, revision=0):
     """{key: (value, lease)} under a prefix that ends with a slash."""
     found = call(client, 'KV/Range', key=prefix, range_end=prefix[:-1] + b'0', revision=revision)
     return {kv.key: (kv.value, kv.lease) for kv in found.kvs}
-
-
-def put(client, key, value=b'v', lease=0):
-    """Returns the revision."""
-    return call(client, 'KV/Put', key=key, value=value, lease=lease).header.revision
 
 
 def delete(client, prefix):

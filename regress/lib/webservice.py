@@ -2,16 +2,11 @@
 import http.server
 import socket
 import ssl
-import subprocess
 import threading
 
 import claviger
-from modulehost import path
-
-
-def openssl(*args, data=None):
-    return subprocess.run(('openssl',) + args, input=data, stdout=subprocess.PIPE, stderr=subprocess.PIPE,
-                          check=True).stdout
+from certs import openssl
+from scratch import path
 
 
 def make_certificate(name, subject, *options):

@@ -8,7 +8,8 @@ import time
 
 sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), '../../../regress/lib'))
 import claviger
-from modulehost import Module, Reader, path, try_module, write
+from modulehost import Module, Reader, try_module
+from scratch import path, write
 
 TAP = claviger.Tap()
 ACCESS = '', 'read', 'write', 'readwrite'

@@ -12,7 +12,7 @@ import claviger
 import clusterauth
 from cluster import Cluster, call
 from clusterauth import DENIED, outcome, told
-from modulehost import write
+from scratch import write
 from watching import Stream
 
 TAP = claviger.Tap()

@@ -8,8 +8,9 @@ import time
 
 sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), '../../../regress/lib'))
 import claviger
-import modulehost
-from modulehost import Module, path, try_module
+import scratch
+from modulehost import Module, try_module
+from scratch import path
 
 TAP = claviger.Tap()
 # cheap ones, of the passwords "argon secret" and so on
@@ -27,7 +28,7 @@ USERS, TOKENS = path('users'), path('tokens')
 
 
 def write(file, *lines, mode=0o600):
-    modulehost.write(file, ''.join(line + '\n' for line in lines), mode)
+    scratch.write(file, ''.join(line + '\n' for line in lines), mode)
 
 
 def who(report):

@@ -8,7 +8,8 @@ import time
 
 sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), '../../../regress/lib'))
 import claviger
-from modulehost import Module, path, try_module
+from modulehost import Module, try_module
+from scratch import path
 from webservice import Service, make_certificates
 
 TAP = claviger.Tap()

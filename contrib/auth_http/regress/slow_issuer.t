@@ -11,9 +11,10 @@ HERE = os.path.dirname(os.path.abspath(__file__))
 sys.path[:0] = [os.path.join(HERE, '../../../regress', directory) for directory in ('lib', 'fault')]
 import claviger
 import clusterauth
+from claviger import reload
 from cluster import Cluster, call
 from clusterauth import BAD_TOKEN, DENIED, outcome, told
-from modulehost import write
+from scratch import write
 from watching import Stream
 from webservice import Service
 
@@ -43,11 +44,6 @@ def watch(client):
 
 def put(client, value):
     return outcome(lambda: call(client, 'KV/Put', key=b'k', value=value, prev_kv=True))
-
-
-def reload(member):
-    status, output = claviger.run(os.path.join(claviger.BINDIR, 'clav_ctl'), 'reload', '-D', member.data)
-    assert status == 0, output
 
 
 def main():

@@ -1,7 +1,6 @@
 #!/usr/bin/python3
 # build: asan
 """Tokens of an external issuer: which are accepted, and how its keys are kept up to date."""
-import base64
 import hashlib
 import hmac
 import json
@@ -11,8 +10,11 @@ import time
 
 sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), '../../../regress/lib'))
 import claviger
-from modulehost import Module, path, try_module, write
-from webservice import Service, make_certificates, openssl
+from certs import openssl
+from jwts import unb64, url64
+from modulehost import Module, try_module
+from scratch import path, write
+from webservice import Service, make_certificates
 
 TAP = claviger.Tap()
 ISSUER = 'https://issuer.example'
@@ -32,12 +34,7 @@ ALGORITHMS = {'RS256': 'RSA', 'RS384': 'RSA', 'RS512': 'RSA', 'PS256': 'RSA', 'P
 
 
 def b64(data):
-    data = data if isinstance(data, bytes) else json.dumps(data).encode()
-    return base64.urlsafe_b64encode(data).rstrip(b'=').decode()
-
-
-def unb64(text):
-    return base64.urlsafe_b64decode(text + '=' * (-len(text) % 4))
+    return url64(data if isinstance(data, bytes) else json.dumps(data))
 
 
 # ---- the issuer ----

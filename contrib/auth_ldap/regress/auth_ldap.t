@@ -9,7 +9,8 @@ import time
 
 sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), '../../../regress/lib'))
 import claviger
-from modulehost import Module, path, try_module, write
+from modulehost import Module, try_module
+from scratch import path, write
 from webservice import make_certificate
 
 TAP = claviger.Tap()

@@ -8,7 +8,8 @@ import unittest.mock
 
 sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), '../../../regress/lib'))
 import claviger
-from modulehost import Module, path, write
+from modulehost import Module
+from scratch import path, write
 
 TAP = claviger.Tap()
 

@@ -7,7 +7,8 @@ import sys
 
 sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), '../../../regress/lib'))
 import claviger
-from modulehost import Module, path, write
+from modulehost import Module
+from scratch import path, write
 
 TAP = claviger.Tap()
 DICTIONARY = path('leaked')

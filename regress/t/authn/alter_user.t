@@ -19,7 +19,7 @@ import clusterauth
 import console
 from cluster import Cluster, call
 from clusterauth import BAD_LOGIN, BAD_TOKEN, audit_events, outcome, reads, told, writes
-from modulehost import write
+from scratch import write
 
 TAP = claviger.Tap()
 JWT = '--auth-token=jwt,sign-method=HS256,ttl=100h,priv-key=' + write('jwt.key', 'a key of the test, and long enough for HS256')

@@ -9,7 +9,7 @@ import claviger
 import console
 import logins
 from cluster import call
-from modulehost import write
+from scratch import write
 
 TAP = claviger.Tap()
 # Hashes of the empty password.  etcd stores the first kind, and release 1.1.0 the second.

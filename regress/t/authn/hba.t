@@ -13,7 +13,7 @@ import urllib.request
 sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), '..', '..', 'fault'))
 import faults
 import claviger
-from claviger import error_of
+from claviger import text_of
 from faults import auth, get, put, token_of, wait_for
 from watching import Stream
 
@@ -23,20 +23,10 @@ INVALID = 'etcdserver: invalid auth token'
 NO_USER = 'etcdserver: user name is empty'
 
 
-def text_of(call):
-    error = error_of(call)
-    return error and error[1]
-
-
 def set_rules(server, text, maps=None):
     """Write the files and reload.  Returns what clav_ctl says, None after a success."""
-    for name, content in (('claviger_hba.conf', text), ('claviger_ident.conf', maps)):
-        if content is not None:
-            with open(os.path.join(server.data, name), 'w') as file:
-                file.write(content)
-    run = subprocess.run([os.path.join(claviger.BINDIR, 'clav_ctl'), 'reload', '-D', server.data],
-                         stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True)
-    return None if run.returncode == 0 else run.stdout
+    status, output = claviger.try_reload(server, hba=text, ident=maps)
+    return None if status == 0 else output
 
 
 def test_passwords_and_tokens(server):
@@ -175,7 +165,7 @@ def test_root_locked_out(server):
                   'host root 0.0.0.0/0 reject; host root ::/0 reject; host all all password'):
         TAP.equal(warns(rules), True, 'a reload warns that root is locked out by: ' + rules)
     TAP.ok(text_of(lambda: token_of(server, 'root', 'root')), 'root cannot log in under rules that lock it out')
-    TAP.like(claviger.run(os.path.join(claviger.BINDIR, 'clav_ctl'), 'reload', '-D', server.data)[1],
+    TAP.like(claviger.try_reload(server)[1],
              'settings reloaded\nwarning: .* no rule allows the user root to log in$',
              'clav_ctl reload prints the warning that root is locked out')
     for rules in ('local root peer; host root all reject', 'host +root all password', 'console /^r local peer',

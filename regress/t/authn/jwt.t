@@ -5,7 +5,6 @@
 What a token must be is tested by t_token_jwt; here a running server makes, checks and
 refuses them, exchanges keys, and goes on without its authenticator.
 """
-import base64
 import hashlib
 import hmac
 import json
@@ -19,8 +18,10 @@ sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), '..'
 import faults
 import claviger
 import grpc
+from certs import openssl
 from claviger import error_of
 from faults import AU, E, KV, get, put, token_of, wait_for
+from jwts import unb64, url64 as b64
 
 TAP = claviger.Tap()
 S = grpc.StatusCode
@@ -30,11 +31,6 @@ BAD_LOGIN = (S.INVALID_ARGUMENT, 'etcdserver: authentication failed, invalid use
 DIR = claviger._tmp
 
 
-def openssl(*args, data=None):
-    return subprocess.run(('openssl',) + args, input=data, stdout=subprocess.PIPE, stderr=subprocess.PIPE,
-                          check=True).stdout
-
-
 def path(name):
     return os.path.join(DIR, name)
 
@@ -42,14 +38,6 @@ def path(name):
 def make_keys(name, *options):
     openssl('genpkey', *options, '-out', path(name + '.key'))
     openssl('pkey', '-in', path(name + '.key'), '-pubout', '-out', path(name + '.pub'))
-
-
-def b64(data):
-    return base64.urlsafe_b64encode(data).rstrip(b'=').decode()
-
-
-def unb64(text):
-    return base64.urlsafe_b64decode(text + '=' * (-len(text) % 4))
 
 
 def rs256(name, header, claims):
@@ -185,7 +173,7 @@ def check_exchange(server, claims):
     TAP.ok(wait_for(lambda: 'keeping the previous JWT keys' in claviger.log_since(server, position)),
            'an invalid key file is reported in the log')
     TAP.equal(read_with(server, new), None, 'the previous keys stay in force after an invalid key file is loaded')
-    status, output = claviger.run(os.path.join(claviger.BINDIR, 'clav_ctl'), 'reload', '-D', server.data)
+    status, output = claviger.try_reload(server)
     TAP.ok(status == 1 and 'jwt.pub' in output, 'clav_ctl reload fails and names the invalid key file', output)
 
 

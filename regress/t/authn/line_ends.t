@@ -8,7 +8,7 @@ sys.path[:0] = [os.path.join(os.path.dirname(os.path.abspath(__file__)), '..', '
 import claviger
 from cluster import ROOT_PASSWORD, Cluster
 from clusterauth import BAD_LOGIN, Member, outcome
-from modulehost import write
+from scratch import write
 
 TAP = claviger.Tap()
 TOKEN = 'a-token-that-is-long-enough-to-be-sent-as-a-user-name'

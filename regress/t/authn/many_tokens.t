@@ -3,15 +3,14 @@
 """5000 tokens on one connection, as behind a proxy: none is refused, no stream ends, and the backend's memory is bounded."""
 import collections
 import os
-import re
 import signal
 import sys
 
 sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), '..', '..', 'lib'))
 import claviger
 import console
-from modulehost import write
 from rawgrpc import Call, Connection, Failed
+from scratch import write
 
 TAP = claviger.Tap()
 NTOKENS = int(os.environ.get('MANY_TOKENS', 5000))
@@ -44,11 +43,6 @@ def in_batches(numbers, make_call):
         yield from [make_call(i) for i in numbers[start:start + BATCH]]
 
 
-def memory_kb(pid):
-    with open('/proc/%d/status' % pid) as file:
-        return int(re.search(r'RssAnon:\s*(\d+)', file.read())[1])
-
-
 def test(name, provider):
     server = console.Server(['--auth-token=' + provider, '--auth-token-ttl=3600', '--argon2-memory=8', '--backend-nice=0',
                              '--unsafe-no-fsync']).start()
@@ -61,7 +55,7 @@ def test(name, provider):
     tokens = [login.next().token for login in in_batches(range(NTOKENS), lambda i: Call(
         connection, 'etcdserverpb.Auth/Authenticate', name='u%d' % (i % NUSERS), password='pw'))]
     TAP.equal(len(set(tokens)), NTOKENS, name + ': each login returns a different token')
-    sizes = [memory_kb(backend)]
+    sizes = [claviger.private_kb(backend)]
 
     def calls(method, numbers, fields):
         return in_batches(numbers, lambda i: Call(connection, 'etcdserverpb.' + method, tokens[i], **fields(i)))
@@ -75,10 +69,10 @@ def test(name, provider):
     keepalives = list(calls('Lease/LeaseKeepAlive', lessees, lambda i: dict(ID=i)))
     TAP.equal(opened + outcomes(watches, lambda response: not response.canceled) + outcomes(keepalives), {True: 3 * NSTREAMS},
               'hundreds of streams open on one connection, each with its own token')
-    sizes.append(memory_kb(backend))
+    sizes.append(claviger.private_kb(backend))
     for numbers in range(NSTREAMS, WARM_UP), range(WARM_UP, NTOKENS):
         TAP.equal(put(numbers), {True: len(numbers)}, '%d more tokens can write on the same connection' % len(numbers))
-        sizes.append(memory_kb(backend))
+        sizes.append(claviger.private_kb(backend))
     print('# private memory of the backend: %d kB after the logins, %d with streams, %d after %d tokens, %d after all' %
           (*sizes[:3], WARM_UP, sizes[3]))
     TAP.ok(sizes[3] - sizes[2] < MAX_GROWTH_KB, "the backend's memory stops growing once its token cache is full")

@@ -10,7 +10,6 @@ import select
 import signal
 import socket
 import struct
-import subprocess
 import sys
 import threading
 import time
@@ -100,10 +99,7 @@ def hang_up(*connections):
 
 
 def reload(**settings):
-    with open(os.path.join(SERVER.data, 'claviger.conf'), 'w') as file:
-        file.writelines('%s = %s;\n' % (name, json.dumps(value)) for name, value in settings.items())
-    subprocess.run([os.path.join(claviger.BINDIR, 'clav_ctl'), 'reload', '-D', SERVER.data], check=True,
-                   stdout=subprocess.DEVNULL)
+    claviger.reload_settings(SERVER, **{name: json.dumps(value) for name, value in settings.items()})
 
 
 # ---- the queue of a module ----

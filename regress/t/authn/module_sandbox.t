@@ -13,7 +13,7 @@ sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), '..'
 import claviger
 import console
 import seccomp
-from modulehost import path, write
+from scratch import path, write
 
 E = claviger.load_protos()['etcdserverpb']
 

@@ -12,11 +12,13 @@ import faults
 import claviger
 import console
 import jsonclient
-from claviger import b64, error_of, wait_until
+from certs import openssl
+from claviger import text_of, wait_until
 from faults import auth, get, put, token_of
-from modulehost import path, write
+from jwts import sign_rs256, url64
+from scratch import path, write
 from watching import Stream
-from webservice import Service, openssl
+from webservice import Service
 
 TAP = claviger.Tap()
 DENIED = 'etcdserver: permission denied'
@@ -33,19 +35,9 @@ ACTIVE_DIRECTORY = ['CN=SG-Application-Platform-Team-%03d,OU=Security Groups,OU=
                     for i in range(200)]
 
 
-def url64(data):
-    return b64(data).rstrip('=').replace('+', '-').replace('/', '_')
-
-
 def sign(user, *roles, issuer='groups'):
     claims = {'iss': issuer, 'exp': int(time.time()) + 3600, 'sub': user, 'roles': roles}
-    head = url64(json.dumps({'alg': 'RS256'})) + '.' + url64(json.dumps(claims))
-    return head + '.' + url64(openssl('dgst', '-sha256', '-sign', path('key'), data=head.encode()))
-
-
-def text_of(call):
-    error = error_of(call)
-    return error and error[1]
+    return sign_rs256(path('key'), claims)
 
 
 def answer_login(handler, body):
@@ -65,11 +57,7 @@ def read_with(token, server=None):
 
 
 def set_rules(text, server=None):
-    server = server or SERVER
-    with open(os.path.join(server.data, 'claviger_hba.conf'), 'w') as file:
-        file.write('local root trust\n' + text % {'jwks': path('jwks'), 'url': SERVICE.url})
-    subprocess.run([os.path.join(claviger.BINDIR, 'clav_ctl'), 'reload', '-D', server.data], check=True,
-                   stdout=subprocess.DEVNULL)
+    claviger.reload(server or SERVER, hba='local root trust\n' + text % {'jwks': path('jwks'), 'url': SERVICE.url})
 
 
 def check_refusal(what, token, reason):

@@ -12,10 +12,13 @@ sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), '..'
 import faults
 import claviger
 import webservice
-from claviger import b64, error_of
+from certs import openssl
+from claviger import text_of
 from clusterauth import told
 from faults import auth, get, put, token_of, wait_for
+from jwts import sign_rs256, url64
 from rawgrpc import Call, Connection, Failed, catch_up
+from scratch import path, write
 from watching import Stream
 
 TAP = claviger.Tap()
@@ -26,31 +29,6 @@ INVALID = 'etcdserver: invalid auth token'
 NOT_CHECKED = 'claviger: the credentials could not be checked, try again'
 
 
-def text_of(call):
-    error = error_of(call)
-    return error and error[1]
-
-
-def path(name):
-    return os.path.join(claviger._tmp, name)
-
-
-def write(name, text):
-    """Replace the file in one step."""
-    with open(path(name) + '.new', 'w') as file:
-        file.write(text)
-    os.rename(path(name) + '.new', path(name))
-    return path(name)
-
-
-def openssl(*args, data=None):
-    return subprocess.run(['openssl', *args], input=data, stdout=subprocess.PIPE, check=True).stdout
-
-
-def url64(data):
-    return b64(data).rstrip('=').replace('+', '-').replace('/', '_')
-
-
 def make_key(name):
     """An RSA key of the issuer; returns its JWK."""
     openssl('genpkey', '-quiet', '-algorithm', 'RSA', '-out', path(name))
@@ -59,15 +37,11 @@ def make_key(name):
 
 
 def sign(key, **claims):
-    head = '.'.join(url64(json.dumps(part)) for part in (
-        {'alg': 'RS256', 'typ': 'JWT', 'kid': key}, dict({'iss': 'corp', 'exp': int(time.time()) + 600}, **claims)))
-    return head + '.' + url64(openssl('dgst', '-sha256', '-sign', path(key), data=head.encode()))
+    return sign_rs256(path(key), {'iss': 'corp', 'exp': int(time.time()) + 600, **claims}, typ='JWT', kid=key)
 
 
 def etcdctl(server, *args):
-    run = subprocess.run(['etcdctl', '--endpoints', server.endpoint, *args], env=claviger.etcdctl_environment(),
-                         stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True)
-    return run.stdout.strip()
+    return server.etcdctl(*args)[1].strip()
 
 
 def start(rules, args=()):
@@ -77,15 +51,8 @@ def start(rules, args=()):
     root = claviger.Client(server, token=token_of(server, 'root', 'root'))
     put(root, b'ak', b'value')
     root.close()
-    configure(server, 'claviger_hba.conf', rules)
+    claviger.reload(server, hba=rules)
     return server
-
-
-def configure(server, name, text):
-    with open(os.path.join(server.data, name), 'w') as file:
-        file.write(text)
-    subprocess.run([os.path.join(claviger.BINDIR, 'clav_ctl'), 'reload', '-D', server.data], check=True,
-                   stdout=subprocess.DEVNULL)
 
 
 def processes_of(server, module):
@@ -180,7 +147,7 @@ def rules_change():
     os.kill(policy, signal.SIGSTOP)
     call = begin_put(server, 'naughty-token-of-ann')
     token_of(server, 'eve', 'good')     # naughty works in order, so it has accepted the token, which now waits for abac
-    configure(server, 'claviger_hba.conf', 'host all all password\n')
+    claviger.reload(server, hba='host all all password\n')
     assert wait_for(lambda: text_of(lambda: token_of(server, 'eve', 'good')) == FAILED)
     os.kill(policy, signal.SIGCONT)
     TAP.like(str(error_of_call(call)), INVALID,
@@ -252,7 +219,7 @@ def revocation_at_url():
 
 def naughty_modules():
     server = start('host root all password\nhost all all naughty\n')
-    configure(server, 'claviger.conf', 'module_timeout = 600000;\n')
+    claviger.reload(server, conf='module_timeout = 600000;\n')
     log_in = lambda user, password='good': text_of(lambda: token_of(server, user, password))
     counter = lambda: b'\nclaviger_module_naughty_logins_total 0\n' in urllib.request.urlopen(server.url + '/metrics').read()
     TAP.ok(claviger.wait_until(counter), "a module's counter appears in /metrics before its first increment")
@@ -266,12 +233,12 @@ def naughty_modules():
                   'a misbehaving module (%s) fails only the current login' % user)
     TAP.equal([log_in('many-roles'), log_in('eve')], [FAILED, None],
               'a login fails if the module grants more roles than fit in its response')
-    configure(server, 'claviger.conf', 'module_timeout = 1000;\n')
+    claviger.reload(server, conf='module_timeout = 1000;\n')
     begun = time.monotonic()
     TAP.equal(log_in('hang'), NOT_CHECKED, 'a login fails after module_timeout if the module hangs')
     seconds = time.monotonic() - begun
     TAP.ok(seconds > 0.9 and (seconds < 3 * claviger.SLOW or not IS_LONG), 'a module that hangs is given all of module_timeout', seconds)
-    configure(server, 'claviger.conf', 'module_timeout = 600000;\n')
+    claviger.reload(server, conf='module_timeout = 600000;\n')
     TAP.equal(log_in('eve'), None, 'logins work again after a hanging module is killed')
     TAP.ok(claviger.metric(server, 'claviger_module_naughty_logins_total') >= 9,
            "/metrics shows the current value of a module's counter")

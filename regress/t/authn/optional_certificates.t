@@ -2,15 +2,15 @@
 """client_cert_optional on three members: HBA rules decide which clients need a certificate."""
 import json
 import os
-import subprocess
 import sys
 import time
 
 sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), '..', '..', 'lib'))
 import certs
 import claviger
-from claviger import b64, error_of, run, wait_until
+from claviger import error_of, run, wait_until
 from cluster import Cluster, call
+from jwts import sign_rs256, url64
 
 TAP = claviger.Tap()
 CA = certs.Authority()
@@ -28,14 +28,9 @@ host alice all password
 '''
 
 
-def url64(data):
-    return b64(data).rstrip('=').replace('+', '-').replace('/', '_')
-
-
 def sign(issuer, user):
     claims = {'iss': issuer, 'exp': int(time.time()) + 3600, 'sub': user, 'roles': ['app']}
-    head = url64(json.dumps({'alg': 'RS256'})) + '.' + url64(json.dumps(claims))
-    return head + '.' + url64(subprocess.check_output(['openssl', 'dgst', '-sha256', '-sign', CA.file('jwt.key')], input=head.encode()))
+    return sign_rs256(CA.file('jwt.key'), claims)
 
 
 def make_files():
@@ -57,10 +52,7 @@ def configure(member, rules=RULES, optional='true', has_ca=True):
     trust = f'''trusted_ca_file = "{CA.ca}"; client_crl_file = "{CA.file('crl.pem')}";
         client_cert_allowed_hostname = "localhost"; client_cert_optional = {optional};\n'''
     os.makedirs(member.data, 0o700, exist_ok=True)
-    for name, text in ('claviger_hba.conf', rules), ('claviger.conf', trust if has_ca else ''):
-        with open(os.path.join(member.data, name), 'w') as file:
-            file.write(text)
-    return run(os.path.join(claviger.BINDIR, 'clav_ctl'), 'reload', '-D', member.data)[1]
+    return claviger.try_reload(member, hba=rules, conf=trust if has_ca else '')[1]
 
 
 def files(certificate):

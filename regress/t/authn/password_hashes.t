@@ -35,10 +35,7 @@ def hash_of(server, name):
 
 def configure(server, text):
     """Write claviger.conf, and wait until the authenticator has it, too."""
-    with open(os.path.join(server.data, 'claviger.conf'), 'w') as conf:
-        conf.write(text)
-    subprocess.run([os.path.join(claviger.BINDIR, 'clav_ctl'), 'reload', '-D', server.data], check=True,
-                   stdout=subprocess.DEVNULL)
+    claviger.reload(server, conf=text)
 
 
 def check_rotation(server):

@@ -1,7 +1,6 @@
 #!/usr/bin/python3
 """Several HBA rules name one module with the same options: each user is judged by the first of them that matches."""
 import hashlib
-import http.client
 import json
 import os
 import sys
@@ -9,8 +8,9 @@ import sys
 sys.path[:0] = [os.path.join(os.path.dirname(os.path.abspath(__file__)), '..', '..', d) for d in ('lib', 'fault')]
 import claviger
 import clusterauth
+import httpconn
 from cluster import Cluster
-from modulehost import write
+from scratch import write
 
 TAP = claviger.Tap()
 TOKENS = {user: os.urandom(32).hex() for user in ('ann', 'bob', 'dave')}
@@ -28,12 +28,8 @@ ADDRESS = {case: '127.0.0.%d' % i for i, case in enumerate(CASES, 2)}
 
 def post(case, url, body, **fields):
     """The response, or None if the request is refused."""
-    connection = http.client.HTTPConnection('127.0.0.1', cluster[0].port, timeout=60 * claviger.SLOW, source_address=(ADDRESS[case], 0))
-    connection.request('POST', url, json.dumps(body), fields)
-    response = connection.getresponse()
-    text = response.read()
-    connection.close()
-    return json.loads(text) if response.status == 200 else None
+    status, text = httpconn.post(cluster[0].port, url, json.dumps(body), ADDRESS[case], **fields)
+    return json.loads(text) if status == 200 else None
 
 
 def accepts(case, token):

@@ -15,7 +15,6 @@ import json
 import os
 import signal
 import struct
-import subprocess
 import sys
 import time
 
@@ -24,11 +23,14 @@ import faults
 import claviger
 import console
 import grpc
-from claviger import error_of, metric
+from certs import openssl
+from claviger import error_of, metric, reload
 from cluster import Cluster
 from clusterauth import Member, fingerprint
 from faults import E, KV, UNAUTHENTICATED, auth, get, put, token_of, wait_for
+from jwts import url64 as b64
 from rawgrpc import Call, Connection, Failed, catch_up
+from scratch import write
 from watching import Stream
 
 TAP = claviger.Tap()
@@ -39,16 +41,6 @@ KEY, OTHER_KEY = 'k' * 32, 'o' * 32
 JWT = ['--auth-token=jwt,sign-method=HS256,ttl=1h,priv-key=' + KEY_FILE]
 RULES = 'local all password\nhost +barred all reject\n%shost all all password\n'
 VERIFICATIONS = 'claviger_jwt_verifications_total'
-
-
-def write(path, text):
-    with open(os.open(path, os.O_WRONLY | os.O_CREAT | os.O_TRUNC, 0o600), 'w') as file:
-        file.write(text)
-
-
-def reload(server):
-    subprocess.run([os.path.join(claviger.BINDIR, 'clav_ctl'), 'reload', '-D', server.data], check=True,
-                   stdout=subprocess.DEVNULL)
 
 
 def authenticator(server):
@@ -101,15 +93,9 @@ def txn(client, operation, timeout=60):
 
 
 def sign(claims, seconds=3600, key=KEY):
-    def b64(data):
-        return base64.urlsafe_b64encode(data).rstrip(b'=')
     claims = dict(claims, jti='', exp=int(time.time() + seconds))
-    text = b64(b'{"alg":"HS256"}') + b'.' + b64(json.dumps(claims).encode())
-    return (text + b'.' + b64(hmac.new(key.encode(), text, hashlib.sha256).digest())).decode()
-
-
-def openssl(*args):
-    return subprocess.run(['openssl', *args], check=True, stdout=subprocess.PIPE).stdout
+    text = b64(b'{"alg":"HS256"}') + '.' + b64(json.dumps(claims).encode())
+    return text + '.' + b64(hmac.new(key.encode(), text.encode(), hashlib.sha256).digest())
 
 
 def make_key(name):
@@ -357,9 +343,6 @@ def check_jwt():
 
 def check_late_reply():
     """A module's token comes again while its first check is queued, and the second request is cancelled."""
-    def b64(data):
-        return base64.urlsafe_b64encode(data).rstrip(b'=').decode()
-
     def receive_until(text):
         data = b''
         while text not in data:
@@ -633,7 +616,6 @@ def check_audited_logins():
     claims = {'username': 'alice', 'revision': root.call('etcdserverpb.Auth/AuthStatus', E.AuthStatusRequest(), E.AuthStatusResponse).authRevision}
     key = make_key('issuer')
     write(key + '.pub', openssl('pkey', '-pubout', '-in', key).decode())
-    b64 = lambda data: base64.urlsafe_b64encode(data).rstrip(b'=').decode()
     text = b64(b'{"alg":"EdDSA"}') + '.' + sign(claims).split('.')[1]
     write(key + '.text', text)
     server.kill9()

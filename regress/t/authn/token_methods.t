@@ -1,6 +1,5 @@
 #!/usr/bin/python3
 """A token from each kind of login, at each kind of HBA rule: it opens no door that its login would not have opened."""
-import http.client
 import json
 import os
 import sys
@@ -8,9 +7,10 @@ import sys
 sys.path[:0] = [os.path.join(os.path.dirname(os.path.abspath(__file__)), '..', '..', d) for d in ('lib', 'fault')]
 import claviger
 import console
+import httpconn
 import web
 from cluster import Cluster
-from modulehost import path, write
+from scratch import path, write
 
 TAP = claviger.Tap()
 # of the password "secret"
@@ -51,13 +51,8 @@ class Member(web.Member):
         """The response, or None if the request is refused."""
         if 'web' in place:
             fields.update({'Origin': self.web_url, 'Content-Type': 'application/json'})
-        connection = http.client.HTTPConnection('127.0.0.1', self.web_port if 'web' in place else self.port,
-                                                timeout=60 * claviger.SLOW, source_address=(ADDRESS[place], 0))
-        connection.request('POST', url, json.dumps(body), fields)
-        response = connection.getresponse()
-        text = response.read()
-        connection.close()
-        return json.loads(text) if response.status == 200 else None
+        status, text = httpconn.post(self.web_port if 'web' in place else self.port, url, json.dumps(body), ADDRESS[place], **fields)
+        return json.loads(text) if status == 200 else None
 
     def token_from(self, place):
         url, name = ('/login', 'user') if 'web' in place else ('/v3/auth/authenticate', 'name')

@@ -13,7 +13,7 @@ import watching
 import web
 from cluster import Cluster
 from clusterauth import BAD_LOGIN, BAD_TOKEN, outcome, reads, told
-from modulehost import path, write
+from scratch import path, write
 
 TAP = claviger.Tap()
 P256_ORDER = 0xffffffff00000000ffffffffffffffffbce6faada7179e84f3b9cac2fc632551

@@ -13,21 +13,17 @@ import faults
 import claviger
 import grpc
 from claviger import error_of
+from etcdapi import auth, token_of
 
 P = claviger.load_protos()
 E = P['etcdserverpb']
 A = P['authpb']
 TAP = claviger.Tap()
-KV, AU = 'etcdserverpb.KV/', 'etcdserverpb.Auth/'
+KV = 'etcdserverpb.KV/'
 S = grpc.StatusCode
 BAD_TOKEN = (S.UNAUTHENTICATED, 'etcdserver: invalid auth token')
 BAD_LOGIN = (S.INVALID_ARGUMENT, 'etcdserver: authentication failed, invalid user ID or password')
 DENIED = (S.PERMISSION_DENIED, 'etcdserver: permission denied')
-
-
-def auth(client, method, **fields):
-    name = method if method.startswith('Auth') else 'Auth' + method
-    return client.call(AU + method, getattr(E, name + 'Request')(**fields), getattr(E, name + 'Response'))
 
 
 def get(client, key=b'k', metadata=()):
@@ -36,10 +32,6 @@ def get(client, key=b'k', metadata=()):
 
 def put(client, key=b'k', value=b'v'):
     return client.call(KV + 'Put', E.PutRequest(key=key, value=value), E.PutResponse)
-
-
-def token_of(server, name, password):
-    return auth(claviger.Client(server), 'Authenticate', name=name, password=password).token
 
 
 def with_token(server, token):

@@ -15,7 +15,7 @@ sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), '..'
 import faults
 import claviger
 import console
-from claviger import error_of
+from claviger import reload_settings as reload, text_of
 from faults import E, auth, get, put, token_of, wait_for
 from watching import Stream
 
@@ -24,11 +24,6 @@ NOT_AUDITED = 'claviger: the audit is not available, and no request is served wi
 DIRECTORY = os.path.join(claviger._tmp, 'audit')
 FILE = os.path.join(DIRECTORY, 'events')
 SECRETS = ('hunter2', 'the value', os.urandom(32).hex())
-
-
-def text_of(call):
-    error = error_of(call)
-    return error and error[1]
 
 
 def events():
@@ -41,13 +36,6 @@ def last(n, condition=lambda: True):
     """The last events, without their time and token, as soon as the condition holds."""
     wait_for(condition)
     return [{k: v for k, v in e.items() if k not in ('time', 'token', 'password_state')} for e in events()[-n:]]
-
-
-def reload(server, **settings):
-    with open(os.path.join(server.data, 'claviger.conf'), 'w') as file:
-        file.writelines('%s = %s;\n' % item for item in settings.items())
-    subprocess.run([os.path.join(claviger.BINDIR, 'clav_ctl'), 'reload', '-D', server.data], check=True,
-                   stdout=subprocess.DEVNULL)
 
 
 def check_events(server):

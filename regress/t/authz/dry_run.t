@@ -8,7 +8,7 @@ sys.path[:0] = [os.path.join(HERE, '..', '..', 'lib'), os.path.join(HERE, '..', 
 import claviger
 import clusterauth
 from cluster import Cluster
-from modulehost import write
+from scratch import write
 
 TAP = claviger.Tap()
 BREAKS = 5

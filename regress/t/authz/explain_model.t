@@ -20,7 +20,7 @@ import claviger
 import cluster
 import clusterauth
 from claviger import b64
-from modulehost import path, write
+from scratch import path, write
 
 TAP = claviger.Tap()
 SEED = int(os.environ.get('SEED', 1))
@@ -100,8 +100,7 @@ def put_in_force(members, name, hba, abac, rbac=True):
         write(os.path.join(member.data, 'claviger_hba.conf'), '\n'.join(hba) + '\n')
         write(os.path.join(member.data, 'claviger.conf'), 'modules = "abac file=%s; naughty events=%s";\nrbac = %s;\n' %
               (rules, member.events, str(rbac).lower()))
-        status, output = claviger.run(os.path.join(claviger.BINDIR, 'clav_ctl'), 'reload', '-D', member.data)
-        assert status == 0, output
+        claviger.reload(member)
     for member in members:
         members.wait(lambda: Connection(member, 'root').error('kv/range', [members.token], key=name) == DENIED, name)
 

@@ -1,31 +1,18 @@
 #!/usr/bin/python3
 """A module limits what users may do: for tokens and certificates, in transactions, watches and leases."""
 import os
-import subprocess
 import sys
 
 sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), '..', '..', 'fault'))
 import faults
 import claviger
-from claviger import error_of
+from claviger import error_of, reload_settings as reload, text_of
 from clusterauth import told
 from faults import E, auth, get, put, token_of, wait_for
 from watching import Stream
 
 TAP = claviger.Tap()
 DENIED = 'etcdserver: permission denied'
-
-
-def text_of(call):
-    error = error_of(call)
-    return error and error[1]
-
-
-def reload(server, **settings):
-    with open(os.path.join(server.data, 'claviger.conf'), 'w') as file:
-        file.writelines('%s = %s;\n' % item for item in settings.items())
-    subprocess.run([os.path.join(claviger.BINDIR, 'clav_ctl'), 'reload', '-D', server.data], check=True,
-                   stdout=subprocess.DEVNULL)
 
 
 def txn_of(client, **ops):

@@ -11,7 +11,7 @@ import clusterauth
 import releases
 from cluster import Cluster, call
 from clusterauth import BAD_LOGIN, BAD_TOKEN, DENIED, outcome
-from modulehost import write
+from scratch import write
 
 TAP = claviger.Tap()
 TOO_OLD = 'to change your own password, log in with it again; the last login was over a minute ago'

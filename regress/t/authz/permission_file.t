@@ -15,7 +15,7 @@ import faults
 import releases
 from cluster import Cluster
 from clusterauth import DENIED, NO_USER, reads, told
-from modulehost import write
+from scratch import write
 
 TAP = claviger.Tap()
 DIFFERS, BREAKS = 4, 5

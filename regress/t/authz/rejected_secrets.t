@@ -23,7 +23,7 @@ import logins
 from cluster import call
 from clusterauth import audit_events
 from logins import LOGINS, TOKEN_FIELDS
-from modulehost import path, write
+from scratch import path, write
 
 TAP = claviger.Tap()
 RANDOM = random.Random(1)

@@ -5,7 +5,6 @@ Without the revocation, these watches would go on for a minute or for ever.  So 
 doc/security.md has the times.  authn/modules.t removes a key of an issuer, and authn/revoked_certificates.t a certificate.
 """
 import os
-import subprocess
 import sys
 import time
 import types
@@ -13,7 +12,9 @@ import types
 sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), '..', '..', 'fault'))
 import faults
 import claviger
+from claviger import reload
 from faults import auth, token_of
+from scratch import write
 from watching import Stream
 
 TAP = claviger.Tap()
@@ -26,16 +27,6 @@ host all     all naughty
 local +barred    reject
 local trusted    trust
 '''
-
-
-def write(path, text):
-    with open(path, 'w') as file:
-        file.write(text)
-
-
-def reload(server):
-    subprocess.run([os.path.join(claviger.BINDIR, 'clav_ctl'), 'reload', '-D', server.data], check=True,
-                   stdout=subprocess.DEVNULL)
 
 
 def add_user(root, name):

@@ -12,7 +12,7 @@ import claviger
 import console
 import logins
 from cluster import call
-from modulehost import path, write
+from scratch import path, write
 
 TAP = claviger.Tap()
 SERIAL = "%s CERTIFICATE SERIAL '%s' ISSUER 'CN=ca'"

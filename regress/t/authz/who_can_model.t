@@ -15,7 +15,7 @@ sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), '..'
 import claviger
 import console
 from claviger import b64
-from modulehost import write
+from scratch import write
 
 TAP = claviger.Tap()
 SEED = int(os.environ.get('SEED', 1))

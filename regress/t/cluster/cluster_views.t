@@ -22,6 +22,7 @@ import watching
 from claviger import wait_until
 from cluster import ROOT_PASSWORD, Cluster, call, pb
 from clusterauth import outcome
+from peerwire import frame, receive
 
 TAP = claviger.Tap()
 ANSWER, CALL = 129, 131
@@ -49,14 +50,6 @@ def text(data):
     """With its length as a varint."""
     n = len(data)
     return (bytes([n]) if n < 128 else bytes([n & 127 | 128, n >> 7])) + data
-
-
-def frame(kind, body):
-    return struct.pack('<IB', len(body), kind) + body
-
-
-def receive(sock):
-    return sock.recv(struct.unpack('<IB', sock.recv(5, socket.MSG_WAITALL))[0], socket.MSG_WAITALL)
 
 
 def call_m2(sender, kind, to=None, is_admin=True, table=b'sessions', pid=0):

@@ -147,7 +147,7 @@ def test_certificates():
            'without a CA file, the system CAs are used and a certificate must also name the domain', cluster.logs())
     TAP.like(cluster[0].log_text, 'WARNING: members are verified against the system CAs',
              'the log warns that members are verified against the system CAs')
-    reload = lambda: claviger.run(os.path.join(claviger.BINDIR, 'clav_ctl'), 'reload', '-D', cluster[0].data)
+    reload = lambda: claviger.try_reload(cluster[0])
     TAP.equal(reload()[0], 0, 'a reload succeeds while the system CAs are in use')
     cluster.kill9()
     member = cluster[0]

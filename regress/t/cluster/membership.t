@@ -7,12 +7,10 @@ import os
 import re
 import subprocess
 import sys
-import urllib.error
-import urllib.request
 
 sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), '..', '..', 'lib'))
 import claviger
-from claviger import error_of
+from claviger import error_of, page
 from cluster import ROOT_PASSWORD, Cluster, call
 
 TAP = claviger.Tap()
@@ -36,14 +34,6 @@ def ctl(cluster, pattern, *arguments, members=None):
            'the command succeeds with the expected output: etcdctl ' + ' '.join(a for a in arguments if not re.search(r'\d', a)),
            done.stdout + done.stderr)
     return found
-
-
-def page(member, path):
-    try:
-        with urllib.request.urlopen(member.url + path, timeout=60 * claviger.SLOW) as answer:
-            return answer.status, answer.read().decode()
-    except urllib.error.HTTPError as error:
-        return error.code, error.read().decode()
 
 
 def sql(member, query):

@@ -66,7 +66,7 @@ class Member(clusterauth.Member):
     def reload(self, files={}, **settings):
         """Returns whether the server has taken the change."""
         self.write(files, **settings)
-        return claviger.run(os.path.join(claviger.BINDIR, 'clav_ctl'), 'reload', '-D', self.data)[0] == 0
+        return claviger.try_reload(self)[0] == 0
 
     def metrics(self):
         return urllib.request.urlopen(self.metrics_url + '/metrics', timeout=60).read().decode()

@@ -136,10 +136,7 @@ def test_downgrade(ours):
 
 
 def etcdctl(server, *args):
-    done = subprocess.run(['etcdctl', '--endpoints', server.endpoint] + list(args),
-                          env=claviger.etcdctl_environment(), timeout=60 * claviger.SLOW,
-                          stdout=subprocess.PIPE, stderr=subprocess.STDOUT, universal_newlines=True)
-    return done.returncode, done.stdout
+    return server.etcdctl(*args)
 
 
 def test_etcdctl(server, ours):

@@ -9,9 +9,10 @@ import sys
 
 sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), '..', '..', 'lib'))
 import claviger
+import inspecting
 from cluster import Cluster
 from lagging import FLAGS, launch, table_dirs, wait_log
-from peerwire import FORMAT
+from peerwire import FORMAT, receive
 
 TAP = claviger.Tap()
 HELLO, ANSWER, CALL = 128, 129, 131
@@ -19,20 +20,11 @@ GET_MEMBERS, MEMBERS, GET_SNAPSHOT, HEAD, RECORDS, DONE, WAIT, GONE, REFUSED = r
 
 
 def seal(data):
-    crc = 0xffffffff
-    for byte in data:
-        crc ^= byte
-        for _ in range(8):
-            crc = crc >> 1 ^ (0x82f63b78 if crc & 1 else 0)
-    return data + struct.pack('<I', crc ^ 0xffffffff)
+    return data + struct.pack('<I', inspecting._crc(data, 0xffffffff) ^ 0xffffffff)
 
 
 def send(sock, body, kind=CALL):
     sock.sendall(struct.pack('<IB', len(body), kind) + body)
-
-
-def receive(sock):
-    return sock.recv(struct.unpack('<IB', sock.recv(5, socket.MSG_WAITALL))[0], socket.MSG_WAITALL)
 
 
 def ask(caller, kind=GET_SNAPSHOT, snapshot_id=1, position=0, index=0):

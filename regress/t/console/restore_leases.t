@@ -63,9 +63,7 @@ learner = members.add(learner=True)
 learner.newest = releases.NEWEST
 members.promote(learner.start())
 check(learner, 'at a new member')
-path = members[0].save(None)
-members.kill9()
-restored = cluster.Cluster(1, kind=clusterauth.Member)[0].restore(path).start()
+restored, path = clusterauth.replace_from_snapshot(members)
 check(restored, 'after a restore from a snapshot')
 restored.stop()
 

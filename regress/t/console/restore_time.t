@@ -197,9 +197,7 @@ def test_right_clocks():
     learner = members.add(learner=True).start()
     members.promote(learner)
     check(learner, 'at a new member')
-    path = members[0].save(None)
-    members.kill9()
-    restored = cluster.Cluster(1, kind=clusterauth.Member)[0].restore(path).start()
+    restored, _ = clusterauth.replace_from_snapshot(members)
     check(restored, 'after a restore')
     restored.stop()
 

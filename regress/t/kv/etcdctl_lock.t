@@ -9,24 +9,13 @@ import sys
 sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), '..', '..', 'lib'))
 import claviger
 from claviger import wait_until
+from etcdapi import call, grant, contenders as get, leader_of
 
-P = claviger.load_protos()
-E, C = P['etcdserverpb'], P['v3electionpb']
 TAP = claviger.Tap()
-KV, LE, EL = 'etcdserverpb.KV/', 'etcdserverpb.Lease/', 'v3electionpb.Election/'
-
-
-def get(c, prefix):
-    return c.call(KV + 'Range', E.RangeRequest(key=prefix, range_end=prefix[:-1] + bytes([prefix[-1] + 1]),
-                                               sort_target=E.RangeRequest.CREATE), E.RangeResponse).kvs
-
-
-def leader_of(c, name):
-    return c.call(EL + 'Leader', C.LeaderRequest(name=name), C.LeaderResponse).kv
 
 
 def lease_exists(c, lease):
-    return lease in [each.ID for each in c.call(LE + 'LeaseLeases', E.LeaseLeasesRequest(), E.LeaseLeasesResponse).leases]
+    return lease in [each.ID for each in call(c, 'Lease/LeaseLeases').leases]
 
 
 def test_etcdctl(server, c):
@@ -43,7 +32,7 @@ def test_etcdctl(server, c):
     TAP.ok(wait_until(lambda: len(get(c, b'x/')) == 2, 30), 'a second etcdctl lock joins the queue')
     first_lease = get(c, b'x/')[0].lease
     # without keepalives, their leases would expire before this one
-    later = c.call(LE + 'LeaseGrant', E.LeaseGrantRequest(TTL=6), E.LeaseGrantResponse).ID
+    later = grant(c, 6)
     assert wait_until(lambda: not lease_exists(c, later), 60, 0.1)
     TAP.equal(len(get(c, b'x/')), 2, 'the holder and the waiter keep their leases alive beyond the TTL')
     first.kill()

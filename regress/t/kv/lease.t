@@ -15,6 +15,7 @@ import claviger
 import grpc
 from claviger import wait_until
 from claviger import error_of
+from etcdapi import delete, revoke
 
 P = claviger.load_protos()
 E = P['etcdserverpb']
@@ -26,10 +27,6 @@ NOT_FOUND = (S.NOT_FOUND, 'etcdserver: requested lease not found')
 
 def grant(client, ttl, lease=0):
     return client.call(LE + 'LeaseGrant', E.LeaseGrantRequest(TTL=ttl, ID=lease), E.LeaseGrantResponse)
-
-
-def revoke(client, lease):
-    return client.call(LE + 'LeaseRevoke', E.LeaseRevokeRequest(ID=lease), E.LeaseRevokeResponse)
 
 
 def time_to_live(client, lease, keys=False):
@@ -51,10 +48,6 @@ def put(client, key, lease=0, **more):
 
 def get(client, key, end=b''):
     return client.call(KV + 'Range', E.RangeRequest(key=key, range_end=end), E.RangeResponse)
-
-
-def delete(client, key, end=b''):
-    return client.call(KV + 'DeleteRange', E.DeleteRangeRequest(key=key, range_end=end), E.DeleteRangeResponse)
 
 
 def grant_with_keys(client, ttl, *keys):

@@ -15,6 +15,7 @@ sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), '..'
 import claviger
 import grpc
 from claviger import wait_until
+from etcdapi import put
 
 P = claviger.load_protos()
 E = P['etcdserverpb']
@@ -22,10 +23,6 @@ TAP = claviger.Tap()
 KV, LE = 'etcdserverpb.KV/', 'etcdserverpb.Lease/'
 LEASES = int(os.environ.get('LEASES', '10000'))
 RATE = 1000
-
-
-def put(client, key, lease=0):
-    return client.call(KV + 'Put', E.PutRequest(key=key, value=b'v', lease=lease), E.PutResponse)
 
 
 def count(client):
@@ -135,7 +132,7 @@ def test_keys_first(server, c):
     try:
         in_flight(c, LE + 'LeaseGrant', (E.LeaseGrantRequest(ID=n + 1, TTL=2) for n in range(LEASES)), E.LeaseGrantResponse)
         c.call(LE + 'LeaseGrant', E.LeaseGrantRequest(ID=LEASES + 1, TTL=2), E.LeaseGrantResponse)
-        put(c, b'm/lock', LEASES + 1)
+        put(c, b'm/lock', lease=LEASES + 1)
         time.sleep(3)
     finally:
         os.kill(lessor, signal.SIGCONT)

@@ -15,27 +15,14 @@ import jsonclient
 import rawhttp2
 from claviger import wait_until
 from claviger import error_of
+from etcdapi import contenders as get, grant, leader_of, revoke
 
 P = claviger.load_protos()
 E, L, C = P['etcdserverpb'], P['v3lockpb'], P['v3electionpb']
 TAP = claviger.Tap()
 S = grpc.StatusCode
-KV, LE, AU, LO, EL = ('etcdserverpb.KV/', 'etcdserverpb.Lease/', 'etcdserverpb.Auth/', 'v3lockpb.Lock/',
-                      'v3electionpb.Election/')
+LE, AU, LO, EL = 'etcdserverpb.Lease/', 'etcdserverpb.Auth/', 'v3lockpb.Lock/', 'v3electionpb.Election/'
 DENIED = (S.PERMISSION_DENIED, 'etcdserver: permission denied')
-
-
-def grant(c, ttl=900):
-    return c.call(LE + 'LeaseGrant', E.LeaseGrantRequest(TTL=ttl), E.LeaseGrantResponse).ID
-
-
-def revoke(c, lease):
-    return c.call(LE + 'LeaseRevoke', E.LeaseRevokeRequest(ID=lease), E.LeaseRevokeResponse)
-
-
-def get(c, prefix):
-    return c.call(KV + 'Range', E.RangeRequest(key=prefix, range_end=prefix[:-1] + bytes([prefix[-1] + 1]),
-                                               sort_target=E.RangeRequest.CREATE), E.RangeResponse).kvs
 
 
 def lock(c, name, lease=0, **more):
@@ -66,10 +53,6 @@ def gets_in_line(c, prefix, n, name):
 
 def watched_ranges(server):
     return claviger.metric(server, 'claviger_watch_ranges')
-
-
-def leader_of(c, name):
-    return c.call(EL + 'Leader', C.LeaderRequest(name=name), C.LeaderResponse).kv
 
 
 class Call:

@@ -11,19 +11,11 @@ sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), '..'
 import claviger
 import grpc
 import watching
+from etcdapi import delete, put
 from watching import E, KV
 
 TAP = claviger.Tap()
 NOPUT, NODELETE = E.WatchCreateRequest.NOPUT, E.WatchCreateRequest.NODELETE
-
-
-def put(client, key, value=b'v'):
-    return client.call(KV + 'Put', E.PutRequest(key=key, value=value), E.PutResponse).header.revision
-
-
-def delete(client, key, end=b''):
-    return client.call(KV + 'DeleteRange', E.DeleteRangeRequest(key=key, range_end=end),
-                       E.DeleteRangeResponse).header.revision
 
 
 def compact(client, revision):

@@ -11,14 +11,11 @@ import claviger
 import rawhttp2
 import watching
 from claviger import wait_until
+from etcdapi import put
 from watching import E, KV
 
 TAP = claviger.Tap()
 MANY = 10000
-
-
-def put(client, key, value=b'v'):
-    return client.call(KV + 'Put', E.PutRequest(key=key, value=value), E.PutResponse).header.revision
 
 
 def rss_kb(pid):

@@ -1,7 +1,6 @@
 #!/usr/bin/python3
 """With authentication on, requests that are open to everybody authenticate nobody:
 a connection that makes no others keeps its slot only until another client needs it."""
-import json
 import os
 import sys
 
@@ -9,17 +8,13 @@ sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), '..'
 import claviger
 import jsonclient
 from claviger import b64, wait_until
+from jsonclient import post
 from rawhttp2 import Wire
 
 TAP = claviger.Tap()
 P = claviger.load_protos()
 H = P['health']
 TIMEOUT = 1
-
-
-def post(connection, path, body, token=None):
-    status, _, data = connection.ask('POST', path, json.dumps(body), {'Authorization': token} if token else None)
-    return status, json.loads(data)
 
 
 def enable_auth(server):

@@ -9,12 +9,12 @@ import time
 
 sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), '..', '..', 'fault'))
 import faults
+from etcdapi import grant
 from faults import E, KV, claviger
 from claviger import metric, wait_until
 
 TAP = claviger.Tap()
 THROTTLED, PROPOSED = 'claviger_proposals_throttled_total', 'claviger_proposals_total'
-LEASE = 'etcdserverpb.Lease/'
 L = faults.P['v3lockpb']
 # the point ignores the error, and only reports that a backend has passed
 AWAITS_REPLY = ('backend-awaits-reply', 'error:1')
@@ -41,10 +41,6 @@ def count(client, prefix, revision=0):
 def put_keys(client, prefix, n, lease=0):
     puts = [E.RequestOp(request_put=E.PutRequest(key=prefix + b'%d' % i, lease=lease)) for i in range(n)]
     return client.call(KV + 'Txn', E.TxnRequest(success=puts), E.TxnResponse).header.revision
-
-
-def grant(client, seconds):
-    return client.call(LEASE + 'LeaseGrant', E.LeaseGrantRequest(TTL=seconds), E.LeaseGrantResponse).ID
 
 
 def wakeups(pid):

@@ -12,6 +12,7 @@ import time
 sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), '..', '..', 'lib'))
 import claviger
 import grpc
+from etcdapi import auth
 from rawhttp2 import END_STREAM, HEADERS, Wire, setting, unary
 
 P = claviger.load_protos()
@@ -29,11 +30,6 @@ SERVER = claviger.Server(['--auth-hash-queue', str(QUEUE)] + COST).start()
 def types_of(method):
     name = method if method.startswith('Auth') else 'Auth' + method
     return getattr(E, name + 'Request'), getattr(E, name + 'Response')
-
-
-def auth(client, method, **fields):
-    request, response = types_of(method)
-    return client.call(AU + method, request(**fields), response)
 
 
 def auth_message(method, **fields):

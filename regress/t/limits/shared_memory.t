@@ -8,6 +8,7 @@ import sys
 
 sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), '..', '..', 'fault'))
 import faults
+from etcdapi import op_put
 from faults import E, KV, claviger, error_of, get, grpc, put
 import console
 import rawhttp2 as h2
@@ -28,10 +29,6 @@ POINTS = faults.Points([('apply-before-batch', 'hold'), ('store-large-piece', 'e
 ARGS = ['--shared-memory-size=32MiB', '--read-snapshot-max-bytes=1MiB', '--read-snapshot-max-age=3600s',
         '--election-timeout=50000', '--client-send-timeout=600s']
 SMALL, LARGE = dict(key=b's', range_end=b't'), dict(key=b'l', range_end=b'm')
-
-
-def op_put(key, value=b'', **more):
-    return E.RequestOp(request_put=E.PutRequest(key=key, value=value, **more))
 
 
 def op_range(**fields):

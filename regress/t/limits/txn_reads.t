@@ -8,15 +8,12 @@ sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), '..'
 import claviger
 import grpc
 from claviger import error_of
+from etcdapi import op_put
 
 E = claviger.load_protos()['etcdserverpb']
 TAP = claviger.Tap()
 KEYS, VALUE = 5000, b'x' * 1000
 REFUSED = (grpc.StatusCode.INVALID_ARGUMENT, 'claviger: a transaction that writes may not read that much')
-
-
-def op_put(key, value=b''):
-    return E.RequestOp(request_put=E.PutRequest(key=key, value=value))
 
 
 def op_range(**f):

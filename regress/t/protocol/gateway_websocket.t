@@ -3,6 +3,7 @@
 """The JSON API over WebSockets (RFC 6455): calls and streams, tokens, web pages of
 other origins, and clients that are slow, rude or gone."""
 import base64
+import contextlib
 import hashlib
 import json
 import os
@@ -132,10 +133,8 @@ class WebSocket:
 
 
 def post(server, path, body, token=None, tls=()):
-    connection = jsonclient.Connection(server, *tls)
-    status, _, data = connection.ask('POST', path, json.dumps(body), {'Authorization': token} if token else {})
-    connection.close()
-    return status, json.loads(data)
+    with contextlib.closing(jsonclient.Connection(server, *tls)) as connection:
+        return jsonclient.post(connection, path, body, token)
 
 
 def must(server, path, body, token=None, tls=()):

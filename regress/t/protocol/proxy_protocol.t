@@ -13,7 +13,7 @@ sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), '..'
 import claviger
 import console
 from claviger import wait_until
-from modulehost import path, write
+from scratch import path, write
 
 TAP = claviger.Tap()
 BALANCER, STRANGER = '127.0.0.2', '127.0.0.3'

@@ -14,60 +14,50 @@ import faults
 import claviger
 import grpc
 from claviger import error_of
+from etcdapi import auth, put, token_of
 
 P = claviger.load_protos()
 E = P['etcdserverpb']
 A = P['authpb']
 TAP = claviger.Tap()
-KV, AU = 'etcdserverpb.KV/', 'etcdserverpb.Auth/'
+KV = 'etcdserverpb.KV/'
 ROUNDS = int(os.environ.get('RESTART_ROUNDS', '5'))
 
 
 def log_in(server, name, password):
-    answer = claviger.Client(server).call(AU + 'Authenticate', E.AuthenticateRequest(name=name, password=password),
-                                          E.AuthenticateResponse)
-    return claviger.Client(server, token=answer.token)
-
-
-def auth(client, method, request):
-    name = method if method.startswith('Auth') else 'Auth' + method
-    return client.call(AU + method, request, getattr(E, name + 'Response'))
-
-
-def put(client, key, value):
-    return client.call(KV + 'Put', E.PutRequest(key=key, value=value), E.PutResponse).header.revision
+    return claviger.Client(server, token=token_of(server, name, password))
 
 
 def everything(client):
     """All that a client can see of the state, revisions included."""
     kvs = client.call(KV + 'Range', E.RangeRequest(key=b'\0', range_end=b'\0'), E.RangeResponse)
-    users = auth(client, 'UserList', E.AuthUserListRequest()).users
-    roles = auth(client, 'RoleList', E.AuthRoleListRequest()).roles
+    users = auth(client, 'UserList').users
+    roles = auth(client, 'RoleList').roles
     return {
         'revision': kvs.header.revision,
         'kvs': [kv.SerializeToString() for kv in kvs.kvs],
-        'users': {u: list(auth(client, 'UserGet', E.AuthUserGetRequest(name=u)).roles) for u in users},
-        'roles': {r: [p.SerializeToString() for p in auth(client, 'RoleGet', E.AuthRoleGetRequest(role=r)).perm]
+        'users': {u: list(auth(client, 'UserGet', name=u).roles) for u in users},
+        'roles': {r: [p.SerializeToString() for p in auth(client, 'RoleGet', role=r).perm]
                   for r in roles},
-        'auth_revision': auth(client, 'AuthStatus', E.AuthStatusRequest()).authRevision,
-        'enabled': auth(client, 'AuthStatus', E.AuthStatusRequest()).enabled,
+        'auth_revision': auth(client, 'AuthStatus').authRevision,
+        'enabled': auth(client, 'AuthStatus').enabled,
     }
 
 
 def set_up(client):
     for name in ('root', 'alice', 'gone'):
-        auth(client, 'UserAdd', E.AuthUserAddRequest(name=name, password=name))
-    auth(client, 'UserAdd', E.AuthUserAddRequest(name='cert', options=A.UserAddOptions(no_password=True)))
+        auth(client, 'UserAdd', name=name, password=name)
+    auth(client, 'UserAdd', name='cert', options=A.UserAddOptions(no_password=True))
     for name in ('root', 'r', 'r2'):
-        auth(client, 'RoleAdd', E.AuthRoleAddRequest(name=name))
+        auth(client, 'RoleAdd', name=name)
     for key, end, kind in ((b'a', b'b', 2), (b'k', b'', 0), (b'x', b'\0', 1), (b'\xff\x00', b'\xff\x01', 2)):
-        auth(client, 'RoleGrantPermission', E.AuthRoleGrantPermissionRequest(
-            name='r', perm=A.Permission(permType=kind, key=key, range_end=end)))
-    auth(client, 'RoleRevokePermission', E.AuthRoleRevokePermissionRequest(role='r', key=b'k'))
+        auth(client, 'RoleGrantPermission',
+            name='r', perm=A.Permission(permType=kind, key=key, range_end=end))
+    auth(client, 'RoleRevokePermission', role='r', key=b'k')
     for user, role in (('root', 'root'), ('alice', 'r'), ('alice', 'r2')):
-        auth(client, 'UserGrantRole', E.AuthUserGrantRoleRequest(user=user, role=role))
-    auth(client, 'UserDelete', E.AuthUserDeleteRequest(name='gone'))
-    auth(client, 'RoleDelete', E.AuthRoleDeleteRequest(role='r2'))
+        auth(client, 'UserGrantRole', user=user, role=role)
+    auth(client, 'UserDelete', name='gone')
+    auth(client, 'RoleDelete', role='r2')
     for i in range(300):
         put(client, b'key%03d' % (i % 100), b'v%d' % i)
     put(client, b'big', os.urandom(1000000))
@@ -75,7 +65,7 @@ def set_up(client):
     client.call(KV + 'DeleteRange', E.DeleteRangeRequest(key=b'key05', range_end=b'key06'), E.DeleteRangeResponse)
     client.call(KV + 'Txn', E.TxnRequest(success=[
         E.RequestOp(request_put=E.PutRequest(key=b't%d' % i, value=b'x')) for i in range(5)]), E.TxnResponse)
-    auth(client, 'AuthEnable', E.AuthEnableRequest())
+    auth(client, 'AuthEnable')
 
 
 def check_same(server, before, old_token, how):

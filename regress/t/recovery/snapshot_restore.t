@@ -15,7 +15,7 @@ import sys
 sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), '..', '..', 'lib'))
 import claviger
 import grpc
-from claviger import error_of, wait_until
+from claviger import error_of, run, wait_until
 
 P = claviger.load_protos()
 E = P['etcdserverpb']
@@ -23,12 +23,6 @@ TAP = claviger.Tap()
 KV, MA, AU, LE = ('etcdserverpb.%s/' % s for s in ('KV', 'Maintenance', 'Auth', 'Lease'))
 RESTORE, DUMP = (os.path.join(claviger.BINDIR, name) for name in ('clav_restore', 'clav_dump'))
 COMPACTED = (grpc.StatusCode.OUT_OF_RANGE, 'etcdserver: mvcc: required revision has been compacted')
-
-
-def run(*args, env=None):
-    done = subprocess.run(args, stdout=subprocess.PIPE, stderr=subprocess.STDOUT, universal_newlines=True,
-                          env=env, timeout=60 * claviger.SLOW)
-    return done.returncode, done.stdout
 
 
 class Side:

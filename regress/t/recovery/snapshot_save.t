@@ -5,7 +5,6 @@ held for ever by a client who stops reading, and worthless when cut off."""
 import hashlib
 import json
 import os
-import re
 import signal
 import socket
 import subprocess
@@ -65,10 +64,6 @@ def dump(path):
     if done.returncode != 0:
         return None
     return [json.loads(line) for line in done.stdout.decode().splitlines()]
-
-
-def anonymous_kb(pid):
-    return int(re.search(r'RssAnon:\s+(\d+)', open('/proc/%d/status' % pid).read()).group(1))
 
 
 def test_form(world):
@@ -139,12 +134,12 @@ def test_flat(world):
     backends = claviger.backends(world.server) - before
     TAP.equal(len(backends), 1, 'the snapshot stream has its own backend')
     pid = backends.pop()
-    grown = anonymous_kb(pid)
+    grown = claviger.private_kb(pid)
     total = sum(len(m.blob) for m in stream)
     TAP.ok(total > 30 * MB, 'a snapshot of more than 30 MB is received completely', total)
-    TAP.ok(anonymous_kb(pid) < 16 * 1024 * (8 if claviger.SANITIZER else 1),
+    TAP.ok(claviger.private_kb(pid) < 16 * 1024 * (8 if claviger.SANITIZER else 1),
            "the backend's memory stays small while it sends a large snapshot",
-           (grown, anonymous_kb(pid)))
+           (grown, claviger.private_kb(pid)))
     client.close()
 
 

@@ -9,8 +9,6 @@ import signal
 import sys
 import tempfile
 import threading
-import urllib.error
-import urllib.request
 
 sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), '..', '..', 'fault'))
 import faults
@@ -22,11 +20,7 @@ PROGRESS = 'the raft worker makes no progress'
 
 def livez(server):
     """Status and text."""
-    try:
-        with urllib.request.urlopen(server.url + '/livez', timeout=60) as answer:
-            return answer.status, answer.read().decode()
-    except urllib.error.HTTPError as error:
-        return error.code, error.read().decode()
+    return claviger.page(server, '/livez')
 
 
 def has_logged(server, text):

@@ -7,6 +7,7 @@ import sys
 
 sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), '..', '..', 'lib'))
 import claviger
+from claviger import start_error as refusal
 
 P = claviger.load_protos()
 E = P['etcdserverpb']
@@ -23,15 +24,6 @@ def put(server, key):
     revision = client.call('etcdserverpb.KV/Put', E.PutRequest(key=key, value=b'v'), E.PutResponse).header.revision
     client.close()
     return revision
-
-
-def refusal(server):
-    """The log of a server that does not start."""
-    try:
-        server.start()
-        return 'it has started'
-    except RuntimeError as error:
-        return str(error)
 
 
 def see_volume(name, directory_mode, **popen):

@@ -8,7 +8,7 @@ import sys
 
 sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), '..', '..', 'lib'))
 import claviger
-from modulehost import path, write
+from scratch import path, write
 
 TAP = claviger.Tap()
 

@@ -6,18 +6,10 @@ import sys
 
 sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), '..', '..', 'lib'))
 import claviger
+from claviger import start_error as refusal
 
 TAP = claviger.Tap()
 OTHER_UID = 54321                # nobody on this machine
-
-
-def refusal(server):
-    """The log of a server that does not start."""
-    try:
-        server.start()
-        return 'it has started'
-    except RuntimeError as error:
-        return str(error)
 
 
 def prepare(name, text=None, target=None):
