@@ -7,6 +7,9 @@
  * first process starts and stays mapped in its children, so that a test lets
  * the clock of a running server jump by writing to the file.  The monotonic
  * clocks go on as they are: the kernel does not let them jump.
+ *
+ * If CLOCKJUMP_BOOTTIME is set, CLOCK_BOOTTIME moves too, as it does while a
+ * machine is suspended.  The modules in contrib use it for their timers.
  */
 #define _GNU_SOURCE
 
@@ -14,6 +17,7 @@
 #include <dlfcn.h>
 #include <fcntl.h>
 #include <stdatomic.h>
+#include <stdbool.h>
 #include <stdint.h>
 #include <stdlib.h>
 #include <sys/mman.h>
@@ -22,6 +26,7 @@
 #include <unistd.h>
 
 static const _Atomic int64_t *control;
+static bool moves_boottime;
 static int (*real_clock_gettime)(clockid_t, struct timespec *);
 
 static void __attribute__((constructor))
@@ -44,6 +49,7 @@ start(void)
 	close(fd);
 	if (memory == MAP_FAILED)
 		abort();
+	moves_boottime = getenv("CLOCKJUMP_BOOTTIME") != NULL;
 	control = memory;
 }
 
@@ -57,7 +63,8 @@ clock_gettime(clockid_t clock, struct timespec *now)
 		start();
 	rc = real_clock_gettime(clock, now);
 	if (rc == 0 && control != NULL &&
-		(clock == CLOCK_REALTIME || clock == CLOCK_REALTIME_COARSE))
+		(clock == CLOCK_REALTIME || clock == CLOCK_REALTIME_COARSE ||
+		 (clock == CLOCK_BOOTTIME && moves_boottime)))
 		now->tv_sec += (time_t) atomic_load(control);
 	return rc;
 }

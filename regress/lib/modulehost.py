@@ -8,6 +8,7 @@ import os
 import socket
 import struct
 import subprocess
+import tempfile
 import time
 
 import claviger
@@ -16,6 +17,8 @@ import claviger
 CALLS = 'start', 'authenticate', 'check_password', 'admit', 'outcome', 'limit', 'audit'
 RESULTS = 'ok', 'refused', 'not mine', 'unavailable', 'defer'
 ANSWER, LOG, COUNT, RECHECK_ALL = 1, 2, 3, 4
+# in check-long, the tests also check upper bounds on elapsed time
+LONG = bool(os.environ.get('CLAVIGER_LONG'))
 
 
 # ---- for a person ----
@@ -24,7 +27,7 @@ def try_module(name, options, *command, secret=''):
     """The completed process, with .stdout and .stderr."""
     return subprocess.run([os.path.join(claviger.BINDIR, 'clav_module'), name] +
                           ['%s=%s' % each for each in options.items()] + list(command), input=secret + '\n',
-                          stdout=subprocess.PIPE, stderr=subprocess.PIPE, text=True, timeout=15 * claviger.SLOW)
+                          stdout=subprocess.PIPE, stderr=subprocess.PIPE, text=True, timeout=60 * claviger.SLOW)
 
 
 # ---- for the server ----
@@ -82,22 +85,42 @@ class Report:
         return '%s%r' % (type(self).__name__, vars(self))
 
 
+class Clock:
+    """The time of the modules that are started with it.  It runs normally, and a test can move it forward, so
+    timers can be long and nobody has to wait for them."""
+
+    def __init__(self):
+        self.offset = 0
+        self.file = tempfile.NamedTemporaryFile(prefix='clock-')
+        self.env = {**claviger.SANITIZER_ENV, **os.environ, 'CLOCKJUMP_CONTROL': self.file.name, 'CLOCKJUMP_BOOTTIME': '1',
+                    'LD_PRELOAD': os.path.join(claviger.BUILDDIR, 'fault', 'clockjump.so')}
+        self.advance(0)
+
+    def advance(self, seconds):
+        self.offset += seconds
+        os.pwrite(self.file.fileno(), struct.pack('=q', self.offset), 0)
+
+    def time(self):
+        """Like time.time()."""
+        return time.time() + self.offset
+
+
 class Module:
     """A process of the module.  .log, .counts and .rechecks collect what it reports besides answers."""
 
-    def __init__(self, name, **options):
+    def __init__(self, name, clock=None, **options):
         self.log = ''
         self.counts = collections.Counter()
         self.rechecks = 0
         self.socket, other = socket.socketpair(socket.AF_UNIX, socket.SOCK_SEQPACKET)
         self.process = subprocess.Popen([os.path.join(claviger.BINDIR, 'clav_module'), '--serve', str(other.fileno()),
-                                         name], pass_fds=[other.fileno()])
+                                         name], pass_fds=[other.fileno()], env=clock and clock.env)
         other.close()
         settings = b''.join(packed(option) + packed(str(value)) for option, value in options.items())
         self.started = self.ask('start', settings=settings).result == 'ok'
 
     def ask(self, call, user='', password='', token='', address='192.0.2.7', settings=b'', roles=(), event='',
-            result='ok', canonical_user='', loggable_user=None, seconds=15):
+            result='ok', canonical_user='', loggable_user=None, seconds=60):
         """The answer.  TimeoutError if there is none; EOFError if the process has ended."""
         names = b''.join(struct.pack('<I', len(role.encode())) + role.encode() for role in sorted(roles))
         self.socket.send(bytes([CALLS.index(call) + 1, RESULTS.index(result)]) +
@@ -111,7 +134,7 @@ class Module:
     def login(self, user='', password='', **others):
         return self.ask('authenticate', user, password, **others)
 
-    def wait_for(self, condition, seconds=5):
+    def wait_for(self, condition, seconds=30):
         """Collect reports until the condition is true."""
         end = time.monotonic() + seconds * claviger.SLOW
         while not (found := condition()) and time.monotonic() < end:
@@ -136,4 +159,4 @@ class Module:
 
     def stop(self):
         self.socket.close()
-        return self.process.wait(10)
+        return self.process.wait(60 * claviger.SLOW)

@@ -47,7 +47,7 @@ class Service(http.server.ThreadingHTTPServer):
 
     def get_request(self):
         connection, address = super().get_request()
-        connection.settimeout(10)
+        connection.settimeout(120 * claviger.SLOW)
         if self.tls:
             # the handshake is made by the thread that reads first
             connection = self.tls.wrap_socket(connection, server_side=True, do_handshake_on_connect=False)

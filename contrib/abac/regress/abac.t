@@ -8,7 +8,7 @@ import time
 
 sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), '../../../regress/lib'))
 import claviger
-from modulehost import Module, Reader, try_module
+from modulehost import Clock, LONG, Module, Reader, try_module
 from scratch import path, write
 
 TAP = claviger.Tap()
@@ -116,23 +116,25 @@ def test_windows():
             ('2026-10-26 07:00:00', 'office')):
         run = subprocess.run(['faketime', '-f', at, os.path.join(claviger.BINDIR, 'clav_module'), 'abac',
                               'file=' + path('rules'), 'limits', 'ann'], env=dict(os.environ, TZ='UTC'),
-                             stdout=subprocess.PIPE, text=True, timeout=10 * claviger.SLOW)
+                             stdout=subprocess.PIPE, text=True, timeout=60 * claviger.SLOW)
         TAP.equal(run.stdout.split()[3::4], ['[%s,' % key for key in want.split()], 'windows at %s UTC' % at)
 
 
 def test_recheck():
     """The server is told when the next window begins or ends, if that is within a minute."""
-    if time.time() % 60 > 55:
-        time.sleep(60 - time.time() % 60)
-    now = datetime.datetime.now(datetime.timezone.utc)
+    clock = Clock()
+    clock.advance(65 - int(clock.time()) % 60)      # five seconds into a minute
+    now = datetime.datetime.fromtimestamp(clock.time(), datetime.timezone.utc)
+    end = now.timestamp() // 60 * 60 + 60
     times = [(now + datetime.timedelta(minutes=n)).strftime('%H:%M') for n in range(4)]
     module = Module('abac', file=rules('deny read key a for user ann during Sun-Sat %s-%s UTC' % (times[0], times[1]),
                                        'deny read key a for user bob outside Sun-Sat %s-%s UTC' % (times[1], times[2]),
-                                       'deny read key a for user eve during Sun-Sat %s-%s UTC' % (times[2], times[3])))
+                                       'deny read key a for user eve during Sun-Sat %s-%s UTC' % (times[2], times[3])),
+                    clock=clock)
     for user in ('ann', 'bob'):
+        before = clock.time()
         report = module.ask('limit', user)
-        end = report.recheck + time.time()
-        TAP.ok((end + 1) % 60 < 3, 'asked again for %s when the minute ends' % user, report)
+        TAP.ok(end - clock.time() - 1 < report.recheck < end - before + 2, 'asked again for %s when the minute ends' % user, report)
     TAP.equal(module.ask('limit', 'eve').recheck, 0, 'and not for later windows')
     module.stop()
 
@@ -142,7 +144,8 @@ def test_changes():
     begin = time.monotonic()
     rules('deny read key b for all')
     TAP.ok(module.wait_for(lambda: module.rechecks == 1), 'a change lets the server ask again about all users')
-    TAP.ok(time.monotonic() - begin < claviger.SLOW, 'soon', time.monotonic() - begin)
+    if LONG:
+        TAP.ok(time.monotonic() - begin < claviger.SLOW, 'soon', time.monotonic() - begin)
     TAP.equal(keys(module, 'ann'), 'b', 'the new rules are in force')
 
     rules('deny read key c for all', 'deny read key d fro all')

@@ -3,11 +3,10 @@
 """auth_delay: who is locked out, who is not, and floods that try to make it forget."""
 import os
 import sys
-import time
 
 sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), '../../../regress/lib'))
 import claviger
-from modulehost import Module
+from modulehost import Clock, Module
 
 TAP = claviger.Tap()
 HERE, THERE = '192.0.2.7', '192.0.2.8'
@@ -35,25 +34,29 @@ def guess(module, times, user='alice', address=HERE, **more):
 
 
 def test_locks():
-    module = Module('auth_delay', lock_seconds=1)
+    clock = Clock()
+    module = Module('auth_delay', clock, lock_seconds=100)
     TAP.equal(guess(module, 4), 4, 'four wrong passwords')
     TAP.ok(admits(module) and module.log == '', 'lock nobody out', module.log)
     TAP.equal(guess(module, 20), 1, 'the fifth does')
-    TAP.equal([module.log, module.counts['lockouts_total']], ['user "alice" is locked out from 192.0.2.7 for 1 s\n', 1],
+    TAP.equal([module.log, module.counts['lockouts_total']], ['user "alice" is locked out from 192.0.2.7 for 100 s\n', 1],
               'once, and the log says so')
     TAP.ok(admits(module, address=THERE) and admits(module, 'bob'), 'neither other addresses nor other users')
-    TAP.ok(module.wait_for(lambda: admits(module)), 'the lock ends')
+    clock.advance(100)
+    TAP.ok(admits(module), 'the lock ends')
     TAP.equal(guess(module, 20), 5, 'the next five wrong passwords')
-    TAP.ok('for 2 s' in module.log, 'lock twice as long', module.log)
-    TAP.ok(module.wait_for(lambda: admits(module)), 'which ends, too')
+    clock.advance(100)
+    TAP.ok('for 200 s' in module.log and not admits(module), 'lock twice as long', module.log)
+    clock.advance(100)
+    TAP.ok(admits(module), 'which ends, too')
     log_in(module, 'ok')
     TAP.equal(guess(module, 20), 5, 'a success forgets all that was')
-    TAP.ok(module.log.endswith('for 1 s\n'), 'the locks before as well', module.log)
+    TAP.ok(module.log.endswith('for 100 s\n'), 'the locks before as well', module.log)
     module.stop()
 
-    module = Module('auth_delay', lock_seconds=1, max_lock_seconds=1, window_seconds=1)
+    module = Module('auth_delay', clock, window_seconds=100)
     guess(module, 4)
-    time.sleep(1.1)
+    clock.advance(100)
     TAP.equal(guess(module, 4), 4, 'wrong passwords count within window_seconds only')
     for _ in range(20):
         admits(module, 'bob')
@@ -81,7 +84,7 @@ def test_addresses():
 
 
 def test_floods():
-    module = Module('auth_delay', entries=64, address_attempts=10)
+    module = Module('auth_delay', entries=64, address_attempts=10, lock_seconds=900)
     guess(module, 5)
     for i in range(3000):
         guess(module, 1, 'user %d' % i, '10.0.%d.%d' % (i // 250, i % 250))

@@ -1,6 +1,7 @@
 #!/usr/bin/python3
 # build: asan
 """auth_file: hashes of all kinds, tokens, and files that change, break and vanish."""
+import concurrent.futures
 import hashlib
 import os
 import sys
@@ -91,6 +92,26 @@ def test_equal_time():
     module.stop()
 
 
+def login_while_file_grows(module):
+    """Replace bob by ann, slowly and in place.  Returns the result of bob's login meanwhile, and the writer's
+    longest pause in seconds."""
+    write(USERS, 'bob:' + ARGON)
+    assert module.wait_for(lambda: module.login('bob', 'argon secret').result == 'ok')
+    begin = last = time.monotonic()
+    longest_pause, login = 0, None
+    with open(USERS, 'w') as file, concurrent.futures.ThreadPoolExecutor() as pool:
+        file.write('ann:%s\n' % ARGON)
+        while not (login and login.done()):
+            if not login and last > begin + 0.5:        # the module looks at the file every 80 ms
+                login = pool.submit(module.login, 'bob', 'argon secret')
+            file.write('# more\n')
+            file.flush()
+            time.sleep(0.01)
+            now = time.monotonic()
+            longest_pause, last = max(longest_pause, now - last), now
+    return login.result().result, longest_pause
+
+
 def test_changes():
     write(USERS, 'ann:' + ARGON, 'bob:' + ARGON)
     write(TOKENS)
@@ -109,20 +130,13 @@ def test_changes():
     TAP.ok(module.wait_for(lambda: 'No such file' in module.log), 'a file that is gone is reported', module.log)
     TAP.equal(module.login('bob', 'argon secret').result, 'ok', 'the table stays as it was')
 
-    # somebody writes slowly, and in place
-    begin = last = time.monotonic()
-    longest_pause = 0
-    with open(USERS, 'w') as file:
-        file.write('ann:%s\n' % ARGON)
-        while last < begin + 1:
-            file.write('# more\n')
-            file.flush()
-            time.sleep(0.01)
-            longest_pause = max(longest_pause, time.monotonic() - last)
-            last = time.monotonic()
-        # a busy machine may stop this test for so long that the file seems complete
-        TAP.ok(module.login('bob', 'argon secret').result == 'ok' or longest_pause > 0.05,
-               'a file is not read while it grows')
+    # A busy machine may stop the writer for so long that the file seems complete.
+    for _ in range(10):
+        result, longest_pause = login_while_file_grows(module)
+        if is_conclusive := result == 'ok' or longest_pause <= 0.05:
+            break
+    if TAP.requires(is_conclusive, 'the machine is too busy to write a file without pauses'):
+        TAP.equal(result, 'ok', 'a file is not read while it grows')
     TAP.ok(module.wait_for(lambda: module.login('ann', 'argon secret').result == 'ok'), 'but when it is complete')
 
     write(TOKENS, '%s:ann' % hashlib.sha256(TOKEN.encode()).hexdigest())

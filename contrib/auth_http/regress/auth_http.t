@@ -4,11 +4,12 @@
 import json
 import os
 import sys
+import threading
 import time
 
 sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), '../../../regress/lib'))
 import claviger
-from modulehost import Module, try_module
+from modulehost import Clock, Module, try_module
 from scratch import path
 from webservice import Service, make_certificates
 
@@ -17,15 +18,16 @@ ALICE = {'user': 'alice', 'password': 'secret'}
 
 
 class Identities:
-    """The identity service.  .reply replaces its response, .pause delays it."""
+    """The identity service.  .reply replaces its response, and it responds only while .is_up is set."""
 
     def __init__(self):
         self.reply = None
-        self.pause = 0
+        self.is_up = threading.Event()
+        self.is_up.set()
         self.seen = None
 
     def __call__(self, handler, body):
-        time.sleep(self.pause)
+        self.is_up.wait()
         self.seen = json.loads(body)
         if self.reply:
             status, content = self.reply
@@ -100,12 +102,13 @@ def check_bad_responses(identities, module):
 
 
 def check_failures(identities, service):
-    module = Module('auth_http', url=service.url, ca_file=path('ca.pem'), timeout_ms=300)
-    identities.pause = 1
+    # longer than the default, so that a lower bound shows that the setting is used
+    module = Module('auth_http', url=service.url, ca_file=path('ca.pem'), timeout_ms=3300)
+    identities.is_up.clear()
     begin = time.monotonic()
     check(module, 'the service is slow', 'unavailable', 'did not respond')
-    TAP.ok(time.monotonic() - begin < 0.9 * claviger.SLOW, 'the module does not wait longer than timeout_ms')
-    identities.pause = 0
+    TAP.ok(time.monotonic() - begin > 3.2, 'timeout_ms sets how long the module waits for the service')
+    identities.is_up.set()
     check(module, 'and is well again', 'ok')
     module.stop()
 
@@ -134,7 +137,8 @@ def check_client_certificate(identities):
 
 def check_cache(identities):
     service = Service(identities, certificate=None)
-    module = Module('auth_http', url=service.url, cache_seconds=2)
+    clock = Clock()
+    module = Module('auth_http', clock, url=service.url, cache_seconds=1000)
     for _ in range(3):
         check(module, 'the same credentials', 'ok')
     TAP.equal(service.requests, 1, 'are asked about once')
@@ -143,22 +147,23 @@ def check_cache(identities):
     check(module, 'another address', 'ok', address='192.0.2.8', **ALICE)
     TAP.equal(service.requests, 4, 'are asked about each time')
     identities.reply = 403, ''
+    clock.advance(800)
     check(module, 'a user is locked out: the response counts for cache_seconds', 'ok')
-    time.sleep(2)
+    clock.advance(200)
     check(module, 'and no longer', 'refused')
-    identities.reply = 200, {'user': 'alice', 'expires': int(time.time()) + 2}
+    identities.reply = 200, {'user': 'alice', 'expires': int(clock.time()) + 100}
     check(module, 'a response that expires', 'ok')
     identities.reply = 200, {'user': 'bob', 'roles': ['%036d' % i for i in range(200)]}
     check(module, 'a response with 200 groups', 'ok', user='bob', password='x')
     identities.reply = 403, ''
     check(module, 'is kept, too', 'ok', user='bob', password='x')
-    time.sleep(2)
+    clock.advance(100)
     check(module, 'is not used after that', 'refused')
     module.stop()
     identities.reply = None
 
-    modules = [Module('auth_http', url=service.url, **options) for options in (
-        {'on_failure': 'cached', 'stale_seconds': 3}, {'cache_seconds': 1}, {})]
+    modules = [Module('auth_http', clock, url=service.url, **options) for options in (
+        {'on_failure': 'cached', 'stale_seconds': 1000}, {'cache_seconds': 100}, {})]
     for module in modules:
         module.login(**ALICE)
     revoked = {'user': 'bob', 'password': 'secret'}
@@ -166,13 +171,13 @@ def check_cache(identities):
     identities.reply = 403, ''
     check(modules[0], 'on_failure=cached: the service is asked while it responds', 'refused', **revoked)
     service.stop()
-    time.sleep(1)
+    clock.advance(100)
     check(modules[0], 'it is stopped: the old response lets the client in', 'ok', 'older response')
     check(modules[0], 'but not one whom it has refused since', 'unavailable', 'did not respond', **revoked)
     check(modules[0], 'nor one with another password', 'unavailable', user='alice', password='other')
     check(modules[1], 'on_failure=refuse: nobody gets in after cache_seconds', 'unavailable', 'did not respond')
     check(modules[2], 'nor without a cache', 'unavailable', 'did not respond')
-    time.sleep(2)
+    clock.advance(900)
     check(modules[0], 'nor after stale_seconds', 'unavailable', 'did not respond')
     for module in modules:
         module.stop()

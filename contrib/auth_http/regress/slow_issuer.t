@@ -32,7 +32,7 @@ class Issuer:
     def __call__(self, handler, body):
         token = json.loads(body)['token']
         self.asked.append(token)
-        self.is_up.wait(120)
+        self.is_up.wait()
         return (200, json.dumps({'user': token, 'roles': ['root']})) if token.startswith('good') else (403, '')
 
 

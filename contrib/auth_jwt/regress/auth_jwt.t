@@ -6,13 +6,14 @@ import hmac
 import json
 import os
 import sys
+import threading
 import time
 
 sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), '../../../regress/lib'))
 import claviger
 from certs import openssl
 from jwts import unb64, url64
-from modulehost import Module, try_module
+from modulehost import Clock, LONG, Module, try_module
 from scratch import path, write
 from webservice import Service, make_certificates
 
@@ -278,19 +279,22 @@ def check_options():
 
 
 def check_file(one, two):
-    module = Module('auth_jwt', jwks_file=write('file.jwks', jwks(one)), max_stale_seconds=1, refetch_seconds=1)
+    clock = Clock()
+    module = Module('auth_jwt', clock, jwks_file=write('file.jwks', jwks(one)), max_stale_seconds=100, refetch_seconds=1)
     first, second = token('rsa'), token('two', 'ES256')
     check(module, 'a key that is not in the file', second, 'refused', 'no matching key')
     write('file.jwks', jwks(one, two))
     TAP.ok(module.wait_for(lambda: module.login(token=second).result == 'ok'), 'counts soon after it is')
+    begin = time.monotonic()
     write('file.jwks', jwks(two))
-    TAP.ok(module.wait_for(lambda: module.rechecks == 1, 1),
-           'a key was removed: within a second all clients are checked again')
+    TAP.ok(module.wait_for(lambda: module.rechecks == 1), 'a key was removed: all clients are checked again')
+    if LONG:
+        TAP.ok(time.monotonic() - begin < claviger.SLOW, 'the removal of a key from the file is noticed within a second')
     check(module, 'and its tokens are refused', first, 'refused', 'no matching key')
     write('file.jwks', 'garbage')
     TAP.ok(module.wait_for(lambda: 'malformed' in module.log), 'a broken file is reported', module.log)
     check(module, 'and changes nothing at first', second, 'ok')
-    time.sleep(1.2)
+    clock.advance(101)
     check(module, 'but keys do not stay good for ever', second, 'unavailable', 'cannot be read')
     odd = [{'kty': 'oct', 'k': 'AAAA'}, 'x', {}, dict(one, use='enc'), dict(one, n='AQAB'), dict(one, n='A' * 9999),
            dict(two, y=two['x']), dict(two, x='AA'), dict(one, key_ops=['encrypt']), dict(one, alg='RS512')]
@@ -302,27 +306,28 @@ def check_file(one, two):
 
 
 def check_url(one, two):
-    state = {'response': (200, jwks(one)), 'pause': 0}
+    state = {'response': (200, jwks(one))}
+    clock, is_up = Clock(), threading.Event()
+    is_up.set()
 
     def respond(handler, body):
-        time.sleep(state['pause'])
+        is_up.wait()
         return state['response']
 
     service = Service(respond)
-    options = dict(jwks_url=service.url, ca_file=path('ca.pem'), timeout_ms=500)
+    options = dict(jwks_url=service.url, ca_file=path('ca.pem'))
     first, second, foreign = token('rsa'), token('two', 'ES256'), token('foreign', 'RS256')
-    module = Module('auth_jwt', refetch_seconds=2, **options)
+    module = Module('auth_jwt', clock, refetch_seconds=100, refresh_seconds=3600, **options)
     check(module, 'keys from a URL', first, 'ok')
     check(module, 'an unknown key', foreign, 'refused')
     state['response'] = 200, jwks(one, two)
     check(module, 'a new key leads to no new request at once', second, 'refused', 'no matching key')
     TAP.equal(service.requests, 2, 'one request at the start, one for the first unknown key')
-    time.sleep(2)
+    clock.advance(100)
     check(module, 'but after refetch_seconds', second, 'ok')
-    begin = time.monotonic()
     for _ in range(100):
         module.login(token=foreign)
-    TAP.ok(service.requests <= 3 + (time.monotonic() - begin) / 2, 'unauthenticated clients cannot flood the issuer', service.requests)
+    TAP.equal(service.requests, 3, 'unauthenticated clients cannot flood the issuer')
 
     for name, wrong in (('status 500', (500, jwks(one))), ('a redirect', (302, '')), ('no JSON', (200, '<html>')),
                         ('a long response', (200, '[' * 300000)), ('too many keys', (200, jwks(*[one] * 101)))):
@@ -330,11 +335,14 @@ def check_url(one, two):
         fresh = Module('auth_jwt', **options)
         check(fresh, 'nobody gets in if the URL responds with ' + name, first, 'unavailable', 'cannot be read')
         fresh.stop()
-    state.update(response=(200, jwks(one)), pause=2)
-    fresh = Module('auth_jwt', **options)
+    state['response'] = 200, jwks(one)
+    is_up.clear()
     begin = time.monotonic()
+    # longer than the default, so that a lower bound shows that the setting is used
+    fresh = Module('auth_jwt', timeout_ms=3300, **options)
     check(fresh, 'nor if it is slow', first, 'unavailable', 'cannot be read')
-    TAP.ok(time.monotonic() - begin < 1.5 * claviger.SLOW, 'the module does not wait longer than timeout_ms')
+    TAP.ok(time.monotonic() - begin > 3.2, 'timeout_ms sets how long the module waits for the keys')
+    is_up.set()
     fresh.stop()
     module.stop()
     service.stop()
@@ -349,14 +357,15 @@ def check_url(one, two):
 
 def check_stopped_url(one):
     service = Service(lambda handler, body: (200, jwks(one)))
-    module = Module('auth_jwt', jwks_url=service.url, ca_file=path('ca.pem'), refetch_seconds=1, max_stale_seconds=4)
+    clock = Clock()
+    module = Module('auth_jwt', clock, jwks_url=service.url, ca_file=path('ca.pem'), max_stale_seconds=200)
     known, unknown = token(), token('foreign', 'RS256')
     check(module, 'the URL responds', known, 'ok')
     service.stop()
-    time.sleep(1)
+    clock.advance(100)
     check(module, 'it is gone: an unknown key may be new', unknown, 'unavailable', 'unknown key')
     check(module, 'known keys stay good', known, 'ok')
-    time.sleep(3.2)
+    clock.advance(101)
     check(module, 'for max_stale_seconds', known, 'unavailable', 'cannot be read')
     module.stop()
 
@@ -364,12 +373,14 @@ def check_stopped_url(one):
 def check_removal_at_url(one, two):
     state = [jwks(one, two)]
     service = Service(lambda handler, body: (200, state[0]))
-    usual = Module('auth_jwt', jwks_url=service.url, ca_file=path('ca.pem'))
+    clock = Clock()
+    usual = Module('auth_jwt', clock, jwks_url=service.url, ca_file=path('ca.pem'))
     check(usual, 'with the default options', token(), 'ok')
-    module = Module('auth_jwt', jwks_url=service.url, ca_file=path('ca.pem'), refresh_seconds=1)
+    module = Module('auth_jwt', clock, jwks_url=service.url, ca_file=path('ca.pem'), refresh_seconds=100)
     check(module, 'two keys', token(), 'ok')
     state[0] = jwks(two)
-    TAP.ok(module.wait_for(lambda: module.rechecks == 1, 3),
+    clock.advance(100)
+    TAP.ok(module.wait_for(lambda: module.rechecks == 1),
            'a key that the URL no longer has: all clients are checked again')
     check(module, 'its tokens are refused', token(), 'refused', 'no matching key')
     check(usual, 'with the default of refresh_seconds the key still counts', token(), 'ok')

@@ -9,7 +9,7 @@ import time
 
 sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), '../../../regress/lib'))
 import claviger
-from modulehost import Module, try_module
+from modulehost import LONG, Module, try_module
 from scratch import path, write
 from webservice import make_certificate
 
@@ -147,12 +147,12 @@ class Slapd:
         self.process = subprocess.Popen(
             ['slapd', '-d', '0', '-f', self.config, '-h',
              'ldap://127.0.0.1:%d ldaps://127.0.0.1:%d' % (self.port, self.tls_port)], stderr=subprocess.DEVNULL)
-        for _ in range(100):
-            with socket.socket() as s:
-                if s.connect_ex(('127.0.0.1', self.tls_port)) == 0:
-                    return
-            time.sleep(0.05)
-        sys.exit('slapd does not start')
+        if not claviger.wait_until(self.is_listening, 60, 0.05):
+            sys.exit('slapd does not start')
+
+    def is_listening(self):
+        with socket.socket() as s:
+            return s.connect_ex(('127.0.0.1', self.tls_port)) == 0
 
     def stop(self):
         self.process.terminate()
@@ -302,35 +302,42 @@ def test_tls(slapd):
 def test_bad_servers(good):
     def check_fake(what, respond, log, options=USERS, want='unavailable'):
         fake = Fake(respond)
+        # the timeout is short only where its expiry gives the expected result
+        timeout_ms = 500 if log in ('Timed out', 'bind failed') else 30000
         start = time.monotonic()
-        check(what, dict(options, uri=fake.uri, timeout_ms=500), 'alice', 'alice-pw', want, log)
+        check(what, dict(options, uri=fake.uri, timeout_ms=timeout_ms), 'alice', 'alice-pw', want, log)
         took = time.monotonic() - start
-        TAP.ok(took < 2 * claviger.SLOW, 'in time', 'took %.1f s' % took)
+        if LONG:
+            TAP.ok(took < 2 * claviger.SLOW, 'the login takes less than 2 s: ' + what, 'took %.1f s' % took)
         return fake
 
     slow = check_fake('a server that says nothing', lambda *_: b'', 'Timed out', NAMES)
     check('ldaps: a server that says nothing', dict(NAMES, uri=slow.uri.replace('ldap:', 'ldaps:'), timeout_ms=500),
           'alice', 'alice-pw', 'unavailable', 'encrypting')
     check_fake('a server that stops in a message', lambda *_: b'\x30\x0c\x02', 'bind failed', NAMES)
-    check('the next server is asked', dict(NAMES, uri=slow.uri + '  ' + good, timeout_ms=1000), 'alice', 'alice-pw',
-          stored('alice'), 'Timed out')
-    process = Module('auth_ldap', **dict(NAMES, uri=slow.uri + ' ' + good, timeout_ms=1000))
-    results = [process.login('alice', 'alice-pw').result for _ in range(2)]
-    TAP.equal([results, process.log.count('Timed out')], [['ok', 'ok'], 1], 'the next login begins with it')
+    process = Module('auth_ldap', **dict(NAMES, uri=slow.uri + '  ' + good, timeout_ms=4000))
+    start = time.monotonic()
+    report = process.login('alice', 'alice-pw')
+    TAP.equal((report.result, report.user, report.is_stored, process.log.count('Timed out')), ('ok', 'alice', True, 1),
+              'the next server is asked')
+    TAP.ok(time.monotonic() - start > 1.9, 'each of two servers gets half of timeout_ms')
+    TAP.equal([process.login('alice', 'alice-pw').result, process.log.count('Timed out')], ['ok', 1],
+              'the next login begins with it')
     process.stop()
     silent = [socket.create_server(('127.0.0.1', 0)) for _ in range(2)]
     uris = ['ldap://127.0.0.1:%d' % each.getsockname()[1] for each in silent] + [good]
     process = Module('auth_ldap', **dict(NAMES, uri=' '.join(uris), timeout_ms=int(3000 * claviger.SLOW)))
     start = time.monotonic()
     report, took = process.login('alice', 'alice-pw').result, time.monotonic() - start
-    TAP.ok(report == 'ok' and took < 4 * claviger.SLOW, 'the third server is reached within module_timeout',
-           '%s after %.1f s' % (report, took))
+    TAP.equal(report, 'ok', 'the third server is used if two do not respond')
+    if LONG:
+        TAP.ok(took < 4 * claviger.SLOW, 'the third server is reached within module_timeout', 'took %.1f s' % took)
     process.stop()
     check_fake('a response that is not LDAP', lambda *_: b'HTTP/1.1 200 OK\r\n\r\n', 'bind failed', NAMES)
     check_fake('a message of 1 GB', lambda *_: b'\x30\x84\x40\x00\x00\x00\x02\x01\x01', 'bind failed', NAMES)
     check_fake('a message that ends too early', lambda *_: ber(0x30, ber(2, b'\x01'), b'\x61\x20\x0a'), 'bind failed',
             NAMES)
-    check_fake('an error text with the password', lambda _, request: [result(BIND_DONE, 80, request)], 'bind failed',
+    check_fake('an error text with the password', lambda _, request: [result(BIND_DONE, 80, request)], 'bind failed: Other',
             NAMES)
     check_fake('a referral', lambda *_: [result(BIND_DONE, 10)], 'Referral', NAMES)
     check_fake('an account that is locked', lambda operation, _: [result(BIND_DONE if operation == BIND else SEARCH_DONE, 53)], '', NAMES, 'refused')

@@ -3,7 +3,6 @@
 import os
 import subprocess
 import sys
-import time
 import unittest.mock
 
 sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), '../../../regress/lib'))
@@ -44,7 +43,7 @@ pam_sm_authenticate(pam_handle_t *pam, int flags, int argc, const char **argv)
 		abort();
 	if (strcmp(password, "hang") == 0)
 		pause();
-	pam_fail_delay(pam, 10000000);
+	pam_fail_delay(pam, 2000000000);	/* half an hour */
 	return atoi(password) > 0 ? atoi(password) : PAM_AUTH_ERR;
 }
 
@@ -97,9 +96,7 @@ def test_logins(module):
 
     report = module.login(user='alice', password='right')
     TAP.equal((report.result, report.user, report.is_stored), ('ok', 'alice', True), 'a right password')
-    begin = time.monotonic()
-    TAP.equal(result('wrong'), 'refused', 'a wrong password')
-    TAP.ok(time.monotonic() - begin < 5, 'the next login need not wait for a delay that PAM wishes')
+    TAP.equal(result('wrong'), 'refused', 'a wrong password is rejected without the delay that PAM requests')
     TAP.equal(result(''), 'refused', 'an empty password')
     TAP.equal(result('x' * 512), 'refused', 'a password that is too long for PAM')
     TAP.equal(result('right', 'expired'), 'refused', 'the account has expired')
