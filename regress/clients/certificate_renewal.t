@@ -37,8 +37,11 @@ def main():
     TAP.equal(program.stdout.readline(), 'server expire\n', 'the client is at work')
     expiry = float(sql.value('SELECT extract(epoch FROM max(certificate_expires)) FROM sessions'))
     certs.make(path('client'), '/CN=root', ca, serial=2)
-    set_time(expiry - 5.5)
-    busy = lambda: sql.ask('SELECT certificate_serial FROM sessions WHERE tls AND streams > 0')
+
+    def busy():
+        # the server's clock stays within the last five seconds, however long the client takes
+        set_time(expiry - 4)
+        return sql.ask('SELECT certificate_serial FROM sessions WHERE tls AND streams > 0')
     TAP.ok(wait_until(lambda: busy() == [['02']], step=0.1), 'it moves to the renewed certificate')
     set_time(expiry + 1)
     TAP.like(program.communicate('done\n')[0], '^ok ', 'puts, watches, a keepalive and a waiting lock see no error')

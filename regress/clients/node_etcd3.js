@@ -107,9 +107,9 @@ const checks = {
     await other.cancel();
   },
   async 'lease'() {
-    const lease = app.lease(10);
+    const lease = app.lease(600);
     await lease.put('l').value('x');
-    assert.strictEqual((await lease.keepaliveOnce()).TTL, '10');
+    assert.strictEqual((await lease.keepaliveOnce()).TTL, '600');
     const id = await lease.grant();
     const left = await client.leaseClient.leaseTimeToLive({ ID: id, keys: true });
     assert.deepStrictEqual(left.keys.map(String), ['app/l']);

@@ -5,7 +5,6 @@ import os
 import queue
 import subprocess
 import sys
-import time
 
 HERE = os.path.dirname(os.path.abspath(__file__))
 sys.path[:0] = [HERE, os.path.join(HERE, '..', 'lib')]
@@ -158,7 +157,6 @@ def main():
         else:
             part(permissions, c, setup, s)
             part(administration, connect(setup, user='root', password=setups.ROOT_PASSWORD), s)
-        time.sleep(0.2)         # its thread that watches is not stopped by close()
         c.close()
         setup.server.kill9()
     TAP.done()

@@ -38,13 +38,14 @@ var recipeChecks = []check{
 }
 
 func session(options ...concurrency.SessionOption) *concurrency.Session {
-	made, err := concurrency.NewSession(client, append([]concurrency.SessionOption{concurrency.WithTTL(10)}, options...)...)
+	made, err := concurrency.NewSession(client, append([]concurrency.SessionOption{concurrency.WithTTL(60)}, options...)...)
 	must(err)
 	return made
 }
 
 func mutex(ctx context.Context) {
-	first, second := session(), session()
+	// a session notices its revocation only with the next keep-alive, after a third of its TTL
+	first, second := session(concurrency.WithTTL(10)), session()
 	mine, other := concurrency.NewMutex(first, "app/mutex"), concurrency.NewMutex(second, "app/mutex")
 	must(mine.Lock(ctx))
 	mustBe(other.TryLock(ctx), concurrency.ErrLocked)
@@ -52,19 +53,20 @@ func mutex(ctx context.Context) {
 	must(err)
 	need(owned.Succeeded, "not the owner")
 	locked := make(chan error, 1)
-	go func() { locked <- other.Lock(ctx) }()
-	select {
-	case err := <-locked:
-		fail("locked twice: %v", err)
-	case <-time.After(200 * time.Millisecond):
+	awaitWaiter := func() {
+		for len(get(ctx, "app/mutex/", clientv3.WithPrefix()).Kvs) < 2 {
+			time.Sleep(10 * time.Millisecond)
+		}
 	}
+	go func() { locked <- other.Lock(ctx) }()
+	awaitWaiter()
+	released := get(ctx, "app/mutex-owner").Header.Revision + 1
 	must(mine.Unlock(ctx))
 	must(receive(locked, "lock"))
+	need(other.Header().Revision >= released, "locked at revision %d, before the release", other.Header().Revision)
 	// a waiter is told that its session is over
 	go func() { locked <- mine.Lock(ctx) }()
-	for len(get(ctx, "app/mutex/", clientv3.WithPrefix()).Kvs) < 2 {
-		time.Sleep(10 * time.Millisecond)
-	}
+	awaitWaiter()
 	_, err = client.Revoke(ctx, first.Lease())
 	must(err)
 	closed(first.Done(), "session whose lease was revoked")

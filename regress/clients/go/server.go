@@ -68,10 +68,15 @@ func members(ctx context.Context) {
 	c.RejectOldCluster = true
 	other := connect(c)
 	defer other.Close()
-	other.SetEndpoints(os.Getenv("URL"), strings.Replace(os.Getenv("URL"), "127.0.0.1", "localhost", 1))
+	both := []string{os.Getenv("URL"), strings.Replace(os.Getenv("URL"), "127.0.0.1", "localhost", 1)}
+	other.SetEndpoints(both...)
 	must(other.Sync(ctx))
 	equal(other.Endpoints(), []string{os.Getenv("URL")})
-	time.Sleep(200 * time.Millisecond)
+	other.SetEndpoints(both...)
+	for len(other.Endpoints()) > 1 {
+		need(ctx.Err() == nil, "no automatic sync")
+		time.Sleep(10 * time.Millisecond)
+	}
 	_, err = other.Put(ctx, "app/sync", "x")
 	must(err)
 }

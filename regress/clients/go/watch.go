@@ -4,7 +4,6 @@ import (
 	"context"
 	"fmt"
 	"strings"
-	"time"
 
 	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
 	clientv3 "go.etcd.io/etcd/client/v3"
@@ -132,6 +131,5 @@ func watchMany(ctx context.Context) {
 	for _, watch := range watches {
 		closed(watch, "watch")
 	}
-	time.Sleep(10 * time.Millisecond)
 	equal(text(get(ctx, "app/many/1").Kvs), "1=x")
 }
