@@ -5,11 +5,10 @@ import compare
 import rules
 from sides import E, METHODS, P, Pair, WatchStream
 from steps import Step
+from claviger import metric, wait_until     # sides has put lib/ on the path
 
 # how long both are given for what they must do in the end: a busy machine needs it
 PATIENCE = 30
-# in which etcd looks at watches that are behind, though it does so every 100 ms
-CATCH_UP_SECONDS = 1
 Event = P['mvccpb'].Event
 PERMISSION = 'rpc error: code = PermissionDenied desc = etcdserver: permission denied'
 EMPTY_RANGE = 'mvcc: watcher range is empty'
@@ -37,7 +36,7 @@ class Run:
         self.compacted_zero = False
         self.compacted = 0
         self.reason = None          # a known difference that ends the history
-        self.last_behind = 0        # when a watch was created that had to catch up
+        self.may_be_behind = False  # a watch with a start revision may still be catching up
         self.slowest = 0            # of what begins the time of a lease
         self.began = time.time()
         self.ahead = {}             # lease that only etcd has renewed: by how many seconds at most
@@ -71,7 +70,7 @@ class Run:
             return (Difference(number, step, *found) if found else None), self.reason, None
         if step.method == 'Compact':
             # a watch that it overtakes is ended, and which one that is is a matter of time
-            time.sleep(max(0, self.last_behind + CATCH_UP_SECONDS - time.time()))
+            self.wait_caught_up()
             self.wait_watches()
         sides = self.pair.sides
         began = time.time()
@@ -161,7 +160,7 @@ class Run:
             stream.send(step.message)
         came = [stream.wait(lambda rs: sum(r.created for r in rs) > n) for stream, n in zip(streams, before)]
         if step.message.create_request.start_revision > 0:
-            self.last_behind = time.time()
+            self.may_be_behind = True
         self.count('Watch create', 'answered' if came[0] else 'silent')
         if came[0] != came[1]:
             return [self.describe(stream, ok) for stream, ok in zip(streams, came)]
@@ -257,6 +256,16 @@ class Run:
         if not found:
             self.count('Settle', 'equal')
         return found
+
+    def wait_caught_up(self):
+        """Wait until no watch reads history.  A watch that has no events there gives no sign of that itself."""
+        if self.may_be_behind:
+            for side in self.pair.sides:
+                # after another response, the backend has counted its new watches
+                self.probe(side, 'Range', '', E.RangeRequest(key=b'a'))
+                if not wait_until(lambda: metric(side.server, 'etcd_debugging_mvcc_slow_watcher_total') <= 0, PATIENCE, 0.05):
+                    raise RuntimeError('a watch at %s does not catch up' % side.name)
+            self.may_be_behind = False
 
     def wait_watches(self):
         """The difference that is left when both have had time; None when they are equal."""
@@ -358,18 +367,16 @@ class Run:
         found = self.step_settle(None)
         if found:
             return Difference(number, Step('Settle'), *found)
-        if self.pair.etcd.streams:
-            time.sleep(0.15)        # nothing more may come
-            found = self.step_settle(None)
-            if found:
-                return Difference(number, Step('Settle'), *found)
+        self.wait_caught_up()
         who = 'root' if self.auth else ''
         for step in [Step('Range', who, E.RangeRequest(key=b'\x00', range_end=b'\x00')), Step('UserList', who),
                      Step('RoleList', who)]:
             difference, _, _ = self.step(number, step)
             if difference:
                 return difference
-        return None
+        # an event too many would have arrived before the responses to these requests
+        found = self.step_settle(None)
+        return Difference(number, Step('Settle'), *found) if found else None
 
 
 def replay(top, known, steps, patience=PATIENCE):
