@@ -27,7 +27,7 @@ async def use_pool():
             except asyncpg.UndefinedTableError:
                 pass
             TAP.equal(await connection.fetchval('SELECT value FROM keys WHERE key = $1', '/app/a'), 'one',
-                      'a transaction goes on after an error in a nested one')
+                      'a transaction continues after an error in a nested one')
 
 
 def main():

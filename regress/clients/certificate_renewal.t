@@ -34,7 +34,7 @@ def main():
     program = subprocess.Popen([goclient.PROGRAM], stdin=subprocess.PIPE, stdout=subprocess.PIPE, text=True, env=dict(
         os.environ, CHECKS='renewal', URL=server.url, CA=ca[0], CERT=files[0], KEY=files[1], ROOT_PASSWORD='root',
         CLAVIGER_SLOW=str(claviger.SLOW)))
-    TAP.equal(program.stdout.readline(), 'server expire\n', 'the client is at work')
+    TAP.equal(program.stdout.readline(), 'server expire\n', 'the client starts its requests with the old certificate')
     expiry = float(sql.value('SELECT extract(epoch FROM max(certificate_expires)) FROM sessions'))
     certs.make(path('client'), '/CN=root', ca, serial=2)
 
@@ -42,7 +42,8 @@ def main():
         # the server's clock stays within the last five seconds, however long the client takes
         set_time(expiry - 4)
         return sql.ask('SELECT certificate_serial FROM sessions WHERE tls AND streams > 0')
-    TAP.ok(wait_until(lambda: busy() == [['02']], step=0.1), 'it moves to the renewed certificate')
+    TAP.ok(wait_until(lambda: busy() == [['02']], step=0.1),
+           'the client reconnects with the renewed certificate before the old one expires')
     set_time(expiry + 1)
     TAP.like(program.communicate('done\n')[0], '^ok ', 'puts, watches, a keepalive and a waiting lock see no error')
     server.kill9()

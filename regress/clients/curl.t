@@ -53,26 +53,30 @@ class Curl:
 def keys_and_values(c, s):
     c.post('/v3/kv/deleterange', {'key': b64('app/'), 'range_end': b64('app0')})
     answer = c.post('/v3/kv/put', {'key': b64('app/a'), 'value': b64('one')})
-    TAP.ok(answer['http'] == 200 and int(answer['header']['revision']) > 1, s + 'put', answer)
+    TAP.ok(answer['http'] == 200 and int(answer['header']['revision']) > 1, s + 'put returns a new revision', answer)
     answer = c.post('/v3/kv/range', {'key': b64('app/a')})
-    TAP.equal((answer.get('count'), answer['kvs'][0]['value']), ('1', b64('one')), s + 'range')
+    TAP.equal((answer.get('count'), answer['kvs'][0]['value']), ('1', b64('one')), s + 'range returns the stored value')
     answer = c.post('/v3beta/kv/range', {'key': b64('app/'), 'rangeEnd': b64('app0'), 'count_only': True})
-    TAP.equal((answer.get('count'), 'kvs' in answer), ('1', False), s + '/v3beta, camelCase')
+    TAP.equal((answer.get('count'), 'kvs' in answer), ('1', False),
+              s + 'the /v3beta prefix and camelCase fields are accepted')
     answer = c.post('/v3/kv/txn', {
         'compare': [{'target': 'VALUE', 'key': b64('app/a'), 'value': b64('one')}],
         'success': [{'request_put': {'key': b64('app/b'), 'value': b64('two')}},
                     {'requestRange': {'key': b64('app/b')}}]})
-    TAP.equal((answer.get('succeeded'), answer['responses'][1]['response_range']['kvs'][0]['value']), (True, b64('two')), s + 'txn')
+    TAP.equal((answer.get('succeeded'), answer['responses'][1]['response_range']['kvs'][0]['value']), (True, b64('two')),
+              s + 'a transaction runs its success branch')
     answer = c.post('/v3/kv/deleterange', {'key': b64('app/'), 'range_end': b64('app0'), 'prev_kv': True})
-    TAP.equal((answer.get('deleted'), len(answer['prev_kvs'])), ('2', 2), s + 'deleterange')
+    TAP.equal((answer.get('deleted'), len(answer['prev_kvs'])), ('2', 2),
+              s + 'deleterange returns the count and the previous values')
 
 
 def refusals(c, s):
     answer = c.post('/v3/kv/put', {'value': b64('x')})
     TAP.equal((answer['http'], answer.get('code'), answer.get('message'), answer.get('error')),
-              (400, 3, 'etcdserver: key is not provided', 'etcdserver: key is not provided'), s + 'an error')
-    TAP.equal(c.run('/v3/kv/put', '-d', '{')[0], 400, s + 'broken JSON')
-    TAP.equal(c.run('/v3/none', '-d', '{}')[0], 404, s + 'an unknown path')
+              (400, 3, 'etcdserver: key is not provided', 'etcdserver: key is not provided'),
+              s + 'a put without a key returns the status, code and message of etcd')
+    TAP.equal(c.run('/v3/kv/put', '-d', '{')[0], 400, s + 'malformed JSON returns status 400')
+    TAP.equal(c.run('/v3/none', '-d', '{}')[0], 404, s + 'an unknown path returns status 404')
 
 
 def watches(c, s):
@@ -83,15 +87,16 @@ def watches(c, s):
             {'create_request': {'key': b64('app/w'), 'start_revision': str(revision)}})),
         stdout=subprocess.PIPE, text=True)
     try:
-        TAP.equal(json.loads(process.stdout.readline())['result'].get('created'), True, s + 'watch created')
+        TAP.equal(json.loads(process.stdout.readline())['result'].get('created'), True,
+                  s + 'a watch confirms its creation')
         events = []
         while len(events) < 2:
             events += json.loads(process.stdout.readline())['result'].get('events', [])
         TAP.equal([(e.get('type', 'PUT'), e['kv'].get('value')) for e in events], [('PUT', b64('1')), ('DELETE', None)],
-                  s + 'events that have been')
+                  s + 'a watch delivers past events from its start revision')
         c.post('/v3/kv/put', {'key': b64('app/w'), 'value': b64('2')})
         event = json.loads(process.stdout.readline())['result']['events'][0]
-        TAP.equal(event['kv']['value'], b64('2'), s + 'an event that comes')
+        TAP.equal(event['kv']['value'], b64('2'), s + 'a watch delivers a new event')
     finally:
         process.kill()
         process.wait()
@@ -101,39 +106,44 @@ def leases(c, s):
     lease = c.post('/v3/lease/grant', {'TTL': 600})['ID']
     c.post('/v3/kv/put', {'key': b64('app/l'), 'lease': lease})
     alive = c.post('/v3/lease/keepalive', {'ID': lease})
-    TAP.equal((alive['result']['ID'], alive['result']['TTL']), (lease, '600'), s + 'lease kept alive')
+    TAP.equal((alive['result']['ID'], alive['result']['TTL']), (lease, '600'), s + 'a keepalive renews the lease')
     left = c.post('/v3/lease/timetolive', {'ID': lease, 'keys': True})
-    TAP.equal((left.get('grantedTTL'), left.get('keys')), ('600', [b64('app/l')]), s + 'lease and its keys')
+    TAP.equal((left.get('grantedTTL'), left.get('keys')), ('600', [b64('app/l')]),
+              s + 'timetolive returns the granted TTL and the keys of a lease')
     c.post('/v3/kv/lease/revoke', {'ID': lease})
-    TAP.equal('kvs' in c.post('/v3/kv/range', {'key': b64('app/l')}), False, s + 'lease revoked')
+    TAP.equal('kvs' in c.post('/v3/kv/range', {'key': b64('app/l')}), False, s + 'revoking a lease deletes its key')
 
 
 def pages(c, s):
     """What needs no token."""
-    TAP.equal(json.loads(c.run('/health')[1]).get('health'), 'true', s + '/health')
-    TAP.equal([c.run(path)[0] for path in ('/livez', '/readyz')], [200, 200], s + '/livez, /readyz')
-    TAP.ok(json.loads(c.run('/version')[1])['etcdserver'].startswith('3.'), s + '/version')
-    TAP.ok('etcd_server_has_leader 1' in c.run('/metrics')[1], s + '/metrics')
+    TAP.equal(json.loads(c.run('/health')[1]).get('health'), 'true', s + '/health reports a healthy server')
+    TAP.equal([c.run(path)[0] for path in ('/livez', '/readyz')], [200, 200], s + '/livez and /readyz return status 200')
+    TAP.ok(json.loads(c.run('/version')[1])['etcdserver'].startswith('3.'), s + '/version reports an etcd 3 version')
+    TAP.ok('etcd_server_has_leader 1' in c.run('/metrics')[1], s + '/metrics reports that there is a leader')
 
 
 def members(c, s, setup):
-    TAP.equal([m.get('clientURLs') for m in c.post('/v3/cluster/member/list', {})['members']], [[setup.url]], s + 'members')
-    TAP.ok('version' in c.post('/v3/maintenance/status', {}), s + 'status')
+    TAP.equal([m.get('clientURLs') for m in c.post('/v3/cluster/member/list', {})['members']], [[setup.url]],
+              s + 'the member list contains the client URL')
+    TAP.ok('version' in c.post('/v3/maintenance/status', {}), s + 'the status contains a version')
 
 
 def permissions(c, s):
     answer = c.post('/v3/kv/range', {'key': b64('other')})
     TAP.equal((answer['http'], answer.get('code'), answer.get('error')), (403, 7, 'etcdserver: permission denied'),
-              s + 'no right to another key')
+              s + 'reading a key without permission returns status 403')
     if c.token:
         token, c.token = c.token, None
         answer = c.post('/v3/kv/range', {'key': b64('app/a')})
-        TAP.equal((answer['http'], answer.get('error')), (400, 'etcdserver: user name is empty'), s + 'without a token')
+        TAP.equal((answer['http'], answer.get('error')), (400, 'etcdserver: user name is empty'),
+                  s + 'a request without a token returns status 400')
         c.token = 'Bearer ' + token
-        TAP.equal(c.post('/v3/kv/range', {'key': b64('app/a')})['http'], 200, s + 'token as Bearer')
+        TAP.equal(c.post('/v3/kv/range', {'key': b64('app/a')})['http'], 200,
+                  s + 'a token with the Bearer prefix is accepted')
         c.token = 'wrong'
         answer = c.post('/v3/kv/range', {'key': b64('app/a')})
-        TAP.equal((answer['http'], answer.get('error')), (401, 'etcdserver: invalid auth token'), s + 'a wrong token')
+        TAP.equal((answer['http'], answer.get('error')), (401, 'etcdserver: invalid auth token'),
+                  s + 'an invalid token returns status 401')
         c.token = token
 
 

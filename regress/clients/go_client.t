@@ -54,7 +54,7 @@ def run(setup, checks, least):
     timer.cancel()
     with open(log_path) as log:
         text = log.read()
-    results.append((ended and (len(results) >= least or sys.argv[1:]), 'all of it was run', text))
+    results.append((ended and (len(results) >= least or sys.argv[1:]), 'the program runs all of its checks', text))
     setup.server.kill9()
     return results
 
@@ -62,7 +62,7 @@ def run(setup, checks, least):
 def main():
     begin = time.time()
     problem = goclient.build()
-    if not TAP.ok(problem == '', 'built', problem):
+    if not TAP.ok(problem == '', 'the Go client program builds', problem):
         TAP.done()
     print('# built in %.0f s' % (time.time() - begin))
     begin = time.time()

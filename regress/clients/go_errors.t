@@ -112,7 +112,7 @@ def test_death(cluster, member):
 
 def main():
     problem = goclient.build()
-    if not TAP.ok(problem == '', 'built', problem):
+    if not TAP.ok(problem == '', 'the Go client program builds', problem):
         TAP.done()
     cluster = Cluster(3, links=True, kind=Member).start()
     member = cluster.followers()[0]

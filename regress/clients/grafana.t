@@ -45,7 +45,7 @@ def run(connection, target):
 
 def check(connection, panel):
     for target in panel['targets']:
-        name = '%s (%s)' % (panel['title'], panel['type'])
+        name = 'the query of the panel %s (%s) returns usable rows' % (panel['title'], panel['type'])
         try:
             columns, rows = run(connection, target)
         except (psycopg.Error, ValueError) as error:
@@ -61,7 +61,7 @@ def check(connection, panel):
 def main():
     console = consoles.Console()
     done = console.psql("CREATE USER grafana PASSWORD 'secret' IN ROLE clav_console, clav_status", user='root')
-    TAP.ok(done.returncode == 0, 'the user of the README', done.stderr)
+    TAP.ok(done.returncode == 0, 'the Grafana user of the README can be created', done.stderr)
     for _ in range(3):
         console.psql("PUT '/other' 'x'")
     with open(DASHBOARD) as file:
@@ -73,7 +73,7 @@ def main():
         TAP.equal(claviger.wait_until(calls), 3, 'the admin worker keeps the history of calls')
         for panel in dashboard['panels']:
             check(connection, panel)
-        TAP.equal(connection.execute('SELECT key FROM keys').fetchall(), [], 'this user sees no keys')
+        TAP.equal(connection.execute('SELECT key FROM keys').fetchall(), [], 'the Grafana user sees no keys')
     console.server.kill9()
     TAP.done()
 

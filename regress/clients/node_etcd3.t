@@ -30,7 +30,8 @@ def run(setup):
         ok = line.startswith('ok ')
         name, _, why = line.split('ok ', 1)[1].partition(': ') if not ok else (line[3:], '', '')
         TAP.ok(ok, setup.name + ': ' + name, why)
-    TAP.ok(done.returncode == 0 and len(lines) > 10, setup.name + ': all of it was run', done.stdout + done.stderr)
+    TAP.ok(done.returncode == 0 and len(lines) > 10, setup.name + ': the program runs all of its checks',
+           done.stdout + done.stderr)
 
 
 def main():

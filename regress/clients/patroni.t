@@ -51,29 +51,34 @@ def bootstrap(one, two):
     TAP.equal(one.sql('CREATE TABLE t (n int)') or one.sql('INSERT INTO t VALUES (1) RETURNING n'), '1', 'the primary takes writes')
     TAP.ok(wait_for(lambda: two.sql('SELECT n FROM t') == '1', 120) is not None, 'what the primary writes is on the replica')
     status, text = patronictl(two, 'list')
-    return TAP.ok(status == 0 and 'Leader' in text and 'Replica' in text, 'patronictl list', text)
+    return TAP.ok(status == 0 and 'Leader' in text and 'Replica' in text, 'patronictl list shows a leader and a replica',
+                  text)
 
 
 def switchover(one, two):
     status, text = patronictl(one, 'switchover', '--leader', 'one', '--candidate', 'two', '--force')
     # it looks for the new leader for some seconds only; we look longer
     TAP.ok(status == 0 and ('Successfully switched over' in text or 'Switchover status unknown' in text),
-           'patronictl switchover', text)
-    TAP.ok(wait_for(lambda: two.role() == 'primary', 240) is not None, 'the second member is primary', two.log_end())
-    TAP.ok(wait_for(lambda: one.role() == 'replica', 240) is not None, 'the first member is its replica', one.log_end())
+           'patronictl switchover succeeds', text)
+    TAP.ok(wait_for(lambda: two.role() == 'primary', 240) is not None,
+           'the second member is primary after the switchover', two.log_end())
+    TAP.ok(wait_for(lambda: one.role() == 'replica', 240) is not None,
+           'the first member is a replica after the switchover', one.log_end())
     TAP.equal(two.sql('INSERT INTO t VALUES (2) RETURNING n'), '2', 'the new primary takes writes')
-    TAP.ok(wait_for(lambda: one.sql('SELECT count(*) FROM t') == '2', 120) is not None, 'and the new replica has them')
+    TAP.ok(wait_for(lambda: one.sql('SELECT count(*) FROM t') == '2', 120) is not None,
+           'the new replica receives the writes of the new primary')
 
 
 def leader_loss(one, two, ctl):
     leader = ctl.raw('get', '--print-value-only', '/service/demo/leader')[1].decode().strip()
-    TAP.equal(leader, 'two', 'the key of the leader names it')
+    TAP.equal(leader, 'two', 'the leader key contains the name of the primary')
     two.kill()
     took = wait_for(lambda: one.role() == 'primary', TTL + 240)
     TAP.ok(took is not None, 'the leader is gone: the other member is primary', one.log_end())
     print('# after %s s, with a TTL of %d s' % (took and round(took, 1), TTL))
-    TAP.equal(one.sql('SELECT count(*) FROM t'), '2', 'nothing is lost')
-    TAP.equal(one.sql('INSERT INTO t VALUES (3) RETURNING n'), '3', 'it takes writes')
+    TAP.equal(one.sql('SELECT count(*) FROM t'), '2', 'no row is lost in the failover')
+    TAP.equal(one.sql('INSERT INTO t VALUES (3) RETURNING n'), '3',
+              'the promoted member accepts writes after the failover')
     two.start()
     TAP.ok(wait_for(lambda: two.role() == 'replica' and two.sql('SELECT count(*) FROM t') == '3', 240) is not None,
            'the lost member comes back as a replica', two.log_end())

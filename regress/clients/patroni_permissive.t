@@ -37,12 +37,13 @@ def trial(cluster, one, two):
     TAP.equal(ask(cluster[0], "SELECT access FROM usage WHERE username = 'patroni'"), [], 'the running Patroni does not log in')
 
     # in a pause, Patroni leaves PostgreSQL running when it stops
-    TAP.like(patronictl(one, 'pause', '--wait')[1], 'Success', 'patronictl pause')
+    TAP.like(patronictl(one, 'pause', '--wait')[1], 'Success', 'patronictl pause succeeds')
     one.stop()
     one.start()
     becomes(one, 'primary', 'Patroni starts again')
-    TAP.like(patronictl(one, 'resume', '--wait')[1], 'Success', 'patronictl resume')
-    TAP.equal(cluster[0].console().error('AUTH ENABLE'), '55000', 'the calls before the restart stop AUTH ENABLE')
+    TAP.like(patronictl(one, 'resume', '--wait')[1], 'Success', 'patronictl resume succeeds')
+    TAP.equal(cluster[0].console().error('AUTH ENABLE'), '55000',
+              'anonymous calls from before the restart make AUTH ENABLE fail')
     ask(cluster[0], 'DISCARD USAGE FOR ANONYMOUS')
     leastprivilege.grant_suggested(TAP, cluster, 'patroni')
     cluster.wait(lambda: leastprivilege.watches(cluster, 'patroni'), 'the watch of Patroni')
@@ -52,9 +53,9 @@ def trial(cluster, one, two):
     two.start()
     becomes(two, 'replica', 'a new member joins')
     TAP.equal((one.role(), one.postmaster()), ('primary', postmaster), 'PostgreSQL has run all the time')
-    TAP.ok(watches <= leastprivilege.watches(cluster, 'patroni'), 'the watch goes on')
+    TAP.ok(watches <= leastprivilege.watches(cluster, 'patroni'), 'the watch of Patroni survives AUTH ENABLE')
     print('# ' + patronictl(one, 'switchover', '--leader', 'one', '--candidate', 'two', '--force')[1].replace('\n', '\n# '))
-    becomes(two, 'primary', 'a switchover')
+    becomes(two, 'primary', 'a switchover succeeds with the suggested permissions')
     TAP.equal((leastprivilege.refusals(cluster), [claviger.metric(member, 'claviger_permission_denied_total') for member in cluster]),
               ([], [0] * 3), 'no call was refused')
 

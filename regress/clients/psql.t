@@ -23,7 +23,8 @@ def says(console, command, *expected, user='app'):
     """Checks that the output has a line for each pattern, in this order, and that no error is reported."""
     done = console.psql(command, user=user)
     found = re.search(r'.*\n'.join('(?:%s)' % line for line in expected), done.stdout, re.S)
-    TAP.ok(done.returncode == 0 and found and done.stderr == '', command.split('\n')[0], done.stdout + done.stderr)
+    TAP.ok(done.returncode == 0 and found and done.stderr == '', command.split('\n')[0] + ' prints the expected output',
+           done.stdout + done.stderr)
 
 
 def backslash_commands(console):
@@ -37,7 +38,8 @@ def backslash_commands(console):
     says(console, r'\d+ keys', r' key +\| text .* The key')
     says(console, r'\dvS pg_cl*', r' pg_catalog \| pg_class +\| view')
     done = console.psql(r'\dt')
-    TAP.ok(done.returncode == 0 and 'ERROR' not in done.stderr, r'\dt, which lists no views', done.stderr)
+    TAP.ok(done.returncode == 0 and 'ERROR' not in done.stderr, r'\dt succeeds although there are only views',
+           done.stderr)
     says(console, r'\dn', r' public \| root')
     says(console, r'\dp keys', r' public \| keys +\| view')
     says(console, r'\conninfo', r'connected to database "claviger" as user "app"')
@@ -50,13 +52,15 @@ def queries(console):
     done = console.psql("\\set VERBOSITY verbose\nselect * from nothing")
     TAP.ok('ERROR:  42P01: relation "nothing" does not exist' in done.stderr, 'an error has its SQLSTATE', done.stderr)
     done = console.psql("\\set VERBOSITY verbose\nput '/other' 'x'")
-    TAP.ok('ERROR:  42501: ' in done.stderr, 'a write without the permission', done.stderr)
+    TAP.ok('ERROR:  42501: ' in done.stderr, 'a write without permission fails with SQLSTATE 42501', done.stderr)
     done = console.psql('select key\n  from keys wher true')
-    TAP.ok('LINE 2:   from keys wher true\n                         ^' in done.stderr, 'the caret below a syntax error', done.stderr)
+    TAP.ok('LINE 2:   from keys wher true\n                         ^' in done.stderr,
+           'a caret marks the position of a syntax error', done.stderr)
     path = os.path.join(console.server.dir, 'keys.csv')
     done = console.psql("\\copy (select key, value from keys where key > '/app/a') to '%s' csv header" % path)
     with open(path) as file:
-        TAP.equal((done.stdout, file.read()), ('COPY 2\n', 'key,value\n/app/b,two\n/app/c,three\n'), r'\copy (select ..) to')
+        TAP.equal((done.stdout, file.read()), ('COPY 2\n', 'key,value\n/app/b,two\n/app/c,three\n'),
+                  r'\copy writes the result of a query to a CSV file')
 
 
 def watch(console):
@@ -123,7 +127,7 @@ def completion(console):
             ("grant read on prefix '/a/' to ap\t", 'app '),
             ('show application_\t', 'application_name ')):
         terminal.type(ERASE_LINE + typed)
-        TAP.ok(terminal.wait_for(re.escape(completed)), 'completion: ' + typed.strip(), terminal.text)
+        TAP.ok(terminal.wait_for(re.escape(completed)), 'the Tab key completes: ' + typed.strip(), terminal.text)
     terminal.close()
 
 
@@ -134,9 +138,10 @@ def password(console):
     for _ in range(2):
         terminal.wait_for(r'(password for user "app"|again): $')
         terminal.type('new-secret\n')
-    TAP.ok(terminal.wait_for("use ALTER USER u PASSWORD '...'"), r'\password says what to do', terminal.text)
+    TAP.ok(terminal.wait_for("use ALTER USER u PASSWORD '...'"), r'\password advises the use of ALTER USER',
+           terminal.text)
     terminal.close()
-    TAP.equal(console.psql('select 1', '-At').stdout, '1\n', r'\password has changed nothing')
+    TAP.equal(console.psql('select 1', '-At').stdout, '1\n', r'\password leaves the password unchanged')
 
 
 def main():

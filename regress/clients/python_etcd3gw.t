@@ -27,16 +27,20 @@ def connect(setup):
 
 def keys_and_values(c, s):
     c.put('app/a', 'one')
-    TAP.equal(c.get('app/a'), [b'one'], s + 'put and get')
-    TAP.equal(c.get('app/none'), [], s + 'get of nothing')
+    TAP.equal(c.get('app/a'), [b'one'], s + 'get returns the value that put stored')
+    TAP.equal(c.get('app/none'), [], s + 'get of a missing key returns no values')
     c.put('app/b', 'two')
     value, meta = c.get('app/b', metadata=True)[0]
-    TAP.equal((value, meta['key'], meta['version']), (b'two', b'app/b', '1'), s + 'get with metadata')
+    TAP.equal((value, meta['key'], meta['version']), (b'two', b'app/b', '1'),
+              s + 'get with metadata returns the key and its version')
     TAP.equal([v for v, _ in c.get_prefix('app/', sort_order='descend', sort_target='key')], [b'two', b'one'],
-              s + 'get_prefix, sorted')
-    TAP.equal((c.create('app/a', 'x'), c.create('app/c', 'x')), (False, True), s + 'create')
-    TAP.equal((c.replace('app/a', 'wrong', 'x'), c.replace('app/a', 'one', 'four')), (False, True), s + 'replace')
-    TAP.equal((c.delete('app/a'), c.delete('app/a'), c.delete_prefix('app/')), (True, False, True), s + 'delete, delete_prefix')
+              s + 'get_prefix returns keys in descending order')
+    TAP.equal((c.create('app/a', 'x'), c.create('app/c', 'x')), (False, True),
+              s + 'create succeeds only for a missing key')
+    TAP.equal((c.replace('app/a', 'wrong', 'x'), c.replace('app/a', 'one', 'four')), (False, True),
+              s + 'replace succeeds only if the old value matches')
+    TAP.equal((c.delete('app/a'), c.delete('app/a'), c.delete_prefix('app/')), (True, False, True),
+              s + 'delete and delete_prefix report whether they deleted a key')
 
 
 def transactions(c, s):
@@ -47,7 +51,8 @@ def transactions(c, s):
         'compare': [{'key': key, 'result': 'EQUAL', 'target': 'VALUE', 'value': _encode('1')}],
         'success': [{'request_put': {'key': key, 'value': _encode('2')}}],
         'failure': [{'request_range': {'key': key}}]})
-    TAP.equal((done.get('succeeded'), c.get('app/t')), (True, [b'2']), s + 'transaction')
+    TAP.equal((done.get('succeeded'), c.get('app/t')), (True, [b'2']),
+              s + 'a transaction whose comparison holds runs its success branch')
 
 
 def watches(c, s):
@@ -57,11 +62,12 @@ def watches(c, s):
     c.delete('app/w/1')
     got = [next(events) for _ in range(3)]
     TAP.equal([(e.get('type', 'PUT'), e['kv'].get('value')) for e in got], [('PUT', b'x'), ('PUT', b'y'), ('DELETE', None)],
-              s + 'watch_prefix')
+              s + 'watch_prefix delivers puts and deletes in order')
     cancel()
     other = connect_again(c)
     with setups.Repeated(lambda: other.put('app/w/3', 'late')):
-        TAP.equal(c.watch_once('app/w/3', timeout=30 * claviger.SLOW)['kv']['value'], b'late', s + 'watch_once')
+        TAP.equal(c.watch_once('app/w/3', timeout=30 * claviger.SLOW)['kv']['value'], b'late',
+                  s + 'watch_once returns the next event')
 
 
 def connect_again(c):
@@ -76,22 +82,22 @@ def connect_again(c):
 def leases(c, s):
     lease = c.lease(6000)
     c.put('app/l', 'x', lease=lease)
-    TAP.ok(lease.ttl() > 5900 and lease.keys() == [b'app/l'], s + 'lease, its time and keys')
-    TAP.equal(lease.refresh(), 6000, s + 'lease refreshed')
+    TAP.ok(lease.ttl() > 5900 and lease.keys() == [b'app/l'], s + 'a lease reports its remaining TTL and its keys')
+    TAP.equal(lease.refresh(), 6000, s + 'refreshing a lease restores its TTL')
     lease.revoke()
-    TAP.equal(c.get('app/l'), [], s + 'lease revoked with its key')
+    TAP.equal(c.get('app/l'), [], s + 'revoking a lease deletes its key')
 
 
 def locks(c, s):
     with c.lock('app/lock', ttl=60) as lock:
-        TAP.ok(lock.is_acquired(), s + 'lock')
-        TAP.ok(not c.lock('app/lock', ttl=60).acquire(), s + 'the lock is held')
-    TAP.ok(c.lock('app/lock', ttl=60).acquire(), s + 'the lock is free again')
+        TAP.ok(lock.is_acquired(), s + 'a free lock is acquired')
+        TAP.ok(not c.lock('app/lock', ttl=60).acquire(), s + 'a lock that is held cannot be acquired')
+    TAP.ok(c.lock('app/lock', ttl=60).acquire(), s + 'a released lock can be acquired again')
 
 
 def cluster(c, s, setup):
-    TAP.equal([m['clientURLs'] for m in c.members()], [[setup.url]], s + 'members')
-    TAP.ok(c.status()['version'].startswith('3.'), s + 'status')
+    TAP.equal([m['clientURLs'] for m in c.members()], [[setup.url]], s + 'the member list contains the client URL')
+    TAP.ok(c.status()['version'].startswith('3.'), s + 'the status contains an etcd 3 version')
 
 
 def permissions(c, s):
@@ -101,7 +107,7 @@ def permissions(c, s):
             said = 'nothing'
         except Exception as error:
             said = getattr(error, 'detail_text', None) or str(error)
-        TAP.ok('permission denied' in said, s + 'no right to %s another key' % name, said)
+        TAP.ok('permission denied' in said, s + '%s of a key without permission is denied' % name, said)
 
 
 def main():

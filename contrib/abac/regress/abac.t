@@ -42,34 +42,45 @@ def test_rules():
         '\tdeny readwrite everything           for user eve    unless role root',
         'deny  read       key    "a \\"b\\\\ #"  for user "/x/"',
         'allow read       prefix /public/      for role guest'))
-    TAP.ok(module.started and module.log == '', 'starts', module.log)
+    TAP.ok(module.started and module.log == '', 'the module starts with valid rules and logs nothing', module.log)
     prod = 'deny', 'write', b'/prod/', b'/prod0'
     for what, got, want in (
-            ('a role', limits(module, 'ann', 'dev', 'ops'), [prod]),
-            ('other roles', limits(module, 'ann', 'op', 'opss'), []),
-            ('inside the network', limits(module, 'ann', 'ops', address='10.255.0.1'), []),
-            ('outside of it', limits(module, 'ann', 'ops', address='11.0.0.1'), [prod]),
-            ('IPv4 as IPv6', limits(module, 'ann', 'ops', address='::ffff:10.0.0.1'), []),
-            ('the Unix socket', limits(module, 'ann', 'ops', address='local'), [prod]),
-            ('a regular expression', limits(module, 'ci-7'), [('deny', 'read', b'/secrets/root', b'')]),
-            ('which does not match', limits(module, 'xci-7'), []),
-            ('everything', limits(module, 'eve'), [('deny', 'readwrite', b'\0', b'\0')]),
-            ('an exception', limits(module, 'eve', 'root'), []),
-            ('quotation marks', limits(module, '/x/'), [('deny', 'read', b'a "b\\ #', b'')]),
-            ('allow', limits(module, 'bob', 'guest'), [('allow', 'read', b'/public/', b'/public0')])):
+            ('a rule for a role applies to a user with that role', limits(module, 'ann', 'dev', 'ops'), [prod]),
+            ('a rule for a role does not apply to roles with similar names', limits(module, 'ann', 'op', 'opss'), []),
+            ('"unless address" exempts a client inside the network', limits(module, 'ann', 'ops', address='10.255.0.1'),
+             []),
+            ('"unless address" does not exempt a client outside the network',
+             limits(module, 'ann', 'ops', address='11.0.0.1'), [prod]),
+            ('an IPv4-mapped IPv6 address matches an IPv4 network',
+             limits(module, 'ann', 'ops', address='::ffff:10.0.0.1'), []),
+            ('a client on the Unix socket does not match an IP network', limits(module, 'ann', 'ops', address='local'),
+             [prod]),
+            ('a rule applies to a user who matches its regular expression', limits(module, 'ci-7'),
+             [('deny', 'read', b'/secrets/root', b'')]),
+            ('a rule does not apply to a user who does not match its regular expression', limits(module, 'xci-7'), []),
+            ('"everything" covers the whole key space', limits(module, 'eve'), [('deny', 'readwrite', b'\0', b'\0')]),
+            ('"unless role" exempts a user with that role', limits(module, 'eve', 'root'), []),
+            ('quoted keys and user names are taken literally', limits(module, '/x/'),
+             [('deny', 'read', b'a "b\\ #', b'')]),
+            ('an allow rule is reported with its range', limits(module, 'bob', 'guest'),
+             [('allow', 'read', b'/public/', b'/public0')])):
         TAP.equal(got, ('ok', want), what)
     TAP.equal([module.ask('limit', user).text for user in ('ci-7', '/x/')],
               ['line 4: deny  read       key    /secrets/root for user /^ci-/\n',
-               'line 6: deny  read       key    "a \\"b\\\\ #"  for user "/x/"\n'], 'rules are named without comments')
+               'line 6: deny  read       key    "a \\"b\\\\ #"  for user "/x/"\n'],
+              'a rule is identified by its line and text, without its comment')
     long = Module('abac', file=rules('deny\tread key x%s for all' % ('ä' * 100)))
-    TAP.equal(long.ask('limit', 'ann').text, 'line 1: deny read key x' + 'ä' * 88 + '?\n', 'a long name is cut')
+    TAP.equal(long.ask('limit', 'ann').text, 'line 1: deny read key x' + 'ä' * 88 + '?\n',
+              'the text that identifies a long rule is truncated')
     slow = Module('abac', file=rules('deny read everything for user /^(a|aa)+$/'))
-    TAP.equal(limits(slow, 'a' * 60 + '!')[0], 'unavailable', 'a search that reaches a limit gives no access')
+    TAP.equal(limits(slow, 'a' * 60 + '!')[0], 'unavailable',
+              'access is denied if a regular expression exceeds its match limit')
     for address in ('', 'x', '1.2.3', '10.0.0.1.1', '10.0.0.1/8', ':' * 100, '1' * 1000):
         module.log = ''
         result = limits(module, 'ann', 'ops', address=address)[0]
-        TAP.ok(result == 'unavailable' and 'is malformed' in module.log, 'no access from %.20r' % address, module.log)
-    TAP.equal(module.stop(), 0, 'ends with the socket')
+        TAP.ok(result == 'unavailable' and 'is malformed' in module.log,
+               'access is denied from the malformed address %.20r' % address, module.log)
+    TAP.equal(module.stop(), 0, 'the module exits cleanly when its socket is closed')
 
 
 def test_networks():
@@ -78,16 +89,17 @@ def test_networks():
     for address, want in (('192.0.2.7', '0.0.0.0/0 192.0.2.7 192.0.2.0/29'), ('192.0.2.8', '0.0.0.0/0'),
                           ('local', 'local'), ('2001:db8::7', '::/0 2001:db8::/33 2001:db8::7'),
                           ('2001:db8:8000::7', '::/0')):
-        TAP.equal(keys(module, 'ann', address=address), want, 'networks of ' + address)
+        TAP.equal(keys(module, 'ann', address=address), want,
+                  'exactly the networks that contain the address match: ' + address)
     module.stop()
 
 
 def test_size():
     module = Module('abac', file=rules('deny read key %s for all' % ('a' * 990), 'deny read key %s for all' % ('b' * 990),
                                        'deny read key %s for role big' % ('c' * 20)))
-    TAP.equal(len(limits(module, 'ann')[1]), 2, 'almost 2000 bytes of keys')
-    TAP.ok(limits(module, 'ann', 'big') == ('refused', []) and '2000 bytes' in module.log, 'no access with more',
-           module.log)
+    TAP.equal(len(limits(module, 'ann')[1]), 2, 'rules with almost 2000 bytes of keys apply to one user')
+    TAP.ok(limits(module, 'ann', 'big') == ('refused', []) and '2000 bytes' in module.log,
+           'a user whose rules exceed 2000 bytes is denied access', module.log)
     module.stop()
 
 
@@ -117,7 +129,8 @@ def test_windows():
         run = subprocess.run(['faketime', '-f', at, os.path.join(claviger.BINDIR, 'clav_module'), 'abac',
                               'file=' + path('rules'), 'limits', 'ann'], env=dict(os.environ, TZ='UTC'),
                              stdout=subprocess.PIPE, text=True, timeout=60 * claviger.SLOW)
-        TAP.equal(run.stdout.split()[3::4], ['[%s,' % key for key in want.split()], 'windows at %s UTC' % at)
+        TAP.equal(run.stdout.split()[3::4], ['[%s,' % key for key in want.split()],
+                  'the right time windows are in effect at %s UTC' % at)
 
 
 def test_recheck():
@@ -134,8 +147,9 @@ def test_recheck():
     for user in ('ann', 'bob'):
         before = clock.time()
         report = module.ask('limit', user)
-        TAP.ok(end - clock.time() - 1 < report.recheck < end - before + 2, 'asked again for %s when the minute ends' % user, report)
-    TAP.equal(module.ask('limit', 'eve').recheck, 0, 'and not for later windows')
+        TAP.ok(end - clock.time() - 1 < report.recheck < end - before + 2,
+               'a recheck of %s is requested for the time when a window begins or ends' % user, report)
+    TAP.equal(module.ask('limit', 'eve').recheck, 0, 'no recheck is requested for a window that is over a minute away')
     module.stop()
 
 
@@ -143,28 +157,31 @@ def test_changes():
     module = Module('abac', file=rules('deny read key a for all'))
     begin = time.monotonic()
     rules('deny read key b for all')
-    TAP.ok(module.wait_for(lambda: module.rechecks == 1), 'a change lets the server ask again about all users')
+    TAP.ok(module.wait_for(lambda: module.rechecks == 1), 'a change of the rules file triggers a recheck of all users')
     if LONG:
-        TAP.ok(time.monotonic() - begin < claviger.SLOW, 'soon', time.monotonic() - begin)
-    TAP.equal(keys(module, 'ann'), 'b', 'the new rules are in force')
+        TAP.ok(time.monotonic() - begin < claviger.SLOW, 'a change of the rules file is noticed within a second',
+               time.monotonic() - begin)
+    TAP.equal(keys(module, 'ann'), 'b', 'the rules of a changed file take effect')
 
     rules('deny read key c for all', 'deny read key d fro all')
     TAP.ok(module.wait_for(lambda: 'remain in effect' in module.log) and
-           path('rules') + ', line 2, column 17: expected for' in module.log, 'a mistake is logged with its position',
-           module.log)
-    TAP.equal(keys(module, 'ann'), 'b', 'the old rules stay')
+           path('rules') + ', line 2, column 17: expected for' in module.log,
+           'a syntax error is logged with its line and column', module.log)
+    TAP.equal(keys(module, 'ann'), 'b', 'the old rules remain in effect after a syntax error')
     for what, text, words in (('an empty file', '', 'newline'), ('half a file', 'deny read key c for all', 'newline'),
                               ('a zero byte', 'deny read key c for all\n\0\n', 'zero byte')):
         module.log = ''
         write('rules', text)
-        TAP.ok(module.wait_for(lambda: 'remain in effect' in module.log) and words in module.log, what + ' is refused',
-               module.log)
+        TAP.ok(module.wait_for(lambda: 'remain in effect' in module.log) and words in module.log,
+               what + ' is rejected as the new rules file', module.log)
     module.log = ''
     os.unlink(path('rules'))
-    TAP.ok(module.wait_for(lambda: 'No such file' in module.log), 'a file that is gone is reported', module.log)
-    TAP.equal([keys(module, 'ann'), module.rechecks], ['b', 1], 'the old rules stay')
+    TAP.ok(module.wait_for(lambda: 'No such file' in module.log), 'a missing rules file is logged', module.log)
+    TAP.equal([keys(module, 'ann'), module.rechecks], ['b', 1],
+              'the old rules remain in effect while the file is invalid or missing')
     rules('# none')
-    TAP.ok(module.wait_for(lambda: module.rechecks == 2) and keys(module, 'ann') == '', 'a comment alone ends all rules')
+    TAP.ok(module.wait_for(lambda: module.rechecks == 2) and keys(module, 'ann') == '',
+           'a file that contains only a comment removes all rules')
     module.stop()
 
 
@@ -201,12 +218,14 @@ def test_mistakes():
             (24, 'control character', 'deny read key a for all\r')):
         run = try_module('abac', {'file': rules('', line)}, 'start')
         TAP.ok(run.returncode == 1 and ', line 2, column %d: ' % column in run.stderr and reason in run.stderr,
-               'no start: %.60r' % line, run.stderr)
+               'the module does not start with the rule %.60r' % line, run.stderr)
     os.truncate(path('rules'), 1 << 30)
-    TAP.ok('larger than' in try_module('abac', {'file': path('rules')}, 'start').stderr, 'no start: a huge file')
+    TAP.ok('larger than' in try_module('abac', {'file': path('rules')}, 'start').stderr,
+           'the module does not start with a huge rules file')
     os.unlink(path('rules'))
     os.mkfifo(path('rules'))
-    TAP.ok('not a regular file' in try_module('abac', {'file': path('rules')}, 'start').stderr, 'no start: a pipe')
+    TAP.ok('not a regular file' in try_module('abac', {'file': path('rules')}, 'start').stderr,
+           'the module does not start if the rules file is a pipe')
 
 
 test_rules()

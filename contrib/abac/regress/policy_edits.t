@@ -52,14 +52,15 @@ def main():
             deny(path, client, 'unrelated%d' % i)
     finally:
         is_over.set()
-    TAP.equal([writer.exception() for writer in writers], [None] * 4, 'writes get their real results')
+    TAP.equal([writer.exception() for writer in writers], [None] * 4,
+              'concurrent writes succeed exactly once while the policy is edited')
 
     deny(path, client, 'closed')
     for key in watches:
         member.put(key, 'later')
     TAP.equal(told(watches['open']), 'later', 'a watch that is still permitted continues')
-    TAP.like(told(watches['closed']), DENIED, 'a forbidden one is canceled')
-    TAP.equal(member.stop(), 0, 'the server stops in order')
+    TAP.like(told(watches['closed']), DENIED, 'a watch that the new policy forbids is canceled')
+    TAP.equal(member.stop(), 0, 'the server shuts down cleanly after the policy edits')
     TAP.done()
 
 

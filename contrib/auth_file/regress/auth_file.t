@@ -40,7 +40,8 @@ def start_fails(words, what, *lines):
     """The module does not start with this file, and says why."""
     write(USERS, *lines)
     run = try_module('auth_file', {'file': USERS}, 'start')
-    TAP.ok(run.returncode == 1 and words in run.stderr and 'secret' not in run.stderr, 'no start: ' + what, run.stderr)
+    TAP.ok(run.returncode == 1 and words in run.stderr and 'secret' not in run.stderr,
+           'the module does not start if the file contains ' + what, run.stderr)
 
 
 def processor_seconds(module):
@@ -64,22 +65,24 @@ def test_logins():
           'sam:' + SHA512, 'off:*:reader')
     write(TOKENS, '%s:robot:reader' % hashlib.sha256(TOKEN.encode()).hexdigest())
     module = Module('auth_file', file=USERS, tokens=TOKENS)
-    TAP.ok(module.started and module.log == '', 'starts', module.log)
+    TAP.ok(module.started and module.log == '', 'the module starts and logs nothing', module.log)
     TAP.equal(who(module.login('ann', 'argon secret')), ('ok', 'ann', False, ['reader', 'writer']),
-              'Argon2, with roles')
-    TAP.equal(who(module.login('bob', 'bcrypt secret')), ('ok', 'bob', True, []), 'bcrypt, a user of the server')
-    TAP.equal(module.login('eve', 'yescrypt secret').result, 'ok', 'yescrypt')
-    TAP.equal(module.login('sam', 'sha512 secret').result, 'ok', 'SHA-512')
+              'a user with an Argon2 hash logs in and gets the listed roles')
+    TAP.equal(who(module.login('bob', 'bcrypt secret')), ('ok', 'bob', True, []),
+              'a user with a bcrypt hash and no roles logs in as a stored user')
+    TAP.equal(module.login('eve', 'yescrypt secret').result, 'ok', 'a user with a yescrypt hash logs in')
+    TAP.equal(module.login('sam', 'sha512 secret').result, 'ok', 'a user with a SHA-512 hash logs in')
     for user, password in (('ann', 'bcrypt secret'), ('bob', ''), ('eve', 'x'), ('sam', 'x' * 1000), ('off', '*'),
                            ('off', 'argon secret'), ('nobody', 'argon secret'), ('# a comment', ''), ('ann:', 'x')):
-        TAP.equal(module.login(user, password).result, 'refused', 'refused: %s with %.16r' % (user, password))
+        TAP.equal(module.login(user, password).result, 'refused',
+                  'the login of %s with the password %.16r is rejected' % (user, password))
     robot = ('ok', 'robot', False, ['reader'])
-    TAP.equal(who(module.login(token=TOKEN)), robot, 'a token')
-    TAP.equal(who(module.login('token', TOKEN)), robot, 'a token as password of "token"')
+    TAP.equal(who(module.login(token=TOKEN)), robot, 'a listed token logs in with its user and roles')
+    TAP.equal(who(module.login('token', TOKEN)), robot, 'a token is accepted as the password of the user "token"')
     TAP.equal([module.login(token=TOKEN + 'x').result, module.login('token', 'x').result],
               ['not mine', 'not mine'], 'an unknown token is left to the next rule')
     TAP.ok('secret' not in module.log and TOKEN not in module.log, 'no secret is logged')
-    TAP.equal(module.stop(), 0, 'ends with the socket')
+    TAP.equal(module.stop(), 0, 'the module exits cleanly when its socket is closed')
 
 
 def test_equal_time():
@@ -88,7 +91,8 @@ def test_equal_time():
     known = seconds_of_refusal(module, 'ann')
     for user in ('nobody', 'off'):
         seconds = seconds_of_refusal(module, user)
-        TAP.ok(known / 2 < seconds < known * 2, 'as slow as a wrong password: ' + user, '%f, %f' % (known, seconds))
+        TAP.ok(known / 2 < seconds < known * 2,
+               'a rejection takes as much CPU time as for a wrong password: user ' + user, '%f, %f' % (known, seconds))
     module.stop()
 
 
@@ -117,18 +121,19 @@ def test_changes():
     write(TOKENS)
     module = Module('auth_file', file=USERS, tokens=TOKENS)
     write(USERS, 'bob:' + ARGON)
-    TAP.ok(module.wait_for(lambda: module.rechecks == 1), 'a change lets the server ask again about tokens')
-    TAP.equal(module.login('ann', 'argon secret').result, 'refused', 'the user who was removed stays outside')
+    TAP.ok(module.wait_for(lambda: module.rechecks == 1), 'a change of the file triggers a recheck of tokens')
+    TAP.equal(module.login('ann', 'argon secret').result, 'refused', 'a user who was removed from the file is rejected')
 
     write(USERS, 'ann:' + ARGON, 'bob:nonsense')
     TAP.ok(module.wait_for(lambda: 'remain in effect' in module.log) and USERS + ', line 2: ' in module.log,
            'a broken file is reported with its line', module.log)
     TAP.equal([module.login(user, 'argon secret').result for user in ('ann', 'bob')], ['refused', 'ok'],
-              'the table stays as it was')
+              'the previous users remain in effect while the file is malformed')
     module.log = ''
     os.unlink(USERS)
-    TAP.ok(module.wait_for(lambda: 'No such file' in module.log), 'a file that is gone is reported', module.log)
-    TAP.equal(module.login('bob', 'argon secret').result, 'ok', 'the table stays as it was')
+    TAP.ok(module.wait_for(lambda: 'No such file' in module.log), 'a missing user file is logged', module.log)
+    TAP.equal(module.login('bob', 'argon secret').result, 'ok',
+              'the previous users remain in effect while the file is missing')
 
     # A busy machine may stop the writer for so long that the file seems complete.
     for _ in range(10):
@@ -137,20 +142,21 @@ def test_changes():
             break
     if TAP.requires(is_conclusive, 'the machine is too busy to write a file without pauses'):
         TAP.equal(result, 'ok', 'a file is not read while it grows')
-    TAP.ok(module.wait_for(lambda: module.login('ann', 'argon secret').result == 'ok'), 'but when it is complete')
+    TAP.ok(module.wait_for(lambda: module.login('ann', 'argon secret').result == 'ok'),
+           'a file written in place is read once it is complete')
 
     write(TOKENS, '%s:ann' % hashlib.sha256(TOKEN.encode()).hexdigest())
     TAP.ok(module.wait_for(lambda: module.login(token=TOKEN).user == 'ann'),
-           'a new token is good soon')
+           'a token becomes valid after it is added to the file')
     write(TOKENS)
     TAP.ok(module.wait_for(lambda: module.login(token=TOKEN).result == 'not mine'),
-           'and invalid soon after it was removed')
+           'a token becomes invalid after it is removed from the file')
     module.stop()
 
 
 def test_faults():
-    start_fails('line 2: the line has no colon', 'no colon', '#', 'secret')
-    start_fails('line 1: the password hash is weak, or is not supported', 'a password in clear', 'ann:secret')
+    start_fails('line 2: the line has no colon', 'a line without a colon', '#', 'secret')
+    start_fails('line 1: the password hash is weak, or is not supported', 'a plaintext password', 'ann:secret')
     start_fails('is weak', 'a weak hash', 'ann:' + MD5)
     start_fails('malformed', 'half a hash', 'ann:$argon2id$v=19$m=64')
     start_fails('1 GB', 'a hash that needs too much memory', 'ann:' + ARGON.replace('m=64', 'm=99999999'))
@@ -159,33 +165,35 @@ def test_faults():
     start_fails('control character', 'a carriage return within a line', 'ann:*\rbob:*')
     start_fails('a role is empty', 'an empty role', 'ann:*:a,,b')
     start_fails('a role is empty', 'a colon without roles', 'ann:*:')
-    start_fails('before the first colon is empty', 'no name', ':*')
+    start_fails('before the first colon is empty', 'an empty user name', ':*')
     os.truncate(USERS, 1 << 30)
     run = Module('auth_file', file=USERS)
-    TAP.ok(not run.started and 'larger than' in run.log, 'no start: a huge file', run.log)
+    TAP.ok(not run.started and 'larger than' in run.log, 'the module does not start with a huge file', run.log)
     run.stop()
     os.unlink(USERS)
     os.mkfifo(USERS)
     run = Module('auth_file', file=USERS)
-    TAP.ok(not run.started and 'not a regular file' in run.log, 'no start, and no wait: a pipe', run.log)
+    TAP.ok(not run.started and 'not a regular file' in run.log,
+           'the module neither starts nor blocks if the file is a pipe', run.log)
     run.stop()
     os.unlink(USERS)
 
     write(USERS, 'ann:$argon2id$v=19$m=64,t=1,p=1$!$!', mode=0o644)
     write(TOKENS, 'ABC:ann')
     run = Module('auth_file', file=USERS, tokens=TOKENS)
-    TAP.ok(not run.started and 'SHA-256' in run.log, 'no start: a token in clear', run.log)
-    TAP.ok('chmod o-r' in run.log, 'a file for everybody is a warning')
+    TAP.ok(not run.started and 'SHA-256' in run.log,
+           'the module does not start if a token is not given as a SHA-256 hash', run.log)
+    TAP.ok('chmod o-r' in run.log, 'a world-readable file causes a warning')
     run.stop()
     write(USERS, 'ann:' + ARGON + ':' + ','.join(['a' * 1000] * 62))
     run = Module('auth_file', file=USERS)
     TAP.ok(run.login('ann', 'argon secret').result == 'refused' and 'exceed 60 kB' in run.log,
-           'roles that are too long let nobody in', run.log)
+           'a user whose roles exceed 60 kB is rejected', run.log)
     run.stop()
     write(USERS, 'ann:$argon2id$v=19$m=64,t=1,p=1$!$!')
     run = Module('auth_file', file=USERS)
     TAP.ok(run.login('ann', 'x').result == 'unavailable' and 'cannot be compared' in run.log,
-           'a hash that only looks like one lets nobody in', run.log)
+           'a login fails if the stored hash cannot be decoded', run.log)
     run.stop()
 
 

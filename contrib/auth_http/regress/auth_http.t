@@ -47,26 +47,32 @@ def check(module, name, result, log='', **login):
 
 def check_responses(identities, service):
     module = Module('auth_http', url=service.url, ca_file=path('ca.pem'))
-    report = check(module, 'a name and a password', 'ok')
+    report = check(module, 'a name and password that the service accepts log in', 'ok')
     TAP.equal((report.user, report.is_stored, report.roles, report.expires), ('alice', False, ['reader', 'writer'], 0),
-              'the service names the user and the roles')
-    TAP.equal(identities.seen, dict(ALICE, address='192.0.2.7'), 'it was asked with the address')
-    check(module, 'a token', 'ok', token='a-token-of-alice')
-    TAP.equal(identities.seen, {'token': 'a-token-of-alice', 'address': '192.0.2.7'}, 'is sent as such')
-    check(module, 'as password of "token"', 'ok', user='token', password='a-token-of-alice')
-    check(module, 'as user name', 'ok', user='a-token-of-alice')
-    check(module, 'a wrong password', 'refused', 'rejected a login', user='alice', password='wrong"}\\')
-    TAP.equal(identities.seen['password'], 'wrong"}\\', 'is one text, whatever is in it')
+              'the user and the roles come from the response of the service')
+    TAP.equal(identities.seen, dict(ALICE, address='192.0.2.7'),
+              'the service receives the credentials and the client address')
+    check(module, 'a token that the service accepts logs in', 'ok', token='a-token-of-alice')
+    TAP.equal(identities.seen, {'token': 'a-token-of-alice', 'address': '192.0.2.7'},
+              'a token is sent to the service in the field "token"')
+    check(module, 'a token is accepted as the password of the user "token"', 'ok', user='token',
+          password='a-token-of-alice')
+    check(module, 'a token is accepted as the user name', 'ok', user='a-token-of-alice')
+    check(module, 'a password that the service rejects is refused and logged', 'refused', 'rejected a login',
+          user='alice', password='wrong"}\\')
+    TAP.equal(identities.seen['password'], 'wrong"}\\', 'a password with JSON syntax reaches the service unchanged')
     TAP.equal(len(service.connections), 1, 'all requests used one connection')
     before = service.requests
-    check(module, 'an empty password', 'refused', 'neither', user='alice')
-    TAP.equal(service.requests, before, 'is refused without the service')
+    check(module, 'an empty password is rejected', 'refused', 'neither', user='alice')
+    TAP.equal(service.requests, before, 'an empty password is not sent to the service')
 
     later = int(time.time()) + 600
     for name, reply, want in (
-            ('a stored user', {'user': 'bob', 'stored': True, 'expires': later}, ('ok', 'bob', True, [], later)),
-            ('a string is one role', {'user': 'bob', 'roles': 'Linux root users'}, ('ok', 'bob', False, ['Linux root users'], 0)),
-            ('a user without roles', {'user': 'bob', 'stored': False}, ('ok', 'bob', False, [], 0))):
+            ('the service can name a stored user and an expiry time', {'user': 'bob', 'stored': True, 'expires': later},
+             ('ok', 'bob', True, [], later)),
+            ('a string in "roles" is a single role', {'user': 'bob', 'roles': 'Linux root users'},
+             ('ok', 'bob', False, ['Linux root users'], 0)),
+            ('the service can name a user without roles', {'user': 'bob', 'stored': False}, ('ok', 'bob', False, [], 0))):
         identities.reply = 200, reply
         report = module.login(**ALICE)
         TAP.equal((report.result, report.user, report.is_stored, report.roles, report.expires), want, name)
@@ -97,7 +103,7 @@ def check_bad_responses(identities, module):
             ('10000 brackets', 200, '[' * 10000, 'unavailable', 'malformed'),
             ('more than 64 kB', 200, json.dumps(good) + ' ' * 65536, 'unavailable', 'longer than 65536 bytes')):
         identities.reply = status, reply
-        check(module, 'the service responds with ' + name, result, log)
+        check(module, 'a login has the expected result if the service responds with ' + name, result, log)
     identities.reply = None
 
 
@@ -106,19 +112,20 @@ def check_failures(identities, service):
     module = Module('auth_http', url=service.url, ca_file=path('ca.pem'), timeout_ms=3300)
     identities.is_up.clear()
     begin = time.monotonic()
-    check(module, 'the service is slow', 'unavailable', 'did not respond')
+    check(module, 'a login fails as unavailable if the service does not respond in time', 'unavailable',
+          'did not respond')
     TAP.ok(time.monotonic() - begin > 3.2, 'timeout_ms sets how long the module waits for the service')
     identities.is_up.set()
-    check(module, 'and is well again', 'ok')
+    check(module, 'logins succeed again once the service responds', 'ok')
     module.stop()
 
     module = Module('auth_http', url=service.url)
-    check(module, 'an authority that the system does not trust', 'unavailable', 'certificate')
+    check(module, 'a service with a certificate from an untrusted CA is not used', 'unavailable', 'certificate')
     module.stop()
     impostor = Service(identities, certificate='impostor')
     module = Module('auth_http', url=impostor.url, ca_file=path('ca.pem'))
-    check(module, 'a service with a false certificate', 'unavailable', 'certificate')
-    TAP.equal(impostor.requests, 0, 'does not see the password')
+    check(module, 'a service with a self-signed certificate is not used', 'unavailable', 'certificate')
+    TAP.equal(impostor.requests, 0, 'a service with an untrusted certificate receives no password')
     module.stop()
     impostor.stop()
 
@@ -127,10 +134,11 @@ def check_client_certificate(identities):
     service = Service(identities, client_ca='ca')
     options = dict(url=service.url, ca_file=path('ca.pem'))
     module = Module('auth_http', cert_file=path('client.pem'), key_file=path('client.key'), **options)
-    check(module, 'the module shows its certificate', 'ok')
+    check(module, 'the module presents its client certificate to the service', 'ok')
     module.stop()
     module = Module('auth_http', **options)
-    check(module, 'without one the service does not respond', 'unavailable', 'did not respond')
+    check(module, 'a login fails if the service requires a client certificate and there is none', 'unavailable',
+          'did not respond')
     module.stop()
     service.stop()
 
@@ -140,25 +148,25 @@ def check_cache(identities):
     clock = Clock()
     module = Module('auth_http', clock, url=service.url, cache_seconds=1000)
     for _ in range(3):
-        check(module, 'the same credentials', 'ok')
-    TAP.equal(service.requests, 1, 'are asked about once')
-    check(module, 'another password', 'refused', user='alice', password='other')
-    check(module, 'again', 'refused', user='alice', password='other')
-    check(module, 'another address', 'ok', address='192.0.2.8', **ALICE)
-    TAP.equal(service.requests, 4, 'are asked about each time')
+        check(module, 'repeated logins with the same credentials succeed', 'ok')
+    TAP.equal(service.requests, 1, 'cached credentials cause only one request to the service')
+    check(module, 'another password is not accepted from the cache', 'refused', user='alice', password='other')
+    check(module, 'a wrong password is rejected a second time', 'refused', user='alice', password='other')
+    check(module, 'the same credentials are accepted from another address', 'ok', address='192.0.2.8', **ALICE)
+    TAP.equal(service.requests, 4, 'wrong passwords and new addresses each cause a request to the service')
     identities.reply = 403, ''
     clock.advance(800)
-    check(module, 'a user is locked out: the response counts for cache_seconds', 'ok')
+    check(module, 'a cached response remains valid for cache_seconds', 'ok')
     clock.advance(200)
-    check(module, 'and no longer', 'refused')
+    check(module, 'a cached response is not used after cache_seconds', 'refused')
     identities.reply = 200, {'user': 'alice', 'expires': int(clock.time()) + 100}
-    check(module, 'a response that expires', 'ok')
+    check(module, 'a response with an expiry time is accepted', 'ok')
     identities.reply = 200, {'user': 'bob', 'roles': ['%036d' % i for i in range(200)]}
-    check(module, 'a response with 200 groups', 'ok', user='bob', password='x')
+    check(module, 'a response with 200 groups is accepted', 'ok', user='bob', password='x')
     identities.reply = 403, ''
-    check(module, 'is kept, too', 'ok', user='bob', password='x')
+    check(module, 'a response with 200 groups is cached', 'ok', user='bob', password='x')
     clock.advance(100)
-    check(module, 'is not used after that', 'refused')
+    check(module, 'a cached response is not used after its expiry time', 'refused')
     module.stop()
     identities.reply = None
 
@@ -172,13 +180,15 @@ def check_cache(identities):
     check(modules[0], 'on_failure=cached: the service is asked while it responds', 'refused', **revoked)
     service.stop()
     clock.advance(100)
-    check(modules[0], 'it is stopped: the old response lets the client in', 'ok', 'older response')
-    check(modules[0], 'but not one whom it has refused since', 'unavailable', 'did not respond', **revoked)
-    check(modules[0], 'nor one with another password', 'unavailable', user='alice', password='other')
+    check(modules[0], 'on_failure=cached: an older response is used while the service is down', 'ok', 'older response')
+    check(modules[0], 'on_failure=cached: a user who was rejected later cannot log in', 'unavailable', 'did not respond',
+          **revoked)
+    check(modules[0], 'on_failure=cached: another password is not accepted', 'unavailable', user='alice',
+          password='other')
     check(modules[1], 'on_failure=refuse: nobody gets in after cache_seconds', 'unavailable', 'did not respond')
-    check(modules[2], 'nor without a cache', 'unavailable', 'did not respond')
+    check(modules[2], 'without a cache, logins fail while the service is down', 'unavailable', 'did not respond')
     clock.advance(900)
-    check(modules[0], 'nor after stale_seconds', 'unavailable', 'did not respond')
+    check(modules[0], 'on_failure=cached: a response is not used after stale_seconds', 'unavailable', 'did not respond')
     for module in modules:
         module.stop()
     identities.reply = None
@@ -196,10 +206,11 @@ def check_options(service):
         module.stop()
     for options in {'url': 'http://localhost/'}, {'url': 'http://[::1]/'}, {'url': 'http://a.example', 'insecure': 'on'}:
         module = Module('auth_http', **options)
-        TAP.ok(module.started, 'but with %s' % options, module.log)
+        TAP.ok(module.started, 'the module starts with %s' % options, module.log)
         module.stop()
     run = try_module('auth_http', {'url': service.url, 'ca_file': path('ca.pem')}, 'login', 'alice', secret='secret')
-    TAP.equal((run.returncode, run.stdout), (0, 'ok: user alice, roles: reader writer\n'), 'a person can try it')
+    TAP.equal((run.returncode, run.stdout), (0, 'ok: user alice, roles: reader writer\n'),
+              'clav_module performs a login from the command line')
 
 
 def main():

@@ -62,19 +62,21 @@ def main():
     stranger = concurrent.futures.ThreadPoolExecutor().submit(put, ann.with_token('token-of-a-stranger'), b'')
     assert claviger.wait_until(lambda: 'token-of-a-stranger' in issuer.asked)
     TAP.equal([put(ann.with_token(member.login('ann', 'ann')), b'1'), *map(told, watches)], [None, '1', '1'],
-              "a new token of the server does not wait for the check of a stranger's token")
+              "a token issued by the server does not wait for the check of another client's token")
     reload(member)
     TAP.equal([put(guest, b'2'), *map(told, watches)], [None, '2', '2'], 'a reload with the same rules does not need the issuer')
     os.rename(write('next', 'deny read prefix other for all\n'), policy)
-    TAP.ok(claviger.wait_until(lambda: outcome(lambda: call(guest, 'KV/Range', key=b'other')) == DENIED), 'nor does a new policy')
+    TAP.ok(claviger.wait_until(lambda: outcome(lambda: call(guest, 'KV/Range', key=b'other')) == DENIED),
+           'a new policy takes effect while the issuer hangs')
 
     write('rules', 'host nobody all reject\n' + rules)
     reload(member)
     TAP.equal([put(ann, b'3'), told(watches[0]), watches[1].answers.empty()], [None, '3', True],
-              "with new rules only the issuer's tokens wait for it")
+              "after a change of the HBA rules, only the issuer's tokens wait for the issuer")
     issuer.is_up.set()
-    TAP.equal(told(watches[1]), '3', 'and they lose nothing')
-    TAP.ok(stranger.result() in (BAD_TOKEN, 'request timed out'), 'the stranger is refused')
+    TAP.equal(told(watches[1]), '3', 'a watch that waited for the issuer loses no event')
+    TAP.ok(stranger.result() in (BAD_TOKEN, 'request timed out'),
+           'the unknown token is rejected once the issuer responds')
 
     member.ask('AUTH DISABLE')
     reload(member)

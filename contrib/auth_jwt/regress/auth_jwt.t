@@ -108,24 +108,27 @@ def check_algorithms():
     keys = [make_key(kind, kind) for kind in KEYS]
     module = Module('auth_jwt', jwks_file=write('all.jwks', jwks(*keys)), issuer=ISSUER, audience='claviger')
     for algorithm, kind in ALGORITHMS.items():
-        check(module, algorithm, token(kind, algorithm), 'ok')
+        check(module, algorithm + ' tokens are accepted', token(kind, algorithm), 'ok')
         # libjwt 1.10 refuses this typ (RFC 9068)
         text = token(kind, algorithm, typ='at+jwt')
-        check(module, algorithm + ' as an access token', text, 'ok')
+        check(module, algorithm + ' tokens with typ at+jwt are accepted', text, 'ok')
         head, _, signature = text.split('.')
-        check(module, 'but not with other claims', '.'.join((head, b64(claims(sub='root')), signature)), 'refused',
-              'signature is invalid')
-    check(module, 'EdDSA with Ed448', token('Ed448', 'EdDSA'), 'ok')
-    check(module, 'without kid all keys that fit are tried', token('P-384', 'ES384', kid=None), 'ok')
-    check(module, 'an RSA key is no EC key', token('RSA', 'RS256', alg='ES256'), 'refused', 'no matching key')
-    check(module, 'PS256 is not RS256', token('RSA', 'PS256', alg='RS256'), 'refused', 'signature is invalid')
+        check(module, 'a token whose claims were changed after signing is rejected',
+              '.'.join((head, b64(claims(sub='root')), signature)), 'refused', 'signature is invalid')
+    check(module, 'an EdDSA token with an Ed448 key is accepted', token('Ed448', 'EdDSA'), 'ok')
+    check(module, 'all matching keys are tried for a token without kid', token('P-384', 'ES384', kid=None), 'ok')
+    check(module, 'an ES256 token that names an RSA key is rejected', token('RSA', 'RS256', alg='ES256'), 'refused',
+          'no matching key')
+    check(module, 'a PS256 signature is rejected in an RS256 token', token('RSA', 'PS256', alg='RS256'), 'refused',
+          'signature is invalid')
     text = token('P-256', 'ES256')
-    check(module, 'an EC signature of zeros', text[:text.rindex('.') + 1] + b64(bytes(64)), 'refused', 'signature')
-    check(module, 'an EC signature that is too short', text[:text.rindex('.') + 1] + b64(bytes(8)), 'refused',
+    check(module, 'an EC signature of zeros is rejected', text[:text.rindex('.') + 1] + b64(bytes(64)), 'refused',
+          'signature')
+    check(module, 'an EC signature that is too short is rejected', text[:text.rindex('.') + 1] + b64(bytes(8)), 'refused',
           'signature')
     module.stop()
     module = Module('auth_jwt', jwks_file=path('all.jwks'), algorithms='ES256')
-    check(module, 'an algorithm that is not allowed', token('RSA'), 'refused', 'not allowed')
+    check(module, 'a token with an algorithm that is not allowed is rejected', token('RSA'), 'refused', 'not allowed')
     module.stop()
 
 
@@ -136,48 +139,49 @@ def check_vectors():
     module = Module('auth_jwt', jwks_file=write('rfc.jwks', jwks(ec, ed)))
     text = ('eyJhbGciOiJFUzI1NiJ9.eyJpc3MiOiJqb2UiLA0KICJleHAiOjEzMDA4MTkzODAsDQogImh0dHA6Ly9leGFtcGxlLmNvbS9pc19y'
             'b290Ijp0cnVlfQ.DtEhU3ljbEg8L38VWAfUAqOyKAM6-Xx-F4GawxaepmXFCgfTjDxw5djxLa8ISlSApmWQxfKTUJqPP3-Kg6NU1Q')
-    check(module, 'RFC 7515, A.3: the signature is right, the token is of 2011', text, 'refused', 'has expired')
-    check(module, 'and with another signature it is wrong', text.replace('.DtE', '.DtF'), 'refused', 'no matching key')
+    check(module, 'the token of RFC 7515, A.3 is verified, and rejected as expired', text, 'refused', 'has expired')
+    check(module, 'the token of RFC 7515, A.3 is not verified with an altered signature', text.replace('.DtE', '.DtF'),
+          'refused', 'no matching key')
 
     private = bytes.fromhex('302e020100300506032b657004220420') + unb64('nWGxne_9WmC6hEr0kuwsxERJxWl7MmkZcDusAxyuf2A')
     openssl('pkey', '-inform', 'DER', '-out', path('rfc.key'), data=private)
     signature = sign('rfc', 'EdDSA', 'eyJhbGciOiJFZERTQSJ9.RXhhbXBsZSBvZiBFZDI1NTE5IHNpZ25pbmc')
     TAP.equal(b64(signature), 'hgyY0il_MGCjP0JzlnLWG1PPOt7-09PGcvMg3AIbQR6dWbhijcNR4ki4iylGjg5BhVsPt9g7sVvpAr_MuM0KAg',
               'RFC 8037, A.4: openssl signs as the RFC does')
-    check(module, 'and the public key of the RFC verifies a token', token('rfc', 'EdDSA'), 'ok')
+    check(module, 'the public key of RFC 8037 verifies a token', token('rfc', 'EdDSA'), 'ok')
     module.stop()
 
 
 def check_claims(key):
     now = int(time.time())
     module = Module('auth_jwt', jwks_file=write('one.jwks', jwks(key)), issuer=ISSUER, audience='claviger')
-    report = check(module, 'a good token', token(payload=claims(exp=now + 600)), 'ok')
+    report = check(module, 'a valid token is accepted', token(payload=claims(exp=now + 600)), 'ok')
     TAP.equal((report.user, report.is_stored, report.roles, report.expires), ('alice', True, [], now + 610),
-              'is of a stored user until it expires')
+              'a token logs in as a stored user until its expiry plus the leeway')
     TAP.equal([module.login(user='token', password=token()).result, module.login(user=token(), password='x').result,
                module.login(user='alice', password='secret').result], ['ok', 'ok', 'not mine'],
-              'also as password or user name; other logins are left to other methods')
+              'a token is accepted as password or user name; other logins go to other methods')
     TAP.equal([module.login(user='token', password=token() + end).result for end in ('\n', '\r\n')], ['ok', 'ok'],
-              'and with the line end of its file')
+              'a token with a trailing newline is accepted')
     for name, changes, result, log in (
-            ('expired', {'exp': now - 60}, 'refused', 'expired'),
+            ('that has expired', {'exp': now - 60}, 'refused', 'expired'),
             ('without exp', {'exp': None}, 'refused', '"exp"'),
             ('with exp as text', {'exp': str(now + 600)}, 'refused', '"exp"'),
             ('with exp beyond all time', {'exp': 1e300}, 'refused', '"exp"'),
             ('with a 20-digit exp', {'exp': 10 ** 19}, 'refused', '"exp"'),
             ('with a 20-digit number in another claim', {'id': 10 ** 19}, 'ok', ''),
-            ('not valid yet', {'nbf': now + 60}, 'refused', '"nbf"'),
+            ('that is not valid yet', {'nbf': now + 60}, 'refused', '"nbf"'),
             ('issued in the future', {'iat': now + 60}, 'refused', '"iat"'),
-            ('for somebody else', {'aud': 'another'}, 'refused', '"aud"'),
-            ('for nobody', {'aud': None}, 'refused', '"aud"'),
-            ('for several', {'aud': ['another', 'claviger']}, 'ok', ''),
+            ('for another audience', {'aud': 'another'}, 'refused', '"aud"'),
+            ('without an audience', {'aud': None}, 'refused', '"aud"'),
+            ('for several audiences', {'aud': ['another', 'claviger']}, 'ok', ''),
             ('of another issuer', {'iss': 'https://other.example'}, 'not mine', ''),
             ('of no issuer', {'iss': None}, 'not mine', ''),
             ('without a user', {'sub': None}, 'refused', 'user_claim'),
             ('of a user with a line end', {'sub': 'alice\nroot'}, 'refused', 'user_claim'),
             ('of a user who is a list', {'sub': ['root']}, 'refused', 'user_claim'),
             ('of a user with a long name', {'sub': 'x' * 1025}, 'refused', 'longer than 1024 bytes')):
-        check(module, 'a token ' + name, token(payload=claims(**changes)), result, log)
+        check(module, 'the result is "%s" for a token %s' % (result, name), token(payload=claims(**changes)), result, log)
     check_forgeries(module, key)
     module.stop()
 
@@ -214,8 +218,8 @@ def check_forgeries(module, key):
             ('that is no UTF-8 inside', '.'.join((b64(b'{"alg":"\xff"}'), payload, signature)), 'not mine', ''),
             ('of more than 32 kB', good + 'A' * 32768, 'not mine', ''),
             ('of dots', '.' * 100, 'not mine', '')):
-        check(module, 'a token ' + name, text, result, log)
-    check(module, 'the good one is still good', good, 'ok')
+        check(module, 'the result is "%s" for a token %s' % (result, name), text, result, log)
+    check(module, 'the original token is still accepted after the forgeries', good, 'ok')
 
 
 def check_roles():
@@ -225,26 +229,28 @@ def check_roles():
                         ('kv-Linux kv-root users', ['Linux kv-root users']), ([], []), (None, [])):
         report = module.login(token=token(payload=claims(email='a@b.example', realm_access={'roles': roles})))
         TAP.equal((report.result, report.user, report.is_stored, report.roles), ('ok', 'a@b.example', False, want),
-                  'roles %s' % roles)
+                  'role_prefix selects the roles from the claim %s' % roles)
     for roles, result, log in ((7, 'refused', 'roles_claim'), ([['kv-reader']], 'refused', 'roles_claim'),
                                ({'kv-reader': 1}, 'refused', 'roles_claim')):
-        check(module, 'roles that are none: %.20s' % roles,
+        check(module, 'a token with a malformed roles claim is rejected: %.20s' % roles,
               token(payload=claims(email='a', realm_access={'roles': roles})), result, log)
     module.stop()
     module = Module('auth_jwt', roles_claim='https://example.org/roles', **options)
     report = module.login(token=token(payload=claims(**{'https://example.org/roles': 'kv-reader'})))
-    TAP.equal(report.roles, ['reader'], 'a claim with dots in its name')
+    TAP.equal(report.roles, ['reader'], 'roles_claim can name a claim that contains dots')
     module.stop()
     module = Module('auth_jwt', roles_claim='scope', roles_separator=' ', **options)
     for scope, want in (('kv-reader  admin kv-writer', ['reader', 'writer']), (['kv-a kv-root'], ['a kv-root'])):
-        TAP.equal(module.login(token=token(payload=claims(scope=scope))).roles, want, 'roles_separator and %r' % (scope,))
+        TAP.equal(module.login(token=token(payload=claims(scope=scope))).roles, want,
+                  'roles_separator splits strings but not list elements: %r' % (scope,))
     module.stop()
 
 
 def check_demands():
     module = Module('auth_jwt', jwks_file=path('one.jwks'), user_claim='email')
     for verified, result in ((False, 'refused'), ('false', 'refused'), (0, 'refused'), (True, 'ok'), ('true', 'ok'), (None, 'ok')):
-        check(module, 'email_verified is %r' % verified, token(payload=claims(email='a@b.example', email_verified=verified)),
+        check(module, 'with email_verified %r, the result is "%s"' % (verified, result),
+              token(payload=claims(email='a@b.example', email_verified=verified)),
               result, '"email_verified"' if result == 'refused' else '')
     module.stop()
     module = Module('auth_jwt', jwks_file=path('one.jwks'), audience='claviger,etcd',
@@ -254,54 +260,60 @@ def check_demands():
                          ({'mfa': None}, '"mfa"'), ({'groups': ['CN=ops']}, '"groups"'),
                          ({'aud': 'etcd'}, ''), ({'aud': ['other', 'etcd']}, ''), ({'aud': 'claviger,etcd'}, '"aud"'),
                          ({'aud': ''}, '"aud"')):
-        check(module, 'required claims and two audiences: %s' % changes, token(payload=claims(**dict(good, **changes))),
-              'refused' if log else 'ok', log)
+        check(module, 'required claims and two audiences are enforced for %s' % changes,
+              token(payload=claims(**dict(good, **changes))), 'refused' if log else 'ok', log)
     module.stop()
 
 
 def check_options():
     for name, options in (
-            ('no keys', {}), ('two sources', {'jwks_file': path('one.jwks'), 'jwks_url': 'https://a.example'}),
-            ('http', {'jwks_url': 'http://a.example'}), ('a broken file', {'jwks_file': write('bad', '{"keys": [')}),
+            ('no keys', {}), ('both jwks_file and jwks_url',
+                              {'jwks_file': path('one.jwks'), 'jwks_url': 'https://a.example'}),
+            ('an http URL', {'jwks_url': 'http://a.example'}), ('a broken file',
+                                                                {'jwks_file': write('bad', '{"keys": [')}),
             ('discovery by http', {'issuer': 'http://a.example'}),
             ('a file that is no JWKS', {'jwks_file': write('bad2', '{}')}),
-            ('HS256', {'jwks_file': path('one.jwks'), 'algorithms': 'RS256,HS256'}),
-            ('none', {'jwks_file': path('one.jwks'), 'algorithms': 'none'}),
-            ('no time', {'jwks_file': path('one.jwks'), 'refetch_seconds': 0}),
+            ('the algorithm HS256', {'jwks_file': path('one.jwks'), 'algorithms': 'RS256,HS256'}),
+            ('the algorithm none', {'jwks_file': path('one.jwks'), 'algorithms': 'none'}),
+            ('refetch_seconds=0', {'jwks_file': path('one.jwks'), 'refetch_seconds': 0}),
             ('a required claim without a value', {'jwks_file': path('one.jwks'), 'required_claims': 'a=b,c'}),
             ('an empty audience in the list', {'jwks_file': path('one.jwks'), 'audience': 'a,'}),
-            ('roles from two sides', {'jwks_file': path('one.jwks'), 'roles_claim': 'roles', 'stored_user': 'on'})):
+            ('both roles_claim and stored_user',
+             {'jwks_file': path('one.jwks'), 'roles_claim': 'roles', 'stored_user': 'on'})):
         module = Module('auth_jwt', **options)
         TAP.ok(not module.started and module.log, 'the module does not start with ' + name, module.log)
         module.stop()
     run = try_module('auth_jwt', {'jwks_file': path('one.jwks')}, 'token', secret=token())
-    TAP.ok(run.returncode == 0 and 'user alice, as stored in the server' in run.stdout, 'a person can try it', run)
+    TAP.ok(run.returncode == 0 and 'user alice, as stored in the server' in run.stdout,
+           'clav_module checks a token from the command line', run)
 
 
 def check_file(one, two):
     clock = Clock()
     module = Module('auth_jwt', clock, jwks_file=write('file.jwks', jwks(one)), max_stale_seconds=100, refetch_seconds=1)
     first, second = token('rsa'), token('two', 'ES256')
-    check(module, 'a key that is not in the file', second, 'refused', 'no matching key')
+    check(module, 'a token whose key is not in the file is rejected', second, 'refused', 'no matching key')
     write('file.jwks', jwks(one, two))
-    TAP.ok(module.wait_for(lambda: module.login(token=second).result == 'ok'), 'counts soon after it is')
+    TAP.ok(module.wait_for(lambda: module.login(token=second).result == 'ok'),
+           'a key is used after it is added to the file')
     begin = time.monotonic()
     write('file.jwks', jwks(two))
-    TAP.ok(module.wait_for(lambda: module.rechecks == 1), 'a key was removed: all clients are checked again')
+    TAP.ok(module.wait_for(lambda: module.rechecks == 1),
+           'removing a key from the file triggers a recheck of all clients')
     if LONG:
         TAP.ok(time.monotonic() - begin < claviger.SLOW, 'the removal of a key from the file is noticed within a second')
-    check(module, 'and its tokens are refused', first, 'refused', 'no matching key')
+    check(module, 'tokens of a key that was removed from the file are rejected', first, 'refused', 'no matching key')
     write('file.jwks', 'garbage')
     TAP.ok(module.wait_for(lambda: 'malformed' in module.log), 'a broken file is reported', module.log)
-    check(module, 'and changes nothing at first', second, 'ok')
+    check(module, 'the previous keys remain in use while the file is malformed', second, 'ok')
     clock.advance(101)
-    check(module, 'but keys do not stay good for ever', second, 'unavailable', 'cannot be read')
+    check(module, 'the keys of a malformed file expire after max_stale_seconds', second, 'unavailable', 'cannot be read')
     odd = [{'kty': 'oct', 'k': 'AAAA'}, 'x', {}, dict(one, use='enc'), dict(one, n='AQAB'), dict(one, n='A' * 9999),
            dict(two, y=two['x']), dict(two, x='AA'), dict(one, key_ops=['encrypt']), dict(one, alg='RS512')]
     write('file.jwks', jwks(*odd))
     module.wait_for(lambda: 'key 1 of the JWKS is not used' in module.log)
-    check(module, 'keys that cannot be used are none', second, 'refused', 'no matching key')
-    check(module, 'a key with alg is for that only', first, 'refused', 'no matching key')
+    check(module, 'malformed and unsuitable keys in a JWKS are ignored', second, 'refused', 'no matching key')
+    check(module, 'a key with "alg" is not used for another algorithm', first, 'refused', 'no matching key')
     module.stop()
 
 
@@ -318,13 +330,13 @@ def check_url(one, two):
     options = dict(jwks_url=service.url, ca_file=path('ca.pem'))
     first, second, foreign = token('rsa'), token('two', 'ES256'), token('foreign', 'RS256')
     module = Module('auth_jwt', clock, refetch_seconds=100, refresh_seconds=3600, **options)
-    check(module, 'keys from a URL', first, 'ok')
-    check(module, 'an unknown key', foreign, 'refused')
+    check(module, 'a token is verified with keys from jwks_url', first, 'ok')
+    check(module, 'a token whose key is not at jwks_url is rejected', foreign, 'refused')
     state['response'] = 200, jwks(one, two)
-    check(module, 'a new key leads to no new request at once', second, 'refused', 'no matching key')
-    TAP.equal(service.requests, 2, 'one request at the start, one for the first unknown key')
+    check(module, 'a new key is not fetched before refetch_seconds have passed', second, 'refused', 'no matching key')
+    TAP.equal(service.requests, 2, 'the keys are fetched at the start and for the first unknown key only')
     clock.advance(100)
-    check(module, 'but after refetch_seconds', second, 'ok')
+    check(module, 'a new key is fetched after refetch_seconds', second, 'ok')
     for _ in range(100):
         module.login(token=foreign)
     TAP.equal(service.requests, 3, 'unauthenticated clients cannot flood the issuer')
@@ -340,7 +352,8 @@ def check_url(one, two):
     begin = time.monotonic()
     # longer than the default, so that a lower bound shows that the setting is used
     fresh = Module('auth_jwt', timeout_ms=3300, **options)
-    check(fresh, 'nor if it is slow', first, 'unavailable', 'cannot be read')
+    check(fresh, 'logins fail as unavailable if jwks_url does not respond in time', first, 'unavailable',
+          'cannot be read')
     TAP.ok(time.monotonic() - begin > 3.2, 'timeout_ms sets how long the module waits for the keys')
     is_up.set()
     fresh.stop()
@@ -349,8 +362,8 @@ def check_url(one, two):
 
     service = Service(lambda handler, body: (200, jwks(one)), certificate='impostor')
     module = Module('auth_jwt', **dict(options, jwks_url=service.url))
-    check(module, 'a service with a false certificate is not believed', first, 'unavailable')
-    TAP.equal(service.requests, 0, 'nor asked')
+    check(module, 'keys from a service with an untrusted certificate are not used', first, 'unavailable')
+    TAP.equal(service.requests, 0, 'a service with an untrusted certificate receives no request')
     module.stop()
     service.stop()
 
@@ -360,13 +373,15 @@ def check_stopped_url(one):
     clock = Clock()
     module = Module('auth_jwt', clock, jwks_url=service.url, ca_file=path('ca.pem'), max_stale_seconds=200)
     known, unknown = token(), token('foreign', 'RS256')
-    check(module, 'the URL responds', known, 'ok')
+    check(module, 'a token is accepted while jwks_url responds', known, 'ok')
     service.stop()
     clock.advance(100)
-    check(module, 'it is gone: an unknown key may be new', unknown, 'unavailable', 'unknown key')
-    check(module, 'known keys stay good', known, 'ok')
+    check(module, 'a token with an unknown key fails as unavailable while jwks_url is down', unknown, 'unavailable',
+          'unknown key')
+    check(module, 'known keys remain valid while jwks_url is down', known, 'ok')
     clock.advance(101)
-    check(module, 'for max_stale_seconds', known, 'unavailable', 'cannot be read')
+    check(module, 'known keys expire after jwks_url has been down for max_stale_seconds', known, 'unavailable',
+          'cannot be read')
     module.stop()
 
 
@@ -375,16 +390,16 @@ def check_removal_at_url(one, two):
     service = Service(lambda handler, body: (200, state[0]))
     clock = Clock()
     usual = Module('auth_jwt', clock, jwks_url=service.url, ca_file=path('ca.pem'))
-    check(usual, 'with the default options', token(), 'ok')
+    check(usual, 'a token is accepted with the default refresh_seconds', token(), 'ok')
     module = Module('auth_jwt', clock, jwks_url=service.url, ca_file=path('ca.pem'), refresh_seconds=100)
-    check(module, 'two keys', token(), 'ok')
+    check(module, 'a token is accepted while jwks_url lists its key', token(), 'ok')
     state[0] = jwks(two)
     clock.advance(100)
     TAP.ok(module.wait_for(lambda: module.rechecks == 1),
-           'a key that the URL no longer has: all clients are checked again')
-    check(module, 'its tokens are refused', token(), 'refused', 'no matching key')
-    check(usual, 'with the default of refresh_seconds the key still counts', token(), 'ok')
-    TAP.equal(usual.counts['fetches_total'], 1, 'because the issuer was not asked again')
+           'removing a key from jwks_url triggers a recheck of all clients')
+    check(module, 'tokens of a key that was removed from jwks_url are rejected', token(), 'refused', 'no matching key')
+    check(usual, 'a removed key remains valid until refresh_seconds have passed', token(), 'ok')
+    TAP.equal(usual.counts['fetches_total'], 1, 'the keys are not fetched again before refresh_seconds have passed')
     usual.stop()
     module.stop()
     service.stop()
@@ -413,19 +428,20 @@ def check_discovery(one):
     issuer = service.url + 'realm/'
     text = token(payload=claims(iss=issuer))
     write('bearer', 'secret-1\n')
-    discover('discovery, and a key of SPIFFE', 'ok')
+    discover('a SPIFFE key that is found by discovery verifies a token', 'ok')
     first = (service, '/realm/.well-known/openid-configuration', 'Bearer secret-1')
     TAP.equal(seen, [first, (service, '/keys', 'Bearer secret-1')], 'the issuer gets the bearer token')
     for name, url in (('another port', other.url), ('the issuer as user name', service.url[:-1] + '@' + other.url[8:])):
-        discover('keys elsewhere: ' + name, 'ok', jwks_uri=url)
-        TAP.ok(len(seen) == 2 and seen[1][0] == other and 'Bearer' not in str(seen[1][2]), 'that host gets no bearer token', seen)
+        discover('discovery follows a jwks_uri on another host: ' + name, 'ok', jwks_uri=url)
+        TAP.ok(len(seen) == 2 and seen[1][0] == other and 'Bearer' not in str(seen[1][2]),
+               'another host in jwks_uri receives no bearer token', seen)
     for name, changes, log in (('another issuer', {'issuer': issuer[:-1]}, '"issuer"'), ('http', {'jwks_uri': plain.url}, '"jwks_uri"'),
                                ('no URL', {'jwks_uri': None}, '"jwks_uri"')):
-        discover('a document that names ' + name, 'unavailable', log, **changes)
-        TAP.equal(seen, [first], 'is not followed')
+        discover('a discovery document is rejected if it names ' + name, 'unavailable', log, **changes)
+        TAP.equal(seen, [first], 'no keys are fetched for a rejected discovery document')
     write('bearer', 'secret\r\nX-Other: 1')
-    discover('a bearer token of two lines', 'unavailable', 'bearer_token_file')
-    TAP.equal(seen, [], 'is not sent')
+    discover('a bearer token file with two lines is rejected', 'unavailable', 'bearer_token_file')
+    TAP.equal(seen, [], 'no request is sent with a malformed bearer token')
 
     write('bearer', 'secret-1')
     module = Module('auth_jwt', jwks_url=other.url, ca_file=path('ca.pem'), bearer_token_file=path('bearer'))

@@ -95,31 +95,34 @@ def test_logins(module):
         return module.login(user=user, password=password, **login).result
 
     report = module.login(user='alice', password='right')
-    TAP.equal((report.result, report.user, report.is_stored), ('ok', 'alice', True), 'a right password')
+    TAP.equal((report.result, report.user, report.is_stored), ('ok', 'alice', True),
+              'a correct password logs in as a stored user')
     TAP.equal(result('wrong'), 'refused', 'a wrong password is rejected without the delay that PAM requests')
-    TAP.equal(result(''), 'refused', 'an empty password')
-    TAP.equal(result('x' * 512), 'refused', 'a password that is too long for PAM')
-    TAP.equal(result('right', 'expired'), 'refused', 'the account has expired')
+    TAP.equal(result(''), 'refused', 'an empty password is rejected')
+    TAP.equal(result('x' * 512), 'refused', 'a password that is too long for PAM is rejected')
+    TAP.equal(result('right', 'expired'), 'refused', 'an expired account is rejected')
     TAP.equal([result(str(code)) for code in (PERM_DENIED, USER_UNKNOWN, AUTHTOK_EXPIRED)], ['refused'] * 3,
-              'other refusals')
-    TAP.equal(module.log, '', 'refusals need no line in the log')
+              'PERM_DENIED, USER_UNKNOWN and AUTHTOK_EXPIRED reject the login')
+    TAP.equal(module.log, '', 'the module does not log rejected logins')
     for code, log in (SYSTEM_ERR, 'System error'), (AUTHINFO_UNAVAIL, 'cannot retrieve authentication info'):
         report = result(str(code))
-        TAP.ok(report == 'unavailable' and log in module.log, 'a failure: ' + log, report + ' ' + module.log)
+        TAP.ok(report == 'unavailable' and log in module.log,
+               'a PAM failure is logged and reported as unavailable: ' + log, report + ' ' + module.log)
     TAP.equal([result('address'), result('address', address='192.0.2.8'), result('address', address='local')],
               ['ok', 'refused', 'refused'], 'PAM knows the address of the client')
-    TAP.equal(module.login(user='alice', password='rename').user, 'renamed', 'PAM decides about the name')
+    TAP.equal(module.login(user='alice', password='rename').user, 'renamed', 'PAM can change the user name')
     TAP.equal(result('code'), 'ok', 'the password is not given to a prompt for something else')
-    TAP.equal([result('right', 'x' * 257), module.login(token='right').result], ['not mine'] * 2, 'tokens are not sent')
+    TAP.equal([result('right', 'x' * 257), module.login(token='right').result], ['not mine'] * 2,
+              'tokens are not passed to PAM')
 
 
 def test_roles():
     module = start('good', role='reader,writer')
     report = module.login(user='alice', password='right')
     TAP.equal((report.result, report.is_stored, report.roles), ('ok', False, ['reader', 'writer']),
-              'with roles, the user need not be stored')
+              'with the option role, the user gets these roles and need not be stored')
     report = module.login(user='alice', password='wrong')
-    TAP.equal((report.result, report.roles), ('refused', []), 'and a wrong password gets none')
+    TAP.equal((report.result, report.roles), ('refused', []), 'a wrong password gets no roles')
     module.stop()
 
 
@@ -130,7 +133,8 @@ def test_spellings():
         module = start('good')
     reports = [module.login(*login) for login in (('ALICE', 'right'), ('Alice', 'wrong'), ('Bob', 'right'), ('broken', 'right'))]
     TAP.equal([(report.result, report.user) for report in reports],
-              [('ok', 'alice'), ('refused', 'alice'), ('ok', 'Bob'), ('unavailable', '')], "the system's spelling of a name")
+              [('ok', 'alice'), ('refused', 'alice'), ('ok', 'Bob'), ('unavailable', '')],
+              "a user name is reported as the system's user database spells it")
     module.stop()
 
 
@@ -139,11 +143,12 @@ def test_broken():
         service(name, 'pam_%s.so' % name)
         module = start(name)
         report = module.login(user='alice', password='right').result
-        TAP.ok(report == want and log in module.log, 'a stack with pam_%s.so' % name, report + ' ' + module.log)
+        TAP.ok(report == want and log in module.log, 'a stack with pam_%s.so has the result "%s"' % (name, want),
+               report + ' ' + module.log)
         module.stop()
     module = start('none')
-    TAP.ok(not module.started and 'could not start the service "none"' in module.log, 'start: no such service',
-           module.log)
+    TAP.ok(not module.started and 'could not start the service "none"' in module.log,
+           'the module does not start with an unknown service', module.log)
     module.stop()
 
 
@@ -161,7 +166,7 @@ def test_hanging():
         report = module.login(user='alice', password='crash').result
     except EOFError:
         report = 'none'
-    TAP.equal(report, 'none', 'nor does one that crashes')
+    TAP.equal(report, 'none', 'a stack that crashes terminates the module without a reply')
     module.stop()
 
 
