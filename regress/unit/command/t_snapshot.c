@@ -16,6 +16,7 @@
 /* lib and utils */
 #include "utils/clock.h"
 
+#include "await_clock.h"
 #include "dispatch_setup.h"
 #include "state/snapshot/walk.h"
 
@@ -127,7 +128,7 @@ snapshot_ends_for_who_takes_too_little(void **state)
 	/* one who takes enough goes on */
 	guc_read_snapshot_max_age = 50;
 	guc_snapshot_min_rate = 1;
-	usleep(100 * 1000);
+	await_clock(clock_monotonic_ms() + guc_read_snapshot_max_age);
 	requests_expire(clock_monotonic_ms() + 600);
 	assert_int_equal(world.answer.n, 0);
 

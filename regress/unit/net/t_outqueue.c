@@ -194,6 +194,7 @@ test_must_move(void **state UNUSED)
 	Outbox box = {.bytes = 0};
 	OutQueue stream;
 	OutQueue answer;
+	int64_t begun_ms = clock_coarse_ms();
 
 	outqueue_init(&stream, &box);
 	outqueue_init(&answer, &box);
@@ -203,7 +204,7 @@ test_must_move(void **state UNUSED)
 	add(&answer, "x");
 	add(&answer, "y");
 	assert_int_equal(box.nmoving, 1);
-	assert_in_range(box.moved_ms, clock_coarse_ms() - 1000, clock_coarse_ms());
+	assert_in_range(box.moved_ms, begun_ms, clock_coarse_ms());
 	/* only what must move counts as a move */
 	box.moved_ms = 5;
 	assert_reads(&stream, 2, ">x");

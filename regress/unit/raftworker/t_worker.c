@@ -27,6 +27,7 @@
 #include "utils/guc.h"
 
 /* this layer and below */
+#include "await_clock.h"
 #include "await_wakeup.h"
 #include "authn/sessionauth.h"
 #include "common/logop.h"
@@ -533,7 +534,7 @@ test_leases(void **state)
 	assert_int_equal(ttl, 100);
 
 	/* with a rest in the log a renewal goes through the log */
-	usleep(1100000);
+	await_clock(clock_monotonic_ms() + (100 - 99) * 1000);
 	assert_int_equal(ask_checkpoint(IDENTITY_INTERNAL, 1, 99), ERR_NONE);
 	assert_int_equal(renew(1, &ttl), ERR_NONE);
 	assert_int_equal(ttl, LEASE_NEEDS_LOG);
@@ -548,7 +549,7 @@ test_leases(void **state)
 	leased.put.lease = 3;
 	assert_int_equal(ask_op(&leased, NULL), ERR_NONE);
 	assert_true(holds("k", "1"));
-	usleep(1100000);
+	await_clock(clock_monotonic_ms() + 1000); /* the TTL */
 	assert_int_equal(renew(3, &ttl), ERR_NONE);
 	assert_int_equal(ttl, 0);
 	assert_int_equal(ask_lease(LOGOP_LEASE_REVOKE, IDENTITY_INTERNAL, 3, 0),

@@ -275,12 +275,13 @@ test_without_certificate(void **state)
 static void
 test_login_timeout(void **state)
 {
+	int64_t begun_ms = clock_coarse_ms();
 	int64_t end;
 
 	open_as(&local, BYTES_LITERAL("user\0alice\0"));
 	assert_string_equal(ask(), "R(3)");
 	end = pgsession_next_timer_ms(client.session);
-	assert_in_range(end, clock_coarse_ms() + guc_handshake_timeout - 1000,
+	assert_in_range(end, begun_ms + guc_handshake_timeout,
 					clock_coarse_ms() + guc_handshake_timeout);
 	pgsession_on_timer(client.session, end - 1);
 	client_pump(&client);
@@ -654,14 +655,14 @@ test_clean_texts(void **state)
 static void
 test_statement_timeout(void **state)
 {
+	int64_t begun_ms = clock_coarse_ms();
 	int64_t end;
 
 	assert_int_equal(pgsession_next_timer_ms(client.session), -1);
 	(void) query("set statement_timeout 2min");
 	assert_string_equal(query("hang"), "");
 	end = pgsession_next_timer_ms(client.session);
-	assert_in_range(end, clock_coarse_ms() + 119000,
-					clock_coarse_ms() + 120000);
+	assert_in_range(end, begun_ms + 120000, clock_coarse_ms() + 120000);
 	pgsession_on_timer(client.session, end);
 	client_pump(&client);
 	assert_string_equal(

@@ -54,6 +54,7 @@ typedef struct Field
 
 static MemContext *mcx;
 static GrpcSession *server;
+static int64_t opened_ms; /* just before the server was created */
 static nghttp2_session *client;
 static Call *calls;
 static int ncalls;
@@ -396,6 +397,7 @@ open_session(ErrCode refuse_with, uint32_t window)
 	is_over = false;
 	feed_bytes = SIZE_MAX;
 	mcx = mcx_create(NULL, "test");
+	opened_ms = clock_coarse_ms();
 	server = grpc_session_create(mcx, &options);
 	client_create(window);
 	if (!is_deaf)
@@ -487,7 +489,8 @@ test_metadata(void **state)
 	assert_string_equal(doubled.common_name, "alice");
 	assert_string_equal(doubled.api_version, "3.5");
 	assert_true(doubled.require_leader);
-	assert_in_range(doubled.deadline_ms, now_ms + 4900, now_ms + 6000);
+	assert_in_range(doubled.deadline_ms, now_ms + 4900,
+					clock_monotonic_ms() + 5001);
 
 	call_simple("Ex", NULL, 0);
 	assert_false(doubled.has_token);
@@ -921,8 +924,7 @@ test_keepalive(void **state)
 {
 	int64_t due_ms = grpc_session_next_timer_ms(server);
 
-	assert_in_range(due_ms, clock_coarse_ms() + 7190000,
-					clock_coarse_ms() + 7200000);
+	assert_in_range(due_ms, opened_ms + 7200000, clock_coarse_ms() + 7200000);
 	grpc_session_on_timer(server, due_ms);
 	server_to_client();
 	assert_int_equal(pings_seen, 1);
@@ -1556,11 +1558,12 @@ test_trickled_body(void **state)
 
 	open_halves(1, 10, NULL, 0);
 	call = &calls[0];
-	assert_true(grpc_session_next_timer_ms(server) <= now_ms + 61000);
+	assert_true(grpc_session_next_timer_ms(server) <=
+				clock_coarse_ms() + 61000);
 	grpc_session_on_timer(server, now_ms + 59000);
 	pump();
 	assert_false(call->is_closed);
-	grpc_session_on_timer(server, now_ms + 61000);
+	grpc_session_on_timer(server, clock_coarse_ms() + 61000);
 	pump();
 	assert_trailers_only(call, 200, 14, "etcdserver: request timed out");
 	assert_int_equal(server->held_bytes, 0);
@@ -1943,10 +1946,10 @@ static void
 test_stream_idle_keepalive(void **state)
 {
 	Call *call = stream_open_call(NULL, 0);
-	int64_t now_ms = clock_coarse_ms();
 
 	stream_say(call, "Ea");
-	grpc_session_on_timer(server, now_ms + guc_grpc_keepalive_interval + 1000);
+	grpc_session_on_timer(server, clock_coarse_ms() +
+									  guc_grpc_keepalive_interval + 1000);
 	pump();
 	assert_int_equal(pings_seen, 1);
 	assert_false(call->is_closed);

@@ -30,6 +30,7 @@ int64_t guc_max_request_bytes = 1572864;
 
 static MemContext *mcx;
 static HttpSession *session;
+static int64_t opened_ms; /* just before the session was created */
 static char output[1 << 20];
 static size_t output_len;
 
@@ -40,6 +41,7 @@ setup(void **state UNUSED)
 
 	memset(&handled, 0, sizeof(handled));
 	mcx = mcx_create(NULL, "test");
+	opened_ms = clock_coarse_ms();
 	session = http_session_create(mcx, &conn, &echo);
 	output_len = 0;
 	return 0;
@@ -328,7 +330,7 @@ test_idle(void **state UNUSED)
 {
 	int64_t limit_ms = http_session_next_timer_ms(session);
 
-	assert_true(limit_ms > clock_coarse_ms() + 290000);
+	assert_true(limit_ms > opened_ms + 290000);
 	http_session_on_timer(session, limit_ms - 1);
 	assert_false(http_session_is_over(session));
 	http_session_on_timer(session, limit_ms);

@@ -901,12 +901,12 @@ test_first_message_is_late(void **state UNUSED)
 static void
 test_message_is_late(void **state UNUSED)
 {
+	int64_t begun_ms = clock_coarse_ms();
 	int64_t limit_ms;
 
 	open_one();
 	SEND(FIN | TEXT, "whole");
-	assert_true(http_session_next_timer_ms(session) >
-				clock_coarse_ms() + 290000);
+	assert_true(http_session_next_timer_ms(session) > begun_ms + 290000);
 	SEND(TEXT, "part");
 	limit_ms = http_session_next_timer_ms(session);
 	assert_true(limit_ms <= clock_coarse_ms() + 60000);

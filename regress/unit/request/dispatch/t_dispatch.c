@@ -953,10 +953,10 @@ request_times_out(void **state)
 	send_put(NULL, "k");
 	id = world.id;
 	assert_in_range(requests_next_expiry_ms(), now + timeout,
-					now + timeout + 1000);
+					clock_monotonic_ms() + timeout);
 	requests_expire(now + timeout - 1);
 	assert_int_equal(world.answer.n, 0);
-	requests_expire(now + timeout + 1000);
+	requests_expire(clock_monotonic_ms() + timeout);
 	expect_error(ERR_TIMEOUT);
 	assert_string_equal(world.answer.text, "etcdserver: request timed out");
 	assert_int_equal(world.withdrawn, 1);
@@ -983,10 +983,12 @@ clients_deadline_comes_first(void **state)
 static void
 hashing_times_out_too(void **state)
 {
+	int64_t begun_ms = clock_coarse_ms();
+
 	world.version.auth_enabled = true;
 	send_login(NULL);
 	/* longer than the log: others may be in front of it */
-	requests_expire(clock_coarse_ms() + 59000);
+	requests_expire(begun_ms + 59000);
 	assert_int_equal(world.answer.n, 0);
 	requests_expire(clock_coarse_ms() + 61000);
 	expect_error(ERR_TIMEOUT);
@@ -1554,8 +1556,8 @@ stream_without_leader_is_ended(void **state)
 	req->protocol.require_leader = true;
 	dispatch_open(req);
 	assert_in_range(requests_next_expiry_ms(), now_ms,
-					now_ms + 2 * guc_election_timeout);
-	now_ms += 2 * guc_election_timeout;
+					clock_coarse_ms() + 2 * guc_election_timeout);
+	now_ms = clock_coarse_ms() + 2 * guc_election_timeout;
 	requests_expire(now_ms);
 	atomic_store(&world.raft.leader_id, 0);
 	for (int i = 0; i < 3; i++)

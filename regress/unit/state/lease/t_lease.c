@@ -209,6 +209,7 @@ test_records(void **state)
 	StoreVersion *draft = store_draft();
 	uint8_t key[LEASE_KEY_BYTES];
 	const LeaseEntry *lease;
+	int64_t begun_ms = clock_monotonic_ms();
 	Buf record;
 
 	buf_init(&record, NULL);
@@ -225,8 +226,8 @@ test_records(void **state)
 	lease = lease_find(draft, -2);
 	assert_int_equal(lease->granted_sec, 300);
 	assert_int_equal(lease->remaining_sec, 77);
-	assert_in_range(lease_remaining_ms(lease, clock_monotonic_ms()), 70000,
-					77000);
+	assert_true(lease_remaining_ms(lease, begun_ms) >= 76000);
+	assert_true(lease_remaining_ms(lease, clock_monotonic_ms()) <= 77000);
 	lease_remove(draft, -2);
 	for (size_t n = 0; n < record.len; n++)
 		assert_false(lease_load(draft, bytes_make(key, sizeof(key)),

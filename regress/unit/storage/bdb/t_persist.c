@@ -39,6 +39,7 @@
 #include "storage/bdb/persist.h"
 
 /* what the tests share */
+#include "await_clock.h"
 #include "format_row.h"
 
 #define B(s) BYTES_LITERAL(s)
@@ -912,7 +913,7 @@ test_checkpoints(void **state)
 	assert_true(clock_monotonic_ms() >= begin + 150);
 	/* and then none without a reason */
 	ndurable = atomic_load(&shared->ndurable);
-	usleep(400000);
+	await_clock(clock_monotonic_ms() + 2 * life.checkpoint_ms);
 	assert_true(atomic_load(&shared->ndurable) == ndurable);
 	kill(pid, SIGKILL);
 	expect_end(pid, 128 + SIGKILL);

@@ -68,6 +68,7 @@ start(int *slot, void (*run)(void))
 
 	*slot = control_claim_slot();
 	assert_true(*slot >= 0);
+	atomic_store(&control_slot(*slot)->nstreams, 0);
 	pid = fork();
 	assert_true(pid >= 0);
 	if (pid == 0)
@@ -78,6 +79,26 @@ start(int *slot, void (*run)(void))
 		_exit(0);
 	}
 	return pid;
+}
+
+/* In a child: tell the test that the step it waits for is done. */
+static void
+announce(void)
+{
+	atomic_store(&control_self()->nstreams, 1);
+}
+
+/* Wait until the child in this slot has called announce(). */
+static void
+await_announcement(int slot)
+{
+	int64_t deadline = clock_monotonic_ms() + DEADLINE_MS;
+
+	while (atomic_load(&control_slot(slot)->nstreams) == 0)
+	{
+		assert_true(clock_monotonic_ms() < deadline);
+		usleep(1000);
+	}
 }
 
 static void
@@ -143,7 +164,7 @@ run_silent_service(void)
 	mailbox_serve(CHANNEL);
 	while (!mailbox_next(CHANNEL, &request))
 		CHECK(await_wakeup(DEADLINE_MS));
-	atomic_store(&control_self()->nstreams, 1);
+	announce();
 	for (;;)
 		pause();
 }
@@ -195,6 +216,7 @@ run_ask_end(void)
 	Bytes answer;
 
 	mailbox_send(CHANNEL, bytes_from_cstr("end"));
+	announce();
 	CHECK(await(CHANNEL, &answer) == MAILBOX_REPLIED);
 }
 
@@ -202,6 +224,7 @@ static void
 run_ask_and_sleep(void)
 {
 	mailbox_send(CHANNEL, bytes_from_cstr("nobody hears this"));
+	announce();
 	for (;;)
 		pause();
 }
@@ -232,10 +255,8 @@ test_death_of_the_service(void **state)
 	int service_slot;
 	pid_t service = start(&service_slot, run_silent_service);
 	pid_t requester = start(&slot, run_ask_and_lose);
-	int64_t deadline = clock_monotonic_ms() + DEADLINE_MS;
 
-	while (atomic_load(&control_slot(service_slot)->nstreams) == 0)
-		assert_true(clock_monotonic_ms() < deadline);
+	await_announcement(service_slot);
 	end_now(service, service_slot);
 	service = start(&service_slot, run_service);
 	assert_ends_well(requester, slot);
@@ -252,7 +273,7 @@ test_request_waits_for_a_service(void **state)
 	pid_t requester = start(&slot, run_ask_end);
 	pid_t service;
 
-	usleep(20000);
+	await_announcement(slot);
 	service = start(&service_slot, run_service);
 	assert_ends_well(requester, slot);
 	assert_ends_well(service, service_slot);
@@ -267,7 +288,7 @@ test_death_of_a_requester(void **state)
 	pid_t service;
 	pid_t requester = start(&slot, run_ask_and_sleep);
 
-	usleep(20000);
+	await_announcement(slot);
 	end_now(requester, slot);
 	service = start(&service_slot, run_service);
 	for (uint32_t i = 0; i < sizes.nslots; i++)

@@ -5,6 +5,7 @@
 #include "server.h"
 
 /* system */
+#include <fcntl.h>
 #include <setjmp.h>
 #include <stdarg.h>
 #include <sys/wait.h>
@@ -105,9 +106,12 @@ text_number(uint8_t *memory, uint32_t i)
 	return bytes_make(memory, len);
 }
 
-/* In a child.  Returns how many different texts it saw, 0 after a mixture. */
+/*
+ * In a child.  Returns how many different texts it saw, 0 after a mixture.
+ * Closes fd when it has seen two.
+ */
 static uint32_t
-read_until_end(void)
+read_until_end(int fd)
 {
 	size_t last = 0;
 	uint32_t nseen = 0;
@@ -126,7 +130,8 @@ read_until_end(void)
 			if (copy.data[i] != copy.len % 251)
 				return 0;
 		}
-		nseen += copy.len != last;
+		if (copy.len != last && ++nseen == 2)
+			close(fd);
 		last = copy.len;
 	}
 }
@@ -136,7 +141,9 @@ test_no_reader_gets_a_mixture(void **state)
 {
 	static uint8_t memory[50000];
 	pid_t pids[READERS];
+	int fds[2];
 
+	assert_int_equal(pipe2(fds, O_NONBLOCK), 0);
 	assert_true(published_set(PUBLISHED_TRUST, text_number(memory, 0)));
 	for (int i = 0; i < READERS; i++)
 	{
@@ -145,16 +152,19 @@ test_no_reader_gets_a_mixture(void **state)
 		if (pids[i] == 0)
 		{
 			alarm(DEADLINE_S);
-			_exit(read_until_end() > 1 ? 0 : 1);
+			_exit(read_until_end(fds[1]) > 1 ? 0 : 1);
 		}
 	}
-	for (uint32_t i = 0; i < TEXTS; i++)
+	close(fds[1]);
+	/* continue until each reader has seen a change, however late it runs */
+	for (uint32_t i = 0; i < TEXTS || read(fds[0], memory, 1) != 0; i++)
 	{
 		assert_true(published_set(PUBLISHED_TRUST, text_number(memory, i)));
 		/* now and then the readers get the processor */
 		if (i % 50 == 0)
 			usleep(1000);
 	}
+	close(fds[0]);
 	assert_true(published_set(PUBLISHED_TRUST, BYTES_EMPTY));
 	for (int i = 0; i < READERS; i++)
 	{
