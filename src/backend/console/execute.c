@@ -302,9 +302,7 @@ catch_up(ConsoleSession *session)
 	session->is_caught_up |= atomic_load(&raftstatus_get()->reads_are_local);
 	if (session->is_caught_up)
 		return true;
-	session->is_calling = true;
 	subrequest_catch_up(session->subreq, on_caught_up, session);
-	session->is_calling = false;
 	return session->is_caught_up;
 }
 
@@ -325,7 +323,6 @@ on_caught_up(void *arg, const SubRequestResult *result)
 static ExecuteResult
 begin_login(ConsoleSession *session, const char *password)
 {
-	session->is_calling = true;
 	if (password == NULL)
 		subrequest_observer(session->subreq, on_login_reader, session);
 	else
@@ -339,7 +336,6 @@ begin_login(ConsoleSession *session, const char *password)
 		subrequest_rpc(session->subreq, RPC_AUTH_AUTHENTICATE, &m->base,
 					   on_token, session);
 	}
-	session->is_calling = false;
 	return session->has_login_result ? EXECUTE_DONE : EXECUTE_PENDING;
 }
 
@@ -439,15 +435,11 @@ execute_sqlstate(ErrCode code)
 	return err_info(code)->sqlstate;
 }
 
-/*
- * Tell the protocol layer to call again, unless the result has arrived within
- * its call.
- */
+/* Tell the protocol layer that it may call again. */
 void
 execute_resume(ConsoleSession *session)
 {
-	if (!session->is_calling)
-		session->ops.resume(session->ops.arg);
+	session->ops.resume(session->ops.arg);
 }
 
 /* ---- preparing ---- */

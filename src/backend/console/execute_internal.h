@@ -141,7 +141,6 @@ struct ConsoleSession
 	SubRequest *subreq;
 	bool is_admin;
 	bool sees_all;			   /* an auditor or an administrator */
-	bool is_calling;		   /* a request that ends now needs no resume() */
 	const char *cancel_reason; /* NULL: no cancel is pending */
 	bool forbids_changes;
 	bool is_over; /* the login is not valid any more */
@@ -166,10 +165,7 @@ struct ConsoleSession
 
 /* ---- execute.c ---- */
 
-/*
- * A request has ended: resume the caller of execute.h, unless that caller is
- * still inside one of its functions.
- */
+/* A request has ended: call ExecuteOps.resume(). */
 extern void execute_resume(ConsoleSession *session);
 extern void execute_note_admin(ConsoleSession *session,
 							   const Identity *identity);

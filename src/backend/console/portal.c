@@ -429,7 +429,6 @@ identify_user(Portal *portal)
 	subrequest_set_statement(session->subreq, s->tag, audit_target(portal));
 	if (s->kind == STATEMENT_ALTER_SYSTEM && guc_is_alterable(s->name))
 		subrequest_set_value(session->subreq, s->value);
-	session->is_calling = true;
 	/* a file that seems to change nothing never reaches the log */
 	if (s->kind == STATEMENT_APPLY || sql_restores_keys(s) ||
 		(portal->prepared->query != NULL &&
@@ -442,7 +441,6 @@ identify_user(Portal *portal)
 						  on_reader, portal);
 	else
 		subrequest_observer(session->subreq, on_reader, portal);
-	session->is_calling = false;
 	return portal->has_result ? EXECUTE_DONE : EXECUTE_PENDING;
 }
 
@@ -643,9 +641,7 @@ list_tokens(Portal *portal, ConsoleError *error)
 			return begin_work(portal, error);
 		portal->has_result = false;
 		service.after_index = portal->next_position;
-		session->is_calling = true;
 		subrequest_service(session->subreq, &service, on_tokens, portal);
-		session->is_calling = false;
 		if (!portal->has_result)
 			return EXECUTE_PENDING;
 	}
@@ -675,9 +671,7 @@ ask_authenticator(Portal *portal, ConsoleError *error)
 						 portal->mcx, &service, error))
 		return false;
 	portal->state = PORTAL_PREPARING;
-	session->is_calling = true;
 	subrequest_service(session->subreq, &service, on_explanation, portal);
-	session->is_calling = false;
 	return true;
 }
 
@@ -687,9 +681,7 @@ await_usage(Portal *portal)
 	ConsoleSession *session = portal->prepared->session;
 
 	portal->state = PORTAL_PREPARING;
-	session->is_calling = true;
 	subrequest_await_usage(session->subreq, on_changed, portal);
-	session->is_calling = false;
 }
 
 static void
@@ -720,10 +712,8 @@ fetch_member_rows(Portal *portal, const RowSink *rows, ConsoleError *error)
 		if (portal->sqlstate != NULL ||
 			!memberrows_next_request(portal->member_rows, &request))
 			return begin_work(portal, error);
-		session->is_calling = true;
 		subrequest_member_rows(session->subreq, &request, on_member_rows,
 							   portal);
-		session->is_calling = false;
 	}
 	return EXECUTE_PENDING;
 }
@@ -914,9 +904,7 @@ audit_scan(Portal *portal, ConsoleError *error)
 		subrequest_set_statement(session->subreq,
 								 portal->prepared->statement->tag,
 								 audit_target(portal));
-		session->is_calling = true;
 		subrequest_scan(session->subreq, &portal->scan, on_changed, portal);
-		session->is_calling = false;
 	}
 	if (!portal->has_result)
 		return EXECUTE_PENDING;
@@ -1006,7 +994,6 @@ static ExecuteResult
 run_undo(Portal *portal, uint32_t max_rows, const RowSink *rows,
 		 ConsoleError *error)
 {
-	ConsoleSession *session = portal->prepared->session;
 	const int64_t end_us = clock_monotonic_us() + UNDO_SLICE_US;
 	UndoStep step;
 
@@ -1022,9 +1009,7 @@ run_undo(Portal *portal, uint32_t max_rows, const RowSink *rows,
 						 rows))
 				return EXECUTE_FULL;
 		}
-		session->is_calling = true;
 		step = undo_step(portal->undo, rows, error);
-		session->is_calling = false;
 		portal->held = step == UNDO_ROW ? undo_row(portal->undo) : NULL;
 	} while ((step == UNDO_CONTINUE || step == UNDO_ROW) &&
 			 clock_monotonic_us() < end_us);
@@ -1136,7 +1121,6 @@ send_step(Portal *portal)
 
 	Assert(portal->next_step < portal->plan.n);
 	session->nchanges++;
-	session->is_calling = true;
 	if (step->service != NULL)
 		subrequest_service(session->subreq, step->service, on_service, portal);
 	else if (step->op != NULL)
@@ -1149,7 +1133,6 @@ send_step(Portal *portal)
 					   step->rpc == RPC_KV_TXN			? on_compared :
 														  on_changed,
 					   portal);
-	session->is_calling = false;
 }
 
 /* Note the result of one request of the plan, and resume the session. */

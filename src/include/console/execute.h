@@ -39,7 +39,11 @@ typedef enum ExecuteResult
 
 typedef struct ExecuteOps
 {
-	/* never called from within a function of this header */
+	/*
+	 * A request has ended.  A request that ends at once calls this from within
+	 * a function of this header.  So resume() must only end a wait that began
+	 * with EXECUTE_PENDING, and must not call any of these functions itself.
+	 */
 	void (*resume)(void *arg);
 
 	/*
