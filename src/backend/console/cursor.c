@@ -79,7 +79,6 @@ cursor_fetch(Portal *portal, const RowSink *rows, ConsoleError *error)
 	if (result != EXECUTE_DONE && result != EXECUTE_SUSPENDED)
 		return result;
 	snprintf(portal->tag, sizeof(portal->tag), "FETCH %" PRIu64, portal->nrows);
-	portal->state = PORTAL_DONE;
 	return EXECUTE_DONE;
 }
 

@@ -47,49 +47,23 @@ struct Prepared
 	bool is_forgotten;
 };
 
-/*
- * A portal goes through these states:
- *
- *  PORTAL_NEW --> PORTAL_IDENTIFYING --> one of these --> PORTAL_DONE
- *
- *      PORTAL_READING    rows of SQLite; PORTAL_LISTING_TOKENS comes first if
- *                        the query reads the table tokens, and PORTAL_FETCHING
- *                        if it needs rows of other members
- *      PORTAL_UNDOING    the steps of RESTORE or UNDO REVISION
- *      PORTAL_CHANGING   requests of a plan
- *      PORTAL_LISTING    rows of a report
- *
- * PORTAL_PREPARING comes before the last two if the statement waits for the
- * authenticator (EXPLAIN ACCESS), or for the record of use.
- *
- * Statements of the session itself (SET, BEGIN, FETCH) go from the first state
- * to the last at once.
- */
-typedef enum PortalState
-{
-	PORTAL_NEW,
-	PORTAL_IDENTIFYING,
-	PORTAL_LISTING_TOKENS,
-	PORTAL_PREPARING,
-	PORTAL_FETCHING,
-	PORTAL_READING,
-	PORTAL_UNDOING,
-	PORTAL_CHANGING,
-	PORTAL_LISTING,
-	PORTAL_DONE
-} PortalState;
-
 struct Portal
 {
 	Prepared *prepared;
 	MemContext *mcx;
-	PortalState state;
+	uint32_t phase; /* position in the statement's list of phases (portal.c) */
+	bool is_done;	/* the last phase has ended, or a phase has failed */
 	ConsoleValue *values; /* of the parameters */
 	bool is_cursor;		  /* DECLARE has made it; it runs the query */
 	int64_t
 		started_us; /* CLOCK_MONOTONIC; 0: the client does not wait for it */
 
+	/* arguments of execute_run(), valid only during that call */
+	uint32_t max_rows;
+	const RowSink *sink;
+
 	/* the request that it waits for, and its outcome */
+	bool is_waiting; /* a request was sent, and its result not yet taken */
 	bool has_result;
 	const char *sqlstate; /* NULL: no error */
 	ErrCode error_code;

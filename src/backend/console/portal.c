@@ -1,6 +1,10 @@
 /*
  * portal.c
  *    Runs a statement of the console.
+ *
+ * A statement runs as a list of phases, which the table statements[] gives for
+ * each kind.  A phase that has to wait returns to the event loop, and is called
+ * again by the next execute_run().
  */
 #include "server.h"
 
@@ -38,49 +42,59 @@
 #define NOTICE_NO_ROLLBACK \
 	"the change takes effect immediately; ROLLBACK does not undo it"
 
-static ExecuteResult advance(Portal *portal, uint32_t max_rows,
-							 const RowSink *rows, ConsoleError *error);
+/*
+ * A phase has the results of execute_run().  After EXECUTE_DONE
+ * the next phase begins, and EXECUTE_FAILED ends the statement.  After any
+ * other result, the same phase is called again.
+ */
+typedef ExecuteResult PhaseFn(Portal *portal, ConsoleError *error);
+
+/* the statement must see all earlier writes; for a query, its tables decide */
+#define NEEDS_BARRIER 0x01
+/* READ on Statement.keys is checked and audited when the user is identified */
+#define NAMES_KEYS 0x02
+/* the statement's own command tag is followed by the number of rows */
+#define COUNTS_ROWS 0x04
+
+typedef struct StatementInfo
+{
+	StatementKind kind;
+	PhaseFn *const *phases; /* ends with NULL */
+	uint32_t flags;
+} StatementInfo;
+
+static PhaseFn run_at_once, identify_user, list_tokens, ask_authenticator,
+	await_usage, fetch_member_rows, begin_query, read_rows, make_report,
+	list_rows, begin_undo, run_undo, check_read_write, check_logout,
+	plan_change, change, write_tag;
+
+static ExecuteResult advance(Portal *portal, ConsoleError *error);
+static bool has_flag(const Portal *portal, uint32_t flag);
+static PhaseFn *const *choose_phases(const Portal *portal);
+static ExecuteResult done_if(bool is_good);
 static void report_end(Portal *portal, const char *outcome);
-static bool is_at_once(const Portal *portal);
-static ExecuteResult run_at_once(Portal *portal, const RowSink *rows,
-								 ConsoleError *error);
 static bool end_transaction(Portal *portal);
 static bool set_setting(Portal *portal, ConsoleError *error);
 static bool deallocate(Portal *portal, ConsoleError *error);
-static ExecuteResult identify_user(Portal *portal);
 static Bytes audit_target(const Portal *portal);
 static void on_reader(void *arg, const SubRequestResult *result);
 static void note_result(Portal *portal, const SubRequestResult *result);
-static ExecuteResult begin_work(Portal *portal, ConsoleError *error);
-static ExecuteResult list_tokens(Portal *portal, ConsoleError *error);
+static bool take_result(Portal *portal);
+static ExecuteResult await_success(Portal *portal, ConsoleError *error);
 static void on_tokens(void *arg, const SubRequestResult *result);
-static bool ask_authenticator(Portal *portal, ConsoleError *error);
-static void await_usage(Portal *portal);
 static void on_explanation(void *arg, const SubRequestResult *result);
-static ExecuteResult fetch_member_rows(Portal *portal, const RowSink *rows,
-									   ConsoleError *error);
 static void on_member_rows(void *arg, const SubRequestResult *result);
-static bool begin_query(Portal *portal, ConsoleError *error);
 static void note_permissions(Portal *portal);
-static bool can_change(const Portal *portal, ConsoleError *error);
 static bool can_log_out(const Identity *identity, ConsoleError *error);
 static bool has_same_permissions(Portal *portal, ConsoleError *error);
 static void end_query(Portal *portal);
-static ExecuteResult read_rows(Portal *portal, uint32_t max_rows,
-							   const RowSink *rows, ConsoleError *error);
 static bool on_scan(void *arg, const KeyRange *range);
 static ExecuteResult audit_scan(Portal *portal, ConsoleError *error);
-static ExecuteResult refuse_more_rows(Portal *portal, ConsoleError *error);
+static ExecuteResult refuse_more_rows(ConsoleError *error);
 static bool has_setting(const Portal *portal, ConsoleError *error);
-static ExecuteResult list_rows(Portal *portal, uint32_t max_rows,
-							   const RowSink *rows);
-static bool put_row(Portal *portal, const ConsoleValue *values, uint32_t n,
-					const RowSink *rows);
+static bool put_row(Portal *portal, const ConsoleValue *values, uint32_t n);
 static ExecuteResult suspend(Portal *portal);
-static ExecuteResult run_undo(Portal *portal, uint32_t max_rows,
-							  const RowSink *rows, ConsoleError *error);
 static void resume_undo(void *arg, bool may_have_written);
-static ExecuteResult change(Portal *portal, ConsoleError *error);
 static void write_notice(Portal *portal);
 static ExecuteResult fail_step(Portal *portal, const AdminStep *step,
 							   ConsoleError *error);
@@ -90,7 +104,88 @@ static void on_statement(void *arg, const SubRequestResult *result);
 static void on_deleted(void *arg, const SubRequestResult *result);
 static void on_compared(void *arg, const SubRequestResult *result);
 static void on_service(void *arg, const SubRequestResult *result);
-static ExecuteResult finish(Portal *portal);
+
+/* clang-format off */
+static PhaseFn *const session_phases[] = {run_at_once, NULL};
+static PhaseFn *const query_phases[] = {
+	identify_user, list_tokens, fetch_member_rows, begin_query, read_rows,
+	write_tag, NULL};
+static PhaseFn *const report_phases[] = {
+	identify_user, await_usage, make_report, list_rows, write_tag, NULL};
+static PhaseFn *const access_phases[] = {
+	identify_user, ask_authenticator, make_report, list_rows, write_tag, NULL};
+static PhaseFn *const undo_phases[] = {
+	identify_user, begin_undo, run_undo, write_tag, NULL};
+static PhaseFn *const change_phases[] = {
+	identify_user, await_usage, check_read_write, plan_change, change,
+	write_tag, NULL};
+static PhaseFn *const logout_phases[] = {
+	identify_user, check_read_write, check_logout, plan_change, change,
+	write_tag, NULL};
+/* clang-format on */
+
+/* in the order of StatementKind; choose_phases() has the exceptions */
+static const StatementInfo statements[] = {
+	{STATEMENT_EMPTY, session_phases, 0},
+	{STATEMENT_SELECT, query_phases, 0},
+	{STATEMENT_COPY, query_phases, COUNTS_ROWS},
+	{STATEMENT_DECLARE, session_phases, 0},
+	{STATEMENT_FETCH, session_phases, 0},
+	{STATEMENT_CLOSE, session_phases, 0},
+	{STATEMENT_DEALLOCATE, session_phases, 0},
+	{STATEMENT_DISCARD, session_phases, 0},
+	{STATEMENT_BEGIN, session_phases, 0},
+	{STATEMENT_COMMIT, session_phases, 0},
+	{STATEMENT_ROLLBACK, session_phases, 0},
+	{STATEMENT_SAVEPOINT, session_phases, 0},
+	{STATEMENT_RELEASE, session_phases, 0},
+	{STATEMENT_ROLLBACK_TO, session_phases, 0},
+	{STATEMENT_SET, session_phases, 0},
+	{STATEMENT_SHOW, session_phases, 0},
+	{STATEMENT_CREATE_USER, change_phases, 0},
+	{STATEMENT_ALTER_USER, change_phases, 0},
+	{STATEMENT_DROP_USER, change_phases, 0},
+	{STATEMENT_CREATE_ROLE, change_phases, 0},
+	{STATEMENT_DROP_ROLE, change_phases, 0},
+	{STATEMENT_GRANT_ROLE, change_phases, 0},
+	{STATEMENT_REVOKE_ROLE, change_phases, 0},
+	{STATEMENT_GRANT_KEYS, change_phases, 0},
+	{STATEMENT_REVOKE_KEYS, change_phases, 0},
+	{STATEMENT_LIMIT_ROLE, change_phases, 0},
+	{STATEMENT_AUTH_ENABLE, change_phases, 0},
+	{STATEMENT_AUTH_PERMISSIVE, change_phases, 0},
+	{STATEMENT_AUTH_DISABLE, change_phases, 0},
+	{STATEMENT_EXPLAIN_ACCESS, access_phases, 0},
+	{STATEMENT_WHO_CAN, report_phases, 0},
+	{STATEMENT_SUGGEST_ROLE, report_phases, 0},
+	{STATEMENT_DISCARD_USAGE, change_phases, 0},
+	{STATEMENT_REVOKE_CERTIFICATE, change_phases, 0},
+	{STATEMENT_REINSTATE_CERTIFICATE, change_phases, 0},
+	{STATEMENT_DUMP, report_phases, 0},
+	/* a file that seems to change nothing never reaches the log */
+	{STATEMENT_APPLY, change_phases, NEEDS_BARRIER},
+	{STATEMENT_MANAGE_ROLES, change_phases, 0},
+	{STATEMENT_MANAGE_USERS, change_phases, 0},
+	{STATEMENT_ASSERT_CAN, change_phases, 0},
+	{STATEMENT_ASSERT_CANNOT, change_phases, 0},
+	{STATEMENT_ASSERT_ONLY, change_phases, 0},
+	{STATEMENT_PUT, change_phases, 0},
+	{STATEMENT_GET, query_phases, NAMES_KEYS},
+	{STATEMENT_DELETE, change_phases, COUNTS_ROWS},
+	{STATEMENT_RESTORE, undo_phases, NEEDS_BARRIER | NAMES_KEYS},
+	{STATEMENT_UNDO, undo_phases, NEEDS_BARRIER},
+	{STATEMENT_KILL_SESSION, change_phases, 0},
+	{STATEMENT_REVOKE_TOKEN, change_phases, 0},
+	{STATEMENT_LOGOUT, logout_phases, 0},
+	{STATEMENT_COMPACT, change_phases, 0},
+	{STATEMENT_CHECKPOINT, change_phases, 0},
+	{STATEMENT_FINALIZE_UPGRADE, change_phases, 0},
+	{STATEMENT_ALTER_SYSTEM, change_phases, 0},
+	{STATEMENT_RELOAD, change_phases, 0},
+};
+
+static_assert(lengthof(statements) == NUM_STATEMENT_KINDS,
+			  "each kind of statement needs a row in statements[]");
 
 /*
  * Create a portal with copies of the values.  Fails only in an aborted
@@ -112,6 +207,7 @@ execute_bind(Prepared *prepared, const ConsoleValue *values,
 	portal = mcx_alloc0(mcx, sizeof(*portal));
 	portal->prepared = prepared;
 	portal->mcx = mcx;
+	buf_init(&portal->tokens, mcx);
 	portal->values = mcx_alloc0(mcx, (n + 1) * sizeof(*portal->values));
 	for (uint32_t i = 0; i < n; i++)
 		portal->values[i] =
@@ -131,11 +227,7 @@ execute_drop(Portal *portal)
 	Prepared *prepared = portal->prepared;
 
 	Assert(prepared->nportals > 0);
-	if (portal->state == PORTAL_IDENTIFYING ||
-		portal->state == PORTAL_LISTING_TOKENS ||
-		portal->state == PORTAL_PREPARING || portal->state == PORTAL_FETCHING ||
-		portal->state == PORTAL_CHANGING || portal->awaits_audit ||
-		undo_is_waiting(portal->undo))
+	if (portal->is_waiting || undo_is_waiting(portal->undo))
 		subrequest_cancel(prepared->session->subreq);
 	report_end(portal, SQLSTATE_CANCELED);
 	end_query(portal);
@@ -155,7 +247,7 @@ execute_tag(const Portal *portal)
 const char *
 execute_notice(const Portal *portal)
 {
-	return portal->state == PORTAL_DONE && portal->sqlstate == NULL &&
+	return portal->is_done && portal->sqlstate == NULL &&
 				   portal->message[0] != '\0' ?
 			   portal->message :
 			   NULL;
@@ -179,7 +271,9 @@ execute_run(Portal *portal, uint32_t max_rows, const RowSink *rows,
 		portal->started_us = clock_monotonic_us();
 		activity_begin_statement(s->tag);
 	}
-	result = advance(portal, max_rows, rows, error);
+	portal->max_rows = max_rows;
+	portal->sink = rows;
+	result = advance(portal, error);
 	if (result == EXECUTE_FAILED && portal->undo != NULL)
 		undo_explain_failure(portal->undo, error);
 	if (result == EXECUTE_FAILED)
@@ -189,11 +283,12 @@ execute_run(Portal *portal, uint32_t max_rows, const RowSink *rows,
 	return result;
 }
 
+/* Run the remaining phases, until one of them has to wait or fails. */
 static ExecuteResult
-advance(Portal *portal, uint32_t max_rows, const RowSink *rows,
-		ConsoleError *error)
+advance(Portal *portal, ConsoleError *error)
 {
 	ConsoleSession *session = portal->prepared->session;
+	PhaseFn *const *phases = choose_phases(portal);
 	ExecuteResult result = EXECUTE_DONE;
 
 	Assert(portal->prepared->nportals > 0);
@@ -209,41 +304,47 @@ advance(Portal *portal, uint32_t max_rows, const RowSink *rows,
 		session->cancel_reason = NULL;
 		return EXECUTE_FAILED;
 	}
-	if (portal->state == PORTAL_NEW && is_at_once(portal))
-		return run_at_once(portal, rows, error);
-	if (portal->state == PORTAL_NEW)
-		result = identify_user(portal);
-	if (portal->state == PORTAL_IDENTIFYING && result == EXECUTE_DONE)
-		result =
-			!portal->has_result ? EXECUTE_PENDING : begin_work(portal, error);
-	if (portal->state == PORTAL_LISTING_TOKENS && result == EXECUTE_DONE)
-		result = list_tokens(portal, error);
-	if (portal->state == PORTAL_PREPARING && result == EXECUTE_DONE)
-		result =
-			!portal->has_result ? EXECUTE_PENDING : begin_work(portal, error);
-	if (portal->state == PORTAL_FETCHING && result == EXECUTE_DONE)
-		result = fetch_member_rows(portal, rows, error);
-	if (portal->awaits_audit)
-		result = audit_scan(portal, error);
-	if (result != EXECUTE_DONE)
-		return result;
-	if ((portal->state == PORTAL_READING || portal->state == PORTAL_LISTING ||
-		 portal->state == PORTAL_UNDOING) &&
-		!has_same_permissions(portal, error))
-		return EXECUTE_FAILED;
-	switch (portal->state)
+	while (!portal->is_done)
 	{
-		case PORTAL_READING:
-			return read_rows(portal, max_rows, rows, error);
-		case PORTAL_UNDOING:
-			return run_undo(portal, max_rows, rows, error);
-		case PORTAL_CHANGING:
-			return change(portal, error);
-		case PORTAL_LISTING:
-			return list_rows(portal, max_rows, rows);
-		default:
-			return EXECUTE_DONE;
+		result = phases[portal->phase](portal, error);
+		if (result != EXECUTE_DONE && result != EXECUTE_FAILED)
+			return result;
+		Assert(!portal->is_waiting);
+		portal->is_done =
+			result == EXECUTE_FAILED || phases[++portal->phase] == NULL;
 	}
+	end_query(portal);
+	return result;
+}
+
+/* Does the row of the portal's statement have this flag? */
+static bool
+has_flag(const Portal *portal, uint32_t flag)
+{
+	return (statements[portal->prepared->statement->kind].flags & flag) != 0;
+}
+
+/* The phases of a portal.  They are the same in each call. */
+static PhaseFn *const *
+choose_phases(const Portal *portal)
+{
+	const Statement *s = portal->prepared->statement;
+
+	Assert(statements[s->kind].kind == s->kind);
+	/* SHOW has a query if the setting belongs to the server */
+	if (portal->is_cursor || (s->kind == STATEMENT_SHOW && s->sqlite != NULL))
+		return query_phases;
+	/* undo.c does its own dry runs */
+	if (s->is_explained && !sql_restores_keys(s))
+		return report_phases;
+	return statements[s->kind].phases;
+}
+
+/* The result of a phase that does not wait.  After false, the error is set. */
+static ExecuteResult
+done_if(bool is_good)
+{
+	return is_good ? EXECUTE_DONE : EXECUTE_FAILED;
 }
 
 /* If the portal was running, take it out of the title, and log it if slow. */
@@ -260,49 +361,15 @@ report_end(Portal *portal, const char *outcome)
 
 /* ---- statements of the session ---- */
 
-/*
- * Does the statement concern only the session, so that it needs no request to
- * identify the user?
- */
-static bool
-is_at_once(const Portal *portal)
-{
-	const Statement *statement = portal->prepared->statement;
-
-	switch (statement->kind)
-	{
-		case STATEMENT_EMPTY:
-		case STATEMENT_FETCH:
-		case STATEMENT_CLOSE:
-		case STATEMENT_DEALLOCATE:
-		case STATEMENT_DISCARD:
-		case STATEMENT_BEGIN:
-		case STATEMENT_COMMIT:
-		case STATEMENT_ROLLBACK:
-		case STATEMENT_SAVEPOINT:
-		case STATEMENT_RELEASE:
-		case STATEMENT_ROLLBACK_TO:
-		case STATEMENT_SET:
-			return true;
-		case STATEMENT_SHOW:
-			return statement->sqlite == NULL;
-		case STATEMENT_DECLARE:
-			return !portal->is_cursor;
-		default:
-			return false;
-	}
-}
-
-/* Run a statement that concerns only the session. */
+/* Run a statement that concerns only the session, and so needs no identity. */
 static ExecuteResult
-run_at_once(Portal *portal, const RowSink *rows, ConsoleError *error)
+run_at_once(Portal *portal, ConsoleError *error)
 {
 	ConsoleSession *session = portal->prepared->session;
 	const Statement *s = portal->prepared->statement;
 	ConsoleValue value;
 	bool is_good = true;
 
-	Assert(portal->state == PORTAL_NEW);
 	snprintf(portal->tag, sizeof(portal->tag), "%s", s->tag);
 	switch (s->kind)
 	{
@@ -329,13 +396,13 @@ run_at_once(Portal *portal, const RowSink *rows, ConsoleError *error)
 		case STATEMENT_SHOW:
 			value = (ConsoleValue) {.text = bytes_from_cstr(settings_get(
 										session->settings, s->name))};
-			(void) rows->put(rows->arg, &value, 1);
+			(void) portal->sink->put(portal->sink->arg, &value, 1);
 			break;
 		case STATEMENT_DECLARE:
 			is_good = cursor_declare(portal, error);
 			break;
 		case STATEMENT_FETCH:
-			return cursor_fetch(portal, rows, error);
+			return cursor_fetch(portal, portal->sink, error);
 		case STATEMENT_CLOSE:
 			is_good =
 				cursor_close(session, s->name[0] == '\0' ? NULL : s->name) ||
@@ -347,10 +414,10 @@ run_at_once(Portal *portal, const RowSink *rows, ConsoleError *error)
 			is_good = deallocate(portal, error);
 			break;
 		default:
+			Assert(s->kind == STATEMENT_EMPTY);
 			break;
 	}
-	portal->state = PORTAL_DONE;
-	return is_good ? EXECUTE_DONE : EXECUTE_FAILED;
+	return done_if(is_good);
 }
 
 /*
@@ -420,28 +487,25 @@ deallocate(Portal *portal, ConsoleError *error)
  * token is noticed.
  */
 static ExecuteResult
-identify_user(Portal *portal)
+identify_user(Portal *portal, ConsoleError *error)
 {
-	ConsoleSession *session = portal->prepared->session;
+	SubRequest *subreq = portal->prepared->session->subreq;
 	const Statement *s = portal->prepared->statement;
+	const SqlExecQuery *query = portal->prepared->query;
 
-	portal->state = PORTAL_IDENTIFYING;
-	subrequest_set_statement(session->subreq, s->tag, audit_target(portal));
+	if (portal->is_waiting)
+		return await_success(portal, error);
+	subrequest_set_statement(subreq, s->tag, audit_target(portal));
 	if (s->kind == STATEMENT_ALTER_SYSTEM && guc_is_alterable(s->name))
-		subrequest_set_value(session->subreq, s->value);
-	/* a file that seems to change nothing never reaches the log */
-	if (s->kind == STATEMENT_APPLY || sql_restores_keys(s) ||
-		(portal->prepared->query != NULL &&
-		 sqlexec_reads_keys(portal->prepared->query)))
-		subrequest_reader(session->subreq,
-						  s->kind == STATEMENT_GET ||
-								  s->kind == STATEMENT_RESTORE ?
-							  &s->keys :
-							  NULL,
+		subrequest_set_value(subreq, s->value);
+	if (has_flag(portal, NEEDS_BARRIER) ||
+		(query != NULL && sqlexec_reads_keys(query)))
+		subrequest_reader(subreq,
+						  has_flag(portal, NAMES_KEYS) ? &s->keys : NULL,
 						  on_reader, portal);
 	else
-		subrequest_observer(session->subreq, on_reader, portal);
-	return portal->has_result ? EXECUTE_DONE : EXECUTE_PENDING;
+		subrequest_observer(subreq, on_reader, portal);
+	return await_success(portal, error);
 }
 
 /*
@@ -511,111 +575,52 @@ note_result(Portal *portal, const SubRequestResult *result)
 }
 
 /*
- * Start the query, report or change, now that the user is identified.  A query
- * first fetches the list of tokens and the rows of other members, if it needs
- * them, and EXPLAIN ACCESS the identity that its user would get.
+ * Has the request that the phase has sent ended?  If not, the portal waits, and
+ * the phase must not send the request again.
  */
-static ExecuteResult
-begin_work(Portal *portal, ConsoleError *error)
+static bool
+take_result(Portal *portal)
 {
-	Statement *s = portal->prepared->statement;
-	const ConsoleColumn *columns;
-	bool is_good;
-
-	Assert(portal->state == PORTAL_IDENTIFYING ||
-		   portal->state == PORTAL_PREPARING ||
-		   portal->state == PORTAL_LISTING_TOKENS ||
-		   portal->state == PORTAL_FETCHING);
+	portal->is_waiting = !portal->has_result;
 	portal->has_result = false;
-	note_permissions(portal);
-	if (portal->sqlstate != NULL)
-	{
-		is_good = console_fail(error, portal->sqlstate, "%s", portal->message);
-		execute_note_lost_login(portal->prepared->session, portal->error_code,
-								error);
-	}
-	else if (portal->state == PORTAL_IDENTIFYING &&
-			 portal->prepared->session->sees_all &&
-			 portal->prepared->query != NULL &&
-			 sqlexec_reads_tokens(portal->prepared->query))
-	{
-		buf_init(&portal->tokens, portal->mcx);
-		portal->state = PORTAL_LISTING_TOKENS;
-		return EXECUTE_DONE;
-	}
-	else if (portal->state != PORTAL_FETCHING &&
-			 portal->prepared->query != NULL &&
-			 (portal->member_rows = memberrows_create(portal->prepared->query,
-													  portal->mcx)) != NULL)
-	{
-		portal->state = PORTAL_FETCHING;
-		return EXECUTE_DONE;
-	}
-	else if (portal->prepared->query != NULL)
-	{
-		is_good = begin_query(portal, error);
-		portal->state = PORTAL_READING;
-	}
-	else if (sql_restores_keys(s))
-	{
-		const UndoCaller caller = {
-			.statement = s,
-			.identity = portal->reader.identity,
-			.subreq = portal->prepared->session->subreq,
-			.mcx = portal->mcx,
-			.resume = resume_undo,
-			.arg = portal,
-		};
+	return !portal->is_waiting;
+}
 
-		is_good = (s->is_explained || can_change(portal, error)) &&
-				  (portal->undo = undo_begin(&caller, error)) != NULL;
-		portal->state = PORTAL_UNDOING;
-	}
-	else if (portal->state == PORTAL_IDENTIFYING &&
-			 s->kind == STATEMENT_EXPLAIN_ACCESS)
-		is_good = ask_authenticator(portal, error);
-	else if (portal->state == PORTAL_IDENTIFYING && reports_read_usage(s))
-	{
-		await_usage(portal);
+/* Wait for the request that the phase has sent, and fail if it has failed. */
+static ExecuteResult
+await_success(Portal *portal, ConsoleError *error)
+{
+	if (!take_result(portal))
+		return EXECUTE_PENDING;
+	if (portal->sqlstate == NULL)
 		return EXECUTE_DONE;
-	}
-	else if (reports_columns(s, &columns) > 0)
-	{
-		is_good = reports_make(s, portal->reader.identity, portal->mcx,
-							   &portal->report, error);
-		if (is_good && portal->report.notice != NULL)
-			snprintf(portal->message, sizeof(portal->message), "%s",
-					 portal->report.notice);
-		portal->state = PORTAL_LISTING;
-	}
-	else if (!can_change(portal, error) ||
-			 (s->kind == STATEMENT_LOGOUT &&
-			  !can_log_out(portal->reader.identity, error)))
-		is_good = false;
-	else
-	{
-		is_good = admin_plan(s, portal->prepared->session->is_admin,
-							 portal->mcx, &portal->plan, error);
-		portal->state = PORTAL_CHANGING;
-	}
-	if (is_good)
-		return EXECUTE_DONE;
-	end_query(portal);
-	portal->state = PORTAL_DONE;
+	(void) console_fail(error, portal->sqlstate, "%s", portal->message);
+	execute_note_lost_login(portal->prepared->session, portal->error_code,
+							error);
 	return EXECUTE_FAILED;
 }
 
-/* False with the error set, if the session or its transaction is read-only. */
-static bool
-can_change(const Portal *portal, ConsoleError *error)
+/* ---- preparations ---- */
+
+/* Fail if the session or its transaction is read-only. */
+static ExecuteResult
+check_read_write(Portal *portal, ConsoleError *error)
 {
 	const ConsoleSession *session = portal->prepared->session;
 
-	if (session->forbids_changes || settings_is_read_only(session->settings))
-		return console_fail(error, "25006",
-							"cannot execute %s in a read-only transaction",
-							portal->prepared->statement->tag);
-	return true;
+	if (!session->forbids_changes && !settings_is_read_only(session->settings))
+		return EXECUTE_DONE;
+	(void) console_fail(error, "25006",
+						"cannot execute %s in a read-only transaction",
+						portal->prepared->statement->tag);
+	return EXECUTE_FAILED;
+}
+
+/* Fail if the session has no token that LOGOUT can end. */
+static ExecuteResult
+check_logout(Portal *portal, ConsoleError *error)
+{
+	return done_if(can_log_out(portal->reader.identity, error));
 }
 
 /* Does the session have a token that LOGOUT can end? */
@@ -626,25 +631,24 @@ can_log_out(const Identity *identity, ConsoleError *error)
 		   console_fail(error, "55000", "this session has no token");
 }
 
-/* The authenticator gives them in several parts. */
+/* Fetch the tokens, in several parts, if the query may show them. */
 static ExecuteResult
 list_tokens(Portal *portal, ConsoleError *error)
 {
 	ConsoleSession *session = portal->prepared->session;
+	ServiceRequest service = {.kind = SERVICE_LIST_TOKENS};
+	ExecuteResult result;
 
-	for (;;)
+	if (!session->sees_all || !sqlexec_reads_tokens(portal->prepared->query))
+		return EXECUTE_DONE;
+	do
 	{
-		ServiceRequest service = {.kind = SERVICE_LIST_TOKENS};
-
-		if (portal->has_result &&
-			(portal->sqlstate != NULL || portal->next_position == 0))
-			return begin_work(portal, error);
-		portal->has_result = false;
 		service.after_index = portal->next_position;
-		subrequest_service(session->subreq, &service, on_tokens, portal);
-		if (!portal->has_result)
-			return EXECUTE_PENDING;
-	}
+		if (!portal->is_waiting)
+			subrequest_service(session->subreq, &service, on_tokens, portal);
+		result = await_success(portal, error);
+	} while (result == EXECUTE_DONE && portal->next_position != 0);
+	return result;
 }
 
 static void
@@ -660,28 +664,33 @@ on_tokens(void *arg, const SubRequestResult *result)
 	execute_resume(portal->prepared->session);
 }
 
-/* Send the request of EXPLAIN ACCESS.  Returns false with the error set. */
-static bool
+/* Ask which identity the user of EXPLAIN ACCESS would get. */
+static ExecuteResult
 ask_authenticator(Portal *portal, ConsoleError *error)
 {
-	ConsoleSession *session = portal->prepared->session;
 	ServiceRequest service;
 
+	if (portal->is_waiting)
+		return await_success(portal, error);
 	if (!reports_prepare(portal->prepared->statement, portal->reader.identity,
 						 portal->mcx, &service, error))
-		return false;
-	portal->state = PORTAL_PREPARING;
-	subrequest_service(session->subreq, &service, on_explanation, portal);
-	return true;
+		return EXECUTE_FAILED;
+	subrequest_service(portal->prepared->session->subreq, &service,
+					   on_explanation, portal);
+	return await_success(portal, error);
 }
 
-static void
-await_usage(Portal *portal)
+/* Wait until the record of use is complete, if the statement depends on it. */
+static ExecuteResult
+await_usage(Portal *portal, ConsoleError *error)
 {
-	ConsoleSession *session = portal->prepared->session;
-
-	portal->state = PORTAL_PREPARING;
-	subrequest_await_usage(session->subreq, on_changed, portal);
+	if (portal->is_waiting)
+		return await_success(portal, error);
+	if (!reports_read_usage(portal->prepared->statement))
+		return EXECUTE_DONE;
+	subrequest_await_usage(portal->prepared->session->subreq, on_changed,
+						   portal);
+	return await_success(portal, error);
 }
 
 static void
@@ -695,27 +704,36 @@ on_explanation(void *arg, const SubRequestResult *result)
 }
 
 /*
- * A member that fails causes a warning.  Only a failure at this member, such as
- * a revoked token, ends the statement.
+ * Fetch the rows of other members, if the query needs them.  A member that
+ * fails causes a warning.  Only a failure at this member, such as a revoked
+ * token, ends the statement.
  */
 static ExecuteResult
-fetch_member_rows(Portal *portal, const RowSink *rows, ConsoleError *error)
+fetch_member_rows(Portal *portal, ConsoleError *error)
 {
-	ConsoleSession *session = portal->prepared->session;
 	MemberRequest request;
+	ExecuteResult result;
 
-	while (!subrequest_is_running(session->subreq))
+	if (portal->member_rows == NULL)
+		portal->member_rows =
+			memberrows_create(portal->prepared->query, portal->mcx);
+	if (portal->member_rows == NULL)
+		return EXECUTE_DONE;
+	do
 	{
+		if (!portal->is_waiting)
+		{
+			if (!memberrows_next_request(portal->member_rows, &request))
+				return EXECUTE_DONE;
+			subrequest_member_rows(portal->prepared->session->subreq, &request,
+								   on_member_rows, portal);
+		}
+		result = await_success(portal, error);
 		if (portal->warning != NULL)
-			rows->warn(rows->arg, portal->warning);
+			portal->sink->warn(portal->sink->arg, portal->warning);
 		portal->warning = NULL;
-		if (portal->sqlstate != NULL ||
-			!memberrows_next_request(portal->member_rows, &request))
-			return begin_work(portal, error);
-		subrequest_member_rows(session->subreq, &request, on_member_rows,
-							   portal);
-	}
-	return EXECUTE_PENDING;
+	} while (result == EXECUTE_DONE);
+	return result;
 }
 
 static void
@@ -736,11 +754,12 @@ on_member_rows(void *arg, const SubRequestResult *result)
  * A query runs only once at a time, so a second portal of the same statement
  * gets one of its own.
  */
-static bool
+static ExecuteResult
 begin_query(Portal *portal, ConsoleError *error)
 {
 	Prepared *prepared = portal->prepared;
 
+	note_permissions(portal);
 	if (!prepared->is_query_busy)
 	{
 		portal->query = prepared->query;
@@ -756,17 +775,16 @@ begin_query(Portal *portal, ConsoleError *error)
 	portal->reader.tokens = buf_bytes(&portal->tokens);
 	if (portal->member_rows != NULL)
 		portal->reader.member_pages = memberrows_pages(portal->member_rows);
-	/* the event of a GET has named its keys */
-	if (control_hooks_have(MODULE_AUDIT) &&
-		prepared->statement->kind != STATEMENT_GET)
+	if (control_hooks_have(MODULE_AUDIT) && !has_flag(portal, NAMES_KEYS))
 		portal->reader.on_scan = on_scan;
 	portal->reader.arg = portal;
 	portal->reader.on_use = usagereport_note;
-	return portal->query != NULL &&
-		   sqlexec_begin(portal->query, &portal->reader, portal->values,
-						 prepared->statement->nparameters, error);
+	return done_if(portal->query != NULL &&
+				   sqlexec_begin(portal->query, &portal->reader, portal->values,
+								 prepared->statement->nparameters, error));
 }
 
+/* Remember the permissions at the start, for has_same_permissions(). */
 static void
 note_permissions(Portal *portal)
 {
@@ -806,8 +824,6 @@ has_same_permissions(Portal *portal, ConsoleError *error)
 		(portal->role_end_s == 0 || clock_realtime_s() < portal->role_end_s) &&
 		(portal->token == NULL || sessiontoken_confirm(portal->token)))
 		return true;
-	end_query(portal);
-	portal->state = PORTAL_DONE;
 	return console_fail(
 		error, "40001",
 		"users or permissions have changed since the query began");
@@ -837,11 +853,16 @@ end_query(Portal *portal)
  * portal->held for the next call.
  */
 static ExecuteResult
-read_rows(Portal *portal, uint32_t max_rows, const RowSink *rows,
-		  ConsoleError *error)
+read_rows(Portal *portal, ConsoleError *error)
 {
-	Assert(portal->state == PORTAL_READING);
-	while (max_rows == 0 || portal->nout < max_rows)
+	const ExecuteResult audited =
+		portal->awaits_audit ? audit_scan(portal, error) : EXECUTE_DONE;
+
+	if (audited != EXECUTE_DONE)
+		return audited;
+	if (!has_same_permissions(portal, error))
+		return EXECUTE_FAILED;
+	while (portal->max_rows == 0 || portal->nout < portal->max_rows)
 	{
 		SqlExecStep step =
 			portal->held != NULL && !sqlexec_is_expired(portal->query) ?
@@ -851,17 +872,11 @@ read_rows(Portal *portal, uint32_t max_rows, const RowSink *rows,
 		if (step == SQLEXEC_PAUSE)
 			return EXECUTE_PAUSED;
 		if (step != SQLEXEC_ROW)
-		{
-			end_query(portal);
-			portal->state = PORTAL_DONE;
-			return step == SQLEXEC_DONE && has_setting(portal, error) ?
-					   finish(portal) :
-					   EXECUTE_FAILED;
-		}
+			return done_if(step == SQLEXEC_DONE && has_setting(portal, error));
 		if (portal->nrows >= (uint64_t) guc_console_max_rows)
-			return refuse_more_rows(portal, error);
+			return refuse_more_rows(error);
 		if (!put_row(portal, portal->held,
-					 portal->prepared->statement->ncolumns, rows))
+					 portal->prepared->statement->ncolumns))
 			return EXECUTE_FULL;
 		portal->held = NULL;
 	}
@@ -899,20 +914,18 @@ audit_scan(Portal *portal, ConsoleError *error)
 {
 	ConsoleSession *session = portal->prepared->session;
 
-	if (!portal->has_result && !subrequest_is_running(session->subreq))
+	if (!portal->is_waiting)
 	{
 		subrequest_set_statement(session->subreq,
 								 portal->prepared->statement->tag,
 								 audit_target(portal));
 		subrequest_scan(session->subreq, &portal->scan, on_changed, portal);
 	}
-	if (!portal->has_result)
+	if (!take_result(portal))
 		return EXECUTE_PENDING;
-	portal->has_result = portal->awaits_audit = false;
+	portal->awaits_audit = false;
 	if (portal->sqlstate == NULL)
 		return EXECUTE_DONE;
-	end_query(portal);
-	portal->state = PORTAL_DONE;
 	(void) console_fail(error, portal->sqlstate, "%s", portal->message);
 	return EXECUTE_FAILED;
 }
@@ -922,10 +935,8 @@ audit_scan(Portal *portal, ConsoleError *error)
  * before its time is over.
  */
 static ExecuteResult
-refuse_more_rows(Portal *portal, ConsoleError *error)
+refuse_more_rows(ConsoleError *error)
 {
-	end_query(portal);
-	portal->state = PORTAL_DONE;
 	limitlog_report(LIMIT_CONSOLE_ROWS);
 	(void) console_fail(error, "54000",
 						"the query has more than %" PRId64 " rows",
@@ -950,30 +961,44 @@ has_setting(const Portal *portal, ConsoleError *error)
 						"unrecognized configuration parameter \"%s\"", s->name);
 }
 
+/* Compute all rows of a report. */
+static ExecuteResult
+make_report(Portal *portal, ConsoleError *error)
+{
+	note_permissions(portal);
+	if (!reports_make(portal->prepared->statement, portal->reader.identity,
+					  portal->mcx, &portal->report, error))
+		return EXECUTE_FAILED;
+	if (portal->report.notice != NULL)
+		snprintf(portal->message, sizeof(portal->message), "%s",
+				 portal->report.notice);
+	return EXECUTE_DONE;
+}
+
 /* Pass the remaining rows of a report to the sink. */
 static ExecuteResult
-list_rows(Portal *portal, uint32_t max_rows, const RowSink *rows)
+list_rows(Portal *portal, ConsoleError *error)
 {
 	const Report *report = &portal->report;
 
-	Assert(portal->state == PORTAL_LISTING);
+	if (!has_same_permissions(portal, error))
+		return EXECUTE_FAILED;
 	while (portal->next_value < report->nvalues)
 	{
-		if (max_rows != 0 && portal->nout == max_rows)
+		if (portal->max_rows != 0 && portal->nout == portal->max_rows)
 			return suspend(portal);
 		if (!put_row(portal, &report->values[portal->next_value],
-					 report->ncolumns, rows))
+					 report->ncolumns))
 			return EXECUTE_FULL;
 		portal->next_value += report->ncolumns;
 	}
-	return finish(portal);
+	return EXECUTE_DONE;
 }
 
 static bool
-put_row(Portal *portal, const ConsoleValue *values, uint32_t n,
-		const RowSink *rows)
+put_row(Portal *portal, const ConsoleValue *values, uint32_t n)
 {
-	if (!rows->put(rows->arg, values, n))
+	if (!portal->sink->put(portal->sink->arg, values, n))
 		return false;
 	portal->nrows++;
 	portal->nout++;
@@ -989,36 +1014,54 @@ suspend(Portal *portal)
 
 /* ---- changes ---- */
 
+/* Choose the revisions of RESTORE or UNDO REVISION. */
+static ExecuteResult
+begin_undo(Portal *portal, ConsoleError *error)
+{
+	const UndoCaller caller = {
+		.statement = portal->prepared->statement,
+		.identity = portal->reader.identity,
+		.subreq = portal->prepared->session->subreq,
+		.mcx = portal->mcx,
+		.resume = resume_undo,
+		.arg = portal,
+	};
+
+	if (!caller.statement->is_explained &&
+		check_read_write(portal, error) != EXECUTE_DONE)
+		return EXECUTE_FAILED;
+	note_permissions(portal);
+	portal->undo = undo_begin(&caller, error);
+	return done_if(portal->undo != NULL);
+}
+
 /* Run RESTORE or UNDO REVISION for one time slice, and pass on its rows. */
 static ExecuteResult
-run_undo(Portal *portal, uint32_t max_rows, const RowSink *rows,
-		 ConsoleError *error)
+run_undo(Portal *portal, ConsoleError *error)
 {
 	const int64_t end_us = clock_monotonic_us() + UNDO_SLICE_US;
 	UndoStep step;
 
+	if (!has_same_permissions(portal, error))
+		return EXECUTE_FAILED;
 	do
 	{
 		if (portal->held != NULL)
 		{
-			if (max_rows != 0 && portal->nout == max_rows)
+			if (portal->max_rows != 0 && portal->nout == portal->max_rows)
 				return suspend(portal);
 			if (portal->nrows >= (uint64_t) guc_console_max_rows)
-				return refuse_more_rows(portal, error);
-			if (!put_row(portal, portal->held, portal->prepared->ncolumns,
-						 rows))
+				return refuse_more_rows(error);
+			if (!put_row(portal, portal->held, portal->prepared->ncolumns))
 				return EXECUTE_FULL;
 		}
-		step = undo_step(portal->undo, rows, error);
+		step = undo_step(portal->undo, portal->sink, error);
 		portal->held = step == UNDO_ROW ? undo_row(portal->undo) : NULL;
 	} while ((step == UNDO_CONTINUE || step == UNDO_ROW) &&
 			 clock_monotonic_us() < end_us);
-	if (step == UNDO_DONE)
-		return finish(portal);
-	if (step != UNDO_FAILED)
-		return step == UNDO_PENDING ? EXECUTE_PENDING : EXECUTE_PAUSED;
-	portal->state = PORTAL_DONE;
-	return EXECUTE_FAILED;
+	if (step == UNDO_DONE || step == UNDO_FAILED)
+		return done_if(step == UNDO_DONE);
+	return step == UNDO_PENDING ? EXECUTE_PENDING : EXECUTE_PAUSED;
 }
 
 /* UndoCaller.resume */
@@ -1034,31 +1077,33 @@ resume_undo(void *arg, bool may_have_written)
 	execute_resume(session);
 }
 
+/* Translate the statement into requests. */
+static ExecuteResult
+plan_change(Portal *portal, ConsoleError *error)
+{
+	return done_if(admin_plan(portal->prepared->statement,
+							  portal->prepared->session->is_admin, portal->mcx,
+							  &portal->plan, error));
+}
+
 /* Send the requests of the plan, one after the other. */
 static ExecuteResult
 change(Portal *portal, ConsoleError *error)
 {
-	for (;;)
+	for (; portal->next_step < portal->plan.n; portal->next_step++)
 	{
-		if (portal->has_result)
-		{
-			const AdminStep *step = &portal->plan.steps[portal->next_step++];
-
-			portal->has_result = false;
-			if (!err_may_have_effect(portal->error_code))
-				portal->prepared->session->nchanges--;
-			if (portal->sqlstate != NULL)
-				return fail_step(portal, step, error);
-		}
-		if (portal->next_step == portal->plan.n)
-		{
-			write_notice(portal);
-			return finish(portal);
-		}
-		send_step(portal);
-		if (!portal->has_result)
+		if (!portal->is_waiting)
+			send_step(portal);
+		if (!take_result(portal))
 			return EXECUTE_PENDING;
+		if (!err_may_have_effect(portal->error_code))
+			portal->prepared->session->nchanges--;
+		if (portal->sqlstate != NULL)
+			return fail_step(portal, &portal->plan.steps[portal->next_step],
+							 error);
 	}
+	write_notice(portal);
+	return EXECUTE_DONE;
 }
 
 /* Compose the warning of a plan whose steps have all succeeded. */
@@ -1104,7 +1149,6 @@ fail_step(Portal *portal, const AdminStep *step, ConsoleError *error)
 		portal->prepared->session->is_admin)
 		permsql_explain_refusal(&step->op->statement, code, portal->mcx, error);
 	error->code = step == portal->plan.steps ? code : ERR_PARTLY_DONE;
-	portal->state = PORTAL_DONE;
 	return EXECUTE_FAILED;
 }
 
@@ -1238,15 +1282,13 @@ on_service(void *arg, const SubRequestResult *result)
 	execute_resume(portal->prepared->session);
 }
 
-/* Mark the portal as done and write its command tag. */
+/* Write the command tag of a statement that has succeeded. */
 static ExecuteResult
-finish(Portal *portal)
+write_tag(Portal *portal, ConsoleError *error)
 {
 	const Prepared *prepared = portal->prepared;
-	StatementKind kind = prepared->statement->kind;
-	bool has_own_tag = kind == STATEMENT_COPY || kind == STATEMENT_DELETE;
+	const bool has_own_tag = has_flag(portal, COUNTS_ROWS);
 
-	portal->state = PORTAL_DONE;
 	if (has_own_tag || prepared->ncolumns > 0 || portal->is_cursor)
 		snprintf(portal->tag, sizeof(portal->tag), "%s %" PRIu64,
 				 has_own_tag ? prepared->statement->tag : "SELECT",

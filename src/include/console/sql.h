@@ -18,6 +18,7 @@
 #define SQL_MAX_BYTES (1024 * 1024)
 #define SQL_MAX_WORK_BYTES (16 * 1024 * 1024)
 
+/* Each kind has a row in statements[] of portal.c, in the same order. */
 typedef enum StatementKind
 {
 	STATEMENT_EMPTY, /* also UNLISTEN *, because no session can listen */
@@ -95,7 +96,9 @@ typedef enum StatementKind
 	STATEMENT_CHECKPOINT,
 	STATEMENT_FINALIZE_UPGRADE,
 	STATEMENT_ALTER_SYSTEM, /* name, value; value empty: RESET */
-	STATEMENT_RELOAD
+	STATEMENT_RELOAD,
+
+	NUM_STATEMENT_KINDS
 } StatementKind;
 
 /* what CREATE USER or ALTER USER says apart from a password and roles */
