@@ -1338,7 +1338,7 @@ hba_uses_method(HbaMethod method)
 /* ---- mvcc, members ---- */
 
 ErrCode
-mvcc_range(const StoreVersion *v, const RangeOp *op, int64_t deadline_ms,
+mvcc_range(const StoreVersion *v, const RangeOp *op, ReadLimit limit,
 		   MemContext *scratch, Buf *out)
 {
 	world.nranges++;
@@ -1348,7 +1348,7 @@ mvcc_range(const StoreVersion *v, const RangeOp *op, int64_t deadline_ms,
 }
 
 ErrCode
-mvcc_txn_readonly(const StoreVersion *v, const TxnOp *txn, int64_t deadline_ms,
+mvcc_txn_readonly(const StoreVersion *v, const TxnOp *txn, ReadLimit limit,
 				  MemContext *scratch, Buf *out, MvccCounts *counts)
 {
 	world.ntxns++;

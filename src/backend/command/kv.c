@@ -40,9 +40,6 @@
 /* between two checks whether the connection has room for a large response */
 #define ROOM_POLL_MS 20
 
-/* ends a read when it first looks at the clock: after 256 keys or 256 kB */
-#define PAST_DEADLINE_MS 1
-
 /* handler.state of a Range, or of a transaction that only reads */
 typedef struct KvRead
 {
@@ -50,7 +47,6 @@ typedef struct KvRead
 	size_t buffer_bytes; /* with which the next attempt begins */
 	size_t needed_bytes; /* for that attempt, with the memory to sort */
 	int64_t give_up_ms;	 /* 0: memory has not run out yet */
-	bool lacks_room;	 /* the last attempt was too large for the connection */
 	bool is_queued;		 /* counted in nqueued_reads */
 } KvRead;
 
@@ -191,19 +187,20 @@ serve_read(Request *req)
 {
 	KvRead *read = req->handler.state;
 	AccessList access;
-	ReqResult result;
+	ErrCode error;
 
 	required_init(&access, req->mcx);
 	required_add_kvop(&access, &read->op);
-	result = readpinned_run(req, &access, read_response);
-	if (likely(req->response.error != ERR_OUT_OF_MEMORY))
-		return result;
-	req->response.error = ERR_NONE;
-	if (read->lacks_room)
+	error = readpinned_try(req, &access, read_response);
+	if (likely(error == ERR_NONE))
+		return REQ_DONE;
+	if (error == ERR_READ_NOT_SHORT)
 	{
 		buf_free(&req->response.body);
 		return await_room(req);
 	}
+	if (error != ERR_OUT_OF_MEMORY)
+		return request_fail(req, error);
 
 	/*
 	 * Reads that kept their buffers while they wait could block each other.
@@ -221,35 +218,35 @@ serve_read(Request *req)
 
 /*
  * ReadPinnedFn.  Without room, or behind reads that wait for it, only a short
- * read succeeds.  That may still return one large value, so it has a limit too.
+ * read succeeds, and any other returns ERR_READ_NOT_SHORT.
  */
 static ErrCode
 read_response(Request *req, const StoreVersion *v)
 {
-	KvRead *read = req->handler.state;
+	const KvRead *read = req->handler.state;
 	const KvOp *op = &read->op;
-	const bool must_be_short =
-		!has_room_for_long_read(req) || (nqueued_reads > 0 && !read->is_queued);
-	const int64_t deadline_ms =
-		must_be_short ? PAST_DEADLINE_MS : readpinned_deadline_ms(req);
+	const ReadLimit limit = {
+		.deadline_ms = readpinned_deadline_ms(req),
+		.must_be_short = !has_room_for_long_read(req) ||
+						 (nqueued_reads > 0 && !read->is_queued),
+	};
 	MemContext *scratch = mcx_create(NULL, "read");
 	MvccCounts counts = {.ranges = op->kind == KVOP_RANGE};
 	ErrCode error;
 
 	if (op->kind == KVOP_RANGE)
-		error = mvcc_range(v, &op->range, deadline_ms, scratch,
-						   &req->response.body);
+		error = mvcc_range(v, &op->range, limit, scratch, &req->response.body);
 	else
-		error = mvcc_txn_readonly(v, &op->txn, deadline_ms, scratch,
+		error = mvcc_txn_readonly(v, &op->txn, limit, scratch,
 								  &req->response.body, &counts);
 	mcx_destroy(scratch);
-	read->lacks_room =
-		must_be_short &&
-		(error == ERR_SNAPSHOT_TOO_OLD ||
-		 (req->response.body.len > REQUEST_SMALL_RESPONSE_BYTES &&
-		  connection_is_full(req)));
-	if (read->lacks_room)
-		return ERR_OUT_OF_MEMORY;
+	/* a read of few keys may still have returned a large value */
+	if (limit.must_be_short &&
+		req->response.body.len > REQUEST_SMALL_RESPONSE_BYTES &&
+		connection_is_full(req))
+		error = ERR_READ_NOT_SHORT;
+	if (error == ERR_READ_NOT_SHORT)
+		return error;
 	if (op->kind == KVOP_TXN)
 		counter_add(COUNTER_TXNS, 1);
 	counter_add(COUNTER_RANGES, counts.ranges);

@@ -21,6 +21,14 @@ static bool is_compaction_pending(void);
 ReqResult
 readpinned_run(Request *req, const AccessList *access, ReadPinnedFn respond)
 {
+	const ErrCode error = readpinned_try(req, access, respond);
+
+	return error == ERR_NONE ? REQ_DONE : request_fail(req, error);
+}
+
+ErrCode
+readpinned_try(Request *req, const AccessList *access, ReadPinnedFn respond)
+{
 	const StoreVersion *v = store_pin();
 	ErrCode error = request_authorize(req, v, access);
 
@@ -37,7 +45,7 @@ readpinned_run(Request *req, const AccessList *access, ReadPinnedFn respond)
 	if (error == ERR_SNAPSHOT_TOO_OLD && req->protocol.deadline_ms > 0 &&
 		req->protocol.deadline_ms <= clock_monotonic_ms())
 		error = ERR_DEADLINE_EXCEEDED;
-	return error == ERR_NONE ? REQ_DONE : request_fail(req, error);
+	return error;
 }
 
 ReqResult

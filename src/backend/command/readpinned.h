@@ -22,7 +22,14 @@ extern ReqResult readpinned_run(Request *req, const AccessList *access,
 								ReadPinnedFn respond);
 
 /*
- * The same for a single need.  `name` is the user or role for
+ * The same, but an error is only returned and does not fail the request, so the
+ * caller can try again.
+ */
+extern ErrCode readpinned_try(Request *req, const AccessList *access,
+							  ReadPinnedFn respond);
+
+/*
+ * readpinned_run() for a single need.  `name` is the user or role for
  * NEED_SELF_OR_* and NEED_ROLE_OR_*, otherwise it is not used.
  */
 extern ReqResult readpinned_run_need(Request *req, AccessNeed need, Bytes name,

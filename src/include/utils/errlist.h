@@ -77,6 +77,8 @@ ERR(ERR_SORT_TOO_LARGE, 8, 429, "54000", EFFECT_NONE, LIMIT_SORT_BYTES, "clavige
 ERR(ERR_SNAPSHOT_TOO_OLD, 8, 429, "72000", EFFECT_NONE, LIMIT_SNAPSHOT_AGE, "claviger: the request held its snapshot for too long")
 ERR(ERR_CLIENT_TOO_SLOW, 8, 429, "72000", EFFECT_NONE, LIMIT_SNAPSHOT_RATE, "claviger: the request held its snapshot for too long")
 ERR(ERR_SNAPSHOT_RECLAIMED, 8, 429, "72000", EFFECT_NONE, LIMIT_SNAPSHOT_BYTES, "claviger: the request was ended because its snapshot holds memory that the server needs")
+/* never sent: command/kv.c repeats the read when the connection has room */
+ERR(ERR_READ_NOT_SHORT, 8, 429, "53000", EFFECT_NONE, LIMIT_NONE, "claviger: the connection has room only for a short read")
 ERR(ERR_OUT_OF_MEMORY, 8, 429, "53200", EFFECT_NONE, LIMIT_REQUEST_MEMORY, "claviger: the server has no memory for this request (memory_limit); split it up, or try again later")
 ERR(ERR_WATCH_OUT_OF_MEMORY, 8, 429, "53200", EFFECT_NONE, LIMIT_REQUEST_MEMORY, "claviger: the server has no memory for the events of one revision (memory_limit); watch with fragment, or without prev_kv")
 ERR(ERR_TXN_COPIES_TOO_MUCH, 8, 429, "53200", EFFECT_NONE, LIMIT_TXN_COPIES, "claviger: the transaction copies too much data with ignore_value (memory_limit); split it up")

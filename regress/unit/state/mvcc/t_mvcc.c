@@ -36,6 +36,8 @@
 /* what the tests share */
 #include "plain_value.h"
 
+#define NO_LIMIT ((ReadLimit) {0})
+
 #define B(s) BYTES_LITERAL(s)
 #define STORE_BYTES ((size_t) 256 * 1024 * 1024)
 
@@ -883,7 +885,7 @@ step_range(const StoreVersion *v)
 	buf_printf(&out, "before");
 	want =
 		model_range(&op, v->kv_revision, compacted, v->kv_revision, &want_text);
-	assert_int_equal(mvcc_range(v, &op, 0, scratch, &out), want);
+	assert_int_equal(mvcc_range(v, &op, NO_LIMIT, scratch, &out), want);
 	assert_memory_equal(out.data, "before", 6);
 	if (want != ERR_NONE)
 	{
@@ -936,9 +938,9 @@ step_readonly_txn(void)
 	buf_init(&got_text, scratch);
 	buf_init(&want_text, scratch);
 	assert_true(mvcc_txn_is_readonly(&txn));
-	assert_int_equal(
-		mvcc_txn_readonly(store_draft(), &txn, 0, scratch, &out, &counts),
-		want);
+	assert_int_equal(mvcc_txn_readonly(store_draft(), &txn, NO_LIMIT, scratch,
+									   &out, &counts),
+					 want);
 	if (want != ERR_NONE)
 	{
 		assert_int_equal(out.len, 0);
@@ -1325,13 +1327,13 @@ test_compact_bounds(void **state)
 		put("a", "v");
 	assert_int_equal(mvcc_compact_begin(store_draft(), 4), ERR_NONE);
 	op.revision = 3;
-	assert_int_equal(mvcc_range(store_draft(), &op, 0, scratch, &out),
+	assert_int_equal(mvcc_range(store_draft(), &op, NO_LIMIT, scratch, &out),
 					 ERR_COMPACTED);
 	op.revision = 4;
-	assert_int_equal(mvcc_range(store_draft(), &op, 0, scratch, &out),
+	assert_int_equal(mvcc_range(store_draft(), &op, NO_LIMIT, scratch, &out),
 					 ERR_NONE);
 	op.revision = 7;
-	assert_int_equal(mvcc_range(store_draft(), &op, 0, scratch, &out),
+	assert_int_equal(mvcc_range(store_draft(), &op, NO_LIMIT, scratch, &out),
 					 ERR_FUTURE_REV);
 }
 
@@ -1467,6 +1469,24 @@ test_compact_waits_for_readers(void **state)
 }
 
 static void
+put_keys(int n)
+{
+	char key[16];
+
+	for (int i = 0; i < n; i++)
+	{
+		snprintf(key, sizeof(key), "k%04d", i);
+		put(key, "v");
+	}
+}
+
+static ReadLimit
+deadline_in(int64_t ms)
+{
+	return (ReadLimit) {.deadline_ms = clock_monotonic_ms() + ms};
+}
+
+static void
 test_deadline(void **state)
 {
 	RangeOp op = {.range = keyrange_make(B("\0"), B("\0"))};
@@ -1475,41 +1495,57 @@ test_deadline(void **state)
 		.range = op.range, .result = COMPARE_GREATER, .target = COMPARE_MOD};
 	KvOp range = {.kind = KVOP_RANGE, .range = op};
 	MvccCounts counts = {0};
-	char key[16];
 	Buf out;
 
 	buf_init(&out, scratch);
-	for (int i = 0; i < 1000; i++)
-	{
-		snprintf(key, sizeof(key), "k%04d", i);
-		put(key, "v");
-	}
+	put_keys(1000);
 	assert_int_equal(
-		mvcc_range(store_draft(), &op, clock_monotonic_ms() - 1, scratch, &out),
+		mvcc_range(store_draft(), &op, deadline_in(-1), scratch, &out),
 		ERR_SNAPSHOT_TOO_OLD);
 	assert_int_equal(out.len, 0);
 	op.sort_order = SORT_DESCEND;
 	assert_int_equal(
-		mvcc_range(store_draft(), &op, clock_monotonic_ms() - 1, scratch, &out),
+		mvcc_range(store_draft(), &op, deadline_in(-1), scratch, &out),
 		ERR_SNAPSHOT_TOO_OLD);
 	assert_int_equal(out.len, 0);
 	txn.success = &range;
-	assert_int_equal(mvcc_txn_readonly(store_draft(), &txn,
-									   clock_monotonic_ms() - 1, scratch, &out,
-									   &counts),
+	assert_int_equal(mvcc_txn_readonly(store_draft(), &txn, deadline_in(-1),
+									   scratch, &out, &counts),
 					 ERR_SNAPSHOT_TOO_OLD);
 	assert_int_equal(out.len, 0);
 	/* compares as well */
 	txn = (TxnOp) {.ncompares = 1, .compares = &compare};
-	assert_int_equal(mvcc_txn_readonly(store_draft(), &txn,
-									   clock_monotonic_ms() - 1, scratch, &out,
-									   &counts),
+	assert_int_equal(mvcc_txn_readonly(store_draft(), &txn, deadline_in(-1),
+									   scratch, &out, &counts),
 					 ERR_SNAPSHOT_TOO_OLD);
 	assert_int_equal(out.len, 0);
-	assert_int_equal(mvcc_range(store_draft(), &op,
-								clock_monotonic_ms() + 60000, scratch, &out),
-					 ERR_NONE);
+	assert_int_equal(
+		mvcc_range(store_draft(), &op, deadline_in(60000), scratch, &out),
+		ERR_NONE);
 	assert_true(out.len > 1000);
+}
+
+static void
+test_short_read(void **state)
+{
+	const ReadLimit limit = {.must_be_short = true};
+	KvOp op = {.kind = KVOP_RANGE,
+			   .range.range = keyrange_make(B("k"), B("l"))};
+	TxnOp txn = {.nsuccess = 1, .success = &op};
+	MvccCounts counts = {0};
+	Buf out;
+
+	buf_init(&out, scratch);
+	put_keys(1000);
+	assert_int_equal(mvcc_range(store_draft(), &op.range, limit, scratch, &out),
+					 ERR_READ_NOT_SHORT);
+	assert_int_equal(
+		mvcc_txn_readonly(store_draft(), &txn, limit, scratch, &out, &counts),
+		ERR_READ_NOT_SHORT);
+	assert_int_equal(out.len, 0);
+	op.range.limit = 100;
+	assert_int_equal(mvcc_range(store_draft(), &op.range, limit, scratch, &out),
+					 ERR_NONE);
 }
 
 /* few keys, but their values take long to decrypt */
@@ -1527,7 +1563,7 @@ test_deadline_of_sort_by_value(void **state)
 	put("k1", value);
 	put("k2", value);
 	assert_int_equal(
-		mvcc_range(store_draft(), &op, clock_monotonic_ms() - 1, scratch, &out),
+		mvcc_range(store_draft(), &op, deadline_in(-1), scratch, &out),
 		ERR_SNAPSHOT_TOO_OLD);
 	buf_free(&out);
 }
@@ -1545,9 +1581,8 @@ test_deadline_between_ranges(void **state)
 
 	buf_init(&out, scratch);
 	put("k", memset(mcx_alloc0(scratch, size + 1), 'v', size));
-	assert_int_equal(mvcc_txn_readonly(store_draft(), &txn,
-									   clock_monotonic_ms() - 1, scratch, &out,
-									   &counts),
+	assert_int_equal(mvcc_txn_readonly(store_draft(), &txn, deadline_in(-1),
+									   scratch, &out, &counts),
 					 ERR_SNAPSHOT_TOO_OLD);
 	assert_int_equal(out.len, 0);
 }
@@ -1559,34 +1594,33 @@ test_deadline_between_ranges(void **state)
 static void
 test_counts_visit_no_keys(void **state)
 {
-	int64_t over_ms = clock_monotonic_ms() - 1;
 	RangeOp op = {.range = keyrange_make(B("k"), B("l"))};
-	char key[16];
 	Buf out;
 
 	buf_init(&out, scratch);
-	for (int i = 0; i < 10000; i++)
-	{
-		snprintf(key, sizeof(key), "k%04d", i);
-		put(key, "v");
-	}
-	assert_int_equal(mvcc_range(store_draft(), &op, over_ms, scratch, &out),
-					 ERR_SNAPSHOT_TOO_OLD);
+	put_keys(10000);
+	assert_int_equal(
+		mvcc_range(store_draft(), &op, deadline_in(-1), scratch, &out),
+		ERR_SNAPSHOT_TOO_OLD);
 	op.count_only = true;
-	assert_int_equal(mvcc_range(store_draft(), &op, over_ms, scratch, &out),
-					 ERR_NONE);
+	assert_int_equal(
+		mvcc_range(store_draft(), &op, deadline_in(-1), scratch, &out),
+		ERR_NONE);
 	op.count_only = false;
 	op.limit = 5;
-	assert_int_equal(mvcc_range(store_draft(), &op, over_ms, scratch, &out),
-					 ERR_NONE);
+	assert_int_equal(
+		mvcc_range(store_draft(), &op, deadline_in(-1), scratch, &out),
+		ERR_NONE);
 	op.limit = 0;
 	delete_from("k");
-	assert_int_equal(mvcc_range(store_draft(), &op, over_ms, scratch, &out),
-					 ERR_NONE);
+	assert_int_equal(
+		mvcc_range(store_draft(), &op, deadline_in(-1), scratch, &out),
+		ERR_NONE);
 	/* the versions of an old revision have to be looked for */
 	op.revision = store_draft()->kv_revision;
-	assert_int_equal(mvcc_range(store_draft(), &op, over_ms, scratch, &out),
-					 ERR_SNAPSHOT_TOO_OLD);
+	assert_int_equal(
+		mvcc_range(store_draft(), &op, deadline_in(-1), scratch, &out),
+		ERR_SNAPSHOT_TOO_OLD);
 }
 
 /* with so many compares or ranges over all keys beside a put: does it run? */
@@ -1814,8 +1848,8 @@ test_sort_of_long_keys(void **state)
 	for (int i = 0; i < 100; i++)
 	{
 		op.sort_target = i % 2 == 0 ? SORT_BY_KEY : SORT_BY_VERSION;
-		assert_int_equal(mvcc_range(store_draft(), &op, 0, scratch, &out),
-						 ERR_NONE);
+		assert_int_equal(
+			mvcc_range(store_draft(), &op, NO_LIMIT, scratch, &out), ERR_NONE);
 	}
 	assert_true(clock() - stored <= stored - begun + CLOCKS_PER_SEC / 50);
 }
@@ -1976,7 +2010,7 @@ test_limit_after_sort(void **state)
 	put("a", "3");
 	put("b", "2");
 	put("c", "1");
-	assert_int_equal(mvcc_range(store_draft(), &op, 0, scratch, &out),
+	assert_int_equal(mvcc_range(store_draft(), &op, NO_LIMIT, scratch, &out),
 					 ERR_NONE);
 	r = etcdserverpb__range_response__unpack(NULL, out.len, out.data);
 	assert_non_null(r);
@@ -2125,7 +2159,7 @@ race_check_range(const StoreVersion *v, int64_t revision)
 	buf_init(&out, scratch);
 	for (int key = 0; key < RACE_KEYS; key++)
 		want += race_expected(key, revision) != 0;
-	if (mvcc_range(v, &op, 0, scratch, &out) != ERR_NONE)
+	if (mvcc_range(v, &op, NO_LIMIT, scratch, &out) != ERR_NONE)
 		return false;
 	r = etcdserverpb__range_response__unpack(NULL, out.len, out.data);
 	ok = r != NULL && r->count == want && (int64_t) r->n_kvs == want;
@@ -2261,6 +2295,7 @@ main(void)
 		cmocka_unit_test_setup_teardown(test_compact_waits_for_readers, setup,
 										teardown),
 		cmocka_unit_test_setup_teardown(test_deadline, setup, teardown),
+		cmocka_unit_test_setup_teardown(test_short_read, setup, teardown),
 		cmocka_unit_test_setup_teardown(test_deadline_of_sort_by_value, setup,
 										teardown),
 		cmocka_unit_test_setup_teardown(test_deadline_between_ranges, setup,

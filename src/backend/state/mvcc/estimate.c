@@ -140,7 +140,7 @@ mvcc_estimate_steps(const StoreVersion *v, const LogOp *op,
 		.unapplied = unapplied,
 		.budget =
 			{
-				.deadline_ms = clock_monotonic_ms() + POLL_MS,
+				.limit.deadline_ms = clock_monotonic_ms() + POLL_MS,
 				.max_steps = LOOK_KEYS,
 				.max_bytes = UINT64_MAX,
 			},

@@ -39,9 +39,9 @@
  */
 typedef struct ReadBudget
 {
-	int64_t deadline_ms; /* CLOCK_MONOTONIC; 0: none */
-	uint32_t work;		 /* since the clock was last read */
-	uint64_t max_steps;	 /* 0: no bounds */
+	ReadLimit limit;
+	uint32_t work;		/* since the clock was last read */
+	uint64_t max_steps; /* 0: no bounds */
 	uint64_t max_bytes;
 	uint64_t steps;
 	uint64_t nskipped; /* the keys that steps leaves out */
@@ -92,9 +92,8 @@ extern uint64_t mvcc_scan_count_rest(const RangeScan *scan);
 extern uint64_t mvcc_range_max_visits(const RangeOp *op);
 
 /*
- * ERR_SNAPSHOT_TOO_OLD after the deadline, ERR_TXN_READS_TOO_MUCH beyond the
- * bounds, else ERR_NONE.  A read with a deadline may get
- * ERR_SNAPSHOT_RECLAIMED.
+ * An error of the ReadLimit, ERR_TXN_READS_TOO_MUCH beyond the bounds, else
+ * ERR_NONE.  A read with a limit may get ERR_SNAPSHOT_RECLAIMED.
  */
 extern ErrCode mvcc_budget_check(ReadBudget *budget);
 

@@ -115,10 +115,10 @@ mvcc_get(const StoreVersion *v, Bytes key, int64_t revision)
  * need no list of the keys; sorting and filtering do.
  */
 ErrCode
-mvcc_range(const StoreVersion *v, const RangeOp *op, int64_t deadline_ms,
+mvcc_range(const StoreVersion *v, const RangeOp *op, ReadLimit limit,
 		   MemContext *scratch, Buf *out)
 {
-	ReadBudget budget = {.deadline_ms = deadline_ms};
+	ReadBudget budget = {.limit = limit};
 	size_t start = out->len;
 	ErrCode error;
 
@@ -144,7 +144,7 @@ ErrCode
 mvcc_range_part(const StoreVersion *v, const RangeOp *op, RangePart *part,
 				uint64_t max_keys, int64_t deadline_ms, Buf *out)
 {
-	ReadBudget budget = {.deadline_ms = deadline_ms};
+	ReadBudget budget = {.limit.deadline_ms = deadline_ms};
 	KeyRange rest = op->range;
 	RangeScan scan;
 	const KvVersion *kv;
@@ -357,16 +357,21 @@ mvcc_range_max_visits(const RangeOp *op)
 ErrCode
 mvcc_budget_check(ReadBudget *budget)
 {
+	const ReadLimit *limit = &budget->limit;
+
 	if (budget->max_steps > 0 && (budget->steps > budget->max_steps ||
 								  budget->bytes > budget->max_bytes))
 		return ERR_TXN_READS_TOO_MUCH;
-	if (budget->work < WORK_PER_CLOCK_READ || budget->deadline_ms == 0)
+	if (budget->work < WORK_PER_CLOCK_READ ||
+		(limit->deadline_ms == 0 && !limit->must_be_short))
 		return ERR_NONE;
 	budget->work = 0;
 	if (store_pin_is_too_old())
 		return ERR_SNAPSHOT_RECLAIMED;
-	return clock_monotonic_ms() < budget->deadline_ms ? ERR_NONE :
-														ERR_SNAPSHOT_TOO_OLD;
+	if (limit->must_be_short)
+		return ERR_READ_NOT_SHORT;
+	return clock_monotonic_ms() < limit->deadline_ms ? ERR_NONE :
+													   ERR_SNAPSHOT_TOO_OLD;
 }
 
 /* Move the cursor to the first item from key on that the scan would visit. */

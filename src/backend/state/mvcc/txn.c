@@ -164,7 +164,7 @@ mvcc_txn(MvccWrite *w, const TxnOp *op, bool *succeeded, Buf *out)
  * as before.
  */
 ErrCode
-mvcc_txn_readonly(const StoreVersion *v, const TxnOp *txn, int64_t deadline_ms,
+mvcc_txn_readonly(const StoreVersion *v, const TxnOp *txn, ReadLimit limit,
 				  MemContext *scratch, Buf *out, MvccCounts *counts)
 {
 	size_t start = out->len;
@@ -176,7 +176,7 @@ mvcc_txn_readonly(const StoreVersion *v, const TxnOp *txn, int64_t deadline_ms,
 	ErrCode error;
 
 	Assert(mvcc_txn_is_readonly(txn));
-	run.budget.deadline_ms = deadline_ms;
+	run.budget.limit = limit;
 	buf_init(&run.choices, scratch);
 	error = txn_prepare(&run, txn);
 	if (error == ERR_NONE)
@@ -472,7 +472,7 @@ range_execute(TxnRun *run, const RangeOp *op)
 		return ERR_NONE;
 	arm = message_begin(run->out, OP_RANGE);
 	nested_header(run->out, revision_so_far(run));
-	error = mvcc_range(version_for(run, op), op, run->budget.deadline_ms,
+	error = mvcc_range(version_for(run, op), op, run->budget.limit,
 					   run->scratch, run->out);
 	message_end(run->out, arm);
 	return error;

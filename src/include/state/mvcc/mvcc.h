@@ -50,14 +50,23 @@ extern const KvVersion *mvcc_get(const StoreVersion *v, Bytes key,
 								 int64_t revision);
 
 /*
+ * When a read ends early.  The limit is checked after every 256 keys or 256 kB,
+ * so a shorter read always completes.  Zeros mean no limit.
+ */
+typedef struct ReadLimit
+{
+	int64_t deadline_ms; /* CLOCK_MONOTONIC; then ERR_SNAPSHOT_TOO_OLD */
+	bool must_be_short;	 /* ERR_READ_NOT_SHORT at the first check */
+} ReadLimit;
+
+/*
  * Execute a range.  Writes kvs, more, count (fields 2 to 4 of RangeResponse).
- * The deadline (CLOCK_MONOTONIC, 0 = none) is checked every few hundred keys;
- * after it the range ends with ERR_SNAPSHOT_TOO_OLD.  Returns ERR_COMPACTED or
- * ERR_FUTURE_REV for a revision that cannot be read.  After an error out is as
- * before.  Arrays for sorting and filtering are allocated in scratch.
+ * Returns an error of the limit, or ERR_COMPACTED or ERR_FUTURE_REV for a
+ * revision that cannot be read.  After an error out is as before.  Arrays for
+ * sorting and filtering are allocated in scratch.
  */
 extern ErrCode mvcc_range(const StoreVersion *v, const RangeOp *op,
-						  int64_t deadline_ms, MemContext *scratch, Buf *out);
+						  ReadLimit limit, MemContext *scratch, Buf *out);
 
 /*
  * A range in parts, for a caller that cannot return all of it at once.  Writes
@@ -112,8 +121,8 @@ typedef struct MvccCounts
  * version (no log entry).  Writes succeeded and responses.
  */
 extern ErrCode mvcc_txn_readonly(const StoreVersion *v, const TxnOp *txn,
-								 int64_t deadline_ms, MemContext *scratch,
-								 Buf *out, MvccCounts *counts);
+								 ReadLimit limit, MemContext *scratch, Buf *out,
+								 MvccCounts *counts);
 
 /* true if no branch holds a put, a delete or a nested txn */
 extern bool mvcc_txn_is_readonly(const TxnOp *txn);
