@@ -483,7 +483,8 @@ look_at_processes(bool wants_responses, int64_t now_ms)
 	{
 		uint64_t generation = control_generation((int) slot);
 
-		if (generation % 2 == 0 || (int) slot == control_own_slot())
+		if (!control_generation_is_owned(generation) ||
+			(int) slot == control_own_slot())
 			continue;
 		if ((keeps_version(slot, generation, now_ms) ||
 			 keeps_responses(slot, wants_responses, now_ms)) &&

@@ -87,9 +87,9 @@ count_connections(uint64_t user_key, bool is_local)
 {
 	int n = 0;
 
-	/* a free slot has an even generation; its pages stay untouched */
+	/* the pages of a free slot stay untouched */
 	for (int slot = 0; slot < (int) control_slots_used(); slot++)
-		n += control_generation(slot) % 2 == 1 &&
+		n += control_slot_is_owned(slot) &&
 			 atomic_load(&control_slot(slot)->console_user) == user_key &&
 			 connauth_origin(slot).is_local == is_local;
 	return n;

@@ -226,15 +226,15 @@ claim_user_slot(void)
 	atomic_store(&control_self()->counted_user, user_key);
 
 	/*
-	 * A used slot has an odd generation.  Reading a slot itself costs a page
-	 * fault, which a server with few connections can spare.
+	 * Count first.  Reading a slot itself costs a page fault, which a server
+	 * with few connections can spare.
 	 */
 	for (int slot = 0; slot < nslots; slot++)
-		nused += control_generation(slot) % 2 == 1;
+		nused += control_slot_is_owned(slot);
 	if (nused <= user_limit())
 		return true;
 	for (int slot = 0; slot < nslots; slot++)
-		nown += control_generation(slot) % 2 == 1 &&
+		nown += control_slot_is_owned(slot) &&
 				atomic_load(&control_slot(slot)->counted_user) == user_key;
 	if (nown <= user_limit())
 		return true;

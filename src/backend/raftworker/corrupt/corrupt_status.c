@@ -18,10 +18,12 @@
 
 typedef struct SharedCorruptStatus
 {
-	/* atomic: copies[generation % 2] is current; consensus writes both */
+	/* atomic: selects the current copy; consensus writes both */
 	_Atomic uint64_t generation;
 	CorruptStatus copies[2];
 } SharedCorruptStatus;
+
+static CorruptStatus *copy_of(SharedCorruptStatus *shared, uint64_t generation);
 
 void
 corrupt_status_init(void)
@@ -40,7 +42,7 @@ corrupt_status_publish(const Round *round)
 	SharedCorruptStatus *shared =
 		atomic_load(&raftstatus_get()->corrupt_results);
 	uint64_t generation = atomic_load(&shared->generation);
-	CorruptStatus *next = &shared->copies[(generation + 1) % 2];
+	CorruptStatus *next = copy_of(shared, generation + 1);
 
 	for (uint32_t i = 0; i < blinded.nmembers; i++)
 	{
@@ -51,7 +53,7 @@ corrupt_status_publish(const Round *round)
 	next->latest = blinded;
 	next->mismatch = round_has_mismatch(round) ?
 						 blinded :
-						 shared->copies[generation % 2].mismatch;
+						 copy_of(shared, generation)->mismatch;
 	seqlock_version_set(&shared->generation, generation + 1);
 }
 
@@ -70,6 +72,13 @@ corrupt_status_read(CorruptStatus *copy)
 	do
 	{
 		generation = atomic_load(&shared->generation);
-		*copy = shared->copies[generation % 2];
+		*copy = *copy_of(shared, generation);
 	} while (seqlock_version_reread(&shared->generation) != generation);
+}
+
+/* The two copies alternate, so the writer never changes the current one. */
+static CorruptStatus *
+copy_of(SharedCorruptStatus *shared, uint64_t generation)
+{
+	return &shared->copies[generation % lengthof(shared->copies)];
 }

@@ -342,7 +342,7 @@ control_reap_slot(int slot_number)
 {
 	ProcSlot *slot = control_slot(slot_number);
 
-	Assert(control_generation(slot_number) % 2 == 1);
+	Assert(control_slot_is_owned(slot_number));
 
 	/*
 	 * Change the generation first.  From here on no process acts for the old

@@ -442,7 +442,8 @@ take(MailboxChannel channel, int slot, MailboxRequest *request)
 	copied = len;
 	/* replaced meanwhile: the requester has set the bit again, or will */
 	if (seqlock_version_reread(&box->request_id) != id ||
-		control_generation_reread(slot) != generation || generation % 2 == 0)
+		control_generation_reread(slot) != generation ||
+		!control_generation_is_owned(generation))
 		return false;
 	taken[channel][slot] = id;
 	atomic_store(&box->read, id);

@@ -161,7 +161,7 @@ ring_reap(int slot)
 	RingControl *control = ring_control((uint32_t) slot);
 	uint64_t written = atomic_exchange(&control->reserved, 0);
 
-	Assert(control_generation(slot) % 2 == 0);
+	Assert(!control_slot_is_owned(slot));
 	atomic_store(&control->head, 0);
 	/* with a full counter, no process could wake the next owner */
 	wakeup_clear(slot);

@@ -562,7 +562,7 @@ move_tail(uint32_t slot, uint64_t tail)
 static bool
 can_reply(uint32_t slot, uint64_t generation)
 {
-	return generation % 2 == 1 &&
+	return control_generation_is_owned(generation) &&
 		   control_generation((int) slot) == generation &&
 		   atomic_load(&ring_control(slot)->rejected_generation) != generation;
 }

@@ -183,7 +183,7 @@ static bool
 is_backend(uint32_t slot)
 {
 	return slot >= control_sizes()->auxiliary_slots &&
-		   control_generation((int) slot) % 2 == 1;
+		   control_slot_is_owned((int) slot);
 }
 
 /*

@@ -236,6 +236,20 @@ extern uint64_t control_generation(int slot);
 /* The same, to check a copy of the owner's data afterwards (lib/seqlock.h). */
 extern uint64_t control_generation_reread(int slot);
 
+/* Does a slot with this generation have an owner? */
+static inline bool
+control_generation_is_owned(uint64_t generation)
+{
+	return generation % 2 == 1;
+}
+
+/* Does a process own the slot now?  This touches none of the slot's pages. */
+static inline bool
+control_slot_is_owned(int slot)
+{
+	return control_generation_is_owned(control_generation(slot));
+}
+
 /* Of the slot's owner, which cannot forge it; 0 until it has attached. */
 extern int32_t control_pid(int slot);
 
