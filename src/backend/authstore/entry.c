@@ -49,8 +49,6 @@ static void move_interval(IntervalTree *tree, const KeyRange *range,
 						  bool was_in, bool is_in);
 static void build_intervals(IntervalTree *tree, const RolePerm *perms, size_t n,
 							bool (*wanted)(uint32_t perm_type));
-static bool perm_reads(uint32_t perm_type);
-static bool perm_writes(uint32_t perm_type);
 static const CowItem *get_named(const CowTree *tree, Bytes name);
 static uint8_t *put(uint8_t *out, Bytes b);
 static KeyRange permentry_range(const PermEntry *perm);
@@ -411,8 +409,8 @@ auth_add_permitted(const StoreVersion *v, RoleNameCursor roles, PermType access,
 		role_perms_begin(role, &perms);
 		while (role_perms_next(&perms, &perm_type, &range))
 		{
-			if ((perm_reads(access) && perm_reads(perm_type)) ||
-				(perm_writes(access) && perm_writes(perm_type)))
+			if ((perm_type_reads(access) && perm_type_reads(perm_type)) ||
+				(perm_type_writes(access) && perm_type_writes(perm_type)))
 				rangeset_add(set, &range);
 		}
 	}
@@ -596,12 +594,12 @@ role_put_perm(RoleEntry *mine, uint32_t perm_type, const KeyRange *range)
 	old = (const PermEntry *) cowtree_put(&mine->perms, &perm->item);
 	if (old != NULL)
 	{
-		was_read = perm_reads(old->perm_type);
-		was_write = perm_writes(old->perm_type);
+		was_read = perm_type_reads(old->perm_type);
+		was_write = perm_type_writes(old->perm_type);
 		permentry_retire(old);
 	}
-	move_interval(&mine->read, range, was_read, perm_reads(perm_type));
-	move_interval(&mine->write, range, was_write, perm_writes(perm_type));
+	move_interval(&mine->read, range, was_read, perm_type_reads(perm_type));
+	move_interval(&mine->write, range, was_write, perm_type_writes(perm_type));
 }
 
 /* Has the role a permission for exactly this range?  perm_type may be NULL. */
@@ -635,8 +633,8 @@ role_remove_perm(RoleEntry *mine, const KeyRange *range)
 	free(pair);
 	if (old == NULL)
 		return;
-	move_interval(&mine->read, range, perm_reads(old->perm_type), false);
-	move_interval(&mine->write, range, perm_writes(old->perm_type), false);
+	move_interval(&mine->read, range, perm_type_reads(old->perm_type), false);
+	move_interval(&mine->write, range, perm_type_writes(old->perm_type), false);
 	permentry_retire(old);
 }
 
@@ -678,8 +676,8 @@ role_from_def(const RoleDef *def)
 
 		cowtree_put(&role->perms, &perm->item);
 	}
-	build_intervals(&role->read, def->perms, def->nperms, perm_reads);
-	build_intervals(&role->write, def->perms, def->nperms, perm_writes);
+	build_intervals(&role->read, def->perms, def->nperms, perm_type_reads);
+	build_intervals(&role->write, def->perms, def->nperms, perm_type_writes);
 	for (uint32_t i = 0; i < def->nlimits; i++)
 		role_set_limit(role, def->limits[i].prefix, def->limits[i].max_bytes);
 	return role;
@@ -801,18 +799,6 @@ build_intervals(IntervalTree *tree, const RolePerm *perms, size_t n,
 	}
 	intervaltree_build(tree, ranges, nranges);
 	free(ranges);
-}
-
-static bool
-perm_reads(uint32_t perm_type)
-{
-	return perm_type == PERM_READ || perm_type == PERM_READWRITE;
-}
-
-static bool
-perm_writes(uint32_t perm_type)
-{
-	return perm_type == PERM_WRITE || perm_type == PERM_READWRITE;
 }
 
 /* ---- static: names and bytes ---- */

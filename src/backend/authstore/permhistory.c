@@ -52,7 +52,6 @@ static void add_reads(StoreVersion *draft, const RoleDef *role,
 					  const RoleDef *other, bool is_grant);
 static void add_roles(StoreVersion *draft, const UserDef *user,
 					  const UserDef *other, bool is_grant);
-static bool permits_read(const RolePerm *perm);
 static void remove_oldest(StoreVersion *draft);
 static Bytes put(uint8_t **out, Bytes b);
 static bool concerns(const PermChange *change, Bytes user,
@@ -236,8 +235,8 @@ add_reads(StoreVersion *draft, const RoleDef *role, const RoleDef *other,
 		while (j < other->nperms &&
 			   (order = keyrange_compare(&other->perms[j].range, range)) < 0)
 			j++;
-		if (permits_read(&role->perms[i]) &&
-			(order != 0 || !permits_read(&other->perms[j])))
+		if (perm_type_reads(role->perms[i].perm_type) &&
+			(order != 0 || !perm_type_reads(other->perms[j].perm_type)))
 			change.range = nfound++ == 0 ? range : NULL;
 	}
 	if (nfound > 0)
@@ -268,13 +267,6 @@ add_roles(StoreVersion *draft, const UserDef *user, const UserDef *other,
 		if (!is_grant)
 			return;
 	}
-}
-
-/* Is it READ or READWRITE? */
-static bool
-permits_read(const RolePerm *perm)
-{
-	return (access_of_perm_type(perm->perm_type) & ACCESS_READ) != 0;
 }
 
 static void
