@@ -426,6 +426,14 @@ hba_names_role(const Hba *hba, Bytes role)
 	return false;
 }
 
+bool
+hba_has_same_module(const HbaRule *a, const HbaRule *b)
+{
+	return a->method == HBA_MODULE && b->method == HBA_MODULE &&
+		   strcmp(a->module, b->module) == 0 &&
+		   bytes_equal(a->settings, b->settings);
+}
+
 Bytes
 hba_only_user(const HbaRule *rule)
 {
@@ -867,12 +875,8 @@ module_id_of(const Hba *hba, uint32_t position)
 
 	for (const Rule *other = hba->rules; other < hba->rules + hba->n; other++)
 	{
-		if (other->rule.method != HBA_MODULE ||
-			strcmp(other->rule.module, own->rule.module) != 0)
-			continue;
-		if (other < own &&
-			other->rule.is_for_console == own->rule.is_for_console &&
-			bytes_equal(other->rule.settings, own->rule.settings))
+		if (other < own && hba_has_same_module(&other->rule, &own->rule) &&
+			other->rule.is_for_console == own->rule.is_for_console)
 			return other->rule.module_id;
 		if (other->columns_digest == own->columns_digest)
 			id = extend_digest(id, &(uint8_t) {other == own}, 1);

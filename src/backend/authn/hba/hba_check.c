@@ -33,7 +33,6 @@ static uint32_t nhooks;
 static MemContext *current_mcx;			 /* of all of them */
 static uint64_t generation = UINT64_MAX; /* see hba_set_generation() */
 
-static bool asks_alike(const HbaRule *rule, const HbaRule *answered);
 static bool rule_fits(const StoreVersion *v, const HbaOrigin *origin,
 					  const Identity *identity, const HbaRule *rule);
 static bool accepts_method(const StoreVersion *v, const HbaOrigin *origin,
@@ -194,7 +193,7 @@ hba_permits_module_user(const StoreVersion *v, const HbaOrigin *origin,
 		if (own == NULL || own->method != HBA_MODULE ||
 			(shown != NULL && !rule_fits(v, origin, shown, own)))
 			return false;
-		if (asks_alike(own, rule))
+		if (hba_has_same_module(own, rule))
 			break;
 		/* only the modules above the rule have been called, and declined */
 		if (own->line > rule->line)
@@ -218,12 +217,13 @@ hba_module_method(const StoreVersion *v, const HbaOrigin *origin,
 	LoginMethod method = {.accepted_by = rule->module_id};
 	const HbaRule *own = hba_find_for_identity(v, origin, identity, NULL);
 
-	while (own != NULL && own->method == HBA_MODULE && !asks_alike(own, rule))
+	while (own != NULL && own->method == HBA_MODULE &&
+		   !hba_has_same_module(own, rule))
 	{
 		method.declined_by = hba_add_declined(method.declined_by, own);
 		own = hba_find_for_identity(v, origin, identity, own);
 	}
-	if (own != NULL && asks_alike(own, rule))
+	if (own != NULL && hba_has_same_module(own, rule))
 		method.accepted_by = own->module_id;
 	return method;
 }
@@ -290,19 +290,6 @@ bool
 hba_uses_roles(void)
 {
 	return names_roles;
-}
-
-/*
- * Does the rule name the same module and options as the one whose module has
- * answered?  If so, that answer holds for both.
- */
-static bool
-asks_alike(const HbaRule *rule, const HbaRule *answered)
-{
-	Assert(answered->method == HBA_MODULE);
-	return rule->method == HBA_MODULE &&
-		   strcmp(rule->module, answered->module) == 0 &&
-		   bytes_equal(rule->settings, answered->settings);
 }
 
 /* Is this one of the rules that match the origin and the user? */

@@ -179,6 +179,12 @@ extern bool hba_rule_accepts_certificate(const HbaRule *rule,
 extern bool hba_accepts_certificate(const Hba *hba, const HbaOrigin *origin,
 									const HbaUser *user, bool is_stored);
 
+/*
+ * Do both rules name the same module with the same options?  If so, an answer
+ * of that module holds for both.  False if either has another method.
+ */
+extern bool hba_has_same_module(const HbaRule *a, const HbaRule *b);
+
 /* The user of a rule for exactly one user, by name; else empty. */
 extern Bytes hba_only_user(const HbaRule *rule);
 
