@@ -124,7 +124,7 @@ show_token(Bytes token)
 	return ask(MAILBOX_TOKENS, &(ServiceRequest) {.kind = SERVICE_TOKEN,
 												  .check.credential = token}) &&
 		   ask(MAILBOX_AUTHENTICATOR,
-			   &(ServiceRequest) {.kind = SERVICE_LIST_TOKENS,
+			   &(ServiceRequest) {.kind = SERVICE_STORED_HASHES,
 								  .identity = reply.identity,
 								  .auth = reply.auth});
 }

@@ -144,7 +144,7 @@ renew(Bytes record)
 static void
 use(Bytes record)
 {
-	ServiceRequest service = {.kind = SERVICE_LIST_TOKENS, .after_index = 0};
+	ServiceRequest service = {.kind = SERVICE_STORED_HASHES};
 	SessionToken sender;
 	Buf put = {0};
 	Bytes key;

@@ -96,9 +96,6 @@ set_arguments(ServiceRequest *r, const StoreVersion *v, const Request *req)
 								user_encrypted_phc(root));
 			r->hashes = buf_bytes(&text);
 			break;
-		case SERVICE_LIST_TOKENS:
-			r->after_index = 0;
-			break;
 		case SERVICE_EXPLAIN:
 			r->explain = (ExplainRequest) {
 				.user = user, .origin = connauth_origin(control_own_slot())};

@@ -27,8 +27,7 @@ ROOT = {'root'}
 USERS = ROOT | PREDEFINED | {'plain', 'demoted'}
 EVERYONE = USERS | {'anonymous'}
 SNAPSHOT = ROOT | {'clav_snapshot'}
-AUDITORS = ROOT | {'clav_auditor'}
-CONSOLE = AUDITORS | {'clav_console'}
+CONSOLE = ROOT | {'clav_auditor', 'clav_console'}
 
 # own: the clients that succeed; forged: those that succeed in the name of another user, or with a wrong MAC
 Rule = collections.namedtuple('Rule', 'own forged success refusal', defaults=(NOBODY, SERVED, DENIED))
@@ -42,7 +41,6 @@ EXPECTED = {
     'RECENT_LOGIN': Rule(USERS, USERS),
     'STORED_HASHES': Rule(SNAPSHOT),
     'FILE_KEY': Rule(SNAPSHOT),
-    'LIST_TOKENS': Rule(AUDITORS),
     'EXPLAIN': Rule(CONSOLE),
     'USAGE': Rule(EVERYONE),
     'AUDIT': Rule(EVERYONE, EVERYONE),

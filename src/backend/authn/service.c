@@ -28,9 +28,8 @@ typedef struct ServiceInfo
 } ServiceInfo;
 
 static ArgumentsCodec code_none, code_password, code_check, code_token,
-	code_hashes, code_after_index, code_explain, code_usage, code_events,
-	code_cancel, code_session, code_setting, code_frame, code_rows,
-	code_refused;
+	code_hashes, code_explain, code_usage, code_events, code_cancel,
+	code_session, code_setting, code_frame, code_rows, code_refused;
 
 static const ServiceInfo services[SERVICE_COUNT] = {
 #define SERVICE(symbol, channel, arguments, permission) \
@@ -124,13 +123,6 @@ static bool
 code_hashes(Codec *c, ServiceRequest *r)
 {
 	return codec_bytes(c, &r->hashes);
-}
-
-/* A position in the list of tokens. */
-static bool
-code_after_index(Codec *c, ServiceRequest *r)
-{
-	return codec_uint(c, &r->after_index);
 }
 
 /* A user, roles, and the parts of an origin that a statement can name. */

@@ -29,7 +29,6 @@ typedef enum ServicePermission
 	/* The client is authenticated as that identity, which ... */
 	FOR_CONSOLE_USER, /* may use the console */
 	FOR_ADMIN,		  /* is an administrator */
-	FOR_AUDITOR,	  /* is an auditor or an administrator */
 	FOR_SNAPSHOT,	  /* may take a snapshot */
 	FOR_EXPLAIN		  /* may ask this question; see may_explain() */
 } ServicePermission;
@@ -88,8 +87,6 @@ is_permitted(const StoreVersion *v, const MailboxRequest *from,
 			return user_has(v, request, required_for_console());
 		case FOR_ADMIN:
 			return user_has(v, request, (AccessOp) {.need = NEED_ADMIN});
-		case FOR_AUDITOR:
-			return user_has(v, request, (AccessOp) {.need = NEED_AUDITOR});
 		case FOR_SNAPSHOT:
 			return user_has(
 				v, request,

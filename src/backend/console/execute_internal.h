@@ -76,8 +76,6 @@ struct Portal
 	uint64_t nperm_changes; /* of the store at that time */
 	Buf roles;				/* of the user at that time; in mcx */
 	SessionToken *token; /* a reference to the credential of reader.identity */
-	Buf tokens;			 /* SqlExecReader.tokens */
-	uint64_t next_position;	 /* in the token list; 0: it is complete */
 	MemberRows *member_rows; /* NULL: none are needed, or not yet */
 	const char *warning;	 /* of the last reply of a member; NULL: none */
 	KeyRange scan;			 /* the last range of keys for the audit */

@@ -63,10 +63,10 @@ typedef struct StatementInfo
 	uint32_t flags;
 } StatementInfo;
 
-static PhaseFn run_at_once, identify_user, list_tokens, ask_authenticator,
-	await_usage, fetch_member_rows, begin_query, read_rows, make_report,
-	list_rows, begin_undo, run_undo, check_read_write, check_logout,
-	plan_change, change, write_tag;
+static PhaseFn run_at_once, identify_user, ask_authenticator, await_usage,
+	fetch_member_rows, begin_query, read_rows, make_report, list_rows,
+	begin_undo, run_undo, check_read_write, check_logout, plan_change, change,
+	write_tag;
 
 static ExecuteResult advance(Portal *portal, ConsoleError *error);
 static bool has_flag(const Portal *portal, uint32_t flag);
@@ -81,11 +81,9 @@ static void on_reader(void *arg, const SubRequestResult *result);
 static void note_result(Portal *portal, const SubRequestResult *result);
 static bool take_result(Portal *portal);
 static ExecuteResult await_success(Portal *portal, ConsoleError *error);
-static void on_tokens(void *arg, const SubRequestResult *result);
 static void on_explanation(void *arg, const SubRequestResult *result);
 static void on_member_rows(void *arg, const SubRequestResult *result);
 static void note_permissions(Portal *portal);
-static bool can_log_out(const Identity *identity, ConsoleError *error);
 static bool has_same_permissions(Portal *portal, ConsoleError *error);
 static void end_query(Portal *portal);
 static bool on_scan(void *arg, const KeyRange *range);
@@ -108,8 +106,7 @@ static void on_service(void *arg, const SubRequestResult *result);
 /* clang-format off */
 static PhaseFn *const session_phases[] = {run_at_once, NULL};
 static PhaseFn *const query_phases[] = {
-	identify_user, list_tokens, fetch_member_rows, begin_query, read_rows,
-	write_tag, NULL};
+	identify_user, fetch_member_rows, begin_query, read_rows, write_tag, NULL};
 static PhaseFn *const report_phases[] = {
 	identify_user, await_usage, make_report, list_rows, write_tag, NULL};
 static PhaseFn *const access_phases[] = {
@@ -207,7 +204,6 @@ execute_bind(Prepared *prepared, const ConsoleValue *values,
 	portal = mcx_alloc0(mcx, sizeof(*portal));
 	portal->prepared = prepared;
 	portal->mcx = mcx;
-	buf_init(&portal->tokens, mcx);
 	portal->values = mcx_alloc0(mcx, (n + 1) * sizeof(*portal->values));
 	for (uint32_t i = 0; i < n; i++)
 		portal->values[i] =
@@ -620,48 +616,8 @@ check_read_write(Portal *portal, ConsoleError *error)
 static ExecuteResult
 check_logout(Portal *portal, ConsoleError *error)
 {
-	return done_if(can_log_out(portal->reader.identity, error));
-}
-
-/* Does the session have a token that LOGOUT can end? */
-static bool
-can_log_out(const Identity *identity, ConsoleError *error)
-{
-	return identity_has_token(identity) ||
-		   console_fail(error, "55000", "this session has no token");
-}
-
-/* Fetch the tokens, in several parts, if the query may show them. */
-static ExecuteResult
-list_tokens(Portal *portal, ConsoleError *error)
-{
-	ConsoleSession *session = portal->prepared->session;
-	ServiceRequest service = {.kind = SERVICE_LIST_TOKENS};
-	ExecuteResult result;
-
-	if (!session->sees_all || !sqlexec_reads_tokens(portal->prepared->query))
-		return EXECUTE_DONE;
-	do
-	{
-		service.after_index = portal->next_position;
-		if (!portal->is_waiting)
-			subrequest_service(session->subreq, &service, on_tokens, portal);
-		result = await_success(portal, error);
-	} while (result == EXECUTE_DONE && portal->next_position != 0);
-	return result;
-}
-
-static void
-on_tokens(void *arg, const SubRequestResult *result)
-{
-	Portal *portal = arg;
-	Cursor list = cursor_make(result->response);
-
-	if (result->error == ERR_NONE &&
-		cursor_get_u64(&list, &portal->next_position))
-		buf_append(&portal->tokens, list.pos, cursor_left(&list));
-	note_result(portal, result);
-	execute_resume(portal->prepared->session);
+	return done_if(identity_has_token(portal->reader.identity) ||
+				   console_fail(error, "55000", "this session has no token"));
 }
 
 /* Ask which identity the user of EXPLAIN ACCESS would get. */
@@ -772,7 +728,6 @@ begin_query(Portal *portal, ConsoleError *error)
 		portal->query = sqlexec_prepare(prepared->session->executor, &copy,
 										portal->mcx, error);
 	}
-	portal->reader.tokens = buf_bytes(&portal->tokens);
 	if (portal->member_rows != NULL)
 		portal->reader.member_pages = memberrows_pages(portal->member_rows);
 	if (control_hooks_have(MODULE_AUDIT) && !has_flag(portal, NAMES_KEYS))

@@ -414,19 +414,15 @@ wait_for_entries(Request *req)
 
 /*
  * Authorize and send subreq->service.  Member rows and EXPLAIN require only the
- * console, the list of tokens requires an auditor, and everything else an
- * administrator.
+ * console, and everything else an administrator.
  */
 static ReqResult
 call_service(Request *req)
 {
 	const SubRequest *subreq = req->protocol.state;
-	AccessOp need =
-		req->rpc == &select_rpc || req->rpc == &explain_rpc ?
-			required_for_console() :
-			(AccessOp) {.need = subreq->service.kind == SERVICE_LIST_TOKENS ?
-									NEED_AUDITOR :
-									NEED_ADMIN};
+	AccessOp need = req->rpc == &select_rpc || req->rpc == &explain_rpc ?
+						required_for_console() :
+						(AccessOp) {.need = NEED_ADMIN};
 	ErrCode error = authorize_for(req, need, NULL);
 
 	if (error != ERR_NONE)

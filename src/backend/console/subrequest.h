@@ -106,7 +106,7 @@ extern void subrequest_await_usage(SubRequest *subreq, SubRequestDoneFn done,
 
 /*
  * Send a request to an admin worker or the authenticator; for administrators
- * only, except for SERVICE_EXPLAIN and SERVICE_LIST_TOKENS.  The response is
+ * only, except for SERVICE_EXPLAIN.  The response is
  * the text of that process's reply (authn/authmsg.h).  The request gets its
  * identity here.  Its texts must live until `done` is called.
  */

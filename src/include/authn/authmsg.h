@@ -24,7 +24,7 @@ typedef struct AuthReply
 	/*
 	 * LOGIN: the token; HASH: a PHC string; from the admin worker: a SQLSTATE
 	 * and a message; STORED_HASHES: a list of PHC strings, each with its length
-	 * (buf_put_bytes()); LIST_TOKENS: a list; TOKEN: the sources of the policy
+	 * (buf_put_bytes()); TOKEN: the sources of the policy
 	 */
 	Bytes text;
 	int64_t revision;  /* LOGIN: key revision for the response header */

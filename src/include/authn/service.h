@@ -99,8 +99,7 @@ typedef struct ServiceRequest
 		PasswordRequest password;
 		TokenCheck check;
 		Bytes token;
-		Bytes hashes;		  /* written by hashcipher_list_add() */
-		uint64_t after_index; /* list the tokens with a greater login index */
+		Bytes hashes; /* written by hashcipher_list_add() */
 		ExplainRequest explain;
 		Bytes usage;  /* written by usageitem_put() */
 		Bytes events; /* each line has the members of a JSON object */

@@ -40,8 +40,6 @@ SERVICE(SERVICE_STORED_HASHES, MAILBOX_AUTHENTICATOR, hashes, FOR_SNAPSHOT)
 /* Generate the key of one snapshot file, with keywrap_make_file_key(). */
 SERVICE(SERVICE_FILE_KEY, MAILBOX_AUTHENTICATOR, none, FOR_SNAPSHOT)
 
-/* Return one part of the list of simple tokens (authn/tokenlist.h). */
-SERVICE(SERVICE_LIST_TOKENS, MAILBOX_AUTHENTICATOR, after_index, FOR_AUDITOR)
 /* EXPLAIN ACCESS.  The text of the reply is an ExplainReply. */
 SERVICE(SERVICE_EXPLAIN, MAILBOX_AUTHENTICATOR, explain, FOR_EXPLAIN)
 

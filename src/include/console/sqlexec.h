@@ -50,7 +50,6 @@ typedef struct SqlExecReader
 {
 	const char *user;
 	const Identity *identity;
-	Bytes tokens; /* authn/tokenlist.h, if sqlexec_reads_tokens(); else empty */
 	Bytes member_pages; /* the rows of other members (console/memberrows.h) */
 
 	/*
@@ -65,12 +64,6 @@ typedef struct SqlExecReader
 	void (*on_use)(const StoreVersion *v, const Identity *identity,
 				   const AccessList *access);
 } SqlExecReader;
-
-/*
- * Does the query read the table `tokens`, whose rows come from the
- * authenticator?
- */
-extern bool sqlexec_reads_tokens(const SqlExecQuery *query);
 
 /*
  * The name of a table of the query that has the rows of all members.  i counts

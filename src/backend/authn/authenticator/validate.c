@@ -50,7 +50,6 @@
 #include "authn/hba/hba_check.h"
 #include "authn/token_simple.h"
 #include "authn/tokencache.h"
-#include "authn/tokenlist.h"
 #include "authn/tokenlookup.h"
 #include "authstore/authstore.h"
 #include "authstore/hashcipher.h"
@@ -62,8 +61,6 @@
 #include "storage/ipc/auxprocess.h"
 #include "storage/ipc/raftstatus.h"
 
-/* a list of this size, and one token more, must fit into a mailbox */
-#define MAX_LIST_BYTES (16 * 1024)
 #define RECENT_LOGIN_S 60
 /* between two checks by a module that names no interval */
 #define RECHECK_S 60
@@ -106,8 +103,6 @@ static void renew(const ServiceRequest *old, const StoreVersion *v,
 static void bind_to_roles(TokenWork *work, const StoreVersion *v);
 static void send_token_reply(TokenWork *work);
 static void explain(TokenWork *work);
-static void list_tokens(const AuthRequester *requester, uint64_t after_index);
-static void put_tokens(const StoreVersion *v, uint64_t after_index, Buf *list);
 static void send_file_key(const AuthRequester *requester);
 static void send_hashes(const AuthRequester *requester, Bytes list);
 static ErrCode check_recent_login(Bytes token);
@@ -186,9 +181,6 @@ serve(const AuthRequester *requester, const ServiceRequest *service, Bytes text)
 		case SERVICE_FILE_KEY:
 			send_file_key(requester);
 			break;
-		case SERVICE_LIST_TOKENS:
-			list_tokens(requester, service->after_index);
-			break;
 		case SERVICE_USAGE:
 			authreply_send_error(requester,
 								 usagebatch_take(requester, service));
@@ -196,48 +188,6 @@ serve(const AuthRequester *requester, const ServiceRequest *service, Bytes text)
 		default:
 			elog_fatal("service %d has no handler", (int) service->kind);
 	}
-}
-
-/* Reply with the next part of the list of tokens. */
-static void
-list_tokens(const AuthRequester *requester, uint64_t after_index)
-{
-	Buf list;
-
-	buf_init(&list, NULL);
-	put_tokens(store_pin(), after_index, &list);
-	store_unpin();
-	authreply_send(requester, &(AuthReply) {.text = buf_bytes(&list)});
-	buf_free(&list);
-}
-
-/*
- * One part of the list: the valid tokens whose login index is above
- * after_index.
- */
-static void
-put_tokens(const StoreVersion *v, uint64_t after_index, Buf *list)
-{
-	const SimpleToken *simple = NULL;
-
-	buf_put_u64(list, 0);
-	while (list->len < MAX_LIST_BYTES &&
-		   (simple = simpletoken_after(v, after_index)) != NULL)
-	{
-		ListedToken token = {
-			.user = simple->owner.user,
-			.is_from_module = simple->owner.kind == IDENTITY_MODULE,
-			.login_index = simple->index,
-			.left_ms = token_ttl_left_ms(v, simple),
-		};
-
-		after_index = simple->index;
-		memcpy(token.hash, simple->hash, TOKEN_HASH_BYTES);
-		if (token.left_ms > 0)
-			tokenlist_put(&token, list);
-	}
-	if (simple != NULL)
-		memcpy(list->data, &after_index, sizeof(after_index));
 }
 
 /* Whoever has a file key can make a snapshot that passes as authentic. */

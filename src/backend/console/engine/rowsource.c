@@ -293,7 +293,6 @@ add_needs(RowNeeds *needs, const RowSource *source)
 	size_t i = 0;
 
 	needs->stored_keys |= source->has_stored_keys;
-	needs->tokens |= source->has_tokens;
 	while (needs->cluster_wide[i] != NULL && needs->cluster_wide[i] != source)
 		i++;
 	Assert(i + 1 < lengthof(needs->cluster_wide));

@@ -30,7 +30,6 @@ typedef struct RowView
 	Observer observer; /* of the identity, or of another member's client */
 	const char *user;
 	int64_t now_ms;		/* since 1970: when the query began */
-	Bytes tokens;		/* see SqlExecReader */
 	Bytes member_pages; /* likewise */
 	bool (*on_scan)(void *arg, const KeyRange *range); /* likewise */
 	void *arg;
@@ -109,7 +108,7 @@ typedef struct RowScan
 typedef enum RowStep
 {
 	ROW_FOUND,
-	ROW_HIDDEN, /* the user may not see it: go on */
+	ROW_HIDDEN, /* expired, or the user may not see it: continue */
 	ROW_END
 } RowStep;
 
@@ -126,7 +125,6 @@ struct RowSource
 	uint32_t key_column;
 	uint32_t number_column;
 	bool has_stored_keys; /* RowView.on_scan is told of each scan */
-	bool has_tokens;	  /* it needs RowView.tokens */
 	bool is_sorted;		  /* by key_column; few rows share a key */
 	uint32_t usual_rows;  /* for SQLite's plans; 0: a few */
 
@@ -156,7 +154,6 @@ struct RowSource
 typedef struct RowNeeds
 {
 	bool stored_keys;
-	bool tokens;
 	const RowSource *cluster_wide[8]; /* NULL after the last one */
 } RowNeeds;
 

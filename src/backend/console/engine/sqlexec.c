@@ -195,12 +195,6 @@ sqlexec_prepare(SqlExec *executor, Statement *statement, MemContext *mcx,
 	return query;
 }
 
-bool
-sqlexec_reads_tokens(const SqlExecQuery *query)
-{
-	return query->needs.tokens;
-}
-
 const char *
 sqlexec_cluster_wide_table(const SqlExecQuery *query, uint32_t i)
 {
@@ -232,7 +226,6 @@ sqlexec_begin(SqlExecQuery *query, const SqlExecReader *reader,
 	query->view = (RowView) {.version = store_hold(&query->hold),
 							 .identity = reader->identity,
 							 .user = reader->user,
-							 .tokens = reader->tokens,
 							 .member_pages = reader->member_pages,
 							 .on_scan = reader->on_scan,
 							 .arg = reader->arg,

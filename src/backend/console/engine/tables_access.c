@@ -1,10 +1,6 @@
 /*
  * tables_access.c
  *    The tables tokens and denials: current logins and refused requests.
- *
- * Backends do not know the idle time of tokens.  So the list comes from the
- * authenticator before the query begins (portal.c), and for administrators
- * only.
  */
 #include "server.h"
 
@@ -13,7 +9,8 @@
 #include "utils/clock.h"
 
 /* this layer and below */
-#include "authn/tokenlist.h"
+#include "authn/tokenlookup.h"
+#include "authstore/simpletoken.h"
 #include "authz/denials.h"
 #include "request/request.h"
 #include "rowaccess.h"
@@ -23,33 +20,38 @@
 
 typedef struct TokensScan
 {
-	Cursor list;
-	bool has_begun;
+	uint64_t last_index;
 	char fingerprint[TOKEN_HASH_BYTES * 2 + 1];
 } TokensScan;
 
 /*
- * The next row of tokens, from the list that was fetched before the query
- * began.
+ * The next token, for administrators and auditors.  The store learns of a use
+ * within a quarter of the TTL (authenticator/token_ttl.c), so the expiry may be
+ * that much too early, but a token in use does not drop out of the table.
  */
 static RowStep
 tokens_next(RowScan *scan, RowValue *row)
 {
+	const StoreVersion *v = scan->view->version;
 	TokensScan *s = scan->state;
-	ListedToken token;
+	const SimpleToken *token;
+	int64_t left_ms;
 
-	if (!s->has_begun)
-		s->list = cursor_make(scan->view->tokens);
-	s->has_begun = true;
-	if (!tokenlist_get(&s->list, &token))
+	if (!row_access_auditor(scan->view) ||
+		(token = simpletoken_after(v, s->last_index)) == NULL)
 		return ROW_END;
+	Assert(token->index > s->last_index);
+	s->last_index = token->index;
+	if ((left_ms = tokenlookup_left_ms(v, token, 0)) <= 0)
+		return ROW_HIDDEN;
 	for (size_t i = 0; i < TOKEN_HASH_BYTES; i++)
-		snprintf(s->fingerprint + 2 * i, 3, "%02x", token.hash[i]);
+		snprintf(s->fingerprint + 2 * i, 3, "%02x", token->hash[i]);
 	row[0] = row_text(bytes_from_cstr(s->fingerprint));
-	row[1] = row_bytes(token.user);
-	row[2] = row_literal(token.is_from_module ? "module" : "password");
-	row[3] = row_number((int64_t) token.login_index);
-	row[4] = row_time(clock_realtime_ms() + token.left_ms);
+	row[1] = row_stored(token->owner.user);
+	row[2] = row_literal(token->owner.kind == IDENTITY_MODULE ? "module" :
+																"password");
+	row[3] = row_number((int64_t) token->index);
+	row[4] = row_time(clock_realtime_ms() + left_ms);
 	return ROW_FOUND;
 }
 
@@ -61,8 +63,9 @@ static const RowColumn tokens_columns[] = {
 		"source", PG_TEXT,
 		"password: a login; module: a module has authenticated the user."),
 	ROW_COLUMN("login_index", PG_INT8, "Log index of the login."),
-	ROW_COLUMN("expires", PG_TIMESTAMPTZ,
-			   "When the token expires if it is not used."),
+	ROW_COLUMN(
+		"expires", PG_TIMESTAMPTZ,
+		"When the token expires if it is not used again; a recent use may not be reflected yet."),
 };
 
 const RowSource table_tokens = {
@@ -71,7 +74,6 @@ const RowSource table_tokens = {
 	.oid = 20021,
 	.comment = "Simple tokens that are currently valid.",
 	ROW_COLUMNS(tokens_columns),
-	.has_tokens = true,
 	.usual_rows = 100,
 	.state_bytes = sizeof(TokensScan),
 	.next = tokens_next,
