@@ -15,7 +15,7 @@
 static ReqResult on_hashed(Request *req, const AuthReply *reply);
 static ReqResult on_applied(Request *req, const Completion *done);
 
-/* Check the permission first, so that only administrators cause any hashing. */
+/* Propose the statement, after the password of CREATE USER has been hashed. */
 ReqResult
 command_perm_statement(Request *req, const PermStatement *s,
 					   const Bytes *password)
@@ -28,11 +28,11 @@ command_perm_statement(Request *req, const PermStatement *s,
 	Assert(password == NULL || s->kind == PERMSTATEMENT_CREATE_USER);
 	*op = (LogOp) {.kind = LOGOP_STATEMENT, .statement = *s};
 	req->handler.state = op;
-	error = request_permit(req, op);
-	if (error != ERR_NONE)
-		return request_fail(req, error);
 	if (password == NULL)
 		return request_propose(req, op, on_applied);
+	/* check the permission first, so that only administrators cause hashing */
+	if ((error = request_permit(req, op)) != ERR_NONE)
+		return request_fail(req, error);
 	(void) permstatement_next(&first);
 	if (first.user.len > AUTH_MAX_NAME_BYTES)
 		return request_fail(req, ERR_NAME_TOO_LONG);
