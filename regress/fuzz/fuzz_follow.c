@@ -12,7 +12,7 @@
 #include "lib/codec.h"
 
 /* this layer and below */
-#include "authstore/permchanges.h"
+#include "authstore/permbatch.h"
 #include "backup/snapfile.h"
 #include "common/dataformat.h"
 #include "state/apply/apply.h"
@@ -39,13 +39,13 @@ make_permissions(unsigned bits, MemContext *mcx)
 		{.name = BYTES_LITERAL("root"), .roles = held, .nroles = bits >> 4 & 3},
 		{.name = BYTES_LITERAL("u"), .roles = held, .nroles = bits >> 6 & 3},
 		{.name = BYTES_LITERAL("v")}};
-	PermChanges changes = {.roles = roles,
-						   .nroles = bits & 3,
-						   .users = users,
-						   .nusers = bits >> 2 & 3};
+	PermBatch changes = {.roles = roles,
+						 .nroles = bits & 3,
+						 .users = users,
+						 .nusers = bits >> 2 & 3};
 	Buf out = {.mcx = mcx};
 
-	permchanges_encode(&changes, &out);
+	permbatch_encode(&changes, &out);
 	return buf_bytes(&out);
 }
 

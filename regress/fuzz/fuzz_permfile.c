@@ -14,7 +14,7 @@
 
 /* this layer and below */
 #include "authstore/entry.h"
-#include "authstore/permhistory.h"
+#include "authstore/readpermlog.h"
 #include "console/permplan.h"
 
 /* this directory */
@@ -38,10 +38,10 @@ apply_changes(Bytes changes)
 	LogOp op = {.kind = LOGOP_PERMISSIONS, .permissions.changes = changes};
 	uint8_t digest[PERMISSIONS_DIGEST_BYTES];
 
-	permchanges_digest(store_draft(), op.permissions.digest);
+	permbatch_digest(store_draft(), op.permissions.digest);
 	if (auth_apply(store_draft(), &op, NULL) == ERR_NONE)
 		return true;
-	permchanges_digest(store_draft(), digest);
+	permbatch_digest(store_draft(), digest);
 	require(memcmp(digest, op.permissions.digest, sizeof(digest)) == 0);
 	return false;
 }
@@ -53,7 +53,7 @@ apply_statement(const PermStatement *s)
 {
 	PermModel wanted = permmodel_load(store_draft(), mcx);
 	PermModel found;
-	PermChanges difference;
+	PermBatch difference;
 	PermPart failed;
 	const ErrCode error = permmodel_run(&wanted, s, &failed);
 
@@ -62,8 +62,7 @@ apply_statement(const PermStatement *s)
 	require(permmodel_apply(store_draft(), s, NULL, mcx) == error);
 	found = permmodel_load(store_draft(), mcx);
 	difference = permmodel_changes(&wanted, &found);
-	require(permchanges_are_empty(&difference) &&
-			wanted.nusers == found.nusers);
+	require(permbatch_is_empty(&difference) && wanted.nusers == found.nusers);
 }
 
 /* Returns the number of changed roles and users; -1: the file has an error. */
@@ -73,13 +72,13 @@ apply_file(Bytes text, int64_t now_s)
 	const PermModel before = permmodel_load(store_draft(), mcx);
 	PermModel after = permmodel_load(store_draft(), mcx);
 	Buf encoded = {.mcx = mcx};
-	PermChanges changes;
+	PermBatch changes;
 	ConsoleError error;
 
 	if (!permfile_run(&after, text, now_s, &error))
 		return -1;
 	changes = permmodel_changes(&before, &after);
-	permchanges_encode(&changes, &encoded);
+	permbatch_encode(&changes, &encoded);
 	require(apply_changes(buf_bytes(&encoded)));
 	return changes.nroles + changes.nusers + changes.ndropped;
 }
@@ -138,7 +137,7 @@ empty_store(void)
 		role_drop((const RoleEntry *) item);
 	cowtree_drop(&draft->users);
 	cowtree_drop(&draft->roles);
-	permhistory_clear(draft);
+	readpermlog_clear(draft);
 	store_publish();
 	store_reclaim();
 }

@@ -23,8 +23,8 @@
 #include "authn/tokenlookup.h"
 #include "authstore/authstore.h"
 #include "authstore/hashcipher.h"
-#include "authstore/permchanges.h"
-#include "authstore/permhistory.h"
+#include "authstore/permbatch.h"
+#include "authstore/readpermlog.h"
 #include "authstore/revokedtoken.h"
 #include "authstore/simpletoken.h"
 #include "authstore/tokenvalid.h"
@@ -1240,7 +1240,7 @@ user_role_until_s(const UserEntry *user, uint32_t i)
 }
 
 bool
-permchanges_decode(Bytes text, MemContext *mcx, PermChanges *changes)
+permbatch_decode(Bytes text, MemContext *mcx, PermBatch *changes)
 {
 	return false;
 }

@@ -17,7 +17,7 @@
 /* this layer and below */
 #include "authstore/authstore.h"
 #include "authstore/entry.h"
-#include "authstore/permhistory.h"
+#include "authstore/readpermlog.h"
 
 /* what the tests share */
 #include "unit_auth.h"
@@ -798,7 +798,7 @@ test_roles_that_end(void **state)
 	told(op_expired(100));
 	assert_int_equal(store_draft()->auth_revision, revision + 1);
 	assert_int_equal(store_draft()->last_revocation,
-					 store_draft()->nperm_changes);
+					 store_draft()->nread_perm_changes);
 	assert_int_equal(heard.ninvalidations, 0);
 	assert_int_equal(end_of("idle"), -1);
 	assert_int_equal(end_of("writer"), 200);
@@ -872,7 +872,7 @@ drop_everything(void)
 		role_drop((const RoleEntry *) item);
 	cowtree_drop(&draft->users);
 	cowtree_drop(&draft->roles);
-	permhistory_clear(draft);
+	readpermlog_clear(draft);
 }
 
 static void

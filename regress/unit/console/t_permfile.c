@@ -118,7 +118,7 @@ expect_digest(const uint8_t *expected)
 {
 	uint8_t digest[PERMISSIONS_DIGEST_BYTES];
 
-	permchanges_digest(store_draft(), digest);
+	permbatch_digest(store_draft(), digest);
 	assert_memory_equal(digest, expected, sizeof(digest));
 }
 
@@ -137,7 +137,7 @@ test_a_dump_describes_its_state(void **state)
 
 		unit_seed(seed);
 		change_randomly(names, lengthof(names));
-		permchanges_digest(store_draft(), digest);
+		permbatch_digest(store_draft(), digest);
 		file = dump(NULL);
 		assert_false(apply(file));
 		assert_false(apply(dump("%a%")));
@@ -156,7 +156,7 @@ test_a_dump_describes_its_state(void **state)
 		(void) apply(
 			"MANAGE ROLES LIKE '%'; GRANT root TO root; CREATE ROLE root, clav_compact");
 		(void) apply(file);
-		permchanges_digest(store_draft(), digest);
+		permbatch_digest(store_draft(), digest);
 		change_randomly(names, lengthof(names));
 		assert_true(apply(file));
 		expect_digest(digest);
@@ -225,7 +225,7 @@ test_a_file_changes_only_its_users(void **state)
 static void
 test_no_file_locks_root_out(void **state)
 {
-	PermChanges changes;
+	PermBatch changes;
 
 	expect_error("MANAGE ROLES LIKE '%'", "0LP01", "the file would revoke");
 	expect_error("MANAGE USERS LIKE 'r%'", "0LP01", "the file would revoke");
@@ -241,7 +241,7 @@ test_a_grant_that_has_ended_is_left_out(void **state)
 {
 	const char *file = "MANAGE USERS LIKE 'ann'; CREATE USER ann;"
 					   "GRANT root TO ann UNTIL '2023-11-14T22:13:20Z'";
-	PermChanges changes;
+	PermBatch changes;
 
 	assert_true(apply(file));
 	assert_false(has_role("ann", "root"));

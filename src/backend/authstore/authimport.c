@@ -17,17 +17,17 @@
 
 /* this layer and below */
 #include "authstore/authimport.h"
-#include "authstore/permchanges.h"
+#include "authstore/permbatch.h"
 
-static bool is_valid(const FollowOp *op, const PermChanges *changes);
-static void plan_roles(const StoreVersion *v, PermChanges *changes,
+static bool is_valid(const FollowOp *op, const PermBatch *changes);
+static void plan_roles(const StoreVersion *v, PermBatch *changes,
 					   MemContext *mcx);
 static void keep_predefined_roles(const StoreVersion *v, UserDef *user,
 								  MemContext *mcx);
-static void drop_other_users(StoreVersion *draft, const PermChanges *changes,
+static void drop_other_users(StoreVersion *draft, const PermBatch *changes,
 							 const AuthSink *sink, MemContext *mcx);
 static bool is_maintenance_user(const StoreVersion *v, const UserEntry *user);
-static bool names_user(const PermChanges *changes, Bytes name);
+static bool names_user(const PermBatch *changes, Bytes name);
 
 /* Plan and check all changes, and only then make them. */
 ErrCode
@@ -36,10 +36,10 @@ auth_import(StoreVersion *draft, const FollowOp *op, const AuthSink *sink,
 {
 	Codec passwords = codec_decoder(op->passwords.items, NULL);
 	FollowPassword password;
-	PermChanges changes;
+	PermBatch changes;
 	ErrCode error;
 
-	if (!permchanges_decode(op->permissions, scratch, &changes) ||
+	if (!permbatch_decode(op->permissions, scratch, &changes) ||
 		!is_valid(op, &changes))
 		return ERR_FOLLOW_INVALID;
 	plan_roles(draft, &changes, scratch);
@@ -57,7 +57,7 @@ auth_import(StoreVersion *draft, const FollowOp *op, const AuthSink *sink,
 
 /* Is root among the users, and can each of them be stored with a password? */
 static bool
-is_valid(const FollowOp *op, const PermChanges *changes)
+is_valid(const FollowOp *op, const PermBatch *changes)
 {
 	Codec passwords = codec_decoder(op->passwords.items, NULL);
 	FollowPassword password;
@@ -77,7 +77,7 @@ is_valid(const FollowOp *op, const PermChanges *changes)
 
 /* Keep the limits of the roles that stay, and list the others for dropping. */
 static void
-plan_roles(const StoreVersion *v, PermChanges *changes, MemContext *mcx)
+plan_roles(const StoreVersion *v, PermBatch *changes, MemContext *mcx)
 {
 	for (uint32_t i = 0; i < changes->nroles; i++)
 	{
@@ -95,7 +95,7 @@ plan_roles(const StoreVersion *v, PermChanges *changes, MemContext *mcx)
 	{
 		const Bytes name = cowitem_key(item);
 
-		if (!permchanges_sets_role(changes, name) &&
+		if (!permbatch_sets_role(changes, name) &&
 			!auth_role_is_predefined(name))
 			changes->dropped_roles[changes->ndropped++] = name;
 	}
@@ -131,7 +131,7 @@ keep_predefined_roles(const StoreVersion *v, UserDef *user, MemContext *mcx)
 
 /* Delete the users that etcd does not have.  Root is not among them. */
 static void
-drop_other_users(StoreVersion *draft, const PermChanges *changes,
+drop_other_users(StoreVersion *draft, const PermBatch *changes,
 				 const AuthSink *sink, MemContext *mcx)
 {
 	Bytes *names = mcx_alloc(mcx, draft->users.nitems * sizeof(Bytes) + 1);
@@ -163,7 +163,7 @@ is_maintenance_user(const StoreVersion *v, const UserEntry *user)
 
 /* Is this one of etcd's users? */
 static bool
-names_user(const PermChanges *changes, Bytes name)
+names_user(const PermBatch *changes, Bytes name)
 {
 	return bsearch(&name, changes->users, changes->nusers, sizeof(UserDef),
 				   bytes_compare_pointed) != NULL;

@@ -24,8 +24,8 @@
 #include "authstore/authchange.h"
 #include "authstore/authstore.h"
 #include "authstore/passwordpair.h"
-#include "authstore/permchanges.h"
-#include "authstore/permhistory.h"
+#include "authstore/permbatch.h"
+#include "authstore/readpermlog.h"
 #include "authstore/revokedcert.h"
 #include "entry.h"
 
@@ -159,7 +159,7 @@ auth_apply(StoreVersion *draft, const LogOp *op, const AuthSink *sink)
 
 /* A role that is dropped is revoked from all users, also from those changed. */
 ErrCode
-auth_check_changes(const StoreVersion *v, const PermChanges *changes)
+auth_check_changes(const StoreVersion *v, const PermBatch *changes)
 {
 	for (uint32_t i = 0; i < changes->nroles; i++)
 	{
@@ -188,7 +188,7 @@ auth_check_changes(const StoreVersion *v, const PermChanges *changes)
 			const Membership *m = &user->roles[j];
 
 			if (!auth_role_is_known(v, m->role) &&
-				!permchanges_sets_role(changes, m->role))
+				!permbatch_sets_role(changes, m->role))
 				return ERR_ROLE_NOT_FOUND;
 			if (is_role_of_root(user->name, m->role) && m->until_s != 0)
 				return ERR_INVALID_AUTH_MGMT;
@@ -202,13 +202,13 @@ auth_check_changes(const StoreVersion *v, const PermChanges *changes)
 
 /* The history comes first, because it compares with the old entries. */
 void
-auth_apply_changes(StoreVersion *draft, const PermChanges *changes,
+auth_apply_changes(StoreVersion *draft, const PermBatch *changes,
 				   const AuthSink *sink)
 {
 	const Change change = {draft, sink};
 
 	bump_revision(&change);
-	permhistory_add_changes(draft, changes);
+	readpermlog_add_changes(draft, changes);
 	for (uint32_t i = 0; i < changes->nroles; i++)
 		set_role(&change, &changes->roles[i]);
 	for (uint32_t i = 0; i < changes->nusers; i++)
@@ -272,9 +272,9 @@ auth_enable(const Change *change, bool is_permissive)
 											  CHANGE_AUTH_PERMISSIVE :
 											  CHANGE_AUTH_ENABLE});
 	if (is_permissive)
-		permhistory_clear(draft);
+		readpermlog_clear(draft);
 	else
-		permhistory_add(draft, (PermChange) {.is_grant = false});
+		readpermlog_add(draft, (ReadPermChange) {.is_grant = false});
 	tell_auth(change);
 	return ERR_NONE;
 }
@@ -287,7 +287,7 @@ auth_disable(const Change *change)
 		return ERR_NONE;
 	change->draft->auth_enabled = change->draft->auth_permissive = false;
 	authchange_tell(change->sink, (AuthChange) {.kind = CHANGE_AUTH_DISABLE});
-	permhistory_clear(change->draft);
+	readpermlog_clear(change->draft);
 	bump_revision(change);
 	tell_tokens_invalid(change, BYTES_EMPTY);
 	return ERR_NONE;
@@ -345,7 +345,7 @@ user_delete(const Change *change, const LogOp *op)
 	cowtree_delete(&change->draft->users, name);
 	user_retire(user);
 	tell_user(change, name, NULL);
-	permhistory_add(change->draft, (PermChange) {.user = name});
+	readpermlog_add(change->draft, (ReadPermChange) {.user = name});
 	bump_revision(change);
 	tell_tokens_invalid(change, name);
 	if (change->sink != NULL && change->sink->on_user_deleted != NULL)
@@ -530,12 +530,12 @@ set_no_login(const Change *change, const UserEntry *old, bool no_login)
 	 * both changes, the user has lost all roles and got them back.
 	 */
 	if (no_login)
-		permhistory_add(change->draft, (PermChange) {.user = parts.name});
+		readpermlog_add(change->draft, (ReadPermChange) {.user = parts.name});
 	for (uint32_t i = 0; !no_login && i < parts.nroles; i++)
-		permhistory_add(change->draft,
-						(PermChange) {.is_grant = true,
-									  .user = parts.name,
-									  .role = parts.roles[i].role});
+		readpermlog_add(change->draft,
+						(ReadPermChange) {.is_grant = true,
+										  .user = parts.name,
+										  .role = parts.roles[i].role});
 	bump_revision(change);
 	parts.cred_rev = change->draft->auth_revision;
 	parts.old_cred_rev = 0;
@@ -615,9 +615,9 @@ user_grant_role(const Change *change, const LogOp *op)
 	n = roles_insert(roles, n, granted);
 	replace_roles(change, user, roles, n);
 	free(roles);
-	permhistory_add(change->draft, (PermChange) {.is_grant = true,
-												 .user = op->grant.user,
-												 .role = granted.role});
+	readpermlog_add(change->draft, (ReadPermChange) {.is_grant = true,
+													 .user = op->grant.user,
+													 .role = granted.role});
 	bump_revision(change);
 	return ERR_NONE;
 }
@@ -638,7 +638,7 @@ user_revoke_role(const Change *change, const LogOp *op)
 	if (!user_has_role(user, role))
 		return ERR_ROLE_NOT_GRANTED;
 	revoke_role(change, user, role);
-	permhistory_add(change->draft, (PermChange) {.user = op->grant.user});
+	readpermlog_add(change->draft, (ReadPermChange) {.user = op->grant.user});
 	bump_revision(change);
 	return ERR_NONE;
 }
@@ -664,8 +664,8 @@ roles_expire(const Change *change, int64_t now_s)
 			if (roles[j].until_s == 0 || roles[j].until_s > now_s)
 				roles[n++] = roles[j];
 		}
-		permhistory_add(change->draft,
-						(PermChange) {.user = cowitem_key(&users[i]->item)});
+		readpermlog_add(change->draft, (ReadPermChange) {.user = cowitem_key(
+															 &users[i]->item)});
 		replace_roles(change, users[i], roles, n);
 		free(roles);
 		has_changed = true;
@@ -708,7 +708,7 @@ role_delete(const Change *change, const LogOp *op)
 	if (auth_role(change->draft, name) == NULL)
 		return ERR_ROLE_NOT_FOUND;
 	drop_roles(change, &name, 1);
-	permhistory_add(change->draft, (PermChange) {.role = name});
+	readpermlog_add(change->draft, (ReadPermChange) {.role = name});
 	bump_revision(change);
 	return ERR_NONE;
 }
@@ -812,13 +812,13 @@ apply_permissions(const Change *change, const LogOp *op)
 {
 	MemContext *mcx = mcx_create(NULL, "changes of permissions");
 	uint8_t digest[PERMISSIONS_DIGEST_BYTES];
-	PermChanges changes;
+	PermBatch changes;
 	ErrCode error;
 
-	permchanges_digest(change->draft, digest);
+	permbatch_digest(change->draft, digest);
 	if (memcmp(digest, op->permissions.digest, sizeof(digest)) != 0)
 		error = ERR_PLAN_OUTDATED;
-	else if (!permchanges_decode(op->permissions.changes, mcx, &changes))
+	else if (!permbatch_decode(op->permissions.changes, mcx, &changes))
 		error = ERR_INVALID_AUTH_MGMT;
 	else if ((error = auth_check_changes(change->draft, &changes)) == ERR_NONE)
 		auth_apply_changes(change->draft, &changes, change->sink);
@@ -933,8 +933,8 @@ note_read_change(const Change *change, const RoleEntry *old,
 				 const RoleEntry *role, const KeyRange *range)
 {
 	if (role->read.nnodes != old->read.nnodes)
-		permhistory_add(change->draft,
-						(PermChange) {
+		readpermlog_add(change->draft,
+						(ReadPermChange) {
 							.is_grant = role->read.nnodes > old->read.nnodes,
 							.role = cowitem_key(&role->item),
 							.range = range,

@@ -216,10 +216,10 @@ permmodel_run(PermModel *model, const PermStatement *s, PermPart *failed)
  * Compute the difference between two models.  The arrays of the result are
  * sorted, because those of the models are.
  */
-PermChanges
+PermBatch
 permmodel_changes(const PermModel *before, const PermModel *after)
 {
-	PermChanges changes = {
+	PermBatch changes = {
 		.roles = mcx_alloc(after->mcx, (after->nroles + 1) * sizeof(RoleDef)),
 		.users = mcx_alloc(after->mcx, (after->nusers + 1) * sizeof(UserDef)),
 		.dropped_roles =
@@ -249,7 +249,7 @@ permmodel_changes(const PermModel *before, const PermModel *after)
 /* Run the statement on one of two copies, and compare them. */
 ErrCode
 permmodel_plan(const StoreVersion *v, const PermStatement *s, MemContext *mcx,
-			   PermChanges *changes)
+			   PermBatch *changes)
 {
 	const PermModel before = permmodel_load_named(v, s, mcx);
 	PermModel after = permmodel_load_named(v, s, mcx);
@@ -270,7 +270,7 @@ ErrCode
 permmodel_apply(StoreVersion *draft, const PermStatement *s,
 				const AuthSink *sink, MemContext *mcx)
 {
-	PermChanges changes;
+	PermBatch changes;
 	ErrCode error = permmodel_plan(draft, s, mcx, &changes);
 
 	Assert(permstatement_is_valid(s));
@@ -288,7 +288,7 @@ permmodel_apply(StoreVersion *draft, const PermStatement *s,
 		}
 	}
 	/* without roles, the statement has done all that it says */
-	if (s->roles.len > 0 && !permchanges_are_empty(&changes))
+	if (s->roles.len > 0 && !permbatch_is_empty(&changes))
 		auth_apply_changes(draft, &changes, sink);
 	return ERR_NONE;
 }

@@ -71,10 +71,10 @@ struct Portal
 	bool has_changed_nothing; /* apply has said so */
 
 	SqlExecReader reader;
-	uint64_t auth_stamp;	/* store_permission_stamp() at the start */
-	int64_t role_end_s;		/* user_next_end_s() at that time */
-	uint64_t nperm_changes; /* of the store at that time */
-	Buf roles;				/* of the user at that time; in mcx */
+	uint64_t auth_stamp;		 /* store_permission_stamp() at the start */
+	int64_t role_end_s;			 /* user_next_end_s() at that time */
+	uint64_t nread_perm_changes; /* of the store at that time */
+	Buf roles;					 /* of the user at that time; in mcx */
 	SessionToken *token; /* a reference to the credential of reader.identity */
 	MemberRows *member_rows; /* NULL: none are needed, or not yet */
 	const char *warning;	 /* of the last reply of a member; NULL: none */

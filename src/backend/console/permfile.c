@@ -108,7 +108,7 @@ permfile_run(PermModel *model, Bytes text, int64_t now_s, ConsoleError *error)
  */
 bool
 permfile_read_initial(Bytes text, bool has_root, MemContext *mcx,
-					  PermChanges *changes, ConsoleError *error)
+					  PermBatch *changes, ConsoleError *error)
 {
 	const PermModel empty = {.mcx = mcx};
 	PermModel model = empty;

@@ -30,7 +30,7 @@ typedef struct Plan
 {
 	PermModel before;
 	PermModel after;
-	PermChanges changes;
+	PermBatch changes;
 	LogOp op;
 	Impact impact;
 	const char *id; /* hexadecimal; NULL: nothing changes */
@@ -41,7 +41,7 @@ static bool make_plan(const StoreVersion *v, Bytes text, MemContext *mcx,
 static const char *hash_plan(const Plan *plan, MemContext *mcx);
 static void put_impact(const Impact *impact, Report *report);
 static void put_comment(Report *report, const char *kind, const char *comment);
-static void write_changes(const PermModel *before, const PermChanges *changes,
+static void write_changes(const PermModel *before, const PermBatch *changes,
 						  Report *lines);
 static void write_change(void *arg, const AuthChange *change);
 
@@ -56,7 +56,7 @@ permplan_dump(const StoreVersion *v, const Statement *s, Report *report)
 	const Bytes pattern = is_whole ? BYTES_LITERAL("%") : s->value;
 	PermModel all = permmodel_load(v, report->mcx);
 	PermModel before = {.mcx = report->mcx};
-	PermChanges changes = {.roles = all.roles, .users = all.users};
+	PermBatch changes = {.roles = all.roles, .users = all.users};
 	Buf constant = {.mcx = report->mcx};
 
 	buf_put_quoted(&constant, pattern, '\'', '\'');
@@ -160,9 +160,9 @@ make_plan(const StoreVersion *v, Bytes text, MemContext *mcx, Plan *plan,
 	if (!permfile_run(&plan->after, text, clock_realtime_s(), error))
 		return false;
 	plan->changes = permmodel_changes(&plan->before, &plan->after);
-	if (permchanges_are_empty(&plan->changes))
+	if (permbatch_is_empty(&plan->changes))
 		return true;
-	plan->op = permchanges_make_entry(v, &plan->changes, mcx);
+	plan->op = permbatch_make_entry(v, &plan->changes, mcx);
 	plan->impact = dryrun_compare(&plan->before, &plan->after);
 	plan->id = hash_plan(plan, mcx);
 	return true;
@@ -230,8 +230,7 @@ put_comment(Report *report, const char *kind, const char *comment)
  * statements could also be run one by one.
  */
 static void
-write_changes(const PermModel *before, const PermChanges *changes,
-			  Report *lines)
+write_changes(const PermModel *before, const PermBatch *changes, Report *lines)
 {
 	const AuthSink sink = {.on_change = write_change, .arg = lines};
 	const RoleDef *roles = changes->roles;

@@ -9,7 +9,7 @@
 #ifndef CONSOLE_PERMPLAN_H
 #define CONSOLE_PERMPLAN_H
 
-#include "authstore/permchanges.h"
+#include "authstore/permbatch.h"
 #include "authz/permmodel.h"
 #include "console/sql.h"
 #include "reportrows.h"

@@ -21,7 +21,7 @@
 
 /* this layer and below */
 #include "authstore/authstore.h"
-#include "authstore/permhistory.h"
+#include "authstore/readpermlog.h"
 #include "common/modulewire.h"
 #include "common/timetext.h"
 #include "execute_internal.h"
@@ -747,10 +747,10 @@ note_permissions(Portal *portal)
 	const Identity *identity = portal->reader.identity;
 
 	portal->auth_stamp = store_permission_stamp(v);
-	portal->nperm_changes = v->nperm_changes;
+	portal->nread_perm_changes = v->nread_perm_changes;
 	buf_init(&portal->roles, portal->mcx);
 	if (identity != NULL)
-		permhistory_put_roles(v, identity, &portal->roles);
+		readpermlog_put_roles(v, identity, &portal->roles);
 	portal->role_end_s =
 		identity == NULL ?
 			0 :
@@ -768,11 +768,11 @@ has_same_permissions(Portal *portal, ConsoleError *error)
 {
 	const StoreVersion *v = store_pin();
 	const Identity *identity = portal->reader.identity;
-	const bool is_same =
-		store_permission_stamp(v) == portal->auth_stamp ||
-		(v->auth_enabled && identity != NULL &&
-		 !permhistory_has_revocation(v, portal->nperm_changes, identity->user,
-									 buf_bytes(&portal->roles)));
+	const bool is_same = store_permission_stamp(v) == portal->auth_stamp ||
+						 (v->auth_enabled && identity != NULL &&
+						  !readpermlog_has_revocation(
+							  v, portal->nread_perm_changes, identity->user,
+							  buf_bytes(&portal->roles)));
 
 	store_unpin();
 	if (is_same &&

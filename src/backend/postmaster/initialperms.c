@@ -25,7 +25,7 @@
 void
 initialperms_read(void)
 {
-	static PermChanges changes;
+	static PermBatch changes;
 	static Buf text;
 	const char *path = guc_initial_permissions_file;
 	ConsoleError error = {.position = 0};

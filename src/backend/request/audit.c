@@ -48,7 +48,7 @@
 #include "authn/fingerprint.h"
 #include "authn/hba/hba_check.h"
 #include "authn/sessiontoken.h"
-#include "authstore/permchanges.h"
+#include "authstore/permbatch.h"
 #include "authstore/revokedtoken.h"
 #include "authz/denials.h"
 #include "common/modulewire.h"
@@ -717,9 +717,9 @@ static void
 put_permissions(Buf *out, Bytes encoded)
 {
 	EventList list = eventlist_begin(out, "changes");
-	PermChanges changes;
+	PermBatch changes;
 
-	if (!permchanges_decode(encoded, out->mcx, &changes))
+	if (!permbatch_decode(encoded, out->mcx, &changes))
 		return;
 	for (uint32_t i = 0; i < changes.nroles; i++)
 		put_role(&list, &changes.roles[i]);

@@ -18,7 +18,7 @@
 
 /* this layer and below */
 #include "authn/password.h"
-#include "authstore/permchanges.h"
+#include "authstore/permbatch.h"
 
 /* this program */
 #include "follow.h"
@@ -144,7 +144,7 @@ static void
 encode_permissions(const StoreVersion *etcd, Buf *out)
 {
 	MemContext *mcx = mcx_create(NULL, "users and roles");
-	PermChanges all = {
+	PermBatch all = {
 		.roles = mcx_alloc(mcx, etcd->roles.nitems * sizeof(RoleDef) + 1),
 		.users = mcx_alloc(mcx, etcd->users.nitems * sizeof(UserDef) + 1),
 	};
@@ -155,7 +155,7 @@ encode_permissions(const StoreVersion *etcd, Buf *out)
 	COWTREE_FOREACH (item, &etcd->users)
 		all.users[all.nusers++] =
 			user_def(container_of(item, UserEntry, item), mcx);
-	permchanges_encode(&all, out);
+	permbatch_encode(&all, out);
 	mcx_destroy(mcx);
 }
 

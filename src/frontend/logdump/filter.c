@@ -9,7 +9,7 @@
 #include "server.h"
 
 /* this layer and below */
-#include "authstore/permchanges.h"
+#include "authstore/permbatch.h"
 
 /* this program */
 #include "filter.h"
@@ -141,10 +141,10 @@ static bool
 wants_changes(const Filter *filter, Bytes encoded)
 {
 	MemContext *mcx = mcx_create(NULL, "changes of permissions");
-	PermChanges changes;
+	PermBatch changes;
 	bool is_found = false;
 
-	if (!permchanges_decode(encoded, mcx, &changes))
+	if (!permbatch_decode(encoded, mcx, &changes))
 		changes.nroles = 0;
 	for (uint32_t i = 0; i < changes.nroles; i++)
 	{

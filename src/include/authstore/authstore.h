@@ -308,9 +308,9 @@ extern ErrCode auth_apply(StoreVersion *draft, const LogOp *op,
  * Store changes that the model of permissions has computed for this draft
  * (authz/permmodel.h), with one new auth revision.  Cannot fail.
  */
-struct PermChanges;
+struct PermBatch;
 extern void auth_apply_changes(StoreVersion *draft,
-							   const struct PermChanges *changes,
+							   const struct PermBatch *changes,
 							   const AuthSink *sink);
 
 /*
@@ -323,7 +323,7 @@ extern void auth_set_password(StoreVersion *draft, Bytes user,
 
 /* Could auth_apply_changes() store these changes?  Returns the etcd error. */
 extern ErrCode auth_check_changes(const StoreVersion *v,
-								  const struct PermChanges *changes);
+								  const struct PermBatch *changes);
 
 /*
  * ---- records: how tables and the log's snapshots keep a user or a role ----

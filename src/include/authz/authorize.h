@@ -132,8 +132,8 @@ extern void authorize_require_auth_enabled(void);
 
 /*
  * v permits the identity to read the range, and so did an earlier version whose
- * nperm_changes was `since`.  Did all states between them permit it, too?
- * Never true if one did not; authstore/permhistory.c says when the result errs
+ * nread_perm_changes was `since`.  Did all states between them permit it, too?
+ * Never true if one did not; authstore/readpermlog.c says when the result errs
  * the other way.
  */
 extern bool authorize_read_since(const StoreVersion *v, uint64_t since,

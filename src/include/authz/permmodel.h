@@ -8,7 +8,7 @@
 #define AUTHZ_PERMMODEL_H
 
 #include "authstore/authstore.h"
-#include "authstore/permchanges.h"
+#include "authstore/permbatch.h"
 #include "common/permstatement.h"
 
 /* Both arrays are sorted by name.  An empty model is {.mcx = mcx}. */
@@ -59,15 +59,15 @@ extern ErrCode permmodel_run(PermModel *model, const PermStatement *s,
  * What turns one model into the other, apart from dropped users.  The result
  * borrows from both.
  */
-extern PermChanges permmodel_changes(const PermModel *before,
-									 const PermModel *after);
+extern PermBatch permmodel_changes(const PermModel *before,
+								   const PermModel *after);
 
 /*
  * The changes that a statement would make to v, or its error.  They are in mcx,
  * and borrow from v and the statement.
  */
 extern ErrCode permmodel_plan(const StoreVersion *v, const PermStatement *s,
-							  MemContext *mcx, PermChanges *changes);
+							  MemContext *mcx, PermBatch *changes);
 
 /*
  * Thread: apply.  Carry out a valid statement that the caller has authorized.

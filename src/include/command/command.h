@@ -68,9 +68,9 @@ extern ReqResult command_set_password(Request *req, const LogOp *op,
 									  Bytes password);
 
 /*
- * permchange.c.  Not an RPC: the console runs a valid statement with it, whose
- * texts last as long as the request.  password: of CREATE USER, or NULL; it is
- * copied.  The response is one byte: 0 if there was nothing to change.
+ * authstatement.c.  Not an RPC: the console runs a valid statement with it,
+ * whose texts last as long as the request.  password: of CREATE USER, or NULL;
+ * it is copied.  The response is one byte: 0 if there was nothing to change.
  */
 extern ReqResult command_perm_statement(Request *req, const PermStatement *s,
 										const Bytes *password);

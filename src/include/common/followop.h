@@ -78,7 +78,7 @@ typedef struct FollowOp
 	FollowList keys;  /* in ascending order of their revisions */
 	FollowList leases;
 
-	/* all users and roles, as authstore/permchanges.h encodes them; or empty */
+	/* all users and roles, as authstore/permbatch.h encodes them; or empty */
 	Bytes permissions;
 	FollowList passwords; /* one for each of these users */
 } FollowOp;

@@ -5,7 +5,7 @@
 #ifndef CONSOLE_PERMFILE_H
 #define CONSOLE_PERMFILE_H
 
-#include "authstore/permchanges.h"
+#include "authstore/permbatch.h"
 #include "console/console.h"
 
 /*
@@ -14,6 +14,6 @@
  * depend on the time.  False with the error set.
  */
 extern bool permfile_read_initial(Bytes text, bool has_root, MemContext *mcx,
-								  PermChanges *changes, ConsoleError *error);
+								  PermBatch *changes, ConsoleError *error);
 
 #endif /* CONSOLE_PERMFILE_H */

@@ -72,8 +72,8 @@ extern void bootstrap_initialise(const char *data_dir);
 extern bool bootstrap_is_auto(void);
 /* Before that: the users and roles of a new cluster, which must last until
  * then. */
-struct PermChanges;
-extern void bootstrap_set_permissions(const struct PermChanges *initial);
+struct PermBatch;
+extern void bootstrap_set_permissions(const struct PermBatch *initial);
 
 /*
  * The same with the state of a snapshot (clav_restore).  If this is

@@ -113,7 +113,7 @@ extern MemContext *request_scratch(Request *req);
  * change the state.  A token that was valid when the watch began is enough,
  * even if it has expired since; it ends with its user, and when the user gets a
  * new password.  The watch also ends if its range was not readable for a while
- * since the version whose nperm_changes was `since`.
+ * since the version whose nread_perm_changes was `since`.
  */
 extern ErrCode request_recheck(Request *req, const StoreVersion *v,
 							   const KeyRange *range, uint64_t since);

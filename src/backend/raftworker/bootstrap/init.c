@@ -36,7 +36,7 @@
 #include "utils/mmgr.h"
 
 /* this layer and below */
-#include "authstore/permchanges.h"
+#include "authstore/permbatch.h"
 #include "backup/etcddir.h"
 #include "common/dataformat.h"
 #include "import.h"
@@ -88,7 +88,7 @@ typedef struct NewCluster
 } NewCluster;
 
 /* see bootstrap_set_permissions(); NULL: none */
-static const PermChanges *initial_permissions;
+static const PermBatch *initial_permissions;
 
 static void initialise_from_settings(const char *data_dir, MemContext *mcx);
 static void initialise_from_etcd(const char *data_dir, MemContext *mcx);
@@ -123,7 +123,7 @@ bootstrap_initialise(const char *data_dir)
 }
 
 void
-bootstrap_set_permissions(const PermChanges *initial)
+bootstrap_set_permissions(const PermBatch *initial)
 {
 	initial_permissions = initial;
 }
@@ -208,7 +208,7 @@ initialise_from_settings(const char *data_dir, MemContext *mcx)
 	if (guc_initial_auth)
 		buf_printf(&origin, "initial_auth");
 	if (initial_permissions != NULL)
-		permchanges_encode(initial_permissions, &origin);
+		permbatch_encode(initial_permissions, &origin);
 	cluster.state.origin = buf_bytes(&origin);
 	if (origin.len > 0)
 		cluster.state.fill = fill_auth;
@@ -444,9 +444,9 @@ fill_auth(void *arg, const TableOps *ops, TableEnv *env)
 					.roles =
 						&(Membership) {.role = BYTES_LITERAL(AUTH_ROOT_ROLE)},
 					.nroles = 1};
-	const PermChanges first = initial_permissions != NULL ?
-								  *initial_permissions :
-								  (PermChanges) {.users = &root, .nusers = 1};
+	const PermBatch first = initial_permissions != NULL ?
+								*initial_permissions :
+								(PermBatch) {.users = &root, .nusers = 1};
 	Buf record = {0};
 	int rc = ops->txn_begin(env);
 

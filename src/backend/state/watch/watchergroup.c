@@ -94,12 +94,12 @@ static struct
 	MemContext *scratch; /* batches of a scan */
 	size_t batch_bytes;
 
-	uint64_t synced;		/* synced watches have read up to here */
-	int64_t revision;		/* of the last iteration's version */
-	uint64_t auth_stamp;	/* for which permissions were last checked */
-	uint64_t nperm_changes; /* the same */
-	int64_t recheck_ms;		/* see watch_recheck_by(); 0: none */
-	int64_t checked_ms;		/* since 1970: when all watches were last checked */
+	uint64_t synced;			 /* synced watches have read up to here */
+	int64_t revision;			 /* of the last iteration's version */
+	uint64_t auth_stamp;		 /* for which permissions were last checked */
+	uint64_t nread_perm_changes; /* the same */
+	int64_t recheck_ms;			 /* see watch_recheck_by(); 0: none */
+	int64_t checked_ms; /* since 1970: when all watches were last checked */
 	bool is_due;
 
 	/*
@@ -166,7 +166,7 @@ watch_start(Watch *watch, const StoreVersion *v)
 		add_op(REGISTRY_ADD, &watch->range);
 	}
 	LIST_INSERT_HEAD(&group.all, watch, link);
-	watch->checked_changes = v->nperm_changes;
+	watch->checked_changes = v->nread_perm_changes;
 	watch->is_stalled = watch->is_scanning = false;
 	watch->batch = NULL;
 	watch->nbatch = watch->batch_cap = 0;
@@ -344,13 +344,13 @@ static void
 check_permissions(const StoreVersion *v)
 {
 	if (store_auth_stamp(v) == group.auth_stamp &&
-		v->nperm_changes == group.nperm_changes &&
+		v->nread_perm_changes == group.nread_perm_changes &&
 		(group.recheck_ms == 0 || clock_realtime_ms() < group.recheck_ms))
 		return;
 	group.recheck_ms = 0;
 	group.checked_ms = clock_realtime_ms();
 	group.auth_stamp = store_auth_stamp(v);
-	group.nperm_changes = v->nperm_changes;
+	group.nread_perm_changes = v->nread_perm_changes;
 	for (group.cursor = LIST_FIRST(&group.all); group.cursor != NULL;)
 	{
 		Watch *watch = group.cursor;
@@ -359,7 +359,7 @@ check_permissions(const StoreVersion *v)
 		group.cursor = LIST_NEXT(watch, link);
 		if (watch->ops->authorize != NULL)
 			error = watch->ops->authorize(watch, v);
-		watch->checked_changes = v->nperm_changes;
+		watch->checked_changes = v->nread_perm_changes;
 		if (error != ERR_NONE)
 			end(watch, v, error);
 	}

@@ -114,11 +114,11 @@ typedef struct StoreVersion
 	AuthLog auth_log;
 
 	/*
-	 * authstore/permhistory.c; changes are numbered from 1 since this member's
+	 * authstore/readpermlog.c; changes are numbered from 1 since this member's
 	 * start
 	 */
-	CowTree perm_changes;
-	uint64_t nperm_changes;
+	CowTree read_perm_log;
+	uint64_t nread_perm_changes;
 	uint64_t last_revocation; /* its number; 0: none */
 
 	/*

@@ -1,5 +1,5 @@
 /*
- * t_permchanges.c
+ * t_permbatch.c
  *    LOGOP_PERMISSIONS changes all or nothing, and ends no watch needlessly.
  *
  * At first alice has the role `old`, which may read the keys from a to b.
@@ -7,8 +7,8 @@
 #include "server.h"
 
 /* this layer and below */
-#include "authstore/permchanges.h"
-#include "authstore/permhistory.h"
+#include "authstore/permbatch.h"
+#include "authstore/readpermlog.h"
 #include "authz/authorize.h"
 
 /* what the tests share */
@@ -58,18 +58,18 @@ setup(void **state)
 
 /* The entry for the present state. */
 static LogOp
-plan(PermChanges changes)
+plan(PermBatch changes)
 {
 	LogOp op = {.kind = LOGOP_PERMISSIONS};
 	Buf text = {.mcx = mcx};
 
-	permchanges_encode(&changes, &text);
+	permbatch_encode(&changes, &text);
 	op.permissions.changes = buf_bytes(&text);
-	permchanges_digest(store_draft(), op.permissions.digest);
+	permbatch_digest(store_draft(), op.permissions.digest);
 	return op;
 }
 
-#define PLAN(...) plan((PermChanges) {__VA_ARGS__})
+#define PLAN(...) plan((PermBatch) {__VA_ARGS__})
 
 /* alice keeps her keys, but through another role */
 static LogOp
@@ -86,13 +86,14 @@ check_refused(LogOp op, ErrCode expected)
 	const StoreVersion before = *store_draft();
 	uint8_t digests[2][PERMISSIONS_DIGEST_BYTES];
 
-	permchanges_digest(store_draft(), digests[0]);
+	permbatch_digest(store_draft(), digests[0]);
 	ncalls = 0;
 	assert_error(auth_apply(store_draft(), &op, &sink), expected);
-	permchanges_digest(store_draft(), digests[1]);
+	permbatch_digest(store_draft(), digests[1]);
 	assert_memory_equal(digests[0], digests[1], PERMISSIONS_DIGEST_BYTES);
 	assert_int_equal(store_draft()->auth_revision, before.auth_revision);
-	assert_int_equal(store_draft()->nperm_changes, before.nperm_changes);
+	assert_int_equal(store_draft()->nread_perm_changes,
+					 before.nread_perm_changes);
 	assert_int_equal(ncalls, 0);
 }
 
@@ -235,7 +236,7 @@ watch_goes_on(uint64_t since)
 static void
 test_a_watch_follows_its_keys_to_another_role(void **state)
 {
-	uint64_t since = store_draft()->nperm_changes;
+	uint64_t since = store_draft()->nread_perm_changes;
 
 	apply_ok(plan_move());
 	assert_true(watch_goes_on(since));
@@ -243,10 +244,10 @@ test_a_watch_follows_its_keys_to_another_role(void **state)
 	/* the keys move between two roles that alice has, in both directions */
 	add_role("old");
 	give_role("alice", "old");
-	since = store_draft()->nperm_changes;
+	since = store_draft()->nread_perm_changes;
 	apply_ok(PLAN(ROLES(EMPTY_ROLE("new"), READER("old"))));
 	assert_true(watch_goes_on(since));
-	since = store_draft()->nperm_changes;
+	since = store_draft()->nread_perm_changes;
 	apply_ok(PLAN(ROLES(READER("new"), EMPTY_ROLE("old"))));
 	assert_true(watch_goes_on(since));
 }
@@ -254,14 +255,14 @@ test_a_watch_follows_its_keys_to_another_role(void **state)
 static void
 test_a_watch_ends_if_it_missed_a_gap(void **state)
 {
-	uint64_t since = store_draft()->nperm_changes;
+	uint64_t since = store_draft()->nread_perm_changes;
 
 	apply_ok(PLAN(ROLES(EMPTY_ROLE("old"))));
 	assert_false(watch_goes_on(since));
 	apply_ok(PLAN(ROLES(READER("old"))));
 	assert_false(watch_goes_on(since));
 
-	since = store_draft()->nperm_changes;
+	since = store_draft()->nread_perm_changes;
 	apply_ok(PLAN(USERS({.name = B("alice")})));
 	apply_ok(PLAN(USERS(USER("alice", "old", 0))));
 	assert_false(watch_goes_on(since));
@@ -270,7 +271,7 @@ test_a_watch_ends_if_it_missed_a_gap(void **state)
 static void
 test_a_watch_survives_changes_that_take_nothing(void **state)
 {
-	const uint64_t since = store_draft()->nperm_changes;
+	const uint64_t since = store_draft()->nread_perm_changes;
 
 	apply_ok(PLAN(ROLES(EMPTY_ROLE("new"))));
 	apply_ok(PLAN(ROLES(READER("old"))));
@@ -282,7 +283,7 @@ test_no_store_memory_leaks(void **state)
 {
 	size_t used;
 
-	permhistory_clear(store_draft());
+	readpermlog_clear(store_draft());
 	used = settled_bytes();
 	for (int i = 0; i < 50; i++)
 	{
@@ -296,7 +297,7 @@ test_no_store_memory_leaks(void **state)
 					  DROP("new")));
 		apply_ok(op_user(LOGOP_USER_DELETE, B("bob"), BYTES_EMPTY, false));
 	}
-	permhistory_clear(store_draft());
+	readpermlog_clear(store_draft());
 	assert_int_equal(settled_bytes(), used);
 }
 
@@ -326,7 +327,7 @@ test_dropping_roles_rewrites_a_user_once(void **state)
 		give_role("alice", (const char *) names[i].data);
 	}
 	auth_apply_changes(store_draft(),
-					   &(PermChanges) {.dropped_roles = names, .ndropped = 3},
+					   &(PermBatch) {.dropped_roles = names, .ndropped = 3},
 					   &(AuthSink) {.on_user = count_calls, .arg = &count});
 	assert_int_equal(count, 1);
 	assert_false(user_has_role(auth_user(store_draft(), B("alice")), B("z")));

@@ -1,11 +1,11 @@
 /*
- * t_permhistory.c
- *    The history of permissions against a watch that sees every state.
+ * t_readpermlog.c
+ *    The log of permissions against a watch that sees every state.
  */
 #include "unit_auth.h"
 
 /* this layer and below */
-#include "authstore/permhistory.h"
+#include "authstore/readpermlog.h"
 #include "authz/authorize.h"
 #include "authz/permmodel.h"
 
@@ -101,7 +101,7 @@ test_no_gap_is_missed(void **state)
 	enable_auth();
 	for (int round = 0; round < 20000; round++)
 	{
-		uint64_t since = store_draft()->nperm_changes;
+		uint64_t since = store_draft()->nread_perm_changes;
 		bool has_watch = is_readable();
 		bool has_gap = false;
 
@@ -141,16 +141,16 @@ test_history_is_bounded(void **state)
 	add_role("r");
 	give_role("alice", "r");
 	give_perm("r", PERM_READ, B("a"), B("z"));
-	since = store_draft()->nperm_changes;
+	since = store_draft()->nread_perm_changes;
 	for (int i = 0; i < 10000; i++)
 		give_perm("r", PERM_READ, bytes_make(&i, sizeof(i)), BYTES_EMPTY);
-	assert_true(store_draft()->perm_changes.nitems < 10000);
+	assert_true(store_draft()->read_perm_log.nitems < 10000);
 	assert_true(was_readable(since));
 
 	give_role("bob", "r");
 	apply_ok(op_grant(LOGOP_USER_REVOKE_ROLE, B("bob"), B("r")));
 	assert_false(was_readable(since));
-	assert_true(was_readable(store_draft()->nperm_changes - 1000));
+	assert_true(was_readable(store_draft()->nread_perm_changes - 1000));
 	unit_store_close();
 }
 
@@ -184,12 +184,12 @@ test_no_revocation_is_missed(void **state)
 	enable_auth();
 	for (int round = 0; round < 5000; round++)
 	{
-		const uint64_t since = store_draft()->nperm_changes;
+		const uint64_t since = store_draft()->nread_perm_changes;
 		const unsigned before = readable_keys();
 		bool has_lost = false;
 		Buf roles = {0};
 
-		permhistory_put_roles(store_draft(), &alice, &roles);
+		readpermlog_put_roles(store_draft(), &alice, &roles);
 		for (uint32_t n = 1 + unit_random(4); n > 0; n--)
 		{
 			LogOp op = random_op();
@@ -203,7 +203,7 @@ test_no_revocation_is_missed(void **state)
 		store_publish();
 		store_reclaim();
 		if (has_lost)
-			assert_true(permhistory_has_revocation(
+			assert_true(readpermlog_has_revocation(
 				store_draft(), since, alice.user, buf_bytes(&roles)));
 		buf_free(&roles);
 		nlosses += has_lost;
@@ -213,7 +213,7 @@ test_no_revocation_is_missed(void **state)
 }
 
 /*
- * Grants and the losses of others end no cursor, until the history overflows.
+ * Grants and the losses of others end no cursor, until the log overflows.
  */
 static void
 test_revocations_of_others(void **state)
@@ -228,23 +228,23 @@ test_revocations_of_others(void **state)
 	add_user("bob");
 	add_role("r");
 	add_role("s");
-	since = store_draft()->nperm_changes;
+	since = store_draft()->nread_perm_changes;
 	give_role("alice", "r");
 	give_role("bob", "r");
 	give_perm("s", PERM_READ, B("a"), B("z"));
 	apply_ok(op_grant(LOGOP_USER_REVOKE_ROLE, B("bob"), B("r")));
 	assert_false(
-		permhistory_has_revocation(store_draft(), since, eve.user, eve.roles));
+		readpermlog_has_revocation(store_draft(), since, eve.user, eve.roles));
 	apply_ok(op_perm(LOGOP_ROLE_REVOKE_PERMISSION, B("s"), PERM_READ, B("a"),
 					 B("z")));
 	assert_true(
-		permhistory_has_revocation(store_draft(), since, eve.user, eve.roles));
-	assert_false(permhistory_has_revocation(store_draft(), since, alice.user,
+		readpermlog_has_revocation(store_draft(), since, eve.user, eve.roles));
+	assert_false(readpermlog_has_revocation(store_draft(), since, alice.user,
 											B("\1\0\0\0r")));
 	for (int i = 0; i < 10000; i++)
-		permhistory_add(store_draft(), (PermChange) {.is_grant = true});
+		readpermlog_add(store_draft(), (ReadPermChange) {.is_grant = true});
 	assert_true(
-		permhistory_has_revocation(store_draft(), since, eve.user, eve.roles));
+		readpermlog_has_revocation(store_draft(), since, eve.user, eve.roles));
 	unit_store_close();
 }
 

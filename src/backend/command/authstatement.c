@@ -1,5 +1,5 @@
 /*
- * permchange.c
+ * authstatement.c
  *    Carries out a statement about users, roles or permissions.
  *
  * The statement is one log entry, LOGOP_STATEMENT, and apply decides it.

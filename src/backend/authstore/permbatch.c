@@ -1,6 +1,6 @@
 /*
- * permchanges.c
- *    Changes of many users and roles in one log entry: their encoding.
+ * permbatch.c
+ *    A batch of user and role definitions in one log entry: their encoding.
  *
  *  changes := number of roles varint, (name bytes, role record bytes) ...,
  *             number of users varint, (name bytes, user record bytes) ...,
@@ -19,7 +19,7 @@
 #include "utils/elog.h"
 
 /* this layer and below */
-#include "authstore/permchanges.h"
+#include "authstore/permbatch.h"
 #include "entry.h"
 
 /* the shortest encoded name, which bounds the size of the arrays */
@@ -37,7 +37,7 @@ static bool get_next_name(Cursor *cur, Bytes *name);
  * decode.
  */
 void
-permchanges_encode(const PermChanges *changes, Buf *out)
+permbatch_encode(const PermBatch *changes, Buf *out)
 {
 	buf_put_varint(out, changes->nroles);
 	for (uint32_t i = 0; i < changes->nroles; i++)
@@ -55,7 +55,7 @@ permchanges_encode(const PermChanges *changes, Buf *out)
  * role may be both set and dropped.
  */
 bool
-permchanges_decode(Bytes text, MemContext *mcx, PermChanges *changes)
+permbatch_decode(Bytes text, MemContext *mcx, PermBatch *changes)
 {
 	Cursor cur = cursor_make(text);
 	Bytes name = BYTES_EMPTY;
@@ -84,7 +84,7 @@ permchanges_decode(Bytes text, MemContext *mcx, PermChanges *changes)
 		get_array(&cur, mcx, sizeof(Bytes), &changes->ndropped);
 	for (uint32_t i = 0; i < changes->ndropped; i++)
 	{
-		if (!get_next_name(&cur, &name) || permchanges_sets_role(changes, name))
+		if (!get_next_name(&cur, &name) || permbatch_sets_role(changes, name))
 			return false;
 		changes->dropped_roles[i] = name;
 	}
@@ -94,7 +94,7 @@ permchanges_decode(Bytes text, MemContext *mcx, PermChanges *changes)
 
 /* Do the changes create or redefine this role? */
 bool
-permchanges_sets_role(const PermChanges *changes, Bytes name)
+permbatch_sets_role(const PermBatch *changes, Bytes name)
 {
 	return changes->nroles > 0 &&
 		   bsearch(&name, changes->roles, changes->nroles, sizeof(RoleDef),
@@ -106,8 +106,8 @@ permchanges_sets_role(const PermChanges *changes, Bytes name)
  * members, so it must depend on replicated state only.
  */
 void
-permchanges_digest(const StoreVersion *v,
-				   uint8_t digest[PERMISSIONS_DIGEST_BYTES])
+permbatch_digest(const StoreVersion *v,
+				 uint8_t digest[PERMISSIONS_DIGEST_BYTES])
 {
 	MemContext *mcx = mcx_create(NULL, "digest of permissions");
 	Buf text = {0};
@@ -138,15 +138,15 @@ permchanges_digest(const StoreVersion *v,
  * as in v.
  */
 LogOp
-permchanges_make_entry(const StoreVersion *v, const PermChanges *changes,
-					   MemContext *mcx)
+permbatch_make_entry(const StoreVersion *v, const PermBatch *changes,
+					 MemContext *mcx)
 {
 	LogOp op = {.kind = LOGOP_PERMISSIONS};
 	Buf encoded = {.mcx = mcx};
 
-	permchanges_encode(changes, &encoded);
+	permbatch_encode(changes, &encoded);
 	op.permissions.changes = buf_bytes(&encoded);
-	permchanges_digest(v, op.permissions.digest);
+	permbatch_digest(v, op.permissions.digest);
 	return op;
 }
 

@@ -1,11 +1,11 @@
 /*
- * permhistory.c
- *    The latest changes of permissions to read, for running watches.
+ * readpermlog.c
+ *    The latest grants and revocations of READ, for running watches.
  *
  * A backend does not see every state of the store: apply publishes once for a
  * batch, and the backend may miss versions.  If it misses a revocation, a write
  * and a new grant, then both versions that it sees permit the watch, and the
- * watch would report that write.  The history tells the backend what lay
+ * watch would report that write.  The log tells the backend what lay
  * between.
  *
  * Up to the first revocation that concerns the watch, its permissions have only
@@ -14,10 +14,10 @@
  *
  * So a watch may be ended needlessly if, between two of its checks, a
  * revocation is followed by a grant of its keys through a role that it needs.
- * It also ends if it has missed a revocation and the history lacks some of the
+ * It also ends if it has missed a revocation and the log lacks some of the
  * changes.
  *
- * The history is not replicated and not stored, because no watch outlives the
+ * The log is not replicated and not stored, because no watch outlives the
  * store memory of its member.
  */
 #include "server.h"
@@ -30,7 +30,7 @@
 
 /* this layer and below */
 #include "authstore/authstore.h"
-#include "authstore/permhistory.h"
+#include "authstore/readpermlog.h"
 
 #define MAX_CHANGES 8192
 /* a range with longer bounds is kept as "any keys" */
@@ -41,12 +41,12 @@ typedef struct ChangeEntry
 	CowItem item;
 	uint64_t number_be; /* the key */
 	size_t size;
-	PermChange change; /* points into this entry */
+	ReadPermChange change; /* points into this entry */
 	KeyRange range;
 	uint8_t bytes[];
 } ChangeEntry;
 
-static void add_differences(StoreVersion *draft, const PermChanges *changes,
+static void add_differences(StoreVersion *draft, const PermBatch *changes,
 							bool is_grant);
 static void add_reads(StoreVersion *draft, const RoleDef *role,
 					  const RoleDef *other, bool is_grant);
@@ -54,12 +54,12 @@ static void add_roles(StoreVersion *draft, const UserDef *user,
 					  const UserDef *other, bool is_grant);
 static void remove_oldest(StoreVersion *draft);
 static Bytes put(uint8_t **out, Bytes b);
-static bool concerns(const PermChange *change, Bytes user,
+static bool concerns(const ReadPermChange *change, Bytes user,
 					 const KeyRange *range);
 static void remove_role(Buf *roles, Bytes role);
 
 void
-permhistory_add(StoreVersion *draft, PermChange change)
+readpermlog_add(StoreVersion *draft, ReadPermChange change)
 {
 	const KeyRange *range = change.range;
 	size_t size = sizeof(ChangeEntry) + change.user.len + change.role.len;
@@ -76,7 +76,7 @@ permhistory_add(StoreVersion *draft, PermChange change)
 	*entry = (ChangeEntry) {
 		.item = {.key_len = sizeof(uint64_t),
 				 .key_offset = offsetof(ChangeEntry, number_be)},
-		.number_be = htobe64(++draft->nperm_changes),
+		.number_be = htobe64(++draft->nread_perm_changes),
 		.size = size,
 		.change.is_grant = change.is_grant,
 	};
@@ -90,10 +90,10 @@ permhistory_add(StoreVersion *draft, PermChange change)
 		entry->range.end = put(&out, range->end);
 		entry->change.range = &entry->range;
 	}
-	cowtree_put(&draft->perm_changes, &entry->item);
+	cowtree_put(&draft->read_perm_log, &entry->item);
 	if (!change.is_grant)
-		draft->last_revocation = draft->nperm_changes;
-	if (draft->perm_changes.nitems > MAX_CHANGES)
+		draft->last_revocation = draft->nread_perm_changes;
+	if (draft->read_perm_log.nitems > MAX_CHANGES)
 		remove_oldest(draft);
 }
 
@@ -102,26 +102,26 @@ permhistory_add(StoreVersion *draft, PermChange change)
  * from one role to another.
  */
 void
-permhistory_add_changes(StoreVersion *draft, const PermChanges *changes)
+readpermlog_add_changes(StoreVersion *draft, const PermBatch *changes)
 {
 	add_differences(draft, changes, true);
 	add_differences(draft, changes, false);
 	for (uint32_t i = 0; i < changes->ndropped; i++)
-		permhistory_add(draft,
-						(PermChange) {.role = changes->dropped_roles[i]});
+		readpermlog_add(draft,
+						(ReadPermChange) {.role = changes->dropped_roles[i]});
 }
 
-/* The disabling counts as a change that the history lacks. */
+/* The disabling counts as a change that the log lacks. */
 void
-permhistory_clear(StoreVersion *draft)
+readpermlog_clear(StoreVersion *draft)
 {
-	while (draft->perm_changes.nitems > 0)
+	while (draft->read_perm_log.nitems > 0)
 		remove_oldest(draft);
-	draft->nperm_changes++;
+	draft->nread_perm_changes++;
 }
 
 bool
-permhistory_steady_roles(const StoreVersion *v, uint64_t since,
+readpermlog_steady_roles(const StoreVersion *v, uint64_t since,
 						 const Identity *identity, const KeyRange *range,
 						 Buf *roles)
 {
@@ -129,15 +129,15 @@ permhistory_steady_roles(const StoreVersion *v, uint64_t since,
 	CowCursor cursor;
 	bool is_revoked = false;
 
-	if (v->nperm_changes - since > v->perm_changes.nitems)
+	if (v->nread_perm_changes - since > v->read_perm_log.nitems)
 		return false;
-	permhistory_put_roles(v, identity, roles);
+	readpermlog_put_roles(v, identity, roles);
 	for (const CowItem *item =
-			 cowtree_seek(&v->perm_changes, &cursor,
+			 cowtree_seek(&v->read_perm_log, &cursor,
 						  bytes_make(&first_be, sizeof(first_be)));
 		 item != NULL; item = cowtree_next(&cursor))
 	{
-		const PermChange *change = &((const ChangeEntry *) item)->change;
+		const ReadPermChange *change = &((const ChangeEntry *) item)->change;
 
 		if (!concerns(change, identity->user, range))
 			continue;
@@ -151,7 +151,7 @@ permhistory_steady_roles(const StoreVersion *v, uint64_t since,
 
 /* Append the names of the identity's roles, unless authentication is off. */
 void
-permhistory_put_roles(const StoreVersion *v, const Identity *identity,
+readpermlog_put_roles(const StoreVersion *v, const Identity *identity,
 					  Buf *roles)
 {
 	RoleNameCursor names = {NULL, NULL};
@@ -162,20 +162,20 @@ permhistory_put_roles(const StoreVersion *v, const Identity *identity,
 
 /* This needs the earlier roles, because a dropped role has no members. */
 bool
-permhistory_has_revocation(const StoreVersion *v, uint64_t since, Bytes user,
+readpermlog_has_revocation(const StoreVersion *v, uint64_t since, Bytes user,
 						   Bytes roles)
 {
 	uint64_t first_be = htobe64(since + 1);
 	CowCursor cursor;
 
-	if (v->nperm_changes - since > v->perm_changes.nitems)
+	if (v->nread_perm_changes - since > v->read_perm_log.nitems)
 		return true;
 	for (const CowItem *item =
-			 cowtree_seek(&v->perm_changes, &cursor,
+			 cowtree_seek(&v->read_perm_log, &cursor,
 						  bytes_make(&first_be, sizeof(first_be)));
 		 item != NULL; item = cowtree_next(&cursor))
 	{
-		const PermChange *change = &((const ChangeEntry *) item)->change;
+		const ReadPermChange *change = &((const ChangeEntry *) item)->change;
 
 		if (!change->is_grant &&
 			(change->user.len > 0 ?
@@ -189,7 +189,7 @@ permhistory_has_revocation(const StoreVersion *v, uint64_t since, Bytes user,
 
 /* Add what the changed roles and users gain, or else what they lose. */
 static void
-add_differences(StoreVersion *draft, const PermChanges *changes, bool is_grant)
+add_differences(StoreVersion *draft, const PermBatch *changes, bool is_grant)
 {
 	MemContext *mcx = mcx_create(NULL, "history of permissions");
 
@@ -218,13 +218,13 @@ add_differences(StoreVersion *draft, const PermChanges *changes, bool is_grant)
 
 /*
  * Add one change for the permissions to read that `role` has and `other` lacks.
- * Several count as "any keys", so that one role cannot fill the history.
+ * Several count as "any keys", so that one role cannot fill the log.
  */
 static void
 add_reads(StoreVersion *draft, const RoleDef *role, const RoleDef *other,
 		  bool is_grant)
 {
-	PermChange change = {.is_grant = is_grant, .role = role->name};
+	ReadPermChange change = {.is_grant = is_grant, .role = role->name};
 	uint32_t nfound = 0;
 
 	for (uint32_t i = 0, j = 0; i < role->nperms; i++)
@@ -240,7 +240,7 @@ add_reads(StoreVersion *draft, const RoleDef *role, const RoleDef *other,
 			change.range = nfound++ == 0 ? range : NULL;
 	}
 	if (nfound > 0)
-		permhistory_add(draft, change);
+		readpermlog_add(draft, change);
 }
 
 /*
@@ -263,7 +263,8 @@ add_roles(StoreVersion *draft, const UserDef *user, const UserDef *other,
 		if (same != NULL &&
 			(!is_grant || same->until_s == user->roles[i].until_s))
 			continue;
-		permhistory_add(draft, (PermChange) {is_grant, user->name, role, NULL});
+		readpermlog_add(draft,
+						(ReadPermChange) {is_grant, user->name, role, NULL});
 		if (!is_grant)
 			return;
 	}
@@ -274,9 +275,9 @@ remove_oldest(StoreVersion *draft)
 {
 	CowCursor cursor;
 	const CowItem *oldest =
-		cowtree_seek(&draft->perm_changes, &cursor, BYTES_EMPTY);
+		cowtree_seek(&draft->read_perm_log, &cursor, BYTES_EMPTY);
 
-	cowtree_delete(&draft->perm_changes, cowitem_key(oldest));
+	cowtree_delete(&draft->read_perm_log, cowitem_key(oldest));
 	store_retire(oldest, ((const ChangeEntry *) oldest)->size);
 }
 
@@ -293,7 +294,7 @@ put(uint8_t **out, Bytes b)
 }
 
 static bool
-concerns(const PermChange *change, Bytes user, const KeyRange *range)
+concerns(const ReadPermChange *change, Bytes user, const KeyRange *range)
 {
 	return (change->user.len == 0 || bytes_equal(change->user, user)) &&
 		   (change->range == NULL || keyrange_overlaps(change->range, range));
