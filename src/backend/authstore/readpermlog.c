@@ -191,7 +191,7 @@ readpermlog_has_revocation(const StoreVersion *v, uint64_t since, Bytes user,
 static void
 add_differences(StoreVersion *draft, const PermBatch *changes, bool is_grant)
 {
-	MemContext *mcx = mcx_create(NULL, "history of permissions");
+	MemContext *mcx = mcx_create(NULL, "log of READ permissions");
 
 	for (uint32_t i = 0; i < changes->nroles; i++)
 	{

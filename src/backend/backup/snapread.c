@@ -348,7 +348,7 @@ snapfile_table_name(SnapTable table)
 		[SNAP_META] = "meta",
 		[SNAP_USAGE] = "usage",
 		[SNAP_REVOKED_TOKENS] = "revoked token",
-		[SNAP_AUTH_LOG] = "permission history",
+		[SNAP_PERM_HISTORY] = "permission history",
 		[SNAP_FOLLOW] = "follow",
 		[SNAP_TIME_HORIZON] = "time horizon",
 	};
@@ -544,7 +544,7 @@ read_auth(SnapFile *file, const OwnBucket *own)
 	/* these stay true whatever etcd has done to users and roles since */
 	state->revoked_tokens = own->state.revoked_tokens;
 	state->revoked_certificates = own->state.revoked_certificates;
-	state->auth_log = own->state.auth_log;
+	state->perm_history = own->state.perm_history;
 	if (own->state.auth_revision > 0 &&
 		own->state.auth_revision + ETCD_AUTH_REVISION_STEP ==
 			etcd->auth_revision &&

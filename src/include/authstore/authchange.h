@@ -3,7 +3,7 @@
  *    One effect on users, roles or credentials, which one statement can express.
  *
  * A plan lists the changes that a file of permissions would make, and the
- * history of permissions (authlog.h) keeps those that were made.
+ * history of permissions (permhistory.h) keeps those that were made.
  */
 #ifndef AUTHSTORE_AUTHCHANGE_H
 #define AUTHSTORE_AUTHCHANGE_H

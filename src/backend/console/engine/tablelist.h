@@ -18,7 +18,7 @@ TABLE(effective_permissions)
 TABLE(role_limits)
 TABLE(usage)
 
-/* tables_authlog.c */
+/* tables_permhistory.c */
 TABLE(permission_history)
 
 /* tables_lease.c */

@@ -98,7 +98,7 @@ table_of(const SnapRecord *record)
 		default:
 			Assert(record->table == SNAP_AUTH || record->table == SNAP_USAGE ||
 				   record->table == SNAP_REVOKED_TOKENS ||
-				   record->table == SNAP_AUTH_LOG);
+				   record->table == SNAP_PERM_HISTORY);
 			return DIGEST_AUTH;
 	}
 }

@@ -29,9 +29,9 @@
 
 /* this layer and below */
 #include "authstore/authimport.h"
-#include "authstore/authlog.h"
 #include "authstore/authstore.h"
 #include "authstore/issuer.h"
+#include "authstore/permhistory.h"
 #include "authstore/revokedtoken.h"
 #include "authstore/simpletoken.h"
 #include "authstore/usage.h"
@@ -76,10 +76,10 @@ struct ApplyState
 	MvccSink on_version;
 	MvccSink on_removed;
 	AuthSink auth;
-	AuthLogWriter auth_log; /* of the current entry */
-	uint64_t nremoved;		/* versions, by the idle step under way */
-	bool has_changed_auth;	/* in this batch */
-	int64_t last_us;		/* when the last entry was done */
+	PermHistoryWriter perm_history; /* of the current entry */
+	uint64_t nremoved;				/* versions, by the idle step under way */
+	bool has_changed_auth;			/* in this batch */
+	int64_t last_us;				/* when the last entry was done */
 };
 
 typedef struct Entry
@@ -347,7 +347,8 @@ entry_execute(ApplyState *apply, Entry *entry)
 	if (entry->op.identity.kind != IDENTITY_INTERNAL &&
 		INJECTION_POINT("apply-skip-entry") != 0)
 		return ERR_INTERNAL;
-	apply->auth_log = authlog_begin(apply->draft, &entry->op, &apply->auth);
+	apply->perm_history =
+		permhistory_begin(apply->draft, &entry->op, &apply->auth);
 	error = entry_dispatch(apply, entry);
 	if (error == ERR_NONE && unlikely(entry->op.has_clock_error) &&
 		apply->draft->format >= TIME_HORIZON_FORMAT)
@@ -606,7 +607,7 @@ change_auth(ApplyState *apply, const LogOp *op)
 static void
 record_change(void *arg, const AuthChange *change)
 {
-	authlog_add(&((ApplyState *) arg)->auth_log, change);
+	permhistory_add(&((ApplyState *) arg)->perm_history, change);
 }
 
 /* AuthSink.on_user_deleted: the record of use, logouts and leases go too. */

@@ -14,9 +14,9 @@
 #include "utils/injection.h"
 
 /* this layer and below */
-#include "authstore/authlog.h"
 #include "authstore/authstore.h"
 #include "authstore/issuer.h"
+#include "authstore/permhistory.h"
 #include "authstore/revokedtoken.h"
 #include "authstore/simpletoken.h"
 #include "authstore/usage.h"
@@ -148,8 +148,8 @@ load_record(StoreVersion *draft, TableId table, Bytes key, Bytes record)
 				return issuer_load(draft, record);
 			if (revokedtoken_owns_row(key))
 				return revokedtoken_load(draft, key, record);
-			if (authlog_owns_row(key))
-				return authlog_load(draft, key, record);
+			if (permhistory_owns_row(key))
+				return permhistory_load(draft, key, record);
 			if (usage_owns_row(key))
 				return usage_load(draft, key, record);
 			return auth_load(draft, key, record);

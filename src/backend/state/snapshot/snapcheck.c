@@ -8,9 +8,9 @@
 #include "server.h"
 
 /* this layer and below */
-#include "authstore/authlog.h"
 #include "authstore/authstore.h"
 #include "authstore/issuer.h"
+#include "authstore/permhistory.h"
 #include "authstore/revokedcert.h"
 #include "authstore/revokedtoken.h"
 #include "authstore/simpletoken.h"
@@ -69,8 +69,8 @@ snapshot_check_record(const SnapRecord *record, int64_t revision,
 			return usage_load(NULL, key, value);
 		case SNAP_REVOKED_TOKENS:
 			return revokedtoken_load(NULL, key, value);
-		case SNAP_AUTH_LOG:
-			return authlog_load(NULL, key, value);
+		case SNAP_PERM_HISTORY:
+			return permhistory_load(NULL, key, value);
 		case SNAP_FOLLOW:
 			return follow_load(&(StoreVersion) {0}, key, value);
 		case SNAP_TIME_HORIZON:
@@ -110,8 +110,8 @@ snapshot_load_record(StoreVersion *state, const SnapRecord *record)
 			return usage_load(state, key, value);
 		case SNAP_REVOKED_TOKENS:
 			return revokedtoken_load(state, key, value);
-		case SNAP_AUTH_LOG:
-			return authlog_load(state, key, value);
+		case SNAP_PERM_HISTORY:
+			return permhistory_load(state, key, value);
 		case SNAP_FOLLOW:
 			return follow_load(state, key, value);
 		case SNAP_TIME_HORIZON:
@@ -132,7 +132,7 @@ snapshot_table_id(SnapTable table)
 		[SNAP_KEYS] = TABLE_KEY,		  [SNAP_MEMBERS] = TABLE_MEMBER,
 		[SNAP_ALARMS] = TABLE_ALARM,	  [SNAP_META] = TABLE_META,
 		[SNAP_USAGE] = TABLE_AUTH,		  [SNAP_REVOKED_TOKENS] = TABLE_AUTH,
-		[SNAP_AUTH_LOG] = TABLE_AUTH,	  [SNAP_FOLLOW] = TABLE_META,
+		[SNAP_PERM_HISTORY] = TABLE_AUTH, [SNAP_FOLLOW] = TABLE_META,
 		[SNAP_TIME_HORIZON] = TABLE_META,
 	};
 

@@ -15,8 +15,8 @@
 #include "utils/elog.h"
 
 /* this layer and below */
-#include "authstore/authlog.h"
 #include "authstore/authstore.h"
+#include "authstore/permhistory.h"
 #include "authstore/revokedcert.h"
 #include "authstore/revokedtoken.h"
 #include "authstore/usage.h"
@@ -175,7 +175,7 @@ stage_next(SnapshotWalk *walk, SnapRecord *record)
 			return put_usage(walk, record);
 		case WALK_REVOKED_TOKENS:
 			return put_revoked_token(walk, record);
-		case WALK_AUTH_LOG:
+		case WALK_PERM_HISTORY:
 			return put_auth_change(walk, record);
 		case WALK_FOLLOW:
 			if (walk->v->follow.phase == FOLLOW_NONE)
@@ -313,10 +313,10 @@ put_auth_change(SnapshotWalk *walk, SnapRecord *record)
 {
 	const CowItem *item;
 
-	if (!item_next(walk, &walk->v->auth_log.rows, &item))
+	if (!item_next(walk, &walk->v->perm_history.rows, &item))
 		return false;
-	*record =
-		(SnapRecord) {SNAP_AUTH_LOG, cowitem_key(item), authlog_row(item)};
+	*record = (SnapRecord) {SNAP_PERM_HISTORY, cowitem_key(item),
+							permhistory_row(item)};
 	return true;
 }
 

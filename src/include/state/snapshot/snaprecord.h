@@ -18,7 +18,7 @@ typedef enum SnapTable
 	SNAP_META = 6,	/* only the data format (state/membership/format.h) */
 	SNAP_USAGE = 7, /* the record of use, which is rows of the table "auth" */
 	SNAP_REVOKED_TOKENS = 9, /* rows of the table "auth" too */
-	SNAP_AUTH_LOG = 10,		 /* and so are these */
+	SNAP_PERM_HISTORY = 10,	 /* and so are these */
 	SNAP_FOLLOW = 11,		 /* a row of "meta" (state/follow/follow.h) */
 	SNAP_TIME_HORIZON = 12,	 /* another one (state/mvcc/timehorizon.h) */
 

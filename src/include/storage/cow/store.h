@@ -68,13 +68,13 @@ typedef struct UsageTable
 	int64_t since_s; /* for subjects without an entry; 0: nothing is known */
 } UsageTable;
 
-/* the history of permissions: authstore/authlog.c */
-typedef struct AuthLog
+/* the history of permissions: authstore/permhistory.c */
+typedef struct PermHistory
 {
 	CowTree rows;
 	uint64_t last_number;
 	uint64_t bytes[2]; /* of each queue */
-} AuthLog;
+} PermHistory;
 
 /* see state/mvcc/timehorizon.h */
 typedef struct TimeHorizon
@@ -111,7 +111,7 @@ typedef struct StoreVersion
 	CowTree revoked_tokens;		/* authstore/revokedtoken.c */
 	uint64_t ntokens_withdrawn; /* since the start of this member */
 	UsageTable usage;
-	AuthLog auth_log;
+	PermHistory perm_history;
 
 	/*
 	 * authstore/readpermlog.c; changes are numbered from 1 since this member's

@@ -1,5 +1,5 @@
 /*
- * authlog.c
+ * permhistory.c
  *    The history of permissions, in the store and in the table "auth".
  *
  *  key   "history/", Queue u8, number u64 (big-endian)
@@ -17,7 +17,7 @@
 #include "utils/clock.h"
 
 /* this layer and below */
-#include "authstore/authlog.h"
+#include "authstore/permhistory.h"
 #include "entry.h"
 
 #define KEY_PREFIX "history/"
@@ -42,7 +42,7 @@ typedef enum Queue
 	QUEUE_COUNT
 } Queue;
 
-/* an item of AuthLog.rows */
+/* an item of PermHistory.rows */
 typedef struct Row
 {
 	CowItem item;
@@ -56,43 +56,44 @@ static const size_t queue_max_bytes[QUEUE_COUNT] = {
 	[QUEUE_ROUTINE] = ENTRY_MAX_BYTES / 2,
 };
 
-static_assert(lengthof(((AuthLog *) NULL)->bytes) == QUEUE_COUNT,
+static_assert(lengthof(((PermHistory *) NULL)->bytes) == QUEUE_COUNT,
 			  "one for each queue");
 
 static AuthChange truncated(const AuthChange *change);
 static Queue queue_of(const StoreVersion *draft, const LogOp *op);
 static int64_t next_time_ms(const StoreVersion *draft, int64_t proposed_ms);
-static void make_room(const AuthLogWriter *writer, Queue queue, size_t bytes);
-static void link_row(AuthLog *log, Bytes key, Bytes data);
-static const Row *seek_row(const AuthLog *log, Queue queue, uint64_t from);
-static bool decode_row(Bytes key, Bytes data, AuthLogRecord *record);
-static bool code_record(Codec *c, AuthLogRecord *record);
+static void make_room(const PermHistoryWriter *writer, Queue queue,
+					  size_t bytes);
+static void link_row(PermHistory *log, Bytes key, Bytes data);
+static const Row *seek_row(const PermHistory *log, Queue queue, uint64_t from);
+static bool decode_row(Bytes key, Bytes data, PermHistoryRecord *record);
+static bool code_record(Codec *c, PermHistoryRecord *record);
 static Bytes make_key(Queue queue, uint64_t number, uint8_t room[KEY_BYTES]);
 static uint64_t number_of(const uint8_t *key);
 
 /* The operation must outlive the writer. */
-AuthLogWriter
-authlog_begin(StoreVersion *draft, const LogOp *op, const AuthSink *sink)
+PermHistoryWriter
+permhistory_begin(StoreVersion *draft, const LogOp *op, const AuthSink *sink)
 {
 	Assert(sink->on_row != NULL);
-	return (AuthLogWriter) {.draft = draft, .op = op, .sink = sink};
+	return (PermHistoryWriter) {.draft = draft, .op = op, .sink = sink};
 }
 
 /* An entry that was proposed before format 6 has no time, and leaves no record.
  */
 void
-authlog_add(AuthLogWriter *writer, const AuthChange *change)
+permhistory_add(PermHistoryWriter *writer, const AuthChange *change)
 {
 	const LogOp *op = writer->op;
-	AuthLog *log = &writer->draft->auth_log;
+	PermHistory *log = &writer->draft->perm_history;
 	const bool has_keys = change->access != 0 || change->kind == CHANGE_LIMIT;
 	size_t *added = has_keys ? &writer->key_bytes : &writer->other_bytes;
 	const bool is_omitted = *added >= ENTRY_MAX_BYTES;
 	const AuthChange omission = {CHANGE_OMITTED, .user = change->user,
 								 .role = change->role};
 	const Queue queue = queue_of(writer->draft, op);
-	AuthLogRecord record = {.change =
-								is_omitted ? omission : truncated(change)};
+	PermHistoryRecord record = {.change =
+									is_omitted ? omission : truncated(change)};
 	uint8_t room[KEY_BYTES];
 	const Bytes key = make_key(queue, log->last_number + 1, room);
 	Buf row = {0};
@@ -117,32 +118,33 @@ authlog_add(AuthLogWriter *writer, const AuthChange *change)
 
 /* Merges the queues, which share one sequence of numbers. */
 bool
-authlog_seek(const StoreVersion *v, uint64_t from, AuthLogRecord *record)
+permhistory_seek(const StoreVersion *v, uint64_t from,
+				 PermHistoryRecord *record)
 {
 	const Row *first = NULL;
 
 	for (Queue queue = 0; queue < QUEUE_COUNT; queue++)
 	{
-		const Row *row = seek_row(&v->auth_log, queue, from);
+		const Row *row = seek_row(&v->perm_history, queue, from);
 
 		if (row != NULL &&
 			(first == NULL || number_of(row->key) < number_of(first->key)))
 			first = row;
 	}
 	return first != NULL && decode_row(cowitem_key(&first->item),
-									   authlog_row(&first->item), record);
+									   permhistory_row(&first->item), record);
 }
 
 /* Recognize the key of a record. */
 bool
-authlog_owns_row(Bytes key)
+permhistory_owns_row(Bytes key)
 {
 	return bytes_has_prefix(key, KEY_PREFIX);
 }
 
 /* The store keeps each record in its encoded form. */
 Bytes
-authlog_row(const CowItem *item)
+permhistory_row(const CowItem *item)
 {
 	const Row *row = container_of(item, Row, item);
 
@@ -151,17 +153,17 @@ authlog_row(const CowItem *item)
 
 /* Validate a row from the tables or a snapshot, and add it to the draft. */
 const char *
-authlog_load(StoreVersion *draft, Bytes key, Bytes row)
+permhistory_load(StoreVersion *draft, Bytes key, Bytes row)
 {
-	AuthLogRecord record;
+	PermHistoryRecord record;
 
 	if (!decode_row(key, row, &record))
 		return "the record is not a change of permissions";
 	if (draft == NULL)
 		return NULL;
-	if (cowtree_get(&draft->auth_log.rows, key) != NULL)
+	if (cowtree_get(&draft->perm_history.rows, key) != NULL)
 		return "a change of permissions is recorded twice";
-	link_row(&draft->auth_log, key, row);
+	link_row(&draft->perm_history, key, row);
 	return NULL;
 }
 
@@ -202,9 +204,9 @@ queue_of(const StoreVersion *draft, const LogOp *op)
 static int64_t
 next_time_ms(const StoreVersion *draft, int64_t proposed_ms)
 {
-	AuthLogRecord last;
+	PermHistoryRecord last;
 
-	if (authlog_seek(draft, draft->auth_log.last_number, &last) &&
+	if (permhistory_seek(draft, draft->perm_history.last_number, &last) &&
 		last.attribution.time_ms > proposed_ms &&
 		last.attribution.time_ms - proposed_ms <= ATTRIBUTION_MAX_SKEW_MS)
 		return last.attribution.time_ms;
@@ -213,9 +215,9 @@ next_time_ms(const StoreVersion *draft, int64_t proposed_ms)
 
 /* Remove the oldest records of a queue until so many bytes fit. */
 static void
-make_room(const AuthLogWriter *writer, Queue queue, size_t bytes)
+make_room(const PermHistoryWriter *writer, Queue queue, size_t bytes)
 {
-	AuthLog *log = &writer->draft->auth_log;
+	PermHistory *log = &writer->draft->perm_history;
 	const Row *row;
 
 	while (log->bytes[queue] + bytes > queue_max_bytes[queue] &&
@@ -232,7 +234,7 @@ make_room(const AuthLogWriter *writer, Queue queue, size_t bytes)
 
 /* Copy a valid row into store memory, and put it into the tree. */
 static void
-link_row(AuthLog *log, Bytes key, Bytes data)
+link_row(PermHistory *log, Bytes key, Bytes data)
 {
 	Row *row = store_alloc(sizeof(*row) + data.len);
 
@@ -249,7 +251,7 @@ link_row(AuthLog *log, Bytes key, Bytes data)
 
 /* The first row of a queue whose number is at least `from`, or NULL. */
 static const Row *
-seek_row(const AuthLog *log, Queue queue, uint64_t from)
+seek_row(const PermHistory *log, Queue queue, uint64_t from)
 {
 	uint8_t room[KEY_BYTES];
 	CowCursor cursor;
@@ -261,21 +263,21 @@ seek_row(const AuthLog *log, Queue queue, uint64_t from)
 
 /* The record borrows from data.  False if key or data are malformed. */
 static bool
-decode_row(Bytes key, Bytes data, AuthLogRecord *record)
+decode_row(Bytes key, Bytes data, PermHistoryRecord *record)
 {
 	Codec c = codec_decoder(data, NULL);
 
-	if (key.len != KEY_BYTES || !authlog_owns_row(key) ||
+	if (key.len != KEY_BYTES || !permhistory_owns_row(key) ||
 		key.data[PREFIX_BYTES] >= QUEUE_COUNT || data.len > ENTRY_MAX_BYTES)
 		return false;
-	*record = (AuthLogRecord) {.number = number_of(key.data)};
+	*record = (PermHistoryRecord) {.number = number_of(key.data)};
 	return record->number > 0 && record->number <= INT64_MAX / 2 &&
 		   code_record(&c, record) && cursor_left(&c.cur) == 0;
 }
 
 /* All kinds have the same fields. */
 static bool
-code_record(Codec *c, AuthLogRecord *record)
+code_record(Codec *c, PermHistoryRecord *record)
 {
 	AuthChange *change = &record->change;
 	unsigned version = AUTH_RECORD_VERSION;

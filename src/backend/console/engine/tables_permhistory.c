@@ -1,24 +1,24 @@
 /*
- * tables_authlog.c
+ * tables_permhistory.c
  *    The table permission_history.
  */
 #include "server.h"
 
 /* this layer and below */
-#include "authstore/authlog.h"
+#include "authstore/permhistory.h"
 #include "console/changetext.h"
 #include "rowaccess.h"
 #include "tables.h"
 
 /* The next change, for administrators and auditors. */
 static RowStep
-authlog_next(RowScan *scan, RowValue *row)
+permhistory_next(RowScan *scan, RowValue *row)
 {
 	uint64_t *last_number = scan->state;
-	AuthLogRecord record;
+	PermHistoryRecord record;
 
 	if (!row_access_auditor(scan->view) ||
-		!authlog_seek(scan->view->version, *last_number + 1, &record))
+		!permhistory_seek(scan->view->version, *last_number + 1, &record))
 		return ROW_END;
 	Assert(record.number > *last_number);
 	*last_number = record.number;
@@ -33,7 +33,7 @@ authlog_next(RowScan *scan, RowValue *row)
 	return ROW_FOUND;
 }
 
-static const RowColumn authlog_columns[] = {
+static const RowColumn permhistory_columns[] = {
 	ROW_COLUMN("number", PG_INT8, "Position in the order of all changes."),
 	ATTRIBUTION_COLUMNS,
 	ROW_COLUMN("statement", PG_TEXT, "The effect, written as a statement."),
@@ -46,8 +46,8 @@ const RowSource table_permission_history = {
 	.name = "permission_history",
 	.oid = 20090,
 	.comment = "The latest changes to users, roles and credentials.",
-	ROW_COLUMNS(authlog_columns),
+	ROW_COLUMNS(permhistory_columns),
 	.usual_rows = 10000,
 	.state_bytes = sizeof(uint64_t),
-	.next = authlog_next,
+	.next = permhistory_next,
 };

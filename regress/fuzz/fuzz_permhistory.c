@@ -1,5 +1,5 @@
 /*
- * fuzz_authlog.c
+ * fuzz_permhistory.c
  *    Any bytes as a row of the history of permissions.
  *
  * A row that the loader accepts must be readable, and must become a statement.
@@ -7,7 +7,7 @@
 #include "server.h"
 
 /* this layer and below */
-#include "authstore/authlog.h"
+#include "authstore/permhistory.h"
 #include "console/changetext.h"
 
 #define KEY BYTES_LITERAL("history/\0\0\0\0\0\0\0\0\1")
@@ -18,18 +18,18 @@ int
 LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 {
 	const Bytes row = bytes_make(data, size);
-	AuthLogRecord record;
+	PermHistoryRecord record;
 	MemContext *mcx;
 
-	if (authlog_load(NULL, KEY, row) != NULL)
+	if (permhistory_load(NULL, KEY, row) != NULL)
 		return 0;
 	store_use_populate_thread(false);
 	if (!store_create((size_t) 64 * 1024 * 1024))
 		abort();
 	store_attach_writer();
 	mcx = mcx_create(NULL, "statement");
-	if (authlog_load(store_draft(), KEY, row) != NULL ||
-		!authlog_seek(store_draft(), 0, &record) ||
+	if (permhistory_load(store_draft(), KEY, row) != NULL ||
+		!permhistory_seek(store_draft(), 0, &record) ||
 		changetext_statement(mcx, &record.change)[0] == '\0')
 		abort();
 	mcx_destroy(mcx);
