@@ -114,8 +114,9 @@ def flood(wire, piece, count, **options):
 
 def is_read_or_closed(wire):
     """Wait until the server has handled all that was sent."""
-    wire.send(frame(PING, 0, 0, b'the last'))
-    return wire.sees(lambda: wire.closed or (PING, ACK, 0, b'the last') in wire.frames)
+    mark = os.urandom(8)
+    wire.send(frame(PING, 0, 0, mark))
+    return wire.sees(lambda: wire.closed or (PING, ACK, 0, mark) in wire.frames)
 
 
 def rapid_reset(wire):
@@ -255,15 +256,19 @@ BAD = [
 
 
 def header_bomb(wire):
-    """4 kB in the dynamic table, named 15 000 times in each of 8 blocks: 58 MB each, 470 MB in all.
-    XXX The server checks the characters of every copy, so more blocks would take seconds of CPU time."""
-    wire.send(frame(HEADERS, END_HEADERS | END_STREAM, 1,
-                    request_head(extra=field(b'x-bomb', b'b' * 3900, first=0x40))))
-    for i in range(8):
-        wire.send(frame(HEADERS, END_HEADERS | END_STREAM, 2 * i + 3, request_head() + b'\xbe' * 15000))
-        if wire.closed:
-            break
-    return is_read_or_closed(wire), ''
+    """A field in the dynamic table is named 15 000 times in each of 100 blocks.  With 4 kB, these are 58 MB each,
+    but they must not take much more CPU time than with a short field."""
+    streams, seconds = iter(range(1, 1000, 2)), []
+    for size in 10, 3900:
+        before = wire.cpu()
+        wire.send(frame(HEADERS, END_HEADERS | END_STREAM, next(streams),
+                        request_head(extra=field(b'x-bomb', b'b' * size, first=0x40))))
+        for _ in range(100):
+            wire.send(frame(HEADERS, END_HEADERS | END_STREAM, next(streams), request_head() + b'\xbe' * 15000))
+        if not is_read_or_closed(wire):
+            return False, 'no response'
+        seconds.append(wire.cpu() - before)
+    return not wire.closed and seconds[1] < 5 * seconds[0] + 0.1, 'CPU seconds: %r' % seconds
 
 
 def giant_header(wire):

@@ -691,6 +691,12 @@ on_header(nghttp2_session *h2, const nghttp2_frame *frame, const uint8_t *name,
 	if (stream == NULL || stream->phase != STREAM_HEADERS)
 		return 0;
 	/*
+	 * The request will be refused.  HPACK can repeat a field of 4 kB with one
+	 * byte, so checking the rest would let a client waste CPU time cheaply.
+	 */
+	if (stream->head.is_too_large && key.len > 0 && key.data[0] != ':')
+		return 0;
+	/*
 	 * Do not just ignore a malformed field.  If it is a token, the request
 	 * would run without one, with the permissions of the certificate's common
 	 * name.
