@@ -12,7 +12,7 @@ PACKAGES_MODULES="libcurl4-openssl-dev libldap-dev libpam0g-dev libcrack2-dev"
 # for contrib/container
 PACKAGES_IMAGE="etcd-client curl openssl ca-certificates tzdata"
 # for quickstart and the tutorial
-PACKAGES_SHOW="etcd-client curl"
+PACKAGES_SHOW="etcd-client curl passwd"
 PACKAGES_TEST="git perl etcd-client etcd-server openssl libcmocka-dev curl
 	python3 python3-grpcio python3-protobuf python3-yaml
 	python3-cryptography python3-hpack
@@ -25,7 +25,7 @@ PACKAGES_TEST="git perl etcd-client etcd-server openssl libcmocka-dev curl
 PACKAGES_FUZZ="clang libclang-rt-dev"
 # for make check-long: regress/monitoring, the benchmark, and proxies
 PACKAGES_LONG="prometheus python3-matplotlib linux-perf valgrind haproxy nginx-light
-	libnginx-mod-stream"
+	libnginx-mod-stream e2fsprogs"
 # for make deb and regress/package; not in CI
 PACKAGES_DEB="build-essential debhelper lintian mmdebstrap"
 # for regress/container; not in CI
