@@ -130,6 +130,7 @@ typedef struct Statement
 	ConsoleColumn
 		*columns;	   /* type PG_UNKNOWN: SQLite knows it by its declaration */
 	uint32_t ncolumns; /* 0: "*" and the like: all by SQLite */
+	bool has_nested_join; /* FROM has a join in parentheses */
 	bool has_csv;
 	bool has_header;
 

@@ -130,6 +130,19 @@ test_show_all_settings(void **state)
 		"0A000 not supported: pg_show_all_settings(); use SELECT * FROM pg_settings");
 }
 
+/* A rowid may be an address, and a nested join must not reveal it. */
+static void
+test_nested_join_has_no_rowid(void **state)
+{
+	add_people();
+	become("root");
+	assert_response(
+		"SELECT count(*) > 0, count(x.n) FROM storage LEFT JOIN "
+		"((SELECT u.rowid AS n FROM users u) x JOIN roles r ON true) ON true",
+		"t|0");
+	assert_response("SELECT u.rowid FROM users u", "42501 permission denied");
+}
+
 /* What people type. */
 static void
 test_people(void **state)
@@ -164,6 +177,8 @@ main(void)
 		cmocka_unit_test_setup_teardown(test_recorded, setup, teardown),
 		cmocka_unit_test_setup_teardown(test_psql, setup, teardown),
 		cmocka_unit_test_setup_teardown(test_show_all_settings, setup,
+										teardown),
+		cmocka_unit_test_setup_teardown(test_nested_join_has_no_rowid, setup,
 										teardown),
 		cmocka_unit_test_setup_teardown(test_people, setup, teardown),
 	};

@@ -65,6 +65,7 @@ struct SqlExec
 		*view; /* of the query that runs SQLite at this moment; else NULL */
 	const SqlExecQuery *paused; /* the one that fiber.c holds; NULL: none */
 	RowNeeds needs;				/* of the query that is being prepared */
+	bool refuses_rowid;			/* see authorize_action() */
 	LIST_HEAD(, SqlExecQuery) holders; /* queries that hold a version */
 };
 
@@ -95,7 +96,7 @@ static sqlite3_mem_methods allocator;
 static int64_t value_bytes(void);
 static bool set_up(SqlExec *executor);
 static void set_limits(sqlite3 *db);
-static int authorize_action(void *unused, int action, const char *a,
+static int authorize_action(void *arg, int action, const char *a,
 							const char *b, const char *database,
 							const char *trigger);
 static int on_progress(void *unused);
@@ -179,8 +180,11 @@ sqlexec_prepare(SqlExec *executor, Statement *statement, MemContext *mcx,
 	Assert(statement->sqlite != NULL);
 	Assert(!fiber_is_paused());
 	executor->needs = (RowNeeds) {0};
+	executor->refuses_rowid = !statement->has_nested_join;
 	rc = sqlite3_prepare_v3(executor->db, statement->sqlite, -1,
 							SQLITE_PREPARE_PERSISTENT, &stmt, NULL);
+	/* SQLite may compile any query again while it runs */
+	executor->refuses_rowid = false;
 	if (rc != SQLITE_OK)
 	{
 		(void) sqlexec_fail(executor->db, rc, error);
@@ -402,7 +406,7 @@ set_up(SqlExec *executor)
 		rc =
 			sqlite3_exec(db, "SELECT 1 FROM json_each('[]')", NULL, NULL, NULL);
 	if (rc == SQLITE_OK)
-		rc = sqlite3_set_authorizer(db, authorize_action, NULL);
+		rc = sqlite3_set_authorizer(db, authorize_action, executor);
 	sqlite3_progress_handler(db, INSTRUCTIONS_BETWEEN_RESTS, on_progress, NULL);
 	return rc == SQLITE_OK;
 }
@@ -428,11 +432,18 @@ set_limits(sqlite3 *db)
  * The grammar lets only queries through.  This is the second lock: whatever
  * SQLite has understood, it may only read our tables and call the functions
  * of sqlfunctionlist.h.
+ *
+ * No query gets a rowid, because in many tables it is an address in shared
+ * memory, which would help an attacker.  Naming one is an error.  But newer
+ * versions of SQLite themselves name the rowids of all tables in a nested join,
+ * so in such a query each rowid is replaced by NULL.
  */
 static int
-authorize_action(void *unused, int action, const char *a, const char *b,
+authorize_action(void *arg, int action, const char *a, const char *b,
 				 const char *database, const char *trigger)
 {
+	const SqlExec *executor = arg;
+
 	if (rowsource_is_declaring())
 		return SQLITE_OK;
 	switch (action)
@@ -441,15 +452,12 @@ authorize_action(void *unused, int action, const char *a, const char *b,
 		case SQLITE_RECURSIVE:
 			return SQLITE_OK;
 		case SQLITE_READ:
-			/*
-			 * of many tables it is an address in shared memory, which would
-			 * help an attacker
-			 */
-			return strcmp(b, "ROWID") == 0 ||
-						   sqlite3_strnicmp(a, "sqlite_", 7) == 0 ||
-						   sqlite3_strnicmp(a, "pragma_", 7) == 0 ?
-					   SQLITE_DENY :
-					   SQLITE_OK;
+			if (sqlite3_strnicmp(a, "sqlite_", 7) == 0 ||
+				sqlite3_strnicmp(a, "pragma_", 7) == 0)
+				return SQLITE_DENY;
+			if (strcmp(b, "ROWID") == 0)
+				return executor->refuses_rowid ? SQLITE_DENY : SQLITE_IGNORE;
+			return SQLITE_OK;
 		case SQLITE_FUNCTION:
 			return functions_is_listed(b) ? SQLITE_OK : SQLITE_DENY;
 		default:

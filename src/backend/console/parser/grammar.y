@@ -349,7 +349,11 @@ table:
 	| LATERAL query_in_parentheses optional_alias	{ $$ = query_from_query(p, $2, &$3); }
 	| LATERAL call optional_alias	{ $$ = query_from_function(p, $2, &$3); }
 	| joined
-	| '(' joined ')'				{ $$ = text_fill(p, "(@)", $2); }
+	| '(' joined ')'
+		{
+			p->statement->has_nested_join = true;
+			$$ = text_fill(p, "(@)", $2);
+		}
 ;
 
 joined:
