@@ -7,6 +7,7 @@
  *  CN=Our CA,O=Acme\, Inc.            RFC 4514, and our own tables
  *  O = "Acme, Inc.", CN = Our CA      OpenSSL 3.0
  *  O=Acme\, Inc., CN=Our CA           without the blanks around "="
+ *  O=Acme, Inc., CN=Our CA            OpenSSL 3.5, which escapes nothing
  *  /O=Acme, Inc./CN=Our CA            openssl's option -subj
  *
  * The text does not reveal in which direction it lists the attributes, so the
@@ -35,6 +36,8 @@ static bool may_be_decimal(Bytes text);
 static bool has_whole_bytes(Bytes text);
 static bool put_canonical_name(Bytes name, Buf *out);
 static void read_attribute(Bytes *rest, char separator, Buf *out);
+static bool begins_attribute(Bytes rest, char separator);
+static bool is_type(Bytes text);
 static uint8_t read_escape(Bytes *rest);
 static bool is_same_number(Bytes decimal, bool is_negative, Bytes hex);
 static bool skip_word(Bytes *text, const char *word);
@@ -264,19 +267,24 @@ put_canonical_name(Bytes name, Buf *out)
 	return is_name;
 }
 
-/* Consume one attribute and its separator, and append its canonical form. */
+/*
+ * Consume one attribute and its separator, and append its canonical form to an
+ * empty buffer.  A quotation mark quotes only at the beginning of the value.
+ */
 static void
 read_attribute(Bytes *rest, char separator, Buf *out)
 {
 	bool is_quoted = false;
 
+	Assert(out->len == 0);
 	while (rest->len > 0)
 	{
 		uint8_t c = take_byte(rest);
 
-		if (!is_quoted && (c == separator || c == '+'))
+		if (!is_quoted && (c == separator || c == '+') &&
+			(rest->len == 0 || begins_attribute(*rest, separator)))
 			return;
-		if (c == '"' && separator == ',')
+		if (c == '"' && separator == ',' && (is_quoted || is_type(buf_bytes(out))))
 		{
 			is_quoted = !is_quoted;
 			continue;
@@ -286,6 +294,31 @@ read_attribute(Bytes *rest, char separator, Buf *out)
 		if (c > ' ')
 			buf_put_u8(out, c >= 'A' && c <= 'Z' ? c | 0x20 : c);
 	}
+}
+
+/*
+ * Is there an "=" before the next separator?  Otherwise the separator before
+ * this text is part of a value.
+ */
+static bool
+begins_attribute(Bytes rest, char separator)
+{
+	while (rest.len > 0)
+	{
+		const uint8_t c = take_byte(&rest);
+
+		if (c == '=' || c == separator || c == '+')
+			return c == '=';
+	}
+	return false;
+}
+
+/* Is this the beginning of an attribute, up to and including its first "="? */
+static bool
+is_type(Bytes text)
+{
+	return text.len > 0 &&
+		   memchr(text.data, '=', text.len) == text.data + text.len - 1;
 }
 
 /* Consume what follows a backslash: "C3", "xC3", or the character itself. */

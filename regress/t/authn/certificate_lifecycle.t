@@ -240,7 +240,8 @@ def test_spellings():
         text = openssl(files, '-text')
         serials = [openssl(files, '-serial'), hex(number), text[text.index('Serial Number'):text.index('Signature Alg')]]
         issuers = [subject, text[text.index('Issuer:'):text.index('Validity')]] + [
-            openssl(files, '-issuer', '-nameopt', option) for option in ('RFC2253', 'oneline,-esc_msb', 'compat')]
+            openssl(files, '-issuer', '-nameopt', option) for option in ('RFC2253', 'oneline,-esc_msb', 'compat',
+                                                                         'sep_comma_plus_space,sname,utf8')]
         status, output = ctl('revoke', files[0], '--', '-h', C[0].dir, '-p', '5432')
         TAP.ok(status == 0 and 'check the spelling' in output, 'clav_ctl revoke warns about an unknown issuer', output)
         TAP.is_empty([pair for pair in zip(itertools.cycle(serials), issuers) for verb in ('REINSTATE', 'REVOKE')
