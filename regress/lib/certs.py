@@ -43,6 +43,8 @@ def make(stem, subject, issuer=None, serial=None, days=30, is_ca=False, extensio
     """Write STEM.crt, followed by its chain, and STEM.key; returns their paths.  issuer is an earlier result."""
     files = stem + '.crt', stem + '.key'
     extensions = ['basicConstraints=critical,CA:' + str(is_ca).upper(), 'subjectAltName=DNS:localhost,IP:127.0.0.1', *extensions]
+    # Python 3.13 verifies certificates strictly by RFC 5280
+    extensions += ['keyUsage=critical,keyCertSign,cRLSign'] * is_ca
     subprocess.run(['openssl', 'req', '-config', '/dev/null', '-x509', *_NEW_KEY, '-utf8', '-subj', subject, '-days', str(days),
                     '-out', files[0], '-keyout', files[1], *('-addext=' + text for text in extensions),
                     *(['-CA', issuer[0], '-CAkey', issuer[1]] if issuer else []),

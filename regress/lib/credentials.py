@@ -126,8 +126,15 @@ class Site:
         subject, issuer = (x509.Name([x509.NameAttribute(x509.NameOID.COMMON_NAME, text)]) for text in (name, 'CA'))
         hosts = [x509.DNSName('localhost'), x509.IPAddress(ipaddress.ip_address('127.0.0.1'))]
         builder = x509.CertificateBuilder(issuer, subject, self.tls_key.public_key(), serial,
-                                          datetime.datetime(2020, 1, 1), datetime.datetime.utcfromtimestamp(ends))
-        builder = builder.add_extension(x509.BasicConstraints(True, None) if name == 'CA' else x509.SubjectAlternativeName(hosts), False)
+                                          datetime.datetime(2020, 1, 1), datetime.datetime.fromtimestamp(ends, datetime.timezone.utc))
+        # Python 3.13 verifies certificates strictly by RFC 5280
+        if name == 'CA':
+            signs_certificates = x509.KeyUsage(False, False, False, False, False, True, False, False, False)
+            builder = builder.add_extension(x509.BasicConstraints(True, None), True).add_extension(signs_certificates, True)
+            builder = builder.add_extension(x509.SubjectKeyIdentifier(b'CA'), False)
+        else:
+            builder = builder.add_extension(x509.SubjectAlternativeName(hosts), False)
+            builder = builder.add_extension(x509.AuthorityKeyIdentifier(b'CA', None, None), False)
         key = b'' if name == 'CA' else private_pem(self.tls_key)
         return write('%d.pem' % serial, builder.sign(self.tls_key, None).public_bytes(PEM) + key)
 

@@ -22,6 +22,7 @@ SHELL.preamble = '''
         openssl req -config /dev/null -x509 -days 1000 -key $1-key.pem -out $1.pem -subj /CN=$2 "${@:3}"
     }
     ca() { cert $1 $1 -addext basicConstraints=critical,CA:TRUE "${@:2}"; }
+    strict_ca() { ca "$@" -addext keyUsage=critical,keyCertSign,cRLSign; }    # for chains that Python verifies
     by() { echo -CA $1.pem -CAkey $1-key.pem; }
     '''
 run = SHELL.run
@@ -52,7 +53,8 @@ def login(password):
 def test_kinds_of_ca():
     run('''openssl genrsa -traditional -out rsa-key.pem 2048; ca rsa -addext keyUsage=critical,digitalSignature,keyCertSign
         openssl genpkey -algorithm ed25519 -out ed-key.pem; ca ed
-        ca top; ca short -days 20; cert v1 v1''')
+        strict_ca top; ca short -days 20
+        cert v1 v1 $(openssl req -help 2>&1 | grep -m 1 -o -e -x509v1)''')
     for name in 'rsa', 'ed', 'top', 'short', 'v1':
         done = SHELL.attempt(f'''clav_ctl init -D {name} --cluster a=h --ca-cert {name}.pem --ca-key {name}-key.pem --hosts lb.example,fd00::1
             cd {name}; clav_ctl init -D . --add b=i --hosts i; clav_ctl renew -D .; clav_ctl issue -D . app
@@ -67,7 +69,7 @@ def test_kinds_of_ca():
 
 def test_refusals():
     run('''cert leaf leaf $(by top) -addext basicConstraints=CA:FALSE
-        ca old; openssl x509 -in old.pem -key old-key.pem -days -1 -out expired.pem
+        ca old; faketime -f -2d openssl x509 -in old.pem -key old-key.pem -days 1 -out expired.pem
         ca orphan $(by old); cat expired.pem >>orphan.pem
         ca narrow -addext 'nameConstraints=permitted;DNS:example.org'; ca servers $(by top) -addext extendedKeyUsage=serverAuth''')
     ca = lambda cert, key=None: '--ca-cert %s.pem --ca-key %s-key.pem' % (cert, key or cert)
@@ -88,7 +90,7 @@ def start(options):
 
 
 def test_logins():
-    run('''ca sub $(by top); ca sibling $(by top); cat top.pem sub.pem >chain.pem
+    run('''strict_ca sub $(by top); ca sibling $(by top); cat top.pem sub.pem >chain.pem
         cert ann ann $(by sub); cert bob bob $(by sub); cert forged root $(by sibling); cat sibling.pem >>forged.pem
         ca child $(by sub); cert below ann $(by child); cat child.pem >>below.pem''')
     refused = lambda key: re.findall('clients of "CN=(.*)" will be refused',
