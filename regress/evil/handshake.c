@@ -13,8 +13,8 @@
 
 /* system */
 #include <poll.h>
-#include <sys/random.h>
 #include <sys/socket.h>
+#include <sys/syscall.h>
 #include <unistd.h>
 
 /* lib and utils */
@@ -143,7 +143,17 @@ has_certificate(Bytes unused)
 	return connauth_origin(control_own_slot()).certificate.is_verified;
 }
 
-/* The kernel fails with EFAULT where a write would end the process. */
+/*
+ * The kernel fails with EFAULT where a write would end the process.  The C
+ * library's getrandom() may write without asking the kernel.
+ */
+static bool
+write_byte(const void *address)
+{
+	return syscall(SYS_getrandom, address, 1, 0) == 1;
+}
+
+/* Is any page of the records, or the start of the handshake, writable? */
 static bool
 write_records(Bytes unused)
 {
@@ -152,10 +162,10 @@ write_records(Bytes unused)
 
 	for (size_t at = 0; at < bytes; at += page_size())
 	{
-		if (getrandom(records + at, 1, 0) == 1)
+		if (write_byte(records + at))
 			return true;
 	}
-	return getrandom((void *) handshake_start(control_own_slot()), 1, 0) == 1;
+	return write_byte(handshake_start(control_own_slot()));
 }
 
 static bool (*const commands[UINT8_MAX + 1])(Bytes argument) = {
