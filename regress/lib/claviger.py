@@ -233,7 +233,7 @@ def connections():
 
 
 def sockets_of(pid):
-    """Inodes of its sockets."""
+    """Inodes of its sockets.  For a backend this needs privileges.may_inspect()."""
     found = set()
     with contextlib.suppress(OSError):              # the process has ended
         for fd in os.listdir('/proc/%d/fd' % pid):
@@ -245,12 +245,16 @@ def sockets_of(pid):
 
 
 def backends_of(server, ports):
-    """{port of a client: process id of the backend that serves it}.  Who holds
-    the other end of a connection is certain, whatever else begins and ends."""
-    inodes = {inode: remote for local, remote, inode in connections() if local == server.port and remote in ports}
-    # the postmaster has a socket as well, until the fork is done, and so has each child until it has its name
-    return {inodes[inode]: p.pid for p in processes(server) if p.comm == 'clav backend'
-            for inode in sockets_of(p.pid) if inode in inodes}
+    """{port of a client: process id of the backend that serves it}.  The port is read from the backend's
+    title, because the sandbox hides its descriptors from a process without CAP_SYS_PTRACE.
+    A backend is missing while it starts or rewrites its title."""
+    found = {}
+    for process in processes(server):
+        with contextlib.suppress(OSError), open('/proc/%d/cmdline' % process.pid, 'rb') as file:
+            title = re.match(rb'claviger: \S+ \S+:(\d+) ', file.read())
+            if process.comm == 'clav backend' and title and int(title[1]) in ports:
+                found[int(title[1])] = process.pid
+    return found
 
 
 def backend_of(server, sock, seconds=30):
@@ -309,8 +313,9 @@ def backends(server):
     none is there that still goes away.
     """
     ports = _own_ports(server)
-    wait_until(lambda: len(backends_of(server, ports)) == len(ports))
-    return set(backends_of(server, ports).values())
+    found = {}
+    wait_until(lambda: found.update(backends_of(server, ports)) or len(found) == len(ports))
+    return set(found.values())
 
 
 def open_connection(server, receive_buffer=None):
@@ -669,7 +674,7 @@ class Tap:
     def is_empty(self, problems, name):
         """Passes if there are no problems, and shows each one once otherwise."""
         problems = sorted(set(problems))
-        return self.ok(not problems, name, '\n'.join(problems))
+        return self.ok(not problems, name, '\n'.join(map(str, problems)))
 
     def equal(self, got, want, name):
         return self.ok(got == want, name, 'got:  %r\nwant: %r' % (got, want))

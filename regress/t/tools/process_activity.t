@@ -32,7 +32,8 @@ def title(pid):
 
 
 def titles(server):
-    return {title(p.pid) for p in claviger.processes(server)}
+    """Without the clients' ports."""
+    return {re.sub(r'(127\.0\.0\.1):\d+', r'\1', title(p.pid)) for p in claviger.processes(server)}
 
 
 def shows(server, text):

@@ -2,7 +2,7 @@
  * activity.c
  *    Shows what a backend does, in its process slot and in its title.
  *
- *  claviger: alice 10.0.0.7 Range
+ *  claviger: alice 10.0.0.7:41322 Range
  *
  * The console's table "sessions" reads the slot, and ps reads the title.  A
  * request changes only the last word of the title, by a copy from a table.
@@ -37,8 +37,6 @@ activity_write_title(void)
 {
 	const ProcSlot *self = control_self();
 	char name[SLOT_USER_BYTES + SLOT_PEER_BYTES + 1];
-	size_t peer_len = strnlen(self->peer, SLOT_PEER_BYTES - 1);
-	const char *port = memrchr(self->peer, ':', peer_len);
 	char *end;
 
 	if (!guc_update_process_title)
@@ -47,8 +45,7 @@ activity_write_title(void)
 		return;
 	}
 	end = put_word(name, self->user, strnlen(self->user, SLOT_USER_BYTES - 1));
-	end = put_word(end, self->peer,
-				   port != NULL ? (size_t) (port - self->peer) : peer_len);
+	end = put_word(end, self->peer, strnlen(self->peer, SLOT_PEER_BYTES - 1));
 	*end = '\0';
 	proctitle_set(name);
 	proctitle_set_activity(current);
