@@ -4,6 +4,7 @@ import glob
 import os
 import re
 
+from markdown.extensions import Extension
 from mkdocs.structure.files import File
 
 HERE = os.path.dirname(os.path.abspath(__file__))
@@ -36,7 +37,16 @@ def with_pages(markdown, page):
                                                  directory or '.'), markdown)
 
 
+class WithoutHtmlBlocks(Extension):
+    """The manual has no blocks of HTML.  Newer versions of the parser that looks for them take a redirection such as
+    "</etc/file" in an indented command for a tag, and drop the text that follows."""
+
+    def extendMarkdown(self, md):
+        md.preprocessors.deregister('html_block')
+
+
 def on_config(config):
+    config.markdown_extensions.append(WithoutHtmlBlocks())
     config.nav = [{'Contents': 'index.md'}]
     for part in with_pages(read('doc/index.md'), 'index.md').split('\n## ')[1:]:
         chapters = re.findall(r'^- \[(.*?)\]\((.*?)\)', part, re.M)
