@@ -35,6 +35,7 @@ if 'CLAVIGER_GUARD' not in os.environ and os.path.isfile(sys.argv[0]):
 import grpc
 
 import certs
+import sslerrors
 
 BUILDDIR = os.environ.get('BUILDDIR', os.path.join(TOP, 'build'))
 BINDIR = os.environ.get('CLAVIGER_BINDIR', os.path.join(BUILDDIR, 'bin'))
