@@ -11,6 +11,7 @@ import tempfile
 import textwrap
 
 import claviger
+import privileges
 
 
 def read(name):
@@ -35,13 +36,12 @@ def examples(text):
 
 def use_own_network(tap, own_mounts=False):
     """Run this program again in a network namespace, where the default ports are free.  Skips it if there is none."""
-    unshare = ['unshare', '--net'] + ['--mount'] * own_mounts + (['--map-root-user'] if os.geteuid() != 0 else [])
+    options = ['--mount'] * own_mounts + ['--map-root-user'] * (os.geteuid() != 0)
     if sys.argv[-1] == 'inside':
         subprocess.run('ip link set lo up'.split(), check=True)
-    elif subprocess.run(unshare + ['true'], stderr=subprocess.DEVNULL).returncode == 0:
-        sys.exit(subprocess.run(unshare + [sys.argv[0], 'inside']).returncode)
+    elif privileges.may_create_network(tap, 'the whole test', *options):
+        sys.exit(subprocess.run(['unshare', '--net', *options, sys.argv[0], 'inside']).returncode)
     else:
-        tap.skip('network namespaces are not available')
         tap.done()
 
 

@@ -8,6 +8,7 @@ from concurrent.futures import ThreadPoolExecutor
 
 import claviger
 import grpc
+import privileges
 from cluster import pb
 
 MIB = 1 << 20
@@ -19,8 +20,7 @@ def enter_namespace(tap):
     """Run the test again with mounts of its own, which vanish however it ends.  Or skip it."""
     if 'TEST_HAS_OWN_MOUNTS' in os.environ:
         return
-    if not tap.requires(os.geteuid() == 0 and subprocess.run(['unshare', '-m', 'true']).returncode == 0,
-                        'small file systems need root'):
+    if not privileges.may_mount(tap, 'the whole test'):
         tap.done()
     sys.exit(subprocess.run(['unshare', '-m'] + sys.orig_argv, env=dict(os.environ, TEST_HAS_OWN_MOUNTS='1')).returncode)
 

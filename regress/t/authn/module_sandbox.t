@@ -21,8 +21,8 @@ TAP = claviger.Tap()
 AUTH = 'etcdserverpb.Auth/'
 LANDLOCK_ABI = ctypes.CDLL(None).syscall(444, None, 0, 1)
 # the system may lack these, or forbid them to everybody
-OPTIONAL = 'io_uring', 'keyring', 'mptcp', 'fastopen'
-TRACING = 'ptrace', 'vm_read', 'getfd'
+OPTIONAL = 'io_uring', 'keyring', 'mptcp', 'fastopen', 'getfd'
+TRACING = 'ptrace', 'vm_read'
 
 SERVICE = socket.create_server(('127.0.0.1', 0))
 SERVICE_PORT = SERVICE.getsockname()[1]

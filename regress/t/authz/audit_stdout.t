@@ -11,6 +11,7 @@ import tty
 
 sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), '..', '..', 'lib'))
 import claviger
+import privileges
 from claviger import wait_until
 from cluster import call
 
@@ -83,8 +84,8 @@ def test_reload():
               'check-audit --chains=2 accepts two chains, but rejects a gap')
     status, output = check_audit(b''.join(lines))[:2]
     TAP.equal((status, output.count('a chain begins')), (1, 2), 'check-audit rejects a second chain without --chains')
-    if TAP.requires(os.getuid() == 0 and not claviger.SANITIZER,
-                    'inspecting the descriptors of modules requires root and the sandbox'):
+    if (TAP.requires(not claviger.SANITIZER, 'a build with a sanitizer has no sandbox') and
+            privileges.may_inspect(TAP, 'looking at the standard output of backends')):
         has_stdout = lambda pid: os.readlink('/proc/%s/fd/1' % pid) == FILE
         modules = claviger._child_pids(claviger.auxiliary(server, 'authentica'))
         others = [pid for pid in modules if 'password_policy' in open('/proc/%s/cmdline' % pid).read()]

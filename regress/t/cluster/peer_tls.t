@@ -14,6 +14,7 @@ sys.path.insert(0, os.path.join(os.path.dirname(__file__), '..', '..', 'lib'))
 import certs
 import claviger
 import peerwire
+import privileges
 from claviger import wait_until
 from cluster import Cluster
 from keytrace import has_key
@@ -189,7 +190,8 @@ def main():
     accepting(m1)
     left = claviger.metric(m1, 'claviger_peer_certificate_expiry_time_seconds') - time.time()
     TAP.equal(round(left / 86400), 30, '/metrics says when the certificates expire')
-    if TAP.requires(not claviger.SANITIZER, 'memory cannot be searched under a sanitizer'):
+    if (TAP.requires(not claviger.SANITIZER, 'memory cannot be searched under a sanitizer') and
+            privileges.may_inspect(TAP, 'searching a backend for the private key')):
         with claviger.open_connection(m1) as sock:
             sock.sendall(b'P')
             TAP.equal([has_key(pid, at('first.key')) for pid in (m1.process.pid, claviger.backend_of(m1, sock))],

@@ -14,6 +14,7 @@ import time
 sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), '..', '..', 'lib'))
 import claviger
 import grpc
+import privileges
 from claviger import wait_until
 from etcdapi import put
 
@@ -148,6 +149,7 @@ def test_flood(server, c):
         return subprocess.Popen([os.path.join(claviger.BINDIR, 'clav_bench'), '-e', server.url, '-o', 'keepalive', '-c', '6',
                                  '-s', '50', '-t', str(seconds), '-q'], stdout=subprocess.PIPE, text=True)
 
+    privileges.may_inspect(TAP, "adding the backends' memory to that of the raft worker")
     flood(0.5).communicate()            # all buffers have been made
     before = memory_kb(server)
     began = time.time()

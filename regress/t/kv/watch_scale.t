@@ -8,6 +8,7 @@ import time
 
 sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), '..', '..', 'lib'))
 import claviger
+import privileges
 import rawhttp2
 import watching
 from claviger import wait_until
@@ -43,7 +44,8 @@ def test_many(server, client):
     TAP.ok(wait_until(lambda: ranges(server) == MANY, 20),
            'all watches of the stream are registered', str(ranges(server)))
     backend, = claviger.backends(server) - before
-    TAP.ok(rss_kb(backend) < 40000, '10000 watches use less than 40 MB in their backend', '%d kB' % rss_kb(backend))
+    if privileges.may_inspect(TAP, 'measuring the memory of many watches'):
+        TAP.ok(rss_kb(backend) < 40000, '10000 watches use less than 40 MB in their backend', '%d kB' % rss_kb(backend))
     for i in range(0, MANY, 1000):
         rev = put(client, b'many/%05d' % i)
         answer = stream.get()
@@ -105,8 +107,9 @@ def test_stalled(server, client):
             seen = answer.events[-1].kv.mod_revision
     TAP.equal(seen, last, 'an active watcher receives events up to the last revision beside stalled ones')
     # 20 MB have passed
-    TAP.ok(all(rss_kb(wire.pid) < (12000 if claviger.SANITIZER else 8000) for wire in stalled),
-           'stalled watchers hold a bounded amount of memory', str([rss_kb(wire.pid) for wire in stalled]))
+    if privileges.may_inspect(TAP, 'measuring the memory of stalled watches'):
+        TAP.ok(all(rss_kb(wire.pid) < (12000 if claviger.SANITIZER else 8000) for wire in stalled),
+               'stalled watchers hold a bounded amount of memory', str([rss_kb(wire.pid) for wire in stalled]))
     start = time.time()
     client.call(KV + 'Compact', E.CompactionRequest(revision=last, physical=True), E.CompactionResponse)
     TAP.ok(time.time() - start < 20 * claviger.SLOW,

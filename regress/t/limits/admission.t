@@ -8,6 +8,7 @@ import sys
 
 sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), '..', '..', 'lib'))
 import claviger
+import privileges
 from claviger import wait_until
 from httpconn import HttpConn, close_all, enable_auth, readable
 
@@ -24,7 +25,8 @@ def without_grace():
     silent = [HttpConn(server) for _ in range(220)]
     root = HttpConn(server).log_in('root')
     TAP.equal(len(claviger.children(server)), 2, 'root logs in beside 220 silent connections, which have no process')
-    TAP.equal(len(claviger.sockets_of(claviger.backend_of(server, root.sock))), 1, 'a backend has only its own socket')
+    if privileges.may_inspect(TAP, 'counting the sockets of a backend'):
+        TAP.equal(len(claviger.sockets_of(claviger.backend_of(server, root.sock))), 1, 'a backend has only its own socket')
     position = os.path.getsize(server.log)
     os.kill(claviger.raft_worker(server), signal.SIGKILL)
     claviger.wait_restart(server, position)

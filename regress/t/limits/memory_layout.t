@@ -8,6 +8,7 @@ import sys
 sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), '..', '..', 'fault'))
 import faults
 import claviger
+import privileges
 
 TAP = claviger.Tap()
 MADV_COLLAPSE = 25
@@ -38,6 +39,8 @@ def huge_kb_of_reader(server):
     return kb
 
 
+if not privileges.may_inspect(TAP, 'the whole test'):
+    TAP.done()
 if kernel_collapses():
     server = claviger.Server().start()
     TAP.ok(claviger.wait_until(lambda: huge_kb_of_reader(server) > 0), 'a backend reads the store in huge pages')

@@ -2,11 +2,11 @@
 """Safe defaults: core files, UserAdd with a hash, and warnings.  protocol/gateway_origin.t tests cors."""
 import os
 import resource
-import subprocess
 import sys
 
 sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), '..', '..', 'lib'))
 import claviger
+import privileges
 from httpconn import HttpConn, enable_auth
 
 TAP = claviger.Tap()
@@ -29,7 +29,7 @@ def log_of_public(server):
 
 
 resource.setrlimit(resource.RLIMIT_CORE, (HARD, HARD))
-has_namespaces = subprocess.run(['unshare', '-n', 'true'], stderr=subprocess.DEVNULL).returncode == 0
+has_namespaces = privileges.may_create_network(TAP, 'the warning about a public address')
 server = claviger.Server(claviger.CHEAP_LOGINS).start()
 TAP.equal(core_limit(server), 0, 'core files are disabled by default')
 log = claviger.log_since(server, 0)

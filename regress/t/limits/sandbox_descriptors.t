@@ -16,6 +16,7 @@ import sys
 sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), '..', '..', 'lib'))
 import certs
 import claviger
+import privileges
 from cluster import Cluster
 
 TAP = claviger.Tap()
@@ -162,6 +163,8 @@ def connect_to_all():
 def check_server(when):
     """Also uses the two keys that the settings name by their descriptors."""
     cluster.wait(lambda: member.etcdctl('--user=root:root-password', 'put', 'a', when)[0] == 0, 'a write')
+    if not privileges.may_inspect(TAP, 'listing the descriptors of all processes ' + when):
+        return
     sockets = connect_to_all()
     seen = []
     claviger.wait_until(lambda: seen.append(problems()) or not seen[-1], 30, 0.1)

@@ -18,6 +18,7 @@ import time
 sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), '..', '..', 'lib'))
 import claviger
 import jsonclient
+import privileges
 from claviger import b64
 
 SLOW = claviger.SLOW
@@ -317,39 +318,39 @@ def rude_clients(server):
 
 
 def in_memory(pid, secret):
-    """How often a backend still has it; None where we may not look."""
+    """How often a backend still has it."""
     found = 0
-    try:
-        with open('/proc/%d/maps' % pid) as maps, open('/proc/%d/mem' % pid, 'rb', 0) as mem:
-            for line in maps:
-                begin, end = (int(n, 16) for n in line.split()[0].split('-'))
-                # sanitizers map terabytes
-                if ' rw' in line and end - begin < 256 * MB:
-                    mem.seek(begin)
-                    try:
-                        found += mem.read(end - begin).count(secret.encode())
-                    except OSError:
-                        pass
-    except PermissionError:
-        return None
+    with open('/proc/%d/maps' % pid) as maps, open('/proc/%d/mem' % pid, 'rb', 0) as mem:
+        for line in maps:
+            begin, end = (int(n, 16) for n in line.split()[0].split('-'))
+            # sanitizers map terabytes
+            if ' rw' in line and end - begin < 256 * MB:
+                mem.seek(begin)
+                try:
+                    found += mem.read(end - begin).count(secret.encode())
+                except OSError:
+                    pass
     return found
 
 
 def secrets(server):
     """What has been received and done with is not kept anywhere."""
+    # a build with a sanitizer has no sandbox
+    if not claviger.SANITIZER and not privileges.may_inspect(TAP, 'searching a backend for secrets'):
+        return
     ws = WebSocket(server, '/v3/lease/keepalive')
     # a field that nobody knows, so that no later part of the house has it
     ws.send('{"ID":1,"unknown":"SecretOfMessage"}').next()
-    TAP.ok(in_memory(ws.backend, 'SecretOfMessage') in (0, None),
+    TAP.ok(in_memory(ws.backend, 'SecretOfMessage') == 0,
            "a backend's memory keeps no copy of a handled WebSocket message")
     ws.sock.close()
     connection = jsonclient.Connection(server)
     connection.ask('GET', '/version', None, {'Authorization': 'Bearer SecretOfHeader'})
     backend = claviger.backend_of(server, connection.http.sock)
-    TAP.ok(in_memory(backend, 'SecretOfHeader') in (0, None),
+    TAP.ok(in_memory(backend, 'SecretOfHeader') == 0,
            "a backend's memory keeps no copy of an Authorization header")
     connection.ask('POST', '/v3/kv/range', json.dumps({'key': b64('a'), 'unknown': 'SecretOfBody'}), {})
-    TAP.ok(in_memory(backend, 'SecretOfBody') in (0, None), "a backend's memory keeps no copy of a request body")
+    TAP.ok(in_memory(backend, 'SecretOfBody') == 0, "a backend's memory keeps no copy of a request body")
     connection.close()
 
 

@@ -13,6 +13,7 @@ import sys
 sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), '..', '..', 'lib'))
 import claviger
 import keytrace
+import privileges
 from claviger import wait_until
 
 TAP = claviger.Tap()
@@ -108,9 +109,9 @@ def memory(server):
         server.process.send_signal(signal.SIGHUP)
         wait_until(lambda: 'settings reloaded' in claviger.log_since(server, position))
         TAP.ok(session.is_served(), 'a TLS connection survives a reload')
-        # only root may read the signer's memory
-        if TAP.requires(os.geteuid() == 0, "reading the signer's memory needs root"):
-            TAP.ok(has_trace(claviger.auxiliary(server, 'signer'), kind),
+        if not privileges.may_inspect(TAP, 'searching the processes for the %s key' % kind):
+            continue
+        TAP.ok(has_trace(claviger.auxiliary(server, 'signer'), kind),
                    "the signer's memory contains the %s key" % kind)
         others = [p for p in claviger.processes(server) if p.lives and p.comm != 'clav signer']
         TAP.ok(backend in [p.pid for p in others] and len(others) >= 4,

@@ -12,6 +12,7 @@ import sys
 
 sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), '..', '..', 'fault'))
 import faults
+import privileges
 from faults import E, KV, auth, claviger, error_of, get, grpc, log_since, put, wait_for
 
 TAP = claviger.Tap()
@@ -292,10 +293,6 @@ class SmallDisk:
         subprocess.run(['umount', '-l', self.path], check=False)
 
 
-def may_mount():
-    return os.geteuid() == 0 and subprocess.run(['unshare', '-m', 'true']).returncode == 0
-
-
 def check_full_disk(part, megabytes, pattern):
     server = claviger.Server(args=ARGS + ['--checkpoint-interval=300ms', '--snapshot-catchup-entries=1000000'],
                              env=claviger.NO_DISK_CHECKS)
@@ -337,11 +334,9 @@ def main():
     server, before = check_log()
     check_tables(server, before)
     check_errors()
-    if may_mount():
+    if privileges.may_mount(TAP, 'filling the disk of the log and of the tables'):
         check_full_disk('log', 6, r'PANIC: could not (write \d+ entries|prepare a log segment).*No space left')
         check_full_disk('tables', 40, r'PANIC: could not .* the tables in ".*": No space left')
-    else:
-        TAP.skip('full disks need root, to mount a small tmpfs')
     TAP.done()
 
 

@@ -11,6 +11,7 @@ sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), '..'
 import archiving
 import claviger
 import inspecting
+import privileges
 from cluster import Cluster
 from encrypting import (CONVERT, HASH, NAME, VALUE, count, files, fill, has_key_store, key_file, marked, master_key,
                         memory_has, recovery_key, refusal, rotate, state, write)
@@ -64,7 +65,8 @@ TAP.is_empty([path for path, data in files(one.data, ARCHIVE, base).items() if b
              'no file contains uninitialised memory, which could reveal values')
 one.start()
 
-if os.geteuid() == 0 and not claviger.SANITIZER:
+if (TAP.requires(not claviger.SANITIZER, 'memory cannot be searched under a sanitizer') and
+        privileges.may_inspect(TAP, 'searching the processes for keys')):
     worker = claviger.raft_worker(one)
     with open(next(path for path in ('/proc/%d/fd/%s' % (worker, fd) for fd in os.listdir('/proc/%d/fd' % worker))
                    if 'data keys' in os.readlink(path)), 'rb') as store:
@@ -88,8 +90,6 @@ if os.geteuid() == 0 and not claviger.SANITIZER:
               'no process keeps the master key in memory')
     TAP.equal(holders(has_key_store), TRUSTED | {'postmaster'},
               'only the postmaster and the three trusted processes have the key store open')
-else:
-    TAP.skip('only root can read the memory of processes, and not that of a sanitizer')
 
 # ---- rotation ----
 before = state(one)

@@ -11,6 +11,7 @@ import sys
 sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), '..', '..', 'lib'))
 import claviger
 import grpc
+import privileges
 
 P = claviger.load_protos()
 E = P['etcdserverpb']
@@ -89,8 +90,8 @@ if TAP.requires(os.geteuid() == 0, 'files of another user need root'):
 # ---- a disk that is full, and one that is read-only ----
 disk = os.path.join(server.dir, 'disk')
 os.mkdir(disk)
-if os.geteuid() == 0 and subprocess.run(['mount', '-t', 'tmpfs', '-o', 'size=24m', 'tmpfs', disk],
-                                        stderr=subprocess.DEVNULL).returncode == 0:
+if privileges.may_mount(TAP, 'a full or read-only disk'):
+    subprocess.run(['mount', '-t', 'tmpfs', '-o', 'size=24m', 'tmpfs', disk], check=True)
     try:
         server = claviger.Server(['--raft-log-segment-bytes=1048576', '--worker-restart-pause=60s'], env=claviger.NO_DISK_CHECKS)
         server.data = os.path.join(disk, 'data')
@@ -110,6 +111,4 @@ if os.geteuid() == 0 and subprocess.run(['mount', '-t', 'tmpfs', '-o', 'size=24m
     finally:
         server.kill9()
         subprocess.run(['umount', '-l', disk], check=True)
-else:
-    TAP.skip('a small file system cannot be mounted here')
 TAP.done()

@@ -10,6 +10,7 @@ import sys
 sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), '..', '..', 'lib'))
 import claviger
 import inspecting
+import privileges
 from cluster import Cluster
 from encrypting import count, files, fill, has_key_store, key_file, master_key, memory_has, refusal, write
 from lagging import tool
@@ -156,7 +157,8 @@ one.start().stop()
 TAP.equal(os.path.getsize(TABLES + '/key.db'), size, 'a page beyond the end of a table is removed')
 
 # ---- the process that recovers ----
-if os.geteuid() == 0 and not claviger.SANITIZER:
+if (TAP.requires(not claviger.SANITIZER, 'memory cannot be searched under a sanitizer') and
+        privileges.may_inspect(TAP, 'searching the processes for keys')):
     one.env['CLAVIGER_INJECT'] = 'bdb-recovered=stop'
     one.launch()
     claviger.wait_until(lambda: 'bdb-recovered' in one.log_text(), 60)
@@ -169,8 +171,6 @@ if os.geteuid() == 0 and not claviger.SANITIZER:
     os.kill(child, signal.SIGKILL)
     TAP.ok(one.process.wait(60) != 0 and 'could not recover' in one.log_text(),
            'startup fails if the process that recovers the tables dies')
-else:
-    TAP.skip('only root can read the memory of processes, and not that of a sanitizer')
 
 # ---- crashes while the log is replaced ----
 for step in 1, 2:

@@ -22,10 +22,13 @@ import archiving
 import claviger
 import console
 import grpc
+import privileges
 from cluster import ROOT_PASSWORD, Cluster
 from encrypting import files, forged_vote, key_file, master_key, put_file
 
 TAP = claviger.Tap()
+if not privileges.may_trace(TAP, 'the whole test'):
+    TAP.done()
 ONLY = os.environ.get('ONLY')
 LONG = os.environ.get('CLAVIGER_LONG') or ONLY
 members = archiving.archiving(1, ['--heartbeat-interval=20', '--election-timeout=200'])

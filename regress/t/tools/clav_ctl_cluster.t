@@ -15,6 +15,7 @@ import types
 sys.path.insert(0, os.path.join(os.path.dirname(__file__), '..', '..', 'lib'))
 import claviger
 import document
+import privileges
 from claviger import wait_until
 from cluster import call
 from keytrace import has_key
@@ -108,7 +109,7 @@ def interrupted_steps():
     shell.run('clav_ctl init -D c --cluster %s; cp c/admin/ca.crt old.crt' % member('a', 'localhost'))
     TAP.like(shell.attempt('clav_ctl change-ca -D c reissue').stdout, 'first run: .* trust',
              'change-ca reissue requires the step trust first')
-    can_kill = shell.attempt('strace -o /dev/null true').returncode == 0
+    can_kill = privileges.may_trace(TAP, 'killing the steps of change-ca')
     is_usable = 'openssl verify -CAfile c/a/tls/ca.crt c/a/tls/server.crt c/admin/root.crt'
     for step in 'trust', 'reissue', 'drop':
         shell.run('rm -rf before; cp -a c before')

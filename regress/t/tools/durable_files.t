@@ -10,6 +10,7 @@ sys.path.insert(0, os.path.join(os.path.dirname(__file__), '..', '..', 'lib'))
 import archiving
 import claviger
 import document
+import privileges
 from cluster import Cluster
 
 TAP = claviger.Tap()
@@ -54,7 +55,7 @@ def check(command, stdin=''):
     TAP.equal(unsynced(), [], command + ' syncs all that it writes')
 
 
-if not TAP.requires(SHELL.attempt('strace -o /dev/null true').returncode == 0, 'strace does not work here'):
+if not privileges.may_trace(TAP, 'the whole test'):
     TAP.done()
 
 check('clav_ctl init -D cluster --cluster a=h,b=i --auth --hosts lb')

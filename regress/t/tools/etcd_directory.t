@@ -9,6 +9,7 @@ import sys
 
 sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), '..', '..', 'lib'))
 import claviger
+import privileges
 from cluster import Cluster, EtcdMember
 from lagging import FLAGS, are_equal, tool
 from moving import (ALL, SAMPLE_USERS, Session, compare, etcd_restore, files_of, login, new_etcd, new_path, sample,
@@ -167,8 +168,13 @@ def test_unapplied_entries():
         TAP.like(check(copy)[1], 'only known to be in the log',
                  'claviger --check reports an etcd database that lacks the last ' + rpc)
         TAP.equal(check(old.data)[0], 0, 'claviger --check accepts an etcd database that contains the last change')
-    Session(old.start())('Lease/LeaseGrant', ID=80, TTL=5000)
+    # Entries behind the database's index that agree with it.  etcd 3.5 would advance the index.
+    earlier = shutil.copy(old.data + '/member/snap/db', new_path())
+    session = Session(old.start())
+    session('Lease/LeaseGrant', ID=80, TTL=5000)
+    session('Lease/LeaseRevoke', ID=80)
     stop_etcd(old)
+    shutil.copy(earlier, old.data + '/member/snap/db')
     open(old.data + '/member/wal/1.tmp', 'w').close()
     TAP.like(check(old.data)[1], 'did not stop cleanly', 'a leftover temporary WAL file is treated as a sign of a crash')
     Session(old.start())('KV/Put', key=b'k')
@@ -257,8 +263,7 @@ def test_full_disk():
     script = ('mount -t tmpfs -o size=400k none "$0" && cp -a --sparse=always "$1/member" "$0" && shift && '
               '{ "$@"; echo $? $(ls "$0"); }')
     inside = ['unshare', '--map-root-user', '--mount', 'sh', '-c', script, small, source]
-    if subprocess.run(inside + ['true'], capture_output=True).returncode != 0:
-        TAP.skip('a small file system cannot be mounted here')
+    if not privileges.may_mount(TAP, 'an import on a full disk', '--map-root-user'):
         return
     done = subprocess.run(inside + server_on(small).command(), capture_output=True, text=True, timeout=60 * claviger.SLOW)
     TAP.ok(done.stdout == '1 claviger.lock member\n' and 'No space left' in done.stderr,

@@ -11,6 +11,7 @@ import tarfile
 
 sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), '..', '..', 'lib'))
 import claviger
+import privileges
 from lagging import tool
 from moving import SAMPLES, Session, history, move_in, new_path, refusal, sample
 
@@ -144,8 +145,7 @@ def test_full_disk():
     os.mkdir(small)
     inside = ['unshare', '--map-root-user', '--mount', 'sh', '-c',
               'mount -t tmpfs -o size=8k none "$0" && cd "$0" && { env "$@"; echo $? $(ls); }', small]
-    if subprocess.run(inside + ['true'], capture_output=True).returncode != 0:
-        TAP.skip('a small file system cannot be mounted here')
+    if not privileges.may_mount(TAP, 'a restore to a full disk', '--map-root-user'):
         return
     command = [os.path.abspath(claviger.BINDIR + '/clav_restore'), '-D', 'new', new_path(GOOD)]
     done = subprocess.run(inside + command, capture_output=True, text=True)

@@ -13,6 +13,7 @@ import sys
 
 sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), '..', '..', 'lib'))
 import claviger
+import privileges
 import rawhttp2
 from claviger import wait_until
 
@@ -86,6 +87,7 @@ FLOOD = rawhttp2.PREFACE[1:] + rawhttp2.frame(rawhttp2.SETTINGS) * 300
 # it is at its first byte when the file is moved, and has a reason for a line afterwards
 rude, rude_backend = claviger.connect(server)
 before, after, left = rotate(log + '.1')
+privileges.may_inspect(TAP, 'looking for the log file among the descriptors of backends')
 TAP.ok(not {backend, rude_backend} & before and len(before) >= 5,
        'the postmaster, raft worker and auxiliaries have the log file open, but backends do not', repr(before))
 TAP.equal((after, left), (before, set()), 'every process reopens the log file on reload')
