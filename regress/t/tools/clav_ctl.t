@@ -150,9 +150,12 @@ def test_restart():
     os.mkdir(DIR + '/again.log')
     expect(restart, 1, '(?s)could not open log file.*not restarted')
     os.rmdir(DIR + '/again.log')
+    # the raft worker would panic if it prepared a log segment while the directory is away
+    os.killpg(int(before), signal.SIGSTOP)
     os.rename(data, data + '.moved')
     expect(['restart', '-D', data + '.moved'], 1, 'no longer points to its data')
     os.rename(data + '.moved', data)
+    os.killpg(int(before), signal.SIGCONT)
     record = pathlib.Path(data, 'claviger.opts')
     good = record.read_bytes()
     record.write_bytes(good + b'--force-new-cluster\0')
