@@ -284,7 +284,8 @@ read_attribute(Bytes *rest, char separator, Buf *out)
 		if (!is_quoted && (c == separator || c == '+') &&
 			(rest->len == 0 || begins_attribute(*rest, separator)))
 			return;
-		if (c == '"' && separator == ',' && (is_quoted || is_type(buf_bytes(out))))
+		if (c == '"' && separator == ',' &&
+			(is_quoted || is_type(buf_bytes(out))))
 		{
 			is_quoted = !is_quoted;
 			continue;

@@ -958,10 +958,11 @@ test_copy_file(void **state)
 			   "quota_backend_bytes = 5000000000;\n");
 	assert_true(guc_copy_file(file, edit_setting, &out, error, sizeof(error)));
 	buf_put_u8(&out, 0);
-	assert_string_equal(out.data, "quota_backend_bytes = 5000000000;\n"
-								  "hba_file = \"/new\";\n"
-								  "modules = \"a b=\\\"c d\\\"\";\n"
-								  "audit_required = true;\n");
+	assert_string_equal((const char *) out.data,
+						"quota_backend_bytes = 5000000000;\n"
+						"hba_file = \"/new\";\n"
+						"modules = \"a b=\\\"c d\\\"\";\n"
+						"audit_required = true;\n");
 	assert_false(guc_audit_required);
 
 	write_file("audit_requird = true;\n");

@@ -96,9 +96,8 @@ static sqlite3_mem_methods allocator;
 static int64_t value_bytes(void);
 static bool set_up(SqlExec *executor);
 static void set_limits(sqlite3 *db);
-static int authorize_action(void *arg, int action, const char *a,
-							const char *b, const char *database,
-							const char *trigger);
+static int authorize_action(void *arg, int action, const char *a, const char *b,
+							const char *database, const char *trigger);
 static int on_progress(void *unused);
 static void complete_columns(SqlExecQuery *query, Statement *statement,
 							 MemContext *mcx);
