@@ -6,7 +6,6 @@ import os
 import pwd
 import subprocess
 import sys
-import time
 import urllib.error
 import urllib.request
 

@@ -20,7 +20,7 @@ import claviger
 import grpc
 from certs import openssl
 from claviger import error_of
-from faults import AU, E, KV, get, put, token_of, wait_for
+from faults import E, KV, get, put, token_of, wait_for
 from jwts import unb64, url64 as b64
 
 TAP = claviger.Tap()

@@ -14,7 +14,7 @@ import console
 import jsonclient
 from certs import openssl
 from claviger import text_of, wait_until
-from faults import auth, get, put, token_of
+from faults import get, put, token_of
 from jwts import sign_rs256, url64
 from scratch import path, write
 from watching import Stream

@@ -14,7 +14,7 @@ import claviger
 import clusterauth
 import console
 from cluster import Cluster
-from clusterauth import DENIED, outcome
+from clusterauth import outcome
 
 TAP = claviger.Tap()
 SECRET = 'classified'

@@ -2,7 +2,6 @@
 """KV.RangeStream: parts of one version, the counts in the last message, a client that stops reading."""
 import os
 import sys
-import time
 
 sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), '..', '..', 'lib'))
 import claviger

@@ -13,7 +13,7 @@ import sys
 sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), '..', '..', 'fault'))
 import faults
 import privileges
-from faults import E, KV, auth, claviger, error_of, get, grpc, log_since, put, wait_for
+from faults import claviger, error_of, get, log_since, put, wait_for
 
 TAP = claviger.Tap()
 ARGS = ['--argon2-memory=64', '--argon2-iterations=1', '--worker-restart-pause=0', '--raft-log-segment-bytes=1048576']

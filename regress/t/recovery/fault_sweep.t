@@ -20,7 +20,7 @@ import time
 
 sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), '..', '..', 'fault'))
 import faults
-from faults import A, E, KV, auth, children, claviger, error_of, get, grpc, put, raft_worker, wait_for
+from faults import E, KV, auth, children, claviger, error_of, get, grpc, put, raft_worker, wait_for
 from jsonclient import JsonClient
 from leasework import LE
 import watching

@@ -23,7 +23,7 @@ import claviger
 import console
 import grpc
 import privileges
-from cluster import ROOT_PASSWORD, Cluster
+from cluster import ROOT_PASSWORD
 from encrypting import files, forged_vote, key_file, master_key, put_file
 
 TAP = claviger.Tap()
