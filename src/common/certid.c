@@ -14,6 +14,10 @@
  * canonical form sorts them.  It also omits blanks and ignores the case of
  * ASCII letters.  Names that differ only in these respects count as one, which
  * can revoke too much but never too little.
+ *
+ * The spelling of OpenSSL 3.5 is ambiguous if a value begins with a quotation
+ * mark, or contains what looks like another attribute.  Such a name is misread,
+ * and REVOKE CERTIFICATE warns that it does not know the issuer.
  */
 #include "server.h"
 
@@ -109,7 +113,10 @@ certid_put_serial(Buf *out, Bytes serial)
 	buf_append(out, serial.data, serial.len);
 }
 
-/* Remove the label.  The issuer may have been copied from its CA's subject. */
+/*
+ * Remove the label, and quotation marks around the whole name.  The issuer may
+ * have been copied from its CA's subject, for example in a metric.
+ */
 Bytes
 certid_read_issuer(Bytes text)
 {
@@ -121,6 +128,8 @@ certid_read_issuer(Bytes text)
 	text = trim(text);
 	for (size_t i = 0; i < lengthof(labels); i++)
 		(void) skip_word(&text, labels[i]);
+	if (text.len >= 2 && text.data[0] == '"' && text.data[text.len - 1] == '"')
+		text = bytes_make(text.data + 1, text.len - 2);
 	is_name = put_canonical_name(text, &canonical);
 	buf_free(&canonical);
 	return is_name ? text : BYTES_EMPTY;
@@ -282,7 +291,8 @@ read_attribute(Bytes *rest, char separator, Buf *out)
 		uint8_t c = take_byte(rest);
 
 		if (!is_quoted && (c == separator || c == '+') &&
-			(rest->len == 0 || begins_attribute(*rest, separator)))
+			((rest->len == 0 && c == separator) ||
+			 begins_attribute(*rest, separator)))
 			return;
 		if (c == '"' && separator == ',' &&
 			(is_quoted || is_type(buf_bytes(out))))

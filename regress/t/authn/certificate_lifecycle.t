@@ -234,14 +234,16 @@ def test_lagging_member():
 def test_spellings():
     """Each spelling must undo the revocation that clav_ctl has made from the file."""
     session = C[0].console()
-    subjects = ['/DC=org/DC=x/O=A, B \\+ C/CN=Zoë "Z" <1>;', '/C=DE/OU=a+OU=b/CN=#a\\/b=c /emailAddress=a@b', "/CN=it's"]
-    for subject, number in zip(subjects, (0x8f << 144, 4096, 0)):
+    subjects = ['/DC=org/DC=x/O=A, B \\+ C/CN=Zoë "Z" <1>;', '/C=DE/OU=a+OU=b/CN=#a\\/b=c /emailAddress=a@b', "/CN=it's",
+                '/CN=C\\+\\+']
+    for subject, number in zip(subjects, (0x8f << 144, 4096, 0, 7)):
         files = make(subject, serial=number)
         text = openssl(files, '-text')
         serials = [openssl(files, '-serial'), hex(number), text[text.index('Serial Number'):text.index('Signature Alg')]]
         issuers = [subject, text[text.index('Issuer:'):text.index('Validity')]] + [
             openssl(files, '-issuer', '-nameopt', option) for option in ('RFC2253', 'oneline,-esc_msb', 'compat',
                                                                          'sep_comma_plus_space,sname,utf8')]
+        issuers.append('subject="%s"' % issuers[2].strip().removeprefix('issuer='))
         status, output = ctl('revoke', files[0], '--', '-h', C[0].dir, '-p', '5432')
         TAP.ok(status == 0 and 'check the spelling' in output, 'clav_ctl revoke warns about an unknown issuer', output)
         TAP.is_empty([pair for pair in zip(itertools.cycle(serials), issuers) for verb in ('REINSTATE', 'REVOKE')
