@@ -31,8 +31,8 @@ def refused(command, message, name=None):
 
 
 def move(data, config):
-    """Run the manual's commands."""
-    run('DATA=%s DIR=%s\n' % (SHELL.path(data), SHELL.path(config)) + ''.join(document.blocks('operations.md', MOVE)))
+    """The manual's commands."""
+    return 'DATA=%s DIR=%s\n' % (SHELL.path(data), SHELL.path(config)) + ''.join(document.blocks('operations.md', MOVE))
 
 
 def new_server():
@@ -154,7 +154,7 @@ def mistakes():
         TAP.like(run('clav_ctl ' + command), 'is not in use', command + ' warns of unused rules')
     run('clav_ctl stop -D d1')
     TAP.like(run('clav_restore plain.snap -D bare --allow-unauthenticated'), 'result is not encrypted', 'a restore without a key warns')
-    move('bare', 'deep/er/bare')
+    run(move('bare', 'deep/er/bare'))
     refused('claviger --check --data-dir bare', 'use -C DIR')
     refused('mkdir -p used/a; touch used/a/claviger.conf; clav_ctl init -D used/a -C ran', MOVE)
     refused('clav_ctl init -D used -C again --cluster b=127.0.0.1,a=192.0.2.1', MOVE)
@@ -179,7 +179,8 @@ def existing_server():
     before = run(queries)
     run('clav_ctl stop -D old')
     refused('clav_ctl start -D old --' + KEY + '--encrypt-existing-data', MOVE)
-    move('old', 'new')
+    run('printf \'ident_file = "";\\n# a last line without a newline\' >>old/claviger.conf; ' + move('old', 'new'))
+    refused(move('old', 'new'), 'already exists', 'a second move, which would overwrite the settings')
     run('''echo 'encryption_key_file = "%s"; encrypt_existing_data = true;' >>new/claviger.conf''' % SHELL.path('keys/master.key'))
     run('mkdir gone; cd gone; CLAVIGER_ENCRYPT_EXISTING_DATA=1 ' + START % SHELL.path('new') + ' --encrypt-existing-data')
     TAP.unlike(run('cat old/claviger.opts'), '(?i)existing', 'a restart would not repeat the flag --encrypt-existing-data')
