@@ -114,6 +114,7 @@ test_sequence_cannot_wrap(void **state)
 	file_read(bytes);
 	/* magic and two u32 precede the sequence number */
 	memset(bytes + 16, 0xff, sizeof(uint64_t));
+	bytes[16] = 0xfe; /* the first slot has the even numbers */
 	crc = htole32(crc32_iscsi(bytes, SLOT_USED_BYTES - sizeof(crc), 0));
 	memcpy(bytes + SLOT_USED_BYTES - sizeof(crc), &crc, sizeof(crc));
 	file_write(bytes, FILE_BYTES);

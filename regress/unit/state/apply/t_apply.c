@@ -20,6 +20,7 @@
 /* this layer and below */
 #include "authn/token_simple.h"
 #include "authstore/authstore.h"
+#include "authstore/entry.h"
 #include "authstore/simpletoken.h"
 #include "etcdserverpb.pb-c.h"
 #include "postmaster/subsystems.h"
@@ -853,6 +854,32 @@ test_logout_ends_only_an_own_token(void **state)
 	world_close();
 }
 
+/* The next release must not find the revocation list of release 1.0. */
+static void
+test_format_7_drops_old_revocations(void **state)
+{
+	static const uint8_t name[] = "revoked/\0\0\0\0\0\0\0\1";
+	const Bytes key = bytes_make(name, SIMPLETOKEN_ROW_KEY_BYTES);
+	LogOp op = {.kind = LOGOP_FORMAT, .format.number = DATA_FORMAT_NEWEST};
+	Buf record = {0};
+	bool found;
+
+	world_open(0);
+	enable_auth();
+	buf_put_u8(&record, AUTH_RECORD_VERSION);
+	authrecord_close(&record, 0, key);
+	assert_null(simpletoken_load(store_draft(), key, buf_bytes(&record), 0));
+	table_put(NULL, TABLE_AUTH, key, buf_bytes(&record));
+	assert_true(simpletoken_is_revoked(store_draft(), 1));
+	op.identity = identity_of("root");
+	assert_int_equal(run(&op), ERR_NONE);
+	assert_false(simpletoken_is_revoked(store_draft(), 1));
+	(void) row_find(TABLE_AUTH, key, &found);
+	assert_false(found);
+	buf_free(&record);
+	world_close();
+}
+
 /* ---- tests: members, compaction ---- */
 
 static void
@@ -1302,6 +1329,7 @@ main(void)
 		WITH_WORLD(test_authenticate),
 		cmocka_unit_test(test_replayed_logins_are_inherited),
 		cmocka_unit_test(test_logout_ends_only_an_own_token),
+		cmocka_unit_test(test_format_7_drops_old_revocations),
 		WITH_WORLD(test_member_publish),
 		WITH_WORLD(test_alarms),
 		WITH_WORLD(test_compaction),
