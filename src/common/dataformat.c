@@ -29,7 +29,7 @@ dataformat_problem(uint64_t format)
 	if (format >= DATA_FORMAT_OLDEST)
 		return "newer than this release supports; use a later release";
 	return "older than this release supports; start or restore it with release " PREVIOUS_RELEASE
-		   " and run FINALIZE UPGRADE there first";
+		   ", run FINALIZE UPGRADE there, and stop that server normally";
 }
 
 /* For callers that cannot continue without the data. */
@@ -37,7 +37,7 @@ void
 dataformat_require(uint64_t format, const char *owner)
 {
 	if (!dataformat_is_supported(format))
-		elog_fatal_hint(NULL, "See \"Data formats\" in doc/upgrade.md.",
+		elog_fatal_hint(NULL, "See \"Messages\" in doc/upgrade.md.",
 						"%s has format %" PRIu64 ", which is %s", owner, format,
 						dataformat_problem(format));
 }

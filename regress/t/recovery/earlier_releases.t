@@ -151,7 +151,7 @@ def test_too_old(place, name):
                     ('clav_restore', place / 'base.db', '-D', target, *key),
                     ('clav_restore', place / 'base.db', '--archive', place / 'archive', '--output', target, *key)):
         status, text = tool(*command)
-        TAP.ok(status != 0 and re.search('has format 5, which is older.*release 1.1 and run FINALIZE UPGRADE', text),
+        TAP.ok(status != 0 and re.search('has format 5, which is older.*release 1.1, run FINALIZE UPGRADE', text),
                '%s: %s %s fails, and explains the way through release 1.1' % (name, command[0], os.path.basename(command[1])), text)
     TAP.ok((encrypting.files(member.data), encrypting.files(str(place))) == before and not os.path.exists(target),
            name + ': no refused command has changed or created a file')
