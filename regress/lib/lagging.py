@@ -56,7 +56,7 @@ def table_dirs(member):
     return sorted(name for name in os.listdir(member.data) if name.startswith('tables'))
 
 
-def put_uncommitted(leader, key, n=1):
+def put_uncommitted(tap, leader, key, n=1):
     """Leave n puts in the log of a leader that is cut off, unless it resigns first.  Their client gives up."""
     def nstored():
         return tool('clav_logdump', '--json', '-D', leader.data, '--prefix=' + key)[1].count('"%s"' % key)
@@ -65,5 +65,5 @@ def put_uncommitted(leader, key, n=1):
     stub = client.channel.unary_unary('/etcdserverpb.KV/Put')
     calls = [stub.future(pb.PutRequest(key=key.encode()).SerializeToString()) for _ in range(n)]
     leader.cluster.wait(lambda: nstored() >= n or leader.status().leader != leader.id, 'the entries')
-    print('# %d of %d uncommitted puts are in the log of %s' % (nstored(), len(calls), leader))
+    tap.requires(nstored() >= len(calls), 'the leader resigned before it had stored the uncommitted entries')
     client.close()

@@ -63,8 +63,10 @@ class Member(clusterauth.Member):
 
 
 def has_newest_feature(member):
-    """Does the member permit what needs the newest format?  This is RESTORE TO TIME, which fails for other reasons too."""
-    return 'FINALIZE UPGRADE' not in str(member.ask("EXPLAIN RESTORE KEY 'k' TO TIME '2001-01-01 00:00Z'"))
+    """Does the member offer RESTORE TO TIME?  If so, it gets as far as examining the time."""
+    error = member.ask("EXPLAIN RESTORE KEY 'k' TO TIME '2999-01-01 00:00Z'")
+    assert 'the time is in the future' in error or 'until FINALIZE UPGRADE' in error, error
+    return 'in the future' in error
 
 
 def wait_reports(cluster, among=None):

@@ -330,7 +330,7 @@ def test_bad_servers(good):
     report = process.login('alice', 'alice-pw')
     TAP.equal((report.result, report.user, report.is_stored, process.log.count('Timed out')), ('ok', 'alice', True, 1),
               'the second server is used if the first does not respond')
-    TAP.ok(time.monotonic() - start > 1.9, 'each of two servers gets half of timeout_ms')
+    TAP.ok(time.monotonic() - start > 1.9, 'the first of two servers gets at least half of timeout_ms')
     TAP.equal([process.login('alice', 'alice-pw').result, process.log.count('Timed out')], ['ok', 1],
               'the next login begins with the server that responded')
     process.stop()
@@ -345,11 +345,10 @@ def test_bad_servers(good):
     process.stop()
     check_fake('a login fails on a response that is not LDAP', lambda *_: b'HTTP/1.1 200 OK\r\n\r\n', 'bind failed',
                NAMES)
-    check_fake('a login fails on a message of 1 GB', lambda *_: b'\x30\x84\x40\x00\x00\x00\x02\x01\x01', 'bind failed',
-               NAMES)
+    check_fake('a login fails on a message of 1 GB', lambda *_: b'\x30\x84\x40\x00\x00\x00\x02\x01\x01',
+               "bind failed: Can't contact", NAMES)
     check_fake('a login fails on a truncated message', lambda *_: ber(0x30, ber(2, b'\x01'), b'\x61\x20\x0a'),
-               'bind failed',
-            NAMES)
+               'bind failed: Decoding error', NAMES)
     check_fake('a password in the error text of the server is not logged', lambda _,
                request: [result(BIND_DONE, 80, request)], 'bind failed: Other',
             NAMES)

@@ -173,9 +173,9 @@ def revocation(server, keys, good):
     print('# revoked after %.0f ms' % ((time.monotonic() - begun) * 1000))
     TAP.equal(text_of(lambda: get(claviger.Client(server, token=good), b'ak')), INVALID,
               'a token signed with a removed key is rejected')
-    TAP.ok(all(w.ended() for w in watches), 'watches opened after a login are terminated when the key is removed')
+    TAP.ok(all(w.ended() for w in watches), 'watches opened after a login are terminated when the issuer removes the signing key')
     TAP.equal([text_of(lambda: get(client, b'ak')) for client in logins], [INVALID] * 2,
-              'tokens returned by a login are rejected when the key is removed')
+              'tokens returned by a login are rejected when the issuer removes the signing key')
     put(claviger.Client(server, token=token_of(server, 'root', 'root')), b'ak', b'later')
     TAP.equal(told(streams[1]), 'later', 'a watch whose token has a remaining key continues')
     # on a slow machine, the token may expire before its watch is open

@@ -195,8 +195,9 @@ def test_eviction():
         if not has_waited or seconds < 1.9:
             break
     TAP.ok(has_waited, 'an evicted backend waits for an anonymous write')
-    TAP.ok(audit_events(FILE, outcome='applied', operations=[{'op': 'put', 'key': key}]),
-           'an evicted backend audits the result of its anonymous write')
+    if TAP.requires(seconds < 1.9, 'the machine is too slow for the 2 s that an evicted backend waits'):
+        TAP.ok(audit_events(FILE, outcome='applied', operations=[{'op': 'put', 'key': key}]),
+               'an evicted backend audits the result of its anonymous write')
 
 
 server = console.Server(['--modules=audit_log sync=off file=' + FILE, '--audit-required', '--module-timeout=10m'],

@@ -137,7 +137,7 @@ def check_many():
             get(client, b'a')
     watches = [Stream(client) for client in clients]
     TAP.ok(all(watch.create(key=b'a').created for watch in watches),
-           'watches open on 40 connections that have used 1280 tokens')
+           'a connection that has used 32 module tokens can still create a watch')
     with open(rules + '.new', 'w') as file:
         file.write('deny read everything for all\n')
     os.rename(rules + '.new', rules)

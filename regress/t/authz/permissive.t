@@ -114,7 +114,7 @@ def test_still_refused(cluster, m1, m2, m3):
     TAP.equal([bob.ask('SELECT key FROM keys'), bob.ask('SELECT DISTINCT username FROM usage WHERE keys IS NOT NULL')],
               [[], []], 'the console shows no keys without permission in permissive mode')
     TAP.equal((m1.ask('DUMP PERMISSIONS'), modes(cluster)), (before, {(0, 1)}),
-              'refused requests change neither the permissions nor the mode')
+              'after refused administrative requests, the permissions are unchanged and permissive mode is still on')
     revoked = m1.login('ann', 'ann')
     m1.revoke(revoked)
     TAP.equal(reads(cluster, revoked) + reads(cluster, 'forged.1'), [BAD_TOKEN] * 6,

@@ -78,7 +78,7 @@ TAP.ok(member.get('a') == b'acknowledged' and are_equal(cluster),
 
 # A leader that is cut off stores entries that the next leader replaces.
 cluster.isolate(third)
-put_uncommitted(third, 'never', 10)
+put_uncommitted(TAP, third, 'never', 10)
 longer = copy_of(third, 'longer')
 cluster.links.reset(third)
 cluster.heal()

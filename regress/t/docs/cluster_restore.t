@@ -79,7 +79,7 @@ def test_restore():
     SHELL.run(STOP + 'mv c/admin admin; rm -r c\n' + INIT.strip() + ' --ca-cert admin/ca.crt --ca-key admin/ca.key; cp admin/root.* c/admin\n' +
               RESTORE.split('\n', 1)[1].replace(' --replace', '').replace('clav_restore', '[ $m = m3 ] || clav_restore'))
     TAP.equal(values(), ['saved\n'] * 3,
-              'a restore into new directories serves old client certificates, and an empty member joins')
+              'after a restore into new directories, all members return the saved value to a client with its old certificate')
     SHELL.run(STOP)
     TAP.like(SHELL.attempt('clav_restore backup.db -D c/m1 --replace --archive .').stdout, 'recover once',
              'clav_restore refuses to replay an archive into a single member of a cluster')

@@ -115,7 +115,7 @@ def connections_then_data():
             break
     TAP.ok(20 * MIB < metric('store_used_bytes') < 30 * MIB,
            'data can fill its whole share of memory despite many connections, but no more', error)
-    TAP.ok(is_logged('connections: the data leaves them only'), 'connections are closed to make room for data')
+    TAP.ok(is_logged('connections: the data leaves them only'), 'the log says that connections are closed because stored data needs their memory')
     TAP.ok(metric('max_connections') < 25, 'claviger_max_connections drops when data takes the memory')
     TAP.ok(wait_until(lambda: error_of(lambda: SERVER.call('KV/DeleteRange', key=b'k')) is None),
            'a key can be deleted when the memory is full')

@@ -50,7 +50,7 @@ def test_deposed_leader():
     rest = cluster.others(old)
     other = summary(base[rest[0]])['timeline']
     cluster.isolate(old)
-    put_uncommitted(old, 'uncommitted')
+    put_uncommitted(TAP, old, 'uncommitted')
     wait_archived(old)
     old.kill9()
     cluster.links.reset(old)

@@ -100,7 +100,7 @@ def check_log():
     server.kill9()
     copy = Copy(server)
     segments = sorted(n for n in os.listdir(server.data + '/log') if n.endswith('.log'))
-    TAP.ok(len(segments) >= 2, 'the log has several segments')
+    TAP.ok(len(segments) >= 2, 'the setup has written enough to fill several segments of the raft log')
     last, first = (server.data + '/log/' + segments[i] for i in (-1, 0))
 
     server.start()

@@ -48,7 +48,7 @@ def test_reload():
         return m.takeSavedToken()""")
     TAP.equal(token, None, 'a token that was saved too long ago is discarded')
     browser.driver.get(company[0].web_url + '/icon.svg')
-    TAP.equal(browser.script('return sessionStorage.length'), 0, 'leaving the page saves no token')
+    TAP.equal(browser.script('return sessionStorage.length'), 0, 'no token remains in sessionStorage after navigating to another page')
     browser.driver.get(company[0].web_url + '/#/denials')
     browser.log_in('root')
     # test_other_user() checks that a logout still revokes this token
