@@ -197,7 +197,8 @@ join_existing(const char *data_dir, const InitialCluster *first,
 			snapshot_receive_from(data_dir, &source))
 			return source.cluster_id;
 	}
-	elog_fatal("could not fetch a snapshot from any member");
+	elog_fatal_hint(NULL, "The preceding warnings give the reasons.",
+					"could not fetch a snapshot from any member");
 }
 
 /* Open the peer port, because the other members may be waiting as well. */

@@ -149,6 +149,7 @@ check_format(uint64_t format)
 	return format == 0 ?
 			   "the record is not a data format" :
 		   format < DATA_FORMAT_OLDEST ?
-			   "its data format is too old; run FINALIZE UPGRADE in the cluster first" :
+			   "its data format is too old; join with release " PREVIOUS_RELEASE
+			   " and run FINALIZE UPGRADE first" :
 			   "this release does not support its data format";
 }
