@@ -33,8 +33,10 @@ issuer_apply(StoreVersion *draft, const IssuerOp *op)
 		draft->auth_revision = op->min_revision;
 }
 
-/* The row is written together with the id.  Release 1.1 may have written it
- * earlier. */
+/*
+ * The row is written together with the id.  Release 1.1 may have written it
+ * earlier.
+ */
 bool
 issuer_has_row(const StoreVersion *v)
 {

@@ -79,7 +79,8 @@ permhistory_begin(StoreVersion *draft, const LogOp *op, const AuthSink *sink)
 	return (PermHistoryWriter) {.draft = draft, .op = op, .sink = sink};
 }
 
-/* An entry that was proposed before format 6 has no time, and leaves no record.
+/*
+ * An entry that was proposed before format 6 has no time, and leaves no record.
  */
 void
 permhistory_add(PermHistoryWriter *writer, const AuthChange *change)

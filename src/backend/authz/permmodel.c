@@ -246,36 +246,26 @@ permmodel_changes(const PermModel *before, const PermModel *after)
 	return changes;
 }
 
-/* Run the statement on one of two copies, and compare them. */
-ErrCode
-permmodel_plan(const StoreVersion *v, const PermStatement *s, MemContext *mcx,
-			   PermBatch *changes)
-{
-	const PermModel before = permmodel_load_named(v, s, mcx);
-	PermModel after = permmodel_load_named(v, s, mcx);
-	PermPart failed;
-	const ErrCode error = permmodel_run(&after, s, &failed);
-
-	if (error == ERR_NONE)
-		*changes = permmodel_changes(&before, &after);
-	return error;
-}
-
 /*
- * Plan a statement on the draft, and store the changes if it succeeds.
- * Credentials are not in the model, so etcd's operations add and delete users.
- * The entries that the changes borrow from last until the draft is published.
+ * Run a statement on one of two models, and store the difference if it
+ * succeeds. Credentials are not in the model, so etcd's operations add and
+ * delete users. The entries that the changes borrow from last until the draft
+ * is published.
  */
 ErrCode
 permmodel_apply(StoreVersion *draft, const PermStatement *s,
 				const AuthSink *sink, MemContext *mcx)
 {
+	const PermModel before = permmodel_load_named(draft, s, mcx);
+	PermModel after = permmodel_load_named(draft, s, mcx);
+	PermPart failed;
+	ErrCode error = permmodel_run(&after, s, &failed);
 	PermBatch changes;
-	ErrCode error = permmodel_plan(draft, s, mcx, &changes);
 
 	Assert(permstatement_is_valid(s));
 	if (error != ERR_NONE)
 		return error;
+	changes = permmodel_changes(&before, &after);
 	for (PermPart part = permstatement_parts(s); permstatement_next(&part);)
 	{
 		if (part.kind == PERMSTATEMENT_CREATE_USER ||

@@ -30,15 +30,18 @@ typedef struct PermHistoryWriter
 	size_t other_bytes;
 } PermHistoryWriter;
 
-/* Thread: apply.  The rows go to sink->on_row.  Nothing needs to be released.
+/*
+ * Thread: apply.  The rows go to sink->on_row.  Nothing needs to be released.
  */
 extern PermHistoryWriter permhistory_begin(StoreVersion *draft, const LogOp *op,
 										   const AuthSink *sink);
 extern void permhistory_add(PermHistoryWriter *writer,
 							const AuthChange *change);
 
-/* Find the first record whose number is at least `from`; false if there is
- * none. */
+/*
+ * Find the first record whose number is at least `from`; false if there is
+ * none.
+ */
 extern bool permhistory_seek(const StoreVersion *v, uint64_t from,
 							 PermHistoryRecord *record);
 
@@ -49,7 +52,8 @@ extern bool permhistory_owns_row(Bytes key);
 /* The row of an item of PermHistory.rows; its key is that of the item. */
 extern Bytes permhistory_row(const CowItem *item);
 
-/* Returns NULL, or why the row is invalid.  With a NULL draft it only checks.
+/*
+ * Returns NULL, or why the row is invalid.  With a NULL draft it only checks.
  */
 extern const char *permhistory_load(StoreVersion *draft, Bytes key, Bytes row);
 

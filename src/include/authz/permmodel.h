@@ -63,13 +63,6 @@ extern PermBatch permmodel_changes(const PermModel *before,
 								   const PermModel *after);
 
 /*
- * The changes that a statement would make to v, or its error.  They are in mcx,
- * and borrow from v and the statement.
- */
-extern ErrCode permmodel_plan(const StoreVersion *v, const PermStatement *s,
-							  MemContext *mcx, PermBatch *changes);
-
-/*
  * Thread: apply.  Carry out a valid statement that the caller has authorized.
  * After an error the draft is unchanged.  mcx is for temporary data.
  */

@@ -156,8 +156,10 @@ test_each_table(void **state)
 	assert_int_equal(changed(), T(MEMBERS));
 	change_permissions();
 
-	/* Release 1.1 has this hash in format 6.  If it changes, DIGEST_DEFINITION
-	 * must change with it. */
+	/*
+	 * Release 1.1 has this hash in format 6.  If it changes, DIGEST_DEFINITION
+	 * must change with it.
+	 */
 	for (DigestTable t = 0; t < DIGEST_TABLES; t++)
 		all = all * 31 + last.hashes[t];
 	assert_int_equal(DIGEST_DEFINITION, 1);

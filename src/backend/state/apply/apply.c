@@ -703,8 +703,10 @@ apply_logout(ApplyState *apply, const Identity *identity)
 	return ERR_NONE;
 }
 
-/* Withdraw the token with this fingerprint, even if the server does not know
- * it. */
+/*
+ * Withdraw the token with this fingerprint, even if the server does not know
+ * it.
+ */
 static ErrCode
 apply_token_revoke(ApplyState *apply, const uint8_t *fingerprint)
 {
@@ -799,8 +801,10 @@ apply_member_change(ApplyState *apply, const Entry *entry)
 	return error;
 }
 
-/* Raise the data format, and convert the state that format 7 treats
- * differently. */
+/*
+ * Raise the data format, and convert the state that format 7 treats
+ * differently.
+ */
 static ErrCode
 apply_format(ApplyState *apply, const FormatOp *op)
 {

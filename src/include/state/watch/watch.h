@@ -77,7 +77,8 @@ struct Watch
 	int64_t start_revision; /* may lie in the future */
 	bool prev_kv;			/* events also carry the previous version */
 
-	/* StoreVersion.nread_perm_changes of the last check; authorize may read it
+	/*
+	 * StoreVersion.nread_perm_changes of the last check; authorize may read it
 	 */
 	uint64_t checked_changes;
 
