@@ -41,6 +41,7 @@ static bool has_whole_bytes(Bytes text);
 static bool put_canonical_name(Bytes name, Buf *out);
 static void read_attribute(Bytes *rest, char separator, Buf *out);
 static bool begins_attribute(Bytes rest, char separator);
+static bool has_type(Bytes attribute);
 static bool is_type(Bytes text);
 static uint8_t read_escape(Bytes *rest);
 static bool is_same_number(Bytes decimal, bool is_negative, Bytes hex);
@@ -113,10 +114,7 @@ certid_put_serial(Buf *out, Bytes serial)
 	buf_append(out, serial.data, serial.len);
 }
 
-/*
- * Remove the label, and quotation marks around the whole name.  The issuer may
- * have been copied from its CA's subject, for example in a metric.
- */
+/* Remove the label.  The issuer may have been copied from its CA's subject. */
 Bytes
 certid_read_issuer(Bytes text)
 {
@@ -128,8 +126,6 @@ certid_read_issuer(Bytes text)
 	text = trim(text);
 	for (size_t i = 0; i < lengthof(labels); i++)
 		(void) skip_word(&text, labels[i]);
-	if (text.len >= 2 && text.data[0] == '"' && text.data[text.len - 1] == '"')
-		text = bytes_make(text.data + 1, text.len - 2);
 	is_name = put_canonical_name(text, &canonical);
 	buf_free(&canonical);
 	return is_name ? text : BYTES_EMPTY;
@@ -265,7 +261,7 @@ put_canonical_name(Bytes name, Buf *out)
 		Buf text = {.mcx = mcx};
 
 		read_attribute(&name, separator, &text);
-		is_name &= text.len > 0 && memchr(text.data, '=', text.len) != NULL;
+		is_name &= has_type(buf_bytes(&text));
 		array_reserve(mcx, attributes, cap, n + 1);
 		attributes[n++] = buf_bytes(&text);
 	} while (name.len > 0);
@@ -319,6 +315,23 @@ begins_attribute(Bytes rest, char separator)
 		const uint8_t c = take_byte(&rest);
 
 		if (c == '=' || c == separator || c == '+')
+			return c == '=';
+	}
+	return false;
+}
+
+/*
+ * Does the attribute begin with a type and "="?  A quotation mark there belongs
+ * to the text from which the name was copied, whose escapes are unknown.
+ */
+static bool
+has_type(Bytes attribute)
+{
+	while (attribute.len > 0)
+	{
+		const uint8_t c = take_byte(&attribute);
+
+		if (c == '=' || c == '"')
 			return c == '=';
 	}
 	return false;

@@ -243,7 +243,6 @@ def test_spellings():
         issuers = [subject, text[text.index('Issuer:'):text.index('Validity')]] + [
             openssl(files, '-issuer', '-nameopt', option) for option in ('RFC2253', 'oneline,-esc_msb', 'compat',
                                                                          'sep_comma_plus_space,sname,utf8')]
-        issuers.append('subject="%s"' % issuers[2].strip().removeprefix('issuer='))
         status, output = ctl('revoke', files[0], '--', '-h', C[0].dir, '-p', '5432')
         TAP.ok(status == 0 and 'check the spelling' in output, 'clav_ctl revoke warns about an unknown issuer', output)
         TAP.is_empty([pair for pair in zip(itertools.cycle(serials), issuers) for verb in ('REINSTATE', 'REVOKE')
@@ -261,7 +260,7 @@ def test_spellings():
              "clav_ctl revoke gives a hint if -D names a cluster's directory")
     TAP.like(C[0].ask('REINSTATE ' + named(BYSTANDER)), 'not revoked',
              'REINSTATE CERTIFICATE fails for a certificate that is not revoked')
-    for pair in ('1g', 'CN=a'), ('', 'CN=a'), ('1', 'Our CA'), ('1', ''):
+    for pair in ('1g', 'CN=a'), ('', 'CN=a'), ('1', 'Our CA'), ('1', ''), ('1', 'subject="CN=a"'):
         TAP.like(str(C[0].ask("REVOKE CERTIFICATE SERIAL '%s' ISSUER '%s'" % pair)), 'must be',
                  'REVOKE CERTIFICATE rejects the serial number %r with the issuer %r' % pair)
 
