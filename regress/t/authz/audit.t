@@ -47,7 +47,7 @@ def check_events(server):
     TAP.equal(last(3, count(3)), [
         dict(at, **{'class': 'logins', 'rpc': 'Auth/Authenticate', 'decision': decision, 'name': name})
         for name, decision in (('root', 'permitted'), ('alice', 'permitted'), ('<unknown>', 'denied'))],
-              'each login is audited with its user name, or with <unknown> and decision')
+              'each login is audited with its decision and its user name, or <unknown>')
     who = {'user': 'alice', 'by': 'token', 'address': '127.0.0.1'}
     put(alice, b'a"\n', SECRETS[1].encode())
     get(alice, b'a0', range_end=b'a\xff')

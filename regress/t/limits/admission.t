@@ -161,7 +161,7 @@ def by_address():
     anonymous = [HttpConn(server, 12).get() for _ in range(3)]
     TAP.equal(readable(anonymous), [0], 'an address at its limit evicts its own oldest unauthenticated client')
     TAP.equal(readable(known + balanced), [],
-              'the per-address limit spares authenticated clients and load balancers')
+              'the per-address limit spares clients that have read a key, and load balancers')
     silent = [HttpConn(server, 2) for _ in range(300)]
     TAP.equal(HttpConn(server).post(), 200, 'a client is served when silent connections outnumber the file descriptors')
     TAP.ok(wait_until(silent[0].is_readable) and 'open files' not in claviger.log_since(server, 0),
