@@ -18,6 +18,7 @@
 #include "common/modulewire.h"
 #include "console/subrequest.h"
 #include "request/identify.h"
+#include "request/usagereport.h"
 
 #include "../unit/console_store.h"
 
@@ -220,6 +221,19 @@ connauth_origin(int slot)
 /* No connection has a certificate. */
 bool
 connauth_get(int slot, uint64_t generation, ConnectionAuth *auth)
+{
+	return false;
+}
+
+/* fuzz_usage.c covers the record of use. */
+void
+usagereport_note(const StoreVersion *v, const Identity *identity,
+				 const AccessList *access)
+{
+}
+
+bool
+usagereport_is_pending(void)
 {
 	return false;
 }
