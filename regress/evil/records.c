@@ -14,6 +14,7 @@
 #include "utils/elog.h"
 
 /* this layer and below */
+#include "authn/connauth.h"
 #include "authn/service.h"
 #include "authn/valuekeys.h"
 #include "request/dispatch/dispatch.h"
@@ -144,7 +145,12 @@ renew(Bytes record)
 static void
 use(Bytes record)
 {
-	ServiceRequest service = {.kind = SERVICE_STORED_HASHES};
+	/* a question about another user needs an auditor */
+	ServiceRequest service = {
+		.kind = SERVICE_EXPLAIN,
+		.explain = {.user = BYTES_LITERAL("nobody"),
+					.origin = connauth_origin(control_own_slot())},
+	};
 	SessionToken sender;
 	Buf put = {0};
 	Bytes key;

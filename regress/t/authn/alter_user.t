@@ -264,7 +264,7 @@ def main():
             test_other_credentials(cluster[0])
         cluster.stop()
     cluster = start(1)
-    cluster[0].ask("CREATE USER app PASSWORD 'two'")
+    cluster[0].ask("CREATE USER app PASSWORD 'two' IN ROLE root")
     test_refusals(cluster[0])
     test_backup_and_lockout(cluster[0])
     cluster.stop()

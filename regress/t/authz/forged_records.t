@@ -82,7 +82,7 @@ class Backend(faults.Raw):
 def start(*args):
     cluster = Cluster(1, ['--first-request-timeout=0', '--max-connections=12'] + list(args), kind=Member).start()
     cluster[0].console().ask("""CREATE ROLE r; GRANT READWRITE ON KEY 'a' TO r; CREATE ROLE barred;
-        CREATE USER alice PASSWORD 'alice' IN ROLE r; GRANT clav_snapshot TO alice""")
+        CREATE USER alice PASSWORD 'alice' IN ROLE r; GRANT clav_auditor TO alice""")
     cluster.enable_auth()
     return cluster[0]
 
