@@ -79,7 +79,7 @@ def rotate(to):
     before = writers(log)
     os.rename(log, to)
     server.process.send_signal(signal.SIGHUP)
-    wait_until(lambda: os.path.exists(log) and writers(log) == before)
+    wait_until(lambda: os.path.exists(log) and writers(log) == before and not writers(to))
     return before, writers(log), writers(to)
 
 
