@@ -95,6 +95,8 @@ def test_withdrawal(cluster, m1, m2, m3):
         withdrawn.append(token)
         for watch in watches:
             watch.close()
+        # a user has only two tokens, and a late report of this one's use would evict the next one instead
+        WAYS['fingerprint'](m1, other)
     TAP.equal([token for token in withdrawn for member in cluster if token in member.log_text()], [],
               'the log contains no revoked token')
     return withdrawn
