@@ -15,9 +15,10 @@
  * ASCII letters.  Names that differ only in these respects count as one, which
  * can revoke too much but never too little.
  *
- * The spelling of OpenSSL 3.5 is ambiguous if a value begins with a quotation
- * mark, or contains what looks like another attribute.  Such a name is misread,
- * and REVOKE CERTIFICATE warns that it does not know the issuer.
+ * One rule divides all of these spellings into attributes: a separator that is
+ * neither quoted nor escaped ends a value if a type and "=" follow it.  Without
+ * escapes, a value that begins with a quotation mark or contains "=" can be
+ * misread, so a caller must not rely on an issuer that it does not recognize.
  */
 #include "server.h"
 
@@ -40,9 +41,8 @@ static bool may_be_decimal(Bytes text);
 static bool has_whole_bytes(Bytes text);
 static bool put_canonical_name(Bytes name, Buf *out);
 static void read_attribute(Bytes *rest, char separator, Buf *out);
-static bool begins_attribute(Bytes rest, char separator);
-static bool has_type(Bytes attribute);
-static bool is_type(Bytes text);
+static size_t type_length(Bytes text, char separator);
+static void put_folded(Buf *out, uint8_t c);
 static uint8_t read_escape(Bytes *rest);
 static bool is_same_number(Bytes decimal, bool is_negative, Bytes hex);
 static bool skip_word(Bytes *text, const char *word);
@@ -243,25 +243,24 @@ has_whole_bytes(Bytes text)
 }
 
 /*
- * Append the sorted attributes of a name.  Returns false unless each of them
- * has the form "type=value".
+ * Append the sorted attributes of a name.  Returns false unless the name begins
+ * with a type and "=".
  */
 static bool
 put_canonical_name(Bytes name, Buf *out)
 {
 	const char separator = skip_word(&name, "/") ? '/' : ',';
+	const bool is_name = type_length(name, separator) > 0;
 	MemContext *mcx = mcx_create(NULL, "distinguished name");
 	Bytes *attributes = NULL;
 	uint32_t n = 0;
 	uint32_t cap = 0;
-	bool is_name = true;
 
 	do
 	{
 		Buf text = {.mcx = mcx};
 
 		read_attribute(&name, separator, &text);
-		is_name &= has_type(buf_bytes(&text));
 		array_reserve(mcx, attributes, cap, n + 1);
 		attributes[n++] = buf_bytes(&text);
 	} while (name.len > 0);
@@ -272,77 +271,52 @@ put_canonical_name(Bytes name, Buf *out)
 	return is_name;
 }
 
-/*
- * Consume one attribute and its separator, and append its canonical form to an
- * empty buffer.  A quotation mark quotes only at the beginning of the value.
- */
+/* Consume one attribute and its separator, and append its canonical form. */
 static void
 read_attribute(Bytes *rest, char separator, Buf *out)
 {
-	bool is_quoted = false;
+	bool is_quoted;
 
-	Assert(out->len == 0);
+	for (size_t n = type_length(*rest, separator); n > 0; n--)
+		put_folded(out, take_byte(rest));
+	*rest = trim(*rest);
+	is_quoted = separator == ',' && skip_word(rest, "\"");
 	while (rest->len > 0)
 	{
-		uint8_t c = take_byte(rest);
+		const uint8_t c = take_byte(rest);
 
-		if (!is_quoted && (c == separator || c == '+') &&
-			((rest->len == 0 && c == separator) ||
-			 begins_attribute(*rest, separator)))
+		if (is_quoted && c == '"')
+			is_quoted = false;
+		else if (!is_quoted && (c == separator || c == '+') &&
+				 type_length(*rest, separator) > 0)
 			return;
-		if (c == '"' && separator == ',' &&
-			(is_quoted || is_type(buf_bytes(out))))
-		{
-			is_quoted = !is_quoted;
-			continue;
-		}
-		if (c == '\\')
-			c = read_escape(rest);
-		if (c > ' ')
-			buf_put_u8(out, c >= 'A' && c <= 'Z' ? c | 0x20 : c);
+		else
+			put_folded(out, c == '\\' ? read_escape(rest) : c);
 	}
 }
 
-/*
- * Is there an "=" before the next separator?  Otherwise the separator before
- * this text is part of a value.
- */
-static bool
-begins_attribute(Bytes rest, char separator)
+/* The length of the type and "=" with which the text begins, or else 0. */
+static size_t
+type_length(Bytes text, char separator)
 {
-	while (rest.len > 0)
+	for (size_t i = 0; i < text.len; i++)
 	{
-		const uint8_t c = take_byte(&rest);
+		const uint8_t c = text.data[i];
 
-		if (c == '=' || c == separator || c == '+')
-			return c == '=';
+		if (c == '=')
+			return i + 1;
+		if (c == separator || c == '+' || c == '"')
+			break;
 	}
-	return false;
+	return 0;
 }
 
-/*
- * Does the attribute begin with a type and "="?  A quotation mark there belongs
- * to the text from which the name was copied, whose escapes are unknown.
- */
-static bool
-has_type(Bytes attribute)
+/* Append a byte in lower case, unless it is white space. */
+static void
+put_folded(Buf *out, uint8_t c)
 {
-	while (attribute.len > 0)
-	{
-		const uint8_t c = take_byte(&attribute);
-
-		if (c == '=' || c == '"')
-			return c == '=';
-	}
-	return false;
-}
-
-/* Is this the beginning of an attribute, up to and including its first "="? */
-static bool
-is_type(Bytes text)
-{
-	return text.len > 0 &&
-		   memchr(text.data, '=', text.len) == text.data + text.len - 1;
+	if (c > ' ')
+		buf_put_u8(out, c >= 'A' && c <= 'Z' ? c | 0x20 : c);
 }
 
 /* Consume what follows a backslash: "C3", "xC3", or the character itself. */
