@@ -8,6 +8,7 @@ import atexit
 import base64
 import contextlib
 import copy
+import ctypes
 import fcntl
 import functools
 import importlib
@@ -459,6 +460,25 @@ class Server:
             self.process = None
             # the lock on the data directory goes with the last of its children
             wait_until(lambda: not _group_lives(pid, self.data), 60)
+
+
+def _disable_deadlock_detection():
+    """Otherwise about one connection in 1 000 fails on Debian 13 with "Invalid argument".
+
+    gRPC 1.51 locks a mutex between connect() and its look at errno (grpc/grpc#35064).  Debian's
+    Abseil records each mutex to detect deadlocks, and names the memory for those records with a
+    prctl() that fails on many kernels.
+    """
+    with open('/proc/self/maps') as maps:
+        library = re.search(r'/.*/libabsl_synchronization\.so\S*', maps.read())
+    if library:
+        # the symbol contains the version of Abseil
+        with open(library[0], 'rb') as file:
+            symbol = re.search(rb'_ZN4absl\w+SetMutexDeadlockDetectionMode\w+', file.read())[0]
+        ctypes.CDLL(library[0])[symbol.decode()](0)     # OnDeadlockCycle::kIgnore
+
+
+_disable_deadlock_detection()
 
 
 class Client:
