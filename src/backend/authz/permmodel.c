@@ -248,8 +248,8 @@ permmodel_changes(const PermModel *before, const PermModel *after)
 
 /*
  * Run a statement on one of two models, and store the difference if it
- * succeeds. Credentials are not in the model, so etcd's operations add and
- * delete users. The entries that the changes borrow from last until the draft
+ * succeeds.  Credentials are not in the model, so etcd's operations add and
+ * delete users.  The entries that the changes borrow from last until the draft
  * is published.
  */
 ErrCode

@@ -29,12 +29,14 @@ typedef struct RowView
 	const Identity *identity;
 	Observer observer; /* of the identity, or of another member's client */
 	const char *user;
-	int64_t now_ms;		/* since 1970: when the query began */
-	Bytes member_pages; /* likewise */
-	bool (*on_scan)(void *arg, const KeyRange *range); /* likewise */
+	int64_t now_ms; /* since 1970: when the query began */
+
+	/* see SqlExecReader */
+	Bytes member_pages;
+	bool (*on_scan)(void *arg, const KeyRange *range);
 	void *arg;
 	void (*on_use)(const StoreVersion *v, const Identity *identity,
-				   const AccessList *access); /* likewise */
+				   const AccessList *access);
 } RowView;
 
 /*
