@@ -243,14 +243,13 @@ def test_spellings():
         issuers = [subject, text[text.index('Issuer:'):text.index('Validity')]] + [
             openssl(files, '-issuer', '-nameopt', option) for option in ('RFC2253', 'oneline,-esc_msb', 'compat',
                                                                          'sep_comma_plus_space,sname,utf8')]
-        status, output = ctl('revoke', files[0], '--', '-h', C[0].dir, '-p', '5432')
-        TAP.ok(status == 0 and 'check the spelling' in output, 'clav_ctl revoke warns about an unknown issuer', output)
-        TAP.is_empty([pair for pair in zip(itertools.cycle(serials), issuers) for verb in ('REINSTATE', 'REVOKE')
-                      if session.error(verb + ' CERTIFICATE SERIAL $$%s$$ ISSUER $$%s$$' % pair)],
+        assert ctl('revoke', '--force', files[0], '--', '-h', C[0].dir, '-p', '5432')[0] == 0
+        TAP.is_empty([pair for pair in zip(itertools.cycle(serials), issuers) for verb, force in (('REINSTATE', ''), ('REVOKE', 'FORCE'))
+                      if session.error('%s CERTIFICATE SERIAL $$%s$$ ISSUER $$%s$$ %s' % (verb, *pair, force))],
                      'all common notations of serial number %x and its issuer are accepted' % number)
     TAP.like(run('REVOKE ' + named(BYSTANDER).replace('serial=', 'f')), 'could not be checked',
              'REVOKE CERTIFICATE warns about an unknown serial number')
-    run('REVOKE ' + named(BYSTANDER).replace('Acme', 'Acne'))
+    run('REVOKE ' + named(BYSTANDER).replace('Acme', 'Acne') + ' FORCE')
     TAP.ok(C[0].admits(BYSTANDER), 'a revocation applies only if both serial number and issuer match')
     ca = make('/CN=other CA', is_ca=True)[0]
     TAP.equal([ctl('revoke', *force, ca, '--', '-h', C[0].dir, '-p', '5432')[0] for force in ([], ['--force'])], [1, 0],
@@ -263,6 +262,19 @@ def test_spellings():
     for pair in ('1g', 'CN=a'), ('', 'CN=a'), ('1', 'Our CA'), ('1', ''), ('1', 'subject="CN=a"'):
         TAP.like(str(C[0].ask("REVOKE CERTIFICATE SERIAL '%s' ISSUER '%s'" % pair)), 'must be',
                  'REVOKE CERTIFICATE rejects the serial number %r with the issuer %r' % pair)
+
+
+def test_unknown_issuer():
+    files = make('/CN=alice', make('/O="Quoted" Ltd/CN=middle', CA, is_ca=True))
+    listed = C[0].ask('SELECT * FROM revoked_certificates')
+    for name, issuer in ('misspelled', 'O=Acne, CN=CA'), ('ambiguous', 'O="Quoted" Ltd, CN=middle'):
+        TAP.like(str(C[0].ask("REVOKE CERTIFICATE SERIAL '0x%s' ISSUER '%s'" % (serial(files), issuer))), 'issuer was not found',
+                 'REVOKE CERTIFICATE without FORCE refuses an issuer that is ' + name)
+    status, output = ctl('revoke', files[0], '--', '-h', C[0].dir, '-p', '5432')
+    TAP.ok(status == 1 and '--force' in output, 'clav_ctl revoke asks for --force if the server does not know the issuer', output)
+    TAP.equal(C[0].ask('SELECT * FROM revoked_certificates'), listed, 'a refused revocation adds no row to revoked_certificates')
+    TAP.equal((C[0].admits(files), ctl('revoke', '--force', files[0], '--', '-h', C[0].dir, '-p', '5432')[0], C[0].admits(files)),
+              (True, 0, False), 'clav_ctl revoke --force revokes a certificate from an intermediate CA')
 
 
 def ctl(*arguments):
@@ -355,8 +367,8 @@ C = cluster.Cluster(3, kind=Member)
 C.start()
 C.enable_auth()
 C[0].add_user('alice')
-for test in (test_audit, test_expiry, test_revocation, test_lagging_member, test_writes_in_flight, test_spellings, test_subject_of_ca,
-             test_durability):
+for test in (test_audit, test_expiry, test_revocation, test_lagging_member, test_writes_in_flight, test_spellings, test_unknown_issuer,
+             test_subject_of_ca, test_durability):
     if test.__name__ in sys.argv or len(sys.argv) == 1:
         test()
 C.kill9()

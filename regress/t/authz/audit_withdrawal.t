@@ -50,7 +50,7 @@ wait_for_state(backend, 'S')
 os.kill(backend, signal.SIGSTOP)
 wait_for_state(backend, 'T')
 os.kill(module, signal.SIGCONT)
-admin.ask("REVOKE CERTIFICATE SERIAL '0x1234' ISSUER 'CN=CA'")
+admin.ask("REVOKE CERTIFICATE SERIAL '0x1234' ISSUER 'CN=CA' FORCE")
 os.kill(backend, signal.SIGCONT)
 with contextlib.suppress(console.Refused, OSError):
     session.rows()

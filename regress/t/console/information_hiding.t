@@ -45,7 +45,7 @@ def populate(server, root):
     root.ask("""CREATE ROLE app; GRANT READ ON PREFIX '/app/' TO app; CREATE USER alice PASSWORD 'alice' IN ROLE app, clav_console;
                 CREATE ROLE hidden_role; GRANT ALL ON PREFIX '/hidden/' TO hidden_role; CREATE USER hidden_service NOLOGIN;
                 CREATE USER hidden_user PASSWORD 'p' IN ROLE hidden_role, app; PUT '/app/open' 'x'; PUT '/app/hidden' 'x'""")
-    root.ask("REVOKE CERTIFICATE SERIAL '1' ISSUER 'CN=hidden'")
+    root.ask("REVOKE CERTIFICATE SERIAL '1' ISSUER 'CN=hidden' FORCE")
     other = claviger.Client(server, token=faults.token_of(server, 'hidden_user', 'p'))
     call(other, 'KV/Put', key=b'/hidden/key', lease=call(other, 'Lease/LeaseGrant', TTL=9000).ID)
     faults.get(other, b'/app/hidden')

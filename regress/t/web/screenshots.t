@@ -149,7 +149,7 @@ print('# dry run and undo of 99 979 keys: %.2f s' % (time.monotonic() - began))
 tap.equal(company.admin.value('SELECT count(*) FROM keys'), '100000', 'the page can delete and restore almost 100,000 keys')
 browser.wait(lambda: not browser.all('.toasts .notice'), 'the end of the message')
 company.admin.ask("ALTER USER shop PASSWORD 'new' RETAIN CURRENT PASSWORD UNTIL '1 day';"
-                  "REVOKE CERTIFICATE SERIAL '4f1a' ISSUER 'CN=Our CA'")
+                  "REVOKE CERTIFICATE SERIAL '4f1a' ISSUER 'CN=Our CA' FORCE")
 browser.visit('leases')
 look('leases')
 browser.click('td a')

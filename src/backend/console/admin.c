@@ -467,9 +467,14 @@ change_revocation(Planner *p)
 
 	if (!certplan_make_entry(p->statement, p->mcx, &op, p->error))
 		return false;
-	add_logop(p, &op);
 	if (op.kind == LOGOP_CERTIFICATE_REVOKE)
-		p->plan->notice = certplan_notice(&op.certificate, p->mcx);
+	{
+		p->plan->notice = certplan_check_revocation(
+			&op.certificate, p->statement->is_forced, p->mcx, p->error);
+		if (p->plan->notice == NULL)
+			return false;
+	}
+	add_logop(p, &op);
 	return true;
 }
 

@@ -2,10 +2,11 @@
  * certplan.c
  *    Plans REVOKE CERTIFICATE and REINSTATE CERTIFICATE.
  *
- * The server does not know which certificates a CA has issued.  So it cannot
- * refuse a mistyped one, and reports how much it recognizes instead.  Nor can
- * it count the administrators who still have a certificate, but one remains as
- * long as the author of the statement keeps access.
+ * A revocation with a wrong issuer would succeed and match nothing, so an
+ * issuer that this member does not recognize needs FORCE.  The server does not
+ * know which certificates a CA has issued, so it can only warn about a serial
+ * number.  Nor can it count the administrators who still have a certificate,
+ * but one remains as long as the author of the statement keeps access.
  */
 #include "server.h"
 
@@ -49,17 +50,6 @@ certplan_make_entry(const Statement *s, MemContext *mcx, LogOp *op,
 			"the issuer must be a distinguished name, such as 'CN=Our CA,O=Acme'");
 	certid_fingerprint(certificate.serial, certificate.issuer,
 					   certificate.fingerprint);
-	if (revokes && !s->is_forced &&
-		is_used_by(control_own_slot(), &certificate))
-	{
-		(void) console_fail(
-			error, "55000",
-			"this session depends on the certificate, so revoking it could lock out the last administrator");
-		strcpy(
-			error->hint,
-			"Connect with another certificate or through the Unix socket, or add FORCE.");
-		return false;
-	}
 	*op = (LogOp) {
 		.kind =
 			revokes ? LOGOP_CERTIFICATE_REVOKE : LOGOP_CERTIFICATE_REINSTATE,
@@ -68,15 +58,27 @@ certplan_make_entry(const Statement *s, MemContext *mcx, LogOp *op,
 	return true;
 }
 
-/* Say whether this member knows the certificate, or at least its issuer. */
+/* Find out whether this member knows the certificate, or at least its issuer.
+ */
 const char *
-certplan_notice(const CertificateOp *op, MemContext *mcx)
+certplan_check_revocation(const CertificateOp *op, bool is_forced,
+						  MemContext *mcx, ConsoleError *error)
 {
 	const bool is_revoked =
 		revokedcert_find(store_pin(), op->fingerprint) != NULL;
 	unsigned nconnections = 0;
 
 	store_unpin();
+	if (!is_forced && is_used_by(control_own_slot(), op))
+	{
+		(void) console_fail(
+			error, "55000",
+			"this session depends on the certificate, so revoking it could lock out the last administrator");
+		strcpy(
+			error->hint,
+			"Connect with another certificate or through the Unix socket, or add FORCE.");
+		return NULL;
+	}
 	if (is_revoked)
 		return "the certificate was already revoked";
 	for (int slot = 0; slot < (int) control_slots_used(); slot++)
@@ -87,7 +89,15 @@ certplan_notice(const CertificateOp *op, MemContext *mcx)
 			nconnections, nconnections == 1 ? "" : "s");
 	if (is_trusted_ca(op->issuer, mcx))
 		return "no client of this member is using the certificate, so the serial number could not be checked";
-	return "the issuer was not found in trusted_ca_file, and no client of this member is using the certificate: check the spelling (use peer_crl_file to revoke member certificates)";
+	if (is_forced)
+		return "no client of this member is using the certificate, so neither its issuer nor its serial number could be checked";
+	(void) console_fail(
+		error, "42704",
+		"the issuer was not found in trusted_ca_file, and no client of this member is using the certificate");
+	strcpy(
+		error->hint,
+		"Spell the issuer as openssl x509 -issuer -nameopt RFC2253 prints it.  If it is an intermediate CA, add FORCE, or --force for clav_ctl revoke.  Use peer_crl_file to revoke member certificates.");
+	return NULL;
 }
 
 /*

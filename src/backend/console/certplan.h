@@ -11,13 +11,18 @@
 
 /*
  * Make the statement's log operation, which borrows from the statement and from
- * mcx.  Returns false with the error set if an argument is malformed, or if the
- * session would lock itself out without FORCE.
+ * mcx.  Returns false with the error set if an argument is malformed.
  */
 extern bool certplan_make_entry(const Statement *s, MemContext *mcx, LogOp *op,
 								ConsoleError *error);
 
-/* What to tell an administrator about a revocation; static, or in mcx. */
-extern const char *certplan_notice(const CertificateOp *op, MemContext *mcx);
+/*
+ * Return what to tell an administrator about a revocation; the text is static,
+ * or in mcx.  Unless it is forced, returns NULL with the error set if the
+ * session would lock itself out, or if the issuer is unknown.
+ */
+extern const char *certplan_check_revocation(const CertificateOp *op,
+											 bool is_forced, MemContext *mcx,
+											 ConsoleError *error);
 
 #endif /* CONSOLE_CERTPLAN_H */
