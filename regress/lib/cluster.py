@@ -255,6 +255,21 @@ class Cluster:
             self.wait(lambda: getattr(member.status(), 'leader', 0), 'a leader at ' + member.name)
         return self
 
+    def start_with_long_timeouts(self):
+        """Start with an election timeout of 50 s, with which a request times out only after 30 s.
+
+        The first member has a short timeout until it has won the election and handed over to the second.
+        """
+        first = self[0]
+        for member in self:
+            member.args += ['--election-timeout=50000', '--heartbeat-interval=1000']
+        args, first.args = first.args, first.args[:-2] + ['--election-timeout=500']
+        self.start()
+        self.move_leader(self[1])
+        first.args = args
+        first.restart()
+        return self
+
     def stop(self):
         """Stop the running members side by side; returns their exit statuses."""
         members = self.running()

@@ -11,20 +11,6 @@ import claviger
 from cluster import Cluster, pb
 
 TAP = claviger.Tap()
-# No timer expires in this test.  A request ends after 30 s, so only an early election lets it succeed.
-PATIENT = ['--election-timeout=50000', '--heartbeat-interval=1000']
-
-
-def start(size):
-    """One member stands for election soon.  It hands over, and then becomes as patient as the others."""
-    cluster = Cluster(size, PATIENT, links=True)
-    first = cluster[0]
-    first.args = ['--election-timeout=500']
-    cluster.start()
-    cluster.move_leader(cluster[1])
-    first.args = PATIENT
-    first.restart()
-    return cluster
 
 
 def terms(cluster):
@@ -98,7 +84,8 @@ def leader_is_required(cluster):
 
 
 for size in (3, 5):
-    members = start(size)
+    # No timer expires in this test.  A request ends after 30 s, so only an early election lets it succeed.
+    members = Cluster(size, links=True).start_with_long_timeouts()
     no_elections(members)
     if size == 3:
         leader_is_required(members)

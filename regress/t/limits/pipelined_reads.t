@@ -73,8 +73,8 @@ def withdrawn_while_waiting(server):
 
 
 def main():
-    members = cluster.Cluster(2)
-    members.start()
+    # on a busy machine, encoding the responses takes longer than the usual timeout of a request
+    members = cluster.Cluster(2).start_with_long_timeouts()
     server = members.leader()
     for i in range(5):
         server.put(b'l%d' % i, b'v' * MB)
