@@ -467,7 +467,7 @@ change_revocation(Planner *p)
 
 	if (!certplan_make_entry(p->statement, p->mcx, &op, p->error))
 		return false;
-	if (op.kind == LOGOP_CERTIFICATE_REVOKE)
+	if (op.kind == LOGOP_CERTIFICATE_REVOKE && p->is_admin)
 	{
 		p->plan->notice = certplan_check_revocation(
 			&op.certificate, p->statement->is_forced, p->mcx, p->error);

@@ -19,7 +19,8 @@ extern bool certplan_make_entry(const Statement *s, MemContext *mcx, LogOp *op,
 /*
  * Return what to tell an administrator about a revocation; the text is static,
  * or in mcx.  Unless it is forced, returns NULL with the error set if the
- * session would lock itself out, or if the issuer is unknown.
+ * session would lock itself out, or if the issuer is unknown.  Both reveal who
+ * is connected, so only an administrator may see them.
  */
 extern const char *certplan_check_revocation(const CertificateOp *op,
 											 bool is_forced, MemContext *mcx,
