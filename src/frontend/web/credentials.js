@@ -2,14 +2,14 @@
  * credentials.js
  *    The dialogs that rotate and revoke passwords, tokens and certificates.
  *
- * None of them offers FORCE.  A statement that could lock out the last
- * administrator has to be typed.
+ * Only the dialog for certificates offers FORCE, which those of an intermediate
+ * CA need.  A statement that disables the last administrator has to be typed.
  */
 import {query, user} from './api.js';
 import {confirmChange, withPassword} from './change.js';
 import {el} from './dom.js';
 import {bytesOf, quote, quoteName} from './keyrange.js';
-import {field, literal, notice, passwordFields, plural, select, textInput, warnings} from './widgets.js';
+import {checkbox, field, literal, notice, passwordFields, plural, select, textInput, warnings} from './widgets.js';
 
 /* the table sessions keeps so many bytes of an issuer (common/certid.h) */
 const ISSUER_BYTES = 255;
@@ -93,6 +93,7 @@ export function revokeCertificate(session) {
 	const serial = textInput({value: session && asHexadecimal(session.certificate_serial)});
 	const isCut = bytesOf(session?.certificate_issuer ?? '').length >= ISSUER_BYTES;
 	const issuer = textInput({value: isCut ? '' : session?.certificate_issuer, placeholder: 'CN=Our CA'});
+	const force = checkbox('Revoke it even if the server does not know the issuer, or if it locks me out');
 
 	confirmChange({
 		title: 'Revoke a certificate',
@@ -101,9 +102,10 @@ export function revokeCertificate(session) {
 			field('Serial number', serial),
 			isCut && notice('info', 'The issuer name is truncated in the session list. Enter it in full.'),
 			field('Issuer', issuer, '“openssl x509 -noout -serial -issuer” prints both.'),
+			force,
 		],
 		make: () => serial.value && issuer.value ?
-			{sql: `REVOKE ${certificateText(serial.value, issuer.value)}`} : null,
+			{sql: `REVOKE ${certificateText(serial.value, issuer.value)}${force.control.checked ? ' FORCE' : ''}`} : null,
 		verb: 'Revoke',
 		isRemoval: true,
 	});
