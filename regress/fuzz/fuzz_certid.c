@@ -20,6 +20,7 @@ LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 	Buf serial = {0};
 	Buf written = {0};
 	Buf again = {0};
+	uint8_t fingerprint[CREDENTIAL_FINGERPRINT_BYTES];
 
 	if (certid_read_serial(text, &serial) != SERIAL_MALFORMED)
 	{
@@ -28,7 +29,7 @@ LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 			!bytes_equal(buf_bytes(&serial), buf_bytes(&again)))
 			abort();
 	}
-	(void) certid_names_match(text, certid_read_issuer(text));
+	certid_fingerprint(BYTES_EMPTY, certid_read_issuer(text), fingerprint);
 	if (revokedcert_load(NULL, BYTES_LITERAL("certificate/"), text) == NULL)
 		abort();
 	buf_free(&serial);

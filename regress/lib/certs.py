@@ -40,15 +40,19 @@ def openssl(*arguments, data=None):
 
 
 def make(stem, subject, issuer=None, serial=None, days=30, is_ca=False, extensions=()):
-    """Write STEM.crt, followed by its chain, and STEM.key; returns their paths.  issuer is an earlier result."""
+    """Write STEM.crt, followed by its chain, and STEM.key; returns their paths.  issuer is an earlier result.
+
+    The subject may have the attribute privateType, which readers of the certificate know only by its number.
+    """
     files = stem + '.crt', stem + '.key'
     extensions = ['basicConstraints=critical,CA:' + str(is_ca).upper(), 'subjectAltName=DNS:localhost,IP:127.0.0.1', *extensions]
     # Python 3.13 verifies certificates strictly by RFC 5280
     extensions += ['keyUsage=critical,keyCertSign,cRLSign'] * is_ca
-    subprocess.run(['openssl', 'req', '-config', '/dev/null', '-x509', *_NEW_KEY, '-utf8', '-subj', subject, '-days', str(days),
+    subprocess.run(['openssl', 'req', '-config', '/dev/stdin', '-x509', *_NEW_KEY, '-utf8', '-subj', subject, '-days', str(days),
                     '-out', files[0], '-keyout', files[1], *('-addext=' + text for text in extensions),
                     *(['-CA', issuer[0], '-CAkey', issuer[1]] if issuer else []),
-                    *(['-set_serial', str(serial)] if serial is not None else [])], check=True, capture_output=True)
+                    *(['-set_serial', str(serial)] if serial is not None else [])],
+                   input=b'oid_section = oids\n[oids]\nprivateType = 1.3.6.1.4.1.32473.1\n', check=True, capture_output=True)
     if issuer:
         with open(files[0], 'a') as file, open(issuer[0]) as chain:
             file.write(chain.read())

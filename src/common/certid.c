@@ -131,18 +131,6 @@ certid_read_issuer(Bytes text)
 	return is_name ? text : BYTES_EMPTY;
 }
 
-/* Compare the canonical forms of two names. */
-bool
-certid_names_match(Bytes a, Bytes b)
-{
-	uint8_t of_a[CREDENTIAL_FINGERPRINT_BYTES];
-	uint8_t of_b[CREDENTIAL_FINGERPRINT_BYTES];
-
-	certid_fingerprint(BYTES_EMPTY, a, of_a);
-	certid_fingerprint(BYTES_EMPTY, b, of_b);
-	return memcmp(of_a, of_b, sizeof(of_a)) == 0;
-}
-
 /* SHA-256 of the serial number and the canonical form of the issuer. */
 void
 certid_fingerprint(Bytes serial, Bytes issuer,

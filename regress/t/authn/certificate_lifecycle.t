@@ -40,7 +40,9 @@ def make(subject, issuer=None, **more):
     return certs.make(os.path.join(claviger._tmp, str(number)), subject, issuer, **{'serial': number, **more})
 
 
-CA = make('/O=Acme, Inc./CN=Bob\'s CA', is_ca=True)
+# longer than the table certificates shows, and with an attribute that OpenSSL does not know
+CA_NAME = "/O=Acme, Inc./OU=%s/privateType=%s/CN=Bob's CA" % ('u' * 50, 'v' * 50)
+CA = make(CA_NAME, is_ca=True)
 SERVER = make('/CN=server', CA)
 BYSTANDER = make('/CN=alice', CA)
 
@@ -275,6 +277,14 @@ def test_unknown_issuer():
     TAP.equal(C[0].ask('SELECT * FROM revoked_certificates'), listed, 'a refused revocation adds no row to revoked_certificates')
     TAP.equal((C[0].admits(files), ctl('revoke', '--force', files[0], '--', '-h', C[0].dir, '-p', '5432')[0], C[0].admits(files)),
               (True, 0, False), 'clav_ctl revoke --force revokes a certificate from an intermediate CA')
+    run("REVOKE CERTIFICATE SERIAL '1' ISSUER 'CN=typo' FORCE")
+    TAP.like(str(C[0].ask("REVOKE CERTIFICATE SERIAL '1' ISSUER 'CN=typo'")), 'issuer was not found',
+             'an earlier revocation does not confirm its issuer')
+    files = make('/CN=alice', CA)
+    TAP.like(str(C[0].ask("REVOKE CERTIFICATE SERIAL '0x%s' ISSUER $$%s$$" % (serial(files), openssl(files, '-issuer', '-nameopt', 'RFC2253')))),
+             'issuer was not found', 'REVOKE CERTIFICATE refuses a trusted issuer whose attribute is in hexadecimal, which would match nothing')
+    TAP.equal((ctl('revoke', files[0], '--', '-h', C[0].dir, '-p', '5432')[0], C[0].admits(files)), (0, False),
+              'clav_ctl revoke needs no --force for a trusted CA with a long and unusual name')
 
 
 def ctl(*arguments):
@@ -311,7 +321,7 @@ def test_audit():
 
 
 def test_subject_of_ca():
-    files = make('/O=Acme, Inc./CN=Bob\'s CA', CA, extensions=['authorityKeyIdentifier=none', 'subjectKeyIdentifier=none'])
+    files = make(CA_NAME, CA, extensions=['authorityKeyIdentifier=none', 'subjectKeyIdentifier=none'])
     TAP.ok(not C[0].admits(files) and wait_until(lambda: 'same subject as its CA' in C[0].log_text()),
            "a certificate with its CA's subject is rejected, and the log says why")
     TAP.like(claviger.run(*C[0].command(), '--check', '--cert-file=' + files[0], '--key-file=' + files[1])[1],

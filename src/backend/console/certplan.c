@@ -58,17 +58,19 @@ certplan_make_entry(const Statement *s, MemContext *mcx, LogOp *op,
 	return true;
 }
 
-/* Find out whether this member knows the certificate, or at least its issuer.
- */
+/* Refuse a doubtful revocation, or say how much of it could be confirmed. */
 const char *
 certplan_check_revocation(const CertificateOp *op, bool is_forced,
 						  MemContext *mcx, ConsoleError *error)
 {
+	const bool is_trusted = is_trusted_ca(op->issuer, mcx);
 	const bool is_revoked =
 		revokedcert_find(store_pin(), op->fingerprint) != NULL;
 	unsigned nconnections = 0;
 
 	store_unpin();
+	for (int slot = 0; slot < (int) control_slots_used(); slot++)
+		nconnections += is_used_by(slot, op);
 	if (!is_forced && is_used_by(control_own_slot(), op))
 	{
 		(void) console_fail(
@@ -79,25 +81,25 @@ certplan_check_revocation(const CertificateOp *op, bool is_forced,
 			"Connect with another certificate or through the Unix socket, or add FORCE.");
 		return NULL;
 	}
+	if (!is_forced && !is_trusted && nconnections == 0)
+	{
+		(void) console_fail(
+			error, "42704",
+			"the issuer was not found in trusted_ca_file, and no client of this member is using the certificate");
+		strcpy(
+			error->hint,
+			"Check the spelling.  If the issuer is an intermediate CA, add FORCE, or give the certificate's file to clav_ctl revoke --force.  Certificates of members are revoked with peer_crl_file.");
+		return NULL;
+	}
 	if (is_revoked)
 		return "the certificate was already revoked";
-	for (int slot = 0; slot < (int) control_slots_used(); slot++)
-		nconnections += is_used_by(slot, op);
 	if (nconnections > 0)
 		return mcx_printf(
 			mcx, "the certificate was in use by %u connection%s on this member",
 			nconnections, nconnections == 1 ? "" : "s");
-	if (is_trusted_ca(op->issuer, mcx))
+	if (is_trusted)
 		return "no client of this member is using the certificate, so the serial number could not be checked";
-	if (is_forced)
-		return "no client of this member is using the certificate, so neither its issuer nor its serial number could be checked";
-	(void) console_fail(
-		error, "42704",
-		"the issuer was not found in trusted_ca_file, and no client of this member is using the certificate");
-	strcpy(
-		error->hint,
-		"Spell the issuer as openssl x509 -issuer -nameopt RFC2253 prints it.  If it is an intermediate CA, add FORCE, or --force for clav_ctl revoke.  Use peer_crl_file to revoke member certificates.");
-	return NULL;
+	return "no client of this member is using the certificate, so neither its issuer nor its serial number could be checked";
 }
 
 /*
@@ -158,16 +160,16 @@ static bool
 is_trusted_ca(Bytes name, MemContext *mcx)
 {
 	CertExpiry *known = mcx_alloc0(mcx, sizeof(*known));
+	uint8_t digest[CREDENTIAL_FINGERPRINT_BYTES];
 
+	certid_fingerprint(BYTES_EMPTY, name, digest);
 	expiry_read(known);
 	for (uint32_t i = 0; i < known->n; i++)
 	{
 		const ValidityDate *date = &known->dates[i];
 
-		/* a subject that was cut must not confirm an issuer copied from it */
 		if (strcmp(date->setting, "trusted_ca_file") == 0 &&
-			strlen(date->subject) < sizeof(date->subject) - 1 &&
-			certid_names_match(name, bytes_from_cstr(date->subject)))
+			memcmp(date->subject_digest, digest, sizeof(digest)) == 0)
 			return true;
 	}
 	return false;

@@ -78,13 +78,11 @@ extern void certid_put_serial(Buf *out, Bytes serial);
  */
 extern Bytes certid_read_issuer(Bytes text);
 
-/* Do two spellings stand for the same distinguished name? */
-extern bool certid_names_match(Bytes a, Bytes b);
-
 /*
  * Compute the digest by which a certificate is revoked, from a result of
  * certid_read_serial() and any spelling of the issuer.  Fingerprints are
- * stored, so the computation must never change.
+ * stored, so the computation must never change.  With an empty serial number,
+ * the digest identifies the name alone.
  */
 extern void certid_fingerprint(
 	Bytes serial, Bytes issuer,

@@ -36,6 +36,7 @@
 #include "utils/mmgr.h"
 
 /* this layer and below */
+#include "net/tls/certinfo.h"
 #include "net/tls/certmake.h"
 #include "net/tls/remotekey.h"
 #include "tls_internal.h"
@@ -829,12 +830,14 @@ static void
 note_date(TlsJob *job, ValidityDate *date, const X509_NAME *subject,
 		  const ASN1_TIME *from, const ASN1_TIME *until)
 {
-	BIO *text = BIO_new(BIO_s_mem());
+	Buf text = {0};
 
-	if (text != NULL &&
-		X509_NAME_print_ex(text, subject, 0, XN_FLAG_RFC2253) >= 0)
-		(void) BIO_read(text, date->subject, sizeof(date->subject) - 1);
-	BIO_free(text);
+	certinfo_put_name(subject, &text);
+	certid_fingerprint(BYTES_EMPTY, buf_bytes(&text), date->subject_digest);
+	buf_put_u8(&text, '\0');
+	snprintf(date->subject, sizeof(date->subject), "%.*s",
+			 (int) sizeof(date->subject) - 1, (const char *) text.data);
+	buf_free(&text);
 	date->from_s = seconds_of(from);
 	date->until_s = seconds_of(until);
 	expiry_add(job->validity, date);

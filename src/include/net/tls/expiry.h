@@ -12,6 +12,7 @@
 #include <stddef.h>
 #include <stdint.h>
 
+#include "common/identity.h"
 #include "storage/ipc/control.h"
 
 /* if there are more, certificates of trusted_ca_file are left out */
@@ -22,6 +23,8 @@ typedef struct ValidityDate
 	char setting[24];  /* the setting that names the file */
 	char subject[128]; /* RFC 2253, cut; of a list: its CA */
 	char serial[44];   /* hexadecimal; of a list: empty */
+	/* certid_fingerprint() of the whole subject, without a serial number */
+	uint8_t subject_digest[CREDENTIAL_FINGERPRINT_BYTES];
 	bool is_list;
 	bool is_early;	/* the log has a warning: not valid yet */
 	uint8_t warned; /* how many limits the log has warned of */
