@@ -280,6 +280,8 @@ def test_unknown_issuer():
     run("REVOKE CERTIFICATE SERIAL '1' ISSUER 'CN=typo' FORCE")
     TAP.like(str(C[0].ask("REVOKE CERTIFICATE SERIAL '1' ISSUER 'CN=typo'")), 'issuer was not found',
              'an earlier revocation does not confirm its issuer')
+    TAP.like(ctl('revoke', files[0], '--', '-h', C[0].dir, '-p', '5432')[1], 'already listed',
+             'the refusal of a repeated revocation says that the certificate is already listed')
     files = make('/CN=alice', CA)
     TAP.like(str(C[0].ask("REVOKE CERTIFICATE SERIAL '0x%s' ISSUER $$%s$$" % (serial(files), openssl(files, '-issuer', '-nameopt', 'RFC2253')))),
              'issuer was not found', 'REVOKE CERTIFICATE refuses a trusted issuer whose attribute is in hexadecimal, which would match nothing')

@@ -86,6 +86,10 @@ certplan_check_revocation(const CertificateOp *op, bool is_forced,
 		(void) console_fail(
 			error, "42704",
 			"the issuer was not found in trusted_ca_file, and no client of this member is using the certificate");
+		if (is_revoked)
+			strcpy(
+				error->detail,
+				"This serial number and issuer are already listed in revoked_certificates.");
 		strcpy(
 			error->hint,
 			"Check the spelling.  If the issuer is an intermediate CA, add FORCE, or give the certificate's file to clav_ctl revoke --force.  Certificates of members are revoked with peer_crl_file.");
