@@ -31,7 +31,7 @@ WITHOUT_EFFECT = {
     'REVOKE_KEYS': ["REVOKE WRITE ON KEY 'k' FROM app", "REVOKE READ ON PREFIX 'k' FROM app", "REVOKE READ ON KEY 'k' FROM ann"],
     'REVOKE_TOKEN': ["REVOKE TOKEN '%s'" % ('a' * 64), "REVOKE TOKEN SECRET 'password'",
                      "REVOKE TOKEN SECRET 'eyJhbGciOiJFUzI1NiJ9.eyJpYXQiOjd9.AAAA'"],
-    'REVOKE_CERTIFICATE': [SERIAL % ('REVOKE', 'FFFF')],
+    'REVOKE_CERTIFICATE': [SERIAL % ('REVOKE', 'FFFF'), SERIAL % ('REVOKE', 'FFFF') + ' FORCE'],
     'REINSTATE_CERTIFICATE': [SERIAL % ('REINSTATE', 'EEEE')],
     'KILL_SESSION': ['KILL SESSION 1', "KILL SESSION '1-1-1'"],
     'DISCARD_USAGE': ['DISCARD USAGE FOR USER nobody'],
@@ -74,7 +74,7 @@ def test_options():
 
 def revoked_by(text):
     """The number that this spelling revokes, or None if it is rejected."""
-    if ROOT.error(SERIAL % ('REVOKE', text)):
+    if ROOT.error(SERIAL % ('REVOKE', text) + ' FORCE'):
         return None
     number = int(ROOT.value("SELECT serial FROM revoked_certificates WHERE serial <> 'FFFF'"), 16)
     statement = ROOT.value('SELECT statement FROM permission_history ORDER BY number DESC LIMIT 1')
@@ -109,8 +109,8 @@ def test_serials():
 def test_files():
     ca = certs.make(path('ca'), '/CN=ca', is_ca=True)
     one, two = (open(certs.make(path(str(number)), '/CN=ann', ca, serial=number)[0]).read() for number in (0x1000, 0x1001))
-    revoke = lambda text: claviger.run(os.path.join(claviger.BINDIR, 'clav_ctl'), 'revoke', write('revoked.crt', text), '--', '-h', SERVER.dir,
-                                       '-p', str(SERVER.console_port), env=dict(os.environ, CLAVIGER_PASSWORD='root'))[0]
+    revoke = lambda text: claviger.run(os.path.join(claviger.BINDIR, 'clav_ctl'), 'revoke', '--force', write('revoked.crt', text), '--',
+                                       '-h', SERVER.dir, '-p', str(SERVER.console_port), env=dict(os.environ, CLAVIGER_PASSWORD='root'))[0]
     listed = lambda: ROOT.ask("SELECT serial FROM revoked_certificates WHERE serial <> 'FFFF'")
     TAP.equal((revoke(one + two), listed()), (1, []), 'clav_ctl revoke rejects a file with two client certificates')
     TAP.equal((revoke(one + open(ca[0]).read()), listed()), (0, [['1000']]),
