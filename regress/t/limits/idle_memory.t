@@ -12,7 +12,10 @@ sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), '..'
 import claviger
 
 TAP = claviger.Tap()
-MAX_KB = 240        # about 190 with heapholes.c, 270 to 310 without
+# The sizes depend on the libraries, so the limit is a share of the size without heapholes.c.  About 0.7 is usual.
+MAX_SHARE = 0.8
+# heapholes.c leaves a heap alone that has this much free space
+NO_FILLING = {'GLIBC_TUNABLES': 'glibc.malloc.top_pad=%d' % (8 << 20)}
 
 
 def heap_kb(pid, field):
@@ -44,16 +47,19 @@ def main():
         sys.exit(0)
     ca = claviger.make_certificates(claviger._tmp)
     # the sandbox hides a backend's memory from other processes
-    server = claviger.Server(args=['--cert-file', claviger._tmp + '/server.crt', '--key-file',
-                                   claviger._tmp + '/server.key', '--backend-sandbox=false'], tls=True).start()
+    args = ['--cert-file', claviger._tmp + '/server.crt', '--key-file', claviger._tmp + '/server.key', '--backend-sandbox=false']
+    server = claviger.Server(args=args, env=NO_FILLING, tls=True).start()
+    max_kb = MAX_SHARE * backend_kb(server, ca)
+    server.stop()
+    server = claviger.Server(args=args, tls=True).start()
     kb = backend_kb(server, ca)
-    TAP.ok(0 < kb <= MAX_KB, 'a backend has a small heap of its own: %d kB' % kb)
+    TAP.ok(0 < kb <= max_kb, 'a backend has a small heap of its own: %d of at most %d kB' % (kb, max_kb))
     # The heap settles in a few large steps, whose time depends on its layout.  A leak shows in each round.
     first, second, third = (reload_often(server, ca) for _ in range(3))
     grown = min(second - first, third - second)
     TAP.ok(grown <= 280, "reloads hardly grow the postmaster's heap: %d kB" % grown)
     kb = backend_kb(server, ca)
-    TAP.ok(0 < kb <= MAX_KB, 'a backend has a small heap after reloads: %d kB' % kb)
+    TAP.ok(0 < kb <= max_kb, 'a backend has a small heap after reloads: %d of at most %d kB' % (kb, max_kb))
     TAP.equal(server.stop(), 0, 'the server shuts down cleanly')
 
 
