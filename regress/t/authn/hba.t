@@ -17,6 +17,8 @@ from faults import auth, get, put, token_of, wait_for
 from watching import Stream
 
 TAP = claviger.Tap()
+# removed from the environment, because clav_ctl would warn that it is not a setting
+IS_LONG = bool(os.environ.pop('CLAVIGER_LONG', None))
 FAILED = 'etcdserver: authentication failed, invalid user ID or password'
 INVALID = 'etcdserver: invalid auth token'
 NO_USER = 'etcdserver: user name is empty'
@@ -36,7 +38,7 @@ def test_passwords_and_tokens(server):
 
     TAP.equal(set_rules(server, 'host root all password\nhost all 10.0.0.0/8 password\n'), None,
               'the server reloads rules that admit only root from this address')
-    TAP.ok(watch.ended(1 if os.environ.get('CLAVIGER_LONG') else 20), 'a watch is terminated when no rule matches its user any more')
+    TAP.ok(watch.ended(1 if IS_LONG else 20), 'a watch is terminated when no rule matches its user any more')
     TAP.equal(text_of(lambda: put(client, b'a', b'x')), INVALID,
               'an existing token is rejected when no rule matches its user')
     TAP.equal(text_of(lambda: token_of(server, 'alice', 'alice')), FAILED, 'a login fails when no rule matches its user')
