@@ -87,7 +87,8 @@ def test_deleted_prefix():
     fetch, restore = blocks('If the history has been compacted')
     must(f'{AS_BILLING} del --prefix /billing/')
     revision = re.search(r'(\d+) \|.*\| billing ', must(find))[1]
-    check('the deletion is previewed and undone', f'REVISION={revision}\n{preview}{undo}', 'dry run.*\n/billing/rate\n')
+    check('the deletion is previewed and undone', f'REVISION={revision}\n{preview}{undo}',
+          r'total +\| 4 created, 0 updated.*\n/billing/rate\n')
     check_cluster('the keys are back')
 
     must(f'{AS_BILLING} del --prefix /billing/')
