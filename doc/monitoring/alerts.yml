@@ -187,6 +187,14 @@ groups:
           summary: "{{ $labels.instance }} is rejecting writes for lack of memory."
           runbook: monitoring.md#clavigermemoryfull
 
+      - alert: ClavigerMemberSetAside
+        expr: claviger_member_set_aside == 1
+        for: 1m
+        labels: {severity: critical}
+        annotations:
+          summary: "{{ $labels.instance }} is set aside for lack of disk space or memory."
+          runbook: monitoring.md#clavigermembersetaside
+
       - alert: ClavigerDiskLow
         expr: claviger_disk_free_bytes / claviger_disk_size_bytes < 0.1
         for: 5m

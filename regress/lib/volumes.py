@@ -115,6 +115,11 @@ def is_short(member):
     return log.rfind('is nearly full') > log.rfind('has enough free space again')
 
 
+def is_set_aside(member):
+    """Also true while the member catches up afterwards."""
+    return member.state() == 'set aside'
+
+
 def free_space(member, **keys):
     """Delete, compact and defragment."""
     revision = member.call('KV/DeleteRange', **(keys or ALL)).header.revision

@@ -110,9 +110,14 @@ def test_quota():
 def test_disk():
     investigate, defragment, disarm = blocks('A full disk')
     kv2.run('cat /dev/zero >/var/lib/claviger/foreign')
-    soon('a full volume stops writes', f'etcdctl put /other x 2>&1 | grep "{NO_SPACE}"')
+    kv2.soon('a member with a full volume is set aside', 'journalctl -u claviger | grep "this member is set aside"')
+    check('the other members accept writes', 'etcdctl put /other x', 'OK')
+    kv3.run('cat /dev/zero >/var/lib/claviger/foreign')
+    soon('a second full volume stops writes', f'etcdctl put /other x 2>&1 | grep "{NO_SPACE}"')
     check('the volume and the file are found', investigate, 'NOSPACE.*100%.*/foreign')
-    kv2.must('rm /var/lib/claviger/foreign')
+    for system in kv2, kv3:
+        system.must('rm /var/lib/claviger/foreign')
+    soon('all members are healthy again', 'etcdctl endpoint health')
     check('the members are defragmented', defragment, '(Finished defragmenting.*){3}')
     kv2.soon('the member has room', 'journalctl -u claviger | grep "has enough free space again"')
     check('writes resume', f'{disarm}{AS_BILLING} put /billing/large y', 'OK')
@@ -159,7 +164,8 @@ def test_master_key():
 
 
 with hosts() as (admin, kv1, kv2, kv3, _):
-    kv2.must('mount -t tmpfs -o size=512m,mode=700,uid=$(id -u claviger),gid=$(id -g claviger) data /var/lib/claviger')
+    for system in kv2, kv3:
+        system.must('mount -t tmpfs -o size=512m,mode=700,uid=$(id -u claviger),gid=$(id -g claviger) data /var/lib/claviger')
     must(f'{INIT.rstrip()}{OPTIONS}{START}{SNAPSHOTS}{APPLICATIONS}mv /srv/claviger/recovery.key .; {AS_BILLING} put /billing/rate 1.5')
     test_password()
     test_token()

@@ -1,7 +1,7 @@
 #!/usr/bin/python3
 """A member refuses writes before its volume is full, and survives a volume that another program fills.
 
-small_volumes.t has larger cases, and disk_damage.t those without a reserve.
+small_volumes.t has larger cases, cluster/step_aside.t those in which a minority is full, and disk_damage.t those without a reserve.
 """
 import os
 import re
@@ -29,7 +29,7 @@ with volumes.mounted(one, 128):
     user = volumes.add_user(one)
     written = volumes.write(one, 200000)
     TAP.equal(members.wait(lambda: volumes.alarms(one), 'the alarm'), [one.id], 'a small volume raises NOSPACE')
-    TAP.ok(claviger.wait_until(lambda: re.search('is nearly full.*MiB are free.*alarm disarm', one.log_text())),
+    TAP.ok(claviger.wait_until(lambda: re.search('is nearly full.*MiB are free(?s:.*)raising alarm NOSPACE.*alarm disarm', one.log_text())),
            'the log reports the nearly full volume and how to clear the alarm')
     TAP.equal(['space exceeded' in volumes.error_of(one.call, 'KV/Txn', token=token, compare=[{'key': b'k/', 'target': 'VALUE', 'value': bytes(size)}],
                                                     success=[{'request_delete_range': {'key': b'k/'}}])
@@ -70,7 +70,7 @@ with volumes.mounted(one, 32):
     TAP.equal((volumes.write(one, MIB, 1), volumes.reserve(one)), (1, 0),
               'writes succeed on a tiny volume with disk_reserve off')
 
-members = Cluster(3)
+members = Cluster(2)
 members.start()
 short = members.followers()[0]
 short.stop()
@@ -80,8 +80,8 @@ with volumes.mounted(short, 32, subdirectory='log') as directory:
     TAP.ok(volumes.reserve(short, 'log') > 0, 'a log on its own volume has its own reserve')
     filler = volumes.fill(directory)
     TAP.equal(members.wait(lambda: volumes.alarms(other), 'the alarm'), [short.id],
-              'a follower with a full log volume raises NOSPACE')
-    TAP.equal(volumes.write(other, 100, 1), 0, "the other members reject writes while a follower's volume is full")
+              'a follower with a full log volume raises NOSPACE if the quorum needs it')
+    TAP.equal(volumes.write(other, 100, 1), 0, "the leader rejects writes while the volume of its only follower is full")
     volumes.disarm(other)
     TAP.ok(claviger.wait_until(lambda: volumes.alarms(other)),
            'a cleared NOSPACE alarm returns while the volume is still full')

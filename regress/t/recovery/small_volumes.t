@@ -84,9 +84,9 @@ def burst_in_cluster():
 
 
 def absent_voter():
-    with started(3, 400) as members:
+    with started(3, 600) as members:
         leader, absent = members.leader(), members.followers()[0]
-        volumes.write(leader, 100000, 150 * MIB)
+        volumes.write(leader, 100000, 250 * MIB)
         members.wait_applied()
         absent.stop()
         volumes.write(leader, 100000, 70 * MIB)
@@ -94,21 +94,14 @@ def absent_voter():
 
 
 def lost_voter():
-    with started(3, 400, '--election-timeout=300', '--heartbeat-interval=50') as members:
+    with started(3, 400) as members:
         members.followers()[0].stop()
         one = members.leader()
-        volumes.write(one, MIB)
-        members.wait(lambda: volumes.alarms(one), 'the alarm')
-
-        def has_trimmed():
-            volumes.disarm(one)
-            one.call('KV/DeleteRange', key=b'none')
-            for member in members.running():
-                member.call('Maintenance/Defragment')
-            time.sleep(2)
-            return all(shutil.disk_usage(member.data).free > 64 * MIB for member in members.running())
-        members.wait(has_trimmed, 'shorter logs', 200)
-        TAP.ok(volumes.resumes(one), 'the log is not kept for a voter that stays away')
+        for _ in range(20):
+            volumes.write(one, MIB, 30 * MIB)
+            one.call('KV/Compact', 300, revision=one.call('KV/DeleteRange', **volumes.ALL).header.revision, physical=True)
+        TAP.ok(not any('is nearly full' in member.log_text() for member in members),
+               'the log that is kept for an absent voter never makes the other members short of space')
 
 
 def short_learner():
@@ -116,12 +109,26 @@ def short_learner():
         learner = members.add(learner=True)
         with volumes.mounted(learner, 200):
             volumes.fill(learner.start().data)
-            members.wait(lambda: volumes.is_short(learner), 'the shortage')
-            time.sleep(3)
-            TAP.equal(volumes.alarms(members[0]), [], 'a learner with a full volume raises no alarm')
+            members.wait(lambda: volumes.is_set_aside(learner), 'the learner to step aside')
+            TAP.equal((volumes.write(members[0], MIB, 100 * MIB), volumes.alarms(members[0])), (100, []),
+                      'a learner with a full volume neither stops the writes nor raises an alarm')
 
 
-for case in (burst, burst_in_cluster, absent_voter, lost_voter, short_learner):
+def needed_without_room():
+    with started(3, 400) as members:
+        leader, (full, other) = members.leader(), members.followers()
+        filler = volumes.fill(full.data)
+        members.wait(lambda: volumes.is_set_aside(full), 'the member to step aside')
+        written = volumes.write(leader, MIB, 60 * MIB)
+        other.stop()
+        members.wait(lambda: 'receives the log again' in leader.log_text(), 'the leader to need the full member')
+        TAP.ok(volumes.error_of(leader.put, 'a', '1', timeout=20), 'a member that cannot store what it has missed gives no quorum')
+        os.unlink(filler)
+        full.wait_ready()
+        TAP.equal(volumes.count(full), written, 'that member survives, and catches up once it has room')
+
+
+for case in (burst, burst_in_cluster, absent_voter, lost_voter, short_learner, needed_without_room):
     if re.search(os.environ.get('ONLY', ''), case.__name__):
         case()
 trial(1, DISK, 1024, 4200, 'quota')

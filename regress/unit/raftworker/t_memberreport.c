@@ -30,6 +30,7 @@ test_later_release(void **state)
 {
 	Buf frame = {0};
 	MemberReport report;
+	size_t old_len;
 
 	buf_put_u16(&frame, 9);
 	buf_put_u8(&frame, true);
@@ -41,8 +42,27 @@ test_later_release(void **state)
 	buf_put_u8(&frame, 2);
 	for (size_t len = 0; len < frame.len; len++)
 		assert_false(memberreport_decode(bytes_make(frame.data, len), &report));
+	/* the report of release 1.1 ends here */
+	assert_true(memberreport_decode(buf_bytes(&frame), &report));
+	assert_int_equal(report.space.resources.disk, DISK_UNKNOWN);
+	old_len = frame.len;
+	buf_put_u8(&frame, 3);
+	buf_put_u8(&frame, true);
+	for (uint64_t size = 10; size <= 30; size += 10)
+		buf_put_u64(&frame, size);
+	buf_put_u8(&frame, true);
+	buf_put_u8(&frame, 1);
+	buf_put_u64(&frame, 77);
+	for (size_t len = old_len + 1; len < frame.len; len++)
+		assert_false(memberreport_decode(bytes_make(frame.data, len), &report));
 	buf_put_u64(&frame, 0);
 	assert_true(memberreport_decode(buf_bytes(&frame), &report));
+	assert_int_equal(report.space.resources.disk, DISK_PLENTY);
+	assert_int_equal(report.space.resources.memory_capacity, 10);
+	assert_int_equal(report.space.resources.data_bytes, 20);
+	assert_int_equal(report.space.resources.tables_bytes, 30);
+	assert_int_equal(report.space.naside, 1);
+	assert_int_equal(report.space.aside[0], 77);
 	assert_int_equal(report.encryption, MEMBER_ENCRYPTION_ON);
 	assert_int_equal(report.newest_format, 9);
 	assert_true(report.is_new);

@@ -198,11 +198,11 @@ conn_take_transcript(Conn *conn)
 }
 
 void
-conn_offer_only_http1(Conn *conn)
+conn_prefer_http1(Conn *conn, bool allows_h2)
 {
 	Assert(conn->is_tls && !conn->is_established);
 	if (!conn->is_broken)
-		tls_session_offer_only_http1(conn->ssl);
+		tls_session_prefer_http1(conn->ssl, allows_h2);
 }
 
 /* Require the server's certificate to name this host, which is copied. */

@@ -21,7 +21,9 @@
  * between STARTING and RUNNING, and so does a new member with the wrong access
  * policy (raftworker/memberstatus.c).  There only the ports for metrics are
  * served, so that a liveness probe does not end a member whose vote the others
- * need.
+ * need.  A member that is set aside (raftworker/stepaside.c) returns from
+ * RUNNING to WAITING.  It accepts connections on all ports, so that its probes
+ * respond and its clients are turned away at once (session/backend.c).
  *
  * When a backend dies, only its own connection ends, and the postmaster frees
  * its slot.  When the raft worker dies, the postmaster stops all backends,
@@ -191,6 +193,8 @@ static bool is_admitting(void);
 static void check_worker_ready(void);
 static void note_waiting(void);
 static void note_policy_mismatch(void);
+static bool is_set_aside(void);
+static void note_set_aside(void);
 static void watch_worker(void);
 static void publish_health(void);
 static void report_listeners(void);
@@ -769,13 +773,15 @@ run_loop(void)
 		}
 		if (state == PM_STARTING || is_admitting())
 			stop_if_removed();
+		if (state == PM_RUNNING && is_set_aside())
+			note_set_aside();
 		if (state == PM_STARTING || state == PM_WAITING)
 			check_worker_ready();
 		if (state == PM_RUNNING)
 			startwarn_check_listeners(listeners, nclients);
 		if (is_admitting())
 		{
-			admission_work(state == PM_RUNNING);
+			admission_work(state == PM_RUNNING || is_set_aside());
 			auxproc_start_due();
 			auxproc_check_progress();
 			if (tlsreload_on_timer())
@@ -889,6 +895,11 @@ note_waiting(void)
 	int64_t now_ms = clock_monotonic_ms();
 	bool is_waiting;
 
+	if (is_set_aside())
+	{
+		note_set_aside();
+		return;
+	}
 	if (atomic_load(&status->has_policy_mismatch))
 	{
 		note_policy_mismatch();
@@ -919,6 +930,26 @@ note_policy_mismatch(void)
 	publish_state(PIDFILE_MISMATCH);
 	set_state(PM_WAITING);
 	sdnotify_policy_mismatch();
+}
+
+/* The raft worker sets is_ready before it clears the other flag. */
+static bool
+is_set_aside(void)
+{
+	return !atomic_load(&raftstatus_get()->is_ready) &&
+		   atomic_load(&raftstatus_get()->is_set_aside);
+}
+
+/* End the clients' connections, so that the clients move to other members. */
+static void
+note_set_aside(void)
+{
+	if (strcmp(pidfile.state, PIDFILE_ASIDE) == 0)
+		return;
+	pmchild_signal_clients(SIGINT);
+	publish_state(PIDFILE_ASIDE);
+	set_state(PM_WAITING);
+	sdnotify_set_aside();
 }
 
 /*

@@ -52,6 +52,13 @@ sdnotify_policy_mismatch(void)
 }
 
 void
+sdnotify_set_aside(void)
+{
+	tell(
+		"STATUS=Serving no clients: set aside for lack of disk space or memory");
+}
+
+void
 sdnotify_starting_over(void)
 {
 	tell("STATUS=Starting over from disk");

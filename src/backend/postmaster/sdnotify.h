@@ -15,6 +15,7 @@ extern void sdnotify_ready(void);
 /* the data is loaded, but the cluster has no leader */
 extern void sdnotify_waiting(void);
 extern void sdnotify_policy_mismatch(void);
+extern void sdnotify_set_aside(void);
 /* the raft worker has died, and all starts over from disk */
 extern void sdnotify_starting_over(void);
 extern void sdnotify_stopping(void);

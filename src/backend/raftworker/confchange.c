@@ -151,7 +151,7 @@ confchange_is_disputed(void)
 	return false;
 }
 
-/* Chooses the connected voter with the longest log. */
+/* Chooses the connected voter with the longest log that is not set aside. */
 bool
 confchange_hand_over(void)
 {
@@ -166,6 +166,7 @@ confchange_hand_over(void)
 
 		if (id != consensus->own_id && newest.members[i].role == MEMBER_VOTER &&
 			state_of(id) == PEER_CONNECTED && member_find(v, id) != NULL &&
+			!replicate_is_withheld(id) &&
 			engine_match_index(engine, id) > engine_match_index(engine, best))
 			best = id;
 	}

@@ -159,6 +159,16 @@ consensus_begin_serving(void)
 	(void) INJECTION_POINT("consensus-before-ready");
 	atomic_store(&raftstatus_get()->ready_index, applythread_applied());
 	atomic_store(&raftstatus_get()->is_ready, true);
+	atomic_store(&raftstatus_get()->is_set_aside, false);
+}
+
+/* A read that is under way must come back before the next one can begin. */
+void
+consensus_stop_serving(void)
+{
+	atomic_store(&raftstatus_get()->is_ready, false);
+	if (me.startup_phase != STARTUP_READING)
+		me.startup_phase = STARTUP_MUST_READ;
 }
 
 bool
@@ -310,7 +320,8 @@ respond(const NodeResponse *a)
 
 	if (a->waiter.slot == OWN_READ)
 	{
-		if (a->outcome != OUTCOME_READ && consensus->leader_id == 0)
+		if (a->outcome != OUTCOME_READ && consensus->leader_id == 0 &&
+			!atomic_load(&raftstatus_get()->is_set_aside))
 			elog_warning(
 				"no leader yet: this member will serve clients once it can reach a majority of the members");
 		me.startup_phase =

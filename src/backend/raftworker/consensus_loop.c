@@ -113,7 +113,9 @@ consensus_run(void)
 		wait_for_events(has_more || consensus_has_written());
 		atomic_fetch_add(&raftstatus_get()->consensus_iterations, 1);
 		take_results();
-		diskalarm_work(submission_unapplied_load().bytes);
+		diskalarm_measure(submission_unapplied_load().bytes);
+		stepaside_work();
+		diskalarm_work(stepaside_can_spare_disk());
 		submission_take(&has_more);
 		if (consensus_has_written())
 			take_results();
@@ -129,8 +131,8 @@ consensus_run(void)
 		corrupt_check_work();
 		if (repair_is_marked() && !consensus->is_stopping)
 			begin_stop();
-		if (!repair_is_marked() && consensus_advance_startup() &&
-			memberstatus_may_serve())
+		if (!repair_is_marked() && !stepaside_is_aside() &&
+			consensus_advance_startup() && memberstatus_may_serve())
 			consensus_begin_serving();
 		end_iteration();
 		if (snapshot_receive_is_over() && !consensus->is_stopping)

@@ -1,11 +1,12 @@
 /*
  * diskalarm.c
- *    Raises the alarm NOSPACE when a volume of this member is nearly full.
+ *    Tells how much room this member has, and raises the alarm NOSPACE when a
+ *    volume is nearly full and the cluster cannot do without the member.
  *
- * Every member has to store every write, so refusing its own clients would not
- * protect a member.  It also proposes the alarm, and again if the alarm is
- * cleared too early.  A learner does not, because the cluster can do without
- * it.
+ * A member that is short refuses new data from its own clients.  If the leader
+ * cannot set it aside (stepaside.c), the member has to store every write of the
+ * other members too.  It then proposes the alarm, and again if the alarm is
+ * cleared too early.  It clears that alarm when it has plenty of room again.
  *
  * Thread: consensus.
  */
@@ -26,45 +27,121 @@
 /* a shortage ends only with so much more room, and after this time */
 #define HYSTERESIS_BYTES ((uint64_t) 4 * 1024 * 1024)
 #define MIN_SHORTAGE_MS 2000
+#define MIN_ENTRY_BUDGET_BYTES ((uint64_t) 2 * 1024 * 1024)
 /* enough to delete max_txn_ops long keys, not counting the entry's privileges
  */
 #define LARGE_ENTRY_BYTES ((size_t) 128 * 1024)
 
+static DiskSpace space; /* as of this iteration */
 static bool is_short;
+static bool has_plenty;
 static bool
 	has_backlog; /* of more entries than the volume should have to take */
 static int64_t changed_ms;
+/* the alarm with this member's id is for its volume, and not for the quota */
+static bool owns_alarm;
 static uint64_t alarm_seen_at; /* DiskSpace.measurement */
 static int64_t next_proposal_ms;
 
-static void report_change(const DiskSpace *space);
-static void keep_alarm_on(uint64_t measurement);
+static bool has_room(uint64_t available_bytes);
+static void report_change(void);
+static void keep_alarm_on(void);
+static bool has_alarm(uint64_t member_id);
+static void propose_alarm(uint64_t member_id, bool is_on);
 
 /*
- * Call this in each iteration.  A member that is still replaying its log raises
- * no alarm, because its backlog says little about the volume.
+ * Call this in each iteration.  The entries of a member that is still catching
+ * up do not count, because their number says little about the volume.
  */
 void
-diskalarm_work(uint64_t unapplied_bytes)
+diskalarm_measure(uint64_t unapplied_bytes)
 {
-	const DiskSpace space = diskspace_get(unapplied_bytes);
-	const bool lacks_room =
-		space.available_bytes <
-		diskspace_needed(&space) + (is_short ? HYSTERESIS_BYTES : 0);
+	bool lacks_room;
 
 	if (!atomic_load(&raftstatus_get()->is_ready))
-		return;
+		unapplied_bytes = 0;
+	space = diskspace_get(unapplied_bytes);
+	lacks_room = !has_room(space.available_bytes);
 	has_backlog = unapplied_bytes > diskspace_pending_budget();
+	has_plenty = space.available_bytes >=
+				 diskspace_needed(&space) + DISKSPACE_PLENTY_BYTES +
+					 (has_plenty ? 0 : HYSTERESIS_BYTES);
 	if (lacks_room != is_short &&
 		(lacks_room || clock_coarse_ms() >= changed_ms + MIN_SHORTAGE_MS))
 	{
 		is_short = lacks_room;
 		changed_ms = clock_coarse_ms();
-		report_change(&space);
+		report_change();
 	}
-	if (lacks_room && consensus->leader_id != 0 && !consensus->is_stopping &&
-		!atomic_load(&raftstatus_get()->is_learner))
-		keep_alarm_on(space.measurement);
+}
+
+/*
+ * Raise or clear this member's alarm, after diskalarm_measure().  can_be_spared
+ * says that the leader would set the member aside.  A learner raises no alarm,
+ * because the cluster can always do without it.
+ */
+void
+diskalarm_work(bool can_be_spared)
+{
+	const RaftStatus *status = raftstatus_get();
+
+	if (likely(!is_short && !owns_alarm) || consensus->leader_id == 0 ||
+		consensus->is_stopping || !atomic_load(&status->is_ready))
+		return;
+	owns_alarm = has_alarm(consensus->own_id);
+	if (!has_room(space.available_bytes) && !can_be_spared &&
+		!atomic_load(&status->is_learner))
+		keep_alarm_on();
+	else if (diskalarm_level() == DISK_PLENTY &&
+			 clock_coarse_ms() >= next_proposal_ms &&
+			 diskalarm_clear(consensus->own_id))
+		next_proposal_ms = clock_coarse_ms() + guc_election_timeout;
+}
+
+/* Propose to clear a member's NOSPACE.  Returns false if it has none. */
+bool
+diskalarm_clear(uint64_t member_id)
+{
+	if (!has_alarm(member_id))
+		return false;
+	elog_info("clearing alarm NOSPACE of member %" PRIx64, member_id);
+	propose_alarm(member_id, false);
+	return true;
+}
+
+/*
+ * The bytes of entries that log and tables can take now without much of the
+ * reserve.  The lower limit lets a member with a completely full volume catch
+ * up with a quiet cluster.
+ */
+uint64_t
+diskalarm_entry_budget(void)
+{
+	const uint64_t spare =
+		size_less(space.available_bytes, space.recovery_bytes);
+
+	return size_max(spare / (1 + diskspace_tables_bytes(1)),
+					MIN_ENTRY_BUDGET_BYTES);
+}
+
+/* What this member reports to the others. */
+DiskLevel
+diskalarm_level(void)
+{
+	return is_short ? DISK_SHORT : has_plenty ? DISK_PLENTY : DISK_LOW;
+}
+
+/*
+ * Would the member have room if it first wrote new tables for data_bytes of
+ * data (0: none), and then freed freed_bytes?
+ */
+bool
+diskalarm_would_have_room(uint64_t freed_bytes, uint64_t data_bytes)
+{
+	const uint64_t written = diskspace_tables_bytes(data_bytes);
+
+	return written <= space.available_bytes &&
+		   has_room(space.available_bytes - written + freed_bytes);
 }
 
 /* Does this member refuse new data for lack of disk space? */
@@ -102,31 +179,45 @@ diskalarm_admit(const LogOp *op, size_t entry_bytes)
 	return is_short ? ERR_DISK_FULL : ERR_NO_SPACE;
 }
 
+/*
+ * Is so much available space enough?  A member that is set aside needs a
+ * further margin, because each time that it steps aside, its clients have to
+ * move.
+ */
+static bool
+has_room(uint64_t available_bytes)
+{
+	uint64_t needed = diskspace_needed(&space);
+
+	if (is_short)
+		needed += atomic_load(&raftstatus_get()->is_set_aside) ?
+					  space.margin_bytes :
+					  HYSTERESIS_BYTES;
+	return available_bytes >= needed;
+}
+
 /* Log the beginning or the end of a shortage. */
 static void
-report_change(const DiskSpace *space)
+report_change(void)
 {
 	char detail[160];
 
-	Assert(space->dir != NULL);
+	Assert(space.dir != NULL);
 	snprintf(detail, sizeof(detail),
 			 "%" PRIu64
 			 " MiB are free or reserved, and the member needs %" PRIu64
 			 " MiB to be able to delete, compact and defragment.",
-			 space->available_bytes >> 20, diskspace_needed(space) >> 20);
+			 space.available_bytes >> 20, diskspace_needed(&space) >> 20);
 	if (is_short)
 		elog_write(
 			LOG_LEVEL_WARNING, detail,
-			"Free up space on the volume, or delete keys, compact and defragment.  Then run \"etcdctl alarm disarm\".  If the volume is too small for the reserve, set disk_reserve to false.",
-			"the volume of \"%s\" is nearly full%s", space->dir,
-			atomic_load(&raftstatus_get()->is_learner) ?
-				"" :
-				": raising alarm NOSPACE");
+			"Free up space on the volume, or delete keys, compact and defragment.  If the volume is too small for the reserve, set disk_reserve to false.",
+			"the volume of \"%s\" is nearly full", space.dir);
 	else
 		elog_write(
 			LOG_LEVEL_INFO, detail,
-			"If the alarm NOSPACE was raised, it remains active until you disarm it.",
-			"the volume of \"%s\" has enough free space again", space->dir);
+			"If the alarm NOSPACE remains active, run \"etcdctl alarm disarm\".",
+			"the volume of \"%s\" has enough free space again", space.dir);
 }
 
 /*
@@ -134,25 +225,46 @@ report_change(const DiskSpace *space)
  * new measurement, because the operator may have just made room.
  */
 static void
-keep_alarm_on(uint64_t measurement)
+keep_alarm_on(void)
 {
 	const bool is_on = alarm_is_on(store_pin(), ALARM_NO_SPACE);
 
 	store_unpin();
 	if (is_on)
 	{
-		alarm_seen_at = measurement;
+		alarm_seen_at = space.measurement;
 		next_proposal_ms = 0;
 	}
-	else if (measurement > alarm_seen_at &&
+	else if (space.measurement > alarm_seen_at &&
 			 clock_coarse_ms() >= next_proposal_ms)
 	{
 		next_proposal_ms = clock_coarse_ms() + guc_election_timeout;
-		consensus_propose(&(LogOp) {
-			.kind = LOGOP_ALARM,
-			.alarm.is_on = true,
-			.alarm.type = ALARM_NO_SPACE,
-			.alarm.member_id = consensus->own_id,
-		});
+		elog_write(
+			LOG_LEVEL_WARNING, NULL,
+			"Make room on the volume.  If the alarm then remains active, run \"etcdctl alarm disarm\".",
+			"raising alarm NOSPACE: the cluster cannot continue without this member");
+		propose_alarm(consensus->own_id, true);
 	}
+}
+
+/* Is NOSPACE on with this member's id? */
+static bool
+has_alarm(uint64_t member_id)
+{
+	const bool is_on = alarm_is_on_for(store_pin(), member_id, ALARM_NO_SPACE);
+
+	store_unpin();
+	return is_on;
+}
+
+/* Propose to raise or to clear NOSPACE for a member. */
+static void
+propose_alarm(uint64_t member_id, bool is_on)
+{
+	consensus_propose(&(LogOp) {
+		.kind = LOGOP_ALARM,
+		.alarm.is_on = is_on,
+		.alarm.type = ALARM_NO_SPACE,
+		.alarm.member_id = member_id,
+	});
 }

@@ -178,6 +178,29 @@ diskspace_log_budget(void)
 	return log_budget;
 }
 
+/* The most that new tables take for so many bytes of data in memory. */
+uint64_t
+diskspace_tables_bytes(uint64_t data_bytes)
+{
+	return size_min(data_bytes, UNLIMITED_BYTES) * GROWTH_FACTOR;
+}
+
+/*
+ * May the raft log exceed its share for the sake of another member?  Only while
+ * this member is a margin away from a shortage, so that one member's absence
+ * does not lead to NOSPACE.  A member that stands in for one that is set aside
+ * has to keep plenty of room.  Any thread.
+ */
+bool
+diskspace_can_keep_log(bool stands_in)
+{
+	const DiskSpace space = diskspace_get(0);
+
+	return space.available_bytes >=
+		   diskspace_needed(&space) + space.margin_bytes +
+			   (stands_in ? DISKSPACE_PLENTY_BYTES : 0);
+}
+
 /* The work of diskspace_measure().  measure_lock held. */
 static void
 measure_volumes(void)

@@ -6,10 +6,14 @@
 #ifndef RAFTWORKER_DISKSPACE_H
 #define RAFTWORKER_DISKSPACE_H
 
+#include "asideplan.h"
 #include "common/logop.h"
 #include "raft/log.h"
 #include "storage/cow/store.h"
 #include "utils/errcodes.h"
+
+/* with so much more than it needs, a member can stand in for another one */
+#define DISKSPACE_PLENTY_BYTES ((uint64_t) 64 * 1024 * 1024)
 
 /* the volume with the least room */
 typedef struct DiskSpace
@@ -31,9 +35,17 @@ extern DiskSpace diskspace_get(uint64_t unapplied_bytes);
 extern uint64_t diskspace_needed(const DiskSpace *space);
 extern uint64_t diskspace_pending_budget(void);
 extern uint64_t diskspace_log_budget(void);
+extern uint64_t diskspace_tables_bytes(uint64_t data_bytes);
+extern bool diskspace_can_keep_log(bool stands_in);
 
 /* Thread: consensus. */
-extern void diskalarm_work(uint64_t unapplied_bytes);
+extern void diskalarm_measure(uint64_t unapplied_bytes);
+extern void diskalarm_work(bool can_be_spared);
+extern bool diskalarm_clear(uint64_t member_id);
+extern DiskLevel diskalarm_level(void);
+extern uint64_t diskalarm_entry_budget(void);
+extern bool diskalarm_would_have_room(uint64_t freed_bytes,
+									  uint64_t data_bytes);
 extern bool diskalarm_is_short(void);
 extern ErrCode diskalarm_admit(const LogOp *op, size_t entry_bytes);
 

@@ -153,7 +153,7 @@ take_over(void)
 	const StoreVersion *v = store_pin();
 	int64_t grace_ms = 2 * guc_election_timeout;
 
-	if (!has_followed && !atomic_load(&raftstatus_get()->is_ready))
+	if (!has_followed && atomic_load(&raftstatus_get()->ready_index) == 0)
 		lease_restart_all(v, clock_monotonic_ms());
 	else
 		lease_promote(v, clock_monotonic_ms(),

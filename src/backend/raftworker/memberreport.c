@@ -11,6 +11,8 @@
 #include "memberreport.h"
 
 static bool get_part(Cursor *cur, MemberPolicyDigest *policy);
+static void put_space(const SpaceReport *space, Buf *out);
+static bool get_space(Cursor *cur, SpaceReport *space);
 
 void
 memberreport_encode(const MemberReport *report, Buf *out)
@@ -31,6 +33,7 @@ memberreport_encode(const MemberReport *report, Buf *out)
 		buf_put_u64(out, policy->digests[part]);
 	}
 	buf_put_u8(out, (uint8_t) report->encryption);
+	put_space(&report->space, out);
 }
 
 /*
@@ -70,7 +73,7 @@ memberreport_decode(Bytes frame, MemberReport *report)
 		 encryption != MEMBER_ENCRYPTION_ON))
 		return false;
 	report->encryption = (MemberEncryption) encryption;
-	return true;
+	return cursor_left(&cur) == 0 || get_space(&cur, &report->space);
 }
 
 MemberPolicyParts
@@ -107,5 +110,50 @@ get_part(Cursor *cur, MemberPolicyDigest *policy)
 	policy->known |= 1U << part;
 	policy->local |= (MemberPolicyParts) (is_local != 0) << part;
 	policy->digests[part] = digest;
+	return true;
+}
+
+/* Append the part about resources. */
+static void
+put_space(const SpaceReport *space, Buf *out)
+{
+	Assert(space->naside <= lengthof(space->aside));
+	buf_put_u8(out, (uint8_t) space->resources.disk);
+	buf_put_u8(out, space->resources.lacks_memory);
+	buf_put_u64(out, space->resources.memory_capacity);
+	buf_put_u64(out, space->resources.data_bytes);
+	buf_put_u64(out, space->resources.tables_bytes);
+	buf_put_u8(out, space->can_spare_disk);
+	buf_put_u8(out, (uint8_t) space->naside);
+	for (uint32_t i = 0; i < space->naside; i++)
+		buf_put_u64(out, space->aside[i]);
+}
+
+/* Read the part about resources.  Returns false if it is malformed. */
+static bool
+get_space(Cursor *cur, SpaceReport *space)
+{
+	MemberResources *resources = &space->resources;
+	uint8_t disk;
+	uint8_t lacks_memory;
+	uint8_t can_spare_disk;
+	uint8_t naside;
+
+	if (!cursor_get_u8(cur, &disk) || disk > DISK_PLENTY ||
+		!cursor_get_u8(cur, &lacks_memory) ||
+		!cursor_get_u64(cur, &resources->memory_capacity) ||
+		!cursor_get_u64(cur, &resources->data_bytes) ||
+		!cursor_get_u64(cur, &resources->tables_bytes) ||
+		!cursor_get_u8(cur, &can_spare_disk) || !cursor_get_u8(cur, &naside) ||
+		naside > lengthof(space->aside))
+		return false;
+	resources->disk = (DiskLevel) disk;
+	resources->lacks_memory = lacks_memory != 0;
+	space->can_spare_disk = can_spare_disk != 0;
+	for (space->naside = 0; space->naside < naside; space->naside++)
+	{
+		if (!cursor_get_u64(cur, &space->aside[space->naside]))
+			return false;
+	}
 	return true;
 }

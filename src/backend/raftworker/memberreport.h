@@ -1,13 +1,17 @@
 /*
  * memberreport.h
- *    What a member tells the others about its release and its access policy.
+ *    What a member tells the others about its release, its access policy and
+ *    its resources.
  *
  *  report := newest format u16, is new u8, release, number of parts u8, parts,
- *            encryption u8
+ *            encryption u8, space
  *  part   := name, is local u8, digest u64
+ *  space  := disk level u8, lacks memory u8, memory capacity u64, data bytes
+ *            u64, tables bytes u64, can spare disk u8, number of ids u8, ids u64
  *
- * Texts have their lengths before them.  Unknown parts, and bytes behind the
- * last field, are ignored: a later release may have more to say.
+ * Texts have their lengths before them.  Releases before 2.0 send no space.
+ * Unknown parts, and bytes behind the last field, are ignored: a later release
+ * may have more to say.
  */
 #ifndef RAFTWORKER_MEMBERREPORT_H
 #define RAFTWORKER_MEMBERREPORT_H
@@ -15,6 +19,7 @@
 #include <stdbool.h>
 #include <stdint.h>
 
+#include "asideplan.h"
 #include "common/memberpolicy.h"
 #include "lib/buf.h"
 #include "storage/ipc/raftstatus.h"
@@ -26,6 +31,15 @@ typedef struct MemberPolicyDigest
 	uint64_t digests[MEMBER_POLICY_NPARTS];
 } MemberPolicyDigest;
 
+/* see stepaside.c; all zeros if the member has sent none */
+typedef struct SpaceReport
+{
+	MemberResources resources;
+	bool can_spare_disk; /* the result of the member's asideplan_decide() */
+	uint32_t naside;	 /* 0 unless the member leads */
+	uint64_t aside[STATUS_MAX_MEMBERS]; /* ids of the members set aside */
+} SpaceReport;
+
 typedef struct MemberReport
 {
 	uint16_t newest_format;
@@ -33,6 +47,7 @@ typedef struct MemberReport
 	char release[STATUS_RELEASE_BYTES]; /* letters, digits and "+-._~?" */
 	MemberPolicyDigest policy;
 	MemberEncryption encryption;
+	SpaceReport space;
 } MemberReport;
 
 /* Append the body of a PEER_FRAME_STATUS. */

@@ -1,7 +1,7 @@
 /*
  * memberstatus.c
- *    Members tell each other their release and the digest of their access
- *    policy.
+ *    Members tell each other their release, the digest of their access policy,
+ *    and their resources.
  *
  * Each member sends its report (memberreport.h) when a stream is new, when the
  * report changes, and once a second.  A report is valid while the member is
@@ -52,6 +52,7 @@ typedef struct Peer
 static MemberReport own;
 static Peer peers[STATUS_MAX_MEMBERS];
 static bool has_heard_established; /* since the start of this process */
+static bool has_space_news;
 static int64_t next_send_ms;
 static int64_t next_look_ms;
 
@@ -118,8 +119,52 @@ memberstatus_take_frame(uint64_t from, Bytes frame)
 		return true;
 	peer->report = report;
 	peer->is_current = true;
+	has_space_news = true;
 	next_look_ms = 0;
 	return true;
+}
+
+/* Has a report arrived since the last call? */
+bool
+memberstatus_take_space_news(void)
+{
+	const bool had_news = has_space_news;
+
+	has_space_news = false;
+	return had_news;
+}
+
+/*
+ * What a member, which may be this one, has last reported about resources, or
+ * NULL.  *is_current, unless the pointer is NULL, tells whether the member is
+ * still connected.  The result is valid until the next frame is taken.
+ */
+const SpaceReport *
+memberstatus_space(uint64_t id, bool *is_current)
+{
+	const Peer *peer = find_peer(id);
+	const bool is_own = id == consensus->own_id;
+
+	if (is_current != NULL)
+		*is_current = is_own || (peer != NULL && peer->is_current &&
+								 peer_state(id) == PEER_CONNECTED);
+	return is_own ? &own.space : peer != NULL ? &peer->report.space : NULL;
+}
+
+/* Copy this member's report of resources.  More than new sizes is sent at once.
+ */
+void
+memberstatus_set_space(const SpaceReport *space)
+{
+	const SpaceReport *old = &own.space;
+
+	if (space->resources.disk != old->resources.disk ||
+		space->resources.lacks_memory != old->resources.lacks_memory ||
+		space->can_spare_disk != old->can_spare_disk ||
+		space->naside != old->naside ||
+		memcmp(space->aside, old->aside, space->naside * sizeof(uint64_t)) != 0)
+		next_send_ms = next_look_ms = 0;
+	own.space = *space;
 }
 
 /*

@@ -104,6 +104,9 @@ static _Atomic uint64_t quota_bytes;
 static _Atomic uint64_t old_max_bytes;
 static _Atomic bool is_stopping;
 
+/* atomic: written by the apply thread, after the limit in RaftStatus */
+static _Atomic uint64_t shown_data_bytes;
+
 static bool wait_for_memory(void);
 static bool is_told_to_stop(void);
 static void set_shares(void);
@@ -166,6 +169,22 @@ mempressure_stop_waiting(void)
 	atomic_store(&is_stopping, true);
 }
 
+/* Any thread.  The memory that only deletes and compactions can free, lately.
+ */
+uint64_t
+mempressure_data_bytes(void)
+{
+	return atomic_load(&shown_data_bytes);
+}
+
+/* Any thread.  The most bytes of data that the settings let this member hold.
+ */
+uint64_t
+mempressure_capacity(void)
+{
+	return size_min(store_limit_bytes() / 4 * 3, server_budget.data_bytes);
+}
+
 void
 mempressure_init(void)
 {
@@ -200,6 +219,7 @@ mempressure_look(void)
 	set_shares();
 	trim_store();
 	atomic_store(&raftstatus_get()->store_data_limit_bytes, data_limit_bytes());
+	atomic_store(&shown_data_bytes, data_bytes());
 	atomic_store(&raftstatus_get()->store_response_bytes, responses);
 
 	/* whatever the setting says, old versions give way before writes do */
@@ -383,9 +403,8 @@ data_bytes(void)
 static size_t
 data_limit_bytes(void)
 {
-	return size_min(
-		size_min(store_limit_bytes() / 4 * 3, server_budget.data_bytes),
-		size_less(server_budget.store_bytes, deletion_bytes()));
+	return size_min(mempressure_capacity(),
+					size_less(server_budget.store_bytes, deletion_bytes()));
 }
 
 /*

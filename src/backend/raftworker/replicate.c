@@ -19,7 +19,9 @@
 #include "diskspace.h"
 #include "raftworker/transport/peer.h"
 #include "raftworker/worker_internal.h"
+#include "state/membership/member.h"
 #include "storage/ipc/control.h"
+#include "storage/ipc/raftstatus.h"
 
 /* a stream with so many unsent bytes takes no more entries */
 #define STREAM_BYTES ((size_t) 2 * 1024 * 1024)
@@ -30,8 +32,6 @@
  * the log is kept for a connected member that lags so many checkpoints at most
  */
 #define KEPT_CHECKPOINTS 16
-/* election timeouts for which an absent voter counts more than disk space */
-#define ABSENCE_TIMEOUTS 300
 
 /* entries that a member is to get, and that its stream has not taken yet */
 typedef struct Backlog
@@ -50,9 +50,13 @@ static uint32_t next_reader; /* the backlogs take turns */
 
 static Buf encoded; /* the message that leaves */
 
+/* the members that are set aside (stepaside.c) */
+static uint64_t withheld[ENGINE_MAX_MEMBERS];
+static uint32_t nwithheld;
+
 static void count_late_heartbeats(void);
-static bool awaits_voter(uint64_t old_index);
-static bool has_absent_voter(uint64_t old_index);
+static uint64_t entries_wanted_by(const EngineMember *member, uint64_t index,
+								  uint64_t old_index);
 static void add_to_backlog(const EngineMessage *m);
 static Backlog *find_backlog(uint64_t id);
 static bool has_room(const Backlog *backlog);
@@ -66,12 +70,38 @@ static bool send_message(const EngineMessage *m);
 void
 replicate_send(const EngineMessage *m)
 {
-	if (peer_state(m->to) != PEER_CONNECTED)
+	if (peer_state(m->to) != PEER_CONNECTED || replicate_is_withheld(m->to))
 		return;
 	if (m->kind == MESSAGE_APPEND)
 		add_to_backlog(m);
 	else
 		send_message(m);
+}
+
+/* Also drops the backlogs of these members, which is like a lost message. */
+void
+replicate_withhold(const uint64_t *ids, uint32_t n)
+{
+	Assert(n <= lengthof(withheld));
+	memcpy(withheld, ids, n * sizeof(*ids));
+	nwithheld = n;
+	for (uint32_t i = 0; i < nbacklogs; i++)
+	{
+		if (replicate_is_withheld(backlogs[i].rest.to))
+			backlogs[i].rest.append.nentries = 0;
+	}
+}
+
+/* Has this leader set the member aside? */
+bool
+replicate_is_withheld(uint64_t id)
+{
+	for (uint32_t i = 0; i < nwithheld; i++)
+	{
+		if (withheld[i] == id)
+			return true;
+	}
+	return false;
 }
 
 /* Send queued frames and backlogs, as far as the sockets take them. */
@@ -92,32 +122,33 @@ replicate_flush(void)
 
 /*
  * How many entries before this checkpoint must stay in the log?  A connected
- * member that lags is covered for KEPT_CHECKPOINTS, even beyond the log's
- * share of the volume: it may have no room for a snapshot.
- * Call once for each checkpoint.
+ * member that lags is covered for KEPT_CHECKPOINTS.  For the entries that such
+ * a member or an absent voter lacks, the log may exceed its share of the
+ * volume, because they may have no room for a snapshot.  Call once for each
+ * checkpoint.
  */
 uint32_t
 replicate_entries_to_keep(uint64_t index)
 {
 	static uint64_t checkpoints[KEPT_CHECKPOINTS]; /* circular */
 	static uint32_t ncheckpoints;
-	const RaftEngine *engine = node_engine(consensus->node);
 	uint64_t *oldest = &checkpoints[ncheckpoints++ % KEPT_CHECKPOINTS];
 	const uint64_t first = size_min(logthread_first_affordable(), index);
-	uint64_t keep = (uint64_t) guc_snapshot_catchup_entries;
+	EngineMember members[ENGINE_MAX_MEMBERS];
+	const uint32_t n = engine_members(node_engine(consensus->node), members,
+									  lengthof(members));
+	uint64_t wanted = 0;
+	uint64_t keep;
 
-	if (!awaits_voter(*oldest) && first > 0)
-		keep = size_min(keep, index - first + 1);
-	for (uint32_t i = 0; i < engine_nmembers(engine); i++)
-	{
-		uint64_t id = engine_member_id(engine, i);
-		uint64_t match = engine_match_index(engine, id);
-
-		if (id != consensus->own_id && peer_state(id) == PEER_CONNECTED &&
-			match > *oldest && match + keep <= index)
-			keep = index - match + 1;
-	}
+	for (uint32_t i = 0; i < n; i++)
+		wanted =
+			size_max(wanted, entries_wanted_by(&members[i], index, *oldest));
 	*oldest = index;
+	keep = size_max(wanted, (uint64_t) guc_snapshot_catchup_entries);
+	if (first > 0)
+		keep = size_min(keep, index - first + 1);
+	if (wanted > keep && diskspace_can_keep_log(nwithheld > 0))
+		keep = wanted;
 	return (uint32_t) size_min(keep, UINT32_MAX);
 }
 
@@ -144,47 +175,28 @@ count_late_heartbeats(void)
 }
 
 /*
- * Should the log exceed its share of the volume for an absent voter, even if
- * that leads to NOSPACE?  Not for long, because the voter may never return, and
- * not if this member is using up its reserve.
+ * How many entries up to index would spare this member a snapshot?  Followers
+ * keep entries for an absent voter too, because one of them may lead when the
+ * voter returns.
  */
-static bool
-awaits_voter(uint64_t old_index)
+static uint64_t
+entries_wanted_by(const EngineMember *member, uint64_t index,
+				  uint64_t old_index)
 {
-	static int64_t until_ms; /* 0: no voter is absent */
-	const DiskSpace space = diskspace_get(0);
+	const uint64_t most = (uint64_t) guc_snapshot_catchup_entries;
+	const MemberStatus *status = member_status(member->id);
+	uint64_t match =
+		engine_match_index(node_engine(consensus->node), member->id);
 
-	if (!has_absent_voter(old_index))
-		until_ms = 0;
-	else if (until_ms == 0)
-		until_ms = clock_coarse_ms() + ABSENCE_TIMEOUTS * guc_election_timeout;
-	return clock_coarse_ms() < until_ms &&
-		   space.available_bytes > space.recovery_bytes;
-}
-
-/*
- * Is a voter disconnected, or known not to have passed old_index?  Followers
- * ask too, because one of them may lead when the voter returns.
- */
-static bool
-has_absent_voter(uint64_t old_index)
-{
-	const RaftEngine *engine = node_engine(consensus->node);
-	EngineMember members[ENGINE_MAX_MEMBERS];
-	const uint32_t n = engine_members(engine, members, lengthof(members));
-
-	for (uint32_t i = 0; i < n; i++)
-	{
-		const uint64_t id = members[i].id;
-
-		if (id == consensus->own_id || members[i].role != MEMBER_VOTER)
-			continue;
-		if (peer_state(id) != PEER_CONNECTED ||
-			(consensus->role == ENGINE_LEADER &&
-			 engine_match_index(engine, id) <= old_index))
-			return true;
-	}
-	return false;
+	if (member->id == consensus->own_id)
+		return 0;
+	if (peer_state(member->id) == PEER_CONNECTED && match > old_index)
+		return size_less(index + 1, match);
+	if (member->role != MEMBER_VOTER || status == NULL)
+		return 0;
+	/* as the leader has reported it; a new leader does not know it */
+	match = atomic_load(&status->match_index);
+	return match == 0 ? most : size_min(size_less(index + 1, match), most);
 }
 
 /*
@@ -295,7 +307,8 @@ send_from_disk(void)
 		(uint32_t) size_min(log_step.n, read_up_to - log_step.first + 1);
 
 	reader = NULL;
-	if (n > 0 && backlog->rest.append.prev_index + 1 == log_step.first)
+	if (n > 0 && backlog->rest.append.nentries > 0 &&
+		backlog->rest.append.prev_index + 1 == log_step.first)
 		send_piece(backlog, log_step.entries, n);
 	/* a cursor that is too far would have to go through its segment again */
 	if (log_step.cursor.index <= backlog->rest.append.prev_index + 1)

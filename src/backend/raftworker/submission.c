@@ -550,7 +550,9 @@ move_leader(const Submission *s, const RaftWaiter *who)
 		return error;
 	if (!engine_may_submit(node_engine(consensus->node)))
 		return ERR_NOT_LEADER;
-	return event.transfer_to != 0 && consensus_step(&event) ?
+	return event.transfer_to != 0 &&
+				   !replicate_is_withheld(event.transfer_to) &&
+				   consensus_step(&event) ?
 			   ERR_NONE :
 			   ERR_BAD_LEADER_TRANSFEREE;
 }

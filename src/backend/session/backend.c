@@ -150,6 +150,7 @@ static size_t call_signer(const SigningRequest *request, uint8_t *signature,
 						  size_t size);
 static MailboxState await_signer(Bytes *reply);
 static SessionProtocol sniff_protocol(ListenerUse use);
+static bool may_serve(ListenerUse use, SessionProtocol protocol);
 static void open_session(const BackendStart *start, SessionProtocol protocol);
 static void serve(void) NOINLINE;
 static bool read_input(void);
@@ -206,7 +207,10 @@ BackendMain(const BackendStart *start)
 		conn_allow_plain(backend.conn);
 	if (start->tls != NULL &&
 		(start->use == LISTENER_FOR_METRICS || start->use == LISTENER_FOR_WEB))
-		conn_offer_only_http1(backend.conn);
+		conn_prefer_http1(backend.conn, false);
+	else if (start->tls != NULL && start->use != LISTENER_FOR_CONSOLE &&
+			 !atomic_load(&raftstatus_get()->is_ready))
+		conn_prefer_http1(backend.conn, true);
 	if (start->tls != NULL && tls_context_checks_clients(start->tls))
 		conncert_begin(backend.conn);
 	attach(start);
@@ -215,7 +219,7 @@ BackendMain(const BackendStart *start)
 		end_process(0);
 	take_record();
 	protocol = sniff_protocol(start->use);
-	if (protocol == PROTOCOL_UNKNOWN)
+	if (protocol == PROTOCOL_UNKNOWN || !may_serve(start->use, protocol))
 		end_process(0);
 	open_session(start, protocol);
 	serve();
@@ -563,6 +567,19 @@ sniff_protocol(ListenerUse use)
 			return PROTOCOL_UNKNOWN;
 		}
 	}
+}
+
+/*
+ * A member that is not ready speaks only HTTP/1, for probes and metrics;
+ * dispatch refuses the gateway's calls.  A gRPC client that got HTTP/2 from it
+ * would keep sending a share of its calls here, and a console would read an old
+ * store.
+ */
+static bool
+may_serve(ListenerUse use, SessionProtocol protocol)
+{
+	return atomic_load(&raftstatus_get()->is_ready) ||
+		   (protocol == PROTOCOL_HTTP1 && !listen_is_console(use));
 }
 
 /* From here on the connection has a protocol. */

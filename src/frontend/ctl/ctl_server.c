@@ -36,6 +36,8 @@
 #define POLL_MS 20
 #define MISMATCH_TEXT \
 	"this new member serves no clients until its access policy matches that of another member; its log names the parts that differ"
+#define ASIDE_TEXT \
+	"this member lacks disk space or memory and serves no clients; its log says which"
 #define WAITING_TEXT \
 	"the server is waiting for other members and will accept clients when enough of them are running"
 
@@ -47,7 +49,7 @@ static bool signal_as_owner(const char *data_dir, pid_t pid, int signo);
 static bool lock_is_held(const char *data_dir, pid_t *holder);
 static int wait_until_ready(const CtlOptions *options, pid_t pid,
 							StartLog *log);
-static bool is_waiting(const PidFile *pidfile);
+static const char *waiting_text(const PidFile *pidfile);
 static void report_exit(int status);
 static int report_reload(const PidFile *pidfile);
 static void exec_server(char *const *args, int log_fd)
@@ -215,13 +217,14 @@ wait_until_ready(const CtlOptions *options, pid_t pid, StartLog *log)
 				(int) pid);
 			return CTL_FAILED;
 		}
-		if (strcmp(pidfile.state, "ready") == 0 || is_waiting(&pidfile))
+		if (strcmp(pidfile.state, "ready") == 0 ||
+			waiting_text(&pidfile) != NULL)
 		{
 			printf("server started (process %d)%s%s\n", (int) pid,
 				   pidfile.addresses[0] != '\0' ? ", listening on " : "",
 				   pidfile.addresses);
-			if (is_waiting(&pidfile))
-				puts(WAITING_TEXT);
+			if (waiting_text(&pidfile) != NULL)
+				puts(waiting_text(&pidfile));
 			if (options->log_file == NULL && log->read_fds[1] < 0)
 				printf(
 					"the server log is discarded; start the server with -l FILE to keep it\n");
@@ -236,10 +239,13 @@ wait_until_ready(const CtlOptions *options, pid_t pid, StartLog *log)
 	return CTL_FAILED;
 }
 
-static bool
-is_waiting(const PidFile *pidfile)
+/* Why a server that has started serves no clients yet; NULL: another state. */
+static const char *
+waiting_text(const PidFile *pidfile)
 {
-	return strcmp(pidfile->state, "waiting") == 0;
+	if (strcmp(pidfile->state, PIDFILE_ASIDE) == 0)
+		return ASIDE_TEXT;
+	return strcmp(pidfile->state, "waiting") == 0 ? WAITING_TEXT : NULL;
 }
 
 static void
@@ -317,8 +323,8 @@ ctl_status(const CtlOptions *options)
 		   (int) pidfile.pid, pidfile.state,
 		   pidfile.addresses[0] != '\0' ? ", listening on " : "",
 		   pidfile.addresses);
-	if (is_waiting(&pidfile))
-		puts(WAITING_TEXT);
+	if (waiting_text(&pidfile) != NULL)
+		puts(waiting_text(&pidfile));
 	if (strcmp(pidfile.state, PIDFILE_MISMATCH) == 0)
 		puts(MISMATCH_TEXT);
 	return CTL_OK;
@@ -337,7 +343,7 @@ ctl_reload(const CtlOptions *options)
 	if (status != CTL_OK)
 		return status;
 	/* the signal stays pending until the member has data and listeners */
-	if (is_waiting(&pidfile) && pidfile.addresses[0] == '\0')
+	if (waiting_text(&pidfile) != NULL && pidfile.addresses[0] == '\0')
 	{
 		warnx("not reloaded: the member has no data yet; restart it instead");
 		return CTL_FAILED;

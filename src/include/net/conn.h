@@ -64,8 +64,11 @@ extern void conn_set_certificate_hook(Conn *conn, ConnCertificateHook hook);
 extern void conn_keep_transcript(Conn *conn);
 /* After the handshake: these messages, if any.  The caller frees the Buf. */
 extern Buf conn_take_transcript(Conn *conn);
-/* Before the handshake: ALPN chooses http/1.1, whatever the client prefers. */
-extern void conn_offer_only_http1(Conn *conn);
+/*
+ * Before the handshake: ALPN chooses http/1.1, whatever the client prefers.  A
+ * client that offers only h2 gets that with allows_h2, and otherwise an alert.
+ */
+extern void conn_prefer_http1(Conn *conn, bool allows_h2);
 /*
  * Call before the handshake of a dialled connection: the certificate must name
  * this host.

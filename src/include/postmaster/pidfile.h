@@ -4,9 +4,10 @@
  *
  * One field a line: process id, start (ms since 1970), state ("joining",
  * "importing", "starting", "waiting" for other members, PIDFILE_MISMATCH,
- * "ready", "stopping"), the addresses that the server listens on, and the last
- * reload: when it began, "ok" or "failed", and a text.  The file is information
- * only; what keeps two servers apart is the lock (datadir_lock()).
+ * PIDFILE_ASIDE, "ready", "stopping"), the addresses that the server listens
+ * on, and the last reload: when it began, "ok" or "failed", and a text.  The
+ * file is information only; what keeps two servers apart is the lock
+ * (datadir_lock()).
  *
  * clav_ctl recognises the result of its own signal by the time: a reload that
  * began after the signal was sent has read the settings of that moment or newer
@@ -21,6 +22,8 @@
 
 /* the state of a new member whose access policy matches no other member's */
 #define PIDFILE_MISMATCH "mismatch"
+/* the member lacks disk space or memory, and the others continue without it */
+#define PIDFILE_ASIDE "set aside"
 
 typedef struct PidFile
 {

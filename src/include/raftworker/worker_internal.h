@@ -73,6 +73,8 @@ extern void consensus_take_persisted(void);
  */
 extern bool consensus_advance_startup(void);
 extern void consensus_begin_serving(void);
+/* The member is no longer ready, and has to take the steps of a start again. */
+extern void consensus_stop_serving(void);
 /* Does the node or the startup wait for the progress of apply? */
 extern bool consensus_awaits_apply(void);
 /* The postmaster is gone.  Any thread. */
@@ -167,6 +169,9 @@ extern bool replicate_is_paused(void);
 extern void replicate_send(const EngineMessage *message);
 /* at the end of each iteration */
 extern void replicate_flush(void);
+/* From now on send nothing to these n members, and all messages to the rest. */
+extern void replicate_withhold(const uint64_t *ids, uint32_t n);
+extern bool replicate_is_withheld(uint64_t id);
 /* NodeEvent.checkpoint.keep; to be called once for each checkpoint */
 extern uint32_t replicate_entries_to_keep(uint64_t index);
 
@@ -198,6 +203,18 @@ extern bool memberstatus_take_frame(uint64_t from, Bytes frame);
  * member.  Call it in each iteration, until it has returned true once.
  */
 extern bool memberstatus_may_serve(void);
+struct SpaceReport;
+extern bool memberstatus_take_space_news(void);
+extern const struct SpaceReport *memberstatus_space(uint64_t id,
+													bool *is_current);
+extern void memberstatus_set_space(const struct SpaceReport *space);
+
+/* ---- stepaside.c.  Thread: consensus. ---- */
+
+extern void stepaside_work(void);
+extern bool stepaside_is_aside(void);
+extern bool stepaside_is_fetching(void);
+extern bool stepaside_can_spare_disk(void);
 
 /* ---- clockcheck.c.  Thread: consensus. ---- */
 
@@ -289,6 +306,8 @@ extern void applythread_stop(void); /* finishes what is queued */
 extern void mempressure_take_settings(void);
 extern ErrCode mempressure_admit(const LogOp *op);
 extern void mempressure_stop_waiting(void);
+extern uint64_t mempressure_data_bytes(void);
+extern uint64_t mempressure_capacity(void);
 
 /* Thread: apply. */
 extern void mempressure_init(void);

@@ -227,12 +227,13 @@ tls_session_create(TlsContext *tls)
 }
 
 void
-tls_session_offer_only_http1(SSL *ssl)
+tls_session_prefer_http1(SSL *ssl, bool allows_h2)
 {
-	static char protocols[] = "\x08http/1.1";
+	static char only_http1[] = "\x08http/1.1";
+	static char both[] = "\x08http/1.1\x02h2";
 
 	/* for choose_alpn() */
-	(void) SSL_set_app_data(ssl, protocols);
+	(void) SSL_set_app_data(ssl, allows_h2 ? both : only_http1);
 }
 
 /*

@@ -34,6 +34,8 @@
 
 /* probes give up after 5 to 10 seconds themselves */
 #define READ_TIMEOUT_MS 5000
+#define SET_ASIDE_REASON \
+	"the member is set aside for lack of disk space or memory"
 
 typedef enum HealthPage
 {
@@ -182,6 +184,8 @@ run_health(HealthRun *run)
 		reason = "ALARM NOSPACE";
 	else if (has_alarm(ALARM_CORRUPT) && !is_excluded(x, "CORRUPT"))
 		reason = "ALARM CORRUPT";
+	else if (atomic_load(&raftstatus_get()->is_set_aside))
+		reason = SET_ASIDE_REASON;
 	while (httprequest_query_next(x, "serializable", &at, &value))
 		is_local |= bytes_equal_cstr(value, "true");
 	if (reason == NULL && !is_local &&
@@ -329,7 +333,9 @@ read_locally(const HealthRun *run)
 		run->page == PAGE_LIVEZ ? PROBE_LIVENESS : PROBE_READINESS);
 
 	if (run->page != PAGE_LIVEZ && !atomic_load(&raftstatus_get()->is_ready))
-		return "the member waits for its cluster";
+		return atomic_load(&raftstatus_get()->is_set_aside) ?
+				   SET_ASIDE_REASON :
+				   "the member waits for its cluster";
 	if (stalled != NULL)
 		return mcx_printf(run->x->mcx, "the %s makes no progress", stalled);
 	(void) store_pin();

@@ -362,13 +362,15 @@ find_route(Bytes path)
 
 /*
  * A member that has not yet caught up must count as down in Prometheus.  Its
- * values are old, and might say that authentication is off.
+ * values are old, and might say that authentication is off.  A member that is
+ * set aside responds, because its metrics tell the operator what is wrong.
  */
 static void
 respond_metrics(HttpExchange *x)
 {
 	if (x->transport->conn->is_for_metrics &&
-		!atomic_load(&raftstatus_get()->is_ready))
+		!atomic_load(&raftstatus_get()->is_ready) &&
+		!atomic_load(&raftstatus_get()->is_set_aside))
 		httpresponse_send(x, 503, CONTENT_TEXT,
 						  BYTES_LITERAL("the member waits for its cluster\n"));
 	else

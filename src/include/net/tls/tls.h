@@ -134,8 +134,8 @@ extern bool tls_own_has_host(const TlsContext *tls, const char *host);
 /* a session for a new connection, without a BIO; NULL on failure */
 extern struct ssl_st *tls_session_create(TlsContext *tls);
 
-/* See conn_offer_only_http1(). */
-extern void tls_session_offer_only_http1(struct ssl_st *ssl);
+/* See conn_prefer_http1(). */
+extern void tls_session_prefer_http1(struct ssl_st *ssl, bool allows_h2);
 
 /* See conn_expect_host().  The session borrows host, which is not empty. */
 extern bool tls_session_expect_host(struct ssl_st *ssl, char *host);

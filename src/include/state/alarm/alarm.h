@@ -44,6 +44,9 @@ typedef struct AlarmEntry
 
 /* true if any member has this alarm */
 extern bool alarm_is_on(const StoreVersion *v, AlarmType type);
+/* true if this member has it */
+extern bool alarm_is_on_for(const StoreVersion *v, uint64_t member_id,
+							AlarmType type);
 
 /*
  * Do the alarms that are on allow this operation?  The backend checks before

@@ -179,6 +179,8 @@ typedef struct RaftStatus
 	_Atomic bool is_removed; /* from the cluster: the server has to stop */
 	/* this member is new, and waits for an access policy like the others' */
 	_Atomic bool has_policy_mismatch;
+	/* it was set aside (raftworker/stepaside.c), and is not ready again yet */
+	_Atomic bool is_set_aside;
 	MemberStatus members[STATUS_MAX_MEMBERS];
 	ProcessResources resources;
 	/* raftworker/corrupt/corrupt_status.c */
@@ -206,7 +208,7 @@ typedef struct RaftStatus
 	 * clients
 	 */
 	_Atomic bool is_ready;
-	/* the applied index when the member became ready; 0: it has not yet */
+	/* the applied index when the member last became ready; 0: it has not yet */
 	_Atomic uint64_t ready_index;
 } RaftStatus;
 

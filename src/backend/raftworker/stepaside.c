@@ -1,0 +1,346 @@
+/*
+ * stepaside.c
+ *    Lets the cluster continue without a member that lacks disk space or memory.
+ *
+ * All members report their resources (memberstatus.c).  Only the leader acts on
+ * them (asideplan.c), so two members can never step aside for each other.  It
+ * sends a member that is set aside none of raft's messages, and names the
+ * member in its own report.  To raft this is a partition: the member keeps its
+ * log and its vote, and its pre-votes are refused while the leader lives.
+ *
+ *              named by the leader             no longer named
+ *   serving -------------------------> aside ------------------> catching up
+ *      ^                                 |                            |
+ *      |                                 v a snapshot would fit       |
+ *      |                             fetching --> restart             |
+ *      '------------------------ its own linearizable read -----------'
+ *
+ * A member that is set aside misses revocations, so it is no longer ready, and
+ * the postmaster ends its clients' connections.  It returns by the same steps
+ * as after a start (consensus.c).  See doc/design/disk.md.
+ *
+ * Thread: consensus.
+ */
+#include "server.h"
+
+/* system */
+#include <signal.h>
+#include <unistd.h>
+
+/* lib and utils */
+#include "utils/clock.h"
+#include "utils/elog.h"
+#include "utils/guc.h"
+
+/* this layer and below */
+#include "asideplan.h"
+#include "diskspace.h"
+#include "memberreport.h"
+#include "raftworker/snapshot_transfer.h"
+#include "raftworker/worker_internal.h"
+#include "state/alarm/alarm.h"
+#include "state/membership/member.h"
+#include "storage/bdb/persist.h"
+#include "storage/ipc/raftstatus.h"
+
+/* a lost connection or a lack of memory is noticed after this time */
+#define DECIDE_INTERVAL_MS 100
+/* election timeouts between two attempts to hand over or to clear an alarm */
+#define RETRY_TIMEOUTS 2
+/* and before a fetch, which limits the cost of fetches that fail */
+#define FETCH_TIMEOUTS 5
+
+static struct
+{
+	int64_t next_decision_ms;
+	EngineRole role; /* at the last decision */
+	SpaceReport own;
+	int64_t next_hand_over_ms;
+	int64_t next_disarm_ms;
+
+	/* while the leader names this member */
+	int64_t aside_since_ms; /* 0: it does not */
+	bool has_defragmented;
+	bool is_fetching;
+} me;
+
+static MemberResources own_resources(void);
+static void decide(void);
+static void log_changes(const SpaceReport *from, const SpaceReport *to);
+static void lead(void);
+static uint64_t find_naming_leader(void);
+static void step_aside(void);
+static void free_own_space(uint64_t leader_id);
+static bool is_named(const SpaceReport *report, uint64_t id);
+
+/*
+ * Call this in each iteration, after diskalarm_measure() and before the start
+ * is advanced.  It is cheap unless something has changed.
+ */
+void
+stepaside_work(void)
+{
+	const bool has_news = memberstatus_take_space_news();
+	uint64_t leader_id;
+
+	/* a read from before this time must not make the member ready */
+	if (stepaside_is_aside())
+		consensus_stop_serving();
+	if (!has_news && me.role == consensus->role &&
+		me.own.resources.disk == diskalarm_level() &&
+		clock_coarse_ms() < me.next_decision_ms)
+		return;
+	me.next_decision_ms = clock_coarse_ms() + DECIDE_INTERVAL_MS;
+	me.role = consensus->role;
+	decide();
+	if (consensus->is_stopping || me.is_fetching)
+		return;
+	if (consensus->role == ENGINE_LEADER)
+		lead();
+	if ((leader_id = find_naming_leader()) == 0)
+	{
+		me.aside_since_ms = 0;
+		return;
+	}
+	if (me.aside_since_ms == 0)
+		step_aside();
+	free_own_space(leader_id);
+}
+
+/* Must this member wait before it catches up and serves clients? */
+bool
+stepaside_is_aside(void)
+{
+	return me.aside_since_ms != 0;
+}
+
+/*
+ * While this member fetches a snapshot that raft has not asked for, its node
+ * must get no messages: the log has to reach back to that snapshot.
+ */
+bool
+stepaside_is_fetching(void)
+{
+	return me.is_fetching;
+}
+
+/*
+ * If this member is short of disk space, will the leader set it aside?  A
+ * leader of a release before 2.0 never does.
+ */
+bool
+stepaside_can_spare_disk(void)
+{
+	const SpaceReport *leader = memberstatus_space(consensus->leader_id, NULL);
+
+	return leader != NULL && leader->can_spare_disk;
+}
+
+/* This member's part of the reports. */
+static MemberResources
+own_resources(void)
+{
+	const RaftStatus *status = raftstatus_get();
+	const uint64_t data_bytes = mempressure_data_bytes();
+
+	return (MemberResources) {
+		.disk = diskalarm_level(),
+		.lacks_memory =
+			data_bytes > 0 &&
+			data_bytes >= atomic_load(&status->store_data_limit_bytes),
+		.memory_capacity = mempressure_capacity(),
+		.data_bytes = data_bytes,
+		.tables_bytes = atomic_load(&status->db_size_bytes),
+	};
+}
+
+/*
+ * Make the plan, and report it.  Followers make one too, so that can_spare_disk
+ * is already known to the others when one of them is elected.
+ */
+static void
+decide(void)
+{
+	EngineMember members[ENGINE_MAX_MEMBERS];
+	PlanMember plan[ENGINE_MAX_MEMBERS];
+	const uint32_t n = engine_members(node_engine(consensus->node), members,
+									  lengthof(members));
+	SpaceReport next = {.resources = own_resources()};
+
+	for (uint32_t i = 0; i < n; i++)
+	{
+		const SpaceReport *report;
+
+		plan[i] = (PlanMember) {.is_voter = members[i].role == MEMBER_VOTER};
+		report = memberstatus_space(members[i].id, &plan[i].is_connected);
+		if (members[i].id == consensus->own_id)
+			report = &next;
+		if (report != NULL)
+			plan[i].resources = report->resources;
+	}
+	next.can_spare_disk =
+		asideplan_decide(plan, n, alarm_is_on(store_pin(), ALARM_NO_SPACE));
+	store_unpin();
+	for (uint32_t i = 0; i < n && consensus->role == ENGINE_LEADER; i++)
+	{
+		if (plan[i].is_aside)
+			next.aside[next.naside++] = members[i].id;
+	}
+	if (consensus->role == ENGINE_LEADER)
+		log_changes(&me.own, &next);
+	me.own = next;
+	replicate_withhold(next.aside, next.naside);
+	memberstatus_set_space(&next);
+}
+
+/* Log the other members that this leader sets aside or takes back. */
+static void
+log_changes(const SpaceReport *from, const SpaceReport *to)
+{
+	const RaftEngine *engine = node_engine(consensus->node);
+	char label[MEMBER_LABEL_BYTES];
+
+	for (uint32_t i = 0; i < engine_nmembers(engine); i++)
+	{
+		const uint64_t id = engine_member_id(engine, i);
+
+		if (id == consensus->own_id || is_named(from, id) == is_named(to, id))
+			continue;
+		member_label(store_pin(), id, label);
+		store_unpin();
+		if (is_named(to, id))
+			elog_write(
+				LOG_LEVEL_WARNING,
+				"The cluster continues without it, and tolerates one failure less.",
+				"See the log of that member.",
+				"member %s is set aside: it lacks disk space or memory", label);
+		else
+			elog_info("member %s receives the log again", label);
+	}
+}
+
+/*
+ * The leader's duties.  It hands over if the plan names the leader itself.  It
+ * also clears the alarm of a member that is set aside, which that member raised
+ * while the cluster could not do without it.
+ */
+static void
+lead(void)
+{
+	const int64_t now_ms = clock_coarse_ms();
+	const int64_t retry_ms = now_ms + RETRY_TIMEOUTS * guc_election_timeout;
+
+	Assert(consensus->role == ENGINE_LEADER);
+	if (is_named(&me.own, consensus->own_id))
+	{
+		if (now_ms >= me.next_hand_over_ms && confchange_hand_over())
+		{
+			me.next_hand_over_ms = retry_ms;
+			elog_warning(
+				"transferring leadership: this member lacks disk space or memory");
+		}
+		return;
+	}
+	if (now_ms < me.next_disarm_ms)
+		return;
+	for (uint32_t i = 0; i < me.own.naside; i++)
+	{
+		if (diskalarm_clear(me.own.aside[i]))
+			me.next_disarm_ms = retry_ms;
+	}
+}
+
+/*
+ * The leader whose report names this member; 0: none.  That leader is silent,
+ * so the node may know of no leader.  If it knows another one, the report is
+ * old.
+ */
+static uint64_t
+find_naming_leader(void)
+{
+	const RaftEngine *engine = node_engine(consensus->node);
+
+	for (uint32_t i = 0; i < engine_nmembers(engine); i++)
+	{
+		const uint64_t id = engine_member_id(engine, i);
+		bool is_connected;
+		const SpaceReport *report = memberstatus_space(id, &is_connected);
+
+		if (id != consensus->own_id && is_connected &&
+			(consensus->leader_id == 0 || consensus->leader_id == id) &&
+			is_named(report, consensus->own_id))
+			return id;
+	}
+	return 0;
+}
+
+/* Stop serving, and wake the postmaster, which ends the connections. */
+static void
+step_aside(void)
+{
+	RaftStatus *status = raftstatus_get();
+
+	me.aside_since_ms = clock_coarse_ms();
+	me.has_defragmented = false;
+	atomic_store(&status->is_set_aside, true);
+	consensus_stop_serving();
+	(void) kill(getppid(), SIGCHLD);
+	if (me.own.resources.lacks_memory)
+		elog_write(
+			LOG_LEVEL_ERROR,
+			"The other members have more memory, and continue without this one.",
+			"Restart this member with as much memory as the others have.  It also returns by itself if the data shrinks.",
+			"this member is set aside and serves no clients: the data does not fit into its memory");
+	else
+		elog_write(
+			LOG_LEVEL_ERROR, "The other members continue without this one.",
+			"Free up space on the volume, or enlarge it.  The member then returns by itself.",
+			"this member is set aside and serves no clients: its volume is nearly full");
+}
+
+/*
+ * No operator can reach this member, and it sees no deletions.  So it
+ * defragments its tables, or replaces them with the leader's smaller state, if
+ * that ends its shortage.  With many small keys the limit on data lies below
+ * the capacity, so the data must also have shrunk, or the fetches would never
+ * end.
+ */
+static void
+free_own_space(uint64_t leader_id)
+{
+	const uint64_t data_bytes =
+		memberstatus_space(leader_id, NULL)->resources.data_bytes;
+	const MemberResources *own = &me.own.resources;
+	const uint64_t reclaimable =
+		atomic_load(&raftstatus_get()->reclaimable_bytes);
+
+	Assert(me.aside_since_ms != 0);
+	if (own->disk == DISK_SHORT && !me.has_defragmented && reclaimable > 0 &&
+		diskalarm_would_have_room(reclaimable, 0))
+	{
+		elog_info("defragmenting the tables to make room");
+		me.has_defragmented = true;
+		(void) persist_defragment();
+	}
+	me.is_fetching =
+		clock_coarse_ms() >=
+			me.aside_since_ms + FETCH_TIMEOUTS * guc_election_timeout &&
+		(own->lacks_memory ? data_bytes < own->data_bytes / 6 * 5 :
+							 own->disk == DISK_SHORT) &&
+		asideplan_fits_memory(own, data_bytes) &&
+		diskalarm_would_have_room(own->tables_bytes, data_bytes);
+	if (me.is_fetching)
+		snapshot_receive_start(leader_id, consensus->commit_index);
+}
+
+/* Does the report list this member as set aside? */
+static bool
+is_named(const SpaceReport *report, uint64_t id)
+{
+	for (uint32_t i = 0; i < report->naside; i++)
+	{
+		if (report->aside[i] == id)
+			return true;
+	}
+	return false;
+}
