@@ -2,23 +2,21 @@
  * auth_delay.c
  *    Locks out clients that guess passwords.
  *
- * Wrong passwords are counted for each user and address, and for each address.
- * Too many within a while lock the user out from that address, or the whole
- * address, for a time that doubles with each lock.  Other addresses are not
- * concerned, so that an attacker cannot lock out a user who is elsewhere.
+ * Wrong passwords are counted for each user and address.  Too many different
+ * ones within a while lock the user out from that address, for a time that
+ * doubles with each lock.  Other addresses are not concerned, so that an
+ * attacker cannot lock out a user who is elsewhere.  A repeated password is no
+ * new guess, so a client with an outdated password does not cause a lock.  When
+ * the user gets a new password, the earlier guesses no longer count.
  *
- * Can an attacker make the module forget a lock, by wrong passwords for many
- * invented names?  Entries with a lock are kept apart from others (suspects.c),
- * so an attacker would have to lock as many pairs of user and address as half
- * of the memory holds: `attempts` wrong passwords for each.  From one address
- * that is impossible, because the address is locked after `address_attempts`.
- * With many thousands of addresses it is possible, but the attacker gains more
- * by guessing from each of them.
+ * With address_attempts, wrong passwords are also counted for each address.
+ * That is off by default, because the module cannot tell an attacker from a
+ * load balancer that is missing from the server's load_balancers.
  *
- * The address of a load balancer is never locked as a whole, because any
- * attacker could then lock out all users.  Each user's count still applies.
- * Invented names can push it out, but the attacker then needs at least half of
- * `entries` failed logins for each new round of `attempts` guesses.
+ * One address can therefore fail with any number of invented names.  These must
+ * neither push the count of a real user out of memory, nor lock anybody else
+ * out.  So names that the server knows have their own part of the table, and so
+ * do locks (suspects.c).  Otherwise, known and unknown names are treated alike.
  *
  * A login that was admitted may turn out to be a wrong password.  So no more
  * logins are pending than wrong passwords are left before a lock.  Further ones
@@ -50,11 +48,20 @@
 #define NETWORK_CHARS 64
 /* no user of the server has a longer name */
 #define MAX_USER_BYTES 1024
+/* a name that is a token can fill a whole request to a module */
+#define MAX_NAME_BYTES (64 * 1024)
 /* an outcome that has not come after this time is lost */
 #define PENDING_MS 60000
 
 /* the network, a space, and a user's name without case and spaces */
-#define PAIR_CHARS (NETWORK_CHARS + 1 + MAX_USER_BYTES + 1)
+#define PAIR_CHARS (NETWORK_CHARS + 1 + MAX_NAME_BYTES + 1)
+
+/* as Suspect.revision: a new stored password does not clear the entry */
+#define NO_REVISION UINT64_MAX
+
+/* for the administrator */
+#define USER_IS_LOCKED "the user is locked out at this address"
+#define ADDRESS_IS_LOCKED "all users are locked out at this address"
 
 /* The names under which a login is counted. */
 typedef struct Origin
@@ -68,9 +75,9 @@ typedef struct Origin
 
 static const ClavSetting settings[] = {
 	{"attempts", CLAV_INT, "5",
-	 "Number of wrong passwords after which a user is locked out from an address.",
+	 "Number of different wrong passwords after which a user is locked out from an address.",
 	 1, 1000000},
-	{"address_attempts", CLAV_INT, "50",
+	{"address_attempts", CLAV_INT, "0",
 	 "Number of wrong passwords after which an address is locked out; 0 means never.",
 	 0, 1000000},
 	{"window_seconds", CLAV_INT, "300",
@@ -98,9 +105,13 @@ static void name_pair(const char *network, const char *user,
 static Suspect *find_current(const char *name, int64_t now_ms);
 static bool is_locked(const char *name, int64_t now_ms);
 static bool is_full(const char *name, int64_t limit, int64_t now_ms);
-static void begin_pending(const char *name, int64_t now_ms);
+static void begin_pending(const char *name, unsigned class, int64_t now_ms);
 static void end_pending(const char *name);
 static void clear_pair(const char *pair, const char *user);
+static void clear_if_new_password(const ClavLogin *login, const char *pair);
+static unsigned class_of(const ClavLogin *login, const char *user);
+static bool is_repeated(const ClavLogin *login, const char *pair,
+						int64_t now_ms);
 static void count_pair(const ClavLogin *login, const Origin *origin,
 					   const char *pair, const char *user);
 static int64_t count(const char *name, int64_t limit, int64_t now_ms);
@@ -128,15 +139,24 @@ admit(const ClavLogin *login)
 	if (is_local_root(login))
 		return CLAV_OK;
 	find_origin(login, &origin);
-	if (is_locked(origin.pair, origin.now_ms) ||
-		(origin.address_attempts > 0 &&
-		 is_locked(origin.network, origin.now_ms)))
+	clear_if_new_password(login, origin.pair);
+	if (origin.address_attempts > 0 && is_locked(origin.network, origin.now_ms))
+	{
+		clav_explain(ADDRESS_IS_LOCKED);
 		return CLAV_REFUSED;
+	}
+	if (is_locked(origin.pair, origin.now_ms))
+	{
+		clav_explain(USER_IS_LOCKED);
+		return CLAV_REFUSED;
+	}
 	if (is_full(origin.pair, clav_setting_int("attempts"), origin.now_ms) ||
 		is_full(origin.network, origin.address_attempts, origin.now_ms))
 		return CLAV_DEFER;
-	begin_pending(origin.pair, origin.now_ms);
-	begin_pending(origin.network, origin.now_ms);
+	begin_pending(origin.pair, class_of(login, clav_login_user(login)),
+				  origin.now_ms);
+	if (origin.address_attempts > 0)
+		begin_pending(origin.network, 0, origin.now_ms);
 	return CLAV_OK;
 }
 
@@ -151,6 +171,7 @@ outcome(const ClavLogin *login, ClavResult result)
 	const char *user = clav_login_canonical_user(login);
 	Origin origin;
 	bool is_alias;
+	bool is_new_guess;
 	int64_t seconds = 0;
 
 	if (is_local_root(login))
@@ -161,7 +182,10 @@ outcome(const ClavLogin *login, ClavResult result)
 	end_pending(origin.network);
 	if (result == CLAV_UNAVAILABLE)
 		return CLAV_OK;
-	if (result == CLAV_OK && !is_locked(origin.canonical_pair, origin.now_ms))
+	clear_if_new_password(login, origin.pair);
+	if (is_locked(origin.canonical_pair, origin.now_ms))
+		clav_explain(USER_IS_LOCKED);
+	else if (result == CLAV_OK)
 	{
 		clear_pair(origin.canonical_pair, user);
 		/* an alias may also be the name of another user */
@@ -169,10 +193,11 @@ outcome(const ClavLogin *login, ClavResult result)
 			clear_pair(origin.pair, clav_login_user(login));
 		return CLAV_OK;
 	}
+	is_new_guess = !is_repeated(login, origin.pair, origin.now_ms);
 	count_pair(login, &origin, origin.canonical_pair, user);
 	if (is_alias)
 		count_pair(login, &origin, origin.pair, clav_login_user(login));
-	if (origin.address_attempts > 0)
+	if (origin.address_attempts > 0 && is_new_guess)
 		seconds = count(origin.network, origin.address_attempts, origin.now_ms);
 	if (seconds > 0)
 		clav_log(CLAV_WARNING, "all users are locked out from %s for %d s",
@@ -282,10 +307,11 @@ is_full(const char *name, int64_t limit, int64_t now_ms)
 		   suspect->failures + suspect->pending >= limit;
 }
 
+/* Count a login that has no outcome yet.  class: see suspects_use(). */
 static void
-begin_pending(const char *name, int64_t now_ms)
+begin_pending(const char *name, unsigned class, int64_t now_ms)
 {
-	Suspect *suspect = suspects_find_or_add(name);
+	Suspect *suspect = suspects_use(name, class);
 
 	suspect->pending++;
 	suspect->admitted_ms = now_ms;
@@ -320,22 +346,78 @@ clear_pair(const char *pair, const char *user)
 		return;
 	suspect->failures = 0;
 	suspect->locks = 0;
+	suspect->locked_until_ms = 0;
 	if (suspect->pending == 0)
 		suspects_forget(suspect);
 }
 
+/*
+ * A new password has the effect of a successful login, and also ends a lock.
+ * The revision is no part of the entry's name: other spellings would then share
+ * the user's count only if the user does not exist.
+ */
+static void
+clear_if_new_password(const ClavLogin *login, const char *pair)
+{
+	const Suspect *suspect = suspects_find(pair);
+
+	if (suspect != NULL &&
+		suspect->revision < clav_login_password_revision(login))
+		clear_pair(pair, clav_login_user(login));
+}
+
+/* The class of the entry for one of the login's names; see suspects_use(). */
+static unsigned
+class_of(const ClavLogin *login, const char *user)
+{
+	return strcmp(user, clav_login_loggable_user(login)) == 0 ?
+			   SUSPECT_KNOWN_USER :
+			   0;
+}
+
+/* Is this login among the last failures that the pair's count includes? */
+static bool
+is_repeated(const ClavLogin *login, const char *pair, int64_t now_ms)
+{
+	const Suspect *suspect = find_current(pair, now_ms);
+
+	for (uint32_t i = 0;
+		 suspect != NULL && i < suspect->failures && i < SUSPECT_DIGESTS; i++)
+	{
+		if (suspect->digests[i] == (uint32_t) clav_login_digest(login))
+			return true;
+	}
+	return false;
+}
+
+/* Count a wrong password for one of the login's names, and log a new lock. */
 static void
 count_pair(const ClavLogin *login, const Origin *origin, const char *pair,
 		   const char *user)
 {
 	uint32_t spelling = suspects_hash(user);
-	const Suspect *before = find_current(pair, origin->now_ms);
-	bool is_mixed = before != NULL && before->spelling != spelling &&
-					(before->failures > 0 || before->locks > 0);
-	int64_t seconds = count(pair, clav_setting_int("attempts"), origin->now_ms);
+	/* only a module resolves an alias, and it has not used a stored password */
+	uint64_t revision =
+		strcmp(clav_login_user(login), clav_login_canonical_user(login)) == 0 ?
+			clav_login_password_revision(login) :
+			NO_REVISION;
+	Suspect *suspect;
+	bool is_first;
+	int64_t seconds;
 	char shown[MAX_USER_BYTES];
 
-	suspects_find_or_add(pair)->spelling = is_mixed ? 0 : spelling;
+	/* is_repeated() also drops the counts that have expired */
+	if (is_repeated(login, pair, origin->now_ms))
+		return;
+	suspect = suspects_use(pair, class_of(login, user));
+	is_first = suspect->failures == 0 && suspect->locks == 0;
+	suspect->spelling =
+		is_first || suspect->spelling == spelling ? spelling : 0;
+	if (is_first || revision > suspect->revision)
+		suspect->revision = revision;
+	suspect->digests[suspect->failures % SUSPECT_DIGESTS] =
+		(uint32_t) clav_login_digest(login);
+	seconds = count(pair, clav_setting_int("attempts"), origin->now_ms);
 	if (seconds == 0)
 		return;
 	show_user(login, shown);
@@ -350,7 +432,7 @@ count_pair(const ClavLogin *login, const Origin *origin, const char *pair,
 static int64_t
 count(const char *name, int64_t limit, int64_t now_ms)
 {
-	Suspect *suspect = suspects_find_or_add(name);
+	Suspect *suspect = suspects_use(name, 0);
 	int64_t seconds = clav_setting_int("lock_seconds");
 	int64_t max_seconds = clav_setting_int("max_lock_seconds");
 
@@ -368,7 +450,7 @@ count(const char *name, int64_t limit, int64_t now_ms)
 	suspect->failures = 0;
 	suspect->locks++;
 	suspect->locked_until_ms = now_ms + seconds * 1000;
-	suspects_keep(suspect);
+	(void) suspects_use(name, SUSPECT_WAS_LOCKED);
 	clav_count("lockouts_total", 1);
 	return seconds;
 }

@@ -2,21 +2,19 @@
  * suspects.c
  *    A table of fixed size with the clients that have sent wrong passwords.
  *
- *  new --> passing (at least half) --> forgotten
- *             |            ^
- *           keep()         | the oldest, if more than half are kept
- *             v            |
- *            kept (at most half)
- *
  * Unauthenticated clients can invent as many names as they like.  Each one
  * takes an entry, so in a single queue they would push out the entries that
- * matter.  Here they only push out other entries that pass.  See auth_delay.c
- * for what it costs to push out one that is kept.
+ * matter.  There is therefore a queue for each of four classes: with and
+ * without a lock, of known and of unknown users.  In a full table, a new entry
+ * replaces the oldest one of a class that has at least a quarter of the table.
+ * An entry thus stays until a quarter of the table consists of entries of its
+ * own class that are no older.
  *
  * An entry has a hash of its name, because names can be long.  The hash has a
  * secret key, so that nobody can choose names that fall into one bucket.
  */
 /* system */
+#include <assert.h>
 #include <errno.h>
 #include <stdlib.h>
 #include <string.h>
@@ -31,15 +29,14 @@
 #include "suspects.h"
 
 #define SECRET_BYTES 32
+#define CLASSES ((SUSPECT_KNOWN_USER | SUSPECT_WAS_LOCKED) + 1)
 
 LIST_HEAD(Bucket, Suspect);
 TAILQ_HEAD(Queue, Suspect);
 
-static struct Queue passing =
-	TAILQ_HEAD_INITIALIZER(passing); /* oldest first */
-static struct Queue kept = TAILQ_HEAD_INITIALIZER(kept);
-static size_t nkept;
-static size_t max_kept;
+static struct Queue unused = TAILQ_HEAD_INITIALIZER(unused);
+static struct Queue queues[CLASSES]; /* oldest first */
+static size_t lengths[CLASSES];
 
 static struct Bucket *buckets;
 static size_t nbuckets;
@@ -48,6 +45,7 @@ static uint8_t secret[SECRET_BYTES];
 static void make_key(const char *name, uint8_t key[SUSPECT_KEY_BYTES]);
 static struct Bucket *bucket_of(const uint8_t key[SUSPECT_KEY_BYTES]);
 static Suspect *find(const uint8_t key[SUSPECT_KEY_BYTES]);
+static Suspect *choose_victim(void);
 static void leave_queue(Suspect *suspect);
 
 /*
@@ -73,9 +71,10 @@ suspects_init(size_t max_suspects)
 				 strerror(errno));
 		return false;
 	}
-	max_kept = max_suspects / 2;
+	for (unsigned class = 0; class < CLASSES; class ++)
+		TAILQ_INIT(&queues[class]);
 	for (size_t i = 0; i < max_suspects; i++)
-		TAILQ_INSERT_TAIL(&passing, &entries[i], age);
+		TAILQ_INSERT_TAIL(&unused, &entries[i], age);
 	return true;
 }
 
@@ -88,52 +87,31 @@ suspects_find(const char *name)
 	return find(key);
 }
 
-/*
- * Never fails: a new name replaces the oldest entry that is not marked as kept.
- */
+/* Find or add an entry, and move it to the end of the queue of its class. */
 Suspect *
-suspects_find_or_add(const char *name)
+suspects_use(const char *name, unsigned class)
 {
 	uint8_t key[SUSPECT_KEY_BYTES];
 	Suspect *suspect;
 
+	assert(class < CLASSES);
 	make_key(name, key);
 	suspect = find(key);
-	if (suspect == NULL)
+	if (suspect != NULL)
+		leave_queue(suspect);
+	else
 	{
-		/* at least half of the entries are here, so there is one */
-		suspect = TAILQ_FIRST(&passing);
-		suspects_forget(suspect);
+		if (TAILQ_EMPTY(&unused))
+			suspects_forget(choose_victim());
+		suspect = TAILQ_FIRST(&unused);
+		TAILQ_REMOVE(&unused, suspect, age);
 		memcpy(suspect->key, key, sizeof(key));
-		suspect->is_known = true;
 		LIST_INSERT_HEAD(bucket_of(key), suspect, bucket);
 	}
-	if (!suspect->is_kept)
-	{
-		TAILQ_REMOVE(&passing, suspect, age);
-		TAILQ_INSERT_TAIL(&passing, suspect, age);
-	}
+	suspect->class |= class;
+	TAILQ_INSERT_TAIL(&queues[suspect->class], suspect, age);
+	lengths[suspect->class]++;
 	return suspect;
-}
-
-/*
- * Protect an entry from replacement.  If too many are protected, the oldest
- * loses its protection.
- */
-void
-suspects_keep(Suspect *suspect)
-{
-	leave_queue(suspect);
-	if (nkept == max_kept)
-	{
-		Suspect *oldest = TAILQ_FIRST(&kept);
-
-		leave_queue(oldest);
-		TAILQ_INSERT_TAIL(&passing, oldest, age);
-	}
-	TAILQ_INSERT_TAIL(&kept, suspect, age);
-	suspect->is_kept = true;
-	nkept++;
 }
 
 /* The entry is the next to be used again. */
@@ -141,10 +119,9 @@ void
 suspects_forget(Suspect *suspect)
 {
 	leave_queue(suspect);
-	if (suspect->is_known)
-		LIST_REMOVE(suspect, bucket);
+	LIST_REMOVE(suspect, bucket);
 	memset(suspect, 0, sizeof(*suspect));
-	TAILQ_INSERT_HEAD(&passing, suspect, age);
+	TAILQ_INSERT_HEAD(&unused, suspect, age);
 }
 
 uint32_t
@@ -158,12 +135,29 @@ suspects_hash(const char *text)
 	return hash | 1;
 }
 
+/*
+ * The entry that a full table gives up.  Take the larger of the groups with and
+ * without a lock, and then the larger class of that group.
+ */
+static Suspect *
+choose_victim(void)
+{
+	size_t nothers = lengths[0] + lengths[SUSPECT_KNOWN_USER];
+	size_t nlocked = lengths[SUSPECT_WAS_LOCKED] +
+					 lengths[SUSPECT_WAS_LOCKED | SUSPECT_KNOWN_USER];
+	unsigned class = nlocked > nothers ? SUSPECT_WAS_LOCKED : 0;
+
+	if (lengths[class | SUSPECT_KNOWN_USER] > lengths[class])
+		class |= SUSPECT_KNOWN_USER;
+	assert(lengths[class] * CLASSES >= nlocked + nothers);
+	return TAILQ_FIRST(&queues[class]);
+}
+
 static void
 leave_queue(Suspect *suspect)
 {
-	TAILQ_REMOVE(suspect->is_kept ? &kept : &passing, suspect, age);
-	nkept -= suspect->is_kept;
-	suspect->is_kept = false;
+	TAILQ_REMOVE(&queues[suspect->class], suspect, age);
+	lengths[suspect->class]--;
 }
 
 static Suspect *

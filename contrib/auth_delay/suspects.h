@@ -11,6 +11,11 @@
 #include <sys/queue.h>
 
 #define SUSPECT_KEY_BYTES 16
+#define SUSPECT_DIGESTS 8
+
+/* The class of an entry is a combination of these bits. */
+#define SUSPECT_KNOWN_USER 1U
+#define SUSPECT_WAS_LOCKED 2U
 
 /* A name is an address, or an address and a user. */
 typedef struct Suspect
@@ -24,11 +29,12 @@ typedef struct Suspect
 	uint32_t
 		spelling; /* suspects_hash() of the name in all failures; 0: several */
 	int64_t admitted_ms; /* the last of the pending logins */
+	uint64_t revision;	 /* of the password at which the failures aimed */
+	uint32_t digests[SUSPECT_DIGESTS]; /* of the last failures; a ring */
 
 	/* private */
 	uint8_t key[SUSPECT_KEY_BYTES];
-	bool is_known; /* the entry has a key, and is in a bucket */
-	bool is_kept;  /* it is in the queue "kept" */
+	unsigned class;
 	TAILQ_ENTRY(Suspect) age;
 	LIST_ENTRY(Suspect) bucket;
 } Suspect;
@@ -38,14 +44,13 @@ extern bool suspects_init(size_t max_suspects);
 
 /* NULL: this name is not in memory. */
 extern Suspect *suspects_find(const char *name);
-/* A new entry replaces the oldest one that is not kept. */
-extern Suspect *suspects_find_or_add(const char *name);
 
 /*
- * Keep this entry when others are forgotten.  It is now the newest of those
- * that are kept.
+ * Find or add the entry of this name, add these bits to its class, and make it
+ * the newest of that class.  Never fails.  A new entry may replace another one,
+ * so pointers to other entries become invalid.
  */
-extern void suspects_keep(Suspect *suspect);
+extern Suspect *suspects_use(const char *name, unsigned class);
 extern void suspects_forget(Suspect *suspect);
 
 /* A keyed hash that is never 0. */

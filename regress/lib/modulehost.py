@@ -120,13 +120,13 @@ class Module:
         self.started = self.ask('start', settings=settings).result == 'ok'
 
     def ask(self, call, user='', password='', token='', address='192.0.2.7', settings=b'', roles=(), event='',
-            result='ok', canonical_user='', loggable_user=None, seconds=60):
+            result='ok', canonical_user='', loggable_user=None, revision=0, digest=0, seconds=60):
         """The answer.  TimeoutError if there is none; EOFError if the process has ended."""
         names = b''.join(struct.pack('<I', len(role.encode())) + role.encode() for role in sorted(roles))
         self.socket.send(bytes([CALLS.index(call) + 1, RESULTS.index(result)]) +
                          b''.join(map(packed, (user, password, token, address, settings, names, event, canonical_user,
                                                user if loggable_user is None else loggable_user))) +
-                         b'\0')     # the address is not shared
+                         struct.pack('<?QQ', False, revision, digest))     # the address is not shared
         while (report := self.receive(seconds * claviger.SLOW)).kind != ANSWER:
             pass
         return report

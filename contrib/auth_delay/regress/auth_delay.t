@@ -1,6 +1,7 @@
 #!/usr/bin/python3
 # build: asan
 """auth_delay: who is locked out, who is not, and floods that try to make it forget."""
+import itertools
 import os
 import sys
 
@@ -10,22 +11,24 @@ from modulehost import Clock, Module
 
 TAP = claviger.Tap()
 HERE, THERE = '192.0.2.7', '192.0.2.8'
+DIGESTS = itertools.count(1)
 
 
 def tell(module, result, user='alice', address=HERE, **more):
-    return module.ask('outcome', user, address=address, result=result, **more).result
+    """Each call stands for another password, unless it names a digest."""
+    return module.ask('outcome', user, address=address, result=result, **{'digest': next(DIGESTS), **more}).result
 
 
 def log_in(module, result, user='alice', address=HERE, **more):
     """A whole login whose check has this result.  True if it is admitted."""
-    is_admitted = module.ask('admit', user, address=address).result == 'ok'
+    is_admitted = module.ask('admit', user, address=address, **more).result == 'ok'
     if is_admitted:
         tell(module, result, user, address, **more)
     return is_admitted
 
 
-def admits(module, user='alice', address=HERE):
-    return log_in(module, 'unavailable', user, address)
+def admits(module, user='alice', address=HERE, **more):
+    return log_in(module, 'unavailable', user, address, **more)
 
 
 def guess(module, times, user='alice', address=HERE, **more):
@@ -67,11 +70,14 @@ def test_locks():
 
 def test_addresses():
     module = Module('auth_delay', address_attempts=10)
+    TAP.equal(guess(module, 20, address=THERE, digest=0), 20, 'a repeated password counts once for its address')
     TAP.equal(sum(guess(module, 1, 'user %d' % i) for i in range(20)), 10,
               'wrong passwords for many users lock their address out')
     TAP.ok(not admits(module) and admits(module, address=THERE),
            'an address lockout affects all users, but no other address')
     TAP.ok('all users are locked out from 192.0.2.7 for 30 s' in module.log, 'an address lockout is logged', module.log)
+    TAP.equal(module.ask('admit', 'alice').text, 'all users are locked out at this address',
+              'the module explains an address lockout to the administrator')
     guess(module, 5, address='2001:db8:1:2::1')
     TAP.equal([admits(module, address=a) for a in ('2001:db8:1:2:ffff::2', '2001:db8:1:3::1')], [False, True],
               'IPv6 addresses are locked out by their /64 network')
@@ -139,6 +145,21 @@ def test_spellings():
     module.stop()
 
 
+def test_new_passwords():
+    module = Module('auth_delay')
+    guess(module, 4, 'root', revision=1)
+    guess(module, 1, 'Root', revision=2)
+    TAP.equal([admits(module, 'Root', revision=3), admits(module, 'root', revision=1)], [False, False],
+              'the new password of a user with a similar name does not end a lockout')
+    for i in range(5):
+        guess(module, 1, 'alias %d' % i, canonical_user='bob')
+    TAP.ok(not admits(module, 'bob', revision=1), 'a stored password does not end a lockout that aliases have caused')
+    TAP.equal([module.ask('outcome', 'bob@mail', result=result, canonical_user='bob').text for result in ('ok', 'refused')],
+              ['the user is locked out at this address'] * 2,
+              'the lockout of an alias is explained whether or not the password is correct')
+    module.stop()
+
+
 def test_strange_names():
     module = Module('auth_delay', attempts=1)
     token = 'fFrFyTHZBdBbmVLkQw.9'
@@ -146,6 +167,7 @@ def test_strange_names():
         shown = user if user.startswith('eve') else '<unknown>'
         TAP.equal(guess(module, 3, user, 'x' * 20000 if user == '' else HERE, loggable_user=shown), 1,
                   'a user with an unusual name is locked out: %.12r' % user)
+    TAP.ok(admits(module, 'x' * 19999 + 'y'), 'long names that differ only at their end do not share a lockout')
     TAP.ok('user "eve? is?fine" is' in module.log and len(module.log) < 1000, 'a user name cannot forge log lines',
            module.log)
     TAP.ok('"<unknown>"' in module.log and token[:4] not in module.log, 'no part of an unknown user name is logged',
@@ -162,5 +184,6 @@ test_addresses()
 test_floods()
 test_parallel()
 test_spellings()
+test_new_passwords()
 test_strange_names()
 TAP.done()

@@ -182,7 +182,7 @@ def test_names():
               'a lockout also applies to other spellings and aliases of the name')
     TAP.equal([Login(name, 'right').error() for name in ('Mallory', 'mallory@mail')], [FAILED] * 2,
               'an HBA reject rule also applies to other spellings and aliases of the name')
-    TAP.equal([Login('erin', password).error() for password in ['guess'] * 4 + ['key of frank', 'guess', 'right']],
+    TAP.equal([Login('erin', password).error() for password in ['a', 'b', 'c', 'd', 'key of frank', 'e', 'right']],
               [FAILED] * 4 + [None] + [FAILED] * 2,
               "a login that yields another user does not reset the name's failure count")
 

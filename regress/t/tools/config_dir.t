@@ -114,7 +114,7 @@ def passwords():
     run('; '.join([START % 'pw', root + 'user add ann:right', root + 'user grant-role ann root']))
     login = 'etcdctl --endpoints=%s --cacert=pw/tls/ca.crt put k v --user ann:' % URL
     TAP.like(run(login + 'right'), 'OK', 'after init --passwords, a client logs in without a certificate')
-    SHELL.attempt('for i in 1 2 3 4 5; do %swrong || true; done' % login)
+    SHELL.attempt('for i in 1 2 3 4 5; do %swrong$i || true; done' % login)
     refused(login + 'right', 'authentication failed', 'a client that has guessed five times')
     run('clav_ctl stop -C pw')
 

@@ -124,9 +124,14 @@ on_reply(Request *req, const AuthReply *reply)
 		const bool is_enforced = reply->error != ERR_AUTH_FAILED ||
 								 req->auth.is_always_enforced ||
 								 !atomic_load(&store_status()->auth_permissive);
+		Cursor sources = cursor_make(reply->text);
+		PolicySource lockout;
 
+		if (!policy_next_source(&sources, &lockout))
+			lockout = (PolicySource) {0};
 		denials_note(&(DenialCause) {.rpc = (uint16_t) req->rpc->id,
 									 .user = login->loggable_name,
+									 .source = lockout,
 									 .error = reply->error,
 									 .is_enforced = is_enforced});
 		return request_fail(req,

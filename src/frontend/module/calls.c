@@ -40,9 +40,11 @@ struct ClavLogin
 	char *loggable_user;
 	char *password;
 	char *token;				   /* NULL: none */
-	ModuleCredential token_source; /* 0: the metadata */
+	ModuleCredential token_source; /* 0: there is no token */
 	char *address;
 	bool is_address_shared;
+	uint64_t cred_rev;
+	uint64_t digest;
 };
 
 struct ClavGrant
@@ -139,6 +141,8 @@ host_handle_request(const ClavModule *module, const ModuleRequest *request)
 		.password = text_of(request->password),
 		.address = text_of(request->address),
 		.is_address_shared = request->is_address_shared != 0,
+		.cred_rev = request->cred_rev,
+		.digest = request->digest,
 	};
 	find_token(request, &login);
 	buf_init(&roles, mcx);
@@ -168,12 +172,12 @@ host_handle_request(const ClavModule *module, const ModuleRequest *request)
 		report.roles = buf_bytes(&roles);
 		report.expires_s = grant.expires_s;
 		report.recheck_s = grant.recheck_s;
-		if (grant.is_by_token)
-			report.n = login.token_source;
 	}
 	else if (result == CLAV_REFUSED && grant.user != NULL &&
 			 strlen(grant.user) <= MAX_NAME_BYTES)
 		report.user = bytes_from_cstr(grant.user);
+	if (grant.is_by_token)
+		report.n = login.token_source;
 	report.text = bytes_from_cstr(explanation);
 	send_report(&report);
 	secret_wipe(login.password, strlen(login.password));
@@ -194,8 +198,11 @@ static void
 find_token(const ModuleRequest *request, ClavLogin *login)
 {
 	if (request->token.len > 0)
+	{
 		login->token = text_of(request->token);
-	else if (strcmp(login->user, "token") == 0)
+		login->token_source = MODULE_TOKEN_AS_PASSWORD;
+	}
+	else if (strcmp(login->user, MODULE_TOKEN_USER) == 0)
 	{
 		login->token = text_of(bytes_strip_line_end(request->password));
 		login->token_source = MODULE_TOKEN_AS_PASSWORD;
@@ -455,6 +462,18 @@ bool
 clav_login_address_is_shared(const ClavLogin *login)
 {
 	return login->is_address_shared;
+}
+
+uint64_t
+clav_login_password_revision(const ClavLogin *login)
+{
+	return login->cred_rev;
+}
+
+uint64_t
+clav_login_digest(const ClavLogin *login)
+{
+	return login->digest;
 }
 
 void

@@ -85,7 +85,13 @@ function sourcesOf({sources}) {
 		all.length > SHOWN_SOURCES && el('small', `and ${count(all.length - SHOWN_SOURCES)} more`)];
 }
 
+function isLockout(row) {
+	return row.module && row.rpc.endsWith('/Authenticate');
+}
+
 function reasonOf(row) {
+	if (isLockout(row))
+		return ['The module ', el('bdi', row.module), ' refused the login. ', el('bdi', row.rule)];
 	if (row.module)
 		return ['The policy of the module ', el('bdi', row.module), ' refused it. ', el('bdi', row.rule)];
 	if (row.missing_role)
@@ -109,6 +115,8 @@ function remedyFor(model, row) {
 
 /* Why no grant is proposed; undefined if one is. */
 function obstacleTo(model, row) {
+	if (isLockout(row))
+		return 'A grant will not help: find the client that sends wrong passwords, and wait for the lockout to expire.';
 	if (row.module)
 		return 'A grant will not help: change the policy of the module.';
 	if (row.username === '' || row.wanted === 'LOGIN')

@@ -16,7 +16,9 @@
 /*
  * If error is set, all other fields are empty, but for the text of
  * ERR_PASSWORD_REFUSED: the reason for the client.  If a policy module refuses
- * the user of a TOKEN, or fails, the text is one source (common/policy.h).
+ * the user of a TOKEN, or fails, the text is one source (common/policy.h).  The
+ * same applies to a LOGIN that a module has locked out; the client must not see
+ * that text.
  */
 typedef struct AuthReply
 {

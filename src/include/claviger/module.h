@@ -129,7 +129,10 @@ extern bool clav_regex_search(const char *expression, const char *name,
 /* The credentials that a client has shown. */
 typedef struct ClavLogin ClavLogin;
 
-/* As the client gave them; "" if it has shown a token in the metadata. */
+/*
+ * As the client gave them; "" if it has shown a token in the metadata.  The
+ * password of the user name "token" is first offered in that way too.
+ */
 extern const char *clav_login_user(const ClavLogin *login);
 extern const char *clav_login_password(const ClavLogin *login);
 
@@ -165,6 +168,20 @@ extern const char *clav_login_address(const ClavLogin *login);
  */
 extern bool clav_login_address_is_shared(const ClavLogin *login);
 
+/*
+ * For admit and outcome: a number that grows when the stored user with the name
+ * clav_login_user() gets a new password, or is disabled or enabled.  It is 0 if
+ * the server stores no such user.
+ */
+extern uint64_t clav_login_password_revision(const ClavLogin *login);
+
+/*
+ * For outcome: a digest of the name and the password, by which a module can
+ * recognize a repeated login.  The key of the digest is secret, and changes
+ * only together with the module's processes.
+ */
+extern uint64_t clav_login_digest(const ClavLogin *login);
+
 /* The identity that a module gives the client: its user and roles. */
 typedef struct ClavGrant ClavGrant;
 
@@ -194,7 +211,8 @@ extern void clav_grant_role(ClavGrant *grant, const char *role);
  * The client was authenticated by clav_login_token(), not by a password.  After
  * a login the client then goes on with this token instead of one of the server,
  * so the module checks it again and can revoke it.  Without this call, the
- * server refuses a login whose password is empty.
+ * server refuses a login whose password is empty.  Also call this before you
+ * reject a token, so that the login does not count as a wrong password.
  */
 extern void clav_grant_by_token(ClavGrant *grant);
 
@@ -219,8 +237,10 @@ extern void clav_grant_recheck(ClavGrant *grant, int64_t seconds);
 extern void clav_recheck_all(void);
 
 /*
- * Tell the client why its new password is refused.  Only for check_password;
- * after a failed login the client learns no reason.
+ * In check_password: tell the client why its new password is refused.  In admit
+ * and outcome: tell the administrator why the module refuses the login, in at
+ * most 200 bytes.  The audit and the table denials show that text; after a
+ * failed login the client learns no reason.
  */
 extern void clav_explain(const char *format, ...)
 	__attribute__((format(printf, 1, 2)));
@@ -382,7 +402,8 @@ typedef struct ClavModule
 	 * Called before a name and a password are checked: CLAV_REFUSED lets the
 	 * login fail as a wrong password does.  The module does not get the
 	 * password.  After CLAV_DEFER the server calls again when another login
-	 * from this address has had its outcome, or after a second.
+	 * from this address has had its outcome, or after a second.  This function
+	 * is not called for the user name "token" if a method recognizes the token.
 	 */
 	ClavResult (*admit)(const ClavLogin *login);
 

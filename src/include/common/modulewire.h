@@ -42,7 +42,7 @@ typedef struct ModuleRequest
 	uint8_t result; /* OUTCOME: ClavResult */
 	Bytes user;
 	Bytes password;
-	Bytes token; /* from the metadata of a request */
+	Bytes token; /* from the metadata, or the password of MODULE_TOKEN_USER */
 	Bytes address;
 	uint8_t is_address_shared; /* see HbaOrigin.is_shared */
 	Bytes settings;			   /* START: module_setting_add() */
@@ -51,6 +51,8 @@ typedef struct ModuleRequest
 	Bytes canonical_user; /* OUTCOME: as the method has named it; empty: as
 							 `user` */
 	Bytes loggable_user;  /* see clav_login_loggable_user() */
+	uint64_t cred_rev; /* ADMIT, OUTCOME: see clav_login_password_revision() */
+	uint64_t digest;   /* OUTCOME: see clav_login_digest() */
 } ModuleRequest;
 
 /*
@@ -98,14 +100,16 @@ typedef struct ModuleReport
 	Bytes options;
 } ModuleReport;
 
-/* The credential by which a module has authenticated the user of a login. */
+/* The credential that a module has accepted or rejected. */
 typedef enum ModuleCredential
 {
 	MODULE_CREDENTIAL_OTHER = 0,
-	MODULE_TOKEN_AS_PASSWORD = 1,
+	MODULE_TOKEN_AS_PASSWORD = 1, /* or as ModuleRequest.token */
 	MODULE_TOKEN_AS_NAME = 2
 } ModuleCredential;
 
+/* the password of a login with this name may be a token */
+#define MODULE_TOKEN_USER "token"
 /* a user name with fewer characters is no token */
 #define MODULE_MIN_TOKEN_CHARS 16
 

@@ -142,8 +142,8 @@ auditqueue_has_backlog(void)
 
 void
 auditqueue_note_login(const HbaOrigin *origin, Bytes name,
-					  const Identity *identity, ErrCode error, AuditDoneFn done,
-					  void *arg)
+					  const Identity *identity, ErrCode error,
+					  const PolicySource *lockout, AuditDoneFn done, void *arg)
 {
 	AuditWork *work = xcalloc(1, sizeof(*work));
 	char address[ADDRESS_TEXT_BYTES];
@@ -166,6 +166,16 @@ auditqueue_note_login(const HbaOrigin *origin, Bytes name,
 		buf_printf(&work->events, ",\"error\":");
 		jsontext_put_string(&work->events,
 							bytes_from_cstr(err_info(error)->text));
+	}
+	if (lockout->module.len > 0)
+	{
+		buf_printf(&work->events, ",\"module\":");
+		jsontext_put_string(&work->events, lockout->module);
+	}
+	if (lockout->rule.len > 0)
+	{
+		buf_printf(&work->events, ",\"rule\":");
+		jsontext_put_string(&work->events, lockout->rule);
 	}
 	buf_put_u8(&work->events, '}');
 	if (done == NULL)

@@ -24,6 +24,7 @@
 #include "authn/module/manager.h"
 #include "authstore/simpletoken.h"
 #include "claviger/module.h"
+#include "common/policy.h"
 #include "storage/ipc/auxprocess.h"
 #include "storage/ipc/mailbox.h"
 
@@ -190,12 +191,14 @@ extern bool auditqueue_has_backlog(void);
 
 /*
  * Give the event of a login to the modules.  error: ERR_NONE if the login is
- * permitted; then identity is that of the new token.  done may be NULL, and may
- * be called before this returns.
+ * permitted; then identity is that of the new token.  lockout is empty unless a
+ * module has locked the client out.  done may be NULL, and may be called before
+ * this returns.
  */
 extern void auditqueue_note_login(const HbaOrigin *origin, Bytes name,
 								  const Identity *identity, ErrCode error,
-								  AuditDoneFn done, void *arg);
+								  const PolicySource *lockout, AuditDoneFn done,
+								  void *arg);
 /* Returns how long to sleep at most; -1: until woken. */
 extern int64_t auditqueue_work(void);
 

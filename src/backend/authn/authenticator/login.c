@@ -2,7 +2,9 @@
  * login.c
  *    Passwords: logins, and the hashes of new passwords.
  *
- *  login         may it be tried?                 (modules with admit)
+ *  login         name "token": is it a token?     (modules of the HBA rules)
+ *                  | no                 '---> yes: skip to the token or refusal
+ *                may it be tried?                 (modules with admit)
  *                  |
  *                rule of claviger_hba.conf <----- module returns "not mine"
  *                  |            |
@@ -25,6 +27,12 @@
  * without a password or with NOLOGIN, a rule that refuses, a module that locks
  * the user out.
  *
+ * Lockouts apply to passwords only.  All clients with a token share the name
+ * "token", and a lockout could not protect a token anyway, because a client can
+ * send it with any request.  So the methods first get that password alone, as
+ * they get a token from the metadata.  If none of them recognizes it, it may be
+ * the password of a user named "token", and takes the usual path.
+ *
  * How long a hash takes differs between users.  So a refusal waits until the
  * slowest hash would be done (faildelay.c).  Without that, its time would tell
  * which users exist.
@@ -45,6 +53,10 @@
 
 /* system */
 #include <sys/queue.h>
+
+/* libraries */
+#include <openssl/hmac.h>
+#include <openssl/rand.h>
 
 /* lib and utils */
 #include "lib/quote.h"
@@ -82,6 +94,7 @@
 #define RETRY_NOW 1
 /* for the HBA rules of waiting logins, before the thread turns to other work */
 #define SLICE_US 2000
+#define DIGEST_KEY_BYTES 32
 
 /* a request with a password, until the reply is sent; on the heap */
 typedef struct PasswordWork
@@ -103,7 +116,9 @@ typedef struct PasswordWork
 	uint32_t nadmitted; /* the first so many modules have admitted it */
 	int64_t retry_ms;	/* process_due() goes on then; 0: it does not */
 	bool was_deferred;
-	bool is_locked_out;		 /* a module has not admitted it */
+	bool is_token_check;	 /* the methods get the password as a token only */
+	const char *hook_module; /* the last one that was called; in mcx */
+	PolicySource lockout;	 /* see note_lockout(); in mcx */
 	bool is_disabled;		 /* its user has NOLOGIN */
 	bool is_barred;			 /* it fails, whatever the password */
 	bool is_trusted;		 /* it succeeds, whatever the password */
@@ -139,6 +154,7 @@ static bool has_new_work; /* for process_due(), since it began */
 static int64_t npending;  /* works between begin_hash() and their reply */
 static int64_t nthreads;
 static LoginQueue *hash_queue;
+static uint8_t digest_key[DIGEST_KEY_BYTES]; /* for digest_login() */
 
 static void set_cost(void);
 static int64_t process_due(void);
@@ -151,8 +167,12 @@ static bool is_from_admin(const AuthRequester *from,
 static ErrCode check_possible(void);
 static void call_next_hook(PasswordWork *work);
 static void on_hook(void *arg, const ModuleReport *response);
+static void note_lockout(PasswordWork *work, const ModuleReport *response);
+static uint64_t password_revision(const PasswordWork *work);
 static void resume_deferred(const PasswordWork *other);
 static void try_next_rule(PasswordWork *work);
+static void call_method(PasswordWork *work);
+static void end_token_check(PasswordWork *work);
 static Identity shown_user(const PasswordWork *work);
 static bool has_certificate_for(const PasswordWork *work, const HbaRule *rule);
 static bool is_stored(Bytes name);
@@ -169,6 +189,8 @@ static void finish_hash(PasswordWork *work);
 static void renew_hash(const PasswordWork *work);
 static void decide(PasswordWork *work, ErrCode error);
 static void tell_next_outcome(PasswordWork *work);
+static ClavResult outcome_of(const PasswordWork *work);
+static uint64_t digest_login(const PasswordWork *work);
 static void on_outcome(void *arg, const ModuleReport *report);
 static void audit_login(PasswordWork *work);
 static void on_audited(void *arg, ErrCode error);
@@ -187,6 +209,8 @@ static void end_work(PasswordWork *work);
 void
 login_begin(void)
 {
+	if (RAND_bytes(digest_key, sizeof(digest_key)) != 1)
+		elog_fatal("no random bytes are available");
 	set_cost();
 	nthreads = server_budget.hash_slots;
 	hash_queue = loginqueue_create();
@@ -271,6 +295,8 @@ process_due(void)
 			work->retry_ms = 0;
 			if (is_gone)
 				decide(work, ERR_NOT_CHECKED);
+			else if (work->is_token_check)
+				try_next_rule(work);
 			else
 				call_next_hook(work);
 		}
@@ -303,6 +329,9 @@ refusal_ms(const PasswordWork *work)
 static void
 send_refusal(PasswordWork *work)
 {
+	Buf source;
+
+	buf_init(&source, work->mcx);
 	if (work->error == ERR_AUTH_FAILED)
 	{
 		Bytes password = buf_bytes(&work->secret);
@@ -313,13 +342,16 @@ send_refusal(PasswordWork *work)
 				NULL :
 				"The password ends with a newline, which is ignored only after a token.";
 
+		if (work->lockout.module.len > 0)
+			policy_add_source(&source, &work->lockout);
 		counter_add(COUNTER_LOGINS_FAILED, 1);
 		/* quoted, so that a name cannot imitate the rest of the line */
 		elog_write(LOG_LEVEL_WARNING, detail, hint,
 				   "login of user %s from %s failed",
 				   quote_text(work->mcx, loggable_name(work)), work->peer);
 	}
-	authreply_send_error(&work->requester, work->error);
+	authreply_send(&work->requester, &(AuthReply) {.error = work->error,
+												   .text = buf_bytes(&source)});
 	end_work(work);
 }
 
@@ -381,6 +413,9 @@ begin(PasswordWork *work, const ServiceRequest *service)
 	};
 	if (service->kind != SERVICE_LOGIN)
 		return ERR_NONE;
+	work->is_token_check =
+		bytes_equal_cstr(buf_bytes(&work->name), MODULE_TOKEN_USER) &&
+		bytes_strip_line_end(buf_bytes(&work->secret)).len > 0;
 	/* the HBA rules rely on the certificate that the listener demands */
 	return connauth_is_admitted(work->requester.slot,
 								work->requester.generation) ?
@@ -445,6 +480,8 @@ call_next_hook(PasswordWork *work)
 		work->nadmitted = work->next_hook;
 		if (!module_has_function(use, call))
 			continue;
+		work->hook_module =
+			mcx_strdup(work->mcx, hba_hook_module(work->next_hook)->module);
 		module_send(
 			use,
 			&(ModuleRequest) {
@@ -454,6 +491,7 @@ call_next_hook(PasswordWork *work)
 				.password = is_login ? BYTES_EMPTY : buf_bytes(&work->secret),
 				.address = hba_address_text(&work->origin, address),
 				.is_address_shared = work->origin.is_shared,
+				.cred_rev = password_revision(work),
 			},
 			on_hook, work);
 		return;
@@ -490,7 +528,8 @@ on_hook(void *arg, const ModuleReport *response)
 	}
 	else if (response->result == CLAV_REFUSED)
 	{
-		work->is_locked_out = work->is_barred = true;
+		note_lockout(work, response);
+		work->is_barred = true;
 		begin_hash(work);
 	}
 	else if (response->result == CLAV_OK)
@@ -505,6 +544,33 @@ on_hook(void *arg, const ModuleReport *response)
 		 */
 		decide(work, ERR_NOT_CHECKED);
 	}
+}
+
+/*
+ * Remember which module has refused this login, and its explanation, for the
+ * audit and the table denials.
+ */
+static void
+note_lockout(PasswordWork *work, const ModuleReport *response)
+{
+	const size_t len = size_min(response->text.len, POLICY_MAX_RULE_BYTES);
+
+	Assert(response->result == CLAV_REFUSED && work->hook_module != NULL);
+	work->lockout = (PolicySource) {
+		.module = bytes_from_cstr(work->hook_module),
+		.rule = mcx_bytes_dup(work->mcx, bytes_make(response->text.data, len)),
+	};
+}
+
+/* The current credential revision of the named user; 0: there is no user. */
+static uint64_t
+password_revision(const PasswordWork *work)
+{
+	const UserEntry *user = auth_user(store_pin(), buf_bytes(&work->name));
+	const uint64_t revision = user == NULL ? 0 : user->cred_rev;
+
+	store_unpin();
+	return revision;
 }
 
 /*
@@ -550,9 +616,13 @@ try_next_rule(PasswordWork *work)
 	const Identity shown = shown_user(work);
 	const HbaRule *rule = NULL;
 	char address[ADDRESS_TEXT_BYTES];
-	ModuleUse *use;
 	bool lacks_certificate;
 
+	if (hba_current() == NULL && work->is_token_check)
+	{
+		end_token_check(work);
+		return;
+	}
 	if (hba_current() == NULL)
 	{
 		work->method = (LoginMethod) {.accepted_by = LOGIN_BY_PASSWORD};
@@ -572,7 +642,11 @@ try_next_rule(PasswordWork *work)
 	lacks_certificate = rule != NULL && !has_certificate_for(work, rule);
 	work->rule = rule;
 	work->rule_serial = authconfig_hba_serial();
-	if (rule == NULL || rule->method != HBA_MODULE || lacks_certificate)
+	if (rule != NULL && rule->method == HBA_MODULE && !lacks_certificate)
+		call_method(work);
+	else if (work->is_token_check)
+		end_token_check(work);
+	else
 	{
 		bool may_log_in = rule != NULL && !lacks_certificate;
 
@@ -594,22 +668,45 @@ try_next_rule(PasswordWork *work)
 					": the client lacks the certificate that clientcert requires" :
 					"");
 		begin_hash(work);
-		return;
 	}
-	use = module_use(rule->module, rule->settings);
+}
+
+/* Send the credentials to the module of work->rule; on_method() continues. */
+static void
+call_method(PasswordWork *work)
+{
+	ModuleUse *use = module_use(work->rule->module, work->rule->settings);
+	char address[ADDRESS_TEXT_BYTES];
+	ModuleRequest request = {
+		.call = MODULE_AUTHENTICATE,
+		.address = hba_address_text(&work->origin, address),
+		.is_address_shared = work->origin.is_shared,
+	};
+
+	/* a module must not check a password that has not been admitted */
+	if (work->is_token_check)
+		request.token = bytes_strip_line_end(buf_bytes(&work->secret));
+	else
+	{
+		request.user = buf_bytes(&work->name);
+		request.loggable_user = loggable_name(work);
+		request.password = buf_bytes(&work->secret);
+	}
 	work->module_turn_ms =
 		clock_monotonic_ms() +
 		clock_earlier(module_latest_turn_ms(use), MAX_MODULE_TURN_MS);
-	module_send_for(&work->queue_entry, use,
-					&(ModuleRequest) {
-						.call = MODULE_AUTHENTICATE,
-						.user = buf_bytes(&work->name),
-						.loggable_user = loggable_name(work),
-						.password = buf_bytes(&work->secret),
-						.address = hba_address_text(&work->origin, address),
-						.is_address_shared = work->origin.is_shared,
-					},
-					on_method, work);
+	module_send_for(&work->queue_entry, use, &request, on_method, work);
+}
+
+/* No method has recognized a token, so start again with a password. */
+static void
+end_token_check(PasswordWork *work)
+{
+	Assert(work->is_token_check && work->nadmitted == 0);
+	work->is_token_check = false;
+	work->rule = NULL;
+	work->method = (LoginMethod) {0};
+	call_next_hook(work);
 }
 
 /*
@@ -671,6 +768,13 @@ on_method(void *arg, const ModuleReport *response)
 		try_next_rule(work);
 		return;
 	}
+	if (work->is_token_check && response->result == CLAV_REFUSED &&
+		response->n == MODULE_CREDENTIAL_OTHER)
+	{
+		end_token_check(work);
+		return;
+	}
+	work->credential = (ModuleCredential) response->n;
 	/* a token says nothing about the password of its user */
 	if (response->n == MODULE_CREDENTIAL_OTHER)
 		work->canonical_user = mcx_bytes_dup(work->mcx, response->user);
@@ -681,7 +785,6 @@ on_method(void *arg, const ModuleReport *response)
 	{
 		const StoreVersion *v = store_pin();
 
-		work->credential = (ModuleCredential) response->n;
 		error = moduleuser_identity(response, v, &identity);
 		if (error == ERR_NONE && !may_name(work, &identity))
 			error = ERR_AUTH_FAILED;
@@ -924,10 +1027,6 @@ decide(PasswordWork *work, ErrCode error)
 static void
 tell_next_outcome(PasswordWork *work)
 {
-	ClavResult result = work->error == ERR_NONE ? CLAV_OK :
-						work->error == ERR_AUTH_FAILED && !work->is_locked_out ?
-												  CLAV_REFUSED :
-												  CLAV_UNAVAILABLE;
 	char address[ADDRESS_TEXT_BYTES];
 	ModuleUse *use;
 
@@ -936,20 +1035,57 @@ tell_next_outcome(PasswordWork *work)
 	{
 		if (!module_has_function(use, MODULE_OUTCOME))
 			continue;
+		work->hook_module =
+			mcx_strdup(work->mcx, hba_hook_module(work->next_hook - 1)->module);
 		module_send(use,
 					&(ModuleRequest) {
 						.call = MODULE_OUTCOME,
-						.result = (uint8_t) result,
+						.result = (uint8_t) outcome_of(work),
 						.user = buf_bytes(&work->name),
 						.loggable_user = loggable_name(work),
 						.canonical_user = work->canonical_user,
 						.address = hba_address_text(&work->origin, address),
 						.is_address_shared = work->origin.is_shared,
+						.cred_rev = password_revision(work),
+						.digest = digest_login(work),
 					},
 					on_outcome, work);
 		return;
 	}
 	prepare_token(work);
+}
+
+/* The result for a module's outcome().  Only a guess is CLAV_REFUSED. */
+static ClavResult
+outcome_of(const PasswordWork *work)
+{
+	if (work->error == ERR_NONE)
+		return CLAV_OK;
+	return work->error == ERR_AUTH_FAILED && work->lockout.module.len == 0 &&
+				   work->credential == MODULE_CREDENTIAL_OTHER ?
+			   CLAV_REFUSED :
+			   CLAV_UNAVAILABLE;
+}
+
+/*
+ * A keyed digest of the name and the password.  Modules do not have the key, so
+ * they cannot test guesses against it.
+ */
+static uint64_t
+digest_login(const PasswordWork *work)
+{
+	uint8_t name_key[DIGEST_KEY_BYTES];
+	uint8_t mac[DIGEST_KEY_BYTES];
+	uint64_t digest;
+
+	if (HMAC(EVP_sha256(), digest_key, sizeof(digest_key), work->name.data,
+			 work->name.len, name_key, NULL) == NULL ||
+		HMAC(EVP_sha256(), name_key, sizeof(name_key), work->secret.data,
+			 work->secret.len, mac, NULL) == NULL)
+		elog_fatal("HMAC-SHA-256 is not available");
+	memcpy(&digest, mac, sizeof(digest));
+	secret_wipe(name_key, sizeof(name_key));
+	return digest;
 }
 
 /*
@@ -965,6 +1101,9 @@ on_outcome(void *arg, const ModuleReport *report)
 		work->error = ERR_NOT_CHECKED;
 	else if (report->result == CLAV_REFUSED && work->error == ERR_NONE)
 		work->error = ERR_AUTH_FAILED;
+	/* without an explanation, CLAV_REFUSED may only echo a wrong password */
+	if (report->result == CLAV_REFUSED && report->text.len > 0)
+		note_lockout(work, report);
 	resume_deferred(work);
 	tell_next_outcome(work);
 }
@@ -982,11 +1121,11 @@ audit_login(PasswordWork *work)
 	if (guc_audit_required || work->error != ERR_NONE ||
 		auditqueue_has_backlog())
 		auditqueue_note_login(&work->origin, name, &work->identity, work->error,
-							  on_audited, work);
+							  &work->lockout, on_audited, work);
 	else
 	{
 		auditqueue_note_login(&work->origin, name, &work->identity, work->error,
-							  NULL, NULL);
+							  &work->lockout, NULL, NULL);
 		on_audited(work, ERR_NONE);
 	}
 }

@@ -196,11 +196,12 @@ static const RowColumn denials_columns[] = {
 		"The keys involved, in GRANT syntax; long keys are truncated.  Only administrators and auditors see the keys of other users."),
 	ROW_COLUMN("reason", PG_TEXT,
 			   "The error that the client received, or would have received."),
-	ROW_COLUMN_OR_NULL("module", PG_TEXT,
-					   "The module whose policy denied the request."),
+	ROW_COLUMN_OR_NULL(
+		"module", PG_TEXT,
+		"The module whose policy denied the request, or that locked the client out."),
 	ROW_COLUMN_OR_NULL(
 		"rule", PG_TEXT,
-		"The rule of that policy.  Visible to administrators and auditors."),
+		"The rule of that policy, or the kind of lockout.  Visible to administrators and auditors."),
 	ROW_COLUMN("enforced", PG_BOOL,
 			   "False if permissive mode allowed the request to proceed."),
 	ROW_COLUMN_OR_NULL("missing_role", PG_TEXT,
