@@ -29,6 +29,17 @@ was_readable(uint64_t since)
 	return authorize_read_since(store_draft(), since, &alice, &watched);
 }
 
+/* The draft, as if all changes had been evicted from the log. */
+static StoreVersion
+overflowed(void)
+{
+	StoreVersion v = *store_draft();
+
+	v.last_evicted = v.nread_perm_changes;
+	v.read_perm_log = (CowTree) {0};
+	return v;
+}
+
 /*
  * Grants are frequent enough that the range is readable for much of the time.
  */
@@ -95,6 +106,8 @@ test_no_gap_is_missed(void **state)
 	unsigned ngaps = 0;
 	unsigned nunbroken = 0;
 	unsigned nneedless = 0;
+	unsigned nsurvivors = 0;
+	StoreVersion v;
 
 	unit_seed(1);
 	unit_store_open();
@@ -120,11 +133,19 @@ test_no_gap_is_missed(void **state)
 		if (!has_watch || !is_readable())
 			continue;
 		assert_false(has_gap && was_readable(since));
+		v = overflowed();
+		if (v.last_revocation > since &&
+			authorize_read_since(&v, since, &alice, &watched))
+		{
+			assert_false(has_gap);
+			nsurvivors++;
+		}
 		ngaps += has_gap;
 		nunbroken += !has_gap;
 		nneedless += !has_gap && !was_readable(since);
 	}
 	assert_true(ngaps > 100);
+	assert_true(nsurvivors > 100);
 	assert_true(nneedless < nunbroken / 5);
 	unit_store_close();
 }
@@ -203,8 +224,14 @@ test_no_revocation_is_missed(void **state)
 		store_publish();
 		store_reclaim();
 		if (has_lost)
-			assert_true(readpermlog_has_revocation(
-				store_draft(), since, alice.user, buf_bytes(&roles)));
+		{
+			const StoreVersion v = overflowed();
+
+			assert_true(readpermlog_has_revocation(store_draft(), since, &alice,
+												   buf_bytes(&roles)));
+			assert_true(readpermlog_has_revocation(&v, since, &alice,
+												   buf_bytes(&roles)));
+		}
 		buf_free(&roles);
 		nlosses += has_lost;
 	}
@@ -213,7 +240,7 @@ test_no_revocation_is_missed(void **state)
 }
 
 /*
- * Grants and the losses of others end no cursor, until the log overflows.
+ * Grants and the losses of others end no cursor.
  */
 static void
 test_revocations_of_others(void **state)
@@ -234,17 +261,58 @@ test_revocations_of_others(void **state)
 	give_perm("s", PERM_READ, B("a"), B("z"));
 	apply_ok(op_grant(LOGOP_USER_REVOKE_ROLE, B("bob"), B("r")));
 	assert_false(
-		readpermlog_has_revocation(store_draft(), since, eve.user, eve.roles));
+		readpermlog_has_revocation(store_draft(), since, &eve, eve.roles));
 	apply_ok(op_perm(LOGOP_ROLE_REVOKE_PERMISSION, B("s"), PERM_READ, B("a"),
 					 B("z")));
 	assert_true(
-		readpermlog_has_revocation(store_draft(), since, eve.user, eve.roles));
-	assert_false(readpermlog_has_revocation(store_draft(), since, alice.user,
+		readpermlog_has_revocation(store_draft(), since, &eve, eve.roles));
+	assert_false(readpermlog_has_revocation(store_draft(), since, &alice,
 											B("\1\0\0\0r")));
 	for (int i = 0; i < 10000; i++)
 		readpermlog_add(store_draft(), (ReadPermChange) {.is_grant = true});
 	assert_true(
-		readpermlog_has_revocation(store_draft(), since, eve.user, eve.roles));
+		readpermlog_has_revocation(store_draft(), since, &eve, eve.roles));
+	unit_store_close();
+}
+
+/* After an overflow, only the changes of a user's own roles count. */
+static void
+test_overflow_spares_others(void **state)
+{
+	Identity eve = {.kind = IDENTITY_MODULE, .user = B("eve")};
+	Buf roles = {0};
+	uint64_t since;
+
+	role_names_add(&roles, B(AUTH_ROLE_CONSOLE));
+	role_names_add(&roles, B("r"));
+	eve.roles = buf_bytes(&roles);
+	unit_store_open();
+	enable_auth();
+	add_user("alice");
+	add_role("r");
+	add_role("s");
+	give_role("alice", "r");
+	give_perm("r", PERM_READ, B("a"), B("z"));
+	since = store_draft()->nread_perm_changes;
+	for (int i = 0; i < 5000; i++)
+	{
+		give_perm("s", PERM_READ, B("a"), B("z"));
+		apply_ok(op_perm(LOGOP_ROLE_REVOKE_PERMISSION, B("s"), PERM_READ,
+						 B("a"), B("z")));
+	}
+	assert_true(store_draft()->last_evicted > since);
+	assert_true(was_readable(since));
+	assert_true(authorize_read_since(store_draft(), since, &eve, &watched));
+	assert_false(
+		readpermlog_has_revocation(store_draft(), since, &eve, eve.roles));
+
+	/* the role had keys in between, and looks the same as before */
+	add_role(AUTH_ROLE_CONSOLE);
+	give_perm(AUTH_ROLE_CONSOLE, PERM_READ, B("A"), B("Z"));
+	apply_ok(op_role(LOGOP_ROLE_DELETE, B(AUTH_ROLE_CONSOLE)));
+	assert_true(
+		readpermlog_has_revocation(store_draft(), since, &eve, eve.roles));
+	buf_free(&roles);
 	unit_store_close();
 }
 
@@ -256,6 +324,7 @@ main(void)
 		cmocka_unit_test(test_history_is_bounded),
 		cmocka_unit_test(test_no_revocation_is_missed),
 		cmocka_unit_test(test_revocations_of_others),
+		cmocka_unit_test(test_overflow_spares_others),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);

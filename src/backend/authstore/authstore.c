@@ -81,7 +81,7 @@ static void replace_credentials(const Change *change, const UserEntry *old,
 								const UserParts *parts);
 static void replace_roles(const Change *change, const UserEntry *old,
 						  Membership *roles, uint32_t nroles);
-static void put_role(const Change *change, const RoleEntry *role);
+static void put_role(const Change *change, RoleEntry *role);
 static uint32_t roles_insert(Membership *roles, uint32_t n, Membership added);
 static uint32_t roles_remove(Membership *roles, uint32_t n, Bytes role);
 static void bump_revision(const Change *change);
@@ -664,9 +664,9 @@ roles_expire(const Change *change, int64_t now_s)
 			if (roles[j].until_s == 0 || roles[j].until_s > now_s)
 				roles[n++] = roles[j];
 		}
+		replace_roles(change, users[i], roles, n);
 		readpermlog_add(change->draft, (ReadPermChange) {.user = cowitem_key(
 															 &users[i]->item)});
-		replace_roles(change, users[i], roles, n);
 		free(roles);
 		has_changed = true;
 	}
@@ -829,9 +829,10 @@ apply_permissions(const Change *change, const LogOp *op)
 static void
 set_role(const Change *change, const RoleDef *def)
 {
-	const RoleEntry *role = role_from_def(def);
+	RoleEntry *role = role_from_def(def);
 	const CowItem *old = cowtree_put(&change->draft->roles, &role->item);
 
+	role->change_number = readpermlog_number(change->draft);
 	tell_permissions(change, (const RoleEntry *) old, def);
 	if (old != NULL)
 		role_drop((const RoleEntry *) old);
@@ -955,8 +956,9 @@ add_user(const Change *change, UserParts *parts)
 static void
 replace_user(const Change *change, const UserEntry *old, const UserParts *parts)
 {
-	const UserEntry *user = user_make(parts);
+	UserEntry *user = user_make(parts);
 
+	user->change_number = readpermlog_number(change->draft);
 	cowtree_put(&change->draft->users, &user->item);
 	tell_memberships(change, old, parts);
 	if (old != NULL)
@@ -996,11 +998,12 @@ replace_roles(const Change *change, const UserEntry *old, Membership *roles,
  * without its trees, which the new one shares.
  */
 static void
-put_role(const Change *change, const RoleEntry *role)
+put_role(const Change *change, RoleEntry *role)
 {
 	const CowItem *old = cowtree_put(&change->draft->roles, &role->item);
 
 	Assert(cowitem_key(&role->item).len > 0);
+	role->change_number = readpermlog_number(change->draft);
 	if (old != NULL)
 		role_retire((const RoleEntry *) old);
 	tell_role(change, cowitem_key(&role->item), role);

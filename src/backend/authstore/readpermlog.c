@@ -14,8 +14,11 @@
  *
  * So a watch may be ended needlessly if, between two of its checks, a
  * revocation is followed by a grant of its keys through a role that it needs.
- * It also ends if it has missed a revocation and the log lacks some of the
- * changes.
+ *
+ * One statement can make more changes than the log holds.  So that this ends no
+ * watch of other users, each user and role also has the number of its latest
+ * change.  If the log lacks some of the changes, the watch goes on if its user
+ * has not changed, and its unchanged roles are enough.
  *
  * The log is not replicated and not stored, because no watch outlives the
  * store memory of its member.
@@ -52,6 +55,9 @@ static void add_reads(StoreVersion *draft, const RoleDef *role,
 					  const RoleDef *other, bool is_grant);
 static void add_roles(StoreVersion *draft, const UserDef *user,
 					  const UserDef *other, bool is_grant);
+static bool is_same_user(const StoreVersion *v, uint64_t since,
+						 const Identity *identity);
+static bool is_same_role(const StoreVersion *v, uint64_t since, Bytes name);
 static void remove_oldest(StoreVersion *draft);
 static Bytes put(uint8_t **out, Bytes b);
 static bool concerns(const ReadPermChange *change, Bytes user,
@@ -76,7 +82,7 @@ readpermlog_add(StoreVersion *draft, ReadPermChange change)
 	*entry = (ChangeEntry) {
 		.item = {.key_len = sizeof(uint64_t),
 				 .key_offset = offsetof(ChangeEntry, number_be)},
-		.number_be = htobe64(++draft->nread_perm_changes),
+		.number_be = htobe64(readpermlog_number(draft)),
 		.size = size,
 		.change.is_grant = change.is_grant,
 	};
@@ -93,6 +99,10 @@ readpermlog_add(StoreVersion *draft, ReadPermChange change)
 	cowtree_put(&draft->read_perm_log, &entry->item);
 	if (!change.is_grant)
 		draft->last_revocation = draft->nread_perm_changes;
+	/* a predefined role without an entry does not show that it has had one */
+	if (change.user.len == 0 &&
+		(change.role.len == 0 || auth_role_is_predefined(change.role)))
+		draft->last_unmarked = draft->nread_perm_changes;
 	if (draft->read_perm_log.nitems > MAX_CHANGES)
 		remove_oldest(draft);
 }
@@ -111,13 +121,20 @@ readpermlog_add_changes(StoreVersion *draft, const PermBatch *changes)
 						(ReadPermChange) {.role = changes->dropped_roles[i]});
 }
 
+/* Users, roles and the entries of the log share one sequence of numbers. */
+uint64_t
+readpermlog_number(StoreVersion *draft)
+{
+	return ++draft->nread_perm_changes;
+}
+
 /* The disabling counts as a change that the log lacks. */
 void
 readpermlog_clear(StoreVersion *draft)
 {
 	while (draft->read_perm_log.nitems > 0)
 		remove_oldest(draft);
-	draft->nread_perm_changes++;
+	draft->last_evicted = draft->last_unmarked = readpermlog_number(draft);
 }
 
 bool
@@ -129,8 +146,19 @@ readpermlog_steady_roles(const StoreVersion *v, uint64_t since,
 	CowCursor cursor;
 	bool is_revoked = false;
 
-	if (v->nread_perm_changes - since > v->read_perm_log.nitems)
-		return false;
+	if (v->last_evicted > since)
+	{
+		RoleNameCursor names = {NULL, NULL};
+		Bytes name;
+
+		(void) auth_is_limited(v, identity, &names);
+		while (role_names_next(&names, &name))
+		{
+			if (is_same_role(v, since, name))
+				role_names_add(roles, name);
+		}
+		return is_same_user(v, since, identity);
+	}
 	readpermlog_put_roles(v, identity, roles);
 	for (const CowItem *item =
 			 cowtree_seek(&v->read_perm_log, &cursor,
@@ -162,14 +190,24 @@ readpermlog_put_roles(const StoreVersion *v, const Identity *identity,
 
 /* This needs the earlier roles, because a dropped role has no members. */
 bool
-readpermlog_has_revocation(const StoreVersion *v, uint64_t since, Bytes user,
-						   Bytes roles)
+readpermlog_has_revocation(const StoreVersion *v, uint64_t since,
+						   const Identity *identity, Bytes roles)
 {
 	uint64_t first_be = htobe64(since + 1);
 	CowCursor cursor;
 
-	if (v->nread_perm_changes - since > v->read_perm_log.nitems)
-		return true;
+	if (v->last_evicted > since)
+	{
+		RoleNameCursor names = role_names_begin(roles);
+		Bytes name;
+
+		while (role_names_next(&names, &name))
+		{
+			if (!is_same_role(v, since, name))
+				return true;
+		}
+		return !is_same_user(v, since, identity);
+	}
 	for (const CowItem *item =
 			 cowtree_seek(&v->read_perm_log, &cursor,
 						  bytes_make(&first_be, sizeof(first_be)));
@@ -179,7 +217,7 @@ readpermlog_has_revocation(const StoreVersion *v, uint64_t since, Bytes user,
 
 		if (!change->is_grant &&
 			(change->user.len > 0 ?
-				 bytes_equal(change->user, user) :
+				 bytes_equal(change->user, identity->user) :
 				 change->role.len == 0 ||
 					 role_names_contain(role_names_begin(roles), change->role)))
 			return true;
@@ -270,6 +308,31 @@ add_roles(StoreVersion *draft, const UserDef *user, const UserDef *other,
 	}
 }
 
+/*
+ * Is it certain that the identity has had the same names of roles since that
+ * version, and that is_same_role() can tell whether they have changed?
+ */
+static bool
+is_same_user(const StoreVersion *v, uint64_t since, const Identity *identity)
+{
+	const UserEntry *user = auth_user(v, identity->user);
+
+	if (v->last_unmarked > since)
+		return false;
+	return user != NULL ? user->change_number <= since :
+						  identity->kind == IDENTITY_MODULE;
+}
+
+/* Has the role been as it is now since that version?  False if it is gone. */
+static bool
+is_same_role(const StoreVersion *v, uint64_t since, Bytes name)
+{
+	const RoleEntry *role = auth_role(v, name);
+
+	return role != NULL ? role->change_number <= since :
+						  auth_role_is_predefined(name);
+}
+
 static void
 remove_oldest(StoreVersion *draft)
 {
@@ -277,6 +340,7 @@ remove_oldest(StoreVersion *draft)
 	const CowItem *oldest =
 		cowtree_seek(&draft->read_perm_log, &cursor, BYTES_EMPTY);
 
+	draft->last_evicted = be64toh(((const ChangeEntry *) oldest)->number_be);
 	cowtree_delete(&draft->read_perm_log, cowitem_key(oldest));
 	store_retire(oldest, ((const ChangeEntry *) oldest)->size);
 }

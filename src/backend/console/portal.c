@@ -768,11 +768,11 @@ has_same_permissions(Portal *portal, ConsoleError *error)
 {
 	const StoreVersion *v = store_pin();
 	const Identity *identity = portal->reader.identity;
-	const bool is_same = store_permission_stamp(v) == portal->auth_stamp ||
-						 (v->auth_enabled && identity != NULL &&
-						  !readpermlog_has_revocation(
-							  v, portal->nread_perm_changes, identity->user,
-							  buf_bytes(&portal->roles)));
+	const bool is_same =
+		store_permission_stamp(v) == portal->auth_stamp ||
+		(v->auth_enabled && identity != NULL &&
+		 !readpermlog_has_revocation(v, portal->nread_perm_changes, identity,
+									 buf_bytes(&portal->roles)));
 
 	store_unpin();
 	if (is_same &&

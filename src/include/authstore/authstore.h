@@ -61,7 +61,8 @@
 
 typedef struct UserEntry
 {
-	CowItem item; /* the name */
+	CowItem item;			/* the name */
+	uint64_t change_number; /* readpermlog_number(); 0: loaded at the start */
 	uint64_t cred_rev;
 	/*
 	 * of the old password; 0: there is none, or it dates from before format 6
@@ -99,7 +100,8 @@ typedef struct Membership
 
 typedef struct RoleEntry
 {
-	CowItem item; /* the name */
+	CowItem item;			/* the name */
+	uint64_t change_number; /* as in a UserEntry */
 	uint32_t size;
 	CowTree perms;	   /* PermEntry, by (key, range_end) */
 	IntervalTree read; /* intervals that may be read */

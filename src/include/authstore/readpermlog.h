@@ -29,14 +29,17 @@ extern void readpermlog_add(StoreVersion *draft, ReadPermChange change);
 /* The same for many changes, before they are stored in the draft. */
 extern void readpermlog_add_changes(StoreVersion *draft,
 									const PermBatch *changes);
+/* Thread: apply.  The change_number for a user or role that is being stored. */
+extern uint64_t readpermlog_number(StoreVersion *draft);
 /* Thread: apply.  To be called when authentication is disabled. */
 extern void readpermlog_clear(StoreVersion *draft);
 
 /*
  * Append to roles, an empty Buf on the heap, those roles of the identity that
  * have got no grant on the range after a revocation, since the version whose
- * nread_perm_changes was `since`.  Returns false if the log lacks some of these
- * changes.  Any process, while v is pinned.
+ * nread_perm_changes was `since`.  If the log lacks some of these changes, only
+ * the roles that have not changed at all are appended.  Returns false if that
+ * is not known either.  Any process, while v is pinned.
  */
 extern bool readpermlog_steady_roles(const StoreVersion *v, uint64_t since,
 									 const Identity *identity,
@@ -44,11 +47,12 @@ extern bool readpermlog_steady_roles(const StoreVersion *v, uint64_t since,
 
 /*
  * May the user have lost a role, or a permission to read, since that version?
- * Also true if the log lacks some of the changes.  `roles` is what
- * readpermlog_put_roles() has appended to an empty Buf for that version.
+ * If the log lacks some of the changes, any change of the user or of one of the
+ * roles counts.  `roles` is what readpermlog_put_roles() has appended to an
+ * empty Buf for that version.
  */
 extern bool readpermlog_has_revocation(const StoreVersion *v, uint64_t since,
-									   Bytes user, Bytes roles);
+									   const Identity *identity, Bytes roles);
 extern void readpermlog_put_roles(const StoreVersion *v,
 								  const Identity *identity, Buf *roles);
 

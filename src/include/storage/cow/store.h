@@ -120,6 +120,8 @@ typedef struct StoreVersion
 	CowTree read_perm_log;
 	uint64_t nread_perm_changes;
 	uint64_t last_revocation; /* its number; 0: none */
+	uint64_t last_evicted;	  /* the same, of those that have left the log */
+	uint64_t last_unmarked;	  /* of those that no user or role shows */
 
 	/*
 	 * LeaseEntry (state/lease/lease.h), AlarmEntry, MemberEntry

@@ -1,0 +1,65 @@
+#!/usr/bin/python3
+# access checks
+"""When a table that all users share is full, users who have not filled it are still served (doc/design/limits.md)."""
+import os
+import sys
+
+sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), '..', '..', 'lib'))
+import claviger
+import console
+from watching import AU, E, KV, Stream
+
+TAP = claviger.Tap()
+QUOTA = 1024000
+# more than the log of READ permissions holds
+MANY_ROLES = ', '.join('r%d' % i for i in range(8200))
+
+
+def log_in(server, name):
+    client = claviger.Client(server)
+    request = E.AuthenticateRequest(name=name, password=name)
+    client.token = client.call(AU + 'Authenticate', request, E.AuthenticateResponse).token
+    return client
+
+
+def put(client, key):
+    client.call(KV + 'Put', E.PutRequest(key=key), E.PutResponse)
+
+
+def test_large_revocation(server, admin):
+    admin.ask("CREATE ROLE %s; GRANT READ ON PREFIX '/app/' TO %s; CREATE USER loser PASSWORD 'loser' IN ROLE r0"
+              % (MANY_ROLES, MANY_ROLES))
+    root = log_in(server, 'root')
+    watches = {name: Stream(log_in(server, name)) for name in ('ann', 'root', 'loser')}
+    assert all(watch.create(key=b'/app/k').created for watch in watches.values())
+    put(root, b'/app/a')
+    put(root, b'/app/b')
+    session = console.Client(server, 'ann')
+    session.ask('BEGIN; DECLARE c CURSOR FOR SELECT key FROM keys')
+    session.ask('FETCH 1 FROM c')
+
+    admin.ask("REVOKE READ ON PREFIX '/app/' FROM %s" % MANY_ROLES)
+    put(root, b'/app/k')
+    answers = {name: watch.get() for name, watch in watches.items()}
+    TAP.equal([(len(answers[name].events), answers[name].cancel_reason) for name in ('ann', 'root')], [(1, '')] * 2,
+              'a revocation from thousands of roles does not cancel the watches of users without these roles')
+    TAP.like(answers['loser'].cancel_reason, 'permission denied',
+             'a revocation from thousands of roles cancels the watch of a user who needs one of them')
+    TAP.equal(session.error('FETCH 1 FROM c'), None,
+              'a revocation from thousands of roles does not close the cursor of a user without these roles')
+    for watch in watches.values():
+        watch.close()
+
+
+def main():
+    server = console.Server(['--quota-backend-bytes=%d' % QUOTA]).start()
+    admin = console.Client(server, path=server.socket_path)
+    admin.ask("CREATE USER root PASSWORD 'root' IN ROLE root; CREATE ROLE app; GRANT READ ON PREFIX '/app/' TO app;"
+              "CREATE USER ann PASSWORD 'ann' IN ROLE app, clav_console; AUTH ENABLE")
+    admin = console.Client(server)
+    test_large_revocation(server, admin)
+    TAP.equal(server.stop(), 0, 'the server stops cleanly')
+    TAP.done()
+
+
+main()
