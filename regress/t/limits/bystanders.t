@@ -3,6 +3,7 @@
 """When a table that all users share is full, users who have not filled it are still served (doc/design/limits.md)."""
 import os
 import sys
+from concurrent.futures import ThreadPoolExecutor
 
 sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), '..', '..', 'lib'))
 import claviger
@@ -11,6 +12,7 @@ from watching import AU, E, KV, Stream
 
 TAP = claviger.Tap()
 QUOTA = 1024000
+ALL_LEASES = QUOTA // 8 // 256
 # more than the log of READ permissions holds
 MANY_ROLES = ', '.join('r%d' % i for i in range(8200))
 
@@ -24,6 +26,12 @@ def log_in(server, name):
 
 def put(client, key):
     client.call(KV + 'Put', E.PutRequest(key=key), E.PutResponse)
+
+
+def grant_lease(client):
+    """Returns the text of the error, or None."""
+    return claviger.text_of(
+        lambda: client.call('etcdserverpb.Lease/LeaseGrant', E.LeaseGrantRequest(TTL=9000), E.LeaseGrantResponse))
 
 
 def test_large_revocation(server, admin):
@@ -51,6 +59,18 @@ def test_large_revocation(server, admin):
         watch.close()
 
 
+def test_leaked_leases(server, admin):
+    held = []
+    for name in ('leak%d' % i for i in range(5)):
+        admin.ask("CREATE USER %s PASSWORD '%s'" % (name, name))
+        client = log_in(server, name)
+        with ThreadPoolExecutor(4) as pool:
+            held.append(list(pool.map(grant_lease, [client] * (ALL_LEASES // 4 + 1))).count(None))
+    TAP.equal(held[:3], [ALL_LEASES // 4] * 3, 'three users can each hold the default maximum of leases')
+    TAP.equal([grant_lease(log_in(server, name)) for name in ('ann', 'root')], [None, None],
+              'other users still get leases after five users have taken all that they can')
+
+
 def main():
     server = console.Server(['--quota-backend-bytes=%d' % QUOTA]).start()
     admin = console.Client(server, path=server.socket_path)
@@ -58,6 +78,7 @@ def main():
               "CREATE USER ann PASSWORD 'ann' IN ROLE app, clav_console; AUTH ENABLE")
     admin = console.Client(server)
     test_large_revocation(server, admin)
+    test_leaked_leases(server, admin)
     TAP.equal(server.stop(), 0, 'the server stops cleanly')
     TAP.done()
 

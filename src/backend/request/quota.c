@@ -11,6 +11,10 @@
  * Every user may grant leases, even without permission to write any key.  So
  * all leases together get only a part of the quota.  When it is used up, there
  * are no new leases, but puts go on and no alarm is raised.
+ *
+ * A user gets a lease only while more leases are free than that user holds.  So
+ * the users who hold the most are refused first, and leave room for the others.
+ * This is the dynamic threshold that network switches use for shared buffers.
  */
 #include "server.h"
 
@@ -27,6 +31,8 @@
 #define USER_SHARE 4
 #define DEFAULT_MAX_USER_LEASES 1000000
 
+static uint64_t free_leases(const StoreVersion *v);
+
 ErrCode
 quota_check(const StoreVersion *v, const LogOp *op)
 {
@@ -36,8 +42,7 @@ quota_check(const StoreVersion *v, const LogOp *op)
 	if (cost == 0)
 		return ERR_NONE;
 	quota = (uint64_t) guc_effective_quota();
-	if (op->kind == LOGOP_LEASE_GRANT &&
-		v->leases.nitems >= quota / LEASE_SHARE / LEASE_LIVE_BYTES)
+	if (op->kind == LOGOP_LEASE_GRANT && free_leases(v) == 0)
 		return ERR_TOO_MANY_LEASES;
 	if (v->live_bytes > quota || cost > quota - v->live_bytes)
 		return ERR_QUOTA_EXCEEDED;
@@ -45,14 +50,23 @@ quota_check(const StoreVersion *v, const LogOp *op)
 }
 
 uint32_t
-quota_leases_per_user(void)
+quota_leases_per_user(const StoreVersion *v)
 {
 	int64_t share =
 		guc_effective_quota() / LEASE_SHARE / USER_SHARE / LEASE_LIVE_BYTES;
 
 	if (guc_max_leases_per_user > 0)
-		return (uint32_t) guc_max_leases_per_user;
-	if (share > DEFAULT_MAX_USER_LEASES)
-		return DEFAULT_MAX_USER_LEASES;
-	return share > 0 ? (uint32_t) share : 1;
+		share = guc_max_leases_per_user;
+	else if (share > DEFAULT_MAX_USER_LEASES)
+		share = DEFAULT_MAX_USER_LEASES;
+	return (uint32_t) size_max(1, size_min((size_t) share, free_leases(v)));
+}
+
+/* How many more leases fit into their part of the quota. */
+static uint64_t
+free_leases(const StoreVersion *v)
+{
+	return size_less((size_t) guc_effective_quota() / LEASE_SHARE /
+						 LEASE_LIVE_BYTES,
+					 v->leases.nitems);
 }

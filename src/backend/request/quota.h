@@ -16,7 +16,10 @@
  */
 extern ErrCode quota_check(const StoreVersion *v, const LogOp *op);
 
-/* The limit on a user's leases, which a grant takes along to apply. */
-extern uint32_t quota_leases_per_user(void);
+/*
+ * The limit on a user's leases, which a grant takes along to apply.  It is at
+ * least 1, and falls as the leases of all users approach their total limit.
+ */
+extern uint32_t quota_leases_per_user(const StoreVersion *v);
 
 #endif /* REQUEST_QUOTA_H */

@@ -123,7 +123,10 @@ request_propose(Request *req, LogOp *op, ReqCompletionFn on_completion)
 			logop_format(op->kind), format);
 	op->identity = authbarrier_proposer(req);
 	if (op->kind == LOGOP_LEASE_GRANT && op->identity.user.len > 0)
-		op->lease.max_owned = quota_leases_per_user();
+	{
+		op->lease.max_owned = quota_leases_per_user(store_pin());
+		store_unpin();
+	}
 	req->wait.on_read = NULL;
 	req->wait.on_completion =
 		on_completion != NULL ? on_completion : result_take;
