@@ -45,6 +45,7 @@
 #include "storage/ipc/namedcounter.h"
 
 #define MAX_PROCESSES 64 /* setting module_processes */
+/* passwords and tokens that wait for one module */
 #define MAX_QUEUE 1000
 /* after a process that could not start */
 #define START_PAUSE_MS 1000
@@ -203,9 +204,10 @@ module_send(ModuleUse *use, const ModuleRequest *request, ModuleResponseFn done,
 }
 
 /*
- * Queue a request.  It fails at once if it is too large.  If the queue is full,
- * this request fails, or one of the largest group of clients, but never the
- * audit.
+ * Queue a request.  It fails at once if it is too large.  If too many passwords
+ * and tokens wait, one of the largest group of clients fails.  Other requests
+ * need no limit: a connection has at most one for each of its mailboxes, and
+ * authenticator/auditqueue.c limits the number of events.
  */
 void
 module_send_for(const LoginQueueEntry *client, ModuleUse *use,
@@ -234,14 +236,12 @@ module_send_for(const LoginQueueEntry *client, ModuleUse *use,
 	if (client->origin != NULL)
 		loginqueue_add(use->turns, &waiting->client);
 	serve_queue(use);
-	/* authenticator/auditqueue.c limits the number of events */
-	if (use->nqueued <= MAX_QUEUE || request->call == MODULE_AUDIT)
+	if (loginqueue_count(use->turns) <= MAX_QUEUE)
 		return;
 	elog_warning("module %s: too many requests are waiting for it",
 				 use->module);
-	if (client->origin != NULL)
-		waiting = container_of(loginqueue_displace(use->turns), WaitingRequest,
-							   client);
+	waiting =
+		container_of(loginqueue_displace(use->turns), WaitingRequest, client);
 	finish(dequeue(use, waiting), NULL);
 }
 
