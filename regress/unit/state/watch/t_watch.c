@@ -826,7 +826,32 @@ test_ranges_beyond_the_budget(void **state)
 	register_overlapping(2, 10);
 	server_budget.watch_range_bytes = 1;
 	register_overlapping(3, 10);
-	assert_int_equal(raftstatus_get()->watch_ranges, 11);
+	assert_int_equal(raftstatus_get()->watch_ranges, 2);
+	server_budget.watch_range_bytes = usual_bytes;
+	registry_fini();
+	registry_init(store_draft());
+	world_close();
+}
+
+/* Backends with few ranges keep them, even the one that finds no room. */
+static void
+test_largest_backend_gives_way(void **state)
+{
+	const size_t usual_bytes = server_budget.watch_range_bytes;
+
+	world_open();
+	/* find a budget that 35 ranges just fill */
+	server_budget.watch_range_bytes = 0;
+	do
+	{
+		server_budget.watch_range_bytes += 16;
+		registry_fini();
+		registry_init(store_draft());
+		register_overlapping(2, 30);
+		register_overlapping(4, 5);
+	} while (raftstatus_get()->watch_ranges < 35);
+	register_overlapping(3, 5);
+	assert_int_equal(raftstatus_get()->watch_ranges, 1 + 5 + 5);
 	server_budget.watch_range_bytes = usual_bytes;
 	registry_fini();
 	registry_init(store_draft());
@@ -946,6 +971,7 @@ main(void)
 		cmocka_unit_test(test_many_matches_wake_everybody),
 		cmocka_unit_test(test_random),
 		cmocka_unit_test(test_ranges_beyond_the_budget),
+		cmocka_unit_test(test_largest_backend_gives_way),
 		cmocka_unit_test(test_overlapping_ranges_become_all),
 		cmocka_unit_test(test_many_backends_are_woken_in_groups),
 		cmocka_unit_test(test_sweep_is_cut_into_slices),

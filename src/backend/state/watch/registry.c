@@ -5,7 +5,8 @@
  * The registry is a tree of ranges, each with the backends that watch it, and a
  * list of ranges for each process slot.  It is private memory of the apply
  * thread.  If a backend watches too many ranges, the registry keeps one range
- * of all keys for it.  That backend is woken too often, but misses nothing.
+ * of all keys for it.  That backend is woken too often, but misses nothing.  If
+ * all backends together have too many, this happens to the one with the most.
  *
  * When a backend dies, its ranges stay behind.  The generation of its process
  * slot has changed then; registry_sweep() finds them.
@@ -127,6 +128,8 @@ static struct
 static bool get_op(Cursor *cur, RegistryOpKind *kind, KeyRange *range);
 static void follow_generation(uint32_t slot, uint64_t generation);
 static void add(uint32_t slot, const KeyRange *range);
+static bool make_room(size_t bytes);
+static uint32_t largest_slot(uint32_t slot, size_t more_bytes);
 static void insert(uint32_t slot, const KeyRange *range);
 static void remove_range(uint32_t slot, const KeyRange *range);
 static void take_all(uint32_t slot);
@@ -351,7 +354,7 @@ follow_generation(uint32_t slot, uint64_t generation)
 	registry.slots[slot].generation = generation;
 }
 
-/* Add a range, or register the slot for all keys if it has too many. */
+/* Add a range.  At a limit, one slot is registered for all keys instead. */
 static void
 add(uint32_t slot, const KeyRange *range)
 {
@@ -362,12 +365,47 @@ add(uint32_t slot, const KeyRange *range)
 		return;
 	/* the tree does not grow while it has retired ranges */
 	(void) free_retired(bytes);
-	if (ranges->n >= SLOT_MAX_RANGES ||
-		ranges->bytes + bytes > SLOT_MAX_BYTES ||
-		registry.bytes + bytes > server_budget.watch_range_bytes)
+	if (ranges->n >= SLOT_MAX_RANGES || ranges->bytes + bytes > SLOT_MAX_BYTES)
 		take_all(slot);
-	else
+	else if (!make_room(bytes))
+	{
+		take_all(largest_slot(slot, bytes));
+		(void) make_room(bytes);
+	}
+	if (!ranges->is_all)
 		insert(slot, range);
+}
+
+/* Free retired ranges until so many bytes fit the budget.  False: they do not.
+ */
+static bool
+make_room(size_t bytes)
+{
+	const size_t budget = server_budget.watch_range_bytes;
+
+	(void) free_retired(size_less(registry.bytes + bytes, budget));
+	return registry.bytes + bytes <= budget;
+}
+
+/*
+ * The slot whose ranges take the most memory once `slot` has more_bytes more.
+ * Slots that are registered for all keys have nothing to give up.
+ */
+static uint32_t
+largest_slot(uint32_t slot, size_t more_bytes)
+{
+	size_t most_bytes = registry.slots[slot].bytes + more_bytes;
+
+	Assert(!registry.slots[slot].is_all);
+	for (uint32_t i = 0; i < control_slots_used(); i++)
+	{
+		if (!registry.slots[i].is_all && registry.slots[i].bytes > most_bytes)
+		{
+			most_bytes = registry.slots[i].bytes;
+			slot = i;
+		}
+	}
+	return slot;
 }
 
 /* Add a range without regard to the limits. */
