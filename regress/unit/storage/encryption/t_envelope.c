@@ -273,6 +273,9 @@ test_keyring(void **state)
 	assert_true(keyring_decode(buf_bytes(&file), error, sizeof(error)));
 	assert_true(keyring_decrypt(B("x"), buf_bytes(&record), &plain));
 
+	/* a rotation every day, for ten years without a restart */
+	for (int day = 0; day < 3653; day++)
+		assert_true(keyring_add_new_key());
 	while (keyring_add_new_key())
 		continue;
 	file.len = 0;

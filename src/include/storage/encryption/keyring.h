@@ -12,7 +12,8 @@
 
 #include "storage/encryption/keywrap.h"
 
-#define KEYRING_MAX_KEYS 64
+/* a rotation every day for eleven years; a restart drops the older keys */
+#define KEYRING_MAX_KEYS 4096
 
 /* The key for new records; NULL: encryption is off. */
 extern const DataKey *keyring_current(void);
