@@ -153,7 +153,8 @@ static size_t nevents;
 static TestWatch watches[MAX_WATCHES];
 static MemContext *scratch;
 static uint64_t rng;
-static int64_t told_beyond; /* no event after this revision may be told */
+static unsigned nauthorized; /* calls of test_authorize() */
+static int64_t told_beyond;	 /* no event after this revision may be told */
 
 static uint32_t
 rnd(uint32_t n)
@@ -173,6 +174,7 @@ test_may_take(Watch *watch)
 static ErrCode
 test_authorize(Watch *watch, const StoreVersion *v)
 {
+	nauthorized++;
 	return ((TestWatch *) watch)->is_forbidden ? ERR_PERMISSION_DENIED :
 												 ERR_NONE;
 }
@@ -655,6 +657,43 @@ test_permissions_end_a_watch(void **state)
 	world_close();
 }
 
+/* Two streams have five watches each, and the second one's user logs out. */
+static void
+test_logout_costs_one_check_for_each_owner(void **state)
+{
+	world_open();
+	store_draft()->auth_enabled = true;
+	publish();
+	registry_notify(store_draft());
+	for (int i = 0; i < 10; i++)
+	{
+		watch_key(&watches[i], "a1", 2);
+		watches[i].watch.owner = &watches[i % 2];
+	}
+	settle();
+	for (int i = 1; i < 10; i += 2)
+		watches[i].is_forbidden = true;
+	store_draft()->auth_revision++;
+	store_draft()->ntokens_withdrawn++;
+	publish();
+	nnotified = nauthorized = 0;
+	registry_notify(store_draft());
+	assert_int_equal(nnotified, 0);
+
+	write_one(1, false);
+	publish();
+	registry_notify(store_draft());
+	watch_work();
+	assert_int_equal(nauthorized, 1 + 5);
+	for (int i = 0; i < 10; i++)
+	{
+		assert_int_equal(watches[i].nevents, i % 2 == 0);
+		assert_int_equal(watches[i].ended,
+						 i % 2 == 0 ? ERR_NONE : ERR_PERMISSION_DENIED);
+	}
+	world_close();
+}
+
 static void
 test_much_is_cut_into_iterations(void **state)
 {
@@ -965,6 +1004,7 @@ main(void)
 		cmocka_unit_test(test_late_reader_is_waited_for),
 		cmocka_unit_test(test_compacted_start),
 		cmocka_unit_test(test_permissions_end_a_watch),
+		cmocka_unit_test(test_logout_costs_one_check_for_each_owner),
 		cmocka_unit_test(test_much_is_cut_into_iterations),
 		cmocka_unit_test(test_too_many_ranges_become_all),
 		cmocka_unit_test(test_sweep),

@@ -105,7 +105,7 @@ static struct
 	size_t bytes;	  /* of all ranges, with the retired ones */
 	TAILQ_HEAD(, RangeItem) retired;
 	uint64_t notified; /* position */
-	uint64_t auth_stamp;
+	uint64_t permission_stamp;
 	uint64_t notification; /* counts notifications */
 	uint32_t fan_out;	   /* backends that this notification concerns */
 	int64_t swept_ms;
@@ -205,7 +205,7 @@ registry_init(const StoreVersion *v)
 		xcalloc(queue.group_size + registry.nslots, sizeof(*queue.slots));
 	queue.is_waiting = xcalloc(registry.nslots, sizeof(*queue.is_waiting));
 	registry.notified = v->log.end;
-	registry.auth_stamp = store_auth_stamp(v);
+	registry.permission_stamp = store_permission_stamp(v);
 	atomic_store(&raftstatus_get()->watch_notified, v->log.end);
 }
 
@@ -260,11 +260,11 @@ registry_notify(const StoreVersion *v)
 		if (position < v->log.first)
 			position = v->log.first;
 		tell_from(&v->log, position);
-		if (store_auth_stamp(v) != registry.auth_stamp)
+		if (store_permission_stamp(v) != registry.permission_stamp)
 			tell_everybody(v->log.end);
 	}
 	registry.notified = v->log.end;
-	registry.auth_stamp = store_auth_stamp(v);
+	registry.permission_stamp = store_permission_stamp(v);
 	atomic_store(&raftstatus_get()->watch_notified, v->log.end);
 	end_notification();
 }

@@ -69,6 +69,8 @@
  */
 #define RECORD_BYTES ((size_t) 48 * 1024)
 #define RECORDS_MAX 64
+/* owners that check_permissions() remembers; a prime, to spread addresses */
+#define KNOWN_OWNERS 61
 
 typedef struct OpsRecord
 {
@@ -97,6 +99,7 @@ static struct
 	uint64_t synced;			 /* synced watches have read up to here */
 	int64_t revision;			 /* of the last iteration's version */
 	uint64_t auth_stamp;		 /* for which permissions were last checked */
+	uint64_t permission_stamp;	 /* the same */
 	uint64_t nread_perm_changes; /* the same */
 	int64_t recheck_ms;			 /* see watch_recheck_by(); 0: none */
 	int64_t checked_ms; /* since 1970: when all watches were last checked */
@@ -339,28 +342,46 @@ watch_forget_all(void)
  * Call authorize() for every watch if permissions have changed since the last
  * iteration, or if the time has come.  End the watches that are refused.  The
  * stamp alone would miss that authentication was enabled and disabled again.
+ *
+ * If only tokens were withdrawn, which any user can cause by logging out, one
+ * permitted watch proves that its owner's token is still valid.
  */
 static void
 check_permissions(const StoreVersion *v)
 {
-	if (store_auth_stamp(v) == group.auth_stamp &&
+	const bool has_same_permissions =
+		store_permission_stamp(v) == group.permission_stamp &&
 		v->nread_perm_changes == group.nread_perm_changes &&
-		(group.recheck_ms == 0 || clock_realtime_ms() < group.recheck_ms))
+		(group.recheck_ms == 0 || clock_realtime_ms() < group.recheck_ms);
+	const void *permitted[KNOWN_OWNERS];
+
+	if (has_same_permissions && store_auth_stamp(v) == group.auth_stamp)
 		return;
-	group.recheck_ms = 0;
-	group.checked_ms = clock_realtime_ms();
+	memset(permitted, 0, sizeof(permitted));
+	if (!has_same_permissions)
+	{
+		group.recheck_ms = 0;
+		group.checked_ms = clock_realtime_ms();
+	}
 	group.auth_stamp = store_auth_stamp(v);
+	group.permission_stamp = store_permission_stamp(v);
 	group.nread_perm_changes = v->nread_perm_changes;
 	for (group.cursor = LIST_FIRST(&group.all); group.cursor != NULL;)
 	{
 		Watch *watch = group.cursor;
-		ErrCode error = ERR_NONE;
+		const void **known =
+			&permitted[(uintptr_t) watch->owner % KNOWN_OWNERS];
+		ErrCode error;
 
 		group.cursor = LIST_NEXT(watch, link);
-		if (watch->ops->authorize != NULL)
-			error = watch->ops->authorize(watch, v);
+		if (watch->ops->authorize == NULL ||
+			(has_same_permissions && *known != NULL && *known == watch->owner))
+			continue;
+		error = watch->ops->authorize(watch, v);
 		watch->checked_changes = v->nread_perm_changes;
-		if (error != ERR_NONE)
+		if (error == ERR_NONE)
+			*known = watch->owner;
+		else
 			end(watch, v, error);
 	}
 }

@@ -47,7 +47,8 @@ typedef struct WatchOps
 	 * May the user of the watch still read its range, on this version and on
 	 * all since the last check?  Called whenever permissions have changed,
 	 * before any event of a version with the change.  NULL: the watch belongs
-	 * to the server itself.
+	 * to the server itself.  All watches of one owner must have the same
+	 * credential.
 	 */
 	ErrCode (*authorize)(Watch *watch, const StoreVersion *v);
 
