@@ -364,6 +364,12 @@ double_submitted_op(void)
 /* ---- utils/guc ---- */
 
 int64_t
+guc_effective_shared_memory(void)
+{
+	return INT64_MAX;
+}
+
+int64_t
 guc_effective_quota(void)
 {
 	return world.quota;
@@ -1139,6 +1145,13 @@ bool
 revokedtoken_contains(const StoreVersion *v, const Identity *identity)
 {
 	return false;
+}
+
+bool
+revokedtoken_has_room(const StoreVersion *v, const Identity *identity,
+					  uint64_t max_bytes)
+{
+	return true;
 }
 
 MailboxState

@@ -17,7 +17,7 @@ from scratch import path, write
 
 TAP = claviger.Tap()
 P256_ORDER = 0xffffffff00000000ffffffffffffffffbce6faada7179e84f3b9cac2fc632551
-LOGOUTS_KEPT = 256
+LOGOUTS_KEPT = 32
 # of the password "secret"
 HASH = '$6$rounds=1000$saltsalt$LAV5VE5Y7w1d73x1mFNspYWUpazfmwv2SoepNXNKJ/otop/Zok96Hr8Q13LEv0DRY/x8v0/crpIjl8NJSAqXV/'
 OPAQUE = [os.urandom(32).hex() for _ in range(20)]

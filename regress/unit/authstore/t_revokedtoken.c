@@ -1,6 +1,6 @@
 /*
  * t_revokedtoken.c
- *    The list of withdrawn tokens: random logouts against a model, and limits.
+ *    The list of withdrawn tokens: random histories against a model, and limits.
  */
 #include "server.h"
 
@@ -10,9 +10,22 @@
 /* what the tests share */
 #include "unit_auth.h"
 
-#define NTOKENS 6000
+/* an owner is one of two names with one of the four TokenOrders */
+#define NOWNERS 8
+#define TOKENS_EACH 600
+#define NSTEPS 5000
+
+/* what should be known about the tokens of one owner, by their numbers */
+typedef struct ModelOwner
+{
+	bool is_listed[TOKENS_EACH];
+	bool is_revoked[TOKENS_EACH];
+	uint32_t nlisted;
+	uint64_t horizon; /* 0: none */
+} ModelOwner;
 
 static SimpleTokenChange change;
+static StoreVersion table; /* has the rows that were written */
 
 /* Each row that is written must be readable, and no shorter one. */
 static void
@@ -20,8 +33,11 @@ on_row(void *arg, Bytes key, Bytes record)
 {
 	assert_true(revokedtoken_owns_row(key));
 	if (record.len == 0)
+	{
+		assert_non_null(cowtree_delete(&table.revoked_tokens, key));
 		return;
-	assert_null(revokedtoken_load(NULL, key, record));
+	}
+	assert_null(revokedtoken_load(&table, key, record));
 	assert_non_null(
 		revokedtoken_load(NULL, bytes_make(key.data, key.len - 1), record));
 	assert_non_null(
@@ -33,6 +49,8 @@ setup(void **state)
 {
 	unit_store_open();
 	change = (SimpleTokenChange) {.draft = store_draft(), .on_row = on_row};
+	change.draft->format = DATA_FORMAT_OLDEST;
+	table = (StoreVersion) {0};
 	return 0;
 }
 
@@ -57,84 +75,321 @@ token(const char *user, TokenOrder order, uint32_t number)
 	return identity;
 }
 
-/*
- * A token is withdrawn exactly if it was logged out, or if more newer tokens of
- * its user and order were logged out than the list keeps.
- */
-static void
-test_logouts_against_model(void **state)
+/* A token of the model.  Two neighbors share a position. */
+static Identity
+model_token(uint32_t owner, uint32_t i)
 {
-	static const char *const users[] = {"a", "a\xff"};
-	static Identity tokens[NTOKENS];
-	static bool is_out[NTOKENS];
-	unsigned seed = 1;
+	Identity identity = token(owner < 4 ? "a" : "a\xff",
+							  (TokenOrder) (owner % 4), i * NOWNERS + owner);
 
-	for (uint32_t i = 0; i < NTOKENS; i++)
-		tokens[i] = token(users[i % 8 / 4], (TokenOrder) (i % 4), i);
-	for (int step = 1; step <= NTOKENS; step++)
+	identity.credential.position = owner % 4 == TOKEN_UNORDERED ? 0 : i / 2 + 1;
+	return identity;
+}
+
+static bool
+model_is_withdrawn(const ModelOwner *model, uint32_t i)
+{
+	return model->is_listed[i] || model->is_revoked[i] ||
+		   i / 2 + 1 <= model->horizon;
+}
+
+/* The result depends on no other owner, which is the point of the model. */
+static ErrCode
+model_log_out(ModelOwner *model, bool is_ordered, uint32_t i)
+{
+	const uint32_t nkept = change.draft->format == DATA_FORMAT_OLDEST ? 256 :
+						   is_ordered								  ? 32 :
+																		10000;
+
+	if (model_is_withdrawn(model, i))
+		return ERR_INVALID_AUTH_TOKEN;
+	if (!is_ordered && model->nlisted >= nkept)
+		return ERR_TOO_MANY_REVOKED_TOKENS;
+	model->is_listed[i] = true;
+	model->nlisted++;
+	for (uint32_t oldest = 0; model->nlisted > nkept; oldest++)
 	{
-		const int chosen = rand_r(&seed) % NTOKENS;
-		uint32_t nnewer[8] = {0};
-
-		if (revokedtoken_log_out(&change, &tokens[chosen]) == ERR_NONE)
-			is_out[chosen] = true;
-		else
-			assert_true(chosen % 4 == TOKEN_UNORDERED ||
-						revokedtoken_contains(change.draft, &tokens[chosen]));
-		for (int i = NTOKENS - 1; step % 500 == 0 && i >= 0; i--)
-		{
-			assert_int_equal(revokedtoken_contains(change.draft, &tokens[i]),
-							 is_out[i] ||
-								 nnewer[i % 8] > REVOKEDTOKEN_MAX_PER_USER);
-			nnewer[i % 8] += is_out[i];
-		}
+		if (!model->is_listed[oldest])
+			continue;
+		model->is_listed[oldest] = false;
+		model->nlisted--;
+		model->horizon = oldest / 2 + 1;
 	}
-	/* two entries for each logout, and the horizons */
-	assert_int_equal(change.draft->revoked_tokens.nitems,
-					 8 * 2 * REVOKEDTOKEN_MAX_PER_USER + 6);
-	revokedtoken_forget_user(&change, B("a"));
-	assert_int_equal(change.draft->revoked_tokens.nitems,
-					 7 * 2 * REVOKEDTOKEN_MAX_PER_USER + 5);
+	return ERR_NONE;
+}
+
+/* Replace the list by what a restart would load from the rows. */
+static void
+restart(void)
+{
+	const uint64_t bytes = change.draft->logout_bytes;
+	Buf record = {0};
+
+	change.draft->revoked_tokens = (CowTree) {0};
+	change.draft->logout_bytes = 0;
+	COWTREE_FOREACH (item, &table.revoked_tokens)
+	{
+		record.len = 0;
+		revokedtoken_encode(item, &record);
+		assert_null(revokedtoken_load(change.draft, cowitem_key(item),
+									  buf_bytes(&record)));
+	}
+	assert_int_equal(change.draft->logout_bytes, bytes);
+	buf_free(&record);
 }
 
 /*
- * Revocations and logouts fill up separately, and a full list forgets nothing.
+ * The list must agree with the model, and hold nothing else.  No token that was
+ * withdrawn at an earlier call may be valid.
+ */
+static void
+compare_with_model(const ModelOwner *models, bool was_withdrawn[][TOKENS_EACH])
+{
+	uint64_t nentries = 0;
+
+	for (uint32_t owner = 0; owner < NOWNERS; owner++)
+	{
+		const ModelOwner *model = &models[owner];
+
+		nentries += 2 * model->nlisted + (model->horizon != 0);
+		for (uint32_t i = 0; i < TOKENS_EACH; i++)
+		{
+			const Identity identity = model_token(owner, i);
+			const bool is_withdrawn =
+				revokedtoken_contains(change.draft, &identity);
+
+			assert_int_equal(is_withdrawn, model_is_withdrawn(model, i));
+			assert_true(is_withdrawn || !was_withdrawn[owner][i]);
+			was_withdrawn[owner][i] = is_withdrawn;
+			nentries += model->is_revoked[i];
+		}
+	}
+	assert_int_equal(change.draft->revoked_tokens.nitems, nentries);
+}
+
+/* Logouts, revocations and restarts, with FINALIZE UPGRADE before one step. */
+static void
+run_history(uint32_t finalize_step)
+{
+	ModelOwner models[NOWNERS] = {0};
+	bool was_withdrawn[NOWNERS][TOKENS_EACH] = {0};
+
+	for (uint32_t step = 0; step < NSTEPS; step++)
+	{
+		const uint32_t owner = unit_random(NOWNERS);
+		/* mostly a recent token, and sometimes any that was issued so far */
+		const uint32_t newest = step * TOKENS_EACH / NSTEPS;
+		const uint32_t i =
+			newest -
+			unit_random(unit_random(8) == 0 || newest < 16 ? newest + 1 : 16);
+		const Identity identity = model_token(owner, i);
+
+		if (step == finalize_step)
+			change.draft->format = DATA_FORMAT_NEWEST;
+		if (unit_random(30) == 0)
+		{
+			assert_int_equal(
+				revokedtoken_revoke(&change, identity.credential.fingerprint),
+				ERR_NONE);
+			models[owner].is_revoked[i] = true;
+		}
+		else
+			assert_int_equal(
+				revokedtoken_log_out(&change, &identity),
+				model_log_out(&models[owner], owner % 4 != TOKEN_UNORDERED, i));
+		if (unit_random(1000) == 0)
+			restart();
+		if (step % 250 == 249)
+			compare_with_model(models, was_withdrawn);
+	}
+	assert_true(models[0].nlisted >= 256 && models[1].horizon != 0);
+
+	/* only the server's own tokens stay invalid without the list */
+	revokedtoken_forget_user(&change, B("a"));
+	memset(models[TOKEN_BY_REVISION].is_listed, 0, TOKENS_EACH);
+	memset(was_withdrawn[TOKEN_BY_REVISION], 0, TOKENS_EACH);
+	models[TOKEN_BY_REVISION].nlisted = 0;
+	models[TOKEN_BY_REVISION].horizon = 0;
+	restart();
+	compare_with_model(models, was_withdrawn);
+}
+
+static void
+test_histories_against_model(void **state)
+{
+	for (uint32_t i = 0; i <= 10; i++)
+	{
+		unit_seed(i);
+		setup(state);
+		run_history(i * NSTEPS / 10);
+		teardown(state);
+	}
+}
+
+static ErrCode
+log_out(const char *user, TokenOrder order, uint32_t number)
+{
+	const Identity identity = token(user, order, number);
+
+	return revokedtoken_log_out(&change, &identity);
+}
+
+static ErrCode
+revoke_token(uint32_t number)
+{
+	const Identity identity = token("", TOKEN_UNORDERED, number);
+
+	return revokedtoken_revoke(&change, identity.credential.fingerprint);
+}
+
+static bool
+is_withdrawn(const char *user, TokenOrder order, uint32_t number)
+{
+	const Identity identity = token(user, order, number);
+
+	return revokedtoken_contains(change.draft, &identity);
+}
+
+/*
+ * In format 6, revocations and logouts fill up separately, and a full list
+ * forgets nothing.  Format 7 accepts both again.
  */
 static void
 test_full_lists(void **state)
 {
+	const uint32_t late = UINT32_MAX - 10;
+	char user[16];
+	uint64_t nentries;
+
+	for (uint32_t i = 0; i <= REVOKEDTOKEN_OLD_MAX; i++)
+	{
+		const ErrCode expected =
+			i < REVOKEDTOKEN_OLD_MAX ? ERR_NONE : ERR_TOO_MANY_REVOKED_TOKENS;
+
+		snprintf(user, sizeof(user), "%u", i / 100);
+		assert_int_equal(log_out(user, TOKEN_BY_REVISION, 2 * i), expected);
+		assert_int_equal(revoke_token(2 * i + 1), expected);
+	}
+	nentries = change.draft->revoked_tokens.nitems;
+	assert_int_equal(log_out("0", TOKEN_BY_REVISION, late), ERR_NONE);
+	assert_int_equal(change.draft->revoked_tokens.nitems, nentries + 1);
+	assert_true(is_withdrawn("0", TOKEN_BY_REVISION, 0) &&
+				is_withdrawn("0", TOKEN_BY_REVISION, 1));
+
+	change.draft->format = DATA_FORMAT_NEWEST;
+	assert_int_equal(log_out("new", TOKEN_BY_REVISION, late + 2), ERR_NONE);
+	assert_false(is_withdrawn("new", TOKEN_BY_REVISION, late + 1));
+	assert_int_equal(log_out("new", TOKEN_UNORDERED, late + 3), ERR_NONE);
+	assert_int_equal(revoke_token(late + 4), ERR_NONE);
+	nentries = change.draft->revoked_tokens.nitems;
+	assert_int_equal(log_out("0", TOKEN_BY_REVISION, late + 5), ERR_NONE);
+	assert_int_equal(change.draft->revoked_tokens.nitems,
+					 nentries - 2 * (100 - REVOKEDTOKEN_KEPT));
+	for (uint32_t i = 0; i < 200; i++)
+		assert_true(is_withdrawn("0", TOKEN_BY_REVISION, i));
+}
+
+static void
+test_opaque_tokens_stop_only_their_user(void **state)
+{
+	uint32_t n = 0;
+
+	change.draft->format = DATA_FORMAT_NEWEST;
+	while (n < REVOKEDTOKEN_MAX_UNORDERED)
+		assert_int_equal(log_out("a", TOKEN_UNORDERED, n++), ERR_NONE);
+	assert_int_equal(log_out("a", TOKEN_UNORDERED, n),
+					 ERR_TOO_MANY_REVOKED_TOKENS);
+	assert_int_equal(log_out("b", TOKEN_UNORDERED, n + 1), ERR_NONE);
+	assert_int_equal(log_out("a", TOKEN_BY_EXPIRY, n + 2), ERR_NONE);
+	assert_true(is_withdrawn("a", TOKEN_UNORDERED, 0));
+	assert_false(is_withdrawn("a", TOKEN_UNORDERED, n));
+}
+
+/* A module may begin or cease to map its tokens to a stored user. */
+static void
+test_horizon_follows_the_name(void **state)
+{
+	Identity own = token("a", TOKEN_BY_REVISION, 100);
+	Identity foreign = token("a", TOKEN_BY_ISSUE_TIME, 200);
+
+	own.kind = foreign.kind = IDENTITY_MODULE;
+	change.draft->format = DATA_FORMAT_NEWEST;
+	for (uint32_t i = 0; i <= REVOKEDTOKEN_KEPT; i++)
+	{
+		assert_int_equal(log_out("a", TOKEN_BY_REVISION, 100 + i), ERR_NONE);
+		assert_int_equal(log_out("a", TOKEN_BY_ISSUE_TIME, 200 + i), ERR_NONE);
+	}
+	assert_true(revokedtoken_contains(change.draft, &foreign));
+	assert_false(revokedtoken_contains(change.draft, &own));
+	change.draft->format = DATA_FORMAT_OLDEST;
+	assert_false(revokedtoken_contains(change.draft, &foreign));
+}
+
+/*
+ * However many names a module supplies, the list stays within its memory, and
+ * stored users can log out.
+ */
+static void
+test_memory_limit(void **state)
+{
+	static const uint8_t long_name[2 * AUTH_MAX_NAME_BYTES];
+	const uint64_t max_bytes = 100000;
+	uint32_t nrefused = 0;
+	uint32_t nreplaced = 0;
 	Identity identity;
 	char user[16];
 
-	for (uint32_t i = 0; i <= REVOKEDTOKEN_MAX; i++)
+	change.draft->format = DATA_FORMAT_NEWEST;
+	unit_seed(1);
+	for (uint32_t i = 1; i < 5000; i++)
 	{
-		const ErrCode expected =
-			i < REVOKEDTOKEN_MAX ? ERR_NONE : ERR_TOO_MANY_REVOKED_TOKENS;
+		const bool is_full = change.draft->logout_bytes >= max_bytes;
 
-		snprintf(user, sizeof(user), "%u", i / 100);
-		identity = token(user, TOKEN_BY_REVISION, 2 * i);
-		assert_int_equal(revokedtoken_log_out(&change, &identity), expected);
-		identity = token(user, TOKEN_BY_REVISION, 2 * i + 1);
-		assert_int_equal(
-			revokedtoken_revoke(&change, identity.credential.fingerprint),
-			expected);
+		snprintf(user, sizeof(user), "%u", unit_random(2) * i);
+		identity = token(user, (TokenOrder) unit_random(4), i);
+		identity.kind = IDENTITY_MODULE;
+		if (!revokedtoken_has_room(change.draft, &identity, max_bytes))
+		{
+			assert_true(is_full);
+			nrefused++;
+			continue;
+		}
+		assert_int_equal(revokedtoken_log_out(&change, &identity), ERR_NONE);
+		assert_true(change.draft->logout_bytes < max_bytes + 500);
+		nreplaced += is_full;
 	}
-	identity = token("0", TOKEN_BY_REVISION, UINT32_MAX);
-	assert_int_equal(revokedtoken_log_out(&change, &identity), ERR_NONE);
-	for (uint32_t i = 0; i < 2; i++)
+	assert_true(nrefused > 0 && nreplaced > 0);
+	/* apply rejects a name that is too long, and has limits of its own in 6 */
+	identity.user = bytes_make(long_name, sizeof(long_name));
+	assert_true(revokedtoken_has_room(change.draft, &identity, max_bytes));
+	identity.user = B("new");
+	assert_false(revokedtoken_has_room(change.draft, &identity, max_bytes));
+	change.draft->format = DATA_FORMAT_OLDEST;
+	assert_true(revokedtoken_has_room(change.draft, &identity, max_bytes));
+	change.draft->format = DATA_FORMAT_NEWEST;
+	for (uint32_t i = 0; i < 4 * 2 * REVOKEDTOKEN_KEPT; i++)
 	{
-		identity = token("0", TOKEN_BY_REVISION, i);
-		assert_true(revokedtoken_contains(change.draft, &identity));
+		const bool has_room =
+			i % 4 != TOKEN_UNORDERED || i / 4 < REVOKEDTOKEN_KEPT;
+
+		identity = token("stored", (TokenOrder) (i % 4), 5000 + i);
+		assert_int_equal(
+			revokedtoken_has_room(change.draft, &identity, max_bytes),
+			has_room);
+		assert_int_equal(revokedtoken_log_out(&change, &identity), ERR_NONE);
 	}
 }
 
 int
 main(void)
 {
+#define WITH_STORE(test) cmocka_unit_test_setup_teardown(test, setup, teardown)
 	const struct CMUnitTest tests[] = {
-		cmocka_unit_test_setup_teardown(test_logouts_against_model, setup,
-										teardown),
-		cmocka_unit_test_setup_teardown(test_full_lists, setup, teardown),
+		cmocka_unit_test(test_histories_against_model),
+		WITH_STORE(test_full_lists),
+		WITH_STORE(test_opaque_tokens_stop_only_their_user),
+		WITH_STORE(test_horizon_follows_the_name),
+		WITH_STORE(test_memory_limit),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);

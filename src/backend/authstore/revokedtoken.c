@@ -15,7 +15,8 @@
  *  record := version u8, position u64 (0 except for a horizon)
  *
  * Numbers in keys are big-endian.  A logout is forgotten only after the horizon
- * has passed it, so a withdrawn token never becomes valid again.
+ * has passed it, so a withdrawn token never becomes valid again.  Only an
+ * owner's own logouts move that owner's horizon.
  */
 #include "server.h"
 
@@ -54,6 +55,9 @@ typedef struct KeyBuffer
 				 TOKEN_BYTES];
 } KeyBuffer;
 
+static bool is_behind_horizon(const StoreVersion *v, const Identity *identity);
+static uint64_t logouts_kept(const StoreVersion *v, const Identity *owner);
+static uint64_t count_logouts(const StoreVersion *v, const Identity *owner);
 static uint64_t forget_oldest(const SimpleTokenChange *change,
 							  const Identity *owner);
 static uint64_t count_entries(const StoreVersion *v, Bytes prefix);
@@ -63,6 +67,7 @@ static void put_entry(const SimpleTokenChange *change, Bytes key,
 static void remove_entry(const SimpleTokenChange *change, Bytes key);
 static const CowItem *link_entry(StoreVersion *draft, Bytes key,
 								 uint64_t position);
+static uint64_t logout_bytes(Bytes key);
 static bool is_valid_key(Bytes key);
 static Bytes fingerprint_key(KeyBuffer *key, EntryKind kind,
 							 const uint8_t *fingerprint);
@@ -75,7 +80,7 @@ bool
 revokedtoken_contains(const StoreVersion *v, const Identity *identity)
 {
 	const CredentialInfo *token = &identity->credential;
-	const RevokedTokenEntry *horizon;
+	Identity namesake;
 	KeyBuffer key;
 
 	if (v->revoked_tokens.nitems == 0 || !identity_has_token(identity))
@@ -87,8 +92,16 @@ revokedtoken_contains(const StoreVersion *v, const Identity *identity)
 		find_entry(v,
 				   fingerprint_key(&key, ENTRY_LOGGED_OUT, token->fingerprint)))
 		return true;
-	horizon = find_entry(v, owner_key(&key, ENTRY_HORIZON, identity));
-	return horizon != NULL && token->position <= horizon->position;
+	if (is_behind_horizon(v, identity))
+		return true;
+	if (v->format < REVOKEDTOKEN_PER_USER_FORMAT ||
+		token->order == TOKEN_BY_REVISION)
+		return false;
+	/* a module may map the same token to a stored user later, or stop that */
+	namesake = *identity;
+	namesake.kind =
+		identity->kind == IDENTITY_TOKEN ? IDENTITY_MODULE : IDENTITY_TOKEN;
+	return is_behind_horizon(v, &namesake);
 }
 
 /* Look for an administrator's revocation.  Logouts do not count. */
@@ -109,8 +122,9 @@ revokedtoken_revoke(const SimpleTokenChange *change,
 {
 	KeyBuffer key;
 
-	if (count_entries(change->draft, begin_key(&key, ENTRY_REVOKED)) >=
-		REVOKEDTOKEN_MAX)
+	if (change->draft->format < REVOKEDTOKEN_PER_USER_FORMAT &&
+		count_entries(change->draft, begin_key(&key, ENTRY_REVOKED)) >=
+			REVOKEDTOKEN_OLD_MAX)
 		return ERR_TOO_MANY_REVOKED_TOKENS;
 	put_entry(change, fingerprint_key(&key, ENTRY_REVOKED, fingerprint), 0);
 	return ERR_NONE;
@@ -127,18 +141,16 @@ revokedtoken_log_out(const SimpleTokenChange *change, const Identity *identity)
 	const uint64_t position = htobe64(token->position);
 	KeyBuffer key;
 	uint64_t nowned;
-	bool is_full;
+	uint64_t nkept;
 
 	Assert(identity_has_token(identity));
 	/* while authentication is off, apply has not checked the identity */
 	if (identity->user.len > AUTH_MAX_NAME_BYTES ||
 		revokedtoken_contains(v, identity))
 		return ERR_INVALID_AUTH_TOKEN;
-	nowned = count_entries(v, owner_key(&key, ENTRY_BY_OWNER, identity));
-	is_full =
-		nowned >= REVOKEDTOKEN_MAX_PER_USER ||
-		count_entries(v, begin_key(&key, ENTRY_LOGGED_OUT)) >= REVOKEDTOKEN_MAX;
-	if (is_full && (nowned == 0 || token->order == TOKEN_UNORDERED))
+	nowned = count_logouts(v, identity);
+	nkept = logouts_kept(v, identity);
+	if (nkept == 0 || (nowned >= nkept && token->order == TOKEN_UNORDERED))
 		return ERR_TOO_MANY_REVOKED_TOKENS;
 
 	put_entry(change,
@@ -148,11 +160,33 @@ revokedtoken_log_out(const SimpleTokenChange *change, const Identity *identity)
 	put_entry(change,
 			  extend_key(&key, token->fingerprint, sizeof(token->fingerprint)),
 			  0);
-	if (is_full)
+	/* more than one is forgotten only if format 6 has left them */
+	for (nowned++; nowned > nkept; nowned--)
 		put_entry(change, owner_key(&key, ENTRY_HORIZON, identity),
 				  forget_oldest(change, identity));
 	Assert(revokedtoken_contains(v, identity));
 	return ERR_NONE;
+}
+
+/*
+ * Modules can supply any number of names, so the limits of single users do not
+ * bound the list.  Two kinds of logouts are safe however large it is: those
+ * that replace an older one, and the few of each user whom an administrator has
+ * created.
+ */
+bool
+revokedtoken_has_room(const StoreVersion *v, const Identity *identity,
+					  uint64_t max_bytes)
+{
+	if (v->logout_bytes < max_bytes || v->format < REVOKEDTOKEN_PER_USER_FORMAT)
+		return true;
+	/* apply stores nothing for these */
+	if (!identity_has_token(identity) ||
+		identity->user.len > AUTH_MAX_NAME_BYTES)
+		return true;
+	if (count_logouts(v, identity) < REVOKEDTOKEN_KEPT)
+		return identity->kind == IDENTITY_TOKEN;
+	return identity->credential.order != TOKEN_UNORDERED;
 }
 
 /*
@@ -169,8 +203,7 @@ revokedtoken_forget_user(const SimpleTokenChange *change, Bytes user)
 	};
 	KeyBuffer key;
 
-	while (count_entries(change->draft,
-						 owner_key(&key, ENTRY_BY_OWNER, &owner)) > 0)
+	while (count_logouts(change->draft, &owner) > 0)
 		(void) forget_oldest(change, &owner);
 	remove_entry(change, owner_key(&key, ENTRY_HORIZON, &owner));
 }
@@ -205,6 +238,47 @@ revokedtoken_load(StoreVersion *draft, Bytes key, Bytes record)
 	if (draft != NULL)
 		(void) link_entry(draft, key, position);
 	return NULL;
+}
+
+/* Has the horizon of the identity's owner passed its token? */
+static bool
+is_behind_horizon(const StoreVersion *v, const Identity *identity)
+{
+	KeyBuffer key;
+	const RevokedTokenEntry *horizon =
+		find_entry(v, owner_key(&key, ENTRY_HORIZON, identity));
+
+	return horizon != NULL &&
+		   identity->credential.position <= horizon->position;
+}
+
+/* The most logouts that the list may hold for an owner after the next one. */
+static uint64_t
+logouts_kept(const StoreVersion *v, const Identity *owner)
+{
+	KeyBuffer key;
+	uint64_t nowned;
+
+	if (v->format >= REVOKEDTOKEN_PER_USER_FORMAT)
+		return owner->credential.order == TOKEN_UNORDERED ?
+				   REVOKEDTOKEN_MAX_UNORDERED :
+				   REVOKEDTOKEN_KEPT;
+	/* at either limit of format 6, a logout can only replace an older one */
+	nowned = count_logouts(v, owner);
+	if (nowned >= REVOKEDTOKEN_OLD_MAX_PER_USER ||
+		count_entries(v, begin_key(&key, ENTRY_LOGGED_OUT)) >=
+			REVOKEDTOKEN_OLD_MAX)
+		return nowned;
+	return REVOKEDTOKEN_OLD_MAX_PER_USER;
+}
+
+/* The number of logouts that the list holds for an owner. */
+static uint64_t
+count_logouts(const StoreVersion *v, const Identity *owner)
+{
+	KeyBuffer key;
+
+	return count_entries(v, owner_key(&key, ENTRY_BY_OWNER, owner));
 }
 
 /* Remove the oldest logout of an owner who has one, and return its position. */
@@ -271,6 +345,8 @@ remove_entry(const SimpleTokenChange *change, Bytes key)
 
 	if (old == NULL)
 		return;
+	Assert(change->draft->logout_bytes >= logout_bytes(key));
+	change->draft->logout_bytes -= logout_bytes(key);
 	store_retire(old, sizeof(RevokedTokenEntry) + key.len);
 	change->on_row(change->arg, key, BYTES_EMPTY);
 }
@@ -291,7 +367,18 @@ link_entry(StoreVersion *draft, Bytes key, uint64_t position)
 	old = cowtree_put(&draft->revoked_tokens, &entry->item);
 	if (old != NULL)
 		store_retire(old, sizeof(*entry) + key.len);
+	else
+		draft->logout_bytes += logout_bytes(key);
 	return &entry->item;
+}
+
+/* What the entry with a valid key counts for in StoreVersion.logout_bytes. */
+static uint64_t
+logout_bytes(Bytes key)
+{
+	return key.data[PREFIX_BYTES] == ENTRY_REVOKED ?
+			   0 :
+			   sizeof(RevokedTokenEntry) + key.len;
 }
 
 /* Does the key have one of the four forms? */

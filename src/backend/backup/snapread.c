@@ -543,6 +543,7 @@ read_auth(SnapFile *file, const OwnBucket *own)
 
 	/* these stay true whatever etcd has done to users and roles since */
 	state->revoked_tokens = own->state.revoked_tokens;
+	state->logout_bytes = own->state.logout_bytes;
 	state->revoked_certificates = own->state.revoked_certificates;
 	state->perm_history = own->state.perm_history;
 	if (own->state.auth_revision > 0 &&

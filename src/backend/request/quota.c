@@ -15,13 +15,18 @@
  * A user gets a lease only while more leases are free than that user holds.  So
  * the users who hold the most are refused first, and leave room for the others.
  * This is the dynamic threshold that network switches use for shared buffers.
+ *
+ * Logouts do not count toward the quota, because nobody can delete them.  They
+ * get a part of the memory for data instead.
  */
 #include "server.h"
 
 /* lib and utils */
+#include "utils/budget.h"
 #include "utils/guc.h"
 
 /* this layer and below */
+#include "authstore/revokedtoken.h"
 #include "quota.h"
 #include "state/lease/lease.h"
 
@@ -30,6 +35,8 @@
 /* by default, one user may take one part in USER_SHARE of that */
 #define USER_SHARE 4
 #define DEFAULT_MAX_USER_LEASES 1000000
+/* logouts may take one part in LOGOUT_SHARE of the memory for data */
+#define LOGOUT_SHARE 4
 
 static uint64_t free_leases(const StoreVersion *v);
 
@@ -47,6 +54,19 @@ quota_check(const StoreVersion *v, const LogOp *op)
 	if (v->live_bytes > quota || cost > quota - v->live_bytes)
 		return ERR_QUOTA_EXCEEDED;
 	return ERR_NONE;
+}
+
+/* Data is limited by the budget, and by three quarters of the store's size. */
+ErrCode
+quota_check_logout(const StoreVersion *v, const Identity *identity)
+{
+	const size_t data_bytes =
+		size_min(server_budget.data_bytes,
+				 (size_t) guc_effective_shared_memory() / 4 * 3);
+
+	return revokedtoken_has_room(v, identity, data_bytes / LOGOUT_SHARE) ?
+			   ERR_NONE :
+			   ERR_LOGOUT_MEMORY;
 }
 
 uint32_t

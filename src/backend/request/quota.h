@@ -22,4 +22,11 @@ extern ErrCode quota_check(const StoreVersion *v, const LogOp *op);
  */
 extern uint32_t quota_leases_per_user(const StoreVersion *v);
 
+/*
+ * Returns ERR_LOGOUT_MEMORY if logouts have used up their part of the memory,
+ * and that of this identity would need more.
+ */
+extern ErrCode quota_check_logout(const StoreVersion *v,
+								  const Identity *identity);
+
 #endif /* REQUEST_QUOTA_H */

@@ -96,7 +96,9 @@ request_permit(Request *req, const LogOp *op)
 	if (error == ERR_NONE)
 		error = follow_check_writer(v, op->kind);
 	if (error == ERR_NONE)
-		error = quota_check(v, op);
+		error = op->kind == LOGOP_LOGOUT ?
+					quota_check_logout(v, &req->auth.identity) :
+					quota_check(v, op);
 	store_unpin();
 	return error == ERR_NONE ? ERR_NONE : authbarrier_refusal(req, error);
 }

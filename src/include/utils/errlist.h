@@ -110,6 +110,7 @@ ERR(ERR_NOT_SUPPORTED_FOR_LEARNER, 9, 400, "55000", EFFECT_NONE, LIMIT_NONE, "et
 ERR(ERR_BAD_LEADER_TRANSFEREE, 9, 400, "22023", EFFECT_NONE, LIMIT_NONE, "etcdserver: bad leader transferee")
 ERR(ERR_NO_INFLIGHT_DOWNGRADE, 9, 400, "55000", EFFECT_NONE, LIMIT_NONE, "etcdserver: no inflight downgrade job")
 ERR(ERR_TOO_MANY_REVOKED_TOKENS, 9, 400, "54000", EFFECT_NONE, LIMIT_NONE, "claviger: the list of revoked tokens is full")
+ERR(ERR_LOGOUT_MEMORY, 9, 400, "54000", EFFECT_NONE, LIMIT_LOGOUT_MEMORY, "claviger: the list of revoked tokens is full")
 ERR(ERR_TOO_MANY_MEMBERS, 9, 400, "54000", EFFECT_NONE, LIMIT_NONE, "claviger: a cluster has at most 64 members")
 ERR(ERR_NO_PEER_PORT, 9, 400, "55000", EFFECT_NONE, LIMIT_NONE, "claviger: this member cannot listen for other members; its log names the setting to change")
 ERR(ERR_CANNOT_RETAIN, 9, 400, "55000", EFFECT_NONE, LIMIT_NONE, "claviger: the user has no password that can be retained")

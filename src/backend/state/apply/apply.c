@@ -685,6 +685,9 @@ apply_to_tokens(ApplyState *apply, const LogOp *op)
 /*
  * Withdraw the token of an identity.  An entry that was proposed before format
  * 6 does not describe its token, and only lets a simple token expire.
+ *
+ * The epoch of the value keys continues.  The user keeps all permissions, and
+ * could otherwise slow down the reads of others by logging in and out.
  */
 static ErrCode
 apply_logout(ApplyState *apply, const Identity *identity)
@@ -719,12 +722,13 @@ apply_token_revoke(ApplyState *apply, const uint8_t *fingerprint)
 	record_change(apply, &(AuthChange) {CHANGE_REVOKE_TOKEN,
 										.id = {fingerprint, TOKEN_HASH_BYTES}});
 	note_token_withdrawn(apply);
+	valuecipher_note_revocation();
 	return ERR_NONE;
 }
 
 /*
  * Advance the auth revision, so that all watches are checked again before their
- * next event, and end the epoch of the value keys.
+ * next event.
  */
 static void
 note_token_withdrawn(ApplyState *apply)
@@ -733,7 +737,6 @@ note_token_withdrawn(ApplyState *apply)
 	apply->draft->ntokens_withdrawn++;
 	persist_auth(apply, apply->draft);
 	apply->has_changed_auth = true;
-	valuecipher_note_revocation();
 }
 
 /* For the entry that is being applied. */

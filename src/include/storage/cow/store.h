@@ -47,7 +47,7 @@ typedef struct SimpleTokenTable
 	CowTree by_index;
 	CowTree by_use;
 	CowTree by_owner;
-	CowTree revoked; /* left by release 1.0; see simpletoken_is_revoked() */
+	CowTree revoked;  /* left by release 1.0; see simpletoken_is_revoked() */
 	/* log index: simple tokens up to here are invalid */
 	uint64_t invalid_up_to;
 } SimpleTokenTable;
@@ -109,6 +109,7 @@ typedef struct StoreVersion
 	SimpleTokenTable logins;
 	TokenIssuer issuer;
 	CowTree revoked_tokens;		/* authstore/revokedtoken.c */
+	uint64_t logout_bytes;		/* of its entries, without REVOKE TOKEN's */
 	uint64_t ntokens_withdrawn; /* since the start of this member */
 	UsageTable usage;
 	PermHistory perm_history;

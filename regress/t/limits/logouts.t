@@ -1,0 +1,88 @@
+#!/usr/bin/python3
+"""Logouts cost other users neither value keys nor memory, and the limits of format 6 end with FINALIZE UPGRADE."""
+import hashlib
+import os
+import sys
+
+sys.path[:0] = [os.path.join(os.path.dirname(os.path.abspath(__file__)), '..', '..', d) for d in ('lib', 'fault')]
+import claviger
+import releases
+import web
+from cluster import Cluster
+from clusterauth import BAD_TOKEN, reads
+from scratch import write
+
+TAP = claviger.Tap()
+FULL = (200, '54000')
+OLD_LIMIT = 256
+BOB = [os.urandom(16).hex() for _ in range(OLD_LIMIT + 1)]
+# each of these tokens has a user of its own, with a name of 1000 bytes
+STRANGERS = [os.urandom(16).hex() for _ in range(1500)]
+
+
+class Member(releases.Member):
+    def __init__(self, *arguments):
+        super().__init__(*arguments)
+        self.web_port = claviger.free_port()
+        self.args += ['--listen-web=http://127.0.0.1:%d' % self.web_port]
+
+    def log_out(self, tokens):
+        """Yields None or the error for each token."""
+        client = web.Client(self.web_port)
+        for client.token in tokens:
+            yield client.refusal('LOGOUT')
+        client.close()
+
+
+def test_finalize(member):
+    TAP.equal(list(member.log_out(BOB)), [None] * OLD_LIMIT + [FULL], 'in format 6, a user can log out 256 opaque tokens')
+    member.switch(releases.NEWEST).console().ask('FINALIZE UPGRADE')
+    TAP.equal(list(member.log_out(BOB[-1:])), [None], 'after FINALIZE UPGRADE, the user can log out again')
+    member.restart()
+    TAP.equal([reads([member], token) for token in (BOB[0], BOB[-1])], [[BAD_TOKEN]] * 2,
+              'the logouts of both formats survive a restart')
+
+
+def key_requests_after(member, event):
+    """How many keys does a reader need for a value that is written after the event?"""
+    member.put('k', 'before')
+    member.get('k')
+    before = claviger.metric(member, 'claviger_value_key_requests_total')
+    event()
+    member.put('k', 'after')
+    member.get('k')
+    return claviger.metric(member, 'claviger_value_key_requests_total') - before
+
+
+def test_epochs(member):
+    token = member.login('ann', 'ann')
+    TAP.equal((key_requests_after(member, lambda: list(member.log_out([token]))), reads([member], token)), (0, [BAD_TOKEN]),
+              'LOGOUT revokes its token, but other readers need no new value key')
+    revoke = "REVOKE TOKEN SECRET '%s'" % member.login('ann', 'ann')
+    TAP.equal(key_requests_after(member, lambda: member.ask(revoke)), 1, 'REVOKE TOKEN retires the value keys')
+
+
+def test_names_without_end(member):
+    TAP.ok(FULL in member.log_out(STRANGERS), 'logouts of ever new names of a module stop at a share of the memory')
+    TAP.like(member.log_text(), 'logged-out tokens have used up their share', 'the log names the limit on the memory of logouts')
+    member.put('k', 'later')
+    TAP.equal(list(member.log_out([member.login('ann', 'ann')])), [None], 'a stored user can log out when that share is used up')
+    member.args.remove('--shared-memory-size=8MB')
+    TAP.equal(list(member.restart().log_out(STRANGERS[-1:])), [None], 'with more memory, a new name can log out again')
+
+
+def main():
+    owners = [(token, 'bob') for token in BOB] + [(token, token.ljust(1000, 'x')) for token in STRANGERS]
+    tokens = write('tokens', ''.join('%s:%s:clav_console\n' % (hashlib.sha256(token.encode()).hexdigest(), name)
+                                     for token, name in owners))
+    hba = write('hba', 'host root,ann all password\nhost all all auth_file file=%s tokens=%s\nlocal all password\n' % (
+        write('users', ''), tokens))
+    cluster = Cluster(1, kind=Member, args=['--hba-file=' + hba, '--shared-memory-size=8MB']).start()
+    cluster.enable_auth()
+    cluster[0].add_user('ann', 'clav_console')
+    for test in test_finalize, test_epochs, test_names_without_end:
+        test(cluster[0])
+    TAP.done()
+
+
+main()
