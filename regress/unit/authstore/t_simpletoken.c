@@ -136,6 +136,129 @@ test_least_recently_used_gives_way(void **state)
 	assert_int_equal(store_draft()->logins.by_index.nitems, 1);
 }
 
+/* a token of the model */
+typedef struct ModelToken
+{
+	uint64_t index;
+	uint32_t owner;
+} ModelToken;
+
+#define MODEL_OWNERS 60
+#define MODEL_MAX 40
+
+/* least recently used first */
+static ModelToken model[MODEL_MAX + 1];
+static uint32_t nmodel;
+
+static ModelToken
+model_take(uint32_t i)
+{
+	const ModelToken token = model[i];
+
+	memmove(&model[i], &model[i + 1], (--nmodel - i) * sizeof(*model));
+	return token;
+}
+
+static uint32_t
+model_count(uint32_t owner)
+{
+	uint32_t n = 0;
+
+	for (uint32_t i = 0; i < nmodel; i++)
+		n += model[i].owner == owner;
+	return n;
+}
+
+static void
+model_log_in(ModelToken token)
+{
+	uint32_t victim = 0;
+
+	model[nmodel++] = token;
+	if (model_count(token.owner) > max_per_user)
+	{
+		while (model[victim].owner != token.owner)
+			victim++;
+		(void) model_take(victim);
+	}
+	if (nmodel <= max_logins)
+		return;
+	for (uint32_t i = 0; store_draft()->format > 6 && i < nmodel; i++)
+	{
+		if (model_count(model[i].owner) > model_count(model[victim].owner))
+			victim = i;
+	}
+	(void) model_take(victim);
+}
+
+/* Replace the tokens by what a restart would load from their rows. */
+static void
+restart(void)
+{
+	const StoreVersion old = *store_draft();
+	SimpleTokenWalk walk = {0};
+	Buf record = {0};
+	Bytes key;
+
+	store_draft()->logins = (SimpleTokenTable) {0};
+	for (; simpletoken_walk_next(&walk, &old, &key, &record); record.len = 0)
+		assert_null(
+			simpletoken_load(store_draft(), key, buf_bytes(&record), 0));
+	buf_free(&record);
+}
+
+/*
+ * Logins, uses, expiry and restarts, first in format 6 and then in 7.  In some
+ * phases a few users flood the table, and in others many have one token each.
+ */
+static void
+test_eviction_against_model(void **state)
+{
+	max_logins = MODEL_MAX;
+	max_per_user = 15;
+	unit_seed(1);
+	for (int64_t step = 1; step <= 20000; step++)
+	{
+		const bool is_flood = step / 500 % 2 == 0 && unit_random(4) > 0;
+		const uint32_t owner = unit_random(is_flood ? 3 : MODEL_OWNERS);
+		const uint32_t action = nmodel == 0 ? 0 : unit_random(100);
+		char user[16];
+
+		store_draft()->format = step < 4000 ? 6 : 7;
+		snprintf(user, sizeof(user), "%u", owner);
+		if (action < 60)
+			model_log_in((ModelToken) {log_in(user), owner});
+		else if (action < 90)
+		{
+			const ModelToken used = model_take(unit_random(nmodel));
+
+			model[nmodel++] = used;
+			report(simpletoken_note_uses, used.index, step);
+		}
+		else if (action < 99)
+			report(simpletoken_expire, model_take(unit_random(nmodel)).index,
+				   step);
+		else
+			restart();
+		assert_int_equal(store_draft()->logins.by_index.nitems, nmodel);
+		for (uint32_t i = 0; i < nmodel; i++)
+			assert_true(exists(model[i].index));
+	}
+	simpletoken_invalidate_all(next_entry(), BYTES_EMPTY);
+	assert_int_equal(store_draft()->logins.by_count.nitems, 0);
+}
+
+static void
+test_flood_spares_other_users(void **state)
+{
+	const uint64_t other = log_in("bystander");
+
+	store_draft()->format = DATA_FORMAT_NEWEST;
+	for (int i = 0; i < 1000; i++)
+		log_in(i % 2 == 0 ? "one" : "two");
+	assert_true(exists(other));
+}
+
 static void
 test_use_and_expiry_in_any_order(void **state)
 {
@@ -253,6 +376,8 @@ main(void)
 #define WITH_STORE(test) cmocka_unit_test_setup_teardown(test, setup, teardown)
 	const struct CMUnitTest tests[] = {
 		WITH_STORE(test_least_recently_used_gives_way),
+		WITH_STORE(test_eviction_against_model),
+		WITH_STORE(test_flood_spares_other_users),
 		WITH_STORE(test_use_and_expiry_in_any_order),
 		WITH_STORE(test_void),
 		WITH_STORE(test_list_of_release_1_0),

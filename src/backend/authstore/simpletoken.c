@@ -7,8 +7,13 @@
  *
  *  kind of owner, name | index of last use | index of login
  *  |                   |                   `-- by_index: finds a token
- *  |                   `-- by_use: the first is evicted when the table is full
+ *  |                   `-- by_use: the least recently used comes first
  *  `-- by_owner: the same for one user
+ *
+ * A fourth tree, by_count, has an item for each owner.  Its first item names
+ * the token that is evicted when the table is full:
+ *
+ *  complement of the number of tokens | by_use key of the least recently used
  *
  * Rows have a name of 8 bytes and a log index as their key.  Records are
  * framed with version and checksum like those of users (record.c).
@@ -51,6 +56,12 @@ typedef struct SimpleTokenEntry
 	uint8_t text[];	  /* the key of by_owner, then the roles */
 } SimpleTokenEntry;
 
+typedef struct OwnerEntry
+{
+	CowItem item;
+	uint64_t key[3]; /* big-endian */
+} OwnerEntry;
+
 typedef struct RevokedEntry
 {
 	CowItem item;
@@ -75,11 +86,19 @@ static const SimpleToken *next_use(const StoreVersion *v, Cursor *uses,
 static void trim_all(const SimpleTokenChange *change, uint64_t keep);
 static void trim_owner(const SimpleTokenChange *change, const Identity *owner,
 					   uint64_t keep);
+static const SimpleToken *next_victim(const StoreVersion *v);
+static const SimpleToken *oldest_of_owner(const StoreVersion *v,
+										  const Identity *owner, uint64_t *n);
 static void remove_outdated(const SimpleTokenChange *change, Bytes name);
 static void remove_token(const SimpleTokenChange *change,
 						 const SimpleToken *token);
 static void link_token(StoreVersion *draft, const SimpleToken *token);
 static void unlink_token(StoreVersion *draft, const SimpleToken *token);
+static void insert_token(StoreVersion *draft, const SimpleToken *token);
+static void link_owner(StoreVersion *draft, const Identity *owner);
+static void unlink_owner(StoreVersion *draft, const Identity *owner);
+static bool describe_owner(const StoreVersion *v, const Identity *owner,
+						   OwnerEntry *entry);
 static void link_revoked(StoreVersion *draft, uint64_t index);
 static void put_owner_key(const Identity *owner, Buf *out);
 static const CowItem *item_at(const CowTree *tree, uint64_t index);
@@ -165,9 +184,9 @@ simpletoken_is_revoked(const StoreVersion *v, uint64_t index)
 /* ---- changing ---- */
 
 /*
- * Store a new token, after evicting tokens to stay within the per-user and
- * total limits.  The limits come from the log entry, so that all members evict
- * the same ones.
+ * Store a new token, and evict others to stay within the per-user and total
+ * limits.  The limits come from the log entry, so that all members evict the
+ * same ones.
  */
 void
 simpletoken_add(const SimpleTokenChange *change, const LogOp *op,
@@ -202,9 +221,11 @@ simpletoken_add(const SimpleTokenChange *change, const LogOp *op,
 		limitlog_report(LIMIT_USER_TOKENS);
 	if (change->draft->logins.by_use.nitems >= op->authenticate.max_logins)
 		limitlog_report(LIMIT_TOKENS);
-	trim_all(change, op->authenticate.max_logins - 1);
-	link_token(change->draft, &token);
+	/* the new token counts when the owner with the most is chosen */
+	insert_token(change->draft, &token);
 	put_row(change, ROW_TOKEN, token.index);
+	trim_all(change, op->authenticate.max_logins);
+	Assert(simpletoken_find(change->draft, token.index) != NULL);
 }
 
 /*
@@ -230,8 +251,10 @@ simpletoken_note_uses(const SimpleTokenChange *change, Bytes uses)
 		if (token.born_ms > change->now_ms - age_ms)
 			token.born_ms = change->now_ms - age_ms;
 		/* the retired entry keeps the texts until the draft is published */
+		unlink_owner(change->draft, &token.owner);
 		unlink_token(change->draft, old);
 		link_token(change->draft, &token);
+		link_owner(change->draft, &token.owner);
 		put_row(change, ROW_TOKEN, token.index);
 	}
 }
@@ -358,7 +381,7 @@ simpletoken_load(StoreVersion *draft, Bytes key, Bytes record, int64_t now_ms)
 		return problem;
 	token.born_ms = now_ms - token.used_age_ms;
 	if (kind == ROW_TOKEN)
-		link_token(draft, &token);
+		insert_token(draft, &token);
 	else if (kind == ROW_REVOKED)
 		link_revoked(draft, token.index);
 	else
@@ -412,47 +435,64 @@ next_use(const StoreVersion *v, Cursor *uses, int64_t *age_ms)
 	return NULL;
 }
 
-/* Remove the least recently used tokens until only `keep` are left. */
+/* Evict tokens until only `keep` are left. */
 static void
 trim_all(const SimpleTokenChange *change, uint64_t keep)
 {
-	const CowTree *tree = &change->draft->logins.by_use;
-	CowCursor cursor;
-
-	while (tree->nitems > keep)
-	{
-		const CowItem *item = cowtree_seek(tree, &cursor, BYTES_EMPTY);
-
-		remove_token(change,
-					 &container_of(item, SimpleTokenEntry, by_use)->info);
-	}
+	while (change->draft->logins.by_index.nitems > keep)
+		remove_token(change, next_victim(change->draft));
 }
 
-/* The same among the tokens of one owner. */
+/* Remove an owner's least recently used tokens until only `keep` are left. */
 static void
 trim_owner(const SimpleTokenChange *change, const Identity *owner,
 		   uint64_t keep)
 {
-	const CowTree *tree = &change->draft->logins.by_owner;
+	const SimpleToken *token;
+	uint64_t n;
+
+	while ((token = oldest_of_owner(change->draft, owner, &n)) != NULL &&
+		   n > keep)
+		remove_token(change, token);
+}
+
+/*
+ * The token to evict from a table that is not empty: the least recently used
+ * among those of the owners with the most tokens, or in format 6 among all.
+ */
+static const SimpleToken *
+next_victim(const StoreVersion *v)
+{
+	const CowTree *tree = v->format >= SIMPLETOKEN_FAIR_FORMAT ?
+							  &v->logins.by_count :
+							  &v->logins.by_use;
+	CowCursor cursor;
+
+	Assert(tree->nitems > 0);
+	return simpletoken_find(
+		v, index_in(cowitem_key(cowtree_seek(tree, &cursor, BYTES_EMPTY))));
+}
+
+/* An owner's least recently used token, or NULL; *n counts all of them. */
+static const SimpleToken *
+oldest_of_owner(const StoreVersion *v, const Identity *owner, uint64_t *n)
+{
+	const CowTree *tree = &v->logins.by_owner;
+	const CowItem *item;
 	CowCursor cursor;
 	Buf end;
 	Bytes begin;
-	uint64_t n;
 
 	buf_init(&end, NULL);
 	put_owner_key(owner, &end);
 	buf_put_u64be(&end, UINT64_MAX);
 	begin = bytes_make(end.data, end.len - INDEX_BYTES);
-	n = cowtree_live_below(tree, buf_bytes(&end)) -
-		cowtree_live_below(tree, begin);
-	for (; n > keep; n--)
-	{
-		const CowItem *item = cowtree_seek(tree, &cursor, begin);
-
-		remove_token(change,
-					 &container_of(item, SimpleTokenEntry, by_owner)->info);
-	}
+	*n = cowtree_live_below(tree, buf_bytes(&end)) -
+		 cowtree_live_below(tree, begin);
+	item = cowtree_seek(tree, &cursor, begin);
 	buf_free(&end);
+	return *n == 0 ? NULL :
+					 &container_of(item, SimpleTokenEntry, by_owner)->info;
 }
 
 /*
@@ -493,7 +533,18 @@ static void
 remove_token(const SimpleTokenChange *change, const SimpleToken *token)
 {
 	remove_row(change, ROW_TOKEN, token->index);
+	unlink_owner(change->draft, &token->owner);
 	unlink_token(change->draft, token);
+	link_owner(change->draft, &token->owner);
+}
+
+/* Add a token to the trees, and count it for its owner. */
+static void
+insert_token(StoreVersion *draft, const SimpleToken *token)
+{
+	unlink_owner(draft, &token->owner);
+	link_token(draft, token);
+	link_owner(draft, &token->owner);
 }
 
 /* Copy the token into store memory, and put it into the three trees. */
@@ -553,6 +604,53 @@ unlink_token(StoreVersion *draft, const SimpleToken *token)
 	cowtree_delete(&draft->logins.by_owner, cowitem_key(&entry->by_owner));
 	Assert(draft->logins.by_owner.nitems == draft->logins.by_index.nitems);
 	store_retire(entry, entry->size);
+}
+
+/* After an owner's tokens have changed: put the owner into by_count. */
+static void
+link_owner(StoreVersion *draft, const Identity *owner)
+{
+	OwnerEntry described;
+	OwnerEntry *entry;
+
+	if (!describe_owner(draft, owner, &described))
+		return;
+	entry = store_alloc(sizeof(*entry));
+	*entry = described;
+	cowtree_put(&draft->logins.by_count, &entry->item);
+	Assert(draft->logins.by_count.nitems <= draft->logins.by_index.nitems);
+}
+
+/* Before an owner's tokens change: remove the owner from by_count. */
+static void
+unlink_owner(StoreVersion *draft, const Identity *owner)
+{
+	OwnerEntry described;
+	const CowItem *old;
+
+	if (!describe_owner(draft, owner, &described))
+		return;
+	old = cowtree_delete(&draft->logins.by_count, cowitem_key(&described.item));
+	Assert(old != NULL);
+	store_retire(old, sizeof(OwnerEntry));
+}
+
+/* Compute an owner's item of by_count.  False if the owner has no token. */
+static bool
+describe_owner(const StoreVersion *v, const Identity *owner, OwnerEntry *entry)
+{
+	uint64_t n;
+	const SimpleToken *oldest = oldest_of_owner(v, owner, &n);
+
+	if (oldest == NULL)
+		return false;
+	*entry = (OwnerEntry) {
+		.item.key_len = sizeof(entry->key),
+		.item.key_offset = offsetof(OwnerEntry, key),
+		.key = {htobe64(~n), htobe64(oldest->used_index),
+				htobe64(oldest->index)},
+	};
+	return true;
 }
 
 static void

@@ -29,6 +29,10 @@
 ASSERT_FORMAT_IS_NEWEST(SIMPLETOKEN_NO_LIST_FORMAT);
 #define SIMPLETOKEN_MAX_REVOKED 1024 /* the capacity of that list */
 
+/* the data format from which on the owner with the most tokens gives way */
+#define SIMPLETOKEN_FAIR_FORMAT 7
+ASSERT_FORMAT_IS_NEWEST(SIMPLETOKEN_FAIR_FORMAT);
+
 #define SIMPLETOKEN_ROW_KEY_BYTES 16
 
 typedef struct SimpleToken
@@ -78,7 +82,8 @@ typedef struct SimpleTokenChange
 
 /*
  * Add the token of a LOGOP_LOGIN.  Where a limit in the entry is reached, the
- * least recently used tokens are evicted.
+ * least recently used tokens are evicted: those of the same owner, or those of
+ * the owner who has the most.
  */
 extern void simpletoken_add(const SimpleTokenChange *change, const LogOp *op,
 							bool is_inherited);

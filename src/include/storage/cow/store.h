@@ -47,6 +47,7 @@ typedef struct SimpleTokenTable
 	CowTree by_index;
 	CowTree by_use;
 	CowTree by_owner;
+	CowTree by_count; /* an item for each owner */
 	CowTree revoked;  /* left by release 1.0; see simpletoken_is_revoked() */
 	/* log index: simple tokens up to here are invalid */
 	uint64_t invalid_up_to;
