@@ -24,6 +24,7 @@
 #include "authstore/authstore.h"
 #include "authstore/hashcipher.h"
 #include "authstore/permbatch.h"
+#include "authstore/permhistory.h"
 #include "authstore/readpermlog.h"
 #include "authstore/revokedtoken.h"
 #include "authstore/simpletoken.h"
@@ -1152,6 +1153,13 @@ revokedtoken_has_room(const StoreVersion *v, const Identity *identity,
 					  uint64_t max_bytes)
 {
 	return true;
+}
+
+uint32_t
+permhistory_count_own_passwords(const StoreVersion *v, Bytes user,
+								int64_t from_ms, int64_t to_ms)
+{
+	return 0;
 }
 
 MailboxState

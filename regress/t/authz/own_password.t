@@ -16,6 +16,7 @@ from scratch import write
 TAP = claviger.Tap()
 TOO_OLD = 'to change your own password, log in with it again; the last login was over a minute ago'
 IN_GRACE = 'you cannot change your own password while the earlier one is still valid'
+TOO_OFTEN = 'you have changed your own password too often in the last hour'
 JWT = '--auth-token=jwt,sign-method=HS256,ttl=1h,priv-key=' + write('jwt.key', 'a key of the test, and long enough for HS256')
 BCRYPT = '$2b$05$abcdefghijklmnopqrstuumClqAeC1tK4K7eciGWY67Tt6jJy6enu'
 
@@ -72,6 +73,23 @@ def test_refusals(cluster, m1, m2, m3):
               'refused changes leave the passwords unchanged')
 
 
+def test_frequency(cluster, m1, m2, m3):
+    """Each new password starts an epoch of the value keys, which all readers pay for."""
+    def changes(name, n):
+        return [change(cluster[i % 3], m1.login(name, name), name, name) for i in range(n)]
+
+    m1.add_user('busy', 'clav_password')
+    m1.add_user('calm', 'clav_password')
+    TAP.equal(changes('busy', 8), [None] * 5 + [TOO_OFTEN] * 3,
+              'a user can change their own password five times an hour, on all members together')
+    TAP.equal((changes('calm', 1), change(m2, cluster.token, 'busy', 'busy')), ([None], None),
+              "one user's password changes stop neither another user nor an administrator")
+    for offset_s, when in (3700, 'an hour later'), (-3700, 'if earlier changes have times far in the future'):
+        for member in cluster:
+            member.set_clock(offset_s)
+        TAP.equal(changes('busy', 1), [None], 'a user can change their own password again ' + when)
+
+
 def test_grace_and_certificates():
     authority = certs.Authority()
     os.chmod(authority.issue('server')[1], 0o600)
@@ -103,6 +121,8 @@ def main():
         if kind == 'simple':
             test_refusals(cluster, *cluster)
         test_age(kind, cluster, *cluster)
+        if kind == 'simple':
+            test_frequency(cluster, *cluster)
         cluster.stop()
     test_grace_and_certificates()
     TAP.done()

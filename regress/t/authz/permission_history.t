@@ -91,10 +91,10 @@ def test_visibility():
 
 
 def test_bounds():
-    name = 'f' * 1024
-    SQL.ask("CREATE USER '%s' PASSWORD 'p' IN ROLE clav_password" % name)
+    names = ['%02d' % n + 'f' * 1022 for n in range(28)]    # each may change the password five times
+    SQL.ask(''.join("CREATE USER '%s' PASSWORD 'p' IN ROLE clav_password;" % name for name in names))
     SERVER.call('Auth/UserChangePassword', token=SERVER.add_user('boss'), name='boss', password='p')
-    kept = recorded(lambda: [SERVER.call('Auth/UserChangePassword', token=SERVER.login(name, 'p'), name=name, password='p') for _ in range(140)])
+    kept = recorded(lambda: [SERVER.call('Auth/UserChangePassword', token=SERVER.login(name, 'p'), name=name, password='p') for name in names * 5])
     TAP.ok(100 < len(kept) < 140 and SQL.value('SELECT min(number) FROM permission_history') == '1',
            'self-service password changes displace only each other from the history', len(kept))
     TAP.equal(SQL.value("SELECT count(*) FROM permission_history WHERE username = 'boss'"), '1',

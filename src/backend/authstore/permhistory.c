@@ -136,6 +136,26 @@ permhistory_seek(const StoreVersion *v, uint64_t from,
 									   permhistory_row(&first->item), record);
 }
 
+/* Reads the whole queue, because a wrong clock can put times out of order. */
+uint32_t
+permhistory_count_own_passwords(const StoreVersion *v, Bytes user,
+								int64_t from_ms, int64_t to_ms)
+{
+	PermHistoryRecord record = {0};
+	const Row *row;
+	uint32_t n = 0;
+
+	while ((row = seek_row(&v->perm_history, QUEUE_ROUTINE,
+						   record.number + 1)) != NULL &&
+		   decode_row(cowitem_key(&row->item), permhistory_row(&row->item),
+					  &record))
+		n += record.change.kind == CHANGE_PASSWORD &&
+			 bytes_equal(record.change.user, user) &&
+			 record.attribution.time_ms >= from_ms &&
+			 record.attribution.time_ms <= to_ms;
+	return n;
+}
+
 /* Recognize the key of a record. */
 bool
 permhistory_owns_row(Bytes key)

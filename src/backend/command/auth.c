@@ -21,12 +21,17 @@
 /* this layer and below */
 #include "authn/password.h"
 #include "authstore/authstore.h"
+#include "authstore/permhistory.h"
 #include "command/command.h"
 #include "pbbytes.h"
 #include "readpinned.h"
 #include "request/handler.h"
 #include "request/status.h"
 #include "secret.h"
+
+/* a user may change their own password so often within the period */
+#define OWN_PASSWORD_MAX_CHANGES 5
+#define OWN_PASSWORD_PERIOD_MS (INT64_C(3600) * 1000)
 
 enum
 {
@@ -57,6 +62,7 @@ static ErrCode check_new_phc(Bytes password, Bytes phc);
 static bool is_admin(const Request *req);
 static ReqResult change_own_password(Request *req, const NewPassword *change);
 static ReqResult on_login_checked(Request *req, const AuthReply *reply);
+static bool has_changed_password_often(Bytes user);
 static ReqResult propose_hashed(Request *req, const NewPassword *change);
 static ReqResult on_hashed(Request *req, const AuthReply *reply);
 static Bytes with_grace(Request *req, Bytes phc);
@@ -407,7 +413,27 @@ on_login_checked(Request *req, const AuthReply *reply)
 
 	if (reply->error != ERR_NONE)
 		return request_fail(req, reply->error);
+	if (has_changed_password_often(change->op.user.name))
+		return request_fail(req, ERR_PASSWORD_CHANGED_OFTEN);
 	return propose_hashed(req, change);
+}
+
+/*
+ * A new password starts an epoch of the value keys, and each epoch costs all
+ * readers a request for keys (doc/design/values.md).  Concurrent changes cannot
+ * evade the count, because each invalidates the logins before it.  The period
+ * extends into the future as well, since the members' clocks may differ.
+ */
+static bool
+has_changed_password_often(Bytes user)
+{
+	const int64_t now_ms = clock_realtime_ms();
+	const uint32_t n = permhistory_count_own_passwords(
+		store_pin(), user, now_ms - OWN_PASSWORD_PERIOD_MS,
+		now_ms + OWN_PASSWORD_PERIOD_MS);
+
+	store_unpin();
+	return n >= OWN_PASSWORD_MAX_CHANGES;
 }
 
 /* Let the authenticator hash the password, and propose the operation. */

@@ -45,6 +45,15 @@ extern void permhistory_add(PermHistoryWriter *writer,
 extern bool permhistory_seek(const StoreVersion *v, uint64_t from,
 							 PermHistoryRecord *record);
 
+/*
+ * How often has a user without the role root changed their own password between
+ * two times (ms since 1970, inclusive), as far as the history remembers?  Reads
+ * up to a few thousand records.
+ */
+extern uint32_t permhistory_count_own_passwords(const StoreVersion *v,
+												Bytes user, int64_t from_ms,
+												int64_t to_ms);
+
 /* ---- rows of the table "auth" ---- */
 
 extern bool permhistory_owns_row(Bytes key);

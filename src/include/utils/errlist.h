@@ -54,6 +54,7 @@ ERR(ERR_HEALTH_UNKNOWN_SERVICE, 5, 404, "02000", EFFECT_NONE, LIMIT_NONE, "unkno
 ERR(ERR_PERMISSION_DENIED, 7, 403, "42501", EFFECT_NONE, LIMIT_NONE, "etcdserver: permission denied")
 ERR(ERR_LOGIN_TOO_OLD, 7, 403, "42501", EFFECT_NONE, LIMIT_NONE, "claviger: to change your own password, log in with it again; the last login was over a minute ago")
 ERR(ERR_PASSWORD_IN_GRACE, 7, 403, "42501", EFFECT_NONE, LIMIT_NONE, "claviger: you cannot change your own password while the earlier one is still valid")
+ERR(ERR_PASSWORD_CHANGED_OFTEN, 7, 403, "42501", EFFECT_NONE, LIMIT_PASSWORD_CHANGES, "claviger: you have changed your own password too often in the last hour")
 /* 8 ResourceExhausted */
 /* the alarm NOSPACE is on, for whatever reason */
 ERR(ERR_NO_SPACE, 8, 429, "53100", EFFECT_NONE, LIMIT_NONE, "etcdserver: mvcc: database space exceeded")

@@ -56,6 +56,7 @@ LIMIT(LIMIT_LOGIN_PROPOSALS, WARNING, NULL, "too many logins are waiting for the
 LIMIT(LIMIT_TOKENS, INFO, "token_cache_size", "dropping a token because the cluster has too many")
 LIMIT(LIMIT_USER_TOKENS, INFO, "token_max_per_user", "dropping the least recently used token of a user")
 LIMIT(LIMIT_LOGOUT_MEMORY, WARNING, "memory_limit", "logged-out tokens have used up their share of the memory")
+LIMIT(LIMIT_PASSWORD_CHANGES, INFO, NULL, "a user changes their own password too often")
 LIMIT(LIMIT_STALENESS, INFO, "auth_max_staleness", "a read needs the leader, because this member's permissions may be outdated")
 /* storage; INFO, because the server warns of each shortage when it begins */
 LIMIT(LIMIT_QUOTA, INFO, "quota_backend_bytes", "a write would exceed the quota")
