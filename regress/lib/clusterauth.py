@@ -1,10 +1,13 @@
 """For tests of logins and permissions in a cluster: members with a console, a clock of their own, and apply on hold."""
 import concurrent.futures
 import contextlib
+import email.utils
 import hashlib
 import json
 import os
 import struct
+import time
+import urllib.request
 
 import claviger
 import cluster
@@ -37,6 +40,15 @@ class Member(cluster.Member):
         with open(path, 'r+b' if os.path.exists(path) else 'wb') as file:
             file.write(struct.pack('=q', seconds))
         self.env.update(LD_PRELOAD=os.path.join(claviger.BUILDDIR, 'fault', 'clockjump.so'), CLOCKJUMP_CONTROL=path)
+
+    def wait_clock(self, seconds):
+        """Wait until the time that the member goes by is so far ahead, give or take two seconds."""
+        def is_there():
+            before = time.time()
+            with urllib.request.urlopen(self.url + '/version', timeout=60 * claviger.SLOW) as response:
+                shown = email.utils.parsedate_to_datetime(response.headers['Date']).timestamp()
+            return before - 3 <= shown - seconds <= time.time() + 2
+        self.cluster.wait(is_there, 'the clock of ' + self.name)
 
     def console(self, user='root', password=cluster.ROOT_PASSWORD):
         return console.Client(self, user, password, self.console_path)
@@ -135,6 +147,15 @@ class Member(cluster.Member):
 
 class Refusal(Exception):
     pass
+
+
+def set_clocks(members, seconds):
+    """Set the clocks of a majority.  Each member follows its own clock only when it has read the others'."""
+    for member in members:
+        member.set_clock(seconds)
+    for member in members:
+        if member.is_running():
+            member.wait_clock(seconds)
 
 
 def replace_from_snapshot(members):

@@ -174,8 +174,7 @@ class Site:
 
     def advance_clock(self, seconds):
         self.offset_s += int(seconds)
-        for member in self.cluster:
-            member.set_clock(self.offset_s)
+        clusterauth.set_clocks(self.cluster, self.offset_s)
 
     def restore(self):
         """Replace the cluster by one that is restored from its snapshot."""

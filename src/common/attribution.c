@@ -45,7 +45,7 @@ attribution_make(const Identity *identity, int64_t time_ms)
 int64_t
 attribution_now_ms(void)
 {
-	const int64_t now_ms = clock_realtime_ms();
+	const int64_t now_ms = clock_system_ms();
 
 	return now_ms < 1 ? 1 : now_ms < MAX_TIME_MS ? now_ms : MAX_TIME_MS;
 }

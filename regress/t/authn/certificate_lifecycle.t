@@ -165,8 +165,7 @@ def check_withdrawal(name, files, withdraw):
 
 
 def set_clocks(seconds):
-    for member in C:
-        member.set_clock(seconds)
+    clusterauth.set_clocks(C, seconds)
 
 
 def test_expiry():
@@ -174,6 +173,14 @@ def test_expiry():
                         ('expired intermediate', make('/CN=alice', make('/CN=short', CA, days=1, is_ca=True)))):
         check_withdrawal(name, files, lambda: set_clocks(2 * DAY))
         set_clocks(0)
+    files = make('/CN=alice', CA, days=1)
+    C[0].set_clock(2 * DAY)
+    TAP.ok(C[0].admits(files), 'the only member whose clock is ahead accepts a certificate that is still valid')
+    C[0].set_clock(0)
+    clusterauth.set_clocks(C[1:], 2 * DAY)
+    C[0].wait_clock(2 * DAY)
+    TAP.ok(not C[0].admits(files), 'the only member whose clock is behind rejects an expired certificate')
+    set_clocks(0)
 
 
 def test_revocation():
@@ -205,7 +212,7 @@ def test_writes_in_flight():
         member.process.send_signal(signal.SIGHUP)
         assert wait_until(lambda: member.log_text().count('settings reloaded') > count)
 
-    for name, withdraw in ('expiry', lambda: member.set_clock(2 * DAY)), ('new rules', lambda: reload('host all all password\n')):
+    for name, withdraw in ('expiry', lambda: set_clocks(2 * DAY)), ('new rules', lambda: reload('host all all password\n')):
         client = member.grpc(make('/CN=alice', CA, days=1))
         stream = watch(client)
         with concurrent.futures.ThreadPoolExecutor() as pool, member.lagging():
@@ -215,7 +222,7 @@ def test_writes_in_flight():
             has_ended = ends_without_data(stream)
         TAP.equal((has_ended, result.result()), (True, None),
                   name + ': a committed write gets its response before the connection is closed')
-        member.set_clock(0)
+        set_clocks(0)
     os.remove(rules)
     member.restart()
 
@@ -306,7 +313,7 @@ def test_audit():
     session = C[0].console()
     denials = lambda files: session.ask("SELECT username, unproved, reason FROM denials WHERE certificate_serial = '%s'" % serial(files))
     run('REVOKE ' + named(revoked))
-    member.set_clock(2 * DAY)
+    set_clocks(2 * DAY)
     for files, reason in (revoked, 'is revoked'), (make('/CN=alice', CA, days=1), 'has expired'), (make('/CN=alice'), 'is from an unknown CA'):
         for _ in range(4):
             member.admits(files)
@@ -314,7 +321,7 @@ def test_audit():
                   'denials has one row for repeated handshakes with a certificate that ' + reason)
         TAP.ok(audit_events(member.audit, user=None, unproved_serial=serial(files), error='certificate ' + reason),
                'a rejected certificate produces an audit event with the reason')
-    member.set_clock(0)
+    set_clocks(0)
     client.close()
     for _ in range(11):
         member.admits(make('/CN=flood'))

@@ -13,7 +13,7 @@ sys.path[:0] = [os.path.join(HERE, '..', '..', 'lib'), os.path.join(HERE, '..', 
 import claviger
 import clusterauth
 from cluster import Cluster, pb, protos
-from clusterauth import DENIED, NO_LEADER, outcome, reads, told, writes
+from clusterauth import DENIED, NO_LEADER, outcome, reads, set_clocks, told, writes
 
 TAP = claviger.Tap()
 LOCKS = protos['v3lockpb']
@@ -21,11 +21,6 @@ LATER = 7200
 SETUP = '''
     CREATE ROLE temporary; GRANT READWRITE ON PREFIX 'k' TO temporary;
     CREATE ROLE steady; GRANT READ ON KEY 's' TO steady; CREATE USER ann PASSWORD 'ann' IN ROLE steady'''
-
-
-def set_clocks(members, seconds):
-    for member in members:
-        member.set_clock(seconds)
 
 
 def grant(cluster, role='temporary'):
@@ -115,7 +110,7 @@ def test_without_quorum(cluster, *members):
     session.ask('BEGIN; DECLARE c CURSOR FOR SELECT key FROM keys; FETCH 1 FROM c')
     cluster.isolate(alone)
     TAP.equal(reads([alone], ann, serializable=True), [None], 'an isolated member serves reads before the role expires')
-    alone.set_clock(int(end - time.time()) - 1)
+    set_clocks([alone], int(end - time.time()) - 1)
     watch.send(progress_request=pb.WatchProgressRequest())      # the backend looks at the moved clock
     TAP.equal(told(watch), DENIED, 'an isolated member cancels a watch when the role expires by its own clock')
     TAP.equal(reads([alone], ann, serializable=True), [NO_LEADER],
@@ -126,21 +121,15 @@ def test_without_quorum(cluster, *members):
 
 
 def test_wrong_clocks(cluster, *members):
+    """cluster/wrong_clock.t has the cases in which the role must stay."""
     ann = grant(cluster)
-    leader, (fast, right) = cluster.leader(), cluster.followers()
-    watch = fast.watch(ann)
-    fast.set_clock(LATER)
-    TAP.equal(writes([fast, leader, right], ann), [DENIED, None, None],
-              'only the follower whose clock is fast denies writes early')
-    TAP.equal(told(watch), DENIED, 'a watch at a follower whose clock is fast gets no further event')
-    TAP.equal(len(cluster.hashes()), 1, 'a follower whose clock is fast still applies writes accepted by other members')
-
-    ann = grant(cluster)
-    right.set_clock(-LATER)
-    watch = right.watch(ann)
-    leader.set_clock(LATER)
-    TAP.equal((told(watch), writes([right], ann)), (DENIED, [DENIED]),
-              "the leader's clock expires a role at a member whose clock is slow")
+    leader, (fast, slow) = cluster.leader(), cluster.followers()
+    slow.set_clock(-LATER)
+    watch = slow.watch(ann)
+    set_clocks([leader, fast], LATER)
+    TAP.equal((told(watch), writes([slow], ann)), (DENIED, [DENIED]),
+              "the clocks of the majority expire a role at a member whose clock is slow")
+    is_revoked(cluster)
     set_clocks(cluster, 0)
     TAP.equal(writes(cluster, ann), [DENIED] * 3, 'setting the clocks back does not restore an expired role')
 
@@ -154,19 +143,16 @@ def test_failover(cluster, *members):
     TAP.ok(is_revoked(others), 'a new leader revokes a role that expired during the failover')
     TAP.equal([told(watch) for watch in watches], [DENIED] * 2,
               'watches are cancelled when a role expires during a failover')
-    TAP.equal(writes([leader.start()], ann), [DENIED], 'the old leader denies the expired role after it rejoins')
+    TAP.equal(writes([leader.start()], others[0].login('ann', 'ann')), [DENIED], 'the old leader denies the expired role after it rejoins')
 
 
 def test_restart_and_restore(cluster, m1, m2, m3):
     ann = grant(cluster)
     snapshot = m1.save(cluster.token)
     cluster.stop()
-    # Only m1 sees the end.  It joins as a follower, so no entry revokes the role.
-    cluster.start([m2, m3])
-    m1.set_clock(LATER)
-    m1.start()
-    TAP.equal(reads([m1, m2], m2.login('ann', 'ann')), [DENIED, None],
-              'a member that starts after the expiry denies the role before it is revoked')
+    set_clocks(cluster, LATER)
+    cluster.start()
+    TAP.equal(reads(cluster, m2.login('ann', 'ann')), [DENIED] * 3, 'members that start after the expiry deny the role')
     cluster.stop()
 
     for seconds, wanted, when in (0, None, 'before'), (LATER, DENIED, 'after'):

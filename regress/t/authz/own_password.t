@@ -49,8 +49,7 @@ def test_change(kind, cluster, m1, m2, m3):
 def test_age(kind, cluster, m1, m2, m3):
     """Only the time of day moves, as it seems to a member that applies the login late."""
     token = m1.add_user('old', 'clav_password')
-    for member in cluster:
-        member.set_clock(90)
+    clusterauth.set_clocks(cluster, 90)
     TAP.equal(outcome(lambda: m2.call('Auth/UserGet', token=token, name='old')), None,
               kind + ': a token still works 90 s after the login')
     TAP.equal(change(m2, token, 'old'), TOO_OLD,

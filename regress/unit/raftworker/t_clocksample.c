@@ -69,6 +69,51 @@ test_true_offset_is_within_bounds(void **state)
 	}
 }
 
+/*
+ * A majority of the clocks are right, the others show anything, and any of them
+ * may be unknown.  The true time is 0.
+ */
+static void
+test_minority_cannot_move_the_time(void **state)
+{
+	srandom(1);
+	for (int i = 0; i < 100000; i++)
+	{
+		const size_t nvoters = 1 + (size_t) random() % 7;
+		const size_t quorum = nvoters / 2 + 1;
+		const size_t first_right = (size_t) random() % (nvoters - quorum + 1);
+		ClockRange clocks[7];
+		ClockRange right = {0, 0};
+		ClockRange range;
+		size_t nright = 0;
+		size_t n = 0;
+
+		for (size_t k = 0; k < nvoters; k++)
+		{
+			const bool is_right = k >= first_right && k < first_right + quorum;
+			const int64_t time = is_right ? 0 : random_signed(40);
+			const ClockRange c = {time - random_size(12),
+								  time + random_size(12)};
+
+			if (random() % 5 == 0)
+				continue;
+			clocks[n++] = c;
+			nright += is_right;
+			if (is_right && c.earliest_ms < right.earliest_ms)
+				right.earliest_ms = c.earliest_ms;
+			if (is_right && c.latest_ms > right.latest_ms)
+				right.latest_ms = c.latest_ms;
+		}
+		if (n < quorum)
+			continue;
+		range = clocksample_majority(clocks, n, quorum);
+		assert_true(range.earliest_ms <= 0 && range.latest_ms >= 0);
+		assert_true(nright < quorum ||
+					(range.earliest_ms >= right.earliest_ms &&
+					 range.latest_ms <= right.latest_ms));
+	}
+}
+
 static void
 test_frames(void **state)
 {
@@ -97,6 +142,7 @@ main(void)
 {
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test(test_true_offset_is_within_bounds),
+		cmocka_unit_test(test_minority_cannot_move_the_time),
 		cmocka_unit_test(test_frames),
 	};
 

@@ -130,7 +130,8 @@ tokenlookup_left_ms(const StoreVersion *v, const SimpleToken *token,
 void
 tokenlookup_begin(bool has_provider)
 {
-	atomic_store(&shared->offset_ms, clock_origin_ms());
+	atomic_store(&shared->offset_ms,
+				 clock_realtime_ms() - clock_monotonic_ms());
 	atomic_store(&shared->has_provider, has_provider);
 }
 

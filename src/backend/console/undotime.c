@@ -39,7 +39,7 @@ bool
 undotime_find(const char *time, const UndoScan *scan, const StoreVersion *v,
 			  int64_t *revision, ConsoleError *error)
 {
-	const int64_t now_ms = clock_realtime_ms();
+	const int64_t now_ms = clock_system_ms();
 	int64_t time_ms;
 
 	Assert(scan->keys != NULL);

@@ -91,7 +91,7 @@ clockcheck_work(void)
 	me.clocks_differ = clocks_differ();
 	v = store_pin();
 	if (v->format >= TIME_HORIZON_FORMAT)
-		doubt = find_doubt(v, clock_realtime_ms(), origin_ms);
+		doubt = find_doubt(v, clock_system_ms(), origin_ms);
 	is_new = doubt != NULL && me.has_vouched;
 	me.has_vouched = doubt == NULL;
 	if (is_new)

@@ -79,6 +79,32 @@ clocksample_least_offset_ms(ClockOffset offset)
 	return 0;
 }
 
+/* Any two quorums share a clock, so the range is never empty. */
+ClockRange
+clocksample_majority(const ClockRange *clocks, size_t n, size_t quorum)
+{
+	ClockRange range = {INT64_MIN, INT64_MAX};
+
+	Assert(quorum <= n && 2 * quorum > n);
+	for (const ClockRange *c = clocks; c < clocks + n; c++)
+	{
+		size_t nreached = 0;
+		size_t nbefore = 0;
+
+		for (size_t i = 0; i < n; i++)
+		{
+			nreached += clocks[i].earliest_ms >= c->earliest_ms;
+			nbefore += clocks[i].latest_ms <= c->latest_ms;
+		}
+		if (nreached >= quorum && c->earliest_ms > range.earliest_ms)
+			range.earliest_ms = c->earliest_ms;
+		if (nbefore >= quorum && c->latest_ms < range.latest_ms)
+			range.latest_ms = c->latest_ms;
+	}
+	Assert(range.earliest_ms <= range.latest_ms);
+	return range;
+}
+
 /* Limit a time from the wire, in two's complement, to 0 .. CLOCK_MAX_S. */
 static int64_t
 clamp(uint64_t time, uint64_t units_per_second)

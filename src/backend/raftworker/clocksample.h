@@ -40,6 +40,13 @@ typedef struct ClockOffset
 	int64_t error_ms;  /* positive */
 } ClockOffset;
 
+/* The reading of a clock is between these two times, inclusive. */
+typedef struct ClockRange
+{
+	int64_t earliest_ms;
+	int64_t latest_ms;
+} ClockRange;
+
 extern void clocksample_encode_probe(const PeerProbe *probe, Buf *out);
 /*
  * False if the frame is malformed.  Both times are clamped to the range from 0
@@ -58,5 +65,15 @@ extern ClockOffset clocksample_offset(const ClockSample *sample, int64_t now_us,
  * that the clocks may agree.
  */
 extern int64_t clocksample_least_offset_ms(ClockOffset offset);
+/*
+ * From the latest time that `quorum` of the n clocks have certainly reached, to
+ * the earliest time that `quorum` of them have certainly not passed.  The
+ * quorum is a majority of all voters, known or not, and is at most n.
+ *
+ * If the clocks of a quorum are right, the result contains the true time.  If
+ * those clocks are also among the n, the result is no wider than their ranges.
+ */
+extern ClockRange clocksample_majority(const ClockRange *clocks, size_t n,
+									   size_t quorum);
 
 #endif /* RAFTWORKER_CLOCKSAMPLE_H */

@@ -132,7 +132,8 @@ consensus_run(void)
 		if (repair_is_marked() && !consensus->is_stopping)
 			begin_stop();
 		if (!repair_is_marked() && !stepaside_is_aside() &&
-			consensus_advance_startup() && memberstatus_may_serve())
+			consensus_advance_startup() && peerprobe_may_serve() &&
+			memberstatus_may_serve())
 			consensus_begin_serving();
 		end_iteration();
 		if (snapshot_receive_is_over() && !consensus->is_stopping)

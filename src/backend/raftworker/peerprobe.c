@@ -8,7 +8,8 @@
  * those suffer.  Releases before 2.0 ignore probes.
  *
  * The results go to PeerTraffic, for /metrics.  A clock that differs is also
- * reported in the log, but never stops a member.
+ * reported in the log, but never stops a member.  Instead, the voters' clocks
+ * set bounds to the time of day in all processes of this member (ClockBounds).
  *
  * Thread: consensus.
  */
@@ -22,6 +23,7 @@
 #include "common/attribution.h"
 #include "peerprobe.h"
 #include "raftworker/transport/peer.h"
+#include "raftworker/worker_internal.h"
 #include "state/membership/member.h"
 #include "storage/ipc/control.h"
 #include "storage/ipc/raftstatus.h"
@@ -35,25 +37,33 @@
 #define SAMPLE_VALID_MS (5 * PROBE_INTERVAL_MS)
 /* between two warnings about a member whose clock keeps jumping */
 #define WARNING_INTERVAL_MS 60000
+/* a member that starts waits so long for a majority of the clocks to agree */
+#define AGREEMENT_WAIT_MS 2000
 
 /* what this member has measured of another one */
 typedef struct ProbedPeer
 {
 	uint64_t id;
-	int64_t since_us;	/* no probe was sent to the member before this time */
-	ClockSample sample; /* the latest; received_us is 0 before the first */
-	bool is_reported;	/* the log last said that the clock differs */
+	int64_t since_us;	  /* no probe was sent to the member before this time */
+	ClockSample sample;	  /* the latest; received_us is 0 before the first */
+	int64_t slept_ms;	  /* CLOCK_BOOTTIME - CLOCK_MONOTONIC at the sample */
+	uint64_t nunanswered; /* probes since the sample */
+	bool is_reported;	  /* the log last said that the clock differs */
 	int64_t next_warning_ms;
 } ProbedPeer;
 
 /* a member has the same position here and in PeerStatus.traffic */
 static ProbedPeer peers[STATUS_MAX_MEMBERS];
 static int64_t next_probe_ms; /* 0: a stream is new */
+static int64_t next_bounds_ms;
+static int64_t last_origin_ms; /* clock_origin_ms() at the last bounds */
 
 static void send_probe(uint64_t to, const PeerProbe *probe);
 static void take_reply(ProbedPeer *peer, const PeerProbe *reply);
 static void publish_offset(const ProbedPeer *peer);
 static void log_offset(ProbedPeer *peer);
+static void publish_bounds(void);
+static bool read_clock(uint64_t id, ClockRange *origin, bool *is_recent);
 static PeerTraffic *traffic_of(const ProbedPeer *peer);
 static ProbedPeer *find_peer(uint64_t id);
 
@@ -67,6 +77,17 @@ peerprobe_work(void)
 {
 	const int64_t now_ms = clock_coarse_ms();
 
+	if (now_ms >= next_bounds_ms)
+	{
+		const int64_t origin_ms = clock_origin_ms();
+
+		/* this clock was set, and the others may have been set with it */
+		if (llabs(origin_ms - last_origin_ms) > CLOCK_TOLERANCE_MS)
+			next_probe_ms = 0;
+		last_origin_ms = origin_ms;
+		next_bounds_ms = now_ms + REPEAT_MS;
+		publish_bounds();
+	}
 	if (now_ms < next_probe_ms)
 		return;
 	next_probe_ms =
@@ -80,6 +101,7 @@ peerprobe_work(void)
 		if (id == 0)
 			continue;
 		publish_offset(peer);
+		peer->nunanswered++;
 		send_probe(id, &(PeerProbe) {.sent_us = clock_monotonic_us()});
 	}
 }
@@ -103,7 +125,7 @@ peerprobe_take_frame(uint64_t from, Bytes frame)
 	if (!probe.is_reply)
 	{
 		probe.is_reply = true;
-		probe.realtime_ms = clock_realtime_ms();
+		probe.realtime_ms = clock_system_ms();
 		if (peer_state(from) == PEER_CONNECTED)
 			send_probe(from, &probe);
 	}
@@ -123,13 +145,27 @@ peerprobe_clock_offset(uint64_t id, ClockOffset *offset)
 	if (peer == NULL || peer->sample.received_us == 0)
 		return false;
 	now_us = clock_monotonic_us();
-	realtime_ms = clock_realtime_ms();
+	realtime_ms = clock_system_ms();
 	if (now_us - peer->sample.received_us > SAMPLE_VALID_MS * 1000)
 		return false;
 	*offset = clocksample_offset(&peer->sample, now_us, realtime_ms);
 	/* this thread may have been descheduled between its two readings */
 	offset->error_ms += (clock_monotonic_us() - now_us + 999) / 1000;
 	return true;
+}
+
+/* The wait is limited, because older releases do not reply to probes. */
+bool
+peerprobe_may_serve(void)
+{
+	static int64_t until_ms;
+
+	if (until_ms == 0)
+		until_ms = clock_coarse_ms() + AGREEMENT_WAIT_MS;
+	return consensus_is_alone() || clock_coarse_ms() >= until_ms ||
+		   (clock_bounds->is_set &&
+			clock_bounds->latest_ms - clock_bounds->earliest_ms <=
+				2 * CLOCK_TOLERANCE_MS);
 }
 
 /* Queue a probe or a reply.  The next probe makes up for one that is lost. */
@@ -164,6 +200,9 @@ take_reply(ProbedPeer *peer, const PeerProbe *reply)
 		.received_us = now_us,
 		.realtime_ms = reply->realtime_ms,
 	};
+	peer->slept_ms = clock_ms(CLOCK_BOOTTIME) - clock_monotonic_ms();
+	peer->nunanswered = 0;
+	next_bounds_ms = 0;
 	publish_offset(peer);
 	log_offset(peer);
 }
@@ -211,10 +250,86 @@ log_offset(ProbedPeer *peer)
 	peer->next_warning_ms = clock_coarse_ms() + WARNING_INTERVAL_MS;
 	elog_write(
 		LOG_LEVEL_WARNING,
-		"The times of revisions and the expiry of JWTs, certificates and temporary roles depend on the members' clocks.",
+		"The times of revisions depend on the clock of each member.  JWTs and temporary roles expire by the clocks of a majority.",
 		"Synchronize the clocks of all members, for example with NTP.",
 		"the clock of member %s is %.1f s %s that of this member", label,
 		(double) size_ms / 1e3, offset.offset_ms > 0 ? "ahead of" : "behind");
+}
+
+/*
+ * Publish the bounds that the voters' clocks set to the time of day.
+ *
+ * The last reading of a silent voter still counts, so that a restart of one
+ * member does not leave a tie.  But a majority of the readings must be recent,
+ * because all of this machine's clocks may have been paused since.  Without
+ * such a majority only the lower bound remains, so that nothing that has
+ * expired becomes valid again.
+ */
+static void
+publish_bounds(void)
+{
+	ClockRange origins[STATUS_MAX_MEMBERS];
+	ClockRange bounds;
+	size_t nvoters = 0;
+	size_t nknown = 0;
+	size_t nrecent = 0;
+
+	for (size_t i = 0; i < STATUS_MAX_MEMBERS; i++)
+	{
+		const MemberStatus *member = &raftstatus_get()->members[i];
+		bool is_recent;
+
+		if (member->id == 0 || !member->is_voter)
+			continue;
+		nvoters++;
+		if (!read_clock(member->id, &origins[nknown], &is_recent))
+			continue;
+		nknown++;
+		nrecent += is_recent;
+	}
+	if (consensus_is_alone())
+		clock_bounds->is_set = false;
+	else if (nrecent <= nvoters / 2)
+		clock_bounds->latest_ms = CLOCK_UNBOUNDED_MS;
+	else
+	{
+		bounds = clocksample_majority(origins, nknown, nvoters / 2 + 1);
+		clock_bounds->earliest_ms = bounds.earliest_ms;
+		clock_bounds->latest_ms = bounds.latest_ms;
+		clock_bounds->is_set = true;
+	}
+}
+
+/*
+ * Compute what the clock of a member, which may be this one, showed at the zero
+ * of our CLOCK_BOOTTIME.  False if the member has never replied.
+ */
+static bool
+read_clock(uint64_t id, ClockRange *origin, bool *is_recent)
+{
+	const ProbedPeer *peer = find_peer(id);
+	const int64_t now_us = clock_monotonic_us();
+	ClockOffset offset;
+
+	if (id == consensus->own_id)
+	{
+		const int64_t before_ms = clock_ms(CLOCK_BOOTTIME);
+		const int64_t system_ms = clock_system_ms();
+
+		*origin = (ClockRange) {system_ms - clock_ms(CLOCK_BOOTTIME),
+								system_ms - before_ms};
+		*is_recent = true;
+		return true;
+	}
+	if (peer == NULL || peer->sample.received_us == 0)
+		return false;
+	offset = clocksample_offset(&peer->sample, now_us,
+								now_us / 1000 + peer->slept_ms);
+	*origin = (ClockRange) {offset.offset_ms - offset.error_ms,
+							offset.offset_ms + offset.error_ms};
+	/* not by age, so that a stall of this process withdraws no bound */
+	*is_recent = peer->nunanswered <= SAMPLE_VALID_MS / PROBE_INTERVAL_MS;
+	return true;
 }
 
 /* The member's entry in shared memory. */

@@ -19,6 +19,11 @@ extern void peerprobe_work(void);
 extern void peerprobe_on_connected(void);
 /* Take the body of a PEER_FRAME_PROBE.  False if it is malformed. */
 extern bool peerprobe_take_frame(uint64_t from, Bytes frame);
+/*
+ * May a member that has started begin to serve clients?  True once the clocks
+ * of a majority agree, and two seconds after the first call at the latest.
+ */
+extern bool peerprobe_may_serve(void);
 
 /*
  * How far is the CLOCK_REALTIME of member `id` ahead of this member's, as it

@@ -5,6 +5,8 @@
 #ifndef UTILS_CLOCK_H
 #define UTILS_CLOCK_H
 
+#include <stdatomic.h>
+#include <stdbool.h>
 #include <stdint.h>
 #include <time.h>
 
@@ -35,11 +37,44 @@ clock_coarse_ms(void)
 	return clock_ms(CLOCK_MONOTONIC_COARSE);
 }
 
+/*
+ * This machine's time of day, however wrong it is.  For comparing clocks, for
+ * the times of revisions, and for times that the kernel or a tool interprets.
+ */
 static inline int64_t
-clock_realtime_ms(void)
+clock_system_ms(void)
 {
 	return clock_ms(CLOCK_REALTIME);
 }
+
+/*
+ * The limits that the clocks of a majority of the voters set to the time of
+ * day, as times since 1970 at the zero of CLOCK_BOOTTIME.  So a step of the
+ * system clock does not move them, and they advance while the machine sleeps.
+ * Each field is valid by itself.  All zero means that there are no limits.
+ */
+typedef struct ClockBounds
+{
+	_Atomic bool is_set;
+	_Atomic int64_t earliest_ms;
+	_Atomic int64_t latest_ms; /* may be CLOCK_UNBOUNDED_MS */
+} ClockBounds;
+
+#define CLOCK_UNBOUNDED_MS (INT64_MAX / 2)
+/* the system clock is used unless it misses the bounds by more than this */
+#define CLOCK_TOLERANCE_MS 1000
+
+/*
+ * In shared memory, and written by raftworker/peerprobe.c.  NULL in the tools,
+ * and while the server has no control area.
+ */
+extern ClockBounds *clock_bounds;
+
+/*
+ * The time of day by which everything expires, in milliseconds since 1970: the
+ * system clock, unless a majority of the voters contradict it.  Any thread.
+ */
+extern int64_t clock_realtime_ms(void);
 
 /*
  * CLOCK_REALTIME at the zero of CLOCK_MONOTONIC.  NTP adjusts the rates of both
@@ -48,7 +83,7 @@ clock_realtime_ms(void)
 static inline int64_t
 clock_origin_ms(void)
 {
-	return clock_realtime_ms() - clock_monotonic_ms();
+	return clock_system_ms() - clock_monotonic_ms();
 }
 
 /* the last second of the year 9999, since 1970; no stored time is later */

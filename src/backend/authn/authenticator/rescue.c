@@ -95,7 +95,7 @@ rescue_work(void)
 	if (is_proposed)
 		return AGAIN_MS;
 	if (step == RESCUE_PASSWORD && keyring_current() != NULL &&
-		llabs(clock_realtime_s() - created_s) > RESCUE_LIFETIME_SEC)
+		llabs(clock_system_ms() / 1000 - created_s) > RESCUE_LIFETIME_SEC)
 		discard();
 	else if (find_next(&op))
 		is_proposed = auxprocess_propose(&op, on_done, NULL);

@@ -29,6 +29,7 @@
 /* lib and utils */
 #include "lib/array.h"
 #include "lib/bytes.h"
+#include "utils/clock.h"
 #include "utils/elog.h"
 #include "utils/mmgr.h"
 
@@ -50,6 +51,7 @@ static void add_list(TlsJob *job, X509_CRL *crl);
 static void set_hostnames(TlsJob *job, Bytes names);
 static int is_issuer(X509_STORE_CTX *store, X509 *cert, X509 *issuer);
 static bool is_trusted(X509_STORE *store, const X509 *cert);
+static int verify_now(X509_STORE_CTX *store, void *policy);
 static int verify_client(int is_ok, X509_STORE_CTX *store);
 static bool is_mistaken_for_root(X509_STORE_CTX *store);
 static int check_certificate(X509_STORE_CTX *store, const SSL *ssl);
@@ -116,6 +118,7 @@ tls_use_trust(TlsJob *job)
 	SSL_CTX_set_verify(job->ctx,
 					   SSL_VERIFY_PEER | SSL_VERIFY_FAIL_IF_NO_PEER_CERT,
 					   verify_client);
+	SSL_CTX_set_cert_verify_callback(job->ctx, verify_now, job->policy);
 	return true;
 }
 
@@ -538,6 +541,19 @@ verify_client(int is_ok, X509_STORE_CTX *store)
 	return error == X509_V_OK;
 }
 
+/*
+ * X509_verify_cert(), by the cluster's time of day for a client.  A peer is
+ * checked by the system clock: the cluster's time comes from the peers, so a
+ * wrong one must not keep them from connecting.
+ */
+static int
+verify_now(X509_STORE_CTX *store, void *policy)
+{
+	if (((const TlsPolicy *) policy)->role == TLS_SERVES_CLIENTS)
+		X509_STORE_CTX_set_time(store, 0, (time_t) clock_realtime_s());
+	return X509_verify_cert(store);
+}
+
 /* Has a trusted CA issued the certificate that OpenSSL calls self-signed? */
 static bool
 is_mistaken_for_root(X509_STORE_CTX *store)
@@ -743,7 +759,7 @@ verify_chain(SSL_CTX *ctx, X509 *cert, STACK_OF(X509) *chain,
 		X509_VERIFY_PARAM_set_auth_level(X509_STORE_CTX_get0_param(store),
 										 SSL_get_security_level(probe));
 		X509_STORE_CTX_set_verify_cb(store, verify_client);
-		if (X509_verify_cert(store) == 1)
+		if (verify_now(store, (void *) tls_policy(ctx)) == 1)
 			error = X509_V_OK;
 		else if (X509_STORE_CTX_get_error(store) != X509_V_OK)
 			error = X509_STORE_CTX_get_error(store);

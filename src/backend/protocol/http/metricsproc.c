@@ -25,7 +25,7 @@ void
 metrics_write_process(Buf *out)
 {
 	const ProcessResources *resources = &raftstatus_get()->resources;
-	int64_t boot_ms = clock_realtime_ms() - clock_ms(CLOCK_BOOTTIME);
+	int64_t boot_ms = clock_system_ms() - clock_ms(CLOCK_BOOTTIME);
 	uint64_t nfds = atomic_load(&resources->open_fds);
 	uint64_t max_fds = atomic_load(&resources->max_fds);
 

@@ -90,7 +90,7 @@ archiver_stop(void)
 	(void) pthread_timedjoin_np(
 		thread, NULL,
 		&(struct timespec) {
-			.tv_sec = clock_realtime_ms() / 1000 + STOP_WAIT_SEC,
+			.tv_sec = clock_system_ms() / 1000 + STOP_WAIT_SEC,
 		});
 	if (status->pending_bytes > 0)
 		elog_warning(
@@ -277,7 +277,7 @@ note_archived(const ArchiveName *name)
 		return;
 	if (name->first_index > expected)
 	{
-		status->gap_ms = clock_realtime_ms();
+		status->gap_ms = clock_system_ms();
 		elog_write(LOG_LEVEL_ERROR,
 				   "The member has fetched a snapshot, has run without "
 				   "archiving, or could not keep the entries.",

@@ -86,6 +86,7 @@ typedef struct ControlHeader
 	_Atomic uint64_t hooks;
 
 	ControlReports reports;
+	ClockBounds clock_bounds; /* written by the raft worker */
 } ControlHeader;
 
 /* what the postmaster says of a slot; its owner can only read it */
@@ -196,6 +197,7 @@ control_create(const ControlSizes *sizes, const Subsystem *table)
 	area_bytes = bytes;
 	area_sizes = *sizes;
 	header = (ControlHeader *) area;
+	clock_bounds = &header->clock_bounds;
 	titles = (SlotTitle *) (header + 1);
 	claimed = (_Atomic uint64_t *) (titles + sizes->nslots);
 	counters = (Counters *) (area + counters_offset(sizes));
@@ -223,6 +225,7 @@ control_destroy(void)
 	munmap(area, area_bytes);
 	area = NULL;
 	header = NULL;
+	clock_bounds = NULL;
 	titles = NULL;
 	counters = NULL;
 	limitlog_attach(NULL);
