@@ -1,8 +1,9 @@
 #!/usr/bin/python3
-"""A leader whose disk or apply hangs hands over, while clients write through the other members.  A follower
+"""A leader whose disk, apply or lessor hangs hands over, while clients write through the other members.  A follower
 whose disk hangs answers keepalives."""
 import concurrent.futures
 import os
+import signal
 import sys
 
 sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), '..', '..', 'lib'))
@@ -21,13 +22,35 @@ def release(member, point):
     os.remove(os.path.join(member.dir, point))
 
 
+def lease_expires(member):
+    lease = member.call('Lease/LeaseGrant', TTL=2).ID
+    return claviger.wait_until(lambda: member.call('Lease/LeaseTimeToLive', ID=lease).TTL == -1, step=0.2)
+
+
 def log_hangs(cluster):
     slow, other = cluster.leader(), cluster.followers()[0]
     hold(slow, LOG)
-    lease = other.call('Lease/LeaseGrant', TTL=2).ID
-    TAP.ok(claviger.wait_until(lambda: other.call('Lease/LeaseTimeToLive', ID=lease).TTL == -1, step=0.2),
-           "leases expire even if the leader's log writes hang", slow.log_text())
+    TAP.ok(lease_expires(other), "leases expire even if the leader's log writes hang", slow.log_text())
     release(slow, LOG)
+
+
+def idle_apply_hangs(cluster):
+    slow, other = cluster.leader(), cluster.followers()[0]
+    hold(slow, APPLY)
+    TAP.ok(lease_expires(other), "leases expire in an idle cluster even if the leader's apply hangs", slow.log_text())
+    release(slow, APPLY)
+
+
+def lessors_hang(cluster):
+    """The first two members must not pass the leadership back and forth."""
+    if cluster.leader() is not cluster[0]:
+        cluster.move_leader(cluster[0])
+    lessors = [claviger.auxiliary(member, 'lessor') for member in cluster[:2]]
+    for pid in lessors:
+        os.kill(pid, signal.SIGSTOP)
+    TAP.ok(lease_expires(cluster[2]), 'leases expire if the lessors of the leader and of another member hang', cluster.logs())
+    for pid in lessors:
+        os.kill(pid, signal.SIGCONT)
 
 
 def apply_hangs(cluster):
@@ -78,11 +101,11 @@ def follower_hangs(cluster):
 
 
 def main():
-    cluster = Cluster(3, ['--raft-log-segment-bytes=8388608'])
+    cluster = Cluster(3, ['--raft-log-segment-bytes=8388608', '--worker-stall-timeout=0'])
     for member in cluster:
         member.env['CLAVIGER_INJECT'] = ','.join('%s?%s/%s=hold' % (p, member.dir, p) for p in (LOG, APPLY))
     cluster.start()
-    for test in (log_hangs, apply_hangs, follower_hangs):
+    for test in (log_hangs, idle_apply_hangs, lessors_hang, apply_hangs, follower_hangs):
         test(cluster)
         TAP.equal(len(cluster.hashes()), 1, 'the slow member catches up')
     cluster.kill9()

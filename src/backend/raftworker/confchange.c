@@ -157,14 +157,23 @@ confchange_hand_over(void)
 {
 	const RaftEngine *engine = node_engine(consensus->node);
 	const StoreVersion *v = store_pin();
+	const EngineMember *own;
+	uint32_t first;
 	uint64_t best = 0;
 
 	look_at_log();
+	/*
+	 * Among equals, choose the member that follows this one.  Otherwise two
+	 * members that cannot lead would keep choosing each other.
+	 */
+	own = find_member(&newest, consensus->own_id);
+	first = own == NULL ? 0 : (uint32_t) (own - newest.members);
 	for (uint32_t i = 0; i < newest.n; i++)
 	{
-		uint64_t id = newest.members[i].id;
+		const EngineMember *member = &newest.members[(first + i) % newest.n];
+		uint64_t id = member->id;
 
-		if (id != consensus->own_id && newest.members[i].role == MEMBER_VOTER &&
+		if (id != consensus->own_id && member->role == MEMBER_VOTER &&
 			state_of(id) == PEER_CONNECTED && member_find(v, id) != NULL &&
 			!replicate_is_withheld(id) &&
 			engine_match_index(engine, id) > engine_match_index(engine, best))
