@@ -24,6 +24,7 @@
 
 /* this layer and below */
 #include "diskspace.h"
+#include "raftworker/archive/archiver.h"
 #include "raftworker/bootstrap/datadir.h"
 #include "raftworker/bootstrap/snapshot_install.h"
 #include "storage/bdb/persist.h"
@@ -226,6 +227,8 @@ measure_volumes(void)
 	room = size_less(tightest.available_bytes, diskspace_needed(&tightest));
 	pending_budget = size_max(room / GROWTH_FACTOR / PENDING_SHARE, MIB);
 	log_budget = log.available_bytes / RAFT_LOG_SHARE;
+	spool_note_room(
+		size_less(tables.available_bytes, diskspace_needed(&tables)));
 	persist_limit_backlog(size_max(least / CHECKPOINT_SHARE, MIB));
 
 	pthread_mutex_lock(&lock);

@@ -45,6 +45,10 @@
 #define FAILURE_PAUSE_MS 1000
 /* steps of the disk reserve that the spool may take while the archive lags */
 #define MAX_DRAWS 4
+/* the spool may take one part in so many of the volume's spare room */
+#define ROOM_SHARE 4
+/* On a full volume it may still hold two files and so much more. */
+#define SLACK_BYTES ((uint64_t) 8 * 1024 * 1024)
 
 static struct
 {
@@ -54,6 +58,9 @@ static struct
 	uint64_t max_bytes;
 	uint64_t max_file_bytes;
 	int64_t timeout_ms;
+
+	/* atomic: see spool_note_room() */
+	_Atomic uint64_t share_bytes;
 
 	/* only for the thread that applies (raftworker/applythread.c) */
 	ArchiveHeader header; /* first_index is that of the batch */
@@ -74,7 +81,7 @@ static struct
 	bool is_dirty;
 	bool has_closed_file;
 	bool is_over;
-} spool = {.fd = -1};
+} spool = {.share_bytes = UINT64_MAX, .fd = -1};
 
 static pthread_mutex_t lock = PTHREAD_MUTEX_INITIALIZER;
 static pthread_cond_t has_news = PTHREAD_COND_INITIALIZER;
@@ -82,6 +89,7 @@ static pthread_cond_t has_news = PTHREAD_COND_INITIALIZER;
 static void follow_rotation(void);
 static bool is_dispensable(const LogEntry *entry);
 static void end_file(void);
+static uint64_t limit_bytes(void);
 static bool has_room(void);
 static void lose_batch(const char *why);
 static int write_batch(void);
@@ -160,7 +168,7 @@ spool_add(const LogEntry *entry, const ApplyResult *result)
 		spool.header.first_index = entry->index;
 	record = (ArchiveRecord) {
 		.entry = *entry,
-		.time_ms = clock_realtime_ms(),
+		.time_ms = clock_system_ms(),
 		.is_refused = err_info(result->error)->effect != EFFECT_APPLIED,
 		.revision = store_draft()->kv_revision,
 		.auth_revision = store_draft()->auth_revision,
@@ -183,7 +191,9 @@ spool_end_batch(void)
 	/* The tables wait for the spool, so a stall here counts as theirs. */
 	atomic_fetch_add(&raftstatus_get()->table_waits, 1);
 	if (!has_room())
-		lose_batch("archive_max_pending_bytes has been reached");
+		lose_batch(limit_bytes() < spool.max_bytes ?
+					   "the volume has too little free space" :
+					   "archive_max_pending_bytes has been reached");
 	else if ((rc = write_batch()) != 0)
 	{
 		spool.pause_until_ms = clock_monotonic_ms() + FAILURE_PAUSE_MS;
@@ -274,6 +284,14 @@ spool_note_removal(uint64_t bytes)
 	pthread_mutex_unlock(&lock);
 }
 
+/* The room that the spool has already taken counts as spare. */
+void
+spool_note_room(uint64_t spare_bytes)
+{
+	spool.share_bytes =
+		(spare_bytes + raftstatus_get()->archive.pending_bytes) / ROOM_SHARE;
+}
+
 /* A file has one data key, so a new key begins a new file. */
 static void
 follow_rotation(void)
@@ -297,7 +315,7 @@ is_dispensable(const LogEntry *entry)
 {
 	return entry->index <= spool.status->archived_index &&
 		   spool.status->pending_bytes + spool.batch.len + entry->data.len >
-			   spool.max_bytes / 2;
+			   limit_bytes() / 2;
 }
 
 /* The next batch begins a new file. */
@@ -310,6 +328,19 @@ end_file(void)
 }
 
 /*
+ * The size at which the spool is full.  All members may share the archive, so
+ * spools that filled their volumes would raise the alarm NOSPACE together.  The
+ * lower limit is what an archive that works can leave waiting.
+ */
+static uint64_t
+limit_bytes(void)
+{
+	return size_min(
+		spool.max_bytes,
+		size_max(spool.share_bytes, 2 * spool.max_file_bytes + SLACK_BYTES));
+}
+
+/*
  * A full spool takes entries again when it is half empty, so that gaps are few.
  */
 static bool
@@ -318,23 +349,23 @@ has_room(void)
 	uint64_t pending = spool.status->pending_bytes;
 	bool was_half_full = spool.is_half_full;
 
-	spool.is_half_full = pending > spool.max_bytes / 2;
+	spool.is_half_full = pending > limit_bytes() / 2;
 	if (spool.is_half_full && !was_half_full)
 		elog_write(
 			LOG_LEVEL_WARNING,
-			"If archive_max_pending_bytes is reached, the archive will have a gap.",
+			"If archive_max_pending_bytes is reached, or the volume runs low on space, the archive will have a gap.",
 			NULL, "%" PRIu64 " bytes in \"%s\" are waiting to be archived",
 			pending, spool.dir);
 	if (spool.is_losing)
 		return !spool.is_half_full &&
 			   clock_monotonic_ms() >= spool.pause_until_ms;
-	return pending < spool.max_bytes;
+	return pending < limit_bytes();
 }
 
 static void
 lose_batch(const char *why)
 {
-	spool.status->gap_ms = clock_realtime_ms();
+	spool.status->gap_ms = clock_system_ms();
 	if (spool.is_losing)
 		return;
 	spool.is_losing = true;
@@ -387,7 +418,7 @@ open_file(void)
 	if (spool.fd < 0)
 		return errno;
 	spool.file_bytes = 0;
-	spool.opened_ms = clock_realtime_ms();
+	spool.opened_ms = clock_system_ms();
 	spool.close_at_ms = clock_monotonic_ms() + spool.timeout_ms;
 	if (spool.status->pending_since_ms == 0)
 		spool.status->pending_since_ms = spool.opened_ms;

@@ -24,5 +24,10 @@ extern void spool_add(const LogEntry *entry, const ApplyResult *result);
 extern void spool_end_batch(void);
 /* Thread: persist.  PersistOptions.before_write. */
 extern void spool_sync(void);
+/*
+ * Any thread.  The volume of the data directory can take so many more bytes
+ * before the member is short of space.
+ */
+extern void spool_note_room(uint64_t spare_bytes);
 
 #endif /* RAFTWORKER_ARCHIVE_ARCHIVER_H */
