@@ -1010,6 +1010,15 @@ watch_worker(void)
 static void
 publish_health(void)
 {
+	ControlReports *reports = control_reports();
+	const bool auxiliary_is_down = auxproc_find_stalled(PROBE_LIVENESS) != NULL;
+	const bool worker_is_stopped = stall_watch.stopped_ms >= STALL_MS;
+
+	/* every request reads this cache line, so avoid needless writes */
+	if (reports->auxiliary_is_down != auxiliary_is_down)
+		reports->auxiliary_is_down = auxiliary_is_down;
+	if (reports->worker_is_stopped != worker_is_stopped)
+		reports->worker_is_stopped = worker_is_stopped;
 	for (HealthProbe probe = 0; probe < PROBE_COUNT; probe++)
 		control_note_stalled_process(probe, stall_watch.is_stalled ?
 												"raft worker" :
@@ -1472,7 +1481,7 @@ publish_pidfile(void)
 	if (pidfile.pid == 0)
 	{
 		pidfile.pid = getpid();
-		pidfile.started_ms = clock_realtime_ms();
+		pidfile.started_ms = clock_system_ms();
 	}
 	for (int i = 0; i < nclients && used < sizeof(pidfile.addresses); i++)
 		used += (size_t) snprintf(pidfile.addresses + used,

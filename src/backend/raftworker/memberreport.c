@@ -34,6 +34,8 @@ memberreport_encode(const MemberReport *report, Buf *out)
 	}
 	buf_put_u8(out, (uint8_t) report->encryption);
 	put_space(&report->space, out);
+	buf_put_u64(out, (uint64_t) report->quota_bytes);
+	buf_put_u8(out, report->has_fault);
 }
 
 /*
@@ -47,6 +49,8 @@ memberreport_decode(Bytes frame, MemberReport *report)
 	uint8_t is_new;
 	uint8_t nparts;
 	uint8_t encryption;
+	uint64_t quota;
+	uint8_t has_fault;
 	Bytes release;
 
 	memset(report, 0, sizeof(*report));
@@ -73,7 +77,14 @@ memberreport_decode(Bytes frame, MemberReport *report)
 		 encryption != MEMBER_ENCRYPTION_ON))
 		return false;
 	report->encryption = (MemberEncryption) encryption;
-	return cursor_left(&cur) == 0 || get_space(&cur, &report->space);
+	if (cursor_left(&cur) == 0)
+		return true;
+	if (!get_space(&cur, &report->space) || !cursor_get_u64(&cur, &quota) ||
+		quota > INT64_MAX || !cursor_get_u8(&cur, &has_fault))
+		return false;
+	report->quota_bytes = (int64_t) quota;
+	report->has_fault = has_fault != 0;
+	return true;
 }
 
 MemberPolicyParts

@@ -4,14 +4,14 @@
  *    its resources.
  *
  *  report := newest format u16, is new u8, release, number of parts u8, parts,
- *            encryption u8, space
+ *            encryption u8, space, quota u64, has fault u8
  *  part   := name, is local u8, digest u64
  *  space  := disk level u8, lacks memory u8, memory capacity u64, data bytes
  *            u64, tables bytes u64, can spare disk u8, number of ids u8, ids u64
  *
- * Texts have their lengths before them.  Releases before 2.0 send no space.
- * Unknown parts, and bytes behind the last field, are ignored: a later release
- * may have more to say.
+ * Texts have their lengths before them.  Releases before 2.0 send nothing after
+ * the encryption.  Unknown parts, and bytes behind the last field, are ignored:
+ * a later release may have more to say.
  */
 #ifndef RAFTWORKER_MEMBERREPORT_H
 #define RAFTWORKER_MEMBERREPORT_H
@@ -48,6 +48,8 @@ typedef struct MemberReport
 	MemberPolicyDigest policy;
 	MemberEncryption encryption;
 	SpaceReport space;
+	int64_t quota_bytes; /* positive; 0: not reported */
+	bool has_fault;		 /* it cannot serve its clients properly */
 } MemberReport;
 
 /* Append the body of a PEER_FRAME_STATUS. */

@@ -1,7 +1,7 @@
 /*
  * memberstatus.c
  *    Members tell each other their release, the digest of their access policy,
- *    and their resources.
+ *    their resources and quota, and whether they can serve clients.
  *
  * Each member sends its report (memberreport.h) when a stream is new, when the
  * report changes, and once a second.  A report is valid while the member is
@@ -33,12 +33,15 @@
 #include "raftworker/transport/peer.h"
 #include "raftworker/worker_internal.h"
 #include "state/membership/member.h"
+#include "storage/ipc/control.h"
 
 #define SEND_INTERVAL_MS 1000
 /* a new member without any report to compare with complains after this time */
 #define SILENCE_MS (3 * SEND_INTERVAL_MS)
 /* the end of a connection shows in RaftStatus after this time at the latest */
 #define LOOK_INTERVAL_MS 100
+/* longer than the restart of a module, and than the delay of a report */
+#define IMPAIRED_AFTER_MS 2000
 
 /* what this member knows of another one */
 typedef struct Peer
@@ -58,6 +61,10 @@ static int64_t next_look_ms;
 
 static void send_report(void);
 static void show_member(MemberStatus *status);
+static void show_median_quota(void);
+static void show_impairment(int64_t now_ms);
+static const char *find_fault(void);
+static const MemberReport *voter_report(const MemberStatus *status);
 static void log_difference(Peer *peer, MemberPolicyParts parts);
 static bool matches_another(bool is_new_cluster);
 static void refuse_to_serve(void);
@@ -79,6 +86,7 @@ memberstatus_init(void)
 		.encryption = raftstatus_get()->encryption.data_key_id != 0 ?
 						  MEMBER_ENCRYPTION_ON :
 						  MEMBER_ENCRYPTION_OFF,
+		.quota_bytes = guc_effective_quota(),
 	};
 	memberpolicy_digest_start();
 }
@@ -198,6 +206,8 @@ memberstatus_work(void)
 	}
 	for (size_t i = 0; i < STATUS_MAX_MEMBERS; i++)
 		show_member(&raftstatus_get()->members[i]);
+	show_median_quota();
+	show_impairment(now_ms);
 }
 
 /*
@@ -273,6 +283,101 @@ show_member(MemberStatus *status)
 	atomic_store(&status->policy_difference, parts);
 	atomic_store(&status->encryption, report->encryption);
 	atomic_store(&status->newest_format, report->newest_format);
+}
+
+/*
+ * Publish the median of the quotas that the voters have reported.  Of an even
+ * number the larger one counts, so that the absence of one member does not give
+ * the decision to a member with a low quota.
+ */
+static void
+show_median_quota(void)
+{
+	int64_t quotas[STATUS_MAX_MEMBERS] = {0}; /* in ascending order */
+	size_t n = 0;
+
+	for (size_t i = 0; i < STATUS_MAX_MEMBERS; i++)
+	{
+		const MemberReport *report =
+			voter_report(&raftstatus_get()->members[i]);
+		const int64_t quota = report != NULL ? report->quota_bytes : 0;
+		size_t at;
+
+		if (quota == 0)
+			continue;
+		for (at = n++; at > 0 && quotas[at - 1] > quota; at--)
+			quotas[at] = quotas[at - 1];
+		quotas[at] = quota;
+	}
+	atomic_store(&raftstatus_get()->median_quota_bytes, quotas[n / 2]);
+}
+
+/*
+ * Send this member's clients elsewhere while it has a lasting fault, provided
+ * that a majority of the voters have none.  So a fault that all members share,
+ * or that a client brings about on all, leaves them serving what they still
+ * can.
+ */
+static void
+show_impairment(int64_t now_ms)
+{
+	static int64_t worked_ms;
+	const char *fault = find_fault();
+	const bool has_fault =
+		fault != NULL || !atomic_load(&raftstatus_get()->is_ready);
+	const char *earlier;
+	size_t nvoters = 0;
+	size_t nworking = 0;
+
+	if (own.has_fault != has_fault)
+		next_send_ms = 0;
+	own.has_fault = has_fault;
+	if (fault == NULL)
+		worked_ms = now_ms;
+	for (size_t i = 0; i < STATUS_MAX_MEMBERS; i++)
+	{
+		const MemberStatus *status = &raftstatus_get()->members[i];
+		const MemberReport *report = voter_report(status);
+
+		nvoters += status->id != 0 && status->is_voter;
+		nworking += report != NULL && !report->has_fault;
+	}
+	if (now_ms - worked_ms < IMPAIRED_AFTER_MS || nworking <= nvoters / 2)
+		fault = NULL;
+	earlier = atomic_exchange(&raftstatus_get()->impairment, fault);
+	if (earlier == NULL && fault != NULL)
+		elog_warning("sending clients to the other members: %s", fault);
+	if (earlier != NULL && fault == NULL)
+		elog_info("no longer sending clients to the other members");
+}
+
+/* What makes this member fail its clients' requests?  NULL: nothing. */
+static const char *
+find_fault(void)
+{
+	const ControlReports *reports = control_reports();
+
+	if (reports->auxiliary_is_down)
+		return "an essential process makes no progress";
+	if (reports->module_is_down)
+		return "a module cannot start";
+	if (guc_audit_required && reports->audit_is_failing)
+		return "the audit is not available";
+	return NULL;
+}
+
+/* The report of this member or a connected one; NULL unless it is a voter. */
+static const MemberReport *
+voter_report(const MemberStatus *status)
+{
+	const uint64_t id = atomic_load(&status->id);
+	const Peer *peer = find_peer(id);
+
+	if (!atomic_load(&status->is_voter))
+		return NULL;
+	if (id == consensus->own_id)
+		return &own;
+	return peer != NULL && peer->is_current ? &peer->report : NULL;
 }
 
 /*

@@ -672,7 +672,7 @@ check_user_quota(void)
 {
 	static int64_t next_warning_ms;
 	const Identity *identity = &me.op.identity;
-	uint64_t quota = (uint64_t) guc_effective_quota();
+	uint64_t quota = (uint64_t) raftstatus_quota_bytes();
 	const StoreVersion *v;
 	uint64_t claim;
 	bool is_refused;
@@ -742,7 +742,7 @@ quota_is_near(void)
 	return me.op.alarm.member_id == consensus->own_id &&
 		   live_bytes + 2 * (uint64_t) guc_max_request_bytes +
 				   QUOTA_SLACK_BYTES >=
-			   (uint64_t) guc_effective_quota();
+			   (uint64_t) raftstatus_quota_bytes();
 }
 
 /*

@@ -29,6 +29,7 @@
 #include "authstore/revokedtoken.h"
 #include "quota.h"
 #include "state/lease/lease.h"
+#include "storage/ipc/raftstatus.h"
 
 /* leases may take one part in LEASE_SHARE of the quota */
 #define LEASE_SHARE 8
@@ -48,7 +49,7 @@ quota_check(const StoreVersion *v, const LogOp *op)
 
 	if (cost == 0)
 		return ERR_NONE;
-	quota = (uint64_t) guc_effective_quota();
+	quota = (uint64_t) raftstatus_quota_bytes();
 	if (op->kind == LOGOP_LEASE_GRANT && free_leases(v) == 0)
 		return ERR_TOO_MANY_LEASES;
 	if (v->live_bytes > quota || cost > quota - v->live_bytes)
@@ -73,7 +74,7 @@ uint32_t
 quota_leases_per_user(const StoreVersion *v)
 {
 	int64_t share =
-		guc_effective_quota() / LEASE_SHARE / USER_SHARE / LEASE_LIVE_BYTES;
+		raftstatus_quota_bytes() / LEASE_SHARE / USER_SHARE / LEASE_LIVE_BYTES;
 
 	if (guc_max_leases_per_user > 0)
 		share = guc_max_leases_per_user;
@@ -86,7 +87,7 @@ quota_leases_per_user(const StoreVersion *v)
 static uint64_t
 free_leases(const StoreVersion *v)
 {
-	return size_less((size_t) guc_effective_quota() / LEASE_SHARE /
+	return size_less((size_t) raftstatus_quota_bytes() / LEASE_SHARE /
 						 LEASE_LIVE_BYTES,
 					 v->leases.nitems);
 }

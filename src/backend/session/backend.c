@@ -112,6 +112,7 @@ typedef struct Backend
 	uint32_t polled;		  /* events that epoll reports for the socket */
 	bool is_blocked;		  /* the socket accepts no output now */
 	bool has_streams;		  /* HTTP/2 */
+	bool can_move;			  /* the client leaves an impaired member */
 	bool has_sent;			  /* with streams: since input was last read */
 	bool has_yielded;		  /* output continues in the next iteration */
 	int64_t blocked_ms;		  /* when it last accepted output */
@@ -209,7 +210,8 @@ BackendMain(const BackendStart *start)
 		(start->use == LISTENER_FOR_METRICS || start->use == LISTENER_FOR_WEB))
 		conn_prefer_http1(backend.conn, false);
 	else if (start->tls != NULL && start->use != LISTENER_FOR_CONSOLE &&
-			 !atomic_load(&raftstatus_get()->is_ready))
+			 (!atomic_load(&raftstatus_get()->is_ready) ||
+			  raftstatus_impairment() != NULL))
 		conn_prefer_http1(backend.conn, true);
 	if (start->tls != NULL && tls_context_checks_clients(start->tls))
 		conncert_begin(backend.conn);
@@ -220,6 +222,10 @@ BackendMain(const BackendStart *start)
 	take_record();
 	protocol = sniff_protocol(start->use);
 	if (protocol == PROTOCOL_UNKNOWN || !may_serve(start->use, protocol))
+		end_process(0);
+	backend.can_move =
+		protocol == PROTOCOL_HTTP2 && start->use != LISTENER_FOR_METRICS;
+	if (backend.can_move && raftstatus_impairment() != NULL)
 		end_process(0);
 	open_session(start, protocol);
 	serve();
@@ -930,6 +936,8 @@ on_timers(void)
 		requests_expire(now);
 		follow_credential();
 	}
+	if (backend.can_move && unlikely(raftstatus_impairment() != NULL))
+		end_session_by(now + DEAD_END_LIFETIME_MS);
 	/* the response to this client's own AuthDisable is still to be sent */
 	if (backend.needs_auth_enabled && backend.deadline_ms < 0 &&
 		!is_certificate_optional())

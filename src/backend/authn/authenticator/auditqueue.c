@@ -27,6 +27,7 @@
 #include "lib/jsontext.h"
 #include "utils/clock.h"
 #include "utils/elog.h"
+#include "utils/guc.h"
 #include "utils/mmgr.h"
 
 /* this layer and below */
@@ -40,6 +41,8 @@
 #define COUNT_MS 10000
 /* events of logins that have continued without waiting for them */
 #define MAX_UNAWAITED 256
+/* between two checks of a required audit that is failing */
+#define CHECK_MS 500
 
 typedef struct AuditWork
 {
@@ -54,9 +57,12 @@ typedef struct AuditWork
 static uint64_t lost_before; /* events at the last count */
 static bool has_events;		 /* since the last report_losses() */
 static uint32_t nunawaited;	 /* see MAX_UNAWAITED */
+static bool is_checking;	 /* the event of check_sinks() is under way */
 
 static void on_unawaited(void *unused, ErrCode error);
 static void note_refusal(int slot, RefusedCertificate *refused);
+static int64_t check_sinks(void);
+static void on_checked(void *unused, ErrCode error);
 static int64_t report_losses(void);
 static bool complete_all(const AuthRequester *requester,
 						 const ServiceRequest *service, Buf *events);
@@ -112,7 +118,7 @@ auditqueue_work(void)
 		}
 		call_next_sink(work);
 	}
-	return report_losses();
+	return clock_earlier(check_sinks(), report_losses());
 }
 
 void
@@ -228,6 +234,47 @@ note_refusal(int slot, RefusedCertificate *refused)
 	put_text(event, "error", certid_refusal_text(refused->reason));
 	buf_printf(event, ",\"suppressed\":%" PRIu64 "}", nsuppressed);
 	call_next_sink(work);
+}
+
+/*
+ * Find out whether a required audit works again.  A member of a cluster cannot
+ * wait for a client's event, because its probes send the clients elsewhere. The
+ * event has no class, so that no sink discards it.  Returns the ms until the
+ * next call.
+ */
+static int64_t
+check_sinks(void)
+{
+	static int64_t due_ms;
+	const int64_t now_ms = clock_monotonic_ms();
+	AuditWork *work;
+	bool is_alone;
+
+	if (!guc_audit_required)
+		return -1;
+	if (!control_reports()->audit_is_failing || is_checking || now_ms < due_ms)
+		return CHECK_MS;
+	due_ms = now_ms + CHECK_MS;
+	is_alone = store_pin()->members.nitems <= 1;
+	store_unpin();
+	if (is_alone)
+		return CHECK_MS;
+	is_checking = true;
+	work = xcalloc(1, sizeof(*work));
+	*work = (AuditWork) {.is_own = true, .done = on_checked};
+	begin_event(&work->events);
+	buf_printf(&work->events,
+			   ",\"address\":\"local\",\"rpc\":\"Control/AuditCheck\"}");
+	call_next_sink(work);
+	return CHECK_MS;
+}
+
+/* on_sink() or call_next_sink() has published the result. */
+static void
+on_checked(void *unused, ErrCode error)
+{
+	Assert(is_checking);
+	is_checking = false;
 }
 
 /*
@@ -452,7 +499,7 @@ finish(AuditWork *work, ErrCode error)
 {
 	if (!work->is_own)
 		authreply_send_error(&work->requester, error);
-	else if (error != ERR_NONE)
+	else if (error != ERR_NONE && work->done != on_checked)
 		counter_add(COUNTER_AUDIT_LOST, 1);
 	if (work->done != NULL)
 		work->done(work->arg, error);

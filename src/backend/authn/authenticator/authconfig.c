@@ -80,21 +80,30 @@ authconfig_choose_modules(void)
 		auxprocess_watch(module_fd());
 }
 
-/* Tell the backends which hooks exist; see control_note_hooks(). */
+/*
+ * Tell the backends which hooks exist (see control_note_hooks()), and the raft
+ * worker whether a module that decides about logins or requests is down.
+ */
 void
 authconfig_note_hooks(void)
 {
 	uint64_t functions = guc_rbac ? 0 : MODULE_HAS(MODULE_LIMIT);
 	const ModuleUse *use;
+	bool is_down = false;
 
 	for (uint32_t i = 0; (use = authconfig_hook_module(i)) != NULL; i++)
 	{
+		is_down |= module_cannot_start(use) &&
+				   (module_has_function(use, MODULE_LIMIT) ||
+					module_has_function(use, MODULE_ADMIT));
 		for (uint32_t call = MODULE_START; call < MODULE_BITS; call++)
 			functions |= module_has_function(use, call) ? MODULE_HAS(call) : 0;
 	}
 	if (functions != noted_hooks)
 		control_note_hooks(functions);
 	noted_hooks = functions;
+	if (control_reports()->module_is_down != is_down)
+		control_reports()->module_is_down = is_down;
 }
 
 ModuleUse *

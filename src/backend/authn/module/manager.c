@@ -92,6 +92,7 @@ struct ModuleUse
 	uint64_t functions;		/* MODULE_HAS_x; all until a process has started */
 	uint32_t max_processes; /* of the module; 0: no limit of its own */
 	int64_t pause_until_ms; /* start no process before */
+	bool has_failed_start;	/* the latest process that was started */
 	RequestQueue queue;		/* all that wait, the oldest first */
 	uint32_t nqueued;
 	LoginQueue *turns;	/* those of them that have a client */
@@ -191,6 +192,15 @@ bool
 module_has_function(const ModuleUse *use, ModuleCall call)
 {
 	return (use->functions & MODULE_HAS(call)) != 0;
+}
+
+/* A start sees no input from a client, unlike a request that ends in a crash.
+ */
+bool
+module_cannot_start(const ModuleUse *use)
+{
+	return use->has_failed_start &&
+		   count(use, PROC_IDLE) + count(use, PROC_BUSY) == 0;
 }
 
 /* ---- requests ---- */
@@ -584,6 +594,7 @@ take_handled(ModuleUse *use, Proc *proc, uint64_t n, RequestQueue *handled)
 static void
 on_started(ModuleUse *use, Proc *proc, const ModuleReport *response)
 {
+	use->has_failed_start = response->result != CLAV_OK;
 	if (response->result == CLAV_OK)
 	{
 		proc->state = PROC_IDLE;
@@ -606,7 +617,10 @@ end_process(ModuleUse *use, Proc *proc, bool is_expected)
 	WaitingRequest *request;
 
 	if (proc->state == PROC_STARTING && !is_expected)
+	{
 		use->pause_until_ms = clock_monotonic_ms() + START_PAUSE_MS;
+		use->has_failed_start = true;
+	}
 	close(proc->process.fd);
 	proc->process.fd = -1;
 	kill(proc->process.pid, SIGKILL);

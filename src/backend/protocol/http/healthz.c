@@ -340,7 +340,7 @@ read_locally(const HealthRun *run)
 		return mcx_printf(run->x->mcx, "the %s makes no progress", stalled);
 	(void) store_pin();
 	store_unpin();
-	return NULL;
+	return run->page == PAGE_LIVEZ ? NULL : raftstatus_impairment();
 }
 
 /*

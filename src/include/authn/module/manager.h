@@ -69,6 +69,9 @@ extern int64_t module_latest_turn_ms(const ModuleUse *use);
  */
 extern bool module_has_function(const ModuleUse *use, ModuleCall call);
 
+/* Does the module have no running process, because its latest start failed? */
+extern bool module_cannot_start(const ModuleUse *use);
+
 /*
  * A descriptor that can be read when module_work() has something to do; -1: no
  * module.

@@ -201,12 +201,18 @@ typedef enum MasterKeyState
 	MASTER_KEY_MISSING
 } MasterKeyState;
 
-/* What auxiliary processes have found out.  Backends can only read it. */
+/* What the other processes have found out.  Backends can only read it. */
 typedef struct ControlReports
 {
 	/* by the authenticator: a module has not kept the latest audit events */
 	_Atomic bool audit_is_failing;
+	/* by the authenticator: a module that all clients need cannot start */
+	_Atomic bool module_is_down;
 	_Atomic MasterKeyState master_key; /* by the admin worker */
+	/* by the postmaster: an essential process is stalled, even after a restart
+	 */
+	_Atomic bool auxiliary_is_down;
+	_Atomic bool worker_is_stopped; /* by the postmaster */
 } ControlReports;
 
 extern ControlReports *control_reports(void);

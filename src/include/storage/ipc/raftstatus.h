@@ -151,6 +151,8 @@ typedef struct RaftStatus
 	_Atomic uint64_t db_size_bytes;		   /* Berkeley DB files on disk */
 	_Atomic uint64_t reclaimable_bytes;	   /* of those, by a defragmentation */
 	_Atomic uint64_t store_response_bytes; /* not yet read by backends */
+	/* the median of the connected voters' quotas; 0: none is known yet */
+	_Atomic int64_t median_quota_bytes;
 	/* more data makes the store full */
 	_Atomic uint64_t store_data_limit_bytes;
 	_Atomic uint64_t store_pool_bytes;		  /* taken from Budget.pool_bytes */
@@ -181,6 +183,8 @@ typedef struct RaftStatus
 	_Atomic bool has_policy_mismatch;
 	/* it was set aside (raftworker/stepaside.c), and is not ready again yet */
 	_Atomic bool is_set_aside;
+	/* a string constant, or NULL; see raftstatus_impairment() */
+	const char *_Atomic impairment;
 	MemberStatus members[STATUS_MAX_MEMBERS];
 	ProcessResources resources;
 	/* raftworker/corrupt/corrupt_status.c */
@@ -219,6 +223,18 @@ extern RaftStatus *raftstatus_get(void);
  * origin_ms is a recent result of clock_origin_ms().  Any process.
  */
 extern bool raftstatus_clock_was_set(int64_t origin_ms);
+/*
+ * The quota that this member enforces, in bytes: quota_backend_bytes, or the
+ * median of the voters' quotas if that is larger.  Any process.
+ */
+extern int64_t raftstatus_quota_bytes(void);
+/*
+ * Why should clients use the other members?  NULL if this one is to serve them.
+ * An impaired member takes part in raft, but is not ready and ends gRPC
+ * connections (doc/design/localfaults.md).  The result is a string constant
+ * that any client may see.  Any process.
+ */
+extern const char *raftstatus_impairment(void);
 /* Before the store exists: make raftstatus_get() return this status. */
 extern void raftstatus_substitute(RaftStatus *status);
 
