@@ -1,5 +1,9 @@
 #!/usr/bin/python3
-"""A low quota, a failing audit or module, a full server log or missing keys on one member do not stop the others."""
+"""A low quota, a failing audit or module, a full server log or missing keys on one member do not stop the others.
+
+check-long also stops a raft worker, which takes 10 s to notice."""
+import contextlib
+import http.client
 import os
 import signal
 import socket
@@ -31,6 +35,13 @@ def speaks_grpc(member):
     with socket.create_connection(('127.0.0.1', member.port), 60 * claviger.SLOW) as connection:
         connection.sendall(b'PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n')
         return connection.recv(1) != b''
+
+
+def put_by_json(member):
+    """The HTTP status.  HTTP/1 is served even while gRPC is refused."""
+    with contextlib.closing(http.client.HTTPConnection(member.endpoint, timeout=60 * claviger.SLOW)) as connection:
+        connection.request('POST', '/v3/kv/put', '{"key":"aw=="}', {'Authorization': member.cluster.token})
+        return connection.getresponse().status
 
 
 def sends_clients_away(member, reason):
@@ -92,6 +103,12 @@ def test_module(cluster):
     with open('/proc/%d/task/%d/children' % (authenticator, authenticator)) as modules:
         for pid in modules.read().split():
             os.kill(int(pid), signal.SIGKILL)
+    failed_starts = lambda: member.log_text().count('abac no longer accepts')
+    cluster.wait(failed_starts, 'a failed start')
+    before = failed_starts()
+    statuses = [put_by_json(member) for _ in range(20)]
+    TAP.ok(statuses == [503] * 20 and failed_starts() - before < 20,
+           'requests fail without waiting for the next start of a module that cannot start', (statuses, failed_starts() - before))
     TAP.ok(sends_clients_away(member, 'module'), 'the only member whose policy module cannot start is not ready and refuses gRPC')
     TAP.equal(writes(cluster.others(member), cluster.token), [None] * 2, "the others serve while a member's module cannot start")
     os.rename(member.dir + '/gone', member.dir + '/abac')

@@ -214,10 +214,11 @@ module_send(ModuleUse *use, const ModuleRequest *request, ModuleResponseFn done,
 }
 
 /*
- * Queue a request.  It fails at once if it is too large.  If too many passwords
- * and tokens wait, one of the largest group of clients fails.  Other requests
- * need no limit: a connection has at most one for each of its mailboxes, and
- * authenticator/auditqueue.c limits the number of events.
+ * Queue a request.  It fails at once if it is too large, or if the module has
+ * just failed to start.  If too many passwords and tokens wait, one of the
+ * largest group of clients fails.  Other requests need no limit: a connection
+ * has at most one for each of its mailboxes, and authenticator/auditqueue.c
+ * limits the number of events.
  */
 void
 module_send_for(const LoginQueueEntry *client, ModuleUse *use,
@@ -238,6 +239,13 @@ module_send_for(const LoginQueueEntry *client, ModuleUse *use,
 		elog_error("module %s: the request for user \"%.*s\" is too large",
 				   use->module, (int) request->loggable_user.len,
 				   request->loggable_user.data);
+		finish(waiting, NULL);
+		return;
+	}
+	/* An audit event waits for the next start, because it would be lost. */
+	if (module_cannot_start(use) && waiting->since_ms < use->pause_until_ms &&
+		request->call != MODULE_AUDIT)
+	{
 		finish(waiting, NULL);
 		return;
 	}
