@@ -227,6 +227,13 @@ check_progress(AuxProc *proc)
 	lost_ms = heartbeat_lost_ms(heartbeat_run_state(proc->pid),
 								proc->cpu_ms - last_cpu_ms);
 	proc->lost_ms += lost_ms;
+	/*
+	 * A process that keeps failing may have just been started at every check.
+	 * The interval was then spent waiting for the restart.
+	 */
+	if (proc->pause_ms > 0 &&
+		clock_monotonic_ms() - proc->started_ms < STALL_CHECK_MS)
+		lost_ms = STALL_CHECK_MS;
 	set_outage(proc, proc->outage_ms + lost_ms);
 	if (timeout_ms == 0 || proc->lost_ms < timeout_ms)
 		return;
