@@ -397,6 +397,12 @@ raftstatus_get(void)
 	return &world.raft;
 }
 
+int64_t
+raftstatus_quota_bytes(void)
+{
+	return guc_effective_quota();
+}
+
 void
 control_allow_write(void *at, size_t bytes)
 {

@@ -143,6 +143,12 @@ raftstatus_get(void)
 	return &status;
 }
 
+const char *
+raftstatus_impairment(void)
+{
+	return NULL;
+}
+
 bool
 alarm_is_on(const StoreVersion *v, AlarmType type)
 {
