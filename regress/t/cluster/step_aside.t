@@ -124,6 +124,8 @@ def small_member(members):
     volumes.free_space(large)
     await_return(small)
     TAP.equal(len(members.hashes()), 1, 'the small member returns by itself when the data fits again')
+    small.args.pop()
+    small.restart()
 
 
 def fragmented_member(members):
