@@ -3,6 +3,7 @@
 Its modules come from the Go module proxy, into the build directory.  GO names another go than
 Debian's.
 """
+import collections
 import concurrent.futures
 import fcntl
 import itertools
@@ -96,6 +97,55 @@ class Load:
     def lost_or_repeated(self, get):
         """The problems in the results; get(key) returns the key's value as text."""
         return [problem for i, results in enumerate(self.results) for problem in _lost_or_repeated(results, get('k%d' % i))]
+
+
+class Traffic:
+    """One clientv3.Client that puts new keys below a prefix, reads, watches, renews a lease and logs in.
+
+    .rounds grows by a roundResult of traffic.go about twice a second.  Times are those of time.time().
+    """
+
+    def __init__(self, urls, user, password, prefix, **env):
+        self._program = subprocess.Popen([PROGRAM], stdin=subprocess.PIPE, stdout=subprocess.PIPE, text=True, env=dict(
+            os.environ, CHECKS='traffic', URL=','.join(urls), CLIENT_USER=user, CLIENT_PASSWORD=password, PREFIX=prefix,
+            CLAVIGER_SLOW=str(claviger.SLOW), **env))
+        self.rounds = []
+        self._reader = threading.Thread(target=self._read, daemon=True)
+        self._reader.start()
+
+    def _read(self):
+        for line in self._program.stdout:
+            self.rounds.append(json.loads(line))
+
+    def end(self):
+        self._program.stdin.close()
+        self._reader.join()
+        self._program.wait()
+
+    def between(self, start, end):
+        """The finished rounds that began in this period."""
+        return [each for each in list(self.rounds) if start <= each['Began'] < end]
+
+    def calls(self, start=0, end=float('inf')):
+        return [call for each in self.between(start, end) for call in each['Calls']]
+
+    def succeeds(self, start, nrounds):
+        """Have all calls succeeded in the latest rounds, of which there are so many since `start`?"""
+        rounds = self.between(start, float('inf'))[-nrounds:]
+        return len(rounds) == nrounds and not any(call['Error'] for each in rounds for call in each['Calls'])
+
+    def outage(self, start, end):
+        """The seconds from the first to the last round with a failure."""
+        times = [each['Began'] for each in self.between(start, end) if any(call['Error'] for call in each['Calls'])]
+        return times[-1] - times[0] if times else 0
+
+    def summary(self, start, end):
+        """The share of each kind of call that failed, and the errors, for people."""
+        calls = self.calls(start, end)
+        totals = collections.Counter(call['Kind'] for call in calls)
+        failures = collections.Counter((call['Kind'], call['Error'][-90:]) for call in calls if call['Error'])
+        return '%d of %d calls failed within %.1f s' % (sum(failures.values()), len(calls), self.outage(start, end)) + ''.join(
+            '\n    %3.0f%% of %s: %s' % (100 * n / totals[kind], kind, error) for (kind, error), n in sorted(failures.items()))
 
 
 def _lost_or_repeated(results, last_value):

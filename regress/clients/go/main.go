@@ -216,6 +216,10 @@ func main() {
 		runWriter()
 		return
 	}
+	if os.Getenv("CHECKS") == "traffic" {
+		runTraffic()
+		return
+	}
 	if os.Getenv("CHECKS") == "holder" {
 		runHolder()
 		return
