@@ -29,6 +29,8 @@ class Fault:
     needs_mounts = False
     # The victims' own clients may wait so many seconds longer than a failover takes, until the fault is detected.
     detection_seconds = 0
+    # If this is false, only the clients of the healthy members have to be served.
+    spares_own_clients = True
     # the keys that the fault itself has written in the latest case, which must not be lost either
     written = ()
 
@@ -224,7 +226,12 @@ class MissingFile(Fault):
 
 
 class MissedKeyRotation(Fault):
-    """The other members begin to sign tokens with a key that the victims have not been given."""
+    """The other members begin to sign tokens with a key that the victims have not been given.
+
+    The victims cannot tell this from a rotation in progress, so they reject those tokens (doc/design/localfaults.md).
+    """
+
+    spares_own_clients = False
 
     def configure(self, member, stack):
         use_jwt(member)

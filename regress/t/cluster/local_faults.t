@@ -176,18 +176,22 @@ class Case:
         removed = time.time()
         self.fault.remove(self.cluster, self.victims)
         self.revocation.attempt(at_once=True)
-        has_recovered = self.check(eventually(self.has_recovered, PATIENCE * 2) and not self.unserved_clients(),
+        has_recovered = self.check(eventually(self.has_recovered, PATIENCE * 2) and not self.unserved_clients(self.clients),
                                    'removing the cause restores full service')
         for name, client in self.clients.items():
             client.end()
             summary = '%s: %s' % (name, client.summary(struck, removed))
             print('# ' + summary.replace('\n', '\n# '))
-            if LONG and not self.is_majority:
+            if LONG and self.must_be_served(name):
                 limit = (FAILOVER_SECONDS + self.fault.detection_seconds * (name != HEALTHY_CLIENT)) * claviger.SLOW
                 self.check(client.outage(struck, removed) <= limit, 'the calls of %s fail for at most %d s' % (name, limit), summary)
         if has_recovered:
             self.check_safety()
         return has_recovered
+
+    def must_be_served(self, name):
+        """Does the cluster owe this client its service while the fault lasts?"""
+        return not self.is_majority and (name == HEALTHY_CLIENT or self.fault.spares_own_clients)
 
     def set_up(self):
         cluster = self.cluster
@@ -207,9 +211,9 @@ class Case:
         """The user whose permission was revoked keeps trying meanwhile."""
         return eventually(lambda: self.revocation.attempt() or condition(), seconds)
 
-    def unserved_clients(self):
-        """The names of the clients that do not, from now on, complete some rounds in a row without a failure."""
-        now, names = time.time(), set(self.clients)
+    def unserved_clients(self, names):
+        """The names of those clients that do not, from now on, complete some rounds in a row without a failure."""
+        now, names = time.time(), set(names)
 
         def are_served():
             names.difference_update(name for name, client in self.clients.items() if client.succeeds(now, GOOD_ROUNDS))
@@ -229,10 +233,10 @@ class Case:
             self.check_expiry(member)
         self.wait(lambda: time.monotonic() > end and (not is_revoked or self.revocation.is_overdue()))
         self.revocation.attempt(at_once=True)
-        if not self.is_majority:
-            unserved = self.unserved_clients()
-            for name in self.clients:
-                self.check(name not in unserved, name + ' is served')
+        names = [name for name in self.clients if self.must_be_served(name)]
+        unserved = self.unserved_clients(names)
+        for name in names:
+            self.check(name not in unserved, name + ' is served')
 
     def check_expiry(self, member):
         def roles():

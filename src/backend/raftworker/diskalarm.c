@@ -63,9 +63,9 @@ diskalarm_measure(uint64_t unapplied_bytes)
 	space = diskspace_get(unapplied_bytes);
 	lacks_room = !has_room(space.available_bytes);
 	has_backlog = unapplied_bytes > diskspace_pending_budget();
-	has_plenty = space.available_bytes >=
-				 diskspace_needed(&space) + DISKSPACE_PLENTY_BYTES +
-					 (has_plenty ? 0 : HYSTERESIS_BYTES);
+	has_plenty =
+		space.available_bytes >= diskspace_needed(&space) + space.plenty_bytes +
+									 (has_plenty ? 0 : HYSTERESIS_BYTES);
 	if (lacks_room != is_short &&
 		(lacks_room || clock_coarse_ms() >= changed_ms + MIN_SHORTAGE_MS))
 	{

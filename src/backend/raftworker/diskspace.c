@@ -45,6 +45,9 @@
 /* of the whole volume, for the writes that arrive until the alarm is on */
 #define MARGIN_SHARE 16
 #define MAX_MARGIN_BYTES (64 * MIB)
+/* of a small volume; equal members' logs and backlogs differ by less than that
+ */
+#define PLENTY_SHARE 4
 /* unapplied entries get one part in so many of the room that is left */
 #define PENDING_SHARE 4
 /* stands in for a size that the file system does not report */
@@ -197,9 +200,9 @@ diskspace_can_keep_log(bool stands_in)
 {
 	const DiskSpace space = diskspace_get(0);
 
-	return space.available_bytes >=
-		   diskspace_needed(&space) + space.margin_bytes +
-			   (stands_in ? DISKSPACE_PLENTY_BYTES : 0);
+	return space.available_bytes >= diskspace_needed(&space) +
+										space.margin_bytes +
+										(stands_in ? space.plenty_bytes : 0);
 }
 
 /* The work of diskspace_measure().  measure_lock held. */
@@ -269,6 +272,8 @@ measure_volume(const char *dir, uint64_t recovery_bytes, uint64_t backlog_bytes)
 		.backlog_bytes = backlog_bytes,
 		.margin_bytes =
 			size_min(volume.total_bytes / MARGIN_SHARE, MAX_MARGIN_BYTES),
+		.plenty_bytes =
+			size_min(volume.total_bytes / PLENTY_SHARE, MAX_MARGIN_BYTES),
 	};
 }
 

@@ -12,9 +12,6 @@
 #include "storage/cow/store.h"
 #include "utils/errcodes.h"
 
-/* with so much more than it needs, a member can stand in for another one */
-#define DISKSPACE_PLENTY_BYTES ((uint64_t) 64 * 1024 * 1024)
-
 /* the volume with the least room */
 typedef struct DiskSpace
 {
@@ -24,6 +21,8 @@ typedef struct DiskSpace
 	uint64_t recovery_bytes;  /* to delete, compact and defragment */
 	uint64_t backlog_bytes;	  /* to store the changes that are under way */
 	uint64_t margin_bytes;	  /* for writes until the alarm is on */
+	uint64_t
+		plenty_bytes; /* beyond its needs, to stand in for another member */
 } DiskSpace;
 
 extern void diskspace_init(const char *tables_dir, const char *log_dir);
