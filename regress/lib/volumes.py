@@ -26,8 +26,10 @@ def enter_namespace(tap):
 
 
 @contextlib.contextmanager
-def mounted(member, megabytes, kind='tmpfs', subdirectory=''):
-    """Put the data directory, or one of its subdirectories, on a new file system.  Kills the member at the end."""
+def mounted(member, megabytes, kind='tmpfs', subdirectory='', root_percent=0):
+    """Put the data directory, or one of its subdirectories, on a new file system.  Kills the member at the end.
+
+    ext4 keeps root_percent of the blocks for user and group 1 here, so that a test need not change users."""
     path, image = os.path.normpath(os.path.join(member.data, subdirectory)), member.dir + '/image'
     os.makedirs(path, 0o700, exist_ok=True)
     os.rename(path, member.dir + '/moved')
@@ -37,8 +39,8 @@ def mounted(member, megabytes, kind='tmpfs', subdirectory=''):
     else:
         with open(image, 'wb') as file:
             file.truncate(megabytes * MIB)
-        subprocess.run(['mkfs.' + kind, '-q', image] + ['-m0'] * (kind == 'ext4'), check=True)
-        subprocess.run(['mount', '-o', 'loop', image, path], check=True)
+        subprocess.run(['mkfs.' + kind, '-q', image] + ['-m%d' % root_percent] * (kind == 'ext4'), check=True)
+        subprocess.run(['mount', '-o', 'loop' + ',resuid=1,resgid=1' * (root_percent > 0), image, path], check=True)
         os.unlink(image)
     try:
         subprocess.run(['cp', '-a', member.dir + '/moved/.', path], check=True)

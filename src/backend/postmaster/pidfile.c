@@ -12,42 +12,19 @@
 #include "postmaster/pidfile.h"
 #include "raftworker/bootstrap/datadir.h"
 
-static bool write_text(const char *path, int flags, const char *text);
 static bool read_field(FILE *file, char *field, int size);
 
-/*
- * Replaces the file in one step, so that a reader never sees half of it.  On a
- * full disk the file is overwritten instead, which needs no new block.
- */
 bool
 pidfile_write(const char *data_dir, const PidFile *pidfile)
 {
-	char path[PATH_MAX];
-	char temporary[PATH_MAX];
 	char text[4096];
-	int error;
 
-	if (snprintf(path, sizeof(path), "%s/%s", data_dir, PIDFILE_NAME) >=
-			(int) sizeof(path) ||
-		snprintf(temporary, sizeof(temporary), "%s/%s.new", data_dir,
-				 PIDFILE_NAME) >= (int) sizeof(temporary))
-	{
-		errno = ENAMETOOLONG;
-		return false;
-	}
 	snprintf(text, sizeof(text), "%d\n%lld\n%s\n%s\n%lld\n%s\n%s\n",
 			 (int) pidfile->pid, pidfile->started_ms, pidfile->state,
 			 pidfile->addresses, pidfile->reloaded_us,
 			 pidfile->reload_failed ? "failed" : "ok", pidfile->reload_text);
-	if (write_text(temporary, O_CREAT | O_TRUNC, text) &&
-		rename(temporary, path) == 0)
-		return true;
-	error = errno;
-	(void) unlink(temporary);
-	if ((error == ENOSPC || error == EDQUOT) && write_text(path, 0, text))
-		return true;
-	errno = error;
-	return false;
+	errno = datadir_publish(data_dir, PIDFILE_NAME, bytes_from_cstr(text));
+	return errno == 0;
 }
 
 bool
@@ -98,22 +75,6 @@ pidfile_remove(const char *data_dir)
 	if (snprintf(path, sizeof(path), "%s/%s", data_dir, PIDFILE_NAME) <
 		(int) sizeof(path))
 		unlink(path);
-}
-
-/* Make text the contents of a file.  False with errno set. */
-static bool
-write_text(const char *path, int flags, const char *text)
-{
-	const ssize_t len = (ssize_t) strlen(text);
-	int fd = open(path, flags | O_WRONLY | O_NOFOLLOW | O_CLOEXEC, 0600);
-	bool ok;
-
-	if (fd < 0)
-		return false;
-	/* a short write sets no errno */
-	errno = ENOSPC;
-	ok = write(fd, text, (size_t) len) == len && ftruncate(fd, len) == 0;
-	return close(fd) == 0 && ok;
 }
 
 /*

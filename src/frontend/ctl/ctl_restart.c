@@ -23,7 +23,6 @@
 /* lib and utils */
 #include "lib/array.h"
 #include "lib/buf.h"
-#include "lib/file_utils.h"
 #include "utils/guc.h"
 #include "utils/mmgr.h"
 
@@ -66,12 +65,10 @@ static void print_word(const char *text);
 void
 ctl_record_start(const CtlOptions *options, pid_t pid)
 {
-	char path[PATH_MAX];
 	char working_dir[PATH_MAX];
 	Buf text;
 	bool is_written = false;
 
-	snprintf(path, sizeof(path), "%s/" OPTS_FILE, options->data_dir);
 	buf_init(&text, NULL);
 	if (getcwd(working_dir, sizeof(working_dir)) != NULL)
 	{
@@ -85,13 +82,14 @@ ctl_record_start(const CtlOptions *options, pid_t pid)
 		for (int i = 0; i < options->nserver_args; i++)
 			if (!is_for_one_start(options->server_args[i]))
 				buf_printf(&text, "%s%c", options->server_args[i], 0);
-		(void) unlink(path);
-		is_written = (errno = file_create(path, buf_bytes(&text))) == 0;
+		errno = datadir_publish(options->data_dir, OPTS_FILE, buf_bytes(&text));
+		is_written = errno == 0;
 	}
 	if (!is_written)
 		fprintf(stderr,
-				"clav_ctl: could not write %s, which restart needs: %s\n", path,
-				strerror(errno));
+				"clav_ctl: could not write %s/" OPTS_FILE
+				", which restart needs: %s\n",
+				options->data_dir, strerror(errno));
 	buf_free(&text);
 }
 

@@ -35,6 +35,12 @@ extern const char *file_read_strerror(int rc);
 /* write() until all bytes are written.  Does not sync. */
 extern int file_write_all(int fd, Bytes bytes);
 
+/*
+ * Fill a file that is open for reading and writing with zeros, without freeing
+ * its blocks and without a sync.  Returns 0 or an errno.
+ */
+extern int file_clear(int fd);
+
 /* ---- the results of these are durable when they return 0 ---- */
 
 /* Create a file.  EEXIST: the name is in use, even if by a symbolic link. */

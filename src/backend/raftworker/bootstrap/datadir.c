@@ -39,6 +39,8 @@
 
 #define OTHERS (S_IRWXG | S_IRWXO)
 #define LEFTOVERS_WAIT_MS 10000
+/* of a file that datadir_publish() is writing, or will write next */
+#define SPARE_SUFFIX ".new"
 
 static int lock_fd = -1;
 
@@ -46,6 +48,9 @@ static bool make_with_parents(char *path);
 static int open_for_lock(const char *path, int write_fd);
 static bool take_lock(const char *path, pid_t *holder);
 static void remove_stale_files(const char *data_dir);
+static void spare_path(char *path, const char *dir, const char *name);
+static bool is_private_file(const struct stat *st);
+static int overwrite(const char *path, int flags, Bytes contents);
 static void check_makers(const char *data_dir);
 static void close_to_others(const char *data_dir);
 static bool is_expected(const char *name);
@@ -144,8 +149,9 @@ datadir_lock(const char *data_dir)
 	remove_stale_files(data_dir);
 	datadir_use_reserve(data_dir, "tables", reserve_draw_if_full);
 	n = snprintf(text, sizeof(text), "%d\n", (int) getpid());
-	if (ftruncate(write_fd, 0) != 0 ||
-		pwrite(write_fd, text, (size_t) n, 0) != n)
+	/* in this order, so that the file keeps its block */
+	if (pwrite(write_fd, text, (size_t) n, 0) != n ||
+		ftruncate(write_fd, n) != 0)
 		elog_fatal_hint(NULL, elog_errno_hint(errno),
 						"could not write lock file \"%s\": %s", path,
 						strerror(errno));
@@ -361,6 +367,54 @@ datadir_remove(const char *dir, const char *name)
 	return remove(path) == 0 ? file_sync_dir(dir) : errno;
 }
 
+/*
+ * Write a file that describes the running server, without a sync.  The file is
+ * replaced in one step, so that a reader never sees half of it.  On a full
+ * volume the file is overwritten instead.  Returns 0 or an errno.
+ */
+int
+datadir_publish(const char *dir, const char *name, Bytes contents)
+{
+	char path[PATH_MAX];
+	char spare[PATH_MAX];
+	int rc;
+
+	datadir_path(path, dir, name);
+	spare_path(spare, dir, name);
+	if ((rc = overwrite(spare, 0, contents)) != 0)
+	{
+		(void) unlink(spare);
+		rc = overwrite(spare, O_CREAT | O_EXCL, contents);
+	}
+	if (rc == 0 && rename(spare, path) == 0)
+		return 0;
+	rc = rc != 0 ? rc : errno;
+	(void) unlink(spare);
+	if ((rc == ENOSPC || rc == EDQUOT) && overwrite(path, 0, contents) == 0)
+		return 0;
+	return rc;
+}
+
+/*
+ * Remove such a file from its readers' view, but keep its block for the next
+ * datadir_publish().  A block that is freed on a full volume may go to root or
+ * to another program.  Returns 0, also without a file, or an errno.
+ */
+int
+datadir_unpublish(const char *dir, const char *name)
+{
+	char path[PATH_MAX];
+	char spare[PATH_MAX];
+	struct stat st;
+
+	datadir_path(path, dir, name);
+	spare_path(spare, dir, name);
+	if (lstat(path, &st) == 0 && is_private_file(&st) &&
+		rename(path, spare) == 0)
+		return 0;
+	return unlink(path) == 0 || errno == ENOENT ? 0 : errno;
+}
+
 /* The directory may be the root of a volume, with its lost+found. */
 int
 datadir_clear(const char *path, const char *kept)
@@ -433,18 +487,55 @@ take_lock(const char *path, pid_t *holder)
 static void
 remove_stale_files(const char *data_dir)
 {
-	static const char *const names[] = {OPTS_FILE, PIDFILE_NAME,
-										PIDFILE_NAME ".new", ROTATE_FILE};
-	char path[PATH_MAX];
+	static const char *const names[] = {OPTS_FILE, PIDFILE_NAME, ROTATE_FILE};
 
 	for (size_t i = 0; i < lengthof(names); i++)
 	{
-		datadir_path(path, data_dir, names[i]);
-		if (unlink(path) != 0 && errno != ENOENT)
+		if ((errno = datadir_unpublish(data_dir, names[i])) != 0)
 			elog_fatal_hint(NULL, elog_errno_hint(errno),
-							"could not remove \"%s\": %s", path,
-							strerror(errno));
+							"could not remove \"%s/%s\": %s", data_dir,
+							names[i], strerror(errno));
 	}
+}
+
+/* path has PATH_MAX bytes. */
+static void
+spare_path(char *path, const char *dir, const char *name)
+{
+	char spare[NAME_MAX + 1];
+
+	Assert(strlen(name) + strlen(SPARE_SUFFIX) <= NAME_MAX);
+	snprintf(spare, sizeof(spare), "%s" SPARE_SUFFIX, name);
+	datadir_path(path, dir, spare);
+}
+
+/* Is this a regular file with one name, which only this user can access? */
+static bool
+is_private_file(const struct stat *st)
+{
+	return S_ISREG(st->st_mode) && st->st_nlink == 1 &&
+		   st->st_uid == geteuid() && (st->st_mode & OTHERS) == 0;
+}
+
+/*
+ * Replace the contents of a file without freeing its first block.  Returns 0 or
+ * an errno; EPERM for an existing file that another user may have planted.
+ */
+static int
+overwrite(const char *path, int flags, Bytes contents)
+{
+	const int fd = open(
+		path, flags | O_WRONLY | O_NOFOLLOW | O_NONBLOCK | O_CLOEXEC, 0600);
+	struct stat st;
+	int rc = EPERM;
+
+	if (fd < 0)
+		return errno;
+	if ((flags & O_EXCL) != 0 || (fstat(fd, &st) == 0 && is_private_file(&st)))
+		rc = file_write_all(fd, contents);
+	if (rc == 0 && ftruncate(fd, (off_t) contents.len) != 0)
+		rc = errno;
+	return close(fd) != 0 && rc == 0 ? errno : rc;
 }
 
 /* Like mkdir -p; false with errno set. */

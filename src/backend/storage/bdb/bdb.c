@@ -55,6 +55,9 @@
 /* buffer of a scan; grows if a record does not fit */
 #define SCAN_BYTES (1024 * 1024)
 #define FILE_MODE 0600
+/* see allocate_ahead(): for the table "key", and for each of the others */
+#define KEY_AHEAD_BYTES ((off_t) 2 * 1024 * 1024)
+#define OTHER_AHEAD_BYTES ((off_t) 4 * PAGE_BYTES)
 
 #ifdef __SANITIZE_THREAD__
 /*
@@ -75,7 +78,8 @@ struct TableEnv
 {
 	DB_ENV *env;
 	DB *tables[TABLE_COUNT];
-	DB_TXN *txn; /* the running one, or NULL */
+	DB_TXN *txn;						/* the running one, or NULL */
+	off_t allocated_bytes[TABLE_COUNT]; /* see allocate_ahead() */
 	char dir[PATH_MAX];
 };
 
@@ -97,6 +101,7 @@ static int bdb_txn_begin(TableEnv *env);
 static int bdb_put(TableEnv *env, TableId table, Bytes key, Bytes value);
 static int bdb_remove(TableEnv *env, TableId table, Bytes key);
 static int bdb_commit(TableEnv *env);
+static void allocate_ahead(TableEnv *env, TableId table);
 static void bdb_abort(TableEnv *env);
 static int bdb_checkpoint(TableEnv *env);
 static int bdb_compact(TableEnv *env, TableId table, Buf *from,
@@ -280,9 +285,40 @@ bdb_commit(TableEnv *env)
 	DB_TXN *txn = env->txn;
 
 	Assert(txn != NULL);
+	for (int i = 0; i < TABLE_COUNT; i++)
+		allocate_ahead(env, (TableId) i);
 	/* commit() frees the handle even if it fails */
 	env->txn = NULL;
 	return txn->commit(txn, DB_TXN_NOSYNC);
+}
+
+/*
+ * Allocate blocks for the pages of a table that are still in the cache, and for
+ * some more, without changing the size of the file.  A checkpoint or a recovery
+ * then needs no free space, even if drawing on the reserve yields none.  A
+ * failure is left for the write of the page to handle.
+ */
+static void
+allocate_ahead(TableEnv *env, TableId table)
+{
+	const off_t ahead =
+		table == TABLE_KEY ? KEY_AHEAD_BYTES : OTHER_AHEAD_BYTES;
+	DB *db = env->tables[table];
+	DB_MPOOLFILE *pages = db->get_mpf(db);
+	off_t *allocated = &env->allocated_bytes[table];
+	db_pgno_t last;
+	off_t wanted;
+	int fd;
+
+	if (pages->get_last_pgno(pages, &last) != 0)
+		return;
+	wanted = ((off_t) last + 1) * PAGE_BYTES + ahead;
+	if (wanted <= *allocated || db->fd(db, &fd) != 0)
+		return;
+	/* twice as far, which saves system calls */
+	wanted += ahead;
+	(void) fallocate(fd, FALLOC_FL_KEEP_SIZE, *allocated, wanted - *allocated);
+	*allocated = wanted;
 }
 
 static void
@@ -333,6 +369,8 @@ bdb_compact(TableEnv *env, TableId table, Buf *from, uint64_t *bytes)
 		rc = db->compact(db, env->txn, from->len > 0 ? &start : NULL,
 						 stop.len > 0 ? &end : NULL, &compact,
 						 has_room ? DB_FREE_SPACE : DB_FREELIST_ONLY, NULL);
+		/* a truncation has freed the blocks beyond the end of the file */
+		env->allocated_bytes[table] = 0;
 		if (rc == 0)
 			rc = bdb_commit(env);
 		else

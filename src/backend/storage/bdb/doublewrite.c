@@ -383,6 +383,8 @@ hook_open(const char *path, int flags, ...)
 {
 	const char *slash = strrchr(path, '/');
 	const char *name = slash != NULL ? slash + 1 : path;
+	const bool creates_log =
+		(flags & O_CREAT) != 0 && strncmp(name, "log.", 4) == 0;
 	va_list args;
 	mode_t mode;
 	int fd;
@@ -396,6 +398,8 @@ hook_open(const char *path, int flags, ...)
 	/* the library takes the number of pages from the size of the file */
 	if (is_table(name) && (errno = drain()) != 0)
 		return -1;
+	if (creates_log)
+		reserve_supply_file(dw.dir, path, LOG_FILE_BYTES);
 	do
 		fd = open(path, flags | O_CLOEXEC, mode);
 	while (fd < 0 && reserve_draw(dw.dir, errno));
@@ -412,7 +416,7 @@ hook_open(const char *path, int flags, ...)
 	 * Recovery fills the rest of a log file with zeros, which should not need
 	 * free space.  On a full disk the call fails, and the file keeps its holes.
 	 */
-	if (fd >= 0 && (flags & O_CREAT) != 0 && strncmp(name, "log.", 4) == 0)
+	if (fd >= 0 && creates_log)
 		(void) allocate(fd, LOG_FILE_BYTES);
 	if (fd >= 0 && is_table(name) && strlen(name) < MAX_NAME_BYTES)
 	{

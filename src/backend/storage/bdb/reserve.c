@@ -7,6 +7,10 @@
  * for them.  A writer that gets ENOSPC frees a small part and tries again.  If
  * all were freed at once, the program that has filled the volume would take it.
  *
+ * ext4 gives freed blocks to root first, if root has used up its own share.
+ * The files that a start writes therefore get their blocks without a detour
+ * through free space: see reserve_supply_file(), and allocate_ahead() in bdb.c.
+ *
  * raftworker/diskspace.c decides on the size.  Nothing is synced, because no
  * data depends on the file.
  */
@@ -18,12 +22,16 @@
 #include <sys/statvfs.h>
 #include <unistd.h>
 
+/* lib and utils */
+#include "lib/file_utils.h"
+
 /* this layer and below */
 #include "storage/bdb/reserve.h"
 
 /* the reserve changes in these steps, and leaves one free for small files */
 #define STEP_BYTES ((uint64_t) 2 * 1024 * 1024)
 
+static bool lacks_room(const char *dir, uint64_t bytes);
 static int grow(const char *dir, uint64_t bytes);
 static bool shrink(const char *dir, uint64_t bytes);
 static uint64_t reserved_bytes(const char *dir);
@@ -80,11 +88,37 @@ reserve_draw(const char *dir, int error)
 void
 reserve_draw_if_full(const char *dir)
 {
-	struct statvfs volume;
-
-	if (statvfs(dir, &volume) == 0 &&
-		(uint64_t) volume.f_bavail * volume.f_frsize < STEP_BYTES / 2)
+	if (lacks_room(dir, STEP_BYTES / 2))
 		(void) reserve_draw(dir, ENOSPC);
+}
+
+/*
+ * Call this before a file of so many bytes is created at path, in the same
+ * directory.  If drawing makes no room for it, the last part of the reserve
+ * becomes that file, which then reads as zeros.  An existing file is not
+ * changed.
+ */
+void
+reserve_supply_file(const char *dir, const char *path, uint64_t bytes)
+{
+	char from[PATH_MAX + sizeof(RESERVE_NAME)];
+	int fd;
+
+	Assert(bytes > 0 && bytes % STEP_BYTES == 0);
+	if (access(path, F_OK) == 0 || errno != ENOENT)
+		return;
+	while (lacks_room(dir, bytes) && reserved_bytes(dir) > bytes &&
+		   reserve_draw(dir, ENOSPC))
+		continue;
+	snprintf(from, sizeof(from), "%s/" RESERVE_NAME, dir);
+	if (!lacks_room(dir, bytes) || reserved_bytes(dir) != bytes ||
+		(fd = open_reserve(dir, 0)) < 0)
+		return;
+	/* nothing authenticates the reserve, so it could contain forged records */
+	if (ftruncate(fd, (off_t) bytes) == 0 && file_clear(fd) == 0 &&
+		fdatasync(fd) == 0)
+		(void) rename(from, path);
+	close(fd);
 }
 
 /* Free all of the reserve, if there is one. */
@@ -92,6 +126,16 @@ void
 reserve_release(const char *dir)
 {
 	(void) shrink(dir, 0);
+}
+
+/* Is it known that this user cannot allocate so many bytes? */
+static bool
+lacks_room(const char *dir, uint64_t bytes)
+{
+	struct statvfs volume;
+
+	return statvfs(dir, &volume) == 0 &&
+		   (uint64_t) volume.f_bavail * volume.f_frsize < bytes;
 }
 
 /* Create or extend the reserve.  Returns 0 or an errno. */

@@ -33,6 +33,7 @@
 #include <db.h>
 
 /* lib and utils */
+#include "lib/file_utils.h"
 #include "utils/confine.h"
 #include "utils/elog.h"
 #include "utils/injection.h"
@@ -78,6 +79,7 @@ static const char *next_entry(const TablesDir *dir);
 static void check_pages(const TablesDir *dir);
 static void replace_log(const TablesDir *dir);
 static void write_empty_log(const TablesDir *dir, const char *name);
+static bool cut_off(int fd, off_t size);
 static void overwrite(const TablesDir *dir, const char *name, Bytes contents);
 static int open_file(const TablesDir *dir, const char *name, int flags);
 static void step(const TablesDir *dir, bool has_succeeded);
@@ -238,8 +240,7 @@ check_pages(const TablesDir *dir)
 							result->page, table_name(table), dir->path,
 							result->flaw);
 		/* a later recovery would adopt surplus pages as the table grows */
-		if (rc != 0 ||
-			ftruncate(fd, (off_t) result->npages * PAGE_BYTES) != 0 ||
+		if (rc != 0 || !cut_off(fd, (off_t) result->npages * PAGE_BYTES) ||
 			fdatasync(fd) != 0)
 			fail(dir->path, rc != 0 ? rc : errno);
 		close(fd);
@@ -282,17 +283,29 @@ write_empty_log(const TablesDir *dir, const char *name)
 		.file_bytes = LOG_FILE_BYTES,
 	};
 	const Bytes bytes = bytes_make(&header, sizeof(header));
-	int fd = open_file(dir, name, O_WRONLY);
+	int fd = open_file(dir, name, O_RDWR);
 
 	for (size_t i = offsetof(LogFileHeader, magic); i < bytes.len; i++)
 		header.checksum = header.checksum * 33 + bytes.data[i];
 	header.checksum ^= header.len;
-	if (ftruncate(fd, sizeof(header)) != 0)
+	if (!cut_off(fd, LOG_FILE_BYTES) || (errno = file_clear(fd)) != 0)
 		fail(dir->path, errno);
 	/* as in doublewrite.c, a full disk only leaves holes */
 	(void) posix_fallocate(fd, 0, LOG_FILE_BYTES);
 	close(fd);
 	overwrite(dir, name, bytes);
+}
+
+/*
+ * Truncate a file only if it is longer, because any truncation frees the blocks
+ * that are allocated beyond its end.  False with errno set.
+ */
+static bool
+cut_off(int fd, off_t size)
+{
+	const off_t end = lseek(fd, 0, SEEK_END);
+
+	return end >= 0 && (end <= size || ftruncate(fd, size) == 0);
 }
 
 /* Durably replace the first bytes of a file. */

@@ -6,6 +6,7 @@
  *  <data>/claviger.lock       locked by the running server, holds its pid
  *  <data>/claviger.pid        the state of that server (postmaster/pidfile.h)
  *  <data>/claviger.opts       how clav_ctl has started it (ctl_restart.c)
+ *  <data>/claviger.pid.new    keeps that file's block for a start; also .opts.new
  *  <data>/claviger.init       there while an initialisation runs
  *  <data>/claviger.restore    there while clav_restore fills it
  *  <data>/claviger.unused     there from "clav_ctl init" until the first start
@@ -32,6 +33,8 @@
 
 #include <stdbool.h>
 #include <stddef.h>
+
+#include "lib/bytes.h"
 
 #define MARKER_FILE "claviger.version"
 #define MARKER_NEW_FILE "claviger.version.new"
@@ -78,6 +81,10 @@ extern void datadir_warn_of_unknown(const char *dir);
 /* Read the first size - 1 bytes of a file as a string.  0 or an errno. */
 extern int datadir_read(const char *dir, const char *name, char *text,
 						size_t size);
+
+/* For claviger.pid and claviger.opts.  These return 0 or an errno. */
+extern int datadir_publish(const char *dir, const char *name, Bytes contents);
+extern int datadir_unpublish(const char *dir, const char *name);
 
 /* These sync the directory, and return 0 or an errno. */
 extern int datadir_write(const char *dir, const char *name, const char *text);

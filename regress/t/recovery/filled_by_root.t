@@ -1,0 +1,95 @@
+#!/usr/bin/python3
+"""A member starts on an ext4 volume that root has filled.
+
+Every block that the member frees there goes to root's share, so the start must do with the blocks that its files have.
+"""
+import glob
+import os
+import sys
+
+sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), '..', '..', 'lib'))
+import claviger
+import volumes
+from cluster import Cluster
+from volumes import MIB
+
+TAP = claviger.Tap()
+volumes.enter_namespace(TAP)
+UNPRIVILEGED = ['setpriv', '--bounding-set=-sys_resource']
+SMALL = 20000
+
+
+def fill_as_root(member):
+    os.setegid(1)
+    try:
+        volumes.fill(member.data)
+    finally:
+        os.setegid(0)
+    assert os.statvfs(member.data).f_bavail == 0
+
+
+def starts_with(member, nkeys, name):
+    """Root first takes all that has been freed."""
+    fill_as_root(member)
+    member.launch()
+    is_up = claviger.wait_until(lambda: member.process.poll() is not None or
+                                'ready to serve' in member.log_text(), 60) and member.process.poll() is None
+    if not TAP.ok(is_up and claviger.wait_until(lambda: member.state() == 'ready') and volumes.count(member) == nkeys,
+                  name, member.log_text()):
+        TAP.done()
+
+
+def logs_of_tables(member):
+    return set(glob.glob(member.data + '/tables/log.*'))
+
+
+def ctl(member, command, *more):
+    return claviger.run(*UNPRIVILEGED, claviger.BINDIR + '/clav_ctl', command, '-D', member.data, *more)
+
+
+for kind in 'a member', 'an encrypted member':
+    members = Cluster(1, args=['--raft-log-segment-bytes=33554432'])
+    one = members[0]
+    one.prefix = UNPRIVILEGED
+    if 'encrypted' in kind:
+        with open(os.open(one.dir + '/key', os.O_WRONLY | os.O_CREAT, 0o600), 'w') as key:
+            print(os.urandom(32).hex(), file=key)
+        one.args += ['--encryption-key-file=' + one.dir + '/key']
+    else:
+        one.args += ['--auto-tls']
+    with volumes.mounted(one, 512, 'ext4', root_percent=30):
+        members.start()
+        written = volumes.write(one, SMALL, 5 * MIB)
+        one.kill9()
+        starts_with(one, written, kind + ' that was killed before a checkpoint starts on a volume that root has filled')
+        one.stop()
+        starts_with(one, written, kind + ' that was stopped starts on a volume that root has filled')
+        one.kill9()
+        starts_with(one, written, kind + ' that was killed on a volume that root has filled starts again')
+        TAP.unlike(open(one.log).read(), 'PANIC|FATAL|could not write', 'no write of %s fails during these starts' % kind)
+        if 'encrypted' in kind:
+            continue
+
+        one.stop()
+        os.unlink(one.data + '/filler')
+        volumes.resumes(one.start())
+        volumes.write(one, SMALL, 5 * MIB)      # removing all values then overflows the first file of the tables' log
+        assert claviger.wait_until(lambda: volumes.reserve(one) > 32)
+        before = logs_of_tables(one)
+        fill_as_root(one)
+        volumes.free_space(one)
+        TAP.ok(logs_of_tables(one) - before, 'the log of the tables gets a new file on a volume that root has filled')
+        one.stop()
+        starts_with(one, 0, 'a member starts after it has deleted, compacted and defragmented on that volume')
+        one.stop()
+
+        os.unlink(one.data + '/filler')
+        ctl(one, 'start', '-l', one.log, '--', *one.command()[len(UNPRIVILEGED) + 1:])
+        try:
+            for nth in 'first', 'second':
+                fill_as_root(one)
+                TAP.like(ctl(one, 'restart')[1], r'server started[^\n]*\n$',
+                         'the %s clav_ctl restart succeeds on a volume that root has filled' % nth)
+        finally:
+            ctl(one, 'stop')
+TAP.done()
