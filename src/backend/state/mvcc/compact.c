@@ -45,6 +45,9 @@
  */
 #include "server.h"
 
+/* lib and utils */
+#include "utils/budget.h"
+
 /* this layer and below */
 #include "mvcc_internal.h"
 #include "state/mvcc/author.h"
@@ -56,6 +59,7 @@
 #define VERSIONS_PER_UNIT 16
 /* the tables write a removed version to their log, one step in a transaction */
 #define REMOVED_BYTES_PER_UNIT 4096
+#define LEAST_REMOVED_BYTES_PER_UNIT 512
 
 typedef struct CompactState
 {
@@ -211,6 +215,12 @@ pass_may_begin(StoreVersion *draft)
 static bool
 pass_step(StoreVersion *draft, uint32_t budget, const MvccSink *on_removed)
 {
+	/* the queue of the tables has to hold the writes that wait for this step */
+	const size_t unit_bytes =
+		size_min(size_max(server_budget.persist_queue_bytes / 2 / budget,
+						  LEAST_REMOVED_BYTES_PER_UNIT),
+				 REMOVED_BYTES_PER_UNIT);
+
 	Assert(compact.pass > 0 && draft->log.kept_revision >= compact.pass);
 	while (budget-- > 0)
 	{
@@ -219,7 +229,7 @@ pass_step(StoreVersion *draft, uint32_t budget, const MvccSink *on_removed)
 
 		if (compact.tail != NULL)
 		{
-			extra = kvversion_size(compact.tail) / REMOVED_BYTES_PER_UNIT;
+			extra = kvversion_size(compact.tail) / unit_bytes;
 			budget -= (uint32_t) size_min(budget, extra);
 			tail_free_one(draft, on_removed);
 			continue;
