@@ -253,8 +253,8 @@ before_table_write(void)
 }
 
 /*
- * Thread: persist.  Apply may wait long for the tombstones of one deletion, but
- * the watchdog must not take that for a disk that hangs.
+ * Thread: persist.  Apply may wait long for a large deletion, a checkpoint or a
+ * defragmentation.  The watchdog must not blame a disk that keeps responding.
  */
 static void
 on_table_progress(void)

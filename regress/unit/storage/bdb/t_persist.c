@@ -27,6 +27,7 @@
 #include <cmocka.h>
 
 /* lib and utils */
+#include "utils/budget.h"
 #include "utils/clock.h"
 #include "utils/elog.h"
 
@@ -57,6 +58,11 @@ typedef struct Shared
 	_Atomic uint64_t loaded_index;
 	_Atomic uint64_t dump_hash;
 	_Atomic uint64_t dump_bytes;
+	_Atomic uint64_t nsteps;
+	_Atomic uint64_t progress;
+	_Atomic uint64_t progress_in_steps;
+	_Atomic uint64_t index_at_second_step;
+	_Atomic bool holds_step;
 	_Atomic bool is_blocked;
 	_Atomic bool wrong_durable;
 } Shared;
@@ -140,6 +146,22 @@ twin_checkpoint(TableEnv *env)
 	return bdb_table_ops.checkpoint(env);
 }
 
+static int
+twin_compact(TableEnv *env, TableId table, Buf *from, uint64_t *bytes)
+{
+	const uint64_t progress = atomic_load(&shared->progress);
+	int rc;
+
+	if (atomic_fetch_add(&shared->nsteps, 1) == 1)
+		atomic_store(&shared->index_at_second_step, twin.committed_index);
+	while (atomic_load(&shared->holds_step))
+		usleep(500);
+	rc = bdb_table_ops.compact(env, table, from, bytes);
+	atomic_fetch_add(&shared->progress_in_steps,
+					 atomic_load(&shared->progress) - progress);
+	return rc;
+}
+
 static TableOps
 twin_ops(void)
 {
@@ -150,6 +172,7 @@ twin_ops(void)
 	ops.remove = twin_remove;
 	ops.commit = twin_commit;
 	ops.checkpoint = twin_checkpoint;
+	ops.compact = twin_compact;
 	return ops;
 }
 
@@ -486,6 +509,9 @@ typedef struct Life
 	uint32_t checkpoint_ms;
 	bool no_stop; /* wait to be killed */
 	bool defragments;
+	bool writes_during_step; /* the entries follow the start of a step */
+	uint64_t backlog_limit;
+	size_t cache_bytes;
 } Life;
 
 static void
@@ -504,6 +530,24 @@ static void
 on_defragmented(void *arg, uint64_t seq, int rc)
 {
 	atomic_store(&shared->defragmented, seq);
+}
+
+static void
+on_progress(void)
+{
+	atomic_fetch_add(&shared->progress, 1);
+}
+
+static void
+live_during_step(uint64_t from, uint64_t to)
+{
+	const uint64_t seq = persist_defragment();
+
+	while (atomic_load(&shared->nsteps) == 0)
+		usleep(1000);
+	run_entries(from, to);
+	while (atomic_load(&shared->defragmented) < seq)
+		usleep(1000);
 }
 
 /* asked for in between and at the end, when it is waited for */
@@ -547,11 +591,16 @@ live(const Life *life)
 			life->checkpoint_bytes ? life->checkpoint_bytes : 100000,
 		.checkpoint_interval_ms =
 			life->checkpoint_ms ? life->checkpoint_ms : 60000,
+		.on_progress = on_progress,
 		.on_durable = on_durable,
 		.on_defragmented = on_defragmented,
 	};
 
 	atomic_store(&shared->defragmented, 0);
+	if (life->backlog_limit > 0)
+		persist_limit_backlog(life->backlog_limit);
+	if (life->cache_bytes > 0)
+		server_budget.table_cache_bytes = life->cache_bytes;
 	if (life->inject != NULL)
 		setenv("CLAVIGER_INJECT", life->inject, 1);
 	make_store();
@@ -568,6 +617,8 @@ live(const Life *life)
 	persist_start_thread();
 	if (life->defragments)
 		live_defragmenting(meta.applied_index + 1, life->until);
+	else if (life->writes_during_step)
+		live_during_step(meta.applied_index + 1, life->until);
 	else if (life->until > 0)
 		run_entries(meta.applied_index + 1, life->until);
 	while (life->no_stop)
@@ -855,20 +906,14 @@ is_asleep(pid_t pid)
 	return state_letter == 'S';
 }
 
-/* Nothing is written while the tables are blocked, so apply must stop. */
-static void
-test_back_pressure(void **state)
+/* Wait until a life submits no more entries, and return how many it has. */
+static uint64_t
+await_standstill(pid_t pid)
 {
-	Life life = {.until = 1000, .queue_bytes = 50000};
+	const int64_t until = clock_monotonic_ms() + PATIENCE_MS;
 	uint64_t submitted = 0;
 	uint64_t before;
-	int64_t until;
-	pid_t pid;
 
-	fresh();
-	atomic_store(&shared->is_blocked, true);
-	pid = spawn(live, &life);
-	until = clock_monotonic_ms() + PATIENCE_MS;
 	do
 	{
 		before = submitted;
@@ -876,6 +921,21 @@ test_back_pressure(void **state)
 		submitted = atomic_load(&shared->submitted);
 	} while (clock_monotonic_ms() < until &&
 			 (submitted < 20 || submitted != before || !is_asleep(pid)));
+	return submitted;
+}
+
+/* Nothing is written while the tables are blocked, so apply must stop. */
+static void
+test_back_pressure(void **state)
+{
+	Life life = {.until = 1000, .queue_bytes = 50000};
+	uint64_t submitted;
+	pid_t pid;
+
+	fresh();
+	atomic_store(&shared->is_blocked, true);
+	pid = spawn(live, &life);
+	submitted = await_standstill(pid);
 	/* an entry is some 1000 bytes: about 50 of them fit */
 	assert_true(submitted >= 20);
 	assert_true(submitted < 150);
@@ -889,6 +949,99 @@ test_back_pressure(void **state)
 	life.queue_bytes = 1;
 	expect_end(spawn(live, &life), 0);
 	expect_prefix(1000, 1000);
+}
+
+/* Start a life whose first step lasts until holds_step is cleared. */
+static pid_t
+spawn_in_step(Life life)
+{
+	fresh();
+	atomic_store(&shared->holds_step, true);
+	life.writes_during_step = true;
+	return spawn(live, &life);
+}
+
+/* Let that life submit all its entries, then end the step. */
+static void
+end_step_after(uint64_t index)
+{
+	const int64_t until = clock_monotonic_ms() + PATIENCE_MS;
+	uint64_t submitted;
+
+	while ((submitted = atomic_load(&shared->submitted)) < index &&
+		   clock_monotonic_ms() < until)
+		usleep(1000);
+	atomic_store(&shared->holds_step, false);
+	assert_int_equal(submitted, index);
+}
+
+/*
+ * However small the queue is, apply does not wait for a step, and the next step
+ * waits for all that has arrived meanwhile.  The largest queue needs no file.
+ */
+static void
+test_writes_during_step(void **state)
+{
+	static const uint64_t queues[] = {1, 50000, 1 << 20, 64 << 20};
+
+	for (size_t i = 0; i < lengthof(queues); i++)
+	{
+		pid_t pid =
+			spawn_in_step((Life) {.until = 3000, .queue_bytes = queues[i]});
+
+		end_step_after(3000);
+		expect_end(pid, 0);
+		assert_int_equal(atomic_load(&shared->index_at_second_step), 3000);
+		expect_prefix(3000, 3000);
+	}
+}
+
+/* Without room on the disk apply waits, and nothing is lost. */
+static void
+test_spill_failures(void **state)
+{
+	static const Life waiting[] = {
+		{.until = 1000, .queue_bytes = 50000, .backlog_limit = 200000},
+		{.until = 1000,
+		 .queue_bytes = 50000,
+		 .inject = "spill-before-write=error:28"},
+		{.until = 1000,
+		 .queue_bytes = 50000,
+		 .inject = "spill-before-write@3=error:28"},
+	};
+	pid_t pid;
+
+	for (size_t i = 0; i < lengthof(waiting); i++)
+	{
+		pid = spawn_in_step(waiting[i]);
+		assert_in_range(await_standstill(pid), 20, 600);
+		atomic_store(&shared->holds_step, false);
+		expect_end(pid, 0);
+		if (waiting[i].inject != NULL)
+			expect_log("could not write a temporary file");
+		expect_prefix(1000, 1000);
+	}
+
+	pid = spawn_in_step((Life) {.until = 1000,
+								.queue_bytes = 50000,
+								.inject = "spill-before-read@9=error:5"});
+	end_step_after(1000);
+	expect_end(pid, ELOG_EXIT_PANIC);
+	expect_log("could not read the temporary file");
+	expect_prefix(0, 999);
+}
+
+/* The watchdog blames the disk unless a long step reports progress. */
+static void
+test_progress_in_step(void **state)
+{
+	fresh();
+	expect_end(spawn(live, &(Life) {.until = 3000}), 0);
+	expect_end(spawn(live, &(Life) {.until = 3000,
+									.defragments = true,
+									.cache_bytes = 512 * 1024}),
+			   0);
+	assert_true(atomic_load(&shared->progress_in_steps) > 0);
 }
 
 static void
@@ -1138,6 +1291,9 @@ main(void)
 		cmocka_unit_test(test_defragment),
 		cmocka_unit_test(test_errors),
 		cmocka_unit_test(test_back_pressure),
+		cmocka_unit_test(test_writes_during_step),
+		cmocka_unit_test(test_spill_failures),
+		cmocka_unit_test(test_progress_in_step),
 		cmocka_unit_test(test_checkpoints),
 		cmocka_unit_test(test_configuration_change),
 		cmocka_unit_test(test_refusals),

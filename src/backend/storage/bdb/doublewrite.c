@@ -120,6 +120,7 @@ static struct
 	int error; /* the first error; no sync succeeds after it */
 	uint64_t blank_reads;
 	bool refuses_blanks;
+	void (*on_progress)(void); /* or NULL */
 } dw = {
 	.dir_fd = -1,
 	.fd = -1,
@@ -146,6 +147,7 @@ static bool is_new(const PendingPage *page);
 static void put_page(Buf *body, const PendingPage *page);
 static uint32_t checksum(Bytes bytes);
 static ssize_t read_page(int fd, void *data, size_t n, off_t offset);
+static void note_progress(void);
 static OpenFile *find_file(int fd);
 static bool is_table(const char *name);
 static PendingPage *find_overlap(const OpenFile *file, off_t offset, size_t n);
@@ -209,6 +211,13 @@ doublewrite_end(void)
 	dw.dir = NULL;
 	dw.fd = dw.dir_fd = -1;
 	dw.error = 0;
+	dw.on_progress = NULL;
+}
+
+void
+doublewrite_set_progress_hook(void (*hook)(void))
+{
+	dw.on_progress = hook;
 }
 
 void
@@ -482,6 +491,7 @@ read_page(int fd, void *data, size_t n, off_t offset)
 {
 	ssize_t got = pread(fd, data, n, offset);
 
+	note_progress();
 	if (offset > 0 && got >= PAGE_ID_BYTES &&
 		memcmp(data, blank_id, sizeof(blank_id)) == 0)
 	{
@@ -501,6 +511,8 @@ hook_pwrite(int fd, const void *data, size_t n, off_t offset)
 {
 	OpenFile *file = find_file(fd);
 
+	/* the previous write has returned */
+	note_progress();
 	if (file == NULL)
 		return pwrite(fd, data, n, offset);
 	add_page(file, data, n, offset);
@@ -534,6 +546,14 @@ hook_ftruncate(int fd, off_t size)
 		rc = errno;
 	/* a page that counts as new must not come back after a power failure */
 	return rc == 0 && is_of_table ? hook_fsync(fd) : rc;
+}
+
+/* See doublewrite_set_progress_hook(). */
+static void
+note_progress(void)
+{
+	if (!is_exempt && dw.on_progress != NULL)
+		dw.on_progress();
 }
 
 /* ---- pages ---- */
@@ -758,6 +778,7 @@ write_all(int fd, const void *data, size_t n, off_t offset)
 			continue;
 		if (done <= 0)
 			return done < 0 ? errno : EIO;
+		note_progress();
 		p += done;
 		n -= (size_t) done;
 		offset += done;

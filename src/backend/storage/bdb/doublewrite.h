@@ -45,6 +45,13 @@ extern uint64_t doublewrite_blank_reads(void);
 /* While on, the library gets such a page with a wrong checksum, and fails. */
 extern void doublewrite_refuse_blanks(bool on);
 
+/*
+ * Until doublewrite_end(), call hook whenever a read or write of the
+ * environment has returned, in the thread that uses the environment.  hook may
+ * be NULL.
+ */
+extern void doublewrite_set_progress_hook(void (*hook)(void));
+
 /* For bulk.c: the calling thread works on files outside the environment. */
 extern void doublewrite_exempt_thread(bool on);
 

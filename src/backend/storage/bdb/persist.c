@@ -20,6 +20,12 @@
  * cost more than the put itself.  Changes that are submitted meanwhile join the
  * last batch of the queue.
  *
+ * A step of a defragmentation occupies the thread for longer than a small queue
+ * lasts, and cannot be shortened (see DEFRAGMENT_FACTOR).  When the queue fills
+ * up during a step, apply moves the waiting changes to a temporary file
+ * (spill.c) instead of waiting.  The next step begins only when all changes
+ * that arrived during the previous one are in the tables.
+ *
  * on_durable gets the index whose transaction was committed before the
  * checkpoint began.  The same thread commits and makes checkpoints.
  *
@@ -46,13 +52,13 @@
 #include "utils/mmgr.h"
 
 /* this layer and below */
+#include "doublewrite.h"
 #include "persist_internal.h"
+#include "spill.h"
 #include "storage/ipc/control.h"
 
 /* several batches go into one transaction up to this many changes */
 #define TRANSACTION_CHANGES 2048
-/* between two calls of PersistOptions.on_progress */
-#define PROGRESS_CHANGES 1024
 #define BATCH_FIRST_BYTES 4096
 /* a transaction begins after this time, or with so many bytes */
 #define LINGER_MS 10
@@ -63,10 +69,13 @@
 #define BATCH_KEEP_BYTES (1024 * 1024)
 /*
  * A step of a defragmentation is large, up to so many times checkpoint_limit(),
- * because Berkeley DB reads all free pages in each step.
+ * because Berkeley DB reads and rewrites all free pages in each step.  Smaller
+ * steps would take almost as long, and there would be more of them.
  */
 #define DEFRAGMENT_FACTOR 4
 #define DEFRAGMENT_MAX_BYTES (32 * 1024 * 1024)
+/* for queue and spill file together; as much as the queue of a large machine */
+#define SPILL_MAX_BYTES (64 * 1024 * 1024)
 
 #define CHANGE_PUT 1
 #define CHANGE_REMOVE 2
@@ -75,6 +84,9 @@ typedef struct Batch
 {
 	TAILQ_ENTRY(Batch) link;
 	Buf changes;
+	bool is_spilled; /* the changes are in the spill file instead */
+	size_t spilled_len;
+	uint64_t spilled_offset;
 	uint32_t nchanges;
 	uint32_t nsubmits;
 	uint64_t work_bytes; /* see persist_add_work() */
@@ -106,6 +118,11 @@ typedef struct Persist
 	uint64_t queued_bytes;		/* with those being written */
 	uint64_t waiting_bytes;		/* without them */
 	uint64_t queued_work_bytes; /* at least queued_bytes */
+	uint64_t spilled_bytes; /* the part of queued_bytes that is not in memory */
+	uint64_t spill_used_bytes; /* the same, with those that were read back */
+	SpillFile *spill;		   /* or NULL; does not change while is_spilling */
+	bool is_spilling;		   /* apply is writing to that file */
+	bool is_in_step;		   /* of a defragmentation */
 	int64_t waiting_since_ms;
 	bool is_full; /* apply waits for room */
 	Batch *spare; /* an empty one to use again, or NULL */
@@ -139,6 +156,12 @@ static Batch *batch_create(void);
 static void batch_destroy(Batch *batch);
 static void batch_recycle(Batch *batch);
 static uint64_t queue_limit(void);
+static void wait_for_room(uint64_t bytes);
+static bool has_room_for(uint64_t bytes);
+static bool may_spill(uint64_t bytes);
+static void spill_queue(void);
+static uint64_t spill_batches(BatchQueue *batches, SpillFile **file);
+static void drop_empty_spill(void);
 static void enqueue(Batch *batch);
 static uint64_t batch_bytes(const Batch *batch);
 static void add_change(uint8_t what, int table, Bytes key, Bytes value);
@@ -149,9 +172,11 @@ static void linger(void);
 static void write_batches(BatchQueue *batches);
 static bool defragment_is_due(void);
 static bool is_defragmenting(void);
+static void set_in_step(bool on);
 static void defragment_step(void);
 static bool needs_another_pass(void);
 static void apply_changes(const Batch *batch);
+static void apply_encoded(Bytes changes);
 static void put_progress(const Batch *last);
 static void put_number(Bytes name, uint64_t number);
 static bool checkpoint_is_due(void);
@@ -270,6 +295,7 @@ void
 persist_start_thread(void)
 {
 	Assert(persist.env != NULL && !persist.has_thread);
+	doublewrite_set_progress_hook(persist.options.on_progress);
 	persist.thread = thread_start(persist_main, "the persist thread");
 	persist.has_thread = true;
 }
@@ -339,14 +365,7 @@ persist_submit(uint64_t applied_index, uint64_t applied_term,
 	batch->compacted_revision = compacted_revision;
 
 	pthread_mutex_lock(&persist.lock);
-	while (persist.queued_bytes > 0 &&
-		   persist.queued_bytes + bytes > queue_limit())
-	{
-		persist.is_full = true;
-		pthread_cond_signal(&persist.has_work);
-		pthread_cond_wait(&persist.has_room, &persist.lock);
-	}
-	persist.is_full = false;
+	wait_for_room(bytes);
 	wakes = TAILQ_EMPTY(&persist.queue) ||
 			(persist.waiting_bytes < LINGER_BYTES &&
 			 persist.waiting_bytes + bytes >= LINGER_BYTES);
@@ -441,6 +460,7 @@ persist_stop(void)
 	persist.options.ops->close(persist.env);
 	batch_destroy(persist.filling);
 	batch_destroy(persist.spare);
+	spill_destroy(persist.spill);
 	buf_free(&persist.defragment_from);
 	pthread_cond_destroy(&persist.has_work);
 	pthread_cond_destroy(&persist.has_room);
@@ -502,7 +522,8 @@ batch_destroy(Batch *batch)
 static void
 batch_recycle(Batch *batch)
 {
-	if (persist.spare != NULL || batch->changes.cap > BATCH_KEEP_BYTES)
+	if (persist.spare != NULL || batch->changes.cap > BATCH_KEEP_BYTES ||
+		batch->is_spilled)
 	{
 		batch_destroy(batch);
 		return;
@@ -523,6 +544,133 @@ queue_limit(void)
 }
 
 /*
+ * Thread: apply.  Return when a batch of this size may enter the queue.  Lock
+ * held; other threads can take it meanwhile.
+ */
+static void
+wait_for_room(uint64_t bytes)
+{
+	while (!has_room_for(bytes))
+	{
+		if (may_spill(bytes))
+			spill_queue();
+		if (has_room_for(bytes))
+			break;
+		persist.is_full = true;
+		pthread_cond_signal(&persist.has_work);
+		pthread_cond_wait(&persist.has_room, &persist.lock);
+	}
+	persist.is_full = false;
+}
+
+/* Lock held.  Only the changes in memory count. */
+static bool
+has_room_for(uint64_t bytes)
+{
+	const uint64_t held = persist.queued_bytes - persist.spilled_bytes;
+
+	Assert(persist.queued_bytes >= persist.spilled_bytes);
+	return held == 0 || held + bytes <= queue_limit();
+}
+
+/*
+ * May the queue be spilled for a batch of this size?  This remains allowed
+ * after a step until the file is read back, or apply would wait for all of it.
+ * Lock held.
+ */
+static bool
+may_spill(uint64_t bytes)
+{
+	const uint64_t held = persist.queued_bytes - persist.spilled_bytes;
+
+	return (persist.is_in_step || persist.spill != NULL) &&
+		   persist.spill_used_bytes + held + bytes <=
+			   size_min(SPILL_MAX_BYTES, backlog_limit);
+}
+
+/*
+ * Thread: apply.  Move the changes of all waiting batches to the spill file.
+ * Lock held, but released for the writes.  The batches are off the queue
+ * meanwhile; they are its end, so putting them back preserves the order.
+ */
+static void
+spill_queue(void)
+{
+	BatchQueue batches = TAILQ_HEAD_INITIALIZER(batches);
+	SpillFile *file = persist.spill;
+	uint64_t bytes;
+	Batch *batch;
+
+	Assert(!persist.is_spilling);
+	while ((batch = TAILQ_LAST(&persist.queue, BatchQueue)) != NULL &&
+		   !batch->is_spilled)
+	{
+		TAILQ_REMOVE(&persist.queue, batch, link);
+		TAILQ_INSERT_HEAD(&batches, batch, link);
+	}
+	persist.is_spilling = true;
+	pthread_mutex_unlock(&persist.lock);
+	bytes = spill_batches(&batches, &file);
+	pthread_mutex_lock(&persist.lock);
+	persist.is_spilling = false;
+	if (persist.spill == NULL)
+		persist.spill = file;
+	persist.spilled_bytes += bytes;
+	persist.spill_used_bytes += bytes;
+	TAILQ_CONCAT(&persist.queue, &batches, link);
+	pthread_cond_signal(&persist.has_work);
+}
+
+/*
+ * Thread: apply.  Write batches to *file, which is created if it is NULL.
+ * Returns the bytes that they had in the queue.  After an error, such as a full
+ * volume, the other batches stay in memory, and apply has to wait.
+ */
+static uint64_t
+spill_batches(BatchQueue *batches, SpillFile **file)
+{
+	uint64_t bytes = 0;
+	Batch *batch;
+
+	TAILQ_FOREACH (batch, batches, link)
+	{
+		if (*file == NULL)
+			*file = spill_create(persist.options.dir);
+		if (*file == NULL ||
+			(errno = spill_write(*file, buf_bytes(&batch->changes),
+								 &batch->spilled_offset)) != 0)
+		{
+			elog_warning("writes are waiting for a defragmentation: could not "
+						 "write a temporary file in \"%s\": %s",
+						 persist.options.dir, strerror(errno));
+			break;
+		}
+		batch->is_spilled = true;
+		batch->spilled_len = batch->changes.len;
+		buf_free(&batch->changes);
+		bytes += batch_bytes(batch);
+	}
+	return bytes;
+}
+
+/* Thread: persist.  Remove the spill file once all of it is in the tables. */
+static void
+drop_empty_spill(void)
+{
+	SpillFile *file = NULL;
+
+	pthread_mutex_lock(&persist.lock);
+	if (persist.spilled_bytes == 0 && !persist.is_spilling)
+	{
+		file = persist.spill;
+		persist.spill = NULL;
+		persist.spill_used_bytes = 0;
+	}
+	pthread_mutex_unlock(&persist.lock);
+	spill_destroy(file);
+}
+
+/*
  * Put a batch at the end of the queue, or its changes into the last batch
  * there.  persist.filling becomes an empty batch, or NULL.  Lock held.
  */
@@ -531,7 +679,7 @@ enqueue(Batch *batch)
 {
 	Batch *tail = TAILQ_LAST(&persist.queue, BatchQueue);
 
-	if (tail != NULL && !batch->is_urgent &&
+	if (tail != NULL && !tail->is_spilled && !batch->is_urgent &&
 		tail->nchanges + batch->nchanges <= TRANSACTION_CHANGES &&
 		tail->work_bytes + batch->work_bytes <= BATCH_KEEP_BYTES)
 	{
@@ -556,7 +704,8 @@ enqueue(Batch *batch)
 static uint64_t
 batch_bytes(const Batch *batch)
 {
-	return batch->nsubmits * sizeof(*batch) + batch->changes.len;
+	return batch->nsubmits * sizeof(*batch) + batch->changes.len +
+		   batch->spilled_len;
 }
 
 /* Append a put or a removal to the batch that is being filled. */
@@ -585,11 +734,16 @@ persist_main(void *arg)
 	{
 		if (!TAILQ_EMPTY(&batches))
 			write_batches(&batches);
+		drop_empty_spill();
 		if (persist.is_urgent || checkpoint_is_due())
 			checkpoint();
 		persist.is_urgent = false;
 		if (is_defragmenting())
+		{
+			set_in_step(true);
 			defragment_step();
+			set_in_step(false);
+		}
 	}
 	if (persist.is_dirty)
 		checkpoint();
@@ -697,6 +851,8 @@ write_batches(BatchQueue *batches)
 	{
 		TAILQ_REMOVE(batches, batch, link);
 		persist.queued_work_bytes -= batch->work_bytes;
+		if (batch->is_spilled)
+			persist.spilled_bytes -= batch_bytes(batch);
 		batch_recycle(batch);
 	}
 	Assert(persist.queued_bytes >= bytes);
@@ -706,31 +862,51 @@ write_batches(BatchQueue *batches)
 	pthread_mutex_unlock(&persist.lock);
 }
 
-/* The removals of an earlier compaction come first.  Lock held. */
+/*
+ * The removals of an earlier compaction come first, and so do the changes that
+ * arrived during the previous step.  Lock held.
+ */
 static bool
 defragment_is_due(void)
 {
 	return persist.defragment_wanted > persist.defragment_done &&
-		   persist.defragment_after == 0;
+		   persist.defragment_after == 0 && persist.spill == NULL &&
+		   !persist.is_spilling;
 }
 
 /*
- * Start a defragmentation for the newest sequence number, unless one is
- * running.
+ * Is a step due?  Start a defragmentation for the newest sequence number,
+ * unless one is running.
  */
 static bool
 is_defragmenting(void)
 {
-	if (persist.defragment_running != 0)
-		return true;
+	uint64_t seqno;
+
 	pthread_mutex_lock(&persist.lock);
-	if (defragment_is_due() && !persist.is_stopping)
-		persist.defragment_running = persist.defragment_wanted;
+	seqno = defragment_is_due() && !persist.is_stopping ?
+				persist.defragment_wanted :
+				0;
 	pthread_mutex_unlock(&persist.lock);
-	persist.defragment_table = 0;
-	persist.defragment_from.len = 0;
-	persist.defragment_left_bytes = UINT64_MAX;
-	return persist.defragment_running != 0;
+	if (seqno != 0 && persist.defragment_running == 0)
+	{
+		persist.defragment_running = seqno;
+		persist.defragment_table = 0;
+		persist.defragment_from.len = 0;
+		persist.defragment_left_bytes = UINT64_MAX;
+	}
+	return seqno != 0;
+}
+
+/* Thread: persist.  Note that a step begins or ends; see may_spill(). */
+static void
+set_in_step(bool on)
+{
+	pthread_mutex_lock(&persist.lock);
+	persist.is_in_step = on;
+	persist.defragment_after = persist.queued_bytes;
+	pthread_cond_signal(&persist.has_room);
+	pthread_mutex_unlock(&persist.lock);
 }
 
 /*
@@ -791,14 +967,29 @@ needs_another_pass(void)
 static void
 apply_changes(const Batch *batch)
 {
+	Buf spilled = {0};
+
+	/* persist.spill does not change while a batch is in that file */
+	if (batch->is_spilled)
+		check(spill_read(persist.spill, batch->spilled_offset,
+						 batch->spilled_len, &spilled),
+			  "read the temporary file of");
+	apply_encoded(buf_bytes(batch->is_spilled ? &spilled : &batch->changes));
+	buf_free(&spilled);
+}
+
+/* The work of apply_changes(), for the encoded changes of one batch. */
+static void
+apply_encoded(Bytes changes)
+{
 	const TableOps *ops = persist.options.ops;
-	Cursor cur = cursor_make(buf_bytes(&batch->changes));
+	Cursor cur = cursor_make(changes);
 	uint8_t what;
 	uint8_t table;
 	Bytes key;
 	Bytes value;
 
-	for (uint32_t n = 1; cursor_left(&cur) > 0; n++)
+	while (cursor_left(&cur) > 0)
 	{
 		bool ok = cursor_get_u8(&cur, &what) && cursor_get_u8(&cur, &table) &&
 				  cursor_get_bytes(&cur, &key);
@@ -816,8 +1007,6 @@ apply_changes(const Batch *batch)
 		/* PANIC, because only damaged memory can cause this */
 		if (!ok)
 			elog_panic("a batch for the tables is damaged in memory");
-		if (n % PROGRESS_CHANGES == 0 && persist.options.on_progress != NULL)
-			persist.options.on_progress();
 	}
 }
 

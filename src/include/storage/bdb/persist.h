@@ -9,7 +9,8 @@
  * checkpoint_interval.  The raft log may then forget older entries.
  *
  * The queue of batches is limited (persist_queue_bytes).  When it is full,
- * apply waits, so that a slow disk cannot fill the memory.  An error of
+ * apply waits, so that a slow disk cannot fill the memory.  During a
+ * defragmentation, the queue continues in a temporary file.  An error of
  * Berkeley DB is a PANIC: the restart replays the log, which is the durable
  * copy.
  */
@@ -53,7 +54,7 @@ typedef struct PersistOptions
 	 * Thread: persist.  Submitted batches are about to be written; may be NULL.
 	 */
 	void (*before_write)(void);
-	/* Thread: persist.  A part of a large batch is written; may be NULL. */
+	/* Thread: persist.  A read or write of the tables is done; may be NULL. */
 	void (*on_progress)(void);
 	/* Thread: persist.  The tables are durable up to this index. */
 	void (*on_durable)(void *arg, uint64_t index, uint64_t term);
@@ -109,7 +110,7 @@ extern void persist_urge_checkpoint(void);
 extern void persist_configuration(Bytes encoded, uint64_t index);
 
 /*
- * Release the space of removed records in the tables, in small steps between
+ * Release the space of removed records in the tables, in steps between
  * batches, beginning after those that are queued now.  Any thread.  Returns a
  * sequence number.  When the work is finished and checkpointed, on_defragmented
  * is called with this number or a later one, and with 0 or the error that
