@@ -80,7 +80,7 @@ if TAP.requires(os.geteuid() == 0, 'files of another user need root'):
     server.popen = {'user': user, 'group': user, 'extra_groups': []}
     for path in everything:
         # the server starts without a spare segment that it cannot open
-        if path.endswith(('claviger.pid', 'claviger.conf', 'data')) or 'log/spare-' in path:
+        if path.endswith(('claviger.pid', 'claviger.pid.new', 'claviger.conf', 'data')) or 'log/spare-' in path:
             continue
         os.chown(path, 0, 0)
         see(os.path.relpath(path, server.data) + ' of another user', start(server), 'check the owner')

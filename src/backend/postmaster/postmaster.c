@@ -292,7 +292,7 @@ PostmasterMain(void)
 	run_loop();
 
 	listen_close(listeners, nlisteners);
-	(void) datadir_unpublish(guc_data_dir, PIDFILE_NAME);
+	datadir_unpublish(guc_data_dir, PIDFILE_NAME);
 	pmchild_fini();
 	tlsreload_stop();
 	copy_last_lines();

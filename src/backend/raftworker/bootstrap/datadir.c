@@ -398,9 +398,9 @@ datadir_publish(const char *dir, const char *name, Bytes contents)
 /*
  * Remove such a file from its readers' view, but keep its block for the next
  * datadir_publish().  A block that is freed on a full volume may go to root or
- * to another program.  Returns 0, also without a file, or an errno.
+ * to another program.  Errors are ignored.
  */
-int
+void
 datadir_unpublish(const char *dir, const char *name)
 {
 	char path[PATH_MAX];
@@ -409,10 +409,9 @@ datadir_unpublish(const char *dir, const char *name)
 
 	datadir_path(path, dir, name);
 	spare_path(spare, dir, name);
-	if (lstat(path, &st) == 0 && is_private_file(&st) &&
-		rename(path, spare) == 0)
-		return 0;
-	return unlink(path) == 0 || errno == ENOENT ? 0 : errno;
+	if (lstat(path, &st) != 0 || !is_private_file(&st) ||
+		rename(path, spare) != 0)
+		(void) unlink(path);
 }
 
 /* The directory may be the root of a volume, with its lost+found. */
@@ -488,13 +487,17 @@ static void
 remove_stale_files(const char *data_dir)
 {
 	static const char *const names[] = {OPTS_FILE, PIDFILE_NAME, ROTATE_FILE};
+	char path[PATH_MAX];
 
+	datadir_unpublish(data_dir, OPTS_FILE);
+	datadir_unpublish(data_dir, PIDFILE_NAME);
 	for (size_t i = 0; i < lengthof(names); i++)
 	{
-		if ((errno = datadir_unpublish(data_dir, names[i])) != 0)
+		datadir_path(path, data_dir, names[i]);
+		if (unlink(path) != 0 && errno != ENOENT)
 			elog_fatal_hint(NULL, elog_errno_hint(errno),
-							"could not remove \"%s/%s\": %s", data_dir,
-							names[i], strerror(errno));
+							"could not remove \"%s\": %s", path,
+							strerror(errno));
 	}
 }
 

@@ -2,7 +2,7 @@
  * reserve.c
  *    Disk space that is set aside for the time when the volume is full.
  *
- * The reserve is a file whose blocks are allocated but never written or read.
+ * The reserve is a file whose blocks are allocated but hold no data.
  * They lie beyond the end of the file, so a copy of the directory does not pay
  * for them.  A writer that gets ENOSPC frees a small part and tries again.  If
  * all were freed at once, the program that has filled the volume would take it.

@@ -82,9 +82,10 @@ extern void datadir_warn_of_unknown(const char *dir);
 extern int datadir_read(const char *dir, const char *name, char *text,
 						size_t size);
 
-/* For claviger.pid and claviger.opts.  These return 0 or an errno. */
+/* For claviger.pid and claviger.opts, which must be written on a full volume.
+ */
 extern int datadir_publish(const char *dir, const char *name, Bytes contents);
-extern int datadir_unpublish(const char *dir, const char *name);
+extern void datadir_unpublish(const char *dir, const char *name);
 
 /* These sync the directory, and return 0 or an errno. */
 extern int datadir_write(const char *dir, const char *name, const char *text);
