@@ -231,9 +231,9 @@ def test_cut_short(path, directory):
 
 
 def files_of(directory):
-    """The contents of each file but the lock, by its path in the directory."""
+    """The contents of each file but the lock and the spare pid file, by its path in the directory."""
     return {path: open(os.path.join(directory, path), 'rb').read() for path in glob.glob('**', root_dir=directory, recursive=True)
-            if os.path.isfile(os.path.join(directory, path)) and path != 'claviger.lock'}
+            if os.path.isfile(os.path.join(directory, path)) and path not in ('claviger.lock', 'claviger.pid.new')}
 
 
 def test_in_place(source, path):
