@@ -74,16 +74,14 @@ limit(const ClavSubject *subject, ClavPolicy *policy)
 {
 	Client client = client_make(subject);
 	size_t bytes = 0;
-	struct timespec now;
-	int64_t next_minute_s;
+	const int64_t now_s = clav_time();
+	const int64_t next_minute_s = (now_s / 60 + 1) * 60;
 	bool will_change = false;
 
-	clock_gettime(CLOCK_REALTIME, &now);
-	next_minute_s = (now.tv_sec / 60 + 1) * 60;
 	for (const Rule *rule = rules.first; rule != NULL && client.fault == NULL;
 		 rule = rule->next)
 	{
-		bool applies = rule_applies(rule, &client, now.tv_sec);
+		bool applies = rule_applies(rule, &client, now_s);
 
 		if (applies)
 			bytes += add_to_policy(rule, policy);
@@ -107,7 +105,7 @@ limit(const ClavSubject *subject, ClavPolicy *policy)
 	 * anyway, so only the next minute matters.
 	 */
 	if (will_change)
-		clav_policy_recheck(policy, next_minute_s - now.tv_sec);
+		clav_policy_recheck(policy, next_minute_s - now_s);
 	return CLAV_OK;
 }
 

@@ -15,7 +15,6 @@
 #include <malloc.h>
 #include <stdlib.h>
 #include <string.h>
-#include <time.h>
 
 #include <claviger/claims.h>
 #include <claviger/https.h>
@@ -319,7 +318,7 @@ fill_grant(const char *response, ClavGrant *grant, int64_t *expires_s)
 				 fault);
 		return CLAV_UNAVAILABLE;
 	}
-	if (time(NULL) < *expires_s)
+	if (clav_time() < *expires_s)
 		return CLAV_OK;
 	clav_log(CLAV_INFO,
 			 "the service accepted a login that has already expired");

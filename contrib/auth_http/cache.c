@@ -67,7 +67,7 @@ cache_find(const CacheId *id, int64_t seconds)
 
 	return is_of(entry, id) &&
 				   clock_now_ms() - entry->put_ms < seconds * 1000 &&
-				   time(NULL) < entry->expires_s ?
+				   clav_time() < entry->expires_s ?
 			   entry->response :
 			   NULL;
 }

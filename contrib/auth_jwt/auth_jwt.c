@@ -11,7 +11,6 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
-#include <time.h>
 
 #include <claviger/claims.h>
 
@@ -239,7 +238,7 @@ claims_fault(const json_t *claims)
 	const json_t *nbf = json_object_get(claims, "nbf");
 	const json_t *iat = json_object_get(claims, "iat");
 	const json_t *email_verified = json_object_get(claims, "email_verified");
-	int64_t now = time(NULL);
+	int64_t now = clav_time();
 	int64_t leeway = clav_setting_int("leeway");
 	int64_t time_s;
 

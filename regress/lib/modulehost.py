@@ -126,7 +126,7 @@ class Module:
         self.socket.send(bytes([CALLS.index(call) + 1, RESULTS.index(result)]) +
                          b''.join(map(packed, (user, password, token, address, settings, names, event, canonical_user,
                                                user if loggable_user is None else loggable_user))) +
-                         struct.pack('<?QQ', False, revision, digest))     # the address is not shared
+                         struct.pack('<?QQQ', False, revision, digest, 0))     # not a shared address; the system clock
         while (report := self.receive(seconds * claviger.SLOW)).kind != ANSWER:
             pass
         return report

@@ -5,7 +5,7 @@
  *
  *  request   call u8, result u8, user, password, token, address, settings,
  *            roles, event, canonical_user, loggable_user, is_address_shared u8,
- *            cred_rev u64, digest u64
+ *            cred_rev u64, digest u64, clock_origin_ms u64
  *  report    kind u8, result u8, is_stored u8, user, roles, policy,
  *            expires_s u64, recheck_s u64, text, n u64, max_processes u32,
  *            options
@@ -53,6 +53,7 @@ module_request_encode(const ModuleRequest *request, Buf *out)
 	buf_put_u8(out, request->is_address_shared);
 	buf_put_u64(out, request->cred_rev);
 	buf_put_u64(out, request->digest);
+	buf_put_u64(out, request->clock_origin_ms);
 }
 
 bool
@@ -74,7 +75,9 @@ module_request_decode(Bytes text, ModuleRequest *request)
 		!cursor_get_bytes(&cur, &request->loggable_user) ||
 		!cursor_get_u8(&cur, &request->is_address_shared) ||
 		!cursor_get_u64(&cur, &request->cred_rev) ||
-		!cursor_get_u64(&cur, &request->digest) || cursor_left(&cur) != 0)
+		!cursor_get_u64(&cur, &request->digest) ||
+		!cursor_get_u64(&cur, &request->clock_origin_ms) ||
+		cursor_left(&cur) != 0)
 		return false;
 	request->call = (ModuleCall) call;
 	return true;

@@ -11,8 +11,10 @@ sys.path[:0] = [os.path.join(HERE, '..', '..', 'lib'), os.path.join(HERE, '..', 
 import claviger
 import clusterauth
 import jwts
+from certs import openssl
 from cluster import Cluster
 from clusterauth import BAD_TOKEN, DENIED, reads, set_clocks, writes
+from scratch import write
 
 TAP = claviger.Tap()
 DAY, HOUR = 86400, 3600
@@ -27,6 +29,23 @@ def hours_left(until):
 
 def loses_role(member, user):
     return claviger.wait_until(lambda: not member.call('Auth/UserGet', name=user).roles, step=0.05)
+
+
+def foreign_token(cluster, seconds):
+    """A token for bob from an issuer whose clock is so many seconds ahead."""
+    now = int(time.time()) + seconds
+    claims = {'sub': 'bob', 'aud': 'kv', 'iat': now, 'nbf': now, 'exp': now + HOUR}
+    return jwts.sign_rs256(cluster[0].dir + '/issuer.key', claims, kid='1')
+
+
+def trust_issuer(cluster):
+    key = cluster[0].dir + '/issuer.key'
+    openssl('genrsa', '-out', key, '2048')
+    modulus = bytes.fromhex(openssl('rsa', '-in', key, '-noout', '-modulus').decode().split('=')[1])
+    jwks = write('jwks', json.dumps({'keys': [{'kty': 'RSA', 'kid': '1', 'e': 'AQAB', 'n': jwts.url64(modulus)}]}))
+    hba = write('hba', 'local all password\nhost all all auth_jwt audience=kv jwks_file=%s\nhost all all password\n' % jwks)
+    for member in cluster:
+        member.args.append('--hba-file=' + hba)
 
 
 def test_fault(cluster, wrong, seconds, who):
@@ -53,6 +72,8 @@ def test_expiry(cluster):
     set_clocks(others, 2 * HOUR)
     loses_role(others[0], 'ann')
     TAP.equal(writes(cluster, ann), [DENIED] * 3, 'a role expires at every member by the clocks of the majority')
+    TAP.equal(writes(cluster, foreign_token(cluster, 2 * HOUR)), [DENIED] * 3,
+              "every member's module checks another issuer's JWT by the clocks of the majority")
     set_clocks(others, 4 * HOUR)
     TAP.ok(claviger.wait_until(lambda: reads(cluster, ann) == [BAD_TOKEN] * 3, step=0.05),
            'a JWT expires at every member by the clocks of the majority')
@@ -84,6 +105,7 @@ def main():
         file.write('k' * 32)
     for member in cluster:
         member.args += ['--auth-token=jwt,sign-method=HS256,ttl=3h,priv-key=' + key]
+    trust_issuer(cluster)
     set_clocks(cluster, 0)
     cluster.start().enable_auth()
     cluster[0].console().ask(SETUP)

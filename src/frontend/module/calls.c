@@ -81,6 +81,7 @@ static HostReportFn send_report;
 static const ConfineOptions *confine_options;
 static MemContext *mcx; /* of the request */
 static char *explanation;
+static uint64_t origin_ms; /* of the latest request */
 /* the classes of events that an audit sink wants; all at first */
 static uint64_t audit_classes =
 	MODULE_HAS(MODULE_BITS) - MODULE_HAS(MODULE_CALLS);
@@ -127,6 +128,7 @@ host_handle_request(const ClavModule *module, const ModuleRequest *request)
 	ClavResult result;
 
 	Assert(module != NULL);
+	origin_ms = request->clock_origin_ms;
 	mcx = mcx_create(NULL, "request");
 	if (request->call == MODULE_LIMIT)
 	{
@@ -655,6 +657,14 @@ clav_policy_recheck(ClavPolicy *policy, int64_t seconds)
 	policy->recheck_s = seconds < 1			? 1 :
 						seconds > INT32_MAX ? INT32_MAX :
 											  seconds;
+}
+
+int64_t
+clav_time(void)
+{
+	if (origin_ms == 0)
+		return clock_system_ms() / 1000;
+	return (int64_t) (origin_ms + (uint64_t) clock_ms(CLOCK_BOOTTIME)) / 1000;
 }
 
 void

@@ -237,6 +237,12 @@ extern void clav_grant_recheck(ClavGrant *grant, int64_t seconds);
 extern void clav_recheck_all(void);
 
 /*
+ * The time in seconds since 1970 by which the server lets credentials expire.
+ * Unlike time(), it follows the other members if this machine's clock is wrong.
+ */
+extern int64_t clav_time(void);
+
+/*
  * In check_password: tell the client why its new password is refused.  In admit
  * and outcome: tell the administrator why the module refuses the login, in at
  * most 200 bytes.  The audit and the table denials show that text; after a

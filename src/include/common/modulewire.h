@@ -53,6 +53,8 @@ typedef struct ModuleRequest
 	Bytes loggable_user;  /* see clav_login_loggable_user() */
 	uint64_t cred_rev; /* ADMIT, OUTCOME: see clav_login_password_revision() */
 	uint64_t digest;   /* OUTCOME: see clav_login_digest() */
+	/* clock_realtime_ms() at the zero of CLOCK_BOOTTIME; 0: not known */
+	uint64_t clock_origin_ms;
 } ModuleRequest;
 
 /*

@@ -225,11 +225,14 @@ module_send_for(const LoginQueueEntry *client, ModuleUse *use,
 				const ModuleRequest *request, ModuleResponseFn done, void *arg)
 {
 	WaitingRequest *waiting = xcalloc(1, sizeof(*waiting));
+	ModuleRequest timed = *request;
 
+	timed.clock_origin_ms =
+		(uint64_t) (clock_realtime_ms() - clock_ms(CLOCK_BOOTTIME));
 	waiting->client = *client;
 	waiting->call = request->call;
 	buf_init(&waiting->text, NULL);
-	module_request_encode(request, &waiting->text);
+	module_request_encode(&timed, &waiting->text);
 	waiting->since_ms = clock_monotonic_ms();
 	waiting->done = done;
 	waiting->arg = arg;
