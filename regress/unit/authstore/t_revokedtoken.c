@@ -350,7 +350,8 @@ test_memory_limit(void **state)
 		identity.kind = IDENTITY_MODULE;
 		if (!revokedtoken_has_room(change.draft, &identity, max_bytes))
 		{
-			assert_true(is_full);
+			/* only the user "0" has earlier logouts */
+			assert_true(is_full || strcmp(user, "0") == 0);
 			nrefused++;
 			continue;
 		}
@@ -380,6 +381,29 @@ test_memory_limit(void **state)
 	}
 }
 
+/* One user's opaque tokens leave room for the first logouts of other users. */
+static void
+test_largest_user_is_refused_first(void **state)
+{
+	const uint64_t max_bytes = 100000;
+	Identity identity;
+	uint32_t i = 0;
+
+	change.draft->format = DATA_FORMAT_NEWEST;
+	for (;; i++)
+	{
+		identity = token("greedy", TOKEN_UNORDERED, i);
+		identity.kind = IDENTITY_MODULE;
+		if (!revokedtoken_has_room(change.draft, &identity, max_bytes))
+			break;
+		assert_int_equal(revokedtoken_log_out(&change, &identity), ERR_NONE);
+	}
+	assert_in_range(change.draft->logout_bytes, max_bytes / 4, max_bytes / 2);
+	identity = token("modest", TOKEN_BY_REVISION, i);
+	identity.kind = IDENTITY_MODULE;
+	assert_true(revokedtoken_has_room(change.draft, &identity, max_bytes));
+}
+
 int
 main(void)
 {
@@ -390,6 +414,7 @@ main(void)
 		WITH_STORE(test_opaque_tokens_stop_only_their_user),
 		WITH_STORE(test_horizon_follows_the_name),
 		WITH_STORE(test_memory_limit),
+		WITH_STORE(test_largest_user_is_refused_first),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);

@@ -172,21 +172,31 @@ revokedtoken_log_out(const SimpleTokenChange *change, const Identity *identity)
  * Modules can supply any number of names, so the limits of single users do not
  * bound the list.  Two kinds of logouts are safe however large it is: those
  * that replace an older one, and the few of each user whom an administrator has
- * created.
+ * created.  Otherwise more bytes must be free than the user's logouts take, so
+ * that the users with the most are refused first and leave room for the others.
  */
 bool
 revokedtoken_has_room(const StoreVersion *v, const Identity *identity,
 					  uint64_t max_bytes)
 {
-	if (v->logout_bytes < max_bytes || v->format < REVOKEDTOKEN_PER_USER_FORMAT)
-		return true;
-	/* apply stores nothing for these */
-	if (!identity_has_token(identity) ||
+	KeyBuffer key;
+	uint64_t nowned;
+	uint64_t bytes_each;
+
+	/* apply stores nothing for the last two */
+	if (v->format < REVOKEDTOKEN_PER_USER_FORMAT ||
+		!identity_has_token(identity) ||
 		identity->user.len > AUTH_MAX_NAME_BYTES)
 		return true;
-	if (count_logouts(v, identity) < REVOKEDTOKEN_KEPT)
-		return identity->kind == IDENTITY_TOKEN;
-	return identity->credential.order != TOKEN_UNORDERED;
+	nowned = count_logouts(v, identity);
+	if (nowned < REVOKEDTOKEN_KEPT ?
+			identity->kind == IDENTITY_TOKEN :
+			identity->credential.order != TOKEN_UNORDERED)
+		return true;
+	/* an estimate from above: a logout has two entries, one with the name */
+	bytes_each = 2 * (logout_bytes(owner_key(&key, ENTRY_BY_OWNER, identity)) +
+					  TOKEN_BYTES);
+	return v->logout_bytes + nowned * bytes_each < max_bytes;
 }
 
 /*
