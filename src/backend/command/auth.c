@@ -23,6 +23,7 @@
 #include "authstore/authstore.h"
 #include "authstore/permhistory.h"
 #include "command/command.h"
+#include "common/attribution.h"
 #include "pbbytes.h"
 #include "readpinned.h"
 #include "request/handler.h"
@@ -422,7 +423,7 @@ on_login_checked(Request *req, const AuthReply *reply)
  * A new password starts an epoch of the value keys, and each epoch costs all
  * readers a request for keys (doc/design/values.md).  Concurrent changes cannot
  * evade the count, because each invalidates the logins before it.  The period
- * extends into the future as well, since the members' clocks may differ.
+ * extends into the future as well, since a fast clock may have dated a record.
  */
 static bool
 has_changed_password_often(Bytes user)
@@ -430,7 +431,7 @@ has_changed_password_often(Bytes user)
 	const int64_t now_ms = clock_realtime_ms();
 	const uint32_t n = permhistory_count_own_passwords(
 		store_pin(), user, now_ms - OWN_PASSWORD_PERIOD_MS,
-		now_ms + OWN_PASSWORD_PERIOD_MS);
+		now_ms + ATTRIBUTION_MAX_SKEW_MS);
 
 	store_unpin();
 	return n >= OWN_PASSWORD_MAX_CHANGES;

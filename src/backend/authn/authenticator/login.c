@@ -1055,14 +1055,18 @@ tell_next_outcome(PasswordWork *work)
 	prepare_token(work);
 }
 
-/* The result for a module's outcome().  Only a guess is CLAV_REFUSED. */
+/*
+ * The result for a module's outcome().  Only a guess is CLAV_REFUSED.  An empty
+ * password is none, and would be a cheap way to fill a module's table.
+ */
 static ClavResult
 outcome_of(const PasswordWork *work)
 {
 	if (work->error == ERR_NONE)
 		return CLAV_OK;
 	return work->error == ERR_AUTH_FAILED && work->lockout.module.len == 0 &&
-				   work->credential == MODULE_CREDENTIAL_OTHER ?
+				   work->credential == MODULE_CREDENTIAL_OTHER &&
+				   work->secret.len > 0 ?
 			   CLAV_REFUSED :
 			   CLAV_UNAVAILABLE;
 }
