@@ -33,7 +33,7 @@ groups:
           runbook: runbooks.md#a-lost-quorum
 
       - alert: ClavigerNoLeader
-        expr: etcd_server_has_leader{job=~"claviger.*"} == 0
+        expr: etcd_server_has_leader{job=~"claviger.*"} == 0 unless claviger_member_set_aside == 1
         for: 1m
         labels: {severity: warning}
         annotations:
@@ -194,6 +194,14 @@ groups:
         annotations:
           summary: "{{ $labels.instance }} is set aside for lack of disk space or memory."
           runbook: monitoring.md#clavigermembersetaside
+
+      - alert: ClavigerMemberImpaired
+        expr: claviger_member_impaired == 1
+        for: 1m
+        labels: {severity: critical}
+        annotations:
+          summary: "{{ $labels.instance }} is sending its clients to the other members."
+          runbook: monitoring.md#clavigermemberimpaired
 
       - alert: ClavigerDiskLow
         expr: claviger_disk_free_bytes / claviger_disk_size_bytes < 0.1

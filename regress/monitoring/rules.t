@@ -52,6 +52,7 @@ CASES = [
     ('MemoryHigh', 'claviger_store_used_bytes 90', 'claviger_store_retired_bytes 0|6',
      'claviger_store_response_bytes 6', 'claviger_store_data_limit_bytes 100'),
     ('MemoryFull', 'claviger_store_full 1|0 1 0'),
+    ('MemberImpaired', 'claviger_member_impaired 1|0 1 0'),
     ('MemberSetAside', 'claviger_member_set_aside 1|0 1 0'),
     ('DiskLow', 'claviger_disk_free_bytes 9|11', 'claviger_disk_size_bytes 100'),
     ('DiskLow', 'claviger_disk_free_bytes 0', 'claviger_disk_size_bytes 100|0'),

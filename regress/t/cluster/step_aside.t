@@ -51,8 +51,8 @@ def full_follower(members):
     TAP.ok(watch.create(key=b'k/secret').created and gateway_status(full, user) == 200, 'the follower serves the user at first')
 
     filler = fill(full)
-    TAP.equal((volumes.write(leader, 500000, 5 * MIB), volumes.write(other, 500000, 5 * MIB), volumes.alarms(leader)),
-              (12, 12, []), "the other members accept writes while a follower's volume is full")
+    TAP.equal((volumes.write(leader, 100, 1), volumes.write(other, 100, 1), volumes.alarms(leader)),
+              (128, 128, []), "the other members accept writes while a follower's volume is full")
     TAP.ok(watch.ended(), 'the member that is set aside ends its watches')
     TAP.equal([(status, 'set aside' in body) for status, body in (claviger.page(full, path) for path in ('/readyz', '/health', '/livez'))],
               [(503, True), (503, True), (200, False)], 'the member that is set aside is live but not ready, and says why')
@@ -66,7 +66,7 @@ def full_follower(members):
     TAP.ok(claviger.wait_until(lambda: grpc.ChannelConnectivity.TRANSIENT_FAILURE in states) and grpc.ChannelConnectivity.READY not in states,
            'a gRPC channel to the member that is set aside does not become ready, so balancers skip it')
     channel.close()
-    TAP.like(claviger.run(os.path.join(claviger.BINDIR, 'clavsql'), '-D', full.data, '-c', 'SELECT 1')[1], 'closed the connection',
+    TAP.like(claviger.run(os.path.join(claviger.BINDIR, 'clavsql'), '-D', full.data, '-c', 'SELECT 1')[1], 'this member is set aside',
              'the console of the member that is set aside turns its clients away')
     TAP.like(volumes.error_of(leader.call, 'Maintenance/MoveLeader', targetID=full.id), 'bad leader transferee',
              'the leadership cannot be moved to a member that is set aside')
@@ -82,6 +82,13 @@ def full_follower(members):
     leader.start()
     TAP.ok(claviger.wait_until(lambda: is_set_aside(full) and not volumes.alarms(members.leader([leader, other])), 60)
            and volumes.write(other, 100, 1), 'the alarm ends by itself when the other members are a quorum again')
+
+    volumes.write(other, MIB, 40 * MIB)
+    follower = members.followers([leader, other])[0]
+    follower.kill9()
+    members.wait(lambda: 'no room for the log entries' in full.log_text(), 'the full member to give up')
+    TAP.ok(is_set_aside(full) and volumes.reserve(full) >= 24, 'a member that is needed but has missed too much keeps its reserve')
+    follower.start()
 
     os.unlink(filler)
     await_return(full)
@@ -121,6 +128,12 @@ def small_member(members):
     members.wait(lambda: is_set_aside(small), 'the small member to step aside')
     TAP.equal((written, 'does not fit into its memory' in small.log_text()), (40, True),
               'a leader with less memory than the others steps aside when the data outgrows it')
+    volumes.write(large, MIB, 30 * MIB)
+    follower = members.followers(members.others(small))[0]
+    follower.kill9()
+    TAP.ok(claviger.wait_until(lambda: 'no room for the log entries' in small.log_text(), 60),
+           'a small member that is needed does not load more than its memory holds')
+    follower.start()
     volumes.free_space(large)
     await_return(small)
     TAP.equal(len(members.hashes()), 1, 'the small member returns by itself when the data fits again')

@@ -93,13 +93,17 @@ def absent_voter():
         TAP.equal(volumes.count(absent.start()), volumes.count(leader), 'a voter without room for a snapshot catches up from the log')
 
 
+def churn(member, rounds, size):
+    """Make the log grow, but not the data."""
+    for _ in range(rounds):
+        volumes.write(member, MIB, size)
+        member.call('KV/Compact', 300, revision=member.call('KV/DeleteRange', **volumes.ALL).header.revision, physical=True)
+
+
 def lost_voter():
     with started(3, 400) as members:
         members.followers()[0].stop()
-        one = members.leader()
-        for _ in range(20):
-            volumes.write(one, MIB, 30 * MIB)
-            one.call('KV/Compact', 300, revision=one.call('KV/DeleteRange', **volumes.ALL).header.revision, physical=True)
+        churn(members.leader(), 20, 30 * MIB)
         TAP.ok(not any('is nearly full' in member.log_text() for member in members),
                'the log that is kept for an absent voter never makes the other members short of space')
 
@@ -114,6 +118,33 @@ def short_learner():
                       'a learner with a full volume neither stops the writes nor raises an alarm')
 
 
+def long_aside():
+    with started(3, 300) as members:
+        leader, full = members.leader(), members.followers()[0]
+        volumes.fill(full.data)
+        members.wait(lambda: volumes.is_set_aside(full), 'the member to step aside')
+        churn(leader, 40, 8 * MIB)
+        TAP.unlike(leader.log_text(), 'receiving log entries again|NOSPACE',
+                   'the log that is kept for a member that is set aside does not use up the room of the others')
+
+
+def snapshot_without_room():
+    with started(3, 600, '--snapshot-catchup-entries=10', '--checkpoint-interval=1s') as members:
+        leader, full = members.leader(), members.followers()[0]
+        filler = volumes.fill(full.data)
+        members.wait(lambda: volumes.is_set_aside(full), 'the member to step aside')
+        written = volumes.write(leader, MIB, 200 * MIB)
+        for _ in range(3):
+            leader.put('a', '1')
+            leader.call('Maintenance/Defragment', 300)
+        os.truncate(filler, os.path.getsize(filler) - 100 * MIB)
+        members.wait(lambda: 'no room for the log entries' in full.log_text(), 'the member to refuse the snapshot')
+        TAP.ok(volumes.is_set_aside(full) and 'fetching a snapshot' not in full.log_text(),
+               'a member that is no longer short remains set aside while the snapshot that it needs cannot fit')
+        os.unlink(filler)
+        TAP.equal(volumes.count(full.wait_ready()), written, 'that member fetches the snapshot once it fits')
+
+
 def needed_without_room():
     with started(3, 400) as members:
         leader, (full, other) = members.leader(), members.followers()
@@ -121,14 +152,14 @@ def needed_without_room():
         members.wait(lambda: volumes.is_set_aside(full), 'the member to step aside')
         written = volumes.write(leader, MIB, 60 * MIB)
         other.stop()
-        members.wait(lambda: 'receives the log again' in leader.log_text(), 'the leader to need the full member')
+        members.wait(lambda: 'no room for the log entries' in full.log_text(), 'the full member to give up')
         TAP.ok(volumes.error_of(leader.put, 'a', '1', timeout=20), 'a member that cannot store what it has missed gives no quorum')
         os.unlink(filler)
         full.wait_ready()
         TAP.equal(volumes.count(full), written, 'that member survives, and catches up once it has room')
 
 
-for case in (burst, burst_in_cluster, absent_voter, lost_voter, short_learner, needed_without_room):
+for case in (burst, burst_in_cluster, absent_voter, lost_voter, short_learner, long_aside, snapshot_without_room, needed_without_room):
     if re.search(os.environ.get('ONLY', ''), case.__name__):
         case()
 trial(1, DISK, 1024, 4200, 'quota')

@@ -19,9 +19,7 @@
 #define CASES 200000
 
 static const PlanMember healthy = {
-	.resources = {.disk = DISK_PLENTY,
-				  .memory_capacity = 600 * MIB,
-				  .tables_bytes = 100 * MIB},
+	.resources = {.disk = DISK_PLENTY, .memory_capacity = 600 * MIB},
 	.is_voter = true,
 	.is_connected = true,
 };
@@ -44,9 +42,9 @@ generate(PlanMember *members)
 		if (random() % 2)
 			m->resources.memory_capacity =
 				capacities[(size_t) random() % lengthof(capacities)] * MIB;
-		if (random() % 4 == 0)
-			m->resources.tables_bytes = (uint64_t) (random() % 300) * MIB;
 		m->resources.lacks_memory = random() % 3 == 0;
+		m->resources.can_defragment = random() % 4 == 0;
+		m->resources.is_exhausted = random() % 10 == 0;
 		if (m->resources.disk == DISK_UNKNOWN)
 			m->resources = (MemberResources) {0};
 	}
@@ -72,10 +70,12 @@ test_quorum_remains(void **state)
 		{
 			const bool is_short = m->resources.disk == DISK_SHORT;
 
-			assert_true(!m->is_aside || is_short || m->resources.lacks_memory);
+			assert_true(!m->is_aside || is_short || m->resources.lacks_memory ||
+						m->resources.is_exhausted);
 			assert_true(m->is_aside || m->is_voter || !is_short);
+			assert_true(m->is_aside || !m->resources.is_exhausted);
 			nvoters += m->is_voter;
-			naside += m->is_voter && m->is_aside;
+			naside += m->is_voter && m->is_aside && !m->resources.is_exhausted;
 			nworking +=
 				m->is_voter && m->is_connected && !m->is_aside && !is_short;
 		}
@@ -155,12 +155,12 @@ test_filling_together(void **state)
 
 	/* the other two have been defragmented */
 	members[1] = healthy;
-	members[0].resources.tables_bytes = 300 * MIB;
+	members[0].resources.can_defragment = true;
 	(void) asideplan_decide(members, 3, true);
 	assert_false(members[0].is_aside);
 
 	/* or their volumes have been enlarged */
-	members[0].resources.tables_bytes = 105 * MIB;
+	members[0].resources.can_defragment = false;
 	(void) asideplan_decide(members, 3, true);
 	assert_true(members[0].is_aside);
 }

@@ -48,8 +48,10 @@ test_later_release(void **state)
 	old_len = frame.len;
 	buf_put_u8(&frame, 3);
 	buf_put_u8(&frame, true);
-	for (uint64_t size = 10; size <= 30; size += 10)
-		buf_put_u64(&frame, size);
+	buf_put_u64(&frame, 10);
+	buf_put_u64(&frame, 20);
+	buf_put_u8(&frame, false);
+	buf_put_u8(&frame, true);
 	buf_put_u8(&frame, true);
 	buf_put_u8(&frame, 1);
 	buf_put_u64(&frame, 77);
@@ -62,7 +64,8 @@ test_later_release(void **state)
 	assert_int_equal(report.space.resources.disk, DISK_PLENTY);
 	assert_int_equal(report.space.resources.memory_capacity, 10);
 	assert_int_equal(report.space.resources.data_bytes, 20);
-	assert_int_equal(report.space.resources.tables_bytes, 30);
+	assert_false(report.space.resources.can_defragment);
+	assert_true(report.space.resources.is_exhausted);
 	assert_int_equal(report.space.naside, 1);
 	assert_int_equal(report.space.aside[0], 77);
 	assert_int_equal(report.quota_bytes, 88);

@@ -7,23 +7,17 @@
  * aside: they must all see the deletions that free them.
  *
  * The decision depends only on the reports, so a new leader repeats that of the
- * old one, and a member is taken back as soon as the cluster needs it.  See
- * doc/design/disk.md.
+ * old one, and a member is taken back as soon as the cluster needs it, unless
+ * it has found that it cannot catch up.  See doc/design/disk.md.
  */
 #include "server.h"
 
 /* this layer and below */
 #include "asideplan.h"
 
-/* equal data gives tables whose sizes differ by less than the sum of these */
-#define TABLES_NOISE_BYTES ((uint64_t) 4 * 1024 * 1024)
-#define TABLES_NOISE_PART 8
-
 static bool has_larger_quorum(const PlanMember *members, uint32_t n,
 							  const PlanMember *small);
 static bool has_roomy_quorum(const PlanMember *members, uint32_t n);
-static bool awaits_defragmentation(const PlanMember *members, uint32_t n,
-								   const PlanMember *member);
 static bool can_stand_in(const PlanMember *member);
 static bool is_quorum(const PlanMember *members, uint32_t n, uint32_t nvoters);
 
@@ -36,15 +30,16 @@ asideplan_decide(PlanMember *members, uint32_t n, bool has_alarm)
 
 	for (PlanMember *m = members; m < members + n; m++)
 		m->is_aside =
-			m->resources.lacks_memory && has_larger_quorum(members, n, m);
+			m->resources.is_exhausted ||
+			(m->resources.lacks_memory && has_larger_quorum(members, n, m));
 	can_spare_disk = has_roomy_quorum(members, n);
 	for (PlanMember *m = members; m < members + n; m++)
 	{
 		if (m->resources.disk != DISK_SHORT)
 			continue;
+		/* under the alarm, the operator expects to defragment every member */
 		if (!m->is_voter ||
-			(can_spare_disk &&
-			 !(has_alarm && awaits_defragmentation(members, n, m))))
+			(can_spare_disk && !(has_alarm && m->resources.can_defragment)))
 			m->is_aside = true;
 	}
 	return can_spare_disk;
@@ -87,33 +82,13 @@ has_roomy_quorum(const PlanMember *members, uint32_t n)
 	return is_quorum(members, n, count);
 }
 
-/*
- * Are this member's tables larger than those of another member?  Under the
- * alarm this means that the operator is defragmenting one member after the
- * other, and must still be able to reach this one.
- */
-static bool
-awaits_defragmentation(const PlanMember *members, uint32_t n,
-					   const PlanMember *member)
-{
-	for (const PlanMember *m = members; m < members + n; m++)
-	{
-		const uint64_t bytes = m->resources.tables_bytes;
-
-		if (can_stand_in(m) &&
-			size_less(member->resources.tables_bytes, bytes) >
-				bytes / TABLES_NOISE_PART + TABLES_NOISE_BYTES)
-			return true;
-	}
-	return false;
-}
-
 /* Is this a voter that is known to be able to store entries now? */
 static bool
 can_stand_in(const PlanMember *member)
 {
 	return member->is_voter && member->is_connected &&
-		   member->resources.disk > DISK_SHORT;
+		   member->resources.disk > DISK_SHORT &&
+		   !member->resources.is_exhausted;
 }
 
 /* Are so many voters a majority of the configuration? */

@@ -11,7 +11,7 @@
 /* The room on a member's tightest volume.  The numbers are sent to peers. */
 typedef enum DiskLevel
 {
-	DISK_UNKNOWN, /* no report, or that of a release before 2.0 */
+	DISK_UNKNOWN, /* no report, a release before 2.0, or a disk that hangs */
 	DISK_SHORT,	  /* the member must take no more data */
 	DISK_LOW,	  /* it will be short soon, if the data grows */
 	DISK_PLENTY
@@ -24,7 +24,8 @@ typedef struct MemberResources
 	bool lacks_memory;		  /* its data has reached its limit */
 	uint64_t memory_capacity; /* bytes of data; depends on its settings only */
 	uint64_t data_bytes;	  /* in its memory */
-	uint64_t tables_bytes;	  /* on its disk */
+	bool can_defragment; /* and that would end its shortage of disk space */
+	bool is_exhausted;	 /* it cannot store what it has missed */
 } MemberResources;
 
 typedef struct PlanMember
@@ -40,7 +41,8 @@ typedef struct PlanMember
  * NOSPACE is on.  Returns true if a voter that runs short of disk space can be
  * set aside, because a quorum has plenty.
  *
- * If a voter is set aside, the connected voters that are not form a quorum.
+ * If a voter that is not exhausted is set aside, the connected voters that are
+ * not set aside form a quorum.
  */
 extern bool asideplan_decide(PlanMember *members, uint32_t n, bool has_alarm);
 

@@ -35,6 +35,7 @@
 static DiskSpace space; /* as of this iteration */
 static bool is_short;
 static bool has_plenty;
+static bool will_step_aside; /* if it is short */
 static bool
 	has_backlog; /* of more entries than the volume should have to take */
 static int64_t changed_ms;
@@ -50,15 +51,16 @@ static bool has_alarm(uint64_t member_id);
 static void propose_alarm(uint64_t member_id, bool is_on);
 
 /*
- * Call this in each iteration.  The entries of a member that is still catching
- * up do not count, because their number says little about the volume.
+ * Call this in each iteration.  The entries that a member replays at its
+ * start do not count, because their number says little about the volume.
  */
 void
 diskalarm_measure(uint64_t unapplied_bytes)
 {
 	bool lacks_room;
 
-	if (!atomic_load(&raftstatus_get()->is_ready))
+	if (!atomic_load(&raftstatus_get()->is_ready) &&
+		!atomic_load(&raftstatus_get()->is_set_aside))
 		unapplied_bytes = 0;
 	space = diskspace_get(unapplied_bytes);
 	lacks_room = !has_room(space.available_bytes);
@@ -85,6 +87,7 @@ diskalarm_work(bool can_be_spared)
 {
 	const RaftStatus *status = raftstatus_get();
 
+	will_step_aside = can_be_spared;
 	if (likely(!is_short && !owns_alarm) || consensus->leader_id == 0 ||
 		consensus->is_stopping || !atomic_load(&status->is_ready))
 		return;
@@ -112,16 +115,34 @@ diskalarm_clear(uint64_t member_id)
 /*
  * The bytes of entries that log and tables can take now without much of the
  * reserve.  The lower limit lets a member with a completely full volume catch
- * up with a quiet cluster.
+ * up with a quiet cluster, as long as half of the reserve is left.
  */
 uint64_t
 diskalarm_entry_budget(void)
 {
-	const uint64_t spare =
-		size_less(space.available_bytes, space.recovery_bytes);
+	const uint64_t budget =
+		size_less(space.available_bytes,
+				  space.recovery_bytes + space.backlog_bytes) /
+		(1 + diskspace_tables_bytes(1));
 
-	return size_max(spare / (1 + diskspace_tables_bytes(1)),
-					MIN_ENTRY_BUDGET_BYTES);
+	return space.available_bytes < space.recovery_bytes / 2 ?
+			   0 :
+			   size_max(budget, MIN_ENTRY_BUDGET_BYTES);
+}
+
+/*
+ * Should the member try to write new tables for so much data?  While it is
+ * short, they must surely leave most of the reserve.  Otherwise a chance is
+ * enough, because a member that does not catch up is useless.
+ */
+bool
+diskalarm_can_take_snapshot(uint64_t data_bytes)
+{
+	if (is_short && space.has_tables)
+		return diskspace_tables_bytes(data_bytes) +
+				   space.recovery_bytes / 4 * 3 <=
+			   space.available_bytes;
+	return data_bytes <= space.tables_available_bytes;
 }
 
 /* What this member reports to the others. */
@@ -140,8 +161,10 @@ diskalarm_would_have_room(uint64_t freed_bytes, uint64_t data_bytes)
 {
 	const uint64_t written = diskspace_tables_bytes(data_bytes);
 
-	return written <= space.available_bytes &&
-		   has_room(space.available_bytes - written + freed_bytes);
+	return written <= space.tables_available_bytes &&
+		   has_room(space.has_tables ?
+						space.available_bytes - written + freed_bytes :
+						space.available_bytes);
 }
 
 /* Does this member refuse new data for lack of disk space? */
@@ -155,7 +178,8 @@ diskalarm_is_short(void)
  * Refuse what the alarm would refuse, without waiting for it to be applied.  A
  * large entry fills every member's log even if it stores nothing, so it needs
  * the role root while any member may be short.  The limit falls during a
- * backlog.
+ * backlog.  A member that is about to step aside lets its client try another
+ * one.
  */
 ErrCode
 diskalarm_admit(const LogOp *op, size_t entry_bytes)
@@ -167,7 +191,7 @@ diskalarm_admit(const LogOp *op, size_t entry_bytes)
 	bool is_refused;
 
 	if (unlikely(is_short) && logop_cost(op) > 0)
-		return ERR_DISK_FULL;
+		return will_step_aside ? ERR_STOPPING : ERR_DISK_FULL;
 	if (entry_bytes <= max_bytes + identity->roles.len + identity->policy.len)
 		return ERR_NONE;
 	v = store_pin();
@@ -211,7 +235,7 @@ report_change(void)
 	if (is_short)
 		elog_write(
 			LOG_LEVEL_WARNING, detail,
-			"Free up space on the volume, or delete keys, compact and defragment.  If the volume is too small for the reserve, set disk_reserve to false.",
+			"Free up space on the volume, or enlarge it.  If the volume is too small for the reserve, set disk_reserve to false.",
 			"the volume of \"%s\" is nearly full", space.dir);
 	else
 		elog_write(
@@ -240,8 +264,9 @@ keep_alarm_on(void)
 	{
 		next_proposal_ms = clock_coarse_ms() + guc_election_timeout;
 		elog_write(
-			LOG_LEVEL_WARNING, NULL,
-			"Make room on the volume.  If the alarm then remains active, run \"etcdctl alarm disarm\".",
+			LOG_LEVEL_WARNING,
+			"There is no quorum of other members that are connected and have plenty of space.",
+			"Make room on the volume, or delete keys, compact and defragment.  If the alarm then remains active, run \"etcdctl alarm disarm\".",
 			"raising alarm NOSPACE: the cluster cannot continue without this member");
 		propose_alarm(consensus->own_id, true);
 	}

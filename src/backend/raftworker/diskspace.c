@@ -71,7 +71,8 @@ static _Atomic uint64_t pending_budget = UNLIMITED_BYTES;
 
 /* protected by lock */
 static pthread_mutex_t lock = PTHREAD_MUTEX_INITIALIZER;
-static DiskSpace latest = {.available_bytes = UNLIMITED_BYTES};
+static DiskSpace latest = {.available_bytes = UNLIMITED_BYTES,
+						   .tables_available_bytes = UNLIMITED_BYTES};
 
 static void measure_volumes(void);
 static DiskSpace measure_volume(const char *dir, uint64_t recovery_bytes,
@@ -192,17 +193,15 @@ diskspace_tables_bytes(uint64_t data_bytes)
 /*
  * May the raft log exceed its share for the sake of another member?  Only while
  * this member is a margin away from a shortage, so that one member's absence
- * does not lead to NOSPACE.  A member that stands in for one that is set aside
- * has to keep plenty of room.  Any thread.
+ * does not lead to NOSPACE.  Any thread.
  */
 bool
-diskspace_can_keep_log(bool stands_in)
+diskspace_can_keep_log(void)
 {
 	const DiskSpace space = diskspace_get(0);
 
-	return space.available_bytes >= diskspace_needed(&space) +
-										space.margin_bytes +
-										(stands_in ? space.plenty_bytes : 0);
+	return space.available_bytes >=
+		   diskspace_needed(&space) + space.margin_bytes;
 }
 
 /* The work of diskspace_measure().  measure_lock held. */
@@ -227,6 +226,8 @@ measure_volumes(void)
 	if (log.available_bytes + diskspace_needed(&tables) <
 		tables.available_bytes + diskspace_needed(&log))
 		tightest = log;
+	tightest.has_tables = tightest.dir == tables.dir;
+	tightest.tables_available_bytes = tables.available_bytes;
 	room = size_less(tightest.available_bytes, diskspace_needed(&tightest));
 	pending_budget = size_max(room / GROWTH_FACTOR / PENDING_SHARE, MIB);
 	log_budget = log.available_bytes / RAFT_LOG_SHARE;

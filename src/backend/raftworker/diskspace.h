@@ -23,6 +23,9 @@ typedef struct DiskSpace
 	uint64_t margin_bytes;	  /* for writes until the alarm is on */
 	uint64_t
 		plenty_bytes; /* beyond its needs, to stand in for another member */
+
+	bool has_tables; /* false: it is a volume for the log alone */
+	uint64_t tables_available_bytes; /* on the volume that has them */
 } DiskSpace;
 
 extern void diskspace_init(const char *tables_dir, const char *log_dir);
@@ -35,7 +38,7 @@ extern uint64_t diskspace_needed(const DiskSpace *space);
 extern uint64_t diskspace_pending_budget(void);
 extern uint64_t diskspace_log_budget(void);
 extern uint64_t diskspace_tables_bytes(uint64_t data_bytes);
-extern bool diskspace_can_keep_log(bool stands_in);
+extern bool diskspace_can_keep_log(void);
 
 /* Thread: consensus. */
 extern void diskalarm_measure(uint64_t unapplied_bytes);
@@ -43,6 +46,7 @@ extern void diskalarm_work(bool can_be_spared);
 extern bool diskalarm_clear(uint64_t member_id);
 extern DiskLevel diskalarm_level(void);
 extern uint64_t diskalarm_entry_budget(void);
+extern bool diskalarm_can_take_snapshot(uint64_t data_bytes);
 extern bool diskalarm_would_have_room(uint64_t freed_bytes,
 									  uint64_t data_bytes);
 extern bool diskalarm_is_short(void);

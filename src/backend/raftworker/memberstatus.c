@@ -168,6 +168,8 @@ memberstatus_set_space(const SpaceReport *space)
 
 	if (space->resources.disk != old->resources.disk ||
 		space->resources.lacks_memory != old->resources.lacks_memory ||
+		space->resources.can_defragment != old->resources.can_defragment ||
+		space->resources.is_exhausted != old->resources.is_exhausted ||
 		space->can_spare_disk != old->can_spare_disk ||
 		space->naside != old->naside ||
 		memcmp(space->aside, old->aside, space->naside * sizeof(uint64_t)) != 0)
@@ -265,6 +267,7 @@ show_member(MemberStatus *status)
 	uint64_t id = atomic_load(&status->id);
 	Peer *peer = find_peer(id);
 	const MemberReport *report = id == consensus->own_id ? &own : &none;
+	const SpaceReport *space = memberstatus_space(id, NULL);
 	MemberPolicyParts parts = 0;
 
 	if (id == 0)
@@ -282,6 +285,9 @@ show_member(MemberStatus *status)
 							  memory_order_relaxed);
 	atomic_store(&status->policy_difference, parts);
 	atomic_store(&status->encryption, report->encryption);
+	atomic_store(&status->is_short,
+				 space != NULL && (space->resources.disk == DISK_SHORT ||
+								   space->resources.lacks_memory));
 	atomic_store(&status->newest_format, report->newest_format);
 }
 

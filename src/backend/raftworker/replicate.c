@@ -147,7 +147,7 @@ replicate_entries_to_keep(uint64_t index)
 	keep = size_max(wanted, (uint64_t) guc_snapshot_catchup_entries);
 	if (first > 0)
 		keep = size_min(keep, index - first + 1);
-	if (wanted > keep && diskspace_can_keep_log(nwithheld > 0))
+	if (wanted > keep && diskspace_can_keep_log())
 		keep = wanted;
 	return (uint32_t) size_min(keep, UINT32_MAX);
 }
@@ -190,9 +190,11 @@ entries_wanted_by(const EngineMember *member, uint64_t index,
 
 	if (member->id == consensus->own_id)
 		return 0;
-	if (peer_state(member->id) == PEER_CONNECTED && match > old_index)
+	if (peer_state(member->id) == PEER_CONNECTED && match > old_index &&
+		!replicate_is_withheld(member->id))
 		return size_less(index + 1, match);
-	if (member->role != MEMBER_VOTER || status == NULL)
+	/* the others need their room to stand in for a member that is short */
+	if (member->role != MEMBER_VOTER || status == NULL || status->is_short)
 		return 0;
 	/* as the leader has reported it; a new leader does not know it */
 	match = atomic_load(&status->match_index);

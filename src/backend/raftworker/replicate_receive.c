@@ -19,7 +19,6 @@
 
 /* this layer and below */
 #include "common/logop.h"
-#include "diskspace.h"
 #include "membercall.h"
 #include "peerprobe.h"
 #include "raftworker/corrupt/corrupt_check.h"
@@ -34,11 +33,9 @@
 /* the turns of four voters, and the election (raft/engine_failover.c) */
 #define EARLY_ELECTION_HEARTBEATS 3
 
-static uint64_t paused;			/* the member that is not read; 0: none */
-static MemContext *scratch;		/* of the message that has come */
-static uint64_t appended_bytes; /* see has_used_disk_budget() */
+static uint64_t paused;		/* the member that is not read; 0: none */
+static MemContext *scratch; /* of the message that has come */
 
-static bool has_used_disk_budget(void);
 static bool on_frame(uint64_t from, PeerFrameKind kind, Bytes frame);
 static void on_connected(uint64_t id);
 static void on_unreachable(uint64_t id);
@@ -66,12 +63,10 @@ replicate_init(void)
 void
 replicate_pause_if_behind(void)
 {
-	const bool is_disk_full = has_used_disk_budget();
 	uint64_t id = 0;
 
 	if (consensus->role == ENGINE_FOLLOWER &&
-		(is_disk_full ||
-		 logthread_queued_bytes() + applythread_load().bytes > FOLLOWER_BYTES))
+		logthread_queued_bytes() + applythread_load().bytes > FOLLOWER_BYTES)
 		id = consensus->leader_id != 0 ? consensus->leader_id : paused;
 	if (id != paused)
 		peer_pause(id);
@@ -84,32 +79,13 @@ replicate_is_paused(void)
 	return paused != 0;
 }
 
-/*
- * A member that was set aside gets all that it has missed when the cluster
- * needs it, which may be more than its volume can take.  Measurements come too
- * late for such a burst, so the member counts the bytes until its shortage
- * ends.
- */
-static bool
-has_used_disk_budget(void)
-{
-	static uint64_t budget;
-
-	if (likely(!diskalarm_is_short()) ||
-		!atomic_load(&raftstatus_get()->is_set_aside))
-		appended_bytes = 0;
-	if (appended_bytes == 0)
-		budget = diskalarm_entry_budget();
-	return appended_bytes > budget;
-}
-
 static bool
 on_frame(uint64_t from, PeerFrameKind kind, Bytes frame)
 {
 	switch (kind)
 	{
 		case PEER_FRAME_RAFT:
-			return stepaside_is_fetching() || take_message(from, frame);
+			return take_message(from, frame);
 		case PEER_FRAME_PROGRESS:
 			return confchange_take_progress(from, frame);
 		case PEER_FRAME_MATCH:
@@ -176,8 +152,8 @@ take_message(uint64_t from, Bytes frame)
 	if (engine_message_decode(frame, &m, scratch) && m.from == from &&
 		(m.kind != MESSAGE_FORWARD || commands_are_valid(&m)))
 	{
-		if (m.kind == MESSAGE_APPEND && m.append.nentries > 0)
-			appended_bytes += frame.len;
+		if (!stepaside_admits(&m, frame.len))
+			return true;
 		/* the follower repeats what it does not find in the log */
 		if (m.kind == MESSAGE_FORWARD && overload_is_full())
 			return true;

@@ -37,10 +37,12 @@
 #include "diskspace.h"
 #include "memberreport.h"
 #include "raftworker/snapshot_transfer.h"
+#include "raftworker/transport/peer.h"
 #include "raftworker/worker_internal.h"
 #include "state/alarm/alarm.h"
 #include "state/membership/member.h"
 #include "storage/bdb/persist.h"
+#include "storage/ipc/control.h"
 #include "storage/ipc/raftstatus.h"
 
 /* a lost connection or a lack of memory is noticed after this time */
@@ -49,28 +51,44 @@
 #define RETRY_TIMEOUTS 2
 /* and before a fetch, which limits the cost of fetches that fail */
 #define FETCH_TIMEOUTS 5
+/* a small member that is needed may exceed its capacity by one part in so many
+ */
+#define MEMORY_BUDGET_PART 8
 
 static struct
 {
 	int64_t next_decision_ms;
 	EngineRole role; /* at the last decision */
+	DiskLevel level; /* likewise */
 	SpaceReport own;
 	int64_t next_hand_over_ms;
 	int64_t next_disarm_ms;
 
-	/* while the leader names this member */
-	int64_t aside_since_ms; /* 0: it does not */
-	bool has_defragmented;
+	int64_t aside_since_ms; /* 0: the leader does not name this member */
 	bool is_fetching;
+	uint64_t
+		defragmentation; /* its sequence number; 0: none in this shortage */
+
+	/* see stepaside_admits() */
+	uint64_t taken_bytes;
+	uint64_t disk_budget;
+	bool has_used_budget;
+	uint64_t offered_by; /* the member whose snapshot does not fit; 0: none */
 } me;
 
+static bool is_catching_up_in_need(void);
+static bool is_exhausted(void);
+static bool snapshot_fits(uint64_t id);
+static bool is_too_small_for(uint64_t id);
+static bool is_smaller_than(uint64_t id);
 static MemberResources own_resources(void);
 static void decide(void);
 static void log_changes(const SpaceReport *from, const SpaceReport *to);
 static void lead(void);
 static uint64_t find_naming_leader(void);
 static void step_aside(void);
-static void free_own_space(uint64_t leader_id);
+static void defragment_if_useful(void);
+static void fetch_if_useful(uint64_t leader_id);
 static bool is_named(const SpaceReport *report, uint64_t id);
 
 /*
@@ -87,14 +105,25 @@ stepaside_work(void)
 	if (stepaside_is_aside())
 		consensus_stop_serving();
 	if (!has_news && me.role == consensus->role &&
-		me.own.resources.disk == diskalarm_level() &&
+		me.level == diskalarm_level() &&
 		clock_coarse_ms() < me.next_decision_ms)
 		return;
 	me.next_decision_ms = clock_coarse_ms() + DECIDE_INTERVAL_MS;
 	me.role = consensus->role;
+	me.level = diskalarm_level();
+	if (!is_catching_up_in_need())
+	{
+		me.taken_bytes = 0;
+		me.has_used_budget = false;
+	}
+	/* only a connected member reports how its data changes */
+	if (me.offered_by != 0 && (peer_state(me.offered_by) != PEER_CONNECTED ||
+							   snapshot_fits(me.offered_by)))
+		me.offered_by = 0;
 	decide();
 	if (consensus->is_stopping || me.is_fetching)
 		return;
+	defragment_if_useful();
 	if (consensus->role == ENGINE_LEADER)
 		lead();
 	if ((leader_id = find_naming_leader()) == 0)
@@ -104,7 +133,7 @@ stepaside_work(void)
 	}
 	if (me.aside_since_ms == 0)
 		step_aside();
-	free_own_space(leader_id);
+	fetch_if_useful(leader_id);
 }
 
 /* Must this member wait before it catches up and serves clients? */
@@ -115,13 +144,40 @@ stepaside_is_aside(void)
 }
 
 /*
- * While this member fetches a snapshot that raft has not asked for, its node
- * must get no messages: the log has to reach back to that snapshot.
+ * May the node have this message from a peer, whose frame has so many bytes?
+ *
+ * A member that lacks resources and is catching up may have missed more than it
+ * can store.  Measurements come too late for such a burst, so the member counts
+ * the bytes.  Beyond its budget it is exhausted, and so is any member that is
+ * offered a snapshot for which it has no room.  The leader then sets it aside
+ * even if that leaves no quorum.  The member thus keeps its reserve, and can
+ * restart.
  */
 bool
-stepaside_is_fetching(void)
+stepaside_admits(const EngineMessage *m, size_t bytes)
 {
-	return me.is_fetching;
+	const bool has_entries =
+		m->kind == MESSAGE_APPEND && m->append.nentries > 0;
+
+	/* the log has to reach back to a snapshot that raft has not asked for */
+	if (unlikely(me.is_fetching))
+		return false;
+	if (unlikely(m->kind == MESSAGE_SNAPSHOT))
+	{
+		me.offered_by = snapshot_fits(m->from) ? 0 : m->from;
+		return !is_exhausted();
+	}
+	if (likely(!has_entries || !is_catching_up_in_need()))
+		return true;
+	if (me.taken_bytes == 0)
+		me.disk_budget = diskalarm_entry_budget();
+	me.has_used_budget |=
+		(diskalarm_is_short() && me.taken_bytes > me.disk_budget) ||
+		(me.own.resources.lacks_memory && is_smaller_than(m->from) &&
+		 me.taken_bytes > mempressure_capacity() / MEMORY_BUDGET_PART);
+	if (!me.has_used_budget)
+		me.taken_bytes += bytes;
+	return !me.has_used_budget;
 }
 
 /*
@@ -136,21 +192,79 @@ stepaside_can_spare_disk(void)
 	return leader != NULL && leader->can_spare_disk;
 }
 
+/* Is this member short of disk space or memory, and not yet ready? */
+static bool
+is_catching_up_in_need(void)
+{
+	return (diskalarm_is_short() || me.own.resources.lacks_memory) &&
+		   !atomic_load(&raftstatus_get()->is_ready);
+}
+
+/* Has this member found that it cannot store what it has missed? */
+static bool
+is_exhausted(void)
+{
+	return me.has_used_budget || me.offered_by != 0;
+}
+
+/* Has this member room for another one's snapshot?  True if its size is
+ * unknown. */
+static bool
+snapshot_fits(uint64_t id)
+{
+	const SpaceReport *report = memberstatus_space(id, NULL);
+	const uint64_t data_bytes =
+		report != NULL ? report->resources.data_bytes : 0;
+
+	return data_bytes == 0 ||
+		   (diskalarm_can_take_snapshot(data_bytes) && !is_too_small_for(id));
+}
+
+/* Does a larger member hold more data than fits into this one's memory? */
+static bool
+is_too_small_for(uint64_t id)
+{
+	return is_smaller_than(id) &&
+		   memberstatus_space(id, NULL)->resources.data_bytes >
+			   mempressure_capacity();
+}
+
+/* Has this member clearly less memory than another one?  Equals can hold the
+ * same. */
+static bool
+is_smaller_than(uint64_t id)
+{
+	const SpaceReport *report = memberstatus_space(id, NULL);
+
+	return report != NULL &&
+		   asideplan_fits_memory(&report->resources, mempressure_capacity());
+}
+
 /* This member's part of the reports. */
 static MemberResources
 own_resources(void)
 {
 	const RaftStatus *status = raftstatus_get();
 	const uint64_t data_bytes = mempressure_data_bytes();
+	const uint64_t reclaimable = atomic_load(&status->reclaimable_bytes);
+	/* a member whose disk hangs cannot stand in for another one */
+	const bool is_stalled = control_stalled_process(PROBE_LIVENESS) != NULL &&
+							!control_reports()->auxiliary_is_down;
 
 	return (MemberResources) {
-		.disk = diskalarm_level(),
+		.disk = is_stalled && !diskalarm_is_short() ? DISK_UNKNOWN :
+													  diskalarm_level(),
 		.lacks_memory =
 			data_bytes > 0 &&
 			data_bytes >= atomic_load(&status->store_data_limit_bytes),
 		.memory_capacity = mempressure_capacity(),
 		.data_bytes = data_bytes,
-		.tables_bytes = atomic_load(&status->db_size_bytes),
+		.can_defragment =
+			diskalarm_is_short() && reclaimable > 0 &&
+			diskalarm_would_have_room(reclaimable, 0) &&
+			(me.defragmentation == 0 ||
+			 me.defragmentation > atomic_load(&status->defragmented)),
+		.is_exhausted = is_exhausted(),
 	};
 }
 
@@ -211,11 +325,11 @@ log_changes(const SpaceReport *from, const SpaceReport *to)
 		if (is_named(to, id))
 			elog_write(
 				LOG_LEVEL_WARNING,
-				"The cluster continues without it, and tolerates one failure less.",
+				"The cluster continues without it, and can tolerate one fewer failure.",
 				"See the log of that member.",
 				"member %s is set aside: it lacks disk space or memory", label);
 		else
-			elog_info("member %s receives the log again", label);
+			elog_info("member %s is receiving log entries again", label);
 	}
 }
 
@@ -279,56 +393,68 @@ static void
 step_aside(void)
 {
 	RaftStatus *status = raftstatus_get();
+	const char *detail =
+		is_exhausted() ?
+			"It has no room for the log entries that it has missed." :
+			"The other members continue without this one.";
 
 	me.aside_since_ms = clock_coarse_ms();
-	me.has_defragmented = false;
 	atomic_store(&status->is_set_aside, true);
 	consensus_stop_serving();
 	(void) kill(getppid(), SIGCHLD);
-	if (me.own.resources.lacks_memory)
+	if (me.own.resources.lacks_memory ||
+		(me.offered_by != 0 && is_too_small_for(me.offered_by)))
 		elog_write(
-			LOG_LEVEL_ERROR,
-			"The other members have more memory, and continue without this one.",
+			LOG_LEVEL_ERROR, detail,
 			"Restart this member with as much memory as the others have.  It also returns by itself if the data shrinks.",
 			"this member is set aside and serves no clients: the data does not fit into its memory");
 	else
 		elog_write(
-			LOG_LEVEL_ERROR, "The other members continue without this one.",
+			LOG_LEVEL_ERROR, detail,
 			"Free up space on the volume, or enlarge it.  The member then returns by itself.",
-			"this member is set aside and serves no clients: its volume is nearly full");
+			"this member is set aside and serves no clients: its volume has too little free space");
 }
 
 /*
- * No operator can reach this member, and it sees no deletions.  So it
- * defragments its tables, or replaces them with the leader's smaller state, if
- * that ends its shortage.  With many small keys the limit on data lies below
- * the capacity, so the data must also have shrunk, or the fetches would never
- * end.
+ * Defragment once in a shortage if that would end it, and if the member is or
+ * would otherwise be set aside, where no operator can reach it.
  */
 static void
-free_own_space(uint64_t leader_id)
+defragment_if_useful(void)
+{
+	if (!diskalarm_is_short())
+		me.defragmentation = 0;
+	else if (me.defragmentation == 0 && me.own.resources.can_defragment &&
+			 (stepaside_is_aside() || stepaside_can_spare_disk()))
+	{
+		elog_info("defragmenting the tables to make room");
+		me.defragmentation = persist_defragment();
+	}
+}
+
+/*
+ * This member sees no deletions, so it fetches the leader's state if that has
+ * become small enough to end its shortage.  With many small keys the limit on
+ * data lies below the capacity, so the data must also have shrunk, or the
+ * fetches would never end.
+ */
+static void
+fetch_if_useful(uint64_t leader_id)
 {
 	const uint64_t data_bytes =
 		memberstatus_space(leader_id, NULL)->resources.data_bytes;
 	const MemberResources *own = &me.own.resources;
-	const uint64_t reclaimable =
-		atomic_load(&raftstatus_get()->reclaimable_bytes);
 
-	Assert(me.aside_since_ms != 0);
-	if (own->disk == DISK_SHORT && !me.has_defragmented && reclaimable > 0 &&
-		diskalarm_would_have_room(reclaimable, 0))
-	{
-		elog_info("defragmenting the tables to make room");
-		me.has_defragmented = true;
-		(void) persist_defragment();
-	}
+	Assert(stepaside_is_aside());
 	me.is_fetching =
 		clock_coarse_ms() >=
 			me.aside_since_ms + FETCH_TIMEOUTS * guc_election_timeout &&
+		!own->can_defragment &&
 		(own->lacks_memory ? data_bytes < own->data_bytes / 6 * 5 :
 							 own->disk == DISK_SHORT) &&
 		asideplan_fits_memory(own, data_bytes) &&
-		diskalarm_would_have_room(own->tables_bytes, data_bytes);
+		diskalarm_would_have_room(atomic_load(&raftstatus_get()->db_size_bytes),
+								  data_bytes);
 	if (me.is_fetching)
 		snapshot_receive_start(leader_id, consensus->commit_index);
 }

@@ -576,16 +576,16 @@ sniff_protocol(ListenerUse use)
 }
 
 /*
- * A member that is not ready speaks only HTTP/1, for probes and metrics;
- * dispatch refuses the gateway's calls.  A gRPC client that got HTTP/2 from it
- * would keep sending a share of its calls here, and a console would read an old
- * store.
+ * A member that is not ready speaks HTTP/1, for probes and metrics; dispatch
+ * refuses the gateway's calls.  A console session sends its own refusal.  A
+ * gRPC client that got HTTP/2 would keep sending a share of its calls here, and
+ * the web console would read an old store.
  */
 static bool
 may_serve(ListenerUse use, SessionProtocol protocol)
 {
 	return atomic_load(&raftstatus_get()->is_ready) ||
-		   (protocol == PROTOCOL_HTTP1 && !listen_is_console(use));
+		   (protocol != PROTOCOL_HTTP2 && use != LISTENER_FOR_WEB);
 }
 
 /* From here on the connection has a protocol. */

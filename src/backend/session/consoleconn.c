@@ -21,6 +21,7 @@
 #include "session/consoleconn.h"
 #include "storage/ipc/control.h"
 #include "storage/ipc/mailbox.h"
+#include "storage/ipc/raftstatus.h"
 
 /* how long the process of a CancelRequest waits for the admin worker */
 #define CANCEL_MS 1000
@@ -48,6 +49,7 @@ consoleconn_make(const Conn *conn, const BackendStart *start, Bytes user)
 		.lacks_certificate =
 			is_clear && tls_context_checks_clients(start->tls) &&
 			!handshake_start(control_own_slot())->may_lack_certificate,
+		.is_set_aside = !atomic_load(&raftstatus_get()->is_ready),
 		.pid = getpid(),
 		.cancel_key = make_cancel_key(),
 		.claim_slot = consoleconn_claim_slot,

@@ -213,7 +213,7 @@ extern void memberstatus_set_space(const struct SpaceReport *space);
 
 extern void stepaside_work(void);
 extern bool stepaside_is_aside(void);
-extern bool stepaside_is_fetching(void);
+extern bool stepaside_admits(const EngineMessage *m, size_t bytes);
 extern bool stepaside_can_spare_disk(void);
 
 /* ---- clockcheck.c.  Thread: consensus. ---- */

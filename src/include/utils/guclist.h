@@ -99,7 +99,7 @@ GUC_BOOL(encrypt_snapshots, true, GUC_RELOAD, "Whether an encrypted member also 
 
 GUC_GROUP("Log and tables")
 GUC_INT(raft_log_segment_bytes, 16777216, 1048576, 1073741824, "bytes", GUC_START, "Size of a raft log segment.")
-GUC_BOOL(disk_reserve, true, GUC_START, "Reserve disk space for recovering from a full volume, and raise NOSPACE when the volume is nearly full. If this is off, the member stops when its volume is full.")
+GUC_BOOL(disk_reserve, true, GUC_START, "Reserve disk space for recovering from a full volume, and step aside or raise NOSPACE when the volume is nearly full. If this is off, the member stops when its volume is full.")
 GUC_INT(checkpoint_bytes, 67108864, 1048576, INT64_MAX, "bytes", GUC_START, "Amount of data written to the tables that triggers a checkpoint.")
 GUC_INT(checkpoint_interval, 30000, 100, 3600000, "ms", GUC_START, "Maximum time between checkpoints.")
 GUC_INT(max_leases_per_user, 0, 0, INT32_MAX, "", GUC_RELOAD, "Maximum number of leases for each user without the role root; 0 means one lease per 8 KiB of quota, up to one million.")

@@ -120,6 +120,7 @@ static bool step_startup(PgSession *session);
 static void begin_startup(PgSession *session, const PgStartup *startup);
 static void begin_session(PgSession *session, const PgStartup *startup);
 static void refuse_clear(PgSession *session);
+static void refuse_set_aside(PgSession *session);
 static void set_option(void *arg, const char *name, const char *value);
 static bool login(PgSession *session, const char *password);
 static void request_password(PgSession *session);
@@ -410,6 +411,11 @@ begin_session(PgSession *session, const PgStartup *startup)
 		refuse_clear(session);
 		return;
 	}
+	if (session->conn.is_set_aside)
+	{
+		refuse_set_aside(session);
+		return;
+	}
 	pgstartup_negotiate(startup, &session->output);
 	session->user = mcx_strdup(session->mcx, startup->user);
 	session->console =
@@ -434,6 +440,20 @@ refuse_clear(PgSession *session)
 	snprintf(error.hint, sizeof(error.hint),
 			 "Connect with sslmode=require%s, or to the Unix socket.",
 			 needs_certificate ? ", sslcert and sslkey" : "");
+	end_with_error(session, &error);
+}
+
+/* Send the client to another member. */
+static void
+refuse_set_aside(PgSession *session)
+{
+	ConsoleError error;
+
+	(void) console_fail(&error, "57P03",
+						"this member is set aside and serves no clients");
+	snprintf(
+		error.hint, sizeof(error.hint),
+		"Connect to another member.  The log of this one names the cause.");
 	end_with_error(session, &error);
 }
 

@@ -180,12 +180,13 @@ run_health(HealthRun *run)
 	size_t at = 0;
 	Bytes value;
 
-	if (has_alarm(ALARM_NO_SPACE) && !is_excluded(x, "NOSPACE"))
+	/* first, because the alarms of such a member are out of date */
+	if (atomic_load(&raftstatus_get()->is_set_aside))
+		reason = SET_ASIDE_REASON;
+	else if (has_alarm(ALARM_NO_SPACE) && !is_excluded(x, "NOSPACE"))
 		reason = "ALARM NOSPACE";
 	else if (has_alarm(ALARM_CORRUPT) && !is_excluded(x, "CORRUPT"))
 		reason = "ALARM CORRUPT";
-	else if (atomic_load(&raftstatus_get()->is_set_aside))
-		reason = SET_ASIDE_REASON;
 	while (httprequest_query_next(x, "serializable", &at, &value))
 		is_local |= bytes_equal_cstr(value, "true");
 	if (reason == NULL && !is_local &&

@@ -85,6 +85,7 @@ GAUGE_GET(get_store_retired, atomic_load(&store_status()->retired_bytes))
 GAUGE_GET(get_store_responses, atomic_load(&s->status->store_response_bytes))
 GAUGE_GET(get_store_full, atomic_load(&s->status->store_is_full))
 GAUGE_GET(get_set_aside, atomic_load(&s->status->is_set_aside))
+GAUGE_GET(get_impaired, raftstatus_impairment() != NULL)
 GAUGE_GET(get_revision, s->v->kv_revision)
 GAUGE_GET(get_compacted, s->v->compacted_revision)
 GAUGE_GET(get_auth_revision, s->v->auth_revision)
@@ -197,6 +198,9 @@ static const Gauge gauges[] = {
 	{"claviger_member_set_aside",
 	 "1 while this member serves no clients because it lacks disk space or memory that the others have.",
 	 get_set_aside},
+	{"claviger_member_impaired",
+	 "1 while this member sends gRPC clients to the others because its audit, a module or a process keeps failing.",
+	 get_impaired},
 	{"claviger_store_keys",
 	 "Keys in the index, including deleted keys that are not yet compacted.",
 	 get_keys},

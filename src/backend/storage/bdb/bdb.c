@@ -317,8 +317,10 @@ allocate_ahead(TableEnv *env, TableId table)
 		return;
 	/* twice as far, which saves system calls */
 	wanted += ahead;
-	(void) fallocate(fd, FALLOC_FL_KEEP_SIZE, *allocated, wanted - *allocated);
-	*allocated = wanted;
+	if (fallocate(fd, FALLOC_FL_KEEP_SIZE, *allocated, wanted - *allocated) ==
+			0 ||
+		errno != ENOSPC)
+		*allocated = wanted;
 }
 
 static void

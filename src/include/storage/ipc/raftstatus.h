@@ -63,6 +63,9 @@ typedef struct MemberStatus
 	/* the MemberPolicyParts that differ from those of this member */
 	_Atomic uint32_t policy_difference;
 	_Atomic MemberEncryption encryption;
+
+	/* it lacks disk space or memory, as of its last report, however old */
+	_Atomic bool is_short;
 } MemberStatus;
 
 /* etcd's buckets: each bound is twice the one before it, up to 3.3 s */
