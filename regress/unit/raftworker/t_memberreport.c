@@ -50,6 +50,7 @@ test_later_release(void **state)
 	buf_put_u8(&frame, true);
 	buf_put_u64(&frame, 10);
 	buf_put_u64(&frame, 20);
+	buf_put_u64(&frame, 30);
 	buf_put_u8(&frame, false);
 	buf_put_u8(&frame, true);
 	buf_put_u8(&frame, true);
@@ -64,6 +65,7 @@ test_later_release(void **state)
 	assert_int_equal(report.space.resources.disk, DISK_PLENTY);
 	assert_int_equal(report.space.resources.memory_capacity, 10);
 	assert_int_equal(report.space.resources.data_bytes, 20);
+	assert_int_equal(report.space.resources.tables_bytes, 30);
 	assert_false(report.space.resources.can_defragment);
 	assert_true(report.space.resources.is_exhausted);
 	assert_int_equal(report.space.naside, 1);

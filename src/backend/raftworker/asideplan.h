@@ -24,6 +24,7 @@ typedef struct MemberResources
 	bool lacks_memory;		  /* its data has reached its limit */
 	uint64_t memory_capacity; /* bytes of data; depends on its settings only */
 	uint64_t data_bytes;	  /* in its memory */
+	uint64_t tables_bytes;	  /* on its disk, without what is reclaimable */
 	bool can_defragment; /* and that would end its shortage of disk space */
 	bool is_exhausted;	 /* it cannot store what it has missed */
 } MemberResources;

@@ -27,7 +27,6 @@
 /* a shortage ends only with so much more room, and after this time */
 #define HYSTERESIS_BYTES ((uint64_t) 4 * 1024 * 1024)
 #define MIN_SHORTAGE_MS 2000
-#define MIN_ENTRY_BUDGET_BYTES ((uint64_t) 2 * 1024 * 1024)
 /* enough to delete max_txn_ops long keys, not counting the entry's privileges
  */
 #define LARGE_ENTRY_BYTES ((size_t) 128 * 1024)
@@ -113,36 +112,34 @@ diskalarm_clear(uint64_t member_id)
 }
 
 /*
- * The bytes of entries that log and tables can take now without much of the
- * reserve.  The lower limit lets a member with a completely full volume catch
- * up with a quiet cluster, as long as half of the reserve is left.
+ * The bytes of entries that log and tables can take now.  They may use what is
+ * free, or a quarter of the reserve, so that a member with a completely full
+ * volume can still catch up with a quiet cluster.
  */
 uint64_t
 diskalarm_entry_budget(void)
 {
-	const uint64_t budget =
-		size_less(space.available_bytes,
-				  space.recovery_bytes + space.backlog_bytes) /
-		(1 + diskspace_tables_bytes(1));
+	const uint64_t spare = size_less(
+		space.available_bytes, space.recovery_bytes + space.backlog_bytes);
 
-	return space.available_bytes < space.recovery_bytes / 2 ?
-			   0 :
-			   size_max(budget, MIN_ENTRY_BUDGET_BYTES);
+	return size_max(spare, space.available_bytes / 4) /
+		   (1 + diskspace_tables_bytes(1));
 }
 
 /*
- * Should the member try to write new tables for so much data?  While it is
- * short, they must surely leave most of the reserve.  Otherwise a chance is
+ * Should the member try to copy another one's state?  While it is short, the
+ * new tables must surely leave most of the reserve.  Otherwise a chance is
  * enough, because a member that does not catch up is useless.
  */
 bool
-diskalarm_can_take_snapshot(uint64_t data_bytes)
+diskalarm_can_take_snapshot(const MemberResources *sender)
 {
 	if (is_short && space.has_tables)
-		return diskspace_tables_bytes(data_bytes) +
+		return diskspace_tables_bytes(sender->data_bytes) +
 				   space.recovery_bytes / 4 * 3 <=
 			   space.available_bytes;
-	return data_bytes <= space.tables_available_bytes;
+	return size_min(sender->data_bytes, sender->tables_bytes) <=
+		   space.tables_available_bytes;
 }
 
 /* What this member reports to the others. */

@@ -46,7 +46,7 @@ extern void diskalarm_work(bool can_be_spared);
 extern bool diskalarm_clear(uint64_t member_id);
 extern DiskLevel diskalarm_level(void);
 extern uint64_t diskalarm_entry_budget(void);
-extern bool diskalarm_can_take_snapshot(uint64_t data_bytes);
+extern bool diskalarm_can_take_snapshot(const MemberResources *sender);
 extern bool diskalarm_would_have_room(uint64_t freed_bytes,
 									  uint64_t data_bytes);
 extern bool diskalarm_is_short(void);

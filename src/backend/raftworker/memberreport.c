@@ -133,6 +133,7 @@ put_space(const SpaceReport *space, Buf *out)
 	buf_put_u8(out, space->resources.lacks_memory);
 	buf_put_u64(out, space->resources.memory_capacity);
 	buf_put_u64(out, space->resources.data_bytes);
+	buf_put_u64(out, space->resources.tables_bytes);
 	buf_put_u8(out, space->resources.can_defragment);
 	buf_put_u8(out, space->resources.is_exhausted);
 	buf_put_u8(out, space->can_spare_disk);
@@ -157,6 +158,7 @@ get_space(Cursor *cur, SpaceReport *space)
 		!cursor_get_u8(cur, &lacks_memory) ||
 		!cursor_get_u64(cur, &resources->memory_capacity) ||
 		!cursor_get_u64(cur, &resources->data_bytes) ||
+		!cursor_get_u64(cur, &resources->tables_bytes) ||
 		!cursor_get_u8(cur, &can_defragment) ||
 		!cursor_get_u8(cur, &is_exhausted) ||
 		!cursor_get_u8(cur, &can_spare_disk) || !cursor_get_u8(cur, &naside) ||

@@ -7,8 +7,8 @@
  *            encryption u8, space, quota u64, has fault u8
  *  part   := name, is local u8, digest u64
  *  space  := disk level u8, lacks memory u8, memory capacity u64, data bytes
- *            u64, can defragment u8, is exhausted u8, can spare disk u8,
- *            number of ids u8, ids u64
+ *            u64, tables bytes u64, can defragment u8, is exhausted u8, can
+ *            spare disk u8, number of ids u8, ids u64
  *
  * Texts have their lengths before them.  Releases before 2.0 send nothing after
  * the encryption.  Unknown parts, and bytes behind the last field, are ignored:

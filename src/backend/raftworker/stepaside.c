@@ -37,7 +37,6 @@
 #include "diskspace.h"
 #include "memberreport.h"
 #include "raftworker/snapshot_transfer.h"
-#include "raftworker/transport/peer.h"
 #include "raftworker/worker_internal.h"
 #include "state/alarm/alarm.h"
 #include "state/membership/member.h"
@@ -54,6 +53,8 @@
 /* a small member that is needed may exceed its capacity by one part in so many
  */
 #define MEMORY_BUDGET_PART 8
+/* a budget that is larger by so much is worth another attempt to catch up */
+#define BUDGET_STEP_BYTES ((uint64_t) 1024 * 1024)
 
 static struct
 {
@@ -77,6 +78,7 @@ static struct
 } me;
 
 static bool is_catching_up_in_need(void);
+static void review_exhaustion(void);
 static bool is_exhausted(void);
 static bool snapshot_fits(uint64_t id);
 static bool is_too_small_for(uint64_t id);
@@ -111,15 +113,7 @@ stepaside_work(void)
 	me.next_decision_ms = clock_coarse_ms() + DECIDE_INTERVAL_MS;
 	me.role = consensus->role;
 	me.level = diskalarm_level();
-	if (!is_catching_up_in_need())
-	{
-		me.taken_bytes = 0;
-		me.has_used_budget = false;
-	}
-	/* only a connected member reports how its data changes */
-	if (me.offered_by != 0 && (peer_state(me.offered_by) != PEER_CONNECTED ||
-							   snapshot_fits(me.offered_by)))
-		me.offered_by = 0;
+	review_exhaustion();
 	decide();
 	if (consensus->is_stopping || me.is_fetching)
 		return;
@@ -156,8 +150,7 @@ stepaside_is_aside(void)
 bool
 stepaside_admits(const EngineMessage *m, size_t bytes)
 {
-	const bool has_entries =
-		m->kind == MESSAGE_APPEND && m->append.nentries > 0;
+	const SpaceReport *leader;
 
 	/* the log has to reach back to a snapshot that raft has not asked for */
 	if (unlikely(me.is_fetching))
@@ -167,7 +160,13 @@ stepaside_admits(const EngineMessage *m, size_t bytes)
 		me.offered_by = snapshot_fits(m->from) ? 0 : m->from;
 		return !is_exhausted();
 	}
-	if (likely(!has_entries || !is_catching_up_in_need()))
+	/* raft rejects entries that do not follow the log */
+	if (likely(!is_catching_up_in_need()) || m->kind != MESSAGE_APPEND ||
+		m->append.nentries == 0 || m->append.prev_index > consensus->last_index)
+		return true;
+	/* a leader of a release before 2.0 needs this member to raise the alarm */
+	leader = memberstatus_space(m->from, NULL);
+	if (leader != NULL && leader->resources.memory_capacity == 0)
 		return true;
 	if (me.taken_bytes == 0)
 		me.disk_budget = diskalarm_entry_budget();
@@ -200,6 +199,24 @@ is_catching_up_in_need(void)
 		   !atomic_load(&raftstatus_get()->is_ready);
 }
 
+/* Let the member try again when it has more room, or another member leads. */
+static void
+review_exhaustion(void)
+{
+	const uint64_t leader_id = find_naming_leader();
+
+	if (!is_catching_up_in_need() ||
+		(me.has_used_budget && diskalarm_is_short() &&
+		 diskalarm_entry_budget() > me.disk_budget + BUDGET_STEP_BYTES))
+	{
+		me.taken_bytes = 0;
+		me.has_used_budget = false;
+	}
+	if (me.offered_by != 0 && ((leader_id != 0 && leader_id != me.offered_by) ||
+							   snapshot_fits(me.offered_by)))
+		me.offered_by = 0;
+}
+
 /* Has this member found that it cannot store what it has missed? */
 static bool
 is_exhausted(void)
@@ -213,11 +230,10 @@ static bool
 snapshot_fits(uint64_t id)
 {
 	const SpaceReport *report = memberstatus_space(id, NULL);
-	const uint64_t data_bytes =
-		report != NULL ? report->resources.data_bytes : 0;
 
-	return data_bytes == 0 ||
-		   (diskalarm_can_take_snapshot(data_bytes) && !is_too_small_for(id));
+	return report == NULL || report->resources.data_bytes == 0 ||
+		   (diskalarm_can_take_snapshot(&report->resources) &&
+			!is_too_small_for(id));
 }
 
 /* Does a larger member hold more data than fits into this one's memory? */
@@ -259,6 +275,8 @@ own_resources(void)
 			data_bytes >= atomic_load(&status->store_data_limit_bytes),
 		.memory_capacity = mempressure_capacity(),
 		.data_bytes = data_bytes,
+		.tables_bytes =
+			size_less(atomic_load(&status->db_size_bytes), reclaimable),
 		.can_defragment =
 			diskalarm_is_short() && reclaimable > 0 &&
 			diskalarm_would_have_room(reclaimable, 0) &&
@@ -325,7 +343,7 @@ log_changes(const SpaceReport *from, const SpaceReport *to)
 		if (is_named(to, id))
 			elog_write(
 				LOG_LEVEL_WARNING,
-				"The cluster continues without it, and can tolerate one fewer failure.",
+				"Until it returns, the cluster can tolerate one fewer failure.",
 				"See the log of that member.",
 				"member %s is set aside: it lacks disk space or memory", label);
 		else
@@ -392,16 +410,22 @@ find_naming_leader(void)
 static void
 step_aside(void)
 {
+	static const char *logged_detail;
 	RaftStatus *status = raftstatus_get();
+	bool was_aside;
 	const char *detail =
 		is_exhausted() ?
 			"It has no room for the log entries that it has missed." :
 			"The other members continue without this one.";
 
 	me.aside_since_ms = clock_coarse_ms();
-	atomic_store(&status->is_set_aside, true);
+	was_aside = atomic_exchange(&status->is_set_aside, true);
 	consensus_stop_serving();
 	(void) kill(getppid(), SIGCHLD);
+	/* without a quorum, every new term names the member again */
+	if (was_aside && detail == logged_detail)
+		return;
+	logged_detail = detail;
 	if (me.own.resources.lacks_memory ||
 		(me.offered_by != 0 && is_too_small_for(me.offered_by)))
 		elog_write(

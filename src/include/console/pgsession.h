@@ -28,9 +28,9 @@ typedef struct PgConn
 	/* the client came in clear, but the server demands this of each client */
 	bool lacks_tls;
 	bool lacks_certificate;
-	bool
-		is_set_aside; /* the member is, so the session must not see its store */
-	int32_t pid;	  /* for BackendKeyData, with a secret of 4 random bytes */
+	/* the member is not ready, so the session must not see its store */
+	bool is_set_aside;
+	int32_t pid; /* for BackendKeyData, with a secret of 4 random bytes */
 	uint32_t cancel_key;
 	/*
 	 * called once, after a good login; false: the user has too many sessions.
