@@ -4,6 +4,7 @@ import itertools
 import os
 import subprocess
 import sys
+import tempfile
 from concurrent.futures import ThreadPoolExecutor
 
 import claviger
@@ -52,6 +53,7 @@ def mounted(member, megabytes, kind='tmpfs', subdirectory='', root_percent=0):
 
 def fill(directory):
     """Take all free space, as another program would.  Returns the file."""
+    assert os.stat(directory).st_dev != os.stat(tempfile.gettempdir()).st_dev, 'the directory has no volume of its own'
     with open(directory + '/filler', 'ab') as file:
         for size in (16 * MIB, MIB, 1024):
             with contextlib.suppress(OSError):

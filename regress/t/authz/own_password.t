@@ -83,9 +83,8 @@ def test_frequency(cluster, m1, m2, m3):
               'a user can change their own password five times an hour, on all members together')
     TAP.equal((changes('calm', 1), change(m2, cluster.token, 'busy', 'busy')), ([None], None),
               "one user's password changes stop neither another user nor an administrator")
-    for offset_s, when in (3700, 'an hour later'), (-3700, 'if earlier changes have times far in the future'):
-        for member in cluster:
-            member.set_clock(offset_s)
+    for offset_s, when in (3700, 'an hour later'), (-90000, 'if earlier changes have times far in the future'):
+        clusterauth.set_clocks(cluster, offset_s)
         TAP.equal(changes('busy', 1), [None], 'a user can change their own password again ' + when)
 
 

@@ -31,9 +31,9 @@ def test_quota(cluster):
     for member in cluster:
         error = error_of(lambda: member.put('a', '2'))
         TAP.ok(error and 'space exceeded' in error[1],
-               'a follower that exceeds its quota makes %s reject writes' % member, error)
+               'exceeding the quota at a follower makes %s reject writes' % member, error)
     TAP.equal([(alarm.memberID, alarm.alarm) for alarm in cluster[0].call('Maintenance/Alarm').alarms],
-              [(small.id, pb.NOSPACE)], 'the NOSPACE alarm names the follower that exceeded its quota')
+              [(small.id, pb.NOSPACE)], 'the NOSPACE alarm names the follower at which the quota was exceeded')
 
     revision = cluster[0].call('KV/DeleteRange', key=b'big', range_end=b'bih').header.revision
     small.call('KV/Compact', revision=revision, physical=True)
@@ -47,8 +47,7 @@ def test_quota(cluster):
 
 def main():
     cluster = Cluster(3, args=['--auto-compaction-mode=revision', '--auto-compaction-retention=%d' % RETENTION,
-                               '--auto-compaction-interval=200'])
-    cluster[2].args.append('--quota-backend-bytes=1048576')
+                               '--auto-compaction-interval=200', '--quota-backend-bytes=1048576'])
     cluster.start()
     test_automatic_compaction(cluster)
     test_quota(cluster)

@@ -15,13 +15,13 @@ volumes.enter_namespace(TAP)
 
 def churn(member):
     """Log more than the volume has room for, and store nothing."""
-    for _ in range(48):
+    for _ in range(100):
         member.call('KV/DeleteRange', key=b'k' * MIB)
 
 
 cluster = archiving(args=['--archive-timeout=100ms'])
 one = cluster[0]
-with volumes.mounted(one, 88):
+with volumes.mounted(one, 140):
     cluster.start()
     os.rename(cluster.archive, cluster.archive + '.gone')
     churn(one)
