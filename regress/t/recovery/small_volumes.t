@@ -84,13 +84,14 @@ def burst_in_cluster():
 
 
 def absent_voter():
-    with started(3, 600) as members:
+    with started(3, 720) as members:
         leader, absent = members.leader(), members.followers()[0]
-        volumes.write(leader, 100000, 250 * MIB)
+        volumes.write(leader, 100000, 300 * MIB)
         members.wait_applied()
         absent.stop()
         volumes.write(leader, 100000, 70 * MIB)
-        TAP.equal(volumes.count(absent.start()), volumes.count(leader), 'a voter without room for a snapshot catches up from the log')
+        TAP.equal((volumes.count(absent.start()), 'fetching a snapshot' in absent.log_text()), (volumes.count(leader), False),
+                  'a voter without room for a snapshot catches up from the log')
 
 
 def churn(member, rounds, size):

@@ -145,6 +145,20 @@ auxproc_find_stalled(HealthProbe probe)
 	return NULL;
 }
 
+/* Repeated failures are more certain than a stall, so they count sooner. */
+bool
+auxproc_is_down(void)
+{
+	for (const AuxProc *proc = procs; proc < procs + AUX_COUNT; proc++)
+	{
+		if (proc->is_essential &&
+			proc->outage_ms >=
+				(proc->pause_ms > PAUSE_MIN_MS ? STALL_CHECK_MS : STALL_MS))
+			return true;
+	}
+	return false;
+}
+
 /*
  * Free the slot of an auxiliary process.  An unexpected end is logged and
  * counts as a failure.

@@ -1011,7 +1011,7 @@ static void
 publish_health(void)
 {
 	ControlReports *reports = control_reports();
-	const bool auxiliary_is_down = auxproc_find_stalled(PROBE_LIVENESS) != NULL;
+	const bool auxiliary_is_down = auxproc_is_down();
 	const bool worker_is_stopped = stall_watch.stopped_ms >= STALL_MS;
 
 	/* every request reads this cache line, so avoid needless writes */

@@ -21,8 +21,7 @@ static bool has_roomy_quorum(const PlanMember *members, uint32_t n);
 static bool can_stand_in(const PlanMember *member);
 static bool is_quorum(const PlanMember *members, uint32_t n, uint32_t nvoters);
 
-/* Memory is decided first, because a small member cannot stand in for a disk.
- */
+/* Memory comes first, because a member that is set aside cannot stand in. */
 bool
 asideplan_decide(PlanMember *members, uint32_t n, bool has_alarm)
 {

@@ -45,8 +45,7 @@
 /* of the whole volume, for the writes that arrive until the alarm is on */
 #define MARGIN_SHARE 16
 #define MAX_MARGIN_BYTES (64 * MIB)
-/* of a small volume; equal members' logs and backlogs differ by less than that
- */
+/* of a small volume; equal members' logs and backlogs differ by less */
 #define PLENTY_SHARE 4
 /* unapplied entries get one part in so many of the room that is left */
 #define PENDING_SHARE 4
@@ -192,8 +191,8 @@ diskspace_tables_bytes(uint64_t data_bytes)
 
 /*
  * May the raft log exceed its share for the sake of another member?  Only while
- * this member is a margin away from a shortage, so that one member's absence
- * does not lead to NOSPACE.  Any thread.
+ * this member has more than plenty of room until the next checkpoint, so that
+ * one member's absence does not lead to NOSPACE.  Any thread.
  */
 bool
 diskspace_can_keep_log(void)
@@ -201,7 +200,7 @@ diskspace_can_keep_log(void)
 	const DiskSpace space = diskspace_get(0);
 
 	return space.available_bytes >=
-		   diskspace_needed(&space) + space.margin_bytes;
+		   diskspace_needed(&space) + space.margin_bytes + space.plenty_bytes;
 }
 
 /* The work of diskspace_measure().  measure_lock held. */

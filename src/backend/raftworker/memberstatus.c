@@ -159,8 +159,7 @@ memberstatus_space(uint64_t id, bool *is_current)
 	return is_own ? &own.space : peer != NULL ? &peer->report.space : NULL;
 }
 
-/* Copy this member's report of resources.  More than new sizes is sent at once.
- */
+/* Copy this member's report, and send it now unless only sizes changed. */
 void
 memberstatus_set_space(const SpaceReport *space)
 {

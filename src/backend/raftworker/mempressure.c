@@ -169,16 +169,14 @@ mempressure_stop_waiting(void)
 	atomic_store(&is_stopping, true);
 }
 
-/* Any thread.  The memory that only deletes and compactions can free, lately.
- */
+/* Any thread.  A recent result of data_bytes(). */
 uint64_t
 mempressure_data_bytes(void)
 {
 	return atomic_load(&shown_data_bytes);
 }
 
-/* Any thread.  The most bytes of data that the settings let this member hold.
- */
+/* Any thread.  The bytes of data that the settings let this member hold. */
 uint64_t
 mempressure_capacity(void)
 {

@@ -53,8 +53,7 @@ overload_work(void)
 		awaited_index = applied_index = 0;
 		return;
 	}
-	/* a lasting stall that a majority shares would only rotate the leadership
-	 */
+	/* a failure that a majority shares would only rotate the leadership */
 	if (control_reports()->auxiliary_is_down && raftstatus_impairment() == NULL)
 		stalled = NULL;
 	if (!log_is_late() && !apply_is_stalled() && !overload_is_full() &&

@@ -50,8 +50,7 @@
 #define RETRY_TIMEOUTS 2
 /* and before a fetch, which limits the cost of fetches that fail */
 #define FETCH_TIMEOUTS 5
-/* a small member that is needed may exceed its capacity by one part in so many
- */
+/* a small member may exceed its capacity by one part in so many */
 #define MEMORY_BUDGET_PART 8
 /* a budget that is larger by so much is worth another attempt to catch up */
 #define BUDGET_STEP_BYTES ((uint64_t) 1024 * 1024)
@@ -67,8 +66,7 @@ static struct
 
 	int64_t aside_since_ms; /* 0: the leader does not name this member */
 	bool is_fetching;
-	uint64_t
-		defragmentation; /* its sequence number; 0: none in this shortage */
+	uint64_t defragmentation; /* its number; 0: none in this shortage */
 
 	/* see stepaside_admits() */
 	uint64_t taken_bytes;
@@ -224,8 +222,7 @@ is_exhausted(void)
 	return me.has_used_budget || me.offered_by != 0;
 }
 
-/* Has this member room for another one's snapshot?  True if its size is
- * unknown. */
+/* Is there room for another member's snapshot, or is its size unknown? */
 static bool
 snapshot_fits(uint64_t id)
 {
@@ -245,8 +242,7 @@ is_too_small_for(uint64_t id)
 			   mempressure_capacity();
 }
 
-/* Has this member clearly less memory than another one?  Equals can hold the
- * same. */
+/* Does this member have clearly less memory than another one? */
 static bool
 is_smaller_than(uint64_t id)
 {

@@ -194,8 +194,7 @@ module_has_function(const ModuleUse *use, ModuleCall call)
 	return (use->functions & MODULE_HAS(call)) != 0;
 }
 
-/* A start sees no input from a client, unlike a request that ends in a crash.
- */
+/* No client can make a start fail, whereas a request may cause a crash. */
 bool
 module_cannot_start(const ModuleUse *use)
 {

@@ -167,8 +167,7 @@ peerconn_is_still_trusted(PeerConn *peerconn)
 
 	if (peerconn->valid_until_s == 0)
 		peerconn->valid_until_s = conn_valid_until_s(peerconn->conn);
-	/* by both clocks, because either may be wrong until the peers have replied
-	 */
+	/* either clock may be wrong until the peers have replied */
 	if (clock_system_ms() / 1000 > peerconn->valid_until_s &&
 		clock_realtime_ms() / 1000 > peerconn->valid_until_s)
 		return peerconn_fail(peerconn, "its certificate has expired");

@@ -376,8 +376,7 @@ add(uint32_t slot, const KeyRange *range)
 		insert(slot, range);
 }
 
-/* Free retired ranges until so many bytes fit the budget.  False: they do not.
- */
+/* Free retired ranges to make room.  False if the bytes do not fit. */
 static bool
 make_room(size_t bytes)
 {

@@ -82,8 +82,7 @@ extern void datadir_warn_of_unknown(const char *dir);
 extern int datadir_read(const char *dir, const char *name, char *text,
 						size_t size);
 
-/* For claviger.pid and claviger.opts, which must be written on a full volume.
- */
+/* For claviger.pid and claviger.opts, even on a full volume. */
 extern int datadir_publish(const char *dir, const char *name, Bytes contents);
 extern void datadir_unpublish(const char *dir, const char *name);
 

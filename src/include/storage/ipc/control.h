@@ -209,9 +209,7 @@ typedef struct ControlReports
 	/* by the authenticator: a module that all clients need cannot start */
 	_Atomic bool module_is_down;
 	_Atomic MasterKeyState master_key; /* by the admin worker */
-	/* by the postmaster: an essential process is stalled, even after a restart
-	 */
-	_Atomic bool auxiliary_is_down;
+	_Atomic bool auxiliary_is_down; /* by the postmaster: auxproc_is_down() */
 	_Atomic bool worker_is_stopped; /* by the postmaster */
 } ControlReports;
 
