@@ -43,9 +43,12 @@ def trial(nmembers, kind, megabytes, size, limit):
                                                              shutil.disk_usage(one.data).free // MIB), flush=True)
         TAP.equal(any('is nearly full' in member.log_text() for member in members), limit != 'quota', name)
 
-        one.kill9()
-        volumes.fill(one.data)
-        TAP.equal(volumes.count(one.start()), written, 'the member starts on a full volume and has all writes')
+        # a single full member would be set aside
+        members.kill9()
+        for member in members:
+            volumes.fill(member.data)
+        members.start()
+        TAP.equal(volumes.count(one), written, 'the member starts on a full volume and has all writes')
         # the newer keys stay, so that the defragmentation has to move them
         before = os.path.getsize(one.data + '/tables/key.db')
         begun = time.monotonic()

@@ -115,7 +115,8 @@ consensus_run(void)
 		take_results();
 		diskalarm_measure(submission_unapplied_load().bytes);
 		stepaside_work();
-		diskalarm_work(stepaside_can_spare_disk());
+		diskalarm_work(stepaside_can_spare_disk(),
+					   !stepaside_awaits_defragmentation());
 		submission_take(&has_more);
 		if (consensus_has_written())
 			take_results();

@@ -82,7 +82,7 @@ diskalarm_measure(uint64_t unapplied_bytes)
  * because the cluster can always do without it.
  */
 void
-diskalarm_work(bool can_be_spared)
+diskalarm_work(bool can_be_spared, bool may_clear)
 {
 	const RaftStatus *status = raftstatus_get();
 
@@ -94,7 +94,7 @@ diskalarm_work(bool can_be_spared)
 	if (!has_room(space.available_bytes) && !can_be_spared &&
 		!atomic_load(&status->is_learner))
 		keep_alarm_on();
-	else if (diskalarm_level() == DISK_PLENTY &&
+	else if (may_clear && diskalarm_level() == DISK_PLENTY &&
 			 clock_coarse_ms() >= next_proposal_ms &&
 			 diskalarm_clear(consensus->own_id))
 		next_proposal_ms = clock_coarse_ms() + guc_election_timeout;

@@ -42,7 +42,7 @@ extern bool diskspace_can_keep_log(void);
 
 /* Thread: consensus. */
 extern void diskalarm_measure(uint64_t unapplied_bytes);
-extern void diskalarm_work(bool can_be_spared);
+extern void diskalarm_work(bool can_be_spared, bool may_clear);
 extern bool diskalarm_clear(uint64_t member_id);
 extern DiskLevel diskalarm_level(void);
 extern uint64_t diskalarm_entry_budget(void);

@@ -61,6 +61,7 @@ static struct
 	EngineRole role; /* at the last decision */
 	DiskLevel level; /* likewise */
 	SpaceReport own;
+	bool awaits_defragmentation;
 	int64_t next_hand_over_ms;
 	int64_t next_disarm_ms;
 
@@ -82,6 +83,7 @@ static bool snapshot_fits(uint64_t id);
 static bool is_too_small_for(uint64_t id);
 static bool is_smaller_than(uint64_t id);
 static MemberResources own_resources(void);
+static bool can_defragment(uint64_t reclaimable_bytes);
 static void decide(void);
 static void log_changes(const SpaceReport *from, const SpaceReport *to);
 static void lead(void);
@@ -189,6 +191,16 @@ stepaside_can_spare_disk(void)
 	return leader != NULL && leader->can_spare_disk;
 }
 
+/*
+ * Does a connected voter still have to be defragmented?  It remains in service
+ * only under the alarm, so no member clears the alarm by itself before then.
+ */
+bool
+stepaside_awaits_defragmentation(void)
+{
+	return me.awaits_defragmentation;
+}
+
 /* Is this member short of disk space or memory, and not yet ready? */
 static bool
 is_catching_up_in_need(void)
@@ -273,13 +285,25 @@ own_resources(void)
 		.data_bytes = data_bytes,
 		.tables_bytes =
 			size_less(atomic_load(&status->db_size_bytes), reclaimable),
-		.can_defragment =
-			diskalarm_is_short() && reclaimable > 0 &&
-			diskalarm_would_have_room(reclaimable, 0) &&
-			(me.defragmentation == 0 ||
-			 me.defragmentation > atomic_load(&status->defragmented)),
+		.can_defragment = can_defragment(reclaimable),
 		.is_exhausted = is_exhausted(),
 	};
+}
+
+/*
+ * Would a defragmentation end this member's shortage?  The sizes fluctuate
+ * while one is running, so the answer does not change until it has finished.
+ */
+static bool
+can_defragment(uint64_t reclaimable_bytes)
+{
+	if (!diskalarm_is_short())
+		return false;
+	if (me.defragmentation != 0)
+		return me.defragmentation >
+			   atomic_load(&raftstatus_get()->defragmented);
+	return reclaimable_bytes > 0 &&
+		   diskalarm_would_have_room(reclaimable_bytes, 0);
 }
 
 /*
@@ -295,6 +319,7 @@ decide(void)
 									  lengthof(members));
 	SpaceReport next = {.resources = own_resources()};
 
+	me.awaits_defragmentation = false;
 	for (uint32_t i = 0; i < n; i++)
 	{
 		const SpaceReport *report;
@@ -305,6 +330,8 @@ decide(void)
 			report = &next;
 		if (report != NULL)
 			plan[i].resources = report->resources;
+		me.awaits_defragmentation |= plan[i].is_voter && plan[i].is_connected &&
+									 plan[i].resources.can_defragment;
 	}
 	next.can_spare_disk =
 		asideplan_decide(plan, n, alarm_is_on(store_pin(), ALARM_NO_SPACE));
@@ -369,7 +396,7 @@ lead(void)
 		}
 		return;
 	}
-	if (now_ms < me.next_disarm_ms)
+	if (now_ms < me.next_disarm_ms || me.awaits_defragmentation)
 		return;
 	for (uint32_t i = 0; i < me.own.naside; i++)
 	{

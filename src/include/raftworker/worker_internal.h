@@ -215,6 +215,7 @@ extern void stepaside_work(void);
 extern bool stepaside_is_aside(void);
 extern bool stepaside_admits(const EngineMessage *m, size_t bytes);
 extern bool stepaside_can_spare_disk(void);
+extern bool stepaside_awaits_defragmentation(void);
 
 /* ---- clockcheck.c.  Thread: consensus. ---- */
 
