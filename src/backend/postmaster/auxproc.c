@@ -151,9 +151,12 @@ auxproc_is_down(void)
 {
 	for (const AuxProc *proc = procs; proc < procs + AUX_COUNT; proc++)
 	{
+		const bool keeps_failing =
+			proc->pause_ms > PAUSE_MIN_MS &&
+			clock_monotonic_ms() - proc->started_ms < LIFE_LONG_MS;
+
 		if (proc->is_essential &&
-			proc->outage_ms >=
-				(proc->pause_ms > PAUSE_MIN_MS ? STALL_CHECK_MS : STALL_MS))
+			proc->outage_ms >= (keeps_failing ? STALL_CHECK_MS : STALL_MS))
 			return true;
 	}
 	return false;

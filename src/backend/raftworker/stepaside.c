@@ -213,7 +213,8 @@ is_catching_up_in_need(void)
 static void
 review_exhaustion(void)
 {
-	const uint64_t leader_id = find_naming_leader();
+	const uint64_t leader_id =
+		consensus->leader_id != 0 ? consensus->leader_id : find_naming_leader();
 
 	if (!is_catching_up_in_need() ||
 		(me.has_used_budget && diskalarm_is_short() &&
