@@ -12,7 +12,7 @@ sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), '..'
 import faults
 import claviger
 from cluster import ROOT_PASSWORD, Cluster, protos
-from clusterauth import BAD_LOGIN, BAD_TOKEN, Member, fingerprint, outcome, reads
+from clusterauth import BAD_LOGIN, BAD_TOKEN, Member, fingerprint, outcome, reads, set_clocks
 from lagging import forget_log
 
 TAP = claviger.Tap()
@@ -150,10 +150,10 @@ def check_jwt():
     before = rehashes_after_logins()
     TAP.equal(rehashes_after_logins(), before, 'members with different hash costs do not keep rehashing a password')
 
-    slow.set_clock(1800)
+    set_clocks([slow], 1800)
     TAP.equal(reads([slow], log_in(leader)) + reads([leader], log_in(slow)), [None] * 2,
               'JWTs work between members whose clocks differ by less than the TTL')
-    slow.set_clock(7200)
+    set_clocks([slow], 7200)
     TAP.equal(reads([slow], leader.add_user('bob')), [BAD_TOKEN],
               "a member whose clock is ahead by more than the TTL rejects other members' JWTs")
     TAP.equal(reads(cluster, log_in(slow)), [None] * 2,
