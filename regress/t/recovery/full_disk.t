@@ -62,7 +62,8 @@ with volumes.mounted(one, 32):
     TAP.ok(claviger.wait_until(lambda: 'disk_reserve' in one.log_text()), 'on a tiny volume the hint names disk_reserve')
     filler = volumes.fill(one.data)
     one.call('KV/DeleteRange', key=b'x' * 9000)
-    TAP.ok('not kept for the archive' not in one.log_text(), 'the archive spool uses the reserve on a full volume')
+    TAP.ok('not kept for the archive' not in one.log_text(), 'the archive spool uses the reserve on a full volume',
+           one.log_text())
     os.unlink(filler)
     one.stop()
     one.args += ['--disk-reserve=false']

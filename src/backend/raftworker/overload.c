@@ -24,7 +24,6 @@
 /* this layer and below */
 #include "raftworker/worker_internal.h"
 #include "storage/ipc/control.h"
-#include "storage/ipc/raftstatus.h"
 
 /* above all that submission.c takes from this member's own clients */
 #define OWN_BYTES (server_budget.log_queue_bytes / 4 * 5)
@@ -53,9 +52,6 @@ overload_work(void)
 		awaited_index = applied_index = 0;
 		return;
 	}
-	/* a failure that a majority shares would only rotate the leadership */
-	if (control_reports()->auxiliary_is_down && raftstatus_impairment() == NULL)
-		stalled = NULL;
 	if (!log_is_late() && !apply_is_stalled() && !overload_is_full() &&
 		stalled == NULL)
 		return;
