@@ -1,5 +1,6 @@
 """Small real file systems for a member's data, and the steps of a recovery from NOSPACE."""
 import contextlib
+import glob
 import itertools
 import os
 import subprocess
@@ -60,6 +61,13 @@ def fill(directory):
                 while True:
                     os.posix_fallocate(file.fileno(), os.path.getsize(file.name), size)
     return file.name
+
+
+def wait_spare(member):
+    """Wait until the raft log has a spare segment, which a new member prepares when it is first idle.
+
+    Call this before fill() if the reserve is small.  Otherwise the log may draw on the reserve, and fill() takes what was freed."""
+    member.cluster.wait(lambda: glob.glob(member.data + '/log/spare-*'), 'a spare segment')
 
 
 def reserve(member, subdirectory='tables'):

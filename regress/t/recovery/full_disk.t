@@ -60,10 +60,14 @@ one.args += ['--archive-directory=' + one.dir + '/archive']
 with volumes.mounted(one, 32):
     members.start()
     TAP.ok(claviger.wait_until(lambda: 'disk_reserve' in one.log_text()), 'on a tiny volume the hint names disk_reserve')
+    # The reserve is a single step of 2 MiB here, so nothing else may be left to write.
+    volumes.wait_spare(one)
+    members.wait(lambda: volumes.alarms(one), 'the alarm')
     filler = volumes.fill(one.data)
+    before = volumes.reserve(one)
     one.call('KV/DeleteRange', key=b'x' * 9000)
-    TAP.ok('not kept for the archive' not in one.log_text(), 'the archive spool uses the reserve on a full volume',
-           one.log_text())
+    TAP.ok(volumes.reserve(one) < before and 'not kept for the archive' not in one.log_text(),
+           'the archive spool uses the reserve on a full volume', one.log_text())
     os.unlink(filler)
     one.stop()
     one.args += ['--disk-reserve=false']
@@ -79,6 +83,7 @@ with volumes.mounted(short, 32, subdirectory='log') as directory:
     short.start()
     other = members.others(short)[0]
     TAP.ok(volumes.reserve(short, 'log') > 0, 'a log on its own volume has its own reserve')
+    volumes.wait_spare(short)
     filler = volumes.fill(directory)
     TAP.equal(members.wait(lambda: volumes.alarms(other), 'the alarm'), [short.id],
               'a follower with a full log volume raises NOSPACE if the quorum needs it')
