@@ -5,6 +5,7 @@ import email.utils
 import hashlib
 import json
 import os
+import re
 import struct
 import time
 import urllib.request
@@ -156,6 +157,17 @@ def set_clocks(members, seconds):
     for member in members:
         if member.is_running():
             member.wait_clock(seconds)
+
+
+def reset_clocks(members):
+    """Correct the clocks of a whole running cluster, and wait until each member has read all the others again.
+
+    Until then, an old reading and the next clock that is set could form a wrong majority."""
+    def agrees(member):
+        offsets = re.findall(r'^claviger_peer_clock_offset_seconds\S* (\S+)$', claviger.page(member, '/metrics')[1], re.M)
+        return len(offsets) == len(members) - 1 and all(abs(float(offset)) < 1 for offset in offsets)
+    set_clocks(members, 0)
+    members.wait(lambda: all(map(agrees, members)), 'new readings of the clocks')
 
 
 def replace_from_snapshot(members):

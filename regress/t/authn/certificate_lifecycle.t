@@ -172,7 +172,7 @@ def test_expiry():
     for name, files in (('expiry', make('/CN=alice', CA, days=1)),
                         ('expired intermediate', make('/CN=alice', make('/CN=short', CA, days=1, is_ca=True)))):
         check_withdrawal(name, files, lambda: set_clocks(2 * DAY))
-        set_clocks(0)
+        clusterauth.reset_clocks(C)
     files = make('/CN=alice', CA, days=1)
     C[0].set_clock(2 * DAY)
     TAP.ok(C[0].admits(files), 'the only member whose clock is ahead accepts a certificate that is still valid')

@@ -13,7 +13,7 @@ import clusterauth
 import jwts
 from certs import openssl
 from cluster import Cluster
-from clusterauth import BAD_TOKEN, DENIED, reads, set_clocks, writes
+from clusterauth import BAD_TOKEN, DENIED, reads, reset_clocks, set_clocks, writes
 from scratch import write
 
 TAP = claviger.Tap()
@@ -62,7 +62,7 @@ def test_fault(cluster, wrong, seconds, who):
     ends = right.ask("SELECT extract(epoch FROM valid_until) FROM memberships WHERE username = 'bob'")
     TAP.equal([hours_left(claims['exp'])] + [hours_left(end) for end, in ends], [3, 1],
               'the member issues JWTs and grants roles for the right time while ' + who)
-    wrong.set_clock(0)
+    reset_clocks(cluster)
 
 
 def test_expiry(cluster):
