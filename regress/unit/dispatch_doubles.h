@@ -365,12 +365,6 @@ double_submitted_op(void)
 /* ---- utils/guc ---- */
 
 int64_t
-guc_effective_shared_memory(void)
-{
-	return INT64_MAX;
-}
-
-int64_t
 guc_effective_quota(void)
 {
 	return world.quota;
@@ -401,6 +395,12 @@ int64_t
 raftstatus_quota_bytes(void)
 {
 	return guc_effective_quota();
+}
+
+uint64_t
+raftstatus_capacity_bytes(void)
+{
+	return (uint64_t) guc_effective_quota();
 }
 
 void

@@ -195,6 +195,27 @@ test_eviction_by_bytes(void **state)
 	assert_non_null(entry_of("root"));
 }
 
+/* Release 1.1 knows no lower limit, so format 6 must ignore it. */
+static void
+test_trim(void **state)
+{
+	const UsageChange change = usage_rows_change(&rows);
+	uint64_t bytes;
+
+	record("old", T0);
+	record("new", T0 + 1);
+	bytes = store_draft()->usage.bytes;
+	store_draft()->format = USAGE_TRIM_FORMAT - 1;
+	usage_trim(&change, 1);
+	store_draft()->format = USAGE_TRIM_FORMAT;
+	usage_trim(&change, 0);
+	usage_trim(&change, bytes);
+	assert_int_equal(store_draft()->usage.bytes, bytes);
+	usage_trim(&change, bytes - 1);
+	check_evicted("old", T0);
+	assert_non_null(entry_of("new"));
+}
+
 static void
 test_discard(void **state)
 {
@@ -280,6 +301,7 @@ main(void)
 		TEST(test_users_who_are_not_stored_are_evicted_first),
 		TEST(test_the_oldest_stored_user_is_evicted),
 		TEST(test_eviction_by_bytes),
+		TEST(test_trim),
 		TEST(test_discard),
 		TEST(test_a_malformed_report_ends_the_entry),
 		TEST(test_damaged_rows_are_refused),

@@ -588,6 +588,7 @@ link_token(StoreVersion *draft, const SimpleToken *token)
 	cowtree_put(&draft->logins.by_index, &entry->by_index);
 	cowtree_put(&draft->logins.by_use, &entry->by_use);
 	cowtree_put(&draft->logins.by_owner, &entry->by_owner);
+	draft->logins.bytes += entry->size;
 }
 
 /*
@@ -603,6 +604,7 @@ unlink_token(StoreVersion *draft, const SimpleToken *token)
 	cowtree_delete(&draft->logins.by_use, cowitem_key(&entry->by_use));
 	cowtree_delete(&draft->logins.by_owner, cowitem_key(&entry->by_owner));
 	Assert(draft->logins.by_owner.nitems == draft->logins.by_index.nitems);
+	draft->logins.bytes -= entry->size;
 	store_retire(entry, entry->size);
 }
 

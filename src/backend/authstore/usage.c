@@ -157,6 +157,16 @@ usage_apply(const UsageChange *change, Bytes reports)
 	}
 }
 
+/* Thread: apply.  The limit comes from the log entry, so all members agree. */
+void
+usage_trim(const UsageChange *change, uint64_t max_bytes)
+{
+	if (max_bytes == 0 || change->draft->format < USAGE_TRIM_FORMAT)
+		return;
+	while (change->draft->usage.bytes > max_bytes)
+		evict_one(change);
+}
+
 /*
  * Remove entries.  A complete subject matches only itself; anything shorter is
  * a prefix.  For a single subject, an empty entry is left to record now_s,

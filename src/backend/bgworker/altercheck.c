@@ -37,6 +37,7 @@
 /* full, current and preallocated segments of the log, and of the archive */
 #define SEGMENTS_ON_DISK 4
 
+static uint64_t with_root_reserve(uint64_t bytes);
 static bool data_fits_quota(char *error, size_t error_size);
 static bool data_fits_memory(char *error, size_t error_size);
 static bool data_fits_budget(char *error, size_t error_size);
@@ -67,12 +68,19 @@ altercheck_run(const void *variable, char *error, size_t error_size)
 		   segments_fit_disk(error, error_size);
 }
 
-/* Could ordinary users write?  The last 5 % of the quota are for root. */
+/* The least limit under which ordinary users can add to so many bytes. */
+static uint64_t
+with_root_reserve(uint64_t bytes)
+{
+	return bytes + bytes / (CAPACITY_ROOT_PART - 1) + SPARE_DATA_BYTES;
+}
+
+/* Could ordinary users write? */
 static bool
 data_fits_quota(char *error, size_t error_size)
 {
 	const uint64_t claimed = prefixsize_store_claimed(store_pin());
-	const uint64_t needed = claimed + claimed / 19 + SPARE_DATA_BYTES;
+	const uint64_t needed = with_root_reserve(claimed);
 
 	store_unpin();
 	return (uint64_t) guc_effective_quota() >= needed ||
@@ -116,7 +124,7 @@ data_fits_budget(char *error, size_t error_size)
 	input.persist_queue_bytes = (size_t) guc_persist_queue_bytes;
 	next = budget_divide(&input);
 	if (next.data_bytes >=
-			size_min(used + SPARE_DATA_BYTES, server_budget.data_bytes) &&
+			size_min(with_root_reserve(used), server_budget.data_bytes) &&
 		next.store_bytes >=
 			size_min(pooled + SPARE_DATA_BYTES, server_budget.store_bytes))
 		return true;

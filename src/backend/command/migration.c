@@ -19,6 +19,7 @@
 #include "command/command.h"
 #include "readpinned.h"
 #include "request/handler.h"
+#include "storage/ipc/raftstatus.h"
 
 /* fields of FollowResponse */
 enum
@@ -94,8 +95,7 @@ put_state(Request *req, const StoreVersion *v)
 	pbwire_put_uint(out, RESPONSE_AUTH_ENABLED, v->auth_enabled);
 	pbwire_put_uint(out, RESPONSE_NUSERS, count_key_users(v));
 	pbwire_put_uint(out, RESPONSE_STORED_BYTES, v->live_bytes);
-	pbwire_put_uint(out, RESPONSE_QUOTA_BYTES,
-					(uint64_t) guc_effective_quota());
+	pbwire_put_uint(out, RESPONSE_QUOTA_BYTES, raftstatus_capacity_bytes());
 	pbwire_put_uint(out, RESPONSE_MAX_REQUEST_BYTES,
 					(uint64_t) guc_max_request_bytes);
 	pbwire_put_uint(out, RESPONSE_REFUSES_PASSWORDS, refuses_passwords(v));

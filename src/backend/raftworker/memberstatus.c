@@ -61,7 +61,8 @@ static int64_t next_look_ms;
 
 static void send_report(void);
 static void show_member(MemberStatus *status);
-static void show_median_quota(void);
+static void show_capacity(void);
+static void insert_sorted(uint64_t *values, size_t *n, uint64_t value);
 static void show_impairment(int64_t now_ms);
 static const char *find_fault(void);
 static const MemberReport *voter_report(const MemberStatus *status);
@@ -207,7 +208,7 @@ memberstatus_work(void)
 	}
 	for (size_t i = 0; i < STATUS_MAX_MEMBERS; i++)
 		show_member(&raftstatus_get()->members[i]);
-	show_median_quota();
+	show_capacity();
 	show_impairment(now_ms);
 }
 
@@ -294,27 +295,50 @@ show_member(MemberStatus *status)
  * Publish the median of the quotas that the voters have reported.  Of an even
  * number the larger one counts, so that the absence of one member does not give
  * the decision to a member with a low quota.
+ *
+ * Also publish the memory that limits the data.  A voter with clearly less than
+ * the median is set aside when it is full, and so limits nobody.
  */
 static void
-show_median_quota(void)
+show_capacity(void)
 {
-	int64_t quotas[STATUS_MAX_MEMBERS] = {0}; /* in ascending order */
-	size_t n = 0;
+	RaftStatus *status = raftstatus_get();
+	uint64_t quotas[STATUS_MAX_MEMBERS] = {0};
+	uint64_t memories[STATUS_MAX_MEMBERS] = {0};
+	size_t nquotas = 0;
+	size_t nmemories = 0;
+	MemberResources median = {0};
+	size_t least = 0;
 
 	for (size_t i = 0; i < STATUS_MAX_MEMBERS; i++)
 	{
-		const MemberReport *report =
-			voter_report(&raftstatus_get()->members[i]);
-		const int64_t quota = report != NULL ? report->quota_bytes : 0;
-		size_t at;
+		const MemberReport *report = voter_report(&status->members[i]);
 
-		if (quota == 0)
+		if (report == NULL)
 			continue;
-		for (at = n++; at > 0 && quotas[at - 1] > quota; at--)
-			quotas[at] = quotas[at - 1];
-		quotas[at] = quota;
+		insert_sorted(quotas, &nquotas, (uint64_t) report->quota_bytes);
+		insert_sorted(memories, &nmemories,
+					  report->space.resources.memory_capacity);
 	}
-	atomic_store(&raftstatus_get()->median_quota_bytes, quotas[n / 2]);
+	median.memory_capacity = memories[nmemories / 2];
+	while (asideplan_fits_memory(&median, memories[least]))
+		least++;
+	Assert(least <= nmemories / 2);
+	atomic_store(&status->median_quota_bytes, (int64_t) quotas[nquotas / 2]);
+	atomic_store(&status->voters_memory_bytes, memories[least]);
+}
+
+/* Add a value to *n in ascending order, unless it is 0 (not reported). */
+static void
+insert_sorted(uint64_t *values, size_t *n, uint64_t value)
+{
+	size_t at;
+
+	if (value == 0)
+		return;
+	for (at = (*n)++; at > 0 && values[at - 1] > value; at--)
+		values[at] = values[at - 1];
+	values[at] = value;
 }
 
 /*

@@ -8,7 +8,8 @@
  *    So are those that hold a compaction up when room is short.  Their readers
  *    end with an error.  Responses beyond their share are dropped.
  * 2. A process that does not let go is evicted: the postmaster kills it.
- * 3. When data has used its share, this member proposes no more writes.
+ * 3. When data has used its share, this member proposes no more writes.  Users
+ *    without the role root are refused earlier (submission.c).
  * 4. Deletes, and entries that are in the log already, may use the reserve.
  * 5. If the system has no more memory, apply waits for it.  Reads go on.
  *
@@ -106,6 +107,8 @@ static _Atomic bool is_stopping;
 
 /* atomic: written by the apply thread, after the limit in RaftStatus */
 static _Atomic uint64_t shown_data_bytes;
+/* atomic: written by the apply thread; claimed memory minus claimed quota */
+static _Atomic int64_t overhead_bytes;
 
 static bool wait_for_memory(void);
 static bool is_told_to_stop(void);
@@ -116,7 +119,8 @@ static size_t page_bytes(void);
 static size_t deletion_bytes(void);
 static size_t data_bytes(void);
 static size_t data_limit_bytes(void);
-static bool is_full(void);
+static size_t claimed_bytes(void);
+static size_t room_bytes(void);
 static void show_full(bool is_full_now);
 static bool needs_removal(void);
 static uint64_t epoch_before_removal(int64_t now_ms);
@@ -183,6 +187,19 @@ mempressure_capacity(void)
 	return size_min(store_limit_bytes() / 4 * 3, server_budget.data_bytes);
 }
 
+/*
+ * Any thread.  prefixsize_store_claimed() in bytes of memory.  A version is
+ * published before its memory is measured, so only the difference is kept.
+ */
+uint64_t
+mempressure_claimed_bytes(const StoreVersion *v)
+{
+	const int64_t bytes =
+		(int64_t) prefixsize_store_claimed(v) + atomic_load(&overhead_bytes);
+
+	return bytes > 0 ? (uint64_t) bytes : 0;
+}
+
 void
 mempressure_init(void)
 {
@@ -209,7 +226,10 @@ mempressure_look(void)
 	size_t limit = store_limit_bytes();
 	size_t share;
 
-	show_full(is_full());
+	show_full(room_bytes() == 0);
+	atomic_store(&overhead_bytes,
+				 (int64_t) claimed_bytes() -
+					 (int64_t) prefixsize_store_claimed(store_draft()));
 	show_pool_bytes();
 	if (now_ms < me.looked_ms + POLL_MS)
 		return;
@@ -282,7 +302,8 @@ mempressure_allows_removal(int64_t revision)
 bool
 mempressure_is_short(void)
 {
-	return data_bytes() >= data_limit_bytes() / 6 * 5 || is_full();
+	return data_bytes() >= data_limit_bytes() / 6 * 5 ||
+		   claimed_bytes() >= mempressure_capacity() / 8 * 7;
 }
 
 /*
@@ -406,22 +427,37 @@ data_limit_bytes(void)
 }
 
 /*
+ * How much of mempressure_capacity() is in use, or will be if all keys are
+ * deleted.  About half of the memory for a deletion stays until a compaction.
+ */
+static size_t
+claimed_bytes(void)
+{
+	return size_max(mempressure_capacity() - room_bytes(),
+					data_bytes() + deletion_bytes() / 2);
+}
+
+/*
+ * The memory that is left for puts; 0: the store is full.
+ *
  * The pages count too: they include the gaps between pieces, and old versions
  * whose readers have not let go.  These may exceed the limit by much during
  * GRACE_MS, so OLD_MAX_BYTES of them are left to the reserve.
  */
-static bool
-is_full(void)
+static size_t
+room_bytes(void)
 {
 	size_t limit = store_limit_bytes();
 	size_t passing =
 		ring_unread_bytes() + size_min(store_bytes_retired(), OLD_MAX_BYTES);
+	size_t max_page_bytes =
+		size_min(limit + passing, size_less(server_budget.store_bytes +
+												size_min(passing, me.old_share),
+											deletion_bytes()));
 
-	return data_bytes() >= data_limit_bytes() ||
-		   page_bytes() >= limit + passing ||
-		   page_bytes() + deletion_bytes() >=
-			   server_budget.store_bytes + size_min(passing, me.old_share) ||
-		   store_bytes_free() < limit / 16;
+	return size_min(size_less(data_limit_bytes(), data_bytes()),
+					size_min(size_less(max_page_bytes, page_bytes()),
+							 size_less(store_bytes_free(), limit / 16)));
 }
 
 static void

@@ -60,8 +60,8 @@
 #define MAX_PENDING_ENTRIES 10000
 /* for the time, and for the room that the encoder reserves for a number */
 #define ENTRY_SLACK_BYTES 32
-/* only the role root may fill the last 5 % of the quota */
-#define ROOT_QUOTA_PART 20
+/* a put takes up to about this many times its claim on the quota in memory */
+#define MEMORY_PER_CLAIM 2
 #define QUOTA_WARNING_MS 60000
 /* an operation with more steps is expensive */
 #define CHEAP_STEPS 256
@@ -96,6 +96,9 @@ typedef struct Intake
 	uint64_t largest_until;
 	uint64_t largest_before;
 	uint64_t largest_after;
+	/* the sums of the claims on the quota of the same two groups */
+	uint64_t claimed_before;
+	uint64_t claimed_after;
 
 	bool serves_queues; /* each batch begins with those that waited */
 	bool is_throttled;	/* all wait in the rings */
@@ -110,7 +113,7 @@ static bool cleanup_may_pass(uint32_t slot, const Submission *s);
 static uint64_t charge_of(const Submission *s);
 static RingFilterResult throttle(uint32_t slot, bool is_expensive);
 static uint64_t estimate(const Submission *s);
-static void forget_largest(void);
+static void forget_applied(void);
 static bool may_take_expensive(void);
 static bool log_is_busy(void);
 static bool may_take(void);
@@ -126,6 +129,8 @@ static ErrCode check_format(void);
 static ErrCode check_administrative(void);
 static ErrCode check_own_password(void);
 static ErrCode check_user_quota(void);
+static bool reaches_reserve(uint64_t bytes, uint64_t limit);
+static void warn_of_reserve(const char *reason, const char *hint);
 static bool quota_is_near(void);
 static ErrCode authorize_sender(const RaftWaiter *who, const Identity *identity,
 								const StoreVersion *v, const AccessList *needs);
@@ -192,7 +197,7 @@ submission_take(bool *has_more)
 	*has_more = false;
 	me.batch_bytes = 0;
 	me.batch_steps = 0;
-	forget_largest();
+	forget_applied();
 	me.serves_queues = true;
 	while (!log_is_busy() && may_take() && next_submission(&who, &s))
 	{
@@ -363,12 +368,16 @@ estimate(const Submission *s)
 
 /* Between two batches: what was taken out of the rings has its index. */
 static void
-forget_largest(void)
+forget_applied(void)
 {
+	if (submission_unapplied_load().entries == 0)
+		me.claimed_before = me.claimed_after = 0;
 	if (applythread_applied() < me.largest_until)
 		return;
 	me.largest_before = me.largest_after;
 	me.largest_after = 0;
+	me.claimed_before = me.claimed_after;
+	me.claimed_after = 0;
 	me.largest_until = consensus->last_index;
 }
 
@@ -660,44 +669,76 @@ check_own_password(void)
 }
 
 /*
- * Refuse a user without the role root at 95 % of the quota, so that no such
- * user brings the alarm NOSPACE upon all.  Deletes are never refused, so each
- * key counts with its later tombstone.
+ * Refuse a user without the role root at 95 % of the quota or of the memory for
+ * data, so that no such user stops the writes of root.  Deletes are never
+ * refused, so each key counts with its later tombstone.
  *
- * Entries that are not yet applied do not count.  The check is made here and
- * not in the backend, because fairqueue.c bounds those entries from here on.
+ * Entries that are not yet applied do not count toward the quota.  The check is
+ * made here and not in the backend, because fairqueue.c bounds those entries
+ * from here on.  They can exceed 5 % of a small memory, so this member's count
+ * toward the memory.
  */
 static ErrCode
 check_user_quota(void)
 {
-	static int64_t next_warning_ms;
 	const Identity *identity = &me.op.identity;
-	uint64_t quota = (uint64_t) raftstatus_quota_bytes();
 	const StoreVersion *v;
 	uint64_t claim;
+	bool lacks_quota;
+	bool lacks_memory;
 	bool is_refused;
 
 	if (identity->user.len == 0)
 		return ERR_NONE;
 	v = store_pin();
 	claim = prefixsize_claim(v, &me.op);
-	is_refused =
-		claim > 0 &&
-		prefixsize_store_claimed(v) + claim > quota - quota / ROOT_QUOTA_PART &&
-		auth_is_limited(v, identity, NULL);
+	lacks_quota = reaches_reserve(prefixsize_store_claimed(v) + claim,
+								  (uint64_t) raftstatus_quota_bytes());
+	lacks_memory = reaches_reserve(
+		mempressure_claimed_bytes(v) +
+			MEMORY_PER_CLAIM * (me.claimed_before + me.claimed_after + claim),
+		raftstatus_memory_bytes());
+	is_refused = claim > 0 && (lacks_quota || lacks_memory) &&
+				 auth_is_limited(v, identity, NULL);
 	store_unpin();
 	if (!is_refused)
-		return ERR_NONE;
-	if (clock_coarse_ms() >= next_warning_ms)
 	{
-		next_warning_ms = clock_coarse_ms() + QUOTA_WARNING_MS;
-		elog_write(
-			LOG_LEVEL_WARNING, NULL,
-			"Delete keys and compact, or raise quota_backend_bytes.",
-			"the quota is nearly reached: refusing writes from user \"%.*s\"",
-			(int) identity->user.len, identity->user.data);
+		me.claimed_after += claim;
+		return ERR_NONE;
 	}
-	return ERR_USER_QUOTA_EXCEEDED;
+	if (lacks_quota)
+	{
+		warn_of_reserve(
+			"the quota is nearly reached",
+			"Delete keys and compact, or raise quota_backend_bytes.");
+		return ERR_USER_QUOTA_EXCEEDED;
+	}
+	warn_of_reserve("the memory for data is nearly full",
+					"Delete keys and compact, or give the members more memory "
+					"(memory_limit, shared_memory_size).");
+	return ERR_USER_STORE_FULL;
+}
+
+/* Would so many bytes use the part of a limit that is reserved for root? */
+static bool
+reaches_reserve(uint64_t bytes, uint64_t limit)
+{
+	return bytes > limit - limit / CAPACITY_ROOT_PART;
+}
+
+/* Log that the user of me.op is refused, at most once in QUOTA_WARNING_MS. */
+static void
+warn_of_reserve(const char *reason, const char *hint)
+{
+	static int64_t next_warning_ms;
+	const Bytes user = me.op.identity.user;
+
+	if (clock_coarse_ms() < next_warning_ms)
+		return;
+	next_warning_ms = clock_coarse_ms() + QUOTA_WARNING_MS;
+	elog_write(LOG_LEVEL_WARNING, NULL, hint,
+			   "%s: refusing writes from user \"%.*s\"", reason, (int) user.len,
+			   user.data);
 }
 
 /* Does logoplist.h allow this process to submit this kind of operation? */

@@ -9,20 +9,20 @@
  * refused.
  *
  * Every user may grant leases, even without permission to write any key.  So
- * all leases together get only a part of the quota.  When it is used up, there
- * are no new leases, but puts go on and no alarm is raised.
+ * all leases together get only a part of the capacity, which is the smaller of
+ * the quota and the memory for data.  When it is used up, there are no new
+ * leases, but puts go on and no alarm is raised.
  *
  * A user gets a lease only while more leases are free than that user holds.  So
  * the users who hold the most are refused first, and leave room for the others.
  * This is the dynamic threshold that network switches use for shared buffers.
  *
  * Logouts do not count toward the quota, because nobody can delete them.  They
- * get a part of the memory for data instead.
+ * get a part of the capacity too.
  */
 #include "server.h"
 
 /* lib and utils */
-#include "utils/budget.h"
 #include "utils/guc.h"
 
 /* this layer and below */
@@ -31,13 +31,7 @@
 #include "state/lease/lease.h"
 #include "storage/ipc/raftstatus.h"
 
-/* leases may take one part in LEASE_SHARE of the quota */
-#define LEASE_SHARE 8
-/* by default, one user may take one part in USER_SHARE of that */
-#define USER_SHARE 4
 #define DEFAULT_MAX_USER_LEASES 1000000
-/* logouts may take one part in LOGOUT_SHARE of the memory for data */
-#define LOGOUT_SHARE 4
 
 static uint64_t free_leases(const StoreVersion *v);
 
@@ -57,37 +51,34 @@ quota_check(const StoreVersion *v, const LogOp *op)
 	return ERR_NONE;
 }
 
-/* Data is limited by the budget, and by three quarters of the store's size. */
 ErrCode
 quota_check_logout(const StoreVersion *v, const Identity *identity)
 {
-	const size_t data_bytes =
-		size_min(server_budget.data_bytes,
-				 (size_t) guc_effective_shared_memory() / 4 * 3);
+	const uint64_t share = raftstatus_capacity_bytes() / CAPACITY_LOGOUTS_PART;
 
-	return revokedtoken_has_room(v, identity, data_bytes / LOGOUT_SHARE) ?
-			   ERR_NONE :
-			   ERR_LOGOUT_MEMORY;
+	return revokedtoken_has_room(v, identity, share) ? ERR_NONE :
+													   ERR_LOGOUT_MEMORY;
 }
 
 uint32_t
 quota_leases_per_user(const StoreVersion *v)
 {
-	int64_t share =
-		raftstatus_quota_bytes() / LEASE_SHARE / USER_SHARE / LEASE_LIVE_BYTES;
+	uint64_t share = raftstatus_capacity_bytes() / CAPACITY_LEASES_PART /
+					 CAPACITY_USER_PART / LEASE_LIVE_BYTES;
 
 	if (guc_max_leases_per_user > 0)
-		share = guc_max_leases_per_user;
+		share = (uint64_t) guc_max_leases_per_user;
 	else if (share > DEFAULT_MAX_USER_LEASES)
 		share = DEFAULT_MAX_USER_LEASES;
 	return (uint32_t) size_max(1, size_min((size_t) share, free_leases(v)));
 }
 
-/* How many more leases fit into their part of the quota. */
+/* How many more leases fit into their share, next to their owners' names. */
 static uint64_t
 free_leases(const StoreVersion *v)
 {
-	return size_less((size_t) raftstatus_quota_bytes() / LEASE_SHARE /
-						 LEASE_LIVE_BYTES,
+	const uint64_t share = raftstatus_capacity_bytes() / CAPACITY_LEASES_PART;
+
+	return size_less(size_less(share, v->lease_owner_bytes) / LEASE_LIVE_BYTES,
 					 v->leases.nitems);
 }

@@ -11,7 +11,7 @@
 
 /*
  * Returns ERR_QUOTA_EXCEEDED if the operation would exceed the quota, and
- * ERR_TOO_MANY_LEASES if leases use up their part of it.  An operation that
+ * ERR_TOO_MANY_LEASES if leases use up their share.  An operation that
  * stores nothing is always allowed.
  */
 extern ErrCode quota_check(const StoreVersion *v, const LogOp *op);
@@ -23,7 +23,7 @@ extern ErrCode quota_check(const StoreVersion *v, const LogOp *op);
 extern uint32_t quota_leases_per_user(const StoreVersion *v);
 
 /*
- * Returns ERR_LOGOUT_MEMORY if logouts have used up their part of the memory,
+ * Returns ERR_LOGOUT_MEMORY if logouts have used up their share,
  * and that of this identity would need more.
  */
 extern ErrCode quota_check_logout(const StoreVersion *v,

@@ -20,7 +20,7 @@
 #include "follow.h"
 
 #define MAX_BATCH_BYTES (1024 * 1024)
-/* users other than root are refused in the last twentieth of the quota */
+/* users other than root are refused in the last twentieth of the capacity */
 #define QUOTA_RESERVE_PART 16
 
 static uint64_t first_session(void);
@@ -107,10 +107,12 @@ target_check_quota(Follower *f, uint64_t data_bytes)
 		target_status(&f->to, &(FollowState) {0})->quota_bytes;
 
 	if (data_bytes > quota - quota / QUOTA_RESERVE_PART)
-		elog_fatal_hint(NULL, "Raise quota_backend_bytes, or compact etcd.",
-						"etcd's data needs %" PRIu64
-						" bytes, but the quota of the new cluster is %" PRIu64,
-						data_bytes, quota);
+		elog_fatal_hint(
+			NULL,
+			"Raise quota_backend_bytes, give the members more memory, or compact etcd.",
+			"etcd's data needs %" PRIu64
+			" bytes, but the quota and the memory of the new cluster allow %" PRIu64,
+			data_bytes, quota);
 }
 
 /* Add the next version to the batch.  A full batch is sent first. */

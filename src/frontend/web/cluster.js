@@ -28,7 +28,7 @@ const ALARMS = {
 const CLUSTER_SQL = `SELECT id, name, client_urls, is_leader, is_learner, is_this, is_connected, lag, term,
   release, data_format, newest_format, policy_difference FROM members ORDER BY name;
 SELECT member, alarm FROM alarms;
-SELECT revision, keys, bytes, quota_bytes, is_encrypted FROM storage, encryption;
+SELECT revision, keys, bytes, capacity_bytes, is_encrypted FROM storage, encryption;
 SELECT setting, kind, subject, expires FROM certificates ORDER BY expires;
 SELECT at, max(period) AS period, sum(ended) AS calls, sum(seconds) AS seconds FROM call_history
 WHERE at > now() - interval '1 hour' AND service = 'etcdserverpb.KV' AND method <> 'RangeStream'
@@ -62,16 +62,16 @@ function render(members, alarms, [storage], certificates, calls) {
 	];
 }
 
-function storageFacts({revision, keys, bytes, quota_bytes: quota, is_encrypted: isEncrypted}) {
-	const part = bytes / quota;
+function storageFacts({revision, keys, bytes, capacity_bytes: capacity, is_encrypted: isEncrypted}) {
+	const part = bytes / capacity;
 
 	return [
 		['Keys', [count(keys), el('small', `at revision ${count(revision)}`)]],
-		['Quota', quota > 0 ? [
+		['Capacity', [
 			`${Math.round(part * 100)} % `, part >= QUOTA_WARNING && badge('warning', 'nearly full'),
-			el('meter', {max: 1, high: QUOTA_WARNING, value: part, 'aria-label': 'Quota usage'}),
-			el('small', `${size(bytes)} of ${size(quota)}`),
-		] : ['none', el('small', `${size(bytes)} stored`)]],
+			el('meter', {max: 1, high: QUOTA_WARNING, value: part, 'aria-label': 'Capacity in use'}),
+			el('small', `${size(bytes)} of ${size(capacity)}`),
+		]],
 		['Encryption at rest', isEncrypted ? 'on' : 'off'],
 	];
 }

@@ -309,6 +309,7 @@ extern ErrCode mempressure_admit(const LogOp *op);
 extern void mempressure_stop_waiting(void);
 extern uint64_t mempressure_data_bytes(void);
 extern uint64_t mempressure_capacity(void);
+extern uint64_t mempressure_claimed_bytes(const StoreVersion *v);
 
 /* Thread: apply. */
 extern void mempressure_init(void);

@@ -61,6 +61,7 @@ ERR(ERR_NO_SPACE, 8, 429, "53100", EFFECT_NONE, LIMIT_NONE, "etcdserver: mvcc: d
 ERR(ERR_QUOTA_EXCEEDED, 8, 429, "53100", EFFECT_NONE, LIMIT_QUOTA, "etcdserver: mvcc: database space exceeded")
 ERR(ERR_USER_QUOTA_EXCEEDED, 8, 429, "53100", EFFECT_NONE, LIMIT_USER_QUOTA, "etcdserver: mvcc: database space exceeded")
 ERR(ERR_DISK_FULL, 8, 429, "53100", EFFECT_NONE, LIMIT_DISK, "etcdserver: mvcc: database space exceeded")
+ERR(ERR_USER_STORE_FULL, 8, 429, "53100", EFFECT_NONE, LIMIT_USER_STORE_MEMORY, "etcdserver: mvcc: database space exceeded")
 ERR(ERR_STORE_FULL, 8, 429, "53100", EFFECT_NONE, LIMIT_STORE_MEMORY, "etcdserver: mvcc: database space exceeded")
 ERR(ERR_NO_SPACE_TO_DEFRAGMENT, 8, 429, "53100", EFFECT_NONE, LIMIT_NONE, "claviger: not enough disk space to defragment; delete more keys and compact, or enlarge the volume")
 ERR(ERR_TOO_MANY_REQUESTS, 8, 429, "53400", EFFECT_NONE, LIMIT_HELD_BYTES, "etcdserver: too many requests")

@@ -47,7 +47,7 @@ LIMIT(LIMIT_TXN_OPS, INFO, "max_txn_ops", "a request has too many operations or 
 LIMIT(LIMIT_TXN_DEPTH, INFO, NULL, "a transaction is nested too deeply")
 LIMIT(LIMIT_TXN_READS, INFO, NULL, "a write transaction reads too much data")
 LIMIT(LIMIT_TXN_COPIES, INFO, "memory_limit", "a transaction copies too much data with ignore_value")
-LIMIT(LIMIT_LEASES, WARNING, "quota_backend_bytes", "leases have used up their share of the quota")
+LIMIT(LIMIT_LEASES, WARNING, "quota_backend_bytes", "leases have used up their share of the quota or of the memory for data")
 LIMIT(LIMIT_USER_LEASES, INFO, "max_leases_per_user", "a user has too many leases")
 LIMIT(LIMIT_PREFIX_BYTES, INFO, "ALTER ROLE ... LIMIT", "a role has reached its storage limit for a prefix")
 LIMIT(LIMIT_LEARNERS, INFO, "max_learners", "the cluster cannot accept another learner")
@@ -55,12 +55,13 @@ LIMIT(LIMIT_LOGINS, WARNING, "auth_hash_queue", "too many logins are waiting to 
 LIMIT(LIMIT_LOGIN_PROPOSALS, WARNING, NULL, "too many logins are waiting for their log entries")
 LIMIT(LIMIT_TOKENS, INFO, "token_cache_size", "dropping a token because the cluster has too many")
 LIMIT(LIMIT_USER_TOKENS, INFO, "token_max_per_user", "dropping the least recently used token of a user")
-LIMIT(LIMIT_LOGOUT_MEMORY, WARNING, "memory_limit", "logged-out tokens have used up their share of the memory")
+LIMIT(LIMIT_LOGOUT_MEMORY, WARNING, "memory_limit", "logged-out tokens have used up their share of the quota or of the memory for data")
 LIMIT(LIMIT_PASSWORD_CHANGES, INFO, NULL, "a user changes their own password too often")
 LIMIT(LIMIT_STALENESS, INFO, "auth_max_staleness", "a read needs the leader, because this member's permissions may be outdated")
 /* storage; INFO, because the server warns of each shortage when it begins */
 LIMIT(LIMIT_QUOTA, INFO, "quota_backend_bytes", "a write would exceed the quota")
 LIMIT(LIMIT_USER_QUOTA, INFO, "quota_backend_bytes", "a write would use the part of the quota that is reserved for administrators")
+LIMIT(LIMIT_USER_STORE_MEMORY, INFO, "memory_limit", "a write would use the part of the memory that is reserved for administrators")
 LIMIT(LIMIT_DISK, INFO, "disk_reserve", "a write is refused for lack of disk space")
 LIMIT(LIMIT_STORE_MEMORY, INFO, "memory_limit", "a write is refused because the data fills the memory")
 /* responses */

@@ -440,7 +440,7 @@ op_of(const Request *request)
 	else if (op.kind == LOGOP_COMPACT)
 		op.compact_revision = store_draft()->kv_revision;
 	else if (op.kind == LOGOP_USAGE)
-		op = (LogOp) {LOGOP_USAGE, server, .usage = usage_report()};
+		op = (LogOp) {LOGOP_USAGE, server, .usage.reports = usage_report()};
 	else
 		op = (LogOp) {
 			op.kind, user,

@@ -143,6 +143,9 @@ extern bool tokenqueue_next(MailboxChannel *channel, MailboxRequest *request);
 extern bool tokenqueue_is_empty(void);
 
 /* ---- token_ttl.c ---- */
+/* The limits on simple tokens, of the cluster and of one user; at least 1. */
+extern uint32_t token_ttl_max_tokens(const StoreVersion *v);
+extern uint32_t token_ttl_max_per_user(const StoreVersion *v);
 /* For TokenLookupOps. */
 extern int64_t token_ttl_unreported_use_ms(const SimpleToken *token);
 /* The time until the token expires without use; 0 or less: it has expired. */

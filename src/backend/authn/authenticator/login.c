@@ -1289,6 +1289,7 @@ static bool
 propose_login(PasswordWork *work)
 {
 	const Identity *identity = &work->identity;
+	const StoreVersion *v = store_pin();
 	LogOp op = {
 		.kind = LOGOP_LOGIN,
 		.authenticate.user = identity->user,
@@ -1299,10 +1300,11 @@ propose_login(PasswordWork *work)
 		.authenticate.method = work->method,
 		.authenticate.expires_s = work->expires_s,
 		.authenticate.issued_ms = clock_realtime_ms(),
-		.authenticate.max_logins = (uint32_t) guc_token_cache_size,
-		.authenticate.max_per_user = (uint32_t) guc_token_max_per_user,
+		.authenticate.max_logins = token_ttl_max_tokens(v),
+		.authenticate.max_per_user = token_ttl_max_per_user(v),
 	};
 
+	store_unpin();
 	memcpy(op.authenticate.token_hash, identity->credential.fingerprint,
 		   TOKEN_HASH_BYTES);
 	return auxprocess_propose(&op, on_login, work);

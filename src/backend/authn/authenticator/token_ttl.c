@@ -30,6 +30,7 @@
 #include "authn/token_simple.h"
 #include "authn/tokenlookup.h"
 #include "storage/ipc/auxprocess.h"
+#include "storage/ipc/raftstatus.h"
 
 #define NBUCKETS 1024
 #define REPORTS_PER_TTL 4
@@ -40,6 +41,13 @@
 #define ITERATION_TOKENS 2048
 /* the leader waits so long for the report of a use at the last moment */
 #define GRACE_MS 2000
+
+#define DEFAULT_MAX_TOKENS 65536
+#define DEFAULT_MAX_USER_TOKENS 10000
+/* the share of all tokens, however small the quota is */
+#define LEAST_SHARE_BYTES (256 * 1024)
+/* a token's places in the trees, and its owner's */
+#define TOKEN_INDEX_BYTES 256
 
 /* a use that the store does not have yet; on the heap */
 typedef struct Use
@@ -63,6 +71,35 @@ static bool is_full(const Buf *list);
 static void propose(LogOpKind kind, Buf *list);
 static void on_applied(void *arg, const Completion *done);
 static Use *find_use(uint64_t index);
+
+/*
+ * By default, as many tokens as fit into their share.  Names and the roles from
+ * modules vary in length, so the mean size of the present tokens counts.
+ */
+uint32_t
+token_ttl_max_tokens(const StoreVersion *v)
+{
+	const size_t share = size_max(
+		raftstatus_capacity_bytes() / CAPACITY_TOKENS_PART, LEAST_SHARE_BYTES);
+	const size_t each =
+		TOKEN_INDEX_BYTES +
+		v->logins.bytes / size_max(v->logins.by_index.nitems, 1);
+
+	if (guc_token_cache_size > 0)
+		return (uint32_t) guc_token_cache_size;
+	return (uint32_t) size_max(size_min(share / each, DEFAULT_MAX_TOKENS), 1);
+}
+
+/* By default, one user cannot take so many tokens that others lose theirs. */
+uint32_t
+token_ttl_max_per_user(const StoreVersion *v)
+{
+	const size_t share = token_ttl_max_tokens(v) / CAPACITY_USER_PART;
+
+	if (guc_token_max_per_user > 0)
+		return (uint32_t) guc_token_max_per_user;
+	return (uint32_t) size_max(size_min(share, DEFAULT_MAX_USER_TOKENS), 1);
+}
 
 int64_t
 token_ttl_unreported_use_ms(const SimpleToken *token)
@@ -149,8 +186,8 @@ needs_report(const StoreVersion *v, const SimpleToken *token)
 
 	return tokenlookup_age_ms(v, token) - token->used_age_ms >=
 			   (int64_t) token->ttl_sec * 1000 / REPORTS_PER_TTL ||
-		   2 * nnewer >= guc_token_max_per_user ||
-		   2 * nnewer >= guc_token_cache_size;
+		   2 * nnewer >= token_ttl_max_per_user(v) ||
+		   2 * nnewer >= token_ttl_max_tokens(v);
 }
 
 /* Continues where the last iteration has stopped. */

@@ -30,6 +30,7 @@
 #include "authstore/usage.h"
 #include "storage/ipc/auxprocess.h"
 #include "storage/ipc/control.h"
+#include "storage/ipc/raftstatus.h"
 
 #define MAX_WAITING 1024
 /* bounds the time that apply spends on one entry */
@@ -38,6 +39,8 @@
 /* room for the head of the entry, and for the lengths in a report */
 #define FRAME_BYTES 32
 #define RETRY_MS 1000
+/* the share of the record, however small the quota is */
+#define LEAST_SHARE_BYTES (256 * 1024)
 
 typedef struct WaitingUsage
 {
@@ -61,6 +64,7 @@ static uint32_t nanonymous;
 static uint32_t anonymous_cap;
 
 static int64_t propose(void);
+static uint64_t record_limit_bytes(void);
 static void set_anonymous(int slot, uint64_t generation);
 static int64_t follow_anonymous(void);
 static ErrCode note_address(int slot, Bytes items);
@@ -132,10 +136,31 @@ propose(void)
 		fill_reports();
 	is_proposed = reports.len > 0 &&
 				  auxprocess_propose(&(LogOp) {.kind = LOGOP_USAGE,
-											   .usage = buf_bytes(&reports)},
+											   .usage = {buf_bytes(&reports),
+														 record_limit_bytes()}},
 									 on_applied, NULL);
 	due_ms = now_ms + (is_proposed ? USAGE_BATCH_MS : RETRY_MS);
 	return is_proposed ? -1 : RETRY_MS;
+}
+
+/*
+ * The limit on the record for the next entry; 0 while the format has none.  An
+ * eviction searches all subjects, so a record that is too large shrinks in
+ * steps.
+ */
+static uint64_t
+record_limit_bytes(void)
+{
+	const StoreVersion *v = store_pin();
+	const size_t share = size_max(
+		raftstatus_capacity_bytes() / CAPACITY_USAGE_PART, LEAST_SHARE_BYTES);
+	const uint64_t limit =
+		v->format < USAGE_TRIM_FORMAT ?
+			0 :
+			size_max(share, size_less(v->usage.bytes, MAX_ENTRY_BYTES));
+
+	store_unpin();
+	return limit;
 }
 
 /*

@@ -226,6 +226,7 @@ storage_next(RowScan *scan, RowValue *row)
 	row[7] = row_number((int64_t) atomic_load(&store_status()->retired_bytes));
 	row[8] = row_number((int64_t) atomic_load(&status->db_size_bytes));
 	row[9] = row_number((int64_t) atomic_load(&status->reclaimable_bytes));
+	row[10] = row_number((int64_t) raftstatus_capacity_bytes());
 	return ROW_FOUND;
 }
 
@@ -245,6 +246,8 @@ static const RowColumn storage_columns[] = {
 	ROW_COLUMN(
 		"reclaimable_bytes", PG_INT8,
 		"Estimate of the disk space that a defragmentation would release."),
+	ROW_COLUMN("capacity_bytes", PG_INT8,
+			   "The quota, or the memory for data if that is smaller."),
 };
 
 const RowSource table_storage = {

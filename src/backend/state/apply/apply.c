@@ -762,7 +762,8 @@ apply_to_usage(ApplyState *apply, const LogOp *op)
 		return;
 	if (op->kind == LOGOP_USAGE)
 	{
-		usage_apply(&change, op->usage);
+		usage_apply(&change, op->usage.reports);
+		usage_trim(&change, op->usage.max_bytes);
 		return;
 	}
 	usage_discard(&change, op->discard.subjects, op->discard.now_s);

@@ -408,6 +408,7 @@ owner_acquire(StoreVersion *draft, Bytes user)
 		};
 		memcpy(owner->name, user.data, user.len);
 		cowtree_put(&draft->lease_owners, &owner->item);
+		draft->lease_owner_bytes += user.len;
 	}
 	owner->nleases++;
 	return owner;
@@ -421,6 +422,7 @@ owner_release(StoreVersion *draft, LeaseOwner *owner)
 	if (owner == NULL || --owner->nleases > 0)
 		return;
 	cowtree_delete(&draft->lease_owners, cowitem_key(&owner->item));
+	draft->lease_owner_bytes -= owner->item.key_len;
 	store_retire(owner, sizeof(*owner) + owner->item.key_len);
 }
 

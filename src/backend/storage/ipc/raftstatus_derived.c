@@ -8,6 +8,7 @@
 #include "server.h"
 
 /* lib and utils */
+#include "utils/budget.h"
 #include "utils/guc.h"
 
 /* this layer and below */
@@ -37,4 +38,24 @@ raftstatus_quota_bytes(void)
 	const int64_t median = atomic_load(&raftstatus_get()->median_quota_bytes);
 
 	return median > own ? median : own;
+}
+
+/* Data is limited by the budget, and by three quarters of the store's size. */
+uint64_t
+raftstatus_memory_bytes(void)
+{
+	const uint64_t voters = atomic_load(&raftstatus_get()->voters_memory_bytes);
+
+	return voters > 0 ?
+			   voters :
+			   size_min(server_budget.data_bytes,
+						(size_t) guc_effective_shared_memory() / 4 * 3);
+}
+
+/* The two units are close enough for shares; submission.c needs each. */
+uint64_t
+raftstatus_capacity_bytes(void)
+{
+	return size_min((size_t) raftstatus_quota_bytes(),
+					raftstatus_memory_bytes());
 }

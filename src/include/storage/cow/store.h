@@ -49,6 +49,7 @@ typedef struct SimpleTokenTable
 	CowTree by_owner;
 	CowTree by_count; /* an item for each owner */
 	CowTree revoked;  /* left by release 1.0; see simpletoken_is_revoked() */
+	uint64_t bytes;	  /* of the tokens, without the trees */
 	/* log index: simple tokens up to here are invalid */
 	uint64_t invalid_up_to;
 } SimpleTokenTable;
@@ -131,6 +132,7 @@ typedef struct StoreVersion
 	 */
 	CowTree leases;
 	CowTree lease_owners;
+	uint64_t lease_owner_bytes; /* of their names */
 	CowTree alarms;
 	CowTree members;
 	CowTree removed_members;

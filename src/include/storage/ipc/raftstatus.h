@@ -156,6 +156,8 @@ typedef struct RaftStatus
 	_Atomic uint64_t store_response_bytes; /* not yet read by backends */
 	/* the median of the connected voters' quotas; 0: none is known yet */
 	_Atomic int64_t median_quota_bytes;
+	/* the memory for data of the voters that the cluster needs; 0: unknown */
+	_Atomic uint64_t voters_memory_bytes;
 	/* more data makes the store full */
 	_Atomic uint64_t store_data_limit_bytes;
 	_Atomic uint64_t store_pool_bytes;		  /* taken from Budget.pool_bytes */
@@ -231,6 +233,31 @@ extern bool raftstatus_clock_was_set(int64_t origin_ms);
  * median of the voters' quotas if that is larger.  Any process.
  */
 extern int64_t raftstatus_quota_bytes(void);
+/*
+ * The memory for data, in bytes, of the smallest voter that would not be set
+ * aside for its size; this member's until that is known.  Any process.
+ */
+extern uint64_t raftstatus_memory_bytes(void);
+/*
+ * The capacity of the store, in bytes: the smaller of these two.  Every share
+ * of the store is a part of it.  Members may disagree for a moment, so apply
+ * must not decide by it.  Any process.
+ */
+extern uint64_t raftstatus_capacity_bytes(void);
+
+/*
+ * The shares, as divisors of the capacity.  A user needs no permission to add
+ * to the first four, which together take half of the capacity at most.
+ */
+#define CAPACITY_LOGOUTS_PART 4
+#define CAPACITY_LEASES_PART 8
+#define CAPACITY_TOKENS_PART 16
+#define CAPACITY_USAGE_PART 16
+/* only the role root may fill this last part of the quota, or of the memory */
+#define CAPACITY_ROOT_PART 20
+/* by default, one user may take this part of the leases and of the tokens */
+#define CAPACITY_USER_PART 4
+
 /*
  * Why should clients use the other members?  NULL if this one is to serve them.
  * An impaired member takes part in raft, but is not ready and ends gRPC
