@@ -212,7 +212,7 @@ groups:
           runbook: runbooks.md#a-full-disk
 
       - alert: ClavigerConnectionsHigh
-        expr: claviger_open_connections / claviger_max_connections > 0.8
+        expr: claviger_account_connections{listener="client"} / ignoring (listener) claviger_max_connections > 0.8
         for: 10m
         labels: {severity: warning}
         annotations:
@@ -225,6 +225,13 @@ groups:
         annotations:
           summary: "{{ $labels.instance }} is refusing connections."
           runbook: monitoring.md#clavigerconnectionsrefused
+
+      - alert: ClavigerConnectionsEvicted
+        expr: increase(claviger_account_evictions_total[5m]) > 0
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.instance }} is closing connections of users who are beyond their share."
+          runbook: monitoring.md#clavigerconnectionsevicted
 
   - name: claviger-integrity
     rules:

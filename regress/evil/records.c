@@ -10,6 +10,9 @@
  */
 #include "server.h"
 
+/* system */
+#include <sys/random.h>
+
 /* lib and utils */
 #include "utils/elog.h"
 
@@ -21,6 +24,7 @@
 #include "sender.h"
 #include "state/alarm/alarm.h"
 #include "storage/ipc/raftstatus.h"
+#include "storage/ipc/workmem.h"
 
 #define TRIGGER "obey:"
 #define KEY BYTES_LITERAL("a")
@@ -235,9 +239,37 @@ describe(Bytes unused)
 	buf_printf(&results, "%d %u", control_own_slot(), current_epoch());
 }
 
+/*
+ * Pose as an authenticated root, and claim to hold so many bytes, in decimal.
+ * Reports the account's name, whether it has a slot, the memory that is
+ * granted, and whether this backend can write to its entry in the ledger.
+ */
+static void
+claim_memory(Bytes number)
+{
+	const WorkMemEntry *entry = workmem_entry(control_own_slot());
+	size_t bytes = 0;
+
+	for (size_t i = 0; i < number.len; i++)
+		bytes = bytes * 10 + (size_t) (number.data[i] - '0');
+	atomic_store(&control_self()->claims_identity, true);
+	atomic_store(&control_self()->counted_user,
+				 bytes_hash(BYTES_LITERAL("root")));
+	control_set_user("root");
+	workmem_ask(bytes, bytes, false);
+	while (workmem_poll() == NULL)
+		await_reply();
+	buf_printf(&results, "%s %d %" PRId64, entry->account.name,
+			   (int) entry->grant.has_slot, (int64_t) entry->grant.work_bytes);
+	/* a system call fails where a store would crash */
+	buf_printf(&results, " %d",
+			   getrandom((void *) (uintptr_t) &entry->grant, 1, 0) == 1);
+}
+
 static void (*const commands[UINT8_MAX + 1])(Bytes argument) = {
-	['A'] = administer, ['D'] = describe,	['F'] = misframe,
-	['R'] = renew,		['T'] = show_token, ['U'] = use,
+	['A'] = administer,	  ['D'] = describe, ['F'] = misframe,
+	['M'] = claim_memory, ['R'] = renew,	['T'] = show_token,
+	['U'] = use,
 };
 
 /* Runs in place of dispatch_request(). */

@@ -5,7 +5,8 @@
  * First byte: which RPC; second: who asks, and how what is below behaves; the
  * rest is the message.  Checked: each request is answered exactly once, only
  * after authorize() was asked unless with an error; what is submitted can be
- * decoded by the members who will apply it; no version stays pinned.
+ * decoded by the members who will apply it; no version stays pinned.  With
+ * HOW_EARLY, the message first serves as the token in the headers of an upload.
  */
 #include "server.h"
 
@@ -13,6 +14,7 @@
 #include "utils/elog.h"
 
 #include "../unit/dispatch_doubles.h"
+#include "request/dispatch/earlyauth.h"
 
 /* bits of the second byte */
 #define HOW_AUTH_ENABLED 0x01
@@ -22,6 +24,7 @@
 #define HOW_CANCEL 0x10
 #define HOW_FAILS 0x20
 #define HOW_EXPIRES 0x40
+#define HOW_EARLY 0x80
 
 static void
 check(bool condition)
@@ -83,6 +86,41 @@ play_on(uint8_t how)
 		double_auth_reply(&good);
 }
 
+/* As HttpConn.on_headers does.  The check must end, and permit nothing. */
+static void
+check_early(uint8_t how, Bytes token)
+{
+	const AuthReply accepted = {
+		.identity = {.kind = IDENTITY_TOKEN, .user = BYTES_LITERAL("root")},
+		.auth.check_generation = world.generation};
+	const AuthReply invalid = {.error = ERR_INVALID_AUTH_TOKEN};
+	const AuthReply *reply = (how & HOW_FAILS) ? &invalid : &accepted;
+	GrpcHead head = {0};
+
+	metadata_add(&head, world.mcx,
+				 (how & HOW_TOKEN) ? BYTES_LITERAL("token") :
+									 BYTES_LITERAL("authorization"),
+				 (how & HOW_BAD_TOKEN) ? BYTES_LITERAL("opaque") : token);
+	earlyauth_begin(&head);
+	if (how & HOW_CANCEL)
+		earlyauth_cancel(&(Credentials) {.token = token});
+	earlyauth_work();
+	for (int rounds = 0; requests_outstanding() > 0; rounds++)
+	{
+		check(rounds < 20);
+		if (how & HOW_EXPIRES)
+			requests_expire(INT64_MAX);
+		else if (world.is_asked)
+			double_auth_reply(reply);
+		else
+			double_complete(&(Completion) {.revision = 43, .index = 9});
+		earlyauth_work();
+	}
+	if (world.is_asked)
+		double_auth_reply(reply);
+	check(world.nauthorized == 0 && world.answer.n == 0 && world.pins == 0);
+}
+
 extern int LLVMFuzzerInitialize(int *argc, char ***argv);
 extern int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
 
@@ -115,6 +153,8 @@ LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 	guc_max_request_bytes = sizeof(world.payload);
 	world.version.auth_enabled = (how & HOW_AUTH_ENABLED) != 0;
 	atomic_store(&world.raft.reads_are_local, (how & HOW_BARRIER) == 0);
+	if (how & HOW_EARLY)
+		check_early(how, bytes_make(data + 2, size - 2));
 	double_send_bytes(id, who(how), bytes_make(data + 2, size - 2));
 	play_on(how);
 	check(world.answer.n == 1 || (world.answer.n == 0 && world.req == NULL));

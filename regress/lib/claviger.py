@@ -674,6 +674,12 @@ def wait_until(condition, seconds=30, step=0.01):
     return condition()
 
 
+def let_expire(seconds):
+    """Wait for a timer of the server that is already running, and whose end cannot be observed."""
+    due = time.monotonic() + seconds
+    wait_until(lambda: time.monotonic() > due, seconds + 1)
+
+
 class Tap:
     """Counts and prints results the way prove reads them."""
 

@@ -71,10 +71,10 @@ def close_all(server, conns):
     assert claviger.wait_until(lambda: len(claviger.children(server)) == 1)
 
 
-def enable_auth(server):
+def enable_auth(server, *more_users):
     """With the users root and alice; returns root's token."""
     root = HttpConn(server)
-    for path, body in (('user/add', {'name': 'root', 'password': 'p'}), ('user/add', {'name': 'alice', 'password': 'p'}),
+    for path, body in (*(('user/add', {'name': name, 'password': 'p'}) for name in ('root', 'alice', *more_users)),
                        ('role/add', {'name': 'root'}), ('user/grant', {'user': 'root', 'role': 'root'}), ('enable', {})):
         assert root.post('auth/' + path, body) == 200, root.body
     close_all(server, [root.log_in('root')])

@@ -431,6 +431,11 @@ counter_add(CounterId id, uint64_t n)
 	world.counters[id] += n;
 }
 
+void
+workmem_announce(int64_t message_bytes)
+{
+}
+
 bool
 workmem_can_fit(size_t bytes)
 {
@@ -759,11 +764,6 @@ HbaOrigin
 connauth_origin(int slot)
 {
 	return (HbaOrigin) {.is_local = true};
-}
-
-void
-connauth_note_hit(Bytes user)
-{
 }
 
 int

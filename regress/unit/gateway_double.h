@@ -24,6 +24,7 @@
 #include "state/alarm/alarm.h"
 #include "storage/ipc/control.h"
 #include "storage/ipc/raftstatus.h"
+#include "storage/ipc/workmem.h"
 
 #include "guc_double.h"
 #include "request_double.h"
@@ -153,6 +154,11 @@ bool
 alarm_is_on(const StoreVersion *v, AlarmType type)
 {
 	return false;
+}
+
+void
+workmem_announce(int64_t message_bytes)
+{
 }
 
 void

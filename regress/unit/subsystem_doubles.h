@@ -16,7 +16,7 @@
 
 #define DOUBLE_BYTES 100
 
-static void *double_memory[11];
+static void *double_memory[12];
 static int double_last_reaped = -1;
 static uint64_t double_generation_at_reap;
 
@@ -43,6 +43,7 @@ DOUBLE_INIT(7)
 DOUBLE_INIT(8)
 DOUBLE_INIT(9)
 DOUBLE_INIT(10)
+DOUBLE_INIT(11)
 
 static void
 double_reap(int slot)
@@ -56,6 +57,7 @@ static const Subsystem double_subsystems[SUBSYSTEM_COUNT] = {
 						 ring_seal},
 	[SUBSYSTEM_MAILBOXES] = {mailbox_shmem_size, mailbox_shmem_init,
 							 mailbox_reap, mailbox_seal},
+	[SUBSYSTEM_WORK_MEM] = {double_size, double_init_11, NULL, NULL},
 	[SUBSYSTEM_CONNAUTH] = {double_size, double_init_2, NULL, NULL},
 	[SUBSYSTEM_SESSIONAUTH] = {double_size, double_init_10, NULL, NULL},
 	[SUBSYSTEM_HANDSHAKES] = {double_size, double_init_9, NULL, NULL},

@@ -181,6 +181,24 @@ def test_modules(member):
     backend.close()
 
 
+def test_ledger(member):
+    """The results are the account, whether it has a slot, the granted bytes, and whether the backend can change them."""
+    absurd = [str(n).encode() for n in (2**64 - 1, 2**63, 2**46)]
+    backend = Backend(member)
+    TAP.equal([backend.obey(b'M', size) for size in absurd], [['127.0.0.1', '0', '0', '0']] * 3,
+              'a backend that poses as root gets no account, no slot and no absurd amount of memory')
+    backend.working_record(member.login('alice', 'alice'))
+    TAP.equal(backend.obey(b'M', b'1000000'), ['alice', '1', '1000000', '0'],
+              'a backend that poses as root is charged to the user whom the authenticator has accepted')
+    TAP.equal([backend.obey(b'M', size) for size in absurd], [['alice', '1', '1000000', '0']] * 3,
+              "a user's backend gains no memory by claiming to hold an absurd amount")
+    position = os.path.getsize(member.log)
+    member.put('large', 'x' * 1400000)
+    TAP.equal((len(member.get('large')), 'closing' in claviger.log_since(member, position)), (1400000, False),
+              'an absurd request for memory neither blocks nor closes other connections')
+    backend.close()
+
+
 def test_permissive(member):
     member.ask('AUTH ENABLE PERMISSIVE')
     backend = Backend(member)
@@ -221,6 +239,7 @@ def main():
     test_replay(member)
     test_withdrawal(member)
     test_modules(member)
+    test_ledger(member)
     test_permissive(member)
     member.kill9()
     test_removed_key()

@@ -102,6 +102,10 @@ def test_rows():
               "clav_status shows other users' watches and denials without their keys")
     TAP.equal(ask(root, 'SELECT member, s.protocol FROM watches JOIN sessions s USING (member, pid) ORDER BY 1')[0],
               ['m2|grpc', 'm3|grpc'], 'the watches and sessions tables can be joined on member and pid')
+    query = "SELECT member, name FROM accounts WHERE name IN ('alice', 'bob') AND connections > 0 AND member <> 'm1' ORDER BY 1"
+    wait_until(lambda: ask(root, query)[0] == ['m2|alice', 'm3|bob'])
+    TAP.equal([ask(session, query) for session in (root, alice)], [(['m2|alice', 'm3|bob'], []), (['m2|alice'], [])],
+              "root sees all accounts of other members, and an ordinary user only that user's")
     for stream in streams:
         stream.close()
 

@@ -55,12 +55,22 @@ def test_role(server, root, anonymous):
               'console access is checked again for each statement of a query string')
 
 
-def test_slots(server):
-    for path, share in ((None, 32), (server.socket_path, 8)):
-        held = [console.Client(server, 'bob', path=path) for _ in range(share)]
-        TAP.equal([login(server, 'bob', path=path), login(server, 'alice', path=path)], ['53300', None],
-                  'one user is limited to %d console slots, and other users can still log in' % share)
-        held.pop().close()
+def test_slots(server, root):
+    """The session of root has one of the port's 64 slots."""
+    for path, free in ((None, 63), (server.socket_path, 16)):
+        assert wait_until(lambda: root.value('SELECT count(*) FROM sessions') == '1')
+        held = [console.Client(server, 'bob', path=path) for _ in range(free)]
+        TAP.equal(login(server, 'bob', path=path), '53300', 'one user can take the %d free console slots, but no more' % free)
+        position = os.path.getsize(server.log)
+        TAP.equal(login(server, 'nobody', path=path), '42501', 'a user without clav_console gets the usual error on a full console')
+        TAP.equal([client.value('SELECT 1') for client in held], ['1'] * free, 'refused console logins close no session')
+        alice = console.Client(server, 'alice', path=path)
+        gone = wait_until(lambda: [client for client in held if client.pid not in claviger.children(server)])
+        TAP.equal((alice.value('SELECT 1'), len(gone)), ('1', 1),
+                  'on a full console, a user takes one slot from the user who has the most')
+        TAP.like(claviger.log_since(server, position), 'closing the connection of user "bob" from .*share of connections',
+                 'the log says whose console session is closed, and why')
+        alice.close()
         TAP.ok(wait_until(lambda: login(server, 'bob', path=path) is None), 'a closed session frees its slot')
         for client in held:
             client.close()
@@ -88,12 +98,13 @@ def test_hba_file_rules(server):
 def test_client_that_never_logs_in(server):
     """The rule gives each connection a user before its login, as a certificate does."""
     reload(server, 'claviger_hba.conf', 'local nobody trust\nlocal all password\nhost all all password\n')
-    idle = [console.connect(server, server.socket_path) for _ in range(16)]
+    idle = [console.connect(server, server.socket_path) for _ in range(16 + 2)]
     for sock in idle:
         sock.sendall(b'\0')
     root = console.Client(server)
-    wait_until(lambda: root.value("SELECT count(*) FROM sessions WHERE address = 'unix' AND protocol = 'console'") == '16')
-    TAP.equal([login(server, 'alice', path=server.socket_path), claviger.metric(server, 'claviger_connections_evicted_total') > 0],
+    wait_until(lambda: root.value("SELECT count(*) FROM sessions WHERE address = 'unix' AND protocol = 'console'") == '18')
+    evicted = claviger.metric(server, 'claviger_connections_evicted_total')
+    TAP.equal([login(server, 'alice', path=server.socket_path), claviger.metric(server, 'claviger_connections_evicted_total') > evicted],
               [None, True], 'clients that do not log in are evicted')
     for sock in idle:
         sock.close()
@@ -146,8 +157,8 @@ def main():
     for name in ('alice', 'bob'):
         root.ask("CREATE USER %s PASSWORD '%s' IN ROLE app, clav_console" % (name, name))
     test_role(server, root, anonymous)
+    test_slots(server, root)
     test_long_names(server, root)
-    test_slots(server)
     test_client_that_never_logs_in(server)
     test_hba_file_rules(server)
     test_cursors(server)

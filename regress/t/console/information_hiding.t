@@ -22,7 +22,7 @@ TAP = claviger.Tap()
 CA = certs.Authority()
 # All other tables of the schema public must be empty for alice.
 HER_TABLES = {'users', 'roles', 'memberships', 'permissions', 'effective_permissions', 'usage', 'keys', 'history',
-              'members', 'sessions', 'session_credentials'}
+              'members', 'sessions', 'session_credentials', 'accounts'}
 # These may be empty here even for root.  Other tests fill them.
 EMPTY_TABLES = {'alarms', 'call_history', 'corruption_checks', 'role_limits'}
 

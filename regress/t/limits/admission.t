@@ -1,6 +1,6 @@
 #!/usr/bin/python3
 # access checks
-"""Admission: which connections get a process, and which are closed to make room."""
+"""Admission: which connections get a process, and which are closed to make room.  See also connection_shares.t."""
 import os
 import resource
 import signal
@@ -13,15 +13,19 @@ from claviger import wait_until
 from httpconn import HttpConn, close_all, enable_auth, readable
 
 TAP = claviger.Tap()
+GRACE = 1
 
 
-def without_grace():
-    """The grace is a minute here, so nothing that is served has waited for it."""
+def start_with_bob(*args):
+    """The grace period is a minute, so a client that is served has not waited for it."""
+    server = claviger.Server(['--handshake-timeout=600000', *args] + claviger.CHEAP_LOGINS).start()
+    enable_auth(server, 'bob', 'carol')
+    return server
+
+
+def within_grace_period():
     port = claviger.free_port()
-    server = claviger.Server(['--max-connections=12', '--reserved-connections=2', '--handshake-timeout=600000',
-                              '--max-connections-per-user=12',
-                              '--listen-metrics-urls=http://127.0.0.1:%d' % port] + claviger.CHEAP_LOGINS).start()
-    enable_auth(server)
+    server = start_with_bob('--max-connections=6', '--reserved-connections=2', '--listen-metrics-urls=http://127.0.0.1:%d' % port)
     silent = [HttpConn(server) for _ in range(220)]
     root = HttpConn(server).log_in('root')
     TAP.equal(len(claviger.children(server)), 2, 'root logs in beside 220 silent connections, which have no process')
@@ -35,32 +39,46 @@ def without_grace():
     TAP.equal(silent[0].log_in('root').post(), 200, 'a silent connection is served once it sends a request')
     close_all(server, silent + [root])
 
-    inside = [HttpConn(server, 2).work_as('alice'), HttpConn(server, 3).get()] + [HttpConn(server, 2).get() for _ in range(10)]
-    waiting = [HttpConn(server, 2) for _ in range(20)]
-    for conn in waiting:
+    inside = [HttpConn(server, 2).get() for _ in range(6 + 2)]
+    waiting, late = [HttpConn(server, 2) for _ in range(20)], HttpConn(server)
+    for conn in waiting + [late]:
         conn.http.request('GET', '/health')
-    root = HttpConn(server).log_in('root')
-    TAP.equal(readable(waiting), [], 'on a full server root is served before an address with many pending connections')
+    # the postmaster has seen all these requests when it has served a later one
+    HttpConn(server, 1, port).get('/livez').http.close()
+    TAP.equal(readable(inside + waiting + [late]), [],
+              'on a full server, new clients wait while the others are within their grace period')
+    inside.pop().http.close()
+    TAP.equal((late.status(), late.log_in('root').post(), readable(waiting)), (200, 200, []),
+              'on a full server root is served before an address with many pending connections')
+    close_all(server, inside + waiting + [late])
+    TAP.equal(server.stop(), 0, 'the server shuts down cleanly')
+
+
+def after_grace_period():
+    port = claviger.free_port()
+    server = start_with_bob('--max-connections=6', '--reserved-connections=2', '--handshake-timeout=%ds' % (10 * GRACE),
+                            '--listen-metrics-urls=http://127.0.0.1:%d' % port)
+    scrapers = [HttpConn(server, 2, port).get('/livez') for _ in range(32)]
+    inside = [HttpConn(server, 2).work_as('alice'), HttpConn(server, 3).get()] + [HttpConn(server, 2).get() for _ in range(6)]
+    claviger.let_expire(GRACE)
+    scrapers.append(HttpConn(server, 1, port).get('/livez'))
+    TAP.equal(readable(scrapers), [0], 'a probe is answered even if the metrics port is full')
+    root = HttpConn(server).work_as('root')
     TAP.equal(readable(inside), [2],
               'the oldest unauthenticated client of the busiest address is evicted, and no other')
+    TAP.like(lambda: claviger.log_since(server, 0), 'closing an unauthenticated connection.*client: 127.0.0.2',
+             'the log names the address of an unauthenticated client that is evicted')
     os.kill(claviger.backend_of(server, inside[3].sock), signal.SIGSTOP)
     TAP.equal(HttpConn(server).log_in('root').post(), 200,
               'root gets a slot even if the backend to be evicted is stopped')
-    close_all(server, inside + waiting + [root])
+    close_all(server, inside + scrapers + [root])
 
-    users = [HttpConn(server, 2).work_as('alice') for _ in range(12)]
-    TAP.equal(HttpConn(server).log_in('alice').post(), 429, 'an ordinary user cannot keep a reserved slot')
-    TAP.equal(HttpConn(server).post(), 429, 'an unauthenticated client cannot keep a reserved slot')
-    flood = [HttpConn(server, 2).get() for _ in range(2)] + [HttpConn(server, 2) for _ in range(10)]
-    roots = [HttpConn(server).log_in('root') for _ in range(2)]
-    TAP.equal([root.post() for root in roots], [200, 200], 'root gets the reserved slots, although unauthenticated clients had them')
-    TAP.equal((HttpConn(server).post(), readable(users + roots)), (429, []),
-              'with all reserved slots taken, a new client is refused and no user is evicted')
-
-    scrapers = [HttpConn(server, 2, port).get('/livez') for _ in range(32)]
-    HttpConn(server, 1, port).get('/livez')
-    TAP.equal(readable(scrapers), [0], 'a probe is answered even if the metrics port is full')
-    close_all(server, users + flood + roots + scrapers)
+    users = [HttpConn(server, 2).work_as('alice') for _ in range(6)]
+    flood = [HttpConn(server, 2).get() for _ in range(2)]
+    TAP.equal((flood[1].post(), b'user name is empty' in flood[1].body, readable(users)), (400, True, []),
+              'on a full server, an unauthenticated client gets the usual error and evicts no user')
+    TAP.equal((HttpConn(server).log_in('root').post(), readable(flood)), (200, [0]),
+              'root logs in although a user has all slots and unauthenticated clients have all login slots')
     TAP.equal(server.stop(), 0, 'the server shuts down cleanly')
 
 
@@ -75,27 +93,6 @@ def attempt(server, name):
     return conn.http.close()
 
 
-def start_with_bob(*args):
-    server = claviger.Server([*args, '--handshake-timeout=600000'] + claviger.CHEAP_LOGINS).start()
-    enable_auth(server)
-    root = HttpConn(server).log_in('root')
-    root.post('auth/user/add', {'name': 'bob', 'password': 'p'})
-    close_all(server, [root])
-    return server
-
-
-def default_user_limit():
-    server = start_with_bob('--max-connections=20')
-    alice = [attempt(server, 'alice') for _ in range(19)]
-    TAP.equal(list(map(bool, alice)), [True] * 18 + [False],
-              'by default, one user can take only 90 % of the connection slots')
-    wait_until(lambda: len(claviger.children(server)) == 1 + 18)
-    bob = [attempt(server, 'bob') for _ in range(2)]
-    TAP.equal((all(bob), readable(alice[:18])), (True, []),
-              'another user gets the remaining slots without evicting the first')
-    TAP.equal(server.stop(), 0, 'the server shuts down cleanly')
-
-
 def user_limit():
     server = start_with_bob('--max-connections-per-user=3')
     alice = [HttpConn(server).work_as('alice'), attempt(server, 'alice'), HttpConn(server)]
@@ -104,9 +101,11 @@ def user_limit():
     by_token, by_login = HttpConn(server), HttpConn(server).log_in('alice')
     by_token.headers = alice[0].headers
     for what, late in (('token', by_token), ('login', by_login)):
+        # a duplicate keeps the socket open when http.client sees "Connection: close"
+        sock = late.sock.dup()
         TAP.equal((late.post(), b'claviger: too many connections for this user' in late.body), (429, True),
                   'a connection beyond max_connections_per_user is refused when it uses a ' + what)
-        TAP.ok(wait_until(late.is_readable), 'a connection beyond max_connections_per_user is closed')
+        TAP.ok(late.http.sock is None and sock.recv(1) == b'', 'a connection beyond max_connections_per_user is closed')
     TAP.equal((claviger.metric(server, 'claviger_connections_refused_total'),
                'max_connections_per_user, client: user "alice"' in claviger.log_since(server, 0)), (2, True),
               'refusals by max_connections_per_user are counted and logged')
@@ -124,14 +123,16 @@ def user_limit():
 def logins_without_request():
     """etcdctl 3.4 logs in on one connection, and sends its request on another."""
     server = start_with_bob('--max-connections=12', '--max-connections-per-user=1')
-    logins = [HttpConn(server, 2).log_in('alice') for _ in range(11)]
-    working = HttpConn(server)
+    working, logins = HttpConn(server), [HttpConn(server, 2).log_in('alice') for _ in range(11)]
     working.headers = logins[0].headers
     TAP.equal((working.post(), readable(logins)), (403, []),
-              'connections that have only logged in stay open and do not count for their user')
-    TAP.equal((bool(attempt(server, 'bob')), readable(logins)), (True, [0]),
-              'on a full server, a connection that has only logged in is evicted')
-    TAP.equal(logins[1].post(), 429, 'a logged-in connection counts for its user from its first request')
+              'connections that have only logged in stay open and do not count for max_connections_per_user')
+    TAP.equal((logins[1].post(), b'for this user' in logins[1].body), (429, True),
+              'a logged-in connection counts for max_connections_per_user from its first request')
+    assert wait_until(lambda: len(claviger.children(server)) == 1 + 11)
+    logins[1] = HttpConn(server, 2).log_in('alice')
+    TAP.equal((bool(attempt(server, 'bob')), wait_until(lambda: len(readable(logins + [working])))), (True, 1),
+              "connections that have only logged in count for their user's share of a full server")
     TAP.equal(server.stop(), 0, 'the server shuts down cleanly')
 
 
@@ -173,8 +174,8 @@ def by_address():
         TAP.equal(server.launch().process.wait(), 1, 'load_balancers refuses ' + text)
 
 
-without_grace()
-default_user_limit()
+within_grace_period()
+after_grace_period()
 user_limit()
 logins_without_request()
 user_limit_without_token()

@@ -20,8 +20,8 @@ TIMEOUT = 1
 def enable_auth(server):
     """The token of root."""
     root = jsonclient.Connection(server)
-    for path, body in (('user/add', {'name': 'root', 'password': 'p'}), ('role/add', {'name': 'root'}),
-                       ('user/grant', {'user': 'root', 'role': 'root'}), ('enable', {})):
+    for path, body in (('user/add', {'name': 'root', 'password': 'p'}), ('user/add', {'name': 'alice', 'password': 'p'}),
+                       ('role/add', {'name': 'root'}), ('user/grant', {'user': 'root', 'role': 'root'}), ('enable', {})):
         status, answer = post(root, '/v3/auth/' + path, body)
         assert status == 200, answer
     token = post(root, '/v3/auth/authenticate', {'name': 'root', 'password': 'p'})[1]['token']
@@ -30,7 +30,7 @@ def enable_auth(server):
 
 
 def main():
-    server = claviger.Server(args=['--max-connections=6', '--first-request-timeout=%ds' % TIMEOUT]).start()
+    server = claviger.Server(args=['--max-connections=5', '--reserved-connections=1', '--first-request-timeout=%ds' % TIMEOUT]).start()
     token = enable_auth(server)
     TAP.ok(wait_until(lambda: len(claviger.children(server)) == 1),
            'the backend of the connection that enabled authentication exits')
@@ -57,7 +57,7 @@ def main():
     }
     proven = {
         'a token': backend_for(lambda: post(user, '/v3/kv/range', {'key': b64('a')}, token)),
-        'a password': backend_for(lambda: post(login, '/v3/auth/authenticate', {'name': 'root', 'password': 'p'})),
+        'a password': backend_for(lambda: post(login, '/v3/auth/authenticate', {'name': 'alice', 'password': 'p'})),
     }
     # this connection sends no request, and its timeout expires after theirs would
     idle = Wire(server)
@@ -66,7 +66,7 @@ def main():
     TAP.equal([name for name, pid in {**unproven, **proven}.items() if pid not in here], [],
               'connections with only public requests stay open while slots are free')
 
-    # this one takes the last slot
+    # with this one, there are as many connections as slots and login slots
     newcomers = [jsonclient.Connection(server)]
     assert post(newcomers[0], '/v3/kv/range', {'key': b64('a')}, token)[0] == 200
     for name, pid in unproven.items():
@@ -76,7 +76,7 @@ def main():
         TAP.ok(claviger.are_gone(server, [pid]), 'a connection that has only requested %s is evicted' % name)
     here = claviger.children(server)
     TAP.equal([name for name, pid in proven.items() if pid not in here], [],
-              'connections with a token or a password are not evicted')
+              "connections with a token, or with another user's password, are not evicted")
     TAP.equal(check(), 1, 'an evicted health checker reconnects and is served')
     for client in (checker, watcher, pages, user, login, *newcomers):
         client.close()

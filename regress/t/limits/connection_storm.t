@@ -48,9 +48,9 @@ def refused(server):
 def monitoring():
     """A port of listen_metrics_urls has slots of its own."""
     port = claviger.free_port()
-    server = claviger.Server(args=['--max-connections=5', '--max-handshakes=5', '--handshake-timeout=600000',
+    server = claviger.Server(args=['--max-connections=5', '--reserved-connections=1', '--handshake-timeout=600000',
                                    '--listen-metrics-urls=http://127.0.0.1:%d' % port]).start()
-    clients = connect(server.port, 5)
+    clients = connect(server.port, 5 + 1)
     for sock in clients:
         claviger.backend_of(server, sock)
     # these wait in the pending queue of the client port
@@ -67,7 +67,7 @@ def monitoring():
     scrapers = connect(port, 100, b'G')
     TAP.ok(wait_until(lambda: len(claviger.children(server)) == 1 + 32),
            'a flood on the metrics port gets only 32 backends')
-    idle = connect(server.port, 4)
+    idle = connect(server.port, 5)
     for sock in idle:
         claviger.backend_of(server, sock)
     TAP.ok(ask(server).startswith('HTTP/1.1 200 '), 'clients keep all their slots during a flood on the metrics port')
@@ -98,21 +98,13 @@ def main():
     for sock in silent:
         claviger.backend_of(server, sock)
     answer = ask(server)
-    TAP.ok(answer.startswith('HTTP/1.1 200 ') and time.monotonic() - began >= TIMEOUT / 10,
-           'a stalled handshake is evicted for a new client after a tenth of handshake_timeout',
+    TAP.ok(answer.startswith('HTTP/1.1 200 ') and time.monotonic() - began >= TIMEOUT / 10 - 0.01,
+           'stalled handshakes count for max_handshakes for a tenth of handshake_timeout',
            (time.monotonic() - began, answer))
-    for _ in range(20):
-        ask(server)
-    with open(server.log) as log:
-        lines = log.read().count('too many connections')
-    TAP.ok(1 <= lines <= 1 + (time.monotonic() - began) / 10,
-           "'too many connections' is logged at most once every 10 s", lines)
+    TAP.equal(claviger.metric(server, 'claviger_connections_evicted_total'), 0,
+              'max_handshakes closes no connection')
     for sock in silent:
         sock.close()
-    TAP.ok(wait_until(lambda: ask(server).startswith('HTTP/1.1 200 ')),
-           'a new client is served after the stalled connections close')
-    TAP.ok(claviger.metric(server, 'claviger_connections_evicted_total') > 0,
-           'evicted connections are counted in the metrics')
     TAP.equal(server.stop(), 0, 'the server shuts down cleanly')
     TAP.done()
 

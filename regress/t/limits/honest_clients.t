@@ -102,32 +102,21 @@ def test_fixed_limit():
     server.kill9()
 
 
-def test_last_slots(max_connections):
-    """gRPC clients that were refused connect again, and then send nothing."""
-    server = claviger.Server(['--max-connections=%d' % max_connections, '--reserved-connections=2', '--handshake-timeout=200s',
-                              '--first-request-timeout=0']).start()
-    user = begin(server, unary(1, b'/etcdserverpb.KV/Range', E.RangeRequest(key=b'a').SerializeToString()))
-    user.sees(lambda: any(f[0] == HEADERS for f in user.frames))
-    idle = [begin(server, b'') for _ in range(100)]
-    # with the usual grace of 20 s for each, this would take minutes
-    TAP.ok(idle[10].sees(lambda: idle[10].goaway() is not None),
-           'idle clients are evicted from the last slots sooner when many clients wait')
-    server.kill9()
-
-
 def test_long_queue():
-    """One ordinary slot is left, and all clients in the queue would keep it for the whole grace."""
-    server = claviger.Server(['--max-connections=1', '--handshake-timeout=20s']).start()
-    stalled = [begin(server, frame(HEADERS, END_HEADERS, 1, request_head())) for _ in range(24)]
-    TAP.ok(is_logged(server, 'reserved_connections'),
-           'a long queue for the last ordinary slot spills over into the reserved slots', len(stalled))
+    """All slots are taken, and each client in the queue keeps its login slot for the whole grace period."""
+    server = claviger.Server(['--max-connections=1', '--first-request-timeout=0']).start()
+    user = Wire(server)
+    assert user.is_served(1)
+    idle = [begin(server, b'') for _ in range(16)]
+    TAP.ok(all(wire.sees(lambda: wire.frames) for wire in idle) and is_logged(server, 'reserved_connections'),
+           'queued clients take over the login slots of idle ones, and the log names reserved_connections')
+    TAP.ok(idle[0].sees(lambda: idle[0].goaway() is not None), 'an idle client that loses its login slot receives a GOAWAY')
+    TAP.ok(user.is_served(3), 'a queue of idle clients does not displace a client that has a slot')
     server.kill9()
 
 
 test_first_request()
 test_long_queue()
-test_last_slots(1)
-test_last_slots(2)
 test_streams()
 test_logins()
 test_fixed_limit()

@@ -61,10 +61,11 @@ def with_little_memory(server):
     web.request('POST', '/v3/kv/range', json.dumps(dict(JSON_ALL, limit=300)))
     TAP.like(web.getresponse().read(1000).decode(), 'no memory for its response',
              'a response that exceeds the memory budget only as JSON is refused')
-    hog = rawgrpc.Connection(server.port)
+    # without authentication, each address is an account
+    hog = rawgrpc.Connection(server.port, source='127.0.0.9')
     rawgrpc.Call(hog, 'etcdserverpb.KV/Range', is_stalled=True, limit=450, **ALL).wait_for(1)
     TAP.equal(len(server.call('KV/Range', limit=300, **ALL).kvs), 300,
-              'a large read is served beside a client that does not read its response')
+              'a large read is served beside a client at another address that does not read its response')
 
 
 def main():

@@ -10,6 +10,7 @@ import concurrent.futures
 import contextlib
 import json
 import os
+import re
 import sys
 import types
 
@@ -28,6 +29,9 @@ from claviger import error_of, wait_until
 TAP = claviger.Tap()
 ALL = dict(key=b'/', range_end=b'0')
 VALUE = bytes(100000)
+# what the accounts do not share: the memory for one large request, and that for each login slot
+HEADROOM_BYTES = 7.5 * MIB
+CONNECTION_BYTES = 704 * 1024
 METRICS = types.SimpleNamespace(url='http://127.0.0.1:%d' % claviger.free_port())
 
 
@@ -38,6 +42,13 @@ class Member(cluster.Member):
 
 def metric(name):
     return claviger.metric(METRICS, 'claviger_' + name)
+
+
+def free_bytes():
+    """The shared memory that no connection has, apart from the scrape.  It is negative while the headroom is in use."""
+    limit = metric('backend_memory_limit_bytes')
+    logins = min(8, limit // 4 // CONNECTION_BYTES)
+    return limit - HEADROOM_BYTES - (logins - 1) * CONNECTION_BYTES - metric('backend_memory_bytes')
 
 
 def is_logged(text):
@@ -115,7 +126,8 @@ def connections_then_data():
             break
     TAP.ok(20 * MIB < metric('store_used_bytes') < 30 * MIB,
            'data can fill its whole share of memory despite many connections, but no more', error)
-    TAP.ok(is_logged('connections: the data leaves them only'), 'the log says that connections are closed because stored data needs their memory')
+    TAP.ok(re.search(r'closing the connection of address "127.0.0.1".*share of memory.*memory_limit', SERVER.log_text()),
+           'the log says whose connections are closed when stored data needs their memory, and names memory_limit')
     TAP.ok(metric('max_connections') < 25, 'claviger_max_connections drops when data takes the memory')
     TAP.ok(wait_until(lambda: error_of(lambda: SERVER.call('KV/DeleteRange', key=b'k')) is None),
            'a key can be deleted when the memory is full')
@@ -218,21 +230,27 @@ def unread_responses():
     for connection in held:
         for _ in range(12):
             rawgrpc.Call(connection, 'etcdserverpb.Watch/Watch', is_stalled=True, create_request=dict(start_revision=1, **ALL))
-    TAP.ok(wait_until(lambda: metric('backend_memory_bytes') > 12 * MIB, 60, 0.1), 'clients that do not read hold memory')
+    TAP.ok(wait_until(lambda: free_bytes() < HEADROOM_BYTES / 2, 60, 0.1), 'clients that do not read hold memory until it is short')
     TAP.equal(len(SERVER.call('KV/Range', limit=30, **ALL).kvs), 30,
               'a client that reads is served beside watchers that do not')
     close(held)
 
-    held = [rawgrpc.Connection(SERVER.port) for _ in range(7)]
-    evicted = metric('connections_evicted_total')
+    # without authentication, each address is an account
+    held = [rawgrpc.Connection(SERVER.port, source='127.0.0.9') for _ in range(7)]
+    evicted, position = metric('connections_evicted_total'), os.path.getsize(SERVER.log)
     for connection in held:
         rawgrpc.Call(connection, 'etcdserverpb.KV/Range', key=b'k').next()
     for connection in held:
-        with contextlib.suppress(rawgrpc.Failed):
-            rawgrpc.Call(connection, 'etcdserverpb.KV/Range', is_stalled=True, limit=40, **ALL).wait_for(1)
-    TAP.ok(wait_until(lambda: metric('connections_evicted_total') > evicted),
-           'clients that hold all memory with unread responses are evicted for a waiting request')
-    close(held)
+        rawgrpc.Call(connection, 'etcdserverpb.KV/Range', is_stalled=True, limit=25, **ALL)
+    TAP.ok(wait_until(lambda: free_bytes() < 0, 60, 0.1), 'unread responses can take all shared memory')
+
+    # as long as the headroom is free, it serves the reader
+    reader, outcomes = rawgrpc.Connection(SERVER.port), set()
+    wait_until(lambda: outcomes.add(outcome(reader, limit=25, **ALL)) or metric('connections_evicted_total') > evicted, step=1)
+    TAP.equal(outcomes, {'OK'}, 'a read within its share is served when another account holds all memory with unread responses')
+    TAP.equal(set(re.findall(r'closing the connection of address "(.*?)".*share of (\w+)', claviger.log_since(SERVER, position))),
+              {('127.0.0.9', 'memory')}, 'only the clients that hold all memory with unread responses are evicted for a waiting request')
+    close(held + [reader])
 
 
 def idle_probes():
@@ -271,7 +289,7 @@ def overtaken_request():
     for connection in held:
         outcome(connection, token, key=b'k/')
     for connection in held[3:]:
-        free = metric('backend_memory_limit_bytes') - metric('backend_memory_bytes')
+        free = free_bytes()
         if free > 2.6 * MIB:
             limit = 30 if free > 14 * MIB else 12 if free > 5.5 * MIB else 5
             with contextlib.suppress(rawgrpc.Failed):
@@ -289,7 +307,7 @@ def overtaken_request():
 
 def pending_connections():
     """Each could fill its socket's receive buffer, which counts for a cgroup of version 2."""
-    held = [claviger.open_connection(SERVER) for _ in range(200)]
+    held = [claviger.open_connection(SERVER) for _ in range(500)]
     TAP.ok(is_logged('too many connections have sent nothing'),
            'the number of silent pending connections is limited by the memory budget')
     close(held)

@@ -8,6 +8,7 @@ process, probes must answer, and root must be able to delete and compact.  Argum
 """
 import collections
 import concurrent.futures
+import http.client
 import json
 import os
 import re
@@ -44,7 +45,7 @@ def attempt(work):
         return 'ok'
     except grpc.RpcError as error:
         return error.details()[:70]
-    except (rawgrpc.Failed, console.Refused, OSError, EOFError) as error:
+    except (rawgrpc.Failed, console.Refused, http.client.IncompleteRead, OSError, EOFError) as error:
         return str(error)[:70]
 
 
@@ -249,11 +250,8 @@ def run(mib):
     trial = Trial(mib)
     print('#', re.search('memory budget.*', trial[0].log_text())[0])
     TAP.equal(list(trial.check('logins', trial.logins)), ['ok'], 'all logins succeed')
-    outcomes = trial.check('large writes', trial.uploads)
-    # On a starved machine, a new connection can displace one whose token has not been checked for seconds.
-    nevicted = sum(n for text, n in outcomes.items() if re.search('Socket closed|reset by peer', text))
-    TAP.ok(outcomes['ok'] + nevicted == outcomes.total() and nevicted <= 2,
-           'concurrent large writes succeed within the memory budget', outcomes)
+    TAP.equal(list(trial.check('large writes', trial.uploads)), ['ok'],
+              'concurrent large writes all succeed within the memory budget')
     trial.check('connections, then history', lambda: trial.connections(lambda: trial.fill(50000, 100)))
     trial.check('recovery beside connections', lambda: trial.connections(trial.recover))
     trial.check('values of 50 kB, and catching up', trial.catch_up)

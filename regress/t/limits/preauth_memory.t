@@ -1,13 +1,12 @@
 #!/usr/bin/python3
 """A client without an identity gets little memory, but honest clients may begin with large requests."""
-import json
 import os
 import sys
 
 sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), '..', '..', 'lib'))
 import claviger
 from rawhttp2 import ACK, DATA, END_HEADERS, END_STREAM, HEADERS, PING, Wire, field, frame, request_head, setting
-from httpconn import KEY, HttpConn, close_all, enable_auth
+from httpconn import enable_auth
 
 TAP = claviger.Tap()
 E = claviger.load_protos()['etcdserverpb']
@@ -51,24 +50,7 @@ def unfinished(n, length, nframes, path=b'/etcdserverpb.KV/Put'):
         yield frame(DATA, 0, stream, b'\0' + length.to_bytes(4, 'big')) + frame(DATA, 0, stream, bytes(16000)) * nframes
 
 
-def uploads(server, token):
-    """There is one permit."""
-    body = json.dumps(dict(KEY, value=claviger.b64(bytes(1400000)))).encode()
-    both = [HttpConn(server), HttpConn(server)]
-    for conn in both:
-        conn.sock.sendall(b'POST /v3/kv/put HTTP/1.1\r\nHost: localhost\r\nAuthorization: %s\r\n'
-                             b'Content-Length: %d\r\n\r\n' % (token.encode(), len(body)) + body[:400000])
-    TAP.equal(HttpConn(server).log_in('root').post(), 200,
-              'a login succeeds while the only anonymous upload permit is taken')
-    TAP.ok(claviger.wait_until(lambda: any(v.is_readable() for v in both)),
-           'one of two stalled anonymous uploads is closed when there is one permit')
-    other = next(v for v in both if not v.is_readable())
-    other.sock.sendall(body[400000:])
-    TAP.equal(other.sock.recv(12), b'HTTP/1.1 200', 'the remaining anonymous upload completes')
-    close_all(server, both)
-
-
-server = claviger.Server(['--max-anonymous-uploads=1'] + claviger.CHEAP_LOGINS).start()
+server = claviger.Server(claviger.CHEAP_LOGINS).start()
 for has_auth in (False, True):
     token = enable_auth(server) if has_auth else None
     burst(server, token, 4, 1500000)
@@ -78,6 +60,5 @@ attack(server, 'unfinished large messages', unfinished(200, 2000000, 4))
 attack(server, 'unfinished messages of streams', unfinished(200, 2000000, 4, b'/etcdserverpb.Watch/Watch'))
 page = field(b':method', b'GET') + field(b':scheme', b'http') + field(b':path', b'/metrics') + field(b':authority', b'localhost')
 attack(server, 'unread pages', [frame(HEADERS, END_HEADERS | END_STREAM, i, page) for i in range(1, 800, 2)], setting(4, 0))
-uploads(server, token)
 TAP.equal(server.stop(), 0, 'the server shuts down cleanly')
 TAP.done()

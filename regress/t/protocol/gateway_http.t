@@ -596,7 +596,8 @@ def tls_and_stop():
     held = [jsonclient.Connection(server, ca=ca) for _ in range(3)]
     TAP.equal([one.ask('POST', '/v3/kv/range', '{"key":"YQ=="}')[0] for one in held], [200] * 3,
               'connections up to max_connections are served')
-    status, headers, data = ask(server, 'GET', '/health', ca=ca)
+    TAP.equal(ask(server, 'GET', '/health', ca=ca)[0], 200, 'a health check is answered when max_connections is reached')
+    status, headers, data = jsonclient.Connection(server, ca=ca).ask('POST', '/v3/kv/range', '{"key":"YQ=="}')
     TAP.equal((status, json.loads(data)['message'], headers['Connection']),
               (429, 'claviger: too many connections', 'close'),
               'a connection beyond max_connections gets 429 with the reason')

@@ -178,11 +178,12 @@ def refusal():
     server = claviger.Server(tls=True, args=['--cert-file', at('server.crt'), '--key-file', at('server.key'),
                                              '--max-connections=3', '--reserved-connections=0']).start()
     sessions = [Session(server, 'p256') for _ in range(3)]
+    read = b'POST /v3/kv/range HTTP/1.1\r\nHost: h\r\nContent-Length: 14\r\n\r\n{"key":"YQ=="}'
     for s in sessions:
-        s.tls.sendall(b'POST /v3/kv/range HTTP/1.1\r\nHost: h\r\nContent-Length: 14\r\n\r\n{"key":"YQ=="}')
+        s.tls.sendall(read)
     TAP.ok(all(s.is_served() for s in sessions), 'three TLS connections take all slots')
     late = Session(server, 'p256')
-    late.tls.sendall(REQUEST)
+    late.tls.sendall(read)
     TAP.ok(b'too many connections' in late.tls.recv(65536),
            'a TLS client beyond max_connections completes its handshake and gets the reason')
     TAP.equal(server.stop(), 0, 'the server shuts down cleanly')

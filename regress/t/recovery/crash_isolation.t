@@ -156,18 +156,19 @@ def crash_at(server, points, point, token):
     return fired and gone
 
 
-def use_all_slots(server, token, name):
-    """Each of max_connections can be had at one time, and works."""
+def use_all_slots(server, name):
+    """Each of max_connections can be had at one time, and works.  Root would never be refused."""
+    token = faults.token_of(server, 'alice', 'alice')
     TAP.ok(faults.only_worker_left(server), '%s: all earlier backends have exited' % name)
     clients = [claviger.Client(server, token=token) for _ in range(CONNECTIONS)]
-    errors = [e for e in (error_of(lambda: put(c, b'slots', b'x')) for c in clients) if e]
+    errors = [e for e in (error_of(lambda: put(c, b'all slots', b'x')) for c in clients) if e]
     more = claviger.Client(server, token=token)
-    refused = error_of(lambda: put(more, b'slots', b'x'))
+    refused = error_of(lambda: put(more, b'all slots', b'x'))
     more.close()
     for client in clients:
         client.close()
     TAP.equal(errors, [], '%s: all %d connection slots can be used at the same time' % (name, CONNECTIONS))
-    TAP.ok(refused is not None and refused[0] != grpc.StatusCode.DEADLINE_EXCEEDED,
+    TAP.ok(refused is not None and refused[0] == grpc.StatusCode.RESOURCE_EXHAUSTED,
            '%s: a connection beyond max_connections is refused' % name)
     TAP.ok(faults.only_worker_left(server), '%s: all backends exit when their clients disconnect' % name)
 
@@ -250,7 +251,7 @@ def check_backends():
     faults.set_up_auth(server)
     token = faults.token_of(server, 'root', 'root')
     worker = raft_worker(server)
-    use_all_slots(server, token, 'before the crashes')
+    use_all_slots(server, 'before the crashes')
     fill_cache(server, token)
     # twice: files and heap grow with the first, too
     empty_store(server, token)
@@ -379,7 +380,7 @@ def check_after(server, points, token, worker, before, store_before):
     TAP.ok(store_after[1] < store_before[1] + STORE_SLACK_BYTES, 'crashed backends leak no memory in the store',
            '%r before, %r after' % (store_before, store_after))
     print('# store: %r before, %r after' % (store_before, store_after), flush=True)
-    use_all_slots(server, token, 'after the crashes')
+    use_all_slots(server, 'after the crashes')
     TAP.ok(wait_for(lambda: claviger.metric(server, 'claviger_watch_ranges') == 0),
            'the watch ranges of crashed backends are released')
     TAP.equal(raft_worker(server), worker, 'the raft worker survives all backend crashes')

@@ -35,6 +35,8 @@ from lagging import tool
 
 TAP = claviger.Tap()
 RELEASES = pathlib.Path(claviger.TOP, 'regress', 'data', 'releases')
+# CHANGELOG lists these among the broken promises.  A configuration file may still contain the setting.
+WITHDRAWN = {'setting max_anonymous_uploads'}
 KINDS = ('plain', 'encrypted')
 TABLES = ('keys', 'history', 'lease_keys', 'memberships', 'permissions', 'revoked_certificates', 'role_limits', 'users')
 BEFORE_SNAPSHOT = """
@@ -136,7 +138,8 @@ def test_directory(place, name):
     check_state(member.start(), place, name + ' directory')
     # the names were recorded with encryption, which adds a metric
     if place.name == KINDS[-1]:
-        TAP.is_empty(set(json.loads((place.parent / 'names.json').read_text())) - set(names(member)), name + ': no setting, metric or column has disappeared')
+        TAP.is_empty(set(json.loads((place.parent / 'names.json').read_text())) - set(names(member)) - WITHDRAWN,
+                     name + ': no setting, metric or column has disappeared')
     member.stop()
 
 

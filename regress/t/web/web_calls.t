@@ -191,14 +191,15 @@ def log_in_without_reading(token):
 def test_slots():
     token = connect('watcher').token
     claviger.wait_until(lambda: admin.value("SELECT count(*) FROM sessions WHERE username = 'watcher'") == '0')
-    clients = [connect(token=token) for _ in range(33)]
-    TAP.equal([client.refusal('SELECT 1') for client in clients], [None] * 32 + [(503, '53300')],
-              'one user is limited to half of the console slots')
+    # with that of admin, all 64 slots
+    clients = [connect(token=token) for _ in range(63)]
+    TAP.equal([client.refusal('SELECT 1') for client in clients + [connect(token=token)]], [None] * 63 + [(503, '53300')],
+              'one user can take the free console slots, but no more')
     TAP.equal(console.sqlstate(lambda: console.Client(server, 'watcher')), '53300',
               "web requests and psql sessions share a user's console slots")
-    # with that of admin, all 64 slots
-    unread = [log_in_without_reading(token) for _ in range(31)]
-    are_taken = claviger.wait_until(lambda: int(admin.value("SELECT count(*) FROM sessions WHERE username = 'watcher'")) == 63)
+    # these take the login slots
+    unread = [log_in_without_reading(token) for _ in range(2)]
+    are_taken = claviger.wait_until(lambda: int(admin.value("SELECT count(*) FROM sessions WHERE username = 'watcher'")) == 65)
     TAP.ok(are_taken and connect('root').rows('SELECT 1'), 'rejected clients that do not read cannot lock other users out')
     for sock in unread:
         sock.close()

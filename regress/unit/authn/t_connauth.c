@@ -105,6 +105,7 @@ permits_snapshot(int slot, const Identity *identity)
 static void
 test_tokens(void **state)
 {
+	char name[SLOT_USER_BYTES];
 	int slot = control_claim_slot();
 	uint64_t generation = control_generation(slot);
 
@@ -112,10 +113,14 @@ test_tokens(void **state)
 	assert_false(covers(slot, IDENTITY_TOKEN, "alice", 7));
 	/* admission ignores a late reply for an earlier owner */
 	connauth_note_accepted(slot, generation - 1, BYTES_LITERAL("bob"));
-	assert_false(connauth_has_any(slot));
+	assert_int_equal(connauth_user_key(slot), 0);
 	connauth_note_accepted(slot, generation, alice.user);
 	connauth_note_accepted(slot, generation - 1, BYTES_LITERAL("bob"));
-	assert_true(connauth_has_any(slot));
+	/* the connection stays with its first user */
+	connauth_note_accepted(slot, generation, BYTES_LITERAL("bob"));
+	assert_int_not_equal(connauth_user_key(slot), 0);
+	connauth_user_name(slot, name);
+	assert_string_equal(name, "alice");
 	assert_false(covers(slot, IDENTITY_TOKEN, "alice", 0));
 
 	issue(slot, generation, &alice);

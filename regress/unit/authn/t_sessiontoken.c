@@ -366,19 +366,15 @@ test_hit(void **state)
 							  .expires_s = INT64_MAX,
 							  .user_len = 5,
 							  .user = "alice"};
-	const int other = control_claim_slot();
 	SessionToken *token;
 
 	tokencache_reset(0);
 	tokencache_add(B("jwt"), now_ms / 1000, &claims);
-	connauth_note_accepted(other, control_generation(other), alice.user);
 	token = acquire("jwt");
 	assert_state(token, VALID);
 	assert_false(sessiontoken_can_act(token));
-	/* a limit on a user's connections must not wait for the authenticator */
-	assert_int_equal(connauth_user_key(control_own_slot()),
-					 connauth_user_key(other));
-	assert_false(connauth_has_any(control_own_slot()));
+	/* only the authenticator's word gives the connection an account */
+	assert_int_equal(connauth_user_key(control_own_slot()), 0);
 	refuse(ERR_INVALID_AUTH_TOKEN);
 	assert_state(token, WITHDRAWN);
 	sessiontoken_release(token);

@@ -4,6 +4,9 @@
  */
 #include "server.h"
 
+/* system */
+#include <unistd.h>
+
 /* libraries */
 #include <setjmp.h>
 #include <stdarg.h>
@@ -12,17 +15,25 @@
 /* this layer and below */
 #include "postmaster/admission/clientaddr.h"
 
+/* The balancer sends a header of version 2 for the client, with port 2. */
 static void
 expect(const char *balancer, const char *client, const char *want)
 {
-	HbaOrigin origin = {.is_shared = true, .port = 1};
-	ProxyHeader header = {.has_client = true, .port = 2};
+	ClientAddr addr = {.origin = {.is_shared = true, .port = 1},
+					   .awaits_header = true};
+	uint8_t header[16 + 36] = "\r\n\r\n\0\r\nQUIT\n\x21\x21\0\x24";
 	char text[PEER_TEXT_BYTES];
+	int fds[2];
 
-	assert_true(hba_parse_address(balancer, origin.address));
-	assert_true(hba_parse_address(client, header.address));
-	clientaddr_take_header(&origin, &header);
-	assert_string_equal(hba_peer_text(&origin, text), want);
+	assert_true(hba_parse_address(balancer, addr.origin.address));
+	assert_true(hba_parse_address(client, header + 16));
+	header[16 + 33] = 2;
+	assert_int_equal(socketpair(AF_UNIX, SOCK_STREAM, 0, fds), 0);
+	assert_int_equal(write(fds[0], header, sizeof(header)), sizeof(header));
+	assert_true(clientaddr_read_header(&addr, fds[1]) && !addr.awaits_header);
+	assert_string_equal(hba_peer_text(&addr.origin, text), want);
+	close(fds[0]);
+	close(fds[1]);
 }
 
 static void

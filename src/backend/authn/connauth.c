@@ -23,6 +23,7 @@
 
 /* this layer and below */
 #include "authn/connauth.h"
+#include "authn/token_simple.h"
 #include "authstore/authstore.h"
 #include "authstore/revokedcert.h"
 
@@ -35,6 +36,7 @@ typedef struct ConnectionRecord
 	bool needs_auth_enabled;
 	bool has_chain; /* Connection.chain belongs to this record */
 	HbaCertificate certificate;
+	uint64_t user_key;
 	uint32_t user_len; /* 0: the connection has no user */
 	char user[AUTH_MAX_NAME_BYTES];
 } ConnectionRecord;
@@ -56,17 +58,18 @@ typedef struct SlotNote
 {
 	/* written by the postmaster while no process has the slot */
 	HbaOrigin origin;
-	_Atomic uint64_t accepted_generation; /* by the authenticator */
-	_Atomic uint64_t accepted_key; /* of its user; by the authenticator */
+
+	/* written by the authenticator, the generation last */
+	_Atomic uint64_t accepted_generation;
+	uint64_t accepted_key;
+	char accepted_name[SLOT_USER_BYTES];
 } SlotNote;
 
 /* set before the first fork, the same in all processes */
 static uint8_t *connections;
 static SlotNote *notes;
 
-/* see connauth_note_hit(); 0: none */
-static uint64_t hit_key;
-
+static uint64_t key_of(Bytes user);
 static Connection *connection_of(int slot);
 static const ConnectionRecord *find_record(int slot, uint64_t generation);
 static bool is_admitted(int slot, uint64_t generation, bool revoked_counts);
@@ -251,43 +254,50 @@ connauth_needs_auth_enabled(int slot)
 }
 
 /*
- * Note that the client has authenticated.  A late result for an earlier owner
+ * Note the first user of each connection.  A late result for an earlier owner
  * of the slot must not replace that of the current one.
  */
 void
 connauth_note_accepted(int slot, uint64_t generation, Bytes user)
 {
-	if (generation < atomic_load(&notes[slot].accepted_generation))
+	if (generation <= atomic_load(&notes[slot].accepted_generation))
 		return;
-	atomic_store(&notes[slot].accepted_key, bytes_hash(user));
+	notes[slot].accepted_key = key_of(user);
+	control_copy_user(notes[slot].accepted_name, user);
 	atomic_store(&notes[slot].accepted_generation, generation);
 }
 
-/* Has the client authenticated in any way? */
-bool
-connauth_has_any(int slot)
-{
-	const uint64_t generation = control_generation(slot);
-	const ConnectionRecord *record = find_record(slot, generation);
-
-	return atomic_load(&notes[slot].accepted_generation) == generation ||
-		   (record != NULL && record->user_len > 0);
-}
-
-/* Two names with one hash would only share a connection limit. */
 uint64_t
 connauth_user_key(int slot)
 {
 	const uint64_t generation = control_generation(slot);
-	ConnectionAuth auth;
+	const ConnectionRecord *record;
 
 	if (atomic_load(&notes[slot].accepted_generation) == generation)
-		return atomic_load(&notes[slot].accepted_key);
-	if (hit_key != 0 && slot == control_own_slot())
-		return hit_key;
-	return connauth_get(slot, generation, &auth) && auth.user.len > 0 ?
-			   bytes_hash(auth.user) :
-			   0;
+		return notes[slot].accepted_key;
+	record = find_record(slot, generation);
+	return record == NULL ? 0 : record->user_key;
+}
+
+uint64_t
+connauth_expected_key(int slot, Bytes user)
+{
+	return atomic_load(&notes[slot].accepted_generation) ==
+				   control_generation(slot) ?
+			   notes[slot].accepted_key :
+			   key_of(user);
+}
+
+void
+connauth_user_name(int slot, char name[SLOT_USER_BYTES])
+{
+	const uint64_t generation = control_generation(slot);
+
+	if (atomic_load(&notes[slot].accepted_generation) == generation)
+		memcpy(name, notes[slot].accepted_name, SLOT_USER_BYTES);
+	else
+		control_copy_user(name, connauth_identity(slot, generation).user);
+	name[SLOT_USER_BYTES - 1] = '\0';
 }
 
 /*
@@ -318,10 +328,18 @@ connauth_is_user(int slot, uint64_t generation, const Identity *identity)
 		   seqlock_version_reread(&record->generation) == generation;
 }
 
-void
-connauth_note_hit(Bytes user)
+/* A user who could find a name with another's key would share that account. */
+static uint64_t
+key_of(Bytes user)
 {
-	hit_key = bytes_hash(user);
+	uint8_t digest[TOKEN_HASH_BYTES];
+	uint64_t key;
+
+	if (user.len == 0)
+		return 0;
+	token_digest(user, digest);
+	memcpy(&key, digest, sizeof(key));
+	return key | 1;
 }
 
 static Connection *
@@ -387,6 +405,7 @@ put_record(ConnectionRecord *record, uint64_t generation,
 	record->needs_auth_enabled = auth->needs_auth_enabled;
 	record->has_chain = auth->chain != NULL;
 	record->certificate = auth->certificate;
+	record->user_key = key_of(auth->user);
 	record->user_len = (uint32_t) auth->user.len;
 	if (auth->user.len > 0)
 		memcpy(record->user, auth->user.data, auth->user.len);

@@ -555,7 +555,6 @@ look_up_shared(TokenEntry *entry, const StoreVersion *v)
 		found.auth.roles_digest = sessionauth_roles_digest(v, &found.identity);
 	accept_reply(entry, &found);
 	counter_add(COUNTER_TOKEN_CACHE_HITS, 1);
-	connauth_note_hit(found.identity.user);
 	sessiontoken_check(&entry->token, false);
 }
 

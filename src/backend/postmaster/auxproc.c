@@ -30,9 +30,9 @@
 #include "console/memberrows.h"
 #include "datakeys.h"
 #include "heartbeat.h"
-#include "postmaster/admission/admission.h"
 #include "postmaster/tlsreload.h"
 #include "storage/ipc/control.h"
+#include "storage/ipc/workmem.h"
 #include "storage/ipc/raftstatus.h"
 #include "watchdog.h"
 
@@ -309,7 +309,7 @@ start(AuxProc *proc)
 			datakeys_fork() :
 			pmchild_fork();
 	if (pid == 0)
-		admission_close_permit_fd();
+		workmem_close_fd();
 	/* the authenticator does this itself, after it has started its threads */
 	if (pid == 0 && proc != &procs[AUX_AUTHENTICATOR])
 		priority_lower(0);

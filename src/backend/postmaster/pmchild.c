@@ -15,7 +15,6 @@
 #include <unistd.h>
 
 /* lib and utils */
-#include "utils/clock.h"
 #include "utils/elog.h"
 #include "utils/injection.h"
 #include "utils/mmgr.h"
@@ -28,7 +27,7 @@
 static Child *children; /* by slot */
 static uint32_t nentries;
 static uint32_t nused; /* later entries have never had a child */
-static uint32_t counts[CHILD_DEAD_END + 1];
+static uint32_t counts[CHILD_BACKEND + 1];
 
 /* closes what only the postmaster uses */
 static void (*close_in_child)(void);
@@ -40,7 +39,6 @@ static int death_pipe[2] = {-1, -1};
 static int broker_fd = -1;
 
 static void close_broker_fd(void);
-static bool is_client(const Child *child);
 
 void
 pmchild_init(uint32_t nslots, void (*close_in_child_fn)(void))
@@ -143,10 +141,7 @@ pmchild_add(ChildKind kind, pid_t pid, int slot)
 {
 	Assert(pid > 0 && slot >= 0 && (uint32_t) slot < nentries);
 	Assert(children[slot].kind == CHILD_NONE);
-	children[slot] = (Child) {.kind = kind,
-							  .pid = pid,
-							  .slot = slot,
-							  .started_ms = clock_monotonic_ms()};
+	children[slot] = (Child) {.kind = kind, .pid = pid, .slot = slot};
 	nused = (uint32_t) size_max(nused, (size_t) slot + 1);
 	counts[kind]++;
 }
@@ -177,26 +172,11 @@ pmchild_count(ChildKind kind)
 	return counts[kind];
 }
 
-Child *
-pmchild_find_client(int slot)
+pid_t
+pmchild_pid(int slot)
 {
-	Assert(slot >= 0 && (uint32_t) slot < nentries);
-	return is_client(&children[slot]) ? &children[slot] : NULL;
-}
-
-ChildKind
-pmchild_kind(int slot)
-{
-	Assert(slot >= 0 && (uint32_t) slot < nentries);
-	return children[slot].kind;
-}
-
-uint32_t
-pmchild_count_clients(void)
-{
-	return counts[CHILD_BACKEND] + counts[CHILD_METRICS] +
-		   counts[CHILD_CONSOLE] + counts[CHILD_LOCAL_CONSOLE] +
-		   counts[CHILD_RESERVED] + counts[CHILD_DEAD_END];
+	Assert(children[slot].kind != CHILD_NONE);
+	return children[slot].pid;
 }
 
 void
@@ -204,7 +184,7 @@ pmchild_signal_clients(int signo)
 {
 	for (uint32_t i = 0; i < nused; i++)
 	{
-		if (is_client(&children[i]))
+		if (children[i].kind == CHILD_BACKEND)
 			pmchild_signal_process(children[i].pid, signo);
 	}
 }
@@ -246,7 +226,8 @@ pmchild_kill_once(int slot)
 {
 	Child *child = &children[slot];
 
-	if (pmchild_kind(slot) == CHILD_NONE || child->is_killed)
+	Assert(slot >= 0 && (uint32_t) slot < nentries);
+	if (child->kind == CHILD_NONE || child->is_killed)
 		return 0;
 	child->is_killed = true;
 	kill(child->pid, SIGKILL);
@@ -270,12 +251,4 @@ close_broker_fd(void)
 	if (broker_fd >= 0)
 		close(broker_fd);
 	broker_fd = -1;
-}
-
-static bool
-is_client(const Child *child)
-{
-	return child->kind == CHILD_BACKEND || child->kind == CHILD_METRICS ||
-		   child->kind == CHILD_CONSOLE || child->kind == CHILD_LOCAL_CONSOLE ||
-		   child->kind == CHILD_RESERVED || child->kind == CHILD_DEAD_END;
 }

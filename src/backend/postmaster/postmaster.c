@@ -4,8 +4,8 @@
  *
  * It listens, starts the child processes and creates the shared memory.  It
  * never reads a client's bytes, opens no store and takes no lock, so that
- * errors of its children cannot affect it.  postmaster/admission/admission.c
- * decides which connections get a process.
+ * errors of its children cannot affect it.  postmaster/admission/ledger.c
+ * decides which connections get a process and memory.
  *
  *  STARTING --worker ready--> RUNNING --SIGTERM/SIGINT--> DRAINING
  *      ^                         |                           |
@@ -110,6 +110,7 @@
 #include "storage/ipc/published.h"
 #include "storage/ipc/raftstatus.h"
 #include "storage/ipc/ring.h"
+#include "storage/ipc/workmem.h"
 #include "tokencheck.h"
 #include "watchdog.h"
 
@@ -281,8 +282,7 @@ PostmasterMain(void)
 	signal_fd = waitset_watch_signals(waitset, &handled_signals);
 
 	pmchild_init(count_slots(), close_in_child);
-	admission_init(listeners, nlisteners, server_budget.max_connections,
-				   recheck_clients);
+	admission_init(listeners, nlisteners, count_slots(), recheck_clients);
 	create_shared_memory();
 	(void) INJECTION_POINT("postmaster-memory-made");
 	/* as in etcd, the setting means nothing for an empty directory */
@@ -676,9 +676,7 @@ offer_tls_to_console(void)
 static uint32_t
 count_slots(void)
 {
-	return AUXILIARY_SLOTS +
-		   admission_count_slots(listeners, nlisteners,
-								 server_budget.max_connections);
+	return AUXILIARY_SLOTS + admission_count_slots(listeners, nlisteners);
 }
 
 /* A hint for errno.  Lowering a setting only helps if there is no memory. */
@@ -743,7 +741,7 @@ start_raft_worker(void)
 		elog_fatal("could not fork the raft worker: %s", strerror(errno));
 	if (pid == 0)
 	{
-		admission_close_permit_fd();
+		workmem_close_fd();
 		raftworker_set_death_fd(pmchild_death_fd());
 		raftworker_set_client_urls(listen_fill_in_ports(
 			guc_advertise_client_urls, listeners, nclients));
@@ -779,9 +777,13 @@ run_loop(void)
 			check_worker_ready();
 		if (state == PM_RUNNING)
 			startwarn_check_listeners(listeners, nclients);
+		if (state == PM_DRAINING)
+			admission_work(ADMIT_NONE);
 		if (is_admitting())
 		{
-			admission_work(state == PM_RUNNING || is_set_aside());
+			admission_work(state == PM_RUNNING || is_set_aside() ?
+							   ADMIT_ALL :
+							   ADMIT_METRICS);
 			auxproc_start_due();
 			auxproc_check_progress();
 			if (tlsreload_on_timer())
@@ -817,8 +819,9 @@ state_timeout_ms(void)
 	if (state == PM_RUNNING)
 		return (int) clock_earlier(
 			clock_earlier(auxproc_next_start_ms(), admission_next_ms()),
-			clock_earlier(tlsreload_next_ms(),
-						  clock_earlier(oom_next_ms(), STALL_CHECK_MS)));
+			clock_earlier(tlsreload_next_ms(), STALL_CHECK_MS));
+	if (state == PM_DRAINING)
+		return (int) admission_next_ms();
 	if (state == PM_STOPPING_AUXILIARIES)
 		return AUXILIARY_STOP_MS / 10;
 	/* while there are children, SIGCHLD ends the wait */
@@ -837,7 +840,8 @@ static void
 set_state(PostmasterState next)
 {
 	state = next;
-	waitset_watch(waitset, admission_fd(), is_admitting() ? EPOLLIN : 0);
+	waitset_watch(waitset, admission_fd(),
+				  is_admitting() || state == PM_DRAINING ? EPOLLIN : 0);
 }
 
 /* Does any listener accept connections in this state? */
@@ -1215,7 +1219,7 @@ on_client_exit(const Child *child, int status)
 static bool
 children_are_gone(void)
 {
-	return pmchild_count_clients() == 0 &&
+	return pmchild_count(CHILD_BACKEND) == 0 &&
 		   pmchild_count(CHILD_AUXILIARY) == 0 &&
 		   pmchild_count(CHILD_RAFT_WORKER) == 0;
 }
@@ -1320,7 +1324,7 @@ begin_stop(int signo)
 static void
 go_on_stopping(void)
 {
-	if (state == PM_DRAINING && pmchild_count_clients() == 0)
+	if (state == PM_DRAINING && pmchild_count(CHILD_BACKEND) == 0)
 	{
 		set_state(PM_STOPPING_AUXILIARIES);
 		auxiliaries_until = clock_monotonic_ms() + AUXILIARY_STOP_MS;

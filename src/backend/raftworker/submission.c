@@ -35,6 +35,7 @@
 #include "authn/sessionauth.h"
 #include "authstore/authstore.h"
 #include "authstore/passwordpair.h"
+#include "authstore/usage.h"
 #include "authz/authorize.h"
 #include "common/logop.h"
 #include "diskspace.h"
@@ -610,7 +611,9 @@ check_format(void)
 	const StoreVersion *v = store_pin();
 	ErrCode error = ERR_NONE;
 
-	if (logop_format(me.op.kind) > v->format)
+	if (logop_format(me.op.kind) > v->format ||
+		(me.op.kind == LOGOP_USAGE && me.op.usage.max_bytes != 0 &&
+		 v->format < USAGE_TRIM_FORMAT))
 		error = ERR_NEEDS_FORMAT;
 	else if (me.op.kind == LOGOP_FORMAT)
 		error = format_check_proposal(v, &me.op.format);

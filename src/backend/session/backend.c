@@ -86,12 +86,12 @@
 #define WRITE_BYTES_PER_ITERATION (256 * 1024)
 /* no response can get ahead of the bytes that wait in the socket */
 #define SOCKET_UNSENT_BYTES (128 * 1024)
-#define DEAD_END_LIFETIME_MS 3000
+#define REFUSED_LIFETIME_MS 3000
 #define SHUTDOWN_LIFETIME_MS 10000
 /* a removed member can finish no request but the one that has removed it */
 #define REMOVED_LIFETIME_MS 500
 #define LAST_WORDS_MS 5000
-/* less than KILL_AFTER_MS in admission.c */
+/* less than LEDGER_KILL_AFTER_MS */
 #define EVICTED_WAIT_MS 2000
 /* the authenticator usually takes a hit within a millisecond */
 #define HIT_REPORT_MS 100
@@ -429,7 +429,7 @@ call_verifier(const BackendStart *start)
 				  conn_peer_name(backend.conn), transcript.len);
 		goes_on = false;
 	}
-	else if (backend.has_record && !start->is_refused &&
+	else if (backend.has_record &&
 			 (has_certificate ||
 			  (start->is_plain_too && conn_is_tls(backend.conn))))
 	{
@@ -599,34 +599,29 @@ open_session(const BackendStart *start, SessionProtocol protocol)
 		.is_loopback = start->is_loopback,
 		.is_for_metrics = start->use == LISTENER_FOR_METRICS,
 		.claim_slot =
-			start->use == LISTENER_FOR_WEB ? consoleconn_claim_slot : NULL,
-		.refuse_with = start->is_refused ? ERR_TOO_MANY_CONNECTIONS : ERR_NONE,
+			start->use == LISTENER_FOR_WEB ? preauth_claim_slot : NULL,
+		.on_headers = preauth_on_headers,
 	};
 
-	if (!start->is_refused)
-	{
-		ring_attach_backend();
-		requests_init();
-		withdrawal_set_check(has_lost_credential);
-		valuekeys_begin();
-		backend.has_rings = true;
-		atomic_store(&control_self()->state, SLOT_IDLE);
-		atomic_store(&control_self()->is_tls, conn.is_tls);
-		atomic_store(&control_self()->has_certificate, conn.has_certificate);
-		atomic_store(&control_self()->protocol,
-					 start->use == LISTENER_FOR_WEB ? SLOT_PROTOCOL_WEB :
-					 protocol == PROTOCOL_HTTP2		? SLOT_PROTOCOL_GRPC :
-					 protocol == PROTOCOL_HTTP1		? SLOT_PROTOCOL_HTTP :
-													  SLOT_PROTOCOL_CONSOLE);
-		backend.deadline_ms = -1;
-		if (guc_first_request_timeout > 0)
-			backend.first_request_ms =
-				clock_coarse_ms() + guc_first_request_timeout;
-	}
-	else
-		backend.deadline_ms = clock_coarse_ms() + DEAD_END_LIFETIME_MS;
+	ring_attach_backend();
+	requests_init();
+	withdrawal_set_check(has_lost_credential);
+	valuekeys_begin();
+	backend.has_rings = true;
+	atomic_store(&control_self()->state, SLOT_IDLE);
+	atomic_store(&control_self()->is_tls, conn.is_tls);
+	atomic_store(&control_self()->has_certificate, conn.has_certificate);
+	atomic_store(&control_self()->protocol,
+				 start->use == LISTENER_FOR_WEB ? SLOT_PROTOCOL_WEB :
+				 protocol == PROTOCOL_HTTP2		? SLOT_PROTOCOL_GRPC :
+				 protocol == PROTOCOL_HTTP1		? SLOT_PROTOCOL_HTTP :
+												  SLOT_PROTOCOL_CONSOLE);
+	backend.deadline_ms = -1;
+	if (guc_first_request_timeout > 0)
+		backend.first_request_ms =
+			clock_coarse_ms() + guc_first_request_timeout;
 	backend.has_streams = protocol == PROTOCOL_HTTP2;
-	preauth_begin(start, backend.user.len > 0);
+	preauth_begin(start->use);
 	if (protocol == PROTOCOL_POSTGRES)
 	{
 		const PgConn console =
@@ -638,7 +633,7 @@ open_session(const BackendStart *start, SessionProtocol protocol)
 		backend.session =
 			session_create(backend.mcx, protocol, &conn, start->use);
 	/* the client may have waited since its handshake */
-	if (backend.has_rings && conncert_find_loss() != NULL)
+	if (conncert_find_loss() != NULL)
 		follow_credential();
 	else if (!give_input(backend.input_len))
 		session_shutdown(backend.session);
@@ -654,14 +649,9 @@ serve(void)
 	for (;;)
 	{
 		if (preauth_is_refused() && backend.deadline_ms < 0)
-			end_session_by(clock_coarse_ms() + DEAD_END_LIFETIME_MS);
+			end_session_by(clock_coarse_ms() + REFUSED_LIFETIME_MS);
 		if (!write_output())
 			return;
-		if (preauth_holds_too_much())
-		{
-			limitlog_report(LIMIT_ANONYMOUS_MEMORY);
-			return;
-		}
 		if (session_is_over(backend.session) ||
 			(backend.peer_closed && backend.output.len == 0))
 		{
@@ -734,8 +724,7 @@ read_input(void)
 			case CONN_OK:
 				count_bytes(&control_self()->received, got);
 				/* the client may have sent this after a reload or revocation */
-				if (backend.has_rings)
-					follow_credential();
+				follow_credential();
 				if (!give_input(got))
 				{
 					/* still send the reason for the end (GOAWAY) */
@@ -774,7 +763,7 @@ give_input(size_t len)
 		session_receive(backend.session, bytes_make(backend.input, len));
 
 	secret_wipe(backend.input, len);
-	preauth_measure_memory();
+	preauth_work();
 	return goes_on;
 }
 
@@ -788,6 +777,7 @@ write_output(void)
 	size_t iteration_bytes = 0;
 
 	backend.has_yielded = false;
+	preauth_work();
 	for (;;)
 	{
 		size_t sent = 0;
@@ -798,7 +788,6 @@ write_output(void)
 		if (backend.output.len == 0)
 		{
 			backend.is_blocked = false;
-			preauth_measure_memory();
 			/* after the end of input, epoll would report EPOLLIN for ever */
 			poll_socket(may_read() ? EPOLLIN : 0);
 			return true;
@@ -860,6 +849,7 @@ wait_for_events(void)
 	int64_t until_ms = clock_earlier(next_timer_ms(), heaplimit_work());
 	int n;
 
+	until_ms = clock_earlier(until_ms, preauth_show_grace());
 	if (backend.has_rings)
 	{
 		atomic_store_explicit(&control_self()->nstreams,
@@ -910,9 +900,8 @@ next_timer_ms(void)
 	if (backend.session != NULL)
 	{
 		next = clock_earlier(next, session_next_timer_ms(backend.session));
-		if (backend.has_rings)
-			next = clock_earlier(next, requests_next_expiry_ms());
-		if (backend.has_rings && !backend.is_withdrawn)
+		next = clock_earlier(next, requests_next_expiry_ms());
+		if (!backend.is_withdrawn)
 			next = clock_earlier(next, conncert_next_timer_ms());
 	}
 	return next;
@@ -929,15 +918,12 @@ on_timers(void)
 	session_on_timer(backend.session, now);
 	if (backend.first_request_ms >= 0)
 		check_first_request(now);
-	if (backend.has_rings)
-	{
-		requests_note_input((backend.polled & EPOLLIN) != 0 && may_read() &&
-							!backend.has_more_input);
-		requests_expire(now);
-		follow_credential();
-	}
+	requests_note_input((backend.polled & EPOLLIN) != 0 && may_read() &&
+						!backend.has_more_input);
+	requests_expire(now);
+	follow_credential();
 	if (backend.can_move && unlikely(raftstatus_impairment() != NULL))
-		end_session_by(now + DEAD_END_LIFETIME_MS);
+		end_session_by(now + REFUSED_LIFETIME_MS);
 	/* the response to this client's own AuthDisable is still to be sent */
 	if (backend.needs_auth_enabled && backend.deadline_ms < 0 &&
 		!is_certificate_optional())
@@ -945,7 +931,7 @@ on_timers(void)
 		elog_info(
 			"closing the connection of %s: it has no client certificate, and authentication or client_cert_optional is now off",
 			conn_peer_name(backend.conn));
-		end_session_by(clock_coarse_ms() + DEAD_END_LIFETIME_MS);
+		end_session_by(clock_coarse_ms() + REFUSED_LIFETIME_MS);
 	}
 }
 
@@ -1021,7 +1007,10 @@ on_stop_signal(int signo)
 	if (backend.session == NULL)
 		return;
 	if (signo == SIGINT)
+	{
+		heaplimit_end();
 		session_cancel(backend.session);
+	}
 	session_shutdown(backend.session);
 	if (signo == SIGINT)
 	{

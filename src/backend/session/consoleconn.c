@@ -26,7 +26,6 @@
 /* how long the process of a CancelRequest waits for the admin worker */
 #define CANCEL_MS 1000
 
-static int count_connections(uint64_t user_key, bool is_local);
 static uint32_t make_cancel_key(void);
 static void cancel(int32_t pid, uint32_t key);
 
@@ -52,49 +51,9 @@ consoleconn_make(const Conn *conn, const BackendStart *start, Bytes user)
 		.is_set_aside = !atomic_load(&raftstatus_get()->is_ready),
 		.pid = getpid(),
 		.cancel_key = make_cancel_key(),
-		.claim_slot = consoleconn_claim_slot,
+		.claim_slot = preauth_claim_slot,
 		.cancel = cancel,
 	};
-}
-
-/*
- * The claim comes before the count, so that simultaneous logins see each other.
- * A refusal changes nothing, because the client may delay the end of its
- * connection: that stays evictable, or counts for the user of an earlier claim.
- */
-bool
-consoleconn_claim_slot(void)
-{
-	const bool is_local = connauth_origin(control_own_slot()).is_local;
-	const int limit =
-		(is_local ? LOCAL_CONSOLE_CONNECTIONS : CONSOLE_CONNECTIONS) / 2;
-	const uint64_t user_key = connauth_user_key(control_own_slot());
-	const uint64_t earlier_key =
-		atomic_exchange(&control_self()->console_user, user_key);
-
-	/* without authentication there are no users to keep apart */
-	if (user_key != 0 && user_key != earlier_key &&
-		count_connections(user_key, is_local) > limit)
-	{
-		atomic_store(&control_self()->console_user, earlier_key);
-		return false;
-	}
-	preauth_end();
-	return true;
-}
-
-/* Those that count for this user, on the Unix sockets or on the TCP ports. */
-static int
-count_connections(uint64_t user_key, bool is_local)
-{
-	int n = 0;
-
-	/* the pages of a free slot stay untouched */
-	for (int slot = 0; slot < (int) control_slots_used(); slot++)
-		n += control_slot_is_owned(slot) &&
-			 atomic_load(&control_slot(slot)->console_user) == user_key &&
-			 connauth_origin(slot).is_local == is_local;
-	return n;
 }
 
 /* Make a random key other than 0, and write it to the slot. */

@@ -7,17 +7,17 @@
  * measurement could have used up the claim, so most allocations only cost a
  * subtraction.  Ordinary requests fit into ALLOWANCE_BYTES and need no claim.
  *
- * Code that allocates very much, such as a Range, asks first and can wait in
- * the event loop (mmgr_try_reserve()).  Any other allocation waits here.  That
- * delays the other requests of this connection, and so pushes back on its
- * client.
+ * A larger claim must be granted by the postmaster (storage/ipc/workmem.h), and
+ * the allocation waits here for that.  The wait delays the other requests of
+ * this connection, and so pushes back on its client.  Code that allocates very
+ * much, such as a Range, calls mmgr_try_reserve() first.  That waits only for
+ * memory within the user's share, which has been promised and so will come.
  */
 #include "server.h"
 
 /* system */
 #include <malloc.h>
 #include <signal.h>
-#include <unistd.h>
 
 /* lib and utils */
 #include "lib/page.h"
@@ -28,8 +28,10 @@
 
 /* this layer and below */
 #include "heaplimit.h"
+#include "request/recvlimit.h"
 #include "storage/ipc/control.h"
 #include "storage/ipc/ring.h"
+#include "storage/ipc/wakeup.h"
 #include "storage/ipc/workmem.h"
 
 /* the part of BUDGET_CONNECTION_BYTES that is for the heap and the ring */
@@ -38,11 +40,7 @@
 #define STEP_BYTES ((size_t) 32 * 1024)
 /* free memory is kept this long for further requests, unless memory is short */
 #define KEEP_MS 500
-#define RETRY_MS 5
-#define MAX_WAIT_MS 15000
-/* a caller that was refused and has not asked again in this time has given up
- */
-#define ASK_AGAIN_MS 200
+#define SHORT_KEEP_MS 5
 
 /* a backend is one process with one thread */
 static struct
@@ -50,9 +48,11 @@ static struct
 	size_t first_bytes; /* of the heap, which the postmaster had allocated */
 	/* free bytes of the heap that have no pages; SIZE_MAX: just trimmed */
 	size_t trimmed_bytes;
-	int64_t trim_ms;	/* when to give memory back; -1: no need */
-	int64_t refused_ms; /* when mmgr_try_reserve() last failed; 0: long ago */
-	bool was_short;		/* at or since the last heaplimit_work() */
+	size_t claimed_bytes; /* on top of ALLOWANCE_BYTES */
+	int64_t trim_ms;	  /* when to give memory back; -1: no need */
+	size_t refused_bytes; /* the last claim that was refused, */
+	int64_t refused_ms;	  /* and when */
+	bool has_held_back;	  /* a sender waits for the end of a shortage */
 	bool is_ending;
 } heap;
 
@@ -62,10 +62,9 @@ extern size_t __sanitizer_get_current_allocated_bytes(void);
 
 static size_t claim(size_t bytes, bool must_succeed);
 static bool is_short(void);
-static size_t try_claim(size_t bytes);
-static void pause_or_end(int64_t until_ms);
+static size_t needed_claim(size_t bytes);
+static bool await_grant(size_t bytes, bool must_succeed);
 static void trim(void);
-static size_t claimed_bytes(void);
 static size_t used_bytes(void);
 static size_t resident_bytes(void);
 
@@ -85,30 +84,28 @@ heaplimit_begin(void)
 int64_t
 heaplimit_work(void)
 {
-	const bool was_short = heap.was_short;
 	int64_t now_ms;
 
-	/* senders that were held back must learn when the shortage is over */
-	heap.was_short = workmem_is_short();
-	if (unlikely(was_short) && !heap.was_short)
+	if (unlikely(heap.has_held_back) && !workmem_is_short())
+	{
+		heap.has_held_back = false;
 		return 0;
-	if (likely(claimed_bytes() == 0 && heap.refused_ms == 0))
+	}
+	if (likely(heap.claimed_bytes == 0 && !heap.has_held_back))
 		return -1;
 	now_ms = clock_coarse_ms();
-	if (heap.refused_ms != 0 && now_ms >= heap.refused_ms + ASK_AGAIN_MS)
-	{
-		workmem_stop_waiting();
-		heap.refused_ms = 0;
-	}
 	if (heap.trim_ms < 0)
-		heap.trim_ms = now_ms + (workmem_is_short() ? RETRY_MS : KEEP_MS);
+		heap.trim_ms = now_ms + (workmem_is_short() ? SHORT_KEEP_MS : KEEP_MS);
 	if (now_ms < heap.trim_ms)
 		return heap.trim_ms;
 	trim();
-	if (heap.was_short && !workmem_is_short())
-		return 0;
-	return workmem_is_short() || heap.refused_ms != 0 ? now_ms + ASK_AGAIN_MS :
-														-1;
+	return heap.has_held_back ? now_ms + KEEP_MS : -1;
+}
+
+void
+heaplimit_end(void)
+{
+	heap.is_ending = true;
 }
 
 size_t
@@ -123,79 +120,104 @@ heaplimit_allocated_bytes(void)
 #endif
 }
 
-/* MemLimitOps.claim */
+/* MemLimitOps.claim.  When memory is short, free pages are given back first. */
 static size_t
 claim(size_t bytes, bool must_succeed)
 {
-	size_t credit = heap.is_ending ? SIZE_MAX : try_claim(bytes);
-	int64_t until_ms;
+	size_t needed = needed_claim(bytes);
 
-	if (likely(credit > 0))
-		return credit;
-	trim();
-	until_ms = clock_coarse_ms() + MAX_WAIT_MS;
-	while ((credit = try_claim(bytes)) == 0 && must_succeed)
-		pause_or_end(until_ms);
-	heap.refused_ms = clock_coarse_ms();
-	return credit;
+	if (needed > 0 && heap.is_ending)
+		return must_succeed ? bytes : 0;
+	/* a thousand waiting reads must not all ask the postmaster */
+	if (needed > 0 && !must_succeed && needed >= heap.refused_bytes &&
+		clock_coarse_ms() < heap.refused_ms + SHORT_KEEP_MS)
+		return 0;
+	if (needed > 0 && workmem_is_short())
+	{
+		trim();
+		needed = needed_claim(bytes);
+	}
+	if (needed > 0 && !await_grant(needed, must_succeed))
+	{
+		workmem_ask(heap.claimed_bytes, heap.claimed_bytes, false);
+		trim();
+		heap.refused_bytes = needed;
+		heap.refused_ms = clock_coarse_ms();
+		return 0;
+	}
+	return size_max(
+		size_less(ALLOWANCE_BYTES + heap.claimed_bytes, used_bytes()),
+		bytes + STEP_BYTES);
 }
 
 /* MemLimitOps.is_short.  The caller may wait until the shortage is over. */
 static bool
 is_short(void)
 {
-	heap.was_short |= workmem_is_short();
-	return workmem_is_short();
+	heap.has_held_back |= workmem_is_short();
+	return heap.has_held_back;
 }
 
 /*
- * Make the claim cover `bytes` more.  Returns how much can be allocated until
- * the next measurement, or 0 if the server does not have the memory.
+ * The claim to ask for before allocating `bytes`; 0: the present one will do.
  */
 static size_t
-try_claim(size_t bytes)
+needed_claim(size_t bytes)
 {
-	const size_t used = used_bytes();
-	const size_t needed = used + size_min(bytes, server_budget.pool_bytes);
+	const size_t needed =
+		used_bytes() + size_min(bytes, server_budget.pool_bytes);
 	/* a measurement takes longer when the heap is large */
 	const size_t spare = needed / 16;
 
-	if (needed + spare / 2 > ALLOWANCE_BYTES + claimed_bytes())
-	{
-		if (!workmem_claim(needed + spare + STEP_BYTES - ALLOWANCE_BYTES))
-			return 0;
-		if (workmem_is_short())
-			heap.trim_ms = -1;
-	}
-	return size_max(ALLOWANCE_BYTES + claimed_bytes() - used,
-					bytes + STEP_BYTES);
+	if (needed + spare / 2 <= ALLOWANCE_BYTES + heap.claimed_bytes)
+		return 0;
+	return size_max(needed + spare + STEP_BYTES - ALLOWANCE_BYTES,
+					workmem_least_claim());
 }
 
 /*
- * Sleep before the next attempt.  Ends the process at until_ms, or if the
- * postmaster says so.  An orderly end is impossible in the middle of an
- * allocation.
+ * Raise the claim to `bytes`.  Returns false if the caller can do without, and
+ * the memory is not promised.  Ends the process if the wait is in vain, or if
+ * the connection is closed meanwhile: an orderly end is impossible in the
+ * middle of an allocation.  The wait may take as long as a message's arrival.
  */
-static void
-pause_or_end(int64_t until_ms)
+static bool
+await_grant(size_t bytes, bool must_succeed)
 {
-	/* different pauses keep two claims from colliding again and again */
-	const struct timespec pause = {
-		.tv_nsec = (RETRY_MS + control_own_slot() % 16) * 1000000L};
-	sigset_t signals;
+	const int64_t until_ms = clock_monotonic_ms() + RECVLIMIT_MS;
+	const WorkMemGrant *grant;
+	sigset_t closing;
 
-	sigemptyset(&signals);
-	sigaddset(&signals, SIGINT);
-	if (sigtimedwait(&signals, NULL, &pause) != SIGINT &&
-		clock_coarse_ms() < until_ms)
-		return;
-	heap.is_ending = true;
-	elog_fatal_hint(NULL, "Give the server more memory (memory_limit).",
-					"closing the connection of %s: it needs %zu kB of memory, "
-					"which the server does not have",
-					control_self()->peer,
-					(used_bytes() + workmem_wanted_bytes(control_own_slot())) /
-						1024);
+	sigemptyset(&closing);
+	sigaddset(&closing, SIGINT);
+	workmem_ask(heap.claimed_bytes, bytes, !must_succeed);
+	for (bool has_slept = false;; has_slept = true)
+	{
+		const int64_t now_ms = clock_monotonic_ms();
+		/* in this order, because a grant ends the promise */
+		const bool is_coming =
+			(grant = workmem_poll()) == NULL || grant->is_promised;
+
+		if (grant != NULL && (size_t) grant->work_bytes >= bytes)
+			break;
+		if (!must_succeed && (!is_coming || now_ms >= until_ms))
+			return false;
+		if (now_ms < until_ms &&
+			(!has_slept ||
+			 sigtimedwait(&closing, NULL, &(struct timespec) {0}) < 0))
+		{
+			(void) wakeup_await(now_ms + KEEP_MS);
+			continue;
+		}
+		heap.is_ending = true;
+		elog_fatal_hint(
+			NULL, "Give the server more memory (memory_limit).",
+			"closing the connection of \"%s\" from %s while it waits for %zu kB of memory",
+			workmem_entry(control_own_slot())->account.name,
+			control_self()->peer, (ALLOWANCE_BYTES + bytes) / 1024);
+	}
+	heap.claimed_bytes = bytes;
+	return true;
 }
 
 /* Return free pages to the kernel, and lower the claim to what remains. */
@@ -209,15 +231,14 @@ trim(void)
 	heap.trimmed_bytes = SIZE_MAX;
 	heap.trim_ms = -1;
 	used = used_bytes();
-	workmem_release(size_less(used + used / 16, ALLOWANCE_BYTES));
+	used = size_max(size_less(used + used / 16, ALLOWANCE_BYTES),
+					workmem_least_claim());
+	if (used < heap.claimed_bytes)
+	{
+		heap.claimed_bytes = used;
+		workmem_ask(used, used, false);
+	}
 	mmgr_reset_credit();
-}
-
-/* This backend's claim, which comes on top of ALLOWANCE_BYTES. */
-static size_t
-claimed_bytes(void)
-{
-	return workmem_claimed_bytes(control_own_slot());
 }
 
 /* The memory that this backend has added since it was forked. */

@@ -20,6 +20,9 @@ extern void heaplimit_begin(void);
  */
 extern int64_t heaplimit_work(void);
 
+/* The connection is being closed: do not wait for memory any more. */
+extern void heaplimit_end(void);
+
 /* The bytes that this process has allocated and not yet freed. */
 extern size_t heaplimit_allocated_bytes(void);
 

@@ -1,38 +1,21 @@
 /*
  * preauth.c
- *    The limits of a backend whose client has not authenticated.
+ *    A backend's part in getting its connection an account and a slot.
  *
- * A client authenticates with a token or a certificate.  Where
- * authentication is off, a permitted request is enough, unless it is open to
- * everybody (health).  The backend then records this in its slot, and
- * postmaster/admission/admission.c no longer evicts the connection.
+ * The postmaster decides (postmaster/admission/ledger.c), by the user that the
+ * authenticator or the verifier has recorded.  This file tells it when to look,
+ * and refuses the client's requests if the user may have no further connection.
+ * The role root is never refused; without a slot, it stays in its login slot.
  *
- * A login alone changes nothing.  Some clients log in on a connection of its
- * own, which must not count against their user's limit; and a connection that
- * does not count must stay evictable.
- *
- * The protocols limit an unauthenticated client's unfinished requests and
- * unread responses.  This file measures the growth of the heap, which covers
- * all protocols at once:
- *
- *  above FREE_BYTES     the backend reads only with a permit from admission.c;
- *                       the number of permits bounds the total memory
- *  above BUSY_BYTES     it does not read while requests run; one of them may
- *                       authenticate the client
- *  above MAX_MESSAGES   it closes the connection
- *
- * An identity ends these limits only if its user may have one more connection
- * (max_connections_per_user).  Otherwise the first request that is not open to
- * everybody is refused, and the session ends.  The role root has no such limit.
+ * Until the client has authenticated, the protocols limit its unfinished
+ * requests and unread responses.  The backend also reads little while a
+ * credential may be being checked, so that a large request is charged to its
+ * user.
  */
 #include "server.h"
 
-/* system */
-#include <sys/eventfd.h>
-#include <unistd.h>
-
 /* lib and utils */
-#include "utils/elog.h"
+#include "utils/clock.h"
 #include "utils/guc.h"
 #include "utils/limitlog.h"
 
@@ -42,80 +25,112 @@
 #include "heaplimit.h"
 #include "net/outqueue.h"
 #include "preauth.h"
+#include "request/dispatch/earlyauth.h"
 #include "request/lifecycle.h"
-#include "request/recvlimit.h"
-#include "storage/ipc/control.h"
+#include "request/pending.h"
+#include "storage/ipc/mailbox.h"
+#include "storage/ipc/raftstatus.h"
+#include "storage/ipc/wakeup.h"
 #include "storage/ipc/workmem.h"
 
-#define FREE_BYTES ((size_t) 256 * 1024)
-#define BUSY_BYTES ((size_t) 1024 * 1024)
+/* of the heap; so much fits into the allowance beside a TLS session */
+#define READ_AHEAD_BYTES ((size_t) 96 * 1024)
 #define UNREAD_BYTES ((size_t) 512 * 1024)
-/* as JSON in a buffer that doubles, one message takes up to 8/3 of its size */
-#define MAX_MESSAGES 3
-#define MIN_MESSAGE_BYTES ((size_t) 2 * 1024 * 1024)
-/* by default, one user leaves this part of max_connections to the others */
-#define OTHER_USERS_PART 10
 
 /* a backend is one process with one connection */
 static struct
 {
-	bool is_limited;
-	bool is_reserved;
-	bool is_for_metrics;
-	ErrCode refusal;   /* not ERR_NONE: the session must end */
-	bool needs_permit; /* the few slots of other kinds need none */
-	bool must_wait;
-	bool holds_too_much;
-	int permit_fd;		/* -1: the client has authenticated */
+	bool is_console;
+	bool is_limited;	/* the client has not authenticated */
+	bool is_admin;		/* the last request had the role root */
+	bool is_counted;	/* max_connections_per_user has been checked */
+	bool has_waited;	/* for the postmaster's decision */
+	bool must_wait;		/* see preauth_must_wait() */
+	bool has_looked;	/* for input, after the grace period */
+	int64_t grace_ms;	/* when that ends; 0: it has not begun */
+	ErrCode refusal;	/* not ERR_NONE: the session must end */
+	uint64_t user_key;	/* of which the postmaster has been told */
 	size_t first_bytes; /* of the heap, before the session */
 } preauth;
 
 static ErrCode on_decision(const StoreVersion *v, const Identity *identity,
 						   ErrCode decision);
-static ErrCode admit_user(const StoreVersion *v, const Identity *identity);
-static bool claim_user_slot(void);
-static uint32_t user_limit(void);
+static bool count_for_user(Bytes user);
+static bool claim_slot(uint64_t key);
+static bool has_answer(uint64_t key);
 static void become_authenticated(void);
-static void want_permit(bool is_wanted);
 
 void
-preauth_begin(const BackendStart *start, bool has_user)
+preauth_begin(ListenerUse use)
 {
 	static const IdentityOps ops = {.decided = on_decision};
 
-	preauth.permit_fd = start->permit_fd;
-	preauth.is_reserved = start->is_reserved;
-	preauth.is_for_metrics = start->use == LISTENER_FOR_METRICS;
-
-	/*
-	 * The console has few slots, and reads little before its login.  A
-	 * certificate or a password alone earns no slot there, so the session calls
-	 * preauth_end().
-	 */
-	if (listen_is_console(start->use))
-	{
-		outbox_set_room(UNREAD_BYTES);
-		return;
-	}
-	if (has_user && !start->is_reserved && !start->is_refused &&
-		claim_user_slot())
-	{
-		become_authenticated();
-		return;
-	}
-	requests_report_identity(&ops);
-	preauth.is_limited = true;
-	preauth.needs_permit =
-		!start->is_reserved && !start->is_refused && !preauth.is_for_metrics;
+	preauth.is_console = listen_is_console(use);
+	preauth.is_limited = !preauth.is_console;
 	preauth.first_bytes = heaplimit_allocated_bytes();
 	outbox_set_room(UNREAD_BYTES);
+	if (use != LISTENER_FOR_METRICS)
+		requests_report_identity(&ops);
+	preauth_work();
+}
+
+/* Without authentication, the account is the address and needs no check. */
+void
+preauth_on_headers(const RpcInfo *rpc, const GrpcHead *head)
+{
+	if (likely(!preauth.is_limited) || (rpc->flags & RPC_FLAG_OPEN) != 0)
+		return;
+	if (atomic_load(&store_status()->auth_enabled))
+		earlyauth_begin(head);
+	else if (atomic_load(&raftstatus_get()->is_ready))
+		become_authenticated();
 }
 
 void
-preauth_end(void)
+preauth_work(void)
 {
-	if (preauth.permit_fd >= 0)
+	const uint64_t key = connauth_user_key(control_own_slot());
+
+	earlyauth_work();
+	/* a token from the cache is recorded only after its first request */
+	if (unlikely(key != preauth.user_key) && !preauth.is_console)
+	{
+		preauth.user_key = key;
 		become_authenticated();
+	}
+	if (unlikely(preauth.is_limited))
+		preauth.must_wait =
+			pending_count() > 0 && heaplimit_allocated_bytes() >
+									   preauth.first_bytes + READ_AHEAD_BYTES;
+}
+
+/*
+ * A busy machine must not use up the client's time.  So the grace period ends
+ * only when the backend has handled the input that arrived during it, and the
+ * client's first password or token has been checked.
+ */
+int64_t
+preauth_show_grace(void)
+{
+	const bool is_over =
+		preauth.has_looked || atomic_load(&control_self()->claims_identity);
+
+	if (preauth.grace_ms == 0)
+		preauth.grace_ms = clock_coarse_ms() + guc_grace_period_ms();
+	preauth.has_looked = is_over || clock_coarse_ms() >= preauth.grace_ms;
+	atomic_store_explicit(
+		&control_self()->is_past_grace,
+		is_over && !mailbox_awaits_first_reply(MAILBOX_PASSWORDS) &&
+			!mailbox_awaits_first_reply(MAILBOX_TOKENS) &&
+			!mailbox_awaits_first_reply(MAILBOX_ISSUER_TOKENS),
+		memory_order_release);
+	return is_over ? -1 : preauth.grace_ms;
+}
+
+bool
+preauth_claim_slot(void)
+{
+	return claim_slot(connauth_user_key(control_own_slot()));
 }
 
 bool
@@ -130,144 +145,124 @@ preauth_is_refused(void)
 	return preauth.refusal != ERR_NONE;
 }
 
-void
-preauth_measure_memory(void)
-{
-	size_t bytes;
-	bool is_busy;
-
-	if (likely(!preauth.is_limited))
-		return;
-	bytes = size_less(heaplimit_allocated_bytes(), preauth.first_bytes);
-	is_busy = bytes > BUSY_BYTES && requests_outstanding() > 0;
-	preauth.holds_too_much =
-		!is_busy && bytes > MAX_MESSAGES * size_max(recvlimit_max_bytes(),
-													MIN_MESSAGE_BYTES);
-	preauth.must_wait = is_busy || preauth.holds_too_much;
-	/* a permit is kept, because freed memory may stay with the process */
-	if (preauth.needs_permit && bytes > FREE_BYTES)
-	{
-		want_permit(true);
-		preauth.must_wait |= !atomic_load(&control_self()->has_permit);
-	}
-}
-
 bool
 preauth_must_wait(void)
 {
-	return preauth.is_limited && preauth.must_wait;
+	/* no wakeup follows if the last request has ended since preauth_work() */
+	return preauth.is_limited && preauth.must_wait && pending_count() > 0;
 }
 
-bool
-preauth_holds_too_much(void)
-{
-	return preauth.is_limited && preauth.holds_too_much;
-}
-
-/* IdentityOps.decided */
+/* IdentityOps.decided.  The console calls preauth_claim_slot() by itself. */
 static ErrCode
 on_decision(const StoreVersion *v, const Identity *identity, ErrCode decision)
 {
-	if (preauth.refusal != ERR_NONE)
-		return preauth.refusal;
-	preauth.refusal = admit_user(v, identity);
-	if (preauth.refusal != ERR_NONE)
-	{
-		counter_add(COUNTER_CONNECTIONS_REFUSED, 1);
-		return preauth.refusal;
-	}
-	if (v->auth_enabled ? identity->kind != IDENTITY_NONE :
-						  decision == ERR_NONE)
-		become_authenticated();
-	return decision;
-}
-
-/*
- * May the connection stay with this identity?  Returns ERR_NONE or the refusal.
- */
-static ErrCode
-admit_user(const StoreVersion *v, const Identity *identity)
-{
 	AccessOp need = {.need = NEED_ADMIN};
 	const AccessList admin = {.ops = &need, .n = 1};
-	char client[128];
 
-	if (v->auth_enabled && authorize(v, identity, &admin) == ERR_NONE)
-		return ERR_NONE;
-	if (preauth.is_reserved)
-		return ERR_TOO_MANY_CONNECTIONS;
-	if (!v->auth_enabled || identity->kind == IDENTITY_NONE ||
-		claim_user_slot())
-		return ERR_NONE;
-	snprintf(client, sizeof(client), "user \"%.*s\"", (int) identity->user.len,
-			 identity->user.data);
-	limitlog_report_client(LIMIT_USER_CONNECTIONS, client);
-	return ERR_USER_CONNECTION_LIMIT;
+	if (preauth.refusal != ERR_NONE)
+		return preauth.refusal;
+	if (v->auth_enabled && identity->kind == IDENTITY_NONE)
+		return decision;
+	preauth.is_admin =
+		v->auth_enabled && authorize(v, identity, &admin) == ERR_NONE;
+	if (preauth.is_console)
+		return decision;
+	if (v->auth_enabled && !preauth.is_admin && !preauth.is_counted &&
+		!count_for_user(identity->user))
+		preauth.refusal = ERR_USER_CONNECTION_LIMIT;
+	else if (!claim_slot(
+				 v->auth_enabled ?
+					 connauth_expected_key(control_own_slot(), identity->user) :
+					 0))
+		preauth.refusal = ERR_TOO_MANY_CONNECTIONS;
+	preauth.is_counted = true;
+	return preauth.refusal != ERR_NONE ? preauth.refusal : decision;
 }
 
 /*
- * Count this connection for the user that its client is authenticated as, until
- * the backend ends.  Returns false if that user is at the limit.
+ * Count this connection for max_connections_per_user, until the backend ends.
+ * Returns false if the user is at the limit.
  *
  * There is no counter that a crash could leave wrong: the postmaster clears the
  * slot of a dead backend.  The claim comes before the count, so simultaneous
  * connections never exceed the limit, but may all be refused its last slot.
  */
 static bool
-claim_user_slot(void)
+count_for_user(Bytes user)
 {
-	const uint64_t user_key = connauth_user_key(control_own_slot());
-	const int nslots = (int) control_slots_used();
-	uint32_t nused = 0;
-	uint32_t nown = 0;
+	const uint64_t key = bytes_hash(user);
+	int64_t n = 0;
+	char client[128];
 
-	if (user_key == 0 || preauth.is_for_metrics)
+	atomic_store(&control_self()->counted_user, key);
+	if (guc_max_connections_per_user == 0)
 		return true;
-	atomic_store(&control_self()->counted_user, user_key);
-
-	/*
-	 * Count first.  Reading a slot itself costs a page fault, which a server
-	 * with few connections can spare.
-	 */
-	for (int slot = 0; slot < nslots; slot++)
-		nused += control_slot_is_owned(slot);
-	if (nused <= user_limit())
-		return true;
-	for (int slot = 0; slot < nslots; slot++)
-		nown += control_slot_is_owned(slot) &&
-				atomic_load(&control_slot(slot)->counted_user) == user_key;
-	if (nown <= user_limit())
+	for (int slot = 0; slot < (int) control_slots_used(); slot++)
+		n += control_slot_is_owned(slot) &&
+			 atomic_load(&control_slot(slot)->counted_user) == key;
+	if (n <= guc_max_connections_per_user)
 		return true;
 	atomic_store(&control_self()->counted_user, 0);
+	counter_add(COUNTER_CONNECTIONS_REFUSED, 1);
+	snprintf(client, sizeof(client), "user \"%.*s\"", (int) user.len,
+			 user.data);
+	limitlog_report_client(LIMIT_USER_CONNECTIONS, client);
 	return false;
 }
 
-static uint32_t
-user_limit(void)
+/*
+ * Ask for a slot for this account, and return false if it is refused.  The
+ * backend waits for the decision only if the slots are scarce, and only for a
+ * grace period, because a token from the cache is recorded late if the
+ * authenticator is stopped.
+ */
+static bool
+claim_slot(uint64_t key)
 {
-	uint32_t all = workmem_max_connections();
+	const WorkMemEntry *entry = workmem_entry(control_own_slot());
+	const WorkMemTotals *totals = workmem_totals();
+	const PoolId pool = entry->account.pool;
 
-	if (guc_max_connections_per_user > 0)
-		return (uint32_t) guc_max_connections_per_user;
-	return all - all / OTHER_USERS_PART;
+	if (!atomic_exchange(&control_self()->needs_slot, true))
+		workmem_notify();
+	become_authenticated();
+	if (!preauth.has_waited &&
+		totals->nslots[pool] + totals->nlogins[pool] > totals->max_slots[pool])
+	{
+		const int64_t until_ms = clock_monotonic_ms() + guc_grace_period_ms();
+
+		preauth.has_waited = true;
+		while (!has_answer(key) && wakeup_await(until_ms))
+			workmem_notify();
+	}
+	if (!has_answer(key))
+		return true;
+	if (entry->grant.has_slot)
+		requests_report_identity(NULL);
+	if (!entry->grant.is_refused || preauth.is_admin)
+		return true;
+	counter_add(COUNTER_CONNECTIONS_REFUSED, 1);
+	workmem_report(control_own_slot(), workmem_slot_limit(pool));
+	return false;
 }
 
+/* Has the postmaster given or refused a slot to this account?  0: to any. */
+static bool
+has_answer(uint64_t key)
+{
+	const WorkMemEntry *entry = workmem_entry(control_own_slot());
+
+	return (key == 0 || key == entry->account.key) &&
+		   (entry->grant.has_slot || entry->grant.is_refused);
+}
+
+/* End the limits, and have the postmaster look for the account. */
 static void
 become_authenticated(void)
 {
 	preauth.is_limited = false;
-	requests_report_identity(NULL);
 	outbox_set_room(OUTBOX_MAX_BYTES);
 	atomic_store(&control_self()->claims_identity, true);
-	want_permit(false);
-	close(preauth.permit_fd);
-	preauth.permit_fd = -1;
-}
-
-/* Wakes the postmaster if the need for a permit has changed. */
-static void
-want_permit(bool is_wanted)
-{
-	if (atomic_exchange(&control_self()->wants_permit, is_wanted) != is_wanted)
-		(void) eventfd_write(preauth.permit_fd, 1);
+	if (!has_answer(connauth_user_key(control_own_slot())))
+		workmem_notify();
 }

@@ -1,28 +1,38 @@
 /*
  * preauth.h
- *    The limits of a backend whose client has not authenticated.
+ *    A backend's part in getting its connection an account and a slot.
  */
 #ifndef SESSION_PREAUTH_H
 #define SESSION_PREAUTH_H
 
 #include <stdbool.h>
+#include <stdint.h>
 
-#include "session/backend.h"
+#include "net/listen.h"
+#include "request/dispatch/metadata.h"
+#include "request/request.h"
 
-/* before the session is made; has_user: by a certificate or an HBA rule */
-extern void preauth_begin(const BackendStart *start, bool has_user);
-/* a client of the console has logged in: it is not evicted any more */
-extern void preauth_end(void);
-/* do the limits on memory still apply? */
+/* Call before the session is created. */
+extern void preauth_begin(ListenerUse use);
+/* HttpConn.on_headers */
+extern void preauth_on_headers(const RpcInfo *rpc, const GrpcHead *head);
+/* Call after input, and before output. */
+extern void preauth_work(void);
+/* Call before each wait.  Returns when to end it (clock_coarse_ms()), or -1. */
+extern int64_t preauth_show_grace(void);
+
+/*
+ * The client has an identity, or needs none: ask for a slot.  Returns false if
+ * that is refused, and the connection must end.  The console calls this after
+ * each login.
+ */
+extern bool preauth_claim_slot(void);
+
+/* Has the client yet to authenticate?  Always false for the console. */
 extern bool preauth_is_limited(void);
-/* a limit on connections has refused the client: end the session */
+/* A limit on connections has refused the client: end the session. */
 extern bool preauth_is_refused(void);
-
-/* measure the memory, after input or output; the next two give the result */
-extern void preauth_measure_memory(void);
-/* read no input now; the backend is woken when that may have changed */
+/* Read no input now.  The backend is woken when that may have changed. */
 extern bool preauth_must_wait(void);
-/* close the connection */
-extern bool preauth_holds_too_much(void);
 
 #endif /* SESSION_PREAUTH_H */

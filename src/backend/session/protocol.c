@@ -67,7 +67,7 @@ session_create(MemContext *mcx, SessionProtocol protocol, const HttpConn *conn,
 	Session *session = mcx_alloc0(mcx, sizeof(*session));
 	GrpcOptions options = {
 		.common_name = conn->common_name,
-		.refuse_with = conn->refuse_with,
+		.on_headers = conn->on_headers,
 		.http = use == LISTENER_FOR_GRPC ? NULL : &gateway_handler,
 		.is_without_calls = use == LISTENER_FOR_HTTP,
 		.is_unauthenticated = preauth_is_limited() ? preauth_is_limited : NULL,

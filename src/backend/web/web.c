@@ -80,8 +80,6 @@ start(HttpExchange *x)
 	/* with TLS the browser compares the host with the certificate */
 	if (!conn->is_tls && !origin_is_own_host(origin_host_name(x->head->host)))
 		refuse(x, 421, "the Host header does not name this server\n");
-	else if (conn->refuse_with != ERR_NONE)
-		refuse(x, 503, err_info(conn->refuse_with)->text);
 	else if (bytes_equal_cstr(x->path, "/login"))
 		start_call(x, WEBCALL_LOGIN);
 	else if (bytes_equal_cstr(x->path, "/sql"))

@@ -301,8 +301,7 @@ step_login(WebCall *call)
 	}
 	else if (!call->x->transport->conn->claim_slot())
 	{
-		(void) console_fail(&error, "53300",
-							"too many console connections for this user");
+		(void) console_fail(&error, "53300", "too many console connections");
 		refuse_login(call, &error);
 	}
 	else if (call->kind == WEBCALL_LOGIN)

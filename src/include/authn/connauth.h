@@ -120,22 +120,16 @@ extern bool connauth_needs_auth_enabled(int slot);
 /* Authenticator: it has accepted a password or a token of this client. */
 extern void connauth_note_accepted(int slot, uint64_t generation, Bytes user);
 
-/* Has the slot's client ever shown a good password, token or certificate? */
-extern bool connauth_has_any(int slot);
-
 /*
- * A hash of the name as which the slot's client was last authenticated; 0:
- * none.  The hash serves to count connections, never to give a permission.
+ * The user whom the slot's connection is charged to: the first one that the
+ * authenticator has accepted, or else the user of the connection.  Many users
+ * may share one certificate.  The key is a strong hash of the name, or 0 if
+ * there is no such user, and never gives a permission.
  */
 extern uint64_t connauth_user_key(int slot);
-
-/*
- * Backend: it has found a token of this user in shared memory.  Until the
- * authenticator accepts a user, connauth_user_key() gives this one, in this
- * process only.  So a limit on the connections of a user also holds for such a
- * token.
- */
-extern void connauth_note_hit(Bytes user);
+extern void connauth_user_name(int slot, char name[SLOT_USER_BYTES]);
+/* The key that the slot will have once this user has been accepted on it. */
+extern uint64_t connauth_expected_key(int slot, Bytes user);
 
 /* As connauth_is_admitted(), but also true for a revoked connection. */
 extern bool connauth_was_admitted(int slot, uint64_t generation);

@@ -16,12 +16,7 @@ typedef enum ChildKind
 	CHILD_NONE,
 	CHILD_RAFT_WORKER,
 	CHILD_AUXILIARY, /* which one: postmaster/auxproc.h */
-	CHILD_BACKEND,
-	CHILD_RESERVED,		 /* a backend in one of reserved_connections */
-	CHILD_METRICS,		 /* a backend behind listen_metrics_urls */
-	CHILD_CONSOLE,		 /* one behind listen_console or listen_web */
-	CHILD_LOCAL_CONSOLE, /* the same, by a Unix socket */
-	CHILD_DEAD_END
+	CHILD_BACKEND	 /* serves a connection to any listener */
 } ChildKind;
 
 typedef struct Child
@@ -29,9 +24,7 @@ typedef struct Child
 	ChildKind kind;
 	pid_t pid;
 	int slot;
-	bool is_killed;		/* by pmchild_kill_once() */
-	int64_t started_ms; /* CLOCK_MONOTONIC */
-	int64_t closed_ms;	/* when it was told to end for lack of memory, or 0 */
+	bool is_killed; /* by pmchild_kill_once() */
 } Child;
 
 /*
@@ -67,14 +60,8 @@ extern void pmchild_add(ChildKind kind, pid_t pid, int slot);
 extern Child pmchild_remove(pid_t pid);
 
 extern uint32_t pmchild_count(ChildKind kind);
-/* the backend in a slot, or NULL; valid until pmchild_remove() */
-extern Child *pmchild_find_client(int slot);
-/* of the process in a slot; CHILD_NONE: there is none */
-extern ChildKind pmchild_kind(int slot);
-/*
- * all backends, including those for metrics and the console, and dead-end ones
- */
-extern uint32_t pmchild_count_clients(void);
+/* of the process in a slot, which must have one */
+extern pid_t pmchild_pid(int slot);
 extern void pmchild_signal_clients(int signo);
 extern void pmchild_signal_worker(int signo);
 /*

@@ -30,7 +30,7 @@
 #include <stdint.h>
 
 #include "lib/bytes.h"
-#include "utils/errcodes.h"
+#include "request/dispatch/metadata.h"
 #include "utils/mmgr.h"
 
 /* of a request, whichever way it came */
@@ -68,10 +68,10 @@ typedef struct HttpConn
 	bool has_certificate; /* the client showed one, and it was good */
 	bool is_loopback;	  /* the listener has a loopback address */
 	bool is_for_metrics;  /* a listener of listen_metrics_urls */
-	/* of the web console: consoleconn_claim_slot(); else NULL */
+	/* of the web console: preauth_claim_slot(); else NULL */
 	bool (*claim_slot)(void);
-	/* not ERR_NONE: answer every request with this */
-	ErrCode refuse_with;
+	/* the headers of a call have arrived, but not its body; may be NULL */
+	void (*on_headers)(const RpcInfo *rpc, const GrpcHead *head);
 } HttpConn;
 
 typedef struct HttpTransport HttpTransport;

@@ -16,15 +16,11 @@ typedef struct BackendStart
 	int fd;			  /* accepted socket */
 	const char *peer; /* address and port of the client */
 	int slot;
-	bool is_refused;  /* refuse every request and end */
-	bool is_reserved; /* serve an administrator only */
-	int permit_fd;	  /* an eventfd that wakes the postmaster when the backend's
-						 need for a permit changes */
-	int death_fd;	  /* its end of file: the postmaster is gone */
-	TlsContext *tls;  /* NULL: plain */
-	bool is_plain_too;				 /* with tls: the client may do without */
-	bool is_loopback;				 /* the address of the listener */
-	uint64_t reload_generation;		 /* of the settings */
+	int death_fd;				/* its end of file: the postmaster is gone */
+	TlsContext *tls;			/* NULL: plain */
+	bool is_plain_too;			/* with tls: the client may do without */
+	bool is_loopback;			/* the address of the listener */
+	uint64_t reload_generation; /* of the settings */
 	uint64_t certificate_generation; /* of tls */
 	ListenerUse use;
 } BackendStart;

@@ -19,6 +19,8 @@
 
 /* a backend with TLS, the kernel's memory for it, and its first requests */
 #define BUDGET_CONNECTION_BYTES ((size_t) 704 * 1024)
+/* a request is received, decoded, encoded for the log, and put into a ring */
+#define BUDGET_REQUEST_COPIES 5
 
 /* the greatest default of max_connections */
 #define BUDGET_MOST_CONNECTIONS 10000
@@ -62,7 +64,7 @@ typedef struct Budget
 	/* enough for a backend to complete one request of the greatest size */
 	size_t request_bytes;
 	uint32_t max_connections;
-	uint32_t max_pending; /* accepted connections without a backend */
+	size_t socket_bytes; /* of accepted connections without a backend */
 	/* process slots below this number keep their pages for the next owner */
 	uint32_t kept_slots;
 } Budget;

@@ -239,4 +239,11 @@ guc_request_timeout_ms(void)
 	return 5000 + 2 * guc_election_timeout;
 }
 
+/* How long a new backend is left alone, so that its client can authenticate. */
+static inline int64_t
+guc_grace_period_ms(void)
+{
+	return guc_handshake_timeout / 10;
+}
+
 #endif /* UTILS_GUC_H */

@@ -95,7 +95,7 @@ test_psql(void **state)
 		"SELECT n.nspname, c.relname, c.relkind, pg_catalog.pg_get_userbyid(c.relowner) FROM pg_catalog.pg_class c "
 		"LEFT JOIN pg_catalog.pg_namespace n ON n.oid = c.relnamespace WHERE c.relkind IN ('v','') "
 		"AND n.nspname = 'public' ORDER BY 1,2 LIMIT 2",
-		"public|alarms|v|root public|call_history|v|root");
+		"public|accounts|v|root public|alarms|v|root");
 	assert_response(
 		"SELECT d.datname, pg_catalog.pg_encoding_to_char(d.encoding) FROM pg_catalog.pg_database d",
 		"claviger|UTF8");

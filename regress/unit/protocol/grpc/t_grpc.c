@@ -381,11 +381,10 @@ assert_response(const Call *call, const char *message)
 }
 
 static void
-open_session(ErrCode refuse_with, uint32_t window)
+open_session(uint32_t window)
 {
 	GrpcOptions options = {
 		.common_name = BYTES_LITERAL("alice"),
-		.refuse_with = refuse_with,
 		.http = handler,
 	};
 
@@ -409,7 +408,7 @@ setup(void **state)
 {
 	elog_set_level(LOG_LEVEL_ERROR);
 	calls = xcalloc(CALLS_MAX, sizeof(*calls));
-	open_session(ERR_NONE, 0);
+	open_session(0);
 	return 0;
 }
 
@@ -426,12 +425,12 @@ teardown(void **state)
 }
 
 static void
-reopen(ErrCode refuse_with, uint32_t window)
+reopen(uint32_t window)
 {
 	nghttp2_session_del(client);
 	grpc_session_destroy(server);
 	mcx_destroy(mcx);
-	open_session(refuse_with, window);
+	open_session(window);
 }
 
 /* ---- good calls ---- */
@@ -839,15 +838,6 @@ test_early_refusal(void **state)
 	assert_int_equal(grpc_session_streams(server), 0);
 }
 
-static void
-test_refuse_all(void **state)
-{
-	reopen(ERR_TOO_MANY_CONNECTIONS, 0);
-	assert_trailers_only(call_simple("Ex", NULL, 0), 200, 8,
-						 "claviger: too many connections");
-	assert_int_equal(doubled.dispatched, 0);
-}
-
 /* ---- time and cancelling ---- */
 
 static void
@@ -1151,7 +1141,7 @@ static void
 test_not_http2(void **state)
 {
 	GrpcSession *other =
-		grpc_session_create(mcx, &(GrpcOptions) {.refuse_with = ERR_NONE});
+		grpc_session_create(mcx, &(GrpcOptions) {.http = NULL});
 
 	assert_false(grpc_session_receive(
 		other, BYTES_LITERAL("GET / HTTP/1.1\r\nHost: x\r\n\r\n")));
@@ -1165,7 +1155,7 @@ test_unread_refusals(void **state)
 {
 	guc_max_concurrent_streams = 10;
 	is_deaf = true;
-	reopen(ERR_NONE, 0);
+	reopen(0);
 	for (int i = 0; i < 4000 && !is_over; i++)
 	{
 		call_send(call_new("Pwait"), NULL, 0);
@@ -1230,14 +1220,14 @@ test_large_response(void **state)
 	Call *call;
 
 	/* the client opens its window by a few bytes at a time */
-	reopen(ERR_NONE, 1000);
+	reopen(1000);
 	call = call_new(NULL);
 	put_message(&call->out, ask, 5);
 	call_send(call, NULL, 0);
 	pump();
 	assert_pattern(call, 0xa00000);
 
-	reopen(ERR_NONE, 0x7fffffff);
+	reopen(0x7fffffff);
 	call = call_new(NULL);
 	put_message(&call->out, ask, 5);
 	call_send(call, NULL, 0);
@@ -1309,7 +1299,7 @@ test_unread_responses(void **state)
 	const char ask[] = "B\x01\x00\x00\x00"; /* 16 MB */
 	Call *call;
 
-	reopen(ERR_NONE, 10);
+	reopen(10);
 	for (int i = 0; i < 8; i++)
 	{
 		call = call_new(NULL);
@@ -1347,7 +1337,7 @@ test_closed_window(void **state)
 	Call *call;
 	int64_t now_ms;
 
-	reopen(ERR_NONE, 10);
+	reopen(10);
 	call = call_new(NULL);
 	put_message(&call->out, ask, 5);
 	call_send(call, NULL, 0);
@@ -1501,7 +1491,7 @@ test_unfinished_bodies(void **state)
 				34 * 1024 * 1024);
 	for (int i = 0; i < 1000; i++)
 		assert_false(calls[i].is_closed);
-	reopen(ERR_NONE, 0);
+	reopen(0);
 
 	/* large headers besides */
 	memset(token, 't', sizeof(token) - 1);
@@ -1825,7 +1815,7 @@ test_stream_backlog(void **state)
 {
 	Call *call;
 
-	reopen(ERR_NONE, 1000);
+	reopen(1000);
 	call = stream_open_call(NULL, 0);
 	stream_ask_many(call, 200, 10000);
 	say_and_stall();
@@ -1908,7 +1898,7 @@ test_stream_error_cuts(void **state)
 {
 	Call *call;
 
-	reopen(ERR_NONE, 15000);
+	reopen(15000);
 	call = stream_open_call(NULL, 0);
 	stream_ask_many(call, 20, 10000);
 	/* one window of it goes out, which ends within the second message */
@@ -1983,7 +1973,7 @@ test_stream_many_stalled(void **state)
 	Call *last;
 	uint8_t ask[5] = {'B', 0, 0x10, 0, 0}; /* 1 MB */
 
-	reopen(ERR_NONE, 100);
+	reopen(100);
 	/* 64 MB may wait; a stream with nothing waiting may still send one */
 	for (int i = 0; i < 70; i++)
 	{
@@ -2234,7 +2224,6 @@ main(void)
 		TEST(test_large_headers),
 		TEST(test_bidi_unimplemented),
 		TEST(test_early_refusal),
-		TEST(test_refuse_all),
 		TEST(test_deadline),
 		TEST(test_deadline_in_body),
 		TEST(test_cancel),

@@ -934,6 +934,9 @@ test_file(void **state)
 	assert_string_equal(guc_initial_cluster_token, "a\"b 99999999999999999999");
 	assert_true(log_has(in_file(":13: setting \"snapshot_count\" is accepted "
 								"and ignored")));
+	/* a file of an earlier release */
+	good_file("max_anonymous_uploads = 8;\n");
+	assert_true(log_has("\"max_anonymous_uploads\" is accepted and ignored"));
 	good_file("quota_backend_bytes = -5000000000;\n");
 	assert_true(guc_quota_backend_bytes == INT64_C(-5000000000));
 	good_file("");

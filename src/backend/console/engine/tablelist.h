@@ -32,6 +32,9 @@ TABLE(settings)
 TABLE(hba_file_rules)
 TABLE(modules)
 
+/* tables_accounts.c */
+TABLE(accounts)
+
 /* tables_access.c */
 TABLE(tokens)
 TABLE(denials)

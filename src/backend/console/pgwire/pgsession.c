@@ -490,8 +490,7 @@ login(PgSession *session, const char *password)
 					 session->conn.claim_slot())
 				greet(session);
 			else
-				end_with(session, "53300",
-						 "too many console connections for this user");
+				end_with(session, "53300", "too many console connections");
 			break;
 		default:
 			end_with_error(session, &error);

@@ -1,39 +1,27 @@
 /*
  * admission.c
- *    Accepts connections, and decides which of them get a process.
+ *    Accepts connections, tells the ledger what happens to them, and carries
+ *    out its decisions.
  *
- *  accept --> SILENT --bytes--> READY --fork--> HANDSHAKE --> SERVED
- *             '---- pending queue ---'                          |
- *                                            authenticated: no longer pending
+ * Nothing is decided here; see ledger.c.  A connection waits in the queue until
+ * it has sent bytes and the ledger gives it a backend.  The postmaster reads
+ * none of these bytes, except for a load balancer's PROXY header
+ * (doc/design/proxy.md).
  *
- * A connection is pending (pendingconn.h) until its client has authenticated.
- * Until it has a backend, it waits in the pending queue.  The postmaster asks
- * the kernel how many bytes have arrived, but reads none.
- * It reads only a load balancer's PROXY header (doc/design/proxy.md), after
- * which the connection is still SILENT.
- *
- * Each kind of listener has a listener pool with its own pending queue and
- * slots, so that clients, monitoring and the console cannot keep each other
- * out.
- *
- * One rule holds for every scarce resource (Want).  The oldest pending
- * connection with the lowest per-address count gets the resource next.  The
- * oldest one with the highest count is evicted to free it, but only after a
- * grace period, because honest clients that arrive together must not displace
- * each other.
- *
- * A backend may lie in its slot.  Its claim of an identity counts only with a
- * record that it cannot write while it serves (authn/connauth.h).  Its other
- * claims gain nothing that its client could not get by sending bytes.
+ * A backend may lie in its slot.  Its user comes from a record that it cannot
+ * write (authn/connauth.h), and whatever it says about memory is only a
+ * request.
  */
 #include "server.h"
 
 /* system */
-#include <netinet/in.h>
-#include <netinet/tcp.h>
+#include <linux/sock_diag.h>
+#include <poll.h>
+#include <pthread.h>
 #include <signal.h>
 #include <sys/eventfd.h>
 #include <sys/ioctl.h>
+#include <sys/mman.h>
 #include <sys/resource.h>
 #include <unistd.h>
 
@@ -47,198 +35,135 @@
 
 /* this layer and below */
 #include "authn/connauth.h"
-#include "pendingconn.h"
 #include "postmaster/admission/admission.h"
 #include "postmaster/admission/clientaddr.h"
+#include "postmaster/admission/ledger.h"
 #include "postmaster/heapholes.h"
+#include "postmaster/pmchild.h"
 #include "postmaster/tlsreload.h"
 #include "session/backend.h"
-#include "session/consoleconn.h"
-#include "storage/ipc/control.h"
 #include "storage/ipc/wakeup.h"
-#include "storage/ipc/workmem.h"
 
-#define METRICS_CONNECTIONS 32
-/* connections that are only told that there is no room, at one time */
-#define REFUSED_CONNECTIONS 16
-/* backends of each kind that may start however short memory is */
-#define GUARANTEED_CONNECTIONS 2
-/* a new connection waits this long while memory is short */
-#define MEMORY_WAIT_MS 400
-/* the greatest default of max_anonymous_uploads */
-#define MOST_UPLOADS 64
-/* sizes of the pending queues, if open files and memory allow them */
-#define CLIENT_QUEUE_SIZE 1024
-#define OTHER_QUEUE_SIZE 64
-#define ALL_QUEUES_SIZE (CLIENT_QUEUE_SIZE + 3 * OTHER_QUEUE_SIZE)
-#define MIN_QUEUE_SIZE 2
-/* despite little memory: a queue in which one address can exceed its share */
-#define SMALL_QUEUE_SIZE 16
+/* connections without a backend, if open files and memory allow so many */
+#define MAX_QUEUED 5120
 /* descriptors of the postmaster that belong to no client and no listener */
 #define OWN_FILES 48
+/* leaves room for descriptors that the server has inherited */
+#define MAX_FD (2 * MAX_QUEUED)
 /* far more accepts than forks, so that a flood does not fill the backlog */
 #define ACCEPTS_PER_ITERATION 256
-#define ADMISSIONS_PER_ITERATION 8
-/* the usual grace is this part of handshake_timeout */
-#define GRACE_PART 10
-/* a client may always take this time before its first request */
-#define LEAST_IDLE_MS 50
-#define WAITING_POLL_MS 5  /* poll interval while a connection waits */
-#define IDLE_POLL_MS 100   /* while only a timeout may come */
-#define KILL_AFTER_MS 3000 /* for an evicted backend that does not exit */
+/* the least that a socket in the queue is charged */
+#define SOCKET_BYTES (16 * 1024)
+/* between two looks at all connections, unless there is plenty of memory */
+#define POLL_MS 50
+#define PLENTY_BYTES ((int64_t) 1024 * 1024 * 1024)
+/* a backend that lies cannot extend its grace period further */
+#define MOST_GRACE_PERIODS 60
 
-/* the resource that a pending connection waits for */
-typedef enum Want
+/* a connection in the queue */
+typedef struct PendingConn
 {
-	WANT_NOTHING,
-	WANT_SHARE, /* of max_anonymous_per_address */
-	WANT_SLOT,
-	WANT_RESERVED_SLOT,
-	WANT_HANDSHAKE, /* one of max_handshakes */
-	WANT_PERMIT		/* one of max_anonymous_uploads */
-} Want;
+	LedgerConn *conn; /* NULL: the descriptor is no such connection */
+	const Listener *listener;
+	ClientAddr client;
+} PendingConn;
 
-typedef struct ListenerPool
+/*
+ * The clients' slots come from the settings.  /metrics needs work memory, on
+ * both ports, even while the users hold all that is shared.
+ */
+static const struct
 {
-	ChildKind kind;
-	uint32_t max_backends;
-	uint32_t queue_size;
-	PendingQueue pending;
-	bool is_open; /* its listeners are polled */
-	int64_t paused_until_ms;
-	int64_t
-		overloaded_until_ms; /* overload lasts until then after an eviction */
-	int64_t handshake_ms;	 /* when one was last finished */
-} ListenerPool;
-
-static ListenerPool pools[] = {
-	{.kind = CHILD_BACKEND},
-	{.kind = CHILD_METRICS, .max_backends = METRICS_CONNECTIONS},
-	{.kind = CHILD_CONSOLE, .max_backends = CONSOLE_CONNECTIONS},
-	{.kind = CHILD_LOCAL_CONSOLE, .max_backends = LOCAL_CONSOLE_CONNECTIONS},
+	uint32_t slots;
+	uint32_t login_slots;
+	size_t login_work_bytes;
+	uint32_t queue_part; /* sixteenths of all that the queues may hold */
+} pool_sizes[POOL_COUNT] = {
+	[POOL_CLIENT] = {0, 0, BUDGET_MIB, 13},
+	[POOL_METRICS] = {30, 2, BUDGET_MIB, 1},
+	[POOL_CONSOLE] = {64, 2, 0, 1},
+	[POOL_LOCAL_CONSOLE] = {16, 2, 0, 1},
 };
-static ListenerPool *const client_pool = &pools[0];
 
 static struct
 {
 	const Listener *listeners;
 	int nlisteners;
 	void (*on_new_certificates)(void);
-	int waitset;   /* listeners, silent connections, permit_fd */
-	int permit_fd; /* backends write it when their need for a permit changes */
-	uint64_t iteration;
-	int64_t now_ms;		/* when this iteration began */
-	int64_t next_ms;	/* see admission_next_ms() */
-	int64_t free_bytes; /* of workmem_free_bytes(), while connections wait */
+	int waitset; /* listeners, the queue and wakeup_fd */
+	int wakeup_fd;
+	uint32_t max_queued;
+	bool is_open[POOL_COUNT]; /* its listeners are polled */
+	bool is_paused; /* until the next poll, because the system has refused */
+
+	Ledger *ledger;
+	LedgerLimits limits;
+	LedgerConn **backends; /* by slot */
+	PendingConn *pending;  /* by descriptor; NULL in a child */
+	int nfds;			   /* no higher descriptor is in the queue */
+
+	int64_t now_ms;	   /* when this iteration began */
+	int64_t polled_ms; /* when poll_all() last ran */
+	int64_t next_ms;   /* see admission_next_ms() */
 } admission;
 
-static ListenerPool *pool_of(const Listener *listener);
+static PoolId pool_of(const Listener *listener);
+static bool has_pool(const Listener *listeners, int n, PoolId pool);
 static uint32_t spare_files(void);
-static void poll_within(int64_t ms);
-static void set_pool_open(ListenerPool *pool, bool open);
-static void on_readable(int fd);
+static void *allocate(size_t bytes, int advice);
+static void forget_in_child(void);
+static void set_limits(AdmissionMode mode);
+static void set_pool_open(PoolId pool, bool open);
+static void poll_all(void);
 static void accept_connections(const Listener *listener);
-static PendingConn *queue_victim(const ListenerPool *pool);
-static void read_header(ListenerPool *pool, PendingConn *conn);
-static bool has_bytes(const PendingConn *conn);
-static void end_silence(ListenerPool *pool, PendingConn *conn);
-static void check_pending(ListenerPool *pool);
-static void check_backend(ListenerPool *pool, PendingConn *conn);
-static void admit_connections(ListenerPool *pool);
-static bool admit(ListenerPool *pool, PendingConn *conn);
-static ChildKind choose_kind(const ListenerPool *pool, const PendingConn *conn);
-static bool may_wait_for_slot(const ListenerPool *pool,
-							  const PendingConn *conn);
-static bool is_at_last_slots(const ListenerPool *pool);
-static Want find_want(const ListenerPool *pool, const PendingConn *conn,
-					  ChildKind kind);
-static bool is_full(const ListenerPool *pool);
-static uint32_t max_backends(const ListenerPool *pool);
-static bool has_memory_for(ChildKind kind);
-static uint32_t max_uploads(void);
-static void give_permits(ListenerPool *pool);
-static PendingConn *take_next(const ListenerPool *pool,
-							  bool (*waits)(const PendingConn *));
-static bool waits_for_slot(const PendingConn *conn);
-static bool waits_for_permit(const PendingConn *conn);
-static bool make_room(ListenerPool *pool, const PendingConn *newcomer,
-					  Want want);
-static bool holds(const PendingConn *conn, Want want,
-				  const PendingConn *newcomer);
-static uint32_t count_holders(const ListenerPool *pool, Want want);
-static int64_t grace_ms(const ListenerPool *pool, const PendingConn *victim,
-						const PendingConn *newcomer, Want want);
-static bool has_idle_grace(const ListenerPool *pool, Want want);
-static int64_t idle_grace_ms(const ListenerPool *pool, Want want);
-static void evict(ListenerPool *pool, PendingConn *conn, LimitId limit);
-static void start_backend(ListenerPool *pool, PendingConn *conn,
-						  ChildKind kind);
-static int64_t round_trip_ms(int fd);
-static pid_t fork_backend(const PendingConn *conn, int fd, const Child *child);
-static LimitId limit_of(const ListenerPool *pool, Want want);
-static void report(LimitId limit, const PendingConn *conn);
+static void check_pending(int fd, bool is_readable);
+static void drop_pending(int fd);
+static void check_backend(int slot);
+static void check_account(LedgerConn *conn);
+static void carry_out(LedgerConn *conn, unsigned actions);
+static bool start_backend(LedgerConn *conn);
+static pid_t fork_backend(const PendingConn *pending, int fd, int slot);
+static void publish(const LedgerConn *conn);
+static void log_closing(const LedgerConn *conn);
+static void report(LimitId limit, const HbaOrigin *origin);
 
 uint32_t
-admission_count_slots(const Listener *listeners, int n,
-					  uint32_t max_connections)
+admission_count_slots(const Listener *listeners, int n)
 {
-	uint32_t nslots = REFUSED_CONNECTIONS + max_connections +
-					  (uint32_t) guc_reserved_connections;
-	bool is_counted[lengthof(pools)] = {true};
+	uint32_t nslots = server_budget.max_connections +
+					  (uint32_t) size_max((size_t) guc_reserved_connections, 1);
 
-	for (int i = 0; i < n; i++)
-	{
-		const ListenerPool *pool = pool_of(&listeners[i]);
-
-		nslots += is_counted[pool - pools] ? 0 : pool->max_backends;
-		is_counted[pool - pools] = true;
-	}
+	for (PoolId pool = 0; pool < POOL_COUNT; pool++)
+		if (has_pool(listeners, n, pool))
+			nslots += pool_sizes[pool].slots + pool_sizes[pool].login_slots;
 	return nslots;
 }
 
 void
-admission_init(const Listener *listeners, int n, uint32_t max_connections,
+admission_init(const Listener *listeners, int n, uint32_t nslots,
 			   void (*on_new_certificates)(void))
 {
-	uint32_t nslots = admission_count_slots(listeners, n, max_connections);
+	const uint32_t max_conns = nslots + MAX_FD;
 
 	admission.listeners = listeners;
 	admission.nlisteners = n;
 	admission.on_new_certificates = on_new_certificates;
+	admission.max_queued = spare_files();
 	admission.waitset = waitset_open();
-	admission.permit_fd = eventfd(0, EFD_CLOEXEC | EFD_NONBLOCK);
-	if (admission.permit_fd < 0)
-		elog_fatal("could not create an event descriptor: %s", strerror(errno));
-	waitset_watch(admission.waitset, admission.permit_fd, EPOLLIN);
-	client_pool->max_backends = max_connections;
-	for (ListenerPool *pool = pools; pool < pools + lengthof(pools); pool++)
-	{
-		size_t size =
-			pool == client_pool ? CLIENT_QUEUE_SIZE : OTHER_QUEUE_SIZE;
-		size_t by_files =
-			size_max(MIN_QUEUE_SIZE, size * spare_files() / ALL_QUEUES_SIZE);
-		size_t by_memory =
-			size_max(SMALL_QUEUE_SIZE,
-					 size * server_budget.max_pending / ALL_QUEUES_SIZE);
-
-		pool->queue_size = (uint32_t) size_min(by_files, by_memory);
-		TAILQ_INIT(&pool->pending.list);
-	}
-	pendingconn_init(nslots + ALL_QUEUES_SIZE);
+	admission.wakeup_fd = workmem_create_fd();
+	waitset_watch(admission.waitset, admission.wakeup_fd, EPOLLIN);
+	admission.ledger =
+		ledger_init(allocate(ledger_size(max_conns), MADV_DONTFORK), max_conns);
+	admission.backends = allocate(nslots * sizeof(LedgerConn *), MADV_DONTFORK);
+	admission.pending = allocate(MAX_FD * sizeof(PendingConn), MADV_NORMAL);
+	if (pthread_atfork(NULL, NULL, forget_in_child) != 0)
+		elog_fatal("out of memory: cannot register a handler for forks");
 }
 
 int
 admission_fd(void)
 {
 	return admission.waitset;
-}
-
-/* Only backends ask for permits. */
-void
-admission_close_permit_fd(void)
-{
-	close(admission.permit_fd);
-	admission.permit_fd = -1;
 }
 
 int64_t
@@ -248,82 +173,88 @@ admission_next_ms(void)
 }
 
 void
-admission_work(bool serves_clients)
+admission_work(AdmissionMode mode)
 {
+	const WorkMemTotals *totals = ledger_totals(admission.ledger);
 	int ready[WAITSET_READY];
 	int n = waitset_wait(admission.waitset, 0, ready);
+	LedgerConn *conn;
+	unsigned actions;
+	eventfd_t nwakeups;
+	bool has_more;
 
-	admission.iteration++;
 	admission.now_ms = clock_monotonic_ms();
-	admission.next_ms = -1;
+	if (admission.now_ms >= admission.polled_ms + POLL_MS)
+		poll_all();
+	set_limits(mode);
 	/* listeners last, because accept() reuses the numbers of closed sockets */
 	for (int i = 0; i < n; i++)
-		on_readable(ready[i]);
+		if (ready[i] == admission.wakeup_fd)
+			(void) eventfd_read(ready[i], &nwakeups);
+		else if (ready[i] < MAX_FD && admission.pending[ready[i]].conn != NULL)
+			check_pending(ready[i], true);
 	for (int i = 0; i < n; i++)
 		for (int j = 0; j < admission.nlisteners; j++)
 			if (admission.listeners[j].fd == ready[i])
 				accept_connections(&admission.listeners[j]);
-	for (ListenerPool *pool = pools; pool < pools + lengthof(pools); pool++)
-	{
-		if (!serves_clients && pool->kind != CHILD_METRICS)
-		{
-			set_pool_open(pool, false);
-			continue;
-		}
-		if (pool->pending.count[PENDING_READY] > 0)
-			admission.free_bytes = workmem_free_bytes();
-		check_pending(pool);
-		admit_connections(pool);
-		set_pool_open(pool, admission.now_ms >= pool->paused_until_ms);
-		if (!pool->is_open || pool->pending.count[PENDING_READY] > 0)
-			poll_within(WAITING_POLL_MS);
-	}
-	give_permits(client_pool);
+	for (int slot = -1; (slot = workmem_next_notified(slot + 1)) >= 0;)
+		check_backend(slot);
+
+	has_more =
+		ledger_decide(admission.ledger, &admission.limits, admission.now_ms);
+	*workmem_totals() = *totals;
+	while ((conn = ledger_next_action(admission.ledger, &actions)) != NULL)
+		carry_out(conn, actions);
+
+	for (PoolId pool = 0; pool < POOL_COUNT; pool++)
+		set_pool_open(pool, admission.limits.pools[pool].max_handshakes > 0 &&
+								!admission.is_paused);
+	if (has_more)
+		admission.next_ms = 0;
+	else if (admission.nfds > 0 || admission.is_paused ||
+			 totals->nwaiting + totals->nclosing > 0 ||
+			 admission.limits.bytes - totals->used_bytes < PLENTY_BYTES)
+		admission.next_ms = POLL_MS;
+	else
+		admission.next_ms = -1;
 }
 
 void
 admission_on_exit(int slot)
 {
-	PendingConn *conn;
-
-	for (ListenerPool *pool = pools; pool < pools + lengthof(pools); pool++)
-	{
-		TAILQ_FOREACH (conn, &pool->pending.list, link)
-		{
-			if (conn->child.slot != slot)
-				continue;
-			pendingconn_remove(&pool->pending, conn);
-			return;
-		}
-	}
+	ledger_remove(admission.ledger, admission.backends[slot]);
+	admission.backends[slot] = NULL;
 }
 
-/* The backend's claim counts only with a record that it cannot write. */
-bool
-admission_has_identity(int slot)
-{
-	return atomic_load(&control_slot(slot)->claims_identity) &&
-		   (!atomic_load(&store_status()->auth_enabled) ||
-			connauth_has_any(slot));
-}
+/* ---- setup and limits ---- */
 
-static ListenerPool *
+static PoolId
 pool_of(const Listener *listener)
 {
-	return &pools[listener->use == LISTENER_FOR_METRICS ? 1 :
-				  !listen_is_console(listener->use)		? 0 :
-				  listener->unix_path[0] == '\0'		? 2 :
-														  3];
+	if (listener->use == LISTENER_FOR_METRICS)
+		return POOL_METRICS;
+	if (!listen_is_console(listener->use))
+		return POOL_CLIENT;
+	return listener->unix_path[0] == '\0' ? POOL_CONSOLE : POOL_LOCAL_CONSOLE;
+}
+
+/* Does one of the listeners belong to this pool? */
+static bool
+has_pool(const Listener *listeners, int n, PoolId pool)
+{
+	for (int i = 0; i < n; i++)
+		if (pool_of(&listeners[i]) == pool)
+			return true;
+	return false;
 }
 
 /*
  * Raise the soft limit on open files to the hard one.  Returns the descriptors
- * for the pending queues, at most ALL_QUEUES_SIZE.
+ * for the queues, at most MAX_QUEUED.
  */
 static uint32_t
 spare_files(void)
 {
-	size_t taken = (size_t) admission.nlisteners + OWN_FILES;
 	struct rlimit limit;
 
 	if (getrlimit(RLIMIT_NOFILE, &limit) != 0)
@@ -331,665 +262,371 @@ spare_files(void)
 	if (setrlimit(RLIMIT_NOFILE,
 				  &(struct rlimit) {limit.rlim_max, limit.rlim_max}) == 0)
 		limit.rlim_cur = limit.rlim_max;
-	return (uint32_t) size_min(limit.rlim_cur - size_min(limit.rlim_cur, taken),
-							   ALL_QUEUES_SIZE);
+	return (uint32_t) size_min(
+		size_less(limit.rlim_cur, (size_t) admission.nlisteners + OWN_FILES),
+		MAX_QUEUED);
 }
 
-static void
-poll_within(int64_t ms)
+/* Zeroed pages outside the heap, so that children need not keep a copy. */
+static void *
+allocate(size_t bytes, int advice)
 {
-	admission.next_ms = clock_earlier(admission.next_ms, ms);
+	void *memory = mmap(NULL, bytes, PROT_READ | PROT_WRITE,
+						MAP_PRIVATE | MAP_ANONYMOUS, -1, 0);
+
+	if (memory == MAP_FAILED || madvise(memory, bytes, advice) != 0)
+		elog_fatal("out of memory: cannot allocate the connection list");
+	return memory;
 }
 
-/* ---- the pending queue ---- */
+/* Runs after every fork(): no child may reach the connections of others. */
+static void
+forget_in_child(void)
+{
+	if (admission.pending == NULL)
+		return;
+	for (int fd = 0; fd < admission.nfds; fd++)
+		if (admission.pending[fd].conn != NULL)
+			close(fd);
+	munmap(admission.pending, MAX_FD * sizeof(PendingConn));
+	admission.pending = NULL;
+}
+
+/* The limits follow the settings and the size of the store. */
+static void
+set_limits(AdmissionMode mode)
+{
+	const size_t bytes = workmem_limit_bytes();
+	const size_t request_bytes = server_budget.request_bytes;
+	LedgerLimits *limits = &admission.limits;
+	LedgerPoolLimits *clients = &limits->pools[POOL_CLIENT];
+
+	*limits = (LedgerLimits) {
+		.bytes = (int64_t) bytes,
+		.headroom_bytes = (int64_t) request_bytes,
+		.max_login_work_bytes = (int64_t) size_max(
+			size_min(bytes / 4, 16 * request_bytes), request_bytes),
+		.grace_ms = guc_grace_period_ms(),
+		.max_per_address = (uint32_t) guc_max_anonymous_per_address,
+	};
+	for (PoolId pool = 0; pool < POOL_COUNT; pool++)
+	{
+		const uint32_t part = pool_sizes[pool].queue_part;
+		const bool is_open = mode == ADMIT_ALL ||
+							 (mode == ADMIT_METRICS && pool == POOL_METRICS);
+
+		if (!has_pool(admission.listeners, admission.nlisteners, pool))
+			continue;
+		limits->pools[pool] = (LedgerPoolLimits) {
+			.slots = pool_sizes[pool].slots,
+			.login_slots = pool_sizes[pool].login_slots,
+			.login_work_bytes = (int64_t) pool_sizes[pool].login_work_bytes,
+			.max_handshakes = is_open && !admission.is_paused ?
+								  (uint32_t) guc_max_handshakes :
+								  0,
+			/* accept_connections() may add a quarter */
+			.queue_size = 1 + admission.max_queued * part / 20,
+			.queue_bytes = (int64_t) (server_budget.socket_bytes / 16 * part),
+		};
+		/* the budget's margin pays for these few login slots and reserves */
+		limits->bytes +=
+			(int64_t) (pool_sizes[pool].login_slots * BUDGET_CONNECTION_BYTES +
+					   pool_sizes[pool].login_work_bytes);
+	}
+	clients->login_slots =
+		(uint32_t) size_max(size_min((size_t) guc_reserved_connections,
+									 bytes / 4 / BUDGET_CONNECTION_BYTES),
+							1);
+	clients->slots = (uint32_t) size_min(
+		size_min(server_budget.max_connections,
+				 budget_count_connections(&server_budget, bytes)),
+		(size_t) ledger_shared_bytes(limits) / BUDGET_CONNECTION_BYTES);
+}
 
 /* While a pool is closed, new connections wait in the kernel's backlog. */
 static void
-set_pool_open(ListenerPool *pool, bool open)
+set_pool_open(PoolId pool, bool open)
 {
-	if (open == pool->is_open)
+	if (open == admission.is_open[pool])
 		return;
 	for (int i = 0; i < admission.nlisteners; i++)
 		if (pool_of(&admission.listeners[i]) == pool)
 			waitset_watch(admission.waitset, admission.listeners[i].fd,
 						  open ? EPOLLIN : 0);
-	pool->is_open = open;
+	admission.is_open[pool] = open;
 }
 
-/* Does nothing for a listener. */
+/* ---- what the ledger is told ---- */
+
+/* Look at every connection, for the changes that wake nobody. */
 static void
-on_readable(int fd)
+poll_all(void)
 {
-	PendingConn *conn;
-	eventfd_t nwakeups;
-
-	if (fd == admission.permit_fd)
-		(void) eventfd_read(fd, &nwakeups);
-	for (ListenerPool *pool = pools; pool < pools + lengthof(pools); pool++)
-	{
-		TAILQ_FOREACH (conn, &pool->pending.list, link)
-		{
-			if (conn->fd != fd)
-				continue;
-			if (conn->awaits_header)
-				read_header(pool, conn);
-			else
-				end_silence(pool, conn);
-			return;
-		}
-	}
+	admission.polled_ms = admission.now_ms;
+	admission.is_paused = false;
+	for (int fd = 0; fd < admission.nfds; fd++)
+		if (admission.pending[fd].conn != NULL)
+			check_pending(fd, false);
+	for (int slot = 0; slot < (int) control_slots_used(); slot++)
+		check_backend(slot);
 }
 
+/*
+ * Accept even if the queue is full.  The ledger then chooses what to drop,
+ * whereas the kernel's backlog cannot prefer one address to another.
+ */
 static void
 accept_connections(const Listener *listener)
 {
-	ListenerPool *pool = pool_of(listener);
-	const uint32_t *count = pool->pending.count;
+	const PoolId pool = pool_of(listener);
+	const uint32_t size = admission.limits.pools[pool].queue_size;
+	const uint32_t *nqueued = &ledger_totals(admission.ledger)->nqueued[pool];
 
-	for (int i = 0; i < ACCEPTS_PER_ITERATION; i++)
+	for (int i = 0; i < ACCEPTS_PER_ITERATION && *nqueued <= size + size / 4;
+		 i++)
 	{
 		struct sockaddr_storage peer;
 		socklen_t peer_len = sizeof(peer);
-		PendingConn *victim = NULL;
-		PendingConn *conn;
-		HbaOrigin origin;
-		int fd;
+		PendingConn *pending;
+		int fd = accept4(listener->fd, (struct sockaddr *) &peer, &peer_len,
+						 SOCK_CLOEXEC | SOCK_NONBLOCK);
 
-		if (count[PENDING_SILENT] + count[PENDING_READY] >= pool->queue_size &&
-			(victim = queue_victim(pool)) == NULL)
+		if (fd >= MAX_FD)
 		{
-			pool->paused_until_ms = admission.now_ms + WAITING_POLL_MS;
-			return;
+			close(fd);
+			errno = EMFILE;
 		}
-		fd = accept4(listener->fd, (struct sockaddr *) &peer, &peer_len,
-					 SOCK_CLOEXEC | SOCK_NONBLOCK);
-		if (fd < 0 && (errno == EMFILE || errno == ENFILE || errno == ENOMEM ||
-					   errno == ENOBUFS))
+		if (fd < 0 || fd >= MAX_FD)
 		{
+			if (errno != EMFILE && errno != ENFILE && errno != ENOMEM &&
+				errno != ENOBUFS)
+				return;
 			elog_error("could not accept a connection: %s", strerror(errno));
-			pool->paused_until_ms = admission.now_ms + IDLE_POLL_MS;
-		}
-		if (fd < 0)
+			admission.is_paused = true;
 			return;
-		if (victim != NULL)
-			evict(pool, victim, LIMIT_PENDING_CONNECTIONS);
+		}
 		counter_add(COUNTER_CONNECTIONS, 1);
-		origin = clientaddr_origin(listener, &peer);
-		conn = pendingconn_add(&pool->pending, fd, &origin,
-							   clientaddr_needs_header(listener, &origin));
-		conn->listener = listener;
-		conn->since_ms = admission.now_ms;
-		if (has_bytes(conn))
-			pendingconn_advance(&pool->pending, conn);
-		else
-			waitset_watch(admission.waitset, fd, EPOLLIN);
-		if (conn->awaits_header)
-			read_header(pool, conn);
+		if (fd >= admission.nfds)
+			admission.nfds = fd + 1;
+		pending = &admission.pending[fd];
+		pending->listener = listener;
+		clientaddr_init(&pending->client, listener, &peer);
+		pending->conn = ledger_add(admission.ledger, pool,
+								   clientaddr_key(&pending->client.origin),
+								   admission.now_ms);
+		pending->conn->id = fd;
+		waitset_watch(admission.waitset, fd, EPOLLIN | EPOLLET);
+		check_pending(fd, false);
 	}
 }
 
-/*
- * Choose the connection to evict from a full pending queue, or return NULL.
- * Under overload, an address with many connections gets no grace period.  It
- * would otherwise fill the kernel's backlog, where no other address can be
- * preferred to it.
- */
-static PendingConn *
-queue_victim(const ListenerPool *pool)
+/* Note what a connection in the queue has sent.  Drops it if it has ended. */
+static void
+check_pending(int fd, bool is_readable)
 {
-	PendingConn *victim = NULL;
-	PendingConn *conn;
+	ClientAddr *client = &admission.pending[fd].client;
+	LedgerConn *conn = admission.pending[fd].conn;
+	uint32_t memory[SK_MEMINFO_VARS] = {0};
+	socklen_t len = sizeof(memory);
+	bool is_open = true;
+	int nbytes = 0;
 
-	TAILQ_FOREACH (conn, &pool->pending.list, link)
+	if (client->awaits_header)
 	{
-		if (conn->phase > PENDING_READY)
-			continue;
-		if (victim == NULL ||
-			pendingconn_count_address(conn) >
-				pendingconn_count_address(victim) ||
-			(pendingconn_count_address(conn) ==
-				 pendingconn_count_address(victim) &&
-			 conn->phase < victim->phase))
-			victim = conn;
+		is_open = clientaddr_read_header(client, fd);
+		/* a health check may close without a byte */
+		if (!is_open && client->header_len > 0)
+			report(LIMIT_PROXY_HEADER, &client->origin);
+		if (!client->awaits_header)
+			ledger_set_address(admission.ledger, conn,
+							   clientaddr_key(&client->origin));
 	}
-	Assert(victim != NULL);
-	if (pendingconn_count_address(victim) > 0 &&
-		admission.now_ms < pool->overloaded_until_ms)
-		return victim;
-	return admission.now_ms >=
-					   victim->since_ms + guc_handshake_timeout / GRACE_PART &&
-				   !has_bytes(victim) ?
-			   victim :
-			   NULL;
-}
-
-/* Continue with the PROXY header.  The connection may be removed. */
-static void
-read_header(ListenerPool *pool, PendingConn *conn)
-{
-	const bool is_valid = pendingconn_read_header(&pool->pending, conn);
-
-	/* a health check may close without a byte */
-	if (!is_valid && conn->header_len > 0)
-		report(LIMIT_PROXY_HEADER, conn);
-	if (!is_valid || has_bytes(conn))
-		end_silence(pool, conn);
-}
-
-/* Has the client sent anything?  Never true before a required header. */
-static bool
-has_bytes(const PendingConn *conn)
-{
-	int n = 0;
-
-	return !conn->awaits_header && ioctl(conn->fd, FIONREAD, &n) == 0 && n > 0;
-}
-
-/* The connection has sent bytes, was closed, or has timed out. */
-static void
-end_silence(ListenerPool *pool, PendingConn *conn)
-{
-	Assert(conn->phase == PENDING_SILENT);
-	waitset_forget(admission.waitset, conn->fd);
-	if (has_bytes(conn))
-		pendingconn_advance(&pool->pending, conn);
-	else
-		pendingconn_remove(&pool->pending, conn);
-}
-
-/* ---- admission ---- */
-
-/* Check the progress and the timeouts of all pending connections. */
-static void
-check_pending(ListenerPool *pool)
-{
-	PendingConn *next = TAILQ_FIRST(&pool->pending.list);
-	PendingConn *conn;
-
-	while ((conn = next) != NULL)
+	conn->is_shared = client->origin.is_shared;
+	(void) getsockopt(fd, SOL_SOCKET, SO_MEMINFO, memory, &len);
+	if (!conn->has_input && !client->awaits_header &&
+		(is_readable || memory[SK_MEMINFO_RMEM_ALLOC] > 0))
+		conn->has_input = ioctl(fd, FIONREAD, &nbytes) == 0 && nbytes > 0;
+	if (is_readable && !conn->has_input && !client->awaits_header &&
+		poll(&(struct pollfd) {.fd = fd, .events = POLLRDHUP}, 1, 0) > 0)
+		is_open = false;
+	if (is_open && !conn->has_input &&
+		admission.now_ms >= conn->since_ms + guc_handshake_timeout)
 	{
-		next = TAILQ_NEXT(conn, link);
-		if (conn->phase > PENDING_READY)
-			check_backend(pool, conn);
-		else if (admission.now_ms < conn->since_ms + guc_handshake_timeout)
-			poll_within(IDLE_POLL_MS);
-		else if (conn->phase == PENDING_SILENT)
-		{
-			if (!has_bytes(conn))
-				report(LIMIT_HANDSHAKE_TIME, conn);
-			end_silence(pool, conn);
-		}
-		else if (admission.now_ms < pool->overloaded_until_ms)
-			start_backend(pool, conn, CHILD_DEAD_END);
+		report(LIMIT_HANDSHAKE_TIME, &client->origin);
+		is_open = false;
 	}
-}
-
-static void
-check_backend(ListenerPool *pool, PendingConn *conn)
-{
-	const ProcSlot *slot = control_slot(conn->child.slot);
-	const uint64_t received = atomic_load(&slot->received);
-
-	if (conn->evicted_ms != 0)
-	{
-		if (admission.now_ms >= conn->evicted_ms + KILL_AFTER_MS)
-			pmchild_signal_process(conn->child.pid, SIGKILL);
-		poll_within(IDLE_POLL_MS);
+	conn->socket_bytes =
+		(int64_t) size_max(memory[SK_MEMINFO_RMEM_ALLOC], SOCKET_BYTES);
+	if (is_open)
 		return;
-	}
-	if (conn->phase == PENDING_HANDSHAKE || atomic_load(&slot->nstreams) > 0 ||
-		received != conn->received_bytes)
-		conn->active_ms = admission.now_ms;
-	conn->received_bytes = received;
-	if (conn->phase == PENDING_HANDSHAKE &&
-		atomic_load(&slot->state) > SLOT_HANDSHAKE)
-	{
-		pendingconn_advance(&pool->pending, conn);
-		pool->handshake_ms = admission.now_ms;
-	}
-	/* connections for metrics stay evictable, so that a probe finds a slot */
-	if (pool->kind == CHILD_METRICS ||
-		!admission_has_identity(conn->child.slot))
+	ledger_remove(admission.ledger, conn);
+	drop_pending(fd);
+	close(fd);
+}
+
+/* Take a socket out of the queue.  The caller closes it. */
+static void
+drop_pending(int fd)
+{
+	waitset_forget(admission.waitset, fd);
+	admission.pending[fd].conn = NULL;
+	while (admission.nfds > 0 &&
+		   admission.pending[admission.nfds - 1].conn == NULL)
+		admission.nfds--;
+}
+
+/* Note what the backend in this slot is doing and wants, if there is one. */
+static void
+check_backend(int slot)
+{
+	LedgerConn *conn = admission.backends[slot];
+	int64_t kept_bytes;
+	int64_t total_bytes;
+
+	if (conn == NULL || conn->reason != LEDGER_OPEN)
 		return;
-	pendingconn_remove(&pool->pending, conn);
-}
-
-static void
-admit_connections(ListenerPool *pool)
-{
-	uint32_t nready = pool->pending.count[PENDING_READY];
-
-	for (int i = 0; i < ADMISSIONS_PER_ITERATION && nready > 0; i++)
-	{
-		PendingConn *conn = take_next(pool, waits_for_slot);
-
-		if (conn == NULL || !admit(pool, conn))
-			return;
-	}
-	if (pool->pending.count[PENDING_READY] < nready)
-		poll_within(0);
-}
-
-/*
- * Start a backend, or make room for it.  Returns false if later connections
- * must wait too.
- */
-static bool
-admit(ListenerPool *pool, PendingConn *conn)
-{
-	ChildKind kind = choose_kind(pool, conn);
-	Want want = find_want(pool, conn, kind);
-
-	/* large requests usually give their memory back soon */
-	if (pmchild_count(pool->kind) < max_backends(pool) &&
-		!has_memory_for(pool->kind) &&
-		admission.now_ms < conn->since_ms + MEMORY_WAIT_MS)
-		return false;
-	if (want == WANT_NOTHING)
-		start_backend(pool, conn, kind);
-	else if (!make_room(pool, conn, want))
-	{
-		if (want != WANT_SHARE)
-			return false;
-		conn->per_address->skipped_iteration = admission.iteration;
-	}
-	return true;
-}
-
-/* The best kind of slot that is free, or that an eviction can free. */
-static ChildKind
-choose_kind(const ListenerPool *pool, const PendingConn *conn)
-{
-	if (pool != client_pool || !is_full(pool) || may_wait_for_slot(pool, conn))
-		return pool->kind;
-	/* without authentication these slots still serve health checks */
-	if (pmchild_count(CHILD_RESERVED) < guc_reserved_connections ||
-		count_holders(pool, WANT_RESERVED_SLOT) > 0)
-		return CHILD_RESERVED;
-	return CHILD_DEAD_END;
-}
-
-/*
- * Will an eviction soon give this connection an ordinary slot?  A long queue
- * for the last few of them must not keep root from the reserved ones.
- */
-static bool
-may_wait_for_slot(const ListenerPool *pool, const PendingConn *conn)
-{
-	const int64_t long_ago_ms =
-		admission.now_ms - guc_handshake_timeout / GRACE_PART;
-	const bool can_wait =
-		conn->since_ms > long_ago_ms ||
-		pool->pending.count[PENDING_READY] <= guc_reserved_connections ||
-		!is_at_last_slots(pool);
-	const PendingConn *holder;
-
-	TAILQ_FOREACH (holder, &pool->pending.list, link)
-	{
-		if (holds(holder, WANT_SLOT, NULL) &&
-			(can_wait || holder->since_ms <= long_ago_ms))
-			return true;
-	}
-	return false;
-}
-
-/* Are all ordinary slots taken, and all but a few by authenticated clients? */
-static bool
-is_at_last_slots(const ListenerPool *pool)
-{
-	return pool == client_pool &&
-		   pmchild_count(pool->kind) >= max_backends(pool) &&
-		   count_holders(pool, WANT_SLOT) < guc_reserved_connections;
-}
-
-static Want
-find_want(const ListenerPool *pool, const PendingConn *conn, ChildKind kind)
-{
-	if (kind == CHILD_DEAD_END)
-		return WANT_NOTHING;
-	if (guc_max_anonymous_per_address > 0 && conn->per_address != NULL &&
-		conn->per_address->nbackends >= guc_max_anonymous_per_address)
-		return WANT_SHARE;
-	if (kind == CHILD_RESERVED)
-		return pmchild_count(kind) < guc_reserved_connections ?
-				   WANT_NOTHING :
-				   WANT_RESERVED_SLOT;
-	if (is_full(pool))
-		return WANT_SLOT;
-	if (pool == client_pool &&
-		pool->pending.count[PENDING_HANDSHAKE] >= guc_max_handshakes)
-		return WANT_HANDSHAKE;
-	return WANT_NOTHING;
-}
-
-/*
- * Does the pool lack a slot or the memory for one more backend?  Clients that
- * hold much memory must not keep others out, so a few connections at a time may
- * authenticate even then.  oom.c closes the largest ones if that is necessary.
- */
-static bool
-is_full(const ListenerPool *pool)
-{
-	return pmchild_count(pool->kind) >= max_backends(pool) ||
-		   (!has_memory_for(pool->kind) &&
-			count_holders(pool, WANT_SLOT) >= GUARANTEED_CONNECTIONS);
-}
-
-/* The limit for clients falls as the store grows. */
-static uint32_t
-max_backends(const ListenerPool *pool)
-{
-	return pool == client_pool ? workmem_max_connections() : pool->max_backends;
-}
-
-/* May another backend of this kind start, without taking the reserve? */
-static bool
-has_memory_for(ChildKind kind)
-{
-	return pmchild_count(kind) < GUARANTEED_CONNECTIONS ||
-		   admission.free_bytes >= (int64_t) (server_budget.request_bytes +
-											  BUDGET_CONNECTION_BYTES);
-}
-
-/* By default, unauthenticated uploads may take half of the backends' memory. */
-static uint32_t
-max_uploads(void)
-{
-	if (guc_max_anonymous_uploads > 0)
-		return (uint32_t) guc_max_anonymous_uploads;
-	return (uint32_t) size_min(
-		workmem_limit_bytes() / 2 / server_budget.request_bytes, MOST_UPLOADS);
-}
-
-/*
- * A permit lasts until its client has authenticated or its backend has ended;
- * see session/preauth.c.
- */
-static void
-give_permits(ListenerPool *pool)
-{
-	for (int i = 0; i < ADMISSIONS_PER_ITERATION; i++)
-	{
-		PendingConn *conn = take_next(pool, waits_for_permit);
-
-		if (conn == NULL)
-			return;
-		poll_within(WAITING_POLL_MS);
-		if (count_holders(pool, WANT_PERMIT) < max_uploads())
-		{
-			conn->has_permit = true;
-			conn->since_ms = admission.now_ms;
-			atomic_store(&control_slot(conn->child.slot)->has_permit, true);
-			wakeup_send(conn->child.slot);
-		}
-		else if (!make_room(pool, conn, WANT_PERMIT))
-			return;
-	}
-}
-
-/*
- * Of the waiting connections, return the oldest with the lowest per-address
- * count.  Each connection is returned once in an iteration.
- */
-static PendingConn *
-take_next(const ListenerPool *pool, bool (*waits)(const PendingConn *))
-{
-	PendingConn *next = NULL;
-	PendingConn *conn;
-
-	TAILQ_FOREACH (conn, &pool->pending.list, link)
-	{
-		if (conn->iteration != admission.iteration &&
-			(next == NULL || pendingconn_count_address(conn) <
-								 pendingconn_count_address(next)) &&
-			waits(conn))
-			next = conn;
-	}
-	if (next != NULL)
-		next->iteration = admission.iteration;
-	return next;
-}
-
-static bool
-waits_for_slot(const PendingConn *conn)
-{
-	return conn->phase == PENDING_READY &&
-		   (conn->per_address == NULL ||
-			conn->per_address->skipped_iteration != admission.iteration);
-}
-
-static bool
-waits_for_permit(const PendingConn *conn)
-{
-	return conn->phase == PENDING_SERVED && !conn->has_permit &&
-		   conn->evicted_ms == 0 &&
-		   atomic_load(&control_slot(conn->child.slot)->wants_permit);
-}
-
-/* ---- making room ---- */
-
-/*
- * Make sure that one backend ends for this newcomer; it may be one that an
- * earlier iteration has evicted.  Returns false if no backend may be evicted
- * yet.
- */
-static bool
-make_room(ListenerPool *pool, const PendingConn *newcomer, Want want)
-{
-	const bool prefers_idle = has_idle_grace(pool, want);
-	PendingConn *victim = NULL;
-	PendingConn *conn;
-
-	TAILQ_FOREACH (conn, &pool->pending.list, link)
-	{
-		if (conn->iteration == admission.iteration ||
-			!holds(conn, want, newcomer))
-			continue;
-		if (conn->evicted_ms != 0)
-		{
-			conn->iteration = admission.iteration;
-			return true;
-		}
-		if (victim == NULL ||
-			pendingconn_count_address(conn) >
-				pendingconn_count_address(victim) ||
-			(prefers_idle &&
-			 pendingconn_count_address(conn) ==
-				 pendingconn_count_address(victim) &&
-			 conn->active_ms < victim->active_ms &&
-			 admission.now_ms <
-				 victim->since_ms + guc_handshake_timeout / GRACE_PART))
-			victim = conn;
-	}
-	if (victim == NULL ||
+	conn->is_handshaking &=
+		atomic_load(&control_slot(slot)->state) <= SLOT_HANDSHAKE;
+	conn->has_streams = atomic_load(&control_slot(slot)->nstreams) > 0;
+	/* before the account, because the user is recorded before a check ends */
+	conn->is_checking =
+		!atomic_load(&control_slot(slot)->is_past_grace) &&
+		conn->user == NULL && conn->wanted_bytes == 0 &&
 		admission.now_ms <
-			victim->since_ms + grace_ms(pool, victim, newcomer, want))
-		return false;
-	victim->iteration = admission.iteration;
-	evict(pool, victim, limit_of(pool, want));
-	return true;
-}
-
-/* Does the connection hold this resource?  newcomer is for WANT_SHARE only. */
-static bool
-holds(const PendingConn *conn, Want want, const PendingConn *newcomer)
-{
-	if (conn->phase <= PENDING_READY)
-		return false;
-	switch (want)
+			conn->since_ms + MOST_GRACE_PERIODS * admission.limits.grace_ms;
+	check_account(conn);
+	if (atomic_load(&control_slot(slot)->needs_slot))
+		ledger_set_used(conn);
+	if (workmem_take_request(slot, &kept_bytes, &total_bytes))
 	{
-		case WANT_SHARE:
-			return newcomer != NULL &&
-				   conn->per_address == newcomer->per_address;
-		case WANT_SLOT:
-			return conn->child.kind != CHILD_RESERVED;
-		case WANT_RESERVED_SLOT:
-			return conn->child.kind == CHILD_RESERVED;
-		case WANT_HANDSHAKE:
-			return conn->phase == PENDING_HANDSHAKE;
-		case WANT_PERMIT:
-			return conn->has_permit;
-		case WANT_NOTHING:
-			break;
+		conn->may_withdraw =
+			atomic_load(&control_slot(slot)->work_mem.may_withdraw);
+		ledger_ask(admission.ledger, conn, kept_bytes, total_bytes,
+				   admission.now_ms);
 	}
-	return false;
-}
-
-static uint32_t
-count_holders(const ListenerPool *pool, Want want)
-{
-	const PendingConn *conn;
-	uint32_t n = 0;
-
-	TAILQ_FOREACH (conn, &pool->pending.list, link)
-		n += holds(conn, want, NULL);
-	return n;
-}
-
-/* How long the victim may keep what this newcomer wants. */
-static int64_t
-grace_ms(const ListenerPool *pool, const PendingConn *victim,
-		 const PendingConn *newcomer, Want want)
-{
-	int64_t usual_ms = guc_handshake_timeout / GRACE_PART;
-	bool wants_slot = want == WANT_SLOT || want == WANT_RESERVED_SLOT;
-
-	if (pendingconn_count_address(victim) == 0 &&
-		pendingconn_count_address(newcomer) > 0)
-		return guc_handshake_timeout;
-	if (pendingconn_count_address(victim) > 0 &&
-		pendingconn_count_address(newcomer) == 0 &&
-		(wants_slot || admission.now_ms < pool->overloaded_until_ms))
-		return 0;
-	/*
-	 * an upload takes its time, and so do handshakes that share the processor
-	 */
-	if (want == WANT_PERMIT ||
-		(want == WANT_HANDSHAKE &&
-		 admission.now_ms < pool->handshake_ms + usual_ms))
-		return guc_handshake_timeout / 2;
-	if (has_idle_grace(pool, want))
-		return clock_earlier(usual_ms, victim->active_ms - victim->since_ms +
-										   2 * victim->round_trip_ms +
-										   idle_grace_ms(pool, want));
-	return usual_ms;
-}
-
-/* Do idle holders of this resource get less than the usual grace? */
-static bool
-has_idle_grace(const ListenerPool *pool, Want want)
-{
-	return (want == WANT_SLOT || want == WANT_RESERVED_SLOT) &&
-		   is_at_last_slots(pool);
 }
 
 /*
- * How long a client may be idle in a slot that others want.  Refused gRPC
- * clients reconnect at once and then send nothing, so the time shrinks as they
- * queue up. Root and health checks then reach a slot in about half the usual
- * grace.
- */
-static int64_t
-idle_grace_ms(const ListenerPool *pool, Want want)
-{
-	const int64_t nwaiting = pool->pending.count[PENDING_READY];
-	int64_t ms;
-
-	Assert(nwaiting > 0);
-	ms = guc_handshake_timeout / GRACE_PART * count_holders(pool, want) /
-		 (2 * nwaiting);
-	return ms > LEAST_IDLE_MS ? ms : LEAST_IDLE_MS;
-}
-
-/*
- * A connection in the pending queue is closed at once; a backend sends GOAWAY
- * and ends.
+ * The account is the recorded user, or else the address if no user is needed.
+ * The console also demands a role, so there the backend must confirm the login.
  */
 static void
-evict(ListenerPool *pool, PendingConn *conn, LimitId limit)
+check_account(LedgerConn *conn)
 {
-	counter_add(COUNTER_CONNECTIONS_EVICTED, 1);
-	report(limit, conn);
-	pool->overloaded_until_ms = admission.now_ms + guc_handshake_timeout;
-	if (conn->phase > PENDING_READY)
+	const int slot = conn->id;
+	const bool is_claimed = atomic_load(&control_slot(slot)->claims_identity);
+	AccountKind kind = ACCOUNT_USER;
+	uint64_t key = 0;
+	HbaOrigin origin;
+	WorkMemEntry *entry = workmem_entry(slot);
+
+	if (conn->pool == POOL_METRICS ||
+		(conn->pool != POOL_CLIENT && !is_claimed))
+		return;
+	if ((key = connauth_user_key(slot)) == 0)
 	{
-		conn->evicted_ms = admission.now_ms;
-		pmchild_signal_process(conn->child.pid, SIGINT);
+		kind = is_claimed && !atomic_load(&store_status()->auth_enabled) ?
+				   ACCOUNT_ADDRESS :
+				   ACCOUNT_NONE;
+		key = kind == ACCOUNT_ADDRESS ? conn->address->key : 0;
+	}
+	if (key == (conn->user == NULL ? 0 : conn->user->key))
+		return;
+	ledger_set_user(admission.ledger, conn, key);
+	/* first, so that the old account's slot is not taken for the new one's */
+	entry->grant.has_slot = entry->grant.is_refused = false;
+	entry->account.kind = kind;
+	entry->account.key = key;
+	origin = connauth_origin(slot);
+	if (kind == ACCOUNT_USER)
+		connauth_user_name(slot, entry->account.name);
+	else
+		(void) hba_address_text(&origin, entry->account.name);
+}
+
+/* ---- what the ledger has decided ---- */
+
+/* Carry out the actions for one connection.  It may leave the ledger. */
+static void
+carry_out(LedgerConn *conn, unsigned actions)
+{
+	if ((actions & LEDGER_START) != 0 && !start_backend(conn))
+	{
+		ledger_remove(admission.ledger, conn);
 		return;
 	}
-	if (conn->phase == PENDING_SILENT)
-		waitset_forget(admission.waitset, conn->fd);
-	pendingconn_remove(&pool->pending, conn);
+	if ((actions & LEDGER_UPDATE) != 0)
+		publish(conn);
+	if ((actions & LEDGER_KILL) != 0)
+		(void) pmchild_kill_once(conn->id);
+	if ((actions & LEDGER_CLOSE) == 0)
+		return;
+	counter_add(COUNTER_CONNECTIONS_EVICTED, 1);
+	counter_add(COUNTER_ACCOUNT_EVICTIONS, conn->has_slot);
+	if (conn->has_backend)
+	{
+		log_closing(conn);
+		pmchild_signal_process(pmchild_pid(conn->id), SIGINT);
+		/* it may be waiting for memory */
+		wakeup_send(conn->id);
+	}
+	else
+	{
+		report(LIMIT_PENDING_CONNECTIONS,
+			   &admission.pending[conn->id].client.origin);
+		drop_pending(conn->id);
+		close(conn->id);
+		ledger_remove(admission.ledger, conn);
+	}
 }
 
-/* ---- backends ---- */
-
-/*
- * A dead-end backend only tells its client that there is no room, and does not
- * count as pending.  If there are too many dead-end backends, the connection is
- * closed.
- */
-static void
-start_backend(ListenerPool *pool, PendingConn *conn, ChildKind kind)
+/* Hand the socket to a new backend.  Returns false if the fork has failed. */
+static bool
+start_backend(LedgerConn *conn)
 {
-	Child child = {.kind = kind, .pid = -1, .slot = -1};
-	int fd = conn->fd;
+	const int fd = conn->id;
+	const PendingConn pending = admission.pending[fd];
+	const int slot = control_claim_slot();
+	WorkMemEntry *entry;
+	pid_t pid;
 
-	Assert(conn->phase == PENDING_READY && !conn->awaits_header);
-	conn->round_trip_ms = round_trip_ms(fd);
-	if (conn->listener->is_tls && tlsreload_if_changed())
+	/* admission_count_slots() has as many as the limits allow */
+	Assert(slot >= 0 && !pending.client.awaits_header);
+	if (pending.listener->is_tls && tlsreload_if_changed())
 		admission.on_new_certificates();
-	pendingconn_advance(&pool->pending, conn);
-	if (kind == CHILD_DEAD_END)
-		counter_add(COUNTER_CONNECTIONS_REFUSED, 1);
-	if (kind != pool->kind)
-		report(limit_of(pool, find_want(pool, conn, pool->kind)), conn);
-	/* admission_count_slots() has as many as there may be of each kind */
-	if (kind != CHILD_DEAD_END ||
-		(pool == client_pool && pmchild_count(kind) < REFUSED_CONNECTIONS &&
-		 has_memory_for(kind)))
-		child.slot = control_claim_slot();
-	if (child.slot >= 0)
+	drop_pending(fd);
+	connauth_set_origin(slot, &pending.client.origin);
+	entry = workmem_begin(slot);
+	(void) hba_address_text(&pending.client.origin, entry->account.name);
+	entry->account.pool = conn->pool;
+	pid = fork_backend(&pending, fd, slot);
+	if (pid < 0)
 	{
-		admission.free_bytes -= (int64_t) BUDGET_CONNECTION_BYTES;
-		connauth_set_origin(child.slot, &conn->origin);
-		child.pid = fork_backend(conn, fd, &child);
+		elog_error("could not fork a backend: %s", strerror(errno));
+		control_reap_slot(slot);
+		admission.is_paused = true;
+	}
+	else
+	{
+		pmchild_add(CHILD_BACKEND, pid, slot);
+		admission.backends[slot] = conn;
+		conn->id = slot;
 	}
 	close(fd);
-	conn->child = child;
-	conn->since_ms = conn->active_ms = clock_monotonic_ms();
-	if (child.pid < 0 || kind == CHILD_DEAD_END)
-		pendingconn_remove(&pool->pending, conn);
+	return pid > 0;
 }
 
-/* The kernel's estimate for a TCP connection; 0 for other sockets. */
-static int64_t
-round_trip_ms(int fd)
-{
-	struct tcp_info info;
-	socklen_t len = sizeof(info);
-
-	return getsockopt(fd, IPPROTO_TCP, TCP_INFO, &info, &len) == 0 ?
-			   info.tcpi_rtt / 1000 :
-			   0;
-}
-
-/* If the fork fails, frees the slot and returns -1. */
+/* Returns only in the postmaster, like fork(). */
 static pid_t
-fork_backend(const PendingConn *conn, int fd, const Child *child)
+fork_backend(const PendingConn *pending, int fd, int slot)
 {
-	const Listener *listener = conn->listener;
+	const Listener *listener = pending->listener;
 	char peer[PEER_TEXT_BYTES];
-	/*
-	 * before the fork, because the child inherits the settings of this moment
-	 */
+	/* before the fork, because the child inherits this moment's settings */
 	const BackendStart start = {
 		.fd = fd,
-		.peer = hba_peer_text(&conn->origin, peer),
-		.slot = child->slot,
-		.is_refused = child->kind == CHILD_DEAD_END,
-		.is_reserved = child->kind == CHILD_RESERVED,
-		.permit_fd = admission.permit_fd,
+		.peer = hba_peer_text(&pending->client.origin, peer),
+		.slot = slot,
 		.death_fd = pmchild_death_fd(),
 		.tls = listener->is_tls ? tlsreload_context() : NULL,
 		.reload_generation = control_reload_generation(),
@@ -1001,48 +638,72 @@ fork_backend(const PendingConn *conn, int fd, const Child *child)
 	pid_t pid;
 
 	heapholes_fill();
-	pid = pmchild_fork();
-	if (pid == 0)
+	if ((pid = pmchild_fork()) == 0)
 		BackendMain(&start);
-	if (pid < 0)
-	{
-		elog_error("could not fork a backend: %s", strerror(errno));
-		control_reap_slot(child->slot);
-	}
-	else
-		pmchild_add(child->kind, pid, child->slot);
 	return pid;
 }
 
-/* The limit that makes a resource scarce. */
-static LimitId
-limit_of(const ListenerPool *pool, Want want)
+/* Show the connection's state to its backend and to the console. */
+static void
+publish(const LedgerConn *conn)
 {
-	switch (want)
-	{
-		case WANT_SHARE:
-			return LIMIT_ANONYMOUS_PER_ADDRESS;
-		case WANT_RESERVED_SLOT:
-			return LIMIT_RESERVED_CONNECTIONS;
-		case WANT_HANDSHAKE:
-			return LIMIT_HANDSHAKES;
-		case WANT_PERMIT:
-			return LIMIT_ANONYMOUS_UPLOADS;
-		case WANT_SLOT:
-		case WANT_NOTHING:
-			break;
-	}
-	if (want == WANT_SLOT && pmchild_count(pool->kind) < pool->max_backends)
-		return LIMIT_CONNECTION_MEMORY;
-	return pool == client_pool ? LIMIT_CONNECTIONS : LIMIT_OTHER_CONNECTIONS;
+	WorkMemGrant *grant = &workmem_entry(conn->id)->grant;
+
+	/* first, because a grant ends the promise */
+	grant->work_bytes = conn->work_bytes;
+	grant->wanted_bytes = conn->wanted_bytes;
+	grant->is_promised = conn->is_promised;
+	grant->is_in_login = conn->is_in_login;
+	grant->has_slot = conn->has_slot;
+	/* until its first request, a refusal is not final */
+	grant->is_refused = conn->is_refused && conn->is_used;
+	workmem_reply(conn->id);
 }
 
-/* Log that a limit has acted on this connection. */
+/*
+ * Say whose connection is closed, and why.  Anybody can cause any number of the
+ * cases without a slot, so those are logged like other limits.
+ */
 static void
-report(LimitId limit, const PendingConn *conn)
+log_closing(const LedgerConn *conn)
+{
+	static const LimitId limits[] = {
+		[LEDGER_FOR_USERS] = LIMIT_ANONYMOUS_MEMORY,
+		[LEDGER_FOR_LOGIN] = LIMIT_LOGIN_SLOTS,
+		[LEDGER_FOR_ADDRESS] = LIMIT_ANONYMOUS_PER_ADDRESS,
+	};
+	const WorkMemAccount *account = &workmem_entry(conn->id)->account;
+	const char *kind = account->kind == ACCOUNT_USER ? "user" : "address";
+	const HbaOrigin origin = connauth_origin(conn->id);
+	const bool lacks_slots =
+		conn->reason == LEDGER_FOR_SLOT &&
+		workmem_slot_limit(conn->pool) != LIMIT_CONNECTION_MEMORY;
+	char peer[PEER_TEXT_BYTES];
+
+	if (!conn->has_slot)
+		workmem_report(conn->id, conn->user == NULL ?
+									 limits[conn->reason] :
+									 workmem_slot_limit(conn->pool));
+	else
+		elog_write(
+			LOG_LEVEL_WARNING, NULL,
+			conn->reason == LEDGER_FOR_DEADLOCK ?
+				"Its request could not finish.  Send smaller or fewer requests at once, or raise memory_limit." :
+			!lacks_slots ? "Delete keys and compact, or raise memory_limit." :
+			conn->pool == POOL_CLIENT ?
+						   "See the table accounts, or raise max_connections." :
+						   NULL,
+			"closing the connection of %s \"%s\" from %s: the %s exceeds its share of %s",
+			kind, account->name, hba_peer_text(&origin, peer), kind,
+			lacks_slots ? "connections" : "memory");
+}
+
+/* Log that a limit has acted on a connection from this origin. */
+static void
+report(LimitId limit, const HbaOrigin *origin)
 {
 	char address[ADDRESS_TEXT_BYTES];
 
-	(void) hba_address_text(&conn->origin, address);
+	(void) hba_address_text(origin, address);
 	limitlog_report_client(limit, address);
 }

@@ -24,14 +24,17 @@ typedef struct Network
 	unsigned bits;
 } Network;
 
+static bool needs_header(const Listener *listener, const HbaOrigin *origin);
+static void take_header(HbaOrigin *origin, const ProxyHeader *header);
 static bool is_balancer(const uint8_t address[16]);
 static bool take_port(const char **list, long *port);
 static bool take_network(const char **list, Network *network);
 static bool share_prefix(const uint8_t a[16], const uint8_t b[16],
 						 unsigned bits);
 
-HbaOrigin
-clientaddr_origin(const Listener *listener, const struct sockaddr_storage *peer)
+void
+clientaddr_init(ClientAddr *client, const Listener *listener,
+				const struct sockaddr_storage *peer)
 {
 	HbaOrigin origin = {
 		.is_local = listener->unix_path[0] != '\0',
@@ -56,50 +59,53 @@ clientaddr_origin(const Listener *listener, const struct sockaddr_storage *peer)
 		origin.port = ntohs(v6->sin6_port);
 	}
 	origin.is_shared = origin.is_local || is_balancer(origin.address);
-	return origin;
+	*client = (ClientAddr) {.origin = origin,
+							.awaits_header = needs_header(listener, &origin)};
 }
 
-/* An IPv6 host can usually choose the last 64 bits of its address. */
+/* The kernel discards the bytes that the parser does not need. */
 bool
-clientaddr_is_same(const uint8_t a[16], const uint8_t b[16])
+clientaddr_read_header(ClientAddr *client, int fd)
 {
-	return share_prefix(a, b, hba_address_is_ipv4(a) ? 128 : 64);
-}
+	ProxyHeader header;
 
-/*
- * The settings alone decide.  If the header were optional, a client behind a
- * balancer that sends none could send its own.
- */
-bool
-clientaddr_needs_header(const Listener *listener, const HbaOrigin *origin)
-{
-	const char *list = guc_proxy_protocol_ports;
-	long port;
-
-	if (origin->is_local || !origin->is_shared)
-		return false;
-	while (take_port(&list, &port))
+	Assert(client->awaits_header);
+	while (proxyheader_parse(client->header, client->header_len, &header))
 	{
-		if (port == atol(strrchr(listener->address, ':') + 1))
+		const size_t room =
+			size_less(sizeof(client->header), client->header_len);
+		uint8_t unused[4096];
+		ssize_t n;
+
+		if (header.missing_bytes == 0)
+		{
+			client->awaits_header = false;
+			take_header(&client->origin, &header);
 			return true;
+		}
+		if (room > 0)
+			n = recv(fd, client->header + client->header_len,
+					 size_min(header.missing_bytes, room), 0);
+		else
+			n = recv(fd, unused, size_min(header.missing_bytes, sizeof(unused)),
+					 MSG_TRUNC);
+		if (n <= 0)
+			return n < 0 && errno == EAGAIN;
+		client->header_len += (uint32_t) n;
 	}
 	return false;
 }
 
-/*
- * A loopback client of a remote balancer keeps the balancer's address, because
- * HBA rules and the console take a loopback address for this host.
- */
-void
-clientaddr_take_header(HbaOrigin *origin, const ProxyHeader *header)
+/* An IPv6 host can usually choose the last 64 bits of its address. */
+uint64_t
+clientaddr_key(const HbaOrigin *origin)
 {
-	Assert(origin->is_shared && header->missing_bytes == 0);
-	if (!header->has_client || (hba_address_is_loopback(header->address) &&
-								!hba_address_is_loopback(origin->address)))
-		return;
-	memcpy(origin->address, header->address, sizeof(origin->address));
-	origin->port = header->port;
-	origin->is_shared = is_balancer(origin->address);
+	uint64_t key;
+
+	memcpy(&key,
+		   origin->address + (hba_address_is_ipv4(origin->address) ? 8 : 0),
+		   sizeof(key));
+	return key == 0 ? 1 : key;
 }
 
 bool
@@ -126,6 +132,42 @@ clientaddr_check_setting(char *error, size_t error_size)
 			 "an IP address nor a network such as 10.0.0.0/8",
 			 (int) strcspn(list, SEPARATORS), list);
 	return false;
+}
+
+/*
+ * The settings alone decide.  If the header were optional, a client behind a
+ * balancer that sends none could send its own.
+ */
+static bool
+needs_header(const Listener *listener, const HbaOrigin *origin)
+{
+	const char *list = guc_proxy_protocol_ports;
+	long port;
+
+	if (origin->is_local || !origin->is_shared)
+		return false;
+	while (take_port(&list, &port))
+	{
+		if (port == atol(strrchr(listener->address, ':') + 1))
+			return true;
+	}
+	return false;
+}
+
+/*
+ * A loopback client of a remote balancer keeps the balancer's address, because
+ * HBA rules and the console take a loopback address for this host.
+ */
+static void
+take_header(HbaOrigin *origin, const ProxyHeader *header)
+{
+	Assert(origin->is_shared && header->missing_bytes == 0);
+	if (!header->has_client || (hba_address_is_loopback(header->address) &&
+								!hba_address_is_loopback(origin->address)))
+		return;
+	memcpy(origin->address, header->address, sizeof(origin->address));
+	origin->port = header->port;
+	origin->is_shared = is_balancer(origin->address);
 }
 
 /* Is the address in load_balancers? */

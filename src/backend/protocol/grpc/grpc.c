@@ -111,7 +111,6 @@ grpc_session_create(MemContext *mcx, const GrpcOptions *options)
 	session->mcx = own;
 	session->requests_mcx = mcx;
 	session->common_name = mcx_bytes_dup(own, options->common_name);
-	session->refuse_with = options->refuse_with;
 	session->http = options->http;
 	session->is_unauthenticated = options->is_unauthenticated;
 	session->is_without_calls = options->is_without_calls;
@@ -120,7 +119,7 @@ grpc_session_create(MemContext *mcx, const GrpcOptions *options)
 		.is_tls = options->is_tls,
 		.has_certificate = options->has_certificate,
 		.is_loopback = options->is_loopback,
-		.refuse_with = options->refuse_with,
+		.on_headers = options->on_headers,
 	};
 	buf_init(&session->out, NULL);
 	TAILQ_INIT(&session->streams);

@@ -31,7 +31,7 @@
  * and one reservation.  An honest client may begin with many large requests, so
  * the server slows it down before it refuses: the first window shrinks to
  * little more than the length of a message, and the messages arrive one by one.
- * The first of them authenticates the client, and the windows open again.
+ * Once a token has been accepted, the windows open again.
  */
 #include "server.h"
 
@@ -46,10 +46,13 @@
 #include "request/dispatch/dispatch.h"
 #include "request/lifecycle.h"
 #include "request/recvlimit.h"
+#include "storage/ipc/workmem.h"
 #include "webstream.h"
 
 /* what a connection can reserve, in messages of the greatest size */
 #define RESERVED_MESSAGES 4
+/* a reservation that the server had no memory for is tried again after this */
+#define MEMORY_RETRY_MS 250
 /* headers and messages of requests that do not run yet, of one connection */
 #define HELD_MAX_BYTES (32 * 1024 * 1024)
 /* with more streams than this the first window becomes smaller */
@@ -173,6 +176,8 @@ grpcstream_begin(GrpcStream *stream)
 		return;
 	if (grpcstream_receive_deadline_ms(stream) < session->earliest_deadline_ms)
 		session->earliest_deadline_ms = grpcstream_receive_deadline_ms(stream);
+	if (session->conn.on_headers != NULL)
+		session->conn.on_headers(stream->rpc, &stream->head);
 	/* the client of a bidi stream expects responses before it has sent all */
 	if (stream->rpc->kind == RPC_BIDI)
 		open_bidi(stream);
@@ -349,6 +354,8 @@ grpcstream_expire_all(GrpcSession *session)
 
 	if (session->now_ms < session->earliest_deadline_ms)
 		return;
+	/* try the reservations again that lacked memory */
+	session->has_room = true;
 	TAILQ_FOREACH (stream, &session->streams, link)
 	{
 		int64_t receive_ms = grpcstream_receive_deadline_ms(stream);
@@ -477,13 +484,6 @@ check_call(GrpcStream *stream)
 
 	if (!find_rpc(stream))
 		return false;
-	if (stream->session->refuse_with != ERR_NONE)
-	{
-		grpcstream_refuse(
-			stream,
-			status_of_rpc_error(stream->rpc, stream->session->refuse_with));
-		return false;
-	}
 	if (head->encoding.len > 0 && !bytes_equal_cstr(head->encoding, "identity"))
 		return refuse_quoting(
 			stream, GRPC_UNIMPLEMENTED, 200,
@@ -732,21 +732,28 @@ reserve_if_large(GrpcStream *stream)
 
 /*
  * Reserve memory for the message of this stream, and open its window.  False
- * if the connection has too many reservations.
+ * if it has to wait for other messages of the connection, or for memory.
  */
 static bool
 grant_window(GrpcStream *stream)
 {
 	GrpcSession *session = stream->session;
 	size_t bytes = (size_t) stream->frame.length + GRPC_PREFIX_BYTES;
-	size_t room =
-		RESERVED_MESSAGES * (recvlimit_max_bytes() + GRPC_PREFIX_BYTES);
+	size_t greatest = recvlimit_max_bytes() + GRPC_PREFIX_BYTES;
+	size_t total = session->reserved_bytes + bytes;
 
-	if (session->reserved_bytes + bytes > room ||
-		(session->reserved_bytes > 0 && is_unauthenticated(session)))
+	if (session->reserved_bytes > 0 &&
+		(total > RESERVED_MESSAGES * greatest || is_unauthenticated(session)))
 		return false;
+	if (!workmem_set_surplus(size_less(total, greatest)))
+	{
+		if (session->now_ms + MEMORY_RETRY_MS < session->earliest_deadline_ms)
+			session->earliest_deadline_ms = session->now_ms + MEMORY_RETRY_MS;
+		return false;
+	}
 	session->reserved_bytes += bytes;
 	stream->reserved_bytes = bytes;
+	workmem_announce((int64_t) bytes);
 	stream->wants_window = false;
 	stream->begun_ms = session->now_ms;
 	if (grpcstream_receive_deadline_ms(stream) < session->earliest_deadline_ms)
@@ -776,6 +783,10 @@ release_reservation(GrpcStream *stream)
 		return;
 	Assert(stream->reserved_bytes <= stream->session->reserved_bytes);
 	stream->session->reserved_bytes -= stream->reserved_bytes;
+	workmem_announce(-(int64_t) stream->reserved_bytes);
+	(void) workmem_set_surplus(
+		size_less(stream->session->reserved_bytes,
+				  recvlimit_max_bytes() + GRPC_PREFIX_BYTES));
 	stream->session->has_room = true;
 	stream->reserved_bytes = 0;
 }

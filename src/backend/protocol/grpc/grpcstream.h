@@ -105,7 +105,6 @@ struct GrpcSession
 	MemContext *requests_mcx;
 	nghttp2_session *h2;
 	Bytes common_name;
-	ErrCode refuse_with;
 	const HttpHandlerOps *http; /* NULL: gRPC only */
 	bool is_without_calls;		/* gRPC finds no service here */
 	HttpConn conn;				/* for http */

@@ -41,6 +41,7 @@
 #include "request/lifecycle.h"
 #include "request/recvlimit.h"
 #include "request/status.h"
+#include "storage/ipc/workmem.h"
 
 /* as request/dispatch/decode.c bounds the fields of a message */
 #define VALUES_PER_REQUEST 256
@@ -53,7 +54,8 @@ struct GatewayCall
 	HttpExchange *x;
 	const RpcInfo *rpc;
 	GrpcHead meta;
-	int64_t deadline_ms; /* CLOCK_MONOTONIC, 0: none */
+	int64_t deadline_ms;	 /* CLOCK_MONOTONIC, 0: none */
+	int64_t announced_bytes; /* to workmem_announce() */
 	JsonSplit split;
 	bool has_value; /* not bidi: the object is there */
 	Request *req;	/* NULL: not created yet, or answered */
@@ -123,6 +125,12 @@ gateway_start(HttpExchange *x, const RpcInfo *rpc)
 		httpresponse_begin_websocket(x);
 	if (!take_fields(call) || !take_deadline(call))
 		return;
+	if (x->transport->conn->on_headers != NULL)
+		x->transport->conn->on_headers(rpc, &call->meta);
+	if (x->head->body_bytes > 0)
+		call->announced_bytes =
+			(int64_t) size_min((size_t) x->head->body_bytes, json_max_bytes());
+	workmem_announce(call->announced_bytes);
 	if (rpc->kind != RPC_BIDI)
 		return;
 	make_request(call);
@@ -231,6 +239,7 @@ void
 gateway_destroy(GatewayCall *call)
 {
 	cancel_request(call);
+	workmem_announce(-call->announced_bytes);
 	jsonsplit_free(&call->split);
 	buf_free(&call->rest);
 	if (call->meta.token.len > 0)
@@ -524,9 +533,15 @@ static void
 request_finished(Request *req)
 {
 	GatewayCall *call = req->protocol.state;
+	HttpTransport *transport = call->x->transport;
 
 	Assert(call->req == req);
 	call->req = NULL;
+	/* the session ends after these, so the client must not reuse it */
+	if ((req->response.error == ERR_TOO_MANY_CONNECTIONS ||
+		 req->response.error == ERR_USER_CONNECTION_LIMIT) &&
+		transport->ops->close_after != NULL)
+		transport->ops->close_after(transport);
 	if (req->response.error != ERR_NONE)
 		respond_status(call, status_of_request(req));
 	else if (call->rpc->kind == RPC_UNARY && !has_memory_for_json(req))

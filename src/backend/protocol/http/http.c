@@ -429,8 +429,7 @@ begin_request(HttpSession *session, Bytes head)
 	session->has_response_head = session->is_finished = session->is_aborted =
 		false;
 	session->has_no_body = bytes_equal_cstr(session->head.head.method, "HEAD");
-	session->closes = session->head.wants_close || session->is_stopping ||
-					  session->conn.refuse_with != ERR_NONE;
+	session->closes = session->head.wants_close || session->is_stopping;
 	enter(session, PHASE_BODY);
 	session->exchange =
 		session->handler->create(&session->transport, &session->head.head);

@@ -104,11 +104,23 @@ GAUGE_GET(get_slow_watches, s->slow_watches)
 GAUGE_GET(get_reads, s->reads)
 GAUGE_GET(get_watch_ranges, atomic_load(&s->status->watch_ranges))
 GAUGE_GET(get_connections, s->connections)
-GAUGE_GET(get_max_connections, workmem_max_connections())
+GAUGE_GET(get_max_connections, workmem_totals()->max_slots[POOL_CLIENT])
 GAUGE_GET(get_memory_limit, server_budget.limit_bytes)
 GAUGE_GET(get_backend_limit, workmem_limit_bytes())
-GAUGE_GET(get_backend_used,
-		  (int64_t) workmem_limit_bytes() - workmem_free_bytes())
+GAUGE_GET(get_backend_used, workmem_totals()->used_bytes)
+GAUGE_GET(get_accounts, workmem_totals()->naccounts)
+GAUGE_GET(get_account_used, workmem_totals()->user_bytes)
+GAUGE_GET(get_promised, workmem_totals()->promised_bytes)
+GAUGE_GET(get_waiting, workmem_totals()->nwaiting)
+
+/* The login slots and the headroom may leave nothing on a very small server. */
+static uint64_t
+get_account_limit(const GaugeSource *s)
+{
+	const int64_t bytes = workmem_totals()->shared_bytes;
+
+	return bytes > 0 ? (uint64_t) bytes : 0;
+}
 
 /* Streams that have begun and not ended. */
 static uint64_t
@@ -225,17 +237,33 @@ static const Gauge gauges[] = {
 	{"claviger_watch_ranges", "Key ranges that connections are watching.",
 	 get_watch_ranges},
 	{"claviger_open_connections",
-	 "Connections being served, including metrics and console connections.",
+	 "Connections being served, including unauthenticated, metrics and console connections.",
 	 get_connections},
-	{"claviger_max_connections", "Maximum number of client connections.",
+	{"claviger_max_connections",
+	 "Client connections that the accounts can currently have together, excluding login slots.",
 	 get_max_connections},
 	{"claviger_memory_limit_bytes",
 	 "Memory that the server divides among its parts.", get_memory_limit},
 	{"claviger_backend_memory_limit_bytes",
-	 "Memory currently available to connections after subtracting the data.",
+	 "Memory that the data currently leaves to connections, including login slots and the headroom for one large request.",
 	 get_backend_limit},
-	{"claviger_backend_memory_bytes", "Memory that connections have claimed.",
+	{"claviger_backend_memory_bytes",
+	 "Memory granted to connections, including free memory that unauthenticated ones have borrowed.",
 	 get_backend_used},
+	{"claviger_accounts",
+	 "Users that are connected, and addresses while authentication is not enforced.",
+	 get_accounts},
+	{"claviger_account_memory_limit_bytes",
+	 "Memory that the accounts divide among themselves.", get_account_limit},
+	{"claviger_account_memory_bytes",
+	 "Memory granted to accounts; one large request can take it above the limit.",
+	 get_account_used},
+	{"claviger_account_memory_promised_bytes",
+	 "Memory that is being freed for accounts within their share.",
+	 get_promised},
+	{"claviger_waiting_connections",
+	 "Connections that are waiting for memory, or to leave their login slot.",
+	 get_waiting},
 };
 
 static void count_slots(GaugeSource *s);
@@ -246,6 +274,9 @@ static void put_peers(Buf *out, const GaugeSource *s);
 static void put_peer_gauge(Buf *out, const GaugeSource *s,
 						   const PeerGauge *gauge);
 static void put_connections(Buf *out, const GaugeSource *s);
+static void put_pools(Buf *out);
+static void put_pool_gauge(Buf *out, const char *name, const char *help,
+						   const uint32_t values[POOL_COUNT]);
 static void put_counters(Buf *out);
 static void put_module_counters(Buf *out);
 static void put_master_key(Buf *out);
@@ -267,6 +298,7 @@ metrics_write(Buf *out)
 	put_peers(out, &s);
 	put_connections(out, &s);
 	store_unpin();
+	put_pools(out);
 	put_counters(out);
 	put_module_counters(out);
 	put_rpcs(out);
@@ -431,6 +463,35 @@ put_connections(Buf *out, const GaugeSource *s)
 			   s->slots[SLOT_HANDSHAKE]);
 	buf_printf(out, "%s{state=\"serving\"} %u\n", name,
 			   s->slots[SLOT_IDLE] + s->slots[SLOT_ACTIVE]);
+}
+
+/* Write the ledger's numbers of connections. */
+static void
+put_pools(Buf *out)
+{
+	const WorkMemTotals *totals = workmem_totals();
+
+	put_pool_gauge(out, "claviger_account_connections",
+				   "Connections that are charged to an account.",
+				   totals->nslots);
+	put_pool_gauge(
+		out, "claviger_login_connections",
+		"Connections in login slots, including slots borrowed from the accounts.",
+		totals->nlogins);
+	put_pool_gauge(out, "claviger_queued_connections",
+				   "Accepted connections that have no process yet.",
+				   totals->nqueued);
+}
+
+/* Write a gauge with one value for each kind of listener. */
+static void
+put_pool_gauge(Buf *out, const char *name, const char *help,
+			   const uint32_t values[POOL_COUNT])
+{
+	metrics_put_head(out, name, "gauge", help);
+	for (PoolId pool = 0; pool < POOL_COUNT; pool++)
+		buf_printf(out, "%s{listener=\"%s\"} %" PRIu32 "\n", name,
+				   workmem_pool_name(pool), values[pool]);
 }
 
 /* ---- counters ---- */

@@ -99,24 +99,18 @@ static bool list_has(const char *list, Bytes word);
 /* ---- what the transport calls ---- */
 
 /*
- * Begin an HTTP request: check its host, answer OPTIONS and refused connections
- * here, and route all others.
+ * Begin an HTTP request: check its host, answer OPTIONS here, and route all
+ * others.
  */
 static void
 route_start(HttpExchange *x)
 {
-	ErrCode refuse_with = x->transport->conn->refuse_with;
-
 	counter_add(COUNTER_HTTP_REQUESTS, 1);
 	replace_old_prefix(x);
 	if (!check_host(x))
 		return;
 	add_cors_fields(x);
-	if (refuse_with != ERR_NONE)
-		gateway_respond_error(x, err_info(refuse_with)->http_status,
-							  err_info(refuse_with)->grpc_code,
-							  err_info(refuse_with)->text);
-	else if (bytes_equal_cstr(x->head->method, "OPTIONS"))
+	if (bytes_equal_cstr(x->head->method, "OPTIONS"))
 		httpresponse_send(x, 200, NULL, BYTES_EMPTY);
 	else
 		route(x);

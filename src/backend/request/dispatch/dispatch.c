@@ -23,6 +23,7 @@
 /* this layer and below */
 #include "decode.h"
 #include "request/dispatch/dispatch.h"
+#include "request/dispatch/earlyauth.h"
 #include "request/handler.h"
 #include "request/identify.h"
 #include "request/lifecycle.h"
@@ -158,6 +159,7 @@ give_message(Request *req)
 static ReqResult
 run(Request *req, ReqEventFn handler)
 {
+	earlyauth_cancel(&req->protocol.credentials);
 	if (withdrawal_has_begun())
 		return request_fail(req, ERR_CONNECTION_WITHDRAWN);
 	return needs_auth_barrier(req) ?

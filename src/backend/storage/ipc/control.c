@@ -773,13 +773,10 @@ blank_slot(ProcSlot *slot)
 	atomic_store(&slot->watch_from, 0);
 	atomic_store(&slot->watch_read, 0);
 	atomic_store(&slot->claims_identity, false);
+	atomic_store(&slot->needs_slot, false);
+	atomic_store(&slot->is_past_grace, false);
 	atomic_store(&slot->counted_user, 0);
-	atomic_store(&slot->console_user, 0);
-	atomic_store(&slot->wants_permit, false);
-	atomic_store(&slot->has_permit, false);
-	atomic_store(&slot->work_mem.claimed_kb, 0);
-	atomic_store(&slot->work_mem.wanted_kb, 0);
-	atomic_store(&slot->work_mem.reserve_ms, 0);
+	atomic_store(&slot->work_mem.id, 0);
 	atomic_store(&slot->unsent_events, 0);
 	atomic_store(&slot->heartbeats, 0);
 	atomic_store(&slot->nstreams, 0);

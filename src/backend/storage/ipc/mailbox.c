@@ -68,6 +68,7 @@ static uint8_t *texts;
 /* requester: id of the last request of each channel; 0: no reply is awaited */
 static uint64_t awaited[MAILBOX_CHANNELS];
 static uint64_t counter;
+static uint64_t nsent[MAILBOX_CHANNELS];
 
 /* service: for each slot, the id of the request in progress, or 0 */
 static uint64_t *taken[MAILBOX_CHANNELS];
@@ -163,6 +164,7 @@ mailbox_send(MailboxChannel channel, Bytes request)
 	/* a service that copies the text meanwhile finds no request afterwards */
 	seqlock_version_set(&own->request_id, 0);
 	replace_text(request_text(slot, channel), &own->request_bytes, request);
+	nsent[channel]++;
 	seqlock_version_set(&own->request_id, awaited[channel]);
 	set_pending(channel, slot);
 	(void) INJECTION_POINT("mailbox-sent");
@@ -216,6 +218,12 @@ mailbox_is_unread(MailboxChannel channel)
 	return awaited[channel] != 0 &&
 		   atomic_load(&mailbox(control_own_slot(), channel)->read) !=
 			   awaited[channel];
+}
+
+bool
+mailbox_awaits_first_reply(MailboxChannel channel)
+{
+	return awaited[channel] != 0 && nsent[channel] == 1;
 }
 
 void

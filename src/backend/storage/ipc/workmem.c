@@ -1,50 +1,75 @@
 /*
  * workmem.c
- *    Accounts for the memory of all backends together.
+ *    Carries the backends' requests for memory to the postmaster, and shows the
+ *    postmaster's ledger to all processes.
  *
- * There is no shared counter, which a crash could leave wrong.  A backend
- * writes its claim into its own slot, adds up all slots, and takes the claim
- * back if the sum is too large.  Concurrent claims therefore never exceed the
- * limit, although all of them may fail.
+ *  bitmap of slots that have news | WorkMemTotals | Record[nslots]
  *
- * Backends that each hold a part of what they need could wait for each other
- * forever.  So the last Budget.request_bytes are a reserve, which one backend
- * uses at a time, in the order in which they began to wait.  But a user who
- * holds most of the claimed memory comes last.
+ * A request is in the backend's own process slot.  Apart from that, a backend
+ * can write only the bitmap.  The postmaster also looks at all slots regularly,
+ * so a compromised backend that clears bits causes only a delay.
  *
- * A compromised backend can write anything into its slot.  If it claims too
- * much, the postmaster closes it.  If it claims too little, the kernel's OOM
- * killer is the last defence.
+ * A reply names its request, because a backend that has given memory back must
+ * not mistake an earlier grant for a new one.
  */
 #include "server.h"
 
+/* system */
+#include <sys/eventfd.h>
+#include <unistd.h>
+
 /* lib and utils */
+#include "lib/page.h"
 #include "utils/budget.h"
-#include "utils/clock.h"
+#include "utils/elog.h"
+#include "utils/limitlog.h"
+#include "utils/mmgr.h"
 
 /* this layer and below */
-#include "storage/ipc/control.h"
 #include "storage/ipc/raftstatus.h"
+#include "storage/ipc/wakeup.h"
 #include "storage/ipc/workmem.h"
 
-/* a backend has the reserve to itself for at most this time */
-#define RESERVE_MS 1000
-/* a waiter that has not repeated its claim in this time does not hold others up
- */
-#define RETRY_MS 250
-/* claims leave this much for new connections, in addition to the reserve */
-#define ADMISSION_BYTES (2 * BUDGET_CONNECTION_BYTES)
+/* written by the postmaster */
+typedef struct Record
+{
+	uint32_t taken_id;		   /* of the last request that it has read */
+	_Atomic uint32_t reply_id; /* of the request that entry.grant answers */
+	WorkMemEntry entry;
+} Record;
 
-static bool is_short;
-static bool has_waited; /* for a part of the present claim */
+/* set before the first fork, the same in all processes */
+static _Atomic uint64_t *notified;
+static WorkMemTotals *totals;
+static Record *records;
+static int notify_fd = -1;
 
-static bool is_backend(uint32_t slot);
-static bool must_yield(int64_t free_bytes, int64_t now_ms);
-static bool is_queued(uint32_t slot, int64_t free_bytes, int64_t now_ms);
-static bool take_reserve(int64_t free_bytes, int64_t now_ms);
-static bool is_recent(const _Atomic int64_t *time_ms, int64_t now_ms,
-					  int64_t within_ms);
-static int64_t check_shortage(void);
+/* of this backend */
+static int64_t announced_bytes;
+static size_t surplus_bytes;
+
+static size_t bitmap_bytes(const ControlSizes *sizes);
+
+size_t
+workmem_shmem_size(const ControlSizes *sizes)
+{
+	return bitmap_bytes(sizes) + sizeof(*totals) +
+		   sizes->nslots * sizeof(*records);
+}
+
+void
+workmem_shmem_init(void *memory, const ControlSizes *sizes)
+{
+	notified = memory;
+	totals = (WorkMemTotals *) ((uint8_t *) memory + bitmap_bytes(sizes));
+	records = (Record *) (totals + 1);
+}
+
+void
+workmem_seal(int slot)
+{
+	control_allow_write(notified, bitmap_bytes(control_sizes()));
+}
 
 /* A store beyond its share does not keep the administrator out. */
 size_t
@@ -55,223 +80,186 @@ workmem_limit_bytes(void)
 					server_budget.store_bytes);
 }
 
-uint32_t
-workmem_max_connections(void)
+WorkMemTotals *
+workmem_totals(void)
 {
-	return (uint32_t) size_min(
-		control_sizes()->max_connections,
-		budget_count_connections(&server_budget, workmem_limit_bytes()));
+	return totals;
 }
 
-int64_t
-workmem_free_bytes(void)
+WorkMemEntry *
+workmem_entry(int slot)
 {
-	int64_t bytes = (int64_t) workmem_limit_bytes();
-
-	for (uint32_t slot = 0; slot < control_slots_used(); slot++)
-		if (is_backend(slot))
-			bytes -= (int64_t) (BUDGET_CONNECTION_BYTES +
-								workmem_claimed_bytes((int) slot));
-	return bytes;
+	return &records[slot].entry;
 }
 
-/*
- * Connections that have not authenticated would be closed.  session/heaplimit.c
- * adds a sixteenth to a claim.
- */
+/* session/heaplimit.c adds a sixteenth to a request. */
 bool
 workmem_can_fit(size_t bytes)
 {
-	size_t needed =
-		bytes + bytes / 16 + server_budget.request_bytes + ADMISSION_BYTES;
-
-	for (uint32_t slot = 0; slot < control_slots_used(); slot++)
-		if (is_backend(slot) &&
-			atomic_load(&control_slot((int) slot)->claims_identity))
-			needed += BUDGET_CONNECTION_BYTES;
 	return bytes <= server_budget.request_bytes ||
-		   needed <= workmem_limit_bytes();
-}
-
-size_t
-workmem_claimed_bytes(int slot)
-{
-	return (size_t) atomic_load(&control_slot(slot)->work_mem.claimed_kb) *
-		   1024;
-}
-
-size_t
-workmem_wanted_bytes(int slot)
-{
-	return (size_t) atomic_load(&control_slot(slot)->work_mem.wanted_kb) * 1024;
-}
-
-/* A claim that cannot succeed is not published, so that it fails no others. */
-bool
-workmem_claim(size_t bytes)
-{
-	WorkMemClaim *own = &control_self()->work_mem;
-	const uint32_t old_kb = atomic_load(&own->claimed_kb);
-	const uint32_t new_kb = (uint32_t) size_min(bytes / 1024 + 1, UINT32_MAX);
-	const int64_t more = ((int64_t) new_kb - old_kb) * 1024;
-	const int64_t now_ms = clock_coarse_ms();
-	const int64_t free_bytes = check_shortage();
-	int64_t to_leave =
-		(int64_t) (server_budget.request_bytes + ADMISSION_BYTES);
-	const bool wants_reserve = free_bytes - more < to_leave &&
-							   bytes <= 2 * server_budget.request_bytes &&
-							   !must_yield(free_bytes, now_ms);
-
-	Assert(more >= 0);
-	if (atomic_load(&own->wanted_kb) == 0)
-		atomic_store(&own->waiting_since_ms, now_ms);
-	if (wants_reserve && free_bytes >= more && take_reserve(free_bytes, now_ms))
-		to_leave = 0;
-	if (free_bytes - more >= to_leave)
-	{
-		atomic_store(&own->claimed_kb, new_kb);
-		if (check_shortage() >= to_leave)
-		{
-			has_waited |= atomic_exchange(&own->wanted_kb, 0) != 0;
-			return true;
-		}
-		atomic_store(&own->claimed_kb, old_kb);
-	}
-	atomic_store(&own->wanted_kb, new_kb - old_kb);
-	atomic_store(&own->queued_ms, wants_reserve ? now_ms : 0);
-	is_short = true;
-	return false;
-}
-
-void
-workmem_stop_waiting(void)
-{
-	atomic_store(&control_self()->work_mem.wanted_kb, 0);
-}
-
-/* A backend that gives half of its memory back has finished its request. */
-void
-workmem_release(size_t bytes)
-{
-	WorkMemClaim *own = &control_self()->work_mem;
-	const size_t claimed = workmem_claimed_bytes(control_own_slot());
-
-	if (bytes < claimed)
-		atomic_store(&own->claimed_kb,
-					 (uint32_t) (align_up(bytes, 1024) / 1024));
-	if (bytes <= claimed / 2)
-		atomic_store(&own->reserve_ms, 0);
-	if (bytes <= claimed / 2 && has_waited && atomic_load(&own->wanted_kb) == 0)
-	{
-		atomic_store(&own->served_ms, clock_coarse_ms());
-		has_waited = false;
-	}
-	if (bytes == 0)
-		is_short = false;
-	else if (is_short)
-		(void) check_shortage();
+		   bytes + bytes / 16 + BUDGET_CONNECTION_BYTES <=
+			   (size_t) totals->shared_bytes;
 }
 
 bool
 workmem_is_short(void)
 {
-	return is_short;
+	return totals->promised_bytes > 0 ||
+		   totals->shared_bytes - totals->user_bytes <
+			   (int64_t) server_budget.request_bytes / 2;
 }
 
-/* Does a backend own this slot? */
-static bool
-is_backend(uint32_t slot)
+LimitId
+workmem_slot_limit(PoolId pool)
 {
-	return slot >= control_sizes()->auxiliary_slots &&
-		   control_slot_is_owned((int) slot);
+	if (pool != POOL_CLIENT)
+		return LIMIT_OTHER_CONNECTIONS;
+	return totals->max_slots[pool] < control_sizes()->max_connections ?
+			   LIMIT_CONNECTION_MEMORY :
+			   LIMIT_CONNECTIONS;
 }
 
-/*
- * Must this backend leave the reserve to another user?  Otherwise a user whose
- * clients do not read would get each byte that their eviction has freed.
- */
-static bool
-must_yield(int64_t free_bytes, int64_t now_ms)
+void
+workmem_report(int slot, LimitId limit)
 {
-	const uint64_t user = atomic_load(&control_self()->counted_user);
-	size_t own_bytes = 0;
-	size_t others_bytes = 0;
-	bool other_waits = false;
+	const WorkMemAccount *account = &records[slot].entry.account;
+	char client[SLOT_USER_BYTES + 8];
 
-	if (user == 0 ||
-		is_recent(&control_self()->work_mem.reserve_ms, now_ms, RESERVE_MS))
+	snprintf(client, sizeof(client),
+			 account->kind == ACCOUNT_USER ? "user \"%s\"" : "%s",
+			 account->name);
+	limitlog_report_client(limit, client);
+}
+
+void
+workmem_notify(void)
+{
+	const int slot = control_own_slot();
+
+	atomic_fetch_or(&notified[slot / 64], UINT64_C(1) << slot % 64);
+	(void) eventfd_write(notify_fd, 1);
+}
+
+void
+workmem_announce(int64_t message_bytes)
+{
+	announced_bytes += message_bytes;
+	Assert(announced_bytes >= 0);
+}
+
+/* Surplus messages only wait, in their buffers and then in decoded form. */
+bool
+workmem_set_surplus(size_t message_bytes)
+{
+	if (2 * message_bytes > surplus_bytes &&
+		(mmgr_is_short() ||
+		 !mmgr_try_reserve(server_budget.request_bytes + 2 * message_bytes)))
 		return false;
-	for (uint32_t slot = 0; slot < control_slots_used(); slot++)
-	{
-		if (!is_backend(slot))
-			continue;
-		if (atomic_load(&control_slot((int) slot)->counted_user) == user)
-			own_bytes += workmem_claimed_bytes((int) slot);
-		else
-		{
-			others_bytes += workmem_claimed_bytes((int) slot);
-			other_waits |= is_queued(slot, free_bytes, now_ms);
-		}
-	}
-	return other_waits && own_bytes > others_bytes;
-}
-
-/* Does this backend wait for the reserve, and would that be enough for it? */
-static bool
-is_queued(uint32_t slot, int64_t free_bytes, int64_t now_ms)
-{
-	const int64_t wanted = (int64_t) workmem_wanted_bytes((int) slot);
-
-	return wanted > 0 && wanted <= free_bytes &&
-		   is_recent(&control_slot((int) slot)->work_mem.queued_ms, now_ms,
-					 RETRY_MS);
-}
-
-/*
- * May this backend use the reserve?  It may not while another one does, or has
- * waited longer for an amount that is available.
- */
-static bool
-take_reserve(int64_t free_bytes, int64_t now_ms)
-{
-	WorkMemClaim *own = &control_self()->work_mem;
-	const int64_t since_ms = atomic_load(&own->waiting_since_ms);
-
-	if (is_recent(&own->reserve_ms, now_ms, RESERVE_MS))
-		return true;
-	atomic_store(&own->reserve_ms, now_ms);
-	for (uint32_t slot = 0; slot < control_slots_used(); slot++)
-	{
-		const WorkMemClaim *other = &control_slot((int) slot)->work_mem;
-
-		if (!is_backend(slot) || other == own)
-			continue;
-		if (is_recent(&other->reserve_ms, now_ms, RESERVE_MS) ||
-			(is_queued(slot, free_bytes, now_ms) &&
-			 atomic_load(&other->waiting_since_ms) < since_ms))
-		{
-			atomic_store(&own->reserve_ms, 0);
-			return false;
-		}
-	}
+	surplus_bytes = 2 * message_bytes;
 	return true;
 }
 
-/* The other process may have read the clock a little later than this one. */
-static bool
-is_recent(const _Atomic int64_t *time_ms, int64_t now_ms, int64_t within_ms)
+/* The headroom must be able to serve what has not been granted yet. */
+size_t
+workmem_least_claim(void)
 {
-	const int64_t then_ms = atomic_load(time_ms);
-
-	return then_ms > now_ms - within_ms && then_ms < now_ms + within_ms;
+	return surplus_bytes +
+		   size_min(BUDGET_REQUEST_COPIES * (size_t) announced_bytes,
+					server_budget.request_bytes);
 }
 
-/* Update is_short, and return workmem_free_bytes(). */
-static int64_t
-check_shortage(void)
+/*
+ * The postmaster may read the sizes with the previous id.  That does no harm,
+ * because the backend ignores that reply, and the request is read again.
+ */
+void
+workmem_ask(size_t kept_bytes, size_t total_bytes, bool may_withdraw)
 {
-	const int64_t free_bytes = workmem_free_bytes();
+	WorkMemRequest *request = &control_self()->work_mem;
 
-	is_short = free_bytes < (int64_t) (server_budget.request_bytes / 2 * 3);
-	return free_bytes;
+	Assert(kept_bytes <= total_bytes);
+	atomic_store(&request->may_withdraw, may_withdraw);
+	atomic_store(&request->kept_bytes, kept_bytes);
+	atomic_store(&request->total_bytes, total_bytes);
+	atomic_fetch_add(&request->id, 1);
+	workmem_notify();
+}
+
+const WorkMemGrant *
+workmem_poll(void)
+{
+	const Record *record = &records[control_own_slot()];
+
+	return atomic_load(&record->reply_id) ==
+				   atomic_load(&control_self()->work_mem.id) ?
+			   &record->entry.grant :
+			   NULL;
+}
+
+int
+workmem_create_fd(void)
+{
+	if ((notify_fd = eventfd(0, EFD_CLOEXEC | EFD_NONBLOCK)) < 0)
+		elog_fatal("could not create an event descriptor: %s", strerror(errno));
+	return notify_fd;
+}
+
+void
+workmem_close_fd(void)
+{
+	close(notify_fd);
+	notify_fd = -1;
+}
+
+int
+workmem_next_notified(int first)
+{
+	const int nslots = (int) control_slots_used();
+
+	for (int slot = first; slot < nslots; slot = (slot / 64 + 1) * 64)
+	{
+		const uint64_t bits = atomic_load(&notified[slot / 64]) >> slot % 64;
+
+		if (bits == 0)
+			continue;
+		slot += __builtin_ctzll(bits);
+		atomic_fetch_and(&notified[slot / 64], ~(UINT64_C(1) << slot % 64));
+		return slot < nslots ? slot : -1;
+	}
+	return -1;
+}
+
+bool
+workmem_take_request(int slot, int64_t *kept_bytes, int64_t *total_bytes)
+{
+	const WorkMemRequest *request = &control_slot(slot)->work_mem;
+	const uint32_t id = atomic_load(&request->id);
+	const size_t most = (size_t) 1 << 47;
+
+	if (id == records[slot].taken_id)
+		return false;
+	records[slot].taken_id = id;
+	*kept_bytes = (int64_t) size_min(atomic_load(&request->kept_bytes), most);
+	*total_bytes = (int64_t) size_min(atomic_load(&request->total_bytes), most);
+	return true;
+}
+
+WorkMemEntry *
+workmem_begin(int slot)
+{
+	records[slot] = (Record) {.entry.grant.is_in_login = true};
+	return &records[slot].entry;
+}
+
+void
+workmem_reply(int slot)
+{
+	atomic_store(&records[slot].reply_id, records[slot].taken_id);
+	wakeup_send(slot);
+}
+
+static size_t
+bitmap_bytes(const ControlSizes *sizes)
+{
+	return page_align((sizes->nslots + 63) / 64 * sizeof(*notified));
 }

@@ -147,13 +147,14 @@ guc_print_manual(FILE *out)
 			fprintf(
 				out,
 				"\n"
-				"## Other flags of etcd\n"
+				"## Other flags\n"
 				"\n"
-				"The server also recognizes the following etcd flags. A flag marked \"same as\" is\n"
-				"an alias for a Claviger setting. The others have no effect and cause a warning,\n"
-				"except for `--discovery`, `--discovery-token`, `--discovery-endpoints` and\n"
-				"`--proxy`. These would be unsafe to ignore, so the server refuses to start\n"
-				"unless their value is empty, `off` or `false`.\n"
+				"The server also recognizes the following flags of etcd and of earlier Claviger\n"
+				"releases. A flag marked \"same as\" is an alias for a Claviger setting. The others\n"
+				"have no effect and cause a warning, except for `--discovery`,\n"
+				"`--discovery-token`, `--discovery-endpoints` and `--proxy`. These would be\n"
+				"unsafe to ignore, so the server refuses to start unless their value is empty,\n"
+				"`off` or `false`.\n"
 				"\n"
 				"| Flag | Notes |\n"
 				"|---|---|\n");

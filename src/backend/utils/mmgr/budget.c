@@ -16,8 +16,6 @@
 #define FIXED_BYTES (24 * BUDGET_MIB)
 /* for what is not counted: page cache, socket buffers, modules */
 #define MARGIN_PART 16
-/* tcp_rmem's default; a client can fill this much before it has a backend */
-#define RECEIVE_BUFFER_BYTES ((size_t) 128 * 1024)
 
 #define HASH_PART 16
 #define TABLE_CACHE_PART 96
@@ -33,8 +31,6 @@
 #define QUEUE_COPIES 3
 #define WORKER_BUFFER_BYTES (16 * BUDGET_MIB)
 
-/* a request is received, decoded, encoded for the log, and put into a ring */
-#define REQUEST_COPIES 5
 #define LEAST_REQUEST_BYTES (4 * BUDGET_MIB)
 /* a full store leaves room for this many connections */
 #define LEAST_CONNECTIONS 16
@@ -62,7 +58,7 @@ Budget server_budget = {
 	.data_bytes = UNLIMITED,
 	.request_bytes = LEAST_REQUEST_BYTES,
 	.max_connections = BUDGET_MOST_CONNECTIONS,
-	.max_pending = UINT32_MAX,
+	.socket_bytes = UNLIMITED,
 	.kept_slots = UINT32_MAX,
 };
 
@@ -82,8 +78,7 @@ budget_divide(const BudgetInput *input)
 	taken = FIXED_BYTES + budget.limit_bytes / MARGIN_PART +
 			size_services(input, &budget);
 	divide_pool(input, size_less(budget.limit_bytes, taken), &budget);
-	budget.max_pending = (uint32_t) size_min(
-		budget.limit_bytes / MARGIN_PART / RECEIVE_BUFFER_BYTES, UINT32_MAX);
+	budget.socket_bytes = budget.limit_bytes / MARGIN_PART;
 	budget.kept_slots =
 		(uint32_t) size_min(budget.limit_bytes / KEPT_SLOT_BYTES, UINT32_MAX);
 	Assert(budget.data_bytes < budget.store_bytes &&
@@ -91,7 +86,7 @@ budget_divide(const BudgetInput *input)
 	return budget;
 }
 
-/* Idle connections leave the reserve free, and as much again for requests. */
+/* Idle connections leave room for one request, and for the login slots. */
 uint32_t
 budget_count_connections(const Budget *budget, size_t bytes)
 {
@@ -140,9 +135,9 @@ divide_pool(const BudgetInput *input, size_t left, Budget *budget)
 	size_t for_backends;
 	size_t nslots;
 
-	budget->request_bytes =
-		size_max(size_min(REQUEST_COPIES * input->max_request_bytes, left / 6),
-				 LEAST_REQUEST_BYTES);
+	budget->request_bytes = size_max(
+		size_min(BUDGET_REQUEST_COPIES * input->max_request_bytes, left / 6),
+		LEAST_REQUEST_BYTES);
 	for_backends =
 		2 * budget->request_bytes + LEAST_CONNECTIONS * BUDGET_CONNECTION_BYTES;
 

@@ -14,16 +14,24 @@
 #include "net/listen.h"
 #include "net/proxyheader.h"
 
-extern HbaOrigin clientaddr_origin(const Listener *listener,
-								   const struct sockaddr_storage *peer);
-/* the same IPv4 address, or the same IPv6 network of 64 bits? */
-extern bool clientaddr_is_same(const uint8_t a[16], const uint8_t b[16]);
-/* must this connection begin with a header of the PROXY protocol? */
-extern bool clientaddr_needs_header(const Listener *listener,
-									const HbaOrigin *origin);
-/* replace a load balancer's address by that of its client */
-extern void clientaddr_take_header(HbaOrigin *origin,
-								   const ProxyHeader *header);
+/* where a connection without a backend comes from */
+typedef struct ClientAddr
+{
+	HbaOrigin origin;
+	bool awaits_header;	 /* of the PROXY protocol, which replaces the origin */
+	uint32_t header_len; /* received so far; may exceed the array */
+	uint8_t header[PROXY_KEPT_BYTES];
+} ClientAddr;
+
+extern void clientaddr_init(ClientAddr *client, const Listener *listener,
+							const struct sockaddr_storage *peer);
+/*
+ * Receive more of the header, and nothing behind it.  Returns false if the
+ * header is malformed or the connection has ended.
+ */
+extern bool clientaddr_read_header(ClientAddr *client, int fd);
+/* Equal for one IPv4 address or IPv6 network of 64 bits, and never 0. */
+extern uint64_t clientaddr_key(const HbaOrigin *origin);
 /* are load_balancers and proxy_protocol_ports well formed? */
 extern bool clientaddr_check_setting(char *error, size_t error_size);
 

@@ -22,8 +22,8 @@ typedef struct GrpcSession GrpcSession;
 typedef struct GrpcOptions
 {
 	Bytes common_name; /* of the verified certificate */
-	/* not ERR_NONE: answer every request with this (too many connections) */
-	ErrCode refuse_with;
+	/* see HttpConn */
+	void (*on_headers)(const RpcInfo *rpc, const GrpcHead *head);
 	/* answers requests that are no gRPC calls; NULL: they are refused */
 	const HttpHandlerOps *http;
 	bool is_without_calls; /* no gRPC service here: Unimplemented */

@@ -65,17 +65,14 @@ typedef enum SlotProtocol
 #define SLOT_USER_BYTES 64
 #define SLOT_PEER_BYTES 64
 
-/* see workmem.h; times are those of clock_coarse_ms(), or 0 */
-typedef struct WorkMemClaim
+/* see workmem_ask() */
+typedef struct WorkMemRequest
 {
-	_Atomic uint32_t claimed_kb;
-	_Atomic uint32_t wanted_kb; /* not 0: the owner waits for so much more */
-	_Atomic int64_t waiting_since_ms;
-	_Atomic int64_t queued_ms;	/* when it last asked for the reserve, */
-	_Atomic int64_t reserve_ms; /* and when it got it */
-	_Atomic int64_t
-		served_ms; /* when it last returned memory that it had waited for */
-} WorkMemClaim;
+	_Atomic uint32_t id; /* written last; 0: the owner has not asked yet */
+	_Atomic bool may_withdraw;
+	_Atomic uint64_t kept_bytes;
+	_Atomic uint64_t total_bytes;
+} WorkMemRequest;
 
 typedef struct ProcSlot
 {
@@ -102,22 +99,17 @@ typedef struct ProcSlot
 	 * without trusting it
 	 */
 	_Atomic bool claims_identity;
-	_Atomic bool wants_permit;
+	/* a request has acted as the client's account */
+	_Atomic bool needs_slot;
+	_Atomic bool is_past_grace; /* see preauth_show_grace() */
 	_Atomic uint32_t nstreams;
-	/* atomic: the postmaster's reply; it never reads this back */
-	_Atomic bool has_permit;
+	WorkMemRequest work_mem;
 
 	/*
-	 * atomic: the owner writes, other backends count; the
-	 * connauth_user_key() under which the connection counts for
-	 * max_connections_per_user, or 0
+	 * atomic: the owner writes, other backends count; a hash of the user for
+	 * whom the connection counts toward max_connections_per_user, or 0
 	 */
 	_Atomic uint64_t counted_user;
-	/* atomic: the same for the slots of the console */
-	_Atomic uint64_t console_user;
-
-	/* atomic: the owner writes; backends and the postmaster read */
-	WorkMemClaim work_mem;
 
 	/* atomic: the owner writes; control_reap_slot() counts them as lost */
 	_Atomic uint32_t unsent_events; /* for the audit */

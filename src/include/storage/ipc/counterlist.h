@@ -5,8 +5,9 @@
  * No include guard: expanded where needed.
  */
 COUNTER(COUNTER_CONNECTIONS, "claviger_connections_total", "Connections accepted.")
-COUNTER(COUNTER_CONNECTIONS_EVICTED, "claviger_connections_evicted_total", "Connections that were closed to make room.")
-COUNTER(COUNTER_CONNECTIONS_REFUSED, "claviger_connections_refused_total", "Connections refused because all slots were taken.")
+COUNTER(COUNTER_CONNECTIONS_EVICTED, "claviger_connections_evicted_total", "Connections that were closed to make room, including unauthenticated ones.")
+COUNTER(COUNTER_ACCOUNT_EVICTIONS, "claviger_account_evictions_total", "Connections that were closed because their account was beyond its share.")
+COUNTER(COUNTER_CONNECTIONS_REFUSED, "claviger_connections_refused_total", "Connections refused because their account had its share of a full server, or max_connections_per_user.")
 COUNTER(COUNTER_BACKEND_CRASHES, "claviger_backend_crashes_total", "Backends terminated by a crash or by the system call filter.")
 COUNTER(COUNTER_HANDSHAKES_FAILED, "claviger_tls_handshakes_failed_total", "TLS handshakes that failed or timed out.")
 COUNTER(COUNTER_REQUESTS, "claviger_requests_total", "Requests started.")

@@ -77,6 +77,9 @@ extern MailboxState mailbox_poll(MailboxChannel channel, Bytes *reply);
  */
 extern bool mailbox_is_unread(MailboxChannel channel);
 
+/* Is this process's very first request in the channel still unanswered? */
+extern bool mailbox_awaits_first_reply(MailboxChannel channel);
+
 /* Overwrite request and reply: they may hold a password or a token. */
 extern void mailbox_wipe(MailboxChannel channel);
 

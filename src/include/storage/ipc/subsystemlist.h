@@ -10,6 +10,7 @@
  */
 SUBSYSTEM(SUBSYSTEM_RINGS, ring_shmem_size, ring_shmem_init, ring_reap, ring_seal)
 SUBSYSTEM(SUBSYSTEM_MAILBOXES, mailbox_shmem_size, mailbox_shmem_init, mailbox_reap, mailbox_seal)
+SUBSYSTEM(SUBSYSTEM_WORK_MEM, workmem_shmem_size, workmem_shmem_init, NULL, workmem_seal)
 SUBSYSTEM(SUBSYSTEM_CONNAUTH, connauth_shmem_size, connauth_shmem_init, NULL, NULL)
 SUBSYSTEM(SUBSYSTEM_SESSIONAUTH, sessionauth_shmem_size, sessionauth_shmem_init, NULL, sessionauth_seal)
 SUBSYSTEM(SUBSYSTEM_HANDSHAKES, handshake_shmem_size, handshake_shmem_init, handshake_reap, NULL)

@@ -1,0 +1,287 @@
+/*
+ * tables_accounts.c
+ *    The table accounts: the postmaster's ledger (storage/ipc/workmem.h).
+ *
+ * The postmaster publishes one entry for each connection and goes on writing,
+ * so a scan copies all entries first and then adds them up.
+ */
+#include "server.h"
+
+/* lib and utils */
+#include "utils/budget.h"
+
+/* this layer and below */
+#include "rowaccess.h"
+#include "storage/ipc/workmem.h"
+#include "tables.h"
+
+/* what the accounts divide among themselves */
+typedef enum Resource
+{
+	RESOURCE_SLOTS, /* of the client listeners */
+	RESOURCE_BYTES,
+	RESOURCE_COUNT
+} Resource;
+
+/* one row */
+typedef struct AccountSum
+{
+	WorkMemAccount account;
+	uint32_t first_slot; /* the lowest process slot of its connections */
+	uint32_t nconsoles;
+	uint32_t nlogins;
+	int64_t memory_bytes; /* includes what login slots pay for */
+	int64_t wanted_bytes;
+	int64_t charged[RESOURCE_COUNT];
+} AccountSum;
+
+typedef struct AccountsScan
+{
+	uint32_t position; /* rows with a lower first_slot have been returned */
+	uint32_t next;	   /* index in sums */
+	uint32_t nsums;
+	AccountSum *sums;				  /* by first_slot; NULL: not read yet */
+	int64_t *charged[RESOURCE_COUNT]; /* of all sums, in ascending order */
+} AccountsScan;
+
+static RowStep accounts_next(RowScan *scan, RowValue *row);
+static bool may_see_account(const RowView *view, const WorkMemAccount *account);
+static void read_ledger(AccountsScan *s, MemContext *mcx);
+static AccountSum read_entry(uint32_t slot);
+static void add_sum(AccountSum *sum, const AccountSum *more);
+static int64_t fair_share(const AccountsScan *s, const AccountSum *sum,
+						  Resource resource, int64_t capacity);
+static int compare_accounts(const void *a, const void *b);
+static int compare_first_slots(const void *a, const void *b);
+static int compare_amounts(const void *a, const void *b);
+
+static const char *const kind_names[] = {
+	[ACCOUNT_NONE] = "unauthenticated",
+	[ACCOUNT_USER] = "user",
+	[ACCOUNT_ADDRESS] = "address",
+};
+
+static const RowColumn accounts_columns[] = {
+	ROW_COLUMN_MEMBER,
+	ROW_COLUMN("name", PG_TEXT, "The user, or else the client's address."),
+	ROW_COLUMN(
+		"kind", PG_TEXT,
+		"user; address: authentication is not enforced; or unauthenticated: connections without an account."),
+	ROW_COLUMN_OR_NULL(
+		"listener", PG_TEXT,
+		"Of unauthenticated connections: client, metrics, console or local_console."),
+	ROW_COLUMN("connections", PG_INT4,
+			   "Client connections that count toward max_connections."),
+	ROW_COLUMN("console_connections", PG_INT4,
+			   "Connections to the console and the web console."),
+	ROW_COLUMN("login_connections", PG_INT4, "Connections in login slots."),
+	ROW_COLUMN("memory_bytes", PG_INT8,
+			   "Memory that is granted to all of these connections."),
+	ROW_COLUMN("wanted_bytes", PG_INT8,
+			   "Additional memory that the connections are waiting for."),
+	ROW_COLUMN_OR_NULL(
+		"share_connections", PG_INT4,
+		"Client connections that the account could have now, if larger accounts gave way; NULL: no account."),
+	ROW_COLUMN_OR_NULL(
+		"share_bytes", PG_INT8,
+		"Memory that the account could have now, if larger accounts gave way; NULL: no account."),
+};
+
+const RowSource table_accounts = {
+	.schema = "public",
+	.name = "accounts",
+	.oid = 20100,
+	.comment =
+		"Connections, memory and fair share of each user or address, on all members.",
+	ROW_COLUMNS(accounts_columns),
+	.is_cluster_wide = true,
+	.usual_rows = 100,
+	.state_bytes = sizeof(AccountsScan),
+	.next = accounts_next,
+};
+
+/*
+ * The next row of accounts.  The position is a process slot and not an index,
+ * so that an account that ends between two pages does not shift the others.
+ */
+static RowStep
+accounts_next(RowScan *scan, RowValue *row)
+{
+	const WorkMemTotals *totals = workmem_totals();
+	AccountsScan *s = scan->state;
+	const AccountSum *sum;
+
+	if (s->sums == NULL)
+		read_ledger(s, rowsource_scan_memory(scan));
+	if (s->next == s->nsums)
+		return ROW_END;
+	sum = &s->sums[s->next++];
+	if (sum->first_slot < s->position ||
+		!may_see_account(scan->view, &sum->account))
+		return ROW_HIDDEN;
+	scan->rowid = s->position = sum->first_slot + 1;
+	row[0] = row_bytes(bytes_from_cstr(sum->account.name));
+	row[1] = row_literal(kind_names[sum->account.kind]);
+	row[3] = row_number(sum->charged[RESOURCE_SLOTS]);
+	row[4] = row_number(sum->nconsoles);
+	row[5] = row_number(sum->nlogins);
+	row[6] = row_number(sum->memory_bytes);
+	row[7] = row_number(sum->wanted_bytes);
+	if (sum->account.kind == ACCOUNT_NONE)
+	{
+		row[2] = row_literal(workmem_pool_name(sum->account.pool));
+		return ROW_FOUND;
+	}
+	row[8] = row_number(
+		fair_share(s, sum, RESOURCE_SLOTS, totals->max_slots[POOL_CLIENT]));
+	row[9] =
+		row_number(fair_share(s, sum, RESOURCE_BYTES, totals->shared_bytes));
+	return ROW_FOUND;
+}
+
+/* As in sessions.  A user whose name is an address does not own its rows. */
+static bool
+may_see_account(const RowView *view, const WorkMemAccount *account)
+{
+	return row_access_server(view) ||
+		   (account->kind == ACCOUNT_USER ?
+				row_access_slot_user(view, account->name) :
+				row_access_auditor(view));
+}
+
+/* Fill in the scan's arrays, which are allocated in mcx. */
+static void
+read_ledger(AccountsScan *s, MemContext *mcx)
+{
+	const uint32_t nslots = control_slots_used();
+	uint32_t n = 0;
+
+	s->sums = mcx_alloc(mcx, nslots * sizeof(*s->sums));
+	for (uint32_t i = control_sizes()->auxiliary_slots; i < nslots; i++)
+		if (control_slot_is_owned((int) i))
+			s->sums[n++] = read_entry(i);
+	qsort(s->sums, n, sizeof(*s->sums), compare_accounts);
+	for (uint32_t i = 0; i < n; i++)
+	{
+		if (i > 0 && compare_accounts(&s->sums[s->nsums - 1], &s->sums[i]) == 0)
+			add_sum(&s->sums[s->nsums - 1], &s->sums[i]);
+		else
+			s->sums[s->nsums++] = s->sums[i];
+	}
+	qsort(s->sums, s->nsums, sizeof(*s->sums), compare_first_slots);
+	for (Resource resource = 0; resource < RESOURCE_COUNT; resource++)
+	{
+		int64_t *amounts = mcx_alloc(mcx, nslots * sizeof(*amounts));
+
+		for (uint32_t i = 0; i < s->nsums; i++)
+			amounts[i] = s->sums[i].charged[resource];
+		qsort(amounts, s->nsums, sizeof(*amounts), compare_amounts);
+		s->charged[resource] = amounts;
+	}
+}
+
+/* The row that the connection in this process slot would have by itself. */
+static AccountSum
+read_entry(uint32_t slot)
+{
+	const WorkMemEntry *entry = workmem_entry((int) slot);
+	const bool has_slot = entry->grant.has_slot;
+	const bool is_in_login = entry->grant.is_in_login;
+	AccountSum sum = {
+		.account = entry->account,
+		.first_slot = slot,
+		.nlogins = is_in_login,
+		.memory_bytes =
+			(int64_t) BUDGET_CONNECTION_BYTES + entry->grant.work_bytes,
+		.wanted_bytes = entry->grant.wanted_bytes,
+	};
+
+	/* only the postmaster writes an entry, but the name may be torn */
+	Assert(sum.account.kind < lengthof(kind_names));
+	sum.account.name[sizeof(sum.account.name) - 1] = '\0';
+	if (!has_slot)
+		return sum;
+	sum.nconsoles = sum.account.pool != POOL_CLIENT;
+	sum.charged[RESOURCE_SLOTS] = sum.account.pool == POOL_CLIENT;
+	sum.charged[RESOURCE_BYTES] =
+		sum.memory_bytes - is_in_login * (int64_t) BUDGET_CONNECTION_BYTES;
+	return sum;
+}
+
+/* Add further connections of the same account. */
+static void
+add_sum(AccountSum *sum, const AccountSum *more)
+{
+	if (more->first_slot < sum->first_slot)
+		sum->first_slot = more->first_slot;
+	sum->nconsoles += more->nconsoles;
+	sum->nlogins += more->nlogins;
+	sum->memory_bytes += more->memory_bytes;
+	sum->wanted_bytes += more->wanted_bytes;
+	for (Resource resource = 0; resource < RESOURCE_COUNT; resource++)
+		sum->charged[resource] += more->charged[resource];
+}
+
+/*
+ * The most that this account could hold if all larger ones were cut down to its
+ * size.  The other accounts keep what they hold as long as that is less than an
+ * even part of the remainder.
+ */
+static int64_t
+fair_share(const AccountsScan *s, const AccountSum *sum, Resource resource,
+		   int64_t capacity)
+{
+	const int64_t *amounts = s->charged[resource];
+	int64_t left = capacity > 0 ? capacity : 0;
+	int64_t nparts = s->nsums;
+
+	for (uint32_t i = 0; i + 1 < s->nsums; i++, nparts--)
+	{
+		/* skip the account's own amount */
+		const int64_t other =
+			amounts[amounts[i] < sum->charged[resource] ? i : i + 1];
+
+		if (other * nparts > left)
+			break;
+		left -= other;
+	}
+	Assert(nparts > 0 && left >= 0);
+	return left / nparts;
+}
+
+/*
+ * Connections that compare equal share a row.  A user's name is compared too,
+ * so that a torn entry cannot show a whole account under another user's name.
+ */
+static int
+compare_accounts(const void *a, const void *b)
+{
+	const WorkMemAccount *x = &((const AccountSum *) a)->account;
+	const WorkMemAccount *y = &((const AccountSum *) b)->account;
+
+	if (x->kind != y->kind)
+		return x->kind < y->kind ? -1 : 1;
+	if (x->key != y->key)
+		return x->key < y->key ? -1 : 1;
+	if (x->kind == ACCOUNT_NONE && x->pool != y->pool)
+		return x->pool < y->pool ? -1 : 1;
+	return x->kind == ACCOUNT_ADDRESS ? 0 : strcmp(x->name, y->name);
+}
+
+/* For qsort(). */
+static int
+compare_first_slots(const void *a, const void *b)
+{
+	return (int) ((const AccountSum *) a)->first_slot -
+		   (int) ((const AccountSum *) b)->first_slot;
+}
+
+/* For qsort(). */
+static int
+compare_amounts(const void *a, const void *b)
+{
+	const int64_t x = *(const int64_t *) a;
+	const int64_t y = *(const int64_t *) b;
+
+	return (x > y) - (x < y);
+}
