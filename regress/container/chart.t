@@ -86,6 +86,13 @@ def test_install():
     TAP.equal(get('pdb/claviger')['status']['desiredHealthy'], 2, 'the disruption budget keeps a quorum')
 
 
+def test_traffic_policy():
+    service = run('helm template outside contrib/helm/claviger --show-only templates/network.yaml '
+                  '--set image.repository=unused,service.type=NodePort,service.externalTrafficPolicy=Local '
+                  "| kubectl create --dry-run=server -f - -o jsonpath='{.spec.externalTrafficPolicy}'")
+    TAP.equal(service.strip(), 'Local', 'service.externalTrafficPolicy reaches the client service and no other')
+
+
 def test_wrong_setting():
     before = get('configmap/claviger-config')['data']
     TAP.ok(SHELL.attempt(UPGRADE + '--set settings.max_conections=5').returncode != 0, 'an upgrade with a misspelt setting fails')
@@ -225,6 +232,7 @@ run('mkdir contrib; cp -r %s/contrib/helm contrib' % claviger.TOP)
 NODE.tag_image(re.search(r'claviger (\S+)', run('claviger --version'))[1])
 NODE.add_volumes(3)
 for test in (test_install, test_wrong_setting, test_rolling_upgrade, test_logins, test_breaking_permissions, test_new_certificate,
-             test_encryption, test_lost_volume, test_scaling, test_backup_and_restore, test_reinstall, test_failed_install, test_store):
+             test_encryption, test_lost_volume, test_scaling, test_backup_and_restore, test_reinstall, test_failed_install, test_store,
+             test_traffic_policy):
     test()
 TAP.done()

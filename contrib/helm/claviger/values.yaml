@@ -86,6 +86,8 @@ networkPolicy:
 
 service:
   type: ClusterIP
+  # With the type LoadBalancer or NodePort, Local preserves the addresses of clients.
+  externalTrafficPolicy: ""
   annotations: {}
 
 clusterDomain: cluster.local
