@@ -44,8 +44,6 @@
 
 #define DEFAULT_MAX_TOKENS 65536
 #define DEFAULT_MAX_USER_TOKENS 10000
-/* the share of all tokens, however small the quota is */
-#define LEAST_SHARE_BYTES (256 * 1024)
 /* a token's places in the trees, and its owner's */
 #define TOKEN_INDEX_BYTES 256
 
@@ -79,8 +77,9 @@ static Use *find_use(uint64_t index);
 uint32_t
 token_ttl_max_tokens(const StoreVersion *v)
 {
-	const size_t share = size_max(
-		raftstatus_capacity_bytes() / CAPACITY_TOKENS_PART, LEAST_SHARE_BYTES);
+	const size_t share =
+		size_max(raftstatus_capacity_bytes() / CAPACITY_TOKENS_PART,
+				 CAPACITY_LEAST_SHARE_BYTES);
 	const size_t each =
 		TOKEN_INDEX_BYTES +
 		v->logins.bytes / size_max(v->logins.by_index.nitems, 1);

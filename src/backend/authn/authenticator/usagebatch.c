@@ -39,8 +39,6 @@
 /* room for the head of the entry, and for the lengths in a report */
 #define FRAME_BYTES 32
 #define RETRY_MS 1000
-/* the share of the record, however small the quota is */
-#define LEAST_SHARE_BYTES (256 * 1024)
 
 typedef struct WaitingUsage
 {
@@ -152,8 +150,9 @@ static uint64_t
 record_limit_bytes(void)
 {
 	const StoreVersion *v = store_pin();
-	const size_t share = size_max(
-		raftstatus_capacity_bytes() / CAPACITY_USAGE_PART, LEAST_SHARE_BYTES);
+	const size_t share =
+		size_max(raftstatus_capacity_bytes() / CAPACITY_USAGE_PART,
+				 CAPACITY_LEAST_SHARE_BYTES);
 	const uint64_t limit =
 		v->format < USAGE_TRIM_FORMAT ?
 			0 :

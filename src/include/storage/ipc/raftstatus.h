@@ -257,6 +257,8 @@ extern uint64_t raftstatus_capacity_bytes(void);
 #define CAPACITY_ROOT_PART 20
 /* by default, one user may take this part of the leases and of the tokens */
 #define CAPACITY_USER_PART 4
+/* for the tokens, and for the usage record, however small the capacity is */
+#define CAPACITY_LEAST_SHARE_BYTES (256 * 1024)
 
 /*
  * Why should clients use the other members?  NULL if this one is to serve them.
