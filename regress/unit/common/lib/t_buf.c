@@ -175,6 +175,23 @@ test_order_of_keys(void **state UNUSED)
 	assert_true(bytes_compare(BYTES_EMPTY, BYTES_EMPTY) == 0);
 }
 
+/* The text may end before, at or beyond the end of the buffer. */
+static void
+test_printf_at_every_fill(void **state)
+{
+	for (size_t len = 0; len < 1100; len++)
+	{
+		Buf buf = {0};
+
+		for (size_t i = 0; i < len; i++)
+			buf_put_u8(&buf, 'x');
+		buf_printf(&buf, "%s-%d", "end", 7);
+		assert_int_equal(buf.len, len + 5);
+		assert_string_equal((char *) buf.data + len, "end-7");
+		buf_free(&buf);
+	}
+}
+
 int
 main(void)
 {
@@ -184,6 +201,7 @@ main(void)
 		cmocka_unit_test(test_varint_too_long_is_refused),
 		cmocka_unit_test(test_bytes_longer_than_input_are_refused),
 		cmocka_unit_test(test_growth_keeps_content),
+		cmocka_unit_test(test_printf_at_every_fill),
 		cmocka_unit_test(test_default_fields_are_left_out),
 		cmocka_unit_test(test_order_of_keys),
 	};
