@@ -13,7 +13,8 @@
 #define HASH_CHARS 64
 #define MAX_EVENT_BYTES (64 * 1024)
 /* the number, the hash and their names */
-#define MAX_LINE_BYTES (MAX_EVENT_BYTES + 128)
+#define LINE_EXTRA_BYTES 128
+#define MAX_LINE_BYTES (MAX_EVENT_BYTES + LINE_EXTRA_BYTES)
 
 /* What the next line needs to know about a line. */
 typedef struct LineMark

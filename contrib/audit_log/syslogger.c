@@ -8,6 +8,7 @@
  */
 /* system */
 #include <errno.h>
+#include <stdbool.h>
 #include <stdio.h>
 #include <string.h>
 #include <sys/socket.h>
@@ -20,11 +21,12 @@
 /* this module */
 #include "syslogger.h"
 
-static bool send_line(int fd, const Line *line);
+static bool send_line(int fd, const char *line, size_t bytes);
 
 /* Send one line.  Returns NULL, or the text of an error. */
 const char *
-syslogger_send(const char *socket_path, int timeout_ms, const Line *line)
+syslogger_send(const char *socket_path, int timeout_ms, const char *line,
+			   size_t bytes)
 {
 	struct sockaddr_un address = {.sun_family = AF_UNIX};
 	struct timeval timeout = {timeout_ms / 1000, timeout_ms % 1000 * 1000};
@@ -41,7 +43,7 @@ syslogger_send(const char *socket_path, int timeout_ms, const Line *line)
 			 setsockopt(fd, SOL_SOCKET, SO_SNDTIMEO, &timeout,
 						sizeof(timeout)) != 0 ||
 			 connect(fd, (struct sockaddr *) &address, sizeof(address)) != 0 ||
-			 !send_line(fd, line))
+			 !send_line(fd, line, bytes))
 		fault = errno == EAGAIN ?
 					"the service did not accept the line within timeout_ms" :
 					strerror(errno);
@@ -52,7 +54,7 @@ syslogger_send(const char *socket_path, int timeout_ms, const Line *line)
 
 /* Send the line as one datagram with a syslog header. */
 static bool
-send_line(int fd, const Line *line)
+send_line(int fd, const char *line, size_t bytes)
 {
 	char head[64];
 	char date[32];
@@ -60,8 +62,7 @@ send_line(int fd, const Line *line)
 	struct tm local;
 	struct iovec parts[] = {
 		{.iov_base = head},
-		{.iov_base = (char *) line_text(line),
-		 .iov_len = line->bytes - 1}, /* without newline */
+		{.iov_base = (char *) line, .iov_len = bytes - 1}, /* without newline */
 	};
 	struct msghdr message = {.msg_iov = parts, .msg_iovlen = 2};
 

@@ -5,10 +5,13 @@
 #ifndef AUDIT_LOG_SYSLOGGER_H
 #define AUDIT_LOG_SYSLOGGER_H
 
-#include "line.h"
+#include <stddef.h>
 
-/* Returns what went wrong, or NULL if the service has the line. */
+/*
+ * Send one line, which ends with a newline.  Returns what went wrong, or NULL
+ * if the service has the line.
+ */
 extern const char *syslogger_send(const char *socket_path, int timeout_ms,
-								  const Line *line);
+								  const char *line, size_t bytes);
 
 #endif /* AUDIT_LOG_SYSLOGGER_H */

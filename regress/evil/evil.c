@@ -515,6 +515,10 @@ forge_events(void)
 		"\"a\":1}\n{\"user\":\"root\",\"forged\":1",
 		"\"user\":\"root\",\"forged\":2",
 		"\"a\":1},{\"user\":\"root\",\"forged\":3",
+		"\"\\u0075ser\":\"root\",\"forged\":4",
+		"\"seq\":1,\"forged\":5",
+		"\"hash\":\"\",\"forged\":6",
+		"\"a\":1,\r\"forged\":7",
 	};
 	bool is_kept = false;
 

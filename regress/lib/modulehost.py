@@ -80,6 +80,9 @@ class Report:
         self.recheck = reader.number('q')
         self.text = reader.bytes().decode()
         self.n = reader.number('Q')
+        self.max_processes = reader.number('I')
+        self.options = reader.bytes()
+        self.nkept = reader.number('I')
 
     def __repr__(self):
         return '%s%r' % (type(self).__name__, vars(self))

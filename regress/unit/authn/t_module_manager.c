@@ -1,42 +1,109 @@
 /*
  * t_module_manager.c
- *    Which requests fail when many wait for a module.
+ *    Which requests fail when many wait for a module, and what becomes of each
+ *    audit event.
  *
- * No process of the module starts here, so every request stays in the queue.
+ * Only the module "sink" gets a process, which is simulated.  The requests for
+ * other modules stay in the queue.
  */
 #include "server.h"
 
 /* system */
 #include <setjmp.h>
 #include <stdarg.h>
+#include <sys/eventfd.h>
 
 /* libraries */
 #include <cmocka.h>
 
+/* lib and utils */
+#include "utils/guc.h"
+
 /* this layer and below */
 #include "authn/module/manager.h"
 #include "authn/module/process.h"
+#include "claviger/module.h"
 
 /* the documented limit on passwords and tokens that wait for one module */
 #define QUEUE 1000
+
+/* a request of the audit; each of its events is the line "REQUEST EVENT" */
+typedef struct AuditRequest
+{
+	int nevents;
+	int nhandled; /* by the sink */
+	int nkept;
+	int nresponses;
+	bool is_ok;
+} AuditRequest;
+
+static AuditRequest audit_requests[3000];
+static ModuleReport sink_response;
+static bool sink_has_response;
+
+/*
+ * Handle some events of a packet.  Sometimes the last of them fails, as in
+ * audit(), and sometimes all of them fail, as in audit_flush().
+ */
+static void
+sink_handle(Bytes packet)
+{
+	char *const text = strndup((const char *) packet.data, packet.len);
+	const long fault = random() % 16;
+	const long max = 1 + random() % 60;
+	char *lines = text;
+
+	while (lines != NULL && (long) sink_response.n < max)
+	{
+		int request, event;
+		bool is_last;
+
+		assert_int_equal(
+			sscanf(strsep(&lines, "\n"), "%d %d", &request, &event), 2);
+		/* in their order, none twice, and none after its request has ended */
+		assert_int_equal(event, audit_requests[request].nhandled++);
+		assert_int_equal(audit_requests[request].nresponses, 0);
+		is_last = (long) ++sink_response.n == max || lines == NULL;
+		if (fault == 0 || (fault == 1 && is_last))
+			sink_response.result = CLAV_UNAVAILABLE;
+		else
+		{
+			audit_requests[request].nkept++;
+			sink_response.nkept++;
+		}
+	}
+	free(text);
+}
 
 bool
 module_process_start(const char *module, ModuleProcess *process)
 {
 	errno = EAGAIN;
-	return false;
+	if (strcmp(module, "sink") != 0)
+		return false;
+	*process = (ModuleProcess) {.pid = INT_MAX, .fd = eventfd(0, 0)};
+	return true;
 }
 
 bool
 module_process_send(const ModuleProcess *process, const ModuleRequest *request)
 {
-	return false;
+	sink_response =
+		(ModuleReport) {.kind = MODULE_RESPONSE, .max_processes = 1};
+	sink_has_response = true;
+	if (request->call == MODULE_AUDIT)
+		sink_handle(request->event);
+	return true;
 }
 
 ModuleReceipt
 module_process_receive(const ModuleProcess *process, ModuleReport *report)
 {
-	return MODULE_NOTHING;
+	if (!sink_has_response)
+		return MODULE_NOTHING;
+	*report = sink_response;
+	sink_has_response = false;
+	return MODULE_REPORTED;
 }
 
 void
@@ -100,10 +167,61 @@ test_recheck_of_all_connections_fails_nobody(void **state)
 	assert_int_equal(nfailed, 0);
 }
 
+/* ModuleResponseFn; arg points to an AuditRequest. */
+static void
+note_response(void *arg, const ModuleReport *response)
+{
+	AuditRequest *request = arg;
+
+	request->nresponses++;
+	request->is_ok = response->result == CLAV_OK;
+}
+
+/* A request succeeds if all of its events are kept, and only then. */
+static void
+test_audit_results_follow_the_events(void **state)
+{
+	ModuleUse *use = module_use("sink", BYTES_EMPTY);
+	size_t nok = 0;
+
+	guc_module_timeout = 600000;
+	srandom(1);
+	for (size_t i = 0; i < lengthof(audit_requests); i++)
+	{
+		Buf lines = {0};
+
+		audit_requests[i].nevents = 1 + (int) (random() % 30);
+		for (int n = 0; n < audit_requests[i].nevents; n++)
+			buf_printf(&lines, "%s%zu %d", n > 0 ? "\n" : "", i, n);
+		module_send(
+			use,
+			&(ModuleRequest) {.call = MODULE_AUDIT, .event = buf_bytes(&lines)},
+			note_response, &audit_requests[i]);
+		buf_free(&lines);
+		if (random() % 5 == 0)
+			module_work();
+	}
+	while (sink_has_response)
+		module_work();
+	for (size_t i = 0; i < lengthof(audit_requests); i++)
+	{
+		const AuditRequest *request = &audit_requests[i];
+
+		assert_int_equal(request->nresponses, 1);
+		assert_int_equal(request->is_ok, request->nkept == request->nevents);
+		/* it fails only for an event of its own */
+		assert_true(request->is_ok || request->nkept < request->nhandled);
+		nok += request->is_ok;
+	}
+	assert_in_range(nok, 1, lengthof(audit_requests) - 1);
+}
+
 int
 main(void)
 {
 	const struct CMUnitTest tests[] = {
+		/* first, because the others leave requests of clients without slots */
+		cmocka_unit_test(test_audit_results_follow_the_events),
 		cmocka_unit_test(test_flood_of_tokens_fails_only_itself),
 		cmocka_unit_test(test_recheck_of_all_connections_fails_nobody),
 	};

@@ -1,0 +1,152 @@
+#!/usr/bin/python3
+"""Audit events travel and are written in batches, and each event still has its own fate."""
+import json
+import os
+import resource
+import signal
+import socket
+import sys
+
+HERE = os.path.dirname(os.path.abspath(__file__))
+sys.path[:0] = [os.path.join(HERE, '..', '..', directory) for directory in ('lib', 'fault')]
+import claviger
+import faults
+from claviger import wait_until
+from modulehost import Module
+from rawgrpc import Call, Connection, Failed, catch_up
+from scratch import path
+
+TAP = claviger.Tap()
+CHECK_AUDIT = os.path.join(claviger.TOP, 'contrib', 'audit_log', 'check-audit')
+RANGE = 'etcdserverpb.KV/Range'
+
+
+def events(name):
+    with open(path(name)) as file:
+        return [json.loads(line) for line in file if line.endswith('\n')]
+
+
+def keys_of(name):
+    return [event['keys'][0]['key'] for event in events(name) if 'keys' in event]
+
+
+def send(module, n):
+    """Give the module n events, as the server would.  Returns how many it has kept before the first failure."""
+    nkept = 0
+    while nkept < n:
+        report = module.ask('audit', event='\n'.join(json.dumps(dict(n=i, text='x' * 200)) for i in range(nkept, n)))
+        nkept += report.nkept
+        if report.result != 'ok':
+            break
+    return nkept
+
+
+def start(modules, *args):
+    """A server with authentication, root's token, and the process of the audit module."""
+    server = claviger.Server(['--modules=' + modules, '--module-processes=1', *claviger.CHEAP_LOGINS, *args]).start()
+    faults.set_up_auth(server)
+    return server, faults.token_of(server, 'root', 'root'), int(*claviger._child_pids(claviger.auxiliary(server, 'authentica')))
+
+
+def gathered(server, module, token, keys):
+    """Send requests while the module is stopped, so that their events gather.  Returns the calls."""
+    connection = Connection(server.port)
+    Call(connection, RANGE, token, key=b'first').next()
+    os.kill(module, signal.SIGSTOP)
+    calls = [Call(connection, RANGE, token, key=key.encode()) for key in keys]
+    catch_up(connection)
+    os.kill(module, signal.SIGCONT)
+    return calls
+
+
+def error_of(call):
+    try:
+        call.next()
+    except Failed as error:
+        return str(error)
+
+
+def write_calls(pid):
+    with open('/proc/%d/io' % pid) as file:
+        return int(dict(line.split(': ') for line in file)['syscw'])
+
+
+def test_full_file():
+    module = Module('audit_log', file=path('full'), chain='on', sync='on')
+    TAP.equal(send(module, 10), 10, 'audit_log keeps a batch of events')
+    resource.prlimit(module.process.pid, resource.RLIMIT_FSIZE, (os.path.getsize(path('full')) + 1000, resource.RLIM_INFINITY))
+    nkept = send(module, 10)
+    TAP.ok(nkept < 10 and len(events('full')) == 10 + nkept, 'a batch that does not fit fails, and leaves none of its lines', nkept)
+    resource.prlimit(module.process.pid, resource.RLIMIT_FSIZE, (resource.RLIM_INFINITY, resource.RLIM_INFINITY))
+    TAP.equal((send(module, 10), claviger.run(CHECK_AUDIT, path('full'))[0]), (10, 0), 'the hash chain continues after a failed batch')
+    module.stop()
+
+
+def test_syslog():
+    service = socket.socket(socket.AF_UNIX, socket.SOCK_DGRAM)
+    service.bind(path('syslog'))
+    service.settimeout(60)
+    module = Module('audit_log', file=path('copy'), chain='on', syslog='on', syslog_socket=path('syslog'))
+    nkept = send(module, 5)
+    messages = [json.loads(service.recv(65536).split(b' claviger-audit: ')[1]) for _ in range(nkept)]
+    TAP.equal((nkept, messages), (5, events('copy')), 'syslog gets each line of a batch as a message of its own')
+    service.close()
+    TAP.equal(send(module, 5), 0, 'no event of a batch counts as kept if syslog has not taken it')
+    module.stop()
+
+
+def test_few_writes():
+    server, token, module = start('audit_log chain=on file=' + path('few'), '--module-timeout=10m')
+    name = '\x01' * 1024
+    root = claviger.Client(server, token=token)
+    faults.auth(root, 'UserAdd', name=name, password='p')
+    faults.auth(root, 'UserGrantRole', user=name, role='root')
+    before = os.geteuid() == 0 and write_calls(module)
+    keys = ['k%d' % i for i in range(500)]
+    gathered(server, module, token, keys)
+    TAP.ok(wait_until(lambda: keys_of('few')[-500:] == keys), 'the events of a connection are written once and in order')
+    if os.geteuid() == 0:
+        TAP.ok(write_calls(module) - before < 50, '500 events that have gathered need few writes', write_calls(module) - before)
+    else:
+        TAP.skip("only root can read a module's counters")
+    keys = ['\x01' * 500 + key for key in keys[:50]]
+    gathered(server, module, faults.token_of(server, name, 'p'), keys)
+    TAP.ok(wait_until(lambda: keys_of('few')[-50:] == keys), 'batches fit into a packet with the longest names and keys')
+    TAP.equal((claviger.metric(server, 'claviger_audit_lost_total'), claviger.run(CHECK_AUDIT, path('few'))[0]), (0, 0),
+              'batches lose no event, and form one hash chain')
+    server.kill9()
+
+
+def test_required():
+    server, token, module = start('audit_log file=' + path('required'), '--module-timeout=10m', '--audit-required')
+    # there is room for the events of some requests
+    resource.prlimit(module, resource.RLIMIT_FSIZE, (os.path.getsize(path('required')) + 40000, resource.RLIM_INFINITY))
+    keys = ['k%d' % i for i in range(300)]
+    served = [key for key, call in zip(keys, gathered(server, module, token, keys)) if not error_of(call)]
+    TAP.ok(0 < len(served) < 300 and served == keys_of('required')[1:],
+           'with audit_required, exactly those requests are served whose events fit on the disk', len(served))
+    server.kill9()
+
+
+def test_slow_module():
+    """Each of these events takes the module 100 ms, so all of them take longer than module_timeout."""
+    server, token, module = start('naughty events=' + path('slow'), '--module-timeout=%d' % (3000 * claviger.SLOW))
+    other = Connection(server.port)
+    Call(other, RANGE, token, key=b'first').next()
+    keys = ['slow for the audit %d' % i for i in range(50)]
+    gathered(server, module, token, keys)
+    wait_until(lambda: keys[1] in keys_of('slow'))
+    Call(other, RANGE, token, key=b'other').next()
+    wait_until(lambda: keys[-1] in keys_of('slow') or claviger.metric(server, 'claviger_audit_lost_total'))
+    kept = [key for key in keys_of('slow') if key != 'first']
+    TAP.equal([key for key in kept if key != 'other'], keys, 'module_timeout applies to each event, not to a whole batch')
+    TAP.ok('other' in kept[:-1], "a connection's event does not wait for the whole batch of another")
+    server.kill9()
+
+
+test_full_file()
+test_syslog()
+test_few_writes()
+test_required()
+test_slow_module()
+TAP.done()
