@@ -1,5 +1,5 @@
 #!/usr/bin/python3
-"""Audit events travel and are written in batches, and each event still has its own fate."""
+"""Audit events travel and are written in batches, and each event still has its own fate.  Keepalives are not writes."""
 import json
 import os
 import resource
@@ -144,9 +144,22 @@ def test_slow_module():
     server.kill9()
 
 
+def test_keepalive():
+    for only, expected in ('reads', ['reads'] * 20), ('writes', []):
+        server, token, _ = start('audit_log only=%s file=%s' % (only, path(only)), '--audit-required')
+        connection = Connection(server.port)
+        Call(connection, 'etcdserverpb.Lease/LeaseGrant', token, ID=1, TTL=600).next()
+        for _ in range(20):
+            Call(connection, 'etcdserverpb.Lease/LeaseKeepAlive', token, ID=1).next()
+        TAP.equal([event['class'] for event in events(only) if event['rpc'] == 'Lease/LeaseKeepAlive'], expected,
+                  'with only=%s, the audit log has %d events for 20 keepalives' % (only, len(expected)))
+        server.kill9()
+
+
 test_full_file()
 test_syslog()
 test_few_writes()
 test_required()
 test_slow_module()
+test_keepalive()
 TAP.done()
