@@ -97,6 +97,21 @@ def test_proxy(cluster, ann):
     watch.close()
 
 
+def test_first_event(cluster, ann):
+    member = cluster[0]
+    new_epoch(member)
+    member.get('/dir/k')
+    before = requests(member)
+    watch = watching.Stream(claviger.Client(member, token=ann))
+    for key in b'/dir/a', b'/dir/b', b'/other/forbidden':
+        watch.create(key=key)
+    TAP.ok(claviger.wait_until(lambda: requests(member) > before), 'creating a watch fetches its decryption key')
+    member.put('/dir/a', 'first')
+    TAP.equal((told(watch), requests(member) - before), ('first', 1),
+              'neither the first event nor further watches in the directory need another key request')
+    watch.close()
+
+
 def test_changing_epochs():
     """The authenticator must not answer from a version that is older than the request."""
     cluster = Cluster(1, args=['--unsafe-no-fsync']).start()
@@ -163,7 +178,7 @@ def main():
     cluster.enable_auth()
     cluster[0].call('Auth/RoleAdd', name='r')
     ann = cluster[0].add_user('ann', 'r')
-    for test in test_forms, test_round_trips, test_proxy, test_death, test_stall:
+    for test in test_forms, test_round_trips, test_proxy, test_first_event, test_death, test_stall:
         test(cluster, ann)
     cluster.stop()
     test_changing_epochs()

@@ -26,6 +26,13 @@
 extern void valuekeys_begin(void);
 
 /*
+ * Backend, in a handler: fetch the key for the values of a name in an epoch,
+ * unless it is cached or no running request may read the name.  Waits for the
+ * authenticator as a read does.  A failure is left for the read to report.
+ */
+extern void valuekeys_prefetch(uint32_t epoch, Bytes name);
+
+/*
  * May the identity have the keys of all values, on the pinned version v?  That
  * is so if it may take a snapshot.
  */
