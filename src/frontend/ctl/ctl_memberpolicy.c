@@ -262,7 +262,12 @@ put_modules(const CtlOptions *options, Buf *settings)
 		settings,
 		"modules = \"auth_delay; audit_log file=\\\"%s\\\" chain=on only=logins,denied,auth,writes,snapshots\";\n",
 		file);
-	printf("the audit log is written to %s\n", file);
+	/* the packages configure logrotate for these files */
+	printf("the audit log is written to %s%s\n", file,
+		   fnmatch("/var/log/" UNIT_DIR "/audit", file,
+				   FNM_EXTMATCH | FNM_PATHNAME) == 0 ?
+			   "" :
+			   "; it grows until you rotate it");
 	ctl_program_path(options, "../lib/claviger/audit_log.so", module,
 					 sizeof(module));
 	if (!ctl_exists(module))
