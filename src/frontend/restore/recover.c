@@ -131,7 +131,8 @@ recover_check_options(const Recovery *recovery)
 	if (recovery->output != NULL && access(recovery->output, F_OK) == 0)
 		return "the --output file already exists";
 	/* no two recoveries give the same state: see void_tokens() in replay.c */
-	if (!recovery->is_for_prefix && bootstrap_names_other_members())
+	if (!recovery->is_for_prefix && recovery->output == NULL &&
+		bootstrap_names_other_members())
 		return "for a cluster, recover once with --output FILE, and restore each member from FILE";
 	return NULL;
 }
