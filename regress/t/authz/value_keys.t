@@ -112,6 +112,23 @@ def test_first_event(cluster, ann):
     watch.close()
 
 
+def test_late_prefetch(cluster, ann):
+    member = cluster[0]
+    client = claviger.Client(member, token=ann)
+    new_epoch(member, '/other')
+    call(client, 'KV/Put', key=b'/dir/late', value=b'late')
+    position = len(member.log_text())
+    pid = claviger.auxiliary(member, 'authentica')
+    os.kill(pid, signal.SIGSTOP)
+    watch = watching.Stream(client)
+    watch.create(key=b'/dir/late')
+    os.kill(pid, signal.SIGCONT)
+    TAP.ok('did not provide the key' not in member.log_text()[position:],
+           'creating a watch does not wait for a stopped authenticator as long as a read does')
+    TAP.equal(faults.get(client, b'/dir/late').kvs[0].value, b'late', 'a read gets its key after the request for a watch was abandoned')
+    watch.close()
+
+
 def test_changing_epochs():
     """The authenticator must not answer from a version that is older than the request."""
     cluster = Cluster(1, args=['--unsafe-no-fsync']).start()
@@ -178,7 +195,7 @@ def main():
     cluster.enable_auth()
     cluster[0].call('Auth/RoleAdd', name='r')
     ann = cluster[0].add_user('ann', 'r')
-    for test in test_forms, test_round_trips, test_proxy, test_first_event, test_death, test_stall:
+    for test in test_forms, test_round_trips, test_proxy, test_first_event, test_late_prefetch, test_death, test_stall:
         test(cluster, ann)
     cluster.stop()
     test_changing_epochs()

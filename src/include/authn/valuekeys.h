@@ -28,7 +28,7 @@ extern void valuekeys_begin(void);
 /*
  * Backend, in a handler: fetch the key for the values of a name in an epoch,
  * unless it is cached or no running request may read the name.  Waits for the
- * authenticator as a read does.  A failure is left for the read to report.
+ * authenticator for at most 100 ms, and reports no failure.
  */
 extern void valuekeys_prefetch(uint32_t epoch, Bytes name);
 
