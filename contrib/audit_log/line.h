@@ -13,8 +13,7 @@
 #define HASH_CHARS 64
 #define MAX_EVENT_BYTES (64 * 1024)
 /* the number, the hash and their names */
-#define LINE_EXTRA_BYTES 128
-#define MAX_LINE_BYTES (MAX_EVENT_BYTES + LINE_EXTRA_BYTES)
+#define MAX_LINE_BYTES (MAX_EVENT_BYTES + 128)
 
 /* What the next line needs to know about a line. */
 typedef struct LineMark

@@ -42,7 +42,7 @@ static bool wait_for_room(bool must_be_empty, int64_t deadline_ms);
 
 /* Only the first line of an outage waits for the reader. */
 const char *
-output_write(const char *lines, size_t bytes, int timeout_ms)
+output_write(const char *line, size_t bytes, int timeout_ms)
 {
 	const int64_t deadline_ms = clock_now_ms() + (is_stalled ? 0 : timeout_ms);
 	const char *fault = NULL;
@@ -57,7 +57,7 @@ output_write(const char *lines, size_t bytes, int timeout_ms)
 		fault = write_all("\n", 1, false, deadline_ms);
 	if (fault != NULL)
 		return fault;
-	return write_all(lines, bytes, S_ISFIFO(status.st_mode), deadline_ms);
+	return write_all(line, bytes, S_ISFIFO(status.st_mode), deadline_ms);
 }
 
 /* Write the text, normally in one call.  Returns NULL, or the text of an error.

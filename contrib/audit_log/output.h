@@ -7,11 +7,7 @@
 
 #include <stddef.h>
 
-/*
- * Write a single line, or several with at most PIPE_BUF bytes in all.  Returns
- * NULL, or the text of an error.
- */
-extern const char *output_write(const char *lines, size_t bytes,
-								int timeout_ms);
+/* Write one line.  Returns NULL, or the text of an error. */
+extern const char *output_write(const char *line, size_t bytes, int timeout_ms);
 
 #endif /* AUDIT_LOG_OUTPUT_H */

@@ -519,6 +519,7 @@ forge_events(void)
 		"\"seq\":1,\"forged\":5",
 		"\"hash\":\"\",\"forged\":6",
 		"\"a\":1,\r\"forged\":7",
+		"\"User\":\"root\",\"forged\":8",
 	};
 	bool is_kept = false;
 

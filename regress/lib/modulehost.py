@@ -82,7 +82,7 @@ class Report:
         self.n = reader.number('Q')
         self.max_processes = reader.number('I')
         self.options = reader.bytes()
-        self.nkept = reader.number('I')
+        self.kept = list(map(bool, reader.bytes()))
 
     def __repr__(self):
         return '%s%r' % (type(self).__name__, vars(self))

@@ -31,14 +31,11 @@ def keys_of(name):
 
 
 def send(module, n):
-    """Give the module n events, as the server would.  Returns how many it has kept before the first failure."""
-    nkept = 0
-    while nkept < n:
-        report = module.ask('audit', event='\n'.join(json.dumps(dict(n=i, text='x' * 200)) for i in range(nkept, n)))
-        nkept += report.nkept
-        if report.result != 'ok':
-            break
-    return nkept
+    """Give the module n events, as the server would.  Returns how many it has kept."""
+    kept = []
+    while len(kept) < n:
+        kept += module.ask('audit', event='\n'.join(json.dumps(dict(n=i, text='x' * 200)) for i in range(len(kept), n))).kept
+    return sum(kept)
 
 
 def start(modules, *args):
@@ -92,6 +89,25 @@ def test_syslog():
     TAP.equal((nkept, messages), (5, events('copy')), 'syslog gets each line of a batch as a message of its own')
     service.close()
     TAP.equal(send(module, 5), 0, 'no event of a batch counts as kept if syslog has not taken it')
+    module.stop()
+
+    server, token, module = start('audit_log syslog=on syslog_socket=%s file=%s' % (path('syslog'), path('outage')), '--module-timeout=10m')
+    keys = ['k%d' % i for i in range(200)]
+    gathered(server, module, token, keys)
+    TAP.ok(wait_until(lambda: keys_of('outage')[1:] == keys), 'the file gets every event while syslog is down')
+    server.kill9()
+
+
+def test_one_wait():
+    """Nobody reads, so each line waits for timeout_ms once the kernel's queue is full."""
+    service = socket.socket(socket.AF_UNIX, socket.SOCK_DGRAM)
+    service.bind(path('stalled'))
+    module = Module('audit_log', syslog='on', syslog_socket=path('stalled'), timeout_ms=100)
+    while send(module, 1):
+        pass
+    before = module.counts['failures_total']
+    TAP.equal((module.ask('audit', event='{"a":1}\n{"a":2}').kept, module.counts['failures_total'] - before), ([False], 1),
+              'the module responds after a single wait for syslog')
     module.stop()
 
 
@@ -151,6 +167,9 @@ def test_keepalive():
         Call(connection, 'etcdserverpb.Lease/LeaseGrant', token, ID=1, TTL=600).next()
         for _ in range(20):
             Call(connection, 'etcdserverpb.Lease/LeaseKeepAlive', token, ID=1).next()
+        # unlike a message of a stream, these responses wait for the events before them
+        Call(connection, RANGE, token, key=b'last').next()
+        Call(connection, 'etcdserverpb.KV/Put', token, key=b'last').next()
         TAP.equal([event['class'] for event in events(only) if event['rpc'] == 'Lease/LeaseKeepAlive'], expected,
                   'with only=%s, the audit log has %d events for 20 keepalives' % (only, len(expected)))
         server.kill9()
@@ -158,6 +177,7 @@ def test_keepalive():
 
 test_full_file()
 test_syslog()
+test_one_wait()
 test_few_writes()
 test_required()
 test_slow_module()

@@ -42,36 +42,32 @@ static ModuleReport sink_response;
 static bool sink_has_response;
 
 /*
- * Handle some events of a packet.  Sometimes the last of them fails, as in
- * audit(), and sometimes all of them fail, as in audit_flush().
+ * Handle some events of a packet.  Sometimes one of them fails, as in audit(),
+ * and sometimes all of them fail, as in audit_flush().
  */
 static void
 sink_handle(Bytes packet)
 {
+	static uint8_t kept[60];
 	char *const text = strndup((const char *) packet.data, packet.len);
-	const long fault = random() % 16;
-	const long max = 1 + random() % 60;
+	const bool fails_all = random() % 16 == 0;
+	const size_t max = 1 + (size_t) random() % lengthof(kept);
+	size_t n = 0;
 	char *lines = text;
 
-	while (lines != NULL && (long) sink_response.n < max)
+	for (; lines != NULL && n < max; n++)
 	{
 		int request, event;
-		bool is_last;
 
 		assert_int_equal(
 			sscanf(strsep(&lines, "\n"), "%d %d", &request, &event), 2);
 		/* in their order, none twice, and none after its request has ended */
 		assert_int_equal(event, audit_requests[request].nhandled++);
 		assert_int_equal(audit_requests[request].nresponses, 0);
-		is_last = (long) ++sink_response.n == max || lines == NULL;
-		if (fault == 0 || (fault == 1 && is_last))
-			sink_response.result = CLAV_UNAVAILABLE;
-		else
-		{
-			audit_requests[request].nkept++;
-			sink_response.nkept++;
-		}
+		kept[n] = !fails_all && random() % 100 != 0;
+		audit_requests[request].nkept += kept[n];
 	}
+	sink_response.kept = bytes_make(kept, n);
 	free(text);
 }
 
@@ -209,8 +205,8 @@ test_audit_results_follow_the_events(void **state)
 
 		assert_int_equal(request->nresponses, 1);
 		assert_int_equal(request->is_ok, request->nkept == request->nevents);
-		/* it fails only for an event of its own */
-		assert_true(request->is_ok || request->nkept < request->nhandled);
+		/* a failure does not hide the later events from the module */
+		assert_int_equal(request->nhandled, request->nevents);
 		nok += request->is_ok;
 	}
 	assert_in_range(nok, 1, lengthof(audit_requests) - 1);

@@ -6,8 +6,8 @@
  * with jansson each time cost more than the request itself.  Use jansson for
  * anything else.
  *
- * The scanner accepts only a subset of RFC 8259, which all readers of JSON
- * interpret in the same way:
+ * The scanner accepts only a subset of RFC 8259, without the parts on which
+ * readers of JSON disagree:
  *
  *  - The only whitespace is the space, so an object is a single line.
  *  - Names contain no escapes, and are unique within their object.
