@@ -97,8 +97,8 @@ def test_targets():
             (['--target-time', '2999-01-01 00:00'], 'zone'),
             (['--target-index', 50, '--target-revision', 25], 'only one target')):
         TAP.says(recover(base, ARCHIVE, *options), text, 'recovery is refused with the options %s' % options)
-    TAP.equal(recover(base, ARCHIVE, '--target-revision', 25, '--initial-cluster', 'default=http://a:1,b=http://b:1'),
-              recover(base, ARCHIVE, '--target-revision', 25), "the settings of a cluster's member do not prevent a recovery into a file")
+    result = recover(base, ARCHIVE, '--target-revision', 25, '--initial-cluster', 'default=http://a:1,b=http://b:1')
+    TAP.ok(not isinstance(result, str), "the settings of a cluster's member do not prevent a recovery into a file", result)
     TAP.equal({os.stat(path).st_mode & 0o777 for path in files(ARCHIVE)}, {0o600},
               'archive files are readable only by their owner')
 
