@@ -4,6 +4,7 @@ import glob
 import os
 import random
 import sys
+import time
 
 sys.path[:0] = [os.path.join(os.path.dirname(os.path.abspath(__file__)), '..', '..', name) for name in ('lib', 'fault')]
 import claviger
@@ -103,6 +104,19 @@ def test_gap():
     member.stop()
 
 
+def test_frequent_compactions():
+    member = start()
+    checkpoints = lambda: claviger.metric(member, 'claviger_checkpoints_total')
+    before, pauses = checkpoints(), 0
+    for _ in range(8):
+        began = time.monotonic()
+        remove(member, write(member, SIZES['chunked'], 2 * MIB))
+        # on a slow machine, the server may see a pause in the writes
+        pauses += int(time.monotonic() - began)
+    TAP.ok(checkpoints() - before <= 2 + pauses, 'frequent compactions do not cause a checkpoint each', checkpoints() - before)
+    member.stop()
+
+
 def test_quota():
     quota = 8 * MIB
     member = start('--quota-backend-bytes=%d' % quota)
@@ -122,4 +136,5 @@ def test_quota():
 
 test_gap()
 test_quota()
+test_frequent_compactions()
 TAP.done()
