@@ -145,12 +145,12 @@ class Member(claviger.Server):
         self.cluster.token = self.login('root', ROOT_PASSWORD, timeout)
         return self._call_once(method, timeout, self.cluster.token, fields)
 
-    def connect(self):
+    def new_client(self):
         """A new client for call()."""
         return claviger.Client(self)
 
     def _call_once(self, method, timeout, token, fields):
-        client = self._client = self._client or self.connect()
+        client = self._client = self._client or self.new_client()
         try:
             return call(client.with_token(token or None), method, timeout, **fields)
         except grpc.RpcError as error:
