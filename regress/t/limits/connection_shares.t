@@ -30,6 +30,12 @@ def closed(server):
                       claviger.log_since(server, 0))
 
 
+def await_closed(server, n):
+    """Like closed(), once n connections are in the log.  The message may appear after the new client was served."""
+    wait_until(lambda: len(closed(server)) >= n)
+    return closed(server)
+
+
 def peer(sock):
     return '%s:%d' % sock.getsockname()
 
@@ -84,7 +90,7 @@ def test_users():
     TAP.equal([one.post() for one in bob], [403] * 3, 'the second of two users gets half of the slots')
     TAP.equal([is_refused(HttpConn(server, 3).log_in(name)) for name in ('bob', 'alice')], [True, True],
               'a user beyond its share is refused with a clear error, whatever its address')
-    TAP.equal(([read(one, token) for one in alice].count(DENIED), readable(bob), len(closed(server))), (3, [], 3),
+    TAP.equal(([read(one, token) for one in alice].count(DENIED), readable(bob), len(await_closed(server, 3))), (3, [], 3),
               'a user within its share loses no connection to a user beyond its share')
     TAP.equal([claviger.metric(server, 'claviger_connections_%s_total' % what) for what in ('evicted', 'refused')], [3, 4],
               'evicted and refused connections are counted in the metrics')
@@ -123,7 +129,8 @@ def test_addresses():
     TAP.equal(([conn.post() for conn in many], is_refused(HttpConn(server, 2))), ([200] * 3, True),
               'with authentication off, one address can take all slots, but no more')
     others = [HttpConn(server, host) for host in (3, 4)]
-    TAP.equal(([conn.post() for conn in others], [account for account, _ in closed(server)]), ([200] * 2, ['address "127.0.0.2"'] * 2),
+    TAP.equal(([conn.post() for conn in others], [account for account, _ in await_closed(server, 2)]),
+              ([200] * 2, ['address "127.0.0.2"'] * 2),
               'with authentication off, an address takes its share from the address that has the most')
     for rpc, body in (('user/add', {'name': 'root', 'password': 'p'}), ('user/add', {'name': 'alice', 'password': 'p'}),
                       ('role/add', {'name': 'root'}), ('user/grant', {'user': 'root', 'role': 'root'}), ('enable', {})):
@@ -150,7 +157,7 @@ def test_shared_certificate():
         connection = rawgrpc.Connection(server.port, tls)
         users.append((connection, log_in(connection, name)))
         assert read(*users[-1]) == DENIED
-    TAP.equal([account for account, _ in closed(server)], ['user "alice"'] * 2,
+    TAP.equal([account for account, _ in await_closed(server, 2)], ['user "alice"'] * 2,
               'a connection with a certificate and a token is charged to the user of the token')
     TAP.equal([[read(*user) for user in some].count(DENIED) for some in (users[:4], users[4:])], [2, 2],
               'users who share a client certificate have separate shares')
