@@ -25,7 +25,7 @@ PACKAGES_TEST="git perl etcd-client etcd-server openssl libcmocka-dev curl
 PACKAGES_FUZZ="clang libclang-rt-dev"
 # for make check-long: regress/monitoring, the benchmark, and proxies
 PACKAGES_LONG="prometheus python3-matplotlib linux-perf valgrind haproxy nginx-light
-	libnginx-mod-stream e2fsprogs"
+	libnginx-mod-stream e2fsprogs postgresql"
 # for make deb and regress/package; not in CI
 PACKAGES_DEB="build-essential debhelper lintian mmdebstrap"
 # for regress/container; not in CI
