@@ -127,6 +127,14 @@ class Call:
         return response
 
 
+def error_of_call(call):
+    """Wait for the next message.  Returns the text of the failure, or None."""
+    try:
+        call.next()
+    except Failed as error:
+        return str(error)
+
+
 def catch_up(connection):
     """Returns when the backend has handled all that was sent.  A health check needs no credential, and has no audit event."""
     Call(connection, 'grpc.health.v1.Health/Check').next()

@@ -17,7 +17,7 @@ from claviger import text_of
 from clusterauth import told
 from faults import auth, get, put, token_of, wait_for
 from jwts import sign_rs256, url64
-from rawgrpc import Call, Connection, Failed, catch_up
+from rawgrpc import Call, Connection, catch_up, error_of_call
 from scratch import path, write
 from watching import Stream
 
@@ -65,13 +65,6 @@ def begin_put(server, token):
     call = Call(Connection(server.port), 'etcdserverpb.KV/Put', token, key=b'a1')
     catch_up(call.connection)
     return call
-
-
-def error_of_call(call):
-    try:
-        call.next()
-    except Failed as error:
-        return str(error)
 
 
 def transcript_t4():

@@ -13,7 +13,7 @@ import claviger
 import faults
 from claviger import wait_until
 from modulehost import Module
-from rawgrpc import Call, Connection, Failed, catch_up
+from rawgrpc import Call, Connection, catch_up, error_of_call
 from scratch import path
 
 TAP = claviger.Tap()
@@ -54,13 +54,6 @@ def gathered(server, module, token, keys):
     catch_up(connection)
     os.kill(module, signal.SIGCONT)
     return calls
-
-
-def error_of(call):
-    try:
-        call.next()
-    except Failed as error:
-        return str(error)
 
 
 def write_calls(pid):
@@ -138,7 +131,7 @@ def test_required():
     # there is room for the events of some requests
     resource.prlimit(module, resource.RLIMIT_FSIZE, (os.path.getsize(path('required')) + 40000, resource.RLIM_INFINITY))
     keys = ['k%d' % i for i in range(300)]
-    served = [key for key, call in zip(keys, gathered(server, module, token, keys)) if not error_of(call)]
+    served = [key for key, call in zip(keys, gathered(server, module, token, keys)) if not error_of_call(call)]
     TAP.ok(0 < len(served) < 300 and served == keys_of('required')[1:],
            'with audit_required, exactly those requests are served whose events fit on the disk', len(served))
     server.kill9()
