@@ -12,6 +12,7 @@ import ctypes
 import fcntl
 import functools
 import importlib
+import itertools
 import os
 import random
 import re
@@ -584,6 +585,11 @@ def error_of(call):
         return None
     except grpc.RpcError as error:
         return (error.code(), error.details())
+
+
+def whole_lines(file):
+    """The lines of a file that is still being written, up to the first one that is incomplete."""
+    return itertools.takewhile(lambda line: line.endswith('\n'), file)
 
 
 def text_of(call):

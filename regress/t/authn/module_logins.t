@@ -191,7 +191,7 @@ def test_names():
 
 def events(**members):
     with open(EVENTS) as file:
-        return [event for event in map(json.loads, file) if members.items() <= event.items()]
+        return [event for event in map(json.loads, claviger.whole_lines(file)) if members.items() <= event.items()]
 
 
 def test_hang_up():

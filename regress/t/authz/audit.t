@@ -29,7 +29,7 @@ SECRETS = ('hunter2', 'the value', os.urandom(32).hex())
 def events():
     """The decisions; audit_effects.t tests the results."""
     with open(FILE) as file:
-        return [event for event in map(json.loads, file) if 'outcome' not in event]
+        return [event for event in map(json.loads, claviger.whole_lines(file)) if 'outcome' not in event]
 
 
 def last(n, condition=lambda: True):

@@ -23,7 +23,7 @@ RANGE = 'etcdserverpb.KV/Range'
 
 def events(name):
     with open(path(name)) as file:
-        return [json.loads(line) for line in file if line.endswith('\n')]
+        return [json.loads(line) for line in claviger.whole_lines(file)]
 
 
 def keys_of(name):
