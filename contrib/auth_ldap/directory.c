@@ -17,11 +17,9 @@
 #include <sys/time.h>
 
 #include <claviger/clock.h>
+#include <claviger/systemca.h>
 
 #include "directory.h"
-
-/* Debian's list of certificate authorities */
-#define SYSTEM_CA_FILE "/etc/ssl/certs/ca-certificates.crt"
 
 #define MAX_MESSAGE_BYTES (256 * 1024)
 /* in the response to one search: entries, and references to other servers */
@@ -189,7 +187,7 @@ set_options(LDAP *ld)
 		{LDAP_OPT_X_TLS_REQUIRE_CERT, &check_certificate},
 		{LDAP_OPT_X_TLS_PROTOCOL_MIN, &min_tls},
 		{LDAP_OPT_X_TLS_CACERTFILE,
-		 ca_file[0] == '\0' ? SYSTEM_CA_FILE : ca_file},
+		 ca_file[0] == '\0' ? system_ca_file() : ca_file},
 		/* makes the options for TLS valid */
 		{LDAP_OPT_X_TLS_NEWCTX, &is_server},
 	};

@@ -14,6 +14,7 @@
 #include <curl/curl.h>
 
 #include <claviger/module.h>
+#include <claviger/systemca.h>
 
 /* In file names, "" means that there is none. */
 typedef struct HttpsRequest
@@ -76,6 +77,8 @@ https_set_options(CURL *curl, const HttpsRequest *request,
 		SET(CURLOPT_CAINFO, request->ca_file);
 		SET(CURLOPT_CAPATH, NULL);
 	}
+	else
+		SET(CURLOPT_CAINFO, system_ca_file());
 	if (request->cert_file[0] != '\0')
 	{
 		SET(CURLOPT_SSLCERT, request->cert_file);

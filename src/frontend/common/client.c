@@ -29,6 +29,7 @@
 #include "utils/mmgr.h"
 
 /* this program */
+#include "claviger/systemca.h"
 #include "client.h"
 
 #define WRITE_BYTES (32 * 1024)
@@ -73,6 +74,7 @@ struct Client
 	ClientFailure failure;
 };
 
+static bool trust_system_cas(SSL_CTX *tls);
 static const char *read_host(const char *endpoint, char *host, size_t size);
 static bool connect_socket(Client *client, const char *host, const char *port,
 						   int timeout_ms);
@@ -113,7 +115,7 @@ client_make_tls(const RemoteOptions *options)
 		elog_fatal("OpenSSL could not be set up");
 	SSL_CTX_set_verify(tls, SSL_VERIFY_PEER, NULL);
 	if (options->ca_file == NULL ?
-			SSL_CTX_set_default_verify_paths(tls) != 1 :
+			!trust_system_cas(tls) :
 			SSL_CTX_load_verify_locations(tls, options->ca_file, NULL) != 1)
 		elog_fatal("could not read the CA certificates: %s",
 				   ERR_reason_error_string(ERR_peek_last_error()));
@@ -295,6 +297,19 @@ client_wait(Client *client, int timeout_ms)
 }
 
 /* ---- the connection ---- */
+
+/*
+ * Trust the system's CAs, or those that SSL_CERT_FILE and SSL_CERT_DIR name.
+ * On a system without any, the handshake fails later.
+ */
+static bool
+trust_system_cas(SSL_CTX *tls)
+{
+	if (getenv("SSL_CERT_FILE") == NULL && access(system_ca_file(), F_OK) == 0)
+		return SSL_CTX_load_verify_file(tls, system_ca_file()) == 1 &&
+			   SSL_CTX_set_default_verify_dir(tls) == 1;
+	return SSL_CTX_set_default_verify_paths(tls) == 1;
+}
 
 /* Copy the endpoint's host, and return its part host:port. */
 static const char *

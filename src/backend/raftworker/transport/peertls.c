@@ -26,6 +26,7 @@
 #include "utils/guc.h"
 
 /* this layer and below */
+#include "claviger/systemca.h"
 #include "peertls.h"
 #include "raftworker/transport/peer.h"
 
@@ -297,7 +298,7 @@ trust_system_for_discovery(PeerSettings *to)
 		return;
 	to->trusts_system = true;
 	tls->trusted_ca_file =
-		file != NULL && is_set(file) ? file : X509_get_default_cert_file();
+		file != NULL && is_set(file) ? file : system_ca_file();
 	tls->allowed_hostnames = guc_discovery_srv;
 }
 

@@ -33,8 +33,10 @@ const char *const pathlist_system[] = {
 	NULL,
 };
 
-/* For a process with a network: name resolution and trusted CAs. */
+/* For a process with a network: name resolution, and the trusted CAs of
+ * claviger/systemca.h with the directories into which their links point. */
 const char *const pathlist_network[] = {
+	"/etc/ca-certificates",
 	"/etc/gai.conf",
 	"/etc/host.conf",
 	"/etc/hosts",
@@ -43,11 +45,13 @@ const char *const pathlist_network[] = {
 	"/etc/pki/tls/certs",
 	"/etc/resolv.conf",
 	"/etc/services",
+	"/etc/ssl/ca-bundle.pem",
 	"/etc/ssl/certs",
 	"/etc/ssl/certs/ca-certificates.crt",
 	"/proc/sys/net/core/somaxconn",
 	"/usr/local/share/ca-certificates",
 	"/usr/share/ca-certificates",
+	"/var/lib/ca-certificates",
 	NULL,
 };
 
