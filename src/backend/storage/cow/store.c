@@ -444,12 +444,14 @@ advise_mapping(void)
 static bool
 populate_range(size_t offset, size_t bytes)
 {
+	/* the system's pages may be larger than the slab's */
+	const size_t before = offset % page_size();
 	int rc;
 
 	Assert(offset + bytes <= reserved_bytes);
 	do
 	{
-		rc = madvise((uint8_t *) store_header + offset, bytes,
+		rc = madvise((uint8_t *) store_header + offset - before, before + bytes,
 					 MADV_POPULATE_WRITE);
 	} while (rc != 0 && (errno == EINTR || errno == EAGAIN));
 	return rc == 0;
