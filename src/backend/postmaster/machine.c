@@ -9,6 +9,8 @@
 #include "server.h"
 
 /* system */
+#include <malloc.h>
+#include <signal.h>
 #include <sys/resource.h>
 #include <unistd.h>
 
@@ -27,6 +29,28 @@
 #define FEW_CONNECTIONS 1000
 /* the value of vm.overcommit_memory at which they do */
 #define OVERCOMMIT_NEVER 2
+/* of address space, for libraries, stacks, heaps, published files, and the
+ * slots of the console and of metrics */
+#define FIXED_ADDRESS_MIB 1536
+#define THREAD_STACK_BYTES (8 * BUDGET_MIB)
+
+/*
+ * Under a resource limit below `least`, the server may fail in many places, and
+ * not all of them can tell why.
+ */
+static const struct
+{
+	int resource;
+	const char *name;
+	int64_t unit; /* of ulimit, in those of getrlimit() */
+	int64_t least;
+} minimums[] = {
+	{RLIMIT_AS, "address space (ulimit -v)", 1024, 2048 * 1024},
+	{RLIMIT_DATA, "private memory (ulimit -d)", 1024, 512 * 1024},
+	{RLIMIT_FSIZE, "file size (ulimit -f)", 1024, 256 * 1024},
+	{RLIMIT_STACK, "stack size (ulimit -s)", 1024, 1024},
+	{RLIMIT_NPROC, "processes and threads (ulimit -u)", 1, 64},
+};
 
 /* a kind of limit that cgroups have */
 typedef struct Controller
@@ -36,6 +60,7 @@ typedef struct Controller
 	int64_t (*read)(const char *dir);
 } Controller;
 
+static int64_t usable_addresses(void);
 static uint32_t count_processes(const char *root);
 static void log_budget(const BudgetInput *input);
 static int64_t cgroups_limit(const char *root, const Controller *controller);
@@ -63,14 +88,46 @@ machine_count_cpus(const char *root)
 	return (uint32_t) least(thread_count_cores(), cgroups_limit(root, &cpu));
 }
 
+void
+machine_adapt_to_limits(void)
+{
+	pthread_attr_t threads;
+
+	/* a write then fails with EFBIG, instead of killing the process silently */
+	signal(SIGXFSZ, SIG_IGN);
+	/* glibc would give each thread the whole limit on the stack */
+	if (pthread_attr_init(&threads) != 0 ||
+		pthread_attr_setstacksize(&threads, THREAD_STACK_BYTES) != 0 ||
+		pthread_setattr_default_np(&threads) != 0)
+		elog_fatal("could not set the stack size of threads");
+	pthread_attr_destroy(&threads);
+	/* each arena reserves 64 MiB of addresses */
+	if (resource_limit(RLIMIT_AS) != INT64_MAX)
+		(void) mallopt(M_ARENA_MAX, 2);
+
+	for (size_t i = 0; i < lengthof(minimums); i++)
+	{
+		int64_t limit = resource_limit(minimums[i].resource) / minimums[i].unit;
+
+		if (limit < minimums[i].least)
+			elog_warning("the limit on %s is %" PRId64
+						 ", but the server may need %" PRId64,
+						 minimums[i].name, limit, minimums[i].least);
+	}
+}
+
 /* memory_limit may exceed what was found, for a machine that has swap. */
 void
 machine_set_budget(const char *root)
 {
+	const int64_t mappable =
+		least(usable_addresses(), resource_limit(RLIMIT_FSIZE));
 	const BudgetInput input = {
 		.limit_bytes =
 			(size_t) (guc_memory_limit > 0 ? guc_memory_limit :
-											 machine_memory_bytes(root)),
+											 least(machine_memory_bytes(root),
+												   usable_addresses())),
+		.mappable_bytes = mappable == INT64_MAX ? 0 : (size_t) mappable,
 		.ncpus = machine_count_cpus(root),
 		.max_processes = count_processes(root),
 		.hash_bytes = (size_t) guc_argon2_memory * 1024,
@@ -95,6 +152,22 @@ machine_set_budget(const char *root)
 }
 
 /*
+ * The address space for the budget, in bytes; INT64_MAX if it is unlimited. The
+ * slots of the backends get the same amount again.
+ */
+static int64_t
+usable_addresses(void)
+{
+	const int64_t limit = resource_limit(RLIMIT_AS);
+
+	if (limit == INT64_MAX)
+		return INT64_MAX;
+	return (int64_t) size_max(
+		size_less((size_t) limit, FIXED_ADDRESS_MIB * BUDGET_MIB) / 2,
+		LEAST_LIMIT_MIB * BUDGET_MIB);
+}
+
+/*
  * How many backends may there be?  A quarter of the limit remains for the
  * server's threads and for other programs.  Each slot also reserves some
  * megabytes of addresses, which matters only where they count.
@@ -112,6 +185,10 @@ count_processes(const char *root)
 		read_number(root, "proc/sys/vm/overcommit_memory", 0) ==
 			OVERCOMMIT_NEVER)
 		limit = least(limit, FEW_CONNECTIONS);
+	limit = least(limit, usable_addresses() / (BUDGET_REQUEST_COPIES *
+												   guc_max_request_bytes +
+											   (int64_t) BUDGET_MIB) +
+							 1);
 	return (uint32_t) least(limit, UINT32_MAX);
 }
 

@@ -23,9 +23,10 @@
 
 /* this layer and below */
 #include "buildid.h"
+#include "machine.h"
 #include "postmaster/postmaster.h"
 
-static void give_openssl_memory(void);
+static void give_openssl_memory(void) CONSTRUCTOR(1);
 static void *openssl_malloc(size_t size, const char *file, int line);
 static void *openssl_realloc(void *old, size_t size, const char *file,
 							 int line);
@@ -77,6 +78,7 @@ main(int argc, char **argv)
 		print_version();
 		return 0;
 	}
+	machine_adapt_to_limits();
 	if (only_checks)
 	{
 		elog_release();

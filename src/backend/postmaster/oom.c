@@ -9,9 +9,6 @@
  */
 #include "server.h"
 
-/* system */
-#include <sys/resource.h>
-
 /* lib and utils */
 #include "utils/budget.h"
 #include "utils/elog.h"
@@ -27,17 +24,15 @@
 
 /*
  * A committed entry must be applied even beyond the limit.  So the store gets
- * addresses for all memory of the machine, unless addresses are limited too.
+ * addresses for all memory of the machine, unless a resource limit applies.
  */
 bool
 oom_create_store(void)
 {
 	size_t wanted = (size_t) guc_effective_shared_memory();
 	size_t machine = (size_t) machine_memory_bytes("");
-	struct rlimit addresses;
-	bool may_reserve = machine > wanted &&
-					   getrlimit(RLIMIT_AS, &addresses) == 0 &&
-					   addresses.rlim_cur == RLIM_INFINITY;
+	bool may_reserve =
+		machine > wanted && server_budget.input.mappable_bytes == 0;
 
 	store_use_huge_pages(guc_huge_pages);
 	if (!(may_reserve && store_create(machine)) && !store_create(wanted))

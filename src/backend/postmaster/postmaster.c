@@ -701,18 +701,18 @@ create_shared_memory(void)
 	};
 
 	if (!oom_create_store())
-		elog_fatal_hint(NULL,
-						memory_hint("Lower shared_memory_size or raise "
-									"the limit on address space."),
-						"could not reserve %lld bytes of shared memory: %s",
-						(long long) guc_effective_shared_memory(),
-						strerror(errno));
+		elog_fatal_hint(
+			NULL,
+			memory_hint(
+				"Lower shared_memory_size, or raise the limit on address space (ulimit -v)."),
+			"could not reserve %lld bytes of shared memory: %s",
+			(long long) guc_effective_shared_memory(), strerror(errno));
 	if (!control_create(&sizes, server_subsystems))
-		elog_fatal_hint(NULL,
-						memory_hint("Lower max_connections or "
-									"max_request_bytes."),
-						"could not create the control area: %s",
-						strerror(errno));
+		elog_fatal_hint(
+			NULL,
+			memory_hint(
+				"Lower max_connections or max_request_bytes, or raise the limit on address space (ulimit -v)."),
+			"could not create the control area: %s", strerror(errno));
 	procstat_log_begin();
 	if (!ring_create_fds())
 		elog_fatal("could not create the rings' descriptors: %s",

@@ -31,6 +31,7 @@ typedef struct BudgetInput
 	size_t limit_bytes;
 	uint32_t ncpus;			/* at least 1 */
 	uint32_t max_processes; /* that backends may use */
+	size_t mappable_bytes;	/* the largest store that rlimits allow; 0: any */
 
 	size_t hash_bytes; /* of one password hash */
 	size_t max_request_bytes;

@@ -5,6 +5,7 @@
 #include "server.h"
 
 /* system */
+#include <signal.h>
 #include <unistd.h>
 
 /* lib and utils */
@@ -22,8 +23,8 @@ static StorePinWord *get_pin_word(uint32_t i);
 
 /*
  * Create a store for this process alone, as tools and the import need.  If the
- * address space is limited, the reservation is halved until it fits.  A failure
- * is FATAL.
+ * address space or the size of files is limited, the reservation is halved
+ * until it fits.  A failure is FATAL.
  */
 void
 store_create_private(void)
@@ -31,11 +32,12 @@ store_create_private(void)
 	size_t bytes =
 		(size_t) sysconf(_SC_PHYS_PAGES) * (size_t) getpagesize() + EXTRA_BYTES;
 
+	signal(SIGXFSZ, SIG_IGN);
 	store_use_populate_thread(false);
 	while (!store_create(bytes))
 	{
 		bytes /= 2;
-		if (errno != ENOMEM || bytes == 0)
+		if ((errno != ENOMEM && errno != EFBIG) || bytes == 0)
 			elog_fatal("could not reserve memory: %s", strerror(errno));
 	}
 	store_attach_writer();

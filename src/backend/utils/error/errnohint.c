@@ -12,7 +12,8 @@
 
 /* the errors that have a hint */
 static const int known[] = {
-	ENOSPC, EDQUOT, EROFS, EACCES, EPERM, EMFILE, ENFILE, ENOMEM, EIO,
+	ENOSPC, EDQUOT, EROFS, EACCES, EPERM, EMFILE,
+	ENFILE, ENOMEM, EIO,   EAGAIN, EFBIG,
 };
 
 /*
@@ -53,7 +54,11 @@ elog_errno_hint(int errnum)
 		case ENFILE:
 			return "The machine has too many files open: raise fs.file-max.";
 		case ENOMEM:
-			return "There is not enough memory: add memory to the machine or raise the limit of the server's cgroup.";
+			return "There is not enough memory: add memory to the machine, or raise the limit of the server's cgroup or of its process (ulimit -v and -d).";
+		case EAGAIN:
+			return "If a process or thread could not be started, raise the limit on processes (ulimit -u, or TasksMax in a systemd unit) or on memory (ulimit -v and -d).";
+		case EFBIG:
+			return "A file has reached its maximum size: raise the limit (ulimit -f, or LimitFSIZE in a systemd unit), which also applies to shared memory.";
 		case EIO:
 			return "The disk reported an error: check the kernel log.";
 		default:

@@ -27,6 +27,7 @@
 /* lib and utils */
 #include "lib/array.h"
 #include "lib/filetrust.h"
+#include "utils/budget.h"
 #include "utils/elog.h"
 #include "utils/guc.h"
 #include "utils/mmgr.h"
@@ -339,21 +340,24 @@ guc_effective_auto_compaction_retention(void)
 
 /*
  * How much memory the store may take.  The quota counts keys and
- * values only; trees and old versions that are still read need more.
+ * values only; trees and old versions that are still read need more.  The
+ * default stays within the limits on address space and file size.
  */
 int64_t
 guc_effective_shared_memory(void)
 {
+	const int64_t mappable = (int64_t) server_budget.input.mappable_bytes;
 	int64_t quota = guc_effective_quota();
+	int64_t bytes = SHARED_MEMORY_MOST;
 
 	if (guc_shared_memory_size > 0)
 		return guc_shared_memory_size;
 	/* without a quota, the machine's memory is the limit */
 	if (quota == INT64_MAX)
 		quota = (int64_t) sysconf(_SC_PHYS_PAGES) * sysconf(_SC_PAGESIZE);
-	if (quota > (SHARED_MEMORY_MOST - SHARED_MEMORY_EXTRA) / 4)
-		return SHARED_MEMORY_MOST;
-	return quota * 4 + SHARED_MEMORY_EXTRA;
+	if (quota <= (SHARED_MEMORY_MOST - SHARED_MEMORY_EXTRA) / 4)
+		bytes = quota * 4 + SHARED_MEMORY_EXTRA;
+	return mappable > 0 && mappable < bytes ? mappable : bytes;
 }
 
 const GucEntry *
