@@ -19,7 +19,7 @@ PACKAGES_TEST="git perl etcd-client etcd-server openssl libcmocka-dev curl
 	nghttp2-client clang-format-19 mandoc zsh bash-completion
 	$PACKAGES_MODULES
 	cracklib-runtime slapd faketime postgresql-client iproute2
-	golang-go ca-certificates xz-utils patch procps mount strace
+	golang-go ca-certificates xz-utils patch procps mount strace bindfs
 	mkdocs mkdocs-material chromium chromium-driver python3-selenium"
 # for libFuzzer: make check-fuzz and make check-long; not in CI
 PACKAGES_FUZZ="clang libclang-rt-dev"

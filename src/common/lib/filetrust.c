@@ -58,6 +58,13 @@ filetrust_has_untrusted_owner(const char *dir, const char *name, uid_t *owner)
 	return !is_owner_of_new_files(dir, entry.st_uid);
 }
 
+/* Is `owner` the user to whom this process's files in dir belong? */
+bool
+filetrust_is_own(const char *dir, uid_t owner)
+{
+	return owner == geteuid() || is_owner_of_new_files(dir, owner);
+}
+
 /*
  * True if this process is root and the directory belongs to another user.  That
  * user could not read root's files there, and could redirect them with links.

@@ -386,7 +386,7 @@ find_directory(const CtlOptions *options)
 	cluster.dir = ctl_absolute_path(options->config_dir);
 	must(stat(cluster.dir, &st) == 0, "find", options->config_dir);
 	/* a member could not read keys that another user has written */
-	if (st.st_uid != geteuid())
+	if (!filetrust_is_own(cluster.dir, st.st_uid))
 		ctl_fail("%s belongs to another user", cluster.dir);
 	cluster.mcx = mcx_create(NULL, "cluster");
 	cluster.admin = path_of(cluster.dir, CTL_ADMIN_DIR);

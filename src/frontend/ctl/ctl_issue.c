@@ -21,6 +21,9 @@
 /* libraries */
 #include <openssl/x509v3.h>
 
+/* lib and utils */
+#include "lib/filetrust.h"
+
 /* this program */
 #include "ctl.h"
 #include "ctl_pem.h"
@@ -59,7 +62,7 @@ ctl_lock_ca_dir(const CtlOptions *options)
 	umask(077);
 	must(stat(options->config_dir, &st) == 0, "find", options->config_dir);
 	/* the server could not read keys that another user has written */
-	if (st.st_uid != geteuid())
+	if (!filetrust_is_own(options->config_dir, st.st_uid))
 		ctl_fail("%s belongs to another user", options->config_dir);
 	if (options->ca_dir != NULL && ctl_is_cluster(options))
 		ctl_fail(

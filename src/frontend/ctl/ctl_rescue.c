@@ -178,10 +178,10 @@ write_request(const char *data_dir, const char *phc)
 		file = fdopen(fd, "w");
 	if (file != NULL)
 	{
-		is_written =
-			put_request(file, phc) &&
-			(geteuid() != 0 || fchown(fd, st.st_uid, st.st_gid) == 0) &&
-			fflush(file) == 0 && fsync(fd) == 0;
+		is_written = put_request(file, phc) &&
+					 (geteuid() != 0 || filetrust_is_own(data_dir, st.st_uid) ||
+					  fchown(fd, st.st_uid, st.st_gid) == 0) &&
+					 fflush(file) == 0 && fsync(fd) == 0;
 		is_written = fclose(file) == 0 && is_written &&
 					 (errno = file_sync_dir(data_dir)) == 0;
 	}

@@ -184,7 +184,8 @@ read_record(const char *data_dir, pid_t pid, MemContext *mcx,
 
 /*
  * NULL unless the file is this user's alone.  The author of a record chooses a
- * program's flags and environment, and so can run code as the reader.
+ * program's flags and environment, and so can run code as the reader.  That
+ * rules out filetrust_is_own(): a squashed user stands for others too.
  */
 static FILE *
 open_own_file(const char *path)

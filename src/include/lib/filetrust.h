@@ -15,6 +15,13 @@
 extern bool filetrust_has_untrusted_owner(const char *dir, const char *name,
 										  uid_t *owner);
 
+/*
+ * True if files that this process creates in dir belong to `owner`.  That is
+ * its own user, unless the volume maps it to another one, as NFS does with
+ * root_squash.  May create and remove a hidden file in dir to find out.
+ */
+extern bool filetrust_is_own(const char *dir, uid_t owner);
+
 /* True if this process is root and the directory belongs to another user. */
 extern bool filetrust_is_unsafe_for_root(const char *dir);
 

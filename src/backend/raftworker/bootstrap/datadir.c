@@ -108,7 +108,8 @@ datadir_check_owner(const char *data_dir)
 			data_dir, (unsigned) st.st_mode & 07777);
 
 	datadir_path(path, data_dir, MARKER_FILE);
-	if (geteuid() == 0 && stat(path, &st) == 0 && st.st_uid != 0)
+	if (geteuid() == 0 && stat(path, &st) == 0 &&
+		!filetrust_is_own(data_dir, st.st_uid))
 		elog_fatal_hint(
 			NULL,
 			"Run the server as that user, or make root the owner of the directory with chown -R.",
