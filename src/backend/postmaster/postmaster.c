@@ -271,10 +271,7 @@ PostmasterMain(void)
 		!hbareload_take(error, sizeof(error)))
 		elog_fatal("%s", error);
 	if (!sandbox_prepare(error, sizeof(error)))
-		elog_fatal_hint(
-			NULL,
-			"To start the server anyway, use --backend-sandbox=false; doc/security.md describes the consequences.",
-			"%s", error);
+		elog_fatal_hint(NULL, SANDBOX_HINT, "%s", error);
 
 	if (!elog_make_pipe())
 		elog_fatal("could not create a pipe for the log: %s", strerror(errno));

@@ -16,6 +16,7 @@
 
 /* lib and utils */
 #include "lib/errtext.h"
+#include "lib/file_utils.h"
 #include "utils/elog.h"
 #include "utils/guc.h"
 #include "utils/runchild.h"
@@ -36,6 +37,7 @@
 #include "raftworker/bootstrap/encrypt.h"
 #include "raftworker/transport/peer.h"
 #include "raftworker/worker.h"
+#include "session/sandbox.h"
 #include "tokencheck.h"
 
 typedef bool (*UrlCheck)(const char *urls, ListenerUse use, char *error,
@@ -51,10 +53,10 @@ static bool check_log_files(void);
 static void check_archive(void);
 static bool check_tokens(void);
 static bool check_rules(void);
+static bool check_sandbox(void);
 static bool check_keys(void);
 static bool check_data_dir(void);
 static bool is_empty(const char *data_dir);
-static bool may_write(const char *path, bool may_make_parents);
 
 int
 startcheck_run(void)
@@ -86,7 +88,8 @@ startcheck_run(void)
 	 * owner of the data directory
 	 */
 	if (!has_data_dir || !has_addresses || !has_certificates ||
-		!has_log_files || !has_tokens || !check_rules() || !check_keys())
+		!has_log_files || !has_tokens || !check_rules() || !check_sandbox() ||
+		!check_keys())
 		return 1;
 	if (!datadir_is_initialised(guc_data_dir))
 		initialperms_read();
@@ -239,7 +242,7 @@ check_log_files(void)
 	while ((output = strsep(&rest, ",")) != NULL)
 	{
 		if (output[0] == '\0' || !elog_is_file(output) ||
-			may_write(output, false))
+			file_may_write(output, false))
 			continue;
 		elog_write(LOG_LEVEL_ERROR, NULL, elog_errno_hint(errno),
 				   "could not write log file \"%s\": %s", output,
@@ -284,6 +287,18 @@ check_rules(void)
 	return false;
 }
 
+/* Does the system let backends install their filter? */
+static bool
+check_sandbox(void)
+{
+	char error[1024];
+
+	if (sandbox_prepare(error, sizeof(error)))
+		return true;
+	elog_write(LOG_LEVEL_ERROR, NULL, SANDBOX_HINT, "%s", error);
+	return false;
+}
+
 /* Ends the process with an explanation if the keys do not fit the data. */
 static bool
 check_keys(void)
@@ -308,7 +323,7 @@ check_keys(void)
 static bool
 check_data_dir(void)
 {
-	if (!may_write(guc_data_dir, true))
+	if (!file_may_write(guc_data_dir, true))
 	{
 		elog_write(LOG_LEVEL_ERROR, NULL, elog_errno_hint(errno),
 				   "could not write data directory \"%s\": %s", guc_data_dir,
@@ -327,32 +342,4 @@ static bool
 is_empty(const char *data_dir)
 {
 	return !datadir_is_initialised(data_dir) && !etcddir_exists(data_dir);
-}
-
-/*
- * Could this process write the file or directory, or make it?  False with errno
- * set.
- */
-static bool
-may_write(const char *path, bool may_make_parents)
-{
-	char above[PATH_MAX];
-	char *slash;
-
-	if (access(path, W_OK) == 0)
-		return true;
-	if (snprintf(above, sizeof(above), "%s", path) >= (int) sizeof(above))
-		errno = ENAMETOOLONG;
-	while (errno == ENOENT)
-	{
-		slash = strrchr(above, '/');
-		if (slash == NULL)
-			return access(".", W_OK) == 0;
-		slash[slash == above] = '\0';
-		if (access(above, W_OK) == 0)
-			return true;
-		if (!may_make_parents || slash == above)
-			break;
-	}
-	return false;
 }

@@ -190,6 +190,31 @@ file_sync_dir(const char *dir)
 	return rc;
 }
 
+/* Looks for the nearest ancestor that exists, and changes nothing. */
+bool
+file_may_write(const char *path, bool may_make_parents)
+{
+	char above[PATH_MAX];
+	char *slash;
+
+	if (access(path, W_OK) == 0)
+		return true;
+	if (snprintf(above, sizeof(above), "%s", path) >= (int) sizeof(above))
+		errno = ENAMETOOLONG;
+	while (errno == ENOENT)
+	{
+		slash = strrchr(above, '/');
+		if (slash == NULL)
+			return access(".", W_OK) == 0;
+		slash[slash == above] = '\0';
+		if (access(above, W_OK) == 0)
+			return true;
+		if (!may_make_parents || slash == above)
+			break;
+	}
+	return false;
+}
+
 /* Returns the error of file_read() for a file with this status, or 0. */
 static int
 check_regular(const struct stat *st, size_t max_bytes)

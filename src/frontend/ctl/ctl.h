@@ -132,6 +132,9 @@ extern int ctl_server_pid(const CtlOptions *options, pid_t *pid);
  */
 extern void ctl_record_start(const CtlOptions *options, pid_t pid);
 
+/* End the program if ctl_encrypt_init() could not create the missing keys. */
+extern void ctl_encrypt_check(const CtlOptions *options);
+
 /*
  * For init --encrypt, else nothing: make the keys that the directory of keys
  * lacks, and append the settings that name them.  A server that this process
@@ -176,6 +179,25 @@ extern void startlog_begin(StartLog *log);
 /* read what has been written meanwhile */
 extern void startlog_follow(StartLog *log);
 extern void startlog_print(StartLog *log, FILE *out);
+
+/* ---- ctl_initcheck.c: will the new server start? ---- */
+
+/* End the program unless it can create dir or write to it.  dir may be NULL. */
+extern void ctl_check_writable(const char *dir, bool may_make_parents);
+
+/*
+ * For --auth, before any file is written: end the program if this user or host
+ * cannot use the generated rules and modules.  A problem with modules is only a
+ * warning unless a server runs_here.  Reads guc_module_sandbox.
+ */
+extern void ctl_check_auth(const CtlOptions *options, bool runs_here);
+
+/*
+ * Run claviger --check on the new settings.  audit_file is the one that they
+ * name, or NULL.  Returns false after a message.
+ */
+extern bool ctl_check_start(const CtlOptions *options, const char *data_dir,
+							const char *settings_file, const char *audit_file);
 
 /* ---- ctl_members.c: the members of a cluster ---- */
 
@@ -235,7 +257,12 @@ extern const char *ctl_memberpolicy_copy(const char *source_dir,
 										 const CtlMembers *members,
 										 Buf *settings);
 
-/* End the program if a single server could not write its audit. */
+/* The audit log of a new server with its settings in dir; NULL without --auth.
+ */
+extern const char *ctl_memberpolicy_audit_file(const CtlOptions *options,
+											   const char *dir);
+
+/* End the program if a server on this host could not write that log. */
 extern void ctl_memberpolicy_check_audit(const CtlOptions *options,
 										 const char *dir);
 
@@ -263,6 +290,9 @@ extern const char *ctl_lock_ca_dir(const CtlOptions *options);
 
 /* clav_ctl renew, after ctl_lock_ca_dir() */
 extern int ctl_renew_locked(const CtlOptions *options, const char *ca_dir);
+
+/* End the program if ctl_make_certificates() would refuse these arguments. */
+extern void ctl_check_certificates(const char *dir, const char *hosts);
 
 /* CA, server and root-user certificates in dir; false after a message */
 extern bool ctl_make_certificates(const char *dir, const char *hosts);

@@ -20,10 +20,28 @@
 
 /* this program */
 #include "ctl.h"
+#include "ctl_pem.h"
 
 static bool issue(const char *dir, const char *name, const CertRequest *request,
 				  X509 *ca, EVP_PKEY *ca_key, X509 **cert, EVP_PKEY **key);
 
+void
+ctl_check_certificates(const char *dir, const char *hosts)
+{
+	char names[2048];
+
+	if (!certmake_alternative_names(hosts, names, sizeof(names)))
+		ctl_fail("the list of hosts is too long or empty");
+	pem_check_issue(
+		&(CertRequest) {"claviger", names, "serverAuth", CTL_LEAF_DAYS},
+		&(Pair) {0});
+	if (*ctl_glob(dir, "{ca,server,root}.{key,crt}") != NULL)
+		ctl_fail(
+			"%s already contains certificates; move them elsewhere to generate new ones",
+			dir);
+}
+
+/* The caller has passed the arguments to ctl_check_certificates(). */
 bool
 ctl_make_certificates(const char *dir, const char *hosts)
 {
@@ -32,13 +50,9 @@ ctl_make_certificates(const char *dir, const char *hosts)
 	EVP_PKEY *keys[3] = {NULL};
 	bool ok;
 
-	if (!certmake_alternative_names(hosts, names, sizeof(names)))
-	{
-		fprintf(stderr, "clav_ctl: the list of hosts is too long or empty\n");
-		return false;
-	}
 	errno = 0;
-	ok = issue(dir, "ca",
+	ok = certmake_alternative_names(hosts, names, sizeof(names)) &&
+		 issue(dir, "ca",
 			   &(CertRequest) {"Claviger CA", NULL, NULL, CTL_CA_DAYS}, NULL,
 			   NULL, &certs[0], &keys[0]) &&
 		 issue(dir, "server",
@@ -48,12 +62,7 @@ ctl_make_certificates(const char *dir, const char *hosts)
 		 issue(dir, "root",
 			   &(CertRequest) {"root", NULL, "clientAuth", CTL_LEAF_DAYS},
 			   certs[0], keys[0], &certs[2], &keys[2]);
-	if (!ok && errno == EEXIST)
-		fprintf(
-			stderr,
-			"clav_ctl: %s already contains certificates; move them elsewhere to generate new ones\n",
-			dir);
-	else if (!ok)
+	if (!ok)
 	{
 		fprintf(stderr, "clav_ctl: could not create certificates in %s: %s\n",
 				dir,

@@ -97,7 +97,9 @@ static void write_snapshot_env(const CtlMember *member);
 static const char *target_dir(const CtlMember *member);
 static const char *listen_host(const CtlMember *member);
 static void end_member(const CtlMember *member, const Buf *shared);
-static void prepare_data_dirs(const char *parent);
+static void check_members(const CtlOptions *options);
+static bool try_members(const CtlOptions *options);
+static bool runs_here(const CtlMember *member);
 static void mark_data_dir(const CtlMember *member);
 static bool has_config_dir(const CtlMember *member);
 static void remove_unfinished(void);
@@ -118,7 +120,7 @@ static void record_peer_uri(const CtlMember *member);
 static bool is_certified(const CtlMember *member);
 static const char *path_of(const char *dir, const char *name);
 
-/* clav_ctl init --cluster.  A wrong option or CA leaves no files behind. */
+/* clav_ctl init --cluster.  A failed precondition leaves no files behind. */
 int
 ctl_cluster_init(const CtlOptions *options)
 {
@@ -133,6 +135,7 @@ ctl_cluster_init(const CtlOptions *options)
 	if (any_share_host() && options->audit_file != NULL)
 		ctl_fail("members on the same host cannot share the --audit-file");
 	take_hosts(bytes_from_cstr(options->hosts != NULL ? options->hosts : ""));
+	guc_init_defaults();
 	for (int i = 0; i < options->nserver_args; i++)
 		take_setting(options->server_args[i]);
 	if (options->ca_cert != NULL)
@@ -152,10 +155,11 @@ ctl_cluster_init(const CtlOptions *options)
 			"%s/" CTL_ADMIN_DIR
 			" already exists; use --add to extend an existing cluster, or choose another directory",
 			options->config_dir);
+	check_members(options);
 	ctl_make_dir(options->config_dir);
 	find_directory(options);
-	if (options->has_config_dir)
-		prepare_data_dirs(ctl_absolute_path(options->data_dir));
+	for (int i = 0; i < cluster.members.n; i++)
+		mark_data_dir(&cluster.members.all[i]);
 	buf_init(&encryption, cluster.mcx);
 	ctl_encrypt_init(options, &encryption);
 	create_admin(options);
@@ -183,6 +187,8 @@ ctl_cluster_init(const CtlOptions *options)
 		end_member(member, &shared);
 	}
 	write_members();
+	if (!try_members(options))
+		return CTL_FAILED;
 	print_next_steps(options);
 	return CTL_OK;
 }
@@ -352,7 +358,6 @@ take_setting(const char *argument)
 	name = strndupa(argument + 2, (size_t) (value - argument) - 2);
 	for (char *dash = name; (dash = strchr(dash, '-')) != NULL;)
 		*dash = '_';
-	guc_init_defaults();
 	if (!guc_set(name, value + 1, error, sizeof(error)))
 		ctl_fail("%s", error);
 	if (strstr(cluster.overrides, ctl_text("\n%s = ", name)) != NULL)
@@ -594,39 +599,86 @@ end_member(const CtlMember *member, const Buf *shared)
 }
 
 /*
- * Choose the data directories of a new cluster, check all, and then mark them.
- * This comes first, so that a wrong -D leaves no half-finished cluster.
+ * Choose the data directories of a new cluster, and end the program if a member
+ * could not be prepared or started.  This runs before anything is written.
  */
 static void
-prepare_data_dirs(const char *parent)
+check_members(const CtlOptions *options)
+{
+	bool any_runs_here = false;
+
+	for (int i = 0; i < cluster.members.n; i++)
+	{
+		const CtlMember *member = &cluster.members.all[i];
+		const char *dir = ctl_text(
+			"%s/%s", ctl_absolute_path(options->config_dir), member->name);
+
+		if (ctl_exists(dir))
+			ctl_fail("%s already exists", dir);
+		if (cluster.is_for_systemd)
+			cluster.data_dirs[i] = CTL_UNIT_DATA_DIR;
+		else if (options->has_config_dir)
+		{
+			cluster.data_dirs[i] = ctl_text(
+				"%s/%s", ctl_absolute_path(options->data_dir), member->name);
+			if (datadir_has(cluster.data_dirs[i], SETTINGS_FILE))
+				ctl_fail(
+					"%s already contains settings; move them " GUC_MOVE_HINT,
+					cluster.data_dirs[i]);
+		}
+		if (!runs_here(member))
+			continue;
+		any_runs_here = true;
+		ctl_check_writable(cluster.data_dirs[i], true);
+		if (options->audit_file != NULL)
+			ctl_memberpolicy_check_audit(options, dir);
+	}
+	if (options->with_auth)
+		ctl_check_auth(options, any_runs_here);
+}
+
+/* Would the members on this host start?  False after a message. */
+static bool
+try_members(const CtlOptions *options)
 {
 	for (int i = 0; i < cluster.members.n; i++)
 	{
-		cluster.data_dirs[i] = cluster.is_for_systemd ?
-								   CTL_UNIT_DATA_DIR :
-								   path_of(parent, cluster.members.all[i].name);
-		if (!cluster.is_for_systemd &&
-			datadir_has(cluster.data_dirs[i], SETTINGS_FILE))
-			ctl_fail("%s already contains settings; move them " GUC_MOVE_HINT,
-					 cluster.data_dirs[i]);
+		const CtlMember *member = &cluster.members.all[i];
+		const char *dir = path_of(cluster.dir, member->name);
+
+		if (runs_here(member) &&
+			!ctl_check_start(
+				options, has_config_dir(member) ? cluster.data_dirs[i] : dir,
+				path_of(dir, SETTINGS_FILE),
+				ctl_memberpolicy_audit_file(options, dir)))
+			return false;
 	}
-	for (int i = 0; i < cluster.members.n; i++)
-		mark_data_dir(&cluster.members.all[i]);
+	return true;
 }
 
-/*
- * Mark a separate data directory if it is on this host.  Root stays out of
- * other users' directories, because their servers could not use its files.
- */
+/* Mark a separate data directory if it is on this host. */
 static void
 mark_data_dir(const CtlMember *member)
 {
 	const char *dir = cluster.data_dirs[member - cluster.members.all];
 
-	if (dir != NULL && member->is_loopback && !cluster.is_for_systemd &&
-		!filetrust_is_unsafe_for_root(dir) &&
-		!filetrust_is_unsafe_for_root(dirname(mcx_strdup(cluster.mcx, dir))))
+	if (dir != NULL && runs_here(member))
 		ctl_require_config_file(dir);
+}
+
+/*
+ * Will this user start the member on this host?  Root stays out of other users'
+ * directories, because their servers could not use its files.
+ */
+static bool
+runs_here(const CtlMember *member)
+{
+	const char *dir = cluster.data_dirs[member - cluster.members.all];
+
+	return member->is_loopback && !cluster.is_for_systemd &&
+		   (dir == NULL || (!filetrust_is_unsafe_for_root(dir) &&
+							!filetrust_is_unsafe_for_root(
+								dirname((char *) ctl_text("%s", dir)))));
 }
 
 /* Is the directory of this new member separate from its data directory? */

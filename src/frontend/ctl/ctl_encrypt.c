@@ -16,6 +16,7 @@
 
 /* lib and utils */
 #include "lib/file_utils.h"
+#include "lib/pathwalk.h"
 
 /* this layer and below */
 #include "raftworker/bootstrap/datadir.h"
@@ -36,6 +37,24 @@ static void make_master_key(const char *dir);
 static void make_recovery_key(const char *dir);
 static void write_pem(const char *dir, const char *name, BIO *pem);
 static void write_key(const char *dir, const char *name, Bytes contents);
+
+void
+ctl_encrypt_check(const CtlOptions *options)
+{
+	const char *dir = options->key_dir;
+
+	if (dir == NULL || (datadir_has(dir, MASTER_FILE) &&
+						datadir_has(dir, RECOVERY_PUBLIC_FILE)))
+		return;
+	if (datadir_has(dir, RECOVERY_FILE) &&
+		!datadir_has(dir, RECOVERY_PUBLIC_FILE))
+		errx(CTL_FAILED,
+			 "%s has " RECOVERY_FILE " without " RECOVERY_PUBLIC_FILE
+			 "; create the latter with openssl pkey -pubout",
+			 dir);
+	/* the configuration directory is created first */
+	ctl_check_writable(dir, pathwalk_enters(dir, options->config_dir));
+}
 
 /*
  * Generate the master and recovery keys that the key directory lacks, and
@@ -150,7 +169,7 @@ make_master_key(const char *dir)
 		   dir);
 }
 
-/* Generate an RSA key pair.  An existing private key is never overwritten. */
+/* Generate an RSA key pair.  The directory must not contain one yet. */
 static void
 make_recovery_key(const char *dir)
 {
@@ -158,11 +177,7 @@ make_recovery_key(const char *dir)
 	BIO *private_half = BIO_new(BIO_s_mem());
 	BIO *public_half = BIO_new(BIO_s_mem());
 
-	if (datadir_has(dir, RECOVERY_FILE))
-		errx(CTL_FAILED,
-			 "%s has " RECOVERY_FILE " without " RECOVERY_PUBLIC_FILE
-			 "; create the latter with openssl pkey -pubout",
-			 dir);
+	Assert(!datadir_has(dir, RECOVERY_FILE));
 	key = EVP_RSA_gen(RECOVERY_BITS);
 	if (key == NULL || private_half == NULL || public_half == NULL ||
 		PEM_write_bio_PrivateKey(private_half, key, NULL, NULL, 0, NULL,

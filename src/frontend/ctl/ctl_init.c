@@ -23,6 +23,7 @@
 #include "utils/mmgr.h"
 
 /* this layer and below */
+#include "authn/hba/hba.h"
 #include "backup/etcddir.h"
 #include "raftworker/bootstrap/datadir.h"
 #include "raftworker/worker.h"
@@ -32,25 +33,28 @@
 #include "ctl.h"
 #include "ctl_pem.h"
 
-/* what clav_ctl init --tls has made, for the settings and for the user */
+/* what clav_ctl init --tls creates, for the settings and for the user */
 typedef struct TlsSetup
 {
-	char dir[PATH_MAX];
-	char endpoint[512]; /* a URL that the server's certificate covers */
-	const char *listen; /* the URL to listen on */
+	const char *dir;
+	const char *hosts;
+	const char *endpoint; /* a URL that the server's certificate covers */
+	const char *listen;	  /* the URL to listen on */
 } TlsSetup;
 
 static void check_options(const CtlOptions *options);
 static void check_cluster_options(const CtlOptions *options);
 static void check_directories(const CtlOptions *options);
 static int init_server(const CtlOptions *options);
+static void check_server(const CtlOptions *options, const char *dir,
+						 const char *path);
 static void check_existing_settings(const CtlOptions *options,
 									const char *path);
 static void check_existing_data(const CtlOptions *options);
 static int init_members(const CtlOptions *options);
-static bool prepare_tls(const CtlOptions *options, const char *dir,
-						TlsSetup *tls);
-static void write_settings(const char *path, const Buf *added);
+static void plan_tls(const CtlOptions *options, const char *dir, TlsSetup *tls);
+static bool create_tls(const TlsSetup *tls);
+static bool write_settings(const char *path, const Buf *added);
 static void put_tls_settings(Buf *out, const TlsSetup *tls);
 static void print_tls_steps(const TlsSetup *tls);
 
@@ -165,7 +169,7 @@ check_cluster_options(const CtlOptions *options)
 			 "; omit -D");
 }
 
-/* End the program if a path is in the data directory, or is another user's. */
+/* End the program if a path is in the data directory, or cannot be written. */
 static void
 check_directories(const CtlOptions *options)
 {
@@ -190,6 +194,11 @@ check_directories(const CtlOptions *options)
 				"%s belongs to another user; run this as that user, with runuser -u",
 				written[i]);
 	}
+	if (options->cluster == NULL)
+		ctl_check_writable(options->data_dir, true);
+	if (options->has_config_dir || options->cluster != NULL)
+		ctl_check_writable(options->config_dir, false);
+	ctl_encrypt_check(options);
 }
 
 /* Let the server fill the data directory, then write its configuration. */
@@ -203,36 +212,39 @@ init_server(const CtlOptions *options)
 		"%s/%s", dir,
 		options->has_config_dir ? basename(configdir_file()) : SETTINGS_FILE);
 	TlsSetup tls;
+	bool is_written;
 
-	ctl_reject_cluster_dir(data_dir);
+	check_server(options, dir, path);
+	if (options->with_tls)
+		plan_tls(options, dir, &tls);
 	buf_init(&settings, mcx_create(NULL, "settings"));
-	if (options->with_auth &&
-		(datadir_has(data_dir, MARKER_FILE) || ctl_exists(path)))
-		ctl_fail(
-			"--auth is only for a new server, but its data or %s already exists",
-			path);
 	if (options->has_config_dir)
-	{
-		check_existing_settings(options, path);
-		check_existing_data(options);
-		ctl_make_dir(dir);
 		buf_printf(&settings, "data_dir = \"%s\";\n", data_dir);
-	}
-	if (options->with_auth)
-		ctl_memberpolicy_check_audit(options, dir);
+	/* these describe the host, so every start needs them */
+	if (!guc_module_sandbox)
+		buf_printf(&settings, "module_sandbox = false;\n");
+	if (!guc_backend_sandbox)
+		buf_printf(&settings, "backend_sandbox = false;\n");
+
+	if (options->has_config_dir)
+		ctl_make_dir(dir);
 	ctl_encrypt_init(options, &settings);
 	if (options->with_auth)
 		setenv("CLAVIGER_INITIAL_AUTH", "true", true);
 	if (!ctl_run_server(options, "--init-only") ||
-		(options->with_tls && !prepare_tls(options, dir, &tls)))
+		(options->with_tls && !create_tls(&tls)))
 		return CTL_FAILED;
 	if (options->with_tls)
 		put_tls_settings(&settings, &tls);
 	if (options->with_auth)
 		ctl_memberpolicy_create(options, dir, false, &settings);
-	write_settings(path, &settings);
+	is_written = write_settings(path, &settings);
 	if (options->has_config_dir)
 		ctl_require_config_file(data_dir);
+	if (is_written &&
+		!ctl_check_start(options, data_dir, path,
+						 ctl_memberpolicy_audit_file(options, dir)))
+		return CTL_FAILED;
 	printf("data directory %s is ready; settings are in %s\n"
 		   "start the server:\n"
 		   "  clav_ctl start -%c %s -l %s.log\n",
@@ -242,6 +254,40 @@ init_server(const CtlOptions *options)
 	if (options->with_auth)
 		ctl_memberpolicy_print_logins(options);
 	return CTL_OK;
+}
+
+/*
+ * End the program if a single server cannot be prepared, before anything has
+ * been written.  path is the settings file in the configuration directory dir.
+ * Leaves the settings of the environment and the command line loaded.
+ */
+static void
+check_server(const CtlOptions *options, const char *dir, const char *path)
+{
+	const char *const created[] = {
+		path, ctl_text("%s/" HBA_FILE, dir), ctl_text("%s/" IDENT_FILE, dir),
+		ctl_text("%s/" MARKER_FILE, options->data_dir)};
+
+	ctl_reject_cluster_dir(ctl_absolute_path(options->data_dir));
+	for (size_t i = 0; i < lengthof(created) && options->with_auth; i++)
+	{
+		if (ctl_exists(created[i]))
+			ctl_fail("--auth is only for a new server, but %s already exists",
+					 created[i]);
+	}
+	if (options->has_config_dir)
+	{
+		check_existing_settings(options, path);
+		check_existing_data(options);
+	}
+	ctl_peek_settings(options);
+	/* FATAL if the directory contains something else */
+	(void) datadir_is_initialised(options->data_dir);
+	if (options->with_auth)
+	{
+		ctl_memberpolicy_check_audit(options, dir);
+		ctl_check_auth(options, true);
+	}
 }
 
 /*
@@ -305,11 +351,12 @@ init_members(const CtlOptions *options)
 }
 
 /*
- * Make the certificates, and the URL for clients.  It has the first name of
- * the certificate.  For localhost, the server listens only there.
+ * Choose the URL for clients, or end the program if no certificates can be
+ * created.  The URL has the first name of the certificate.  For localhost, the
+ * server listens only there.
  */
-static bool
-prepare_tls(const CtlOptions *options, const char *dir, TlsSetup *tls)
+static void
+plan_tls(const CtlOptions *options, const char *dir, TlsSetup *tls)
 {
 	const char *hosts =
 		options->hosts != NULL ? options->hosts : "localhost,127.0.0.1";
@@ -317,34 +364,29 @@ prepare_tls(const CtlOptions *options, const char *dir, TlsSetup *tls)
 	int len = (int) strcspn(host, ",");
 	bool is_ipv6 = memchr(host, ':', (size_t) len) != NULL;
 
-	if (snprintf(tls->dir, sizeof(tls->dir), "%s/tls", dir) >=
-			(int) sizeof(tls->dir) ||
-		snprintf(tls->endpoint, sizeof(tls->endpoint), "https://%s%.*s%s:2379",
-				 is_ipv6 ? "[" : "", len, host,
-				 is_ipv6 ? "]" : "") >= (int) sizeof(tls->endpoint))
-	{
-		fprintf(
-			stderr,
-			"clav_ctl: the directory name or the first host name is too long\n");
-		return false;
-	}
+	tls->dir = ctl_text("%s/tls", dir);
+	tls->hosts = hosts;
+	tls->endpoint = ctl_text("https://%s%.*s%s:2379", is_ipv6 ? "[" : "", len,
+							 host, is_ipv6 ? "]" : "");
 	tls->listen = strcmp(tls->endpoint, "https://localhost:2379") == 0 ?
 					  tls->endpoint :
 					  "https://0.0.0.0:2379";
-	if ((errno = file_make_dir(tls->dir)) != 0 && errno != EEXIST)
-	{
-		fprintf(stderr, "clav_ctl: could not create %s: %s\n", tls->dir,
-				strerror(errno));
-		return false;
-	}
-	return ctl_make_certificates(tls->dir, hosts);
+	ctl_check_certificates(tls->dir, hosts);
+}
+
+/* Create the certificates.  Returns false after a message. */
+static bool
+create_tls(const TlsSetup *tls)
+{
+	ctl_make_dir(tls->dir);
+	return ctl_make_certificates(tls->dir, tls->hosts);
 }
 
 /*
  * An existing settings file is not changed, because a person may have edited
- * it.
+ * it.  Returns false in that case.
  */
-static void
+static bool
 write_settings(const char *path, const Buf *added)
 {
 	Buf text = {.mcx = added->mcx};
@@ -359,9 +401,10 @@ write_settings(const char *path, const Buf *added)
 		if (added->len > 0)
 			warnx("add these lines if they are missing:\n%.*s",
 				  (int) added->len - 1, added->data);
-		return;
+		return false;
 	}
 	must(errno == 0, "write", path);
+	return true;
 }
 
 /* Append the settings that use the new certificates. */

@@ -117,8 +117,8 @@ ctl_make_dir(const char *path)
 }
 
 /*
- * Expand a pattern below dir, whose own name is taken literally.  The next call
- * frees the result.
+ * Expand a pattern with {,} below dir, whose own name is taken literally.  The
+ * next call frees the result.
  */
 const char *const *
 ctl_glob(const char *dir, const char *pattern)
@@ -131,10 +131,11 @@ ctl_glob(const char *dir, const char *pattern)
 	/* escape the directory's name */
 	buf_init(&whole, NULL);
 	for (const char *c = dir; *c != '\0'; c++)
-		buf_printf(&whole, "%s%c", strchr("*?[\\", *c) != NULL ? "\\" : "", *c);
+		buf_printf(&whole, "%s%c", strchr("*?[{,}\\", *c) != NULL ? "\\" : "",
+				   *c);
 	buf_printf(&whole, "/%s%c", pattern, '\0');
 	globfree(&found);
-	rc = glob((const char *) whole.data, 0, is_fatal_for_glob, &found);
+	rc = glob((const char *) whole.data, GLOB_BRACE, is_fatal_for_glob, &found);
 	must(rc == 0 || rc == GLOB_NOMATCH, "read", (const char *) whole.data);
 	buf_free(&whole);
 	return rc == 0 ? (const char *const *) found.gl_pathv : none;

@@ -41,6 +41,12 @@ extern int file_write_all(int fd, Bytes bytes);
  */
 extern int file_clear(int fd);
 
+/*
+ * Could this process write the file or directory, or create it?  Its parent
+ * must exist unless may_make_parents.  False with errno set.
+ */
+extern bool file_may_write(const char *path, bool may_make_parents);
+
 /* ---- the results of these are durable when they return 0 ---- */
 
 /* Create a file.  EEXIST: the name is in use, even if by a symbolic link. */

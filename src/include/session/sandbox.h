@@ -8,6 +8,10 @@
 #include <stdbool.h>
 #include <stddef.h>
 
+/* what the operator can do if sandbox_prepare() fails */
+#define SANDBOX_HINT \
+	"To start the server anyway, use --backend-sandbox=false; doc/security.md describes the consequences."
+
 /*
  * Postmaster, before the first fork: make the filter, and try it in a child.
  * Does nothing if the setting backend_sandbox is off.  False with a line in
