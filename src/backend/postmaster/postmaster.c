@@ -60,6 +60,7 @@
 
 /* libraries */
 #include <openssl/crypto.h>
+#include <openssl/err.h>
 #include <openssl/rand.h>
 
 /* lib and utils */
@@ -321,11 +322,20 @@ static void
 warm_openssl(void)
 {
 	uint8_t random[1];
+	const char *reason;
+	const char *detail = "";
 
 	if (OPENSSL_init_crypto(OPENSSL_INIT_LOAD_CONFIG | OPENSSL_INIT_NO_ATEXIT,
-							NULL) != 1 ||
-		RAND_bytes(random, sizeof(random)) != 1)
-		elog_fatal("OpenSSL could not be set up");
+							NULL) == 1 &&
+		RAND_bytes(random, sizeof(random)) == 1)
+		return;
+	/* the first error is the cause, and the later ones are its consequences */
+	reason = ERR_reason_error_string(ERR_peek_error_data(&detail, NULL));
+	elog_fatal_hint(
+		detail[0] != '\0' ? detail : NULL,
+		"Correct OpenSSL's configuration file, or name another one in OPENSSL_CONF.",
+		"could not initialize OpenSSL: %s",
+		reason != NULL ? reason : "unknown error");
 }
 
 /*
