@@ -9,15 +9,15 @@
  *
  * Signals are sent through a pidfd.  After opening it, the worker looks the
  * process up again, so that a reused process id does not make it signal another
- * process.
+ * process.  glibc 2.34 has no wrappers for these system calls.
  */
 #include "server.h"
 
 /* system */
 #include <poll.h>
 #include <signal.h>
-#include <sys/pidfd.h>
 #include <sys/queue.h>
+#include <sys/syscall.h>
 #include <unistd.h>
 
 /* lib and utils */
@@ -328,7 +328,7 @@ is_kill_over(PendingKill *pending, Reply *reply)
 	}
 	if (!pending->is_forced && waited_ms >= KILL_GRACE_MS)
 	{
-		(void) pidfd_send_signal(pending->pidfd, SIGKILL, NULL, 0);
+		(void) syscall(SYS_pidfd_send_signal, pending->pidfd, SIGKILL, NULL, 0);
 		pending->is_forced = true;
 	}
 	return false;
@@ -392,10 +392,12 @@ find_client(int32_t pid, uint64_t started_ms)
 static int
 signal_client(int32_t pid, uint64_t started_ms, int signo)
 {
-	int fd = find_client(pid, started_ms) < 0 ? -1 : pidfd_open(pid, 0);
+	int fd = find_client(pid, started_ms) < 0 ?
+				 -1 :
+				 (int) syscall(SYS_pidfd_open, pid, 0);
 
 	if (fd < 0 || (find_client(pid, started_ms) >= 0 &&
-				   pidfd_send_signal(fd, signo, NULL, 0) == 0))
+				   syscall(SYS_pidfd_send_signal, fd, signo, NULL, 0) == 0))
 		return fd;
 	close(fd);
 	return -1;
