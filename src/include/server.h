@@ -33,6 +33,8 @@
 
 #define NORETURN __attribute__((noreturn))
 #define UNUSED __attribute__((unused))
+/* the function runs before main(); lower orders come first, beginning with 1 */
+#define CONSTRUCTOR(order) __attribute__((constructor(100 + (order))))
 /* keeps rare code apart from code that each request runs */
 #define NOINLINE __attribute__((noinline))
 #define CACHE_LINE_BYTES 64

@@ -31,8 +31,10 @@ PACKAGES_DEB="build-essential debhelper lintian mmdebstrap"
 # for regress/container; not in CI
 PACKAGES_CONTAINER="mmdebstrap podman runc netavark aardvark-dns catatonit iptables conntrack
 	containerd containernetworking-plugins"
-# for src/tools/cross-build; not in CI
-PACKAGES_CROSS="mmdebstrap gcc-aarch64-linux-gnu qemu-user"
+# for make dist on x86-64, and src/tools/cross-build; not in CI
+PACKAGES_CROSS="gcc-aarch64-linux-gnu qemu-user"
+# for regress/dist; not in CI
+PACKAGES_DIST_TEST="qemu-system-arm busybox-static"
 # what regress/clients tries; prepare_postgresql first, and install_npm
 PACKAGES_CLIENTS="etcd-client etcd-server python3-etcd3 python3-etcd3gw curl
 	postgresql patroni python3-etcd python3-dnspython python3-psycopg2
@@ -46,6 +48,32 @@ say() {
 die() {
 	printf '%s: %s\n' "${0##*/}" "$*" >&2
 	exit 1
+}
+
+# The value of a variable in /etc/os-release.
+os_release() {
+	(. /etc/os-release && echo "${!1:-}") 2>/dev/null
+}
+
+# End the script, before it has changed anything, on a system whose packages we do not know.
+require_debian() {
+	[ "$(os_release ID)" = debian ] && case $(os_release VERSION_ID) in [0-9] | 1[01]) false ;; esac ||
+		die "this script needs Debian 12 or later, but this system is $(os_release PRETTY_NAME | grep . || uname -s).
+Nothing has been changed.  There are two other ways to run Claviger:
+  - The tarball runs on any Linux with glibc 2.34 or later, without root privileges:
+        tar -xf claviger-*-linux-*.tar.gz && less claviger-*/README
+    If you were not given one, \"make tarball\" builds it in a Debian 12 container;
+    see \"The tarball\" in doc/install.md.
+  - Build and run the container image, with podman or docker:
+        podman build -t claviger -f contrib/container/Containerfile .
+        podman run -d --name claviger claviger
+To run the tests, use a container or virtual machine with Debian."
+}
+
+# A newer compiler or protoc-c would not match the libraries in the tarball.
+require_debian_12() {
+	[ "$(os_release ID) $(os_release VERSION_ID)" = 'debian 12' ] ||
+		die "releases are built on Debian 12; see \"Building a release\" in doc/install.md"
 }
 
 have_package() {
@@ -148,6 +176,32 @@ own_debian_source() {
 				if ($(i + 1) == want && $i !~ /security/) { print $i "\t" key; exit }
 			}' "$file"
 	done
+}
+
+# configure_apt DIR ARCH SUITE ...: let apt use these suites of this machine's Debian
+# mirror, as if nothing were installed, and keep its state in the absolute path DIR.
+# This exports APT_CONFIG and needs no root.  apt still checks signatures and sums.
+configure_apt() {
+	local dir=$1 arch=$2 codename suite source keyring
+	shift 2
+	codename=$(. /etc/os-release && echo "${VERSION_CODENAME:-}")
+	mkdir -p "$dir"/{lists/partial,archives/partial,none} || return
+	for suite; do
+		case $suite in
+			*-security) source=$(own_debian_source "$codename-security" | head -n 1) ;;
+			*) source=$(own_debian_source "$codename" | head -n 1) ;;
+		esac
+		[ -n "$source" ] || die "this machine has no apt source from which to derive Debian's $suite"
+		keyring=${source#*	}
+		printf '%s\n' 'Types: deb deb-src' "URIs: ${source%%	*}" "Suites: $suite" 'Components: main' \
+			${keyring:+"Signed-By: $keyring"} ''
+	done >"$dir/debian.sources"
+	cat >"$dir/apt.conf" <<-END
+		APT { Architecture "$arch"; Architectures { "$arch"; }; Install-Recommends "false"; Sandbox::User "root"; };
+		Dir { State "$dir"; State::status "/dev/null"; Cache "$dir"; };
+		Dir::Etc { sourcelist "$dir/debian.sources"; sourceparts "$dir/none"; preferencesparts "$dir/none"; };
+	END
+	export APT_CONFIG=$dir/apt.conf
 }
 
 install_libraft() {

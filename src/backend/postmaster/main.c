@@ -50,7 +50,6 @@ main(int argc, char **argv)
 	if (init_only || only_checks)
 		setenv(ELOG_FOR_PEOPLE, "1", 1);
 	elog_hold();
-	give_openssl_memory();
 	guc_init_defaults();
 	if (take_flag(&argc, argv, "--print-sample"))
 	{
@@ -96,14 +95,16 @@ main(int argc, char **argv)
  * If OpenSSL gets no memory, the process ends, as everywhere (mmgr.h).  OpenSSL
  * itself would go on with tables that are half filled.  The postmaster would
  * pass them on to every backend, and no TLS handshake would succeed until a
- * restart.
+ * restart.  This must precede every other call of OpenSSL, including the one in
+ * src/tarball/openssl_config.c.
  */
 static void
 give_openssl_memory(void)
 {
 	if (CRYPTO_set_mem_functions(openssl_malloc, openssl_realloc,
 								 openssl_free) != 1)
-		elog_fatal("OpenSSL has taken memory before main()");
+		elog_fatal(
+			"OpenSSL has allocated memory before the server could set it up");
 }
 
 /* Like OpenSSL's own functions, these return NULL if the size is 0. */

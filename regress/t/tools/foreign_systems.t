@@ -1,0 +1,33 @@
+#!/usr/bin/python3
+# check-long: no asan
+"""The commands of README refuse other distributions at once, and the tarball's build refuses a newer glibc."""
+import os
+import sys
+
+sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), '..', '..', 'lib'))
+import claviger
+import document
+import privileges
+
+TAP = claviger.Tap()
+SYSTEMS = ('ID=rhel VERSION_ID=9.6', 'ID=ubuntu ID_LIKE=debian VERSION_ID=24.04', 'ID=debian VERSION_ID=11', 'ID=arch', '')
+shell = document.Shell()
+
+if privileges.may_mount(TAP, 'imitating another distribution'):
+    # nothing but the shell can run, so nothing can be changed
+    shell.run('mkdir path; ln -s $(type -P bash dirname grep uname) path')
+    for system in SYSTEMS:
+        for script in 'quickstart', 'run-tests':
+            done = shell.attempt(f'''printf '%s\\n' {system} >os-release
+                unshare --mount sh -c 'mount --bind os-release /etc/os-release && PATH=$PWD/path {claviger.TOP}/src/tools/{script}' ''')
+            TAP.ok(done.returncode == 1 and done.stdout.startswith(script + ': this script needs Debian') and 'tarball' in done.stdout
+                   and 'podman run' in done.stdout and 'not found' not in done.stdout,
+                   '%s points to the tarball and the container on "%s"' % (script, system), done.stdout)
+
+CHECK = claviger.TOP + '/src/tarball/check-symbols '
+shell.run('''mkdir empty new; echo '#include <stdlib.h>
+    int main(void) { return arc4random(); }' | gcc -x c -o new/program -''')
+TAP.like(shell.run('! %s 2.34 new' % CHECK), r'new/program needs GLIBC_2\.36: arc4random@', 'a symbol of glibc 2.36 is found and named')
+TAP.ok(shell.attempt(CHECK + '2.36 new').returncode == 0, 'the same program is accepted for glibc 2.36')
+TAP.ok(shell.attempt(CHECK + '2.34 empty').returncode == 1, 'a directory without programs is an error')
+TAP.done()
