@@ -1,6 +1,7 @@
 """The machines of doc/production.md: the administrator's and four hosts, each with systemd and ssh.
 
-Needs root, apt's mirror, cgroup2, and the packages of `make deb`.
+Needs root, apt's mirror, cgroup2, and the packages of `make deb`.  With INSTALL_FROM=tarball in the environment, the
+hosts get the tarball of `make dist` instead, and none of the packages' dependencies.
 """
 import contextlib
 import os
@@ -9,6 +10,7 @@ import tempfile
 
 import document
 import etcd
+import tarball
 from claviger import TOP
 from systems import booted, host
 
@@ -16,16 +18,19 @@ WORK = tempfile.mkdtemp()
 NAMES = 'admin', 'kv1', 'kv2', 'kv3', 'kv4'
 STEPS = re.findall(r'(?m)^### (\d\. .*)', document.read('production.md'))
 VARIABLES = ''.join(re.findall(r'(?m)^    ((?:HOSTS=|export ).*\n)', document.read('production.md')))
-INSTALL, INIT, START, SNAPSHOTS, APPLICATIONS = (''.join(document.blocks('production.md', step)) for step in STEPS)
+FROM_TARBALL = os.environ.get('INSTALL_FROM') == 'tarball'
+INSTALL = document.blocks('production.md', STEPS[0])[0] + document.blocks('production.md', STEPS[0])[1 + FROM_TARBALL]
+INIT, START, SNAPSHOTS, APPLICATIONS = (''.join(document.blocks('production.md', step)) for step in STEPS[1:])
 
 
 def make_systems():
     """The systems cannot reach apt's mirror, so they have the packages' dependencies already."""
+    hooks = f'''--customize-hook='mkdir "$1/deb"' --customize-hook='copy-in {tarball.path('amd64')} /deb' ''' if FROM_TARBALL else '''\
+        --customize-hook='copy-in dist/deb /' \
+        --customize-hook='chroot "$1" sh -c "apt-get install -qy /deb/claviger_*.deb /deb/claviger-[tc]*[sb]_*.deb &&
+            dpkg --purge claviger claviger-tools claviger-contrib"' '''
     host.must(f'''. src/tools/packages.sh
-        bootstrap_debian {WORK}/admin --include=systemd,dbus,openssh-server,openssl,iproute2,curl \
-            --customize-hook='copy-in dist/deb /' \
-            --customize-hook='chroot "$1" sh -c "apt-get install -qy /deb/claviger_*.deb /deb/claviger-[tc]*[sb]_*.deb &&
-                dpkg --purge claviger claviger-tools claviger-contrib"'
+        bootstrap_debian {WORK}/admin --include=systemd,dbus,openssh-server,openssl,iproute2,curl {hooks}
         cd {WORK}/admin
         mkdir -p root/.ssh
         chroot . ssh-keygen -q -N '' -t ed25519 -f /root/.ssh/id_ed25519
@@ -48,12 +53,12 @@ def connect(pids):
 
 @contextlib.contextmanager
 def hosts():
-    """A System for each of NAMES, after the chapter's first step has installed the packages."""
+    """A System for each of NAMES, after the chapter's first step has installed Claviger."""
     os.chdir(TOP)
     make_systems()
     with contextlib.ExitStack() as stack:
         systems, pids, _ = zip(*(stack.enter_context(booted(f'{WORK}/{name}', 'systemd', '/lib/systemd/systemd')) for name in NAMES))
         connect(pids)
         systems[0].soon('the hosts are up', 'for host in kv1 kv2 kv3 kv4; do ssh $host systemctl is-active multi-user.target; done')
-        systems[0].check('the packages are installed', 'set -x -o pipefail; cd /deb\n' + INSTALL)
+        systems[0].check('Claviger is installed', 'set -x -o pipefail; cd /deb\n' + INSTALL)
         yield systems

@@ -13,7 +13,7 @@ class System:
     """Runs scripts in the namespaces of a process, or on this machine."""
 
     def __init__(self, pid=None):
-        self.enter = ['nsenter', '-a', '-r', '-w', '-t', str(pid), 'env', '-i', 'PATH=/usr/sbin:/usr/bin',
+        self.enter = ['nsenter', '-a', '-r', '-w', '-t', str(pid), 'env', '-i', 'PATH=/usr/local/bin:/usr/sbin:/usr/bin',
                       'DEBIAN_FRONTEND=noninteractive'] if pid else []
 
     def run(self, script):

@@ -3,7 +3,7 @@
 
 The new cluster takes over from an etcd of three members, which run on the administrator's system.
 
-Needs root, apt's mirror, cgroup2, and the packages of `make deb`.
+Needs root, apt's mirror, cgroup2, and the packages of `make deb` or the tarball (lib/production.py).
 """
 import os
 import re
@@ -11,10 +11,10 @@ import sys
 
 sys.path.insert(0, os.path.join(os.path.dirname(__file__), '..', 'lib'))
 import document
-from production import APPLICATIONS, INIT, INSTALL, NAMES, SNAPSHOTS, START, VARIABLES, hosts
+from production import APPLICATIONS, FROM_TARBALL, INIT, INSTALL, NAMES, SNAPSHOTS, START, VARIABLES, hosts
 from systems import tap
 
-LOOPS = ''.join(re.findall(r'(?ms)^PACKAGES=.*?\n|^for .*?done\n', INSTALL + START + SNAPSHOTS))
+LOOPS = ''.join(re.findall(r'(?ms)^(?:PACKAGES|TARBALL|SETUP)=.*?\n|^for .*?done\n', INSTALL + START + SNAPSHOTS))
 ADOPT = ' --ca-cert etcd-ca.crt --ca-key etcd-ca.key --hosts etcd1,etcd2,etcd3 --passwords\n'
 FOLLOW, REHEARSE, SWITCH = re.findall(r'(?ms)^```sh\n(.*?)^```', document.read('migration.md').split('\n## ')[1])
 AT_ETCD = 'cd /deb; export ETCDCTL_ENDPOINTS=https://etcd1:2379,https://etcd2:2379,https://etcd3:2379 ETCDCTL_CACERT=etcd-ca.crt\n'
@@ -75,6 +75,38 @@ def take_over(admin):
                 'leased\nx.*permission denied')
 
 
+def check_package_upgrade(system):
+    system.check('an upgrade does not stop a server whose data format is too old to start again', '''
+        systemctl start claviger; pid=$(systemctl show -p MainPID claviger)
+        sed -i '1s/.*/format 5/' /var/lib/claviger/claviger.version
+        dpkg -i /deb/claviger_*.deb
+        [ $pid = $(systemctl show -p MainPID claviger) ]''', 'FINALIZE UPGRADE with release 1.1')
+
+
+def check_tarball_upgrade(system):
+    system.must('cp -a /opt/claviger-* /root/next; cp -a /root/next /opt/claviger-next')
+    system.check('install-service refuses directories that the units hide or that others can change', '''
+        /root/next/install-service && exit 1
+        for change in 'chown claviger' 'chmod o+w'; do
+            for file in /opt /opt/claviger-next/lib/claviger/libraries; do
+                $change $file; /opt/claviger-next/install-service && exit 1
+                chown root $file; chmod o-w $file
+            done
+        done
+        ! grep -r next/bin /usr/local/lib/systemd''', r'in /opt or /usr/local.*(must belong to root.*){4}')
+    system.check('an upgrade keeps the settings, and takes effect at the next restart', '''
+        pid=$(systemctl show -p MainPID claviger); before=$(cat /etc/default/claviger /etc/claviger/snapshot.env)
+        /opt/claviger-next/install-service
+        [ $pid = $(systemctl show -p MainPID claviger) ]
+        [ "$before" = "$(cat /etc/default/claviger /etc/claviger/snapshot.env)" ]
+        rm -r /opt/claviger-[0-9]*; systemctl restart claviger; systemctl start claviger-snapshot
+        readlink /proc/$(systemctl show --value -p MainPID claviger)/exe /usr/local/bin/etcdctl''',
+                 '/opt/claviger-next/bin/claviger\n/opt/claviger-next/bin/etcdctl')
+    system.check("the manual's commands remove the installation, and keep the data",
+                 document.blocks('install.md', 'Upgrading or removing the tarball')[-1] +
+                 '[ -z "$(find /opt /usr/local/bin /usr/local/lib/systemd/system -mindepth 1)" ]; ls /var/lib/claviger/claviger.version')
+
+
 with hosts() as systems:
     admin = systems[0]
     start_etcd(admin)
@@ -115,9 +147,5 @@ with hosts() as systems:
     systems[1].must('systemctl start claviger')
     admin.check("the old host's certificate works until it is revoked", f'{VARIABLES}{backup}\n{REVOKE}! {backup}')
 
-    systems[1].check('an upgrade does not stop a server whose data format is too old to start again', '''
-        systemctl start claviger; pid=$(systemctl show -p MainPID claviger)
-        sed -i '1s/.*/format 5/' /var/lib/claviger/claviger.version
-        dpkg -i /deb/claviger_*.deb
-        [ $pid = $(systemctl show -p MainPID claviger) ]''', 'FINALIZE UPGRADE with release 1.1')
+    (check_tarball_upgrade if FROM_TARBALL else check_package_upgrade)(systems[1])
 tap.done()
