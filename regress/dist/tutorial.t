@@ -21,7 +21,8 @@ GLIBC = 'ld-linux-x86-64.so.2 libc.so.6 libm.so.6 libresolv.so.2'
 MORE = '''```console
 $ for so in "any place"/lib/claviger/*.so; do so=${so##*/}; clav_module ${so%.so} >/dev/null 2>&1 || echo $so; done
 auth_pam.so
-$ clav_ctl init -D d --tls --auth --passwords --encrypt conf >/dev/null
+$ clav_ctl init -D d --tls --auth --passwords --encrypt conf
+...
 $ clav_ctl start -C conf -l log -- --listen-web=https://localhost:2377
 server started ...
 $ clavsql -D d -U root -c "CREATE USER backup PASSWORD 'secret' IN ROLE clav_snapshot" -c "SELECT name, sandbox FROM modules ORDER BY name"
