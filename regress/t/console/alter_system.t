@@ -150,8 +150,9 @@ server.args.pop()
 if TAP.requires(not claviger.SANITIZER, 'a sanitizer needs an unlimited address space'):
     server.popen = {'preexec_fn': lambda: resource.setrlimit(resource.RLIMIT_AS, (2**35, 2**35))}
     restart()
+    check('the highest quota in a limited address space', {'quota_backend_bytes': VALUES['quota_backend_bytes'][-1]})
     for row in SETTINGS:
-        if row[0] in ('shared_memory_size', 'max_request_bytes', 'quota_backend_bytes', 'max_connections'):
+        if row[0] in ('shared_memory_size', 'max_request_bytes', 'max_connections'):
             highest = VALUES[row[0]][-1]
             TAP.equal(alter(row[0], highest), REFUSED,
                       'a limited address space lowers the highest accepted value of ' + row[0])

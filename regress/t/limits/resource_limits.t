@@ -38,6 +38,7 @@ def check_works(**limits):
     for n, client in enumerate(clients * 2):
         etcdapi.put(client, b'%d' % n, bytes(MIB))
     assert server.etcdctl('user', 'add', 'alice:secret')[0] == 0
+    assert claviger.run(claviger.BINDIR + '/clavsql', '-D', server.data, '-U', 'root', '-c', "ALTER SYSTEM SET quota_backend_bytes = '4GiB'")[0] == 0
     for client in clients:
         client.close()
     server.stop()

@@ -148,9 +148,11 @@ memory_is_mappable(char *error, size_t error_size)
 	size_t total;
 
 	sizes.nslots -= sizes.max_connections;
-	sizes.max_connections = guc_max_connections > 0 ?
-								(uint32_t) guc_max_connections :
-								DEFAULT_CONNECTIONS;
+	sizes.max_connections =
+		guc_max_connections > 0 ?
+			(uint32_t) guc_max_connections :
+			(uint32_t) size_min(DEFAULT_CONNECTIONS,
+								server_budget.input.max_processes);
 	sizes.nslots += sizes.max_connections;
 	sizes.max_request_bytes = (uint32_t) guc_max_request_bytes;
 	control = control_bytes(&sizes);
