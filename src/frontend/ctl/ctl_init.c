@@ -55,6 +55,7 @@ static int init_members(const CtlOptions *options);
 static void plan_tls(const CtlOptions *options, const char *dir, TlsSetup *tls);
 static bool create_tls(const TlsSetup *tls);
 static bool write_settings(const char *path, const Buf *added);
+static void put_sandbox_setting(Buf *out, const char *name, bool is_on);
 static void put_tls_settings(Buf *out, const TlsSetup *tls);
 static void print_tls_steps(const TlsSetup *tls);
 
@@ -220,11 +221,8 @@ init_server(const CtlOptions *options)
 	buf_init(&settings, mcx_create(NULL, "settings"));
 	if (options->has_config_dir)
 		buf_printf(&settings, "data_dir = \"%s\";\n", data_dir);
-	/* these describe the host, so every start needs them */
-	if (!guc_module_sandbox)
-		buf_printf(&settings, "module_sandbox = false;\n");
-	if (!guc_backend_sandbox)
-		buf_printf(&settings, "backend_sandbox = false;\n");
+	put_sandbox_setting(&settings, "module_sandbox", guc_module_sandbox);
+	put_sandbox_setting(&settings, "backend_sandbox", guc_backend_sandbox);
 
 	if (options->has_config_dir)
 		ctl_make_dir(dir);
@@ -405,6 +403,19 @@ write_settings(const char *path, const Buf *added)
 	}
 	must(errno == 0, "write", path);
 	return true;
+}
+
+/*
+ * Record that a sandbox is off.  Unlike other flags of init, these describe the
+ * host, and the command that init prints would fail without them.
+ */
+static void
+put_sandbox_setting(Buf *out, const char *name, bool is_on)
+{
+	if (is_on)
+		return;
+	buf_printf(out, "%s = false;\n", name);
+	warnx("%s is off, and will stay off in the new settings file", name);
 }
 
 /* Append the settings that use the new certificates. */

@@ -18,6 +18,7 @@
 /* lib and utils */
 #include "lib/file_utils.h"
 #include "utils/guc.h"
+#include "utils/mmgr.h"
 
 /* this program */
 #include "ctl.h"
@@ -58,18 +59,32 @@ ctl_check_start(const CtlOptions *options, const char *data_dir,
 				const char *settings_file, const char *audit_file)
 {
 	const bool creates_audit = audit_file != NULL && !ctl_exists(audit_file);
+	const char **args;
+	int n = 0;
 	bool is_valid;
 
 	/* ctl_memberpolicy_check_audit() has said that the unit creates it */
 	if (creates_audit && !file_may_write(audit_file, false))
 		return true;
-	is_valid = run_quietly(
-		options,
-		(const char *[]) {"claviger", "--check", "--data-dir", data_dir,
-						  options->has_config_dir ? "--config-file" : NULL,
-						  settings_file, NULL});
+	args = xcalloc((size_t) options->nserver_args + 7, sizeof(*args));
+	args[n++] = "claviger";
+	args[n++] = "--check";
+	args[n++] = "--data-dir";
+	args[n++] = data_dir;
+	if (options->has_config_dir)
+	{
+		args[n++] = "--config-file";
+		args[n++] = settings_file;
+	}
+	/* a member has these in its file; a single server gets them at each start
+	 */
+	for (int i = 0; i < options->nserver_args && options->cluster == NULL; i++)
+		args[n++] = options->server_args[i];
+	is_valid = run_quietly(options, args);
+	free(args);
+	/* the name may be the operator's link to another volume */
 	if (creates_audit)
-		(void) unlink(audit_file);
+		(void) unlink(ctl_absolute_path(audit_file));
 	if (!is_valid)
 		warnx(
 			"all files were written, but the server would not start; correct %s instead of running init again",
