@@ -44,8 +44,9 @@ def check_works(**limits):
     server.stop()
     server.start()
     TAP.ok(re.search(r'"count":20\b', server.etcdctl('get', '--prefix', '', '--keys-only', '-w', 'json')[1]) and server.stop() == 0
-           and 'ulimit' not in claviger.log_since(server, 0), 'the server stores data and restarts under %s' % limits,
+           and 'the server may need' not in claviger.log_since(server, 0), 'the server stores data and restarts under %s' % limits,
            claviger.log_since(server, 0))
+    return claviger.log_since(server, 0)
 
 
 def check_named(option, limit, *args):
@@ -60,8 +61,9 @@ def check_named(option, limit, *args):
            (status, claviger.log_since(server, 0)))
 
 
-for limits in dict(v=2 * GIB), dict(v=15 * GIB, s=4 * GIB), dict(f=256 * MIB), dict(d=512 * MIB, s=MIB):
+for limits in dict(v=2 * GIB), dict(v=15 * GIB, s=4 * GIB), dict(d=512 * MIB, s=MIB):
     check_works(**limits)
+TAP.like(check_works(f=256 * MIB), r'data can use at most 192 MiB.*ulimit -v, -f', 'the log says how much data a limit on files leaves room for')
 for option, limit in ('v', 300 * MIB), ('d', 50 * MIB), ('f', 100 * KIB), ('f', 100 * MIB), ('s', 128 * KIB):
     check_named(option, limit)
 check_named('v', 2 * GIB, '--shared-memory-size=4GiB')

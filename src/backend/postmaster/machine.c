@@ -219,6 +219,11 @@ log_budget(const BudgetInput *input)
 		elog_info("max_connections is %" PRIu32 ", because of the limits on "
 				  "processes or address space",
 				  budget->max_connections);
+	if ((size_t) guc_effective_shared_memory() == input->mappable_bytes)
+		elog_info(
+			"data can use at most %zu MiB, because of the limits on address space or file size (ulimit -v, -f)",
+			size_min(budget->data_bytes, input->mappable_bytes / 4 * 3) /
+				BUDGET_MIB);
 	if ((size_t) guc_max_connections > nempty)
 		elog_warning("max_connections is %" PRId64
 					 ", but only %zu connections fit into memory",

@@ -24,18 +24,18 @@
 
 /*
  * A committed entry must be applied even beyond the limit.  So the store gets
- * addresses for all memory of the machine, unless a resource limit applies.
+ * addresses for all memory of the machine, as far as resource limits allow.
  */
 bool
 oom_create_store(void)
 {
 	size_t wanted = (size_t) guc_effective_shared_memory();
-	size_t machine = (size_t) machine_memory_bytes("");
-	bool may_reserve =
-		machine > wanted && server_budget.input.mappable_bytes == 0;
+	size_t mappable = server_budget.input.mappable_bytes;
+	size_t most = size_min((size_t) machine_memory_bytes(""),
+						   mappable > 0 ? mappable : SIZE_MAX);
 
 	store_use_huge_pages(guc_huge_pages);
-	if (!(may_reserve && store_create(machine)) && !store_create(wanted))
+	if (!(most > wanted && store_create(most)) && !store_create(wanted))
 		return false;
 	store_set_limit(size_min(wanted, server_budget.pool_bytes));
 	return true;
