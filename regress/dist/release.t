@@ -37,8 +37,8 @@ def check_tarball(arch, machine):
               machine + '\n', arch + ': all programs and libraries are for this CPU')
     TAP.equal(shell.run(f"tar -tvf {path(arch)} | grep -vE '^(l.{{9}}|[d-]rw.r-.r-.) root/root ' || true"), '',
               arch + ': all files belong to root, and only root can change them')
-    TAP.ok(all(os.path.exists(shell.path(f'{top}/share/{name}')) for name in ('man/man1/clav_ctl.1', 'claviger/systemd/claviger@.service')),
-           arch + ': the tarball has man pages and units')
+    TAP.is_empty([name for name in ('man/man1/clav_ctl.1', 'claviger/systemd/claviger@.service', 'doc/claviger/third-party/golang-yaml.v2.NOTICE')
+                  if not os.path.exists(shell.path(f'{top}/share/{name}'))], arch + ': the tarball has man pages, units and notices')
     return listed
 
 
