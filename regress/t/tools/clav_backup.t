@@ -98,6 +98,60 @@ backup('--keep=1')
 tap.equal([name[16:] for name in names() - lasting], ['-r2.snap'],
           '--keep spares the new snapshot even if the clock was set back')
 
+# The upload command appends its argument to a log, unless the argument matches $REJECT.
+store = pathlib.Path(server.dir, 'it\'s "$(false)" * here')
+archive = pathlib.Path(server.dir, 'an archive')
+log = pathlib.Path(server.dir, 'uploads')
+UPLOAD = '--upload-command=case $1 in $REJECT) exit 7; esac; test -f "$1" && echo "${1##*/}" >>"$LOG"'
+
+
+def upload(*options, **variables):
+    """The result of a backup, and the names of the files that it has uploaded."""
+    log.write_text('')
+    return backup(UPLOAD, *options, LOG=str(log), **variables), log.read_text().splitlines()
+
+
+def snapshots():
+    return sorted(name for name in names() if name.endswith('.snap'))
+
+
+store.mkdir()
+for name in *old[:2], 'foreign.snap':
+    (store / name).touch()
+done, sent = upload('--keep=2', REJECT='*')
+tap.ok(done.returncode == 1 and 'failed with status 7 for %s/%s' % (store, snapshots()[1]) in done.stdout,
+       'a failed upload is reported with its status and file, and the new snapshot stays', done.stdout)
+tap.ok(old[0] not in names() and old[0] + ' has expired without being uploaded' in done.stdout,
+       'a snapshot that expires without an upload is removed with a warning', done.stdout)
+down = {'PATH': show}
+done, sent = upload(**down)
+tap.equal((done.returncode, sent), (1, [snapshots()[1], old[1]]),
+          'the next run uploads its own snapshots, newest first, even if it cannot take a new one')
+tap.equal(upload(**down)[1], [], 'no snapshot is uploaded twice')
+done, sent = upload('--keep=1')
+tap.equal((done.returncode, sent), (0, snapshots()[:1]), 'a new snapshot is uploaded from a directory with any name')
+tap.equal(os.listdir(store / '.uploaded'), sent, 'the records of removed snapshots are removed')
+
+done = backup('--upload-command=env; ls -l /proc/$$/fd', RCLONE_SECRET='passed', CLAVIGER_PASSWORD='sesame')
+tap.ok('RCLONE_SECRET=passed' in done.stdout and 'sesame' not in done.stdout,
+       "the upload command gets its own credentials but not the server's", done.stdout)
+tap.ok(' 0 -> /dev/null' in done.stdout and '-> %s\n' % store not in done.stdout,
+       'the upload command inherits neither the input nor the lock', done.stdout)
+
+tap.like(upload('--archive', archive)[0].stdout, 'could not read the archive', 'a missing archive fails the upload')
+archive.mkdir()
+for name in '1.archive', '2.archive', '3.archive', '4.partial':
+    (archive / name).touch()
+done, sent = upload('--archive', archive, REJECT='*/2.archive')
+tap.ok(sent[1:] == ['1.archive'] and done.stdout.endswith('2.archive; the next run will try again\n'),
+       'the archive is not cleaned after a failed upload', done.stdout)
+tap.equal(upload('--archive', archive, **down)[1], ['2.archive', '3.archive'],
+          'the next run uploads the remaining complete files of the archive')
+if tap.requires(os.geteuid() == 0, 'files of another user need root'):
+    os.chown(archive, 54321, -1)
+    refused('root uploading the archive of another user', 'belongs to another user', UPLOAD, '--archive', archive)
+store = store.with_name('my snapshots')
+
 # A second server with the same cluster id stands for a member that lags.
 behind = Server(CHEAP_LOGINS).start()
 foreign = Server(CHEAP_LOGINS + ['--initial-cluster-token=other']).start()

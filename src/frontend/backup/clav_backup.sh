@@ -5,6 +5,9 @@
 # are removed only after that.  So a failure or a kill at any moment costs no
 # snapshot.  etcdctl makes the connection: operators know its variables, which keep
 # passwords out of the command line.
+#
+# DIR/.uploaded contains an empty file for each snapshot and archive file that the
+# upload command has accepted.  Each run uploads the files that have none.
 set -euo pipefail
 shopt -s nullglob
 export LC_ALL=C ETCDCTL_API=3
@@ -15,9 +18,11 @@ unset CLAVIGER_CONFIG_FILE
 umask 077
 
 bindir=$(dirname "$(realpath "$0")")
+SNAPSHOT_NAME='/[0-9]{8}T[0-9]{6}Z-r([0-9]+)\.snap$'
 keep=7
 reserve_mib=512
 archive=
+upload_command=
 
 print_help() {
 	cat <<END
@@ -31,6 +36,9 @@ Options:
                        space (default 512)
   -a, --archive DIR    also remove the files in this archive that precede the
                        oldest snapshot
+  -u, --upload-command COMMAND
+                       run this shell command for each snapshot and archive
+                       file that has not been uploaded, with its path in "\$1"
   -h, --help           show this help
   -V, --version        show the version
 
@@ -51,13 +59,14 @@ fail() {
 
 read_options() {
 	local words
-	words=$(getopt -n clav_backup -o k:r:a:hV -l keep:,reserve:,archive:,help,version -- "$@") || exit 2
+	words=$(getopt -n clav_backup -o k:r:a:u:hV -l keep:,reserve:,archive:,upload-command:,help,version -- "$@") || exit 2
 	eval set -- "$words"
 	while [ "$1" != -- ]; do
 		case $1 in
 			-k | --keep) keep=$2 ;;
 			-r | --reserve) reserve_mib=$2 ;;
 			-a | --archive) archive=$2 ;;
+			-u | --upload-command) upload_command=$2 ;;
 			-h | --help) print_help; exit ;;
 			-V | --version) echo "clav_backup @VERSION@"; exit ;;
 		esac
@@ -70,11 +79,16 @@ read_options() {
 	if ((EUID == 0)); then
 		require_root_owns "$(realpath -ms -- "$2")"
 		require_root_owns "$dir"
+		if [[ -n $upload_command && -n $archive ]]; then
+			require_root_owns "$(realpath -ms -- "$archive")"
+			require_root_owns "$(realpath -m -- "$archive")"
+		fi
 	fi
+	[ -z "$archive" ] || archive=$(realpath -ms -- "$archive")
 }
 
 # Fail if a part of the absolute path $1 belongs to another user.  That user could
-# put a symbolic link there, and etcdctl would overwrite any file of the system.
+# put a symbolic link there, and have any file of the system overwritten or uploaded.
 require_root_owns() {
 	local path=$1
 	while [ -n "$path" ]; do
@@ -136,11 +150,12 @@ verify() {
 
 # Remove the oldest snapshots.  The new one, $1 with the revision $2, stays even if
 # the clock went back.  Later revisions stay too: a server that has lost its data
-# must not replace the good snapshots with empty ones.
+# must not replace the good snapshots with empty ones.  A failed upload does not
+# preserve a snapshot, because a full disk would then prevent all new ones.
 prune() {
 	local file older=() i
 	for file in "$dir"/*.snap; do
-		[[ $file != "$1" && $file =~ /[0-9]{8}T[0-9]{6}Z-r([0-9]+)\.snap$ ]] || continue
+		[[ $file != "$1" && $file =~ $SNAPSHOT_NAME ]] || continue
 		if ((10#${BASH_REMATCH[1]} > $2)); then
 			echo "clav_backup: keeping $file: its revision is later than the server's" >&2
 		else
@@ -148,7 +163,54 @@ prune() {
 		fi
 	done
 	for ((i = 0; i <= ${#older[@]} - keep; i++)); do
+		[[ -z $upload_command || -e $uploaded/${older[i]##*/} ]] ||
+			echo "clav_backup: ${older[i]} has expired without being uploaded" >&2
 		rm -v "${older[i]}"
+	done
+}
+
+# Add a verified snapshot to the directory, and remove the oldest ones.
+save() {
+	local revision snapshot
+	fetch "$partial"
+	sync "$partial"
+	revision=$(verify "$partial") || fail "the new snapshot is damaged"
+	snapshot=$dir/$(date -u +%Y%m%dT%H%M%SZ)-r$revision.snap
+	rm -f "$uploaded/${snapshot##*/}"
+	mv -T "$partial" "$snapshot"
+	sync "$dir"
+	echo "saved '$snapshot'"
+	prune "$snapshot" "$revision"
+}
+
+# Run the upload command for the file $1, unless it has already succeeded.  The
+# command gets neither the credentials for the server nor the lock.
+upload() {
+	local record=$uploaded/${1##*/}
+	[ ! -e "$record" ] || return 0
+	(
+		unset "${!ETCDCTL_@}" "${!CLAVIGER_@}"
+		exec sh -c "$upload_command" upload-command "$1" </dev/null {lock}<&-
+	) || fail "the upload command failed with status $? for $1; the next run will try again"
+	: >"$record"
+	echo "uploaded '$1'"
+}
+
+# Upload the snapshots, newest first, and then the archive, oldest first.  The
+# first failure ends the program, so the archive is cleaned only after its upload.
+upload_all() {
+	local file snapshots=("$dir"/*.snap) i
+	mkdir -p "$uploaded"
+	for file in "$uploaded"/*; do
+		[[ -e $dir/${file##*/} || -n $archive && -e $archive/${file##*/} ]] || rm "$file"
+	done
+	for ((i = ${#snapshots[@]} - 1; i >= 0; i--)); do
+		[[ ! ${snapshots[i]} =~ $SNAPSHOT_NAME ]] || upload "${snapshots[i]}"
+	done
+	[ -n "$archive" ] || return 0
+	[[ -d $archive && -r $archive ]] || fail "could not read the archive $archive"
+	for file in "$archive"/*.archive; do
+		upload "$file"
 	done
 }
 
@@ -176,13 +238,14 @@ flock -n "$lock" || fail "another clav_backup is running in $dir"
 partial=$dir/.incomplete
 rm -f "$partial" "$partial.part"
 trap 'rm -f "$partial" "$partial.part"' EXIT
+uploaded=$dir/.uploaded
 
-fetch "$partial"
-sync "$partial"
-revision=$(verify "$partial") || fail "the new snapshot is damaged"
-snapshot=$dir/$(date -u +%Y%m%dT%H%M%SZ)-r$revision.snap
-mv -T "$partial" "$snapshot"
-sync "$dir"
-echo "saved '$snapshot'"
-prune "$snapshot" "$revision"
+# Earlier files are uploaded even if the server is down.  "save || ..." would turn
+# off "set -e" inside the function.
+set +e
+(set -e; save)
+status=$?
+set -e
+[ -z "$upload_command" ] || upload_all
+((status == 0)) || exit 1
 [ -z "$archive" ] || clean_archive
