@@ -127,6 +127,10 @@ def test_snapshots(s):
         systemctl start claviger-snapshot && exit 1
         [ "$(ls -A $d)" = "$before" ]; clav_dump --summary $d/*.snap
         rm $d/filler; systemctl start claviger-snapshot''')
+    s.check('the job fails until its upload command succeeds', '''d=/var/backups/claviger; systemctl reset-failed
+        echo "SNAPSHOT_UPLOAD_COMMAND='cp \\"\\$1\\" $d/copies/'" >>/etc/claviger/snapshot.env
+        systemctl start claviger-snapshot && exit 1
+        install -d -o claviger $d/copies; systemctl start claviger-snapshot; cmp $d/*.snap $d/copies/*.snap''')
     s.check('a snapshot is restored as doc/install.md says', f'''
         etcdctl --user root:secret put k spoilt
         systemctl stop claviger
