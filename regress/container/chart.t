@@ -5,65 +5,15 @@ import os
 import re
 import sys
 
-sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), '..', 'lib'))
+sys.path[:0] = [os.path.join(os.path.dirname(os.path.abspath(__file__)), '..', name) for name in ('lib', 'fault')]
 import claviger
 import document
 import goclient
-import images
 import node
+import releases
+from trial import CLIENT, ENDPOINTS, NODE, PODS, SHELL, TAP, blocks, get, lose_volumes, run, secrets, soon, sql, wait_ready
 
-if not images.IS_INSIDE:
-    node.install()
-    if problem := goclient.build():
-        sys.exit(problem)
-    images.build()
-    images.run_inside()
-
-TAP = claviger.Tap()
-NODE = node.Node()
-SHELL = document.Shell(KUBECONFIG=NODE.shell.path('kubeconfig'), HOME=NODE.shell.dir, no_proxy='*', NO_PROXY='*')
-PODS = ['claviger-%d' % i for i in range(3)]
-ENDPOINTS = ['https://%s.claviger-members.kv.svc:2379' % pod for pod in PODS]
-CLIENT = 'etcdctl --endpoints https://claviger.kv.svc:2379 --cacert ca.crt '
 UPGRADE = 'helm upgrade claviger contrib/helm/claviger --reuse-values '
-
-
-def blocks(heading):
-    return document.blocks('kubernetes.md', heading)
-
-
-def run(commands, stdin=''):
-    try:
-        return SHELL.run(commands, stdin)
-    except RuntimeError:
-        print(SHELL.attempt('kubectl get pods -A; kubectl events -A | tail; kubectl -n kv logs -l app.kubernetes.io/name=claviger '
-                            '--prefix --tail 8').stdout, file=sys.stderr)
-        raise
-
-
-def soon(commands):
-    return claviger.wait_until(lambda: SHELL.attempt(commands).returncode == 0, 240, step=1)
-
-
-def sql(statement, pod=PODS[0]):
-    return run('kubectl exec -i %s -- clavsql -At' % pod, statement).strip()
-
-
-def get(what):
-    return json.loads(run('kubectl get -o json ' + what))
-
-
-def secrets():
-    return {item['metadata']['name']: item['data'] for item in get('secrets --field-selector type=kubernetes.io/tls')['items']}
-
-
-def wait_ready():
-    run('kubectl rollout status statefulset/claviger --timeout 5m')
-
-
-def lose_volumes(*pods):
-    NODE.add_volumes(len(pods))
-    run('kubectl delete --wait=false %s; kubectl delete pod %s' % (' '.join('pvc/data-' + pod for pod in pods), ' '.join(pods)))
 
 
 def test_install():
@@ -188,7 +138,8 @@ def test_backup_and_restore():
     TAP.ok(SHELL.attempt('SNAPSHOT=missing\n' + blocks('Restore')[0]).returncode != 0 and
            sql("SELECT value FROM keys WHERE key = '/shop/a'") == 'later', 'a restore from a missing file stops no member')
     run(blocks('Restore')[0])
-    TAP.like(SHELL.attempt(UPGRADE + '--set restore.snapshot=$SNAPSHOT').stdout, 'set restore.revision', 'a confirmation works only once')
+    TAP.ok(SHELL.attempt(UPGRADE + '--set restore.snapshot=$SNAPSHOT').returncode != 0 and
+           'set restore.revision' in run('kubectl logs job/claviger-check'), 'a confirmation works only once')
     TAP.equal([sql("SELECT value FROM keys WHERE key = '/shop/a'", pod) for pod in PODS], ['1'] * 3, 'a snapshot is restored')
 
     lose_volumes(*PODS)
@@ -202,7 +153,12 @@ def test_backup_and_restore():
 
 def test_reinstall():
     before = secrets()
-    run('helm get values claviger -o yaml >values.yaml; helm uninstall --wait claviger\n' + blocks('Install')[0].strip() + ' -f values.yaml')
+    run('helm get values claviger -o yaml >values.yaml; helm uninstall --wait claviger')
+    TAP.ok(soon('! kubectl get configmap claviger-state'), 'after an uninstallation, members may found a cluster again')
+    install = blocks('Install')[0].strip() + ' -f values.yaml'
+    TAP.ok(SHELL.attempt(install + ' --set restore.snapshot=$SNAPSHOT').returncode != 0 and
+           'install without restore.snapshot' in run('kubectl logs job/claviger-check'), 'an installation does not restore')
+    run('helm uninstall claviger\n' + install)
     TAP.like(run(CLIENT + '--user root:secret get /shop/a'), '\n1', 'a new installation finds the volumes')
     TAP.ok(secrets() == before, 'and the secrets')
 
@@ -223,16 +179,30 @@ def test_failed_install():
     TAP.like(SHELL.attempt(CLIENT.replace('claviger', 'small-claviger') + 'get a').stdout, 'user name is empty', 'with the given CA')
 
 
+def test_previous_chart():
+    """The name is so long that the previous chart has truncated it."""
+    if not (previous := releases.previous_chart(TAP)):
+        return
+    NODE.add_volumes(1)
+    release = 'a-release-whose-name-has-over-40-characters'
+    run(f"""helm uninstall small
+        helm install {release} {previous} --set replicas=1,minReadySeconds=0,image.repository={node.REPOSITORY}""")
+    pod = release[:40] + '-0'
+    sql("PUT 'a' 'old'", pod)
+    upgrade = f'helm upgrade {release} contrib/helm/claviger --reuse-values --wait '
+    TAP.ok(SHELL.attempt(upgrade).returncode != 0, 'an upgrade from the previous chart does not rename a cluster')
+    log = run(f'kubectl logs -l app.kubernetes.io/instance={release},app.kubernetes.io/component=check')
+    run(upgrade + '--set %s,%s' % re.search(r'set (nameOverride=\S+) and (\S+)', log).groups())
+    TAP.equal(sql("SELECT value FROM keys WHERE key = 'a'", pod), 'old', 'with the values in the log, the upgrade keeps the data')
+
+
 def test_store():
     TAP.like(NODE.shell.attempt('etcdctl get --rev=2 a').stdout, 'compacted', 'kube-apiserver has compacted its store')
     TAP.like(NODE.shell.run('curl -s 127.0.0.1:2381/metrics'), '\nclaviger_permission_denied_total 0\n', 'and was refused nothing')
 
 
-run('mkdir contrib; cp -r %s/contrib/helm contrib' % claviger.TOP)
-NODE.tag_image(re.search(r'claviger (\S+)', run('claviger --version'))[1])
-NODE.add_volumes(3)
 for test in (test_install, test_wrong_setting, test_rolling_upgrade, test_logins, test_breaking_permissions, test_new_certificate,
-             test_encryption, test_lost_volume, test_scaling, test_backup_and_restore, test_reinstall, test_failed_install, test_store,
-             test_traffic_policy):
+             test_encryption, test_lost_volume, test_scaling, test_backup_and_restore, test_reinstall, test_failed_install,
+             test_previous_chart, test_store, test_traffic_policy):
     test()
 TAP.done()

@@ -30,6 +30,13 @@ def previous_release(tap):
     return source + '/build/bin'
 
 
+def previous_chart(tap):
+    """The directory of its Helm chart, from the history.  Skips a check and returns None if there is no history."""
+    top = tempfile.mkdtemp(prefix='chart-', dir=claviger._tmp)
+    done = subprocess.run('git -C %s archive %s contrib/helm | tar -x' % (claviger.TOP, PREVIOUS_COMMIT), shell=True, cwd=top)
+    return top + '/contrib/helm/claviger' if tap.requires(done.returncode == 0, 'this tree has no history') else None
+
+
 def injections(newest):
     """The items of CLAVIGER_INJECT with which a program supports no format above `newest`."""
     assert newest in (OLD, NEWEST)

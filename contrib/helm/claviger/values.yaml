@@ -1,10 +1,21 @@
 # doc/kubernetes.md explains these values and the tasks that use them.
 
+# Replace the chart's name, or the whole beginning of the objects' names (NAME below).
+# Never change them later: the release would start a new, empty cluster.
+nameOverride: ""
+fullnameOverride: ""
+
+# For all objects except the members' volume claims.  The labels are also put on all pods.
+commonLabels: {}
+commonAnnotations: {}
+
 image:
   # Required.  Build the image with contrib/container/Containerfile.
   repository: ""
   # The default is the version of the chart.
   tag: ""
+  # For example sha256:...; it replaces the tag.
+  digest: ""
   pullPolicy: IfNotPresent
   pullSecrets: []
 
@@ -66,11 +77,24 @@ backup:
   existingClaim: ""
   schedule: "17 3 * * *"
   keep: 7
+  # A shell command that copies the snapshot "$1" to another place.  Without existingClaim,
+  # that is the only copy.
+  uploadCommand: ""
+  # A shell command that fetches the snapshot named "$1" into the file "$2".  If it is set,
+  # a restore uses it instead of existingClaim.
+  downloadCommand: ""
+  # For the two commands, such as their credentials.  The service account must exist.
+  serviceAccountName: ""
+  extraEnvVars: []
+  extraEnvVarsCM: ""
+  extraEnvVarsSecret: ""
+  extraVolumes: []
+  extraVolumeMounts: []
 
 restore:
-  # A file in the backup's volume.  While this is set, the members are stopped.
+  # The name of a file that the backup has saved.  While this is set, the members are stopped.
   snapshot: ""
-  # The confirmation: the revision of the release that the restoring upgrade will create.
+  # The confirmation: a number above that of every earlier restore, such as the output of "date +%s".
   revision: 0
   # Options of clav_restore.
   options: [--bump-revision=1000000000, --mark-compacted]
@@ -83,11 +107,36 @@ serviceMonitor:
 networkPolicy:
   # Let only members reach the peer port.
   enabled: true
+  # With false, the other ports accept only the chart's pods, pods in this namespace with the
+  # label NAME-client=true, and pods that match the next two values.  This includes Prometheus.
+  allowExternal: true
+  ingressNSMatchLabels: {}
+  ingressNSPodMatchLabels: {}
+  # With false, the pods can reach only the members and port 53.  The jobs, and the members
+  # if serviceAccountLogin is enabled, can also reach ports 443 and 6443, for the API server.
+  allowExternalEgress: true
+  # Further rules.  extraEgress applies if allowExternalEgress is false, and also to the jobs.
+  extraIngress: []
+  extraEgress: []
 
 service:
+  # LoadBalancer and NodePort publish only the client port, not the console.
   type: ClusterIP
   # With the type LoadBalancer or NodePort, Local preserves the addresses of clients.
   externalTrafficPolicy: ""
+  # The networks of load balancers that send a PROXY header, such as [192.0.2.5/32].
+  # Any host in them can claim to have any address.
+  proxyProtocolFrom: []
+  loadBalancerClass: ""
+  loadBalancerSourceRanges: []
+  nodePorts: {client: ""}
+  labels: {}
+  annotations: {}
+
+# The members' service account.  The default name is NAME.
+serviceAccount:
+  create: true
+  name: ""
   annotations: {}
 
 clusterDomain: cluster.local
@@ -113,12 +162,20 @@ minReadySeconds: 30
 # that finds no node of its own stays pending.
 antiAffinity: preferred
 topologySpreadConstraints: []
+# A podAntiAffinity here replaces antiAffinity.  The jobs get only the nodeAffinity.
+affinity: {}
+
+# For the members and the jobs.
 nodeSelector: {}
 tolerations: []
 priorityClassName: ""
-# For the members and the jobs.
+runtimeClassName: ""
+schedulerName: ""
 podAnnotations: {}
 podLabels: {}
+# These take precedence for the jobs, for example to keep a service mesh's sidecar out of them.
+jobPodAnnotations: {}
+jobPodLabels: {}
 
 # On OpenShift, set the three numbers to null.
 podSecurityContext:
@@ -128,7 +185,17 @@ podSecurityContext:
   fsGroup: 999
   fsGroupChangePolicy: OnRootMismatch
   seccompProfile: {type: RuntimeDefault}
+# Additions to the chart's, which drops all capabilities and makes the root file system read-only.
+containerSecurityContext: {}
 
 # For the members and the jobs that check and restore them, such as a secret that a module reads.
 extraVolumes: []
 extraVolumeMounts: []
+extraEnvVars: []
+# The names of a ConfigMap and a secret, whose keys become variables.
+extraEnvVarsCM: ""
+extraEnvVarsSecret: ""
+initContainers: []
+# Only for the members, because a job would never finish.  An init container with
+# restartPolicy Always is a sidecar that the two jobs get too.
+sidecars: []

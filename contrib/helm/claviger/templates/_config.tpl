@@ -31,6 +31,12 @@
     {{- $_ := set $settings "encryption_recovery_key_file" "/etc/claviger/encryption/recovery.pub" }}
   {{- end }}
 {{- end }}
+{{- /* The port 2379 never expects a header, so the jobs and the clients of a single member need none. */}}
+{{- with .Values.service.proxyProtocolFrom }}
+  {{- $_ := set $settings "listen_client_urls" (print $settings.listen_client_urls ",https://0.0.0.0:2479") }}
+  {{- $_ := set $settings "proxy_protocol_ports" "2479" }}
+  {{- $_ := set $settings "load_balancers" (join "," .) }}
+{{- end }}
 {{- range $key, $value := .Values.settings }}
   {{- /* Helm reads numbers as floats, and would print large ones with an exponent. */}}
   {{- $_ := set $settings $key (kindIs "float64" $value | ternary (toJson $value) $value) }}

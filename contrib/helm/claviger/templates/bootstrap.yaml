@@ -1,53 +1,68 @@
 {{- /*
-The members may found a cluster only until this ConfigMap exists, which is after the job below has
-reached the cluster.  A pod reads it whenever its container starts, so no restart is needed.
+The jobs keep what no rendering can know in the ConfigMap NAME-state, which is not rendered itself:
 
-It outlives the release, like the volumes.  If "helm install" finds it, the volumes may have been
-deleted on purpose, so a second hook resets it.  A tool that only renders the chart never finds it.
+  CLAVIGER_INITIAL_CLUSTER_STATE  "existing" once the cluster has responded; the members may found
+                                  a cluster only before that
+  restore-started                 restore.revision of the last restore that has touched a volume
+  restore-finished                the same, once the cluster has responded again
+
+A pod reads it whenever its container starts, so no restart is needed.
 */}}
-{{- $states := dict "post-install,post-upgrade" "existing" }}
-{{- if and .Release.IsInstall (lookup "v1" "ConfigMap" .Release.Namespace (print (include "claviger.name" .) "-state")) }}
-  {{- $_ := set $states "pre-install" "auto" }}
-{{- end }}
-{{- range $hook, $state := $states }}
+{{- $name := include "claviger.name" . }}
+apiVersion: v1
+kind: ServiceAccount
+metadata:
+  {{- include "claviger.metadata" (list . "-state") | nindent 2 }}
 ---
+apiVersion: rbac.authorization.k8s.io/v1
+kind: Role
+metadata:
+  {{- include "claviger.metadata" (list . "-state") | nindent 2 }}
+rules:
+- {apiGroups: [""], resources: [configmaps], verbs: [get], resourceNames: [{{ $name }}-config]}
+# "delete" is for clusters that require it of anyone who sets an owner.
+- {apiGroups: [""], resources: [configmaps], verbs: [create, patch, delete], resourceNames: [{{ $name }}-state]}
+---
+apiVersion: rbac.authorization.k8s.io/v1
+kind: RoleBinding
+metadata:
+  {{- include "claviger.metadata" (list . "-state") | nindent 2 }}
+roleRef: {apiGroup: rbac.authorization.k8s.io, kind: Role, name: {{ $name }}-state}
+subjects:
+- {kind: ServiceAccount, name: {{ include "claviger.stateAccount" . | quote }}, namespace: {{ quote .Release.Namespace }}}
+{{- if not .Values.restore.snapshot }}
+{{- $hook := dict "component" "permissions" "hook" "post-install,post-upgrade" }}
+{{- $backup := include "claviger.hasBackup" . | empty | ternary "" "MANAGE USERS LIKE 'backup'; CREATE USER backup IN ROLE clav_snapshot; " }}
+{{- $permissions := print $backup (.Values.permissions | default "") }}
+---
+# A hook like its job, because a pod might otherwise get the kubelet's copy of an earlier version.
 apiVersion: v1
 kind: ConfigMap
 metadata:
-  {{- include "claviger.metadata" (list $ "-state") | nindent 2 }}
-  annotations:
-    helm.sh/hook: {{ $hook }}
-    helm.sh/hook-weight: {{ eq $state "auto" | ternary -100 100 | quote }}
+  {{- include "claviger.metadata" (list . "-permissions" (set $hook "weight" -1)) | nindent 2 }}
 data:
-  CLAVIGER_INITIAL_CLUSTER_STATE: {{ $state }}
-{{- end }}
-{{- if not .Values.restore.snapshot }}
+  permissions.sql: {{ toJson $permissions }}
 ---
 apiVersion: batch/v1
 kind: Job
 metadata:
-  {{- include "claviger.metadata" (list . "-permissions") | nindent 2 }}
-  {{- include "claviger.hook" (list "post-install,post-upgrade" 0) | nindent 2 }}
+  {{- include "claviger.metadata" (list . "-permissions" (set $hook "weight" 0)) | nindent 2 }}
 spec:
   activeDeadlineSeconds: 3600
-  {{- include "claviger.job" . | nindent 2 }}
-        command:
-        - bash
-        - -c
-        # libpq needs the chain up to the root CA.  The status 2 means that there is no connection yet.
-        - |
-          cat /etc/claviger/root/{ca,tls}.crt >$PGSSLROOTCERT
-          until clavsql "$@" -w -h {{ include "claviger.service" . }}; do
-              [ $? = 2 ] || exit 1
-              sleep 2
-          done
-        - permissions
-        {{- if or .Values.permissions .Values.backup.existingClaim }}
+  {{- include "claviger.job" (list . "permissions") | nindent 2 }}
+        {{- include "claviger.script" (list . "apply-permissions") | nindent 8 }}
+        {{- if $permissions }}
         args: [apply, /etc/claviger/permissions/permissions.sql]
-        {{- else }}
-        args: [-c, SELECT name FROM members]
         {{- end }}
         env:
+        {{- include "claviger.scriptEnv" . | nindent 8 }}
+        - name: HOSTS
+          {{- if eq .Values.service.type "ClusterIP" }}
+          value: {{ include "claviger.service" . }}
+          {{- else }}
+          value: {{ include "claviger.endpoints" . | replace "https://" "" | replace ":2379" "" | replace "," " " }}
+          {{- end }}
+        - {name: PGCONNECT_TIMEOUT, value: "30"}
         - {name: PGSSLMODE, value: verify-full}
         - {name: PGSSLROOTCERT, value: /tmp/trusted.crt}
         - {name: PGSSLCERT, value: /etc/claviger/root/tls.crt}
@@ -55,19 +70,17 @@ spec:
         volumeMounts:
         - {name: tmp, mountPath: /tmp}
         - {{ include "claviger.tlsMount" (list . "root") }}
+        - {{ include "claviger.accountMount" . }}
         - {name: permissions, mountPath: /etc/claviger/permissions, readOnly: true}
+      serviceAccountName: {{ include "claviger.stateAccount" . | quote }}
       volumes:
       - {name: tmp, emptyDir: {}}
       - {{ include "claviger.tlsVolume" (list . "root") }}
-      - {name: permissions, configMap: {name: {{ include "claviger.name" . }}-permissions}}
----
-# A hook like its job, because a pod might otherwise get the kubelet's copy of an earlier version.
-apiVersion: v1
-kind: ConfigMap
-metadata:
-  {{- include "claviger.metadata" (list . "-permissions") | nindent 2 }}
-  {{- include "claviger.hook" (list "post-install,post-upgrade" -1) | nindent 2 }}
-data:
-  {{- $backup := empty .Values.backup.existingClaim | ternary "" "MANAGE USERS LIKE 'backup'; CREATE USER backup IN ROLE clav_snapshot; " }}
-  permissions.sql: {{ print $backup (.Values.permissions | default "") | toJson }}
+      - {{ include "claviger.accountVolume" . | indent 8 | trim }}
+      - {name: permissions, configMap: {name: {{ $name }}-permissions}}
+{{- end }}
+
+{{- /* The service account that may write the state.  A download may need the account of the backup. */}}
+{{- define "claviger.stateAccount" -}}
+{{ and .Values.restore.snapshot .Values.backup.serviceAccountName | default (print (include "claviger.name" .) "-state") }}
 {{- end }}

@@ -18,6 +18,7 @@ spec:
   isCA: true
   commonName: {{ $name }}{{ $ca }}
   secretName: {{ $name }}{{ $ca }}
+  secretTemplate: {{ include "claviger.createdMetadata" $ }}
   duration: 87600h
   # A new key would invalidate all certificates at once.
   privateKey: {algorithm: ECDSA, rotationPolicy: Never}
@@ -39,6 +40,7 @@ metadata:
 spec:
   commonName: {{ $leaf }}
   secretName: {{ $name }}-{{ $leaf }}
+  secretTemplate: {{ include "claviger.createdMetadata" $ }}
   privateKey: {algorithm: ECDSA, rotationPolicy: Always}
   {{- if eq $leaf "peer" }}
   issuerRef: {kind: Issuer, name: {{ $name }}-peer-ca}

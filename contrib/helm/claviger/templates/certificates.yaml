@@ -1,18 +1,16 @@
 {{- if eq .Values.tls.source "chart" }}
 {{- $name := include "claviger.name" . }}
 {{- $hosts := include "claviger.serverHosts" . | fromJson }}
-{{- $before := "pre-install,pre-upgrade" }}
+{{- $hook := dict "component" "certificates" "hook" "pre-install,pre-upgrade" }}
 apiVersion: v1
 kind: ServiceAccount
 metadata:
-  {{- include "claviger.metadata" (list . "-certificates") | nindent 2 }}
-  {{- include "claviger.hook" (list $before -3) | nindent 2 }}
+  {{- include "claviger.metadata" (list . "-certificates" (set $hook "weight" -5)) | nindent 2 }}
 ---
 apiVersion: rbac.authorization.k8s.io/v1
 kind: Role
 metadata:
-  {{- include "claviger.metadata" (list . "-certificates") | nindent 2 }}
-  {{- include "claviger.hook" (list $before -3) | nindent 2 }}
+  {{- include "claviger.metadata" (list . "-certificates" (set $hook "weight" -5)) | nindent 2 }}
 rules:
 - {apiGroups: [""], resources: [secrets], verbs: [create]}
 - apiGroups: [""]
@@ -26,29 +24,30 @@ rules:
 apiVersion: rbac.authorization.k8s.io/v1
 kind: RoleBinding
 metadata:
-  {{- include "claviger.metadata" (list . "-certificates") | nindent 2 }}
-  {{- include "claviger.hook" (list $before -2) | nindent 2 }}
+  {{- include "claviger.metadata" (list . "-certificates" (set $hook "weight" -4)) | nindent 2 }}
 roleRef: {apiGroup: rbac.authorization.k8s.io, kind: Role, name: {{ $name }}-certificates}
 subjects:
 - {kind: ServiceAccount, name: {{ $name }}-certificates, namespace: {{ quote .Release.Namespace }}}
 ---
+{{- if include "claviger.restrictsEgress" . }}
+# The policy of the other jobs does not exist yet when this one first runs.
+apiVersion: networking.k8s.io/v1
+kind: NetworkPolicy
+metadata:
+  {{- include "claviger.metadata" (list . "-certificates" (set $hook "weight" -4)) | nindent 2 }}
+spec:
+  {{- include "claviger.jobPolicy" . | nindent 2 }}
+---
+{{- end }}
 apiVersion: batch/v1
 kind: Job
 metadata:
-  {{- include "claviger.metadata" (list . "-certificates") | nindent 2 }}
-  {{- include "claviger.hook" (list $before -1) | nindent 2 }}
+  {{- include "claviger.metadata" (list . "-certificates" (set $hook "weight" -3)) | nindent 2 }}
 spec:
-  {{- include "claviger.job" . | nindent 2 }}
-        command:
-        - bash
-        - -c
-        # Kubernetes would expand $(...), and turns $$ back into $.
-        - |
-          {{- .Files.Get "files/issue-certificates" | replace "$" "$$" | nindent 10 }}
-        envFrom:
-        - configMapRef: {name: {{ $name }}-state, optional: true}
+  {{- include "claviger.job" (list . "certificates") | nindent 2 }}
+        {{- include "claviger.script" (list . "issue-certificates") | nindent 8 }}
         env:
-        - {name: NAME, value: {{ $name }}}
+        {{- include "claviger.scriptEnv" . | nindent 8 }}
         - {name: SERVER_HOSTS, value: "DNS:{{ join ",DNS:" $hosts.dns }},IP:{{ join ",IP:" $hosts.ip }}"}
         - {name: PEER_HOSTS, value: "DNS:*.{{ include "claviger.domain" . }}"}
         - {name: ISSUE_MISSING, value: {{ quote .Values.tls.issueMissing }}}

@@ -1,6 +1,10 @@
 apiVersion: v1
 kind: ConfigMap
 metadata:
-  {{- include "claviger.metadata" (list . "-config") | nindent 2 }}
+  {{- /* Argo CD does not compare hooks, so it would not notice a change that affects only a job. */}}
+  {{- include "claviger.metadata" (list . "-config" (dict "annotations" (include "claviger.valuesChecksum" . | fromJson))) | nindent 2 }}
 data:
   {{- include "claviger.config" . | trim | nindent 2 }}
+  {{- if .Values.restore.snapshot }}
+  restore: {{ include "claviger.restoreId" . | quote }}
+  {{- end }}

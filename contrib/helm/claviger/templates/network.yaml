@@ -1,18 +1,41 @@
+{{- $service := .Values.service }}
+{{- $isExternal := ne $service.type "ClusterIP" }}
+{{- $trafficPolicy := $service.externalTrafficPolicy }}
+{{- /* With "Cluster", headers would come from the nodes' addresses, which anyone can borrow through the node port. */}}
+{{- if and $isExternal $service.proxyProtocolFrom }}
+  {{- if eq ($trafficPolicy | default "") "Cluster" }}
+    {{- fail "service.proxyProtocolFrom needs service.externalTrafficPolicy=Local" }}
+  {{- end }}
+  {{- $trafficPolicy = "Local" }}
+{{- end }}
 apiVersion: v1
 kind: Service
 metadata:
-  {{- include "claviger.metadata" (list . "") | nindent 2 }}
-  annotations: {{ toJson .Values.service.annotations }}
+  {{- include "claviger.metadata" (list . "" (pick $service "labels" "annotations")) | nindent 2 }}
 spec:
-  type: {{ .Values.service.type }}
-  {{- with .Values.service.externalTrafficPolicy }}
-  externalTrafficPolicy: {{ . }}
+  type: {{ $service.type }}
+  {{- if and $isExternal $trafficPolicy }}
+  externalTrafficPolicy: {{ $trafficPolicy }}
+  {{- end }}
+  {{- if eq $service.type "LoadBalancer" }}
+  {{- range $key, $value := pick $service "loadBalancerClass" "loadBalancerSourceRanges" }}
+  {{- if $value }}
+  {{ $key }}: {{ toJson $value }}
+  {{- end }}
+  {{- end }}
   {{- end }}
   selector:
     {{- include "claviger.memberLabels" . | nindent 4 }}
   ports:
-  - {name: client, port: 2379}
+  - name: client
+    port: 2379
+    targetPort: {{ empty $service.proxyProtocolFrom | ternary 2379 "proxy" }}
+    {{- with and $isExternal (dig "nodePorts" "client" "" $service) }}
+    nodePort: {{ int . }}
+    {{- end }}
+  {{- if not $isExternal }}
   - {name: console, port: 2378}
+  {{- end }}
 ---
 apiVersion: v1
 kind: Service
@@ -26,34 +49,15 @@ spec:
     {{- include "claviger.memberLabels" . | nindent 4 }}
   ports:
   - {name: client, port: 2379}
+  - {name: console, port: 2378}
   - {name: peer, port: 2380}
   - {name: metrics, port: 2381}
-{{- if .Values.networkPolicy.enabled }}
----
-apiVersion: networking.k8s.io/v1
-kind: NetworkPolicy
-metadata:
-  {{- include "claviger.metadata" (list . "") | nindent 2 }}
-spec:
-  podSelector:
-    matchLabels:
-      {{- include "claviger.memberLabels" . | nindent 6 }}
-  ingress:
-  # 2377 is the usual port of the web console, if the settings turn it on.
-  - ports: [{port: 2377}, {port: 2378}, {port: 2379}, {port: 2381}]
-  - ports: [{port: 2380}]
-    from:
-    - podSelector:
-        matchLabels:
-          {{- include "claviger.memberLabels" . | nindent 10 }}
-{{- end }}
 {{- if .Values.serviceMonitor.enabled }}
 ---
 apiVersion: monitoring.coreos.com/v1
 kind: ServiceMonitor
 metadata:
-  {{- include "claviger.metadata" (list . "") | nindent 2 }}
-    {{- with .Values.serviceMonitor.labels }}{{ toYaml . | nindent 4 }}{{ end }}
+  {{- include "claviger.metadata" (list . "" (pick .Values.serviceMonitor "labels")) | nindent 2 }}
 spec:
   # Both services match, but only that of the members has the port.
   selector:
@@ -64,5 +68,6 @@ spec:
     interval: {{ quote .Values.serviceMonitor.interval }}
     # The alert rules expect one job for each cluster, whose name begins with "claviger".
     relabelings:
-    - {action: replace, targetLabel: job, replacement: "claviger/{{ .Release.Namespace }}/{{ .Release.Name }}"}
+    {{- $chart := include "claviger.chartName" . }}
+    - {action: replace, targetLabel: job, replacement: "claviger/{{ .Release.Namespace }}/{{ .Release.Name }}{{ if ne $chart "claviger" }}/{{ $chart }}{{ end }}"}
 {{- end }}

@@ -1,34 +1,30 @@
 {{- if .Values.restore.snapshot }}
-{{- if .Release.IsInstall }}
-{{- fail "install without restore.snapshot first, so that the volumes exist (doc/kubernetes.md)" }}
-{{- end }}
-{{- /* So a value that is reused, or that a rollback has brought back, restores nothing. */}}
-{{- if ne (int .Values.restore.revision) .Release.Revision }}
-{{- fail (printf "set restore.revision=%d to replace all data with the snapshot, or clear restore.snapshot to start the members" .Release.Revision) }}
+{{- if lt (int64 .Values.restore.revision) 1 }}
+{{- fail "set restore.revision to replace all data with the snapshot, or clear restore.snapshot to start the members" }}
 {{- end }}
 {{- $name := include "claviger.name" . }}
-{{- /* The jobs run one after another, because the backup's volume may fit only one node at a time. */}}
+{{- /* Helm runs the jobs one after another.  Otherwise, they may have to take turns with the backup's volume. */}}
 {{- range $i := until (int .Values.replicas) }}
 ---
 apiVersion: batch/v1
 kind: Job
 metadata:
-  {{- include "claviger.metadata" (list $ (print "-restore-" $i)) | nindent 2 }}
-  {{- include "claviger.hook" (list "post-upgrade" $i) | nindent 2 }}
+  {{- include "claviger.metadata" (list $ (print "-restore-" $i) (dict "component" "restore" "hook" "post-upgrade" "weight" $i)) | nindent 2 }}
 spec:
-  {{- include "claviger.job" $ | nindent 2 }}
-        command:
-        - bash
-        - -c
-        # The member may still be stopping, and holds this lock until then.
-        - 'lock=$CLAVIGER_DATA_DIR/claviger.pid; [ ! -f $lock ] || flock 3 3<$lock; exec clav_restore "$@"'
-        - restore
+  {{- include "claviger.job" (list $ "restore") | nindent 2 }}
+        {{- include "claviger.script" (list $ "restore") | nindent 8 }}
         args: {{ include "claviger.restoreArgs" $ }}
+        {{- include "claviger.envFrom" $.Values | nindent 8 }}
         env:
+        {{- include "claviger.scriptEnv" $ | nindent 8 }}
+        - {name: RESTORE_REVISION, value: "{{ int64 $.Values.restore.revision }}"}
+        - {name: RESTORE_ID, value: {{ include "claviger.restoreId" $ | quote }}}
         - {name: CLAVIGER_NAME, value: {{ $name }}-{{ $i }}}
         {{- include "claviger.memberEnv" $ | nindent 8 }}
         volumeMounts:
         {{- include "claviger.memberMounts" $ | nindent 8 }}
+      serviceAccountName: {{ include "claviger.stateAccount" $ | quote }}
+      {{- include "claviger.memberInitContainers" $ | nindent 6 }}
       volumes:
       - {name: config, configMap: {name: {{ $name }}-config}}
       - {name: data, persistentVolumeClaim: {claimName: data-{{ $name }}-{{ $i }}}}

@@ -1,4 +1,5 @@
 {{- $name := include "claviger.name" . }}
+{{- $account := .Values.serviceAccount | default dict }}
 apiVersion: apps/v1
 kind: StatefulSet
 metadata:
@@ -14,32 +15,32 @@ spec:
       {{- include "claviger.memberLabels" . | nindent 6 }}
   template:
     metadata:
-      labels:
-        {{- include "claviger.memberLabels" . | nindent 8 }}
-        {{- with .Values.podLabels }}{{ toYaml . | nindent 8 }}{{ end }}
-      annotations:
-        # A change of settings or rules restarts the members, one at a time.  The list of
-        # members is left out, because only a member without data reads it.
-        checksum/config: {{ regexReplaceAll "initial_cluster = .*" (include "claviger.config" .) "" | sha256sum }}
-        {{- with .Values.podAnnotations }}{{ toYaml . | nindent 8 }}{{ end }}
+      {{- /*
+      A change of settings or rules restarts the members, one at a time.  The list of
+      members is left out, because only a member without data reads it.
+      */}}
+      {{- $checksum := regexReplaceAll "initial_cluster = .*" (include "claviger.config" .) "" | sha256sum }}
+      {{- include "claviger.podMetadata" (list . "member" (dict "checksum/config" $checksum)) | nindent 6 }}
     spec:
       {{- include "claviger.pod" . | nindent 6 }}
-      serviceAccountName: {{ $name }}
+      serviceAccountName: {{ $account.name | default $name | quote }}
       topologySpreadConstraints: {{ toJson .Values.topologySpreadConstraints }}
       {{- $apart := dict "topologyKey" "kubernetes.io/hostname" "labelSelector" (dict "matchLabels" (include "claviger.memberLabels" . | fromYaml)) }}
-      affinity:
-        podAntiAffinity:
-          {{- if eq .Values.antiAffinity "required" }}
-          requiredDuringSchedulingIgnoredDuringExecution: [{{ toJson $apart }}]
-          {{- else }}
-          preferredDuringSchedulingIgnoredDuringExecution: [{weight: 100, podAffinityTerm: {{ toJson $apart }}}]
-          {{- end }}
+      {{- $spread := dict "preferredDuringSchedulingIgnoredDuringExecution" (list (dict "weight" 100 "podAffinityTerm" $apart)) }}
+      {{- if eq .Values.antiAffinity "required" }}
+        {{- $spread = dict "requiredDuringSchedulingIgnoredDuringExecution" (list $apart) }}
+      {{- end }}
+      affinity: {{ include "claviger.union" (list (dict "podAntiAffinity" $spread) .Values.affinity) }}
+      {{- if and .Values.initContainers (not .Values.restore.snapshot) }}
+      {{- include "claviger.memberInitContainers" . | nindent 6 }}
+      {{- end }}
       containers:
-      - {{ include "claviger.container" . | indent 8 | trim }}
+      - name: claviger
+        {{- include "claviger.container" . | nindent 8 }}
         command: [claviger]
-        envFrom:
-        - configMapRef: {name: {{ $name }}-state, optional: true}
+        {{- include "claviger.envFrom" .Values | nindent 8 }}
         env:
+        - {{ include "claviger.stateVariable" (list $name "CLAVIGER_INITIAL_CLUSTER_STATE" "CLAVIGER_INITIAL_CLUSTER_STATE") }}
         - {name: CLAVIGER_NAME, valueFrom: {fieldRef: {fieldPath: metadata.name}}}
         {{- include "claviger.memberEnv" . | nindent 8 }}
         - {name: ETCDCTL_ENDPOINTS, value: "unix:///tmp/claviger.sock"}
@@ -48,6 +49,9 @@ spec:
         - {name: client, containerPort: 2379}
         - {name: peer, containerPort: 2380}
         - {name: metrics, containerPort: 2381}
+        {{- if .Values.service.proxyProtocolFrom }}
+        - {name: proxy, containerPort: 2479}
+        {{- end }}
         # The port is closed while a member waits for the others, or loads or fetches its data.
         startupProbe:
           httpGet: {path: /livez, port: metrics}
@@ -70,9 +74,11 @@ spec:
         resources: {{ toJson .Values.resources }}
         volumeMounts:
         {{- include "claviger.memberMounts" . | nindent 8 }}
+      {{- include "claviger.items" (list .Values.sidecars 6) }}
       volumes:
       - {name: config, configMap: {name: {{ $name }}-config}}
       {{- include "claviger.memberVolumes" . | nindent 6 }}
+  {{- /* Kubernetes does not let an upgrade change these, so they do not get commonLabels. */}}
   volumeClaimTemplates:
   - metadata:
       name: data
@@ -83,12 +89,15 @@ spec:
       {{- end }}
       resources:
         requests: {storage: {{ quote .Values.persistence.size }}}
+{{- if dig "create" true $account }}
 ---
 # It needs no role: every service account may read the public keys of the API server.
 apiVersion: v1
 kind: ServiceAccount
 metadata:
-  {{- include "claviger.metadata" (list . "") | nindent 2 }}
+  {{- $metadata := include "claviger.metadata" (list . "" (pick $account "annotations")) | fromYaml }}
+  {{- set $metadata "name" ($account.name | default $name) | toYaml | nindent 2 }}
+{{- end }}
 ---
 apiVersion: policy/v1
 kind: PodDisruptionBudget
