@@ -18,6 +18,8 @@ unset CLAVIGER_CONFIG_FILE
 umask 077
 
 bindir=$(dirname "$(realpath "$0")")
+# The tarball has its own etcdctl.
+PATH+=:$bindir
 SNAPSHOT_NAME='/[0-9]{8}T[0-9]{6}Z-r([0-9]+)\.snap$'
 keep=7
 reserve_mib=512
