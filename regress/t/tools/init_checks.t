@@ -84,6 +84,8 @@ check_refused("a member's directory", CLUSTER, 'already exists', 'mkdir -p conf/
 done = ctl(document.Shell(), 'init %s -- --hba-file=/no/such/file' % CLUSTER)
 TAP.ok(done.returncode == 1 and '/no/such/file' in done.stdout and 'correct /' in done.stdout,
        'init reports settings with which the server would not start', done)
+done = ctl(document.Shell(), 'init %s -- --modules=misspelt' % CLUSTER)
+TAP.ok(done.returncode == 1 and 'no module "misspelt"' in done.stdout, "init tries the operator's own modules", done)
 
 shell = document.Shell()
 shell.run('openssl rand -hex 32 >key; chmod 600 key; ln -s elsewhere data.audit')
@@ -91,7 +93,7 @@ done = ctl(shell, 'init -D encrypted -C conf -- --encryption-key-file=key')
 TAP.ok(done.returncode == 0, 'init tries a single server with the flags that it was given', done)
 done = ctl(shell, 'init -D data --tls --auth')
 TAP.ok(done.returncode == 0 and os.path.islink(shell.path('data.audit')) and not os.path.exists(shell.path('elsewhere')),
-       'the trial leaves no audit file, and keeps a link to its place', done)
+       'the trial does not touch the audit file, or a link to its place', done)
 
 if TAP.requires(seccomp.is_possible(), 'the filters are written for x86-64'):
     check_sandbox('Landlock', seccomp.without_landlock())

@@ -193,11 +193,10 @@ extern void ctl_check_writable(const char *dir, bool may_make_parents);
 extern void ctl_check_auth(const CtlOptions *options, bool runs_here);
 
 /*
- * Run claviger --check on the new settings.  audit_file is the one that they
- * name, or NULL.  Returns false after a message.
+ * Run claviger --check on the new settings.  Returns false after a message.
  */
 extern bool ctl_check_start(const CtlOptions *options, const char *data_dir,
-							const char *settings_file, const char *audit_file);
+							const char *settings_file);
 
 /* ---- ctl_members.c: the members of a cluster ---- */
 
@@ -257,12 +256,7 @@ extern const char *ctl_memberpolicy_copy(const char *source_dir,
 										 const CtlMembers *members,
 										 Buf *settings);
 
-/* The audit log of a new server with its settings in dir; NULL without --auth.
- */
-extern const char *ctl_memberpolicy_audit_file(const CtlOptions *options,
-											   const char *dir);
-
-/* End the program if a server on this host could not write that log. */
+/* End the program if a server on this host could not write its audit log. */
 extern void ctl_memberpolicy_check_audit(const CtlOptions *options,
 										 const char *dir);
 

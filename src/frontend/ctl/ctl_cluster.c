@@ -649,8 +649,7 @@ try_members(const CtlOptions *options)
 		if (runs_here(member) &&
 			!ctl_check_start(
 				options, has_config_dir(member) ? cluster.data_dirs[i] : dir,
-				path_of(dir, SETTINGS_FILE),
-				ctl_memberpolicy_audit_file(options, dir)))
+				path_of(dir, SETTINGS_FILE)))
 			return false;
 	}
 	return true;

@@ -239,9 +239,7 @@ init_server(const CtlOptions *options)
 	is_written = write_settings(path, &settings);
 	if (options->has_config_dir)
 		ctl_require_config_file(data_dir);
-	if (is_written &&
-		!ctl_check_start(options, data_dir, path,
-						 ctl_memberpolicy_audit_file(options, dir)))
+	if (is_written && !ctl_check_start(options, data_dir, path))
 		return CTL_FAILED;
 	printf("data directory %s is ready; settings are in %s\n"
 		   "start the server:\n"

@@ -10,6 +10,7 @@
 
 /* system */
 #include <err.h>
+#include <fnmatch.h>
 #include <pwd.h>
 #include <sys/mman.h>
 #include <sys/wait.h>
@@ -51,22 +52,19 @@ ctl_check_auth(const CtlOptions *options, bool runs_here)
 }
 
 /*
- * The audit module creates its file during the check.  The file is removed
- * again, because the server may later run as another user.
+ * The trial must not open the audit file: the server may later run as another
+ * user, and a systemd unit may have yet to create the directory.
  */
 bool
 ctl_check_start(const CtlOptions *options, const char *data_dir,
-				const char *settings_file, const char *audit_file)
+				const char *settings_file)
 {
-	const bool creates_audit = audit_file != NULL && !ctl_exists(audit_file);
-	const char **args;
+	const char **args =
+		xcalloc((size_t) options->nserver_args + 8, sizeof(*args));
+	bool has_own_modules = false;
 	int n = 0;
 	bool is_valid;
 
-	/* ctl_memberpolicy_check_audit() has said that the unit creates it */
-	if (creates_audit && !file_may_write(audit_file, false))
-		return true;
-	args = xcalloc((size_t) options->nserver_args + 7, sizeof(*args));
 	args[n++] = "claviger";
 	args[n++] = "--check";
 	args[n++] = "--data-dir";
@@ -76,15 +74,18 @@ ctl_check_start(const CtlOptions *options, const char *data_dir,
 		args[n++] = "--config-file";
 		args[n++] = settings_file;
 	}
-	/* a member has these in its file; a single server gets them at each start
-	 */
-	for (int i = 0; i < options->nserver_args && options->cluster == NULL; i++)
-		args[n++] = options->server_args[i];
+	for (int i = 0; i < options->nserver_args; i++)
+	{
+		has_own_modules |= fnmatch("--modules?(=*)", options->server_args[i],
+								   FNM_EXTMATCH) == 0;
+		/* a member has it in its file; a single server gets it at each start */
+		if (options->cluster == NULL)
+			args[n++] = options->server_args[i];
+	}
+	if (options->with_auth && !has_own_modules)
+		args[n++] = "--modules=auth_delay; audit_log stdout=on";
 	is_valid = run_quietly(options, args);
 	free(args);
-	/* the name may be the operator's link to another volume */
-	if (creates_audit)
-		(void) unlink(ctl_absolute_path(audit_file));
 	if (!is_valid)
 		warnx(
 			"all files were written, but the server would not start; correct %s instead of running init again",

@@ -91,6 +91,7 @@ static struct
 } policy;
 
 static void put_modules(const CtlOptions *options, Buf *settings);
+static const char *audit_file(const CtlOptions *options, const char *dir);
 static void copy_settings(const char *name, GucEdit edit, Buf *out);
 static const char *inspect_setting(const char *name, const char *value);
 static const char *adapt_setting(const char *name, const char *value);
@@ -220,34 +221,13 @@ ctl_memberpolicy_copy(const char *source_dir, const char *dir,
 }
 
 /*
- * The audit file of the new server whose settings are in dir.  The systemd
- * units can write neither to /etc nor beside their data directories.
- */
-const char *
-ctl_memberpolicy_audit_file(const CtlOptions *options, const char *dir)
-{
-	const char *name = basename((char *) ctl_text("%s", options->data_dir));
-
-	if (!options->with_auth)
-		return NULL;
-	if (options->audit_file != NULL)
-		return ctl_absolute_path(options->audit_file);
-	if (!policy.shares_host && fnmatch(UNIT_DIR, name, FNM_EXTMATCH) == 0 &&
-		strcmp(ctl_absolute_path(options->data_dir),
-			   ctl_absolute_path(ctl_text("/var/lib/%s", name))) == 0)
-		return ctl_text("/var/log/%s/audit", name);
-	return ctl_text(options->has_config_dir ? "%s/audit" : "%s" AUDIT_SUFFIX,
-					dir);
-}
-
-/*
  * Check at init that the audit log can be written, because the server would
  * otherwise fail only at its first start.
  */
 void
 ctl_memberpolicy_check_audit(const CtlOptions *options, const char *dir)
 {
-	const char *file = ctl_memberpolicy_audit_file(options, dir);
+	const char *file = audit_file(options, dir);
 	const char *parent = dirname((char *) ctl_text("%s", file));
 
 	if (access(file, W_OK) == 0 ||
@@ -273,7 +253,7 @@ ctl_memberpolicy_check_audit(const CtlOptions *options, const char *dir)
 static void
 put_modules(const CtlOptions *options, Buf *settings)
 {
-	const char *file = ctl_memberpolicy_audit_file(options, policy.dir);
+	const char *file = audit_file(options, policy.dir);
 
 	buf_printf(
 		settings,
@@ -285,6 +265,25 @@ put_modules(const CtlOptions *options, Buf *settings)
 				   FNM_EXTMATCH | FNM_PATHNAME) == 0 ?
 			   "" :
 			   "; it grows until you rotate it");
+}
+
+/*
+ * The audit file of the new server whose settings are in dir.  The systemd
+ * units can write neither to /etc nor beside their data directories.
+ */
+static const char *
+audit_file(const CtlOptions *options, const char *dir)
+{
+	const char *name = basename((char *) ctl_text("%s", options->data_dir));
+
+	if (options->audit_file != NULL)
+		return ctl_absolute_path(options->audit_file);
+	if (!policy.shares_host && fnmatch(UNIT_DIR, name, FNM_EXTMATCH) == 0 &&
+		strcmp(ctl_absolute_path(options->data_dir),
+			   ctl_absolute_path(ctl_text("/var/lib/%s", name))) == 0)
+		return ctl_text("/var/log/%s/audit", name);
+	return ctl_text(options->has_config_dir ? "%s/audit" : "%s" AUDIT_SUFFIX,
+					dir);
 }
 
 /*
