@@ -443,7 +443,7 @@ count_old_clients(void)
 		X509 *cert = pem_read_certificate(*path);
 
 		if (pem_is_issuer(change.old, cert) &&
-			X509_cmp_current_time(X509_get0_notAfter(cert)) >= 0)
+			ASN1_TIME_cmp_time_t(X509_get0_notAfter(cert), time(NULL)) > 0)
 		{
 			fprintf(
 				stderr,

@@ -203,14 +203,20 @@ alternative_names(X509 *cert)
 		const ASN1_STRING *value =
 			GENERAL_NAME_get0_value(sk_GENERAL_NAME_value(names, i), &type);
 		char address[INET6_ADDRSTRLEN];
+		const uint8_t *data;
+		int len;
 
+		/* the values of some other types are not strings */
+		if (type != GEN_DNS && type != GEN_IPADD)
+			continue;
+		data = ASN1_STRING_get0_data(value);
+		len = ASN1_STRING_length(value);
 		if (type == GEN_DNS)
-			list = ctl_text("%s,DNS:%.*s", list, value->length, value->data);
-		else if (type == GEN_IPADD &&
-				 (value->length == 4 || value->length == 16))
+			list = ctl_text("%s,DNS:%.*s", list, len, data);
+		else if (len == 4 || len == 16)
 			list = ctl_text("%s,IP:%s", list,
-							inet_ntop(value->length == 4 ? AF_INET : AF_INET6,
-									  value->data, address, sizeof(address)));
+							inet_ntop(len == 4 ? AF_INET : AF_INET6, data,
+									  address, sizeof(address)));
 	}
 	GENERAL_NAMES_free(names);
 	return list[0] == '\0' ? NULL : list + 1;

@@ -126,7 +126,7 @@ static Pair
 make_pair(const Pair *issuer, Wish wish)
 {
 	Pair pair = {X509_new(), EVP_EC_gen("P-256")};
-	X509_NAME *name = X509_get_subject_name(pair.cert);
+	X509_NAME *name = X509_NAME_new();
 
 	if (issuer == NULL)
 		issuer = &pair;
@@ -147,6 +147,8 @@ make_pair(const Pair *issuer, Wish wish)
 		X509_NAME_add_entry_by_txt(name, "CN", MBSTRING_UTF8,
 								   (const unsigned char *) wish.second_cn, -1,
 								   -1, 0);
+	X509_set_subject_name(pair.cert, name);
+	X509_NAME_free(name);
 	X509_set_issuer_name(pair.cert, X509_get_subject_name(issuer->cert));
 	if (wish.is_ca)
 		add_extension(pair.cert, issuer, NID_basic_constraints,

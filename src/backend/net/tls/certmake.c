@@ -109,21 +109,27 @@ certmake_alternative_names(const char *hosts, char *text, size_t size)
 static bool
 fill_in(X509 *cert, const CertRequest *request, EVP_PKEY *key, const X509 *ca)
 {
-	X509_NAME *subject = X509_get_subject_name(cert);
+	X509_NAME *subject = X509_NAME_new();
 	uint64_t serial;
+	bool is_done;
 
-	return RAND_bytes((unsigned char *) &serial, sizeof(serial)) == 1 &&
-		   X509_set_version(cert, 2) == 1 &&
-		   ASN1_INTEGER_set_uint64(X509_get_serialNumber(cert), serial >> 1) &&
-		   X509_gmtime_adj(X509_getm_notBefore(cert), -EARLIER_S) != NULL &&
-		   X509_time_adj_ex(X509_getm_notAfter(cert), (int) request->days, 0,
-							NULL) != NULL &&
-		   X509_NAME_add_entry_by_txt(
-			   subject, "CN", MBSTRING_UTF8,
-			   (const unsigned char *) request->common_name, -1, -1, 0) == 1 &&
-		   X509_set_issuer_name(cert, ca != NULL ? X509_get_subject_name(ca) :
-												   subject) == 1 &&
-		   X509_set_pubkey(cert, key) == 1;
+	is_done =
+		subject != NULL &&
+		RAND_bytes((unsigned char *) &serial, sizeof(serial)) == 1 &&
+		X509_set_version(cert, 2) == 1 &&
+		ASN1_INTEGER_set_uint64(X509_get_serialNumber(cert), serial >> 1) &&
+		X509_gmtime_adj(X509_getm_notBefore(cert), -EARLIER_S) != NULL &&
+		X509_time_adj_ex(X509_getm_notAfter(cert), (int) request->days, 0,
+						 NULL) != NULL &&
+		X509_NAME_add_entry_by_txt(subject, "CN", MBSTRING_UTF8,
+								   (const unsigned char *) request->common_name,
+								   -1, -1, 0) == 1 &&
+		X509_set_subject_name(cert, subject) == 1 &&
+		X509_set_issuer_name(cert, ca != NULL ? X509_get_subject_name(ca) :
+												subject) == 1 &&
+		X509_set_pubkey(cert, key) == 1;
+	X509_NAME_free(subject);
+	return is_done;
 }
 
 /* A request without a usage makes the certificate of a CA. */

@@ -31,6 +31,7 @@ typedef struct TlsPolicy
 	bool takes_common_name; /* client_cert_auth */
 	char *hostnames;		/* allowed names, each with its zero */
 	size_t hostnames_len;
+	STACK_OF(X509) *authorities; /* the store's own objects; NULL: none */
 	RevocationList *lists;
 	uint32_t nlists;
 	uint32_t lists_cap;

@@ -25,14 +25,11 @@ static void add_hash(Buf *inputs, MemberPolicyPart part, Bytes bytes);
 void
 tls_context_describe(const TlsContext *tls, Buf *inputs)
 {
-	SSL_CTX *ctx = tls_context_ssl(tls);
-	const TlsPolicy *policy = tls_policy(ctx);
-	STACK_OF(X509_OBJECT) *objects =
-		X509_STORE_get0_objects(SSL_CTX_get_cert_store(ctx));
+	const TlsPolicy *policy = tls_policy(tls_context_ssl(tls));
 
-	for (int i = 0; i < sk_X509_OBJECT_num(objects); i++)
+	for (int i = 0; i < sk_X509_num(policy->authorities); i++)
 	{
-		X509 *ca = X509_OBJECT_get0_X509(sk_X509_OBJECT_value(objects, i));
+		X509 *ca = sk_X509_value(policy->authorities, i);
 		uint8_t *der = NULL;
 		int len = i2d_X509(ca, &der);
 

@@ -40,6 +40,15 @@
 /* OpenSSL reads texts in memory up to INT_MAX bytes */
 #define FILE_MAX_BYTES ((size_t) 1024 * 1024 * 1024)
 #define FILE_PART 65536
+/* the index of a store's ex_data that OpenSSL leaves to the application */
+#define STORE_APP_DATA 0
+
+/* OpenSSL 4 has added const to the arguments of the callback is_issuer() */
+#if OPENSSL_VERSION_MAJOR >= 4
+typedef const X509 CallbackCert;
+#else
+typedef X509 CallbackCert;
+#endif
 
 static bool append_file(TlsJob *job, const char *setting, const char *path);
 static BIO *open_text(Bytes text);
@@ -49,8 +58,10 @@ static bool load_trusted_ca(TlsJob *job, Bytes text);
 static bool load_lists(TlsJob *job, Bytes text);
 static void add_list(TlsJob *job, X509_CRL *crl);
 static void set_hostnames(TlsJob *job, Bytes names);
-static int is_issuer(X509_STORE_CTX *store, X509 *cert, X509 *issuer);
-static bool is_trusted(X509_STORE *store, const X509 *cert);
+static int is_issuer(X509_STORE_CTX *store, CallbackCert *cert,
+					 CallbackCert *issuer);
+static const STACK_OF(X509) *authorities_of(X509_STORE_CTX *store);
+static bool is_trusted(X509_STORE_CTX *store, const X509 *cert);
 static int verify_now(X509_STORE_CTX *store, void *policy);
 static int verify_client(int is_ok, X509_STORE_CTX *store);
 static bool is_mistaken_for_root(X509_STORE_CTX *store);
@@ -105,10 +116,6 @@ tls_use_trust(TlsJob *job)
 		return false;
 	set_hostnames(job, hostnames);
 	/*
-	 * else the first search sorts them, while other threads walk through them
-	 */
-	sk_X509_OBJECT_sort(X509_STORE_get0_objects(store));
-	/*
 	 * all certificates in trusted_ca_file are trusted, roots or not (as in Go)
 	 */
 	X509_STORE_set_flags(store, X509_V_FLAG_PARTIAL_CHAIN);
@@ -128,6 +135,7 @@ tls_policy_destroy(TlsPolicy *policy)
 	for (uint32_t i = 0; i < policy->nlists; i++)
 		X509_CRL_free(policy->lists[i].crl);
 	free(policy->lists);
+	sk_X509_pop_free(policy->authorities, X509_free);
 	free(policy->hostnames);
 	free(policy->common_names);
 	free(policy);
@@ -207,10 +215,11 @@ tls_own_fault(const TlsContext *tls)
 {
 	SSL_CTX *ctx = tls_context_ssl(tls);
 	X509 *cert = SSL_CTX_get0_certificate(ctx);
+	const time_t now = time(NULL);
 
-	if (X509_cmp_current_time(X509_get0_notAfter(cert)) < 0)
+	if (ASN1_TIME_cmp_time_t(X509_get0_notAfter(cert), now) <= 0)
 		return "expired";
-	if (X509_cmp_current_time(X509_get0_notBefore(cert)) > 0)
+	if (ASN1_TIME_cmp_time_t(X509_get0_notBefore(cert), now) > 0)
 		return "not yet valid";
 	if (tls_policy(ctx)->role == TLS_DIALS_PEERS)
 		return has_usage(cert, XKU_SSL_CLIENT) ?
@@ -389,6 +398,12 @@ load_trusted_ca(TlsJob *job, Bytes text)
 	if (n == 0 || ERR_GET_REASON(ERR_peek_last_error()) != PEM_R_NO_START_LINE)
 		return tls_complain_openssl(job, tls_names(job)->ca, path);
 	ERR_clear_error();
+	/* threads can walk this list without the store's lock */
+	job->policy->authorities = X509_STORE_get1_all_certs(store);
+	if (job->policy->authorities == NULL ||
+		X509_STORE_set_ex_data(store, STORE_APP_DATA,
+							   job->policy->authorities) != 1)
+		elog_fatal("out of memory");
 	return true;
 }
 
@@ -430,20 +445,17 @@ add_list(TlsJob *job, X509_CRL *crl)
 {
 	TlsPolicy *policy = job->policy;
 	RevocationList *list;
-	STACK_OF(X509_OBJECT) *objects =
-		X509_STORE_get0_objects(SSL_CTX_get_cert_store(job->ctx));
 	X509_REVOKED *unused;
 
 	array_reserve(NULL, policy->lists, policy->lists_cap, policy->nlists + 1);
 	list = &policy->lists[policy->nlists++];
 	*list = (RevocationList) {.crl = crl};
-	for (int i = 0; i < sk_X509_OBJECT_num(objects) && list->signer == NULL;
-		 i++)
+	for (int i = 0;
+		 i < sk_X509_num(policy->authorities) && list->signer == NULL; i++)
 	{
-		X509 *ca = X509_OBJECT_get0_X509(sk_X509_OBJECT_value(objects, i));
+		X509 *ca = sk_X509_value(policy->authorities, i);
 
-		if (ca != NULL &&
-			X509_NAME_cmp(X509_get_subject_name(ca),
+		if (X509_NAME_cmp(X509_get_subject_name(ca),
 						  X509_CRL_get_issuer(crl)) == 0 &&
 			X509_CRL_verify(crl, X509_get0_pubkey(ca)) == 1)
 			list->signer = X509_get0_pubkey(ca);
@@ -453,9 +465,9 @@ add_list(TlsJob *job, X509_CRL *crl)
 	 * the first search sorts the list, whatever it looks for; do it once here,
 	 * not in each backend
 	 */
-	(void) X509_CRL_get0_by_serial(crl, &unused,
-								   X509_get0_serialNumber(X509_OBJECT_get0_X509(
-									   sk_X509_OBJECT_value(objects, 0))));
+	(void) X509_CRL_get0_by_serial(
+		crl, &unused,
+		X509_get0_serialNumber(sk_X509_value(policy->authorities, 0)));
 	tls_note_list(job, crl);
 }
 
@@ -492,25 +504,37 @@ set_hostnames(TlsJob *job, Bytes names)
  * checking each against each would take very long.
  */
 static int
-is_issuer(X509_STORE_CTX *store, X509 *cert, X509 *issuer)
+is_issuer(X509_STORE_CTX *store, CallbackCert *cert, CallbackCert *issuer)
 {
 	bool is_one = X509_check_issued(issuer, cert) == X509_V_OK &&
-				  (!is_trusted(X509_STORE_CTX_get0_store(store), issuer) ||
+				  (!is_trusted(store, issuer) ||
 				   X509_verify(cert, X509_get0_pubkey(issuer)) == 1);
 
 	ERR_clear_error();
 	return is_one;
 }
 
+/*
+ * The trusted CAs of a verification.  They are found through the store, because
+ * OpenSSL has no session at hand when it builds the server's own chain.
+ */
+static const STACK_OF(X509) *
+authorities_of(X509_STORE_CTX *store)
+{
+	return X509_STORE_get_ex_data(X509_STORE_CTX_get0_store(store),
+								  STORE_APP_DATA);
+}
+
 /* Is cert one of the store's own objects?  An equal copy does not count. */
 static bool
-is_trusted(X509_STORE *store, const X509 *cert)
+is_trusted(X509_STORE_CTX *store, const X509 *cert)
 {
-	STACK_OF(X509_OBJECT) *objects = X509_STORE_get0_objects(store);
+	const STACK_OF(X509) *authorities = authorities_of(store);
 
-	for (int i = 0; i < sk_X509_OBJECT_num(objects); i++)
+	Assert(authorities != NULL);
+	for (int i = 0; i < sk_X509_num(authorities); i++)
 	{
-		if (X509_OBJECT_get0_X509(sk_X509_OBJECT_value(objects, i)) == cert)
+		if (sk_X509_value(authorities, i) == cert)
 			return true;
 	}
 	return false;
@@ -560,17 +584,14 @@ is_mistaken_for_root(X509_STORE_CTX *store)
 {
 	const int error = X509_STORE_CTX_get_error(store);
 	X509 *cert = X509_STORE_CTX_get_current_cert(store);
-	STACK_OF(X509_OBJECT) *objects =
-		X509_STORE_get0_objects(X509_STORE_CTX_get0_store(store));
+	const STACK_OF(X509) *authorities = authorities_of(store);
 
 	if (error != X509_V_ERR_DEPTH_ZERO_SELF_SIGNED_CERT &&
 		error != X509_V_ERR_SELF_SIGNED_CERT_IN_CHAIN)
 		return false;
-	for (int i = 0; i < sk_X509_OBJECT_num(objects); i++)
+	for (int i = 0; i < sk_X509_num(authorities); i++)
 	{
-		X509 *ca = X509_OBJECT_get0_X509(sk_X509_OBJECT_value(objects, i));
-
-		if (ca != NULL && is_issuer(store, cert, ca))
+		if (is_issuer(store, cert, sk_X509_value(authorities, i)))
 			return true;
 	}
 	return false;
