@@ -7,7 +7,7 @@ PACKAGES_BUILD="gcc make bison libc6-dev pkg-config libssl-dev libdb5.3-dev
 	libargon2-dev libconfig-dev libyaml-dev libnghttp2-dev libprotobuf-c-dev
 	protobuf-c-compiler protobuf-compiler libisal-dev libpcre2-dev libjansson-dev
 	libhttp-parser-dev libwslay-dev libseccomp-dev libsqlite3-dev
-	libpq-dev libedit-dev libjwt-dev"
+	libpq-dev libedit-dev libjwt-dev libcrypt-dev"
 PACKAGES_MODULES="libcurl4-openssl-dev libldap-dev libpam0g-dev libcrack2-dev"
 # for contrib/container
 PACKAGES_IMAGE="etcd-client curl openssl ca-certificates tzdata"

@@ -92,7 +92,7 @@ static void *fetch_main(void *arg);
 static void find_urls(const StoreVersion *v, uint64_t from, Buf *out);
 static bool may_try_again(Fetch *f, Outcome outcome);
 static void begin_anew(Fetch *f);
-static Outcome call_once(Fetch *f);
+static Outcome fetch_once(Fetch *f);
 static Outcome fetch_records(Fetch *f, PeerCall *call);
 static Outcome receive(Fetch *f, PeerCall *call, SnapFrameKind kind,
 					   SnapFrame *frame);
@@ -180,7 +180,7 @@ snapshot_receive_from(const char *data_dir, const SnapshotSource *source)
 
 	begin_anew(&f);
 	do
-		outcome = call_once(&f);
+		outcome = fetch_once(&f);
 	while (outcome != FETCH_OK && may_try_again(&f, outcome));
 
 	if (outcome == FETCH_OK)
@@ -262,7 +262,7 @@ begin_anew(Fetch *f)
 }
 
 static Outcome
-call_once(Fetch *f)
+fetch_once(Fetch *f)
 {
 	PeerCall *call =
 		peercall_open(f->source->urls, f->source->cluster_id, f->source->own_id,

@@ -37,7 +37,8 @@ static void grammar_error(const GRAMMAR_LTYPE *location, Parser *p, const char *
 %define api.location.type {uint32_t}
 %locations
 %param {Parser *p}
-%initial-action { @$ = 0; }
+/* bison counts errors in yynerrs but never reads it, and compilers warn */
+%initial-action { @$ = 0; (void) yynerrs; }
 %expect 0
 
 %union

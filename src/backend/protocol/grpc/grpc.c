@@ -54,8 +54,10 @@
 /* the shortest time between pings of the server, as in gRPC for Go */
 #define MIN_KEEPALIVE_MS 1000
 
-static const uint8_t shutdown_ping[8] = "shutdown";
-static const uint8_t keepalive_ping[8] = "keepaliv";
+static const uint8_t shutdown_ping[8] = {'s', 'h', 'u', 't',
+										 'd', 'o', 'w', 'n'};
+static const uint8_t keepalive_ping[8] = {'k', 'e', 'e', 'p',
+										  'a', 'l', 'i', 'v'};
 
 static nghttp2_session *h2_create(GrpcSession *session);
 static nghttp2_session_callbacks *h2_callbacks(void);
