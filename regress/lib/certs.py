@@ -23,6 +23,7 @@ default_md = sha256
 default_crl_days = 30
 policy = any
 copy_extensions = copy
+x509_extensions = key_ids
 unique_subject = no
 [any]
 commonName = optional
@@ -30,6 +31,10 @@ organizationName = optional
 [ca_ext]
 basicConstraints = critical,CA:true
 keyUsage = critical,keyCertSign,cRLSign
+subjectKeyIdentifier = hash
+[key_ids]
+subjectKeyIdentifier = hash
+authorityKeyIdentifier = keyid
 '''
 
 
@@ -48,6 +53,9 @@ def make(stem, subject, issuer=None, serial=None, days=30, is_ca=False, extensio
     extensions = ['basicConstraints=critical,CA:' + str(is_ca).upper(), 'subjectAltName=DNS:localhost,IP:127.0.0.1', *extensions]
     # Python 3.13 verifies certificates strictly by RFC 5280
     extensions += ['keyUsage=critical,keyCertSign,cRLSign'] * is_ca
+    # OpenSSL 4 no longer adds the key identifiers by itself
+    if not any('KeyIdentifier=' in text for text in extensions):
+        extensions += ['subjectKeyIdentifier=hash'] + ['authorityKeyIdentifier=keyid'] * bool(issuer)
     subprocess.run(['openssl', 'req', '-config', '/dev/stdin', '-x509', *_NEW_KEY, '-utf8', '-subj', subject, '-days', str(days),
                     '-out', files[0], '-keyout', files[1], *('-addext=' + text for text in extensions),
                     *(['-CA', issuer[0], '-CAkey', issuer[1]] if issuer else []),

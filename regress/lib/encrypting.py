@@ -1,6 +1,5 @@
 """What the tests of encryption at rest share."""
 import os
-import re
 import struct
 import subprocess
 import tempfile
@@ -8,6 +7,7 @@ import tempfile
 import claviger
 import console
 import inspecting
+import keytrace
 from lagging import tool
 
 # these tests choose their keys themselves
@@ -61,12 +61,7 @@ def marked(*paths):
 
 
 def memory_has(pid, secret):
-    with open('/proc/%d/maps' % pid) as maps, open('/proc/%d/mem' % pid, 'rb', 0) as memory:
-        for start, end in re.findall(r'(?m)^(\w+)-(\w+) rw-p', maps.read()):
-            memory.seek(int(start, 16))
-            if secret in memory.read(int(end, 16) - int(start, 16)):
-                return True
-    return False
+    return any(secret in part for part in keytrace.memory(pid, 'rw-p'))
 
 
 def has_key_store(pid):

@@ -1,6 +1,32 @@
-"""Searches the memory of a process for a private key."""
+"""Searches the memory of a process for a private key or another secret."""
+import errno
+import mmap
+import os
 import re
 import subprocess
+
+
+def memory(pid, mode, max_bytes=1 << 30):
+    """Yield the readable parts of the mappings whose permissions match the regular expression `mode`.
+
+    A mapping of more than max_bytes is only what a sanitizer notes about other memory.
+    """
+    with open('/proc/%s/maps' % pid) as maps, open('/proc/%s/mem' % pid, 'rb', 0) as file:
+        for line in maps:
+            first, last, permissions = re.match(r'(\w+)-(\w+) (\S+)', line).groups()
+            at, end = int(first, 16), int(last, 16)
+            if not re.match(mode, permissions) or '[v' in line or end - at > max_bytes:
+                continue
+            while at < end:
+                try:
+                    part = os.pread(file.fileno(), end - at, at)
+                except OSError as error:
+                    # since glibc 2.42, the guard page of a thread's stack lies within the mapping
+                    if error.errno != errno.EIO:
+                        raise
+                    part = b''
+                yield part
+                at += len(part) or mmap.PAGESIZE
 
 
 def traces(path):
@@ -17,18 +43,4 @@ def traces(path):
 def has_key(pid, path):
     """Whether a piece of the key is in the process's private memory."""
     wanted = traces(path)
-    with open('/proc/%d/maps' % pid) as maps, open('/proc/%d/mem' % pid, 'rb', 0) as memory:
-        for line in maps:
-            first, last, mode = re.match(r'(\w+)-(\w+) (\S+)', line).groups()
-            first, size = int(first, 16), int(last, 16) - int(first, 16)
-            # more than 1 GB is only what a sanitizer notes about other memory
-            if mode[0] != 'r' or mode[3] != 'p' or '[v' in line or size > 1 << 30:
-                continue
-            try:
-                memory.seek(first)
-                found = memory.read(size)
-            except OSError:
-                continue
-            if any(piece in found for piece in wanted):
-                return True
-    return False
+    return any(piece in part for part in memory(pid, 'r..p') for piece in wanted)

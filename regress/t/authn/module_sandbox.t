@@ -12,6 +12,7 @@ import sys
 sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), '..', '..', 'lib'))
 import claviger
 import console
+import keytrace
 import seccomp
 from scratch import path, write
 
@@ -140,9 +141,7 @@ def test_attacks():
                  'a module cannot trace or signal its broker, or take its descriptors')
     held = [os.readlink(fd.path).split(':')[0] for fd in os.scandir('/proc/%s/fd' % module)]
     TAP.equal(sorted(held), ['/dev/null'] * 3 + ['socket'], 'a module inherits no file descriptor except its socket')
-    with open('/proc/%s/maps' % module) as maps, open('/proc/%s/mem' % module, 'rb', 0) as memory:
-        areas = [[int(n, 16) for n in line.split()[0].split('-')] for line in maps if line.split()[1].startswith('rw')]
-        text = b''.join(os.pread(memory.fileno(), end - begin, begin) for begin, end in areas)
+    text = b''.join(keytrace.memory(module, 'rw'))
     TAP.equal([mark in text for mark in (DECLARED.encode(), b'k' * 64, b'of the environment')], [True, False, False],
               "a module's memory contains its options, but not the server's key or environment")
     for attack in (('read', DECLARED), ('thread', DECLARED), ('write', target.events), ('tcp', SERVICE_PORT),

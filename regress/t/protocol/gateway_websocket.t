@@ -18,6 +18,7 @@ import time
 sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), '..', '..', 'lib'))
 import claviger
 import jsonclient
+import keytrace
 import privileges
 from claviger import b64
 
@@ -319,18 +320,7 @@ def rude_clients(server):
 
 def in_memory(pid, secret):
     """How often a backend still has it."""
-    found = 0
-    with open('/proc/%d/maps' % pid) as maps, open('/proc/%d/mem' % pid, 'rb', 0) as mem:
-        for line in maps:
-            begin, end = (int(n, 16) for n in line.split()[0].split('-'))
-            # sanitizers map terabytes
-            if ' rw' in line and end - begin < 256 * MB:
-                mem.seek(begin)
-                try:
-                    found += mem.read(end - begin).count(secret.encode())
-                except OSError:
-                    pass
-    return found
+    return sum(part.count(secret.encode()) for part in keytrace.memory(pid, 'rw', 256 * MB))
 
 
 def secrets(server):
