@@ -6,7 +6,7 @@
  * claims would never be reached.  An accepted token must have a name that a
  * user may have, and a token made of it must say the same.
  *
- * A forged HMAC never reaches libjwt.  So E checks the bytes as a token with a
+ * An HMAC never reaches libjwt.  So E checks the bytes as a token with a
  * random ES256 key, which must refuse them.
  */
 #include "server.h"

@@ -4,8 +4,9 @@
  *
  *  base64url(header) . base64url(claims) . base64url(signature)
  *
- * libjwt signs and verifies the RS, ES and HS algorithms.  OpenSSL does PS and
- * EdDSA, and verifies the tokens that libjwt 1.10 cannot read.
+ * libjwt verifies the RS and ES algorithms.  OpenSSL verifies the others, and
+ * the tokens that libjwt 1.10 cannot read.  OpenSSL also signs, because libjwt
+ * 3 would leave copies of a private key or a secret in freed memory.
  *
  * libjwt lets the token choose the algorithm, and is lax about base64 and JSON.
  * So it gets only tokens that have passed the strict checks in this file, and
@@ -17,10 +18,12 @@
 #include "server.h"
 
 /* system */
+#include <pthread.h>
 #include <strings.h>
 
 /* libraries */
 #include <jwt.h>
+#include <openssl/core_names.h>
 #include <openssl/ec.h>
 #include <openssl/err.h>
 #include <openssl/pem.h>
@@ -36,7 +39,7 @@
 #include "claviger/jose.h"
 
 #define MAX_SIGNATURE_BYTES (JWK_MAX_RSA_BITS / 8)
-/* sorted names without blanks, as etcd and libjwt write them */
+/* sorted names without blanks, as etcd writes them */
 #define JSON_FORM (JSON_COMPACT | JSON_SORT_KEYS)
 
 typedef enum AlgFamily
@@ -58,18 +61,18 @@ struct JwsAlg
 	const char *curve;	  /* ES only */
 };
 
-/* libjwt takes a key as a text: PEM, or the secret itself. */
 struct Jwk
 {
 	EVP_PKEY *pkey; /* NULL: a secret */
-	Bytes verify_text;
-	Bytes sign_text; /* empty: the key cannot sign */
+	Bytes secret;
+	Bytes public_text; /* the public part of pkey, as libjwt reads it */
+	bool can_sign;
 };
 
 static const JwsAlg algs[] = {
-	{"HS256", FAMILY_HS, JWT_ALG_HS256, "HMAC", "SHA256", NULL},
-	{"HS384", FAMILY_HS, JWT_ALG_HS384, "HMAC", "SHA384", NULL},
-	{"HS512", FAMILY_HS, JWT_ALG_HS512, "HMAC", "SHA512", NULL},
+	{"HS256", FAMILY_HS, JWT_ALG_INVAL, "HMAC", "SHA256", NULL},
+	{"HS384", FAMILY_HS, JWT_ALG_INVAL, "HMAC", "SHA384", NULL},
+	{"HS512", FAMILY_HS, JWT_ALG_INVAL, "HMAC", "SHA512", NULL},
 	{"RS256", FAMILY_RS, JWT_ALG_RS256, "RSA", "SHA256", NULL},
 	{"RS384", FAMILY_RS, JWT_ALG_RS384, "RSA", "SHA384", NULL},
 	{"RS512", FAMILY_RS, JWT_ALG_RS512, "RSA", "SHA512", NULL},
@@ -82,7 +85,6 @@ static const JwsAlg algs[] = {
 	{"EdDSA", FAMILY_EDDSA, JWT_ALG_INVAL, "ED25519", NULL, NULL},
 };
 
-static Bytes encode_pem(EVP_PKEY *pkey, bool is_private);
 static Bytes copy_bytes(const void *data, size_t len);
 static void wipe_and_free(const void *data, size_t len);
 static json_t *load_object(Jws *jws, Bytes text, bool *is_ambiguous);
@@ -90,15 +92,19 @@ static void rewrite_big_integers(Bytes json, Buf *out);
 static size_t lexeme_len(const char *json);
 static size_t signature_bytes(const JwsAlg *alg, const Jwk *key);
 static bool libjwt_can_read(const Jws *jws, const JwsAlg *alg);
+static Bytes libjwt_encode_key(const EVP_PKEY *pkey);
 static bool libjwt_verify(const Jws *jws, const JwsAlg *alg, const Jwk *key);
-static char *libjwt_sign(const char *claims, const JwsAlg *alg, const Jwk *key,
-						 const char *kid);
+static bool hmac_sign(Bytes text, const JwsAlg *alg, const Jwk *key,
+					  uint8_t *mac, size_t *len);
 static bool hmac_verify(const Jws *jws, const JwsAlg *alg, const Jwk *key);
 static bool openssl_verify(const Jws *jws, const JwsAlg *alg, const Jwk *key);
-static char *openssl_sign(const char *claims, const JwsAlg *alg, const Jwk *key,
-						  const char *kid);
+static char *make_token(const char *claims, const JwsAlg *alg, const Jwk *key,
+						const char *kid);
+static bool openssl_sign(Bytes text, const JwsAlg *alg, const Jwk *key,
+						 uint8_t *signature, size_t *len);
 static bool set_padding(const JwsAlg *alg, EVP_PKEY_CTX *ctx, int salt_len);
 static size_t ecdsa_to_der(Bytes signature, uint8_t **der);
+static bool ecdsa_from_der(uint8_t *signature, size_t der_len, size_t len);
 static void put_base64(Buf *token, Bytes data);
 
 bool
@@ -131,20 +137,18 @@ jws_alg_is_hmac(const JwsAlg *alg)
 }
 
 /*
- * Wrap an OpenSSL key.  It is encoded as PEM once, here, because libjwt takes
- * keys only as text.
+ * Wrap an OpenSSL key.  Its public part is encoded once, here, because libjwt
+ * takes keys only as text.
  */
 Jwk *
 jwk_from_pkey(EVP_PKEY *pkey, bool is_private)
 {
 	Jwk *key = xcalloc(1, sizeof(*key));
 
-	key->verify_text = encode_pem(pkey, false);
-	if (is_private)
-		key->sign_text = encode_pem(pkey, true);
+	key->public_text = libjwt_encode_key(pkey);
+	key->can_sign = is_private;
 	ERR_clear_error();
-	if (key->verify_text.len == 0 || (is_private && key->sign_text.len == 0) ||
-		EVP_PKEY_up_ref(pkey) != 1)
+	if (key->public_text.len == 0 || EVP_PKEY_up_ref(pkey) != 1)
 	{
 		jwk_free(key);
 		return NULL;
@@ -158,8 +162,8 @@ jwk_from_secret(const void *secret, size_t len)
 {
 	Jwk *key = xcalloc(1, sizeof(*key));
 
-	key->verify_text = copy_bytes(secret, len);
-	key->sign_text = copy_bytes(secret, len);
+	key->secret = copy_bytes(secret, len);
+	key->can_sign = true;
 	return key;
 }
 
@@ -169,8 +173,8 @@ jwk_free(Jwk *key)
 	if (key == NULL)
 		return;
 	EVP_PKEY_free(key->pkey);
-	wipe_and_free(key->verify_text.data, key->verify_text.len);
-	wipe_and_free(key->sign_text.data, key->sign_text.len);
+	wipe_and_free(key->secret.data, key->secret.len);
+	free((void *) key->public_text.data);
 	free(key);
 }
 
@@ -194,9 +198,8 @@ jwk_fits(const Jwk *key, const JwsAlg *alg, char *reason, size_t reason_size)
 		return errtext_fail(
 			reason, reason_size, "a key of type %s, but %s needs %s",
 			type == NULL ? "unknown" : type, alg->name, alg->key_type);
-	/* libjwt does not verify at all if the key is empty */
 	if (key->pkey == NULL)
-		return (key->verify_text.len > 0 && key->verify_text.len <= INT_MAX) ||
+		return (key->secret.len > 0 && key->secret.len <= INT_MAX) ||
 			   errtext_fail(reason, reason_size,
 							"a secret that is empty or too long");
 	bits = EVP_PKEY_get_bits(key->pkey);
@@ -310,10 +313,8 @@ jws_verify(const Jws *jws, const JwsAlg *alg, const Jwk *key)
 
 	if (jws_check_header(jws, alg) != NULL || !jwk_fits(key, alg, NULL, 0))
 		return false;
-	/* Upstream libjwt 1.10 compares HMACs with strcmp() (CVE-2024-25189). */
 	if (alg->family == FAMILY_HS)
-		is_valid = hmac_verify(jws, alg, key) &&
-				   (!libjwt_can_read(jws, alg) || libjwt_verify(jws, alg, key));
+		is_valid = hmac_verify(jws, alg, key);
 	/* libjwt writes beyond its buffer if the signature is empty. */
 	else if (jws->signature_bytes != signature_bytes(alg, key))
 		is_valid = false;
@@ -325,10 +326,7 @@ jws_verify(const Jws *jws, const JwsAlg *alg, const Jwk *key)
 	return is_valid;
 }
 
-/*
- * Sign with libjwt if it supports the algorithm, and otherwise with OpenSSL.
- * Also returns NULL if the claims exceed JWS_MAX_BYTES.
- */
+/* Sign the claims.  Also returns NULL if they exceed JWS_MAX_BYTES. */
 char *
 jws_sign(const json_t *claims, const JwsAlg *alg, const Jwk *key,
 		 const char *kid)
@@ -336,44 +334,17 @@ jws_sign(const json_t *claims, const JwsAlg *alg, const Jwk *key,
 	char *text;
 	char *token;
 
-	if (key->sign_text.len == 0 || !jwk_fits(key, alg, NULL, 0) ||
+	if (!key->can_sign || !jwk_fits(key, alg, NULL, 0) ||
 		(text = json_dumps(claims, JSON_FORM)) == NULL)
 		return NULL;
-	/* libjwt encodes on the stack */
-	if (strlen(text) > JWS_MAX_BYTES)
-		token = NULL;
-	else if (alg->libjwt_alg != JWT_ALG_INVAL)
-		token = libjwt_sign(text, alg, key, kid);
-	else
-		token = openssl_sign(text, alg, key, kid);
+	token =
+		strlen(text) > JWS_MAX_BYTES ? NULL : make_token(text, alg, key, kid);
 	free(text);
 	ERR_clear_error();
 	return token;
 }
 
 /* ---- keys and parts ---- */
-
-/*
- * Returns an empty text on failure.  The PEM is never encrypted, so libjwt
- * never asks for a passphrase on the terminal.
- */
-static Bytes
-encode_pem(EVP_PKEY *pkey, bool is_private)
-{
-	BIO *bio = BIO_new(BIO_s_secmem());
-	Bytes pem = {0};
-	char *data;
-	long len;
-
-	if (bio != NULL &&
-		(is_private ?
-			 PEM_write_bio_PrivateKey(bio, pkey, NULL, NULL, 0, NULL, NULL) :
-			 PEM_write_bio_PUBKEY(bio, pkey)) == 1 &&
-		(len = BIO_get_mem_data(bio, &data)) > 0)
-		pem = copy_bytes(data, (size_t) len);
-	BIO_free(bio);
-	return pem;
-}
 
 static Bytes
 copy_bytes(const void *data, size_t len)
@@ -498,8 +469,137 @@ libjwt_can_read(const Jws *jws, const JwsAlg *alg)
 }
 
 /*
- * Verify with libjwt.  The caller must have checked the header and the
- * signature's length.
+ * Versions 1 and 3 of libjwt have almost no function in common, so the next two
+ * functions exist for each of them.
+ *
+ * libjwt_encode_key() returns the public part of a key as a text that the
+ * caller frees, or an empty text on failure.
+ *
+ * libjwt_verify() verifies the signature and nothing else.  The caller must
+ * have checked the header, the key and the signature's length.
+ */
+#if defined(JWT_VERSION_MAJOR) && JWT_VERSION_MAJOR >= 3
+
+/* Overrule the variable JWT_CRYPTO, which could select GnuTLS or Mbed TLS. */
+static void
+libjwt_select_openssl(void)
+{
+	(void) jwt_set_crypto_ops_t(JWT_CRYPTO_OPS_OPENSSL);
+}
+
+/*
+ * Append a number of the key as a member of a JWK, padded to len bytes.  A len
+ * of 0 means as few bytes as possible.
+ */
+static bool
+put_key_number(Buf *jwk, const char *member, const EVP_PKEY *pkey,
+			   const char *param, int len)
+{
+	BIGNUM *number = NULL;
+	uint8_t *bytes;
+	bool is_done;
+
+	if (EVP_PKEY_get_bn_param(pkey, param, &number) != 1)
+		return false;
+	if (len == 0)
+		len = BN_num_bytes(number);
+	bytes = xmalloc((size_t) len + 1);
+	is_done = BN_bn2binpad(number, bytes, len) == len;
+	if (is_done)
+	{
+		buf_printf(jwk, ",\"%s\":\"", member);
+		put_base64(jwk, bytes_make(bytes, (size_t) len));
+		buf_put_u8(jwk, '"');
+	}
+	free(bytes);
+	BN_free(number);
+	return is_done;
+}
+
+/*
+ * Version 3 reads a JWK (RFC 7518, 6).  The size of an EC key is enough to name
+ * its curve, because jwk_fits() keeps other curves away from libjwt.  It does
+ * the same for keys that are neither RSA nor EC, which get an empty JWK.
+ */
+static Bytes
+libjwt_encode_key(const EVP_PKEY *pkey)
+{
+	static pthread_once_t once = PTHREAD_ONCE_INIT;
+	int bits = EVP_PKEY_get_bits(pkey);
+	bool is_done = true;
+	Buf jwk;
+
+	if (pthread_once(&once, libjwt_select_openssl) != 0 ||
+		jwt_get_crypto_ops_t() != JWT_CRYPTO_OPS_OPENSSL)
+		return (Bytes) {0};
+	buf_init(&jwk, NULL);
+	buf_put_u8(&jwk, '{');
+	if (EVP_PKEY_is_a(pkey, "RSA"))
+	{
+		buf_printf(&jwk, "\"kty\":\"RSA\"");
+		is_done = put_key_number(&jwk, "n", pkey, OSSL_PKEY_PARAM_RSA_N, 0) &&
+				  put_key_number(&jwk, "e", pkey, OSSL_PKEY_PARAM_RSA_E, 0);
+	}
+	else if (EVP_PKEY_is_a(pkey, "EC"))
+	{
+		int len = (bits + 7) / 8;
+
+		buf_printf(&jwk, "\"kty\":\"EC\",\"crv\":\"P-%d\"", bits);
+		is_done =
+			put_key_number(&jwk, "x", pkey, OSSL_PKEY_PARAM_EC_PUB_X, len) &&
+			put_key_number(&jwk, "y", pkey, OSSL_PKEY_PARAM_EC_PUB_Y, len);
+	}
+	buf_put_u8(&jwk, '}');
+	if (!is_done)
+		buf_free(&jwk);
+	return bytes_make(jwk.data, jwk.len);
+}
+
+/*
+ * A negative leeway disables libjwt's check of that claim.  Our callers check
+ * the times, with their own clock and tolerance.
+ */
+static bool
+libjwt_verify(const Jws *jws, const JwsAlg *alg, const Jwk *key)
+{
+	jwk_set_t *set = jwks_create_strn((const char *) key->public_text.data,
+									  key->public_text.len);
+	jwt_checker_t *checker = jwt_checker_new();
+	const jwk_item_t *item = set == NULL ? NULL : jwks_item_get(set, 0);
+	bool is_valid;
+
+	Assert(alg->family == FAMILY_RS || alg->family == FAMILY_ES);
+	is_valid = checker != NULL && item != NULL && jwks_error_any(set) == 0 &&
+			   jwt_checker_setkey(checker, alg->libjwt_alg, item) == 0 &&
+			   jwt_checker_time_leeway(checker, JWT_CLAIM_EXP, -1) == 0 &&
+			   jwt_checker_time_leeway(checker, JWT_CLAIM_NBF, -1) == 0 &&
+			   jwt_checker_verify(checker, jws->text) == 0;
+	jwt_checker_free(checker);
+	jwks_free(set);
+	return is_valid;
+}
+
+#else
+
+/* Version 1 reads PEM. */
+static Bytes
+libjwt_encode_key(const EVP_PKEY *pkey)
+{
+	BIO *bio = BIO_new(BIO_s_mem());
+	Bytes pem = {0};
+	char *data;
+	long len;
+
+	if (bio != NULL && PEM_write_bio_PUBKEY(bio, pkey) == 1 &&
+		(len = BIO_get_mem_data(bio, &data)) > 0)
+		pem = copy_bytes(data, (size_t) len);
+	BIO_free(bio);
+	return pem;
+}
+
+/*
+ * If libjwt 1.10 cannot allocate its copy of the key, it returns success with
+ * the algorithm "none".  The second condition refuses that too.
  */
 static bool
 libjwt_verify(const Jws *jws, const JwsAlg *alg, const Jwk *key)
@@ -507,49 +607,42 @@ libjwt_verify(const Jws *jws, const JwsAlg *alg, const Jwk *key)
 	jwt_t *token = NULL;
 	bool is_valid;
 
-	/*
-	 * If libjwt 1.10 cannot allocate its copy of the key, it returns success
-	 * with the algorithm "none".  The second condition refuses that too.
-	 */
-	is_valid = jwt_decode(&token, jws->text, key->verify_text.data,
-						  (int) key->verify_text.len) == 0 &&
+	/* libjwt does not verify at all if the key is empty */
+	Assert(key->public_text.len > 0);
+	is_valid = jwt_decode(&token, jws->text, key->public_text.data,
+						  (int) key->public_text.len) == 0 &&
 			   jwt_get_alg(token) == alg->libjwt_alg;
 	jwt_free(token);
 	return is_valid;
 }
 
-static char *
-libjwt_sign(const char *claims, const JwsAlg *alg, const Jwk *key,
-			const char *kid)
-{
-	jwt_t *token = NULL;
-	char *text = NULL;
-
-	if (jwt_new(&token) == 0 && jwt_add_grants_json(token, claims) == 0 &&
-		(kid == NULL || jwt_add_header(token, "kid", kid) == 0) &&
-		jwt_set_alg(token, alg->libjwt_alg, key->sign_text.data,
-					(int) key->sign_text.len) == 0)
-		text = jwt_encode_str(token);
-	jwt_free(token);
-	return text;
-}
+#endif
 
 /* ---- OpenSSL ---- */
+
+/* Compute the HMAC of a text into mac, which has room for *len bytes. */
+static bool
+hmac_sign(Bytes text, const JwsAlg *alg, const Jwk *key, uint8_t *mac,
+		  size_t *len)
+{
+	Assert(key->secret.len > 0);
+	return EVP_Q_mac(NULL, "HMAC", NULL, alg->digest, NULL, key->secret.data,
+					 key->secret.len, text.data, text.len, mac, *len,
+					 len) != NULL;
+}
 
 /* Verify an HMAC in constant time.  Its length is not secret. */
 static bool
 hmac_verify(const Jws *jws, const JwsAlg *alg, const Jwk *key)
 {
 	uint8_t mac[EVP_MAX_MD_SIZE];
-	size_t len;
+	size_t len = sizeof(mac);
 	bool is_valid;
 
-	is_valid =
-		EVP_Q_mac(NULL, "HMAC", NULL, alg->digest, NULL, key->verify_text.data,
-				  key->verify_text.len, (const uint8_t *) jws->text,
-				  jws->signed_bytes, mac, sizeof(mac), &len) != NULL &&
-		len == jws->signature_bytes &&
-		CRYPTO_memcmp(mac, jws->signature, len) == 0;
+	is_valid = hmac_sign(bytes_make(jws->text, jws->signed_bytes), alg, key,
+						 mac, &len) &&
+			   len == jws->signature_bytes &&
+			   CRYPTO_memcmp(mac, jws->signature, len) == 0;
 	secret_wipe(mac, sizeof(mac));
 	return is_valid;
 }
@@ -585,22 +678,18 @@ openssl_verify(const Jws *jws, const JwsAlg *alg, const Jwk *key)
 	return is_valid;
 }
 
-/*
- * Build and sign a PS or EdDSA token.  ECDSA would need its signature converted
- * from DER, and is left to libjwt.
- */
+/* Build and sign a token, which the caller frees.  Returns NULL on failure. */
 static char *
-openssl_sign(const char *claims, const JwsAlg *alg, const Jwk *key,
-			 const char *kid)
+make_token(const char *claims, const JwsAlg *alg, const Jwk *key,
+		   const char *kid)
 {
 	json_t *object =
 		json_pack("{s:s,s:s*,s:s}", "alg", alg->name, "kid", kid, "typ", "JWT");
 	char *header = json_dumps(object, JSON_FORM);
-	EVP_MD_CTX *ctx;
-	EVP_PKEY_CTX *key_ctx; /* belongs to ctx */
 	uint8_t signature[MAX_SIGNATURE_BYTES];
 	size_t len = sizeof(signature);
 	Buf token;
+	Bytes text;
 
 	json_decref(object);
 	if (header == NULL)
@@ -610,12 +699,10 @@ openssl_sign(const char *claims, const JwsAlg *alg, const Jwk *key,
 	buf_put_u8(&token, '.');
 	put_base64(&token, bytes_from_cstr(claims));
 	free(header);
-	ctx = EVP_MD_CTX_new();
-	if (ctx != NULL &&
-		EVP_DigestSignInit_ex(ctx, &key_ctx, alg->digest, NULL, NULL, key->pkey,
-							  NULL) == 1 &&
-		set_padding(alg, key_ctx, RSA_PSS_SALTLEN_DIGEST) &&
-		EVP_DigestSign(ctx, signature, &len, token.data, token.len) == 1)
+	text = bytes_make(token.data, token.len);
+	if (alg->family == FAMILY_HS ?
+			hmac_sign(text, alg, key, signature, &len) :
+			openssl_sign(text, alg, key, signature, &len))
 	{
 		buf_put_u8(&token, '.');
 		put_base64(&token, bytes_make(signature, len));
@@ -624,8 +711,34 @@ openssl_sign(const char *claims, const JwsAlg *alg, const Jwk *key,
 	else
 		buf_free(&token);
 	secret_wipe(signature, sizeof(signature));
-	EVP_MD_CTX_free(ctx);
 	return (char *) token.data;
+}
+
+/*
+ * Sign a text with an asymmetric key that fits the algorithm.  The signature
+ * has room for *len bytes, and *len is set to its length.
+ */
+static bool
+openssl_sign(Bytes text, const JwsAlg *alg, const Jwk *key, uint8_t *signature,
+			 size_t *len)
+{
+	EVP_MD_CTX *ctx = EVP_MD_CTX_new();
+	EVP_PKEY_CTX *key_ctx; /* belongs to ctx */
+	size_t final_len = signature_bytes(alg, key);
+	bool is_done;
+
+	Assert(final_len <= *len);
+	is_done =
+		ctx != NULL &&
+		EVP_DigestSignInit_ex(ctx, &key_ctx, alg->digest, NULL, NULL, key->pkey,
+							  NULL) == 1 &&
+		set_padding(alg, key_ctx, RSA_PSS_SALTLEN_DIGEST) &&
+		EVP_DigestSign(ctx, signature, len, text.data, text.len) == 1 &&
+		(alg->family == FAMILY_ES ? ecdsa_from_der(signature, *len, final_len) :
+									*len == final_len);
+	*len = final_len;
+	EVP_MD_CTX_free(ctx);
+	return is_done;
 }
 
 /*
@@ -658,6 +771,23 @@ ecdsa_to_der(Bytes signature, uint8_t **der)
 	}
 	ECDSA_SIG_free(pair);
 	return len > 0 ? (size_t) len : 0;
+}
+
+/* Convert DER to r and s in place.  Each is padded to half of len bytes. */
+static bool
+ecdsa_from_der(uint8_t *signature, size_t der_len, size_t len)
+{
+	const uint8_t *der = signature;
+	ECDSA_SIG *pair = d2i_ECDSA_SIG(NULL, &der, (long) der_len);
+	int half = (int) len / 2;
+	bool is_done;
+
+	is_done =
+		pair != NULL &&
+		BN_bn2binpad(ECDSA_SIG_get0_r(pair), signature, half) == half &&
+		BN_bn2binpad(ECDSA_SIG_get0_s(pair), signature + half, half) == half;
+	ECDSA_SIG_free(pair);
+	return is_done;
 }
 
 static void

@@ -12,6 +12,7 @@
 #include <cmocka.h>
 
 /* libraries */
+#include <jwt.h>
 #include <openssl/evp.h>
 #include <openssl/hmac.h>
 #include <openssl/pem.h>
@@ -735,6 +736,91 @@ test_jose_refuses_confused_keys(void **state)
 	BIO_free(bio);
 }
 
+/* The key in the file KEY.pem, which can sign, or in KEY.pub. */
+static Jwk *
+load_jwk(const char *key, bool is_private)
+{
+	char name[64];
+	char pem[4096];
+	BIO *bio;
+	EVP_PKEY *pkey;
+	Jwk *jwk;
+
+	snprintf(name, sizeof(name), "%s.%s", key, is_private ? "pem" : "pub");
+	bio = BIO_new_mem_buf(pem, (int) read_file(name, pem, sizeof(pem)));
+	pkey = is_private ? PEM_read_bio_PrivateKey(bio, NULL, NULL, NULL) :
+						PEM_read_bio_PUBKEY(bio, NULL, NULL, NULL);
+	assert_non_null(pkey);
+	jwk = jwk_from_pkey(pkey, is_private);
+	assert_non_null(jwk);
+	EVP_PKEY_free(pkey);
+	BIO_free(bio);
+	return jwk;
+}
+
+/*
+ * With every version of libjwt, the signature alone decides.  Version 3 would
+ * check exp and nbf by itself, and reads keys in another format.
+ */
+static void
+test_jose_checks_only_the_signature(void **state)
+{
+	static const char *const keys[][3] = {
+		{"RS256", "rsa", "rsa2"},	  {"RS384", "three_primes", "rsa"},
+		{"RS512", "odd_size", "rsa"}, {"ES256", "compressed", "p256"},
+		{"ES384", "p384", "p384b"},	  {"ES512", "p521", "p521b"},
+	};
+	static const char *const texts[] = {
+		"{}",
+		"{\"exp\":1}",
+		"{\"exp\":1.5}",
+		"{\"exp\":\"never\"}",
+		"{\"nbf\":99999999999}",
+		"{\"nbf\":null}",
+		"{\"iat\":-1,\"iss\":1,\"sub\":{},\"aud\":[]}",
+	};
+
+	run("openssl genpkey -quiet -algorithm RSA -pkeyopt rsa_keygen_primes:3 "
+		"-out three_primes.pem");
+	run("openssl genpkey -quiet -algorithm RSA -pkeyopt rsa_keygen_bits:2050 "
+		"-pkeyopt rsa_keygen_pubexp:3 -out odd_size.pem");
+	run("openssl ec -in p256b.pem -conv_form compressed -out compressed.pem "
+		"2>errors");
+	run("for k in three_primes odd_size compressed; do "
+		"openssl pkey -in $k.pem -pubout -out $k.pub || exit 1; done");
+	for (size_t i = 0; i < lengthof(keys); i++)
+	{
+		const JwsAlg *alg = jws_alg_find(keys[i][0]);
+		Jwk *private = load_jwk(keys[i][1], true);
+		Jwk *public = load_jwk(keys[i][1], false);
+		Jwk *other = load_jwk(keys[i][2], false);
+
+		for (size_t j = 0; j < lengthof(texts); j++)
+		{
+			json_t *claims = json_loads(texts[j], 0, NULL);
+			char *token = jws_sign(claims, alg, private, NULL);
+			Jws jws;
+
+			assert_non_null(token);
+			assert_null(jws_parse(&jws, token, strlen(token)));
+			assert_true(json_equal(jws.claims, claims));
+			if (!jws_verify(&jws, alg, public))
+				fail_msg("%s with %s is refused", texts[j], keys[i][1]);
+			assert_false(jws_verify(&jws, alg, other));
+			jws_free(&jws);
+			free(token);
+			json_decref(claims);
+		}
+		jwk_free(other);
+		jwk_free(public);
+		jwk_free(private);
+	}
+#if defined(JWT_VERSION_MAJOR) && JWT_VERSION_MAJOR >= 3
+	/* src/tools/unstable-build also runs this with JWT_CRYPTO=gnutls */
+	assert_string_equal(jwt_get_crypto_ops(), "openssl");
+#endif
+}
+
 /* a member whose clock is ahead or behind; there is no tolerance, as in etcd */
 static void
 test_clocks_differ(void **state)
@@ -1139,6 +1225,7 @@ main(void)
 		cmocka_unit_test(test_secret_with_line_end),
 		cmocka_unit_test(test_public_key_is_no_secret),
 		cmocka_unit_test(test_jose_refuses_confused_keys),
+		cmocka_unit_test(test_jose_checks_only_the_signature),
 		cmocka_unit_test(test_clocks_differ),
 		cmocka_unit_test(test_options),
 		cmocka_unit_test(test_key_forms),
