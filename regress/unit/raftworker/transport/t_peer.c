@@ -172,7 +172,7 @@ start_with_echo(const char *scheme, const char *election_timeout)
 }
 
 static int
-stop(void **state)
+teardown(void **state)
 {
 	peer_stop();
 	if (echo_pid > 0)
@@ -395,19 +395,19 @@ main(int argc, char **argv)
 	static char tls[] = "unixs";
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test_prestate_setup_teardown(
-			frames_of_all_sizes_keep_their_order, NULL, stop, plain),
+			frames_of_all_sizes_keep_their_order, NULL, teardown, plain),
 		cmocka_unit_test_prestate_setup_teardown(
-			frames_of_all_sizes_keep_their_order, NULL, stop, tls),
+			frames_of_all_sizes_keep_their_order, NULL, teardown, tls),
 		cmocka_unit_test_teardown(
-			a_paused_member_is_alive_and_a_stopped_one_is_not, stop),
-		cmocka_unit_test_teardown(unsent_bytes_are_bounded, stop),
+			a_paused_member_is_alive_and_a_stopped_one_is_not, teardown),
+		cmocka_unit_test_teardown(unsent_bytes_are_bounded, teardown),
 		cmocka_unit_test_teardown(a_new_stream_drops_the_bytes_of_the_old,
-								  stop),
-		cmocka_unit_test_teardown(hellos_are_judged, stop),
+								  teardown),
+		cmocka_unit_test_teardown(hellos_are_judged, teardown),
 		cmocka_unit_test_teardown(a_member_is_dialled_at_the_urls_that_it_tells,
-								  stop),
-		cmocka_unit_test_teardown(calls_are_answered_until_the_stop, stop),
-		cmocka_unit_test_teardown(other_hosts_must_be_authenticated, stop),
+								  teardown),
+		cmocka_unit_test_teardown(calls_are_answered_until_the_stop, teardown),
+		cmocka_unit_test_teardown(other_hosts_must_be_authenticated, teardown),
 	};
 	char dir[] = "/tmp/t_peer.XXXXXX";
 	int nfailed;
