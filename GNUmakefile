@@ -201,7 +201,8 @@ help:  ## print this list
 
 clean:  ## remove all that was built
 	rm -rf build build-asan build-tsan build-fuzz build-release build-deb build-arm64 \
-		build-coverage build-mutation build-container build-tarball build-dist dist compile_commands.json
+		build-coverage build-mutation build-container build-tarball build-dist build-unstable \
+		dist compile_commands.json
 
 include src/Makefile.checks
 include src/Makefile.install
