@@ -155,6 +155,12 @@ test_only_reads(void **state)
 				"42P01 relation \"dbstat\" does not exist");
 	assert_rows("SELECT * FROM json_tree('1')",
 				"42P01 relation \"json_tree\" does not exist");
+	assert_rows("SELECT * FROM jsonb_each('1')",
+				"42P01 relation \"jsonb_each\" does not exist");
+	assert_rows("SELECT * FROM jsonb_tree('1')",
+				"42P01 relation \"jsonb_tree\" does not exist");
+	assert_rows("SELECT * FROM carray(1)",
+				"42P01 relation \"carray\" does not exist");
 }
 
 /* Such a query needs a read barrier, and the audit names its target. */

@@ -95,6 +95,10 @@ static sqlite3_mem_methods allocator;
 
 static int64_t value_bytes(void);
 static bool set_up(SqlExec *executor);
+static int hide_lazy_modules(sqlite3 *db);
+static int refuse_create(sqlite3 *db, void *arg, int argc,
+						 const char *const *argv, sqlite3_vtab **table,
+						 char **error);
 static void set_limits(sqlite3 *db);
 static int authorize_action(void *arg, int action, const char *a, const char *b,
 							const char *database, const char *trigger);
@@ -390,6 +394,8 @@ set_up(SqlExec *executor)
 	if (rc == SQLITE_OK)
 		rc = sqlite3_drop_modules(db, kept);
 	if (rc == SQLITE_OK)
+		rc = hide_lazy_modules(db);
+	if (rc == SQLITE_OK)
 		rc = sqlite3_create_collation(db, KEYTEXT_COLLATION, SQLITE_UTF8, NULL,
 									  keytext_compare);
 	if (rc == SQLITE_OK)
@@ -408,6 +414,32 @@ set_up(SqlExec *executor)
 		rc = sqlite3_set_authorizer(db, authorize_action, executor);
 	sqlite3_progress_handler(db, INSTRUCTIONS_BETWEEN_RESTS, on_progress, NULL);
 	return rc == SQLITE_OK;
+}
+
+/*
+ * Recent versions of SQLite register these modules when a query first names
+ * them, so sqlite3_drop_modules() misses them.  Take their names with a module
+ * that provides no table of its own.  Returns a result code of SQLite.
+ */
+static int
+hide_lazy_modules(sqlite3 *db)
+{
+	static const char *const names[] = {"json_tree", "jsonb_each", "jsonb_tree",
+										"carray"};
+	static const sqlite3_module placeholder = {.xCreate = refuse_create};
+	int rc = SQLITE_OK;
+
+	for (size_t i = 0; rc == SQLITE_OK && i < lengthof(names); i++)
+		rc = sqlite3_create_module(db, names[i], &placeholder, NULL);
+	return rc;
+}
+
+/* A module with a separate xCreate has tables only after CREATE. */
+static int
+refuse_create(sqlite3 *db, void *arg, int argc, const char *const *argv,
+			  sqlite3_vtab **table, char **error)
+{
+	return SQLITE_ERROR;
 }
 
 /*
