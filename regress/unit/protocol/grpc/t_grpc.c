@@ -33,7 +33,9 @@ typedef struct Call
 	int32_t id;
 	Buf out; /* body to send */
 	size_t sent;
-	bool stays_open; /* no END_STREAM */
+	bool stays_open;  /* no END_STREAM */
+	bool takes_turns; /* sends one frame, then waits for next_turn() */
+	bool has_had_turn;
 	Buf in;
 	int http_status;
 	int grpc_status; /* -1: none yet */
@@ -151,8 +153,9 @@ client_body(nghttp2_session *h2, int32_t id, uint8_t *out, size_t size,
 	Call *call = nghttp2_session_get_stream_user_data(h2, id);
 	size_t n = size_min(size, call->out.len - call->sent);
 
-	if (n == 0 && call->stays_open)
+	if ((n == 0 && call->stays_open) || call->has_had_turn)
 		return NGHTTP2_ERR_DEFERRED;
+	call->has_had_turn = call->takes_turns;
 	if (n > 0)
 		memcpy(out, call->out.data + call->sent, n);
 	call->sent += n;
@@ -1395,7 +1398,25 @@ open_halves(int n, size_t bytes, const Field *extra, size_t nextra)
 	pump();
 }
 
-/* as clients send them: a piece of each in turn */
+/* Let the first n calls send another frame.  False if none was waiting. */
+static bool
+next_turn(int n)
+{
+	bool was_waiting = false;
+
+	for (int i = 0; i < n; i++)
+	{
+		was_waiting |= calls[i].has_had_turn;
+		calls[i].has_had_turn = false;
+		(void) nghttp2_session_resume_data(client, calls[i].id);
+	}
+	return was_waiting;
+}
+
+/*
+ * As clients send them: a piece of each in turn.  By itself, a recent nghttp2
+ * would send one message after the other.
+ */
 static void
 test_side_by_side(void **state)
 {
@@ -1406,12 +1427,14 @@ test_side_by_side(void **state)
 
 	message[0] = 'x';
 	send_messages(1000, message, size);
+	for (int i = 0; i < 1000; i++)
+		calls[i].takes_turns = true;
 	do
 	{
 		moved = client_to_server();
 		most = size_max(most, server->held_bytes + server->reserved_bytes);
 		moved |= server_to_client();
-	} while (moved);
+	} while (moved || next_turn(1000));
 	for (int i = 0; i < 1000; i++)
 		assert_status(&calls[i], 200, 0, "");
 	assert_in_range(most, 16 * 1024 * 1024, 34 * 1024 * 1024);
