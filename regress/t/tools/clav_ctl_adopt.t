@@ -21,9 +21,9 @@ SHELL.preamble = '''
         [ -e $1-key.pem ] || openssl ecparam -name prime256v1 -genkey -out $1-key.pem
         openssl req -config /dev/null -x509 -days 1000 -key $1-key.pem -out $1.pem -subj /CN=$2 "${@:3}"
     }
-    ca() { cert $1 $1 -addext basicConstraints=critical,CA:TRUE "${@:2}"; }
+    ca() { cert $1 $1 -addext basicConstraints=critical,CA:TRUE -addext subjectKeyIdentifier=hash "${@:2}"; }
     strict_ca() { ca "$@" -addext keyUsage=critical,keyCertSign,cRLSign; }    # for chains that Python verifies
-    by() { echo -CA $1.pem -CAkey $1-key.pem; }
+    by() { echo -CA $1.pem -CAkey $1-key.pem -addext authorityKeyIdentifier=keyid; }
     '''
 run = SHELL.run
 
