@@ -42,13 +42,13 @@ static const struct
 {
 	int resource;
 	const char *name;
-	int64_t unit; /* of ulimit, in those of getrlimit() */
+	int64_t unit; /* of the message, in those of getrlimit() */
 	int64_t least;
 } minimums[] = {
-	{RLIMIT_AS, "address space (ulimit -v)", 1024, 2048 * 1024},
-	{RLIMIT_DATA, "private memory (ulimit -d)", 1024, 512 * 1024},
-	{RLIMIT_FSIZE, "file size (ulimit -f)", 1024, 256 * 1024},
-	{RLIMIT_STACK, "stack size (ulimit -s)", 1024, 1024},
+	{RLIMIT_AS, "MiB of address space (ulimit -v)", BUDGET_MIB, 2048},
+	{RLIMIT_DATA, "MiB of private memory (ulimit -d)", BUDGET_MIB, 512},
+	{RLIMIT_FSIZE, "MiB for each file (ulimit -f)", BUDGET_MIB, 256},
+	{RLIMIT_STACK, "KiB of stack (ulimit -s)", 1024, 1024},
 	{RLIMIT_NPROC, "processes and threads (ulimit -u)", 1, 64},
 };
 
@@ -110,9 +110,9 @@ machine_adapt_to_limits(void)
 		int64_t limit = resource_limit(minimums[i].resource) / minimums[i].unit;
 
 		if (limit < minimums[i].least)
-			elog_warning("the limit on %s is %" PRId64
-						 ", but the server may need %" PRId64,
-						 minimums[i].name, limit, minimums[i].least);
+			elog_warning("the server may need %" PRId64
+						 " %s, but the limit is %" PRId64,
+						 minimums[i].least, minimums[i].name, limit);
 	}
 }
 
