@@ -42,7 +42,7 @@ def check_tarball(arch, machine):
     return listed
 
 
-packages = {'%s_%s_amd64.deb' % (package, VERSION) for package in ('claviger', 'claviger-tools', 'claviger-contrib', 'claviger-dev')}
+packages = {f'claviger{part}_{VERSION}_amd64.deb' for part in ('', '-tools', '-contrib')} | {f'claviger-dev_{VERSION}_all.deb'}
 TAP.is_empty(({NAME + end for end in ('-source.tar.gz', '-linux-amd64.tar.gz', '-linux-arm64.tar.gz', '.tgz', '-third-party.tsv',
                                       '-third-party-sources.tar')} | packages) - files, 'the release has all of its files')
 TAP.equal(set(re.findall(r'(?m)^(.*): OK$', shell.run(f'cd {RELEASE}; sha256sum -c SHA256SUMS'))), files - {'SHA256SUMS'},

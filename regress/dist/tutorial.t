@@ -1,7 +1,7 @@
 #!/usr/bin/python3
 """An ordinary user follows the tutorial with the tarball, on systems that have nothing but glibc and basic tools.
 
-The oldest glibc is that of AlmaLinux 9, as conda-forge packages it.  The newest is that of Debian unstable.
+The oldest glibc is that of the RHEL 9 family, as conda-forge packages it.  The newest is that of Debian unstable.
 """
 import os
 import re

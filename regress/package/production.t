@@ -100,11 +100,12 @@ def check_tarball_upgrade(system):
         [ $pid = $(systemctl show -p MainPID claviger) ]
         [ "$before" = "$(cat /etc/default/claviger /etc/claviger/snapshot.env)" ]
         rm -r /opt/claviger-[0-9]*; systemctl restart claviger; systemctl start claviger-snapshot
-        readlink /proc/$(systemctl show --value -p MainPID claviger)/exe /usr/local/bin/etcdctl''',
+        readlink /proc/$(systemctl show --value -p MainPID claviger)/exe /usr/local/bin/etcdctl
+        test -f /usr/local/share/man/man1/clav_ctl.1''',
                  '/opt/claviger-next/bin/claviger\n/opt/claviger-next/bin/etcdctl')
     system.check("the manual's commands remove the installation, and keep the data",
                  document.blocks('install.md', 'Upgrading or removing the tarball')[-1] +
-                 '[ -z "$(find /opt /usr/local/bin /usr/local/lib/systemd/system -mindepth 1)" ]; ls /var/lib/claviger/claviger.version')
+                 '[ -z "$(find /opt /usr/local/bin /usr/local/{lib/systemd/system,share/man/man1} -mindepth 1)" ]; ls /var/lib/claviger/claviger.version')
 
 
 with hosts() as systems:

@@ -60,7 +60,7 @@ require_debian() {
 	[ "$(os_release ID)" = debian ] && case $(os_release VERSION_ID) in [0-9] | 1[01]) false ;; esac ||
 		die "this script needs Debian 12 or later, but this system is $(os_release PRETTY_NAME | grep . || uname -s).
 Nothing has been changed.  There are two other ways to run Claviger:
-  - The tarball runs on any Linux with glibc 2.34 or later, without root privileges:
+  - The tarball needs only glibc 2.34 or later, and no root privileges:
         tar -xf claviger-*-linux-*.tar.gz && less claviger-*/README
     If you were not given one, \"make tarball\" builds it in a Debian 12 container;
     see \"The tarball\" in doc/install.md.
