@@ -63,7 +63,7 @@ def check_named(option, limit, *args):
 
 for limits in dict(v=2 * GIB), dict(v=15 * GIB, s=4 * GIB), dict(d=512 * MIB, s=MIB):
     check_works(**limits)
-TAP.like(check_works(f=256 * MIB), r'data can use at most 192 MiB.*ulimit -v, -f', 'the log says how much data a limit on files leaves room for')
+TAP.like(check_works(f=256 * MIB), r'(?s)up to 96 MiB of data.*ulimit -v, -f', 'the log says how much data a limit on files leaves room for')
 for option, limit in ('v', 300 * MIB), ('d', 50 * MIB), ('f', 100 * KIB), ('f', 100 * MIB), ('s', 128 * KIB):
     check_named(option, limit)
 check_named('v', 2 * GIB, '--shared-memory-size=4GiB')

@@ -156,7 +156,8 @@ memory_is_mappable(char *error, size_t error_size)
 	sizes.nslots += sizes.max_connections;
 	sizes.max_request_bytes = (uint32_t) guc_max_request_bytes;
 	control = control_bytes(&sizes);
-	total = control + (size_t) guc_effective_shared_memory();
+	total = control + size_max((size_t) guc_effective_shared_memory(),
+							   store_reserved_bytes());
 	if ((control <= old_control ||
 		 can_map(control - old_control, MAP_SHARED)) &&
 		(total <= old_total ||

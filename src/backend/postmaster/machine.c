@@ -198,6 +198,8 @@ log_budget(const BudgetInput *input)
 {
 	const Budget *budget = &server_budget;
 	const size_t nempty = budget_count_connections(budget, budget->pool_bytes);
+	const size_t store_bytes = (size_t) guc_effective_shared_memory();
+	const bool is_mapping_limited = store_bytes == input->mappable_bytes / 2;
 	char detail[256];
 
 	snprintf(detail, sizeof(detail),
@@ -212,18 +214,18 @@ log_budget(const BudgetInput *input)
 			   "memory budget of %zu MiB: up to %zu MiB of data, and up to %zu "
 			   "connections",
 			   budget->limit_bytes / BUDGET_MIB,
-			   budget->data_bytes / BUDGET_MIB,
+			   size_min(budget->data_bytes,
+						is_mapping_limited ? store_bytes / 4 * 3 : SIZE_MAX) /
+				   BUDGET_MIB,
 			   size_min(nempty, budget->max_connections));
 	if (guc_max_connections == 0 &&
 		budget->max_connections == input->max_processes)
 		elog_info("max_connections is %" PRIu32 ", because of the limits on "
 				  "processes or address space",
 				  budget->max_connections);
-	if ((size_t) guc_effective_shared_memory() == input->mappable_bytes)
+	if (is_mapping_limited)
 		elog_info(
-			"data can use at most %zu MiB, because of the limits on address space or file size (ulimit -v, -f)",
-			size_min(budget->data_bytes, input->mappable_bytes / 4 * 3) /
-				BUDGET_MIB);
+			"the room for data follows from the limits on address space and file size (ulimit -v, -f)");
 	if ((size_t) guc_max_connections > nempty)
 		elog_warning("max_connections is %" PRId64
 					 ", but only %zu connections fit into memory",

@@ -318,8 +318,7 @@ wait_for_memory(void)
 		return false;
 	if (may_warn())
 		elog_write(LOG_LEVEL_ERROR, "Reads continue to be served.",
-				   "Give the server more "
-				   "memory or address space.",
+				   "Give the server more memory, or raise ulimit -v or -f.",
 				   "applying log entries is blocked until memory is available");
 	show_full(true);
 	registry_wake_all();
@@ -472,7 +471,7 @@ show_full(bool is_full_now)
 		elog_write(
 			LOG_LEVEL_WARNING, NULL,
 			"Delete keys and compact, or give "
-			"the server more memory (memory_limit, shared_memory_size).",
+			"the server more memory (memory_limit, shared_memory_size, ulimit -v and -f).",
 			"refusing writes: the store uses %zu bytes of memory, and reserves %zu for deleting its keys",
 			page_bytes(), deletion_bytes());
 	else

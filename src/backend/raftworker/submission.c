@@ -718,7 +718,7 @@ check_user_quota(void)
 	}
 	warn_of_reserve("the memory for data is nearly full",
 					"Delete keys and compact, or give the members more memory "
-					"(memory_limit, shared_memory_size).");
+					"(memory_limit, shared_memory_size, ulimit -v and -f).");
 	return ERR_USER_STORE_FULL;
 }
 

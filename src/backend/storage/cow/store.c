@@ -279,8 +279,7 @@ store_alloc(size_t size)
 		if (waiter == NULL || !waiter())
 			elog_fatal_hint(
 				NULL,
-				"Give the server more memory or address "
-				"space, and raise shared_memory_size.",
+				"Give the server more memory, and raise shared_memory_size or ulimit -v and -f.",
 				"out of memory in the store: cannot allocate %zu bytes, %zu of %zu bytes are in use",
 				size, store_bytes_used(), reserved_bytes);
 	}

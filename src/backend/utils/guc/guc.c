@@ -341,12 +341,13 @@ guc_effective_auto_compaction_retention(void)
 /*
  * How much memory the store may take.  The quota counts keys and
  * values only; trees and old versions that are still read need more.  The
- * default stays within the limits on address space and file size.
+ * default takes at most half of what the limits on address space and file size
+ * allow, so that committed entries find a reserve.
  */
 int64_t
 guc_effective_shared_memory(void)
 {
-	const int64_t mappable = (int64_t) server_budget.input.mappable_bytes;
+	const int64_t most = (int64_t) server_budget.input.mappable_bytes / 2;
 	int64_t quota = guc_effective_quota();
 	int64_t bytes = SHARED_MEMORY_MOST;
 
@@ -357,7 +358,7 @@ guc_effective_shared_memory(void)
 		quota = (int64_t) sysconf(_SC_PHYS_PAGES) * sysconf(_SC_PAGESIZE);
 	if (quota <= (SHARED_MEMORY_MOST - SHARED_MEMORY_EXTRA) / 4)
 		bytes = quota * 4 + SHARED_MEMORY_EXTRA;
-	return mappable > 0 && mappable < bytes ? mappable : bytes;
+	return most > 0 && most < bytes ? most : bytes;
 }
 
 const GucEntry *
