@@ -229,7 +229,13 @@ ctl_memberpolicy_check_audit(const CtlOptions *options, const char *dir)
 {
 	const char *file = audit_file(options, dir);
 	const char *parent = dirname((char *) ctl_text("%s", file));
+	struct stat st = {0};
 
+	if (stat(file, &st) == 0 && S_ISDIR(st.st_mode))
+		ctl_fail("%s is a directory; specify a file with --audit-file", file);
+	if (st.st_size > 0)
+		warnx("%s is not empty; the server starts only if it is an audit log",
+			  file);
 	if (access(file, W_OK) == 0 ||
 		(errno == ENOENT && access(parent, W_OK) == 0))
 		return;
