@@ -16,10 +16,12 @@ import tarball
 
 TAP = claviger.Tap()
 # everything takes about twenty times as long as usual
-SETUP = '''export ETCDCTL_DIAL_TIMEOUT=300s ETCDCTL_COMMAND_TIMEOUT=300s ETCDCTL_CACERT=$PWD/c/admin/ca.crt
+SETUP = '''export ETCDCTL_CACERT=$PWD/c/admin/ca.crt
 export ETCDCTL_ENDPOINTS=https://localhost:2379,https://localhost:2389,https://localhost:2399
 export CLAVIGER_HEARTBEAT_INTERVAL=1000 CLAVIGER_ELECTION_TIMEOUT=10000 CLAVIGER_WORKER_STALL_TIMEOUT=300s
 export CLAVIGER_MODULE_TIMEOUT=60s CLAVIGER_HANDSHAKE_TIMEOUT=120s CLAVIGER_MEMORY_LIMIT=512MiB
+# etcdctl 3.4 reads these options from the environment too late
+etcdctl() { command etcdctl --dial-timeout=300s --command-timeout=300s "$@"; }
 root() { etcdctl --cert c/admin/root.crt --key c/admin/root.key "$@"; }
 sql() { clavsql -D data/$1 -U root -c "$2"; }
 start() { for m; do clav_ctl start -C c/$m -l $m.log -t 600 >/dev/null || return; done; }
@@ -41,7 +43,7 @@ $ etcdctl --user alice:wrong get /app/a
 Error: etcdserver: authentication failed, invalid user ID or password
 $ sql m2 "SELECT name, sandbox FROM modules ORDER BY name"
 ... audit_log  | on, ... auth_delay | on...
-$ cat m?.log | grep -c "raft worker's sandbox is on"
+$ grep -l "raft worker's sandbox is on" m?.log | wc -l
 3
 $ for n in 1 2 3 4 5; do head -c 700000 /dev/urandom | base64 >value$n; root put /large/$n <value$n; done | uniq -c
       5 OK
@@ -76,7 +78,7 @@ class Machine(tarball.Root):
             done''')
 
     def around(self):
-        return 'mount -t devtmpfs dev /dev; ln -s /proc/self/fd /dev/fd; stty -onlcr; echo BEGIN', 'poweroff -f'
+        return 'mount -t devtmpfs dev /dev; ln -s /proc/self/fd /dev/fd; stty -onlcr; echo BEGIN', 'echo LOGS; tail -n 300 /home/user/m?.log; poweroff -f'
 
     def boot(self):
         kernel, = glob.glob(tarball.debian_files('trixie', 'arm64', r'linux-image-[0-9].*-arm64-16k') + '/boot/vmlinuz-*')
@@ -85,7 +87,8 @@ class Machine(tarball.Root):
                                '-nographic', '-nic', 'none', '-no-reboot', '-kernel', kernel, '-initrd', self.dir + '.cpio',
                                '-append', 'loglevel=0 panic=-1'], stdin=subprocess.DEVNULL, stdout=subprocess.PIPE,
                               errors='replace', timeout=3600)
-        done.stdout = re.sub(r'(?s)^.*?BEGIN\n', '', done.stdout)
+        done.stdout, _, logs = done.stdout.partition('BEGIN\n')[2].partition('LOGS\n')
+        print(re.sub('(?m)^', '# ', logs))
         return done
 
 
