@@ -29,8 +29,10 @@
 #define FEW_CONNECTIONS 1000
 /* the value of vm.overcommit_memory at which they do */
 #define OVERCOMMIT_NEVER 2
-/* of address space, for libraries, stacks, heaps, published files, and the
- * slots of the console and of metrics */
+/*
+ * The address space for libraries, stacks, heaps, the published files, and the
+ * slots of the console and of metrics.
+ */
 #define FIXED_ADDRESS_MIB 1536
 #define THREAD_STACK_BYTES (8 * BUDGET_MIB)
 
@@ -152,8 +154,8 @@ machine_set_budget(const char *root)
 }
 
 /*
- * The address space for the budget, in bytes; INT64_MAX if it is unlimited. The
- * slots of the backends get the same amount again.
+ * The address space for the budget, in bytes; INT64_MAX if it is unlimited.
+ * The slots of the backends get the same amount again.
  */
 static int64_t
 usable_addresses(void)
@@ -175,6 +177,8 @@ usable_addresses(void)
 static uint32_t
 count_processes(const char *root)
 {
+	const int64_t slot_addresses =
+		BUDGET_REQUEST_COPIES * guc_max_request_bytes + (int64_t) BUDGET_MIB;
 	int64_t limit =
 		least(cgroups_limit(root, &pids), resource_limit(RLIMIT_NPROC));
 
@@ -185,10 +189,7 @@ count_processes(const char *root)
 		read_number(root, "proc/sys/vm/overcommit_memory", 0) ==
 			OVERCOMMIT_NEVER)
 		limit = least(limit, FEW_CONNECTIONS);
-	limit = least(limit, usable_addresses() / (BUDGET_REQUEST_COPIES *
-												   guc_max_request_bytes +
-											   (int64_t) BUDGET_MIB) +
-							 1);
+	limit = least(limit, usable_addresses() / slot_addresses + 1);
 	return (uint32_t) least(limit, UINT32_MAX);
 }
 
