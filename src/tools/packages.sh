@@ -63,7 +63,7 @@ Nothing has been changed.  There are two other ways to run Claviger:
   - The tarball needs only glibc 2.34 or later, and no root privileges:
         tar -xf claviger-*-linux-*.tar.gz && less claviger-*/README
     If you were not given one, \"make tarball\" builds it in a Debian 12 container;
-    see \"The tarball\" in doc/install.md.
+    see \"Building a release\" in doc/install.md.
   - Build and run the container image, with podman or docker:
         podman build -t claviger -f contrib/container/Containerfile .
         podman run -d --name claviger claviger
@@ -184,7 +184,7 @@ own_debian_source() {
 configure_apt() {
 	local dir=$1 arch=$2 codename suite source keyring
 	shift 2
-	codename=$(. /etc/os-release && echo "${VERSION_CODENAME:-}")
+	codename=$(os_release VERSION_CODENAME)
 	mkdir -p "$dir"/{lists/partial,archives/partial,none} || return
 	for suite; do
 		case $suite in
