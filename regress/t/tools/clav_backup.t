@@ -132,6 +132,11 @@ done, sent = upload('--keep=1')
 tap.equal((done.returncode, sent), (0, snapshots()[:1]), 'a new snapshot is uploaded from a directory with any name')
 tap.equal(os.listdir(store / '.uploaded'), sent, 'the records of removed snapshots are removed')
 
+for what, command in ('a line', 'false "$1"\necho x'), ('a part of a pipe', 'false "$1" | cat'):
+    done = backup('--upload-command=' + command)
+    tap.ok(done.returncode == 1 and 'the upload command failed' in done.stdout and 'uploaded \'' not in done.stdout,
+           'an upload fails if %s of its command fails' % what, done.stdout)
+
 done = backup('--upload-command=env; ls -l /proc/$$/fd', RCLONE_SECRET='passed', CLAVIGER_PASSWORD='sesame')
 tap.ok('RCLONE_SECRET=passed' in done.stdout and 'sesame' not in done.stdout,
        "the upload command gets its own credentials but not the server's", done.stdout)

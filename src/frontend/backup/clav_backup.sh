@@ -186,13 +186,14 @@ save() {
 }
 
 # Run the upload command for the file $1, unless it has already succeeded.  The
-# command gets neither the credentials for the server nor the lock.
+# command inherits neither the lock nor the variables for the server, so that it
+# does not log them by accident.  It runs as this user, so it could still read them.
 upload() {
 	local record=$uploaded/${1##*/}
 	[ ! -e "$record" ] || return 0
 	(
 		unset "${!ETCDCTL_@}" "${!CLAVIGER_@}"
-		exec sh -c "$upload_command" upload-command "$1" </dev/null {lock}<&-
+		exec "$BASH" -e -o pipefail -c "$upload_command" upload-command "$1" </dev/null {lock}<&-
 	) || fail "the upload command failed with status $? for $1; the next run will try again"
 	: >"$record"
 	echo "uploaded '$1'"
