@@ -157,7 +157,7 @@ def test_reinstall():
     TAP.ok(soon('! kubectl get configmap claviger-state'), 'after an uninstallation, members may found a cluster again')
     install = blocks('Install')[0].strip() + ' -f values.yaml'
     TAP.ok(SHELL.attempt(install + ' --set restore.snapshot=$SNAPSHOT').returncode != 0 and
-           'install without restore.snapshot' in run('kubectl logs job/claviger-check'), 'an installation does not restore')
+           'install without restore.snapshot' in run('kubectl logs job/claviger-install'), 'an installation does not restore')
     run('helm uninstall claviger\n' + install)
     TAP.like(run(CLIENT + '--user root:secret get /shop/a'), '\n1', 'a new installation finds the volumes')
     TAP.ok(secrets() == before, 'and the secrets')
@@ -196,6 +196,14 @@ def test_previous_chart():
     TAP.equal(sql("SELECT value FROM keys WHERE key = 'a'", pod), 'old', 'with the values in the log, the upgrade keeps the data')
 
 
+def test_previous_state():
+    """The previous chart leaves this ConfigMap when it is uninstalled."""
+    run('kubectl create configmap gone-claviger-state --from-literal CLAVIGER_INITIAL_CLUSTER_STATE=existing')
+    TAP.ok(SHELL.attempt('helm install gone contrib/helm/claviger --set image.repository=' + node.REPOSITORY).returncode != 0 and
+           'kubectl delete configmap gone-claviger-state' in run('kubectl logs job/gone-claviger-install'),
+           "an installation does not wait for the cluster of the previous chart's state")
+
+
 def test_store():
     TAP.like(NODE.shell.attempt('etcdctl get --rev=2 a').stdout, 'compacted', 'kube-apiserver has compacted its store')
     TAP.like(NODE.shell.run('curl -s 127.0.0.1:2381/metrics'), '\nclaviger_permission_denied_total 0\n', 'and was refused nothing')
@@ -203,6 +211,6 @@ def test_store():
 
 for test in (test_install, test_wrong_setting, test_rolling_upgrade, test_logins, test_breaking_permissions, test_new_certificate,
              test_encryption, test_lost_volume, test_scaling, test_backup_and_restore, test_reinstall, test_failed_install,
-             test_previous_chart, test_store, test_traffic_policy):
+             test_previous_chart, test_previous_state, test_store, test_traffic_policy):
     test()
 TAP.done()

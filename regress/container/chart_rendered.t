@@ -56,9 +56,18 @@ def failure(job):
 
 
 def refusal(**changes):
-    """Run the manual's script up to the checks, with values that are then discarded.  Returns why they fail."""
-    run('cat >values.yaml\n' + DEPLOY[:DEPLOY.index('kubectl wait')], yaml.dump(VALUES | changes))
+    """Run the manual's script with values that are then discarded.  Returns why the check fails."""
+    # The script would wait for the failed job until its timeout.
+    script = DEPLOY.replace('kubectl wait', 'kubectl wait job/claviger-check --for condition=failed --timeout 5m; kubectl wait', 1)
+    SHELL.attempt('cat >values.yaml\n' + script.replace('complete --timeout 5m', 'complete --timeout 1s'), yaml.dump(VALUES | changes))
     return failure('claviger-check')
+
+
+def apply_except(omitted, **changes):
+    """Apply these values without the objects whose KIND/NAME matches the pattern, and without the checks."""
+    items = yaml.safe_load_all(run('helm template claviger contrib/helm/claviger --namespace kv -f -', yaml.dump(VALUES | changes)))
+    run('kubectl delete job --all --cascade=foreground; kubectl apply -f -', yaml.dump_all(
+        item for item in items if item and not re.search(omitted + '|-(install|certificates|check)$', item['kind'] + '/' + item['metadata']['name'])))
 
 
 def values():
@@ -130,11 +139,20 @@ def test_backup():
 def test_restore():
     sql("PUT 'a' 'later'")
     restore = {'snapshot': SHELL.env['SNAPSHOT'], 'revision': 1798000000}
-    refusal(restore=restore | {'snapshot': 'missing'})
-    TAP.equal(values(), ['later'] * 3, 'a restore from a missing object stops no member')
-    run('helm template claviger contrib/helm/claviger --namespace kv -f - --show-only templates/restore.yaml | kubectl create -f -',
-        yaml.dump(VALUES | {'restore': restore}))
-    TAP.like(failure('claviger-restore-0'), 'no longer requested', 'a restore job that starts after its restore was called off does nothing')
+    TAP.like(refusal(restore=restore | {'snapshot': 'missing'}), 'downloaded.*No such file',
+             'the check rejects a restore from a missing object')
+    TAP.equal((get('statefulset/claviger')['spec']['replicas'], values()), (3, ['later'] * 3), 'the script then stops no member')
+
+    partial = restore | {'revision': 1797999999}
+    apply_except('StatefulSet|restore-[12]', restore=partial)
+    TAP.like(failure('claviger-restore-0'), 'has not been stopped for this restore', 'a restore job does nothing while the members run')
+    apply_except('restore-[12]', restore=partial)
+    run('kubectl wait job/claviger-restore-0 --for condition=complete --timeout 5m')
+    TAP.like(refusal(), 'has not been completed', 'the check rejects the end of a restore that has replaced one of three volumes')
+    deploy(APPLY_AT_ONCE)
+    TAP.ok(all(soon('kubectl logs %s | grep "has not been completed"' % pod) for pod in PODS),
+           'no member starts on such volumes even if the check is ignored')
+
     deploy(restore=restore)
     deploy()
     TAP.like(run('kubectl logs job/claviger-restore-0'), 'already been performed', 'applying a restore again does not repeat it')
@@ -164,7 +182,7 @@ def test_install_at_once():
     run('kubectl delete -f claviger.yaml --ignore-not-found; kubectl delete pvc --all; kubectl delete secret --field-selector type=kubernetes.io/tls')
     NODE.add_volumes(1)
     deploy(APPLY_AT_ONCE, replicas=1, service={})
-    run('kubectl wait job/claviger-{certificates,check,permissions} --for condition=complete --timeout 10m')
+    run('kubectl wait job/claviger-{install,certificates,check,permissions} --for condition=complete --timeout 10m')
     wait_ready()
     TAP.equal(sql("SELECT (SELECT count(*) FROM keys), name FROM roles WHERE name = 'shop'"), '0|shop',
               'after the release is deleted, a single "kubectl apply" installs a new cluster')

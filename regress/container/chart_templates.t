@@ -1,7 +1,9 @@
 #!/usr/bin/python3
-"""What the chart renders, without a cluster: for Argo CD, as a sub-chart, and with the values that platforms require."""
+"""What the chart renders, without a cluster: for Argo CD, as a sub-chart, and with the values that platforms require.
+The scripts of its pods run here too, with stand-ins for the API server and the programs."""
 import collections
 import glob
+import json
 import os
 import re
 import shutil
@@ -33,6 +35,21 @@ EXTRAS = {
     'extraVolumes': [{'name': 'a', 'secret': {'secretName': 'extra'}}, {'name': 'b', 'projected': {'sources': [{'secret': {'name': 'extra'}}]}}],
     'extraVolumeMounts': [{'name': 'a', 'mountPath': '/a'}],
     'initContainers': [{'name': 'first', 'envFrom': [{'secretRef': {'name': 'extra'}}]}], 'sidecars': [{'name': 'beside'}]}
+
+# The state that the chart 1.1.0 writes.
+OLD_STATE = {'helm': {'CLAVIGER_INITIAL_CLUSTER_STATE': 'existing'}}
+# These functions replace programs, except for "exec".  The file state.WRITER contains the keys that one writer has in the state.
+STAND_INS = r'''
+curl() {
+    if [[ $* =~ fieldManager=claviger-([-a-z0-9]+) ]]; then
+        sed -z 's/.*"data": //; s/, "metadata".*//' request >state.${BASH_REMATCH[1]}; cat state.* >response
+    elif [[ $* = */apis/apps/v1/*/statefulsets/* ]]; then cat statefulset >response
+    else echo '"uid": "1"' >response; fi
+    echo 200
+}
+clav_restore() { echo restored; [ ! -e broken ]; }
+claviger() { :; }; clavsql() { :; }; etcdctl() { :; }; sleep() { :; }
+'''
 
 
 def helm(values, release='kv', chart=CHART, options=()):
@@ -77,6 +94,47 @@ def wave(item):
     return int(item['metadata']['annotations'].get('argocd.argoproj.io/sync-wave', 0))
 
 
+class Release:
+    """Runs the commands of the chart's pods in a directory.  `state` maps the writers of the state to their keys."""
+
+    def __init__(self, state=None, is_installed=True):
+        self.shell, self.is_installed = document.Shell(), is_installed
+        self.shell.run("""mkdir -p bin etc/claviger/{root,server,peer}; touch token namespace etc/claviger/{root,server,peer}/{ca,tls}.crt
+            echo echo started >bin/claviger; echo echo restored >bin/clav_restore; chmod +x bin/*""")
+        for writer, keys in (state or {}).items():
+            self.write('state.' + writer, keys)
+
+    def write(self, file, content):
+        with open(self.shell.path(file), 'w') as out:
+            json.dump(content, out)
+
+    def apply(self, values, running=0):
+        """Render these values, and let the StatefulSet have this many pods."""
+        self.items = render({'backup': BACKUP} | values)
+        self.write('statefulset', next(item for item in self.items if item['kind'] == 'StatefulSet') | {'status': {'replicas': running}})
+        return self
+
+    def run(self, suffix):
+        """The status and the output of the pod of the object whose name ends with this suffix, as one string."""
+        item = next(item for item in self.items if item['kind'] in ('Job', 'StatefulSet') and name(item).endswith(suffix))
+        container = item['spec']['template']['spec']['containers'][0]
+        maps = {'kv-claviger-config': {'claviger.conf': 'a'} if self.is_installed else {}, 'kv-claviger-state': {}}
+        for path in glob.glob(self.shell.path('state.*')):
+            maps['kv-claviger-state'] |= json.load(open(path))
+        local = lambda text: re.sub('/var/run/secrets/kubernetes.io/serviceaccount|/tmp', '.', text.replace('$$', '$')).replace(
+            '/etc/', 'etc/').replace('/var/lib/claviger/', 'volume' + suffix)
+        env = {'PATH': self.shell.path('bin') + ':/usr/bin:/bin'}
+        for variable in container['env']:
+            if 'value' in variable:
+                env[variable['name']] = local(variable['value'])
+            elif (source := variable['valueFrom'].get('configMapKeyRef')) and source['key'] in maps.get(source['name'], {}):
+                env[variable['name']] = maps[source['name']][source['key']]
+        shell, option, script, *rest = container['command'] + container.get('args', [])
+        done = subprocess.run([shell, option, STAND_INS + local(script), *rest], cwd=self.shell.dir, env=env,
+                              stdin=subprocess.DEVNULL, stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True)
+        return '%d %s' % (done.returncode, done.stdout.strip())
+
+
 def test_only_values():
     text = ''.join(open(path).read() for path in glob.glob(CHART + '/templates/*'))
     TAP.equal(set(re.findall(r'\blookup\b|\.Capabilities|\.Release\.\w+', text)), {'.Release.Name', '.Release.Namespace', '.Release.Service'},
@@ -98,6 +156,8 @@ def test_argo_cd():
                       for used in references(job) if not used.get('optional') and
                       used.get('name') not in ['kube-root-ca.crt'] + [hook['metadata']['name'] for hook in hooks if wave(hook) < wave(job)]],
                      'variant %d: no early job waits for a secret or a ConfigMap of a later wave' % number)
+        TAP.is_empty([name(job) for job in hooks if job['kind'] == 'Job' and wave(job) < 0 and 'activeDeadlineSeconds' not in job['spec']],
+                     'variant %d: no early job blocks a sync forever' % number)
         TAP.is_empty([used for used in references(pods(items)['member']) if used.get('optional') and not used['name'].endswith('-state')],
                      'variant %d: the members do not start without their secrets' % number)
     TAP.equal([wave(item) for item in render(FULL | {'commonAnnotations': {'argocd.argoproj.io/sync-wave': '-10'}})],
@@ -137,7 +197,7 @@ def test_platform():
     TAP.is_empty([name(item) for item in items if item['metadata']['labels'].get('team') != 'a' or
                   item['metadata']['annotations'].get('contact') != 'a'], 'every object has the common labels and annotations')
     having = lambda condition: {component for component, pod in pods(items).items() if condition(pod['metadata'], pod['spec'])}
-    jobs = {'certificates', 'check', 'permissions', 'backup', 'restore'}
+    jobs = {'install', 'certificates', 'check', 'permissions', 'backup', 'restore'}
     members = {'member', 'check', 'restore'}
     for what, wanted, condition in (
             ('labels', jobs | members, lambda meta, _: {'team': 'a', 'pod': 'a', 'app.kubernetes.io/name': 'claviger'}.items() <= meta['labels'].items()),
@@ -149,7 +209,7 @@ def test_platform():
             ('containerSecurityContext', jobs | members, lambda _, spec: spec['containers'][0]['securityContext'] == {
                 'readOnlyRootFilesystem': False, 'allowPrivilegeEscalation': False, 'capabilities': {'drop': ['ALL']}}),
             ('extra variables', members, lambda _, spec: [used['name'] for used in references(spec['containers'][0])].count('extra') == 3),
-            ('extra volumes', members, lambda _, spec: EXTRAS['extraVolumeMounts'][0] in spec['containers'][0]['volumeMounts'] and
+            ('extra volumes', members, lambda _, spec: EXTRAS['extraVolumeMounts'][0] in spec['containers'][0].get('volumeMounts', []) and
              'b' in [volume['name'] for volume in spec['volumes']]),
             ('initContainers', members, lambda _, spec: 'first' in [container['name'] for container in spec.get('initContainers') or []]),
             ('sidecars', {'member'}, lambda _, spec: len(spec['containers']) == 2),
@@ -158,6 +218,13 @@ def test_platform():
     items = render({'serviceAccount': {'create': False, 'name': 'own'}})
     TAP.ok(pods(items)['member']['spec']['serviceAccountName'] == 'own' and 'ServiceAccount/own' not in map(name, items),
            'the members can use an existing service account')
+    for backup, wanted in ({}, 'own'), ({'serviceAccountName': 'bucket'}, 'bucket'):
+        items = render({'serviceAccount': {'create': False, 'name': 'own'}, 'backup': BACKUP | backup} | RESTORE)
+        TAP.equal([pods(items)[job]['spec'].get('serviceAccountName') for job in ('check', 'restore')] +
+                  [find(items, 'RoleBinding/kv-claviger-state')['subjects'][0]['name']], [wanted] * 3,
+                  'the jobs of a restore use the account "%s", which may write the state' % wanted)
+    TAP.equal([pods(render({'serviceAccount': {'create': create}}))['check']['spec'].get('serviceAccountName') for create in (False, True)],
+              ['kv-claviger', None], "the check uses the members' account only if it exists before the release")
     command = pods(render({'backup': {'uploadCommand': 'a: "$1" $$ $(B)'}}))['backup']['spec']['containers'][0]['command']
     TAP.equal(command[2], '--upload-command=a: "$$1" $$$$ $$(B)', "the upload command is protected from Kubernetes' expansion")
 
@@ -170,6 +237,10 @@ def test_network():
     TAP.equal(service(**proxied)['externalTrafficPolicy'], 'Local', 'the PROXY protocol implies the traffic policy Local')
     for wrong in {'externalTrafficPolicy': 'Cluster'}, {'proxyProtocolFrom': ['0.0.0.0/0']}:
         TAP.like(helm({'service': proxied | wrong}).stderr, 'proxyProtocolFrom', '%s, with which anyone could forge a header, is rejected' % wrong)
+
+    policy = find(render({'networkPolicy': {'allowExternal': False, 'ingressNSPodMatchLabels': {'a': 'b'}}}), 'NetworkPolicy/kv-claviger')['spec']
+    TAP.equal(policy['ingress'][1]['from'][-1], {'podSelector': {'matchLabels': {'a': 'b'}}}, 'pod labels alone admit no other namespace')
+    TAP.equal(policy['policyTypes'], ['Ingress'], "by default, the chart does not widen the namespace's egress rules")
 
     extra = {'from': [{'ipBlock': {'cidr': '198.51.100.0/24'}}]}
     policy = find(render({'service': proxied, 'networkPolicy': {
@@ -184,6 +255,55 @@ def test_network():
     TAP.equal(sources(2380), [{'podSelector': policy['podSelector']}], 'only members reach the peer port')
     TAP.ok(extra in policy['ingress'], 'extraIngress is part of the policy')
     TAP.equal({port['port'] for rule in policy['egress'] for port in rule['ports']}, {53, 2380}, 'the members can reach only DNS and each other')
+
+
+def test_restore():
+    restore = lambda revision, **values: {'restore': {'snapshot': 'a.snap', 'revision': revision}} | values
+    release = Release().apply({})
+    TAP.equal([release.run('-permissions'), release.run('claviger')], ['0 ', '0 started'], 'a member starts in a new cluster')
+    release.items = render({'backup': BACKUP} | restore(5))
+    TAP.like(release.run('-restore-0'), '^1 .*has not been stopped for this restore$', 'a restore needs the change to the StatefulSet')
+    TAP.like(release.apply(restore(5), running=1).run('-restore-0'), '^1 the members have not stopped[^\n]*$', 'a restore needs all members to stop')
+    TAP.equal(release.apply({}).run('claviger'), '0 started', 'a restore that has changed nothing does not hold up the members')
+
+    def is_held():
+        release.apply({})
+        return all(re.match('1 a restore has not been completed', release.run(suffix)) for suffix in ('claviger', '-check'))
+
+    for i in 0, 1:
+        TAP.ok(release.apply(restore(5)).run('-restore-%d' % i) == '0 restored' and is_held(),
+               'neither the check nor a member accepts %d of 3 restored volumes' % (i + 1))
+    release.write('broken', '')
+    TAP.ok(release.apply(restore(5)).run('-restore-2') == '1 restored' and is_held(), 'a failed restore of the last volume does not count')
+    os.remove(release.shell.path('broken'))
+    TAP.ok('already been performed' in release.apply(restore(5)).run('-restore-0') and is_held(), 'a repeated job restores and completes nothing')
+    TAP.ok(release.apply(restore(6)).run('-restore-2') == '0 restored' and is_held(), 'volumes from different restores do not count')
+    release.apply(restore(5, replicas=2))
+    TAP.equal([release.run('-restore-%d' % i) for i in (0, 1)], ['0 restored'] * 2, 'a restore with fewer members replaces the volumes again')
+    release.apply({'replicas': 2})
+    TAP.equal([release.run(suffix) for suffix in ('-check', 'claviger', '-permissions')], ['0 ', '0 started', '0 '], 'the members start after a complete restore')
+    release.run('-permissions')
+    TAP.like(release.apply(restore(5)).run('-restore-0'), '^1 set restore.revision above 5', 'a number confirms only one restore')
+
+    TAP.like(Release(OLD_STATE).apply(restore(7)).run('-check'), '^1 upgrade to this chart', 'the upgrade from the chart 1.1.0 cannot restore')
+    for what, state in ('the upgrade from the chart 1.1.0', OLD_STATE), ('the loss of the state', {}):
+        release = Release(state)
+        release.apply({'restore': {'revision': 7}}).run('-permissions')
+        TAP.like(release.apply(restore(7)).run('-check'), '^1 set restore.revision above 7', 'a reused number confirms nothing after ' + what)
+        TAP.equal(release.apply(restore(8)).run('-check'), '0 restored', 'a higher number confirms a restore after ' + what)
+
+    pod = pods(render({'backup': BACKUP | {'downloadCommand': 'false "$1" | cat\ntrue'}} | RESTORE))['restore']['spec']
+    command = [word.replace('$$', '$') for word in pod['initContainers'][0]['command']]
+    TAP.equal(subprocess.run(command + ['a', 'b']).returncode, 1, 'a download fails if any part of its command fails')
+
+
+def test_old_state():
+    TAP.like(Release(OLD_STATE, is_installed=False).apply({}).run('-install'), '^1 .*kubectl delete configmap kv-claviger-state',
+             'an installation rejects the state that the chart 1.1.0 has left')
+    TAP.equal([Release(OLD_STATE).apply({}).run(job) for job in ('-install', '-check')], ['0 '] * 2, 'an upgrade accepts that state')
+    for values in {'nameOverride': 'alias'}, {'nameOverride': 'alias', 'fullnameOverride': 'kv-claviger'}:
+        TAP.like(Release(OLD_STATE).apply(values).run('-check'), '^1 .*set nameOverride=claviger and fullnameOverride=kv-claviger\n',
+                 'a cluster of the chart 1.1.0 cannot be upgraded with %s' % values)
 
 
 def test_previous_chart():
@@ -202,6 +322,6 @@ def test_previous_chart():
         TAP.equal(text(SHELL.path('reused'), values), text(CHART, values), f"the previous chart's defaults give the same objects for {what}")
 
 
-for test in test_only_values, test_argo_cd, test_names, test_platform, test_network, test_previous_chart:
+for test in test_only_values, test_argo_cd, test_names, test_platform, test_network, test_restore, test_old_state, test_previous_chart:
     test()
 TAP.done()

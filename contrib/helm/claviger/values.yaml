@@ -78,12 +78,13 @@ backup:
   schedule: "17 3 * * *"
   keep: 7
   # A shell command that copies the snapshot "$1" to another place.  Without existingClaim,
-  # that is the only copy.
+  # that is the only copy.  Both commands are run with "bash -e -o pipefail".
   uploadCommand: ""
   # A shell command that fetches the snapshot named "$1" into the file "$2".  If it is set,
   # a restore uses it instead of existingClaim.
   downloadCommand: ""
-  # For the two commands, such as their credentials.  The service account must exist.
+  # For the two commands, such as their credentials.  The service account must exist, and
+  # replaces that of the members in the jobs of a restore.
   serviceAccountName: ""
   extraEnvVars: []
   extraEnvVarsCM: ""
@@ -110,10 +111,12 @@ networkPolicy:
   # With false, the other ports accept only the chart's pods, pods in this namespace with the
   # label NAME-client=true, and pods that match the next two values.  This includes Prometheus.
   allowExternal: true
+  # Without ingressNSMatchLabels, only pods in this namespace match.
   ingressNSMatchLabels: {}
   ingressNSPodMatchLabels: {}
   # With false, the pods can reach only the members and port 53.  The jobs, and the members
   # if serviceAccountLogin is enabled, can also reach ports 443 and 6443, for the API server.
+  # With true, the chart has no egress rules, so a namespace that denies egress needs false.
   allowExternalEgress: true
   # Further rules.  extraEgress applies if allowExternalEgress is false, and also to the jobs.
   extraIngress: []
@@ -133,7 +136,9 @@ service:
   labels: {}
   annotations: {}
 
-# The members' service account.  The default name is NAME.
+# The members' service account.  The default name is NAME.  If a member needs this identity in
+# order to start, for example to mount its keys, create the account yourself and set create to false.
+# Only then do the jobs that check and restore the members use it too.
 serviceAccount:
   create: true
   name: ""

@@ -65,14 +65,16 @@ template:
 {{ replace "$" "$$" . | toJson }}
 {{- end }}
 
-{{/* The command that runs a script in files/; the argument is (list $ FILE).  It needs claviger.scriptEnv. */}}
+{{/* The command that runs scripts in files/; the argument is (list $ FILE ...).  It needs claviger.scriptEnv. */}}
 {{- define "claviger.script" -}}
-{{- $files := (first .).Files -}}
+{{- $files := (first .).Files }}
+{{- $text := $files.Get "files/functions" }}
+{{- range rest . }}{{ $text = printf "%s\n%s" $text ($files.Get (print "files/" .)) }}{{ end -}}
 command:
 - bash
 - -c
 - |
-  {{- printf "%s\n%s" ($files.Get "files/functions") ($files.Get (print "files/" (last .))) | replace "$" "$$" | trim | nindent 2 }}
+  {{- $text | replace "$" "$$" | trim | nindent 2 }}
 - {{ last . }}
 {{- end }}
 
@@ -82,7 +84,10 @@ command:
 - {name: METADATA, value: {{ include "claviger.createdMetadata" . | include "claviger.literal" }}}
 - {{ include "claviger.stateVariable" (list $name "CLUSTER_STATE" "CLAVIGER_INITIAL_CLUSTER_STATE") }}
 - {{ include "claviger.stateVariable" (list $name "RESTORE_STARTED" "restore-started") }}
-- {{ include "claviger.stateVariable" (list $name "RESTORE_FINISHED" "restore-finished") }}
+- {{ include "claviger.stateVariable" (list $name "RESTORE_INCOMPLETE" "restore-incomplete") }}
+- {{ include "claviger.stateVariable" (list $name "RESTORE_EXPIRED" "restore-expired") }}
+- {name: RESTORE_REVISION, value: "{{ int64 .Values.restore.revision }}"}
+- {name: REPLICAS, value: "{{ .Values.replicas }}"}
 {{- end }}
 
 {{/* A variable that is set if the ConfigMap NAME-state has the key; the argument is (list NAME VARIABLE KEY). */}}
@@ -189,6 +194,19 @@ runs, and these include the snapshots and the credentials for the API server.
 {{- include "claviger.items" (list $extra 0) }}
 {{- end }}
 
+{{/*
+The service account of a job that acts as a member, if the values provide one.  An account that the
+chart creates does not qualify, because the check may run before it exists.
+*/}}
+{{- define "claviger.memberJobAccount" -}}
+{{- $account := .Values.serviceAccount | default dict }}
+{{- if and .Values.restore.snapshot .Values.backup.serviceAccountName }}
+  {{- .Values.backup.serviceAccountName }}
+{{- else if not (dig "create" true $account) }}
+  {{- $account.name | default (include "claviger.name" .) }}
+{{- end }}
+{{- end }}
+
 {{/* The init containers of a pod that acts as a member.  Only the download sees the credentials of the backup. */}}
 {{- define "claviger.memberInitContainers" -}}
 initContainers:
@@ -197,7 +215,7 @@ initContainers:
 - name: download
   {{- include "claviger.container" . | nindent 2 }}
   resources: {{ toJson .Values.jobResources }}
-  command: [sh, -c, {{ include "claviger.literal" .Values.backup.downloadCommand }}, download-command]
+  command: [bash, -e, -o, pipefail, -c, {{ include "claviger.literal" .Values.backup.downloadCommand }}, download-command]
   args: [{{ include "claviger.literal" .Values.restore.snapshot }}, /var/backups/claviger/downloaded]
   {{- include "claviger.envFrom" .Values.backup | nindent 2 }}
   env: {{ .Values.backup.extraEnvVars | default list | toJson }}
@@ -215,7 +233,7 @@ initContainers:
 {{- concat (list (print "/var/backups/claviger/" $file) "--replace" $token) .Values.restore.options | toJson }}
 {{- end }}
 
-{{/* Identifies a restore. */}}
+{{/* Identifies a restore.  The number of members is part of the restored data. */}}
 {{- define "claviger.restoreId" -}}
-{{ list .Values.restore.snapshot (int64 .Values.restore.revision) .Values.restore.options | toJson | sha256sum }}
+{{ list .Values.restore.snapshot (int64 .Values.restore.revision) .Values.restore.options (int .Values.replicas) | toJson | sha256sum }}
 {{- end }}

@@ -4,7 +4,10 @@ The jobs keep what no rendering can know in the ConfigMap NAME-state, which is n
   CLAVIGER_INITIAL_CLUSTER_STATE  "existing" once the cluster has responded; the members may found
                                   a cluster only before that
   restore-started                 restore.revision of the last restore that has touched a volume
-  restore-finished                the same, once the cluster has responded again
+  restored-N                      the ID of the restore that the volume of member N contains
+  restore-incomplete              an error message, from the first change to a volume until all
+                                  volumes contain the same restore; no member starts meanwhile
+  restore-expired                 the highest restore.revision that can no longer confirm a restore
 
 A pod reads it whenever its container starts, so no restart is needed.
 */}}
@@ -20,6 +23,7 @@ metadata:
   {{- include "claviger.metadata" (list . "-state") | nindent 2 }}
 rules:
 - {apiGroups: [""], resources: [configmaps], verbs: [get], resourceNames: [{{ $name }}-config]}
+- {apiGroups: [apps], resources: [statefulsets], verbs: [get], resourceNames: [{{ $name }}]}
 # "delete" is for clusters that require it of anyone who sets an owner.
 - {apiGroups: [""], resources: [configmaps], verbs: [create, patch, delete], resourceNames: [{{ $name }}-state]}
 ---
@@ -80,7 +84,7 @@ spec:
       - {name: permissions, configMap: {name: {{ $name }}-permissions}}
 {{- end }}
 
-{{- /* The service account that may write the state.  A download may need the account of the backup. */}}
+{{- /* The service account that may write the state. */}}
 {{- define "claviger.stateAccount" -}}
-{{ and .Values.restore.snapshot .Values.backup.serviceAccountName | default (print (include "claviger.name" .) "-state") }}
+{{ and .Values.restore.snapshot (include "claviger.memberJobAccount" .) | default (print (include "claviger.name" .) "-state") }}
 {{- end }}

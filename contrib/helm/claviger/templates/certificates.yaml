@@ -44,6 +44,7 @@ kind: Job
 metadata:
   {{- include "claviger.metadata" (list . "-certificates" (set $hook "weight" -3)) | nindent 2 }}
 spec:
+  activeDeadlineSeconds: 600
   {{- include "claviger.job" (list . "certificates") | nindent 2 }}
         {{- include "claviger.script" (list . "issue-certificates") | nindent 8 }}
         env:

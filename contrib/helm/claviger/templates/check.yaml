@@ -3,7 +3,7 @@ Before an upgrade changes anything, a job checks the new settings with the new i
 mistake would reach the files of all members, and stop each one at its next start.  The job also
 refuses to stop members that still belong to the cluster, and tries a restore on a directory of its own.
 */}}
-{{- $hook := dict "component" "check" "hook" (empty .Values.restore.snapshot | ternary "pre-upgrade" "pre-install,pre-upgrade") }}
+{{- $hook := dict "component" "check" "hook" "pre-upgrade" }}
 apiVersion: v1
 kind: ConfigMap
 metadata:
@@ -20,27 +20,48 @@ metadata:
 {{- $pod := $job.template.spec }}
 {{- range list $pod.containers $pod.initContainers (rest $pod.volumes) }}{{ include "claviger.makeOptional" . }}{{ end }}
 spec:
+  activeDeadlineSeconds: {{ empty .Values.restore.snapshot | ternary 600 3600 }}
   {{- toYaml $job | nindent 2 }}
+---
+# An installation gets only the first part of the check, in a pod that needs nothing but the image.
+apiVersion: batch/v1
+kind: Job
+metadata:
+  {{- include "claviger.metadata" (list . "-install" (dict "component" "install" "hook" "pre-install" "weight" -4)) | nindent 2 }}
+spec:
+  activeDeadlineSeconds: 600
+  {{- include "claviger.job" (list . "install") | nindent 2 }}
+        {{- include "claviger.script" (list . "check-release") | nindent 8 }}
+        {{- if .Values.restore.snapshot }}
+        args: [restore]
+        {{- end }}
+        env:
+        {{- include "claviger.releaseEnv" . | nindent 8 }}
+
+{{- /* The environment of files/check-release. */}}
+{{- define "claviger.releaseEnv" }}
+{{- $name := include "claviger.name" . }}
+{{- $old := include "claviger.oldName" . }}
+{{- include "claviger.scriptEnv" . }}
+- {name: INSTALLED_CONFIG, valueFrom: {configMapKeyRef: {name: {{ $name }}-config, key: claviger.conf, optional: true}}}
+{{- /* A cluster of the chart 1.1.0 must keep its name and its labels.  Another fullnameOverride asks for another cluster. */}}
+{{- if eq $name $old | ternary (ne (include "claviger.chartName" .) "claviger") (empty .Values.fullnameOverride) }}
+- {name: OLD_NAME, value: {{ quote $old }}}
+- {{ include "claviger.stateVariable" (list $old "OLD_CLUSTER_STATE" "CLAVIGER_INITIAL_CLUSTER_STATE") }}
+- {{ include "claviger.stateVariable" (list $old "OLD_RESTORE_EXPIRED" "restore-expired") }}
+{{- end }}
+{{- end }}
 
 {{- define "claviger.checkJob" }}
 {{- $name := include "claviger.name" . }}
-{{- $old := include "claviger.oldName" . }}
 {{- include "claviger.job" (list . "check") }}
-      {{- include "claviger.script" (list . "check") | nindent 6 }}
+      {{- include "claviger.script" (list . "check-release" "check") | nindent 6 }}
       {{- if .Values.restore.snapshot }}
       args: {{ include "claviger.restoreArgs" . }}
       {{- end }}
       {{- include "claviger.envFrom" .Values | nindent 6 }}
       env:
-      {{- include "claviger.scriptEnv" . | nindent 6 }}
-      {{- if not (or .Values.fullnameOverride (eq $name $old)) }}
-      - {name: OLD_NAME, value: {{ quote $old }}}
-      - {{ include "claviger.stateVariable" (list $old "OLD_CLUSTER_STATE" "CLAVIGER_INITIAL_CLUSTER_STATE") }}
-      - {{ include "claviger.stateVariable" (list $old "OLD_RESTORE_FINISHED" "restore-finished") }}
-      {{- end }}
-      - {name: INSTALLED_CONFIG, valueFrom: {configMapKeyRef: {name: {{ $name }}-config, key: claviger.conf}}}
-      - {name: REPLICAS, value: "{{ .Values.replicas }}"}
-      - {name: RESTORE_REVISION, value: "{{ int64 .Values.restore.revision }}"}
+      {{- include "claviger.releaseEnv" . | nindent 6 }}
       - {name: CLAVIGER_NAME, value: {{ $name }}-0}
       {{- include "claviger.memberEnv" . | nindent 6 }}
       - {name: ETCDCTL_ENDPOINTS, value: "https://{{ include "claviger.service" . }}:2379,{{ include "claviger.endpoints" . }}"}
@@ -52,8 +73,8 @@ spec:
       volumeMounts:
       - {{ include "claviger.tlsMount" (list . "root") }}
       {{- include "claviger.memberMounts" . | nindent 6 }}
-    {{- if and .Values.restore.snapshot .Values.backup.serviceAccountName }}
-    serviceAccountName: {{ quote .Values.backup.serviceAccountName }}
+    {{- with include "claviger.memberJobAccount" . }}
+    serviceAccountName: {{ quote . }}
     {{- end }}
     {{- include "claviger.memberInitContainers" . | nindent 4 }}
     volumes:

@@ -5,6 +5,3 @@ metadata:
   {{- include "claviger.metadata" (list . "-config" (dict "annotations" (include "claviger.valuesChecksum" . | fromJson))) | nindent 2 }}
 data:
   {{- include "claviger.config" . | trim | nindent 2 }}
-  {{- if .Values.restore.snapshot }}
-  restore: {{ include "claviger.restoreId" . | quote }}
-  {{- end }}

@@ -17,8 +17,10 @@ spec:
     - podSelector: {matchLabels: {{ include "claviger.labels" . | fromYaml | toJson }}}
     - podSelector: {matchLabels: { {{- include "claviger.name" . }}-client: "true"}}
     {{- if or $policy.ingressNSMatchLabels $policy.ingressNSPodMatchLabels }}
-    - namespaceSelector: {matchLabels: {{ $policy.ingressNSMatchLabels | default dict | toJson }}}
-      podSelector: {matchLabels: {{ $policy.ingressNSPodMatchLabels | default dict | toJson }}}
+    - podSelector: {matchLabels: {{ $policy.ingressNSPodMatchLabels | default dict | toJson }}}
+      {{- with $policy.ingressNSMatchLabels }}
+      namespaceSelector: {matchLabels: {{ toJson . }}}
+      {{- end }}
     {{- end }}
     {{- end }}
   {{- with .Values.service.proxyProtocolFrom }}

@@ -17,7 +17,7 @@ spec:
         {{- include "claviger.envFrom" $.Values | nindent 8 }}
         env:
         {{- include "claviger.scriptEnv" $ | nindent 8 }}
-        - {name: RESTORE_REVISION, value: "{{ int64 $.Values.restore.revision }}"}
+        - {name: INDEX, value: "{{ $i }}"}
         - {name: RESTORE_ID, value: {{ include "claviger.restoreId" $ | quote }}}
         - {name: CLAVIGER_NAME, value: {{ $name }}-{{ $i }}}
         {{- include "claviger.memberEnv" $ | nindent 8 }}

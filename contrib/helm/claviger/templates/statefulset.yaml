@@ -3,7 +3,8 @@
 apiVersion: apps/v1
 kind: StatefulSet
 metadata:
-  {{- include "claviger.metadata" (list . "") | nindent 2 }}
+  {{- $restore := empty .Values.restore.snapshot | ternary dict (dict "restore-id" (include "claviger.restoreId" .)) }}
+  {{- include "claviger.metadata" (list . "" (dict "annotations" $restore)) | nindent 2 }}
 spec:
   serviceName: {{ $name }}-members
   replicas: {{ if .Values.restore.snapshot }}0{{ else }}{{ .Values.replicas }}{{ end }}
@@ -37,10 +38,12 @@ spec:
       containers:
       - name: claviger
         {{- include "claviger.container" . | nindent 8 }}
-        command: [claviger]
+        # A rollback, or a tool that ignores the check, may start the members in the middle of a restore.
+        command: [bash, -c, '[ -n "$RESTORE_INCOMPLETE" ] || exec claviger; echo "$RESTORE_INCOMPLETE" >&2; exit 1']
         {{- include "claviger.envFrom" .Values | nindent 8 }}
         env:
         - {{ include "claviger.stateVariable" (list $name "CLAVIGER_INITIAL_CLUSTER_STATE" "CLAVIGER_INITIAL_CLUSTER_STATE") }}
+        - {{ include "claviger.stateVariable" (list $name "RESTORE_INCOMPLETE" "restore-incomplete") }}
         - {name: CLAVIGER_NAME, valueFrom: {fieldRef: {fieldPath: metadata.name}}}
         {{- include "claviger.memberEnv" . | nindent 8 }}
         - {name: ETCDCTL_ENDPOINTS, value: "unix:///tmp/claviger.sock"}
