@@ -212,7 +212,7 @@ init_server(const CtlOptions *options)
 	const char *path = ctl_text(
 		"%s/%s", dir,
 		options->has_config_dir ? basename(configdir_file()) : SETTINGS_FILE);
-	TlsSetup tls;
+	TlsSetup tls = {0};
 	bool is_written;
 
 	check_server(options, dir, path);
