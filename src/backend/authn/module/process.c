@@ -220,6 +220,12 @@ module_process_receive(const ModuleProcess *process, ModuleReport *report)
 	static uint8_t packet[MODULE_MAX_BYTES];
 	ssize_t n = recv(process->fd, packet, sizeof(packet), MSG_DONTWAIT);
 
+	/*
+	 * If the process has exited without reading its request, the kernel reports
+	 * that once, ahead of the messages that say why.
+	 */
+	if (n < 0 && errno == ECONNRESET)
+		n = recv(process->fd, packet, sizeof(packet), MSG_DONTWAIT);
 	if (n < 0 && (errno == EAGAIN || errno == EINTR))
 		return MODULE_NOTHING;
 	return n > 0 && module_report_decode(bytes_make(packet, (size_t) n),
