@@ -31,6 +31,10 @@ def limited(limits, *args):
     return server
 
 
+def alter(server, assignment):
+    return claviger.run(claviger.BINDIR + '/clavsql', '-D', server.data, '-U', 'root', '-c', 'ALTER SYSTEM SET ' + assignment)
+
+
 def check_works(**limits):
     server = limited(limits, '--listen-web=http://127.0.0.1:%d' % claviger.free_port(),
                      '--listen-metrics-urls=http://127.0.0.1:%d' % claviger.free_port()).start()
@@ -38,7 +42,7 @@ def check_works(**limits):
     for n, client in enumerate(clients * 2):
         etcdapi.put(client, b'%d' % n, bytes(MIB))
     assert server.etcdctl('user', 'add', 'alice:secret')[0] == 0
-    assert claviger.run(claviger.BINDIR + '/clavsql', '-D', server.data, '-U', 'root', '-c', "ALTER SYSTEM SET quota_backend_bytes = '4GiB'")[0] == 0
+    assert alter(server, "quota_backend_bytes = '4GiB'")[0] == 0
     for client in clients:
         client.close()
     server.stop()
@@ -64,6 +68,12 @@ def check_named(option, limit, *args):
 for limits in dict(v=2 * GIB), dict(v=15 * GIB, s=4 * GIB), dict(d=512 * MIB, s=MIB):
     check_works(**limits)
 TAP.like(check_works(f=256 * MIB), r'(?s)up to 96 MiB of data.*ulimit -v, -f', 'the log says how much data a limit on files leaves room for')
+server = limited(dict(f=1000000 * KIB)).start()
+with open('/proc/%d/maps' % server.process.pid) as maps:
+    first, last = re.search(r'(\w+)-(\w+) .*claviger-store', maps.read()).groups()
+TAP.equal((int(last, 16) - int(first, 16)) // MIB, 976, 'the store and its reserve take all whole extents below an odd limit')
+TAP.like(alter(server, "shared_memory_size = '4GiB'")[1], 'could not reserve', 'ALTER SYSTEM refuses a store beyond the limit on files')
+server.stop()
 for option, limit in ('v', 300 * MIB), ('d', 50 * MIB), ('f', 100 * KIB), ('f', 100 * MIB), ('s', 128 * KIB):
     check_named(option, limit)
 check_named('v', 2 * GIB, '--shared-memory-size=4GiB')

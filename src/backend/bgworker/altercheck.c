@@ -136,7 +136,8 @@ data_fits_budget(char *error, size_t error_size)
 
 /*
  * Does the system grant what shared memory would grow by?  Both areas count for
- * RLIMIT_AS, and the control area also for a strict vm.overcommit_memory.
+ * RLIMIT_AS, and the control area also for a strict vm.overcommit_memory.  The
+ * store also counts for RLIMIT_FSIZE, which only the budget knows.
  */
 static bool
 memory_is_mappable(char *error, size_t error_size)
@@ -144,6 +145,9 @@ memory_is_mappable(char *error, size_t error_size)
 	ControlSizes sizes = *control_sizes();
 	const size_t old_control = control_bytes(&sizes);
 	const size_t old_total = old_control + store_reserved_bytes();
+	const size_t mappable = server_budget.input.mappable_bytes;
+	const size_t store = size_max((size_t) guc_effective_shared_memory(),
+								  store_reserved_bytes());
 	size_t control;
 	size_t total;
 
@@ -156,9 +160,10 @@ memory_is_mappable(char *error, size_t error_size)
 	sizes.nslots += sizes.max_connections;
 	sizes.max_request_bytes = (uint32_t) guc_max_request_bytes;
 	control = control_bytes(&sizes);
-	total = control + size_max((size_t) guc_effective_shared_memory(),
-							   store_reserved_bytes());
-	if ((control <= old_control ||
+	total = control + store;
+	if ((mappable == 0 ||
+		 store <= size_max(mappable, store_reserved_bytes())) &&
+		(control <= old_control ||
 		 can_map(control - old_control, MAP_SHARED)) &&
 		(total <= old_total ||
 		 can_map(total - old_total + WORKER_ADDRESS_BYTES, MAP_PRIVATE)))

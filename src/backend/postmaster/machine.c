@@ -23,6 +23,7 @@
 
 /* this layer and below */
 #include "machine.h"
+#include "storage/cow/store.h"
 
 #define LEAST_LIMIT_MIB 64
 /* the default of max_connections where reserved addresses count */
@@ -62,6 +63,7 @@ typedef struct Controller
 	int64_t (*read)(const char *dir);
 } Controller;
 
+static size_t mappable_bytes(void);
 static int64_t usable_addresses(void);
 static uint32_t count_processes(const char *root);
 static void log_budget(const BudgetInput *input);
@@ -122,14 +124,13 @@ machine_adapt_to_limits(void)
 void
 machine_set_budget(const char *root)
 {
-	const int64_t mappable =
-		least(usable_addresses(), resource_limit(RLIMIT_FSIZE));
+
 	const BudgetInput input = {
 		.limit_bytes =
 			(size_t) (guc_memory_limit > 0 ? guc_memory_limit :
 											 least(machine_memory_bytes(root),
 												   usable_addresses())),
-		.mappable_bytes = mappable == INT64_MAX ? 0 : (size_t) mappable,
+		.mappable_bytes = mappable_bytes(),
 		.ncpus = machine_count_cpus(root),
 		.max_processes = count_processes(root),
 		.hash_bytes = (size_t) guc_argon2_memory * 1024,
@@ -151,6 +152,22 @@ machine_set_budget(const char *root)
 			LOG_LEVEL_WARNING,
 			"The kernel may kill server processes under load.", NULL,
 			"memory_limit exceeds the memory of the machine or its cgroup");
+}
+
+/*
+ * The largest store that the resource limits allow; 0 if there are none.  The
+ * store would round any other size up to whole extents, beyond the limit.
+ */
+static size_t
+mappable_bytes(void)
+{
+	const int64_t limit =
+		least(usable_addresses(), resource_limit(RLIMIT_FSIZE));
+
+	if (limit == INT64_MAX)
+		return 0;
+	return size_max((size_t) limit / STORE_EXTENT_BYTES, 1) *
+		   STORE_EXTENT_BYTES;
 }
 
 /*
@@ -200,7 +217,8 @@ log_budget(const BudgetInput *input)
 	const Budget *budget = &server_budget;
 	const size_t nempty = budget_count_connections(budget, budget->pool_bytes);
 	const size_t store_bytes = (size_t) guc_effective_shared_memory();
-	const bool is_mapping_limited = store_bytes == input->mappable_bytes / 2;
+	const bool is_mapping_limited = store_bytes == input->mappable_bytes / 2 &&
+									store_bytes / 4 * 3 <= budget->data_bytes;
 	char detail[256];
 
 	snprintf(detail, sizeof(detail),
@@ -215,8 +233,7 @@ log_budget(const BudgetInput *input)
 			   "memory budget of %zu MiB: up to %zu MiB of data, and up to %zu "
 			   "connections",
 			   budget->limit_bytes / BUDGET_MIB,
-			   size_min(budget->data_bytes,
-						is_mapping_limited ? store_bytes / 4 * 3 : SIZE_MAX) /
+			   (is_mapping_limited ? store_bytes / 4 * 3 : budget->data_bytes) /
 				   BUDGET_MIB,
 			   size_min(nempty, budget->max_connections));
 	if (guc_max_connections == 0 &&
@@ -226,7 +243,7 @@ log_budget(const BudgetInput *input)
 				  budget->max_connections);
 	if (is_mapping_limited)
 		elog_info(
-			"the room for data follows from the limits on address space and file size (ulimit -v, -f)");
+			"the room for data is reduced by the limit on address space or file size (ulimit -v, -f)");
 	if ((size_t) guc_max_connections > nempty)
 		elog_warning("max_connections is %" PRId64
 					 ", but only %zu connections fit into memory",

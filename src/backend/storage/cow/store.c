@@ -127,6 +127,7 @@ store_create(size_t reserve_bytes)
 	int read_fd = -1;
 	int saved_errno;
 
+	static_assert(STORE_EXTENT_BYTES == SLAB_EXTENT_BYTES, "one size");
 	Assert(store_header == NULL);
 	if (bytes < reserve_bytes || bytes > SSIZE_MAX)
 	{

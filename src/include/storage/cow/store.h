@@ -209,9 +209,11 @@ typedef struct StoreStatus
 
 /* ---- life cycle (postmaster) ---- */
 
+#define STORE_EXTENT_BYTES ((size_t) 2 * 1024 * 1024)
+
 /*
- * Create the memfd, and map it read-only.  reserve_bytes is rounded up to 2
- * MB.  Returns false with errno set.
+ * Create the memfd, and map it read-only.  reserve_bytes is rounded up to a
+ * multiple of STORE_EXTENT_BYTES.  Returns false with errno set.
  */
 extern bool store_create(size_t reserve_bytes);
 
