@@ -68,7 +68,7 @@ for arguments in SINGLE, CLUSTER:
     check_refused('missing modules', arguments, 'install claviger-contrib', program=lonely)
     check_refused('a wrong setting', arguments + ' -- --quota-backend-bytes=much', 'quota_backend_bytes')
     check_refused('an audit file without a directory', arguments + ' --audit-file no/audit', 'audit log cannot be written')
-    check_refused('a directory as the audit file', arguments + ' --audit-file logs', 'is a directory', 'mkdir logs')
+    check_refused('a directory as the audit file', arguments + ' --audit-file logs', 'not a regular file', 'mkdir logs')
     check_refused('a key directory without a parent', arguments.replace('keys', 'no/keys'), 'could not create no/keys')
     check_refused('half a recovery key', arguments, 'without recovery.pub', 'mkdir keys; touch keys/recovery.key')
     if is_root:

@@ -231,8 +231,9 @@ ctl_memberpolicy_check_audit(const CtlOptions *options, const char *dir)
 	const char *parent = dirname((char *) ctl_text("%s", file));
 	struct stat st = {0};
 
-	if (stat(file, &st) == 0 && S_ISDIR(st.st_mode))
-		ctl_fail("%s is a directory; specify a file with --audit-file", file);
+	if (stat(file, &st) == 0 && !S_ISREG(st.st_mode))
+		ctl_fail("%s is not a regular file; specify one with --audit-file",
+				 file);
 	if (st.st_size > 0)
 		warnx("%s is not empty; the server starts only if it is an audit log",
 			  file);
