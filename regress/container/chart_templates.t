@@ -122,7 +122,7 @@ class Release:
         for path in glob.glob(self.shell.path('state.*')):
             maps['kv-claviger-state'] |= json.load(open(path))
         local = lambda text: re.sub('/var/run/secrets/kubernetes.io/serviceaccount|/tmp', '.', text.replace('$$', '$')).replace(
-            '/etc/', 'etc/').replace('/var/lib/claviger/', 'volume' + suffix)
+            '/etc/', 'etc/').replace('/var/lib/claviger/', 'volume' + (suffix if suffix != 'claviger' else '-restore-0'))
         env = {'PATH': self.shell.path('bin') + ':/usr/bin:/bin'}
         for variable in container['env']:
             if 'value' in variable:
@@ -280,6 +280,9 @@ def test_restore():
     TAP.ok(release.apply(restore(6)).run('-restore-2') == '0 restored' and is_held(), 'volumes from different restores do not count')
     release.apply(restore(5, replicas=2))
     TAP.equal([release.run('-restore-%d' % i) for i in (0, 1)], ['0 restored'] * 2, 'a restore with fewer members replaces the volumes again')
+    release.apply({'replicas': 2}).run('claviger')
+    TAP.equal(release.apply(restore(5, replicas=2)).run('-restore-0'), '0 restored',
+              'if its number has not expired, a restore replaces a volume again once its member has run')
     release.apply({'replicas': 2})
     TAP.equal([release.run(suffix) for suffix in ('-check', 'claviger', '-permissions')], ['0 ', '0 started', '0 '], 'the members start after a complete restore')
     release.run('-permissions')

@@ -39,7 +39,14 @@ spec:
       - name: claviger
         {{- include "claviger.container" . | nindent 8 }}
         # A rollback, or a tool that ignores the check, may start the members in the middle of a restore.
-        command: [bash, -c, '[ -n "$RESTORE_INCOMPLETE" ] || exec claviger; echo "$RESTORE_INCOMPLETE" >&2; exit 1']
+        # Once a member has run, its volume no longer contains just the restored snapshot.
+        command:
+        - bash
+        - -ec
+        - |
+          [ -z "$RESTORE_INCOMPLETE" ] || { echo "$RESTORE_INCOMPLETE" >&2; exit 1; }
+          rm -f /var/lib/claviger/restored
+          exec claviger
         {{- include "claviger.envFrom" .Values | nindent 8 }}
         env:
         - {{ include "claviger.stateVariable" (list $name "CLAVIGER_INITIAL_CLUSTER_STATE" "CLAVIGER_INITIAL_CLUSTER_STATE") }}
