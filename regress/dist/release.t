@@ -29,8 +29,9 @@ def check_tarball(arch, machine):
     listed = table(shell.run('cat %s/share/doc/claviger/third-party/LIST' % top))
     names = [name for _, each in listed.values() for name in each]
     libraries = os.listdir(shell.path(top + '/lib/claviger/libraries'))
+    # a library's soname is the beginning of its file name in Debian
     TAP.is_empty([library for library in libraries + ['etcdctl', 'libraft.a', 'libcrypt.a']
-                  if not any(name.startswith(re.match('lib[a-z]+|.*', library)[0]) for name in names)], arch + ': all bundled files are listed')
+                  if not any(name.startswith(library) for name in names)], arch + ': all bundled files are listed')
     TAP.is_empty([source for source, _ in listed if not os.path.getsize(shell.path(f'{top}/share/doc/claviger/third-party/{source}.copyright'))],
                  arch + ': each listed package has its copyright file')
     TAP.equal(shell.run(f'readelf -h $(find {top}/lib -name "*.so*") {top}/bin/clav[is]* {top}/bin/etcdctl | sed -n "s/ *Machine: *//p" | sort -u'),
