@@ -185,7 +185,7 @@ configure_apt() {
 	local dir=$1 arch=$2 codename suite source keyring
 	shift 2
 	codename=$(os_release VERSION_CODENAME)
-	mkdir -p "$dir"/{lists/partial,archives/partial,none} || return
+	mkdir -p "$dir"/{lists/partial,archives/partial,none} && : >"$dir/status" || return
 	for suite; do
 		case $suite in
 			*-security) source=$(own_debian_source "$codename-security" | head -n 1) ;;
@@ -198,7 +198,7 @@ configure_apt() {
 	done >"$dir/debian.sources"
 	cat >"$dir/apt.conf" <<-END
 		APT { Architecture "$arch"; Architectures { "$arch"; }; Install-Recommends "false"; Sandbox::User "root"; };
-		Dir { State "$dir"; State::status "/dev/null"; Cache "$dir"; };
+		Dir { State "$dir"; State::status "$dir/status"; Cache "$dir"; };
 		Dir::Etc { sourcelist "$dir/debian.sources"; sourceparts "$dir/none"; preferencesparts "$dir/none"; };
 	END
 	export APT_CONFIG=$dir/apt.conf
