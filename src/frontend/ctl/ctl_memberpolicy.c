@@ -237,8 +237,7 @@ ctl_memberpolicy_check_audit(const CtlOptions *options, const char *dir)
 	if (st.st_size > 0)
 		warnx("%s is not empty; the server starts only if it is an audit log",
 			  file);
-	if (access(file, W_OK) == 0 ||
-		(errno == ENOENT && access(parent, W_OK) == 0))
+	if (file_may_write(file, false))
 		return;
 	if (errno == ENOENT &&
 		fnmatch("/var/log/" UNIT_DIR, parent, FNM_EXTMATCH) == 0)
