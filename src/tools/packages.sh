@@ -215,7 +215,7 @@ install_libraft() {
 		apt_install libraft-dev
 		return
 	fi
-	codename=$(. /etc/os-release && echo "${VERSION_CODENAME:-}")
+	codename=$(os_release VERSION_CODENAME)
 	[ -n "$codename" ] || die "this is not a Debian release: no VERSION_CODENAME in /etc/os-release"
 	suite=$codename-backports
 	if ! apt-cache policy | grep -q "n=$suite"; then
@@ -247,7 +247,7 @@ bootstrap_debian() {
 	local target=$1 codename suite uri sources=()
 	shift
 	command -v mmdebstrap >/dev/null || die "the package mmdebstrap is missing"
-	codename=$(. /etc/os-release && echo "$VERSION_CODENAME")
+	codename=$(os_release VERSION_CODENAME)
 	uri=$(own_debian_source "$codename" | awk 'NR == 1 {print $1}')
 	sources+=("deb ${uri:-http://deb.debian.org/debian} $codename main")
 	suite=$codename-security
