@@ -5,6 +5,7 @@ Every block that the member frees there goes to root's share, so the start must 
 """
 import glob
 import os
+import re
 import sys
 
 sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), '..', '..', 'lib'))
@@ -60,6 +61,8 @@ for kind in 'a member', 'an encrypted member':
     with volumes.mounted(one, 512, 'ext4', root_percent=30):
         members.start()
         written = volumes.write(one, SMALL, 5 * MIB)
+        # The tables lag behind the acknowledgements.  The end of this test kills a member before they have caught up.
+        members.wait(lambda: os.stat(one.data + '/tables/key.db').st_blocks * 512 >= written * SMALL + 2 * MIB, 'blocks for the values')
         one.kill9()
         starts_with(one, written, kind + ' that was killed before a checkpoint starts on a volume that root has filled')
         one.stop()
@@ -92,4 +95,23 @@ for kind in 'a member', 'an encrypted member':
                          'the %s clav_ctl restart succeeds on a volume that root has filled' % nth)
         finally:
             ctl(one, 'stop')
+
+members = Cluster(1, args=['--raft-log-segment-bytes=33554432'])
+one = members[0]
+one.prefix = UNPRIVILEGED
+one.env['CLAVIGER_INJECT'] = 'persist-before-commit?%s/hold=hold' % one.dir
+with volumes.mounted(one, 512, 'ext4', root_percent=30):
+    members.start()
+    open(one.dir + '/hold', 'w').close()
+    written = volumes.write(one, SMALL, 5 * MIB)
+    one.kill9()
+    os.unlink(one.dir + '/hold')
+    fill_as_root(one)
+    one.args += ['--checkpoint-bytes=1048576']
+    one.launch()
+    TAP.ok(claviger.wait_until(lambda: re.search('(PANIC|FATAL).*No space left on device', one.log_text()), 60),
+           'a member whose tables have no blocks for its acknowledged writes stops and says why', one.log_text())
+    one.kill9()
+    os.unlink(one.data + '/filler')
+    TAP.equal(volumes.count(one.start()), written, 'it has all of these writes once there is room')
 TAP.done()
