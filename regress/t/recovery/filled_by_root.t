@@ -40,8 +40,9 @@ def starts_with(member, nkeys, name):
         TAP.done()
 
 
-def logs_of_tables(member):
-    return set(glob.glob(member.data + '/tables/log.*'))
+def newest_log(member):
+    """The number of the newest file of the tables' log."""
+    return max(int(path.rsplit('.', 1)[1]) for path in glob.glob(member.data + '/tables/log.*'))
 
 
 def ctl(member, command, *more):
@@ -76,13 +77,17 @@ for kind in 'a member', 'an encrypted member':
         one.stop()
         os.unlink(one.data + '/filler')
         volumes.resumes(one.start())
-        volumes.write(one, SMALL, 5 * MIB)      # removing all values then overflows the first file of the tables' log
+        volumes.write(one, SMALL, 48 * MIB)         # the removal of a value is logged with its contents
+        one.call('Maintenance/Defragment', 300)     # returns when the tables have caught up
         assert claviger.wait_until(lambda: volumes.reserve(one) > 32)
-        before = logs_of_tables(one)
+        volumes.wait_spare(one)
         fill_as_root(one)
+        before = newest_log(one)
         volumes.free_space(one)
-        TAP.ok(logs_of_tables(one) - before, 'the log of the tables gets a new file on a volume that root has filled')
+        TAP.ok(newest_log(one) >= before + 3, 'the log of the tables gets one new file after another on a volume that root has filled')
         one.stop()
+        kept = open(one.data + '/tables/reserve', 'rb').read()
+        TAP.ok(kept == bytes(16 * MIB), 'the old log file that has become the reserve has none of the deleted values')
         starts_with(one, 0, 'a member starts after it has deleted, compacted and defragmented on that volume')
         one.stop()
 

@@ -35,6 +35,7 @@
 #include "lib/file_utils.h"
 #include "utils/budget.h"
 #include "utils/elog.h"
+#include "utils/guc.h"
 #include "utils/injection.h"
 #include "utils/mmgr.h"
 
@@ -104,6 +105,7 @@ static int bdb_commit(TableEnv *env);
 static void allocate_ahead(TableEnv *env, TableId table);
 static void bdb_abort(TableEnv *env);
 static int bdb_checkpoint(TableEnv *env);
+static int remove_old_logs(TableEnv *env);
 static int bdb_compact(TableEnv *env, TableId table, Buf *from,
 					   uint64_t *bytes);
 static int find_stop(DB *db, const Buf *from, Buf *stop, uint64_t *bytes);
@@ -184,7 +186,7 @@ bdb_open(const char *dir, bool create, TableEnv **result)
 		return EEXIST;
 	if (rc != 0 && !(create && rc == ENOENT))
 		return rc;
-	rc = guard_set(dir, create);
+	rc = guard_set(create);
 	if (rc == 0 && !create)
 		rc = guard_read_log(dir);
 	if (rc == 0)
@@ -340,8 +342,35 @@ bdb_checkpoint(TableEnv *env)
 
 	if (rc == 0)
 		rc = INJECTION_POINT("bdb-checkpointed");
+	if (rc == 0)
+		rc = remove_old_logs(env);
 	/* make the names of new log files durable */
 	return rc != 0 ? rc : file_sync_dir(env->dir);
+}
+
+/*
+ * Remove the log files that recovery no longer needs.  The library could do
+ * that itself, but only after it has created yet another file.  A file that
+ * cannot be removed stays until the next checkpoint.  Returns 0 or an error.
+ */
+static int
+remove_old_logs(TableEnv *env)
+{
+	char **names = NULL;
+	int rc = env->env->log_archive(env->env, &names, 0);
+
+	for (int i = 0; rc == 0 && names != NULL && names[i] != NULL; i++)
+	{
+		char path[PATH_MAX + 64];
+
+		snprintf(path, sizeof(path), "%s/%s", env->dir, names[i]);
+		if (guc_disk_reserve)
+			rc = reserve_recycle_file(env->dir, path, LOG_FILE_BYTES);
+		if (rc == 0)
+			(void) unlink(path);
+	}
+	free(names);
+	return rc;
 }
 
 /*
@@ -637,8 +666,7 @@ environment_open(TableEnv *env, uint32_t flags)
 			 dbenv, 0, (uint32_t) server_budget.table_cache_bytes, 1)) != 0 ||
 		(rc = dbenv->set_lg_max(dbenv, LOG_FILE_BYTES)) != 0 ||
 		(rc = dbenv->set_lg_bsize(dbenv, LOG_BUFFER_BYTES)) != 0 ||
-		(rc = dbenv->set_lg_filemode(dbenv, FILE_MODE)) != 0 ||
-		(rc = dbenv->log_set_config(dbenv, DB_LOG_AUTO_REMOVE, 1)) != 0)
+		(rc = dbenv->set_lg_filemode(dbenv, FILE_MODE)) != 0)
 		return rc;
 	return dbenv->open(dbenv, env->dir,
 					   DB_PRIVATE | DB_CREATE | DB_INIT_MPOOL | DB_INIT_TXN |

@@ -54,8 +54,6 @@
 /* only changes while no thread uses the library */
 static bool makes_tables;
 static const char *only_dir; /* NULL: any */
-/* the working directory and a slash; empty if the tables' path is absolute */
-static char cwd_prefix[PATH_MAX + 1];
 static _Thread_local bool is_exempt;
 
 static int read_through(int dir_fd, const char *name, void *buf);
@@ -66,15 +64,11 @@ static int guarded_rename(const char *from, const char *to);
 static void check_not_table(const char *path);
 
 int
-guard_set(const char *dir, bool create)
+guard_set(bool create)
 {
 	int rc;
 
 	makes_tables = create;
-	if (dir[0] == '/' || getcwd(cwd_prefix, PATH_MAX) == NULL)
-		cwd_prefix[0] = '\0';
-	else if (strcmp(cwd_prefix, "/") != 0)
-		strcat(cwd_prefix, "/");
 	if ((rc = db_env_set_func_malloc(allocate_zeroed)) != 0 ||
 		(rc = db_env_set_func_realloc(reallocate_zeroed)) != 0 ||
 		(rc = db_env_set_func_unlink(guarded_unlink)) != 0)
@@ -178,16 +172,10 @@ reallocate_zeroed(void *old, size_t size)
 	return new;
 }
 
-/*
- * The library names its old log files by absolute paths.  The sandbox knows a
- * relative data directory only by its relative name.
- */
+/* recovery removes the files that an aborted transaction has created */
 static int
 guarded_unlink(const char *path)
 {
-	if (cwd_prefix[0] != '\0' &&
-		bytes_has_prefix(bytes_from_cstr(path), cwd_prefix))
-		path += strlen(cwd_prefix);
 	guard_check_path(path);
 	check_not_table(path);
 	return unlink(path) == 0 ? 0 : errno;

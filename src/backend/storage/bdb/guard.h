@@ -6,11 +6,11 @@
 #define STORAGE_BDB_GUARD_H
 
 /*
- * Before the environment in dir is opened, while nobody uses the library.
+ * Before the environment is opened, while nobody uses the library.
  * create: the tables are made, which may fail and be taken back.  Returns 0 or
  * an errno.
  */
-extern int guard_set(const char *dir, bool create);
+extern int guard_set(bool create);
 
 /*
  * Before tables are opened: can all of the library's log be read?  The log is

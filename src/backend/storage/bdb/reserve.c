@@ -9,15 +9,17 @@
  *
  * ext4 gives freed blocks to root first, if root has used up its own share.
  * The files that a start writes therefore get their blocks without a detour
- * through free space: see reserve_supply_file(), and allocate_ahead() in bdb.c.
+ * through free space: see reserve_supply_file(), reserve_recycle_file(), and
+ * allocate_ahead() in bdb.c.
  *
- * raftworker/diskspace.c decides on the size.  Nothing is synced, because no
- * data depends on the file.
+ * raftworker/diskspace.c decides on the size.  The size is not synced, because
+ * no data depends on it.
  */
 #include "server.h"
 
 /* system */
 #include <fcntl.h>
+#include <pthread.h>
 #include <sys/stat.h>
 #include <sys/statvfs.h>
 #include <unistd.h>
@@ -31,11 +33,18 @@
 /* the reserve changes in these steps, and leaves one free for small files */
 #define STEP_BYTES ((uint64_t) 2 * 1024 * 1024)
 
+/*
+ * Held while the file is open for a change.  Otherwise one thread could
+ * truncate the file after another has made it a part of a log.
+ */
+static pthread_mutex_t lock = PTHREAD_MUTEX_INITIALIZER;
+
 static bool lacks_room(const char *dir, uint64_t bytes);
 static int grow(const char *dir, uint64_t bytes);
 static bool shrink(const char *dir, uint64_t bytes);
 static uint64_t reserved_bytes(const char *dir);
 static int open_reserve(const char *dir, int flags);
+static void close_reserve(int fd);
 
 /*
  * Measure the volume, and bring the reserve to wanted_bytes as far as there is
@@ -118,7 +127,35 @@ reserve_supply_file(const char *dir, const char *path, uint64_t bytes)
 	if (ftruncate(fd, (off_t) bytes) == 0 && file_clear(fd) == 0 &&
 		fdatasync(fd) == 0)
 		(void) rename(from, path);
-	close(fd);
+	close_reserve(fd);
+}
+
+/*
+ * Call this before a file of so many bytes is removed from path, in the same
+ * directory.  If neither the volume nor the reserve has room for another such
+ * file, this one becomes the reserve, and its contents are erased.  Returns 0,
+ * also if the file stays where it is, or the errno of a failed sync or write.
+ */
+int
+reserve_recycle_file(const char *dir, const char *path, uint64_t bytes)
+{
+	char to[PATH_MAX + sizeof(RESERVE_NAME)];
+	int fd;
+	int rc;
+
+	Assert(bytes > 0 && bytes % STEP_BYTES == 0);
+	snprintf(to, sizeof(to), "%s/" RESERVE_NAME, dir);
+	if (!lacks_room(dir, bytes) || reserved_bytes(dir) >= bytes ||
+		rename(path, to) != 0)
+		return 0;
+	/* first, or a power failure could leave zeros under the old name */
+	if ((rc = file_sync_dir(dir)) != 0 || (fd = open_reserve(dir, 0)) < 0)
+		return rc;
+	/* a copy-on-write file system may have no room for the zeros */
+	if (file_clear(fd) != 0 && ftruncate(fd, 0) != 0)
+		rc = errno;
+	close_reserve(fd);
+	return rc;
 }
 
 /* Free all of the reserve, if there is one. */
@@ -151,7 +188,7 @@ grow(const char *dir, uint64_t bytes)
 	/* NFS, for example, allocates only within a file */
 	if (rc == EOPNOTSUPP)
 		rc = fallocate(fd, 0, 0, (off_t) bytes) == 0 ? 0 : errno;
-	close(fd);
+	close_reserve(fd);
 	return rc;
 }
 
@@ -168,7 +205,7 @@ shrink(const char *dir, uint64_t bytes)
 	/* blocks beyond the end are freed only when the file becomes shorter */
 	ok = ftruncate(fd, (off_t) (bytes + STEP_BYTES)) == 0 &&
 		 ftruncate(fd, (off_t) bytes) == 0;
-	close(fd);
+	close_reserve(fd);
 	return ok;
 }
 
@@ -185,20 +222,35 @@ reserved_bytes(const char *dir)
 	return (uint64_t) st.st_blocks * S_BLKSIZE / STEP_BYTES * STEP_BYTES;
 }
 
-/* Open the file, but not a link or a special file.  -1 with errno. */
+/*
+ * Open the file, but not a link or a special file, and take the lock.  -1 with
+ * errno and without the lock.
+ */
 static int
 open_reserve(const char *dir, int flags)
 {
 	char path[PATH_MAX + sizeof(RESERVE_NAME)];
 	struct stat st;
+	int error;
 	int fd;
 
 	snprintf(path, sizeof(path), "%s/" RESERVE_NAME, dir);
+	pthread_mutex_lock(&lock);
 	fd = open(path, flags | O_RDWR | O_NOFOLLOW | O_NONBLOCK | O_CLOEXEC, 0600);
-	if (fd < 0 ||
-		(fstat(fd, &st) == 0 && S_ISREG(st.st_mode) && st.st_nlink == 1))
+	if (fd >= 0 && fstat(fd, &st) == 0 && S_ISREG(st.st_mode) &&
+		st.st_nlink == 1)
 		return fd;
-	close(fd);
-	errno = EINVAL;
+	error = fd < 0 ? errno : EINVAL;
+	close_reserve(fd);
+	errno = error;
 	return -1;
+}
+
+/* Close the file unless fd is -1, and release the lock. */
+static void
+close_reserve(int fd)
+{
+	if (fd >= 0)
+		close(fd);
+	pthread_mutex_unlock(&lock);
 }

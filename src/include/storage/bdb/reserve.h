@@ -2,8 +2,8 @@
  * reserve.h
  *    Disk space that is set aside for the time when the volume is full.
  *
- * Each function takes the directory that contains the reserve.  There is no
- * state in memory, so any thread or process may call them.
+ * Each function takes the directory that contains the reserve.  Any thread may
+ * call them, and they may wait for the disk.
  */
 #ifndef STORAGE_BDB_RESERVE_H
 #define STORAGE_BDB_RESERVE_H
@@ -25,6 +25,8 @@ extern bool reserve_adjust(const char *dir, uint64_t wanted_bytes,
 extern bool reserve_draw(const char *dir, int error);
 extern void reserve_draw_if_full(const char *dir);
 extern void reserve_supply_file(const char *dir, const char *path,
+								uint64_t bytes);
+extern int reserve_recycle_file(const char *dir, const char *path,
 								uint64_t bytes);
 extern void reserve_release(const char *dir);
 
