@@ -350,24 +350,29 @@ bdb_checkpoint(TableEnv *env)
 
 /*
  * Remove the log files that recovery no longer needs.  The library could do
- * that itself, but only after it has created yet another file.  A file that
- * cannot be removed stays until the next checkpoint.  Returns 0 or an error.
+ * that itself, but only after it has created yet another file.  Files that
+ * cannot be listed or removed stay until the next checkpoint.  Returns 0, or
+ * the errno of a failed sync.
  */
 static int
 remove_old_logs(TableEnv *env)
 {
 	char **names = NULL;
-	int rc = env->env->log_archive(env->env, &names, 0);
+	int rc = 0;
 
-	for (int i = 0; rc == 0 && names != NULL && names[i] != NULL; i++)
+	if (env->env->log_archive(env->env, &names, 0) != 0 || names == NULL)
+		return 0;
+	for (char **name = names; rc == 0 && *name != NULL; name++)
 	{
 		char path[PATH_MAX + 64];
 
-		snprintf(path, sizeof(path), "%s/%s", env->dir, names[i]);
+		snprintf(path, sizeof(path), "%s/%s", env->dir, *name);
 		if (guc_disk_reserve)
 			rc = reserve_recycle_file(env->dir, path, LOG_FILE_BYTES);
-		if (rc == 0)
-			(void) unlink(path);
+		/* leave no gap, because the library does not list the files before it
+		 */
+		if (rc == 0 && unlink(path) != 0 && errno != ENOENT)
+			break;
 	}
 	free(names);
 	return rc;

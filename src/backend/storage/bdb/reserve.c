@@ -43,6 +43,7 @@ static bool lacks_room(const char *dir, uint64_t bytes);
 static int grow(const char *dir, uint64_t bytes);
 static bool shrink(const char *dir, uint64_t bytes);
 static uint64_t reserved_bytes(const char *dir);
+static bool is_usable(const struct stat *st);
 static int open_reserve(const char *dir, int flags);
 static void close_reserve(int fd);
 
@@ -134,28 +135,29 @@ reserve_supply_file(const char *dir, const char *path, uint64_t bytes)
  * Call this before a file of so many bytes is removed from path, in the same
  * directory.  If neither the volume nor the reserve has room for another such
  * file, this one becomes the reserve, and its contents are erased.  Returns 0,
- * also if the file stays where it is, or the errno of a failed sync or write.
+ * also if the file stays where it is, or the errno of the directory's sync.
  */
 int
 reserve_recycle_file(const char *dir, const char *path, uint64_t bytes)
 {
 	char to[PATH_MAX + sizeof(RESERVE_NAME)];
+	struct stat st;
 	int fd;
 	int rc;
 
 	Assert(bytes > 0 && bytes % STEP_BYTES == 0);
 	snprintf(to, sizeof(to), "%s/" RESERVE_NAME, dir);
 	if (!lacks_room(dir, bytes) || reserved_bytes(dir) >= bytes ||
-		rename(path, to) != 0)
+		lstat(path, &st) != 0 || !is_usable(&st) || rename(path, to) != 0)
 		return 0;
 	/* first, or a power failure could leave zeros under the old name */
 	if ((rc = file_sync_dir(dir)) != 0 || (fd = open_reserve(dir, 0)) < 0)
 		return rc;
 	/* a copy-on-write file system may have no room for the zeros */
-	if (file_clear(fd) != 0 && ftruncate(fd, 0) != 0)
-		rc = errno;
+	if (file_clear(fd) != 0 || fdatasync(fd) != 0)
+		(void) unlink(to);
 	close_reserve(fd);
-	return rc;
+	return 0;
 }
 
 /* Free all of the reserve, if there is one. */
@@ -222,10 +224,14 @@ reserved_bytes(const char *dir)
 	return (uint64_t) st.st_blocks * S_BLKSIZE / STEP_BYTES * STEP_BYTES;
 }
 
-/*
- * Open the file, but not a link or a special file, and take the lock.  -1 with
- * errno and without the lock.
- */
+/* A link or a special file must not be changed, so it cannot be the reserve. */
+static bool
+is_usable(const struct stat *st)
+{
+	return S_ISREG(st->st_mode) && st->st_nlink == 1;
+}
+
+/* Open the file and take the lock.  -1 with errno and without the lock. */
 static int
 open_reserve(const char *dir, int flags)
 {
@@ -237,8 +243,7 @@ open_reserve(const char *dir, int flags)
 	snprintf(path, sizeof(path), "%s/" RESERVE_NAME, dir);
 	pthread_mutex_lock(&lock);
 	fd = open(path, flags | O_RDWR | O_NOFOLLOW | O_NONBLOCK | O_CLOEXEC, 0600);
-	if (fd >= 0 && fstat(fd, &st) == 0 && S_ISREG(st.st_mode) &&
-		st.st_nlink == 1)
+	if (fd >= 0 && fstat(fd, &st) == 0 && is_usable(&st))
 		return fd;
 	error = fd < 0 ? errno : EINVAL;
 	close_reserve(fd);
