@@ -55,9 +55,10 @@ work(void)
 		return FILE_LOOK_MS;
 	if (load())
 	{
+		/* in this order, so that the message is true when it is logged */
+		clav_recheck_all();
 		clav_log(CLAV_INFO, "%s: %u rules are in effect", file.path,
 				 rules.nrules);
-		clav_recheck_all();
 	}
 	else
 		clav_log(CLAV_WARNING,
@@ -181,6 +182,8 @@ __attribute__((visibility("default"))) const ClavModule clav_module = {
 	.name = "abac",
 	.text = "Denies access to keys by user, role, address and time.",
 	.settings = settings,
+	/* a second process could still answer by the previous rules */
+	.max_processes = 1,
 	.start = start,
 	.limit = limit,
 	.work = work,

@@ -216,8 +216,8 @@ take_keys(json_t *new_jwks)
 
 	if (is_key_gone(new_jwks))
 	{
-		clav_log(CLAV_INFO, "a key of the issuer was removed");
 		clav_recheck_all();
+		clav_log(CLAV_INFO, "a key of the issuer was removed");
 	}
 	while (nkeys > 0)
 		key_free(&keys[--nkeys]);

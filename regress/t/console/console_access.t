@@ -139,9 +139,7 @@ def test_cursors(server):
     TAP.equal([len(some) for some in rows], [1, 1, 1], 'a cursor and two portals each return one row and are suspended')
     position = os.path.getsize(server.log)
     reload(server, 'rules', 'deny read key /app/2 for user alice\n')
-    wait_until(lambda: claviger.log_since(server, position).count('a token of user alice is no longer valid') >= 3)
-    # the authenticator logs before it tells a backend, but checks a new login only after that
-    login(server, 'bob')
+    assert wait_until(lambda: '1 rules are in effect' in claviger.log_since(server, position), step=0)
     TAP.equal([cursor.error('FETCH 1 FROM c')] + [console.sqlstate(lambda: client.extended(one_more)) for client in (portal, report)],
               ['40001'] * 3, 'a new deny rule cancels open cursors and suspended portals')
     TAP.equal(cursor.ask('ROLLBACK; SELECT key FROM keys'), [['/app/1']],
