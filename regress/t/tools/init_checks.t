@@ -87,6 +87,10 @@ TAP.ok(done.returncode == 1 and '/no/such/file' in done.stdout and 'correct /' i
        'init reports settings with which the server would not start', done)
 done = ctl(document.Shell(), 'init %s -- --modules=misspelt' % CLUSTER)
 TAP.ok(done.returncode == 1 and 'no module "misspelt"' in done.stdout, "init tries the operator's own modules", done)
+done = ctl(document.Shell(), 'init %s -- --modules=auth_delay' % CLUSTER)
+TAP.ok(done.returncode == 0 and '--modules replaces the audit log' in done.stdout and 'audit log is written' not in done.stdout,
+       "init announces no audit log if the operator's own modules replace it", done)
+check_refused('an audit file beside --modules', CLUSTER + ' --audit-file audit -- --modules=auth_delay', '--modules replaces the audit log')
 
 shell = document.Shell()
 shell.run('openssl rand -hex 32 >key; chmod 600 key; ln -s elsewhere data.audit')

@@ -198,6 +198,9 @@ extern void ctl_check_auth(const CtlOptions *options, bool runs_here);
 extern bool ctl_check_start(const CtlOptions *options, const char *data_dir,
 							const char *settings_file);
 
+/* Do the server's flags replace the modules of init --auth? */
+extern bool ctl_has_own_modules(const CtlOptions *options);
+
 /* ---- ctl_members.c: the members of a cluster ---- */
 
 #define CTL_MAX_MEMBERS 32

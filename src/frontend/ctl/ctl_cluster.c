@@ -134,6 +134,9 @@ ctl_cluster_init(const CtlOptions *options)
 		ctl_fail("with --systemd, each member needs its own host");
 	if (any_share_host() && options->audit_file != NULL)
 		ctl_fail("members on the same host cannot share the --audit-file");
+	if (ctl_has_own_modules(options) && options->audit_file != NULL)
+		ctl_fail(
+			"--modules replaces the audit log, so it cannot be used with --audit-file");
 	take_hosts(bytes_from_cstr(options->hosts != NULL ? options->hosts : ""));
 	guc_init_defaults();
 	for (int i = 0; i < options->nserver_args; i++)

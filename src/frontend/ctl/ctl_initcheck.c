@@ -61,7 +61,6 @@ ctl_check_start(const CtlOptions *options, const char *data_dir,
 {
 	const char **args =
 		xcalloc((size_t) options->nserver_args + 8, sizeof(*args));
-	bool has_own_modules = false;
 	int n = 0;
 	bool is_valid;
 
@@ -74,15 +73,10 @@ ctl_check_start(const CtlOptions *options, const char *data_dir,
 		args[n++] = "--config-file";
 		args[n++] = settings_file;
 	}
-	for (int i = 0; i < options->nserver_args; i++)
-	{
-		has_own_modules |= fnmatch("--modules?(=*)", options->server_args[i],
-								   FNM_EXTMATCH) == 0;
-		/* a member has it in its file; a single server gets it at each start */
-		if (options->cluster == NULL)
-			args[n++] = options->server_args[i];
-	}
-	if (options->with_auth && !has_own_modules)
+	/* a member has them in its file; a single server gets them at each start */
+	for (int i = 0; options->cluster == NULL && i < options->nserver_args; i++)
+		args[n++] = options->server_args[i];
+	if (options->with_auth && !ctl_has_own_modules(options))
 		args[n++] = "--modules=auth_delay; audit_log stdout=on";
 	is_valid = run_quietly(options, args);
 	free(args);
@@ -91,6 +85,18 @@ ctl_check_start(const CtlOptions *options, const char *data_dir,
 			"all files were written, but the server would not start; correct %s instead of running init again",
 			settings_file);
 	return is_valid;
+}
+
+bool
+ctl_has_own_modules(const CtlOptions *options)
+{
+	for (int i = 0; i < options->nserver_args; i++)
+	{
+		if (fnmatch("--modules?(=*)", options->server_args[i], FNM_EXTMATCH) ==
+			0)
+			return true;
+	}
+	return false;
 }
 
 /* Load the modules of init --auth, and start one.  NULL if that succeeds. */

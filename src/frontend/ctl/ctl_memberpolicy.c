@@ -261,6 +261,13 @@ put_modules(const CtlOptions *options, Buf *settings)
 {
 	const char *file = audit_file(options, policy.dir);
 
+	/* only the members of a cluster keep such a flag in their settings */
+	if (options->cluster != NULL && ctl_has_own_modules(options))
+	{
+		printf(
+			"--modules replaces the audit log and the delay after failed logins, unless it lists audit_log and auth_delay\n");
+		return;
+	}
 	buf_printf(
 		settings,
 		"modules = \"auth_delay; audit_log file=\\\"%s\\\" chain=on only=logins,denied,auth,writes,snapshots\";\n",
