@@ -124,7 +124,6 @@ machine_adapt_to_limits(void)
 void
 machine_set_budget(const char *root)
 {
-
 	const BudgetInput input = {
 		.limit_bytes =
 			(size_t) (guc_memory_limit > 0 ? guc_memory_limit :
