@@ -107,6 +107,7 @@ one.prefix = UNPRIVILEGED
 one.env['CLAVIGER_INJECT'] = 'persist-before-commit?%s/hold=hold' % one.dir
 with volumes.mounted(one, 512, 'ext4', root_percent=30):
     members.start()
+    volumes.wait_spare(one)
     open(one.dir + '/hold', 'w').close()
     written = volumes.write(one, SMALL, 5 * MIB)
     one.kill9()
@@ -114,9 +115,10 @@ with volumes.mounted(one, 512, 'ext4', root_percent=30):
     fill_as_root(one)
     one.args += ['--checkpoint-bytes=1048576']
     one.launch()
-    TAP.ok(claviger.wait_until(lambda: re.search('(PANIC|FATAL).*No space left on device', one.log_text()), 60),
-           'a member whose tables have no blocks for its acknowledged writes stops and says why', one.log_text())
+    TAP.ok(claviger.wait_until(lambda: re.search('(?s)PANIC: could not checkpoint the tables[^\n]*No space left.*raft worker exited',
+                                                 one.log_text()), 60),
+           'the raft worker stops and says why if the tables have no blocks for the acknowledged writes', one.log_text())
     one.kill9()
     os.unlink(one.data + '/filler')
-    TAP.equal(volumes.count(one.start()), written, 'it has all of these writes once there is room')
+    TAP.equal(volumes.count(one.start()), written, 'the member has all of these writes once there is room')
 TAP.done()

@@ -369,10 +369,12 @@ remove_old_logs(TableEnv *env)
 		snprintf(path, sizeof(path), "%s/%s", env->dir, *name);
 		if (guc_disk_reserve)
 			rc = reserve_recycle_file(env->dir, path, LOG_FILE_BYTES);
-		/* leave no gap, because the library does not list the files before it
-		 */
 		if (rc == 0 && unlink(path) != 0 && errno != ENOENT)
+		{
+			elog_warning("could not remove \"%s\": %s", path, strerror(errno));
+			/* the library would never list the files before a gap */
 			break;
+		}
 	}
 	free(names);
 	return rc;

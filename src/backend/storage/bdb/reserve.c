@@ -35,7 +35,8 @@
 
 /*
  * Held while the file is open for a change.  Otherwise one thread could
- * truncate the file after another has made it a part of a log.
+ * truncate the file after another has made it a part of a log.  The lock has to
+ * cover the disk I/O, but only threads that may wait for the disk take it.
  */
 static pthread_mutex_t lock = PTHREAD_MUTEX_INITIALIZER;
 
@@ -142,6 +143,7 @@ reserve_recycle_file(const char *dir, const char *path, uint64_t bytes)
 {
 	char to[PATH_MAX + sizeof(RESERVE_NAME)];
 	struct stat st;
+	bool is_erased = false;
 	int fd;
 	int rc;
 
@@ -151,13 +153,16 @@ reserve_recycle_file(const char *dir, const char *path, uint64_t bytes)
 		lstat(path, &st) != 0 || !is_usable(&st) || rename(path, to) != 0)
 		return 0;
 	/* first, or a power failure could leave zeros under the old name */
-	if ((rc = file_sync_dir(dir)) != 0 || (fd = open_reserve(dir, 0)) < 0)
-		return rc;
+	rc = file_sync_dir(dir);
+	if (rc == 0 && (fd = open_reserve(dir, 0)) >= 0)
+	{
+		is_erased = file_clear(fd) == 0 && fdatasync(fd) == 0;
+		close_reserve(fd);
+	}
 	/* a copy-on-write file system may have no room for the zeros */
-	if (file_clear(fd) != 0 || fdatasync(fd) != 0)
+	if (!is_erased)
 		(void) unlink(to);
-	close_reserve(fd);
-	return 0;
+	return rc;
 }
 
 /* Free all of the reserve, if there is one. */
