@@ -182,7 +182,7 @@ __attribute__((visibility("default"))) const ClavModule clav_module = {
 	.name = "abac",
 	.text = "Denies access to keys by user, role, address and time.",
 	.settings = settings,
-	/* a second process could still answer by the previous rules */
+	/* a second process could still apply the previous rules */
 	.max_processes = 1,
 	.start = start,
 	.limit = limit,

@@ -120,7 +120,9 @@ class Module:
                                          name], pass_fds=[other.fileno()], env=clock and clock.env)
         other.close()
         settings = b''.join(packed(option) + packed(str(value)) for option, value in options.items())
-        self.started = self.ask('start', settings=settings).result == 'ok'
+        answer = self.ask('start', settings=settings)
+        self.started = answer.result == 'ok'
+        self.max_processes = answer.max_processes
 
     def ask(self, call, user='', password='', token='', address='192.0.2.7', settings=b'', roles=(), event='',
             result='ok', canonical_user='', loggable_user=None, revision=0, digest=0, seconds=60):

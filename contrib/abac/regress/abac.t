@@ -161,6 +161,9 @@ def test_changes():
     if LONG:
         TAP.ok(time.monotonic() - begin < claviger.SLOW, 'a change of the rules file is noticed within a second',
                time.monotonic() - begin)
+    TAP.ok('rules are in effect' not in module.log and module.wait_for(lambda: 'rules are in effect' in module.log),
+           'new rules are logged only after the request for the recheck', module.log)
+    TAP.equal(module.max_processes, 1, 'no second process can keep the previous rules')
     TAP.equal(keys(module, 'ann'), 'b', 'the rules of a changed file take effect')
 
     rules('deny read key c for all', 'deny read key d fro all')
