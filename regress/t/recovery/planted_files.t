@@ -324,7 +324,8 @@ def is_selected(program, attack, name):
         return re.search(ONLY or '', '%s, %s, %s' % (program.__name__, attack, name))
     if program is server and attack == 'plaintext':
         return re.search(r'\.(conf|rescue|force|partial)$|DB_CONFIG|drop-log', name)
-    return (attack, name) in (('symbolic link', 'log'), ('fifo', 'claviger.keyring'), ('hard link', 'tables/reserve'))
+    return (attack, name) in (('symbolic link', 'log'), ('fifo', 'claviger.keyring'), ('fifo', 'claviger.version'),
+                              ('hard link', 'tables/reserve'))
 
 
 for program in PROGRAMS:

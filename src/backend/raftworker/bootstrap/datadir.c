@@ -308,7 +308,8 @@ datadir_read(const char *dir, const char *name, char *text, size_t size)
 	int rc;
 
 	datadir_path(path, dir, name);
-	fd = open(path, O_RDONLY | O_CLOEXEC);
+	/* a FIFO must not block */
+	fd = open(path, O_RDONLY | O_NONBLOCK | O_CLOEXEC);
 	if (fd < 0)
 		return errno;
 	n = read(fd, text, size - 1);
@@ -331,7 +332,9 @@ datadir_write(const char *dir, const char *name, const char *text)
 
 	datadir_path(path, dir, name);
 	fd =
-		open(path, O_WRONLY | O_CREAT | O_TRUNC | O_NOFOLLOW | O_CLOEXEC, 0600);
+		open(path,
+			 O_WRONLY | O_CREAT | O_TRUNC | O_NOFOLLOW | O_NONBLOCK | O_CLOEXEC,
+			 0600);
 	if (fd < 0)
 		return errno;
 	(void) INJECTION_POINT("init-file-opened");
