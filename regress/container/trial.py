@@ -33,7 +33,8 @@ def blocks(heading):
 
 def run(commands, stdin=''):
     try:
-        return SHELL.run(commands, stdin)
+        # kubectl exec sometimes warns of a message that arrives before it has set up its streams
+        return re.sub(r'(?m)^E\d{4} .* websocket\.go:\d+\] Unknown stream id .*\n', '', SHELL.run(commands, stdin))
     except RuntimeError:
         print(SHELL.attempt('kubectl get pods -A; kubectl events -A | tail; kubectl -n kv logs -l app.kubernetes.io/name=claviger '
                             '--prefix --tail 8').stdout, file=sys.stderr)
