@@ -326,7 +326,7 @@ run_kubernetes(Bench *bench, double seconds)
 			(Resource) {.first_key = (uint64_t) i * nkeys, .nkeys = nkeys};
 		resource_watch(options, &slot->resource, &bench->message);
 		message = buf_bytes(&bench->message);
-		client_call(slot->client, CALL_STREAM, request_path(BENCH_WATCH),
+		client_call(slot->client, CALL_OPEN_STREAM, request_path(BENCH_WATCH),
 					&message, 1);
 		flush_slot(slot);
 	}
@@ -365,7 +365,7 @@ make_watches(Bench *bench)
 		requests[n] = buf_bytes(&bench->message);
 	for (int i = 0; i < bench->options->connections; i++)
 	{
-		client_call(bench->slots[i].client, CALL_STREAM,
+		client_call(bench->slots[i].client, CALL_OPEN_STREAM,
 					request_path(BENCH_WATCH), requests, nrequests);
 		flush_slot(&bench->slots[i]);
 	}
@@ -597,7 +597,7 @@ on_response(void *arg, const ClientResponse *response)
 
 	if (response->kind != CALL_UNARY && response->is_last)
 		elog_fatal("a stream ended: code %d: %s", status, response->error);
-	if (response->kind == CALL_STREAM)
+	if (response->kind == CALL_OPEN_STREAM)
 	{
 		on_event(slot, response->message);
 		return false;

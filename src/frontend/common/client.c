@@ -211,7 +211,7 @@ client_call(Client *client, CallKind kind, const char *path,
 	}
 	call->kind = kind;
 	call->sent_us = clock_monotonic_us();
-	client->outstanding += kind != CALL_STREAM;
+	client->outstanding += kind == CALL_UNARY || kind == CALL_REPEAT;
 	if (nghttp2_submit_request(client->session, NULL, headers, nheaders,
 							   &provider, call) < 0)
 		(void) fail(client, "the connection does not accept any more calls",
@@ -545,7 +545,7 @@ next_message(Cursor *cur, Bytes *message)
 	return true;
 }
 
-/* Give nghttp2 the next bytes of a request.  Only a CALL_REPEAT stays open. */
+/* Give nghttp2 the next bytes of a request. */
 static ssize_t
 read_request(nghttp2_session *session, int32_t stream_id, uint8_t *data,
 			 size_t length, uint32_t *flags, nghttp2_data_source *source,
@@ -556,7 +556,7 @@ read_request(nghttp2_session *session, int32_t stream_id, uint8_t *data,
 
 	memcpy(data, call->request.data + call->request_sent, n);
 	call->request_sent += n;
-	if (call->kind == CALL_REPEAT)
+	if (call->kind == CALL_REPEAT || call->kind == CALL_OPEN_STREAM)
 		return n == 0 ? NGHTTP2_ERR_DEFERRED : (ssize_t) n;
 	if (call->request_sent == call->request.len)
 		*flags |= NGHTTP2_DATA_FLAG_EOF;

@@ -28,7 +28,9 @@ typedef enum CallKind
 {
 	CALL_UNARY,	 /* one request, one response */
 	CALL_STREAM, /* some requests, any number of responses */
-	CALL_REPEAT	 /* the same request again after each response */
+	/* the same without a half-close, at which etcd's grpc-proxy ends a watch */
+	CALL_OPEN_STREAM,
+	CALL_REPEAT /* the same request again after each response */
 } CallKind;
 
 /*
@@ -86,7 +88,7 @@ extern ClientFailure client_failure(const Client *client);
 extern void client_call(Client *client, CallKind kind, const char *path,
 						const Bytes *requests, size_t nrequests);
 
-/* The requests that have no response yet, without those of a CALL_STREAM. */
+/* The unanswered requests of CALL_UNARY and CALL_REPEAT. */
 extern uint32_t client_outstanding(const Client *client);
 
 /* Send as much as the socket takes. */

@@ -36,7 +36,7 @@ struct Remote
 	Buf messages;  /* received, as buf_put_bytes() writes them */
 	Cursor unread; /* in messages */
 	bool is_over;
-	int status; /* gRPC code; -1: none seen */
+	int status; /* gRPC code of its first failure; -1: a protocol error */
 	char text[256];
 
 	/* the last failure */
@@ -134,12 +134,12 @@ remote_call(Remote *remote, const char *path, Bytes request, Bytes *response)
 
 /* The requests are all that the client sends in this call. */
 bool
-remote_begin(Remote *remote, const char *path, const Bytes *requests,
-			 size_t nrequests)
+remote_begin(Remote *remote, CallKind kind, const char *path,
+			 const Bytes *requests, size_t nrequests)
 {
 	if (!make_ready(remote))
 		return false;
-	submit(remote, CALL_STREAM, path, requests, nrequests);
+	submit(remote, kind, path, requests, nrequests);
 	return true;
 }
 
@@ -287,12 +287,16 @@ static void
 submit(Remote *remote, CallKind kind, const char *path, const Bytes *requests,
 	   size_t nrequests)
 {
+	Assert(nrequests > 0);
 	remote->path = path;
 	remote->messages.len = 0;
 	remote->unread = cursor_make(BYTES_EMPTY);
 	remote->is_over = false;
-	remote->status = -1;
-	client_call(remote->client, kind, path, requests, nrequests);
+	remote->status = 0;
+	if (kind != CALL_UNARY)
+		client_call(remote->client, kind, path, requests, nrequests);
+	for (size_t i = 0; kind == CALL_UNARY && i < nrequests; i++)
+		client_call(remote->client, kind, path, &requests[i], 1);
 	client_flush(remote->client);
 }
 
@@ -372,8 +376,9 @@ on_response(void *arg, const ClientResponse *response)
 		remote->unread = cursor_make(buf_bytes(&remote->messages));
 	}
 	if (response->is_last)
+		remote->is_over = client_outstanding(remote->client) == 0;
+	if (response->is_last && remote->status == 0)
 	{
-		remote->is_over = true;
 		remote->status = response->status;
 		snprintf(remote->text, sizeof(remote->text), "%s", response->error);
 	}

@@ -56,8 +56,12 @@ extern int remote_timeout_ms(const Remote *remote);
 extern bool remote_call(Remote *remote, const char *path, Bytes request,
 						Bytes *response);
 
-/* A call with many responses.  Each is valid until the next remote_next(). */
-extern bool remote_begin(Remote *remote, const char *path,
+/*
+ * A call with many responses.  Each is valid until the next remote_next().
+ * With CALL_UNARY, each request is a call of its own: they run in parallel, are
+ * answered in any order, and fail together with the first one that fails.
+ */
+extern bool remote_begin(Remote *remote, CallKind kind, const char *path,
 						 const Bytes *requests, size_t nrequests);
 extern RemoteEvent remote_next(Remote *remote, int timeout_ms, Bytes *response);
 

@@ -137,7 +137,7 @@ download(Remote *remote, FILE *file)
 	Bytes message;
 	Bytes blob;
 
-	if (!remote_begin(remote, "/etcdserverpb.Maintenance/Snapshot",
+	if (!remote_begin(remote, CALL_STREAM, "/etcdserverpb.Maintenance/Snapshot",
 					  &BYTES_EMPTY, 1))
 		return false;
 	while ((event = remote_next(remote, remote_timeout_ms(remote), &message)) ==

@@ -19,12 +19,16 @@
 /* renewals on one stream; their responses fit into the buffers of a socket */
 #define RENEW_BATCH 500
 
-/* reading the times of so many leases does not lengthen the pause noticeably */
-#define FEW_LEASES 100
+/*
+ * Leases whose times are read in parallel.  A follower of etcd opens a
+ * connection to its leader for each of these calls.
+ */
+#define READ_BATCH 250
 
 static Side *side_of_thread;
 
-static bool copy_lease(Follower *f, int64_t id);
+static void copy_times(Follower *f, const LeaseIds *wanted, LeaseIds *sent);
+static bool read_times(Side *from, const int64_t *ids, size_t n, Buf *found);
 static bool leases_list(Side *side, MemContext *mcx, LeaseIds *list);
 static bool leases_contain(const LeaseIds *list, int64_t id);
 static void *keep_in_thread(void *unused);
@@ -43,6 +47,7 @@ leases_copy(Follower *f)
 {
 	MemContext *mcx = mcx_create(NULL, "lists of leases");
 	LeaseIds sent = {0};
+	LeaseIds wanted = {0};
 	LeaseIds live;
 	LeaseIds copied;
 
@@ -53,15 +58,19 @@ leases_copy(Follower *f)
 	if (!leases_list(&f->to, mcx, &copied))
 		side_give_up(&f->to);
 	sent.ids = xcalloc(live.n + 1, sizeof(int64_t));
+	wanted.ids = mcx_alloc(mcx, live.n * sizeof(int64_t));
 	for (size_t i = 0; i < live.n; i++)
 	{
 		const int64_t id = live.ids[i];
+		const bool is_known = live.n > READ_BATCH &&
+							  leases_contain(&f->sent_leases, id) &&
+							  leases_contain(&copied, id);
+		LeaseIds *list = is_known ? &sent : &wanted;
 
-		if ((live.n > FEW_LEASES && leases_contain(&f->sent_leases, id) &&
-			 leases_contain(&copied, id)) ||
-			copy_lease(f, id))
-			sent.ids[sent.n++] = id;
+		list->ids[list->n++] = id;
 	}
+	copy_times(f, &wanted, &sent);
+	qsort(sent.ids, sent.n, sizeof(int64_t), compare_ids);
 	for (size_t i = 0; i < copied.n; i++)
 	{
 		if (!leases_contain(&sent, copied.ids[i]))
@@ -87,25 +96,78 @@ leases_keep(Side *from, Side *to)
 	keep(from);
 }
 
-/* Read the granted time of a lease, and send it.  False if the lease is gone.
+/*
+ * Read the granted times of leases, and send them.  Those that still exist are
+ * appended to sent, which has room for all.
+ */
+static void
+copy_times(Follower *f, const LeaseIds *wanted, LeaseIds *sent)
+{
+	Buf found = {0};
+
+	for (size_t done = 0; done < wanted->n; done += READ_BATCH)
+	{
+		const int64_t *ids = wanted->ids + done;
+		const size_t n = size_min(READ_BATCH, wanted->n - done);
+		const FollowLease *leases;
+
+		while (!read_times(&f->from, ids, n, &found))
+		{
+			if (!side_retry(&f->from))
+				side_give_up(&f->from);
+		}
+		f->from.nfailures = 0;
+		leases = (const FollowLease *) found.data;
+		for (size_t i = 0; i < found.len / sizeof(FollowLease); i++)
+		{
+			target_add_lease(f, leases[i]);
+			sent->ids[sent->n++] = leases[i].id;
+		}
+		if (done > 0 && report_is_due(f))
+			elog_info("copying: %zu of %zu leases", done + n, wanted->n);
+	}
+	buf_free(&found);
+}
+
+/*
+ * Try once to read n leases in parallel.  Fills found with a FollowLease for
+ * each one that exists, so with at most n.
  */
 static bool
-copy_lease(Follower *f, int64_t id)
+read_times(Side *from, const int64_t *ids, size_t n, Buf *found)
 {
 	Etcdserverpb__LeaseTimeToLiveRequest request =
 		ETCDSERVERPB__LEASE_TIME_TO_LIVE_REQUEST__INIT;
-	const Etcdserverpb__LeaseTimeToLiveResponse *lease;
+	Bytes requests[READ_BATCH];
+	Bytes response;
+	RemoteEvent event;
 
-	request.id = id;
-	lease = side_call(&f->from, "/etcdserverpb.Lease/LeaseTimeToLive",
-					  &request.base,
-					  &etcdserverpb__lease_time_to_live_response__descriptor);
-	if (lease == NULL)
-		side_give_up(&f->from);
-	if (lease->grantedttl <= 0)
+	Assert(n > 0 && n <= READ_BATCH);
+	found->len = 0;
+	mcx_reset(from->response);
+	for (size_t i = 0; i < n; i++)
+	{
+		request.id = ids[i];
+		requests[i] = side_pack(from->response, &request.base);
+	}
+	if (!side_connect(from) ||
+		!remote_begin(from->remote, CALL_UNARY,
+					  "/etcdserverpb.Lease/LeaseTimeToLive", requests, n))
 		return false;
-	target_add_lease(f, (FollowLease) {id, lease->grantedttl});
-	return true;
+	while ((event = remote_next(from->remote, remote_timeout_ms(from->remote),
+								&response)) == REMOTE_MESSAGE)
+	{
+		const Etcdserverpb__LeaseTimeToLiveResponse *lease =
+			side_unpack(from, response,
+						&etcdserverpb__lease_time_to_live_response__descriptor);
+
+		if (lease == NULL)
+			return false;
+		if (lease->grantedttl > 0)
+			buf_append(found, &(FollowLease) {lease->id, lease->grantedttl},
+					   sizeof(FollowLease));
+	}
+	return event == REMOTE_END;
 }
 
 /* List the leases that the current member has. */
@@ -196,8 +258,8 @@ renew(Side *side, MemContext *mcx, const int64_t *ids, size_t n)
 		request.id = ids[i];
 		requests[i] = side_pack(mcx, &request.base);
 	}
-	if (!remote_begin(side->remote, "/etcdserverpb.Lease/LeaseKeepAlive",
-					  requests, n))
+	if (!remote_begin(side->remote, CALL_STREAM,
+					  "/etcdserverpb.Lease/LeaseKeepAlive", requests, n))
 		return false;
 	do
 		event = remote_next(side->remote, REMOTE_TIMEOUT_MS, &response);

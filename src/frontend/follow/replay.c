@@ -280,9 +280,9 @@ begin_watch(Follower *f)
 	mcx_reset(f->watch.response);
 	message = side_pack(f->watch.response, &request.base);
 	f->watch.cluster_id = f->from.cluster_id;
-	f->is_watching =
-		side_connect(&f->watch) &&
-		remote_begin(f->watch.remote, "/etcdserverpb.Watch/Watch", &message, 1);
+	f->is_watching = side_connect(&f->watch) &&
+					 remote_begin(f->watch.remote, CALL_OPEN_STREAM,
+								  "/etcdserverpb.Watch/Watch", &message, 1);
 	if (!f->is_watching)
 		watch_failed(f);
 	return true;

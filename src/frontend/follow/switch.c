@@ -31,9 +31,11 @@
 /* the child's exit status if etcd has changed in a way that needs more time */
 #define EXIT_REPEAT 75
 
-/* the fence waits until catching up takes less than this */
+/* the fence waits until catching up takes less than this, if it ever does */
 #define QUICK_ROUND_MS 500
 #define MAX_ROUNDS 10
+/* etcd is not fenced if catching up takes more than this part of --timeout */
+#define SLOWEST_ROUND_PART 10
 /* a snapshot up to this size is read again while etcd is fenced */
 #define QUICK_SNAPSHOT_BYTES (64 * 1024 * 1024)
 /* after this silence of a member, the next one is tried while etcd is fenced */
@@ -76,6 +78,7 @@ static void on_interrupt(int signo);
 static void attempt(Attempt *a);
 static bool etcd_is_gone(Side *from);
 static void check(Attempt *a);
+static void catch_up(const Attempt *a);
 static void check_stop_command(const Attempt *a);
 static void check_accounts(const Attempt *a);
 static void try_etcds_credentials(const Follower *f);
@@ -290,18 +293,39 @@ check(Attempt *a)
 					   target_status(&f->to, &(FollowState) {0})->stored_bytes);
 	fence_check_no_alarms(&f->to);
 	fence_check_permission(&f->from, f->state.session);
-	for (int i = 0; i < MAX_ROUNDS; i++)
-	{
-		const int64_t began_ms = clock_monotonic_ms();
-
-		replay_catch_up(f);
-		(void) leases_copy(f);
-		if (clock_monotonic_ms() - began_ms < QUICK_ROUND_MS)
-			break;
-	}
+	catch_up(a);
 	if (!side_has_history(&f->from, a->compared))
 		repeat(COMPACTED_MESSAGE);
 	target_check_session(f);
+}
+
+/*
+ * Copy what has changed, in rounds that should get shorter.  The pause will
+ * contain one more round, so end the attempt if they stay long.
+ */
+static void
+catch_up(const Attempt *a)
+{
+	const int64_t slowest_ms =
+		(int64_t) a->options->timeout_s * 1000 / SLOWEST_ROUND_PART;
+	int64_t round_ms = INT64_MAX;
+
+	for (int i = 0; i < MAX_ROUNDS && round_ms >= QUICK_ROUND_MS; i++)
+	{
+		const int64_t began_ms = clock_monotonic_ms();
+
+		replay_catch_up(a->f);
+		(void) leases_copy(a->f);
+		round_ms = clock_monotonic_ms() - began_ms;
+		if (round_ms >= QUICK_ROUND_MS)
+			elog_info("copying the latest changes took %.1f s",
+					  (double) round_ms / 1000);
+	}
+	if (round_ms >= QUICK_ROUND_MS && round_ms > slowest_ms)
+		elog_fatal_hint(
+			"Writes would be paused for at least as long as the last round took.",
+			"Run clav_follow closer to etcd, wait for a quieter time, or raise --timeout to ten times that duration.",
+			"the copy is not catching up with etcd");
 }
 
 /* Find a syntax error, or a missing script at the start of the command. */
