@@ -2,6 +2,8 @@
 """clav_follow switch with a failure at each step: the clusters never both accept writes, and none is lost."""
 import itertools
 import os
+import re
+import signal
 import sys
 import time
 
@@ -163,6 +165,52 @@ def test_compactions():
     pair.end()
 
 
+def test_changes_while_stopping():
+    """etcd 3.4 lets anybody lift the fence.  The stop command kills etcd at once after the change."""
+    pair = Pair()
+    old = pair.old[0]
+
+    def lift():
+        fence = alarm(pair, 'GET')[0].memberID
+        old.call('Maintenance/Alarm', token='', action='DEACTIVATE', memberID=fence, alarm=pb.CORRUPT)
+        return fence
+
+    for name, change, text in [('the fence is lifted', lift, 'was disarmed'),
+                               ('a user is added', lambda: old.call('Auth/UserAdd', name='late', password='pw'), 'users or roles changed')]:
+        tool = pair.switch(stop='echo stopping; sleep 600').until('stopping\n')
+        change()
+        fails(pair, tool, text, 'a switch kills the stop command if ' + name)
+
+    # the tool is suspended, so that it can learn of the write only from an etcd that is dead
+    gate = moving.new_path(b'')
+    tool = pair.switch(stop='echo stopping; while [ -e %s ]; do sleep 0.01; done' % gate).until('stopping\n')
+    os.killpg(tool.pid, signal.SIGSTOP)
+    fence = lift()
+    old.put('late', '1')
+    alarm(pair, 'ACTIVATE', fence, pb.CORRUPT)
+    old.kill9()
+    os.remove(gate)
+    os.killpg(tool.pid, signal.SIGCONT)
+    tool.until('start it again').until('incomplete')
+    TAP.like(tool.text(), 'was disarmed', 'a switch fails if etcd has acknowledged a write just before it was killed')
+    pair.switch().expect(TAP, 1, 'could not begin', 'a repeated switch does not promote the copy that lacks this write')
+    old.start()
+    tool = pair.switch()
+    tool.expect(TAP, 0, 'promoted', 'the switch succeeds once etcd has been started again')
+    TAP.equal(pair.new[0].get('late'), b'1', 'the new cluster then has the write')
+    pair.end()
+
+
+def test_survivors():
+    pair = Pair(3)
+    survivor = pair.old[2]
+    tool = pair.switch(stop='kill -9 %d %d' % (pair.old[0].process.pid, pair.old[1].process.pid))
+    tool.expect(TAP, 0, 'promoted', 'a switch succeeds if the stop command misses a member')
+    TAP.equal(re.findall('etcd is still running at "(.*)"', tool.text()), [survivor.url],
+              'it warns about that member, although the member has no quorum')
+    pair.end()
+
+
 def test_lost_leaders():
     pair = Pair(3)
     follower = pair.tool('run').until('following at')
@@ -210,6 +258,8 @@ test_single_members()
 test_locked_out()
 test_no_users()
 test_compactions()
+test_changes_while_stopping()
+test_survivors()
 test_lost_leaders()
 test_leases()
 TAP.done()

@@ -21,6 +21,8 @@
 #define PATH_FOLLOW "/clavigerpb.Migration/Follow"
 
 #define REPORT_INTERVAL_MS 5000
+/* after this silence of a member, the next one is tried while writes pause */
+#define FENCED_CALL_MS 2000
 
 #define HINT_REVIEW_USERS \
 	"Review etcd's users and roles: before etcd 3.6, a fenced etcd may let any client change them."
@@ -108,6 +110,28 @@ typedef struct AuthStamp
 	bool covers_passwords;
 } AuthStamp;
 
+/* the cluster that a switch fences and stops */
+typedef struct OldCluster
+{
+	/* set by the caller */
+	Side *side;
+	uint64_t fence;			/* the member id in the alarm */
+	int64_t revision;		/* the last one before the fence */
+	const AuthStamp *stamp; /* NULL: users and roles are not checked */
+
+	/* for stop.c: a connection to each endpoint */
+	Side **members;
+	uint32_t nmembers;
+} OldCluster;
+
+typedef enum OldState
+{
+	OLD_UNCHANGED,
+	OLD_SILENT,
+	OLD_UNFENCED, /* it has accepted a write, or it could */
+	OLD_USERS_CHANGED
+} OldState;
+
 /* The same bytes in our own type. */
 static inline Bytes
 as_bytes(ProtobufCBinaryData data)
@@ -136,6 +160,7 @@ report_is_due(Follower *f)
 
 /* ---- side.c: after NULL or false, the side's remote has the reason ---- */
 extern void side_open(Side *side);
+extern Side *side_clone(const Side *side, const char *endpoints);
 extern bool side_connect(Side *side);
 extern bool side_failure_may_pass(const Side *side);
 extern bool side_retry(Side *side);
@@ -152,6 +177,7 @@ extern Etcdserverpb__RangeResponse *side_range(
 	Side *side, const Etcdserverpb__RangeRequest *request);
 extern ProtobufCBinaryData side_next_page(
 	const Etcdserverpb__RangeResponse *page, Buf *key);
+extern bool side_begin_watch(Side *side, int64_t start_revision);
 extern bool side_read_revision(Side *side, int64_t *revision);
 extern int64_t side_revision(Side *side);
 extern bool side_has_history(Side *side, int64_t revision);
@@ -198,6 +224,14 @@ extern void replay_catch_up(Follower *f);
 extern bool replay_until(Follower *f, int64_t revision);
 extern void replay_pause(Follower *f);
 extern NORETURN void replay_run(Follower *f);
+
+/* ---- stop.c ---- */
+extern void stop_check_command(const char *command);
+extern void stop_connect(OldCluster *old);
+extern OldState stop_inspect(const OldCluster *old, Side *side);
+extern OldState stop_run(OldCluster *old, const char *command);
+extern void stop_warn_of_survivors(const OldCluster *old,
+								   uint64_t new_cluster_id);
 
 /* ---- switch.c ---- */
 extern int switch_run(Follower *f, const SwitchOptions *options);

@@ -265,24 +265,10 @@ receive(Follower *f)
 static bool
 begin_watch(Follower *f)
 {
-	Etcdserverpb__WatchCreateRequest create =
-		ETCDSERVERPB__WATCH_CREATE_REQUEST__INIT;
-	Etcdserverpb__WatchRequest request = ETCDSERVERPB__WATCH_REQUEST__INIT;
-	Bytes message;
-
 	if (!side_has_history(&f->from, f->revision))
 		return false;
-	create.key = create.range_end = ALL_KEYS;
-	create.start_revision = f->revision + 1;
-	request.request_union_case =
-		ETCDSERVERPB__WATCH_REQUEST__REQUEST_UNION_CREATE_REQUEST;
-	request.create_request = &create;
-	mcx_reset(f->watch.response);
-	message = side_pack(f->watch.response, &request.base);
 	f->watch.cluster_id = f->from.cluster_id;
-	f->is_watching = side_connect(&f->watch) &&
-					 remote_begin(f->watch.remote, CALL_OPEN_STREAM,
-								  "/etcdserverpb.Watch/Watch", &message, 1);
+	f->is_watching = side_begin_watch(&f->watch, f->revision + 1);
 	if (!f->is_watching)
 		watch_failed(f);
 	return true;

@@ -56,6 +56,21 @@ side_open(Side *side)
 	side->response = mcx_create(NULL, "response");
 }
 
+/*
+ * Another connection to the same cluster, by these endpoints.  It does not
+ * repeat a failed call, and lasts until the program ends.
+ */
+Side *
+side_clone(const Side *side, const char *endpoints)
+{
+	Side *clone = xmalloc(sizeof(Side));
+
+	*clone = (Side) {endpoints, side->options, side->is_claviger,
+					 .cluster_id = side->cluster_id};
+	side_open(clone);
+	return clone;
+}
+
 /* Make sure that the current member may be used.  Tries only once. */
 bool
 side_connect(Side *side)
@@ -209,6 +224,27 @@ side_next_page(const Etcdserverpb__RangeResponse *page, Buf *key)
 	buf_append(key, last.data, last.len);
 	buf_put_u8(key, 0);
 	return (ProtobufCBinaryData) {key->len, key->data};
+}
+
+/* Try once to watch all keys.  remote_next() then returns the responses. */
+bool
+side_begin_watch(Side *side, int64_t start_revision)
+{
+	Etcdserverpb__WatchCreateRequest create =
+		ETCDSERVERPB__WATCH_CREATE_REQUEST__INIT;
+	Etcdserverpb__WatchRequest request = ETCDSERVERPB__WATCH_REQUEST__INIT;
+	Bytes message;
+
+	create.key = create.range_end = ALL_KEYS;
+	create.start_revision = start_revision;
+	request.request_union_case =
+		ETCDSERVERPB__WATCH_REQUEST__REQUEST_UNION_CREATE_REQUEST;
+	request.create_request = &create;
+	mcx_reset(side->response);
+	message = side_pack(side->response, &request.base);
+	return side_connect(side) &&
+		   remote_begin(side->remote, CALL_OPEN_STREAM,
+						"/etcdserverpb.Watch/Watch", &message, 1);
 }
 
 /* Get the cluster's current revision by a linearizable read. */

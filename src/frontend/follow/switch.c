@@ -13,7 +13,6 @@
 
 /* system */
 #include <signal.h>
-#include <spawn.h>
 #include <sys/mman.h>
 #include <sys/prctl.h>
 #include <sys/wait.h>
@@ -38,8 +37,6 @@
 #define SLOWEST_ROUND_PART 10
 /* a snapshot up to this size is read again while etcd is fenced */
 #define QUICK_SNAPSHOT_BYTES (64 * 1024 * 1024)
-/* after this silence of a member, the next one is tried while etcd is fenced */
-#define FENCED_CALL_MS 2000
 
 #define COMPACTED_MESSAGE "etcd has been compacted since the keys were compared"
 
@@ -67,6 +64,7 @@ typedef struct Attempt
 	volatile Progress *progress;
 	AuthStamp stamp;  /* from before the users were copied */
 	int64_t compared; /* the revision at which all keys were equal */
+	OldCluster etcd;
 } Attempt;
 
 static const int interrupts[] = {SIGHUP, SIGINT, SIGTERM};
@@ -79,30 +77,24 @@ static void attempt(Attempt *a);
 static bool etcd_is_gone(Side *from);
 static void check(Attempt *a);
 static void catch_up(const Attempt *a);
-static void check_stop_command(const Attempt *a);
 static void check_accounts(const Attempt *a);
 static void try_etcds_credentials(const Follower *f);
 static void try_etcds_names(const Follower *f);
 static void prepare(Attempt *a);
 static bool stamp_has_changed(Attempt *a);
 static bool stamp_suffices(const Attempt *a);
-static NORETURN void refuse_changed_accounts(Attempt *a);
-static void stop_etcd(Attempt *a);
-static void check_after_stop(Attempt *a);
-static bool check_fence(Attempt *a);
+static void require_unchanged(Attempt *a, OldState state);
 static void promote(Attempt *a);
 static void roll_back(Attempt *a);
 static void begin_step(Attempt *a, Step step);
 static void set_call_timeout(Follower *f, int timeout_ms);
-static bool run_shell(const Attempt *a, const char *flags);
-static void kill_own_group(int signo);
 static NORETURN void repeat(const char *reason);
 
 /* The command "switch".  Returns the exit status. */
 int
 switch_run(Follower *f, const SwitchOptions *options)
 {
-	Attempt a = {f, options,
+	Attempt a = {f, options, .etcd.side = &f->from,
 				 .progress =
 					 mmap(NULL, sizeof(Progress), PROT_READ | PROT_WRITE,
 						  MAP_SHARED | MAP_ANONYMOUS, -1, 0)};
@@ -215,12 +207,15 @@ attempt(Attempt *a)
 	if (f->state.phase == FOLLOW_PREPARED && !a->options->is_dry_run &&
 		etcd_is_gone(&f->from))
 	{
-		elog_info("etcd is not responding; finishing the prepared switch");
+		elog_write(
+			LOG_LEVEL_WARNING,
+			"Its fence has not been watched since that switch was interrupted.",
+			NULL, "etcd is not responding; finishing the prepared switch");
 		target_begin_session(f);
 		if (f->state.phase != FOLLOW_PREPARED)
 			elog_fatal("the switch was aborted in the meantime");
 		begin_step(a, STEP_PREPARE);
-		stop_etcd(a);
+		(void) stop_run(&a->etcd, a->options->stop_command);
 		promote(a);
 		return;
 	}
@@ -233,11 +228,11 @@ attempt(Attempt *a)
 	}
 	fenced_ms = clock_monotonic_ms();
 	prepare(a);
-	stop_etcd(a);
-	check_after_stop(a);
+	require_unchanged(a, stop_run(&a->etcd, a->options->stop_command));
 	promote(a);
 	elog_info("writes paused for %.2f s",
 			  (double) (clock_monotonic_ms() - fenced_ms) / 1000);
+	stop_warn_of_survivors(&a->etcd, f->to.cluster_id);
 }
 
 /* Does no member of etcd serve?  A refusal of this program proves nothing. */
@@ -265,7 +260,7 @@ check(Attempt *a)
 
 	replay_take_over(f, !a->options->is_dry_run);
 	a->progress->step = STEP_CHECK;
-	check_stop_command(a);
+	stop_check_command(a->options->stop_command);
 	fence_check_no_alarms(&f->from);
 	(void) stamp_has_changed(a);
 	snapshot_copy(f);
@@ -293,6 +288,7 @@ check(Attempt *a)
 					   target_status(&f->to, &(FollowState) {0})->stored_bytes);
 	fence_check_no_alarms(&f->to);
 	fence_check_permission(&f->from, f->state.session);
+	stop_connect(&a->etcd);
 	catch_up(a);
 	if (!side_has_history(&f->from, a->compared))
 		repeat(COMPACTED_MESSAGE);
@@ -326,20 +322,6 @@ catch_up(const Attempt *a)
 			"Writes would be paused for at least as long as the last round took.",
 			"Run clav_follow closer to etcd, wait for a quieter time, or raise --timeout to ten times that duration.",
 			"the copy is not catching up with etcd");
-}
-
-/* Find a syntax error, or a missing script at the start of the command. */
-static void
-check_stop_command(const Attempt *a)
-{
-	const char *command = a->options->stop_command;
-	const char *word = strndupa(command, strcspn(command, " \t\n;&|<>"));
-
-	if (!run_shell(a, "-nc"))
-		elog_fatal("the stop command has a syntax error");
-	if (strchr(word, '/') != NULL && strpbrk(word, "$`'\"\\~=(*?[#") == NULL &&
-		access(word, X_OK) != 0)
-		elog_fatal("cannot execute \"%s\": %s", word, strerror(errno));
 }
 
 /* Will clients get in, and can the passwords be confirmed quickly? */
@@ -440,10 +422,12 @@ prepare(Attempt *a)
 		continue;
 	if (stamp_suffices(a) ? stamp_has_changed(a) :
 							!snapshot_has_same_accounts(f))
-		refuse_changed_accounts(a);
+		require_unchanged(a, OLD_USERS_CHANGED);
 	(void) INJECTION_POINT("follow-copied");
-	if (!check_fence(a))
-		side_give_up(&f->from);
+	a->etcd.fence = f->state.session;
+	a->etcd.revision = f->revision;
+	require_unchanged(a, stop_inspect(&a->etcd, &f->from));
+	a->etcd.stamp = &a->stamp;
 	/* if another follower has taken over, this fence can still simply be lifted
 	 */
 	target_check_session(f);
@@ -474,60 +458,28 @@ stamp_suffices(const Attempt *a)
 }
 
 /*
- * While it is fenced, etcd 3.4 does not check who changes users and roles.  So
- * such a change is neither copied, nor followed by another attempt.
+ * End the attempt unless etcd is as it was copied, so that no later command
+ * promotes this copy.  While it is fenced, etcd 3.4 does not check who changes
+ * users and roles.  So such a change is not followed by another attempt.
  */
 static void
-refuse_changed_accounts(Attempt *a)
+require_unchanged(Attempt *a, OldState state)
 {
-	target_set_phase(a->f, FOLLOW_STREAMING);
-	elog_fatal_hint(NULL, HINT_REVIEW_USERS,
-					"etcd's users or roles changed during the switch");
-}
-
-/* Run the operator's command, because a fenced etcd still answers reads. */
-static void
-stop_etcd(Attempt *a)
-{
-	elog_info("running the stop command");
-	if (!run_shell(a, "-c"))
-		elog_fatal_hint(
-			NULL, "If clients return to etcd, undo the effects of the command.",
-			"the stop command failed");
-	(void) INJECTION_POINT("follow-stopped");
-}
-
-/* If only etcd's address has moved, check it once more.  Nothing is retried. */
-static void
-check_after_stop(Attempt *a)
-{
-	Side *from = &a->f->from;
-	AuthStamp stamp;
-
-	from->retry_ms = 0;
-	if (!check_fence(a) || !accounts_read_stamp(from, true, &stamp))
+	if (state == OLD_UNCHANGED)
 		return;
-	if (!authstamp_equal(&stamp, &a->stamp))
-		refuse_changed_accounts(a);
-	elog_warning(
-		"etcd is still running; stop it, because its reads will be stale");
-}
-
-/* End the attempt if somebody has lifted the fence.  False: no response. */
-static bool
-check_fence(Attempt *a)
-{
-	Follower *f = a->f;
-	int64_t revision = f->revision;
-	bool is_intact;
-
-	if (!fence_read(&f->from, f->state.session, &is_intact) ||
-		(is_intact && !side_read_revision(&f->from, &revision)))
-		return false;
-	if (is_intact && revision == f->revision)
-		return true;
-	target_set_phase(f, FOLLOW_STREAMING);
-	elog_fatal("etcd's fence was disarmed, or another alarm was raised");
+	if (state == OLD_SILENT)
+		side_give_up(&a->f->from);
+	elog_write(
+		LOG_LEVEL_ERROR,
+		a->progress->step == STEP_PREPARE ?
+			"Only etcd has its latest changes, so start it again if the stop command has stopped it." :
+			NULL,
+		HINT_REVIEW_USERS, "%s",
+		state == OLD_UNFENCED ?
+			"etcd's fence was disarmed, or another alarm was raised" :
+			"etcd's users or roles changed during the switch");
+	target_set_phase(a->f, FOLLOW_STREAMING);
+	exit(EXIT_FAILURE);
 }
 
 /* From here on the fence is never lifted. */
@@ -597,41 +549,6 @@ set_call_timeout(Follower *f, int timeout_ms)
 	f->from.options.timeout_ms = timeout_ms;
 	f->watch.options.timeout_ms = timeout_ms;
 	f->to.options.timeout_ms = timeout_ms;
-}
-
-/*
- * Pass the stop command to the shell, in a session of its own.  The session's
- * leader kills it if the command fails or this process ends, so that it cannot
- * stop etcd after the fence has been lifted.
- */
-static bool
-run_shell(const Attempt *a, const char *flags)
-{
-	const char *argv[] = {"sh", flags, a->options->stop_command, NULL};
-	const pid_t caller = getpid();
-	pid_t pid = fork();
-	int status;
-
-	if (pid != 0)
-		return pid > 0 && waitpid(pid, &status, 0) == pid && status == 0;
-	if (setsid() < 0)
-		_exit(EXIT_FAILURE);
-	(void) signal(SIGPIPE, SIG_DFL);
-	(void) signal(SIGTERM, kill_own_group);
-	if (prctl(PR_SET_PDEATHSIG, SIGTERM) != 0 || getppid() != caller ||
-		freopen("/dev/null", "r", stdin) == NULL ||
-		posix_spawn(&pid, "/bin/sh", NULL, NULL, (char **) argv, environ) !=
-			0 ||
-		waitpid(pid, &status, 0) != pid || status != 0)
-		kill_own_group(0);
-	_exit(EXIT_SUCCESS);
-}
-
-/* Signal handler of the stop command's session leader. */
-static void
-kill_own_group(int signo)
-{
-	(void) kill(0, SIGKILL);
 }
 
 /*

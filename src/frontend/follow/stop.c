@@ -1,0 +1,346 @@
+/*
+ * stop.c
+ *    Runs the stop command, and watches the old cluster's fence until it is gone.
+ *
+ * A fence can be lifted at any time, in etcd 3.4 even by an anonymous client,
+ * and a stopped cluster cannot be asked what it did last.  So each member
+ * reports its writes on a watch, whose events outlive the member in our socket.
+ * A child process polls for what a watch does not show: the alarm itself, and
+ * changes to users.  Its calls may hang once the members stop, which must not
+ * lengthen the pause.
+ */
+#include "server.h"
+
+/* system */
+#include <signal.h>
+#include <spawn.h>
+#include <sys/prctl.h>
+#include <sys/wait.h>
+#include <unistd.h>
+
+/* lib and utils */
+#include "utils/elog.h"
+#include "utils/injection.h"
+
+/* this program */
+#include "follow.h"
+
+#define WAIT_STEP_US 5000
+#define POLL_PAUSE_US 100000
+/* the exit status of the polling child is this plus an OldState */
+#define EXIT_OF_STATE 64
+
+static bool open_watches(OldCluster *old);
+static bool read_watches(OldCluster *old, bool *is_watched);
+static void require_a_member(const OldCluster *old);
+static pid_t start_polling(const OldCluster *old);
+static OldState state_of_poller(int status);
+static bool still_answers(const Side *member, uint64_t new_cluster_id);
+static pid_t start_shell(const char *command, const char *flags);
+static void kill_own_group(int signo);
+
+/* Find a syntax error, or a missing script at the start of the command. */
+void
+stop_check_command(const char *command)
+{
+	const char *word = strndupa(command, strcspn(command, " \t\n;&|<>"));
+	int status;
+
+	if (waitpid(start_shell(command, "-nc"), &status, 0) < 0 || status != 0)
+		elog_fatal("the stop command has a syntax error");
+	if (strchr(word, '/') != NULL && strpbrk(word, "$`'\"\\~=(*?[#") == NULL &&
+		access(word, X_OK) != 0)
+		elog_fatal("cannot execute \"%s\": %s", word, strerror(errno));
+}
+
+/*
+ * Log in at each member that answers, which takes too long for the pause.  The
+ * connections last until the program ends.
+ */
+void
+stop_connect(OldCluster *old)
+{
+	const Side *side = old->side;
+
+	Assert(side->cluster_id != 0 && old->nmembers == 0);
+	old->members = xcalloc(side->nmembers, sizeof(Side *));
+	for (uint32_t i = 0; i < side->nmembers; i++)
+	{
+		Side *member = side_clone(side, side->members[i]);
+
+		if (!side_connect(member))
+			elog_warning("a member cannot be watched: %s",
+						 remote_error(member->remote));
+		member->options.timeout_ms = FENCED_CALL_MS;
+		old->members[old->nmembers++] = member;
+	}
+	require_a_member(old);
+}
+
+/*
+ * Ask the old cluster whether it has changed since the fence was raised.  An
+ * answer counts only if the same cluster answers afterwards, because a proxy
+ * may turn to the new one between two calls.
+ */
+OldState
+stop_inspect(const OldCluster *old, Side *side)
+{
+	AuthStamp stamp;
+	int64_t revision;
+	bool is_intact;
+
+	if (!fence_read(side, old->fence, &is_intact) ||
+		!side_read_revision(side, &revision))
+		return OLD_SILENT;
+	if (!is_intact || revision != old->revision)
+		return OLD_UNFENCED;
+	if (old->stamp == NULL)
+		return OLD_UNCHANGED;
+	if (!accounts_read_stamp(side, true, &stamp))
+		return OLD_SILENT;
+	if (authstamp_equal(&stamp, old->stamp))
+		return OLD_UNCHANGED;
+	return side_read_revision(side, &revision) ? OLD_USERS_CHANGED : OLD_SILENT;
+}
+
+/*
+ * Run the operator's command, because a fenced cluster still answers reads.
+ * Returns OLD_UNCHANGED, or the change that was seen, at which the command is
+ * killed.  Ends the program if the command fails.  Without stop_connect(), the
+ * cluster is taken to be gone already.
+ */
+OldState
+stop_run(OldCluster *old, const char *command)
+{
+	const bool is_alive = old->nmembers > 0;
+	OldState state = OLD_UNCHANGED;
+	pid_t poller;
+	pid_t shell;
+	int shell_status = 0;
+	int status;
+
+	if (is_alive && !open_watches(old))
+		return OLD_UNFENCED;
+	elog_info("running the stop command");
+	shell = start_shell(command, "-c");
+	poller = is_alive ? start_polling(old) : 0;
+	while (waitpid(shell, &shell_status, WNOHANG) == 0)
+	{
+		if (poller > 0 && waitpid(poller, &status, WNOHANG) == poller)
+		{
+			poller = 0;
+			state = state_of_poller(status);
+		}
+		if (!read_watches(old, &(bool) {false}))
+			state = OLD_UNFENCED;
+		if (state != OLD_UNCHANGED)
+		{
+			/* the leader first, in case it has no session yet */
+			(void) kill(shell, SIGKILL);
+			(void) kill(-shell, SIGKILL);
+		}
+		usleep(WAIT_STEP_US);
+	}
+	(void) INJECTION_POINT("follow-stopped");
+	if (poller > 0 && kill(poller, SIGKILL) == 0 &&
+		waitpid(poller, &status, 0) == poller && state == OLD_UNCHANGED)
+		state = state_of_poller(status);
+
+	/* if only its address has moved, the cluster can be asked once more */
+	old->side->retry_ms = 0;
+	if (is_alive && state == OLD_UNCHANGED)
+		state = stop_inspect(old, old->side);
+	if (!read_watches(old, &(bool) {false}))
+		state = OLD_UNFENCED;
+	if (state != OLD_UNCHANGED && state != OLD_SILENT)
+		return state;
+	if (shell_status != 0)
+		elog_fatal_hint(
+			NULL,
+			"If clients return to the old cluster, undo the effects of the command.",
+			"the stop command failed");
+	return OLD_UNCHANGED;
+}
+
+/* After the switch, warn about each endpoint that the stop command has missed.
+ */
+void
+stop_warn_of_survivors(const OldCluster *old, uint64_t new_cluster_id)
+{
+	for (uint32_t i = 0; i < old->nmembers; i++)
+	{
+		if (still_answers(old->members[i], new_cluster_id))
+			elog_write(
+				LOG_LEVEL_WARNING,
+				"Its reads are stale, and if its fence is lifted, it accepts writes that are lost.",
+				"Stop it now.", "%s is still running at \"%s\"",
+				old->side->is_claviger ? "Claviger" : "etcd",
+				old->members[i]->endpoints);
+	}
+}
+
+/*
+ * Watch all keys at each member, and wait until one of them has confirmed that.
+ * Returns false if there has been a write already.
+ */
+static bool
+open_watches(OldCluster *old)
+{
+	bool is_watched = false;
+
+	for (uint32_t i = 0; i < old->nmembers; i++)
+	{
+		Side *member = old->members[i];
+
+		member->is_current =
+			member->is_current && side_begin_watch(member, old->revision + 1);
+	}
+	while (read_watches(old, &is_watched))
+	{
+		if (is_watched)
+			return true;
+		require_a_member(old);
+		usleep(WAIT_STEP_US);
+	}
+	return false;
+}
+
+/*
+ * Read what has arrived, without waiting.  Returns false if a member reports a
+ * write.  Sets *is_watched if a member confirms its watch.
+ */
+static bool
+read_watches(OldCluster *old, bool *is_watched)
+{
+	for (uint32_t i = 0; i < old->nmembers; i++)
+	{
+		Side *member = old->members[i];
+		RemoteEvent event;
+		Bytes message;
+
+		while (member->is_current &&
+			   (event = remote_next(member->remote, 0, &message)) !=
+				   REMOTE_SILENT)
+		{
+			const Etcdserverpb__WatchResponse *response =
+				event != REMOTE_MESSAGE ?
+					NULL :
+					side_unpack(member, message,
+								&etcdserverpb__watch_response__descriptor);
+
+			if (response != NULL &&
+				(response->n_events > 0 || response->compact_revision != 0))
+				return false;
+			member->is_current = response != NULL && !response->canceled;
+			*is_watched |= member->is_current;
+		}
+	}
+	return true;
+}
+
+/* End the program if the connections to all members have failed. */
+static void
+require_a_member(const OldCluster *old)
+{
+	for (uint32_t i = 0; i < old->nmembers; i++)
+	{
+		if (old->members[i]->is_current)
+			return;
+	}
+	elog_fatal("no member of the old cluster can be watched");
+}
+
+/* Start a child that exits as soon as it sees a change. */
+static pid_t
+start_polling(const OldCluster *old)
+{
+	const pid_t pid = fork();
+	Side *side;
+	OldState state;
+
+	if (pid < 0)
+		elog_fatal("could not run a child process: %s", strerror(errno));
+	if (pid > 0)
+		return pid;
+	(void) prctl(PR_SET_PDEATHSIG, SIGKILL);
+	side = side_clone(old->side, old->side->endpoints);
+	/* a refusal is not repeated, because the new cluster counts failed logins
+	 */
+	while ((state = stop_inspect(old, side)) == OLD_UNCHANGED ||
+		   (state == OLD_SILENT && side_failure_may_pass(side)))
+		usleep(POLL_PAUSE_US);
+	_exit(EXIT_OF_STATE + (int) state);
+}
+
+/* The change that the child has seen, if any. */
+static OldState
+state_of_poller(int status)
+{
+	const int state =
+		WIFEXITED(status) ? WEXITSTATUS(status) - EXIT_OF_STATE : OLD_UNCHANGED;
+
+	return state == OLD_UNFENCED || state == OLD_USERS_CHANGED ?
+			   (OldState) state :
+			   OLD_UNCHANGED;
+}
+
+/*
+ * Does the old kind of server answer at the member's address?  Only etcd does
+ * not know Migration.Follow, and says so without a login or a quorum.  So does
+ * a grpc-proxy that now leads to the new cluster.
+ */
+static bool
+still_answers(const Side *member, uint64_t new_cluster_id)
+{
+	Side *probe = side_clone(member, member->endpoints);
+	Bytes response;
+	bool is_answered;
+
+	probe->options.user = NULL;
+	is_answered =
+		remote_call(probe->remote, PATH_FOLLOW, BYTES_EMPTY, &response);
+	if (member->is_claviger)
+		return is_answered || remote_errcode(probe->remote) != ERR_UNKNOWN;
+	if (is_answered || remote_code(probe->remote) != REMOTE_UNIMPLEMENTED)
+		return false;
+	probe->options.user = member->options.user;
+	probe->cluster_id = new_cluster_id;
+	return !side_connect(probe);
+}
+
+/*
+ * Pass the stop command to the shell, in a session of its own.  Returns the
+ * session's leader, which kills the session if the command fails or this
+ * process ends.  So it cannot stop a cluster whose fence has been lifted.
+ */
+static pid_t
+start_shell(const char *command, const char *flags)
+{
+	const char *argv[] = {"sh", flags, command, NULL};
+	const pid_t caller = getpid();
+	pid_t pid = fork();
+	int status;
+
+	if (pid < 0)
+		elog_fatal("could not run a child process: %s", strerror(errno));
+	if (pid > 0)
+		return pid;
+	if (setsid() < 0)
+		_exit(EXIT_FAILURE);
+	(void) signal(SIGPIPE, SIG_DFL);
+	(void) signal(SIGTERM, kill_own_group);
+	if (prctl(PR_SET_PDEATHSIG, SIGTERM) != 0 || getppid() != caller ||
+		freopen("/dev/null", "r", stdin) == NULL ||
+		posix_spawn(&pid, "/bin/sh", NULL, NULL, (char **) argv, environ) !=
+			0 ||
+		waitpid(pid, &status, 0) != pid || status != 0)
+		kill_own_group(0);
+	_exit(EXIT_SUCCESS);
+}
+
+/* Signal handler of the stop command's session leader. */
+static void
+kill_own_group(int signo)
+{
+	(void) kill(0, SIGKILL);
+}
