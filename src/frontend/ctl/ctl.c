@@ -94,6 +94,8 @@ main(int argc, char **argv)
 		{"ca-key", required_argument, NULL, 'K'},
 		{"systemd", no_argument, NULL, 'S'},
 		{"passwords", no_argument, NULL, 'P'},
+		{"require-cert", no_argument, NULL, 'Q'},
+		{"etcd-config", required_argument, NULL, 'e'},
 		{"web", no_argument, NULL, 'W'},
 		{"from", required_argument, NULL, 'F'},
 		{"auth", no_argument, NULL, 'U'},
@@ -189,6 +191,12 @@ main(int argc, char **argv)
 				break;
 			case 'P':
 				options.with_passwords = true;
+				break;
+			case 'Q':
+				options.requires_certificate = true;
+				break;
+			case 'e':
+				options.etcd_config = optarg;
 				break;
 			case 'W':
 				options.with_web = true;
@@ -405,6 +413,11 @@ print_help(FILE *out)
 		"                        log and a limit on failed logins from the first start\n"
 		"      --passwords       init --auth: allow users to log in with a password\n"
 		"                        instead of a certificate\n"
+		"      --require-cert    init --passwords: require a trusted certificate from\n"
+		"                        these users as well, like etcd's --client-cert-auth\n"
+		"      --etcd-config FILE  init --cluster: take over the limits and the conditions\n"
+		"                        for clients from etcd's configuration file, or from a\n"
+		"                        file with its flags and variables\n"
 		"      --web             init --cluster --auth: serve the web console on port\n"
 		"                        2377\n"
 		"      --audit-file FILE  init --auth: write the audit log to FILE\n"

@@ -12,6 +12,17 @@
 
 #include "lib/buf.h"
 
+/* what init --etcd-config takes over; zeros without that option */
+typedef struct CtlEtcd
+{
+	const char **flags; /* "--name=value" */
+	int nflags;
+	Bytes trusted_cas; /* PEM */
+	Bytes revocation_list;
+	/* clients may have certificates whose names meant nothing to etcd */
+	bool ignores_common_names;
+} CtlEtcd;
+
 typedef struct CtlOptions
 {
 	const char *data_dir;
@@ -29,9 +40,12 @@ typedef struct CtlOptions
 	const char *old_member; /* init: a member to take off its list */
 	const char *ca_cert;	/* init --cluster: an existing CA, or NULL */
 	const char *ca_key;
-	bool is_for_systemd;	/* init --cluster, --add */
-	bool with_passwords;	/* init --auth */
-	bool with_web;			/* likewise */
+	bool is_for_systemd;	   /* init --cluster, --add */
+	bool with_passwords;	   /* init --auth */
+	bool requires_certificate; /* likewise, even with a password */
+	bool with_web;			   /* likewise */
+	const char *etcd_config;   /* init --cluster; NULL: not given */
+	CtlEtcd etcd;
 	const char *source_dir; /* init --add: the member whose policy it gets */
 	bool with_auth;			/* init */
 	const char *audit_file; /* init --auth; NULL: the default */
@@ -201,6 +215,10 @@ extern bool ctl_check_start(const CtlOptions *options, const char *data_dir,
 /* Do the server's flags replace the modules of init --auth? */
 extern bool ctl_has_own_modules(const CtlOptions *options);
 
+/* ---- ctl_etcd.c ---- */
+
+extern void ctl_etcd_adopt(CtlOptions *options);
+
 /* ---- ctl_members.c: the members of a cluster ---- */
 
 #define CTL_MAX_MEMBERS 32
@@ -271,6 +289,14 @@ extern void ctl_memberpolicy_check_audit(const CtlOptions *options,
 #define CTL_DAY_S (24 * 3600)
 /* in the directory of the CA: the certificates of clav_ctl issue */
 #define CTL_CLIENTS_DIR "clients"
+
+/* in the same directory: the alternative name that client certificates get */
+#define CTL_CLIENT_HOST_FILE "client-host"
+/* of claviger-snapshot.service */
+#define CTL_BACKUP_USER "backup"
+
+/* The contents of that file as CertRequest.alternative_names; NULL: none. */
+extern const char *ctl_client_names(const char *ca_dir);
 
 /* Is DIR that of init --cluster, and no data directory? */
 extern bool ctl_is_cluster(const CtlOptions *options);

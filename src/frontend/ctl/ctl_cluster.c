@@ -5,6 +5,7 @@
  *  DIR/admin/members           the members, one on each line
  *  DIR/admin/peer-uris         the peer URIs of all certificates so far
  *  DIR/admin/hosts             additional names for all client ports
+ *  DIR/admin/client-host       the alternative name of client certificates
  *  DIR/admin/systemd           exists if the members run under systemd
  *  DIR/admin/ca.*              the CA of clients and client ports
  *  DIR/admin/peer-ca.*         the CA of members
@@ -56,8 +57,6 @@
 /* between the web consoles of members on one host */
 #define WEB_PORT_STEP 10
 #define METRICS_PORT 2381
-/* of claviger-snapshot.service */
-#define BACKUP_USER "backup"
 
 static const CertRequest root_request = {"root", NULL, "clientAuth",
 										 CTL_LEAF_DAYS};
@@ -81,7 +80,8 @@ static struct
 
 static void create_admin(const CtlOptions *options);
 static void take_hosts(Bytes list);
-static void take_setting(const char *argument);
+static void take_settings(const CtlOptions *options);
+static bool take_setting(const char *argument);
 static bool any_share_host(void);
 static void find_directory(const CtlOptions *options);
 static void open_cluster(const CtlOptions *options);
@@ -91,6 +91,8 @@ static const char *find_source(int nmembers);
 static const char *begin_member(const CtlMember *member);
 static void create_policy(const CtlMember *member, uint64_t token,
 						  Buf *settings);
+static void add_etcds_trust(const CtlEtcd *etcd, const CtlMember *member,
+							Buf *settings);
 static void put_unit_settings(const CtlMember *member, Buf *settings);
 static void put_web_setting(const CtlMember *member, Buf *settings);
 static void write_snapshot_env(const CtlMember *member);
@@ -138,9 +140,7 @@ ctl_cluster_init(const CtlOptions *options)
 		ctl_fail(
 			"--modules replaces the audit log, so it cannot be used with --audit-file");
 	take_hosts(bytes_from_cstr(options->hosts != NULL ? options->hosts : ""));
-	guc_init_defaults();
-	for (int i = 0; i < options->nserver_args; i++)
-		take_setting(options->server_args[i]);
+	take_settings(options);
 	if (options->ca_cert != NULL)
 	{
 		cluster.ca = pem_import_ca(options->ca_cert, options->ca_key);
@@ -177,6 +177,7 @@ ctl_cluster_init(const CtlOptions *options)
 		if (options->has_config_dir)
 			buf_printf(&shared, "data_dir = \"%s\";\n", cluster.data_dirs[i]);
 		create_policy(member, token, &shared);
+		add_etcds_trust(&options->etcd, member, &shared);
 		if (options->with_auth)
 			ctl_memberpolicy_create(options, dir, any_share_host(), &shared);
 		if (options->with_web)
@@ -287,7 +288,7 @@ ctl_cluster_renew(const CtlOptions *options)
 		certify_member(member);
 		if (!member->is_loopback || cluster.is_for_systemd)
 			printf("copy %sserver.* and peer.* from %s/tls to %s\n",
-				   cluster.is_for_systemd ? BACKUP_USER ".*, " : "", dir,
+				   cluster.is_for_systemd ? CTL_BACKUP_USER ".*, " : "", dir,
 				   member->host);
 	}
 	printf(
@@ -305,11 +306,16 @@ create_admin(const CtlOptions *options)
 {
 	const char *ca = path_of(cluster.admin, "ca");
 	const char *peer_ca = path_of(cluster.admin, "peer-ca");
+	const char *allowed = guc_client_cert_allowed_hostname;
 
 	must((errno = file_make_dir(cluster.admin)) == 0, "create", cluster.admin);
 	if (options->hosts != NULL)
 		ctl_create_file(path_of(cluster.admin, "hosts"),
 						bytes_from_cstr(ctl_text("%s\n", options->hosts)));
+	if (allowed[0] != '\0')
+		ctl_create_file(path_of(cluster.admin, CTL_CLIENT_HOST_FILE),
+						bytes_from_cstr(ctl_text(
+							"%.*s\n", (int) strcspn(allowed, ", "), allowed)));
 	if (options->ca_cert != NULL)
 		pem_store_ca(ca, &cluster.ca);
 	else
@@ -345,8 +351,30 @@ take_hosts(Bytes list)
 	}
 }
 
-/* Add "--name=value" to the settings of all members, or exit. */
+/* Set cluster.overrides, and the guc_ variables.  The operator's flags win. */
 static void
+take_settings(const CtlOptions *options)
+{
+	guc_init_defaults();
+	for (int i = 0; i < options->nserver_args; i++)
+	{
+		if (!take_setting(options->server_args[i]))
+			ctl_fail("%.*s is specified more than once",
+					 (int) strcspn(options->server_args[i], "="),
+					 options->server_args[i]);
+	}
+	for (int i = 0; i < options->etcd.nflags; i++)
+	{
+		if (take_setting(options->etcd.flags[i]))
+			printf("to match etcd: %s\n", options->etcd.flags[i] + 2);
+	}
+}
+
+/*
+ * Add "--name=value" to the settings of all members, or exit.  Returns false if
+ * they have that setting already.
+ */
+static bool
 take_setting(const char *argument)
 {
 	const char *value = strchr(argument, '=');
@@ -361,12 +389,13 @@ take_setting(const char *argument)
 	name = strndupa(argument + 2, (size_t) (value - argument) - 2);
 	for (char *dash = name; (dash = strchr(dash, '-')) != NULL;)
 		*dash = '_';
+	if (strstr(cluster.overrides, ctl_text("\n%s = ", name)) != NULL)
+		return false;
 	if (!guc_set(name, value + 1, error, sizeof(error)))
 		ctl_fail("%s", error);
-	if (strstr(cluster.overrides, ctl_text("\n%s = ", name)) != NULL)
-		ctl_fail("%s is specified more than once", name);
 	cluster.overrides =
 		ctl_text("%s\n%s = \"%s\";\n", cluster.overrides, name, value + 1);
+	return true;
 }
 
 /* Do any two members run on the same host? */
@@ -507,6 +536,21 @@ create_policy(const CtlMember *member, uint64_t token, Buf *settings)
 			   "client_cert_auth = true;\npeer_client_cert_auth = true;\n");
 }
 
+/* Let a member accept the client certificates that etcd accepts, too. */
+static void
+add_etcds_trust(const CtlEtcd *etcd, const CtlMember *member, Buf *settings)
+{
+	const char *dir = path_of(path_of(cluster.dir, member->name), "tls");
+
+	if (etcd->trusted_cas.len > 0)
+		pem_add_certificates(path_of(dir, "ca.crt"), etcd->trusted_cas);
+	if (etcd->revocation_list.len == 0)
+		return;
+	ctl_create_file(path_of(dir, "revoked.crl"), etcd->revocation_list);
+	buf_printf(settings, "client_crl_file = \"%s/tls/revoked.crl\";\n",
+			   target_dir(member));
+}
+
 /* What a member in production needs: an archive, compaction and metrics. */
 static void
 put_unit_settings(const CtlMember *member, Buf *settings)
@@ -543,8 +587,8 @@ write_snapshot_env(const CtlMember *member)
 				 "SNAPSHOT_OPTIONS=--archive " CTL_UNIT_ARCHIVE_DIR "\n"
 				 "ETCDCTL_ENDPOINTS=https://%s:%d\n"
 				 "ETCDCTL_CACERT=%s/ca.crt\n"
-				 "ETCDCTL_CERT=%s/" BACKUP_USER ".crt\n"
-				 "ETCDCTL_KEY=%s/" BACKUP_USER ".key\n",
+				 "ETCDCTL_CERT=%s/" CTL_BACKUP_USER ".crt\n"
+				 "ETCDCTL_KEY=%s/" CTL_BACKUP_USER ".key\n",
 				 member->url_host, member->client_port, tls, tls, tls);
 
 	ctl_create_file(ctl_text("%s/%s/snapshot.env", cluster.dir, member->name),
@@ -791,7 +835,7 @@ static void
 print_revocation(const char *name)
 {
 	const char *path =
-		ctl_text("%s/%s/tls/" BACKUP_USER ".crt", cluster.dir, name);
+		ctl_text("%s/%s/tls/" CTL_BACKUP_USER ".crt", cluster.dir, name);
 
 	if (ctl_exists(path))
 		printf(
@@ -830,7 +874,10 @@ print_start(const CtlMember *member)
 static void
 certify_root(void)
 {
-	pem_issue(path_of(cluster.admin, "root"), &root_request, &cluster.ca);
+	CertRequest request = root_request;
+
+	request.alternative_names = ctl_client_names(cluster.admin);
+	pem_issue(path_of(cluster.admin, "root"), &request, &cluster.ca);
 }
 
 /*
@@ -847,10 +894,11 @@ certify_member(const CtlMember *member)
 	ctl_make_dir(dir);
 	pem_issue(path_of(dir, "server"), &server, &cluster.ca);
 	if (cluster.is_for_systemd)
-		pem_issue(
-			path_of(dir, BACKUP_USER),
-			&(CertRequest) {BACKUP_USER, NULL, "clientAuth", CTL_LEAF_DAYS},
-			&cluster.ca);
+		pem_issue(path_of(dir, CTL_BACKUP_USER),
+				  &(CertRequest) {CTL_BACKUP_USER,
+								  ctl_client_names(cluster.admin), "clientAuth",
+								  CTL_LEAF_DAYS},
+				  &cluster.ca);
 	if (!is_certified(member))
 		record_peer_uri(member);
 	pem_issue(path_of(dir, "peer"),

@@ -154,6 +154,12 @@ check_cluster_options(const CtlOptions *options)
 			"--ca-cert and --ca-key must be used together, and require --cluster");
 	if (options->with_passwords && !options->with_auth)
 		errx(CTL_USAGE, "--passwords requires --auth");
+	if (options->requires_certificate && !options->with_auth)
+		errx(CTL_USAGE, "--require-cert requires --auth");
+	if (options->etcd_config != NULL && !is_new)
+		errx(
+			CTL_USAGE,
+			"--etcd-config requires --cluster, which can have a single member");
 	if (options->with_web && !(is_new && options->with_auth))
 		errx(CTL_USAGE, "--web requires --cluster and --auth");
 	if (options->old_member != NULL && is_new)
@@ -234,6 +240,8 @@ init_server(const CtlOptions *options)
 		return CTL_FAILED;
 	if (options->with_tls)
 		put_tls_settings(&settings, &tls);
+	if (options->with_tls && !options->requires_certificate)
+		buf_printf(&settings, "client_cert_optional = true;\n");
 	if (options->with_auth)
 		ctl_memberpolicy_create(options, dir, false, &settings);
 	is_written = write_settings(path, &settings);
@@ -334,6 +342,8 @@ check_existing_data(const CtlOptions *options)
 static int
 init_members(const CtlOptions *options)
 {
+	CtlOptions completed = *options;
+
 	if (options->new_member != NULL &&
 		(options->cluster != NULL || options->nserver_args > 0))
 	{
@@ -342,8 +352,11 @@ init_members(const CtlOptions *options)
 			"clav_ctl: --add copies the settings of a member, so it cannot be used with --cluster or with settings\n");
 		return CTL_USAGE;
 	}
-	return options->cluster != NULL ? ctl_cluster_init(options) :
-									  ctl_cluster_add(options);
+	if (options->cluster == NULL)
+		return ctl_cluster_add(options);
+	if (options->etcd_config != NULL)
+		ctl_etcd_adopt(&completed);
+	return ctl_cluster_init(&completed);
 }
 
 /*
@@ -426,8 +439,7 @@ put_tls_settings(Buf *out, const TlsSetup *tls)
 			   "cert_file = \"%s/server.crt\";\n"
 			   "key_file = \"%s/server.key\";\n"
 			   "trusted_ca_file = \"%s/ca.crt\";\n"
-			   "client_cert_auth = true;\n"
-			   "client_cert_optional = true;\n",
+			   "client_cert_auth = true;\n",
 			   tls->listen, tls->endpoint, tls->dir, tls->dir, tls->dir);
 }
 

@@ -47,6 +47,25 @@ ctl_ca_dir(const CtlOptions *options)
 									 ctl_text("%s/tls", options->config_dir);
 }
 
+/* Members with client_cert_allowed_hostname refuse a certificate without it. */
+const char *
+ctl_client_names(const char *ca_dir)
+{
+	const char *path = ctl_text("%s/" CTL_CLIENT_HOST_FILE, ca_dir);
+	char names[512];
+	Bytes text;
+	char *host;
+
+	if (!ctl_exists(path))
+		return NULL;
+	text = ctl_read_file(path);
+	host = (char *) ctl_text("%.*s", (int) text.len, text.data);
+	host[strcspn(host, " \t\r\n")] = '\0';
+	if (!certmake_alternative_names(host, names, sizeof(names)))
+		ctl_fail("%s must contain one host name", path);
+	return ctl_text("%s", names);
+}
+
 /*
  * Find and lock the CA's directory, and set the umask so that new files are
  * private.  Exits if the directory is unusable.  The lock is held until the
@@ -113,7 +132,9 @@ ctl_issue(const CtlOptions *options)
 			days);
 	ctl_make_dir(ctl_text("%s/" CTL_CLIENTS_DIR, dir));
 	keep_replaced(stem);
-	pem_issue(stem, &(CertRequest) {user, NULL, "clientAuth", days}, &ca);
+	pem_issue(stem,
+			  &(CertRequest) {user, ctl_client_names(dir), "clientAuth", days},
+			  &ca);
 	printf(
 		"the certificate for %s is valid for %d days; the client needs these files:\n"
 		"  --cacert=%s/ca%s --cert=%s.crt --key=%s.key\n",

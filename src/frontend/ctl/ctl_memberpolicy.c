@@ -138,11 +138,18 @@ ctl_memberpolicy_create(const CtlOptions *options, const char *dir,
 		"console  root  local    peer    map=operators\n");
 	if (options->with_web)
 		buf_printf(&rules, "console  all   all      " PASSWORD_OR_CERT "\n");
-	buf_printf(&rules, "hostssl  all   all      %s\n",
-			   options->with_passwords ? PASSWORD_OR_CERT : "cert");
+	if (!options->with_passwords)
+		buf_printf(&rules, "hostssl  all   all      cert\n");
+	else if (!options->etcd.ignores_common_names)
+		buf_printf(&rules, "hostssl  all   all      " PASSWORD_OR_CERT "\n");
+	else
+		buf_printf(&rules,
+				   "hostssl  root%s  all      " PASSWORD_OR_CERT "\n"
+				   "hostssl  all   all      password\n",
+				   options->is_for_systemd ? "," CTL_BACKUP_USER : "");
 	create_file(HBA_FILE, buf_bytes(&rules));
 	/* a single server has this among its settings for TLS */
-	if (options->cluster != NULL &&
+	if (options->cluster != NULL && !options->requires_certificate &&
 		(options->with_web || options->with_passwords))
 		buf_printf(settings, "client_cert_optional = true;\n");
 	buf_printf(&maps, "# MAP      SYSTEM-NAME  USER\noperators  root  root\n");
@@ -163,12 +170,20 @@ ctl_memberpolicy_create(const CtlOptions *options, const char *dir,
 void
 ctl_memberpolicy_print_logins(const CtlOptions *options)
 {
+	const char *need = "a certificate or a password";
+
+	if (!options->with_passwords)
+		need = "a certificate even if they have a password; see --passwords";
+	else if (options->etcd.ignores_common_names)
+		need = options->requires_certificate ?
+				   "a password and a certificate, as with etcd" :
+				   "a password, as with etcd";
+	else if (options->requires_certificate)
+		need = "their certificate, or a password and any trusted certificate";
 	printf(
-		"authentication is on; root has no password, and other users need a certificate %s (" HBA_FILE
+		"authentication is on; root has no password, and other users need %s (" HBA_FILE
 		")\n",
-		options->with_passwords ?
-			"or a password" :
-			"even if they have a password; see --passwords");
+		need);
 }
 
 /* Copy the policy of a member.  Returns the new member's data_dir, or NULL. */

@@ -272,6 +272,27 @@ pem_write_certificates(const char *path, STACK_OF(X509) *certs)
 }
 
 void
+pem_add_certificates(const char *path, Bytes text)
+{
+	STACK_OF(X509) *certs = pem_read_certificates(path);
+	BIO *bio = BIO_new_mem_buf(text.data, (int) size_min(text.len, INT_MAX));
+	X509 *cert;
+
+	must(bio != NULL, "write", path);
+	while ((cert = PEM_read_bio_X509(bio, NULL, NULL, NULL)) != NULL)
+	{
+		must(X509_add_cert(certs, cert,
+						   X509_ADD_FLAG_UP_REF | X509_ADD_FLAG_NO_DUP) == 1,
+			 "write", path);
+		X509_free(cert);
+	}
+	BIO_free(bio);
+	ERR_clear_error();
+	pem_write_certificates(path, certs);
+	sk_X509_pop_free(certs, X509_free);
+}
+
+void
 pem_rename(const char *from, const char *to)
 {
 	must((errno = file_rename(from, to)) == 0, "write", to);

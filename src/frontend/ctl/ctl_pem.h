@@ -98,6 +98,9 @@ extern void pem_check_issue(const CertRequest *request, const Pair *ca);
 /* Replace a file.  A running server sees the old file or the new one. */
 extern void pem_write_certificates(const char *path, STACK_OF(X509) *certs);
 
+/* Add the certificates of a text in PEM to such a file, unless it has them. */
+extern void pem_add_certificates(const char *path, Bytes text);
+
 /* rename(), and a flush of the directory of `to`. */
 extern void pem_rename(const char *from, const char *to);
 

@@ -97,6 +97,9 @@ extern bool guc_parse_bool(const char *text, bool *value);
 /* Does this entry of the environment, NAME=value, name a setting? */
 extern bool guc_variable_is_setting(const char *assignment);
 
+/* Is the word after this one of a command line its value, as in --name m1? */
+extern bool guc_flag_needs_value(const char *flag);
+
 /* False with a line in error. */
 typedef bool (*GucTrial)(char *error, size_t error_size);
 

@@ -40,6 +40,7 @@ static const Prefix prefixes[] = {
 
 static bool read_flag(GucDraft *draft, int argc, char *const *argv, int *i,
 					  GucCommand *command);
+static bool is_boolean(const GucEntry *entry);
 static bool unknown_flag(GucDraft *draft, Bytes name);
 static void read_variable(GucDraft *draft, const Prefix *prefix,
 						  const char *assignment);
@@ -100,6 +101,15 @@ guc_variable_is_setting(const char *assignment)
 			return true;
 	}
 	return false;
+}
+
+bool
+guc_flag_needs_value(const char *flag)
+{
+	const GucEntry *entry =
+		guc_lookup(bytes_from_cstr(flag + strspn(flag, "-")));
+
+	return entry != NULL && !is_boolean(entry);
 }
 
 /* The strongest source comes first. */
@@ -220,9 +230,7 @@ read_flag(GucDraft *draft, int argc, char *const *argv, int *i,
 		return unknown_flag(draft, name);
 	if (value != NULL)
 		value++;
-	else if (entry->kind == GUC_KIND_BOOL ||
-			 entry->kind == GUC_KIND_IGNORED_BOOL ||
-			 entry->kind == GUC_KIND_REFUSED_BOOL)
+	else if (is_boolean(entry))
 		value = "true";
 	else if (*i < argc)
 		value = argv[(*i)++];
@@ -255,6 +263,15 @@ give(GucDraft *draft, const GucEntry *entry, const char *text, GucSource source,
 	draft->given =
 		mcx_grow(draft->mcx, draft->given, size, size + sizeof(*draft->given));
 	draft->given[draft->ngiven++] = (GucGiven) {entry, text, source, where};
+}
+
+/* Can the flag stand without a value? */
+static bool
+is_boolean(const GucEntry *entry)
+{
+	return entry->kind == GUC_KIND_BOOL ||
+		   entry->kind == GUC_KIND_IGNORED_BOOL ||
+		   entry->kind == GUC_KIND_REFUSED_BOOL;
 }
 
 /* The message has the words of Go's flag package. */

@@ -1,0 +1,88 @@
+/*
+ * ctl_etcd.c
+ *    init --etcd-config: what a new cluster takes over from the etcd it replaces.
+ *
+ * These are the limits that applications rely on, and the conditions for
+ * clients.  Addresses, names and the members' own certificates are new.  The
+ * dry run of clav_follow reports whatever still differs.
+ */
+#include "server.h"
+
+/* lib and utils */
+#include "utils/guc.h"
+
+/* this program */
+#include "../common/etcdconfig.h"
+#include "ctl.h"
+#include "ctl_pem.h"
+
+static const char *const adopted_settings[] = {
+	"heartbeat_interval",
+	"election_timeout",
+	"max_learners",
+	"quota_backend_bytes",
+	"max_txn_ops",
+	"max_request_bytes",
+	"max_concurrent_streams",
+	"auto_compaction_mode",
+	"auto_compaction_retention",
+	"client_cert_allowed_hostname",
+	"cipher_suites",
+	"tls_min_version",
+	"tls_max_version",
+	"auth_token_ttl",
+	"grpc_keepalive_min_time",
+	"grpc_keepalive_interval",
+	"grpc_keepalive_timeout",
+	"watch_progress_notify_interval",
+	"enable_grpc_gateway",
+	"cors",
+};
+
+static bool is_adopted(const char *name);
+
+/*
+ * Read options->etcd_config, and complete the options from it.  Leaves etcd's
+ * values in the guc_ variables.  The result lasts until the program ends.
+ */
+void
+ctl_etcd_adopt(CtlOptions *options)
+{
+	MemContext *mcx = mcx_create(NULL, "etcd's configuration");
+	const EtcdConfig config = etcdconfig_load(options->etcd_config, mcx);
+	CtlEtcd *etcd = &options->etcd;
+	GucInfo info;
+
+	Assert(options->cluster != NULL);
+	etcd->flags =
+		mcx_alloc(mcx, (lengthof(adopted_settings) + 1) * sizeof(char *));
+	for (size_t i = 0; guc_describe(i, &info); i++)
+	{
+		if (is_adopted(info.name) &&
+			strcmp(info.value, info.default_value) != 0)
+			etcd->flags[etcd->nflags++] =
+				ctl_text("--%s=%s", info.name, info.value);
+	}
+	etcd->trusted_cas = config.trusted_cas;
+	etcd->revocation_list = config.revocation_list;
+	if (!options->with_auth)
+		return;
+	/* etcd cannot check the argon2id hashes that would replace its own */
+	etcd->flags[etcd->nflags++] = "--password_encryption=bcrypt";
+	options->with_passwords |= guc_auth_token[0] != '\0';
+	options->requires_certificate |= config.requires_certificate;
+	etcd->ignores_common_names =
+		!guc_client_cert_auth &&
+		(config.trusted_cas.len > 0 || options->ca_cert != NULL);
+}
+
+static bool
+is_adopted(const char *name)
+{
+	for (size_t i = 0; i < lengthof(adopted_settings); i++)
+	{
+		if (strcmp(adopted_settings[i], name) == 0)
+			return true;
+	}
+	return false;
+}
