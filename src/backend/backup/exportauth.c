@@ -10,22 +10,16 @@
 
 /* lib and utils */
 #include "lib/pbwire.h"
-#include "lib/quote.h"
 #include "lib/utf8.h"
-#include "utils/elog.h"
 
 /* this layer and below */
 #include "authn/password.h"
 #include "authstore/passwordpair.h"
-#include "backup/snapfile.h"
 #include "etcdrecord.h"
 #include "exportauth.h"
 
-static Bytes hash_for_etcd(Bytes phc);
 static bool is_role_for_etcd(const StoreVersion *v, Bytes role);
 static void put_message(Buf *out, unsigned field, Buf *message);
-static void warn_of_role(const RoleEntry *role, MemContext *mcx);
-static bool warn_of_user(const UserEntry *user, MemContext *mcx);
 
 /*
  * Encode a role's name and permissions.  Its limits have no equivalent in etcd.
@@ -73,7 +67,7 @@ exportauth_user(const StoreVersion *v, const UserEntry *user, Bytes phc,
 		return false;
 	pbwire_put_bytes(out, ETCD_USER_NAME, name);
 	pbwire_put_bytes(out, ETCD_USER_HASH,
-					 user->no_login ? BYTES_EMPTY : hash_for_etcd(phc));
+					 user->no_login ? BYTES_EMPTY : exportauth_hash(phc));
 	for (uint32_t i = 0; !user->no_login && role_names_next(&cursor, &role);
 		 i++)
 	{
@@ -88,41 +82,11 @@ exportauth_user(const StoreVersion *v, const UserEntry *user, Bytes phc,
 }
 
 /*
- * Warn about the users, roles and restrictions that would be lost if etcd
- * restored this snapshot.
- */
-void
-snapfile_warn_of_etcd(const SnapFile *file)
-{
-	const StoreVersion *v = &file->state;
-	bool admin_has_password = false;
-
-	COWTREE_FOREACH (item, &v->roles)
-		warn_of_role(container_of(item, RoleEntry, item), file->mcx);
-	COWTREE_FOREACH (item, &v->users)
-	{
-		const UserEntry *user = container_of(item, UserEntry, item);
-
-		admin_has_password |= warn_of_user(user, file->mcx) && user->is_admin;
-	}
-	if (v->auth_enabled && !admin_has_password)
-		elog_write(LOG_LEVEL_WARNING, NULL,
-				   "Unless root has a client certificate, set "
-				   "password_encryption to bcrypt, set root's password again, "
-				   "and take another snapshot.",
-				   "no administrator can log in to etcd with a password");
-	if (v->auth_enabled)
-		elog_warning(
-			"etcd has no HBA rules, modules or limits per user; if they "
-			"restrict a user here, revoke that user's roles");
-}
-
-/*
  * Return the hash of the current password if etcd can check it, and otherwise
  * nothing.  A retained old password is dropped.
  */
-static Bytes
-hash_for_etcd(Bytes phc)
+Bytes
+exportauth_hash(Bytes phc)
 {
 	Bytes hash = passwordpair_split(phc).current;
 
@@ -147,57 +111,4 @@ put_message(Buf *out, unsigned field, Buf *message)
 {
 	pbwire_put_bytes_always(out, field, buf_bytes(message));
 	message->len = 0;
-}
-
-static void
-warn_of_role(const RoleEntry *role, MemContext *mcx)
-{
-	Bytes name = cowitem_key(&role->item);
-
-	if (!utf8_is_valid(name))
-		elog_warning("role %s is omitted: its name is not UTF-8",
-					 quote_text(mcx, name));
-	else if (role->limits.nitems > 0)
-		elog_warning("role %s loses its storage limits", quote_text(mcx, name));
-}
-
-/*
- * Warn about what the user loses.  Returns true if the user can log in to etcd
- * with a password.
- */
-static bool
-warn_of_user(const UserEntry *user, MemContext *mcx)
-{
-	const char *name = quote_text(mcx, cowitem_key(&user->item));
-	uint8_t text[AUTH_MAX_PHC_BYTES];
-	bool has_hash = hash_for_etcd(user_phc(user, text)).len > 0;
-	RoleNameCursor cursor = user_roles(user);
-	Bytes role;
-
-	if (!utf8_is_valid(cowitem_key(&user->item)))
-	{
-		elog_warning("user %s is omitted: its name is not UTF-8", name);
-		return false;
-	}
-	if (user->no_login)
-	{
-		elog_warning(
-			"user %s has NOLOGIN, and loses the password and all roles", name);
-		return false;
-	}
-	if (user->old_cred_rev != 0)
-		elog_warning("user %s loses the retained old password", name);
-	if (!has_hash && !user->no_password)
-		elog_warning("user %s needs a new password", name);
-	for (uint32_t i = 0; role_names_next(&cursor, &role); i++)
-	{
-		if (user_role_until_s(user, i) != 0)
-			elog_warning("user %s loses role %s, which was granted temporarily",
-						 name, quote_text(mcx, role));
-		else if (auth_role_is_predefined(role) &&
-				 !bytes_equal_cstr(role, AUTH_ROOT_ROLE))
-			elog_warning("user %s loses the predefined permissions of role %s",
-						 name, quote_text(mcx, role));
-	}
-	return has_hash;
 }

@@ -16,4 +16,7 @@ extern bool exportauth_role(const RoleEntry *role, Buf *out);
 extern bool exportauth_user(const StoreVersion *v, const UserEntry *user,
 							Bytes phc, Buf *out);
 
+/* The part of a stored hash that etcd gets; may be empty.  Borrows from phc. */
+extern Bytes exportauth_hash(Bytes phc);
+
 #endif /* BACKUP_EXPORTAUTH_H */

@@ -11,6 +11,7 @@
 #include <unistd.h>
 
 /* lib and utils */
+#include "lib/file_utils.h"
 #include "lib/pbfields.h"
 #include "utils/elog.h"
 
@@ -99,6 +100,25 @@ snapinput_download(Remote *remote)
 		snapshot = snapfile_open(path, false);
 	fclose(file);
 	return snapshot;
+}
+
+void
+snapinput_export(const SnapFile *file, const char *path)
+{
+	const Bytes database = snapfile_database(file);
+	Buf out = {0};
+	int rc;
+
+	(void) buf_reserve(&out, database.len + SNAPFILE_HASH_BYTES);
+	buf_append(&out, database.data, database.len);
+	snapfile_append_hash(&out);
+	rc = access(path, F_OK) == 0 ?
+			 EEXIST :
+			 file_replace(dirname(strdupa(path)), basename(strdupa(path)),
+						  buf_bytes(&out));
+	if (rc != 0)
+		elog_fatal("could not write \"%s\": %s", path, strerror(rc));
+	buf_free(&out);
 }
 
 /* The default is /var/tmp, because /tmp is often memory. */

@@ -13,14 +13,11 @@
 /* system */
 #include <err.h>
 #include <getopt.h>
-#include <libgen.h>
-#include <unistd.h>
 
 /* libraries */
 #include <openssl/evp.h>
 
 /* lib and utils */
-#include "lib/file_utils.h"
 #include "lib/utf8.h"
 #include "utils/elog.h"
 #include "utils/mmgr.h"
@@ -29,6 +26,7 @@
 #include "authstore/authstore.h"
 #include "authstore/passwordpair.h"
 #include "authstore/revokedcert.h"
+#include "backup/etcdloss.h"
 #include "backup/snapcipher.h"
 #include "state/lease/lease.h"
 #include "state/mvcc/kvrecord.h"
@@ -59,7 +57,8 @@ typedef struct Dump
 
 static void read_options(int argc, char **argv, Options *options);
 static void dump_summary(const SnapSummary *summary);
-static void export_file(const SnapFile *file, const char *path);
+static void warn_of_etcd(const SnapFile *file);
+static void warn_of_loss(void *arg, EtcdLoss loss, const char *text);
 static void dump_meta(const SnapFile *file);
 static int dump_record(void *arg, const SnapRecord *record);
 static void dump_auth(const StoreVersion *state, const SnapRecord *record);
@@ -105,12 +104,14 @@ main(int argc, char **argv)
 			   snapinput_fetch(&options.fetch);
 	secret_free(options.fetch.user);
 	if (options.warns_of_etcd)
-		snapfile_warn_of_etcd(file);
+		warn_of_etcd(file);
 	if (options.warns_of_etcd && file->key != NULL &&
 		options.export_path == NULL)
 		elog_warning("etcd cannot read an encrypted file; use --decrypt-to");
+	if (options.export_path != NULL && file->key == NULL)
+		elog_fatal("the snapshot is not encrypted");
 	if (options.export_path != NULL)
-		export_file(file, options.export_path);
+		snapinput_export(file, options.export_path);
 	dump_meta(file);
 	if (!options.is_summary)
 		(void) snapfile_scan(file, dump_record,
@@ -214,26 +215,21 @@ dump_summary(const SnapSummary *summary)
 	printf("}}\n");
 }
 
-/* Write an encrypted snapshot in etcd's format. */
+/* The option --for-etcd. */
 static void
-export_file(const SnapFile *file, const char *path)
+warn_of_etcd(const SnapFile *file)
 {
-	Bytes database = snapfile_database(file);
-	Buf out = {0};
-	int rc;
+	etcdloss_list(file, warn_of_loss, NULL);
+	elog_write(
+		LOG_LEVEL_WARNING, NULL,
+		"\"clav_follow switch-back --dry-run\" compares these too.",
+		"a snapshot does not contain HBA rules, modules or settings, so etcd may admit clients that they refuse");
+}
 
-	if (file->key == NULL)
-		elog_fatal("the snapshot is not encrypted");
-	(void) buf_reserve(&out, database.len + SNAPFILE_HASH_BYTES);
-	buf_append(&out, database.data, database.len);
-	snapfile_append_hash(&out);
-	rc = access(path, F_OK) == 0 ?
-			 EEXIST :
-			 file_replace(dirname(strdupa(path)), basename(strdupa(path)),
-						  buf_bytes(&out));
-	if (rc != 0)
-		elog_fatal("could not write \"%s\": %s", path, strerror(rc));
-	buf_free(&out);
+static void
+warn_of_loss(void *arg, EtcdLoss loss, const char *text)
+{
+	elog_warning("%s", text);
 }
 
 static void

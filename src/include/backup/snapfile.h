@@ -128,9 +128,6 @@ extern int snapfile_fill(void *arg, const TableOps *ops, TableEnv *env);
  */
 extern void snapfile_digest(const SnapFile *file, Buf *out);
 
-/* Log a warning for each thing that an etcd would lose of this data. */
-extern void snapfile_warn_of_etcd(const SnapFile *file);
-
 /* "key", "user" and so on, for a table that files have */
 extern const char *snapfile_table_name(SnapTable table);
 
