@@ -3,6 +3,7 @@ import atexit
 import concurrent.futures
 import itertools
 import os
+import re
 import signal
 import subprocess
 import threading
@@ -46,6 +47,11 @@ class Tool(subprocess.Popen):
         if self.poll() is None:
             os.killpg(self.pid, signal.SIGKILL)
         self.wait()
+
+    def accept(self):
+        """Wait for the end, and return the option that accepts what the report says would open."""
+        self.wait(300 * claviger.SLOW)
+        return re.findall(r'add: (--accept) (\S+)', self.text())[0] if 'add: --accept' in self.text() else ()
 
     def expect(self, tap, status, text, name):
         tap.ok(self.wait(300 * claviger.SLOW) == status and text in self.text(), name, self.text())

@@ -21,6 +21,7 @@
 #include "authn/sessiontoken.h"
 #include "authn/staleness.h"
 #include "authn/tokenlookup.h"
+#include "authstore/authimport.h"
 #include "authstore/authstore.h"
 #include "authstore/hashcipher.h"
 #include "authstore/permbatch.h"
@@ -31,14 +32,15 @@
 #include "authstore/tokenvalid.h"
 #include "authstore/usage.h"
 #include "authz/denials.h"
-#include "request/usagereport.h"
 #include "backup/snapfile.h"
 #include "command/command.h"
 #include "common/dataformat.h"
 #include "lib/pbwire.h"
+#include "net/tls/tls.h"
 #include "request/dispatch/dispatch.h"
 #include "request/handler.h"
 #include "request/lifecycle.h"
+#include "request/usagereport.h"
 #include "state/lease/lease.h"
 #include "state/membership/member.h"
 #include "state/mvcc/mvcc.h"
@@ -49,10 +51,11 @@
 #include "storage/ipc/mailbox.h"
 #include "storage/ipc/procstat_credential.h"
 #include "storage/ipc/procstat_watch.h"
+#include "storage/ipc/published.h"
 #include "storage/ipc/raftstatus.h"
 #include "storage/ipc/ring.h"
-#include "storage/ipc/workmem.h"
 #include "storage/ipc/wakeup.h"
+#include "storage/ipc/workmem.h"
 
 #include "guc_double.h"
 
@@ -1332,10 +1335,47 @@ hba_find_for_identity(const StoreVersion *v, const HbaOrigin *origin,
 	return NULL;
 }
 
-const HbaRule *
-hba_next_rule(const Hba *hba, const HbaRule *after)
+void
+hba_put_rules(const Hba *hba, Buf *out)
+{
+}
+
+Bytes
+hba_maps_text(void)
+{
+	return BYTES_EMPTY;
+}
+
+const HbaModule *
+hba_hook_module(uint32_t i)
 {
 	return NULL;
+}
+
+bool
+published_get(PublishedText which, Buf *out)
+{
+	return false;
+}
+
+bool
+tls_trust_split(Bytes text, TlsTrust *trust)
+{
+	return false;
+}
+
+WorkMemTotals *
+workmem_totals(void)
+{
+	static WorkMemTotals totals;
+
+	return &totals;
+}
+
+bool
+auth_import_keeps(const UserEntry *user)
+{
+	return false;
 }
 
 const char *

@@ -141,6 +141,7 @@ def test_switch():
         clav_ctl start -C final/a -l a.log -- {' '.join(claviger.CHEAP_LOGINS)}''')
     switch = f'''clav_follow switch --from {url} --from-cacert top.pem --from-login root.login --to https://127.0.0.1:{PORT} \
         --to-cacert top.pem --to-cert final/admin/root.crt --to-key final/admin/root.key --stop-command "kill -9 {old.process.pid}"'''
+    switch += ' --accept ' + re.search(r'opens \[(\w+)\]: clients with the user.s certificate', SHELL.attempt(switch + ' --dry-run').stdout)[1]
     warning = 'clients that keep the address "%s"' % url
     TAP.ok(warning in run(switch + ' --dry-run'), "a dry run notices that the certificate lacks etcd's address")
     run('echo 127.0.0.2 >final/admin/hosts; clav_ctl renew -C final; clav_ctl reload -C final/a')

@@ -24,7 +24,7 @@ with open(os.path.join(claviger.TOP, 'doc', 'migration.md')) as page:
 KEEP, CHECK, CHECK_KEYS = re.findall(r'```sh\n(.*?)\n```', SECTION, re.S)
 RESTORE = 'etcdctl snapshot save {0}.db; clav_restore {0}.db --data-dir {0} {1}\nclaviger --data-dir {0} $SETTINGS'
 TRIAL, SWITCH = RESTORE.format('trial', '--trial'), RESTORE.format('data', '')
-RUN = 'clav_follow run $FROM $TO'
+RUN = 'clav_follow run $FROM $TO --etcd-config etcd.flags'
 BACK = 'etcdctl snapshot save back.db; clav_dump --for-etcd back.db'
 
 new = claviger.Server(tls=True)
@@ -34,6 +34,8 @@ CA = claviger.make_certificates(new.dir, 'root')
 TLS = ['--cert-file', new.dir + '/server.crt', '--key-file', new.dir + '/server.key', '--trusted-ca-file', CA,
        '--client-cert-auth']
 old = etcd.EtcdServer(TLS + ['--heartbeat-interval=10', '--election-timeout=100'], tls=True)
+with open('etcd.flags', 'w') as flags:
+    flags.write(' '.join(['--listen-client-urls', old.url] + TLS))
 
 
 def side(name, server):
@@ -188,7 +190,7 @@ def test_trial():
         file.write('hostssl all all cert\n')
     new.command = lambda: in_foreground('claviger --data-dir trial $SETTINGS --hba-file hba.conf')
     new.start()
-    expect('clav_follow switch ${FROM%--*} ${TO%--*} --stop-command true', 1, 'does not accept passwords',
+    expect('clav_follow switch ${FROM%--*} ${TO%--*} --etcd-config etcd.flags --stop-command true', 1, 'would lock out users',
            'a switch is refused if the new server does not accept passwords')
     new.stop()
 

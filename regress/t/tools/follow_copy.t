@@ -30,8 +30,8 @@ def follow(token, operation):
         'clavigerpb.Migration/Follow', messages.FollowRequest(operation=operation), messages.FollowResponse))
 
 
-def copy(name, text='all checks passed'):
-    pair.switch('--dry-run').expect(TAP, 0, text, name)
+def copy(name, text='all checks passed', options=()):
+    pair.switch('--dry-run', *options).expect(TAP, 0, text, name)
     TAP.ok(keys(pair.new) == keys(pair.old), name + ': both clusters have the same keys')
 
 
@@ -161,7 +161,9 @@ def test_backup_user():
     session.ask("APPLY PERMISSIONS $$ MANAGE USERS LIKE 'backup'; MANAGE USERS LIKE 'other'; CREATE USER backup; CREATE USER other $$")
     session.ask('GRANT clav_snapshot TO backup, other, leaver; GRANT alice TO other')
     old.call('Auth/UserDelete', name='leaver')
-    copy('a dry run succeeds after a user is deleted in etcd')
+    rehearsal = pair.switch('--dry-run')
+    rehearsal.expect(TAP, 1, 'users gain the role clav_snapshot: "backup"\n', 'a dry run names the user that the copy will keep')
+    copy('a dry run succeeds after a user is deleted in etcd', options=rehearsal.accept())
     TAP.equal({'backup', 'other', 'leaver'} & set(new.call('Auth/UserList').users), {'backup'},
               'of the users that etcd lacks, only one with just clav_snapshot is kept')
     new.call('Auth/UserDelete', name='backup')
@@ -173,7 +175,7 @@ def test_switch():
     old.call('Lease/LeaseGrant', ID=3, TTL=600)
     old.call('Lease/LeaseGrant', ID=4, TTL=600)
     old.call('KV/Txn', success=[dict(request_put=dict(key=key, lease=3)) for key in (b'z', b'\0')])
-    switch = pair.switch_until('follow-before-fence')
+    switch = pair.switch_until('follow-before-fence', *pair.switch('--dry-run').accept())
     old.call('Lease/LeaseRevoke', ID=3)
     old.call('Lease/LeaseRevoke', ID=4)
     old.call('Lease/LeaseGrant', ID=4, TTL=700)

@@ -112,12 +112,14 @@ def test_single_members():
 
 
 def test_locked_out():
-    pair = Pair(args=['--hba-file=' + moving.new_path(b'host root all password\n')])
+    pair = Pair(args=['--hba-file=' + moving.new_path(b'host root all password\nhost admin 127.0.0.2/32 password\n')])
     pair.old[0].call('Auth/UserAdd', name='admin', password='pw')
     pair.old[0].call('Auth/UserGrantRole', user='admin', role='root')
     options = ['--from-login', moving.new_path(b'admin:pw')]
     fails(pair, pair.switch(*options), 'do not work on the new cluster',
           "a switch fails if the new cluster's HBA rules reject etcd's credentials")
+    pair.old[0].call('Auth/UserAdd', name='app', password='pw')
+    fails(pair, pair.switch(), 'locks out: the password is no longer accepted: "app"', 'a switch fails if a user could no longer log in')
     pair.switch(*options, '--skip-login-check').expect(TAP, 0, 'promoted',
                                                        "--skip-login-check allows a switch although etcd's credentials are rejected")
     pair.end()

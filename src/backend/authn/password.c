@@ -145,6 +145,14 @@ password_check(Bytes password, Bytes phc)
 			   result;
 }
 
+/* Takes as long as a login. */
+bool
+password_is_bcrypt_of_empty(Bytes text)
+{
+	return password_is_bcrypt(text) &&
+		   check_bcrypt(BYTES_EMPTY, text) == PASSWORD_MATCHES;
+}
+
 bool
 password_phc_is_valid(Bytes phc)
 {

@@ -26,7 +26,6 @@ static void keep_predefined_roles(const StoreVersion *v, UserDef *user,
 								  MemContext *mcx);
 static void drop_other_users(StoreVersion *draft, const PermBatch *changes,
 							 const AuthSink *sink, MemContext *mcx);
-static bool is_maintenance_user(const StoreVersion *v, const UserEntry *user);
 static bool names_user(const PermBatch *changes, Bytes name);
 
 /* Plan and check all changes, and only then make them. */
@@ -53,6 +52,17 @@ auth_import(StoreVersion *draft, const FollowOp *op, const AuthSink *sink,
 	for (uint32_t i = 0; followop_code_password(&passwords, &password); i++)
 		auth_set_password(draft, changes.users[i].name, &password, sink);
 	return ERR_NONE;
+}
+
+/*
+ * Did a file of permissions create the user, only for predefined roles other
+ * than root?  Such a user has no hash, and is not marked as having no password.
+ */
+bool
+auth_import_keeps(const UserEntry *user)
+{
+	return user->phc_len == 0 && !user->no_password && user->nroles > 0 &&
+		   user_has_only_maintenance_roles(user);
 }
 
 /* Is root among the users, and can each of them be stored with a password? */
@@ -141,24 +151,13 @@ drop_other_users(StoreVersion *draft, const PermBatch *changes,
 	COWTREE_FOREACH (item, &draft->users)
 	{
 		if (!names_user(changes, cowitem_key(item)) &&
-			!is_maintenance_user(draft, container_of(item, UserEntry, item)))
+			!auth_import_keeps(container_of(item, UserEntry, item)))
 			names[n++] = cowitem_key(item);
 	}
 	for (size_t i = 0; i < n; i++)
 		(void) auth_apply(
 			draft, &(LogOp) {.kind = LOGOP_USER_DELETE, .user.name = names[i]},
 			sink);
-}
-
-/*
- * Did a file of permissions create the user, only for predefined roles other
- * than root?  Such a user has no hash, and is not marked as having no password.
- */
-static bool
-is_maintenance_user(const StoreVersion *v, const UserEntry *user)
-{
-	return user->phc_len == 0 && !user->no_password && user->nroles > 0 &&
-		   user_has_only_maintenance_roles(user);
 }
 
 /* Is this one of etcd's users? */

@@ -16,10 +16,15 @@
 #include "authn/hba/hba_check.h"
 #include "authn/password.h"
 #include "authstore/authstore.h"
+#include "command/accesspolicy.h"
 #include "command/command.h"
+#include "net/tls/tls.h"
 #include "readpinned.h"
 #include "request/handler.h"
+#include "request/quota.h"
+#include "storage/ipc/published.h"
 #include "storage/ipc/raftstatus.h"
+#include "storage/ipc/workmem.h"
 
 /* fields of FollowResponse */
 enum
@@ -31,14 +36,14 @@ enum
 	RESPONSE_STORED_BYTES,
 	RESPONSE_QUOTA_BYTES,
 	RESPONSE_MAX_REQUEST_BYTES,
-	RESPONSE_REFUSES_PASSWORDS
+	RESPONSE_POLICY = 10
 };
 
 static bool hashes_are_etcds(const FollowOp *op);
 static ReqResult read_state(Request *req);
 static ErrCode put_state(Request *req, const StoreVersion *v);
+static ErrCode put_policy(Request *req, const StoreVersion *v);
 static uint64_t count_key_users(const StoreVersion *v);
-static bool refuses_passwords(const StoreVersion *v);
 
 /* Propose the operation, or without one, read the state linearizably. */
 ReqResult
@@ -85,6 +90,7 @@ read_state(Request *req)
 static ErrCode
 put_state(Request *req, const StoreVersion *v)
 {
+	const Clavigerpb__FollowRequest *message = req->message;
 	Buf *out = &req->response.body;
 	Buf encoded = {.mcx = req->mcx};
 	FollowState state = v->follow;
@@ -98,7 +104,44 @@ put_state(Request *req, const StoreVersion *v)
 	pbwire_put_uint(out, RESPONSE_QUOTA_BYTES, raftstatus_capacity_bytes());
 	pbwire_put_uint(out, RESPONSE_MAX_REQUEST_BYTES,
 					(uint64_t) guc_max_request_bytes);
-	pbwire_put_uint(out, RESPONSE_REFUSES_PASSWORDS, refuses_passwords(v));
+	return message->wants_policy ? put_policy(req, v) : ERR_NONE;
+}
+
+/* Describe whom this member serves, by the rules and CAs that are in force. */
+static ErrCode
+put_policy(Request *req, const StoreVersion *v)
+{
+	AccessPolicy policy = {
+		.has_hba = hba_current() != NULL,
+		.hba_maps = hba_maps_text(),
+		.capacity_bytes = (int64_t) raftstatus_capacity_bytes(),
+		.max_connections = workmem_totals()->max_slots[POOL_CLIENT],
+		.max_user_leases = quota_leases_per_user(v),
+	};
+	Buf published = {.mcx = req->mcx};
+	Buf rules = {.mcx = req->mcx};
+	Buf encoded = {.mcx = req->mcx};
+	Codec c = codec_encoder(&encoded);
+	TlsTrust trust = {0};
+	const HbaModule *module;
+
+	accesspolicy_take_settings(&policy, req->mcx);
+	/* the postmaster may be replacing the text, so the client should retry */
+	if (accesspolicy_has_tls(&policy) &&
+		(!published_get(PUBLISHED_TRUST, &published) ||
+		 !tls_trust_split(buf_bytes(&published), &trust)))
+		return ERR_TOO_MANY_REQUESTS;
+	policy.trusted_cas = trust.authorities;
+	policy.revocation_lists = trust.lists;
+	if (policy.has_hba)
+		hba_put_rules(hba_current(), &rules);
+	policy.hba_rules = buf_bytes(&rules);
+	for (uint32_t i = 0; (module = hba_hook_module(i)) != NULL; i++)
+		namelist_add(&policy.modules, bytes_from_cstr(module->module),
+					 req->mcx);
+	accesspolicy_take_state(&policy, v, req->mcx);
+	(void) accesspolicy_code(&c, &policy);
+	pbwire_put_bytes(&req->response.body, RESPONSE_POLICY, buf_bytes(&encoded));
 	return ERR_NONE;
 }
 
@@ -115,26 +158,4 @@ count_key_users(const StoreVersion *v)
 		n += !user_has_only_maintenance_roles(user);
 	}
 	return n;
-}
-
-/* Does a user have a password, although no rule for clients asks for one? */
-static bool
-refuses_passwords(const StoreVersion *v)
-{
-	const Hba *hba = hba_current();
-	const HbaRule *rule = NULL;
-
-	if (hba == NULL)
-		return false;
-	while ((rule = hba_next_rule(hba, rule)) != NULL)
-	{
-		if (rule->method == HBA_PASSWORD && !rule->is_for_console)
-			return false;
-	}
-	COWTREE_FOREACH (item, &v->users)
-	{
-		if (container_of(item, UserEntry, item)->phc_len > 0)
-			return true;
-	}
-	return false;
 }

@@ -27,7 +27,7 @@
 
 /* this layer and below */
 #include "authstore/revokedtoken.h"
-#include "quota.h"
+#include "request/quota.h"
 #include "state/lease/lease.h"
 #include "storage/ipc/raftstatus.h"
 

@@ -28,7 +28,7 @@
 /* this layer and below */
 #include "audit.h"
 #include "authbarrier.h"
-#include "quota.h"
+#include "request/quota.h"
 #include "request/handler.h"
 #include "request/lifecycle.h"
 #include "request/pending.h"

@@ -98,13 +98,19 @@ static int on_data(nghttp2_session *session, uint8_t flags, int32_t stream_id,
 static int on_close(nghttp2_session *session, int32_t stream_id,
 					uint32_t error_code, void *user_data);
 
+bool
+client_uses_tls(const RemoteOptions *options)
+{
+	return strncmp(options->endpoint, "https://", 8) == 0 ||
+		   options->ca_file != NULL || options->cert_file != NULL;
+}
+
 SSL_CTX *
 client_make_tls(const RemoteOptions *options)
 {
 	SSL_CTX *tls;
 
-	if (strncmp(options->endpoint, "https://", 8) != 0 &&
-		options->ca_file == NULL && options->cert_file == NULL)
+	if (!client_uses_tls(options))
 		return NULL;
 	/* OpenSSL writes without MSG_NOSIGNAL. */
 	signal(SIGPIPE, SIG_IGN);

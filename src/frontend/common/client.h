@@ -64,10 +64,10 @@ typedef enum ClientFailure
 
 typedef struct Client Client;
 
-/*
- * Returns NULL for a plain connection.  https://, a CA and a certificate each
- * turn TLS on.  Clients can share the result; the caller frees it.
- */
+/* https://, a CA and a certificate each turn TLS on. */
+extern bool client_uses_tls(const RemoteOptions *options);
+
+/* NULL without TLS.  Clients can share the result; the caller frees it. */
 extern SSL_CTX *client_make_tls(const RemoteOptions *options);
 
 /*

@@ -80,7 +80,7 @@ put_statement(const char *path, bool is_forced, Buf *sql)
 			path);
 	certinfo_put_name(X509_get_issuer_name(cert), &issuer);
 	buf_printf(sql, "REVOKE CERTIFICATE SERIAL '");
-	certinfo_put_serial(cert, &serial);
+	certinfo_put_serial(X509_get0_serialNumber(cert), &serial);
 	certid_put_serial(sql, buf_bytes(&serial));
 	buf_printf(sql, "' ISSUER ");
 	buf_put_quoted(sql, buf_bytes(&issuer), '\'', '\'');

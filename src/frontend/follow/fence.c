@@ -1,11 +1,12 @@
 /*
  * fence.c
- *    Stops and resumes the writes of etcd, by its alarm CORRUPT.
+ *    Stops and resumes the writes of the old cluster, by its alarm CORRUPT.
  *
  * An alarm names a member, and etcd refuses writes while any such alarm is on.
  * The fence names the follower's session instead of a member.  So a delayed
  * request to lift one fence cannot lift that of a later switch, and a real
- * alarm is never disarmed.
+ * alarm is never disarmed.  On the way back, Claviger is fenced in the same
+ * way, with ALARM_FENCE_ID in place of a session.
  */
 #include "server.h"
 
@@ -42,10 +43,13 @@ fence_lift(Side *from, uint64_t session)
 	if (call_alarm(from, ACTION(DEACTIVATE), session) == NULL)
 		elog_fatal_hint(
 			NULL,
-			"If etcd is fenced, run \"clav_follow abort\" when it is reachable again.",
+			from->is_claviger ?
+				NULL :
+				"If etcd is fenced, run \"clav_follow abort\" when it is reachable again.",
 			"%s", remote_error(from->remote));
-	elog_write(LOG_LEVEL_WARNING, NULL, HINT_REVIEW_USERS,
-			   "the fence was lifted: etcd accepts writes again");
+	elog_write(
+		LOG_LEVEL_WARNING, NULL, from->is_claviger ? NULL : HINT_REVIEW_USERS,
+		"the fence was lifted: %s accepts writes again", side_name(from));
 }
 
 /* End the program unless this user may change alarms. */
@@ -81,8 +85,20 @@ fence_read(Side *from, uint64_t session, bool *is_intact)
 	const Etcdserverpb__AlarmResponse *list = call_alarm(from, ACTION(GET), 0);
 
 	*is_intact = list != NULL && list->n_alarms == 1 &&
-				 list->alarms[0]->memberid == session;
+				 list->alarms[0]->memberid == session &&
+				 list->alarms[0]->alarm == ETCDSERVERPB__ALARM_TYPE__CORRUPT;
 	return list != NULL;
+}
+
+/* Does the cluster have this fence, and no other alarm? */
+bool
+fence_is_raised(Side *side, uint64_t id)
+{
+	bool is_intact;
+
+	if (!fence_read(side, id, &is_intact))
+		side_give_up(side);
+	return is_intact;
 }
 
 /*

@@ -27,11 +27,13 @@
 static Follower follower = {
 	.from.retry_ms = RETRY_MS,
 	.to = {.is_claviger = true, .retry_ms = RETRY_MS},
+	.review.accepted = "",
 	.replaced_status = EXIT_FAILURE,
 };
 static SwitchOptions switch_options = {.timeout_s = DEFAULT_TIMEOUT_S};
 
 static const char *read_options(int argc, char **argv);
+static void check_options(const char *command);
 static unsigned read_seconds(const char *text);
 static bool is_complete(const Side *side);
 static NORETURN void exit_usage(const char *mistake);
@@ -50,10 +52,16 @@ main(int argc, char **argv)
 	/* a closed terminal must not leave etcd fenced */
 	(void) signal(SIGPIPE, SIG_IGN);
 	command = read_options(argc, argv);
+	side_open(&f->to);
+	if (strcmp(command, "switch-back") == 0)
+	{
+		(void) keyoptions_read_config(NULL, EXIT_FAILURE);
+		keyoptions_load();
+		return switchback_run(f, &switch_options);
+	}
 	f->watch = f->from;
 	side_open(&f->from);
 	side_open(&f->watch);
-	side_open(&f->to);
 	if (strcmp(command, "run") == 0)
 		replay_run(f);
 	if (strcmp(command, "switch") == 0)
@@ -92,6 +100,9 @@ read_options(int argc, char **argv)
 		{"to-cert", required_argument, NULL, OF_TARGET + 'c'},
 		{"to-key", required_argument, NULL, OF_TARGET + 'K'},
 		{"stop-command", required_argument, NULL, 's'},
+		{"etcd-config", required_argument, NULL, 'E'},
+		{"accept", required_argument, NULL, 'a'},
+		{"output", required_argument, NULL, 'o'},
 		{"timeout", required_argument, NULL, 't'},
 		{"passwords-unchanged", no_argument, NULL, 'p'},
 		{"skip-login-check", no_argument, NULL, 'L'},
@@ -100,6 +111,7 @@ read_options(int argc, char **argv)
 		{"help", no_argument, NULL, 'h'},
 		{"version", no_argument, NULL, 'V'},
 		{NULL, 0, NULL, 0}};
+	MemContext *mcx = mcx_create(NULL, "options");
 	int c;
 
 	while ((c = getopt_long(argc, argv, "C:hV", long_options, NULL)) != -1)
@@ -130,6 +142,16 @@ read_options(int argc, char **argv)
 			case 's':
 				switch_options.stop_command = optarg;
 				break;
+			case 'E':
+				follower.review.etcd_config = optarg;
+				break;
+			case 'a':
+				follower.review.accepted =
+					mcx_printf(mcx, "%s,%s", follower.review.accepted, optarg);
+				break;
+			case 'o':
+				switch_options.output = optarg;
+				break;
 			case 't':
 				switch_options.timeout_s = read_seconds(optarg);
 				break;
@@ -137,7 +159,7 @@ read_options(int argc, char **argv)
 				switch_options.passwords_unchanged = true;
 				break;
 			case 'L':
-				switch_options.skips_login_check = true;
+				follower.review.skips_login_check = true;
 				break;
 			case 'n':
 				switch_options.is_dry_run = true;
@@ -152,22 +174,37 @@ read_options(int argc, char **argv)
 				exit(EXIT_USAGE);
 		}
 	}
-	if (optind != argc - 1 || !is_complete(&follower.from) ||
-		!is_complete(&follower.to))
+	check_options(optind == argc - 1 ? argv[optind] : NULL);
+	return argv[optind];
+}
+
+/* Exit unless the options suit the command, which is NULL if there is none. */
+static void
+check_options(const char *command)
+{
+	const bool is_back = command != NULL && strcmp(command, "switch-back") == 0;
+
+	if (command == NULL || !is_complete(&follower.to) ||
+		(!is_back && !is_complete(&follower.from)))
 	{
 		print_help(stderr);
 		exit(EXIT_USAGE);
 	}
-	if (strcmp(argv[optind], "switch") != 0)
+	follower.review.is_for_switch = is_back || strcmp(command, "switch") == 0;
+	if (!follower.review.is_for_switch)
 	{
 		if (switch_options.stop_command != NULL || switch_options.is_dry_run)
 			exit_usage(
-				"--stop-command and --dry-run can only be used with switch");
+				"--stop-command and --dry-run can only be used with switch and switch-back");
 	}
 	else if (switch_options.stop_command == NULL ||
 			 switch_options.stop_command[0] == '\0')
 		exit_usage("switch requires --stop-command");
-	return argv[optind];
+	if (is_back &&
+		(switch_options.output == NULL || follower.review.etcd_config == NULL))
+		exit_usage("switch-back requires --output and --etcd-config");
+	if (!is_back && switch_options.output != NULL)
+		exit_usage("--output can only be used with switch-back");
 }
 
 /* The value of --timeout. */
@@ -234,14 +271,16 @@ print_help(FILE *out)
 {
 	fprintf(
 		out,
-		"clav_follow migrates a running etcd cluster to a new Claviger cluster.\n"
+		"clav_follow migrates a running etcd cluster to Claviger, and back.\n"
 		"\n"
 		"usage: clav_follow COMMAND --from URLS --to URLS [OPTION ...]\n"
+		"       clav_follow switch-back --to URLS --output FILE [OPTION ...]\n"
 		"\n"
 		"Commands:\n"
 		"  run                 copy etcd into the empty cluster and keep the copy current\n"
 		"  switch              check, fence and stop etcd, then promote the new cluster\n"
 		"  abort               cancel an incomplete switch, so that etcd accepts writes\n"
+		"  switch-back         check, fence and stop Claviger, and save its data for etcd\n"
 		"  check-keys          compare all keys at the revision of --to\n"
 		"  check               compare all data after a migration by snapshot\n"
 		"  keep-leases         renew all leases during a migration by snapshot\n"
@@ -257,15 +296,21 @@ print_help(FILE *out)
 		"  --to-cacert FILE    like --from-cacert, for the new cluster\n"
 		"  --to-cert FILE      like --from-cert, for the new cluster\n"
 		"  --to-key FILE       like --from-key, for the new cluster\n"
-		"  --stop-command CMD  switch: shell command that stops etcd or moves its address\n"
-		"  --dry-run           switch: copy and check everything, but do not fence etcd\n"
+		"  --etcd-config FILE  etcd's configuration file, or a file with its flags and\n"
+		"                      variables, to compare whom the two clusters admit\n"
+		"  --accept IDS        continue although the listed differences open access\n"
+		"  --stop-command CMD  switch, switch-back: shell command that stops the old\n"
+		"                      cluster and moves its addresses\n"
+		"  --dry-run           switch, switch-back: check everything, but do not fence\n"
+		"  --output FILE       switch-back: write the snapshot for etcd to FILE\n"
 		"  --timeout SECONDS   switch: time limit for each step while writes are paused\n"
 		"                      (default 30)\n"
 		"  --passwords-unchanged  switch: assume that no password is changed in etcd 3.4\n"
 		"                      while the command runs\n"
-		"  --skip-login-check  switch: continue even if the new cluster would reject\n"
-		"                      logins that etcd accepts\n"
-		"  -C, --config-dir DIR  check: configuration directory; supplies the master key\n" KEYOPTIONS_HELP
+		"  --skip-login-check  switch, switch-back: continue even if logins would be\n"
+		"                      rejected that are accepted today\n"
+		"  -C, --config-dir DIR  check, switch-back: configuration directory; supplies\n"
+		"                      the master key\n" KEYOPTIONS_HELP
 		"  -h, --help          show this help\n"
 		"  -V, --version       show the version\n"
 		"\n"

@@ -63,10 +63,20 @@ typedef struct Batch
 	uint32_t n;
 } Batch;
 
+/* for the comparison of who may do what (review.h) */
+typedef struct ReviewOptions
+{
+	const char *etcd_config; /* NULL: not given */
+	const char *accepted;	 /* the values of all options --accept */
+	bool skips_login_check;
+	bool is_for_switch; /* false: only the copy is at stake */
+} ReviewOptions;
+
 typedef struct Follower
 {
-	Side from;
-	Side to;
+	Side from; /* etcd, also on the way back */
+	Side to;   /* Claviger */
+	ReviewOptions review;
 	int64_t next_report_ms;
 
 	/* target.c: the position after all that is sent or in the batches */
@@ -99,7 +109,7 @@ typedef struct SwitchOptions
 	const char *stop_command;
 	unsigned timeout_s; /* of each step while etcd is fenced */
 	bool passwords_unchanged;
-	bool skips_login_check;
+	const char *output; /* switch-back: the file for etcd */
 	bool is_dry_run;
 } SwitchOptions;
 
@@ -137,6 +147,13 @@ static inline Bytes
 as_bytes(ProtobufCBinaryData data)
 {
 	return bytes_make(data.data, data.len);
+}
+
+/* The kind of the cluster, for messages. */
+static inline const char *
+side_name(const Side *side)
+{
+	return side->is_claviger ? "Claviger" : "etcd";
 }
 
 /* Were users and roles the same both times, as far as the stamps cover them? */
@@ -202,6 +219,7 @@ extern void fence_lift(Side *from, uint64_t session);
 extern void fence_check_permission(Side *from, uint64_t session);
 extern void fence_lift_abandoned(Follower *f);
 extern bool fence_read(Side *from, uint64_t session, bool *is_intact);
+extern bool fence_is_raised(Side *side, uint64_t id);
 extern void fence_check_no_alarms(Side *side);
 
 /* ---- accounts.c ---- */
@@ -215,6 +233,7 @@ extern bool leases_copy(Follower *f);
 extern NORETURN void leases_keep(Side *from, Side *to);
 
 /* ---- snapshot.c ---- */
+extern SnapFile *snapshot_fetch(Follower *f, Side *side);
 extern void snapshot_copy(Follower *f);
 extern bool snapshot_has_same_accounts(Follower *f);
 
@@ -224,6 +243,16 @@ extern void replay_catch_up(Follower *f);
 extern bool replay_until(Follower *f, int64_t revision);
 extern void replay_pause(Follower *f);
 extern NORETURN void replay_run(Follower *f);
+
+/* ---- review.c ---- */
+extern void review_move_in(Follower *f, const SnapFile *file);
+extern void review_move_out(Follower *f, const SnapFile *file);
+
+/* ---- child.c ---- */
+extern void *child_prepare(size_t shared_bytes);
+extern int child_run(void (*work)(void *), void *arg, bool is_interruptible,
+					 unsigned timeout_s);
+extern bool child_is_interrupted(void);
 
 /* ---- stop.c ---- */
 extern void stop_check_command(const char *command);
@@ -236,6 +265,9 @@ extern void stop_warn_of_survivors(const OldCluster *old,
 /* ---- switch.c ---- */
 extern int switch_run(Follower *f, const SwitchOptions *options);
 extern void switch_abort(Follower *f);
+
+/* ---- switchback.c ---- */
+extern int switchback_run(Follower *f, const SwitchOptions *options);
 
 /* ---- compare.c ---- */
 extern bool compare_keys(Side *from, Side *to, int64_t revision);

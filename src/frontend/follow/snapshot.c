@@ -39,7 +39,6 @@ typedef struct KeyCopy
 	uint32_t capacity;
 } KeyCopy;
 
-static SnapFile *fetch(Follower *f);
 static void copy_keys(Follower *f, const SnapFile *file);
 static int take_record(void *arg, const SnapRecord *record);
 static void delete_vanished_keys(KeyCopy *copy);
@@ -51,10 +50,11 @@ static void delete_vanished_keys(KeyCopy *copy);
 void
 snapshot_copy(Follower *f)
 {
+	const bool is_first = f->snapshot_bytes == 0;
 	SnapFile *file;
 
 	store_create_private();
-	file = fetch(f);
+	file = snapshot_fetch(f, &f->from);
 	if (file->meta.cluster_id != 0)
 		elog_fatal("\"%s\" is not etcd", f->from.options.endpoint);
 	if (file->state.kv_revision < f->revision && f->state.phase != FOLLOW_NONE)
@@ -64,6 +64,10 @@ snapshot_copy(Follower *f)
 			f->revision, file->state.kv_revision);
 	accounts_check(f, &file->state);
 	target_check_quota(f, file->state.live_bytes);
+	/* the copy can be read at once, so it must not be made before the review */
+	if (is_first ||
+		(f->review.is_for_switch && !accounts_are_copied(f, &file->state)))
+		review_move_in(f, file);
 	if (f->state.phase == FOLLOW_NONE)
 		target_begin_session(f);
 	accounts_copy(f, &file->state);
@@ -81,34 +85,36 @@ snapshot_has_same_accounts(Follower *f)
 	bool is_same;
 
 	store_create_private();
-	file = fetch(f);
+	file = snapshot_fetch(f, &f->from);
 	is_same = accounts_are_copied(f, &file->state);
 	snapfile_close(file);
 	store_destroy();
 	return is_same;
 }
 
-/* Download a current snapshot.  Only the first one reports its warnings. */
-static SnapFile *
-fetch(Follower *f)
+/*
+ * Download a current snapshot into the private store; the caller closes it.
+ * Only the first one reports its warnings.
+ */
+SnapFile *
+snapshot_fetch(Follower *f, Side *side)
 {
 	const LogLevel level = elog_level();
 	int64_t began_ms;
 	SnapFile *file;
 
 	if (f->snapshot_bytes == 0)
-		elog_info("reading a snapshot of etcd");
-	(void) side_revision(&f->from);
+		elog_info("reading a snapshot of %s", side_name(side));
+	(void) side_revision(side);
 	do
 	{
 		began_ms = clock_monotonic_ms();
 		elog_set_level(f->snapshot_bytes == 0 ? level : LOG_LEVEL_ERROR);
-		file =
-			side_connect(&f->from) ? snapinput_download(f->from.remote) : NULL;
+		file = side_connect(side) ? snapinput_download(side->remote) : NULL;
 		elog_set_level(level);
-	} while (file == NULL && side_retry(&f->from));
+	} while (file == NULL && side_retry(side));
 	if (file == NULL)
-		side_give_up(&f->from);
+		side_give_up(side);
 	f->snapshot_bytes = snapfile_database(file).len;
 	f->snapshot_ms = clock_monotonic_ms() - began_ms;
 	return file;

@@ -174,8 +174,7 @@ stop_warn_of_survivors(const OldCluster *old, uint64_t new_cluster_id)
 				LOG_LEVEL_WARNING,
 				"Its reads are stale, and if its fence is lifted, it accepts writes that are lost.",
 				"Stop it now.", "%s is still running at \"%s\"",
-				old->side->is_claviger ? "Claviger" : "etcd",
-				old->members[i]->endpoints);
+				side_name(old->side), old->members[i]->endpoints);
 	}
 }
 
@@ -285,23 +284,23 @@ state_of_poller(int status)
 }
 
 /*
- * Does the old kind of server answer at the member's address?  Only etcd does
- * not know Migration.Follow, and says so without a login or a quorum.  So does
- * a grpc-proxy that now leads to the new cluster.
+ * Does the old kind of server answer at the member's address?  The calls need
+ * neither a login nor a quorum.  On the way back, etcd has not been started
+ * yet. On the way in, etcd is the server that does not know Migration.Follow;
+ * so is a grpc-proxy, but that may lead to the new cluster by now.
  */
 static bool
 still_answers(const Side *member, uint64_t new_cluster_id)
 {
 	Side *probe = side_clone(member, member->endpoints);
 	Bytes response;
-	bool is_answered;
 
 	probe->options.user = NULL;
-	is_answered =
-		remote_call(probe->remote, PATH_FOLLOW, BYTES_EMPTY, &response);
 	if (member->is_claviger)
-		return is_answered || remote_errcode(probe->remote) != ERR_UNKNOWN;
-	if (is_answered || remote_code(probe->remote) != REMOTE_UNIMPLEMENTED)
+		return remote_call(probe->remote, "/grpc.health.v1.Health/Check",
+						   BYTES_EMPTY, &response);
+	if (remote_call(probe->remote, PATH_FOLLOW, BYTES_EMPTY, &response) ||
+		remote_code(probe->remote) != REMOTE_UNIMPLEMENTED)
 		return false;
 	probe->options.user = member->options.user;
 	probe->cluster_id = new_cluster_id;

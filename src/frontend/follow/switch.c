@@ -6,16 +6,11 @@
  *            '------------------ writes pause -----------------------'
  *
  * An attempt runs in a child process, and notes each step before it takes it.
- * However the child ends (an error, a timeout, a signal or a crash), the parent
- * reads from that note whether the fence may be lifted.
+ * The parent reads from that note whether the fence may be lifted.
  */
 #include "server.h"
 
 /* system */
-#include <signal.h>
-#include <sys/mman.h>
-#include <sys/prctl.h>
-#include <sys/wait.h>
 #include <unistd.h>
 
 /* lib and utils */
@@ -67,13 +62,7 @@ typedef struct Attempt
 	OldCluster etcd;
 } Attempt;
 
-static const int interrupts[] = {SIGHUP, SIGINT, SIGTERM};
-static volatile sig_atomic_t child;
-static volatile sig_atomic_t is_interrupted;
-
-static int run_in_child(Attempt *a, void (*work)(Attempt *));
-static void on_interrupt(int signo);
-static void attempt(Attempt *a);
+static void attempt(void *arg);
 static bool etcd_is_gone(Side *from);
 static void check(Attempt *a);
 static void catch_up(const Attempt *a);
@@ -85,7 +74,7 @@ static bool stamp_has_changed(Attempt *a);
 static bool stamp_suffices(const Attempt *a);
 static void require_unchanged(Attempt *a, OldState state);
 static void promote(Attempt *a);
-static void roll_back(Attempt *a);
+static void roll_back(void *arg);
 static void begin_step(Attempt *a, Step step);
 static void set_call_timeout(Follower *f, int timeout_ms);
 static NORETURN void repeat(const char *reason);
@@ -94,24 +83,16 @@ static NORETURN void repeat(const char *reason);
 int
 switch_run(Follower *f, const SwitchOptions *options)
 {
-	Attempt a = {f, options, .etcd.side = &f->from,
-				 .progress =
-					 mmap(NULL, sizeof(Progress), PROT_READ | PROT_WRITE,
-						  MAP_SHARED | MAP_ANONYMOUS, -1, 0)};
+	Attempt a = {f, options, child_prepare(sizeof(Progress)),
+				 .etcd.side = &f->from};
 
-	if (a.progress == MAP_FAILED)
-		elog_fatal("out of memory");
-	for (size_t i = 0; i < lengthof(interrupts); i++)
-	{
-		if (signal(interrupts[i], on_interrupt) == SIG_IGN)
-			(void) signal(interrupts[i], SIG_IGN);
-	}
-	for (int i = 0; i < MAX_ATTEMPTS && !is_interrupted; i++)
+	for (int i = 0; i < MAX_ATTEMPTS && !child_is_interrupted(); i++)
 	{
 		int status;
 
 		*a.progress = (Progress) {.step = STEP_BEGIN};
-		if ((status = run_in_child(&a, attempt)) == EXIT_SUCCESS)
+		status = child_run(attempt, &a, true, options->timeout_s);
+		if (status == EXIT_SUCCESS)
 			return EXIT_SUCCESS;
 		if (a.progress->step == STEP_BEGIN)
 		{
@@ -121,7 +102,7 @@ switch_run(Follower *f, const SwitchOptions *options)
 				NULL, "the switch could not begin");
 			return EXIT_FAILURE;
 		}
-		if (run_in_child(&a, roll_back) != EXIT_SUCCESS)
+		if (child_run(roll_back, &a, false, options->timeout_s) != EXIT_SUCCESS)
 		{
 			elog_write(LOG_LEVEL_ERROR, "etcd may still be fenced.",
 					   "Run this command again to finish the switch, or "
@@ -149,51 +130,14 @@ switch_abort(Follower *f)
 	replay_take_over(f, true);
 }
 
-/* Returns the exit status.  A signal interrupts an attempt, but no rollback. */
-static int
-run_in_child(Attempt *a, void (*work)(Attempt *))
-{
-	const pid_t pid = fork();
-	int status = 0;
-
-	if (pid == 0)
-	{
-		(void) prctl(PR_SET_PDEATHSIG, SIGKILL);
-		work(a);
-		exit(EXIT_SUCCESS);
-	}
-	child = pid > 0 && work == attempt ? pid : 0;
-	if (is_interrupted)
-		on_interrupt(0);
-	if (pid < 0 || TEMP_FAILURE_RETRY(waitpid(pid, &status, 0)) != pid)
-		elog_fatal("could not run a child process: %s", strerror(errno));
-	child = 0;
-	if (WIFEXITED(status))
-		return WEXITSTATUS(status);
-	if (WTERMSIG(status) == SIGALRM)
-		elog_error("a step took longer than %u s (--timeout)",
-				   a->options->timeout_s);
-	else
-		elog_error("the switch was interrupted");
-	return EXIT_FAILURE;
-}
-
-/* Signal handler.  It does nothing in a child, where `child` is 0. */
-static void
-on_interrupt(int signo)
-{
-	is_interrupted = true;
-	if (child > 0)
-		(void) kill(child, SIGKILL);
-}
-
 /*
  * One attempt.  If an earlier one was prepared and etcd still answers, it is
  * cancelled, because users may have changed since.
  */
 static void
-attempt(Attempt *a)
+attempt(void *arg)
 {
+	Attempt *a = arg;
 	Follower *f = a->f;
 	int64_t fenced_ms;
 
@@ -265,7 +209,7 @@ check(Attempt *a)
 	(void) stamp_has_changed(a);
 	snapshot_copy(f);
 	check_accounts(a);
-	if (!a->options->skips_login_check)
+	if (!f->review.skips_login_check)
 	{
 		try_etcds_credentials(f);
 		try_etcds_names(f);
@@ -333,17 +277,11 @@ check_accounts(const Attempt *a)
 		target_status(&f->to, &(FollowState) {0});
 
 	if (!f->etcd_authenticates && status->auth_enabled && status->nusers <= 1 &&
-		!a->options->skips_login_check)
+		!f->review.skips_login_check)
 		elog_fatal_hint(
 			NULL,
 			"Add users and roles for the applications, or run AUTH ENABLE PERMISSIVE.  If they log in as root or through a module, add --skip-login-check.",
 			"etcd admits every client, but the new cluster admits only root");
-	if (f->etcd_authenticates && status->refuses_passwords &&
-		!a->options->skips_login_check)
-		elog_fatal_hint(
-			NULL,
-			"Add an HBA rule with the method password, or, if all clients use certificates, add --skip-login-check.",
-			"etcd's users have passwords, but the new cluster does not accept passwords");
 	if (!stamp_suffices(a) && f->snapshot_bytes > QUICK_SNAPSHOT_BYTES)
 		elog_fatal_hint(
 			"Detecting a change requires a snapshot, which would take too long while writes are paused.",
@@ -501,8 +439,9 @@ promote(Attempt *a)
  * An attempt that has stopped etcd stays prepared.
  */
 static void
-roll_back(Attempt *a)
+roll_back(void *arg)
 {
+	Attempt *a = arg;
 	Follower *f = a->f;
 
 	(void) alarm(a->options->timeout_s);

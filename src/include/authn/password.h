@@ -74,6 +74,10 @@ password_is_empty(Bytes password)
  */
 extern PasswordResult password_check(Bytes password, Bytes phc);
 
+/* Is this a bcrypt hash of the empty password, with which etcd lets anybody in?
+ */
+extern bool password_is_bcrypt_of_empty(Bytes text);
+
 /*
  * Is this a well-formed hash of one of the two methods, with a cost within the
  * limits?

@@ -15,4 +15,7 @@
 extern ErrCode auth_import(StoreVersion *draft, const FollowOp *op,
 						   const AuthSink *sink, MemContext *scratch);
 
+/* Does auth_import() keep this user if etcd has none of that name? */
+extern bool auth_import_keeps(const UserEntry *user);
+
 #endif /* AUTHSTORE_AUTHIMPORT_H */

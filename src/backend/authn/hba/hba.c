@@ -119,7 +119,6 @@ static bool fits_origin(const Rule *rule, const HbaOrigin *origin);
 static bool fits_address(const Rule *rule, const uint8_t address[16]);
 static RegexpResult fits_user(const Rule *rule, const HbaUser *user);
 static Hba rules_of(const Hba *hba, const HbaUser *user);
-static bool sample_origin(const Hba *hba, size_t i, HbaOrigin *origin);
 static void network_edge(const Rule *rule, bool is_end, uint8_t address[16]);
 static bool admits(const HbaRule *rule);
 static bool admit_alike(const HbaRule *a, const HbaRule *b);
@@ -271,7 +270,7 @@ hba_admits_from_anywhere(const Hba *hba, const HbaUser *user)
 {
 	HbaOrigin origin;
 
-	for (size_t i = 0; sample_origin(hba, i, &origin); i++)
+	for (size_t i = 0; hba_sample_origin(hba, i, &origin); i++)
 	{
 		const HbaRule *first = hba_find(hba, &origin, user, NULL);
 
@@ -291,7 +290,7 @@ hba_compare(const Hba *hba, const HbaUser *before, const HbaUser *after)
 
 	for (size_t side = 0; side < lengthof(own); side++)
 	{
-		for (size_t i = 0; sample_origin(&own[side], i, &origin); i++)
+		for (size_t i = 0; hba_sample_origin(&own[side], i, &origin); i++)
 		{
 			const HbaRule *old = hba_next(&own[0], &origin, NULL);
 			const HbaRule *new = hba_next(&own[1], &origin, NULL);
@@ -310,6 +309,37 @@ hba_compare(const Hba *hba, const HbaUser *before, const HbaUser *after)
 	free(own[0].rules);
 	free(own[1].rules);
 	return change;
+}
+
+/*
+ * The matching rules change only where a network or an address family begins or
+ * ends, so the list has each kind of connection from there.
+ */
+bool
+hba_sample_origin(const Hba *hba, size_t i, HbaOrigin *origin)
+{
+	static const HbaOrigin kinds[] = {
+		{.is_local = true}, {.is_local = true, .is_console = true},
+		{.is_tls = true},	{.is_tls = true, .is_console = true},
+		{.is_plain = true}, {.is_plain = true, .is_console = true},
+	};
+	static const Rule families[] = {
+		{.prefix_bits = 0},
+		{.address = {[10] = 0xff, 0xff}, .prefix_bits = 96},
+		{.address = {[10] = 0xff, 0xff, 127}, .prefix_bits = 104},
+		{.address = {[15] = 1}, .prefix_bits = 128},
+	};
+	const size_t edge = i / lengthof(kinds);
+	const size_t network = edge / 2;
+	const size_t nrules = hba != NULL ? hba->n : 0;
+
+	if (network >= nrules + lengthof(families))
+		return false;
+	*origin = kinds[i % lengthof(kinds)];
+	network_edge(network < nrules ? &hba->rules[network] :
+									&families[network - nrules],
+				 edge % 2 == 1, origin->address);
+	return true;
 }
 
 const HbaRule *
@@ -997,35 +1027,6 @@ rules_of(const Hba *hba, const HbaUser *user)
 		own.n += result != REGEXP_NO_MATCH;
 	}
 	return own;
-}
-
-/*
- * Origin i of a list that has every case which the rules can tell apart; false
- * at its end.  The matching rules change only where a network or an address
- * family begins or ends, so the list has each kind of connection from there.
- */
-static bool
-sample_origin(const Hba *hba, size_t i, HbaOrigin *origin)
-{
-	static const HbaOrigin kinds[] = {
-		{.is_local = true}, {.is_local = true, .is_console = true},
-		{.is_tls = true},	{.is_tls = true, .is_console = true},
-		{.is_plain = true}, {.is_plain = true, .is_console = true},
-	};
-	static const Rule families[] = {
-		{.prefix_bits = 0},
-		{.address = {[10] = 0xff, 0xff}, .prefix_bits = 96},
-	};
-	const size_t edge = i / lengthof(kinds);
-	const size_t network = edge / 2;
-
-	if (network >= hba->n + lengthof(families))
-		return false;
-	*origin = kinds[i % lengthof(kinds)];
-	network_edge(network < hba->n ? &hba->rules[network] :
-									&families[network - hba->n],
-				 edge % 2 == 1, origin->address);
-	return true;
 }
 
 /* The first address of the rule's network, or the first one after it. */

@@ -41,6 +41,31 @@ hba_describe(const Hba *hba, Bytes maps, Buf *inputs)
 	buf_free(&text);
 }
 
+/* The rule of a module is cut after its method, apart from clientcert. */
+void
+hba_put_rules(const Hba *hba, Buf *out)
+{
+	static const char *const options[] = {
+		[HBA_CLIENTCERT_OFF] = "",
+		[HBA_CLIENTCERT_CA] = " clientcert=verify-ca",
+		[HBA_CLIENTCERT_FULL] = " clientcert=verify-full",
+	};
+
+	for (const HbaRule *rule = hba_next_rule(hba, NULL); rule != NULL;
+		 rule = hba_next_rule(hba, rule))
+	{
+		if (rule->method != HBA_MODULE)
+			buf_append(out, rule->text.data, rule->text.len);
+		else
+		{
+			buf_append(out, rule->text.data, (size_t) rule->method_column - 1);
+			buf_printf(out, "%s%s", rule->module, options[rule->clientcert]);
+		}
+		/* the blank keeps a final backslash from continuing the line */
+		buf_printf(out, " \n");
+	}
+}
+
 /*
  * Append the words of a text that is known to parse.  If the text is that of a
  * rule, pass the rule, so that its module options are left out.

@@ -17,9 +17,8 @@ static void move_text(Buf *text, char *field, size_t size);
 
 /* Append a serial number in hexadecimal. */
 void
-certinfo_put_serial(const X509 *cert, Buf *out)
+certinfo_put_serial(const ASN1_INTEGER *serial, Buf *out)
 {
-	const ASN1_INTEGER *serial = X509_get0_serialNumber(cert);
 
 	if (ASN1_STRING_type(serial) == V_ASN1_NEG_INTEGER)
 		buf_put_u8(out, '-');
@@ -50,7 +49,7 @@ certinfo_summarize(const X509 *cert, CertSummary *summary)
 {
 	Buf text = {0};
 
-	certinfo_put_serial(cert, &text);
+	certinfo_put_serial(X509_get0_serialNumber(cert), &text);
 	move_text(&text, summary->serial, sizeof(summary->serial));
 	certinfo_put_name(X509_get_issuer_name(cert), &text);
 	move_text(&text, summary->issuer, sizeof(summary->issuer));
@@ -80,7 +79,7 @@ certinfo_describe_chain(STACK_OF(X509) *certs, CertChain *chain)
 		if (end_s < chain->expires_s)
 			chain->expires_s = end_s;
 		serial.len = issuer.len = 0;
-		certinfo_put_serial(cert, &serial);
+		certinfo_put_serial(X509_get0_serialNumber(cert), &serial);
 		certinfo_put_name(X509_get_issuer_name(cert), &issuer);
 		certid_fingerprint(buf_bytes(&serial), buf_bytes(&issuer),
 						   chain->fingerprints[chain->n++]);

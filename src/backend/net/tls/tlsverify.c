@@ -29,6 +29,7 @@
 /* lib and utils */
 #include "lib/array.h"
 #include "lib/bytes.h"
+#include "lib/codec.h"
 #include "utils/clock.h"
 #include "utils/elog.h"
 #include "utils/mmgr.h"
@@ -95,26 +96,31 @@ tls_read_trust(TlsJob *job)
 }
 
 bool
+tls_trust_split(Bytes text, TlsTrust *trust)
+{
+	Codec c = codec_decoder(text, NULL);
+
+	return codec_flags(&c, &trust->takes_common_name) &&
+		   codec_bytes(&c, &trust->hostnames) &&
+		   codec_bytes(&c, &trust->authorities) &&
+		   codec_bytes(&c, &trust->lists) && cursor_left(&c.cur) == 0;
+}
+
+bool
 tls_use_trust(TlsJob *job)
 {
 	X509_STORE *store = SSL_CTX_get_cert_store(job->ctx);
-	Cursor cursor = cursor_make(buf_bytes(&job->trust));
-	uint8_t takes_common_name;
-	Bytes hostnames;
-	Bytes authorities;
-	Bytes lists;
+	TlsTrust trust;
 
-	if (!cursor_get_u8(&cursor, &takes_common_name) ||
-		!cursor_get_bytes(&cursor, &hostnames) ||
-		!cursor_get_bytes(&cursor, &authorities) ||
-		!cursor_get_bytes(&cursor, &lists) || cursor_left(&cursor) > 0)
+	if (!tls_trust_split(buf_bytes(&job->trust), &trust))
 		return tls_complain(job, "the published certificates cannot be read");
-	job->policy->takes_common_name = takes_common_name != 0;
-	if (authorities.len == 0)
+	job->policy->takes_common_name = trust.takes_common_name;
+	if (trust.authorities.len == 0)
 		return true;
-	if (!load_trusted_ca(job, authorities) || !load_lists(job, lists))
+	if (!load_trusted_ca(job, trust.authorities) ||
+		!load_lists(job, trust.lists))
 		return false;
-	set_hostnames(job, hostnames);
+	set_hostnames(job, trust.hostnames);
 	/*
 	 * all certificates in trusted_ca_file are trusted, roots or not (as in Go)
 	 */

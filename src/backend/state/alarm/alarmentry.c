@@ -83,12 +83,3 @@ type_is_known(uint32_t type)
 {
 	return type == ALARM_NO_SPACE || type == ALARM_CORRUPT;
 }
-
-bool
-alarm_is_on_for(const StoreVersion *v, uint64_t member_id, AlarmType type)
-{
-	uint8_t key[ALARM_KEY_BYTES];
-
-	alarm_key(member_id, type, key);
-	return cowtree_get(&v->alarms, bytes_make(key, sizeof(key))) != NULL;
-}

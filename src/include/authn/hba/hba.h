@@ -148,6 +148,13 @@ typedef struct HbaChange
 extern HbaChange hba_compare(const Hba *hba, const HbaUser *before,
 							 const HbaUser *after);
 
+/*
+ * Origin i of a list that has every case which the rules can tell apart, both
+ * with loopback addresses and with others.  False at the end of the list.  hba
+ * may be NULL.
+ */
+extern bool hba_sample_origin(const Hba *hba, size_t i, HbaOrigin *origin);
+
 /* The next rule that fits the origin, whatever the user. */
 extern const HbaRule *hba_next(const Hba *hba, const HbaOrigin *origin,
 							   const HbaRule *after);
@@ -203,6 +210,12 @@ extern bool hba_map(const Hba *hba, const HbaRule *rule, Bytes system,
  * maps. hba may be NULL; maps is the text that hba_parse() has got.
  */
 extern void hba_describe(const Hba *hba, Bytes maps, Buf *inputs);
+
+/*
+ * Append the rules as a text for hba_parse(), without the options of modules,
+ * which may be secret.
+ */
+extern void hba_put_rules(const Hba *hba, Buf *out);
 
 /* Extend a LoginMethod.declined_by by the module of a rule.  Never 0. */
 extern uint32_t hba_add_declined(uint32_t declined_by, const HbaRule *rule);

@@ -11,8 +11,8 @@
 
 #include "common/certid.h"
 
-/* Append the whole serial number, in the form of certid_read_serial(). */
-extern void certinfo_put_serial(const X509 *cert, Buf *out);
+/* Append a whole serial number, in the form of certid_read_serial(). */
+extern void certinfo_put_serial(const ASN1_INTEGER *serial, Buf *out);
 
 /* Append a whole name as in RFC 4514, in printable ASCII. */
 extern void certinfo_put_name(const X509_NAME *name, Buf *out);

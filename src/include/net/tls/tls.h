@@ -91,6 +91,16 @@ extern CertExpiry *tls_context_validity(TlsContext *tls);
  * lists. Valid as long as the context.
  */
 extern Bytes tls_context_trust(const TlsContext *tls);
+/* the parts of such a text, which borrow from it */
+typedef struct TlsTrust
+{
+	bool takes_common_name;
+	Bytes hostnames;
+	Bytes authorities;
+	Bytes lists;
+} TlsTrust;
+/* False if the text is malformed. */
+extern bool tls_trust_split(Bytes text, TlsTrust *trust);
 /* Has it trusted CAs, and has it client_cert_auth? */
 extern bool tls_context_checks_clients(const TlsContext *tls);
 extern bool tls_context_takes_common_name(const TlsContext *tls);

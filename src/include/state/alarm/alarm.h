@@ -9,7 +9,9 @@
  *  NOSPACE     forbids operations that need space: puts, transactions with a
  *              put in either branch, new leases.  Deletes, compaction and
  *              changes of users and roles remain possible.
- *  CORRUPT     forbids all changes of keys and leases, and compaction.
+ *  CORRUPT     forbids all changes of keys and leases, and compaction.  With
+ *              ALARM_FENCE_ID as its member, it also forbids clients to change
+ *              users and roles, so that a snapshot after it is final.
  */
 #ifndef STATE_ALARM_ALARM_H
 #define STATE_ALARM_ALARM_H
@@ -17,6 +19,7 @@
 #include <stdbool.h>
 #include <stdint.h>
 
+#include "common/dataformat.h"
 #include "common/logop.h"
 #include "lib/buf.h"
 #include "storage/cow/cowtree.h"
@@ -30,6 +33,12 @@ typedef enum AlarmType
 	ALARM_NO_SPACE = 1,
 	ALARM_CORRUPT = 2
 } AlarmType;
+
+/* in place of a member id: the fence of "clav_follow switch-back" */
+#define ALARM_FENCE_ID UINT64_MAX
+/* the data format from which on that fence covers users and roles */
+#define ALARM_FENCE_FORMAT 7
+ASSERT_FORMAT_IS_NEWEST(ALARM_FENCE_FORMAT);
 
 /* member id (u64 big-endian) and type (u32 big-endian) */
 #define ALARM_KEY_BYTES 12

@@ -1,0 +1,166 @@
+#!/usr/bin/python3
+# access checks
+"""clav_follow's comparison of the clusters: what stops a move, how it is accepted, and etcd's configuration file.
+
+follow_access.t has the comparison of logins and limits, for generated configurations.
+"""
+import os
+import re
+import sys
+
+sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), '..', '..', 'lib'))
+import certs
+import claviger
+import document
+import etcd
+import moving
+from cluster import ROOT_PASSWORD, protos
+from following import Pair, Tool, keys, put_many
+
+TAP = claviger.Tap()
+
+
+def test_mutual_tls():
+    """etcd demands a certificate and a password."""
+    shell = document.Shell(CLAVIGER_RAFT_LOG_SEGMENT_BYTES='1048576')
+    ca = certs.Authority(shell.dir)
+    ca.export_key()
+    server, root = ca.issue('server'), ca.issue('root')
+    flags = ['--cert-file=' + server[0], '--key-file=' + server[1], '--trusted-ca-file=' + ca.ca, '--client-cert-auth']
+    old = etcd.EtcdServer(flags, tls=True).start()
+    shell.run(f'''export ETCDCTL_ENDPOINTS={old.url} ETCDCTL_CACERT=ca.crt ETCDCTL_CERT=root.crt ETCDCTL_KEY=root.key
+        etcdctl put /secret x; etcdctl user add root:pw; etcdctl user grant-role root root; etcdctl auth enable
+        mkdir copy; cp ca.crt copy
+        tr '\\0' '\\n' </proc/{old.process.pid}/cmdline | sed 's|={ca.ca}|=/elsewhere/ca.crt|' >copy/flags''')
+
+    def start(name, options):
+        port = claviger.free_port()
+        shell.run(f'''clav_ctl init -D {name} --cluster m=127.0.0.1:{port}:{claviger.free_port()} --auth --ca-cert ca.crt --ca-key ca.key {options}
+            clav_ctl start -D {name}/m -l {name}.log''')
+        url = 'https://127.0.0.1:%d' % port
+        sides = [word for side, at in (('--from', old.url), ('--to', url))
+                 for word in (side, at, side + '-cacert', ca.ca, side + '-cert', root[0], side + '-key', root[1])]
+        return url, lambda *more: Tool(sides + list(more))
+
+    config = ['--etcd-config', shell.path('copy/flags')]
+    dry_run = ['switch', '--dry-run', '--stop-command', 'true']
+    url, tool = start('open', '--passwords')
+    opens = 'clients with a password but without a certificate are admitted'
+    for name, arguments in ('a dry run', dry_run), ('a dry run with --etcd-config', dry_run + config), ('run', ['run'] + config):
+        tool(*arguments).expect(TAP, 1, opens, name + ' stops if the new cluster would drop mutual TLS')
+    TAP.equal(shell.run(f'etcdctl --endpoints {url} --cacert ca.crt --cert root.crt --key root.key get /secret'), '', 'nothing has been copied')
+    tool(*dry_run, '--etcd-config', moving.new_path(b'--listen-client-urls=https://127.0.0.1:1 --cert-file=x')).expect(
+        TAP, 1, 'requires a certificate, but', 'a configuration that is laxer than the running etcd is refused')
+    shell.run('clav_ctl stop -m immediate -D open/m')
+
+    url, tool = start('closed', '--passwords --require-cert')
+    unknown = tool(*dry_run)
+    unknown.expect(TAP, 1, 'are unknown without --etcd-config', "a dry run stops if etcd's CAs and revocations cannot be compared")
+    TAP.unlike(unknown.text(), opens, 'with init --require-cert, a password still needs a certificate')
+    tool('switch', '--stop-command', 'true', *config).expect(TAP, 0, 'promoted', 'with --etcd-config, that move opens nothing')
+    get = f'etcdctl --endpoints {url} --cacert ca.crt --user root:pw get /secret'
+    TAP.like(shell.run(get + ' --cert server.crt --key server.key'), '/secret', 'a password and any certificate read a key')
+    TAP.ok(claviger.error_of(lambda: claviger.Client(type('', (), dict(endpoint=url[8:])), ca.ca).call(
+        'etcdserverpb.Auth/Authenticate', protos['etcdserverpb'].AuthenticateRequest(name='root', password='pw'),
+        protos['etcdserverpb'].AuthenticateResponse)), 'a password alone does not')
+    shell.run('clav_ctl stop -m immediate -D closed/m')
+    old.kill9()
+
+
+def test_accepting():
+    pair = Pair()
+    old, new = pair.old[0], pair.new[0]
+    for name in 'ann', 'ben':
+        old.call('Auth/UserAdd', name=name, password='pw')
+    pair.switch('--dry-run').expect(TAP, 0, 'passed', 'a dry run passes if nothing opens')
+    new.call('Auth/UserGrantRole', user='ann', role='clav_snapshot')
+    tool = pair.switch()
+    tool.expect(TAP, 1, 'users gain the role clav_snapshot: "ann"', 'a role that a user would gain stops the switch')
+    TAP.equal(pair.writable(), 'old', 'etcd has not been fenced')
+    accept = tool.accept()
+    pair.switch('--dry-run', *accept).expect(TAP, 0, 'passed', '--accept lets the dry run pass')
+    new.call('Auth/UserGrantRole', user='ben', role='clav_snapshot')
+    pair.switch(*accept).expect(TAP, 1, '"ann", "ben"', 'it does not cover a difference that has grown')
+    pair.end()
+
+
+def test_late_user():
+    pair = Pair(args=['--hba-file=' + moving.new_path(b'host /^late all trust\nhost all all password\n')])
+    tool = pair.switch_until('follow-compared')
+    pair.old[0].call('Auth/UserAdd', name='late', password='pw')
+    tool.release('follow-compared').expect(TAP, 1, 'without credentials are admitted', 'a user who is added during the checks is reviewed too')
+    TAP.equal(pair.new[0].call('Auth/UserList').users, ['root'], 'that user has not been copied')
+    pair.end()
+
+
+def test_evidence():
+    pair = Pair(args=['--max-txn-ops=50', '--max-request-bytes=100000', '--max-leases-per-user=2'])
+    old = pair.old[0]
+    put_many(old, b'batch/', 100)
+    old.call('KV/Txn', success=[dict(request_put=dict(key=key, value=bytes(70000))) for key in (b'a', b'b')])
+    old.call('KV/DeleteRange', key=b'\0', range_end=b'\0')
+    for _ in range(3):
+        old.call('Lease/LeaseGrant', TTL=600)
+    tool = pair.switch('--dry-run')
+    tool.expect(TAP, 0, 'passed', 'lower limits do not stop a switch')
+    for text in ('put 100 keys at revision 2, but max_txn_ops is 50', 'put 140002 bytes at revision 3, but max_request_bytes is 100000',
+                 'at most 2 leases .*; etcd has 3 in all'):
+        TAP.like(tool.text(), '(?m)^closes: .*' + text, "the report uses etcd's data: " + text)
+    pair.end()
+
+
+def test_members_and_modules():
+    pair = Pair(3)
+    users = moving.new_path(b'')
+    os.chmod(users, 0o600)
+    odd = pair.new[2]
+    claviger.reload(odd, hba='host root all password\nhost all all auth_file file=%s\n' % users, conf='rbac = false;\n')
+    tool = pair.switch('--dry-run')
+    tool.expect(TAP, 1, 'logging in through the module of the HBA rule "host all all auth_file', "one member's module stops a switch")
+    TAP.like(tool.text(), r'opens .*\(rbac\)', 'so does a member on which roles do not decide')
+    messages = protos['clavigerpb']
+    policy = claviger.Client(odd, token=odd.login('root', ROOT_PASSWORD)).call(
+        'clavigerpb.Migration/Follow', messages.FollowRequest(wants_policy=True), messages.FollowResponse).policy
+    TAP.ok(b'auth_file' in policy and users.encode() not in policy and b'$2a$' not in policy and b'$argon' not in policy,
+           "a member's policy has neither the options of modules nor hashes")
+    TAP.like(claviger.text_of(lambda: claviger.Client(odd).call('clavigerpb.Migration/Follow', messages.FollowRequest(wants_policy=True),
+                                                                messages.FollowResponse)), 'user name is empty', 'it is not sent to anonymous clients')
+    pair.switch('--dry-run', '--to', pair.new[0].url + ',' + pair.new[1].url).expect(
+        TAP, 1, 'not in --to: "%s"' % odd.name, 'a member that is left out of --to counts as opening')
+    pair.end()
+
+
+def test_configuration_files():
+    pair = Pair()
+    for name, text, error in [('a variable that could hide flags', 'DAEMON_ARGS="--client-cert-auth"', 'neither a flag nor'),
+                              ('an unknown flag', '--max-txn-op=5', 'did you mean "--max-txn-ops"'),
+                              ('an open quote', '--name "a', 'quote is not closed'),
+                              ('a missing CA', '--cert-file a --trusted-ca-file /absent/ca.pem', 'copy it to'),
+                              ('a key that etcd ignores', 'name: a\nclient-crl-file: /x\n', 'etcd ignores the key client-crl-file')]:
+        pair.switch('--dry-run', '--etcd-config', moving.new_path(text.encode())).expect(TAP, 1, error, '--etcd-config refuses ' + name)
+    os.environ['ETCD_MAX_TXN_OPS'] = '7'
+    tool = pair.switch('--dry-run', '--etcd-config', moving.new_path(b'etcd --initial-cluster A=http://a:1 --max-request-bytes 2000000'))
+    del os.environ['ETCD_MAX_TXN_OPS']
+    tool.expect(TAP, 0, 'max_request_bytes is 1572864 instead of 2000000', '--etcd-config reads flags with separate values')
+    TAP.unlike(tool.text(), 'max_txn_ops', "it ignores the tool's own environment")
+    pair.end()
+
+
+def test_init():
+    shell = document.Shell()
+    config = moving.new_path(b'--max-txn-ops=1024 --max-request-bytes=3000000 --name old --data-dir /var/lib/etcd')
+    shell.run(f'clav_ctl init -D c --cluster m=127.0.0.1 --auth --etcd-config {config} -- --max-request-bytes=4000000')
+    TAP.equal(sorted(re.findall(r'(?m)^(?:max_|password_|name|data_dir).*', shell.run('cat c/m/claviger.conf'))),
+              ['max_request_bytes = "4000000";', 'max_txn_ops = "1024";', 'name = "m";', 'password_encryption = "bcrypt";'],
+              "init takes etcd's limits and hashes, but not its name, and the operator's flags win")
+    TAP.like(shell.attempt(f'clav_ctl init -D d --etcd-config {config}').stdout, 'requires --cluster', 'init --etcd-config needs --cluster')
+
+
+test_mutual_tls()
+test_accepting()
+test_late_user()
+test_evidence()
+test_members_and_modules()
+test_configuration_files()
+test_init()
+TAP.done()

@@ -1,0 +1,446 @@
+/*
+ * access.c
+ *    Compares all that decides access, apart from the credentials of each user.
+ *
+ * What cannot be compared, such as the decisions of a module, counts as
+ * opening. Each setting of command/accesssettinglist.h is used here or in
+ * logins.c.
+ */
+#include "server.h"
+
+/* lib and utils */
+#include "lib/quote.h"
+
+/* this layer and below */
+#include "authstore/authstore.h"
+#include "net/tls/certinfo.h"
+
+/* this program */
+#include "review.h"
+
+#define LIMIT(name, zero_is_unlimited) \
+	compare_limit(#name, before->policy.name, after->policy.name, \
+				  zero_is_unlimited)
+
+static void compare_certificates(const Member *before, const Member *after,
+								 MemContext *mcx);
+static void list_other_cas(const Member *member, const Member *other,
+						   Change change, const char *text, MemContext *mcx);
+static void list_other_revocations(const Member *member, const Member *other,
+								   Change change, const char *text,
+								   MemContext *mcx);
+static void compare_protocols(const Member *before, const Member *after,
+							  MemContext *mcx);
+static void compare_listeners(const Member *before, const Member *after);
+static bool serves_metrics_openly(const Member *member);
+static bool trusts_any_peer(const Member *member);
+static void list_extensions(const Member *member, bool is_after,
+							MemContext *mcx);
+static void compare_tokens(const AccessPolicy *before,
+						   const AccessPolicy *after);
+static void compare_roles(const Member *before, const Member *after,
+						  MemContext *mcx);
+static void compare_limits(const Member *before, const Member *after);
+static void compare_limit(const char *name, int64_t before, int64_t after,
+						  bool zero_is_unlimited);
+static void compare_ability(bool before, bool after, const char *text);
+static void compare_allowed(const char *name, const char *before,
+							const char *after, MemContext *mcx);
+static bool allows_all(const char *list, const char *items, MemContext *mcx);
+
+/* Report all differences between etcd and one member of Claviger. */
+void
+access_compare(const Member *before, const Member *after, MemContext *mcx)
+{
+	Assert(before->is_etcd != after->is_etcd);
+	logins_compare(before, after, mcx);
+	compare_certificates(before, after, mcx);
+	compare_protocols(before, after, mcx);
+	compare_listeners(before, after);
+	list_extensions(before->is_etcd ? after : before, before->is_etcd, mcx);
+	compare_tokens(&before->policy, &after->policy);
+	compare_roles(before, after, mcx);
+	compare_limits(before, after);
+}
+
+/* Which certificates are valid?  logins.c reports whether they are needed. */
+static void
+compare_certificates(const Member *before, const Member *after, MemContext *mcx)
+{
+	if (!before->checks_certificates && after->checks_certificates)
+		report_add(
+			CHANGE_CLOSES,
+			"a client that presents a certificate is refused if it is from other CAs, revoked, or excluded by client_cert_allowed_hostname");
+	if (!before->checks_certificates)
+		return;
+	list_other_revocations(before, after, CHANGE_OPENS,
+						   "revoked certificates are valid again", mcx);
+	if (!after->checks_certificates)
+		return;
+	if (before->is_guessed)
+	{
+		report_add(
+			CHANGE_OPENS,
+			"etcd's CAs, revoked certificates and allowed host names are unknown without --etcd-config");
+		return;
+	}
+	if (after->policy.trusted_cas.len == 0)
+		report_add(CHANGE_OPENS,
+				   "certificates from the system's CAs are trusted");
+	list_other_cas(after, before, CHANGE_OPENS, "more CAs are trusted", mcx);
+	list_other_cas(before, after, CHANGE_CLOSES, "CAs are no longer trusted",
+				   mcx);
+	list_other_revocations(after, before, CHANGE_CLOSES,
+						   "more certificates are revoked", mcx);
+	compare_allowed("client_cert_allowed_hostname",
+					before->policy.client_cert_allowed_hostname,
+					after->policy.client_cert_allowed_hostname, mcx);
+}
+
+/* Report the CAs that only one member has.  A renewed CA is the same one. */
+static void
+list_other_cas(const Member *member, const Member *other, Change change,
+			   const char *text, MemContext *mcx)
+{
+	NameList names = {0};
+
+	for (int i = 0; i < sk_X509_num(member->cas); i++)
+	{
+		const X509 *ca = sk_X509_value(member->cas, i);
+		Buf name = {.mcx = mcx};
+		bool is_shared = false;
+
+		for (int k = 0; k < sk_X509_num(other->cas); k++)
+		{
+			const X509 *twin = sk_X509_value(other->cas, k);
+
+			is_shared |=
+				X509_subject_name_cmp(ca, twin) == 0 &&
+				EVP_PKEY_eq(X509_get0_pubkey(ca), X509_get0_pubkey(twin)) == 1;
+		}
+		if (is_shared)
+			continue;
+		certinfo_put_name(X509_get_subject_name(ca), &name);
+		buf_printf(&name, ", serial number ");
+		certinfo_put_serial(X509_get0_serialNumber(ca), &name);
+		namelist_add(&names, buf_bytes(&name), mcx);
+	}
+	report_add_names(change, text, &names);
+}
+
+/* Report the certificates that only one member has revoked. */
+static void
+list_other_revocations(const Member *member, const Member *other, Change change,
+					   const char *text, MemContext *mcx)
+{
+	NameList names = {0};
+
+	for (uint32_t i = 0; i < member->policy.nrevoked; i++)
+	{
+		const CertificateOp *cert = &member->policy.revoked[i];
+
+		if (!other->checks_certificates || !member_revokes(other, cert))
+			namelist_add(&names,
+						 bytes_from_cstr(mcx_printf(
+							 mcx, "%.*s of %.*s", (int) cert->serial.len,
+							 cert->serial.data, (int) cert->issuer.len,
+							 cert->issuer.data)),
+						 mcx);
+	}
+	report_add_names(change, text, &names);
+}
+
+/* Versions and ciphers of TLS, and the use of HTTP. */
+static void
+compare_protocols(const Member *before, const Member *after, MemContext *mcx)
+{
+	const AccessPolicy *old = &before->policy;
+	const AccessPolicy *new = &after->policy;
+	const AccessPolicy *etcd = before->is_etcd ? old : new;
+
+	if (listeners_have(&before->api, true) && listeners_have(&after->api, true))
+	{
+		compare_ability(strcmp(old->tls_min_version, "TLS1.3") != 0,
+						strcmp(new->tls_min_version, "TLS1.3") != 0,
+						"TLS 1.2 (tls_min_version)");
+		if (strcmp(new->tls_max_version, "TLS1.2") == 0 &&
+			strcmp(old->tls_max_version, "TLS1.2") != 0)
+			compare_ability(true, false, "TLS 1.3 (tls_max_version)");
+		compare_allowed("cipher_suites", old->cipher_suites, new->cipher_suites,
+						mcx);
+	}
+	compare_ability(old->enable_grpc_gateway, new->enable_grpc_gateway,
+					"the JSON API (enable_grpc_gateway)");
+	if (old->enable_grpc_gateway && new->enable_grpc_gateway)
+	{
+		/* an empty list means all origins in etcd, and none in Claviger */
+		compare_allowed(
+			"cors",
+			old->cors[0] != '\0' || before->is_etcd ? old->cors : "none",
+			new->cors[0] != '\0' || after->is_etcd ? new->cors : "none", mcx);
+		if (etcd->auth_enabled && etcd->client_cert_auth)
+			report_add(after->is_etcd ? CHANGE_CLOSES : CHANGE_OTHER,
+					   "the JSON API %s certificates that have a common name",
+					   after->is_etcd ? "refuses" : "also accepts");
+		if (listeners_have(&before->api, false) &&
+			listeners_have(&after->api, false))
+			compare_allowed("host_whitelist", old->host_whitelist,
+							new->host_whitelist, mcx);
+	}
+}
+
+/* The ports that need no login, and the addresses of the others. */
+static void
+compare_listeners(const Member *before, const Member *after)
+{
+	compare_ability(serves_metrics_openly(before), serves_metrics_openly(after),
+					"reading /metrics from other hosts without a certificate");
+	if (!trusts_any_peer(before) && trusts_any_peer(after))
+		report_add(
+			CHANGE_OPENS,
+			"any host can pose as a member, and so read and change all data");
+	if (before->api.has_unix_socket && !after->api.has_unix_socket)
+		compare_ability(true, false, "connecting through a Unix socket");
+	/* the hosts differ, so this matters only if nothing else protects the keys
+	 */
+	if (!before->api.has_wildcard && after->api.has_wildcard &&
+		(before->api.reaches[SCOPE_REMOTE][false] ||
+		 before->api.reaches[SCOPE_REMOTE][true]) &&
+		!before->is_guessed)
+		report_add(
+			after->policy.auth_enabled ||
+					(after->checks_certificates &&
+					 !listeners_have(&after->api, false)) ?
+				CHANGE_OTHER :
+				CHANGE_OPENS,
+			"the members listen on all their addresses, and no longer on chosen ones");
+}
+
+static bool
+serves_metrics_openly(const Member *member)
+{
+	return member->metrics.reaches[SCOPE_REMOTE][false] ||
+		   (member->metrics.reaches[SCOPE_REMOTE][true] &&
+			!member->checks_certificates);
+}
+
+/* Claviger has no peers on such a port unless it is allowed to. */
+static bool
+trusts_any_peer(const Member *member)
+{
+	const AccessPolicy *policy = &member->policy;
+
+	if (!member->is_etcd)
+		return policy->peer_allow_unauthenticated;
+	return member->peers.reaches[SCOPE_REMOTE][false] ||
+		   (member->peers.reaches[SCOPE_REMOTE][true] &&
+			policy->peer_trusted_ca_file[0] == '\0');
+}
+
+/* What only Claviger has: ways in that the move adds or removes, and guards. */
+static void
+list_extensions(const Member *member, bool is_after, MemContext *mcx)
+{
+	const NameList *modules = &member->policy.modules;
+	const HbaRule *rule = NULL;
+
+	while (member->hba != NULL &&
+		   (rule = hba_next_rule(member->hba, rule)) != NULL)
+	{
+		if (rule->method == HBA_MODULE ||
+			(rule->method == HBA_CERT && rule->map != NULL))
+			compare_ability(
+				!is_after, is_after,
+				mcx_printf(mcx, "logging in through the %s of the HBA rule %s",
+						   rule->method == HBA_MODULE ? "module" : "map",
+						   quote_text(mcx, rule->text)));
+	}
+	if (!member->policy.rbac)
+		report_add(
+			CHANGE_OPENS, "%s decide which keys a user may access (rbac)",
+			is_after ? "modules instead of roles" : "roles instead of modules");
+	for (uint32_t i = 0; i < modules->n; i++)
+	{
+		const char *name = quote_text(mcx, modules->names[i]);
+
+		if (bytes_equal_cstr(modules->names[i], "audit_log"))
+			report_add(CHANGE_OTHER, "an audit log is %swritten",
+					   is_after ? "" : "no longer ");
+		else if (is_after)
+			report_add(CHANGE_CLOSES,
+					   "the module %s can refuse logins or requests", name);
+		else
+			report_add(CHANGE_OPENS,
+					   "the module %s no longer refuses logins or requests",
+					   name);
+	}
+}
+
+/* The keys of two clusters are on other hosts, and are not compared. */
+static void
+compare_tokens(const AccessPolicy *before, const AccessPolicy *after)
+{
+	const bool had_jwts = strstr(before->auth_token, "-key=") != NULL;
+	const bool has_jwts = strstr(after->auth_token, "-key=") != NULL;
+	const char *text = "using tokens that are signed with a key of auth_token";
+
+	if (!before->auth_enabled || !after->auth_enabled)
+		return;
+	if (strcmp(before->auth_token, after->auth_token) != 0)
+		compare_ability(had_jwts && !has_jwts, has_jwts, text);
+	if (!had_jwts && !has_jwts &&
+		before->auth_token_ttl != after->auth_token_ttl)
+		report_add(after->auth_token_ttl > before->auth_token_ttl ?
+					   CHANGE_OPENS :
+					   CHANGE_CLOSES,
+				   "an unused token lasts %" PRId64 " s instead of %" PRId64
+				   " s (auth_token_ttl)",
+				   after->auth_token_ttl, before->auth_token_ttl);
+}
+
+/*
+ * The permissions of roles are copied, so only Claviger's predefined roles and
+ * limits can differ.  backup/etcdloss.c reports what the way back loses.
+ */
+static void
+compare_roles(const Member *before, const Member *after, MemContext *mcx)
+{
+	const AccessPolicy *new = &after->policy;
+	Bytes role;
+
+	if (!before->policy.auth_enabled && new->auth_enabled)
+		report_add(CHANGE_CLOSES,
+				   "each user can access only the keys of its roles");
+	if (!before->policy.auth_enabled || !new->auth_enabled)
+		return;
+	if (after->is_etcd)
+	{
+		report_add(
+			CHANGE_OPENS,
+			"etcd lets a watch outlive its permission, and depending on its release, lets clients without a user compact, list members and grant leases (see api.md)");
+		return;
+	}
+	report_add(
+		CHANGE_CLOSES,
+		"compacting needs the role root or clav_compact, and listing members or granting leases needs a user, which older etcd releases do not check (see api.md)");
+	for (uint32_t i = 0; (role = auth_predefined_role(i)).len > 0; i++)
+	{
+		NameList users = {0};
+
+		for (const PolicyUser *u = new->users; u < new->users + new->nusers;
+			 u++)
+		{
+			const PolicyUser *old = member_user(before, u->name);
+
+			if (namelist_contains(&u->roles, role) &&
+				(old == NULL || !namelist_contains(&old->roles, role)))
+				namelist_add(&users, u->name, mcx);
+		}
+		report_add_names(CHANGE_OPENS,
+						 mcx_printf(mcx, "users gain the role %.*s",
+									(int) role.len, role.data),
+						 &users);
+	}
+	report_add_names(CHANGE_CLOSES, "roles have storage limits",
+					 &new->limited_roles);
+}
+
+/* The limits that are settings, and the history that clients can read. */
+static void
+compare_limits(const Member *before, const Member *after)
+{
+	const AccessPolicy *old = &before->policy;
+	const AccessPolicy *new = &after->policy;
+
+	LIMIT(max_txn_ops, false);
+	LIMIT(max_request_bytes, false);
+	LIMIT(max_concurrent_streams, true);
+	LIMIT(max_connections_per_user, true);
+	LIMIT(max_anonymous_per_address, true);
+	LIMIT(max_leases_per_user, true);
+	compare_limit("the capacity in bytes (quota_backend_bytes, memory_limit)",
+				  old->capacity_bytes, new->capacity_bytes, false);
+	if (new->grpc_keepalive_min_time > old->grpc_keepalive_min_time)
+		report_add(CHANGE_CLOSES,
+				   "clients may ping only every %" PRId64
+				   " ms (grpc_keepalive_min_time)",
+				   new->grpc_keepalive_min_time);
+	if (new->watch_progress_notify_interval >
+		old->watch_progress_notify_interval)
+		report_add(CHANGE_CLOSES,
+				   "idle watches get a notification only every %" PRId64
+				   " ms (watch_progress_notify_interval)",
+				   new->watch_progress_notify_interval);
+	if (strcmp(old->auto_compaction_retention,
+			   new->auto_compaction_retention) != 0 ||
+		strcmp(old->auto_compaction_mode, new->auto_compaction_mode) != 0)
+		report_add(CHANGE_OTHER,
+				   "auto_compaction_retention is %s (%s) instead of %s (%s)",
+				   new->auto_compaction_retention, new->auto_compaction_mode,
+				   old->auto_compaction_retention, old->auto_compaction_mode);
+}
+
+/* A higher limit gives nobody access to anything, so it is only noted. */
+static void
+compare_limit(const char *name, int64_t before, int64_t after,
+			  bool zero_is_unlimited)
+{
+	if (before == after)
+		return;
+	if (zero_is_unlimited && after == 0)
+		report_add(CHANGE_OTHER, "%s is no longer %" PRId64, name, before);
+	else if (zero_is_unlimited && before == 0)
+		report_add(CHANGE_CLOSES, "%s is set to %" PRId64, name, after);
+	else
+		report_add(after < before ? CHANGE_CLOSES : CHANGE_OTHER,
+				   "%s is %" PRId64 " instead of %" PRId64, name, after,
+				   before);
+}
+
+/* Report something that clients can do on one side only. */
+static void
+compare_ability(bool before, bool after, const char *text)
+{
+	if (before != after)
+		report_add(after ? CHANGE_OPENS : CHANGE_CLOSES, "%s is %s allowed",
+				   text, after ? "now" : "no longer");
+}
+
+/* Compare two comma-separated lists.  An empty one allows all, as does "*". */
+static void
+compare_allowed(const char *name, const char *before, const char *after,
+				MemContext *mcx)
+{
+	const char *old = before[0] != '\0' ? before : "*";
+	const char *new = after[0] != '\0' ? after : "*";
+	const char *text = mcx_printf(mcx, "%s allows %s instead of %s", name,
+								  strcmp(new, "*") == 0 ? "all" : new,
+								  strcmp(old, "*") == 0 ? "all" : old);
+
+	if (strcmp(new, "none") != 0 && !allows_all(old, new, mcx))
+		report_add(CHANGE_OPENS, "%s", text);
+	if (strcmp(old, "none") != 0 && !allows_all(new, old, mcx))
+		report_add(CHANGE_CLOSES, "%s", text);
+}
+
+/* Does the list have "*", or each of the items? */
+static bool
+allows_all(const char *list, const char *items, MemContext *mcx)
+{
+	char *rest = mcx_strdup(mcx, list);
+	NameList allowed = {0};
+	const char *item;
+
+	while ((item = strsep(&rest, ", ")) != NULL)
+		namelist_add(&allowed, bytes_from_cstr(item), mcx);
+	if (namelist_contains(&allowed, BYTES_LITERAL("*")))
+		return true;
+	rest = mcx_strdup(mcx, items);
+	while ((item = strsep(&rest, ", ")) != NULL)
+	{
+		if (item[0] != '\0' &&
+			!namelist_contains(&allowed, bytes_from_cstr(item)))
+			return false;
+	}
+	return true;
+}
