@@ -1,7 +1,7 @@
 #!/usr/bin/python3
 """The commands of doc/production.md and doc/migration.md, on five Debian systems with systemd and ssh.
 
-The new cluster takes over from an etcd of three members, which run on the administrator's system.
+The new cluster takes over from an etcd of three members, which run on the administrator's system, and hands back to it.
 
 Needs root, apt's mirror, cgroup2, and the packages of `make deb` or the tarball (lib/production.py).
 """
@@ -15,28 +15,40 @@ from production import APPLICATIONS, FROM_TARBALL, INIT, INSTALL, NAMES, SNAPSHO
 from systems import tap
 
 LOOPS = ''.join(re.findall(r'(?ms)^(?:PACKAGES|TARBALL|SETUP)=.*?\n|^for .*?done\n', INSTALL + START + SNAPSHOTS))
-ADOPT = ' --ca-cert etcd-ca.crt --ca-key etcd-ca.key --hosts etcd1,etcd2,etcd3 --passwords\n'
-FOLLOW, REHEARSE, SWITCH = re.findall(r'(?ms)^```sh\n(.*?)^```', document.read('migration.md').split('\n## ')[1])
-AT_ETCD = 'cd /deb; export ETCDCTL_ENDPOINTS=https://etcd1:2379,https://etcd2:2379,https://etcd3:2379 ETCDCTL_CACERT=etcd-ca.crt\n'
+ADOPT = ' ' + document.blocks('migration.md', '1. Set up the new cluster')[0]
+WAY_IN, WAY_BACK = (re.findall(r'(?ms)^```sh\n(.*?)^```', document.read('migration.md').split('\n## %s\n' % title)[1].split('\n## ')[0])
+                    for title in ('Moving a running etcd', 'Moving out'))
+COPY_CONFIG, FOLLOW, REHEARSE, SWITCH = WAY_IN
+MAKE_CRL, MAKE_SCRIPT, REHEARSE_BACK, SWITCH_BACK, RESTORE_ETCD = WAY_BACK
+AT_ETCD = '''cd /deb; export ETCDCTL_ENDPOINTS=https://etcd1:2379,https://etcd2:2379,https://etcd3:2379 ETCDCTL_CACERT=/etc/etcd/ca.crt
+    export ETCDCTL_CERT=host.crt ETCDCTL_KEY=host.key\n'''
 AS_APP = AT_ETCD + 'export ETCDCTL_USER=app:secret\n'
+# sets the variables of the manual's restore
+FOR_ETCD = '''CLUSTER=1=http://10.0.0.21:2380,2=http://10.0.0.22:2380,3=http://10.0.0.23:2380
+    for NAME in 1 2 3; do PEER_URL=http://10.0.0.2$NAME:2380 DATA_DIR=/deb/$NAME.etcd\n'''
+RUN_ETCD = '''ip address add 10.0.0.2$NAME/32 dev br0
+    systemd-run -G -d -u etcd$NAME etcd --name $NAME --data-dir $DATA_DIR --cert-file etcd.crt --key-file etcd.key \\
+        --trusted-ca-file /etc/etcd/ca.crt --client-cert-auth --max-txn-ops 1024 $MORE \\
+        --listen-client-urls https://10.0.0.2$NAME:2379 --advertise-client-urls https://etcd$NAME:2379 \\
+        --listen-peer-urls $PEER_URL --initial-advertise-peer-urls $PEER_URL --initial-cluster $CLUSTER
+    done\n'''
+# sets ACCEPT as the last line of a report says, and prints what opens
+TAKE_ACCEPT = '''ACCEPT=$(grep -o -e '--accept [0-9a-f,]*$' report); sed -n 's/^opens [^:]*: //p' report\n'''
 REPLACE, REVOKE = document.blocks('production.md', 'Replace a member')
 AS_BILLING = 'cd /srv/claviger/admin/clients; ETCDCTL_CERT=billing.crt ETCDCTL_KEY=billing.key etcdctl'
 
 
 def start_etcd(admin):
-    """With TLS, passwords, and a script that kills it and moves its addresses."""
+    """With mutual TLS, passwords, and a script that kills it and moves its addresses."""
     admin.must(AT_ETCD + '''
         key='-config /dev/null -x509 -days 1000 -newkey ec -pkeyopt ec_paramgen_curve:prime256v1 -noenc'
-        openssl req $key -keyout etcd-ca.key -out etcd-ca.crt -subj /CN=etcd-ca -addext basicConstraints=critical,CA:TRUE
-        openssl req $key -keyout etcd.key -out etcd.crt -subj /CN=etcd -CA etcd-ca.crt -CAkey etcd-ca.key \
-            -addext subjectAltName=DNS:etcd1,DNS:etcd2,DNS:etcd3
-        for n in 1 2 3; do
-            ip address add 10.0.0.2$n/32 dev br0
-            systemd-run -d -u etcd$n etcd --name $n --cert-file etcd.crt --key-file etcd.key \
-                --listen-client-urls https://10.0.0.2$n:2379 --advertise-client-urls https://etcd$n:2379 \
-                --listen-peer-urls http://10.0.0.2$n:2380 --initial-advertise-peer-urls http://10.0.0.2$n:2380 \
-                --initial-cluster 1=http://10.0.0.21:2380,2=http://10.0.0.22:2380,3=http://10.0.0.23:2380
+        mkdir /etc/etcd
+        openssl req $key -keyout etcd-ca.key -out /etc/etcd/ca.crt -subj /CN=etcd-ca -addext basicConstraints=critical,CA:TRUE
+        for name in etcd host etcd-root; do
+            openssl req $key -keyout $name.key -out $name.crt -subj /CN=${name#etcd-} -CA /etc/etcd/ca.crt -CAkey etcd-ca.key \\
+                -addext subjectAltName=DNS:etcd1,DNS:etcd2,DNS:etcd3
         done
+        ''' + FOR_ETCD + RUN_ETCD + '''
         etcdctl user add root:secret --command-timeout=60s --dial-timeout=60s
         etcdctl user add app:secret; etcdctl role add app; etcdctl user grant-role app app
         etcdctl role grant-permission app readwrite --prefix /imported/
@@ -47,10 +59,10 @@ def start_etcd(admin):
         chmod +x take-over''')
 
 
-def take_over(admin):
-    """An application keeps its addresses, CA and password, while it writes, watches and renews a lease."""
+def start_application(admin):
+    """It keeps its addresses, certificate and password, while it writes, watches and renews a lease."""
     admin.must(AS_APP + '''
-        lease=$(etcdctl lease grant 30 | cut -d' ' -f2)
+        lease=$(etcdctl lease grant 60 | cut -d' ' -f2)
         etcdctl put /imported/leased x --lease $lease
         etcdctl lease keep-alive $lease >renewals 2>&1 &
         etcdctl watch --prefix /imported/n --rev 1 >events 2>&1 &
@@ -58,21 +70,67 @@ def take_over(admin):
             [ ! -e enough ] || { mv acknowledged all-acknowledged; break; }
             if etcdctl put /imported/n$n x; then echo /imported/n$n >>acknowledged; fi
         done >writes 2>&1 &''')
-    admin.check('the commands of migration.md succeed', f'''cd /deb; {VARIABLES}
+
+
+def check_application(admin, where):
+    admin.must('cd /deb; wc -l <acknowledged >before; : >renewals')
+    admin.soon('the application writes to ' + where, 'cd /deb; [ $(wc -l <acknowledged) -gt $(($(cat before) + 1)) ]')
+    admin.soon('it renews its lease', 'grep -a "keepalived with TTL(60)" /deb/renewals')
+    admin.check('it has its permissions, and no more', AS_APP + 'etcdctl get /imported/leased; etcdctl get /other || true',
+                'leased\nx.*permission denied')
+    admin.check('its password does not work without a certificate', AS_APP + 'unset ETCDCTL_CERT ETCDCTL_KEY; ! etcdctl get /imported/leased')
+    admin.check('it can send a large transaction', AS_APP +
+                "{ echo; seq -f 'put /imported/batch%g x' 500; echo; echo; } | etcdctl txn --interactive=false", 'SUCCESS')
+
+
+def take_over(admin):
+    admin.check('the copy does not start while something opens', f'''cd /deb; {VARIABLES}
+        {{ {FOLLOW} }} >report 2>&1
+        ! wait $!
+        {TAKE_ACCEPT}''', r'\Areading /metrics from other hosts without a certificate is now allowed\n\Z')
+    admin.check('the commands for the way in succeed', f'''cd /deb; {VARIABLES}{TAKE_ACCEPT}
         {{ {FOLLOW} }} >follower 2>&1
         timeout 120 sh -c 'until grep "following at revision" follower && [ -s acknowledged ]; do sleep 0.3; done'
         {REHEARSE}{SWITCH}
-        wait $!
-        wc -l <acknowledged >before; : >renewals''', 'all checks passed.*writes paused for')
-    admin.soon('the application writes again', 'cd /deb; [ $(wc -l <acknowledged) -gt $(($(cat before) + 1)) ]')
-    admin.soon('it renews its lease', 'grep -a "keepalived with TTL(30)" /deb/renewals')
-    admin.soon('it has stopped writing', 'cd /deb; touch enough; [ -e all-acknowledged ]')
-    admin.check('no acknowledged write is lost', AS_APP + '''
+        wait $!''', 'all checks passed.*writes paused for')
+    check_application(admin, 'Claviger')
+
+
+def hand_back(admin):
+    """Afterward Claviger runs again, beside an etcd that is no longer used."""
+    admin.must(f'''cd /deb; {VARIABLES}
+        clav_ctl issue -C /srv/claviger app
+        ssh kv1 clav_ctl revoke -C /etc/claviger /dev/stdin </srv/claviger/admin/clients/app.crt
+        rm -r ?.etcd
+        {MAKE_SCRIPT}
+        echo 'for n in 1 2 3; do ssh kv$n ip address del 10.0.0.2$n/32 dev eth0; done' >>hand-back''')
+    rehearse = f'cd /deb; {VARIABLES}! {{ {REHEARSE_BACK} }} >report 2>&1\n{TAKE_ACCEPT}'
+    admin.check('a dry run says that a revoked certificate would be valid again', rehearse, 'revoked certificates are valid again')
+    admin.must(f"cd /deb; {MAKE_CRL}printf '%s\\0' --client-crl-file=/deb/etcd/revoked.crl >>etcd/config")
+    admin.check("with the manual's revocation list, it no longer says so", rehearse, r'\A(?!.*revoked)')
+    admin.check('the commands for the way back succeed', f'''{rehearse}{REHEARSE_BACK}
+        began=$SECONDS
+        {SWITCH_BACK}
+        etcdutl() {{ etcdctl "$@"; }}
+        MORE=--client-crl-file=/deb/etcd/revoked.crl
+        {FOR_ETCD}{RESTORE_ETCD}{RUN_ETCD}
+        echo $((SECONDS - began)) >seconds''', 'all checks passed.*restore etcd from it')
+    print('# from switch-back to the start of etcd: %s s' % admin.must('cat /deb/seconds').strip())
+    check_application(admin, 'etcd')
+    admin.check('etcd admits the certificate of step 5, but not the revoked one', AT_ETCD + f'''
+        ({AS_BILLING} put /billing/back 1)
+        ! ({AS_BILLING.replace('billing.', 'app.')} get /imported/leased)''', 'OK')
+    admin.soon('the application has stopped writing', 'cd /deb; touch enough; [ -e all-acknowledged ]')
+    admin.check('no acknowledged write is lost on either way', AS_APP + '''
         etcdctl get --prefix /imported/n --keys-only --sort-by=MODIFY | grep . >stored
         ! grep -vxFf stored all-acknowledged''')
-    admin.soon('its watch has seen each write once', 'cd /deb; grep ^/imported/ events | diff - stored')
-    admin.check('it has its permissions, and no more', AS_APP + 'etcdctl get /imported/leased; etcdctl get /other || true',
-                'leased\nx.*permission denied')
+    admin.soon('one watch has seen each write once', 'cd /deb; grep ^/imported/ events | diff - stored')
+    print('# %s acknowledged writes' % admin.must('wc -l </deb/all-acknowledged').strip())
+    admin.check('Claviger is still fenced after a restart, until the alarm is cleared', f'''{VARIABLES}
+        systemctl stop etcd1 etcd2 etcd3
+        for host in $HOSTS; do ssh $host systemctl enable --now --no-block claviger claviger-snapshot.timer; done
+        etcdctl put /k v --command-timeout=60s --dial-timeout=60s || true
+        etcdctl alarm disarm; etcdctl put /k v''', 'corrupt cluster.*OK')
 
 
 def check_package_upgrade(system):
@@ -111,12 +169,14 @@ def check_tarball_upgrade(system):
 with hosts() as systems:
     admin = systems[0]
     start_etcd(admin)
-    admin.check('the cluster starts', f'set -x -o pipefail; cd /deb\n{VARIABLES.split("export")[0]}{INIT.rstrip()}{ADOPT}{START}')
+    start_application(admin)
+    admin.check('the cluster starts', f'set -x -o pipefail; cd /deb\n{COPY_CONFIG}{VARIABLES.split("export")[0]}{INIT.rstrip()}{ADOPT}{START}')
     take_over(admin)
     admin.check('the remaining steps succeed', f'set -x -o pipefail; cd /deb\n{VARIABLES}{SNAPSHOTS}{APPLICATIONS}')
     admin.check('the application has its prefix, and no more', f'''{VARIABLES}
         {AS_BILLING} put /billing/rate 1
         {AS_BILLING} put /other 1 || true''', 'OK.*permission denied')
+    hand_back(admin)
     for name, system in zip(NAMES[1:4], systems[1:]):
         system.check(name + ' has a snapshot, and no key of a CA', '''
             ls /var/backups/claviger/*.snap
