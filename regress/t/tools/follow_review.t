@@ -7,7 +7,9 @@ follow_access.t has the comparison of logins and limits, for generated configura
 import os
 import re
 import sys
+import types
 
+os.environ['GRPC_VERBOSITY'] = 'NONE'       # a refused handshake would be logged
 sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), '..', '..', 'lib'))
 import certs
 import claviger
@@ -15,7 +17,7 @@ import document
 import etcd
 import moving
 from cluster import ROOT_PASSWORD, protos
-from following import Pair, Tool, keys, put_many
+from following import Pair, Tool, put_many
 
 TAP = claviger.Tap()
 
@@ -60,7 +62,7 @@ def test_mutual_tls():
     tool('switch', '--stop-command', 'true', *config).expect(TAP, 0, 'promoted', 'with --etcd-config, that move opens nothing')
     get = f'etcdctl --endpoints {url} --cacert ca.crt --user root:pw get /secret'
     TAP.like(shell.run(get + ' --cert server.crt --key server.key'), '/secret', 'a password and any certificate read a key')
-    TAP.ok(claviger.error_of(lambda: claviger.Client(type('', (), dict(endpoint=url[8:])), ca.ca).call(
+    TAP.ok(claviger.error_of(lambda: claviger.Client(types.SimpleNamespace(endpoint=url[len('https://'):]), ca.ca).call(
         'etcdserverpb.Auth/Authenticate', protos['etcdserverpb'].AuthenticateRequest(name='root', password='pw'),
         protos['etcdserverpb'].AuthenticateResponse)), 'a password alone does not')
     shell.run('clav_ctl stop -m immediate -D closed/m')
@@ -84,6 +86,56 @@ def test_accepting():
     pair.end()
 
 
+def test_widened_rule():
+    rules = 'host ann 127.0.0.9/%d trust\nhost all all password\n'
+    pair = Pair()
+    pair.old[0].call('Auth/UserAdd', name='ann', password='pw')
+    claviger.reload(pair.new[0], hba=rules % 32)
+    accept = pair.switch('--dry-run').accept()
+    pair.switch('--dry-run', *accept).expect(TAP, 0, 'passed', 'an HBA rule with trust can be accepted')
+    claviger.reload(pair.new[0], hba=rules.replace('0.9', '0.0') % 24)
+    pair.switch('--dry-run', *accept).expect(TAP, 1, 'at some addresses', 'that does not cover a wider rule with the same line')
+    pair.end()
+
+
+def test_revocation_lists():
+    """etcd applies its list to the certificates of all CAs.  Claviger's file of the CAs also has a key."""
+    first, second = certs.Authority(), certs.Authority(name='second CA')
+    server, root = first.issue('server'), first.issue('root')
+    first.issue('lost')
+    first.revoke('lost')
+    cas, with_key = (moving.new_path(b''.join(open(path, 'rb').read() for path in paths))
+                     for paths in ((first.ca, second.ca), (first.ca, first.export_key(), second.ca)))
+    flags = ['--cert-file=' + server[0], '--key-file=' + server[1], '--trusted-ca-file=' + cas, '--client-crl-file=' + first.crl()]
+    old = etcd.EtcdServer(flags, tls=True).start()
+    new = claviger.Server(flags + ['--trusted-ca-file=' + with_key], tls=True).start()
+    sides = [word for side, at in (('--from', old.url), ('--to', new.url))
+             for word in (side, at, side + '-cacert', first.ca, side + '-cert', root[0], side + '-key', root[1])]
+    flags.append('--listen-client-urls=' + old.url)
+
+    def tool(*arguments, more=''):
+        return Tool([*sides, *arguments, '--etcd-config', moving.new_path(' '.join([*flags, more]).encode())])
+
+    tool('run').expect(TAP, 1, 'valid again: "1002 of CN=second CA"\n', "a serial number that only etcd refuses for the second CA is reported")
+    messages = protos['clavigerpb']
+    policy = claviger.Client(new, first.ca, *root).call('clavigerpb.Migration/Follow', messages.FollowRequest(wants_policy=True),
+                                                        messages.FollowResponse).policy
+    TAP.equal([policy.count(b'BEGIN CERTIFICATE'), b'KEY-----' in policy], [2, False], "a member's policy has its CAs, but no key")
+
+    back = ['switch-back', '--dry-run', '--stop-command', 'true', '--output', moving.new_path()]
+    tool(*back).expect(TAP, 1, 'in DER format', 'the way back refuses a revocation list that would make etcd refuse everybody')
+    peers = '--client-crl-file= --listen-peer-urls=https://0.0.0.0:2380 --peer-trusted-ca-file=%s '
+    own = '--peer-cert-file=%s --peer-key-file=%s' % server
+    for name, more, lines in [('peer-auto-tls, which ignores the CA', peers % certs.Authority(moving.new_path()).ca + '--peer-auto-tls', ['any host can pose']),
+                              ("the clients' CA", peers % second.ca + own, ["a client's certificate may pass"]),
+                              ('a CA of its own', peers % certs.Authority(moving.new_path()).ca + own, [])]:
+        dry_run = tool(*back, more=more)
+        dry_run.expect(TAP, 1, 'valid again: "1002 of CN=test CA"', 'the way back reports a revocation that etcd lacks')
+        TAP.equal(re.findall("any host can pose|a client's certificate may pass", dry_run.text()), lines, "it judges etcd's peer port with " + name)
+    old.kill9()
+    new.kill9()
+
+
 def test_late_user():
     pair = Pair(args=['--hba-file=' + moving.new_path(b'host /^late all trust\nhost all all password\n')])
     tool = pair.switch_until('follow-compared')
@@ -104,7 +156,7 @@ def test_evidence():
     tool = pair.switch('--dry-run')
     tool.expect(TAP, 0, 'passed', 'lower limits do not stop a switch')
     for text in ('put 100 keys at revision 2, but max_txn_ops is 50', 'put 140002 bytes at revision 3, but max_request_bytes is 100000',
-                 'at most 2 leases .*; etcd has 3 in all'):
+                 'at most 2 leases .*; the total in etcd is 3'):
         TAP.like(tool.text(), '(?m)^closes: .*' + text, "the report uses etcd's data: " + text)
     pair.end()
 
@@ -132,16 +184,19 @@ def test_members_and_modules():
 
 def test_configuration_files():
     pair = Pair()
-    for name, text, error in [('a variable that could hide flags', 'DAEMON_ARGS="--client-cert-auth"', 'neither a flag nor'),
+    for name, text, error in [('a variable that could hide flags', 'OPTIONS="--client-cert-auth"', 'neither a flag nor'),
+                              ('an empty file', '', 'contains no setting'),
+                              ("a pod's manifest", 'apiVersion: v1\nspec:\n  command:\n  - --client-cert-auth', 'contains no setting'),
                               ('an unknown flag', '--max-txn-op=5', 'did you mean "--max-txn-ops"'),
                               ('an open quote', '--name "a', 'quote is not closed'),
                               ('a missing CA', '--cert-file a --trusted-ca-file /absent/ca.pem', 'copy it to'),
-                              ('a key that etcd ignores', 'name: a\nclient-crl-file: /x\n', 'etcd ignores the key client-crl-file')]:
+                              ('a key that etcd ignores', '{"name": "a", "Client-CRL-file": "/x"}', 'etcd ignores the key "client-crl-file"'),
+                              ('a TLS setting outside its block', 'name: a\nclient-cert-auth: true', 'etcd ignores the key')]:
         pair.switch('--dry-run', '--etcd-config', moving.new_path(text.encode())).expect(TAP, 1, error, '--etcd-config refuses ' + name)
     os.environ['ETCD_MAX_TXN_OPS'] = '7'
-    tool = pair.switch('--dry-run', '--etcd-config', moving.new_path(b'etcd --initial-cluster A=http://a:1 --max-request-bytes 2000000'))
+    tool = pair.switch('--dry-run', '--etcd-config', moving.new_path(b'DAEMON_ARGS="--initial-cluster A=http://a:1 --max-request-bytes 2000000"'))
     del os.environ['ETCD_MAX_TXN_OPS']
-    tool.expect(TAP, 0, 'max_request_bytes is 1572864 instead of 2000000', '--etcd-config reads flags with separate values')
+    tool.expect(TAP, 0, 'max_request_bytes is 1572864 instead of 2000000', "--etcd-config reads Debian's DAEMON_ARGS, and flags with separate values")
     TAP.unlike(tool.text(), 'max_txn_ops', "it ignores the tool's own environment")
     pair.end()
 
@@ -158,6 +213,8 @@ def test_init():
 
 test_mutual_tls()
 test_accepting()
+test_widened_rule()
+test_revocation_lists()
 test_late_user()
 test_evidence()
 test_members_and_modules()

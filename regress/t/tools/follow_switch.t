@@ -177,11 +177,31 @@ def test_changes_while_stopping():
         old.call('Maintenance/Alarm', token='', action='DEACTIVATE', memberID=fence, alarm=pb.CORRUPT)
         return fence
 
+    def grant_unseen():
+        """The tool is suspended, so that it never sees the fence lifted."""
+        os.killpg(tool.pid, signal.SIGSTOP)
+        fence = lift()
+        old.call('Lease/LeaseGrant', TTL=600)
+        alarm(pair, 'ACTIVATE', fence, pb.CORRUPT)
+        os.killpg(tool.pid, signal.SIGCONT)
+
+    def set_password(user):
+        return lambda: old.call('Auth/UserChangePassword', name=user, password='changed')
+
+    old.call('Auth/UserAdd', name='admin', password='pw')
+    old.call('Auth/UserGrantRole', user='admin', role='root')
     for name, change, text in [('the fence is lifted', lift, 'was disarmed'),
-                               ('a user is added', lambda: old.call('Auth/UserAdd', name='late', password='pw'), 'users or roles changed')]:
+                               ('a lease is granted between two checks of the fence', grant_unseen, 'was disarmed'),
+                               ('a user is added', lambda: old.call('Auth/UserAdd', name='late', password='pw'), 'users or roles changed'),
+                               ('a password is changed', set_password('late'), 'users or roles changed')]:
         tool = pair.switch(stop='echo stopping; sleep 600').until('stopping\n')
         change()
         fails(pair, tool, text, 'a switch kills the stop command if ' + name)
+
+    tool = pair.switch('--from-login', moving.new_path(b'admin:pw'), stop='echo stopping; sleep 600').until('stopping\n')
+    set_password('admin')()
+    tool.expect(TAP, 1, 'users or roles changed', "a switch kills the stop command if its own password is changed")
+    pair.tool('abort').wait()
 
     # the tool is suspended, so that it can learn of the write only from an etcd that is dead
     gate = moving.new_path(b'')

@@ -43,6 +43,7 @@ static bool hashes_are_etcds(const FollowOp *op);
 static ReqResult read_state(Request *req);
 static ErrCode put_state(Request *req, const StoreVersion *v);
 static ErrCode put_policy(Request *req, const StoreVersion *v);
+static Bytes without_keys(Bytes file, MemContext *mcx);
 static uint64_t count_key_users(const StoreVersion *v);
 
 /* Propose the operation, or without one, read the state linearizably. */
@@ -131,8 +132,8 @@ put_policy(Request *req, const StoreVersion *v)
 		(!published_get(PUBLISHED_TRUST, &published) ||
 		 !tls_trust_split(buf_bytes(&published), &trust)))
 		return ERR_TOO_MANY_REQUESTS;
-	policy.trusted_cas = trust.authorities;
-	policy.revocation_lists = trust.lists;
+	policy.trusted_cas = without_keys(trust.authorities, req->mcx);
+	policy.revocation_lists = without_keys(trust.lists, req->mcx);
 	if (policy.has_hba)
 		hba_put_rules(hba_current(), &rules);
 	policy.hba_rules = buf_bytes(&rules);
@@ -143,6 +144,32 @@ put_policy(Request *req, const StoreVersion *v)
 	(void) accesspolicy_code(&c, &policy);
 	pbwire_put_bytes(&req->response.body, RESPONSE_POLICY, buf_bytes(&encoded));
 	return ERR_NONE;
+}
+
+/*
+ * The blocks of a PEM file, apart from private keys that somebody has stored
+ * beside the certificates.  A file without any block is DER, and stays whole.
+ */
+static Bytes
+without_keys(Bytes file, MemContext *mcx)
+{
+	const char *rest = mcx_strndup(mcx, file.data, file.len);
+	const char *begin = strstr(rest, "-----BEGIN ");
+	const char *end;
+	Buf blocks = {.mcx = mcx};
+
+	if (begin == NULL)
+		return file;
+	for (; begin != NULL && (end = strstr(begin, "-----END ")) != NULL;
+		 begin = strstr(end, "-----BEGIN "))
+	{
+		const size_t label_len = strcspn(end, "\n");
+
+		if (memmem(end, label_len, "KEY", 3) == NULL)
+			buf_printf(&blocks, "%.*s\n", (int) (end + label_len - begin),
+					   begin);
+	}
+	return buf_bytes(&blocks);
 }
 
 /* Count the users who have root's role, or one that is not predefined. */

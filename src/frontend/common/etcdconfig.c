@@ -19,11 +19,16 @@
 #include "utils/elog.h"
 #include "utils/guc.h"
 
+/* this layer and below */
+#include "net/tls/tls.h"
+
 /* this program */
 #include "etcdconfig.h"
 
 #define MAX_CONFIG_BYTES (1024 * 1024)
 #define VARIABLE_PREFIX "ETCD_"
+/* in /etc/default/etcd: the flags that Debian's unit passes */
+#define DEBIAN_FLAGS "DAEMON_ARGS="
 
 /* both lists end with NULL */
 typedef struct Invocation
@@ -34,11 +39,13 @@ typedef struct Invocation
 	int nvariables;
 } Invocation;
 
+static bool has_only_defaults(void);
 static void take_words(const char *path, char *text, size_t len,
 					   Invocation *etcd);
 static char *next_shell_word(const char *path, char **rest);
+static const char *find_file(const char *config, const char *path,
+							 MemContext *mcx);
 
-static void check_yaml(const char *path, MemContext *mcx);
 static Bytes read_named_file(const char *config, const char *path,
 							 MemContext *mcx);
 static Buf read_text(const char *path, size_t max_bytes, MemContext *mcx);
@@ -62,21 +69,54 @@ etcdconfig_load(const char *path, MemContext *mcx)
 	else if (text.len > 0)
 		take_words(path, (char *) text.data, text.len, &etcd);
 	environ = etcd.environment;
-	is_loaded = guc_peek(etcd.argc, etcd.argv, error, sizeof(error));
+	is_loaded = guc_peek_for_etcd(etcd.argc, etcd.argv, error, sizeof(error));
 	environ = own_environment;
 	if (!is_loaded)
 		elog_fatal("could not read etcd's configuration: %s", error);
-	if (guc_config_file[0] != '\0')
-		check_yaml(guc_config_file, mcx);
+	if (path != NULL && has_only_defaults())
+		elog_fatal_hint(
+			NULL,
+			"Specify etcd's own YAML file, or a list of its flags or variables.",
+			"\"%s\" contains no setting of etcd", path);
 
-	/* the certificate of auto-tls replaces all other TLS settings */
+	/* the certificates of auto-tls and peer-auto-tls replace all TLS settings
+	 */
+	config.checks_peers =
+		guc_peer_cert_file[0] != '\0' && guc_peer_trusted_ca_file[0] != '\0';
 	if (guc_cert_file[0] == '\0')
 		return config;
 	config.requires_certificate =
 		guc_trusted_ca_file[0] != '\0' || guc_client_cert_auth;
 	config.trusted_cas = read_named_file(path, guc_trusted_ca_file, mcx);
 	config.revocation_list = read_named_file(path, guc_client_crl_file, mcx);
+	if (config.checks_peers && config.trusted_cas.len > 0 &&
+		guc_peer_cert_allowed_cn[0] == '\0' &&
+		guc_peer_cert_allowed_hostname[0] == '\0')
+	{
+		const char *peer_ca = find_file(path, guc_peer_trusted_ca_file, mcx);
+
+		config.may_take_clients_for_peers =
+			access(peer_ca, R_OK) != 0 ||
+			tls_authorities_overlap(peer_ca,
+									find_file(path, guc_trusted_ca_file, mcx));
+	}
 	return config;
+}
+
+/* An empty file, or YAML of another kind, must not pass for a lax etcd. */
+static bool
+has_only_defaults(void)
+{
+	GucInfo info;
+
+	for (size_t i = 0; guc_describe(i, &info); i++)
+	{
+		if (strcmp(info.value, info.default_value) != 0 &&
+			strcmp(info.name, "config_file") != 0 &&
+			strcmp(info.name, "data_dir") != 0)
+			return false;
+	}
+	return true;
 }
 
 /*
@@ -103,10 +143,16 @@ take_words(const char *path, char *text, size_t len, Invocation *etcd)
 			etcd->argv[etcd->argc++] = word;
 		else if (bytes_has_prefix(bytes_from_cstr(word), VARIABLE_PREFIX))
 			etcd->environment[etcd->nvariables++] = word;
+		else if (!is_from_proc &&
+				 bytes_has_prefix(bytes_from_cstr(word), DEBIAN_FLAGS))
+			take_words(path, word + strlen(DEBIAN_FLAGS),
+					   strlen(word) - strlen(DEBIAN_FLAGS), etcd);
 		else if (strchr(word, '=') != NULL ?
 					 !is_from_proc :
 					 !is_first && strcmp(word, "export") != 0)
-			elog_fatal(
+			elog_fatal_hint(
+				NULL,
+				"Replace it with the flags or variables that it stands for, if any.",
 				"etcd's configuration \"%s\": \"%.*s\" is neither a flag nor an " VARIABLE_PREFIX
 				" variable",
 				path, (int) strcspn(word, "="), word);
@@ -148,45 +194,35 @@ next_shell_word(const char *path, char **rest)
 	return word;
 }
 
-/* The server would apply these keys of a YAML file, but etcd does not. */
-static void
-check_yaml(const char *path, MemContext *mcx)
+/*
+ * Where to read a file that a setting names.  A copy beside the configuration
+ * comes first, because this machine may have an unrelated file at that path.
+ */
+static const char *
+find_file(const char *config, const char *path, MemContext *mcx)
 {
-	static const char *const keys[] = {"cert-file",
-									   "trusted-ca-file",
-									   "client-cert-auth",
-									   "client-crl-file",
-									   "client-cert-allowed-hostname",
-									   "peer-trusted-ca-file"};
-	const char *text = mcx_printf(
-		mcx, "\n%s", (char *) read_text(path, MAX_CONFIG_BYTES, mcx).data);
+	const char *copy =
+		mcx_printf(mcx, "%s/%s", dirname(mcx_strdup(mcx, config)),
+				   basename(mcx_strdup(mcx, path)));
 
-	for (size_t i = 0; i < lengthof(keys); i++)
-	{
-		if (strstr(text, mcx_printf(mcx, "\n%s:", keys[i])) != NULL)
-			elog_fatal(
-				"etcd's configuration \"%s\": etcd ignores the key %s at the top level; remove it",
-				path, keys[i]);
-	}
+	return access(copy, F_OK) != 0 && access(path, F_OK) == 0 ? path : copy;
 }
 
-/* The contents of a file that a setting names; empty if it names none. */
+/* The contents of such a file; empty if the setting names none. */
 static Bytes
 read_named_file(const char *config, const char *path, MemContext *mcx)
 {
-	const char *copy;
+	const char *found;
 	Buf text;
 
 	if (path[0] == '\0')
 		return BYTES_EMPTY;
-	copy = mcx_printf(mcx, "%s/%s", dirname(mcx_strdup(mcx, config)),
-					  basename(mcx_strdup(mcx, path)));
-	if (access(path, F_OK) != 0 && access(copy, F_OK) != 0)
+	found = find_file(config, path, mcx);
+	if (access(found, F_OK) != 0)
 		elog_fatal(
 			"etcd's configuration \"%s\" names the file \"%s\"; copy it to \"%s\"",
-			config, path, copy);
-	/* this machine may have an unrelated file at the same path */
-	text = read_text(access(copy, F_OK) == 0 ? copy : path, FILE_NO_LIMIT, mcx);
+			config, path, found);
+	text = read_text(found, FILE_NO_LIMIT, mcx);
 	return buf_bytes(&text);
 }
 

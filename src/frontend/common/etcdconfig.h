@@ -13,6 +13,9 @@ typedef struct EtcdConfig
 	bool requires_certificate; /* on its TLS listeners */
 	Bytes trusted_cas;		   /* the contents of trusted-ca-file, or empty */
 	Bytes revocation_list;	   /* the same for client-crl-file */
+	bool checks_peers;		   /* on its TLS peer listeners */
+	/* the peers' CA also issues client certificates, or it cannot be read */
+	bool may_take_clients_for_peers;
 } EtcdConfig;
 
 /*

@@ -368,6 +368,11 @@ take_settings(const CtlOptions *options)
 		if (take_setting(options->etcd.flags[i]))
 			printf("to match etcd: %s\n", options->etcd.flags[i] + 2);
 	}
+	if (options->etcd.trusted_cas.len > 0)
+		printf("to match etcd: its CAs are trusted (tls/ca.crt)\n");
+	if (options->etcd.revocation_list.len > 0)
+		printf(
+			"to match etcd: its revocation list applies (tls/revoked.crl)\n");
 }
 
 /*

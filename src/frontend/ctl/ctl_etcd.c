@@ -9,6 +9,7 @@
 #include "server.h"
 
 /* lib and utils */
+#include "utils/elog.h"
 #include "utils/guc.h"
 
 /* this program */
@@ -49,11 +50,14 @@ void
 ctl_etcd_adopt(CtlOptions *options)
 {
 	MemContext *mcx = mcx_create(NULL, "etcd's configuration");
-	const EtcdConfig config = etcdconfig_load(options->etcd_config, mcx);
 	CtlEtcd *etcd = &options->etcd;
+	EtcdConfig config;
 	GucInfo info;
 
 	Assert(options->cluster != NULL);
+	elog_set_process_name("clav_ctl");
+	elog_set_format(LOG_FORMAT_CONSOLE);
+	config = etcdconfig_load(options->etcd_config, mcx);
 	etcd->flags =
 		mcx_alloc(mcx, (lengthof(adopted_settings) + 1) * sizeof(char *));
 	for (size_t i = 0; guc_describe(i, &info); i++)

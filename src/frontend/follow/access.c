@@ -52,12 +52,16 @@ static bool allows_all(const char *list, const char *items, MemContext *mcx);
 void
 access_compare(const Member *before, const Member *after, MemContext *mcx)
 {
+	const Member *claviger = before->is_etcd ? after : before;
+
 	Assert(before->is_etcd != after->is_etcd);
+	report_use_rules(&claviger->policy);
 	logins_compare(before, after, mcx);
+	list_extensions(claviger, claviger == after, mcx);
+	report_use_rules(NULL);
 	compare_certificates(before, after, mcx);
 	compare_protocols(before, after, mcx);
 	compare_listeners(before, after);
-	list_extensions(before->is_etcd ? after : before, before->is_etcd, mcx);
 	compare_tokens(&before->policy, &after->policy);
 	compare_roles(before, after, mcx);
 	compare_limits(before, after);
@@ -228,13 +232,10 @@ serves_metrics_openly(const Member *member)
 static bool
 trusts_any_peer(const Member *member)
 {
-	const AccessPolicy *policy = &member->policy;
-
 	if (!member->is_etcd)
-		return policy->peer_allow_unauthenticated;
+		return member->policy.peer_allow_unauthenticated;
 	return member->peers.reaches[SCOPE_REMOTE][false] ||
-		   (member->peers.reaches[SCOPE_REMOTE][true] &&
-			policy->peer_trusted_ca_file[0] == '\0');
+		   (member->peers.reaches[SCOPE_REMOTE][true] && !member->checks_peers);
 }
 
 /* What only Claviger has: ways in that the move adds or removes, and guards. */
@@ -322,7 +323,7 @@ compare_roles(const Member *before, const Member *after, MemContext *mcx)
 	}
 	report_add(
 		CHANGE_CLOSES,
-		"compacting needs the role root or clav_compact, and listing members or granting leases needs a user, which older etcd releases do not check (see api.md)");
+		"compacting needs the role root or clav_compact, and listing members or granting leases needs a user; this matters if your etcd release does not check these calls (see api.md)");
 	for (uint32_t i = 0; (role = auth_predefined_role(i)).len > 0; i++)
 	{
 		NameList users = {0};
@@ -406,16 +407,18 @@ compare_ability(bool before, bool after, const char *text)
 				   text, after ? "now" : "no longer");
 }
 
-/* Compare two comma-separated lists.  An empty one allows all, as does "*". */
+/*
+ * Compare two comma-separated lists.  An empty one allows all, as does "*",
+ * and "none" allows nothing.
+ */
 static void
 compare_allowed(const char *name, const char *before, const char *after,
 				MemContext *mcx)
 {
 	const char *old = before[0] != '\0' ? before : "*";
 	const char *new = after[0] != '\0' ? after : "*";
-	const char *text = mcx_printf(mcx, "%s allows %s instead of %s", name,
-								  strcmp(new, "*") == 0 ? "all" : new,
-								  strcmp(old, "*") == 0 ? "all" : old);
+	const char *text =
+		mcx_printf(mcx, "%s is \"%s\" instead of \"%s\"", name, new, old);
 
 	if (strcmp(new, "none") != 0 && !allows_all(old, new, mcx))
 		report_add(CHANGE_OPENS, "%s", text);

@@ -297,7 +297,7 @@ print_help(FILE *out)
 		"  --to-cert FILE      like --from-cert, for the new cluster\n"
 		"  --to-key FILE       like --from-key, for the new cluster\n"
 		"  --etcd-config FILE  etcd's configuration file, or a file with its flags and\n"
-		"                      variables, to compare whom the two clusters admit\n"
+		"                      variables, to compare who can access each cluster\n"
 		"  --accept IDS        continue although the listed differences open access\n"
 		"  --stop-command CMD  switch, switch-back: shell command that stops the old\n"
 		"                      cluster and moves its addresses\n"

@@ -125,9 +125,12 @@ typedef struct OldCluster
 {
 	/* set by the caller */
 	Side *side;
-	uint64_t fence;			/* the member id in the alarm */
-	int64_t revision;		/* the last one before the fence */
-	const AuthStamp *stamp; /* NULL: users and roles are not checked */
+	uint64_t fence;	  /* the member id in the alarm */
+	int64_t revision; /* the last one before the fence */
+	/* NULL: only the fence and the revision are checked */
+	Follower *copy;
+	/* of the copied users; NULL: they are compared with a snapshot */
+	const AuthStamp *stamp;
 
 	/* for stop.c: a connection to each endpoint */
 	Side **members;
@@ -230,12 +233,13 @@ extern bool accounts_read_stamp(Side *from, bool may_list, AuthStamp *stamp);
 
 /* ---- leases.c ---- */
 extern bool leases_copy(Follower *f);
+extern bool leases_compare(const Follower *f, Side *side, bool *is_same);
 extern NORETURN void leases_keep(Side *from, Side *to);
 
 /* ---- snapshot.c ---- */
 extern SnapFile *snapshot_fetch(Follower *f, Side *side);
 extern void snapshot_copy(Follower *f);
-extern bool snapshot_has_same_accounts(Follower *f);
+extern bool snapshot_compare_accounts(Follower *f, Side *side, bool *is_same);
 
 /* ---- replay.c ---- */
 extern void replay_take_over(Follower *f, bool may_abort);

@@ -83,6 +83,21 @@ leases_copy(Follower *f)
 	return sent.n == live.n;
 }
 
+/* Does the side have just the leases that were copied?  False: no response. */
+bool
+leases_compare(const Follower *f, Side *side, bool *is_same)
+{
+	MemContext *mcx = mcx_create(NULL, "list of leases");
+	LeaseIds live;
+	const bool is_listed = leases_list(side, mcx, &live);
+
+	*is_same =
+		is_listed && live.n == f->sent_leases.n &&
+		memcmp(live.ids, f->sent_leases.ids, live.n * sizeof(int64_t)) == 0;
+	mcx_destroy(mcx);
+	return is_listed;
+}
+
 /*
  * Renew all leases of both servers until the program is ended.  Each server has
  * a thread, so that a server that is down does not delay the other's renewals.

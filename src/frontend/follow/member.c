@@ -23,7 +23,7 @@ static void add_listeners(Listeners *listeners, const char *urls,
 static STACK_OF(X509) *read_cas(Bytes text, MemContext *mcx);
 static void add_revocation_lists(Member *member, MemContext *mcx);
 static void add_revocations(AccessPolicy *policy, X509_CRL *crl,
-							MemContext *mcx);
+							const X509_NAME *ca, MemContext *mcx);
 static BIO *open_text(Bytes text);
 static int compare_serials(const void *a, const void *b);
 static void free_cas(void *cas);
@@ -162,7 +162,16 @@ add_revocation_lists(Member *member, MemContext *mcx)
 		elog_fatal("a file of revoked certificates contains no list");
 	while (crl != NULL)
 	{
-		add_revocations(policy, crl, mcx);
+		add_revocations(policy, crl, X509_CRL_get_issuer(crl), mcx);
+		/* etcd refuses these serial numbers, whichever CA has issued them */
+		for (int i = 0; member->is_etcd && i < sk_X509_num(member->cas); i++)
+		{
+			const X509_NAME *ca =
+				X509_get_subject_name(sk_X509_value(member->cas, i));
+
+			if (X509_NAME_cmp(ca, X509_CRL_get_issuer(crl)) != 0)
+				add_revocations(policy, crl, ca, mcx);
+		}
 		X509_CRL_free(crl);
 		crl = member->is_etcd ? NULL :
 								PEM_read_bio_X509_CRL(bio, NULL, NULL, NULL);
@@ -172,9 +181,10 @@ add_revocation_lists(Member *member, MemContext *mcx)
 	qsort(policy->revoked, policy->nrevoked, sizeof(*stored), compare_serials);
 }
 
-/* Append the entries of one list to policy->revoked, which is in mcx. */
+/* Append a list's entries to policy->revoked, as certificates of this CA. */
 static void
-add_revocations(AccessPolicy *policy, X509_CRL *crl, MemContext *mcx)
+add_revocations(AccessPolicy *policy, X509_CRL *crl, const X509_NAME *ca,
+				MemContext *mcx)
 {
 	STACK_OF(X509_REVOKED) *entries = X509_CRL_get_REVOKED(crl);
 	const int n = entries != NULL ? sk_X509_REVOKED_num(entries) : 0;
@@ -182,7 +192,7 @@ add_revocations(AccessPolicy *policy, X509_CRL *crl, MemContext *mcx)
 	Buf issuer = {.mcx = mcx};
 	Buf serial = {.mcx = mcx};
 
-	certinfo_put_name(X509_CRL_get_issuer(crl), &issuer);
+	certinfo_put_name(ca, &issuer);
 	policy->revoked = mcx_grow(mcx, policy->revoked, size,
 							   size + (size_t) n * sizeof(CertificateOp));
 	for (int i = 0; i < n; i++)

@@ -2,10 +2,10 @@
  * report.c
  *    The list of differences between two clusters, and what the operator accepts.
  *
- * A difference is identified by a hash of its text.  So --accept covers exactly
- * what the operator has read, and not a difference that appears or grows later.
- * A text that is added again, for another member or in a later review, is
- * listed only once.
+ * A difference is identified by a hash of its text, and of the HBA rules that
+ * the text summarizes.  So --accept does not cover a difference that appears
+ * later, or a rule that is widened.  A difference that is added again, for
+ * another member or in a later review, is listed only once.
  */
 #include "server.h"
 
@@ -44,8 +44,17 @@ static const char *const labels[] = {
 static Difference *differences;
 static uint32_t ndifferences;
 static uint32_t capacity;
+/* see report_use_rules() */
+static const AccessPolicy *rules;
 
 static void print_new(Change change);
+
+/* The next differences depend on these HBA rules; NULL: on none. */
+void
+report_use_rules(const AccessPolicy *policy)
+{
+	rules = policy;
+}
 
 /* Add a difference, described in a sentence without a full stop. */
 void
@@ -53,25 +62,33 @@ report_add(Change change, const char *fmt, ...)
 {
 	Difference added = {.change = change};
 	uint8_t digest[SHA256_DIGEST_LENGTH];
+	Buf hashed = {0};
 	va_list args;
 
 	va_start(args, fmt);
 	if (vasprintf(&added.text, fmt, args) < 0)
 		elog_fatal("out of memory");
 	va_end(args);
-	for (uint32_t i = 0; i < ndifferences; i++)
+	if (change == CHANGE_OPENS && rules != NULL)
 	{
-		if (differences[i].change == change &&
-			strcmp(differences[i].text, added.text) == 0)
+		buf_put_bytes(&hashed, rules->hba_rules);
+		buf_put_bytes(&hashed, rules->hba_maps);
+	}
+	buf_printf(&hashed, "%s", added.text);
+	if (SHA256(hashed.data, hashed.len, digest) == NULL)
+		elog_fatal("could not compute a SHA-256");
+	buf_free(&hashed);
+	for (size_t i = 0; i < ID_BYTES; i++)
+		snprintf(added.id + 2 * i, 3, "%02x", digest[i]);
+	for (const Difference *d = differences; d < differences + ndifferences; d++)
+	{
+		if (d->change == change && strcmp(d->id, added.id) == 0 &&
+			strcmp(d->text, added.text) == 0)
 		{
 			free(added.text);
 			return;
 		}
 	}
-	if (SHA256((uint8_t *) added.text, strlen(added.text), digest) == NULL)
-		elog_fatal("could not compute a SHA-256");
-	for (size_t i = 0; i < ID_BYTES; i++)
-		snprintf(added.id + 2 * i, 3, "%02x", digest[i]);
 	array_reserve(NULL, differences, capacity, ndifferences + 1);
 	differences[ndifferences++] = added;
 }
@@ -115,11 +132,11 @@ report_enforce(const ReviewOptions *options)
 	}
 	if (!is_accepted)
 	{
-		printf("to accept all that opens, add: --accept %.*s\n", (int) ids.len,
-			   ids.data);
+		printf("to accept all lines marked \"opens\", add: --accept %.*s\n",
+			   (int) ids.len, ids.data);
 		elog_fatal_hint(
 			NULL,
-			"Change the configuration until the lines that begin with \"opens\" are gone, or accept them.",
+			"Change the configuration until no line is marked \"opens\", or accept those lines.",
 			"the move would grant access that is refused today");
 	}
 	buf_free(&ids);

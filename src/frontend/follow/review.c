@@ -36,6 +36,7 @@ typedef struct Review
 	Follower *f;
 	const SnapFile *file; /* of the old cluster */
 	MemContext *mcx;
+	EtcdConfig config;
 	Member etcd;
 	Member *members; /* of Claviger */
 	uint32_t nmembers;
@@ -64,6 +65,7 @@ typedef struct CheckedHash
 } CheckedHash;
 
 static void read_etcd(Review *r, const char *path);
+static void check_new_etcd(const Review *r);
 static void probe_etcd(Review *r);
 static bool is_answered(const Side *side);
 static void read_users(Review *r);
@@ -110,10 +112,7 @@ review_move_out(Follower *f, const SnapFile *file)
 
 	Assert(f->review.etcd_config != NULL);
 	read_etcd(&r, f->review.etcd_config);
-	if ((int64_t) snapfile_database(file).len >= guc_effective_quota())
-		elog_fatal(
-			"the snapshot has %zu bytes, so etcd needs a higher quota-backend-bytes",
-			snapfile_database(file).len);
+	check_new_etcd(&r);
 	member_complete(&r.etcd, r.mcx);
 	read_users(&r);
 	read_members(&r);
@@ -140,18 +139,47 @@ static void
 read_etcd(Review *r, const char *path)
 {
 	AccessPolicy *policy = &r->etcd.policy;
-	const EtcdConfig config = etcdconfig_load(path, r->mcx);
 
+	r->config = etcdconfig_load(path, r->mcx);
 	accesspolicy_take_settings(policy, r->mcx);
 	r->etcd.is_etcd = true;
+	r->etcd.checks_peers = r->config.checks_peers;
 	r->etcd.is_guessed = path == NULL;
-	r->etcd.checks_certificates = config.requires_certificate;
-	policy->trusted_cas = config.trusted_cas;
-	policy->revocation_lists = config.revocation_list;
+	r->etcd.checks_certificates = r->config.requires_certificate;
+	policy->trusted_cas = r->config.trusted_cas;
+	policy->revocation_lists = r->config.revocation_list;
 	policy->capacity_bytes = guc_effective_quota();
 	/* etcd has neither of these, whatever the file says */
 	policy->listen_console = policy->listen_web = "";
 	policy->client_cert_optional = false;
+}
+
+/* On the way back: could etcd serve at all, and who could reach it as a peer?
+ */
+static void
+check_new_etcd(const Review *r)
+{
+	const Bytes list = r->config.revocation_list;
+	const uint8_t *der = list.data;
+	X509_CRL *crl =
+		list.len > 0 ? d2i_X509_CRL(NULL, &der, (long) list.len) : NULL;
+
+	if (list.len > 0 &&
+		(crl == NULL || X509_CRL_get_version(crl) != X509_CRL_VERSION_2))
+		elog_fatal_hint(
+			"With any other list, current releases of etcd refuse all clients.",
+			"Create it as described under \"Moving out\" in migration.md.",
+			"etcd's client-crl-file must be a version 2 list in DER format");
+	X509_CRL_free(crl);
+	if ((int64_t) snapfile_database(r->file).len >=
+		r->etcd.policy.capacity_bytes)
+		elog_fatal(
+			"the snapshot has %zu bytes, so etcd needs a higher quota-backend-bytes",
+			snapfile_database(r->file).len);
+	if (r->config.may_take_clients_for_peers)
+		report_add(
+			CHANGE_OPENS,
+			"a client's certificate may pass for a member's, because peer-trusted-ca-file is not a separate CA or was not copied beside etcd's configuration");
 }
 
 /*
@@ -186,7 +214,7 @@ probe_etcd(Review *r)
 			(requires_certificate && !r->etcd.checks_certificates))
 			elog_fatal_hint(
 				NULL, "Specify the configuration that etcd is running with.",
-				"\"%s\" requires %s, but the file of --etcd-config does not",
+				"\"%s\" requires %s, but the --etcd-config file does not enable that",
 				endpoint, requires_certificate ? "a certificate" : "TLS");
 		return;
 	}
@@ -456,7 +484,7 @@ report_own_limits(const Review *r)
 			   lowest.max_connections);
 	report_add(CHANGE_CLOSES,
 			   "a user other than root can hold at most %" PRId64
-			   " leases (max_leases_per_user); etcd has %" PRIu64 " in all",
+			   " leases (max_leases_per_user); the total in etcd is %" PRIu64,
 			   lowest.max_user_leases, r->file->state.leases.nitems);
 }
 

@@ -52,6 +52,7 @@ typedef struct Member
 	bool is_etcd;
 	bool is_guessed;		  /* etcd's settings are not known */
 	bool checks_certificates; /* it asks TLS clients for one */
+	bool checks_peers;		  /* of etcd: the same on its peer port */
 
 	/* derived from the policy */
 	const Hba *hba; /* NULL: no rules */
@@ -83,6 +84,7 @@ extern void access_compare(const Member *before, const Member *after,
 						   MemContext *mcx);
 
 /* ---- report.c ---- */
+extern void report_use_rules(const AccessPolicy *policy);
 extern void report_add(Change change, const char *fmt, ...)
 	__attribute__((format(printf, 2, 3)));
 extern void report_add_names(Change change, const char *text,

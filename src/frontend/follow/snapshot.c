@@ -55,6 +55,8 @@ snapshot_copy(Follower *f)
 
 	store_create_private();
 	file = snapshot_fetch(f, &f->from);
+	if (file == NULL)
+		side_give_up(&f->from);
 	if (file->meta.cluster_id != 0)
 		elog_fatal("\"%s\" is not etcd", f->from.options.endpoint);
 	if (file->state.kv_revision < f->revision && f->state.phase != FOLLOW_NONE)
@@ -77,24 +79,29 @@ snapshot_copy(Follower *f)
 	store_destroy();
 }
 
-/* Does a new snapshot have the users and roles that the copy has got? */
+/*
+ * Does a new snapshot of this side have the users and roles that the copy has
+ * got?  Returns false if the download fails.
+ */
 bool
-snapshot_has_same_accounts(Follower *f)
+snapshot_compare_accounts(Follower *f, Side *side, bool *is_same)
 {
 	SnapFile *file;
-	bool is_same;
 
 	store_create_private();
-	file = snapshot_fetch(f, &f->from);
-	is_same = accounts_are_copied(f, &file->state);
-	snapfile_close(file);
+	file = snapshot_fetch(f, side);
+	if (file != NULL)
+	{
+		*is_same = accounts_are_copied(f, &file->state);
+		snapfile_close(file);
+	}
 	store_destroy();
-	return is_same;
+	return file != NULL;
 }
 
 /*
  * Download a current snapshot into the private store; the caller closes it.
- * Only the first one reports its warnings.
+ * NULL if the download fails.  Only the first one reports its warnings.
  */
 SnapFile *
 snapshot_fetch(Follower *f, Side *side)
@@ -105,7 +112,8 @@ snapshot_fetch(Follower *f, Side *side)
 
 	if (f->snapshot_bytes == 0)
 		elog_info("reading a snapshot of %s", side_name(side));
-	(void) side_revision(side);
+	if (!side_read_revision(side, &(int64_t) {0}))
+		return NULL;
 	do
 	{
 		began_ms = clock_monotonic_ms();
@@ -114,7 +122,7 @@ snapshot_fetch(Follower *f, Side *side)
 		elog_set_level(level);
 	} while (file == NULL && side_retry(side));
 	if (file == NULL)
-		side_give_up(side);
+		return NULL;
 	f->snapshot_bytes = snapfile_database(file).len;
 	f->snapshot_ms = clock_monotonic_ms() - began_ms;
 	return file;

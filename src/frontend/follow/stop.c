@@ -5,8 +5,8 @@
  * A fence can be lifted at any time, in etcd 3.4 even by an anonymous client,
  * and a stopped cluster cannot be asked what it did last.  So each member
  * reports its writes on a watch, whose events outlive the member in our socket.
- * A child process polls for what a watch does not show: the alarm itself, and
- * changes to users.  Its calls may hang once the members stop, which must not
+ * A child process polls for what a watch does not show: the alarm itself,
+ * leases and users.  Its calls may hang once the members stop, which must not
  * lengthen the pause.
  */
 #include "server.h"
@@ -30,6 +30,9 @@
 /* the exit status of the polling child is this plus an OldState */
 #define EXIT_OF_STATE 64
 
+static OldState inspect(const OldCluster *old, Side *side);
+static bool refuses_our_user(const Side *side);
+static bool is_etcd(const Side *side);
 static bool open_watches(OldCluster *old);
 static bool read_watches(OldCluster *old, bool *is_watched);
 static void require_a_member(const OldCluster *old);
@@ -50,7 +53,8 @@ stop_check_command(const char *command)
 		elog_fatal("the stop command has a syntax error");
 	if (strchr(word, '/') != NULL && strpbrk(word, "$`'\"\\~=(*?[#") == NULL &&
 		access(word, X_OK) != 0)
-		elog_fatal("cannot execute \"%s\": %s", word, strerror(errno));
+		elog_fatal_hint(NULL, "The stop command must be an executable file.",
+						"cannot execute \"%s\": %s", word, strerror(errno));
 }
 
 /*
@@ -85,22 +89,13 @@ stop_connect(OldCluster *old)
 OldState
 stop_inspect(const OldCluster *old, Side *side)
 {
-	AuthStamp stamp;
-	int64_t revision;
-	bool is_intact;
+	OldState state = inspect(old, side);
 
-	if (!fence_read(side, old->fence, &is_intact) ||
-		!side_read_revision(side, &revision))
-		return OLD_SILENT;
-	if (!is_intact || revision != old->revision)
-		return OLD_UNFENCED;
-	if (old->stamp == NULL)
-		return OLD_UNCHANGED;
-	if (!accounts_read_stamp(side, true, &stamp))
-		return OLD_SILENT;
-	if (authstamp_equal(&stamp, old->stamp))
-		return OLD_UNCHANGED;
-	return side_read_revision(side, &revision) ? OLD_USERS_CHANGED : OLD_SILENT;
+	if (state != OLD_UNCHANGED && state != OLD_SILENT &&
+		!side_read_revision(side, &(int64_t) {0}))
+		state = OLD_SILENT;
+	return state == OLD_SILENT && refuses_our_user(side) ? OLD_USERS_CHANGED :
+														   state;
 }
 
 /*
@@ -176,6 +171,66 @@ stop_warn_of_survivors(const OldCluster *old, uint64_t new_cluster_id)
 				"Stop it now.", "%s is still running at \"%s\"",
 				side_name(old->side), old->members[i]->endpoints);
 	}
+}
+
+/* The calls of stop_inspect(), up to the first difference or failure. */
+static OldState
+inspect(const OldCluster *old, Side *side)
+{
+	AuthStamp stamp;
+	int64_t revision;
+	bool is_same;
+
+	if (!fence_read(side, old->fence, &is_same))
+		return OLD_SILENT;
+	if (!is_same)
+		return OLD_UNFENCED;
+	if (!side_read_revision(side, &revision))
+		return OLD_SILENT;
+	if (revision != old->revision)
+		return OLD_UNFENCED;
+	if (old->copy == NULL)
+		return OLD_UNCHANGED;
+
+	/* a grant while the fence was lifted makes no revision */
+	if (!leases_compare(old->copy, side, &is_same))
+		return OLD_SILENT;
+	if (!is_same)
+		return OLD_UNFENCED;
+	if (old->stamp == NULL ?
+			!snapshot_compare_accounts(old->copy, side, &is_same) :
+			!accounts_read_stamp(side, true, &stamp))
+		return OLD_SILENT;
+	if (old->stamp != NULL)
+		is_same = authstamp_equal(&stamp, old->stamp);
+	return is_same ? OLD_UNCHANGED : OLD_USERS_CHANGED;
+}
+
+/* Has the last call failed because etcd no longer accepts this program's user?
+ */
+static bool
+refuses_our_user(const Side *side)
+{
+	const ErrCode error = remote_errcode(side->remote);
+
+	return (error == ERR_AUTH_FAILED || error == ERR_PERMISSION_DENIED ||
+			error == ERR_USER_NOT_FOUND || error == ERR_AUTH_NOT_ENABLED) &&
+		   !side->is_claviger && is_etcd(side);
+}
+
+/*
+ * Is etcd, or its grpc-proxy, at the current endpoint?  It says that it does
+ * not know Migration.Follow without a login, and without a quorum.
+ */
+static bool
+is_etcd(const Side *side)
+{
+	Side *probe = side_clone(side, side->options.endpoint);
+	Bytes response;
+
+	probe->options.user = NULL;
+	return !remote_call(probe->remote, PATH_FOLLOW, BYTES_EMPTY, &response) &&
+		   remote_code(probe->remote) == REMOTE_UNIMPLEMENTED;
 }
 
 /*
@@ -284,10 +339,9 @@ state_of_poller(int status)
 }
 
 /*
- * Does the old kind of server answer at the member's address?  The calls need
- * neither a login nor a quorum.  On the way back, etcd has not been started
- * yet. On the way in, etcd is the server that does not know Migration.Follow;
- * so is a grpc-proxy, but that may lead to the new cluster by now.
+ * Does the old kind of server answer at the member's address?  A grpc-proxy may
+ * lead to the new cluster by now.  On the way back, etcd has not been started
+ * yet, so any answer is Claviger's.
  */
 static bool
 still_answers(const Side *member, uint64_t new_cluster_id)
@@ -295,16 +349,12 @@ still_answers(const Side *member, uint64_t new_cluster_id)
 	Side *probe = side_clone(member, member->endpoints);
 	Bytes response;
 
-	probe->options.user = NULL;
-	if (member->is_claviger)
-		return remote_call(probe->remote, "/grpc.health.v1.Health/Check",
-						   BYTES_EMPTY, &response);
-	if (remote_call(probe->remote, PATH_FOLLOW, BYTES_EMPTY, &response) ||
-		remote_code(probe->remote) != REMOTE_UNIMPLEMENTED)
-		return false;
-	probe->options.user = member->options.user;
 	probe->cluster_id = new_cluster_id;
-	return !side_connect(probe);
+	if (!member->is_claviger)
+		return is_etcd(member) && !side_connect(probe);
+	probe->options.user = NULL;
+	return remote_call(probe->remote, "/grpc.health.v1.Health/Check",
+					   BYTES_EMPTY, &response);
 }
 
 /*

@@ -358,14 +358,12 @@ prepare(Attempt *a)
 	/* no lease can end now, but a new leader may not have applied its grant */
 	while (!leases_copy(f))
 		continue;
-	if (stamp_suffices(a) ? stamp_has_changed(a) :
-							!snapshot_has_same_accounts(f))
-		require_unchanged(a, OLD_USERS_CHANGED);
 	(void) INJECTION_POINT("follow-copied");
 	a->etcd.fence = f->state.session;
 	a->etcd.revision = f->revision;
+	a->etcd.copy = f;
+	a->etcd.stamp = stamp_suffices(a) ? &a->stamp : NULL;
 	require_unchanged(a, stop_inspect(&a->etcd, &f->from));
-	a->etcd.stamp = &a->stamp;
 	/* if another follower has taken over, this fence can still simply be lifted
 	 */
 	target_check_session(f);

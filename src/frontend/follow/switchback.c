@@ -142,6 +142,8 @@ read_and_review(Follower *f)
 
 	store_create_private();
 	file = snapshot_fetch(f, &f->to);
+	if (file == NULL)
+		side_give_up(&f->to);
 	if (file->state.format < ALARM_FENCE_FORMAT)
 		elog_fatal_hint(NULL, "Run FINALIZE UPGRADE.",
 						"a cluster in data format %u cannot be fenced",

@@ -51,7 +51,7 @@ typedef struct AccessPolicy
 	uint32_t nrevoked;
 
 	/* set by the caller */
-	Bytes trusted_cas;		/* the contents of trusted_ca_file, or empty */
+	Bytes trusted_cas;		/* the certificates of trusted_ca_file, or empty */
 	Bytes revocation_lists; /* the same for client_crl_file */
 	bool has_hba;
 	Bytes hba_rules; /* hba_put_rules() */

@@ -71,6 +71,13 @@ extern bool guc_load(int argc, char **argv, GucCommand *command, char *error,
  */
 extern bool guc_peek(int argc, char **argv, char *error, size_t error_size);
 
+/*
+ * The same for the settings of an etcd.  Fails for a key of a YAML file that
+ * this server would apply, but etcd ignores.
+ */
+extern bool guc_peek_for_etcd(int argc, char **argv, char *error,
+							  size_t error_size);
+
 /* completes "move it", in messages about configuration in a data directory */
 #define GUC_MOVE_HINT \
 	"as described under \"Moving the configuration\" in doc/operations.md"

@@ -105,6 +105,8 @@ static int saved_argc;
 /* the process that called guc_load(); its children do not log a reload */
 static pid_t loader_pid;
 
+static bool peek(int argc, char **argv, bool is_for_etcd, char *error,
+				 size_t error_size);
 static bool draft_fill(GucDraft *draft, int argc, char *const *argv,
 					   GucCommand *command);
 static bool draft_fill_from_outside(GucDraft *draft);
@@ -171,18 +173,13 @@ guc_load(int argc, char **argv, GucCommand *command, char *error,
 bool
 guc_peek(int argc, char **argv, char *error, size_t error_size)
 {
-	GucCommand command = GUC_RUN;
-	GucDraft draft;
-	bool ok;
+	return peek(argc, argv, false, error, error_size);
+}
 
-	guc_draft_init(&draft, error, error_size);
-	draft.is_reload = true;
-	ok = guc_read_command_line(&draft, argc, argv, &command) &&
-		 draft_fill_from_outside(&draft);
-	if (ok)
-		assign_quietly(&draft, true);
-	mcx_destroy(draft.mcx);
-	return ok;
+bool
+guc_peek_for_etcd(int argc, char **argv, char *error, size_t error_size)
+{
+	return peek(argc, argv, true, error, error_size);
 }
 
 bool
@@ -487,6 +484,25 @@ guc_draft_init(GucDraft *draft, char *error, size_t error_size)
 			.where = "default",
 		};
 	}
+}
+
+/* The body of guc_peek() and guc_peek_for_etcd(). */
+static bool
+peek(int argc, char **argv, bool is_for_etcd, char *error, size_t error_size)
+{
+	GucCommand command = GUC_RUN;
+	GucDraft draft;
+	bool ok;
+
+	guc_draft_init(&draft, error, error_size);
+	draft.is_reload = true;
+	draft.is_for_etcd = is_for_etcd;
+	ok = guc_read_command_line(&draft, argc, argv, &command) &&
+		 draft_fill_from_outside(&draft);
+	if (ok)
+		assign_quietly(&draft, true);
+	mcx_destroy(draft.mcx);
+	return ok;
 }
 
 /* Read all sources and check the result. */

@@ -91,8 +91,9 @@ typedef struct GucDraft
 	GucValue *values; /* by position in guc_entries */
 	GucGiven *given;
 	size_t ngiven;
-	bool is_reload;		   /* do not repeat the warnings of the start */
-	bool is_yaml;		   /* the settings file is in etcd's format */
+	bool is_reload;	  /* do not repeat the warnings of the start */
+	bool is_yaml;	  /* the settings file is in etcd's format */
+	bool is_for_etcd; /* refuse keys of that file which etcd would ignore */
 	GucSource file_source; /* which file is being read */
 	/* if not NULL, these values replace the file of ALTER SYSTEM */
 	const GucValue *system_values;

@@ -118,6 +118,7 @@ static bool take_pair(YamlFile *file, const char *block, const char *key,
 static bool take_block(YamlFile *file, const char *block,
 					   const yaml_node_t *value, const char *where);
 static const GucEntry *find_entry(const char *block, const char *key);
+static bool etcd_reads_at_top(const char *key, const GucEntry *entry);
 static bool is_block(const char *key);
 static bool is_null(const yaml_node_t *node);
 static const char *value_text(YamlFile *file, const GucEntry *entry,
@@ -295,6 +296,10 @@ take_pair(YamlFile *file, const char *block, const char *key,
 {
 	const GucEntry *entry = find_entry(block, key);
 
+	if (file->draft->is_for_etcd && block == NULL && entry != NULL &&
+		!etcd_reads_at_top(key, entry))
+		return guc_draft_fail(
+			file->draft, "%s: etcd ignores the key \"%s\" here", where, key);
 	if (entry != NULL && entry->variable != &guc_config_file)
 		return is_null(value) ||
 			   guc_take_from_file(file->draft, entry,
@@ -343,6 +348,22 @@ find_entry(const char *block, const char *key)
 			return guc_lookup(bytes_from_cstr(block_keys[i].name));
 	}
 	return NULL;
+}
+
+/*
+ * Does etcd take this key outside a block?  It takes TLS settings only in their
+ * blocks, and revocation lists not at all.
+ */
+static bool
+etcd_reads_at_top(const char *key, const GucEntry *entry)
+{
+	for (size_t i = 0; i < lengthof(block_keys); i++)
+	{
+		if (strcmp(block_keys[i].name, entry->name) == 0 &&
+			strstr(block_keys[i].block, "security") != NULL)
+			return false;
+	}
+	return strchr(key, '_') == NULL && strstr(key, "crl-file") == NULL;
 }
 
 /* Does this key of etcd's file introduce nested settings? */
