@@ -128,6 +128,15 @@ def waits_for_lock(server):
                 open(proc + 'stat').read().rsplit(')', 1)[1].split()[0] == 'S')
 
 
+def is_running(pid):
+    """An orphan may stay a zombie in a container."""
+    try:
+        with open('/proc/%d/stat' % pid) as file:
+            return file.read().rsplit(') ', 1)[1][0] != 'Z'
+    except (FileNotFoundError, ProcessLookupError):
+        return False
+
+
 def main():
     server = claviger.Server(args=['--checkpoint-interval', '300ms', '--argon2-memory=64', '--argon2-iterations=1']).start()
     set_up(claviger.Client(server))
@@ -183,6 +192,18 @@ def main():
     os.kill(worker, signal.SIGCONT)
     TAP.equal(server.wait_ready().state(), 'ready',
               'a start after kill -9 of the postmaster waits for the old children and succeeds')
+
+    # only the postmaster grants memory, so the backend waits outside its event loop
+    client = log_in(server, 'root', 'root')
+    put(client, b'a')
+    children = [process.pid for process in claviger.processes(server)]
+    server.process.send_signal(signal.SIGSTOP)
+    assert error_of(lambda: put(client, b'a', bytes(1400000), timeout=1))
+    server.process.kill()
+    server.process.wait()
+    TAP.ok(claviger.wait_until(lambda: not any(map(is_running, children)), 20),
+           'a backend that waits for memory ends when the postmaster is killed')
+    server.start()
 
     TAP.equal(server.stop(), 0, 'the server shuts down cleanly')
     TAP.done()

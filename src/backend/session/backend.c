@@ -190,6 +190,7 @@ BackendMain(const BackendStart *start)
 	SessionProtocol protocol;
 
 	Assert(start->fd >= 0 && start->death_fd >= 0);
+	wakeup_set_death_fd(start->death_fd);
 	elog_set_process_name("backend");
 	elog_use_pipe();
 	/* for top and perf */

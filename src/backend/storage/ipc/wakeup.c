@@ -9,6 +9,7 @@
 #include "server.h"
 
 /* system */
+#include <poll.h>
 #include <sys/eventfd.h>
 #include <unistd.h>
 
@@ -20,11 +21,15 @@
 #include "storage/ipc/control.h"
 #include "storage/ipc/wakeup.h"
 
+/* how long a backend sleeps without looking for the postmaster; below 1 s */
+#define DEATH_CHECK_MS 500
+
 /* by auxiliary slot; set before the first fork, the same in all processes */
 static int *fds;
 static uint32_t nfds;
 
 static bool has_awaited;
+static int death_fd = -1;
 
 bool
 wakeup_create_fds(void)
@@ -92,20 +97,30 @@ wakeup_send(int slot)
 		(void) kill(pid, WAKEUP_SIGNAL);
 }
 
+void
+wakeup_set_death_fd(int fd)
+{
+	death_fd = fd;
+}
+
 /* A backend has blocked the signal, so it stays pending until it is taken. */
 bool
 wakeup_await(int64_t until_ms)
 {
-	const int64_t left_ms = until_ms - clock_monotonic_ms();
+	int64_t left_ms = until_ms - clock_monotonic_ms();
 	sigset_t signals;
 
 	if (left_ms <= 0)
 		return false;
+	if (left_ms > DEATH_CHECK_MS)
+		left_ms = DEATH_CHECK_MS;
 	sigemptyset(&signals);
 	sigaddset(&signals, WAKEUP_SIGNAL);
-	(void) sigtimedwait(
-		&signals, NULL,
-		&(struct timespec) {left_ms / 1000, left_ms % 1000 * 1000000});
+	/* the caller may be inside an allocation, so there is no orderly end */
+	if (sigtimedwait(&signals, NULL,
+					 &(struct timespec) {0, left_ms * 1000000}) < 0 &&
+		poll(&(struct pollfd) {.fd = death_fd, .events = POLLIN}, 1, 0) > 0)
+		_exit(EXIT_SUCCESS);
 	has_awaited = true;
 	return true;
 }

@@ -36,9 +36,15 @@ extern void wakeup_clear(int slot);
 /* Any process and thread; never waits.  A backend cannot wake a backend. */
 extern void wakeup_send(int slot);
 
+/* In a new backend: the pipe whose end of file means that the postmaster is
+ * gone. */
+extern void wakeup_set_death_fd(int fd);
+
 /*
  * In a backend, outside its event loop: sleep until a wakeup or until_ms
  * (CLOCK_MONOTONIC).  May return earlier.  Returns false if that time is over.
+ * Ends the process if the postmaster is gone, because no wakeup would come, and
+ * the backend would keep the next postmaster from starting.
  */
 extern bool wakeup_await(int64_t until_ms);
 
