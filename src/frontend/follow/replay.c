@@ -105,8 +105,9 @@ replay_until(Follower *f, int64_t revision)
 			progress_ms = clock_monotonic_ms();
 		else if (clock_monotonic_ms() - progress_ms > stall_ms)
 		{
-			(void) remote_fail(f->watch.remote,
-							   "the watch is not delivering events");
+			(void) remote_fail(
+				f->watch.remote,
+				"the watch is not delivering events; a grpc-proxy must not be shared with other users");
 			watch_failed(f);
 			stall_ms *= 2;
 		}

@@ -267,7 +267,7 @@ read_users(Review *r)
 								   user->has_password && is_hash_of_empty(phc);
 		if (user->has_empty_password)
 			namelist_add(&open, user->name, r->mcx);
-		if (i % 50 == 49 && report_is_due(r->f))
+		if (r->f->review.is_for_switch && i % 50 == 49 && report_is_due(r->f))
 			elog_info("looking for empty passwords: %u of %u users", i,
 					  policy->nusers);
 	}

@@ -26,7 +26,9 @@
 #include "follow.h"
 
 #define WAIT_STEP_US 5000
-#define POLL_PAUSE_US 100000
+#define POLL_PAUSE_US 20000
+/* after a failure, because each attempt may be a login at the new cluster */
+#define RETRY_PAUSE_US 200000
 /* the exit status of the polling child is this plus an OldState */
 #define EXIT_OF_STATE 64
 
@@ -168,8 +170,9 @@ stop_warn_of_survivors(const OldCluster *old, uint64_t new_cluster_id)
 			elog_write(
 				LOG_LEVEL_WARNING,
 				"Its reads are stale, and if its fence is lifted, it accepts writes that are lost.",
-				"Stop it now.", "%s is still running at \"%s\"",
-				side_name(old->side), old->members[i]->endpoints);
+				"Stop it now.  If this is a proxy, check that it leads to the new cluster.",
+				"%s is still running at \"%s\"", side_name(old->side),
+				old->members[i]->endpoints);
 	}
 }
 
@@ -322,7 +325,7 @@ start_polling(const OldCluster *old)
 	 */
 	while ((state = stop_inspect(old, side)) == OLD_UNCHANGED ||
 		   (state == OLD_SILENT && side_failure_may_pass(side)))
-		usleep(POLL_PAUSE_US);
+		usleep(state == OLD_SILENT ? RETRY_PAUSE_US : POLL_PAUSE_US);
 	_exit(EXIT_OF_STATE + (int) state);
 }
 
