@@ -186,7 +186,8 @@ def test_configuration_files():
     pair = Pair()
     for name, text, error in [('a variable that could hide flags', 'OPTIONS="--client-cert-auth"', 'neither a flag nor'),
                               ('an empty file', '', 'contains no setting'),
-                              ("a pod's manifest", 'apiVersion: v1\nspec:\n  command:\n  - --client-cert-auth', 'contains no setting'),
+                              ("a pod's manifest", 'apiVersion: v1\nspec:\n  command:\n  - --client-cert-auth', 'not a section'),
+                              ('a variable in DAEMON_ARGS', 'DAEMON_ARGS="$TLS --name a"', 'neither a flag nor'),
                               ('an unknown flag', '--max-txn-op=5', 'did you mean "--max-txn-ops"'),
                               ('an open quote', '--name "a', 'quote is not closed'),
                               ('a missing CA', '--cert-file a --trusted-ca-file /absent/ca.pem', 'copy it to'),
@@ -194,10 +195,10 @@ def test_configuration_files():
                               ('a TLS setting outside its block', 'name: a\nclient-cert-auth: true', 'etcd ignores the key')]:
         pair.switch('--dry-run', '--etcd-config', moving.new_path(text.encode())).expect(TAP, 1, error, '--etcd-config refuses ' + name)
     os.environ['ETCD_MAX_TXN_OPS'] = '7'
-    tool = pair.switch('--dry-run', '--etcd-config', moving.new_path(b'DAEMON_ARGS="--initial-cluster A=http://a:1 --max-request-bytes 2000000"'))
+    tool = pair.switch('--dry-run', '--etcd-config', moving.new_path(b'DAEMON_ARGS=--max-txn-ops=9\nDAEMON_ARGS="--initial-cluster A=http://a:1 --max-request-bytes 2000000"'))
     del os.environ['ETCD_MAX_TXN_OPS']
     tool.expect(TAP, 0, 'max_request_bytes is 1572864 instead of 2000000', "--etcd-config reads Debian's DAEMON_ARGS, and flags with separate values")
-    TAP.unlike(tool.text(), 'max_txn_ops', "it ignores the tool's own environment")
+    TAP.unlike(tool.text(), 'max_txn_ops', "it ignores an overridden DAEMON_ARGS, and the tool's own environment")
     pair.end()
 
 

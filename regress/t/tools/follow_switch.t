@@ -168,7 +168,7 @@ def test_compactions():
 
 
 def test_changes_while_stopping():
-    """etcd 3.4 lets anybody lift the fence.  The stop command kills etcd at once after the change."""
+    """etcd 3.4 lets anybody lift the fence."""
     pair = Pair()
     old = pair.old[0]
 
@@ -226,8 +226,14 @@ def test_changes_while_stopping():
 def test_survivors():
     pair = Pair(3)
     survivor = pair.old[2]
-    tool = pair.switch(stop='kill -9 %d %d' % (pair.old[0].process.pid, pair.old[1].process.pid))
-    tool.expect(TAP, 0, 'promoted', 'a switch succeeds if the stop command misses a member')
+    pair.old[0].call('Auth/RoleAdd', name='app')
+    grant = lambda: pair.old[0].call('Auth/RoleGrantPermission', name='app', perm=dict(key=b'k'))
+    grant()
+    # each member of etcd 3.4 has other salts, and the poll of the users moves on to the second one
+    tool = pair.switch_until('follow-before-fence', stop='kill -9 %d; sleep 3; kill -9 %d' % (pair.old[0].process.pid, pair.old[1].process.pid))
+    grant()
+    tool.release('follow-before-fence').expect(TAP, 0, 'promoted',
+                                               'a switch succeeds after a grant that changes nothing, and if the stop command misses a member')
     TAP.equal(re.findall('etcd is still running at "(.*)"', tool.text()), [survivor.url],
               'it warns about that member, although the member has no quorum')
     pair.end()

@@ -39,9 +39,10 @@ typedef struct Invocation
 	int nvariables;
 } Invocation;
 
-static bool has_only_defaults(void);
-static void take_words(const char *path, char *text, size_t len,
-					   Invocation *etcd);
+static void take_text(const char *path, char *text, size_t len,
+					  Invocation *etcd);
+static char *take_words(const char *path, char *text, size_t len,
+						bool may_name_program, Invocation *etcd);
 static char *next_shell_word(const char *path, char **rest);
 static const char *find_file(const char *config, const char *path,
 							 MemContext *mcx);
@@ -66,21 +67,15 @@ etcdconfig_load(const char *path, MemContext *mcx)
 	etcd.argv[etcd.argc++] = mcx_strdup(mcx, "etcd");
 	if (text.len > 0 && guc_is_yaml((char *) text.data))
 		etcd.argv[etcd.argc++] = mcx_printf(mcx, "--config-file=%s", path);
-	else if (text.len > 0)
-		take_words(path, (char *) text.data, text.len, &etcd);
+	else if (path != NULL)
+		take_text(path, (char *) text.data, text.len, &etcd);
 	environ = etcd.environment;
 	is_loaded = guc_peek_for_etcd(etcd.argc, etcd.argv, error, sizeof(error));
 	environ = own_environment;
 	if (!is_loaded)
 		elog_fatal("could not read etcd's configuration: %s", error);
-	if (path != NULL && has_only_defaults())
-		elog_fatal_hint(
-			NULL,
-			"Specify etcd's own YAML file, or a list of its flags or variables.",
-			"\"%s\" contains no setting of etcd", path);
 
-	/* the certificates of auto-tls and peer-auto-tls replace all TLS settings
-	 */
+	/* without a certificate file, etcd makes its own and ignores the CA */
 	config.checks_peers =
 		guc_peer_cert_file[0] != '\0' && guc_peer_trusted_ca_file[0] != '\0';
 	if (guc_cert_file[0] == '\0')
@@ -103,35 +98,37 @@ etcdconfig_load(const char *path, MemContext *mcx)
 	return config;
 }
 
-/* An empty file, or YAML of another kind, must not pass for a lax etcd. */
-static bool
-has_only_defaults(void)
+/* Read a file that is not YAML.  An empty one must not pass for a lax etcd. */
+static void
+take_text(const char *path, char *text, size_t len, Invocation *etcd)
 {
-	GucInfo info;
+	char *flags = take_words(path, text, len, true, etcd);
 
-	for (size_t i = 0; guc_describe(i, &info); i++)
-	{
-		if (strcmp(info.value, info.default_value) != 0 &&
-			strcmp(info.name, "config_file") != 0 &&
-			strcmp(info.name, "data_dir") != 0)
-			return false;
-	}
-	return true;
+	if (flags != NULL)
+		(void) take_words(path, flags, strlen(flags), false, etcd);
+	if (etcd->argc == 1 && etcd->nvariables == 0)
+		elog_fatal_hint(
+			NULL,
+			"If etcd really runs with its defaults, write --name=default into that file.",
+			"\"%s\" contains no setting of etcd", path);
 }
 
 /*
- * Sort the words of a text into flags and variables.  The text is changed, and
- * the words point into it.  If it has zero bytes, they separate the words, and
- * it may have the variables of a whole environment.
+ * Sort the words of a text into flags and variables, and return the last value
+ * of DAEMON_ARGS, or NULL.  The text is changed, and the words point into it.
+ * If it has zero bytes, they separate the words, and it may have the variables
+ * of a whole environment.
  */
-static void
-take_words(const char *path, char *text, size_t len, Invocation *etcd)
+static char *
+take_words(const char *path, char *text, size_t len, bool may_name_program,
+		   Invocation *etcd)
 {
+	char *debian_flags = NULL;
 	const bool is_from_proc = strlen(text) < len;
 	char *rest = text;
 	bool is_value = false;
 
-	for (bool is_first = true; rest < text + len; is_first = false)
+	for (; rest < text + len; may_name_program = false)
 	{
 		char *word = is_from_proc ? rest : next_shell_word(path, &rest);
 
@@ -145,11 +142,10 @@ take_words(const char *path, char *text, size_t len, Invocation *etcd)
 			etcd->environment[etcd->nvariables++] = word;
 		else if (!is_from_proc &&
 				 bytes_has_prefix(bytes_from_cstr(word), DEBIAN_FLAGS))
-			take_words(path, word + strlen(DEBIAN_FLAGS),
-					   strlen(word) - strlen(DEBIAN_FLAGS), etcd);
+			debian_flags = word + strlen(DEBIAN_FLAGS);
 		else if (strchr(word, '=') != NULL ?
 					 !is_from_proc :
-					 !is_first && strcmp(word, "export") != 0)
+					 !may_name_program && strcmp(word, "export") != 0)
 			elog_fatal_hint(
 				NULL,
 				"Replace it with the flags or variables that it stands for, if any.",
@@ -158,6 +154,7 @@ take_words(const char *path, char *text, size_t len, Invocation *etcd)
 				path, (int) strcspn(word, "="), word);
 		is_value = !is_value && word[0] == '-' && guc_flag_needs_value(word);
 	}
+	return debian_flags;
 }
 
 /*

@@ -94,7 +94,7 @@ accounts_copy(Follower *f, const StoreVersion *etcd)
  * long as the auth revision is the same.
  */
 bool
-accounts_are_copied(const Follower *f, const StoreVersion *etcd)
+accounts_are_copied(Follower *f, const StoreVersion *etcd)
 {
 	Buf encoded = {0};
 	bool is_equal;
@@ -107,6 +107,9 @@ accounts_are_copied(const Follower *f, const StoreVersion *etcd)
 	is_equal =
 		bytes_begin_with(buf_bytes(&f->sent_accounts), buf_bytes(&encoded));
 	buf_free(&encoded);
+	/* a grant that changes nothing raises the revision too */
+	if (is_equal)
+		f->sent_auth_revision = etcd->auth_revision;
 	return is_equal;
 }
 

@@ -228,7 +228,7 @@ extern void fence_check_no_alarms(Side *side);
 /* ---- accounts.c ---- */
 extern void accounts_check(Follower *f, const StoreVersion *etcd);
 extern void accounts_copy(Follower *f, const StoreVersion *etcd);
-extern bool accounts_are_copied(const Follower *f, const StoreVersion *etcd);
+extern bool accounts_are_copied(Follower *f, const StoreVersion *etcd);
 extern bool accounts_read_stamp(Side *from, bool may_list, AuthStamp *stamp);
 
 /* ---- leases.c ---- */

@@ -107,7 +107,7 @@ replay_until(Follower *f, int64_t revision)
 		{
 			(void) remote_fail(
 				f->watch.remote,
-				"the watch is not delivering events; a grpc-proxy must not be shared with other users");
+				"the watch is not delivering events; if this is a grpc-proxy, no other user may watch through it");
 			watch_failed(f);
 			stall_ms *= 2;
 		}

@@ -214,7 +214,7 @@ probe_etcd(Review *r)
 			(requires_certificate && !r->etcd.checks_certificates))
 			elog_fatal_hint(
 				NULL, "Specify the configuration that etcd is running with.",
-				"\"%s\" requires %s, but the --etcd-config file does not enable that",
+				"\"%s\" requires %s, but the --etcd-config file does not",
 				endpoint, requires_certificate ? "a certificate" : "TLS");
 		return;
 	}

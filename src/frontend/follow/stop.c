@@ -5,9 +5,9 @@
  * A fence can be lifted at any time, in etcd 3.4 even by an anonymous client,
  * and a stopped cluster cannot be asked what it did last.  So each member
  * reports its writes on a watch, whose events outlive the member in our socket.
- * A child process polls for what a watch does not show: the alarm itself,
- * leases and users.  Its calls may hang once the members stop, which must not
- * lengthen the pause.
+ * Child processes poll for what a watch does not show, because their calls may
+ * hang once the members stop, which must not lengthen the pause.  One polls the
+ * alarm and the leases.  Another polls the users, which may take a snapshot.
  */
 #include "server.h"
 
@@ -27,19 +27,25 @@
 
 #define WAIT_STEP_US 5000
 #define POLL_PAUSE_US 20000
-/* after a failure, because each attempt may be a login at the new cluster */
+/* after the last member has failed, because each attempt may be a login at the
+ * new cluster */
 #define RETRY_PAUSE_US 200000
 /* the exit status of the polling child is this plus an OldState */
 #define EXIT_OF_STATE 64
 
-static OldState inspect(const OldCluster *old, Side *side);
+/* one part of stop_inspect() */
+typedef OldState (*Inspection)(const OldCluster *old, Side *side);
+
+static OldState confirm(Inspection inspect, const OldCluster *old, Side *side);
+static OldState inspect_fence(const OldCluster *old, Side *side);
+static OldState inspect_users(const OldCluster *old, Side *side);
 static bool refuses_our_user(const Side *side);
 static bool is_etcd(const Side *side);
 static bool open_watches(OldCluster *old);
 static bool read_watches(OldCluster *old, bool *is_watched);
 static void require_a_member(const OldCluster *old);
-static pid_t start_polling(const OldCluster *old);
-static OldState state_of_poller(int status);
+static pid_t start_polling(Inspection inspect, const OldCluster *old);
+static void collect_poller(pid_t *pid, int flags, OldState *state);
 static bool still_answers(const Side *member, uint64_t new_cluster_id);
 static pid_t start_shell(const char *command, const char *flags);
 static void kill_own_group(int signo);
@@ -83,21 +89,15 @@ stop_connect(OldCluster *old)
 	require_a_member(old);
 }
 
-/*
- * Ask the old cluster whether it has changed since the fence was raised.  An
- * answer counts only if the same cluster answers afterwards, because a proxy
- * may turn to the new one between two calls.
- */
+/* Ask the old cluster whether it has changed since the fence was raised. */
 OldState
 stop_inspect(const OldCluster *old, Side *side)
 {
-	OldState state = inspect(old, side);
+	const OldState state = confirm(inspect_fence, old, side);
 
-	if (state != OLD_UNCHANGED && state != OLD_SILENT &&
-		!side_read_revision(side, &(int64_t) {0}))
-		state = OLD_SILENT;
-	return state == OLD_SILENT && refuses_our_user(side) ? OLD_USERS_CHANGED :
-														   state;
+	return state == OLD_UNCHANGED && old->copy != NULL ?
+			   confirm(inspect_users, old, side) :
+			   state;
 }
 
 /*
@@ -111,23 +111,22 @@ stop_run(OldCluster *old, const char *command)
 {
 	const bool is_alive = old->nmembers > 0;
 	OldState state = OLD_UNCHANGED;
-	pid_t poller;
+	pid_t pollers[2] = {0};
 	pid_t shell;
 	int shell_status = 0;
-	int status;
 
 	if (is_alive && !open_watches(old))
 		return OLD_UNFENCED;
 	elog_info("running the stop command");
 	shell = start_shell(command, "-c");
-	poller = is_alive ? start_polling(old) : 0;
+	if (is_alive)
+		pollers[0] = start_polling(inspect_fence, old);
+	if (is_alive && old->copy != NULL)
+		pollers[1] = start_polling(inspect_users, old);
 	while (waitpid(shell, &shell_status, WNOHANG) == 0)
 	{
-		if (poller > 0 && waitpid(poller, &status, WNOHANG) == poller)
-		{
-			poller = 0;
-			state = state_of_poller(status);
-		}
+		for (size_t i = 0; i < lengthof(pollers); i++)
+			collect_poller(&pollers[i], WNOHANG, &state);
 		if (!read_watches(old, &(bool) {false}))
 			state = OLD_UNFENCED;
 		if (state != OLD_UNCHANGED)
@@ -139,9 +138,12 @@ stop_run(OldCluster *old, const char *command)
 		usleep(WAIT_STEP_US);
 	}
 	(void) INJECTION_POINT("follow-stopped");
-	if (poller > 0 && kill(poller, SIGKILL) == 0 &&
-		waitpid(poller, &status, 0) == poller && state == OLD_UNCHANGED)
-		state = state_of_poller(status);
+	for (size_t i = 0; i < lengthof(pollers); i++)
+	{
+		if (pollers[i] > 0)
+			(void) kill(pollers[i], SIGKILL);
+		collect_poller(&pollers[i], 0, &state);
+	}
 
 	/* if only its address has moved, the cluster can be asked once more */
 	old->side->retry_ms = 0;
@@ -176,11 +178,26 @@ stop_warn_of_survivors(const OldCluster *old, uint64_t new_cluster_id)
 	}
 }
 
-/* The calls of stop_inspect(), up to the first difference or failure. */
+/*
+ * Run an inspection.  A difference counts only if the same cluster answers
+ * afterwards, because a proxy may turn to the new one between two calls.
+ */
 static OldState
-inspect(const OldCluster *old, Side *side)
+confirm(Inspection inspect, const OldCluster *old, Side *side)
 {
-	AuthStamp stamp;
+	OldState state = inspect(old, side);
+
+	if (state != OLD_UNCHANGED && state != OLD_SILENT &&
+		!side_read_revision(side, &(int64_t) {0}))
+		state = OLD_SILENT;
+	return state == OLD_SILENT && refuses_our_user(side) ? OLD_USERS_CHANGED :
+														   state;
+}
+
+/* The alarm, and what a lifted one would let change: revision and leases. */
+static OldState
+inspect_fence(const OldCluster *old, Side *side)
+{
 	int64_t revision;
 	bool is_same;
 
@@ -188,24 +205,28 @@ inspect(const OldCluster *old, Side *side)
 		return OLD_SILENT;
 	if (!is_same)
 		return OLD_UNFENCED;
-	if (!side_read_revision(side, &revision))
+	if (!side_read_revision(side, &revision) ||
+		(old->copy != NULL && !leases_compare(old->copy, side, &is_same)))
 		return OLD_SILENT;
-	if (revision != old->revision)
-		return OLD_UNFENCED;
-	if (old->copy == NULL)
-		return OLD_UNCHANGED;
+	return is_same && revision == old->revision ? OLD_UNCHANGED : OLD_UNFENCED;
+}
 
-	/* a grant while the fence was lifted makes no revision */
-	if (!leases_compare(old->copy, side, &is_same))
-		return OLD_SILENT;
-	if (!is_same)
-		return OLD_UNFENCED;
-	if (old->stamp == NULL ?
-			!snapshot_compare_accounts(old->copy, side, &is_same) :
-			!accounts_read_stamp(side, true, &stamp))
-		return OLD_SILENT;
-	if (old->stamp != NULL)
+/* The users and roles of etcd, which its fence does not protect. */
+static OldState
+inspect_users(const OldCluster *old, Side *side)
+{
+	AuthStamp stamp;
+	bool is_same;
+
+	if (old->stamp == NULL)
+	{
+		if (!snapshot_compare_accounts(old->copy, side, &is_same))
+			return OLD_SILENT;
+	}
+	else if (accounts_read_stamp(side, true, &stamp))
 		is_same = authstamp_equal(&stamp, old->stamp);
+	else
+		return OLD_SILENT;
 	return is_same ? OLD_UNCHANGED : OLD_USERS_CHANGED;
 }
 
@@ -307,38 +328,58 @@ require_a_member(const OldCluster *old)
 	elog_fatal("no member of the old cluster can be watched");
 }
 
-/* Start a child that exits as soon as it sees a change. */
+/*
+ * Start a child that exits as soon as it sees a change.  It stays with a member
+ * until that fails.  It leaves an endpoint that refuses it, because that may be
+ * the new cluster, which counts failed logins.
+ */
 static pid_t
-start_polling(const OldCluster *old)
+start_polling(Inspection inspect, const OldCluster *old)
 {
+	const uint32_t n = old->nmembers;
 	const pid_t pid = fork();
-	Side *side;
-	OldState state;
+	Side **sides;
 
 	if (pid < 0)
 		elog_fatal("could not run a child process: %s", strerror(errno));
 	if (pid > 0)
 		return pid;
 	(void) prctl(PR_SET_PDEATHSIG, SIGKILL);
-	side = side_clone(old->side, old->side->endpoints);
-	/* a refusal is not repeated, because the new cluster counts failed logins
-	 */
-	while ((state = stop_inspect(old, side)) == OLD_UNCHANGED ||
-		   (state == OLD_SILENT && side_failure_may_pass(side)))
-		usleep(state == OLD_SILENT ? RETRY_PAUSE_US : POLL_PAUSE_US);
-	_exit(EXIT_OF_STATE + (int) state);
+	sides = xcalloc(n, sizeof(Side *));
+	for (uint32_t i = 0; i < n; i++)
+		sides[i] = side_clone(old->side, old->members[i]->endpoints);
+	for (uint32_t i = 0;; i = (i + 1) % n)
+	{
+		OldState state = OLD_SILENT;
+
+		while (sides[i] != NULL &&
+			   (state = confirm(inspect, old, sides[i])) == OLD_UNCHANGED)
+			usleep(POLL_PAUSE_US);
+		if (state != OLD_SILENT)
+			_exit(EXIT_OF_STATE + (int) state);
+		if (sides[i] != NULL && !side_failure_may_pass(sides[i]))
+			sides[i] = NULL;
+		if (i == n - 1)
+			usleep(RETRY_PAUSE_US);
+	}
 }
 
-/* The change that the child has seen, if any. */
-static OldState
-state_of_poller(int status)
+/* If the child has ended, set *pid to 0, and *state to any change it has seen.
+ */
+static void
+collect_poller(pid_t *pid, int flags, OldState *state)
 {
-	const int state =
-		WIFEXITED(status) ? WEXITSTATUS(status) - EXIT_OF_STATE : OLD_UNCHANGED;
+	int status;
 
-	return state == OLD_UNFENCED || state == OLD_USERS_CHANGED ?
-			   (OldState) state :
-			   OLD_UNCHANGED;
+	if (*pid == 0 || waitpid(*pid, &status, flags) != *pid)
+		return;
+	*pid = 0;
+	if (WIFEXITED(status) &&
+		WEXITSTATUS(status) == EXIT_OF_STATE + OLD_UNFENCED)
+		*state = OLD_UNFENCED;
+	if (WIFEXITED(status) &&
+		WEXITSTATUS(status) == EXIT_OF_STATE + OLD_USERS_CHANGED)
+		*state = OLD_USERS_CHANGED;
 }
 
 /*

@@ -73,7 +73,7 @@ extern bool guc_peek(int argc, char **argv, char *error, size_t error_size);
 
 /*
  * The same for the settings of an etcd.  Fails for a key of a YAML file that
- * this server would apply, but etcd ignores.
+ * this server would apply but etcd ignores, and for YAML of another kind.
  */
 extern bool guc_peek_for_etcd(int argc, char **argv, char *error,
 							  size_t error_size);

@@ -306,6 +306,11 @@ take_pair(YamlFile *file, const char *block, const char *key,
 								  value_text(file, entry, value), where);
 	if (block == NULL && is_block(key))
 		return take_block(file, key, value, where);
+	if (file->draft->is_for_etcd && value->type == YAML_MAPPING_NODE)
+		return guc_draft_fail(
+			file->draft,
+			"%s: \"%s\" is not a section of etcd's own configuration file",
+			where, key);
 	if (block != NULL && !is_null(value) &&
 		!guc_is_unset_value(value_text(file, NULL, value)))
 		return guc_draft_fail(file->draft,
