@@ -46,7 +46,6 @@ static char *take_words(const char *path, char *text, size_t len,
 static char *next_shell_word(const char *path, char **rest);
 static const char *find_file(const char *config, const char *path,
 							 MemContext *mcx);
-
 static Bytes read_named_file(const char *config, const char *path,
 							 MemContext *mcx);
 static Buf read_text(const char *path, size_t max_bytes, MemContext *mcx);

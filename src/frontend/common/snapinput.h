@@ -39,8 +39,10 @@ extern SnapFile *snapinput_download(Remote *remote);
 /* $TMPDIR, or a default */
 extern const char *snapinput_temporary_dir(void);
 
-/* Write a snapshot to a new file, durably and without encryption; FATAL on
- * failure. */
+/*
+ * Write a snapshot to a new file, durably and without encryption; FATAL on
+ * failure.
+ */
 extern void snapinput_export(const SnapFile *file, const char *path);
 
 #endif /* FRONTEND_COMMON_SNAPINPUT_H */

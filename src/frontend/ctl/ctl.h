@@ -301,8 +301,7 @@ extern const char *ctl_client_names(const char *ca_dir);
 /* Is DIR that of init --cluster, and no data directory? */
 extern bool ctl_is_cluster(const CtlOptions *options);
 
-/* The directory with the keys of the CAs; the text lasts as long as the
- * program. */
+/* The directory with the keys of the CAs; the text is never freed. */
 extern const char *ctl_ca_dir(const CtlOptions *options);
 
 /*

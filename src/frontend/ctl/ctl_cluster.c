@@ -753,8 +753,7 @@ remove_entry(const char *path, const struct stat *st, int kind, struct FTW *ftw)
 	return remove(path);
 }
 
-/* The member's own settings.  ctl_memberpolicy.c does not copy these from
- * another. */
+/* The member's own settings, which ctl_memberpolicy.c does not copy. */
 static void
 put_own_settings(const CtlMember *member, Buf *out)
 {

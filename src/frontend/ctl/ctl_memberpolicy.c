@@ -165,8 +165,7 @@ ctl_memberpolicy_create(const CtlOptions *options, const char *dir,
 	put_modules(options, settings);
 }
 
-/* Tell the operator how clients log in under ctl_memberpolicy_create()'s rules.
- */
+/* Tell the operator how clients log in under the generated rules. */
 void
 ctl_memberpolicy_print_logins(const CtlOptions *options)
 {

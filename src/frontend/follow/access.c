@@ -205,7 +205,8 @@ compare_listeners(const Member *before, const Member *after)
 			"any host can pose as a member, and so read and change all data");
 	if (before->api.has_unix_socket && !after->api.has_unix_socket)
 		compare_ability(true, false, "connecting through a Unix socket");
-	/* the hosts differ, so this matters only if nothing else protects the keys
+	/*
+	 * the hosts differ, so this matters only if nothing else protects the keys
 	 */
 	if (!before->api.has_wildcard && after->api.has_wildcard &&
 		(before->api.reaches[SCOPE_REMOTE][false] ||

@@ -61,8 +61,7 @@ fence_check_permission(Side *from, uint64_t session)
 		side_give_up(from);
 }
 
-/* Lift the fences of this copy's earlier sessions, none of which can promote.
- */
+/* Lift the fences of this copy's earlier sessions, which cannot promote. */
 void
 fence_lift_abandoned(Follower *f)
 {

@@ -199,7 +199,7 @@ check_options(const char *command)
 	}
 	else if (switch_options.stop_command == NULL ||
 			 switch_options.stop_command[0] == '\0')
-		exit_usage("switch requires --stop-command");
+		exit_usage("switch and switch-back require --stop-command");
 	if (is_back &&
 		(switch_options.output == NULL || follower.review.etcd_config == NULL))
 		exit_usage("switch-back requires --output and --etcd-config");

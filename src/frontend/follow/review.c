@@ -154,7 +154,8 @@ read_etcd(Review *r, const char *path)
 	policy->client_cert_optional = false;
 }
 
-/* On the way back: could etcd serve at all, and who could reach it as a peer?
+/*
+ * On the way back: could etcd serve at all, and who could reach it as a peer?
  */
 static void
 check_new_etcd(const Review *r)
@@ -261,8 +262,10 @@ read_users(Review *r)
 				.current;
 
 		user->has_password &= password_is_bcrypt(phc);
-		/* an empty password can only close on the way in, and takes time to
-		 * find */
+		/*
+		 * an empty password can only close on the way in, and takes time to
+		 * find
+		 */
 		user->has_empty_password = r->f->review.is_for_switch &&
 								   user->has_password && is_hash_of_empty(phc);
 		if (user->has_empty_password)
@@ -341,7 +344,8 @@ read_members(Review *r)
 		&missing);
 }
 
-/* Add the member at this side's endpoint, and set *id; false if a call fails.
+/*
+ * Add the member at this side's endpoint, and set *id; false if a call fails.
  */
 static bool
 read_member(Review *r, Side *side, uint64_t *id)
@@ -414,7 +418,8 @@ import_users(const Review *r, AccessPolicy *policy)
 		  bytes_compare_pointed);
 }
 
-/* Report requests in the history that the limits after the move would refuse.
+/*
+ * Report requests in the history that the limits after the move would refuse.
  */
 static void
 report_history(const Review *r, const AccessPolicy *after)

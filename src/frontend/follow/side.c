@@ -271,8 +271,7 @@ side_revision(Side *side)
 	return revision;
 }
 
-/* Can etcd still be read at this past revision?  Then all later events exist.
- */
+/* Can etcd still be read at this revision?  Then all later events exist. */
 bool
 side_has_history(Side *side, int64_t revision)
 {

@@ -27,8 +27,10 @@
 
 #define WAIT_STEP_US 5000
 #define POLL_PAUSE_US 20000
-/* after the last member has failed, because each attempt may be a login at the
- * new cluster */
+/*
+ * after the last member has failed, because each attempt may be a login at the
+ * new cluster
+ */
 #define RETRY_PAUSE_US 200000
 /* the exit status of the polling child is this plus an OldState */
 #define EXIT_OF_STATE 64
@@ -161,7 +163,8 @@ stop_run(OldCluster *old, const char *command)
 	return OLD_UNCHANGED;
 }
 
-/* After the switch, warn about each endpoint that the stop command has missed.
+/*
+ * After the switch, warn about each endpoint that the stop command has missed.
  */
 void
 stop_warn_of_survivors(const OldCluster *old, uint64_t new_cluster_id)
@@ -230,7 +233,8 @@ inspect_users(const OldCluster *old, Side *side)
 	return is_same ? OLD_UNCHANGED : OLD_USERS_CHANGED;
 }
 
-/* Has the last call failed because etcd no longer accepts this program's user?
+/*
+ * Has the last call failed because etcd no longer accepts this program's user?
  */
 static bool
 refuses_our_user(const Side *side)
@@ -364,7 +368,8 @@ start_polling(Inspection inspect, const OldCluster *old)
 	}
 }
 
-/* If the child has ended, set *pid to 0, and *state to any change it has seen.
+/*
+ * If the child has ended, set *pid to 0, and *state to any change it has seen.
  */
 static void
 collect_poller(pid_t *pid, int flags, OldState *state)

@@ -195,8 +195,7 @@ etcd_is_gone(Side *from)
 	return true;
 }
 
-/* While etcd serves: do all work that grows with the data, and try each call.
- */
+/* While etcd serves, do the work that grows with the data; try each call. */
 static void
 check(Attempt *a)
 {
@@ -232,6 +231,8 @@ check(Attempt *a)
 					   target_status(&f->to, &(FollowState) {0})->stored_bytes);
 	fence_check_no_alarms(&f->to);
 	fence_check_permission(&f->from, f->state.session);
+	/* log in after the long rounds, which a token might not outlast */
+	catch_up(a);
 	stop_connect(&a->etcd);
 	catch_up(a);
 	if (!side_has_history(&f->from, a->compared))
@@ -364,8 +365,7 @@ prepare(Attempt *a)
 	a->etcd.copy = f;
 	a->etcd.stamp = stamp_suffices(a) ? &a->stamp : NULL;
 	require_unchanged(a, stop_inspect(&a->etcd, &f->from));
-	/* if another follower has taken over, this fence can still simply be lifted
-	 */
+	/* if another follower has taken over, this fence can still be lifted */
 	target_check_session(f);
 	begin_step(a, STEP_PREPARE);
 	target_set_phase(f, FOLLOW_PREPARED);
@@ -451,8 +451,7 @@ roll_back(void *arg)
 		case STEP_CHECK:
 			break;
 		case STEP_FENCE:
-			/* wait for an election of etcd, instead of suspecting the options
-			 */
+			/* wait for etcd's election before suspecting the options */
 			f->from.has_answered = true;
 			fence_lift(&f->from, a->progress->session);
 			break;

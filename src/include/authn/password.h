@@ -74,7 +74,8 @@ password_is_empty(Bytes password)
  */
 extern PasswordResult password_check(Bytes password, Bytes phc);
 
-/* Is this a bcrypt hash of the empty password, with which etcd lets anybody in?
+/*
+ * Is this a bcrypt hash of the empty password, with which etcd lets anybody in?
  */
 extern bool password_is_bcrypt_of_empty(Bytes text);
 

@@ -36,8 +36,10 @@ extern void wakeup_clear(int slot);
 /* Any process and thread; never waits.  A backend cannot wake a backend. */
 extern void wakeup_send(int slot);
 
-/* In a new backend: the pipe whose end of file means that the postmaster is
- * gone. */
+/*
+ * In a new backend: the pipe whose end of file means that the postmaster is
+ * gone.
+ */
 extern void wakeup_set_death_fd(int fd);
 
 /*
