@@ -49,7 +49,7 @@ static bool is_adopted(const char *name);
 void
 ctl_etcd_adopt(CtlOptions *options)
 {
-	MemContext *mcx = mcx_create(NULL, "etcd's configuration");
+	MemContext *mcx = ctl_context();
 	CtlEtcd *etcd = &options->etcd;
 	EtcdConfig config;
 	GucInfo info;

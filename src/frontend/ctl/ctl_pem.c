@@ -33,7 +33,6 @@
 /* OpenSSL's level for 112 bits, which Debian demands for TLS */
 #define SECURITY_LEVEL 2
 
-static MemContext *program_context(void);
 static X509 *make_certificate(const CertRequest *request, const Pair *ca,
 							  EVP_PKEY **key);
 static void write_certificates(const char *path, STACK_OF(X509) *certs);
@@ -88,7 +87,7 @@ ctl_absolute_path(const char *path)
 Bytes
 ctl_read_file(const char *path)
 {
-	Buf text = {.mcx = program_context()};
+	Buf text = {.mcx = ctl_context()};
 
 	errno = file_read(path, FILE_NO_LIMIT, &text);
 	if (errno == EISDIR || errno == EINVAL)
@@ -151,7 +150,17 @@ ctl_text(const char *format, ...)
 	va_start(args, format);
 	vsnprintf(text, sizeof(text), format, args);
 	va_end(args);
-	return mcx_strdup(program_context(), text);
+	return mcx_strdup(ctl_context(), text);
+}
+
+MemContext *
+ctl_context(void)
+{
+	static MemContext *mcx;
+
+	if (mcx == NULL)
+		mcx = mcx_create(NULL, "program");
+	return mcx;
 }
 
 /*
@@ -364,17 +373,6 @@ pem_serial(const X509 *cert)
 	OPENSSL_free(hex);
 	BN_free(number);
 	return text;
-}
-
-/* Memory that lasts until the program ends. */
-static MemContext *
-program_context(void)
-{
-	static MemContext *mcx;
-
-	if (mcx == NULL)
-		mcx = mcx_create(NULL, "texts");
-	return mcx;
 }
 
 /*

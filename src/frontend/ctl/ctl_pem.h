@@ -71,6 +71,9 @@ extern const char *const *ctl_glob(const char *dir, const char *pattern);
 extern const char *ctl_text(const char *format, ...)
 	__attribute__((format(printf, 1, 2)));
 
+/* Memory that lasts until the program ends. */
+extern MemContext *ctl_context(void);
+
 /* Read STEM.key, and find its certificate among those of STEM.crt. */
 extern Pair pem_read_pair(const char *stem);
 extern void pem_free_pair(Pair *pair);

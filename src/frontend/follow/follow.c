@@ -27,7 +27,6 @@
 static Follower follower = {
 	.from.retry_ms = RETRY_MS,
 	.to = {.is_claviger = true, .retry_ms = RETRY_MS},
-	.review.accepted = "",
 	.replaced_status = EXIT_FAILURE,
 };
 static SwitchOptions switch_options = {.timeout_s = DEFAULT_TIMEOUT_S};
@@ -111,7 +110,6 @@ read_options(int argc, char **argv)
 		{"help", no_argument, NULL, 'h'},
 		{"version", no_argument, NULL, 'V'},
 		{NULL, 0, NULL, 0}};
-	MemContext *mcx = mcx_create(NULL, "options");
 	int c;
 
 	while ((c = getopt_long(argc, argv, "C:hV", long_options, NULL)) != -1)
@@ -146,8 +144,7 @@ read_options(int argc, char **argv)
 				follower.review.etcd_config = optarg;
 				break;
 			case 'a':
-				follower.review.accepted =
-					mcx_printf(mcx, "%s,%s", follower.review.accepted, optarg);
+				buf_printf(&follower.review.accepted, "%s,", optarg);
 				break;
 			case 'o':
 				switch_options.output = optarg;

@@ -67,7 +67,7 @@ typedef struct Batch
 typedef struct ReviewOptions
 {
 	const char *etcd_config; /* NULL: not given */
-	const char *accepted;	 /* the values of all options --accept */
+	Buf accepted;			 /* the values of all options --accept */
 	bool skips_login_check;
 	bool is_for_switch; /* false: only the copy is at stake */
 } ReviewOptions;
@@ -181,6 +181,7 @@ report_is_due(Follower *f)
 /* ---- side.c: after NULL or false, the side's remote has the reason ---- */
 extern void side_open(Side *side);
 extern Side *side_clone(const Side *side, const char *endpoints);
+extern void side_free(Side *side);
 extern bool side_connect(Side *side);
 extern bool side_failure_may_pass(const Side *side);
 extern bool side_retry(Side *side);

@@ -127,7 +127,9 @@ report_enforce(const ReviewOptions *options)
 		locks_out |= d->change == CHANGE_LOCKS_OUT && d->is_printed;
 		if (d->change != CHANGE_OPENS)
 			continue;
-		is_accepted &= strstr(options->accepted, d->id) != NULL;
+		is_accepted &= options->accepted.len > 0 &&
+					   memmem(options->accepted.data, options->accepted.len,
+							  d->id, strlen(d->id)) != NULL;
 		buf_printf(&ids, "%s%s", ids.len > 0 ? "," : "", d->id);
 	}
 	if (!is_accepted)

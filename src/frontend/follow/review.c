@@ -208,7 +208,7 @@ probe_etcd(Review *r)
 		probe->options.cert_file = probe->options.key_file = NULL;
 		requires_certificate = !is_answered(probe);
 	}
-	remote_disconnect(probe->remote);
+	side_free(probe);
 	if (!r->etcd.is_guessed)
 	{
 		if ((is_tls && !accesspolicy_has_tls(policy)) ||
@@ -319,7 +319,7 @@ read_members(Review *r)
 		side->retry_ms = MEMBER_RETRY_MS;
 		if (!read_member(r, side, &ids[i]))
 			elog_warning("%s", remote_error(side->remote));
-		remote_disconnect(side->remote);
+		side_free(side);
 	}
 	if (r->nmembers == 0)
 		elog_fatal("no member has reported its settings");

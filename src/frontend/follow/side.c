@@ -58,7 +58,7 @@ side_open(Side *side)
 
 /*
  * Another connection to the same cluster, by these endpoints.  It does not
- * repeat a failed call, and lasts until the program ends.
+ * repeat a failed call.  The caller passes it to side_free().
  */
 Side *
 side_clone(const Side *side, const char *endpoints)
@@ -69,6 +69,18 @@ side_clone(const Side *side, const char *endpoints)
 					 .cluster_id = side->cluster_id};
 	side_open(clone);
 	return clone;
+}
+
+/* Close and free a side from side_clone(). */
+void
+side_free(Side *side)
+{
+	remote_destroy(side->remote);
+	mcx_destroy(side->response);
+	/* the first name begins the block that holds all of them */
+	free(side->members[0]);
+	free(side->members);
+	free(side);
 }
 
 /* Make sure that the current member may be used.  Tries only once. */

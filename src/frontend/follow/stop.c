@@ -255,10 +255,14 @@ is_etcd(const Side *side)
 {
 	Side *probe = side_clone(side, side->options.endpoint);
 	Bytes response;
+	bool is_unknown;
 
 	probe->options.user = NULL;
-	return !remote_call(probe->remote, PATH_FOLLOW, BYTES_EMPTY, &response) &&
-		   remote_code(probe->remote) == REMOTE_UNIMPLEMENTED;
+	is_unknown =
+		!remote_call(probe->remote, PATH_FOLLOW, BYTES_EMPTY, &response) &&
+		remote_code(probe->remote) == REMOTE_UNIMPLEMENTED;
+	side_free(probe);
+	return is_unknown;
 }
 
 /*
@@ -397,13 +401,19 @@ still_answers(const Side *member, uint64_t new_cluster_id)
 {
 	Side *probe = side_clone(member, member->endpoints);
 	Bytes response;
+	bool answers;
 
 	probe->cluster_id = new_cluster_id;
-	if (!member->is_claviger)
-		return is_etcd(member) && !side_connect(probe);
-	probe->options.user = NULL;
-	return remote_call(probe->remote, "/grpc.health.v1.Health/Check",
-					   BYTES_EMPTY, &response);
+	if (member->is_claviger)
+	{
+		probe->options.user = NULL;
+		answers = remote_call(probe->remote, "/grpc.health.v1.Health/Check",
+							  BYTES_EMPTY, &response);
+	}
+	else
+		answers = is_etcd(member) && !side_connect(probe);
+	side_free(probe);
+	return answers;
 }
 
 /*

@@ -29,9 +29,10 @@ typedef struct SwitchBack
 {
 	Follower *f;
 	const SwitchOptions *options;
-	const char *unfinished; /* the file, until it gets its name */
+	char unfinished[PATH_MAX]; /* the file, until it gets its name */
 	/* shared: did the child find no fence, and raise one? */
 	volatile bool *has_fenced;
+	OldCluster old;
 } SwitchBack;
 
 static void attempt(void *arg);
@@ -43,11 +44,12 @@ static void roll_back(void *arg);
 int
 switchback_run(Follower *f, const SwitchOptions *options)
 {
-	MemContext *mcx = mcx_create(NULL, "switch-back");
-	SwitchBack back = {f, options,
-					   mcx_printf(mcx, "%s.unfinished", options->output),
-					   child_prepare(sizeof(bool))};
+	SwitchBack back = {f, options, .has_fenced = child_prepare(sizeof(bool)),
+					   .old = {.side = &f->to, .fence = ALARM_FENCE_ID}};
 
+	if (snprintf(back.unfinished, sizeof(back.unfinished), "%s.unfinished",
+				 options->output) >= (int) sizeof(back.unfinished))
+		elog_fatal("the path in --output is too long");
 	if (access(options->output, F_OK) == 0)
 		elog_fatal("\"%s\" already exists", options->output);
 	if (child_run(attempt, &back, true, options->timeout_s) == EXIT_SUCCESS)
@@ -73,9 +75,9 @@ switchback_run(Follower *f, const SwitchOptions *options)
 static void
 attempt(void *arg)
 {
-	const SwitchBack *back = arg;
+	SwitchBack *back = arg;
 	Follower *f = back->f;
-	OldCluster old = {.side = &f->to, .fence = ALARM_FENCE_ID};
+	OldCluster *old = &back->old;
 	SnapFile *file;
 
 	check(back);
@@ -84,7 +86,7 @@ attempt(void *arg)
 		elog_info("all checks passed");
 		return;
 	}
-	stop_connect(&old);
+	stop_connect(old);
 	if (fence_is_raised(&f->to, ALARM_FENCE_ID))
 		elog_warning("the cluster was already fenced by an earlier command");
 	else
@@ -97,20 +99,21 @@ attempt(void *arg)
 	file = read_and_review(f);
 	(void) unlink(back->unfinished);
 	snapinput_export(file, back->unfinished);
-	old.revision = file->state.kv_revision;
+	old->revision = file->state.kv_revision;
+	snapfile_close(file);
 
 	(void) alarm(back->options->timeout_s);
 	f->to.options.timeout_ms = FENCED_CALL_MS;
-	if (stop_inspect(&old, &f->to) != OLD_UNCHANGED ||
-		stop_run(&old, back->options->stop_command) != OLD_UNCHANGED)
+	if (stop_inspect(old, &f->to) != OLD_UNCHANGED ||
+		stop_run(old, back->options->stop_command) != OLD_UNCHANGED)
 		elog_fatal("the fence was disarmed, or could not be confirmed");
 	(void) alarm(0);
 	if ((errno = file_rename(back->unfinished, back->options->output)) != 0)
 		elog_fatal("could not rename \"%s\": %s", back->unfinished,
 				   strerror(errno));
 	elog_info("saved revision %" PRId64 " in \"%s\"; restore etcd from it now",
-			  old.revision, back->options->output);
-	stop_warn_of_survivors(&old, 0);
+			  old->revision, back->options->output);
+	stop_warn_of_survivors(old, 0);
 }
 
 /* While the cluster serves, try all that can be tried. */
