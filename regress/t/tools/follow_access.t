@@ -256,6 +256,7 @@ def generated_claviger(rng, has_auth):
 def initialized_claviger(old, config):
     """Listens wherever etcd does.  The generated module auth_delay would lock out the wrong passwords."""
     setup, shell = Setup(random.Random(), ['https']), document.Shell()
+    setup.flags = {'made by': 'init --etcd-config'}
     host = re.search('https://([^:]*)', old.flags['listen-client-urls'])[1]
     shell.run(f'''clav_ctl init -D c --cluster m=127.0.0.1:{setup.ports['https']}:{claviger.free_port()} --auth --etcd-config {config} \\
             --hosts {','.join(ADDRESSES)} --ca-cert {CA.ca} --ca-key {CA.export_key()} -- --modules=
@@ -313,6 +314,7 @@ def test_round(seed):
 
 
 FIRST = int(os.environ.get('SEED', 1))
-for each in range(FIRST, FIRST + int(os.environ.get('ACCESS_ROUNDS', 6))):
+# two rare cases: from optional certificates to an etcd that ignores them, and a trust rule in front of a rule for certificates
+for each in [*range(FIRST, FIRST + int(os.environ.get('ACCESS_ROUNDS', 6))), 204, 308]:
     test_round(each)
 TAP.done()

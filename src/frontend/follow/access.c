@@ -80,7 +80,12 @@ compare_certificates(const Member *before, const Member *after, MemContext *mcx)
 	list_other_revocations(before, after, CHANGE_OPENS,
 						   "revoked certificates are valid again", mcx);
 	if (!after->checks_certificates)
+	{
+		report_add(
+			CHANGE_OPENS,
+			"certificates are not checked, so no client is refused for one that is from other CAs, revoked, or excluded by client_cert_allowed_hostname");
 		return;
+	}
 	if (before->is_guessed)
 	{
 		report_add(

@@ -116,6 +116,8 @@ static Admission admit_client(const Member *member, const PolicyUser *user,
 							  const HbaOrigin *origin, ClientKind client);
 static Admission admit_by_rules(const Member *member, const PolicyUser *user,
 								const HbaOrigin *origin, ClientKind client);
+static bool follows_trust(const Member *member, const HbaOrigin *origin,
+						  const HbaRule *rule);
 static bool issues_tokens(const AccessPolicy *policy);
 static bool may_use_console(const PolicyUser *user);
 static bool has_role(const HbaUser *user, Bytes role);
@@ -343,6 +345,9 @@ admit_by_rules(const Member *member, const PolicyUser *user,
 
 	while ((rule = hba_find(member->hba, origin, &subject, rule)) != NULL)
 	{
+		const bool is_identified =
+			is_named && !follows_trust(member, origin, rule);
+
 		if ((rule->clientcert == HBA_CLIENTCERT_FULL && !is_named) ||
 			(rule->clientcert == HBA_CLIENTCERT_CA &&
 			 client.certificate == CERTIFICATE_NONE))
@@ -352,12 +357,12 @@ admit_by_rules(const Member *member, const PolicyUser *user,
 			case HBA_TRUST:
 				return admission;
 			case HBA_CERT:
-				return !is_named		 ? ADMIT_NO :
+				return !is_identified	 ? ADMIT_NO :
 					   rule->map != NULL ? ADMIT_MAYBE :
 										   admission;
 			case HBA_PASSWORD:
 				return client.has_password ||
-							   (is_named && rule->is_cert_sufficient) ?
+							   (is_identified && rule->is_cert_sufficient) ?
 						   admission :
 						   ADMIT_NO;
 			case HBA_TOKEN:
@@ -371,6 +376,35 @@ admit_by_rules(const Member *member, const PolicyUser *user,
 		}
 	}
 	return ADMIT_NO;
+}
+
+/*
+ * Does an earlier trust rule give the connection its user, whomever the
+ * certificate names?  See hba_connection_user().
+ */
+static bool
+follows_trust(const Member *member, const HbaOrigin *origin,
+			  const HbaRule *rule)
+{
+	static const PolicyUser unknown;
+	const HbaRule *earlier = NULL;
+
+	while ((earlier = hba_next(member->hba, origin, earlier)) != rule)
+	{
+		const Bytes name = hba_only_user(earlier);
+		const PolicyUser *user;
+
+		if (earlier->method != HBA_TRUST || name.len == 0 ||
+			earlier->clientcert == HBA_CLIENTCERT_FULL)
+			continue;
+		user = member_user(member, name);
+		if (hba_find(
+				member->hba, origin,
+				&(HbaUser) {name, has_role, user != NULL ? user : &unknown},
+				NULL) == earlier)
+			return true;
+	}
+	return false;
 }
 
 /* Without a token provider, or without a private key, no login succeeds. */
