@@ -19,7 +19,6 @@ static void move_text(Buf *text, char *field, size_t size);
 void
 certinfo_put_serial(const ASN1_INTEGER *serial, Buf *out)
 {
-
 	if (ASN1_STRING_type(serial) == V_ASN1_NEG_INTEGER)
 		buf_put_u8(out, '-');
 	for (int i = 0; i < ASN1_STRING_length(serial); i++)
