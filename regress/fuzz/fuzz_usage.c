@@ -6,11 +6,12 @@
  * The first byte chooses among these three.  Whatever the record takes must be
  * valid, load again from its rows as the same state, and be counted right.  An
  * item of a backend must not be forgotten, unless the data format lacks its
- * kind.
+ * kind.  A suggested role must grant or offer all that the record contains.
  */
 #include "server.h"
 
 /* this layer and below */
+#include "authz/suggest.h"
 #include "common/dataformat.h"
 
 /* what the tests share */
@@ -117,6 +118,34 @@ try_row(Bytes input, UsageRows *rows)
 	try_items(BYTES_LITERAL("\0\0\4/a/1\0\5\0\1\0\1k\0\377\177\0"), rows);
 }
 
+/* Suggest a role for each user of the record. */
+static void
+try_suggestions(MemContext *mcx)
+{
+	COWTREE_FOREACH (at, &store_draft()->usage.entries)
+	{
+		const UsageEntry *entry = container_of(at, UsageEntry, item);
+		Suggestion s;
+		UsageItem item;
+
+		if (!usage_is_of_user(entry))
+			continue;
+		s = suggest_role(store_draft(), entry, mcx);
+		for (Cursor items = usage_items(entry);
+			 usageitem_next(&items, &item) && item.kind <= USAGE_WRITE;)
+		{
+			const uint32_t access =
+				item.kind == USAGE_READ ? ACCESS_READ : ACCESS_WRITE;
+			bool is_covered = false;
+
+			for (uint32_t i = 0; i < s.ngrants; i++)
+				is_covered |= (s.grants[i].access & access) != 0 &&
+							  keyrange_covers(&s.grants[i].keys, &item.keys);
+			require(is_covered);
+		}
+	}
+}
+
 int
 LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 {
@@ -136,6 +165,7 @@ LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 		usage_apply(&change, input);
 	else
 		try_row(input, &rows);
+	try_suggestions(rows.mcx);
 	require(usage_rows_reload(&rows));
 	usage_discard(&change, BYTES_EMPTY, 0);
 	require(store_draft()->usage.bytes == 0);

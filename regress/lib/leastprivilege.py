@@ -11,11 +11,12 @@ GRANTS = {
     'kube': ["GRANT READWRITE ON PREFIX '/registry/' TO kube_role", "GRANT READWRITE ON KEY 'compact_rev_key' TO kube_role",
              'GRANT clav_compact TO kube'],
     'vault': ["GRANT READWRITE ON PREFIX '/vault/' TO vault_role"],
-    'coredns': ["GRANT READ ON PREFIX '/skydns/org/example/' TO coredns_role"],
+    'coredns': ['GRANT READ ON %s TO coredns_role' % keys % name for name in ('ns', 'permissive')
+                for keys in ("KEY '/skydns/org/example/%s'", "PREFIX '/skydns/org/example/%s/'")],
     'patroni': ["GRANT READWRITE ON PREFIX '/service/demo/' TO patroni_role"],
 }
-# CoreDNS was only asked about one zone.  The operator knows that it serves others, and accepts the offer.
-OFFERS = {'coredns': "GRANT READ ON PREFIX '/skydns/' TO coredns_role"}
+# CoreDNS only reads, and was asked about two names.  The operator knows that it serves others, and chooses a directory.
+CHOICES = {'coredns': ['READ', "PREFIX '/skydns/'"]}
 
 
 def ask(member, statement):
@@ -51,9 +52,14 @@ def grant_suggested(tap, cluster, user):
               user + ': SUGGEST ROLE proposes exactly the expected grants')
     tap.equal([console.sqlstate(lambda: ask(member, script)) for member in (cluster[0], cluster[-1])], [None, None],
               user + ': the suggested statements can be run twice')
-    if user in OFFERS:
-        tap.ok('\n-- %s;' % OFFERS[user] in script, user + ': SUGGEST ROLE offers a wider grant as a comment')
-        ask(cluster[0], OFFERS[user])
+
+
+def choose_wider(tap, cluster, user):
+    """Grant the candidate that the operator prefers to the preselected ones, if there is one."""
+    if user in CHOICES:
+        tap.ok(CHOICES[user] in [list(row[2:4]) for row in ask(cluster[0], 'SUGGEST GRANTS FOR USER ' + user)],
+               user + ': SUGGEST GRANTS offers the directory that the application needs')
+        ask(cluster[0], 'GRANT %s ON %s TO %s_role' % (*CHOICES[user], user))
 
 
 def enable(tap, cluster):

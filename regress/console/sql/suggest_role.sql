@@ -9,6 +9,7 @@ PUT '\x00ff' '';
 DELETE PREFIX '/app/jobs/';
 \setenv PGPASSWORD root
 \c - root
+SUGGEST GRANTS FOR USER app;
 SUGGEST ROLE FOR USER app;
 
 -- Run what it says, and take the administrator's role away

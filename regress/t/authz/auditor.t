@@ -34,6 +34,7 @@ REPORTS = {
     'EXPLAIN_ACCESS': "EXPLAIN ACCESS shop READ KEY '/shop/a' FROM '10.0.0.1'",
     'WHO_CAN': "EXPLAIN WHO CAN READ PREFIX '/shop/'",
     'SUGGEST_ROLE': 'SUGGEST ROLE FOR USER shop',
+    'SUGGEST_GRANTS': 'SUGGEST GRANTS FOR USER shop',
     'DUMP': 'DUMP PERMISSIONS',
 }
 # refused, but EXPLAIN before them is a report

@@ -1,16 +1,21 @@
 #!/usr/bin/python3
-"""SUGGEST ROLE in generated stores that many teams share, against what each team really did.
+"""Suggested roles in generated stores that many teams share, judged on keys that the server has not seen.
 
-A world (SEED, SUGGEST_ROUNDS) has its own separator, depth and length of names.  Some teams use more keys than the record
-holds, some use only a part of their keys, and some are dormant.  A role is judged from both sides: it must open no key of
-another team, and it should permit the team's next keys.  SUGGEST_TEAMS and SUGGEST_KEYS make the worlds larger.
+In each world (SEED, SUGGEST_ROUNDS) one period is recorded, and each team gets its preselected role.  Then a later period
+is replayed, with new dates, addresses, pod names and UUIDs.  Some teams are idle during the first period, and some arrive
+after it.  Two errors are counted for each kind of application: refused requests, and opened keys of other teams.
+
+SUGGEST_TEAMS and SUGGEST_KEYS make the worlds larger.  With --figures, the test only prints the counts, so that it can
+also run on the BUILDDIR of a release without SUGGEST GRANTS.
 """
 import collections
+import datetime
 import os
 import random
 import re
 import sys
 import time
+import uuid
 
 sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), '..', '..', 'lib'))
 import claviger
@@ -20,141 +25,235 @@ from cluster import call
 TAP = claviger.Tap()
 SEED = int(os.environ.get('SEED', 1))
 ROUNDS = int(os.environ.get('SUGGEST_ROUNDS', 6))
-TEAMS = int(os.environ.get('SUGGEST_TEAMS', 8))
+TEAMS = int(os.environ.get('SUGGEST_TEAMS', 0))
 BUSY_KEYS = int(os.environ.get('SUGGEST_KEYS', 90))
+ONLY_FIGURES = '--figures' in sys.argv
 RANDOM = random.Random(SEED)
-KINDS = 'READ', 'WRITE'
-# the start of a key, and its separator; the record truncates the last kind
-LAYOUTS = [('/', '/'), ('', ':'), ('/data/', '.'), ('/company/prod/eu-1/', '/'), ('', '|'), ('/' + 'long' * 27 + '/', '/')]
+READ, WRITE, BOTH = ['READ'], ['WRITE'], ['READ', 'WRITE']
+OLD, RECORDED, LATER = range(3)
+WORDS = 'amber birch cedar dune elm fern gale heath iris jade kelp loam moss nettle oak pine quartz reed sage thyme'.split()
 
-Grant = collections.namedtuple('Grant', 'is_offer access begin end comment')
+Grant = collections.namedtuple('Grant', 'access begin end')
+
+
+def dates(period, n):
+    """n days of the period.  The recorded one ends with the year."""
+    first = datetime.date(2027, 1, 1) + datetime.timedelta([-1000, -n, 0][period])
+    return [first + datetime.timedelta(i) for i in range(n)]
+
+
+def address():
+    return '10.0.%d.%d:8080' % (RANDOM.randrange(4), RANDOM.randrange(250))
+
+
+def pods(name, n):
+    """The pods of one rollout, with the alphabets of Kubernetes."""
+    template = ''.join(RANDOM.choices('456789bcdf', k=10))
+    return ['%s-%s-%s' % (name, template, ''.join(RANDOM.choices('bcdfghjklmnpqrstvwxz2456789', k=5))) for _ in range(n)]
+
+
+def new_uuid():
+    return uuid.UUID(int=RANDOM.getrandbits(128))
+
+
+# Each kind gives the requests of team t in period p as (accesses, key); n is its amount of work.
+ORDINARY = {
+    'address': lambda t, p, n: [(WRITE, f'/discovery/{t}/{address()}') for _ in range(n)],
+    'pods': lambda t, p, n: [(WRITE, f'/instances/{t}/{pod}') for pod in pods(t, n + 2)],
+    'date': lambda t, p, n: [(WRITE, f'/reports/{t}/{day}') for day in dates(p, n)],
+    'UUID': lambda t, p, n: [(BOTH, f'/jobs/{t}/{new_uuid()}') for _ in range(n)],
+    'fixed keys': lambda t, p, n: [(BOTH, f'/apps/{t}/state'), (BOTH, f'/locks/{t}'), (READ, f'/config/{t}'),
+                                   (READ, f'/secrets/{t}/token')],
+    'growing home': lambda t, p, n: [(BOTH, f'/teams/{t}/{part}/{p * n + i}') for part in WORDS[:2 + p] for i in range(n)],
+    'no slashes': lambda t, p, n: [(BOTH, f'cache:{t}:{RANDOM.getrandbits(40)}') for _ in range(n)],
+}
+# The rule gets these wrong at least sometimes, and the administrator must choose another level.
+AMBIGUOUS = {
+    'single pod': lambda t, p, n: [(WRITE, f'/instances/{t}/{pod}') for pod in pods(t, 1)],
+    'words': lambda t, p, n: [(BOTH, f'/sessions/{t}/{RANDOM.choice(WORDS)}-{RANDOM.choice(WORDS)}') for _ in range(n)],
+    'dated directories': lambda t, p, n: [(WRITE, f'/exports/{t}/{day}/all') for day in dates(p, n)],
+    'reader of dates': lambda t, p, n: [(READ, f'/feeds/{t}/{day}') for day in dates(p, n)],
+    'three shared locks': lambda t, p, n: [(BOTH, f'/locks/{t}-{word}') for word in WORDS[:3]],
+}
+# No directory separates these teams.
+MIXED = {'shared directory': lambda t, p, n: [(WRITE, f'/nodes/{t}-{address()}') for _ in range(n)]}
+KINDS = {**ORDINARY, **AMBIGUOUS, **MIXED}
 
 
 class Team:
-    """`used` and `new` are sets of (kind, key).  `stored` has the keys from before the record began."""
+    """work[period] is a set of (access, key)."""
 
-    def __init__(self, number, path):
-        self.user, self.stored, self.used, self.new = 'user%d' % number, set(), set(), set()
-        # one team's name may begin with that of another
-        name = RANDOM.choice(['team%d', 'shop%d', '%dpay', 'svc-%d-api']) % (number * RANDOM.choice([1, 1001]) + 1)
-        home = RANDOM.choice([['apps', name], ['apps', RANDOM.choice(['eu', 'us']), name], [name]])
-        for part in RANDOM.sample(['cart', 'orders', 'jobs', 'state'], RANDOM.randint(1, 3)):
-            leaf = RANDOM.choice(['%d', 'item-%d', '%xf'])
-            keys = [path(*home, part, leaf % i) for i in range(1 + RANDOM.choice([1, 3, 12, BUSY_KEYS]))]
-            self.new |= {(kind, keys[-1]) for kind in KINDS}
-            self.stored |= set(keys[:-1])
-            self.used |= {(kind, key) for kind in KINDS for key in keys[RANDOM.choice([0, 0, len(keys) // 3]):-1]}
-        secrets = [path('secrets', name, leaf) for leaf in ('token', 'cert')] + [path('config', name)]
-        self.stored |= set(secrets)
-        self.used |= {('READ', key) for key in RANDOM.sample(secrets + [path('secrets', 'shared', 'ca')], 3)}
+    def __init__(self, number):
+        # one team's name may begin with that of another, and only some users are named like their directories
+        name = RANDOM.choice(['team%d', 'shop%d', '%dpay', 'svc-%d-api']) % number
+        self.user = RANDOM.choice([name, 'user%d' % number])
+        self.kind, n = RANDOM.choice(list(KINDS)), RANDOM.choice([1, 2, 3, 12, BUSY_KEYS])
+        self.work = [{(access, key) for accesses, key in KINDS[self.kind](name, period, n) for access in accesses}
+                     for period in (OLD, RECORDED, LATER)]
+        if RANDOM.random() < 0.5:
+            self.work[OLD] = set()
+
+    def keys(self, *periods):
+        return {key for period in periods for _, key in self.work[period]}
+
+
+class World:
+    """Authentication is permissive, and the work of the active teams is on record."""
+
+    def __init__(self, server):
+        nactive = TEAMS or RANDOM.choice([2, 4, 8, 16])
+        self.teams = [Team(i) for i in range(nactive + 12)]
+        self.active, idle = self.teams[:nactive], self.teams[nactive:nactive + 4]
+        self.stored = {key for team in self.active + idle for key in team.keys(OLD)}
+        self.stored |= {key for team in self.active for access, key in team.work[RECORDED] if access == 'READ'}
+        self.server, self.client = server, claviger.Client(server)
+        send(self.client, {('WRITE', key) for key in self.stored})
+        console.Client(server, path=server.socket_path).ask(
+            "CREATE USER root PASSWORD 'root' IN ROLE root; AUTH ENABLE PERMISSIVE")
+        self.sql = console.Client(server)
+        for team in self.active:
+            self.sql.ask('''CREATE USER "%s" PASSWORD 'p' ''' % team.user)
+            team.client = self.record(team.user, 'p', team.work[RECORDED])
+            self.stored |= team.keys(RECORDED)
+        self.record('root', 'root', {('READ', key) for key in self.stored if RANDOM.random() < 0.3} if RANDOM.random() < 0.5 else [])
+        assert claviger.wait_until(lambda: len(self.sql.ask("SELECT 1 FROM usage WHERE access = 'clav_compact'")) > nactive, 60)
+
+    def record(self, user, password, work):
+        client = self.client.with_token(call(self.client, 'Auth/Authenticate', name=user, password=password).token)
+        send(client, work)
+        # items are reported in the order of their kinds, so this one arrives last
+        claviger.error_of(lambda: call(client, 'KV/Compact', revision=1))
+        return client
+
+    def suggest(self, what):
+        """The rows for each active team.  The statement waits for the last reports, so several sessions ask at once."""
+        for first in range(0, len(self.active), 8):
+            sessions = {team: console.Client(self.server) for team in self.active[first:first + 8]}
+            for team, session in sessions.items():
+                session.send('SUGGEST %s FOR USER "%s"' % (what, team.user))
+            for team, session in sessions.items():
+                yield team, session.rows()
+                session.close()
+
+    def opened(self, team, grants):
+        """The keys of other teams, including future ones, that the grants reach."""
+        return {key for other in self.teams if other is not team for key in other.keys(OLD, RECORDED, LATER)
+                if any(grant.begin <= key < grant.end for grant in grants)}
+
+
+def operation(access, key):
+    return {'request_range' if access == 'READ' else 'request_put': dict(key=key.encode())}
 
 
 def send(client, work):
-    operations = [{'request_range' if kind == 'READ' else 'request_put': dict(key=key.encode())} for kind, key in sorted(work)]
+    operations = [operation(*request) for request in sorted(work)]
     RANDOM.shuffle(operations)
     for i in range(0, len(operations), 100):
         call(client, 'KV/Txn', success=operations[i:i + 100])
 
 
-def decode(text):
-    return bytes.fromhex(text[2:]).decode() if text.startswith('\\x') else text.replace('\\x00', '\0')
-
-
-def suggestions(server, teams):
-    """The grants of each team.  The statement waits for the last reports, so all sessions ask at once."""
-    sessions = [console.Client(server) for _ in teams]
-    for session, team in zip(sessions, teams):
-        session.send('SUGGEST ROLE FOR USER ' + team.user)
-    for session, team in zip(sessions, teams):
-        grants = []
-        for line, in session.rows():
-            match = re.match(r"(-- )?GRANT (\w+) ON (KEY|PREFIX|RANGE) E?'(.*?)'(?: TO E?'(.*?)')? TO \w+;(.*)", line)
-            assert match or not re.match(r'GRANT \w+ ON ', line), line
-            if match:
-                begin = decode(match[4])
-                end = {'KEY': begin + '\0', 'PREFIX': begin + '\xff'}.get(match[3]) or decode(match[5])
-                grants.append(Grant(bool(match[1]), match[2], begin, end, match[6]))
-        session.close()
-        yield team, grants
+def grant_of(access, keys):
+    kind, begin, end = re.fullmatch(r"(KEY|PREFIX|RANGE) E?'(.*?)'(?: TO E?'(.*?)')?", keys).groups()
+    return Grant(access, begin, end or begin + {'KEY': '\0', 'PREFIX': '\xff'}[kind])
 
 
 def refused(grants, work):
-    return {(kind, key) for kind, key in work if not any(kind in g.access and g.begin <= key < g.end for g in grants)}
+    return {(access, key) for access, key in work if not any(access in g.access and g.begin <= key < g.end for g in grants)}
 
 
-def populate(server, layout):
-    """Returns the active teams and all stored keys.  Authentication is permissive afterwards."""
-    teams = [Team(i, lambda *parts: layout[0] + layout[1].join(parts)) for i in range(TEAMS + 2)]
-    stored = {key for team in teams for key in team.stored | {key for _, key in team.used}}
-    client, teams = claviger.Client(server), teams[:TEAMS]
-    send(client, {('WRITE', key) for key in stored})
-    console.Client(server, path=server.socket_path).ask(
-        "CREATE USER root PASSWORD 'root' IN ROLE root; AUTH ENABLE PERMISSIVE")
-    sql = console.Client(server)
-    for team in teams:
-        if RANDOM.random() < 0.3:
-            team.used.add(('READ', RANDOM.choice(sorted(RANDOM.choice(teams).stored))))
-        sql.ask("CREATE USER %s PASSWORD 'p'" % team.user)
-        own = client.with_token(call(client, 'Auth/Authenticate', name=team.user, password='p').token)
-        send(own, team.used)
-        # items are reported in the order of their kinds, so this one arrives last
-        claviger.error_of(lambda: call(own, 'KV/Compact', revision=1))
-    assert claviger.wait_until(lambda: len(sql.ask("SELECT 1 FROM usage WHERE access = 'clav_compact'")) == TEAMS, 60)
-    return teams, stored
+def check_candidates(world, team, rows, problems):
+    """Returns the preselected grants."""
+    groups, preselected = collections.defaultdict(lambda: collections.defaultdict(list)), []
+    for group, level, access, keys, is_preselected, count, is_approximate, used_by, _, _ in (row for row in rows if row[3]):
+        grant = grant_of(access, keys)
+        groups[group][int(level)].append(grant)
+        preselected += [grant] * (is_preselected == 't')
+        real = sum(grant.begin <= key < grant.end and (access, key) not in team.work[RECORDED] for key in world.stored)
+        if int(count) < real or (int(count) > real and is_approximate == 'f'):
+            problems['count'].append('%s opens %d, not %s' % (grant, real, count))
+        others = [other.user for other in world.active
+                  if other is not team and any(grant.begin <= key < grant.end for key in other.keys(RECORDED))]
+        if 'root' in (used_by or '') or not all(other + ' (' in (used_by or '') or 'more' in (used_by or '') for other in others):
+            problems['users'].append('%s is used by %s, not by %s' % (grant, others, used_by))
+        if is_preselected == 't' and keys.startswith('PREFIX') and '/' in grant.begin and not grant.begin.endswith('/'):
+            problems['cut'].append(keys)
+
+    # an administrator who knows the team takes the widest level of each group that is not another team's
+    best = []
+    for levels in groups.values():
+        best += next((levels[level] for level in sorted(levels, reverse=True)
+                      if not world.opened(team, levels[level])), [])
+    if team.kind not in MIXED and refused(best, team.work[RECORDED] | team.work[LATER]):
+        problems['choice'].append('%s: %s' % (team.kind, best))
+    return preselected
 
 
-def judge(team, grants, stored, problems, figures):
-    granted = [grant for grant in grants if not grant.is_offer]
-    touched, foreign = {key for _, key in team.used}, set()
-    for grant in granted:
-        opened = {key for key in stored if grant.begin <= key < grant.end}
-        foreign |= {(kind, key) for kind in KINDS if kind in grant.access for key in opened - team.stored} - team.used
-        said, real = re.search(r'opens (up to )?(\d+) stored', grant.comment), len(opened - touched)
-        if not said or int(said[2]) < real or (int(said[2]) > real and not said[1]):
-            problems['count'].append('%s opens %d' % (grant, real))
-    problems['foreign'] += ['%s: %s' % (team.user, pair) for pair in sorted(foreign)[:1]]
-    problems['lost'] += map(str, refused(grants, team.used))
-    figures.update({'roles': 1, 'roles that open foreign keys': int(bool(foreign)), 'new requests': len(team.new),
-                    'new refused': len(refused(granted, team.new)), 'new refused with offers': len(refused(grants, team.new)),
-                    'recorded requests': len(team.used), 'recorded refused': len(refused(granted, team.used))})
-
-
-def check_enforced(server, teams, problems):
+def check_bounds(world, problems):
     """Each team keeps a random range for good, and gets all keys for a day."""
-    sql, bounds = console.Client(server), {}
-    sql.ask('CREATE ROLE lent; GRANT READWRITE ON ALL KEYS TO lent')
-    for team in teams:
-        bounds[team] = RANDOM.choice(KINDS), *sorted(RANDOM.sample(sorted(team.stored), 2))
-        sql.ask("CREATE ROLE r{0}; GRANT {1} ON RANGE '{2}' TO '{3}' TO r{0}; GRANT r{0} TO {0}; GRANT lent TO {0} UNTIL '1 day'"
-                .format(team.user, *bounds[team]))
-    sql.ask('AUTH ENABLE FORCE')
-    for team, grants in suggestions(server, teams):
+    bounds = {}
+    world.sql.ask('CREATE ROLE lent; GRANT READWRITE ON ALL KEYS TO lent')
+    for team in world.active:
+        bounds[team] = RANDOM.choice(BOTH), RANDOM.choice(sorted(team.keys(RECORDED))), max(team.keys(RECORDED)) + '~'
+        world.sql.ask('''DROP ROLE "{0}_role"; CREATE ROLE "r{0}"; GRANT {1} ON RANGE '{2}' TO '{3}' TO "r{0}";
+            GRANT "r{0}" TO "{0}"; GRANT lent TO "{0}" UNTIL '1 day' '''.format(team.user, *bounds[team]))
+    for team, rows in world.suggest('GRANTS'):
         access, begin, end = bounds[team]
-        problems['exceeds'] += [str(g) for g in grants
-                                if not g.is_offer and not (g.access == access and begin <= g.begin and g.end <= end)]
+        problems['exceeds'] += [str(g) for g in (grant_of(*row[2:4]) for row in rows if row[3] and row[4] == 't')
+                                if not (g.access == access and begin <= g.begin and g.end <= end)]
+
+
+def replay(world, team, preselected, problems, figures):
+    """Authentication is on, and the team has the role of SUGGEST ROLE."""
+    grants = [grant_of(*row) for row in
+              world.sql.ask("SELECT access, keys FROM effective_permissions WHERE username = '%s'" % team.user)]
+    denied = {request for request in team.work[LATER]
+              if claviger.error_of(lambda: call(team.client, 'KV/Txn', success=[operation(*request)]))}
+    opened = world.opened(team, grants)
+    for kind in team.kind, 'all':
+        figures[kind].update({'roles': 1, 'requests': len(team.work[LATER]), 'refused': len(denied), 'opened': len(opened),
+                              'roles that refuse': int(bool(denied)), 'roles that open': int(bool(opened))})
+    if ONLY_FIGURES:
+        return
+    if denied != refused(preselected, team.work[LATER]) or opened != world.opened(team, preselected):
+        problems['script'].append('%s, but %s' % (grants, preselected))
+    problems['known'] += ['%s: %s' % (team.kind, key) for other in world.active if other is not team
+                          for key in opened & other.keys(RECORDED)]
+    if team.kind in ORDINARY:
+        problems['ordinary'] += ['%s: %s' % (team.kind, grants)] * bool(denied or opened)
 
 
 def main():
-    problems, short, long = collections.defaultdict(list), collections.Counter(), collections.Counter()
-    for number in range(ROUNDS):
-        layout, server = LAYOUTS[number % len(LAYOUTS)], console.Server().start()
-        teams, stored = populate(server, layout)
+    problems, figures = collections.defaultdict(list), collections.defaultdict(collections.Counter)
+    for _ in range(ROUNDS):
+        world, preselected = World(console.Server().start()), {}
+        if not ONLY_FIGURES:
+            preselected = {team: check_candidates(world, team, rows, problems) for team, rows in world.suggest('GRANTS')}
         began = time.monotonic()
-        found = list(suggestions(server, teams[:8]))
-        print('# %d keys, %d suggestions in %.2f s' % (len(stored), len(found), time.monotonic() - began))
-        for team, grants in found:
-            judge(team, grants, stored, problems, long if layout == LAYOUTS[-1] else short)
-        check_enforced(server, teams[:8], problems)
-        server.stop()
-    print('# seed %d: %s\n# with truncated keys: %s' % (SEED, dict(short), dict(long)))
-    TAP.is_empty(problems['foreign'], "no suggested role grants access to another team's key")
-    TAP.is_empty(problems['count'], 'each suggested grant states how many unused keys it exposes')
-    TAP.is_empty(problems['lost'], 'each recorded request is granted or offered')
-    TAP.is_empty(problems['exceeds'],
-                 "with authentication on, no suggested role exceeds the user's permanent permissions")
-    TAP.ok(short['new refused'] < short['new requests'] / 4, 'the suggested roles permit most future requests')
-    TAP.ok(short['new refused with offers'] < short['new requests'] / 20,
-           'the suggested roles with their optional grants permit nearly all future requests')
+        scripts = list(world.suggest('ROLE'))
+        print('# %d keys, %d suggestions in %.2f s' % (len(world.stored), len(scripts), time.monotonic() - began))
+        for _, lines in scripts:
+            world.sql.ask('\n'.join(line for line, in lines))
+        world.sql.ask('AUTH ENABLE FORCE')
+        for team in world.active:
+            replay(world, team, preselected.get(team), problems, figures)
+        if not ONLY_FIGURES:
+            # the worlds must not depend on whether this runs
+            state = RANDOM.getstate()
+            check_bounds(world, problems)
+            RANDOM.setstate(state)
+        world.server.stop()
+    for kind in [*KINDS, 'all']:
+        print('# seed %d, %s: %s' % (SEED, kind, dict(figures[kind])))
+    if ONLY_FIGURES:
+        return TAP.skip('only the figures were wanted')
+    TAP.is_empty(problems['ordinary'], "ordinary applications work after their next deployment, and get no other team's key")
+    TAP.is_empty(problems['known'], 'no preselected role opens a key that another team is known to use')
+    TAP.is_empty(problems['cut'], 'no preselected prefix ends inside a name')
+    TAP.is_empty(problems['choice'], 'a team that has a directory of its own finds it among the candidates')
+    TAP.is_empty(problems['count'], 'each candidate states how many other keys it opens')
+    TAP.is_empty(problems['users'], 'each candidate names its other users, but not an administrator who only reads')
+    TAP.is_empty(problems['script'], 'the script of SUGGEST ROLE grants exactly the preselected candidates')
+    TAP.is_empty(problems['exceeds'], "with authentication on, no preselected role exceeds the user's permanent permissions")
 
 
 main()

@@ -5,6 +5,7 @@
 #include "server.h"
 
 /* this layer and below */
+#include "authz/suggest.h"
 #include "console/permsql.h"
 #include "console/suggestrows.h"
 #include "state/mvcc/mvcc.h"
@@ -97,6 +98,32 @@ check_statement(const Statement *s, const char *user, const char *role)
 	}
 }
 
+static bool
+run(StatementKind kind, const char *user, Report *report, ConsoleError *error)
+{
+	const Statement s = {.kind = kind, .names = &user, .nnames = 1};
+
+	return suggestrows_put(store_draft(), &s, report, error);
+}
+
+/* The rows of SUGGEST GRANTS, with | between the columns. */
+static const char *
+candidates(const char *user)
+{
+	Report report = {.mcx = mcx, .ncolumns = SUGGESTROWS_COLUMNS};
+	ConsoleError error;
+	Buf text = {.mcx = mcx};
+
+	assert_true(run(STATEMENT_SUGGEST_GRANTS, user, &report, &error));
+	for (uint32_t i = 0; i < report.nvalues; i++)
+		buf_printf(&text, "%s%c",
+				   report.values[i].is_null ?
+					   "" :
+					   (const char *) report.values[i].text.data,
+				   (i + 1) % SUGGESTROWS_COLUMNS == 0 ? '\n' : '|');
+	return mcx_strndup(mcx, text.data, text.len);
+}
+
 /* Read the suggestion as one script, and return the state that it makes. */
 static PermModel
 suggest(const char *user)
@@ -107,7 +134,7 @@ suggest(const char *user)
 	ConsoleError error;
 	Buf text = {.mcx = mcx};
 
-	assert_true(suggestrows_put(store_draft(), user, &report, &error));
+	assert_true(run(STATEMENT_SUGGEST_ROLE, user, &report, &error));
 	for (uint32_t i = 0; i < report.nvalues; i++)
 		buf_printf(&text, "%s\n", report.values[i].text.data);
 	script = mcx_strndup(mcx, text.data, text.len);
@@ -144,7 +171,7 @@ expect(const char *user, const char *expected, const char *warning)
 {
 	(void) suggest(user);
 	if (strcmp(grants, expected) != 0 ||
-		(warning == NULL ? strstr(script, "warning") != NULL :
+		(warning == NULL ? strstr(script, "also used") != NULL :
 						   strstr(script, warning) == NULL))
 		fail_msg("expected %s\n%s", expected, script);
 }
@@ -177,32 +204,134 @@ static void
 test_vault(void **state)
 {
 	use_keys("vault", "/vault/core/k", 5);
-	use_keys("vault", "/vault/sys/token/id/h", 2);
+	use_keys("vault", "/vault/sys/token/id/h", 3);
 	store("/vault/logical/old");
-	expect("vault", "READWRITE PREFIX '/vault/'; ",
-		   "opens 1 stored key beyond");
+	expect("vault", "READWRITE PREFIX '/vault/'; ", "opens 1 other stored key");
 
 	WRITES("root", key_of("/vault/logical/x"));
 	expect(
 		"vault",
 		"READWRITE PREFIX '/vault/core/'; READWRITE PREFIX '/vault/sys/token/id/'; ",
-		"too: root (WRITE)");
+		NULL);
 }
 
 static void
-test_coredns_only_reads(void **state)
+test_the_candidates(void **state)
 {
-	READS("dns", prefix_of("/skydns/local/cluster/a/"));
-	READS("dns", key_of("/skydns/local/cluster/b"));
-	WRITES("registrar", key_of("/skydns/local/cluster/b"));
-	expect("dns", "READ PREFIX '/skydns/local/cluster/'; ",
-		   "too: registrar (WRITE)");
+	add_user("idle");
+	add_role("r");
+	give_role("idle", "r");
+	give_range("r", PERM_READ, prefix_of("/a/idle/"));
+	store("/a/b/2026-12-29");
+	store("/a/b/2026-12-30");
+	store("/a/c/x");
+	WRITES("app", key_of("/a/b/2026-12-30"));
+	READS("app", key_of("k"));
+	record("app", USAGE_COMPACT, KEYRANGE_ALL);
+	WRITES("other", key_of("/a/c/x"));
+	assert_string_equal(
+		candidates("app"),
+		"1|0|READ|KEY 'k'|t|0|f|||\n"
+		"2|0|WRITE|KEY '/a/b/2026-12-30'|f|0|f|||the name looks generated, and may change\n"
+		"2|1|WRITE|PREFIX '/a/b/'|t|1|f|||\n"
+		"2|2|WRITE|PREFIX '/a/'|f|2|f|other (WRITE)|idle (READ)|the user writes little or nothing here\n"
+		"3|0|clav_compact||t|||||\n");
+}
 
-	store("/skydns/local/cluster/c");
+static void
+test_readers_do_not_hide_a_writer(void **state)
+{
+	for (int i = 0; i < 2 * SUGGEST_MAX_OTHERS; i++)
+		READS(mcx_printf(mcx, "r%d", i), prefix_of("/a/"));
+	WRITES("writer", key_of("/a/b"));
+	READS("app", key_of("/a/b"));
 	expect(
-		"dns",
-		"READ PREFIX '/skydns/local/cluster/a/'; READ KEY '/skydns/local/cluster/b'; ",
-		"-- GRANT READ ON PREFIX '/skydns/' ");
+		"app", "READ KEY '/a/b'; ",
+		"used by writer (WRITE), r0 (READ), r1 (READ), r2 (READ), r3 (READ) and 6 more");
+}
+
+static void
+test_generated_names_get_their_directory(void **state)
+{
+	static const char *const names[] = {
+		"10.0.0.7:8080", "checkout-5f7d9c6b4-x2x9z", "2026-12-28",
+		"550e8400-e29b-41d4-a716-446655440000", "5b9c1cfe56906966"};
+
+	for (size_t i = 0; i < lengthof(names); i++)
+	{
+		const char *user = mcx_printf(mcx, "u%zu", i);
+
+		WRITES(user, key_of(mcx_printf(mcx, "/top/%s/%s", user, names[i])));
+		expect(user, mcx_printf(mcx, "WRITE PREFIX '/top/%s/'; ", user), NULL);
+	}
+}
+
+static void
+test_a_merged_range_is_cut_at_a_slash(void **state)
+{
+	use_keys("cron", "/reports/daily/2026-12-", 100);
+	expect("cron", "READWRITE PREFIX '/reports/daily/'; ", NULL);
+	use_keys("shop", "/apps/shop:", 100);
+	WRITES("mail", key_of("/apps/mail:1"));
+	expect("shop", "", "-- GRANT READWRITE ON PREFIX '/apps/shop:' ");
+}
+
+static void
+test_an_empty_directory_is_not_the_users_own(void **state)
+{
+	WRITES("shop", key_of("/locks/shop"));
+	WRITES("shop", key_of("/locks/shop-k8s"));
+	WRITES("shop", key_of("/teams/shared/a"));
+	WRITES("shop", key_of("/teams/shop/a"));
+	expect(
+		"shop",
+		"WRITE KEY '/locks/shop'; WRITE KEY '/locks/shop-k8s'; WRITE KEY '/teams/shared/a'; WRITE KEY '/teams/shop/a'; ",
+		NULL);
+}
+
+static void
+test_reading_earns_no_directory(void **state)
+{
+	READS("host", key_of("/certs/10.0.0.7.crt"));
+	READS("host", key_of("/certs/10.0.0.7.key"));
+	READS("host", key_of("/certs/ca"));
+	READS("host", prefix_of("/host/list/"));
+	expect(
+		"host",
+		"READ KEY '/certs/10.0.0.7.crt'; READ KEY '/certs/10.0.0.7.key'; READ KEY '/certs/ca'; READ PREFIX '/host/list/'; ",
+		"looks generated");
+}
+
+static void
+test_what_administrators_read_changes_nothing(void **state)
+{
+	const char *before;
+
+	use_keys("mail", "/teams/mail/k", 3);
+	before = candidates("mail");
+	READS("root", key_of("/teams/mail/old"));
+	assert_string_equal(candidates("mail"), before);
+	for (int i = 0; i < 100; i++)
+		READS("root", key_of(mcx_printf(mcx, "/teams/t%d/config", i)));
+	assert_string_equal(candidates("mail"), before);
+
+	READS("other", key_of("/teams/mail/old"));
+	assert_non_null(
+		strstr(candidates("mail"),
+			   "PREFIX '/teams/mail/'|f|0|f|other (READ)||a part may belong"));
+}
+
+static void
+test_consumers_leave_a_directory_to_its_writer(void **state)
+{
+	WRITES("cron", key_of("/reports/daily/2026-12-30"));
+	READS("mailer", key_of("/reports/daily/2026-11-30"));
+	READS("lister", prefix_of("/reports/daily/"));
+	READS("backup", KEYRANGE_ALL);
+	expect("cron", "WRITE PREFIX '/reports/daily/'; ", "mailer (READ)");
+	use_keys("shop", "/orders/", 100);
+	READS("billing", key_of("/orders/17"));
+	expect("shop", "READWRITE PREFIX '/orders/'; ", "billing (READ)");
 }
 
 static void
@@ -213,61 +342,46 @@ test_tenants_under_one_directory(void **state)
 	expect("shop", "READWRITE PREFIX '/apps/shop/'; ", NULL);
 	expect("billing", "READWRITE PREFIX '/apps/billing/eu/'; ", NULL);
 
-	READS("shop", key_of("/apps/billing/prices"));
+	READS("shop", key_of("/apps/billing/eu/k1"));
 	expect("shop",
-		   "READ KEY '/apps/billing/prices'; READWRITE PREFIX '/apps/shop/'; ",
-		   "too: billing (READWRITE)");
-}
-
-static void
-test_one_subdirectory_does_not_earn_its_parent(void **state)
-{
-	READS("shop", key_of("/secrets/shop"));
-	READS("shop", key_of("/secrets/shop/a"));
-	READS("shop", key_of("/secrets/shop/b"));
-	expect("shop", "READ KEY '/secrets/shop'; READ PREFIX '/secrets/shop/'; ",
-		   "-- GRANT READ ON PREFIX '/secrets/' ");
+		   "READ KEY '/apps/billing/eu/k1'; READWRITE PREFIX '/apps/shop/'; ",
+		   "used by billing (READWRITE)");
 }
 
 static void
 test_keys_of_others_need_not_exist(void **state)
 {
-	use_keys("a", "/locks/a", 2);
-	use_keys("b", "/locks/b", 1);
-	expect("a", "READWRITE KEY '/locks/a0'; READWRITE KEY '/locks/a1'; ",
-		   "only others use");
+	WRITES("a", key_of("/nodes/10.0.0.1"));
+	WRITES("b", key_of("/nodes/10.0.0.2"));
+	expect("a", "WRITE KEY '/nodes/10.0.0.1'; ", "looks generated");
 }
 
 static void
 test_reading_is_no_reason_to_write(void **state)
 {
 	READS("a", prefix_of("/c/"));
-	use_keys("a", "/c/a", 2);
+	WRITES("a", key_of("/c/1000"));
 	store("/c/b");
-	expect("a", "READWRITE PREFIX '/c/'; ", "and 1 to another kind of access");
+	expect("a", "READWRITE PREFIX '/c/'; ", "opens 1 other stored key");
 	WRITES("b", key_of("/c/b"));
-	expect("a", "READ PREFIX '/c/'; WRITE KEY '/c/a0'; WRITE KEY '/c/a1'; ",
-		   "only others use");
+	expect("a", "READ PREFIX '/c/'; WRITE KEY '/c/1000'; ",
+		   "used by b (WRITE)");
 }
 
 static void
-test_merged_ranges_prove_nothing(void **state)
+test_merged_ranges(void **state)
 {
 	use_keys("a", "/q/a", 100);
 	store("/q/a1");
-	READS("backup", KEYRANGE_ALL);
-	expect("a", "READWRITE PREFIX '/q/'; ", "opens up to 1 stored key");
+	expect("a", "READWRITE PREFIX '/q/'; ", "opens up to 1 other stored key");
 	use_keys("b", "/q/b", 100);
-	expect("a", "", "only others use");
-}
+	expect("a", "", "left out: a part may belong");
 
-static void
-test_merging_stops_at_a_colon(void **state)
-{
-	store("/apps/shop:1");
-	store("/apps/dormant:1");
-	use_keys("new", "/apps/shop:", 100);
-	expect("new", "READWRITE PREFIX '/apps/shop:'; ", NULL);
+	/* many reads do not make up for few writes */
+	for (int i = 0; i < 100; i++)
+		READS("c", key_of(mcx_printf(mcx, "/r/k%d", i)));
+	WRITES("c", key_of("/r/k"));
+	expect("c", "READ PREFIX '/r/'; WRITE KEY '/r/k'; ", NULL);
 }
 
 static void
@@ -288,7 +402,7 @@ test_flat_keys(void **state)
 	use_keys("many", "node", 500);
 	expect("few", "READWRITE KEY 'job-a0'; ", NULL);
 	expect("some", "READWRITE PREFIX 'task:'; ", NULL);
-	expect("many", "READWRITE PREFIX 'node'; ", NULL);
+	expect("many", "", "-- GRANT READWRITE ON PREFIX 'node' ");
 }
 
 static void
@@ -299,8 +413,13 @@ test_present_permissions_are_not_widened(void **state)
 	give_role("app", "r");
 	give_range("r", PERM_READWRITE, prefix_of("/app/a/"));
 	give_range("r", PERM_READWRITE, prefix_of("/app/unused/"));
+	give_range("r", PERM_READWRITE, prefix_of("/app/b/"));
 	use_keys("app", "/app/a/k", 100);
-	expect("app", "READWRITE PREFIX '/app/a/'; ", NULL);
+	use_keys("app", "/app/b/k", 100);
+	expect("app", "READWRITE PREFIX '/app/'; ", NULL);
+	apply_ok(op_plain(LOGOP_AUTH_ENABLE));
+	expect("app", "READWRITE PREFIX '/app/a/'; READWRITE PREFIX '/app/b/'; ",
+		   NULL);
 }
 
 static void
@@ -309,7 +428,7 @@ test_all_keys_and_root_are_never_suggested(void **state)
 	READS("backup", KEYRANGE_ALL);
 	expect("backup", "", "-- GRANT READ ON ALL KEYS");
 	READS("lister", prefix_of("/"));
-	WRITES("lister", key_of("/own/1"));
+	WRITES("lister", key_of("/own/1000"));
 	expect("lister", "WRITE PREFIX '/own/'; ", "-- GRANT READ ON PREFIX '/'");
 	record("boss", USAGE_ADMIN, KEYRANGE_ALL);
 	expect("boss", "", "-- GRANT root TO boss");
@@ -323,7 +442,7 @@ test_a_user_without_use(void **state)
 	Report report = {.mcx = mcx, .ncolumns = 1};
 	ConsoleError error;
 
-	assert_false(suggestrows_put(store_draft(), "root", &report, &error));
+	assert_false(run(STATEMENT_SUGGEST_ROLE, "root", &report, &error));
 	assert_string_equal(error.sqlstate, "02000");
 }
 
@@ -403,32 +522,16 @@ test_the_longest_names(void **state)
 	expect(fits, "READ KEY 'k'; ", NULL);
 }
 
-/* The record knows nothing of payroll, or of the owner of /teams/data-api/. */
+/* The record knows nothing of payroll. */
 static void
 test_keys_of_idle_teams(void **state)
 {
 	add_role("payroll");
 	give_range("payroll", PERM_READWRITE, prefix_of("/locks/payroll/"));
 	give_range("payroll", PERM_READ, key_of("/cfg/payroll"));
-	WRITES("shop", key_of("/locks/cart"));
-	WRITES("shop", key_of("/locks/order"));
-	expect("shop", "WRITE KEY '/locks/cart'; WRITE KEY '/locks/order'; ", NULL);
-	use_keys("busy", "/cfg/busy", USAGE_MAX_RANGES + 1);
-	expect("busy", "", NULL);
-
-	store("/teams/data-api/private");
-	READS("api", key_of("/teams/data-api/a"));
-	READS("api", key_of("/teams/data-api/b"));
-	expect("api",
-		   "READ KEY '/teams/data-api/a'; READ KEY '/teams/data-api/b'; ",
-		   NULL);
-}
-
-static void
-test_a_lock_outlives_its_lease(void **state)
-{
-	WRITES("job", key_of("/lock/5b9c1cfe56906966"));
-	expect("job", "WRITE PREFIX '/lock/'; ", NULL);
+	WRITES("shop", key_of("/locks/1000"));
+	WRITES("shop", key_of("/cfg/1000"));
+	expect("shop", "WRITE KEY '/cfg/1000'; WRITE KEY '/locks/1000'; ", NULL);
 }
 
 int
@@ -437,22 +540,26 @@ main(void)
 	const struct CMUnitTest tests[] = {
 		SUGGEST_TEST(test_kube_apiserver),
 		SUGGEST_TEST(test_vault),
-		SUGGEST_TEST(test_coredns_only_reads),
+		SUGGEST_TEST(test_the_candidates),
+		SUGGEST_TEST(test_readers_do_not_hide_a_writer),
+		SUGGEST_TEST(test_generated_names_get_their_directory),
+		SUGGEST_TEST(test_a_merged_range_is_cut_at_a_slash),
+		SUGGEST_TEST(test_an_empty_directory_is_not_the_users_own),
+		SUGGEST_TEST(test_reading_earns_no_directory),
+		SUGGEST_TEST(test_what_administrators_read_changes_nothing),
+		SUGGEST_TEST(test_consumers_leave_a_directory_to_its_writer),
 		SUGGEST_TEST(test_tenants_under_one_directory),
-		SUGGEST_TEST(test_one_subdirectory_does_not_earn_its_parent),
 		SUGGEST_TEST(test_keys_of_others_need_not_exist),
 		SUGGEST_TEST(test_reading_is_no_reason_to_write),
-		SUGGEST_TEST(test_merged_ranges_prove_nothing),
-		SUGGEST_TEST(test_merging_stops_at_a_colon),
+		SUGGEST_TEST(test_merged_ranges),
 		SUGGEST_TEST(test_revoked_access_does_not_return),
 		SUGGEST_TEST(test_flat_keys),
-		SUGGEST_TEST(test_a_lock_outlives_its_lease),
-		SUGGEST_TEST(test_keys_of_idle_teams),
 		SUGGEST_TEST(test_present_permissions_are_not_widened),
 		SUGGEST_TEST(test_all_keys_and_root_are_never_suggested),
 		SUGGEST_TEST(test_a_user_without_use),
 		SUGGEST_TEST(test_hostile_names_and_keys),
 		SUGGEST_TEST(test_the_longest_names),
+		SUGGEST_TEST(test_keys_of_idle_teams),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);

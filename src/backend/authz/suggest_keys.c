@@ -1,29 +1,20 @@
 /*
  * suggest_keys.c
- *    Chooses the ranges of keys for a suggested role.
+ *    Lists the candidates for a suggested role, and preselects some.
  *
- * An application's next key will differ from those in the record of use, so its
- * role needs directories.  But a directory may also hold the keys of others.
- * The role therefore grows from the bottom up, first for writing and then for
- * reading:
+ * The keys that a user has read in one directory form a group, and so do those
+ * that the user has written there.  A group's candidates are these keys, their
+ * directory, and each directory above it.  The widest candidate without a Doubt
+ * is preselected.  A directory has none if
  *
- *  1. Grant the keys and ranges that requests have named.
- *  2. Judge each merged range.  The record does not say which of its keys were
- *     used, so such a range is no proof.
- *  3. Judge each directory in which the user has used two or more entries,
- *     deepest first, by the keys that it would add to the role.
- *  4. Offer a wider directory for each grant.
+ *  - the user's writes show that it is the user's own: is_proven(), and
+ *  - nobody else has a claim to a part of it: is_shared().
  *
- * A range that fails a judgement is kept with its Doubt, and is not granted.
- * A judgement takes one pass over the items of other users.  Stored keys are
- * counted in O(log n), and are visited only in step 2.
- *
- * doc/design/usage.md has the reasons.
+ * The rule never looks at stored keys, because an empty directory may be filled
+ * by another team tomorrow.  It is meant to be predictable, not to be right in
+ * every case; doc/design/usage.md explains why it should not be tuned.
  */
 #include "server.h"
-
-/* system */
-#include <ctype.h>
 
 /* lib and utils */
 #include "lib/array.h"
@@ -32,709 +23,359 @@
 #include "common/keypath.h"
 #include "suggest_keys.h"
 
-/* a writer who has used this many entries of a directory owns it */
-#define MIN_OWNER_ENTRIES 8
-/* a merged range is split around at most this many reads by other users */
-#define MAX_HOLES 8
-/* a hexadecimal name of this length is no word */
-#define MIN_LEASE_DIGITS 12
+/* a user must write so many entries of a directory to get it */
+#define MIN_ENTRIES 3
+/* the same, if the directory has the user's name */
+#define MIN_NAMED_ENTRIES 2
+/* a date, an address and a UUID have so many digits, and "k8s" has not */
+#define MIN_GENERATED_DIGITS 4
 
-/* a directory in which the user's paths diverge */
-typedef struct Directory
+/* a read or write of the user */
+typedef struct Use
 {
-	Bytes path;
-	uint32_t nentries; /* keys and subdirectories that were used */
-} Directory;
+	UsageItem item;
+	Bytes path;		 /* the prefix that all its keys have */
+	Bytes directory; /* may be empty */
+	Doubt doubt;	 /* about a grant on exactly its keys */
+} Use;
 
-/* what is known about one kind of access */
-typedef struct AccessState
+/* keys that somebody else uses or has been granted, and that the user has not
+ */
+typedef struct Claim
 {
-	uint32_t access;				   /* ACCESS_READ or ACCESS_WRITE */
-	UsageItem items[USAGE_MAX_RANGES]; /* except those that are too wide */
-	uint32_t nitems;
-	Directory directories[2 * USAGE_MAX_RANGES]; /* deepest first */
-	uint32_t ndirectories;
-	RangeSet used;		/* the keys of all items */
-	RangeSet named;		/* those of the items that are not merged */
-	RangeSet permitted; /* by the user's permanent roles */
-	RangeSet granted;	/* by the suggestion so far */
-} AccessState;
+	KeyRange keys;
+	bool is_write; /* a recorded one, and not a mere permission */
+} Claim;
 
 typedef struct Chooser
 {
 	const StoreVersion *v;
 	const UsageEntry *entry;
 	MemContext *mcx;
-	AccessState read;
-	AccessState write;
-	RangeSet named;	   /* read.named and write.named together */
-	UsageItem *others; /* the reads and writes of everybody else */
-	uint32_t nothers;
-	uint32_t others_cap;
-	RangeSet reserved;		/* the permissions of roles that the user lacks; not
-							   normalized */
-	SuggestedGrant *grants; /* one access each, until combine_grants() */
-	uint32_t ngrants;
-	uint32_t grants_cap;
+	Use uses[2 * USAGE_MAX_RANGES]; /* by group */
+	uint32_t nuses;
+	RangeSet permitted[USAGE_WRITE + 1]; /* by the user's permanent roles */
+	RangeSet written;
+	RangeSet written_exactly; /* without the merged ranges */
+	Claim *claims;
+	uint32_t nclaims;
+	uint32_t claims_cap;
+	SuggestedGrant *candidates;
+	uint32_t n;
+	uint32_t cap;
 } Chooser;
 
-static void collect_use(Chooser *c, AccessState *a, UsageKind kind);
-static void collect_permitted(const Chooser *c, AccessState *a,
-							  RoleNameCursor roles);
-static void collect_directories(AccessState *a);
-static Directory *find_directory(AccessState *a, Bytes path);
-static void collect_others(Chooser *c);
-static void collect_reserved(Chooser *c, RoleNameCursor roles);
-static void choose(Chooser *c, AccessState *a);
-static void choose_item(Chooser *c, AccessState *a, const UsageItem *item);
-static void choose_merged(Chooser *c, AccessState *a, const KeyRange *keys);
-static void choose_directory(Chooser *c, AccessState *a, Bytes path);
-static void offer_wider(Chooser *c, AccessState *a, KeyRange keys, Doubt doubt);
-static RangeSet directory_parts(const Chooser *c, const AccessState *a,
-								Bytes path);
-static Doubt judge_widening(const Chooser *c, const AccessState *a,
-							const KeyRange *keys);
-static bool is_foreign(const Chooser *c, const AccessState *a,
-					   const UsageItem *other, const KeyRange *keys);
-static bool contains_reserved(const Chooser *c, const AccessState *a,
-							  const KeyRange *keys);
-static bool is_numbered(Bytes name);
-static bool owns_directory(const Chooser *c, Bytes path);
-static uint32_t count_entries(const AccessState *a, Bytes path);
-static bool is_too_wide(const KeyRange *keys);
-static bool is_flat(const StoreVersion *v, const KeyRange *keys);
-static bool has_versions(const StoreVersion *v, const RangeSet *set);
-static uint64_t count_stored(const StoreVersion *v, const RangeSet *set);
-static void add_grant(Chooser *c, AccessState *a, KeyRange keys, Doubt doubt);
-static void remove_covered(Chooser *c);
-static void combine_grants(Chooser *c);
-static void count_opened(const Chooser *c, SuggestedGrant *grant);
-static RangeSet set_of(MemContext *mcx, const KeyRange *keys);
-static void set_add(RangeSet *set, const KeyRange *keys);
-static int compare_depths(const void *a, const void *b);
-static int compare_grants(const void *a, const void *b);
+static void collect_permitted(Chooser *c, RoleNameCursor roles);
+static void collect_uses(Chooser *c);
+static void collect_claims(Chooser *c, RoleNameCursor roles);
+static void add_claim(Chooser *c, uint32_t access, Claim claim);
+static void add_group(Chooser *c, uint32_t group, const Use *uses, uint32_t n);
+static void add_candidate(Chooser *c, SuggestedGrant candidate);
+static Doubt judge_bounds(const Chooser *c, UsageKind kind,
+						  const KeyRange *keys);
+static bool is_proven(const Chooser *c, UsageKind kind, Bytes directory);
+static bool is_shared(const Chooser *c, const KeyRange *directory);
+static bool is_generated(Bytes path, size_t begin);
+static int compare_uses(const Use *left, const Use *right);
 
-/* Writes come first, because they show which directories are the user's own. */
 SuggestedGrant *
 suggest_keys(const StoreVersion *v, const UsageEntry *entry,
-			 RoleNameCursor roles, MemContext *mcx, uint32_t *ngrants)
+			 RoleNameCursor roles, MemContext *mcx, uint32_t *n)
 {
-	Chooser c = {.v = v, .entry = entry, .mcx = mcx, .named.mcx = mcx};
+	Chooser c = {.v = v, .entry = entry, .mcx = mcx};
+	uint32_t group = 0;
 
-	collect_use(&c, &c.write, USAGE_WRITE);
-	collect_use(&c, &c.read, USAGE_READ);
-	collect_permitted(&c, &c.write, roles);
-	collect_permitted(&c, &c.read, roles);
-	collect_others(&c);
-	collect_reserved(&c, roles);
-	choose(&c, &c.write);
-	choose(&c, &c.read);
-	combine_grants(&c);
-	for (uint32_t i = 0; i < c.ngrants; i++)
-		count_opened(&c, &c.grants[i]);
-	*ngrants = c.ngrants;
-	return c.grants;
+	collect_permitted(&c, roles);
+	collect_uses(&c);
+	collect_claims(&c, roles);
+	for (uint32_t begin = 0, end = 0; begin < c.nuses; begin = end)
+	{
+		while (end < c.nuses && compare_uses(&c.uses[begin], &c.uses[end]) == 0)
+			end++;
+		add_group(&c, ++group, &c.uses[begin], end - begin);
+	}
+	*n = c.n;
+	return c.candidates;
+}
+
+/* Administrators read keys to look at them, which shows no need for them. */
+bool
+suggest_next_use(const StoreVersion *v, const UsageEntry *other, Cursor *items,
+				 UsageItem *item)
+{
+	const UserEntry *user =
+		usage_is_of_user(other) ? auth_user(v, usage_name(other)) : NULL;
+	const bool is_admin = user != NULL ?
+							  user->is_admin :
+							  role_names_contain(role_names_begin(other->roles),
+												 BYTES_LITERAL(AUTH_ROOT_ROLE));
+
+	while (usageitem_next(items, item) && item->kind <= USAGE_WRITE)
+	{
+		if (item->kind == USAGE_WRITE || !is_admin)
+			return true;
+	}
+	return false;
 }
 
 /* ---- the facts ---- */
 
-/* Initialize `a` from the user's items.  A scan of all keys proves nothing. */
+/* Find the keys that these roles permit.  Permissive mode permits all. */
 static void
-collect_use(Chooser *c, AccessState *a, UsageKind kind)
+collect_permitted(Chooser *c, RoleNameCursor roles)
 {
-	UsageItem item;
-
-	a->access = access_of_usage(kind);
-	a->used = a->named = a->permitted = a->granted = (RangeSet) {.mcx = c->mcx};
-	for (Cursor items = usage_items(c->entry); usageitem_next(&items, &item);)
+	for (UsageKind kind = USAGE_READ; kind <= USAGE_WRITE; kind++)
 	{
-		if (item.kind != kind)
-			continue;
-		if (is_too_wide(&item.keys))
-		{
-			add_grant(c, a, item.keys, DOUBT_TOO_WIDE);
-			continue;
-		}
-		Assert(a->nitems < lengthof(a->items));
-		a->items[a->nitems++] = item;
-		set_add(&a->used, &item.keys);
-		if (!item.is_merged)
-		{
-			set_add(&a->named, &item.keys);
-			set_add(&c->named, &item.keys);
-		}
+		RangeSet *keys = &c->permitted[kind];
+
+		keys->mcx = c->mcx;
+		if (!c->v->auth_enabled ||
+			role_names_contain(roles, BYTES_LITERAL(AUTH_ROOT_ROLE)))
+			rangeset_add(keys, &KEYRANGE_ALL);
+		auth_add_permitted(c->v, roles,
+						   perm_type_of_access(access_of_usage(kind)), keys);
+		rangeset_normalize(keys);
 	}
-	collect_directories(a);
 }
 
-/* Find the keys on which these roles give the access. */
+/* Decode the user's items, and sort them into groups. */
 static void
-collect_permitted(const Chooser *c, AccessState *a, RoleNameCursor roles)
+collect_uses(Chooser *c)
 {
-	if (role_names_contain(roles, BYTES_LITERAL(AUTH_ROOT_ROLE)))
-		rangeset_add(&a->permitted, &KEYRANGE_ALL);
-	auth_add_permitted(c->v, roles, perm_type_of_access(a->access),
-					   &a->permitted);
-	rangeset_normalize(&a->permitted);
-}
+	Use use;
 
-/*
- * Find the candidates for step 3.  Among sorted paths, a directory with n used
- * entries is the common directory of n - 1 pairs of neighbours.  A written key
- * whose name is a number is taken for the first of a series.
- */
-static void
-collect_directories(AccessState *a)
-{
-	Bytes paths[USAGE_MAX_RANGES];
-
-	for (uint32_t i = 0; i < a->nitems; i++)
+	c->written.mcx = c->written_exactly.mcx = c->mcx;
+	for (Cursor items = usage_items(c->entry);
+		 usageitem_next(&items, &use.item) && use.item.kind <= USAGE_WRITE;)
 	{
-		const Bytes path = keyrange_common_prefix(&a->items[i].keys);
-		const Bytes parent = keypath_parent(path);
+		uint32_t at = c->nuses++;
 
-		paths[i] = path;
-		if (a->access == ACCESS_WRITE && parent.len > 0 &&
-			is_numbered(
-				bytes_make(path.data + parent.len, path.len - parent.len)) &&
-			a->items[i].keys.kind == KEYRANGE_POINT)
-			(void) find_directory(a, parent);
+		use.path = keyrange_common_prefix(&use.item.keys);
+		use.directory = keypath_directory(use.path);
+		use.doubt = judge_bounds(c, use.item.kind, &use.item.keys);
+		if (use.doubt == DOUBT_NONE && use.item.is_merged)
+			use.doubt = DOUBT_MERGED;
+		/* unlike qsort(), this keeps the keys of a group in order */
+		Assert(at < lengthof(c->uses));
+		for (; at > 0 && compare_uses(&c->uses[at - 1], &use) > 0; at--)
+			c->uses[at] = c->uses[at - 1];
+		c->uses[at] = use;
+
+		if (use.item.kind == USAGE_WRITE)
+			rangeset_add(&c->written, &use.item.keys);
+		if (use.item.kind == USAGE_WRITE && !use.item.is_merged)
+			rangeset_add(&c->written_exactly, &use.item.keys);
 	}
-	qsort(paths, a->nitems, sizeof(*paths), bytes_compare_pointed);
-	for (uint32_t i = 1; i < a->nitems; i++)
-	{
-		const Bytes before = paths[i - 1];
-		const Bytes common = keypath_common_directory(before, paths[i]);
-		/* as the key /a/b and the directory /a/b/ are */
-		const bool is_same_entry =
-			bytes_begin_with(paths[i], before) &&
-			(paths[i].len == before.len ||
-			 keypath_is_separator(paths[i].data[before.len]));
-
-		if (common.len > 0 && !is_same_entry)
-			find_directory(a, common)->nentries++;
-	}
-	qsort(a->directories, a->ndirectories, sizeof(Directory), compare_depths);
-}
-
-/* The candidate with this path.  A missing one is added, with one entry. */
-static Directory *
-find_directory(AccessState *a, Bytes path)
-{
-	uint32_t i = 0;
-
-	while (i < a->ndirectories && !bytes_equal(a->directories[i].path, path))
-		i++;
-	Assert(i < lengthof(a->directories));
-	if (i == a->ndirectories)
-		a->directories[a->ndirectories++] = (Directory) {path, 1};
-	return &a->directories[i];
-}
-
-/* Decode the rest of the record, including root and clients without a user. */
-static void
-collect_others(Chooser *c)
-{
-	COWTREE_FOREACH (at, &c->v->usage.entries)
-	{
-		const UsageEntry *entry = container_of(at, UsageEntry, item);
-		UsageItem item;
-
-		if (entry == c->entry)
-			continue;
-		for (Cursor items = usage_items(entry);
-			 usageitem_next(&items, &item) && item.kind <= USAGE_WRITE;)
-		{
-			array_reserve(c->mcx, c->others, c->others_cap, c->nothers + 1);
-			c->others[c->nothers++] = item;
-		}
-	}
+	rangeset_normalize(&c->written);
+	rangeset_normalize(&c->written_exactly);
 }
 
 /* A permission shows whose keys they are, even while its users are idle. */
 static void
-collect_reserved(Chooser *c, RoleNameCursor roles)
+collect_claims(Chooser *c, RoleNameCursor roles)
 {
-	Buf others = {.mcx = c->mcx};
-
-	COWTREE_FOREACH (item, &c->v->roles)
+	COWTREE_FOREACH (at, &c->v->usage.entries)
 	{
-		if (!role_names_contain(roles, cowitem_key(item)))
-			role_names_add(&others, cowitem_key(item));
+		const UsageEntry *other = container_of(at, UsageEntry, item);
+		Cursor items = usage_items(other);
+		UsageItem item;
+
+		while (other != c->entry &&
+			   suggest_next_use(c->v, other, &items, &item))
+			add_claim(c, access_of_usage(item.kind),
+					  (Claim) {item.keys, item.kind == USAGE_WRITE});
 	}
-	c->reserved = (RangeSet) {.mcx = c->mcx};
-	auth_add_permitted(c->v, role_names_begin(buf_bytes(&others)),
-					   PERM_READWRITE, &c->reserved);
-}
-
-/* ---- the steps ---- */
-
-/* Run all four steps for one kind of access. */
-static void
-choose(Chooser *c, AccessState *a)
-{
-	for (uint32_t i = 0; i < a->nitems; i++)
-		choose_item(c, a, &a->items[i]);
-	for (uint32_t i = 0; i < a->ndirectories; i++)
-		choose_directory(c, a, a->directories[i].path);
-	remove_covered(c);
-	for (uint32_t i = 0, n = c->ngrants; i < n; i++)
+	COWTREE_FOREACH (at, &c->v->roles)
 	{
-		const Doubt doubt = c->grants[i].doubt;
+		RolePermCursor perms;
+		uint32_t type;
+		KeyRange keys;
 
-		if (c->grants[i].access == a->access &&
-			(doubt == DOUBT_NONE || doubt == DOUBT_UNKNOWN_KEYS))
-			offer_wider(c, a, c->grants[i].keys, doubt);
-	}
-	remove_covered(c);
-}
-
-/* Steps 1 and 2.  The record may be older than a revocation. */
-static void
-choose_item(Chooser *c, AccessState *a, const UsageItem *item)
-{
-	RangeSet parts = set_of(c->mcx, &item->keys);
-
-	if (c->v->auth_enabled && !rangeset_covers(&a->permitted, &item->keys))
-	{
-		add_grant(c, a, item->keys, DOUBT_NOT_PERMITTED);
-		parts = rangeset_intersect(&parts, &a->permitted);
-	}
-	for (uint32_t i = 0; i < parts.n; i++)
-	{
-		const KeyRange part = rangeset_get(&parts, i);
-
-		if (item->is_merged)
-			choose_merged(c, a, &part);
-		else
-			add_grant(c, a, part, DOUBT_NONE);
+		if (role_names_contain(roles, cowitem_key(at)))
+			continue;
+		role_perms_begin(container_of(at, RoleEntry, item), &perms);
+		while (role_perms_next(&perms, &type, &keys))
+			add_claim(c, access_of_perm_type(type), (Claim) {keys, false});
 	}
 }
 
 /*
- * Step 2.  The range's stored keys count as the user's if they are all in one
- * directory, or if the user writes there.  The latter is not enough for a range
- * that may be the parent of what was used, because its key is truncated.
+ * Keep a claim, unless the user has written the same keys.  Somebody who only
+ * reads is taken for a consumer if the user has written any of those keys, or
+ * if their name is generated, as that of yesterday's report is.
  */
 static void
-choose_merged(Chooser *c, AccessState *a, const KeyRange *keys)
+add_claim(Chooser *c, uint32_t access, Claim claim)
 {
-	const Bytes path = keyrange_common_prefix(keys);
-	const bool writes =
-		a == &c->write || rangeset_covers(&c->write.granted, keys);
-	const bool is_tight = path.len < USAGE_KEY_BYTES;
-	const bool is_one_owner =
-		keypath_is_named(path, usage_name(c->entry)) || is_flat(c->v, keys);
-	RangeSet parts = set_of(c->mcx, keys);
-	RangeSet holes = {.mcx = c->mcx};
+	const Bytes path = keyrange_common_prefix(&claim.keys);
 
-	for (uint32_t i = 0; i < c->nothers; i++)
-	{
-		const UsageItem *other = &c->others[i];
-
-		/* a backup, or a consumer of what this user writes */
-		if (other->kind == USAGE_READ && !other->is_merged &&
-			keyrange_covers(&other->keys, keys) &&
-			(is_too_wide(&other->keys) || (writes && is_one_owner)))
-			continue;
-		if (!is_foreign(c, a, other, keys))
-			continue;
-		if (holes.n == 0)
-			add_grant(c, a, *keys, DOUBT_FOREIGN_KEYS);
-		if (other->kind == USAGE_WRITE || !is_one_owner ||
-			holes.n == MAX_HOLES || !rangeset_covers(&c->write.used, keys))
-			return;
-		set_add(&holes, &other->keys);
-	}
-	if (!is_one_owner && !(writes && is_tight))
-	{
-		add_grant(c, a, *keys, DOUBT_UNKNOWN_KEYS);
+	if ((access & ACCESS_WRITE) != 0 ?
+			rangeset_covers(&c->written_exactly, &claim.keys) :
+			rangeset_overlaps(&c->written, &claim.keys) ||
+				is_generated(path, keypath_directory(path).len))
 		return;
-	}
-	parts = rangeset_subtract(&parts, &holes);
-	for (uint32_t i = 0; i < parts.n; i++)
-	{
-		const KeyRange part = rangeset_get(&parts, i);
+	array_reserve(c->mcx, c->claims, c->claims_cap, c->nclaims + 1);
+	c->claims[c->nclaims++] = claim;
+}
 
-		add_grant(c, a, part,
-				  contains_reserved(c, a, &part) ? DOUBT_FOREIGN_KEYS :
-												   DOUBT_NONE);
+/* ---- the candidates ---- */
+
+/* Add the candidates for the n uses of one group, and preselect a level. */
+static void
+add_group(Chooser *c, uint32_t group, const Use *uses, uint32_t n)
+{
+	const UsageKind kind = uses->item.kind;
+	const uint32_t first = c->n;
+	SuggestedGrant next = {.group = group, .access = access_of_usage(kind)};
+	uint32_t chosen = UINT32_MAX;
+
+	for (uint32_t i = 0; i < n; i++)
+	{
+		next.keys = uses[i].item.keys;
+		next.doubt = uses[i].doubt;
+		add_candidate(c, next);
+	}
+	for (Bytes path = uses->directory; path.len > 0;
+		 path = keypath_parent(path))
+	{
+		next.level++;
+		next.keys = keyrange_prefix(path, mcx_alloc(c->mcx, path.len));
+		next.doubt = judge_bounds(c, kind, &next.keys);
+		if (next.doubt == DOUBT_NONE)
+			next.doubt = !is_proven(c, kind, path) ? DOUBT_UNPROVEN :
+						 is_shared(c, &next.keys)  ? DOUBT_SHARED :
+													 DOUBT_NONE;
+		/* if the record has the whole directory, nothing narrower will do */
+		for (uint32_t i = 0; i < n && next.level == 1; i++)
+		{
+			if (!keyrange_covers(&uses[i].item.keys, &next.keys))
+				continue;
+			c->n = first;
+			if (uses->doubt == DOUBT_NONE)
+				next.doubt = DOUBT_NONE;
+		}
+		add_candidate(c, next);
+	}
+	Assert(c->n > first);
+	for (uint32_t i = c->n; i-- > first;)
+	{
+		SuggestedGrant *candidate = &c->candidates[i];
+
+		if (chosen == UINT32_MAX && candidate->doubt == DOUBT_NONE)
+			chosen = candidate->level;
+		candidate->is_preselected = candidate->level == chosen;
 	}
 }
 
-/* Step 3.  The owner of a directory also gets the keys of unknown users in it.
- */
+/* Append a copy to the list. */
 static void
-choose_directory(Chooser *c, AccessState *a, Bytes path)
+add_candidate(Chooser *c, SuggestedGrant candidate)
 {
-	const RangeSet parts = directory_parts(c, a, path);
-
-	for (uint32_t i = 0; i < parts.n; i++)
-	{
-		const KeyRange part = rangeset_get(&parts, i);
-		Doubt doubt = judge_widening(c, a, &part);
-
-		if (doubt == DOUBT_UNKNOWN_KEYS && owns_directory(c, path))
-			doubt = DOUBT_NONE;
-		add_grant(c, a, part, doubt);
-	}
+	candidate.has_generated_name =
+		is_generated(keyrange_common_prefix(&candidate.keys), 0);
+	array_reserve(c->mcx, c->candidates, c->cap, c->n + 1);
+	c->candidates[c->n++] = candidate;
 }
 
 /*
- * Step 4.  Offer the widest directory above these keys that contains no further
- * stored key.  If even their parent contains some, offer the parent.  Nothing
- * is offered that others use.  `doubt` is that of the keys themselves.
+ * May a role have these keys at all?  The record may be older than a
+ * revocation, and a scan of all keys is no reason to grant them.
  */
-static void
-offer_wider(Chooser *c, AccessState *a, KeyRange keys, Doubt doubt)
-{
-	const RangeSet narrow = set_of(c->mcx, &keys);
-	bool has_offer = false;
-
-	for (Bytes path = keypath_parent(keyrange_common_prefix(&keys));
-		 path.len > 0; path = keypath_parent(path))
-	{
-		const KeyRange wider =
-			keyrange_prefix(path, mcx_alloc(c->mcx, path.len));
-		const RangeSet parts = directory_parts(c, a, path);
-		const RangeSet added = rangeset_subtract(&parts, &narrow);
-		Doubt found;
-
-		/* step 3 has judged it, or it exceeds the present permissions */
-		if (count_entries(a, path) > 0 || !rangeset_covers(&parts, &wider))
-			break;
-		if (has_versions(c->v, &added) && (has_offer || doubt != DOUBT_NONE))
-			break;
-		if ((found = judge_widening(c, a, &wider)) == DOUBT_FOREIGN_KEYS)
-			break;
-		keys = wider;
-		doubt = found;
-		has_offer = true;
-	}
-	if (has_offer)
-		add_grant(c, a, keys, doubt == DOUBT_NONE ? DOUBT_WIDER : doubt);
-}
-
-/*
- * The used parts of a directory that the user's permissions allow.  In
- * permissive mode, permissions set no bound where they have not been enough.
- */
-static RangeSet
-directory_parts(const Chooser *c, const AccessState *a, Bytes path)
-{
-	const KeyRange keys = keyrange_prefix(path, mcx_alloc(c->mcx, path.len));
-	RangeSet allowed = set_of(c->mcx, &keys);
-	const RangeSet used = rangeset_intersect(&allowed, &a->used);
-	RangeSet parts = {.mcx = c->mcx};
-
-	if (c->v->auth_enabled || rangeset_subtract(&used, &a->permitted).n == 0)
-		allowed = rangeset_intersect(&allowed, &a->permitted);
-	for (uint32_t i = 0; i < allowed.n; i++)
-	{
-		if (rangeset_overlaps(&used, &allowed.ranges[i]) &&
-			!is_too_wide(&allowed.ranges[i]))
-			rangeset_add(&parts, &allowed.ranges[i]);
-	}
-	return parts;
-}
-
-/* ---- whose keys are these? ---- */
-
-/* What speaks against adding these keys to the role? */
 static Doubt
-judge_widening(const Chooser *c, const AccessState *a, const KeyRange *keys)
-{
-	RangeSet added = set_of(c->mcx, keys);
-
-	for (uint32_t i = 0; i < c->nothers; i++)
-	{
-		if (is_foreign(c, a, &c->others[i], keys))
-			return DOUBT_FOREIGN_KEYS;
-	}
-	if (contains_reserved(c, a, keys))
-		return DOUBT_FOREIGN_KEYS;
-	added = rangeset_subtract(&added, &a->granted);
-	added = rangeset_subtract(&added, &c->write.granted);
-	added = rangeset_subtract(&added, &c->named);
-	return has_versions(c->v, &added) ? DOUBT_UNKNOWN_KEYS : DOUBT_NONE;
-}
-
-/*
- * Would a grant on `keys` add a key that this item of another user has, and
- * that this user is not known to have used?  Reading what another user writes
- * is no reason to write it.
- *
- * An item inside the grant counts even if its keys do not exist, because a lock
- * or a queue is often empty.  An item around the grant singles out no key, so
- * it counts only for those that are stored.
- */
-static bool
-is_foreign(const Chooser *c, const AccessState *a, const UsageItem *other,
-		   const KeyRange *keys)
-{
-	const RangeSet *own = other->kind == USAGE_WRITE ? &a->named : &c->named;
-	MemContext *scratch;
-	RangeSet theirs;
-	RangeSet added;
-	bool is_around;
-	bool result;
-
-	if (!keyrange_overlaps(&other->keys, keys) ||
-		rangeset_covers(own, &other->keys))
-		return false;
-	is_around = keyrange_covers(&other->keys, keys) &&
-				!(other->is_merged && keyrange_covers(keys, &other->keys));
-	scratch = mcx_create(c->mcx, "foreign keys");
-	theirs = set_of(scratch, &other->keys);
-	added = set_of(scratch, keys);
-	added = rangeset_intersect(&added, &theirs);
-	added = rangeset_subtract(&added, &a->granted);
-	added = rangeset_subtract(&added, own);
-	result = is_around ? has_versions(c->v, &added) : added.n > 0;
-	mcx_destroy(scratch);
-	return result;
-}
-
-/* Has another role a permission on a part of the keys that the user has not
- * used? */
-static bool
-contains_reserved(const Chooser *c, const AccessState *a, const KeyRange *keys)
-{
-	for (uint32_t i = 0; i < c->reserved.n; i++)
-	{
-		const KeyRange part = rangeset_get(&c->reserved, i);
-
-		if (keyrange_overlaps(&part, keys) && !keyrange_covers(&part, keys) &&
-			!rangeset_covers(&a->named, &part) &&
-			!rangeset_covers(&a->granted, &part))
-			return true;
-	}
-	return false;
-}
-
-/* Is the name a decimal number, or the id of a lease, as in the key of a lock?
- */
-static bool
-is_numbered(Bytes name)
-{
-	for (size_t i = 0; i < name.len; i++)
-	{
-		if (name.len >= MIN_LEASE_DIGITS ? !isxdigit(name.data[i]) :
-										   !isdigit(name.data[i]))
-			return false;
-	}
-	return true;
-}
-
-/*
- * A directory is the user's own if it has the user's name, or if the user has
- * used many of its entries and has written several.
- */
-static bool
-owns_directory(const Chooser *c, Bytes path)
-{
-	const uint32_t nwritten = count_entries(&c->write, path);
-
-	return keypath_is_named(path, usage_name(c->entry)) ||
-		   nwritten >= MIN_OWNER_ENTRIES ||
-		   (nwritten > 1 && count_entries(&c->read, path) >= MIN_OWNER_ENTRIES);
-}
-
-/* The used entries of a directory; 0 if it is no candidate for step 3. */
-static uint32_t
-count_entries(const AccessState *a, Bytes path)
-{
-	for (uint32_t i = 0; i < a->ndirectories; i++)
-	{
-		if (bytes_equal(a->directories[i].path, path))
-			return a->directories[i].nentries;
-	}
-	return 0;
-}
-
-/* Is the range without an end, or does it contain all of PREFIX '/'? */
-static bool
-is_too_wide(const KeyRange *keys)
+judge_bounds(const Chooser *c, UsageKind kind, const KeyRange *keys)
 {
 	const KeyRange slash = {KEYRANGE_SPAN, BYTES_LITERAL("/"),
 							BYTES_LITERAL("0")};
 
-	return keys->kind == KEYRANGE_FROM || keyrange_covers(keys, &slash);
+	if (keys->kind == KEYRANGE_FROM || keyrange_covers(keys, &slash))
+		return DOUBT_TOO_WIDE;
+	return rangeset_covers(&c->permitted[kind], keys) ? DOUBT_NONE :
+														DOUBT_NOT_PERMITTED;
 }
 
-/* ---- stored keys ---- */
-
-/* Are all keys that are stored in the range in the same directory? */
+/*
+ * Has the user written several entries of the directory, or a key with a
+ * generated name directly in it?  A merged range stands for many keys, so it
+ * proves its directory too, but a range of reads proves it only for reading.
+ */
 static bool
-is_flat(const StoreVersion *v, const KeyRange *keys)
+is_proven(const Chooser *c, UsageKind kind, Bytes directory)
 {
-	CowCursor cursor;
-	const CowItem *item = cowtree_seek(&v->keys, &cursor, keys->begin);
-	const Bytes parent =
-		item == NULL ? BYTES_EMPTY : keypath_parent(cowitem_key(item));
+	const uint32_t needed = keypath_is_named(directory, usage_name(c->entry)) ?
+								MIN_NAMED_ENTRIES :
+								MIN_ENTRIES;
+	Bytes entries[MIN_ENTRIES];
+	uint32_t n = 0;
 
-	for (; item != NULL && !keyrange_is_past(keys, cowitem_key(item));
-		 item = cowtree_next(&cursor))
+	for (const Use *use = c->uses; use < c->uses + c->nuses && n < needed;
+		 use++)
 	{
-		if (!bytes_equal(keypath_parent(cowitem_key(item)), parent))
-			return false;
+		const bool is_direct = bytes_equal(use->directory, directory);
+		uint32_t i = 0;
+
+		if (is_direct && use->item.is_merged &&
+			(use->item.kind == kind || use->item.kind == USAGE_WRITE))
+			return true;
+		if (use->item.kind != USAGE_WRITE ||
+			!bytes_begin_with(use->path, directory))
+			continue;
+		if (is_direct && is_generated(use->path, directory.len))
+			return true;
+		entries[n] = keypath_entry(use->path, directory.len);
+		while (!bytes_equal(entries[i], entries[n]))
+			i++;
+		n += i == n;
 	}
-	return true;
+	return n == needed;
 }
 
-/* Is a key of the set stored?  A deleted one counts: READ opens its history. */
+/*
+ * Has somebody else a claim to a part of the directory, or written throughout
+ * it?  Any other claim to all of its keys, such as that of a backup job,
+ * singles out nothing.
+ */
 static bool
-has_versions(const StoreVersion *v, const RangeSet *set)
+is_shared(const Chooser *c, const KeyRange *directory)
 {
-	for (uint32_t i = 0; i < set->n; i++)
+	for (uint32_t i = 0; i < c->nclaims; i++)
 	{
-		CowCursor cursor;
-		const CowItem *item =
-			cowtree_seek(&v->keys, &cursor, set->ranges[i].begin);
+		const Claim *claim = &c->claims[i];
 
-		if (item != NULL &&
-			!keyrange_is_past(&set->ranges[i], cowitem_key(item)))
+		if (keyrange_overlaps(&claim->keys, directory) &&
+			(!keyrange_covers(&claim->keys, directory) ||
+			 (claim->is_write && keyrange_covers(directory, &claim->keys))))
 			return true;
 	}
 	return false;
 }
 
-/* The number of keys in the set that exist now. */
-static uint64_t
-count_stored(const StoreVersion *v, const RangeSet *set)
+/* Does any name in the path, from this offset on, look generated? */
+static bool
+is_generated(Bytes path, size_t begin)
 {
-	uint64_t n = 0;
-
-	for (uint32_t i = 0; i < set->n; i++)
+	while (begin < path.len)
 	{
-		const KeyRange *range = &set->ranges[i];
+		const Bytes name = keypath_entry(path, begin);
+		uint32_t ndigits = 0;
 
-		Assert(range->kind != KEYRANGE_POINT);
-		n += range->kind == KEYRANGE_FROM ?
-				 cowtree_live(&v->keys) :
-				 cowtree_live_below(&v->keys, range->end);
-		n -= cowtree_live_below(&v->keys, range->begin);
+		for (size_t i = 0; i < name.len; i++)
+			ndigits += name.data[i] >= '0' && name.data[i] <= '9';
+		if (ndigits >= MIN_GENERATED_DIGITS)
+			return true;
+		begin += name.len + 1;
 	}
-	return n;
+	return false;
 }
 
-/* ---- the list of grants ---- */
-
-/* Grant the keys, or with a doubt only offer them. */
-static void
-add_grant(Chooser *c, AccessState *a, KeyRange keys, Doubt doubt)
-{
-	array_reserve(c->mcx, c->grants, c->grants_cap, c->ngrants + 1);
-	c->grants[c->ngrants++] =
-		(SuggestedGrant) {.keys = keys, .access = a->access, .doubt = doubt};
-	if (doubt != DOUBT_NONE)
-		return;
-	Assert(!is_too_wide(&keys));
-	Assert(!c->v->auth_enabled || rangeset_covers(&a->permitted, &keys));
-	set_add(&a->granted, &keys);
-}
-
-/*
- * Remove duplicates, whatever lies inside a grant, and harmless offers inside
- * wider ones.  Other offers stay, because each opens different keys.
- */
-static void
-remove_covered(Chooser *c)
-{
-	for (uint32_t i = c->ngrants; i-- > 0;)
-	{
-		const SuggestedGrant *inner = &c->grants[i];
-		bool is_covered = false;
-
-		for (uint32_t j = 0; j < c->ngrants && !is_covered; j++)
-		{
-			const SuggestedGrant *outer = &c->grants[j];
-
-			is_covered =
-				j != i && outer->access == inner->access &&
-				keyrange_covers(&outer->keys, &inner->keys) &&
-				(outer->doubt == DOUBT_NONE ||
-				 compare_grants(outer, inner) == 0 ||
-				 (outer->doubt == DOUBT_WIDER && inner->doubt == DOUBT_WIDER));
-		}
-		if (is_covered)
-			c->grants[i] = c->grants[--c->ngrants];
-	}
-}
-
-/* Sort the grants, and make READWRITE of a READ and a WRITE that are alike. */
-static void
-combine_grants(Chooser *c)
-{
-	uint32_t n = 0;
-
-	if (c->ngrants > 1)
-		qsort(c->grants, c->ngrants, sizeof(*c->grants), compare_grants);
-	for (uint32_t i = 0; i < c->ngrants; i++)
-	{
-		if (n > 0 && compare_grants(&c->grants[n - 1], &c->grants[i]) == 0)
-			c->grants[n - 1].access |= c->grants[i].access;
-		else
-			c->grants[n++] = c->grants[i];
-	}
-	c->ngrants = n;
-}
-
-/* Count the stored keys on which the grant gives more than was used. */
-static void
-count_opened(const Chooser *c, SuggestedGrant *grant)
-{
-	const RangeSet all = set_of(c->mcx, &grant->keys);
-	const RangeSet unused = rangeset_subtract(&all, &c->named);
-	RangeSet untouched = rangeset_subtract(&unused, &c->read.used);
-	RangeSet needed = all;
-
-	untouched = rangeset_subtract(&untouched, &c->write.used);
-	if ((grant->access & ACCESS_READ) != 0)
-		needed = rangeset_intersect(&needed, &c->read.named);
-	if ((grant->access & ACCESS_WRITE) != 0)
-		needed = rangeset_intersect(&needed, &c->write.named);
-	grant->nunused = count_stored(c->v, &unused);
-	grant->is_upper_bound = grant->doubt == DOUBT_TOO_WIDE ||
-							count_stored(c->v, &untouched) < grant->nunused;
-	grant->nextended =
-		count_stored(c->v, &all) - grant->nunused - count_stored(c->v, &needed);
-}
-
-/* A set of one range. */
-static RangeSet
-set_of(MemContext *mcx, const KeyRange *keys)
-{
-	RangeSet set = {.mcx = mcx};
-
-	rangeset_add(&set, keys);
-	return set;
-}
-
-/* Add a range, and keep the set ready for use. */
-static void
-set_add(RangeSet *set, const KeyRange *keys)
-{
-	rangeset_add(set, keys);
-	rangeset_normalize(set);
-}
-
-/* In descending order, a directory comes before its parents. */
+/* Uses that compare as equal form a group. */
 static int
-compare_depths(const void *a, const void *b)
+compare_uses(const Use *left, const Use *right)
 {
-	return bytes_compare(((const Directory *) b)->path,
-						 ((const Directory *) a)->path);
-}
+	const int order = bytes_compare(left->directory, right->directory);
 
-/* By doubt, then by keys. */
-static int
-compare_grants(const void *a, const void *b)
-{
-	const SuggestedGrant *left = a;
-	const SuggestedGrant *right = b;
-
-	if (left->doubt != right->doubt)
-		return (int) left->doubt - (int) right->doubt;
-	return keyrange_compare(&left->keys, &right->keys);
+	if (order != 0)
+		return order;
+	if (left->item.kind != right->item.kind)
+		return (int) left->item.kind - (int) right->item.kind;
+	return (int) left->doubt - (int) right->doubt;
 }

@@ -1,6 +1,6 @@
 /*
  * suggest_keys.h
- *    Chooses the ranges of keys for a suggested role.
+ *    Lists the candidates for a suggested role, and preselects some.
  */
 #ifndef AUTHZ_SUGGEST_KEYS_H
 #define AUTHZ_SUGGEST_KEYS_H
@@ -8,14 +8,21 @@
 #include "authz/suggest.h"
 
 /*
- * The grants for the user of `entry`, whose permanent roles are `roles`, in the
- * order of Suggestion.grants.  Their evidence and other users are left zero.
- * The array is in mcx and borrows from v; *ngrants gets its length.
+ * Suggestion.candidates for the user of `entry`, whose permanent roles are
+ * `roles`.  The other keys and other users of each are left zero.  The array is
+ * in mcx and borrows from v; *n gets its length.
  */
 extern SuggestedGrant *suggest_keys(const StoreVersion *v,
 									const UsageEntry *entry,
 									RoleNameCursor roles, MemContext *mcx,
-									uint32_t *ngrants);
+									uint32_t *n);
+
+/*
+ * Read the next read or write from the items of `other`, who is not the user
+ * for whom a role is suggested.  The reads of an administrator are skipped.
+ */
+extern bool suggest_next_use(const StoreVersion *v, const UsageEntry *other,
+							 Cursor *items, UsageItem *item);
 
 /* The bit ACCESS_x for USAGE_READ or USAGE_WRITE. */
 static inline uint32_t

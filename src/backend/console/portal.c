@@ -155,6 +155,7 @@ static const StatementInfo statements[] = {
 	{STATEMENT_EXPLAIN_ACCESS, access_phases, 0},
 	{STATEMENT_WHO_CAN, report_phases, 0},
 	{STATEMENT_SUGGEST_ROLE, report_phases, 0},
+	{STATEMENT_SUGGEST_GRANTS, report_phases, 0},
 	{STATEMENT_DISCARD_USAGE, change_phases, 0},
 	{STATEMENT_REVOKE_CERTIFICATE, change_phases, 0},
 	{STATEMENT_REINSTATE_CERTIFICATE, change_phases, 0},

@@ -1,6 +1,6 @@
 /*
  * reports.c
- *    Reports on permissions: EXPLAIN in all its forms, SUGGEST ROLE, DUMP.
+ *    Reports on permissions: EXPLAIN in all its forms, SUGGEST, DUMP.
  *
  * EXPLAIN ACCESS decides nothing itself.  It calls what a request passes:
  *
@@ -136,6 +136,9 @@ reports_columns(const Statement *statement, const ConsoleColumn **columns)
 		case STATEMENT_WHO_CAN:
 			*columns = who_columns;
 			return lengthof(who_columns);
+		case STATEMENT_SUGGEST_GRANTS:
+			*columns = suggestrows_columns;
+			return SUGGESTROWS_COLUMNS;
 		case STATEMENT_SUGGEST_ROLE:
 		case STATEMENT_DUMP:
 			*columns = statement_columns;
@@ -149,6 +152,7 @@ bool
 reports_read_usage(const Statement *statement)
 {
 	return statement->kind == STATEMENT_SUGGEST_ROLE ||
+		   statement->kind == STATEMENT_SUGGEST_GRANTS ||
 		   statement->is_explained ||
 		   (statement->kind == STATEMENT_AUTH_ENABLE && !statement->is_forced &&
 			atomic_load(&store_status()->auth_permissive));
@@ -231,10 +235,10 @@ reports_make(const Statement *statement, const Identity *reader,
 		is_made = explain_change(&r, v);
 	else if (statement->kind == STATEMENT_EXPLAIN_ACCESS)
 		is_made = explain_access(&r);
-	else if (statement->kind == STATEMENT_SUGGEST_ROLE)
-		is_made = suggestrows_put(v, statement->names[0], report, error);
-	else
+	else if (statement->kind == STATEMENT_WHO_CAN)
 		who_can(&r, v);
+	else
+		is_made = suggestrows_put(v, statement, report, error);
 	store_unpin();
 	return is_made;
 }

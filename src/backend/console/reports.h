@@ -1,6 +1,6 @@
 /*
  * reports.h
- *    Reports on permissions: EXPLAIN in all its forms, SUGGEST ROLE, DUMP.
+ *    Reports on permissions: EXPLAIN in all its forms, SUGGEST, DUMP.
  */
 #ifndef CONSOLE_REPORTS_H
 #define CONSOLE_REPORTS_H

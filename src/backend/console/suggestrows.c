@@ -1,9 +1,10 @@
 /*
  * suggestrows.c
- *    SUGGEST ROLE: prints a Suggestion (authz/suggest.h) as a script.
+ *    SUGGEST ROLE and SUGGEST GRANTS: print a Suggestion (authz/suggest.h) as a
+ *    script, or as a table of candidates.
  *
- * A grant with a doubt is a statement behind "-- ", so that an administrator
- * accepts it by removing these characters.
+ * Recorded use that the script does not grant is a statement behind "-- ", so
+ * that an administrator accepts it by removing these characters.
  */
 #include "server.h"
 
@@ -11,59 +12,117 @@
 #include "authz/suggest.h"
 #include "suggestrows.h"
 
+const ConsoleColumn suggestrows_columns[SUGGESTROWS_COLUMNS] = {
+	{"key_group", PG_INT8},		 {"level", PG_INT8},
+	{"access", PG_TEXT},		 {"keys", PG_TEXT},
+	{"preselected", PG_BOOL},	 {"other_keys", PG_INT8},
+	{"is_approximate", PG_BOOL}, {"used_by", PG_TEXT},
+	{"granted_to", PG_TEXT},	 {"note", PG_TEXT}};
+
 static const char *const doubt_texts[] = {
-	[DOUBT_WIDER] = "wider than the use so far",
-	[DOUBT_UNKNOWN_KEYS] = "the user of some keys is not known",
-	[DOUBT_FOREIGN_KEYS] = "may open keys that only others use",
+	[DOUBT_NONE] = NULL,
+	[DOUBT_MERGED] = "only some of these keys may be in use",
+	[DOUBT_UNPROVEN] = "the user writes little or nothing here",
+	[DOUBT_SHARED] = "a part may belong to somebody else",
 	[DOUBT_NOT_PERMITTED] = "exceeds the user's permanent permissions",
 	[DOUBT_TOO_WIDE] = "too wide to suggest",
 	[DOUBT_MODULE] = "the user's module must give this role",
 };
 
+static const char generated_text[] = "the name looks generated, and may change";
+
+static void put_candidates(Report *report, const Suggestion *s);
 static void put_script(Report *report, const StoreVersion *v,
-					   const UsageEntry *entry);
+					   const UsageEntry *entry, const Suggestion *s);
 static void put_grant(Report *report, const SuggestedGrant *grant,
 					  const char *role);
-static void put_others(Report *report, const SuggestedGrant *grant);
-static void put_predefined(Report *report, const SuggestedRole *role,
-						   const char *user);
 static void put_line(Report *report, const char *statement, Doubt doubt,
-					 const char *evidence);
-static const char *period(MemContext *mcx, int64_t first_s, int64_t last_s);
+					 const char *comment);
+static const char *others_text(MemContext *mcx, const OtherUsers *others);
 static const char *revoke_notice(MemContext *mcx, RoleNameCursor roles,
 								 const char *user);
 
 /* Fails if no statement can name the user, or if no use is recorded. */
 bool
-suggestrows_put(const StoreVersion *v, const char *user, Report *report,
-				ConsoleError *error)
+suggestrows_put(const StoreVersion *v, const Statement *statement,
+				Report *report, ConsoleError *error)
 {
-	const Bytes name = bytes_from_cstr(user);
+	const Bytes name = bytes_from_cstr(statement->names[0]);
 	const UsageEntry *entry = usage_of_user(v, name);
+	Suggestion s;
 
 	if (!reportrows_can_quote(name))
 		return console_fail(error, "22021", "the name is not UTF-8");
 	if (entry == NULL || entry->items.len == 0)
 	{
 		(void) console_fail(error, "02000",
-							"no activity is recorded for \"%s\"", user);
+							"no activity is recorded for \"%s\"",
+							statement->names[0]);
 		strcpy(
 			error->hint,
 			"Check the name, and look for its failed logins in denials.  Nothing is recorded while authentication is off.");
 		return false;
 	}
-	put_script(report, v, entry);
+	s = suggest_role(v, entry, report->mcx);
+	if (statement->kind == STATEMENT_SUGGEST_GRANTS)
+		put_candidates(report, &s);
+	else
+		put_script(report, v, entry, &s);
 	return true;
 }
 
-/* Add all rows, and the notice. */
+/* Add the rows of suggestrows_columns.  A predefined role is a group. */
 static void
-put_script(Report *report, const StoreVersion *v, const UsageEntry *entry)
+put_candidates(Report *report, const Suggestion *s)
 {
 	MemContext *mcx = report->mcx;
-	const Suggestion s = suggest_role(v, entry, mcx);
+	uint32_t group = 0;
+
+	for (uint32_t i = 0; i < s->ncandidates; i++)
+	{
+		const SuggestedGrant *c = &s->candidates[i];
+		const char *const row[SUGGESTROWS_COLUMNS] = {
+			mcx_printf(mcx, "%u", c->group),
+			mcx_printf(mcx, "%u", c->level),
+			reportrows_access(c->access),
+			reportrows_keys(mcx, &c->keys),
+			c->is_preselected ? "t" : "f",
+			mcx_printf(mcx, "%" PRIu64, c->nother_keys),
+			c->is_upper_bound ? "t" : "f",
+			others_text(mcx, &c->used_by),
+			others_text(mcx, &c->granted_to),
+			c->doubt == DOUBT_NONE && c->has_generated_name ?
+				generated_text :
+				doubt_texts[c->doubt],
+		};
+
+		reportrows_put(report, row);
+		group = c->group;
+	}
+	for (uint32_t i = 0; i < s->npredefined; i++)
+	{
+		const SuggestedRole *role = &s->predefined[i];
+		const char *const row[SUGGESTROWS_COLUMNS] = {
+			mcx_printf(mcx, "%u", ++group),
+			"0",
+			usagekind_role(role->kind),
+			NULL,
+			role->doubt == DOUBT_NONE ? "t" : "f",
+			[SUGGESTROWS_COLUMNS - 1] = doubt_texts[role->doubt],
+		};
+
+		reportrows_put(report, row);
+	}
+}
+
+/* Add the statements for the preselected role, and the notice. */
+static void
+put_script(Report *report, const StoreVersion *v, const UsageEntry *entry,
+		   const Suggestion *s)
+{
+	MemContext *mcx = report->mcx;
 	const char *user = reportrows_quote(mcx, usage_name(entry));
-	const char *role = reportrows_quote(mcx, s.role);
+	const char *role = reportrows_quote(mcx, s->role);
 	const bool is_from_module = entry->roles.len > 0;
 
 	reportrows_put_statement(report, NULL,
@@ -75,8 +134,8 @@ put_script(Report *report, const StoreVersion *v, const UsageEntry *entry)
 			"no user has this name; leave this out if a module names the user");
 	reportrows_put_statement(
 		report, mcx_printf(mcx, "CREATE ROLE IF NOT EXISTS %s", role), NULL);
-	for (uint32_t i = 0; i < s.ngrants; i++)
-		put_grant(report, &s.grants[i], role);
+	for (uint32_t i = 0; i < s->ngrants; i++)
+		put_grant(report, &s->grants[i], role);
 	if (is_from_module)
 		reportrows_put_statement(
 			report, NULL,
@@ -85,99 +144,80 @@ put_script(Report *report, const StoreVersion *v, const UsageEntry *entry)
 	else
 		reportrows_put_statement(
 			report, mcx_printf(mcx, "GRANT %s TO %s", role, user), NULL);
-	for (uint32_t i = 0; i < s.npredefined; i++)
-		put_predefined(report, &s.predefined[i], user);
-	report->notice = revoke_notice(mcx, s.superseded, user);
+	for (uint32_t i = 0; i < s->npredefined; i++)
+		put_line(report,
+				 mcx_printf(mcx, "GRANT %s TO %s",
+							usagekind_role(s->predefined[i].kind), user),
+				 s->predefined[i].doubt,
+				 "the user has made calls that need it");
+	if (s->ncandidates > 0)
+		reportrows_put_statement(
+			report, NULL,
+			mcx_printf(
+				mcx,
+				"for wider or narrower grants, run SUGGEST GRANTS FOR USER %s",
+				user));
+	report->notice = revoke_notice(mcx, s->superseded, user);
 }
 
-/* Add a GRANT on keys, with what it opens and its evidence.  role is quoted. */
+/* Add a GRANT on keys, with what it opens.  role is quoted. */
 static void
 put_grant(Report *report, const SuggestedGrant *grant, const char *role)
 {
 	MemContext *mcx = report->mcx;
 	Buf text = {.mcx = mcx};
 
-	buf_printf(&text, "opens %s%" PRIu64 " stored key%s beyond those used",
-			   grant->is_upper_bound ? "up to " : "", grant->nunused,
-			   grant->nunused == 1 ? "" : "s");
-	if (grant->nextended > 0)
-		buf_printf(&text, ", and %" PRIu64 " to another kind of access",
-				   grant->nextended);
-	if (grant->doubt != DOUBT_WIDER)
-		buf_printf(&text,
-				   "; keys or ranges: %u read, %u written, such as %s; %s",
-				   grant->nitems[USAGE_READ], grant->nitems[USAGE_WRITE],
-				   reportrows_keys(mcx, &grant->latest.keys),
-				   period(mcx, grant->first_s, grant->latest.last_s));
+	buf_printf(&text, "opens %s%" PRIu64 " other stored key%s",
+			   grant->is_upper_bound ? "up to " : "", grant->nother_keys,
+			   grant->nother_keys == 1 ? "" : "s");
+	if (grant->used_by.n > 0)
+		buf_printf(&text, "; also used by %s",
+				   others_text(mcx, &grant->used_by));
+	if (grant->has_generated_name)
+		buf_printf(&text, "; %s", generated_text);
 	put_line(report,
 			 mcx_printf(mcx, "GRANT %s ON %s TO %s",
 						reportrows_access(grant->access),
 						reportrows_keys(mcx, &grant->keys), role),
 			 grant->doubt, mcx_strndup(mcx, text.data, text.len));
-	if (grant->nothers > 0)
-		put_others(report, grant);
-}
-
-/* Add a warning that names the other users of a grant's keys. */
-static void
-put_others(Report *report, const SuggestedGrant *grant)
-{
-	Buf text = {.mcx = report->mcx};
-
-	buf_printf(&text, "warning: others use these keys too: ");
-	for (uint32_t i = 0; i < grant->nothers && i < SUGGEST_MAX_OTHERS; i++)
-	{
-		const OtherUser *other = &grant->others[i];
-
-		buf_printf(&text, "%s%s%s (%s)", i > 0 ? ", " : "",
-				   usage_is_of_user(other->entry) ? "" : "clients at ",
-				   reportrows_name(report->mcx, usage_name(other->entry)),
-				   reportrows_access(other->access));
-	}
-	if (grant->nothers > SUGGEST_MAX_OTHERS)
-		buf_printf(&text, " and %u more", grant->nothers - SUGGEST_MAX_OTHERS);
-	reportrows_put_statement(report, NULL,
-							 mcx_strndup(report->mcx, text.data, text.len));
-}
-
-/* Add the GRANT of a predefined role.  user is quoted. */
-static void
-put_predefined(Report *report, const SuggestedRole *role, const char *user)
-{
-	MemContext *mcx = report->mcx;
-	const UsageItem *use = &role->use;
-	const bool opens_all =
-		use->kind == USAGE_ADMIN || use->kind == USAGE_SNAPSHOT;
-
-	put_line(report,
-			 mcx_printf(mcx, "GRANT %s TO %s", usagekind_role(use->kind), user),
-			 role->doubt,
-			 mcx_printf(mcx, "%scalls that need it; %s",
-						opens_all ? "opens all stored keys; " : "",
-						period(mcx, use->first_s, use->last_s)));
 }
 
 /* Add a statement.  With a doubt, the whole line is a comment. */
 static void
 put_line(Report *report, const char *statement, Doubt doubt,
-		 const char *evidence)
+		 const char *comment)
 {
 	Assert(doubt < lengthof(doubt_texts));
 	if (doubt == DOUBT_NONE)
-		reportrows_put_statement(report, statement, evidence);
+		reportrows_put_statement(report, statement, comment);
 	else
 		reportrows_put_statement(
 			report, NULL,
 			mcx_printf(report->mcx, "%s;  -- left out: %s; %s", statement,
-					   doubt_texts[doubt], evidence));
+					   doubt_texts[doubt], comment));
 }
 
-/* The times of the first and the last use, as a text. */
+/* Such as "ann (READ), bob (WRITE) and 3 more"; NULL if there is nobody. */
 static const char *
-period(MemContext *mcx, int64_t first_s, int64_t last_s)
+others_text(MemContext *mcx, const OtherUsers *others)
 {
-	return mcx_printf(mcx, "first %s, last %s", reportrows_time(mcx, first_s),
-					  reportrows_time(mcx, last_s));
+	Buf text = {0};
+	const char *result;
+
+	for (uint32_t i = 0; i < others->n && i < SUGGEST_MAX_OTHERS; i++)
+	{
+		const OtherUser *other = &others->first[i];
+
+		buf_printf(&text, "%s%s%s (%s)", i > 0 ? ", " : "",
+				   other->is_address ? "clients at " : "",
+				   reportrows_name(mcx, other->name),
+				   reportrows_access(other->access));
+	}
+	if (others->n > SUGGEST_MAX_OTHERS)
+		buf_printf(&text, " and %u more", others->n - SUGGEST_MAX_OTHERS);
+	result = others->n == 0 ? NULL : mcx_strndup(mcx, text.data, text.len);
+	buf_free(&text);
+	return result;
 }
 
 /* The new role takes no permission away.  NULL: the user has no other roles. */

@@ -99,8 +99,12 @@ STATEMENT("EXPLAIN GRANT",
 		  "EXPLAIN REVOKE app FROM alice;")
 STATEMENT("SUGGEST ROLE",
 		  "SUGGEST ROLE FOR USER name",
-		  "Suggest a role that matches a user's recorded activity, with the evidence for each statement.",
+		  "Print the statements for a role that matches a user's recorded activity.",
 		  "SUGGEST ROLE FOR USER alice;")
+STATEMENT("SUGGEST GRANTS",
+		  "SUGGEST GRANTS FOR USER name",
+		  "List the grants that would cover a user's recorded activity, from the exact keys up to their top directory.",
+		  "SUGGEST GRANTS FOR USER alice;")
 STATEMENT("DISCARD USAGE",
 		  "DISCARD USAGE [FOR USER name | FOR ANONYMOUS]",
 		  "Discard the usage record and start recording again.",

@@ -1,6 +1,10 @@
 /*
  * suggest.h
  *    Derives a role from what a user has done.
+ *
+ * The usage record cannot tell where an application's keys end.  So the result
+ * is a list of candidates, from which an administrator chooses one level for
+ * each group of keys.  One level of each group may be preselected.
  */
 #ifndef AUTHZ_SUGGEST_H
 #define AUTHZ_SUGGEST_H
@@ -10,60 +14,74 @@
 
 #define SUGGEST_MAX_OTHERS 5
 
-/* why a grant is left to the administrator's judgement */
+/* why a candidate cannot be preselected */
 typedef enum Doubt
 {
-	DOUBT_NONE,			 /* the grant is suggested */
-	DOUBT_WIDER,		 /* it opens nothing today, but the use is narrower */
-	DOUBT_UNKNOWN_KEYS,	 /* it opens stored keys whose user is not known */
-	DOUBT_FOREIGN_KEYS,	 /* it may open keys that only others use */
+	DOUBT_NONE,
+	DOUBT_MERGED,		 /* the record does not say which keys were used */
+	DOUBT_UNPROVEN,		 /* the user has written too little in the directory */
+	DOUBT_SHARED,		 /* a part of the directory is somebody else's */
 	DOUBT_NOT_PERMITTED, /* it exceeds the user's permanent permissions */
 	DOUBT_TOO_WIDE,		 /* it is the role root, or has nearly all keys */
 	DOUBT_MODULE		 /* only the user's module can give this role */
 } Doubt;
 
-/* another user, or clients without a user, on the keys of a grant */
+/* another user, or the clients without a user at an address */
 typedef struct OtherUser
 {
-	const UsageEntry *entry;
+	Bytes name;
+	bool is_address;
 	uint32_t access; /* bits ACCESS_x */
 } OtherUser;
 
+typedef struct OtherUsers
+{
+	uint32_t n; /* may exceed the length of the array */
+	OtherUser first[SUGGEST_MAX_OTHERS];
+} OtherUsers;
+
+/* a permission that the role could have */
 typedef struct SuggestedGrant
 {
+	/* from 1: the keys that were read, or else written, in one directory */
+	uint32_t group;
+	/* 0: one of the keys or ranges as recorded; 1: their directory; and so on
+	 */
+	uint32_t level;
 	KeyRange keys;
 	uint32_t access; /* bits ACCESS_x */
 	Doubt doubt;
+	bool is_preselected;
+	bool has_generated_name; /* so the user's next keys may lie outside */
 
-	/* the evidence: the user's items of the record on these keys */
-	uint32_t nitems[USAGE_WRITE + 1];
-	UsageItem latest;
-	int64_t first_s; /* since 1970 */
-
-	/* stored keys that the user is not known to have used */
-	uint64_t nunused;
-	bool is_upper_bound; /* some of those lie in a merged range of the user */
-	/* stored keys that the user has used, but not with all of `access` */
-	uint64_t nextended;
-
-	uint32_t nothers; /* may exceed the length of the array */
-	OtherUser others[SUGGEST_MAX_OTHERS];
+	/* stored keys that the user is not known to have used with this access */
+	uint64_t nother_keys;
+	bool is_upper_bound;   /* some of those lie in a merged range of the user */
+	OtherUsers used_by;	   /* apart from the reads of administrators */
+	OtherUsers granted_to; /* apart from administrators */
 } SuggestedGrant;
 
 /* a predefined role whose calls the user has made */
 typedef struct SuggestedRole
 {
-	UsageItem use; /* usagekind_role() names the role */
-	Doubt doubt;
+	UsageKind kind; /* usagekind_role() names the role */
+	Doubt doubt;	/* DOUBT_NONE: it is preselected */
 } SuggestedRole;
 
 typedef struct Suggestion
 {
-	Bytes role;				/* the name for the new role */
-	SuggestedGrant *grants; /* by doubt, then by keys */
+	SuggestedGrant *candidates; /* by group and level; one access each */
+	uint32_t ncandidates;
+	/*
+	 * The preselected candidates, and then the narrowest ones of the groups
+	 * that have none.  Those inside a preselected one are left out, and READ
+	 * and WRITE on the same keys are combined.
+	 */
+	SuggestedGrant *grants;
 	uint32_t ngrants;
 	SuggestedRole predefined[USAGE_KINDS];
 	uint32_t npredefined;
+	Bytes role;				   /* a name for the preselected role */
 	RoleNameCursor superseded; /* stored roles that the user no longer needs */
 } Suggestion;
 

@@ -67,6 +67,7 @@ typedef enum StatementKind
 	STATEMENT_EXPLAIN_ACCESS, /* names[0], access, keys, roles, address, tls */
 	STATEMENT_WHO_CAN,		  /* access, keys: EXPLAIN WHO CAN READ KEY 'k' */
 	STATEMENT_SUGGEST_ROLE,	  /* names[0]: SUGGEST ROLE FOR USER name */
+	STATEMENT_SUGGEST_GRANTS, /* names[0] */
 	STATEMENT_DISCARD_USAGE,  /* name, or is_anonymous; neither: of all */
 
 	/* value: the serial number; issuer; is_forced */

@@ -487,6 +487,8 @@ static const struct
 	 "write [k,l)"},
 	{"suggest role for user app", STATEMENT_SUGGEST_ROLE, "SUGGEST ROLE",
 	 "names=app"},
+	{"suggest grants for user app", STATEMENT_SUGGEST_GRANTS, "SUGGEST GRANTS",
+	 "names=app"},
 
 	{"PUT 'a' 'b c'", STATEMENT_PUT, "PUT", "[a] value=b c"},
 	{"put E'\\x61' '\\x62'", STATEMENT_PUT, "PUT", "[a] value=b"},

@@ -794,6 +794,11 @@ user_statement:
 	| EXPLAIN WHO CAN access_name keys	{ statement_is(p, STATEMENT_WHO_CAN, "EXPLAIN"); }
 	| SUGGEST ROLE FOR USER account
 		{ statement_names(p, STATEMENT_SUGGEST_ROLE, "SUGGEST ROLE", query_name_list(p, NULL, $5)); }
+	| SUGGEST NAME FOR USER account
+		{
+			statement_check_word(p, @2, $2, "grants");
+			statement_names(p, STATEMENT_SUGGEST_GRANTS, "SUGGEST GRANTS", query_name_list(p, NULL, $5));
+		}
 	| DISCARD NAME whose_usage
 		{
 			statement_check_word(p, @2, $2, "usage");

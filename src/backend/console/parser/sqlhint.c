@@ -109,7 +109,7 @@ static const Hint forms[] = {
 	 "EXPLAIN ACCESS user READ | WRITE " KEYS
 	 " [FROM 'address'] [WITH | WITHOUT TLS] [IN ROLE role]"},
 	{"explain", "who", "EXPLAIN WHO CAN READ | WRITE " KEYS},
-	{"suggest", NULL, "SUGGEST ROLE FOR USER name"},
+	{"suggest", NULL, "SUGGEST ROLE | GRANTS FOR USER name"},
 	{"discard", NULL,
 	 "DISCARD ALL, or DISCARD USAGE [FOR USER name | FOR ANONYMOUS]"},
 	{"dump", NULL, "DUMP PERMISSIONS [FOR ROLES LIKE 'pattern']"},
