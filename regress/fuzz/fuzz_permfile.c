@@ -7,6 +7,9 @@
  * second time.  Changes that are refused must leave the state as it was.  In
  * all cases root keeps the role root, and the dump of the result describes it.
  *
+ * An input that is APPLY PERMISSIONS is planned with its files and its scope.
+ * Afterwards each of its files alone must change nothing.
+ *
  * An input that begins with a byte below 2 is changes.  With 1, the target
  * computes the checksums of their records, since no fuzzer would guess them.
  */
@@ -65,9 +68,9 @@ apply_statement(const PermStatement *s)
 	require(permbatch_is_empty(&difference) && wanted.nusers == found.nusers);
 }
 
-/* Returns the number of changed roles and users; -1: the file has an error. */
+/* Returns the number of changed roles and users; -1: there is an error. */
 static int64_t
-apply_file(Bytes text, int64_t now_s)
+apply_files(const Statement *s, int64_t now_s)
 {
 	const PermModel before = permmodel_load(store_draft(), mcx);
 	PermModel after = permmodel_load(store_draft(), mcx);
@@ -75,12 +78,25 @@ apply_file(Bytes text, int64_t now_s)
 	PermBatch changes;
 	ConsoleError error;
 
-	if (!permfile_run(&after, text, now_s, &error))
+	if (!permfile_run(&after, s->files, s->nfiles, now_s, &error) ||
+		(s->scope != NULL &&
+		 !permscope_check(s->scope, &before, &after, &error)))
 		return -1;
+	require(s->scope == NULL ||
+			permmodel_users_are_equal(permmodel_user(&before, ROOT),
+									  permmodel_user(&after, ROOT)));
 	changes = permmodel_changes(&before, &after);
 	permbatch_encode(&changes, &encoded);
 	require(apply_changes(buf_bytes(&encoded)));
 	return changes.nroles + changes.nusers + changes.ndropped;
+}
+
+/* The same for one file without a scope. */
+static int64_t
+apply_file(Bytes text, int64_t now_s)
+{
+	return apply_files(
+		&(Statement) {.files = &(PermText) {.text = text}, .nfiles = 1}, now_s);
 }
 
 /* Append a checksum to each record in the lists of roles and of users. */
@@ -170,10 +186,21 @@ LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 		apply_statement(&op.statement);
 		check_state();
 	}
-	else if (apply_file(input, NOW_S) > 0)
+	else
 	{
-		require(apply_file(input, NOW_S) == 0);
-		check_state();
+		const Statement plain = {.files = &(PermText) {.text = input},
+								 .nfiles = 1};
+		ConsoleError error;
+		const Statement *s = sql_parse(input, NULL, 0, mcx, &error);
+
+		if (s == NULL || s->kind != STATEMENT_APPLY)
+			s = &plain;
+		if (apply_files(s, NOW_S) > 0)
+		{
+			for (uint32_t i = 0; i < s->nfiles; i++)
+				require(apply_file(s->files[i].text, NOW_S) == 0);
+			check_state();
+		}
 	}
 	empty_store();
 	mcx_reset(mcx);

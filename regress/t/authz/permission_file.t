@@ -60,6 +60,10 @@ def plan_id(output):
     return re.search(r'(?m)^-- plan (\w+)$', output)[1]
 
 
+def reviewed(member, text):
+    return "%s IF PLAN '%s'" % (apply_statement(text), plan_id(member.plan(text)[1]))
+
+
 def test_cycle(cluster, m1, m2, m3):
     m1.console().ask("CREATE ROLE other; GRANT WRITE ON KEY 'o' TO other; CREATE USER ann PASSWORD 'ann' IN ROLE other")
     status, output = m2.plan(team('team_a'))
@@ -138,13 +142,51 @@ def test_watches(cluster, m1, m2, m3):
         TAP.equal((status, [told(watch) for watch in watches]), (0, [wanted] * 3), what)
 
 
+def test_teams(cluster, m1, m2, m3):
+    """Two teams whose names are alike, each with a file."""
+    def text(name, more='', underscore=r'\_'):
+        return f"""MANAGE ROLES LIKE '{name}{underscore}%'; CREATE ROLE {name}_rw; CREATE USER {name}_app IN ROLE {name}_rw;
+            GRANT READWRITE ON PREFIX '/{name}/' TO {name}_rw; {more}"""
+
+    scope = '--name-prefix', 'pay_', '--key-prefix', '/pay/'
+    payroll = write('payroll.sql', text('payroll', "ASSERT ONLY payroll_rw, root CAN READ PREFIX '/payroll/'"))
+    assert m1.clavsql('apply', payroll)[0] == 0
+    before = m1.ask('DUMP PERMISSIONS')
+    status, output = m2.apply(text('pay', underscore='_'))
+    TAP.ok(status == BREAKS and 'may break: the role payroll_rw is dropped, but is held by payroll_app' in output,
+           'clavsql apply does not drop an unused role that somebody holds without --plan', output)
+    TAP.equal(m2.console().error(apply_statement(text('pay', underscore='_'))), '55000',
+              'APPLY PERMISSIONS does not drop a role that somebody holds without IF PLAN')
+
+    theft = text('pay', "GRANT READ ON PREFIX '/payroll/' TO pay_rw")
+    for what, file, message in (
+            ("drops another team's role", text('pay', underscore='_'), 'role "payroll_rw", which is outside'),
+            ("grants another team's keys", theft, "permission on PREFIX '/payroll/' is outside"),
+            ('grants a predefined role', text('pay', "MANAGE USERS LIKE 'pay_app'; GRANT clav_snapshot TO pay_app"), 'predefined'),
+            ("changes another team's user", text('pay', 'GRANT pay_rw TO payroll_app'), 'user "payroll_app", who is outside')):
+        results = [m1.clavsql('plan', write('pay.sql', file), *scope), m2.apply(file, *scope),
+                   m3.apply(file, *scope, '--plan', plan_id(m3.plan(file)[1]))]
+        TAP.ok(all(status == 1 and message in output for status, output in results),
+               'a scope refuses a file that %s, even with --plan' % what, results)
+    TAP.equal(m1.apply(theft, '--name-prefix', '', '--key-prefix', '/')[0], 3, 'an empty prefix is a usage error')
+    status, output = m1.clavsql('plan', write('pay.sql', theft), payroll)
+    TAP.ok(status == 1 and 'payroll.sql: line 2: assertion failed: the role "pay_rw"' in output,
+           "a plan of several files shows that one breaks another's assertion", output)
+    TAP.equal(m1.ask('DUMP PERMISSIONS'), before, 'none of these files has changed anything')
+
+    pay = write('pay=1.sql', text('pay'))
+    status, output = m1.clavsql('plan', payroll, pay)
+    TAP.equal([status, m2.clavsql('apply', pay, *scope, '--plan', plan_id(output))[0], m3.clavsql('plan', pay, payroll)[0]],
+              [DIFFERS, 0, 0], 'a file inside its scope is applied with the ID from a plan of all files')
+
+
 def test_race(cluster, m1, m2, m3):
     """One backend stops between its plan and its proposal, so only apply can notice the other file."""
     session = m1.console()
     m1.points.arm(*PLANNED, session.pid)
-    session.send(apply_statement(team('team_c')))
+    session.send(reviewed(m1, team('team_c')))
     cluster.wait(lambda: faults.is_stopped(session.pid), 'the first plan')
-    m2.console().ask(apply_statement(team('team_d')))
+    m2.console().ask(reviewed(m2, team('team_d')))
     os.kill(session.pid, signal.SIGCONT)
     TAP.equal(console.sqlstate(session.rows), '40001',
               'the slower of two concurrent applies fails with a serialization error')
@@ -156,11 +198,11 @@ def test_crashes(cluster, *members):
     for n, (point, action) in enumerate(KILLS):
         old, new = dumps(cluster)[0], team('team_%d' % n)
         leader = cluster.leader()
-        session = leader.console()
+        session, statement = leader.console(), reviewed(leader, new)
         position = os.path.getsize(leader.log)
         armed = leader.points.arm(point, action)
         try:
-            is_acknowledged = session.error(apply_statement(new)) is None
+            is_acknowledged = session.error(statement) is None
         except ConnectionError:
             is_acknowledged = False
         claviger.wait_restart(leader, position)
@@ -209,7 +251,7 @@ def test_first_start():
 def main():
     cluster = Cluster(3, releases.ARGS, kind=Member).start()
     cluster.enable_auth()
-    for test in test_cycle, test_use_after_review, test_refusals, test_watches, test_race, test_crashes:
+    for test in test_cycle, test_use_after_review, test_refusals, test_watches, test_teams, test_race, test_crashes:
         test(cluster, *cluster)
     cluster.stop()
     test_first_start()

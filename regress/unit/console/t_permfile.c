@@ -1,6 +1,6 @@
 /*
  * t_permfile.c
- *    Files of permissions: a dump describes its state, MANAGE bounds what a
+ *    Files of permissions: a dump describes its state, MANAGE and a scope bound what a
  *    file changes, and ASSERT and errors stop it.
  */
 #include "server.h"
@@ -27,12 +27,41 @@
 
 static ConsoleError error;
 
+/* EXPLAIN, and then APPLY with the id that it gave. */
+static bool
+review(Statement s, LogOp *op)
+{
+	Report report = {.mcx = mcx, .ncolumns = 2};
+	const ConsoleValue *last;
+
+	if (!permplan_explain(store_draft(), &s, &report, &error))
+		return false;
+	last = &report.values[report.nvalues - 2];
+	s.name = bytes_equal_cstr(last[0].text, "plan") ?
+				 (const char *) last[1].text.data :
+				 "";
+	return permplan_make_entry(store_draft(), &s, mcx, op, &error);
+}
+
+/* id: empty for none; NULL: that of a new plan */
 static bool
 plan(const char *file, const char *id, LogOp *op)
 {
-	const Statement s = {.value = bytes_from_cstr(file), .name = id};
+	const Statement s = {.files = &(PermText) {.text = bytes_from_cstr(file)},
+						 .nfiles = 1,
+						 .name = id};
 
-	return permplan_make_entry(store_draft(), &s, mcx, op, &error);
+	return id == NULL ? review(s, op) :
+						permplan_make_entry(store_draft(), &s, mcx, op, &error);
+}
+
+/* The same for a whole statement, which is reviewed. */
+static bool
+plan_statement(const char *text, LogOp *op)
+{
+	const Statement *s = sql_parse(bytes_from_cstr(text), NULL, 0, mcx, &error);
+
+	return s != NULL && review(*s, op);
 }
 
 /* Returns true if the file has changed something. */
@@ -41,7 +70,7 @@ apply(const char *file)
 {
 	LogOp op;
 
-	if (!plan(file, "", &op))
+	if (!plan(file, NULL, &op))
 		fail_msg("%s in\n%s", error.message, file);
 	if (op.kind != 0)
 		apply_ok(op);
@@ -256,7 +285,8 @@ test_a_grant_that_has_ended_is_left_out(void **state)
 static void
 test_the_id_of_a_plan(void **state)
 {
-	const Statement s = {.value = B(TWO_TEAMS)};
+	const Statement s = {.files = &(PermText) {.text = B(TWO_TEAMS)},
+						 .nfiles = 1};
 	Report report = {.mcx = mcx, .ncolumns = 2};
 	const char *id;
 	LogOp op;
@@ -268,6 +298,256 @@ test_the_id_of_a_plan(void **state)
 	add_user("eve");
 	assert_false(plan(TWO_TEAMS, id, &op));
 	assert_string_equal(error.sqlstate, "40001");
+}
+
+static void
+test_dropping_a_held_role_needs_a_plan(void **state)
+{
+	Buf reports = {.mcx = mcx};
+	Buf roles = {.mcx = mcx};
+	LogOp op;
+
+	assert_true(apply(TWO_TEAMS "CREATE ROLE idle, ldap"));
+	assert_false(plan("MANAGE ROLES LIKE 'b%'", "", &op));
+	assert_string_equal(
+		error.message,
+		"the role b_read is dropped, but is held by ann and 1 more");
+	assert_true(plan("MANAGE ROLES LIKE 'b%'", NULL, &op));
+	assert_true(plan("MANAGE ROLES LIKE 'idle'", "", &op));
+
+	role_names_add(&roles, B("ldap"));
+	put_use(&reports, USAGE_OF_USER, B("eve"), buf_bytes(&roles),
+			use_of(USAGE_LOGIN, KEYRANGE_ALL, T0));
+	usage_apply(&(UsageChange) {store_draft(), ignore_row, NULL},
+				buf_bytes(&reports));
+	assert_false(plan("MANAGE ROLES LIKE 'ldap'", "", &op));
+	assert_string_equal(error.sqlstate, "55000");
+}
+
+/* ---- several files ---- */
+
+#define FILE_A \
+	"$$MANAGE ROLES LIKE 'a\\_%'; CREATE ROLE a_rw; CREATE USER ann IN ROLE a_rw;" \
+	"GRANT READ ON PREFIX '/a/' TO a_rw;\nASSERT ONLY a_rw, root CAN READ PREFIX '/a/'$$ FROM 'a.sql'"
+
+static void
+test_files_are_planned_together(void **state)
+{
+	static const char *const cases[][2] = {
+		{"MANAGE ROLES LIKE 'b'; CREATE ROLE b; GRANT b TO ann", NULL},
+		{"MANAGE USERS LIKE 'ann'; GRANT a_rw TO ann", NULL},
+		{"MANAGE ROLES LIKE 'b'; CREATE ROLE b; GRANT READ ON KEY '/a/x' TO b",
+		 "a.sql: line 2: assertion failed: the role \"b\""},
+		{"MANAGE ROLES LIKE '_\\_rw'",
+		 "b.sql: another file describes the role \"a_rw\""},
+		{"MANAGE USERS LIKE 'ann'",
+		 "b.sql: another file describes the roles of the user \"ann\""},
+		{"MANAGE USERS LIKE 'bob'; CREATE USER bob IN ROLE a_rw",
+		 "a.sql: another file describes the roles of the user \"bob\""},
+		{"GRANT READ ON KEY 'k' TO a_rw",
+		 "b.sql: line 1: the file does not manage"},
+		{"", "b.sql: the file contains no statements"},
+	};
+	LogOp op;
+
+	for (size_t i = 0; i < 2 * lengthof(cases); i++)
+	{
+		const char *b = mcx_printf(mcx, "$$%s$$ FROM 'b.sql'", cases[i / 2][0]);
+		const char *message = cases[i / 2][1];
+		const bool is_planned =
+			plan_statement(mcx_printf(mcx, "APPLY PERMISSIONS %s, %s",
+									  i % 2 ? b : FILE_A, i % 2 ? FILE_A : b),
+						   &op);
+
+		if (message == NULL ?
+				!is_planned :
+				is_planned ||
+					!bytes_has_prefix(bytes_from_cstr(error.message), message))
+			fail_msg("%s for %s", is_planned ? "no error" : error.message, b);
+	}
+}
+
+/* ---- scopes ---- */
+
+/* The first three of each list are inside the scope. */
+static const char *const some_roles[] = {
+	"pay_a", "pay_b", "pay_c", "payroll", "pay", "root", "clav_snapshot"};
+static const char *const some_users[] = {"pay_x",	  "pay_y", "pay_z",
+										 "payroll_x", "ann",   "root"};
+static const char *const some_keys[] = {
+	"PREFIX '/pay/'",	 "KEY '/pay/k'", "RANGE '/pay/k' TO '/pay0'",
+	"PREFIX '/pay'",	 "KEY '/pay0'",	 "RANGE '/pay/k' TO '/pay0x'",
+	"FROM KEY '/pay/z'", "ALL KEYS"};
+static const char *const some_prefixes[] = {"/pay/", "/pay/k", "/pay/z", "/pay",
+											""};
+static const char *const probes[] = {"/a",	  "/pay",		"/pay.",
+									 "/pay0", "/payroll/k", "z",
+									 "/pay/", "/pay/k",		"/pay/z"};
+
+/* One of the first three, but sometimes any. */
+#define MOSTLY_INSIDE(array) \
+	(array)[unit_random(unit_random(10) == 0 ? lengthof(array) : 3)]
+
+/* Statements that fill whichever of the roles a file manages. */
+static const char *
+random_statements(void)
+{
+	static const char *const accesses[] = {"READ", "WRITE", "READWRITE"};
+	Buf text = {.mcx = mcx};
+
+	for (uint32_t n = unit_random(8); n > 0; n--)
+	{
+		const char *role = MOSTLY_INSIDE(some_roles);
+		const char *user = MOSTLY_INSIDE(some_users);
+		const char *access = accesses[unit_random(lengthof(accesses))];
+		const uint32_t kind = unit_random(8);
+
+		if (unit_random(4) > 0)
+			buf_printf(&text, "MANAGE ROLES LIKE '%s'; CREATE ROLE %s;", role,
+					   role);
+		if (kind < 3)
+			buf_printf(&text, "GRANT %s ON %s TO %s;", access,
+					   MOSTLY_INSIDE(some_keys), role);
+		else if (kind < 6)
+			buf_printf(&text, "CREATE USER %s; GRANT %s TO %s%s;", user, role,
+					   user, kind == 5 ? " UNTIL '2999-01-01'" : "");
+		else if (kind == 6)
+			buf_printf(&text, "ALTER ROLE %s LIMIT 9 ON PREFIX '%s';", role,
+					   MOSTLY_INSIDE(some_prefixes));
+		else
+			buf_printf(&text, "MANAGE %s LIKE '%s';", n % 2 ? "ROLES" : "USERS",
+					   n % 3 ? "pay_%" : "pay\\_%");
+	}
+	return mcx_printf(mcx, "%.*sASSERT root CAN READ KEY 'k'", (int) text.len,
+					  text.len > 0 ? (char *) text.data : "");
+}
+
+/*
+ * The oracle: all that must stay as it is, as a text.  For each user this is
+ * every role through which a probe is reached or limited, with the role's end.
+ * Keys inside the scope are left out for the users inside it.
+ */
+static const char *
+access_outside(void)
+{
+	const PermModel model = permmodel_load(store_draft(), mcx);
+	Buf text = {.mcx = mcx};
+
+	for (const UserDef *user = model.users; user < model.users + model.nusers;
+		 user++)
+	{
+		const bool is_inside = bytes_has_prefix(user->name, "pay_");
+
+		if (!is_inside)
+			buf_printf(&text, "user %.*s\n", (int) user->name.len,
+					   user->name.data);
+		for (uint32_t i = 0; i < user->nroles; i++)
+		{
+			const Bytes name = user->roles[i].role;
+			const RoleDef *role = permmodel_role(&model, name);
+			const char *held =
+				mcx_printf(mcx, "%.*s %.*s %" PRId64, (int) user->name.len,
+						   user->name.data, (int) name.len, name.data,
+						   user->roles[i].until_s);
+
+			if (!is_inside || !bytes_has_prefix(name, "pay_"))
+				buf_printf(&text, "%s\n", held);
+			for (size_t j = 0; role != NULL && j < lengthof(probes); j++)
+			{
+				const Bytes key = bytes_from_cstr(probes[j]);
+
+				if (is_inside && bytes_has_prefix(key, "/pay/"))
+					continue;
+				for (uint32_t k = 0; k < role->nperms; k++)
+				{
+					if (keyrange_contains(&role->perms[k].range, key))
+						buf_printf(&text, "%s %s %u\n", held, probes[j],
+								   role->perms[k].perm_type);
+				}
+				for (uint32_t k = 0; k < role->nlimits; k++)
+				{
+					if (bytes_begin_with(key, role->limits[k].prefix))
+						buf_printf(&text, "%s %s limit\n", held, probes[j]);
+				}
+			}
+		}
+	}
+	/* a module may give these roles to anybody */
+	return mcx_printf(mcx, "%.*s%s%s%s%s", (int) text.len, text.data,
+					  dump("payroll"), dump("pay"), dump("root"),
+					  dump("clav%"));
+}
+
+static void
+test_no_scoped_file_changes_access_outside(void **state)
+{
+	uint32_t napplied = 0;
+	uint32_t nrefused = 0;
+
+	for (uint64_t seed = 1; seed <= 400; seed++)
+	{
+		unit_seed(seed);
+		unit_store_close();
+		unit_store_open();
+		mcx_reset(mcx);
+		(void) apply("MANAGE USERS LIKE 'root'; CREATE USER root IN ROLE root");
+		for (int round = 0; round < 50; round++)
+		{
+			/* the administrator's own files leave odd states behind */
+			const bool is_scoped = unit_random(5) > 0;
+			const char *before = access_outside();
+			const char *text = mcx_printf(
+				mcx, "APPLY PERMISSIONS $$%s$$%s", random_statements(),
+				is_scoped ? " WITHIN NAME PREFIX 'pay_', KEY PREFIX '/pay/'" :
+							"");
+			LogOp op;
+
+			if (!plan_statement(text, &op))
+				nrefused += strstr(error.message, " scope") != NULL;
+			else if (op.kind != 0)
+			{
+				apply_ok(op);
+				napplied += is_scoped;
+				if (is_scoped && strcmp(access_outside(), before) != 0)
+					fail_msg("seed %" PRIu64 ": %s\nchanges\n%s\ninto\n%s",
+							 seed, text, before, access_outside());
+			}
+		}
+	}
+	print_message("%u scoped files applied, %u refused\n", napplied, nrefused);
+	assert_true(napplied > 1000 && nrefused > 1000);
+}
+
+static void
+test_a_scope_is_literal_and_never_empty(void **state)
+{
+	LogOp op;
+
+	assert_false(plan_statement("APPLY PERMISSIONS " FILE_A
+								" WITHIN NAME PREFIX 'a', KEY PREFIX ''",
+								&op));
+	assert_string_equal(error.sqlstate, "22023");
+	assert_false(plan_statement("APPLY PERMISSIONS " FILE_A
+								" WITHIN NAME PREFIX '_', KEY PREFIX '/a/'",
+								&op));
+	assert_false(plan_statement(
+		"APPLY PERMISSIONS " FILE_A " WITHIN KEY PREFIX '/a/'", &op));
+	assert_false(plan_statement(
+		"APPLY PERMISSIONS " FILE_A " WITHIN NAME PREFIX 'a'", &op));
+	assert_true(plan_statement(
+		"APPLY PERMISSIONS " FILE_A
+		" WITHIN NAME PREFIX 'a_', KEY PREFIX '/b/', NAME PREFIX 'an', KEY PREFIX '/a/'",
+		&op));
+
+	/* no prefix reaches the user root, or a predefined role */
+	assert_false(plan_statement(
+		"APPLY PERMISSIONS $$MANAGE ROLES LIKE 'r'; CREATE ROLE r; GRANT r TO root$$ WITHIN NAME PREFIX 'r'",
+		&op));
+	assert_non_null(strstr(error.message, "the user \"root\""));
+	assert_false(plan_statement(
+		"APPLY PERMISSIONS $$MANAGE USERS LIKE 'r'; CREATE USER r IN ROLE root$$ WITHIN NAME PREFIX 'r'",
+		&op));
+	assert_non_null(strstr(error.message, "predefined role"));
 }
 
 /* ---- ASSERT, and errors ---- */
@@ -367,6 +647,10 @@ main(void)
 		STORE_TEST(test_no_file_locks_root_out),
 		STORE_TEST(test_a_grant_that_has_ended_is_left_out),
 		STORE_TEST(test_the_id_of_a_plan),
+		STORE_TEST(test_dropping_a_held_role_needs_a_plan),
+		STORE_TEST(test_files_are_planned_together),
+		STORE_TEST(test_no_scoped_file_changes_access_outside),
+		STORE_TEST(test_a_scope_is_literal_and_never_empty),
 		STORE_TEST(test_assertions),
 		STORE_TEST(test_errors_name_their_line),
 	};

@@ -45,6 +45,12 @@ typedef struct Position
 #define REMOVE(items, n, at) \
 	memmove(&(items)[at], &(items)[(at) + 1], (--(n) - (at)) * sizeof(*(items)))
 
+/* Replace an array by a copy in mcx. */
+#define DUPLICATE(mcx, items, n, cap) \
+	((cap) = (n), \
+	 (items) = \
+		 (n) == 0 ? NULL : mcx_memdup(mcx, items, (n) * sizeof(*(items))))
+
 static ErrCode run_part(PermModel *m, const PermPart *part);
 static ErrCode create_role(PermModel *m, const PermPart *part);
 static ErrCode create_user(PermModel *m, const PermPart *part);
@@ -113,6 +119,31 @@ permmodel_load_named(const StoreVersion *v, const PermStatement *s,
 			(void) add_role(&model, role_def(role, mcx));
 	}
 	return model;
+}
+
+/* Copy all arrays; names and keys never change, so they are shared. */
+PermModel
+permmodel_copy(const PermModel *model, MemContext *mcx)
+{
+	PermModel copy = *model;
+
+	copy.mcx = mcx;
+	DUPLICATE(mcx, copy.roles, copy.nroles, copy.roles_cap);
+	DUPLICATE(mcx, copy.users, copy.nusers, copy.users_cap);
+	for (uint32_t i = 0; i < copy.nroles; i++)
+	{
+		RoleDef *role = &copy.roles[i];
+
+		DUPLICATE(mcx, role->perms, role->nperms, role->perms_cap);
+		DUPLICATE(mcx, role->limits, role->nlimits, role->limits_cap);
+	}
+	for (uint32_t i = 0; i < copy.nusers; i++)
+	{
+		UserDef *user = &copy.users[i];
+
+		DUPLICATE(mcx, user->roles, user->nroles, user->roles_cap);
+	}
+	return copy;
 }
 
 RoleDef *

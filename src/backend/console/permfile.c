@@ -10,6 +10,10 @@
  *  GRANT, ALTER    add permissions, limits and memberships
  *  ASSERT          check the result, and that no statement has undone another
  *
+ * Several files go through each pass together, so that the assertions of one
+ * see the grants of all.  They must agree: afterwards, each one alone would
+ * change nothing.
+ *
  * A file never drops a user, whose password would be lost, nor a predefined
  * role.  A name that no statement can contain, because it is not UTF-8, is
  * never managed.
@@ -44,12 +48,15 @@ typedef struct PermFile
 {
 	PermModel *model;
 	ConsoleError *error;
+	const char *name;		   /* NULL: none */
 	FileStatement *statements; /* those of MANAGE come first */
 	uint32_t n;
 	uint32_t cap;
 	uint32_t nmanage;
 } PermFile;
 
+static bool run_files(const PermFile *files, uint32_t n);
+static bool check_agreement(PermFile file);
 static bool parse(PermFile *file, Bytes text);
 static uint32_t count_lines(Bytes text, size_t nbytes);
 static Pass pass_of(const Statement *s);
@@ -68,26 +75,34 @@ static RangeSet keys_of_role(const PermModel *model, Bytes role,
 							 uint32_t access);
 static bool fail_assertion(const PermFile *file, Bytes role, const char *verb,
 						   uint32_t access, const KeyRange *keys);
-static bool fail_at_line(ConsoleError *error, uint32_t line);
+static bool fail_at_line(const PermFile *file, uint32_t line);
 
 /*
- * Bring the model into the state that the file describes.  A file cannot revoke
+ * Bring the model into the state that the files describe.  They cannot revoke
  * the role root from the user root.  After a failure the model is partly
  * changed, and the caller must discard it.
  */
 bool
-permfile_run(PermModel *model, Bytes text, int64_t now_s, ConsoleError *error)
+permfile_run(PermModel *model, const PermText *texts, uint32_t n, int64_t now_s,
+			 ConsoleError *error)
 {
 	const Bytes root = BYTES_LITERAL(AUTH_ROOT_ROLE);
 	const bool had_root =
 		userdef_membership(permmodel_user(model, root), root) != NULL;
-	PermFile file = {.model = model, .error = error};
+	PermFile *files = mcx_alloc(model->mcx, n * sizeof(PermFile));
 
+	Assert(n > 0 && n <= SQL_MAX_FILES);
 	model->now_s = now_s;
-	if (!parse(&file, text))
-		return false;
-	remove_managed(&file);
-	if (!run_pass(&file, PASS_CREATE) || !run_pass(&file, PASS_GRANT))
+	for (uint32_t i = 0; i < n; i++)
+	{
+		files[i] =
+			(PermFile) {.model = model, .error = error, .name = texts[i].name};
+		if (files[i].name == NULL && n > 1)
+			files[i].name = mcx_printf(model->mcx, "file %u", i + 1);
+		if (!parse(&files[i], texts[i].text))
+			return false;
+	}
+	if (!run_files(files, n))
 		return false;
 	if (had_root &&
 		userdef_membership(permmodel_user(model, root), root) == NULL)
@@ -99,7 +114,13 @@ permfile_run(PermModel *model, Bytes text, int64_t now_s, ConsoleError *error)
 			   "Add GRANT root TO root, or manage fewer roles and users.");
 		return false;
 	}
-	return run_pass(&file, PASS_ASSERT);
+	for (uint32_t i = 0; i < n; i++)
+	{
+		if ((n > 1 && !check_agreement(files[i])) ||
+			!run_pass(&files[i], PASS_ASSERT))
+			return false;
+	}
+	return true;
 }
 
 /*
@@ -110,20 +131,71 @@ bool
 permfile_read_initial(Bytes text, bool has_root, MemContext *mcx,
 					  PermBatch *changes, ConsoleError *error)
 {
+	const PermText root = {
+		.text = BYTES_LITERAL(
+			"MANAGE USERS LIKE 'root'; CREATE USER root IN ROLE root")};
 	const PermModel empty = {.mcx = mcx};
 	PermModel model = empty;
 
-	if (has_root &&
-		!permfile_run(
-			&model,
-			BYTES_LITERAL(
-				"MANAGE USERS LIKE 'root'; CREATE USER root IN ROLE root"),
-			0, error))
+	if (has_root && !permfile_run(&model, &root, 1, 0, error))
 		return false;
-	if (!permfile_run(&model, text, 0, error))
+	if (!permfile_run(&model, &(PermText) {.text = text}, 1, 0, error))
 		return false;
 	*changes = permmodel_changes(&empty, &model);
 	return true;
+}
+
+/* Run the passes that change the model. */
+static bool
+run_files(const PermFile *files, uint32_t n)
+{
+	for (uint32_t i = 0; i < n; i++)
+		remove_managed(&files[i]);
+	for (Pass pass = PASS_CREATE; pass <= PASS_GRANT; pass++)
+	{
+		for (uint32_t i = 0; i < n; i++)
+		{
+			if (!run_pass(&files[i], pass))
+				return false;
+		}
+	}
+	return true;
+}
+
+/*
+ * Fail if applying this file alone would undo something that another file
+ * describes.  The model has the result of all files, and is left unchanged.
+ */
+static bool
+check_agreement(PermFile file)
+{
+	const PermModel *together = file.model;
+	PermModel alone =
+		permmodel_copy(together, mcx_create(together->mcx, "one file"));
+	PermBatch undone = {.nroles = 0};
+	bool is_run;
+
+	file.model = &alone;
+	if ((is_run = run_files(&file, 1)))
+		undone = permmodel_changes(together, &alone);
+	if (!permbatch_is_empty(&undone))
+	{
+		const bool is_role = undone.ndropped + undone.nroles > 0;
+		const Bytes name = undone.ndropped > 0 ? undone.dropped_roles[0] :
+						   is_role			   ? undone.roles[0].name :
+												 undone.users[0].name;
+
+		(void) console_fail(file.error, "42710",
+							"another file describes %s \"%s\" differently",
+							is_role ? "the role" : "the roles of the user",
+							reportrows_name(alone.mcx, name));
+		strcpy(
+			file.error->hint,
+			"The patterns after MANAGE may overlap.  In a pattern, _ matches any character, and \\_ matches an underscore.");
+		is_run = fail_at_line(&file, 0);
+	}
+	mcx_destroy(alone.mcx);
+	return is_run;
 }
 
 /* ---- reading ---- */
@@ -146,7 +218,7 @@ parse(PermFile *file, Bytes text)
 							  line + count_lines(one, sql_first_word(one))};
 
 		if (next.s == NULL || !check_form(file, next.s))
-			return fail_at_line(file->error, next.line);
+			return fail_at_line(file, next.line);
 		array_reserve(mcx, file->statements, file->cap, file->n + 1);
 		file->statements[file->n++] = next;
 		if (pass_of(next.s) == PASS_MANAGE)
@@ -159,8 +231,11 @@ parse(PermFile *file, Bytes text)
 		text = bytes_make(text.data + one.len, text.len - one.len);
 	}
 	/* the empty output of a failed dump must not be taken for a valid file */
-	return !is_empty || console_fail(file->error, "42601",
-									 "the file contains no statements");
+	if (!is_empty)
+		return true;
+	(void) console_fail(file->error, "42601",
+						"the file contains no statements");
+	return fail_at_line(file, 0);
 }
 
 /* Count the newlines in the first nbytes of the text. */
@@ -305,7 +380,7 @@ run_pass(const PermFile *file, Pass pass)
 	for (uint32_t i = file->nmanage; i < file->n; i++)
 	{
 		if (!run_statement(file, file->statements[i].s, pass))
-			return fail_at_line(file->error, file->statements[i].line);
+			return fail_at_line(file, file->statements[i].line);
 	}
 	return true;
 }
@@ -507,17 +582,24 @@ fail_assertion(const PermFile *file, Bytes role, const char *verb,
 }
 
 /*
- * Prefix the message with the line number, and return false.  The error's
- * position is dropped, because it refers to a statement inside the file.
+ * Prefix the message with the file's name, if it has one, and with the line
+ * unless that is 0.  Returns false.  The error's position is dropped, because
+ * it refers to a statement inside the file.
  */
 static bool
-fail_at_line(ConsoleError *error, uint32_t line)
+fail_at_line(const PermFile *file, uint32_t line)
 {
-	char message[sizeof(error->message)];
+	ConsoleError *error = file->error;
+	Buf text = {.mcx = file->model->mcx};
 
-	strcpy(message, error->message);
-	snprintf(error->message, sizeof(error->message), "line %u: %.480s", line,
-			 message);
+	if (file->name != NULL)
+		buf_printf(&text, "%s: ",
+				   reportrows_name(text.mcx, bytes_from_cstr(file->name)));
+	if (line > 0)
+		buf_printf(&text, "line %u: ", line);
+	buf_printf(&text, "%s", error->message);
+	snprintf(error->message, sizeof(error->message), "%.*s", (int) text.len,
+			 text.data);
 	error->position = 0;
 	return false;
 }

@@ -33,13 +33,18 @@ typedef struct Plan
 	PermBatch changes;
 	LogOp op;
 	Impact impact;
+	const char **drops; /* a line for each dropped role that somebody holds */
+	uint32_t ndrops;
 	const char *id; /* hexadecimal; NULL: nothing changes */
 } Plan;
 
-static bool make_plan(const StoreVersion *v, Bytes text, MemContext *mcx,
-					  Plan *plan, ConsoleError *error);
+static bool make_plan(const StoreVersion *v, const Statement *s,
+					  MemContext *mcx, Plan *plan, ConsoleError *error);
+static void find_held_drops(Plan *plan, MemContext *mcx);
+static uint32_t count_holders(const PermModel *model, Bytes role, Bytes *first);
 static const char *hash_plan(const Plan *plan, MemContext *mcx);
 static void put_impact(const Impact *impact, Report *report);
+static void put_effect(Report *report, ImpactEffect effect, const char *text);
 static void put_comment(Report *report, const char *kind, const char *comment);
 static void write_changes(const PermModel *before, const PermBatch *changes,
 						  Report *lines);
@@ -102,7 +107,7 @@ permplan_explain(const StoreVersion *v, const Statement *s, Report *report,
 	Report lines = {.mcx = report->mcx, .ncolumns = 1};
 	Plan plan;
 
-	if (!make_plan(v, s->value, report->mcx, &plan, error))
+	if (!make_plan(v, s, report->mcx, &plan, error))
 		return false;
 	if (plan.id == NULL)
 	{
@@ -114,6 +119,8 @@ permplan_explain(const StoreVersion *v, const Statement *s, Report *report,
 		reportrows_put(report,
 					   (const char *const[]) {
 						   "change", (const char *) lines.values[i].text.data});
+	for (uint32_t i = 0; i < plan.ndrops; i++)
+		put_effect(report, IMPACT_MAY_BREAK, plan.drops[i]);
 	put_impact(&plan.impact, report);
 	reportrows_put(report, (const char *const[]) {"plan", plan.id});
 	return true;
@@ -121,7 +128,8 @@ permplan_explain(const StoreVersion *v, const Statement *s, Report *report,
 
 /*
  * Plan the file again and return its log operation.  With IF PLAN, this fails
- * unless the new plan has the id that was reviewed.
+ * unless the new plan has the id that was reviewed.  Without it, this fails if
+ * the plan drops a role that somebody holds.
  */
 bool
 permplan_make_entry(const StoreVersion *v, const Statement *s, MemContext *mcx,
@@ -129,7 +137,7 @@ permplan_make_entry(const StoreVersion *v, const Statement *s, MemContext *mcx,
 {
 	Plan plan;
 
-	if (!make_plan(v, s->value, mcx, &plan, error))
+	if (!make_plan(v, s, mcx, &plan, error))
 		return false;
 	if (s->name[0] != '\0' &&
 		(plan.id == NULL || strcmp(s->name, plan.id) != 0))
@@ -143,6 +151,14 @@ permplan_make_entry(const StoreVersion *v, const Statement *s, MemContext *mcx,
 		strcpy(error->hint, "Nothing was changed.  Create a new plan.");
 		return false;
 	}
+	if (s->name[0] == '\0' && plan.ndrops > 0)
+	{
+		(void) console_fail(error, "55000", "%s", plan.drops[0]);
+		strcpy(
+			error->hint,
+			"Nothing was changed.  Review the plan with EXPLAIN APPLY PERMISSIONS, and add IF PLAN with its ID.");
+		return false;
+	}
 	*op = plan.op;
 	return true;
 }
@@ -152,20 +168,73 @@ permplan_make_entry(const StoreVersion *v, const Statement *s, MemContext *mcx,
  * nothing changes.  plan->op is allocated in mcx, and borrows nothing from v.
  */
 static bool
-make_plan(const StoreVersion *v, Bytes text, MemContext *mcx, Plan *plan,
-		  ConsoleError *error)
+make_plan(const StoreVersion *v, const Statement *s, MemContext *mcx,
+		  Plan *plan, ConsoleError *error)
 {
 	*plan = (Plan) {.before = permmodel_load(v, mcx),
 					.after = permmodel_load(v, mcx)};
-	if (!permfile_run(&plan->after, text, clock_realtime_s(), error))
+	if (!permfile_run(&plan->after, s->files, s->nfiles, clock_realtime_s(),
+					  error))
+		return false;
+	if (s->scope != NULL &&
+		!permscope_check(s->scope, &plan->before, &plan->after, error))
 		return false;
 	plan->changes = permmodel_changes(&plan->before, &plan->after);
 	if (permbatch_is_empty(&plan->changes))
 		return true;
 	plan->op = permbatch_make_entry(v, &plan->changes, mcx);
 	plan->impact = dryrun_compare(&plan->before, &plan->after);
+	find_held_drops(plan, mcx);
 	plan->id = hash_plan(plan, mcx);
 	return true;
+}
+
+/*
+ * Fill plan->drops.  Even without any recorded use, a role that somebody holds
+ * may be needed one day, as that of an on-call engineer is.
+ */
+static void
+find_held_drops(Plan *plan, MemContext *mcx)
+{
+	plan->drops =
+		mcx_alloc(mcx, (plan->changes.ndropped + 1) * sizeof(*plan->drops));
+	for (uint32_t i = 0; i < plan->changes.ndropped; i++)
+	{
+		const Bytes role = plan->changes.dropped_roles[i];
+		Bytes first;
+		const uint32_t n = count_holders(&plan->before, role, &first);
+
+		if (n > 0)
+			plan->drops[plan->ndrops++] = mcx_printf(
+				mcx, "the role %s is dropped, but is held by %s%s",
+				reportrows_name(mcx, role), reportrows_name(mcx, first),
+				n > 1 ? mcx_printf(mcx, " and %u more", n - 1) : "");
+	}
+}
+
+/*
+ * Count the users who have the role, including those to whom a module last gave
+ * it.  If there are any, *first gets the name of one.
+ */
+static uint32_t
+count_holders(const PermModel *model, Bytes role, Bytes *first)
+{
+	uint32_t n = 0;
+
+	for (uint32_t i = 0; i < model->nusers; i++)
+	{
+		if (userdef_membership(&model->users[i], role) != NULL && n++ == 0)
+			*first = model->users[i].name;
+	}
+	COWTREE_FOREACH (item, &model->v->usage.entries)
+	{
+		const UsageEntry *entry = container_of(item, UsageEntry, item);
+
+		if (role_names_contain(role_names_begin(entry->roles), role) &&
+			permmodel_user(model, usage_name(entry)) == NULL && n++ == 0)
+			*first = usage_name(entry);
+	}
+	return n;
 }
 
 /*
@@ -180,6 +249,7 @@ hash_plan(const Plan *plan, MemContext *mcx)
 	Buf text = {.mcx = mcx};
 
 	logop_encode(&plan->op, &text);
+	buf_put_varint(&text, plan->ndrops);
 	for (ImpactEffect effect = IMPACT_BREAKS; effect <= IMPACT_MAY_BREAK;
 		 effect++)
 	{
@@ -203,16 +273,21 @@ put_impact(const Impact *impact, Report *report)
 {
 	for (ImpactEffect effect = 0; effect < IMPACT_EFFECTS; effect++)
 	{
-		const char *name = dryrun_effect_name(effect);
-
 		for (uint32_t i = 0; i < impact->effects[effect].n; i++)
-			put_comment(
-				report, name,
-				mcx_printf(
-					report->mcx, "%s: %s", name,
-					dryrun_describe(impact, &impact->effects[effect].rows[i])));
+			put_effect(
+				report, effect,
+				dryrun_describe(impact, &impact->effects[effect].rows[i]));
 	}
 	put_comment(report, "note", dryrun_caveats(impact));
+}
+
+/* Add a comment that begins with the name of the effect. */
+static void
+put_effect(Report *report, ImpactEffect effect, const char *text)
+{
+	const char *name = dryrun_effect_name(effect);
+
+	put_comment(report, name, mcx_printf(report->mcx, "%s: %s", name, text));
 }
 
 static void

@@ -17,11 +17,18 @@
 /* ---- permfile.c ---- */
 
 /*
- * Give the model the state that the file describes at now_s, and check the
- * file's assertions.  Messages begin with the line, if they concern one.
+ * Give the model the state that n files, at least one, describe at now_s, and
+ * check their assertions.  Messages begin with the file's name and the line, if
+ * they concern one.
  */
-extern bool permfile_run(PermModel *model, Bytes text, int64_t now_s,
-						 ConsoleError *error);
+extern bool permfile_run(PermModel *model, const PermText *texts, uint32_t n,
+						 int64_t now_s, ConsoleError *error);
+
+/* ---- permscope.c ---- */
+
+/* Do the two models differ only within the scope?  The error is 42501. */
+extern bool permscope_check(const PermScope *scope, const PermModel *before,
+							const PermModel *after, ConsoleError *error);
 
 /* ---- permplan.c ---- */
 

@@ -40,9 +40,8 @@ typedef struct Options
 	const char *output;
 	const char *password_file;
 	const char *command; /* dump, plan or apply; NULL: none */
-	const char *file;	 /* of plan and apply */
 	const char *roles;
-	const char *plan_id;
+	PlanOptions plan; /* its prefixes have room for all arguments too */
 } Options;
 
 enum
@@ -56,6 +55,8 @@ enum
 	OPTION_CSV,
 	OPTION_ROLES,
 	OPTION_PLAN,
+	OPTION_NAME_PREFIX,
+	OPTION_KEY_PREFIX,
 	OPTION_HELP
 };
 
@@ -63,6 +64,7 @@ static void read_options(int argc, char **argv, Options *options,
 						 Session *session);
 static void read_option(int c, Options *options, Session *session);
 static void take_command(int argc, char **argv, Options *options);
+static bool is_connection(const char *argument);
 static void take_connection(Target *target, char *argument);
 static void run_actions(const Options *options, Session *session);
 static void greet(Session *session);
@@ -79,7 +81,10 @@ main(int argc, char **argv)
 		.out = stdout,
 		.uses_pager = true,
 	};
-	Options options = {.actions = xcalloc((size_t) argc, sizeof(Action))};
+	Options options = {
+		.actions = xcalloc((size_t) argc, sizeof(Action)),
+		.plan.prefixes = xcalloc((size_t) argc, sizeof(ScopePrefix)),
+	};
 	int status = EXIT_ALL_DONE;
 
 	elog_set_process_name("clavsql");
@@ -102,10 +107,9 @@ main(int argc, char **argv)
 			/* a mistake at the terminal is no failure of the program */
 			session.has_failed = session.is_unreachable = false;
 		}
-		else if (options.file != NULL)
-			status = permissions_plan(&session, options.file,
-									  strcmp(options.command, "apply") == 0,
-									  options.plan_id);
+		else if (options.plan.nfiles > 0)
+			status = permissions_plan(&session, &options.plan,
+									  strcmp(options.command, "apply") == 0);
 		else if (options.command != NULL)
 			permissions_dump(&session, options.roles);
 		else
@@ -113,6 +117,7 @@ main(int argc, char **argv)
 	}
 	session_close(&session);
 	free(options.actions);
+	free(options.plan.prefixes);
 	if (!session.has_failed && fflush(stdout) != 0)
 	{
 		fprintf(stderr, "clavsql: could not write: %s\n", strerror(errno));
@@ -156,6 +161,8 @@ read_options(int argc, char **argv, Options *options, Session *session)
 		{"output", required_argument, NULL, 'o'},
 		{"roles", required_argument, NULL, OPTION_ROLES},
 		{"plan", required_argument, NULL, OPTION_PLAN},
+		{"name-prefix", required_argument, NULL, OPTION_NAME_PREFIX},
+		{"key-prefix", required_argument, NULL, OPTION_KEY_PREFIX},
 		{"help", no_argument, NULL, OPTION_HELP},
 		{"version", no_argument, NULL, 'V'},
 		{NULL, 0, NULL, 0}};
@@ -267,7 +274,16 @@ read_option(int c, Options *options, Session *session)
 		case OPTION_PLAN:
 			if (optarg[0] == '\0')
 				fail_usage("%s requires a plan ID", "--plan");
-			options->plan_id = optarg;
+			options->plan.plan_id = optarg;
+			break;
+		case OPTION_NAME_PREFIX:
+		case OPTION_KEY_PREFIX:
+			if (optarg[0] == '\0')
+				fail_usage("%s must not be empty", c == OPTION_NAME_PREFIX ?
+													   "--name-prefix" :
+													   "--key-prefix");
+			options->plan.prefixes[options->plan.nprefixes++] =
+				(ScopePrefix) {optarg, c == OPTION_NAME_PREFIX};
 			break;
 		case OPTION_HELP:
 			help_print_usage(stdout);
@@ -281,7 +297,8 @@ read_option(int c, Options *options, Session *session)
 	}
 }
 
-/* Take dump, plan FILE or apply FILE, if that is the next argument. */
+/* Take dump, or plan or apply with their files, if that is the next argument.
+ */
 static void
 take_command(int argc, char **argv, Options *options)
 {
@@ -291,7 +308,10 @@ take_command(int argc, char **argv, Options *options)
 
 	if (options->roles != NULL && strcmp(word, "dump") != 0)
 		fail_usage("%s can only be used with dump", "--roles");
-	if (options->plan_id != NULL && strcmp(word, "apply") != 0)
+	if (options->plan.nprefixes > 0 && !has_file)
+		fail_usage("%s can only be used with plan or apply",
+				   "--name-prefix and --key-prefix");
+	if (options->plan.plan_id != NULL && strcmp(word, "apply") != 0)
 		fail_usage("%s can only be used with apply", "--plan");
 	if (!has_file && strcmp(word, "dump") != 0)
 		return;
@@ -300,8 +320,22 @@ take_command(int argc, char **argv, Options *options)
 	options->command = argv[optind++];
 	if (has_file && optind == argc)
 		fail_usage("%s requires a file name", word);
-	if (has_file)
-		options->file = argv[optind++];
+	options->plan.files = &argv[optind];
+	for (; has_file && optind < argc; optind++)
+	{
+		/* only the last argument can be a connection string */
+		if (options->plan.nfiles > 0 && optind == argc - 1 &&
+			is_connection(argv[optind]) && access(argv[optind], F_OK) != 0)
+			break;
+		options->plan.nfiles++;
+	}
+}
+
+/* Does the argument have the form of a connection string, or of a URI? */
+static bool
+is_connection(const char *argument)
+{
+	return strstr(argument, "://") != NULL || strchr(argument, '=') != NULL;
 }
 
 /*
@@ -313,7 +347,7 @@ take_connection(Target *target, char *argument)
 {
 	bool is_uri = strstr(argument, "://") != NULL;
 
-	if (!is_uri && strchr(argument, '=') == NULL)
+	if (!is_connection(argument))
 		fail_usage(
 			"\"%s\" is not a connection string; use \"host=... user=...\", a URI, or options",
 			argument);

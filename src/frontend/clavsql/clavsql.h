@@ -79,20 +79,40 @@ extern bool query_print(Session *session, const char *format, ...)
 	__attribute__((format(printf, 2, 3)));
 extern PGresult *query_ask(Session *session, const char *format, ...)
 	__attribute__((format(printf, 2, 3)));
-/* The same as query_ask(), but an error is shown and counts as a failure. */
-extern PGresult *query_fetch(Session *session, const char *format, ...)
-	__attribute__((format(printf, 2, 3)));
+
+/*
+ * Return the rows of a complete statement.  After an error, which is shown and
+ * counts as a failure, the result is NULL.
+ */
+extern PGresult *query_fetch(Session *session, const char *statement);
 
 /* ---- permissions.c: dump, plan and apply ---- */
 
 /* pattern: of the roles; NULL: all roles and users */
 extern void permissions_dump(Session *session, const char *pattern);
+
+/* --name-prefix or --key-prefix */
+typedef struct ScopePrefix
+{
+	const char *text;
+	bool is_name;
+} ScopePrefix;
+
+typedef struct PlanOptions
+{
+	char **files; /* their paths; "-" is stdin */
+	int nfiles;
+	ScopePrefix *prefixes; /* none: anything may change */
+	int nprefixes;
+	const char *plan_id; /* that the operator has reviewed; NULL: none */
+} PlanOptions;
+
 /*
- * Print the plan for a file, and apply it if wanted; plan_id may be NULL.
- * Returns the exit status, unless the session has failed.
+ * Print the plan for the files, and apply it if wanted.  Returns the exit
+ * status, unless the session has failed.
  */
-extern int permissions_plan(Session *session, const char *path, bool applies,
-							const char *plan_id);
+extern int permissions_plan(Session *session, const PlanOptions *options,
+							bool applies);
 
 /* ---- result.c: where results go ---- */
 

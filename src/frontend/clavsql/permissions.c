@@ -2,7 +2,7 @@
  * permissions.c
  *    clavsql dump, plan and apply: users and roles as a file.
  *
- * The server reads the file and makes the plan, so these commands only pass
+ * The server reads the files and makes the plan, so these commands only pass
  * texts on.  apply always names a plan.  So it changes what it has printed, or
  * nothing.  A plan that breaks a user must be named by the operator.
  */
@@ -22,7 +22,13 @@
 
 /* the server takes statements of 1 MiB, and quotes are doubled */
 #define MAX_FILE_BYTES (1024 * 1024)
+#define EXPLAIN_WORD "EXPLAIN "
 
+static bool make_statement(Session *session, const PlanOptions *options,
+						   Buf *out);
+static bool put_constant(Session *session, Buf *out, const char *before,
+						 const char *text);
+static const char *text_of(Buf *statement);
 static char *read_permissions(Session *session, const char *path);
 static void print_line(const Session *session, const char *line);
 
@@ -33,31 +39,32 @@ static void print_line(const Session *session, const char *line);
 void
 permissions_dump(Session *session, const char *pattern)
 {
-	PGresult *rows =
-		pattern == NULL ?
-			query_fetch(session, "DUMP PERMISSIONS") :
-			query_fetch(session, "DUMP PERMISSIONS FOR ROLES LIKE %s", pattern);
+	Buf statement = {0};
+	PGresult *rows = NULL;
 
+	buf_printf(&statement, "DUMP PERMISSIONS");
+	if (pattern == NULL ||
+		put_constant(session, &statement, " FOR ROLES LIKE ", pattern))
+		rows = query_fetch(session, text_of(&statement));
 	for (int i = 0; i < PQntuples(rows); i++)
 		print_line(session, PQgetvalue(rows, i, 0));
 	PQclear(rows);
+	buf_free(&statement);
 }
 
 /*
- * Print the plan for a file, and apply it if `applies` is set.  plan_id is the
- * id that the operator has reviewed, or NULL; without it, a plan that may break
- * a user is not applied.  Returns the exit status for the plan; errors are
- * recorded in the session.
+ * Print the plan for the files, and apply it if `applies` is set.  Without the
+ * id of a reviewed plan, a plan that may break a user is not applied.  Returns
+ * the exit status for the plan; errors are recorded in the session.
  */
 int
-permissions_plan(Session *session, const char *path, bool applies,
-				 const char *plan_id)
+permissions_plan(Session *session, const PlanOptions *options, bool applies)
 {
-	char *text = read_permissions(session, path);
-	PGresult *rows =
-		text == NULL ?
-			NULL :
-			query_fetch(session, "EXPLAIN APPLY PERMISSIONS %s", text);
+	Buf statement = {0};
+	PGresult *rows = make_statement(session, options, &statement) ?
+						 query_fetch(session, text_of(&statement)) :
+						 NULL;
+	const char *plan_id = options->plan_id;
 	const bool is_reviewed = plan_id != NULL;
 	int status = EXIT_ALL_DONE;
 
@@ -87,13 +94,72 @@ permissions_plan(Session *session, const char *path, bool applies,
 			plan_id);
 	else if (applies && rows != NULL && plan_id != NULL)
 	{
-		(void) query_print(session, "APPLY PERMISSIONS %s IF PLAN %s", text,
-						   plan_id);
+		if (put_constant(session, &statement, " IF PLAN ", plan_id))
+			(void) query_run(session,
+							 text_of(&statement) + strlen(EXPLAIN_WORD));
 		status = EXIT_ALL_DONE;
 	}
 	PQclear(rows);
-	free(text);
+	buf_free(&statement);
 	return status;
+}
+
+/*
+ * Write EXPLAIN APPLY PERMISSIONS for the files and their scope.  A single file
+ * needs no name in messages.  False after a message.
+ */
+static bool
+make_statement(Session *session, const PlanOptions *options, Buf *out)
+{
+	bool is_made = true;
+
+	buf_printf(out, EXPLAIN_WORD "APPLY PERMISSIONS");
+	for (int i = 0; is_made && i < options->nfiles; i++)
+	{
+		char *text = read_permissions(session, options->files[i]);
+
+		is_made = text != NULL &&
+				  put_constant(session, out, i == 0 ? " " : ", ", text) &&
+				  (options->nfiles == 1 ||
+				   put_constant(session, out, " FROM ", options->files[i]));
+		free(text);
+	}
+	for (int i = 0; is_made && i < options->nprefixes; i++)
+	{
+		buf_printf(out, i == 0 ? " WITHIN" : ",");
+		is_made = put_constant(session, out,
+							   options->prefixes[i].is_name ? " NAME PREFIX " :
+															  " KEY PREFIX ",
+							   options->prefixes[i].text);
+	}
+	return is_made;
+}
+
+/* Append `before` and then the text as a constant.  False after a message. */
+static bool
+put_constant(Session *session, Buf *out, const char *before, const char *text)
+{
+	char *constant = utf8_is_valid(bytes_from_cstr(text)) ?
+						 PQescapeLiteral(session->conn, text, strlen(text)) :
+						 NULL;
+
+	if (constant == NULL)
+	{
+		session_fail(session, "clavsql: an argument is not valid UTF-8 text");
+		return false;
+	}
+	buf_printf(out, "%s%s", before, constant);
+	PQfreemem(constant);
+	return true;
+}
+
+/* The statement as a string, which is valid until more is appended. */
+static const char *
+text_of(Buf *statement)
+{
+	buf_put_u8(statement, '\0');
+	statement->len--;
+	return (const char *) statement->data;
 }
 
 /* Returns the text, which the caller frees, or NULL after a message. */

@@ -23,7 +23,7 @@
 /* after so many without a response the connection is given up */
 #define MAX_CANCELS 3
 
-static PGresult *fetch_rows(Session *session, const char *format, va_list args);
+static PGresult *fetch_rows(Session *session, const char *query);
 static char *make_query(PGconn *conn, const char *format, va_list args);
 static PGresult *next_result(Session *session);
 static bool send_cancel(PGconn *conn);
@@ -101,26 +101,26 @@ PGresult *
 query_ask(Session *session, const char *format, ...)
 {
 	PGresult *rows;
+	char *query;
 	va_list args;
 
 	if (session->conn == NULL ||
 		PQtransactionStatus(session->conn) == PQTRANS_INERROR)
 		return NULL;
 	va_start(args, format);
-	rows = fetch_rows(session, format, args);
+	query = make_query(session->conn, format, args);
 	va_end(args);
+	rows = fetch_rows(session, query);
+	free(query);
 	return rows;
 }
 
+/* Like query_ask(), but an error is shown and counts as a failure. */
 PGresult *
-query_fetch(Session *session, const char *format, ...)
+query_fetch(Session *session, const char *statement)
 {
-	PGresult *rows;
-	va_list args;
+	PGresult *rows = fetch_rows(session, statement);
 
-	va_start(args, format);
-	rows = fetch_rows(session, format, args);
-	va_end(args);
 	if (rows != NULL)
 		return rows;
 	if (session->conn != NULL)
@@ -130,10 +130,10 @@ query_fetch(Session *session, const char *format, ...)
 	return NULL;
 }
 
+/* Returns the first result with rows, or NULL. */
 static PGresult *
-fetch_rows(Session *session, const char *format, va_list args)
+fetch_rows(Session *session, const char *query)
 {
-	char *query = make_query(session->conn, format, args);
 	PGresult *rows = NULL;
 	PGresult *result;
 
@@ -147,7 +147,6 @@ fetch_rows(Session *session, const char *format, va_list args)
 				PQclear(result);
 		}
 	}
-	free(query);
 	return rows;
 }
 

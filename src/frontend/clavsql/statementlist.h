@@ -114,8 +114,8 @@ STATEMENT("DUMP PERMISSIONS",
 		  "Show users, roles and permissions as a permissions file, as clavsql dump does.",
 		  "DUMP PERMISSIONS FOR ROLES LIKE 'app%';")
 STATEMENT("APPLY PERMISSIONS",
-		  "EXPLAIN APPLY PERMISSIONS 'text'\nAPPLY PERMISSIONS 'text' [IF PLAN 'id']",
-		  "Plan or apply the text of a permissions file, as clavsql plan and apply do.",
+		  "EXPLAIN APPLY PERMISSIONS 'text' [FROM 'name'], ... [scope]\nAPPLY PERMISSIONS 'text' [FROM 'name'], ... [scope] [IF PLAN 'id']\nscope: WITHIN NAME PREFIX 'prefix' | KEY PREFIX 'prefix', ...",
+		  "Plan or apply the texts of permissions files, as clavsql plan and apply do.",
 		  "APPLY PERMISSIONS $$ MANAGE ROLES LIKE 'web'; CREATE ROLE web $$;")
 STATEMENT("AUTH",
 		  "AUTH ENABLE [PERMISSIVE | FORCE] | DISABLE",

@@ -34,6 +34,9 @@ extern PermModel permmodel_load(const StoreVersion *v, MemContext *mcx);
 extern PermModel permmodel_load_named(const StoreVersion *v,
 									  const PermStatement *s, MemContext *mcx);
 
+/* A copy in mcx that can be changed on its own.  It borrows the same keys. */
+extern PermModel permmodel_copy(const PermModel *model, MemContext *mcx);
+
 /* NULL: there is none.  Valid until a role or user is added or dropped. */
 extern RoleDef *permmodel_role(const PermModel *model, Bytes name);
 extern UserDef *permmodel_user(const PermModel *model, Bytes name);

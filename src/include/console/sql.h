@@ -17,6 +17,8 @@
 /* so long is a statement at most, and the memory that its translation takes */
 #define SQL_MAX_BYTES (1024 * 1024)
 #define SQL_MAX_WORK_BYTES (16 * 1024 * 1024)
+/* of one APPLY PERMISSIONS */
+#define SQL_MAX_FILES 1000
 
 /* Each kind has a row in statements[] of portal.c, in the same order. */
 typedef enum StatementKind
@@ -77,7 +79,7 @@ typedef enum StatementKind
 	/* files of permissions */
 	STATEMENT_DUMP,	 /* value: the pattern of roles; data NULL: all roles and
 						users */
-	STATEMENT_APPLY, /* value: the file; name: the id after IF PLAN */
+	STATEMENT_APPLY, /* files, scope; name: the id after IF PLAN */
 	STATEMENT_MANAGE_ROLES, /* value: the pattern */
 	STATEMENT_MANAGE_USERS,
 	STATEMENT_ASSERT_CAN, /* roles, access, keys */
@@ -120,6 +122,24 @@ typedef enum StatementTls
 	STATEMENT_WITHOUT_TLS
 } StatementTls;
 
+/* a permissions file */
+typedef struct PermText
+{
+	Bytes text;
+	const char *name; /* for messages; NULL: none */
+} PermText;
+
+/* WITHIN NAME PREFIX 'n', KEY PREFIX 'k'.  No prefix is empty. */
+typedef struct PermScope
+{
+	Bytes *name_prefixes; /* of users and roles */
+	uint32_t nname_prefixes;
+	uint32_t name_prefixes_cap;
+	Bytes *key_prefixes;
+	uint32_t nkey_prefixes;
+	uint32_t key_prefixes_cap;
+} PermScope;
+
 typedef struct Statement
 {
 	StatementKind kind;
@@ -161,6 +181,10 @@ typedef struct Statement
 	const char *until;		 /* the time as it is written; NULL: none */
 	const char *address;	 /* as it is written; NULL: none */
 	StatementTls tls;
+	PermText *files;
+	uint32_t nfiles;
+	uint32_t files_cap;
+	PermScope *scope; /* NULL: anything may change */
 } Statement;
 
 /* Is this RESTORE or UNDO REVISION, with or without EXPLAIN? */

@@ -1066,8 +1066,40 @@ file_statement:
 ;
 
 apply:
-	APPLY permissions STRING
-		{ statement_is(p, STATEMENT_APPLY, "APPLY PERMISSIONS"); statement_value(p, $3); }
+	APPLY permissions files scope	{ statement_is(p, STATEMENT_APPLY, "APPLY PERMISSIONS"); }
+;
+
+files:
+	file
+	| files ',' file
+;
+
+file:
+	STRING							{ statement_file(p, @1, $1, NULL); }
+	| STRING FROM STRING			{ statement_file(p, @1, $1, statement_account(p, @3, $3)); }
+;
+
+scope:
+	%empty
+	| within scope_prefixes
+;
+
+within:
+	NAME							{ statement_check_word(p, @1, $1, "within"); }
+;
+
+scope_prefixes:
+	scope_prefix
+	| scope_prefixes ',' scope_prefix
+;
+
+scope_prefix:
+	NAME PREFIX STRING
+		{
+			statement_check_word(p, @1, $1, "name");
+			statement_scope(p, @3, true, $3);
+		}
+	| KEY PREFIX STRING				{ statement_scope(p, @3, false, statement_bytes(p, $3)); }
 ;
 
 permissions:

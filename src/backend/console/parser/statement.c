@@ -6,6 +6,7 @@
 #include "server.h"
 
 /* lib and utils */
+#include "lib/array.h"
 #include "lib/buf.h"
 #include "lib/units.h"
 
@@ -199,6 +200,50 @@ statement_explain(Parser *p, uint32_t at)
 					"EXPLAIN of this statement is not supported");
 	p->statement->is_explained = true;
 	p->statement->tag = "EXPLAIN";
+}
+
+/* Each file is run twice on all users and roles, so their number is bounded. */
+void
+statement_file(Parser *p, uint32_t at, Bytes text, const char *name)
+{
+	Statement *s = p->statement;
+
+	if (s->nfiles == SQL_MAX_FILES)
+	{
+		parser_fail(p, at, "54000", "at most %d files can be planned together",
+					SQL_MAX_FILES);
+		return;
+	}
+	array_reserve(p->mcx, s->files, s->files_cap, s->nfiles + 1);
+	s->files[s->nfiles++] =
+		(PermText) {mcx_bytes_dup(p->mcx, text),
+					name == NULL ? NULL : mcx_strdup(p->mcx, name)};
+}
+
+/* An empty prefix, such as an unset variable gives, would allow everything. */
+void
+statement_scope(Parser *p, uint32_t at, bool is_name, Bytes prefix)
+{
+	PermScope *scope;
+
+	if (prefix.len == 0)
+		parser_fail(p, at, "22023", "a prefix of the scope must not be empty");
+	if (p->statement->scope == NULL)
+		p->statement->scope = mcx_alloc0(p->mcx, sizeof(PermScope));
+	scope = p->statement->scope;
+	prefix = mcx_bytes_dup(p->mcx, prefix);
+	if (is_name)
+	{
+		array_reserve(p->mcx, scope->name_prefixes, scope->name_prefixes_cap,
+					  scope->nname_prefixes + 1);
+		scope->name_prefixes[scope->nname_prefixes++] = prefix;
+	}
+	else
+	{
+		array_reserve(p->mcx, scope->key_prefixes, scope->key_prefixes_cap,
+					  scope->nkey_prefixes + 1);
+		scope->key_prefixes[scope->nkey_prefixes++] = prefix;
+	}
 }
 
 /* ---- keys ---- */
