@@ -44,6 +44,11 @@ class Browser:
         self.driver.execute_cdp_cmd('Emulation.setEmulatedMedia',
                                     {'features': [{'name': 'prefers-color-scheme', 'value': scheme}]})
 
+    def advance(self, days):
+        """Until the next reload, the page believes that the server's clock is so many days ahead."""
+        self.script("""window.realParse ??= Date.parse;
+            Date.parse = text => realParse(text) + arguments[0] * 86400000""", days)
+
     def script(self, text, *arguments):
         return self.driver.execute_script(text, *arguments)
 

@@ -11,6 +11,8 @@ import web
 from browser import Browser
 from company import Company
 from selenium.webdriver import Keys
+from selenium.webdriver.common.by import By
+from selenium.webdriver.support.select import Select
 
 TAP = claviger.Tap()
 SEED = int(os.environ.get('SEED', 1))
@@ -79,7 +81,41 @@ def test_from_denial_to_grant():
     TAP.unlike(browser.read('tr', 'AuthDisable'), 'Grant', 'the denials view offers no grant for a call that requires root')
 
 
+def test_first_page():
+    def marked(view):
+        browser.visit(view)
+        return {cell.get_attribute('aria-label').split(',')[0] for cell in browser.all('button.cell', '(unused)')}
+
+    names = ['many%d' % n for n in range(10)]
+    company.admin.ask(';'.join("CREATE ROLE {0}; GRANT READ ON KEY '/{0}' TO {0}; CREATE USER {0} IN ROLE {0}".format(name)
+                               for name in names))
+    TAP.equal([marked('access'), marked('access?by=users')], [set(), set()], 'nothing is marked as unused on its first day')
+    TAP.like(browser.read('tr', 'All keys'), r'^All keys\s+R\s+W\s+root\s+\d+ more can access only some of these keys\s+1 stored user\s',
+             'the first row does not present partial access as access to all keys')
+    browser.visit('users')
+    TAP.unlike(browser.text('main'), 'unused', 'the list of users does not call a new user unused')
+    browser.advance(8)
+    TAP.ok(set(names) <= marked('access') & marked('access?by=users'), 'access is marked as unused after a week')
+    browser.advance(0)
+    browser.visit('access')
+    TAP.equal(browser.module('permissions.js', '''
+        const [old, now] = [new Date(0), new Date()];
+        const isOld = m.ageCheck([['new', null], ['promoted', 'r'], [null, 'extended']]
+            .map(([target_user, target_role]) => ({target_user, target_role, at: now})));
+        return [{user: 'new'}, {user: 'promoted', role: 'r'}, {user: 'a', role: 'extended'}, {role: 'r'},
+            {user: 'promoted', role: 's'}, {user: 'a'}, {role: 's'}].map(subject => isOld(old, subject))'''),
+              [False] * 4 + [True] * 3, 'a new user or grant is not called unused in a cluster with an old record')
+    company.admin.ask('DROP USER {0}; DROP ROLE {0}'.format(', '.join(names)))
+
+    browser.find('[role=search] input').send_keys('/shop/orders/1041', Keys.ENTER)
+    browser.find('a', 'Show all')
+    browser.settle()
+    TAP.equal({cell.get_attribute('aria-label').split(',')[0] for cell in browser.all('button.cell')},
+              {'root', 'shop', 'billing', 'reporting'}, 'the filter by key shows who has access to that key')
+
+
 def test_access():
+    browser.advance(8)
     browser.visit('access')
     browser.find('button.cell').send_keys(Keys.DOWN, Keys.LEFT, Keys.ENTER)
     browser.find('button.node', 'invoices/')
@@ -88,6 +124,7 @@ def test_access():
                   "shop, KEY '/billing/rates': read",
                   "legacy_import, PREFIX '/import/': read (unused), write (unused)"} - set(cells),
                  'the access matrix shows the permissions of each role')
+    browser.advance(0)
     TAP.equal(browser.all('.cell', "shop, PREFIX '/billing/invoices/'"), [],
               'a row of the access matrix omits roles without access')
     browser.press(Keys.RIGHT, Keys.ENTER)
@@ -615,10 +652,41 @@ def test_from_the_start():
     company.admin = console.Client(company[1], password='first')
     company.wait(lambda: company.admin.ask("SELECT 1 FROM usage WHERE username = 'carol' AND access = 'WRITE'"), 'the use')
     browser.visit('users?user=carol')
-    browser.click('button', 'Apply')
-    browser.confirm('Apply')
+    browser.click('button', 'Create the role')
+    browser.confirm('Create')
     TAP.ok(browser.find('tr', "WRITE ON KEY '/shop/carts/7'carol_role"),
            'the page can enable authentication, create a user and apply a suggested role')
+
+
+def test_suggestion():
+    def choose(row, label):
+        menu = browser.find('.suggestion tr', row).find_element(By.CSS_SELECTOR, 'select')
+        Select(menu).select_by_visible_text(label)
+
+    company.admin.ask("CREATE USER worker PASSWORD 'worker'; AUTH ENABLE PERMISSIVE")
+    company.admin.ask("DELETE PREFIX '/shop/carts/'; PUT '/shop/carts/1' ''; PUT '/shop/carts/2' ''; PUT '/shop/carts/7' ''")
+    for key in '/work/a/1', '/work/b/1', '/work/c/1':
+        company[0].put(key, '', token=company.token_of('worker'))
+    for key in '/work/a/1', '/shop/carts/7', MARKUP:
+        company[0].get(key, token=company.token_of('worker'))
+    company.wait(lambda: len(company.admin.ask("SELECT 1 FROM usage WHERE username = 'worker' AND keys IS NOT NULL")) == 6, 'the uses')
+    browser.visit('users?user=worker')
+    browser.find('.suggestion')
+    TAP.equal([Select(menu).first_selected_option.text for menu in browser.all('.suggestion select')][:2],
+              ["KEY '/shop/carts/7'", "PREFIX '/work/'"], 'groups with the same preselected directory share a row')
+    choose('/shop/carts/7', "PREFIX '/shop/carts/'")
+    TAP.like(browser.read('.suggestion tr', '/shop/carts/7'), r'Can read 2 other stored keys\s+Used by carol \(WRITE\)',
+             'choosing a level shows what it opens, and who else uses those keys')
+    choose('onerror', 'Nothing')
+    choose('/work/a/1', 'Their 3 directories')
+    browser.click('button', 'Split', row='/work/a/1')
+    choose('/work/c/1', "KEY '/work/c/1'")
+    browser.click('button', 'Create the role')
+    TAP.like(browser.confirm('Create'), r"gains\s+worker: READ on PREFIX '/shop/carts/'", 'the chosen role has a dry run')
+    TAP.equal(sorted(map(' '.join, company.admin.ask("SELECT access, keys FROM effective_permissions WHERE username = 'worker'"))),
+              ["READ PREFIX '/shop/carts/'", "READWRITE PREFIX '/work/a/'", "WRITE KEY '/work/c/1'", "WRITE PREFIX '/work/b/'"],
+              'the new role has exactly the chosen levels')
+    company.admin.ask('AUTH ENABLE FORCE')
 
 
 def test_idle():
@@ -664,6 +732,7 @@ browser = Browser()
 test_login()
 test_reload()
 test_from_denial_to_grant()
+test_first_page()
 test_access()
 test_keys()
 test_sql()
@@ -684,5 +753,6 @@ test_slow_query()
 test_idle()
 test_failures()
 test_from_the_start()
+test_suggestion()
 test_compacted()
 TAP.done()

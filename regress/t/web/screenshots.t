@@ -58,12 +58,15 @@ def load():
         time.sleep(0.025 + 0.012 * math.sin(time.monotonic() / 9) + 0.008 * math.sin(time.monotonic() / 23))
 
 
-def look(name):
+def look(name, top=None):
+    """top: the selector of an element to scroll to."""
     browser.settle()
     faults = []
     for scheme, width in ('dark', 1280), ('light', 400), ('light', 1280):
         browser.prefer(scheme)
         browser.resize(width, 800)
+        if top:
+            browser.script('document.querySelector(arguments[0]).scrollIntoView()', top)
         faults += ['%s, %d: %s' % (scheme, width, fault) for fault in browser.script(FAULTS)]
         if DIRECTORY:
             suffix = '-dark' if scheme == 'dark' else '-narrow' if width == 400 else ''
@@ -90,6 +93,12 @@ look('who')
 browser.visit('access?by=users')
 browser.click('button.cell', "reports, PREFIX '/billing/'")
 look('explanation')
+browser.visit('access?prefix=/teams/payments/s')
+look('access-prefix')
+browser.advance(8)
+browser.visit('access?by=users')
+look('access-unused')
+browser.advance(0)
 browser.visit('denials')
 look('denials')
 browser.click('button', 'Grant', row='/billing/rates')
@@ -100,6 +109,20 @@ for name, address in [('users', 'users'), ('roles', 'users?list=roles'), ('user'
     look(name)
 browser.click('button', 'Revoke', row="'/shop/'")
 look('revoke')
+company.admin.ask("CREATE USER mailer PASSWORD 'mailer' IN ROLE root")
+for method, keys in (('KV/Put', ['/mail/outbox/550e8400-e29b-41d4', '/mail/outbox/9b2e1c70-11aa-4f0e', '/service/mail/10.0.0.7:25',
+                                 '/teams/messaging/state/mailer']),
+                     ('KV/Range', ['/mail/outbox/550e8400-e29b-41d4', '/teams/messaging/secrets/key-0001', '/config/database/host'])):
+    for key in keys:
+        company[0].call(method, token=company.token_of('mailer'), key=key.encode())
+company[0].call('KV/DeleteRange', token=company.token_of('mailer'), key=b'/teams/messaging/state/mailer')
+company.wait(lambda: len(company.admin.ask("SELECT 1 FROM usage WHERE username = 'mailer' AND keys IS NOT NULL")) == 7, 'the uses')
+browser.visit('users?user=mailer')
+browser.find('select', "PREFIX '/teams/messaging/state/'").send_keys("PREFIX '/teams/messaging/s")
+look('suggestion', '.card:has(.suggestion)')
+browser.click('button', 'Create the role')
+look('suggestion-dialog')
+company.admin.ask("DELETE PREFIX '/mail/'; DELETE PREFIX '/service/mail/'; DROP USER mailer")
 browser.visit('keys?key=/billing/rates')
 browser.click('button', 'Show value')
 browser.find('pre.value')

@@ -7,15 +7,17 @@
  * is seen before its first key exists.
  */
 import {query, user} from './api.js';
-import {el, escaped, link} from './dom.js';
-import {ALL_KEYS, covers, intersection, overlaps, parseRange, quoteName, rangeText} from './keyrange.js';
+import {address, el, escaped, link} from './dom.js';
 import {
-	PERMISSIONS_SQL, PREDEFINED_ROLES, arrange, grantToRole, grantToUser, grantsOfUser, rangesWith,
-	revokeFromRole,
+	ALL_KEYS, bytesOf, covers, directoriesOf, intersection, overlaps, parseRange, quoteName, rangeText,
+} from './keyrange.js';
+import {
+	GRANTED_SQL, PERMISSIONS_SQL, PREDEFINED_ROLES, ageCheck, arrange, grantToRole, grantToUser, grantsOfUser,
+	rangesWith, revokeFromRole,
 } from './permissions.js';
 import {TREE_SQL, arrowKeys, branchButton, leafLabel, treeOf} from './tree.js';
 import {
-	badge, button, count, dialog, empty, heading, listing, literal, muted, notice, panel, permission, plural,
+	badge, button, count, dialog, empty, heading, keyName, listing, literal, muted, notice, panel, permission, plural,
 	queryPanel, roleLink, source, switcher, table, textInput, time, userLink,
 } from './widgets.js';
 
@@ -29,12 +31,19 @@ const MAX_USES = 50000;
 const USAGE_SQL = `SELECT username, access, keys, last_used FROM usage
 WHERE username IS NOT NULL AND (keys IS NOT NULL OR access = '${SNAPSHOT.role}') LIMIT ${MAX_USES + 1}`;
 const RBAC_SQL = "SELECT 1 FROM settings WHERE name = 'rbac' AND value <> default_value";
+const ACCESS_SQL = [PERMISSIONS_SQL, USAGE_SQL, RBAC_SQL, GRANTED_SQL].join(';\n');
 
 export function show(parameters, signal) {
 	const byUser = parameters.get('by') === 'users';
-	const root = treeOf('');
+	const prefix = parameters.get('prefix') ?? '';
+	const scope = prefix ? {prefix} : {};
+	const by = byUser ? {by: 'users'} : {};
+	const root = Object.assign(treeOf(bytesOf(prefix)), {omitted: directoriesOf(bytesOf(prefix)).at(-1)?.length});
+	const keyFilter = textInput({
+		type: 'search', value: prefix, placeholder: 'Key or prefix', 'aria-label': 'Key or prefix', size: 16,
+	});
 	const filter = textInput({
-		type: 'search', placeholder: byUser ? 'Filter users' : 'Filter roles', 'aria-label': 'Filter',
+		type: 'search', placeholder: byUser ? 'Filter users' : 'Filter roles', 'aria-label': 'Filter', size: 12,
 		oninput: () => draw(),
 	});
 	const grid = el('div.access');
@@ -42,15 +51,11 @@ export function show(parameters, signal) {
 	let subjects = [];
 
 	async function load() {
-		const [results] = await Promise.all([
-			query(`${PERMISSIONS_SQL};\n${USAGE_SQL};\n${RBAC_SQL}`, {signal}), root.reload(signal)]);
+		const [results] = await Promise.all([query(ACCESS_SQL, {signal}), root.reload(signal)]);
 
-		subjects = subjectsOf(modelOf(results), results[4], byUser);
+		subjects = subjectsOf(modelOf(results), results[4], byUser, ageCheck(results[6]));
 		draw();
-		return {
-			isUseUnknown: results[4].length > MAX_USES, isRbacOff: results[5].length > 0,
-			since: results[0][0]?.known_since ?? null,
-		};
+		return {isUseUnknown: results[4].length > MAX_USES, isRbacOff: results[5].length > 0};
 	}
 
 	function draw() {
@@ -67,15 +72,23 @@ export function show(parameters, signal) {
 					accessRow(item, rowTitle(item, signal, draw), wanted, subjects)))));
 	}
 
+	function onsubmit(event) {
+		event.preventDefault();
+		location.hash = address('access', {...by, ...keyFilter.value && {prefix: keyFilter.value}});
+	}
+
 	return [
-		heading('Access', user.seesAll ? 'Choose a row to see exactly who has access, or a name to see why.' :
+		heading('Access',
+			prefix ? ['Keys that begin with ', keyName(root.path), '. ', link('access', by, 'Show all')] :
+			user.seesAll ? 'Choose a row to see exactly who has access, or a name to see why.' :
 			'What your roles permit. Choose a name to see why.',
-			switcher('Show', 'access', [['Roles', {}, !byUser], ['Users', {by: 'users'}, byUser]]), filter),
-		el('section.card', panel({load, signal, render: ({isUseUnknown, isRbacOff, since}) => [
+			switcher('Show', 'access', [['Roles', scope, !byUser], ['Users', {by: 'users', ...scope}, byUser]]),
+			el('form', {onsubmit, role: 'search'}, keyFilter), filter),
+		el('section.card', panel({load, signal, render: ({isUseUnknown, isRbacOff}) => [
 			isRbacOff && notice('warning', 'The setting rbac is off: modules may allow more than these marks show.'),
 			isUseUnknown && notice('info', 'The usage record is too large for this page to mark unused access.'),
-			grid, legend(since),
-		]}), source(`${PERMISSIONS_SQL};\n${USAGE_SQL};\n${RBAC_SQL};\n\n${TREE_SQL}`)),
+			grid, legend(),
+		]}), source(`${ACCESS_SQL};\n\n${TREE_SQL}`)),
 	];
 }
 
@@ -87,18 +100,24 @@ function modelOf(results) {
 	return model;
 }
 
-/* Roles or users, as {name, isUser, grants, uses}.  uses is null if they are not known. */
-function subjectsOf(model, usage, byUser) {
+/*
+ * Roles or users, as {name, isUser, grants, uses, isOld(grant)}.  uses is null if they
+ * are not known.  Only an old grant can be marked as unused.
+ */
+function subjectsOf(model, usage, byUser, isOld) {
 	const useOf = row => row.keys === null ? {...row, ...SNAPSHOT, keys: rangeText(ALL_KEYS)} :
 		{...row, range: parseRange(row.keys)};
 	const uses = Map.groupBy(usage.map(useOf), row => row.username);
-	const isKnown = usage.length <= MAX_USES && [...model.users.values()].some(row => row.known_since);
+	const sinceOf = name => model.users.get(name)?.known_since ?? null;
+	const start = [...model.users.keys()].map(sinceOf).filter(Boolean).sort((a, b) => a - b)[0];
+	const isKnown = usage.length <= MAX_USES && start !== undefined;
 	/* a module may give any role to a user who is not stored */
 	const ofOthers = [...uses].flatMap(([name, rows]) => model.users.has(name) ? [] : rows);
 
 	if (byUser) {
 		return [...model.users.keys()].map(name => ({
 			name, isUser: true, grants: grantsOfUser(model, name), uses: isKnown ? uses.get(name) ?? [] : null,
+			isOld: ({role}) => isOld(sinceOf(name), {user: name, role}),
 		}));
 	}
 	return [...model.roles.values()]
@@ -108,6 +127,8 @@ function subjectsOf(model, usage, byUser) {
 			uses: isKnown && user.seesAll ?
 				ofOthers.concat(role.memberships.flatMap(({username}) => uses.get(username) ?? [])) :
 				null,
+			isOld: () => [start, ...role.memberships.map(({username}) => sinceOf(username))]
+				.every(since => isOld(since, {role: role.name})),
 		}));
 }
 
@@ -131,25 +152,45 @@ function accessRow(item, title, wanted, subjects) {
 	const found = reaching(wanted, item.range);
 	/* others have no dialog that lists the rest */
 	const shown = user.seesAll ? abridged(found, item.range) : found;
-	const users = new Set(reaching(subjects, item.range)
-		.flatMap(subject => subject.isUser ? subject.name : subject.memberships.map(row => row.username)));
-	/* modules may admit further users; without enforcement, roles keep nobody out */
-	const total = user.name === '' || user.warning ? 'everybody' : plural(users.size, 'stored user');
+	const hidden = found.filter(subject => !shown.includes(subject));
+	const nwhole = hidden.filter(subject => hasAll(subject, item.range)).length;
+	const total = totalOf(reaching(subjects, item.range), item.range);
 	const choose = () => whoHasAccess(item.range);
 
 	return el('tr', {onclick: user.seesAll && (({target}) => target.closest('button') || choose())},
 		el('th', {scope: 'row'}, title),
 		el('td', el('div.cells', shown.map(subject => cell(subject, item)), found.length === 0 && muted('none'),
-			found.length > shown.length && muted(`+ ${count(found.length - shown.length)} more`))),
-		user.seesAll && el('td.actions', button(total, choose, 'quiet', {
-			'data-id': `who ${item.id}`,
-			'aria-label': `${total} with access to ${rangeText(item.range)}`,
-		})));
+			nwhole > 0 && muted(`+ ${count(nwhole)} more`),
+			hidden.length > nwhole && el('span.muted.partly',
+				`${count(hidden.length - nwhole)} more can access only some of these keys`))),
+		user.seesAll && el('td.actions', button(total.map((text, i) => el(i ? 'small' : 'span', text)), choose,
+			'quiet.totals', {
+				'data-id': `who ${item.id}`,
+				'aria-label': `${total.join(', ')} with access to ${rangeText(item.range)}`,
+			})));
+}
+
+/* One or two texts on the stored users among these roles or users.  Modules may admit further users. */
+function totalOf(subjects, range) {
+	const usersOf = list => new Set(list.flatMap(subject =>
+		subject.isUser ? subject.name : subject.memberships.map(row => row.username))).size;
+	const nwhole = usersOf(subjects.filter(subject => hasAll(subject, range)));
+	const npartial = usersOf(subjects) - nwhole;
+
+	/* without enforcement, roles keep nobody out */
+	if (user.name === '' || user.warning)
+		return ['everybody'];
+	return [plural(nwhole, 'stored user'), ...npartial > 0 ? [`${count(npartial)} more in part`] : []];
+}
+
+/* Can the role or user read, or else write, every key of the range? */
+function hasAll({grants}, range) {
+	return ACCESSES.some(access => covers(rangesWith(grants, access), range));
 }
 
 /* If many subjects have only a part of the range, they are left to the rows below it. */
 function abridged(subjects, range) {
-	const whole = subjects.filter(({grants}) => grants.some(grant => covers([grant.range], range)));
+	const whole = subjects.filter(subject => hasAll(subject, range));
 
 	if (subjects.length <= MAX_CELLS)
 		return subjects;
@@ -171,7 +212,7 @@ function reaching(subjects, range) {
 
 function rowTitle(item, signal, redraw) {
 	if (item.parent === null)
-		return el('span.node.top', 'All keys');
+		return el('span.node.top', item.path === '' ? 'All keys' : [keyName(item.path), muted('…')]);
 	if (item.more)
 		return branchButton(item, signal, redraw);
 	const title = item.isDirectory ? branchButton(item, signal, redraw) : leafLabel(item);
@@ -184,14 +225,16 @@ function rowTitle(item, signal, redraw) {
 }
 
 /* What the subject may do in the range: [{access, isPartial, isUnused}]. */
-function accessesOf({grants, uses}, range) {
+function accessesOf({grants, uses, isOld}, range) {
 	return ACCESSES.flatMap(access => {
 		const parts = rangesWith(grants, access).filter(granted => overlaps(granted, range))
 			.map(granted => intersection(granted, range));
 		const isUsed = use => use.access === access && parts.some(part => overlaps(part, use.range));
+		const hasOldGrant = () => grants.some(grant =>
+			grant.access.includes(access) && overlaps(grant.range, range) && isOld(grant));
 
 		return parts.length === 0 ? [] :
-			{access, isPartial: !covers(parts, range), isUnused: uses !== null && !uses.some(isUsed)};
+			{access, isPartial: !covers(parts, range), isUnused: uses !== null && !uses.some(isUsed) && hasOldGrant()};
 	});
 }
 
@@ -216,13 +259,12 @@ function mark({access, isPartial, isUnused}) {
 		{'aria-hidden': 'true'}, access[0]);
 }
 
-function legend(since) {
+function legend() {
 	return el('ul.legend', [
 		[{access: 'READ'}, 'may read'],
 		[{access: 'WRITE'}, 'may write'],
 		[{access: 'READ', isPartial: true}, 'partly: only some of the keys'],
-		[{access: 'READ', isUnused: true}, since === null ? 'unused' :
-			el('span', 'unused since recording began, ', time(since))],
+		...user.seesAll ? [[{access: 'READ', isUnused: true}, 'unused, after at least a week on record']] : [],
 	].map(([example, text]) => el('li', mark(example), text)));
 }
 

@@ -6,7 +6,7 @@
  * What is computed here only arranges the page.  The server decides, and
  * EXPLAIN ACCESS also knows HBA rules and the policies of modules.
  */
-import {query, user as reader} from './api.js';
+import {query, serverNow, user as reader} from './api.js';
 import {confirmChange, confirmRemoval, explained, withPassword} from './change.js';
 import {el} from './dom.js';
 import {
@@ -29,6 +29,13 @@ export const PERMISSIONS_SQL = `SELECT name, is_admin, has_password, can_login, 
 SELECT name FROM roles;
 SELECT username, role, valid_until FROM memberships;
 SELECT role, access, keys FROM permissions`;
+
+/* When each user or role was created, and when it last got a role or a permission. */
+export const GRANTED_SQL = `SELECT target_user, target_role, max(at) AS at FROM permission_history
+WHERE statement LIKE 'CREATE %' OR statement LIKE 'GRANT %' GROUP BY target_user, target_role`;
+
+/* access is marked as unused only after so long, because some jobs run weekly */
+const UNUSED_AFTER_MS = 7 * 24 * 60 * 60 * 1000;
 
 /*
  * The results of PERMISSIONS_SQL as two maps by name:
@@ -56,6 +63,28 @@ export function arrange([userRows, roleRows, memberships, permissions]) {
 	for (const row of permissions)
 		role(row.role).grants.push({role: row.role, access: row.access, range: parseRange(row.keys)});
 	return {users, roles};
+}
+
+/*
+ * Returns isOld(since, {user, role}): has the user, the role, or the user's access
+ * through the role been on record long enough to be called unused?  since is the
+ * column known_since.  granted: the rows of GRANTED_SQL, which only administrators
+ * and auditors can see, so nothing is old for others.
+ */
+export function ageCheck(granted) {
+	const isRecent = time => time !== null && serverNow() - time < UNUSED_AFTER_MS;
+	const recent = granted.filter(row => isRecent(row.at));
+	const byUser = Map.groupBy(recent, row => row.target_user);
+	const roles = new Set(recent.map(row => row.target_role));
+	const extended = new Set(byUser.get(null)?.map(row => row.target_role));
+
+	function isNew({user, role}) {
+		if (user === undefined)
+			return roles.has(role);
+		return extended.has(role) || byUser.get(user)?.some(row => role === undefined || row.target_role === role);
+	}
+
+	return (since, subject) => reader.seesAll && since !== null && !isRecent(since) && !isNew(subject);
 }
 
 export function grantsOfUser(model, name) {
@@ -138,22 +167,24 @@ function extendRole(role) {
 	};
 }
 
-/* EXPLAIN GRANT needs a role that exists, so the dry run plans a file instead. */
 function addRole(user, role) {
-	return {
-		label: `Create the role ${role}`,
-		make(access, range) {
-			const sql = `CREATE ROLE ${quote(role)};\n${grantText(role, access, range)};\n` +
-				`GRANT ${quote(role)} TO ${quoteName(user)}`;
-			const file = `MANAGE ROLES LIKE ${quote(role)}; CREATE USER ${quoteName(user)}; ${sql}`;
+	return {label: `Create the role ${role}`, make: (access, range) => newRole(user, role, [{access, range}])};
+}
 
-			return {sql, dryRun: `EXPLAIN APPLY PERMISSIONS ${quote(file)}`};
-		},
-	};
+/*
+ * The change that gives a user a new role with these grants, as {sql, dryRun}.
+ * EXPLAIN GRANT needs a role that exists, so the dry run plans a file instead.
+ */
+export function newRole(user, role, grants) {
+	const sql = [`CREATE ROLE ${quote(role)}`, ...grants.map(({access, range}) => grantText(role, access, range)),
+		`GRANT ${quote(role)} TO ${quoteName(user)}`].join(';\n');
+	const file = `MANAGE ROLES LIKE ${quote(role)}; CREATE USER ${quoteName(user)}; ${sql}`;
+
+	return {sql, dryRun: `EXPLAIN APPLY PERMISSIONS ${quote(file)}`};
 }
 
 /* The name is also the pattern of a dry run, so it must match no other role. */
-function unusedRoleName(model, user) {
+export function unusedRoleName(model, user) {
 	const stem = roleNameFor(user);
 	const isTaken = name => {
 		const pattern = new RegExp(`^${name.replaceAll('_', '.')}$`, 'su');

@@ -54,9 +54,9 @@ export class TreeNode {
 		this.next = path; /* the first key that is not read yet; null: none */
 	}
 
-	/* The part of its path below the parent, in bytes. */
+	/* The part of its path below the parent, in bytes.  The root's children lack only its first `omitted` bytes. */
 	get name() {
-		return this.path.slice(this.depth > 1 ? this.parent.path.length : 0);
+		return this.path.slice(this.depth > 1 ? this.parent.path.length : this.parent?.omitted);
 	}
 
 	get isKey() {

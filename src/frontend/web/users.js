@@ -8,27 +8,28 @@ import {discardOldPassword, fingerprintText, revokeToken, setPassword, switchLog
 import {address, el, put} from './dom.js';
 import {parseRange, quote, quoteName, rangeText} from './keyrange.js';
 import {
-	PERMISSIONS_SQL, PREDEFINED_ROLES, arrange, grantRole, grantToRole, revokeFromRole, revokeRole,
+	GRANTED_SQL, PERMISSIONS_SQL, PREDEFINED_ROLES, ageCheck, arrange, grantRole, grantToRole, revokeFromRole,
+	revokeRole,
 } from './permissions.js';
+import {suggestion} from './suggest.js';
 import {
 	author, badge, button, count, empty, facts, field, heading, listSwitcher, listing, literal, muted, notice,
-	passwordFields, permission, queryPanel, roleLink, section, size, statement, table, textInput, time, timestamp,
-	userLink,
+	passwordFields, permission, queryPanel, roleLink, section, size, table, textInput, time, timestamp, userLink,
 } from './widgets.js';
+
+const USERS_SQL = `${PERMISSIONS_SQL};\n${GRANTED_SQL}`;
 
 const USER_SQL = `${PERMISSIONS_SQL};
 SELECT role, access, keys, last_used, used_access, known_since
 FROM effective_permissions WHERE username = $1;
-SELECT fingerprint, source, expires FROM tokens WHERE username = $1`;
+SELECT fingerprint, source, expires FROM tokens WHERE username = $1;
+${GRANTED_SQL}`;
 
 const ROLE_SQL = `${PERMISSIONS_SQL};
 SELECT keys, max(last_used) AS last_used FROM effective_permissions WHERE role = $1 GROUP BY keys;
 SELECT prefix, used_bytes, max_bytes FROM role_limits WHERE role = $1`;
 
 const HISTORY_SQL = 'SELECT number, at, username, author_kind, statement FROM permission_history ORDER BY number DESC';
-
-/* a line of SUGGEST ROLE without its comment */
-const STATEMENT = /^(?!--)(?:'[^']*'|"[^"]*"|[^'";])*;/;
 
 export function show(parameters, signal) {
 	if (parameters.has('user'))
@@ -42,7 +43,7 @@ export function show(parameters, signal) {
 
 function showList(name, signal) {
 	const lists = new Map([
-		['users', {title: 'Users', sql: PERMISSIONS_SQL, draw: userTable, action: ['New user…', createUser]}],
+		['users', {title: 'Users', sql: USERS_SQL, draw: userTable, action: ['New user…', createUser]}],
 		['roles', {title: 'Roles', sql: PERMISSIONS_SQL, draw: roleTable, action: ['New role…', createRole]}],
 		...user.seesAll ? [['history', {title: 'History', sql: HISTORY_SQL, draw: historyTable}]] : [],
 	]);
@@ -60,6 +61,8 @@ function showList(name, signal) {
 }
 
 function userTable(list, results) {
+	const isOld = ageCheck(results[4]);
+
 	return list.show([
 		['User', row => [userLink(row.name), !row.can_login && el('div', disabledBadge()),
 			row.has_old_password && el('small', 'old password retained'),
@@ -67,7 +70,7 @@ function userTable(list, results) {
 		['Roles', row => el('span.chips', row.memberships.map(({role, valid_until: until}) =>
 			el('span', roleLink(role), until && muted(' ends ', time(until)))))],
 		['Last login', row => time(row.last_login, 'none'), 'tight', row => row.last_login],
-		['Last request', lastUse, 'tight', row => row.last_used],
+		['Last request', row => lastUse(row, isOld, {user: row.name}), 'tight', row => row.last_used],
 	], [...arrange(results).users.values()], empty('No users'));
 }
 
@@ -112,10 +115,12 @@ function grantText({access, range}) {
 	return permission(access, rangeText(range));
 }
 
-function lastUse({last_used: last, known_since: since}) {
-	if (last === null && since !== null)
-		return [badge('warning', 'unused'), el('small', 'recording began ', time(since))];
-	return time(last, 'not recorded');
+/* isOld and subject: see ageCheck() */
+function lastUse({last_used: last, known_since: since}, isOld, subject) {
+	if (last !== null || since === null)
+		return time(last, 'not recorded');
+	return isOld(since, subject) ? [badge('warning', 'unused'), el('small', 'recording began ', time(since))] :
+		muted('none yet');
 }
 
 function membershipTable(memberships, nameColumn, whenEmpty) {
@@ -162,7 +167,8 @@ function showUser(name, signal) {
 
 function userPage(name, results) {
 	const model = arrange(results);
-	const [permissions, tokens] = results.slice(4);
+	const [permissions, tokens, granted] = results.slice(4);
+	const isOld = ageCheck(granted);
 	const row = model.users.get(name);
 
 	if (row === undefined)
@@ -176,14 +182,14 @@ function userPage(name, results) {
 			row.old_password_until && [', and expires ', time(row.old_password_until)], '. ',
 			user.isAdmin && button('Discard…', () => discardOldPassword(name)))),
 		facts(['Logs in with', !row.can_login ? disabledBadge() : row.has_password ? 'a password' : 'a certificate or module'],
-			['Last login', time(row.last_login, 'none')], ['Last request', lastUse(row)]),
+			['Last login', time(row.last_login, 'none')], ['Last request', lastUse(row, isOld, {user: name})]),
 		section('Roles', membershipTable(row.memberships, ['Role', held => roleLink(held.role)], 'No roles'),
 			user.isAdmin && button('Grant a role…', () => grantRole(lacking, [name]))),
 		section('Permissions', table([
 			['Permission', grant => permission(grant.access, grant.keys)],
 			['Through role', grant => roleLink(grant.role)],
-			['Last used', grant => [lastUse(grant), grant.used_access && grant.used_access !== grant.access &&
-				el('small', `only ${grant.used_access}`)]],
+			['Last used', grant => [lastUse(grant, isOld, {user: name, role: grant.role}),
+				grant.used_access && grant.used_access !== grant.access && el('small', `only ${grant.used_access}`)]],
 		], permissions, empty('No permissions on keys'))),
 		user.seesAll && section('Tokens', table([
 			['Fingerprint', fingerprintText],
@@ -192,28 +198,6 @@ function userPage(name, results) {
 			user.isAdmin && ['', token => button('Revoke…', () => revokeToken(token.fingerprint)), 'actions'],
 		], tokens, empty('No simple tokens'))),
 	];
-}
-
-/* The server writes these statements, with its evidence as comments. */
-function suggestion(name, signal) {
-	try {
-		return queryPanel({sql: `SUGGEST ROLE FOR USER ${quoteName(name)}`, signal, render(rows) {
-			const statements = rows.flatMap(row => STATEMENT.exec(row.statement) ?? []);
-			const apply = () => confirmChange({
-				title: 'Apply the suggestion', verb: 'Apply', make: () => ({sql: statements.join('\n')}),
-				text: 'Review each line: it is based on what the client has done, and in permissive mode a client ' +
-					'can do anything. The statements only add permissions, so there is no dry run.',
-			});
-			const needsRole = text => /^(-- )?GRANT (READ|WRITE|root |clav_)/.test(text);
-
-			if (!rows.some(row => needsRole(row.statement)))
-				return empty('Nothing to suggest', 'No permitted request of this user needs a role.');
-			return el('div.padded', statement(rows.map(row => row.statement).join('\n')),
-				user.isAdmin && statements.some(needsRole) && button('Apply…', apply));
-		}});
-	} catch (error) {
-		return notice('info', error.message);
-	}
 }
 
 function createUser() {
