@@ -147,7 +147,10 @@ def fragmented_member(members):
     leader.call('KV/Compact', revision=leader.call('KV/DeleteRange', **volumes.ALL).header.revision, physical=True)
     members.wait(lambda: full.status().dbSize - full.status().dbSizeInUse > 50 * MIB, 'free pages')
     position = os.path.getsize(full.log)
+    # a running member could defragment before the volume is quite full, and fill() would then take what it has freed
+    full.pause()
     volumes.fill(full.data)
+    full.resume()
     members.wait(lambda: 'is set aside' in claviger.log_since(full, position), 'the member to step aside')
     await_return(full)
     TAP.like(claviger.log_since(full, position), 'defragmenting the tables', 'a member that is set aside defragments if that ends its shortage')
