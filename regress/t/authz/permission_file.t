@@ -168,7 +168,13 @@ def test_teams(cluster, m1, m2, m3):
                    m3.apply(file, *scope, '--plan', plan_id(m3.plan(file)[1]))]
         TAP.ok(all(status == 1 and message in output for status, output in results),
                'a scope refuses a file that %s, even with --plan' % what, results)
-    TAP.equal(m1.apply(theft, '--name-prefix', '', '--key-prefix', '/')[0], 3, 'an empty prefix is a usage error')
+    TAP.equal([m1.apply(theft, *options)[0] for options in (
+        ['--name-prefix', '', '--key-prefix', '/'], ['--key-prefix', '/'],
+        [*scope, payroll, '--name-prefix', 'payroll_', '--key-prefix', '/payroll/'])], [3] * 3,
+        'an empty prefix, keys without names, and a scope for each of several files are usage errors')
+    link = os.path.join(os.path.dirname(payroll), 'host=elsewhere.sql')
+    os.symlink('nowhere', link)
+    TAP.like(m1.clavsql('plan', payroll, link)[1], 'could not read', 'the name of a dangling link is not taken for a connection string')
     status, output = m1.clavsql('plan', write('pay.sql', theft), payroll)
     TAP.ok(status == 1 and 'payroll.sql: line 2: assertion failed: the role "pay_rw"' in output,
            "a plan of several files shows that one breaks another's assertion", output)
@@ -178,6 +184,9 @@ def test_teams(cluster, m1, m2, m3):
     status, output = m1.clavsql('plan', payroll, pay)
     TAP.equal([status, m2.clavsql('apply', pay, *scope, '--plan', plan_id(output))[0], m3.clavsql('plan', pay, payroll)[0]],
               [DIFFERS, 0, 0], 'a file inside its scope is applied with the ID from a plan of all files')
+    many = [write('t%d.sql' % n, text('t%d' % n, "CREATE ROLE t{0}_a; GRANT READ ON KEY '/t{0}/a' TO t{0}_a;"
+                                      "ASSERT ONLY t{0}_a, t{0}_rw, root CAN READWRITE PREFIX '/t{0}/'".format(n))) for n in range(600)]
+    TAP.equal(m1.clavsql('plan', *many)[0], DIFFERS, 'the assertions of 600 files fit into the memory of one statement')
 
 
 def test_race(cluster, m1, m2, m3):

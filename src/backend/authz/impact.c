@@ -261,7 +261,8 @@ note_limits(Impact *impact, const Subject *subject, const Permitted *old,
 		const RoleLimit *limit = &new->limits[i];
 		UsageItem use = {.kind = USAGE_WRITE};
 
-		if (is_bound_by(old, limit) || !is_bound_by(new, limit))
+		if (subject->usage == NULL || is_bound_by(old, limit) ||
+			!is_bound_by(new, limit))
 			continue;
 		use.keys = keyrange_prefix(
 			limit->prefix, mcx_alloc(impact->mcx, limit->prefix.len + 1));

@@ -71,8 +71,9 @@ static bool check_assertion(const PermFile *file, const Statement *s,
 							uint32_t access);
 static bool is_listed(const Statement *s, Bytes role);
 static bool is_held(const PermModel *model, Bytes role);
-static RangeSet keys_of_role(const PermModel *model, Bytes role,
-							 uint32_t access);
+static bool role_reaches(const PermModel *model, Bytes role, uint32_t access,
+						 const KeyRange *keys,
+						 bool (*test)(const RangeSet *, const KeyRange *));
 static bool fail_assertion(const PermFile *file, Bytes role, const char *verb,
 						   uint32_t access, const KeyRange *keys);
 static bool fail_at_line(const PermFile *file, uint32_t line);
@@ -501,17 +502,16 @@ check_assertion(const PermFile *file, const Statement *s, uint32_t access)
 	for (uint32_t i = 0; i < s->nroles && access != 0; i++)
 	{
 		const Bytes role = bytes_from_cstr(s->roles[i]);
-		const RangeSet keys = keys_of_role(model, role, access);
 
 		if (!auth_role_is_predefined(role) &&
 			permmodel_role(model, role) == NULL)
 			return console_fail(file->error, "42704",
 								"role \"%s\" does not exist", s->roles[i]);
 		if (s->kind == STATEMENT_ASSERT_CAN &&
-			!rangeset_covers(&keys, &s->keys))
+			!role_reaches(model, role, access, &s->keys, rangeset_covers))
 			return fail_assertion(file, role, "cannot", access, &s->keys);
 		if (s->kind == STATEMENT_ASSERT_CANNOT &&
-			rangeset_overlaps(&keys, &s->keys))
+			role_reaches(model, role, access, &s->keys, rangeset_overlaps))
 			return fail_assertion(file, role, "can", access, &s->keys);
 	}
 	if (s->kind != STATEMENT_ASSERT_ONLY || access == 0)
@@ -520,9 +520,9 @@ check_assertion(const PermFile *file, const Statement *s, uint32_t access)
 	{
 		const Bytes role = i < model->nroles ? model->roles[i].name :
 											   unstored[i - model->nroles];
-		const RangeSet keys = keys_of_role(model, role, access);
 
-		if (rangeset_overlaps(&keys, &s->keys) && !is_listed(s, role) &&
+		if (role_reaches(model, role, access, &s->keys, rangeset_overlaps) &&
+			!is_listed(s, role) &&
 			(!bytes_equal_cstr(role, AUTH_ROLE_SNAPSHOT) || i < model->nroles ||
 			 is_held(model, role)))
 			return fail_assertion(file, role, "can", access, &s->keys);
@@ -553,19 +553,25 @@ is_held(const PermModel *model, Bytes role)
 }
 
 /*
- * Return the keys to which a role gives this access.  The snapshot role can
- * read all keys, because a snapshot contains them.
+ * Does a role give this access to the keys?  test is rangeset_covers() for all
+ * of them, or rangeset_overlaps() for any.  The snapshot role can read all
+ * keys, because a snapshot contains them.
  */
-static RangeSet
-keys_of_role(const PermModel *model, Bytes role, uint32_t access)
+static bool
+role_reaches(const PermModel *model, Bytes role, uint32_t access,
+			 const KeyRange *keys,
+			 bool (*test)(const RangeSet *, const KeyRange *))
 {
-	RangeSet keys = {.mcx = model->mcx};
+	RangeSet permitted = {.mcx = mcx_create(model->mcx, "keys of a role")};
+	bool result;
 
-	permmodel_add_permitted(model, role, access, &keys);
+	permmodel_add_permitted(model, role, access, &permitted);
 	if (access == ACCESS_READ && bytes_equal_cstr(role, AUTH_ROLE_SNAPSHOT))
-		rangeset_add(&keys, &KEYRANGE_ALL);
-	rangeset_normalize(&keys);
-	return keys;
+		rangeset_add(&permitted, &KEYRANGE_ALL);
+	rangeset_normalize(&permitted);
+	result = test(&permitted, keys);
+	mcx_destroy(permitted.mcx);
+	return result;
 }
 
 static bool

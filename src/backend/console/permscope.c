@@ -18,6 +18,15 @@
 /* this layer and below */
 #include "permplan.h"
 
+/* how a change concerns a user */
+typedef enum UserEffect
+{
+	EFFECT_CREATED,
+	EFFECT_GAINS,
+	EFFECT_LOSES,
+	EFFECT_HOLDS /* a role that changes */
+} UserEffect;
+
 typedef struct ScopeCheck
 {
 	const PermScope *scope;
@@ -25,12 +34,14 @@ typedef struct ScopeCheck
 	const PermModel *before;
 	const PermModel *after;
 	ConsoleError *error;
+	MemContext *scratch; /* reset for each role */
 } ScopeCheck;
 
 static bool check_definition(const ScopeCheck *c, Bytes role);
 static bool check_memberships(const ScopeCheck *c, const UserDef *user,
-							  const UserDef *other);
-static bool check_user(const ScopeCheck *c, Bytes user, Bytes role);
+							  const UserDef *other, UserEffect effect);
+static bool check_user(const ScopeCheck *c, Bytes user, UserEffect effect,
+					   Bytes role);
 static bool check_role(const ScopeCheck *c, Bytes role);
 static bool check_keys(const ScopeCheck *c, const RoleDef *role);
 static bool has_name(const PermScope *scope, Bytes name);
@@ -42,7 +53,9 @@ permscope_check(const PermScope *scope, const PermModel *before,
 				const PermModel *after, ConsoleError *error)
 {
 	const PermBatch changes = permmodel_changes(before, after);
-	ScopeCheck c = {scope, {.mcx = after->mcx}, before, after, error};
+	ScopeCheck c = {scope,	{.mcx = after->mcx},
+					before, after,
+					error,	mcx_create(after->mcx, "scope")};
 	bool is_inside = true;
 
 	for (uint32_t i = 0; i < scope->nkey_prefixes; i++)
@@ -62,10 +75,11 @@ permscope_check(const PermScope *scope, const PermModel *before,
 		const UserDef *new = &changes.users[i];
 		const UserDef *old = permmodel_user(before, new->name);
 
-		is_inside = check_memberships(&c, new, old) &&
-					check_memberships(&c, old, new) &&
-					check_user(&c, new->name, BYTES_EMPTY);
+		is_inside = check_memberships(&c, new, old, EFFECT_GAINS) &&
+					check_memberships(&c, old, new, EFFECT_LOSES) &&
+					check_user(&c, new->name, EFFECT_CREATED, BYTES_EMPTY);
 	}
+	mcx_destroy(c.scratch);
 	return is_inside;
 }
 
@@ -80,7 +94,7 @@ check_definition(const ScopeCheck *c, Bytes role)
 		const UserDef *user = &c->before->users[i];
 
 		if (userdef_membership(user, role) != NULL &&
-			!check_user(c, user->name, role))
+			!check_user(c, user->name, EFFECT_HOLDS, role))
 			return false;
 	}
 	return true;
@@ -89,7 +103,7 @@ check_definition(const ScopeCheck *c, Bytes role)
 /* Check the memberships of `user` that `other` lacks.  Either may be NULL. */
 static bool
 check_memberships(const ScopeCheck *c, const UserDef *user,
-				  const UserDef *other)
+				  const UserDef *other, UserEffect effect)
 {
 	for (uint32_t i = 0; user != NULL && i < user->nroles; i++)
 	{
@@ -98,28 +112,36 @@ check_memberships(const ScopeCheck *c, const UserDef *user,
 
 		if ((same == NULL || same->until_s != held->until_s) &&
 			!(check_role(c, held->role) &&
-			  check_user(c, user->name, held->role)))
+			  check_user(c, user->name, effect, held->role)))
 			return false;
 	}
 	return true;
 }
 
-/* role: through which the user is affected; empty if the user is created. */
+/* Check the name of a user.  effect and role are only for the message. */
 static bool
-check_user(const ScopeCheck *c, Bytes user, Bytes role)
+check_user(const ScopeCheck *c, Bytes user, UserEffect effect, Bytes role)
 {
-	MemContext *mcx = c->after->mcx;
+	static const char *const details[] = {
+		[EFFECT_GAINS] = "The user would get the role",
+		[EFFECT_LOSES] = "The user would lose the role",
+		[EFFECT_HOLDS] = "The user holds the changed role",
+	};
+	ConsoleError *error = c->error;
 
 	if (has_name(c->scope, user) && !bytes_equal_cstr(user, AUTH_ROOT_USER))
 		return true;
 	(void) console_fail(
-		c->error, "42501",
+		error, "42501",
 		"the change affects the user \"%s\", who is outside the scope",
-		reportrows_name(mcx, user));
-	if (role.len > 0)
-		snprintf(c->error->detail, sizeof(c->error->detail),
-				 "The user has or would get the role \"%.200s\".",
-				 reportrows_name(mcx, role));
+		reportrows_name(c->scratch, user));
+	if (effect != EFFECT_CREATED)
+		snprintf(error->detail, sizeof(error->detail), "%s \"%.200s\".",
+				 details[effect], reportrows_name(c->scratch, role));
+	if (effect == EFFECT_LOSES)
+		strcpy(
+			error->hint,
+			"To keep a role that an administrator has granted, add the same GRANT to the file.");
 	return false;
 }
 
@@ -127,8 +149,10 @@ check_user(const ScopeCheck *c, Bytes user, Bytes role)
 static bool
 check_role(const ScopeCheck *c, Bytes role)
 {
-	const char *name = reportrows_name(c->after->mcx, role);
+	const char *name;
 
+	mcx_reset(c->scratch);
+	name = reportrows_name(c->scratch, role);
 	if (auth_role_is_predefined(role))
 		return console_fail(
 			c->error, "42501",
@@ -142,7 +166,7 @@ check_role(const ScopeCheck *c, Bytes role)
 		"the change affects the role \"%s\", which is outside the scope", name);
 	strcpy(
 		c->error->hint,
-		"Check the patterns after MANAGE.  In a pattern, _ matches any character, and \\_ matches an underscore.");
+		"The scope's name prefixes are literal.  In a pattern after MANAGE, however, _ matches any character, and \\_ matches an underscore.");
 	return false;
 }
 
@@ -150,7 +174,7 @@ check_role(const ScopeCheck *c, Bytes role)
 static bool
 check_keys(const ScopeCheck *c, const RoleDef *role)
 {
-	MemContext *mcx = c->after->mcx;
+	MemContext *mcx = c->scratch;
 
 	for (uint32_t i = 0; role != NULL && i < role->nperms + role->nlimits; i++)
 	{

@@ -14,6 +14,7 @@
 
 /* system */
 #include <getopt.h>
+#include <sys/stat.h>
 #include <unistd.h>
 
 /* lib and utils */
@@ -64,6 +65,7 @@ static void read_options(int argc, char **argv, Options *options,
 						 Session *session);
 static void read_option(int c, Options *options, Session *session);
 static void take_command(int argc, char **argv, Options *options);
+static void check_scope(const PlanOptions *plan);
 static bool is_connection(const char *argument);
 static void take_connection(Target *target, char *argument);
 static void run_actions(const Options *options, Session *session);
@@ -305,6 +307,7 @@ take_command(int argc, char **argv, Options *options)
 	const char *word = optind < argc ? argv[optind] : "";
 	const bool has_file =
 		strcmp(word, "plan") == 0 || strcmp(word, "apply") == 0;
+	struct stat st;
 
 	if (options->roles != NULL && strcmp(word, "dump") != 0)
 		fail_usage("%s can only be used with dump", "--roles");
@@ -323,12 +326,30 @@ take_command(int argc, char **argv, Options *options)
 	options->plan.files = &argv[optind];
 	for (; has_file && optind < argc; optind++)
 	{
-		/* only the last argument can be a connection string */
+		/* a file that a wildcard has matched must never name the server */
 		if (options->plan.nfiles > 0 && optind == argc - 1 &&
-			is_connection(argv[optind]) && access(argv[optind], F_OK) != 0)
+			is_connection(argv[optind]) && lstat(argv[optind], &st) != 0)
 			break;
 		options->plan.nfiles++;
 	}
+	check_scope(&options->plan);
+}
+
+/* Reject the uses of --name-prefix and --key-prefix that are surely mistakes.
+ */
+static void
+check_scope(const PlanOptions *plan)
+{
+	int nnames = 0;
+
+	for (int i = 0; i < plan->nprefixes; i++)
+		nnames += plan->prefixes[i].is_name;
+	if (plan->nprefixes > 0 && nnames == 0)
+		fail_usage("%s requires --name-prefix", "--key-prefix");
+	if (plan->nfiles > 1 && nnames > 1)
+		fail_usage(
+			"several files share one scope, so they can have only one %s; apply each team's file separately",
+			"--name-prefix");
 }
 
 /* Does the argument have the form of a connection string, or of a URI? */

@@ -103,7 +103,7 @@ help_print_usage(FILE *out)
 		"\n"
 		"Exit status: 0 success, 1 a statement failed, 2 connection failure, 3 usage\n"
 		"error.  plan exits with 4 if there are changes, or with 5 if the changes may\n"
-		"revoke access that a user relies on.\n",
+		"revoke access that a user relies on, or drop a role that a user holds.\n",
 		out);
 }
 
