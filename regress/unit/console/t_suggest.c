@@ -22,6 +22,7 @@
 /* of the last suggest(): all its lines, and its grants without comments */
 static const char *script;
 static const char *grants;
+static const char *notice; /* NULL: none */
 
 static void
 record(const char *user, UsageKind kind, KeyRange keys)
@@ -138,6 +139,7 @@ suggest(const char *user)
 	for (uint32_t i = 0; i < report.nvalues; i++)
 		buf_printf(&text, "%s\n", report.values[i].text.data);
 	script = mcx_strndup(mcx, text.data, text.len);
+	notice = report.notice;
 	grants = "";
 	for (const char *rest = script; *rest != '\0';)
 	{
@@ -234,7 +236,7 @@ test_the_candidates(void **state)
 		"1|0|READ|KEY 'k'|t|0|f|||\n"
 		"2|0|WRITE|KEY '/a/b/2026-12-30'|f|0|f|||the name looks generated, and may change\n"
 		"2|1|WRITE|PREFIX '/a/b/'|t|1|f|||\n"
-		"2|2|WRITE|PREFIX '/a/'|f|2|f|other (WRITE)|idle (READ)|the user writes little or nothing here\n"
+		"2|2|WRITE|PREFIX '/a/'|f|2|f|other (WRITE)|idle (READ)|not known to be the user's own directory\n"
 		"3|0|clav_compact||t|||||\n");
 }
 
@@ -287,6 +289,18 @@ test_an_empty_directory_is_not_the_users_own(void **state)
 		"shop",
 		"WRITE KEY '/locks/shop'; WRITE KEY '/locks/shop-k8s'; WRITE KEY '/teams/shared/a'; WRITE KEY '/teams/shop/a'; ",
 		NULL);
+}
+
+static void
+test_a_series_does_not_earn_subdirectories(void **state)
+{
+	WRITES("certbot", key_of("/secrets/acme-2048"));
+	for (int i = 0; i < 100; i++)
+		READS("reader", key_of(mcx_printf(mcx, "/teams/t%d/config", i)));
+	store("/secrets/db/password");
+	store("/teams/t1/password");
+	expect("certbot", "WRITE KEY '/secrets/acme-2048'; ", NULL);
+	expect("reader", "", NULL);
 }
 
 static void
@@ -354,6 +368,7 @@ test_keys_of_others_need_not_exist(void **state)
 	WRITES("a", key_of("/nodes/10.0.0.1"));
 	WRITES("b", key_of("/nodes/10.0.0.2"));
 	expect("a", "WRITE KEY '/nodes/10.0.0.1'; ", "looks generated");
+	assert_non_null(strstr(notice, "may stop working"));
 }
 
 static void
@@ -426,7 +441,10 @@ static void
 test_all_keys_and_root_are_never_suggested(void **state)
 {
 	READS("backup", KEYRANGE_ALL);
-	expect("backup", "", "-- GRANT READ ON ALL KEYS");
+	store("/a");
+	expect(
+		"backup", "",
+		"ALL KEYS TO backup_role;  -- left out: too wide to suggest; opens up to 1 other");
 	READS("lister", prefix_of("/"));
 	WRITES("lister", key_of("/own/1000"));
 	expect("lister", "WRITE PREFIX '/own/'; ", "-- GRANT READ ON PREFIX '/'");
@@ -532,6 +550,13 @@ test_keys_of_idle_teams(void **state)
 	WRITES("shop", key_of("/locks/1000"));
 	WRITES("shop", key_of("/cfg/1000"));
 	expect("shop", "WRITE KEY '/cfg/1000'; WRITE KEY '/locks/1000'; ", NULL);
+
+	/* the operators of an application may have its whole directory */
+	add_user("ann");
+	give_role("ann", "payroll");
+	WRITES("job", key_of("/locks/payroll/1000"));
+	expect("job", "WRITE PREFIX '/locks/payroll/'; ",
+		   "also granted to ann (READWRITE)");
 }
 
 int
@@ -545,6 +570,7 @@ main(void)
 		SUGGEST_TEST(test_generated_names_get_their_directory),
 		SUGGEST_TEST(test_a_merged_range_is_cut_at_a_slash),
 		SUGGEST_TEST(test_an_empty_directory_is_not_the_users_own),
+		SUGGEST_TEST(test_a_series_does_not_earn_subdirectories),
 		SUGGEST_TEST(test_reading_earns_no_directory),
 		SUGGEST_TEST(test_what_administrators_read_changes_nothing),
 		SUGGEST_TEST(test_consumers_leave_a_directory_to_its_writer),

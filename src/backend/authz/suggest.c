@@ -221,6 +221,10 @@ count_other_keys(const Suggester *s, SuggestedGrant *grant)
 		certain = rangeset_intersect(&certain, &s->used_exactly[kind]);
 		possible = rangeset_intersect(&possible, &s->used[kind]);
 	}
+	/* a scan without an end usually has a limit, and so reads few of its keys
+	 */
+	if (grant->doubt == DOUBT_TOO_WIDE)
+		certain.n = 0;
 	grant->nother_keys =
 		count_stored(s->v, &all) - count_stored(s->v, &certain);
 	grant->is_upper_bound =

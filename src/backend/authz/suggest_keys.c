@@ -10,9 +10,9 @@
  *  - the user's writes show that it is the user's own: is_proven(), and
  *  - nobody else has a claim to a part of it: is_shared().
  *
- * The rule never looks at stored keys, because an empty directory may be filled
- * by another team tomorrow.  It is meant to be predictable, not to be right in
- * every case; doc/design/usage.md explains why it should not be tuned.
+ * An empty directory proves nothing, because another team may fill it tomorrow.
+ * The rule is meant to be predictable, not to be right in every case;
+ * doc/design/usage.md explains why it should not be tuned.
  */
 #include "server.h"
 
@@ -44,7 +44,8 @@ typedef struct Use
 typedef struct Claim
 {
 	KeyRange keys;
-	bool is_write; /* a recorded one, and not a mere permission */
+	uint32_t access; /* bits ACCESS_x */
+	bool is_use;	 /* and not a mere permission */
 } Claim;
 
 typedef struct Chooser
@@ -68,12 +69,13 @@ typedef struct Chooser
 static void collect_permitted(Chooser *c, RoleNameCursor roles);
 static void collect_uses(Chooser *c);
 static void collect_claims(Chooser *c, RoleNameCursor roles);
-static void add_claim(Chooser *c, uint32_t access, Claim claim);
+static void add_claim(Chooser *c, Claim claim);
 static void add_group(Chooser *c, uint32_t group, const Use *uses, uint32_t n);
 static void add_candidate(Chooser *c, SuggestedGrant candidate);
 static Doubt judge_bounds(const Chooser *c, UsageKind kind,
 						  const KeyRange *keys);
 static bool is_proven(const Chooser *c, UsageKind kind, Bytes directory);
+static bool is_flat(const StoreVersion *v, Bytes directory);
 static bool is_shared(const Chooser *c, const KeyRange *directory);
 static bool is_generated(Bytes path, size_t begin);
 static int compare_uses(const Use *left, const Use *right);
@@ -182,8 +184,7 @@ collect_claims(Chooser *c, RoleNameCursor roles)
 
 		while (other != c->entry &&
 			   suggest_next_use(c->v, other, &items, &item))
-			add_claim(c, access_of_usage(item.kind),
-					  (Claim) {item.keys, item.kind == USAGE_WRITE});
+			add_claim(c, (Claim) {item.keys, access_of_usage(item.kind), true});
 	}
 	COWTREE_FOREACH (at, &c->v->roles)
 	{
@@ -195,7 +196,7 @@ collect_claims(Chooser *c, RoleNameCursor roles)
 			continue;
 		role_perms_begin(container_of(at, RoleEntry, item), &perms);
 		while (role_perms_next(&perms, &type, &keys))
-			add_claim(c, access_of_perm_type(type), (Claim) {keys, false});
+			add_claim(c, (Claim) {keys, access_of_perm_type(type), false});
 	}
 }
 
@@ -205,11 +206,11 @@ collect_claims(Chooser *c, RoleNameCursor roles)
  * if their name is generated, as that of yesterday's report is.
  */
 static void
-add_claim(Chooser *c, uint32_t access, Claim claim)
+add_claim(Chooser *c, Claim claim)
 {
 	const Bytes path = keyrange_common_prefix(&claim.keys);
 
-	if ((access & ACCESS_WRITE) != 0 ?
+	if ((claim.access & ACCESS_WRITE) != 0 ?
 			rangeset_covers(&c->written_exactly, &claim.keys) :
 			rangeset_overlaps(&c->written, &claim.keys) ||
 				is_generated(path, keypath_directory(path).len))
@@ -294,9 +295,10 @@ judge_bounds(const Chooser *c, UsageKind kind, const KeyRange *keys)
 }
 
 /*
- * Has the user written several entries of the directory, or a key with a
- * generated name directly in it?  A merged range stands for many keys, so it
- * proves its directory too, but a range of reads proves it only for reading.
+ * Has the user written several entries of the directory?  A merged range stands
+ * for many.  A written key with a generated name, or a merged range of reads,
+ * is taken for a series of keys.  That is weaker evidence, so it does not prove
+ * a directory with subdirectories, and reads prove one only for reading.
  */
 static bool
 is_proven(const Chooser *c, UsageKind kind, Bytes directory)
@@ -306,6 +308,7 @@ is_proven(const Chooser *c, UsageKind kind, Bytes directory)
 								MIN_ENTRIES;
 	Bytes entries[MIN_ENTRIES];
 	uint32_t n = 0;
+	bool has_series = false;
 
 	for (const Use *use = c->uses; use < c->uses + c->nuses && n < needed;
 		 use++)
@@ -313,26 +316,43 @@ is_proven(const Chooser *c, UsageKind kind, Bytes directory)
 		const bool is_direct = bytes_equal(use->directory, directory);
 		uint32_t i = 0;
 
-		if (is_direct && use->item.is_merged &&
-			(use->item.kind == kind || use->item.kind == USAGE_WRITE))
+		if (use->item.kind == USAGE_READ)
+			has_series |=
+				is_direct && use->item.is_merged && kind == USAGE_READ;
+		else if (is_direct && use->item.is_merged)
 			return true;
-		if (use->item.kind != USAGE_WRITE ||
-			!bytes_begin_with(use->path, directory))
-			continue;
-		if (is_direct && is_generated(use->path, directory.len))
-			return true;
-		entries[n] = keypath_entry(use->path, directory.len);
-		while (!bytes_equal(entries[i], entries[n]))
-			i++;
-		n += i == n;
+		else if (bytes_begin_with(use->path, directory))
+		{
+			has_series |= is_direct && is_generated(use->path, directory.len);
+			entries[n] = keypath_entry(use->path, directory.len);
+			while (!bytes_equal(entries[i], entries[n]))
+				i++;
+			n += i == n;
+		}
 	}
-	return n == needed;
+	return n == needed || (has_series && is_flat(c->v, directory));
+}
+
+/* Are all keys that are stored in the directory directly in it? */
+static bool
+is_flat(const StoreVersion *v, Bytes directory)
+{
+	CowCursor cursor;
+
+	for (const CowItem *item = cowtree_seek(&v->keys, &cursor, directory);
+		 item != NULL && bytes_begin_with(cowitem_key(item), directory);
+		 item = cowtree_next(&cursor))
+	{
+		if (keypath_directory(cowitem_key(item)).len > directory.len)
+			return false;
+	}
+	return true;
 }
 
 /*
- * Has somebody else a claim to a part of the directory, or written throughout
- * it?  Any other claim to all of its keys, such as that of a backup job,
- * singles out nothing.
+ * Does somebody else claim a part of the directory, or write throughout it?
+ * Any other claim to all of its keys singles out nothing: it may be that of a
+ * backup job, or the role of the application's operators.
  */
 static bool
 is_shared(const Chooser *c, const KeyRange *directory)
@@ -343,7 +363,8 @@ is_shared(const Chooser *c, const KeyRange *directory)
 
 		if (keyrange_overlaps(&claim->keys, directory) &&
 			(!keyrange_covers(&claim->keys, directory) ||
-			 (claim->is_write && keyrange_covers(directory, &claim->keys))))
+			 (claim->is_use && claim->access == ACCESS_WRITE &&
+			  keyrange_covers(directory, &claim->keys))))
 			return true;
 	}
 	return false;

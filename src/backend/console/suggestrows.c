@@ -22,7 +22,7 @@ const ConsoleColumn suggestrows_columns[SUGGESTROWS_COLUMNS] = {
 static const char *const doubt_texts[] = {
 	[DOUBT_NONE] = NULL,
 	[DOUBT_MERGED] = "only some of these keys may be in use",
-	[DOUBT_UNPROVEN] = "the user writes little or nothing here",
+	[DOUBT_UNPROVEN] = "not known to be the user's own directory",
 	[DOUBT_SHARED] = "a part may belong to somebody else",
 	[DOUBT_NOT_PERMITTED] = "exceeds the user's permanent permissions",
 	[DOUBT_TOO_WIDE] = "too wide to suggest",
@@ -39,6 +39,8 @@ static void put_grant(Report *report, const SuggestedGrant *grant,
 static void put_line(Report *report, const char *statement, Doubt doubt,
 					 const char *comment);
 static const char *others_text(MemContext *mcx, const OtherUsers *others);
+static const char *script_notice(MemContext *mcx, const Suggestion *s,
+								 const char *user);
 static const char *revoke_notice(MemContext *mcx, RoleNameCursor roles,
 								 const char *user);
 
@@ -157,7 +159,7 @@ put_script(Report *report, const StoreVersion *v, const UsageEntry *entry,
 				mcx,
 				"for wider or narrower grants, run SUGGEST GRANTS FOR USER %s",
 				user));
-	report->notice = revoke_notice(mcx, s->superseded, user);
+	report->notice = script_notice(mcx, s, user);
 }
 
 /* Add a GRANT on keys, with what it opens.  role is quoted. */
@@ -173,6 +175,11 @@ put_grant(Report *report, const SuggestedGrant *grant, const char *role)
 	if (grant->used_by.n > 0)
 		buf_printf(&text, "; also used by %s",
 				   others_text(mcx, &grant->used_by));
+	/* a directory that somebody else may write might be theirs */
+	if (grant->level > 0 && grant->granted_to.n > 0 &&
+		(grant->granted_to.first[0].access & ACCESS_WRITE) != 0)
+		buf_printf(&text, "; also granted to %s",
+				   others_text(mcx, &grant->granted_to));
 	if (grant->has_generated_name)
 		buf_printf(&text, "; %s", generated_text);
 	put_line(report,
@@ -218,6 +225,24 @@ others_text(MemContext *mcx, const OtherUsers *others)
 	result = others->n == 0 ? NULL : mcx_strndup(mcx, text.data, text.len);
 	buf_free(&text);
 	return result;
+}
+
+/* All that the administrator must not overlook; NULL: nothing. */
+static const char *
+script_notice(MemContext *mcx, const Suggestion *s, const char *user)
+{
+	const char *revoke = revoke_notice(mcx, s->superseded, user);
+
+	for (uint32_t i = 0; i < s->ngrants; i++)
+	{
+		if (s->grants[i].is_preselected && s->grants[i].has_generated_name)
+			return mcx_printf(
+				mcx,
+				"the role may stop working, because %s contains a generated name; consider a directory above that name%s%s",
+				reportrows_keys(mcx, &s->grants[i].keys),
+				revoke != NULL ? "; also, " : "", revoke != NULL ? revoke : "");
+	}
+	return revoke;
 }
 
 /* The new role takes no permission away.  NULL: the user has no other roles. */

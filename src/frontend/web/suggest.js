@@ -141,7 +141,7 @@ function usedText({groups}) {
 	return [
 		el('div.chips', verbs.map(access => badge('info', access.toLowerCase()))),
 		keys.slice(0, SHOWN).map(text => el('div', literal(text))),
-		keys.length > SHOWN && muted(`and ${count(keys.length - SHOWN)} more`),
+		keys.length > SHOWN && el('div.muted', `and ${count(keys.length - SHOWN)} more`),
 	];
 }
 
@@ -163,10 +163,10 @@ function otherKeys(candidates) {
 	return [...Map.groupBy(candidates.filter(c => c.keys !== null), c => c.access)].map(([access, all]) => {
 		const own = [...new Map(all.map(c => [c.keys, c])).values()];
 		const sum = own.reduce((total, c) => total + Number(c.other_keys), 0);
-		const isBound = sum > 0 && (own.length > 1 || own[0].is_approximate);
+		const isBound = own.length > 1 || own[0].is_approximate;
+		const keys = sum === 0 ? 'no other stored key' : (isBound ? 'up to ' : '') + plural(sum, 'other stored key');
 
-		return el(sum === 0 ? 'div.muted' : 'div.name',
-			`Can ${access.toLowerCase()} ${isBound ? 'up to ' : ''}${plural(sum, 'other stored key')}`);
+		return el(sum === 0 ? 'div.muted' : 'div.name', `Can ${access.toLowerCase()} ${keys}`);
 	});
 }
 
@@ -186,7 +186,9 @@ function noteFor(row, grants) {
 
 	if (row.choice === NOTHING && used.every(isCovered))
 		return el('small', 'Another grant includes these keys.');
+	/* a preselected candidate has a note only if its name is generated */
 	return [row.choice === NOTHING && badge('warning', 'not granted'),
+		chosen(row).some(c => c.preselected && c.note) && badge('warning', 'may stop working'),
 		[...new Set(notes)].map(note => el('small', sentence(note)))];
 }
 

@@ -56,7 +56,7 @@ typedef struct SuggestedGrant
 
 	/* stored keys that the user is not known to have used with this access */
 	uint64_t nother_keys;
-	bool is_upper_bound;   /* some of those lie in a merged range of the user */
+	bool is_upper_bound;   /* the user may have used some of those */
 	OtherUsers used_by;	   /* apart from the reads of administrators */
 	OtherUsers granted_to; /* apart from administrators */
 } SuggestedGrant;
