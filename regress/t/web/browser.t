@@ -90,7 +90,7 @@ def test_first_page():
     company.admin.ask(';'.join("CREATE ROLE {0}; GRANT READ ON KEY '/{0}' TO {0}; CREATE USER {0} IN ROLE {0}".format(name)
                                for name in names))
     TAP.equal([marked('access'), marked('access?by=users')], [set(), set()], 'nothing is marked as unused on its first day')
-    TAP.like(browser.read('tr', 'All keys'), r'^All keys\s+R\s+W\s+root\s+\d+ more can access only some of these keys\s+1 stored user\s',
+    TAP.like(browser.read('tr', 'All keys'), r'^All keys\s+R\s+W\s+root\s+\d+ more can access only some of these keys \(\d+ can write\)\s+1 stored user\s',
              'the first row does not present partial access as access to all keys')
     browser.visit('users')
     TAP.unlike(browser.text('main'), 'unused', 'the list of users does not call a new user unused')
@@ -112,6 +112,9 @@ def test_first_page():
     browser.settle()
     TAP.equal({cell.get_attribute('aria-label').split(',')[0] for cell in browser.all('button.cell')},
               {'root', 'shop', 'billing', 'reporting'}, 'the filter by key shows who has access to that key')
+    browser.visit('access?name=patroni')
+    TAP.equal([title.text for title in browser.all('.access tbody th')], ['All keys', '/service/'],
+              'the filter by name hides the rows that these roles cannot access')
 
 
 def test_access():

@@ -40,10 +40,11 @@ export function show(parameters, signal) {
 	const by = byUser ? {by: 'users'} : {};
 	const root = Object.assign(treeOf(bytesOf(prefix)), {omitted: directoriesOf(bytesOf(prefix)).at(-1)?.length});
 	const keyFilter = textInput({
-		type: 'search', value: prefix, placeholder: 'Key or prefix', 'aria-label': 'Key or prefix', size: 16,
+		type: 'search', value: prefix, placeholder: 'Key or prefix', 'aria-label': 'Key or prefix', size: 20,
 	});
 	const filter = textInput({
-		type: 'search', placeholder: byUser ? 'Filter users' : 'Filter roles', 'aria-label': 'Filter', size: 12,
+		type: 'search', value: parameters.get('name') ?? '', size: 10,
+		placeholder: byUser ? 'Filter users' : 'Filter roles', 'aria-label': 'Filter',
 		oninput: () => draw(),
 	});
 	const grid = el('div.access');
@@ -60,6 +61,7 @@ export function show(parameters, signal) {
 
 	function draw() {
 		const wanted = subjects.filter(subject => subject.name.includes(filter.value));
+		const isWanted = item => filter.value === '' || item.more || reaching(wanted, item.range).length > 0;
 
 		addGrantedKeys(root, wanted.flatMap(subject => subject.grants));
 		replace(wanted.length === 0 ?
@@ -68,13 +70,14 @@ export function show(parameters, signal) {
 				el('thead', el('tr',
 					['Keys', byUser ? 'Users with access' : 'Roles with access', user.seesAll && 'In total']
 						.map(title => title && el('th', {scope: 'col'}, title)))),
-				el('tbody', [root, ...root.visible()].map(item =>
+				el('tbody', [root, ...[...root.visible()].filter(isWanted)].map(item =>
 					accessRow(item, rowTitle(item, signal, draw), wanted, subjects)))));
 	}
 
 	function onsubmit(event) {
 		event.preventDefault();
-		location.hash = address('access', {...by, ...keyFilter.value && {prefix: keyFilter.value}});
+		location.hash = address('access',
+			{...by, ...keyFilter.value && {prefix: keyFilter.value}, ...filter.value && {name: filter.value}});
 	}
 
 	return [
@@ -153,16 +156,18 @@ function accessRow(item, title, wanted, subjects) {
 	/* others have no dialog that lists the rest */
 	const shown = user.seesAll ? abridged(found, item.range) : found;
 	const hidden = found.filter(subject => !shown.includes(subject));
-	const nwhole = hidden.filter(subject => hasAll(subject, item.range)).length;
+	const {true: whole = [], false: partial = []} = Object.groupBy(hidden, subject => hasAll(subject, item.range));
+	const nwriters = partial.filter(subject => mayWrite(subject, item.range)).length;
 	const total = totalOf(reaching(subjects, item.range), item.range);
 	const choose = () => whoHasAccess(item.range);
 
 	return el('tr', {onclick: user.seesAll && (({target}) => target.closest('button') || choose())},
 		el('th', {scope: 'row'}, title),
 		el('td', el('div.cells', shown.map(subject => cell(subject, item)), found.length === 0 && muted('none'),
-			nwhole > 0 && muted(`+ ${count(nwhole)} more`),
-			hidden.length > nwhole && el('span.muted.partly',
-				`${count(hidden.length - nwhole)} more can access only some of these keys`))),
+			whole.length > 0 && muted(`+ ${count(whole.length)} more`),
+			partial.length > 0 && el('span.muted.partly',
+				`${count(partial.length)} more can access only some of these keys`,
+				nwriters > 0 && ` (${count(nwriters)} can write)`))),
 		user.seesAll && el('td.actions', button(total.map((text, i) => el(i ? 'small' : 'span', text)), choose,
 			'quiet.totals', {
 				'data-id': `who ${item.id}`,
@@ -188,13 +193,21 @@ function hasAll({grants}, range) {
 	return ACCESSES.some(access => covers(rangesWith(grants, access), range));
 }
 
-/* If many subjects have only a part of the range, they are left to the rows below it. */
+/*
+ * If many subjects have only a part of the range, they are left to the rows below it.
+ * Writers come first, so that a crowded row does not look read-only.
+ */
 function abridged(subjects, range) {
-	const whole = subjects.filter(subject => hasAll(subject, range));
-
 	if (subjects.length <= MAX_CELLS)
 		return subjects;
-	return (subjects.length - whole.length >= MAX_CELLS && whole.length > 0 ? whole : subjects).slice(0, MAX_CELLS - 1);
+	const whole = subjects.filter(subject => hasAll(subject, range));
+
+	return (subjects.length - whole.length >= MAX_CELLS && whole.length > 0 ? whole : subjects)
+		.toSorted((a, b) => mayWrite(b, range) - mayWrite(a, range)).slice(0, MAX_CELLS - 1);
+}
+
+function mayWrite({grants}, range) {
+	return rangesWith(grants, 'WRITE').some(granted => overlaps(granted, range));
 }
 
 /*
@@ -211,8 +224,11 @@ function reaching(subjects, range) {
 }
 
 function rowTitle(item, signal, redraw) {
-	if (item.parent === null)
-		return el('span.node.top', item.path === '' ? 'All keys' : [keyName(item.path), muted('…')]);
+	if (item.parent === null) {
+		const isEmpty = user.isAdmin && ![...item.children.values()].some(child => child.hasKeys);
+
+		return el('span.node.top', item.path === '' ? 'All keys' : ['The whole prefix', isEmpty && muted('no keys')]);
+	}
 	if (item.more)
 		return branchButton(item, signal, redraw);
 	const title = item.isDirectory ? branchButton(item, signal, redraw) : leafLabel(item);
