@@ -539,6 +539,17 @@ test_a_scope_is_literal_and_never_empty(void **state)
 		" WITHIN NAME PREFIX 'a_', KEY PREFIX '/b/', NAME PREFIX 'an', KEY PREFIX '/a/'",
 		&op));
 
+	/* changes that the generated files hardly ever make on their own */
+	assert_true(apply(TWO_TEAMS));
+	assert_false(plan_statement(
+		"APPLY PERMISSIONS $$CREATE USER eve$$ WITHIN NAME PREFIX 'a'", &op));
+	assert_non_null(strstr(error.message, "the user \"eve\""));
+	assert_false(plan_statement(
+		"APPLY PERMISSIONS $$MANAGE USERS LIKE 'ann'; GRANT a_read, a_write TO ann;"
+		"GRANT b_read TO ann UNTIL '2999-01-01'$$ WITHIN NAME PREFIX 'a', KEY PREFIX '/a/'",
+		&op));
+	assert_non_null(strstr(error.message, "the role \"b_read\""));
+
 	/* no prefix reaches the user root, or a predefined role */
 	assert_false(plan_statement(
 		"APPLY PERMISSIONS $$MANAGE ROLES LIKE 'r'; CREATE ROLE r; GRANT r TO root$$ WITHIN NAME PREFIX 'r'",

@@ -24,7 +24,8 @@ typedef enum UserEffect
 	EFFECT_CREATED,
 	EFFECT_GAINS,
 	EFFECT_LOSES,
-	EFFECT_HOLDS /* a role that changes */
+	EFFECT_EXPIRES, /* at another time */
+	EFFECT_HOLDS	/* a role that changes */
 } UserEffect;
 
 typedef struct ScopeCheck
@@ -112,7 +113,8 @@ check_memberships(const ScopeCheck *c, const UserDef *user,
 
 		if ((same == NULL || same->until_s != held->until_s) &&
 			!(check_role(c, held->role) &&
-			  check_user(c, user->name, effect, held->role)))
+			  check_user(c, user->name, same == NULL ? effect : EFFECT_EXPIRES,
+						 held->role)))
 			return false;
 	}
 	return true;
@@ -125,6 +127,8 @@ check_user(const ScopeCheck *c, Bytes user, UserEffect effect, Bytes role)
 	static const char *const details[] = {
 		[EFFECT_GAINS] = "The user would get the role",
 		[EFFECT_LOSES] = "The user would lose the role",
+		[EFFECT_EXPIRES] =
+			"The user would get another expiration time for the role",
 		[EFFECT_HOLDS] = "The user holds the changed role",
 	};
 	ConsoleError *error = c->error;

@@ -299,8 +299,7 @@ read_option(int c, Options *options, Session *session)
 	}
 }
 
-/* Take dump, or plan or apply with their files, if that is the next argument.
- */
+/* If the next argument is dump, plan or apply, take it with its files. */
 static void
 take_command(int argc, char **argv, Options *options)
 {
@@ -335,8 +334,7 @@ take_command(int argc, char **argv, Options *options)
 	check_scope(&options->plan);
 }
 
-/* Reject the uses of --name-prefix and --key-prefix that are surely mistakes.
- */
+/* Reject a scope that is surely a mistake. */
 static void
 check_scope(const PlanOptions *plan)
 {
