@@ -301,6 +301,15 @@ test_a_series_does_not_earn_subdirectories(void **state)
 	store("/teams/t1/password");
 	expect("certbot", "WRITE KEY '/secrets/acme-2048'; ", NULL);
 	expect("reader", "", NULL);
+	WRITES("long", key_of(mcx_printf(mcx, "/teams/%*s", USAGE_KEY_BYTES, "")));
+	expect("long", "", "reader (READ)");
+
+	/* a deleted key is no subdirectory */
+	mvcc_load_version(
+		store_draft(),
+		&(KvRecord) {.key = B("/secrets/db/password"),
+					 .mod_revision = ++store_draft()->kv_revision});
+	expect("certbot", "WRITE PREFIX '/secrets/'; ", NULL);
 }
 
 static void

@@ -152,8 +152,7 @@ collect_grants(Suggester *s)
 	}
 }
 
-/* Append a candidate, or add its access to an earlier grant on the same keys.
- */
+/* Append a candidate, or add its access to a grant on the same keys. */
 static void
 add_grant(Suggester *s, const SuggestedGrant *candidate)
 {
@@ -221,8 +220,7 @@ count_other_keys(const Suggester *s, SuggestedGrant *grant)
 		certain = rangeset_intersect(&certain, &s->used_exactly[kind]);
 		possible = rangeset_intersect(&possible, &s->used[kind]);
 	}
-	/* a scan without an end usually has a limit, and so reads few of its keys
-	 */
+	/* a scan without an end usually has a limit, and reads few keys */
 	if (grant->doubt == DOUBT_TOO_WIDE)
 		certain.n = 0;
 	grant->nother_keys =

@@ -10,9 +10,9 @@
  *  - the user's writes show that it is the user's own: is_proven(), and
  *  - nobody else has a claim to a part of it: is_shared().
  *
- * An empty directory proves nothing, because another team may fill it tomorrow.
- * The rule is meant to be predictable, not to be right in every case;
- * doc/design/usage.md explains why it should not be tuned.
+ * Stored keys can only count against a directory, because another team may fill
+ * an empty one tomorrow.  The rule is meant to be predictable, not to be right
+ * in every case; doc/design/usage.md explains why it should not be tuned.
  */
 #include "server.h"
 
@@ -37,10 +37,10 @@ typedef struct Use
 	Bytes path;		 /* the prefix that all its keys have */
 	Bytes directory; /* may be empty */
 	Doubt doubt;	 /* about a grant on exactly its keys */
+	bool is_series;	 /* it stands for many keys of its directory */
 } Use;
 
-/* keys that somebody else uses or has been granted, and that the user has not
- */
+/* keys that somebody else uses or has been granted */
 typedef struct Claim
 {
 	KeyRange keys;
@@ -68,6 +68,8 @@ typedef struct Chooser
 
 static void collect_permitted(Chooser *c, RoleNameCursor roles);
 static void collect_uses(Chooser *c);
+static void find_series(Chooser *c);
+static bool is_flat(const StoreVersion *v, Bytes directory);
 static void collect_claims(Chooser *c, RoleNameCursor roles);
 static void add_claim(Chooser *c, Claim claim);
 static void add_group(Chooser *c, uint32_t group, const Use *uses, uint32_t n);
@@ -75,7 +77,6 @@ static void add_candidate(Chooser *c, SuggestedGrant candidate);
 static Doubt judge_bounds(const Chooser *c, UsageKind kind,
 						  const KeyRange *keys);
 static bool is_proven(const Chooser *c, UsageKind kind, Bytes directory);
-static bool is_flat(const StoreVersion *v, Bytes directory);
 static bool is_shared(const Chooser *c, const KeyRange *directory);
 static bool is_generated(Bytes path, size_t begin);
 static int compare_uses(const Use *left, const Use *right);
@@ -89,6 +90,7 @@ suggest_keys(const StoreVersion *v, const UsageEntry *entry,
 
 	collect_permitted(&c, roles);
 	collect_uses(&c);
+	find_series(&c);
 	collect_claims(&c, roles);
 	for (uint32_t begin = 0, end = 0; begin < c.nuses; begin = end)
 	{
@@ -144,7 +146,7 @@ collect_permitted(Chooser *c, RoleNameCursor roles)
 static void
 collect_uses(Chooser *c)
 {
-	Use use;
+	Use use = {.is_series = false};
 
 	c->written.mcx = c->written_exactly.mcx = c->mcx;
 	for (Cursor items = usage_items(c->entry);
@@ -170,6 +172,51 @@ collect_uses(Chooser *c)
 	}
 	rangeset_normalize(&c->written);
 	rangeset_normalize(&c->written_exactly);
+}
+
+/*
+ * Set Use.is_series.  Writes that were too many for the record are a series.
+ * Merged reads, or a written key with a generated or truncated name, are weaker
+ * evidence, and count only in a directory without subdirectories.
+ */
+static void
+find_series(Chooser *c)
+{
+	Bytes scanned = BYTES_EMPTY;
+	bool scanned_is_flat = false;
+
+	for (Use *use = c->uses; use < c->uses + c->nuses; use++)
+	{
+		const bool is_write = use->item.kind == USAGE_WRITE;
+
+		if (is_write && use->item.is_merged && use->path.len < USAGE_KEY_BYTES)
+			use->is_series = true;
+		else if (use->item.is_merged ||
+				 (is_write && is_generated(use->path, use->directory.len)))
+		{
+			/* the uses are sorted, so each directory is scanned only once */
+			if (!bytes_equal(use->directory, scanned))
+				scanned_is_flat = is_flat(c->v, use->directory);
+			scanned = use->directory;
+			use->is_series = scanned_is_flat;
+		}
+	}
+}
+
+/* Are all keys that exist in the directory directly in it? */
+static bool
+is_flat(const StoreVersion *v, Bytes directory)
+{
+	CowCursor cursor;
+
+	for (const CowItem *item = cowtree_seek_live(&v->keys, &cursor, directory);
+		 item != NULL && bytes_begin_with(cowitem_key(item), directory);
+		 item = cowtree_next_live(&cursor))
+	{
+		if (keypath_directory(cowitem_key(item)).len > directory.len)
+			return false;
+	}
+	return true;
 }
 
 /* A permission shows whose keys they are, even while its users are idle. */
@@ -295,10 +342,8 @@ judge_bounds(const Chooser *c, UsageKind kind, const KeyRange *keys)
 }
 
 /*
- * Has the user written several entries of the directory?  A merged range stands
- * for many.  A written key with a generated name, or a merged range of reads,
- * is taken for a series of keys.  That is weaker evidence, so it does not prove
- * a directory with subdirectories, and reads prove one only for reading.
+ * Has the user written several entries of the directory, or a series of keys in
+ * it?  A series of reads proves a directory only for reading.
  */
 static bool
 is_proven(const Chooser *c, UsageKind kind, Bytes directory)
@@ -308,51 +353,30 @@ is_proven(const Chooser *c, UsageKind kind, Bytes directory)
 								MIN_ENTRIES;
 	Bytes entries[MIN_ENTRIES];
 	uint32_t n = 0;
-	bool has_series = false;
 
 	for (const Use *use = c->uses; use < c->uses + c->nuses && n < needed;
 		 use++)
 	{
-		const bool is_direct = bytes_equal(use->directory, directory);
+		const bool is_write = use->item.kind == USAGE_WRITE;
 		uint32_t i = 0;
 
-		if (use->item.kind == USAGE_READ)
-			has_series |=
-				is_direct && use->item.is_merged && kind == USAGE_READ;
-		else if (is_direct && use->item.is_merged)
+		if (use->is_series && (is_write || kind == USAGE_READ) &&
+			bytes_equal(use->directory, directory))
 			return true;
-		else if (bytes_begin_with(use->path, directory))
-		{
-			has_series |= is_direct && is_generated(use->path, directory.len);
-			entries[n] = keypath_entry(use->path, directory.len);
-			while (!bytes_equal(entries[i], entries[n]))
-				i++;
-			n += i == n;
-		}
+		if (!is_write || !bytes_begin_with(use->path, directory))
+			continue;
+		entries[n] = keypath_entry(use->path, directory.len);
+		while (!bytes_equal(entries[i], entries[n]))
+			i++;
+		n += i == n;
 	}
-	return n == needed || (has_series && is_flat(c->v, directory));
-}
-
-/* Are all keys that are stored in the directory directly in it? */
-static bool
-is_flat(const StoreVersion *v, Bytes directory)
-{
-	CowCursor cursor;
-
-	for (const CowItem *item = cowtree_seek(&v->keys, &cursor, directory);
-		 item != NULL && bytes_begin_with(cowitem_key(item), directory);
-		 item = cowtree_next(&cursor))
-	{
-		if (keypath_directory(cowitem_key(item)).len > directory.len)
-			return false;
-	}
-	return true;
+	return n == needed;
 }
 
 /*
  * Does somebody else claim a part of the directory, or write throughout it?
- * Any other claim to all of its keys singles out nothing: it may be that of a
- * backup job, or the role of the application's operators.
+ * Any other claim to all of its keys does not indicate another owner: it may be
+ * that of a backup job, or the role of the application's operators.
  */
 static bool
 is_shared(const Chooser *c, const KeyRange *directory)

@@ -227,7 +227,7 @@ others_text(MemContext *mcx, const OtherUsers *others)
 	return result;
 }
 
-/* All that the administrator must not overlook; NULL: nothing. */
+/* Return the warning for the script, or NULL. */
 static const char *
 script_notice(MemContext *mcx, const Suggestion *s, const char *user)
 {

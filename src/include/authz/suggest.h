@@ -19,7 +19,7 @@ typedef enum Doubt
 {
 	DOUBT_NONE,
 	DOUBT_MERGED,		 /* the record does not say which keys were used */
-	DOUBT_UNPROVEN,		 /* the user has written too little in the directory */
+	DOUBT_UNPROVEN,		 /* nothing shows that it is the user's directory */
 	DOUBT_SHARED,		 /* a part of the directory is somebody else's */
 	DOUBT_NOT_PERMITTED, /* it exceeds the user's permanent permissions */
 	DOUBT_TOO_WIDE,		 /* it is the role root, or has nearly all keys */
@@ -45,8 +45,7 @@ typedef struct SuggestedGrant
 {
 	/* from 1: the keys that were read, or else written, in one directory */
 	uint32_t group;
-	/* 0: one of the keys or ranges as recorded; 1: their directory; and so on
-	 */
+	/* 0: a key or range as recorded; 1: its directory; and so on */
 	uint32_t level;
 	KeyRange keys;
 	uint32_t access; /* bits ACCESS_x */
