@@ -18,8 +18,8 @@ extern SuggestedGrant *suggest_keys(const StoreVersion *v,
 									uint32_t *n);
 
 /*
- * Read the next read or write from the items of `other`, who is not the user
- * for whom a role is suggested.  The reads of an administrator are skipped.
+ * Get the next read or write from `items`, which belong to the entry `other`.
+ * If that entry is an administrator's, reads are skipped.  False at the end.
  */
 extern bool suggest_next_use(const StoreVersion *v, const UsageEntry *other,
 							 Cursor *items, UsageItem *item);

@@ -590,7 +590,7 @@ fail_assertion(const PermFile *file, Bytes role, const char *verb,
 /*
  * Prefix the message with the file's name, if it has one, and with the line
  * unless that is 0.  Returns false.  The error's position is dropped, because
- * it refers to a statement inside the file.
+ * that position is relative to a statement inside the file.
  */
 static bool
 fail_at_line(const PermFile *file, uint32_t line)

@@ -64,7 +64,7 @@ typedef struct SuggestedGrant
 typedef struct SuggestedRole
 {
 	UsageKind kind; /* usagekind_role() names the role */
-	Doubt doubt;	/* DOUBT_NONE: it is preselected */
+	Doubt doubt;	/* DOUBT_NONE: the role is preselected */
 } SuggestedRole;
 
 typedef struct Suggestion
