@@ -62,8 +62,7 @@ key_of(const char *key)
 static inline KeyRange
 prefix_of(const char *prefix)
 {
-	return keyrange_prefix(bytes_from_cstr(prefix),
-						   mcx_alloc(mcx, strlen(prefix)));
+	return keyrange_prefix_alloc(mcx, bytes_from_cstr(prefix));
 }
 
 /* Pieces that end ranges, strings, comments and statements; some long keys. */
@@ -109,7 +108,7 @@ hostile_range(void)
 		case 3:
 		case 4:
 		case 5:
-			return keyrange_prefix(a, mcx_alloc(mcx, a.len));
+			return keyrange_prefix_alloc(mcx, a);
 		default:
 			return keyrange_make(a, BYTES_EMPTY);
 	}

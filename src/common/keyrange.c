@@ -42,6 +42,13 @@ keyrange_prefix(Bytes prefix, uint8_t *end)
 	return (KeyRange) {KEYRANGE_SPAN, prefix, bytes_make(end, len)};
 }
 
+/* The result still borrows the prefix. */
+KeyRange
+keyrange_prefix_alloc(MemContext *mcx, Bytes prefix)
+{
+	return keyrange_prefix(prefix, mcx_alloc(mcx, prefix.len));
+}
+
 Bytes
 keyrange_common_prefix(const KeyRange *range)
 {

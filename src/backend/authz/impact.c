@@ -264,8 +264,7 @@ note_limits(Impact *impact, const Subject *subject, const Permitted *old,
 		if (subject->usage == NULL || is_bound_by(old, limit) ||
 			!is_bound_by(new, limit))
 			continue;
-		use.keys = keyrange_prefix(
-			limit->prefix, mcx_alloc(impact->mcx, limit->prefix.len + 1));
+		use.keys = keyrange_prefix_alloc(impact->mcx, limit->prefix);
 		use.last_s = usage_last_s(subject->usage, USAGE_WRITE, &use.keys);
 		if (use.last_s != 0)
 			add_row(impact, IMPACT_MAY_BREAK, subject, &use);
@@ -521,8 +520,7 @@ add_run(Impact *impact, const Subject *subject, const UsageItem *run,
 			add_row(impact, is_certain ? effect : IMPACT_MAY_BREAK, subject,
 					item);
 		else if (i > 0 && (i == 1 || directory.len < all.keys.begin.len))
-			all.keys = keyrange_prefix(directory,
-									   mcx_alloc(impact->mcx, directory.len));
+			all.keys = keyrange_prefix_alloc(impact->mcx, directory);
 		all.kind = item->kind;
 		if (item->last_s > all.last_s)
 			all.last_s = item->last_s;

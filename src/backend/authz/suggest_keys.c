@@ -287,7 +287,7 @@ add_group(Chooser *c, uint32_t group, const Use *uses, uint32_t n)
 		 path = keypath_parent(path))
 	{
 		next.level++;
-		next.keys = keyrange_prefix(path, mcx_alloc(c->mcx, path.len));
+		next.keys = keyrange_prefix_alloc(c->mcx, path);
 		next.doubt = judge_bounds(c, kind, &next.keys);
 		if (next.doubt == DOUBT_NONE)
 			next.doubt = !is_proven(c, kind, path) ? DOUBT_UNPROVEN :

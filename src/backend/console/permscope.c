@@ -46,7 +46,6 @@ static bool check_user(const ScopeCheck *c, Bytes user, UserEffect effect,
 static bool check_role(const ScopeCheck *c, Bytes role);
 static bool check_keys(const ScopeCheck *c, const RoleDef *role);
 static bool has_name(const PermScope *scope, Bytes name);
-static KeyRange keys_of_prefix(Bytes prefix, MemContext *mcx);
 
 /* Fail at the first change that lies outside the scope. */
 bool
@@ -62,7 +61,7 @@ permscope_check(const PermScope *scope, const PermModel *before,
 	for (uint32_t i = 0; i < scope->nkey_prefixes; i++)
 	{
 		const KeyRange keys =
-			keys_of_prefix(scope->key_prefixes[i], after->mcx);
+			keyrange_prefix_alloc(after->mcx, scope->key_prefixes[i]);
 
 		rangeset_add(&c.keys, &keys);
 	}
@@ -183,9 +182,9 @@ check_keys(const ScopeCheck *c, const RoleDef *role)
 	for (uint32_t i = 0; role != NULL && i < role->nperms + role->nlimits; i++)
 	{
 		const KeyRange keys =
-			i < role->nperms ?
-				role->perms[i].range :
-				keys_of_prefix(role->limits[i - role->nperms].prefix, mcx);
+			i < role->nperms ? role->perms[i].range :
+							   keyrange_prefix_alloc(
+								   mcx, role->limits[i - role->nperms].prefix);
 
 		if (!rangeset_covers(&c->keys, &keys))
 			return console_fail(
@@ -208,11 +207,4 @@ has_name(const PermScope *scope, Bytes name)
 			return true;
 	}
 	return false;
-}
-
-/* The result borrows the prefix, and has its end in mcx. */
-static KeyRange
-keys_of_prefix(Bytes prefix, MemContext *mcx)
-{
-	return keyrange_prefix(prefix, mcx_alloc(mcx, prefix.len + 1));
 }

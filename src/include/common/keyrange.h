@@ -17,6 +17,7 @@
 #include <stdbool.h>
 
 #include "lib/bytes.h"
+#include "utils/mmgr.h"
 
 typedef enum KeyRangeKind
 {
@@ -43,6 +44,8 @@ extern KeyRange keyrange_make(Bytes key, Bytes range_end);
  * has room for prefix.len bytes.
  */
 extern KeyRange keyrange_prefix(Bytes prefix, uint8_t *end);
+/* The same, with the end allocated in mcx. */
+extern KeyRange keyrange_prefix_alloc(MemContext *mcx, Bytes prefix);
 
 /* The longest prefix that all keys of the range have; borrows range->begin. */
 extern Bytes keyrange_common_prefix(const KeyRange *range);

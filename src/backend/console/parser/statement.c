@@ -274,8 +274,7 @@ statement_prefix(Parser *p, Bytes string)
 {
 	Bytes prefix = mcx_bytes_dup(p->mcx, statement_bytes(p, string));
 
-	p->statement->keys =
-		keyrange_prefix(prefix, mcx_alloc(p->mcx, prefix.len + 1));
+	p->statement->keys = keyrange_prefix_alloc(p->mcx, prefix);
 }
 
 void
