@@ -342,6 +342,7 @@ test_sessions(void **state)
 {
 	int slots[] = {control_claim_slot(), control_claim_slot()};
 	pid_t pids[2];
+	ProcSlot *empty;
 
 	add_people();
 	for (size_t i = 0; i < lengthof(slots); i++)
@@ -368,6 +369,15 @@ test_sessions(void **state)
 	assert_rows("SELECT pid, usename, state FROM pg_stat_activity",
 				mcx_printf(mcx, "%d|alice|idle %d|bob|idle", pids[0], pids[1]));
 	assert_rows("SELECT kind, reading FROM processes", "client|- client|-");
+
+	/* a slot has no process just after its claim, nor during its cleanup */
+	empty = control_slot(control_claim_slot());
+	for (uint32_t i = SLOT_STARTING; i <= SLOT_DEAD; i++)
+	{
+		atomic_store(&empty->state, i);
+		assert_rows("SELECT count(*) FROM sessions", "2");
+		assert_rows("SELECT count(*) FROM processes", "2");
+	}
 }
 
 /*

@@ -23,7 +23,7 @@ typedef struct CredentialsScan
 } CredentialsScan;
 
 static RowStep credentials_next(RowScan *scan, RowValue *row);
-static void put_credential(RowScan *scan, int slot, RowValue *row);
+static void put_credential(RowScan *scan, int slot, int32_t pid, RowValue *row);
 static bool resolve(const StoreVersion *v, ProcStatCredential *entry);
 static const char *kind_name(const Identity *identity);
 
@@ -96,11 +96,14 @@ credentials_next(RowScan *scan, RowValue *row)
 	const CredentialInfo *credential = &s->entry.identity.credential;
 	const uint32_t slot = s->position / PROCSTAT_MAX_CREDENTIALS;
 	uint32_t record = s->position % PROCSTAT_MAX_CREDENTIALS;
+	int32_t pid;
 	bool is_own;
 
 	if (slot >= control_slots_used())
 		return ROW_END;
-	if (!procstat_credential_next((int) slot, &record, &s->entry))
+	/* the records of an ended process remain until its slot is cleaned up */
+	pid = control_pid((int) slot);
+	if (pid == 0 || !procstat_credential_next((int) slot, &record, &s->entry))
 	{
 		s->position = (slot + 1) * PROCSTAT_MAX_CREDENTIALS;
 		return ROW_HIDDEN;
@@ -111,7 +114,7 @@ credentials_next(RowScan *scan, RowValue *row)
 		!resolve(scan->view->version, &s->entry))
 		return ROW_HIDDEN;
 	scan->rowid = s->position;
-	put_credential(scan, (int) slot, row);
+	put_credential(scan, (int) slot, pid, row);
 	if (is_own && identity_has_token(&s->entry.identity))
 		row[5] = tables_fingerprint(scan, credential->fingerprint);
 	return ROW_FOUND;
@@ -119,7 +122,7 @@ credentials_next(RowScan *scan, RowValue *row)
 
 /* The columns that every reader of the row sees. */
 static void
-put_credential(RowScan *scan, int slot, RowValue *row)
+put_credential(RowScan *scan, int slot, int32_t pid, RowValue *row)
 {
 	const CredentialsScan *s = scan->state;
 	const Identity *identity = &s->entry.identity;
@@ -130,7 +133,7 @@ put_credential(RowScan *scan, int slot, RowValue *row)
 
 	row[0] = row_text(bytes_from_cstr(
 		memberrequest_session_id(mcx, atomic_load(&raftstatus_get()->member_id),
-								 control_pid(slot), session->started_ms)));
+								 pid, session->started_ms)));
 	row[1] = row_bytes(bytes_from_cstr(
 		mcx_strndup(mcx, session->peer, sizeof(session->peer))));
 	row[2] = row_bytes(identity->user);

@@ -55,19 +55,21 @@ static const char *const state_names[] = {
 };
 
 /*
- * The next slot that belongs to a process; NULL: there are no more.  *state is
- * one of state_names.
+ * The next slot that belongs to a process, or NULL if there are no more.  Sets
+ * *state to an index of state_names, and *pid to the process.  A slot has no
+ * process until the new one attaches, nor while the postmaster cleans it up.
  */
 static const ProcSlot *
-next_slot(ServerScan *s, uint32_t *state)
+next_slot(ServerScan *s, uint32_t *state, int32_t *pid)
 {
 	while (s->i < control_slots_used())
 	{
-		const ProcSlot *slot = control_slot((int) s->i++);
+		const ProcSlot *slot = control_slot((int) s->i);
 
+		*pid = control_pid((int) s->i++);
 		/* a process that was taken over may write any number there */
 		*state = atomic_load_explicit(&slot->state, memory_order_relaxed);
-		if (*state != SLOT_FREE && *state < lengthof(state_names))
+		if (*pid != 0 && *state != SLOT_FREE && *state < lengthof(state_names))
 			return slot;
 	}
 	return NULL;
@@ -113,10 +115,10 @@ sessions_next(RowScan *scan, RowValue *row)
 {
 	ServerScan *s = scan->state;
 	uint32_t state;
-	const ProcSlot *slot = next_slot(s, &state);
+	int32_t pid;
+	const ProcSlot *slot = next_slot(s, &state, &pid);
 	uint32_t rpc;
 	uint32_t nstreams;
-	int32_t pid;
 
 	if (slot == NULL)
 		return ROW_END;
@@ -132,7 +134,6 @@ sessions_next(RowScan *scan, RowValue *row)
 	if (state == SLOT_IDLE && nstreams > 0)
 		state = SLOT_ACTIVE;
 	scan->rowid = s->i;
-	pid = control_pid((int) s->i - 1);
 	row[SESSION_ID] = row_text(bytes_from_cstr(memberrequest_session_id(
 		rowsource_row_memory(scan), atomic_load(&raftstatus_get()->member_id),
 		pid, slot->started_ms)));
@@ -221,13 +222,14 @@ processes_next(RowScan *scan, RowValue *row)
 {
 	ServerScan *s = scan->state;
 	uint32_t state;
-	const ProcSlot *slot = next_slot(s, &state);
+	int32_t pid;
+	const ProcSlot *slot = next_slot(s, &state, &pid);
 	int64_t since_ms;
 
 	if (slot == NULL || !row_access_server(scan->view))
 		return ROW_END;
 	scan->rowid = s->i;
-	row[0] = row_number(control_pid((int) s->i - 1));
+	row[0] = row_number(pid);
 	row[1] = row_literal(s->i <= control_sizes()->auxiliary_slots ? "server" :
 																	"client");
 	row[2] = row_literal(state_names[state]);

@@ -246,7 +246,10 @@ control_slot_is_owned(int slot)
 	return control_generation_is_owned(control_generation(slot));
 }
 
-/* Of the slot's owner, which cannot forge it; 0 until it has attached. */
+/*
+ * The process ID of the slot's owner, which cannot forge it.  It is 0 until the
+ * owner has attached, and again as soon as control_reap_slot() has begun.
+ */
 extern int32_t control_pid(int slot);
 
 /* May its owner submit as the server itself?  Auxiliary processes only. */
