@@ -1,21 +1,15 @@
 #!/usr/bin/python3
-"""A backend copies few pages of the postmaster's heap, also after reloads, and reloads hardly grow that heap
-(postmaster/heapholes.c)."""
+"""A backend shares most pages of the postmaster's heap (postmaster/heapholes.c), and a reload does not end that."""
 import http.client
 import os
 import re
 import ssl
-import subprocess
 import sys
 
 sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), '..', '..', 'lib'))
 import claviger
 
 TAP = claviger.Tap()
-# The sizes depend on the libraries, so the limit is a share of the size without heapholes.c.  About 0.7 is usual.
-MAX_SHARE = 0.8
-# heapholes.c leaves a heap alone that has this much free space
-NO_FILLING = {'GLIBC_TUNABLES': 'glibc.malloc.top_pad=%d' % (8 << 20)}
 
 
 def heap_kb(pid, field):
@@ -23,45 +17,75 @@ def heap_kb(pid, field):
     return sum(map(int, re.findall(r'\[heap\]$.*?^%s: +(\d+)' % field, text, re.S | re.M)))
 
 
-def backend_kb(server, ca):
-    """The private heap of a backend that has answered one request."""
-    client = http.client.HTTPSConnection('127.0.0.1', server.port, context=ssl.create_default_context(cafile=ca))
-    client.request('GET', '/version')
-    client.getresponse().read()
-    kb = heap_kb(claviger.backend_of(server, client.sock), 'Private_Dirty')
-    client.close()
-    return kb
+class Client:
+    """A connection that has answered one request."""
+
+    def __init__(self, server):
+        self.connection = http.client.HTTPSConnection('127.0.0.1', server.port, context=context)
+        self.request()
+        self.pid = claviger.backend_of(server, self.connection.sock)
+
+    def request(self):
+        self.connection.request('GET', '/version')
+        self.connection.getresponse().read()
+
+    def kb(self):
+        """The part of its backend's heap that no other process shares."""
+        return heap_kb(self.pid, 'Private_Dirty')
 
 
-def reload_often(server, ca):
-    """Returns the size of the postmaster's heap."""
-    for _ in range(10):
-        subprocess.run([claviger.BINDIR + '/clav_ctl', 'reload', '-D', server.data], check=True, capture_output=True)
-        backend_kb(server, ca)
-    return heap_kb(server.process.pid, 'Rss')
-
-
-def main():
-    if claviger.BUILDDIR.endswith('san'):
-        print('1..0 # SKIP sanitizers have their own heap')
-        sys.exit(0)
-    ca = claviger.make_certificates(claviger._tmp)
+def start(*args, **env):
     # the sandbox hides a backend's memory from other processes
-    args = ['--cert-file', claviger._tmp + '/server.crt', '--key-file', claviger._tmp + '/server.key', '--backend-sandbox=false']
-    server = claviger.Server(args=args, env=NO_FILLING, tls=True).start()
-    max_kb = MAX_SHARE * backend_kb(server, ca)
+    return claviger.Server(args=['--cert-file', claviger._tmp + '/server.crt', '--key-file', claviger._tmp + '/server.key',
+                                 '--backend-sandbox=false', '--first-request-timeout=0', *args], env=env, tls=True).start()
+
+
+def check_share(kb, share, base_kb, name):
+    """The sizes depend on the libraries, so each limit is a share of another size."""
+    TAP.ok(0 < kb <= share * base_kb, '%s: %d of at most %d kB' % (name, kb, share * base_kb))
+
+
+def test_filling():
+    server = start(CLAVIGER_INJECT='heap-holes-fill=error:1')
+    unfilled_kb = Client(server).kb()
     server.stop()
-    server = claviger.Server(args=args, tls=True).start()
-    kb = backend_kb(server, ca)
-    TAP.ok(0 < kb <= max_kb, 'a backend has a small heap of its own: %d of at most %d kB' % (kb, max_kb))
+    server = start()
+    check_share(Client(server).kb(), 0.8, unfilled_kb, 'a backend has a small heap of its own')
+    server.stop()
+
+
+def test_reloads():
+    server = start('--trusted-ca-file', ca)
+    # with two backends, the pages that the postmaster replaces remain shared
+    first, twin = Client(server), Client(server)
+    before_kb = first.kb()
+    claviger.reload(server)
+    first.request()
+    check_share(first.kb(), 1.2, before_kb, 'a reload that changes no CA hardly grows a backend')
+
+    sizes = []
+    for _ in range(3):
+        for _ in range(15):
+            claviger.reload(server)
+            alone = Client(server)
+        sizes.append(heap_kb(server.process.pid, 'Rss'))
     # The heap settles in a few large steps, whose time depends on its layout.  A leak shows in each round.
-    first, second, third = (reload_often(server, ca) for _ in range(3))
-    grown = min(second - first, third - second)
-    TAP.ok(grown <= 280, "reloads hardly grow the postmaster's heap: %d kB" % grown)
-    kb = backend_kb(server, ca)
-    TAP.ok(0 < kb <= max_kb, 'a backend has a small heap after reloads: %d of at most %d kB' % (kb, max_kb))
+    grown = min(sizes[1] - sizes[0], sizes[2] - sizes[1])
+    TAP.ok(grown <= 60, "reloads hardly grow the postmaster's heap: %d kB" % grown)
+    for _ in range(3):
+        claviger.reload(server)
+        Client(server)
+    check_share(alone.kb(), 0.6, heap_kb(alone.pid, 'Rss'), 'the only backend from its reload still shares much of its heap')
+    twin.request()
     TAP.equal(server.stop(), 0, 'the server shuts down cleanly')
 
 
-main()
+if claviger.BUILDDIR.endswith('san'):
+    print('1..0 # SKIP sanitizers have their own heap')
+    sys.exit(0)
+ca = claviger.make_certificates(claviger._tmp, 'client')
+context = ssl.create_default_context(cafile=ca)
+context.load_cert_chain(claviger._tmp + '/client.crt', claviger._tmp + '/client.key')
+test_filling()
+test_reloads()
 TAP.done()

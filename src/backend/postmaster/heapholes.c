@@ -8,6 +8,11 @@
  * allocates the holes itself.  The allocations of a backend then lie together
  * at the end of the heap, and the inherited pages stay shared.
  *
+ * This is done once, and the pieces are never freed.  A backend keeps the old
+ * version of every page that the postmaster writes after the fork, so freeing
+ * and filling the holes at each reload would leave the backends of each reload
+ * with their own copy of the whole heap.
+ *
  * Only the saving depends on how glibc works.  With another allocator, such as
  * that of a sanitizer, no hole is found.
  */
@@ -15,8 +20,10 @@
 
 /* system */
 #include <malloc.h>
-#include <sys/queue.h>
 #include <unistd.h>
+
+/* lib and utils */
+#include "utils/injection.h"
 
 /* this layer and below */
 #include "postmaster/heapholes.h"
@@ -26,18 +33,6 @@
 #define SMALLEST_BYTES 24
 #define STEP_BYTES 16
 
-/*
- * Filling and releasing fragments the heap, by about 2 kB for each reload.  A
- * heap with more free space than this is left alone, which ends that growth.
- */
-#define MAX_FREE_BYTES (4 * 1024 * 1024)
-
-typedef struct Filler
-{
-	SLIST_ENTRY(Filler) link;
-} Filler;
-
-static SLIST_HEAD(, Filler) fillers;
 static bool is_filled;
 
 static void fill_range(uintptr_t begin, uintptr_t end, size_t bytes);
@@ -52,27 +47,13 @@ heapholes_fill(void)
 	if (is_filled)
 		return;
 	is_filled = true;
-	heap = mallinfo2();
-	if (heap.fordblks > MAX_FREE_BYTES)
+	if (INJECTION_POINT("heap-holes-fill"))
 		return;
+	heap = mallinfo2();
 	end = (uintptr_t) sbrk(0);
 	/* keepcost is the free space at the end of the heap, which is no hole */
 	for (size_t n = LARGEST_BYTES; n >= SMALLEST_BYTES; n -= STEP_BYTES)
 		fill_range(end - heap.arena, end - heap.keepcost, n);
-}
-
-/* Free the holes, so that the data of a reload can use them. */
-void
-heapholes_release(void)
-{
-	Filler *filler;
-
-	is_filled = false;
-	while ((filler = SLIST_FIRST(&fillers)) != NULL)
-	{
-		SLIST_REMOVE_HEAD(&fillers, link);
-		free(filler);
-	}
 }
 
 /*
@@ -82,18 +63,17 @@ heapholes_release(void)
 static void
 fill_range(uintptr_t begin, uintptr_t end, size_t bytes)
 {
-	Filler *filler;
+	void *piece;
 	void *larger;
 
-	Assert(bytes >= sizeof(Filler));
-	while ((filler = malloc(bytes)) != NULL && (uintptr_t) filler >= begin &&
-		   (uintptr_t) filler < end)
-		SLIST_INSERT_HEAD(&fillers, filler, link);
+	do
+		piece = malloc(bytes);
+	while ((uintptr_t) piece >= begin && (uintptr_t) piece < end);
 
 	/*
 	 * Return the last piece to the end of the heap.  At its present size glibc
-	 * would cache it, and each reload would add one more.
+	 * would cache it.
 	 */
-	larger = realloc(filler, 2 * LARGEST_BYTES);
-	free(larger != NULL ? larger : filler);
+	larger = realloc(piece, 2 * LARGEST_BYTES);
+	free(larger != NULL ? larger : piece);
 }

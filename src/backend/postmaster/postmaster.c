@@ -88,7 +88,6 @@
 #include "oom.h"
 #include "postmaster/admission/admission.h"
 #include "postmaster/admission/clientaddr.h"
-#include "postmaster/heapholes.h"
 #include "postmaster/pidfile.h"
 #include "postmaster/pmchild.h"
 #include "postmaster/postmaster.h"
@@ -1365,7 +1364,6 @@ reload(void)
 	char error[1024];
 
 	sdnotify_reload_begins();
-	heapholes_release();
 	pidfile.reload_failed = !guc_reload(take_files, text, size);
 	if (pidfile.reload_failed)
 		elog_write(

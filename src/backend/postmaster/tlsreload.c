@@ -46,7 +46,6 @@
 
 /* this layer and below */
 #include "net/tls/keystore.h"
-#include "postmaster/heapholes.h"
 #include "postmaster/tlsreload.h"
 #include "selfcert.h"
 #include "storage/ipc/published.h"
@@ -289,7 +288,6 @@ load_settled(char *error, size_t error_size)
 {
 	TlsContext *fresh = NULL;
 
-	heapholes_release();
 	for (int i = 0; i < LOAD_TRIES && fresh == NULL; i++)
 	{
 		FileMark after[FILE_COUNT];

@@ -126,6 +126,7 @@ typedef struct Backend
 	int64_t deadline_ms; /* of this phase; -1: none */
 	uint64_t reload_generation;
 	uint64_t certificate_generation;
+	Bytes first_trust; /* by which the handshake checks the client */
 	const char *loss;  /* why the credential is no longer valid; NULL: it is */
 	bool is_withdrawn; /* the session was shut down for that reason */
 	bool had_writes;   /* before this iteration took the completions */
@@ -280,6 +281,8 @@ attach(const BackendStart *start)
 	backend.reload_generation = start->reload_generation;
 	hba_set_generation(start->reload_generation);
 	backend.certificate_generation = start->certificate_generation;
+	if (start->tls != NULL)
+		backend.first_trust = tls_context_trust(start->tls);
 }
 
 /* Create the waitset, and receive signals through a descriptor in it. */
@@ -1123,7 +1126,8 @@ take_settings(uint64_t generation)
 
 /*
  * Is the client's certificate still valid by the certificates and lists that
- * the postmaster has in force?
+ * the postmaster has in force?  The check copies over 100 kB of inherited
+ * pages, so it is left out if they are still those of the handshake.
  */
 static bool
 is_certificate_still_valid(void)
@@ -1137,7 +1141,8 @@ is_certificate_still_valid(void)
 	if (!conn_is_tls(backend.conn) || backend.needs_auth_enabled)
 		return true;
 	buf_init(&trust, NULL);
-	if (published_get(PUBLISHED_TRUST, &trust))
+	if (published_get(PUBLISHED_TRUST, &trust) &&
+		!bytes_equal(buf_bytes(&trust), backend.first_trust))
 	{
 		now = tls_trust_create(buf_bytes(&trust), error, sizeof(error));
 		if (now == NULL)

@@ -5,10 +5,7 @@
 #ifndef POSTMASTER_HEAPHOLES_H
 #define POSTMASTER_HEAPHOLES_H
 
-/* Before the fork of a backend.  Does nothing if the holes are filled. */
+/* Before the fork of a backend.  Only the first call has an effect. */
 extern void heapholes_fill(void);
-
-/* Before the postmaster replaces much of its data, as at a reload. */
-extern void heapholes_release(void);
 
 #endif /* POSTMASTER_HEAPHOLES_H */
