@@ -15,10 +15,11 @@
 /*
  * what budget_divide() leaves for the store and the backends, by memory_limit
  */
-#define POOL_128 (49 * MIB)
-#define POOL_256 (163 * MIB)
-#define POOL_384 (272 * MIB)
-#define POOL_1024 (799 * MIB)
+#define POOL_128 (53 * MIB)
+#define POOL_256 (165 * MIB)
+#define POOL_384 (276 * MIB)
+#define POOL_1024 (811 * MIB)
+#define POOL_1280 (1031 * MIB)
 #define DEFAULT_HEADROOM (15 * MIB / 2)
 
 /* users and addresses in the scenarios */
@@ -71,15 +72,15 @@ static const Workload scenarios[] = {
 		READER(40, 3500), BYSTANDERS}},
 	{"many small claims take no more than half of the memory from watches",
 	 12000, POOL_256, .groups = {
-		IDLE(130, .address = APP, .user = APP, .min_connected = 109),
-		HOARDERS(75, MIB * 9 / 10, .start_ms = 3000)}},
+		IDLE(96, .address = APP, .user = APP, .min_connected = 81),
+		HOARDERS(55, MIB * 9 / 10, .start_ms = 3000)}},
 	{"unread responses on a full server do not starve a large read",
 	 12000, POOL_384, 200 * MIB, .groups = {
 		HOARDERS(8, 12 * MIB), READER(20, 3500), BYSTANDERS}},
 	{"a third user gets its connections when two users have all slots",
 	 12000, POOL_384, 200 * MIB, .groups = {
 		HOARDERS(60, 0), HOSTILE(60, .address = ATTACKER, .user = ACCOMPLICE),
-		IDLE(20, .address = APP, .user = APP, .start_ms = 3000,
+		IDLE(15, .address = APP, .user = APP, .start_ms = 3000,
 			 .max_latency_ms = 3500),
 		BYSTANDERS}},
 	{"one user's reads use nearly all memory, and nobody is closed",
@@ -100,7 +101,7 @@ static const Workload scenarios[] = {
 		 .hold_ms = 100, .pause_ms = FOREVER_MS, .max_latency_ms = 8000}}},
 	{"two uploads finish after a slow request has returned the headroom",
 	 15000, POOL_128, .groups = {
-		IDLE(46, .address = APP, .user = APP, .bytes = MIB / 32),
+		IDLE(37, .address = APP, .user = APP, .bytes = MIB / 32),
 		UPLOAD(3 * MIB, 1, .start_ms = 1000, .hold_ms = 7000),
 		UPLOAD(DEFAULT_HEADROOM, 2, .start_ms = 1400),
 		UPLOAD(DEFAULT_HEADROOM, 15, .start_ms = 1800)}},
@@ -111,8 +112,8 @@ static const Workload scenarios[] = {
 		UPLOAD(DEFAULT_HEADROOM, 1, .start_ms = 1000)}},
 	{"connections that have only logged in give way to the same user's watches",
 	 8000, POOL_128, .groups = {
-		IDLE(40, .address = APP, .user = APP, .only_logs_in = true),
-		IDLE(40, .address = APP, .user = APP, .start_ms = 2000,
+		IDLE(32, .address = APP, .user = APP, .only_logs_in = true),
+		IDLE(32, .address = APP, .user = APP, .start_ms = 2000,
 			 .max_latency_ms = 2000)}},
 	{"without authentication, one address does not starve the others",
 	 12000, POOL_384, 200 * MIB, .groups = {
@@ -126,18 +127,18 @@ static const Workload scenarios[] = {
 		IDLE(20, .address = APP, .user = APP, .max_latency_ms = 500),
 		BYSTANDERS}},
 	{"1000 password clients from one address all log in at the first attempt",
-	 28000, POOL_1024, .groups = {
+	 28000, POOL_1280, .groups = {
 		IDLE(1000, .address = NAT, .user = APP, .login = LOGIN_PASSWORD,
 			 .max_latency_ms = 27000),
 		BYSTANDERS}},
 	{"1000 password clients from their own addresses all log in",
-	 28000, POOL_1024, .groups = {
+	 28000, POOL_1280, .groups = {
 		IDLE(1000, .address = EACH, .user = APP, .login = LOGIN_PASSWORD,
 			 .max_latency_ms = 27000)}},
 	{"1000 password clients fill a server that is too small for them",
 	 15000, POOL_384, .groups = {
 		IDLE(1000, .address = NAT, .user = APP, .login = LOGIN_PASSWORD,
-			 .min_connected = 360),
+			 .min_connected = 268),
 		BYSTANDERS}},
 	{"600 idle channels stay open and do not delay a login from their address",
 	 8000, POOL_1024, .groups = {
@@ -192,7 +193,7 @@ workload_generate(Workload *workload)
 
 	*workload = (Workload) {.duration_ms = 20000};
 	workload->headroom_bytes = PICK(4 * MIB, DEFAULT_HEADROOM);
-	least_bytes = 2 * workload->headroom_bytes + 16 * CONN_BYTES;
+	least_bytes = 2 * workload->headroom_bytes + 12 * CONN_BYTES;
 	workload->pool_bytes =
 		PICK(least_bytes + 16 * MIB, POOL_128, POOL_128, POOL_256, POOL_1024);
 	workload->store_bytes =

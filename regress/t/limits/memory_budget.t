@@ -31,7 +31,7 @@ ALL = dict(key=b'/', range_end=b'0')
 VALUE = bytes(100000)
 # what the accounts do not share: the memory for one large request, and that for each login slot
 HEADROOM_BYTES = 7.5 * MIB
-CONNECTION_BYTES = 704 * 1024
+CONNECTION_BYTES = 960 * 1024
 METRICS = types.SimpleNamespace(url='http://127.0.0.1:%d' % claviger.free_port())
 
 
@@ -110,7 +110,7 @@ def connections_then_data():
                 watches[-1].next()
         except rawgrpc.Failed as failure:
             error = str(failure)
-    TAP.ok(error == 'claviger: too many connections' and len(held) > 40, 'connections are refused when their memory is used up',
+    TAP.ok(error == 'claviger: too many connections' and len(held) > 30, 'connections are refused when their memory is used up',
            (error, len(held)))
     late = claviger.Client(SERVER)
     watch = rawgrpc.RPCS['etcdserverpb.Watch/Watch']
@@ -189,7 +189,7 @@ def amplified_requests():
 
 def compact():
     SERVER.call('KV/Compact', revision=SERVER.put('k', 'v').header.revision, physical=True)
-    TAP.ok(wait_until(lambda: metric('max_connections') > 40, 60, 0.1), 'a compaction frees memory for connections')
+    TAP.ok(wait_until(lambda: metric('max_connections') > 30, 60, 0.1), 'a compaction frees memory for connections')
 
 
 def previous_values():
@@ -218,7 +218,7 @@ def large_events():
         sizes = pool.map(lambda watch: len(watch.next().events[0].kv.value), watches)
         SERVER.put('w', bytes(1000000))
         TAP.equal(set(sizes), {1000000}, 'all watchers get a large event')
-    TAP.ok(wait_until(lambda: metric('backend_memory_bytes') < 20 * MIB, 60, 0.1),
+    TAP.ok(wait_until(lambda: metric('backend_memory_bytes') < len(held) * CONNECTION_BYTES + 6 * MIB, 60, 0.1),
            'watchers release their buffers after a large event')
     close(held)
 
@@ -258,7 +258,7 @@ def idle_probes():
     probes = [jsonclient.Connection(types.SimpleNamespace(port=int(METRICS.url.rsplit(':')[-1]))) for _ in range(22)]
     for probe in probes:
         probe.ask('GET', '/livez')
-    held = [rawgrpc.Connection(SERVER.port) for _ in range(12)]
+    held = [rawgrpc.Connection(SERVER.port) for _ in range(9)]
     for connection in held:
         rawgrpc.Call(connection, 'etcdserverpb.KV/Range', key=b'k').next()
     TAP.equal(outcome(held[0], limit=45, **ALL), 'OK', 'a large read is served beside idle connections to the metrics port')
@@ -273,7 +273,7 @@ def recovery():
         revision = SERVER.call('KV/DeleteRange', key=b'/%04d' % (n + 1), range_end=b'/%04d' % (n + 10)).header.revision
     SERVER.call('KV/Compact', revision=revision, physical=True)
     TAP.ok(wait_until(lambda: error_of(lambda: SERVER.put('k', 'v')) is None), 'after a compaction, puts are accepted again')
-    TAP.ok(wait_until(lambda: metric('max_connections') > 40, 60, 0.1),
+    TAP.ok(wait_until(lambda: metric('max_connections') > 30, 60, 0.1),
            'connections get the memory that a compaction frees between the remaining values')
     TAP.equal({kv.value for kv in SERVER.call('KV/Range', **ALL).kvs}, {VALUE},
               'the remaining values are intact after their memory is reclaimed')

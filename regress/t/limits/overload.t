@@ -425,7 +425,7 @@ def many_watchers():
 if LONG:
     CASES = [(large_reads, 256, 80, 40), (large_reads, 384, 80, 80), (large_reads, 1024, 80, 80),
              (watches, 256, 15), (shared_address, 256, 330),
-             (one_large_user,), (reconnecting, 1024), (reconnecting, 384), (shared_address, 384, 600, IDLE_GRPC, 'gRPC channels'),
+             (one_large_user,), (reconnecting, 1280), (reconnecting, 384), (shared_address, 384, 600, IDLE_GRPC, 'gRPC channels'),
              (through_haproxy, False), (through_haproxy, True), (many_writers,), (pipelined_writers, 256, 24), (many_watchers,)]
 else:
     CASES = [(large_reads, 128, 52, 16), (watches, 128, 6), (shared_address, 128, 200), (pipelined_writers, 128, 8),

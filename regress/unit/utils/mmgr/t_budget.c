@@ -43,7 +43,7 @@ the_parts_fit_into_every_limit(void **state UNUSED)
 		assert_true(b.hash_slots * input.hash_bytes <= b.hash_bytes);
 		assert_true(b.max_connections * BUDGET_CONNECTION_BYTES < b.pool_bytes);
 		assert_true(
-			budget_count_connections(&b, b.pool_bytes - b.store_bytes) >= 16);
+			budget_count_connections(&b, b.pool_bytes - b.store_bytes) >= 12);
 	}
 }
 

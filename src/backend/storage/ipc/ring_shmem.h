@@ -35,7 +35,7 @@
  * In an empty ring the producer starts at the front again once it has come
  * this far, so that a quiet backend touches few pages.
  */
-#define RING_RESTART_BYTES (64 * 1024)
+#define RING_RESTART_BYTES (16 * 1024)
 
 /* head of a record in the submission ring; payload follows, then padding */
 typedef struct RingRecord

@@ -33,7 +33,7 @@
 
 #define LEAST_REQUEST_BYTES (4 * BUDGET_MIB)
 /* a full store leaves room for this many connections */
-#define LEAST_CONNECTIONS 16
+#define LEAST_CONNECTIONS 12
 #define LEAST_STORE_BYTES (16 * BUDGET_MIB)
 
 /* a process slot keeps some pages and page tables once it has been used */
