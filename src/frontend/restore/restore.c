@@ -524,7 +524,7 @@ set_following(StoreVersion *state, bool is_trial)
 						(FollowState) {FOLLOW_STREAMING,
 									   .compacted = state->compacted_revision,
 									   .next_sub = INT32_MAX / 2} :
-						(FollowState) {FOLLOW_NONE};
+						(FollowState) {.phase = FOLLOW_NONE};
 }
 
 /*
