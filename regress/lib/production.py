@@ -19,8 +19,9 @@ NAMES = 'admin', 'kv1', 'kv2', 'kv3', 'kv4'
 STEPS = re.findall(r'(?m)^### (\d\. .*)', document.read('production.md'))
 VARIABLES = ''.join(re.findall(r'(?m)^    ((?:HOSTS=|export ).*\n)', document.read('production.md')))
 FROM_TARBALL = os.environ.get('INSTALL_FROM') == 'tarball'
-INSTALL = document.blocks('production.md', STEPS[0])[0] + document.blocks('production.md', STEPS[0])[1 + FROM_TARBALL]
+INSTALL = ''.join(document.blocks('production.md', STEPS[0])[n] for n in (0, 1 + FROM_TARBALL, 3))
 INIT, START, SNAPSHOTS, APPLICATIONS = (''.join(document.blocks('production.md', step)) for step in STEPS[1:])
+CHECK_EXPIRY, RENEW, RENEW_BILLING = document.blocks('production.md', 'Renew the certificates')
 
 
 def make_systems():
@@ -30,7 +31,7 @@ def make_systems():
         --customize-hook='chroot "$1" sh -c "apt-get install -qy /deb/claviger_*.deb /deb/claviger-[tc]*[sb]_*.deb &&
             dpkg --purge claviger claviger-tools claviger-contrib"' '''
     host.must(f'''. src/tools/packages.sh
-        bootstrap_debian {WORK}/admin --include=systemd,dbus,openssh-server,openssl,iproute2,curl {hooks}
+        bootstrap_debian {WORK}/admin --include=systemd,dbus,openssh-server,openssl,iproute2,curl,logrotate {hooks}
         cd {WORK}/admin
         mkdir -p root/.ssh
         chroot . ssh-keygen -q -N '' -t ed25519 -f /root/.ssh/id_ed25519
@@ -52,12 +53,14 @@ def connect(pids):
 
 
 @contextlib.contextmanager
-def hosts():
-    """A System for each of NAMES, after the chapter's first step has installed Claviger."""
+def hosts(memory={}):
+    """A System for each of NAMES, after the chapter's first step has installed Claviger.  memory has a Cgroup for each
+    name whose memory is limited."""
     os.chdir(TOP)
     make_systems()
     with contextlib.ExitStack() as stack:
-        systems, pids, _ = zip(*(stack.enter_context(booted(f'{WORK}/{name}', 'systemd', '/lib/systemd/systemd')) for name in NAMES))
+        systems, pids, _ = zip(*(stack.enter_context(booted(f'{WORK}/{name}', 'systemd', '/lib/systemd/systemd', memory.get(name)))
+                                 for name in NAMES))
         connect(pids)
         systems[0].soon('the hosts are up', 'for host in kv1 kv2 kv3 kv4; do ssh $host systemctl is-active multi-user.target; done')
         systems[0].check('Claviger is installed', 'set -x -o pipefail; cd /deb\n' + INSTALL)

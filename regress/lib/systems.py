@@ -4,6 +4,7 @@ import re
 import subprocess
 import tempfile
 
+import cgroup
 from claviger import Tap, wait_until
 
 tap = Tap()
@@ -13,6 +14,7 @@ class System:
     """Runs scripts in the namespaces of a process, or on this machine."""
 
     def __init__(self, pid=None):
+        self.pid = pid
         self.enter = ['nsenter', '-a', '-r', '-w', '-t', str(pid), 'env', '-i', 'PATH=/usr/local/bin:/usr/sbin:/usr/bin',
                       'DEBIAN_FRONTEND=noninteractive'] if pid else []
 
@@ -43,15 +45,16 @@ host = System()
 
 
 @contextlib.contextmanager
-def booted(root, name, command):
-    """The running system in root, once its first process has this name."""
-    cgroup = tempfile.mkdtemp(prefix='claviger-test-', dir=host.must('findmnt -fno TARGET -t cgroup2').strip())
-    process = subprocess.Popen(f'echo $$ >{cgroup}/cgroup.procs && exec regress/package/boot {root} {command} >&2',
-                               shell=True, stdin=subprocess.DEVNULL)
+def booted(root, name, command, memory=None):
+    """The running system in root, once its first process has this name.  memory is a Cgroup that limits the system."""
+    parent = memory.path if memory and cgroup.VERSION == 2 else host.must('findmnt -fno TARGET -t cgroup2').strip()
+    group = tempfile.mkdtemp(prefix='claviger-test-', dir=parent)
+    script = f'echo $$ >{group}/cgroup.procs && exec regress/package/boot {root} {command} >&2'
+    process = subprocess.Popen((memory.prefix if memory else []) + ['sh', '-c', script], stdin=subprocess.DEVNULL)
     try:
         pid = int(wait_until(lambda: host.run(f'pgrep -P {process.pid} {name}').stdout, step=0.2))
         yield System(pid), pid, process
     finally:
         process.kill()
         process.wait()
-        wait_until(lambda: host.run(f'find {cgroup} -type d -delete').returncode == 0, step=0.2)
+        wait_until(lambda: host.run(f'find {group} -type d -delete').returncode == 0, step=0.2)

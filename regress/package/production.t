@@ -11,7 +11,7 @@ import sys
 
 sys.path.insert(0, os.path.join(os.path.dirname(__file__), '..', 'lib'))
 import document
-from production import APPLICATIONS, FROM_TARBALL, INIT, INSTALL, NAMES, SNAPSHOTS, START, VARIABLES, hosts
+from production import APPLICATIONS, CHECK_EXPIRY, FROM_TARBALL, INIT, INSTALL, NAMES, RENEW, RENEW_BILLING, SNAPSHOTS, START, VARIABLES, hosts
 from systems import tap
 
 LOOPS = ''.join(re.findall(r'(?ms)^(?:PACKAGES|TARBALL|SETUP)=.*?\n|^for .*?done\n', INSTALL + START + SNAPSHOTS))
@@ -133,6 +133,31 @@ def hand_back(admin):
         etcdctl alarm disarm; etcdctl put /k v''', 'corrupt cluster.*OK')
 
 
+def check_routine_tasks(admin):
+    def commands(heading):
+        return ''.join(document.blocks('production.md', heading))
+
+    def changes(name, command, script):
+        """The script changes what the command prints for each host."""
+        admin.check(name, f'''set -o pipefail; {VARIABLES}
+            values() {{ for host in $HOSTS; do {command}; done; }}
+            values >before
+            {script}
+            values | grep -cvxFf before''', r'\n3\n\Z|\A3\n\Z')
+
+    admin.check('every member rejects weak passwords after the change of a setting', VARIABLES + commands('Change a setting') + '''
+        for host in $HOSTS; do ETCDCTL_ENDPOINTS=https://$host:2379 etcdctl user add weak:weak 2>&1 | grep '^Error'; done''',
+                '(at least 12 characters.*){3}')
+    changes('all members are restarted', 'ssh $host systemctl show -p InvocationID claviger', commands('Restart the members'))
+    changes('each of them presents a new certificate after the renewal',
+            'openssl s_client -connect $host:2379 </dev/null 2>/dev/null | openssl x509 -noout -serial || true',
+            CHECK_EXPIRY + RENEW + RENEW_BILLING)
+    admin.check('the new certificates of root, the application and the snapshot jobs work', f'''{VARIABLES}
+        etcdctl user list; for host in $HOSTS; do ssh $host systemctl start claviger-snapshot; done
+        {AS_BILLING} get /billing/rate''', 'rate\n1')
+    admin.check('the command that finalizes an upgrade succeeds', commands('Upgrade'))
+
+
 def check_package_upgrade(system):
     system.check('an upgrade does not stop a server whose data format is too old to start again', '''
         systemctl start claviger; pid=$(systemctl show -p MainPID claviger)
@@ -177,6 +202,7 @@ with hosts() as systems:
         {AS_BILLING} put /billing/rate 1
         {AS_BILLING} put /other 1 || true''', 'OK.*permission denied')
     hand_back(admin)
+    check_routine_tasks(admin)
     for name, system in zip(NAMES[1:4], systems[1:]):
         system.check(name + ' has a snapshot, and no key of a CA', '''
             ls /var/backups/claviger/*.snap

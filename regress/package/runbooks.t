@@ -82,6 +82,18 @@ def test_certificate():
     check_cluster('the new one works')
 
 
+def test_root_credential():
+    new_password, new_certificate = blocks('A lost root credential')
+    must('rm $ETCDCTL_CERT $ETCDCTL_KEY')
+    check('root gets a new password', f'{new_password}{AS_SHOP.replace("shop", "root")} "$PASSWORD" user list', 'billing')
+    check('and a new certificate', new_certificate + 'etcdctl user list', 'billing')
+
+
+def test_disagreement():
+    """The members agree here; regress/t/cluster causes the alarm."""
+    soon('the comparisons of the members are shown', blocks('Members that disagree')[0].rstrip() + ' | grep equal')
+
+
 def test_deleted_prefix():
     find, preview, undo = blocks('A deleted prefix')
     fetch, restore = blocks('If the history has been compacted')
@@ -147,6 +159,7 @@ def test_master_key():
     restart = 'for host in $HOSTS; do ssh $host systemctl restart claviger; done\n'
     newest_snapshot = 'clav_dump -C /etc/claviger $(ls /var/backups/claviger/*.snap | tail -1)'
 
+    must('ETCDCTL_ENDPOINTS=https://kv1:2379 etcdctl snapshot save earlier.snap')
     kv2.must('rm /etc/claviger/master.key')
     check('a member starts with the copy of its key', function + put_back + 'ssh kv2 systemctl restart claviger')
 
@@ -161,6 +174,8 @@ def test_master_key():
         for host in $HOSTS; do ssh $host '! grep -e "PRIVATE KEY" -e ^encrypt_existing /etc/claviger/{master.key,claviger.conf}'; done''')
     check_cluster('and still have their data')
     kv1.check('the key opens the new snapshot', newest_snapshot, '/billing/rate')
+    check('and a backup from before the loss, after its recovery', 'SNAPSHOT=earlier.snap\n' + blocks('If you need an earlier backup')[0] +
+          'clav_dump --encryption-key-file /srv/claviger/master.key recovered.snap', '/billing/rate')
 
 
 with hosts() as (admin, kv1, kv2, kv3, _):
@@ -170,7 +185,9 @@ with hosts() as (admin, kv1, kv2, kv3, _):
     test_password()
     test_token()
     test_certificate()
+    test_root_credential()
     test_deleted_prefix()
+    test_disagreement()
     test_quota()
     test_disk()
     test_member_and_quorum()

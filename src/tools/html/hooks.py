@@ -49,7 +49,7 @@ def on_config(config):
     config.markdown_extensions.append(WithoutHtmlBlocks())
     config.nav = [{'Contents': 'index.md'}]
     for part in with_pages(read('doc/index.md'), 'index.md').split('\n## ')[1:]:
-        chapters = re.findall(r'^- \[(.*?)\]\((.*?)\)', part, re.M)
+        chapters = re.findall(r'^(?:-|\d\.) \[(.*?)\]\((.*?)\)', part, re.M)
         config.nav.append({part.split('\n')[0]: [{title: page} for title, page in chapters]})
 
 
