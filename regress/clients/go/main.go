@@ -212,24 +212,10 @@ func together(n int, f func(i int)) {
 }
 
 func main() {
-	if os.Getenv("CHECKS") == "writer" {
-		runWriter()
-		return
-	}
-	if os.Getenv("CHECKS") == "traffic" {
-		runTraffic()
-		return
-	}
-	if os.Getenv("CHECKS") == "holder" {
-		runHolder()
-		return
-	}
-	if os.Getenv("CHECKS") == "reaction" {
-		runReaction()
-		return
-	}
-	if os.Getenv("CHECKS") == "credentials" {
-		runApplications()
+	programs := map[string]func(){"writer": runWriter, "traffic": runTraffic, "holder": runHolder,
+		"reaction": runReaction, "credentials": runApplications, "soak": runSoak}
+	if run := programs[os.Getenv("CHECKS")]; run != nil {
+		run()
 		return
 	}
 	client = connectApp()

@@ -1,0 +1,236 @@
+#!/usr/bin/python3
+"""A year of operation of the cluster in doc/production.md, in two hours.  See README."""
+import collections
+import csv
+import json
+import os
+import pathlib
+import shutil
+import subprocess
+import sys
+import time
+
+sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), '..', 'lib'))
+import claviger
+import goclient
+import series
+from cgroup import MIB, Cgroup
+from production import INIT, NAMES, RENEW, SNAPSHOTS, START, VARIABLES, WORK, hosts
+from systems import tap
+
+DAYS = int(os.environ.get('SOAK_DAYS', 365))
+DAY_SECONDS = float(os.environ.get('SOAK_DAY_SECONDS', 20))
+MEMORY_MIB = 384
+MEMBERS = NAMES[1:4]
+RESULTS = pathlib.Path(claviger.BUILDDIR, 'soak')
+# A host cannot see the limit that is imposed on it from outside.
+OPTIONS = f' --passwords --web -- --memory-limit={MEMORY_MIB}MiB --auto-compaction-retention=1m\n'
+CLIENTS = '/srv/claviger/admin/clients/'
+# Even numbers have a password, and odd ones a certificate.  The first half keep their connections all year.
+RESIDENTS = 200
+OPERATORS = 3
+PROCESS_KINDS = {claviger.RAFT_WORKER: 'raft_worker', 'clav authentica': 'authenticator', 'clav backend': 'backends'}
+VOLUMES = {'data': '/var/lib/claviger', 'backups': '/var/backups/claviger', 'logs': '/var/log/claviger'}
+METRICS = {'store_mib': 'etcd_mvcc_db_total_size_in_use_in_bytes'}
+# An operator logs in to the web console, runs a statement and logs out.  The token must then be invalid.
+WEB_SESSION = '''web() { curl -sS --cacert $ETCDCTL_CACERT -H "Origin: https://$host:2377" -H "Authorization: Bearer $token" \\
+        --json "$2" https://$host:2377/$1; }
+    token=$(web login '{"user":"'$user'","password":"'$user'"}' | sed -n 's/.*"token":"\\([^"]*\\).*/\\1/p')
+    for sql in "$query" LOGOUT; do web sql '{"sql":"'"$sql"'"}' | tail -n 1 | grep -v '"error"'; done
+    web sql '{"sql":"SELECT 1"}' | grep '"error"' '''
+QUERIES = ['SELECT count(*) FROM %s' % table for table in
+           'sessions watches usage denials effective_permissions permission_history leases tokens history'.split()]
+
+
+class Applications:
+    """The program regress/clients/go/soak.go, on the administrator's system."""
+
+    def __init__(self):
+        shutil.copy(goclient.PROGRAM, WORK + '/admin/root/client')
+        self.process = subprocess.Popen(admin.enter + ['bash', '-c', VARIABLES + '''
+            CHECKS=soak URL=$ETCDCTL_ENDPOINTS CA=$ETCDCTL_CACERT CERT=$ETCDCTL_CERT KEY=$ETCDCTL_KEY exec /root/client'''],
+                                        stdin=subprocess.PIPE, stdout=subprocess.PIPE, text=True, bufsize=1)
+        self.microseconds = collections.defaultdict(list)
+        self.totals = collections.Counter()
+        self.failures = []
+
+    def send(self, **command):
+        print(json.dumps(command), file=self.process.stdin)
+        report = json.loads(self.process.stdout.readline())
+        for kind, times in report['Microseconds'].items():
+            self.microseconds[kind] += times
+            self.totals[kind] += len(times)
+        for failure in report['Failures'] or []:
+            self.failures.append(failure)
+            print('# ' + failure, flush=True)
+
+    def start(self, n, password):
+        """Start or restart a resident.  Those with odd numbers ignore the password."""
+        self.send(User=f'app{n}', Prefix=f'/app{n}/', Password='' if n % 2 else password, Certificate=f'{CLIENTS}app{n}')
+
+    def latencies(self):
+        """The columns of a sample for the calls since the previous one."""
+        self.send()
+        times, self.microseconds = self.microseconds, collections.defaultdict(list)
+        return {f'{kind}_p{percent}_ms': sorted(times[kind])[len(times[kind]) * percent // 100] / 1000
+                for kind in series.CALLS if times[kind] for percent in (50, 99)}
+
+
+def operate(what, script, system=None):
+    """One of the administrator's tasks.  A failure is recorded, and the year goes on."""
+    done = (system or admin).run('set -o pipefail\n' + VARIABLES + script)
+    tasks[what] += 1
+    if done.returncode != 0:
+        failed_tasks.append(what)
+        print('# %s failed:\n# %s' % (what, done.stdout[-1000:].replace('\n', '\n# ')), flush=True)
+
+
+def sql(what, statements):
+    """Runs the statements as root, at each member in turn."""
+    operate(what, f"clavsql -D /var/lib/claviger <<'END'\n{statements}\nEND", members[MEMBERS[tasks[what] % 3]])
+
+
+def add_users():
+    admin.must(f'for n in $(seq 1 2 {RESIDENTS}); do clav_ctl issue -C /srv/claviger app$n; done')
+    sql('new users', ''.join(f"CREATE ROLE app{n}; GRANT READWRITE ON PREFIX '/app{n}/' TO app{n};"
+                             f"CREATE USER app{n} {'' if n % 2 else 'PASSWORD %r' % 'first'} IN ROLE app{n};" for n in range(RESIDENTS)) +
+        ''.join(f"CREATE USER operator{n} PASSWORD 'operator{n}' IN ROLE root;" for n in range(OPERATORS)))
+
+
+def rotate_credentials(day):
+    """One password and one certificate, as in doc/credentials.md."""
+    n = RESIDENTS // 2 + 2 * day % (RESIDENTS // 2)
+    sql('new password', f"ALTER USER app{n} PASSWORD 'day{day}' RETAIN CURRENT PASSWORD;")
+    applications.start(n, f'day{day}')
+    sql('discarded password', f'ALTER USER app{n} DISCARD OLD PASSWORD;')
+    operate('new certificate', f'cp {CLIENTS}app{n + 1}.crt /root/old.crt; clav_ctl issue -C /srv/claviger --force app{n + 1}')
+    applications.start(n + 1, '')
+    operate('revocation', f'ssh {MEMBERS[day % 3]} clav_ctl revoke -C /etc/claviger /dev/stdin </root/old.crt')
+
+
+def daily_tasks(day):
+    rotate_credentials(day)
+    for n, (name, member) in enumerate(members.items()):
+        operate('snapshot', 'systemctl start claviger-snapshot', member)
+        operate('reload', 'systemctl reload claviger', member)
+        operate('web session', f"host={name} user=operator{(day + n) % OPERATORS} query='{QUERIES[(day + n) % len(QUERIES)]}'\n{WEB_SESSION}")
+    sql('temporary role', f"GRANT app0 TO app{1 + day % (RESIDENTS - 1)} UNTIL '30 seconds'; SUGGEST ROLE FOR USER app{day % RESIDENTS};")
+    operate('health check', 'etcdctl endpoint health')
+
+
+def weekly_tasks(week):
+    operate('defragmentation', 'etcdctl defrag --command-timeout=60s')
+    operate('new leader', f"""etcdctl move-leader $(etcdctl member list | awk -F', ' '$3 == "{MEMBERS[week % 3]}" {{ print $1 }}')""")
+    for member in members.values():
+        operate('log rotation', 'logrotate -f /etc/logrotate.d/claviger-contrib', member)
+
+
+def monthly_tasks():
+    operate('renewal', RENEW)
+    operate('new master key', '''cd /srv/claviger; umask 077
+        openssl rand -hex 32 | cat - master.key >new.key; mv new.key master.key
+        for host in $HOSTS; do
+            ssh $host 'cd /etc/claviger; install -o claviger -g claviger -m 600 /dev/stdin new.key && mv new.key master.key &&
+                clav_ctl rotate-key -C /etc/claviger' <master.key
+        done''')
+
+
+def processes(member):
+    """(pid, kind, MiB of private memory, descriptors) of each of the server's processes."""
+    found = []
+    for pid in pathlib.Path(f'/proc/{member.pid}/root/sys/fs/cgroup/system.slice/claviger.service/cgroup.procs').read_text().split():
+        path = pathlib.Path('/proc', pid)
+        try:
+            kilobytes = int((path / 'smaps_rollup').read_text().split('Pss_Anon:')[1].split()[0])
+            found.append((pid, PROCESS_KINDS.get((path / 'comm').read_text().strip(), 'others'), kilobytes / 1024, len(os.listdir(path / 'fd'))))
+        except (OSError, IndexError):
+            pass    # it has just ended
+    return found
+
+
+def measure(name):
+    """The columns of a sample that concern one member."""
+    row = collections.Counter()
+    for _, kind, mib, descriptors in processes(members[name]):
+        row.update({kind + '_mib': mib, 'descriptors': descriptors, 'processes': 1})
+    row['private_mib'], row['shared_mib'], row['kernel_mib'] = memory[name].usage()
+    sizes = members[name].run('du -sk %s 2>/dev/null' % ' '.join(VOLUMES.values())).stdout.split()[::2]
+    row.update({volume + '_mib': int(size) / 1024 for volume, size in zip(VOLUMES, sizes)})
+    metrics = dict(line.rsplit(' ', 1) for line in admin.must(f'curl -sS http://{name}:2381/metrics').splitlines() if line)
+    row.update({column: float(metrics[metric]) / MIB for column, metric in METRICS.items()})
+    return {column: round(value, 2) for column, value in row.items()}
+
+
+def lasting_processes():
+    return {pid for member in members.values() for pid, kind, _, _ in processes(member) if kind != 'backends'}
+
+
+def run_year(output):
+    began = time.monotonic()
+    writer = csv.DictWriter(output, series.COLUMNS)
+    writer.writeheader()
+    for day in range(DAYS):
+        daily_tasks(day)
+        if day % 7 == 6:
+            weekly_tasks(day // 7)
+        if day % 30 == 29:
+            monthly_tasks()
+        time.sleep(max(0, began + (day + 1) * DAY_SECONDS - time.monotonic()))
+        common = dict(applications.latencies(), day=day + 1, seconds=round(time.monotonic() - began))
+        writer.writerows(dict(measure(name), member=name, **common) for name in MEMBERS)
+        output.flush()
+
+
+def disconnect():
+    """Ends the applications, and prints the memory that this frees, for comparison with BUDGET_CONNECTION_BYTES."""
+    def used_mib():
+        return sum(sum(group.usage()) for group in memory.values())
+
+    before_mib = used_mib()
+    applications.process.stdin.close()
+    applications.process.wait()
+    claviger.wait_until(lambda: all(kind != 'backends' for member in members.values() for _, kind, _, _ in processes(member)), step=1)
+    print('# each connection has used %d kB' % ((before_mib - used_mib()) * 1024 / len(MEMBERS) / RESIDENTS))
+
+
+def check_logs():
+    for name, member in members.items():
+        journal = member.must('journalctl -u claviger -o cat')
+        (RESULTS / (name + '.log')).write_text(journal)
+        tap.unlike(journal, r'\b(FATAL|PANIC)\b', name + ' has logged no fatal error')
+
+
+problem = goclient.build()
+if not tap.ok(not problem, 'the Go client program builds', problem):
+    tap.done()
+RESULTS.mkdir(parents=True, exist_ok=True)
+memory = {name: Cgroup(MEMORY_MIB) for name in MEMBERS}
+tasks, failed_tasks = collections.Counter(), []
+with hosts(memory) as systems, open(RESULTS / 'soak.csv', 'w') as samples:
+    admin, members = systems[0], dict(zip(MEMBERS, systems[1:]))
+    admin.must(VARIABLES + INIT.rstrip() + OPTIONS + START + SNAPSHOTS)
+    for system in members.values():
+        # the packaged rule keeps the audit log for a year, so its size would never level off in one
+        system.must("sed -i 's/rotate 366/rotate 4/' /etc/logrotate.d/claviger-contrib")
+    add_users()
+    applications = Applications()
+    for number in range(RESIDENTS):
+        applications.start(number, 'first')
+    applications.send(Visitors=True)
+    at_start = lasting_processes()
+    run_year(samples)
+    tap.equal(lasting_processes(), at_start, 'no process of the servers has been restarted')
+    disconnect()
+    check_logs()
+    admin.check('the members have the same keys', VARIABLES + '''
+        revision=$(etcdctl put last x -w fields | sed -n 's/"Revision" : //p')
+        for host in $HOSTS; do ETCDCTL_ENDPOINTS=https://$host:2379 etcdctl get --prefix '' --rev $revision | sha256sum; done | uniq -c
+        etcdctl alarm list''', r'\A *3 \w+ +-\n\Z')
+print('# calls: %s\n# tasks: %s' % (dict(applications.totals), dict(tasks)))
+tap.is_empty(applications.failures[:20], 'none of %d calls of the applications has failed' % sum(applications.totals.values()))
+tap.is_empty(failed_tasks[:20], "none of the administrator's %d tasks has failed" % sum(tasks.values()))
+tap.equal([group.kills() for group in memory.values()], [0] * 3, 'the kernel has killed no process for lack of memory')
+series.plot(RESULTS / 'soak.csv', RESULTS / 'soak.png')
+for title, growth in series.growth(RESULTS / 'soak.csv'):
+    tap.ok(growth.is_level, '%s levels off: %s' % (title, growth))
+tap.done()
