@@ -21,6 +21,7 @@ VARIABLES = ''.join(re.findall(r'(?m)^    ((?:HOSTS=|export ).*\n)', document.re
 FROM_TARBALL = os.environ.get('INSTALL_FROM') == 'tarball'
 INSTALL = ''.join(document.blocks('production.md', STEPS[0])[n] for n in (0, 1 + FROM_TARBALL, 3))
 INIT, START, SNAPSHOTS, APPLICATIONS = (''.join(document.blocks('production.md', step)) for step in STEPS[1:])
+NEW_MASTER_KEY, = document.blocks('production.md', 'Replace the master key')
 CHECK_EXPIRY, RENEW, RENEW_BILLING = document.blocks('production.md', 'Renew the certificates')
 
 

@@ -155,6 +155,7 @@ def check_routine_tasks(admin):
     admin.check('the new certificates of root, the application and the snapshot jobs work', f'''{VARIABLES}
         etcdctl user list; for host in $HOSTS; do ssh $host systemctl start claviger-snapshot; done
         {AS_BILLING} get /billing/rate''', 'rate\n1')
+    changes('each of them has a new master key', 'ssh $host head -n 1 /etc/claviger/master.key', commands('Replace the master key'))
     admin.check('the command that finalizes an upgrade succeeds', commands('Upgrade'))
 
 
@@ -216,11 +217,17 @@ with hosts() as systems:
     systems[1].check('the archive is written', 'ls /var/backups/claviger/archive/*.archive')
     systems[1].must('systemctl stop claviger')
     admin.check('after a restart of each, two members serve', f'{VARIABLES}{AS_BILLING} get /billing/rate', 'rate\n1')
+    admin.must(f'''{VARIABLES}ssh kv2 systemctl start claviger-snapshot
+        {AS_BILLING} put /billing/kept x -w fields | sed -n 's/"Revision" : //p' >/root/revision
+        etcdctl del /billing/rate''')
+    admin.check('the archive is replayed up to a revision', '''
+        ssh kv2 systemctl stop claviger; mkdir -m 700 backups; ssh kv2 tar -C /var/backups/claviger -c . | tar -C backups -x
+        SNAPSHOT=$(ls backups/*.snap | tail -n 1) REVISION=$(cat /root/revision)
+        ''' + document.blocks('production.md', 'To a point in time')[0])
     admin.check('the commands of a restore succeed', VARIABLES + '''
-        ETCDCTL_ENDPOINTS=https://kv2:2379 etcdctl snapshot save restore.snap
-        SNAPSHOT=restore.snap
+        SNAPSHOT=recovered.snap
         ''' + ''.join(document.blocks('production.md', 'Restore')), 'the data is encrypted')
-    admin.soon('the restored cluster has the key', f'{VARIABLES}{AS_BILLING} get /billing/rate | grep rate')
+    admin.soon('the restored cluster has the keys of that revision', f'{VARIABLES}{AS_BILLING} get --prefix /billing/ | grep -c -e kept -e rate | grep 2')
     admin.soon('all members are back', VARIABLES + 'etcdctl endpoint health')
 
     systems[3].must('systemctl stop claviger; rm -r /var/lib/claviger/*; systemctl start --no-block claviger')

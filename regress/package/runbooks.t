@@ -9,7 +9,7 @@ import sys
 
 sys.path.insert(0, os.path.join(os.path.dirname(__file__), '..', 'lib'))
 import document
-from production import APPLICATIONS, INIT, SNAPSHOTS, START, hosts
+from production import APPLICATIONS, INIT, RENEW, SNAPSHOTS, START, hosts
 from systems import tap
 
 # with this archive_timeout, the deletion is certain to be missing from the archive
@@ -83,10 +83,21 @@ def test_certificate():
 
 
 def test_root_credential():
-    new_password, new_certificate = blocks('A lost root credential')
-    must('rm $ETCDCTL_CERT $ETCDCTL_KEY')
-    check('root gets a new password', f'{new_password}{AS_SHOP.replace("shop", "root")} "$PASSWORD" user list', 'billing')
-    check('and a new certificate', new_certificate + 'etcdctl user list', 'billing')
+    must('rm $ETCDCTL_KEY')
+    check('root gets a new password', blocks('A lost root credential')[0] + AS_SHOP.replace('shop', 'root') + ' "$PASSWORD" user list', 'billing')
+    check('and a new certificate', RENEW + 'etcdctl user list', 'billing')
+
+
+def test_compromised_ca():
+    of_members, of_clients = blocks('A compromised host or CA')
+    verify = 'for host in $HOSTS; do ssh $host openssl verify -CAfile /etc/claviger/tls/%s <%s || true; done'
+    must('cp /srv/claviger/kv3/tls/peer.crt /srv/claviger/admin/clients/billing.* .')
+    check("the members trust a member's certificate", verify % ('peer-ca.crt', 'peer.crt'), '(stdin: OK.*){3}')
+    check('until their CA is replaced', of_members + verify % ('peer-ca.crt', 'peer.crt'), '(verification failed.*){3}')
+    check_cluster('the cluster still works')
+    check("a client's certificate is refused after the clients' CA is replaced", of_members.replace('change_ca --peer', '') + of_clients +
+          '! ETCDCTL_CERT=billing.crt ETCDCTL_KEY=billing.key etcdctl get /billing/rate')
+    check_cluster('its new certificate works')
 
 
 def test_disagreement():
@@ -186,6 +197,7 @@ with hosts() as (admin, kv1, kv2, kv3, _):
     test_token()
     test_certificate()
     test_root_credential()
+    test_compromised_ca()
     test_deleted_prefix()
     test_disagreement()
     test_quota()
