@@ -15,7 +15,7 @@ import claviger
 import goclient
 import series
 from cgroup import MIB, Cgroup
-from production import INIT, NAMES, RENEW, SNAPSHOTS, START, VARIABLES, WORK, hosts
+from production import INIT, NAMES, NEW_MASTER_KEY, RENEW, SNAPSHOTS, START, VARIABLES, WORK, hosts
 from systems import tap
 
 DAYS = int(os.environ.get('SOAK_DAYS', 365))
@@ -31,7 +31,7 @@ RESIDENTS = 200
 OPERATORS = 3
 PROCESS_KINDS = {claviger.RAFT_WORKER: 'raft_worker', 'clav authentica': 'authenticator', 'clav backend': 'backends'}
 VOLUMES = {'data': '/var/lib/claviger', 'backups': '/var/backups/claviger', 'logs': '/var/log/claviger'}
-METRICS = {'store_mib': 'etcd_mvcc_db_total_size_in_use_in_bytes'}
+INCIDENTS = 'claviger_backend_crashes_total', 'claviger_connections_evicted_total', 'claviger_connections_refused_total'
 # An operator logs in to the web console, runs a statement and logs out.  The token must then be invalid.
 WEB_SESSION = '''web() { curl -sS --cacert $ETCDCTL_CACERT -H "Origin: https://$host:2377" -H "Authorization: Bearer $token" \\
         --json "$2" https://$host:2377/$1; }
@@ -100,12 +100,19 @@ def add_users():
 def rotate_credentials(day):
     """One password and one certificate, as in doc/credentials.md."""
     n = RESIDENTS // 2 + 2 * day % (RESIDENTS // 2)
-    sql('new password', f"ALTER USER app{n} PASSWORD 'day{day}' RETAIN CURRENT PASSWORD;")
-    applications.start(n, f'day{day}')
+    member, previous = MEMBERS[day % 3], passwords[n]
+    passwords[n] = f'day{day}'
+    sql('new password', f"ALTER USER app{n} PASSWORD '{passwords[n]}' RETAIN CURRENT PASSWORD;")
+    applications.start(n, passwords[n])
     sql('discarded password', f'ALTER USER app{n} DISCARD OLD PASSWORD;')
-    operate('new certificate', f'cp {CLIENTS}app{n + 1}.crt /root/old.crt; clav_ctl issue -C /srv/claviger --force app{n + 1}')
+    curl = f'curl -sS --cacert $ETCDCTL_CACERT https://{member}:2379/v3/'
+    operate('login with the old password',
+            f'''{curl}auth/authenticate -d '{{"name":"app{n}","password":"{previous}"}}' | grep 'authentication failed' ''')
+
+    operate('new certificate', f'for x in crt key; do cp {CLIENTS}app{n + 1}.$x /root/old.$x; done; clav_ctl issue -C /srv/claviger --force app{n + 1}')
     applications.start(n + 1, '')
-    operate('revocation', f'ssh {MEMBERS[day % 3]} clav_ctl revoke -C /etc/claviger /dev/stdin </root/old.crt')
+    read = f'''{curl}kv/range --cert /root/old.crt --key /root/old.key -f -d '{{"key":"{claviger.b64(f'/app{n + 1}/k')}"}}'\n'''
+    operate('revocation', f'{read}ssh {member} clav_ctl revoke -C /etc/claviger /dev/stdin </root/old.crt\n! {read}')
 
 
 def daily_tasks(day):
@@ -127,11 +134,13 @@ def weekly_tasks(week):
 
 def monthly_tasks():
     operate('renewal', RENEW)
-    operate('new master key', '''cd /srv/claviger; umask 077
-        openssl rand -hex 32 | cat - master.key >new.key; mv new.key master.key
+    operate('new master key', NEW_MASTER_KEY)
+    # every backend then verifies its client again
+    operate('new second CA', '''
+        openssl req -x509 -newkey ec -pkeyopt ec_paramgen_curve:prime256v1 -noenc -keyout /dev/null -subj /CN=partner |
+            cat $ETCDCTL_CACERT - >/root/trusted.crt
         for host in $HOSTS; do
-            ssh $host 'cd /etc/claviger; install -o claviger -g claviger -m 600 /dev/stdin new.key && mv new.key master.key &&
-                clav_ctl rotate-key -C /etc/claviger' <master.key
+            ssh $host 'cd /etc/claviger/tls; cat >new.crt; chmod 644 new.crt; mv new.crt ca.crt; systemctl reload claviger' </root/trusted.crt
         done''')
 
 
@@ -148,21 +157,25 @@ def processes(member):
     return found
 
 
+def metrics(name):
+    lines = admin.must(f'curl -sS http://{name}:2381/metrics').splitlines()
+    return {metric: float(value) for metric, value in (line.rsplit(' ', 1) for line in lines if line and line[0] != '#')}
+
+
 def measure(name):
     """The columns of a sample that concern one member."""
     row = collections.Counter()
     for _, kind, mib, descriptors in processes(members[name]):
-        row.update({kind + '_mib': mib, 'descriptors': descriptors, 'processes': 1})
+        row.update({kind + '_mib': mib, 'backend_descriptors' if kind == 'backends' else 'descriptors': descriptors})
     row['private_mib'], row['shared_mib'], row['kernel_mib'] = memory[name].usage()
     sizes = members[name].run('du -sk %s 2>/dev/null' % ' '.join(VOLUMES.values())).stdout.split()[::2]
     row.update({volume + '_mib': int(size) / 1024 for volume, size in zip(VOLUMES, sizes)})
-    metrics = dict(line.rsplit(' ', 1) for line in admin.must(f'curl -sS http://{name}:2381/metrics').splitlines() if line)
-    row.update({column: float(metrics[metric]) / MIB for column, metric in METRICS.items()})
+    row['store_mib'] = metrics(name)['etcd_mvcc_db_total_size_in_use_in_bytes'] / MIB
     return {column: round(value, 2) for column, value in row.items()}
 
 
-def lasting_processes():
-    return {pid for member in members.values() for pid, kind, _, _ in processes(member) if kind != 'backends'}
+def pids(of_backends):
+    return {pid for member in members.values() for pid, kind, _, _ in processes(member) if (kind == 'backends') == of_backends}
 
 
 def run_year(output):
@@ -205,7 +218,7 @@ if not tap.ok(not problem, 'the Go client program builds', problem):
     tap.done()
 RESULTS.mkdir(parents=True, exist_ok=True)
 memory = {name: Cgroup(MEMORY_MIB) for name in MEMBERS}
-tasks, failed_tasks = collections.Counter(), []
+tasks, failed_tasks, passwords = collections.Counter(), [], ['first'] * RESIDENTS
 with hosts(memory) as systems, open(RESULTS / 'soak.csv', 'w') as samples:
     admin, members = systems[0], dict(zip(MEMBERS, systems[1:]))
     admin.must(VARIABLES + INIT.rstrip() + OPTIONS + START + SNAPSHOTS)
@@ -215,11 +228,15 @@ with hosts(memory) as systems, open(RESULTS / 'soak.csv', 'w') as samples:
     add_users()
     applications = Applications()
     for number in range(RESIDENTS):
-        applications.start(number, 'first')
+        applications.start(number, passwords[number])
     applications.send(Visitors=True)
-    at_start = lasting_processes()
+    first_backends, first_others = pids(True), pids(False)
     run_year(samples)
-    tap.equal(lasting_processes(), at_start, 'no process of the servers has been restarted')
+    tap.equal(pids(False), first_others, 'no permanent process of the servers has been restarted')
+    lasting = len(first_backends & pids(True))
+    tap.ok(lasting > len(MEMBERS) * RESIDENTS // 2, '%d connections have lasted all year' % lasting)
+    tap.equal([metrics(name)[metric] for name in MEMBERS for metric in INCIDENTS], [0] * 9,
+              'no backend has crashed, and no connection was evicted or refused')
     disconnect()
     check_logs()
     admin.check('the members have the same keys', VARIABLES + '''

@@ -218,7 +218,9 @@ func visit(n int) {
 	}) && timed("delete user", name, func(ctx context.Context) {
 		must(errorOf(root.UserDelete(ctx, name)))
 		must(errorOf(root.RoleDelete(ctx, name)))
-		need(errorOf(visitor.Get(ctx, key)) != nil, "a deleted user can read")
+		mustBe(errorOf(visitor.Get(ctx, key)), rpctypes.ErrAuthFailed)
+		end := receive(events, "end of the watch")
+		need(end.Err() != nil, "the watch of a deleted user continues")
 	})
 	if visitor != nil {
 		visitor.Close()
