@@ -128,6 +128,11 @@ def test_sessions(cluster):
     TAP.equal([cluster[0].ask("SELECT fingerprint FROM session_credentials WHERE username = 'shop'", user=user, password=user)
                for user in ('guest', 'status')], [[], [[None]]],
               'session_credentials hides rows from other users and fingerprints from clav_status')
+    listed = "SELECT count(*) FROM session_credentials WHERE username = 'guest'"
+    before = root.ask(listed)
+    root.ask('ALTER USER guest NOLOGIN')
+    member.get('k')
+    TAP.equal([before != [['0']], root.ask(listed)], [True, [['0']]], 'session_credentials omits the withdrawn token of an idle connection')
     new = member.login('shop', 'new')
     for each in cluster:
         each.set_clock(700)

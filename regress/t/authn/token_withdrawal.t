@@ -11,7 +11,7 @@ import claviger
 import clusterauth
 import watching
 import web
-from cluster import Cluster
+from cluster import Cluster, call
 from clusterauth import BAD_LOGIN, BAD_TOKEN, outcome, reads, told
 from scratch import path, write
 
@@ -136,8 +136,22 @@ def test_secrets(member):
               'REVOKE TOKEN SECRET accepts a JWT with a Bearer prefix without a warning')
     session.ask("REVOKE TOKEN SECRET '%s'" % token)
     TAP.like(str(session.notices), 'already revoked', 'REVOKE TOKEN warns that a token is already revoked')
+    session.ask("REVOKE TOKEN '%s'" % fingerprint(token))
+    TAP.like(session.notices[-1], 'already revoked', 'REVOKE TOKEN recognizes the fingerprint of a revoked token')
+    misplaced = "REVOKE TOKEN SECRET '%s'" % fingerprint(token)
+    TAP.equal([each.error(misplaced) for each in (session, member.console('ann', 'ann'))], ['22023', '42501'],
+              'the errors of REVOKE TOKEN tell only an administrator whether a token exists')
     TAP.equal([session.error("REVOKE TOKEN SECRET '%s'" % text) for text in ('', ' ', 'Bearer ')], ['22023'] * 3,
               'REVOKE TOKEN SECRET rejects an empty token')
+
+
+def test_account(member):
+    token = member.add_user('gone')
+    member.ask("REVOKE TOKEN SECRET '%s'" % token)
+    client = claviger.Client(member, token=token)
+    TAP.equal((outcome(lambda: call(client, 'KV/Range', key=b'k')), member.ask("SELECT name FROM accounts WHERE name = 'gone'")),
+              (BAD_TOKEN, []), "a revoked token does not get its user's share of the connections")
+    client.close()
 
 
 def test_flood(cluster, member):
@@ -224,6 +238,7 @@ def main():
     test_evicted(cluster[0], cluster[1])
     test_retrying_watcher(cluster[0])
     test_secrets(cluster[0])
+    test_account(cluster[0])
     withdrawn += test_flood(cluster, cluster[0])
     test_histories(cluster, withdrawn, base)
     test_console_module()

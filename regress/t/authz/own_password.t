@@ -49,11 +49,15 @@ def test_change(kind, cluster, m1, m2, m3):
 def test_age(kind, cluster, m1, m2, m3):
     """Only the time of day moves, as it seems to a member that applies the login late."""
     token = m1.add_user('old', 'clav_password')
+    m1.console().ask('GRANT clav_console TO old')
+    session = m2.console('old', 'old')
     clusterauth.set_clocks(cluster, 90)
     TAP.equal(outcome(lambda: m2.call('Auth/UserGet', token=token, name='old')), None,
               kind + ': a token still works 90 s after the login')
     TAP.equal(change(m2, token, 'old'), TOO_OLD,
               kind + ": a token cannot change its user's password 90 s after the login")
+    TAP.like(str(outcome(lambda: session.ask("ALTER USER old PASSWORD 'new' DISCARD OLD PASSWORD"))), TOO_OLD,
+             kind + ': neither can a console session')
     TAP.equal(change(m2, m3.login('old', 'old'), 'old'), None,
               kind + ": a token from a fresh login can change its user's password")
 

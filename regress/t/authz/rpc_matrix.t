@@ -21,6 +21,7 @@ E = P['etcdserverpb']
 TAP = claviger.Tap()
 
 ANSWERS = {
+    'fr': (grpc.StatusCode.OUT_OF_RANGE, 'etcdserver: mvcc: required revision is a future revision'),
     'mf': (grpc.StatusCode.NOT_FOUND, 'etcdserver: member not found'),
     'ux': (grpc.StatusCode.FAILED_PRECONDITION, 'etcdserver: Peer URLs already exists'),
     'bl': (grpc.StatusCode.FAILED_PRECONDITION, 'etcdserver: bad leader transferee'),
@@ -241,6 +242,7 @@ CASES = {
     'auth-disable': auth('AuthDisable', E.AuthDisableRequest()),
     'range-stream': range_stream(key=b'a1'),
     'range-stream-outside': range_stream(key=b'a', range_end=b'c'),
+    'range-stream-future': range_stream(key=b'z', revision=1 << 40),
     'watch-nothing': lambda c, env: c.stream('etcdserverpb.Watch/Watch', E.WatchRequest(), E.WatchResponse, 0.3),
     'watch-inside': watch(key=b'a1'),
     'watch-span-inside': watch(key=b'a', range_end=b'b', prev_kv=True),
@@ -322,7 +324,8 @@ CASES = {
 
 
 # gRPC only, as in etcd; and a stream on which nothing comes back
-NOT_IN_JSON = ('follow_state', 'watch-nothing', 'health-check', 'health-list', 'health-watch', 'range-stream', 'range-stream-outside')
+NOT_IN_JSON = ('follow_state', 'watch-nothing', 'health-check', 'health-list', 'health-watch', 'range-stream', 'range-stream-outside',
+               'range-stream-future')
 
 
 # what permissive mode opens, from the manual; of Alarm only the list

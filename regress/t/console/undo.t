@@ -195,7 +195,9 @@ def test_permissions(mode):
     by_role = lose(kv, b'/hidden/', 2)
     for text in ('UNDO REVISION %d' % by_policy, 'UNDO REVISION %d' % by_role, "RESTORE PREFIX '/app/' TO REVISION %d" % (by_policy - 1),
                  "RESTORE PREFIX '/empty/' TO REVISION %d" % by_role):
+        denials = alice.ask('TABLE denials')
         errors = [refusal(lambda: alice.ask(words + text)) for words in ('', 'EXPLAIN ')]
+        TAP.ok(alice.ask('TABLE denials') != denials, '%s: the table denials records the refusal of %s' % (mode, text))
         TAP.equal([error.code for error in errors], ['42501'] * 2,
                   '%s: a user without READ on all keys cannot run or explain %s' % (mode, text))
         TAP.unlike(repr([(str(e), e.detail, e.hint) for e in errors] + alice.notices + alice.ask('TABLE denials; TABLE usage')),

@@ -620,6 +620,30 @@ test_credential_revision(void **state)
 	unit_store_close();
 }
 
+/* An administrator may replace the password while such an entry is on its way.
+ */
+static void
+test_old_password_cannot_set_a_new_one(void **state)
+{
+	LogOp own =
+		op_user(LOGOP_USER_CHANGE_PASSWORD, B("alice"), B("$own"), false);
+
+	unit_store_open();
+	add_user("alice");
+	own.identity = (Identity) {
+		.kind = IDENTITY_TOKEN,
+		.user = B("alice"),
+		.cred_rev = auth_user(store_draft(), B("alice"))->cred_rev,
+	};
+	apply_ok(op_user(LOGOP_USER_CHANGE_PASSWORD, B("alice"),
+					 B("$new\n2000000000"), false));
+	assert_int_equal(auth_apply(store_draft(), &own, NULL),
+					 ERR_PASSWORD_IN_GRACE);
+	own.identity.cred_rev = auth_user(store_draft(), B("alice"))->cred_rev;
+	apply_ok(own);
+	unit_store_close();
+}
+
 static void
 test_no_password_user_keeps_no_hash(void **state)
 {
@@ -1232,6 +1256,7 @@ main(void)
 		cmocka_unit_test(test_deleting_role_root_takes_it_from_everybody),
 		cmocka_unit_test(test_deleted_role_is_nobodys),
 		cmocka_unit_test(test_credential_revision),
+		cmocka_unit_test(test_old_password_cannot_set_a_new_one),
 		cmocka_unit_test(test_no_password_user_keeps_no_hash),
 		cmocka_unit_test(test_downgrade_to_read_takes_write_away),
 		cmocka_unit_test(test_unknown_type_is_kept_and_grants_nothing),
