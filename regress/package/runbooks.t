@@ -185,8 +185,13 @@ def test_master_key():
         for host in $HOSTS; do ssh $host '! grep -e "PRIVATE KEY" -e ^encrypt_existing /etc/claviger/{master.key,claviger.conf}'; done''')
     check_cluster('and still have their data')
     kv1.check('the key opens the new snapshot', newest_snapshot, '/billing/rate')
-    check('and a backup from before the loss, after its recovery', 'SNAPSHOT=earlier.snap\n' + blocks('If you need an earlier backup')[0] +
-          'clav_dump --encryption-key-file /srv/claviger/master.key recovered.snap', '/billing/rate')
+
+    both_keys, master_key = blocks('If you need an earlier backup')
+    restore = ''.join(document.blocks('production.md', 'Restore')).replace('--replace', '--replace --allow-unauthenticated')
+    check('a snapshot from before the loss is restored', f'etcdctl del /billing/rate; SNAPSHOT=earlier.snap\n{function}{both_keys}{restore}')
+    check_cluster('the members have its data')
+    check('they start without the recovery key', function + master_key + restart)
+    check_cluster('and still have it')
 
 
 with hosts() as (admin, kv1, kv2, kv3, _):
