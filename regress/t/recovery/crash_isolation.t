@@ -374,7 +374,10 @@ def check_stopped(server):
 def check_after(server, points, token, worker, before, store_before):
     # first, as whoever comes into a slot takes its pin
     TAP.ok(faults.only_worker_left(server), 'all crashed backends have been reaped')
-    store_after = empty_store(server, token)
+    # the store also holds the tokens of the victims' logins, until a new password revokes them
+    claviger.Client(server, token=token).call(faults.AU + 'UserChangePassword', E.AuthUserChangePasswordRequest(name='root', password='root'),
+                                              E.AuthUserChangePasswordResponse)
+    store_after = empty_store(server, faults.token_of(server, 'root', 'root'))
     TAP.ok(store_after[0] < STORE_SLACK_BYTES, 'crashed backends leave no pin that keeps the store from freeing memory',
            '%d bytes wait for readers' % store_after[0])
     TAP.ok(store_after[1] < store_before[1] + STORE_SLACK_BYTES, 'crashed backends leak no memory in the store',
