@@ -40,7 +40,7 @@ FAULT_SECONDS = (0.2, 0.6, 1, 1, 2, 2, 3, 8)
 NEW_CELLS_PER_ROUND = 2
 
 # SIGKILL is ours, and the postmaster ends backends with SIGQUIT.
-ALARMING_LINE = re.compile(r'PANIC|FATAL|TRAP|[Aa]ssert|signal (?![39]\b)\d+|CORRUPT|differs|frame is not valid')
+ALARMING_LINE = re.compile(r'PANIC|FATAL|TRAP|[Aa]ssert|signal (?![39]\b)\d+|CORRUPT|(?<!no longer )differs|frame is not valid')
 FULL_DISK_LINE = re.compile(r'No space left')
 SEQUEL_LINE = re.compile(r'see the previous messages|See the preceding log messages')
 LEADER_LINE = re.compile(r'member (?P<id>\w+) .*leads term (?P<term>\d+)')
