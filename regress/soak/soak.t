@@ -202,7 +202,7 @@ def disconnect():
     before_mib = used_mib()
     applications.process.stdin.close()
     applications.process.wait()
-    claviger.wait_until(lambda: all(kind != 'backends' for member in members.values() for _, kind, _, _ in processes(member)), step=1)
+    claviger.wait_until(lambda: not pids(True), step=1)
     print('# each connection has used %d kB' % ((before_mib - used_mib()) * 1024 / len(MEMBERS) / RESIDENTS))
 
 
