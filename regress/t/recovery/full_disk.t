@@ -40,6 +40,8 @@ with volumes.mounted(one, 128):
     members.token = one.start().login('root', ROOT_PASSWORD)
     TAP.equal(volumes.count(one), written, 'the member starts on a full volume, root logs in, and nothing is lost')
 
+    # The start has used the spare segment.  Its successor must compete with neither fill() nor the compaction for the reserve.
+    volumes.wait_spare(one)
     filler = volumes.fill(one.data)
     pidfile = open(one.data + '/claviger.pid').read()
     one.process.send_signal(signal.SIGHUP)
