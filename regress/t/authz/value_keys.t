@@ -149,6 +149,24 @@ def test_changing_epochs():
     TAP.is_empty(errors, 'no decryption key is missing when each write starts a new epoch')
 
 
+def test_past_epochs(cluster, ann):
+    """A connection that kept a key for every epoch would grow for as long as it lasts."""
+    member = cluster[0]
+    client = claviger.Client(member, token=ann)
+
+    def requests_for_old_value_after(epochs):
+        for _ in range(epochs):
+            new_epoch(member)
+            faults.get(client, b'/dir/k')
+        before = requests(member)
+        faults.get(client, b'/dir/old')
+        return requests(member) - before
+
+    new_epoch(member, '/dir/old')
+    TAP.equal([requests_for_old_value_after(epochs) for epochs in (0, 5, 70, 0)], [1, 0, 1, 0],
+              'a backend keeps a decryption key for a few epochs, but not forever')
+
+
 def test_death(cluster, ann):
     member = cluster[0]
     new_epoch(member)
@@ -195,7 +213,7 @@ def main():
     cluster.enable_auth()
     cluster[0].call('Auth/RoleAdd', name='r')
     ann = cluster[0].add_user('ann', 'r')
-    for test in test_forms, test_round_trips, test_proxy, test_first_event, test_late_prefetch, test_death, test_stall:
+    for test in test_forms, test_round_trips, test_proxy, test_first_event, test_late_prefetch, test_past_epochs, test_death, test_stall:
         test(cluster, ann)
     cluster.stop()
     test_changing_epochs()

@@ -28,7 +28,8 @@ extern void valuekeys_begin(void);
 /*
  * Backend, in a handler: fetch the key for the values of a name in an epoch,
  * unless it is cached or no running request may read the name.  Waits for the
- * authenticator for at most 100 ms, and reports no failure.
+ * authenticator for at most 100 ms, and reports no failure.  Like any fetch, it
+ * may remove other keys from the cache.
  */
 extern void valuekeys_prefetch(uint32_t epoch, Bytes name);
 
