@@ -26,6 +26,13 @@ def status(port, host, method, path, body=None, headers={}):
     return connection.getresponse().status
 
 
+def status_without_host(port):
+    """As HAProxy checks a server's health."""
+    with socket.create_connection(('127.0.0.1', port)) as sock:
+        sock.sendall(b'GET /health HTTP/1.0\r\n\r\n')
+        return int(sock.recv(100).split()[1])
+
+
 def http2_status(server, host):
     return subprocess.run(['curl', '-s', '--noproxy', '*', '--http2-prior-knowledge', '-o', os.devnull, '-w', '%{http_code}',
                            '-H', 'Host: ' + host, server.url + '/version'], capture_output=True, text=True).stdout
@@ -47,9 +54,7 @@ def test_default():
     foreign = ['localhost.evil.example', '127.0.0.1.evil.example', 'db.example.evil.example', 'db', 'x' * 300]
     TAP.equal([host for host in own + foreign if status(server.port, host, *RANGE) != 421], own,
               'only localhost, IP addresses and the advertised name are accepted as Host')
-    with socket.create_connection(('127.0.0.1', server.port)) as sock:
-        sock.sendall(b'GET /health HTTP/1.0\r\n\r\n')
-        TAP.ok(b' 200 ' in sock.recv(100), 'a health check without a Host header is answered')
+    TAP.equal(status_without_host(server.port), 200, 'a health check without a Host header is answered')
     TAP.ok(Wire(server).is_served(1), 'gRPC accepts any :authority')
     server.kill9()
 
@@ -60,6 +65,17 @@ def test_settings():
         TAP.equal([status(server.port, host, *RANGE) for host in (EVIL, 'localhost')], want,
                   '--host-whitelist=%s has the same effect as in etcd' % setting)
         server.kill9()
+
+
+def test_health_checks():
+    """With the whitelist that `clav_ctl init --systemd` writes."""
+    metrics = claviger.free_port()
+    server = claviger.Server(args=['--listen-metrics-urls=http://0.0.0.0:%d' % metrics, '--host-whitelist=kv1,localhost']).start()
+    TAP.equal([status(metrics, host, 'GET', '/readyz') for host in ('kv1:2381', '10.0.0.1:2381', '[fd00::1]:2381', EVIL)]
+              + [status_without_host(metrics)], [200, 200, 200, 421, 200],
+              'despite a whitelist, the metrics port answers a request with an IP address or no Host, but none with a foreign name')
+    TAP.equal(status(server.port, '10.0.0.1:2379', *RANGE), 421, 'the client port accepts only the listed hosts')
+    server.kill9()
 
 
 def test_proxy():
@@ -93,5 +109,6 @@ def test_proxy():
 
 test_default()
 test_settings()
+test_health_checks()
 test_proxy()
 TAP.done()

@@ -211,7 +211,9 @@ check_host(HttpExchange *x)
 
 /*
  * With TLS the browser compares the host with the certificate.  Only the
- * operator knows all names of an address other than loopback.
+ * operator knows all names of an address other than loopback.  Health checks
+ * often send an IP address or no host at all, and etcd's metrics port answers
+ * them whatever the whitelist says.
  */
 static bool
 is_allowed_host(const HttpExchange *x)
@@ -222,7 +224,8 @@ is_allowed_host(const HttpExchange *x)
 	if (conn->is_tls || list_has(guc_host_whitelist, BYTES_LITERAL("*")))
 		return true;
 	if (guc_host_whitelist[0] != '\0')
-		return list_has(guc_host_whitelist, host);
+		return list_has(guc_host_whitelist, host) ||
+			   (conn->is_for_metrics && origin_is_own_host(host));
 	return !conn->is_loopback || origin_is_own_host(host) ||
 		   is_safe_under_any_host(x);
 }
