@@ -184,6 +184,10 @@ def test_stall(cluster, ann):
     client = claviger.Client(member, token=cluster.token)
     faults.get(client, b'job-1')
     version = faults.get(client, b'/dir/k').kvs[0].version
+    # so that the client's cache is due to be emptied
+    for _ in range(70):
+        new_epoch(member, '/dir/other')
+
     pid = claviger.auxiliary(member, 'authentica')
     os.kill(pid, signal.SIGSTOP)
     faults.put(client, b'/dir/k', b'stalled')
