@@ -10,7 +10,7 @@
  *  everything else      404
  *
  * Two checks come first, as in etcd (doc/reference/etcd-api.md 12).  Without
- * TLS the Host must be in host_whitelist: otherwise a web page could reach the
+ * TLS the Host is checked against host_whitelist, or a web page could reach the
  * server under a host name of its own (DNS rebinding).  Unlike in etcd,
  * loopback listeners check the Host without that setting too.  And CORS fields
  * tell the browser which origins may read the response.
