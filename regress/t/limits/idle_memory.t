@@ -40,6 +40,12 @@ def start(*args, **env):
                                  '--backend-sandbox=false', '--first-request-timeout=0', *args], env=env, tls=True).start()
 
 
+def renew(server):
+    """A reload that replaces the TLS context."""
+    os.utime(claviger._tmp + '/server.crt')
+    claviger.reload(server)
+
+
 def check_share(kb, share, base_kb, name):
     """The sizes depend on the libraries, so each limit is a share of another size."""
     TAP.ok(0 < kb <= share * base_kb, '%s: %d of at most %d kB' % (name, kb, share * base_kb))
@@ -66,16 +72,22 @@ def test_reloads():
     sizes = []
     for _ in range(3):
         for _ in range(15):
-            claviger.reload(server)
+            renew(server)
             alone = Client(server)
         sizes.append(heap_kb(server.process.pid, 'Rss'))
     # The heap settles in a few large steps, whose time depends on its layout.  A leak shows in each round.
     grown = min(sizes[1] - sizes[0], sizes[2] - sizes[1])
     TAP.ok(grown <= 60, "reloads hardly grow the postmaster's heap: %d kB" % grown)
     for _ in range(3):
-        claviger.reload(server)
+        renew(server)
         Client(server)
-    check_share(alone.kb(), 0.6, heap_kb(alone.pid, 'Rss'), 'the only backend from its reload still shares much of its heap')
+    check_share(alone.kb(), 0.6, heap_kb(alone.pid, 'Rss'), 'the only backend from its renewal still shares much of its heap')
+
+    clients = []
+    for _ in range(4):
+        claviger.reload(server)
+        clients.append(Client(server))
+    check_share(clients[0].kb(), 0.85, alone.kb(), 'reloads without a new certificate cost less')
     twin.request()
     TAP.equal(server.stop(), 0, 'the server shuts down cleanly')
 

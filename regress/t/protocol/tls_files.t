@@ -110,6 +110,29 @@ def renewal():
     TAP.equal(server.stop(), 0, 'the server shuts down cleanly')
 
 
+def reloads():
+    volume = Volume('reloads', cert='first.crt', key='first.key', ca='ca.crt')
+    server = claviger.Server(args=volume.args(cert_file='cert', key_file='key'), tls=True).start()
+
+    def replaces_context(**settings):
+        before = lines(server, 'certificates reloaded')
+        claviger.reload_settings(server, **settings)
+        return lines(server, 'certificates reloaded') > before
+
+    TAP.ok(not replaces_context(), 'a reload that changes nothing keeps the TLS context')
+    settings = {}
+    for name, value in [('trusted_ca_file', '"%s/ca"' % volume.path), ('client_crl_file', '"%s"' % at('alice.crl')),
+                        ('client_cert_auth', 'true'), ('client_cert_allowed_hostname', '"localhost"'),
+                        ('cipher_suites', '"TLS_ECDHE_ECDSA_WITH_AES_128_GCM_SHA256,TLS_ECDHE_RSA_WITH_AES_128_GCM_SHA256"'),
+                        ('tls_max_version', '"TLS1.2"')]:
+        settings[name] = value
+        TAP.equal([replaces_context(**settings) for _ in range(2)], [True, False], 'a change of %s replaces it once' % name)
+    TAP.ok(replaces_context(tls_min_version='"TLS1.3"') and replaces_context(), 'so does one of tls_min_version')
+    volume.put(cert='first.crt', key='second.key', ca='ca.crt')
+    TAP.equal([claviger.try_reload(server)[0] != 0 for _ in range(2)], [True, True], 'every reload fails while a file is broken')
+    TAP.equal(server.stop(), 0, 'the server shuts down cleanly')
+
+
 def dates():
     """Neither an expired certificate nor an expired list prevents a start."""
     volume = Volume('late', crt='late.crt', key='late.key', ca='ca.crt', crl='alice-late.crl')
@@ -178,6 +201,7 @@ def auto_tls():
 
 make_files()
 renewal()
+reloads()
 dates()
 auto_tls()
 TAP.done()

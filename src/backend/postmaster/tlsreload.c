@@ -19,6 +19,10 @@
  * that it belongs to the certificate, puts it into the key store (keystore.h)
  * and ends.
  *
+ * A reload of the settings keeps the context if nothing in it would change.
+ * Replacing it writes to pages all over the heap, and every older backend keeps
+ * its own copy of those (doc/design/memory.md).
+ *
  * A timer also checks the files, for the connections that exist: a client whose
  * certificate is revoked loses its connection even if no new client connects.
  * The same timer warns of certificates that expire soon.
@@ -35,9 +39,11 @@
 
 /* libraries */
 #include <openssl/evp.h>
+#include <openssl/sha.h>
 
 /* lib and utils */
 #include "lib/errtext.h"
+#include "lib/file_utils.h"
 #include "lib/filemark.h"
 #include "utils/clock.h"
 #include "utils/elog.h"
@@ -53,6 +59,8 @@
 #define CHECK_MS 5000
 /* how often to load again if files change during the load */
 #define LOAD_TRIES 3
+/* of the files that are compared; larger ones are always loaded again */
+#define COMPARED_MAX_BYTES (16 * 1024 * 1024)
 
 enum
 {
@@ -67,11 +75,16 @@ static TlsContext *context;
 static int keystore_fd = -1;
 static uint32_t keystore_slot;	   /* of the last key */
 static FileMark marks[FILE_COUNT]; /* when the files were read */
+static Buf digest;				   /* take_digest() at the same time */
 static char complaint[1024];	   /* the last error in the log; empty: none */
 static int64_t next_check_ms;
 
 static TlsOptions current_options(void);
 static bool store_key(const void *arg, char *error, size_t error_size);
+static bool is_current(void);
+static void take_digest(Buf *out);
+static bool compute_digest(const void *arg, Buf *out, char *error,
+						   size_t error_size);
 static bool reload(void);
 static TlsContext *load_settled(char *error, size_t error_size);
 static void replace_context(TlsContext *fresh);
@@ -125,6 +138,7 @@ tlsreload_stop(void)
 {
 	tls_context_destroy(context);
 	context = NULL;
+	buf_free(&digest);
 }
 
 int
@@ -174,7 +188,7 @@ tlsreload_if_changed(void)
 bool
 tlsreload_reload(char *reason, size_t size)
 {
-	if (context == NULL)
+	if (context == NULL || is_current())
 		return true;
 	/* the administrator has requested a reload, so log the error again */
 	complaint[0] = '\0';
@@ -251,6 +265,67 @@ store_key(const void *arg, char *error, size_t error_size)
 }
 
 /*
+ * Would loading again give the context that is in force?  On a network file
+ * system, stat() may be out of date for a while.  That must not delay a
+ * revocation, so the marks alone are not enough.
+ */
+static bool
+is_current(void)
+{
+	FileMark now[FILE_COUNT];
+	Buf fresh = {0};
+	bool is_same;
+
+	mark_files(now);
+	if (complaint[0] != '\0' || marks_differ(now) || digest.len == 0)
+		return false;
+	take_digest(&fresh);
+	is_same = bytes_equal(buf_bytes(&fresh), buf_bytes(&digest));
+	buf_free(&fresh);
+	return is_same;
+}
+
+/* Replace *out by a digest of the settings and files; empty: unknown. */
+static void
+take_digest(Buf *out)
+{
+	char error[sizeof(complaint)];
+
+	if (!run_in_child_with_output(compute_digest, NULL, out, error,
+								  sizeof(error)))
+		out->len = 0;
+}
+
+/* A ChildOutputFn, because it reads the private key. */
+static bool
+compute_digest(const void *arg, Buf *out, char *error, size_t error_size)
+{
+	const TlsOptions options = current_options();
+	const char *const paths[] = {options.cert_file, options.key_file,
+								 options.trusted_ca_file, options.crl_file};
+	const char *const settings[] = {options.allowed_hostnames,
+									options.cipher_suites, options.min_version,
+									options.max_version};
+	uint8_t sum[SHA256_DIGEST_LENGTH];
+	Buf all = {0};
+
+	buf_put_u8(&all, options.client_cert_auth);
+	for (size_t i = 0; i < lengthof(settings); i++)
+		buf_put_bytes(&all, bytes_from_cstr(settings[i]));
+	for (size_t i = 0; i < lengthof(paths); i++)
+	{
+		buf_put_bytes(&all, bytes_from_cstr(paths[i]));
+		if (paths[i][0] != '\0' &&
+			file_read(paths[i], COMPARED_MAX_BYTES, &all) != 0)
+			return errtext_fail(error, error_size, "a file is unreadable");
+	}
+	if (SHA256(all.data, all.len, sum) == NULL)
+		return errtext_fail(error, error_size, "SHA-256 has failed");
+	buf_append(out, sum, sizeof(sum));
+	return true;
+}
+
+/*
  * Replace the context, or return false and keep the old one.  An error is not
  * logged again while it stays the same.
  */
@@ -293,6 +368,7 @@ load_settled(char *error, size_t error_size)
 		FileMark after[FILE_COUNT];
 
 		mark_files(marks);
+		take_digest(&digest);
 		fresh = tlsreload_load(error, error_size);
 		keystore_slot = (keystore_slot + 1) % KEYSTORE_SLOTS;
 		if (fresh != NULL && !run_in_child(store_key, fresh, error, error_size))

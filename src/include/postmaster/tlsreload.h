@@ -48,8 +48,9 @@ extern void tlsreload_publish(void);
 extern bool tlsreload_if_changed(void);
 
 /*
- * Load the files whatever they are: the settings may have changed.  Returns
- * false with the reason; the old context then stays in force.
+ * Replace the context if the settings or the files have changed, or if the last
+ * attempt has failed.  Returns false with the reason; the old context then
+ * stays in force.
  */
 extern bool tlsreload_reload(char *reason, size_t size);
 
