@@ -15,6 +15,7 @@ from production import APPLICATIONS, CHECK_EXPIRY, FROM_TARBALL, INIT, INSTALL, 
 from systems import tap
 
 LOOPS = ''.join(re.findall(r'(?ms)^(?:PACKAGES|TARBALL|SETUP)=.*?\n|^for .*?done\n', INSTALL + START + SNAPSHOTS))
+INSTALL_PACKAGES = document.blocks('production.md', '1. Install')[1]
 ADOPT = ' ' + document.blocks('migration.md', '1. Set up the new cluster')[0]
 WAY_IN, WAY_BACK = (re.findall(r'(?ms)^```sh\n(.*?)^```', document.read('migration.md').split('\n## %s\n' % title)[1].split('\n## ')[0])
                     for title in ('Moving a running etcd', 'Moving out'))
@@ -160,6 +161,20 @@ def check_routine_tasks(admin):
 
 
 def check_package_upgrade(system):
+    admin.must('''mkdir /next; cd /deb
+        for package in claviger_*.deb claviger-tools_*.deb claviger-contrib_*.deb; do
+            dpkg-deb -R $package /root/$package
+            sed -i "s/$(dpkg-deb -f $package Version)/&+1/" /root/$package/DEBIAN/control
+            find /root/$package -path "/root/$package/etc/*" -type f -exec sed -i '1i# a new comment' {} +
+            dpkg-deb -Znone -b /root/$package /next
+        done''')
+    settings = system.must('cat /etc/default/claviger /etc/claviger/snapshot.env')
+    for change, directory, version in ('upgrade', '/next', r'\+1'), ('downgrade', '/deb', r'(?<!\+1)'):
+        admin.check(f'the commands of step 1 {change} a host, although its configuration files have changed on both sides',
+                    f'''set -o pipefail; cd {directory}; HOSTS=kv1\n{INSTALL_PACKAGES}
+                    ssh kv1 'systemctl is-active claviger && dpkg-query -W claviger' ''', version + r'\n\Z')
+        tap.equal(system.must('cat /etc/default/claviger /etc/claviger/snapshot.env'), settings, 'the host keeps its settings')
+
     system.check('an upgrade does not stop a server whose data format is too old to start again', '''
         systemctl start claviger; pid=$(systemctl show -p MainPID claviger)
         sed -i '1s/.*/format 5/' /var/lib/claviger/claviger.version
