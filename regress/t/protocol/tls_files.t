@@ -2,6 +2,7 @@
 """Files for TLS take effect for the next connection, without a signal.  What is
 broken leaves the old ones in force, what has expired prevents no start, and both
 are in the log and in the metrics.  Without files, auto_tls makes some."""
+import mmap
 import os
 import re
 import shutil
@@ -128,6 +129,16 @@ def reloads():
         settings[name] = value
         TAP.equal([replaces_context(**settings) for _ in range(2)], [True, False], 'a change of %s replaces it once' % name)
     TAP.ok(replaces_context(tls_min_version='"TLS1.3"') and replaces_context(), 'so does one of tls_min_version')
+    # a second write to a mapped page leaves the file's times alone
+    with open(volume.path + '/ca', 'a+b') as file:
+        file.write(b'#')
+        file.flush()
+        with mmap.mmap(file.fileno(), 0) as text:
+            replaced = []
+            for letter in b'ab':
+                text[-1] = letter
+                replaced.append(replaces_context(trusted_ca_file=settings['trusted_ca_file']))
+    TAP.equal(replaced, [True, True], 'so does a change of the CAs that stat() does not show')
     volume.put(cert='first.crt', key='second.key', ca='ca.crt')
     TAP.equal([claviger.try_reload(server)[0] != 0 for _ in range(2)], [True, True], 'every reload fails while a file is broken')
     TAP.equal(server.stop(), 0, 'the server shuts down cleanly')

@@ -424,6 +424,7 @@ class Sweep:
             """What the postmaster does, as far as it lives.  (A lessor that dies
             again and again is started after longer and longer pauses.)"""
             position = os.path.getsize(server.log)
+            os.utime(cert)      # or the reload would keep the TLS context
             os.kill(server.process.pid, signal.SIGHUP)
             wait_for(lambda: has_ended() or re.search('reloaded', faults.log_since(server, position)))
             write()

@@ -59,8 +59,8 @@
 #define CHECK_MS 5000
 /* how often to load again if files change during the load */
 #define LOAD_TRIES 3
-/* of the files that are compared; larger ones are always loaded again */
-#define COMPARED_MAX_BYTES (16 * 1024 * 1024)
+/* of a file that is compared; no larger one can be loaded */
+#define COMPARED_MAX_BYTES ((size_t) 1024 * 1024 * 1024)
 
 enum
 {
@@ -81,7 +81,7 @@ static int64_t next_check_ms;
 
 static TlsOptions current_options(void);
 static bool store_key(const void *arg, char *error, size_t error_size);
-static bool is_current(void);
+static bool is_unchanged(void);
 static void take_digest(Buf *out);
 static bool compute_digest(const void *arg, Buf *out, char *error,
 						   size_t error_size);
@@ -188,7 +188,7 @@ tlsreload_if_changed(void)
 bool
 tlsreload_reload(char *reason, size_t size)
 {
-	if (context == NULL || is_current())
+	if (context == NULL || (complaint[0] == '\0' && is_unchanged()))
 		return true;
 	/* the administrator has requested a reload, so log the error again */
 	complaint[0] = '\0';
@@ -265,19 +265,19 @@ store_key(const void *arg, char *error, size_t error_size)
 }
 
 /*
- * Would loading again give the context that is in force?  On a network file
- * system, stat() may be out of date for a while.  That must not delay a
+ * Are the settings and files known to be those of the last load?  On a network
+ * file system, stat() may be out of date for a while.  That must not delay a
  * revocation, so the marks alone are not enough.
  */
 static bool
-is_current(void)
+is_unchanged(void)
 {
 	FileMark now[FILE_COUNT];
 	Buf fresh = {0};
 	bool is_same;
 
 	mark_files(now);
-	if (complaint[0] != '\0' || marks_differ(now) || digest.len == 0)
+	if (marks_differ(now) || digest.len == 0)
 		return false;
 	take_digest(&fresh);
 	is_same = bytes_equal(buf_bytes(&fresh), buf_bytes(&digest));
@@ -380,6 +380,9 @@ load_settled(char *error, size_t error_size)
 		if (!marks_differ(after))
 			break;
 	}
+	/* the load may have read other files than the digest describes */
+	if (!is_unchanged())
+		digest.len = 0;
 	return fresh;
 }
 
