@@ -60,6 +60,11 @@ static const uint32_t needed[] = {
 	__NR_epoll_pwait,
 	__NR_epoll_ctl,
 	__NR_timerfd_settime,
+/* at the end of a connection, if output or a cleanup is still pending */
+#ifdef __NR_poll
+	__NR_poll,
+#endif
+	__NR_ppoll,
 	/* locks in shared memory */
 	__NR_futex,
 	/* to wait for the key of a value */
