@@ -125,20 +125,28 @@ def reloads():
     for name, value in [('trusted_ca_file', '"%s/ca"' % volume.path), ('client_crl_file', '"%s"' % at('alice.crl')),
                         ('client_cert_auth', 'true'), ('client_cert_allowed_hostname', '"localhost"'),
                         ('cipher_suites', '"TLS_ECDHE_ECDSA_WITH_AES_128_GCM_SHA256,TLS_ECDHE_RSA_WITH_AES_128_GCM_SHA256"'),
+                        ('cipher_suites', '"TLS_ECDHE_RSA_WITH_AES_128_GCM_SHA256,TLS_ECDHE_ECDSA_WITH_AES_128_GCM_SHA256"'),
                         ('tls_max_version', '"TLS1.2"')]:
         settings[name] = value
         TAP.equal([replaces_context(**settings) for _ in range(2)], [True, False], 'a change of %s replaces it once' % name)
     TAP.ok(replaces_context(tls_min_version='"TLS1.3"') and replaces_context(), 'so does one of tls_min_version')
-    # a second write to a mapped page leaves the file's times alone
-    with open(volume.path + '/ca', 'a+b') as file:
-        file.write(b'#')
-        file.flush()
-        with mmap.mmap(file.fileno(), 0) as text:
-            replaced = []
-            for letter in b'ab':
-                text[-1] = letter
-                replaced.append(replaces_context(trusted_ca_file=settings['trusted_ca_file']))
-    TAP.equal(replaced, [True, True], 'so does a change of the CAs that stat() does not show')
+
+    def replaces_unseen(name, texts):
+        """For each text after the first.  Further writes to a mapped page leave the file's times alone."""
+        replaced = []
+        with open(os.path.join(volume.path, name), 'r+b') as file:
+            file.truncate(mmap.PAGESIZE)
+            with mmap.mmap(file.fileno(), 0) as page:
+                for text in texts:
+                    page[:] = text.ljust(mmap.PAGESIZE, b'\n')
+                    replaced.append(replaces_context(trusted_ca_file=settings['trusted_ca_file']))
+        return replaced[1:]
+
+    ca, first, bob = (open(at(name + '.crt'), 'rb').read() for name in ('ca', 'first', 'bob'))
+    renewed = subprocess.check_output(['openssl', 'x509', '-in', at('first.crt'), '-signkey', at('first.key')])
+    TAP.equal(replaces_unseen('ca', [ca, ca + bob, ca]), [True] * 2, 'so does a change of the CAs that stat() does not show')
+    TAP.equal(replaces_unseen('cert', [first, renewed, renewed + bob, renewed + ca, renewed]), [True] * 4,
+              'and one of the certificate or its chain')
     volume.put(cert='first.crt', key='second.key', ca='ca.crt')
     TAP.equal([claviger.try_reload(server)[0] != 0 for _ in range(2)], [True, True], 'every reload fails while a file is broken')
     TAP.equal(server.stop(), 0, 'the server shuts down cleanly')

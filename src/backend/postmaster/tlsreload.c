@@ -39,11 +39,9 @@
 
 /* libraries */
 #include <openssl/evp.h>
-#include <openssl/sha.h>
 
 /* lib and utils */
 #include "lib/errtext.h"
-#include "lib/file_utils.h"
 #include "lib/filemark.h"
 #include "utils/clock.h"
 #include "utils/elog.h"
@@ -59,8 +57,6 @@
 #define CHECK_MS 5000
 /* how often to load again if files change during the load */
 #define LOAD_TRIES 3
-/* of a file that is compared; no larger one can be loaded */
-#define COMPARED_MAX_BYTES ((size_t) 1024 * 1024 * 1024)
 
 enum
 {
@@ -75,16 +71,13 @@ static TlsContext *context;
 static int keystore_fd = -1;
 static uint32_t keystore_slot;	   /* of the last key */
 static FileMark marks[FILE_COUNT]; /* when the files were read */
-static Buf digest;				   /* take_digest() at the same time */
 static char complaint[1024];	   /* the last error in the log; empty: none */
 static int64_t next_check_ms;
 
 static TlsOptions current_options(void);
 static bool store_key(const void *arg, char *error, size_t error_size);
 static bool is_unchanged(void);
-static void take_digest(Buf *out);
-static bool compute_digest(const void *arg, Buf *out, char *error,
-						   size_t error_size);
+static bool loads_the_same(const void *arg, char *error, size_t error_size);
 static bool reload(void);
 static TlsContext *load_settled(char *error, size_t error_size);
 static void replace_context(TlsContext *fresh);
@@ -138,7 +131,6 @@ tlsreload_stop(void)
 {
 	tls_context_destroy(context);
 	context = NULL;
-	buf_free(&digest);
 }
 
 int
@@ -265,64 +257,30 @@ store_key(const void *arg, char *error, size_t error_size)
 }
 
 /*
- * Are the settings and files known to be those of the last load?  On a network
- * file system, stat() may be out of date for a while.  That must not delay a
- * revocation, so the marks alone are not enough.
+ * Would a load give the context that is in force?  The marks cannot tell: they
+ * leave out the settings, and on a network file system, stat() may be out of
+ * date for a while.  That must not delay a revocation.
  */
 static bool
 is_unchanged(void)
 {
+	char error[sizeof(complaint)];
 	FileMark now[FILE_COUNT];
-	Buf fresh = {0};
-	bool is_same;
 
 	mark_files(now);
-	if (marks_differ(now) || digest.len == 0)
-		return false;
-	take_digest(&fresh);
-	is_same = bytes_equal(buf_bytes(&fresh), buf_bytes(&digest));
-	buf_free(&fresh);
-	return is_same;
+	return !marks_differ(now) &&
+		   run_in_child(loads_the_same, NULL, error, sizeof(error));
 }
 
-/* Replace *out by a digest of the settings and files; empty: unknown. */
-static void
-take_digest(Buf *out)
-{
-	char error[sizeof(complaint)];
-
-	if (!run_in_child_with_output(compute_digest, NULL, out, error,
-								  sizeof(error)))
-		out->len = 0;
-}
-
-/* A ChildOutputFn, because it reads the private key. */
+/* A ChildFn, so that the trial leaves the postmaster's heap alone. */
 static bool
-compute_digest(const void *arg, Buf *out, char *error, size_t error_size)
+loads_the_same(const void *arg, char *error, size_t error_size)
 {
-	const TlsOptions options = current_options();
-	const char *const paths[] = {options.cert_file, options.key_file,
-								 options.trusted_ca_file, options.crl_file};
-	const char *const settings[] = {options.allowed_hostnames,
-									options.cipher_suites, options.min_version,
-									options.max_version};
-	uint8_t sum[SHA256_DIGEST_LENGTH];
-	Buf all = {0};
+	TlsContext *fresh = tlsreload_load(error, error_size);
+	bool is_same = fresh != NULL && tls_context_equal(fresh, context);
 
-	buf_put_u8(&all, options.client_cert_auth);
-	for (size_t i = 0; i < lengthof(settings); i++)
-		buf_put_bytes(&all, bytes_from_cstr(settings[i]));
-	for (size_t i = 0; i < lengthof(paths); i++)
-	{
-		buf_put_bytes(&all, bytes_from_cstr(paths[i]));
-		if (paths[i][0] != '\0' &&
-			file_read(paths[i], COMPARED_MAX_BYTES, &all) != 0)
-			return errtext_fail(error, error_size, "a file is unreadable");
-	}
-	if (SHA256(all.data, all.len, sum) == NULL)
-		return errtext_fail(error, error_size, "SHA-256 has failed");
-	buf_append(out, sum, sizeof(sum));
-	return true;
+	tls_context_destroy(fresh);
+	return is_same || errtext_fail(error, error_size, "the context differs");
 }
 
 /*
@@ -368,7 +326,6 @@ load_settled(char *error, size_t error_size)
 		FileMark after[FILE_COUNT];
 
 		mark_files(marks);
-		take_digest(&digest);
 		fresh = tlsreload_load(error, error_size);
 		keystore_slot = (keystore_slot + 1) % KEYSTORE_SLOTS;
 		if (fresh != NULL && !run_in_child(store_key, fresh, error, error_size))
@@ -380,9 +337,6 @@ load_settled(char *error, size_t error_size)
 		if (!marks_differ(after))
 			break;
 	}
-	/* the load may have read other files than the digest describes */
-	if (!is_unchanged())
-		digest.len = 0;
 	return fresh;
 }
 

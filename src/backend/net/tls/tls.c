@@ -67,6 +67,7 @@ static bool add_cipher(TlsJob *job, const char *name, char *tls12, char *tls13,
 					   size_t size);
 static bool is_strong(const SSL_CIPHER *cipher);
 static const SSL_CIPHER *find_cipher(SSL_CTX *ctx, const char *name);
+static bool have_same_ciphers(const SSL_CTX *a, const SSL_CTX *b);
 static bool load_certificate(TlsJob *job);
 static bool use_remote_key(TlsJob *job);
 static bool use_key_file(TlsJob *job);
@@ -121,6 +122,17 @@ Bytes
 tls_context_trust(const TlsContext *tls)
 {
 	return buf_bytes(&tls->trust);
+}
+
+bool
+tls_context_equal(const TlsContext *a, const TlsContext *b)
+{
+	return bytes_equal(tls_context_trust(a), tls_context_trust(b)) &&
+		   SSL_CTX_get_min_proto_version(a->ctx) ==
+			   SSL_CTX_get_min_proto_version(b->ctx) &&
+		   SSL_CTX_get_max_proto_version(a->ctx) ==
+			   SSL_CTX_get_max_proto_version(b->ctx) &&
+		   have_same_ciphers(a->ctx, b->ctx) && tls_chain_equal(a->ctx, b->ctx);
 }
 
 bool
@@ -588,6 +600,20 @@ find_cipher(SSL_CTX *ctx, const char *name)
 			return cipher;
 	}
 	return NULL;
+}
+
+/* The order counts, because it is the server's preference. */
+static bool
+have_same_ciphers(const SSL_CTX *a, const SSL_CTX *b)
+{
+	const STACK_OF(SSL_CIPHER) *of_a = SSL_CTX_get_ciphers(a);
+	const STACK_OF(SSL_CIPHER) *of_b = SSL_CTX_get_ciphers(b);
+	bool is_same = sk_SSL_CIPHER_num(of_a) == sk_SSL_CIPHER_num(of_b);
+
+	for (int i = 0; is_same && i < sk_SSL_CIPHER_num(of_a); i++)
+		is_same = SSL_CIPHER_get_id(sk_SSL_CIPHER_value(of_a, i)) ==
+				  SSL_CIPHER_get_id(sk_SSL_CIPHER_value(of_b, i));
+	return is_same;
 }
 
 /* Load the server's chain, and note the dates of its certificates. */

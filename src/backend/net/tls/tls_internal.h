@@ -85,6 +85,8 @@ tls_is_set(const char *s)
 
 /* the certificates of cert_file into the context; false with the error set */
 extern bool tls_load_chain(TlsJob *job);
+/* Do two contexts present the same certificates?  Each must have one. */
+extern bool tls_chain_equal(SSL_CTX *a, SSL_CTX *b);
 
 /* ---- tlsverify.c ---- */
 

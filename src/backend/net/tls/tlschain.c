@@ -62,6 +62,22 @@ tls_load_chain(TlsJob *job)
 	return is_good || tls_complain_openssl(job, tls_names(job)->cert, path);
 }
 
+bool
+tls_chain_equal(SSL_CTX *a, SSL_CTX *b)
+{
+	STACK_OF(X509) *of_a = NULL;
+	STACK_OF(X509) *of_b = NULL;
+	bool is_same = X509_cmp(SSL_CTX_get0_certificate(a),
+							SSL_CTX_get0_certificate(b)) == 0 &&
+				   SSL_CTX_get0_chain_certs(a, &of_a) == 1 &&
+				   SSL_CTX_get0_chain_certs(b, &of_b) == 1 &&
+				   sk_X509_num(of_a) == sk_X509_num(of_b);
+
+	for (int i = 0; is_same && i < sk_X509_num(of_a); i++)
+		is_same = X509_cmp(sk_X509_value(of_a, i), sk_X509_value(of_b, i)) == 0;
+	return is_same;
+}
+
 /* ---- static ---- */
 
 /* From "-----BEGIN ... PRIVATE KEY-----" up to the next "-----END ". */

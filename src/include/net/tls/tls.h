@@ -101,6 +101,12 @@ typedef struct TlsTrust
 } TlsTrust;
 /* False if the text is malformed. */
 extern bool tls_trust_split(Bytes text, TlsTrust *trust);
+/*
+ * Would two contexts with the role TLS_SERVES_CLIENTS behave alike?  Whatever
+ * an option changes in such a context must be compared here, or a reload would
+ * ignore that option.
+ */
+extern bool tls_context_equal(const TlsContext *a, const TlsContext *b);
 /* Has it trusted CAs, and has it client_cert_auth? */
 extern bool tls_context_checks_clients(const TlsContext *tls);
 extern bool tls_context_takes_common_name(const TlsContext *tls);
