@@ -131,24 +131,31 @@ def reloads():
         TAP.equal([replaces_context(**settings) for _ in range(2)], [True, False], 'a change of %s replaces it once' % name)
     TAP.ok(replaces_context(tls_min_version='"TLS1.3"') and replaces_context(), 'so does one of tls_min_version')
 
-    def replaces_unseen(name, texts):
+    def after_unseen_writes(name, texts, observe):
         """For each text after the first.  Further writes to a mapped page leave the file's times alone."""
-        replaced = []
+        results = []
         with open(os.path.join(volume.path, name), 'r+b') as file:
             file.truncate(mmap.PAGESIZE)
             with mmap.mmap(file.fileno(), 0) as page:
                 for text in texts:
                     page[:] = text.ljust(mmap.PAGESIZE, b'\n')
-                    replaced.append(replaces_context(trusted_ca_file=settings['trusted_ca_file']))
-        return replaced[1:]
+                    results.append(observe())
+        return results[1:]
 
-    ca, first, bob = (open(at(name + '.crt'), 'rb').read() for name in ('ca', 'first', 'bob'))
+    def replaces():
+        return replaces_context(trusted_ca_file=settings['trusted_ca_file'])
+
+    def fails():
+        return claviger.try_reload(server)[0] != 0
+
+    ca, first, bob, key, other_key = (open(at(name), 'rb').read() for name in ('ca.crt', 'first.crt', 'bob.crt', 'first.key', 'second.key'))
     renewed = subprocess.check_output(['openssl', 'x509', '-in', at('first.crt'), '-signkey', at('first.key')])
-    TAP.equal(replaces_unseen('ca', [ca, ca + bob, ca]), [True] * 2, 'so does a change of the CAs that stat() does not show')
-    TAP.equal(replaces_unseen('cert', [first, renewed, renewed + bob, renewed + ca, renewed]), [True] * 4,
+    TAP.equal(after_unseen_writes('ca', [ca, ca + bob, ca], replaces), [True] * 2, 'so does a change of the CAs that stat() does not show')
+    TAP.equal(after_unseen_writes('cert', [first, renewed, renewed + bob, renewed + ca, renewed], replaces), [True] * 4,
               'and one of the certificate or its chain')
+    TAP.equal(after_unseen_writes('key', [key, other_key, key], fails), [True, False], 'a reload reports a wrong key that stat() does not show')
     volume.put(cert='first.crt', key='second.key', ca='ca.crt')
-    TAP.equal([claviger.try_reload(server)[0] != 0 for _ in range(2)], [True, True], 'every reload fails while a file is broken')
+    TAP.equal([fails(), fails()], [True, True], 'every reload fails while a file is broken')
     TAP.equal(server.stop(), 0, 'the server shuts down cleanly')
 
 

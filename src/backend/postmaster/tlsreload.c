@@ -272,12 +272,13 @@ is_unchanged(void)
 		   run_in_child(loads_the_same, NULL, error, sizeof(error));
 }
 
-/* A ChildFn, so that the trial leaves the postmaster's heap alone. */
+/* A ChildFn, because it reads the private key and writes all over the heap. */
 static bool
 loads_the_same(const void *arg, char *error, size_t error_size)
 {
 	TlsContext *fresh = tlsreload_load(error, error_size);
-	bool is_same = fresh != NULL && tls_context_equal(fresh, context);
+	bool is_same = fresh != NULL && tls_context_equal(fresh, context) &&
+				   tlsreload_check_key(fresh, error, error_size);
 
 	tls_context_destroy(fresh);
 	return is_same || errtext_fail(error, error_size, "the context differs");

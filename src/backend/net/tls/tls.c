@@ -124,6 +124,7 @@ tls_context_trust(const TlsContext *tls)
 	return buf_bytes(&tls->trust);
 }
 
+/* Compare everything that the options of a client port put into a context. */
 bool
 tls_context_equal(const TlsContext *a, const TlsContext *b)
 {
@@ -602,7 +603,7 @@ find_cipher(SSL_CTX *ctx, const char *name)
 	return NULL;
 }
 
-/* The order counts, because it is the server's preference. */
+/* The order matters, because it is the server's preference. */
 static bool
 have_same_ciphers(const SSL_CTX *a, const SSL_CTX *b)
 {

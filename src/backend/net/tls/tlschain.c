@@ -62,6 +62,7 @@ tls_load_chain(TlsJob *job)
 	return is_good || tls_complain_openssl(job, tls_names(job)->cert, path);
 }
 
+/* Compare the server's own certificates, and then the rest of their chains. */
 bool
 tls_chain_equal(SSL_CTX *a, SSL_CTX *b)
 {
