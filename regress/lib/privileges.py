@@ -21,6 +21,11 @@ def may_inspect(tap, checks):
     return tap.requires(bool(capabilities >> CAP_SYS_PTRACE & 1), checks + ' needs CAP_SYS_PTRACE')
 
 
+def may_open_mappings(tap, checks):
+    """May the test follow the links in /proc/PID/map_files?"""
+    return tap.requires(_succeeds('sh', '-c', 'stat -L /proc/$$/map_files/*; exit'), checks + ' needs CAP_SYS_ADMIN')
+
+
 def may_trace(tap, checks):
     """May the test run a program under strace?"""
     return tap.requires(_succeeds('strace', '-o', '/dev/null', 'true'), checks + ' needs ptrace()')

@@ -79,8 +79,8 @@ handshake_shmem_init(void *memory, const ControlSizes *sizes)
 void
 handshake_reap(int slot)
 {
-	(void) control_release_pages(slot, transcript_of(slot),
-								 page_align(sizeof(SlotTranscript)));
+	control_release_pages(slot, transcript_of(slot),
+						  page_align(sizeof(SlotTranscript)));
 }
 
 /*
@@ -142,8 +142,10 @@ handshake_send(Bytes transcript)
 {
 	int slot = control_own_slot();
 	SlotTranscript *own = transcript_of(slot);
+	size_t charged_bytes = 0;
 
 	Assert(transcript.len <= sizeof(own->bytes));
+	control_charge(&charged_bytes, transcript.len);
 	if (transcript.len > 0)
 		memcpy(own->bytes, transcript.data, transcript.len);
 	atomic_store(&own->len, (uint32_t) transcript.len);

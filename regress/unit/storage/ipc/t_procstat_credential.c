@@ -1,15 +1,20 @@
 /*
  * t_procstat_credential.c
- *    A backend's published credentials: the limit, reuse, and hostile records.
+ *    A backend's published credentials: the limit, reuse, hostile records, and
+ *    their memory.
  */
 #include "server.h"
 
 /* system */
 #include <setjmp.h>
 #include <stdarg.h>
+#include <sys/mman.h>
 
 /* libraries */
 #include <cmocka.h>
+
+/* lib and utils */
+#include "lib/page.h"
 
 /* this layer and below */
 #include "storage/ipc/procstat_credential.h"
@@ -25,6 +30,24 @@ count(int slot)
 	for (; procstat_credential_next(slot, &position, &entry); n++)
 		assert_true(strlen(entry.user) < sizeof(entry.user));
 	return n;
+}
+
+/* The memory that the records of all slots occupy. */
+static size_t
+resident_bytes(void)
+{
+	uint8_t *records = control_subsystem(SUBSYSTEM_PROCSTAT);
+	size_t bytes = 0;
+
+	for (size_t at = 0; at < procstat_shmem_size(control_sizes());
+		 at += page_size())
+	{
+		unsigned char state;
+
+		assert_int_equal(mincore(records + at, page_size(), &state), 0);
+		bytes += (state & 1) * page_size();
+	}
+	return bytes;
 }
 
 static void
@@ -49,6 +72,8 @@ test_records(void **state)
 	assert_int_equal(procstat_credential_add(&identity), -1);
 	procstat_credential_remove(-1);
 	assert_int_equal(count(slot), PROCSTAT_MAX_CREDENTIALS);
+	assert_in_range(resident_bytes() - control_charged_bytes(), 0,
+					2 * page_size());
 	assert_int_equal(count(other), 0);
 
 	procstat_credential_remove(7);
@@ -58,6 +83,11 @@ test_records(void **state)
 	memset(garbage, 0xff, sizeof(garbage));
 	procstat_put(PROCSTAT_CREDENTIALS, 3, garbage, sizeof(garbage));
 	assert_int_equal(count(slot), 3);
+
+	/* only the page that count(other) has read remains */
+	control_reap_slot(slot);
+	assert_int_equal(count(slot), 0);
+	assert_int_equal(resident_bytes(), page_size());
 	control_destroy();
 }
 

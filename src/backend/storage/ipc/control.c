@@ -42,6 +42,7 @@
 #include "utils/clock.h"
 #include "utils/elog.h"
 #include "utils/limitlog.h"
+#include "utils/mmgr.h"
 
 /* this layer and below */
 #include "slotpage.h"
@@ -53,6 +54,8 @@
 #define MAX_SLOTS 65536
 /* see control_claim_slot() */
 #define ROTATING_SLOTS 1000
+/* see control_keeps_pages() */
+#define KEEP_BYTES ((size_t) 16 * 1024)
 
 /*
  * A process counts in the shard of the processor that it runs on, so that the
@@ -366,22 +369,31 @@ control_reap_slot(int slot_number)
 		if (subsystems[i].reap != NULL)
 			subsystems[i].reap(slot_number);
 	}
+	atomic_store(&slot_page(slot_number)->charged_bytes, 0);
 	counter_add(COUNTER_AUDIT_LOST, atomic_load(&slot->unsent_events));
 	blank_slot(slot);
 	atomic_store(&slot->state, SLOT_FREE);
 }
 
 /*
- * Return a dead slot's pages to the kernel, unless the slot is one of those
- * that keep their pages.  Returns true if the pages were released, and so are
- * zero.
+ * To release shared pages, the kernel visits every process.  So the first slots
+ * keep their pages for the next owner, unless the last one has used many.
  */
 bool
+control_keeps_pages(int slot)
+{
+	Assert(!control_slot_is_owned(slot));
+	return (uint32_t) slot < server_budget.kept_slots &&
+		   atomic_load(&slot_page(slot)->charged_bytes) <= KEEP_BYTES;
+}
+
+/* Return a dead slot's pages to the kernel.  A failure only wastes memory. */
+void
 control_release_pages(int slot, void *at, size_t bytes)
 {
 	Assert(((uintptr_t) at | bytes) % page_size() == 0);
-	return (uint32_t) slot >= server_budget.kept_slots &&
-		   madvise(at, bytes, MADV_REMOVE) == 0;
+	if (!control_keeps_pages(slot))
+		(void) madvise(at, bytes, MADV_REMOVE);
 }
 
 uint64_t
@@ -466,6 +478,26 @@ void
 control_hide(void *at, size_t bytes)
 {
 	protect(at, bytes, PROT_NONE);
+}
+
+/* Pages stay allocated until the slot is reaped, so a charge never falls. */
+void
+control_charge(size_t *charged_bytes, size_t bytes)
+{
+	if (likely(bytes <= *charged_bytes) || own_slot < 0)
+		return;
+	mmgr_charge(bytes - *charged_bytes);
+	atomic_fetch_add(&slot_page(own_slot)->charged_bytes,
+					 bytes - *charged_bytes);
+	*charged_bytes = bytes;
+}
+
+/* The sum of this process's charges. */
+size_t
+control_charged_bytes(void)
+{
+	Assert(own_slot >= 0);
+	return atomic_load(&slot_page(own_slot)->charged_bytes);
 }
 
 int

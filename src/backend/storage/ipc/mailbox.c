@@ -69,6 +69,8 @@ static uint8_t *texts;
 static uint64_t awaited[MAILBOX_CHANNELS];
 static uint64_t counter;
 static uint64_t nsent[MAILBOX_CHANNELS];
+static size_t charged_request_bytes[MAILBOX_CHANNELS];
+static size_t charged_reply_bytes[MAILBOX_CHANNELS];
 
 /* service: for each slot, the id of the request in progress, or 0 */
 static uint64_t *taken[MAILBOX_CHANNELS];
@@ -137,12 +139,18 @@ mailbox_reap(int slot)
 {
 	for (MailboxChannel channel = 0; channel < MAILBOX_CHANNELS; channel++)
 	{
+		Mailbox *box = mailbox(slot, channel);
+
 		if (atomic_load(&services[channel].slot) == (uint32_t) slot + 1)
 			lose_requests(channel);
-		if (atomic_exchange(&mailbox(slot, channel)->request_id, 0) != 0)
+		/* an owner that died in mailbox_send() has left a text without an id */
+		if (atomic_exchange(&box->request_id, 0) != 0 ||
+			atomic_load(&box->request_bytes) != 0)
 			wipe(slot, channel);
+		/* otherwise the next owner's wipe would allocate the pages again */
+		atomic_store(&box->request_bytes, 0);
 	}
-	(void) control_release_pages(slot, request_text(slot, 0), TEXTS_BYTES);
+	control_release_pages(slot, request_text(slot, 0), TEXTS_BYTES);
 }
 
 /* ---- the requester's side ---- */
@@ -158,6 +166,7 @@ mailbox_send(MailboxChannel channel, Bytes request)
 	Mailbox *own = mailbox(slot, channel);
 
 	check_length(request);
+	control_charge(&charged_request_bytes[channel], request.len);
 	counter = (counter + 1) & ((UINT64_C(1) << COUNTER_BITS) - 1);
 	awaited[channel] =
 		control_generation(control_own_slot()) << COUNTER_BITS | counter;
@@ -203,6 +212,7 @@ mailbox_poll(MailboxChannel channel, Bytes *reply)
 			reply_text(slot, channel),
 			size_min(atomic_load(&own->reply_bytes), MAILBOX_MAX_BYTES));
 		awaited[channel] = 0;
+		control_charge(&charged_reply_bytes[channel], reply->len);
 		(void) INJECTION_POINT("mailbox-replied");
 		return MAILBOX_REPLIED;
 	}

@@ -62,7 +62,6 @@
 
 /* lib and utils */
 #include "lib/page.h"
-#include "utils/budget.h"
 
 /* this layer and below */
 #include "ring_shmem.h"
@@ -171,7 +170,7 @@ ring_reap(int slot)
 	 * The next owner must not find the values of these records.  An owner that
 	 * lies about them gives away only its own.
 	 */
-	if ((written <= KEEP_BYTES && (uint32_t) slot < server_budget.kept_slots) ||
+	if ((written <= KEEP_BYTES && control_keeps_pages(slot)) ||
 		!ring_release_memory(slot))
 		memset(ring_submission_memory((uint32_t) slot), 0,
 			   size_min(written, ring_layout.submission_bytes));

@@ -71,6 +71,9 @@ typedef struct SlotPage
 	ProcSlot slot;
 	RingControl ring;
 	Mailbox mailboxes[MAILBOX_CHANNELS];
+
+	/* atomic: raised by control_charge(); put to 0 at reaping */
+	_Atomic size_t charged_bytes;
 } SlotPage;
 
 static_assert(sizeof(SlotPage) <= PAGE_MIN_BYTES, "a slot has one page");

@@ -266,12 +266,22 @@ extern void control_reap_slot(int slot);
 
 /*
  * For Subsystem.reap: give these whole pages of a slot back to the kernel,
- * unless the budget lets the slot keep them.  Returns whether it has; they are
- * zero then.
+ * unless control_keeps_pages() says that the budget lets the slot keep them.
  */
-extern bool control_release_pages(int slot, void *at, size_t bytes);
+extern void control_release_pages(int slot, void *at, size_t bytes);
+extern bool control_keeps_pages(int slot);
 
 /* ---- in a child ---- */
+/*
+ * Count the first `bytes` of one of the own slot's buffers toward the memory of
+ * this process.  *charged_bytes is the caller's high-water mark for that
+ * buffer, initially 0.  Like any allocation in a backend, this may wait for
+ * memory or end the process.  The buffer's subsystem must call
+ * control_release_pages().
+ */
+extern void control_charge(size_t *charged_bytes, size_t bytes);
+extern size_t control_charged_bytes(void);
+
 /*
  * Take the slot, and set pid, pin word and start time.  The state becomes
  * SLOT_HANDSHAKE, and the owner changes it later.  A process without clients

@@ -28,6 +28,7 @@ typedef enum ProcStatId
 /* subsystemlist.h */
 extern size_t procstat_shmem_size(const ControlSizes *sizes);
 extern void procstat_shmem_init(void *memory, const ControlSizes *sizes);
+extern void procstat_reap(int slot);
 extern void procstat_seal(int slot);
 
 /*
