@@ -65,6 +65,11 @@ def send_long_token(connection):
     assert error_of_call(Call(connection, 'etcdserverpb.KV/Range', 'x' * 16000, key=b'k')) == 'etcdserver: invalid auth token'
 
 
+def be_denied(connection):
+    for _ in range(60):
+        assert error_of_call(Call(connection, 'etcdserverpb.KV/Range', key=b'other')) == 'etcdserver: permission denied'
+
+
 if not (privileges.may_open_mappings(TAP, 'measuring shared memory') and
         TAP.requires(os.sysconf('SC_PAGE_SIZE') == 4096, 'the sizes are those of 4 kB pages')):
     TAP.done()
@@ -83,4 +88,6 @@ check('500 watches', watch)
 check('%d tokens' % NTOKENS, use_tokens)
 check('a long token', send_long_token)
 check('a large certificate', catch_up, 'large')
+claviger.reload_settings(server, log_min_duration=0)
+check('many denials and log lines', be_denied, 'large')
 TAP.done()

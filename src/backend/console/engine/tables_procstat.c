@@ -120,7 +120,8 @@ const RowSource table_log = {
 	.schema = "public",
 	.name = "log",
 	.oid = 20024,
-	.comment = "The last 50 log lines of each process.",
+	.comment =
+		"The last 10 log lines of each backend, and the last 50 of every other process.",
 	ROW_COLUMNS(log_columns),
 	.usual_rows = 500,
 	.state_bytes = sizeof(LogScan),

@@ -17,6 +17,9 @@
 #include "storage/ipc/procstat.h"
 #include "storage/ipc/procstat_log.h"
 
+/* with the denials, this many fit into the budget for a slot (budget.c) */
+#define BACKEND_LINES 10
+
 static void keep(LogLevel level, int64_t at_ms, const char *process,
 				 const char *message);
 
@@ -50,7 +53,8 @@ procstat_log_next(uint32_t *position, ProcStatLogLine *line)
 static void
 keep(LogLevel level, int64_t at_ms, const char *process, const char *message)
 {
-	static _Atomic uint32_t index;
+	static _Atomic uint32_t nlines;
+	uint32_t index;
 	ProcStatLogLine line = {
 		.at_ms = at_ms, .pid = getpid(), .level = (int32_t) level};
 
@@ -58,6 +62,8 @@ keep(LogLevel level, int64_t at_ms, const char *process, const char *message)
 		return;
 	snprintf(line.process, sizeof(line.process), "%s", process);
 	snprintf(line.message, sizeof(line.message), "%s", message);
-	procstat_put(PROCSTAT_LOG, atomic_fetch_add(&index, 1), &line,
-				 sizeof(line));
+	index = atomic_fetch_add(&nlines, 1);
+	if (control_own_slot() >= (int) control_sizes()->auxiliary_slots)
+		index %= BACKEND_LINES;
+	procstat_put(PROCSTAT_LOG, index, &line, sizeof(line));
 }
