@@ -17,6 +17,9 @@
 /* libraries */
 #include <cmocka.h>
 
+/* lib and utils */
+#include "utils/budget.h"
+
 /* this layer and below */
 #include "storage/cow/store.h"
 #include "storage/ipc/control.h"
@@ -126,11 +129,18 @@ test_claim_all_and_reap(void **state)
 static void
 test_later_slots_are_used_only_when_needed(void **state)
 {
+	const Budget unlimited = server_budget;
 	ControlSizes many = sizes;
 
 	control_destroy();
 	many.nslots = 1200;
 	assert_true(control_create(&many, double_subsystems));
+	server_budget.pool_bytes =
+		2 * server_budget.request_bytes + 300 * BUDGET_CONNECTION_BYTES;
+	for (int i = 0; i < 2500; i++)
+		control_reap_slot(control_claim_slot());
+	server_budget = unlimited;
+	assert_int_equal(control_slots_used(), 300);
 	for (int i = 0; i < 2500; i++)
 		control_reap_slot(control_claim_slot());
 	assert_int_equal(control_slots_used(), 1000);

@@ -272,14 +272,18 @@ control_slots_used(void)
  *
  * The first slots are used in rotation, so that the denials and log lines of a
  * closed connection stay readable for a long time.  The others are used only
- * when these are all taken, because a slot keeps its pages.
+ * when these are all taken, because a slot keeps some of its pages, and the
+ * budget covers only as many slots as there is memory for connections.
  */
 int
 control_claim_slot(void)
 {
 	uint32_t first = area_sizes.auxiliary_slots;
 	uint32_t count = area_sizes.nslots - first;
-	uint32_t nrotating = (uint32_t) size_min(count, ROTATING_SLOTS);
+	uint32_t nbudgeted =
+		budget_count_connections(&server_budget, server_budget.pool_bytes);
+	uint32_t nrotating =
+		(uint32_t) size_min(size_min(count, ROTATING_SLOTS), nbudgeted);
 
 	for (uint32_t n = 0; n < count; n++)
 	{
