@@ -34,6 +34,7 @@
 
 /* this layer and below */
 #include "await_wakeup.h"
+#include "session/heaplimit.h"
 #include "storage/cow/store.h"
 #include "storage/cow/store_private.h"
 #include "storage/ipc/control.h"
@@ -1074,6 +1075,25 @@ test_unread_responses_are_bounded(void **state)
 	assert_all_slots_serve();
 }
 
+/* The second burst shows that the queue of bodies can grow again. */
+static void
+test_burst_leaves_no_large_queue(void **state)
+{
+	const size_t store_before = store_bytes_used();
+	const size_t heap_before = heaplimit_allocated_bytes();
+
+	control_reap_slot(control_claim_slot());
+	for (int burst = 0; burst < 2; burst++)
+	{
+		for (int i = 0; i < RING_MAX_OUTSTANDING - 1; i++)
+			ring_complete(
+				0, 1, &(Completion) {.body = store_alloc(64), .body_len = 64});
+		ring_collect_bodies();
+		assert_int_equal(store_bytes_used(), store_before);
+		assert_true(heaplimit_allocated_bytes() < heap_before + 16 * 1024);
+	}
+}
+
 /* ---- slots that change hands ---- */
 
 static void
@@ -1525,6 +1545,7 @@ main(void)
 		WITH_RINGS(test_broken_submissions_are_dropped),
 		WITH_RINGS(test_broken_position_in_responses),
 		WITH_RINGS(test_unread_responses_are_bounded),
+		WITH_RINGS(test_burst_leaves_no_large_queue),
 		WITH_RINGS(test_successor_hears_nothing_of_the_dead),
 		WITH_RINGS(test_entry_for_the_dead_is_passed_over),
 		WITH_RINGS(test_successor_begins_with_an_empty_ring),

@@ -35,6 +35,7 @@
 #define TURN_RECORDS 16	  /* taken from one slot, then the next */
 #define COLLECT_BODIES 64 /* taken from a slot's queue under its lock */
 #define FIRST_BODIES 16
+#define KEPT_BODIES 64 /* capacity that an empty queue may keep */
 
 typedef struct Body
 {
@@ -687,6 +688,13 @@ take_free_bodies(uint32_t slot, Body taken[COLLECT_BODIES])
 	}
 	if (ws->bodies_count == 0)
 		atomic_fetch_and(&with_bodies[slot / 64], ~(UINT64_C(1) << slot % 64));
+	/* the budget has no room for a large array in every slot */
+	if (ws->bodies_count == 0 && ws->bodies_cap > KEPT_BODIES)
+	{
+		free(ws->bodies);
+		ws->bodies = NULL;
+		ws->bodies_cap = 0;
+	}
 	pthread_mutex_unlock(&ws->lock);
 	return n;
 }
