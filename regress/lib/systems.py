@@ -44,6 +44,19 @@ class System:
 host = System()
 
 
+def repack(packages, target, change=':'):
+    """A script that writes these .deb files to a new directory, with "+1" after their version.  The command `change`
+    runs in each unpacked package."""
+    return f'''mkdir {target}
+        for package in {packages}; do
+            dpkg-deb -R $package {target}/tree
+            sed -i "s/$(dpkg-deb -f $package Version)/&+1/" {target}/tree/DEBIAN/control
+            (cd {target}/tree; {change})
+            dpkg-deb -Znone -b {target}/tree {target}
+            rm -r {target}/tree
+        done'''
+
+
 @contextlib.contextmanager
 def booted(root, name, command, memory=None):
     """The running system in root, once its first process has this name.  memory is a Cgroup that limits the system."""

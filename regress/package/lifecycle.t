@@ -12,7 +12,7 @@ import tempfile
 
 sys.path.insert(0, os.path.join(os.path.dirname(__file__), '..', 'lib'))
 from claviger import TOP
-from systems import booted, host, tap
+from systems import booted, host, repack, tap
 
 work = pathlib.Path(tempfile.mkdtemp())
 PACKAGES = 'claviger claviger-tools claviger-contrib claviger-dev'
@@ -26,14 +26,8 @@ def install(root):
         bootstrap_debian {root} --include=systemd,dbus,logrotate,gcc,make,libssl-dev \
             --customize-hook='copy-in dist/deb /' \
             --customize-hook='chroot "$1" sh -c "apt-get install -qy --no-install-recommends /deb/*.deb"'
-        echo 127.0.0.1 localhost >{root}/etc/hosts
-        mkdir {root}/new
-        for package in {PACKAGES}; do
-            dpkg-deb -R dist/deb/${{package}}_*.deb {work}/$package
-            version=$(dpkg-deb -f dist/deb/${{package}}_*.deb Version)
-            sed -i "s/$version/&+1/" {work}/$package/DEBIAN/control
-            dpkg-deb -Znone -b {work}/$package {root}/new
-        done''')
+        echo 127.0.0.1 localhost >{root}/etc/hosts''')
+    host.must(repack(' '.join(f'dist/deb/{package}_*.deb' for package in PACKAGES.split()), root / 'new'))
     tap.equal([p for p in glob.glob('**', root_dir='doc', recursive=True)
                if not (root / 'usr/share/doc/claviger' / p).exists()], [], 'all of doc/ is packaged')
 

@@ -12,7 +12,7 @@ import sys
 sys.path.insert(0, os.path.join(os.path.dirname(__file__), '..', 'lib'))
 import document
 from production import APPLICATIONS, CHECK_EXPIRY, FROM_TARBALL, INIT, INSTALL, NAMES, RENEW, RENEW_BILLING, SNAPSHOTS, START, VARIABLES, hosts
-from systems import tap
+from systems import repack, tap
 
 LOOPS = ''.join(re.findall(r'(?ms)^(?:PACKAGES|TARBALL|SETUP)=.*?\n|^for .*?done\n', INSTALL + START + SNAPSHOTS))
 INSTALL_PACKAGES = document.blocks('production.md', '1. Install')[1]
@@ -161,13 +161,8 @@ def check_routine_tasks(admin):
 
 
 def check_package_upgrade(system):
-    admin.must('''mkdir /next; cd /deb
-        for package in claviger_*.deb claviger-tools_*.deb claviger-contrib_*.deb; do
-            dpkg-deb -R $package /root/$package
-            sed -i "s/$(dpkg-deb -f $package Version)/&+1/" /root/$package/DEBIAN/control
-            find /root/$package -path "/root/$package/etc/*" -type f -exec sed -i '1i# a new comment' {} +
-            dpkg-deb -Znone -b /root/$package /next
-        done''')
+    admin.must(repack('/deb/claviger{,-tools,-contrib}_*.deb', '/next',
+                      "find . -path './etc/*' -type f -exec sed -i '1i# a new comment' {} +"))
     settings = system.must('cat /etc/default/claviger /etc/claviger/snapshot.env')
     for change, directory, version in ('upgrade', '/next', r'\+1'), ('downgrade', '/deb', r'(?<!\+1)'):
         admin.check(f'the commands of step 1 {change} a host, although its configuration files have changed on both sides',
