@@ -374,6 +374,7 @@ control_reap_slot(int slot_number)
 			subsystems[i].reap(slot_number);
 	}
 	atomic_store(&slot_page(slot_number)->charged_bytes, 0);
+	atomic_store(&slot_page(slot_number)->log_lines, 0);
 	counter_add(COUNTER_AUDIT_LOST, atomic_load(&slot->unsent_events));
 	blank_slot(slot);
 	atomic_store(&slot->state, SLOT_FREE);

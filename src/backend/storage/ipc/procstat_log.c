@@ -14,18 +14,23 @@
 #include "utils/elog.h"
 
 /* this layer and below */
+#include "slotpage.h"
 #include "storage/ipc/procstat.h"
 #include "storage/ipc/procstat_log.h"
 
 /* with the denials, this many fit into the budget for a slot (budget.c) */
 #define BACKEND_LINES 10
 
+static _Atomic uint32_t postmaster_lines;
+
 static void keep(LogLevel level, int64_t at_ms, const char *process,
 				 const char *message);
+static uint32_t next_index(void);
 
 void
 procstat_log_begin(void)
 {
+	atomic_store(&postmaster_lines, 0);
 	elog_set_observer(keep);
 }
 
@@ -53,8 +58,6 @@ procstat_log_next(uint32_t *position, ProcStatLogLine *line)
 static void
 keep(LogLevel level, int64_t at_ms, const char *process, const char *message)
 {
-	static _Atomic uint32_t nlines;
-	uint32_t index;
 	ProcStatLogLine line = {
 		.at_ms = at_ms, .pid = getpid(), .level = (int32_t) level};
 
@@ -62,8 +65,20 @@ keep(LogLevel level, int64_t at_ms, const char *process, const char *message)
 		return;
 	snprintf(line.process, sizeof(line.process), "%s", process);
 	snprintf(line.message, sizeof(line.message), "%s", message);
-	index = atomic_fetch_add(&nlines, 1);
-	if (control_own_slot() >= (int) control_sizes()->auxiliary_slots)
-		index %= BACKEND_LINES;
-	procstat_put(PROCSTAT_LOG, index, &line, sizeof(line));
+	procstat_put(PROCSTAT_LOG, next_index(), &line, sizeof(line));
+}
+
+/* Each process begins at 0, because readers stop at the first unused record. */
+static uint32_t
+next_index(void)
+{
+	const int slot = control_own_slot();
+	uint32_t n;
+
+	if (slot < 0)
+		return atomic_fetch_add(&postmaster_lines, 1);
+	n = atomic_fetch_add(&slot_page(slot)->log_lines, 1);
+	return (uint32_t) slot < control_sizes()->auxiliary_slots ?
+			   n :
+			   n % BACKEND_LINES;
 }

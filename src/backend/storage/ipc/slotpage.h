@@ -72,8 +72,9 @@ typedef struct SlotPage
 	RingControl ring;
 	Mailbox mailboxes[MAILBOX_CHANNELS];
 
-	/* atomic: raised by control_charge(); put to 0 at reaping */
-	_Atomic size_t charged_bytes;
+	/* atomic: raised by the owner; put to 0 by the postmaster at reaping */
+	_Atomic size_t charged_bytes; /* see control_charge() */
+	_Atomic uint32_t log_lines;	  /* see procstat_log.c */
 } SlotPage;
 
 static_assert(sizeof(SlotPage) <= PAGE_MIN_BYTES, "a slot has one page");
