@@ -69,7 +69,7 @@ typedef struct Budget
 	size_t request_bytes;
 	uint32_t max_connections;
 	size_t socket_bytes; /* of accepted connections without a backend */
-	/* process slots below this number keep their pages for the next owner */
+	/* process slots below this number may keep their pages; see control.c */
 	uint32_t kept_slots;
 } Budget;
 

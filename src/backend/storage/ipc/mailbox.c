@@ -156,8 +156,9 @@ mailbox_reap(int slot)
 /* ---- the requester's side ---- */
 
 /*
- * Publish a request and wake the service, without waiting.  The id of a request
- * has the slot's generation in it, so that a reply never reaches a later owner.
+ * Publish a request and wake the service.  This may wait for memory, but not
+ * for the service.  The id of a request has the slot's generation in it, so
+ * that a reply never reaches a later owner.
  */
 void
 mailbox_send(MailboxChannel channel, Bytes request)
@@ -167,6 +168,9 @@ mailbox_send(MailboxChannel channel, Bytes request)
 
 	check_length(request);
 	control_charge(&charged_request_bytes[channel], request.len);
+	/* the service wipes the last reply, even if it was for an earlier owner */
+	control_charge(&charged_reply_bytes[channel],
+				   atomic_load(&own->reply_bytes));
 	counter = (counter + 1) & ((UINT64_C(1) << COUNTER_BITS) - 1);
 	awaited[channel] =
 		control_generation(control_own_slot()) << COUNTER_BITS | counter;

@@ -9,7 +9,7 @@
  * The few denials and log lines of a process remain readable after its end, and
  * the memory budget reserves room for them in every slot.  Watches and
  * credentials are transient, and can take 2 MB.  They count toward the memory
- * of their backend, and their pages are released when the backend ends.
+ * of their backend, and control_release_pages() frees them when it ends.
  */
 #include "server.h"
 

@@ -38,7 +38,7 @@
 
 /* a process slot keeps some pages and page tables once it has been used */
 #define SLOT_BYTES ((size_t) 32 * 1024)
-/* one slot keeps all of its pages for each this many bytes of the limit */
+/* one slot may keep its buffers for each this many bytes of the limit */
 #define KEPT_SLOT_BYTES (16 * BUDGET_MIB)
 
 /* small enough for sums in an int64_t */

@@ -34,7 +34,7 @@ extern void procstat_seal(int slot);
 /*
  * Put a record of `bytes` at an index, modulo the number of records.  So an
  * index that only grows keeps the latest records.  Does nothing in a program
- * without this shared memory.
+ * without this shared memory.  A transient record may have to wait for memory.
  */
 extern void procstat_put(ProcStatId id, uint32_t index, const void *record,
 						 size_t bytes);
