@@ -150,6 +150,7 @@ def check_routine_tasks(admin):
         for host in $HOSTS; do ETCDCTL_ENDPOINTS=https://$host:2379 etcdctl user add weak:weak 2>&1 | grep '^Error'; done''',
                 '(at least 12 characters.*){3}')
     changes('all members are restarted', 'ssh $host systemctl show -p InvocationID claviger', commands('Restart the members'))
+    admin.must('cp -r /srv/claviger/kv3/tls /root/before-renewal')
     changes('each of them presents a new certificate after the renewal',
             'openssl s_client -connect $host:2379 </dev/null 2>/dev/null | openssl x509 -noout -serial || true',
             CHECK_EXPIRY + RENEW + RENEW_BILLING)
@@ -247,9 +248,13 @@ with hosts() as systems:
     systems[3].must('systemctl stop claviger')
     admin.check('the commands of a replacement succeed', f'set -x -o pipefail; cd /deb\n{VARIABLES}{REPLACE}HOSTS=kv4\n{LOOPS}')
     admin.check('the new member has the key', f'{VARIABLES}ETCDCTL_ENDPOINTS=https://kv4:2379; {AS_BILLING} get /billing/rate', 'rate\n1')
-    backup = 'ETCDCTL_ENDPOINTS=https://kv4:2379 ETCDCTL_CERT=/srv/claviger/kv3/tls/backup.crt ETCDCTL_KEY=/srv/claviger/kv3/tls/backup.key etcdctl member list'
+    backup = '''for tls in /srv/claviger/kv3/tls /root/before-renewal; do
+        ETCDCTL_ENDPOINTS=https://kv4:2379 ETCDCTL_CERT=$tls/backup.crt ETCDCTL_KEY=$tls/backup.key etcdctl member list &>/dev/null &&
+            echo works || echo fails
+        done\n'''
     systems[1].must('systemctl start claviger')
-    admin.check("the old host's certificate works until it is revoked", f'{VARIABLES}{backup}\n{REVOKE}! {backup}')
+    admin.check("the old host's current and previous certificates work until they are revoked", VARIABLES + backup + REVOKE + backup,
+                r'\Aworks\nworks\n.*fails\nfails\n\Z')
 
     (check_tarball_upgrade if FROM_TARBALL else check_package_upgrade)(systems[1])
 tap.done()
