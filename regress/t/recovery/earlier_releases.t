@@ -1,6 +1,6 @@
 #!/usr/bin/python3
-"""This build reads the files of the previous release, and still has its names (doc/upgrade.md, "What stays stable").
-It refuses the files of the release before that one, and leaves them unchanged.
+"""This build reads the files of the releases in its two data formats, and still has their names (doc/upgrade.md, "What
+stays stable").  It refuses the files of older releases, and leaves them unchanged.
 
     earlier_releases.t --record     adds the release of this build to regress/data/releases
 
