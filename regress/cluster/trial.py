@@ -42,6 +42,7 @@ NEW_CELLS_PER_ROUND = 2
 # SIGKILL is ours, and the postmaster ends backends with SIGQUIT.
 ALARMING_LINE = re.compile(r'PANIC|FATAL|TRAP|[Aa]ssert|signal (?![39]\b)\d+|CORRUPT|(?<!no longer )differs|frame is not valid')
 FULL_DISK_LINE = re.compile(r'No space left')
+FAILED_JOIN_LINE = re.compile(r'cannot fetch cluster info')
 SEQUEL_LINE = re.compile(r'see the previous messages|See the preceding log messages')
 LEADER_LINE = re.compile(r'member (?P<id>\w+) .*leads term (?P<term>\d+)')
 SNAPSHOT_LINE = re.compile(r'fetched a snapshot')
@@ -65,6 +66,7 @@ class Trial:
         self.workload.is_serializable = options.serializable
         self.may_exit = set()           # members that a fault may end, until the cluster has recovered
         self.had_full_disk = set()
+        self.joined_under_fault = set()
         self.absences = collections.defaultdict(lambda: [0])    # by name: times at which a member did not serve
         self.exits = []                 # complaints
         self.slowest_recovery = 0
@@ -137,6 +139,7 @@ class Trial:
                 leader = self.likely_leader()
                 victim = leader if rng.random() < 0.5 else rng.choice(self.cluster.others(leader))
                 self.say('%s %s%s' % (name, victim, ', the leader' if victim is leader else ''))
+                self.joined_under_fault.update(member for member in self.may_exit if member.state() != 'ready')
                 faults.enter_context(FAULTS[name](self, victim, random.Random(rng.random())))
                 time.sleep(rng.choice((0, 0.05, 0.2, 0.7)))
             time.sleep(min(rng.choice(FAULT_SECONDS), self.options.longest))
@@ -182,13 +185,15 @@ class Trial:
                     yield member, line
 
     def alarming_lines(self):
-        """A full disk excuses its own lines, and those with which the parent processes pass its failure on."""
+        """A full disk excuses its own lines, and so does a fault that keeps a new member from reaching any other.
+        They also excuse the lines with which the parent processes pass the failure on."""
         found, is_excused = [], {}
         for member, line in self.log_lines():
             if not ALARMING_LINE.search(line):
                 continue
             is_excused[member] = (is_excused.get(member) if SEQUEL_LINE.search(line) else
-                                  member in self.had_full_disk and FULL_DISK_LINE.search(line))
+                                  member in self.had_full_disk and FULL_DISK_LINE.search(line) or
+                                  member in self.joined_under_fault and FAILED_JOIN_LINE.search(line))
             if not is_excused[member]:
                 found.append('%s: %s' % (member, line))
         return found
