@@ -88,6 +88,9 @@ def kill_all(trial, victim, rng):
 
 @fault
 def kill_worker(trial, victim, rng):
+    """The postmaster restarts only a worker that has been ready.  Otherwise the server's startup fails."""
+    if victim.is_running() and victim.state() != 'ready':
+        trial.may_exit.add(victim)
     _signal_worker(victim, signal.SIGKILL)
     yield
 
