@@ -2,6 +2,7 @@
  * fuzz_logdump.c
  *    The lines of clav_logdump for arbitrary entries: they are printable ASCII,
  *    the JSON form is valid, and no hash of a password or token shows in them.
+ *    Only a revoked token is named by its fingerprint (doc/inspecting.md).
  */
 #include "server.h"
 
@@ -36,7 +37,7 @@ change_secrets(LogOp *op)
 		op->user.phc = BYTES_LITERAL("other");
 	else if (op->kind == LOGOP_USER_REHASH)
 		op->rehash.phc = BYTES_LITERAL("other");
-	else if (op->kind == LOGOP_TOKEN_REVOKE || op->kind == LOGOP_LOGIN)
+	else if (op->kind == LOGOP_LOGIN)
 		memset(op->authenticate.token_hash, 'x', TOKEN_HASH_BYTES);
 }
 
