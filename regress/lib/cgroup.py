@@ -55,6 +55,10 @@ class Cgroup:
         """How many processes the kernel has killed for lack of memory."""
         return self._numbers('memory.oom_control' if VERSION == 1 else 'memory.events')['oom_kill']
 
+    def major_faults(self):
+        """How often a process has waited for a page from the disk."""
+        return self._numbers('memory.stat')['pgmajfault']
+
     def usage(self):
         """MiB of (private, shared, kernel) memory.  The page cache is left out, because the kernel can drop it."""
         stat = self._numbers('memory.stat')

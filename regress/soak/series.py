@@ -9,6 +9,7 @@ import statistics
 import sys
 
 # A series is level if it has risen by no more than `share` of its value plus `noise`, which is in its own unit.
+# A series whose share is None is not judged; it only helps to explain the others.
 Panel = collections.namedtuple('Panel', 'title unit columns share noise')
 CALLS = 'put', 'get', 'login'
 PANELS = [
@@ -20,12 +21,21 @@ PANELS = [
     Panel('Shared memory of the host', 'MiB', ['shared_mib'], 0.02, 1),
     Panel('Kernel memory of the host', 'MiB', ['kernel_mib'], 0.02, 1),
     Panel('Size of the store', 'MiB', ['store_mib'], 0.02, 1),
+    Panel('Shared memory of the store', 'MiB', ['store_file_mib'], None, None),
+    Panel('Memory charged to connections', 'MiB', ['charged_mib'], 0.02, 1),
     Panel('Descriptors of all backends', '', ['backend_descriptors'], 0, 30),
     Panel('Descriptors of the other processes', '', ['descriptors'], 0, 2),
     Panel('Data directory', 'MiB', ['data_mib'], 0.02, 1),
     Panel('Snapshots and archive', 'MiB', ['backups_mib'], 0.02, 1),
     Panel('Audit log', 'MiB', ['logs_mib'], 0.05, 1),
-] + [Panel('Latency of a ' + call, 'ms', [call + '_p50_ms', call + '_p99_ms'], 0.25, 1) for call in CALLS]
+] + [Panel('Latency of a ' + call, 'ms', [call + '_p50_ms', call + '_p99_ms'], 0.25, 1) for call in CALLS] + [
+    Panel('CPU time of the server per day', 's', ['cpu_seconds'], 0.25, 0),
+    Panel('Major page faults of the host per day', '', ['major_faults'], None, None),
+    Panel('CPU time of a fixed computation', 'ms', ['reference_sha256_ms'], None, None),
+    Panel('CPU time of the machine per day', 's', ['machine_busy_seconds', 'machine_stolen_seconds'], None, None),
+]
+# columns with these prefixes have the same value in the rows of all members
+COMMON_COLUMNS = CALLS + ('reference', 'machine')
 COLUMNS = ['day', 'seconds', 'member'] + [column for panel in PANELS for column in panel.columns]
 
 
@@ -47,18 +57,20 @@ def read(path):
 
 
 def lines(rows, panel):
-    """(label, minutes, values) for each line of a panel.  A latency is that of the whole cluster."""
+    """(label, minutes, values) for each line of a panel."""
     members = list(dict.fromkeys(row['member'] for row in rows))
     for column in panel.columns:
-        for member in members[:1] if panel.unit == 'ms' else members:
+        is_common = column.startswith(COMMON_COLUMNS)
+        for member in members[:1] if is_common else members:
             points = [(int(row['seconds']) / 60, float(row[column])) for row in rows if row['member'] == member and row[column]]
-            yield (column.split('_')[1] if panel.unit == 'ms' else member, *zip(*points))
+            yield (column.split('_')[1] if is_common else member, *zip(*points))
 
 
 def growth(path):
-    """(title, Growth) for each line of each panel."""
+    """(title, Growth) for each line of each panel that is judged."""
     rows = read(path)
-    return [('%s (%s)' % (panel.title, label), Growth(panel, values)) for panel in PANELS for label, _, values in lines(rows, panel)]
+    return [('%s (%s)' % (panel.title, label), Growth(panel, values))
+            for panel in PANELS if panel.share is not None for label, _, values in lines(rows, panel)]
 
 
 def plot(path, picture):
@@ -67,7 +79,7 @@ def plot(path, picture):
     from matplotlib import pyplot
 
     rows = read(path)
-    figure, grid = pyplot.subplots(len(PANELS) // 2, 2, figsize=(10, 15), sharex=True, constrained_layout=True)
+    figure, grid = pyplot.subplots(len(PANELS) // 2, 2, figsize=(10, 20), sharex=True, constrained_layout=True)
     for panel, axes in zip(PANELS, grid.flat):
         for label, minutes, values in lines(rows, panel):
             axes.plot(minutes, values, label=label, linewidth=0.8)

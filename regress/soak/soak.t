@@ -2,6 +2,7 @@
 """A year of operation of the cluster in doc/production.md, in two hours.  See README."""
 import collections
 import csv
+import hashlib
 import json
 import os
 import pathlib
@@ -29,8 +30,11 @@ CLIENTS = '/srv/claviger/admin/clients/'
 # Even numbers have a password, and odd ones a certificate.  The first half keep their connections all year.
 RESIDENTS = 200
 OPERATORS = 3
+# The budget leaves about 100 kB for each reload to its margin (doc/sizing.md).  The residents date from 50 reloads.
+RELOAD_KB = 100 * 50 // RESIDENTS
 PROCESS_KINDS = {claviger.RAFT_WORKER: 'raft_worker', 'clav authentica': 'authenticator', 'clav backend': 'backends'}
 VOLUMES = {'data': '/var/lib/claviger', 'backups': '/var/backups/claviger', 'logs': '/var/log/claviger'}
+CHARGED = 'claviger_backend_memory_bytes'
 INCIDENTS = 'claviger_backend_crashes_total', 'claviger_connections_evicted_total', 'claviger_connections_refused_total'
 # An operator logs in to the web console, runs a statement and logs out.  The token must then be invalid.
 WEB_SESSION = '''web() { curl -sS --cacert $ETCDCTL_CACERT -H "Origin: https://$host:2377" -H "Authorization: Bearer $token" \\
@@ -97,6 +101,13 @@ def add_users():
         ''.join(f"CREATE USER operator{n} PASSWORD 'operator{n}' IN ROLE root;" for n in range(OPERATORS)))
 
 
+def fill_permission_history():
+    """The history is limited to 2 MiB, which the year's changes alone would take most of the run to reach."""
+    changes = "GRANT READ ON KEY '{0}' TO app0; REVOKE READ ON KEY '{0}' FROM app0;".format('k' * 100)
+    operate('earlier changes', f'''for n in $(seq 7000); do echo "{changes}"; done | clavsql -D /var/lib/claviger >/dev/null
+        clavsql -D /var/lib/claviger -At -c 'SELECT count(*) < 14000 FROM permission_history' | grep -x '[t1]' ''', members[MEMBERS[0]])
+
+
 def rotate_credentials(day):
     """One password and one certificate, as in doc/credentials.md."""
     n = RESIDENTS // 2 + 2 * day % (RESIDENTS // 2)
@@ -144,10 +155,15 @@ def monthly_tasks():
         done''')
 
 
+def service_file(member, name):
+    """The words of a file in the server's cgroup."""
+    return pathlib.Path(f'/proc/{member.pid}/root/sys/fs/cgroup/system.slice/claviger.service', name).read_text().split()
+
+
 def processes(member):
     """(pid, kind, MiB of private memory, descriptors) of each of the server's processes."""
     found = []
-    for pid in pathlib.Path(f'/proc/{member.pid}/root/sys/fs/cgroup/system.slice/claviger.service/cgroup.procs').read_text().split():
+    for pid in service_file(member, 'cgroup.procs'):
         path = pathlib.Path('/proc', pid)
         try:
             kilobytes = int((path / 'smaps_rollup').read_text().split('Pss_Anon:')[1].split()[0])
@@ -162,15 +178,43 @@ def metrics(name):
     return {metric: float(value) for metric, value in (line.rsplit(' ', 1) for line in lines if line and line[0] != '#')}
 
 
+def store_file_mib(pid):
+    """The pages of the raft worker's store, including the free ones that it keeps."""
+    with open(f'/proc/{pid}/maps') as maps:
+        addresses = next(line.split()[0] for line in maps if 'memfd:claviger-store' in line)
+    return os.stat(f'/proc/{pid}/map_files/{addresses}').st_blocks * 512 / MIB
+
+
+def increases(owner, **counters):
+    """How far the counters have risen since the owner's previous sample; nothing for its first."""
+    previous, last_counters[owner] = last_counters.get(owner, {}), counters
+    return {column: round(counters[column] - value, 2) for column, value in previous.items()}
+
+
+def measure_machine():
+    """The columns that show whether the machine itself has become slower, as a virtual one can."""
+    user, nice, system, _, _, irq, softirq, steal = (int(ticks) / os.sysconf('SC_CLK_TCK')
+                                                     for ticks in pathlib.Path('/proc/stat').read_text().split()[1:9])
+    began = time.thread_time()
+    hashlib.pbkdf2_hmac('sha256', b'', b'', 20000)
+    return dict(increases('machine', machine_busy_seconds=user + nice + system + irq + softirq, machine_stolen_seconds=steal),
+                reference_sha256_ms=round((time.thread_time() - began) * 1000, 2))
+
+
 def measure(name):
     """The columns of a sample that concern one member."""
     row = collections.Counter()
-    for _, kind, mib, descriptors in processes(members[name]):
+    for pid, kind, mib, descriptors in processes(members[name]):
         row.update({kind + '_mib': mib, 'backend_descriptors' if kind == 'backends' else 'descriptors': descriptors})
+        if kind == 'raft_worker':
+            row['store_file_mib'] = store_file_mib(pid)
     row['private_mib'], row['shared_mib'], row['kernel_mib'] = memory[name].usage()
     sizes = members[name].run('du -sk %s 2>/dev/null' % ' '.join(VOLUMES.values())).stdout.split()[::2]
     row.update({volume + '_mib': int(size) / 1024 for volume, size in zip(VOLUMES, sizes)})
-    row['store_mib'] = metrics(name)['etcd_mvcc_db_total_size_in_use_in_bytes'] / MIB
+    values = metrics(name)
+    row['store_mib'], row['charged_mib'] = values['etcd_mvcc_db_total_size_in_use_in_bytes'] / MIB, values[CHARGED] / MIB
+    row.update(increases(name, cpu_seconds=int(service_file(members[name], 'cpu.stat')[1]) / 1e6,
+                         major_faults=memory[name].major_faults()))
     return {column: round(value, 2) for column, value in row.items()}
 
 
@@ -189,21 +233,23 @@ def run_year(output):
         if day % 30 == 29:
             monthly_tasks()
         time.sleep(max(0, began + (day + 1) * DAY_SECONDS - time.monotonic()))
-        common = dict(applications.latencies(), day=day + 1, seconds=round(time.monotonic() - began))
+        common = dict(applications.latencies(), **measure_machine(), day=day + 1, seconds=round(time.monotonic() - began))
         writer.writerows(dict(measure(name), member=name, **common) for name in MEMBERS)
         output.flush()
 
 
 def disconnect():
-    """Ends the applications, and prints the memory that this frees, for comparison with BUDGET_CONNECTION_BYTES."""
-    def used_mib():
-        return sum(sum(group.usage()) for group in memory.values())
+    """Ends the applications, and compares the memory that this frees with what the servers have charged for them."""
+    def used_and_charged_mib():
+        return sum(sum(group.usage()) for group in memory.values()), sum(metrics(name)[CHARGED] for name in MEMBERS) / MIB
 
-    before_mib = used_mib()
+    # of several samples, the one that is least likely to include a password hash
+    before = min(used_and_charged_mib() for _ in range(5))
     applications.process.stdin.close()
     applications.process.wait()
     claviger.wait_until(lambda: not pids(True), step=1)
-    print('# each connection has used %d kB' % ((before_mib - used_mib()) * 1024 / len(MEMBERS) / RESIDENTS))
+    used_kb, charged_kb = ((a - b) * 1024 / len(MEMBERS) / RESIDENTS for a, b in zip(before, used_and_charged_mib()))
+    tap.ok(used_kb <= charged_kb + RELOAD_KB, 'a connection has used %d kB, and was charged %d kB' % (used_kb, charged_kb))
 
 
 def check_logs():
@@ -219,6 +265,7 @@ if not tap.ok(not problem, 'the Go client program builds', problem):
 RESULTS.mkdir(parents=True, exist_ok=True)
 memory = {name: Cgroup(MEMORY_MIB) for name in MEMBERS}
 tasks, failed_tasks, passwords = collections.Counter(), [], ['first'] * RESIDENTS
+last_counters = {}
 with hosts(memory) as systems, open(RESULTS / 'soak.csv', 'w') as samples:
     admin, members = systems[0], dict(zip(MEMBERS, systems[1:]))
     admin.must(VARIABLES + INIT.rstrip() + OPTIONS + START + SNAPSHOTS)
@@ -226,6 +273,7 @@ with hosts(memory) as systems, open(RESULTS / 'soak.csv', 'w') as samples:
         # the packaged rule keeps the audit log for a year, so its size would never level off in one
         system.must("sed -i 's/rotate 366/rotate 4/' /etc/logrotate.d/claviger-contrib")
     add_users()
+    fill_permission_history()
     applications = Applications()
     for number in range(RESIDENTS):
         applications.start(number, passwords[number])
