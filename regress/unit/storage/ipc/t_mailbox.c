@@ -371,6 +371,25 @@ test_request_that_does_not_fit(void **state)
 	control_reap_slot(slot);
 }
 
+static void
+run_send_after_forgery(void)
+{
+	atomic_store(&slot_page(control_own_slot())->mailboxes[CHANNEL].reply_bytes,
+				 UINT32_MAX);
+	mailbox_send(CHANNEL, BYTES_LITERAL("x"));
+	CHECK(control_charged_bytes() == 1 + MAILBOX_MAX_BYTES);
+}
+
+/* A compromised backend can leave any length for the slot's next owner. */
+static void
+test_forged_length_has_a_bounded_charge(void **state)
+{
+	int slot;
+	pid_t requester = start(&slot, run_send_after_forgery);
+
+	assert_ends_well(requester, slot);
+}
+
 int
 main(void)
 {
@@ -382,6 +401,7 @@ main(void)
 		WITH_AREA(test_death_of_a_requester),
 		WITH_AREA(test_responses_are_for_who_asked),
 		WITH_AREA(test_request_that_does_not_fit),
+		WITH_AREA(test_forged_length_has_a_bounded_charge),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);

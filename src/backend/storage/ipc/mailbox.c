@@ -170,7 +170,7 @@ mailbox_send(MailboxChannel channel, Bytes request)
 	control_charge(&charged_request_bytes[channel], request.len);
 	/* the service wipes the last reply, even if it was for an earlier owner */
 	control_charge(&charged_reply_bytes[channel],
-				   atomic_load(&own->reply_bytes));
+				   size_min(atomic_load(&own->reply_bytes), MAILBOX_MAX_BYTES));
 	counter = (counter + 1) & ((UINT64_C(1) << COUNTER_BITS) - 1);
 	awaited[channel] =
 		control_generation(control_own_slot()) << COUNTER_BITS | counter;
