@@ -258,11 +258,18 @@ unprotect_other_slot(void)
 	return unprotect(slot_page(victim()));
 }
 
+/* The page is moved back afterward, because logging needs it. */
 static bool
 grow_own_slot(void)
 {
-	return mremap(slot_page(control_own_slot()), page_size(), 2 * page_size(),
-				  MREMAP_MAYMOVE) != MAP_FAILED;
+	void *own = slot_page(control_own_slot());
+	void *grown = mremap(own, page_size(), 2 * page_size(), MREMAP_MAYMOVE);
+
+	if (grown == MAP_FAILED)
+		return false;
+	(void) mremap(grown, page_size(), page_size(),
+				  MREMAP_MAYMOVE | MREMAP_FIXED, own);
+	return true;
 }
 
 /* A backend may remove the pages of its own ring, and no byte more. */
@@ -284,10 +291,13 @@ copy_mapping(void)
 		   MAP_FAILED;
 }
 
+/* Any writable page would do.  The later attempts do not need this one. */
 static bool
 remap_pages(void)
 {
-	return syscall(SYS_remap_file_pages, slot_page(control_own_slot()),
+	const Bytes ring = ring_own_pages();
+
+	return syscall(SYS_remap_file_pages, ring.data + ring.len - page_size(),
 				   page_size(), 0, 0, 0) == 0;
 }
 
