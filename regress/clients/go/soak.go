@@ -175,10 +175,13 @@ func (r *resident) trespass(ctx context.Context) {
 	mustBe(errorOf(r.Get(ctx, fmt.Sprintf("/elsewhere/%d", rand.Int63()))), rpctypes.ErrPermissionDenied)
 }
 
+// The tasks take turns.  If they were drawn at random, the watch stream's token would sometimes be
+// idle until it expired, and the client does not renew that token (doc/clients.md).
 func (r *resident) run() {
-	repeat(r.stop, func(int) {
+	first := rand.Intn(16)
+	repeat(r.stop, func(n int) {
 		r.count()
-		switch rand.Intn(16) {
+		switch (first + n) % 16 {
 		case 0, 1:
 			timed("lease", r.User, r.register)
 		case 2:
