@@ -15,6 +15,12 @@
 extern void heaplimit_begin(void);
 
 /*
+ * The client turns to another member when its connection is closed.  In a
+ * cluster, the process then ends instead of waiting for a stalled postmaster.
+ */
+extern void heaplimit_allow_move(void);
+
+/*
  * Call before the event loop sleeps: gives back memory that is no longer used.
  * Returns when to call again (clock_coarse_ms()), or -1.
  */
