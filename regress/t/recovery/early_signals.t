@@ -4,6 +4,7 @@ starts over, counts as at any other time: a reload ends nobody, and a stop stops
 
 A child that is stopped where it begins certainly has the signal pending when it
 goes on.  The postmaster wakes it itself when the signal is to end it."""
+import concurrent.futures
 import os
 import signal
 import subprocess
@@ -138,6 +139,21 @@ def check_stopped_backend(server):
     client.close()
 
 
+def check_reloads_in_a_row():
+    """Each reload is requested while the previous one is running."""
+    server = claviger.Server(env={'CLAVIGER_INJECT': 'postmaster-reloads=sleep:200'}).start()
+    server.process.send_signal(signal.SIGHUP)
+    with concurrent.futures.ThreadPoolExecutor() as pool:
+        page = pool.submit(claviger.page, server, '/version')
+
+        def reload_and_check():
+            server.process.send_signal(signal.SIGHUP)
+            return page.done()
+        TAP.ok(claviger.wait_until(reload_and_check, 20, step=0.01) and page.result()[0] == 200,
+               'a new connection is served between reloads that follow each other without a pause')
+    server.stop()
+
+
 def main():
     points = faults.Points([BEGINS, REAPED])
     server = claviger.Server(env=points.env()).start()
@@ -149,6 +165,7 @@ def main():
     for signo in (signal.SIGTERM, signal.SIGINT):
         check_stop_while_starting_over(server, points, signo)
     check_stopped_backend(server)
+    check_reloads_in_a_row()
     TAP.done()
 
 

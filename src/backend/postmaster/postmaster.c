@@ -1071,10 +1071,15 @@ report_listeners(void)
 
 /* ---- signals and children ---- */
 
+/*
+ * Handle the pending signals.  A reload that is requested during a reload waits
+ * for the next turn of the main loop, so that clients are served in between.
+ */
 static void
 on_signals(void)
 {
 	struct signalfd_siginfo info;
+	bool needs_reload = false;
 
 	while (read(signal_fd, &info, sizeof(info)) == sizeof(info))
 	{
@@ -1087,7 +1092,7 @@ on_signals(void)
 					pmchild_continue_stopped();
 				break;
 			case SIGHUP:
-				reload();
+				needs_reload = true;
 				break;
 			case CONTROL_STOP_SIGNAL:
 			case CONTROL_CANCEL_SIGNAL:
@@ -1097,6 +1102,8 @@ on_signals(void)
 				break;
 		}
 	}
+	if (needs_reload)
+		reload();
 }
 
 /*
@@ -1364,6 +1371,7 @@ reload(void)
 	char error[1024];
 
 	sdnotify_reload_begins();
+	(void) INJECTION_POINT("postmaster-reloads");
 	pidfile.reload_failed = !guc_reload(take_files, text, size);
 	if (pidfile.reload_failed)
 		elog_write(
