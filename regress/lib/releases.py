@@ -25,7 +25,7 @@ def previous_release(tap):
         tap.skip('this tree has no history; set OLD_BINDIR')
         tap.done()
     source = tempfile.mkdtemp(prefix='release-', dir=claviger._tmp)
-    subprocess.run('git -C %s archive %s | tar -x && env -u MAKEFLAGS -u BUILDDIR -u FLAVOUR make -s -j2 all >&2'
+    subprocess.run('git -C %s archive %s | tar -x && env -u MAKEFLAGS -u BUILDDIR -u FLAVOUR make -s -j2 all contrib >&2'
                    % (claviger.TOP, PREVIOUS_COMMIT), shell=True, cwd=source, check=True)
     return source + '/build/bin'
 
