@@ -125,7 +125,7 @@ def hand_back(admin):
     admin.check('no acknowledged write is lost on either way', AS_APP + '''
         etcdctl get --prefix /imported/n --keys-only --sort-by=MODIFY | grep . >stored
         ! grep -vxFf stored all-acknowledged''')
-    admin.soon('one watch has seen each write once', 'cd /deb; grep ^/imported/ events | diff - stored')
+    admin.soon('one watch has seen each write once', 'cd /deb; grep ^/imported/ events | diff - stored || { tail -n 5 events; false; }')
     print('# %s acknowledged writes' % admin.must('wc -l </deb/all-acknowledged').strip())
     admin.check('Claviger is still fenced after a restart, until the alarm is cleared', f'''{VARIABLES}
         systemctl stop etcd1 etcd2 etcd3
