@@ -414,6 +414,13 @@ class Server:
     def start(self, seconds=60):
         return self.launch().wait_ready(seconds)
 
+    def signal_together(self, *signals):
+        """The postmaster finds all of these signals pending at once."""
+        self.process.send_signal(signal.SIGSTOP)
+        os.waitid(os.P_PID, self.process.pid, os.WSTOPPED)
+        for signo in signals + (signal.SIGCONT,):
+            self.process.send_signal(signo)
+
     def launch(self):
         """Start without waiting."""
         with open(self.log, 'ab') as log:

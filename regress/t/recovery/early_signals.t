@@ -154,6 +154,14 @@ def check_reloads_in_a_row():
     server.stop()
 
 
+def check_reload_with_immediate_stop():
+    """A reload signals all children, whose pids are free after an immediate stop."""
+    server = claviger.Server().start()
+    server.signal_together(signal.SIGHUP, signal.SIGQUIT)
+    TAP.equal(end_of(server), 0, 'an immediate stop ends a server that has a reload pending')
+    TAP.unlike(log_since(server, 0), '(?s)immediate stop.*settings reloaded', 'no reload follows an immediate stop')
+
+
 def main():
     points = faults.Points([BEGINS, REAPED])
     server = claviger.Server(env=points.env()).start()
@@ -166,6 +174,7 @@ def main():
         check_stop_while_starting_over(server, points, signo)
     check_stopped_backend(server)
     check_reloads_in_a_row()
+    check_reload_with_immediate_stop()
     TAP.done()
 
 

@@ -86,9 +86,10 @@ TAP.equal(manager.npings, 0, 'the watchdog is not pinged while the raft worker i
 os.kill(worker, signal.SIGCONT)
 TAP.ok(manager.is_pinged(60), 'watchdog pings resume when the raft worker makes progress')
 
-server.process.send_signal(signal.SIGTERM)
+server.signal_together(signal.SIGHUP, signal.SIGTERM)
 TAP.ok(manager.next().startswith('STOPPING=1\n'), 'systemd is notified when the server begins to shut down')
 TAP.equal(server.process.wait(60 * claviger.SLOW), 0, 'the server exits with status 0 on SIGTERM')
+TAP.equal(manager.next(0.1), None, 'a reload during the shutdown does not report the server as ready again')
 
 # ---- a stop as systemd does it: SIGTERM to all processes of the unit ----
 server = claviger.Server().start()

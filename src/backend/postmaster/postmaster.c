@@ -1102,7 +1102,8 @@ on_signals(void)
 				break;
 		}
 	}
-	if (needs_reload)
+	/* after an immediate stop, the pids of the children are free */
+	if (needs_reload && state != PM_ENDED)
 		reload();
 }
 

@@ -24,7 +24,7 @@
 /* pings in each interval of the watchdog, so that one may be late */
 #define PINGS 3
 
-static bool was_ready;
+static bool is_running;
 static int64_t next_ping_ms;
 
 static void tell(const char *message);
@@ -34,7 +34,7 @@ static bool address_of(const char *path, struct sockaddr_un *address,
 void
 sdnotify_ready(void)
 {
-	was_ready = true;
+	is_running = true;
 	tell("READY=1\nSTATUS=Serving clients");
 }
 
@@ -67,6 +67,7 @@ sdnotify_starting_over(void)
 void
 sdnotify_stopping(void)
 {
+	is_running = false;
 	tell("STOPPING=1\nSTATUS=Stopping");
 }
 
@@ -78,14 +79,14 @@ sdnotify_reload_begins(void)
 	/* systemd needs the time for units with Type=notify-reload */
 	snprintf(message, sizeof(message), "RELOADING=1\nMONOTONIC_USEC=%" PRId64,
 			 clock_monotonic_us());
-	if (was_ready)
+	if (is_running)
 		tell(message);
 }
 
 void
 sdnotify_reload_ends(void)
 {
-	if (was_ready)
+	if (is_running)
 		tell("READY=1");
 }
 
