@@ -33,7 +33,7 @@ cluster, single = Cluster(3), Cluster(1)
 cluster.start()
 single.start()
 # a learner is of no use to a client
-single.add(learner=True)
+single.add(learner=True).start()
 with large_put_during_stall(single[0]) as put_to_single, large_put_during_stall(cluster[0]) as put_to_member:
     TAP.equal(claviger.wait_until(put_to_member.done, WAIT_SECONDS) and put_to_member.code(), grpc.StatusCode.UNAVAILABLE,
               'a member of a cluster closes the connection')

@@ -15,8 +15,8 @@
 extern void heaplimit_begin(void);
 
 /*
- * The client turns to another member when its connection is closed.  In a
- * cluster, the process then ends instead of waiting for a stalled postmaster.
+ * The client turns to another member when its connection is closed.  If another
+ * voter is connected, the process then does not wait for a stalled postmaster.
  */
 extern void heaplimit_allow_move(void);
 
