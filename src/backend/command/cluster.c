@@ -272,16 +272,8 @@ is_fit_to_grow(const StoreVersion *v)
 {
 	const RaftStatus *status = raftstatus_get();
 	uint32_t nvoters = member_count(v, 0).voters;
-	uint32_t nconnected = 0;
+	uint32_t nconnected = raftstatus_connected_voters(0);
 
-	for (size_t i = 0; i < lengthof(status->members); i++)
-	{
-		const MemberStatus *member = &status->members[i];
-
-		if (atomic_load(&member->id) != 0 && atomic_load(&member->is_voter) &&
-			atomic_load(&member->connected_since_ms) != 0)
-			nconnected++;
-	}
 	return atomic_load(&status->leader_id) != 0 &&
 		   (nvoters == 1 || nconnected > (nvoters + 1) / 2);
 }

@@ -270,4 +270,26 @@ extern const char *raftstatus_impairment(void);
 /* Before the store exists: make raftstatus_get() return this status. */
 extern void raftstatus_substitute(RaftStatus *status);
 
+/*
+ * Count the voters that this member is connected to, which includes itself.
+ * The member except_id is left out; 0 leaves out none.  Any process.
+ */
+static inline uint32_t
+raftstatus_connected_voters(uint64_t except_id)
+{
+	const RaftStatus *status = raftstatus_get();
+	uint32_t nconnected = 0;
+
+	for (size_t i = 0; i < STATUS_MAX_MEMBERS; i++)
+	{
+		const MemberStatus *member = &status->members[i];
+		const uint64_t id = atomic_load(&member->id);
+
+		if (id != 0 && id != except_id && atomic_load(&member->is_voter) &&
+			atomic_load(&member->connected_since_ms) != 0)
+			nconnected++;
+	}
+	return nconnected;
+}
+
 #endif /* STORAGE_IPC_RAFTSTATUS_H */
