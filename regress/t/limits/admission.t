@@ -2,6 +2,7 @@
 # access checks
 """Admission: which connections get a process, and which are closed to make room.  See also connection_shares.t."""
 import os
+import pathlib
 import resource
 import signal
 import sys
@@ -80,6 +81,22 @@ def after_grace_period():
     TAP.equal((HttpConn(server).log_in('root').post(), readable(flood)), (200, [0]),
               'root logs in although a user has all slots and unauthenticated clients have all login slots')
     TAP.equal(server.stop(), 0, 'the server shuts down cleanly')
+
+
+def stuck_backend():
+    server = claviger.Server(['--max-connections=2', '--reserved-connections=1', '--handshake-timeout=%ds' % (10 * GRACE)] +
+                             claviger.CHEAP_LOGINS)
+    trigger = pathlib.Path(server.dir, 'stuck')
+    server.env['CLAVIGER_INJECT'] = 'backend-before-exit?%s=sleep:600000' % trigger
+    enable_auth(server.start())
+    inside = [HttpConn(server, 2).get() for _ in range(3)]
+    pid = claviger.backend_of(server, inside[0].sock)
+    trigger.with_suffix('.%d' % pid).touch()
+    claviger.let_expire(GRACE)
+    TAP.equal(HttpConn(server).log_in('root').post(), 200, 'root gets a slot even if the evicted backend does not exit')
+    TAP.like(lambda: claviger.log_since(server, 0), 'killing process %d: it has not exited since its eviction' % pid,
+             'the log says why that backend is killed')
+    server.kill9()
 
 
 def attempt(server, name):
@@ -176,6 +193,7 @@ def by_address():
 
 within_grace_period()
 after_grace_period()
+stuck_backend()
 user_limit()
 logins_without_request()
 user_limit_without_token()

@@ -11,7 +11,6 @@
 
 /* lib and utils */
 #include "utils/budget.h"
-#include "utils/elog.h"
 #include "utils/guc.h"
 
 /* this layer and below */
@@ -52,7 +51,6 @@ oom_evict(void)
 		uint64_t sequence = seqlock_read_begin(&evictions[i].lock);
 		int slot = (int) evictions[i].slot;
 		uint64_t generation = evictions[i].generation;
-		pid_t pid;
 
 		/*
 		 * the worker may be writing the entry; the next check finds it complete
@@ -60,10 +58,6 @@ oom_evict(void)
 		if (!seqlock_read_end(&evictions[i].lock, sequence) ||
 			generation == 0 || generation != control_generation(slot))
 			continue;
-		pid = pmchild_kill_once(slot);
-		if (pid != 0)
-			elog_warning(
-				"killing process %d: it is not releasing shared memory",
-				(int) pid);
+		pmchild_kill_once(slot, "it is not releasing shared memory");
 	}
 }

@@ -221,17 +221,17 @@ pmchild_signal_process(pid_t pid, int signo)
 		kill(pid, SIGCONT);
 }
 
-pid_t
-pmchild_kill_once(int slot)
+void
+pmchild_kill_once(int slot, const char *reason)
 {
 	Child *child = &children[slot];
 
 	Assert(slot >= 0 && (uint32_t) slot < nentries);
 	if (child->kind == CHILD_NONE || child->is_killed)
-		return 0;
+		return;
 	child->is_killed = true;
 	kill(child->pid, SIGKILL);
-	return child->pid;
+	elog_warning("killing process %d: %s", (int) child->pid, reason);
 }
 
 bool

@@ -75,8 +75,12 @@ extern void pmchild_signal_process(pid_t pid, int signo);
 /* SIGCONT to all children that are stopped. */
 extern void pmchild_continue_stopped(void);
 
-/* SIGKILL to the child of a slot.  Returns its pid; 0: none, or done before. */
-extern pid_t pmchild_kill_once(int slot);
+/*
+ * Send SIGKILL to the child of a slot, and log the reason, so that the kernel's
+ * OOM killer is not blamed.  Does nothing if the slot is empty or its child was
+ * killed before.
+ */
+extern void pmchild_kill_once(int slot, const char *reason);
 
 /* Has a signal or a debugger stopped this child? */
 extern bool pmchild_is_stopped(pid_t pid);

@@ -558,7 +558,7 @@ carry_out(LedgerConn *conn, unsigned actions)
 	if ((actions & LEDGER_UPDATE) != 0)
 		publish(conn);
 	if ((actions & LEDGER_KILL) != 0)
-		(void) pmchild_kill_once(conn->id);
+		pmchild_kill_once(conn->id, "it has not exited since its eviction");
 	if ((actions & LEDGER_CLOSE) == 0)
 		return;
 	counter_add(COUNTER_CONNECTIONS_EVICTED, 1);
