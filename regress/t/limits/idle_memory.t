@@ -2,9 +2,11 @@
 """A backend shares most pages of the postmaster's heap (postmaster/heapholes.c), and a reload does not end that."""
 import http.client
 import os
+import pathlib
 import re
 import ssl
 import sys
+import tempfile
 
 sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), '..', '..', 'lib'))
 import claviger
@@ -92,6 +94,32 @@ def test_reloads():
     TAP.equal(server.stop(), 0, 'the server shuts down cleanly')
 
 
+def test_changed_cas():
+    """The backend is killed when it verifies its client again for the second time."""
+    def is_served_after_reload():
+        claviger.reload(server)
+        try:
+            client.request()
+            return True
+        except OSError:
+            return False
+
+    trusted, original = pathlib.Path(claviger._tmp, 'trusted.crt'), pathlib.Path(ca).read_text()
+
+    def trust(text):
+        trusted.with_suffix('.new').write_text(text)
+        trusted.with_suffix('.new').replace(trusted)
+
+    trust(original)
+    server = start('--trusted-ca-file', str(trusted), CLAVIGER_INJECT='backend-verifies-again@2=kill')
+    client = Client(server)
+    trust(original + pathlib.Path(claviger.make_certificates(tempfile.mkdtemp())).read_text())
+    TAP.equal([is_served_after_reload() for _ in range(3)], [True] * 3, 'a client is verified only once after a change of the CAs')
+    trust(original)
+    TAP.ok(not is_served_after_reload(), 'the next change has it verified again')
+    server.stop()
+
+
 if claviger.BUILDDIR.endswith('san'):
     print('1..0 # SKIP sanitizers have their own heap')
     sys.exit(0)
@@ -100,4 +128,5 @@ context = ssl.create_default_context(cafile=ca)
 context.load_cert_chain(claviger._tmp + '/client.crt', claviger._tmp + '/client.key')
 test_filling()
 test_reloads()
+test_changed_cas()
 TAP.done()

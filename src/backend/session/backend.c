@@ -126,7 +126,8 @@ typedef struct Backend
 	int64_t deadline_ms; /* of this phase; -1: none */
 	uint64_t reload_generation;
 	uint64_t certificate_generation;
-	Bytes first_trust; /* by which the handshake checks the client */
+	/* of the PUBLISHED_TRUST by which the client was last verified */
+	uint64_t trust_version;
 	const char *loss;  /* why the credential is no longer valid; NULL: it is */
 	bool is_withdrawn; /* the session was shut down for that reason */
 	bool had_writes;   /* before this iteration took the completions */
@@ -283,8 +284,7 @@ attach(const BackendStart *start)
 	backend.reload_generation = start->reload_generation;
 	hba_set_generation(start->reload_generation);
 	backend.certificate_generation = start->certificate_generation;
-	if (start->tls != NULL)
-		backend.first_trust = tls_context_trust(start->tls);
+	backend.trust_version = start->trust_version;
 }
 
 /* Create the waitset, and receive signals through a descriptor in it. */
@@ -1128,12 +1128,14 @@ take_settings(uint64_t generation)
 
 /*
  * Is the client's certificate still valid by the certificates and lists that
- * the postmaster has in force?  The check copies over 100 kB of inherited
- * pages, so it is left out if they are still those of the handshake.
+ * the postmaster has in force?  The check takes milliseconds, in all backends
+ * at once, and copies over 100 kB of inherited pages.  So it is made only once
+ * for each change of those files, and the caller must remember a failure.
  */
 static bool
 is_certificate_still_valid(void)
 {
+	const uint64_t version = published_version(PUBLISHED_TRUST);
 	char error[512];
 	TlsContext *now = NULL;
 	Buf trust;
@@ -1143,9 +1145,11 @@ is_certificate_still_valid(void)
 	if (!conn_is_tls(backend.conn) || backend.needs_auth_enabled)
 		return true;
 	buf_init(&trust, NULL);
-	if (published_get(PUBLISHED_TRUST, &trust) &&
-		!bytes_equal(buf_bytes(&trust), backend.first_trust))
+	if (version != backend.trust_version &&
+		published_get(PUBLISHED_TRUST, &trust))
 	{
+		(void) INJECTION_POINT("backend-verifies-again");
+		backend.trust_version = version;
 		now = tls_trust_create(buf_bytes(&trust), error, sizeof(error));
 		if (now == NULL)
 			elog_error("could not check the client's certificate again: %s",

@@ -22,6 +22,7 @@ typedef struct BackendStart
 	bool is_loopback;			/* the address of the listener */
 	uint64_t reload_generation; /* of the settings */
 	uint64_t certificate_generation; /* of tls */
+	uint64_t trust_version;			 /* published_version() of its CAs */
 	ListenerUse use;
 } BackendStart;
 

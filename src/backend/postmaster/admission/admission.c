@@ -42,6 +42,7 @@
 #include "postmaster/pmchild.h"
 #include "postmaster/tlsreload.h"
 #include "session/backend.h"
+#include "storage/ipc/published.h"
 #include "storage/ipc/wakeup.h"
 
 /* connections without a backend, if open files and memory allow so many */
@@ -631,6 +632,7 @@ fork_backend(const PendingConn *pending, int fd, int slot)
 		.tls = listener->is_tls ? tlsreload_context() : NULL,
 		.reload_generation = control_reload_generation(),
 		.certificate_generation = control_certificate_generation(),
+		.trust_version = published_version(PUBLISHED_TRUST),
 		.is_plain_too = listener->is_plain_too,
 		.is_loopback = listen_is_loopback(listener),
 		.use = listener->use,

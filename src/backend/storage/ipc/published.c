@@ -104,6 +104,12 @@ published_get(PublishedText which, Buf *out)
 	return true;
 }
 
+uint64_t
+published_version(PublishedText which)
+{
+	return seqlock_read_begin(&shared[which].lock);
+}
+
 /* ---- subsystemlist.h ---- */
 
 size_t

@@ -43,6 +43,12 @@ extern bool published_set(PublishedText which, Bytes text);
  */
 extern bool published_get(PublishedText which, Buf *out);
 
+/*
+ * A number that rises whenever the text changes, and only then.  A later
+ * published_get() returns this version or a newer one.  Any process.
+ */
+extern uint64_t published_version(PublishedText which);
+
 /* subsystemlist.h */
 extern size_t published_shmem_size(const ControlSizes *sizes);
 extern void published_shmem_init(void *memory, const ControlSizes *sizes);
