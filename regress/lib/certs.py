@@ -111,6 +111,11 @@ class Authority:
         self._openssl('ca', '-batch', '-gencrl', '-out', 'new.crl', *dates)
         return self._publish('new.crl', name)
 
+    def reissue(self, days):
+        """Replace the CA's certificate with one that has the same key and another lifetime."""
+        openssl('x509', '-in', self.ca, '-key', os.path.join(self._work.name, 'ca.key'), '-days', str(days), '-out', self.ca + '.new')
+        os.replace(self.ca + '.new', self.ca)
+
     def _publish(self, source, name):
         return shutil.copyfile(os.path.join(self._work.name, source), self.file(name))
 

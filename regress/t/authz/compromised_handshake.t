@@ -226,6 +226,16 @@ def test_statement_and_expiry():
     server.kill9()
 
 
+def test_shortened_ca():
+    server, _ = start()
+    backend = proved(server, 'root')
+    TAP.ok(backend.has_certificate(), 'a backend has a certificate that is valid for a month')
+    CA.reissue(days=1)
+    TAP.ok(proved(server, 'root').has_certificate(), 'the certificate is still accepted when its CA is reissued for a day')
+    TAP.ok(wait_until(lambda: not backend.has_certificate()), 'the verifier revokes the connection that would outlast that CA')
+    server.kill9()
+
+
 def test_second_transcript(server):
     old, backend = record(server), proved(server, 'alice')
     backend.is_verified_by(signed(old, backend.nonce))
@@ -303,6 +313,7 @@ def main():
     test_metrics_port()
     test_trust()
     test_optional_certificate()
+    test_shortened_ca()
     TAP.done()
 
 

@@ -1394,6 +1394,19 @@ is_still_good(const Conn *conn, TlsOptions options)
 	return is_good;
 }
 
+/* Write the CA's certificate with another lifetime, and return the path. */
+static const char *
+reissue_ca(long seconds)
+{
+	Pair copy = {X509_dup(ca.cert), ca.key};
+
+	X509_gmtime_adj(X509_getm_notAfter(copy.cert), seconds);
+	assert_true(X509_sign(copy.cert, ca.key, EVP_sha256()) > 0);
+	write_pair(&copy, "reissued.pem", NULL);
+	X509_free(copy.cert);
+	return path("reissued.pem");
+}
+
 static void
 test_published_trust(void **state)
 {
@@ -1435,6 +1448,11 @@ test_published_trust(void **state)
 	}
 	options.crl_file = NULL;
 	options.trusted_ca_file = path("other.pem");
+	assert_false(is_still_good(conn, options));
+	options.trusted_ca_file = reissue_ca(2 * DAY);
+	assert_true(is_still_good(conn, options));
+	/* the connection would outlast its CA */
+	options.trusted_ca_file = reissue_ca(DAY / 2);
 	assert_false(is_still_good(conn, options));
 	/* its name would no longer be an identity */
 	options.trusted_ca_file = path("ca.pem");
