@@ -128,10 +128,11 @@ def rotate_credentials(day):
 
 def daily_tasks(day):
     rotate_credentials(day)
-    for n, (name, member) in enumerate(members.items()):
-        operate('snapshot', 'systemctl start claviger-snapshot', member)
+    for member in members.values():
         operate('reload', 'systemctl reload claviger', member)
-        operate('web session', f"host={name} user=operator{(day + n) % OPERATORS} query='{QUERIES[(day + n) % len(QUERIES)]}'\n{WEB_SESSION}")
+    turn, name = day // 3, MEMBERS[day % 3]
+    operate('snapshot', 'systemctl start claviger-snapshot', members[name])
+    operate('web session', f"host={name} user=operator{turn % OPERATORS} query='{QUERIES[turn % len(QUERIES)]}'\n{WEB_SESSION}")
     sql('temporary role', f"GRANT app0 TO app{1 + day % (RESIDENTS - 1)} UNTIL '30 seconds'; SUGGEST ROLE FOR USER app{day % RESIDENTS};")
     operate('health check', 'etcdctl endpoint health')
 

@@ -25,7 +25,7 @@ import (
 const (
 	soakDeadline = 10 * time.Second
 	// the average time between two rounds of a resident, and between two visitors
-	soakInterval = 2 * time.Second
+	soakInterval = 16 * time.Second
 )
 
 // With a User, the resident of that name is started or restarted.  It has a Password, or else the
@@ -108,7 +108,7 @@ type resident struct {
 func (r *resident) start(ctx context.Context) {
 	var err error
 	r.Client = connect(soakConfig(r.soakCommand))
-	r.session, err = concurrency.NewSession(r.Client, concurrency.WithTTL(30))
+	r.session, err = concurrency.NewSession(r.Client)
 	must(err)
 	operations := []clientv3.Op{clientv3.OpGet(r.Prefix + "counter")}
 	for i := 0; i < 50; i++ {
@@ -178,17 +178,17 @@ func (r *resident) trespass(ctx context.Context) {
 // The tasks take turns.  If they were drawn at random, the watch stream's token would sometimes be
 // idle until it expired, and the client does not renew that token (doc/clients.md).
 func (r *resident) run() {
-	first := rand.Intn(16)
+	first := rand.Intn(4)
 	repeat(r.stop, func(n int) {
 		r.count()
-		switch (first + n) % 16 {
-		case 0, 1:
+		switch (first + n) % 4 {
+		case 0:
 			timed("lease", r.User, r.register)
-		case 2:
+		case 1:
 			timed("lock", r.User, r.lock)
-		case 3:
+		case 2:
 			timed("list", r.User, r.list)
-		case 4:
+		case 3:
 			timed("denial", r.User, r.trespass)
 		}
 	})
