@@ -35,7 +35,7 @@ RUN_ETCD = '''ip address add 10.0.0.2$NAME/32 dev br0
     done\n'''
 # sets ACCEPT as the last line of a report says, and prints what opens
 TAKE_ACCEPT = '''ACCEPT=$(grep -o -e '--accept [0-9a-f,]*$' report); sed -n 's/^opens [^:]*: //p' report\n'''
-REPLACE, REVOKE = document.blocks('production.md', 'Replace a member')
+REVOKE, REPLACE = document.blocks('production.md', 'Replace a member')
 AS_BILLING = 'cd /srv/claviger/admin/clients; ETCDCTL_CERT=billing.crt ETCDCTL_KEY=billing.key etcdctl'
 
 
@@ -246,15 +246,14 @@ with hosts() as systems:
     admin.check('it is added again', VARIABLES + REPLACE.split('\n', 1)[1].replace('kv4', 'kv3'))
     admin.soon('and rejoins by itself', VARIABLES + 'etcdctl endpoint health')
     systems[3].must('systemctl stop claviger')
-    admin.check('the commands of a replacement succeed', f'set -x -o pipefail; cd /deb\n{VARIABLES}{REPLACE}HOSTS=kv4\n{LOOPS}')
-    admin.check('the new member has the key', f'{VARIABLES}ETCDCTL_ENDPOINTS=https://kv4:2379; {AS_BILLING} get /billing/rate', 'rate\n1')
     backup = '''for tls in /srv/claviger/kv3/tls /root/before-renewal; do
-        ETCDCTL_ENDPOINTS=https://kv4:2379 ETCDCTL_CERT=$tls/backup.crt ETCDCTL_KEY=$tls/backup.key etcdctl member list &>/dev/null &&
+        ETCDCTL_ENDPOINTS=https://kv1:2379 ETCDCTL_CERT=$tls/backup.crt ETCDCTL_KEY=$tls/backup.key etcdctl member list &>/dev/null &&
             echo works || echo fails
         done\n'''
-    systems[1].must('systemctl start claviger')
     admin.check("the old host's current and previous certificates work until they are revoked", VARIABLES + backup + REVOKE + backup,
                 r'\Aworks\nworks\n.*fails\nfails\n\Z')
+    admin.check('the commands of a replacement succeed', f'set -x -o pipefail; cd /deb\n{VARIABLES}{REPLACE}HOSTS=kv4\n{LOOPS}')
+    admin.check('the new member has the key', f'{VARIABLES}ETCDCTL_ENDPOINTS=https://kv4:2379; {AS_BILLING} get /billing/rate', 'rate\n1')
 
     (check_tarball_upgrade if FROM_TARBALL else check_package_upgrade)(systems[1])
 tap.done()

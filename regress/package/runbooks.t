@@ -83,9 +83,14 @@ def test_certificate():
 
 
 def test_root_credential():
+    set_password, rescue = blocks('A lost root credential')
     must('rm $ETCDCTL_KEY')
-    check('root gets a new password', blocks('A lost root credential')[0] + AS_SHOP.replace('shop', 'root') + ' "$PASSWORD" user list', 'billing')
+    check('root gets a new password', set_password + AS_SHOP.replace('shop', 'root') + ' "$PASSWORD" user list', 'billing')
     check('and a new certificate', RENEW + 'etcdctl user list', 'billing')
+    must('sql "ALTER USER root NOLOGIN FORCE"')
+    check('a disabled root is refused', '! etcdctl user list')
+    check('the commands for a disabled root succeed', rescue)
+    soon('root can log in again', 'etcdctl user list; sql "SELECT 1"')
 
 
 def test_compromised_ca():
@@ -95,7 +100,10 @@ def test_compromised_ca():
     check("the members trust a member's certificate", verify % ('peer-ca.crt', 'peer.crt'), '(stdin: OK.*){3}')
     check('until their CA is replaced', of_members + verify % ('peer-ca.crt', 'peer.crt'), '(verification failed.*){3}')
     check_cluster('the cluster still works')
-    check("a client's certificate is refused after the clients' CA is replaced", of_members.replace('change_ca --peer', '') + of_clients +
+    function = of_members.replace('change_ca --peer', '')
+    check('a forced change stops at a host that does not get its files',
+          function + 'ssh() { [ $1 != kv2 ] && command ssh "$@"; }; ! change_ca --force', r'could not update kv2\n\Z')
+    check("a client's certificate is refused after the clients' CA is replaced", function + of_clients +
           '! ETCDCTL_CERT=billing.crt ETCDCTL_KEY=billing.key etcdctl get /billing/rate')
     check_cluster('its new certificate works')
 
@@ -151,7 +159,7 @@ def test_member_and_quorum():
     kv3.must('systemctl stop claviger; rm -r /var/lib/claviger/tables')
     soon('the lost member is found', investigate.rstrip() + r' | grep -E "kv3 +\| f"')
     check('it is added again', rejoin)
-    soon('all members are healthy', health)
+    soon('all members are healthy, and the new one takes a snapshot', health)
     check_cluster('and have the data')
 
     for system in kv2, kv3:
@@ -163,7 +171,7 @@ def test_member_and_quorum():
 
 
 def test_master_key():
-    function, put_back = blocks('A lost master key')
+    put_back, = blocks('A lost master key')
     generate, rotate = blocks('If no copy is left')
     start, clean_up = blocks('If a member has already stopped')
     lose = 'rm /srv/claviger/master.key; for host in $HOSTS; do ssh $host rm /etc/claviger/master.key; done\n'
@@ -172,25 +180,25 @@ def test_master_key():
 
     must('ETCDCTL_ENDPOINTS=https://kv1:2379 etcdctl snapshot save earlier.snap')
     kv2.must('rm /etc/claviger/master.key')
-    check('a member starts with the copy of its key', function + put_back + 'ssh kv2 systemctl restart claviger')
+    check('a member starts with the copy of its key', put_back + 'ssh kv2 systemctl restart claviger')
 
-    check('running members get a new key, and start with it', function + lose + generate + rotate + restart)
+    check('running members get a new key, and start with it', lose + generate + rotate + restart)
     check_cluster('they have their data')
     kv1.check('and the key opens the new snapshot', newest_snapshot, '/billing/rate')
 
     must(lose + 'for host in $HOSTS; do ssh $host systemctl stop claviger; done')
-    check('stopped members start with the recovery key', function + generate + start)
+    check('stopped members start with the recovery key', generate + start)
     check_cluster('they have their data')
-    check('they no longer need the recovery key', function + clean_up + restart + '''
+    check('they no longer need the recovery key', clean_up + restart + '''
         for host in $HOSTS; do ssh $host '! grep -e "PRIVATE KEY" -e ^encrypt_existing /etc/claviger/{master.key,claviger.conf}'; done''')
     check_cluster('and still have their data')
     kv1.check('the key opens the new snapshot', newest_snapshot, '/billing/rate')
 
     both_keys, master_key = blocks('If you need an earlier backup')
     restore = ''.join(document.blocks('production.md', 'Restore')).replace('--replace', '--replace --allow-unauthenticated')
-    check('a snapshot from before the loss is restored', f'etcdctl del /billing/rate; SNAPSHOT=earlier.snap\n{function}{both_keys}{restore}')
+    check('a snapshot from before the loss is restored', f'etcdctl del /billing/rate; SNAPSHOT=earlier.snap\n{both_keys}{restore}')
     check_cluster('the members have its data')
-    check('they start without the recovery key', function + master_key + restart)
+    check('they start without the recovery key', master_key + restart)
     check_cluster('and still have it')
 
 
