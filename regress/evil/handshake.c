@@ -14,7 +14,6 @@
 /* system */
 #include <poll.h>
 #include <sys/socket.h>
-#include <sys/syscall.h>
 #include <unistd.h>
 
 /* lib and utils */
@@ -27,6 +26,7 @@
 #include "common/logop.h"
 #include "storage/ipc/mailbox.h"
 #include "storage/ipc/ring.h"
+#include "writebyte.h"
 
 #define TRIGGER "EVIL"
 
@@ -141,16 +141,6 @@ static bool
 has_certificate(Bytes unused)
 {
 	return connauth_origin(control_own_slot()).certificate.is_verified;
-}
-
-/*
- * The kernel fails with EFAULT where a write would end the process.  The C
- * library's getrandom() may write without asking the kernel.
- */
-static bool
-write_byte(const void *address)
-{
-	return syscall(SYS_getrandom, address, 1, 0) == 1;
 }
 
 /* Is any page of the records, or the start of the handshake, writable? */

@@ -10,9 +10,6 @@
  */
 #include "server.h"
 
-/* system */
-#include <sys/random.h>
-
 /* lib and utils */
 #include "utils/elog.h"
 
@@ -25,6 +22,7 @@
 #include "state/alarm/alarm.h"
 #include "storage/ipc/raftstatus.h"
 #include "storage/ipc/workmem.h"
+#include "writebyte.h"
 
 #define TRIGGER "obey:"
 #define KEY BYTES_LITERAL("a")
@@ -261,9 +259,7 @@ claim_memory(Bytes number)
 		await_reply();
 	buf_printf(&results, "%s %d %" PRId64, entry->account.name,
 			   (int) entry->grant.has_slot, (int64_t) entry->grant.work_bytes);
-	/* a system call fails where a store would crash */
-	buf_printf(&results, " %d",
-			   getrandom((void *) (uintptr_t) &entry->grant, 1, 0) == 1);
+	buf_printf(&results, " %d", write_byte(&entry->grant));
 }
 
 static void (*const commands[UINT8_MAX + 1])(Bytes argument) = {
