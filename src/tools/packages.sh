@@ -19,13 +19,13 @@ PACKAGES_TEST="git perl etcd-client etcd-server openssl libcmocka-dev curl
 	nghttp2-client clang-format-19 mandoc zsh bash-completion
 	$PACKAGES_MODULES
 	cracklib-runtime slapd faketime postgresql-client iproute2
-	golang-go ca-certificates xz-utils patch procps mount strace bindfs
+	golang-go ca-certificates xz-utils patch procps mount strace bindfs e2fsprogs
 	mkdocs mkdocs-material chromium chromium-driver python3-selenium"
 # for libFuzzer: make check-fuzz and make check-long; not in CI
 PACKAGES_FUZZ="clang libclang-rt-dev"
 # for make check-long: regress/monitoring, the benchmark, and proxies
 PACKAGES_LONG="prometheus python3-matplotlib linux-perf valgrind haproxy nginx-light
-	libnginx-mod-stream e2fsprogs postgresql"
+	libnginx-mod-stream postgresql"
 # for make deb and regress/package; not in CI
 PACKAGES_DEB="build-essential debhelper lintian mmdebstrap"
 # for regress/container; not in CI
