@@ -9,6 +9,7 @@ import time
 
 sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), '..', '..', 'lib'))
 import claviger
+import etcd
 import moving
 from cluster import pb
 from following import Pair, Tool, Writer, keys
@@ -231,9 +232,11 @@ def test_survivors():
     grant()
     # each member of etcd 3.4 has other salts, and the poll of the users moves on to the second one
     tool = pair.switch_until('follow-before-fence', stop='kill -9 %d; sleep 3; kill -9 %d' % (pair.old[0].process.pid, pair.old[1].process.pid))
-    grant()
+    # later releases report their auth revision, which any grant raises
+    if ' 3.4.' in etcd.version():
+        grant()
     tool.release('follow-before-fence').expect(TAP, 0, 'promoted',
-                                               'a switch succeeds after a grant that changes nothing, and if the stop command misses a member')
+                                               'a switch succeeds if the stop command misses a member, and with etcd 3.4 after a redundant grant')
     TAP.equal(re.findall('etcd is still running at "(.*)"', tool.text()), [survivor.url],
               'it warns about that member, although the member has no quorum')
     pair.end()
