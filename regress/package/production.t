@@ -254,6 +254,7 @@ with hosts() as systems:
                 r'\Aworks\nworks\n.*fails\nfails\n\Z')
     admin.check('the commands of a replacement succeed', f'set -x -o pipefail; cd /deb\n{VARIABLES}{REPLACE}HOSTS=kv4\n{LOOPS}')
     admin.check('the new member has the key', f'{VARIABLES}ETCDCTL_ENDPOINTS=https://kv4:2379; {AS_BILLING} get /billing/rate', 'rate\n1')
+    admin.check('it rejects the revoked certificates too', VARIABLES + backup.replace('//kv1', '//kv4'), r'\Afails\nfails\n\Z')
 
     (check_tarball_upgrade if FROM_TARBALL else check_package_upgrade)(systems[1])
 tap.done()
