@@ -247,6 +247,7 @@ def unread_responses():
     # as long as the headroom is free, it serves the reader
     reader, outcomes = rawgrpc.Connection(SERVER.port), set()
     wait_until(lambda: outcomes.add(outcome(reader, limit=25, **ALL)) or metric('connections_evicted_total') > evicted, step=1)
+    print('# %d evicted, %d open, %.1f MiB free' % (metric('connections_evicted_total') - evicted, metric('open_connections'), free_bytes() / MIB))
     TAP.equal(outcomes, {'OK'}, 'a read within its share is served when another account holds all memory with unread responses')
     TAP.equal(set(re.findall(r'closing the connection of address "(.*?)".*share of (\w+)', claviger.log_since(SERVER, position))),
               {('127.0.0.9', 'memory')}, 'only the clients that hold all memory with unread responses are evicted for a waiting request')
