@@ -101,7 +101,7 @@ static const Workload scenarios[] = {
 		 .hold_ms = 100, .pause_ms = FOREVER_MS, .max_latency_ms = 8000}}},
 	{"two uploads finish after a slow request has returned the headroom",
 	 15000, POOL_128, .groups = {
-		IDLE(37, .address = APP, .user = APP, .bytes = MIB / 32),
+		IDLE(35, .address = APP, .user = APP, .bytes = MIB / 32),
 		UPLOAD(3 * MIB, 1, .start_ms = 1000, .hold_ms = 7000),
 		UPLOAD(DEFAULT_HEADROOM, 2, .start_ms = 1400),
 		UPLOAD(DEFAULT_HEADROOM, 15, .start_ms = 1800)}},
@@ -138,7 +138,7 @@ static const Workload scenarios[] = {
 	{"1000 password clients fill a server that is too small for them",
 	 15000, POOL_384, .groups = {
 		IDLE(1000, .address = NAT, .user = APP, .login = LOGIN_PASSWORD,
-			 .min_connected = 268),
+			 .min_connected = 257),
 		BYSTANDERS}},
 	{"600 idle channels stay open and do not delay a login from their address",
 	 8000, POOL_1024, .groups = {

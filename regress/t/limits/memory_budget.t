@@ -31,7 +31,7 @@ ALL = dict(key=b'/', range_end=b'0')
 VALUE = bytes(100000)
 # what the accounts do not share: the memory for one large request, and that for each login slot
 HEADROOM_BYTES = 7.5 * MIB
-CONNECTION_BYTES = 960 * 1024
+CONNECTION_BYTES = 1000 * 1024
 METRICS = types.SimpleNamespace(url='http://127.0.0.1:%d' % claviger.free_port())
 
 
@@ -189,7 +189,7 @@ def amplified_requests():
 
 def compact():
     SERVER.call('KV/Compact', revision=SERVER.put('k', 'v').header.revision, physical=True)
-    TAP.ok(wait_until(lambda: metric('max_connections') > 30, 60, 0.1), 'a compaction frees memory for connections')
+    TAP.ok(wait_until(lambda: metric('max_connections') > 28, 60, 0.1), 'a compaction frees memory for connections')
 
 
 def previous_values():
@@ -237,21 +237,27 @@ def unread_responses():
 
     # without authentication, each address is an account
     held = [rawgrpc.Connection(SERVER.port, source='127.0.0.9') for _ in range(7)]
-    evicted, position = metric('connections_evicted_total'), os.path.getsize(SERVER.log)
+    position = os.path.getsize(SERVER.log)
     for connection in held:
         rawgrpc.Call(connection, 'etcdserverpb.KV/Range', key=b'k').next()
     for connection in held:
         rawgrpc.Call(connection, 'etcdserverpb.KV/Range', is_stalled=True, limit=25, **ALL)
     TAP.ok(wait_until(lambda: free_bytes() < 0, 60, 0.1), 'unread responses can take all shared memory')
 
-    # as long as the headroom is free, it serves the reader
-    reader, outcomes = rawgrpc.Connection(SERVER.port), set()
-    wait_until(lambda: outcomes.add(outcome(reader, limit=25, **ALL)) or metric('connections_evicted_total') > evicted, step=1)
-    print('# %d evicted, %d open, %.1f MiB free' % (metric('connections_evicted_total') - evicted, metric('open_connections'), free_bytes() / MIB))
+    outcomes = set()
+
+    def read_and_find_evictions():
+        """A read evicts nobody if it gets the headroom first, or if its connection has kept memory from the last one."""
+        with contextlib.closing(rawgrpc.Connection(SERVER.port)) as reader:
+            outcomes.add(outcome(reader, limit=25, **ALL))
+        return set(re.findall(r'closing the connection of address "(.*?)".*share of (\w+)', claviger.log_since(SERVER, position)))
+
+    evictions = wait_until(read_and_find_evictions, step=1)
+    print('# %d open, %.1f MiB free' % (metric('open_connections'), free_bytes() / MIB))
     TAP.equal(outcomes, {'OK'}, 'a read within its share is served when another account holds all memory with unread responses')
-    TAP.equal(set(re.findall(r'closing the connection of address "(.*?)".*share of (\w+)', claviger.log_since(SERVER, position))),
-              {('127.0.0.9', 'memory')}, 'only the clients that hold all memory with unread responses are evicted for a waiting request')
-    close(held + [reader])
+    TAP.equal(evictions, {('127.0.0.9', 'memory')},
+              'only the clients that hold all memory with unread responses are evicted for a waiting request')
+    close(held)
 
 
 def idle_probes():
@@ -274,7 +280,7 @@ def recovery():
         revision = SERVER.call('KV/DeleteRange', key=b'/%04d' % (n + 1), range_end=b'/%04d' % (n + 10)).header.revision
     SERVER.call('KV/Compact', revision=revision, physical=True)
     TAP.ok(wait_until(lambda: error_of(lambda: SERVER.put('k', 'v')) is None), 'after a compaction, puts are accepted again')
-    TAP.ok(wait_until(lambda: metric('max_connections') > 30, 60, 0.1),
+    TAP.ok(wait_until(lambda: metric('max_connections') > 28, 60, 0.1),
            'connections get the memory that a compaction frees between the remaining values')
     TAP.equal({kv.value for kv in SERVER.call('KV/Range', **ALL).kvs}, {VALUE},
               'the remaining values are intact after their memory is reclaimed')

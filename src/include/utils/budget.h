@@ -21,7 +21,7 @@
  * A backend with TLS and the kernel's memory for it, after thousands of small
  * requests (regress/soak).  A new one needs a third less.
  */
-#define BUDGET_CONNECTION_BYTES ((size_t) 960 * 1024)
+#define BUDGET_CONNECTION_BYTES ((size_t) 1000 * 1024)
 /* a request is received, decoded, encoded for the log, and put into a ring */
 #define BUDGET_REQUEST_COPIES 5
 
