@@ -6,8 +6,9 @@
  * this process only, so passwords cannot be guessed from a copy of the memory
  * without the key.
  *
- * Each request has one slot in the table, and replaces the entry that was there
- * before.  So the table is bounded without a list of what to throw away.
+ * Users depend on their entries while the service is down, so an entry is
+ * replaced only when the table is full.  The table is small enough for a linear
+ * search.
  */
 
 /* system */
@@ -39,8 +40,8 @@ typedef struct Entry
 static uint8_t key[32];
 static Entry entries[SLOTS];
 
-static Entry *slot_of(const CacheId *id);
-static bool is_of(const Entry *entry, const CacheId *id);
+static Entry *find_entry(const CacheId *id);
+static Entry *choose_slot(void);
 
 bool
 cache_start(void)
@@ -63,21 +64,22 @@ cache_id(const char *request, CacheId *id)
 const char *
 cache_find(const CacheId *id, int64_t seconds)
 {
-	const Entry *entry = slot_of(id);
+	const Entry *entry = find_entry(id);
 
-	return is_of(entry, id) &&
-				   clock_now_ms() - entry->put_ms < seconds * 1000 &&
+	return entry != NULL && clock_now_ms() - entry->put_ms < seconds * 1000 &&
 				   clav_time() < entry->expires_s ?
 			   entry->response :
 			   NULL;
 }
 
-/* Store a copy of the response, replacing the entry in its slot. */
+/* Store a copy of the response, replacing any earlier one for the request. */
 void
 cache_put(const CacheId *id, const char *response, int64_t expires_s)
 {
-	Entry *entry = slot_of(id);
+	Entry *entry = find_entry(id);
 
+	if (entry == NULL)
+		entry = choose_slot();
 	free(entry->response);
 	*entry = (Entry) {
 		.id = *id,
@@ -90,23 +92,39 @@ cache_put(const CacheId *id, const char *response, int64_t expires_s)
 void
 cache_remove(const CacheId *id)
 {
-	Entry *entry = slot_of(id);
+	Entry *entry = find_entry(id);
 
-	if (!is_of(entry, id))
+	if (entry == NULL)
 		return;
 	free(entry->response);
 	entry->response = NULL;
 }
 
+/* The entry for a request, whatever its age, or NULL. */
 static Entry *
-slot_of(const CacheId *id)
+find_entry(const CacheId *id)
 {
-	return &entries[(id->mac[0] << 8 | id->mac[1]) % SLOTS];
+	for (Entry *entry = entries; entry < entries + SLOTS; entry++)
+	{
+		if (entry->response != NULL &&
+			CRYPTO_memcmp(entry->id.mac, id->mac, sizeof(id->mac)) == 0)
+			return entry;
+	}
+	return NULL;
 }
 
-static bool
-is_of(const Entry *entry, const CacheId *id)
+/* A free slot if there is one, and otherwise that of the oldest entry. */
+static Entry *
+choose_slot(void)
 {
-	return entry->response != NULL &&
-		   CRYPTO_memcmp(entry->id.mac, id->mac, sizeof(id->mac)) == 0;
+	Entry *oldest = entries;
+
+	for (Entry *entry = entries; entry < entries + SLOTS; entry++)
+	{
+		if (entry->response == NULL)
+			return entry;
+		if (entry->put_ms < oldest->put_ms)
+			oldest = entry;
+	}
+	return oldest;
 }

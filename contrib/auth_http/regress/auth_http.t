@@ -15,6 +15,7 @@ from webservice import Service, make_certificates
 
 TAP = claviger.Tap()
 ALICE = {'user': 'alice', 'password': 'secret'}
+CACHE_SLOTS = 1024
 
 
 class Identities:
@@ -143,6 +144,25 @@ def check_client_certificate(identities):
     service.stop()
 
 
+def check_cache_capacity(identities):
+    service = Service(identities, certificate=None)
+    clock = Clock()
+    module = Module('auth_http', clock, url=service.url, cache_seconds=86400)
+
+    def accepted(users):
+        return [n for n in users if module.login(user='u%d' % n, password='secret').result == 'ok']
+
+    users = range(CACHE_SLOTS + 2)
+    accepted(users[:2])
+    clock.advance(1)
+    accepted(users[2:])
+    identities.reply = 403, ''
+    TAP.equal(sorted(set(users) - set(accepted(users))), [0, 1], 'the cache drops only its oldest responses, and only when it is full')
+    identities.reply = None
+    module.stop()
+    service.stop()
+
+
 def check_cache(identities):
     service = Service(identities, certificate=None)
     clock = Clock()
@@ -221,6 +241,7 @@ def main():
     check_failures(identities, service)
     check_client_certificate(identities)
     check_cache(identities)
+    check_cache_capacity(identities)
     check_options(service)
     service.stop()
     TAP.done()
