@@ -590,12 +590,18 @@ check_progress(void)
 		sim_fail(CHECK_DEADLOCK, blocked, "all requests wait for each other");
 }
 
-/* Whatever their size, requests that hold memory must not all wait for long. */
+/*
+ * Whatever their size, requests that hold memory must not all wait for long.
+ * Logins that hold a part of the headroom count as running, because they keep
+ * it only until their grace period ends, and no new login can borrow meanwhile.
+ */
 static void
 check_stalemate(void)
 {
 	const SimConn *blocked = NULL;
-	bool is_running = held.totals.nclosing > 0;
+	bool is_running = held.totals.nclosing > 0 ||
+					  (borrowed_bytes(&held.open) > 0 &&
+					   charged_bytes(&held.open) > shared_bytes);
 
 	for (int i = 0; i < sim.nconns && !is_running; i++)
 	{
