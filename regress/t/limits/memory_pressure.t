@@ -55,6 +55,13 @@ def in_parallel(n, work):
         return collections.Counter(pool.map(lambda i: attempt(lambda: work(i)), range(n)))
 
 
+def unplanned_deaths(log):
+    """The lines about dead processes.  An evicted backend that is busy, say with a sort, is killed by design (design/overload.md)."""
+    evicted = re.findall(r'killing process (\d+): it has not exited since its eviction', log)
+    planned = tuple('backend %s was terminated by signal 9' % pid for pid in evicted)
+    return [line for line in re.findall(r'.*(?:terminated by signal|PANIC).*', log) if not line.endswith(planned)]
+
+
 class Trial(cluster.Cluster):
     """The first member gets the pressure from clients, and the last one has to catch up."""
 
@@ -109,9 +116,9 @@ class Trial(cluster.Cluster):
         self.peak, self.failed_probes, began = (0,), [], time.monotonic()
         outcome = pressure()
         print('# %s: peak %d MiB %s, %d s; %s' % (name, sum(self.peak), self.peak, time.monotonic() - began, outcome))
-        deaths = [line for member in self for line in re.findall(r'.*(?:terminated by signal|PANIC).*', member.log_text())]
+        deaths = [line for member in self for line in unplanned_deaths(member.log_text())]
         if not TAP.equal(([group.kills() for group in self.cgroups], deaths, self.failed_probes), ([0, 0, 0], [], []),
-                         '%d MiB, %s: no process is killed, and probes answer' % (self.mib, name)):
+                         '%d MiB, %s: no process dies unexpectedly, and probes answer' % (self.mib, name)):
             print(self.logs(), file=sys.stderr)
         return outcome
 
