@@ -7,8 +7,8 @@
  * without the key.
  *
  * Users depend on their entries while the service is down, so an entry is
- * replaced only when the table is full.  The table is small enough for a linear
- * search.
+ * replaced only when it has expired or the table is full.  The table is small
+ * enough for a linear search.
  */
 
 /* system */
@@ -113,15 +113,16 @@ find_entry(const CacheId *id)
 	return NULL;
 }
 
-/* A free slot if there is one, and otherwise that of the oldest entry. */
+/* A slot that is free or has expired, or else that of the oldest entry. */
 static Entry *
 choose_slot(void)
 {
+	const int64_t now_s = clav_time();
 	Entry *oldest = entries;
 
 	for (Entry *entry = entries; entry < entries + SLOTS; entry++)
 	{
-		if (entry->response == NULL)
+		if (entry->response == NULL || now_s >= entry->expires_s)
 			return entry;
 		if (entry->put_ms < oldest->put_ms)
 			oldest = entry;

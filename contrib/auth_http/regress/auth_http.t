@@ -155,7 +155,12 @@ def check_cache_capacity(identities):
     users = range(CACHE_SLOTS + 2)
     accepted(users[:2])
     clock.advance(1)
-    accepted(users[2:])
+    accepted(users[2:3])
+    identities.reply = 200, {'user': 'alice', 'expires': int(clock.time()) + 100}
+    check(module, 'a response that will expire in the cache is accepted', 'ok')
+    clock.advance(101)
+    identities.reply = None
+    accepted(users[3:])
     identities.reply = 403, ''
     TAP.equal(sorted(set(users) - set(accepted(users))), [0, 1], 'the cache drops only its oldest responses, and only when it is full')
     identities.reply = None
