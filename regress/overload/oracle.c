@@ -80,6 +80,7 @@ static void check_overdue(const SimConn *conn, int64_t wait_ms, int64_t bytes);
 static void check_queue_wait(SimConn *conn);
 static void check_progress(void);
 static void check_stalemate(void);
+static bool waits_for_logins(const SimConn *conn);
 static void check_totals(const WorkMemTotals *totals);
 static bool is_within_share(const SimConn *conn);
 static bool everything_fits(const SimConn *conn);
@@ -590,18 +591,12 @@ check_progress(void)
 		sim_fail(CHECK_DEADLOCK, blocked, "all requests wait for each other");
 }
 
-/*
- * Whatever their size, requests that hold memory must not all wait for long.
- * Logins that hold a part of the headroom count as running, because they keep
- * it only until their grace period ends, and no new login can borrow meanwhile.
- */
+/* Whatever their size, requests that hold memory must not all wait for long. */
 static void
 check_stalemate(void)
 {
 	const SimConn *blocked = NULL;
-	bool is_running = held.totals.nclosing > 0 ||
-					  (borrowed_bytes(&held.open) > 0 &&
-					   charged_bytes(&held.open) > shared_bytes);
+	bool is_running = held.totals.nclosing > 0;
 
 	for (int i = 0; i < sim.nconns && !is_running; i++)
 	{
@@ -610,7 +605,8 @@ check_stalemate(void)
 		is_running = conn->is_newly_granted ||
 					 (conn->work_bytes > 0 &&
 					  (wanted_bytes(conn) == 0 || !conn->has_slot ||
-					   conn->group->work != WORK_BLOCKING));
+					   conn->group->work != WORK_BLOCKING)) ||
+					 waits_for_logins(conn);
 		if (conn->work_bytes > 0)
 			blocked = conn;
 	}
@@ -618,6 +614,25 @@ check_stalemate(void)
 		is_running || blocked == NULL ? 0 : stalemate_ms + elapsed_ms;
 	if (stalemate_ms > 2 * LEDGER_PATIENCE_MS + SLACK_MS)
 		sim_fail(CHECK_DEADLOCK, blocked, "no waiting request is closed");
+}
+
+/*
+ * Would a request fit into the headroom, but for logins in their grace period?
+ * That wait ends, because no new login can borrow meanwhile.
+ */
+static bool
+waits_for_logins(const SimConn *conn)
+{
+	const int64_t bytes = wanted_bytes(conn);
+	const int64_t room = shared_bytes + sim.limits.headroom_bytes - bytes;
+
+	if (!conn->has_slot || bytes == 0 || bytes > sim.limits.headroom_bytes ||
+		held.open.user_bytes > room || charged_bytes(&held.open) <= room)
+		return false;
+	for (int i = 0; i < sim.nconns; i++)
+		if (sim.conns[i]->is_in_login && is_in_grace(sim.conns[i]))
+			return true;
+	return false;
 }
 
 /* The ledger's totals must equal the oracle's own. */

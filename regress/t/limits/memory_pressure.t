@@ -275,6 +275,10 @@ def run(mib):
     for value_bytes in (256, 1):
         trial.check('values of %d bytes' % value_bytes, lambda: trial.fill(value_bytes))
         trial.check('recovery beside connections', lambda: trial.connections(trial.recover))
+    log = trial[0].log_text()
+    nkilled, nevicted = log.count('since its eviction'), log.count('exceeds its share')
+    print('# %d of %d evicted backends had to be killed' % (nkilled, nevicted))
+    TAP.ok(nkilled <= nevicted / 10, 'nearly all evicted backends exit by themselves')
     TAP.equal(len(trial.hashes()), 1, 'all members have the same data')
     trial.is_over.set()
     trial.kill9()
