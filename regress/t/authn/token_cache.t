@@ -578,7 +578,7 @@ def check_backlog():
             for future in futures:
                 future.cancel()
 
-    server, root = start(env={'ASAN_OPTIONS': os.environ.get('ASAN_OPTIONS', '') + ':quarantine_size_mb=0'})
+    server, root = start(env={'ASAN_OPTIONS': claviger.SANITIZER_ENV.get('ASAN_OPTIONS', '') + ':quarantine_size_mb=0'})
     # these names share an entry in note_usage(), so all their keys are new each time
     tokens = [add_user(server, root, name) for name in ('ua', 'ui')]
     ranges = E.TxnRequest(success=[E.RequestOp(request_range=E.RangeRequest(key=b'a%02d' % i)) for i in range(32)])

@@ -186,7 +186,8 @@ def test_teams(cluster, m1, m2, m3):
               [DIFFERS, 0, 0], 'a file inside its scope is applied with the ID from a plan of all files')
     many = [write('t%d.sql' % n, text('t%d' % n, "CREATE ROLE t{0}_a; GRANT READ ON KEY '/t{0}/a' TO t{0}_a;"
                                       "ASSERT ONLY t{0}_a, t{0}_rw, root CAN READWRITE PREFIX '/t{0}/'".format(n))) for n in range(600)]
-    TAP.equal(m1.clavsql('plan', *many)[0], DIFFERS, 'the assertions of 600 files fit into the memory of one statement')
+    if TAP.requires(not claviger.SANITIZER, 'with a sanitizer, a statement has no memory limit, and this one exceeds the CPU limit'):
+        TAP.equal(m1.clavsql('plan', *many)[0], DIFFERS, 'the assertions of 600 files fit into the memory of one statement')
 
 
 def test_race(cluster, m1, m2, m3):
