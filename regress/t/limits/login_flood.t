@@ -61,9 +61,10 @@ class Flood:
         self.sent = 0
 
     def fill(self, n=500):
-        outstanding = self.sent - self.answered()
+        """Gives up after a while, because a server that is behind takes only one request for each hash."""
+        outstanding, deadline = self.sent - self.answered(), time.monotonic() + 2
         for _ in range(max(0, n - outstanding)):
-            if self.wire.unsent:
+            if self.wire.unsent or time.monotonic() > deadline:
                 break
             self.wire.send(unary(self.stream, self.path, self.data), seconds=1.0)
             self.stream += 2
@@ -169,7 +170,7 @@ def run_bloated():
             flood.wire.receive(0.05)
         TAP.ok(not flood.wire.closed and 0 < flood.wire.peak < (64 if not claviger.SANITIZER else 400) * MB,
                'a backend stays small with %d queued logins that have %s (%.0f MB)' %
-               (flood.sent, name, flood.wire.peak / MB))
+               (flood.sent, name, flood.wire.peak / MB), claviger.log_since(server, 0)[-1000:])
         flood.wire.close()
     TAP.equal(server.stop(), 0, 'the server shuts down cleanly after the oversized logins')
 
