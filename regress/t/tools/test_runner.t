@@ -87,6 +87,12 @@ def test_variants():
               'runs of one program with different variables have separate logs')
 
 
+def test_alone():
+    exclusive = '#!/bin/sh\nmkdir {0}/busy && sleep 0.2 && rmdir {0}/busy && echo "ok 1" && echo 1..1\n'.format(DIRECTORY)
+    status, output = run_tests(*[write_program(name, exclusive) for name in ('arm64.t', 'neighbours', 'ordinary')])
+    TAP.ok(status == 0, 'nothing runs beside a program that regress/alone names', output)
+
+
 def test_report_of_fuzz_target():
     _, output = run_tests(write_program('fuzz', FUZZ_FINDS))
     TAP.ok('deadly signal' in output and 'cov:' not in output, "a fuzz target's report leaves out its progress", output)
@@ -116,6 +122,7 @@ def test_nothing_left_behind():
 test_counts()
 test_failures()
 test_variants()
+test_alone()
 test_report_of_fuzz_target()
 test_nothing_left_behind()
 TAP.done()
