@@ -222,6 +222,9 @@ class Generator:
             compare.value = self.value()
         else:
             compare.lease = rnd.choice([0, 0, self.lease()])
+            # the IDs that a server chooses have no specified order: ours are random
+            if compare.lease >= CHOSEN and compare.result != E.Compare.EQUAL:
+                compare.result = E.Compare.NOT_EQUAL
         return compare
 
     def operation(self, depth):
