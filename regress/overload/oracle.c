@@ -617,8 +617,9 @@ check_stalemate(void)
 }
 
 /*
- * Would a request fit into the headroom, but for logins in their grace period?
- * That wait ends, because no new login can borrow meanwhile.
+ * Would a request fit into the headroom without what logins have borrowed, and
+ * is any login still in its grace period?  That wait ends, because no new login
+ * can borrow meanwhile.
  */
 static bool
 waits_for_logins(const SimConn *conn)

@@ -61,7 +61,7 @@ class Flood:
         self.sent = 0
 
     def fill(self, n=500):
-        """Gives up after a while, because a server that is behind takes only one request for each hash."""
+        """Gives up after a while, because a server that is behind reads only one request per completed hash."""
         outstanding, deadline = self.sent - self.answered(), time.monotonic() + 2
         for _ in range(max(0, n - outstanding)):
             if self.wire.unsent or time.monotonic() > deadline:

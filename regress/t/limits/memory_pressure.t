@@ -68,6 +68,8 @@ class Trial(cluster.Cluster):
     def __init__(self, mib):
         super().__init__(peer_tls=True, kind=Member)
         self.mib = mib
+        # a full server of 128 MiB has 12 slots, and the test itself needs some of them
+        self.nreaders = 12 if mib > 128 else 10
         self.peak = (0,)
         self.failed_probes = []
         self.is_over = threading.Event()
@@ -160,8 +162,7 @@ class Trial(cluster.Cluster):
         return in_parallel(30, lambda i: self.call_anew('KV/Txn', 2, max(0, i % 6 - 3), failure=[put]))
 
     def ranges(self):
-        """A full server of 128 MiB has 12 slots, and the test itself needs some of them."""
-        return in_parallel(10, lambda i: self.call_anew('KV/Range', limit=(self.mib // 2 if i else 0), sort_target=i % 2 * 3, **ALL))
+        return in_parallel(self.nreaders, lambda i: self.call_anew('KV/Range', limit=(self.mib // 2 if i else 0), sort_target=i % 2 * 3, **ALL))
 
     def gateway(self):
         def read(i):
@@ -263,7 +264,7 @@ def run(mib):
     trial.check('connections, then history', lambda: trial.connections(lambda: trial.fill(50000, 100)))
     trial.check('recovery beside connections', lambda: trial.connections(trial.recover))
     trial.check('values of 50 kB, and catching up', trial.catch_up)
-    TAP.equal(trial.check('large ranges', trial.ranges)['ok'], 9, 'all ranges succeed except that of the whole store')
+    TAP.equal(trial.check('large ranges', trial.ranges)['ok'], trial.nreaders - 1, 'all ranges succeed except that of the whole store')
     trial.check('large ranges as JSON', trial.gateway)
     TAP.equal(trial.check('unread responses', trial.unread), 'ok',
               'a client that reads is served beside clients that do not')
