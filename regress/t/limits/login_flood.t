@@ -168,7 +168,8 @@ def run_bloated():
         for _ in range(20):
             flood.fill(500)
             flood.wire.receive(0.05)
-        TAP.ok(not flood.wire.closed and 0 < flood.wire.peak < (64 if not claviger.SANITIZER else 400) * MB,
+        # A backend that read ahead of the hashes would take all 500, and need 30 MB.
+        TAP.ok(not flood.wire.closed and 0 < flood.wire.peak < (16 if not claviger.SANITIZER else 400) * MB,
                'a backend stays small with %d queued logins that have %s (%.0f MB)' %
                (flood.sent, name, flood.wire.peak / MB), claviger.log_since(server, 0)[-1000:])
         flood.wire.close()
