@@ -113,17 +113,19 @@ class World:
         self.sql = console.Client(server)
         for team in self.active:
             self.sql.ask('''CREATE USER "%s" PASSWORD 'p' ''' % team.user)
-            team.client = self.record(team.user, 'p', team.work[RECORDED])
+            self.record(team.user, 'p', team.work[RECORDED])
             self.stored |= team.keys(RECORDED)
         self.record('root', 'root', {('READ', key) for key in self.stored if RANDOM.random() < 0.3} if RANDOM.random() < 0.5 else [])
         assert claviger.wait_until(lambda: len(self.sql.ask("SELECT 1 FROM usage WHERE access = 'clav_compact'")) > nactive, 60)
 
+    def log_in(self, user, password):
+        return self.client.with_token(call(self.client, 'Auth/Authenticate', name=user, password=password).token)
+
     def record(self, user, password, work):
-        client = self.client.with_token(call(self.client, 'Auth/Authenticate', name=user, password=password).token)
+        client = self.log_in(user, password)
         send(client, work)
         # items are reported in the order of their kinds, so this one arrives last
         claviger.error_of(lambda: call(client, 'KV/Compact', revision=1))
-        return client
 
     def suggest(self, what):
         """The rows for each active team.  The statement waits for the last reports, so several sessions ask at once."""
@@ -150,6 +152,13 @@ def send(client, work):
     RANDOM.shuffle(operations)
     for i in range(0, len(operations), 100):
         call(client, 'KV/Txn', success=operations[i:i + 100])
+
+
+def is_denied(client, request):
+    """Any other error would say nothing about the role, so it ends the test."""
+    error = claviger.error_of(lambda: call(client, 'KV/Txn', success=[operation(*request)]))
+    assert error is None or error[1] == 'etcdserver: permission denied', error
+    return error is not None
 
 
 def grant_of(access, keys):
@@ -206,8 +215,9 @@ def replay(world, team, preselected, problems, figures):
     """Authentication is on, and the team has the role of SUGGEST ROLE."""
     grants = [grant_of(*row) for row in
               world.sql.ask("SELECT access, keys FROM effective_permissions WHERE username = '%s'" % team.user)]
-    denied = {request for request in team.work[LATER]
-              if claviger.error_of(lambda: call(team.client, 'KV/Txn', success=[operation(*request)]))}
+    # in a large world, the token of the recorded period has expired by now
+    client = world.log_in(team.user, 'p')
+    denied = {request for request in team.work[LATER] if is_denied(client, request)}
     opened = world.opened(team, grants)
     for kind in team.kind, 'all':
         figures[kind].update({'roles': 1, 'requests': len(team.work[LATER]), 'refused': len(denied), 'opened': len(opened),
