@@ -111,9 +111,9 @@ class Authority:
         self._openssl('ca', '-batch', '-gencrl', '-out', 'new.crl', *dates)
         return self._publish('new.crl', name)
 
-    def reissue(self, days):
-        """Replace the CA's certificate with one that has the same key and another lifetime."""
-        openssl('x509', '-in', self.ca, '-key', os.path.join(self._work.name, 'ca.key'), '-days', str(days), '-out', self.ca + '.new')
+    def reissue(self, *options):
+        """Replace the CA's certificate with one that has the same key.  The options are those of `openssl x509`."""
+        openssl('x509', '-in', self.ca, '-key', os.path.join(self._work.name, 'ca.key'), *options, '-out', self.ca + '.new')
         os.replace(self.ca + '.new', self.ca)
 
     def _publish(self, source, name):

@@ -146,6 +146,25 @@ certid_fingerprint(Bytes serial, Bytes issuer,
 	buf_free(&text);
 }
 
+/* The current chain must not have a new certificate or an earlier expiry. */
+bool
+certid_chain_covers(const CertChain *recorded, const CertChain *current)
+{
+	Assert(recorded->n <= CERT_MAX_CHAIN && current->n <= CERT_MAX_CHAIN);
+	for (uint32_t i = 0; i < current->n; i++)
+	{
+		bool is_recorded = false;
+
+		for (uint32_t k = 0; k < recorded->n && !is_recorded; k++)
+			is_recorded =
+				memcmp(current->fingerprints[i], recorded->fingerprints[k],
+					   CREDENTIAL_FINGERPRINT_BYTES) == 0;
+		if (!is_recorded)
+			return false;
+	}
+	return current->expires_s >= recorded->expires_s;
+}
+
 /* Make an untrusted summary safe to read. */
 void
 certid_terminate(CertSummary *summary)

@@ -226,13 +226,15 @@ def test_statement_and_expiry():
     server.kill9()
 
 
-def test_shortened_ca():
+def test_reissued_ca():
+    """The record of an older connection would miss the revocation or the expiry of the new CA certificate."""
     server, _ = start()
-    backend = proved(server, 'root')
-    TAP.ok(backend.has_certificate(), 'a backend has a certificate that is valid for a month')
-    CA.reissue(days=1)
-    TAP.ok(proved(server, 'root').has_certificate(), 'the certificate is still accepted when its CA is reissued for a day')
-    TAP.ok(wait_until(lambda: not backend.has_certificate()), 'the verifier revokes the connection that would outlast that CA')
+    for change, days in ('another serial number', '10000'), ('an earlier expiry', '1'):
+        backend = proved(server, 'root')
+        TAP.ok(backend.has_certificate(), 'a backend has a certificate before its CA gets ' + change)
+        CA.reissue('-set_serial', '99', '-days', days)
+        TAP.ok(proved(server, 'root').has_certificate(), 'a new connection is accepted after the CA gets ' + change)
+        TAP.ok(wait_until(lambda: not backend.has_certificate()), 'the verifier revokes a connection whose CA gets ' + change)
     server.kill9()
 
 
@@ -313,7 +315,7 @@ def main():
     test_metrics_port()
     test_trust()
     test_optional_certificate()
-    test_shortened_ca()
+    test_reissued_ca()
     TAP.done()
 
 

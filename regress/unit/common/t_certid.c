@@ -1,6 +1,7 @@
 /*
  * t_certid.c
- *    Generated issuers, in each spelling that OpenSSL can print.
+ *    Generated issuers, in each spelling that OpenSSL can print, and all pairs
+ *    of short chains.
  *
  * Every spelling must give the fingerprint that follows from the attributes
  * themselves.  That fingerprint is stored, so it is computed here a second
@@ -25,6 +26,7 @@
 #include "common/certid.h"
 #include "net/tls/certinfo.h"
 
+#define LAST_BYTE (CREDENTIAL_FINGERPRINT_BYTES - 1)
 #define NAMES 5000
 #define MAX_ATTRIBUTES 4
 #define MAX_PIECES 6
@@ -187,6 +189,51 @@ test_spelling_with_slashes_is_read_unless_ambiguous(void **state)
 	check_spelling((Spelling) {.flags = XN_FLAG_COMPAT, .never = "\\"});
 }
 
+/*
+ * The chain with this number.  Its digits in base 4 are the expiry and up to
+ * three certificates; 0 stands for no certificate.
+ */
+static CertChain
+numbered_chain(unsigned number)
+{
+	CertChain chain = {.expires_s = number % 4};
+
+	while ((number /= 4) != 0)
+	{
+		if (number % 4 != 0)
+			chain.fingerprints[chain.n++][LAST_BYTE] = number % 4;
+	}
+	return chain;
+}
+
+/* Is a numbered chain valid at this time, if this certificate is revoked? */
+static bool
+is_valid(const CertChain *chain, int64_t now_s, unsigned revoked)
+{
+	for (uint32_t i = 0; i < chain->n; i++)
+	{
+		if (chain->fingerprints[i][LAST_BYTE] == revoked)
+			return false;
+	}
+	return now_s <= chain->expires_s;
+}
+
+static void
+test_chain_covers_those_that_it_cannot_outlive(void **state)
+{
+	for (unsigned pair = 0; pair < 256 * 256; pair++)
+	{
+		const CertChain recorded = numbered_chain(pair / 256);
+		const CertChain current = numbered_chain(pair % 256);
+		bool outlives = false;
+
+		for (unsigned event = 0; event < 4 * 4; event++)
+			outlives |= is_valid(&recorded, event / 4, event % 4) &&
+						!is_valid(&current, event / 4, event % 4);
+		assert_int_equal(certid_chain_covers(&recorded, &current), !outlives);
+	}
+}
+
 int
 main(void)
 {
@@ -195,6 +242,7 @@ main(void)
 		cmocka_unit_test(test_spelling_of_openssl_3_0_is_never_misread),
 		cmocka_unit_test(test_spelling_of_openssl_3_5_is_read_unless_ambiguous),
 		cmocka_unit_test(test_spelling_with_slashes_is_read_unless_ambiguous),
+		cmocka_unit_test(test_chain_covers_those_that_it_cannot_outlive),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);

@@ -1087,7 +1087,7 @@ reload_if_requested(void)
 	backend.certificate_generation = certificates;
 	if (!is_certificate_still_valid())
 		backend.loss =
-			"its client certificate is revoked or no longer trusted, its CA now expires earlier, or client_cert_auth has changed";
+			"its client certificate is revoked or no longer trusted, or its chain or client_cert_auth has changed";
 	else if (!bytes_equal(connuser_find(backend.conn),
 						  buf_bytes(&backend.user)))
 		backend.loss = "the new rules change its user";

@@ -344,8 +344,8 @@ find_loss(const ConnectionAuth *recorded, const ConnectionAuth *now)
 			   sizeof(now->certificate)) != 0)
 		return "its certificate does not match the recorded one";
 	if (recorded->chain != NULL && now->chain != NULL &&
-		now->chain->expires_s < recorded->chain->expires_s)
-		return "its chain now expires earlier";
+		!certid_chain_covers(recorded->chain, now->chain))
+		return "its chain has changed";
 	if (recorded->user.len > 0 && !bytes_equal(recorded->user, now->user))
 		return "the rules now map it to a different user";
 	return NULL;

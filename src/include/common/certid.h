@@ -88,6 +88,15 @@ extern void certid_fingerprint(
 	Bytes serial, Bytes issuer,
 	uint8_t fingerprint[CREDENTIAL_FINGERPRINT_BYTES]);
 
+/*
+ * Would the chain "recorded" be invalid whenever "current" has expired or has
+ * been revoked?  A connection is judged by the chain of its handshake, so it
+ * may survive a change of the trusted CAs only if that chain covers the new
+ * one.
+ */
+extern bool certid_chain_covers(const CertChain *recorded,
+								const CertChain *current);
+
 /* Terminate the texts of a summary that another process has written. */
 extern void certid_terminate(CertSummary *summary);
 

@@ -1394,13 +1394,18 @@ is_still_good(const Conn *conn, TlsOptions options)
 	return is_good;
 }
 
-/* Write the CA's certificate with another lifetime, and return the path. */
+/*
+ * Write the CA's certificate with another lifetime and, unless number is 0,
+ * another serial number.  Returns the path.
+ */
 static const char *
-reissue_ca(long seconds)
+reissue_ca(long seconds, long number)
 {
 	Pair copy = {X509_dup(ca.cert), ca.key};
 
 	X509_gmtime_adj(X509_getm_notAfter(copy.cert), seconds);
+	if (number != 0)
+		ASN1_INTEGER_set(X509_get_serialNumber(copy.cert), number);
 	assert_true(X509_sign(copy.cert, ca.key, EVP_sha256()) > 0);
 	write_pair(&copy, "reissued.pem", NULL);
 	X509_free(copy.cert);
@@ -1449,10 +1454,13 @@ test_published_trust(void **state)
 	options.crl_file = NULL;
 	options.trusted_ca_file = path("other.pem");
 	assert_false(is_still_good(conn, options));
-	options.trusted_ca_file = reissue_ca(2 * DAY);
+	options.trusted_ca_file = reissue_ca(2 * DAY, 0);
 	assert_true(is_still_good(conn, options));
 	/* the connection would outlast its CA */
-	options.trusted_ca_file = reissue_ca(DAY / 2);
+	options.trusted_ca_file = reissue_ca(DAY / 2, 0);
+	assert_false(is_still_good(conn, options));
+	/* the connection would survive the revocation of its CA */
+	options.trusted_ca_file = reissue_ca(2 * DAY, 987654);
 	assert_false(is_still_good(conn, options));
 	/* its name would no longer be an identity */
 	options.trusted_ca_file = path("ca.pem");

@@ -206,17 +206,20 @@ tls_session_is_still_good(TlsContext *now, const SSL *ssl)
 {
 	SSL_CTX *ctx = tls_context_ssl(now);
 	X509 *cert = SSL_get0_peer_certificate(ssl);
-	CertChain chain;
+	CertChain recorded;
+	CertChain current;
 
 	if (tls_policy(SSL_get_SSL_CTX(ssl))->takes_common_name !=
 		tls_policy(ctx)->takes_common_name)
 		return false;
 	if (SSL_CTX_get_verify_mode(ctx) == SSL_VERIFY_NONE)
 		return true;
-	return cert != NULL &&
-		   verify_chain(ctx, cert, SSL_get_peer_cert_chain(ssl), &chain) ==
-			   X509_V_OK &&
-		   chain.expires_s >= tls_session_valid_until_s(ssl);
+	if (cert == NULL || SSL_get_verify_result(ssl) != X509_V_OK ||
+		verify_chain(ctx, cert, SSL_get_peer_cert_chain(ssl), &current) !=
+			X509_V_OK)
+		return false;
+	certinfo_describe_chain(SSL_get0_verified_chain(ssl), &recorded);
+	return certid_chain_covers(&recorded, &current);
 }
 
 const char *

@@ -172,9 +172,8 @@ extern void tls_session_names(const struct ssl_st *ssl, Buf *names);
 
 /*
  * For connections that exist during a reload: would the new settings accept
- * the client's certificate for at least as long, and treat its name in the same
- * way?  The time matters because a connection keeps the expiry of its first
- * chain.
+ * the client's certificate, and treat its name in the same way?  The chain of
+ * the handshake must also cover the new one; see certid_chain_covers().
  */
 extern bool tls_session_is_still_good(TlsContext *now,
 									  const struct ssl_st *ssl);
