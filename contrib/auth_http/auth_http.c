@@ -222,6 +222,11 @@ ask(const char *request, const CacheId *id, ClavGrant *grant)
 	int64_t expires_s;
 	ClavResult result = send_request(request, &response);
 
+	/* whatever the service has decided supersedes its earlier response */
+	if (result != CLAV_UNAVAILABLE)
+		cache_remove(id);
+	else if (uses_old_responses)
+		old_response = cache_find(id, clav_setting_int("stale_seconds"));
 	if (result == CLAV_OK)
 	{
 		result = fill_grant(response.text, grant, &expires_s);
@@ -229,10 +234,6 @@ ask(const char *request, const CacheId *id, ClavGrant *grant)
 			(uses_old_responses || clav_setting_int("cache_seconds") > 0))
 			cache_put(id, response.text, expires_s);
 	}
-	else if (result != CLAV_UNAVAILABLE)
-		cache_remove(id);
-	else if (uses_old_responses)
-		old_response = cache_find(id, clav_setting_int("stale_seconds"));
 	free(response.text);
 	if (old_response == NULL)
 		return result;

@@ -200,6 +200,13 @@ def check_cache(identities):
     for module in modules:
         module.login(**ALICE)
     revoked = {'user': 'bob', 'password': 'secret'}
+    for kind, reply in ('an expired', {'user': 'bob', 'expires': 1}), ('a malformed', {'user': 1}):
+        check(modules[0], 'on_failure=cached: a login is accepted before %s response' % kind, 'ok', **revoked)
+        identities.reply = 200, reply
+        modules[0].login(**revoked)
+        identities.reply = 500, ''
+        check(modules[0], 'on_failure=cached: %s response discards the older one' % kind, 'unavailable', **revoked)
+        identities.reply = None
     modules[0].login(**revoked)
     identities.reply = 403, ''
     check(modules[0], 'on_failure=cached: the service is asked while it responds', 'refused', **revoked)
