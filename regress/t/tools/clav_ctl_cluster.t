@@ -73,6 +73,18 @@ def retired_ca():
     TAP.equal(shell.attempt('cmp both c/b/tls/peer-ca.crt').stdout, '', 'clav_ctl renew keeps a second trusted CA')
 
 
+def replaced_certificates():
+    shell = document.Shell()
+    shell.run('clav_ctl init -C c --systemd --auth --cluster a=h,b=i; clav_ctl change-ca -C c --peer trust')
+    for command in 'change-ca -C c --peer --force reissue', 'renew -C c':
+        shell.run('rm -rf before; cp -a c before; clav_ctl ' + command)
+        TAP.equal(shell.attempt('''for stem in admin/root a/tls/backup b/tls/backup; do
+            cmp before/$stem.crt c/$stem.$(openssl x509 -in before/$stem.crt -noout -serial | cut -d= -f2).replaced
+            done''').stdout, '', command + ' keeps the client certificates that it replaces')
+    TAP.equal(shell.attempt('echo damaged >c/admin/root.crt; clav_ctl renew -C c').returncode, 0,
+              'clav_ctl renew replaces a damaged certificate')
+
+
 def issue_and_expiry():
     shell = document.Shell()
     status = lambda arguments: shell.attempt('clav_ctl ' + arguments).returncode
@@ -317,6 +329,7 @@ def main():
     lists()
     first_start()
     retired_ca()
+    replaced_certificates()
     issue_and_expiry()
     interrupted_steps()
     added_member()

@@ -28,7 +28,6 @@
 #include "ctl.h"
 #include "ctl_pem.h"
 
-static void keep_replaced(const char *stem);
 static const char *alternative_names(X509 *cert);
 
 /* Was the directory created by "init --cluster"? */
@@ -131,7 +130,6 @@ ctl_issue(const CtlOptions *options)
 			"the CA expires within %d days; reduce --days, or run \"clav_ctl change-ca\"",
 			days);
 	ctl_make_dir(ctl_text("%s/" CTL_CLIENTS_DIR, dir));
-	keep_replaced(stem);
 	pem_issue(stem,
 			  &(CertRequest) {user, ctl_client_names(dir), "clientAuth", days},
 			  &ca);
@@ -187,27 +185,6 @@ ctl_renew_locked(const CtlOptions *options, const char *ca_dir)
 	X509_free(old);
 	pem_free_pair(&ca);
 	return CTL_OK;
-}
-
-/*
- * Save a copy of a certificate that is about to be replaced.  It stays valid,
- * and the operator needs it in order to revoke it.
- */
-static void
-keep_replaced(const char *stem)
-{
-	const char *path = ctl_text("%s.crt", stem);
-	const char *kept;
-	STACK_OF(X509) *old;
-
-	if (!ctl_exists(path))
-		return;
-	old = pem_read_certificates(path);
-	kept = ctl_text("%s.%s.replaced", stem, pem_serial(sk_X509_value(old, 0)));
-	pem_write_certificates(kept, old);
-	printf("the previous certificate remains valid unless you revoke it: %s\n",
-		   kept);
-	sk_X509_pop_free(old, X509_free);
 }
 
 /* The hosts of a certificate, for CertRequest; NULL if it has none. */

@@ -35,6 +35,7 @@
 
 static X509 *make_certificate(const CertRequest *request, const Pair *ca,
 							  EVP_PKEY **key);
+static void keep_replaced(const char *stem);
 static void write_certificates(const char *path, STACK_OF(X509) *certs);
 static int is_fatal_for_glob(const char *path, int error);
 static const char *temporary_for(const char *path);
@@ -252,6 +253,8 @@ pem_issue(const char *stem, const CertRequest *request, const Pair *ca)
 	must(sk_X509_push(certs, cert) > 0 &&
 			 X509_add_certs(certs, ca->chain, X509_ADD_FLAG_NO_SS) == 1,
 		 "issue", stem);
+	if (request->usage != NULL && strcmp(request->usage, "clientAuth") == 0)
+		keep_replaced(stem);
 	must(certmake_write(new_key, NULL, key), "write", key_path);
 	write_certificates(new_cert, certs);
 	must(rename(new_key, key_path) == 0, "write", key_path);
@@ -416,6 +419,42 @@ make_certificate(const CertRequest *request, const Pair *ca, EVP_PKEY **key)
 	X509_STORE_CTX_free(ctx);
 	X509_STORE_free(store);
 	return cert;
+}
+
+/*
+ * Save a copy of a certificate that is about to be replaced.  It stays valid,
+ * and the operator needs it in order to revoke it.  A damaged file must not
+ * prevent its own replacement.
+ */
+static void
+keep_replaced(const char *stem)
+{
+	const char *path = ctl_text("%s.crt", stem);
+	const char *kept;
+	STACK_OF(X509) *certs;
+	FILE *file;
+	X509 *old;
+
+	if (!ctl_exists(path))
+		return;
+	file = fopen(path, "re");
+	must(file != NULL, "read", path);
+	old = PEM_read_X509(file, NULL, NULL, NULL);
+	must(!ferror(file), "read", path);
+	fclose(file);
+	if (old == NULL)
+	{
+		ERR_clear_error();
+		printf("%s is damaged, so no copy of it is kept\n", path);
+		return;
+	}
+	kept = ctl_text("%s.%s.replaced", stem, pem_serial(old));
+	certs = sk_X509_new_null();
+	must(sk_X509_push(certs, old) > 0, "write", kept);
+	pem_write_certificates(kept, certs);
+	printf("the previous certificate remains valid unless you revoke it: %s\n",
+		   kept);
+	sk_X509_pop_free(certs, X509_free);
 }
 
 /* Write and flush a new file. */

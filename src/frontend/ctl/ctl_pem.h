@@ -90,7 +90,9 @@ extern X509 *pem_read_certificate(const char *path);
 
 /*
  * Make a key and its certificate, and replace STEM.key and STEM.crt, with mode
- * 0600.  With an empty ca the certificate signs itself.
+ * 0600.  With an empty ca the certificate signs itself.  If the certificate is
+ * only for a client, its predecessor is kept as STEM.SERIAL.replaced, and that
+ * name is printed.
  */
 extern void pem_issue(const char *stem, const CertRequest *request,
 					  const Pair *ca);
