@@ -122,8 +122,8 @@ def test_deleted_prefix():
           r'total +\| 4 created, 0 updated.*\n/billing/rate\n')
     check_cluster('the keys are back')
 
-    must(f'{AS_BILLING} del --prefix /billing/')
-    revision = re.search(r'(\d+) \|.*\| billing ', must(find))[1]
+    must('etcdctl del --prefix /bill')
+    revision = re.search(r'(\d+) \|.*\| root ', must(find))[1]
     must(f'etcdctl put /other x; etcdctl compaction --physical {int(revision) + 1}')
     check('the audit has its revision', fetch, f'"revision":{revision},.*\\.snap')
     check('the keys are recovered', f'REVISION={revision} SNAPSHOT=$(ls backups/*.snap)\n{restore}')

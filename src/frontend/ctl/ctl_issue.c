@@ -8,6 +8,7 @@
  *  ca.crt, ca.key                      the CA
  *  clients/USER.crt, clients/USER.key  made by issue
  *  clients/USER.SERIAL.replaced        an earlier certificate, to revoke it
+ *  root.SERIAL.replaced                the same for root
  */
 #include "server.h"
 
