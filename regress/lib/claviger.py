@@ -61,6 +61,7 @@ SANITIZER_REPORT = re.compile(r'ERROR: AddressSanitizer|ERROR: LeakSanitizer|WAR
 
 _tmp = tempfile.mkdtemp(prefix='claviger-py-')
 _servers = []
+_exit_status = None     # of a test that has completed its plan
 
 # all servers and tools of the test inherit the key
 if os.environ.get('ENCRYPT_AT_REST'):
@@ -79,6 +80,10 @@ def _clean_up():
         # too late for a TAP line: the exit status fails the test
         print('# a sanitizer has reported:\n' + reports[0], flush=True)
         os._exit(1)
+    if _exit_status is not None:
+        # Python can crash if it tears down the interpreter while a daemon thread is inside gRPC.
+        sys.stdout.flush()
+        os._exit(_exit_status)
 
 
 def sanitizer_report(server):
@@ -740,5 +745,7 @@ class Tap:
         return condition
 
     def done(self):
+        global _exit_status
         print('1..%d' % self.n, flush=True)
-        sys.exit(1 if self.failed else 0)
+        _exit_status = 1 if self.failed else 0
+        sys.exit(_exit_status)

@@ -45,6 +45,20 @@ print('# server %%d' %% claviger.Server().start().process.pid, file=sys.stderr, 
 signal.pause()
 ''' % LIB
 
+# stands for a thread that crashes in gRPC when the interpreter frees its objects
+CRASH_IN_TEARDOWN = '''#!/usr/bin/python3
+import atexit, os, sys
+sys.path.insert(0, %r)
+import claviger
+class Crash:
+    def __del__(self, crash=os._exit):
+        crash(139)
+crash, tap = Crash(), claviger.Tap()
+atexit.register(print, '# cleaned up')
+tap.ok(sys.argv[1] == 'passes', 'the check')
+tap.done()
+''' % LIB
+
 
 def write_program(name, text):
     path = os.path.join(DIRECTORY, name)
@@ -77,6 +91,14 @@ def test_failures():
     status, output = run_tests('sh -c "exit 3"', 'false', '/nowhere/program', 'true')
     TAP.equal((status, output.splitlines()[-1]), (1, '1 passed, 3 failed, 0 skipped'),
               'a program that prints no results counts as one check')
+
+
+def test_teardown():
+    program = write_program('teardown.t', CRASH_IN_TEARDOWN)
+    for outcome, status in (('passes', 0), ('fails', 1)):
+        done = subprocess.run([program, outcome], capture_output=True, text=True)
+        TAP.equal((done.returncode, done.stdout.splitlines()[-1]), (status, '# cleaned up'),
+                  'a test that %s cleans up, and exits before the interpreter is torn down' % outcome)
 
 
 def test_variants():
@@ -121,6 +143,7 @@ def test_nothing_left_behind():
 
 test_counts()
 test_failures()
+test_teardown()
 test_variants()
 test_alone()
 test_report_of_fuzz_target()
