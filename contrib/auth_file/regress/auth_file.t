@@ -4,6 +4,7 @@
 import concurrent.futures
 import hashlib
 import os
+import statistics
 import sys
 import time
 
@@ -50,14 +51,9 @@ def processor_seconds(module):
 
 
 def seconds_of_refusal(module, user):
-    """The shortest of three, in processor time, which other work on the machine does not change."""
-    seconds = []
-    for _ in range(3):
-        begin = processor_seconds(module)
-        if module.login(user, 'wrong').result != 'refused':
-            return 0
-        seconds.append(processor_seconds(module) - begin)
-    return min(seconds)
+    begin = processor_seconds(module)
+    assert module.login(user, 'wrong').result == 'refused'
+    return processor_seconds(module) - begin
 
 
 def test_logins():
@@ -88,11 +84,11 @@ def test_logins():
 def test_equal_time():
     write(USERS, 'ann:' + SLOW, 'bob:' + SLOW, 'eve:' + ARGON, 'off:*')
     module = Module('auth_file', file=USERS)
-    known = seconds_of_refusal(module, 'ann')
     for user in ('nobody', 'off'):
-        seconds = seconds_of_refusal(module, user)
-        TAP.ok(known / 2 < seconds < known * 2,
-               'a rejection takes as much CPU time as for a wrong password: user ' + user, '%f, %f' % (known, seconds))
+        # The speed of a virtual CPU can double within seconds, so only consecutive logins are comparable.
+        ratios = [seconds_of_refusal(module, user) / seconds_of_refusal(module, 'ann') for _ in range(5)]
+        TAP.ok(1 / 2 < statistics.median(ratios) < 2,
+               'a rejection takes as much CPU time as for a wrong password: user ' + user, ratios)
     module.stop()
 
 
