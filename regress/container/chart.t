@@ -180,10 +180,11 @@ def test_failed_install():
 
 
 def test_previous_chart():
-    """The name is so long that the previous chart has truncated it."""
+    """The name is so long that the previous chart has truncated it.  Both charts run the current image."""
     if not (previous := releases.previous_chart(TAP)):
         return
     NODE.add_volumes(1)
+    NODE.tag_image(releases.PREVIOUS_RELEASE)
     release = 'a-release-whose-name-has-over-40-characters'
     run(f"""helm uninstall small
         helm install {release} {previous} --set replicas=1,minReadySeconds=0,image.repository={node.REPOSITORY}""")
