@@ -54,9 +54,9 @@ def set_up(server):
 
 def check_form(server):
     token = token_of(server, 'alice', 'alice')
-    random, index = token.split('.')
+    random, index = token.split('.i')
     TAP.ok(len(random) >= 16 and random.isalnum() and index.isdigit(),
-           'a simple token has the form <random>.<index>', token)
+           'a simple token has the form <random>.i<index>', token)
     TAP.ok(token_of(server, 'alice', 'alice') != token, 'each login returns a different token')
     alice = with_token(server, token)
     TAP.equal(error_of(lambda: [get(with_token(server, token)) for _ in range(5)]), None,

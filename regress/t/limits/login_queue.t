@@ -38,7 +38,7 @@ class Connection(http.client.HTTPConnection):
         return json.load(self.getresponse())
 
     def index(self):
-        return int(self.answer()['token'].split('.')[1])
+        return int(self.answer()['token'].split('.i')[1])
 
 
 def answered(connections, seconds=0):

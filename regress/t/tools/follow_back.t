@@ -91,6 +91,7 @@ def test_cluster():
     back = WayBack(cluster, '--encryption-key-file', key)
     with Writer(types.SimpleNamespace(old=[], new=cluster)) as writer:
         test_failures(back)
+        token = cluster[0].login('root', ROOT_PASSWORD)
         before = len(writer.acknowledged)
         cluster.wait(lambda: len(writer.acknowledged) > before, 'a write')
         tool = back.tool(stop='kill -9 -%d -%d' % (cluster[0].process.pid, cluster[1].process.pid))
@@ -101,6 +102,9 @@ def test_cluster():
     TAP.equal({each[1:] for each in writer.acknowledged} - {(kv.key, kv.mod_revision) for kv in root('KV/Range', **moving.ALL).kvs}, set(),
               'etcd has every acknowledged write at its revision')
     TAP.equal(list(root('Maintenance/Alarm').alarms), [], 'etcd has no alarm')
+    root.client.token = token
+    TAP.like(claviger.text_of(lambda: root('KV/Range', key=b'k', timeout=20)), 'invalid auth token',
+             "etcd rejects Claviger's token instead of waiting for its index, so the client logs in again")
     cluster.kill9()
     cluster.start()
     TAP.ok(not accepts_writes(cluster, FENCED), 'Claviger is still fenced after a restart')

@@ -23,7 +23,7 @@ typedef struct Token
 	char random[TOKEN_RANDOM_CHARS + 1];
 	uint8_t hash[TOKEN_HASH_BYTES];
 	uint64_t index;
-	char text[TOKEN_RANDOM_CHARS + 32];
+	char text[TOKEN_TEXT_BYTES];
 } Token;
 
 static Token tokens[MAX_TOKENS];
@@ -37,8 +37,7 @@ make_token(Token *token)
 	token_make_random(random, token->hash);
 	memcpy(token->random, random, sizeof(random));
 	token->index = ++next_index;
-	snprintf(token->text, sizeof(token->text), "%s.%llu", random,
-			 (unsigned long long) token->index);
+	token_make_text(random, token->index, TOKEN_PREFIX_FORMAT, token->text);
 }
 
 static void
@@ -74,11 +73,35 @@ test_random_part(void **state)
 }
 
 static void
-test_one_spelling(void **state)
+test_spelling_of_each_format(void **state)
+{
+	static const char *const ends[] = {
+		[6] = ".18446744073709551615",
+		[7] = ".i18446744073709551615",
+	};
+	Token token;
+
+	make_token(&token);
+	for (uint32_t format = 6; format <= 7; format++)
+	{
+		uint8_t hash[TOKEN_HASH_BYTES];
+		uint64_t index;
+
+		token_make_text(token.random, UINT64_MAX, format, token.text);
+		assert_string_equal(token.text + TOKEN_RANDOM_CHARS, ends[format]);
+		assert_true(token_parse(bytes_from_cstr(token.text), hash, &index));
+		assert_memory_equal(hash, token.hash, TOKEN_HASH_BYTES);
+		assert_int_equal(index, UINT64_MAX);
+	}
+}
+
+static void
+test_no_other_spelling(void **state)
 {
 	static const char *const bad_ends[] = {
-		"",	   ".",	   ".01", ".+1", ".-1", ". 1",
-		".1 ", ".1.1", ".1x", ",1",	 "A.1", ".18446744073709551616",
+		"",	   ".",	   ".01",  ".+1", ".-1", ". 1",
+		".1 ", ".1.1", ".1x",  ",1",  "A.1", ".18446744073709551616",
+		".i",  ".i01", ".ii1", ".I1", ".1i", ".i18446744073709551616",
 	};
 	Token token;
 	uint8_t hash[TOKEN_HASH_BYTES];
@@ -105,7 +128,8 @@ main(void)
 {
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test(test_random_part),
-		cmocka_unit_test(test_one_spelling),
+		cmocka_unit_test(test_spelling_of_each_format),
+		cmocka_unit_test(test_no_other_spelling),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);

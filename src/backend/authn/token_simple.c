@@ -56,10 +56,16 @@ token_make_random(char random[TOKEN_RANDOM_CHARS + 1],
 	token_digest(bytes_make(random, TOKEN_RANDOM_CHARS), hash);
 }
 
-/*
- * Accepts only the form in which tokens are made, so that no token has two
- * spellings: letters and digits, a point, and the index without leading zeros.
- */
+void
+token_make_text(const char *random, uint64_t index, uint32_t data_format,
+				char text[TOKEN_TEXT_BYTES])
+{
+	Assert(strlen(random) == TOKEN_RANDOM_CHARS);
+	snprintf(text, TOKEN_TEXT_BYTES, "%s.%s%" PRIu64, random,
+			 data_format >= TOKEN_PREFIX_FORMAT ? "i" : "", index);
+}
+
+/* Accepts only the two spellings that token_make_text() produces. */
 bool
 token_parse(Bytes token, uint8_t hash[TOKEN_HASH_BYTES], uint64_t *index)
 {
@@ -136,11 +142,14 @@ compute_checksum(const void *secret, char checksum[CHECKSUM_CHARS])
 		checksum[i] = alphabet[digest[i] % (sizeof(alphabet) - 1)];
 }
 
+/* Parse the optional prefix, and a decimal number without leading zeros. */
 static bool
 parse_index(Bytes text, uint64_t *index)
 {
 	uint64_t value = 0;
 
+	if (text.len > 0 && text.data[0] == 'i')
+		text = bytes_make(text.data + 1, text.len - 1);
 	if (text.len == 0 || (text.len > 1 && text.data[0] == '0'))
 		return false;
 	for (size_t i = 0; i < text.len; i++)

@@ -2,9 +2,10 @@
  * token_simple.h
  *    The text of simple tokens.
  *
- * A token is 22 letters and digits, a point, and the log index of its login, as
- * in etcd: "<random>.<index>".  The store holds the SHA-256 of the random part,
- * never the token (authstore/simpletoken.h).
+ * A token is "<random>.i<index>": 22 letters and digits, and the log index of
+ * its login.  The store holds the SHA-256 of the random part, never the token
+ * (authstore/simpletoken.h).  The prefix "i" makes etcd reject the token at
+ * once, instead of waiting for that index (doc/design/tokens.md).
  *
  * The last 3 of the 22 characters are a checksum of the other 19 (113 bits).
  * The checksum tells a token that has ended from a password of the same form.
@@ -19,6 +20,11 @@
 #include "common/logop.h"
 
 #define TOKEN_RANDOM_CHARS 22
+/* the longest token, with a zero byte at its end */
+#define TOKEN_TEXT_BYTES (TOKEN_RANDOM_CHARS + sizeof(".i18446744073709551615"))
+
+/* Before this data format, some members may not know the index's prefix. */
+#define TOKEN_PREFIX_FORMAT 7
 
 /*
  * Make the random part of a new token, with a zero byte at its end, and its
@@ -27,7 +33,17 @@
 extern void token_make_random(char random[TOKEN_RANDOM_CHARS + 1],
 							  uint8_t hash[TOKEN_HASH_BYTES]);
 
-/* Find the hash and the log index of a token.  False if it is malformed. */
+/*
+ * Write the token for a random part and a log index, in a spelling that all
+ * members accept while data_format is in force.  The caller must wipe the text.
+ */
+extern void token_make_text(const char *random, uint64_t index,
+							uint32_t data_format, char text[TOKEN_TEXT_BYTES]);
+
+/*
+ * Find the hash and the log index of a token.  False if it is malformed.  The
+ * prefix is optional, so a token must be revoked by these, never by its text.
+ */
 extern bool token_parse(Bytes token, uint8_t hash[TOKEN_HASH_BYTES],
 						uint64_t *index);
 

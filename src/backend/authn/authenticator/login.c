@@ -83,9 +83,6 @@
 #include "storage/ipc/auxprocess.h"
 #include "storage/ipc/control.h"
 
-/* the second part of a simple token: a point, and the log index in decimal */
-#define TOKEN_INDEX_CHARS 22
-
 /* well below the time for which a backend waits (request/servicecall.c) */
 #define MAX_MODULE_TURN_MS 30000
 /* after CLAV_DEFER, unless another login ends before */
@@ -1318,7 +1315,7 @@ static void
 on_login(void *arg, const Completion *done)
 {
 	PasswordWork *work = arg;
-	char token[TOKEN_RANDOM_CHARS + TOKEN_INDEX_CHARS + 1];
+	char token[TOKEN_TEXT_BYTES];
 
 	if (done->error != ERR_NONE)
 	{
@@ -1326,8 +1323,8 @@ on_login(void *arg, const Completion *done)
 		return;
 	}
 	(void) INJECTION_POINT("login-applied");
-	/* "<random>.<index>", as in etcd */
-	snprintf(token, sizeof(token), "%s.%" PRIu64, work->random, done->index);
+	token_make_text(work->random, done->index, store_pin()->format, token);
+	store_unpin();
 	authreply_send(&work->requester, &(AuthReply) {
 										 .text = bytes_from_cstr(token),
 										 .revision = done->revision,
