@@ -123,6 +123,18 @@ test_no_other_spelling(void **state)
 	assert_false(token_parse(bytes_from_cstr(token.text), hash, &index));
 }
 
+static void
+test_prefix_needs_checksum(void **state)
+{
+	uint8_t hash[TOKEN_HASH_BYTES];
+	uint64_t index;
+
+	assert_true(
+		token_parse(bytes_from_cstr("TheTokenOfAnotherOwner.5"), hash, &index));
+	assert_false(token_parse(bytes_from_cstr("TheTokenOfAnotherOwner.i5"), hash,
+							 &index));
+}
+
 int
 main(void)
 {
@@ -130,6 +142,7 @@ main(void)
 		cmocka_unit_test(test_random_part),
 		cmocka_unit_test(test_spelling_of_each_format),
 		cmocka_unit_test(test_no_other_spelling),
+		cmocka_unit_test(test_prefix_needs_checksum),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);

@@ -28,6 +28,7 @@ static const char alphabet[] =
 static EVP_MD_CTX *hasher;
 
 static void compute_checksum(const void *secret, char checksum[CHECKSUM_CHARS]);
+static bool checksum_matches(const uint8_t random[TOKEN_RANDOM_CHARS]);
 static bool parse_index(Bytes text, uint64_t *index);
 
 void
@@ -65,12 +66,17 @@ token_make_text(const char *random, uint64_t index, uint32_t data_format,
 			 data_format >= TOKEN_PREFIX_FORMAT ? "i" : "", index);
 }
 
-/* Accepts only the two spellings that token_make_text() produces. */
+/*
+ * Accepts only the forms in which tokens were ever made.  In particular, the
+ * prefix requires the checksum.  Otherwise a module's token of the same form
+ * would lose the fingerprint under which release 1.1 has revoked it.
+ */
 bool
 token_parse(Bytes token, uint8_t hash[TOKEN_HASH_BYTES], uint64_t *index)
 {
-	if (token.len < TOKEN_RANDOM_CHARS + 2 ||
-		token.data[TOKEN_RANDOM_CHARS] != '.')
+	size_t start = TOKEN_RANDOM_CHARS + 1;
+
+	if (token.len <= start || token.data[TOKEN_RANDOM_CHARS] != '.')
 		return false;
 	for (size_t i = 0; i < TOKEN_RANDOM_CHARS; i++)
 	{
@@ -80,26 +86,21 @@ token_parse(Bytes token, uint8_t hash[TOKEN_HASH_BYTES], uint64_t *index)
 			  (c >= '0' && c <= '9')))
 			return false;
 	}
-	if (!parse_index(bytes_make(token.data + TOKEN_RANDOM_CHARS + 1,
-								token.len - TOKEN_RANDOM_CHARS - 1),
-					 index))
+	if (token.data[start] == 'i' && checksum_matches(token.data))
+		start++;
+	if (!parse_index(bytes_make(token.data + start, token.len - start), index))
 		return false;
 	token_digest(bytes_make(token.data, TOKEN_RANDOM_CHARS), hash);
 	return true;
 }
 
-/* The checksum is no secret, so the comparison need not take constant time. */
 bool
 token_has_checksum(Bytes token)
 {
 	uint8_t hash[TOKEN_HASH_BYTES];
-	char checksum[CHECKSUM_CHARS];
 	uint64_t index;
 
-	if (!token_parse(token, hash, &index))
-		return false;
-	compute_checksum(token.data, checksum);
-	return memcmp(checksum, token.data + SECRET_CHARS, CHECKSUM_CHARS) == 0;
+	return token_parse(token, hash, &index) && checksum_matches(token.data);
 }
 
 void
@@ -142,14 +143,22 @@ compute_checksum(const void *secret, char checksum[CHECKSUM_CHARS])
 		checksum[i] = alphabet[digest[i] % (sizeof(alphabet) - 1)];
 }
 
-/* Parse the optional prefix, and a decimal number without leading zeros. */
+/* The checksum is no secret, so the comparison need not take constant time. */
+static bool
+checksum_matches(const uint8_t random[TOKEN_RANDOM_CHARS])
+{
+	char checksum[CHECKSUM_CHARS];
+
+	compute_checksum(random, checksum);
+	return memcmp(checksum, random + SECRET_CHARS, CHECKSUM_CHARS) == 0;
+}
+
+/* Parse a decimal number without leading zeros. */
 static bool
 parse_index(Bytes text, uint64_t *index)
 {
 	uint64_t value = 0;
 
-	if (text.len > 0 && text.data[0] == 'i')
-		text = bytes_make(text.data + 1, text.len - 1);
 	if (text.len == 0 || (text.len > 1 && text.data[0] == '0'))
 		return false;
 	for (size_t i = 0; i < text.len; i++)

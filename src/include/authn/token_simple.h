@@ -9,7 +9,7 @@
  *
  * The last 3 of the 22 characters are a checksum of the other 19 (113 bits).
  * The checksum tells a token that has ended from a password of the same form.
- * It plays no part in authentication, and tokens of release 1.1 lack it.
+ * It is no secret, and tokens of release 1.1 lack it.
  */
 #ifndef AUTHN_TOKEN_SIMPLE_H
 #define AUTHN_TOKEN_SIMPLE_H
@@ -17,6 +17,7 @@
 #include <stdbool.h>
 #include <stdint.h>
 
+#include "common/dataformat.h"
 #include "common/logop.h"
 
 #define TOKEN_RANDOM_CHARS 22
@@ -25,6 +26,7 @@
 
 /* Before this data format, some members may not know the index's prefix. */
 #define TOKEN_PREFIX_FORMAT 7
+ASSERT_FORMAT_IS_NEWEST(TOKEN_PREFIX_FORMAT);
 
 /*
  * Make the random part of a new token, with a zero byte at its end, and its
