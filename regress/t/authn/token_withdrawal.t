@@ -88,7 +88,7 @@ def test_withdrawal(cluster, m1, m2, m3):
         TAP.equal([told(watch) == 'later' for watch in watches], [False, True],
                   'revoking a %s token by %s terminates its watch and no other' % (kind, way))
         TAP.equal(reads(cluster, token) + reads(cluster, respell(token)) + reads(cluster, other), [BAD_TOKEN] * 6 + [None] * 3,
-                  'all members reject a revoked token, even with the other valid ECDSA signature')
+                  'all members reject a revoked token, even in its other spelling')
         if kind == 'module':
             TAP.equal(outcome(lambda: m2.login('token', token)), BAD_LOGIN,
                       "a module's revoked token cannot be used to log in")

@@ -69,6 +69,7 @@ def check_form(server):
                   'a token is accepted in the metadata field ' + name)
     for name, bad in (('empty', ''), ('without index', random), ('other index', random + '.1'),
                       ('negative index', random + '.-1'), ('huge index', random + '.99999999999999999999999'),
+                      ('other random part', token_of(server, 'bob', 'bob').split('.')[0] + '.i' + index),
                       ('altered', token[:5] + ('A' if token[5] != 'A' else 'B') + token[6:]),
                       ('two points', token + '.1'), ('Basic', 'Basic ' + token), ('bearer', 'bearer ' + token)):
         TAP.equal(error_of(lambda: get(nobody, metadata=[('token', bad)])), BAD_TOKEN,

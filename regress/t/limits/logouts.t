@@ -36,7 +36,8 @@ class Member(releases.Member):
 
 def test_finalize(member):
     TAP.equal(list(member.log_out(BOB)), [None] * OLD_LIMIT + [FULL], 'in format 6, a user can log out 256 opaque tokens')
-    member.switch(releases.NEWEST).console().ask('FINALIZE UPGRADE')
+    TAP.like(member.switch(releases.NEWEST).login('ann', 'ann'), r'\.\d+$', 'in format 6, a token has the form that release 1.1 accepts')
+    member.console().ask('FINALIZE UPGRADE')
     TAP.equal(list(member.log_out(BOB[-1:])), [None], 'after FINALIZE UPGRADE, the user can log out again')
     member.restart()
     TAP.equal([reads([member], token) for token in (BOB[0], BOB[-1])], [[BAD_TOKEN]] * 2,
