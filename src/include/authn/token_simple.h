@@ -9,7 +9,7 @@
  *
  * The last 3 of the 22 characters are a checksum of the other 19 (113 bits).
  * The checksum tells a token that has ended from a password of the same form.
- * It is no secret, and tokens of release 1.1 lack it.
+ * Anyone can compute the checksum, and tokens of release 1.1 have none.
  */
 #ifndef AUTHN_TOKEN_SIMPLE_H
 #define AUTHN_TOKEN_SIMPLE_H
