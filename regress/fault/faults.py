@@ -86,10 +86,6 @@ def is_stopped(pid):
         return file.read().rsplit(')', 1)[1].split()[0] == 'T'
 
 
-def count_fds(pid):
-    return len(os.listdir('/proc/%d/fd' % pid))
-
-
 def set_up_auth(server):
     """root, and alice who may write [a, b) and nothing else."""
     client = claviger.Client(server)

@@ -240,16 +240,23 @@ def connections():
             data = data[length:]
 
 
+def descriptors(pid):
+    """{path in /proc: target} for the open files of a process.  For a backend this needs privileges.may_inspect()."""
+    found = {}
+    with contextlib.suppress(FileNotFoundError, ProcessLookupError):    # the process has exited
+        for fd in os.listdir('/proc/%d/fd' % pid):
+            path = '/proc/%d/fd/%s' % (pid, fd)
+            with contextlib.suppress(FileNotFoundError):                # it has closed this descriptor
+                found[path] = os.readlink(path)
+    return found
+
+
 def sockets_of(pid):
     """Inodes of its sockets.  For a backend this needs privileges.may_inspect()."""
-    found = set()
-    with contextlib.suppress(OSError):              # the process has ended
-        for fd in os.listdir('/proc/%d/fd' % pid):
-            with contextlib.suppress(OSError):      # it has closed this descriptor
-                name = os.readlink('/proc/%d/fd/%s' % (pid, fd))
-                if name.startswith('socket:['):
-                    found.add(name[8:-1])
-    return found
+    try:
+        return {target[8:-1] for target in descriptors(pid).values() if target.startswith('socket:[')}
+    except PermissionError:         # only root can list the descriptors of a zombie
+        return set()
 
 
 def backends_of(server, ports):

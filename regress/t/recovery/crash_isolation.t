@@ -7,8 +7,10 @@ used again.  If the authenticator dies, clients that are logged in go on.
 
 ISOLATION_KILLS: how many backends die at random (default 200); as many again
 die at named points."""
+import collections
 import os
 import random
+import re
 import signal
 import socket
 import ssl
@@ -209,11 +211,33 @@ def empty_store(server, token):
     return claviger.metric(server, 'claviger_store_retired_bytes'), claviger.metric(server, 'claviger_store_used_bytes')
 
 
+def open_files(server):
+    """Count the descriptors by process and target.  The numbered files of a log share one name."""
+    data = os.path.realpath(server.data) + '/'
+    return collections.Counter(
+        (name, re.sub(r'^(tables/log\.|log/)[0-9a-f]{10,}', r'\1N', target.removeprefix(data)))
+        for name, pid in (('postmaster', server.process.pid), ('raft worker', raft_worker(server)))
+        for target in claviger.descriptors(pid).values())
+
+
+def check_descriptors(server, before):
+    # Each log needs one descriptor, but `before` may have none or two if the log was switching to its next file.
+    needed = before.copy()
+    for log in 'tables/log.N', 'log/N.log':
+        needed['raft worker', log] = 1
+    leaked = open_files(server) - needed
+
+    def are_closed():
+        """Background work, such as a checkpoint, closes its files again."""
+        nonlocal leaked
+        leaked &= open_files(server) - needed
+        return not leaked
+    TAP.ok(wait_for(are_closed, step=0.1), 'the raft worker and the postmaster leak no file descriptors', leaked)
+
+
 def measure(server):
     worker = raft_worker(server)
     return {
-        'worker fds': faults.count_fds(worker),
-        'postmaster fds': faults.count_fds(server.process.pid),
         'worker kB': faults.private_kb(worker),
         'postmaster kB': faults.private_kb(server.process.pid),
     }
@@ -256,7 +280,7 @@ def check_backends():
     # twice: files and heap grow with the first, too
     empty_store(server, token)
     store_before = empty_store(server, token)
-    before = measure(server)
+    files_before, before = open_files(server), measure(server)
 
     follower = Follower(server, lambda: token)
     # its first stream begins where nothing is compacted
@@ -294,7 +318,7 @@ def check_backends():
 
     check_authenticator(server, points)
     check_tokens_survive(server, points)
-    check_after(server, points, token, worker, before, store_before)
+    check_after(server, token, worker, before, files_before, store_before)
     return server
 
 
@@ -371,7 +395,7 @@ def check_stopped(server):
     root.close()
 
 
-def check_after(server, points, token, worker, before, store_before):
+def check_after(server, token, worker, before, files_before, store_before):
     # first, as whoever comes into a slot takes its pin
     TAP.ok(faults.only_worker_left(server), 'all crashed backends have been reaped')
     # the store also holds the tokens of the victims' logins, until a new password revokes them
@@ -387,16 +411,9 @@ def check_after(server, points, token, worker, before, store_before):
     TAP.ok(wait_for(lambda: claviger.metric(server, 'claviger_watch_ranges') == 0),
            'the watch ranges of crashed backends are released')
     TAP.equal(raft_worker(server), worker, 'the raft worker survives all backend crashes')
-    # it may just be writing a file: what leaks is there each time one looks
-    fds = [name for name in before if name.endswith('fds')]
+    check_descriptors(server, files_before)
     after = measure(server)
-    end = time.monotonic() + 30 * claviger.SLOW
-    while time.monotonic() < end and any(after[name] > before[name] for name in fds):
-        time.sleep(0.1)
-        after = measure(server)
     print('# before %r\n# after  %r' % (before, after), flush=True)
-    TAP.ok(all(after[name] <= before[name] for name in fds),
-           'the raft worker and the postmaster leak no file descriptors', '%r\n%r' % (before, after))
     if TAP.requires(not claviger.SANITIZER, 'a sanitizer keeps freed memory, and looks for leaks itself'):
         TAP.ok(after['worker kB'] < before['worker kB'] + 8192 and after['postmaster kB'] < before['postmaster kB'] + 1024,
                'the raft worker and the postmaster leak no memory', '%r\n%r' % (before, after))
