@@ -267,7 +267,9 @@ def check_backends():
     points = faults.Points([(p, a) for p in ALL + IN_TOKEN for a in CRASHES] + [('hash-taken', 'hold'), LOAD_IS_SERVED])
     server = claviger.Server(args=['--max-connections=%d' % CONNECTIONS, '--reserved-connections=0',
                                    '--auth-hash-slots=1', '--argon2-memory=64',
-                                   '--argon2-iterations=1', '--checkpoint-interval=1s'],
+                                   '--argon2-iterations=1', '--checkpoint-interval=1s',
+                                   # a backlog for the tables would look like a leak
+                                   '--persist-queue-bytes=1048576'],
                              env=points.env())
     # A slow disk keeps the load's requests in flight without using all CPUs.
     server.env['CLAVIGER_INJECT'] += ',log-before-sync=sleep:3'
