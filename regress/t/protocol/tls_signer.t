@@ -118,8 +118,7 @@ def memory(server):
                'the processes searched for the key include the backend and the auxiliaries', others)
         TAP.equal([p.comm for p in others if has_trace(p.pid, kind)] + ['postmaster'] * has_trace(server.process.pid, kind), [],
                   'no process except the signer has the private key in its memory')
-        TAP.equal([p.comm for p in others if any('claviger keys' in os.readlink('/proc/%d/fd/%s' % (p.pid, fd))
-                                                 for fd in os.listdir('/proc/%d/fd' % p.pid))], [],
+        TAP.equal([p.comm for p in others if any('claviger keys' in target for target in claviger.descriptors(p.pid).values())], [],
                   'no child process except the signer has the descriptor of the key memory')
 
 

@@ -68,8 +68,7 @@ one.start()
 if (TAP.requires(not claviger.SANITIZER, 'memory cannot be searched under a sanitizer') and
         privileges.may_inspect(TAP, 'searching the processes for keys')):
     worker = claviger.raft_worker(one)
-    with open(next(path for path in ('/proc/%d/fd/%s' % (worker, fd) for fd in os.listdir('/proc/%d/fd' % worker))
-                   if 'data keys' in os.readlink(path)), 'rb') as store:
+    with open(next(path for path, target in claviger.descriptors(worker).items() if 'data keys' in target), 'rb') as store:
         data_key = store.read(36)[4:]
     archiving.save(one)
     everybody = [('postmaster', one.process.pid)] + [(p.comm, p.pid) for p in claviger.processes(one)
