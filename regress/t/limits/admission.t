@@ -27,9 +27,12 @@ def start_with_bob(*args):
 def within_grace_period():
     port = claviger.free_port()
     server = start_with_bob('--max-connections=6', '--reserved-connections=2', '--listen-metrics-urls=http://127.0.0.1:%d' % port)
+    # the backend that has enabled authentication may still be exiting
+    earlier = set(claviger.children(server))
     silent = [HttpConn(server) for _ in range(220)]
     root = HttpConn(server).log_in('root')
-    TAP.equal(len(claviger.children(server)), 2, 'root logs in beside 220 silent connections, which have no process')
+    TAP.equal(set(claviger.children(server)) - earlier, {claviger.backend_of(server, root.sock)},
+              'root logs in beside 220 silent connections, which have no process')
     if privileges.may_inspect(TAP, 'counting the sockets of a backend'):
         TAP.equal(len(claviger.sockets_of(claviger.backend_of(server, root.sock))), 1, 'a backend has only its own socket')
     position = os.path.getsize(server.log)
