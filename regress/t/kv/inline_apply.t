@@ -33,16 +33,18 @@ def put_all(thread, value):
 
 server = claviger.Server().start()
 client = claviger.Client(server)
+# The log thread sleeps hundreds of times while it syncs the spare, so count only after that.
+put_all('log', b'v')
+TAP.ok(faults.wait_for(lambda: glob.glob(server.data + '/log/spare-*')), 'the log thread still prepares a spare segment')
 for thread in 'log', 'apply':
     count, seconds = put_all(thread, b'v')
     TAP.ok(count < PUTS / 2 + seconds * TIMER_SLEEPS_PER_SECOND, 'small puts do not wake the %s thread' % thread, count)
-TAP.ok(faults.wait_for(lambda: glob.glob(server.data + '/log/spare-*')), 'the log thread still prepares a spare segment')
 count, _ = put_all('apply', b'v' * 40000)
 TAP.ok(count > PUTS / 2, 'large puts are left to the apply thread', count)
 server.kill9()
 server.env['CLAVIGER_INJECT'] = 'apply-inline=error:16'
 client = claviger.Client(server.start())
-TAP.equal(faults.get(client, b'k').kvs[0].version, 3 * PUTS, 'all puts survive kill -9')
+TAP.equal(faults.get(client, b'k').kvs[0].version, 4 * PUTS, 'all puts survive kill -9')
 count, _ = put_all('apply', b'v')
 TAP.ok(count > PUTS / 2, 'small puts go to the apply thread when they cannot be applied inline', count)
 TAP.done()
