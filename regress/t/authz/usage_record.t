@@ -10,6 +10,7 @@ HERE = os.path.dirname(os.path.abspath(__file__))
 sys.path[:0] = [os.path.join(HERE, '..', '..', 'lib'), os.path.join(HERE, '..', '..', 'fault')]
 import claviger
 import clusterauth
+import inspecting
 import releases
 from cluster import Cluster, call, pb
 
@@ -31,6 +32,15 @@ def expect(cluster, name, wanted, what):
     """Wait until each member has exactly these uses of the user."""
     claviger.wait_until(lambda: all(uses(member, name) == wanted for member in cluster), step=0.05)
     TAP.equal([uses(member, name) for member in cluster], [wanted] * len(cluster), what)
+
+
+def entries_about(member, name):
+    """The indexes of the usage entries that mention a user.  clav_logdump does not decode their reports."""
+    def record(entry):
+        with open(inspecting.segment_path(member.data, int(entry['segment'], 16)), 'rb') as file:
+            return os.pread(file.fileno(), entry['record_bytes'], entry['offset'])
+    member.cluster.wait_applied()
+    return [entry['index'] for entry in inspecting.entries(member.data, '--kind=usage', '--offsets') if name in record(entry)]
 
 
 def test_what_counts(cluster, m1, m2, m3):
@@ -97,17 +107,13 @@ def test_bounds(cluster, m1, m2, m3):
     TAP.equal({row[0] for row in m2.ask("EXPLAIN REVOKE READ ON PREFIX '/wide/' FROM wide")}, {'breaks'},
               "each merged usage range lies within the user's permission")
 
-    session = m1.console()
-
-    def entries_of_repeated_reads():
-        before = cluster.wait_applied()
-        for member in cluster:
-            # a new backend reports each key again
-            call(claviger.Client(member, token=token), 'KV/Range', key=keys[0])
-        session.ask('SUGGEST ROLE FOR USER flood')      # waits for the reports
-        return cluster.wait_applied() - before
-    # the server has log entries of its own now and then
-    TAP.ok(any(entries_of_repeated_reads() == 0 for _ in range(5)), 'a repeated read costs no log entry')
+    before = entries_about(m1, b'flood')
+    for member in cluster:
+        # a new backend reports each key again
+        call(claviger.Client(member, token=token), 'KV/Range', key=keys[0])
+    m1.ask('SUGGEST ROLE FOR USER flood')       # waits for the reports
+    after = entries_about(m1, b'flood')
+    TAP.ok(before and after == before, 'a repeated read costs no log entry', (before, after))
 
 
 def test_privacy(cluster, m1, m2, m3):

@@ -8,6 +8,7 @@ import sys
 
 sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), '..', '..', 'fault'))
 import faults
+import inspecting
 from faults import E, KV, claviger, error_of, get
 from claviger import metric, wait_until
 
@@ -53,7 +54,7 @@ def users_take_turns(server, points):
     for client in alices:
         get(client, b'a')
 
-    def behind_alice(alices_calls, n_throttled, roots, counter):
+    def behind_alice(alices_calls, n_throttled, roots, count_arrivals):
         """How many of alice's operations are applied before one of root, which is sent last."""
         hold = points.arm('apply-before-batch', 'hold')
         throttled = metric(server, THROTTLED)
@@ -62,16 +63,19 @@ def users_take_turns(server, points):
         wait_until(lambda: metric(server, REQUESTS) >= requests + len(calls))
         TAP.ok(wait_until(lambda: metric(server, THROTTLED) >= throttled + n_throttled),
                "a user's expensive operations on many connections are throttled")
-        seen = metric(server, counter)
+        seen = count_arrivals()
         last = roots(root, b'turn')
-        wait_until(lambda: metric(server, counter) > seen)
+        assert wait_until(lambda: count_arrivals() > seen)
         os.unlink(hold)
         return sum(revision(call) < revision(last) for call in calls)
 
-    n = behind_alice(lambda: [expensive_later(client, b'a') for client in alices], EXPENSIVE - 1, expensive_later, THROTTLED)
+    n = behind_alice(lambda: [expensive_later(client, b'a') for client in alices], EXPENSIVE - 1, expensive_later,
+                     lambda: metric(server, THROTTLED))
     TAP.ok(n <= 2, 'more connections give a user no larger share of expensive operations', str(n))
     large = E.PutRequest(key=b'a', value=b'v' * 1400000)
-    n = behind_alice(lambda: [later(client, 'Put', large, E.PutResponse) for client in alices * 2], 5, put_later, PROPOSED)
+    # PROPOSED would also count the entries for the usage record
+    n = behind_alice(lambda: [later(client, 'Put', large, E.PutResponse) for client in alices * 2], 5, put_later,
+                     lambda: len(inspecting.entries(server.data, '--kind=put', '--user=root')))
     TAP.ok(n == 14, 'large puts are throttled by size over all connections of a user, at 19 MB', str(n))
 
 
