@@ -64,17 +64,20 @@ for member, other, what in (near, far, 'probe'), (far, near, 'reply'):
            'a delayed %s is counted as a long round trip' % what)
 TAP.ok(value(near, ROUND_TRIP + '_sum', far) > 2, 'the delays are added to the sum of the round trips')
 
-before = [claviger.metric(member, HEARTBEATS) for member in (leader, near, far)]
-leader.pause()
-wait_probes(near, far, 2)
-leader.resume()
-TAP.ok(wait(lambda: claviger.metric(leader, HEARTBEATS) >= before[0] + 2),
-       'a leader that was suspended counts a failed heartbeat for each follower')
+# The follower comes first, because it may be elected while the leader is suspended.
+before = claviger.metric(far, HEARTBEATS)
 far.pause()
 wait_probes(near, leader, 2)
 far.resume()
 wait_probes(far, near, 1)
-TAP.equal(claviger.metric(far, HEARTBEATS), before[2], 'a follower that was suspended counts no failed heartbeat')
+TAP.equal(claviger.metric(far, HEARTBEATS), before, 'a follower that was suspended counts no failed heartbeat')
+before = claviger.metric(leader, HEARTBEATS)
+leader.pause()
+wait_probes(near, far, 2)
+leader.resume()
+TAP.ok(wait(lambda: claviger.metric(leader, HEARTBEATS) >= before + 2),
+       'a leader that was suspended counts a failed heartbeat for each follower')
+wait_probes(leader, near, 2)
 TAP.is_empty([line for member in cluster for line in clock_lines(member)],
              'network delays and suspensions are not logged as clock differences')
 
