@@ -4,6 +4,7 @@
 import http.client
 import os
 import pwd
+import signal
 import subprocess
 import sys
 import urllib.error
@@ -22,6 +23,10 @@ IS_LONG = bool(os.environ.pop('CLAVIGER_LONG', None))
 FAILED = 'etcdserver: authentication failed, invalid user ID or password'
 INVALID = 'etcdserver: invalid auth token'
 NO_USER = 'etcdserver: user name is empty'
+# the point ignores the error, and only reports that a backend has passed
+SENT = ('mailbox-sent', 'error:1')
+FIRST_HASH = ('hash-taken', 'stop')
+POINTS = faults.Points([SENT, FIRST_HASH])
 
 
 def set_rules(server, text, maps=None):
@@ -256,24 +261,32 @@ def test_search_at_limit(server):
 
 
 def test_costly_names(server):
-    """Each of these logins takes many searches.  The authenticator authorizes a writer between them."""
-    def looked_up():
-        with open(server.log) as log:
-            return log.read().count('no HBA rule permits it')
+    """Each of these logins takes many searches.  The authenticator checks a writer's token between them.
+    The rules reject that token, so that the authenticator's own log lines show the order."""
+    def queue(connections, *request):
+        """Send the requests while the authenticator is stopped, and resume it when they are in its mailboxes."""
+        assert wait_for(lambda: faults.is_stopped(authenticator))
+        triggers = [POINTS.arm(*SENT, claviger.backend_of(server, connection.sock)) for connection in connections]
+        for connection in connections:
+            connection.request('POST', *request)
+        assert wait_for(lambda: not any(map(os.path.exists, triggers)))
+        os.kill(authenticator, signal.SIGCONT)
 
+    set_rules(server, 'host all all password\n')
+    token = token_of(server, 'alice', 'alice')
     set_rules(server, 'host root all password\n' + 'host /[a-z]*[0-9] all password\n' * 200)
-    honest = claviger.Client(server, token=token_of(server, 'root', 'root'))
-    flood = [http.client.HTTPConnection('127.0.0.1', server.port) for _ in range(40)]
-    before = looked_up()
-    for connection in flood:
+    writer, *flood = [http.client.HTTPConnection('127.0.0.1', server.port) for _ in range(41)]
+    for connection in writer, *flood:
         connection.request('GET', '/version')
         connection.getresponse().read()
-    for connection in flood:
-        connection.request('POST', '/v3/auth/authenticate', '{"name": "%s", "password": "x"}' % ('a' * 600))
-    claviger.wait_until(lambda: looked_up() > before)
-    put(honest, b'a', b'x')
-    TAP.ok(before < looked_up() < before + len(flood),
-           'a write does not wait for a queue of logins with expensive rule searches')
+    authenticator, position = claviger.auxiliary(server, 'authentica'), os.path.getsize(server.log)
+    os.kill(authenticator, signal.SIGSTOP)
+    POINTS.arm(*FIRST_HASH)
+    queue(flood, '/v3/auth/authenticate', '{"name": "%s", "password": "x"}' % ('a' * 600))
+    queue([writer], '/v3/kv/put', '{"key": "YQ=="}', {'Authorization': token})
+    TAP.like(lambda: claviger.log_since(server, position), r'(?s)login from .*token from .*login from ',
+             "the check of a writer's token does not wait for a queue of logins with expensive rule searches")
+    writer.close()
     TAP.equal({connection.getresponse().status for connection in flood}, {400},
               'each login in a flood of expensive names gets an error response')
     for connection in flood:
@@ -281,7 +294,7 @@ def test_costly_names(server):
 
 
 def main():
-    server = claviger.Server(args=claviger.CHEAP_LOGINS).start()
+    server = claviger.Server(args=claviger.CHEAP_LOGINS, env=POINTS.env()).start()
     faults.set_up_auth(server)
     test_root_locked_out(server)
     test_passwords_and_tokens(server)
