@@ -70,6 +70,17 @@ static size_t feed_bytes;			  /* how much the server gets at a time */
 static const HttpHandlerOps *handler; /* for what is no gRPC call */
 static bool is_deaf; /* the client has seen nothing of the server yet */
 
+/*
+ * The clock stands still.  Otherwise the flood limits would refill during a
+ * slow run, and allow more frames.  Tests pass later times to the timers.
+ */
+int
+clock_gettime(clockid_t clock, struct timespec *now)
+{
+	*now = (struct timespec) {.tv_sec = 1000000};
+	return 0;
+}
+
 /* ---- the client ---- */
 
 static int
