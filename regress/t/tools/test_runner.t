@@ -2,6 +2,7 @@
 """The tools of the tests: regress/run overlooks no failure and no skip, and lib/guard
 leaves no server behind when a test is stopped from outside."""
 import os
+import re
 import signal
 import subprocess
 import sys
@@ -93,6 +94,28 @@ def test_failures():
               'a program that prints no results counts as one check')
 
 
+def test_summary():
+    program = write_program('arguments.t', '#!/bin/sh\necho "not ok 1 - $N $1 ${BUILDDIR##*/}"; echo 1..1\n')
+    _, output = run_tests('true', '--build', 'other', 'N="a b" %s c' % program)
+    TAP.equal(re.findall(r'(?m)^ *(\d+ of \d+) ', output), ['1 of 2', '2 of 2'], 'regress/run shows its progress')
+    summary = output.partition('\nfailed: ')[2]
+    TAP.like(summary, 'not ok 1 - a b c other', 'the summary repeats the failed check')
+    command = re.search('rerun: (.*)', summary)[1].replace(' ', ' --logs %s/rerun ' % DIRECTORY, 1)
+    TAP.like(claviger.run('sh', '-c', command, cwd=claviger.TOP)[1], 'not ok 1 - a b c other',
+             "the summary's command reruns the program with its variables, arguments and build")
+
+
+def test_joined_runs():
+    results = '--results', os.path.join(DIRECTORY, 'results')
+    unstable = write_program('once.t', UNSTABLE % tempfile.mkdtemp())
+    run_tests(*results, unstable, 'true')
+    status, output = run_tests(*results, unstable, 'true', 'echo', '--group', 'h', 'echo', '--build', 'other', 'true')
+    TAP.equal(sorted(re.findall(r' of 2 +ok +(\S+)', output)), ['g/echo', 'h/true'],
+              'a later run executes each program and build that has no result yet, once')
+    TAP.equal((status, output.splitlines()[-1], 'not ok 1 - too late' in output), (1, '3 passed, 1 failed, 0 skipped', True),
+              'a failure in the earlier run is reported by the later one, and is not retried')
+
+
 def test_teardown():
     program = write_program('teardown.t', CRASH_IN_TEARDOWN)
     for outcome, status in (('passes', 0), ('fails', 1)):
@@ -143,6 +166,8 @@ def test_nothing_left_behind():
 
 test_counts()
 test_failures()
+test_summary()
+test_joined_runs()
 test_teardown()
 test_variants()
 test_alone()
