@@ -112,8 +112,6 @@ def _first_ephemeral_port():
         return int(file.read().split()[0])
 
 
-# not in TMPDIR, which each test has for itself
-PORT_LOCKS = '/tmp/claviger-ports'
 _ports = []
 
 
@@ -122,15 +120,14 @@ def free_port():
 
     It is none of those that the kernel gives to clients: one of these could be
     anybody's in the moment before the server binds it, or while it restarts.
-    The lock on a file keeps other tests away.
+    An abstract socket serves as the lock against other tests, whichever user runs them.
     """
-    os.makedirs(PORT_LOCKS, exist_ok=True)
     first, beyond = 10000, _first_ephemeral_port()
     for _ in range(1000):
         port = random.randrange(first, beyond)
-        lock = open(os.path.join(PORT_LOCKS, str(port)), 'w')
+        lock = socket.socket(socket.AF_UNIX)
         try:
-            fcntl.flock(lock, fcntl.LOCK_EX | fcntl.LOCK_NB)
+            lock.bind('\0claviger-port-%d' % port)
             with socket.socket() as s:
                 s.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)
                 s.bind(('127.0.0.1', port))
