@@ -79,6 +79,16 @@ $(MODULE): LINK_WITH += -Wl,--no-as-needed -lcrypt -Wl,--as-needed
 endif
 $(MODULE): $(BUILDDIR)/src/common/jose.o
 
+# Only the server is optimized at link time, because that would compile the shared code
+# again for each tool.  Objects that a tool may need therefore contain machine code too.
+ifneq ($(LTO),)
+SERVER_ONLY := bgworker console protocol request session web authn/authenticator
+TOOLS_OBJ := $(filter-out $(call objects_in,$(SERVER_ONLY:%=src/backend/%)) $(GRAMMAR_OBJ),$(SERVER_OBJ)) \
+	$(call objects_in,src/frontend)
+$(TOOLS_OBJ): LTO += -ffat-lto-objects -ffunction-sections
+$(TOOLS): private LTO = -fno-lto -Wl,--gc-sections
+endif
+
 $(BIN)/clav_backup: src/frontend/backup/clav_backup.sh src/include/server.h
 	@mkdir -p $(@D)
 	sed 's/@VERSION@/$(VERSION)/' $< >$@

@@ -222,8 +222,7 @@ def test_make_install():
     prefix = DIR + '/installed'
     flavour = ['FLAVOUR=' + name for name in re.findall(r'build-(\w+)$', claviger.BUILDDIR)]
     # without the time limit of claviger.run(), because make may have to build a whole flavour
-    # only some tools, because each link of a release takes seconds; install.t installs all
-    status = subprocess.run(['make', '-s', '-C', claviger.TOP, 'install', 'prefix=' + prefix, 'TOOL_NAMES=ctl bench', *flavour],
+    status = subprocess.run(['make', '-s', '-C', claviger.TOP, 'install', 'prefix=' + prefix, *flavour],
                             stdout=sys.stderr).returncode
     TAP.equal(status, 0, 'make install succeeds')
     for name in 'claviger', 'clav_ctl', 'clav_bench':
