@@ -1,11 +1,10 @@
 #!/usr/bin/python3
-"""clav_ctl: init, start, status, reload, restart, stop; and the installed tree."""
+"""clav_ctl: init, start, status, reload, restart, stop."""
 import os
 import pathlib
 import re
 import signal
 import socket
-import subprocess
 import sys
 import tempfile
 
@@ -216,29 +215,10 @@ def test_failed_start():
     TAP.equal(status, 1, 'clav_ctl start exits with status 1 if the server is not ready in time')
 
 
-def test_make_install():
-    if IS_INSTALLED:
-        return TAP.skip('the tests run against an installed tree')
-    prefix = DIR + '/installed'
-    flavour = ['FLAVOUR=' + name for name in re.findall(r'build-(\w+)$', claviger.BUILDDIR)]
-    # without the time limit of claviger.run(), because make may have to build a whole flavour
-    status = subprocess.run(['make', '-s', '-C', claviger.TOP, 'install', 'prefix=' + prefix, *flavour],
-                            stdout=sys.stderr).returncode
-    TAP.equal(status, 0, 'make install succeeds')
-    for name in 'claviger', 'clav_ctl', 'clav_bench':
-        TAP.ok(os.access(prefix + '/bin/' + name, os.X_OK), 'make install installs bin/%s' % name)
-    TAP.like(claviger.run(prefix + '/bin/claviger', '--version', env=ENVIRONMENT)[1],
-             r'^etcd Version: 3\.\d+\.\d+\nGit SHA: \S+\nclaviger \d+\.\d+\.\d+ \(commit \S+, Linux \S+\)\n$',
-             "the installed claviger --version prints etcd's version lines first")
-    TAP.equal(b'CLAVIGER_INJECT names' in pathlib.Path(prefix, 'bin/claviger').read_bytes(), bool(claviger.SANITIZER),
-              'the installed server has injection points only if a sanitizer build was requested')
-
-
 test_usage()
 test_init_and_start()
 test_reload()
 test_restart()
 test_stop()
 test_failed_start()
-test_make_install()
 TAP.done()

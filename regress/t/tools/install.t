@@ -8,7 +8,7 @@ import sys
 import tempfile
 
 sys.path.insert(0, os.path.join(os.path.dirname(__file__), '..', '..', 'lib'))
-from claviger import BUILDDIR, TOP, Tap
+from claviger import BUILDDIR, TOP, Tap, run
 
 tap = Tap()
 destdir = pathlib.Path(tempfile.mkdtemp())
@@ -27,7 +27,12 @@ def files(directory):
     return {str(p.relative_to(directory)) for p in directory.rglob('*') if not p.is_dir()}
 
 
+def has_injection_points():
+    return b'CLAVIGER_INJECT names' in (prefix / 'bin/claviger').read_bytes()
+
+
 make('install', 'install-contrib')
+tap.equal(has_injection_points(), not BUILDDIR.endswith('-release'), 'the requested flavour is installed')
 tap.equal({'bin/claviger', 'bin/clav_backup', 'include/claviger/module.h', 'lib/claviger/audit_log.so'} - files(prefix),
           set(), 'programs, headers and modules are installed')
 tap.equal(files(pathlib.Path(TOP, 'doc')) - files(prefix / 'share/doc/claviger'), set(), 'all documents are installed')
@@ -49,4 +54,15 @@ for name in foreign:
 make('uninstall')
 tap.equal(files(destdir), foreign, 'uninstall removes all of our files, and no others')
 tap.ok(not (prefix / 'include/claviger').exists(), 'uninstall removes our empty directories')
+
+if tap.requires('CLAVIGER_BINDIR' not in os.environ, 'the tests run against an installed tree'):
+    # without the time limit of run(), because make may have to build the release
+    status = subprocess.run(['make', '-s', '-C', TOP, 'install', 'prefix=%s' % prefix], stdout=sys.stderr).returncode
+    tap.equal(status, 0, 'make install succeeds without a flavour')
+    for name in 'claviger', 'clav_ctl', 'clav_bench':
+        tap.ok(os.access(prefix / 'bin' / name, os.X_OK), 'make install installs bin/%s' % name)
+    tap.like(run(prefix / 'bin/claviger', '--version')[1],
+             r'^etcd Version: 3\.\d+\.\d+\nGit SHA: \S+\nclaviger \d+\.\d+\.\d+ \(commit \S+, Linux \S+\)\n$',
+             "the installed claviger --version prints etcd's version lines first")
+    tap.ok(not has_injection_points(), 'by default, the installed server has no injection points')
 tap.done()
