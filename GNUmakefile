@@ -148,8 +148,8 @@ $(BUILDDIR)/%.o: %.c | $(LIBRARIES_FOUND) $(PROTO_H) $(GRAMMAR_H)
 	$(CC) $(CPPFLAGS_ALL) -I$(BUILDDIR)/gen/proto $(CFLAGS_ALL) -MMD -MP -c -o $@ $<
 
 $(BUILDDIR)/regress/%.o: CPPFLAGS_ALL += $(CPPFLAGS_REGRESS)
-# With sanitizers, optimizing a unit test's own code takes longer than running it.
-$(BUILDDIR)/regress/unit/%.o: OPTIMIZE += $(if $(SANITIZE),-Og)
+# Optimizing a unit test's own code takes longer than running it.
+$(BUILDDIR)/regress/unit/%.o: OPTIMIZE += $(if $(COVERAGE),,-Og)
 
 -include $(shell find $(BUILDDIR) -name '*.d' -type f 2>/dev/null)
 
@@ -160,11 +160,12 @@ $(LIBRARIES_FOUND): src/Makefile.global
 
 # Which commit this is, for --version.  The file changes only with its content, so
 # that make compiles and links nothing for the same commit.  Several makes may run at
-# one time, so each has a temporary file of its own.
+# one time, so each has a temporary file of its own.  "+" lets `make -n` see whether the
+# file changes.
 BUILDID := $(BUILDDIR)/gen/buildid.h
 $(BUILDID): FORCE
-	@mkdir -p $(@D)
-	@new=$@.$$$$; printf '#define CLAVIGER_COMMIT "%s"\n' "$$(src/tools/buildid)" >$$new && \
+	+@mkdir -p $(@D)
+	+@new=$@.$$$$; printf '#define CLAVIGER_COMMIT "%s"\n' "$$(src/tools/buildid)" >$$new && \
 		if cmp -s $$new $@; then rm $$new; else mv $$new $@; fi
 $(MAIN_OBJ): $(BUILDID)
 

@@ -13,13 +13,16 @@ PACKAGES_MODULES="libcurl4-openssl-dev libldap-dev libpam0g-dev libcrack2-dev"
 PACKAGES_IMAGE="etcd-client curl openssl ca-certificates tzdata"
 # for quickstart and the tutorial
 PACKAGES_SHOW="etcd-client curl passwd"
-PACKAGES_TEST="git perl etcd-client etcd-server openssl libcmocka-dev curl
-	python3 python3-grpcio python3-protobuf python3-yaml
-	python3-cryptography python3-hpack
+# for src/tools/run-tests: no daemon, browser or JDK
+PACKAGES_SHORT="etcd-client postgresql-client curl openssl procps db5.3-util
+	libcmocka-dev libcurl4-openssl-dev
+	python3 python3-grpcio python3-protobuf python3-cryptography python3-hpack"
+# for src/tools/run-tests --all, along with PACKAGES_CLIENTS
+PACKAGES_TEST="$PACKAGES_SHORT git perl etcd-server python3-yaml
 	nghttp2-client clang-format-19 mandoc zsh bash-completion
 	$PACKAGES_MODULES
-	cracklib-runtime slapd faketime postgresql-client iproute2
-	golang-go ca-certificates xz-utils patch procps mount strace bindfs e2fsprogs
+	cracklib-runtime slapd faketime iproute2
+	golang-go ca-certificates xz-utils patch mount strace bindfs e2fsprogs
 	mkdocs mkdocs-material chromium chromium-driver python3-selenium"
 # for libFuzzer: make check-fuzz and make check-long; not in CI
 PACKAGES_FUZZ="clang libclang-rt-dev"
@@ -50,14 +53,63 @@ die() {
 	exit 1
 }
 
+# quietly LOG REGEX FORMAT COMMAND ...: runs the command with its output in the file LOG,
+# and shows its progress instead.  FORMAT gets the number of lines that match REGEX so far.
+# The lines of say() and compiler warnings are shown, and after a failure the end of the log.
+quietly() {
+	local log=$1 regex=$2 format=$3 n=0 line erase=
+	shift 3
+	[ ! -t 1 ] || erase='\r\033[K'
+	mkdir -p "${log%/*}" && : >"$log" || die "could not write to $log"
+	# shellcheck disable=SC2059
+	LC_ALL=C "$@" 2>&1 </dev/null | tee "$log" | {
+		while IFS= read -r line; do
+			if [[ $line == '== '* || $line == *[0-9]': warning: '* ]]; then
+				printf "$erase"
+				fold -s -w 76 <<<"${line#== }" | sed 's/^/   /'
+			elif [[ $line =~ $regex ]]; then
+				n=$((n + 1))
+				if [ -t 1 ]; then
+					printf "$erase   $format" $n
+				elif ((n % 200 == 0)); then
+					printf "   $format\n" $n
+				fi
+			fi
+		done
+		printf "$erase   $format\n" $n
+	}
+	[ "${PIPESTATUS[0]}" -ne 0 ] || return 0
+	tail -n 20 "$log" >&2
+	echo "The whole output is in $log." >&2
+	return 1
+}
+
+# install_quietly LOG COMMAND ...: runs a command that installs packages.
+install_quietly() {
+	quietly "$1" '^Setting up ' "packages installed: %d (log: $1)" "${@:2}" ||
+		die "installing packages failed; see above"
+}
+
+# make_quietly LOG ARGUMENT ...: runs make on all CPUs.
+make_quietly() {
+	local step='^[^[:space:]].* -o ' total
+	total=$(make -n "${@:2}" 2>/dev/null | grep -c "$step")
+	quietly "$1" "$step" "files built: %d of $total" make -j"$(nproc)" "${@:2}" ||
+		die "the build failed; see above"
+}
+
 # The value of a variable in /etc/os-release.
 os_release() {
 	(. /etc/os-release && echo "${!1:-}") 2>/dev/null
 }
 
+is_debian() {
+	[ "$(os_release ID)" = debian ] && case $(os_release VERSION_ID) in [0-9] | 1[01]) false ;; esac
+}
+
 # End the script, before it has changed anything, on a system whose packages we do not know.
 require_debian() {
-	[ "$(os_release ID)" = debian ] && case $(os_release VERSION_ID) in [0-9] | 1[01]) false ;; esac ||
+	is_debian ||
 		die "this script needs Debian 12 or later, but this system is $(os_release PRETTY_NAME | grep . || uname -s).
 Nothing has been changed.  There are two other ways to run Claviger:
   - The tarball needs only glibc 2.34 or later, and no root privileges:
@@ -67,7 +119,7 @@ Nothing has been changed.  There are two other ways to run Claviger:
   - Build and run the container image, with podman or docker:
         podman build -t claviger -f contrib/container/Containerfile .
         podman run -d --name claviger claviger
-To run the tests, use a container or virtual machine with Debian."
+To run all tests, use a container or virtual machine with Debian."
 }
 
 # A newer compiler or protoc-c would not match the libraries in the tarball.
@@ -106,12 +158,14 @@ apt_install() {
 install_packages() {
 	local missing= package
 	for package in "$@"; do
-		have_package "$package" || missing="$missing $package"
+		[[ "$missing " == *" $package "* ]] || have_package "$package" || missing="$missing $package"
 	done
 	[ -z "$missing" ] && return
 	[ "$(id -u)" -eq 0 ] || die "missing packages:$missing; run as root, or install them"
 	apt_update
 	say "Installing:$missing"
+	# shellcheck disable=SC2086
+	say "With dependencies: $(LC_ALL=C apt-get install -s --no-install-recommends $missing | grep -o '.* newly installed')"
 	# services of packages we need only as programs (etcd-server) must not start
 	local policy=/usr/sbin/policy-rc.d made=
 	if [ ! -e $policy ]; then

@@ -1,6 +1,5 @@
 #!/usr/bin/python3
 # build: release
-# check-quick
 """Passwords and permissions with Debian's etcdctl, compared word for word."""
 import os
 import sys

@@ -1,5 +1,4 @@
 #!/usr/bin/python3
-# check-quick
 """claviger_hba.conf: which user may connect from where, and by which authentication method."""
 import http.client
 import os

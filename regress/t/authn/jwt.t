@@ -1,5 +1,4 @@
 #!/usr/bin/python3
-# check-quick
 """Transcript T3: signed tokens (JWT), with etcdctl and openssl as the other side.
 
 What a token must be is tested by t_token_jwt; here a running server makes, checks and

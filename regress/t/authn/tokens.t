@@ -1,5 +1,4 @@
 #!/usr/bin/python3
-# check-quick
 """Simple tokens and credentials: lifetime, renewal, what makes them invalid and
 what does not, on every backend."""
 import os

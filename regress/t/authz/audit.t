@@ -1,5 +1,4 @@
 #!/usr/bin/python3
-# check-quick
 """What modules for the audit are told, and that no request is answered without it if a setting says so."""
 import concurrent.futures
 import http.client

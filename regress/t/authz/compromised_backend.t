@@ -1,5 +1,4 @@
 #!/usr/bin/python3
-# check-quick
 # check-long: no asan
 """A backend that an attacker has taken over tries to become more (regress/evil).
 

@@ -1,5 +1,4 @@
 #!/usr/bin/python3
-# check-quick
 """Files of permissions on three members: clavsql dump, plan and apply, races and crashes, and a cluster's first file."""
 import os
 import re

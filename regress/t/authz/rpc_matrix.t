@@ -1,6 +1,5 @@
 #!/usr/bin/python3
 # build: asan
-# check-quick
 """Every RPC x {auth off, anonymous, bad token, user without role, user with
 role, root, CN, CN that no user has, auditor} against the table rpc_matrix.tsv.  In permissive mode
 the calls of applications behave as with auth off, and all others as with auth on.

@@ -1,5 +1,4 @@
 #!/usr/bin/python3
-# check-quick
 # build: asan
 """Watches end with the right to watch.
 

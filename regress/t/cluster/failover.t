@@ -1,5 +1,4 @@
 #!/usr/bin/python3
-# check-quick
 # build: asan
 """Every member serves clients: through a change of leader, after a time away, and without a quorum."""
 import concurrent.futures

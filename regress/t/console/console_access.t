@@ -1,5 +1,4 @@
 #!/usr/bin/python3
-# check-quick
 # build: asan
 # access checks
 """Who may use the console and how much of it, and that a session sees nothing of others or of permissions that it has lost."""

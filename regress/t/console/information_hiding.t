@@ -1,7 +1,6 @@
 #!/usr/bin/python3
 # build: asan
 # access checks
-# check-quick
 """A user with only clav_console learns nothing about other users, their keys or the server.
 
 The name of every object that alice must not see contains "hidden".  The test reads all tables that

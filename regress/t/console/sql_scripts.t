@@ -1,5 +1,4 @@
 #!/usr/bin/python3
-# check-quick
 # build: asan
 # access checks
 """What psql prints for the scripts in regress/console/sql, in the manner of PostgreSQL's pg_regress.

@@ -1,6 +1,5 @@
 #!/usr/bin/python3
 # build: tsan
-# check-quick
 """Leases: granting, what hangs on them, expiry, keepalives, restarts, and who
 may do what while a stream is open."""
 import os

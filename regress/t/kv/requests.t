@@ -1,7 +1,6 @@
 #!/usr/bin/python3
 # build: asan
 # check-long: tsan
-# check-quick
 """Codes and texts of refused requests, limits, and answers of the key-value
 calls, as etcd has them (doc/reference/etcd-api.md), from a running server."""
 import os

@@ -1,6 +1,5 @@
 #!/usr/bin/python3
 # build: tsan
-# check-quick
 """Watch: what a stream answers and tells, with the Python client and etcdctl."""
 import os
 import subprocess

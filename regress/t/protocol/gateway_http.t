@@ -1,6 +1,5 @@
 #!/usr/bin/python3
 # build: asan
-# check-quick
 """The HTTP side of a running server: health, metrics, streams, CORS and Host,
 and clients that are slow, rude or gone."""
 import base64

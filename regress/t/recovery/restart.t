@@ -1,6 +1,5 @@
 #!/usr/bin/python3
 # build: tsan
-# check-quick
 """Stop, restart, kill -9: users, roles, keys and revisions are as acknowledged,
 tokens are gone, and a dead backend costs its own connection only."""
 import contextlib

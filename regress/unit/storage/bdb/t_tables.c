@@ -3,7 +3,6 @@
  *    The tables on Berkeley DB: round trip, scans, reopening, kill -9 between
  *    commits, damage on disk.
  */
-/* build: also plain */
 #include "server.h"
 
 /* system */

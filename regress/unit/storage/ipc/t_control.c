@@ -3,7 +3,6 @@
  *    The control area: slots given away and put right, generations, counters
  *    from several processes, subsystems.
  */
-/* build: also plain */
 #include "server.h"
 
 /* system */
