@@ -1,9 +1,9 @@
 #!/usr/bin/python3
 # check-long: only
-"""A cluster of the real previous release is upgraded to this build, downgraded, upgraded again and finalized.
+"""A cluster is upgraded to the next release, downgraded, upgraded again and finalized.
 
 It has 200 users and 100 roles.  Meanwhile etcd's Go client writes to all members, and etcdctl watches a key and renews a
-lease.  rolling_upgrade.t takes the same steps in CI, where this build plays both releases.
+lease.  rolling_upgrade.t takes the same steps in CI, with fewer checks.
 """
 import itertools
 import os
@@ -12,7 +12,6 @@ import sys
 HERE = os.path.dirname(os.path.abspath(__file__))
 sys.path[:0] = [os.path.join(HERE, '..', 'lib'), os.path.join(HERE, '..', 'fault')]
 import claviger
-import clusterauth
 import etcdctl
 import goclient
 import releases
@@ -21,24 +20,11 @@ from clusterauth import BAD_TOKEN, DENIED, outcome
 
 TAP = claviger.Tap()
 OLD, NEW = releases.OLD, releases.NEWEST
-BINDIRS = {OLD: releases.previous_release(TAP), NEW: claviger.BINDIR}
 WRITERS = 4
 LEASE = 1
 UNAVAILABLE = 14
 TABLES = 'SELECT username, role FROM memberships ORDER BY 1, 2', 'SELECT role, access, keys FROM permissions ORDER BY 1, 3'
 teams = itertools.count(1)
-
-
-class Member(releases.Member):
-    def __init__(self, *arguments):
-        super().__init__(*arguments)
-        self.newest = OLD
-
-    def program(self):
-        return os.path.join(BINDIRS[self.newest], 'claviger')
-
-    def launch(self):
-        return clusterauth.Member.launch(self)
 
 
 def add_teams():
@@ -113,10 +99,11 @@ def replace(member):
 problem = goclient.build()
 if not TAP.ok(not problem, 'the Go client program builds', problem):
     TAP.done()
-cluster = Cluster(3, releases.ARGS + ['--snapshot-catchup-entries=100', '--corrupt-check-time=2s'], peer_tls=True, kind=Member).start()
+cluster = Cluster(3, releases.ARGS + ['--snapshot-catchup-entries=100', '--corrupt-check-time=2s'], peer_tls=True,
+                  kind=releases.Member).start()
 cluster.enable_auth()
-TAP.equal(cluster[0].ask('SELECT DISTINCT release, newest_format FROM members WHERE is_this'), [[releases.PREVIOUS_RELEASE, str(OLD)]],
-          'the cluster runs the previous release')
+TAP.equal(cluster[0].ask('SELECT newest_format FROM members WHERE is_this'), [[str(OLD)]],
+          'the cluster runs the old release')
 add_teams()
 first_token = cluster[0].login('b0', 'b')
 endpoints = [member.endpoint for member in cluster]
@@ -148,7 +135,7 @@ cluster.wait_applied()
 TAP.equal([(member.in_force(), member.marker()) for member in cluster], [(NEW, NEW)] * 3, 'all members have the new format')
 TAP.is_empty(load.lost_or_repeated(lambda key: m1.get(key).decode()),
              'none of %d puts is lost or applied twice' % sum(map(len, load.results)))
-TAP.equal([outcome(lambda: member.get('k0', token=first_token)) for member in cluster], [None] * 3, 'a token of the previous release is still valid')
+TAP.equal([outcome(lambda: member.get('k0', token=first_token)) for member in cluster], [None] * 3, 'a token of the old release is still valid')
 written = [value for value, in m1.ask("SELECT value FROM history WHERE key = 'k0' ORDER BY revision")]
 watch.wait_for('\n%s\n' % written[-1])
 TAP.ok([line for line in watch.lines() if line.startswith('0/')] == written, 'the watch has seen each of %d writes once' % len(written))
@@ -164,5 +151,5 @@ TAP.unlike(''.join(open(member.log).read() for member in cluster), 'differs from
 m1.stop()
 m1.newest = OLD
 m1.launch()
-TAP.ok(m1.wait_exit() != 0 and 'newer than this release supports' in m1.log_text(), 'the previous release refuses the finalized directory', m1.log_text())
+TAP.ok(m1.wait_exit() != 0 and 'newer than this release supports' in m1.log_text(), 'the old release refuses the finalized directory', m1.log_text())
 TAP.done()

@@ -184,7 +184,7 @@ def test_previous_chart():
     if not (previous := releases.previous_chart(TAP)):
         return
     NODE.add_volumes(1)
-    NODE.tag_image(releases.PREVIOUS_RELEASE)
+    NODE.tag_image(releases.OLD_CHART_VERSION)
     release = 'a-release-whose-name-has-over-40-characters'
     run(f"""helm uninstall small
         helm install {release} {previous} --set replicas=1,minReadySeconds=0,image.repository={node.REPOSITORY}""")

@@ -110,7 +110,6 @@ LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 	Bytes encoded;
 
 	store_create_private();
-	store_draft()->format = DATA_FORMAT_NEWEST;
 	apply = apply_create(&apply_persist_noop, 0);
 	apply_operation(apply, (FollowOp) {.next.session = 1}, mcx);
 	require(store_draft()->follow.phase == FOLLOW_COPYING);

@@ -46,8 +46,7 @@ try_record(Bytes key, Bytes input)
 		memcpy(lease.owner->name, record.owner.data, record.owner.len);
 	}
 	buf_init(&out, NULL);
-	lease_encode(&lease, LEASE_SINCE_FORMAT - (record.since_revision == 0),
-				 &out);
+	lease_encode(&lease, &out);
 	free(lease.owner);
 	require(bytes_equal(input, buf_bytes(&out)));
 	buf_free(&out);

@@ -50,7 +50,6 @@ start_once(void)
 	require(store_create((size_t) 1 << 30));
 	store_attach_writer();
 	store_draft()->auth_revision = 1;
-	store_draft()->format = DATA_FORMAT_NEWEST;
 	for (size_t i = 0; i < lengthof(ops); i++)
 		require(auth_apply(store_draft(), &ops[i], NULL) == ERR_NONE);
 }

@@ -11,6 +11,7 @@ import copy
 import ctypes
 import fcntl
 import functools
+import hashlib
 import importlib
 import itertools
 import os
@@ -21,6 +22,7 @@ import signal
 import socket
 import stat
 import struct
+import string
 import subprocess
 import sys
 import tempfile
@@ -682,6 +684,14 @@ def page(server, path):
 def metric(server, name):
     """The value of one without labels, of a server without TLS."""
     return int(float(re.search(r'^%s (\S+)$' % name, page(server, '/metrics')[1], re.M).group(1)))
+
+
+def made_up_token(index):
+    """A well-formed simple token that no server has issued (src/include/authn/token_simple.h)."""
+    alphabet = string.ascii_uppercase + string.ascii_lowercase + string.digits
+    secret = 'A' * 19
+    checksum = ''.join(alphabet[byte % len(alphabet)] for byte in hashlib.sha256(secret.encode()).digest()[:3])
+    return '%s%s.i%d' % (secret, checksum, index)
 
 
 def wait_until(condition, seconds=30, step=0.01):

@@ -5,7 +5,7 @@ import struct
 
 import claviger
 
-FORMAT = 7
+FORMAT = 8
 HELLO_RESULTS = ['accepted', 'other format', 'other cluster', 'wrong member', 'removed', 'alone', 'wrong address', 'busy',
                  'wrong certificate']
 

@@ -1,7 +1,7 @@
 """Members that play the two releases of an upgrade.
 
-Member plays the previous release with this build, without its newest data format (src/common/dataformat.c).
-previous_release() provides the real programs of that release.
+Member plays the next release with this build, which then pretends to have one more data format
+(src/common/dataformat.c).
 """
 import os
 import re
@@ -12,35 +12,23 @@ import claviger
 import clusterauth
 import faults
 
-OLD, NEWEST = 6, 7
+OLD, NEWEST = 8, 9
 ARGS = ['--heartbeat-interval=50', '--election-timeout=500']
-PREVIOUS_RELEASE, PREVIOUS_COMMIT = '1.1.0', '45a3770255571ff0e1e404060a70070955c8446d'
-
-
-def previous_release(tap):
-    """The directory with its programs: OLD_BINDIR, or a build from the history.  Skips the test if there is neither."""
-    if 'OLD_BINDIR' in os.environ:
-        return os.environ['OLD_BINDIR']
-    if subprocess.run(['git', '-C', claviger.TOP, 'cat-file', '-e', PREVIOUS_COMMIT]).returncode != 0:
-        tap.skip('this tree has no history; set OLD_BINDIR')
-        tap.done()
-    source = tempfile.mkdtemp(prefix='release-', dir=claviger._tmp)
-    subprocess.run('git -C %s archive %s | tar -x && env -u MAKEFLAGS -u BUILDDIR -u FLAVOUR make -s -j2 all contrib >&2'
-                   % (claviger.TOP, PREVIOUS_COMMIT), shell=True, cwd=source, check=True)
-    return source + '/build/bin'
+# the last chart with other names and another state
+OLD_CHART_VERSION, OLD_CHART_COMMIT = '1.1.0', '45a3770255571ff0e1e404060a70070955c8446d'
 
 
 def previous_chart(tap):
-    """The directory of its Helm chart, from the history.  Skips a check and returns None if there is no history."""
+    """The directory of that Helm chart, from the history.  Skips a check and returns None if there is no history."""
     top = tempfile.mkdtemp(prefix='chart-', dir=claviger._tmp)
-    done = subprocess.run('git -C %s archive %s contrib/helm | tar -x' % (claviger.TOP, PREVIOUS_COMMIT), shell=True, cwd=top)
+    done = subprocess.run('git -C %s archive %s contrib/helm | tar -x' % (claviger.TOP, OLD_CHART_COMMIT), shell=True, cwd=top)
     return top + '/contrib/helm/claviger' if tap.requires(done.returncode == 0, 'this tree has no history') else None
 
 
 def injections(newest):
     """The items of CLAVIGER_INJECT with which a program supports no format above `newest`."""
     assert newest in (OLD, NEWEST)
-    return ['previous-release=error:1'] * (newest == OLD)
+    return ['next-release=error:1'] * (newest == NEWEST)
 
 
 class Member(clusterauth.Member):
@@ -70,10 +58,11 @@ class Member(clusterauth.Member):
 
 
 def has_newest_feature(member):
-    """Does the member offer RESTORE TO TIME?  If so, it gets as far as examining the time."""
-    error = member.ask("EXPLAIN RESTORE KEY 'k' TO TIME '2999-01-01 00:00Z'")
-    assert 'the time is in the future' in error or 'until FINALIZE UPGRADE' in error, error
-    return 'in the future' in error
+    """Does the member, which must run the next release, accept DISCARD USAGE?  That release pretends that it is new."""
+    assert member.newest == NEWEST
+    result = member.ask('DISCARD USAGE')
+    assert result == [] or 'this needs data format %d, and the cluster has format %d' % (NEWEST, OLD) in result, result
+    return result == []
 
 
 def wait_reports(cluster, among=None):

@@ -173,9 +173,9 @@ def check_package_upgrade(system):
 
     system.check('an upgrade does not stop a server whose data format is too old to start again', '''
         systemctl start claviger; pid=$(systemctl show -p MainPID claviger)
-        sed -i '1s/.*/format 5/' /var/lib/claviger/claviger.version
+        sed -i '1s/.*/format 7/' /var/lib/claviger/claviger.version
         dpkg -i /deb/claviger_*.deb
-        [ $pid = $(systemctl show -p MainPID claviger) ]''', 'FINALIZE UPGRADE with release 1.1')
+        [ $pid = $(systemctl show -p MainPID claviger) ]''', 'Save a snapshot while it still runs')
 
 
 def check_tarball_upgrade(system):

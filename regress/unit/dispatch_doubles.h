@@ -1146,12 +1146,6 @@ staleness_silence_ms(void)
 }
 
 bool
-simpletoken_is_revoked(const StoreVersion *v, uint64_t index)
-{
-	return false;
-}
-
-bool
 revokedtoken_contains(const StoreVersion *v, const Identity *identity)
 {
 	return false;

@@ -28,7 +28,6 @@ setup_store(void **state)
 	mcx = mcx_create(NULL, "test");
 	unit_store_open();
 	store_set_wipe_freed(true);
-	store_draft()->format = DATA_FORMAT_NEWEST;
 	enable_auth();
 	return 0;
 }

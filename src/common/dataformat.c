@@ -13,12 +13,12 @@
 
 /*
  * With the injection point, one build plays both releases of an upgrade:
- * "error:1" takes the newest format away.
+ * "error:1" adds a format, which differs only in logop_format().
  */
 uint16_t
 dataformat_newest(void)
 {
-	return DATA_FORMAT_NEWEST - INJECTION_POINT("previous-release");
+	return DATA_FORMAT_NEWEST + INJECTION_POINT("next-release");
 }
 
 /* The remedy is in the text, because some callers can give no hint. */
@@ -28,8 +28,7 @@ dataformat_problem(uint64_t format)
 	Assert(!dataformat_is_supported(format));
 	if (format >= DATA_FORMAT_OLDEST)
 		return "newer than this release supports; use a later release";
-	return "older than this release supports; start or restore it with release " PREVIOUS_RELEASE
-		   ", run FINALIZE UPGRADE there, and stop that server normally";
+	return "older than this release supports; " OLD_FORMAT_REMEDY;
 }
 
 /* For callers that cannot continue without the data. */

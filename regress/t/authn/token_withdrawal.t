@@ -42,9 +42,9 @@ def fingerprint(token):
 
 
 def respell(token):
-    """The same JWT with the other valid ECDSA signature, or the same simple token as in data format 6."""
+    """The same JWT with the other valid ECDSA signature.  Other tokens have only one spelling."""
     if token.count('.') != 2:
-        return token.replace('.i', '.')
+        return token
     text, signature = token.rsplit('.', 1)
     raw = base64.urlsafe_b64decode(signature + '==')
     raw = raw[:32] + (P256_ORDER - int.from_bytes(raw[32:], 'big')).to_bytes(32, 'big')

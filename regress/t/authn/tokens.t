@@ -66,8 +66,9 @@ def check_form(server):
                            ('token with Bearer', [('token', 'Bearer ' + token)])):
         TAP.equal(error_of(lambda: get(nobody, metadata=metadata)), None,
                   'a token is accepted in the metadata field ' + name)
-    for name, bad in (('empty', ''), ('without index', random), ('other index', random + '.1'),
-                      ('negative index', random + '.-1'), ('huge index', random + '.99999999999999999999999'),
+    for name, bad in (('empty', ''), ('without index', random), ('other index', random + '.i1'),
+                      ('index without its prefix', random + '.' + index),
+                      ('negative index', random + '.i-1'), ('huge index', random + '.i99999999999999999999999'),
                       ('other random part', token_of(server, 'bob', 'bob').split('.')[0] + '.i' + index),
                       ('altered', token[:5] + ('A' if token[5] != 'A' else 'B') + token[6:]),
                       ('two points', token + '.1'), ('Basic', 'Basic ' + token), ('bearer', 'bearer ' + token)):

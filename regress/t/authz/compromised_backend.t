@@ -153,7 +153,7 @@ def main():
               [None, None], 'other clients keep working after the attacks')
     TAP.ok(not get(root, b'evil').kvs, 'no operation in the name of another user is carried out')
     # the log index of the login would be the second part of its token
-    TAP.ok(not any(token_works(server, 'A' * 22 + '.%d' % i, b'b') for i in range(1, 60)),
+    TAP.ok(not any(token_works(server, claviger.made_up_token(i), b'b') for i in range(1, 60)),
            'a compromised backend cannot forge a login')
     TAP.ok('evil' not in str(call(root, 'Cluster/MemberList')),
            'a compromised backend cannot change the cluster membership')

@@ -122,7 +122,7 @@ def check_revocations(leader, slow):
     TAP.equal((going_on.ended()[1], going_on.answers.qsize()), ('claviger: ' + REVOKED, 0),
               "a deleted user's watch at a lagging follower gets no later event")
     going_on.close()
-    TAP.equal(reads([slow], 'A' * 22 + '.999999', serializable=True), [BAD_TOKEN],
+    TAP.equal(reads([slow], claviger.made_up_token(999999), serializable=True), [BAD_TOKEN],
               'a token with a huge log index is rejected instead of waited for')
 
 

@@ -1,18 +1,15 @@
 #!/usr/bin/python3
 """The time and author of each revision are the same everywhere, whatever the clocks say."""
-import datetime
 import json
 import os
 import random
 import sys
-import time
 
 sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), '..', '..', 'lib'))
 sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), '..', '..', 'fault'))
 import claviger
 import cluster
 import clusterauth
-import releases
 
 TAP = claviger.Tap()
 RANDOM = random.Random(46)
@@ -21,18 +18,8 @@ KEYS = [b'k/%d' % n for n in range(12)]
 HISTORY = 'SELECT revision, key, at, username, author_kind, deleted FROM history ORDER BY revision, key'
 
 
-def seconds(text):
-    return datetime.datetime.fromisoformat(text).timestamp()
-
-
 def records(member):
     return [member.ask(query) for query in (HISTORY, 'SELECT mod_revision, key, at, username FROM keys', 'TABLE permission_history')]
-
-
-def offset_of_put(member):
-    """By how many hours the time of a new revision is ahead."""
-    member.put('clock', 'v')
-    return round((seconds(member.ask("SELECT at FROM keys WHERE key = 'clock'")[0][0]) - time.time()) / HOUR)
 
 
 def write_randomly(members, n):
@@ -48,11 +35,9 @@ def write_randomly(members, n):
 def check(name):
     found = [records(member) for member in CLUSTER]
     history, keys, _ = found[0]
-    times = [seconds(row[2]) for row in history]
     TAP.ok(found[0] == found[1] == found[2], name + ': all members have the same records')
     TAP.ok(keys and all(row[3] == AUTHORS[int(row[0])] for row in history + keys),
            'each key version records the user who wrote it', history)
-    TAP.equal(times, sorted(times), 'revision timestamps never decrease')
     return found[0]
 
 
@@ -88,7 +73,6 @@ def test_restore(before):
               'clav_dump shows the authors in a snapshot')
     CLUSTER.kill9()
     restored = cluster.Cluster(1, kind=clusterauth.Member)
-    restored[0].set_clock(0)
     member = restored[0].restore(path).start()
     restored.token = member.login('root', cluster.ROOT_PASSWORD)
     TAP.equal(records(member), before, 'a restore preserves the authors and timestamps of all revisions')
@@ -115,16 +99,6 @@ def test_leases(member):
               'the server is recorded as deleting the keys of an expired lease')
 
 
-def test_jump(member):
-    TAP.equal(offset_of_put(member), 1, 'revision timestamps do not decrease after a restore')
-    member.set_clock(YEAR)
-    offset_of_put(member)
-    member.set_clock(0)
-    member.call('KV/Compact', revision=member.put('k', 'v').header.revision)
-    TAP.equal([offset_of_put(member), offset_of_put(member)], [YEAR / HOUR, 0],
-              'timestamps return to the real time after a future one is compacted')
-
-
 def test_quota_warning(member):
     """The names of the authors add 1.2 MiB."""
     token = member.add_user('y' * 200)
@@ -142,8 +116,6 @@ def test_quota_warning(member):
 CLUSTER = cluster.Cluster(3, kind=clusterauth.Member)
 for MEMBER, OFFSET in zip(CLUSTER, (0, HOUR, -YEAR)):
     MEMBER.set_clock(OFFSET)
-    # console/restore_time.t shows what wrong clocks do from format 7 on
-    MEMBER.env['CLAVIGER_INJECT'] = ','.join(releases.injections(releases.OLD))
 CLUSTER.start()
 AUTHORS = {CLUSTER[0].put('anonymous', 'v').header.revision: None}
 CLUSTER.enable_auth()
@@ -151,6 +123,5 @@ TOKENS = {name: CLUSTER[0].add_user(name) for name in ('alice', 'bob', 'x' * 70)
 MEMBER = test_restore(test_replication())
 test_visibility(MEMBER)
 test_leases(MEMBER)
-test_jump(MEMBER)
 test_quota_warning(MEMBER)
 TAP.done()

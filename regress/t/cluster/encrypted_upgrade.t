@@ -1,10 +1,7 @@
 #!/usr/bin/python3
 # check-long: only
 # check-long: no asan
-"""An encrypted cluster that the real previous release has created is upgraded member by member, with clav_ctl.
-
-The old release is built from the history, unless OLD_BINDIR names its programs.
-"""
+"""An encrypted cluster is upgraded to the next release member by member, with clav_ctl."""
 import os
 import sys
 
@@ -47,17 +44,17 @@ def check(when):
     TAP.equal([etcdctl(name, 'get --prefix key --print-value-only').split() for name in PORTS], [written] * 3, 'all members have all values ' + when)
 
 
-def switch(name, programs=''):
-    """Restart a member with the programs in another directory, and write while it is down."""
+def switch(name, newest=releases.NEWEST):
+    """Restart a member with another release, and write while it is down."""
     run('clav_ctl stop -D data/' + name)
     write(PORTS.keys() - {name})
-    run('{0}clav_ctl start -C conf/{1} -l {1}.log'.format(programs, name))
+    SHELL.env['CLAVIGER_INJECT'] = ','.join(releases.injections(newest))
+    run('clav_ctl start -C conf/{0} -l {0}.log'.format(name))
 
 
-SHELL.env['OLD'] = releases.previous_release(TAP)
-run('$OLD/clav_ctl init -D data -C conf --auth --encrypt keys --cluster ' +
+run('clav_ctl init -D data -C conf --auth --encrypt keys --cluster ' +
     ','.join('%s=127.0.0.1:%d:%d' % (name, port, claviger.free_port()) for name, port in PORTS.items()))
-run('cp conf/admin/{ca.crt,root.*} .; for m in a b c; do $OLD/clav_ctl start -C conf/$m -l $m.log; done')
+run('cp conf/admin/{ca.crt,root.*} .; for m in a b c; do clav_ctl start -C conf/$m -l $m.log; done')
 check('under the old release')
 sql('a', 'ALTER SYSTEM SET max_txn_ops = 77')
 for name in PORTS:
@@ -66,7 +63,7 @@ for name in PORTS:
     TAP.equal(sql(name, 'SELECT policy_difference FROM members'), [], 'the members agree on their security settings')
 
 sql('a', 'ALTER SYSTEM SET max_learners = 2')
-switch('a', '$OLD/')
+switch('a', releases.OLD)
 check('after a downgrade')
 sql('a', 'ALTER SYSTEM SET console_max_rows = 999')
 switch('a')

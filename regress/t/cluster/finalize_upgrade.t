@@ -47,13 +47,13 @@ def tool(name, *arguments, newest=NEWEST):
 def test_refusals(cluster, m1, m2, m3):
     release = tool('clav_ctl', '--version')[1].split()[1]
     TAP.equal(m3.ask('SELECT name, release, newest_format, data_format FROM members ORDER BY name'),
-              [['m1', release, '7', '6'], ['m2', release, '7', '6'], ['m3', release, '6', '6']],
+              [['m1', release, '9', '8'], ['m2', release, '9', '8'], ['m3', release, '8', '8']],
               'the table members shows the release and formats of each member')
-    TAP.ok('claviger_member_newest_data_format{member="%x",release="%s"} 7\n' % (m1.id, release) in
+    TAP.ok('claviger_member_newest_data_format{member="%x",release="%s"} 9\n' % (m1.id, release) in
            urllib.request.urlopen(m3.url + '/metrics').read().decode(), 'a metric shows the newest format of another member')
     TAP.ok(not has_newest_feature(m1), 'a feature of the next format is refused')
     for member in m1, m3:
-        TAP.equal(member.ask(FINALIZE), '55000: member %x (m3) does not support data format 7' % m3.id,
+        TAP.equal(member.ask(FINALIZE), '55000: member %x (m3) does not support data format 9' % m3.id,
                   '%s does not finalize while one member is old' % member)
     m3.switch(NEWEST)
     releases.wait_reports(cluster)
@@ -98,15 +98,15 @@ def test_kills(cluster, m1, m2, m3):
 def test_too_old(cluster, m1, m2, m3):
     m3.stop()
     m3.newest = OLD
-    TAP.like(refusal_of_start(m3), 'has format 7, which is newer than this release supports',
+    TAP.like(refusal_of_start(m3), 'has format 9, which is newer than this release supports',
              'the old release refuses the directory')
     with open(os.path.join(m3.data, 'claviger.version'), 'w') as file:
-        file.write('format 6\n')
-    TAP.like(refusal_of_start(m3), 'the data has format 7, which is newer',
+        file.write('format 8\n')
+    TAP.like(refusal_of_start(m3), 'the data has format 9, which is newer',
              'the old release refuses the tables, even if claviger.version was edited')
     cluster.remove(m3)
     new = cluster.add()
-    TAP.like(refusal_of_start(new), 'the dialed member has format 7, and the dialing member supports at most 6',
+    TAP.like(refusal_of_start(new), 'the dialed member has format 9, and the dialing member supports at most 8',
              'a member that is too old cannot join')
     new.newest = NEWEST
     new.start()
@@ -116,13 +116,13 @@ def test_too_old(cluster, m1, m2, m3):
 def test_snapshots(cluster, before):
     after = os.path.join(cluster[0].dir, 'after.db')
     cluster.etcdctl('snapshot', 'save', after, members=[cluster[0]])
-    TAP.like(tool('clav_restore', after, '-D', after + '.old', newest=OLD)[1], 'has format 7, which is newer',
+    TAP.like(tool('clav_restore', after, '-D', after + '.old', newest=OLD)[1], 'has format 9, which is newer',
              'the old release refuses a later snapshot')
-    TAP.like(tool('clav_dump', after)[1], '"format":7', 'clav_dump shows the format')
+    TAP.like(tool('clav_dump', after)[1], '"format":9', 'clav_dump shows the format')
     cluster[0].stop()
     recovered = os.path.join(cluster[0].dir, 'recovered.db')
     recovery = before, '--archive', cluster[0].args[-1].split('=')[1], '--output', recovered
-    TAP.like(tool('clav_restore', *recovery, newest=OLD)[1], 'has format 7',
+    TAP.like(tool('clav_restore', *recovery, newest=OLD)[1], 'has format 9',
              'the old release refuses an archive that contains FINALIZE UPGRADE')
     tool('clav_restore', *recovery)
     for path, number in (before, OLD), (after, NEWEST), (recovered, NEWEST):

@@ -44,9 +44,9 @@ def garbage(m1):
            'failed peer handshakes are counted in the metrics')
     TAP.ok(1 <= m1.log_text().count('refused a peer connection') <= 6,
            'log messages about refused peer connections are rate-limited', m1.log_text())
-    TAP.equal(peerwire.greet(peerwire.connect(m1), (1, 9), b'new field'), 'accepted',
+    TAP.equal(peerwire.greet(peerwire.connect(m1), (1, peerwire.FORMAT + 2), b'new field'), 'accepted',
               'a hello from a later release with an unknown field is accepted')
-    TAP.equal(peerwire.greet(peerwire.connect(m1), (8, 9)), 'other format',
+    TAP.equal(peerwire.greet(peerwire.connect(m1), (peerwire.FORMAT + 1, peerwire.FORMAT + 2)), 'other format',
               'a hello from a release that no longer supports this format is rejected')
 
 

@@ -28,20 +28,13 @@ def reasons(member, revision):
     return [row[2] for row in member.ask('EXPLAIN UNDO REVISION %d' % revision)[:-1]]
 
 
-members = cluster.Cluster(3, releases.ARGS, kind=releases.Member)
-for member in members:
-    member.newest = 6
-members.start()
+members = cluster.Cluster(3, releases.ARGS, kind=clusterauth.Member).start()
+# the other history below grants the same ID at revision 1
+members[0].put('/other', 'v')
 old = lose_keys(members[0], -2)
-TAP.equal(reasons(members[1], old), [None, REUSED], 'in format 6, a running member detects that a lease ID was reused')
+TAP.equal(reasons(members[1], old), [None, REUSED], 'a running member detects that a lease ID was reused')
 TAP.equal(members[1].ask("RESTORE '/l/kept' TO REVISION %d; DELETE KEY '/l/kept'" % (old - 1))[0][0], '1',
-          'in format 6, RESTORE restores a key whose lease still exists')
-for member in members:
-    member.switch(releases.NEWEST)
-releases.wait_reports(members)
-members[0].ask('FINALIZE UPGRADE')
-TAP.equal([member.ask("EXPLAIN RESTORE '/l/kept' TO REVISION %d" % (old - 1))[0][2] for member in members], [REUSED] * 3,
-          'after the upgrade, every member treats older lease IDs as possibly reused')
+          'RESTORE restores a key whose lease still exists')
 
 members[0].put('/l/old', 'v', lease=-2)
 since = members[0].call('KV/DeleteRange', key=b'/l/old').header.revision
@@ -53,14 +46,13 @@ def check(member, name):
               'UNDO skips only the key whose lease ID was reused ' + name)
 
 
-check(members[1], 'in format 7')
+check(members[1], 'at a running member')
 members[0].call('KV/Compact', revision=old, physical=True)
 members.stop()
 members.start()
 check(members[2], 'after a restart')
 TAP.equal(len({member.call('Maintenance/Hash').hash for member in members}), 1, 'all members have the same state')
 learner = members.add(learner=True)
-learner.newest = releases.NEWEST
 members.promote(learner.start())
 check(learner, 'at a new member')
 restored, path = clusterauth.replace_from_snapshot(members)

@@ -13,7 +13,6 @@ import archiving
 import claviger
 import cluster
 import clusterauth
-import releases
 from restoring import refusal
 
 TAP = archiving.Tap()
@@ -25,11 +24,10 @@ KEYS = ['/k/%d' % n for n in range(4)]
 REFUSED = '55000: the recorded times cannot be trusted'
 
 
-def start(size, newest=releases.NEWEST):
+def start(size):
     members = archiving.archiving(size, ['--archive-timeout=20ms'], kind=clusterauth.Member)
     for member in members:
         member.set_clock(0)
-        member.env['CLAVIGER_INJECT'] = ','.join(releases.injections(newest))
     members.start()
     return members
 
@@ -223,23 +221,6 @@ def test_majority_wrong():
     members.kill9()
 
 
-def test_upgrade():
-    members = start(1, newest=6)
-    member = members[0]
-    base, revision = archiving.save(member), write(member)
-    old = (now(), revision)
-    write(member)
-    archiving.wait_archived(member)
-    TAP.says(archiving.recover(base, members.archive, '--target-time', old[0]), 'revision %d,' % revision,
-             'a recovery in format 6 refuses a time, and offers the revision')
-    TAP.like(plan(member, "TIME '%s'" % old[0]), REFUSED + '.*FINALIZE UPGRADE', 'RESTORE TO TIME is refused in format 6')
-    member.env['CLAVIGER_INJECT'] = ''
-    member.restart().ask('FINALIZE UPGRADE')
-    TAP.ok(wait_trusted(members) and judge(member, old) == 'refused',
-           'after the upgrade, RESTORE accepts only times that follow the upgrade')
-    member.stop()
-
-
 def test_archive():
     members = start(1)
     base, moments = archiving.save(members[0]), []
@@ -265,6 +246,5 @@ test_wrong_at_start(-8 * HOUR).stop()
 test_offer()
 test_right_clocks()
 test_majority_wrong()
-test_upgrade()
 test_archive()
 TAP.done()

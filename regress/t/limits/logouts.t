@@ -1,12 +1,12 @@
 #!/usr/bin/python3
-"""Logouts cost other users neither value keys nor memory, and the limits of format 6 end with FINALIZE UPGRADE."""
+"""Logouts cost other users neither value keys nor memory."""
 import hashlib
 import os
 import sys
 
 sys.path[:0] = [os.path.join(os.path.dirname(os.path.abspath(__file__)), '..', '..', d) for d in ('lib', 'fault')]
 import claviger
-import releases
+import clusterauth
 import web
 from cluster import Cluster
 from clusterauth import BAD_TOKEN, reads
@@ -14,13 +14,12 @@ from scratch import write
 
 TAP = claviger.Tap()
 FULL = (200, '54000')
-OLD_LIMIT = 256
-BOB = [os.urandom(16).hex() for _ in range(OLD_LIMIT + 1)]
+BOB = [os.urandom(16).hex() for _ in range(257)]
 # each of these tokens has a user of its own, with a name of 1000 bytes
 STRANGERS = [os.urandom(16).hex() for _ in range(1500)]
 
 
-class Member(releases.Member):
+class Member(clusterauth.Member):
     def __init__(self, *arguments):
         super().__init__(*arguments)
         self.web_port = claviger.free_port()
@@ -34,14 +33,11 @@ class Member(releases.Member):
         client.close()
 
 
-def test_finalize(member):
-    TAP.equal(list(member.log_out(BOB)), [None] * OLD_LIMIT + [FULL], 'in format 6, a user can log out 256 opaque tokens')
-    TAP.like(member.switch(releases.NEWEST).login('ann', 'ann'), r'\.\d+$', 'in format 6, a token has the form that release 1.1 accepts')
-    member.console().ask('FINALIZE UPGRADE')
-    TAP.equal(list(member.log_out(BOB[-1:])), [None], 'after FINALIZE UPGRADE, the user can log out again')
+def test_opaque_tokens(member):
+    TAP.equal(list(member.log_out(BOB)), [None] * len(BOB), 'a user can log out hundreds of opaque tokens')
     member.restart()
     TAP.equal([reads([member], token) for token in (BOB[0], BOB[-1])], [[BAD_TOKEN]] * 2,
-              'the logouts of both formats survive a restart')
+              'the first and the last logout survive a restart')
 
 
 def key_requests_after(member, event):
@@ -81,7 +77,7 @@ def main():
     cluster = Cluster(1, kind=Member, args=['--hba-file=' + hba, '--shared-memory-size=8MB']).start()
     cluster.enable_auth()
     cluster[0].add_user('ann', 'clav_console')
-    for test in test_finalize, test_epochs, test_names_without_end:
+    for test in test_opaque_tokens, test_epochs, test_names_without_end:
         test(cluster[0])
     TAP.done()
 

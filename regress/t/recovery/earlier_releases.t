@@ -1,8 +1,10 @@
 #!/usr/bin/python3
-"""This build reads the files of the releases in its two data formats, and still has their names (doc/upgrade.md, "What
-stays stable").  It refuses the files of older releases, and leaves them unchanged.
+"""This build restores the snapshots of earlier releases with everything in them, and still has their names
+(doc/upgrade.md).  It uses their directories and archives if it runs their format, and otherwise refuses them unchanged.
 
-    earlier_releases.t --record     adds the release of this build to regress/data/releases
+    earlier_releases.t --record [DIRECTORY]
+
+adds the release of this build to regress/data/releases.  DIRECTORY supplies a master.key and further snapshots/*.db.
 
 The file of a release has:
     names.json      its settings, metrics, and columns of the console
@@ -12,7 +14,16 @@ The file of a release has:
         base.db     a snapshot from the middle of that history
         archive/    the archived log
         rows.json   queries, and the rows that the server gave before it was killed
+    snapshots/
+        NAME.db     plain and encrypted: the end of that history; trial: a copy that follows etcd, in permissive mode
+        NAME.json   what the release itself showed after it had restored the file and finalized the upgrade
+
+Release 2.0.0 has also written these snapshots:
+    inherited-6, inherited-7    of a directory of release 1.0, in two formats and after add_rare_state().  The first
+                                revisions have no author, and ann's old password has no credential revision.
+    encrypted-without-mac       recovered from a backup of release 1.1
 """
+import hashlib
 import json
 import os
 import pathlib
@@ -21,6 +32,7 @@ import shutil
 import subprocess
 import sys
 import tempfile
+import time
 import urllib.request
 
 sys.path[:0] = [os.path.join(os.path.dirname(os.path.abspath(__file__)), '..', '..', name) for name in ('lib', 'fault')]
@@ -29,16 +41,24 @@ import claviger
 import clusterauth
 import encrypting
 import releases
-from cluster import Cluster
-from clusterauth import BAD_LOGIN, DENIED, outcome
+import web
+from cluster import ROOT_PASSWORD, Cluster
+from clusterauth import BAD_LOGIN, BAD_TOKEN, DENIED, outcome
 from lagging import tool
+from scratch import write
 
 TAP = claviger.Tap()
 RELEASES = pathlib.Path(claviger.TOP, 'regress', 'data', 'releases')
-# CHANGELOG lists these among the broken promises.  A configuration file may still contain the setting.
-WITHDRAWN = {'setting max_anonymous_uploads'}
 KINDS = ('plain', 'encrypted')
 TABLES = ('keys', 'history', 'lease_keys', 'memberships', 'permissions', 'revoked_certificates', 'role_limits', 'users')
+MORE_TABLES = ('leases', 'permission_history', 'roles')
+REMEDY = 'which is older than this release supports; save a snapshot with release 2.0, and restore it with clav_restore'
+CENTURY = 100 * 365 * 86400
+# Tokens of a module.  The fingerprint of the last one covers only the part before the dot.
+VALID, LOGGED_OUT, *REVOKED = TOKENS = 'v' * 32, 'l' * 32, 'r' * 32, 'TheTokenOfAnotherOwner.5'
+HBA = write('hba', 'local all password\nhost root,ann,gone,off,two,lea all password\nhost all all auth_file file=%s tokens=%s\n' % (
+    write('users', ''),
+    write('tokens', ''.join('%s:bob:clav_console\n' % hashlib.sha256(token.encode()).hexdigest() for token in TOKENS))))
 BEFORE_SNAPSHOT = """
     PUT '/app/a' 'first'; PUT '/app/a' 'second'; PUT '/app/gone' 'x'; PUT '/secret' 'x';
     CREATE ROLE app; GRANT READWRITE ON PREFIX '/app/' TO app; ALTER ROLE app LIMIT '1MB' ON PREFIX '/app/';
@@ -61,7 +81,31 @@ def key_options(place):
 
 
 def new_member(place, *args):
-    return Cluster(1, [*key_options(place), *args], kind=clusterauth.Member)[0]
+    port = claviger.free_port()
+    member = Cluster(1, [*key_options(place), '--hba-file=' + HBA, '--listen-web=http://127.0.0.1:%d' % port, *args],
+                     kind=clusterauth.Member)[0]
+    member.web_port = port
+    return member
+
+
+def place_of(snapshot):
+    return snapshot.parent.parent / KINDS[snapshot.name.startswith('encrypted')]
+
+
+def dump(snapshot):
+    status, text = tool('clav_dump', snapshot, '--show-password-hashes', *key_options(place_of(snapshot)))
+    assert status == 0, text
+    return [json.loads(line) for line in text.splitlines() if line.startswith('{')]
+
+
+def restore(snapshot, *options):
+    """Start a server from the file, a minute after it was saved.  Returns the server and the output of clav_restore."""
+    member = new_member(place_of(snapshot))
+    status, text = tool('clav_restore', snapshot, '-D', member.data, *key_options(place_of(snapshot)), *options)
+    assert status == 0, text
+    member.set_clock(dump(snapshot)[0]['snapshot']['created_ms'] // 1000 + 60 - int(time.time()))
+    member.cluster.token = member.start().login('root', ROOT_PASSWORD)
+    return member, text
 
 
 def columns(member):
@@ -75,20 +119,88 @@ def names(member):
             ['setting ' + name for name, in member.ask('SELECT name FROM settings')])
 
 
+def table_queries(member, tables):
+    """By name, because a later release may add columns; without those that time, a login or a restore changes."""
+    stable = [row for row in columns(member) if row[1] not in ('last_login', 'last_used', 'credential_revision', 'remaining')]
+    return ['SELECT %s FROM %s ORDER BY 1, 2' % (', '.join('"%s"' % row[1] for row in stable if row[0] == table), table)
+            for table in tables]
+
+
+def observe(member, queries):
+    """The rows or the SQLSTATE of each query, and the effect of each password and token."""
+    seen = {query: rows[:5] if isinstance(rows := member.ask(query), str) else rows for query in queries}
+    for user in 'ann', 'gone', 'off', 'two':
+        for password in user, 'old', 'new':
+            seen['login %s %s' % (user, password)] = outcome(lambda: member.login(user, password))
+    return seen | {'token ' + token: outcome(lambda: member.get('/secret', token=token)) for token in TOKENS}
+
+
+def add_rare_state(member):
+    """Owners of leases, a reused lease ID, usage, revoked tokens, and so many logouts that they leave a horizon."""
+    token = member.add_user('lea')
+    member.console().ask('CREATE USER certified; GRANT clav_auditor TO certified')
+    for lease in 2, 3:
+        member.call('Lease/LeaseGrant', token=token, ID=lease, TTL=CENTURY)
+        member.put('/lost/%d' % lease, b'\0\xff', token=token, lease=lease)
+    member.call('KV/DeleteRange', key=b'/lost/', range_end=b'/lost0')
+    member.call('Lease/LeaseRevoke', ID=3)
+    member.call('Lease/LeaseGrant', ID=3, TTL=CENTURY)
+    member.put('/owned', 'x', token=token, lease=2)
+    for token in REVOKED:
+        member.console().ask("REVOKE TOKEN SECRET '%s'" % token)
+    client = web.Client(member.web_port)
+    for n in range(35):
+        client.token = member.login('lea', 'lea') if n else LOGGED_OUT
+        assert client.refusal('LOGOUT') is None
+    member.cluster.wait(lambda: member.ask("SELECT 1 FROM usage WHERE username = 'lea'"), 'the usage record')
+
+
+def record_trial(snapshots):
+    member, _ = restore(snapshots / 'plain.db')
+    member.console().ask('AUTH ENABLE PERMISSIVE')
+    shutil.copy(member.save(member.cluster.token), snapshots / 'trial.db')
+    member.stop()
+    member, _ = restore(snapshots / 'trial.db', '--trial')
+    shutil.copy(member.save(member.cluster.token), snapshots / 'trial.db')
+    member.stop()
+
+
+def record_restored(snapshot):
+    member, output = restore(snapshot)
+    member.cluster.wait(lambda: member.ask('SELECT 1 FROM members WHERE newest_format > 0'), 'the release of the member')
+    member.console().ask('FINALIZE UPGRADE')
+    queries = table_queries(member, TABLES + MORE_TABLES) + [
+        "SELECT username, access, keys, first_used, last_used, known_since FROM usage WHERE username <> 'root' ORDER BY 1, 2, 3",
+        'SELECT revision, compacted_revision, keys FROM storage']
+    for revision, at in member.ask('SELECT DISTINCT revision, at FROM history WHERE at IS NOT NULL'):
+        queries += ["EXPLAIN RESTORE PREFIX '/lost/' TO " + target for target in ('REVISION ' + revision, "TIME '%s'" % at)]
+    snapshot.with_suffix('.json').write_text(json.dumps(
+        {'dump': dump(snapshot), 'warnings': warnings(output), 'queries': queries, 'seen': observe(member, queries)}, indent=1))
+    member.stop()
+
+
+def warnings(output):
+    return re.findall('could not verify the part|before the switch from etcd|omitted', output)
+
+
 def record_server(place):
     (place / 'archive').mkdir(0o700, parents=True)
     member = new_member(place, '--archive-directory=%s/archive' % place, '--archive-timeout=20ms')
+    member.set_clock(-60)
     member.start().cluster.enable_auth()
     member.console().ask(BEFORE_SNAPSHOT)
     member.call('KV/Compact', revision=3)
-    member.call('Lease/LeaseGrant', ID=1, TTL=100 * 365 * 86400)
+    member.call('Lease/LeaseGrant', ID=1, TTL=CENTURY)
     shutil.copy(archiving.save(member), place / 'base.db')
+    member.restart()
+    # this leaves a time horizon
+    member.set_clock(0)
+    member.cluster.wait(lambda: 'clock' in member.log_text(), 'the clock error')
     member.restart().put('/app/leased', 'x', lease=1)
     member.console().ask(AFTER_SNAPSHOT)
-    # by name, because a later release may add columns; without those that a login or a restore changes
-    stable = [row for row in columns(member) if row[1] not in ('last_login', 'last_used', 'credential_revision')]
-    queries = ['SELECT %s FROM %s ORDER BY 1, 2' % (', '.join('"%s"' % row[1] for row in stable if row[0] == table), table)
-               for table in TABLES]
+    add_rare_state(member)
+    shutil.copy(archiving.save(member), place.parent / 'snapshots' / (place.name + '.db'))
+    queries = table_queries(member, TABLES)
     (place / 'rows.json').write_text(json.dumps({query: member.console().ask(query) for query in queries}, indent=1))
     (place.parent / 'names.json').write_text(json.dumps(names(member), indent=1))
     archiving.wait_archived(member)
@@ -100,8 +212,14 @@ def record(top):
     release = re.search(r'claviger (\S+)', tool('claviger', '--version')[1])[1]
     (top / 'master.key').touch(0o600)
     (top / 'master.key').write_text(encrypting.master_key())
+    (top / 'snapshots').mkdir()
+    for extra in sys.argv[2:]:
+        shutil.copytree(extra, top, dirs_exist_ok=True)
     for kind in KINDS:
         record_server(top / kind)
+    record_trial(top / 'snapshots')
+    for snapshot in sorted(top.glob('snapshots/*.db')):
+        record_restored(snapshot)
     with open(RELEASES / (release + '.tar.xz'), 'xb') as file:
         subprocess.run(['tar', '-cJ', '--owner=0', '--group=0', '-C', top, '.'], stdout=file, check=True)
 
@@ -120,13 +238,6 @@ def test_backup(place, name):
     status, text = tool('clav_restore', place / 'base.db', '--archive', place / 'archive', '-D', member.data, '--name', member.name,
                         '--initial-advertise-peer-urls', member.peer_url, *key_options(place))
     TAP.ok(status == 0, name + ': snapshot and archive are restored', text)
-    release = tuple(int(part) for part in re.findall(r'\d+', name))
-    TAP.equal(text.count('could not verify the part'), int(place.name == 'encrypted' and release < (2,)),
-              name + ': one warning if a header has no MAC, and none otherwise')
-    output = os.path.join(member.dir, 'recovered')
-    tool('clav_restore', place / 'base.db', '--archive', place / 'archive', '--output', output, *key_options(place))
-    TAP.equal(tool('clav_dump', '--summary', output, *key_options(place))[1].count('could not verify the part'), text.count('could not verify the part'),
-              name + ': a recovery does not vouch for a header that it could not verify')
     check_state(member.start(), place, name + ', restored')
     member.stop()
 
@@ -136,34 +247,103 @@ def test_directory(place, name):
     member = new_member(place, '--archive-directory=%s/archive' % place)
     shutil.copytree(place / 'data', member.data)
     check_state(member.start(), place, name + ' directory')
-    # the names were recorded with encryption, which adds a metric
-    if place.name == KINDS[-1]:
-        TAP.is_empty(set(json.loads((place.parent / 'names.json').read_text())) - set(names(member)) - WITHDRAWN,
-                     name + ': no setting, metric or column has disappeared')
     member.stop()
 
 
+def test_snapshot(snapshot, name):
+    recorded = json.loads(snapshot.with_suffix('.json').read_text())
+    if snapshot.name.startswith('inherited'):
+        expect_new_revision(recorded['dump'])
+    summary = recorded['dump'][0]['snapshot']
+    for record in recorded['dump']:
+        if summary['format'] == 6 and record.get('table') == 'lease':
+            record['since_revision'] = summary['revision']
+    TAP.equal(dump(snapshot), recorded['dump'], name + ': clav_dump shows the same records')
+    member, output = restore(snapshot)
+    TAP.equal(warnings(output), recorded['warnings'], name + ': clav_restore gives the same warnings')
+    seen = observe(member, recorded['queries'])
+    TAP.is_empty([(what, seen[what], then) for what, then in recorded['seen'].items() if seen[what] != then],
+                 name + ': all tables, passwords, tokens and restore plans are the same')
+    TAP.equal(claviger.metric(member, 'claviger_data_format'), releases.OLD, name + ': the server runs the format of this release')
+    if snapshot.name.startswith('inherited'):
+        check_old_password(member, name)
+    elif snapshot.stem in KINDS:
+        member.put('/app/b', 'spoilt')
+        _, text = tool('clav_restore', snapshot, '--prefix=/app/b', '--endpoint', member.url, '--user', 'root:' + ROOT_PASSWORD,
+                       '--exact', *key_options(place_of(snapshot)))
+        TAP.ok(member.get('/app/b') == b'late', name + ': clav_restore --prefix restores a key', text)
+    member.stop()
+    status, text = tool('clav_check', '-D', member.data, *key_options(place_of(snapshot)))
+    TAP.ok(status == 0, name + ': the restored directory is valid', text)
+
+
+def expect_new_revision(records):
+    """ann's current password gets a new credential revision, and the old one appears in the dump."""
+    auth, = (record for record in records if record.get('name') == 'authRevision')
+    ann, = (record for record in records if record.get('name') == 'ann')
+    auth['value'] += 1
+    ann.update(credential_revision=auth['value'], old_password_until=1798643275)
+
+
+def check_old_password(member, name):
+    tokens = [member.login('ann', password) for password in ('ann', 'new')]
+    member.console().ask('ALTER USER ann DISCARD OLD PASSWORD')
+    TAP.equal([outcome(lambda: member.get('large', token=token)) for token in tokens] +
+              [outcome(lambda: member.login('ann', password)) for password in ('ann', 'new')], [BAD_TOKEN, None, BAD_LOGIN, None],
+              name + ': DISCARD OLD PASSWORD withdraws the retained password and its tokens, and nothing else')
+
+
 def test_too_old(place, name):
-    member = new_member(place)
+    member = new_member(place, '--archive-directory=%s/archive' % place, '--archive-timeout=20ms')
     shutil.copytree(place / 'data', member.data)
     target, data, key = os.path.join(member.dir, 'target'), ('-D', member.data), key_options(place)
+    archive, snapshot = ('--archive', place / 'archive'), place.parent / 'snapshots' / (place.name + '.db')
     before = encrypting.files(member.data), encrypting.files(str(place))
-    for command in (('claviger', *member.command()[1:]), ('claviger', *member.command()[1:], '--check'),
-                    ('clav_ctl', 'start', *data, '--', *key), ('clav_ctl', 'rescue', *data, '--', *key),
-                    ('clav_check', *data, *key), ('clav_dump', place / 'base.db', *key),
-                    ('clav_restore', place / 'base.db', '-D', target, *key),
-                    ('clav_restore', place / 'base.db', '--archive', place / 'archive', '--output', target, *key)):
+    for what, *command in (('the server', 'claviger', *member.command()[1:]),
+                           ('claviger --check', 'claviger', *member.command()[1:], '--check'),
+                           *(('clav_ctl ' + verb, 'clav_ctl', verb, *data, '--', *key) for verb in ('start', 'rescue', 'force-new-cluster')),
+                           ('clav_check', 'clav_check', *data, *key),
+                           ('clav_logdump', 'clav_logdump', *data, *key),
+                           ('clav_logdump --archive', 'clav_logdump', *archive, *key),
+                           ('a recovery into a directory', 'clav_restore', place / 'base.db', *archive, '-D', target, *key),
+                           ('a recovery into a file', 'clav_restore', place / 'base.db', *archive, '--output', target, *key)):
         status, text = tool(*command)
-        TAP.ok(status != 0 and re.search('has format 5, which is older.*release 1.1, run FINALIZE UPGRADE', text),
-               '%s: %s %s fails, and explains the way through release 1.1' % (name, command[0], os.path.basename(command[1])), text)
+        TAP.ok(status != 0 and REMEDY in text, '%s: %s fails, and explains the way through a snapshot' % (name, what), text)
+    status, text = tool('clav_archivecleanup', place / 'archive', snapshot)
+    TAP.ok(status == 0 and REMEDY in text, name + ': clav_archivecleanup warns, so that clav_backup continues', text)
     TAP.ok((encrypting.files(member.data), encrypting.files(str(place))) == before and not os.path.exists(target),
            name + ': no refused command has changed or created a file')
+
+    status, text = tool('clav_restore', snapshot, *data, '--replace', *key)
+    TAP.ok(status == 0, name + ': clav_restore --replace replaces the old directory', text)
+    member.cluster.token = member.start().login('root', ROOT_PASSWORD)
+    base = archiving.save(member)
+    check_state(member, place, name + ', replaced')
+    archiving.wait_archived(member)
+    member.stop()
+    status, text = tool('clav_restore', base, *archive, '--output', target, *key)
+    TAP.ok(status == 0 and before[1].items() < encrypting.files(str(place)).items(),
+           name + ': a new timeline beside the old files can be recovered, and leaves them unchanged', text)
+
+
+def test_names(top, name):
+    """Encryption and the archive add metrics."""
+    member = new_member(top / 'encrypted', '--archive-directory=' + tempfile.mkdtemp(dir=top))
+    member.start().cluster.enable_auth()
+    member.console().ask(BEFORE_SNAPSHOT)
+    TAP.is_empty(set(json.loads((top / 'names.json').read_text())) - set(names(member)),
+                 name + ': no setting, metric or column has disappeared')
+    member.stop()
 
 
 def test_release(path, top):
     subprocess.run(['tar', '-xJf', path, '--no-same-owner', '-C', top], check=True)
+    release = path.name.removesuffix('.tar.xz')
+    test_names(top, release)
+    for snapshot in sorted(top.glob('snapshots/*.db')):
+        test_snapshot(snapshot, '%s, %s' % (release, snapshot.name))
     for kind in KINDS:
-        name = '%s, %s' % (path.name.removesuffix('.tar.xz'), kind)
+        name = '%s, %s' % (release, kind)
         if int((top / kind / 'data' / 'claviger.version').read_text().split()[1]) < releases.OLD:
             test_too_old(top / kind, name)
         else:

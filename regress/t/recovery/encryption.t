@@ -343,7 +343,7 @@ for data, message in (
         # byte 100 is meant for the master key
         (whole[:8] + frame(whole[16:100] + bytes([whole[100] ^ 1]) + whole[101:second], 0) + whole[second:],
          'its header is not authentic'),
-        (whole[:8] + frame(b'\2' + whole[17:52], 0) + whole[second:], 'it is not encrypted')):
+        (whole[:8] + frame(b'\4' + whole[17:52], 0) + whole[second:], 'it is not encrypted')):
     with open(path, 'wb') as file:
         file.write(data)
     status, text = tool('clav_restore', base, '--archive', ARCHIVE, '--output', new.dir + '/forged', *RECOVERY)

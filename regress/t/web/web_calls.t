@@ -106,7 +106,7 @@ def test_long_queries():
 
 def test_logins():
     TAP.equal(connect().refusal('SELECT 1'), (401, '28000'), 'a request without a token is rejected with status 401')
-    TAP.equal(connect(token='a' * 22 + '.5').refusal('SELECT 1'), (401, '28000'),
+    TAP.equal(connect(token=claviger.made_up_token(5)).refusal('SELECT 1'), (401, '28000'),
               'a request with an invalid token is rejected with status 401')
     for user in 'alice', 'nobody':
         TAP.equal(web.refusal(lambda: connect().login(user, 'wrong')), (401, '28P01'),

@@ -37,7 +37,7 @@ make_token(Token *token)
 	token_make_random(random, token->hash);
 	memcpy(token->random, random, sizeof(random));
 	token->index = ++next_index;
-	token_make_text(random, token->index, TOKEN_PREFIX_FORMAT, token->text);
+	token_make_text(random, token->index, token->text);
 }
 
 static void
@@ -62,7 +62,8 @@ test_random_part(void **state)
 									NULL, EVP_sha256(), NULL),
 						 1);
 		assert_memory_equal(hash, token->hash, TOKEN_HASH_BYTES);
-		assert_true(token_has_checksum(bytes_from_cstr(token->text)));
+		assert_true(
+			token_parse(bytes_from_cstr(token->text), hash, &token->index));
 		for (int j = 0; j < i; j += 97)
 			assert_string_not_equal(tokens[j].random, token->random);
 	}
@@ -73,35 +74,42 @@ test_random_part(void **state)
 }
 
 static void
-test_spelling_of_each_format(void **state)
+test_spelling(void **state)
 {
-	static const char *const ends[] = {
-		[6] = ".18446744073709551615",
-		[7] = ".i18446744073709551615",
-	};
 	Token token;
+	uint8_t hash[TOKEN_HASH_BYTES];
+	uint64_t index;
 
 	make_token(&token);
-	for (uint32_t format = 6; format <= 7; format++)
-	{
-		uint8_t hash[TOKEN_HASH_BYTES];
-		uint64_t index;
-
-		token_make_text(token.random, UINT64_MAX, format, token.text);
-		assert_string_equal(token.text + TOKEN_RANDOM_CHARS, ends[format]);
-		assert_true(token_parse(bytes_from_cstr(token.text), hash, &index));
-		assert_memory_equal(hash, token.hash, TOKEN_HASH_BYTES);
-		assert_int_equal(index, UINT64_MAX);
-	}
+	token_make_text(token.random, UINT64_MAX, token.text);
+	assert_string_equal(token.text + TOKEN_RANDOM_CHARS,
+						".i18446744073709551615");
+	assert_true(token_parse(bytes_from_cstr(token.text), hash, &index));
+	assert_memory_equal(hash, token.hash, TOKEN_HASH_BYTES);
+	assert_int_equal(index, UINT64_MAX);
 }
 
 static void
 test_no_other_spelling(void **state)
 {
 	static const char *const bad_ends[] = {
-		"",	   ".",	   ".01",  ".+1", ".-1", ". 1",
-		".1 ", ".1.1", ".1x",  ",1",  "A.1", ".18446744073709551616",
-		".i",  ".i01", ".ii1", ".I1", ".1i", ".i18446744073709551616",
+		"",
+		".",
+		".1",
+		".i+1",
+		".i-1",
+		".i 1",
+		".i1 ",
+		".i1.1",
+		".i1x",
+		",i1",
+		"A.i1",
+		".i",
+		".i01",
+		".ii1",
+		".I1",
+		".1i",
+		".i18446744073709551616",
 	};
 	Token token;
 	uint8_t hash[TOKEN_HASH_BYTES];
@@ -129,10 +137,10 @@ test_prefix_needs_checksum(void **state)
 	uint8_t hash[TOKEN_HASH_BYTES];
 	uint64_t index;
 
-	assert_true(
-		token_parse(bytes_from_cstr("TheTokenOfAnotherOwner.5"), hash, &index));
-	assert_false(token_parse(bytes_from_cstr("TheTokenOfAnotherOwner.i5"), hash,
-							 &index));
+	assert_true(token_parse_loosely(bytes_from_cstr("TheTokenOfAnotherOwner.5"),
+									hash, &index));
+	assert_false(token_parse_loosely(
+		bytes_from_cstr("TheTokenOfAnotherOwner.i5"), hash, &index));
 }
 
 int
@@ -140,7 +148,7 @@ main(void)
 {
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test(test_random_part),
-		cmocka_unit_test(test_spelling_of_each_format),
+		cmocka_unit_test(test_spelling),
 		cmocka_unit_test(test_no_other_spelling),
 		cmocka_unit_test(test_prefix_needs_checksum),
 	};

@@ -138,7 +138,7 @@ add_simple(Bytes user, Bytes roles, int64_t expires_s)
 	token_make_random(random, op.authenticate.token_hash);
 	simpletoken_add(change, &op, false);
 	return bytes_from_cstr(
-		mcx_printf(mcx, "%s.%" PRIu64, random, change->index));
+		mcx_printf(mcx, "%s.i%" PRIu64, random, change->index));
 }
 
 /*

@@ -1155,7 +1155,6 @@ load_with_end(uint64_t until_s)
 	return load_sealed(user_load, B("u"), &buf);
 }
 
-/* Data format 4 must be able to read a user whose roles have no end. */
 static void
 test_only_a_role_that_ends_changes_the_record(void **state)
 {

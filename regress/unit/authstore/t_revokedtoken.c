@@ -49,7 +49,6 @@ setup(void **state)
 {
 	unit_store_open();
 	change = (SimpleTokenChange) {.draft = store_draft(), .on_row = on_row};
-	change.draft->format = DATA_FORMAT_OLDEST;
 	table = (StoreVersion) {0};
 	return 0;
 }
@@ -97,9 +96,7 @@ model_is_withdrawn(const ModelOwner *model, uint32_t i)
 static ErrCode
 model_log_out(ModelOwner *model, bool is_ordered, uint32_t i)
 {
-	const uint32_t nkept = change.draft->format == DATA_FORMAT_OLDEST ? 256 :
-						   is_ordered								  ? 32 :
-																		10000;
+	const uint32_t nkept = is_ordered ? 32 : 10000;
 
 	if (model_is_withdrawn(model, i))
 		return ERR_INVALID_AUTH_TOKEN;
@@ -167,9 +164,9 @@ compare_with_model(const ModelOwner *models, bool was_withdrawn[][TOKENS_EACH])
 	assert_int_equal(change.draft->revoked_tokens.nitems, nentries);
 }
 
-/* Logouts, revocations and restarts, with FINALIZE UPGRADE before one step. */
+/* Logouts, revocations and restarts. */
 static void
-run_history(uint32_t finalize_step)
+run_history(void)
 {
 	ModelOwner models[NOWNERS] = {0};
 	bool was_withdrawn[NOWNERS][TOKENS_EACH] = {0};
@@ -184,13 +181,9 @@ run_history(uint32_t finalize_step)
 			unit_random(unit_random(8) == 0 || newest < 16 ? newest + 1 : 16);
 		const Identity identity = model_token(owner, i);
 
-		if (step == finalize_step)
-			change.draft->format = DATA_FORMAT_NEWEST;
 		if (unit_random(30) == 0)
 		{
-			assert_int_equal(
-				revokedtoken_revoke(&change, identity.credential.fingerprint),
-				ERR_NONE);
+			revokedtoken_revoke(&change, identity.credential.fingerprint);
 			models[owner].is_revoked[i] = true;
 		}
 		else
@@ -221,7 +214,7 @@ test_histories_against_model(void **state)
 	{
 		unit_seed(i);
 		setup(state);
-		run_history(i * NSTEPS / 10);
+		run_history();
 		teardown(state);
 	}
 }
@@ -234,14 +227,6 @@ log_out(const char *user, TokenOrder order, uint32_t number)
 	return revokedtoken_log_out(&change, &identity);
 }
 
-static ErrCode
-revoke_token(uint32_t number)
-{
-	const Identity identity = token("", TOKEN_UNORDERED, number);
-
-	return revokedtoken_revoke(&change, identity.credential.fingerprint);
-}
-
 static bool
 is_withdrawn(const char *user, TokenOrder order, uint32_t number)
 {
@@ -250,43 +235,23 @@ is_withdrawn(const char *user, TokenOrder order, uint32_t number)
 	return revokedtoken_contains(change.draft, &identity);
 }
 
-/*
- * In format 6, revocations and logouts fill up separately, and a full list
- * forgets nothing.  Format 7 accepts both again.
- */
+/* A snapshot may contain more logouts of a user than are kept. */
 static void
-test_full_lists(void **state)
+test_surplus_logouts(void **state)
 {
-	const uint32_t late = UINT32_MAX - 10;
-	char user[16];
-	uint64_t nentries;
+	StoreVersion *draft = change.draft;
 
-	for (uint32_t i = 0; i <= REVOKEDTOKEN_OLD_MAX; i++)
+	/* each list has one logout, and the table gets the rows of all */
+	for (uint32_t i = 0; i < 100; i++)
 	{
-		const ErrCode expected =
-			i < REVOKEDTOKEN_OLD_MAX ? ERR_NONE : ERR_TOO_MANY_REVOKED_TOKENS;
-
-		snprintf(user, sizeof(user), "%u", i / 100);
-		assert_int_equal(log_out(user, TOKEN_BY_REVISION, 2 * i), expected);
-		assert_int_equal(revoke_token(2 * i + 1), expected);
+		draft->revoked_tokens = (CowTree) {0};
+		assert_int_equal(log_out("a", TOKEN_BY_REVISION, i), ERR_NONE);
 	}
-	nentries = change.draft->revoked_tokens.nitems;
-	assert_int_equal(log_out("0", TOKEN_BY_REVISION, late), ERR_NONE);
-	assert_int_equal(change.draft->revoked_tokens.nitems, nentries + 1);
-	assert_true(is_withdrawn("0", TOKEN_BY_REVISION, 0) &&
-				is_withdrawn("0", TOKEN_BY_REVISION, 1));
-
-	change.draft->format = DATA_FORMAT_NEWEST;
-	assert_int_equal(log_out("new", TOKEN_BY_REVISION, late + 2), ERR_NONE);
-	assert_false(is_withdrawn("new", TOKEN_BY_REVISION, late + 1));
-	assert_int_equal(log_out("new", TOKEN_UNORDERED, late + 3), ERR_NONE);
-	assert_int_equal(revoke_token(late + 4), ERR_NONE);
-	nentries = change.draft->revoked_tokens.nitems;
-	assert_int_equal(log_out("0", TOKEN_BY_REVISION, late + 5), ERR_NONE);
-	assert_int_equal(change.draft->revoked_tokens.nitems,
-					 nentries - 2 * (100 - REVOKEDTOKEN_KEPT));
-	for (uint32_t i = 0; i < 200; i++)
-		assert_true(is_withdrawn("0", TOKEN_BY_REVISION, i));
+	restart();
+	assert_int_equal(log_out("a", TOKEN_BY_REVISION, 100), ERR_NONE);
+	assert_int_equal(draft->revoked_tokens.nitems, 2 * REVOKEDTOKEN_KEPT + 1);
+	for (uint32_t i = 0; i <= 101; i++)
+		assert_int_equal(is_withdrawn("a", TOKEN_BY_REVISION, i), i <= 100);
 }
 
 static void
@@ -294,7 +259,6 @@ test_opaque_tokens_stop_only_their_user(void **state)
 {
 	uint32_t n = 0;
 
-	change.draft->format = DATA_FORMAT_NEWEST;
 	while (n < REVOKEDTOKEN_MAX_UNORDERED)
 		assert_int_equal(log_out("a", TOKEN_UNORDERED, n++), ERR_NONE);
 	assert_int_equal(log_out("a", TOKEN_UNORDERED, n),
@@ -313,7 +277,6 @@ test_horizon_follows_the_name(void **state)
 	Identity foreign = token("a", TOKEN_BY_ISSUE_TIME, 200);
 
 	own.kind = foreign.kind = IDENTITY_MODULE;
-	change.draft->format = DATA_FORMAT_NEWEST;
 	for (uint32_t i = 0; i <= REVOKEDTOKEN_KEPT; i++)
 	{
 		assert_int_equal(log_out("a", TOKEN_BY_REVISION, 100 + i), ERR_NONE);
@@ -321,8 +284,6 @@ test_horizon_follows_the_name(void **state)
 	}
 	assert_true(revokedtoken_contains(change.draft, &foreign));
 	assert_false(revokedtoken_contains(change.draft, &own));
-	change.draft->format = DATA_FORMAT_OLDEST;
-	assert_false(revokedtoken_contains(change.draft, &foreign));
 }
 
 /*
@@ -339,7 +300,6 @@ test_memory_limit(void **state)
 	Identity identity;
 	char user[16];
 
-	change.draft->format = DATA_FORMAT_NEWEST;
 	unit_seed(1);
 	for (uint32_t i = 1; i < 5000; i++)
 	{
@@ -360,14 +320,11 @@ test_memory_limit(void **state)
 		nreplaced += is_full;
 	}
 	assert_true(nrefused > 0 && nreplaced > 0);
-	/* apply rejects a name that is too long, and has limits of its own in 6 */
+	/* apply rejects a name that is too long */
 	identity.user = bytes_make(long_name, sizeof(long_name));
 	assert_true(revokedtoken_has_room(change.draft, &identity, max_bytes));
 	identity.user = B("new");
 	assert_false(revokedtoken_has_room(change.draft, &identity, max_bytes));
-	change.draft->format = DATA_FORMAT_OLDEST;
-	assert_true(revokedtoken_has_room(change.draft, &identity, max_bytes));
-	change.draft->format = DATA_FORMAT_NEWEST;
 	for (uint32_t i = 0; i < 4 * 2 * REVOKEDTOKEN_KEPT; i++)
 	{
 		const bool has_room =
@@ -389,7 +346,6 @@ test_largest_user_is_refused_first(void **state)
 	Identity identity;
 	uint32_t i = 0;
 
-	change.draft->format = DATA_FORMAT_NEWEST;
 	for (;; i++)
 	{
 		identity = token("greedy", TOKEN_UNORDERED, i);
@@ -410,7 +366,7 @@ main(void)
 #define WITH_STORE(test) cmocka_unit_test_setup_teardown(test, setup, teardown)
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test(test_histories_against_model),
-		WITH_STORE(test_full_lists),
+		WITH_STORE(test_surplus_logouts),
 		WITH_STORE(test_opaque_tokens_stop_only_their_user),
 		WITH_STORE(test_horizon_follows_the_name),
 		WITH_STORE(test_memory_limit),

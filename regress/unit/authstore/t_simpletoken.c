@@ -15,7 +15,6 @@
 static uint32_t max_logins;
 static uint32_t max_per_user;
 static int64_t now_ms;
-static int nremoved_rows;
 
 static int
 setup(void **state)
@@ -37,7 +36,6 @@ static void
 on_row(void *arg, Bytes key, Bytes record)
 {
 	assert_true(simpletoken_owns_row(key));
-	nremoved_rows += record.len == 0;
 }
 
 static const SimpleTokenChange *
@@ -88,24 +86,13 @@ report(void (*apply)(const SimpleTokenChange *, Bytes), uint64_t index,
 	buf_free(&uses);
 }
 
-/* Leave the state that REVOKE TOKEN of release 1.0 has left. */
 static void
-revoke_login(uint64_t index)
+remove_login(uint64_t index)
 {
 	uint8_t hash[TOKEN_HASH_BYTES] = {0};
-	Buf key = {0};
-	Buf record = {0};
 
 	memcpy(hash, &index, sizeof(index));
 	simpletoken_remove(next_entry(), hash);
-	buf_printf(&key, "revoked/");
-	buf_put_u64be(&key, index);
-	buf_put_u8(&record, AUTH_RECORD_VERSION);
-	authrecord_close(&record, 0, buf_bytes(&key));
-	assert_null(simpletoken_load(store_draft(), buf_bytes(&key),
-								 buf_bytes(&record), 0));
-	buf_free(&key);
-	buf_free(&record);
 }
 
 static bool
@@ -130,7 +117,8 @@ test_least_recently_used_gives_way(void **state)
 	assert_true(exists(other) && exists(used) && !exists(idle));
 	max_logins = 3;
 	log_in("bob");
-	assert_true(!exists(other) && exists(used));
+	/* alice has the most tokens */
+	assert_true(exists(other) && !exists(used));
 	max_logins = 1;
 	log_in("bob");
 	assert_int_equal(store_draft()->logins.by_index.nitems, 1);
@@ -183,7 +171,7 @@ model_log_in(ModelToken token)
 	}
 	if (nmodel <= max_logins)
 		return;
-	for (uint32_t i = 0; store_draft()->format > 6 && i < nmodel; i++)
+	for (uint32_t i = 0; i < nmodel; i++)
 	{
 		if (model_count(model[i].owner) > model_count(model[victim].owner))
 			victim = i;
@@ -208,8 +196,8 @@ restart(void)
 }
 
 /*
- * Logins, uses, expiry and restarts, first in format 6 and then in 7.  In some
- * phases a few users flood the table, and in others many have one token each.
+ * Logins, uses, expiry and restarts.  In some phases a few users flood the
+ * table, and in others many have one token each.
  */
 static void
 test_eviction_against_model(void **state)
@@ -224,7 +212,6 @@ test_eviction_against_model(void **state)
 		const uint32_t action = nmodel == 0 ? 0 : unit_random(100);
 		char user[16];
 
-		store_draft()->format = step < 4000 ? 6 : 7;
 		snprintf(user, sizeof(user), "%u", owner);
 		if (action < 60)
 			model_log_in((ModelToken) {log_in(user), owner});
@@ -253,7 +240,6 @@ test_flood_spares_other_users(void **state)
 {
 	const uint64_t other = log_in("bystander");
 
-	store_draft()->format = DATA_FORMAT_NEWEST;
 	for (int i = 0; i < 1000; i++)
 		log_in(i % 2 == 0 ? "one" : "two");
 	assert_true(exists(other));
@@ -273,7 +259,6 @@ test_use_and_expiry_in_any_order(void **state)
 	report(simpletoken_expire, index, 700);
 	report(simpletoken_note_uses, index, 800);
 	assert_false(exists(index));
-	assert_false(simpletoken_is_revoked(store_draft(), index));
 }
 
 static void
@@ -288,31 +273,6 @@ test_void(void **state)
 	simpletoken_invalidate_all(next_entry(), BYTES_EMPTY);
 	assert_null(simpletoken_after(store_draft(), 0));
 	assert_true(store_draft()->logins.invalid_up_to > other);
-}
-
-/* In format 6, apply must decide as release 1.1 does. */
-static void
-test_list_of_release_1_0(void **state)
-{
-	const uint64_t alive = log_in("alice");
-	const uint64_t expired = log_in("alice");
-	uint64_t last = 0;
-
-	report(simpletoken_expire, expired, 0);
-	for (int i = 0; i < SIMPLETOKEN_MAX_REVOKED; i++)
-	{
-		assert_false(simpletoken_is_revoked(store_draft(), expired));
-		revoke_login(last = log_in("bob"));
-		assert_true(simpletoken_is_revoked(store_draft(), last));
-	}
-	assert_true(simpletoken_is_revoked(store_draft(), expired));
-	assert_false(simpletoken_is_revoked(store_draft(), alive));
-
-	nremoved_rows = 0;
-	simpletoken_drop_revoked(next_entry());
-	assert_int_equal(nremoved_rows, SIMPLETOKEN_MAX_REVOKED);
-	assert_int_equal(store_draft()->logins.revoked.nitems, 0);
-	assert_true(exists(alive) && !exists(last));
 }
 
 static void
@@ -331,7 +291,7 @@ test_rows_give_the_same_state(void **state)
 	granted = add("eve", B("\1\0\0\0r"));
 	report(simpletoken_note_uses, granted, 70);
 	log_in("alice");
-	revoke_login(log_in("bob"));
+	remove_login(log_in("bob"));
 	for (; simpletoken_walk_next(&walk, store_draft(), &key, &record); n++)
 	{
 		for (size_t i = 0; i < record.len; i++)
@@ -348,7 +308,7 @@ test_rows_give_the_same_state(void **state)
 		assert_true(bytes_equal(buf_bytes(&record), buf_bytes(&same)));
 		record.len = same.len = 0;
 	}
-	assert_int_equal(n, 4);
+	assert_int_equal(n, 3);
 	assert_true(
 		bytes_equal(simpletoken_find(&copy, granted)->owner.user, B("eve")));
 	assert_true(bytes_equal(simpletoken_find(&copy, granted)->owner.roles,
@@ -359,14 +319,14 @@ test_rows_give_the_same_state(void **state)
 }
 
 static void
-test_revoked_token_is_invalid(void **state)
+test_invalidated_token(void **state)
 {
 	const Identity identity = {.kind = IDENTITY_MODULE,
 							   .user = B("eve"),
 							   .login_index = add("eve", B("\1\0\0\0r"))};
 
 	assert_true(token_is_valid(store_draft(), &identity, NULL));
-	revoke_login(identity.login_index);
+	simpletoken_invalidate_all(next_entry(), BYTES_EMPTY);
 	assert_false(token_is_valid(store_draft(), &identity, NULL));
 }
 
@@ -380,9 +340,8 @@ main(void)
 		WITH_STORE(test_flood_spares_other_users),
 		WITH_STORE(test_use_and_expiry_in_any_order),
 		WITH_STORE(test_void),
-		WITH_STORE(test_list_of_release_1_0),
 		WITH_STORE(test_rows_give_the_same_state),
-		WITH_STORE(test_revoked_token_is_invalid),
+		WITH_STORE(test_invalidated_token),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);

@@ -195,7 +195,6 @@ test_eviction_by_bytes(void **state)
 	assert_non_null(entry_of("root"));
 }
 
-/* Release 1.1 knows no lower limit, so format 6 must ignore it. */
 static void
 test_trim(void **state)
 {
@@ -205,9 +204,6 @@ test_trim(void **state)
 	record("old", T0);
 	record("new", T0 + 1);
 	bytes = store_draft()->usage.bytes;
-	store_draft()->format = USAGE_TRIM_FORMAT - 1;
-	usage_trim(&change, 1);
-	store_draft()->format = USAGE_TRIM_FORMAT;
 	usage_trim(&change, 0);
 	usage_trim(&change, bytes);
 	assert_int_equal(store_draft()->usage.bytes, bytes);

@@ -2,8 +2,7 @@
  * t_long_lists.c
  *    The shortcuts for long lists of needs change no decision.
  *
- * Members of earlier releases have none of them, and must decide alike.  The
- * oracle checks one range at a time, and a lease key by key.
+ * The oracle checks one range at a time, and a lease key by key.
  */
 #include "server.h"
 

@@ -30,7 +30,6 @@ test_later_release(void **state)
 {
 	Buf frame = {0};
 	MemberReport report;
-	size_t old_len;
 
 	buf_put_u16(&frame, 9);
 	buf_put_u8(&frame, true);
@@ -40,12 +39,6 @@ test_later_release(void **state)
 	put_part(&frame, "unknown", false, 1);
 	put_part(&frame, "hba_file", true, 2);
 	buf_put_u8(&frame, 2);
-	for (size_t len = 0; len < frame.len; len++)
-		assert_false(memberreport_decode(bytes_make(frame.data, len), &report));
-	/* the report of release 1.1 ends here */
-	assert_true(memberreport_decode(buf_bytes(&frame), &report));
-	assert_int_equal(report.space.resources.disk, DISK_UNKNOWN);
-	old_len = frame.len;
 	buf_put_u8(&frame, 3);
 	buf_put_u8(&frame, true);
 	buf_put_u64(&frame, 10);
@@ -58,7 +51,7 @@ test_later_release(void **state)
 	buf_put_u64(&frame, 77);
 	buf_put_u64(&frame, 88);
 	buf_put_u8(&frame, true);
-	for (size_t len = old_len + 1; len < frame.len; len++)
+	for (size_t len = 0; len < frame.len; len++)
 		assert_false(memberreport_decode(bytes_make(frame.data, len), &report));
 	buf_put_u64(&frame, 0);
 	assert_true(memberreport_decode(buf_bytes(&frame), &report));

@@ -12,6 +12,10 @@
  * The signature of a JWT is left out, because anybody can turn an ECDSA
  * signature (r, s) into the equally valid (r, -s), and because the service
  * behind a module may accept several encodings of one signature.
+ *
+ * These rules must never change.  Snapshots contain revoked fingerprints, which
+ * cannot be converted, so a module's token would become valid again.  That is
+ * why "<random>.<index>" counts as a simple token here, and nowhere else.
  */
 #include "server.h"
 
@@ -39,7 +43,7 @@ fingerprint_token(Bytes token)
 
 	token = fingerprint_trim(token);
 	if (!describe_jwt(token, &credential) &&
-		!token_parse(token, credential.fingerprint, &index))
+		!token_parse_loosely(token, credential.fingerprint, &index))
 		token_digest(token, credential.fingerprint);
 	return credential;
 }
@@ -62,9 +66,11 @@ bool
 fingerprint_is_safe(Bytes token)
 {
 	CredentialInfo credential;
+	uint64_t index;
 
 	token = fingerprint_trim(token);
-	return describe_jwt(token, &credential) || token_has_checksum(token);
+	return describe_jwt(token, &credential) ||
+		   token_parse(token, credential.fingerprint, &index);
 }
 
 /* The text without leading and trailing white space. */

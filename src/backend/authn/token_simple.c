@@ -58,21 +58,23 @@ token_make_random(char random[TOKEN_RANDOM_CHARS + 1],
 }
 
 void
-token_make_text(const char *random, uint64_t index, uint32_t data_format,
-				char text[TOKEN_TEXT_BYTES])
+token_make_text(const char *random, uint64_t index, char text[TOKEN_TEXT_BYTES])
 {
 	Assert(strlen(random) == TOKEN_RANDOM_CHARS);
-	snprintf(text, TOKEN_TEXT_BYTES, "%s.%s%" PRIu64, random,
-			 data_format >= TOKEN_PREFIX_FORMAT ? "i" : "", index);
+	snprintf(text, TOKEN_TEXT_BYTES, "%s.i%" PRIu64, random, index);
 }
 
-/*
- * Accepts only the forms in which tokens were ever made.  In particular, the
- * prefix requires the checksum.  Otherwise a module's token of the same form
- * would lose the fingerprint under which release 1.1 has revoked it.
- */
 bool
 token_parse(Bytes token, uint8_t hash[TOKEN_HASH_BYTES], uint64_t *index)
+{
+	return token_parse_loosely(token, hash, index) &&
+		   token.data[TOKEN_RANDOM_CHARS + 1] == 'i';
+}
+
+/* The prefix of the index is accepted only together with the checksum. */
+bool
+token_parse_loosely(Bytes token, uint8_t hash[TOKEN_HASH_BYTES],
+					uint64_t *index)
 {
 	size_t start = TOKEN_RANDOM_CHARS + 1;
 
@@ -92,15 +94,6 @@ token_parse(Bytes token, uint8_t hash[TOKEN_HASH_BYTES], uint64_t *index)
 		return false;
 	token_digest(bytes_make(token.data, TOKEN_RANDOM_CHARS), hash);
 	return true;
-}
-
-bool
-token_has_checksum(Bytes token)
-{
-	uint8_t hash[TOKEN_HASH_BYTES];
-	uint64_t index;
-
-	return token_parse(token, hash, &index) && checksum_matches(token.data);
 }
 
 void

@@ -421,7 +421,7 @@ user_alter(const Change *change, const LogOp *op)
 		case USER_RETAIN_PASSWORD:
 			return retain_password(change, user, op);
 		case USER_DISCARD_PASSWORD:
-			if (user->old_cred_rev != 0 || user->old_until_s != 0)
+			if (user->old_cred_rev != 0)
 				discard_old_password(change, user);
 			break;
 		case USER_NOLOGIN:
@@ -480,10 +480,7 @@ set_password(const Change *change, const UserEntry *old, Bytes phc)
 	replace_credentials(change, old, &parts);
 }
 
-/*
- * Withdraw the old password and its tokens.  If it was retained before format
- * 6, the tokens of both passwords look alike, so all of them are withdrawn.
- */
+/* Withdraw the old password and its tokens. */
 static void
 discard_old_password(const Change *change, const UserEntry *old)
 {
@@ -494,8 +491,6 @@ discard_old_password(const Change *change, const UserEntry *old)
 	bump_revision(change);
 	authchange_tell(change->sink,
 					(AuthChange) {CHANGE_DISCARD_PASSWORD, .user = parts.name});
-	if (old->old_cred_rev == 0)
-		parts.cred_rev = change->draft->auth_revision;
 	parts.old_cred_rev = 0;
 	replace_credentials(change, old, &parts);
 }

@@ -2,7 +2,7 @@
  * issuer.c
  *    The cluster as the issuer of JWTs: StoreVersion.issuer, and its row.
  *
- *  "tokenIssuer"  id, grace_until_s, min_revision (u64 each)
+ *  "tokenIssuer"  id, min_revision (u64 each)
  *
  * The record is framed with version and checksum like that of a user.
  */
@@ -25,22 +25,17 @@ issuer_apply(StoreVersion *draft, const IssuerOp *op)
 	Assert(op->id != 0);
 	if (issuer->id == 0)
 		issuer->id = op->id;
-	if (issuer->grace_until_s > op->grace_until_s)
-		issuer->grace_until_s = op->grace_until_s;
 	if (issuer->min_revision < op->min_revision)
 		issuer->min_revision = op->min_revision;
 	if (draft->auth_revision < op->min_revision)
 		draft->auth_revision = op->min_revision;
 }
 
-/*
- * The row is written together with the id.  Release 1.1 may have written it
- * earlier.
- */
+/* The row is written together with the id. */
 bool
 issuer_has_row(const StoreVersion *v)
 {
-	return v->issuer.id != 0 || v->issuer.grace_until_s != 0;
+	return v->issuer.id != 0;
 }
 
 /* Append the record of the row. */
@@ -52,7 +47,6 @@ issuer_encode(const StoreVersion *v, Buf *out)
 	Assert(issuer_has_row(v));
 	buf_put_u8(out, AUTH_RECORD_VERSION);
 	buf_put_u64(out, v->issuer.id);
-	buf_put_u64(out, v->issuer.grace_until_s);
 	buf_put_u64(out, v->issuer.min_revision);
 	authrecord_close(out, start, ISSUER_KEY);
 }
@@ -66,7 +60,6 @@ issuer_load(StoreVersion *draft, Bytes record)
 
 	if (!authrecord_open(ISSUER_KEY, record, &cur) ||
 		!cursor_get_u64(&cur, &issuer->id) ||
-		!cursor_get_u64(&cur, &issuer->grace_until_s) ||
 		!cursor_get_u64(&cur, &issuer->min_revision) || cursor_left(&cur) != 0)
 		return "the record does not describe the issuer of tokens";
 	return NULL;

@@ -79,9 +79,7 @@ permhistory_begin(StoreVersion *draft, const LogOp *op, const AuthSink *sink)
 	return (PermHistoryWriter) {.draft = draft, .op = op, .sink = sink};
 }
 
-/*
- * An entry that was proposed before format 6 has no time, and leaves no record.
- */
+/* A record needs a time, so an entry without one leaves no record. */
 void
 permhistory_add(PermHistoryWriter *writer, const AuthChange *change)
 {

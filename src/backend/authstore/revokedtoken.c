@@ -56,7 +56,6 @@ typedef struct KeyBuffer
 } KeyBuffer;
 
 static bool is_behind_horizon(const StoreVersion *v, const Identity *identity);
-static uint64_t logouts_kept(const StoreVersion *v, const Identity *owner);
 static uint64_t count_logouts(const StoreVersion *v, const Identity *owner);
 static uint64_t forget_oldest(const SimpleTokenChange *change,
 							  const Identity *owner);
@@ -94,8 +93,7 @@ revokedtoken_contains(const StoreVersion *v, const Identity *identity)
 		return true;
 	if (is_behind_horizon(v, identity))
 		return true;
-	if (v->format < REVOKEDTOKEN_PER_USER_FORMAT ||
-		token->order == TOKEN_BY_REVISION)
+	if (token->order == TOKEN_BY_REVISION)
 		return false;
 	/* a module may map the same token to a stored user later, or stop that */
 	namesake = *identity;
@@ -116,18 +114,13 @@ revokedtoken_is_revoked(const StoreVersion *v,
 }
 
 /* A fingerprint reveals neither owner nor age, so the entry is permanent. */
-ErrCode
+void
 revokedtoken_revoke(const SimpleTokenChange *change,
 					const uint8_t fingerprint[CREDENTIAL_FINGERPRINT_BYTES])
 {
 	KeyBuffer key;
 
-	if (change->draft->format < REVOKEDTOKEN_PER_USER_FORMAT &&
-		count_entries(change->draft, begin_key(&key, ENTRY_REVOKED)) >=
-			REVOKEDTOKEN_OLD_MAX)
-		return ERR_TOO_MANY_REVOKED_TOKENS;
 	put_entry(change, fingerprint_key(&key, ENTRY_REVOKED, fingerprint), 0);
-	return ERR_NONE;
 }
 
 /*
@@ -149,8 +142,9 @@ revokedtoken_log_out(const SimpleTokenChange *change, const Identity *identity)
 		revokedtoken_contains(v, identity))
 		return ERR_INVALID_AUTH_TOKEN;
 	nowned = count_logouts(v, identity);
-	nkept = logouts_kept(v, identity);
-	if (nkept == 0 || (nowned >= nkept && token->order == TOKEN_UNORDERED))
+	nkept = token->order == TOKEN_UNORDERED ? REVOKEDTOKEN_MAX_UNORDERED :
+											  REVOKEDTOKEN_KEPT;
+	if (nowned >= nkept && token->order == TOKEN_UNORDERED)
 		return ERR_TOO_MANY_REVOKED_TOKENS;
 
 	put_entry(change,
@@ -160,7 +154,7 @@ revokedtoken_log_out(const SimpleTokenChange *change, const Identity *identity)
 	put_entry(change,
 			  extend_key(&key, token->fingerprint, sizeof(token->fingerprint)),
 			  0);
-	/* more than one is forgotten only if format 6 has left them */
+	/* a restored snapshot may have brought more than the limit */
 	for (nowned++; nowned > nkept; nowned--)
 		put_entry(change, owner_key(&key, ENTRY_HORIZON, identity),
 				  forget_oldest(change, identity));
@@ -183,9 +177,8 @@ revokedtoken_has_room(const StoreVersion *v, const Identity *identity,
 	uint64_t nowned;
 	uint64_t bytes_each;
 
-	/* apply stores nothing for the last two */
-	if (v->format < REVOKEDTOKEN_PER_USER_FORMAT ||
-		!identity_has_token(identity) ||
+	/* apply stores nothing for these */
+	if (!identity_has_token(identity) ||
 		identity->user.len > AUTH_MAX_NAME_BYTES)
 		return true;
 	nowned = count_logouts(v, identity);
@@ -260,26 +253,6 @@ is_behind_horizon(const StoreVersion *v, const Identity *identity)
 
 	return horizon != NULL &&
 		   identity->credential.position <= horizon->position;
-}
-
-/* The most logouts that the list may hold for an owner after the next one. */
-static uint64_t
-logouts_kept(const StoreVersion *v, const Identity *owner)
-{
-	KeyBuffer key;
-	uint64_t nowned;
-
-	if (v->format >= REVOKEDTOKEN_PER_USER_FORMAT)
-		return owner->credential.order == TOKEN_UNORDERED ?
-				   REVOKEDTOKEN_MAX_UNORDERED :
-				   REVOKEDTOKEN_KEPT;
-	/* at either limit of format 6, a logout can only replace an older one */
-	nowned = count_logouts(v, owner);
-	if (nowned >= REVOKEDTOKEN_OLD_MAX_PER_USER ||
-		count_entries(v, begin_key(&key, ENTRY_LOGGED_OUT)) >=
-			REVOKEDTOKEN_OLD_MAX)
-		return nowned;
-	return REVOKEDTOKEN_OLD_MAX_PER_USER;
 }
 
 /* The number of logouts that the list holds for an owner. */

@@ -22,8 +22,9 @@
  *                      of last use (u64 each), identity_encode() of the owner
  *                      (the fingerprint of its credential is left zero, because
  *                      it is the hash)
- *  "revoked/" index    nothing; only in format 6, and left by release 1.0
  *  "voidupto" index    nothing; at most one row
+ *
+ * The name "revoked/" has been on disks, and is not used again.
  *
  * Backends can read all of this.  No token can be made from its hash.
  */
@@ -62,22 +63,14 @@ typedef struct OwnerEntry
 	uint64_t key[3]; /* big-endian */
 } OwnerEntry;
 
-typedef struct RevokedEntry
-{
-	CowItem item;
-	uint64_t key; /* big-endian */
-} RevokedEntry;
-
 typedef enum RowKind
 {
 	ROW_TOKEN,
-	ROW_REVOKED,
 	ROW_INVALID_UP_TO,
 	ROW_KINDS
 } RowKind;
 
-static const char *const row_names[ROW_KINDS] = {"login///", "revoked/",
-												 "voidupto"};
+static const char *const row_names[ROW_KINDS] = {"login///", "voidupto"};
 
 static const char *read_row(Bytes key, Bytes record, uint64_t applied_index,
 							SimpleToken *token);
@@ -99,7 +92,6 @@ static void link_owner(StoreVersion *draft, const Identity *owner);
 static void unlink_owner(StoreVersion *draft, const Identity *owner);
 static bool describe_owner(const StoreVersion *v, const Identity *owner,
 						   OwnerEntry *entry);
-static void link_revoked(StoreVersion *draft, uint64_t index);
 static void put_owner_key(const Identity *owner, Buf *out);
 static const CowItem *item_at(const CowTree *tree, uint64_t index);
 static uint64_t index_after(const CowTree *tree, uint64_t index);
@@ -160,25 +152,6 @@ simpletoken_count_newer(const StoreVersion *v, const SimpleToken *token)
 
 	return v->logins.by_use.nitems - 1 -
 		   cowtree_live_below(&v->logins.by_use, key);
-}
-
-/*
- * Nothing adds to this list.  It is kept until format 7 only because members
- * that run release 1.1 hash it and decide by it.  For them, a full list also
- * covers every removed token below its lowest index.
- */
-bool
-simpletoken_is_revoked(const StoreVersion *v, uint64_t index)
-{
-	const CowTree *revoked = &v->logins.revoked;
-
-	if (revoked->nitems == 0 || index == 0)
-		return false;
-	if (item_at(revoked, index) != NULL)
-		return true;
-	return revoked->nitems >= SIMPLETOKEN_MAX_REVOKED &&
-		   index < index_after(revoked, 0) &&
-		   simpletoken_find(v, index) == NULL;
 }
 
 /* ---- changing ---- */
@@ -303,22 +276,6 @@ simpletoken_remove(const SimpleTokenChange *change,
 		remove_token(change, token);
 }
 
-/* The tokens in the list were removed when they were revoked. */
-void
-simpletoken_drop_revoked(const SimpleTokenChange *change)
-{
-	CowTree *revoked = &change->draft->logins.revoked;
-	uint64_t index;
-
-	while ((index = index_after(revoked, 0)) != 0)
-	{
-		store_retire(
-			cowtree_delete(revoked, cowitem_key(item_at(revoked, index))),
-			sizeof(RevokedEntry));
-		remove_row(change, ROW_REVOKED, index);
-	}
-}
-
 void
 simpletoken_invalidate_all(const SimpleTokenChange *change, Bytes user)
 {
@@ -347,10 +304,7 @@ simpletoken_walk_next(SimpleTokenWalk *walk, const StoreVersion *v, Bytes *key,
 		if (walk->kind == ROW_INVALID_UP_TO)
 			walk->index = walk->index == 0 ? v->logins.invalid_up_to : 0;
 		else
-			walk->index =
-				index_after(walk->kind == ROW_TOKEN ? &v->logins.by_index :
-													  &v->logins.revoked,
-							walk->index);
+			walk->index = index_after(&v->logins.by_index, walk->index);
 		if (walk->index == 0)
 			continue;
 		*key = row_key((RowKind) walk->kind, walk->index, walk->key);
@@ -382,8 +336,6 @@ simpletoken_load(StoreVersion *draft, Bytes key, Bytes record, int64_t now_ms)
 	token.born_ms = now_ms - token.used_age_ms;
 	if (kind == ROW_TOKEN)
 		insert_token(draft, &token);
-	else if (kind == ROW_REVOKED)
-		link_revoked(draft, token.index);
 	else
 		draft->logins.invalid_up_to = token.index;
 	return NULL;
@@ -458,14 +410,12 @@ trim_owner(const SimpleTokenChange *change, const Identity *owner,
 
 /*
  * The token to evict from a table that is not empty: the least recently used
- * among those of the owners with the most tokens, or in format 6 among all.
+ * among those of the owners with the most tokens.
  */
 static const SimpleToken *
 next_victim(const StoreVersion *v)
 {
-	const CowTree *tree = v->format >= SIMPLETOKEN_FAIR_FORMAT ?
-							  &v->logins.by_count :
-							  &v->logins.by_use;
+	const CowTree *tree = &v->logins.by_count;
 	CowCursor cursor;
 
 	Assert(tree->nitems > 0);
@@ -653,19 +603,6 @@ describe_owner(const StoreVersion *v, const Identity *owner, OwnerEntry *entry)
 				htobe64(oldest->index)},
 	};
 	return true;
-}
-
-static void
-link_revoked(StoreVersion *draft, uint64_t index)
-{
-	RevokedEntry *entry = store_alloc(sizeof(*entry));
-
-	*entry = (RevokedEntry) {
-		.item.key_len = INDEX_BYTES,
-		.item.key_offset = offsetof(RevokedEntry, key),
-		.key = htobe64(index),
-	};
-	cowtree_put(&draft->logins.revoked, &entry->item);
 }
 
 /*

@@ -10,7 +10,6 @@
 /* this layer and below */
 #include "authstore/revokedtoken.h"
 #include "authstore/revokedcert.h"
-#include "authstore/simpletoken.h"
 #include "authstore/tokenvalid.h"
 
 static bool depends_on_password(const Identity *identity);
@@ -27,8 +26,7 @@ token_is_valid(const StoreVersion *v, const Identity *identity,
 	if (revokedtoken_contains(v, identity))
 		return false;
 	/* a simple token also ends when authentication is disabled */
-	if (index != 0 &&
-		(index <= v->logins.invalid_up_to || simpletoken_is_revoked(v, index)))
+	if (index != 0 && index <= v->logins.invalid_up_to)
 		return false;
 	/* the user may have been deleted, added again, or given a new password */
 	if (depends_on_password(identity))
@@ -55,8 +53,6 @@ token_password(const StoreVersion *v, const Identity *identity)
 		return TOKEN_PASSWORD_NONE;
 	if (!user_accepts_revision(user, identity->cred_rev))
 		return TOKEN_PASSWORD_WITHDRAWN;
-	if (user->old_cred_rev == 0 && user->old_until_s != 0)
-		return TOKEN_PASSWORD_UNKNOWN;
 	return identity->cred_rev == user->cred_rev ? TOKEN_PASSWORD_CURRENT :
 												  TOKEN_PASSWORD_OLD;
 }

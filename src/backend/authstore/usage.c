@@ -161,7 +161,7 @@ usage_apply(const UsageChange *change, Bytes reports)
 void
 usage_trim(const UsageChange *change, uint64_t max_bytes)
 {
-	if (max_bytes == 0 || change->draft->format < USAGE_TRIM_FORMAT)
+	if (max_bytes == 0)
 		return;
 	while (change->draft->usage.bytes > max_bytes)
 		evict_one(change);

@@ -23,7 +23,7 @@
 #include "common/dataformat.h"
 #include "exportauth.h"
 
-_Static_assert(DATA_FORMAT_NEWEST == 7,
+_Static_assert(DATA_FORMAT_NEWEST == 8,
 			   "add what etcd loses of the new format to etcdlosslist.h");
 
 #define LOSS(name) (1u << ETCDLOSS_##name)

@@ -11,8 +11,8 @@
  *
  * The context of a chunk is the summary and the chunk's number, so chunks
  * cannot be moved, and the file cannot be truncated.  The first chunk has a
- * header MAC (envelope.h) for the whole head, unless a release up to 1.1 wrote
- * the file.
+ * header MAC (envelope.h) for the whole head, except in some files of older
+ * releases (snapconvert.c).
  *
  * etcdctl saves only files whose size modulo 512 is that of the SHA-256.  The
  * hash also lets a backup job without keys check what it has saved.
@@ -35,7 +35,6 @@ struct SnapEncryptor
 {
 	EnvelopeKey key;
 	uint8_t head[HEAD_BYTES];
-	bool omits_header_mac;
 	Buf context; /* begins with the summary */
 	uint64_t nchunks;
 	uint64_t left_bytes; /* of the database */
@@ -103,7 +102,7 @@ snapcipher_encrypt(SnapEncryptor *e, Buf *plain, Buf *out)
 			memset(plain->data + done + n, 0, PLAIN_BYTES - n);
 		}
 		chunk = bytes_make(plain->data + done, PLAIN_BYTES);
-		if (e->nchunks++ == 0 && !e->omits_header_mac)
+		if (e->nchunks++ == 0)
 			envelope_encrypt_with_header(
 				&e->key, context, bytes_make(e->head, HEAD_BYTES), chunk, out);
 		else
@@ -138,7 +137,6 @@ snapcipher_write(const DataKey *key, const SnapSummary *summary, Bytes database,
 	keywrap_make_file_key(key, &file_key);
 	e = snapcipher_begin(mcx, buf_bytes(&file_key), summary, out);
 	secret_wipe(file_key.data, file_key.len);
-	e->omits_header_mac = key->is_unverified;
 	for (size_t at = 0; at < database.len; at += PLAIN_BYTES)
 	{
 		buf_append(&plain, database.data + at,

@@ -38,8 +38,8 @@
 #include "etcddb.h"
 #include "importauth.h"
 #include "ownbucket.h"
+#include "snapconvert.h"
 #include "state/mvcc/author.h"
-#include "state/mvcc/timehorizon.h"
 #include "state/snapshot/snapcheck.h"
 #include "state/snapshot/walk.h"
 
@@ -228,7 +228,7 @@ snapfile_load(EtcdDb *source)
 	/* etcd's revisions have no time, and must not follow any that is trusted */
 	if (own.state.kv_revision == state->kv_revision)
 		state->time_horizon = own.state.time_horizon;
-	else if (own.state.format >= TIME_HORIZON_FORMAT)
+	else if (own.state.format != 0)
 		state->time_horizon.revision = state->kv_revision;
 	if (!own.etcd_has_run && own.state.kv_revision == state->kv_revision &&
 		own.state.compacted_revision == state->compacted_revision)
@@ -236,6 +236,8 @@ snapfile_load(EtcdDb *source)
 		file->meta = own.meta;
 		state->follow = own.state.follow;
 	}
+	file->format = state->format;
+	snapconvert_state(state);
 	return file;
 }
 
@@ -396,9 +398,8 @@ open_encrypted(MemContext *mcx, const char *path, Bytes contents)
 							sizeof(error)))
 		elog_fatal_hint(NULL, KEYWRAP_TOOL_HINT,
 						"could not decrypt snapshot \"%s\": %s", path, error);
-	key->is_unverified = check == HEADER_UNVERIFIED;
-	if (key->is_unverified)
-		keywrap_warn_unverified(key, path);
+	if (check == HEADER_UNVERIFIED)
+		snapconvert_warn_unverified(key, path);
 	file = snapfile_load(etcddb_open(mcx, path, buf_bytes(&database)));
 	etcddb_require(file->source);
 	file->key = key;
@@ -451,7 +452,7 @@ take_own_record(void *arg, Bytes key, Bytes value)
 	if (own->state.format == 0 || row.table == SNAP_KEYS ||
 		row.table == SNAP_META)
 		return "a record is out of place";
-	return snapshot_load_record(&own->state, &row);
+	return snapconvert_load_record(&own->state, &row);
 }
 
 /*
@@ -468,9 +469,11 @@ take_own_header(OwnBucket *own, Bytes value)
 	uint64_t compacted;
 	uint64_t created;
 
-	if (cursor_get_u32(&cur, &format) && !dataformat_is_supported(format))
+	if (cursor_get_u32(&cur, &format) &&
+		(format < SNAPCONVERT_OLDEST_FORMAT || format > dataformat_newest()))
 	{
-		own->is_ignored = own->etcd_has_run && format < DATA_FORMAT_OLDEST;
+		own->is_ignored =
+			own->etcd_has_run && format < SNAPCONVERT_OLDEST_FORMAT;
 		return own->is_ignored ?
 				   NULL :
 				   mcx_printf(own->mcx,

@@ -49,11 +49,6 @@ undotime_find(const char *time, const UndoScan *scan, const StoreVersion *v,
 		strcpy(error->hint, "Write a time such as '2027-01-05 09:00:00Z'.");
 		return false;
 	}
-	if (v->format < TIME_HORIZON_FORMAT)
-		return refuse(
-			scan, v, time_ms,
-			"the members do not check their clocks until FINALIZE UPGRADE",
-			error);
 	/* the raft worker may not have reported these two yet */
 	if (raftstatus_clock_was_set(clock_origin_ms()))
 		return refuse(scan, v, time_ms, "this member's clock has just been set",

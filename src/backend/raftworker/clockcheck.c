@@ -56,14 +56,11 @@ clockcheck_init(void)
 	atomic_store(&raftstatus_get()->clock_origin_ms, clock_origin_ms());
 }
 
-/* Set op->time_ms, and op->has_clock_error if the format has it. */
+/* Set op->time_ms and op->has_clock_error. */
 void
 clockcheck_stamp(LogOp *op, const StoreVersion *v)
 {
 	op->time_ms = attribution_now_ms();
-	op->has_clock_error = false;
-	if (v->format < TIME_HORIZON_FORMAT)
-		return;
 	op->has_clock_error =
 		find_doubt(v, op->time_ms, op->time_ms - clock_monotonic_ms()) != NULL;
 	me.has_vouched |= !op->has_clock_error;
@@ -78,7 +75,7 @@ clockcheck_work(void)
 {
 	RaftStatus *status = raftstatus_get();
 	const StoreVersion *v;
-	const char *doubt = NULL;
+	const char *doubt;
 	int64_t origin_ms;
 	bool is_new;
 	bool must_report;
@@ -90,8 +87,7 @@ clockcheck_work(void)
 	origin_ms = clock_origin_ms();
 	me.clocks_differ = clocks_differ();
 	v = store_pin();
-	if (v->format >= TIME_HORIZON_FORMAT)
-		doubt = find_doubt(v, clock_system_ms(), origin_ms);
+	doubt = find_doubt(v, clock_system_ms(), origin_ms);
 	is_new = doubt != NULL && me.has_vouched;
 	me.has_vouched = doubt == NULL;
 	if (is_new)

@@ -77,8 +77,6 @@ memberreport_decode(Bytes frame, MemberReport *report)
 		 encryption != MEMBER_ENCRYPTION_ON))
 		return false;
 	report->encryption = (MemberEncryption) encryption;
-	if (cursor_left(&cur) == 0)
-		return true;
 	if (!get_space(&cur, &report->space) || !cursor_get_u64(&cur, &quota) ||
 		quota > INT64_MAX || !cursor_get_u8(&cur, &has_fault))
 		return false;

@@ -154,7 +154,7 @@ peerprobe_clock_offset(uint64_t id, ClockOffset *offset)
 	return true;
 }
 
-/* The wait is limited, because older releases do not reply to probes. */
+/* The wait is limited, because the clocks may never agree. */
 bool
 peerprobe_may_serve(void)
 {

@@ -611,9 +611,7 @@ check_format(void)
 	const StoreVersion *v = store_pin();
 	ErrCode error = ERR_NONE;
 
-	if (logop_format(me.op.kind) > v->format ||
-		(me.op.kind == LOGOP_USAGE && me.op.usage.max_bytes != 0 &&
-		 v->format < USAGE_TRIM_FORMAT))
+	if (logop_format(me.op.kind) > v->format)
 		error = ERR_NEEDS_FORMAT;
 	else if (me.op.kind == LOGOP_FORMAT)
 		error = format_check_proposal(v, &me.op.format);
@@ -854,20 +852,15 @@ open_peer_port(void)
 
 /*
  * Encode the operation as the checks have left it, with this member's time in
- * place of any that the sender has claimed.  Release 1.1 cannot decode a lease
- * revision.
+ * place of any that the sender has claimed.
  */
 static RaftEntry *
 make_entry(const Submission *s)
 {
-	const StoreVersion *v = store_pin();
-	const uint32_t format = v->format;
 	Buf encoded;
 
-	clockcheck_stamp(&me.op, v);
+	clockcheck_stamp(&me.op, store_pin());
 	store_unpin();
-	if (format < LEASE_SINCE_FORMAT && me.op.kind == LOGOP_TXN)
-		me.op.txn.lease_revision = 0;
 	buf_init(&encoded, me.scratch);
 	(void) buf_reserve(&encoded, s->payload.len + ENTRY_SLACK_BYTES);
 	logop_encode(&me.op, &encoded);

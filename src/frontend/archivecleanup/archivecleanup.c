@@ -16,6 +16,7 @@
 #include <unistd.h>
 
 /* lib and utils */
+#include "lib/file_utils.h"
 #include "utils/elog.h"
 #include "utils/guc.h"
 
@@ -33,6 +34,7 @@ static const struct option long_options[] = {
 
 static void read_snapshot(const char *path, SnapMeta *meta);
 static void clean(const char *dir, const SnapMeta *meta, bool is_dry_run);
+static bool is_of_other_release(const char *path);
 static void print_help(void);
 
 int
@@ -101,6 +103,8 @@ clean(const char *dir, const SnapMeta *meta, bool is_dry_run)
 			file->name.last_index == 0 ||
 			file->name.last_index >= meta->applied_index)
 			continue;
+		if (nremoved == 0 && is_of_other_release(file->path))
+			break;
 		if (is_dry_run)
 			printf("%s\n", file->path);
 		else if (unlink(file->path) != 0 && errno != ENOENT)
@@ -114,6 +118,29 @@ clean(const char *dir, const SnapMeta *meta, bool is_dry_run)
 			   "other timelines\n",
 			   nremoved, list.n - nothers, meta->timeline, nothers);
 	archive_list_free(&list);
+}
+
+/*
+ * Warns if so.  It is no error, because clav_backup cleans the timelines of all
+ * snapshots that it keeps, including those from before an upgrade.
+ */
+static bool
+is_of_other_release(const char *path)
+{
+	Buf contents = {0};
+	ArchiveReader reader;
+	const char *problem = NULL;
+
+	if (file_read(path, FILE_NO_LIMIT, &contents) == 0 &&
+		!archive_reader_open(&reader, buf_bytes(&contents)))
+		problem = archive_format_problem(&reader);
+	if (problem != NULL)
+		elog_write(LOG_LEVEL_WARNING, "No file of this timeline is removed.",
+				   "Delete the files yourself when you no longer need them.",
+				   "\"%s\" has archive format %" PRIu32 ", which is %s", path,
+				   reader.format, problem);
+	buf_free(&contents);
+	return problem != NULL;
 }
 
 static void

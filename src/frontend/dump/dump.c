@@ -244,7 +244,7 @@ dump_meta(const SnapFile *file)
 		   ",\"applied_index\":%" PRIu64 ",\"applied_term\":%" PRIu64
 		   ",\"versions\":%" PRIu64 ",\"leases\":%" PRIu64 ",\"users\":%" PRIu64
 		   ",\"roles\":%" PRIu64,
-		   state->format, meta->cluster_id, meta->member_id, meta->created_ms,
+		   file->format, meta->cluster_id, meta->member_id, meta->created_ms,
 		   state->kv_revision, state->compacted_revision, meta->applied_index,
 		   meta->applied_term, file->nversions, state->leases.nitems,
 		   state->users.nitems, state->roles.nitems);
@@ -393,8 +393,7 @@ dump_lease(const SnapRecord *record)
 		   ",\"remaining_ttl\":%" PRId64,
 		   (uint64_t) lease.id, lease.granted_sec,
 		   lease.remaining_sec > 0 ? lease.remaining_sec : lease.granted_sec);
-	if (lease.since_revision != 0)
-		printf(",\"since_revision\":%" PRId64, lease.since_revision);
+	printf(",\"since_revision\":%" PRId64, lease.since_revision);
 	if (lease.owner.len > 0)
 		put_text("owner", lease.owner);
 }

@@ -147,10 +147,6 @@ read_and_review(Follower *f)
 	file = snapshot_fetch(f, &f->to);
 	if (file == NULL)
 		side_give_up(&f->to);
-	if (file->state.format < ALARM_FENCE_FORMAT)
-		elog_fatal_hint(NULL, "Run FINALIZE UPGRADE.",
-						"a cluster in data format %u cannot be fenced",
-						file->state.format);
 	review_move_out(f, file);
 	return file;
 }

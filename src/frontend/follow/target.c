@@ -40,7 +40,7 @@ target_status(Side *to, FollowState *state)
 	Codec c;
 
 	if (status == NULL && remote_code(to->remote) == REMOTE_UNIMPLEMENTED)
-		elog_fatal("\"%s\" is not Claviger 1.1 or later", to->options.endpoint);
+		elog_fatal("\"%s\" is not Claviger", to->options.endpoint);
 	if (status == NULL)
 		side_give_up(to);
 	c = codec_decoder(as_bytes(status->state), NULL);

@@ -59,6 +59,7 @@ typedef struct Delivery
 	Buf plain;
 } Delivery;
 
+static void check_format(const char *dir);
 static void add_directory(Reader *reader, const char *path);
 static void add_file(Reader *reader, SegmentFile file);
 static const char *join(MemContext *mcx, const char *dir, const char *name);
@@ -84,6 +85,7 @@ reader_add(Reader *reader, const char *path)
 	struct stat st;
 
 	keyoptions_check_dir(path);
+	check_format(path);
 	if (stat(path, &st) != 0)
 		report_errno(reader, path);
 	else if (S_ISDIR(st.st_mode))
@@ -418,4 +420,19 @@ report_errno(Reader *reader, const char *path)
 {
 	warn("could not read \"%s\"", path);
 	reader->has_failed = true;
+}
+
+/*
+ * FATAL if the directory's marker names an unsupported format, whose entries
+ * would look like damage.  A damaged marker must not prevent a dump.
+ */
+static void
+check_format(const char *dir)
+{
+	char text[256];
+	int format;
+
+	if (datadir_read(dir, MARKER_FILE, text, sizeof(text)) == 0 &&
+		sscanf(text, "format %d", &format) == 1 && format > 0)
+		datadir_check_format(dir);
 }

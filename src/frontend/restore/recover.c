@@ -25,6 +25,7 @@
 /* this layer and below */
 #include "backup/snapcipher.h"
 #include "common/attribution.h"
+#include "common/dataformat.h"
 #include "common/timetext.h"
 #include "raftworker/worker.h"
 #include "state/mvcc/timehorizon.h"
@@ -153,6 +154,12 @@ recover_run(Recovery *recovery, SnapFile *file)
 	};
 	Bytes result;
 
+	if (file->format < DATA_FORMAT_OLDEST)
+		elog_fatal_hint(
+			NULL,
+			"clav_restore --archive --output of release 2.0 saves the recovered state as a snapshot.",
+			"the archive of this snapshot has format %" PRIu32 ", which is %s",
+			file->format, dataformat_problem(file->format));
 	if (file->key != NULL)
 	{
 		first_key = *file->key;
@@ -290,8 +297,8 @@ check_times(const Progress *p, ArchiveScan *scan, ArchiveRecord *record)
 {
 	const StoreVersion *v = store_draft();
 	const int64_t target = p->recovery->target;
-	bool is_trusted = !p->has_late_entry && v->format >= TIME_HORIZON_FORMAT &&
-					  v->time_horizon.revision < p->revision;
+	bool is_trusted =
+		!p->has_late_entry && v->time_horizon.revision < p->revision;
 	Progress offer = *p;
 	ArchiveHeader source;
 	Buf detail = {0};
@@ -513,7 +520,6 @@ keep_key(Progress *p, const ArchiveHeader *source)
 		return;
 	if (!keywrap_open_data_key(wrapped, &first_key, error, sizeof(error)))
 		elog_fatal("could not decrypt the archive: %s", error);
-	first_key.is_unverified = source->is_unverified;
 	p->key = &first_key;
 }
 

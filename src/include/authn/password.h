@@ -70,7 +70,7 @@ password_is_empty(Bytes password)
 
 /*
  * Is this the password of the hash?  Compares in constant time.  An empty
- * password never matches, although etcd and release 1.1 stored hashes of it.
+ * password never matches, although imported data may contain hashes of it.
  */
 extern PasswordResult password_check(Bytes password, Bytes phc);
 

@@ -9,7 +9,7 @@
  *
  * The last 3 of the 22 characters are a checksum of the other 19 (113 bits).
  * The checksum tells a token that has ended from a password of the same form.
- * Anyone can compute the checksum, and tokens of release 1.1 have none.
+ * Anyone can compute the checksum.
  */
 #ifndef AUTHN_TOKEN_SIMPLE_H
 #define AUTHN_TOKEN_SIMPLE_H
@@ -17,16 +17,11 @@
 #include <stdbool.h>
 #include <stdint.h>
 
-#include "common/dataformat.h"
 #include "common/logop.h"
 
 #define TOKEN_RANDOM_CHARS 22
 /* the longest token, with a zero byte at its end */
 #define TOKEN_TEXT_BYTES (TOKEN_RANDOM_CHARS + sizeof(".i18446744073709551615"))
-
-/* Before this data format, some members may not know the index's prefix. */
-#define TOKEN_PREFIX_FORMAT 7
-ASSERT_FORMAT_IS_NEWEST(TOKEN_PREFIX_FORMAT);
 
 /*
  * Make the random part of a new token, with a zero byte at its end, and its
@@ -36,21 +31,22 @@ extern void token_make_random(char random[TOKEN_RANDOM_CHARS + 1],
 							  uint8_t hash[TOKEN_HASH_BYTES]);
 
 /*
- * Write the token for a random part and a log index, in a spelling that all
- * members accept while data_format is in force.  The caller must wipe the text.
+ * Write the token for a random part and a log index.  The caller must wipe the
+ * text.
  */
 extern void token_make_text(const char *random, uint64_t index,
-							uint32_t data_format, char text[TOKEN_TEXT_BYTES]);
+							char text[TOKEN_TEXT_BYTES]);
 
-/*
- * Find the hash and the log index of a token.  False if it is malformed.  The
- * prefix is optional, so a token must be revoked by these, never by its text.
- */
+/* Find the hash and the log index of a token.  False if it is malformed. */
 extern bool token_parse(Bytes token, uint8_t hash[TOKEN_HASH_BYTES],
 						uint64_t *index);
 
-/* Is this a well-formed token whose checksum is right? */
-extern bool token_has_checksum(Bytes token);
+/*
+ * Like token_parse(), but also accept "<random>.<index>" with any checksum.
+ * That is no simple token; authn/fingerprint.c says why it needs the form.
+ */
+extern bool token_parse_loosely(Bytes token, uint8_t hash[TOKEN_HASH_BYTES],
+								uint64_t *index);
 
 /* The SHA-256 of a text.  One thread of a process may use this file. */
 extern void token_digest(Bytes text, uint8_t digest[TOKEN_HASH_BYTES]);

@@ -64,10 +64,7 @@ typedef struct UserEntry
 	CowItem item;			/* the name */
 	uint64_t change_number; /* readpermlog_number(); 0: loaded at the start */
 	uint64_t cred_rev;
-	/*
-	 * of the old password; 0: there is none, or it dates from before format 6
-	 */
-	uint64_t old_cred_rev;
+	uint64_t old_cred_rev; /* of the old password; 0: there is none */
 	/* when the old password expires; 0: there is none; CLOCK_MAX_S: never */
 	int64_t old_until_s;
 	int64_t

@@ -12,25 +12,15 @@
 #include <stdint.h>
 
 #include "authstore/simpletoken.h"
-#include "common/dataformat.h"
 #include "common/identity.h"
 #include "lib/buf.h"
 #include "storage/cow/store.h"
 #include "utils/errcodes.h"
 
-/* the data format from which on users share no limit */
-#define REVOKEDTOKEN_PER_USER_FORMAT 7
-ASSERT_FORMAT_IS_NEWEST(REVOKEDTOKEN_PER_USER_FORMAT);
-
 /* the logouts of one user, in one TokenOrder, that are kept individually */
 #define REVOKEDTOKEN_KEPT 32
 /* the same for TOKEN_UNORDERED, where no logout can ever be forgotten */
 #define REVOKEDTOKEN_MAX_UNORDERED 10000
-
-/* format 6: the limit in place of both */
-#define REVOKEDTOKEN_OLD_MAX_PER_USER 256
-/* format 6: of revocations and, separately, of the logouts of all users */
-#define REVOKEDTOKEN_OLD_MAX 100000
 
 /* Has the token of this identity been withdrawn?  False if it has no token. */
 extern bool revokedtoken_contains(const StoreVersion *v,
@@ -42,12 +32,11 @@ extern bool revokedtoken_is_revoked(
 	const uint8_t fingerprint[CREDENTIAL_FINGERPRINT_BYTES]);
 
 /*
- * Withdraw the token with a fingerprint, or the token of an identity.  Both
- * return ERR_TOO_MANY_REVOKED_TOKENS, and change nothing, if there is no room.
- * From format 7 on, that happens only at REVOKEDTOKEN_MAX_UNORDERED.  The
- * caller raises the auth revision.  Thread: apply.
+ * Withdraw the token with a fingerprint, or the token of an identity.  At
+ * REVOKEDTOKEN_MAX_UNORDERED, a logout returns ERR_TOO_MANY_REVOKED_TOKENS and
+ * changes nothing.  The caller raises the auth revision.  Thread: apply.
  */
-extern ErrCode revokedtoken_revoke(
+extern void revokedtoken_revoke(
 	const SimpleTokenChange *change,
 	const uint8_t fingerprint[CREDENTIAL_FINGERPRINT_BYTES]);
 extern ErrCode revokedtoken_log_out(const SimpleTokenChange *change,

@@ -19,19 +19,9 @@
 #include <stdbool.h>
 #include <stdint.h>
 
-#include "common/dataformat.h"
 #include "common/logop.h"
 #include "lib/buf.h"
 #include "storage/cow/store.h"
-
-/* the data format that drops the revocation list of release 1.0 */
-#define SIMPLETOKEN_NO_LIST_FORMAT 7
-ASSERT_FORMAT_IS_NEWEST(SIMPLETOKEN_NO_LIST_FORMAT);
-#define SIMPLETOKEN_MAX_REVOKED 1024 /* the capacity of that list */
-
-/* the data format from which on the owner with the most tokens gives way */
-#define SIMPLETOKEN_FAIR_FORMAT 7
-ASSERT_FORMAT_IS_NEWEST(SIMPLETOKEN_FAIR_FORMAT);
 
 #define SIMPLETOKEN_ROW_KEY_BYTES 16
 
@@ -65,8 +55,6 @@ extern const SimpleToken *simpletoken_find_hash(
 /* How many tokens were issued or used after the last use of this one. */
 extern uint64_t simpletoken_count_newer(const StoreVersion *v,
 										const SimpleToken *token);
-/* Did release 1.0 revoke this token?  False for index 0. */
-extern bool simpletoken_is_revoked(const StoreVersion *v, uint64_t index);
 
 /* ---- changing (Thread: apply) ---- */
 
@@ -97,8 +85,6 @@ extern void simpletoken_log_out(const SimpleTokenChange *change,
 /* Remove a token, if it exists.  Reads all tokens. */
 extern void simpletoken_remove(const SimpleTokenChange *change,
 							   const uint8_t hash[TOKEN_HASH_BYTES]);
-/* Empty the revocation list of release 1.0. */
-extern void simpletoken_drop_revoked(const SimpleTokenChange *change);
 /* Remove the tokens that a stored user no longer accepts; with an empty name,
  * all tokens. */
 extern void simpletoken_invalidate_all(const SimpleTokenChange *change,

@@ -27,8 +27,7 @@ extern bool token_is_valid(const StoreVersion *v, const Identity *identity,
 /* To which password of its user a token is bound. */
 typedef enum TokenPassword
 {
-	TOKEN_PASSWORD_NONE,	/* it depends on no stored password */
-	TOKEN_PASSWORD_UNKNOWN, /* the old one was retained before format 6 */
+	TOKEN_PASSWORD_NONE, /* it depends on no stored password */
 	TOKEN_PASSWORD_CURRENT,
 	TOKEN_PASSWORD_OLD,		 /* DISCARD OLD PASSWORD would withdraw the token */
 	TOKEN_PASSWORD_WITHDRAWN /* by a change, NOLOGIN or DROP USER */
@@ -37,8 +36,7 @@ typedef enum TokenPassword
 extern TokenPassword token_password(const StoreVersion *v,
 									const Identity *identity);
 
-/* A constant for the audit and the console; NULL for NONE, UNKNOWN and invalid
- * numbers. */
+/* A constant for the audit and the console; NULL for NONE, or if invalid. */
 extern const char *token_password_name(uint32_t password);
 
 #endif /* AUTHSTORE_TOKENVALID_H */

@@ -16,15 +16,10 @@
 #include <stdint.h>
 
 #include "authstore/usageset.h"
-#include "common/dataformat.h"
 
 /* Part of the state machine.  Above either, entries are evicted. */
 #define USAGE_MAX_ENTRIES 8192
 #define USAGE_MAX_BYTES (16 * 1024 * 1024)
-
-/* the first data format in which a log entry can set a lower limit on bytes */
-#define USAGE_TRIM_FORMAT 7
-ASSERT_FORMAT_IS_NEWEST(USAGE_TRIM_FORMAT);
 
 /* A use reaches the record within about this time, if there is a leader. */
 #define USAGE_BATCH_MS 100
@@ -128,7 +123,7 @@ extern void usage_apply(const UsageChange *change, Bytes reports);
 
 /*
  * Evict entries until the record has at most max_bytes.  Does nothing if that
- * is 0, or before USAGE_TRIM_FORMAT.
+ * is 0.
  */
 extern void usage_trim(const UsageChange *change, uint64_t max_bytes);
 

@@ -14,15 +14,16 @@
 #include <stdbool.h>
 #include <stdint.h>
 
-/* A release runs its own format and the one before it. */
-#define DATA_FORMAT_NEWEST 7
-#define DATA_FORMAT_OLDEST (DATA_FORMAT_NEWEST - 1)
+/*
+ * A release runs its own format and the one before it, but none before 8.  Of
+ * older data, only snapshot files are read (backup/snapconvert.c).
+ */
+#define DATA_FORMAT_NEWEST 8
+#define DATA_FORMAT_OLDEST 8
 
-/* the release that brings older data to DATA_FORMAT_OLDEST */
-#define PREVIOUS_RELEASE "1.1"
-
-/* the format of tables that name none */
-#define DATA_FORMAT_FIRST 4
+/* for messages that refuse data or members below DATA_FORMAT_OLDEST */
+#define OLD_FORMAT_REMEDY \
+	"save a snapshot with release 2.0, and restore it with clav_restore of this release"
 
 /*
  * Follows the definition of a constant on which code branches.  When the next
@@ -32,7 +33,7 @@
 	_Static_assert((format) == DATA_FORMAT_NEWEST, \
 				   "all supported formats have this; remove " #format)
 
-/* DATA_FORMAT_NEWEST, or less in a test of upgrades.  Any thread. */
+/* DATA_FORMAT_NEWEST, or more in a test of upgrades.  Any thread. */
 extern uint16_t dataformat_newest(void);
 
 static inline bool
@@ -42,7 +43,7 @@ dataformat_is_supported(uint64_t format)
 }
 
 /*
- * Why this release cannot use an unsupported format, and which release can.
+ * Why this release cannot use an unsupported format, and what to do about it.
  * The text is a constant, and completes "has format N, which is ".
  */
 extern const char *dataformat_problem(uint64_t format);

@@ -28,7 +28,7 @@ typedef enum IdentityKind
 #define CREDENTIAL_FINGERPRINT_BYTES 32
 
 /* values of LoginMethod.accepted_by; stored in logs, rows and JWTs */
-#define LOGIN_UNKNOWN 0 /* signed by etcd, or from before format 6 */
+#define LOGIN_UNKNOWN 0 /* signed by etcd */
 #define LOGIN_BY_TRUST 1
 #define LOGIN_BY_PASSWORD 2
 /* no login here: a module checks the token itself */

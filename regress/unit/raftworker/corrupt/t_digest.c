@@ -157,13 +157,13 @@ test_each_table(void **state)
 	change_permissions();
 
 	/*
-	 * Release 1.1 has this hash in format 6.  If it changes, DIGEST_DEFINITION
-	 * must change with it.
+	 * If this hash changes in a data format that has been released,
+	 * DIGEST_DEFINITION must change with it.  Otherwise just update it.
 	 */
 	for (DigestTable t = 0; t < DIGEST_TABLES; t++)
 		all = all * 31 + last.hashes[t];
 	assert_int_equal(DIGEST_DEFINITION, 1);
-	assert_int_equal(all, UINT64_C(0x88db355cdd41b0d9));
+	assert_int_equal(all, UINT64_C(0xbd6396c9d3a6cde7));
 }
 
 /* Members remove old versions at their own speeds, also across compactions. */

@@ -840,43 +840,21 @@ test_logout_ends_only_an_own_token(void **state)
 	second = last_index;
 
 	logout.identity = identity_of("root");
+	logout.identity.credential =
+		(CredentialInfo) {.is_known = true, .fingerprint = {1}};
 	logout.identity.login_index = second;
 	assert_int_equal(run(&logout), ERR_NONE);
 	assert_non_null(simpletoken_find(store_draft(), second));
 
 	logout.identity = identity_of("alice");
+	logout.identity.credential =
+		(CredentialInfo) {.is_known = true, .fingerprint = {2}};
 	logout.identity.login_index = second;
 	assert_int_equal(run(&logout), ERR_NONE);
 	assert_null(simpletoken_find(store_draft(), second));
-	/* otherwise every user could end the queries and watches of others */
-	assert_int_equal(store_draft()->auth_revision, revision);
+	/* each logout has the watches checked again */
+	assert_int_equal(store_draft()->auth_revision, revision + 2);
 	assert_non_null(simpletoken_find(store_draft(), first));
-	world_close();
-}
-
-/* The next release must not find the revocation list of release 1.0. */
-static void
-test_format_7_drops_old_revocations(void **state)
-{
-	static const uint8_t name[] = "revoked/\0\0\0\0\0\0\0\1";
-	const Bytes key = bytes_make(name, SIMPLETOKEN_ROW_KEY_BYTES);
-	LogOp op = {.kind = LOGOP_FORMAT, .format.number = DATA_FORMAT_NEWEST};
-	Buf record = {0};
-	bool found;
-
-	world_open(0);
-	enable_auth();
-	buf_put_u8(&record, AUTH_RECORD_VERSION);
-	authrecord_close(&record, 0, key);
-	assert_null(simpletoken_load(store_draft(), key, buf_bytes(&record), 0));
-	table_put(NULL, TABLE_AUTH, key, buf_bytes(&record));
-	assert_true(simpletoken_is_revoked(store_draft(), 1));
-	op.identity = identity_of("root");
-	assert_int_equal(run(&op), ERR_NONE);
-	assert_false(simpletoken_is_revoked(store_draft(), 1));
-	(void) row_find(TABLE_AUTH, key, &found);
-	assert_false(found);
-	buf_free(&record);
 	world_close();
 }
 
@@ -1329,7 +1307,6 @@ main(void)
 		WITH_WORLD(test_authenticate),
 		cmocka_unit_test(test_replayed_logins_are_inherited),
 		cmocka_unit_test(test_logout_ends_only_an_own_token),
-		cmocka_unit_test(test_format_7_drops_old_revocations),
 		WITH_WORLD(test_member_publish),
 		WITH_WORLD(test_alarms),
 		WITH_WORLD(test_compaction),

@@ -215,7 +215,7 @@ test_records(void **state)
 	buf_init(&record, NULL);
 	assert_int_equal(lease_grant(draft, -2, 300), ERR_NONE);
 	assert_true(lease_set_remaining(draft, -2, 77));
-	lease_encode(lease_find(draft, -2), LEASE_SINCE_FORMAT, &record);
+	lease_encode(lease_find(draft, -2), &record);
 	lease_key(-2, key);
 	/* twice is one too many */
 	assert_false(

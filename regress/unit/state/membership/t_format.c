@@ -20,9 +20,10 @@
 /* this layer and below */
 #include "common/dataformat.h"
 #include "state/membership/format.h"
+#include "state/snapshot/snapcheck.h"
 
-#define OLD (DATA_FORMAT_NEWEST - 1)
-#define NEXT DATA_FORMAT_NEWEST
+#define OLD DATA_FORMAT_NEWEST
+#define NEXT (DATA_FORMAT_NEWEST + 1)
 
 static StoreVersion v;
 
@@ -123,6 +124,22 @@ test_row(void **state)
 	buf_free(&row);
 }
 
+/* Only files are converted, and not the snapshot of another member. */
+static void
+test_old_snapshot_of_a_member(void **state)
+{
+	Buf row = {0};
+	SnapRecord record = {.table = SNAP_META, .key = FORMAT_KEY};
+
+	format_encode(DATA_FORMAT_OLDEST, &row);
+	record.value = buf_bytes(&row);
+	assert_null(snapshot_check_record(&record, 1, 1));
+	row.data[row.len - 1]--;
+	assert_string_equal(snapshot_check_record(&record, 1, 1),
+						"its data format is too old; " OLD_FORMAT_REMEDY);
+	buf_free(&row);
+}
+
 int
 main(void)
 {
@@ -132,8 +149,10 @@ main(void)
 		cmocka_unit_test_setup(test_member_is_replaced_meanwhile, set_up),
 		cmocka_unit_test_setup(test_old_release_ends_at_the_entry, set_up),
 		cmocka_unit_test(test_row),
+		cmocka_unit_test(test_old_snapshot_of_a_member),
 	};
 
+	setenv("CLAVIGER_INJECT", "next-release=error:1", 1);
 	injection_reload();
 	store_use_populate_thread(false);
 	assert_true(store_create((size_t) 64 * 1024 * 1024));

@@ -26,7 +26,6 @@ setup(void **state)
 	assert_true(store_create((size_t) 64 * 1024 * 1024));
 	store_attach_writer();
 	store_set_wipe_freed(true);
-	store_draft()->format = TIME_HORIZON_FORMAT;
 	mvcc_compact_resume(store_draft());
 	return 0;
 }
@@ -106,22 +105,8 @@ test_revisions_without_a_time(void **state)
 	assert_int_equal(put_at(100), 100);
 	assert_int_equal(revision_at(50), 0);
 	assert_int_equal(revision_at(100), 3);
-	/* proposed just before the upgrade was finalized */
+	/* an entry without a time */
 	assert_int_equal(put_at(0), 100);
-}
-
-static void
-test_clock_far_ahead_in_format_6(void **state)
-{
-	store_draft()->format = TIME_HORIZON_FORMAT - 1;
-	put_at(100);
-	put_at(FAR_MS);
-	compact(2);
-	assert_int_equal(put_at(200), FAR_MS);
-	compact(3);
-	assert_int_equal(put_at(FAR_MS - ATTRIBUTION_MAX_SKEW_MS), FAR_MS);
-	assert_int_equal(put_at(300), 300);
-	assert_int_equal(put_at(400), 400);
 }
 
 static void
@@ -206,7 +191,6 @@ main(void)
 	const struct CMUnitTest tests[] = {
 		TEST(test_search_against_a_scan),
 		TEST(test_revisions_without_a_time),
-		TEST(test_clock_far_ahead_in_format_6),
 		TEST(test_horizon),
 		TEST(test_horizon_row),
 		TEST(test_long_name_counts),

@@ -196,7 +196,7 @@ read_archive(Buf *file)
 				  archive_reader_next(&reader, &record) &&
 				  archive_decrypt_record(&reader.header, &key.key, &record,
 										 &plain, &last_check) &&
-				  last_check != HEADER_FORGED;
+				  last_check == HEADER_AUTHENTIC;
 	buf_free(&plain);
 	return is_accepted;
 }
@@ -229,7 +229,7 @@ test_archive(void **state)
 	buf_free(&file);
 }
 
-/* Releases up to 1.1 write the first kind, and must read the second. */
+/* A header MAC is recognized, and does not affect decryption. */
 static void
 test_envelopes_of_both_kinds(void **state)
 {

@@ -970,8 +970,7 @@ finish_hash(PasswordWork *work)
 	{
 		work->is_hashed = true;
 		/* date the token back, so that it is withdrawn with the old password */
-		if (job->matches_earlier && work->old_cred_rev != 0 &&
-			!work->is_trusted)
+		if (job->matches_earlier && !work->is_trusted)
 		{
 			work->dated_back_rev = work->cred_rev - 1;
 			work->cred_rev = work->old_cred_rev;
@@ -1323,8 +1322,7 @@ on_login(void *arg, const Completion *done)
 		return;
 	}
 	(void) INJECTION_POINT("login-applied");
-	token_make_text(work->random, done->index, store_pin()->format, token);
-	store_unpin();
+	token_make_text(work->random, done->index, token);
 	authreply_send(&work->requester, &(AuthReply) {
 										 .text = bytes_from_cstr(token),
 										 .revision = done->revision,

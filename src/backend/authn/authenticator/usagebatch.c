@@ -142,9 +142,8 @@ propose(void)
 }
 
 /*
- * The limit on the record for the next entry; 0 while the format has none.  An
- * eviction searches all subjects, so a record that is too large shrinks in
- * steps.
+ * The limit on the record for the next entry.  An eviction searches all
+ * subjects, so a record that is too large shrinks in steps.
  */
 static uint64_t
 record_limit_bytes(void)
@@ -154,9 +153,7 @@ record_limit_bytes(void)
 		size_max(raftstatus_capacity_bytes() / CAPACITY_USAGE_PART,
 				 CAPACITY_LEAST_SHARE_BYTES);
 	const uint64_t limit =
-		v->format < USAGE_TRIM_FORMAT ?
-			0 :
-			size_max(share, size_less(v->usage.bytes, MAX_ENTRY_BYTES));
+		size_max(share, size_less(v->usage.bytes, MAX_ENTRY_BYTES));
 
 	store_unpin();
 	return limit;

@@ -62,7 +62,6 @@ tables_uses_old_password(const StoreVersion *v, int slot)
 	ProcStatCredential entry;
 	uint32_t position = 0;
 	uint32_t n = 0;
-	bool is_known = true;
 
 	for (; procstat_credential_next(slot, &position, &entry); n++)
 	{
@@ -72,10 +71,8 @@ tables_uses_old_password(const StoreVersion *v, int slot)
 
 		if (password == TOKEN_PASSWORD_OLD)
 			return row_number(true);
-		is_known &= password != TOKEN_PASSWORD_UNKNOWN;
 	}
-	return is_known && n < PROCSTAT_MAX_CREDENTIALS ? row_number(false) :
-													  row_literal(NULL);
+	return n < PROCSTAT_MAX_CREDENTIALS ? row_number(false) : row_literal(NULL);
 }
 
 /* CREDENTIAL_FINGERPRINT_BYTES in hexadecimal. */
@@ -138,8 +135,7 @@ put_credential(RowScan *scan, int slot, int32_t pid, RowValue *row)
 		mcx_strndup(mcx, session->peer, sizeof(session->peer))));
 	row[2] = row_bytes(identity->user);
 	row[3] = row_literal(kind_name(identity));
-	if (password != TOKEN_PASSWORD_UNKNOWN)
-		row[4] = row_number(password == TOKEN_PASSWORD_OLD);
+	row[4] = row_number(password == TOKEN_PASSWORD_OLD);
 }
 
 /*

@@ -192,15 +192,14 @@ open_file(ArchiveScan *scan, const ArchiveFile *file)
 	if (rc != 0)
 		elog_fatal("could not read \"%s\": %s", file->path, strerror(rc));
 	is_open = archive_reader_open(&open.reader, buf_bytes(&open.contents));
-	if (open.reader.format != 0 && open.reader.format != ARCHIVE_FORMAT &&
-		open.reader.format != ARCHIVE_FORMAT_ENCRYPTED)
+	if (archive_format_problem(&open.reader) != NULL)
 	{
 		if (!scan->choice.skips_other_formats)
-			elog_fatal_hint(
-				NULL, "Use the release that wrote the archive.",
-				"\"%s\" has archive format %u, but this release reads "
-				"format %d",
-				file->path, open.reader.format, ARCHIVE_FORMAT);
+			elog_fatal_hint(NULL, "See \"Messages\" in doc/upgrade.md.",
+							"\"%s\" has archive format %" PRIu32
+							", which is %s",
+							file->path, open.reader.format,
+							archive_format_problem(&open.reader));
 	}
 	else if (!is_open || open.reader.header.timeline != file->name.timeline ||
 			 open.reader.header.first_index != file->name.first_index)
@@ -271,7 +270,7 @@ advance(OpenFile *open, uint64_t index)
 static bool
 decrypt(OpenFile *open)
 {
-	ArchiveHeader *header = &open->reader.header;
+	const ArchiveHeader *header = &open->reader.header;
 	HeaderCheck check;
 
 	if (header->wrapped_key.len == 0)
@@ -283,13 +282,10 @@ decrypt(OpenFile *open)
 					 open->file->path, open->record.entry.index);
 		return false;
 	}
-	header->is_unverified = check == HEADER_UNVERIFIED;
-	if (check == HEADER_FORGED)
+	if (check != HEADER_AUTHENTIC)
 		elog_warning("\"%s\" is damaged: its header is not authentic",
 					 open->file->path);
-	else if (check == HEADER_UNVERIFIED)
-		keywrap_warn_unverified(open->key, open->file->path);
-	return check != HEADER_FORGED;
+	return check == HEADER_AUTHENTIC;
 }
 
 static void

@@ -5,7 +5,7 @@
  *  file   := "CLAVARCH", frame with the header, frame with a record ...
  *  frame  := CRC32C u32, length u32, so many bytes
  *  header := format u32, timeline, cluster id, member id, first index
- *            (u64 each), in format 3 also the wrapped data key
+ *            (u64 each), in format 5 also the wrapped data key
  *  record := index, term, time, revision, auth revision (varint each),
  *            type u8, refused u8, the data of the log entry
  *
@@ -13,10 +13,10 @@
  * that of a record begins with the timeline.  Indexes have no gap within a
  * file.
  *
- * In format 3 the data of each entry is an envelope, whose context has the
+ * In format 5 the data of each entry is an envelope, whose context has the
  * other fields of the record and the ids of the header.  So files are moved and
  * checked for torn writes without a key.  Each envelope has a header MAC
- * (envelope.h) for the wrapped key, unless a release up to 1.1 wrote it.
+ * (envelope.h) for the wrapped key.
  *
  *  TIMELINE-FIRST-TAG.partial        in a data directory; may end in a torn write
  *  TIMELINE-FIRST-LAST-TAG.archive   complete; the name shows if the file was cut
@@ -30,6 +30,7 @@
 #include <isa-l/crc.h>
 
 /* this layer and below */
+#include "common/dataformat.h"
 #include "raft/engine.h"
 #include "raftworker/archive/archive.h"
 
@@ -111,6 +112,20 @@ archive_reader_open(ArchiveReader *reader, Bytes file)
 	h->wrapped_key = bytes_make(body.pos, cursor_left(&body));
 	return (h->wrapped_key.len == 0) == (reader->format == ARCHIVE_FORMAT) &&
 		   h->first_index > 0 && h->first_index <= INT64_MAX;
+}
+
+/*
+ * NULL unless archive_reader_open() has found the format of another release.
+ * The text is that of dataformat_problem().
+ */
+const char *
+archive_format_problem(const ArchiveReader *reader)
+{
+	if (reader->format > ARCHIVE_FORMAT_ENCRYPTED)
+		return dataformat_problem(UINT64_MAX);
+	return reader->format != 0 && reader->format < ARCHIVE_FORMAT ?
+			   dataformat_problem(0) :
+			   NULL;
 }
 
 /*

@@ -25,7 +25,7 @@ typedef struct Dial
 	PeerErrorKind error_kind;
 	WireReply reply; /* with PEERERROR_WAS_REFUSED */
 	char url[256];
-	char reason[256];
+	char reason[384];
 } Dial;
 
 /* Try each address of each URL; this waits.  NULL if none accepts the hello. */

@@ -15,6 +15,7 @@
 #include "utils/elog.h"
 
 /* this layer and below */
+#include "common/dataformat.h"
 #include "peererror.h"
 #include "storage/ipc/raftstatus.h"
 
@@ -38,9 +39,8 @@ static const struct
 	const char *reason;
 	const char *hint;
 } refusals[] = {
-	[WIRE_OTHER_FORMAT] =
-		{"the two members have no data format in common",
-		 "Upgrade the member with the lower number; see doc/upgrade.md."},
+	[WIRE_OTHER_FORMAT] = {"the two members have no data format in common",
+						   "See \"Messages\" in doc/upgrade.md."},
 	[WIRE_OTHER_CLUSTER] =
 		{"cluster ID mismatch",
 		 "Compare --initial-cluster, --initial-cluster-token, --initial-auth and --initial-permissions-file: they must be the same at the first start of all members, and so must the snapshot of a restore.  A member that was started with different values needs an empty data directory."},
@@ -128,6 +128,7 @@ peererror_explain(const WireHello *hello, const WireReply *reply, char *text,
 				  size_t size)
 {
 	const char *reason = refusals[reply->result].reason;
+	const size_t lower = size_min(hello->newest_format, reply->format);
 
 	Assert(reply->result != WIRE_ACCEPTED);
 	if (reply->result == WIRE_OTHER_CLUSTER)
@@ -135,6 +136,11 @@ peererror_explain(const WireHello *hello, const WireReply *reply, char *text,
 				 "%s: a member of cluster %" PRIx64
 				 " has dialed one of cluster %" PRIx64,
 				 reason, hello->cluster_id, reply->cluster_id);
+	else if (reply->result == WIRE_OTHER_FORMAT && lower < DATA_FORMAT_OLDEST)
+		snprintf(
+			text, size,
+			"%s: the other member supports at most format %zu; " OLD_FORMAT_REMEDY,
+			reason, lower);
 	else if (reply->result == WIRE_OTHER_FORMAT &&
 			 reply->format > hello->newest_format)
 		snprintf(

@@ -37,6 +37,7 @@
 #include "authstore/usage.h"
 #include "authz/authorize.h"
 #include "authz/permmodel.h"
+#include "common/dataformat.h"
 #include "common/logop.h"
 #include "common/valueref.h"
 #include "state/alarm/alarm.h"
@@ -350,8 +351,7 @@ entry_execute(ApplyState *apply, Entry *entry)
 	apply->perm_history =
 		permhistory_begin(apply->draft, &entry->op, &apply->auth);
 	error = entry_dispatch(apply, entry);
-	if (error == ERR_NONE && unlikely(entry->op.has_clock_error) &&
-		apply->draft->format >= TIME_HORIZON_FORMAT)
+	if (error == ERR_NONE && unlikely(entry->op.has_clock_error))
 		advance_time_horizon(apply, revision);
 	return error;
 }
@@ -683,8 +683,7 @@ apply_to_tokens(ApplyState *apply, const LogOp *op)
 }
 
 /*
- * Withdraw the token of an identity.  An entry that was proposed before format
- * 6 does not describe its token, and only lets a simple token expire.
+ * Withdraw the token of an identity.  Nothing happens if it has no token.
  *
  * The epoch of the value keys continues.  The user keeps all permissions, and
  * could otherwise slow down the reads of others by logging in and out.
@@ -693,15 +692,14 @@ static ErrCode
 apply_logout(ApplyState *apply, const Identity *identity)
 {
 	const SimpleTokenChange change = login_change(apply);
+	ErrCode error;
 
-	if (identity_has_token(identity))
-	{
-		const ErrCode error = revokedtoken_log_out(&change, identity);
-
-		if (error != ERR_NONE)
-			return error;
-		note_token_withdrawn(apply);
-	}
+	if (!identity_has_token(identity))
+		return ERR_NONE;
+	error = revokedtoken_log_out(&change, identity);
+	if (error != ERR_NONE)
+		return error;
+	note_token_withdrawn(apply);
 	simpletoken_log_out(&change, identity);
 	return ERR_NONE;
 }
@@ -714,10 +712,8 @@ static ErrCode
 apply_token_revoke(ApplyState *apply, const uint8_t *fingerprint)
 {
 	const SimpleTokenChange change = login_change(apply);
-	const ErrCode error = revokedtoken_revoke(&change, fingerprint);
 
-	if (error != ERR_NONE)
-		return error;
+	revokedtoken_revoke(&change, fingerprint);
 	simpletoken_remove(&change, fingerprint);
 	record_change(apply, &(AuthChange) {CHANGE_REVOKE_TOKEN,
 										.id = {fingerprint, TOKEN_HASH_BYTES}});
@@ -805,27 +801,18 @@ apply_member_change(ApplyState *apply, const Entry *entry)
 	return error;
 }
 
-/*
- * Raise the data format, and convert the state that format 7 treats
- * differently.
- */
+/* Raise the data format.  A new format converts the old state here. */
 static ErrCode
 apply_format(ApplyState *apply, const FormatOp *op)
 {
-	const SimpleTokenChange change = login_change(apply);
 	const uint32_t before = apply->draft->format;
 	const ErrCode error = format_apply(apply->draft, op);
 
 	if (apply->draft->format == before)
 		return error;
-	Assert(error == ERR_NONE && apply->draft->format == DATA_FORMAT_NEWEST);
+	Assert(error == ERR_NONE && apply->draft->format == dataformat_newest());
 	format_encode(apply->draft->format, record_begin(apply));
 	record_put(apply, TABLE_META, FORMAT_KEY);
-	/* until now, each member had its own idea of the past of leases */
-	lease_reset_since(apply->draft, persist_lease, apply);
-	/* and no member checked its clock */
-	advance_time_horizon(apply, apply->draft->kv_revision);
-	simpletoken_drop_revoked(&change);
 	return ERR_NONE;
 }
 
@@ -986,7 +973,7 @@ persist_lease(void *arg, int64_t id)
 							  bytes_make(key, sizeof(key)));
 		return;
 	}
-	lease_encode(lease, apply->draft->format, record_begin(apply));
+	lease_encode(lease, record_begin(apply));
 	record_put(apply, TABLE_LEASE, bytes_make(key, sizeof(key)));
 }
 

@@ -51,7 +51,7 @@ apply_load_tables(const TableReader *reader, const PersistMeta *meta)
 {
 	int64_t begin_ms = clock_monotonic_ms();
 	StoreVersion *draft = store_draft();
-	uint64_t format = DATA_FORMAT_FIRST;
+	uint64_t format = 0;
 	uint64_t nversions;
 
 	draft->kv_revision = meta->kv_revision;
@@ -63,6 +63,8 @@ apply_load_tables(const TableReader *reader, const PersistMeta *meta)
 
 	/* first, because the format says how to read the other tables */
 	(void) table_scan(reader, TABLE_META, take_format, &format);
+	if (format == 0)
+		table_refuse(TABLE_META, FORMAT_KEY, "the record is missing");
 	dataformat_require(format, "the data");
 	draft->format = (uint32_t) format;
 	load_table(reader, draft, TABLE_META);

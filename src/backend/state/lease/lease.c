@@ -22,16 +22,12 @@
 
 /* this layer and below */
 #include "state/lease/lease.h"
-#include "storage/bdb/tables.h"
-
-/* the version of a record that has since_revision */
-#define SINCE_RECORD_VERSION (TABLES_RECORD_VERSION + 1)
 
 static LeaseEntry *entry_create(const LeaseRecord *record);
 static LeaseEntry *entry_writable(StoreVersion *draft, int64_t id);
 static LeaseOwner *owner_acquire(StoreVersion *draft, Bytes user);
 static void owner_release(StoreVersion *draft, LeaseOwner *owner);
-static bool get_since(Cursor *cur, uint8_t version, int64_t *revision);
+static bool get_since(Cursor *cur, int64_t *revision);
 static bool get_owner(Cursor *cur, Bytes *owner);
 static bool get_seconds(Cursor *cur, int64_t *sec);
 
@@ -280,17 +276,14 @@ lease_key(int64_t id, uint8_t key[LEASE_KEY_BYTES])
 }
 
 void
-lease_encode(const LeaseEntry *lease, uint32_t format, Buf *out)
+lease_encode(const LeaseEntry *lease, Buf *out)
 {
-	const bool has_since = format >= LEASE_SINCE_FORMAT;
-
 	Assert(lease->remaining_sec < lease->granted_sec);
-	Assert(!has_since || lease->since_revision > 0);
-	buf_put_u8(out, has_since ? SINCE_RECORD_VERSION : TABLES_RECORD_VERSION);
+	Assert(lease->since_revision > 0);
+	buf_put_u8(out, LEASE_RECORD_VERSION);
 	buf_put_varint(out, (uint64_t) lease->granted_sec);
 	buf_put_varint(out, (uint64_t) lease->remaining_sec);
-	if (has_since)
-		buf_put_varint(out, (uint64_t) lease->since_revision);
+	buf_put_varint(out, (uint64_t) lease->since_revision);
 	if (lease->owner != NULL)
 		buf_put_bytes(out, cowitem_key(&lease->owner->item));
 }
@@ -305,10 +298,10 @@ lease_decode(Bytes key, Bytes record, LeaseRecord *lease)
 	uint64_t id;
 
 	if (key.len != LEASE_KEY_BYTES || !cursor_get_u64be(&key_cur, &id) ||
-		!cursor_get_u8(&cur, &version) ||
+		!cursor_get_u8(&cur, &version) || version != LEASE_RECORD_VERSION ||
 		!get_seconds(&cur, &lease->granted_sec) ||
 		!get_seconds(&cur, &lease->remaining_sec) ||
-		!get_since(&cur, version, &lease->since_revision) ||
+		!get_since(&cur, &lease->since_revision) ||
 		!get_owner(&cur, &lease->owner))
 		return false;
 	lease->id = (int64_t) id;
@@ -323,8 +316,6 @@ lease_load(StoreVersion *draft, Bytes key, Bytes record)
 
 	if (!lease_decode(key, record, &lease) || lease_exists(draft, lease.id))
 		return false;
-	if (lease.since_revision == 0)
-		lease.since_revision = draft->kv_revision;
 	cowtree_put(&draft->leases, &entry_create(&lease)->item);
 	lease_set_owner(draft, lease.id, lease.owner);
 	draft->live_bytes += LEASE_LIVE_BYTES;
@@ -426,15 +417,12 @@ owner_release(StoreVersion *draft, LeaseOwner *owner)
 	store_retire(owner, sizeof(*owner) + owner->item.key_len);
 }
 
-/* The field that depends on the record's version; false for an unknown one. */
+/* Read a revision, which must be positive. */
 static bool
-get_since(Cursor *cur, uint8_t version, int64_t *revision)
+get_since(Cursor *cur, int64_t *revision)
 {
 	uint64_t v;
 
-	*revision = 0;
-	if (version != SINCE_RECORD_VERSION)
-		return version == TABLES_RECORD_VERSION;
 	if (!cursor_get_short_varint(cur, &v) || v == 0 || v > INT64_MAX)
 		return false;
 	*revision = (int64_t) v;

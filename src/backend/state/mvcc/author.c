@@ -56,10 +56,7 @@ author_name_quota_bytes(Bytes name)
 }
 
 /*
- * Time does not run backwards above the time horizon.  Format 6 has no horizon,
- * and one write with a clock that was years ahead would stop time for years. So
- * there, a time that is far ahead is abandoned once it has stood still since
- * the compacted revision.
+ * Time does not run backwards above the time horizon.
  *
  * Only versions from the compacted revision on are read, because members remove
  * the others at different moments.
@@ -70,21 +67,12 @@ author_next_time_ms(const StoreVersion *draft, int64_t proposed_ms)
 	const VersionLog *log = &draft->log;
 	const KvVersion *last =
 		log->end > log->first ? vlog_get(log, log->end - 1) : NULL;
-	const KvVersion *oldest;
 
 	if (last == NULL || last->mod_revision < draft->compacted_revision ||
 		last->mod_revision <= draft->time_horizon.revision ||
 		proposed_ms >= last->time_ms)
 		return proposed_ms;
-	if (draft->format >= TIME_HORIZON_FORMAT || proposed_ms == 0 ||
-		draft->compacted_revision == 0 ||
-		last->time_ms - proposed_ms <= ATTRIBUTION_MAX_SKEW_MS)
-		return last->time_ms;
-	oldest = vlog_get(log, vlog_seek(log, draft->compacted_revision));
-	return oldest->mod_revision < last->mod_revision &&
-				   oldest->time_ms == last->time_ms ?
-			   proposed_ms :
-			   last->time_ms;
+	return last->time_ms;
 }
 
 /* Find the author, or add it to the tree. */

@@ -25,7 +25,6 @@ timehorizon_revision_at(const StoreVersion *v, int64_t time_ms)
 	uint64_t high = log->end;
 	const KvVersion *found;
 
-	Assert(v->format >= TIME_HORIZON_FORMAT);
 	while (low < high)
 	{
 		const uint64_t middle = low + (high - low) / 2;
@@ -68,7 +67,6 @@ timehorizon_advance(StoreVersion *draft, int64_t before)
 {
 	TimeHorizon *horizon = &draft->time_horizon;
 
-	Assert(draft->format >= TIME_HORIZON_FORMAT);
 	Assert(horizon->revision <= before && before <= draft->kv_revision);
 	if (horizon->revision == draft->kv_revision)
 		return false;

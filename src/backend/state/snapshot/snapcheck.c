@@ -146,10 +146,8 @@ check_format(uint64_t format)
 {
 	if (dataformat_is_supported(format))
 		return NULL;
-	return format == 0 ?
-			   "the record is not a data format" :
+	return format == 0 ? "the record is not a data format" :
 		   format < DATA_FORMAT_OLDEST ?
-			   "its data format is too old; join with release " PREVIOUS_RELEASE
-			   " and run FINALIZE UPGRADE first" :
-			   "this release does not support its data format";
+						 "its data format is too old; " OLD_FORMAT_REMEDY :
+						 "this release does not support its data format";
 }

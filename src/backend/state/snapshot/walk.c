@@ -276,7 +276,7 @@ put_lease(SnapshotWalk *walk, SnapRecord *record)
 
 	if (!item_next(walk, &walk->v->leases, &item))
 		return false;
-	lease_encode(lease_from_item(item), walk->v->format, &walk->record);
+	lease_encode(lease_from_item(item), &walk->record);
 	record_done(walk, SNAP_LEASES, cowitem_key(item), record);
 	return true;
 }

@@ -458,7 +458,7 @@ find_stop(DB *db, const Buf *from, Buf *stop, uint64_t *bytes)
 
 /*
  * The library moves the records of whole leaves, so a step runs past its stop.
- * With long records that release 1.0 stored whole, that can add hundreds of
+ * Only the table "key" splits long records, so in the others that can add many
  * megabytes to its transaction.  Could the volume take twice as much log?
  */
 static bool

@@ -15,8 +15,7 @@
  * This happens below encrypted.c, which sees only whole records.  So a record's
  * tag covers the contents and the order of all its chunks.  No whole record
  * looks like a header: an envelope is longer, and plaintext begins with
- * TABLES_RECORD_VERSION.  Tables that began with release 1.0 may still contain
- * long records that are whole.
+ * TABLES_RECORD_VERSION.
  */
 #include "server.h"
 

@@ -274,28 +274,6 @@ keywrap_open_data_key(Bytes wrapped, DataKey *key, char *error,
 }
 
 /*
- * Opening a key verifies only the part for the key that was used.  The other
- * part may even have been removed.  An archive has many files, so only the
- * first one is named.
- */
-void
-keywrap_warn_unverified(const DataKey *key, const char *path)
-{
-	static bool has_warned;
-
-	if (has_warned)
-		return;
-	has_warned = true;
-	elog_write(
-		LOG_LEVEL_WARNING,
-		"That part is not authenticated in backups from release 1.1 or earlier, or in files recovered from them.  The data itself is verified.  Further files of this kind are not reported.",
-		"If you rely on that key, repeat the command with it alone.",
-		"could not verify the part of \"%s\" that is meant for %s key", path,
-		keywrap_has_master_key_id(key->master_id) ? "a recovery" :
-													"the master");
-}
-
-/*
  * Generate the key for one file.  The appended bytes begin with the secret in
  * the clear, so only the wrapped part from keywrap_split_file_key() may be
  * stored.

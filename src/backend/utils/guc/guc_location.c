@@ -147,8 +147,7 @@ check_all(GucDraft *draft)
 		return guc_draft_fail(
 			draft,
 			"%s/%s: an encrypted data directory must not contain configuration or private keys; "
-			"if it is from release 1.0, upgrade it with release 1.1 first; "
-			"otherwise, if you trust its files, move them " GUC_MOVE_HINT
+			"if you trust its files, move them " GUC_MOVE_HINT
 			"; if you did not put them there, remove them",
 			dir, found);
 	if (!draft->is_reload && !check_working_dir(draft))

@@ -34,8 +34,6 @@ typedef struct ArchiveHeader
 	uint64_t member_id;
 	uint64_t first_index;
 	Bytes wrapped_key; /* the data key (keywrap.h); empty: not encrypted */
-	/* set by a scan: the current record has no header MAC */
-	bool is_unverified;
 } ArchiveHeader;
 
 typedef struct ArchiveRecord
@@ -47,9 +45,9 @@ typedef struct ArchiveRecord
 	uint64_t auth_revision; /* after the entry */
 } ArchiveRecord;
 
-/* of a file, and of the log entries in it */
-#define ARCHIVE_FORMAT 2
-#define ARCHIVE_FORMAT_ENCRYPTED 3
+/* of a file, and of the log entries in it; 1 to 3 are not used again */
+#define ARCHIVE_FORMAT 4
+#define ARCHIVE_FORMAT_ENCRYPTED 5
 
 typedef struct ArchiveReader
 {
@@ -71,6 +69,7 @@ extern void archive_put_header(const ArchiveHeader *header, Buf *out);
 extern void archive_put_record(uint64_t timeline, const ArchiveRecord *record,
 							   Buf *out);
 extern bool archive_reader_open(ArchiveReader *reader, Bytes file);
+extern const char *archive_format_problem(const ArchiveReader *reader);
 extern bool archive_reader_next(ArchiveReader *reader, ArchiveRecord *record);
 extern void archive_encrypt_record(const ArchiveHeader *header,
 								   const EnvelopeKey *key,

@@ -19,7 +19,6 @@
 #include <stdbool.h>
 #include <stdint.h>
 
-#include "common/dataformat.h"
 #include "common/logop.h"
 #include "lib/buf.h"
 #include "storage/cow/cowtree.h"
@@ -36,9 +35,6 @@ typedef enum AlarmType
 
 /* in place of a member id: the fence of "clav_follow switch-back" */
 #define ALARM_FENCE_ID UINT64_MAX
-/* the data format from which on that fence covers users and roles */
-#define ALARM_FENCE_FORMAT 7
-ASSERT_FORMAT_IS_NEWEST(ALARM_FENCE_FORMAT);
 
 /* member id (u64 big-endian) and type (u32 big-endian) */
 #define ALARM_KEY_BYTES 12

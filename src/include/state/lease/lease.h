@@ -43,7 +43,6 @@
 #include <stdbool.h>
 #include <stdint.h>
 
-#include "common/dataformat.h"
 #include "lib/buf.h"
 #include "state/mvcc/kvversion.h"
 #include "storage/cow/store.h"
@@ -54,10 +53,6 @@
 
 /* what a lease counts for in StoreVersion.live_bytes */
 #define LEASE_LIVE_BYTES 256
-
-/* the first data format in which LeaseEntry.since_revision is replicated */
-#define LEASE_SINCE_FORMAT 7
-ASSERT_FORMAT_IS_NEWEST(LEASE_SINCE_FORMAT);
 
 /* the deadline of an expired lease, which can only be revoked */
 #define LEASE_OVER INT64_MIN
@@ -218,26 +213,28 @@ extern void lease_detach(StoreVersion *draft, int64_t id, Bytes key);
 
 /* ---- table "lease": id u64be -> record ---- */
 
+/* Version 1 has been on disks, and is not used again. */
+#define LEASE_RECORD_VERSION 2
+
 #define LEASE_KEY_BYTES sizeof(uint64_t)
 extern void lease_key(int64_t id, uint8_t key[LEASE_KEY_BYTES]);
-extern void lease_encode(const LeaseEntry *lease, uint32_t format, Buf *out);
+extern void lease_encode(const LeaseEntry *lease, Buf *out);
 
 typedef struct LeaseRecord
 {
 	int64_t id;
 	int64_t granted_sec;
 	int64_t remaining_sec;
-	int64_t
-		since_revision; /* 0: the record is from before LEASE_SINCE_FORMAT */
-	Bytes owner;		/* empty: none; borrows from the record */
+	int64_t since_revision;
+	Bytes owner; /* empty: none; borrows from the record */
 } LeaseRecord;
 
 /* false for what lease_key() and lease_encode() cannot have written */
 extern bool lease_decode(Bytes key, Bytes record, LeaseRecord *lease);
 
 /*
- * Add a lease without keys to a draft whose revision is set.  Returns false if
- * the record is not valid or the lease exists already.
+ * Add a lease without keys to a draft.  Returns false if the record is not
+ * valid or the lease exists already.
  */
 extern bool lease_load(StoreVersion *draft, Bytes key, Bytes record);
 

@@ -2,8 +2,8 @@
  * author.h
  *    The time and the author of each version of a key.
  *
- * All versions of a revision have the same attribution.  Versions from before
- * data format 6, and those that etcd has written, have none.
+ * All versions of a revision have the same attribution.  Imported versions,
+ * such as those that etcd has written, may have none.
  */
 #ifndef STATE_MVCC_AUTHOR_H
 #define STATE_MVCC_AUTHOR_H

@@ -5,7 +5,7 @@
  * Key: mod revision (u64 big-endian), sub revision (u32 big-endian), so that
  * a scan gives revision order.  Record: version byte, flags (1: tombstone, 2:
  * attribution), create revision, version, lease (varints), key (bytes), the
- * attribution if there is one (format 6), value (the rest).
+ * attribution if there is one, value (the rest).
  *
  * A tombstone that is not the first change of its revision has the attribution
  * of the row before it, so that a user's name does not enlarge a large

@@ -10,21 +10,16 @@
 #ifndef STATE_MVCC_TIMEHORIZON_H
 #define STATE_MVCC_TIMEHORIZON_H
 
-#include "common/dataformat.h"
 #include "lib/buf.h"
 #include "storage/cow/store.h"
-
-/* the first data format in which members check their clocks */
-#define TIME_HORIZON_FORMAT 7
-ASSERT_FORMAT_IS_NEWEST(TIME_HORIZON_FORMAT);
 
 /* of the row in the table "meta", which exists unless the horizon is 0 */
 #define TIME_HORIZON_KEY BYTES_LITERAL("timeHorizon")
 
 /*
  * The revision that was current at time_ms (since 1970).  Returns 0 unless that
- * revision has a time, is above the horizon and is not compacted.  The format
- * must be at least TIME_HORIZON_FORMAT.  Takes O(log n).
+ * revision has a time, is above the horizon and is not compacted.  Takes O(log
+ * n).
  */
 extern int64_t timehorizon_revision_at(const StoreVersion *v, int64_t time_ms);
 

@@ -48,7 +48,6 @@ typedef struct SimpleTokenTable
 	CowTree by_use;
 	CowTree by_owner;
 	CowTree by_count; /* an item for each owner */
-	CowTree revoked;  /* left by release 1.0; see simpletoken_is_revoked() */
 	uint64_t bytes;	  /* of the tokens, without the trees */
 	/* log index: simple tokens up to here are invalid */
 	uint64_t invalid_up_to;
@@ -57,9 +56,8 @@ typedef struct SimpleTokenTable
 /* the cluster as the issuer of JWTs; see authstore/issuer.h */
 typedef struct TokenIssuer
 {
-	uint64_t id;			/* 0: not yet chosen */
-	uint64_t grace_until_s; /* unused; release 1.1 compares it with its own */
-	uint64_t min_revision;	/* the highest of any IssuerOp */
+	uint64_t id;		   /* 0: not yet chosen */
+	uint64_t min_revision; /* the highest of any IssuerOp */
 } TokenIssuer;
 
 /* the record of use; see authstore/usage.c */

@@ -9,8 +9,8 @@
  * decrypted at another place.  Each kind of record begins its context with a
  * label of its own.  Any thread; a failure of OpenSSL is FATAL.
  *
- * An envelope can also authenticate the header of its file, in a way that
- * releases up to 1.1 ignore (doc/design/keys.md).  Its nonce is then
+ * An envelope can also authenticate the header of its file
+ * (doc/design/keys.md). Its nonce is then
  *
  *  nonce := "CLAVHDR1", 8 random bytes, header MAC (8 bytes)
  */

@@ -38,8 +38,6 @@ typedef struct DataKey
 	uint32_t recovery_id; /* 0: none */
 	uint32_t wrapped_len;
 	uint8_t wrapped[KEYWRAP_MAX_BYTES];
-	/* it is from a file without a header MAC, so no new file may get one */
-	bool is_unverified;
 } DataKey;
 
 static inline Bytes
@@ -78,8 +76,6 @@ extern bool keywrap_master_is_required(void);
 extern void keywrap_make_data_key(DataKey *key);
 extern bool keywrap_open_data_key(Bytes wrapped, DataKey *key, char *error,
 								  size_t error_size);
-/* Tell the user of a tool that this key is from a file without a header MAC. */
-extern void keywrap_warn_unverified(const DataKey *key, const char *path);
 
 /*
  * Make a random key for one file.  Appends the secret to out, and behind it the

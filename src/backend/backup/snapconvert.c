@@ -1,0 +1,117 @@
+/*
+ * snapconvert.c
+ *    Converts the snapshot files of release 2.0 while snapread.c reads them.
+ *
+ * Release 2.0 writes format 7, or format 6 if its upgrade was never finalized.
+ * No other file knows these formats.  They differ from format 8 as follows:
+ *
+ *  6        a lease has no since_revision, and there is no time horizon
+ *  6 and 7  a retained password may have no credential revision, and the head
+ *           of an encrypted file may have no MAC
+ *
+ * regress/t/recovery/earlier_releases.t restores files that 2.0.0 has written.
+ */
+#include "server.h"
+
+/* lib and utils */
+#include "utils/elog.h"
+
+/* this layer and below */
+#include "authstore/authstore.h"
+#include "common/dataformat.h"
+#include "snapconvert.h"
+#include "state/lease/lease.h"
+#include "state/snapshot/snapcheck.h"
+
+#define OLD_LEASE_RECORD_VERSION 1
+
+static bool load_old_lease(StoreVersion *state, const SnapRecord *record);
+static void date_retained_passwords(StoreVersion *state);
+
+/*
+ * Like snapshot_load_record(), for a state that has the format and the revision
+ * of the file.
+ */
+const char *
+snapconvert_load_record(StoreVersion *state, const SnapRecord *record)
+{
+	if (state->format == 6 && record->table == SNAP_LEASES)
+		return load_old_lease(state, record) ? NULL : "a lease is malformed";
+	return snapshot_load_record(state, record);
+}
+
+/* Bring the complete state of a file to a format that the server runs. */
+void
+snapconvert_state(StoreVersion *state)
+{
+	if (state->format >= DATA_FORMAT_OLDEST)
+		return;
+	/* no member has checked its clock, so no time can be trusted */
+	if (state->format == 6)
+		state->time_horizon =
+			(TimeHorizon) {state->kv_revision, state->kv_revision};
+	date_retained_passwords(state);
+	state->format = DATA_FORMAT_OLDEST;
+}
+
+/*
+ * Without a header MAC, opening the data key verifies only the part for the key
+ * that was used.  The other part may even have been removed.
+ */
+void
+snapconvert_warn_unverified(const DataKey *key, const char *path)
+{
+	elog_write(
+		LOG_LEVEL_WARNING,
+		"That part is not authenticated in backups from release 1.1, or in files recovered from them.  The data itself is verified.",
+		"If you rely on that key, repeat the command with it alone.",
+		"could not verify the part of \"%s\" that is meant for %s key", path,
+		keywrap_has_master_key_id(key->master_id) ? "a recovery" :
+													"the master");
+}
+
+/* Insert the file's revision between the lease's two times and its owner. */
+static bool
+load_old_lease(StoreVersion *state, const SnapRecord *record)
+{
+	Cursor cur = cursor_make(record->value);
+	uint8_t version;
+	uint64_t granted_sec;
+	uint64_t remaining_sec;
+	Buf row = {0};
+	bool is_valid;
+
+	if (!cursor_get_u8(&cur, &version) || version != OLD_LEASE_RECORD_VERSION ||
+		!cursor_get_short_varint(&cur, &granted_sec) ||
+		!cursor_get_short_varint(&cur, &remaining_sec))
+		return false;
+	buf_put_u8(&row, LEASE_RECORD_VERSION);
+	buf_put_varint(&row, granted_sec);
+	buf_put_varint(&row, remaining_sec);
+	buf_put_varint(&row, (uint64_t) state->kv_revision);
+	buf_append(&row, cur.pos, cursor_left(&cur));
+	is_valid = lease_load(state, record->key, buf_bytes(&row));
+	buf_free(&row);
+	return is_valid;
+}
+
+/*
+ * Where both passwords of a user share one credential revision, leave it to the
+ * retained one.  DISCARD OLD PASSWORD then withdraws all earlier tokens, and no
+ * token becomes valid that was not.
+ */
+static void
+date_retained_passwords(StoreVersion *state)
+{
+	/* in place, because this store has no other reader */
+	COWTREE_FOREACH (item, &state->users)
+	{
+		UserEntry *user = (UserEntry *) container_of(item, UserEntry, item);
+
+		if (user->old_until_s == 0 || user->old_cred_rev != 0)
+			continue;
+		user->old_cred_rev = user->cred_rev;
+		user->cred_rev = size_max(state->auth_revision, user->cred_rev) + 1;
+		state->auth_revision = user->cred_rev;
+	}
+}
