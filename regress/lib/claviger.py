@@ -63,7 +63,7 @@ SANITIZER_REPORT = re.compile(r'ERROR: AddressSanitizer|ERROR: LeakSanitizer|WAR
 
 _tmp = tempfile.mkdtemp(prefix='claviger-py-')
 _servers = []
-_exit_status = None     # of a test that has completed its plan
+_exit_status = None     # of a test that has completed its plan or raised an exception
 
 # all servers and tools of the test inherit the key
 if os.environ.get('ENCRYPT_AT_REST'):
@@ -86,6 +86,18 @@ def _clean_up():
         # Python can crash if it tears down the interpreter while a daemon thread is inside gRPC.
         sys.stdout.flush()
         os._exit(_exit_status)
+
+
+def _exit_on_exception(*exception):
+    """Python would first wait for the test's threads, which may be writing to a server forever."""
+    global _exit_status
+    sys.__excepthook__(*exception)
+    _exit_status = 1
+    atexit._run_exitfuncs()
+
+
+if not hasattr(sys, 'ps1'):     # not at an interactive prompt
+    sys.excepthook = _exit_on_exception
 
 
 def sanitizer_report(server):

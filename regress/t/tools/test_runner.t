@@ -48,7 +48,7 @@ signal.pause()
 
 # stands for a thread that crashes in gRPC when the interpreter frees its objects
 CRASH_IN_TEARDOWN = '''#!/usr/bin/python3
-import atexit, os, sys
+import atexit, os, signal, sys, threading
 sys.path.insert(0, %r)
 import claviger
 class Crash:
@@ -56,6 +56,9 @@ class Crash:
         crash(139)
 crash, tap = Crash(), claviger.Tap()
 atexit.register(print, '# cleaned up')
+if sys.argv[1] == 'raises an exception':
+    threading.Thread(target=signal.pause).start()
+    raise RuntimeError
 tap.ok(sys.argv[1] == 'passes', 'the check')
 tap.done()
 ''' % LIB
@@ -118,8 +121,8 @@ def test_joined_runs():
 
 def test_teardown():
     program = write_program('teardown.t', CRASH_IN_TEARDOWN)
-    for outcome, status in (('passes', 0), ('fails', 1)):
-        done = subprocess.run([program, outcome], capture_output=True, text=True)
+    for outcome, status in (('passes', 0), ('fails', 1), ('raises an exception', 1)):
+        done = subprocess.run([program, outcome], capture_output=True, text=True, timeout=120)
         TAP.equal((done.returncode, done.stdout.splitlines()[-1]), (status, '# cleaned up'),
                   'a test that %s cleans up, and exits before the interpreter is torn down' % outcome)
 
