@@ -15,7 +15,7 @@ PACKAGES_IMAGE="etcd-client curl openssl ca-certificates tzdata"
 PACKAGES_SHOW="etcd-client curl passwd"
 # for src/tools/run-tests: no daemon, browser or JDK
 PACKAGES_SHORT="etcd-client postgresql-client curl openssl procps db5.3-util
-	libcmocka-dev libcurl4-openssl-dev
+	libcmocka-dev libcurl4-openssl-dev libcrack2-dev
 	python3 python3-grpcio python3-protobuf python3-cryptography python3-hpack python3-yaml"
 # for src/tools/run-tests --all, along with PACKAGES_CLIENTS
 PACKAGES_TEST="$PACKAGES_SHORT git perl etcd-server
