@@ -40,6 +40,7 @@ import archiving
 import claviger
 import clusterauth
 import encrypting
+import inspecting
 import releases
 import web
 from cluster import ROOT_PASSWORD, Cluster
@@ -304,6 +305,7 @@ def test_too_old(place, name):
                            *(('clav_ctl ' + verb, 'clav_ctl', verb, *data, '--', *key) for verb in ('start', 'rescue', 'force-new-cluster')),
                            ('clav_check', 'clav_check', *data, *key),
                            ('clav_logdump', 'clav_logdump', *data, *key),
+                           ('clav_logdump of a segment', 'clav_logdump', inspecting.segment_path(member.data, 1), *key),
                            ('clav_logdump --archive', 'clav_logdump', *archive, *key),
                            ('a recovery into a directory', 'clav_restore', place / 'base.db', *archive, '-D', target, *key),
                            ('a recovery into a file', 'clav_restore', place / 'base.db', *archive, '--output', target, *key)):

@@ -85,7 +85,6 @@ reader_add(Reader *reader, const char *path)
 	struct stat st;
 
 	keyoptions_check_dir(path);
-	check_format(path);
 	if (stat(path, &st) != 0)
 		report_errno(reader, path);
 	else if (S_ISDIR(st.st_mode))
@@ -183,6 +182,7 @@ add_file(Reader *reader, SegmentFile file)
 	Bytes bytes;
 	const char *why;
 
+	check_format(data_dir_of(reader, &file));
 	if (read_front(reader, &file, SEGMENT_HEADER_BYTES, &room, &bytes) &&
 		!segment_header_decode(bytes, &file.header, &why))
 	{
