@@ -105,7 +105,7 @@ def check_refusals(server, claims):
             ('with a revision from the future', rs256('one', head, dict(claims, revision=10**6))),
             ('of another cluster', rs256('one', head, dict(claims, clav_cluster=1))),
             ('of an etcd with the same key', rs256('one', head, {k: claims[k] for k in ('exp', 'revision', 'username')})),
-            ('a simple token', 'x' * 22 + '.5'),
+            ('a simple token', claviger.made_up_token(5)),
             ('empty', ''),
             ('of 60 kB', good + 'A' * 60000)):
         error = read_with(server, token)

@@ -29,6 +29,7 @@ import os
 import pathlib
 import re
 import shutil
+import struct
 import subprocess
 import sys
 import tempfile
@@ -294,6 +295,32 @@ def check_old_password(member, name):
               name + ': DISCARD OLD PASSWORD withdraws the retained password and its tokens, and nothing else')
 
 
+def test_forged(snapshot):
+    """The conversion must not trust ann's record, nor the server that it has been converted."""
+    def start(old, new):
+        forged, path = data.replace(old, new), snapshot.with_name('forged')
+        assert forged != data
+        path.write_bytes(forged + hashlib.sha256(forged).digest())
+        return restore(path)[0]
+
+    def closed(record):
+        """With its checksum, which also covers the length of the name (authstore/record.c)."""
+        return record + struct.pack('<I', inspecting._crc(b'\3\0' + record, 0xffffffff) ^ 0xffffffff)
+
+    data, records = snapshot.read_bytes()[:-32], json.loads(snapshot.with_suffix('.json').read_text())['dump']
+    revision, = (struct.pack('<Q', record['credential_revision']) for record in records if record.get('name') == 'ann')
+    rest = re.search(b'(?s)ann..%s.*' % re.escape(revision), data)[0]
+    ann = next(rest[:n] for n in range(500) if rest.startswith(closed(rest[:n])))
+    member = start(closed(ann), closed(ann.replace(revision, struct.pack('<Q', 2**64 - 2))))
+    TAP.equal(member.ask('CREATE ROLE later'), [], 'a huge credential revision in a snapshot does not become the auth revision')
+    member.stop()
+    member = start(*(struct.pack('<IQ', number, records[0]['snapshot']['revision']) for number in (7, releases.OLD)))
+    member.ask('ALTER USER ann DISCARD OLD PASSWORD')
+    TAP.equal(member.ask("SELECT has_old_password FROM users WHERE name = 'ann'"), [['f']],
+              'a retained password without a credential revision can be discarded')
+    member.stop()
+
+
 def test_too_old(place, name):
     member = new_member(place, '--archive-directory=%s/archive' % place, '--archive-timeout=20ms')
     shutil.copytree(place / 'data', member.data)
@@ -344,6 +371,8 @@ def test_release(path, top):
     test_names(top, release)
     for snapshot in sorted(top.glob('snapshots/*.db')):
         test_snapshot(snapshot, '%s, %s' % (release, snapshot.name))
+        if snapshot.stem == 'inherited-7':
+            test_forged(snapshot)
     for kind in KINDS:
         name = '%s, %s' % (release, kind)
         if int((top / kind / 'data' / 'claviger.version').read_text().split()[1]) < releases.OLD:

@@ -421,7 +421,7 @@ user_alter(const Change *change, const LogOp *op)
 		case USER_RETAIN_PASSWORD:
 			return retain_password(change, user, op);
 		case USER_DISCARD_PASSWORD:
-			if (user->old_cred_rev != 0)
+			if (user->old_cred_rev != 0 || user->old_until_s != 0)
 				discard_old_password(change, user);
 			break;
 		case USER_NOLOGIN:

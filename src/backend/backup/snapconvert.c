@@ -110,8 +110,8 @@ date_retained_passwords(StoreVersion *state)
 
 		if (user->old_until_s == 0 || user->old_cred_rev != 0)
 			continue;
-		user->old_cred_rev = user->cred_rev;
-		user->cred_rev = size_max(state->auth_revision, user->cred_rev) + 1;
-		state->auth_revision = user->cred_rev;
+		/* of the two numbers, only the auth revision has been validated */
+		user->old_cred_rev = size_min(user->cred_rev, state->auth_revision);
+		user->cred_rev = ++state->auth_revision;
 	}
 }
