@@ -44,6 +44,8 @@ def test_commands():
     TAP.equal(shell.run('etcdctl get --prefix k').split(), ['k1', 'v'], "the manual's downgrade restores the snapshot")
     shell.run('etcdctl put k3 v\n' + ''.join(document.blocks('upgrade.md', 'Moving a single server')))
     TAP.equal(shell.run('etcdctl get --prefix k').split(), ['k1', 'v', 'k3', 'v'], "the manual's move by snapshot keeps the keys")
+    shell.run('etcdctl put k4 v\n' + ''.join(document.blocks('upgrade.md', 'Old backups, and the way back')))
+    TAP.equal(shell.run('etcdctl get --prefix k').split(), ['k1', 'v', 'k3', 'v'], "the manual's way back restores the last snapshot")
     shell.run('clav_ctl stop -D data')
 
 

@@ -157,7 +157,7 @@ recover_run(Recovery *recovery, SnapFile *file)
 	if (file->format < DATA_FORMAT_OLDEST)
 		elog_fatal_hint(
 			NULL,
-			"clav_restore --archive --output of release 2.0 saves the recovered state as a snapshot.",
+			"In release 2.0, \"clav_restore SNAPSHOT --archive DIR --output FILE\" saves the recovered state as a snapshot.",
 			"the archive of this snapshot has format %" PRIu32 ", which is %s",
 			file->format, dataformat_problem(file->format));
 	if (file->key != NULL)
