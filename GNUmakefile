@@ -154,8 +154,9 @@ $(BUILDDIR)/regress/unit/%.o: OPTIMIZE += $(if $(COVERAGE),,-Og)
 -include $(shell find $(BUILDDIR) -name '*.d' -type f 2>/dev/null)
 
 # Before the first compilation: name each missing library, and its package.
+FIND_LIBRARIES = CC='$(CC) $(CPPFLAGS)' PKG_CONFIG='$(PKG_CONFIG)' src/tools/find-libraries $(LIBRARIES)
 $(LIBRARIES_FOUND): src/Makefile.global
-	@CC='$(CC) $(CPPFLAGS)' PKG_CONFIG='$(PKG_CONFIG)' src/tools/find-libraries $(LIBRARIES)
+	@$(FIND_LIBRARIES)
 	@mkdir -p $(@D) && touch $@
 
 # Which commit this is, for --version.  The file changes only with its content, so

@@ -14,7 +14,7 @@ PACKAGES_IMAGE="etcd-client curl openssl ca-certificates tzdata"
 # for quickstart and the tutorial
 PACKAGES_SHOW="etcd-client curl passwd"
 # for src/tools/run-tests: no daemon, browser or JDK
-PACKAGES_SHORT="etcd-client postgresql-client curl openssl procps db5.3-util
+PACKAGES_SHORT="etcd-client postgresql-client curl openssl procps xz-utils db5.3-util
 	libcmocka-dev libcurl4-openssl-dev libcrack2-dev
 	python3 python3-grpcio python3-protobuf python3-cryptography python3-hpack python3-yaml"
 # for src/tools/run-tests --all, along with PACKAGES_CLIENTS
@@ -22,7 +22,7 @@ PACKAGES_TEST="$PACKAGES_SHORT git perl etcd-server
 	nghttp2-client clang-format-19 mandoc zsh bash-completion
 	$PACKAGES_MODULES
 	cracklib-runtime slapd faketime iproute2
-	golang-go ca-certificates xz-utils patch mount strace bindfs e2fsprogs
+	golang-go ca-certificates patch mount strace bindfs e2fsprogs
 	mkdocs mkdocs-material chromium chromium-driver python3-selenium"
 # for libFuzzer: make check-fuzz and make check-long; not in CI
 PACKAGES_FUZZ="clang libclang-rt-dev"
