@@ -199,6 +199,21 @@ def check_verify_only():
     TAP.equal(server.stop(), 0, 'the server stops cleanly')
 
 
+def check_families():
+    """The other families of algorithms; the transcript uses RS256."""
+    make_keys('ed', '-algorithm', 'ED25519')
+    openssl('rand', '-hex', '-out', path('secret.key'), '32')
+    for method, key in ('PS256', 'one'), ('ES256', 'ec'), ('HS256', 'secret'), ('EdDSA', 'ed'):
+        server = start('sign-method=%s,priv-key=%s' % (method, path(key + '.key')))
+        faults.set_up_auth(server)
+        token = token_of(server, 'alice', 'alice')
+        head, claims, signature = token.split('.')
+        forged = '.'.join([head, b64(unb64(claims).replace(b'alice', b'root')), signature])
+        TAP.equal((json.loads(unb64(head))['alg'], read_with(server, token), read_with(server, forged)), (method, None, BAD_TOKEN),
+                  'the server issues and accepts %s tokens, and rejects an altered one' % method)
+        server.kill9()
+
+
 def check_bad_settings():
     for options, text in (('sign-method=RS256', 'key'), ('sign-method=none,pub-key=x', 'sign-method'),
                           ('sign-method=RS256,pub-key=/nowhere', '/nowhere'),
@@ -232,6 +247,7 @@ def main():
     check_exchange(server, json.loads(unb64(token_of(server, 'alice', 'alice').split('.')[1])))
     TAP.equal(server.stop(), 0, 'the server stops cleanly')
     check_verify_only()
+    check_families()
     check_bad_settings()
     TAP.done()
 

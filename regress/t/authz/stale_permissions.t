@@ -214,6 +214,16 @@ def check_staleness(cluster, leader, slow):
     expect(now(keys), [DENIED], 'a member enforces a missed revocation after the partition heals')
 
 
+def check_endpoints(cluster):
+    down = cluster.followers()[0]
+    down.stop()
+    endpoints = ','.join('https://' + member.tls_endpoint for member in [down] + cluster.others(down))
+    files = ['--%s=%s/%s' % (option, cluster[0].dir, name) for option, name in (('cacert', 'ca.crt'), ('cert', 'root.crt'), ('key', 'root.key'))]
+    TAP.equal(claviger.etcdctl('--endpoints=' + endpoints, *files, 'put', 'k', 'v'), (0, 'OK\n'),
+              'etcdctl with a certificate and three endpoints is served while the first one is down')
+    down.start()
+
+
 def check_majority(cluster):
     leader = cluster.leader()
     first, second = cluster.others(leader)
@@ -239,6 +249,7 @@ def main():
     check_watches(leader, slow)
     check_alarm(leader, slow)
     check_staleness(cluster, leader, slow)
+    check_endpoints(cluster)
     check_majority(cluster)
     TAP.equal([member for member in cluster if 'terminated by signal' in member.log_text()], [], 'no process has crashed')
     cluster.kill9()

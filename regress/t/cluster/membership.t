@@ -148,6 +148,7 @@ def test_replacement(cluster):
             'adding a member while a dead one is not yet removed', live, 'Cluster/MemberAdd', peerURLs=[NOWHERE])
     remove(cluster, dead, via=live)
     TAP.equal(add(cluster).start().get('c'), b'1', 'the member that replaces a dead one has the data')
+    TAP.equal(len(cluster.hashes()), 1, 'all members have the same hash after a replacement')
     dead.launch()
     TAP.ok(dead.wait_exit() == 0 and REMOVED in dead.log_text(), 'the removed member stops at its next start')
     wait_voters(cluster, 3)
