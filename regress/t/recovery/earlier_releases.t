@@ -312,7 +312,8 @@ def test_forged(snapshot):
     rest = re.search(b'(?s)ann..%s.*' % re.escape(revision), data)[0]
     ann = next(rest[:n] for n in range(500) if rest.startswith(closed(rest[:n])))
     member = start(closed(ann), closed(ann.replace(revision, struct.pack('<Q', 2**64 - 2))))
-    TAP.equal(member.ask('CREATE ROLE later'), [], 'a huge credential revision in a snapshot does not become the auth revision')
+    TAP.ok(member.call('Auth/AuthStatus').authRevision < 2**63,
+           'a huge credential revision in a snapshot does not become the auth revision')
     member.stop()
     member = start(*(struct.pack('<IQ', number, records[0]['snapshot']['revision']) for number in (7, releases.OLD)))
     member.ask('ALTER USER ann DISCARD OLD PASSWORD')
