@@ -289,7 +289,7 @@ def test_enable(world):
 
 
 def main():
-    server = claviger.Server().start()
+    server = claviger.Server(claviger.CHEAP_LOGINS).start()
     world = World(server)
     test_taken_away(world)
     test_granted_again_in_between(world)

@@ -394,7 +394,8 @@ map_blocks(uint8_t **memory, size_t bytes)
 		munmap(p + lead + whole, HUGE_PAGE_BYTES - lead);
 	*memory = p + lead;
 	/* only for speed: a kernel without huge pages refuses it */
-	(void) madvise(*memory, whole, MADV_HUGEPAGE);
+	if (bytes >= HUGE_PAGE_BYTES)
+		(void) madvise(*memory, whole, MADV_HUGEPAGE);
 	/* keep it out of core files */
 	(void) madvise(*memory, whole, MADV_DONTDUMP);
 	return ARGON2_OK;

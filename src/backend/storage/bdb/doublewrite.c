@@ -87,6 +87,7 @@
  * limit
  */
 #define FILE_BYTES (BATCH_BYTES + BATCH_BYTES / 4)
+#define HEADER_BYTES 20 /* magic, length of the body, checksum */
 #define MAX_NAME_BYTES 64
 /* a page begins with its position in the library's log and its number */
 #define PAGE_ID_BYTES 12
@@ -141,6 +142,7 @@ static int hook_ftruncate(int fd, off_t size);
 static void set_hooks(bool ours);
 static int open_batch_file(const char *dir);
 static int put_back(void);
+static ssize_t read_batch(uint8_t *batch);
 static bool put_back_page(void *arg, Bytes name, uint64_t offset, Bytes page);
 static int clear_if_torn(int fd, off_t offset, Bytes summary);
 static bool is_new(const PendingPage *page);
@@ -308,7 +310,7 @@ static int
 put_back(void)
 {
 	uint8_t *batch = xmalloc(FILE_BYTES);
-	ssize_t n = pread(dw.fd, batch, FILE_BYTES, 0);
+	ssize_t n = read_batch(batch);
 	int rc = n < 0 ? errno : 0;
 
 	if (rc == 0 &&
@@ -317,6 +319,25 @@ put_back(void)
 			"the most recently written pages have been restored to their tables");
 	free(batch);
 	return rc;
+}
+
+/*
+ * Read as much of the file as its header claims, at most FILE_BYTES.  Returns
+ * the result of pread().
+ */
+static ssize_t
+read_batch(uint8_t *batch)
+{
+	const ssize_t n = pread(dw.fd, batch, HEADER_BYTES, 0);
+	Cursor cur = cursor_make(bytes_make(batch, HEADER_BYTES));
+	uint64_t magic;
+	uint64_t body_bytes;
+
+	if (n != HEADER_BYTES || !cursor_get_u64(&cur, &magic) ||
+		!cursor_get_u64(&cur, &body_bytes) ||
+		body_bytes > FILE_BYTES - HEADER_BYTES)
+		return n;
+	return pread(dw.fd, batch, HEADER_BYTES + body_bytes, 0);
 }
 
 /* Write one page, and sync its file.  Stops at the first error. */
