@@ -87,7 +87,6 @@
  * limit
  */
 #define FILE_BYTES (BATCH_BYTES + BATCH_BYTES / 4)
-#define HEADER_BYTES 20 /* magic, length of the body, checksum */
 #define MAX_NAME_BYTES 64
 /* a page begins with its position in the library's log and its number */
 #define PAGE_ID_BYTES 12
@@ -328,16 +327,16 @@ put_back(void)
 static ssize_t
 read_batch(uint8_t *batch)
 {
-	const ssize_t n = pread(dw.fd, batch, HEADER_BYTES, 0);
-	Cursor cur = cursor_make(bytes_make(batch, HEADER_BYTES));
+	const ssize_t n = pread(dw.fd, batch, DOUBLEWRITE_HEADER_BYTES, 0);
+	Cursor cur = cursor_make(bytes_make(batch, DOUBLEWRITE_HEADER_BYTES));
 	uint64_t magic;
 	uint64_t body_bytes;
 
-	if (n != HEADER_BYTES || !cursor_get_u64(&cur, &magic) ||
+	if (n != DOUBLEWRITE_HEADER_BYTES || !cursor_get_u64(&cur, &magic) ||
 		!cursor_get_u64(&cur, &body_bytes) ||
-		body_bytes > FILE_BYTES - HEADER_BYTES)
+		body_bytes > FILE_BYTES - DOUBLEWRITE_HEADER_BYTES)
 		return n;
-	return pread(dw.fd, batch, HEADER_BYTES + body_bytes, 0);
+	return pread(dw.fd, batch, DOUBLEWRITE_HEADER_BYTES + body_bytes, 0);
 }
 
 /* Write one page, and sync its file.  Stops at the first error. */
