@@ -1,6 +1,7 @@
 #!/usr/bin/python3
 """The log as other programs read it: etcd's JSON, the journal's priorities, and
 files that are moved away while the server writes to them."""
+import contextlib
 import datetime
 import json
 import os
@@ -66,12 +67,9 @@ def writers(path):
     """Processes of the server that have this file open."""
     found = set()
     for pid in [server.process.pid] + [p.pid for p in claviger.processes(server)]:
-        for fd in os.listdir('/proc/%d/fd' % pid):
-            try:
-                if os.path.samefile('/proc/%d/fd/%s' % (pid, fd), path):
-                    found.add(pid)
-            except OSError:         # closed meanwhile, or no file
-                pass
+        with contextlib.suppress(PermissionError):      # see privileges.may_inspect()
+            if os.path.realpath(path) in claviger.descriptors(pid).values():
+                found.add(pid)
     return found
 
 
