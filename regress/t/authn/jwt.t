@@ -219,7 +219,7 @@ def check_bad_settings():
                           ('sign-method=RS256,pub-key=/nowhere', '/nowhere'),
                           ('sign-method=ES256,pub-key=' + path('one.pub'), 'ES256')):
         run = subprocess.run([os.path.join(claviger.BINDIR, 'claviger'), '--data-dir', path('never'), '--auth-token',
-                              'jwt,' + options, '--listen-client-urls', 'http://127.0.0.1:1'],
+                              'jwt,' + options, '--listen-client-urls', 'http://127.0.0.1:%d' % claviger.free_port()],
                              stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True, timeout=60)
         TAP.ok(run.returncode != 0 and text in run.stdout,
                'the server refuses to start with ' + options.replace(DIR, ''), run.stdout[-300:])
