@@ -1,6 +1,6 @@
 /*
  * fuzz_lease.c
- *    Records of table "lease", and keepalives on their way to the raft worker.
+ *    Records of table "lease", and keepalives on their way to the leader and back.
  *
  * What is taken encodes to the same bytes again, and is within the bounds of
  * what can be granted.  The first eight bytes of the input are a record's key.
@@ -12,7 +12,7 @@
 
 /* this layer and below */
 #include "state/lease/lease.h"
-#include "state/lease/renewal.h"
+#include "state/lease/leasebatch.h"
 
 /* this directory */
 #include "fuzz.h"
@@ -53,15 +53,31 @@ try_record(Bytes key, Bytes input)
 }
 
 static void
-try_renewal(Bytes input)
+try_batch(Bytes input)
 {
-	LeaseRenewal renewal;
-	Buf out;
+	LeaseBatch batch;
+	Identity identity;
+	Buf out = {0};
 
-	if (!lease_renewal_decode(input, &renewal))
+	if (!leasebatch_decode(input, &batch))
 		return;
-	buf_init(&out, NULL);
-	lease_renewal_encode(&renewal, &out);
+	require(identity_decode(&input, &identity));
+	leasebatch_encode(batch.kind, batch.items, batch.n, &out);
+	require(bytes_equal(input, buf_bytes(&out)));
+	buf_free(&out);
+}
+
+static void
+try_reply(Bytes input)
+{
+	LeaseReply reply;
+	Buf out = {0};
+
+	if (!leasebatch_decode_reply(input, &reply))
+		return;
+	reply.result =
+		leasebatch_unpack_result(leasebatch_pack_result(reply.result));
+	leasebatch_encode_reply(&reply, &out);
 	require(bytes_equal(input, buf_bytes(&out)));
 	buf_free(&out);
 }
@@ -72,6 +88,7 @@ LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 	size_t n = size_min(size, LEASE_KEY_BYTES);
 
 	try_record(bytes_make(data, n), bytes_make(data + n, size - n));
-	try_renewal(bytes_make(data, size));
+	try_batch(bytes_make(data, size));
+	try_reply(bytes_make(data, size));
 	return 0;
 }

@@ -7,6 +7,7 @@
  * after authorize() was asked unless with an error; what is submitted can be
  * decoded by the members who will apply it; no version stays pinned.  With
  * HOW_EARLY, the message first serves as the token in the headers of an upload.
+ * For LeaseKeepAlive, each byte of the rest is an event on the stream.
  */
 #include "server.h"
 
@@ -15,6 +16,7 @@
 
 #include "../unit/dispatch_doubles.h"
 #include "request/dispatch/earlyauth.h"
+#include "state/lease/leasebatch.h"
 
 /* bits of the second byte */
 #define HOW_AUTH_ENABLED 0x01
@@ -121,6 +123,73 @@ check_early(uint8_t how, Bytes token)
 	check(world.nauthorized == 0 && world.answer.n == 0 && world.pins == 0);
 }
 
+/* Complete the last submission.  A result may cover any part of its batch. */
+static void
+complete_keepalives(uint8_t choice)
+{
+	Completion done = {.revision = 43};
+	LeaseBatch batch;
+
+	if (world.kind == SUBMIT_LEASE_BATCH)
+	{
+		check(leasebatch_decode(bytes_make(world.payload, world.payload_len),
+								&batch));
+		/* the ids count up, so the batch begins with the first unanswered one
+		 */
+		check(batch.items[0].id == world.nmessages + 1);
+		done.count = leasebatch_pack_result(
+			(LeaseResult) {batch.n - choice % batch.n, choice});
+		done.error = choice == 31 ? ERR_USER_EMPTY : ERR_NONE;
+	}
+	double_complete(&done);
+}
+
+/* Messages, results, refusals and timers in any order. */
+static void
+play_keepalives(uint8_t how, Bytes events)
+{
+	Request *req = double_request(RPC_LEASE_LEASE_KEEP_ALIVE, who(how));
+	Buf message = {.mcx = world.mcx};
+	bool is_closed = false;
+	int nsent = 0;
+
+	dispatch_open(req);
+	for (size_t i = 0; i < events.len && world.answer.n == 0; i++)
+	{
+		const uint8_t event = events.data[i] % 8;
+		const uint8_t choice = events.data[i] / 8;
+
+		if (event == 0)
+			requests_expire(choice == 31 ? INT64_MAX : 0);
+		else if (event == 1)
+			world.refuse_with = choice % 2 ? ERR_PERMISSION_DENIED : ERR_NONE;
+		else if (world.is_asked)
+			double_auth_reply(&failed);
+		else if (req->pending.ring_id != 0)
+			complete_keepalives(choice);
+		else if (!is_closed && request_takes_messages(req))
+		{
+			is_closed = event == 2;
+			message.len = 0;
+			pbwire_put_int(&message, 1, nsent += !is_closed);
+			if (is_closed)
+				request_half_close(req);
+			else
+				dispatch_message(req, buf_bytes(&message));
+		}
+		/* no message is forgotten, and none is answered without permission */
+		check(world.nmessages == nsent || requests_outstanding() > 0 ||
+			  world.answer.error != ERR_NONE);
+		check(world.nmessages <= nsent && world.nmessages <= world.nauthorized);
+	}
+	if (world.answer.n == 0)
+		request_cancel(req);
+	world.req = NULL;
+	if (world.is_asked)
+		double_auth_reply(&failed);
+	check(world.pins == 0 && requests_outstanding() == 0);
+}
+
 extern int LLVMFuzzerInitialize(int *argc, char ***argv);
 extern int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
 
@@ -143,16 +212,22 @@ LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 	how = data[1];
 	id = (RpcId) (1 + data[0] % (RPC_COUNT - 1));
 	/*
-	 * Streams do not end by themselves, and Lock and Campaign wait for others:
-	 * what comes in on them is fuzzed by fuzz_grpc.
+	 * Other streams do not end by themselves, and Lock and Campaign wait for
+	 * others: what comes in on them is fuzzed by fuzz_grpc.
 	 */
-	if (rpc_info(id)->kind != RPC_UNARY || rpc_info(id)->service[0] == 'v')
+	if (id != RPC_LEASE_LEASE_KEEP_ALIVE &&
+		(rpc_info(id)->kind != RPC_UNARY || rpc_info(id)->service[0] == 'v'))
 		return 0;
 	double_reset();
 	/* what is submitted is kept whole, so that it can be decoded */
 	guc_max_request_bytes = sizeof(world.payload);
 	world.version.auth_enabled = (how & HOW_AUTH_ENABLED) != 0;
 	atomic_store(&world.raft.reads_are_local, (how & HOW_BARRIER) == 0);
+	if (id == RPC_LEASE_LEASE_KEEP_ALIVE)
+	{
+		play_keepalives(how, bytes_make(data + 2, size - 2));
+		return 0;
+	}
 	if (how & HOW_EARLY)
 		check_early(how, bytes_make(data + 2, size - 2));
 	double_send_bytes(id, who(how), bytes_make(data + 2, size - 2));

@@ -150,9 +150,25 @@ class Member(claviger.Server):
         return claviger.Client(self)
 
     def _call_once(self, method, timeout, token, fields):
+        with self._connection() as client:
+            return call(client.with_token(token or None), method, timeout, **fields)
+
+    def keep_alive(self, leases, timeout=60, token=None):
+        """Renews the leases on one stream without waiting for responses, and yields their TTLs."""
+        token = token or self.cluster.token
+        requests = (pb.LeaseKeepAliveRequest(ID=lease).SerializeToString() for lease in leases)
+        with self._connection() as client:
+            stub = client.channel.stream_stream('/etcdserverpb.Lease/LeaseKeepAlive', None, pb.LeaseKeepAliveResponse.FromString)
+            responses = stub(requests, timeout=timeout * claviger.SLOW, metadata=[('token', token)] if token else [])
+            for response, lease in zip(responses, leases):
+                assert response.ID == lease, 'the responses are out of order'
+                yield response.TTL
+
+    @contextlib.contextmanager
+    def _connection(self):
         client = self._client = self._client or self.new_client()
         try:
-            return call(client.with_token(token or None), method, timeout, **fields)
+            yield client
         except grpc.RpcError as error:
             # A channel that has lost its connection would wait for seconds before it dials again.
             if error.code() == grpc.StatusCode.UNAVAILABLE:

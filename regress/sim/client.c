@@ -200,9 +200,9 @@ guarded_operation(LogOp *op)
 static void
 random_lease_operation(LogOp *op)
 {
-	static const LogOpKind kinds[] = {LOGOP_LEASE_GRANT, LOGOP_LEASE_GRANT,
-									  LOGOP_LEASE_REVOKE, LOGOP_LEASE_RENEW,
-									  LOGOP_LEASE_CHECKPOINT};
+	static const LogOpKind kinds[] = {
+		LOGOP_LEASE_GRANT, LOGOP_LEASE_GRANT, LOGOP_LEASE_REVOKE,
+		LOGOP_LEASE_CHECKPOINT, LOGOP_LEASE_CHECKPOINT};
 
 	op->kind = kinds[between(0, lengthof(kinds) - 1)];
 	if (op->kind != LOGOP_LEASE_CHECKPOINT)

@@ -38,7 +38,6 @@ logop_cost(const LogOp *op)
 		case LOGOP_COMPACT:
 		case LOGOP_LEASE_REVOKE:
 		case LOGOP_LEASE_CHECKPOINT:
-		case LOGOP_LEASE_RENEW:
 		case LOGOP_ANY_AUTH:
 		case LOGOP_ANY_TOKEN:
 		case LOGOP_ANY_USAGE:

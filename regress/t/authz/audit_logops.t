@@ -18,7 +18,7 @@ from faults import A, E
 TAP = claviger.Tap()
 FILE = os.path.join(claviger._tmp, 'audit', 'events')
 # Backends submit these on their own, during a request that has its own event.
-INDIRECT = {'QUOTA_REACHED', 'LEASE_RENEW'}
+INDIRECT = {'QUOTA_REACHED'}
 ANY = object()
 
 

@@ -1,6 +1,7 @@
 #!/usr/bin/python3
 """Leases, locks and elections through changes of the leader."""
 import concurrent.futures
+import contextlib
 import os
 import signal
 import subprocess
@@ -10,11 +11,13 @@ import time
 sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), '..', '..', 'lib'))
 import claviger
 from claviger import error_of
-from cluster import Cluster, pb
+from cluster import Cluster
 
 TAP = claviger.Tap()
 POOL = concurrent.futures.ThreadPoolExecutor(8)
 LONG = 1000
+OUTAGE = 4
+LOG, APPLY = 'logthread-before-append', 'apply-before-batch'
 
 
 def grant(member, seconds):
@@ -22,50 +25,107 @@ def grant(member, seconds):
 
 
 def keep_alive(member, lease):
-    return claviger.Client(member).first('etcdserverpb.Lease/LeaseKeepAlive', pb.LeaseKeepAliveRequest(ID=lease),
-                                         pb.LeaseKeepAliveResponse, True).TTL
+    return next(member.keep_alive([lease]))
 
 
 def time_to_live(member, lease):
     return member.call('Lease/LeaseTimeToLive', ID=lease).TTL
 
 
-def hold_file(member):
-    return os.path.join(member.dir, 'hold-apply')
+@contextlib.contextmanager
+def holding(point, members):
+    paths = [os.path.join(member.dir, point) for member in members]
+    for path in paths:
+        open(path, 'w').close()
+    yield
+    for path in paths:
+        os.unlink(path)
+
+
+def wait_past(moment):
+    claviger.wait_until(lambda: time.monotonic() > moment, step=0.1)
+
+
+def test_without_disks(cluster):
+    follower, down = cluster.followers()
+    ttls = [LONG + number % 3 for number in range(20)]
+    leases = [grant(follower, ttl) for ttl in ttls]
+    down.pause()
+    with holding(LOG, cluster):
+        TAP.equal(list(follower.keep_alive((leases + [1]) * 50)), (ttls + [0]) * 50,
+                  'keepalives are answered in order while a member is down and no log can be written')
+    down.resume()
 
 
 def test_renewal_before_expiry(cluster):
-    """The leader's apply stands still, so its clock runs out while a follower answers keepalives."""
+    """The leader's apply stands still, so the clock runs out while a keepalive waits for the read index."""
     leader, follower = cluster.leader(), cluster.followers()[0]
-    lease = grant(leader, 3)
-    open(hold_file(leader), 'w').close()
-    end = time.monotonic() + 4.5
-    promised = 0
-    while time.monotonic() < end:
-        began = time.monotonic()
-        if keep_alive(follower, lease) > 0:
-            promised = began + 3
-        time.sleep(0.5)
-    os.unlink(hold_file(leader))
+    began = time.monotonic()
+    lease = grant(leader, 2)
+    wait_past(began + 1)
+    with holding(APPLY, [leader]):
+        follower.put('unapplied', '')
+        sent = time.monotonic()
+        renewal = POOL.submit(keep_alive, follower, lease)
+        wait_past(began + 2.3)
+    if sent > began + 1.5:
+        return test_renewal_before_expiry(cluster)
+    TAP.equal(renewal.result(), 2, 'a lease does not expire while its keepalive waits at the leader')
     cluster.wait(lambda: time_to_live(follower, lease) == -1, 'the end of the lease')
-    TAP.ok(time.monotonic() >= promised, 'a lease renewed through a follower does not expire early while the leader lags')
+    TAP.ok(time.monotonic() >= sent + 2, 'a lease renewed through a follower does not expire early while the leader lags')
     TAP.equal(keep_alive(follower, lease), 0, 'an expired lease cannot be renewed')
 
 
+def check_outage(cluster, what, outage):
+    """Apart from the interval between two rounds and the rounding, the outage takes no time from a lease."""
+    began = time.monotonic()
+    lease = grant(cluster[0], LONG)
+    with outage:
+        wait_past(time.monotonic() + OUTAGE)
+    left = time_to_live(cluster.leader(), lease)
+    TAP.ok(left >= LONG - (time.monotonic() - began - OUTAGE) - 2, 'leases do not run down while ' + what, str(left))
+
+
+@contextlib.contextmanager
+def pausing(members):
+    for member in members:
+        member.pause()
+    yield
+    for member in members:
+        member.resume()
+
+
+def test_sole_member():
+    """The same leader resumes."""
+    cluster = start(1)
+    check_outage(cluster, 'the only member is paused', pausing(cluster))
+
+    @contextlib.contextmanager
+    def hung_write():
+        with holding(LOG, cluster):
+            POOL.submit(cluster[0].put, 'waits', '')
+            cluster.wait(lambda: LOG + ' fires' in cluster[0].log_text(), 'the write')
+            yield
+    check_outage(cluster, "the only member's disk hangs", hung_write())
+    cluster.kill9()
+
+
 def test_time_is_kept(cluster, idle, renewed):
-    """Both leases are some seconds old."""
-    before = max(time_to_live(member, idle) for member in cluster)
+    """Each transfer may round the time up to a second."""
+    cluster.wait(lambda: time_to_live(cluster[0], idle) < LONG - 6, 'the lease to age')
+    before = time_to_live(cluster[0], idle)
+    leader = cluster.move_leader(cluster.followers()[1])
+    TAP.ok(0 < time_to_live(leader, idle) <= before + 1, 'a leadership transfer does not restart the clock of a lease')
     began = time.monotonic()
     keep_alive(cluster.followers()[0], renewed)
-    leader = cluster.move_leader(cluster.followers()[1])
-    TAP.ok(0 < time_to_live(leader, idle) <= before < LONG - 3, 'a leadership transfer does not extend a lease')
-    for member in cluster:
-        member.restart()
-        other = cluster.others(member)[0]
-        TAP.ok(claviger.wait_until(lambda: time_to_live(member, idle) <= time_to_live(other, idle) + 3, step=0.1),
-               '%s knows the remaining TTL of a lease after its restart' % member)
+    leader.kill9()
+    cluster.start()
     TAP.ok(all(time_to_live(member, renewed) + 1 >= LONG - (time.monotonic() - began) for member in cluster),
-           'a lease renewal survives a leadership transfer and the restart of each member')
+           'a keepalive removes the recorded time before it is acknowledged, and every member knows the new time')
+    cluster.wait(lambda: time_to_live(cluster[0], renewed) < LONG - 3, 'the lease to age')
+    leader = cluster.leader().restart()
+    TAP.ok(0 < time_to_live(leader, renewed) < LONG - 2, 'a clean restart of the leader does not restart the clock either')
+    TAP.ok(0 < time_to_live(leader, idle) <= before + 1, 'a recorded time survives a crash and a restart')
 
 
 class Waiter:
@@ -84,17 +144,15 @@ class Waiter:
         return os.path.getsize(self.path) > 0
 
 
-def test_death_of_leader(cluster, idle):
+def test_death_of_leader(cluster):
     pairs = {command: [Waiter(cluster, position, command, argument) for position in (1, 2)]
              for command, argument in (('lock', '--ttl=60'), ('elect', 'me'))}
     try:
         cluster.wait(lambda: all(first.has_won() for first, _ in pairs.values()), 'the winners')
         old = cluster.leader()
-        before = max(time_to_live(member, idle) for member in cluster)
         short = grant(old, 2)
         old.kill9()
         new = cluster.leader()
-        TAP.ok(0 < time_to_live(new, idle) <= before, 'a crash of the leader does not extend a lease')
         TAP.ok(claviger.wait_until(lambda: time_to_live(new, short) == -1, step=0.1),
                'the new leader expires a lease granted by the crashed leader')
         for command, (first, second) in pairs.items():
@@ -124,15 +182,22 @@ def test_without_quorum(cluster, lease):
     TAP.ok(as_leader.result(), 'a leader that has just lost its majority renews no lease')
 
 
-def main():
-    cluster = Cluster(3)
+def start(size):
+    cluster = Cluster(size)
     for member in cluster:
-        member.env['CLAVIGER_INJECT'] = 'apply-before-batch?%s=hold' % hold_file(member)
-    cluster.start()
+        member.env['CLAVIGER_INJECT'] = ','.join('%s?%s/%s=hold' % (point, member.dir, point) for point in (LOG, APPLY))
+    return cluster.start()
+
+
+def main():
+    cluster = start(3)
+    check_outage(cluster, 'there is no quorum', pausing(cluster.followers()))
     idle, renewed = grant(cluster[0], LONG), grant(cluster[1], LONG)
+    test_without_disks(cluster)
     test_renewal_before_expiry(cluster)
+    test_sole_member()
     test_time_is_kept(cluster, idle, renewed)
-    test_death_of_leader(cluster, idle)
+    test_death_of_leader(cluster)
     test_without_quorum(cluster, renewed)
     cluster.kill9()
     TAP.done()

@@ -66,13 +66,6 @@ def apply_hangs(cluster):
     release(slow, APPLY)
 
 
-def keep_alive(member, leases, token):
-    """The times that the leases get."""
-    stub = claviger.Client(member).channel.stream_stream('/etcdserverpb.Lease/LeaseKeepAlive')
-    requests = (pb.LeaseKeepAliveRequest(ID=lease).SerializeToString() for lease in leases)
-    return [pb.LeaseKeepAliveResponse.FromString(answer).TTL for answer in stub(requests, metadata=[('token', token)])]
-
-
 def follower_hangs(cluster):
     cluster.enable_auth()
     leader, slow = cluster.leader(), cluster.followers()[0]
@@ -83,7 +76,7 @@ def follower_hangs(cluster):
         cluster.wait(lambda: leader.get('waits'), 'the put')
         leader.call('Lease/LeaseRevoke', ID=revoked)
         new = leader.call('Lease/LeaseGrant', TTL=90).ID
-        TAP.equal(keep_alive(slow, [kept, revoked, new] + [kept] * 100, cluster.token), [60, 0, 90] + [60] * 100,
+        TAP.equal(list(slow.keep_alive([kept, revoked, new] + [kept] * 100)), [60, 0, 90] + [60] * 100,
                   "a follower whose log writes hang answers keepalives with the leader's TTLs")
         TAP.ok(not put.done(), "a put through a follower waits while that follower's log writes hang")
         release(slow, LOG)
@@ -95,7 +88,7 @@ def follower_hangs(cluster):
     for _ in range(55):
         for call in [stub.future(request, metadata=[('token', cluster.token)]) for _ in range(200)]:
             call.result()
-    TAP.equal(keep_alive(slow, [new], cluster.token), [90],
+    TAP.equal(list(slow.keep_alive([new])), [90],
               'a follower answers keepalives while many entries wait for its disk')
     release(slow, LOG)
 

@@ -18,8 +18,9 @@ TAP = claviger.Tap()
 POINTS = {
     'all': ['apply-entry-done', 'apply-before-publish', 'apply-after-publish', 'persist-before-commit',
             'persist-after-commit', 'logthread-persisted', 'consensus-lease-renewed'],
-    'worker': ['apply-entry-done', 'apply-before-publish', 'apply-responded', 'consensus-proposed', 'consensus-lease-renewed'],
-    'lessor': ['lessor-before-revoke', 'lessor-proposed', 'lessor-checkpointed', 'auxiliary-attached', 'auxiliary-loop'],
+    'worker': ['apply-entry-done', 'apply-before-publish', 'apply-responded', 'consensus-proposed', 'consensus-lease-renewed',
+               'consensus-lease-checkpointed'],
+    'lessor': ['lessor-before-revoke', 'lessor-proposed', 'auxiliary-attached', 'auxiliary-loop'],
 }
 ROUNDS = [(who, point) for who in POINTS for point in POINTS[who]]
 ARGS = ['--worker-restart-pause=0', '--lease-checkpoint-interval=1000', '--checkpoint-interval=200ms',

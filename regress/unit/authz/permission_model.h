@@ -333,7 +333,6 @@ model_may_log(const Model *m, const Client *c, const Request *r)
 		case LOGOP_QUOTA_REACHED:
 			return true;
 		case LOGOP_LEASE_REVOKE:
-		case LOGOP_LEASE_RENEW:
 			return model_may_lease(m, c, POLICY_WRITE, r->lease);
 		case LOGOP_COMPACT:
 			return model_has_role(m, c, COMPACT_ROLE);

@@ -16,7 +16,7 @@
 
 /* this layer and below */
 #include "request/withdrawal.h"
-#include "state/lease/renewal.h"
+#include "state/lease/leasebatch.h"
 
 #include "dispatch_setup.h"
 
@@ -32,17 +32,27 @@ submitted(LogOpKind kind)
 	return op;
 }
 
-static LeaseRenewal
-renewal_submitted(void)
+/* The last submission renews the n leases from first_id on. */
+static void
+expect_batch(int64_t first_id, uint32_t n)
 {
-	LeaseRenewal renewal;
-	Identity identity;
-	Bytes payload = bytes_make(world.payload, world.payload_len);
+	LeaseBatch batch;
 
-	assert_int_equal(world.kind, SUBMIT_LEASE_RENEW);
-	assert_true(identity_decode(&payload, &identity));
-	assert_true(lease_renewal_decode(payload, &renewal));
-	return renewal;
+	assert_int_equal(world.kind, SUBMIT_LEASE_BATCH);
+	assert_true(leasebatch_decode(bytes_make(world.payload, world.payload_len),
+								  &batch));
+	assert_int_equal(batch.n, n);
+	for (uint32_t i = 0; i < n; i++)
+		assert_int_equal(batch.items[i].id, first_id + i);
+}
+
+/* The leader's result covers n leases, of which the last has this TTL. */
+static void
+complete_batch(uint32_t n, int64_t ttl)
+{
+	double_complete(&(Completion) {
+		.revision = 43,
+		.count = leasebatch_pack_result((LeaseResult) {n, ttl})});
 }
 
 /* ---- grant ---- */
@@ -147,58 +157,50 @@ expect_ttl(int n, int64_t id, int64_t ttl)
 }
 
 static void
-keep_alive_one_after_the_other(void **state)
+keep_alive_in_batches(void **state)
 {
 	Request *req = keep_alive_open();
 
-	keep_alive_send(req, 7);
-	assert_int_equal(renewal_submitted().id, 7);
-	assert_int_equal(world.asked[1].need, NEED_LEASE_WRITE);
-	assert_int_equal(world.asked[1].lease, 7);
+	for (int64_t id = 7; id <= 9; id++)
+	{
+		keep_alive_send(req, id);
+		assert_int_equal(world.asked[1].need, NEED_LEASE_WRITE);
+		assert_int_equal(world.asked[1].lease, id);
+	}
+	assert_int_equal(world.nsubmitted, 0);
+	requests_expire(0);
+	expect_batch(7, 3);
 	/* the next message waits in the protocol layer */
 	assert_false(request_takes_messages(req));
-	double_complete(&(Completion) {.revision = 43, .count = 10});
-	expect_ttl(1, 7, 10);
+	complete_batch(2, 10);
+	expect_ttl(2, 8, 10);
+	expect_batch(9, 1);
+	complete_batch(1, 20);
+	expect_ttl(3, 9, 20);
 	assert_int_equal(world.nready, 1);
 	keep_alive_send(req, 8);
 	/* the client sends nothing more, and still gets its answer */
 	request_half_close(req);
 	assert_int_equal(world.answer.n, 0);
-	double_complete(&(Completion) {.revision = 43, .count = 0});
-	expect_ttl(2, 8, 0);
+	complete_batch(1, 0);
+	expect_ttl(4, 8, 0);
 	assert_int_equal(world.answer.n, 1);
 	assert_int_equal(world.answer.error, ERR_NONE);
 }
 
 static void
-keep_alive_asks_again_when_permissions_move(void **state)
+keep_alive_answers_before_a_refusal(void **state)
 {
 	Request *req = keep_alive_open();
-	int asked;
 
-	keep_alive_send(req, 7);
-	asked = world.nauthorized;
-	double_complete(&(Completion) {.error = ERR_AUTH_OLD_REVISION});
-	assert_int_equal(world.nauthorized, asked + 1);
-	assert_int_equal(world.nsubmitted, 2);
-	double_complete(&(Completion) {.revision = 43, .count = 10});
-	expect_ttl(1, 7, 10);
-	/* when the right is gone that is the answer, and the end */
 	keep_alive_send(req, 7);
 	world.refuse_with = ERR_PERMISSION_DENIED;
-	double_complete(&(Completion) {.error = ERR_AUTH_OLD_REVISION});
-	assert_int_equal(world.answer.error, ERR_PERMISSION_DENIED);
-
-	/* in the end the log decides */
-	double_reset();
-	req = keep_alive_open();
-	keep_alive_send(req, 7);
-	for (int i = 0; i < 16; i++)
-		double_complete(&(Completion) {.error = ERR_AUTH_OLD_REVISION});
-	assert_int_equal(submitted(LOGOP_LEASE_RENEW).lease.id, 7);
-	double_complete(&(Completion) {.revision = 43, .count = 10});
+	keep_alive_send(req, 8);
+	expect_batch(7, 1);
+	assert_false(request_takes_messages(req));
+	complete_batch(1, 10);
 	expect_ttl(1, 7, 10);
-	request_half_close(req);
+	assert_int_equal(world.answer.error, ERR_PERMISSION_DENIED);
 }
 
 /* The test for withdrawal_set_check(). */
@@ -227,11 +229,12 @@ keep_alive_on_withdrawn_connection(void **state)
 		req = keep_alive_open();
 		if (when == BEFORE_RESPONSE)
 			keep_alive_send(req, 7);
+		requests_expire(0);
 		withdrawal_set_check(is_always_withdrawn);
 		if (when == BEFORE_REQUEST)
 			keep_alive_send(req, 7);
 		else if (when == BEFORE_RESPONSE)
-			double_complete(&(Completion) {.revision = 43, .count = 10});
+			complete_batch(1, 10);
 		else
 			request_half_close(req);
 		withdrawal_set_check(NULL);
@@ -241,22 +244,20 @@ keep_alive_on_withdrawn_connection(void **state)
 }
 
 static void
-keep_alive_through_the_log(void **state)
+keep_alive_with_a_full_batch(void **state)
 {
 	Request *req = keep_alive_open();
 
-	keep_alive_send(req, 7);
-	double_complete(&(Completion) {.revision = 42, .count = -1});
-	assert_int_equal(submitted(LOGOP_LEASE_RENEW).lease.id, 7);
-	double_complete(&(Completion) {.revision = 43, .count = 10});
-	expect_ttl(1, 7, 10);
-	keep_alive_send(req, 7);
-	double_complete(&(Completion) {.revision = 42, .count = -1});
-	double_complete(
-		&(Completion) {.revision = 43, .error = ERR_LEASE_NOT_FOUND});
-	expect_ttl(2, 7, 0);
-	request_half_close(req);
-	assert_int_equal(world.answer.error, ERR_NONE);
+	for (int64_t id = 1; id <= LEASEBATCH_MAX_LEASES; id++)
+		keep_alive_send(req, id);
+	expect_batch(1, LEASEBATCH_MAX_LEASES);
+	assert_false(request_takes_messages(req));
+	requests_expire(0);
+	assert_int_equal(world.nsubmitted, 1);
+	complete_batch(LEASEBATCH_MAX_LEASES - 1, 10);
+	/* a result for more leases than were sent */
+	complete_batch(2, 10);
+	assert_int_equal(world.answer.error, ERR_INTERNAL);
 }
 
 /* ---- lock ---- */
@@ -346,10 +347,10 @@ main(void)
 		TEST(grant_keeps_to_the_bounds),
 		TEST(grant_chooses_until_one_is_free),
 		TEST(grant_asks_for_the_right_first),
-		TEST(keep_alive_one_after_the_other),
-		TEST(keep_alive_asks_again_when_permissions_move),
+		TEST(keep_alive_in_batches),
+		TEST(keep_alive_answers_before_a_refusal),
 		TEST(keep_alive_on_withdrawn_connection),
-		TEST(keep_alive_through_the_log),
+		TEST(keep_alive_with_a_full_batch),
 		TEST(lock_without_the_right_leaves_nothing),
 		TEST(lock_grants_and_puts),
 		TEST(lock_without_its_key_deletes_nothing),

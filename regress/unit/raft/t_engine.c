@@ -1472,7 +1472,7 @@ test_messages_as_bytes(void **state)
 	assert_false(engine_message_decode(buf_bytes(&buf), &got, mcx));
 	buf_free(&buf);
 
-	for (int kind = MESSAGE_APPEND_RESULT; kind <= MESSAGE_FORWARD_RESULT;
+	for (int kind = MESSAGE_APPEND_RESULT; kind <= MESSAGE_READ_INDEX_RESULT;
 		 kind++)
 	{
 		m = (EngineMessage) {.kind = (EngineMessageKind) kind,

@@ -617,47 +617,6 @@ test_abandoned_proposal_is_not_sent_again(void **state)
 	assert_int_equal(update.held.bytes, 0);
 }
 
-static void
-receive_result(uint64_t origin, uint64_t seq)
-{
-	assert_true(receive((EngineMessage) {
-		.kind = MESSAGE_FORWARD_RESULT,
-		.from = OTHER,
-		.term = 3,
-		.forward_result = {.origin = origin, .seq = seq, .count = 60},
-	}));
-}
-
-static void
-test_result_of_the_leader_responses_once(void **state)
-{
-	uint64_t origin;
-
-	start_leader();
-	assert_true(submit(3));
-	receive_entry(OTHER, 3, 2, 3, 3);
-	persisted(written);
-	receive_commit(OTHER, 3, 3);
-	expect_committed(3, 3);
-	origin = sent(MESSAGE_FORWARD, OTHER)->forward.origin;
-
-	/* for an earlier start of this member */
-	receive_result(origin + 1, 2);
-	assert_int_equal(update.nresponses, 0);
-	receive_result(origin, 2);
-	expect_response(0, 101, OUTCOME_APPLIED);
-	assert_int_equal(update.responses[0].count, 60);
-	receive_result(origin, 2);
-	assert_int_equal(update.nresponses, 0);
-	receive_result(origin, 1);
-	expect_response(0, 100, OUTCOME_APPLIED);
-	now += TIMEOUT_MS;
-	step((NodeEvent) {.kind = NODE_TIMER});
-	assert_int_equal(update.nresponses, 1);
-	expect_response(0, 102, OUTCOME_TIMEOUT);
-	assert_int_equal(update.held.bytes, 0);
-}
-
 /* Does the leader append this command of PEER, or of itself? */
 static bool
 is_appended(uint64_t from, const char *text)
@@ -937,7 +896,6 @@ main(void)
 		NODE_TEST(test_replaced_proposal_is_committed_after_all),
 		NODE_TEST(test_leader_takes_seqs_once_and_in_order),
 		NODE_TEST(test_abandoned_proposal_is_not_sent_again),
-		NODE_TEST(test_result_of_the_leader_responses_once),
 		NODE_TEST(test_leader_drops_overtaken_changes),
 		NODE_TEST(test_members_take_turns_at_an_object),
 		NODE_TEST(test_a_command_changes_several_objects),

@@ -35,7 +35,7 @@
 #include "raftworker/bootstrap/initial_cluster.h"
 #include "raftworker/worker.h"
 #include "state/lease/lease.h"
-#include "state/lease/renewal.h"
+#include "state/lease/leasebatch.h"
 #include "state/mvcc/mvcc.h"
 #include "state/mvcc/vlog.h"
 #include "state/watch/registry.h"
@@ -390,21 +390,29 @@ test_nonsense_is_refused(void **state)
 /* ---- leases ---- */
 
 static ErrCode
-renew_as(const Identity *who, int64_t id, int64_t *ttl_sec)
+ask_batch(const Identity *who, LeaseBatchKind kind, const LeaseBatchItem *items,
+		  uint32_t n, LeaseResult *result)
 {
-	LeaseRenewal renewal = lease_renewal_make(store_pin(), id);
+	Buf payload = {0};
 	Completion c;
 	ErrCode error;
-	Buf payload;
 
-	store_unpin();
-	buf_init(&payload, NULL);
 	identity_encode(who, &payload);
-	lease_renewal_encode(&renewal, &payload);
-	error = ask(SUBMIT_LEASE_RENEW, buf_bytes(&payload), &c);
-	assert_int_equal(c.index, 0);
-	*ttl_sec = c.count;
+	leasebatch_encode(kind, items, n, &payload);
+	error = ask(SUBMIT_LEASE_BATCH, buf_bytes(&payload), &c);
+	*result = leasebatch_unpack_result(c.count);
 	buf_free(&payload);
+	return error;
+}
+
+static ErrCode
+renew_as(const Identity *who, int64_t id, int64_t *ttl_sec)
+{
+	LeaseResult result;
+	const ErrCode error = ask_batch(who, LEASEBATCH_RENEW,
+									&(LeaseBatchItem) {.id = id}, 1, &result);
+
+	*ttl_sec = result.ttl_sec;
 	return error;
 }
 
@@ -504,8 +512,9 @@ static void
 test_leases(void **state)
 {
 	LogOp leased = put_op("k", "1");
-	LogOp renewal = {.kind = LOGOP_LEASE_RENEW, .lease.id = 1};
-	Completion c;
+	const Identity nobody = {.kind = IDENTITY_NONE};
+	const LeaseBatchItem items[] = {{1, 100}, {2, 0}, {1, 7}, {1, 100}};
+	LeaseResult result;
 	int64_t ttl;
 
 	assert_int_equal(ask_lease(LOGOP_LEASE_GRANT, IDENTITY_NONE, 1, 100),
@@ -514,7 +523,7 @@ test_leases(void **state)
 	assert_int_equal(ttl, 100);
 	assert_int_equal(renew(2, &ttl), ERR_NONE);
 	assert_int_equal(ttl, 0);
-	assert_int_equal(ask(SUBMIT_LEASE_RENEW, BYTES_LITERAL("nonsense"), NULL),
+	assert_int_equal(ask(SUBMIT_LEASE_BATCH, BYTES_LITERAL("nonsense"), NULL),
 					 ERR_INTERNAL);
 
 	/* only who is marked may speak for the server, and not before the time */
@@ -528,30 +537,27 @@ test_leases(void **state)
 	assert_int_equal(ask_lease(LOGOP_LEASE_REVOKE, IDENTITY_INTERNAL, 2, 0),
 					 ERR_LEASE_NOT_FOUND);
 
-	/* a checkpoint that a renewal has overtaken is left out */
-	assert_int_equal(ask_checkpoint(IDENTITY_INTERNAL, 1, 50), ERR_NONE);
-	assert_int_equal(renew(1, &ttl), ERR_NONE);
-	assert_int_equal(ttl, 100);
+	/* only the raft worker records times */
+	assert_int_equal(ask_checkpoint(IDENTITY_INTERNAL, 1, 50), ERR_INTERNAL);
 
-	/* with a rest in the log a renewal goes through the log */
-	await_clock(clock_monotonic_ms() + (100 - 99) * 1000);
-	assert_int_equal(ask_checkpoint(IDENTITY_INTERNAL, 1, 99), ERR_NONE);
-	assert_int_equal(renew(1, &ttl), ERR_NONE);
-	assert_int_equal(ttl, LEASE_NEEDS_LOG);
-	assert_int_equal(ask_op(&renewal, &c), ERR_NONE);
-	assert_int_equal(c.count, 100);
-	assert_int_equal(renew(1, &ttl), ERR_NONE);
-	assert_int_equal(ttl, 100);
+	/* a result ends with the first lease that differs from the expectation */
+	assert_int_equal(
+		ask_batch(&nobody, LEASEBATCH_RENEW, items, lengthof(items), &result),
+		ERR_NONE);
+	assert_int_equal(result.n, 3);
+	assert_int_equal(result.ttl_sec, 100);
 
-	/* its time is over: nobody renews it, and its keys go with it */
+	/* a lease expires only behind a barrier, and its keys go with it */
 	assert_int_equal(ask_lease(LOGOP_LEASE_GRANT, IDENTITY_NONE, 3, 1),
 					 ERR_NONE);
 	leased.put.lease = 3;
 	assert_int_equal(ask_op(&leased, NULL), ERR_NONE);
 	assert_true(holds("k", "1"));
 	await_clock(clock_monotonic_ms() + 1000); /* the TTL */
-	assert_int_equal(renew(3, &ttl), ERR_NONE);
-	assert_int_equal(ttl, 0);
+	assert_int_equal(ask_lease(LOGOP_LEASE_REVOKE, IDENTITY_INTERNAL, 3, 0),
+					 ERR_LEASE_EXIST);
+	assert_int_equal(ask_batch(&nobody, LEASEBATCH_BARRIER, NULL, 0, &result),
+					 ERR_NONE);
 	assert_int_equal(ask_lease(LOGOP_LEASE_REVOKE, IDENTITY_INTERNAL, 3, 0),
 					 ERR_NONE);
 	assert_false(holds("k", "1"));
@@ -568,7 +574,7 @@ test_leases(void **state)
 	assert_true(WIFEXITED(stop_worker(CONTROL_STOP_SIGNAL)));
 }
 
-/* More than RENEWAL_CHECKED_KEYS of submission.c. */
+/* More than REVOCATION_CHECKED_KEYS of submission.c. */
 static void
 attach_many_keys(const Identity *who, int64_t lease)
 {
@@ -634,8 +640,11 @@ test_permissions_are_checked_again(void **state)
 	assert_int_equal(defragment_as(&root), ERR_NONE);
 	assert_int_equal(move_leader_as(&root), ERR_BAD_LEADER_TRANSFEREE);
 
-	/* a lease with too many keys to check them here still needs a user */
+	/* the number of keys makes no difference */
 	attach_many_keys(&root, 1);
+	authenticate_as(slot, &alice);
+	assert_int_equal(renew_as(&alice, 1, &ttl), ERR_PERMISSION_DENIED);
+	authenticate_as(slot, &root);
 	assert_int_equal(renew_as(&nobody, 1, &ttl), ERR_USER_EMPTY);
 
 	sessionauth_invalidate_all();

@@ -116,7 +116,6 @@ losses_of(LogOpKind kind)
 			return LOSS(RECORDS);
 		case LOGOP_LEASE_GRANT:
 		case LOGOP_LEASE_CHECKPOINT:
-		case LOGOP_LEASE_RENEW:
 			return LOSS(LEASES);
 		case LOGOP_USER_ADD:
 		case LOGOP_ROLE_ADD:

@@ -1,11 +1,11 @@
 /*
  * lessor.c
- *    The lessor: revokes expired leases, and saves the remaining time of leases
- *    that live long.
+ *    The lessor: revokes expired leases.
  *
  * The lessor reads deadlines on pinned versions and proposes revokes.  The raft
- * worker decides whether the lease has expired (state/lease/lease.h), so a
- * keepalive that arrives at the same time either renews the lease or fails.
+ * worker decides whether the lease has expired (raftworker/leases.c).  It
+ * requires that the keepalives which arrived before the deadline have been
+ * executed, so the lessor first sends a barrier behind them.
  *
  * Finding expired leases.  A deadline only moves later, and no lease is granted
  * for less than the minimum time to live (1.5 election timeouts, in full
@@ -33,17 +33,6 @@
  * revokes wait in one ring.  So that one owner cannot fill the ring with large
  * revokes, the lessor skips an owner while OWNER_KEYS of its keys are in
  * outstanding revokes.
- *
- * Checkpoints.  Deadlines are kept in memory only, so after a restart each
- * lease would have its full time again.  Therefore the remaining time of a
- * lease that no client has renewed for lease_checkpoint_interval is written to
- * the log, and that of all leases when the server stops.  A lease that is
- * renewed regularly needs no checkpoint: its remaining time is close to its
- * full time.
- *
- * A member that has just started has the same gap in its knowledge, and may
- * lead next.  So the lessor also writes the remaining time of all leases when a
- * member has connected and caught up.
  */
 #include "server.h"
 
@@ -56,20 +45,19 @@
 #include "utils/clock.h"
 #include "utils/elog.h"
 #include "utils/errcodes.h"
-#include "utils/guc.h"
 #include "utils/injection.h"
 #include "utils/mmgr.h"
 
 /* this layer and below */
 #include "state/lease/lease.h"
+#include "state/lease/leasebatch.h"
 #include "storage/cow/store.h"
 #include "storage/ipc/auxprocess.h"
-#include "storage/ipc/raftstatus.h"
 
 /* between walks; less than the minimum time to live of a lease */
 #define SCAN_MS 1000
-/* between checks for members that have connected, in a cluster */
-#define PEERS_MS 100
+/* between checks whether this member has become the leader */
+#define FOLLOWER_MS 100
 /* leases looked at under one pin */
 #define SLICE 4096
 /* revokes per second, and revokes that have no reply yet */
@@ -79,12 +67,6 @@
 #define OWNER_KEYS 4096
 /* pause after a revoke that failed */
 #define BACK_OFF_MS 1000
-/* leases in one log entry */
-#define CHECKPOINT_LEASES 1000
-/* limit for the last checkpoints when the server stops */
-#define FINAL_CHECKPOINT_MS 5000
-/* a shorter lease starts again: its client needs some seconds to reconnect */
-#define CHECKPOINT_MIN_SEC 10
 
 typedef struct Due
 {
@@ -129,24 +111,19 @@ static TAILQ_HEAD(, Owner) round_robin = TAILQ_HEAD_INITIALIZER(round_robin);
 static void *owners_by_id; /* for tsearch() */
 
 static int64_t next_scan_ms;
-static int64_t next_checkpoint_ms;
 static int64_t next_revoke_ms;	/* the rate allows no revoke before this */
-static int64_t paused_until_ms; /* after a revoke that failed */
+static int64_t paused_until_ms; /* after a failure */
 static uint32_t nrevoking;
 
-static LeaseCheckpoint checkpoints[CHECKPOINT_LEASES];
-static uint32_t ncheckpoints;
-
-/* for each entry of RaftStatus.members: connected_since_ms at the last note */
-static int64_t noted_since_ms[STATUS_MAX_MEMBERS];
+/* when the last barrier was sent, and the last one that has succeeded */
+static int64_t barrier_sent_ms;
+static int64_t barrier_passed_ms;
+static bool awaits_barrier;
 
 static int64_t do_due_work(void);
 static bool is_in_charge(void);
-static bool has_member_caught_up(void);
-static void checkpoint_all(void);
-static void scan(int64_t now_ms, int64_t horizon_ms);
-static bool scan_slice(uint64_t *from, int64_t now_ms, int64_t horizon_ms,
-					   bool is_checkpoint);
+static void scan(int64_t horizon_ms);
+static bool scan_slice(uint64_t *from, int64_t horizon_ms);
 static void remember_due(const LeaseEntry *lease, int64_t deadline_ms);
 static void forget_due(void);
 static Owner *owner_of(const LeaseEntry *lease);
@@ -156,10 +133,8 @@ static Owner *next_owner(int64_t now_ms, int64_t *next_ms);
 static DueHeap *next_due(Owner *owner, int64_t now_ms);
 static bool revoke(Owner *owner, int64_t id);
 static void on_revoked(void *arg, const Completion *done);
-static void add_checkpoint(const LeaseEntry *lease, int64_t now_ms,
-						   bool is_exact);
-static void propose_checkpoint(void);
-static void final_checkpoint(void);
+static void send_barrier(int64_t now_ms);
+static void on_barrier(void *arg, const Completion *done);
 static void heap_push(DueHeap *heap, Due d);
 static void heap_pop(DueHeap *heap);
 
@@ -167,10 +142,8 @@ void
 LessorMain(const AuxiliaryStart *start)
 {
 	auxprocess_begin(start, "lessor");
-	next_checkpoint_ms = clock_monotonic_ms() + guc_lease_checkpoint_interval;
 	while (auxprocess_wait(do_due_work()))
 		continue;
-	final_checkpoint();
 	auxprocess_end();
 }
 
@@ -185,20 +158,16 @@ do_due_work(void)
 	{
 		forget_due();
 		next_scan_ms = 0;
-		return PEERS_MS;
+		return FOLLOWER_MS;
 	}
-	if (has_member_caught_up())
-		checkpoint_all();
 	if (now_ms >= next_scan_ms)
 	{
 		next_scan_ms = now_ms + SCAN_MS;
-		scan(now_ms, next_scan_ms);
+		scan(next_scan_ms);
 	}
 	next_ms = revoke_due(clock_monotonic_ms());
 	if (next_ms > next_scan_ms)
 		next_ms = next_scan_ms;
-	if (!atomic_load(&raftstatus_get()->reads_are_local))
-		next_ms = clock_earlier(next_ms, now_ms + PEERS_MS);
 	now_ms = clock_monotonic_ms();
 	return next_ms <= now_ms ? 0 : next_ms - now_ms;
 }
@@ -218,23 +187,15 @@ is_in_charge(void)
 
 /* ---- scanning ---- */
 
-/*
- * Walk over all leases: remember those that can expire until horizon_ms, and
- * propose checkpoints if they are due.
- */
+/* Walk over all leases, and remember those that can expire by horizon_ms. */
 static void
-scan(int64_t now_ms, int64_t horizon_ms)
+scan(int64_t horizon_ms)
 {
-	bool is_checkpoint = now_ms >= next_checkpoint_ms;
 	uint64_t from = 0;
 
 	forget_due();
-	while (scan_slice(&from, now_ms, horizon_ms, is_checkpoint))
+	while (scan_slice(&from, horizon_ms))
 		continue;
-	if (!is_checkpoint)
-		return;
-	propose_checkpoint();
-	next_checkpoint_ms = now_ms + guc_lease_checkpoint_interval;
 }
 
 /*
@@ -242,8 +203,7 @@ scan(int64_t now_ms, int64_t horizon_ms)
  * behind them.  Returns false after the last lease.
  */
 static bool
-scan_slice(uint64_t *from, int64_t now_ms, int64_t horizon_ms,
-		   bool is_checkpoint)
+scan_slice(uint64_t *from, int64_t horizon_ms)
 {
 	const StoreVersion *v = store_pin();
 	uint8_t key[LEASE_KEY_BYTES];
@@ -260,8 +220,6 @@ scan_slice(uint64_t *from, int64_t now_ms, int64_t horizon_ms,
 
 		if (deadline_ms <= horizon_ms)
 			remember_due(lease, deadline_ms);
-		else if (is_checkpoint)
-			add_checkpoint(lease, now_ms, false);
 	}
 	if (item != NULL)
 		*from = (uint64_t) lease_from_item(item)->id;
@@ -345,12 +303,17 @@ revoke_due(int64_t now_ms)
 	Owner *owner;
 	int64_t next_ms;
 
-	while ((owner = next_owner(now_ms, &next_ms)) != NULL)
+	if (now_ms < paused_until_ms)
+		return paused_until_ms;
+	/* also during a backlog, so that leases which expire now get their turn */
+	if (!awaits_barrier && barrier_passed_ms < now_ms &&
+		now_ms >= next_revoke_ms && nrevoking < OUTSTANDING &&
+		next_owner(now_ms, &next_ms) != NULL)
+		send_barrier(now_ms);
+	while ((owner = next_owner(barrier_passed_ms, &next_ms)) != NULL)
 	{
-		DueHeap *heap = next_due(owner, now_ms);
+		DueHeap *heap = next_due(owner, barrier_passed_ms);
 
-		if (now_ms < paused_until_ms)
-			return paused_until_ms;
 		/* the next reply wakes this process */
 		if (nrevoking >= OUTSTANDING)
 			return INT64_MAX;
@@ -362,7 +325,9 @@ revoke_due(int64_t now_ms)
 		TAILQ_REMOVE(&round_robin, owner, link);
 		TAILQ_INSERT_TAIL(&round_robin, owner, link);
 	}
-	return next_ms;
+	if (awaits_barrier)
+		return INT64_MAX;
+	return next_ms > now_ms ? next_ms : now_ms + 1;
 }
 
 /*
@@ -417,8 +382,8 @@ revoke(Owner *owner, int64_t id)
 	const LeaseEntry *lease = lease_find(store_pin(), id);
 	int64_t now_ms = clock_monotonic_ms();
 	LogOp op = {.kind = LOGOP_LEASE_REVOKE, .lease.id = id};
-	bool is_over =
-		lease != NULL && atomic_load(&lease->clock->deadline_ms) <= now_ms;
+	bool is_over = lease != NULL &&
+				   atomic_load(&lease->clock->deadline_ms) <= barrier_passed_ms;
 	uint64_t nkeys = is_over ? lease_nkeys(lease) : 0;
 	Revoke *sent;
 
@@ -472,95 +437,31 @@ on_revoked(void *arg, const Completion *done)
 	paused_until_ms = clock_monotonic_ms() + BACK_OFF_MS;
 }
 
-/* ---- checkpoints ---- */
+/* Send a barrier, unless the ring is full. */
+static void
+send_barrier(int64_t now_ms)
+{
+	Buf batch = {0};
 
-/*
- * Add the lease to the next checkpoint if the remaining time differs enough
- * from what a restart would assume; with is_exact one
- * second is enough.  Rounds up, so that no lease expires early.
+	Assert(!awaits_barrier);
+	leasebatch_encode(LEASEBATCH_BARRIER, NULL, 0, &batch);
+	barrier_sent_ms = now_ms;
+	awaits_barrier = auxprocess_submit(SUBMIT_LEASE_BATCH, buf_bytes(&batch),
+									   on_barrier, NULL);
+	buf_free(&batch);
+}
+
+/* Leases whose deadlines had passed when the barrier was sent may now expire.
  */
 static void
-add_checkpoint(const LeaseEntry *lease, int64_t now_ms, bool is_exact)
+on_barrier(void *arg, const Completion *done)
 {
-	int64_t remaining_ms = lease_remaining_ms(lease, now_ms);
-	int64_t remaining_sec = remaining_ms > 0 ? (remaining_ms + 999) / 1000 : 1;
-	int64_t known_sec =
-		lease->remaining_sec > 0 ? lease->remaining_sec : lease->granted_sec;
-	int64_t worth_sec = is_exact ? 1 : guc_lease_checkpoint_interval / 1000;
-
-	Assert(ncheckpoints < CHECKPOINT_LEASES);
-	if (lease->granted_sec < CHECKPOINT_MIN_SEC ||
-		known_sec - remaining_sec < worth_sec)
-		return;
-	checkpoints[ncheckpoints++] = (LeaseCheckpoint) {
-		.id = lease->id,
-		.remaining_sec = remaining_sec,
-	};
-	if (ncheckpoints == CHECKPOINT_LEASES)
-		propose_checkpoint();
-}
-
-/*
- * A checkpoint that cannot be proposed now is dropped; the next one replaces
- * it.
- */
-static void
-propose_checkpoint(void)
-{
-	LogOp op = {
-		.kind = LOGOP_LEASE_CHECKPOINT,
-		.checkpoint = {.n = ncheckpoints, .leases = checkpoints},
-	};
-
-	if (ncheckpoints > 0 && auxprocess_propose(&op, NULL, NULL))
-		(void) INJECTION_POINT("lessor-checkpointed");
-	ncheckpoints = 0;
-}
-
-/* Has another member connected and caught up since the last call? */
-static bool
-has_member_caught_up(void)
-{
-	const RaftStatus *status = raftstatus_get();
-	bool has_caught_up = false;
-
-	for (size_t i = 0; i < lengthof(status->members); i++)
-	{
-		const MemberStatus *member = &status->members[i];
-		uint64_t id = atomic_load(&member->id);
-		int64_t since_ms = atomic_load(&member->connected_since_ms);
-
-		if (id == 0 || id == atomic_load(&status->member_id) ||
-			since_ms <= noted_since_ms[i] ||
-			!atomic_load(&member->is_caught_up))
-			continue;
-		noted_since_ms[i] = since_ms;
-		has_caught_up = true;
-	}
-	return has_caught_up;
-}
-
-static void
-checkpoint_all(void)
-{
-	int64_t now_ms = clock_monotonic_ms();
-	const StoreVersion *v = store_pin();
-
-	COWTREE_FOREACH (item, &v->leases)
-		add_checkpoint(lease_from_item(item), now_ms, true);
-	store_unpin();
-	propose_checkpoint();
-}
-
-/* Write the remaining time of all leases to the log before the server stops. */
-static void
-final_checkpoint(void)
-{
-	if (!is_in_charge())
-		return;
-	checkpoint_all();
-	if (!auxprocess_wait_outstanding(FINAL_CHECKPOINT_MS))
-		elog_warning("stopping without recording the remaining time of leases");
+	Assert(awaits_barrier);
+	awaits_barrier = false;
+	if (done->error == ERR_NONE)
+		barrier_passed_ms = barrier_sent_ms;
+	else
+		paused_until_ms = clock_monotonic_ms() + BACK_OFF_MS;
 }
 
 /* ---- the heap ---- */

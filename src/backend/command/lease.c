@@ -2,8 +2,8 @@
  * lease.c
  *    LeaseGrant, LeaseRevoke, LeaseTimeToLive, LeaseLeases.
  *
- * The remaining time of a lease is read from this member's clock.  Behind the
- * read barrier that clock has all renewals that were answered.
+ * Only the leader knows the remaining time of a lease, so TimeToLive asks the
+ * leader for it.  The rest of the response comes from this member.
  */
 #include "server.h"
 
@@ -25,6 +25,7 @@
 #include "readpinned.h"
 #include "request/handler.h"
 #include "state/lease/lease.h"
+#include "state/lease/leasebatch.h"
 #include "storage/ipc/raftstatus.h"
 
 /* LeaseGrantResponse, LeaseTimeToLiveResponse, LeaseLeasesResponse */
@@ -58,6 +59,8 @@ typedef struct Listed
 static ReqResult grant_propose(Request *req);
 static ReqResult on_granted(Request *req, const Completion *done);
 static ReqResult serve_time_to_live(Request *req);
+static ReqResult on_remaining_time(Request *req, const Completion *done);
+static void require_time_to_live(Request *req, AccessList *access);
 static ErrCode time_to_live_response(Request *req, const StoreVersion *v);
 static ReqResult serve_leases(Request *req);
 static bool is_hidden(const StoreVersion *v, const Identity *identity,
@@ -172,17 +175,53 @@ on_granted(Request *req, const Completion *done)
 
 /* ---- time to live ---- */
 
+/* Ask the leader for the remaining time, if the client is permitted. */
 static ReqResult
 serve_time_to_live(Request *req)
 {
 	const Etcdserverpb__LeaseTimeToLiveRequest *message = req->message;
+	Buf batch = {.mcx = req->mcx};
+	AccessList access;
+	ErrCode error;
+
+	require_time_to_live(req, &access);
+	if (atomic_load(&raftstatus_get()->reads_are_local))
+		return readpinned_run(req, &access, time_to_live_response);
+	error = request_authorize(req, store_pin(), &access);
+	store_unpin();
+	if (error != ERR_NONE)
+		return request_fail(req, error);
+	leasebatch_encode(LEASEBATCH_TIME_TO_LIVE,
+					  &(LeaseBatchItem) {.id = message->id}, 1, &batch);
+	return request_submit(req, SUBMIT_LEASE_BATCH, buf_bytes(&batch),
+						  on_remaining_time);
+}
+
+/* Keep the leader's result for time_to_live_response(), and respond. */
+static ReqResult
+on_remaining_time(Request *req, const Completion *done)
+{
+	LeaseResult *result;
 	AccessList access;
 
-	required_init(&access, req->mcx);
-	required_add(&access, NEED_IDENTITY);
-	if (message->keys)
-		required_add_lease(&access, NEED_LEASE_READ, message->id);
+	if (done->error != ERR_NONE)
+		return request_fail(req, done->error);
+	req->handler.state = result = mcx_alloc(req->mcx, sizeof(*result));
+	*result = leasebatch_unpack_result(done->count);
+	require_time_to_live(req, &access);
 	return readpinned_run(req, &access, time_to_live_response);
+}
+
+/* List the permissions that a TimeToLive request needs. */
+static void
+require_time_to_live(Request *req, AccessList *access)
+{
+	const Etcdserverpb__LeaseTimeToLiveRequest *message = req->message;
+
+	required_init(access, req->mcx);
+	required_add(access, NEED_IDENTITY);
+	if (message->keys)
+		required_add_lease(access, NEED_LEASE_READ, message->id);
 }
 
 /* An unknown lease is no error, but has a time of -1. */
@@ -192,16 +231,20 @@ time_to_live_response(Request *req, const StoreVersion *v)
 	const Etcdserverpb__LeaseTimeToLiveRequest *message = req->message;
 	const LeaseEntry *lease =
 		lease_find_since(v, message->id, message->lease_revision);
+	/* NULL on a sole member, whose own clock counts */
+	const LeaseResult *result = req->handler.state;
 	LeaseKeyCursor cursor;
 
 	pbwire_put_int(&req->response.body, TTL_ID, message->id);
-	if (lease == NULL)
+	if (lease == NULL || (result != NULL && result->n == 0))
 	{
 		pbwire_put_int(&req->response.body, TTL_TTL, -1);
 		return ERR_NONE;
 	}
 	pbwire_put_int(&req->response.body, TTL_TTL,
-				   lease_remaining_ms(lease, clock_monotonic_ms()) / 1000);
+				   result != NULL ?
+					   result->ttl_sec :
+					   lease_remaining_ms(lease, clock_monotonic_ms()) / 1000);
 	pbwire_put_int(&req->response.body, TTL_GRANTED, lease->granted_sec);
 	if (!message->keys)
 		return ERR_NONE;
@@ -239,7 +282,7 @@ is_hidden(const StoreVersion *v, const Identity *identity,
 		   ERR_NONE;
 }
 
-/* The lease that expires first comes first. */
+/* As in etcd, the leader lists the leases in the order in which they expire. */
 static ErrCode
 leases_response(Request *req, const StoreVersion *v)
 {

@@ -16,7 +16,6 @@
  *    commit            index
  *    forward           origin, oldest seq, first seq, n (u32), n commands
  *                      (bytes)
- *    forward result    origin, seq, count
  *
  * Numbers are little-endian; "bytes" is a length (u32) and the bytes.  An
  * entry's index is not sent: it follows from prev index.  The encoder writes
@@ -119,11 +118,6 @@ engine_message_encode(const EngineMessage *m, Buf *out)
 			for (uint32_t i = 0; i < m->forward.ncommands; i++)
 				put_data(out, m->forward.commands[i]);
 			break;
-		case MESSAGE_FORWARD_RESULT:
-			buf_put_u64(out, m->forward_result.origin);
-			buf_put_u64(out, m->forward_result.seq);
-			buf_put_u64(out, m->forward_result.count);
-			break;
 	}
 }
 
@@ -185,11 +179,6 @@ engine_message_decode(Bytes encoded, EngineMessage *m, MemContext *mcx)
 			break;
 		case MESSAGE_FORWARD:
 			is_whole = get_forward(&cur, m, mcx);
-			break;
-		case MESSAGE_FORWARD_RESULT:
-			is_whole = get_two(&cur, &m->forward_result.origin,
-							   &m->forward_result.seq) &&
-					   cursor_get_u64(&cur, &m->forward_result.count);
 			break;
 	}
 	return is_whole && cursor_left(&cur) == 0 && take_flags(m, flags);

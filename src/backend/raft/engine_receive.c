@@ -145,9 +145,6 @@ is_sane(const RaftEngine *engine, const EngineMessage *m)
 		case MESSAGE_FORWARD:
 			return m->forward.oldest_seq <= m->forward.first_seq &&
 				   m->forward.first_seq < UINT64_MAX - m->forward.ncommands;
-		case MESSAGE_FORWARD_RESULT:
-			return m->forward_result.seq > 0 &&
-				   m->forward_result.count <= INT64_MAX;
 		case MESSAGE_TIMEOUT_NOW:
 		case MESSAGE_READ:
 		case MESSAGE_READ_RESULT:
@@ -274,7 +271,6 @@ receive(RaftEngine *engine, uint64_t now_ms, const EngineMessage *m)
 			break;
 		case MESSAGE_READ_RESULT:
 		case MESSAGE_FORWARD:
-		case MESSAGE_FORWARD_RESULT:
 		case MESSAGE_READ_INDEX:
 		case MESSAGE_READ_INDEX_RESULT:
 			/* these are for the node */

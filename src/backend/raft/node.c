@@ -297,8 +297,6 @@ receive(RaftNode *node, const EngineMessage *m)
 	take_update(node, &u, NULL);
 	if (m->kind == MESSAGE_FORWARD)
 		node_proposals_receive(node, m);
-	else if (m->kind == MESSAGE_FORWARD_RESULT)
-		node_proposals_receive_result(node, &m->forward_result);
 	else
 		node_reads_receive(node, m);
 	return true;
@@ -522,14 +520,13 @@ node_add_message(RaftNode *node, EngineMessageKind kind, uint64_t to)
 	return &node->messages[n];
 }
 
-NodeResponse *
+void
 node_add_response(RaftNode *node, const RaftWaiter *waiter, NodeOutcome outcome)
 {
 	uint32_t n = node->update.nresponses++;
 
 	array_reserve(NULL, node->responses, node->cap_responses, n + 1);
 	node->responses[n] = (NodeResponse) {.waiter = *waiter, .outcome = outcome};
-	return &node->responses[n];
 }
 
 void

@@ -121,16 +121,14 @@ extern void node_take_messages(RaftNode *node, const EngineUpdate *u);
 extern EngineMessage *node_add_message(RaftNode *node, EngineMessageKind kind,
 									   uint64_t to);
 /* The same for a response. */
-extern NodeResponse *node_add_response(RaftNode *node, const RaftWaiter *waiter,
-									   NodeOutcome outcome);
+extern void node_add_response(RaftNode *node, const RaftWaiter *waiter,
+							  NodeOutcome outcome);
 
 /* ---- node_proposals.c ---- */
 
 extern void node_proposals_add(RaftNode *node, RaftEntry *entry);
 extern void node_proposals_receive(RaftNode *node,
 								   const EngineMessage *forward);
-extern void node_proposals_receive_result(RaftNode *node,
-										  const ForwardResult *result);
 extern void node_proposals_note_replaced(RaftNode *node,
 										 const RaftEntry *entry);
 extern void node_proposals_note_committed(RaftNode *node, RaftEntry *entry);

@@ -135,33 +135,10 @@ node_proposals_receive(RaftNode *node, const EngineMessage *m)
 		if (node_fence_admit(node, command, origin->origin, index++))
 			buf_append(&tagged, command.data, command.len);
 		entry_list_append(&taken, raft_entry_create(buf_bytes(&tagged)));
-		taken.last->forwarded_by = m->from;
 		node_count(node, taken.last, 1);
 	}
 	buf_free(&tagged);
 	node_append(node, taken.first);
-}
-
-/*
- * A leader has applied a proposal that this member has not committed yet.
- * Unless it is the oldest, it stays in doubt, so that the sequence numbers have
- * no gap.
- */
-void
-node_proposals_receive_result(RaftNode *node, const ForwardResult *result)
-{
-	EntryList *in_doubt = &node->proposals.in_doubt;
-	RaftEntry *entry = in_doubt->first;
-
-	while (entry != NULL && entry->seq != result->seq)
-		entry = entry->next;
-	if (entry == NULL || !entry->has_waiter || result->origin != node->origin)
-		return;
-	node_add_response(node, &entry->waiter, OUTCOME_APPLIED)->count =
-		result->count;
-	entry->has_waiter = false;
-	if (entry == in_doubt->first)
-		release(node, take_first(in_doubt));
 }
 
 /*

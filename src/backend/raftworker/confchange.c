@@ -180,8 +180,16 @@ confchange_hand_over(void)
 			best = id;
 	}
 	store_unpin();
-	return best != 0 && consensus_step(&(NodeEvent) {.kind = NODE_TRANSFER,
-													 .transfer_to = best});
+	return best != 0 && confchange_transfer(best);
+}
+
+/* The next leader continues with the remaining time of the leases. */
+bool
+confchange_transfer(uint64_t to)
+{
+	lease_checkpoint_all();
+	return consensus_step(
+		&(NodeEvent) {.kind = NODE_TRANSFER, .transfer_to = to});
 }
 
 /* ---- the leader changes the configuration ---- */

@@ -304,7 +304,7 @@ store_vote(const NodeUpdate *update)
 
 /*
  * Pass an outcome that does not come from apply to its backend.  The worker's
- * own first read advances its start instead.
+ * own reads advance its start, or confirm a round for the leases.
  */
 static void
 respond(const NodeResponse *a)
@@ -329,9 +329,10 @@ respond(const NodeResponse *a)
 		consensus_wake();
 		return;
 	}
-	if (a->outcome == OUTCOME_APPLIED)
+	if (a->waiter.slot == LEASES_ROUND_SLOT)
 	{
-		submission_response_count(&a->waiter, (int64_t) a->count);
+		if (a->outcome == OUTCOME_READ)
+			leases_note_confirmed(a->waiter.request_id);
 		return;
 	}
 	if (a->outcome == OUTCOME_NOT_LEADER || a->outcome == OUTCOME_NO_LEADER)

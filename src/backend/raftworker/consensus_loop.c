@@ -5,7 +5,8 @@
  *
  *    submission.c --------> NODE_SUBMIT    --> log thread
  *    replicate_receive.c -> NODE_MESSAGE   --> replicate.c
- *    confchange.c ------------> NODE_CHANGE
+ *    confchange.c --------> NODE_CHANGE
+ *    lease_leader.c ------> NODE_READ
  *                           NODE_PERSISTED <-- log thread
  *                           committed      --> apply thread
  *                           NODE_APPLIED   <-- apply thread, if the node waits
@@ -92,6 +93,7 @@ consensus_init(const ConsensusStart *start)
 	confchange_init(start->options.engine.configuration);
 	consensus_begin(start, &update);
 	submission_init();
+	lease_forward_init(start->options.origin);
 	memberstatus_init();
 	clockcheck_init();
 }
@@ -110,6 +112,8 @@ consensus_run(void)
 	(void) pthread_setname_np(pthread_self(), "clav consensus");
 	while (!may_end())
 	{
+		bool takes_submissions;
+
 		wait_for_events(has_more || consensus_has_written());
 		atomic_fetch_add(&raftstatus_get()->consensus_iterations, 1);
 		take_results();
@@ -117,7 +121,7 @@ consensus_run(void)
 		stepaside_work();
 		diskalarm_work(stepaside_can_spare_disk(),
 					   !stepaside_awaits_defragmentation());
-		submission_take(&has_more);
+		takes_submissions = submission_take(&has_more);
 		if (consensus_has_written())
 			take_results();
 		if (now_ms() >= node_deadline_ms(consensus->node) &&
@@ -128,7 +132,7 @@ consensus_run(void)
 		peerprobe_work();
 		clockcheck_work();
 		overload_work();
-		renewals_work();
+		lease_checkpoint_work();
 		corrupt_check_work();
 		if (repair_is_marked() && !consensus->is_stopping)
 			begin_stop();
@@ -136,6 +140,8 @@ consensus_run(void)
 			consensus_advance_startup() && peerprobe_may_serve() &&
 			memberstatus_may_serve())
 			consensus_begin_serving();
+		lease_forward_work();
+		lease_leader_begin_round(takes_submissions);
 		end_iteration();
 		if (snapshot_receive_is_over() && !consensus->is_stopping)
 		{
@@ -255,6 +261,7 @@ begin_stop(void)
 {
 	consensus_state_set_stopping();
 	mempressure_stop_waiting();
+	lease_checkpoint_all();
 	if (confchange_hand_over())
 		me.hand_over_until_ms = now_ms() + (uint64_t) guc_election_timeout;
 }
@@ -341,13 +348,15 @@ end_iteration(void)
 			.applied.index = applythread_applied(),
 		});
 	}
+	lease_leader_work();
 	/* All messages and responses of this iteration leave together. */
 	replicate_flush();
 	replicate_pause_if_behind();
 	ring_flush_completions();
 	applythread_want_wakeups(
 		submission_awaits_apply() || replicate_is_paused() ||
-		consensus_awaits_apply() || consensus->is_stopping);
+		consensus_awaits_apply() || lease_leader_awaits_apply() ||
+		consensus->is_stopping);
 }
 
 static uint64_t

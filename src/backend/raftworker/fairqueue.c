@@ -14,6 +14,9 @@
  * So more connections give a user no more turns.  A connection without a user,
  * and each process of the server, has an account of its own.  Each member of a
  * cluster counts the operations of its own clients.
+ *
+ * Keepalives wait for the leader instead of the log.  A user has a second
+ * account for them, so that the user's writes cannot make a lease expire.
  */
 #include "server.h"
 
@@ -34,6 +37,7 @@
 typedef struct Account
 {
 	Buf user;
+	FairQueueClass class;
 	uint32_t nslots; /* whose last operation was this user's */
 	SLIST_ENTRY(Account) user_link;
 
@@ -60,7 +64,7 @@ static Sender *senders;
 static SLIST_HEAD(, Account) users;
 static TAILQ_HEAD(, Account) turns = TAILQ_HEAD_INITIALIZER(turns);
 
-static Account *account_of(Bytes user);
+static Account *account_of(Bytes user, FairQueueClass class);
 static uint64_t in_progress(const Account *account);
 
 void
@@ -76,16 +80,18 @@ fairqueue_init(uint32_t nslots)
 }
 
 bool
-fairqueue_begin(uint32_t slot, const Identity *identity)
+fairqueue_begin(uint32_t slot, const Identity *identity, FairQueueClass class)
 {
 	Sender *sender = &senders[slot];
 
 	Assert(!sender->is_queued);
-	if (!bytes_equal(buf_bytes(&sender->account->user), identity->user))
+	if (sender->account->class != class ||
+		!bytes_equal(buf_bytes(&sender->account->user), identity->user))
 	{
 		sender->account->nslots--;
-		sender->account =
-			identity->user.len == 0 ? &sender->own : account_of(identity->user);
+		sender->account = identity->user.len == 0 ?
+							  &sender->own :
+							  account_of(identity->user, class);
 		sender->account->nslots++;
 	}
 	return in_progress(sender->account) < FAIRQUEUE_BUDGET_STEPS;
@@ -174,14 +180,15 @@ fairqueue_refund(const RaftWaiter *who)
 
 /* Find or open the account.  Idle ones are used again, so they stay few. */
 static Account *
-account_of(Bytes user)
+account_of(Bytes user, FairQueueClass class)
 {
 	Account *account;
 	Account *idle = NULL;
 
 	SLIST_FOREACH (account, &users, user_link)
 	{
-		if (bytes_equal(buf_bytes(&account->user), user))
+		if (account->class == class &&
+			bytes_equal(buf_bytes(&account->user), user))
 			return account;
 		if (account->nslots == 0 && in_progress(account) == 0)
 			idle = account;
@@ -192,6 +199,7 @@ account_of(Bytes user)
 		TAILQ_INIT(&idle->queue);
 		SLIST_INSERT_HEAD(&users, idle, user_link);
 	}
+	idle->class = class;
 	idle->user.len = 0;
 	buf_append(&idle->user, user.data, user.len);
 	return idle;

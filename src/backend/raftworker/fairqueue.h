@@ -17,13 +17,21 @@
 /* about 100 ms */
 #define FAIRQUEUE_BUDGET_STEPS 600000
 
+/* A user has a separate budget for each kind of work. */
+typedef enum FairQueueClass
+{
+	FAIRQUEUE_WRITES,
+	FAIRQUEUE_KEEPALIVES
+} FairQueueClass;
+
 extern void fairqueue_init(uint32_t nslots);
 
 /*
  * The next operation of a slot is this user's.  False if the user's budget is
  * spent.
  */
-extern bool fairqueue_begin(uint32_t slot, const Identity *identity);
+extern bool fairqueue_begin(uint32_t slot, const Identity *identity,
+							FairQueueClass class);
 
 /*
  * After fairqueue_begin() has refused a cleanup: may it pass nevertheless?  It

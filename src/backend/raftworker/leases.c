@@ -1,71 +1,82 @@
 /*
  * leases.c
- *    Keeps the leader's decisions about leases in step with its log.
+ *    Starts and stops the leader's lease clocks, and decides whether a lease
+ *    may expire.
  *
- * The lessor judges a lease by its clock, and apply moves the clock.  So a
- * renewal that is in the log and not yet applied is unknown to the lessor:
+ * Time counts against a lease only while its holder could have renewed it.  A
+ * new leader restarts the clocks.  A leader that merely resumes, after a pause
+ * or a hung disk, finds a gap between two of its confirmed rounds
+ * (lease_leader.c), and postpones all deadlines by that gap.
  *
- *  log:    ... applied | renew L | revoke L
+ * A lease may expire once a barrier that arrived after its deadline has passed
+ * through the queue of keepalives.  So no keepalive that arrived in time is
+ * still waiting, and a leader that is cut off appends no expiry.
  *
- * The client would be told that L is renewed, and lose it in the next moment.
- * A checkpoint instead of the revoke would take the renewal back.  Therefore
- * the leader remembers the leases that unapplied entries renew or revoke, and
- * lets no decision about them into the log.  The lessor looks again later.
- * Revokes count because a grant behind them may use the id again.  The deletion
- * of a user counts as a revoke of any lease.
+ * Clocks belong to the published version, but clients may use an id again:
  *
- * The clock itself stays as it is, so a renewal that apply refuses gains no
- * time.
+ *  log:    ... applied | revoke L | grant L | expire L
+ *
+ * Therefore the leader remembers the leases that unapplied entries revoke, and
+ * neither expires nor records them.  The deletion of a user counts as a
+ * revocation of any lease.
  *
  * Thread: consensus.
  */
 #include "server.h"
 
+/* system */
+#include <search.h>
+#include <sys/queue.h>
+
 /* lib and utils */
-#include "lib/array.h"
 #include "utils/clock.h"
+#include "utils/elog.h"
 #include "utils/guc.h"
+#include "utils/mmgr.h"
 
 /* this layer and below */
 #include "raftworker/worker_internal.h"
 #include "state/lease/lease.h"
-#include "storage/ipc/raftstatus.h"
 
-/* an entry that renews or revokes a lease */
-typedef struct Touch
+/* the last entry that revokes a lease */
+typedef struct Revocation
 {
 	int64_t id;
 	uint64_t index;
-} Touch;
-
-typedef struct TouchList
-{
-	Touch *items;
-	uint32_t n;
-	uint32_t cap;
-} TouchList;
+	TAILQ_ENTRY(Revocation) link;
+} Revocation;
 
 /* the index of an entry that is taken and not yet proposed */
 #define IN_BATCH UINT64_MAX
 
 /* Go's client of etcd pauses for half a second before it tries again. */
 #define MIN_GRACE_MS 1000
+/* Clients that have backed off during a long outage need so long to return. */
+#define MAX_GRACE_MS 60000
 
-static TouchList in_log; /* in the order of the log */
-static TouchList in_batch;
-static uint64_t checkpoint_index; /* no checkpoint stands behind it */
-static uint64_t deletion_index;	  /* nor a deletion of a user behind this */
-static bool has_followed;		  /* another leader, since the start */
+/* a longer gap between two confirmed rounds is an outage */
+#define OUTAGE_MS (2 * CONSENSUS_MAX_SLEEP_MS)
+
+/* in the order of the log */
+static TAILQ_HEAD(, Revocation) revocations =
+	TAILQ_HEAD_INITIALIZER(revocations);
+static void *revocations_by_id; /* for tsearch() */
+static uint64_t deletion_index; /* no deletion of a user follows this entry */
+
+static uint64_t confirmed_round;
+/* when this member last knew a working leader; CLOCK_MONOTONIC */
+static int64_t confirmed_ms = -MAX_GRACE_MS;
+/* the arrival of the last barrier that was executed */
+static int64_t barrier_ms;
 
 static void take_over(void);
-static void note_entry(const RaftEntry *entry);
-static bool deletes_users(const LogOp *op);
-static void forget_applied(void);
 static ErrCode admit_expiry(const StoreVersion *v, int64_t id);
-static void sift_checkpoint(const StoreVersion *v, LogOp *op);
-static bool is_touched(const StoreVersion *v, int64_t id);
-static bool list_has(const TouchList *list, int64_t id, uint64_t after_index);
-static void list_add(TouchList *list, int64_t id, uint64_t index);
+static void note_entry(const RaftEntry *entry);
+static void note_operation(const LogOp *op, uint64_t index);
+static Revocation *find_revocation(int64_t id);
+static void forget_up_to(uint64_t index);
+static void forget(Revocation *revocation);
+static int compare_revocations(const void *a, const void *b);
 
 /* To be called before `consensus` takes the state of the update. */
 void
@@ -74,94 +85,160 @@ leases_follow(const NodeUpdate *update)
 	if (update->role != ENGINE_LEADER)
 	{
 		/* A leader is ready only when all earlier entries are applied. */
-		in_log.n = 0;
-		checkpoint_index = 0;
+		forget_up_to(IN_BATCH);
 		deletion_index = 0;
-		has_followed |= update->leader_id != 0;
 		return;
 	}
 	if (update->is_ready && !consensus->is_ready)
 		take_over();
+	forget_up_to(applythread_applied());
 	for (uint32_t i = 0; i < update->nentries; i++)
 		note_entry(update->entries[i]);
 }
 
-bool
-leases_is_lessors(const LogOp *op)
+/* A follower has heard from its leader, so leases can be renewed. */
+void
+leases_note_leader(void)
 {
-	return op->identity.kind == IDENTITY_INTERNAL &&
-		   (op->kind == LOGOP_LEASE_REVOKE ||
-			op->kind == LOGOP_LEASE_CHECKPOINT);
+	Assert(consensus->role != ENGINE_LEADER);
+	confirmed_ms = clock_coarse_ms();
+}
+
+/* A majority has confirmed a round, and its read index has been applied. */
+void
+leases_note_confirmed(uint64_t round)
+{
+	const int64_t outage_ms = leases_outage_ms();
+	const StoreVersion *v;
+
+	if (!consensus->is_ready)
+		return;
+	confirmed_round = size_max(confirmed_round, round);
+	confirmed_ms = clock_coarse_ms();
+	if (outage_ms == 0)
+		return;
+	v = store_pin();
+	if (v->leases.nitems > 0 && !follow_is_active(&v->follow))
+	{
+		elog_info("extending all leases by %" PRId64
+				  " ms, during which they could not be renewed",
+				  outage_ms);
+		lease_postpone_all(v, clock_monotonic_ms(), outage_ms);
+	}
+	store_unpin();
+}
+
+/* The newest round that was confirmed. */
+uint64_t
+leases_confirmed_round(void)
+{
+	return confirmed_round;
 }
 
 /*
- * May the operation join the batch?  ERR_LEASE_EXIST: the lessor's revoke comes
- * too early.  A checkpoint may lose some of its leases here.
+ * The length of the present outage, or 0.  The usual pause between two rounds
+ * is not part of it, so leases still expire if every round is slow.
+ */
+int64_t
+leases_outage_ms(void)
+{
+	const int64_t gap_ms = clock_coarse_ms() - confirmed_ms;
+
+	return gap_ms > OUTAGE_MS ? gap_ms - LEASES_ROUND_INTERVAL_MS : 0;
+}
+
+/* All keepalives that arrived before this time have been executed. */
+void
+leases_note_barrier(int64_t arrived_ms)
+{
+	Assert(arrived_ms >= barrier_ms);
+	barrier_ms = arrived_ms;
+}
+
+/* Such an operation is valid only for the leader whose clock has run out. */
+bool
+leases_is_expiry(const LogOp *op)
+{
+	return op->kind == LOGOP_LEASE_REVOKE &&
+		   op->identity.kind == IDENTITY_INTERNAL;
+}
+
+/*
+ * May the operation join the batch?  ERR_LEASE_EXIST: the lessor's revocation
+ * comes too early.
  */
 ErrCode
-leases_admit(LogOp *op)
+leases_admit(const LogOp *op)
 {
 	ErrCode error = ERR_NONE;
 
-	if (leases_is_lessors(op))
+	if (leases_is_expiry(op))
 	{
 		if (!consensus->is_ready)
 			return ERR_NO_LEADER;
-		if (op->kind == LOGOP_LEASE_REVOKE)
-			error = admit_expiry(store_pin(), op->lease.id);
-		else
-			sift_checkpoint(store_pin(), op);
+		error = admit_expiry(store_pin(), op->lease.id);
 		store_unpin();
 	}
-	if (error == ERR_NONE && leases_are_touched_by(op->kind))
-		list_add(&in_batch, op->lease.id, IN_BATCH);
-	if (deletes_users(op))
-		deletion_index = IN_BATCH;
+	if (error == ERR_NONE)
+		note_operation(op, IN_BATCH);
 	return error;
 }
 
+/* An operation that the node has not appended yet is noted when it does. */
 void
 leases_end_batch(void)
 {
-	in_batch.n = 0;
-	if (checkpoint_index == IN_BATCH)
-		checkpoint_index = consensus->last_index;
-	if (deletion_index == IN_BATCH)
-		deletion_index = consensus->last_index;
+	Revocation *revocation;
+
+	TAILQ_FOREACH (revocation, &revocations, link)
+		revocation->index = size_min(revocation->index, consensus->last_index);
+	deletion_index = size_min(deletion_index, consensus->last_index);
 }
 
+/* Might an entry that the newest version lacks revoke this lease? */
 bool
-leases_are_touched_by(LogOpKind kind)
+leases_may_be_revoked(const StoreVersion *v, int64_t id)
 {
-	return kind == LOGOP_LEASE_RENEW || kind == LOGOP_LEASE_REVOKE;
-}
+	const Revocation *revocation = find_revocation(id);
 
-/* A checkpoint on its way would undo a renewal that the log does not have. */
-bool
-leases_need_log(const StoreVersion *v)
-{
-	return lease_clocks_are_many(v) || v->applied_index < checkpoint_index;
+	return deletion_index > v->applied_index ||
+		   (revocation != NULL && revocation->index > v->applied_index);
 }
 
 /*
- * No client could renew its lease without a leader.  If the whole cluster has
- * just started, the time of the leases begins now.
+ * Restart the clocks.  A recorded time may be too short for the holder to come
+ * back, so it is extended to the length of the outage.  After a start of the
+ * whole cluster, that length is unknown.
  */
 static void
 take_over(void)
 {
-	const StoreVersion *v = store_pin();
-	int64_t grace_ms = 2 * guc_election_timeout;
+	const int64_t now_ms = clock_monotonic_ms();
+	int64_t grace_ms = now_ms - confirmed_ms + 2 * guc_election_timeout;
 
-	if (!has_followed && atomic_load(&raftstatus_get()->ready_index) == 0)
-		lease_restart_all(v, clock_monotonic_ms());
-	else
-		lease_promote(v, clock_monotonic_ms(),
-					  grace_ms > MIN_GRACE_MS ? grace_ms : MIN_GRACE_MS);
+	if (grace_ms < MIN_GRACE_MS)
+		grace_ms = MIN_GRACE_MS;
+	if (grace_ms > MAX_GRACE_MS)
+		grace_ms = MAX_GRACE_MS;
+	lease_restart_all(store_pin(), now_ms, grace_ms);
 	store_unpin();
+	confirmed_ms = now_ms;
 }
 
-/* If the entry concerns a lease, remember that until the entry is applied. */
+/* Mark a lease as expired, if the rules at the top of this file allow it. */
+static ErrCode
+admit_expiry(const StoreVersion *v, int64_t id)
+{
+	const LeaseEntry *lease = lease_find(v, id);
+
+	if (lease == NULL)
+		return ERR_LEASE_NOT_FOUND;
+	if (leases_may_be_revoked(v, id) || !lease_expire(lease, barrier_ms))
+		return ERR_LEASE_EXIST;
+	return ERR_NONE;
+}
+
+/* Note an entry of the leader's log, which may come from another member. */
 static void
 note_entry(const RaftEntry *entry)
 {
@@ -170,99 +247,73 @@ note_entry(const RaftEntry *entry)
 	LogOp op;
 
 	/* These kinds have no arrays, so decoding needs no memory. */
-	if (!(leases_are_touched_by(kind) || logop_changes_auth(kind)) ||
-		!logop_decode(command, &op, NULL))
+	if ((kind == LOGOP_LEASE_REVOKE || logop_changes_auth(kind)) &&
+		logop_decode(command, &op, NULL))
+		note_operation(&op, entry->log.index);
+}
+
+/* If the operation revokes leases, remember that until index is applied. */
+static void
+note_operation(const LogOp *op, uint64_t index)
+{
+	Revocation *revocation;
+
+	/* the deletion of a user revokes the user's leases that have no keys */
+	if (op->kind == LOGOP_USER_DELETE ||
+		(op->kind == LOGOP_STATEMENT &&
+		 op->statement.kind == PERMSTATEMENT_DROP_USER))
+		deletion_index = size_max(deletion_index, index);
+	if (op->kind != LOGOP_LEASE_REVOKE)
 		return;
-	if (deletes_users(&op) && deletion_index != IN_BATCH)
-		deletion_index = entry->log.index;
-	if (!leases_are_touched_by(kind))
-		return;
-	if (in_log.n == in_log.cap)
-		forget_applied();
-	list_add(&in_log, op.lease.id, entry->log.index);
-}
-
-/* Such an operation also revokes the users' leases that have no keys. */
-static bool
-deletes_users(const LogOp *op)
-{
-	return op->kind == LOGOP_USER_DELETE ||
-		   (op->kind == LOGOP_STATEMENT &&
-			op->statement.kind == PERMSTATEMENT_DROP_USER);
-}
-
-static void
-forget_applied(void)
-{
-	uint64_t applied = applythread_applied();
-	uint32_t nkept = 0;
-
-	for (uint32_t i = 0; i < in_log.n; i++)
+	revocation = find_revocation(op->lease.id);
+	if (revocation != NULL)
 	{
-		if (in_log.items[i].index > applied)
-			in_log.items[nkept++] = in_log.items[i];
+		index = size_max(revocation->index, index);
+		forget(revocation);
 	}
-	in_log.n = nkept;
+	revocation = xmalloc(sizeof(*revocation));
+	*revocation = (Revocation) {.id = op->lease.id, .index = index};
+	if (tsearch(revocation, &revocations_by_id, compare_revocations) == NULL)
+		elog_fatal("out of memory");
+	TAILQ_INSERT_TAIL(&revocations, revocation, link);
 }
 
-static ErrCode
-admit_expiry(const StoreVersion *v, int64_t id)
+/* Returns NULL if no revocation of the lease is remembered. */
+static Revocation *
+find_revocation(int64_t id)
 {
-	const LeaseEntry *lease = lease_find(v, id);
+	Revocation **found = tfind(&(Revocation) {.id = id}, &revocations_by_id,
+							   compare_revocations);
 
-	if (lease == NULL)
-		return ERR_LEASE_NOT_FOUND;
-	if (is_touched(v, id) || !lease_expire(lease, clock_monotonic_ms()))
-		return ERR_LEASE_EXIST;
-	return ERR_NONE;
+	return found != NULL ? *found : NULL;
 }
 
-/* Leave out the leases that were renewed since the lessor looked at them. */
+/* Forget the oldest revocations, up to this index of the log. */
 static void
-sift_checkpoint(const StoreVersion *v, LogOp *op)
+forget_up_to(uint64_t index)
 {
-	int64_t now_ms = clock_monotonic_ms();
-	uint32_t nkept = 0;
+	Revocation *oldest;
 
-	for (uint32_t i = 0; i < op->checkpoint.n; i++)
-	{
-		LeaseCheckpoint rest = op->checkpoint.leases[i];
-		const LeaseEntry *lease = lease_find(v, rest.id);
-
-		if (lease != NULL && !is_touched(v, rest.id) &&
-			(lease_remaining_ms(lease, now_ms) + 999) / 1000 <=
-				rest.remaining_sec)
-			op->checkpoint.leases[nkept++] = rest;
-	}
-	op->checkpoint.n = nkept;
-	checkpoint_index = IN_BATCH;
+	while ((oldest = TAILQ_FIRST(&revocations)) != NULL &&
+		   oldest->index <= index)
+		forget(oldest);
 }
 
-/* Does an entry that the version lacks renew or revoke this lease? */
-static bool
-is_touched(const StoreVersion *v, int64_t id)
-{
-	return deletion_index > v->applied_index ||
-		   list_has(&in_batch, id, v->applied_index) ||
-		   list_has(&in_log, id, v->applied_index);
-}
-
-static bool
-list_has(const TouchList *list, int64_t id, uint64_t after_index)
-{
-	for (uint32_t i = list->n; i > 0 && list->items[i - 1].index > after_index;
-		 i--)
-	{
-		if (list->items[i - 1].id == id)
-			return true;
-	}
-	return false;
-}
-
+/* Remove a revocation from the list and the tree, and free it. */
 static void
-list_add(TouchList *list, int64_t id, uint64_t index)
+forget(Revocation *revocation)
 {
-	Assert(list->n == 0 || list->items[list->n - 1].index <= index);
-	array_reserve(NULL, list->items, list->cap, list->n + 1);
-	list->items[list->n++] = (Touch) {.id = id, .index = index};
+	TAILQ_REMOVE(&revocations, revocation, link);
+	(void) tdelete(revocation, &revocations_by_id, compare_revocations);
+	free(revocation);
+}
+
+/* The order of revocations_by_id. */
+static int
+compare_revocations(const void *a, const void *b)
+{
+	const Revocation *left = a;
+	const Revocation *right = b;
+
+	return (left->id > right->id) - (left->id < right->id);
 }

@@ -96,6 +96,10 @@ on_frame(uint64_t from, PeerFrameKind kind, Bytes frame)
 			return memberstatus_take_frame(from, frame);
 		case PEER_FRAME_PROBE:
 			return peerprobe_take_frame(from, frame);
+		case PEER_FRAME_LEASE_BATCH:
+			return lease_forward_take_batch(from, frame);
+		case PEER_FRAME_LEASE_REPLY:
+			return lease_forward_take_reply(frame);
 		default:
 			/* a later release may have more to say */
 			return true;
@@ -109,6 +113,7 @@ on_connected(uint64_t id)
 	corrupt_check_on_connected();
 	memberstatus_on_connected(id);
 	peerprobe_on_connected();
+	lease_forward_on_connected(id);
 }
 
 static void
@@ -152,6 +157,8 @@ take_message(uint64_t from, Bytes frame)
 	if (engine_message_decode(frame, &m, scratch) && m.from == from &&
 		(m.kind != MESSAGE_FORWARD || commands_are_valid(&m)))
 	{
+		if (from == consensus->leader_id && consensus->role == ENGINE_FOLLOWER)
+			leases_note_leader();
 		if (!stepaside_admits(&m, frame.len))
 			return true;
 		/* the follower repeats what it does not find in the log */

@@ -44,7 +44,6 @@
 #include "raftworker/worker_internal.h"
 #include "state/apply/cost.h"
 #include "state/lease/lease.h"
-#include "state/lease/renewal.h"
 #include "state/membership/format.h"
 #include "state/mvcc/mvcc.h"
 #include "state/mvcc/prefixsize.h"
@@ -74,14 +73,19 @@
 #define EXPENSIVE_STEPS (FAIRQUEUE_BUDGET_STEPS / 4)
 /* what other requests may have added since the refusal */
 #define QUOTA_SLACK_BYTES ((uint64_t) 64 * 1024 * 1024)
-/* of a lease, up to which its renewal is authorized here too: about 0.2 ms */
-#define RENEWAL_CHECKED_KEYS 1000
+/* of a lease, up to which its revocation is authorized here too: 0.2 ms */
+#define REVOCATION_CHECKED_KEYS 1000
+/* the charges for a batch of keepalives, and for each of its leases and keys */
+#define LEASE_BATCH_STEPS 128
+#define LEASE_STEPS 8
+#define LEASE_KEY_STEPS 2
 
 typedef struct Intake
 {
-	/* the submission that was let out of its ring last, if it is a LOGOP */
+	/* the submission that was let out of its ring last */
 	MemContext *scratch; /* what op needs besides the payload */
 	LogOp op;
+	LeaseBatch leases; /* instead of op, for SUBMIT_LEASE_BATCH */
 	bool op_is_valid;
 	uint64_t op_steps;
 	SessionAuth auth; /* of the last submission of any kind; zeros: none */
@@ -110,6 +114,8 @@ static Intake me;
 static bool next_submission(RaftWaiter *who, Submission *s);
 static RingFilterResult may_leave_ring(uint32_t slot,
 									   const Submission *wrapped);
+static RingFilterResult filter_lease_batch(uint32_t slot, const Submission *s);
+static bool has_bounded_privileges(const Identity *identity);
 static bool cleanup_may_pass(uint32_t slot, const Submission *s);
 static uint64_t charge_of(const Submission *s);
 static RingFilterResult throttle(uint32_t slot, bool is_expensive);
@@ -135,12 +141,11 @@ static void warn_of_reserve(const char *reason, const char *hint);
 static bool quota_is_near(void);
 static ErrCode authorize_sender(const RaftWaiter *who, const Identity *identity,
 								const StoreVersion *v, const AccessList *needs);
-static ErrCode authorize_lease(const RaftWaiter *who, const Identity *identity,
-							   const StoreVersion *v, int64_t id);
 static ErrCode check_lease_permissions(const RaftWaiter *who);
 static ErrCode open_peer_port(void);
 static RaftEntry *make_entry(const Submission *s);
-static void renew_lease(const Submission *s, const RaftWaiter *who);
+static void forward_lease_batch(const Submission *s, RaftWaiter who);
+static uint64_t lease_batch_steps(void);
 static void propose(RaftEntry **batch, uint32_t n);
 static bool is_abandoned(const RaftWaiter *waiter);
 
@@ -184,9 +189,10 @@ submission_unapplied_load(void)
 
 /*
  * Take one batch out of the backends' rings and propose it.  has_more: the
- * rings hold more that can be taken at once.
+ * rings hold more that can be taken at once.  Returns false if the rings have
+ * to wait for the log or for apply.
  */
-void
+bool
 submission_take(bool *has_more)
 {
 	RaftEntry *batch[BATCH_ENTRIES];
@@ -194,6 +200,7 @@ submission_take(bool *has_more)
 	uint32_t taken = 0;
 	Submission s;
 	RaftWaiter who = {0};
+	const bool is_open = !log_is_busy() && may_take();
 
 	*has_more = false;
 	me.batch_bytes = 0;
@@ -230,6 +237,7 @@ submission_take(bool *has_more)
 			fairqueue_next_turn(may_take_expensive()) >= 0)
 			*has_more = true;
 	}
+	return is_open;
 }
 
 /* Take from the slot that is next in the fair queue, or else from any slot. */
@@ -284,22 +292,23 @@ may_leave_ring(uint32_t slot, const Submission *wrapped)
 	const Submission inner = submission_unwrap(wrapped, &me.auth);
 	const Submission *s = &inner;
 
-	if (s->kind == SUBMIT_LOGOP && s->was_throttled && !me.serves_queues)
+	if ((s->kind == SUBMIT_LOGOP || s->kind == SUBMIT_LEASE_BATCH) &&
+		s->was_throttled && !me.serves_queues)
 		return RING_FILTER_THROTTLE;
 	/* the operation that waited may be withdrawn, or its backend gone */
 	fairqueue_dequeue(slot);
+	if (s->kind == SUBMIT_LEASE_BATCH)
+		return filter_lease_batch(slot, s);
 	if (s->kind != SUBMIT_LOGOP)
 		return RING_FILTER_TAKE;
 	mcx_reset(me.scratch);
 	me.op_steps = 0;
-	/* a forged policy of any length would make the estimate itself slow */
 	me.op_is_valid = s->payload.len > 0 &&
 					 logop_decode(s->payload, &me.op, me.scratch) &&
-					 me.op.identity.roles.len + me.op.identity.policy.len <=
-						 SESSIONAUTH_MAX_PRIVILEGE_BYTES;
+					 has_bounded_privileges(&me.op.identity);
 	if (!me.op_is_valid)
 		return RING_FILTER_TAKE;
-	if (!fairqueue_begin(slot, &me.op.identity))
+	if (!fairqueue_begin(slot, &me.op.identity, FAIRQUEUE_WRITES))
 		return cleanup_may_pass(slot, s) ?
 				   RING_FILTER_TAKE :
 				   throttle(slot, !mvcc_is_small(&me.op));
@@ -309,6 +318,26 @@ may_leave_ring(uint32_t slot, const Submission *wrapped)
 	if (may_take_expensive() && (me.serves_queues || !fairqueue_has_queues()))
 		return RING_FILTER_TAKE_ONE;
 	return throttle(slot, true);
+}
+
+/* The part of may_leave_ring() for keepalives. */
+static RingFilterResult
+filter_lease_batch(uint32_t slot, const Submission *s)
+{
+	me.op_is_valid = leasebatch_decode(s->payload, &me.leases) &&
+					 has_bounded_privileges(&me.leases.identity);
+	if (me.op_is_valid &&
+		!fairqueue_begin(slot, &me.leases.identity, FAIRQUEUE_KEEPALIVES))
+		return throttle(slot, false);
+	return RING_FILTER_TAKE;
+}
+
+/* A forged policy of any length would make the checks themselves slow. */
+static bool
+has_bounded_privileges(const Identity *identity)
+{
+	return identity->roles.len + identity->policy.len <=
+		   SESSIONAUTH_MAX_PRIVILEGE_BYTES;
 }
 
 /*
@@ -410,9 +439,8 @@ may_take(void)
 	RaftLoad load = submission_unapplied_load();
 	bool is_full;
 
-	/*
-	 * the leader's entries must not stop keepalives at a slow disk (renewals.c)
-	 */
+	load.bytes += lease_forward_bytes();
+	/* the leader's entries must not stop keepalives at a slow disk */
 	if (consensus->role == ENGINE_FOLLOWER)
 		load.entries -=
 			size_min(consensus->held.entries,
@@ -476,8 +504,8 @@ take_one(const Submission *s, const RaftWaiter *who, RaftEntry **batch,
 		submission_response(who, move_leader(s, who));
 	else if (s->kind == SUBMIT_READ)
 		consensus_step(&(NodeEvent) {.kind = NODE_READ, .read = *who});
-	else if (s->kind == SUBMIT_LEASE_RENEW)
-		renew_lease(s, who);
+	else if (s->kind == SUBMIT_LEASE_BATCH)
+		forward_lease_batch(s, *who);
 	else if (s->kind != SUBMIT_LOGOP)
 		submission_response(who, ERR_UNIMPLEMENTED);
 	else if ((error = check_logop(who)) != ERR_NONE)
@@ -498,7 +526,7 @@ take_one(const Submission *s, const RaftWaiter *who, RaftEntry **batch,
 		entry = make_entry(s);
 		entry->has_waiter = true;
 		entry->waiter = *who;
-		entry->is_leader_only = leases_is_lessors(&me.op);
+		entry->is_leader_only = leases_is_expiry(&me.op);
 		entry->steps = me.op_steps > CHEAP_STEPS ? me.op_steps : 0;
 		me.batch_steps += entry->steps;
 		fairqueue_charge(&entry->waiter, charge_of(s));
@@ -542,7 +570,7 @@ static ErrCode
 move_leader(const Submission *s, const RaftWaiter *who)
 {
 	AccessOp need = {.need = NEED_ADMIN};
-	NodeEvent event = {.kind = NODE_TRANSFER};
+	uint64_t to;
 	Bytes payload = s->payload;
 	Identity identity;
 	Cursor cur;
@@ -551,7 +579,7 @@ move_leader(const Submission *s, const RaftWaiter *who)
 	if (!identity_decode(&payload, &identity))
 		return ERR_INTERNAL;
 	cur = cursor_make(payload);
-	if (!cursor_get_u64(&cur, &event.transfer_to))
+	if (!cursor_get_u64(&cur, &to))
 		return ERR_INTERNAL;
 	error = authorize_sender(who, &identity, store_pin(),
 							 &(AccessList) {.ops = &need, .n = 1});
@@ -560,9 +588,7 @@ move_leader(const Submission *s, const RaftWaiter *who)
 		return error;
 	if (!engine_may_submit(node_engine(consensus->node)))
 		return ERR_NOT_LEADER;
-	return event.transfer_to != 0 &&
-				   !replicate_is_withheld(event.transfer_to) &&
-				   consensus_step(&event) ?
+	return to != 0 && !replicate_is_withheld(to) && confchange_transfer(to) ?
 			   ERR_NONE :
 			   ERR_BAD_LEADER_TRANSFEREE;
 }
@@ -585,7 +611,7 @@ check_logop(const RaftWaiter *who)
 		return ERR_INTERNAL;
 	if ((error = check_format()) != ERR_NONE)
 		return error;
-	if (leases_are_touched_by(me.op.kind))
+	if (me.op.kind == LOGOP_LEASE_REVOKE)
 		return check_lease_permissions(who);
 	error = check_sender(who, &me.op.identity);
 	if (error == ERR_NONE)
@@ -805,32 +831,25 @@ authorize_sender(const RaftWaiter *who, const Identity *identity,
 }
 
 /*
+ * A flood of revocations that apply refuses could keep a lease from expiring.
  * If the lease has many keys, checking the permissions would take too long
  * here, so the backend's check counts.
  */
 static ErrCode
-authorize_lease(const RaftWaiter *who, const Identity *identity,
-				const StoreVersion *v, int64_t id)
+check_lease_permissions(const RaftWaiter *who)
 {
 	AccessOp needs[] = {
 		{.need = NEED_IDENTITY},
-		{.need = NEED_LEASE_WRITE, .lease = id},
+		{.need = NEED_LEASE_WRITE, .lease = me.op.lease.id},
 	};
 	AccessList list = {.ops = needs, .n = lengthof(needs)};
-	const LeaseEntry *lease = lease_find(v, id);
+	const StoreVersion *v = store_pin();
+	const LeaseEntry *lease = lease_find(v, me.op.lease.id);
+	ErrCode error;
 
-	if (lease != NULL && lease->keys.nitems > RENEWAL_CHECKED_KEYS)
+	if (lease != NULL && lease->keys.nitems > REVOCATION_CHECKED_KEYS)
 		list.n = 1;
-	return authorize_sender(who, identity, v, &list);
-}
-
-/* A flood of entries that apply refuses could keep a lease from expiring. */
-static ErrCode
-check_lease_permissions(const RaftWaiter *who)
-{
-	ErrCode error =
-		authorize_lease(who, &me.op.identity, store_pin(), me.op.lease.id);
-
+	error = authorize_sender(who, &me.op.identity, v, &list);
 	store_unpin();
 	return error;
 }
@@ -868,37 +887,47 @@ make_entry(const Submission *s)
 }
 
 /*
- * The consensus thread renews a lease itself: a deadline is an atomic word, and
- * a queue to the apply thread would have to be bounded.  In the rings,
- * keepalives take turns with other submissions.
+ * Pass the batch in me.leases on.  This member vouches for the identity, and
+ * the leader checks the permissions.
  */
 static void
-renew_lease(const Submission *s, const RaftWaiter *who)
+forward_lease_batch(const Submission *s, RaftWaiter who)
+{
+	AccessOp need = {.need = NEED_IDENTITY};
+	ErrCode error = ERR_INTERNAL;
+
+	if (me.op_is_valid)
+	{
+		error = authorize_sender(&who, &me.leases.identity, store_pin(),
+								 &(AccessList) {.ops = &need, .n = 1});
+		store_unpin();
+	}
+	if (error != ERR_NONE)
+	{
+		submission_response(&who, error);
+		return;
+	}
+	/* a step for each byte also limits the memory that a user holds */
+	fairqueue_charge(&who, lease_batch_steps() + s->payload.len);
+	lease_forward_add(&who, s->payload);
+}
+
+/* Estimate the leader's work for the batch in me.leases. */
+static uint64_t
+lease_batch_steps(void)
 {
 	const StoreVersion *v = store_pin();
-	Completion done = {
-		.request_id = who->request_id,
-		.revision = v->kv_revision,
-	};
-	Bytes payload = s->payload;
-	Identity identity;
-	LeaseRenewal renewal;
+	uint64_t nkeys = 0;
 
-	if (!identity_decode(&payload, &identity) ||
-		!lease_renewal_decode(payload, &renewal))
-		done.error = ERR_INTERNAL;
-	else
-		done.error = authorize_lease(who, &identity, v, renewal.id);
-	if (done.error == ERR_NONE && leases_need_log(v))
-		done.count = LEASE_NEEDS_LOG;
-	else if (done.error == ERR_NONE)
-		done.error = lease_renewal_execute(v, &renewal, clock_monotonic_ms(),
-										   &done.count);
+	for (uint32_t i = 0; i < me.leases.n; i++)
+	{
+		const LeaseEntry *lease = lease_find(v, me.leases.items[i].id);
+
+		nkeys += lease != NULL ? lease_nkeys(lease) : 0;
+	}
 	store_unpin();
-	if (done.count > 0)
-		counter_add(COUNTER_LEASES_RENEWED, 1);
-	(void) INJECTION_POINT("consensus-lease-renewed");
-	ring_complete(who->slot, who->generation, &done);
+	return LEASE_BATCH_STEPS + LEASE_STEPS * me.leases.n +
+		   LEASE_KEY_STEPS * size_min(nkeys, LEASES_BATCH_KEYS);
 }
 
 static void

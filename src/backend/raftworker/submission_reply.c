@@ -11,7 +11,6 @@
 /* this layer and below */
 #include "fairqueue.h"
 #include "raftworker/worker_internal.h"
-#include "storage/cow/store.h"
 #include "storage/ipc/ring.h"
 
 void
@@ -23,19 +22,4 @@ submission_response(const RaftWaiter *who, ErrCode error)
 					  .request_id = who->request_id,
 					  .error = error,
 				  });
-}
-
-/* A success without a body, at this member's revision. */
-void
-submission_response_count(const RaftWaiter *who, int64_t count)
-{
-	Completion done = {
-		.request_id = who->request_id,
-		.revision = store_pin()->kv_revision,
-		.count = count,
-	};
-
-	store_unpin();
-	fairqueue_refund(who);
-	ring_complete(who->slot, who->generation, &done);
 }

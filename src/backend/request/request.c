@@ -38,7 +38,6 @@
 #include "servicecall.h"
 #include "state/alarm/alarm.h"
 #include "state/follow/follow.h"
-#include "state/lease/renewal.h"
 #include "storage/ipc/control.h"
 #include "storage/ipc/raftstatus.h"
 
@@ -158,31 +157,6 @@ request_worker_barrier(Request *req, ReqReadFn on_read)
 		request_move(req,
 					 request_is_permitted(req) ? REQ_WAITING : REQ_BARRIER);
 	return REQ_PENDING;
-}
-
-ReqResult
-request_renew_lease(Request *req, int64_t id, ReqCompletionFn on_completion)
-{
-	const StoreVersion *v = store_pin();
-	LeaseRenewal renewal = lease_renewal_make(v, id);
-	AccessList access;
-	ErrCode error;
-
-	Assert(on_completion != NULL);
-	required_init(&access, request_scratch(req));
-	required_add(&access, NEED_IDENTITY);
-	required_add_lease(&access, NEED_LEASE_WRITE, id);
-	error = request_authorize(req, v, &access);
-	store_unpin();
-	if (error != ERR_NONE)
-		return request_fail(req, error);
-	entry.len = 0;
-	identity_encode(&req->auth.identity, &entry);
-	lease_renewal_encode(&renewal, &entry);
-	req->wait.on_read = NULL;
-	req->wait.on_completion = on_completion;
-	pending_submit_ring(req, SUBMIT_LEASE_RENEW, buf_bytes(&entry));
-	return begin_wait(req);
 }
 
 ReqResult

@@ -89,13 +89,12 @@ status_encode_message(MemContext *mcx, const char *text)
 
 /*
  * clientv3 recognizes an error by its text, so its caller gets the same error
- * with the code Unknown as with Unavailable.  The only stream that proposes is
- * LeaseKeepAlive, and a renewal may be repeated.
+ * with the code Unknown as with Unavailable.
  */
 static GrpcStatus
 prevent_retry(const Request *req, GrpcStatus status)
 {
-	if (req->pending.nproposals == 0 || req->rpc->kind != RPC_UNARY)
+	if (req->pending.nproposals == 0)
 		return status;
 	if (status.code == GRPC_DEADLINE_EXCEEDED || status.code == GRPC_CANCELED)
 		status = status_of_error(ERR_TIMEOUT);

@@ -4,8 +4,8 @@
  *
  * LOGOP(symbol, number, name, submitter, format, metric, permit, flags)
  *
- *  number     stored in logs, and never reused (31 and 33 are retired); less
- *             than OPSTATS_KINDS
+ *  number     stored in logs, and never reused (13, 31 and 33 are retired);
+ *             less than OPSTATS_KINDS
  *  name       for clav_logdump
  *  submitter  a LogOpSubmitter, enforced by raftworker/submission.c
  *  format     the first supported data format that has the kind (dataformat.h)
@@ -25,8 +25,7 @@ LOGOP(LOGOP_FOLLOW_AUTH, 6, "follow auth", BY_BACKEND, 8, "FollowAuth", PERMIT_A
 LOGOP(LOGOP_CLOCK_ERROR, 7, "clock error", BY_RAFT_WORKER, 8, "ClockError", PERMIT_INTERNAL, 0)
 LOGOP(LOGOP_LEASE_GRANT, 10, "lease grant", BY_BACKEND, 8, "LeaseGrant", PERMIT_IDENTITY, OP_OPEN_IF_PERMISSIVE | OP_REFUSED_IF_CORRUPT | OP_REFUSED_IF_FOLLOWING)
 LOGOP(LOGOP_LEASE_REVOKE, 11, "lease revoke", BY_BACKEND, 8, "LeaseRevoke", PERMIT_LEASE, OP_OPEN_IF_PERMISSIVE | OP_REFUSED_IF_CORRUPT | OP_REFUSED_IF_FOLLOWING)
-LOGOP(LOGOP_LEASE_CHECKPOINT, 12, "lease checkpoint", BY_AUXILIARY, 8, "LeaseCheckpoint", PERMIT_INTERNAL, OP_REFUSED_IF_FOLLOWING)
-LOGOP(LOGOP_LEASE_RENEW, 13, "lease renew", BY_BACKEND, 8, "LeaseRenew", PERMIT_LEASE, OP_OPEN_IF_PERMISSIVE | OP_REFUSED_IF_FOLLOWING)
+LOGOP(LOGOP_LEASE_CHECKPOINT, 12, "lease checkpoint", BY_RAFT_WORKER, 8, "LeaseCheckpoint", PERMIT_INTERNAL, OP_REFUSED_IF_FOLLOWING)
 LOGOP(LOGOP_AUTH_ENABLE, 20, "auth enable", BY_BACKEND, 8, "AuthEnable", PERMIT_ADMIN, OP_CHANGES_AUTH)
 LOGOP(LOGOP_AUTH_DISABLE, 21, "auth disable", BY_BACKEND, 8, "AuthDisable", PERMIT_ADMIN, OP_CHANGES_AUTH)
 LOGOP(LOGOP_USER_ADD, 22, "user add", BY_BACKEND, 8, "AuthUserAdd", PERMIT_ADMIN, OP_CHANGES_AUTH)

@@ -72,17 +72,8 @@ typedef enum EngineMessageKind
 	MESSAGE_COMMIT = 9,
 	MESSAGE_FORWARD = 10,
 	MESSAGE_READ_INDEX = 11,
-	MESSAGE_READ_INDEX_RESULT = 12,
-	MESSAGE_FORWARD_RESULT = 13
+	MESSAGE_READ_INDEX_RESULT = 12
 } EngineMessageKind;
-
-/* The leader has applied a forwarded command; see raftworker/renewals.c. */
-typedef struct ForwardResult
-{
-	uint64_t origin; /* as in the MESSAGE_FORWARD */
-	uint64_t seq;
-	uint64_t count; /* ApplyResult.count; at most INT64_MAX */
-} ForwardResult;
 
 /*
  * A MESSAGE_APPEND in an update is a descriptor: entries is NULL, because the
@@ -159,7 +150,6 @@ typedef struct EngineMessage
 			uint32_t ncommands;
 			const Bytes *commands;
 		} forward; /* raft/node_proposals.c */
-		ForwardResult forward_result;
 	};
 } EngineMessage;
 

@@ -60,9 +60,6 @@ typedef struct RaftEntry
 	uint64_t seq;		   /* 0: not forwarded */
 	uint64_t bytes_before; /* forwarded with all earlier proposals */
 
-	/* the member from which this one has taken it as leader; 0: none */
-	uint64_t forwarded_by;
-
 	/* estimate of the time that apply needs; 0: little, or unknown */
 	uint64_t steps;
 
@@ -153,7 +150,6 @@ typedef struct NodeEvent
 typedef enum NodeOutcome
 {
 	OUTCOME_READ,		/* the read may be served now */
-	OUTCOME_APPLIED,	/* by the leader, which has sent the result */
 	OUTCOME_NOT_LEADER, /* an entry with is_leader_only is refused */
 	OUTCOME_NO_LEADER,	/* none in time: the entry is in no log */
 	OUTCOME_DROPPED,	/* abandoned: the entry is in no log */
@@ -167,7 +163,6 @@ typedef struct NodeResponse
 {
 	RaftWaiter waiter;
 	NodeOutcome outcome;
-	uint64_t count; /* of OUTCOME_APPLIED: ForwardResult.count */
 } NodeResponse;
 
 /* The driver carries an update out from top to bottom. */

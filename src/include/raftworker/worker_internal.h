@@ -24,6 +24,7 @@
 #include "raft/node.h"
 #include "raftworker/worker.h"
 #include "state/apply/apply.h"
+#include "state/lease/leasebatch.h"
 #include "storage/ipc/ring.h"
 
 /*
@@ -120,7 +121,7 @@ extern void consensus_wake(void);
 
 extern const NodeOps submission_node_ops;
 extern void submission_init(void);
-extern void submission_take(bool *has_more);
+extern bool submission_take(bool *has_more);
 /* *auth is zeros if s has none.  The result borrows from s. */
 extern Submission submission_unwrap(const Submission *s, SessionAuth *auth);
 /* False if the rings have work.  Otherwise new work wakes the thread. */
@@ -132,28 +133,59 @@ extern RaftLoad submission_unapplied_load(void);
 /* ---- submission_reply.c.  Thread: consensus. ---- */
 
 extern void submission_response(const RaftWaiter *who, ErrCode error);
-extern void submission_response_count(const RaftWaiter *who, int64_t count);
 
-/* ---- renewals.c ---- */
+/* ---- lease_forward.c.  Thread: consensus. ---- */
 
-extern void renewals_note_applied(const RaftEntry *entry,
-								  const ApplyResult *result);
-extern void renewals_work(void);
+extern void lease_forward_init(uint64_t origin);
+extern void lease_forward_add(const RaftWaiter *who, Bytes encoded);
+extern void lease_forward_work(void);
+extern uint64_t lease_forward_bytes(void);
+extern void lease_forward_on_connected(uint64_t id);
+extern bool lease_forward_take_batch(uint64_t from, Bytes frame);
+extern bool lease_forward_take_reply(Bytes frame);
+
+/* ---- lease_leader.c.  Thread: consensus. ---- */
+
+/* A result covers no further lease after so many keys: about 1 ms of checks. */
+#define LEASES_BATCH_KEYS 5000
+
+/* Deliver a reply to a member, which may be this one. */
+typedef void (*LeaseReplyFn)(uint64_t to, const LeaseReply *reply);
+
+extern void lease_leader_init(LeaseReplyFn fn);
+extern void lease_leader_add(uint64_t from, uint64_t seq, Bytes encoded);
+extern void lease_leader_begin_round(bool takes_submissions);
+extern void lease_leader_work(void);
+extern bool lease_leader_awaits_apply(void);
+
+/* ---- lease_checkpoint.c.  Thread: consensus. ---- */
+
+extern void lease_checkpoint_work(void);
+extern void lease_checkpoint_all(void);
+extern bool lease_checkpoint_is_unapplied(const StoreVersion *v);
+extern void lease_checkpoint_remove(int64_t id);
+extern void lease_checkpoint_flush(void);
 
 /* ---- leases.c.  Thread: consensus. ---- */
 
+/* RaftWaiter.slot of the reads that confirm the leader's rounds */
+#define LEASES_ROUND_SLOT (UINT32_MAX - 1)
+/* the pause between two rounds if no keepalive needs one */
+#define LEASES_ROUND_INTERVAL_MS 500
+
 extern void leases_follow(const NodeUpdate *update);
-/* Does the operation follow from the clocks of leases?  The leader's count. */
-extern bool leases_is_lessors(const LogOp *op);
-/* Does an entry of this kind hold its lease's expiry up until it is applied? */
-extern bool leases_are_touched_by(LogOpKind kind);
+extern void leases_note_leader(void);
+extern void leases_note_confirmed(uint64_t round);
+extern uint64_t leases_confirmed_round(void);
+extern int64_t leases_outage_ms(void);
+extern void leases_note_barrier(int64_t arrived_ms);
+extern bool leases_is_expiry(const LogOp *op);
 /*
  * for each operation before it joins a batch, and after the batch is proposed
  */
-extern ErrCode leases_admit(LogOp *op);
+extern ErrCode leases_admit(const LogOp *op);
 extern void leases_end_batch(void);
-/* Must a renewal on this version go through the log? */
-extern bool leases_need_log(const StoreVersion *v);
+extern bool leases_may_be_revoked(const StoreVersion *v, int64_t id);
 
 /* ---- replicate_receive.c.  Thread: consensus. ---- */
 
@@ -190,6 +222,8 @@ extern bool confchange_is_disputed(void);
  * Begin to hand leadership over.  False: not leader, or no other voter is up.
  */
 extern bool confchange_hand_over(void);
+/* The same for a given member.  False: the node has refused the transfer. */
+extern bool confchange_transfer(uint64_t to);
 
 /* ---- memberstatus.c.  Thread: consensus. ---- */
 

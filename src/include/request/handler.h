@@ -58,16 +58,6 @@ extern ReqResult request_read_barrier(Request *req, ReqReadFn on_read);
  */
 extern ReqResult request_worker_barrier(Request *req, ReqReadFn on_read);
 
-/*
- * Renew a lease, without a log entry.  The client needs WRITE on all keys of
- * the lease.  on_completion gets the granted seconds in count
- * (state/lease/renewal.h).  It gets ERR_AUTH_OLD_REVISION if permissions or
- * keys have changed since they were checked here; then the handler calls this
- * again.
- */
-extern ReqResult request_renew_lease(Request *req, int64_t id,
-									 ReqCompletionFn on_completion);
-
 /* ---- for the handlers of streams ---- */
 
 /*

@@ -122,7 +122,6 @@ static const Request requests[] = {
 	{"put of old value", LOGOP_PUT, PUT(.lease = LEASE, .ignore_value = true)},
 	{"record of use", .kind = LOGOP_USAGE},
 	{"lease grant", .kind = LOGOP_LEASE_GRANT},
-	{"lease renew", .kind = LOGOP_LEASE_RENEW},
 	{"compact", .kind = LOGOP_COMPACT},
 	{"delete", .kind = LOGOP_DELETE},
 	{"deletes", LOGOP_TXN, .op = {KVOP_DELETE, .delete.prev_kv = true}},

@@ -1,13 +1,10 @@
 /*
  * t_lease.c
- *    Leases: entries and what hangs on them, records, clocks, renewals.
+ *    Leases: entries and what hangs on them, records, clocks, batches.
  */
-/* build: also tsan */
 #include "server.h"
 
 /* system */
-#include <pthread.h>
-#include <sched.h>
 #include <setjmp.h>
 #include <stdarg.h>
 
@@ -20,7 +17,7 @@
 
 /* this layer and below */
 #include "state/lease/lease.h"
-#include "state/lease/renewal.h"
+#include "state/lease/leasebatch.h"
 #include "storage/cow/store.h"
 
 #define B(s) BYTES_LITERAL(s)
@@ -259,153 +256,93 @@ test_clock(void **state)
 	assert_int_equal(lease_remaining_ms(lease, 4000), 1000);
 	assert_int_equal(lease_remaining_ms(lease, 6000), 0);
 	assert_false(lease_expire(lease, 4999));
-	assert_int_equal(lease_renew(lease, 4999), 10);
-	assert_int_equal(atomic_load(&lease->clock->deadline_ms), 14999);
-	/* a clock read earlier does not take away what a later one gave */
-	assert_int_equal(lease_renew(lease, 4000), 10);
-	assert_int_equal(atomic_load(&lease->clock->deadline_ms), 14999);
-	/* its time is over, marked or not */
-	assert_int_equal(lease_renew(lease, 14999), 0);
-	assert_true(lease_expire(lease, 14999));
-	assert_true(lease_expire(lease, 0));
-	assert_int_equal(lease_renew(lease, 0), 0);
+	lease_renew(lease, 4999);
+	assert_int_equal(lease_remaining_ms(lease, 4999), 10000);
+
+	/* an outage is not counted, but adds nothing to the granted time */
+	lease_postpone_all(draft, 50000, 40000);
+	assert_int_equal(lease_remaining_ms(lease, 50000), 4999);
+	lease_postpone_all(draft, 50000, 40000);
+	assert_int_equal(lease_remaining_ms(lease, 50000), 10000);
+	lease_postpone_all(draft, 70000, 10000);
+	assert_int_equal(lease_remaining_ms(lease, 60000), 0);
+
+	assert_false(lease_is_expired(lease));
+	assert_true(lease_expire(lease, 60000));
+	lease_postpone_all(draft, 70000, 60000);
+	assert_true(lease_is_expired(lease));
 	assert_int_equal(lease_remaining_ms(lease, 0), 0);
 
-	/* a start gives all that is known to be left */
+	/* a new leader gives the granted time, the recorded time or the grace */
+	lease_restart_all(draft, 100000, 2000);
+	assert_int_equal(lease_remaining_ms(lease, 100000), 10000);
 	assert_true(lease_set_remaining(draft, 1, 4));
-	lease_restart_all(draft, 100000);
-	lease = lease_find(draft, 1);
+	lease_restart_all(draft, 100000, 2000);
 	assert_int_equal(lease_remaining_ms(lease, 100000), 4000);
-	assert_int_equal(lease_renew(lease, 100001), LEASE_NEEDS_LOG);
-	assert_int_equal(lease_remaining_ms(lease, 100000), 4000);
-	assert_true(lease_set_remaining(draft, 1, 0));
-	assert_int_equal(lease_renew(lease_find(draft, 1), 100001), 10);
+	lease_restart_all(draft, 100000, 7000);
+	assert_int_equal(lease_remaining_ms(lease, 100000), 7000);
+	lease_restart_all(draft, 100000, 60000);
+	assert_int_equal(lease_remaining_ms(lease, 100000), 10000);
+}
 
-	/* a new leader keeps the time, but for a grace within the granted time */
-	lease_promote(draft, 105001, 2000);
-	assert_int_equal(lease_remaining_ms(lease, 105001), 5000);
-	lease_promote(draft, 200000, 2000);
-	assert_int_equal(lease_remaining_ms(lease, 200000), 2000);
-	lease_promote(draft, 200000, 60000);
-	assert_int_equal(lease_remaining_ms(lease, 200000), 10000);
+/* Is a batch of this kind with n leases accepted, and unchanged? */
+static bool
+batch_decodes(LeaseBatchKind kind, uint32_t n)
+{
+	const LeaseBatchItem item = {.id = -7, .expected_sec = LEASE_MAX_TTL_SEC};
+	LeaseBatch batch;
+	Buf one = {0};
+	Buf all = {0};
+	bool is_valid;
 
-	/* the log overrules this member's clock, but a checkpoint adds no time */
-	assert_true(lease_expire(lease, 300000));
-	lease_extend(lease, 300000);
-	assert_int_equal(lease_remaining_ms(lease, 300000), 10000);
-	assert_true(lease_set_remaining(draft, 1, 4));
-	lease_limit(lease_find(draft, 1), 300000);
-	lease_limit(lease_find(draft, 1), 301000);
-	assert_int_equal(lease_remaining_ms(lease, 300000), 4000);
+	leasebatch_encode(kind, &item, 1, &one);
+	identity_encode(&(Identity) {.kind = IDENTITY_NONE}, &all);
+	leasebatch_encode(kind, NULL, 0, &all);
+	for (uint32_t i = 0; i < n; i++)
+		buf_append(&all, one.data + 1, one.len - 1);
+	assert_false(leasebatch_decode(bytes_make(all.data, all.len - 1), &batch));
+	is_valid = leasebatch_decode(buf_bytes(&all), &batch);
+	assert_true(!is_valid || (batch.kind == kind && batch.n == n));
+	for (uint32_t i = 0; is_valid && i < n; i++)
+		assert_memory_equal(&batch.items[i], &item, sizeof(item));
+	buf_free(&one);
+	buf_free(&all);
+	return is_valid;
 }
 
 static void
-test_renewals(void **state)
+test_batches(void **state)
 {
-	StoreVersion *draft = store_draft();
-	LeaseRenewal renewal;
-	LeaseRenewal decoded;
-	int64_t now_ms = clock_monotonic_ms();
-	int64_t ttl_sec;
-	Buf payload;
-
-	buf_init(&payload, NULL);
-	assert_int_equal(lease_grant(draft, 1, 10), ERR_NONE);
-	renewal = lease_renewal_make(draft, 1);
-	lease_renewal_encode(&renewal, &payload);
-	assert_true(lease_renewal_decode(buf_bytes(&payload), &decoded));
-	assert_memory_equal(&renewal, &decoded, sizeof(renewal));
-	for (size_t n = 0; n < payload.len; n++)
-		assert_false(
-			lease_renewal_decode(bytes_make(payload.data, n), &decoded));
-	buf_put_u8(&payload, 0);
-	assert_false(lease_renewal_decode(buf_bytes(&payload), &decoded));
-	buf_free(&payload);
-
-	assert_int_equal(lease_renewal_execute(draft, &renewal, now_ms, &ttl_sec),
-					 ERR_NONE);
-	assert_int_equal(ttl_sec, 10);
-	/* with authentication off nobody cares what hangs on it */
-	store_publish();
-	draft = store_draft();
-	assert_true(lease_attach(draft, version(1, "a")));
-	assert_int_equal(lease_renewal_execute(draft, &renewal, now_ms, &ttl_sec),
-					 ERR_NONE);
-	assert_int_equal(ttl_sec, 10);
-
-	draft->auth_enabled = true;
-	assert_int_equal(lease_renewal_execute(draft, &renewal, now_ms, &ttl_sec),
-					 ERR_AUTH_OLD_REVISION);
-	renewal = lease_renewal_make(draft, 1);
-	assert_int_equal(lease_renewal_execute(draft, &renewal, now_ms, &ttl_sec),
-					 ERR_NONE);
-	draft->auth_revision++;
-	assert_int_equal(lease_renewal_execute(draft, &renewal, now_ms, &ttl_sec),
-					 ERR_AUTH_OLD_REVISION);
-	renewal = lease_renewal_make(draft, 1);
-	store_publish();
-	draft = store_draft();
-	assert_true(lease_attach(draft, version(1, "b")));
-	assert_int_equal(lease_renewal_execute(draft, &renewal, now_ms, &ttl_sec),
-					 ERR_AUTH_OLD_REVISION);
-	assert_int_equal(ttl_sec, 0);
-	renewal = lease_renewal_make(draft, 2);
-	assert_int_equal(lease_renewal_execute(draft, &renewal, now_ms, &ttl_sec),
-					 ERR_NONE);
-	assert_int_equal(ttl_sec, 0);
-}
-
-/* ---- a keepalive and the end of a lease at the same moment ---- */
-
-#define RACES 3000
-
-static const LeaseEntry *race_lease;
-static _Atomic int race_round;
-static _Atomic int race_ready;
-
-static void *
-race_renew(void *arg)
-{
-	int64_t *answers = arg;
-
-	for (int i = 1; i <= RACES; i++)
+	for (uint32_t n = 0; n <= LEASEBATCH_MAX_LEASES + 1; n++)
 	{
-		atomic_fetch_add(&race_ready, 1);
-		while (atomic_load(&race_round) < i)
-			sched_yield();
-		/* both have read the clock at about the deadline */
-		answers[i - 1] = lease_renew(race_lease, 999);
+		assert_int_equal(batch_decodes(LEASEBATCH_RENEW, n),
+						 n > 0 && n <= LEASEBATCH_MAX_LEASES);
+		assert_int_equal(batch_decodes(LEASEBATCH_TIME_TO_LIVE, n), n == 1);
+		assert_int_equal(batch_decodes(LEASEBATCH_BARRIER, n), n == 0);
+		assert_false(batch_decodes(0, n));
 	}
-	return NULL;
 }
 
 static void
-test_renew_against_expire(void **state)
+test_replies(void **state)
 {
-	static int64_t answers[RACES];
-	static bool ended[RACES];
-	pthread_t thread;
-	int nended = 0;
+	LeaseReply reply = {.error = ERR_NO_SPACE,
+						.result = {LEASEBATCH_MAX_LEASES, LEASE_MAX_TTL_SEC}};
+	LeaseResult result;
+	Buf frame = {0};
 
-	assert_int_equal(lease_grant(store_draft(), 1, 10), ERR_NONE);
-	race_lease = lease_find(store_draft(), 1);
-	assert_int_equal(pthread_create(&thread, NULL, race_renew, answers), 0);
-	for (int i = 1; i <= RACES; i++)
-	{
-		while (atomic_load(&race_ready) < i)
-			sched_yield();
-		atomic_store(&race_lease->clock->deadline_ms, 1000);
-		atomic_store(&race_round, i);
-		ended[i - 1] = lease_expire(race_lease, 1000);
-	}
-	pthread_join(thread, NULL);
-	for (int i = 0; i < RACES; i++)
-	{
-		/* exactly one of the two has won */
-		assert_true(ended[i] == (answers[i] == 0));
-		nended += ended[i];
-	}
-	print_message("the lease ended in %d of %d races\n", nended, RACES);
+	leasebatch_encode_reply(&reply, &frame);
+	assert_true(leasebatch_decode_reply(buf_bytes(&frame), &reply));
+	/* an error without a number must not turn into a success */
+	assert_int_equal(reply.error, ERR_INTERNAL);
+	result = leasebatch_unpack_result(leasebatch_pack_result(reply.result));
+	assert_int_equal(result.n, LEASEBATCH_MAX_LEASES);
+	assert_int_equal(result.ttl_sec, LEASE_MAX_TTL_SEC);
+	reply.result.ttl_sec++;
+	frame.len = 0;
+	leasebatch_encode_reply(&reply, &frame);
+	assert_false(leasebatch_decode_reply(buf_bytes(&frame), &reply));
+	buf_free(&frame);
 }
 
 #define TEST(f) cmocka_unit_test_setup_teardown(f, setup, teardown)
@@ -419,8 +356,8 @@ main(void)
 		TEST(test_memory_comes_back),
 		TEST(test_records),
 		TEST(test_clock),
-		TEST(test_renewals),
-		TEST(test_renew_against_expire),
+		TEST(test_batches),
+		TEST(test_replies),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);

@@ -130,7 +130,8 @@ grpcmessages_end(GrpcStream *stream)
  * End the response: trailers with this status follow the messages.  If it is an
  * error, messages of which nothing is sent are thrown away, so that the client
  * learns of it soon.  A message that has begun is finished; otherwise the
- * client would see a broken stream.
+ * client would see a broken stream.  The responses to one batch of keepalives
+ * are sent nevertheless, or the client would give those leases up.
  */
 void
 grpcmessages_finish(GrpcStream *stream, GrpcStatus status)
@@ -146,7 +147,9 @@ grpcmessages_finish(GrpcStream *stream, GrpcStatus status)
 		stream->in_taken = 0;
 		grpcstream_note_held(stream);
 	}
-	if (status.code != GRPC_OK)
+	if (status.code != GRPC_OK &&
+		(stream->rpc->id != RPC_LEASE_LEASE_KEEP_ALIVE ||
+		 stream->out.bytes > REQUEST_SMALL_RESPONSE_BYTES))
 		outqueue_cut(&stream->out);
 	go_on_sending(stream);
 }

@@ -102,7 +102,6 @@ static void write_begin(ApplyState *apply, const LogOp *op, MvccWrite *w);
 static void advance_time_horizon(ApplyState *apply, int64_t before);
 static ErrCode apply_lease_grant(ApplyState *apply, Entry *entry);
 static ErrCode apply_lease_revoke(ApplyState *apply, Entry *entry);
-static ErrCode apply_lease_renew(ApplyState *apply, Entry *entry);
 static void apply_lease_checkpoint(ApplyState *apply, const Entry *entry);
 static ErrCode apply_auth(ApplyState *apply, Entry *entry);
 static ErrCode change_auth(ApplyState *apply, const LogOp *op);
@@ -379,8 +378,6 @@ entry_dispatch(ApplyState *apply, Entry *entry)
 			return apply_lease_grant(apply, entry);
 		case LOGOP_LEASE_REVOKE:
 			return apply_lease_revoke(apply, entry);
-		case LOGOP_LEASE_RENEW:
-			return apply_lease_renew(apply, entry);
 		case LOGOP_LEASE_CHECKPOINT:
 			apply_lease_checkpoint(apply, entry);
 			return ERR_NONE;
@@ -531,27 +528,7 @@ apply_lease_revoke(ApplyState *apply, Entry *entry)
 	return ERR_NONE;
 }
 
-/*
- * Reset the remaining time of the last checkpoint, and renew the clock of this
- * member.  The result is the new time in seconds.
- */
-static ErrCode
-apply_lease_renew(ApplyState *apply, Entry *entry)
-{
-	int64_t id = entry->op.lease.id;
-	const LeaseEntry *lease = lease_find(apply->draft, id);
-
-	if (lease == NULL)
-		return ERR_LEASE_NOT_FOUND;
-	lease_extend(lease, clock_monotonic_ms());
-	entry->result->count = lease->granted_sec;
-	if (lease->remaining_sec > 0 && lease_set_remaining(apply->draft, id, 0))
-		persist_lease(apply, id);
-	counter_add(COUNTER_LEASES_RENEWED, 1);
-	return ERR_NONE;
-}
-
-/* Record the remaining time of the leases that still exist. */
+/* Record or remove the remaining time of the leases that still exist. */
 static void
 apply_lease_checkpoint(ApplyState *apply, const Entry *entry)
 {
@@ -559,10 +536,8 @@ apply_lease_checkpoint(ApplyState *apply, const Entry *entry)
 	{
 		const LeaseCheckpoint *rest = &entry->op.checkpoint.leases[i];
 
-		if (!lease_set_remaining(apply->draft, rest->id, rest->remaining_sec))
-			continue;
-		persist_lease(apply, rest->id);
-		lease_limit(lease_find(apply->draft, rest->id), clock_monotonic_ms());
+		if (lease_set_remaining(apply->draft, rest->id, rest->remaining_sec))
+			persist_lease(apply, rest->id);
 	}
 }
 

@@ -91,7 +91,7 @@ follow_apply(StoreVersion *draft, const FollowOp *op, const FollowSink *sink)
 	compact(draft);
 	if (state->phase != FOLLOW_PROMOTED)
 		return;
-	lease_restart_all(draft, clock_monotonic_ms());
+	lease_restart_all(draft, clock_monotonic_ms(), 0);
 	/* etcd's history does not show when an id was used again */
 	lease_reset_since(draft, sink->on_lease, sink->arg);
 }

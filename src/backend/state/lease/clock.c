@@ -2,9 +2,9 @@
  * clock.c
  *    The clocks of leases: renewing, expiring, starting over.
  *
- * A keepalive and the expiry of the same lease may happen at the same time.
- * Each changes the deadline by compare-and-swap.  The first one wins; the other
- * reads the new deadline and decides again.
+ * The leader's consensus thread both renews and expires, so the two cannot
+ * race.  Apply sets the clock of a new lease, and those of a cluster that
+ * follows an etcd, in which leases are neither renewed nor expired.
  *
  * Times are CLOCK_MONOTONIC, which does not change when an administrator sets
  * the time.  It stops while the machine is suspended, and so do leases.
@@ -13,11 +13,11 @@
 
 /* this layer and below */
 #include "state/lease/lease.h"
-#include "storage/ipc/raftstatus.h"
 
-static void postpone(const LeaseEntry *lease, int64_t until_ms);
-static int64_t full_ms(const LeaseEntry *lease);
+static void set_remaining_ms(const LeaseEntry *lease, int64_t now_ms,
+							 int64_t remaining_ms);
 
+/* The result is meaningful only on the leader. */
 int64_t
 lease_remaining_ms(const LeaseEntry *lease, int64_t now_ms)
 {
@@ -26,131 +26,73 @@ lease_remaining_ms(const LeaseEntry *lease, int64_t now_ms)
 	return deadline_ms <= now_ms ? 0 : deadline_ms - now_ms;
 }
 
-/*
- * Move the deadline to a full granted time from now on, unless the lease has
- * expired or has a checkpoint.
- */
+/* A recorded time of 0 means that none is recorded. */
 int64_t
-lease_renew(const LeaseEntry *lease, int64_t now_ms)
+lease_restart_sec(const LeaseEntry *lease)
 {
-	int64_t deadline_ms = atomic_load(&lease->clock->deadline_ms);
-	int64_t renewed_ms = now_ms + lease->granted_sec * 1000;
-
-	Assert(lease->granted_sec > 0 && lease->granted_sec <= LEASE_MAX_TTL_SEC);
-	do
-	{
-		if (deadline_ms <= now_ms)
-			return 0;
-		if (lease->remaining_sec > 0)
-			return LEASE_NEEDS_LOG;
-		/* another thread has read the clock later and renewed already */
-		if (renewed_ms <= deadline_ms)
-			break;
-	} while (!atomic_compare_exchange_weak(&lease->clock->deadline_ms,
-										   &deadline_ms, renewed_ms));
-	return lease->granted_sec;
+	Assert(lease->remaining_sec < lease->granted_sec);
+	return lease->remaining_sec > 0 ? lease->remaining_sec : lease->granted_sec;
 }
 
-/*
- * Mark the lease as expired if its deadline has passed.  Returns whether it is
- * marked.
- */
+/* Move the deadline to the full granted time from now on. */
+void
+lease_renew(const LeaseEntry *lease, int64_t now_ms)
+{
+	set_remaining_ms(lease, now_ms, lease->granted_sec * 1000);
+}
+
+/* LEASE_OVER is earlier than any time, so a marked lease stays expired. */
 bool
 lease_expire(const LeaseEntry *lease, int64_t now_ms)
 {
-	int64_t deadline_ms = atomic_load(&lease->clock->deadline_ms);
-
-	do
-	{
-		if (deadline_ms == LEASE_OVER)
-			return true;
-		if (deadline_ms > now_ms)
-			return false;
-	} while (!atomic_compare_exchange_weak(&lease->clock->deadline_ms,
-										   &deadline_ms, LEASE_OVER));
+	if (lease_remaining_ms(lease, now_ms) > 0)
+		return false;
+	atomic_store(&lease->clock->deadline_ms, LEASE_OVER);
 	return true;
 }
 
-/*
- * The table has a new member before raft has it, and raft has a removed member
- * longer than the table.
- */
+/* Has lease_expire() marked the lease? */
 bool
-lease_clocks_are_many(const StoreVersion *v)
+lease_is_expired(const LeaseEntry *lease)
 {
-	return v->members.nitems > 1 ||
-		   !atomic_load(&raftstatus_get()->reads_are_local);
+	return atomic_load(&lease->clock->deadline_ms) == LEASE_OVER;
 }
 
-/*
- * Another member may acknowledge this renewal, so this one must not refuse it.
- */
+/* The previous deadlines are meaningless, so they may also move back. */
 void
-lease_extend(const LeaseEntry *lease, int64_t now_ms)
-{
-	postpone(lease, now_ms + lease->granted_sec * 1000);
-}
-
-/* This corrects the clock of a member that started after the last renewal. */
-void
-lease_limit(const LeaseEntry *lease, int64_t now_ms)
-{
-	int64_t limit_ms = now_ms + full_ms(lease);
-	int64_t deadline_ms = atomic_load(&lease->clock->deadline_ms);
-
-	while (deadline_ms > limit_ms &&
-		   !atomic_compare_exchange_weak(&lease->clock->deadline_ms,
-										 &deadline_ms, limit_ms))
-		continue;
-}
-
-/* Start the clocks of all leases anew.  Thread: consensus or apply. */
-void
-lease_restart_all(const StoreVersion *v, int64_t now_ms)
+lease_restart_all(const StoreVersion *v, int64_t now_ms, int64_t grace_ms)
 {
 	COWTREE_FOREACH (item, &v->leases)
 	{
 		const LeaseEntry *lease = lease_from_item(item);
+		const int64_t restart_ms = lease_restart_sec(lease) * 1000;
 
-		postpone(lease, now_ms + full_ms(lease));
+		set_remaining_ms(lease, now_ms,
+						 restart_ms > grace_ms ? restart_ms : grace_ms);
 	}
 }
 
-/* No lease gets more than its granted time.  Thread: consensus. */
+/* A lease that had run out before the outage stays as it is. */
 void
-lease_promote(const StoreVersion *v, int64_t now_ms, int64_t grace_ms)
+lease_postpone_all(const StoreVersion *v, int64_t now_ms, int64_t outage_ms)
 {
+	Assert(outage_ms > 0);
 	COWTREE_FOREACH (item, &v->leases)
 	{
 		const LeaseEntry *lease = lease_from_item(item);
-		int64_t granted_ms = lease->granted_sec * 1000;
+		const int64_t before_ms = lease_remaining_ms(lease, now_ms - outage_ms);
 
-		postpone(lease,
-				 now_ms + (grace_ms < granted_ms ? grace_ms : granted_ms));
+		if (before_ms > 0)
+			set_remaining_ms(lease, now_ms, before_ms);
 	}
 }
 
-/* Move the deadline to until_ms unless it is later.  LEASE_OVER is earlier. */
+/* Set the deadline.  No lease gets more than its granted time. */
 static void
-postpone(const LeaseEntry *lease, int64_t until_ms)
+set_remaining_ms(const LeaseEntry *lease, int64_t now_ms, int64_t remaining_ms)
 {
-	int64_t deadline_ms = atomic_load(&lease->clock->deadline_ms);
-
-	while (deadline_ms < until_ms &&
-		   !atomic_compare_exchange_weak(&lease->clock->deadline_ms,
-										 &deadline_ms, until_ms))
-		continue;
-}
-
-/*
- * The time that the lease has after a start: what the last checkpoint left, or
- * all.
- */
-static int64_t
-full_ms(const LeaseEntry *lease)
-{
-	Assert(lease->remaining_sec < lease->granted_sec);
-	return (lease->remaining_sec > 0 ? lease->remaining_sec :
-									   lease->granted_sec) *
-		   1000;
+	Assert(lease->granted_sec > 0 && lease->granted_sec <= LEASE_MAX_TTL_SEC);
+	if (remaining_ms > lease->granted_sec * 1000)
+		remaining_ms = lease->granted_sec * 1000;
+	atomic_store(&lease->clock->deadline_ms, now_ms + remaining_ms);
 }

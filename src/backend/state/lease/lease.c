@@ -344,8 +344,6 @@ entry_create(const LeaseRecord *record)
 {
 	LeaseEntry *lease = store_alloc(sizeof(*lease));
 	LeaseClock *clock = store_alloc(sizeof(*clock));
-	const int64_t left_sec =
-		record->remaining_sec > 0 ? record->remaining_sec : record->granted_sec;
 
 	Assert(record->remaining_sec >= 0 &&
 		   record->remaining_sec < record->granted_sec);
@@ -360,7 +358,8 @@ entry_create(const LeaseRecord *record)
 		.clock = clock,
 	};
 	lease_key(record->id, lease->key);
-	atomic_init(&clock->deadline_ms, clock_monotonic_ms() + left_sec * 1000);
+	atomic_init(&clock->deadline_ms,
+				clock_monotonic_ms() + lease_restart_sec(lease) * 1000);
 	return lease;
 }
 

@@ -167,7 +167,6 @@ mvcc_estimate_steps(const StoreVersion *v, const LogOp *op,
 			return CHANGE_STEPS * (1 + op->follow.keys.n + op->follow.leases.n);
 		case LOGOP_LEASE_GRANT:
 		case LOGOP_LEASE_CHECKPOINT:
-		case LOGOP_LEASE_RENEW:
 		case LOGOP_ANY_AUTH:
 		case LOGOP_ANY_TOKEN:
 		case LOGOP_ANY_USAGE:

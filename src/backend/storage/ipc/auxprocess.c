@@ -56,7 +56,6 @@ static bool is_stopping;
 static uint64_t reload_generation;
 static Proposal proposals[MAX_PROPOSALS];
 static uint64_t last_id;
-static uint32_t noutstanding;
 static Buf entry;
 
 static bool submit(SubmitKind kind, Bytes payload, AuxiliaryDoneFn done,
@@ -106,34 +105,16 @@ auxprocess_watch(int fd)
 	waitset_watch(waitset, fd, EPOLLIN);
 }
 
-/*
- * Sleep once.  Results may arrive before and during the sleep, so look twice.
- */
+/* Sleep once, unless a result has arrived already. */
 bool
 auxprocess_wait(int64_t timeout_ms)
 {
 	Assert(waitset >= 0);
-	deliver();
 	if (!is_stopping)
 		sleep_until(timeout_ms < 0 ? -1 : clock_monotonic_ms() + timeout_ms);
 	deliver();
 	reload_if_requested();
 	return !is_stopping;
-}
-
-bool
-auxprocess_wait_outstanding(int64_t timeout_ms)
-{
-	int64_t until_ms = clock_monotonic_ms() + timeout_ms;
-
-	Assert(timeout_ms >= 0);
-	deliver();
-	while (noutstanding > 0 && clock_monotonic_ms() < until_ms)
-	{
-		sleep_until(until_ms);
-		deliver();
-	}
-	return noutstanding == 0;
 }
 
 /* The id of a proposal, modulo MAX_PROPOSALS, is its index in the table. */
@@ -151,6 +132,16 @@ bool
 auxprocess_read_barrier(AuxiliaryDoneFn done, void *arg)
 {
 	return submit(SUBMIT_READ, BYTES_EMPTY, done, arg);
+}
+
+/* The counterpart of a backend's request_submit(). */
+bool
+auxprocess_submit(SubmitKind kind, Bytes rest, AuxiliaryDoneFn done, void *arg)
+{
+	entry.len = 0;
+	identity_encode(&(Identity) {.kind = IDENTITY_INTERNAL}, &entry);
+	buf_append(&entry, rest.data, rest.len);
+	return submit(kind, buf_bytes(&entry), done, arg);
 }
 
 bool
@@ -174,11 +165,9 @@ submit(SubmitKind kind, Bytes payload, AuxiliaryDoneFn done, void *arg)
 {
 	Proposal *stored = &proposals[(last_id + 1) % MAX_PROPOSALS];
 
-	Assert(noutstanding <= MAX_PROPOSALS);
 	if (stored->id != 0 || !ring_submit(kind, last_id + 1, payload))
 		return false;
 	*stored = (Proposal) {.id = ++last_id, .done = done, .arg = arg};
-	noutstanding++;
 	return true;
 }
 
@@ -277,9 +266,7 @@ deliver(void)
 		/* free the entry first, because the callback may propose again */
 		if (proposal.id == done.request_id)
 		{
-			Assert(noutstanding > 0);
 			stored->id = 0;
-			noutstanding--;
 			if (proposal.done != NULL)
 				proposal.done(proposal.arg, &done);
 		}

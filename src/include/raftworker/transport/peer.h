@@ -39,7 +39,9 @@ typedef enum PeerFrameKind
 	PEER_FRAME_MATCH =
 		4, /* the last entry that the receiver has acknowledged */
 	PEER_FRAME_STATUS = 5, /* the sender's release and access policy */
-	PEER_FRAME_PROBE = 6 /* measures the round trip and the receiver's clock */
+	PEER_FRAME_PROBE = 6, /* measures the round trip and the receiver's clock */
+	PEER_FRAME_LEASE_BATCH = 7, /* keepalives for the leader */
+	PEER_FRAME_LEASE_REPLY = 8	/* their result */
 } PeerFrameKind;
 
 /* the stream to a member, or why there is none */

@@ -12,20 +12,14 @@
  *                      |
  *                      '--> LeaseClock, shared by all versions of the entry
  *
- * The clock is not replicated: each member has its own, and only the leader's
- * counts.  It is one atomic word, so a keepalive changes no StoreVersion.  With
- * a single member it needs no log entry either:
+ * The clock is not replicated, and has a meaning only on the leader.  It is one
+ * atomic word, so a keepalive needs neither a new version nor a log entry:
  *
- *  granted -> deadline D --renew (D > now)--> deadline D' > D
+ *  granted -> deadline D --renew--> deadline D' > D
  *                 |
- *                 '--expire (D <= now)--> over: the lease cannot be renewed;
- *                                         a revoke goes into the log
+ *                 '--expire (D <= now)--> over: a revocation goes into the log
  *
- * Both steps are compare-and-swap in the raft worker.  So once a keepalive is
- * acknowledged, the lease lives at least until its new deadline.
- *
- * In a cluster each keepalive is a log entry, and the order of the log decides
- * between it and a revoke (raftworker/leases.c).
+ * doc/design/leases.md explains how that is safe in a cluster.
  *
  * A lease may point to the KvVersion itself, because it holds only the newest
  * version of a live key.  Compaction frees no version that a pinned reader
@@ -54,12 +48,12 @@
 /* what a lease counts for in StoreVersion.live_bytes */
 #define LEASE_LIVE_BYTES 256
 
-/* the deadline of an expired lease, which can only be revoked */
+/* the deadline of a lease whose expiry has been proposed */
 #define LEASE_OVER INT64_MIN
 
 typedef struct LeaseClock
 {
-	/* atomic: written in the raft worker by compare-and-swap, read by all */
+	/* atomic: written in the raft worker, read by all */
 	_Atomic int64_t deadline_ms; /* CLOCK_MONOTONIC, or LEASE_OVER */
 } LeaseClock;
 
@@ -114,6 +108,9 @@ lease_from_item(const CowItem *item)
 /* ms until it expires, 0 if it has */
 extern int64_t lease_remaining_ms(const LeaseEntry *lease, int64_t now_ms);
 
+/* the time that a new leader assumes: the recorded one, or the granted one */
+extern int64_t lease_restart_sec(const LeaseEntry *lease);
+
 extern uint64_t lease_nkeys(const LeaseEntry *lease);
 
 /* a walk over the keys of a lease, in key order */
@@ -128,38 +125,25 @@ extern const KvVersion *lease_keys_seek(const LeaseEntry *lease,
 										LeaseKeyCursor *cursor, Bytes key);
 extern const KvVersion *lease_keys_next(LeaseKeyCursor *cursor);
 
-/* ---- the clock (raft worker, any thread that pins or applies) ---- */
+/* ---- the clock (raft worker; clock.c names the threads) ---- */
 
-/*
- * Renew a lease.  Returns the granted seconds; 0 if it has expired;
- * LEASE_NEEDS_LOG if a checkpoint has reduced its time.  Then the renewal has
- * to go through the log (LOGOP_LEASE_RENEW), because a restart would otherwise
- * go back to the checkpoint.
- */
-#define LEASE_NEEDS_LOG (-1)
-extern int64_t lease_renew(const LeaseEntry *lease, int64_t now_ms);
+/* Give a lease its granted time again, even if its deadline has passed. */
+extern void lease_renew(const LeaseEntry *lease, int64_t now_ms);
 
-/*
- * Has the lease expired?  If so, it is marked: it cannot be renewed any more,
- * and may be revoked.
- */
+/* Has the deadline passed?  If so, the lease is marked as expired. */
 extern bool lease_expire(const LeaseEntry *lease, int64_t now_ms);
+extern bool lease_is_expired(const LeaseEntry *lease);
 
-/* Do other members keep clocks too?  Then renewals go through the log. */
-extern bool lease_clocks_are_many(const StoreVersion *v);
+/*
+ * Give every lease lease_restart_sec() or grace_ms, whichever is longer, but no
+ * more than its granted time.
+ */
+extern void lease_restart_all(const StoreVersion *v, int64_t now_ms,
+							  int64_t grace_ms);
 
-/* For a renewal from the log: the full time, even if the clock has run out. */
-extern void lease_extend(const LeaseEntry *lease, int64_t now_ms);
-
-/* For a checkpoint from the log: no more time than the entry has noted. */
-extern void lease_limit(const LeaseEntry *lease, int64_t now_ms);
-
-/* After a start: give every lease all the time that may be left of it. */
-extern void lease_restart_all(const StoreVersion *v, int64_t now_ms);
-
-/* For a new leader: every lease keeps its time, but has grace_ms at least. */
-extern void lease_promote(const StoreVersion *v, int64_t now_ms,
-						  int64_t grace_ms);
+/* Give every lease the time that it had left outage_ms ago. */
+extern void lease_postpone_all(const StoreVersion *v, int64_t now_ms,
+							   int64_t outage_ms);
 
 /* ---- changing (Thread: apply) ---- */
 
@@ -196,8 +180,8 @@ extern const LeaseOwner *lease_find_owner(const StoreVersion *draft,
 extern void lease_remove(StoreVersion *draft, int64_t id);
 
 /*
- * Record a checkpoint: how much time the lease has left after a restart (0:
- * all).  Returns false if there is no such lease.
+ * Record a checkpoint: how much time the lease has left under a new leader
+ * (0: all).  Returns false if there is no such lease.
  */
 extern bool lease_set_remaining(StoreVersion *draft, int64_t id,
 								int64_t remaining_sec);

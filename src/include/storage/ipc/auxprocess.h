@@ -13,7 +13,6 @@
  *      auxprocess_begin(start, "lessor");
  *      while (auxprocess_wait(timeout_ms))
  *          ... look at store_pin(), auxprocess_propose() ...
- *      ... last proposals, with auxprocess_wait_outstanding() ...
  *      auxprocess_end();
  *  }
  *
@@ -81,13 +80,6 @@ extern void auxprocess_watch(int fd);
 extern bool auxprocess_wait(int64_t timeout_ms);
 
 /*
- * Deliver results until no proposal is outstanding, or timeout_ms has passed.
- * Works also after auxprocess_wait() has returned false.  True if none is
- * outstanding.
- */
-extern bool auxprocess_wait_outstanding(int64_t timeout_ms);
-
-/*
  * Propose a log operation as the server.  done, which may be NULL, gets the
  * result.  Returns false, and calls done never, if too many proposals are
  * outstanding, the ring is full, or the entry is larger than a request may be;
@@ -99,6 +91,10 @@ extern bool auxprocess_propose(LogOp *op, AuxiliaryDoneFn done, void *arg);
  * The same for a read barrier: done is called when this member is up to date.
  */
 extern bool auxprocess_read_barrier(AuxiliaryDoneFn done, void *arg);
+
+/* The same for a record whose payload is the server's identity, then `rest`. */
+extern bool auxprocess_submit(SubmitKind kind, Bytes rest, AuxiliaryDoneFn done,
+							  void *arg);
 
 /* Is the store loaded, and this member the leader?  Only then propose. */
 extern bool auxprocess_is_leader(void);

@@ -37,9 +37,7 @@ typedef enum SubmitKind
 						from the published version */
 	SUBMIT_CLUSTER =
 		3, /* member change, leadership transfer: raftworker/worker.h */
-	SUBMIT_LEASE_RENEW =
-		4, /* payload: the client's identity (identity_encode()), then
-			  state/lease/renewal.h; no log entry */
+	SUBMIT_LEASE_BATCH = 4, /* payload: state/lease/leasebatch.h */
 	SUBMIT_WATCH =
 		5, /* payload: ranges that the backend watches, state/watch/registry.h;
 			  served by any member, the apply thread replies */
