@@ -1,5 +1,6 @@
 #!/usr/bin/python3
 """Audit events travel and are written in batches, and each event still has its own fate.  Keepalives are not writes."""
+import http.client
 import json
 import os
 import resource
@@ -153,6 +154,23 @@ def test_slow_module():
     server.kill9()
 
 
+def test_denied_keepalive():
+    """The stream has failed and waits for its event, while further messages have already arrived."""
+    server, root, _ = start('audit_log only=denied file=' + path('denied'), '--audit-required')
+    connection = Connection(server.port)
+    Call(connection, 'etcdserverpb.Auth/UserAdd', root, name='holder', password='secret').next()
+    for lease in 1, 2:
+        Call(connection, 'etcdserverpb.Lease/LeaseGrant', root, ID=lease, TTL=600).next()
+    Call(connection, 'etcdserverpb.KV/Put', root, key=b'k', lease=2).next()
+    gateway = http.client.HTTPConnection('127.0.0.1', server.port, timeout=60)
+    gateway.request('POST', '/v3/lease/keepalive', '{"ID":1}{"ID":2}{"ID":1}',
+                    {'Authorization': faults.token_of(server, 'holder', 'secret')})
+    TAP.equal([list(json.loads(line)) for line in gateway.getresponse().read().splitlines()], [['result'], ['error']],
+              'a stream answers the keepalives before a denied one, and none after it')
+    TAP.ok('Lease/LeaseKeepAlive' in [event['rpc'] for event in events('denied')], 'the denied keepalive is audited')
+    server.kill9()
+
+
 def test_keepalive():
     for only, expected in ('reads', ['reads'] * 20), ('writes', []):
         server, token, _ = start('audit_log only=%s file=%s' % (only, path(only)), '--audit-required')
@@ -173,6 +191,7 @@ test_syslog()
 test_one_wait()
 test_few_writes()
 test_required()
+test_denied_keepalive()
 test_slow_module()
 test_keepalive()
 TAP.done()

@@ -33,8 +33,9 @@
 bool
 request_takes_messages(Request *req)
 {
-	bool takes =
-		!pending_has(req) && !req->stream.is_parked && request_may_send(req);
+	/* a stream whose response waits for the audit has already ended */
+	bool takes = !req->audit.delays_response && !pending_has(req) &&
+				 !req->stream.is_parked && request_may_send(req);
 
 	Assert(req->rpc->kind == RPC_BIDI);
 	req->stream.has_refused_message = !takes;
