@@ -57,6 +57,37 @@ def test_without_disks(cluster):
     down.resume()
 
 
+def test_deferred_renewal(cluster):
+    """The first keepalive after a transfer needs the log, which no majority can write for longer than the TTL."""
+    began = time.monotonic()
+    recorded = grant(cluster[0], 4)
+    wait_past(time.monotonic() + 1)
+    leader = cluster.move_leader(cluster.followers()[0])
+    other = grant(leader, LONG)
+    with holding(LOG, cluster.followers()):
+        sent = time.monotonic()
+        renewal = POOL.submit(error_of, lambda: keep_alive(leader, recorded))
+        wait_past(sent + 4.5)
+        ttl = keep_alive(leader, other)
+    if sent > began + 3:
+        return test_deferred_renewal(cluster)
+    renewal.result()
+    TAP.equal(keep_alive(leader, recorded), 4, 'a lease does not expire while its keepalive waits for the log')
+    TAP.equal(ttl, LONG, 'the keepalives of other leases do not wait for that entry')
+
+
+def test_grace(cluster):
+    """Clients need time to return after the whole cluster was down."""
+    lease = grant(cluster[0], 50)
+    wait_past(time.monotonic() + 5)
+    cluster.move_leader(cluster.followers()[0]).put('recorded', '')
+    cluster.kill9()
+    began = time.monotonic()
+    leader = cluster.start().move_leader(cluster.followers()[0])
+    TAP.ok(time_to_live(leader, lease) + 1 >= 50 - (time.monotonic() - began),
+           'a short recorded time is raised after a restart of all members, and a transfer preserves that')
+
+
 def test_renewal_before_expiry(cluster):
     """The leader's apply stands still, so the clock runs out while a keepalive waits for the read index."""
     leader, follower = cluster.leader(), cluster.followers()[0]
@@ -195,6 +226,8 @@ def main():
     idle, renewed = grant(cluster[0], LONG), grant(cluster[1], LONG)
     test_without_disks(cluster)
     test_renewal_before_expiry(cluster)
+    test_deferred_renewal(cluster)
+    test_grace(cluster)
     test_sole_member()
     test_time_is_kept(cluster, idle, renewed)
     test_death_of_leader(cluster)

@@ -16,7 +16,7 @@
  * cluster counts the operations of its own clients.
  *
  * Keepalives wait for the leader instead of the log.  A user has a second
- * account for them, so that the user's writes cannot make a lease expire.
+ * account for them, so that they wait only behind writes in their own ring.
  */
 #include "server.h"
 

@@ -33,15 +33,11 @@ static LeaseCheckpoint *pending;
 static uint32_t npending;
 static uint32_t cap_pending;
 
-/* the last entry with which this member has recorded times */
-static uint64_t recorded_term;
-static uint64_t recorded_index;
-
 static int64_t last_periodic_ms;
 
-static void record(int64_t min_gain_sec);
-static void collect(const StoreVersion *v, int64_t min_gain_sec);
-static void add(int64_t id, int64_t remaining_sec);
+static void record(int64_t error_sec);
+static void collect(const StoreVersion *v, int64_t error_sec);
+static void add(const LeaseEntry *lease, int64_t remaining_sec);
 static bool may_append(void);
 
 /* Record the leases that are no longer renewed, once in each interval. */
@@ -61,19 +57,21 @@ lease_checkpoint_all(void)
 	record(1);
 }
 
-/* Could the log contain a recorded time that this version does not show? */
+/*
+ * Returns true if the lease has no recorded time, and the log will not give it
+ * one.  Otherwise the caller has to call lease_checkpoint_flush(), and ask
+ * again when the log has been applied.
+ */
 bool
-lease_checkpoint_is_unapplied(const StoreVersion *v)
+lease_checkpoint_remove(const StoreVersion *v, const LeaseEntry *lease)
 {
-	return recorded_term == consensus->term &&
-		   recorded_index > v->applied_index;
-}
-
-/* Have the next lease_checkpoint_flush() remove a lease's recorded time. */
-void
-lease_checkpoint_remove(int64_t id)
-{
-	add(id, 0);
+	if (lease->clock->checkpoint_index > v->applied_index)
+		return false;
+	if (lease->remaining_sec == 0 ||
+		INJECTION_POINT("lease-keep-recorded") != 0)
+		return true;
+	add(lease, 0);
+	return false;
 }
 
 /*
@@ -83,63 +81,79 @@ lease_checkpoint_remove(int64_t id)
 void
 lease_checkpoint_flush(void)
 {
+	const StoreVersion *v;
+
+	if (npending == 0)
+		return;
 	for (uint32_t i = 0; i < npending && may_append(); i += ENTRY_LEASES)
 		consensus_propose(&(LogOp) {
 			.kind = LOGOP_LEASE_CHECKPOINT,
 			.checkpoint.leases = &pending[i],
 			.checkpoint.n = (uint32_t) size_min(npending - i, ENTRY_LEASES),
 		});
+	v = store_pin();
+	for (uint32_t i = 0; i < npending; i++)
+	{
+		const LeaseEntry *lease = lease_find(v, pending[i].id);
+
+		if (lease != NULL)
+			lease->clock->checkpoint_index = consensus->last_index;
+	}
+	store_unpin();
 	free(pending);
 	pending = NULL;
 	npending = cap_pending = 0;
 }
 
-/* Record the leases that a new leader would extend by min_gain_sec or more. */
+/* Record the leases whose time a new leader would misjudge by error_sec. */
 static void
-record(int64_t min_gain_sec)
+record(int64_t error_sec)
 {
-	Assert(npending == 0 && min_gain_sec > 0);
+	Assert(npending == 0 && error_sec > 0);
 	if (!may_append())
 		return;
-	collect(store_pin(), min_gain_sec);
+	collect(store_pin(), error_sec);
 	store_unpin();
 	if (npending == 0)
 		return;
 	lease_checkpoint_flush();
-	recorded_term = consensus->term;
-	recorded_index = consensus->last_index;
 	(void) INJECTION_POINT("consensus-lease-checkpointed");
 }
 
 /* Find the times for record().  They are rounded up, so none ends early. */
 static void
-collect(const StoreVersion *v, int64_t min_gain_sec)
+collect(const StoreVersion *v, int64_t error_sec)
 {
 	const int64_t now_ms = clock_monotonic_ms() - leases_outage_ms();
 
-	/* repeated attempts to hand over must not fill the log of a stalled member
-	 */
-	if (follow_is_active(&v->follow) || lease_checkpoint_is_unapplied(v))
+	if (follow_is_active(&v->follow))
 		return;
 	COWTREE_FOREACH (item, &v->leases)
 	{
 		const LeaseEntry *lease = lease_from_item(item);
+		const int64_t remaining_ms = lease_remaining_ms(lease, now_ms);
 		const int64_t remaining_sec =
-			lease_remaining_ms(lease, now_ms) / 1000 + 1;
+			clock_earlier(remaining_ms > 0 ? (remaining_ms + 999) / 1000 : 1,
+						  lease->granted_sec);
 
-		if (lease_restart_sec(lease) - remaining_sec >= min_gain_sec &&
+		/* a stalled leader that keeps handing over must not fill its log */
+		if (lease->clock->checkpoint_index > v->applied_index)
+			continue;
+		/* after an outage, a lease can have more than its recorded time */
+		if (llabs(lease_restart_sec(lease) - remaining_sec) >= error_sec &&
 			!leases_may_be_revoked(v, lease->id))
-			add(lease->id, remaining_sec);
+			add(lease, remaining_sec);
 	}
 }
 
-/* Add a change to the pending ones. */
+/* Add a change to the pending ones.  Its index is not known yet. */
 static void
-add(int64_t id, int64_t remaining_sec)
+add(const LeaseEntry *lease, int64_t remaining_sec)
 {
+	lease->clock->checkpoint_index = UINT64_MAX;
 	array_reserve(NULL, pending, cap_pending, npending + 1);
 	pending[npending++] =
-		(LeaseCheckpoint) {.id = id, .remaining_sec = remaining_sec};
+		(LeaseCheckpoint) {.id = lease->id, .remaining_sec = remaining_sec};
 }
 
 /* Would a proposal enter this member's own log within the same step? */

@@ -13,8 +13,8 @@
  *                         deferred
  *
  * A reply is deferred while the log could contradict it: the lease has a
- * recorded time, or a checkpoint or the lease's expiry is not yet applied.  The
- * clocks are reset nevertheless, so no lease expires during that wait.
+ * recorded time, or an entry that records or expires it is not yet applied. The
+ * clocks are reset nevertheless, and a long wait is an outage (leases.c).
  *
  * The queues belong to one term.  The members send their batches to the next
  * leader again.  They also limit the memory of the queues (submission.c).
@@ -55,6 +55,11 @@ typedef STAILQ_HEAD(Queue, Queued) Queue;
 
 /* After this time in one iteration, heartbeats and writes get their turn. */
 #define SLICE_US 5000
+/* A result covers no further lease after so many keys: about 1 ms of checks. */
+#define RESULT_KEYS 5000
+/* the work for a batch and for each lease, apart from the permissions */
+#define BATCH_STEPS 128
+#define LEASE_STEPS 8
 
 static Queue arrived = STAILQ_HEAD_INITIALIZER(arrived);
 static Queue deferred = STAILQ_HEAD_INITIALIZER(deferred);
@@ -72,8 +77,8 @@ static bool execute(const StoreVersion *v, const Queued *queued);
 static bool renew(const StoreVersion *v, const LeaseBatch *batch,
 				  LeaseReply *reply);
 static bool renew_one(const StoreVersion *v, const LeaseEntry *lease);
-static ErrCode authorize_renewal(const StoreVersion *v,
-								 const Identity *identity, int64_t id);
+static AccessList list_needs(const StoreVersion *v, const LeaseBatch *batch,
+							 AccessOp needs[LEASEBATCH_MAX_LEASES]);
 static LeaseResult time_to_live(const StoreVersion *v, int64_t id);
 
 /* Set the function that delivers the replies. */
@@ -100,6 +105,20 @@ lease_leader_add(uint64_t from, uint64_t seq, Bytes encoded)
 	memcpy(queued->encoded, encoded.data, encoded.len);
 	STAILQ_INSERT_TAIL(&arrived, queued, link);
 	needs_round = true;
+}
+
+/* Estimate the work of executing a batch, in the steps of fairqueue.h. */
+uint64_t
+lease_leader_estimate(const StoreVersion *v, const LeaseBatch *batch)
+{
+	AccessOp needs[LEASEBATCH_MAX_LEASES];
+	AccessList list;
+
+	if (batch->kind != LEASEBATCH_RENEW)
+		return BATCH_STEPS;
+	list = list_needs(v, batch, needs);
+	return BATCH_STEPS + LEASE_STEPS * batch->n +
+		   authorize_estimate_steps(v, &batch->identity, &list);
 }
 
 /*
@@ -161,6 +180,8 @@ lease_leader_work(void)
 	STAILQ_FOREACH (queued, &unanswered, link)
 		queued->index = consensus->last_index;
 	STAILQ_CONCAT(&deferred, &unanswered);
+	if (!STAILQ_EMPTY(&deferred))
+		leases_note_deferral(STAILQ_FIRST(&deferred)->index);
 
 	/* their members have given these batches up */
 	drop_arrived_before(&arrived, clock_coarse_ms() - guc_request_timeout_ms());
@@ -251,38 +272,35 @@ execute(const StoreVersion *v, const Queued *queued)
 static bool
 renew(const StoreVersion *v, const LeaseBatch *batch, LeaseReply *reply)
 {
-	LeaseResult *result = &reply->result;
-	bool is_final = !lease_checkpoint_is_unapplied(v);
-	ErrCode error = ERR_NONE;
+	AccessOp needs[LEASEBATCH_MAX_LEASES];
+	AccessList list = list_needs(v, batch, needs);
 	uint64_t nrenewed = 0;
-	uint64_t nkeys = 0;
+	bool is_final = true;
 
-	while (result->n < batch->n && nkeys < LEASES_BATCH_KEYS)
+	/*
+	 * The backend has checked this too, but it may lag or be compromised.  The
+	 * leases before a denied one are still renewed.
+	 */
+	while (list.n > 0 && INJECTION_POINT("lease-skip-authorization") == 0 &&
+		   (reply->error = authorize_request(v, &batch->identity, &list)) !=
+			   ERR_NONE)
+		list.n /= 2;
+	for (uint32_t i = 0; i < list.n; i++)
 	{
-		const LeaseBatchItem *item = &batch->items[result->n];
-		const LeaseEntry *lease = lease_find(v, item->id);
+		const LeaseEntry *lease = lease_find(v, needs[i].lease);
 
-		error = authorize_renewal(v, &batch->identity, item->id);
-		if (error != ERR_NONE)
-			break;
-		if (lease != NULL)
-		{
-			is_final &= renew_one(v, lease);
-			nkeys += lease_nkeys(lease);
-			nrenewed++;
-		}
-		result->n++;
-		result->ttl_sec = lease != NULL ? lease->granted_sec : 0;
-		if (result->ttl_sec != item->expected_sec)
-			break;
+		reply->result = (LeaseResult) {.n = i + 1};
+		if (lease == NULL)
+			continue;
+		reply->result.ttl_sec = lease->granted_sec;
+		is_final &= renew_one(v, lease);
+		nrenewed++;
 	}
+	Assert((reply->error == ERR_NONE) == (reply->result.n > 0));
 	(void) INJECTION_POINT("consensus-lease-renewed");
-	if (nrenewed > 0 && !is_final)
-		return false;
-	if (result->n == 0)
-		reply->error = error;
-	counter_add(COUNTER_LEASES_RENEWED, nrenewed);
-	return true;
+	if (is_final)
+		counter_add(COUNTER_LEASES_RENEWED, nrenewed);
+	return is_final;
 }
 
 /*
@@ -295,22 +313,29 @@ renew_one(const StoreVersion *v, const LeaseEntry *lease)
 	if (lease_is_expired(lease) && leases_may_be_revoked(v, lease->id))
 		return false;
 	lease_renew(lease, clock_monotonic_ms());
-	if (lease->remaining_sec == 0 ||
-		INJECTION_POINT("lease-keep-recorded") != 0)
-		return true;
-	lease_checkpoint_remove(lease->id);
-	return false;
+	return lease_checkpoint_remove(v, lease);
 }
 
-/* The backend has checked this too, but it may lag or be compromised. */
-static ErrCode
-authorize_renewal(const StoreVersion *v, const Identity *identity, int64_t id)
+/* List the permissions for as many leases as one result can describe. */
+static AccessList
+list_needs(const StoreVersion *v, const LeaseBatch *batch,
+		   AccessOp needs[LEASEBATCH_MAX_LEASES])
 {
-	AccessOp need = {.need = NEED_LEASE_WRITE, .lease = id};
+	AccessList list = {.ops = needs};
+	uint64_t nkeys = 0;
 
-	if (INJECTION_POINT("lease-skip-authorization") != 0)
-		return ERR_NONE;
-	return authorize_request(v, identity, &(AccessList) {.ops = &need, .n = 1});
+	while (list.n < batch->n && nkeys < RESULT_KEYS)
+	{
+		const LeaseBatchItem *item = &batch->items[list.n];
+		const LeaseEntry *lease = lease_find(v, item->id);
+
+		needs[list.n++] =
+			(AccessOp) {.need = NEED_LEASE_WRITE, .lease = item->id};
+		if (item->expected_sec != (lease != NULL ? lease->granted_sec : 0))
+			break;
+		nkeys += lease != NULL ? lease_nkeys(lease) : 0;
+	}
+	return list;
 }
 
 /* The remaining time of a lease in whole seconds.  Any user may know it. */

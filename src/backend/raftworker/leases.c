@@ -6,7 +6,8 @@
  * Time counts against a lease only while its holder could have renewed it.  A
  * new leader restarts the clocks.  A leader that merely resumes, after a pause
  * or a hung disk, finds a gap between two of its confirmed rounds
- * (lease_leader.c), and postpones all deadlines by that gap.
+ * (lease_leader.c), and postpones all deadlines by that gap.  Rounds need no
+ * disk, so they do not count while a keepalive is stuck waiting for the log.
  *
  * A lease may expire once a barrier that arrived after its deadline has passed
  * through the queue of keepalives.  So no keepalive that arrived in time is
@@ -68,7 +69,11 @@ static uint64_t confirmed_round;
 static int64_t confirmed_ms = -MAX_GRACE_MS;
 /* the arrival of the last barrier that was executed */
 static int64_t barrier_ms;
+/* the oldest entry that a keepalive has waited for, and since when */
+static uint64_t deferral_index;
+static int64_t deferral_ms;
 
+static bool is_deferral_stuck(void);
 static void take_over(void);
 static ErrCode admit_expiry(const StoreVersion *v, int64_t id);
 static void note_entry(const RaftEntry *entry);
@@ -86,7 +91,7 @@ leases_follow(const NodeUpdate *update)
 	{
 		/* A leader is ready only when all earlier entries are applied. */
 		forget_up_to(IN_BATCH);
-		deletion_index = 0;
+		deletion_index = deferral_index = 0;
 		return;
 	}
 	if (update->is_ready && !consensus->is_ready)
@@ -114,6 +119,8 @@ leases_note_confirmed(uint64_t round)
 	if (!consensus->is_ready)
 		return;
 	confirmed_round = size_max(confirmed_round, round);
+	if (is_deferral_stuck())
+		return;
 	confirmed_ms = clock_coarse_ms();
 	if (outage_ms == 0)
 		return;
@@ -147,12 +154,24 @@ leases_outage_ms(void)
 	return gap_ms > OUTAGE_MS ? gap_ms - LEASES_ROUND_INTERVAL_MS : 0;
 }
 
+/* A keepalive, and with it its whole stream, waits until index is applied. */
+void
+leases_note_deferral(uint64_t index)
+{
+	if (deferral_index > applythread_applied())
+		return;
+	deferral_index = index;
+	deferral_ms = clock_coarse_ms();
+}
+
 /* All keepalives that arrived before this time have been executed. */
 void
 leases_note_barrier(int64_t arrived_ms)
 {
 	Assert(arrived_ms >= barrier_ms);
-	barrier_ms = arrived_ms;
+	/* the deadlines have yet to be postponed */
+	if (!is_deferral_stuck() && leases_outage_ms() == 0)
+		barrier_ms = arrived_ms;
 }
 
 /* Such an operation is valid only for the leader whose clock has run out. */
@@ -203,6 +222,14 @@ leases_may_be_revoked(const StoreVersion *v, int64_t id)
 
 	return deletion_index > v->applied_index ||
 		   (revocation != NULL && revocation->index > v->applied_index);
+}
+
+/* Has a keepalive been waiting for the log for longer than a commit takes? */
+static bool
+is_deferral_stuck(void)
+{
+	return deferral_index > applythread_applied() &&
+		   clock_coarse_ms() - deferral_ms > LEASES_ROUND_INTERVAL_MS;
 }
 
 /*

@@ -75,10 +75,6 @@
 #define QUOTA_SLACK_BYTES ((uint64_t) 64 * 1024 * 1024)
 /* of a lease, up to which its revocation is authorized here too: 0.2 ms */
 #define REVOCATION_CHECKED_KEYS 1000
-/* the charges for a batch of keepalives, and for each of its leases and keys */
-#define LEASE_BATCH_STEPS 128
-#define LEASE_STEPS 8
-#define LEASE_KEY_STEPS 2
 
 typedef struct Intake
 {
@@ -145,7 +141,6 @@ static ErrCode check_lease_permissions(const RaftWaiter *who);
 static ErrCode open_peer_port(void);
 static RaftEntry *make_entry(const Submission *s);
 static void forward_lease_batch(const Submission *s, RaftWaiter who);
-static uint64_t lease_batch_steps(void);
 static void propose(RaftEntry **batch, uint32_t n);
 static bool is_abandoned(const RaftWaiter *waiter);
 
@@ -908,26 +903,10 @@ forward_lease_batch(const Submission *s, RaftWaiter who)
 		return;
 	}
 	/* a step for each byte also limits the memory that a user holds */
-	fairqueue_charge(&who, lease_batch_steps() + s->payload.len);
-	lease_forward_add(&who, s->payload);
-}
-
-/* Estimate the leader's work for the batch in me.leases. */
-static uint64_t
-lease_batch_steps(void)
-{
-	const StoreVersion *v = store_pin();
-	uint64_t nkeys = 0;
-
-	for (uint32_t i = 0; i < me.leases.n; i++)
-	{
-		const LeaseEntry *lease = lease_find(v, me.leases.items[i].id);
-
-		nkeys += lease != NULL ? lease_nkeys(lease) : 0;
-	}
+	fairqueue_charge(&who, lease_leader_estimate(store_pin(), &me.leases) +
+							   s->payload.len);
 	store_unpin();
-	return LEASE_BATCH_STEPS + LEASE_STEPS * me.leases.n +
-		   LEASE_KEY_STEPS * size_min(nkeys, LEASES_BATCH_KEYS);
+	lease_forward_add(&who, s->payload);
 }
 
 static void

@@ -24,6 +24,7 @@
 #include "raft/node.h"
 #include "raftworker/worker.h"
 #include "state/apply/apply.h"
+#include "state/lease/lease.h"
 #include "state/lease/leasebatch.h"
 #include "storage/ipc/ring.h"
 
@@ -146,14 +147,13 @@ extern bool lease_forward_take_reply(Bytes frame);
 
 /* ---- lease_leader.c.  Thread: consensus. ---- */
 
-/* A result covers no further lease after so many keys: about 1 ms of checks. */
-#define LEASES_BATCH_KEYS 5000
-
 /* Deliver a reply to a member, which may be this one. */
 typedef void (*LeaseReplyFn)(uint64_t to, const LeaseReply *reply);
 
 extern void lease_leader_init(LeaseReplyFn fn);
 extern void lease_leader_add(uint64_t from, uint64_t seq, Bytes encoded);
+extern uint64_t lease_leader_estimate(const StoreVersion *v,
+									  const LeaseBatch *batch);
 extern void lease_leader_begin_round(bool takes_submissions);
 extern void lease_leader_work(void);
 extern bool lease_leader_awaits_apply(void);
@@ -162,8 +162,8 @@ extern bool lease_leader_awaits_apply(void);
 
 extern void lease_checkpoint_work(void);
 extern void lease_checkpoint_all(void);
-extern bool lease_checkpoint_is_unapplied(const StoreVersion *v);
-extern void lease_checkpoint_remove(int64_t id);
+extern bool lease_checkpoint_remove(const StoreVersion *v,
+									const LeaseEntry *lease);
 extern void lease_checkpoint_flush(void);
 
 /* ---- leases.c.  Thread: consensus. ---- */
@@ -178,6 +178,7 @@ extern void leases_note_leader(void);
 extern void leases_note_confirmed(uint64_t round);
 extern uint64_t leases_confirmed_round(void);
 extern int64_t leases_outage_ms(void);
+extern void leases_note_deferral(uint64_t index);
 extern void leases_note_barrier(int64_t arrived_ms);
 extern bool leases_is_expiry(const LogOp *op);
 /*

@@ -67,6 +67,7 @@ lease_restart_all(const StoreVersion *v, int64_t now_ms, int64_t grace_ms)
 		const LeaseEntry *lease = lease_from_item(item);
 		const int64_t restart_ms = lease_restart_sec(lease) * 1000;
 
+		lease->clock->checkpoint_index = 0;
 		set_remaining_ms(lease, now_ms,
 						 restart_ms > grace_ms ? restart_ms : grace_ms);
 	}

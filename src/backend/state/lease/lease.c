@@ -358,6 +358,7 @@ entry_create(const LeaseRecord *record)
 		.clock = clock,
 	};
 	lease_key(record->id, lease->key);
+	clock->checkpoint_index = 0;
 	atomic_init(&clock->deadline_ms,
 				clock_monotonic_ms() + lease_restart_sec(lease) * 1000);
 	return lease;

@@ -55,6 +55,12 @@ typedef struct LeaseClock
 {
 	/* atomic: written in the raft worker, read by all */
 	_Atomic int64_t deadline_ms; /* CLOCK_MONOTONIC, or LEASE_OVER */
+
+	/*
+	 * The last entry of this term that sets or removes the recorded time, or 0.
+	 * Private to the leader's raft worker.
+	 */
+	uint64_t checkpoint_index;
 } LeaseClock;
 
 /*
