@@ -46,8 +46,7 @@ def openers(record, position):
     """Names of the processes that have opened files since the record had this size."""
     with open(record) as file:
         file.seek(position)
-        # a new backend writes this one before it reads from its client
-        return {line.split('\t')[0] for line in file if not line.endswith('/proc/self/oom_score_adj\n')}
+        return {line.split('\t')[0] for line in file}
 
 
 def main():

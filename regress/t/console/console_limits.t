@@ -155,8 +155,6 @@ def test_port_is_full(server):
            "the Unix socket serves queries while the console's port is full")
     late = console.Client(server)
     TAP.equal(late.value('SELECT 1'), '1', 'a new client can log in at a port that silent clients have filled')
-    TAP.equal(open('/proc/%d/oom_score_adj' % local.pid).read(), '%d\n' % min(1000, int(open('/proc/self/oom_score_adj').read()) + 1000),
-              'a console backend is the first choice of the OOM killer')
     for client in silent + [local, late]:
         client.close()
 

@@ -232,8 +232,8 @@ def main():
     server = console.Server(args=ARGS, env=POINTS.env()).start()
     client, backend = connect(server)
     worker = claviger.raft_worker(server)
-    TAP.equal(oom_score(backend), min(1000, oom_score(worker) + 900),
-              'backends have a higher OOM score than the raft worker')
+    TAP.equal({oom_score(backend), oom_score(worker)}, {oom_score(os.getpid())},
+              'backends and the raft worker keep the OOM score that the server was started with')
     for first in range(0, 3000, 100):
         call(client, 'KV/Txn', success=[op_put(b's%04d' % i) for i in range(first, first + 100)])
     fill_large(client)

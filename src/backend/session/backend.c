@@ -275,7 +275,6 @@ attach(const BackendStart *start)
 	}
 	else
 		conn_limit_unsent(backend.conn, SOCKET_UNSENT_BYTES);
-	sandbox_raise_oom_score(listen_is_console(start->use));
 	heaplimit_begin();
 	control_seal();
 	if (may_send)

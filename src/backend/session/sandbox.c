@@ -28,7 +28,6 @@
 #include "server.h"
 
 /* system */
-#include <fcntl.h>
 #include <linux/filter.h>
 #include <linux/seccomp.h>
 #include <sys/ioctl.h>
@@ -64,14 +63,6 @@
 #define RING_LOW 0x7ac0ff02u
 #define RING_SIZE 0x7ac0ff03u
 
-/*
- * Added to the inherited oom_score_adj, in thousandths of the machine's memory.
- * The raft worker's own score counts the whole store.
- */
-#define BACKEND_OOM_STEP 900
-#define CONSOLE_OOM_STEP 1000
-#define OOM_SCORE_MAX 1000
-
 /* made before the first fork, the same in all processes */
 static struct sock_filter instructions[MAX_INSTRUCTIONS];
 static struct sock_fprog filter = {.filter = instructions};
@@ -99,25 +90,6 @@ sandbox_prepare(char *error, size_t error_size)
 		return true;
 	filter.len = 0;
 	return false;
-}
-
-/* Raising the score needs no privilege.  Without /proc, size alone decides. */
-void
-sandbox_raise_oom_score(bool is_console)
-{
-	int fd = open("/proc/self/oom_score_adj", O_RDWR | O_CLOEXEC);
-	long score = is_console ? CONSOLE_OOM_STEP : BACKEND_OOM_STEP;
-	char text[24] = "";
-
-	if (fd < 0)
-		return;
-	if (read(fd, text, sizeof(text) - 1) > 0)
-		score += strtol(text, NULL, 10);
-	snprintf(text, sizeof(text), "%ld",
-			 score < OOM_SCORE_MAX ? score : OOM_SCORE_MAX);
-	if (write(fd, text, strlen(text)) < 0)
-		elog_debug("could not write oom_score_adj: %s", strerror(errno));
-	close(fd);
 }
 
 void

@@ -20,12 +20,6 @@
 extern bool sandbox_prepare(char *error, size_t error_size);
 
 /*
- * In a backend, before sandbox_enter(): when memory runs out, the kernel is to
- * kill this process before the raft worker.
- */
-extern void sandbox_raise_oom_score(bool is_console);
-
-/*
  * In a backend, when all its descriptors are there.  It can read() signal_fd
  * only, and shutdown() client_fd only (-1: none).  Closes the descriptors that
  * the server has inherited.  Cannot be undone.  Installs no filter if
