@@ -227,8 +227,8 @@ def private_kb(pid):
         return next((int(line.split()[1]) for line in file if line.startswith('RssAnon:')), 0)
 
 
-def connections():
-    """(local port, remote port, inode) of the IPv4 loopback.  This uses sock_diag(7), because
+def _tcp_sockets():
+    """(local port, remote port, the kernel's message) of the IPv4 loopback.  This uses sock_diag(7), because
     /proc/net/tcp is slow while other tests leave thousands of sockets in TIME_WAIT."""
     netlink_sock_diag, by_family, dump_request, done, time_wait = 4, 20, 0x301, 3, 6
     found = []
@@ -247,8 +247,23 @@ def connections():
             # nlmsghdr and inet_diag_msg
             local, remote, address = struct.unpack_from('!20xHHI', data)
             if address == socket.INADDR_LOOPBACK:
-                found.append((local, remote, '%d' % struct.unpack_from('=84xI', data)))
+                found.append((local, remote, data[:length]))
             data = data[length:]
+
+
+def connections():
+    """(local port, remote port, inode) of the IPv4 loopback."""
+    return [(local, remote, '%d' % struct.unpack_from('=84xI', message)) for local, remote, message in _tcp_sockets()]
+
+
+def sends_keepalives(local=None, remote=None):
+    """Wait for a socket with this local or remote port whose next TCP keepalive probe is due within 30 s."""
+    def is_due(message):
+        established, keepalive_timer = 1, 2
+        state, timer, expires_ms = struct.unpack_from('=17xBB49xI', message)
+        return (state, timer) == (established, keepalive_timer) and expires_ms <= 30000
+    return wait_until(lambda: any(is_due(message) for own, other, message in _tcp_sockets()
+                                  if own == local or other == remote))
 
 
 def descriptors(pid):

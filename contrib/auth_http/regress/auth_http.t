@@ -63,6 +63,7 @@ def check_responses(identities, service):
           user='alice', password='wrong"}\\')
     TAP.equal(identities.seen['password'], 'wrong"}\\', 'a password with JSON syntax reaches the service unchanged')
     TAP.equal(len(service.connections), 1, 'all requests used one connection')
+    TAP.ok(claviger.sends_keepalives(remote=service.server_port), 'the idle connection has TCP keepalive')
     before = service.requests
     check(module, 'an empty password is rejected', 'refused', 'neither', user='alice')
     TAP.equal(service.requests, before, 'an empty password is not sent to the service')

@@ -7,6 +7,7 @@
 /* system */
 #include <fcntl.h>
 #include <netinet/in.h>
+#include <netinet/tcp.h>
 #include <netdb.h>
 #include <setjmp.h>
 #include <stdarg.h>
@@ -412,6 +413,32 @@ test_plain_bytes(void **state)
 	free(much);
 }
 
+/* The value of a socket's TCP option. */
+static int
+tcp_option(int fd, int name)
+{
+	int value;
+	socklen_t len = sizeof(value);
+
+	assert_int_equal(getsockopt(fd, IPPROTO_TCP, name, &value, &len), 0);
+	return value;
+}
+
+/* A connection survives as long an outage as with any build of etcd. */
+static void
+test_tcp_options(void **state)
+{
+	int fd = socket(AF_INET, SOCK_STREAM, 0);
+	Conn *conn = conn_create(fd, NULL);
+
+	assert_int_equal(tcp_option(fd, TCP_NODELAY), 1);
+	assert_int_equal(tcp_option(fd, TCP_KEEPIDLE), 30);
+	assert_int_equal(tcp_option(fd, TCP_KEEPINTVL), 15);
+	assert_int_equal(tcp_option(fd, TCP_KEEPCNT) * 15, 9 * 30);
+	assert_int_equal(tcp_option(fd, TCP_USER_TIMEOUT), 0);
+	conn_destroy(conn);
+}
+
 int
 main(void)
 {
@@ -422,7 +449,7 @@ main(void)
 		TEST(test_listed_twice), TEST(test_advertised_ports),
 		TEST(test_bad_urls),	 TEST(test_too_many),
 		TEST(test_unix),		 TEST(test_unix_stale),
-		TEST(test_plain_bytes),
+		TEST(test_plain_bytes),	 TEST(test_tcp_options),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);

@@ -26,6 +26,7 @@
 #include <openssl/x509v3.h>
 
 /* lib and utils */
+#include "lib/tcp.h"
 #include "utils/clock.h"
 #include "utils/mmgr.h"
 
@@ -110,15 +111,12 @@ Conn *
 conn_create(int fd, TlsContext *tls)
 {
 	Conn *conn = xcalloc(1, sizeof(*conn));
-	const int on = 1;
 
 	Assert(fd >= 0);
 	conn->fd = fd;
 	fcntl(fd, F_SETFL, fcntl(fd, F_GETFL) | O_NONBLOCK);
 	name_peer(conn);
-	/* both fail on a Unix socket, which does not need them */
-	setsockopt(fd, IPPROTO_TCP, TCP_NODELAY, &on, sizeof(on));
-	setsockopt(fd, SOL_SOCKET, SO_KEEPALIVE, &on, sizeof(on));
+	tcp_set_options(fd);
 	conn->is_tls = tls != NULL;
 	if (tls == NULL)
 		conn->is_established = true;

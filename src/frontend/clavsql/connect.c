@@ -16,6 +16,7 @@
 #include <unistd.h>
 
 /* lib and utils */
+#include "lib/tcp.h"
 #include "utils/mmgr.h"
 
 /* this program */
@@ -26,6 +27,10 @@
 /* XXX: a Ctrl-C does not end an attempt to connect; this does */
 #define CONNECT_TIMEOUT_SEC "10"
 #define MAX_PARAMETERS 20
+
+/* the value of a macro as a string literal */
+#define TEXT_OF(macro) QUOTED(macro)
+#define QUOTED(value) #value
 
 /* These name a PostgreSQL server and the way into it.  PGSSLMODE stays. */
 static const char *const postgresql_only[] = {
@@ -136,6 +141,10 @@ try_once(const Target *target, const char *socket_dir)
 	add(&parameters, "user", target->usual_user);
 	add(&parameters, "password", target->password);
 	add(&parameters, "connect_timeout", CONNECT_TIMEOUT_SEC);
+	add(&parameters, "keepalives_idle", TEXT_OF(TCP_KEEPALIVE_IDLE_SEC));
+	add(&parameters, "keepalives_interval",
+		TEXT_OF(TCP_KEEPALIVE_INTERVAL_SEC));
+	add(&parameters, "keepalives_count", TEXT_OF(TCP_KEEPALIVE_COUNT));
 	add(&parameters, "client_encoding", "UTF8");
 	add(&parameters, "fallback_application_name", "clavsql");
 	/*

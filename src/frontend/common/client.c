@@ -10,7 +10,6 @@
 /* system */
 #include <fcntl.h>
 #include <netdb.h>
-#include <netinet/tcp.h>
 #include <poll.h>
 #include <signal.h>
 #include <sys/queue.h>
@@ -24,6 +23,7 @@
 
 /* lib and utils */
 #include "lib/buf.h"
+#include "lib/tcp.h"
 #include "utils/clock.h"
 #include "utils/elog.h"
 #include "utils/mmgr.h"
@@ -365,8 +365,7 @@ connect_socket(Client *client, const char *host, const char *port,
 	freeaddrinfo(list);
 	if (client->fd < 0)
 		return fail(client, "could not connect", strerror(rc));
-	(void) setsockopt(client->fd, IPPROTO_TCP, TCP_NODELAY, &(int) {1},
-					  sizeof(int));
+	tcp_set_options(client->fd);
 	return true;
 }
 
