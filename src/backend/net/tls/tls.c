@@ -45,6 +45,15 @@
 #define PEER_READ_BYTES (128 * 1024)
 #define SELF_SIGNED_DAYS 36500
 
+/*
+ * These options are new in OpenSSL 3.2, but a program that is built with 3.0
+ * runs with any later 3.x.  Older libraries ignore the bits.
+ */
+#ifndef SSL_OP_NO_RX_CERTIFICATE_COMPRESSION
+#define SSL_OP_NO_TX_CERTIFICATE_COMPRESSION SSL_OP_BIT(32)
+#define SSL_OP_NO_RX_CERTIFICATE_COMPRESSION SSL_OP_BIT(33)
+#endif
+
 struct TlsContext
 {
 	SSL_CTX *ctx;
@@ -407,11 +416,9 @@ prepare_for_clients(TlsJob *job)
 	/* an idle connection frees its buffers, 34 kB */
 	SSL_CTX_set_mode(job->ctx, SSL_MODE_RELEASE_BUFFERS);
 	SSL_CTX_set_alpn_select_cb(job->ctx, choose_alpn, NULL);
-#ifdef SSL_OP_NO_RX_CERTIFICATE_COMPRESSION
-	/* since OpenSSL 3.2; transcript.c reads only plain Certificate messages */
+	/* transcript.c reads only plain Certificate messages */
 	SSL_CTX_set_options(job->ctx, SSL_OP_NO_RX_CERTIFICATE_COMPRESSION |
 									  SSL_OP_NO_TX_CERTIFICATE_COMPRESSION);
-#endif
 	return load_certificate(job) && use_remote_key(job);
 }
 
