@@ -18,6 +18,7 @@ from moving import (ALL, SAMPLE_USERS, Session, compare, etcd_restore, files_of,
 TAP = claviger.Tap()
 SMALL = claviger.CHEAP_LOGINS + ['--raft-log-segment-bytes=1048576']
 TWO = '--initial-cluster=default=http://localhost:2380,b=http://b:1'
+AMBIGUOUS = "FATAL.*both Claviger's data and etcd data.*To keep Claviger's data"
 SNAPSHOT = new_path(sample('3.7-compacted'))
 
 
@@ -48,6 +49,16 @@ def remove_own_data(data):
     for name in 'tables', 'log':
         shutil.rmtree(os.path.join(data, name))
     os.remove(data + '/claviger.version')
+
+
+def etcd_files(data):
+    return {path: state for path, state in files_of(data + '/member').items() if not path.endswith('/claviger.superseded')}
+
+
+def touch_all(data):
+    """Change the times as "cp -r" does."""
+    for path in files_of(data):
+        os.utime(path)
 
 
 def check(data):
@@ -97,7 +108,7 @@ def test_stopped_etcd():
     stop_etcd(old)
     TAP.equal(check(old.data)[0], 0, 'claviger --check passes after etcd has shut down cleanly')
 
-    before = files_of(old.data + '/member')
+    before = etcd_files(old.data)
     server = server_on(old.data, '--password-encryption=bcrypt').start()
     TAP.like(lambda: open(server.log).read(), r'imported revision %d .* 5 users, .*authentication is on' % header.revision,
              'the log reports the imported revision, users and authentication state')
@@ -118,24 +129,26 @@ def test_stopped_etcd():
     back.kill9()
 
     server.stop()
-    TAP.ok(files_of(old.data + '/member') == before, "the import leaves etcd's files unchanged")
-    os.utime(old.data + '/member/snap/db', (0, 0))      # as after a copy
+    TAP.ok(etcd_files(old.data) == before, "the import leaves etcd's files unchanged")
+    touch_all(old.data)
     server.start().stop()
     text = open(server.log).read()
-    TAP.ok(text.count('imported revision') == 1 and 'etcd has run' not in text, 'a second start imports nothing', text)
+    TAP.ok(text.count('imported revision') == 1, 'a second start imports nothing', text)
 
     login(old.start(), 'root', 'root-pw')('KV/Put', key=b'again in etcd')
     stop_etcd(old)
     keys = lambda: [kv.key for kv in login(server, 'root', 'root-pw')('KV/Range', **ALL).kvs if b'in ' in kv.key]
+    TAP.like(refusal(server_on(old.data)), AMBIGUOUS, 'the server refuses to start if etcd has run since the import')
+    touch_all(old.data)
+    TAP.like(check(old.data)[1], "both Claviger's data", 'a copy of the directory does not hide that etcd has run')
+    os.rename(old.data + '/member', old.data + '.member')
     server.start()
-    TAP.like(lambda: open(server.log).read(), 'WARNING.*etcd has run in .*HINT',
-             'the server warns if etcd has run in the directory since the import')
-    TAP.equal(keys(), [b'in claviger', b'in etcd'], 'the server keeps its own data if etcd has run since the import')
+    TAP.equal(keys(), [b'in claviger', b'in etcd'], "the server keeps its own data once etcd's files are moved away")
     server.stop()
-    os.remove(server.log)
+    os.rename(old.data + '.member', old.data + '/member')
     remove_own_data(old.data)
     server.start()
-    TAP.ok(keys() == [b'again in etcd', b'in etcd'] and 'etcd has run' not in open(server.log).read(),
+    TAP.ok(keys() == [b'again in etcd', b'in etcd'],
            "following the hint imports etcd's newer data", open(server.log).read())
     server.stop()
     old.kill9()
@@ -188,13 +201,9 @@ def test_replaced_files():
     server.start().stop()
     TAP.like(lambda: open(server.log).read(), 'WARNING.*was created for a single server',
              'an initial_cluster with more members than the imported directory only causes a warning')
-    os.utime(server.data + '/member/snap/db', (0, 0))
-    server.start().stop()
-    TAP.like(lambda: open(server.log).read(), 'WARNING.*were copied, or restored again',
-             "the server warns if etcd's files were copied after the import")
     shutil.rmtree(server.data + '/member')
     os.rename(restored(new_path(sample('3.5-compacted'))) + '/member', server.data + '/member')
-    TAP.like(refusal(server_on(server.data)), 'other data that was restored for etcd',
+    TAP.like(refusal(server_on(server.data)), AMBIGUOUS,
              'the server refuses to start if different etcd data was restored after the import')
 
     server = server_on(restored())
@@ -212,10 +221,12 @@ def test_replaced_files():
     prepared = new_path()
     tool('clav_ctl', 'init', '-D', prepared, '--', *SMALL)
     shutil.copytree(data + '/member', prepared + '/member', ignore=shutil.ignore_patterns('wal'))
-    TAP.like(refusal(server_on(prepared)), 'other data that',
+    TAP.like(refusal(server_on(prepared)), AMBIGUOUS,
              'the server refuses etcd data beside the empty store of clav_ctl init')
     os.truncate(data + '/member/snap/db', 20000)
     TAP.like(refusal(server_on(data)), 'end of the file is missing', 'a truncated etcd database is refused')
+    tool('clav_restore', SNAPSHOT, '-D', data, '--replace')
+    TAP.equal(check(data)[0], 0, 'clav_restore supersedes a damaged etcd database')
     data = restored()
     os.rename(data + '/member/wal', data + '.wal')
     TAP.like(refusal(server_on(data)), 'is missing.*--wal-dir', 'an etcd database without its WAL is refused')
@@ -228,10 +239,29 @@ def test_replaced_files():
              'authentication is off', 'initial_auth refuses data without authentication')
 
 
+def test_second_restore(kind, *key):
+    source, data = restored() + '/member', new_path()
+    os.mkdir(data, 0o700)
+    copy_in = lambda option: subprocess.run(['cp', option, source, data], check=True)
+    copy_in('-a')
+    server_on(data, *key, *['--encrypt-existing-data'] * len(key)).start().stop()
+    os.rename(data + '/member', data + '.member')
+    copy_in('-a')
+    TAP.like(refusal(server_on(data, *key)), AMBIGUOUS, kind + ' refuses the same files, restored again with their times')
+    shutil.rmtree(data + '/member')
+    os.rename(data + '.member', data + '/member')
+    touch_all(data)
+    TAP.equal(server_on(data, *key).start().stop(), 0, kind + ' starts on a copy of its whole directory')
+    copy_in('-r')
+    TAP.like(refusal(server_on(data, *key)), AMBIGUOUS, kind + ' refuses the same files, copied over the imported ones')
+    tool('clav_restore', SNAPSHOT, '-D', data, '--replace', *key, *['--allow-unauthenticated'] * len(key))
+    TAP.equal(tool('claviger', '--check', '--data-dir', data, *key)[0], 0, kind + ' accepts the directory after clav_restore')
+
+
 def test_killed():
     """The same directory is killed at each step, and then gets to the end."""
     data = restored()
-    before = files_of(data + '/member')
+    before = etcd_files(data)
     points = ['init-begin', 'init-announced', 'init-dirs-made', 'init-records-written', 'init-records-committed',
               'init-tables-made', 'init-log-made', 'init-file-opened@3', 'init-before-marker', 'init-before-rename']
     stuck = []
@@ -252,7 +282,7 @@ def test_killed():
     reference = server_on(restored()).start()
     compare(TAP, view(server, SAMPLE_USERS), view(reference, SAMPLE_USERS),
             'after an import that was interrupted at each step')
-    TAP.ok(files_of(data + '/member') == before, "interrupted imports leave etcd's files unchanged")
+    TAP.ok(etcd_files(data) == before, "interrupted imports leave etcd's files unchanged")
     server.kill9()
     reference.kill9()
 
@@ -315,6 +345,8 @@ test_stopped_etcd()
 test_default_directory()
 test_unapplied_entries()
 test_replaced_files()
+test_second_restore('the server')
+test_second_restore('an encrypted server', '--encryption-key-command=echo ' + os.urandom(32).hex())
 test_killed()
 test_restore_with_key()
 test_full_disk()

@@ -31,8 +31,7 @@
 #include "etcddb.h"
 #include "etcdwal.h"
 
-#define DATABASE "member/snap/db"
-#define LOG_DIR "member/wal"
+#define LOG_DIR ETCD_DIR "/wal"
 #define SAVE_HINT "\"etcdctl snapshot save FILE\", and restore that file."
 
 typedef struct MemberList
@@ -65,8 +64,8 @@ static const char *add_member(MemberList *list, uint64_t id, Bytes text);
 bool
 etcddir_exists(const char *dir)
 {
-	static const char *const names[] = {DATABASE, LOG_DIR};
-	char path[PATH_MAX + sizeof(DATABASE)];
+	static const char *const names[] = {ETCD_DATABASE, LOG_DIR};
+	char path[PATH_MAX + sizeof(ETCD_DATABASE)];
 	struct stat st;
 
 	for (size_t i = 0; i < lengthof(names); i++)
@@ -86,7 +85,7 @@ etcddir_exists(const char *dir)
 void
 etcddir_list_paths(const char *dir, const char *wal_dir, PathList *paths)
 {
-	pathlist_add(paths, "%s/" DATABASE, dir);
+	pathlist_add(paths, "%s/" ETCD_DATABASE, dir);
 	if (wal_dir[0] != '\0')
 		pathlist_add(paths, "%s", wal_dir);
 	else
@@ -101,7 +100,7 @@ SnapFile *
 etcddir_open(const char *dir, const char *wal_dir, EtcdCluster *cluster)
 {
 	MemContext *mcx = mcx_create(NULL, "etcd's directory");
-	const char *path = mcx_printf(mcx, "%s/" DATABASE, dir);
+	const char *path = mcx_printf(mcx, "%s/" ETCD_DATABASE, dir);
 	const char *log_dir = log_dir_of(dir, wal_dir, mcx);
 	Bytes contents;
 	const char *problem = etcddb_map(mcx, path, true, &contents);
@@ -144,35 +143,31 @@ etcddir_open(const char *dir, const char *wal_dir, EtcdCluster *cluster)
 
 /*
  * Fingerprint etcd's files, so that a later change can be detected.  This takes
- * no lock, and an unreadable log only leaves log_index 0.
+ * no lock.  An unreadable log leaves log_index 0, and a damaged database
+ * contributes the records that can be read.
  */
-bool
-etcddir_stamp(const char *dir, const char *wal_dir, EtcdStamp *stamp)
+EtcdStamp
+etcddir_stamp(const char *dir, const char *wal_dir)
 {
 	static const char *const buckets[] = {"auth", "authRoles", "authUsers",
 										  "key", "lease"};
 	MemContext *mcx = mcx_create(NULL, "etcd's files");
-	const char *path = mcx_printf(mcx, "%s/" DATABASE, dir);
+	const char *path = mcx_printf(mcx, "%s/" ETCD_DATABASE, dir);
 	EtcdWal wal = {.applied_index = UINT64_MAX, .first_members.mcx = mcx};
-	bool is_read = false;
-	struct stat st;
+	EtcdStamp stamp = {0};
 	Bytes contents;
 
-	*stamp = (EtcdStamp) {0};
 	if (read_log(log_dir_of(dir, wal_dir, mcx), &wal, mcx) == NULL)
-		stamp->log_index = wal.last_index;
-	stamp->is_unused = stamp->log_index > 0 && !wal.has_run;
-	if (stat(path, &st) == 0 && etcddb_map(mcx, path, false, &contents) == NULL)
+		stamp.log_index = wal.last_index;
+	if (etcddb_map(mcx, path, false, &contents) == NULL)
 	{
 		EtcdDb *source = etcddb_open(mcx, path, contents);
 
 		for (size_t i = 0; i < lengthof(buckets); i++)
-			etcddb_scan(source, buckets[i], add_to_crc, &stamp->records_crc);
-		stamp->modified_sec = st.st_mtime;
-		is_read = source->problem == NULL;
+			etcddb_scan(source, buckets[i], add_to_crc, &stamp.records_crc);
 	}
 	mcx_destroy(mcx);
-	return is_read;
+	return stamp;
 }
 
 /*
@@ -184,8 +179,8 @@ etcddir_is_in_use(const char *dir)
 {
 	MemContext *mcx = mcx_create(NULL, "etcd's database");
 	Bytes contents;
-	bool is_locked = etcddb_map(mcx, mcx_printf(mcx, "%s/" DATABASE, dir), true,
-								&contents) != NULL &&
+	bool is_locked = etcddb_map(mcx, mcx_printf(mcx, "%s/" ETCD_DATABASE, dir),
+								true, &contents) != NULL &&
 					 errno == EWOULDBLOCK;
 
 	mcx_destroy(mcx);

@@ -417,6 +417,7 @@ prepare_data_dir(void)
 		encrypt_check_data_dir(guc_data_dir);
 	else
 		initialise_in_child();
+	import_update_times(guc_data_dir);
 }
 
 /*

@@ -63,6 +63,7 @@ static bool find_unix_urls(const char *urls, PathList *paths);
 static void allow_core_files(PathList *writable);
 static unsigned rights_of(const char *path);
 static unsigned data_rights(const char *path);
+static unsigned import_rights(const char *path);
 static unsigned archive_rights(const char *path);
 static bool is_configured_file(const char *path);
 static const char *final_name(const char *name);
@@ -184,6 +185,8 @@ rights_of(const char *path)
 
 	if (rights == 0 && own_role == SANDBOX_WORKER)
 		rights = archive_rights(path);
+	if (rights == 0 && own_role == SANDBOX_INITIALISE)
+		rights = import_rights(path);
 	if (rights != 0)
 		return rights;
 	if (elog_has_file(path))
@@ -216,6 +219,21 @@ data_rights(const char *path)
 		pathlist_contains(rewritten_files, final_name(name)))
 		return BROKER_ALL;
 	return 0;
+}
+
+/* An import adds one file to etcd's directory, and syncs the directory. */
+static unsigned
+import_rights(const char *path)
+{
+	char dir[PATH_MAX];
+	const char *name;
+
+	datadir_path(dir, data_dir, ETCD_DIR);
+	if ((name = name_in(dir, path)) == NULL)
+		return strcmp(path, dir) == 0 ? BROKER_READ : 0;
+	return strcmp(final_name(name), SUPERSEDED_FILE) == 0 ?
+			   BROKER_ALL | BROKER_NOFOLLOW :
+			   0;
 }
 
 /* Only archive files: others may keep backups there, or plant links. */

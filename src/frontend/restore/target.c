@@ -96,6 +96,7 @@ target_check(const char *data_dir, bool may_replace)
 			NULL,
 			"Specify another directory.  With --replace, etcd's files are kept but are not imported.",
 			"directory \"%s\" contains etcd data", data_dir);
+	import_check_writable(data_dir);
 	target.dir = data_dir;
 	if (datadir_find(data_dir, is_data_elsewhere, name))
 		elog_fatal_hint("The existing data could not be moved aside.",
@@ -224,9 +225,7 @@ target_commit(void)
 	}
 	datadir_path(path, target.dir, NEW_DIR);
 	move_entries(path, target.dir, is_visible);
-	/* an encrypted server does not parse etcd's files either */
-	if (!target.is_untrusted)
-		step(import_write_stamp(target.dir));
+	step(import_write_stamp(target.dir));
 	step(datadir_remove(target.dir, NEW_DIR));
 	step(datadir_remove(target.dir, RESTORE_FILE));
 	/* the restore that was killed may have put the former data aside */
@@ -270,11 +269,8 @@ keep_altered_settings(void)
 static bool
 is_replaced(const char *name)
 {
-	if (strcmp(name, SYSTEM_FILE) == 0)
+	if (strcmp(name, SYSTEM_FILE) == 0 || strcmp(name, ETCD_DIR) == 0)
 		return target.is_untrusted;
-	/* only an encrypted server ignores etcd's files */
-	if (strcmp(name, "member") == 0)
-		return target.is_untrusted && !keywrap_has_master_key();
 	return datadir_is_data(name) || strcmp(name, RESCUE_FILE) == 0;
 }
 

@@ -11,6 +11,10 @@
 #include "backup/snapfile.h"
 #include "utils/mmgr.h"
 
+/* relative to the data directory */
+#define ETCD_DIR "member"
+#define ETCD_DATABASE ETCD_DIR "/snap/db"
+
 typedef struct EtcdMember
 {
 	uint64_t id;
@@ -33,8 +37,6 @@ typedef struct EtcdStamp
 {
 	uint32_t records_crc; /* survives a copy and a defragmentation */
 	uint64_t log_index;	  /* grows with each run; 0: the log cannot be read */
-	int64_t modified_sec; /* of the database, since 1970 */
-	bool is_unused;		  /* the log shows that EtcdCluster.has_run is false */
 } EtcdStamp;
 
 /* Has the directory a database or a log of etcd? */
@@ -55,9 +57,8 @@ extern void etcddir_list_paths(const char *dir, const char *wal_dir,
 extern SnapFile *etcddir_open(const char *dir, const char *wal_dir,
 							  EtcdCluster *cluster);
 
-/* Reads all of etcd's files.  False if the database cannot be read. */
-extern bool etcddir_stamp(const char *dir, const char *wal_dir,
-						  EtcdStamp *stamp);
+/* Reads all of etcd's files. */
+extern EtcdStamp etcddir_stamp(const char *dir, const char *wal_dir);
 
 /* Has an etcd locked the database? */
 extern bool etcddir_is_in_use(const char *dir);

@@ -89,8 +89,8 @@ extern void bootstrap_restore(const char *data_dir, struct SnapFile *file);
 extern void import_check(const char *data_dir);
 
 /*
- * For a directory with our data: warn if etcd has run there since that data was
- * made.  FATAL if data has been restored there for etcd.  Changes nothing.
+ * For a directory with our data: FATAL if etcd has run there, or data has been
+ * restored there for etcd, since our data was made.  Changes nothing.
  */
 extern void import_check_etcd_files(const char *data_dir);
 
@@ -99,6 +99,12 @@ extern void import_check_etcd_files(const char *data_dir);
  * any.  Returns 0 or an errno.
  */
 extern int import_write_stamp(const char *data_dir);
+
+/* FATAL if this user lacks the permission for that. */
+extern void import_check_writable(const char *data_dir);
+
+/* At a start, after the directory has passed all checks. */
+extern void import_update_times(const char *data_dir);
 
 /* After an import has failed: remove its files, so that etcd has room again. */
 extern void import_abandon(const char *data_dir);

@@ -6,20 +6,26 @@
  * unchanged, so that the operator can return to etcd.  The members are those of
  * etcd's files, because etcd too ignores initial_cluster when it has data.
  *
- * claviger.etcd has a stamp of etcd's files from the moment at which our
- * data was made.  So a later start can tell:
+ * The server starts beside etcd's files only if they are the very files that
+ * its data has superseded.  Otherwise the operator may expect etcd's data, and
+ * has to choose.  Two files are written before our data becomes valid:
  *
- *  our data   etcd's files           what has happened
- *  exists     have the stamp         nothing
- *  exists     other; etcd has run    two histories: warn
- *  exists     other; just restored   the operator wants that data: refuse
- *  unused     other                  the same
- *  missing    have the stamp         our writes were lost: refuse
- *  missing    other                  import
+ *  claviger.etcd               the stamp: a fingerprint of etcd's contents
+ *  member/claviger.superseded  the modification times of the stamp and of
+ *                              etcd's database
+ *
+ * A second restore of the same snapshot has the same contents.  But it either
+ * removes the second file together with member/, or changes the time of the
+ * database alone.  A copy of the whole data directory changes both times or
+ * neither, and is accepted.
  */
 #include "server.h"
 
+/* system */
+#include <sys/stat.h>
+
 /* lib and utils */
+#include "lib/file_utils.h"
 #include "lib/quote.h"
 #include "utils/elog.h"
 #include "utils/guc.h"
@@ -32,24 +38,29 @@
 #include "raftworker/worker.h"
 #include "state/membership/urls.h"
 
-#define STAMP_FORMAT \
-	"records %" SCNx32 "\nlog index %" SCNu64 "\ntime %" SCNd64 "\n"
+#define STAMP_FORMAT "records %" SCNx32 "\nlog index %" SCNu64 "\n"
+#define TIMES_FORMAT "stamp %" SCNu64 "\ndatabase %" SCNu64 "\n"
+#define SUPERSEDED_PATH ETCD_DIR "/" SUPERSEDED_FILE
 #define CHOICE_HINT \
 	"To keep Claviger's data, move the subdirectory \"member\" elsewhere.  To import etcd's instead, stop the server, and move " MARKER_FILE \
 	", " STAMP_FILE ", tables, log and archive elsewhere, if they exist."
 
-typedef enum StampMatch
+/* What SUPERSEDED_FILE says about etcd's files. */
+typedef enum FileState
 {
-	STAMP_DIFFERS,
-	STAMP_HAS_OTHER_TIME,
-	STAMP_IS_EQUAL
-} StampMatch;
+	FILES_UNTOUCHED,
+	FILES_COPIED, /* together with our data */
+	FILES_REPLACED
+} FileState;
 
 static void take_members(const char *data_dir, const EtcdCluster *cluster,
 						 InitialCluster *first, MemContext *mcx);
 static void add_member(const EtcdMember *member, InitialCluster *first,
 					   MemContext *mcx);
-static StampMatch match_stamp(const char *data_dir, EtcdStamp *now);
+static bool matches_stamp(const char *data_dir);
+static FileState compare_times(const char *data_dir);
+static int write_times(const char *data_dir);
+static uint64_t modified_ns(const char *data_dir, const char *name);
 
 /*
  * Open etcd's data for import, and determine the first members.  It is FATAL if
@@ -59,16 +70,13 @@ void
 import_open(const char *data_dir, MemContext *mcx, Import *import)
 {
 	EtcdCluster cluster;
-	EtcdStamp stamp;
 
 	/* anybody could have put it in the place of encrypted data */
 	if (!encrypt_admits_plaintext())
 		elog_fatal_hint(
 			NULL, "If you put it there, start once with encrypt_existing_data.",
 			"the etcd data in \"%s\" is not encrypted", data_dir);
-	if (!datadir_has(data_dir, PROGRESS_FILE) &&
-		datadir_has(data_dir, STAMP_FILE) &&
-		match_stamp(data_dir, &stamp) != STAMP_DIFFERS)
+	if (!datadir_has(data_dir, PROGRESS_FILE) && matches_stamp(data_dir))
 		elog_fatal_hint(
 			"A second import would lose all changes made since the first.",
 			"Restore a Claviger snapshot.  To import etcd's data again, remove the file " STAMP_FILE
@@ -77,6 +85,7 @@ import_open(const char *data_dir, MemContext *mcx, Import *import)
 			data_dir);
 	store_create_private();
 	*import = (Import) {.file = etcddir_open(data_dir, guc_wal_dir, &cluster)};
+	import_check_writable(data_dir);
 	take_members(data_dir, &cluster, &import->members, mcx);
 	/* for several members, the id has to depend on the data */
 	if (cluster.nmembers == 1)
@@ -130,64 +139,74 @@ import_check(const char *data_dir)
 }
 
 /*
- * For a directory that already has our data: warn or exit if etcd's files have
- * changed since the import, according to the table above.
+ * For a directory that already has our data: exit if it also has files of etcd
+ * other than those that our data has superseded.
  */
 void
 import_check_etcd_files(const char *data_dir)
 {
-	EtcdStamp stamp;
-	StampMatch match;
-
 	if (!etcddir_exists(data_dir))
 		return;
-	/* nothing authenticates these files, so they are not even parsed */
+	/* nothing authenticates the files, so an encrypted server parses none */
+	if (compare_times(data_dir) == FILES_REPLACED ||
+		(encrypt_admits_plaintext() && !matches_stamp(data_dir)))
+		elog_fatal_hint(
+			"Since Claviger's data was created, etcd's files were restored, replaced or made unreadable, or etcd has run on them.",
+			CHOICE_HINT,
+			"\"%s\" contains both Claviger's data and etcd data that was not imported",
+			data_dir);
 	if (!encrypt_admits_plaintext())
-	{
 		elog_write(LOG_LEVEL_WARNING, "Claviger serves its own data.",
 				   "Move the subdirectory \"member\" elsewhere.",
 				   "etcd's files in \"%s\" are not encrypted, and are ignored",
 				   data_dir);
-		return;
-	}
-	match = match_stamp(data_dir, &stamp);
-	if (match == STAMP_HAS_OTHER_TIME && stamp.is_unused)
-		elog_write(LOG_LEVEL_WARNING, "Claviger serves its own data.",
-				   CHOICE_HINT,
-				   "etcd's files in \"%s\" were copied, or restored again from "
-				   "the same snapshot",
-				   data_dir);
-	if (match != STAMP_DIFFERS)
-		return;
-	if (stamp.is_unused || datadir_has(data_dir, UNUSED_FILE))
-		elog_fatal_hint(
-			NULL, CHOICE_HINT,
-			"\"%s\" contains both Claviger's data and other data that was restored for etcd or copied there",
-			data_dir);
-	elog_write(
-		LOG_LEVEL_WARNING,
-		"Claviger serves its own data, without the changes that clients "
-		"have made in etcd since then.",
-		CHOICE_HINT,
-		"etcd has run in \"%s\" since Claviger's data was created, or its files there cannot be read",
-		data_dir);
+}
+
+/* Exit before the work begins if import_write_stamp() would be denied. */
+void
+import_check_writable(const char *data_dir)
+{
+	char path[PATH_MAX];
+
+	datadir_path(path, data_dir, ETCD_DIR);
+	if (etcddir_exists(data_dir) && !file_may_write(path, false))
+		elog_fatal_hint(NULL, elog_errno_hint(errno),
+						"could not write to directory \"%s\": %s", path,
+						strerror(errno));
 }
 
 /*
- * Record the state of etcd's files for later starts.  Returns 0 or an errno
- * value.  Nothing is written if etcd's database is missing or unreadable.
+ * Record the state of etcd's files, if there are any, for later starts.
+ * Returns 0 or an errno value.
  */
 int
 import_write_stamp(const char *data_dir)
 {
 	EtcdStamp stamp;
 	char text[128];
+	int rc;
 
-	if (!etcddir_stamp(data_dir, guc_wal_dir, &stamp))
+	if (!etcddir_exists(data_dir))
 		return 0;
+	stamp = etcddir_stamp(data_dir, guc_wal_dir);
 	snprintf(text, sizeof(text), STAMP_FORMAT, stamp.records_crc,
-			 stamp.log_index, stamp.modified_sec);
-	return datadir_write(data_dir, STAMP_FILE, text);
+			 stamp.log_index);
+	rc = datadir_write(data_dir, STAMP_FILE, text);
+	return rc != 0 ? rc : write_times(data_dir);
+}
+
+/*
+ * Record the new times of a data directory that was copied, so that a later
+ * restore is not mistaken for that copy.  The server must start on a full disk,
+ * so a failure is left to the next start.
+ */
+void
+import_update_times(const char *data_dir)
+{
+	if (compare_times(data_dir) == FILES_COPIED &&
+		(errno = write_times(data_dir)) != 0)
+		elog_warning("could not write \"%s/" SUPERSEDED_PATH "\": %s", data_dir,
+					 strerror(errno));
 }
 
 /*
@@ -212,6 +231,7 @@ import_abandon(const char *data_dir)
 			return;
 	}
 	(void) datadir_remove(data_dir, IMPORTED_FILE);
+	(void) datadir_remove(data_dir, SUPERSEDED_PATH);
 	if (!datadir_has(data_dir, STAMP_FILE) ||
 		datadir_remove(data_dir, STAMP_FILE) == 0)
 		(void) datadir_remove(data_dir, PROGRESS_FILE);
@@ -285,20 +305,64 @@ add_member(const EtcdMember *member, InitialCluster *first, MemContext *mcx)
  * Compare etcd's files with claviger.etcd.  The log may be unknown on either
  * side, because wal_dir is not given to every program and at every start.
  */
-static StampMatch
-match_stamp(const char *data_dir, EtcdStamp *now)
+static bool
+matches_stamp(const char *data_dir)
 {
 	EtcdStamp then;
+	EtcdStamp now;
 	char text[128];
 
-	if (!etcddir_stamp(data_dir, guc_wal_dir, now) ||
-		datadir_read(data_dir, STAMP_FILE, text, sizeof(text)) != 0 ||
-		sscanf(text, STAMP_FORMAT, &then.records_crc, &then.log_index,
-			   &then.modified_sec) != 3 ||
-		now->records_crc != then.records_crc ||
-		(now->log_index != 0 && then.log_index != 0 &&
-		 now->log_index != then.log_index))
-		return STAMP_DIFFERS;
-	return now->modified_sec == then.modified_sec ? STAMP_IS_EQUAL :
-													STAMP_HAS_OTHER_TIME;
+	if (datadir_read(data_dir, STAMP_FILE, text, sizeof(text)) != 0 ||
+		sscanf(text, STAMP_FORMAT, &then.records_crc, &then.log_index) != 2)
+		return false;
+	now = etcddir_stamp(data_dir, guc_wal_dir);
+	return now.records_crc == then.records_crc &&
+		   (now.log_index == 0 || then.log_index == 0 ||
+			now.log_index == then.log_index);
+}
+
+/* Compare the modification times with those in SUPERSEDED_FILE. */
+static FileState
+compare_times(const char *data_dir)
+{
+	uint64_t stamp_ns;
+	uint64_t database_ns;
+	char text[128];
+
+	if (datadir_read(data_dir, SUPERSEDED_PATH, text, sizeof(text)) != 0 ||
+		sscanf(text, TIMES_FORMAT, &stamp_ns, &database_ns) != 2)
+		return FILES_REPLACED;
+	if (modified_ns(data_dir, STAMP_FILE) != stamp_ns)
+		return FILES_COPIED;
+	return modified_ns(data_dir, ETCD_DATABASE) == database_ns ?
+			   FILES_UNTOUCHED :
+			   FILES_REPLACED;
+}
+
+/* Replace SUPERSEDED_FILE atomically.  Returns 0 or an errno value. */
+static int
+write_times(const char *data_dir)
+{
+	char dir[PATH_MAX];
+	char text[128];
+
+	datadir_path(dir, data_dir, ETCD_DIR);
+	snprintf(text, sizeof(text), TIMES_FORMAT,
+			 modified_ns(data_dir, STAMP_FILE),
+			 modified_ns(data_dir, ETCD_DATABASE));
+	return file_replace(dir, SUPERSEDED_FILE, bytes_from_cstr(text));
+}
+
+/* The modification time of a file, or 0 if the file cannot be examined. */
+static uint64_t
+modified_ns(const char *data_dir, const char *name)
+{
+	char path[PATH_MAX];
+	struct stat st;
+
+	datadir_path(path, data_dir, name);
+	if (stat(path, &st) != 0)
+		return 0;
+	return (uint64_t) st.st_mtim.tv_sec * 1000000000 +
+		   (uint64_t) st.st_mtim.tv_nsec;
 }

@@ -245,7 +245,7 @@ initialise_from_etcd(const char *data_dir, MemContext *mcx)
 	make_initial_state(data_dir, &cluster);
 	write_file(data_dir, IMPORTED_FILE, "this data began as that of etcd\n");
 	if ((errno = import_write_stamp(data_dir)) != 0)
-		elog_fatal("could not write \"%s/" STAMP_FILE "\": %s", data_dir,
+		elog_fatal("could not record the import in \"%s\": %s", data_dir,
 				   strerror(errno));
 	end_data_dir(data_dir, PROGRESS_FILE, cluster.state.format);
 	import_report(&import);

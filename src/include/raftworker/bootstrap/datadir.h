@@ -18,6 +18,7 @@
  *  <data>/claviger.keyring    the data keys, if the data is encrypted (encrypt.c)
  *  <data>/claviger.rotate     asks the next reload for a new data key
  *  <data>/member/             the files of an etcd; only read
+ *  <data>/member/claviger.superseded   tells them from a new restore (import.c)
  *  <data>/tables/             Berkeley DB (storage/bdb)
  *  <data>/tables/differs      these tables must not be served (raftworker/corrupt/repair.c)
  *  <data>/tables/reserve      for a full volume (raftworker/diskspace.c); also in log/
@@ -50,6 +51,7 @@
 #define NEW_MEMBER_FILE "claviger.new"
 #define IMPORTED_FILE "claviger.imported"
 #define STAMP_FILE "claviger.etcd"
+#define SUPERSEDED_FILE "claviger.superseded"
 #define KEYRING_FILE "claviger.keyring"
 #define ROTATE_FILE "claviger.rotate"
 #define MISMATCH_FILE "differs"
