@@ -376,7 +376,7 @@ FAULTS = {
     'clock_ahead_restart': WrongClock(3 * HOUR, restarts=True),
     'clock_behind_restart': WrongClock(-3 * HOUR, restarts=True),
     'stalled_member': StalledMember(),
-    'stalled_postmaster': StalledProcess('postmaster', 0),
+    'stalled_postmaster': StalledProcess('postmaster', KEEPALIVE_SECONDS),
     'stalled_backends': StalledProcess('clav backend', KEEPALIVE_SECONDS),
     'stalled_raft_worker': StalledProcess(claviger.RAFT_WORKER, KEEPALIVE_SECONDS),
     'stalled_module': StalledProcess('clav_module'),

@@ -1,5 +1,5 @@
 #!/usr/bin/python3
-"""A connection that needs memory from a stalled postmaster is closed only if its client can use another member."""
+"""A connection that needs memory from a stalled postmaster waits for it."""
 import contextlib
 import os
 import signal
@@ -11,8 +11,7 @@ import grpc
 from cluster import Cluster, pb
 
 TAP = claviger.Tap()
-# well beyond REPLY_MS in heaplimit.c, and well below the limit for any other wait for memory
-WAIT_SECONDS = 20
+STALL_SECONDS = 4
 
 
 @contextlib.contextmanager
@@ -29,20 +28,12 @@ def large_put_during_stall(member):
             member.process.send_signal(signal.SIGCONT)
 
 
-cluster, single = Cluster(3), Cluster(1)
-cluster.start()
-single.start()
-# a learner is of no use to a client
-single.add(learner=True).start()
-with large_put_during_stall(single[0]) as put_to_single, large_put_during_stall(cluster[0]) as put_to_member:
-    TAP.equal(claviger.wait_until(put_to_member.done, WAIT_SECONDS) and put_to_member.code(), grpc.StatusCode.UNAVAILABLE,
-              'a member of a cluster closes the connection')
+cluster = Cluster(2).start()
+with large_put_during_stall(cluster[0]) as large_put:
+    TAP.ok(not claviger.wait_until(large_put.done, STALL_SECONDS), 'a request that needs memory waits for a stalled postmaster')
     cluster[0].put('small', 'during')
-    TAP.equal(cluster[1].get('small'), b'during', 'it still serves a connection that needs no memory')
-    TAP.ok(not claviger.wait_until(put_to_single.done, 1), 'a single server keeps the request waiting')
-    single[0].process.send_signal(signal.SIGCONT)
-    TAP.equal(put_to_single.code(), grpc.StatusCode.OK, 'it serves the request when the postmaster continues')
-TAP.ok(claviger.wait_until(lambda: 'the postmaster has not replied' in cluster[0].log_text(), WAIT_SECONDS), 'the member logs the reason')
+    TAP.equal(cluster[1].get('small'), b'during', 'a connection that needs no memory is served while the postmaster is stalled')
+    cluster[0].process.send_signal(signal.SIGCONT)
+    TAP.equal(large_put.code(), grpc.StatusCode.OK, 'the waiting request is served when the postmaster continues')
 cluster.stop()
-single.stop()
 TAP.done()

@@ -272,7 +272,7 @@ is_fit_to_grow(const StoreVersion *v)
 {
 	const RaftStatus *status = raftstatus_get();
 	uint32_t nvoters = member_count(v, 0).voters;
-	uint32_t nconnected = raftstatus_connected_voters(0);
+	uint32_t nconnected = raftstatus_connected_voters();
 
 	return atomic_load(&status->leader_id) != 0 &&
 		   (nvoters == 1 || nconnected > (nvoters + 1) / 2);

@@ -230,8 +230,6 @@ BackendMain(const BackendStart *start)
 		protocol == PROTOCOL_HTTP2 && start->use != LISTENER_FOR_METRICS;
 	if (backend.can_move && raftstatus_impairment() != NULL)
 		end_process(0);
-	if (backend.can_move)
-		heaplimit_allow_move();
 	open_session(start, protocol);
 	serve();
 	if (backend.is_withdrawn)

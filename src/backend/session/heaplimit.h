@@ -15,12 +15,6 @@
 extern void heaplimit_begin(void);
 
 /*
- * The client turns to another member when its connection is closed.  If another
- * voter is connected, the process then does not wait for a stalled postmaster.
- */
-extern void heaplimit_allow_move(void);
-
-/*
  * Call before the event loop sleeps: gives back memory that is no longer used.
  * Returns when to call again (clock_coarse_ms()), or -1.
  */

@@ -272,10 +272,10 @@ extern void raftstatus_substitute(RaftStatus *status);
 
 /*
  * Count the voters that this member is connected to, which includes itself.
- * The member except_id is left out; 0 leaves out none.  Any process.
+ * Any process.
  */
 static inline uint32_t
-raftstatus_connected_voters(uint64_t except_id)
+raftstatus_connected_voters(void)
 {
 	const RaftStatus *status = raftstatus_get();
 	uint32_t nconnected = 0;
@@ -285,7 +285,7 @@ raftstatus_connected_voters(uint64_t except_id)
 		const MemberStatus *member = &status->members[i];
 		const uint64_t id = atomic_load(&member->id);
 
-		if (id != 0 && id != except_id && atomic_load(&member->is_voter) &&
+		if (id != 0 && atomic_load(&member->is_voter) &&
 			atomic_load(&member->connected_since_ms) != 0)
 			nconnected++;
 	}
