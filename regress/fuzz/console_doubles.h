@@ -15,6 +15,7 @@
 
 /* this layer and below */
 #include "authn/connauth.h"
+#include "authn/valuekeys.h"
 #include "common/modulewire.h"
 #include "console/subrequest.h"
 #include "request/identify.h"
@@ -283,6 +284,13 @@ bool
 sessiontoken_confirm(SessionToken *token)
 {
 	abort();
+}
+
+/* No key of a value is ever late. */
+ErrCode
+valuekeys_refine_error(ErrCode code)
+{
+	return code;
 }
 
 static void

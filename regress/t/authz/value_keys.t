@@ -1,8 +1,10 @@
 #!/usr/bin/python3
 """Backends get the keys of values from the authenticator: for each form of permission, and while it dies or stalls."""
+import contextlib
 import os
 import signal
 import sys
+import time
 
 sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), '..', '..', 'fault'))
 import faults
@@ -15,7 +17,7 @@ from cluster import Cluster, call, pb
 from clusterauth import outcome, told
 
 TAP = claviger.Tap()
-NO_KEY = 'a value could not be decrypted, try again'
+TIMED_OUT = 'request timed out'
 KILL = ('value-keys-before-reply', 'kill')
 DEEP = b'/1/2/3/4/5/6/7/8/9/10/'
 # a permission, and a key within it
@@ -192,19 +194,19 @@ def test_stall(cluster, ann):
     os.kill(pid, signal.SIGSTOP)
     faults.put(client, b'/dir/k', b'stalled')
     session.send("SELECT value FROM keys WHERE key = '/dir/k'")
-    TAP.equal(outcome(lambda: faults.get(client, b'/dir/k')), NO_KEY,
+    TAP.equal(outcome(lambda: faults.get(client, b'/dir/k')), TIMED_OUT,
               'a read that needs a new decryption key fails while the authenticator is stopped')
-    TAP.equal(outcome(session.rows), NO_KEY,
+    TAP.equal(outcome(session.rows), TIMED_OUT,
               'a query that needs a new decryption key fails while the authenticator is stopped')
-    TAP.equal((told(watch), watch.error.code()), (NO_KEY, grpc.StatusCode.UNAVAILABLE),
+    TAP.equal((told(watch), watch.error.code()), (TIMED_OUT, grpc.StatusCode.UNAVAILABLE),
               'a watch that cannot get a decryption key fails with UNAVAILABLE')
     compare = [pb.Compare(key=b'/dir/k', target='VALUE', value=b'stalled')]
     TAP.equal([outcome(lambda: call(client, 'KV/Txn', compare=compare)), outcome(lambda: call(client, 'Maintenance/HashKV'))],
-              [NO_KEY] * 2, 'a value compare and HashKV fail instead of using encrypted bytes')
+              [TIMED_OUT] * 2, 'a value compare and HashKV fail instead of using encrypted bytes')
     TAP.equal(faults.get(client, b'job-1').kvs[0].value, b'a prefix without a slash' * 20,
               'values with cached decryption keys are readable while the authenticator is stopped')
-    TAP.like(outcome(lambda: call(client, 'KV/Put', key=b'/dir/k', value=b'again', prev_kv=True)), 'was carried out',
-             'a write whose prev_kv cannot be decrypted reports that it was applied')
+    TAP.like(outcome(lambda: call(client, 'KV/Put', key=b'/dir/k', value=b'again', prev_kv=True)), 'was carried out, but its response timed out',
+             'a write whose prev_kv gets no key in time reports that it was applied')
     os.kill(pid, signal.SIGCONT)
     claviger.wait_until(lambda: outcome(lambda: faults.get(client, b'/dir/k')) is None)
     kv = faults.get(client, b'/dir/k').kvs[0]
@@ -212,13 +214,37 @@ def test_stall(cluster, ann):
               'the connection reads again after the stall, and each write was applied once')
 
 
+@contextlib.contextmanager
+def short_stall():
+    """Stop another server's authenticator during the block, and at least for as long as its replacement would take."""
+    cluster = Cluster(1, args=['--election-timeout=50000'], kind=Member).start()
+    cluster.enable_auth()
+    member = cluster[0]
+    watch = member.watch(cluster.token, '/dir/k')
+    new_epoch(member, '/other')
+    pid = claviger.auxiliary(member, 'authentica')
+    os.kill(pid, signal.SIGSTOP)
+    member.put('/dir/k', 'late')
+    check = rawgrpc.Call(rawgrpc.Connection(member.port), 'etcdserverpb.KV/Range', 'unknown', key=b'k')
+    ends = time.monotonic() + 6
+    yield
+    claviger.wait_until(lambda: time.monotonic() > ends)
+    os.kill(pid, signal.SIGCONT)
+    TAP.equal(told(watch), 'late', 'a watch survives a stall of the authenticator that is shorter than the request timeout')
+    TAP.equal(rawgrpc.error_of_call(check), 'etcdserver: invalid auth token', 'the check of a token may take until the request timeout')
+    watch.close()
+    cluster.stop()
+
+
 def main():
     cluster = Cluster(3, kind=Member).start()
     cluster.enable_auth()
     cluster[0].call('Auth/RoleAdd', name='r')
     ann = cluster[0].add_user('ann', 'r')
-    for test in test_forms, test_round_trips, test_proxy, test_first_event, test_late_prefetch, test_past_epochs, test_death, test_stall:
+    for test in test_forms, test_round_trips, test_proxy, test_first_event, test_late_prefetch, test_past_epochs, test_death:
         test(cluster, ann)
+    with short_stall():
+        test_stall(cluster, ann)
     cluster.stop()
     test_changing_epochs()
     TAP.done()

@@ -317,7 +317,7 @@ bool
 sessiontoken_confirm(SessionToken *token)
 {
 	CredentialState state = sessiontoken_state(token);
-	const int64_t until_ms = clock_coarse_ms() + SESSIONTOKEN_TIMEOUT_MS;
+	const int64_t until_ms = clock_coarse_ms() + guc_request_timeout_ms();
 
 	while (state == CREDENTIAL_IN_DOUBT &&
 		   sessiontoken_await_check(token, until_ms))

@@ -9,6 +9,7 @@
 #include "server.h"
 
 /* this layer and below */
+#include "authn/valuekeys.h"
 #include "authz/authorize.h"
 #include "state/lease/lease.h"
 #include "state/mvcc/mvcc.h"
@@ -33,7 +34,8 @@ static void choose_action(const Reading *r, const KvVersion *newest,
 
 /*
  * Examine the key that follows a position.  The item is allocated in mcx.
- * Fails with ERR_COMPACTED, ERR_PERMISSION_DENIED or ERR_NO_VALUE_KEY.
+ * Fails with ERR_COMPACTED, ERR_PERMISSION_DENIED, ERR_NO_VALUE_KEY or
+ * ERR_TIMEOUT.
  */
 ErrCode
 undoscan_read(const UndoScan *scan, const UndoPosition *position,
@@ -50,7 +52,7 @@ undoscan_read(const UndoScan *scan, const UndoPosition *position,
 	else
 		error = read_in_revision(&r, position);
 	store_unpin();
-	return error;
+	return valuekeys_refine_error(error);
 }
 
 /* Set a position.  The key is copied. */

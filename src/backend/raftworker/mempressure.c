@@ -127,7 +127,6 @@ static uint64_t epoch_before_removal(int64_t now_ms);
 static void mark_too_old(uint64_t epoch);
 static void look_at_processes(bool wants_responses, int64_t now_ms);
 static bool keeps_version(uint32_t slot, uint64_t generation, int64_t now_ms);
-static bool reads_up_to(uint32_t slot, uint64_t epoch);
 static bool keeps_responses(uint32_t slot, bool wants_all, int64_t now_ms);
 static bool may_warn(void);
 
@@ -562,27 +561,18 @@ keeps_version(uint32_t slot, uint64_t generation, int64_t now_ms)
 	uint64_t too_old = atomic_load(&store_status()->too_old_epoch);
 	OldReader *reader = &me.old_readers[slot];
 
-	if (reader->generation != generation || !reads_up_to(slot, reader->epoch))
+	if (reader->generation != generation ||
+		!control_reads_up_to(control_slot((int) slot), reader->epoch))
 		reader->since_ms = 0;
 	if (reader->since_ms == 0)
 	{
-		if (!reads_up_to(slot, too_old))
+		if (!control_reads_up_to(control_slot((int) slot), too_old))
 			return false;
 		*reader = (OldReader) {generation, too_old, now_ms};
 		wakeup_send((int) slot);
 	}
 	me.has_old_readers = true;
 	return now_ms >= reader->since_ms + GRACE_MS;
-}
-
-/* Does the process pin or hold this epoch or an earlier one? */
-static bool
-reads_up_to(uint32_t slot, uint64_t epoch)
-{
-	uint64_t pinned = atomic_load(&control_slot((int) slot)->pin.epoch);
-	uint64_t held = atomic_load(&control_slot((int) slot)->hold.epoch);
-
-	return (pinned != 0 && pinned <= epoch) || (held != 0 && held <= epoch);
 }
 
 /*

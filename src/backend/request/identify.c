@@ -23,6 +23,7 @@
 /* lib and utils */
 #include "utils/clock.h"
 #include "utils/elog.h"
+#include "utils/guc.h"
 
 /* this layer and below */
 #include "audit.h"
@@ -86,7 +87,7 @@ request_identify(Request *req, ReqEventFn then)
 					   req->auth_barrier.state == AUTHBARRIER_TENTATIVE);
 	req->wait.on_completion = NULL;
 	req->auth.caller = (PendingCaller) {.req = req};
-	pending_add_service_call(&req->auth.caller, SESSIONTOKEN_TIMEOUT_MS);
+	pending_add_service_call(&req->auth.caller, guc_request_timeout_ms());
 	if (request_is_permitted(req))
 		request_move(req, REQ_WAITING);
 	return REQ_PENDING;

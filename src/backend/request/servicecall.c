@@ -18,6 +18,7 @@
 
 /* lib and utils */
 #include "utils/elog.h"
+#include "utils/guc.h"
 #include "utils/mmgr.h"
 
 /* this layer and below */
@@ -31,7 +32,6 @@
  * client's own limit.
  */
 #define PASSWORD_TIMEOUT_MS 60000
-#define LOOKUP_TIMEOUT_MS 5000
 #define MAX_BACKGROUND_CALLS 256
 #define MIN_SWEEP_LENGTH 16
 
@@ -106,7 +106,7 @@ servicecall_start(Request *req, SessionToken *token,
 	if (req != NULL)
 		pending_add_service_call(&last->caller,
 								 channel == MAILBOX_AUTHENTICATOR ?
-									 LOOKUP_TIMEOUT_MS :
+									 guc_request_timeout_ms() :
 									 PASSWORD_TIMEOUT_MS);
 	send_first(channel);
 	return ERR_NONE;

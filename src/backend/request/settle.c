@@ -15,6 +15,7 @@
 #include "utils/limitlog.h"
 
 /* this layer and below */
+#include "authn/valuekeys.h"
 #include "audit.h"
 #include "request/activity.h"
 #include "request/handler.h"
@@ -120,6 +121,7 @@ finish(Request *req)
 				   req->rpc->method);
 		request_fail(req, ERR_INTERNAL);
 	}
+	req->response.error = valuekeys_refine_error(req->response.error);
 	if (has_missed_leader(req))
 		request_fail(req, ERR_TIMEOUT_NO_LEADER);
 	else if (must_hide_no_leader(req))

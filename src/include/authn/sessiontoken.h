@@ -25,8 +25,6 @@
 
 /* a longer token would not fit into a mailbox */
 #define SESSIONTOKEN_MAX_BYTES (32 * 1024)
-/* how long a request waits for the check of its credential */
-#define SESSIONTOKEN_TIMEOUT_MS 5000
 
 /*
  * What a request presents.  If it has a token, the token alone decides, even an

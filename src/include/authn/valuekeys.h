@@ -16,6 +16,7 @@
 
 #include "common/identity.h"
 #include "state/mvcc/valuecipher.h"
+#include "utils/errcodes.h"
 
 /* the session authorization of the request must be renewed */
 #define VALUEKEYS_STALE 0xff
@@ -32,6 +33,12 @@ extern void valuekeys_begin(void);
  * may remove other keys from the cache.
  */
 extern void valuekeys_prefetch(uint32_t epoch, Bytes name);
+
+/*
+ * Backend: if the error reports a missing key, and the authenticator is late,
+ * return the corresponding timeout.  Otherwise return the error unchanged.
+ */
+extern ErrCode valuekeys_refine_error(ErrCode error);
 
 /*
  * May the identity have the keys of all values, on the pinned version v?  That

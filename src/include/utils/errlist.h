@@ -89,6 +89,7 @@ ERR(ERR_RESPONSE_DROPPED_TOO_LARGE, 8, 429, "53200", EFFECT_APPLIED, LIMIT_RESPO
 ERR(ERR_RESPONSE_DROPPED_UNREAD, 8, 429, "53200", EFFECT_APPLIED, LIMIT_WAITING_RESPONSES, "claviger: the request was carried out, but too many responses are waiting on this connection")
 ERR(ERR_RESPONSE_DROPPED_RECLAIMED, 8, 429, "53200", EFFECT_APPLIED, LIMIT_SNAPSHOT_BYTES, "claviger: the request was carried out, but its response holds memory that the server needs")
 ERR(ERR_RESPONSE_DROPPED_NO_KEY, 8, 429, "53200", EFFECT_APPLIED, LIMIT_NONE, "claviger: the request was carried out, but a value of its response could not be decrypted")
+ERR(ERR_RESPONSE_TIMEOUT, 8, 429, "53200", EFFECT_APPLIED, LIMIT_NONE, "claviger: the request was carried out, but its response timed out")
 /* 9 FailedPrecondition */
 ERR(ERR_NO_BYTE_LIMIT, 9, 400, "42704", EFFECT_NONE, LIMIT_NONE, "claviger: the role has no limit on this prefix")
 ERR(ERR_CERTIFICATE_NOT_REVOKED, 9, 400, "42704", EFFECT_NONE, LIMIT_NONE, "claviger: the certificate is not revoked")

@@ -12,6 +12,7 @@
 #include <sqlite3.h>
 
 /* this layer and below */
+#include "authn/valuekeys.h"
 #include "sqlexec_internal.h"
 
 typedef struct Phrase
@@ -126,9 +127,13 @@ fail_by_code(int rc, ConsoleError *error)
 			(void) console_fail(error, "42501", "permission denied");
 			return true;
 		case SQLITE_BUSY:
-			(void) console_fail(error, err_info(ERR_NO_VALUE_KEY)->sqlstate,
-								"%s", err_info(ERR_NO_VALUE_KEY)->text);
+		{
+			const ErrCode cause = valuekeys_refine_error(ERR_NO_VALUE_KEY);
+
+			(void) console_fail(error, err_info(cause)->sqlstate, "%s",
+								err_info(cause)->text);
 			return true;
+		}
 		case SQLITE_TOOBIG:
 			(void) console_fail(error, "54000", "a value is too large");
 			return true;

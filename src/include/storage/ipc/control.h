@@ -439,4 +439,14 @@ extern void stat_get_times(uint32_t cell, HistogramValues *values);
 /* the memory that this subsystem has in the control area */
 extern void *control_subsystem(SubsystemId id);
 
+/* Does the process pin or hold this epoch of the store, or an earlier one? */
+static inline bool
+control_reads_up_to(const ProcSlot *slot, uint64_t epoch)
+{
+	const uint64_t pinned = atomic_load(&slot->pin.epoch);
+	const uint64_t held = atomic_load(&slot->hold.epoch);
+
+	return (pinned != 0 && pinned <= epoch) || (held != 0 && held <= epoch);
+}
+
 #endif /* STORAGE_IPC_CONTROL_H */
