@@ -15,6 +15,7 @@
 #include <signal.h>
 #include <stdarg.h>
 #include <sys/prctl.h>
+#include <sys/socket.h>
 #include <sys/wait.h>
 #include <unistd.h>
 
@@ -29,6 +30,8 @@
 /* this layer and below */
 #include "raftworker/transport/dial.h"
 #include "raftworker/transport/peer.h"
+#include "raftworker/transport/peercall.h"
+#include "skip_clock.h"
 #include "storage/ipc/raftstatus.h"
 
 #define CLUSTER 0xc1
@@ -369,6 +372,35 @@ calls_are_answered_until_the_stop(void **state)
 	peercall_close(call);
 }
 
+/* The frame passes a tiny socket in hundreds of steps, each of seconds. */
+static void
+a_call_lasts_while_it_makes_progress(void **state)
+{
+	const int buffer_bytes = 1;
+	PeerCall *call;
+	int fds[2];
+	pid_t sender;
+
+	init(1, "unix", "30000");
+	assert_int_equal(socketpair(AF_UNIX, SOCK_STREAM | SOCK_NONBLOCK, 0, fds),
+					 0);
+	setsockopt(fds[1], SOL_SOCKET, SO_SNDBUF, &buffer_bytes,
+			   sizeof(buffer_bytes));
+	skip_per_reading_s = 10;
+	sender = fork();
+	close(fds[sender != 0]);
+	call = peercall_create(
+		peerconn_create(fds[sender == 0], false, TLS_DIALS_PEERS), LIMIT_MS);
+	if (sender == 0)
+		_exit(!peercall_send(call, bytes_make(pattern, MB)));
+	(void) peercall_receive(call, &received);
+	skip_per_reading_s = skipped_s = 0;
+	assert_string_equal(peercall_error(call), "");
+	assert_int_equal(received.len, MB);
+	peercall_close(call);
+	waitpid(sender, NULL, 0);
+}
+
 static void
 other_hosts_must_be_authenticated(void **state)
 {
@@ -394,6 +426,8 @@ main(int argc, char **argv)
 	static char plain[] = "unix";
 	static char tls[] = "unixs";
 	const struct CMUnitTest tests[] = {
+		cmocka_unit_test_teardown(a_call_lasts_while_it_makes_progress,
+								  teardown),
 		cmocka_unit_test_prestate_setup_teardown(
 			frames_of_all_sizes_keep_their_order, NULL, teardown, plain),
 		cmocka_unit_test_prestate_setup_teardown(

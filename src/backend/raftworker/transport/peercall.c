@@ -7,9 +7,6 @@
  */
 #include "server.h"
 
-/* lib and utils */
-#include "utils/clock.h"
-
 /* this layer and below */
 #include "dial.h"
 #include "peercall.h"
@@ -68,19 +65,17 @@ peercall_send(PeerCall *call, Bytes frame)
 	if (frame.len > WIRE_MAX_FRAME_BYTES)
 		return peerconn_fail(call->peerconn, "a frame is too long");
 	wire_put_frame(&call->peerconn->out, WIRE_CALL, frame);
-	return peerconn_flush_until(call->peerconn,
-								clock_monotonic_ms() + call->timeout_ms);
+	return peerconn_flush_all(call->peerconn, call->timeout_ms);
 }
 
-/* Wait for the next frame, up to the call's timeout, and copy it to *frame. */
+/* Wait for the next frame, and copy it to *frame. */
 bool
 peercall_receive(PeerCall *call, Buf *frame)
 {
 	WireFrame next;
 
 	if (!is_usable(call) ||
-		!peerconn_read_until(call->peerconn, &next,
-							 clock_monotonic_ms() + call->timeout_ms))
+		!peerconn_read_next(call->peerconn, &next, call->timeout_ms))
 		return false;
 	if (next.kind != WIRE_CALL)
 		return peerconn_fail(call->peerconn, "a frame is not valid");

@@ -198,6 +198,30 @@ peerconn_read_until(PeerConn *peerconn, WireFrame *frame, int64_t deadline_ms)
 	return result == CONN_OK;
 }
 
+/* Send all output.  Fails if the socket takes nothing for idle_ms. */
+bool
+peerconn_flush_all(PeerConn *peerconn, int idle_ms)
+{
+	ConnResult result = peerconn_flush(peerconn);
+
+	while (result != CONN_OK &&
+		   wait_for(peerconn, result, clock_monotonic_ms() + idle_ms))
+		result = peerconn_flush(peerconn);
+	return result == CONN_OK;
+}
+
+/* Wait for the next frame.  Fails if nothing arrives for idle_ms. */
+bool
+peerconn_read_next(PeerConn *peerconn, WireFrame *frame, int idle_ms)
+{
+	ConnResult result = peerconn_read(peerconn, frame);
+
+	while (result != CONN_OK &&
+		   wait_for(peerconn, result, clock_monotonic_ms() + idle_ms))
+		result = peerconn_read(peerconn, frame);
+	return result == CONN_OK;
+}
+
 bool
 peerconn_fail(PeerConn *peerconn, const char *reason)
 {

@@ -66,6 +66,11 @@ extern bool peerconn_flush_until(PeerConn *peerconn, int64_t deadline_ms);
 extern bool peerconn_read_until(PeerConn *peerconn, WireFrame *frame,
 								int64_t deadline_ms);
 
+/* The same after the hello, when a peer may be as slow as its link. */
+extern bool peerconn_flush_all(PeerConn *peerconn, int idle_ms);
+extern bool peerconn_read_next(PeerConn *peerconn, WireFrame *frame,
+							   int idle_ms);
+
 /* Set the error.  Returns false, so that a caller can return the result. */
 extern bool peerconn_fail(PeerConn *peerconn, const char *reason);
 

@@ -169,8 +169,8 @@ extern void peer_set_format(uint32_t format);
 
 /*
  * Call the first of the URLs that accepts.  cluster_id and own_id are 0 if the
- * caller is no member yet.  Each step of the call waits for timeout_ms at most.
- * NULL with one line in error.
+ * caller is no member yet.  timeout_ms limits the handshake, and then any time
+ * without progress.  NULL with one line in error.
  */
 extern PeerCall *peercall_open(Bytes urls, uint64_t cluster_id, uint64_t own_id,
 							   int timeout_ms, char *error, size_t error_size);
