@@ -4,9 +4,9 @@ import os
 import claviger
 from cluster import pb
 
-# Short timeouts.  The log is forgotten at each checkpoint, and a snapshot has time.
+# Short timeouts.  The log is forgotten at each checkpoint.
 FLAGS = ['--heartbeat-interval=50', '--election-timeout=500', '--snapshot-catchup-entries=0',
-         '--read-snapshot-max-age=600s', '--strict-reconfig-check=false']
+         '--strict-reconfig-check=false']
 
 
 def tool(name, *arguments):

@@ -53,7 +53,9 @@ def test_limits():
     begin_fetch(new)
     TAP.ok('joining' in ctl('status', new)[1], 'clav_ctl status says that the member joins')
     TAP.equal(new.stop(), 0, 'a member shuts down cleanly while it is joining')
-    TAP.ok(wait_log(first, 'is receiving it too slowly'), 'the sender drops a snapshot that is received too slowly')
+    TAP.ok(not claviger.wait_until(lambda: 'dropped the snapshot' in first.log_text(), 2), 'the sender demands no minimum rate')
+    if os.environ.get('CLAVIGER_LONG'):
+        TAP.ok(claviger.wait_until(lambda: 'has stopped receiving it' in first.log_text(), 600), 'the sender drops a snapshot that nobody reads')
     os.remove(HOLD)
 
     restart_first('--quota-backend-bytes=2000000', '--snapshot-send-rate=500000')

@@ -81,7 +81,7 @@ def main():
     TAP.equal(server.stop(), 0, 'the server shuts down cleanly')
 
     # a client that does not read its parts loses the stream, and the server keeps its memory
-    server = claviger.Server(args=['--read-snapshot-max-age', '1s', '--snapshot-min-rate', '1000000']).start()
+    server = claviger.Server(args=['--client-send-timeout=1s']).start()
     client = claviger.Client(server)
     for i in range(40):
         client.call(KV + 'Put', E.PutRequest(key=b'k%05d' % i, value=b'v' * 1000000), E.PutResponse)

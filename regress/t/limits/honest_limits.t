@@ -197,7 +197,7 @@ def snapshot_at_128_kb_per_s(server, client):
     download(server, 'Maintenance/Snapshot')
 
 
-@case('snapshot_min_rate', waits=True)
+@case(waits=True)
 def slow_snapshot_beside_compactions(server, client):
     client.fill(10, MB)
     download(server, 'Maintenance/Snapshot', lambda: client.do('KV/Compact', revision=client.do('KV/Put', key=b'a').header.revision))

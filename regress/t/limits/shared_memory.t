@@ -18,7 +18,7 @@ from cluster import Cluster, call
 TAP = claviger.Tap()
 MB = 1 << 20
 NO_SPACE = (grpc.StatusCode.RESOURCE_EXHAUSTED, 'etcdserver: mvcc: database space exceeded')
-TOO_OLD = (grpc.StatusCode.RESOURCE_EXHAUSTED,
+TOO_OLD = (grpc.StatusCode.UNAVAILABLE,
             'claviger: the request was ended because its snapshot holds memory that the server needs')
 DROPPED = (grpc.StatusCode.RESOURCE_EXHAUSTED,
            'claviger: the request was carried out, but the server has no memory for its response')

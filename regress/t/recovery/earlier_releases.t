@@ -50,6 +50,8 @@ from lagging import tool
 from scratch import write
 
 TAP = claviger.Tap()
+# Only a major release may remove a name, and CHANGELOG lists it.
+REMOVED_NAMES = {'setting snapshot_min_rate'}
 RELEASES = pathlib.Path(claviger.TOP, 'regress', 'data', 'releases')
 KINDS = ('plain', 'encrypted')
 TABLES = ('keys', 'history', 'lease_keys', 'memberships', 'permissions', 'revoked_certificates', 'role_limits', 'users')
@@ -361,7 +363,7 @@ def test_names(top, name):
     member = new_member(top / 'encrypted', '--archive-directory=' + tempfile.mkdtemp(dir=top))
     member.start().cluster.enable_auth()
     member.console().ask(BEFORE_SNAPSHOT)
-    TAP.is_empty(set(json.loads((top / 'names.json').read_text())) - set(names(member)),
+    TAP.is_empty(set(json.loads((top / 'names.json').read_text())) - set(names(member)) - REMOVED_NAMES,
                  name + ': no setting, metric or column has disappeared')
     member.stop()
 

@@ -149,6 +149,23 @@ def snapshot_without_room():
         TAP.equal(volumes.count(full.wait_ready()), written, 'that member fetches the snapshot once it fits')
 
 
+def slow_receiver():
+    with started(1, 400, '--snapshot-send-rate=65536') as members:
+        leader = members[0]
+        volumes.write(leader, MIB, 20 * MIB)
+        joiner = members.add(learner=True)
+        joiner.launch()
+        members.wait(lambda: 'sending a snapshot' in leader.log_text(), 'the transfer')
+        # these entries fill the log, but not the store
+        for _ in range(400):
+            leader.call('KV/Txn', failure=[{'request_put': {'key': b'a', 'value': bytes(MIB)}}])
+            if 'dropped the snapshot' in leader.log_text():
+                break
+        TAP.ok('no room for the log that' in leader.log_text() and 'NOSPACE' not in leader.log_text(),
+               'a slow snapshot transfer is dropped before the log that is kept for it fills the volume')
+        joiner.kill9()
+
+
 def needed_without_room():
     with started(3, 400) as members:
         leader, (full, other) = members.leader(), members.followers()
@@ -163,7 +180,8 @@ def needed_without_room():
         TAP.equal(volumes.count(full), written, 'that member survives, and catches up once it has room')
 
 
-for case in (burst, burst_in_cluster, absent_voter, lost_voter, short_learner, long_aside, snapshot_without_room, needed_without_room):
+for case in (burst, burst_in_cluster, absent_voter, lost_voter, short_learner, long_aside, snapshot_without_room, needed_without_room,
+             slow_receiver):
     if re.search(os.environ.get('ONLY', ''), case.__name__):
         case()
 trial(1, DISK, 1024, 4200, 'quota')

@@ -145,7 +145,7 @@ def test_flat(world):
 
 def test_stalled():
     """Who takes too little; the others of these tests are given all the time that they want."""
-    world = World('--read-snapshot-max-age', '1s')
+    world = World('--client-send-timeout=1s')
     world.fill(32)
     client, stream = world.open()
     next(stream)
@@ -155,7 +155,7 @@ def test_stalled():
 
     def is_ended():
         world.client.call(KV + 'Put', E.PutRequest(key=b'meanwhile'), E.PutResponse)
-        return 'ended: the client took' in open(world.server.log).read()
+        return 'holds up a compaction' in open(world.server.log).read()
 
     TAP.ok(claviger.wait_until(is_ended, 30), 'a snapshot stream is terminated if its stalled client blocks a compaction')
     try:
@@ -164,9 +164,8 @@ def test_stalled():
         error = None
     except grpc.RpcError as e:
         error = (e.code(), e.details())
-    TAP.equal(error, (grpc.StatusCode.RESOURCE_EXHAUSTED,
-                      'claviger: the request held its snapshot for too long'),
-              'a stalled snapshot client gets ResourceExhausted with the reason')
+    TAP.equal(error, (grpc.StatusCode.UNAVAILABLE, 'claviger: the stream was not being read, and held up a compaction'),
+              'a stalled snapshot client gets Unavailable with the reason')
     client.close()
     # somebody slow who does read gets all of it
     client, stream = world.open()
@@ -280,7 +279,7 @@ def test_password_is_not_shown():
 def main():
     test_password_is_not_shown()
     test_stalled()
-    world = World('--read-snapshot-max-age', '10m')
+    world = World('--client-send-timeout=10m')
     test_form(world)
     test_whole_while_written(world)
     world.fill(32)

@@ -16,8 +16,8 @@
 /* lib and utils */
 #include "utils/clock.h"
 
-#include "await_clock.h"
 #include "dispatch_setup.h"
+#include "skip_clock.h"
 #include "state/snapshot/walk.h"
 
 /* Run the loop until the request ends; returns the number of iterations. */
@@ -116,35 +116,59 @@ snapshot_waits_for_the_client(void **state)
 	assert_in_range(world.nmessages, 150, 160);
 }
 
+/* Let time pass in which the backend runs and the client reads nothing. */
 static void
-snapshot_ends_for_who_takes_too_little(void **state)
+stall_client(int seconds)
+{
+	world.backlog = REQUEST_BACKLOG_BYTES;
+	for (int i = 0; i < seconds; i++)
+	{
+		skipped_s++;
+		requests_expire(clock_monotonic_ms());
+	}
+}
+
+/* Begin a snapshot of 5 MB, and run it until its first message. */
+static void
+begin_sending(void)
 {
 	world.walk_records = 5000;
 	world.walk_value_bytes = 1000;
 	send_snapshot();
 	while (world.nmessages == 0)
 		requests_expire(clock_monotonic_ms());
-	world.backlog = REQUEST_BACKLOG_BYTES;
-	/* one who takes enough goes on */
-	guc_read_snapshot_max_age = 50;
-	guc_snapshot_min_rate = 1;
-	await_clock(clock_monotonic_ms() + guc_read_snapshot_max_age);
-	requests_expire(clock_monotonic_ms() + 600);
-	assert_int_equal(world.answer.n, 0);
+}
 
-	guc_snapshot_min_rate = INT64_C(1) << 40;
-	requests_expire(clock_monotonic_ms() + 1200);
+static void
+stalled_snapshot_ends_only_for_a_compaction(void **state)
+{
+	begin_sending();
+	stall_client(40);
 	assert_int_equal(world.answer.n, 0);
-
-	/* a slow client matters only to a compaction */
 	world.version.compacted_revision = 2;
-	requests_expire(clock_monotonic_ms() + 1800);
+	stall_client(1);
 	assert_int_equal(world.answer.n, 1);
 	assert_string_equal(err_info(world.answer.error)->symbol,
-						"ERR_CLIENT_TOO_SLOW");
+						"ERR_STREAM_STALLED");
 	assert_int_equal(world.holds, 0);
-	guc_read_snapshot_max_age = 10000;
-	guc_snapshot_min_rate = 1048576;
+}
+
+static void
+snapshot_survives_a_slow_client_and_a_paused_host(void **state)
+{
+	begin_sending();
+	world.version.compacted_revision = 2;
+	for (int i = 0; i < 3; i++)
+	{
+		skipped_s += 3600;
+		stall_client(20);
+		assert_int_equal(world.answer.n, 0);
+		world.backlog = 0;
+		request_writable(world.req);
+	}
+	run_iterations(clock_monotonic_ms());
+	assert_int_equal(world.answer.n, 1);
+	assert_int_equal(world.answer.error, ERR_NONE);
 }
 
 /* As while old versions are sorted: a slice of 400 ms without a byte. */
@@ -153,10 +177,11 @@ snapshot_does_not_blame_the_client(void **state)
 {
 	world.walk_records = 9000;
 	world.walk_value_bytes = 0;
-	guc_read_snapshot_max_age = 300;
+	world.version.compacted_revision = 2;
+	guc_client_send_timeout = 300;
 	send_snapshot();
 	run_iterations(clock_monotonic_ms());
-	guc_read_snapshot_max_age = 10000;
+	guc_client_send_timeout = 30000;
 	assert_int_equal(world.answer.error, ERR_NONE);
 }
 
@@ -257,7 +282,8 @@ main(void)
 	const struct CMUnitTest tests[] = {
 		TEST(snapshot_counts_down_and_ends_with_a_hash),
 		TEST(snapshot_waits_for_the_client),
-		TEST(snapshot_ends_for_who_takes_too_little),
+		TEST(stalled_snapshot_ends_only_for_a_compaction),
+		TEST(snapshot_survives_a_slow_client_and_a_paused_host),
 		TEST(snapshot_does_not_blame_the_client),
 		TEST(snapshot_lets_go_when_the_client_leaves),
 		TEST(snapshot_is_for_admins),

@@ -13,8 +13,8 @@
  * All chunks are read from one held version.  The first chunk has 10 keys.
  * Each following one has twice or half as many, so that the size of messages
  * approaches max_request_bytes, as in etcd 3.7.  A held version holds up
- * compactions, so the stream may end if the client reads too slowly
- * (readpinned_is_too_slow()), or if the raft worker reclaims the version
+ * compactions, so the stream may end if the client stops reading
+ * (readpinned_is_stalled()), or if the raft worker reclaims the version
  * ("snapshot too old").
  *
  * A sort target without an order sorts in ascending order, as it does in Range.
@@ -44,7 +44,7 @@
 /* limits of one iteration of the event loop */
 #define SLICE_BYTES ((size_t) 512 * 1024)
 #define SLICE_COUNT 10000
-/* between two checks whether the client reads fast enough */
+/* between two checks whether the client still reads */
 #define POLL_MS 500
 
 enum
@@ -65,8 +65,8 @@ typedef struct RangeStream
 	uint64_t left;		 /* keys that may still be sent */
 	uint64_t count;
 	bool is_over; /* chunk is the last one; now count the rest */
-	uint64_t sent_bytes;
-	int64_t began_ms;
+	int64_t deadline_ms;
+	StallTimer stall;
 } RangeStream;
 
 static ReqResult range_begin(Request *req);
@@ -136,7 +136,8 @@ range_begin(Request *req)
 	counter_add(COUNTER_RANGES, 1);
 	req->response.header_revision = v->kv_revision;
 	req->handler.on_writable = range_slice;
-	state->began_ms = clock_monotonic_ms();
+	stalltimer_restart(&state->stall);
+	state->deadline_ms = readpinned_deadline_ms(req);
 	state->chunk_keys = FIRST_KEYS;
 	state->left = state->op.limit > 0 ? (uint64_t) state->op.limit : UINT64_MAX;
 	state->is_over = state->op.count_only;
@@ -152,14 +153,13 @@ range_slice(Request *req)
 {
 	RangeStream *state = req->handler.state;
 	size_t bytes = 0;
-	uint64_t taken;
 	ErrCode error;
 
-	Assert(state->began_ms > 0 && state->hold.version != NULL);
+	Assert(state->hold.version != NULL);
 	if (store_hold_is_too_old(&state->hold))
 		return request_fail(req, ERR_SNAPSHOT_RECLAIMED);
-	if (readpinned_is_too_slow(req, state->began_ms, state->sent_bytes, &taken))
-		return request_fail(req, ERR_CLIENT_TOO_SLOW);
+	if (readpinned_is_stalled(req, &state->stall))
+		return request_fail(req, ERR_STREAM_STALLED);
 	error = request_recheck_access(req, store_pin(), &state->access);
 	store_unpin();
 	if (error != ERR_NONE)
@@ -204,8 +204,7 @@ read_chunk(RangeStream *state)
 	Assert(!state->is_over && state->left > 0);
 	state->chunk.len = 0;
 	error = mvcc_range_part(state->hold.version, &state->op, &state->part, n,
-							clock_monotonic_ms() + guc_read_snapshot_max_age,
-							&state->chunk);
+							state->deadline_ms, &state->chunk);
 	if (error != ERR_NONE)
 		return error;
 	state->count += state->part.nkeys;
@@ -222,9 +221,9 @@ read_chunk(RangeStream *state)
 static ErrCode
 count_rest(RangeStream *state)
 {
-	ErrCode error = mvcc_range_part(
-		state->hold.version, &state->op, &state->part, SLICE_COUNT,
-		clock_monotonic_ms() + guc_read_snapshot_max_age, NULL);
+	ErrCode error =
+		mvcc_range_part(state->hold.version, &state->op, &state->part,
+						SLICE_COUNT, state->deadline_ms, NULL);
 
 	state->count += state->part.nkeys;
 	return error;
@@ -240,7 +239,6 @@ send_chunk(Request *req)
 	pbwire_put_bytes_always(&fields, STREAM_RANGE_RESPONSE,
 							buf_bytes(&state->chunk));
 	buf_free(&state->chunk);
-	state->sent_bytes += fields.len;
 	request_send(req, &fields);
 	buf_free(&fields);
 }
@@ -262,7 +260,7 @@ send_last(Request *req)
 
 /*
  * on_writable continues the stream when the client has read enough.  The timer
- * checks whether the client reads too slowly.
+ * checks whether the client has stopped reading.
  */
 static ReqResult
 wait_for_room(Request *req)

@@ -5,7 +5,6 @@
 #include "server.h"
 
 /* lib and utils */
-#include "utils/clock.h"
 #include "utils/guc.h"
 
 /* this layer and below */
@@ -41,10 +40,6 @@ readpinned_try(Request *req, const AccessList *access, ReadPinnedFn respond)
 		error = respond(req, v);
 	}
 	store_unpin();
-	/* the read cannot tell which of the two deadlines it was given */
-	if (error == ERR_SNAPSHOT_TOO_OLD && req->protocol.deadline_ms > 0 &&
-		req->protocol.deadline_ms <= clock_monotonic_ms())
-		error = ERR_DEADLINE_EXCEEDED;
 	return error;
 }
 
@@ -73,29 +68,21 @@ readpinned_check_need(Request *req, AccessNeed need, Bytes name)
 	return error;
 }
 
+/* Never 0, with which a read would not notice that its version is too old. */
 int64_t
 readpinned_deadline_ms(const Request *req)
 {
-	int64_t deadline = clock_coarse_ms() + guc_read_snapshot_max_age;
-
-	if (req->protocol.deadline_ms > 0 && req->protocol.deadline_ms < deadline)
-		return req->protocol.deadline_ms;
-	return deadline;
+	return req->protocol.deadline_ms > 0 ? req->protocol.deadline_ms :
+										   INT64_MAX;
 }
 
+/* The time that the server itself takes for a message is no stall. */
 bool
-readpinned_is_too_slow(const Request *req, int64_t began_ms,
-					   uint64_t sent_bytes, uint64_t *taken)
+readpinned_is_stalled(const Request *req, StallTimer *timer)
 {
-	int64_t due_ms =
-		clock_monotonic_ms() - began_ms - guc_read_snapshot_max_age;
-	uint64_t backlog = req->protocol.ops->backlog(req);
-
-	Assert(began_ms > 0);
-	*taken = sent_bytes > backlog ? sent_bytes - backlog : 0;
-	return due_ms > 0 &&
-		   (double) *taken <
-			   (double) due_ms / 1000 * (double) guc_snapshot_min_rate &&
+	if (request_may_send(req))
+		stalltimer_restart(timer);
+	return stalltimer_check_ms(timer) >= guc_client_send_timeout &&
 		   is_compaction_pending();
 }
 

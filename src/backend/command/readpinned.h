@@ -7,6 +7,7 @@
 
 #include "request/request.h"
 #include "storage/cow/store.h"
+#include "utils/stalltimer.h"
 
 /*
  * Writes the fields of the response to req->response.body, from the pinned
@@ -41,20 +42,14 @@ extern ReqResult readpinned_run_need(Request *req, AccessNeed need, Bytes name,
  */
 extern ErrCode readpinned_check_need(Request *req, AccessNeed need, Bytes name);
 
-/*
- * When a read must end (CLOCK_MONOTONIC): at the client's deadline, or after
- * read_snapshot_max_age, because a pinned version keeps old data in memory.
- */
+/* When a read must end (CLOCK_MONOTONIC): at the client's deadline, if any. */
 extern int64_t readpinned_deadline_ms(const Request *req);
 
 /*
- * Does the client of a stream read too slowly?  The stream holds an old
- * version, which holds up a compaction.  So while one is pending, the client
- * must have read snapshot_min_rate bytes per second, counted from
- * read_snapshot_max_age after began_ms (CLOCK_MONOTONIC).  *taken is set to the
- * part of sent_bytes that has left this process.  No version may be pinned.
+ * Has a stream had no room for its next message for client_send_timeout, while
+ * its old version holds up a compaction?  Call this before each attempt to
+ * send, with the stream's own timer.  No version may be pinned.
  */
-extern bool readpinned_is_too_slow(const Request *req, int64_t began_ms,
-								   uint64_t sent_bytes, uint64_t *taken);
+extern bool readpinned_is_stalled(const Request *req, StallTimer *timer);
 
 #endif /* COMMAND_READPINNED_H */

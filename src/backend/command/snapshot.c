@@ -16,7 +16,7 @@
  * some of them.
  *
  * A held version holds up compactions, so the stream may end if the client
- * reads too slowly (readpinned_is_too_slow()).  A large snapshot gets the time
+ * stops reading (readpinned_is_stalled()).  A large snapshot gets the time
  * that it needs, unless the raft worker reclaims the version ("snapshot too
  * old").
  */
@@ -48,7 +48,7 @@
 #define SLICE_STEPS 8000
 /* size of a request for hashes: it and its reply must fit into a mailbox */
 #define HASHES_BYTES ((size_t) 16 * 1024)
-/* between two checks whether the client reads fast enough */
+/* between two checks whether the client still reads */
 #define WATCH_MS 500
 
 enum
@@ -74,7 +74,7 @@ typedef struct SendState
 	Buf plain;				  /* from the writer to the encryptor; heap */
 	uint64_t file_bytes;	  /* without the hash */
 	uint64_t sent_bytes;
-	int64_t began_ms; /* of SEND, plus the time in file_make() */
+	StallTimer stall;
 	EVP_MD_CTX *sha;
 } SendState;
 
@@ -90,7 +90,6 @@ static void file_make(SendState *state);
 static bool send_chunks(Request *req);
 static bool send_blob(Request *req, Bytes blob, uint64_t remaining);
 static ReqResult send_hash(Request *req);
-static bool is_too_slow(const Request *req);
 static void snapshot_end(void *arg);
 
 /*
@@ -187,7 +186,7 @@ measure_slice(Request *req)
 {
 	SendState *state = req->handler.state;
 
-	Assert(state->began_ms == 0 && state->sent_bytes == 0);
+	Assert(state->sent_bytes == 0);
 	if (store_hold_is_too_old(&state->hold))
 		return request_fail(req, ERR_SNAPSHOT_RECLAIMED);
 	file_make(state);
@@ -234,7 +233,7 @@ send_begin(Request *req)
 
 	Assert(state->is_complete && state->content.database_bytes > 0);
 	file_begin(state);
-	state->began_ms = clock_monotonic_ms();
+	stalltimer_restart(&state->stall);
 	req->handler.on_writable = send_slice;
 	return send_slice(req);
 }
@@ -249,11 +248,11 @@ send_slice(Request *req)
 	SendState *state = req->handler.state;
 	ErrCode error;
 
-	Assert(state->began_ms > 0);
+	Assert(state->file_bytes > 0);
 	if (store_hold_is_too_old(&state->hold))
 		return request_fail(req, ERR_SNAPSHOT_RECLAIMED);
-	if (is_too_slow(req))
-		return request_fail(req, ERR_CLIENT_TOO_SLOW);
+	if (readpinned_is_stalled(req, &state->stall))
+		return request_fail(req, ERR_STREAM_STALLED);
 	error = request_recheck_access(req, store_pin(), &state->access);
 	store_unpin();
 	if (error != ERR_NONE)
@@ -261,13 +260,7 @@ send_slice(Request *req)
 	if (!request_may_send(req))
 		return send_wait(req);
 	if (state->made.len - state->made_sent < CHUNK_BYTES)
-	{
-		int64_t before_ms = clock_monotonic_ms();
-
-		/* the time for sorting old versions is not the client's fault */
 		file_make(state);
-		state->began_ms += clock_monotonic_ms() - before_ms;
-	}
 	if (snapwriter_lacks_key(state->writer))
 		return request_fail(req, ERR_NO_VALUE_KEY);
 	if (!send_chunks(req))
@@ -281,7 +274,7 @@ send_slice(Request *req)
 
 /*
  * on_writable continues the stream when the client has read enough.  The timer
- * checks whether the client reads too slowly.
+ * checks whether the client has stopped reading.
  */
 static ReqResult
 send_wait(Request *req)
@@ -383,24 +376,6 @@ send_hash(Request *req)
 	elog_info("snapshot at revision %" PRId64 ": %" PRIu64 " bytes sent",
 			  state->content.v->kv_revision, state->sent_bytes);
 	return request_end(req);
-}
-
-/* Does the client read the snapshot too slowly?  Logs it if so. */
-static bool
-is_too_slow(const Request *req)
-{
-	const SendState *state = req->handler.state;
-	uint64_t taken;
-
-	if (!readpinned_is_too_slow(req, state->began_ms, state->sent_bytes,
-								&taken))
-		return false;
-	elog_warning("snapshot at revision %" PRId64
-				 " ended: the client took %" PRIu64 " of %" PRIu64
-				 " bytes in %" PRId64 " ms",
-				 state->content.v->kv_revision, taken, state->file_bytes,
-				 clock_monotonic_ms() - state->began_ms);
-	return true;
 }
 
 /* Runs when the request ends, also after an error. */

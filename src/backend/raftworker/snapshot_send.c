@@ -6,7 +6,7 @@
  * that the receiver can resume when the call breaks.
  *
  *  FREE --start--> LISTING --> OPEN --received--> SENT --caught up--> FREE
- *                                '--too slow, or memory is short--> FREE
+ *                                '--idle, or room is short--> FREE
  *
  * An open offer points to versions of keys (state/snapshot/snaplist.h), so
  * later compactions have to wait with their removal.  The apply thread drops an
@@ -24,8 +24,10 @@
 #include "utils/elog.h"
 #include "utils/guc.h"
 #include "utils/injection.h"
+#include "utils/stalltimer.h"
 
 /* this layer and below */
+#include "diskspace.h"
 #include "raft/engine.h"
 #include "raftworker/corrupt/corrupt_check.h"
 #include "raftworker/snapshot_transfer.h"
@@ -65,8 +67,7 @@ typedef struct Offer
 	uint64_t live_bytes; /* of the store, when it was listed */
 	uint64_t position;	 /* the furthest that was sent */
 	uint64_t sent_bytes; /* up to there */
-	int64_t opened_ms;
-	int64_t used_ms;
+	StallTimer idle;	 /* since the last frame */
 } Offer;
 
 typedef struct Sender
@@ -87,8 +88,6 @@ static _Atomic bool has_offers;
 
 /* atomic: copies of settings, which a reload changes in another thread */
 static _Atomic int64_t send_rate;
-static _Atomic int64_t min_rate;
-static _Atomic int64_t max_age_ms;
 static _Atomic int64_t quota_bytes;
 
 static void send_members(Sender *s);
@@ -106,8 +105,8 @@ static void fill_nothing(Sender *s, Offer *offer);
 static void note_sent(const Sender *s);
 static bool decline(Sender *s, SnapFrameKind kind, const char *reason);
 static Offer *find_open(const Sender *s);
-static bool is_too_slow(const Offer *offer, int64_t now_ms);
-static bool is_loaded(const Offer *offer, int64_t now_ms);
+static const char *reason_to_drop(Offer *offer);
+static bool is_loaded(Offer *offer);
 static bool costs_too_much(const Offer *offer);
 static void close_offer(Offer *offer, OfferState next);
 
@@ -145,16 +144,11 @@ snapshot_send_oldest_index(void)
 	return oldest;
 }
 
-/* A receiver is not too slow if the sender's own throttle holds it back. */
+/* Copy the settings for the threads that send. */
 void
 snapshot_send_take_settings(void)
 {
-	int64_t half = guc_snapshot_send_rate / 2;
-
 	atomic_store(&send_rate, guc_snapshot_send_rate);
-	atomic_store(&min_rate,
-				 guc_snapshot_min_rate < half ? guc_snapshot_min_rate : half);
-	atomic_store(&max_age_ms, guc_read_snapshot_max_age);
 	atomic_store(&quota_bytes, guc_effective_quota());
 }
 
@@ -198,32 +192,28 @@ void
 snapshot_send_sweep(void)
 {
 	uint64_t dropped = 0;
+	const char *reason = NULL;
 	bool has_any = false;
-	int64_t now_ms;
 
 	if (!atomic_load(&has_offers) || pthread_mutex_trylock(&lock) != 0)
 		return;
-	now_ms = clock_monotonic_ms();
 	for (Offer *offer = offers; offer < offers + lengthof(offers); offer++)
 	{
-		if (offer->state == OFFER_OPEN && is_too_slow(offer, now_ms))
+		if (offer->state == OFFER_OPEN && dropped == 0 &&
+			(reason = reason_to_drop(offer)) != NULL)
 		{
 			dropped = offer->to;
 			close_offer(offer, OFFER_FREE);
 		}
-		if (offer->state == OFFER_SENT && is_loaded(offer, now_ms))
+		if (offer->state == OFFER_SENT && is_loaded(offer))
 			offer->state = OFFER_FREE;
 		has_any |= offer->state != OFFER_FREE;
 	}
 	atomic_store(&has_offers, has_any);
 	pthread_mutex_unlock(&lock);
 	if (dropped != 0)
-		elog_write(LOG_LEVEL_WARNING, NULL,
-				   "For a slow network, lower "
-				   "snapshot_min_rate.",
-				   "dropped the snapshot for member %" PRIx64
-				   ": the member is receiving it too slowly",
-				   dropped);
+		elog_warning("dropped the snapshot for member %" PRIx64 ": %s", dropped,
+					 reason);
 }
 
 /* ---- one call.  Functions that return false have ended it. ---- */
@@ -375,7 +365,7 @@ open_offer(Offer *offer)
 	offer->list = list;
 	offer->index = v->applied_index;
 	offer->live_bytes = v->live_bytes;
-	offer->opened_ms = offer->used_ms = clock_monotonic_ms();
+	stalltimer_restart(&offer->idle);
 	pthread_mutex_unlock(&lock);
 	store_release_in_worker(&hold);
 }
@@ -417,7 +407,7 @@ send_from_offer(Sender *s, void (*fill)(Sender *, Offer *))
 	offer = find_open(s);
 	if (offer != NULL)
 	{
-		offer->used_ms = clock_monotonic_ms();
+		stalltimer_restart(&offer->idle);
 		fill(s, offer);
 	}
 	pthread_mutex_unlock(&lock);
@@ -499,20 +489,21 @@ find_open(const Sender *s)
 	return NULL;
 }
 
-/* The same rule as for a client that takes a snapshot. */
-static bool
-is_too_slow(const Offer *offer, int64_t now_ms)
+/* Why an open offer cannot be kept, or NULL.  A slow receiver is no reason. */
+static const char *
+reason_to_drop(Offer *offer)
 {
-	int64_t earned_ms =
-		(int64_t) offer->sent_bytes * 1000 / atomic_load(&min_rate);
-
-	return now_ms - offer->used_ms > MAX_IDLE_MS ||
-		   now_ms - offer->opened_ms > atomic_load(&max_age_ms) + earned_ms;
+	if (stalltimer_check_ms(&offer->idle) > MAX_IDLE_MS)
+		return "the member has stopped receiving it";
+	if (logthread_first_affordable() > offer->index + 1 &&
+		!diskspace_can_keep_log())
+		return "the volume has no room for the log that the member would need";
+	return NULL;
 }
 
 /* Has the receiver caught up, or had its time to do so? */
 static bool
-is_loaded(const Offer *offer, int64_t now_ms)
+is_loaded(Offer *offer)
 {
 	for (int i = 0; i < STATUS_MAX_MEMBERS; i++)
 	{
@@ -523,7 +514,7 @@ is_loaded(const Offer *offer, int64_t now_ms)
 			atomic_load(&member->is_caught_up))
 			return true;
 	}
-	return now_ms - offer->used_ms >
+	return stalltimer_check_ms(&offer->idle) >
 		   LOAD_MS + (int64_t) (offer->sent_bytes / LOAD_BYTES_PER_MS);
 }
 

@@ -31,7 +31,7 @@ extern void snapshot_send_take_settings(void);
 
 /* Thread: apply.  May versions from before this revision be removed? */
 extern bool snapshot_send_allows_removal(int64_t revision);
-/* Thread: apply, once a second at least.  Drop snapshots that took too long. */
+/* Thread: apply, once a second at least.  Drop idle or costly snapshots. */
 extern void snapshot_send_sweep(void);
 
 /* ---- snapshot_receive.c ---- */

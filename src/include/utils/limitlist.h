@@ -70,6 +70,6 @@ LIMIT(LIMIT_RESPONSE_MEMORY, WARNING, "memory_limit", "there is no memory for th
 LIMIT(LIMIT_REQUEST_MEMORY, WARNING, "memory_limit", "there is no memory for a request")
 LIMIT(LIMIT_WATCH_BYTES, INFO, NULL, "the watches of a connection use too much memory")
 LIMIT(LIMIT_SNAPSHOT_AGE, INFO, "read_snapshot_max_age", "a request has held its snapshot for too long")
-LIMIT(LIMIT_SNAPSHOT_RATE, WARNING, "snapshot_min_rate", "a client is receiving a snapshot or a streamed range too slowly")
+LIMIT(LIMIT_STREAM_STALLED, WARNING, "client_send_timeout", "a client that does not read its snapshot or streamed range holds up a compaction")
 LIMIT(LIMIT_SNAPSHOT_BYTES, WARNING, "read_snapshot_max_bytes", "the snapshot of a request holds memory that the server needs")
 LIMIT(LIMIT_CONSOLE_ROWS, INFO, "console_max_rows", "a query returns too many rows")

@@ -194,7 +194,6 @@ guc_is_alterable(const char *name)
 		"snapshot_catchup_entries",
 		"read_snapshot_max_age",
 		"read_snapshot_max_bytes",
-		"snapshot_min_rate",
 		"snapshot_send_rate",
 		"warning_apply_duration",
 		"warning_unary_request_duration",
