@@ -98,6 +98,8 @@
 /* poll interval for the reply to a slow cleanup request */
 #define CLEANUP_POLL_MS 50
 #define LINGER_MS 1000
+/* in addition to first_request_timeout */
+#define FIRST_REQUEST_MS_PER_KB 125
 
 typedef struct Backend
 {
@@ -958,7 +960,7 @@ check_first_request(int64_t now)
 
 /*
  * When the first request must have been permitted; -1: no limit.  A large
- * request on a slow link gets the same extra time as any later one.
+ * request on a slow link gets extra time.
  */
 static int64_t
 first_request_due_ms(void)
@@ -970,7 +972,7 @@ first_request_due_ms(void)
 	bytes =
 		size_min(atomic_load(&control_self()->received), recvlimit_max_bytes());
 	return backend.first_request_ms +
-		   (int64_t) (bytes / 1024) * RECVLIMIT_MS_PER_KB;
+		   (int64_t) (bytes / 1024) * FIRST_REQUEST_MS_PER_KB;
 }
 
 static void

@@ -70,6 +70,8 @@ static size_t feed_bytes;			  /* how much the server gets at a time */
 static const HttpHandlerOps *handler; /* for what is no gRPC call */
 static bool is_deaf; /* the client has seen nothing of the server yet */
 
+static time_t clock_s = 1000000;
+
 /*
  * The clock stands still.  Otherwise the flood limits would refill during a
  * slow run, and allow more frames.  Tests pass later times to the timers.
@@ -77,7 +79,7 @@ static bool is_deaf; /* the client has seen nothing of the server yet */
 int
 clock_gettime(clockid_t clock, struct timespec *now)
 {
-	*now = (struct timespec) {.tv_sec = 1000000};
+	*now = (struct timespec) {.tv_sec = clock_s};
 	return 0;
 }
 
@@ -1981,6 +1983,25 @@ test_stream_idle_keepalive(void **state)
 	assert_int_equal(messages_of(call), 2);
 }
 
+/* Unary calls and streams have no minimum rate. */
+static void
+test_slow_messages(void **state)
+{
+	Call *slow[] = {stream_open_call(NULL, 0), call_new(NULL)};
+
+	slow[1]->stays_open = true;
+	call_send(slow[1], NULL, 0);
+	for (int i = 0; i < 16; i++)
+	{
+		buf_append(&slow[i % 2]->out, &"\0\0\0\0\5Eab"[i / 2], 1);
+		nghttp2_session_resume_data(client, slow[i % 2]->id);
+		pump();
+		assert_false(slow[0]->is_closed || slow[1]->is_closed);
+		clock_s += 25;
+		grpc_session_on_timer(server, clock_coarse_ms());
+	}
+}
+
 static void
 test_stream_trickle(void **state)
 {
@@ -2307,6 +2328,7 @@ main(void)
 		TEST(test_stream_error_cuts),
 		TEST(test_stream_shutdown),
 		TEST(test_stream_idle_keepalive),
+		TEST(test_slow_messages),
 		TEST(test_stream_trickle),
 		TEST(test_stream_many_stalled),
 	};

@@ -21,6 +21,7 @@
 #include "protocol/http/httphead.h"
 
 #include "http_echo.h"
+#include "skip_clock.h"
 
 int64_t guc_http_header_timeout = 10000;
 int64_t guc_http_idle_timeout = 300000;
@@ -359,6 +360,12 @@ static void
 test_slow_body(void **state UNUSED)
 {
 	ask("POST / HTTP/1.1\r\nHost: h\r\nContent-Length: 200000\r\n\r\n");
+	for (int i = 0; i < 3; i++)
+	{
+		skipped_s += 30;
+		http_session_on_timer(session, clock_coarse_ms());
+		assert_string_equal(ask("x"), "");
+	}
 	http_session_on_timer(session, http_session_next_timer_ms(session));
 	assert_non_null(strstr(pull(), "HTTP/1.1 408 "));
 	assert_int_equal(handled.alive, 0);

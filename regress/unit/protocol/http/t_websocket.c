@@ -19,6 +19,7 @@
 #include "protocol/http/jsonsplit.h"
 
 #include "http_echo.h"
+#include "skip_clock.h"
 
 int64_t guc_http_header_timeout = 10000;
 int64_t guc_http_idle_timeout = 300000;
@@ -908,7 +909,10 @@ test_message_is_late(void **state UNUSED)
 	SEND(FIN | TEXT, "whole");
 	assert_true(http_session_next_timer_ms(session) > begun_ms + 290000);
 	SEND(TEXT, "part");
+	skipped_s += 50;
+	SEND(CONTINUATION, "more");
 	limit_ms = http_session_next_timer_ms(session);
+	assert_true(limit_ms >= begun_ms + 110000);
 	assert_true(limit_ms <= clock_coarse_ms() + 60000);
 	SEND(CONTINUATION, "");
 	assert_int_equal(http_session_next_timer_ms(session), limit_ms);

@@ -333,8 +333,7 @@ feed(GrpcStream *stream, Bytes *data)
 		size_t before = data->len;
 		GrpcFrameResult result;
 
-		if (frame->prefix_len == 0)
-			stream->begun_ms = session->now_ms;
+		stream->awaited_ms = session->now_ms;
 		result = grpcframe_take(frame, data, recvlimit_max_bytes());
 		nghttp2_session_consume_stream(session->h2, stream->id,
 									   before - data->len);

@@ -166,7 +166,7 @@ grpcstream_begin(GrpcStream *stream)
 
 	Assert(stream->phase == STREAM_HEADERS);
 	stream->phase = STREAM_BODY;
-	stream->begun_ms = session->now_ms;
+	stream->awaited_ms = session->now_ms;
 	if (stream->web != NULL && !metadata_is_grpc(stream->head.content_type))
 	{
 		webstream_begin(stream);
@@ -189,6 +189,8 @@ grpcstream_data(GrpcStream *stream, Bytes data)
 {
 	GrpcFrameResult result;
 
+	if (data.len > 0)
+		stream->awaited_ms = stream->session->now_ms;
 	if (stream->phase == STREAM_WEB)
 		webstream_data(stream, data);
 	if (stream->phase == STREAM_RUNNING && stream->rpc->kind == RPC_BIDI)
@@ -664,7 +666,7 @@ grpcstream_note_held(GrpcStream *stream)
 }
 
 /*
- * When the message on its way must be complete; INT64_MAX: no limit.  There is
+ * When more of a partial message must arrive; INT64_MAX: no limit.  There is
  * none while the stream waits for its window, because then the server is the
  * cause.
  */
@@ -677,7 +679,7 @@ grpcstream_receive_deadline_ms(const GrpcStream *stream)
 
 	if ((stream->phase != STREAM_BODY && !is_partial) || stream->wants_window)
 		return INT64_MAX;
-	return recvlimit_due_ms(stream->begun_ms, stream->frame.len);
+	return stream->awaited_ms + RECVLIMIT_MS;
 }
 
 /* Refuse a call for its body. The texts are those of grpc-go. */
@@ -755,7 +757,7 @@ grant_window(GrpcStream *stream)
 	stream->reserved_bytes = bytes;
 	workmem_announce((int64_t) bytes);
 	stream->wants_window = false;
-	stream->begun_ms = session->now_ms;
+	stream->awaited_ms = session->now_ms;
 	if (grpcstream_receive_deadline_ms(stream) < session->earliest_deadline_ms)
 		session->earliest_deadline_ms = grpcstream_receive_deadline_ms(stream);
 	grpcstream_note_held(stream);

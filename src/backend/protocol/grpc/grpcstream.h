@@ -68,7 +68,7 @@ typedef struct GrpcStream
 	const RpcInfo *rpc;
 	int64_t deadline_ms; /* 0: none */
 	GrpcFrame frame;
-	int64_t begun_ms;	   /* since when the message is awaited */
+	int64_t awaited_ms;	   /* since when the next bytes are awaited */
 	size_t held_bytes;	   /* part of session->held_bytes */
 	size_t reserved_bytes; /* part of session->reserved_bytes */
 	Request *req;		   /* RUNNING */

@@ -42,7 +42,6 @@ struct WebStream
 	bool is_bad; /* a field that may come once came twice */
 	HttpExchange *exchange;
 	Buf in; /* what the handler does not take yet */
-	size_t body_bytes;
 	size_t discarded_bytes;
 	bool has_reported_end; /* end_of_body() was called */
 	bool has_response_head;
@@ -157,7 +156,6 @@ webstream_data(GrpcStream *stream, Bytes data)
 
 	if (web->exchange == NULL)
 		return;
-	web->body_bytes += data.len;
 	if (web->is_finished)
 		web->discarded_bytes += data.len;
 	if (web->discarded_bytes > DISCARD_MAX_BYTES)
@@ -545,7 +543,7 @@ receive_deadline_ms(const WebStream *web)
 	if (web->stream->is_half_closed || web->in.len > 0 ||
 		(web->has_response_head && !web->is_finished))
 		return INT64_MAX;
-	return recvlimit_due_ms(web->stream->begun_ms, web->body_bytes);
+	return web->stream->awaited_ms + RECVLIMIT_MS;
 }
 
 /*

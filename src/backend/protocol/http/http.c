@@ -98,7 +98,7 @@ struct HttpSession
 	bool is_stopping;
 	bool has_succeeded;
 	int64_t now_ms;
-	int64_t phase_ms; /* its begin; LINGER: its end */
+	int64_t phase_ms; /* its begin; BODY: last progress; LINGER: its end */
 	bool head_has_begun;
 };
 
@@ -478,6 +478,7 @@ advance_body(HttpSession *session)
 	if (piece.len > 0)
 	{
 		session->body_bytes += piece.len;
+		session->phase_ms = session->now_ms;
 		session->handler->body(session->exchange, piece);
 	}
 	take_input(session, before - cursor_left(&input));
@@ -710,7 +711,7 @@ phase_limit_ms(const HttpSession *session)
 			/* the messages of a stream may come at any time */
 			return session->has_response_head && !session->is_finished ?
 					   -1 :
-					   recvlimit_due_ms(session->phase_ms, session->body_bytes);
+					   session->phase_ms + RECVLIMIT_MS;
 		case PHASE_WEBSOCKET:
 			return websocket_next_timer_ms(session->websocket,
 										   is_held(session));

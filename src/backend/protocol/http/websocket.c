@@ -89,8 +89,7 @@ struct WebSocket
 	bool is_text;
 	Utf8 utf8;
 	uint64_t message_bytes; /* that its frames have announced */
-	size_t received_bytes;
-	int64_t message_ms; /* when it began; at first, when ws was created */
+	int64_t message_ms; /* when it last grew; at first, when ws was created */
 	bool has_message;	/* one has come */
 
 	uint8_t control[CONTROL_MAX_BYTES];
@@ -390,7 +389,7 @@ begin_frame(WebSocket *ws, const struct wslay_frame_iocb *frame)
 			ws->in_message = true;
 			ws->is_text = frame->opcode == WSLAY_TEXT_FRAME;
 			ws->utf8 = (Utf8) {.left = 0};
-			ws->message_bytes = ws->received_bytes = 0;
+			ws->message_bytes = 0;
 			ws->message_ms = clock_coarse_ms();
 		}
 		if (frame->payload_length > max_bytes - ws->message_bytes)
@@ -421,7 +420,8 @@ take_text(WebSocket *ws, const struct wslay_frame_iocb *frame)
 		fail(ws, CODE_INVALID_TEXT, "the text is not UTF-8");
 		return BYTES_EMPTY;
 	}
-	ws->received_bytes += data.len;
+	if (data.len > 0)
+		ws->message_ms = clock_coarse_ms();
 	ws->in_message = !is_end;
 	ws->has_message |= is_end;
 	return data;
@@ -649,7 +649,7 @@ websocket_on_timer(WebSocket *ws, bool is_held, int64_t now_ms)
 }
 
 /*
- * When the message that arrives must be complete, or the first one; -1: no
+ * When more of a partial message must arrive, or the first message; -1: no
  * limit.
  */
 static int64_t
@@ -657,7 +657,7 @@ receive_limit_ms(const WebSocket *ws)
 {
 	if (ws->has_message && !ws->in_message)
 		return -1;
-	return recvlimit_due_ms(ws->message_ms, ws->received_bytes);
+	return ws->message_ms + RECVLIMIT_MS;
 }
 
 static int64_t
