@@ -8,6 +8,7 @@ sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), '..'
 sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), '..', '..', 'fault'))
 import claviger
 import faults
+import rawgrpc
 from claviger import wait_until
 from rawhttp2 import END_HEADERS, HEADERS, PREFACE, RST, SETTINGS, Wire, frame, request_head, unary
 
@@ -70,6 +71,22 @@ def test_streams():
     server.kill9()
 
 
+def test_paused_watcher():
+    """Both clients stop reading their sockets, the watcher first."""
+    server = claviger.Server(['--client-send-timeout=1s']).start()
+    watch = rawgrpc.Call(rawgrpc.Connection(server.port), 'etcdserverpb.Watch/Watch', create_request={'key': b'a'})
+    watch.next()
+    client = claviger.Client(server)
+    for _ in range(3):
+        faults.put(client, b'a', bytes(1 << 20))
+    read = rawgrpc.Call(rawgrpc.Connection(server.port), 'etcdserverpb.KV/Range', key=b'a')
+    TAP.ok(is_logged(server, 'client_send_timeout'), 'client_send_timeout still applies to an unread response')
+    read.connection.close()
+    TAP.equal(rawgrpc.error_of_call(watch), None, 'a watch survives although its client was paused for longer than client_send_timeout')
+    client.close()
+    server.kill9()
+
+
 def test_logins():
     """etcd's Go client logs in for each stream that it opens."""
     server = claviger.Server(['--auth-hash-queue=2'] + claviger.CHEAP_LOGINS).start()
@@ -118,6 +135,7 @@ def test_long_queue():
 test_first_request()
 test_long_queue()
 test_streams()
+test_paused_watcher()
 test_logins()
 test_fixed_limit()
 TAP.done()

@@ -21,7 +21,7 @@
  * While the socket accepts no output, the backend reads no input.  A client
  * that does not read its responses therefore cannot send more requests, which
  * limits the memory that it can use.  If it reads nothing for
- * client_send_timeout, the backend closes the connection.
+ * client_send_timeout, the backend may close the connection (send_due_ms()).
  *
  * With HTTP/2 a short response must not wait for long ones
  * (protocol/grpc/priority.c).  So an iteration of the loop sends at most
@@ -166,6 +166,7 @@ static void poll_socket(uint32_t events);
 static bool may_read(void);
 static void send_rest(void);
 static bool is_time_over(void);
+static int64_t send_due_ms(void);
 static void wait_for_events(void);
 static int64_t next_timer_ms(void);
 static void on_timers(void);
@@ -695,13 +696,27 @@ send_rest(void)
 static bool
 is_time_over(void)
 {
-	if (backend.is_blocked &&
-		clock_coarse_ms() >= backend.blocked_ms + guc_client_send_timeout)
+	if (send_due_ms() >= 0 && clock_coarse_ms() >= send_due_ms())
 	{
 		limitlog_report(LIMIT_SEND_TIME);
 		return true;
 	}
 	return backend.deadline_ms >= 0 && clock_coarse_ms() >= backend.deadline_ms;
+}
+
+/*
+ * When the socket must accept output again; -1: no limit.  HTTP/2 has its own
+ * limit for unread responses, which spares streams.  So the watches of an
+ * authenticated client survive a pause of that client or of the network.  A
+ * session that accepts no more input has stopped its own timers.
+ */
+static int64_t
+send_due_ms(void)
+{
+	if (!backend.is_blocked ||
+		(backend.has_streams && !backend.peer_closed && !preauth_is_limited()))
+		return -1;
+	return backend.blocked_ms + guc_client_send_timeout;
 }
 
 /* Is there room for more input? */
@@ -899,9 +914,7 @@ next_timer_ms(void)
 {
 	int64_t next = clock_earlier(backend.deadline_ms, first_request_due_ms());
 
-	if (backend.is_blocked)
-		next =
-			clock_earlier(next, backend.blocked_ms + guc_client_send_timeout);
+	next = clock_earlier(next, send_due_ms());
 	if (backend.session != NULL)
 	{
 		next = clock_earlier(next, session_next_timer_ms(backend.session));

@@ -1370,6 +1370,27 @@ test_closed_window(void **state)
 	assert_true(grpc_session_is_over(server));
 }
 
+/* A pause of the server is not blamed on the client, but only once in a row. */
+static void
+test_paused_while_sending(void **state)
+{
+	Call *call;
+
+	reopen(10);
+	call = call_new(NULL);
+	put_message(&call->out, "B\x00\x00\xff\x00", 5);
+	call_send(call, NULL, 0);
+	while (client_to_server())
+		;
+	for (int i = 0; i < 2; i++)
+	{
+		assert_false(grpc_session_is_over(server));
+		clock_s += 60;
+		grpc_session_on_timer(server, clock_coarse_ms());
+	}
+	assert_true(grpc_session_is_over(server));
+}
+
 /* requests that were running already are answered, however much is unsent */
 static void
 test_unread_responses_of_running(void **state)
@@ -2305,6 +2326,7 @@ main(void)
 		TEST(test_reservation_is_passed_on),
 		TEST(test_unread_responses),
 		TEST(test_closed_window),
+		TEST(test_paused_while_sending),
 		TEST(test_unread_responses_of_running),
 		TEST(test_side_by_side),
 		TEST(test_window_of_many_streams),

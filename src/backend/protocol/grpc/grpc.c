@@ -53,6 +53,8 @@
 #define OUT_QUEUE_EXTRA 2000
 /* the shortest time between pings of the server, as in gRPC for Go */
 #define MIN_KEEPALIVE_MS 1000
+/* a timer that runs this late shows that the backend itself was held up */
+#define LATE_TIMER_MS 1000
 
 static const uint8_t shutdown_ping[8] = {'s', 'h', 'u', 't',
 										 'd', 'o', 'w', 'n'};
@@ -514,6 +516,14 @@ check_responses_move(GrpcSession *session)
 	if (session->outbox.nmoving == 0 ||
 		session->now_ms < session->outbox.moved_ms + guc_client_send_timeout)
 		return;
+	/* a backend that was paused has not tried to send meanwhile */
+	if (session->now_ms > session->outbox.moved_ms + guc_client_send_timeout +
+							  LATE_TIMER_MS &&
+		session->excused_ms != session->outbox.moved_ms)
+	{
+		session->excused_ms = session->outbox.moved_ms = session->now_ms;
+		return;
+	}
 	limitlog_report(LIMIT_SEND_TIME);
 	session->is_broken = true;
 }

@@ -153,7 +153,8 @@ struct GrpcSession
 	int64_t earliest_deadline_ms; /* or earlier; INT64_MAX: none */
 	int64_t last_receive_ms;
 	int64_t ping_sent_ms; /* keepalive; 0: none outstanding */
-	int64_t shutdown_ms;  /* 0: not shutting down */
+	int64_t excused_ms;	 /* when client_send_timeout was restarted, once only */
+	int64_t shutdown_ms; /* 0: not shutting down */
 	bool has_final_goaway;
 
 	/* the end */
