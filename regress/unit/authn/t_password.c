@@ -28,6 +28,7 @@
 #include "authn/authenticator/hashpool.h"
 #include "authn/password.h"
 #include "postmaster/subsystems.h"
+#include "skip_clock.h"
 #include "storage/ipc/control.h"
 #include "storage/ipc/ring.h"
 #include "storage/ipc/wakeup.h"
@@ -521,6 +522,25 @@ test_flood_leaves_the_fast_lane(void **state)
 	}
 }
 
+/* A hash during which the host was paused is soon forgotten. */
+static void
+test_pause_does_not_close_the_fast_lane(void **state)
+{
+	HashJob *job = make_job(HASH_JOB_MAKE, "x", "");
+
+	skip_per_reading_s = 15;
+	hashpool_submit(job);
+	while (hashpool_collect() == NULL)
+		sched_yield();
+	skip_per_reading_s = 0;
+	assert_true(job->is_fast && job->took_ms >= 15000);
+	free(job);
+	skipped_s += 11;
+	job = run_job(HASH_JOB_MAKE, "x", "");
+	assert_true(job->is_fast);
+	free(job);
+}
+
 /* Signals go to the event loop.  With a lower priority, logins would starve. */
 static void
 test_threads_block_signals_and_keep_the_priority(void **state)
@@ -569,6 +589,7 @@ main(void)
 		cmocka_unit_test(test_no_hash_costs_as_much_as_a_wrong_password),
 		cmocka_unit_test(test_many_jobs),
 		cmocka_unit_test(test_flood_leaves_the_fast_lane),
+		cmocka_unit_test(test_pause_does_not_close_the_fast_lane),
 		cmocka_unit_test(test_threads_block_signals_and_keep_the_priority),
 	};
 

@@ -9,7 +9,8 @@
  *
  * The costliest hash of all users is therefore checked once at the start, at a
  * reload, and every WINDOW_MS while clients log in.  Each login is measured,
- * too.
+ * too.  A hash that takes far longer than all others may have been interrupted
+ * by a pause of the host, so it only causes a new measurement.
  */
 #include "server.h"
 
@@ -28,6 +29,8 @@
 #define WINDOW_MS (10 * 60 * 1000)
 /* well below the time for which a backend waits (request/servicecall.c) */
 #define MAX_TURN_MS 30000
+/* a hash that exceeds the slowest by this much must be confirmed */
+#define OUTLIER_MS 1000
 
 /* since window_ms, and in the time before */
 static int64_t slowest_ms;
@@ -35,7 +38,10 @@ static int64_t slowest_before_ms;
 static int64_t window_ms;
 static uint32_t nmeasurements; /* that are not done */
 static uint64_t measured_cost; /* of the costliest user who was measured */
+/* when the measurements began that check an outlier; 0: there are none */
+static int64_t confirming_ms;
 
+static int64_t slowest_recent_ms(void);
 static uint64_t find_costliest(HashJob *job, bool only_retained);
 static uint64_t cost_of(const PasswordPair *pair);
 static void set_hashes(HashJob *job, const PasswordPair *pair);
@@ -89,14 +95,24 @@ void
 faildelay_note(HashJob *job)
 {
 	int64_t now_ms = clock_monotonic_ms();
+	const bool is_credible =
+		job->took_ms <= slowest_recent_ms() + OUTLIER_MS ||
+		(confirming_ms != 0 && job->begun_ms >= confirming_ms);
 
-	if (job->took_ms > slowest_ms)
+	if (is_credible && job->took_ms > slowest_ms)
 		slowest_ms = job->took_ms;
+	if (!is_credible && confirming_ms == 0)
+	{
+		confirming_ms = now_ms;
+		faildelay_measure();
+	}
 	if (job->owner == NULL)
 	{
 		nmeasurements--;
 		free(job);
 	}
+	if (nmeasurements == 0)
+		confirming_ms = 0;
 	if (now_ms - window_ms <= WINDOW_MS)
 		return;
 	slowest_before_ms = slowest_ms;
@@ -108,8 +124,7 @@ faildelay_note(HashJob *job)
 int64_t
 faildelay_refusal_ms(int64_t begun_ms, int64_t queued_ms, int64_t max_rounds)
 {
-	int64_t slowest =
-		slowest_ms > slowest_before_ms ? slowest_ms : slowest_before_ms;
+	int64_t slowest = slowest_recent_ms();
 	/* a little more, because no two hashes take the same time */
 	int64_t round_ms = slowest + slowest / 4 + 1;
 	int64_t turn_ms =
@@ -118,6 +133,13 @@ faildelay_refusal_ms(int64_t begun_ms, int64_t queued_ms, int64_t max_rounds)
 	if (nmeasurements > 0)
 		return -1;
 	return (begun_ms > turn_ms ? begun_ms : turn_ms) + round_ms;
+}
+
+/* The slowest hash of this window and the one before. */
+static int64_t
+slowest_recent_ms(void)
+{
+	return slowest_ms > slowest_before_ms ? slowest_ms : slowest_before_ms;
 }
 
 /*

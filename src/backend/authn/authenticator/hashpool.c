@@ -38,6 +38,8 @@
 /* the fast lane gets a fifth of the time of one thread, and may save up 2 s */
 #define FAST_TIME_PART 5
 #define FAST_BURST_MS 2000
+/* a hash that spans a pause of the host closes that lane at most this long */
+#define FAST_MAX_DEBT_MS 10000
 
 typedef STAILQ_HEAD(JobQueue, HashJob) JobQueue;
 
@@ -130,9 +132,11 @@ hashpool_collect(void)
 	Assert(job == NULL || count > 0);
 	count -= job != NULL;
 	if (job != NULL && job->is_fast)
-		fast_full_ms =
+		fast_full_ms = clock_earlier(
 			(fast_full_ms > job->begun_ms ? fast_full_ms : job->begun_ms) +
-			job->took_ms * FAST_TIME_PART;
+				job->took_ms * FAST_TIME_PART,
+			clock_monotonic_ms() + FAST_BURST_MS * FAST_TIME_PART +
+				FAST_MAX_DEBT_MS);
 	return job;
 }
 
