@@ -185,8 +185,6 @@ serve_time_to_live(Request *req)
 	ErrCode error;
 
 	require_time_to_live(req, &access);
-	if (atomic_load(&raftstatus_get()->reads_are_local))
-		return readpinned_run(req, &access, time_to_live_response);
 	error = request_authorize(req, store_pin(), &access);
 	store_unpin();
 	if (error != ERR_NONE)
@@ -231,20 +229,16 @@ time_to_live_response(Request *req, const StoreVersion *v)
 	const Etcdserverpb__LeaseTimeToLiveRequest *message = req->message;
 	const LeaseEntry *lease =
 		lease_find_since(v, message->id, message->lease_revision);
-	/* NULL on a sole member, whose own clock counts */
 	const LeaseResult *result = req->handler.state;
 	LeaseKeyCursor cursor;
 
 	pbwire_put_int(&req->response.body, TTL_ID, message->id);
-	if (lease == NULL || (result != NULL && result->n == 0))
+	if (lease == NULL || result->n == 0)
 	{
 		pbwire_put_int(&req->response.body, TTL_TTL, -1);
 		return ERR_NONE;
 	}
-	pbwire_put_int(&req->response.body, TTL_TTL,
-				   result != NULL ?
-					   result->ttl_sec :
-					   lease_remaining_ms(lease, clock_monotonic_ms()) / 1000);
+	pbwire_put_int(&req->response.body, TTL_TTL, result->ttl_sec);
 	pbwire_put_int(&req->response.body, TTL_GRANTED, lease->granted_sec);
 	if (!message->keys)
 		return ERR_NONE;
