@@ -33,19 +33,19 @@ def own(path):
 class Member:
     """One Patroni and its PostgreSQL.  `store` is the section etcd3 of its configuration."""
 
-    def __init__(self, name, store):
+    def __init__(self, name, store, loop_wait=LOOP_WAIT):
         self.name = name
         self.dir = own_directory(os.path.join(DIR, name))
         self.rest, self.port = claviger.free_port(), claviger.free_port()
         self.config = os.path.join(self.dir, 'patroni.json')
         self.log = os.path.join(self.dir, 'patroni.log')
         with open(self.config, 'w') as file:
-            json.dump(self.settings(store), file)       # JSON is YAML
+            json.dump(self.settings(store, loop_wait), file)       # JSON is YAML
         own(self.config)
         os.chmod(self.config, 0o600)
         self.process = None
 
-    def settings(self, store):
+    def settings(self, store, loop_wait):
         logins = {role: {'username': role, 'password': 'secret'} for role in ('superuser', 'replication', 'rewind')}
         logins['superuser']['username'] = 'postgres'
         return {
@@ -53,7 +53,7 @@ class Member:
             'restapi': {'listen': '127.0.0.1:%d' % self.rest, 'connect_address': '127.0.0.1:%d' % self.rest},
             'etcd3': store,
             'bootstrap': {
-                'dcs': {'ttl': TTL, 'loop_wait': LOOP_WAIT, 'retry_timeout': RETRY_TIMEOUT, 'maximum_lag_on_failover': 1048576,
+                'dcs': {'ttl': TTL, 'loop_wait': loop_wait, 'retry_timeout': RETRY_TIMEOUT, 'maximum_lag_on_failover': 1048576,
                         'postgresql': {'use_pg_rewind': True}},
                 'initdb': [{'encoding': 'UTF8'}, {'locale': 'C'}, {'auth-host': 'md5'}, {'auth-local': 'trust'}, 'data-checksums']},
             'postgresql': {

@@ -8,18 +8,26 @@ The trial itself moves into new network and mount namespaces.  So the machine se
 devices, names and mounts, and the kernel removes them with the last process.  A partition is a
 rule of the router that drops packets silently.
 """
+import collections
 import contextlib
 import ctypes
+import fcntl
 import os
+import select
 import shutil
 import struct
 import subprocess
+import threading
+import time
 
+import certs
 import claviger
 from cluster import Cluster
 
 CLONE_NEWNS = 0x20000
 CLONE_NEWNET = 0x40000000
+TUNSETIFF = 0x400454ca
+IFF_TUN = 1
 PEER_PORT = 2380
 MAX_HOSTS = 250
 DISK_SIZE = '2g'
@@ -39,6 +47,11 @@ def _ip(*lines):
     _run('ip', '-batch', '-', lines=lines)
 
 
+def _sysctl(name, value):
+    with open('/proc/sys/net/' + name, 'w') as file:
+        file.write(str(value))
+
+
 def _address(number):
     return '10.14.%d.2' % number
 
@@ -55,8 +68,7 @@ def enter_namespaces():
             'netns delete probe', 'rule add dport 1 blackhole', 'rule delete dport 1 blackhole')
         # With rp_filter a rule for one direction would drop the packets of both.
         for name, value in (('ip_forward', 1), ('conf/all/rp_filter', 0), ('conf/default/rp_filter', 0)):
-            with open('/proc/sys/net/ipv4/' + name, 'w') as file:
-                file.write(str(value))
+            _sysctl('ipv4/' + name, value)
     except OSError as error:
         raise Impossible('no network of namespaces can be built (%s)' % error) from error
 
@@ -73,6 +85,44 @@ def dropped(links, only_dialled=False):
     _ip(*('rule add ' + rule for rule in rules))
     yield
     _ip(*('rule delete ' + rule for rule in rules))
+
+
+def start_firewall(idle_seconds):
+    """Make the router forget a connection that is idle for so long, and silently drop its later packets."""
+    for hook in 'prerouting', 'output':
+        _run('nft', 'table ip firewall { chain %s { type filter hook %s priority 0; ct state invalid drop; }; }' % (hook, hook))
+    _sysctl('netfilter/nf_conntrack_tcp_loose', 0)
+    _sysctl('netfilter/nf_conntrack_tcp_timeout_established', idle_seconds)
+
+
+class Latency:
+    """Delays each packet between the members.  Many kernels lack netem, so a thread does that behind a TUN device."""
+
+    def __init__(self, members, seconds):
+        self._seconds = seconds
+        self._device = os.open('/dev/net/tun', os.O_RDWR)
+        fcntl.ioctl(self._device, TUNSETIFF, struct.pack('16sH22x', b'latency', IFF_TUN))
+        _ip('link set dev latency up', 'route add default dev latency table 1',
+            *('rule add iif %s table 1' % member.host.name for member in members))
+        threading.Thread(target=self._forward, daemon=True).start()
+
+    def _forward(self):
+        packets = collections.deque()       # (when it is due, packet)
+        while True:
+            timeout = max(0, packets[0][0] - time.monotonic()) if packets else None
+            if select.select([self._device], [], [], timeout)[0]:
+                packets.append((time.monotonic() + self._seconds, os.read(self._device, 1 << 16)))
+            while packets and packets[0][0] <= time.monotonic():
+                os.write(self._device, packets.popleft()[1])
+
+    @contextlib.contextmanager
+    def congested(self, seconds, rate):
+        """Use a longer delay, and let all members share a rate, such as '2mbit'."""
+        usual, self._seconds = self._seconds, seconds
+        _run('tc', 'qdisc', 'add', 'dev', 'latency', 'root', 'tbf', 'rate', rate, 'burst', '16k', 'latency', '200ms')
+        yield
+        _run('tc', 'qdisc', 'delete', 'dev', 'latency', 'root')
+        self._seconds = usual
 
 
 class Host:
@@ -119,6 +169,14 @@ class Host:
         _run('ss', '-N', self.name, '--tcp', '--kill', 'dport = :%d or sport = :%d' % (PEER_PORT, PEER_PORT))
 
     @contextlib.contextmanager
+    def unreachable(self):
+        """The host receives no packets from members or clients, so its kernel acknowledges none."""
+        nft = 'ip', 'netns', 'exec', self.name, 'nft'
+        _run(*nft, 'table ip unreachable { chain input { type filter hook input priority 0; iif eth0 drop; }; }')
+        yield
+        _run(*nft, 'delete table ip unreachable')
+
+    @contextlib.contextmanager
     def hanging_disk(self):
         open(self.hang_file, 'w').close()
         yield
@@ -141,12 +199,13 @@ class Host:
 class HostedCluster(Cluster):
     """Each member has a .host, and peers use TLS."""
 
-    def __init__(self, size, args):
-        super().__init__(size, args, peer_tls=True)
+    def __init__(self, size, args, kind=None):
+        super().__init__(size, args, peer_tls=True, kind=kind)
 
     def make_certificates(self):
         names = ','.join('IP:' + _address(n + 1) for n in range(MAX_HOSTS))
-        claviger.make_certificates(self.certificates, 'server|san|' + names)
+        self.authority = certs.Authority(self.certificates)
+        self.authority.issue('server', san=names)
 
     def new_member(self, args=(), env=None):
         # a full disk is meant to crash its member, whereas NOSPACE would stop the workload

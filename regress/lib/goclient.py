@@ -1,7 +1,7 @@
 """The program in regress/clients/go, which uses etcd's Go client.
 
 Its modules come from the Go module proxy, into the build directory.  GO names another go than
-Debian's.
+Debian's.  GO_CLIENT names a program that is already built, for example with another release of the client.
 """
 import collections
 import concurrent.futures
@@ -17,11 +17,13 @@ import claviger
 
 SOURCE = os.path.join(claviger.TOP, 'regress', 'clients', 'go')
 WORK = os.path.join(claviger.BUILDDIR, 'go')
-PROGRAM = os.path.join(WORK, 'client')
+PROGRAM = os.environ.get('GO_CLIENT') or os.path.join(WORK, 'client')
 
 
 def build():
     """Builds the program; returns what is wrong, or ''."""
+    if os.environ.get('GO_CLIENT'):
+        return ''
     # Debian's go brings a compiled standard library; later releases compile it first
     go = os.environ.get('GO') or shutil.which('/usr/lib/go-1.19/bin/go') or 'go'
     # modcacherw: so that the build directory can be removed
