@@ -1,6 +1,6 @@
 /*
  * b_slowsync.c
- *    Runs a program as if on a slow disk, for src/tools/benchmark.
+ *    Runs a program as if on a slow disk, for benchmarks and trials.
  *
  *  b_slowsync MICROSECONDS PROGRAM [ARGUMENT ...]
  *
