@@ -126,7 +126,6 @@ typedef struct World
 	int ntxns;
 	RangeOp range;
 	ErrCode range_error;
-	ReadLimit range_limit;
 
 	uint32_t walk_records;
 	uint32_t walk_value_bytes;
@@ -1406,7 +1405,6 @@ mvcc_range(const StoreVersion *v, const RangeOp *op, ReadLimit limit,
 	world.nranges++;
 	world.range = *op;
 	pbwire_put_int(out, 4, 3);
-	world.range_limit = limit;
 	return world.range_error;
 }
 

@@ -164,7 +164,7 @@ def test_stalled():
         error = None
     except grpc.RpcError as e:
         error = (e.code(), e.details())
-    TAP.equal(error, (grpc.StatusCode.UNAVAILABLE, 'claviger: the stream was not being read, and held up a compaction'),
+    TAP.equal(error, (grpc.StatusCode.UNAVAILABLE, 'claviger: the stream was read too slowly, and held up a compaction'),
               'a stalled snapshot client gets Unavailable with the reason')
     client.close()
     # somebody slow who does read gets all of it

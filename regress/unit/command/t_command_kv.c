@@ -245,19 +245,19 @@ range_becomes_an_operation(void **state)
 }
 
 static void
-range_has_only_the_deadline_of_its_client(void **state)
+slow_range_names_the_deadline_that_passed(void **state)
 {
 	/* key "k", serializable */
 	const Bytes range = BYTES_LITERAL("\x0a\x01k\x38\x01");
 	Request *req;
 
+	world.range_error = ERR_SNAPSHOT_TOO_OLD;
 	double_send_bytes(RPC_KV_RANGE, NULL, range);
-	assert_int_equal(world.range_limit.deadline_ms, INT64_MAX);
-	world.range_error = ERR_DEADLINE_EXCEEDED;
+	assert_int_equal(world.answer.error, ERR_SNAPSHOT_TOO_OLD);
 	req = double_request(RPC_KV_RANGE, NULL);
-	req->protocol.deadline_ms = 1;
+	req->protocol.deadline_ms = clock_monotonic_ms();
 	dispatch_request(req, range);
-	assert_int_equal(world.range_limit.deadline_ms, 1);
+	assert_int_equal(world.nranges, 2);
 	assert_int_equal(world.answer.error, ERR_DEADLINE_EXCEEDED);
 }
 
@@ -883,7 +883,7 @@ main(void)
 	const struct CMUnitTest tests[] = {
 		TEST(range_shape),
 		TEST(range_becomes_an_operation),
-		TEST(range_has_only_the_deadline_of_its_client),
+		TEST(slow_range_names_the_deadline_that_passed),
 		TEST(put_shape),
 		TEST(put_becomes_an_operation),
 		TEST(delete_shape),

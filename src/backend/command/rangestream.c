@@ -46,6 +46,8 @@
 #define SLICE_COUNT 10000
 /* between two checks whether the client still reads */
 #define POLL_MS 500
+/* A chunk is short.  With 0, a read would miss that its version is too old. */
+#define NO_DEADLINE INT64_MAX
 
 enum
 {
@@ -65,7 +67,6 @@ typedef struct RangeStream
 	uint64_t left;		 /* keys that may still be sent */
 	uint64_t count;
 	bool is_over; /* chunk is the last one; now count the rest */
-	int64_t deadline_ms;
 	StallTimer stall;
 } RangeStream;
 
@@ -137,7 +138,6 @@ range_begin(Request *req)
 	req->response.header_revision = v->kv_revision;
 	req->handler.on_writable = range_slice;
 	stalltimer_restart(&state->stall);
-	state->deadline_ms = readpinned_deadline_ms(req);
 	state->chunk_keys = FIRST_KEYS;
 	state->left = state->op.limit > 0 ? (uint64_t) state->op.limit : UINT64_MAX;
 	state->is_over = state->op.count_only;
@@ -204,7 +204,7 @@ read_chunk(RangeStream *state)
 	Assert(!state->is_over && state->left > 0);
 	state->chunk.len = 0;
 	error = mvcc_range_part(state->hold.version, &state->op, &state->part, n,
-							state->deadline_ms, &state->chunk);
+							NO_DEADLINE, &state->chunk);
 	if (error != ERR_NONE)
 		return error;
 	state->count += state->part.nkeys;
@@ -223,7 +223,7 @@ count_rest(RangeStream *state)
 {
 	ErrCode error =
 		mvcc_range_part(state->hold.version, &state->op, &state->part,
-						SLICE_COUNT, state->deadline_ms, NULL);
+						SLICE_COUNT, NO_DEADLINE, NULL);
 
 	state->count += state->part.nkeys;
 	return error;

@@ -5,6 +5,7 @@
 #include "server.h"
 
 /* lib and utils */
+#include "utils/clock.h"
 #include "utils/guc.h"
 
 /* this layer and below */
@@ -40,6 +41,10 @@ readpinned_try(Request *req, const AccessList *access, ReadPinnedFn respond)
 		error = respond(req, v);
 	}
 	store_unpin();
+	/* the read cannot tell which of the two deadlines it was given */
+	if (error == ERR_SNAPSHOT_TOO_OLD && req->protocol.deadline_ms > 0 &&
+		req->protocol.deadline_ms <= clock_monotonic_ms())
+		error = ERR_DEADLINE_EXCEEDED;
 	return error;
 }
 
@@ -68,12 +73,14 @@ readpinned_check_need(Request *req, AccessNeed need, Bytes name)
 	return error;
 }
 
-/* Never 0, with which a read would not notice that its version is too old. */
 int64_t
 readpinned_deadline_ms(const Request *req)
 {
-	return req->protocol.deadline_ms > 0 ? req->protocol.deadline_ms :
-										   INT64_MAX;
+	int64_t deadline = clock_coarse_ms() + guc_read_snapshot_max_age;
+
+	if (req->protocol.deadline_ms > 0 && req->protocol.deadline_ms < deadline)
+		return req->protocol.deadline_ms;
+	return deadline;
 }
 
 /* The time that the server itself takes for a message is no stall. */

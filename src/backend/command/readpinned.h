@@ -42,7 +42,10 @@ extern ReqResult readpinned_run_need(Request *req, AccessNeed need, Bytes name,
  */
 extern ErrCode readpinned_check_need(Request *req, AccessNeed need, Bytes name);
 
-/* When a read must end (CLOCK_MONOTONIC): at the client's deadline, if any. */
+/*
+ * When a read must end (CLOCK_MONOTONIC): at the client's deadline, or after
+ * read_snapshot_max_age, because the backend notices no event while it reads.
+ */
 extern int64_t readpinned_deadline_ms(const Request *req);
 
 /*

@@ -76,6 +76,7 @@ ERR(ERR_USER_CONNECTION_LIMIT, 8, 429, "53300", EFFECT_NONE, LIMIT_NONE, "clavig
 ERR(ERR_TOO_MANY_LOGINS, 8, 429, "53400", EFFECT_NONE, LIMIT_LOGINS, "claviger: too many logins are waiting to be checked")
 ERR(ERR_RESPONSE_TOO_LARGE, 8, 429, "54000", EFFECT_NONE, LIMIT_RESPONSE_BYTES, "claviger: the response takes 2 GiB or more; request it in parts, or with RangeStream")
 ERR(ERR_SORT_TOO_LARGE, 8, 429, "54000", EFFECT_NONE, LIMIT_SORT_BYTES, "claviger: the values to be sorted take 2 GiB or more; request a smaller range, or sort by key")
+ERR(ERR_SNAPSHOT_TOO_OLD, 8, 429, "72000", EFFECT_NONE, LIMIT_SNAPSHOT_AGE, "claviger: the request held its snapshot for too long")
 /* never sent: command/kv.c repeats the read when the connection has room */
 ERR(ERR_READ_NOT_SHORT, 8, 429, "53000", EFFECT_NONE, LIMIT_NONE, "claviger: the connection has room only for a short read")
 ERR(ERR_OUT_OF_MEMORY, 8, 429, "53200", EFFECT_NONE, LIMIT_REQUEST_MEMORY, "claviger: the server has no memory for this request (memory_limit); split it up, or try again later")
@@ -135,7 +136,7 @@ ERR(ERR_STOPPED, 14, 503, "57P01", EFFECT_UNKNOWN, LIMIT_NONE, "etcdserver: serv
 ERR(ERR_STOPPING, 14, 503, "57P01", EFFECT_NONE, LIMIT_NONE, "etcdserver: server stopped")
 ERR(ERR_TIMEOUT, 14, 503, "57014", EFFECT_UNKNOWN, LIMIT_NONE, "etcdserver: request timed out")
 ERR(ERR_REQUEST_INCOMPLETE, 14, 503, "57014", EFFECT_NONE, LIMIT_REQUEST_TIME, "etcdserver: request timed out")
-ERR(ERR_STREAM_STALLED, 14, 503, "72000", EFFECT_NONE, LIMIT_STREAM_STALLED, "claviger: the stream was not being read, and held up a compaction")
+ERR(ERR_STREAM_STALLED, 14, 503, "72000", EFFECT_NONE, LIMIT_STREAM_STALLED, "claviger: the stream was read too slowly, and held up a compaction")
 ERR(ERR_SNAPSHOT_RECLAIMED, 14, 503, "72000", EFFECT_NONE, LIMIT_SNAPSHOT_BYTES, "claviger: the request was ended because its snapshot holds memory that the server needs")
 ERR(ERR_UNHEALTHY, 14, 503, "57P03", EFFECT_NONE, LIMIT_NONE, "etcdserver: unhealthy cluster")
 ERR(ERR_PROPOSAL_DROPPED, 14, 503, "40001", EFFECT_NONE, LIMIT_NONE, "claviger: the proposal was dropped, try again")

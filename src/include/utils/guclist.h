@@ -77,7 +77,7 @@ GUC_INT(memory_limit, 0, 0, INT64_MAX, "bytes", GUC_START, "Total memory for the
 GUC_INT(shared_memory_size, 0, 0, INT64_MAX, "bytes", GUC_START, "Memory for the store, of which data can use three quarters; 0 means four times the quota plus 8 GiB, or less under resource limits. memory_limit also applies.")
 GUC_BOOL(huge_pages, true, GUC_START, "Keep the store in transparent huge pages when the kernel provides them. This reduces the page tables and page faults of each connection.")
 GUC_INT(read_snapshot_max_bytes, 0, 0, INT64_MAX, "bytes", GUC_START, "Memory that readers of old snapshots can hold before the oldest readers are terminated; 0 means one eighth of the memory that the data does not use, up to 512 MiB.")
-GUC_INT(read_snapshot_max_age, 10000, 100, 3600000, "ms", GUC_RELOAD, "Maximum time that a console query can read from one snapshot of the store.")
+GUC_INT(read_snapshot_max_age, 10000, 100, 3600000, "ms", GUC_RELOAD, "Maximum time that a Range, a Txn or a console query can read from one snapshot of the store.")
 GUC_INT(console_max_rows, 10000000, 1, INT64_MAX, "", GUC_RELOAD, "Maximum number of rows that a console query can return.")
 GUC_STRING(auto_compaction_mode, "periodic", GUC_START, "How auto_compaction_retention is measured: periodic (time) or revision.")
 GUC_STRING(auto_compaction_retention, "0", GUC_START, "Amount of history that automatic compaction keeps, as hours, a duration such as 5m, or a number of revisions; 0 disables automatic compaction.")
@@ -182,7 +182,7 @@ GUC_INT(module_processes, 4, 1, 64, "", GUC_RELOAD, "Maximum number of processes
 GUC_BOOL(module_sandbox, true, GUC_START, "Confine modules to the files and network access that they declare. Turn this off to run modules on a system that lacks Landlock or seccomp.")
 
 GUC_GROUP("HTTP/2")
-GUC_INT(client_send_timeout, 30000, 100, 3600000, "ms", GUC_RELOAD, "Time after which a client that is not reading its responses is disconnected.")
+GUC_INT(client_send_timeout, 30000, 100, 3600000, "ms", GUC_RELOAD, "Time after which a client that is not reading its responses is disconnected. gRPC streams are exempt, unless they hold up a compaction.")
 GUC_INT(first_request_timeout, 60000, 0, 3600000, "ms", GUC_RELOAD, "Time allowed for a new connection to send its first permitted request, regardless of how long that request runs; 0 means no limit.")
 GUC_INT(grpc_keepalive_min_time, 5000, 0, 86400000, "ms", GUC_RELOAD, "Minimum interval allowed between a client's pings.")
 GUC_INT(grpc_keepalive_interval, 7200000, 0, INT32_MAX, "ms", GUC_RELOAD, "Idle time after which the server pings a client (at least 1 s); 0 disables pings.")

@@ -1501,23 +1501,23 @@ test_deadline(void **state)
 	put_keys(1000);
 	assert_int_equal(
 		mvcc_range(store_draft(), &op, deadline_in(-1), scratch, &out),
-		ERR_DEADLINE_EXCEEDED);
+		ERR_SNAPSHOT_TOO_OLD);
 	assert_int_equal(out.len, 0);
 	op.sort_order = SORT_DESCEND;
 	assert_int_equal(
 		mvcc_range(store_draft(), &op, deadline_in(-1), scratch, &out),
-		ERR_DEADLINE_EXCEEDED);
+		ERR_SNAPSHOT_TOO_OLD);
 	assert_int_equal(out.len, 0);
 	txn.success = &range;
 	assert_int_equal(mvcc_txn_readonly(store_draft(), &txn, deadline_in(-1),
 									   scratch, &out, &counts),
-					 ERR_DEADLINE_EXCEEDED);
+					 ERR_SNAPSHOT_TOO_OLD);
 	assert_int_equal(out.len, 0);
 	/* compares as well */
 	txn = (TxnOp) {.ncompares = 1, .compares = &compare};
 	assert_int_equal(mvcc_txn_readonly(store_draft(), &txn, deadline_in(-1),
 									   scratch, &out, &counts),
-					 ERR_DEADLINE_EXCEEDED);
+					 ERR_SNAPSHOT_TOO_OLD);
 	assert_int_equal(out.len, 0);
 	assert_int_equal(
 		mvcc_range(store_draft(), &op, deadline_in(60000), scratch, &out),
@@ -1564,7 +1564,7 @@ test_deadline_of_sort_by_value(void **state)
 	put("k2", value);
 	assert_int_equal(
 		mvcc_range(store_draft(), &op, deadline_in(-1), scratch, &out),
-		ERR_DEADLINE_EXCEEDED);
+		ERR_SNAPSHOT_TOO_OLD);
 	buf_free(&out);
 }
 
@@ -1583,7 +1583,7 @@ test_deadline_between_ranges(void **state)
 	put("k", memset(mcx_alloc0(scratch, size + 1), 'v', size));
 	assert_int_equal(mvcc_txn_readonly(store_draft(), &txn, deadline_in(-1),
 									   scratch, &out, &counts),
-					 ERR_DEADLINE_EXCEEDED);
+					 ERR_SNAPSHOT_TOO_OLD);
 	assert_int_equal(out.len, 0);
 }
 
@@ -1601,7 +1601,7 @@ test_counts_visit_no_keys(void **state)
 	put_keys(10000);
 	assert_int_equal(
 		mvcc_range(store_draft(), &op, deadline_in(-1), scratch, &out),
-		ERR_DEADLINE_EXCEEDED);
+		ERR_SNAPSHOT_TOO_OLD);
 	op.count_only = true;
 	assert_int_equal(
 		mvcc_range(store_draft(), &op, deadline_in(-1), scratch, &out),
@@ -1620,7 +1620,7 @@ test_counts_visit_no_keys(void **state)
 	op.revision = store_draft()->kv_revision;
 	assert_int_equal(
 		mvcc_range(store_draft(), &op, deadline_in(-1), scratch, &out),
-		ERR_DEADLINE_EXCEEDED);
+		ERR_SNAPSHOT_TOO_OLD);
 }
 
 /* with so many compares or ranges over all keys beside a put: does it run? */

@@ -371,7 +371,7 @@ mvcc_budget_check(ReadBudget *budget)
 	if (limit->must_be_short)
 		return ERR_READ_NOT_SHORT;
 	return clock_monotonic_ms() < limit->deadline_ms ? ERR_NONE :
-													   ERR_DEADLINE_EXCEEDED;
+													   ERR_SNAPSHOT_TOO_OLD;
 }
 
 /* Move the cursor to the first item from key on that the scan would visit. */

@@ -55,7 +55,7 @@ extern const KvVersion *mvcc_get(const StoreVersion *v, Bytes key,
  */
 typedef struct ReadLimit
 {
-	int64_t deadline_ms; /* CLOCK_MONOTONIC; then ERR_DEADLINE_EXCEEDED */
+	int64_t deadline_ms; /* CLOCK_MONOTONIC; then ERR_SNAPSHOT_TOO_OLD */
 	bool must_be_short;	 /* ERR_READ_NOT_SHORT at the first check */
 } ReadLimit;
 
