@@ -52,6 +52,7 @@ static void
 log_in_twice(int seconds)
 {
 	HashJob job = {.owner = &job,
+				   .phc = "slow",
 				   .begun_ms = clock_monotonic_ms(),
 				   .took_ms = seconds * 1000};
 
@@ -71,6 +72,7 @@ only_a_confirmed_outlier_counts(void **state)
 		assert_int_equal(finish_measurements(40), 51);
 	}
 	log_in_twice(4);
+	assert_string_equal(measurements[0]->phc, "slow");
 	assert_int_equal(finish_measurements(4000), 5001);
 }
 

@@ -10,7 +10,7 @@
  * The costliest hash of all users is therefore checked once at the start, at a
  * reload, and every WINDOW_MS while clients log in.  Each login is measured,
  * too.  A hash that takes far longer than all others may have been interrupted
- * by a pause of the host, so it only causes a new measurement.
+ * by a pause of the host, so it counts only if it is slow a second time.
  */
 #include "server.h"
 
@@ -103,8 +103,13 @@ faildelay_note(HashJob *job)
 		slowest_ms = job->took_ms;
 	if (!is_credible && confirming_ms == 0)
 	{
+		HashJob *again = make_job();
+
+		memcpy(again->phc, job->phc, sizeof(again->phc));
+		memcpy(again->earlier_phc, job->earlier_phc,
+			   sizeof(again->earlier_phc));
 		confirming_ms = now_ms;
-		faildelay_measure();
+		submit(again);
 	}
 	if (job->owner == NULL)
 	{
