@@ -153,9 +153,13 @@ def test_time_is_kept(cluster, idle, renewed):
     cluster.start()
     TAP.ok(all(time_to_live(member, renewed) + 1 >= LONG - (time.monotonic() - began) for member in cluster),
            'a keepalive removes the recorded time before it is acknowledged, and every member knows the new time')
-    cluster.wait(lambda: time_to_live(cluster[0], renewed) < LONG - 3, 'the lease to age')
+    short = grant(cluster[0], 50)
+    cluster.wait(lambda: time_to_live(cluster[0], short) < 50 - 3, 'the leases to age')
+    began = time.monotonic()
     leader = cluster.leader().restart()
-    TAP.ok(0 < time_to_live(leader, renewed) < LONG - 2, 'a clean restart of the leader does not restart the clock either')
+    TAP.ok(time_to_live(leader, short) + 1 >= 50 - (time.monotonic() - began),
+           'a leader that stops leaves its clients time to reconnect')
+    TAP.ok(0 < time_to_live(leader, renewed) < LONG - 2, 'a clean restart of the leader preserves the time of a long lease')
     TAP.ok(0 < time_to_live(leader, idle) <= before + 1, 'a recorded time survives a crash and a restart')
 
 

@@ -13,7 +13,7 @@
  * While a batch is under way, flow control holds the next messages back.  If a
  * lease is unknown, its response has a time of 0 and the stream continues.  Any
  * error ends the stream, but the messages before a denied one are answered
- * first, so that one lease cannot take a client's other leases with it.
+ * first, as in etcd.
  *
  * Each message needs the permissions for its lease, and the leader checks them
  * again.  Only the first needs a token that has not expired

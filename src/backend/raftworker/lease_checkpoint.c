@@ -125,6 +125,8 @@ static void
 collect(const StoreVersion *v, int64_t error_sec)
 {
 	const int64_t now_ms = clock_monotonic_ms() - leases_outage_ms();
+	/* some clients know only this member, and have to wait for its restart */
+	const int64_t least_ms = consensus->is_stopping ? LEASES_RECONNECT_MS : 1;
 
 	if (follow_is_active(&v->follow))
 		return;
@@ -132,9 +134,9 @@ collect(const StoreVersion *v, int64_t error_sec)
 	{
 		const LeaseEntry *lease = lease_from_item(item);
 		const int64_t remaining_ms = lease_remaining_ms(lease, now_ms);
-		const int64_t remaining_sec =
-			clock_earlier(remaining_ms > 0 ? (remaining_ms + 999) / 1000 : 1,
-						  lease->granted_sec);
+		const int64_t remaining_sec = clock_earlier(
+			((remaining_ms > least_ms ? remaining_ms : least_ms) + 999) / 1000,
+			lease->granted_sec);
 
 		/* a stalled leader that keeps handing over must not fill its log */
 		if (lease->clock->checkpoint_index > v->applied_index)

@@ -52,8 +52,6 @@ typedef struct Revocation
 
 /* Go's client of etcd pauses for half a second before it tries again. */
 #define MIN_GRACE_MS 1000
-/* Clients that have backed off during a long outage need so long to return. */
-#define MAX_GRACE_MS 60000
 
 /* a longer gap between two confirmed rounds is an outage */
 #define OUTAGE_MS (2 * CONSENSUS_MAX_SLEEP_MS)
@@ -66,7 +64,7 @@ static uint64_t deletion_index; /* no deletion of a user follows this entry */
 
 static uint64_t confirmed_round;
 /* when this member last knew a working leader; CLOCK_MONOTONIC */
-static int64_t confirmed_ms = -MAX_GRACE_MS;
+static int64_t confirmed_ms = -LEASES_RECONNECT_MS;
 /* the arrival of the last barrier that was executed */
 static int64_t barrier_ms;
 /* the oldest entry that a keepalive has waited for, and since when */
@@ -245,8 +243,8 @@ take_over(void)
 
 	if (grace_ms < MIN_GRACE_MS)
 		grace_ms = MIN_GRACE_MS;
-	if (grace_ms > MAX_GRACE_MS)
-		grace_ms = MAX_GRACE_MS;
+	if (grace_ms > LEASES_RECONNECT_MS)
+		grace_ms = LEASES_RECONNECT_MS;
 	lease_restart_all(store_pin(), now_ms, grace_ms);
 	store_unpin();
 	confirmed_ms = now_ms;

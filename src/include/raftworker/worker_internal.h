@@ -172,6 +172,8 @@ extern void lease_checkpoint_flush(void);
 #define LEASES_ROUND_SLOT (UINT32_MAX - 1)
 /* the pause between two rounds if no keepalive needs one */
 #define LEASES_ROUND_INTERVAL_MS 500
+/* Clients that have lost their member may need so long to return. */
+#define LEASES_RECONNECT_MS 60000
 
 extern void leases_follow(const NodeUpdate *update);
 extern void leases_note_leader(void);

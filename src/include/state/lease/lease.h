@@ -60,7 +60,7 @@ typedef struct LeaseClock
 	 * The last entry of this term that sets or removes the recorded time, or 0.
 	 * Private to the leader's raft worker.
 	 */
-	uint64_t checkpoint_index;
+	_Atomic uint64_t checkpoint_index;
 } LeaseClock;
 
 /*
