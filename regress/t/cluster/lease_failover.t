@@ -205,6 +205,7 @@ def test_without_quorum(cluster, lease):
     last = cluster.leader()
     cluster.followers()[0].pause()
     as_leader = POOL.submit(error_of, lambda: keep_alive(last, lease))
+    listing = POOL.submit(error_of, lambda: last.call('Lease/LeaseLeases'))
     cluster.wait(lambda: getattr(last.status(), 'errors', None) == ['etcdserver: no leader'], 'the error in Status')
     calls = {'KeepAlive': lambda: keep_alive(last, lease), 'TimeToLive': lambda: time_to_live(last, lease),
              'MemberPromote': lambda: last.call('Cluster/MemberPromote', ID=1)}
@@ -214,6 +215,7 @@ def test_without_quorum(cluster, lease):
               'etcdserver: unhealthy cluster', 'MemberAdd fails with "unhealthy cluster" without a quorum')
     for name, error in zip(calls, errors):
         TAP.equal(error and error[1], 'etcdserver: no leader', 'without a quorum the error is "no leader" for ' + name)
+    TAP.equal(listing.result(), None, 'LeaseLeases succeeds if the quorum is lost during the call')
     TAP.ok(as_leader.result(), 'a leader that has just lost its majority renews no lease')
 
 

@@ -26,7 +26,6 @@
 #include "request/handler.h"
 #include "state/lease/lease.h"
 #include "state/lease/leasebatch.h"
-#include "storage/ipc/raftstatus.h"
 
 /* LeaseGrantResponse, LeaseTimeToLiveResponse, LeaseLeasesResponse */
 enum
@@ -62,7 +61,6 @@ static ReqResult serve_time_to_live(Request *req);
 static ReqResult on_remaining_time(Request *req, const Completion *done);
 static void require_time_to_live(Request *req, AccessList *access);
 static ErrCode time_to_live_response(Request *req, const StoreVersion *v);
-static ReqResult serve_leases(Request *req);
 static bool is_hidden(const StoreVersion *v, const Identity *identity,
 					  const LeaseEntry *lease);
 static ErrCode leases_response(Request *req, const StoreVersion *v);
@@ -126,15 +124,6 @@ ReqResult
 command_lease_time_to_live(Request *req)
 {
 	return request_read_barrier(req, serve_time_to_live);
-}
-
-/* As in etcd, a member without a leader lists the leases that it knows. */
-ReqResult
-command_lease_leases(Request *req)
-{
-	if (atomic_load(&raftstatus_get()->leader_id) == 0)
-		return serve_leases(req);
-	return request_read_barrier(req, serve_leases);
 }
 
 /* ---- grant ---- */
@@ -251,8 +240,9 @@ time_to_live_response(Request *req, const StoreVersion *v)
 
 /* ---- list ---- */
 
-static ReqResult
-serve_leases(Request *req)
+/* Dispatch has waited for a barrier, unless this member has no leader. */
+ReqResult
+command_lease_leases(Request *req)
 {
 	AccessList access;
 
