@@ -58,6 +58,7 @@ log_in_twice(int seconds)
 
 	skipped_s += seconds;
 	faildelay_note(&job);
+	strcpy(job.phc, "slower");
 	faildelay_note(&job);
 }
 
@@ -73,6 +74,7 @@ only_a_confirmed_outlier_counts(void **state)
 	}
 	log_in_twice(4);
 	assert_string_equal(measurements[0]->phc, "slow");
+	assert_string_equal(measurements[1]->phc, "slower");
 	assert_int_equal(finish_measurements(4000), 5001);
 }
 

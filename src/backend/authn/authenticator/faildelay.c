@@ -38,8 +38,6 @@ static int64_t slowest_before_ms;
 static int64_t window_ms;
 static uint32_t nmeasurements; /* that are not done */
 static uint64_t measured_cost; /* of the costliest user who was measured */
-/* when the measurements began that check an outlier; 0: there are none */
-static int64_t confirming_ms;
 
 static int64_t slowest_recent_ms(void);
 static uint64_t find_costliest(HashJob *job, bool only_retained);
@@ -96,19 +94,18 @@ faildelay_note(HashJob *job)
 {
 	int64_t now_ms = clock_monotonic_ms();
 	const bool is_credible =
-		job->took_ms <= slowest_recent_ms() + OUTLIER_MS ||
-		(confirming_ms != 0 && job->begun_ms >= confirming_ms);
+		job->took_ms <= slowest_recent_ms() + OUTLIER_MS || job->is_repeated;
 
 	if (is_credible && job->took_ms > slowest_ms)
 		slowest_ms = job->took_ms;
-	if (!is_credible && confirming_ms == 0)
+	if (!is_credible)
 	{
 		HashJob *again = make_job();
 
 		memcpy(again->phc, job->phc, sizeof(again->phc));
 		memcpy(again->earlier_phc, job->earlier_phc,
 			   sizeof(again->earlier_phc));
-		confirming_ms = now_ms;
+		again->is_repeated = true;
 		submit(again);
 	}
 	if (job->owner == NULL)
@@ -116,8 +113,6 @@ faildelay_note(HashJob *job)
 		nmeasurements--;
 		free(job);
 	}
-	if (nmeasurements == 0)
-		confirming_ms = 0;
 	if (now_ms - window_ms <= WINDOW_MS)
 		return;
 	slowest_before_ms = slowest_ms;

@@ -47,6 +47,7 @@ typedef struct HashJob
 	int64_t
 		begun_ms; /* result: when a thread has taken the job; CLOCK_MONOTONIC */
 	int64_t took_ms;
+	bool is_repeated; /* by faildelay.c, to confirm an unusual time */
 	STAILQ_ENTRY(HashJob) link;
 } HashJob;
 
