@@ -240,7 +240,7 @@ time_to_live_response(Request *req, const StoreVersion *v)
 
 /* ---- list ---- */
 
-/* Dispatch has waited for a barrier, unless this member has no leader. */
+/* Dispatch has waited for a barrier, unless this member is cut off. */
 ReqResult
 command_lease_leases(Request *req)
 {

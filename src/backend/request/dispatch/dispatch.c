@@ -187,8 +187,6 @@ needs_auth_barrier(const Request *req)
 			return alarm->action ==
 				   ETCDSERVERPB__ALARM_REQUEST__ALARM_ACTION__GET;
 		case RPC_LEASE_LEASE_LEASES:
-			/* as in etcd, a member without a leader lists what it knows */
-			return atomic_load(&raftstatus_get()->leader_id) != 0;
 		case RPC_MAINTENANCE_DEFRAGMENT:
 		case RPC_MAINTENANCE_DOWNGRADE:
 		case RPC_MAINTENANCE_HASH:
