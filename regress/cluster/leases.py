@@ -191,10 +191,14 @@ class Trial:
             ttl = member.call('Lease/LeaseTimeToLive', CALL_SECONDS, ID=lease.id).TTL
             lease.readings.append(Call(member, begin, time.monotonic(), ttl))
 
+    def _await_progress(self):
+        first = len(self.leases)
+        self.cluster.wait(lambda: sum(len(lease.renewals) > 1 for lease in self.leases[first:]) >= 6, 'renewals of new leases')
+        assert all(thread.is_alive() for thread in self.threads), 'a client has failed'
+
     def round(self, fault, whom, seconds):
         """Let the clients work, and then inflict a fault for so many seconds."""
-        enough = len(self.leases) + 8
-        self.cluster.wait(lambda: len(self.leases) >= enough, 'new leases')
+        self._await_progress()
         leader = self.cluster.leader()
         self.victims = {'leader': [leader], 'follower': [self.rng.choice(self.cluster.others(leader))],
                         'all': list(self.cluster)}[whom]
@@ -205,6 +209,7 @@ class Trial:
         self.victims = []
 
     def finish(self):
+        self._await_progress()
         self.is_over.set()
         for thread in self.threads:
             thread.join()

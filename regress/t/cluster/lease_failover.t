@@ -92,18 +92,18 @@ def test_renewal_before_expiry(cluster):
     """The leader's apply stands still, so the clock runs out while a keepalive waits for the read index."""
     leader, follower = cluster.leader(), cluster.followers()[0]
     began = time.monotonic()
-    lease = grant(leader, 2)
+    lease = grant(leader, 3)
     wait_past(began + 1)
     with holding(APPLY, [leader]):
         follower.put('unapplied', '')
         sent = time.monotonic()
         renewal = POOL.submit(keep_alive, follower, lease)
-        wait_past(began + 2.3)
-    if sent > began + 1.5:
+        wait_past(began + 3.3)
+    if sent > began + 2.5:
         return test_renewal_before_expiry(cluster)
-    TAP.equal(renewal.result(), 2, 'a lease does not expire while its keepalive waits at the leader')
+    TAP.equal(renewal.result(), 3, 'a lease does not expire while its keepalive waits at the leader')
     cluster.wait(lambda: time_to_live(follower, lease) == -1, 'the end of the lease')
-    TAP.ok(time.monotonic() >= sent + 2, 'a lease renewed through a follower does not expire early while the leader lags')
+    TAP.ok(time.monotonic() >= sent + 3, 'a lease renewed through a follower does not expire early while the leader lags')
     TAP.equal(keep_alive(follower, lease), 0, 'an expired lease cannot be renewed')
 
 
