@@ -80,7 +80,7 @@ def test_revoked_permission(member):
 def test_stopped_authenticator(member, others):
     pid = claviger.auxiliary(member, 'authentica')
     os.kill(pid, signal.SIGSTOP)
-    check('the authenticator is stopped', member, [(call, 'try again', 'ok', {}) for call in ('get', 'watch')], others)
+    check('the authenticator is stopped', member, [(call, 'request timed out', 'ok', {}) for call in ('get', 'watch')], others)
     os.kill(pid, signal.SIGCONT)
 
 

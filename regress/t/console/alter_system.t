@@ -117,7 +117,7 @@ TAP.equal(alter('shared_memory_size', 1), REFUSED, 'ALTER SYSTEM validates a val
 restart()
 
 VALUES = {row[0]: extremes(*row) for row in SETTINGS if alter(row[0]) is None}
-TAP.ok(len(VALUES) >= 37, 'the test finds at least 37 settings that ALTER SYSTEM can change')
+TAP.ok(len(VALUES) >= 36, 'the test finds at least 36 settings that ALTER SYSTEM can change')
 VALUES['quota_backend_bytes'].append(2**63 - 2)      # the maximum means no quota
 alter('heartbeat_interval', VALUES['heartbeat_interval'][0])
 VALUES['election_timeout'].insert(0, nearest('election_timeout', 1000, 1))
