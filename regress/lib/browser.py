@@ -99,9 +99,9 @@ class Browser:
 
     def confirm(self, verb):
         """The second click of a change.  Returns what the dialog has shown."""
-        button = self.find('footer button', verb)
+        self.find('footer button', verb)
         text = self.text('dialog')
-        button.click()
+        self.click('footer button', verb)
         self.wait(lambda: not self.script('return document.querySelector("dialog form")'), 'the end of the dialog')
         return text
 
