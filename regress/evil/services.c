@@ -104,6 +104,7 @@ set_arguments(ServiceRequest *r, const StoreVersion *v, const Request *req)
 			r->usage = BYTES_EMPTY;
 			break;
 		case SERVICE_AUDIT:
+		case SERVICE_AUDIT_REQUIRED:
 			r->events = BYTES_LITERAL("\"class\":\"reads\"");
 			break;
 		case SERVICE_REFUSED_CERTIFICATE:

@@ -8,6 +8,7 @@
  * decoded by the members who will apply it; no version stays pinned.  With
  * HOW_EARLY, the message first serves as the token in the headers of an upload.
  * For LeaseKeepAlive, each byte of the rest is an event on the stream.
+ * Other requests run once more with a required audit, which may fail.
  */
 #include "server.h"
 
@@ -190,6 +191,66 @@ play_keepalives(uint8_t how, Bytes events)
 	check(world.pins == 0 && requests_outstanding() == 0);
 }
 
+/* Let the authenticator reply to the batch of events that it has. */
+static void
+reply_to_events(ErrCode error)
+{
+	authmsg_encode_reply(&(AuthReply) {.error = error}, &world.audit_reply);
+	requests_on_completions();
+}
+
+/* Until an event is recorded, the request neither acts nor succeeds. */
+static void
+play_audited(RpcId id, uint8_t how, Bytes message)
+{
+	bool is_recorded = (rpc_info(id)->flags & RPC_FLAG_OPEN) != 0;
+
+	world.is_audited = guc_audit_required = true;
+	double_send_bytes(id, who(how), message);
+	for (int round = 0; round < ((how & HOW_CANCEL) ? 2 : 20); round++)
+	{
+		requests_on_completions();
+		requests_expire((how & HOW_EXPIRES) && round > 1 ? INT64_MAX : 0);
+		check(is_recorded || world.nsubmitted == 0 ||
+			  world.kind == SUBMIT_READ);
+		check(is_recorded || world.answer.n == 0 ||
+			  world.answer.error != ERR_NONE);
+		if (world.answer.n > 0)
+			break;
+		if (world.is_asked)
+			double_auth_reply(world.channel == MAILBOX_PASSWORDS ? &good :
+																   &failed);
+		else if (world.req->pending.ring_id != 0)
+			double_complete(&(Completion) {.revision = 43, .index = 9});
+		else if (world.has_events && round > 1)
+		{
+			is_recorded |= (how & HOW_FAILS) == 0;
+			reply_to_events((how & HOW_FAILS) ? ERR_NOT_AUDITED : ERR_NONE);
+		}
+	}
+	if (world.answer.n == 0)
+		request_cancel(world.req);
+	world.req = NULL;
+	/* the result of a write whose request has given up */
+	if (world.nsubmitted > 0)
+		double_complete(&(Completion) {.error = ERR_TIMEOUT});
+	while (world.has_events)
+		reply_to_events(ERR_NONE);
+	check(world.pins == 0 && requests_outstanding() == 0 &&
+		  requests_held_bytes() == 0);
+}
+
+/* Begin a new world, as the second byte of the input describes it. */
+static void
+set_up(uint8_t how)
+{
+	double_reset();
+	/* what is submitted is kept whole, so that it can be decoded */
+	guc_max_request_bytes = sizeof(world.payload);
+	world.version.auth_enabled = (how & HOW_AUTH_ENABLED) != 0;
+	atomic_store(&world.raft.reads_are_local, (how & HOW_BARRIER) == 0);
+}
+
 extern int LLVMFuzzerInitialize(int *argc, char ***argv);
 extern int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
 
@@ -218,11 +279,7 @@ LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 	if (id != RPC_LEASE_LEASE_KEEP_ALIVE &&
 		(rpc_info(id)->kind != RPC_UNARY || rpc_info(id)->service[0] == 'v'))
 		return 0;
-	double_reset();
-	/* what is submitted is kept whole, so that it can be decoded */
-	guc_max_request_bytes = sizeof(world.payload);
-	world.version.auth_enabled = (how & HOW_AUTH_ENABLED) != 0;
-	atomic_store(&world.raft.reads_are_local, (how & HOW_BARRIER) == 0);
+	set_up(how);
 	if (id == RPC_LEASE_LEASE_KEEP_ALIVE)
 	{
 		play_keepalives(how, bytes_make(data + 2, size - 2));
@@ -239,5 +296,7 @@ LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 		  strncmp(world.answer.text, "grpc: ", 6) == 0);
 	check(world.pins == 0);
 	check(requests_outstanding() == 0);
+	set_up(how);
+	play_audited(id, how, bytes_make(data + 2, size - 2));
 	return 0;
 }

@@ -37,6 +37,7 @@
 #include "common/dataformat.h"
 #include "lib/pbwire.h"
 #include "net/tls/tls.h"
+#include "common/modulewire.h"
 #include "request/dispatch/dispatch.h"
 #include "request/handler.h"
 #include "request/lifecycle.h"
@@ -120,6 +121,9 @@ typedef struct World
 	uint64_t generation; /* records of another one are stale */
 	bool are_withdrawn;
 	Buf prompt_reply; /* to the check of a token other than "opaque" */
+	bool is_audited;  /* a module records all classes of events */
+	bool has_events;  /* the audit's mailbox waits for a reply */
+	Buf audit_reply;  /* empty: it has not come yet */
 
 	/* what mvcc was asked */
 	int nranges;
@@ -211,6 +215,7 @@ double_reset(void)
 		double_auth_reply(NULL);
 	double_forget_opaque();
 	buf_free(&world.prompt_reply);
+	buf_free(&world.audit_reply);
 	buf_free(&world.reply);
 	mcx_destroy(mcx);
 	memset(&world, 0, sizeof(world));
@@ -1120,6 +1125,11 @@ mailbox_send(MailboxChannel channel, Bytes request)
 		authmsg_encode_reply(&reply, &world.prompt_reply);
 		return;
 	}
+	if (channel == MAILBOX_AUDIT)
+	{
+		world.has_events = true;
+		return;
+	}
 	world.nservices++;
 	world.channel = channel;
 	world.is_asked = true;
@@ -1172,6 +1182,13 @@ mailbox_poll(MailboxChannel channel, Bytes *answer)
 	{
 		*answer = buf_bytes(&world.prompt_reply);
 		world.prompt_reply.len = 0;
+		return MAILBOX_REPLIED;
+	}
+	if (channel == MAILBOX_AUDIT && world.audit_reply.len > 0)
+	{
+		*answer = buf_bytes(&world.audit_reply);
+		world.audit_reply.len = 0;
+		world.has_events = false;
 		return MAILBOX_REPLIED;
 	}
 	if (!world.has_reply || !world.is_asked || channel != world.channel)
@@ -1306,7 +1323,7 @@ control_stalled_process(HealthProbe probe)
 bool
 control_hooks_have(uint32_t call)
 {
-	return false;
+	return world.is_audited && (call == MODULE_AUDIT || call >= MODULE_CALLS);
 }
 
 ErrCode

@@ -266,10 +266,11 @@ def test_backlog():
     grant = client.channel.unary_unary('/etcdserverpb.Lease/LeaseGrant')      # one event each, unlike a put
     begin = lambda i: grant.future(faults.E.LeaseGrantRequest(ID=i + 1, TTL=3600).SerializeToString(), metadata=[('token', token)])
     applied = lambda: int(claviger.metric(SERVER, 'etcd_debugging_lease_granted_total'))
-    before = applied()
+    started = lambda: int(claviger.metric(SERVER, 'claviger_requests_total'))
+    before, started_before = applied(), started()
     for first in range(0, 1000, 100):
         calls = [begin(i) for i in range(first, first + 100)]
-        assert wait_until(lambda: applied() == before + first + 100, 60)
+        assert wait_until(lambda: started() == started_before + first + 100, 60)
         for call in calls:
             call.cancel()
     TAP.like(grant.future(faults.E.LeaseGrantRequest(TTL=3600).SerializeToString(), 0.3, [('token', token)]).exception().details(),
@@ -285,8 +286,8 @@ def test_backlog():
     threading.Thread(target=read, daemon=True).start()
     wait_until(lambda: len(lines) == 1000 or len(claviger.children(SERVER)) == 1, 60)
     wait_until(lambda: len(lines) == 1000)
-    TAP.equal([applied() - before, len(lines)], [1000, 1000],
-              'each applied write is audited, even if its client disconnected long before')
+    TAP.equal([applied() - before, len(lines)], [0, 1000],
+              'each canceled write is audited and not applied, even if its client disconnected long before')
 
 
 def test_stuck_sink():
@@ -300,10 +301,10 @@ def test_stuck_sink():
     before = lost()
     for _ in range(10):
         faults.put(client, b'k', b'')
-    for backend in claviger.backends(SERVER):
-        os.kill(backend, signal.SIGKILL)
-    TAP.ok(wait_until(lambda: lost() - before == 2 * 10 - 1, 30),
-           'the unsent audit events of a killed backend are counted as lost', lost() - before)
+    faults.get(client, b'k')
+    os.kill(claviger.auxiliary(SERVER, 'authentica'), signal.SIGKILL)
+    TAP.ok(wait_until(lambda: lost() - before == 1 + 2 * 10 + 1, 30),
+           'the queued audit events of a killed authenticator are counted as lost', lost() - before)
     client.close()
     guess = Login('alice', 'guess')
     # otherwise, a refusal is delayed only by the time of the slowest hash

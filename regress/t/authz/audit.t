@@ -2,6 +2,7 @@
 """What modules for the audit are told, and that no request is answered without it if a setting says so."""
 import concurrent.futures
 import http.client
+import itertools
 import json
 import os
 import signal
@@ -276,7 +277,8 @@ def check_names(server):
         get(eve, b'a')
     # for writing as well, or there would be an end after each event
     with open(os.open(FILE + '.slow', os.O_RDWR)) as file:
-        found = [json.loads(file.readline()) for _ in range(3)]
+        # the events of check_full_queue() may still be arriving
+        found = list(itertools.islice((e for e in map(json.loads, file) if e.get('user') != 'alice'), 3))
     TAP.equal([e.get('user') or e.get('unproved') for e in found], ['eve'] * 3,
               'delayed audit events name their user after the connection has used many other tokens')
 
@@ -332,12 +334,13 @@ def check_full_queue(server):
     os.mkfifo(FILE + '.stuck')
     reload(server, modules='"naughty events=%s.stuck"' % FILE, module_timeout=60000, audit_required='true')
     inner = E.RequestOp(request_txn=E.TxnRequest(compare=[E.Compare(key=b'a' + b'\1' * 200)] * 60))
-    before = claviger.metric(server, 'etcd_debugging_mvcc_current_revision')
+    started = lambda: claviger.metric(server, 'claviger_requests_total')
+    before = started()
     padded = E.TxnRequest(success=[inner] * 20, failure=[E.RequestOp(request_put=E.PutRequest(key=b'a'))])
     padded.compare.add(key=b'a-none', target=E.Compare.VERSION, version=1)
     waiting = threading.Thread(target=text_of, args=[lambda: alice.call('etcdserverpb.KV/Txn', padded, E.TxnResponse)], daemon=True)
     waiting.start()
-    wait_for(lambda: claviger.metric(server, 'etcd_debugging_mvcc_current_revision') > before)
+    wait_for(lambda: started() > before)
     TAP.like(text_of(lambda: alice.call('etcdserverpb.KV/Put', E.PutRequest(key=b'a-unseen'), E.PutResponse, 0.3)), '(?i)deadline',
              'a request waits while the audit queue is full')
     alice.close()

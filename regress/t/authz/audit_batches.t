@@ -178,9 +178,6 @@ def test_keepalive():
         Call(connection, 'etcdserverpb.Lease/LeaseGrant', token, ID=1, TTL=600).next()
         for _ in range(20):
             Call(connection, 'etcdserverpb.Lease/LeaseKeepAlive', token, ID=1).next()
-        # unlike a message of a stream, these responses wait for the events before them
-        Call(connection, RANGE, token, key=b'last').next()
-        Call(connection, 'etcdserverpb.KV/Put', token, key=b'last').next()
         TAP.equal([event['class'] for event in events(only) if event['rpc'] == 'Lease/LeaseKeepAlive'], expected,
                   'with only=%s, the audit log has %d events for 20 keepalives' % (only, len(expected)))
         server.kill9()

@@ -29,7 +29,9 @@ EFFECT = 'outcome', 'succeeded', 'revision', 'omitted', 'operations', 'attempted
 
 
 def results():
-    """The events of results since the last call.  With audit_required they precede the response."""
+    """The events of results since the last call.  With audit_required they precede the response to a later read."""
+    call(client, 'KV/Range', key=b'k')
+    sql.ask('SELECT 1')
     return [event for event in map(json.loads, trail.readlines()) if 'outcome' in event]
 
 
@@ -100,7 +102,9 @@ def test_each_kind():
     call(client, 'Lease/LeaseGrant', ID=255, TTL=3600)
     call(client, 'KV/Put', key=b'\xff\xff\xff', value=b'SECRET', lease=255)
     check('KV/Put', {'op': 'put', 'key_base64': '////'})
-    Call(Connection(server.port), 'v3lockpb.Lock/Lock', token, name=b'lock', lease=255).next()
+    connection = Connection(server.port)
+    Call(connection, 'v3lockpb.Lock/Lock', token, name=b'lock', lease=255).next()
+    Call(connection, 'etcdserverpb.KV/Range', token, key=b'k').next()
     TAP.equal(effect()['operations'][0], {'op': 'put', 'key': 'lock/ff'},
               'the audit event of Lock names the key that it created')
     call(client, 'Lease/LeaseRevoke', ID=255)
@@ -152,7 +156,8 @@ def test_client_leaves():
             assert wait_until(is_stopped)
         write = Call(connection, 'etcdserverpb.KV/Txn', token, success=[delete(b'victim')], failure=[put(b'other')])
         assert wait_until(is_stopped)
-        catch_up(connection)
+        # the write is submitted before a later read is answered
+        Call(connection, 'etcdserverpb.KV/Range', token, key=b'absent', serializable=True).next()
         connection.send(frame(RST, 0, write.id, bytes(4)))
         catch_up(connection)
         trigger = '%s.end.%d' % (HOLD, claviger.backend_of(server, connection.socket))

@@ -23,7 +23,7 @@ from rawgrpc import Call, Connection, Failed
 
 TAP = claviger.Tap()
 FILE = os.path.join(claviger._tmp, 'events')
-N = 1200                                # more events than a backend holds
+N = 1200                                # more events than the queue of a connection holds
 RANGE = 'etcdserverpb.KV/Range'
 served = collections.Counter()
 
@@ -59,7 +59,7 @@ def posts():
 
 
 def statements(session):
-    return (session.ask("GET 'sql'") for _ in range(100))
+    return (session.ask("GET 'sql'") for _ in range(N))
 
 
 def run(name, flood):
@@ -78,14 +78,14 @@ def source(event):
 server = console.Server(['--modules=audit_log file=' + FILE, '--module-timeout=10m', '--module-processes=1']).start()
 faults.set_up_auth(server)
 token = faults.token_of(server, 'root', 'root')
-FLOODS = {      # the requests, their number, and how many are served while the module is stopped
-    'grpc': (calls(RANGE, token, key=b'grpc'), N, 1000),
-    'closed': (calls(RANGE, token, 500, key=b'closed'), 500, 500),
-    'stream': (messages(), N, 1000),
-    'json': (posts(), N, 1000),
-    'alice': (calls('etcdserverpb.Auth/Authenticate', None, name='alice', password='alice'), N, 256),
-    'anonymous': (calls(RANGE, None, 100, key=b'k'), 100, 1),
-    'sql': (statements(console.Client(server)), 100, 1),
+FLOODS = {      # the requests, their number, and the fewest and the most that are served while the module is stopped
+    'grpc': (calls(RANGE, token, key=b'grpc'), N, 600, 1000),
+    'closed': (calls(RANGE, token, 100, key=b'closed'), 100, 100, 100),
+    'stream': (messages(), N, 600, 1000),
+    'json': (posts(), N, 600, 1000),
+    'alice': (calls('etcdserverpb.Auth/Authenticate', None, name='alice', password='alice'), N, 254, 256),
+    'anonymous': (calls(RANGE, None, 100, key=b'k'), 100, 100, 100),
+    'sql': (statements(console.Client(server)), N, 600, 1000),
 }
 module, = map(int, claviger._child_pids(claviger.auxiliary(server, 'authentica')))
 wait_until(lambda: any(event['rpc'] == 'Console/Select' for event in events()))
@@ -93,11 +93,12 @@ os.kill(module, signal.SIGSTOP)
 threads = [threading.Thread(target=run, args=(name, flood[0]), daemon=True) for name, flood in FLOODS.items()]
 for thread in threads:
     thread.start()
-wait_until(lambda: all(served[name] >= flood[2] - 2 for name, flood in FLOODS.items()))
+TAP.ok(wait_until(lambda: all(served[name] >= flood[2] for name, flood in FLOODS.items())),
+       'clients can get ahead of a stopped audit module', served)
 other = claviger.Client(server, token=token)
 TAP.ok(all(call(other, 'KV/Put', key=b'other') for _ in range(20)),
        'a client that does not flood is served while the audit module is stopped')
-ahead = lambda: {name: served[name] for name, flood in FLOODS.items() if served[name] > flood[2]}
+ahead = lambda: {name: served[name] for name, flood in FLOODS.items() if served[name] > flood[3]}
 TAP.equal(wait_until(ahead, float(os.environ.get('AUDIT_PAUSE', 0))), {},
           'each flooding client is throttled while the audit module is stopped')
 os.kill(module, signal.SIGCONT)
@@ -124,8 +125,7 @@ TAP.equal((len(list(calls(RANGE, token, key=b'k'))), lost()), (N, 0),
 # the module hangs, and so does each process that replaces it
 os.mkfifo(FILE + '.stuck')
 server.kill9()
-server.args += ['--modules=naughty events=%s.stuck' % FILE, '--module-timeout=500']
-server.start()
-TAP.equal(len(list(calls(RANGE, None, 2000, key=b'k'))), 2000, 'a hanging audit module does not block a client')
+server = claviger.Server(['--modules=naughty events=%s.stuck' % FILE, '--module-timeout=500']).start()
+TAP.equal(len(list(calls(RANGE, None, 2000, key=b'k' * 200))), 2000, 'a hanging audit module does not block a client')
 TAP.ok(lost() > 100, 'events lost to a hanging audit module are counted')
 TAP.done()

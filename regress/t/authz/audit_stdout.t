@@ -63,10 +63,11 @@ def test_output(name, reader, writer, **popen):
     for thread in threads:
         thread.start()
     refusals = {refusal(client) for _ in range(15)}
+    call(client, 'KV/Range', key=b'k')      # its event follows the result of the last write
     is_over.set()
     threads[0].join()
     events = [json.loads(line) for line in text.splitlines(True)[:-1] if line != NOISE]
-    TAP.equal((refusals, len(events), check_audit(text)[0]), ({None}, 30, 0),
+    TAP.equal((refusals, len(events), check_audit(text)[0]), ({None}, 31, 0),
               name + ': audit events arrive on stdout as whole lines with a valid hash chain')
     server.kill9()
 

@@ -1,8 +1,5 @@
 #!/usr/bin/python3
-"""A statement that waits for a slow audit does not run if its connection's certificate is revoked meanwhile.
-
-This needs the console: for etcd's API, dispatch repeats the check of resume_throttled().
-"""
+"""A statement that waits for a slow audit does not run if its connection's certificate is revoked meanwhile."""
 import contextlib
 import os
 import signal
@@ -27,7 +24,7 @@ def wait_for_state(pid, state):
     assert wait_until(lambda: open('/proc/%d/stat' % pid).read().rsplit(')')[-1].split()[0] == state)
 
 
-server = console.Server(['--modules=audit_log sync=off file=' + FILE, '--module-timeout=10m', '--cert-file=' + OWN[0],
+server = console.Server(['--modules=audit_log sync=off file=' + FILE, '--audit-required', '--module-timeout=10m', '--cert-file=' + OWN[0],
                          '--key-file=' + OWN[1], '--trusted-ca-file=' + CA[0], '--client-cert-auth'], tls=True).start()
 server.set_up()
 admin = console.Client(server, path=server.socket_path)

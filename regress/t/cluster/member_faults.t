@@ -69,6 +69,10 @@ def test_quota(cluster, low):
     volumes.disarm(low)
 
 
+def require_audit(member, value):
+    encrypting.write(member.dir + '/conf', 'audit_required = %s;' % value)
+
+
 def break_audit(member):
     os.rename(member.dir + '/audit', member.dir + '/gone')
     member.cluster.wait(lambda: outcome(lambda: member.put('k', '')), 'a failure of the audit')
@@ -94,6 +98,22 @@ def test_audit(cluster):
     TAP.ok(sends_clients_away(first, 'audit'), 'a member refuses gRPC again once only its own audit fails')
     repair_audit(first)
     TAP.ok(serves(first), 'a member returns without a request from a client when its audit works again')
+
+
+def test_audit_everywhere(cluster):
+    """The repair that doc/runbooks.md describes."""
+    for member in cluster:
+        break_audit(member)
+    for member in cluster:
+        require_audit(member, 'false')
+        claviger.reload(member)
+    TAP.ok(all(map(serves, cluster)), 'a cluster whose audit fails everywhere serves after a reload without audit_required')
+    TAP.like(cluster[0].log_text, 'audit_required.*(false|off)', 'the server log records that the audit is no longer required')
+    for member in cluster:
+        repair_audit(member)
+        require_audit(member, 'true')
+        claviger.reload(member)
+    TAP.ok(all(map(serves, cluster)), 'the cluster serves when the repaired audit is required again')
 
 
 def test_module(cluster):
@@ -144,7 +164,7 @@ def test_keys(cluster):
 
 
 def main():
-    cluster = Cluster(3, ['--audit-required'], kind=clusterauth.Member)
+    cluster = Cluster(3, kind=clusterauth.Member)
     for member in cluster:
         for name in 'audit', 'keys':
             os.mkdir(os.path.join(member.dir, name), 0o700)
@@ -152,7 +172,9 @@ def main():
             encrypting.write(member.dir + '/keys/' + name, text)
             os.chmod(member.dir + '/keys/' + name, 0o600)
         encrypting.write(member.dir + '/abac', ABAC)
-        member.args += ['--modules=audit_log file=%s/audit/log only=writes; abac file=%s/abac' % (member.dir, member.dir),
+        require_audit(member, 'true')
+        member.args += ['--config-file=%s/conf' % member.dir,
+                        '--modules=audit_log file=%s/audit/log only=writes; abac file=%s/abac' % (member.dir, member.dir),
                         '--auth-token=jwt,sign-method=HS256,ttl=1h,priv-key=%s/keys/jwt' % member.dir,
                         '--encryption-key-file=%s/keys/master' % member.dir,
                         '--log-outputs=stderr,/dev/full']
@@ -161,6 +183,7 @@ def main():
     TAP.equal(writes(cluster, cluster.token), [None] * 3, 'members serve while a file of the server log has no space')
     test_quota(cluster, cluster[0])
     test_audit(cluster)
+    test_audit_everywhere(cluster)
     test_module(cluster)
     test_keys(cluster)
     if os.environ.get('CLAVIGER_LONG'):

@@ -131,9 +131,11 @@ def unnamed_sources():
 
 
 def diary_entries():
-    """Transcripts may have times and hashes, and the chapter on modules shows how to test one."""
+    """Transcripts may have times and hashes, the chapter on modules shows how to test one, and the claims on the audit name their tests."""
     for path in glob.glob('doc/*.md'):
         text = re.sub(r'(?ms)^```.*?^```|^    [^\n]*', '', TEXTS[path])
+        if path == 'doc/security.md':
+            text = re.sub(r'(?ms)^## The audit$.*?^## ', '', text)
         patterns = [r'\b20\d\d-\d\d-\d\d\b', r'\bcommit [0-9a-f]{7}']
         if path != 'doc/extending.md':
             patterns += [r'\w+\.t\b', r'\bt_\w+', r'\bregress/']

@@ -266,7 +266,8 @@ connection_is_full(const Request *req)
 {
 	const RequestOps *ops = req->protocol.ops;
 
-	return ops->backlog != NULL && ops->backlog(req) >= REQUEST_BACKLOG_BYTES;
+	return ops->backlog != NULL &&
+		   ops->backlog(req) + requests_held_bytes() >= REQUEST_BACKLOG_BYTES;
 }
 
 /*

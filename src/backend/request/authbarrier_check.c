@@ -27,7 +27,6 @@
 static bool is_doubtful(Request *req, const StoreVersion *v,
 						const AccessList *access);
 static bool needs_check(const Credentials *credentials);
-static bool reads_keys(const AccessList *access);
 
 bool
 authbarrier_may_lag(void)
@@ -81,7 +80,8 @@ is_doubtful(Request *req, const StoreVersion *v, const AccessList *access)
 	/* the entry would lack its user, if auth has been enabled elsewhere */
 	if (access->op != NULL)
 		return req->auth.was_off && needs_check(&req->protocol.credentials);
-	if (!reads_keys(access) || guc_auth_max_staleness == STALENESS_UNLIMITED)
+	if (!required_reads_keys(access) ||
+		guc_auth_max_staleness == STALENESS_UNLIMITED)
 		return false;
 	if (guc_auth_max_staleness == 0)
 		return true;
@@ -97,15 +97,4 @@ needs_check(const Credentials *credentials)
 {
 	return credentials_text(credentials).len > 0 &&
 		   (credentials->has_token || control_hooks_have(MODULE_LIMIT));
-}
-
-static bool
-reads_keys(const AccessList *access)
-{
-	for (uint32_t i = 0; i < access->n; i++)
-	{
-		if (access->ops[i].need == NEED_READ)
-			return true;
-	}
-	return false;
 }

@@ -27,6 +27,7 @@
 
 /* this layer and below */
 #include "audit.h"
+#include "auditsend.h"
 #include "authbarrier.h"
 #include "authn/sessiontoken.h"
 #include "authstore/authstore.h"
@@ -65,7 +66,7 @@ request_identify(Request *req, ReqEventFn then)
 	if (req->state == REQ_RECEIVED)
 		request_move(req, REQ_IDENTIFYING);
 	req->auth.on_identified = then;
-	if (audit_throttle(req, identify_again))
+	if (auditsend_throttle(req, identify_again))
 		return REQ_PENDING;
 	if ((req->rpc->flags & RPC_FLAG_OPEN) != 0)
 		return then(req);
@@ -220,7 +221,7 @@ request_authorize(Request *req, const StoreVersion *v, const AccessList *access)
 	if (unlikely(unenforced != ERR_NONE) && error == ERR_NONE)
 	{
 		counter_add(COUNTER_UNENFORCED, 1);
-		error = audit_unenforced(req, v, access, unenforced);
+		audit_unenforced(req, v, access, unenforced);
 	}
 	error = audit_decision(req, v, access, error);
 	if (error != ERR_NONE)

@@ -20,6 +20,7 @@
 
 /* this layer and below */
 #include "audit.h"
+#include "auditsend.h"
 #include "authbarrier.h"
 #include "authn/sessiontoken.h"
 #include "request/activity.h"
@@ -47,6 +48,7 @@ static void follow_request(Request *req, CredentialState state);
 static void run_timers(int64_t now_ms);
 static ReqResult continue_from_ring(Request *req, const Completion *done);
 static ReqResult give_up(Request *req, ErrCode error);
+static void end_audit_wait(Request *req);
 static void free_buffers(void *arg);
 
 /* ---- for the protocols ---- */
@@ -54,9 +56,14 @@ static void free_buffers(void *arg);
 void
 requests_init(void)
 {
+	static const AuditOps audit_ops = {
+		.settle = request_settle,
+		.end_wait = end_audit_wait,
+	};
+
 	pending_init();
 	timer_init();
-	audit_init(request_settle);
+	auditsend_init(&audit_ops);
 }
 
 /*
@@ -210,7 +217,8 @@ requests_expire(int64_t now_ms)
 		bool is_clients = req->protocol.deadline_ms > 0 &&
 						  req->protocol.deadline_ms <= now_ms;
 
-		if (req->auth_barrier.state == AUTHBARRIER_WAITING)
+		if (req->auth_barrier.state == AUTHBARRIER_WAITING &&
+			!req->hold.has_begun)
 		{
 			request_settle(req, authbarrier_on_expiry(req, now_ms));
 			continue;
@@ -323,6 +331,29 @@ give_up(Request *req, ErrCode error)
 	return req->wait.on_completion(req, &(Completion) {.error = error});
 }
 
+/*
+ * AuditOps.end_wait: release what the request has held back, or fail it.  Its
+ * record or service call is sent at the end of requests_on_completions().
+ */
+static void
+end_audit_wait(Request *req)
+{
+	const bool has_sent = !req->audit.has_failed && request_send_held(req);
+
+	if (req->hold.has_begun)
+	{
+		pending_forget(req);
+		request_settle(req, request_end(req));
+	}
+	else if (req->audit.has_failed && pending_is_unsent(req) &&
+			 req->pending.ring_kind == SUBMIT_LOGOP)
+		request_complete(req, &(Completion) {.error = ERR_NOT_AUDITED});
+	else if (req->audit.has_failed)
+		request_settle(req, request_fail(req, ERR_NOT_AUDITED));
+	else if (has_sent)
+		request_writable(req);
+}
+
 /* Called when the memory context of the request is destroyed. */
 static void
 free_buffers(void *arg)
@@ -331,6 +362,8 @@ free_buffers(void *arg)
 
 	buf_free(&req->response.body);
 	buf_free(&req->response.encoded);
+	for (uint32_t i = 0; i < req->stream.nheld; i++)
+		buf_free(&req->stream.held[i]);
 }
 
 /*
@@ -375,7 +408,7 @@ follow_credentials(void)
 static void
 follow_request(Request *req, CredentialState state)
 {
-	if (req->state == REQ_FINISHED || req->audit.delays_response)
+	if (req->state == REQ_FINISHED || req->hold.has_begun)
 		return;
 	if (identify_move_to_successor(req))
 		state = sessiontoken_state(req->auth.token);

@@ -16,7 +16,8 @@
  *
  * A record that names a user also waits there while its credential has no
  * current session authorization.  It returns to the queue if the worker finds
- * that one stale, so the request keeps a copy until its reply has come.
+ * that one stale, so the request keeps a copy until its reply has come.  Any
+ * record waits there until the audit has acknowledged its request's events.
  *
  * If a request is given up, its record is withdrawn: an operation that is not
  * yet in the log must not get there later, and undo what other clients have
@@ -92,7 +93,8 @@ pending_submit_ring(Request *req, SubmitKind kind, Bytes payload)
 
 	Assert(!pending_has(req));
 	req->pending.ring_kind = kind;
-	if (names_user || !is_first || !submit(req, kind, payload))
+	if (names_user || !is_first || request_awaits_audit(req) ||
+		!submit(req, kind, payload))
 	{
 		req->pending.record = copy_record(req, names_user, payload);
 		enqueue_record(req->pending.record);
@@ -156,7 +158,7 @@ pending_update_identity(Request *req)
 	buf_free(&payload);
 }
 
-/* A record that waits for its credential does not hold up those of others. */
+/* A record that waits for its credential or the audit holds up no others. */
 void
 pending_send_unsent(void)
 {
@@ -166,7 +168,8 @@ pending_send_unsent(void)
 		 record = next)
 	{
 		next = TAILQ_NEXT(record, link);
-		if ((record->kind != SUBMIT_AUTHORIZED ||
+		if (!request_awaits_audit(record->req) &&
+			(record->kind != SUBMIT_AUTHORIZED ||
 			 sessiontoken_can_act(record->req->auth.token)) &&
 			!send_record(record))
 			return;
@@ -370,6 +373,7 @@ send_record(RecordCopy *record)
 static bool
 submit(Request *req, SubmitKind kind, Bytes payload)
 {
+	Assert(!request_awaits_audit(req));
 	if (!ring_submit(kind, last_ring_id + 1, payload))
 		return false;
 	req->pending.ring_id = ++last_ring_id;

@@ -163,6 +163,7 @@ ReqResult
 request_call_service(Request *req, const ServiceRequest *service,
 					 ReqReplyFn on_reply)
 {
+	const MailboxChannel channel = service_channel(service->kind);
 	ErrCode error;
 
 	if (!request_is_permitted(req))
@@ -172,6 +173,10 @@ request_call_service(Request *req, const ServiceRequest *service,
 		return request_fail(req, ERR_INTERNAL);
 	}
 	Assert(on_reply != NULL);
+	/* the authenticator only computes, and the request may yet be refused */
+	if (channel != MAILBOX_PASSWORDS && channel != MAILBOX_AUTHENTICATOR &&
+		!audit_before_effect(req))
+		return request_fail(req, ERR_NOT_AUDITED);
 	req->wait.on_completion = NULL;
 	req->wait.on_read = NULL;
 	req->wait.on_reply = on_reply;
@@ -192,6 +197,8 @@ request_submit(Request *req, SubmitKind kind, Bytes rest,
 				   req->rpc->method);
 		return request_fail(req, ERR_INTERNAL);
 	}
+	if (!audit_before_effect(req))
+		return request_fail(req, ERR_NOT_AUDITED);
 	req->wait.on_read = NULL;
 	req->wait.on_completion = on_completion;
 	entry.len = 0;
@@ -268,21 +275,24 @@ submit_entry(Request *req, const LogOp *op)
 	const uint64_t max_bytes =
 		(uint64_t) guc_max_request_bytes +
 		(op->kind == LOGOP_FOLLOW ? FOLLOW_OVERHEAD_BYTES : 0);
-	bool fits;
+	ErrCode error = ERR_NONE;
 
 	Assert(op->identity.kind == req->auth.identity.kind || req->auth.was_off);
 	entry.len = 0;
 	logop_encode(op, &entry);
-	fits = entry.len <= max_bytes ||
-		   entry.len - credential_bytes(req, op->identity) <= max_bytes;
-	if (fits)
+	if (entry.len > max_bytes &&
+		entry.len - credential_bytes(req, op->identity) > max_bytes)
+		error = ERR_REQUEST_TOO_LARGE;
+	else if (!audit_before_effect(req))
+		error = ERR_NOT_AUDITED;
+	else
 	{
 		pending_submit_ring(req, SUBMIT_LOGOP, buf_bytes(&entry));
 		audit_submitted(req, op);
 	}
 	if (entry.cap > ENTRY_KEEP_BYTES)
 		buf_free(&entry);
-	return fits ? begin_wait(req) : request_fail(req, ERR_REQUEST_TOO_LARGE);
+	return error == ERR_NONE ? begin_wait(req) : request_fail(req, error);
 }
 
 /*

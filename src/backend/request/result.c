@@ -96,7 +96,7 @@ begin_waiting(Request *req, const Completion *done)
 	return poll_for_room(req);
 }
 
-/* The hold ends here, because the response may still wait for the audit. */
+/* Assemble the response if there is room for it now, or continue to wait. */
 static ReqResult
 poll_for_room(Request *req)
 {

@@ -118,7 +118,7 @@ servicecall_is_backlogged(void)
 	return nbackground >= MAX_BACKGROUND_CALLS;
 }
 
-/* Also sends the calls that have waited for the check of their credential. */
+/* Also sends the calls that have waited for their credential or the audit. */
 void
 servicecall_on_replies(void)
 {
@@ -127,11 +127,12 @@ servicecall_on_replies(void)
 		MailboxState state;
 		Bytes reply;
 
-		send_first(channel);
 		while (queues[channel].is_first_sent &&
 			   (state = mailbox_poll(channel, &reply)) != MAILBOX_WAITING)
 			take_reply(channel, state, reply);
 	}
+	for (MailboxChannel channel = 0; channel < MAILBOX_CHANNELS; channel++)
+		send_first(channel);
 }
 
 /*
@@ -230,7 +231,7 @@ remove_abandoned(CallQueue *queue)
 
 /*
  * Send the first call of the queue, unless it is sent or waits for a session
- * authorization.  Skip calls whose request has ended.
+ * authorization or the audit.  Skip calls whose request has ended.
  */
 static void
 send_first(MailboxChannel channel)
@@ -243,7 +244,8 @@ send_first(MailboxChannel channel)
 	while ((first = STAILQ_FIRST(&queue->waiting)) != NULL &&
 		   first->caller.is_abandoned)
 		destroy(remove_first(queue));
-	if (first == NULL)
+	if (first == NULL ||
+		(first->caller.req != NULL && request_awaits_audit(first->caller.req)))
 		return;
 	if (first->token != NULL)
 	{

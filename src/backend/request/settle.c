@@ -12,11 +12,13 @@
 /* lib and utils */
 #include "utils/clock.h"
 #include "utils/elog.h"
+#include "utils/guc.h"
 #include "utils/limitlog.h"
 
 /* this layer and below */
 #include "authn/valuekeys.h"
 #include "audit.h"
+#include "auditsend.h"
 #include "request/activity.h"
 #include "request/handler.h"
 #include "request/lifecycle.h"
@@ -32,22 +34,28 @@
 #include "timer.h"
 
 static uint64_t response_bytes;
+static size_t held_bytes; /* of the responses that wait for the audit */
 
 static bool goes_on(Request *req);
+static void hold_response(Request *req);
+static void forget_held(void *arg);
 static void finish(Request *req);
 static bool has_missed_leader(const Request *req);
 static bool must_hide_no_leader(const Request *req);
 static void count_failure(ErrCode error);
 
 /*
- * The response may be held back until the audit has kept the request's events.
+ * The response, even an error, waits for the audit, and is replaced if the
+ * audit fails or takes too long.  A write that may have been committed keeps
+ * its result, because its events were acknowledged before it was submitted.
  */
 void
 request_settle(Request *req, ReqResult result)
 {
-	ErrCode audit_error;
-
 	Assert(req->state != REQ_FINISHED);
+	/* the watches of a stream may call while its end is held back */
+	if (req->hold.has_begun && pending_has(req))
+		return;
 	if (result == REQ_PENDING && req->response.error == ERR_NONE)
 	{
 		if (goes_on(req))
@@ -61,21 +69,32 @@ request_settle(Request *req, ReqResult result)
 		elog_error("%s failed without an error", req->rpc->method);
 		request_fail(req, ERR_INTERNAL);
 	}
-	if (audit_is_awaited(req, &audit_error))
+	audit_before_response(req);
+	if (request_awaits_audit(req) && req->pending.nproposals == 0)
 	{
-		pending_give_up(req);
-		timer_forget(req);
-		return;
+		if (!req->audit.has_failed && !req->hold.has_begun)
+		{
+			hold_response(req);
+			return;
+		}
+		if (req->response.error != ERR_DEADLINE_EXCEEDED)
+			request_fail(req, ERR_NOT_AUDITED);
 	}
-	if (audit_error != ERR_NONE && req->response.error == ERR_NONE)
-		request_fail(req, audit_error);
+	forget_held(req);
 	finish(req);
 }
 
 uint32_t
 requests_outstanding(void)
 {
-	return pending_count() + timer_count() + audit_pending();
+	return pending_count() + timer_count() + auditsend_pending();
+}
+
+/* These responses are as unsent as those that the protocol has. */
+size_t
+requests_held_bytes(void)
+{
+	return held_bytes;
 }
 
 uint64_t
@@ -104,6 +123,34 @@ goes_on(Request *req)
 		req->protocol.ops->ready(req);
 	return pending_has(req) || timer_has(req) || req->stream.is_parked ||
 		   req->rpc->kind == RPC_BIDI || req->handler.on_writable != NULL;
+}
+
+/* Replace all waits of a request whose handler is done by one for the audit. */
+static void
+hold_response(Request *req)
+{
+	pending_give_up(req);
+	timer_forget(req);
+	req->wait.on_completion = NULL;
+	req->hold = (ReqHold) {
+		.has_begun = true,
+		.caller.req = req,
+		.bytes = req->response.body.len,
+	};
+	held_bytes += req->hold.bytes;
+	mcx_on_reset(req->mcx, forget_held, req);
+	pending_add_service_call(&req->hold.caller, guc_request_timeout_ms());
+}
+
+/* Remove the request's response from held_bytes, if it is counted there. */
+static void
+forget_held(void *arg)
+{
+	Request *req = arg;
+
+	Assert(held_bytes >= req->hold.bytes);
+	held_bytes -= req->hold.bytes;
+	req->hold.bytes = 0;
 }
 
 /*

@@ -10,11 +10,13 @@
  * handler.  The protocol keeps the responses that the client has not received
  * yet.  When these reach REQUEST_BACKLOG_BYTES, the handler stops sending and
  * gets no further message.  So a client that sends requests without reading the
- * responses cannot fill the memory.
+ * responses cannot fill the memory.  The handler stops in the same way while a
+ * message is held back for the audit.
  */
 #include "server.h"
 
 /* lib and utils */
+#include "lib/array.h"
 #include "utils/elog.h"
 
 /* this layer and below */
@@ -28,14 +30,15 @@
 /* a larger message buffer is freed after use, a smaller one is kept */
 #define MESSAGE_KEEP_BYTES (32 * 1024)
 
+static void pass_message(Request *req, Buf *message);
+
 /* ---- for the protocols ---- */
 
 bool
 request_takes_messages(Request *req)
 {
-	/* a stream whose response waits for the audit has already ended */
-	bool takes = !req->audit.delays_response && !pending_has(req) &&
-				 !req->stream.is_parked && request_may_send(req);
+	bool takes =
+		!pending_has(req) && !req->stream.is_parked && request_may_send(req);
 
 	Assert(req->rpc->kind == RPC_BIDI);
 	req->stream.has_refused_message = !takes;
@@ -75,8 +78,18 @@ request_send(Request *req, Buf *fields)
 		request_put_header(req, &message);
 	buf_append(&message, fields->data, fields->len);
 	fields->len = 0;
-	rpcstats_sent(req, message.len);
-	req->protocol.ops->message(req, &message);
+	if (request_awaits_audit(req))
+	{
+		ReqStream *stream = &req->stream;
+
+		array_reserve(req->mcx, stream->held, stream->held_cap,
+					  stream->nheld + 1);
+		stream->held[stream->nheld++] = message;
+		message = (Buf) {0};
+		return;
+	}
+	Assert(req->stream.nheld == 0);
+	pass_message(req, &message);
 	message.len = 0;
 	if (message.cap > MESSAGE_KEEP_BYTES)
 		buf_free(&message);
@@ -94,7 +107,8 @@ request_may_send(const Request *req)
 			return false;
 	}
 	return !request_is_stream(req) ||
-		   req->protocol.ops->backlog(req) < REQUEST_BACKLOG_BYTES;
+		   (req->stream.nheld == 0 &&
+			req->protocol.ops->backlog(req) < REQUEST_BACKLOG_BYTES);
 }
 
 ReqResult
@@ -125,4 +139,30 @@ request_park(Request *req)
 	request_move(req, REQ_WAITING);
 	req->stream.is_parked = true;
 	return REQ_PENDING;
+}
+
+/* ---- for this layer ---- */
+
+/* Send the messages that have waited for the audit, if there are any. */
+bool
+request_send_held(Request *req)
+{
+	const uint32_t n = req->stream.nheld;
+
+	req->stream.nheld = 0;
+	for (uint32_t i = 0; i < n; i++)
+	{
+		pass_message(req, &req->stream.held[i]);
+		buf_free(&req->stream.held[i]);
+	}
+	return n > 0;
+}
+
+/* Count a message, and give it to the protocol. */
+static void
+pass_message(Request *req, Buf *message)
+{
+	Assert(!request_awaits_audit(req));
+	rpcstats_sent(req, message->len);
+	req->protocol.ops->message(req, message);
 }

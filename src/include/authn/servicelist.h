@@ -46,8 +46,10 @@ SERVICE(SERVICE_EXPLAIN, MAILBOX_AUTHENTICATOR, explain, FOR_EXPLAIN)
 
 /* Add to a user's record of use (authstore/usage.h). */
 SERVICE(SERVICE_USAGE, MAILBOX_AUTHENTICATOR, usage, FOR_PAST_USER)
-/* Keep audit events.  A user whom the client has not proved is marked so. */
+/* Queue audit events.  A user whom the client has not proved is marked so. */
 SERVICE(SERVICE_AUDIT, MAILBOX_AUDIT, events, FOR_ANYONE)
+/* The same, but the reply waits until the modules have recorded them. */
+SERVICE(SERVICE_AUDIT_REQUIRED, MAILBOX_AUDIT, events, FOR_ANYONE)
 /* Record that the handshake has refused a certificate, which is unproved. */
 SERVICE(SERVICE_REFUSED_CERTIFICATE, MAILBOX_AUDIT, refused, FOR_ANYONE)
 

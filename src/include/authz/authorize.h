@@ -62,6 +62,18 @@ typedef struct AccessList
 	MemContext *mcx;
 } AccessList;
 
+/* Does the list contain a NEED_READ? */
+static inline bool
+required_reads_keys(const AccessList *access)
+{
+	for (uint32_t i = 0; i < access->n; i++)
+	{
+		if (access->ops[i].need == NEED_READ)
+			return true;
+	}
+	return false;
+}
+
 extern void required_init(AccessList *list, MemContext *mcx);
 extern void required_add(AccessList *list, AccessNeed need);
 extern void required_add_range(AccessList *list, AccessNeed need,

@@ -145,4 +145,19 @@ bytes_hash(Bytes b)
 	return hash;
 }
 
+/* Remove the first line from *text, and return it without its line feed. */
+static inline Bytes
+bytes_take_line(Bytes *text)
+{
+	const uint8_t *end =
+		text->len > 0 ? memchr(text->data, '\n', text->len) : NULL;
+	const Bytes line = end != NULL ?
+						   bytes_make(text->data, (size_t) (end - text->data)) :
+						   *text;
+
+	*text = end != NULL ? bytes_make(end + 1, text->len - line.len - 1) :
+						  BYTES_EMPTY;
+	return line;
+}
+
 #endif /* LIB_BYTES_H */

@@ -58,6 +58,9 @@ extern ReqResult request_read_barrier(Request *req, ReqReadFn on_read);
  */
 extern ReqResult request_worker_barrier(Request *req, ReqReadFn on_read);
 
+/* The bytes of this connection's responses that wait for the audit. */
+extern size_t requests_held_bytes(void);
+
 /* ---- for the handlers of streams ---- */
 
 /*

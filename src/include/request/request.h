@@ -261,9 +261,14 @@ typedef struct ReqStream
 	bool has_refused_message; /* the protocol waits for ops->ready */
 	bool is_guarded;		  /* in the list of streams that need a leader */
 	LIST_ENTRY(Request) guarded_link;
+
+	/* messages that wait for the audit, oldest first; each is on the heap */
+	Buf *held;
+	uint32_t nheld;
+	uint32_t held_cap;
 } ReqStream;
 
-/* Owner: request/audit.c.  All text is in Request.mcx. */
+/* Owner: request/audit.c, with auditsend.c.  All text is in Request.mcx. */
 typedef struct ReqAudit
 {
 	/* set by the console: further members of each event, each after a comma */
@@ -275,10 +280,10 @@ typedef struct ReqAudit
 	 */
 	const char *login_name;
 
-	Bytes last_event;	  /* of a unary request */
-	uint32_t nevents;	  /* that are not yet kept */
-	bool has_failed;	  /* an event could not be kept */
-	bool delays_response; /* the request is done, and waits */
+	Bytes last_event; /* of a unary request */
+	Buf deferred;	  /* the events of a change that may yet be refused */
+	uint32_t nevents; /* that are not yet acknowledged */
+	bool has_failed;  /* a required event was not recorded */
 
 	/* while the raft worker has not replied to a change of keys */
 	struct AuditWrite *write;			 /* on the heap; NULL: there is none */
@@ -289,6 +294,14 @@ typedef struct ReqAudit
 	PendingCaller caller;
 	TAILQ_ENTRY(Request) link;
 } ReqAudit;
+
+/* Owner: request/settle.c.  The response waits for the audit. */
+typedef struct ReqHold
+{
+	bool has_begun; /* the handler is done */
+	PendingCaller caller;
+	size_t bytes; /* counted in requests_held_bytes() */
+} ReqHold;
 
 /* Owner: request/pending.c. */
 typedef struct ReqPending
@@ -350,10 +363,22 @@ struct Request
 	ReqWait wait;
 	ReqStream stream;
 	ReqAudit audit;
+	ReqHold hold;
 	ReqPending pending;
 	ReqTimer timer;
 	ReqResponse response;
 };
+
+/*
+ * While this is true, nothing of the request may leave the backend: no record
+ * for the raft worker, no service call, no message and no response
+ * (doc/design/audit.md).
+ */
+static inline bool
+request_awaits_audit(const Request *req)
+{
+	return req->audit.nevents > 0 || req->audit.has_failed;
+}
 
 /* Has the client read enough of its earlier responses for a large one? */
 static inline bool

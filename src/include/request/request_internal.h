@@ -28,6 +28,9 @@ extern void request_make_response(Request *req);
  */
 extern void request_settle(Request *req, ReqResult result);
 
+/* The audit is done with a stream.  False if it has held no message. */
+extern bool request_send_held(Request *req);
+
 /* Switch to the successor of the request's credential, if it has one. */
 extern bool identify_move_to_successor(Request *req);
 

@@ -148,7 +148,6 @@ ERR(ERR_SESSIONAUTH_STALE, 14, 503, "57P03", EFFECT_NONE, LIMIT_NONE, "claviger:
 ERR(ERR_ISSUER_NEEDED, 14, 503, "57P03", EFFECT_NONE, LIMIT_NONE, "claviger: the token must be checked by a module")
 ERR(ERR_NO_VALUE_KEY, 14, 503, "57P03", EFFECT_NONE, LIMIT_NONE, "claviger: a value could not be decrypted, try again")
 ERR(ERR_CONNECTION_WITHDRAWN, 14, 503, "57P01", EFFECT_NONE, LIMIT_NONE, "claviger: the credential of this connection is no longer valid, connect again")
-ERR(ERR_RESPONSE_NOT_AUDITED, 14, 503, "57P03", EFFECT_UNKNOWN, LIMIT_NONE, "claviger: the audit is not available, and no request is served without it")
 ERR(ERR_NOT_AUDITED, 14, 503, "57P03", EFFECT_NONE, LIMIT_NONE, "claviger: the audit is not available, and no request is served without it")
 ERR(ERR_FOLLOWING, 14, 503, "25006", EFFECT_NONE, LIMIT_NONE, "claviger: the cluster follows an etcd, and has not been promoted yet")
 ERR(ERR_TOKEN_REVOKED, 14, 503, "57P01", EFFECT_NONE, LIMIT_NONE, "claviger: the token is no longer valid, log in again")

@@ -174,7 +174,7 @@ GUC_STRING(hba_file, "", GUC_RELOAD, "File of HBA rules, which determine who can
 GUC_STRING(ident_file, "", GUC_RELOAD, "File of identity maps for the HBA rules. If empty, the server uses claviger_ident.conf in the data directory, if present.")
 GUC_STRING(modules, "", GUC_RELOAD, "Modules that process every login, password or request, with their options: NAME OPTION=VALUE ...; NAME ...")
 GUC_BOOL(rbac, true, GUC_RELOAD, "Use roles to determine which keys a user can read and write. If this is off, only modules decide, and access that no module allows is denied to everyone except administrators.")
-GUC_BOOL(audit_required, false, GUC_RELOAD, "Respond to a request only after the audit modules have recorded its event.")
+GUC_BOOL(audit_required, false, GUC_RELOAD, "Run a request only after the audit modules have recorded its event.")
 GUC_STRING(local_policy, "", GUC_RELOAD, "Comma-separated parts of the access policy, such as hba_file, that intentionally differ from those of the other members. The value all covers every part.")
 GUC_INT(module_timeout, 4000, 10, 600000, "ms", GUC_RELOAD, "Time after which a module that has not replied is terminated and the request fails.")
 GUC_INT(module_login_lifetime, 3600, 0, 31536000, "s", GUC_RELOAD, "Time after which a client whose password was checked by a module must log in again, unless the module sets an expiration time; 0 means never.")

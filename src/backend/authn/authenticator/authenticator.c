@@ -66,6 +66,7 @@ AuthenticatorMain(const AuxiliaryStart *start)
 	/* the first wait takes the settings of a reload since the fork */
 	while (auxprocess_wait(sleep_ms))
 		sleep_ms = work();
+	auditqueue_end();
 	auxprocess_end();
 }
 

@@ -241,6 +241,7 @@ extern int64_t usagebatch_work(void);
 
 /* ---- auditqueue.c ---- */
 extern void auditqueue_begin(void);
+extern void auditqueue_end(void);
 /*
  * `clav_ctl rescue` has given root a new password.  requester: the person who
  * ran it.
@@ -274,12 +275,8 @@ extern int64_t auditqueue_work(void);
 
 /* ---- refusedcert.c ---- */
 
-/*
- * Take a SERVICE_REFUSED_CERTIFICATE, and terminate the texts in *refused.
- * Returns true if it gets an audit event; *nskipped is then the number of
- * refusals without one since the previous event.
- */
-extern bool refusedcert_note(const HbaOrigin *origin,
-							 RefusedCertificate *refused, uint64_t *nskipped);
+/* Take a SERVICE_REFUSED_CERTIFICATE, and terminate the texts in *refused. */
+extern void refusedcert_note(const HbaOrigin *origin,
+							 RefusedCertificate *refused);
 
 #endif /* AUTHN_AUTHENTICATOR_AUTHENTICATOR_H */

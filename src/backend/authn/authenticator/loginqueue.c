@@ -40,9 +40,6 @@ struct LoginQueue
 	uint64_t nturns;
 };
 
-/* a host chooses the rest of its IPv6 address freely */
-#define IPV6_NETWORK_BYTES 8
-
 static LoginGroup *enter_group(LoginGroup *parent, uint64_t key);
 static LoginQueueEntry *rotate(LoginQueue *queue);
 static uint64_t address_key(const HbaOrigin *origin);
@@ -194,7 +191,7 @@ address_key(const HbaOrigin *origin)
 {
 	size_t len = hba_address_is_ipv4(origin->address) ?
 					 sizeof(origin->address) :
-					 IPV6_NETWORK_BYTES;
+					 HBA_IPV6_NETWORK_BYTES;
 
 	return hash_of(origin->address, origin->is_local ? 0 : len);
 }

@@ -1,17 +1,12 @@
 /*
  * refusedcert.c
- *    Records refused client certificates in the table denials, and decides
- *    which of them are audited.
+ *    Records refused client certificates in the table denials.
  *
  * Anybody who can connect can cause a refusal, so refusals must not displace
  * anything else.  Their rows are those of the authenticator, which no
- * connection shares, and each row yields at most one audit event per interval.
- * A client that keeps retrying occupies only one row.
+ * connection shares.  A client that keeps retrying occupies only one row.
  */
 #include "server.h"
-
-/* lib and utils */
-#include "utils/clock.h"
 
 /* this layer and below */
 #include "authenticator.h"
@@ -19,29 +14,24 @@
 
 /* as many as PROCSTAT_DENIALS has records */
 #define NROWS 10
-#define AUDIT_INTERVAL_MS 10000
 
 typedef struct RefusalRow
 {
 	uint8_t address[16];
 	RefusedCertificate refused;
-	uint64_t sequence;	   /* of its latest refusal; 0: unused */
-	int64_t next_audit_ms; /* CLOCK_MONOTONIC */
+	uint64_t sequence; /* of its latest refusal; 0: unused */
 } RefusalRow;
 
 static RefusalRow rows[NROWS];
 static uint64_t nrefusals;
-static uint64_t nsuppressed; /* refusals since the last audit event */
 
 static RefusalRow *choose_row(const HbaOrigin *origin,
 							  const RefusedCertificate *refused);
 
 /* Record a backend's report.  Only the address in the record is reliable. */
-bool
-refusedcert_note(const HbaOrigin *origin, RefusedCertificate *refused,
-				 uint64_t *nskipped)
+void
+refusedcert_note(const HbaOrigin *origin, RefusedCertificate *refused)
 {
-	const int64_t now_ms = clock_monotonic_ms();
 	char address[ADDRESS_TEXT_BYTES];
 	RefusalRow *row;
 
@@ -52,15 +42,6 @@ refusedcert_note(const HbaOrigin *origin, RefusedCertificate *refused,
 	row->sequence = ++nrefusals;
 	denials_note_certificate((uint32_t) (row - rows),
 							 hba_address_text(origin, address), refused);
-	if (now_ms < row->next_audit_ms)
-	{
-		nsuppressed++;
-		return false;
-	}
-	row->next_audit_ms = now_ms + AUDIT_INTERVAL_MS;
-	*nskipped = nsuppressed;
-	nsuppressed = 0;
-	return true;
 }
 
 /* The row of the same refusal, or else the least recently used one. */

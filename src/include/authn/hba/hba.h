@@ -54,6 +54,9 @@ typedef struct HbaCertificate
 	char serial[CERT_SERIAL_BYTES]; /* for the audit */
 } HbaCertificate;
 
+/* a host chooses the rest of its IPv6 address freely */
+#define HBA_IPV6_NETWORK_BYTES 8
+
 /* Where a connection comes from. */
 typedef struct HbaOrigin
 {

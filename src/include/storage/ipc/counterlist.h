@@ -17,6 +17,7 @@ COUNTER(COUNTER_OVER_LIMIT, "claviger_limit_refusals_total", "Writes refused by 
 COUNTER(COUNTER_DENIED, "claviger_permission_denied_total", "Requests refused by authorization.")
 COUNTER(COUNTER_UNENFORCED, "claviger_permission_unenforced_total", "Requests that permissive mode allowed without permission.")
 COUNTER(COUNTER_AUDIT_LOST, "claviger_audit_lost_total", "Events that the audit modules failed to record.")
+COUNTER(COUNTER_AUDIT_SUPPRESSED, "claviger_audit_suppressed_total", "Events of refused requests that were only counted, because their client exceeded its rate limit.")
 COUNTER(COUNTER_LOGINS, "claviger_logins_total", "Password logins that succeeded.")
 COUNTER(COUNTER_LOGINS_FAILED, "claviger_logins_failed_total", "Password logins that failed.")
 COUNTER(COUNTER_JWT_VERIFICATIONS, "claviger_jwt_verifications_total", "Tokens that the authenticator has tried to verify as JWTs, because they were not in the token cache.")

@@ -1,0 +1,195 @@
+/*
+ * auditlimit.c
+ *    Limits the rate at which each client's refusals reach the audit.
+ *
+ * Each client has a token bucket of bytes, which is stored as the time at which
+ * it will be full again.  A full bucket needs no entry.
+ *
+ * No two clients ever share a bucket, because a flood by one would then hide
+ * the other.  When there are too many clients, the one that has been quiet for
+ * the longest time is forgotten, which can only add events.
+ */
+#include "server.h"
+
+/* system */
+#include <search.h>
+#include <sys/queue.h>
+
+/* lib and utils */
+#include "lib/jsontext.h"
+#include "utils/elog.h"
+#include "utils/mmgr.h"
+
+/* this layer and below */
+#include "auditlimit.h"
+#include "storage/ipc/control.h"
+
+typedef struct Bucket
+{
+	TAILQ_ENTRY(Bucket) link;
+	Bytes client; /* see AuditLimitReportFn; the text follows this struct */
+	int64_t full_ms;
+	uint64_t nsuppressed; /* since the last report */
+} Bucket;
+
+static void *by_client; /* a tree of tsearch() */
+/* the least recently used first */
+static TAILQ_HEAD(, Bucket) buckets = TAILQ_HEAD_INITIALIZER(buckets);
+static uint32_t nbuckets;
+static int64_t report_ms; /* valid while there are buckets */
+static AuditLimitReportFn report_fn;
+
+static Bytes describe(const AuditClient *client);
+static void put_member(Buf *out, const char *name, Bytes text);
+static Bucket *use_bucket(Bytes client);
+static void report(Bucket *bucket);
+static void forget(Bucket *bucket);
+static int compare_buckets(const void *a, const void *b);
+
+/* Install the function that receives the counts. */
+void
+auditlimit_begin(AuditLimitReportFn fn)
+{
+	Assert(nbuckets == 0);
+	report_fn = fn;
+}
+
+/* The counts exist only in this process. */
+void
+auditlimit_end(void)
+{
+	while (nbuckets > 0)
+		forget(TAILQ_FIRST(&buckets));
+}
+
+/* The last event may overdraw the bucket, so large events get their turn. */
+bool
+auditlimit_admit(const AuditClient *client, size_t bytes, int64_t now_ms)
+{
+	Bucket *bucket;
+
+	if (nbuckets == 0)
+		report_ms = now_ms + AUDITLIMIT_REPORT_MS;
+	bucket = use_bucket(describe(client));
+	if (bucket->full_ms < now_ms)
+		bucket->full_ms = now_ms;
+	if ((bucket->full_ms - now_ms) * AUDITLIMIT_BYTES_PER_MS >=
+		AUDITLIMIT_BURST_BYTES)
+	{
+		bucket->nsuppressed++;
+		counter_add(COUNTER_AUDIT_SUPPRESSED, 1);
+		return false;
+	}
+	bucket->full_ms += (int64_t) bytes / AUDITLIMIT_BYTES_PER_MS;
+	return true;
+}
+
+/* Report the counts if that is due, and drop the buckets that are full. */
+int64_t
+auditlimit_work(int64_t now_ms)
+{
+	Bucket *next;
+
+	if (now_ms >= report_ms)
+	{
+		report_ms = now_ms + AUDITLIMIT_REPORT_MS;
+		for (Bucket *bucket = TAILQ_FIRST(&buckets); bucket != NULL;
+			 bucket = next)
+		{
+			next = TAILQ_NEXT(bucket, link);
+			report(bucket);
+			if (bucket->full_ms <= now_ms)
+				forget(bucket);
+		}
+	}
+	return nbuckets > 0 ? report_ms - now_ms : -1;
+}
+
+/* The key of a client's bucket.  It is valid until the next call. */
+static Bytes
+describe(const AuditClient *client)
+{
+	static Buf text;
+	HbaOrigin origin = client->origin;
+	char address[ADDRESS_TEXT_BYTES];
+
+	text.len = 0;
+	put_member(&text, "user", client->user);
+	if (text.len > 0)
+		return buf_bytes(&text);
+	if (!hba_address_is_ipv4(origin.address))
+		memset(origin.address + HBA_IPV6_NETWORK_BYTES, 0,
+			   sizeof(origin.address) - HBA_IPV6_NETWORK_BYTES);
+	put_member(&text, "address", hba_address_text(&origin, address));
+	put_member(&text, "certificate_serial",
+			   bytes_from_cstr(origin.certificate.serial));
+	put_member(&text, "name", client->login_name);
+	return buf_bytes(&text);
+}
+
+/* Append a member of a JSON object, unless the text is empty. */
+static void
+put_member(Buf *out, const char *name, Bytes text)
+{
+	if (text.len == 0)
+		return;
+	buf_printf(out, ",\"%s\":", name);
+	jsontext_put_string(out, text);
+}
+
+/* Find or create a client's bucket, and make it the most recently used. */
+static Bucket *
+use_bucket(Bytes client)
+{
+	Bucket **found =
+		tfind(&(Bucket) {.client = client}, &by_client, compare_buckets);
+	Bucket *bucket;
+
+	if (found != NULL)
+	{
+		bucket = *found;
+		TAILQ_REMOVE(&buckets, bucket, link);
+	}
+	else
+	{
+		if (nbuckets == AUDITLIMIT_MAX_CLIENTS)
+			forget(TAILQ_FIRST(&buckets));
+		bucket = xcalloc(1, sizeof(*bucket) + client.len);
+		bucket->client =
+			bytes_make(memcpy(bucket + 1, client.data, client.len), client.len);
+		if (tsearch(bucket, &by_client, compare_buckets) == NULL)
+			elog_fatal("out of memory");
+		nbuckets++;
+	}
+	TAILQ_INSERT_TAIL(&buckets, bucket, link);
+	return bucket;
+}
+
+/* Report and reset the bucket's count, unless it is zero. */
+static void
+report(Bucket *bucket)
+{
+	if (bucket->nsuppressed > 0)
+		report_fn(bucket->client, bucket->nsuppressed);
+	bucket->nsuppressed = 0;
+}
+
+/* Report the bucket's count, and free the bucket. */
+static void
+forget(Bucket *bucket)
+{
+	Assert(nbuckets > 0);
+	report(bucket);
+	(void) tdelete(bucket, &by_client, compare_buckets);
+	TAILQ_REMOVE(&buckets, bucket, link);
+	nbuckets--;
+	free(bucket);
+}
+
+/* The order of by_client. */
+static int
+compare_buckets(const void *a, const void *b)
+{
+	return bytes_compare(((const Bucket *) a)->client,
+						 ((const Bucket *) b)->client);
+}

@@ -1,0 +1,44 @@
+/*
+ * auditlimit.h
+ *    Limits the rate at which each client's refusals reach the audit.
+ *
+ * Thread: the authenticator's main thread.  Times are CLOCK_MONOTONIC.
+ */
+#ifndef AUTHN_AUTHENTICATOR_AUDITLIMIT_H
+#define AUTHN_AUTHENTICATOR_AUDITLIMIT_H
+
+#include "authn/hba/hba.h"
+#include "lib/bytes.h"
+
+#define AUDITLIMIT_BURST_BYTES 128000
+#define AUDITLIMIT_BYTES_PER_MS 1
+#define AUDITLIMIT_REPORT_MS 10000
+#define AUDITLIMIT_MAX_CLIENTS 4096
+
+/* A client must not be able to choose any of these parts freely. */
+typedef struct AuditClient
+{
+	Bytes user;		  /* verified; if it is not empty, the rest is ignored */
+	HbaOrigin origin; /* the address and the certificate's serial number */
+	Bytes login_name; /* of a failed login, from usage_loggable_name() */
+} AuditClient;
+
+/*
+ * So many events of a client were suppressed since its last report.  The client
+ * is described by members of a JSON object, each after a comma.  The function
+ * must not call this module.
+ */
+typedef void (*AuditLimitReportFn)(Bytes client, uint64_t count);
+
+extern void auditlimit_begin(AuditLimitReportFn fn);
+/* Report all counts, and forget all clients. */
+extern void auditlimit_end(void);
+
+/* May an event of this size be recorded?  If not, it is counted. */
+extern bool auditlimit_admit(const AuditClient *client, size_t bytes,
+							 int64_t now_ms);
+
+/* Returns the ms until the next call; -1: after the next auditlimit_admit(). */
+extern int64_t auditlimit_work(int64_t now_ms);
+
+#endif /* AUTHN_AUTHENTICATOR_AUDITLIMIT_H */
