@@ -28,8 +28,7 @@
 #define FIRST_STATE \
 	BYTES_LITERAL("MANAGE ROLES LIKE '%'; CREATE USER root IN ROLE root;" \
 				  "CREATE ROLE a, b; CREATE USER u IN ROLE a, b;" \
-				  "GRANT READ ON PREFIX '/a/' TO a;" \
-				  "ALTER ROLE b LIMIT 5 ON PREFIX '/b/'")
+				  "GRANT READ ON PREFIX '/a/' TO a")
 
 extern int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
 

@@ -22,7 +22,7 @@ GRANT READWRITE ON PREFIX '/config/features/' TO developers;
 GRANT READ ON PREFIX '/config/' TO developers;
 GRANT READWRITE ON PREFIX '/import/' TO legacy_import;
 GRANT WRITE ON PREFIX '/billing/' TO legacy_import;
-ALTER ROLE shop LIMIT '500MB' ON PREFIX '/shop/';
+ALTER PREFIX '/shop/' LIMIT '500MB';
 CREATE USER root PASSWORD 'root' IN ROLE root;
 CREATE USER apiserver PASSWORD 'apiserver' IN ROLE kubernetes, clav_compact;
 CREATE USER patroni PASSWORD 'patroni' IN ROLE patroni;

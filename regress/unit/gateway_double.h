@@ -179,6 +179,11 @@ metrics_write(Buf *out)
 }
 
 void
+metrics_write_limits(Buf *out)
+{
+}
+
+void
 vars_write(Buf *out)
 {
 	buf_printf(out, "{}\n");

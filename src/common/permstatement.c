@@ -26,9 +26,8 @@ permstatement_is_valid(const PermStatement *s)
 {
 	uint32_t nusers;
 	uint32_t nroles;
-	const uint64_t part_bytes = (uint64_t) PART_OVERHEAD_BYTES +
-								s->keys.begin.len + s->keys.end.len +
-								s->prefix.len;
+	const uint64_t part_bytes =
+		(uint64_t) PART_OVERHEAD_BYTES + s->keys.begin.len + s->keys.end.len;
 
 	if (!count_names(s->users, &nusers) || !count_names(s->roles, &nroles) ||
 		!has_fields(s, nusers, nroles))
@@ -107,14 +106,11 @@ permstatement_part_op(const PermPart *part)
 			return (LogOp) {.kind = LOGOP_ROLE_GRANT_PERMISSION,
 							.role = {part->role, type, s->keys}};
 		case PERMSTATEMENT_REVOKE_KEYS:
-			return (LogOp) {.kind = LOGOP_ROLE_REVOKE_PERMISSION,
-							.role = {part->role, type, s->keys}};
-		case PERMSTATEMENT_LIMIT_ROLE:
 			break;
 	}
-	Assert(part->kind == PERMSTATEMENT_LIMIT_ROLE);
-	return (LogOp) {.kind = LOGOP_ROLE_LIMIT,
-					.limit = {part->role, s->prefix, s->max_bytes}};
+	Assert(part->kind == PERMSTATEMENT_REVOKE_KEYS);
+	return (LogOp) {.kind = LOGOP_ROLE_REVOKE_PERMISSION,
+					.role = {part->role, type, s->keys}};
 }
 
 /* Returns false if the list is malformed or too long. */
@@ -155,7 +151,6 @@ has_fields(const PermStatement *s, uint32_t nusers, uint32_t nroles)
 				   s->access <= (ACCESS_READ | ACCESS_WRITE);
 		case PERMSTATEMENT_CREATE_ROLE:
 		case PERMSTATEMENT_DROP_ROLE:
-		case PERMSTATEMENT_LIMIT_ROLE:
 			return nusers == 0 && nroles > 0;
 	}
 	return false;

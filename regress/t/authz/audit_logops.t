@@ -64,7 +64,7 @@ def cases(server):
         'ROLE_GRANT_PERMISSION': (auth('RoleGrantPermission', name='g', perm=A.Permission(key=b'k')), 'auth',
                                   role | {'permission': 'read', 'key': 'k'}),
         'ROLE_REVOKE_PERMISSION': (auth('RoleRevokePermission', role='g', key=b'k'), 'auth', role | {'key': 'k'}),
-        'ROLE_LIMIT': (sql("ALTER ROLE g LIMIT 9 ON PREFIX 'k'"), 'auth', role | {'prefix': 'k', 'max_bytes': 9}),
+        'PREFIX_LIMIT': (sql("ALTER PREFIX 'k' LIMIT 9"), 'auth', {'prefix': 'k', 'max_bytes': 9}),
         'STATEMENT': (sql("REVOKE READ ON KEY 'k' FROM g"), 'auth', role | {'permission': 'read', 'key': 'k'}),
         'CERTIFICATE_REVOKE': (sql("REVOKE CERTIFICATE SERIAL 'a' ISSUER 'CN=a' FORCE"), 'auth', {'target_serial': '0A', 'target_issuer': 'CN=a'}),
         'CERTIFICATE_REINSTATE': (sql("REINSTATE CERTIFICATE SERIAL 'a' ISSUER 'CN=a'"), 'auth', {'target_serial': '0A'}),

@@ -22,7 +22,7 @@ FILE = "MANAGE ROLES LIKE 'shop'; CREATE ROLE shop; GRANT READ ON PREFIX '/other
 QUOTED_FILE = "'%s'" % FILE.replace("'", "''")
 
 # the tables in which an auditor sees what root sees, and their columns that do not change between two queries
-AS_ROOT = dict.fromkeys(['users', 'roles', 'memberships', 'permissions', 'effective_permissions', 'role_limits', 'usage', 'denials',
+AS_ROOT = dict.fromkeys(['users', 'roles', 'memberships', 'permissions', 'effective_permissions', 'prefix_limits', 'usage', 'denials',
                          'watches', 'hba_file_rules', 'modules', 'revoked_certificates', 'permission_history'], '*')
 AS_ROOT.update(sessions='id, member, username, address', tokens='fingerprint, username', members='name',
                session_credentials='session, username, fingerprint', accounts='member, name, kind')
@@ -52,7 +52,7 @@ REFUSED = {
     'CREATE_USER': 'CREATE USER new',
     'ALTER_USER': "ALTER USER auditor PASSWORD 'new'",
     'CREATE_ROLE': 'CREATE ROLE new',
-    'LIMIT_ROLE': "ALTER ROLE shop LIMIT 1 ON PREFIX '/shop/'",
+    'ALTER_PREFIX': "ALTER PREFIX '/shop/' LIMIT 1",
     'AUTH_PERMISSIVE': 'AUTH ENABLE PERMISSIVE',
     'AUTH_DISABLE': 'AUTH DISABLE',
     'DISCARD_USAGE': 'DISCARD USAGE',
@@ -107,7 +107,7 @@ def check_same(root, auditor, statement):
 
 def run_shop(root, member):
     """Give each table a row of another user, at this member.  Returns the user's watch."""
-    root.ask("CREATE ROLE shop; GRANT READWRITE ON PREFIX '/shop/' TO shop; ALTER ROLE shop LIMIT 100000 ON PREFIX '/shop/'")
+    root.ask("CREATE ROLE shop; GRANT READWRITE ON PREFIX '/shop/' TO shop; ALTER PREFIX '/shop/' LIMIT 100000")
     token = member.add_user('shop', 'shop')
     member.put('/shop/a', SECRET, token=token, lease=member.call('Lease/LeaseGrant', token=token, TTL=3600).ID)
     outcome(lambda: member.get('/payroll', token=token))

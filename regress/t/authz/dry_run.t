@@ -1,5 +1,5 @@
 #!/usr/bin/python3
-"""A dry run warns of what roles mean to HBA rules, limits and the policies of modules.  Real requests then confirm it."""
+"""A dry run warns of what roles mean to HBA rules and the policies of modules.  Real requests then confirm it."""
 import os
 import sys
 
@@ -79,24 +79,10 @@ def test_file(member):
            "clavsql plan warns that a file would break a user's login", output)
 
 
-def test_limit(member):
-    root = member.console()
-    root.ask("CREATE ROLE writer, capped; GRANT WRITE ON PREFIX 'w' TO writer; ALTER ROLE capped LIMIT 1 ON PREFIX 'w'; "
-             "CREATE USER bob PASSWORD 'pw' IN ROLE staff, writer")
-    token = member.login('bob', 'pw')
-    member.put('w', 'v', token=token)
-    wait_recorded(member, 'bob', 'WRITE')
-    told = [(row[0], row[4]) for row in root.ask('EXPLAIN GRANT capped TO bob')]
-    root.ask('GRANT capped TO bob')
-    TAP.ok(told == [('may break', "PREFIX 'w'")] and clusterauth.writes([member], token, 'w') != [None],
-           'EXPLAIN GRANT warns that a role with a limit may break a writer', told)
-
-
 def main():
     member = start()
     test_cases(member, HBA_CASES)
     test_file(member)
-    test_limit(member)
     member.stop()
     member = start('--modules=abac file=' + write('rules', 'deny read key k for role idle\n'))
     test_cases(member, POLICY_CASES)

@@ -39,7 +39,7 @@ NETWORKS = ADDRESSES + ['127.0.0.2/31', '127.0.0.4/30', '127.0.0.0/29']
 # of the password "secret"
 HASH = '$6$rounds=1000$saltsalt$LAV5VE5Y7w1d73x1mFNspYWUpazfmwv2SoepNXNKJ/otop/Zok96Hr8Q13LEv0DRY/x8v0/crpIjl8NJSAqXV/'
 AUTH_FILE = 'auth_file map=same file=%s tokens=%s' % (path('users'), path('tokens'))
-LIMIT = "claviger: the role's limit on bytes under this prefix is reached"
+LIMIT = claviger.BYTE_LIMIT
 DENIED = 'etcdserver: permission denied'
 NO_IDENTITY = 'etcdserver: invalid auth token', 'etcdserver: user name is empty'
 CA = claviger.make_certificates(claviger._tmp, 'nobody', *STORED)
@@ -123,8 +123,10 @@ def random_roles(root):
         for kind, key in [random_keys(), random_keys(), ('prefix', RANDOM.choice(['a/', 'b/']))]:
             root.ask("GRANT %s ON %s '%s' TO %s" % (RANDOM.choice(['READ', 'WRITE', 'ALL', 'ALL']), kind, key, role))
         root.ask('GRANT %s TO %s' % (role, ', '.join(RANDOM.sample(STORED, 3))))
-    for role in RANDOM.sample(ROLES, 2):
-        root.ask("ALTER ROLE %s LIMIT %d ON PREFIX '%s'" % (role, RANDOM.randrange(3000), RANDOM.choice(['a/', 'b/'])))
+    for prefix, in root.ask('SELECT prefix FROM prefix_limits'):
+        root.ask("ALTER PREFIX '%s' LIMIT NONE" % prefix)
+    for prefix in RANDOM.sample(['a', 'a/', 'b/'], 2):
+        root.ask("ALTER PREFIX '%s' LIMIT %d" % (prefix, RANDOM.randrange(3000)))
 
 
 def random_hba():

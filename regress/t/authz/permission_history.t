@@ -36,7 +36,7 @@ def change_randomly():
             ('RoleRevokePermission', dict(role=role, **keys)),
             f'GRANT {access} ON KEY \'a\' TO "{role}", r1', f'REVOKE {access} ON KEY \'a\' FROM "{role}"',
             f'GRANT "{role}" TO "{user}" UNTIL \'{RANDOM.choice(["1 day", "infinity"])}\'',
-            f'ALTER ROLE "{role}" LIMIT {RANDOM.choice(["NULL", 1000, 2000])} ON PREFIX \'a\'',
+            f"ALTER PREFIX 'a' LIMIT {RANDOM.choice(['NONE', 1000, 2000])}",
         ] * 4 + [('UserDelete', dict(name=user)), ('RoleDelete', dict(role=role)), f'DROP ROLE "{role}"',
                  "APPLY PERMISSIONS $$MANAGE ROLES LIKE 'r2'; CREATE ROLE r2; GRANT WRITE ON KEY 'a' TO r2; CREATE USER u1; GRANT r2 TO u1;$$"])
         if isinstance(request, str):
@@ -54,6 +54,7 @@ def test_replay():
     TAP.ok(len(statements) > 150, 'random changes leave many rows in permission_history', len(statements))
     TAP.equal(sql.ask('DUMP PERMISSIONS'), SQL.ask('DUMP PERMISSIONS'),
               'replaying permission_history reproduces the same users and roles')
+    TAP.equal(sql.ask('TABLE prefix_limits'), SQL.ask('TABLE prefix_limits'), 'replaying permission_history reproduces the same limits')
     copy.stop()
     history = SQL.ask('TABLE permission_history')
     SERVER.kill9()

@@ -27,7 +27,7 @@ ACCESS = {'READ': ['READ'], 'WRITE': ['WRITE'], 'READWRITE': ['READ', 'WRITE']}
 REFUSALS = {'42704', '42710', '0LP01'}
 DONE, REFUSED, UNKNOWN = 'done', 'refused', 'unknown'
 
-# A state is a set of facts: (user,), (role,), (user, role), (role, 'READ'), (role, 'WRITE') and (role, 'LIMIT').
+# A state is a set of facts: (user,), (role,), (user, role), (role, 'READ') and (role, 'WRITE').
 # A change needs one fact of each group in `needs`, and none of `excludes`.  It removes facts, and then adds facts.
 Change = collections.namedtuple('Change', 'request needs excludes removes adds', defaults=[()] * 4)
 
@@ -78,8 +78,6 @@ def random_change():
         Change(f"GRANT {of} TO {to} UNTIL '2099-01-01'", each(users + roles), adds=facts(users, roles)),
         Change(f'CREATE ROLE {of}', excludes=facts(roles), adds=facts(roles)),
         Change(f'DROP ROLE {role}', each([role]), removes=[(role,)]),
-        Change(f"ALTER ROLE {role} LIMIT 9 ON PREFIX 'k'", each([role]), adds=[(role, 'LIMIT')]),
-        Change(f"ALTER ROLE {role} LIMIT NULL ON PREFIX 'k'", [[(role, 'LIMIT')]], removes=[(role, 'LIMIT')]),
         Change(('RoleGrantPermission', dict(name=role, perm=dict(permType=access, key=b'k'))), each([role]),
                removes=both, adds=facts([role], ACCESS[access])),
         Change(('RoleRevokePermission', dict(role=role, key=b'k')), [both], removes=both),
@@ -115,8 +113,6 @@ def read_state(session):
         words = line.rstrip(';').split()
         if words[0] == 'CREATE':
             state.add((words[2],))
-        elif words[0] == 'ALTER':
-            state.add((words[2], 'LIMIT'))
         elif words[0] == 'GRANT':
             state.update(facts(words[-1:], ACCESS[words[1]]) if words[2] == 'ON' else [(words[3], words[1])])
     return {fact for fact in state if fact[0] in USERS + ROLES}

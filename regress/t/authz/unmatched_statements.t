@@ -24,7 +24,7 @@ WITHOUT_EFFECT = {
     'DROP_USER': ['DROP USER nobody', 'DROP USER IF EXISTS nobody', 'DROP USER IF EXISTS app'],
     'CREATE_ROLE': ['CREATE ROLE app', 'CREATE ROLE IF NOT EXISTS app'],
     'DROP_ROLE': ['DROP ROLE nothing', 'DROP ROLE IF EXISTS nothing', 'DROP ROLE IF EXISTS ann', 'DROP ROLE IF EXISTS clav_status'],
-    'LIMIT_ROLE': ["ALTER ROLE app LIMIT NULL ON PREFIX 'k'"],
+    'ALTER_PREFIX': ["ALTER PREFIX 'k' LIMIT NONE"],
     'GRANT_ROLE': ['GRANT app TO ann', 'GRANT app TO nobody'],
     'REVOKE_ROLE': ['REVOKE app FROM off', 'REVOKE nothing FROM ann', 'REVOKE app FROM nobody'],
     'GRANT_KEYS': ["GRANT READ ON KEY 'k' TO app", "GRANT READ ON KEY 'k' TO ann"],

@@ -23,7 +23,7 @@ CA = certs.Authority()
 HER_TABLES = {'users', 'roles', 'memberships', 'permissions', 'effective_permissions', 'usage', 'keys', 'history',
               'members', 'sessions', 'session_credentials', 'accounts'}
 # These may be empty here even for root.  Other tests fill them.
-EMPTY_TABLES = {'alarms', 'call_history', 'corruption_checks', 'role_limits'}
+EMPTY_TABLES = {'alarms', 'call_history', 'corruption_checks', 'prefix_limits'}
 
 
 def start():

@@ -1,6 +1,6 @@
 #!/usr/bin/python3
 # access checks
-"""A user without the role root stops at 95 % of the quota, and at the limit of a role."""
+"""A user without the role root stops at 95 % of the quota, and at the limit of a prefix."""
 import os
 import sys
 from concurrent.futures import ThreadPoolExecutor
@@ -83,9 +83,8 @@ long_keys('KV/DeleteRange', **BELOW_Z)
 long_keys('KV/Txn', success=[pb.RequestOp(request_delete_range=BELOW_Z)])
 long_keys('Lease/LeaseRevoke', ID=1)
 
-# The check at 95 % does not see concurrent puts.  The limit of a role does.
-console.Client(first, password=ROOT_PASSWORD).ask(
-    "CREATE ROLE small; ALTER ROLE small LIMIT 1750000 ON PREFIX ''; GRANT small TO eve")
+# The check at 95 % does not see concurrent puts.  The limit of a prefix does.
+console.Client(first, password=ROOT_PASSWORD).ask("ALTER PREFIX 'v' LIMIT 1750000")
 ask('eve', 'KV/Put', key=b'v', value=bytes(300000))
 cluster[2].restart()
 cluster.leader()

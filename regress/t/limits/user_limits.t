@@ -2,7 +2,9 @@
 # access checks
 """Leases and bytes have an owner: the limits, and that every copy of the state has them."""
 import os
+import re
 import sys
+import types
 from concurrent.futures import ThreadPoolExecutor
 
 sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), '..', '..', 'lib'))
@@ -13,7 +15,7 @@ from cluster import ROOT_PASSWORD, Cluster, pb
 
 TAP = claviger.Tap()
 LEASE_LIMIT = 'claviger: the user has too many leases'
-BYTE_LIMIT = "claviger: the role's limit on bytes under this prefix is reached"
+BYTE_LIMIT = claviger.BYTE_LIMIT
 NO_SPACE = 'etcdserver: mvcc: database space exceeded'
 DENIED = 'etcdserver: permission denied'
 VERSION_BYTES = 64
@@ -41,6 +43,8 @@ class User:
 def with_console(member):
     member.console_port = claviger.free_port()
     member.args.append('--listen-console=postgresql://127.0.0.1:%d' % member.console_port)
+    member.metrics = types.SimpleNamespace(url='http://127.0.0.1:%d' % claviger.free_port())
+    member.args.append('--listen-metrics-urls=' + member.metrics.url)
     return member
 
 
@@ -65,7 +69,7 @@ def at_once(n, call):
 
 
 def used(member):
-    return {prefix: int(n) for prefix, n in sql(member).ask('SELECT prefix, used_bytes FROM role_limits')}
+    return {prefix: int(n) for prefix, n in sql(member).ask('SELECT prefix, used_bytes FROM prefix_limits')}
 
 
 def compact(member):
@@ -93,36 +97,35 @@ def test_leases(member):
 def test_bytes(member):
     ann, bob, root = User(member, 'ann'), User(member, 'bob'), sql(member)
     ann.put(b'/a/old')
-    root.ask("ALTER ROLE app LIMIT '10kB' ON PREFIX '/a/'; ALTER ROLE app LIMIT 1000 ON PREFIX '/a/b/';"
-             "ALTER ROLE app LIMIT 0 ON PREFIX '/a/a'")
+    root.ask("ALTER PREFIX '/a/' LIMIT '10kB'; ALTER PREFIX '/a/b/' LIMIT 1000;"
+             "ALTER PREFIX '/a/a' LIMIT 0")
     TAP.equal([ann.put(b'/a/b/', 1001), ann.put(b'/a/b/')], [BYTE_LIMIT, None],
-              "a role's limit on bytes is enforced exactly")
+              "a prefix's limit on bytes is enforced exactly")
     TAP.equal(used(member), {'/a/': 2000, '/a/a': 0, '/a/b/': 1000},
               'used_bytes includes keys older than the limit and keys under nested prefixes')
     TAP.equal(at_once(20, lambda: ann.put(b'/a/k', 990)).count(None), 8,
-              "overwrites count toward a role's limit, even concurrent ones")
+              "overwrites count toward a prefix's limit, even concurrent ones")
     TAP.equal(ann.call('KV/Put', key=b'/a/k', ignore_value=True), BYTE_LIMIT,
-              "a put with ignore_value counts toward a role's limit")
+              "a put with ignore_value counts toward a prefix's limit")
     puts = [pb.RequestOp(request_put=pb.PutRequest(key=key)) for key in (b'/a/1', b'/a/2')]
     nested = pb.RequestOp(request_txn=pb.TxnRequest(success=puts[1:]))
     TAP.equal((ann.call('KV/Txn', success=[puts[0], nested]), member.get('/a/1')), (BYTE_LIMIT, None),
-              "a transaction that exceeds a role's limit is refused as a whole")
-    TAP.equal([ann.put(b'/a'), bob.put(b'/a/k'), ann.call('KV/DeleteRange', key=b'/a/old')], [None] * 3,
-              "a role's limit does not affect other prefixes, other roles or deletes")
+              "a transaction that exceeds a prefix's limit is refused as a whole")
+    TAP.equal(bob.put(b'/a/k'), BYTE_LIMIT, "a prefix's limit applies to users with any role")
+    TAP.equal([ann.put(b'/a'), User(member, 'root').put(b'/a/k'), ann.call('KV/DeleteRange', key=b'/a/old')], [None] * 3,
+              "a prefix's limit does not affect other prefixes, root or deletes")
     compact(member)
-    TAP.equal((used(member)['/a/'], ann.put(b'/a/k')), (2000, None), "a compaction makes room under a role's limit")
+    TAP.equal((used(member)['/a/'], ann.put(b'/a/k')), (2000, None), "a compaction makes room under a prefix's limit")
     ann.call('KV/DeleteRange', key=b'/a/k')
 
-    remove = "ALTER ROLE app LIMIT NULL ON PREFIX '/a/a'"
+    remove = "ALTER PREFIX '/a/a' LIMIT NONE"
     TAP.equal([console.Client(member, 'ann').error(remove), root.error(remove), root.error(remove), ann.put(b'/a/a')],
-              ['42501', None, '42704', None], "only an administrator can remove a role's limit")
-    TAP.equal([console.Client(member, name).value('SELECT count(*) FROM role_limits') for name in ('ann', 'bob')],
-              ['2', '0'], 'users see the limits of their own roles')
-    root.ask("CREATE ROLE brief; ALTER ROLE brief LIMIT 1 ON PREFIX '/a/'; ALTER ROLE brief LIMIT 1 ON PREFIX ''")
+              ['42501', None, '42704', None], "only an administrator can remove a prefix's limit")
+    root.ask("ALTER PREFIX '' LIMIT '1GB'")
     before = used(member)['']
     bob.put(b'z')
     TAP.equal(used(member)[''] - before, 1000, 'a limit on the empty prefix counts all keys')
-    root.ask('DROP ROLE brief')
+    root.ask("ALTER PREFIX '' LIMIT NONE")
 
 
 def check_state(member, when):
@@ -130,7 +133,7 @@ def check_state(member, when):
     owners = dict(sql(member).ask('SELECT owner, count(*) FROM leases GROUP BY owner'))
     TAP.equal((owners, used(member), ann.grant(), ann.put(b'/a/b/')),
               ({None: '1', 'ann': '3', 'eve': '3', 'root': '4'}, {'/a/': 4068, '/a/b/': 1000}, LEASE_LIMIT, BYTE_LIMIT),
-              'lease owners and role limits are correct ' + when)
+              'lease owners and prefix limits are correct ' + when)
 
 
 def test_copies(cluster):
@@ -145,8 +148,8 @@ def test_copies(cluster):
     path = os.path.join(first.dir, 'snapshot')
     cluster.etcdctl('snapshot', 'save', path)
     dump = lagging.tool('clav_dump', path)[1]
-    TAP.ok('"owner":"ann"' in dump and '{"max_bytes":1000,"prefix":"/a/b/"}]' in dump,
-           'clav_dump shows lease owners and role limits')
+    TAP.ok('"owner":"ann"' in dump and '"prefix":"/a/b/","max_bytes":1000' in dump,
+           'clav_dump shows lease owners and prefix limits')
     restored = with_console(Cluster(1, cluster.args)[0])
     lagging.tool('clav_restore', path, '--data-dir', restored.data)
     check_state(restored.start(), 'after a restore')
@@ -181,6 +184,44 @@ def test_foreign_leases(member):
     sql(member).ask('DROP USER una, tom')
 
 
+def test_teams(member):
+    root = sql(member)
+    file = "MANAGE ROLES LIKE 'a_rw'; CREATE ROLE a_rw; GRANT ALL ON PREFIX '/t/a/' TO a_rw; CREATE USER a_job IN ROLE a_rw;"
+    apply = lambda text, scope: root.error('APPLY PERMISSIONS $$%s$$ %s' % (text, scope))
+    root.ask("CREATE USER a_job PASSWORD 'a_job' IN ROLE clav_console; PUT '/t/a/k' 'old'")
+    revision = member.put('/t/a/k', 'new').header.revision
+    root.ask("ALTER PREFIX '/t/' LIMIT 1; ALTER PREFIX '/t/a/' LIMIT '1MB'; ALTER PREFIX '/t/a/x' LIMIT 5; ALTER PREFIX '/t/b/' LIMIT 5")
+    limits = root.ask('TABLE prefix_limits')
+    for scope in "WITHIN NAME PREFIX 'a_', KEY PREFIX '/t/a/'", '':
+        ends = '', "ALTER PREFIX '/t/a/' LIMIT NONE", "ALTER ROLE a_rw LIMIT '9GB' ON PREFIX '/t/a/'"
+        TAP.equal(([apply(file + end, scope) for end in ends], root.ask('TABLE prefix_limits')), ([None, '42601', '42601'], limits),
+                  'a permissions file %s a scope can neither drop nor change a limit' % ('with' if scope else 'without'))
+    job, session = User(member, 'a_job'), console.Client(member, 'a_job')
+    TAP.equal(session.ask('SELECT prefix FROM prefix_limits'), [['/t/'], ['/t/a/'], ['/t/a/x']],
+              'users see only the limits on keys that they can write')
+    TAP.equal([job.put(b'/t/a/k'), session.error("PUT '/t/a/k' 'v'"), session.error("RESTORE PREFIX '/t/a/' TO REVISION %d" % (revision - 1))],
+              [BYTE_LIMIT, '53400', '53400'], 'an enclosing limit applies to puts, and to PUT and RESTORE in the console')
+    root.ask('; '.join("ALTER PREFIX '%s' LIMIT NONE" % row[0] for row in limits))
+
+
+def test_metrics(member):
+    root = sql(member)
+    labels = {b'': '', b'm"\\\n': r'm\"\\\n', b'\xff': r'\\xff', br'\xff': r'\\x5c786666', 'é'.encode(): 'é'}
+    labels |= {prefix: r'\\x' + prefix.hex() for prefix in (n.to_bytes(256, 'big') for n in range(1000 - len(labels)))}
+    alter = lambda prefix, limit: r"ALTER PREFIX '\x%s' LIMIT %s;" % (prefix.hex(), limit)
+    TAP.equal(root.error(alter(bytes(257), 7)), '22023', 'the length of a limited prefix is bounded')
+    for prefix in labels:
+        root.ask(alter(prefix, 7))
+    TAP.equal([root.error(alter(b'more', 7)), root.error(alter(b'', 7))], ['54000', None],
+              'at the maximum number of limits, only existing ones can be set')
+    User(member, 'root').put(b'\xff', 123)
+    page = claviger.page(member.metrics, '/metrics')[1]
+    series = lambda name: dict(re.findall(r'(?m)^claviger_prefix_%s_bytes\{prefix="(.*)"\} (\d+)$' % name, page))
+    TAP.ok(series('limit') == dict.fromkeys(labels.values(), '7') and series('used')[r'\\xff'] == '123',
+           'the metrics port shows each limit and its use under a distinct label', page[-999:])
+    TAP.unlike(claviger.page(member, '/metrics')[1], 'claviger_prefix', 'the client port does not reveal the limited prefixes')
+
+
 def test_quota(member):
     bob, eve, root = (User(member, name) for name in ('bob', 'eve', 'root'))
     TAP.equal((at_once(510, eve.grant).count(None), bob.grant()), (QUOTA // 8192, None),
@@ -211,6 +252,8 @@ test_copies(limited)
 TAP.equal(limited.stop(), [0, 0], 'the members stop cleanly')
 small = make_cluster('--quota-backend-bytes=%d' % QUOTA)
 test_foreign_leases(small[0])
+test_teams(small[0])
 test_quota(small[0])
+test_metrics(small[0])
 TAP.equal(small.stop(), [0], 'the server stops cleanly')
 TAP.done()

@@ -51,10 +51,12 @@ from scratch import write
 
 TAP = claviger.Tap()
 # Only a major release may remove a name, and CHANGELOG lists it.
-REMOVED_NAMES = {'setting snapshot_min_rate'}
+REMOVED_NAMES = {'setting snapshot_min_rate', 'column role_limits.role text', 'column role_limits.prefix text',
+                 'column role_limits.max_bytes bigint', 'column role_limits.used_bytes bigint'}
 RELEASES = pathlib.Path(claviger.TOP, 'regress', 'data', 'releases')
 KINDS = ('plain', 'encrypted')
-TABLES = ('keys', 'history', 'lease_keys', 'memberships', 'permissions', 'revoked_certificates', 'role_limits', 'users')
+TABLES = ('keys', 'history', 'lease_keys', 'memberships', 'permissions', 'revoked_certificates', 'prefix_limits', 'users')
+LIMITS_QUERY = 'SELECT prefix, max_bytes, used_bytes FROM prefix_limits ORDER BY 1'
 MORE_TABLES = ('leases', 'permission_history', 'roles')
 REMEDY = 'which is older than this release supports; save a snapshot with release 2.0, and restore it with clav_restore'
 CENTURY = 100 * 365 * 86400
@@ -65,7 +67,7 @@ HBA = write('hba', 'local all password\nhost root,ann,gone,off,two,lea all passw
     write('tokens', ''.join('%s:bob:clav_console\n' % hashlib.sha256(token.encode()).hexdigest() for token in TOKENS))))
 BEFORE_SNAPSHOT = """
     PUT '/app/a' 'first'; PUT '/app/a' 'second'; PUT '/app/gone' 'x'; PUT '/secret' 'x';
-    CREATE ROLE app; GRANT READWRITE ON PREFIX '/app/' TO app; ALTER ROLE app LIMIT '1MB' ON PREFIX '/app/';
+    CREATE ROLE app; GRANT READWRITE ON PREFIX '/app/' TO app; ALTER PREFIX '/app/' LIMIT '1MB';
     CREATE USER ann PASSWORD 'old' IN ROLE app; CREATE USER gone PASSWORD 'gone' IN ROLE app;
     CREATE USER off PASSWORD 'off'; ALTER USER off NOLOGIN;
     CREATE USER two PASSWORD 'old'; ALTER USER two PASSWORD 'new' RETAIN CURRENT PASSWORD;
@@ -229,7 +231,7 @@ def record(top):
 
 
 def check_state(member, place, name):
-    rows = json.loads((place / 'rows.json').read_text())
+    rows = with_prefix_limits(json.loads((place / 'rows.json').read_text()))
     TAP.equal({query: member.ask(query) for query in rows}, rows, name + ': keys, history, leases and permissions are the same')
     token = member.login('ann', 'new')
     TAP.equal([outcome(lambda: member.login('ann', 'old')), outcome(lambda: member.login('gone', 'gone')),
@@ -258,6 +260,7 @@ def test_snapshot(snapshot, name):
     recorded = json.loads(snapshot.with_suffix('.json').read_text())
     if snapshot.name.startswith('inherited'):
         expect_new_revision(recorded['dump'])
+    limits = expect_prefix_limits(recorded)
     summary = recorded['dump'][0]['snapshot']
     for record in recorded['dump']:
         if summary['format'] == 6 and record.get('table') == 'lease':
@@ -265,6 +268,8 @@ def test_snapshot(snapshot, name):
     TAP.equal(dump(snapshot), recorded['dump'], name + ': clav_dump shows the same records')
     member, output = restore(snapshot)
     TAP.equal(warnings(output), recorded['warnings'], name + ': clav_restore gives the same warnings')
+    TAP.equal(dict(re.findall(r'prefix "(.*)" now has a limit of (\d+) bytes', output)), {prefix: str(n) for prefix, n in limits.items()},
+              name + ': clav_restore reports the limits that it has converted')
     seen = observe(member, recorded['queries'])
     TAP.is_empty([(what, seen[what], then) for what, then in recorded['seen'].items() if seen[what] != then],
                  name + ': all tables, passwords, tokens and restore plans are the same')
@@ -279,6 +284,26 @@ def test_snapshot(snapshot, name):
     member.stop()
     status, text = tool('clav_check', '-D', member.data, *key_options(place_of(snapshot)))
     TAP.ok(status == 0, name + ': the restored directory is valid', text)
+
+
+def with_prefix_limits(results):
+    """Replace the query of role_limits by one of prefix_limits, which has the largest limit of each prefix."""
+    for query in [query for query in results if 'FROM role_limits' in query]:
+        rows = sorted(results.pop(query), key=lambda row: int(row[2]))
+        results[LIMITS_QUERY] = sorted({row[1]: row[1:] for row in rows}.values())
+    return results
+
+
+def expect_prefix_limits(recorded):
+    """The limits of roles become records of their own.  Returns them by prefix."""
+    records, limits = recorded['dump'], {}
+    for limit in [limit for record in records for limit in record.pop('limits', [])]:
+        limits[limit['prefix']] = max(limit['max_bytes'], limits.get(limit['prefix'], 0))
+    end = max(i for i, record in enumerate(records) if record.get('table') == 'auth') + 1
+    records[end:end] = [dict(table='auth', name='prefixLimit', prefix=prefix, max_bytes=n) for prefix, n in sorted(limits.items())]
+    with_prefix_limits(recorded['seen'])
+    recorded['queries'].append(LIMITS_QUERY)
+    return limits
 
 
 def expect_new_revision(records):

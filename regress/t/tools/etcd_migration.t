@@ -137,7 +137,7 @@ def test_accounts(server):
     add_user(root, 'ann', 'app', 'clav_snapshot')
     add_user(root, 'machine', 'root', options=dict(no_password=True))
     root('Auth/AuthEnable')
-    console.Client(server, 'root', 'root-pw').ask("ALTER ROLE app LIMIT '1MB' ON PREFIX 'a/'")
+    console.Client(server, 'root', 'root-pw').ask("ALTER PREFIX 'a/' LIMIT '1MB'")
     login(server, 'ann', 'ann-pw')('Lease/LeaseGrant', ID=5, TTL=5000)
     TAP.like(tool('clav_dump', '--for-etcd', save(server, 'ann:ann-pw'))[1], 'no administrator can log in',
              'clav_dump --for-etcd warns if no administrator could log in to etcd')
@@ -147,7 +147,7 @@ def test_accounts(server):
     path = save(server, 'ann:ann-pw')
     text = tool('clav_dump', '--for-etcd', path)[1]
     TAP.ok(text.count('needs a new password') == 1 and '"ann" needs' in text and '"clav_snapshot"' in text and
-           'role "app" loses its storage limits' in text,
+           'prefix "a/" loses its storage limit' in text,
            'clav_dump --for-etcd lists the passwords, roles and limits that would be lost', text)
 
     new = start_etcd(path)

@@ -129,12 +129,12 @@ def test_losses():
     cluster = start(1)
     member = cluster[0]
     member.call('Lease/LeaseGrant', TTL=600)
-    ask(cluster, """CREATE ROLE app; ALTER ROLE app LIMIT '1MB' ON PREFIX 'a/'; CREATE USER off PASSWORD 'pw'; ALTER USER off NOLOGIN;
+    ask(cluster, """CREATE ROLE app; ALTER PREFIX 'a/' LIMIT '1MB'; CREATE USER off PASSWORD 'pw'; ALTER USER off NOLOGIN;
         CREATE USER rotating PASSWORD 'pw' IN ROLE clav_status; ALTER USER rotating PASSWORD 'new' RETAIN CURRENT PASSWORD;
         GRANT app TO rotating UNTIL '1 day'; CREATE USER long PASSWORD '%s';
         REVOKE CERTIFICATE SERIAL '0x4F02' ISSUER 'CN=Our CA' FORCE; AUTH ENABLE PERMISSIVE""" % ('x' * 80))
     instances = {'REVOCATIONS': 'revoked certificate "4F02" of "CN=Our CA" is valid again', 'PERMISSIVE': 'permissive mode becomes',
-                 'LIMITS': '"app" loses its storage limits', 'NOLOGIN': '"off" has NOLOGIN',
+                 'LIMITS': '"a/" loses its storage limit', 'NOLOGIN': '"off" has NOLOGIN',
                  'HASHES': '"long" needs a new password', 'OLD_PASSWORDS': '"rotating" loses the retained', 'TEMPORARY_ROLES': 'granted temporarily',
                  'PREDEFINED_ROLES': 'permissions of role "clav_status"', 'TOKENS': 'all tokens', 'LEASES': 'leases restart', 'RECORDS': 'usage record'}
     with open(os.path.join(claviger.TOP, 'src/include/backup/etcdlosslist.h')) as file:

@@ -450,7 +450,7 @@ def test_same_rows(user):
     psql = console.Client(company[0], user)
     browser.visit('sql')
     different = []
-    for table in 'keys', 'history', 'roles', 'memberships', 'permissions', 'role_limits', 'certificates', 'denials':
+    for table in 'keys', 'history', 'roles', 'memberships', 'permissions', 'prefix_limits', 'certificates', 'denials':
         sql = "SELECT * FROM %s %s LIMIT 150" % (table, "WHERE key <> '/config/database/password' AND value NOT LIKE '{%'"
                                                   if table in ('keys', 'history') else '')
         run_sql(sql)
@@ -531,7 +531,7 @@ def test_logout_without_server():
 def test_markup():
     admin, name = company.admin, "'%s'" % MARKUP.replace("'", "''")
     admin.ask('CREATE ROLE {0}; CREATE USER {0} PASSWORD {0} IN ROLE {0}; GRANT READ ON PREFIX {0} TO {0}; PUT {0} {0}; '
-              "ALTER ROLE {0} LIMIT 9999 ON PREFIX {0}; PUT {0} '<script>alert(1)</script>'".format(name))
+              "ALTER PREFIX {0} LIMIT 9999; PUT {0} '<script>alert(1)</script>'".format(name))
     company.streams.append(company.watch(company[1], MARKUP, MARKUP + '/'))
     claviger.error_of(lambda: company[2].login('<i>' + MARKUP, 'x'))
     is_refused(company[2], MARKUP, 'KV/Put', key=MARKUP.encode())

@@ -139,7 +139,6 @@ test_each_change_but_a_password_outdates_a_plan(void **state)
 		op_until(B("carol"), B("idle"), T0 + 1),
 		op_perm(LOGOP_ROLE_GRANT_PERMISSION, B("old"), PERM_WRITE, B("a"),
 				B("b")),
-		{.kind = LOGOP_ROLE_LIMIT, .limit = {B("idle"), B("p"), 5}},
 	};
 	LogOp op;
 
@@ -213,16 +212,6 @@ test_root_keeps_the_role_root(void **state)
 	}
 }
 
-/* ROLE_LIMIT refuses this limit too, and no file could describe the result. */
-static void
-test_the_role_root_gets_no_limit(void **state)
-{
-	check_refused(PLAN(ROLES({.name = B("root"),
-							  .limits = &(RoleLimit) {B("p"), 5},
-							  .nlimits = 1})),
-				  ERR_INVALID_AUTH_MGMT);
-}
-
 /* Does a watch of alice go on that has seen no state after `since`? */
 static bool
 watch_goes_on(uint64_t since)
@@ -290,9 +279,7 @@ test_no_store_memory_leaks(void **state)
 		apply_ok(plan_move());
 		if (i % 2 == 0)
 			store_publish();
-		apply_ok(PLAN(ROLES({.name = B("new"),
-							 .limits = &(RoleLimit) {B("p"), 5},
-							 .nlimits = 1})));
+		apply_ok(PLAN(ROLES({.name = B("new")})));
 		apply_ok(PLAN(ROLES(READER("old")), USERS(USER("alice", "old", 0)),
 					  DROP("new")));
 		apply_ok(op_user(LOGOP_USER_DELETE, B("bob"), BYTES_EMPTY, false));
@@ -344,7 +331,6 @@ main(void)
 		TEST(test_malformed_changes),
 		TEST(test_unknown_roles),
 		TEST(test_root_keeps_the_role_root),
-		TEST(test_the_role_root_gets_no_limit),
 		TEST(test_a_watch_follows_its_keys_to_another_role),
 		TEST(test_a_watch_ends_if_it_missed_a_gap),
 		TEST(test_dropping_roles_rewrites_a_user_once),

@@ -129,9 +129,6 @@ change_randomly(const Bytes *names, uint32_t n)
 					 i % 3 == 0 ? CLOCK_MAX_S - unit_random(100) : 0),
 			op_grant(LOGOP_USER_GRANT_ROLE, user, B(AUTH_ROLE_STATUS)),
 			{.kind = LOGOP_ROLE_GRANT_PERMISSION, .role = {role, i % 3, keys}},
-			{.kind = LOGOP_ROLE_LIMIT,
-			 .limit = {role, i % 5 == 0 ? BYTES_EMPTY : keys.begin,
-					   i % 7 == 0 ? INT64_MAX : i % 4}},
 		};
 
 		for (size_t j = 0; j < lengthof(ops); j++)
@@ -227,9 +224,6 @@ test_a_file_changes_only_its_roles(void **state)
 	expect_error("CREATE ROLE c", "42501", "line 1: the file does not manage");
 	expect_error("MANAGE ROLES LIKE 'a%'; GRANT READ ON ALL KEYS TO b_read",
 				 "42501", "line 1");
-	expect_error(
-		"MANAGE ROLES LIKE 'a%'; ALTER ROLE b_read LIMIT 1 ON PREFIX ''",
-		"42501", "line 1");
 	expect_error("MANAGE ROLES LIKE 'a%'; GRANT root TO ann", "42501",
 				 "line 1");
 	expect_error("MANAGE ROLES LIKE 'a%'; CREATE USER eve IN ROLE root",
@@ -378,8 +372,6 @@ static const char *const some_keys[] = {
 	"PREFIX '/pay/'",	 "KEY '/pay/k'", "RANGE '/pay/k' TO '/pay0'",
 	"PREFIX '/pay'",	 "KEY '/pay0'",	 "RANGE '/pay/k' TO '/pay0x'",
 	"FROM KEY '/pay/z'", "ALL KEYS"};
-static const char *const some_prefixes[] = {"/pay/", "/pay/k", "/pay/z", "/pay",
-											""};
 static const char *const probes[] = {"/a",	  "/pay",		"/pay.",
 									 "/pay0", "/payroll/k", "z",
 									 "/pay/", "/pay/k",		"/pay/z"};
@@ -411,9 +403,6 @@ random_statements(void)
 		else if (kind < 6)
 			buf_printf(&text, "CREATE USER %s; GRANT %s TO %s%s;", user, role,
 					   user, kind == 5 ? " UNTIL '2999-01-01'" : "");
-		else if (kind == 6)
-			buf_printf(&text, "ALTER ROLE %s LIMIT 9 ON PREFIX '%s';", role,
-					   MOSTLY_INSIDE(some_prefixes));
 		else
 			buf_printf(&text, "MANAGE %s LIKE '%s';", n % 2 ? "ROLES" : "USERS",
 					   n % 3 ? "pay_%" : "pay\\_%");
@@ -424,7 +413,7 @@ random_statements(void)
 
 /*
  * The oracle: all that must stay as it is, as a text.  For each user this is
- * every role through which a probe is reached or limited, with the role's end.
+ * every role through which a probe is reached, with the role's end.
  * Keys inside the scope are left out for the users inside it.
  */
 static const char *
@@ -463,11 +452,6 @@ access_outside(void)
 					if (keyrange_contains(&role->perms[k].range, key))
 						buf_printf(&text, "%s %s %u\n", held, probes[j],
 								   role->perms[k].perm_type);
-				}
-				for (uint32_t k = 0; k < role->nlimits; k++)
-				{
-					if (bytes_begin_with(key, role->limits[k].prefix))
-						buf_printf(&text, "%s %s limit\n", held, probes[j]);
 				}
 			}
 		}
@@ -627,8 +611,8 @@ test_errors_name_their_line(void **state)
 		{"GRANT r TO root; GRANT r TO root UNTIL '2999-01-01'", "42710"},
 		{"GRANT r TO root UNTIL '2001-01-01'; CREATE USER root IN ROLE r",
 		 "42710"},
-		{"ALTER ROLE r LIMIT 1 ON PREFIX 'p'; ALTER ROLE r LIMIT 2 ON PREFIX 'p'",
-		 "42710"},
+		{"ALTER ROLE r LIMIT 1 ON PREFIX 'p'", "42601"},
+		{"ALTER PREFIX 'p' LIMIT 1", "42601"},
 		{"GRANT r\nTO nobody", "42704"},
 		{"GRANT READ ON KEY 'k' TO r2", "42704"},
 	};

@@ -9,9 +9,8 @@
 
 static void tell_access(const AuthSink *sink, AuthChangeKind kind,
 						const RoleDef *role, const RoleDef *other);
-static void tell_limit(const AuthSink *sink, Bytes role, RoleLimit limit);
 
-/* A limit counts as a gain whenever it is set to a new value. */
+/* A new role, and then granted access. */
 void
 authchange_role_gains(const RoleDef *old, const RoleDef *new,
 					  const AuthSink *sink)
@@ -21,15 +20,9 @@ authchange_role_gains(const RoleDef *old, const RoleDef *new,
 		authchange_tell(sink,
 						(AuthChange) {CHANGE_CREATE_ROLE, .role = new->name});
 	tell_access(sink, CHANGE_GRANT_KEYS, new, old);
-	for (uint32_t i = 0; i < new->nlimits; i++)
-	{
-		if (new->limits[i].max_bytes !=
-			roledef_limit(old, new->limits[i].prefix))
-			tell_limit(sink, new->name, new->limits[i]);
-	}
 }
 
-/* Revoked access, and then removed limits. */
+/* Revoked access. */
 void
 authchange_role_losses(const RoleDef *old, const RoleDef *new,
 					   const AuthSink *sink)
@@ -37,12 +30,6 @@ authchange_role_losses(const RoleDef *old, const RoleDef *new,
 	if (old == NULL)
 		return;
 	tell_access(sink, CHANGE_REVOKE_KEYS, old, new);
-	for (uint32_t i = 0; i < old->nlimits; i++)
-	{
-		if (roledef_limit(new, old->limits[i].prefix) < 0)
-			tell_limit(sink, new->name,
-					   (RoleLimit) {old->limits[i].prefix, -1});
-	}
 }
 
 /* A role whose end has changed counts as granted again. */
@@ -109,13 +96,4 @@ tell_access(const AuthSink *sink, AuthChangeKind kind, const RoleDef *role,
 												.access = access,
 												.keys = perm->range});
 	}
-}
-
-/* Report that a limit is set or removed. */
-static void
-tell_limit(const AuthSink *sink, Bytes role, RoleLimit limit)
-{
-	authchange_tell(sink, (AuthChange) {CHANGE_LIMIT, .role = role,
-										.id = limit.prefix,
-										.max_bytes = limit.max_bytes});
 }

@@ -5,7 +5,7 @@
  * Whatever etcd no longer has is removed, so that access which was withdrawn
  * there does not survive here.  What etcd cannot express is kept, because the
  * operator sets it up before the switch: memberships in the predefined roles
- * other than root, limits of roles, NOLOGIN, revoked certificates, and users
+ * other than root, storage limits, NOLOGIN, revoked certificates, and users
  * such as that of a backup job.
  *
  * Thread: apply.
@@ -88,19 +88,10 @@ is_valid(const FollowOp *op, const PermBatch *changes)
 	return true;
 }
 
-/* Keep the limits of the roles that stay, and list the others for dropping. */
+/* List the roles that etcd no longer has, for dropping. */
 static void
 plan_roles(const StoreVersion *v, PermBatch *changes, MemContext *mcx)
 {
-	for (uint32_t i = 0; i < changes->nroles; i++)
-	{
-		RoleDef *role = &changes->roles[i];
-		const RoleEntry *stored = auth_role(v, role->name);
-		const RoleDef old = stored != NULL ? role_def(stored, mcx) : *role;
-
-		role->limits = old.limits;
-		role->nlimits = old.nlimits;
-	}
 	changes->dropped_roles =
 		mcx_alloc(mcx, v->roles.nitems * sizeof(Bytes) + 1);
 	changes->ndropped = 0;

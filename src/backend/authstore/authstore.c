@@ -64,7 +64,6 @@ static ErrCode role_add(const Change *change, const LogOp *op);
 static ErrCode role_delete(const Change *change, const LogOp *op);
 static ErrCode role_grant_permission(const Change *change, const LogOp *op);
 static ErrCode role_revoke_permission(const Change *change, const LogOp *op);
-static ErrCode role_limit(const Change *change, const LogOp *op);
 static ErrCode change_revocation(const Change *change, const LogOp *op);
 static ErrCode apply_permissions(const Change *change, const LogOp *op);
 static void set_role(const Change *change, const RoleDef *def);
@@ -142,14 +141,13 @@ auth_apply(StoreVersion *draft, const LogOp *op, const AuthSink *sink)
 			return role_grant_permission(&change, op);
 		case LOGOP_ROLE_REVOKE_PERMISSION:
 			return role_revoke_permission(&change, op);
-		case LOGOP_ROLE_LIMIT:
-			return role_limit(&change, op);
 		case LOGOP_CERTIFICATE_REVOKE:
 		case LOGOP_CERTIFICATE_REINSTATE:
 			return change_revocation(&change, op);
 		case LOGOP_PERMISSIONS:
 			return apply_permissions(&change, op);
-		case LOGOP_STATEMENT: /* see permmodel_apply() */
+		case LOGOP_STATEMENT:	 /* see permmodel_apply() */
+		case LOGOP_PREFIX_LIMIT: /* see prefixlimit_set() */
 		case LOGOP_ANY_KV:
 		case LOGOP_COMPACT:
 		case LOGOP_ANY_LEASE:
@@ -166,12 +164,6 @@ auth_apply(StoreVersion *draft, const LogOp *op, const AuthSink *sink)
 ErrCode
 auth_check_changes(const StoreVersion *v, const PermBatch *changes)
 {
-	for (uint32_t i = 0; i < changes->nroles; i++)
-	{
-		if (changes->roles[i].nlimits > 0 &&
-			bytes_equal_cstr(changes->roles[i].name, AUTH_ROOT_ROLE))
-			return ERR_INVALID_AUTH_MGMT;
-	}
 	for (uint32_t i = 0; i < changes->ndropped; i++)
 	{
 		if (auth_role_is_predefined(changes->dropped_roles[i]))
@@ -817,33 +809,6 @@ role_revoke_permission(const Change *change, const LogOp *op)
 	return ERR_NONE;
 }
 
-/* Set or remove a limit on bytes.  The role root is never limited. */
-static ErrCode
-role_limit(const Change *change, const LogOp *op)
-{
-	const RoleEntry *old = auth_role(change->draft, op->limit.role);
-	RoleEntry *role;
-
-	if (bytes_equal_cstr(op->limit.role, AUTH_ROOT_ROLE))
-		return ERR_INVALID_AUTH_MGMT;
-	if (op->limit.prefix.len > AUTH_MAX_PERM_KEY_BYTES)
-		return ERR_PERMISSION_KEY_TOO_LONG;
-	if (old == NULL)
-		return ERR_ROLE_NOT_FOUND;
-	if (op->limit.max_bytes < 0 &&
-		cowtree_get(&old->limits, op->limit.prefix) == NULL)
-		return ERR_NO_BYTE_LIMIT;
-	role = role_copy(old);
-	role_set_limit(role, op->limit.prefix, op->limit.max_bytes);
-	authchange_tell(change->sink,
-					(AuthChange) {CHANGE_LIMIT, .role = op->limit.role,
-								  .id = op->limit.prefix,
-								  .max_bytes = op->limit.max_bytes});
-	put_role(change, role);
-	bump_revision(change);
-	return ERR_NONE;
-}
-
 /* ---- certificates ---- */
 
 /* Revoke or reinstate a certificate.  Revoking it twice is not an error. */
@@ -1187,7 +1152,6 @@ tell_permissions(const Change *change, const RoleEntry *old,
 	authchange_role_gains(old != NULL ? &before : NULL, role, change->sink);
 	authchange_role_losses(&before, role, change->sink);
 	free(before.perms);
-	free(before.limits);
 }
 
 /*

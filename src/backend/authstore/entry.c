@@ -5,11 +5,10 @@
  *  UserEntry   header | name | encrypted password hash |
  *              if a role has an end: until_s of each role |
  *              roles: (u32 length, bytes)...
- *  RoleEntry   header | name          and four trees:
+ *  RoleEntry   header | name          and three trees:
  *      perms   exactly what was granted, by (key, range_end)
  *      read    the intervals of READ and READWRITE
  *      write   the intervals of WRITE and READWRITE
- *      limits  on stored bytes, by prefix
  *
  * Items are immutable once they are in a published version.  The trees of a
  * role are values in its item.  A changed role is a copy of the item, whose
@@ -129,7 +128,6 @@ role_def(const RoleEntry *role, MemContext *mcx)
 	RoleDef def = {.name = cowitem_key(&role->item)};
 
 	array_reserve(mcx, def.perms, def.perms_cap, role->perms.nitems);
-	array_reserve(mcx, def.limits, def.limits_cap, role->limits.nitems);
 	COWTREE_FOREACH (item, &role->perms)
 	{
 		const PermEntry *perm = (const PermEntry *) item;
@@ -137,9 +135,6 @@ role_def(const RoleEntry *role, MemContext *mcx)
 		def.perms[def.nperms++] =
 			(RolePerm) {perm->perm_type, permentry_range(perm)};
 	}
-	COWTREE_FOREACH (item, &role->limits)
-		def.limits[def.nlimits++] = (RoleLimit) {
-			cowitem_key(item), container_of(item, ByteLimit, item)->max_bytes};
 	return def;
 }
 
@@ -174,18 +169,6 @@ roledef_access(const RoleDef *role, const KeyRange *keys)
 									   sizeof(*perm), roleperm_compare);
 
 	return perm != NULL ? access_of_perm_type(perm->perm_type) : 0;
-}
-
-/* Return the limit on exactly this prefix, or -1.  role may be NULL. */
-int64_t
-roledef_limit(const RoleDef *role, Bytes prefix)
-{
-	const RoleLimit *limit = role == NULL || role->nlimits == 0 ?
-								 NULL :
-								 bsearch(&prefix, role->limits, role->nlimits,
-										 sizeof(*limit), bytes_compare_pointed);
-
-	return limit != NULL ? limit->max_bytes : -1;
 }
 
 /* Return the user's membership in a role, or NULL.  user may be NULL. */
@@ -571,10 +554,6 @@ role_drop(const RoleEntry *role)
 	for (; item != NULL; item = cowtree_next(&cursor))
 		permentry_retire((const PermEntry *) item);
 	cowtree_drop(&trees.perms);
-	item = cowtree_seek(&trees.limits, &cursor, BYTES_EMPTY);
-	for (; item != NULL; item = cowtree_next(&cursor))
-		store_retire(item, sizeof(ByteLimit) + item->key_len);
-	cowtree_drop(&trees.limits);
 	intervaltree_drop(&trees.read);
 	intervaltree_drop(&trees.write);
 	role_retire(role);
@@ -640,28 +619,6 @@ role_remove_perm(RoleEntry *mine, const KeyRange *range)
 	permentry_retire(old);
 }
 
-void
-role_set_limit(RoleEntry *mine, Bytes prefix, int64_t max_bytes)
-{
-	size_t size = sizeof(ByteLimit) + prefix.len;
-	const CowItem *old = cowtree_delete(&mine->limits, prefix);
-	ByteLimit *limit;
-
-	Assert(prefix.len <= AUTH_MAX_PERM_KEY_BYTES);
-	if (old != NULL)
-		store_retire(old, size);
-	if (max_bytes < 0)
-		return;
-	limit = store_alloc(size);
-	*limit = (ByteLimit) {
-		.item.key_len = (uint32_t) prefix.len,
-		.item.key_offset = offsetof(ByteLimit, prefix),
-		.max_bytes = max_bytes,
-	};
-	put(limit->prefix, prefix);
-	cowtree_put(&mine->limits, &limit->item);
-}
-
 /*
  * Build a role in store memory.  The permissions must be valid and free of
  * duplicates.
@@ -680,8 +637,6 @@ role_from_def(const RoleDef *def)
 	}
 	build_intervals(&role->read, def->perms, def->nperms, perm_type_reads);
 	build_intervals(&role->write, def->perms, def->nperms, perm_type_writes);
-	for (uint32_t i = 0; i < def->nlimits; i++)
-		role_set_limit(role, def->limits[i].prefix, def->limits[i].max_bytes);
 	return role;
 }
 

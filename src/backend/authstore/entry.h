@@ -71,10 +71,7 @@ extern void role_put_perm(RoleEntry *mine, uint32_t perm_type,
 						  const KeyRange *range);
 extern void role_remove_perm(RoleEntry *mine, const KeyRange *range);
 
-/* add or replace the limit on a prefix; a negative max_bytes removes it */
-extern void role_set_limit(RoleEntry *mine, Bytes prefix, int64_t max_bytes);
-
-/* a new role with these permissions and limits */
+/* a new role with these permissions */
 extern RoleEntry *role_from_def(const RoleDef *def);
 
 /*
@@ -83,8 +80,9 @@ extern RoleEntry *role_from_def(const RoleDef *def);
  */
 extern bool user_decode(Bytes name, Bytes record, MemContext *mcx,
 						UserParts *parts);
+/* rest is as in role_load_partial(), and usually NULL */
 extern bool role_decode(Bytes name, Bytes record, MemContext *mcx,
-						RoleDef *role);
+						RoleDef *role, Bytes *rest);
 
 /* ---- the frame of records: version, fields, checksum (record.c) ---- */
 

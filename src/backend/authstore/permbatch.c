@@ -66,7 +66,7 @@ permbatch_decode(Bytes text, MemContext *mcx, PermBatch *changes)
 	for (uint32_t i = 0; i < changes->nroles; i++)
 	{
 		if (!get_next_name(&cur, &name) || !cursor_get_bytes(&cur, &record) ||
-			!role_decode(name, record, mcx, &changes->roles[i]))
+			!role_decode(name, record, mcx, &changes->roles[i], NULL))
 			return false;
 	}
 	name = BYTES_EMPTY;

@@ -7,15 +7,14 @@
  *      phc bytes, number of roles varint,
  *      (role name bytes, with flag 2: until_s varint) ..., crc u32
  *  role record := version u8, number of permissions varint,
- *      (type varint, key bytes, range_end bytes) ...,
- *      limits up to the crc: (prefix bytes, max_bytes varint) ..., crc u32
+ *      (type varint, key bytes, range_end bytes) ..., crc u32
  *
  *  bytes := length varint, that many bytes
  *  flags := 1 no password, 2 a role ends, 4 NOLOGIN, 8 a retained password,
  *      16 the placeholder of an external user (with 1 and 4, and no roles)
  *
- * Role names and limits are sorted, and permissions by (key, range_end); there
- * are no duplicates.
+ * Role names are sorted, and permissions by (key, range_end); there are no
+ * duplicates.
  *
  * crc is CRC32C over the name, which is the key of the record, and the record
  * up to crc.  A record that was damaged, cut, or stored under another name is
@@ -69,7 +68,6 @@ static uint32_t record_crc(Bytes name, Bytes body);
 static uint32_t crc_add(uint32_t crc, Bytes b);
 
 static void put_user(const UserParts *user, Buf *out);
-static bool get_limits(Cursor *cur, MemContext *mcx, RoleDef *role);
 static bool get_user(Cursor *cur, UserParts *parts, bool *has_ends);
 static bool get_roles(Cursor *cur, Membership *roles, uint32_t n,
 					  bool has_ends);
@@ -134,11 +132,6 @@ role_encode_def(const RoleDef *role, Buf *out)
 		buf_put_bytes(out, role->perms[i].range.begin);
 		buf_put_bytes(out, keyrange_wire_end(&role->perms[i].range));
 	}
-	for (uint32_t i = 0; i < role->nlimits; i++)
-	{
-		buf_put_bytes(out, role->limits[i].prefix);
-		buf_put_varint(out, (uint64_t) role->limits[i].max_bytes);
-	}
 	authrecord_close(out, start, role->name);
 }
 
@@ -201,9 +194,16 @@ user_load(StoreVersion *draft, Bytes name, Bytes record)
 bool
 role_load(StoreVersion *draft, Bytes name, Bytes record)
 {
+	return role_load_partial(draft, name, record, NULL);
+}
+
+/* Unless rest is NULL, accept bytes after the permissions and return them. */
+bool
+role_load_partial(StoreVersion *draft, Bytes name, Bytes record, Bytes *rest)
+{
 	MemContext *mcx = mcx_create(NULL, "role record");
 	RoleDef def;
-	bool is_valid = role_decode(name, record, mcx, &def) &&
+	bool is_valid = role_decode(name, record, mcx, &def, rest) &&
 					(draft == NULL || auth_role(draft, name) == NULL);
 
 	if (is_valid && draft != NULL)
@@ -234,7 +234,8 @@ user_decode(Bytes name, Bytes record, MemContext *mcx, UserParts *parts)
 }
 
 bool
-role_decode(Bytes name, Bytes record, MemContext *mcx, RoleDef *role)
+role_decode(Bytes name, Bytes record, MemContext *mcx, RoleDef *role,
+			Bytes *rest)
 {
 	Cursor cur;
 	uint64_t nperms;
@@ -246,7 +247,8 @@ role_decode(Bytes name, Bytes record, MemContext *mcx, RoleDef *role)
 	array_reserve(mcx, role->perms, role->perms_cap, nperms);
 	role->nperms = (uint32_t) nperms;
 	return get_perms(&cur, role->perms, role->nperms) &&
-		   get_limits(&cur, mcx, role);
+		   (rest != NULL ? cursor_get_raw(&cur, cursor_left(&cur), rest) :
+						   cursor_left(&cur) == 0);
 }
 
 /* ---- the frame ---- */
@@ -338,29 +340,6 @@ put_user(const UserParts *user, Buf *out)
 			buf_put_varint(out, (uint64_t) user->roles[i].until_s);
 	}
 	authrecord_close(out, start, user->name);
-}
-
-/* Read the rest of a record as limits. */
-static bool
-get_limits(Cursor *cur, MemContext *mcx, RoleDef *role)
-{
-	while (cursor_left(cur) > 0)
-	{
-		Bytes prefix;
-		uint64_t max_bytes;
-
-		if (!get_bytes(cur, AUTH_MAX_PERM_KEY_BYTES, &prefix) ||
-			!cursor_get_short_varint(cur, &max_bytes) ||
-			max_bytes > INT64_MAX ||
-			(role->nlimits > 0 &&
-			 bytes_compare(role->limits[role->nlimits - 1].prefix, prefix) >=
-				 0))
-			return false;
-		array_reserve(mcx, role->limits, role->limits_cap, role->nlimits + 1);
-		role->limits[role->nlimits++] =
-			(RoleLimit) {prefix, (int64_t) max_bytes};
-	}
-	return true;
 }
 
 /* Read all fields but the roles. */

@@ -33,9 +33,6 @@ typedef struct Permitted
 {
 	RangeSet keys[USAGE_WRITE + 1];
 	bool calls[USAGE_KINDS]; /* for the other kinds */
-	RoleLimit *limits;		 /* of all roles; only permitted_to() sets them */
-	uint32_t nlimits;
-	uint32_t limits_cap;
 } Permitted;
 
 /* a user, or the clients without one at an address */
@@ -55,9 +52,6 @@ static void compare_user(Impact *impact, const Subject *subject,
 static void note_later_losses(Impact *impact, const Subject *subject,
 							  const PermModel *before, const PermModel *after,
 							  const Permitted *lost_now);
-static void note_limits(Impact *impact, const Subject *subject,
-						const Permitted *old, const Permitted *new);
-static bool is_bound_by(const Permitted *permitted, const RoleLimit *limit);
 static void compare_roles(Impact *impact, const Subject *subject,
 						  const UserDef *old, const UserDef *new,
 						  const ImpactOps *ops);
@@ -197,7 +191,7 @@ is_affected(const UserDef *old, const UserDef *new, const PermModel *changed)
 }
 
 /*
- * Add the rows for one user's lost and gained permissions, and for new limits.
+ * Add the rows for one user's lost and gained permissions.
  */
 static void
 compare_user(Impact *impact, const Subject *subject, const PermModel *before,
@@ -217,7 +211,6 @@ compare_user(Impact *impact, const Subject *subject, const PermModel *before,
 							  .last_s = subject->usage->last_s});
 	note_used(impact, subject, &lost, IMPACT_BREAKS);
 	note_later_losses(impact, subject, before, after, &lost);
-	note_limits(impact, subject, &old, &new);
 	note_unused(impact, IMPACT_LOSES, subject, &lost);
 	note_unused(impact, IMPACT_GAINS, subject, &gained);
 }
@@ -249,42 +242,6 @@ note_later_losses(Impact *impact, const Subject *subject,
 	}
 	later = subtract(&later, lost_now);
 	note_used(impact, subject, &later, IMPACT_MAY_BREAK);
-}
-
-/* A row for each new or lower limit on a prefix in which the user writes. */
-static void
-note_limits(Impact *impact, const Subject *subject, const Permitted *old,
-			const Permitted *new)
-{
-	for (uint32_t i = 0; i < new->nlimits; i++)
-	{
-		const RoleLimit *limit = &new->limits[i];
-		UsageItem use = {.kind = USAGE_WRITE};
-
-		if (subject->usage == NULL || is_bound_by(old, limit) ||
-			!is_bound_by(new, limit))
-			continue;
-		use.keys = keyrange_prefix_alloc(impact->mcx, limit->prefix);
-		use.last_s = usage_last_s(subject->usage, USAGE_WRITE, &use.keys);
-		if (use.last_s != 0)
-			add_row(impact, IMPACT_MAY_BREAK, subject, &use);
-	}
-}
-
-/*
- * Is the user already subject to this limit or a lower one?  Limits never apply
- * to an administrator.
- */
-static bool
-is_bound_by(const Permitted *permitted, const RoleLimit *limit)
-{
-	for (uint32_t i = 0; i < permitted->nlimits; i++)
-	{
-		if (bytes_equal(permitted->limits[i].prefix, limit->prefix) &&
-			permitted->limits[i].max_bytes <= limit->max_bytes)
-			return !permitted->calls[USAGE_ADMIN];
-	}
-	return false;
 }
 
 /*
@@ -393,21 +350,14 @@ permitted_to(const PermModel *model, const Subject *subject, int64_t time_s)
 }
 
 /*
- * Add a role's keys, limits and calls.  The caller must normalize the key sets.
+ * Add a role's keys and calls.  The caller must normalize the key sets.
  */
 static void
 add_role(Permitted *permitted, const PermModel *model, Bytes role)
 {
 	const UsageKind own =
 		auth_role_is_predefined(role) ? usagekind_of_role(role) : USAGE_KINDS;
-	const RoleDef *def = permmodel_role(model, role);
 
-	for (uint32_t i = 0; def != NULL && i < def->nlimits; i++)
-	{
-		array_reserve(model->mcx, permitted->limits, permitted->limits_cap,
-					  permitted->nlimits + 1);
-		permitted->limits[permitted->nlimits++] = def->limits[i];
-	}
 	permmodel_add_permitted(model, role, ACCESS_READ,
 							&permitted->keys[USAGE_READ]);
 	permmodel_add_permitted(model, role, ACCESS_WRITE,
@@ -417,7 +367,7 @@ add_role(Permitted *permitted, const PermModel *model, Bytes role)
 	permitted->calls[USAGE_CONSOLE] |= own == USAGE_AUDITOR;
 }
 
-/* Add the keys and calls of `more` to *all.  Limits are ignored. */
+/* Add the keys and calls of `more` to *all. */
 static void
 unite(Permitted *all, const Permitted *more)
 {
@@ -436,7 +386,7 @@ unite(Permitted *all, const Permitted *more)
 }
 
 /*
- * Return the keys and calls that a permits and b does not.  Limits are ignored.
+ * Return the keys and calls that a permits and b does not.
  */
 static Permitted
 subtract(const Permitted *a, const Permitted *b)

@@ -59,7 +59,6 @@ static ErrCode drop_user(PermModel *m, const PermPart *part);
 static ErrCode grant_role(PermModel *m, const PermPart *part);
 static ErrCode revoke_role(PermModel *m, const PermPart *part);
 static ErrCode change_keys(PermModel *m, const PermPart *part);
-static ErrCode limit_role(PermModel *m, const PermPart *part);
 static bool add_role(PermModel *m, RoleDef role);
 static bool add_user(PermModel *m, UserDef user);
 static bool protects_root(const PermModel *m);
@@ -70,8 +69,7 @@ static Position find(const void *key, const void *items, uint32_t n,
 					 int (*compare)(const void *key, const void *item));
 
 static_assert(offsetof(RoleDef, name) == 0 && offsetof(UserDef, name) == 0 &&
-				  offsetof(Membership, role) == 0 &&
-				  offsetof(RoleLimit, prefix) == 0,
+				  offsetof(Membership, role) == 0,
 			  "bytes_compare_pointed() reads the first member");
 static_assert(PERMSTATEMENT_MAX_BYTES <= AUTH_MAX_PERM_KEY_BYTES,
 			  "the store can take the keys of any statement");
@@ -142,7 +140,6 @@ permmodel_copy(const PermModel *model, MemContext *mcx)
 		RoleDef *role = &copy.roles[i];
 
 		DUPLICATE(mcx, role->perms, role->nperms, role->perms_cap);
-		DUPLICATE(mcx, role->limits, role->nlimits, role->limits_cap);
 	}
 	for (uint32_t i = 0; i < copy.nusers; i++)
 	{
@@ -172,13 +169,13 @@ permmodel_user(const PermModel *model, Bytes name)
 }
 
 /*
- * Do two roles have the same permissions and limits?  Their names are not
+ * Do two roles have the same permissions?  Their names are not
  * compared.  A permission of an unknown type grants nothing, so it is ignored.
  */
 bool
 permmodel_roles_are_equal(const RoleDef *a, const RoleDef *b)
 {
-	if (a == NULL || b == NULL || a->nlimits != b->nlimits)
+	if (a == NULL || b == NULL)
 		return a == b;
 	for (uint32_t i = 0; i < a->nperms + b->nperms; i++)
 	{
@@ -186,11 +183,6 @@ permmodel_roles_are_equal(const RoleDef *a, const RoleDef *b)
 			i < a->nperms ? &a->perms[i].range : &b->perms[i - a->nperms].range;
 
 		if (roledef_access(a, keys) != roledef_access(b, keys))
-			return false;
-	}
-	for (uint32_t i = 0; i < a->nlimits; i++)
-	{
-		if (a->limits[i].max_bytes != roledef_limit(b, a->limits[i].prefix))
 			return false;
 	}
 	return true;
@@ -349,8 +341,6 @@ run_part(PermModel *m, const PermPart *part)
 		case PERMSTATEMENT_GRANT_KEYS:
 		case PERMSTATEMENT_REVOKE_KEYS:
 			return change_keys(m, part);
-		case PERMSTATEMENT_LIMIT_ROLE:
-			return limit_role(m, part);
 	}
 	Assert(false);
 	return ERR_INTERNAL;
@@ -483,29 +473,6 @@ change_keys(PermModel *m, const PermPart *part)
 	if (access != 0)
 		*INSERT(m->mcx, role->perms, role->nperms, role->perms_cap, p.at) =
 			(RolePerm) {perm_type_of_access(access), s->keys};
-	return ERR_NONE;
-}
-
-/* Set or remove a limit on bytes.  The role root is never limited. */
-static ErrCode
-limit_role(PermModel *m, const PermPart *part)
-{
-	const PermStatement *s = part->statement;
-	RoleDef *role = permmodel_role(m, part->role);
-	Position p;
-
-	if (is_root(part->role))
-		return ERR_INVALID_AUTH_MGMT;
-	if (role == NULL)
-		return ERR_ROLE_NOT_FOUND;
-	p = FIND(&s->prefix, role->limits, role->nlimits, bytes_compare_pointed);
-	if (!p.is_found && s->max_bytes < 0 && !s->if_exists)
-		return ERR_NO_BYTE_LIMIT;
-	if (p.is_found)
-		REMOVE(role->limits, role->nlimits, p.at);
-	if (s->max_bytes >= 0)
-		*INSERT(m->mcx, role->limits, role->nlimits, role->limits_cap, p.at) =
-			(RoleLimit) {s->prefix, s->max_bytes};
 	return ERR_NONE;
 }
 

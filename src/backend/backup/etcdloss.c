@@ -127,10 +127,11 @@ losses_of(LogOpKind kind)
 		case LOGOP_USER_ALTER:
 			return LOSSES_OF_DEFINITIONS | LOSS(OLD_PASSWORDS) | LOSS(NOLOGIN);
 		case LOGOP_USER_GRANT_ROLE_UNTIL:
-		case LOGOP_ROLE_LIMIT:
 		case LOGOP_PERMISSIONS:
 		case LOGOP_STATEMENT:
-			return LOSSES_OF_DEFINITIONS | LOSS(TEMPORARY_ROLES) | LOSS(LIMITS);
+			return LOSSES_OF_DEFINITIONS | LOSS(TEMPORARY_ROLES);
+		case LOGOP_PREFIX_LIMIT:
+			return LOSS(RECORDS) | LOSS(LIMITS);
 		case LOGOP_AUTH_PERMISSIVE:
 			return LOSS(PERMISSIVE);
 		case LOGOP_CERTIFICATE_REVOKE:
@@ -187,11 +188,8 @@ list_permissive(const Listing *l)
 static void
 list_limits(const Listing *l)
 {
-	COWTREE_FOREACH (item, &l->v->roles)
-	{
-		if (container_of(item, RoleEntry, item)->limits.nitems > 0)
-			say(l, "role %s loses its storage limits", name_of(l, item));
-	}
+	COWTREE_FOREACH (item, &l->v->prefix_limits)
+		say(l, "prefix %s loses its storage limit", name_of(l, item));
 }
 
 static void
@@ -318,7 +316,7 @@ is_exported(const UserEntry *user)
 	return !user->no_login && utf8_is_valid(cowitem_key(&user->item));
 }
 
-/* The quoted name of a user or role. */
+/* The quoted name of a user or role, or a quoted prefix. */
 static const char *
 name_of(const Listing *l, const CowItem *item)
 {

@@ -22,7 +22,7 @@ static bool is_role_for_etcd(const StoreVersion *v, Bytes role);
 static void put_message(Buf *out, unsigned field, Buf *message);
 
 /*
- * Encode a role's name and permissions.  Its limits have no equivalent in etcd.
+ * Encode a role's name and permissions.
  */
 bool
 exportauth_role(const RoleEntry *role, Buf *out)

@@ -8,12 +8,15 @@
  *  6        a lease has no since_revision, and there is no time horizon
  *  6 and 7  a retained password may have no credential revision, and the head
  *           of an encrypted file may have no MAC
+ *  6 and 7  storage limits belong to roles, and follow their permissions:
+ *           (prefix bytes, max_bytes varint) ...
  *
  * regress/t/recovery/earlier_releases.t restores files that 2.0.0 has written.
  */
 #include "server.h"
 
 /* lib and utils */
+#include "lib/quote.h"
 #include "utils/elog.h"
 
 /* this layer and below */
@@ -21,11 +24,16 @@
 #include "common/dataformat.h"
 #include "snapconvert.h"
 #include "state/lease/lease.h"
+#include "state/mvcc/prefixlimit.h"
 #include "state/snapshot/snapcheck.h"
 
 #define OLD_LEASE_RECORD_VERSION 1
 
 static bool load_old_lease(StoreVersion *state, const SnapRecord *record);
+static bool load_old_role(StoreVersion *state, const SnapRecord *record);
+static void convert_limit(StoreVersion *state, Bytes role, Bytes prefix,
+						  int64_t max_bytes);
+static void report_limits(const StoreVersion *state);
 static void date_retained_passwords(StoreVersion *state);
 
 /*
@@ -37,6 +45,8 @@ snapconvert_load_record(StoreVersion *state, const SnapRecord *record)
 {
 	if (state->format == 6 && record->table == SNAP_LEASES)
 		return load_old_lease(state, record) ? NULL : "a lease is malformed";
+	if (state->format <= 7 && record->table == SNAP_ROLES)
+		return load_old_role(state, record) ? NULL : "a role is malformed";
 	return snapshot_load_record(state, record);
 }
 
@@ -51,6 +61,7 @@ snapconvert_state(StoreVersion *state)
 		state->time_horizon =
 			(TimeHorizon) {state->kv_revision, state->kv_revision};
 	date_retained_passwords(state);
+	report_limits(state);
 	state->format = DATA_FORMAT_OLDEST;
 }
 
@@ -93,6 +104,65 @@ load_old_lease(StoreVersion *state, const SnapRecord *record)
 	is_valid = lease_load(state, record->key, buf_bytes(&row));
 	buf_free(&row);
 	return is_valid;
+}
+
+/* Load a role, and move its limits to their prefixes. */
+static bool
+load_old_role(StoreVersion *state, const SnapRecord *record)
+{
+	Bytes limits;
+
+	if (!role_load_partial(state, record->key, record->value, &limits))
+		return false;
+	for (Cursor cur = cursor_make(limits); cursor_left(&cur) > 0;)
+	{
+		Bytes prefix;
+		uint64_t max_bytes;
+
+		if (!cursor_get_bytes(&cur, &prefix) ||
+			!cursor_get_short_varint(&cur, &max_bytes) || max_bytes > INT64_MAX)
+			return false;
+		convert_limit(state, record->key, prefix, (int64_t) max_bytes);
+	}
+	return true;
+}
+
+/*
+ * Of several roles' limits on one prefix, keep the largest.  Each of them
+ * counted the bytes of all writers, so the prefix could grow to that size
+ * before, and a smaller limit could stop an application at the upgrade.
+ */
+static void
+convert_limit(StoreVersion *state, Bytes role, Bytes prefix, int64_t max_bytes)
+{
+	const PrefixLimit *other = prefixlimit_find(state, prefix);
+	MemContext *mcx = mcx_create(NULL, "limit");
+	ErrCode error = ERR_NONE;
+
+	if (other == NULL || other->max_bytes < max_bytes)
+		error = prefixlimit_set(state, prefix, max_bytes);
+	elog_warning("role %s had a limit of %" PRId64 " bytes on prefix %s%s%s",
+				 quote_text(mcx, role), max_bytes, quote_text(mcx, prefix),
+				 error != ERR_NONE ? ", which is omitted: " : "",
+				 error != ERR_NONE ? err_info(error)->text : "");
+	mcx_destroy(mcx);
+}
+
+/* Tell the operator what has become of the roles' limits. */
+static void
+report_limits(const StoreVersion *state)
+{
+	MemContext *mcx = mcx_create(NULL, "limits");
+
+	COWTREE_FOREACH (item, &state->prefix_limits)
+		elog_write(LOG_LEVEL_WARNING,
+				   "This is the largest limit that any role had on the prefix.",
+				   "Use ALTER PREFIX to change or remove it.",
+				   "prefix %s now has a limit of %" PRId64
+				   " bytes for all users without the role root",
+				   quote_text(mcx, cowitem_key(item)),
+				   container_of(item, PrefixLimit, item)->max_bytes);
+	mcx_destroy(mcx);
 }
 
 /*

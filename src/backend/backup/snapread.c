@@ -98,7 +98,7 @@ enum
 #define SECTOR_BYTES 512
 #define TRANSACTION_RECORDS 4000
 #define OMITTED_DETAIL \
-	"Earlier limits, predefined roles and argon2id hashes are omitted."
+	"Earlier predefined roles and argon2id hashes are omitted."
 
 static SnapFile *open_encrypted(MemContext *mcx, const char *path,
 								Bytes contents);
@@ -548,6 +548,7 @@ read_auth(SnapFile *file, const OwnBucket *own)
 	state->revoked_tokens = own->state.revoked_tokens;
 	state->logout_bytes = own->state.logout_bytes;
 	state->revoked_certificates = own->state.revoked_certificates;
+	state->prefix_limits = own->state.prefix_limits;
 	state->perm_history = own->state.perm_history;
 	if (own->state.auth_revision > 0 &&
 		own->state.auth_revision + ETCD_AUTH_REVISION_STEP ==

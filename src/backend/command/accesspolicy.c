@@ -50,12 +50,9 @@ accesspolicy_take_state(AccessPolicy *policy, const StoreVersion *v,
 		policy->users[policy->nusers++] =
 			describe_user(container_of(item, UserEntry, item), mcx);
 
-	policy->limited_roles = (NameList) {0};
-	COWTREE_FOREACH (item, &v->roles)
-	{
-		if (container_of(item, RoleEntry, item)->limits.nitems > 0)
-			namelist_add(&policy->limited_roles, cowitem_key(item), mcx);
-	}
+	policy->limited_prefixes = (NameList) {0};
+	COWTREE_FOREACH (item, &v->prefix_limits)
+		namelist_add(&policy->limited_prefixes, cowitem_key(item), mcx);
 
 	policy->revoked =
 		mcx_alloc(mcx, v->revoked_certificates.nitems * sizeof(CertificateOp));
@@ -87,7 +84,7 @@ accesspolicy_code(Codec *c, AccessPolicy *policy)
 {
 	return code_settings(c, policy) &&
 		   codec_flags(c, &policy->auth_enabled, &policy->has_hba) &&
-		   code_users(c, policy) && code_names(c, &policy->limited_roles) &&
+		   code_users(c, policy) && code_names(c, &policy->limited_prefixes) &&
 		   code_revoked(c, policy) && codec_bytes(c, &policy->trusted_cas) &&
 		   codec_bytes(c, &policy->revocation_lists) &&
 		   codec_bytes(c, &policy->hba_rules) &&

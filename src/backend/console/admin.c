@@ -64,6 +64,7 @@ static bool alter_user(Planner *p);
 static bool check_user_to_disable(Planner *p, Bytes name);
 static bool change_password(Planner *p);
 static bool has_no_password(const char *name);
+static void alter_prefix(Planner *p);
 static bool apply_file(Planner *p);
 static bool nobody_would_break(Planner *p);
 static bool discard_usage(Planner *p);
@@ -109,10 +110,12 @@ admin_plan(const Statement *statement, bool is_admin, MemContext *mcx,
 		case STATEMENT_REVOKE_ROLE:
 		case STATEMENT_GRANT_KEYS:
 		case STATEMENT_REVOKE_KEYS:
-		case STATEMENT_LIMIT_ROLE:
 			return check_new_password(&p) && change_permissions(&p);
 		case STATEMENT_ALTER_USER:
 			return check_new_password(&p) && alter_user(&p);
+		case STATEMENT_ALTER_PREFIX:
+			alter_prefix(&p);
+			return true;
 		case STATEMENT_APPLY:
 			return apply_file(&p);
 		case STATEMENT_MANAGE_ROLES:
@@ -216,7 +219,7 @@ check_new_password(Planner *p)
 	return true;
 }
 
-/* Plan CREATE, DROP, GRANT, REVOKE or ALTER ROLE.  Apply decides about them. */
+/* Plan CREATE, DROP, GRANT or REVOKE.  Apply decides about them. */
 static bool
 change_permissions(Planner *p)
 {
@@ -388,6 +391,19 @@ has_no_password(const char *name)
 
 	store_unpin();
 	return has_none;
+}
+
+/* Plan ALTER PREFIX ... LIMIT. */
+static void
+alter_prefix(Planner *p)
+{
+	const Statement *s = p->statement;
+
+	add_logop(p, &(LogOp) {.kind = LOGOP_PREFIX_LIMIT,
+						   .limit = {s->value, s->number}});
+	if (!store_pin()->auth_enabled && s->number >= 0)
+		p->plan->notice = "storage limits are not enforced until AUTH ENABLE";
+	store_unpin();
 }
 
 /*

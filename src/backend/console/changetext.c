@@ -24,7 +24,7 @@ static const char *const templates[] = {
 	[CHANGE_REVOKE_ROLE] = "REVOKE $r FROM $u",
 	[CHANGE_GRANT_KEYS] = "GRANT $a ON $k TO $r",
 	[CHANGE_REVOKE_KEYS] = "REVOKE $a ON $k FROM $r",
-	[CHANGE_LIMIT] = "ALTER ROLE $r LIMIT $b ON PREFIX $i",
+	[CHANGE_LIMIT] = "ALTER PREFIX $i LIMIT $b",
 	[CHANGE_PASSWORD] = "ALTER USER $u PASSWORD <hidden>",
 	[CHANGE_NO_PASSWORD] = "ALTER USER $u PASSWORD <none>",
 	[CHANGE_RETAIN_PASSWORD] =
@@ -53,9 +53,16 @@ const char *
 changetext_statement(MemContext *mcx, const AuthChange *change)
 {
 	Buf text = {.mcx = mcx};
+	const char *template;
 
 	Assert(change->kind < lengthof(templates));
-	for (const char *c = templates[change->kind]; *c != '\0'; c++)
+	template = templates[change->kind];
+	/* the history may come from release 2.0, in which roles had limits */
+	if (change->kind == CHANGE_LIMIT && change->role.len > 0)
+		template = change->max_bytes < 0 ?
+					   "ALTER ROLE $r LIMIT NULL ON PREFIX $i" :
+					   "ALTER ROLE $r LIMIT $b ON PREFIX $i";
+	for (const char *c = template; *c != '\0'; c++)
 	{
 		if (*c == '$')
 			buf_printf(&text, "%s", field_text(mcx, change, *++c));
@@ -87,7 +94,7 @@ field_text(MemContext *mcx, const AuthChange *change, char letter)
 										  reportrows_time(mcx, change->until_s);
 		case 'b':
 			return change->max_bytes < 0 ?
-					   "NULL" :
+					   "NONE" :
 					   mcx_printf(mcx, "%" PRId64, change->max_bytes);
 		case 'i':
 			return text_of(mcx, keytext_put_constant, change->id);

@@ -7,7 +7,7 @@
  *
  *  MANAGE          remove all that the file is responsible for
  *  CREATE          add roles and users
- *  GRANT, ALTER    add permissions, limits and memberships
+ *  GRANT           add permissions and memberships
  *  ASSERT          check the result, and that no statement has undone another
  *
  * Several files go through each pass together, so that the assertions of one
@@ -263,7 +263,6 @@ pass_of(const Statement *s)
 			return PASS_CREATE;
 		case STATEMENT_GRANT_KEYS:
 		case STATEMENT_GRANT_ROLE:
-		case STATEMENT_LIMIT_ROLE:
 			return s->is_explained ? PASS_NONE : PASS_GRANT;
 		case STATEMENT_ASSERT_CAN:
 		case STATEMENT_ASSERT_CANNOT:
@@ -291,6 +290,15 @@ check_form(const PermFile *file, const Statement *s)
 	if (s->has_password)
 		return console_fail(file->error, "42601",
 							"a permissions file cannot contain passwords");
+	if (s->kind == STATEMENT_ALTER_PREFIX)
+	{
+		(void) console_fail(file->error, "42601",
+							"a permissions file cannot contain storage limits");
+		strcpy(
+			file->error->hint,
+			"Run ALTER PREFIX as an administrator.  Applying a file never changes a limit.");
+		return false;
+	}
 	if (pass_of(s) == PASS_NONE && s->kind != STATEMENT_EMPTY)
 	{
 		(void) console_fail(
@@ -298,7 +306,7 @@ check_form(const PermFile *file, const Statement *s)
 			"this statement is not allowed in a permissions file");
 		strcpy(
 			file->error->hint,
-			"The file describes the desired state with MANAGE, CREATE, GRANT, ALTER ROLE ... LIMIT and ASSERT.  Anything that it omits is removed.");
+			"The file describes the desired state with MANAGE, CREATE, GRANT and ASSERT.  Anything that it omits is removed.");
 		return false;
 	}
 	for (uint32_t i = 0; i < s->nnames + s->nroles; i++)
@@ -450,7 +458,7 @@ check_managed(const PermFile *file, const Statement *s)
 /* ---- assertions ---- */
 
 /*
- * Fail if another statement has overridden this one's limit or expiry time.
+ * Fail if another statement has overridden this one's expiry time.
  * Otherwise the order of the statements would matter, and a role could outlast
  * its expiry.
  */
@@ -466,9 +474,6 @@ check_in_force(const PermFile *file, const Statement *s)
 	{
 		const Bytes name = bytes_from_cstr(s->names[i]);
 
-		if (s->kind == STATEMENT_LIMIT_ROLE)
-			is_in_force &= roledef_limit(permmodel_role(file->model, name),
-										 s->value) == s->number;
 		for (uint32_t j = 0; j < s->nroles; j++)
 		{
 			const Membership *m =
@@ -480,11 +485,9 @@ check_in_force(const PermFile *file, const Statement *s)
 		}
 	}
 	return is_in_force ||
-		   console_fail(file->error, "42710",
-						"another statement specifies a different %s",
-						s->kind == STATEMENT_LIMIT_ROLE ?
-							"limit" :
-							"expiration time for the role");
+		   console_fail(
+			   file->error, "42710",
+			   "another statement specifies a different expiration time for the role");
 }
 
 /*

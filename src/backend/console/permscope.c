@@ -173,26 +173,21 @@ check_role(const ScopeCheck *c, Bytes role)
 	return false;
 }
 
-/* Check all permissions and limits of a role, which may be NULL. */
+/* Check all permissions of a role, which may be NULL. */
 static bool
 check_keys(const ScopeCheck *c, const RoleDef *role)
 {
 	MemContext *mcx = c->scratch;
 
-	for (uint32_t i = 0; role != NULL && i < role->nperms + role->nlimits; i++)
+	for (uint32_t i = 0; role != NULL && i < role->nperms; i++)
 	{
-		const KeyRange keys =
-			i < role->nperms ? role->perms[i].range :
-							   keyrange_prefix_alloc(
-								   mcx, role->limits[i - role->nperms].prefix);
+		const KeyRange keys = role->perms[i].range;
 
 		if (!rangeset_covers(&c->keys, &keys))
 			return console_fail(
 				c->error, "42501",
-				"the change affects the role \"%s\", whose %s on %s is outside the scope",
-				reportrows_name(mcx, role->name),
-				i < role->nperms ? "permission" : "limit",
-				reportrows_keys(mcx, &keys));
+				"the change affects the role \"%s\", whose permission on %s is outside the scope",
+				reportrows_name(mcx, role->name), reportrows_keys(mcx, &keys));
 	}
 	return true;
 }

@@ -113,7 +113,6 @@ translate(const Statement *s, MemContext *mcx)
 		{STATEMENT_DROP_ROLE, PERMSTATEMENT_DROP_ROLE, false},
 		{STATEMENT_GRANT_KEYS, PERMSTATEMENT_GRANT_KEYS, false},
 		{STATEMENT_REVOKE_KEYS, PERMSTATEMENT_REVOKE_KEYS, false},
-		{STATEMENT_LIMIT_ROLE, PERMSTATEMENT_LIMIT_ROLE, false},
 	};
 	const Bytes names = encode_names(s->names, s->nnames, mcx);
 	size_t i = 0;
@@ -131,8 +130,6 @@ translate(const Statement *s, MemContext *mcx)
 		.if_exists = s->if_exists,
 		.access = s->access,
 		.keys = s->keys,
-		.prefix = s->value,
-		.max_bytes = s->number,
 	};
 }
 
@@ -196,9 +193,6 @@ describe(const PermModel *model, const PermPart *part, ErrCode code,
 				role);
 			return false;
 		case ERR_INVALID_AUTH_MGMT:
-			if (part->kind == PERMSTATEMENT_LIMIT_ROLE)
-				return console_fail(error, "22023",
-									"the role root cannot have a limit");
 			if (part->kind == PERMSTATEMENT_GRANT_KEYS)
 				return console_fail(error, "22023", "the key range is empty");
 			return console_fail(error, "0LP01",

@@ -3,8 +3,8 @@
  *    Translates statements for the model of permissions, and its refusals into
  *    errors of the console.
  *
- * The statements are CREATE and DROP of users and roles, GRANT, REVOKE and
- * ALTER ROLE ... LIMIT.  The functions that return false have set the error.
+ * The statements are CREATE and DROP of users and roles, GRANT and REVOKE.  The
+ * functions that return false have set the error.
  */
 #ifndef CONSOLE_PERMSQL_H
 #define CONSOLE_PERMSQL_H

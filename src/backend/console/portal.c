@@ -148,7 +148,7 @@ static const StatementInfo statements[] = {
 	{STATEMENT_REVOKE_ROLE, change_phases, 0},
 	{STATEMENT_GRANT_KEYS, change_phases, 0},
 	{STATEMENT_REVOKE_KEYS, change_phases, 0},
-	{STATEMENT_LIMIT_ROLE, change_phases, 0},
+	{STATEMENT_ALTER_PREFIX, change_phases, 0},
 	{STATEMENT_AUTH_ENABLE, change_phases, 0},
 	{STATEMENT_AUTH_PERMISSIVE, change_phases, 0},
 	{STATEMENT_AUTH_DISABLE, change_phases, 0},

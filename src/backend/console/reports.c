@@ -6,7 +6,7 @@
  *
  *  authenticator (authn/authenticator/validate.c)   HBA rules, modules' policies
  *  authorize()                                      policy and roles
- *  owners_check_bytes()                             the limits of roles
+ *  owners_check_bytes()                             the limits on prefixes
  *
  * The rows show the client's origin and HBA rule, each permission of the user
  * that touches the keys, and last the decision with its reason.
@@ -538,24 +538,22 @@ put_source(const Reporter *r, const PolicySource *source, Buf *out)
 }
 
 /*
- * The decision about an authorized client.  For WRITE, try the limits of its
- * roles on a put of the first key with an empty value.
+ * The decision about an authorized client.  For WRITE, try the storage
+ * limits on a put of the first key with an empty value.
  */
 static void
 put_limit(const Reporter *r, Buf *out)
 {
 	const LogOp put = {
 		.kind = LOGOP_PUT,
-		.identity = r->reply.identity,
 		.put.key = r->statement->keys.begin,
 	};
-	TightestLimit limit = {.role = NULL};
-	Bytes role;
+	TightestLimit limit = {.limit = NULL};
 
 	if ((r->statement->access & ACCESS_WRITE) != 0 &&
-		owners_check_bytes(r->v, &put, &limit) != ERR_NONE)
+		owners_check_bytes(r->v, &r->reply.identity, &put, &limit) != ERR_NONE)
 		buf_printf(out, "DENIED except for deletes: no room");
-	else if (limit.role != NULL)
+	else if (limit.limit != NULL)
 		buf_printf(out, "PERMITTED: room for a value of %" PRId64 " bytes",
 				   limit.left_bytes);
 	else
@@ -563,10 +561,8 @@ put_limit(const Reporter *r, Buf *out)
 		buf_printf(out, "PERMITTED");
 		return;
 	}
-	role = cowitem_key(&limit.role->item);
-	buf_printf(out, " in the limit of role %.*s on PREFIX ", (int) role.len,
-			   role.data);
-	keytext_put_constant(out, limit.prefix);
+	buf_printf(out, " in the limit on PREFIX ");
+	keytext_put_constant(out, cowitem_key(&limit.limit->item));
 }
 
 /*

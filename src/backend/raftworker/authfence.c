@@ -32,6 +32,7 @@ typedef enum AuthObject
 	OBJECT_USER,
 	OBJECT_ROLE,
 	OBJECT_CERTIFICATE,
+	OBJECT_LIMIT,
 	OBJECT_ALL /* LOGOP_PERMISSIONS may change any user and role */
 } AuthObject;
 
@@ -108,6 +109,8 @@ fence_of(const LogOp *op)
 		add_object(&fence, OBJECT_ROLE, *target.role);
 	if (target.certificate != NULL)
 		add_object(&fence, OBJECT_CERTIFICATE, target.certificate->serial);
+	if (target.prefix != NULL)
+		add_object(&fence, OBJECT_LIMIT, *target.prefix);
 	add_object(&fence, target.is_mode ? OBJECT_AUTH_ENABLED : OBJECT_ALL,
 			   BYTES_EMPTY);
 	return fence;

@@ -52,10 +52,10 @@ STATEMENT("CREATE ROLE",
 		  "CREATE ROLE [IF NOT EXISTS] name, ...",
 		  "Create roles.  A role holds permissions on keys and is granted to users.",
 		  "CREATE ROLE app;")
-STATEMENT("ALTER ROLE",
-		  "ALTER ROLE name LIMIT {bytes | 'size' | NULL} ON PREFIX 'prefix'",
-		  "Limit the number of bytes that the role's users can store under a prefix.",
-		  "ALTER ROLE app LIMIT '100MB' ON PREFIX '/app/';")
+STATEMENT("ALTER PREFIX",
+		  "ALTER PREFIX 'prefix' LIMIT {bytes | 'size' | NONE}",
+		  "Limit the number of bytes that users can store under a prefix, including its history.",
+		  "ALTER PREFIX '/app/' LIMIT '100MB';")
 STATEMENT("DROP ROLE",
 		  "DROP ROLE [IF EXISTS] name, ...",
 		  "Remove roles and revoke them from their users.",

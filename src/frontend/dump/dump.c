@@ -30,6 +30,7 @@
 #include "backup/snapcipher.h"
 #include "state/lease/lease.h"
 #include "state/mvcc/kvrecord.h"
+#include "state/mvcc/prefixlimit.h"
 #include "storage/cow/store.h"
 
 /* this program */
@@ -63,7 +64,6 @@ static void dump_meta(const SnapFile *file);
 static int dump_record(void *arg, const SnapRecord *record);
 static void dump_auth(const StoreVersion *state, const SnapRecord *record);
 static void dump_role(const RoleEntry *role);
-static void dump_limits(const CowTree *limits);
 static void dump_user(const UserEntry *user, bool shows_hash);
 static void dump_lease(const SnapRecord *record);
 static void dump_key(const SnapFile *file, const SnapRecord *record);
@@ -294,6 +294,16 @@ dump_auth(const StoreVersion *state, const SnapRecord *record)
 		put_text("issuer", revoked->certificate.issuer);
 		return;
 	}
+	if (prefixlimit_owns_row(record->key))
+	{
+		const Bytes prefix = prefixlimit_row_prefix(record->key);
+
+		put_text("name", BYTES_LITERAL("prefixLimit"));
+		put_text("prefix", prefix);
+		printf(",\"max_bytes\":%" PRId64,
+			   prefixlimit_find(state, prefix)->max_bytes);
+		return;
+	}
 	put_text("name", record->key);
 	if (record->value.len == 1)
 		printf(",\"value\":%s%s", state->auth_enabled ? "true" : "false",
@@ -325,27 +335,6 @@ dump_role(const RoleEntry *role)
 									  range.kind == KEYRANGE_FROM ? "from key" :
 																	"range");
 		is_first = false;
-	}
-	printf("]");
-	if (role->limits.nitems > 0)
-		dump_limits(&role->limits);
-}
-
-static void
-dump_limits(const CowTree *limits)
-{
-	CowCursor cursor;
-	const char *comma = "";
-
-	printf(",\"limits\":[");
-	for (const CowItem *item = cowtree_seek(limits, &cursor, BYTES_EMPTY);
-		 item != NULL; item = cowtree_next(&cursor))
-	{
-		printf("%s{\"max_bytes\":%" PRId64, comma,
-			   container_of(item, ByteLimit, item)->max_bytes);
-		put_text("prefix", cowitem_key(item));
-		printf("}");
-		comma = ",";
 	}
 	printf("]");
 }

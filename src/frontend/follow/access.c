@@ -348,8 +348,8 @@ compare_roles(const Member *before, const Member *after, MemContext *mcx)
 									(int) role.len, role.data),
 						 &users);
 	}
-	report_add_names(CHANGE_CLOSES, "roles have storage limits",
-					 &new->limited_roles);
+	report_add_names(CHANGE_CLOSES, "prefixes have storage limits",
+					 &new->limited_prefixes);
 }
 
 /* The limits that are settings, and the history that clients can read. */

@@ -152,8 +152,6 @@ wants_changes(const Filter *filter, Bytes encoded)
 
 		for (uint32_t j = 0; j < role->nperms; j++)
 			is_found |= wants_range(filter, &role->perms[j].range);
-		for (uint32_t j = 0; j < role->nlimits; j++)
-			is_found |= wants_prefix(filter, role->limits[j].prefix);
 	}
 	mcx_destroy(mcx);
 	return is_found;

@@ -14,7 +14,7 @@ import {
 import {suggestion} from './suggest.js';
 import {
 	author, badge, button, count, empty, facts, field, heading, listSwitcher, listing, literal, muted, notice,
-	passwordFields, permission, queryPanel, roleLink, section, size, table, textInput, time, timestamp, userLink,
+	passwordFields, permission, queryPanel, roleLink, section, table, textInput, time, timestamp, userLink,
 } from './widgets.js';
 
 const USERS_SQL = `${PERMISSIONS_SQL};\n${GRANTED_SQL}`;
@@ -26,8 +26,7 @@ SELECT fingerprint, source, expires FROM tokens WHERE username = $1;
 ${GRANTED_SQL}`;
 
 const ROLE_SQL = `${PERMISSIONS_SQL};
-SELECT keys, max(last_used) AS last_used FROM effective_permissions WHERE role = $1 GROUP BY keys;
-SELECT prefix, used_bytes, max_bytes FROM role_limits WHERE role = $1`;
+SELECT keys, max(last_used) AS last_used FROM effective_permissions WHERE role = $1 GROUP BY keys`;
 
 const HISTORY_SQL = 'SELECT number, at, username, author_kind, statement FROM permission_history ORDER BY number DESC';
 
@@ -245,7 +244,7 @@ function showRole(name, signal) {
 
 function rolePage(name, results) {
 	const model = arrange(results);
-	const [uses, limits] = results.slice(4);
+	const [uses] = results.slice(4);
 	const role = model.roles.get(name);
 	const mayChange = user.isAdmin && name !== 'root';
 	const lastUsed = new Map(uses.map(use => [rangeText(parseRange(use.keys)), use.last_used]));
@@ -264,11 +263,6 @@ function rolePage(name, results) {
 		mayChange && button('Grant…', () => grantToRole(name))),
 		section('Users', membershipTable(role.memberships, ['User', row => userLink(row.username)], 'No stored users'),
 			user.isAdmin && button('Grant to a user…', () => grantRole([name], others))),
-		limits.length > 0 && section('Storage limits', table([
-			['Prefix', limit => literal(limit.prefix)],
-			['Used', limit => size(limit.used_bytes), 'number'],
-			['Limit', limit => size(limit.max_bytes), 'number'],
-		], limits)),
 	];
 }
 

@@ -22,7 +22,7 @@ typedef enum AuthChangeKind
 	CHANGE_REVOKE_ROLE,			  /* user, role */
 	CHANGE_GRANT_KEYS,			  /* role, access, keys */
 	CHANGE_REVOKE_KEYS,			  /* role, access, keys */
-	CHANGE_LIMIT,				  /* role, max_bytes; id is the prefix */
+	CHANGE_LIMIT,				  /* max_bytes; id is the prefix */
 	CHANGE_PASSWORD,			  /* user */
 	CHANGE_NO_PASSWORD,			  /* user */
 	CHANGE_RETAIN_PASSWORD,		  /* user, until_s */

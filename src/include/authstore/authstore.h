@@ -108,28 +108,13 @@ typedef struct RoleEntry
 	CowTree perms;	   /* PermEntry, by (key, range_end) */
 	IntervalTree read; /* intervals that may be read */
 	IntervalTree write;
-	CowTree limits; /* ByteLimit, by prefix */
 } RoleEntry;
-
-/* The role's users may fill a prefix up to max_bytes (doc/design/owners.md). */
-typedef struct ByteLimit
-{
-	CowItem item;	   /* the prefix; may be empty */
-	int64_t max_bytes; /* not negative */
-	uint8_t prefix[];
-} ByteLimit;
 
 typedef struct RolePerm
 {
 	uint32_t perm_type; /* PermType, or unknown: grants nothing */
 	KeyRange range;
 } RolePerm;
-
-typedef struct RoleLimit
-{
-	Bytes prefix;
-	int64_t max_bytes;
-} RoleLimit;
 
 /* A role outside the store, in arrays that may grow (lib/array.h). */
 typedef struct RoleDef
@@ -138,9 +123,6 @@ typedef struct RoleDef
 	RolePerm *perms; /* sorted by keyrange_compare(), without duplicates */
 	uint32_t nperms;
 	uint32_t perms_cap;
-	RoleLimit *limits; /* sorted by prefix */
-	uint32_t nlimits;
-	uint32_t limits_cap;
 } RoleDef;
 
 /* The same for a user, without credentials. */
@@ -154,8 +136,6 @@ typedef struct UserDef
 
 /* The role's bits ACCESS_x on exactly these keys.  role may be NULL. */
 extern uint32_t roledef_access(const RoleDef *role, const KeyRange *keys);
-/* The role's limit on exactly this prefix; -1: none.  role may be NULL. */
-extern int64_t roledef_limit(const RoleDef *role, Bytes prefix);
 /* NULL if the user lacks the role.  user may be NULL. */
 extern const Membership *userdef_membership(const UserDef *user, Bytes role);
 /* Compare a KeyRange with a RolePerm, for a binary search. */
@@ -361,6 +341,9 @@ extern void role_encode(const RoleEntry *role, Buf *out);
  */
 extern bool user_load(StoreVersion *draft, Bytes name, Bytes record);
 extern bool role_load(StoreVersion *draft, Bytes name, Bytes record);
+/* For the conversion of old snapshots: *rest gets any further fields. */
+extern bool role_load_partial(StoreVersion *draft, Bytes name, Bytes record,
+							  Bytes *rest);
 
 /*
  * Thread: loader.  Put a record of the table "auth" into the draft: whether

@@ -13,7 +13,7 @@
 /* Each array is sorted by name. */
 typedef struct PermBatch
 {
-	RoleDef *roles; /* new, or with other permissions or limits */
+	RoleDef *roles; /* new, or with other permissions */
 	uint32_t nroles;
 	UserDef *users; /* new and without a password, or with other roles */
 	uint32_t nusers;

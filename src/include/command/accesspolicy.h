@@ -46,8 +46,8 @@ typedef struct AccessPolicy
 	bool auth_enabled; /* false also in permissive mode */
 	PolicyUser *users; /* sorted by name */
 	uint32_t nusers;
-	NameList limited_roles; /* the roles that have storage limits */
-	CertificateOp *revoked; /* by REVOKE CERTIFICATE; without at_s */
+	NameList limited_prefixes; /* those that have storage limits */
+	CertificateOp *revoked;	   /* by REVOKE CERTIFICATE; without at_s */
 	uint32_t nrevoked;
 
 	/* set by the caller */

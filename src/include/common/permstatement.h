@@ -33,8 +33,7 @@ typedef enum PermStatementKind
 	PERMSTATEMENT_GRANT_ROLE_UNTIL, /* users, roles, until_s */
 	PERMSTATEMENT_REVOKE_ROLE,		/* users, roles */
 	PERMSTATEMENT_GRANT_KEYS,		/* roles, access, keys */
-	PERMSTATEMENT_REVOKE_KEYS,		/* roles, access, keys */
-	PERMSTATEMENT_LIMIT_ROLE		/* roles, prefix, max_bytes */
+	PERMSTATEMENT_REVOKE_KEYS		/* roles, access, keys */
 } PermStatementKind;
 
 typedef struct PermStatement
@@ -48,8 +47,6 @@ typedef struct PermStatement
 	int64_t until_s; /* since 1970; 0: no end */
 	uint32_t access; /* bits ACCESS_x to add or remove */
 	KeyRange keys;
-	Bytes prefix;
-	int64_t max_bytes; /* negative: remove the limit */
 } PermStatement;
 
 /*

@@ -61,9 +61,8 @@ typedef enum StatementKind
 	STATEMENT_REVOKE_ROLE,
 	STATEMENT_GRANT_KEYS, /* access, keys, to names */
 	STATEMENT_REVOKE_KEYS,
-	STATEMENT_LIMIT_ROLE,  /* names[0], value: the prefix, number: bytes; -1: no
-							  limit */
-	STATEMENT_AUTH_ENABLE, /* is_forced */
+	STATEMENT_ALTER_PREFIX, /* value: the prefix, number: bytes or -1 */
+	STATEMENT_AUTH_ENABLE,	/* is_forced */
 	STATEMENT_AUTH_PERMISSIVE,
 	STATEMENT_AUTH_DISABLE,
 	STATEMENT_EXPLAIN_ACCESS, /* names[0], access, keys, roles, address, tls */

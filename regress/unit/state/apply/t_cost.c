@@ -24,6 +24,7 @@
 #include "postmaster/subsystems.h"
 #include "state/apply/apply.h"
 #include "state/apply/cost.h"
+#include "state/mvcc/prefixlimit.h"
 #include "state/apply/owners.h"
 #include "state/mvcc/valuecipher.h"
 #include "state/watch/registry.h"
@@ -236,9 +237,10 @@ add_permissions(void)
 						  .role = {numbered(i % nroles), PERM_READWRITE,
 								   part_of(i, ngrants)}});
 	for (uint32_t i = 0; i <= store.nlimits; i++)
-		apply_ok((LogOp) {
-			LOGOP_ROLE_LIMIT,
-			.limit = {numbered(0), i == 0 ? B("k") : numbered(i), INT32_MAX}});
+		assert_int_equal(prefixlimit_set(store_draft(),
+										 i == 0 ? B("k") : numbered(i),
+										 INT32_MAX),
+						 ERR_NONE);
 	for (uint32_t i = 0; i < store.npolicy_items; i++)
 	{
 		KeyRange part = part_of(i, store.npolicy_items);

@@ -108,7 +108,7 @@ moduleuser_has_work(void)
 }
 
 /*
- * HBA rules, the limits of roles, leases and the console know a user by name.
+ * HBA rules, leases and the console know a user by name.
  * So a name belongs either to a stored user or to the user of a module, never
  * to both.  authorize() enforces the same for a user who is added later.
  */

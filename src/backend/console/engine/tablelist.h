@@ -15,7 +15,7 @@ TABLE(roles)
 TABLE(memberships)
 TABLE(permissions)
 TABLE(effective_permissions)
-TABLE(role_limits)
+TABLE(prefix_limits)
 TABLE(usage)
 
 /* tables_permhistory.c */

@@ -1,7 +1,7 @@
 /*
  * tables_auth.c
  *    Who may do what: users, roles, memberships, permissions,
- *    effective_permissions, role_limits, usage.
+ *    effective_permissions, prefix_limits, usage.
  *
  * These tables show no password hash and no token.  tables_access.c has the
  * table "tokens", which lists simple tokens by their hashes.
@@ -16,7 +16,7 @@
 #include "arraytext.h"
 #include "authstore/usage.h"
 #include "rowaccess.h"
-#include "state/mvcc/prefixsize.h"
+#include "state/mvcc/prefixlimit.h"
 #include "tables.h"
 
 /* a walk over users or roles, and over what each of them has */
@@ -35,9 +35,6 @@ typedef struct AuthScan
 	bool has_perms; /* perms is open, for the role role_name */
 	Bytes role_name;
 	int64_t until_s; /* of that role, for the current user */
-
-	CowCursor limits;
-	const CowItem *limit; /* the next one of the current role */
 } AuthScan;
 
 static const char *const access_names[] = {
@@ -395,51 +392,51 @@ const RowSource table_effective_permissions = {
 	.next = effective_next,
 };
 
-/* ---- role_limits ---- */
+/* ---- prefix_limits ---- */
 
+/* Users see the limits on the keys that they can write. */
 static RowStep
-role_limits_next(RowScan *scan, RowValue *row)
+prefix_limits_next(RowScan *scan, RowValue *row)
 {
-	const StoreVersion *v = scan->view->version;
+	const RowView *view = scan->view;
 	AuthScan *s = scan->state;
+	MemContext *mcx = rowsource_row_memory(scan);
+	const PrefixLimit *limit;
+	KeyRange keys;
 
-	if (s->limit != NULL)
-	{
-		row[0] = row_stored(cowitem_key(s->item));
-		row[1] = row_stored(cowitem_key(s->limit));
-		row[2] = row_number(container_of(s->limit, ByteLimit, item)->max_bytes);
-		row[3] =
-			row_number((int64_t) prefixsize_read(v, cowitem_key(s->limit)));
-		s->limit = cowtree_next(&s->limits);
-		return ROW_FOUND;
-	}
-	if (!next_item(scan, &v->roles))
+	if (!next_item(scan, &view->version->prefix_limits))
 		return ROW_END;
-	if (row_access_role(scan->view, cowitem_key(s->item)))
-		s->limit = cowtree_seek(&container_of(s->item, RoleEntry, item)->limits,
-								&s->limits, BYTES_EMPTY);
-	return ROW_HIDDEN;
+	limit = container_of(s->item, PrefixLimit, item);
+	keys = keyrange_prefix_alloc(mcx, cowitem_key(s->item));
+	if (!row_access_auditor(view) &&
+		!explain_permits_part(view->version, view->identity, ACCESS_WRITE,
+							  &keys, mcx))
+		return ROW_HIDDEN;
+	row[0] = row_stored(cowitem_key(s->item));
+	row[1] = row_number(limit->max_bytes);
+	row[2] = row_number((int64_t) atomic_load(&limit->used_bytes));
+	return ROW_FOUND;
 }
 
-static const RowColumn role_limits_columns[] = {
-	ROW_COLUMN("role", PG_TEXT, "A role."),
+static const RowColumn prefix_limits_columns[] = {
 	ROW_COLUMN("prefix", PG_TEXT, "A key prefix."),
-	ROW_COLUMN("max_bytes", PG_INT8,
-			   "The role's users may fill the prefix up to this size."),
+	ROW_COLUMN(
+		"max_bytes", PG_INT8,
+		"Users without the role root may fill the prefix up to this size."),
 	ROW_COLUMN(
 		"used_bytes", PG_INT8,
 		"Bytes currently stored under the prefix, including history that is not yet compacted."),
 };
 
-const RowSource table_role_limits = {
+const RowSource table_prefix_limits = {
 	.schema = "public",
-	.name = "role_limits",
+	.name = "prefix_limits",
 	.oid = 20041,
-	.comment = "Storage limits of roles.",
-	ROW_COLUMNS(role_limits_columns),
+	.comment = "Storage limits of key prefixes.",
+	ROW_COLUMNS(prefix_limits_columns),
 	.usual_rows = 100,
 	.state_bytes = sizeof(AuthScan),
-	.next = role_limits_next,
+	.next = prefix_limits_next,
 };
 
 /* ---- usage ---- */

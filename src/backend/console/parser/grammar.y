@@ -766,12 +766,15 @@ user_statement:
 		{ statement_names(p, STATEMENT_CREATE_USER, "CREATE ROLE", query_name_list(p, NULL, $4)); }
 	| ALTER user_or_role account optional_with user_change
 		{ statement_names(p, STATEMENT_ALTER_USER, "ALTER ROLE", query_name_list(p, NULL, $3)); }
-	| ALTER user_or_role account LIMIT byte_limit ON PREFIX STRING
+	| ALTER user_or_role account LIMIT
 		{
-			if (!$2)
-				parser_fail(p, @2, "42601", "only a role can have a limit on bytes");
-			statement_names(p, STATEMENT_LIMIT_ROLE, "ALTER ROLE", query_name_list(p, NULL, $3));
-			statement_value(p, statement_bytes(p, $8));
+			parser_fail_hint(p, @4, "42601", "a storage limit belongs to a prefix, not to a role or user",
+							 "Run ALTER PREFIX 'prefix' LIMIT 'size' as an administrator.  Permissions files do not contain limits.");
+		}
+	| ALTER PREFIX STRING LIMIT byte_limit
+		{
+			statement_is(p, STATEMENT_ALTER_PREFIX, "ALTER PREFIX");
+			statement_value(p, statement_bytes(p, $3));
 		}
 	| CREATE ROLE if_not_exists accounts
 		{ statement_names(p, STATEMENT_CREATE_ROLE, "CREATE ROLE", $4); }
@@ -890,7 +893,7 @@ user_or_role:
 byte_limit:
 	NUMBER							{ statement_number(p, @1, $1); }
 	| STRING						{ statement_size(p, @1, $1); }
-	| NULL_							{ p->statement->number = -1; }
+	| NAME							{ statement_check_word(p, @1, $1, "none"); p->statement->number = -1; }
 ;
 
 optional_user:

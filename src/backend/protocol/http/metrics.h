@@ -12,7 +12,7 @@
 #include "request/request.h"
 #include "storage/ipc/control.h"
 
-/* the whole page */
+/* the page that every listener serves */
 extern void metrics_write(Buf *out);
 
 /* the lines HELP and TYPE */
@@ -22,6 +22,9 @@ extern void metrics_put_head(Buf *out, const char *name, const char *type,
 /* those lines, and one value without labels */
 extern void metrics_put_value(Buf *out, const char *name, const char *type,
 							  const char *help, uint64_t value);
+
+/* the value of a label, quoted and escaped */
+extern void metrics_put_label_value(Buf *out, Bytes value);
 
 /* for the label grpc_type */
 extern const char *metrics_kind_name(RpcKind kind);
@@ -51,6 +54,9 @@ extern void metrics_write_members(Buf *out);
 
 /* claviger_archive_..., if archiving is on */
 extern void metrics_write_archive(Buf *out);
+
+/* claviger_prefix_..., whose labels are not for anonymous clients */
+extern void metrics_write_limits(Buf *out);
 
 /* vars.c: the JSON object of /debug/vars */
 extern void vars_write(Buf *out);

@@ -75,16 +75,10 @@ put_lists(Buf *out, const CertExpiry *validity)
 	}
 }
 
-/* Add a label, and escape characters that would end it. */
+/* Add a further label. */
 static void
 put_label(Buf *out, const char *name, const char *value)
 {
-	buf_printf(out, ",%s=\"", name);
-	for (const char *c = value; *c != '\0'; c++)
-	{
-		if (*c == '"' || *c == '\\')
-			buf_printf(out, "\\");
-		buf_append(out, c, 1);
-	}
-	buf_printf(out, "\"");
+	buf_printf(out, ",%s=", name);
+	metrics_put_label_value(out, bytes_from_cstr(value));
 }

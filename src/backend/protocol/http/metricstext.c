@@ -60,3 +60,19 @@ metrics_put_buckets(Buf *out, const char *name, const char *labels,
 	buf_printf(out, "%s_count%s%s%s %" PRIu64 "\n", name, open, labels, close,
 			   sum);
 }
+
+/* Quote a value, and escape the characters that would end it. */
+void
+metrics_put_label_value(Buf *out, Bytes value)
+{
+	buf_put_u8(out, '"');
+	for (size_t i = 0; i < value.len; i++)
+	{
+		const uint8_t c = value.data[i];
+
+		if (c == '"' || c == '\\' || c == '\n')
+			buf_put_u8(out, '\\');
+		buf_put_u8(out, c == '\n' ? 'n' : c);
+	}
+	buf_put_u8(out, '"');
+}

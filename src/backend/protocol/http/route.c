@@ -90,6 +90,7 @@ static void route(HttpExchange *x);
 static void route_call(HttpExchange *x);
 static const RpcInfo *find_route(Bytes path);
 static void respond_metrics(HttpExchange *x);
+static void write_metrics_with_names(Buf *out);
 static void respond_version(HttpExchange *x);
 static void respond_written(HttpExchange *x, const char *content_type,
 							void (*write)(Buf *out));
@@ -371,7 +372,18 @@ respond_metrics(HttpExchange *x)
 		httpresponse_send(x, 503, CONTENT_TEXT,
 						  BYTES_LITERAL("the member waits for its cluster\n"));
 	else
-		respond_written(x, METRICS_CONTENT, metrics_write);
+		respond_written(x, METRICS_CONTENT,
+						x->transport->conn->is_for_metrics ?
+							write_metrics_with_names :
+							metrics_write);
+}
+
+/* Only a listener for metrics, which clients need not reach, reveals names. */
+static void
+write_metrics_with_names(Buf *out)
+{
+	metrics_write(out);
+	metrics_write_limits(out);
 }
 
 static void

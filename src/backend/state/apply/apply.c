@@ -52,6 +52,7 @@
 #include "state/mvcc/author.h"
 #include "state/mvcc/kvrecord.h"
 #include "state/mvcc/mvcc.h"
+#include "state/mvcc/prefixlimit.h"
 #include "state/mvcc/timehorizon.h"
 #include "state/mvcc/valuecipher.h"
 #include "storage/bdb/tables.h"
@@ -105,6 +106,7 @@ static ErrCode apply_lease_revoke(ApplyState *apply, Entry *entry);
 static void apply_lease_checkpoint(ApplyState *apply, const Entry *entry);
 static ErrCode apply_auth(ApplyState *apply, Entry *entry);
 static ErrCode change_auth(ApplyState *apply, const LogOp *op);
+static ErrCode change_limit(ApplyState *apply, const LogOp *op);
 static void record_change(void *arg, const AuthChange *change);
 static void forget_user(void *arg, Bytes user);
 static void release_leases(void *arg, Bytes user);
@@ -166,7 +168,7 @@ apply_create(const ApplyPersist *persist, uint64_t replay_index)
 		.arg = apply,
 	};
 	mvcc_compact_resume(store_draft());
-	owners_choose_prefixes(store_draft());
+	prefixlimit_recount(store_draft());
 	return apply;
 }
 
@@ -340,7 +342,8 @@ entry_execute(ApplyState *apply, Entry *entry)
 	if (error == ERR_NONE)
 		error = follow_check_writer(apply->draft, entry->op.kind);
 	if (error == ERR_NONE)
-		error = owners_check_bytes(apply->draft, &entry->op, &limit);
+		error = owners_check_bytes(apply->draft, &entry->op.identity,
+								   &entry->op, &limit);
 	if (error != ERR_NONE)
 		return error;
 	/* tests make a member differ from the others */
@@ -542,8 +545,8 @@ apply_lease_checkpoint(ApplyState *apply, const Entry *entry)
 }
 
 /*
- * Change users or roles, and what depends on them: leases, the record of use,
- * and the prefixes whose bytes are counted.
+ * Change users or roles, and what depends on them: leases and the record of
+ * use.
  */
 static ErrCode
 apply_auth(ApplyState *apply, Entry *entry)
@@ -565,8 +568,6 @@ apply_auth(ApplyState *apply, Entry *entry)
 		revokedtoken_cut_off(&tokens, op->user.name, op->time_ms / 1000);
 	if (op->kind == LOGOP_AUTH_DISABLE)
 		usage_discard(&usage, BYTES_EMPTY, 0);
-	if (logop_has(op->kind, OP_CHANGES_LIMITS))
-		owners_choose_prefixes(apply->draft);
 	return ERR_NONE;
 }
 
@@ -580,7 +581,27 @@ change_auth(ApplyState *apply, const LogOp *op)
 	if (op->kind == LOGOP_FOLLOW_AUTH)
 		return auth_import(apply->draft, &op->follow, &apply->auth,
 						   apply->scratch);
+	if (op->kind == LOGOP_PREFIX_LIMIT)
+		return change_limit(apply, op);
 	return auth_apply(apply->draft, op, &apply->auth);
+}
+
+/* Set or remove a limit.  No permission changes, so the auth revision stays. */
+static ErrCode
+change_limit(ApplyState *apply, const LogOp *op)
+{
+	const Bytes prefix = op->limit.prefix;
+	const ErrCode error =
+		prefixlimit_set(apply->draft, prefix, op->limit.max_bytes);
+	Buf key = {.mcx = apply->scratch};
+
+	if (error != ERR_NONE)
+		return error;
+	prefixlimit_encode(apply->draft, prefix, &key, record_begin(apply));
+	persist_auth_row(apply, buf_bytes(&key), buf_bytes(&apply->record));
+	record_change(apply, &(AuthChange) {CHANGE_LIMIT, .id = prefix,
+										.max_bytes = op->limit.max_bytes});
+	return ERR_NONE;
 }
 
 /* AuthSink.on_change */

@@ -10,7 +10,6 @@
 /* this layer and below */
 #include "authz/authorize.h"
 #include "state/apply/cost.h"
-#include "state/apply/owners.h"
 
 /*
  * The charge for the entry itself.  With these figures one user has less than
@@ -30,6 +29,8 @@
 
 /* the prefix of a limit is compared with this many keys in a step */
 #define LIMIT_CHECKS_PER_STEP 8
+/* nested limits on one key; only an administrator can create more */
+#define LIMITS_PER_KEY 4
 
 /* Estimate the stages of entry_execute() in apply.c. */
 uint64_t
@@ -37,12 +38,14 @@ cost_estimate(const StoreVersion *v, const LogOp *op,
 			  const MvccUnapplied *unapplied, MemContext *scratch)
 {
 	AccessList needs;
+	uint64_t nlimits;
 
 	required_init(&needs, scratch);
 	required_add_logop(&needs, op);
+	nlimits =
+		size_min(v->prefix_limits.nitems, (size_t) needs.n * LIMITS_PER_KEY);
 	return authorize_estimate_steps(v, &op->identity, &needs) +
-		   owners_count_limits(v, &op->identity) * needs.n /
-			   LIMIT_CHECKS_PER_STEP +
+		   nlimits * needs.n / LIMIT_CHECKS_PER_STEP +
 		   (mvcc_is_small(op) ? 0 : mvcc_estimate_steps(v, op, unapplied));
 }
 

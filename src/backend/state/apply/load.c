@@ -28,6 +28,7 @@
 #include "state/membership/format.h"
 #include "state/membership/member.h"
 #include "state/mvcc/mvcc.h"
+#include "state/mvcc/prefixlimit.h"
 #include "state/mvcc/timehorizon.h"
 
 typedef struct Loader
@@ -152,6 +153,8 @@ load_record(StoreVersion *draft, TableId table, Bytes key, Bytes record)
 				return revokedtoken_load(draft, key, record);
 			if (permhistory_owns_row(key))
 				return permhistory_load(draft, key, record);
+			if (prefixlimit_owns_row(key))
+				return prefixlimit_load(draft, key, record);
 			if (usage_owns_row(key))
 				return usage_load(draft, key, record);
 			return auth_load(draft, key, record);

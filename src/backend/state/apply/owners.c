@@ -1,10 +1,10 @@
 /*
  * owners.c
- *    The limits of users on leases, and of roles on bytes.
+ *    The limits of users on leases and on stored bytes.
  *
  * Apply enforces them, not the backend, so that concurrent requests cannot
  * exceed them together.  The limit on leases comes with the entry; the limits
- * on prefixes are part of the roles.
+ * on prefixes are part of the state.
  * See doc/design/owners.md.
  *
  * Thread: apply.  EXPLAIN ACCESS calls owners_check_bytes() in a backend.
@@ -15,60 +15,17 @@
 #include "authstore/authstore.h"
 #include "state/apply/owners.h"
 #include "state/lease/lease.h"
-#include "state/mvcc/prefixsize.h"
 
-static void find_tightest(const StoreVersion *v, const RoleEntry *role,
-						  const LogOp *op, TightestLimit *tightest);
-static void want_prefixes(StoreVersion *draft, const RoleEntry *role);
-
+/* The limits on prefixes apply to every writer except administrators. */
 ErrCode
-owners_check_bytes(const StoreVersion *v, const LogOp *op,
-				   TightestLimit *tightest)
+owners_check_bytes(const StoreVersion *v, const Identity *writer,
+				   const LogOp *op, TightestLimit *tightest)
 {
-	RoleNameCursor roles;
-	Bytes name;
-
 	*tightest = (TightestLimit) {.left_bytes = INT64_MAX};
-	if (likely(v->prefix_sizes.nitems == 0) ||
-		!auth_is_limited(v, &op->identity, &roles))
-		return ERR_NONE;
-	while (role_names_next(&roles, &name))
-	{
-		const RoleEntry *role = auth_role(v, name);
-
-		if (role != NULL)
-			find_tightest(v, role, op, tightest);
-	}
+	if (unlikely(v->prefix_limits.nitems > 0) &&
+		auth_is_limited(v, writer, NULL))
+		*tightest = prefixlimit_tightest(v, op);
 	return tightest->left_bytes < 0 ? ERR_BYTE_LIMIT : ERR_NONE;
-}
-
-/* Count the limits of all roles of an identity, for the cost model. */
-uint64_t
-owners_count_limits(const StoreVersion *v, const Identity *identity)
-{
-	RoleNameCursor roles;
-	Bytes name;
-	uint64_t n = 0;
-
-	if (likely(v->prefix_sizes.nitems == 0) ||
-		!auth_is_limited(v, identity, &roles))
-		return 0;
-	while (role_names_next(&roles, &name))
-	{
-		const RoleEntry *role = auth_role(v, name);
-
-		if (role != NULL)
-			n += role->limits.nitems;
-	}
-	return n;
-}
-
-void
-owners_choose_prefixes(StoreVersion *draft)
-{
-	COWTREE_FOREACH (item, &draft->roles)
-		want_prefixes(draft, container_of(item, RoleEntry, item));
-	prefixsize_drop_unwanted(draft);
 }
 
 /* A lease gets an owner only if its entry has a limit on leases. */
@@ -109,32 +66,4 @@ owners_list_leases(const StoreVersion *draft, Bytes user, MemContext *mcx,
 	}
 	Assert(n == owner->nleases);
 	return n;
-}
-
-/* Replace *tightest if a limit of this role leaves less room. */
-static void
-find_tightest(const StoreVersion *v, const RoleEntry *role, const LogOp *op,
-			  TightestLimit *tightest)
-{
-	COWTREE_FOREACH (item, &role->limits)
-	{
-		const ByteLimit *limit = container_of(item, ByteLimit, item);
-		Bytes prefix = cowitem_key(item);
-		uint64_t cost = prefixsize_cost(v, op, prefix);
-		int64_t left_bytes;
-
-		if (cost == 0)
-			continue;
-		left_bytes =
-			limit->max_bytes - (int64_t) (prefixsize_read(v, prefix) + cost);
-		if (left_bytes < tightest->left_bytes)
-			*tightest = (TightestLimit) {role, prefix, left_bytes};
-	}
-}
-
-static void
-want_prefixes(StoreVersion *draft, const RoleEntry *role)
-{
-	COWTREE_FOREACH (item, &role->limits)
-		prefixsize_want(draft, cowitem_key(item));
 }

@@ -51,7 +51,7 @@
 /* this layer and below */
 #include "mvcc_internal.h"
 #include "state/mvcc/author.h"
-#include "state/mvcc/prefixsize.h"
+#include "state/mvcc/prefixlimit.h"
 #include "state/mvcc/vlog.h"
 
 /* these take as long as examining a short key, which is a unit of work */
@@ -109,7 +109,7 @@ mvcc_compact_begin(StoreVersion *draft, int64_t revision)
 	draft->previous_compacted = draft->compacted_revision;
 	/* 0 means "never compacted", so 0 is stored as 1; see mvcc.h */
 	draft->compacted_revision = revision == 0 ? 1 : revision;
-	prefixsize_recount(draft);
+	prefixlimit_recount(draft);
 	compact.wanted = draft->compacted_revision;
 	compact.wanted_draft = draft->number;
 	compact.has_mark = false;

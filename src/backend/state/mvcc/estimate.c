@@ -158,9 +158,9 @@ mvcc_estimate_steps(const StoreVersion *v, const LogOp *op,
 		case LOGOP_LEASE_REVOKE:
 			return lease_steps(v, op->lease.id);
 		case LOGOP_COMPACT:
-			/* prefixsize_recount() */
-			if (v->prefix_sizes.nitems > 0)
-				return v->prefix_sizes.nitems + v->keys.nitems +
+			/* prefixlimit_recount() */
+			if (v->prefix_limits.nitems > 0)
+				return v->prefix_limits.nitems + v->keys.nitems +
 					   (v->log.end - v->log.first);
 			break;
 		case LOGOP_ANY_FOLLOW:

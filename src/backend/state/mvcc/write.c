@@ -19,7 +19,7 @@
 #include "mvcc_internal.h"
 #include "state/lease/lease.h"
 #include "state/mvcc/author.h"
-#include "state/mvcc/prefixsize.h"
+#include "state/mvcc/prefixlimit.h"
 #include "state/mvcc/valuecipher.h"
 #include "state/mvcc/vlog.h"
 
@@ -360,8 +360,8 @@ version_announce(const MvccWrite *w, const KvVersion *kv)
 {
 	Assert(kv->mod_revision == w->revision);
 	vlog_append(&w->draft->log, kv);
-	if (unlikely(w->draft->prefix_sizes.nitems > 0))
-		prefixsize_add(w->draft, kv);
+	if (unlikely(w->draft->prefix_limits.nitems > 0))
+		prefixlimit_count_version(w->draft, kv);
 	if (w->sink != NULL && w->sink->on_version != NULL)
 		w->sink->on_version(w->sink->arg, kv);
 }

@@ -23,6 +23,7 @@
 #include "state/membership/member.h"
 #include "state/mvcc/kvrecord.h"
 #include "state/mvcc/mvcc.h"
+#include "state/mvcc/prefixlimit.h"
 #include "state/mvcc/timehorizon.h"
 #include "state/snapshot/snapcheck.h"
 
@@ -50,6 +51,8 @@ snapshot_check_record(const SnapRecord *record, int64_t revision,
 				return issuer_load(&(StoreVersion) {0}, value);
 			if (revokedcert_owns_row(key))
 				return revokedcert_load(NULL, key, value);
+			if (prefixlimit_owns_row(key))
+				return prefixlimit_load(NULL, key, value);
 			return auth_load(&(StoreVersion) {0}, key, value);
 		case SNAP_ROLES:
 			return role_load(NULL, key, value) ? NULL :
@@ -93,6 +96,8 @@ snapshot_load_record(StoreVersion *state, const SnapRecord *record)
 	switch (record->table)
 	{
 		case SNAP_AUTH:
+			if (prefixlimit_owns_row(key))
+				return prefixlimit_load(state, key, value);
 			return auth_load(state, key, value);
 		case SNAP_ROLES:
 			return role_load(state, key, value) ? NULL : "a role is malformed";

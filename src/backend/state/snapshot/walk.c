@@ -24,6 +24,7 @@
 #include "state/lease/lease.h"
 #include "state/membership/format.h"
 #include "state/mvcc/mvcc.h"
+#include "state/mvcc/prefixlimit.h"
 #include "state/mvcc/timehorizon.h"
 #include "state/mvcc/valuecipher.h"
 #include "state/snapshot/walk.h"
@@ -35,6 +36,7 @@ static bool item_next(SnapshotWalk *walk, const CowTree *tree,
 static bool put_single(SnapshotWalk *walk, SnapTable table, Bytes name,
 					   SnapRecord *record);
 static bool put_certificate(SnapshotWalk *walk, SnapRecord *record);
+static bool put_limit(SnapshotWalk *walk, SnapRecord *record);
 static bool put_role(SnapshotWalk *walk, SnapRecord *record);
 static bool put_user(SnapshotWalk *walk, SnapRecord *record);
 static bool put_lease(SnapshotWalk *walk, SnapRecord *record);
@@ -87,7 +89,7 @@ void
 snapshot_walk_end(SnapshotWalk *walk)
 {
 	buf_free(&walk->record);
-	buf_free(&walk->usage_key);
+	buf_free(&walk->long_key);
 }
 
 bool
@@ -96,7 +98,7 @@ snapshot_walk_next(SnapshotWalk *walk, SnapRecord *record)
 	Assert(walk->v != NULL);
 	while (walk->stage != WALK_DONE)
 	{
-		walk->record.len = walk->usage_key.len = 0;
+		walk->record.len = walk->long_key.len = 0;
 		if (stage_next(walk, record))
 			return true;
 		walk->stage++;
@@ -159,6 +161,8 @@ stage_next(SnapshotWalk *walk, SnapRecord *record)
 			return put_single(walk, SNAP_AUTH, AUTH_KEY_REVISION, record);
 		case WALK_CERTIFICATES:
 			return put_certificate(walk, record);
+		case WALK_LIMITS:
+			return put_limit(walk, record);
 		case WALK_ROLES:
 			return put_role(walk, record);
 		case WALK_USERS:
@@ -168,8 +172,8 @@ stage_next(SnapshotWalk *walk, SnapRecord *record)
 		case WALK_USAGE_HEAD:
 			if (walk->v->usage.since_s == 0)
 				return false;
-			usage_encode_row(walk->v, NULL, &walk->usage_key, &walk->record);
-			return put_single(walk, SNAP_USAGE, buf_bytes(&walk->usage_key),
+			usage_encode_row(walk->v, NULL, &walk->long_key, &walk->record);
+			return put_single(walk, SNAP_USAGE, buf_bytes(&walk->long_key),
 							  record);
 		case WALK_USAGE:
 			return put_usage(walk, record);
@@ -234,6 +238,20 @@ put_certificate(SnapshotWalk *walk, SnapRecord *record)
 	return true;
 }
 
+/* Make the record of the next storage limit; false after the last. */
+static bool
+put_limit(SnapshotWalk *walk, SnapRecord *record)
+{
+	const CowItem *item;
+
+	if (!item_next(walk, &walk->v->prefix_limits, &item))
+		return false;
+	prefixlimit_encode(walk->v, cowitem_key(item), &walk->long_key,
+					   &walk->record);
+	record_done(walk, SNAP_AUTH, buf_bytes(&walk->long_key), record);
+	return true;
+}
+
 static bool
 put_role(SnapshotWalk *walk, SnapRecord *record)
 {
@@ -289,8 +307,8 @@ put_usage(SnapshotWalk *walk, SnapRecord *record)
 	if (!item_next(walk, &walk->v->usage.entries, &item))
 		return false;
 	usage_encode_row(walk->v, container_of(item, UsageEntry, item),
-					 &walk->usage_key, &walk->record);
-	record_done(walk, SNAP_USAGE, buf_bytes(&walk->usage_key), record);
+					 &walk->long_key, &walk->record);
+	record_done(walk, SNAP_USAGE, buf_bytes(&walk->long_key), record);
 	return true;
 }
 

@@ -1,6 +1,6 @@
 /*
  * prefixsize.h
- *    Counts the bytes that are stored under chosen prefixes, history included.
+ *    Counts the bytes that are stored under a prefix, history included.
  *
  * The size of a prefix counts all versions above the compacted revision, and
  * the keys that lived at that revision.  It leaves out the versions that wait
@@ -15,15 +15,15 @@
 #include "state/mvcc/kvversion.h"
 #include "storage/cow/store.h"
 
-/*
- * The size of a prefix; 0 if the prefix is not counted.  Outside the apply
- * thread the count may be newer than v.
- */
-extern uint64_t prefixsize_read(const StoreVersion *v, Bytes prefix);
+/* The size of a prefix.  This visits all versions under it. */
+extern uint64_t prefixsize_count(const StoreVersion *v, Bytes prefix);
+
+/* What one version adds to that size. */
+extern uint64_t prefixsize_of_version(const KvVersion *kv);
 
 /*
- * The bytes that the puts of an operation would add under a prefix, which need
- * not be counted.  Of a transaction, the larger branch counts.
+ * The bytes that the puts of an operation would add under a prefix.  Of a
+ * transaction, the larger branch counts.
  */
 extern uint64_t prefixsize_cost(const StoreVersion *v, const LogOp *op,
 								Bytes prefix);
@@ -39,21 +39,5 @@ prefixsize_store_claimed(const StoreVersion *v)
 {
 	return v->live_bytes + v->tombstones_due;
 }
-
-/* ---- Thread: apply ---- */
-
-/*
- * To choose the prefixes, call prefixsize_want() for each, then
- * prefixsize_drop_unwanted().  For a new prefix, all versions under it are
- * visited.
- */
-extern void prefixsize_want(StoreVersion *draft, Bytes prefix);
-extern void prefixsize_drop_unwanted(StoreVersion *draft);
-
-/* Count a new version. */
-extern void prefixsize_add(StoreVersion *draft, const KvVersion *kv);
-
-/* Count everything anew, because the compacted revision has moved. */
-extern void prefixsize_recount(StoreVersion *draft);
 
 #endif /* STATE_MVCC_PREFIXSIZE_H */

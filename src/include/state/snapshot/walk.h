@@ -31,6 +31,7 @@ typedef enum WalkStage
 	WALK_AUTH_ENABLED,
 	WALK_AUTH_REVISION,
 	WALK_CERTIFICATES,
+	WALK_LIMITS,
 	WALK_ROLES,
 	WALK_USERS,
 	WALK_LEASES,
@@ -57,7 +58,7 @@ typedef struct SnapshotWalk
 	bool lacks_key;		 /* the walk has ended early: see valuecipher_read() */
 	const KvVersion *kv; /* the next version of the current key, or NULL */
 	Buf record;			 /* value of the last record; heap */
-	Buf usage_key;		 /* its key, for SNAP_USAGE; heap */
+	Buf long_key;		 /* its key, if it has a name in it; heap */
 	uint8_t key[KVRECORD_KEY_BYTES];
 } SnapshotWalk;
 

@@ -94,10 +94,9 @@ typedef struct StoreVersion
 	int64_t compacted_revision; /* 0: never compacted; see mvcc.h */
 	int64_t previous_compacted; /* before the last one since the start */
 	VersionLog log;
-	CowTree authors;	  /* state/mvcc/author.c */
-	uint32_t value_epoch; /* of the newest version: state/mvcc/valuecipher.h */
-	/* bytes under some prefixes: state/mvcc/prefixsize.h */
-	CowTree prefix_sizes;
+	CowTree authors;	   /* state/mvcc/author.c */
+	uint32_t value_epoch;  /* of the newest version: state/mvcc/valuecipher.h */
+	CowTree prefix_limits; /* state/mvcc/prefixlimit.h */
 
 	/* auth state: UserEntry, RoleEntry (authstore/authstore.h) */
 	CowTree users;

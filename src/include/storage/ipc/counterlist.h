@@ -13,7 +13,7 @@ COUNTER(COUNTER_HANDSHAKES_FAILED, "claviger_tls_handshakes_failed_total", "TLS 
 COUNTER(COUNTER_REQUESTS, "claviger_requests_total", "Requests started.")
 COUNTER(COUNTER_REQUESTS_FAILED, "claviger_requests_failed_total", "Requests that ended with an error.")
 COUNTER(COUNTER_NO_SPACE, "claviger_no_space_refusals_total", "Writes refused by the quota or the alarm NOSPACE, or for lack of memory or disk space.")
-COUNTER(COUNTER_OVER_LIMIT, "claviger_limit_refusals_total", "Writes refused by a role's storage limit or by a lease limit.")
+COUNTER(COUNTER_OVER_LIMIT, "claviger_limit_refusals_total", "Writes refused by the storage limit of a prefix or by a lease limit.")
 COUNTER(COUNTER_DENIED, "claviger_permission_denied_total", "Requests refused by authorization.")
 COUNTER(COUNTER_UNENFORCED, "claviger_permission_unenforced_total", "Requests that permissive mode allowed without permission.")
 COUNTER(COUNTER_AUDIT_LOST, "claviger_audit_lost_total", "Events that the audit modules failed to record.")
