@@ -42,6 +42,8 @@
 #include "request/handler.h"
 #include "request/lifecycle.h"
 #include "request/usagereport.h"
+#include "state/apply/owners.h"
+#include "state/apply/predict.h"
 #include "state/lease/lease.h"
 #include "state/membership/member.h"
 #include "state/mvcc/mvcc.h"
@@ -256,7 +258,7 @@ static void
 double_run_for_auth_change(void)
 {
 	while (requests_next_expiry_ms() == 0 && world.answer.n == 0 &&
-		   world.req->wait.auth_change != NULL)
+		   world.req->wait.proposal != NULL)
 		requests_expire(0);
 }
 
@@ -1257,6 +1259,25 @@ authorize_request(const StoreVersion *v, const Identity *identity,
 				  const AccessList *list)
 {
 	return authorize(v, identity, list);
+}
+
+ErrCode
+owners_check_bytes(const StoreVersion *v, const Identity *writer,
+				   const LogOp *op, TightestLimit *tightest)
+{
+	return ERR_NONE;
+}
+
+bool
+predict_may_fail(const StoreVersion *v, const LogOp *op)
+{
+	return false;
+}
+
+Prediction
+predict_entry(const StoreVersion *v, const LogOp *op, ReadLimit limit, Buf *out)
+{
+	return (Prediction) {0};
 }
 
 bool

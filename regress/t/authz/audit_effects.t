@@ -207,7 +207,7 @@ def test_eviction():
 
 server = console.Server(['--modules=audit_log sync=off file=' + FILE, '--audit-required', '--module-timeout=10m'],
                         env={'CLAVIGER_INJECT': 'apply-txn-done?{0}=stop,apply-txn-done?{0}.drop=error:12,'
-                                                'backend-awaits-reply?{0}.end=sleep:1'.format(HOLD)})
+                                                'backend-awaits-reply?{0}.end=sleep:1,precheck-skip=error:5'.format(HOLD)})
 server.start()
 faults.set_up_auth(server)
 token = faults.token_of(server, 'root', 'root')

@@ -127,6 +127,20 @@ revokedtoken_revoke(const SimpleTokenChange *change,
 	put_entry(change, fingerprint_key(&key, ENTRY_REVOKED, fingerprint), 0);
 }
 
+/* The error that revokedtoken_log_out() would return.  For any process. */
+ErrCode
+revokedtoken_check_logout(const StoreVersion *v, const Identity *identity)
+{
+	/* while authentication is off, apply has not checked the identity */
+	if (identity->user.len > AUTH_MAX_NAME_BYTES ||
+		revokedtoken_contains(v, identity))
+		return ERR_INVALID_AUTH_TOKEN;
+	if (identity->credential.order == TOKEN_UNORDERED &&
+		count_logouts(v, identity) >= REVOKEDTOKEN_MAX_UNORDERED)
+		return ERR_TOO_MANY_REVOKED_TOKENS;
+	return ERR_NONE;
+}
+
 /*
  * List the token.  If that exceeds a limit, advance the horizon of its owner.
  */
@@ -139,17 +153,14 @@ revokedtoken_log_out(const SimpleTokenChange *change, const Identity *identity)
 	KeyBuffer key;
 	uint64_t nowned;
 	uint64_t nkept;
+	const ErrCode error = revokedtoken_check_logout(v, identity);
 
 	Assert(identity_has_token(identity));
-	/* while authentication is off, apply has not checked the identity */
-	if (identity->user.len > AUTH_MAX_NAME_BYTES ||
-		revokedtoken_contains(v, identity))
-		return ERR_INVALID_AUTH_TOKEN;
+	if (error != ERR_NONE)
+		return error;
 	nowned = count_logouts(v, identity);
 	nkept = token->order == TOKEN_UNORDERED ? REVOKEDTOKEN_MAX_UNORDERED :
 											  REVOKEDTOKEN_KEPT;
-	if (nowned >= nkept && token->order == TOKEN_UNORDERED)
-		return ERR_TOO_MANY_REVOKED_TOKENS;
 
 	put_entry(change,
 			  fingerprint_key(&key, ENTRY_LOGGED_OUT, token->fingerprint), 0);

@@ -256,7 +256,8 @@ pending_give_up(Request *req)
 	if (req->pending.ring_id != 0)
 	{
 		ring_withdraw(req->pending.ring_position, req->pending.ring_id);
-		if (req->handler.make_cleanup_request != NULL)
+		if (req->handler.make_cleanup_request != NULL &&
+			req->pending.ring_kind == SUBMIT_LOGOP)
 			pass_record(req, req->handler.make_cleanup_request(req));
 	}
 	pending_forget(req);
@@ -315,6 +316,21 @@ pending_has_cleanup(void)
 	LIST_FOREACH (req, &pending, pending.link)
 	{
 		if (req->protocol.must_arrive)
+			return true;
+	}
+	return false;
+}
+
+/* Is a write that the client sent before req still waiting for its result? */
+bool
+pending_has_earlier_write(const Request *req)
+{
+	const Request *other;
+
+	LIST_FOREACH (other, &pending, pending.link)
+	{
+		if (other->pending.nproposals > 0 && !other->protocol.must_arrive &&
+			other->started_us <= req->started_us)
 			return true;
 	}
 	return false;

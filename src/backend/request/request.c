@@ -28,8 +28,10 @@
 /* this layer and below */
 #include "audit.h"
 #include "authbarrier.h"
+#include "precheck.h"
 #include "request/quota.h"
 #include "request/handler.h"
+#include "request/identify.h"
 #include "request/lifecycle.h"
 #include "request/pending.h"
 #include "request/request_internal.h"
@@ -37,6 +39,7 @@
 #include "result.h"
 #include "servicecall.h"
 #include "state/alarm/alarm.h"
+#include "state/apply/owners.h"
 #include "state/follow/follow.h"
 #include "storage/ipc/control.h"
 #include "storage/ipc/raftstatus.h"
@@ -47,25 +50,38 @@
 /* pause before the third and later proposals of a change of users or roles */
 #define AUTH_CHANGE_PAUSE_MS 5
 
-/* a change of users or roles, kept for another proposal */
-typedef struct AuthProposal
+/* how often a write polls for what precheck_write() awaits */
+#define PRECHECK_POLL_MS 5
+
+/* an operation that is kept for a later proposal */
+typedef struct Proposal
 {
 	LogOp op;					   /* borrows from the request's memory only */
 	ReqCompletionFn on_completion; /* the handler's */
-	int64_t until_ms;			   /* no further proposal after this time */
+	bool awaits_room;			   /* see PRECHECK_AWAIT_ROOM */
+
+	/* for a change of users or roles */
+	int64_t until_ms; /* no further proposal after this time */
 	uint32_t ndropped;
-} AuthProposal;
+} Proposal;
 
 /* the entry being encoded; pending_submit_ring() copies it at once */
 static Buf entry;
 
 static bool has_unread_input;
 
+static ReqResult propose_if_needed(Request *req, const LogOp *op);
+static ReqResult poll_precheck(Request *req);
+static ReqResult propose_again(Request *req);
+static bool keep_proposal(Request *req, const LogOp *op);
 static ReqResult propose_auth_change(Request *req, const LogOp *op);
 static ReqResult take_base_index(Request *req);
 static ReqResult submit_auth_change(Request *req);
 static ReqResult on_auth_change(Request *req, const Completion *done);
 static ReqResult submit_entry(Request *req, const LogOp *op);
+static bool encode_entry(Request *req, const LogOp *op);
+static ReqResult send_entry(Request *req, const LogOp *op);
+static void release_entry(void);
 static size_t credential_bytes(Request *req, Identity identity);
 static ReqResult begin_wait(Request *req);
 static ReqResult refuse_no_space(Request *req, const LogOp *refused);
@@ -84,6 +100,7 @@ request_permit(Request *req, const LogOp *op)
 {
 	const StoreVersion *v = store_pin();
 	AccessList access;
+	TightestLimit limit;
 	ErrCode error;
 
 	required_init(&access, request_scratch(req));
@@ -98,6 +115,8 @@ request_permit(Request *req, const LogOp *op)
 		error = op->kind == LOGOP_LOGOUT ?
 					quota_check_logout(v, &req->auth.identity) :
 					quota_check(v, op);
+	if (error == ERR_NONE)
+		error = owners_check_bytes(v, &req->auth.identity, op, &limit);
 	store_unpin();
 	return error == ERR_NONE ? ERR_NONE : authbarrier_refusal(req, error);
 }
@@ -133,7 +152,7 @@ request_propose(Request *req, LogOp *op, ReqCompletionFn on_completion)
 		on_completion != NULL ? on_completion : result_take;
 	withdrawal_note_write(req);
 	return logop_changes_auth(op->kind) ? propose_auth_change(req, op) :
-										  submit_entry(req, op);
+										  propose_if_needed(req, op);
 }
 
 ReqResult
@@ -208,21 +227,84 @@ request_submit(Request *req, SubmitKind kind, Bytes rest,
 	return begin_wait(req);
 }
 
+/* Like submit_entry(), unless the result is known without the log. */
+static ReqResult
+propose_if_needed(Request *req, const LogOp *op)
+{
+	PrecheckResult result;
+	Completion done;
+
+	if (!encode_entry(req, op))
+		return request_fail(req, ERR_REQUEST_TOO_LARGE);
+	result = precheck_write(req, op, entry.len, &done);
+	if (result == PRECHECK_PROPOSE)
+		return send_entry(req, op);
+	release_entry();
+	if (result != PRECHECK_DONE)
+	{
+		if (!keep_proposal(req, op))
+			return request_fail(req, ERR_INTERNAL);
+		req->wait.proposal->awaits_room = result == PRECHECK_AWAIT_ROOM;
+		return poll_precheck(req);
+	}
+	if (done.error != ERR_NONE)
+		return request_fail(req, done.error);
+	if (req->wait.on_completion != result_take)
+		return req->wait.on_completion(req, &done);
+	req->response.header_revision = done.revision;
+	return REQ_DONE;
+}
+
+/*
+ * All writes poll at the same instants, so that they keep their order.  The
+ * credential may be withdrawn during the wait.
+ */
+static ReqResult
+poll_precheck(Request *req)
+{
+	const int64_t now_ms = clock_monotonic_ms();
+
+	if (req->wait.proposal->awaits_room ? precheck_has_room(req) :
+										  !pending_has_earlier_write(req))
+		return request_identify(req, propose_again);
+	return request_wait_until(
+		req, now_ms - now_ms % PRECHECK_POLL_MS + PRECHECK_POLL_MS,
+		poll_precheck);
+}
+
+/* Repeat all checks of the operation that has waited. */
+static ReqResult
+propose_again(Request *req)
+{
+	Proposal *kept = req->wait.proposal;
+
+	return request_propose(req, &kept->op, kept->on_completion);
+}
+
 /* Copy the operation, because the handler's names and hashes may not last. */
+static bool
+keep_proposal(Request *req, const LogOp *op)
+{
+	Proposal *kept = req->wait.proposal;
+	Buf encoded = {.mcx = req->mcx};
+
+	if (kept != NULL && op == &kept->op)
+		return true;
+	kept = mcx_alloc0(req->mcx, sizeof(*kept));
+	kept->on_completion = req->wait.on_completion;
+	req->wait.proposal = kept;
+	logop_encode(op, &encoded);
+	return logop_decode(buf_bytes(&encoded), &kept->op, req->mcx);
+}
+
+/* Begin the steps that the head of this file describes. */
 static ReqResult
 propose_auth_change(Request *req, const LogOp *op)
 {
-	AuthProposal *change = mcx_alloc0(req->mcx, sizeof(*change));
-	Buf encoded;
-
 	(void) INJECTION_POINT("auth-change-planned");
-	buf_init(&encoded, req->mcx);
-	logop_encode(op, &encoded);
-	if (!logop_decode(buf_bytes(&encoded), &change->op, req->mcx))
+	if (!keep_proposal(req, op))
 		return request_fail(req, ERR_INTERNAL);
-	change->on_completion = req->wait.on_completion;
-	change->until_ms = clock_coarse_ms() + guc_request_timeout_ms();
-	req->wait.auth_change = change;
+	req->wait.proposal->until_ms = clock_coarse_ms() + guc_request_timeout_ms();
 	req->wait.on_completion = on_auth_change;
 	return request_wait_until(req, 0, take_base_index);
 }
@@ -233,8 +315,8 @@ propose_auth_change(Request *req, const LogOp *op)
 static ReqResult
 take_base_index(Request *req)
 {
-	req->wait.auth_change->op.base_us = (uint64_t) clock_monotonic_us();
-	req->wait.auth_change->op.base_index = store_pin()->applied_index;
+	req->wait.proposal->op.base_us = (uint64_t) clock_monotonic_us();
+	req->wait.proposal->op.base_index = store_pin()->applied_index;
 	store_unpin();
 	return request_wait_until(req, 0, submit_auth_change);
 }
@@ -242,7 +324,7 @@ take_base_index(Request *req)
 static ReqResult
 submit_auth_change(Request *req)
 {
-	AuthProposal *change = req->wait.auth_change;
+	Proposal *change = req->wait.proposal;
 
 	/* the request may have moved to a successor of its credential */
 	if (req->auth.token != NULL)
@@ -256,7 +338,7 @@ submit_auth_change(Request *req)
 static ReqResult
 on_auth_change(Request *req, const Completion *done)
 {
-	AuthProposal *change = req->wait.auth_change;
+	Proposal *change = req->wait.proposal;
 	int64_t now_ms = clock_coarse_ms();
 
 	if (done->error != ERR_PROPOSAL_DROPPED || now_ms >= change->until_ms)
@@ -272,27 +354,50 @@ on_auth_change(Request *req, const Completion *done)
 static ReqResult
 submit_entry(Request *req, const LogOp *op)
 {
+	return encode_entry(req, op) ? send_entry(req, op) :
+								   request_fail(req, ERR_REQUEST_TOO_LARGE);
+}
+
+/* Encode an operation into `entry`.  Returns false if it is too large. */
+static bool
+encode_entry(Request *req, const LogOp *op)
+{
 	const uint64_t max_bytes =
 		(uint64_t) guc_max_request_bytes +
 		(op->kind == LOGOP_FOLLOW ? FOLLOW_OVERHEAD_BYTES : 0);
-	ErrCode error = ERR_NONE;
+	bool fits;
 
 	Assert(op->identity.kind == req->auth.identity.kind || req->auth.was_off);
 	entry.len = 0;
 	logop_encode(op, &entry);
-	if (entry.len > max_bytes &&
-		entry.len - credential_bytes(req, op->identity) > max_bytes)
-		error = ERR_REQUEST_TOO_LARGE;
-	else if (!audit_before_effect(req))
-		error = ERR_NOT_AUDITED;
-	else
+	fits = entry.len <= max_bytes ||
+		   entry.len - credential_bytes(req, op->identity) <= max_bytes;
+	if (!fits)
+		release_entry();
+	return fits;
+}
+
+/* Send `entry`, which is the encoding of op, to the raft worker. */
+static ReqResult
+send_entry(Request *req, const LogOp *op)
+{
+	const bool is_audited = audit_before_effect(req);
+
+	if (is_audited)
 	{
 		pending_submit_ring(req, SUBMIT_LOGOP, buf_bytes(&entry));
 		audit_submitted(req, op);
 	}
+	release_entry();
+	return is_audited ? begin_wait(req) : request_fail(req, ERR_NOT_AUDITED);
+}
+
+/* The contents of `entry` are no longer needed. */
+static void
+release_entry(void)
+{
 	if (entry.cap > ENTRY_KEEP_BYTES)
 		buf_free(&entry);
-	return error == ERR_NONE ? begin_wait(req) : request_fail(req, error);
 }
 
 /*

@@ -49,6 +49,10 @@ extern ErrCode revokedtoken_log_out(const SimpleTokenChange *change,
 extern void revokedtoken_cut_off(const SimpleTokenChange *change, Bytes user,
 								 int64_t now_s);
 
+/* Would apply refuse the logout of this identity, which has a token? */
+extern ErrCode revokedtoken_check_logout(const StoreVersion *v,
+										 const Identity *identity);
+
 /*
  * May this identity log out, if logouts have max_bytes of store memory?  Apply
  * cannot ask this, because members differ in memory.  Any thread.

@@ -31,18 +31,22 @@ extern ErrCode request_authorize(Request *req, const StoreVersion *v,
 
 /*
  * May the client have this log operation executed?  Checks its permissions on
- * the current version, then alarms and quota.  request_propose() does this too.
- * A handler calls it first only if a check must come before the operation is
- * complete: no password is hashed for a client that may not set it.
+ * the current version, then alarms, quota and storage limits.
+ * request_propose() does this too.  A handler calls it first only if a check
+ * must come before the operation is complete: no password is hashed for a
+ * client that may not set it.
  */
 extern ErrCode request_permit(Request *req, const LogOp *op);
 
 /*
  * Check the operation as request_permit() does, then its size, and propose it.
- * So a refused operation costs no log entry.  op->identity is filled in here.
- * If the quota is reached, this raises the alarm NOSPACE.  on_completion gets
- * the result, also an error; NULL: error, revision and body of the result
- * become the response.
+ * op->identity is filled in here.  If the quota is reached, this raises the
+ * alarm NOSPACE.  on_completion gets the result, also an error of apply; NULL:
+ * error, revision and body of the result become the response.
+ *
+ * An operation that would change nothing may get no log entry (precheck.c).  An
+ * error then fails the request directly.  Otherwise on_completion gets a result
+ * without a body, possibly before this function returns.
  */
 extern ReqResult request_propose(Request *req, LogOp *op,
 								 ReqCompletionFn on_completion);

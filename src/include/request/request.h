@@ -248,9 +248,9 @@ typedef struct ReqWait
 {
 	/* the raft worker has replied; a stream also gets ERR_TIMEOUT here */
 	ReqCompletionFn on_completion;
-	ReqReadFn on_read;	 /* the published version is recent enough */
-	ReqReplyFn on_reply; /* a service call has its reply */
-	struct AuthProposal *auth_change; /* kept for another proposal */
+	ReqReadFn on_read;		   /* the published version is recent enough */
+	ReqReplyFn on_reply;	   /* a service call has its reply */
+	struct Proposal *proposal; /* kept for another proposal */
 } ReqWait;
 
 /* Owner: request/stream.c, with stream_abort.c. */

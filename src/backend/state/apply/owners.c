@@ -2,12 +2,12 @@
  * owners.c
  *    The limits of users on leases and on stored bytes.
  *
- * Apply enforces them, not the backend, so that concurrent requests cannot
+ * Apply has the last word on them, so that concurrent requests cannot
  * exceed them together.  The limit on leases comes with the entry; the limits
  * on prefixes are part of the state.
  * See doc/design/owners.md.
  *
- * Thread: apply.  EXPLAIN ACCESS calls owners_check_bytes() in a backend.
+ * Thread: apply.  Backends call the checks too, on a pinned version.
  */
 #include "server.h"
 
@@ -28,19 +28,28 @@ owners_check_bytes(const StoreVersion *v, const Identity *writer,
 	return tightest->left_bytes < 0 ? ERR_BYTE_LIMIT : ERR_NONE;
 }
 
+/* The user's limit is checked before the lease's ID. */
+ErrCode
+owners_check_lease(const StoreVersion *v, const LogOp *op)
+{
+	const LeaseOwner *owner = lease_find_owner(v, op->identity.user);
+
+	if (op->lease.max_owned > 0 && owner != NULL &&
+		owner->nleases >= op->lease.max_owned &&
+		auth_is_limited(v, &op->identity, NULL))
+		return ERR_LEASE_LIMIT;
+	return lease_exists(v, op->lease.id) ? ERR_LEASE_EXIST : ERR_NONE;
+}
+
 /* A lease gets an owner only if its entry has a limit on leases. */
 ErrCode
 owners_grant_lease(StoreVersion *draft, const LogOp *op)
 {
-	bool is_owned = op->lease.max_owned > 0 && draft->auth_enabled;
-	const LeaseOwner *owner = lease_find_owner(draft, op->identity.user);
-	ErrCode error;
+	ErrCode error = owners_check_lease(draft, op);
 
-	if (is_owned && owner != NULL && owner->nleases >= op->lease.max_owned &&
-		auth_is_limited(draft, &op->identity, NULL))
-		return ERR_LEASE_LIMIT;
-	error = lease_grant(draft, op->lease.id, op->lease.ttl_sec);
-	if (error == ERR_NONE && is_owned)
+	if (error == ERR_NONE)
+		error = lease_grant(draft, op->lease.id, op->lease.ttl_sec);
+	if (error == ERR_NONE && op->lease.max_owned > 0 && draft->auth_enabled)
 		lease_set_owner(draft, op->lease.id, op->identity.user);
 	return error;
 }

@@ -95,6 +95,15 @@ static void link_cut(const KvVersion *kv);
 static void version_gone(StoreVersion *draft, const KvVersion *kv,
 						 const MvccSink *on_removed);
 
+/* Can v be compacted up to this revision? */
+ErrCode
+mvcc_compact_check(const StoreVersion *v, int64_t revision)
+{
+	if (revision <= mvcc_compacted(v))
+		return ERR_COMPACTED;
+	return revision > v->kv_revision ? ERR_FUTURE_REV : ERR_NONE;
+}
+
 /*
  * Set the compacted revision for a log entry.  The removal of an older
  * compaction may still be under way; it is finished first.
@@ -102,10 +111,10 @@ static void version_gone(StoreVersion *draft, const KvVersion *kv,
 ErrCode
 mvcc_compact_begin(StoreVersion *draft, int64_t revision)
 {
-	if (revision <= mvcc_compacted(draft))
-		return ERR_COMPACTED;
-	if (revision > draft->kv_revision)
-		return ERR_FUTURE_REV;
+	const ErrCode error = mvcc_compact_check(draft, revision);
+
+	if (error != ERR_NONE)
+		return error;
 	draft->previous_compacted = draft->compacted_revision;
 	/* 0 means "never compacted", so 0 is stored as 1; see mvcc.h */
 	draft->compacted_revision = revision == 0 ? 1 : revision;

@@ -20,7 +20,8 @@
  * are part of the state machine, the same on all members.
  *
  * A transaction that only reads runs in the backend of its client, and has a
- * deadline instead.
+ * deadline instead.  The backend also runs the first pass of a transaction that
+ * writes, and the second pass if nothing would change (mvcc_txn_predict()).
  *
  * LOGOP_MAX_TXN_DEPTH (common/logop.h) bounds the recursion.
  */
@@ -82,6 +83,7 @@ typedef struct TxnRun
 	const PutOp **puts;
 	uint32_t nputs;
 	uint32_t cap_puts;
+	bool deletes_keys; /* only a prediction finds this out */
 
 	/* NULL, or a copy of v for old revisions: see hide_compacted_keys() */
 	StoreVersion *history;
@@ -93,6 +95,8 @@ typedef struct Branch
 	uint32_t n;
 } Branch;
 
+static ErrCode write_check(TxnRun *run, const TxnOp *txn);
+static bool is_error_of_apply(ErrCode error);
 static ErrCode txn_prepare(TxnRun *run, const TxnOp *txn);
 static ErrCode put_check(TxnRun *run, const KvOp *op);
 static ErrCode ranges_check(TxnRun *run, const TxnOp *txn);
@@ -136,20 +140,14 @@ mvcc_txn(MvccWrite *w, const TxnOp *op, bool *succeeded, Buf *out)
 				  .w = w,
 				  .counts = &w->counts,
 				  .scratch = w->scratch,
-				  .out = out,
-				  .lease_revision = op->lease_revision};
+				  .out = out};
 	ErrCode error;
 
 	Assert(w->next_sub == 0);
-	run.budget.max_steps = MVCC_TXN_MAX_STEPS;
-	run.budget.max_bytes = MVCC_TXN_MAX_BYTES;
-	buf_init(&run.choices, w->scratch);
-	error = txn_prepare(&run, op);
-	if (error == ERR_NONE)
-		error = ranges_check(&run, op);
+	error = write_check(&run, op);
+	Assert(error == ERR_NONE || is_error_of_apply(error));
 	if (error == ERR_NONE)
 	{
-		run.next_choice = 0;
 		*succeeded = run.choices.data[0] != 0;
 		error = txn_execute(&run, op);
 		Assert(error == ERR_NONE);
@@ -189,6 +187,58 @@ mvcc_txn_readonly(const StoreVersion *v, const TxnOp *txn, ReadLimit limit,
 	return error;
 }
 
+/* Has any branch a put or a revision that the first pass would refuse? */
+bool
+mvcc_txn_may_fail(const StoreVersion *v, const TxnOp *txn,
+				  int64_t lease_revision)
+{
+	for (uint32_t i = 0; i < txn->nsuccess + txn->nfailure; i++)
+	{
+		const KvOp *op = i < txn->nsuccess ? &txn->success[i] :
+											 &txn->failure[i - txn->nsuccess];
+
+		if ((op->kind == KVOP_PUT &&
+			 mvcc_put_check(v, &op->put, lease_revision) != ERR_NONE) ||
+			(op->kind == KVOP_RANGE &&
+			 revision_check(v, op->range.revision) != ERR_NONE) ||
+			(op->kind == KVOP_TXN &&
+			 mvcc_txn_may_fail(v, &op->txn, lease_revision)))
+			return true;
+	}
+	return false;
+}
+
+/*
+ * Predict the result of mvcc_txn(), in a backend.  out is empty or NULL, and
+ * gets the response only if the transaction succeeds without a change.
+ */
+Prediction
+mvcc_txn_predict(const StoreVersion *v, const TxnOp *txn, ReadLimit limit,
+				 Buf *out)
+{
+	TxnRun run = {.v = v,
+				  .counts = &(MvccCounts) {0},
+				  .budget.limit = limit,
+				  .scratch = mcx_create(NULL, "prediction"),
+				  .out = out};
+	const ErrCode error = write_check(&run, txn);
+	Prediction prediction = {0};
+
+	Assert(out == NULL || out->len == 0);
+	if (is_error_of_apply(error))
+		prediction = (Prediction) {.changes_nothing = true, .error = error};
+	else if (error == ERR_NONE && run.nputs == 0 && !run.deletes_keys)
+	{
+		if (out == NULL || txn_execute(&run, txn) == ERR_NONE)
+			prediction = (Prediction) {.changes_nothing = true,
+									   .succeeded = run.choices.data[0] != 0};
+		else
+			buf_free(out);
+	}
+	mcx_destroy(run.scratch);
+	return prediction;
+}
+
 bool
 mvcc_txn_is_readonly(const TxnOp *txn)
 {
@@ -214,6 +264,32 @@ mvcc_txn_is_serializable(const TxnOp *txn)
 }
 
 /* ---- first pass: decide and check ---- */
+
+/* The whole first pass of a transaction that may write. */
+static ErrCode
+write_check(TxnRun *run, const TxnOp *txn)
+{
+	ErrCode error;
+
+	run->lease_revision = txn->lease_revision;
+	run->budget.max_steps = MVCC_TXN_MAX_STEPS;
+	run->budget.max_bytes = MVCC_TXN_MAX_BYTES;
+	buf_init(&run->choices, run->scratch);
+	error = txn_prepare(run, txn);
+	if (error == ERR_NONE)
+		error = ranges_check(run, txn);
+	run->next_choice = 0;
+	return error;
+}
+
+/* A backend has other errors too, if it lacks time or the key for a value. */
+static bool
+is_error_of_apply(ErrCode error)
+{
+	return error == ERR_KEY_NOT_FOUND || error == ERR_LEASE_NOT_FOUND ||
+		   error == ERR_COMPACTED || error == ERR_FUTURE_REV ||
+		   error == ERR_TXN_READS_TOO_MUCH;
+}
 
 /*
  * Choose the branch of a transaction, and check the puts and the nested
@@ -276,6 +352,9 @@ ranges_check(TxnRun *run, const TxnOp *txn)
 			note_put(run, &branch.ops[i].put);
 		else if (branch.ops[i].kind == KVOP_TXN)
 			error = ranges_check(run, &branch.ops[i].txn);
+		else if (run->w == NULL)
+			run->deletes_keys |=
+				mvcc_has_keys(run->v, &branch.ops[i].delete.range);
 	}
 	return error;
 }
@@ -285,7 +364,7 @@ range_check(TxnRun *run, const RangeOp *op)
 {
 	ErrCode error = revision_check(run->v, op->revision);
 
-	if (error == ERR_NONE && run->w != NULL)
+	if (error == ERR_NONE && run->budget.max_steps > 0)
 		error = range_measure(run, op);
 	return error;
 }
@@ -310,8 +389,7 @@ range_measure(TxnRun *run, const RangeOp *op)
 	RangeScan scan;
 	const KvVersion *kv;
 
-	Assert(run->w != NULL);
-	if (run->history == NULL &&
+	if (run->w != NULL && run->history == NULL &&
 		budget->nskipped > MAX_SKIPPED_PASSES * run->v->keys.nitems)
 		hide_compacted_keys(run);
 	mvcc_scan_begin(&scan, version_for(run, op), &op->range, op->revision,
@@ -502,11 +580,9 @@ put_execute(TxnRun *run, const PutOp *op)
 static void
 delete_execute(TxnRun *run, const DeleteOp *op)
 {
-	ReadBudget unlimited = {0};
-	RangeScan scan;
 	size_t arm;
 
-	Assert(run->w != NULL);
+	Assert(run->w != NULL || !run->deletes_keys);
 	if (run->out == NULL)
 	{
 		trace_add(run, mvcc_delete_range(run->w, op, NULL));
@@ -516,12 +592,12 @@ delete_execute(TxnRun *run, const DeleteOp *op)
 	/*
 	 * the header comes first, and has a new revision if a key will be deleted
 	 */
-	mvcc_scan_begin(&scan, run->v, &op->range, 0, &unlimited);
 	arm = message_begin(run->out, OP_DELETE_RANGE);
-	nested_header(run->out, mvcc_scan_next(&scan) != NULL ?
+	nested_header(run->out, mvcc_has_keys(run->v, &op->range) ?
 								run->w->revision :
 								revision_so_far(run));
-	trace_add(run, mvcc_delete_range(run->w, op, run->out));
+	if (run->w != NULL)
+		trace_add(run, mvcc_delete_range(run->w, op, run->out));
 	message_end(run->out, arm);
 }
 

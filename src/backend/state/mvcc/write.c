@@ -73,18 +73,23 @@ mvcc_write_end(MvccWrite *w)
 ErrCode
 mvcc_put(MvccWrite *w, const PutOp *op, Buf *out)
 {
-	ErrCode error;
+	const ErrCode error = mvcc_put_check_single(w->draft, op);
 
-	/*
-	 * etcd checks the lease before the key here, but the key first in a
-	 * transaction (mvcc_put_check())
-	 */
-	if (op->lease != 0 && !lease_exists(w->draft, op->lease))
-		return ERR_LEASE_NOT_FOUND;
-	error = mvcc_put_check(w->draft, op, 0);
 	if (error == ERR_NONE)
 		mvcc_put_checked(w, op, out);
 	return error;
+}
+
+/*
+ * mvcc_put_check() for a put outside a transaction, where etcd checks the lease
+ * before the key.
+ */
+ErrCode
+mvcc_put_check_single(const StoreVersion *v, const PutOp *op)
+{
+	if (op->lease != 0 && !lease_exists(v, op->lease))
+		return ERR_LEASE_NOT_FOUND;
+	return mvcc_put_check(v, op, 0);
 }
 
 /*
@@ -146,6 +151,17 @@ mvcc_put_checked(MvccWrite *w, const PutOp *op, Buf *out)
 	version_announce(w, kv);
 	if (out != NULL && op->prev_kv && before != NULL)
 		(void) mvcc_put_kv_field(out, PUT_PREV_KV, before, false);
+}
+
+/* Would a delete of this range find a live key? */
+bool
+mvcc_has_keys(const StoreVersion *v, const KeyRange *range)
+{
+	ReadBudget unlimited = {0};
+	RangeScan scan;
+
+	mvcc_scan_begin(&scan, v, range, 0, &unlimited);
+	return mvcc_scan_next(&scan) != NULL;
 }
 
 /*

@@ -18,6 +18,9 @@
 extern ErrCode owners_check_bytes(const StoreVersion *v, const Identity *writer,
 								  const LogOp *op, TightestLimit *tightest);
 
+/* The error that owners_grant_lease() would return.  For any process. */
+extern ErrCode owners_check_lease(const StoreVersion *v, const LogOp *op);
+
 /* ---- Thread: apply ---- */
 
 /* lease_grant() for the user of op, or ERR_LEASE_LIMIT. */

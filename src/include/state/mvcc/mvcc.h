@@ -124,6 +124,24 @@ extern ErrCode mvcc_txn_readonly(const StoreVersion *v, const TxnOp *txn,
 								 ReadLimit limit, MemContext *scratch, Buf *out,
 								 MvccCounts *counts);
 
+/* What a write would do.  All zeros: it changes something, or that is unknown.
+ */
+typedef struct Prediction
+{
+	bool changes_nothing;
+	ErrCode error;
+	bool succeeded; /* of a transaction without an error: its compares hold */
+} Prediction;
+
+/* The checks that precede a change, for any version (state/apply/predict.c). */
+extern ErrCode mvcc_put_check_single(const StoreVersion *v, const PutOp *op);
+extern ErrCode mvcc_compact_check(const StoreVersion *v, int64_t revision);
+extern bool mvcc_has_keys(const StoreVersion *v, const KeyRange *range);
+extern bool mvcc_txn_may_fail(const StoreVersion *v, const TxnOp *txn,
+							  int64_t lease_revision);
+extern Prediction mvcc_txn_predict(const StoreVersion *v, const TxnOp *txn,
+								   ReadLimit limit, Buf *out);
+
 /* true if no branch holds a put, a delete or a nested txn */
 extern bool mvcc_txn_is_readonly(const TxnOp *txn);
 /* true if at least one op exists and every range in it is serializable */

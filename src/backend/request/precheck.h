@@ -1,0 +1,23 @@
+/*
+ * precheck.h
+ *    Keeps writes that would change nothing out of the log: for request.c.
+ */
+#ifndef REQUEST_PRECHECK_H
+#define REQUEST_PRECHECK_H
+
+#include "common/logop.h"
+#include "request/request.h"
+
+typedef enum PrecheckResult
+{
+	PRECHECK_PROPOSE,	   /* apply must decide */
+	PRECHECK_AWAIT_WRITES, /* try again after the connection's earlier writes */
+	PRECHECK_AWAIT_ROOM, /* try again when there is room for a large response */
+	PRECHECK_DONE		 /* the result is known, and needs no entry */
+} PrecheckResult;
+
+extern PrecheckResult precheck_write(Request *req, const LogOp *op,
+									 size_t entry_bytes, Completion *done);
+extern bool precheck_has_room(const Request *req);
+
+#endif /* REQUEST_PRECHECK_H */
