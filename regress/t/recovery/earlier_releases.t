@@ -22,6 +22,7 @@ Release 2.0.0 has also written these snapshots:
     inherited-6, inherited-7    of a directory of release 1.0, in two formats and after add_rare_state().  The first
                                 revisions have no author, and ann's old password has no credential revision.
     encrypted-without-mac       recovered from a backup of release 1.1
+    ../role-limits.db           with the limits that test_role_limits() describes
 """
 import hashlib
 import json
@@ -349,6 +350,16 @@ def test_forged(snapshot):
     member.stop()
 
 
+def test_role_limits(snapshot):
+    """The roles a, b and c have 1000, 3000 and 2000 bytes on /t/.  Role a also has 500 on /t/a/, and 9 on a very long prefix."""
+    member, output = restore(snapshot)
+    TAP.equal(member.ask(LIMITS_QUERY), [['/t/', '3000', '69'], ['/t/a/', '500', '0']],
+              'of several roles with a limit on one prefix, the largest limit is kept')
+    TAP.equal((output.count(' had a limit of '), output.count('which is omitted')), (5, 1),
+              'clav_restore lists the limit of each role, and says which one it cannot convert')
+    member.stop()
+
+
 def test_too_old(place, name):
     member = new_member(place, '--archive-directory=%s/archive' % place, '--archive-timeout=20ms')
     shutil.copytree(place / 'data', member.data)
@@ -397,6 +408,8 @@ def test_release(path, top):
     subprocess.run(['tar', '-xJf', path, '--no-same-owner', '-C', top], check=True)
     release = path.name.removesuffix('.tar.xz')
     test_names(top, release)
+    if release == '2.0.0':
+        test_role_limits(top / 'role-limits.db')
     for snapshot in sorted(top.glob('snapshots/*.db')):
         test_snapshot(snapshot, '%s, %s' % (release, snapshot.name))
         if snapshot.stem == 'inherited-7':
