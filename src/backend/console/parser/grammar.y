@@ -105,7 +105,6 @@ static void grammar_error(const GRAMMAR_LTYPE *location, Parser *p, const char *
 
 /* administration */
 %type <name> name account setting copy_word declare_word savepoint
-%type <flag> user_or_role
 %type <string> setting_value setting_item
 %type <names> accounts words optional_words copy_options copy_words declare_words
 
@@ -884,10 +883,9 @@ client_roles:
 	| IN ROLE accounts				{ statement_roles(p, $3); }
 ;
 
-/* true: ROLE */
 user_or_role:
-	USER							{ $$ = false; }
-	| ROLE							{ $$ = true; }
+	USER
+	| ROLE
 ;
 
 byte_limit:

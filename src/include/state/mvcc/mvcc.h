@@ -124,8 +124,7 @@ extern ErrCode mvcc_txn_readonly(const StoreVersion *v, const TxnOp *txn,
 								 ReadLimit limit, MemContext *scratch, Buf *out,
 								 MvccCounts *counts);
 
-/* What a write would do.  All zeros: it changes something, or that is unknown.
- */
+/* What a write would do.  All zeros: it may change something. */
 typedef struct Prediction
 {
 	bool changes_nothing;
