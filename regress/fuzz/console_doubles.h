@@ -257,6 +257,12 @@ sessiontoken_next_in_use(const SessionToken *token)
 	return NULL;
 }
 
+Bytes
+sessiontoken_peek_user(const Credentials *credentials)
+{
+	return BYTES_EMPTY;
+}
+
 void
 sessiontoken_release(SessionToken *token)
 {

@@ -442,6 +442,11 @@ counter_add(CounterId id, uint64_t n)
 }
 
 void
+traffic_add(Bytes user, TrafficCounter counter, uint64_t n)
+{
+}
+
+void
 workmem_announce(int64_t message_bytes)
 {
 }

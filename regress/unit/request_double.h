@@ -106,4 +106,10 @@ request_cancel(Request *req)
 	request_destroy(req);
 }
 
+void
+dispatch_note_refusal(const GrpcHead *head, Bytes common_name,
+					  TrafficCounter refusal)
+{
+}
+
 #endif /* REQUEST_DOUBLE_H */

@@ -16,7 +16,7 @@
 
 #define DOUBLE_BYTES 100
 
-static void *double_memory[12];
+static void *double_memory[13];
 static int double_last_reaped = -1;
 static uint64_t double_generation_at_reap;
 
@@ -44,6 +44,7 @@ DOUBLE_INIT(8)
 DOUBLE_INIT(9)
 DOUBLE_INIT(10)
 DOUBLE_INIT(11)
+DOUBLE_INIT(12)
 
 static void
 double_reap(int slot)
@@ -70,6 +71,7 @@ static const Subsystem double_subsystems[SUBSYSTEM_COUNT] = {
 	[SUBSYSTEM_PROCSTAT] = {procstat_shmem_size, procstat_shmem_init,
 							procstat_reap, procstat_seal},
 	[SUBSYSTEM_CALL_HISTORY] = {double_size, double_init_7, NULL, NULL},
+	[SUBSYSTEM_TRAFFIC] = {double_size, double_init_12, NULL, NULL},
 	[SUBSYSTEM_VALIDITY] = {double_size, double_init_1, double_reap, NULL},
 	[SUBSYSTEM_PUBLISHED] = {published_shmem_size, published_shmem_init, NULL,
 							 NULL},

@@ -25,7 +25,8 @@ QUOTED_FILE = "'%s'" % FILE.replace("'", "''")
 AS_ROOT = dict.fromkeys(['users', 'roles', 'memberships', 'permissions', 'effective_permissions', 'prefix_limits', 'usage', 'denials',
                          'watches', 'hba_file_rules', 'modules', 'revoked_certificates', 'permission_history'], '*')
 AS_ROOT.update(sessions='id, member, username, address', tokens='fingerprint, username', members='name',
-               session_credentials='session, username, fingerprint', accounts='member, name, kind')
+               session_credentials='session, username, fingerprint', accounts='member, name, kind',
+               traffic='member, name, kind')
 CLOSED = ['keys', 'history', 'leases', 'lease_keys', 'processes', 'settings', 'log', 'certificates', 'corruption_checks', 'encryption',
           'storage', 'metrics', 'calls', 'call_history']
 OPEN_TO_ALL = ['alarms']

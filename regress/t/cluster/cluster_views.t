@@ -106,6 +106,10 @@ def test_rows():
     wait_until(lambda: ask(root, query)[0] == ['m2|alice', 'm3|bob'])
     TAP.equal([ask(session, query) for session in (root, alice)], [(['m2|alice', 'm3|bob'], []), (['m2|alice'], [])],
               "root sees all accounts of other members, and an ordinary user only that user's")
+    query = "SELECT member, name FROM traffic WHERE name IN ('alice', 'bob') AND denied > 0 AND member <> 'm1' ORDER BY 1"
+    wait_until(lambda: ask(root, query)[0] == ['m2|alice', 'm3|bob'])
+    TAP.equal([ask(session, query) for session in (root, alice)], [(['m2|alice', 'm3|bob'], []), (['m2|alice'], [])],
+              "root sees all traffic on other members, and an ordinary user only that user's")
     for stream in streams:
         stream.close()
 

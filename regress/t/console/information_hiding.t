@@ -21,7 +21,7 @@ TAP = claviger.Tap()
 CA = certs.Authority()
 # All other tables of the schema public must be empty for alice.
 HER_TABLES = {'users', 'roles', 'memberships', 'permissions', 'effective_permissions', 'usage', 'keys', 'history',
-              'members', 'sessions', 'session_credentials', 'accounts'}
+              'members', 'sessions', 'session_credentials', 'accounts', 'traffic'}
 # These may be empty here even for root.  Other tests fill them.
 EMPTY_TABLES = {'alarms', 'call_history', 'corruption_checks', 'prefix_limits'}
 

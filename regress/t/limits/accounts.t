@@ -118,6 +118,8 @@ def test_eviction(users):
     becomes(wrong_shares, [], 'on a full server, the share of an account is what it would get from larger accounts')
     becomes(lambda: (metrics(names[0]), len(readable(users + carol))), ([2], 2),
             'claviger_account_evictions_total counts the connections that were closed for a smaller account')
+    TAP.equal(root.ask('SELECT name, evicted FROM traffic WHERE evicted > 0'), [['alice', '2']],
+              'the table traffic shows whose connections were closed')
 
 
 test_addresses()

@@ -381,6 +381,17 @@ def test_sessions():
     company.admin.ask('DROP USER job2, job9, job10, job11')
 
 
+def test_load():
+    company.admin.ask("CREATE USER noisy PASSWORD 'noisy'")
+    browser.visit('load')
+    for member in company:
+        for _ in range(4):
+            assert is_refused(member, 'noisy', 'KV/Put', key=b'/x', value=b'v' * 10**6)
+    TAP.like(browser.read('tbody tr:first-child', '/s12 MB'), r'(?s)^noisy\s.*B/s\s+12 MB.*denied',
+             "the Load view puts the busiest user first, with the sum of all members and the reason for the refusals")
+    company.admin.ask('DROP USER noisy')
+
+
 def test_credentials():
     def works(*passwords):
         return [claviger.error_of(lambda: company[0].login('dave', password)) is None for password in passwords]
@@ -485,7 +496,7 @@ def test_other_user():
                           ('folder=/shop/', []), ('folder=/config/features/', ['Restore…', 'Delete…', 'Undo…'])]:
         browser.visit('keys?' + view)
         TAP.equal(change_buttons(), ['New key…'] + buttons, 'an ordinary user is offered only permitted actions: ' + view)
-    for view in 'access', 'denials', 'users', 'users?user=alice', 'leases', 'cluster', 'sessions':
+    for view in 'access', 'denials', 'users', 'users?user=alice', 'leases', 'cluster', 'load', 'sessions':
         browser.visit(view)
         TAP.equal(browser.all('[role=alert]') + browser.all('button', 'Grant'), [],
                   'an ordinary user sees the view %s without errors or Grant buttons' % view)
@@ -495,7 +506,7 @@ def test_other_user():
     TAP.ok(browser.find('.login .notice', 'Your login has ended'), "a password change logs the user's page out")
     company.admin.ask("CREATE USER auditor PASSWORD 'auditor' IN ROLE clav_auditor")
     browser.log_in('auditor')
-    for view in ['access', 'keys', 'denials', 'users', 'users?user=alice', 'users?role=shop', 'leases', 'cluster', 'sessions',
+    for view in ['access', 'keys', 'denials', 'users', 'users?user=alice', 'users?role=shop', 'leases', 'cluster', 'load', 'sessions',
                  'sessions?list=credentials', 'sessions?list=revoked', 'keys?folder=/billing/', 'users?list=history']:
         browser.visit(view)
         TAP.equal(browser.all('[role=alert]') + change_buttons(), [],
@@ -546,7 +557,7 @@ def test_markup():
                   (True, False, [], 0), 'HTML markup is displayed as plain text in ' + where)
 
     for view in ['access', 'access?by=users', 'users', 'users?list=roles', 'users?user=' + quoted, 'users?role=' + quoted,
-                 'sessions', 'sessions?list=watches', 'sessions?list=credentials',
+                 'load', 'sessions', 'sessions?list=watches', 'sessions?list=credentials',
                  'keys?deleted=1&search=' + quoted, 'keys?folder=' + quoted, 'keys?key=' + quoted]:
         browser.visit(view)
         check(view.replace(quoted, '...'))
@@ -752,6 +763,7 @@ test_incident()
 test_write_during_dry_run()
 test_lists()
 test_sessions()
+test_load()
 test_credentials()
 test_other_user()
 test_logout_without_server()

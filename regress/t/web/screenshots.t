@@ -179,7 +179,8 @@ browser.click('td a')
 browser.find('h2', 'Attached keys')
 look('lease')
 for name, address in [('rotation', 'users?user=shop'), ('credentials', 'sessions?list=credentials'), ('revoked', 'sessions?list=revoked'),
-                      ('cluster', 'cluster'), ('sessions', 'sessions'), ('watches', 'sessions?list=watches'), ('sql', 'sql')]:
+                      ('cluster', 'cluster'), ('load', 'load'), ('sessions', 'sessions'),
+                      ('watches', 'sessions?list=watches'), ('sql', 'sql')]:
     browser.visit(address)
     if name == 'sql':
         browser.find('textarea').send_keys('SELECT username, access, keys, known_since\n'

@@ -205,6 +205,30 @@ sessiontoken_acquire(const Credentials *credentials)
 	return &entry->token;
 }
 
+/* This creates no entry, and gives the authenticator no work. */
+Bytes
+sessiontoken_peek_user(const Credentials *credentials)
+{
+	static char name[SLOT_USER_BYTES];
+	const TokenEntry *entry;
+	AuthReply found;
+
+	if (!credentials->has_token)
+		return credentials->common_name;
+	if (credentials->token.len == 0 ||
+		credentials->token.len > SESSIONTOKEN_MAX_BYTES)
+		return BYTES_EMPTY;
+	entry = find(credentials);
+	if (entry != NULL && entry->token.identity.kind != IDENTITY_NONE)
+		return entry->token.identity.user;
+	name[0] = '\0';
+	if (tokenlookup_find(store_pin(), credentials->token, NULL, &found) &&
+		found.error == ERR_NONE)
+		control_copy_user(name, found.identity.user);
+	store_unpin();
+	return bytes_from_cstr(name);
+}
+
 /* The first reference takes the entry out of the cache. */
 SessionToken *
 sessiontoken_retain(SessionToken *token)

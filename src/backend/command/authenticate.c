@@ -139,6 +139,7 @@ on_reply(Request *req, const AuthReply *reply)
 	}
 	counter_add(COUNTER_LOGINS, 1);
 	activity_show_user(reply->identity.user);
+	req->stats.login_user = mcx_bytes_dup(req->mcx, reply->identity.user);
 	req->response.header_revision = reply->revision;
 	pbwire_put_bytes(&req->response.body, RESPONSE_TOKEN, reply->text);
 	return REQ_DONE;

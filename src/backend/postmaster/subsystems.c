@@ -24,6 +24,7 @@
 #include "storage/ipc/procstat.h"
 #include "storage/ipc/published.h"
 #include "storage/ipc/ring.h"
+#include "storage/ipc/traffic.h"
 #include "storage/ipc/workmem.h"
 
 const Subsystem server_subsystems[SUBSYSTEM_COUNT] = {

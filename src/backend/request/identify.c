@@ -37,6 +37,7 @@
 #include "request/lifecycle.h"
 #include "request/pending.h"
 #include "request/request_internal.h"
+#include "request/rpcstats.h"
 #include "request/usagereport.h"
 #include "state/watch/watch.h"
 #include "storage/ipc/control.h"
@@ -214,6 +215,9 @@ request_authorize(Request *req, const StoreVersion *v, const AccessList *access)
 	error = authbarrier_decision(req, v, access, error);
 	if (req->auth_barrier.state == AUTHBARRIER_WANTED)
 		return error;
+	/* a login finds its user later */
+	if ((req->rpc->flags & RPC_FLAG_OPEN) == 0)
+		rpcstats_identified(req);
 	if (unlikely(identity_ops != NULL) &&
 		req->auth.identity_error == ERR_NONE &&
 		(req->rpc->flags & RPC_FLAG_OPEN) == 0)

@@ -1,6 +1,6 @@
 /*
  * rpcstats.c
- *    How often each RPC was called and how it ended.
+ *    How often each RPC was called, by whom, and how it ended.
  *
  * The cells of one RPC:
  *
@@ -12,6 +12,12 @@
  *
  * A request that no client has sent as an RPC (for a health page, say) has no
  * cells.  Behind the cells of the last RPC are those of the clients' releases.
+ *
+ * Each call also counts toward the traffic of its sender
+ * (storage/ipc/traffic.h). The sender is the user that the request's own
+ * credential proves, or else the address.  It is never a name that the client
+ * merely claims, or an earlier user of the connection, which a proxy may share
+ * among its clients.
  */
 #include "server.h"
 
@@ -19,7 +25,9 @@
 #include "utils/guc.h"
 
 /* this layer and below */
+#include "authn/sessiontoken.h"
 #include "request/rpcstats.h"
+#include "request/status.h"
 
 enum
 {
@@ -36,6 +44,9 @@ enum
 
 static_assert((int) CELLS_END <= (int) STATS_OPERATIONS,
 			  "the cells of the control area are too few for the RPCs");
+
+/* a result of refusal_of() */
+#define NO_REFUSAL TRAFFIC_COUNTERS
 
 /* indexes of the clients' releases; 0 to 15 are 3.0 to 3.15 */
 enum
@@ -70,16 +81,19 @@ static const uint8_t rpc_kinds[RPC_COUNT] = {
 #undef RPC
 };
 
+static TrafficCounter refusal_of(ErrCode error);
+static void charge(const Request *req, TrafficCounter counter, uint64_t n);
 static void add(const Request *req, uint32_t cell, uint64_t n);
 static uint64_t get(RpcId id, uint32_t cell);
 static uint32_t version_of(Bytes text);
 
 void
-rpcstats_started(const Request *req)
+rpcstats_started(Request *req)
 {
 	bool is_stream = req->rpc->kind != RPC_UNARY;
 
 	add(req, CELL_STARTED, 1);
+	req->stats.nrequests++;
 	if (req->rpc->id != RPC_NONE)
 		stat_add(CELLS_VERSIONS +
 					 2 * version_of(req->protocol.client_api_version) +
@@ -88,28 +102,39 @@ rpcstats_started(const Request *req)
 }
 
 void
-rpcstats_received(const Request *req, size_t bytes)
+rpcstats_received(Request *req, size_t bytes)
 {
 	if (req->rpc->kind != RPC_UNARY)
 		add(req, CELL_RECEIVED, 1);
 	counter_add(COUNTER_CLIENT_RECEIVED_BYTES, bytes);
+	if (req->rpc->kind == RPC_BIDI)
+	{
+		/* the previous message may have needed no permission and no response */
+		if (req->message != NULL)
+			rpcstats_identified(req);
+		req->stats.nrequests++;
+	}
+	req->stats.received_bytes += bytes;
 }
 
 void
-rpcstats_sent(const Request *req, size_t bytes)
+rpcstats_sent(Request *req, size_t bytes)
 {
 	Assert(req->state != REQ_RECEIVED);
 	if (req->rpc->kind != RPC_UNARY)
 		add(req, CELL_SENT, 1);
 	counter_add(COUNTER_CLIENT_SENT_BYTES, bytes);
+	rpcstats_identified(req);
+	charge(req, TRAFFIC_SENT_BYTES, bytes);
 }
 
 void
-rpcstats_handled(const Request *req, int code, int64_t end_us)
+rpcstats_handled(Request *req, int code, int64_t end_us)
 {
 	bool succeeded = code == 0;
 	int64_t took_us = end_us - req->started_us;
 
+	rpcstats_identified(req);
 	if (code < 0 || code >= RPCSTATS_CODES)
 		code = 2; /* gRPC's "Unknown" */
 	if (!succeeded)
@@ -122,6 +147,46 @@ rpcstats_handled(const Request *req, int code, int64_t end_us)
 	if (req->rpc->id == RPC_KV_RANGE &&
 		took_us > guc_warning_apply_duration * 1000)
 		counter_add(COUNTER_SLOW, 1);
+}
+
+/* Charge what has arrived so far.  A second call charges nothing. */
+void
+rpcstats_identified(Request *req)
+{
+	if (req->stats.nrequests == 0 && req->stats.received_bytes == 0)
+		return;
+	charge(req, TRAFFIC_REQUESTS, req->stats.nrequests);
+	charge(req, TRAFFIC_RECEIVED_BYTES, req->stats.received_bytes);
+	req->stats.nrequests = 0;
+	req->stats.received_bytes = 0;
+}
+
+/*
+ * Count a refusal by its kind.  Those for lack of room share one code of gRPC,
+ * but need different remedies, so they also have metrics of their own.
+ */
+void
+rpcstats_failed(const Request *req, ErrCode error)
+{
+	const TrafficCounter refusal = refusal_of(error);
+
+	if (refusal == TRAFFIC_NO_SPACE)
+		counter_add(COUNTER_NO_SPACE, 1);
+	else if (refusal == TRAFFIC_OVER_LIMIT)
+		counter_add(COUNTER_OVER_LIMIT, 1);
+	if (refusal != NO_REFUSAL)
+		charge(req, refusal, 1);
+}
+
+/* Its message is not read, so it adds no bytes. */
+void
+rpcstats_rejected(const Credentials *credentials, TrafficCounter refusal)
+{
+	const Bytes user = sessiontoken_peek_user(credentials);
+
+	Assert(refusal >= TRAFFIC_FIRST_REFUSAL);
+	traffic_add(user, TRAFFIC_REQUESTS, 1);
+	traffic_add(user, refusal, 1);
 }
 
 /*
@@ -202,6 +267,52 @@ rpcstats_version_name(uint32_t version)
 
 	Assert(version < RPCSTATS_VERSIONS);
 	return names[version];
+}
+
+/*
+ * The kind of refusal that an error stands for.  A timeout or a lost leader is
+ * none, because it would make the victims of an incident look like its cause.
+ */
+static TrafficCounter
+refusal_of(ErrCode error)
+{
+	const ErrInfo *info = err_info(error);
+
+	/* this is how gRPC reports a malformed message */
+	if (error == ERR_INTERNAL)
+		return TRAFFIC_INVALID;
+	if (info->effect != EFFECT_NONE || info->grpc_code == GRPC_UNAVAILABLE ||
+		info->grpc_code == GRPC_DEADLINE_EXCEEDED ||
+		info->grpc_code == GRPC_CANCELED || error == ERR_CORRUPT)
+		return NO_REFUSAL;
+	if (strcmp(info->sqlstate, "42501") == 0) /* insufficient privilege */
+		return TRAFFIC_DENIED;
+	if (strncmp(info->sqlstate, "28", 2) == 0) /* invalid authorization */
+		return TRAFFIC_UNAUTHENTICATED;
+	if (strcmp(info->sqlstate, "54000") == 0) /* program limit exceeded */
+		return TRAFFIC_TOO_LARGE;
+	if (info->grpc_code != GRPC_RESOURCE_EXHAUSTED)
+		return TRAFFIC_INVALID;
+	if (info->limit == LIMIT_PREFIX_BYTES || info->limit == LIMIT_USER_LEASES ||
+		info->limit == LIMIT_LEASES)
+		return TRAFFIC_OVER_LIMIT;
+	return err_as_received(error) == ERR_NO_SPACE ? TRAFFIC_NO_SPACE :
+													TRAFFIC_TOO_MANY;
+}
+
+/* Add to the traffic of the request's sender. */
+static void
+charge(const Request *req, TrafficCounter counter, uint64_t n)
+{
+	Bytes user = req->stats.login_user;
+
+	if (req->rpc->id == RPC_NONE)
+		return;
+	if (user.len == 0)
+		user = req->auth.identity.user;
+	if (user.len == 0)
+		user = sessiontoken_peek_user(&req->protocol.credentials);
+	traffic_add(user, counter, n);
 }
 
 /* The N of a client's version "3.N"; else VERSION_NONE or VERSION_OTHER. */

@@ -42,7 +42,6 @@ static void forget_held(void *arg);
 static void finish(Request *req);
 static bool has_missed_leader(const Request *req);
 static bool must_hide_no_leader(const Request *req);
-static void count_failure(ErrCode error);
 
 /*
  * The response, even an error, waits for the audit, and is replaced if the
@@ -104,7 +103,7 @@ settle_response_bytes(void)
 }
 
 void
-settle_report_end(const Request *req, int code, int64_t end_us)
+settle_report_end(Request *req, int code, int64_t end_us)
 {
 	rpcstats_handled(req, code, end_us);
 	slowlog_request(req, code, end_us);
@@ -183,7 +182,8 @@ finish(Request *req)
 	{
 		/* an error must not be sent with a part of the response */
 		buf_free(&req->response.body);
-		count_failure(req->response.error);
+		counter_add(COUNTER_REQUESTS_FAILED, 1);
+		rpcstats_failed(req, req->response.error);
 		limitlog_report_error(req->response.error);
 	}
 	else if (!request_is_stream(req))
@@ -227,21 +227,4 @@ must_hide_no_leader(const Request *req)
 {
 	return req->response.error == ERR_NO_LEADER && request_is_stream(req) &&
 		   !req->protocol.require_leader;
-}
-
-/*
- * Refusals for lack of room share one code of gRPC, but need different
- * remedies.
- */
-static void
-count_failure(ErrCode error)
-{
-	const LimitId limit = err_info(error)->limit;
-
-	counter_add(COUNTER_REQUESTS_FAILED, 1);
-	if (err_as_received(error) == ERR_NO_SPACE)
-		counter_add(COUNTER_NO_SPACE, 1);
-	else if (limit == LIMIT_PREFIX_BYTES || limit == LIMIT_USER_LEASES ||
-			 limit == LIMIT_LEASES)
-		counter_add(COUNTER_OVER_LIMIT, 1);
 }

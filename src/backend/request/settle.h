@@ -13,6 +13,6 @@
 extern uint64_t settle_response_bytes(void);
 
 /* Count a request that has ended with this code of gRPC, and log it if slow. */
-extern void settle_report_end(const Request *req, int code, int64_t end_us);
+extern void settle_report_end(Request *req, int code, int64_t end_us);
 
 #endif /* REQUEST_SETTLE_H */

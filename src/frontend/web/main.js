@@ -15,6 +15,7 @@ import * as denials from './denials.js';
 import {el, link, put} from './dom.js';
 import * as keys from './keys.js';
 import * as leases from './leases.js';
+import * as load from './load.js';
 import {enableAuthentication} from './permissions.js';
 import * as sessions from './sessions.js';
 import * as sql from './sql.js';
@@ -28,6 +29,7 @@ const VIEWS = new Map([
 	['keys', ['Keys', keys]],
 	['leases', ['Leases', leases]],
 	['cluster', ['Cluster', cluster]],
+	['load', ['Load', load]],
 	['sessions', ['Sessions', sessions]],
 	['sql', ['SQL', sql]],
 ]);

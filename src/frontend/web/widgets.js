@@ -15,6 +15,7 @@ const ICONS = {
 	keys: 'M6 6.5a3.5 3.5 0 1 0 0 7 3.5 3.5 0 0 0 0-7zM9.5 10H18M14 10v3M17.3 10v2.2',
 	leases: CIRCLE + 'M10 5.5V10l3 2',
 	cluster: 'M3 3.5h14v5H3zM3 11.5h14v5H3zM6 6h.1M6 14h.1',
+	load: 'M2 10.5h3.5L8 4l4 12 2.5-5.5H18',
 	sessions: 'M3 6.5h13M13 3.5l3 3-3 3M17 13.5H4M7 10.5l-3 3 3 3',
 	sql: 'M3.5 5.5L8 10l-4.5 4.5M10.5 15h6',
 	chevron: 'M8 5.5l4.5 4.5L8 14.5',

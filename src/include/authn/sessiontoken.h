@@ -88,6 +88,12 @@ credentials_text(const Credentials *credentials)
 extern SessionToken *sessiontoken_acquire(const Credentials *credentials);
 
 /*
+ * For statistics only: the user of these credentials, as far as it is known
+ * without a check; otherwise empty.  Use the result at once.
+ */
+extern Bytes sessiontoken_peek_user(const Credentials *credentials);
+
+/*
  * Add or drop a reference.  Both accept NULL; the first returns its argument.
  */
 extern SessionToken *sessiontoken_retain(SessionToken *token);

@@ -328,6 +328,16 @@ typedef struct ReqTimer
 	TAILQ_ENTRY(Request) link;
 } ReqTimer;
 
+/* Owner: request/rpcstats.c. */
+typedef struct ReqStats
+{
+	/* not counted yet, because the sender was unknown at their arrival */
+	uint32_t nrequests;
+	size_t received_bytes;
+
+	Bytes login_user; /* the handler of a successful login sets it */
+} ReqStats;
+
 /* in ReqResponse.header_revision: the header says 0 */
 #define HEADER_REVISION_ZERO (-1)
 
@@ -366,6 +376,7 @@ struct Request
 	ReqHold hold;
 	ReqPending pending;
 	ReqTimer timer;
+	ReqStats stats;
 	ReqResponse response;
 };
 

@@ -1,6 +1,6 @@
 /*
  * rpcstats.h
- *    How often each RPC was called and how it ended.
+ *    How often each RPC was called, by whom, and how it ended.
  *
  * The numbers are cells of the control area (storage/ipc/control.h), so every
  * backend can report those of all backends.  Counting costs one or two relaxed
@@ -13,15 +13,24 @@
 
 #include "request/request.h"
 #include "storage/ipc/control.h"
+#include "storage/ipc/traffic.h"
 
 /* gRPC's codes: 0 to 16 */
 #define RPCSTATS_CODES 17
 
-extern void rpcstats_started(const Request *req);
-extern void rpcstats_received(const Request *req, size_t bytes);
-extern void rpcstats_sent(const Request *req, size_t bytes);
+extern void rpcstats_started(Request *req);
+extern void rpcstats_received(Request *req, size_t bytes);
+extern void rpcstats_sent(Request *req, size_t bytes);
 /* The request has ended at end_us (CLOCK_MONOTONIC), with this code of gRPC. */
-extern void rpcstats_handled(const Request *req, int code, int64_t end_us);
+extern void rpcstats_handled(Request *req, int code, int64_t end_us);
+/* The sender of what the request has received is now known, or never will be.
+ */
+extern void rpcstats_identified(Request *req);
+/* The request, or one message of a stream, has failed. */
+extern void rpcstats_failed(const Request *req, ErrCode error);
+/* Count a request that is refused before it reaches any RPC. */
+extern void rpcstats_rejected(const Credentials *credentials,
+							  TrafficCounter refusal);
 
 typedef struct RpcStats
 {

@@ -102,4 +102,17 @@ row_access_server(const RowView *view)
 	return view->observer.sees_server;
 }
 
+/*
+ * The row of a user or an address, as in sessions.  A user whose name is an
+ * address does not own its rows.
+ */
+static inline bool
+row_access_account(const RowView *view, bool is_user,
+				   const char name[SLOT_USER_BYTES])
+{
+	return row_access_server(view) ||
+		   (is_user ? row_access_slot_user(view, name) :
+					  row_access_auditor(view));
+}
+
 #endif /* CONSOLE_ENGINE_ROWACCESS_H */

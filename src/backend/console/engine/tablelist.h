@@ -35,6 +35,9 @@ TABLE(modules)
 /* tables_accounts.c */
 TABLE(accounts)
 
+/* tables_traffic.c */
+TABLE(traffic)
+
 /* tables_access.c */
 TABLE(tokens)
 TABLE(denials)

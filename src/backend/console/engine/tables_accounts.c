@@ -45,7 +45,6 @@ typedef struct AccountsScan
 } AccountsScan;
 
 static RowStep accounts_next(RowScan *scan, RowValue *row);
-static bool may_see_account(const RowView *view, const WorkMemAccount *account);
 static void read_ledger(AccountsScan *s, MemContext *mcx);
 static AccountSum read_entry(uint32_t slot);
 static void add_sum(AccountSum *sum, const AccountSum *more);
@@ -117,7 +116,8 @@ accounts_next(RowScan *scan, RowValue *row)
 		return ROW_END;
 	sum = &s->sums[s->next++];
 	if (sum->first_slot < s->position ||
-		!may_see_account(scan->view, &sum->account))
+		!row_access_account(scan->view, sum->account.kind == ACCOUNT_USER,
+							sum->account.name))
 		return ROW_HIDDEN;
 	scan->rowid = s->position = sum->first_slot + 1;
 	row[0] = row_bytes(bytes_from_cstr(sum->account.name));
@@ -137,16 +137,6 @@ accounts_next(RowScan *scan, RowValue *row)
 	row[9] =
 		row_number(fair_share(s, sum, RESOURCE_BYTES, totals->shared_bytes));
 	return ROW_FOUND;
-}
-
-/* As in sessions.  A user whose name is an address does not own its rows. */
-static bool
-may_see_account(const RowView *view, const WorkMemAccount *account)
-{
-	return row_access_server(view) ||
-		   (account->kind == ACCOUNT_USER ?
-				row_access_slot_user(view, account->name) :
-				row_access_auditor(view));
 }
 
 /* Fill in the scan's arrays, which are allocated in mcx. */

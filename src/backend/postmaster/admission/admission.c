@@ -43,6 +43,7 @@
 #include "postmaster/tlsreload.h"
 #include "session/backend.h"
 #include "storage/ipc/published.h"
+#include "storage/ipc/traffic.h"
 #include "storage/ipc/wakeup.h"
 
 /* connections without a backend, if open files and memory allow so many */
@@ -103,9 +104,10 @@ static struct
 	PendingConn *pending;  /* by descriptor; NULL in a child */
 	int nfds;			   /* no higher descriptor is in the queue */
 
-	int64_t now_ms;	   /* when this iteration began */
-	int64_t polled_ms; /* when poll_all() last ran */
-	int64_t next_ms;   /* see admission_next_ms() */
+	int64_t now_ms;		  /* when this iteration began */
+	int64_t polled_ms;	  /* when poll_all() last ran */
+	int64_t collected_ms; /* when update_traffic() last ran */
+	int64_t next_ms;	  /* see admission_next_ms() */
 } admission;
 
 static PoolId pool_of(const Listener *listener);
@@ -127,6 +129,8 @@ static pid_t fork_backend(const PendingConn *pending, int fd, int slot);
 static void publish(const LedgerConn *conn);
 static void log_closing(const LedgerConn *conn);
 static void report(LimitId limit, const HbaOrigin *origin);
+static void update_traffic(void);
+static void collect_traffic(int slot);
 
 uint32_t
 admission_count_slots(const Listener *listeners, int n)
@@ -187,6 +191,8 @@ admission_work(AdmissionMode mode)
 	admission.now_ms = clock_monotonic_ms();
 	if (admission.now_ms >= admission.polled_ms + POLL_MS)
 		poll_all();
+	if (admission.now_ms >= admission.collected_ms + TRAFFIC_INTERVAL_MS)
+		update_traffic();
 	set_limits(mode);
 	/* listeners last, because accept() reuses the numbers of closed sockets */
 	for (int i = 0; i < n; i++)
@@ -223,6 +229,7 @@ admission_work(AdmissionMode mode)
 void
 admission_on_exit(int slot)
 {
+	collect_traffic(slot);
 	ledger_remove(admission.ledger, admission.backends[slot]);
 	admission.backends[slot] = NULL;
 }
@@ -566,6 +573,9 @@ carry_out(LedgerConn *conn, unsigned actions)
 	counter_add(COUNTER_ACCOUNT_EVICTIONS, conn->has_slot);
 	if (conn->has_backend)
 	{
+		const WorkMemAccount *account = &workmem_entry(conn->id)->account;
+
+		traffic_note_eviction(account->kind == ACCOUNT_USER, account->name);
 		log_closing(conn);
 		pmchild_signal_process(pmchild_pid(conn->id), SIGINT);
 		/* it may be waiting for memory */
@@ -708,4 +718,28 @@ report(LimitId limit, const HbaOrigin *origin)
 
 	(void) hba_address_text(origin, address);
 	limitlog_report_client(limit, address);
+}
+
+/* ---- statistics ---- */
+
+/* Collect the counts of all backends, and derive the rates. */
+static void
+update_traffic(void)
+{
+	for (int slot = 0; slot < (int) control_slots_used(); slot++)
+		if (admission.backends[slot] != NULL)
+			collect_traffic(slot);
+	traffic_update_rates(admission.now_ms - admission.collected_ms);
+	admission.collected_ms = admission.now_ms;
+}
+
+/* Collect the counts of one backend, which may have ended. */
+static void
+collect_traffic(int slot)
+{
+	const HbaOrigin origin = connauth_origin(slot);
+	char address[ADDRESS_TEXT_BYTES];
+
+	(void) hba_address_text(&origin, address);
+	traffic_collect(slot, address);
 }

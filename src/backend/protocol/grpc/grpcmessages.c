@@ -347,10 +347,7 @@ feed(GrpcStream *stream, Bytes *data)
 			return;
 		}
 		if (result == GRPC_FRAME_MORE)
-		{
-			limitlog_report_error(ERR_TOO_MANY_REQUESTS);
-			grpcstream_refuse(stream, status_of_error(ERR_TOO_MANY_REQUESTS));
-		}
+			grpcstream_refuse_excess(stream);
 		else if (result != GRPC_FRAME_COMPLETE)
 			grpcstream_refuse_frame(stream, result);
 		else

@@ -205,10 +205,7 @@ grpcstream_data(GrpcStream *stream, Bytes data)
 	else if (grpcstream_holds_too_much(stream->session) &&
 			 (stream->reserved_bytes == 0 ||
 			  is_unauthenticated(stream->session)))
-	{
-		limitlog_report_error(ERR_TOO_MANY_REQUESTS);
-		grpcstream_refuse(stream, status_of_error(ERR_TOO_MANY_REQUESTS));
-	}
+		grpcstream_refuse_excess(stream);
 	else if (result == GRPC_FRAME_MORE)
 	{
 		narrow_if_due(stream->session);
@@ -682,6 +679,16 @@ grpcstream_receive_deadline_ms(const GrpcStream *stream)
 	return stream->awaited_ms + RECVLIMIT_MS;
 }
 
+/* Refuse a call because grpcstream_holds_too_much(). */
+void
+grpcstream_refuse_excess(GrpcStream *stream)
+{
+	limitlog_report_error(ERR_TOO_MANY_REQUESTS);
+	dispatch_note_refusal(&stream->head, stream->session->common_name,
+						  TRAFFIC_TOO_MANY);
+	grpcstream_refuse(stream, status_of_error(ERR_TOO_MANY_REQUESTS));
+}
+
 /* Refuse a call for its body. The texts are those of grpc-go. */
 void
 grpcstream_refuse_frame(GrpcStream *stream, GrpcFrameResult result)
@@ -957,6 +964,9 @@ static bool
 refuse_with_text(GrpcStream *stream, int code, int http_status,
 				 const char *text)
 {
+	dispatch_note_refusal(&stream->head, stream->session->common_name,
+						  code == GRPC_RESOURCE_EXHAUSTED ? TRAFFIC_TOO_LARGE :
+															TRAFFIC_INVALID);
 	grpcstream_refuse(stream, (GrpcStatus) {code, http_status, text});
 	return false;
 }

@@ -176,6 +176,7 @@ extern void grpcstream_close(GrpcStream *stream);
 
 /* answer with an error in any phase before FINISHED; cancels the request */
 extern void grpcstream_refuse(GrpcStream *stream, GrpcStatus status);
+extern void grpcstream_refuse_excess(GrpcStream *stream);
 /* refuse calls whose deadline has passed or whose message is late */
 extern void grpcstream_expire_all(GrpcSession *session);
 /* end the streams that would never end by themselves */

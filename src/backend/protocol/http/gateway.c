@@ -500,6 +500,11 @@ refuse_call(GatewayCall *call, ErrCode error, int code, const char *text)
 
 	if (error != ERR_NONE)
 		status = status_of_interruption(call->req, error);
+	else
+		dispatch_note_refusal(
+			&call->meta, call->x->transport->conn->common_name,
+			code == GRPC_RESOURCE_EXHAUSTED ? TRAFFIC_TOO_LARGE :
+											  TRAFFIC_INVALID);
 	cancel_request(call);
 	respond_status(call, status);
 }

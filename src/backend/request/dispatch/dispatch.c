@@ -83,6 +83,17 @@ dispatch_message(Request *req, Bytes message)
 	request_settle(req, take_message(req, message));
 }
 
+/* Count the refusal for the user whose credential is in the headers. */
+void
+dispatch_note_refusal(const GrpcHead *head, Bytes common_name,
+					  TrafficCounter refusal)
+{
+	Credentials credentials = {0};
+
+	metadata_credentials(head, common_name, &credentials);
+	rpcstats_rejected(&credentials, refusal);
+}
+
 static ReqResult
 decode_and_run(Request *req, Bytes wire)
 {

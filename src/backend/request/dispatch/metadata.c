@@ -28,8 +28,6 @@ typedef struct SecretCopy
 static void wipe_copy(void *arg);
 static void keep_first(Bytes *field, bool *has_field, MemContext *mcx,
 					   Bytes value);
-static void metadata_credentials(const GrpcHead *head, Bytes common_name,
-								 Credentials *credentials);
 
 void
 metadata_add(GrpcHead *head, MemContext *mcx, Bytes name, Bytes value)
@@ -90,6 +88,24 @@ metadata_fill_request(const GrpcHead *head, Bytes common_name, Request *req)
 	req->protocol.client_api_version =
 		mcx_bytes_dup(req->mcx, head->client_api_version);
 	req->protocol.require_leader = head->require_leader;
+}
+
+/*
+ * The credentials in a request's headers: the first `token`, or else
+ * `authorization`, without a leading "Bearer ".  The name in the client's
+ * certificate does not count if a gateway forwards the request, because the
+ * certificate is the gateway's own (CVE-2018-16886).  The result borrows from
+ * head and common_name.
+ */
+void
+metadata_credentials(const GrpcHead *head, Bytes common_name,
+					 Credentials *credentials)
+{
+	credentials->has_token = head->has_token || head->has_authorization;
+	credentials->token =
+		metadata_token(head->has_token ? head->token : head->authorization);
+	credentials->common_name =
+		head->is_from_gateway ? BYTES_EMPTY : common_name;
 }
 
 Bytes
@@ -198,22 +214,4 @@ keep_first(Bytes *field, bool *has_field, MemContext *mcx, Bytes value)
 		return;
 	*field = mcx_bytes_dup(mcx, value);
 	*has_field = true;
-}
-
-/*
- * The credentials in a request's headers: the first `token`, or else
- * `authorization`, without a leading "Bearer ".  The name in the client's
- * certificate does not count if a gateway forwards the request, because the
- * certificate is the gateway's own (CVE-2018-16886).  The result borrows from
- * head and common_name.
- */
-static void
-metadata_credentials(const GrpcHead *head, Bytes common_name,
-					 Credentials *credentials)
-{
-	credentials->has_token = head->has_token || head->has_authorization;
-	credentials->token =
-		metadata_token(head->has_token ? head->token : head->authorization);
-	credentials->common_name =
-		head->is_from_gateway ? BYTES_EMPTY : common_name;
 }

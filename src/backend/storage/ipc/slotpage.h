@@ -17,6 +17,7 @@
 #include "lib/page.h"
 #include "storage/ipc/control.h"
 #include "storage/ipc/mailbox.h"
+#include "storage/ipc/traffic.h"
 
 /*
  * The words of a slot's rings.  All positions are free-running; modulo the size
@@ -75,6 +76,9 @@ typedef struct SlotPage
 	/* atomic: raised by the owner; put to 0 by the postmaster at reaping */
 	_Atomic size_t charged_bytes; /* see control_charge() */
 	_Atomic uint32_t log_lines;	  /* see procstat_log.c */
+
+	/* raised by the owner, and lowered by the postmaster; see traffic.c */
+	TrafficRecord traffic[TRAFFIC_SLOT_USERS + 1];
 } SlotPage;
 
 static_assert(sizeof(SlotPage) <= PAGE_MIN_BYTES, "a slot has one page");

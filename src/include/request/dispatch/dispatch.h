@@ -13,7 +13,9 @@
 #include <protobuf-c/protobuf-c.h>
 
 #include "lib/bytes.h"
+#include "request/dispatch/metadata.h"
 #include "request/request.h"
+#include "storage/ipc/traffic.h"
 
 extern const RpcInfo *rpc_info(RpcId id);
 /* The RPC with these names, or NULL. */
@@ -38,5 +40,9 @@ extern void dispatch_open(Request *req);
  * while request_takes_messages() returns true.
  */
 extern void dispatch_message(Request *req, Bytes message);
+
+/* The protocol has refused a call or a message instead of dispatching it. */
+extern void dispatch_note_refusal(const GrpcHead *head, Bytes common_name,
+								  TrafficCounter refusal);
 
 #endif /* REQUEST_DISPATCH_DISPATCH_H */

@@ -45,6 +45,10 @@ typedef struct GrpcHead
 extern void metadata_add(GrpcHead *head, MemContext *mcx, Bytes name,
 						 Bytes value);
 
+/* The credentials borrow from the arguments. */
+extern void metadata_credentials(const GrpcHead *head, Bytes common_name,
+								 Credentials *credentials);
+
 /*
  * Copy credentials, the client's version and require_leader into a new request,
  * which may live longer than head.  The copy of the token is wiped when the

@@ -22,5 +22,6 @@ SUBSYSTEM(SUBSYSTEM_TOKEN_CLOCK, tokenlookup_shmem_size, tokenlookup_shmem_init,
 SUBSYSTEM(SUBSYSTEM_NAMED_COUNTERS, namedcounter_shmem_size, namedcounter_shmem_init, NULL, NULL)
 SUBSYSTEM(SUBSYSTEM_PROCSTAT, procstat_shmem_size, procstat_shmem_init, procstat_reap, procstat_seal)
 SUBSYSTEM(SUBSYSTEM_CALL_HISTORY, callhistory_shmem_size, callhistory_shmem_init, NULL, NULL)
+SUBSYSTEM(SUBSYSTEM_TRAFFIC, traffic_shmem_size, traffic_shmem_init, NULL, NULL)
 SUBSYSTEM(SUBSYSTEM_VALIDITY, expiry_shmem_size, expiry_shmem_init, NULL, NULL)
 SUBSYSTEM(SUBSYSTEM_PUBLISHED, published_shmem_size, published_shmem_init, NULL, NULL)

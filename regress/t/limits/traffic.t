@@ -1,0 +1,137 @@
+#!/usr/bin/python3
+# access checks
+"""The console table traffic charges each request to its sender, and the runbook "A noisy client" works."""
+import os
+import signal
+import sys
+
+sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), '..', '..', 'lib'))
+import claviger
+import console
+import document
+from claviger import wait_until
+from etcdapi import call, op_put, pb
+from httpconn import HttpConn
+from rawgrpc import Call, Connection, error_of_call
+
+TAP = claviger.Tap()
+REFUSALS = 'denied unauthenticated over_limit no_space too_large too_many invalid evicted'.split()
+PUT, RANGE, WATCH = ('etcdserverpb.' + name for name in ('KV/Put', 'KV/Range', 'Watch/Watch'))
+
+server = console.Server(['--max-txn-ops=2', '--max-leases-per-user=1', '--max-connections-per-user=1',
+                         '--quota-backend-bytes=1MiB']).start()
+console.Client(server).ask("""CREATE USER root PASSWORD 'root'; CREATE ROLE root; GRANT root TO root;
+                              CREATE ROLE app; GRANT READWRITE ON PREFIX '/app/' TO app""")
+logins = claviger.Client(server)
+call(logins, 'Auth/AuthEnable')
+root = console.Client(server)
+
+
+def add_user(name, roles='app'):
+    """Returns a token.  The login is the user's first request."""
+    root.ask('''CREATE USER "%s" PASSWORD 'p' IN ROLE %s''' % (name, roles))
+    return call(logins, 'Auth/Authenticate', name=name, password='p').token
+
+
+def totals(name, columns):
+    """Those that are not 0."""
+    rows = root.ask("SELECT %s FROM traffic WHERE name = '%s'" % (', '.join(columns), name))
+    return {column: int(value) for row in rows for column, value in zip(columns, row) if value != '0'}
+
+
+def check(title, name, **expected):
+    """The user or address has these totals, and no other refusals."""
+    columns = [*expected, *REFUSALS]
+    wait_until(lambda: totals(name, columns) == expected, step=0.05)
+    TAP.equal(totals(name, columns), expected, title)
+
+
+def test_shared_connection():
+    writer, watcher = add_user('writer'), add_user('watcher')
+    assert wait_until(lambda: totals('writer', ['sent_bytes']) and totals('watcher', ['sent_bytes']), step=0.05)
+    before = {name: totals(name, ['received_bytes', 'sent_bytes']) for name in ('writer', 'watcher')}
+    connection = Connection(server.port, source='127.0.0.2')
+    create, put = dict(create_request=dict(key=b'/app/k')), dict(key=b'/app/k', value=b'v' * 5000)
+    watch = Call(connection, WATCH, watcher, **create)
+    created, written, event = watch.next(), Call(connection, PUT, writer, **put).next(), watch.next()
+    for token in None, 'forged':
+        assert error_of_call(Call(connection, RANGE, token, key=b'k'))
+    assert error_of_call(Call(connection, 'etcdserverpb.Auth/Authenticate', name='writer', password='wrong'))
+    os.kill(claviger.backend_of(server, connection.socket), signal.SIGKILL)
+    check('a request and its bytes are counted although the backend was killed', 'writer', requests=2,
+          received_bytes=before['writer']['received_bytes'] + pb.PutRequest(**put).ByteSize(),
+          sent_bytes=before['writer']['sent_bytes'] + written.ByteSize())
+    check('an open watch and its events are charged to its own user on a shared connection', 'watcher', requests=3,
+          received_bytes=before['watcher']['received_bytes'] + pb.WatchRequest(**create).ByteSize(),
+          sent_bytes=before['watcher']['sent_bytes'] + created.ByteSize() + event.ByteSize())
+    check('requests without a valid credential are charged to the address', '127.0.0.2', requests=3, unauthenticated=3)
+
+
+def test_refusals():
+    token = add_user('clumsy')
+    client = claviger.Client(server, token=token)
+    for method, fields in [('KV/Put', dict(key=b'/app/k', value=b'v' * 3000000)), ('KV/Txn', dict(success=[op_put(b'k')] * 3)),
+                           ('KV/Put', dict(key=b'/other')), ('KV/Put', dict(key=b'/app/k', lease=7)),
+                           ('Lease/LeaseGrant', dict(TTL=900)), ('Lease/LeaseGrant', dict(TTL=900)),
+                           ('KV/Put', dict(key=b'/app/k', value=b'v' * 1100000))]:
+        claviger.error_of(lambda: call(client, method, **fields))
+    assert error_of_call(Call(Connection(server.port), RANGE, token, key=b'/app/k'))
+    check('each kind of refusal has its own column', 'clumsy',
+          requests=9, too_large=2, denied=1, invalid=1, over_limit=1, no_space=1, too_many=1)
+
+    token = add_user('curious')
+    assert Call(Connection(server.port), WATCH, token, create_request=dict(key=b'/other')).next().canceled
+    json = HttpConn(server)
+    json.headers = {'Authorization': token}
+    assert json.post(body={'key': 7}) == 400
+    check('a denied watch and malformed JSON count as refusals', 'curious', requests=4, denied=1, invalid=1)
+
+
+def test_visibility():
+    sessions = []
+    for name, roles in ('127.0.0.2', 'clav_console'), ('status', 'clav_console, clav_status'), ('auditor', 'clav_auditor'):
+        add_user(name, roles)
+        sessions.append(console.Client(server, name, 'p'))
+    assert wait_until(lambda: totals('auditor', ['requests']), step=0.05)
+    query = "SELECT name || ' ' || kind FROM traffic WHERE name IN ('127.0.0.2', 'writer') ORDER BY 1"
+    TAP.equal(sessions[0].ask(query), [['127.0.0.2 user']], 'an ordinary user sees neither other users nor an address of the same name')
+    TAP.equal([session.ask(query) for session in sessions[1:]], [[['127.0.0.2 address'], ['127.0.0.2 user'], ['writer user']]] * 2,
+              'clav_status and clav_auditor see all traffic')
+    TAP.unlike(HttpConn(server).get('/metrics').body.decode(), r'clumsy|curious|127\.0\.0\.2', 'the metrics name no user and no address')
+
+
+def test_runbook():
+    def shell(commands):
+        return claviger.run('bash', '-ec', 'NAME=shop; sql() { CLAVIGER_PASSWORD=root %s/clavsql -h %s -p %d -U root <<<"$1"; }\n%s'
+                            % (claviger.BINDIR, server.dir, server.console_port, commands))[1]
+
+    def rate():
+        return float(root.value("SELECT coalesce(sum(refusal_rate), 0) FROM traffic WHERE name = 'shop'"))
+
+    def read(token, key=b'/app/none'):
+        return Call(connection, RANGE, token, key=key)
+
+    find, inspect, disable, enable = document.blocks('runbooks.md', 'A noisy client')
+    token = add_user('shop')
+    connection = Connection(server.port, source='127.0.0.3')
+    for _ in range(600):
+        assert error_of_call(read(token, b'/payroll'))
+    check('an open connection is counted', 'shop', denied=600)
+    TAP.like(shell(find), r'-\n shop +\| user .*\| denied', 'the runbook shows the noisy user first, with the kind of its refusals')
+    TAP.like(shell(inspect), r'(?s)127\.0\.0\.3.*share_bytes.*/payroll', 'the runbook shows its address, account and denials')
+    peak = rate()
+    shell(disable)
+    assert error_of_call(read(token))
+    check("a disabled user's requests appear under the address", '127.0.0.3', unauthenticated=1)
+    TAP.ok(wait_until(lambda: rate() < peak, step=0.05), 'the rate falls when the noise has ended')
+    shell(enable)
+    TAP.equal(error_of_call(read(call(logins, 'Auth/Authenticate', name='shop', password='p').token)), None,
+              'the user works again after the last step of the runbook')
+
+
+test_shared_connection()
+test_refusals()
+test_visibility()
+test_runbook()
+TAP.equal(server.stop(), 0, 'the server shuts down cleanly')
+TAP.done()
