@@ -161,6 +161,14 @@ groups:
           summary: "{{ $labels.job }} has raised the NOSPACE alarm."
           runbook: runbooks.md#a-full-quota
 
+      - alert: ClavigerPrefixHigh
+        expr: max by (job, prefix) (claviger_prefix_used_bytes / (claviger_prefix_limit_bytes > 0)) > 0.8
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "The prefix '{{ $labels.prefix }}' of {{ $labels.job }} is at {{ $value | humanizePercentage }} of its storage limit."
+          runbook: runbooks.md#a-full-prefix
+
       - alert: ClavigerUserAtLimit
         expr: increase(claviger_limit_refusals_total[5m]) > 0
         for: 10m

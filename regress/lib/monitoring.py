@@ -4,8 +4,9 @@ import os
 
 import certs
 import claviger
+import console
 import yaml
-from cluster import Cluster
+from cluster import ROOT_PASSWORD, Cluster
 from scratch import write
 
 DIRECTORY = os.path.join(claviger.TOP, 'doc', 'monitoring')
@@ -19,7 +20,8 @@ QUOTA = 2000000
 
 
 def start_cluster(size):
-    """With certificates, a revocation list, archives, encryption and authentication.  cluster.eve is the token of a plain user."""
+    """With certificates, a revocation list, archives, encryption, authentication and a storage limit.
+    cluster.eve is the token of a plain user."""
     cluster = Cluster(size, ['--quota-backend-bytes=%d' % QUOTA, '--metrics=extensive'], peer_tls=True)
     files = os.path.join(cluster.certificates, 'clients')
     authority = certs.Authority(files)
@@ -39,7 +41,12 @@ def start_cluster(size):
                         '--listen-metrics-urls=http://' + member.metrics_endpoint,
                         '--cert-file=%s/server.crt' % files, '--key-file=%s/server.key' % files,
                         '--trusted-ca-file=%s/ca.crt' % files, '--client-crl-file=%s/crl.pem' % files]
+    path = os.path.join(cluster[0].dir, '.s.PGSQL.5432')
+    cluster[0].args += ['--listen-console=unix://' + path]
     cluster.start().enable_auth()
+    session = console.Client(cluster[0], 'root', ROOT_PASSWORD, path)
+    session.ask("ALTER PREFIX '/team/' LIMIT 10000")
+    session.close()
     cluster[0].call('Auth/RoleAdd', name='k')
     cluster[0].call('Auth/RoleGrantPermission', name='k', perm=dict(permType=2, key=b'k', range_end=b'l'))
     cluster[0].call('Auth/UserAdd', name='eve', password='eve')

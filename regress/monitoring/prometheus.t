@@ -85,6 +85,8 @@ TAP.equal([text for text in selectors if not soon(lambda: query(text))], [], 'ea
 os.rename(first.archive, first.archive + '.gone')
 first.put('a', '')
 raises('the archive is gone', 'ArchiveFails')
+first.put('/team/k', 'v' * 8500)
+raises('a prefix fills up', 'PrefixHigh')
 monitoring.fill(cluster)
 raises('a user fills the store', 'QuotaHigh', 'QuotaReached', 'WritesRefused')
 TAP.equal(query('etcd_mvcc_db_total_size_in_bytes / etcd_server_quota_backend_bytes > 0.6'), [], 'dbSize does not show it')

@@ -19,6 +19,7 @@ QUOTA = ['etcd_server_quota_backend_bytes 1000', 'etcd_mvcc_db_total_size_in_use
 HANDLED = 'grpc_server_handled_total{grpc_type="%s",grpc_method="%s",grpc_code="%s"} %s'
 DURATION = 'etcd_server_request_duration_seconds_bucket{type="%s",le="%s"} %s'
 SYNC = 'etcd_disk_wal_fsync_duration_seconds_bucket{le="%s"} %s'
+PREFIX = 'claviger_prefix_%s_bytes{prefix="%s",instance="%s"} %s'
 ALARM = 'etcd_debugging_server_alarms{alarm_type="%s"} %s'
 
 # A series is "name values" or "name bad values|harmless values", with a sample each minute.  Values are in
@@ -48,6 +49,10 @@ CASES = [
     ('QuotaFillsSoon', *QUOTA, 'claviger_auth_enabled 1', 'claviger_quota_claimed_bytes 500+2|500+1'),
     ('WritesRefused', 'claviger_no_space_refusals_total 0x87 1|5x87 0'),
     ('NoSpaceAlarm', ALARM % ('NOSPACE', '1|0'), ALARM % ('CORRUPT', 1)),
+    ('PrefixHigh', PREFIX % ('used', '/a/', 'a', '81|79'), PREFIX % ('limit', '/a/', 'a', 100),
+     PREFIX % ('used', '/a/', 'b', '81|79'), PREFIX % ('limit', '/a/', 'b', 100),
+     PREFIX % ('used', '/b/', 'a', 500), PREFIX % ('limit', '/b/', 'a', 1000)),
+    ('PrefixHigh', PREFIX % ('used', '/a/', 'a', 90), PREFIX % ('limit', '/a/', 'a', '100|0')),
     ('UserAtLimit', 'claviger_limit_refusals_total 0+1|0 0 9'),
     ('MemoryHigh', 'claviger_store_used_bytes 90', 'claviger_store_retired_bytes 0|6',
      'claviger_store_response_bytes 6', 'claviger_store_data_limit_bytes 100'),

@@ -24,7 +24,7 @@ PUT_WITH_TOKEN = '''for host in $HOSTS; do
 NO_SPACE = 'database space exceeded'
 unused = set(re.findall(r'(?m)^#+ (.*)\n(?:(?!#).*\n)*?    ', document.read('runbooks.md')))
 unused.remove('Offboard a person')      # needs an identity provider; t/authn/offboarding.t runs it
-unused.remove('A noisy client')         # t/limits/traffic.t runs it
+unused -= {'A noisy client', 'A full prefix'}       # t/limits/traffic.t runs them
 
 
 def blocks(heading):

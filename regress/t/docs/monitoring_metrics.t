@@ -66,7 +66,7 @@ later, counters = scrape()
 TAP.is_empty([name + str(labels) for name in counters for labels in later.get(name, []) if labels not in fresh.get(name, [])],
              'no counter gains a series when clients arrive and requests fail')
 claviger.wait_until(lambda: b'master_key' in urllib.request.urlopen(member.url + '/metrics').read())
-complaints, samples = promcheck.check(urllib.request.urlopen(member.url + '/metrics').read().decode())
+complaints, samples = promcheck.check(urllib.request.urlopen('http://%s/metrics' % member.metrics_endpoint).read().decode())
 TAP.equal(complaints, [], 'the /metrics page is well-formed')
 for what in ('RULES', 'DASHBOARD', 'MANUAL'):
     named = set(re.findall(r'\b(?:claviger|etcd|grpc_server|process)_\w+', str(getattr(monitoring, what))))

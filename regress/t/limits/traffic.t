@@ -1,6 +1,6 @@
 #!/usr/bin/python3
 # access checks
-"""The console table traffic charges each request to its sender, and the runbook "A noisy client" works."""
+"""The console table traffic charges each request to its sender, and the runbooks "A noisy client" and "A full prefix" work."""
 import os
 import signal
 import sys
@@ -100,11 +100,15 @@ def test_visibility():
     TAP.unlike(HttpConn(server).get('/metrics').body.decode(), r'clumsy|curious|127\.0\.0\.2', 'the metrics name no user and no address')
 
 
-def test_runbook():
-    def shell(commands):
-        return claviger.run('bash', '-ec', 'NAME=shop; sql() { CLAVIGER_PASSWORD=root %s/clavsql -h %s -p %d -U root <<<"$1"; }\n%s'
-                            % (claviger.BINDIR, server.dir, server.console_port, commands))[1]
+def shell(commands):
+    """Runs commands of a runbook, and returns their output."""
+    return claviger.run('bash', '-ec', f'''NAME=shop PREFIX=/shop/
+        sql() {{ CLAVIGER_PASSWORD=root {claviger.BINDIR}/clavsql -h {server.dir} -p {server.console_port} -U root <<<"$1"; }}
+        export ETCDCTL_ENDPOINTS={server.url} ETCDCTL_USER=root:root ETCDCTL_DIAL_TIMEOUT=60s ETCDCTL_COMMAND_TIMEOUT=60s
+        {commands}''')[1]
 
+
+def test_noisy_client():
     def rate():
         return float(root.value("SELECT coalesce(sum(refusal_rate), 0) FROM traffic WHERE name = 'shop'"))
 
@@ -129,9 +133,28 @@ def test_runbook():
               'the user works again after the last step of the runbook')
 
 
+def test_full_prefix():
+    def is_refused():
+        return claviger.error_of(lambda: call(client, 'KV/Put', key=b'/shop/state', value=b'v' * 10000)) is not None
+
+    inspect, enlarge, compact = document.blocks('runbooks.md', 'A full prefix')
+    root.ask("GRANT WRITE ON PREFIX '/shop/' TO app; ALTER PREFIX '/shop/' LIMIT 45000")
+    client = claviger.Client(server, token=add_user('updater'))
+    assert wait_until(is_refused)
+    TAP.like(shell(inspect), r'(?s)45000.* 1 \| +10000.*updater +\| /shop/state \| +4 \| +40000',
+             'the runbook shows that the history of one key fills the prefix')
+    shell(compact)
+    TAP.ok(not is_refused(), 'writes succeed after the compaction in the runbook')
+    assert wait_until(is_refused)
+    shell(enlarge)
+    TAP.ok(not is_refused(), 'writes succeed after the runbook has raised the limit')
+    check('the refusals by the limit of a prefix are counted', 'updater', over_limit=2)
+
+
 test_shared_connection()
 test_refusals()
 test_visibility()
-test_runbook()
+test_noisy_client()
+test_full_prefix()
 TAP.equal(server.stop(), 0, 'the server shuts down cleanly')
 TAP.done()

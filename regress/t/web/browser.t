@@ -389,7 +389,13 @@ def test_load():
             assert is_refused(member, 'noisy', 'KV/Put', key=b'/x', value=b'v' * 10**6)
     TAP.like(browser.read('tbody tr:first-child', '/s12 MB'), r'(?s)^noisy\s.*B/s\s+12 MB.*denied',
              "the Load view puts the busiest user first, with the sum of all members and the reason for the refusals")
-    company.admin.ask('DROP USER noisy')
+    company.admin.ask("DROP USER noisy; ALTER PREFIX '/tight/' LIMIT 100000; PUT '/tight/k' '%s'" % ('v' * 85000))
+    browser.click('a', 'Storage limits')
+    TAP.like(browser.read('tbody', '/tight/'), r'(?s)^/tight/\s+85 %\s+nearly full.* of 100 kB\s+/shop/\s+0 %\s+\d',
+             'the Load view lists the fullest prefix first, and marks only that one as nearly full')
+    TAP.equal(browser.script('return [...document.querySelectorAll("meter")].map(e => e.value.toFixed(2))'), ['0.85', '0.00'],
+              'each prefix with a limit has a bar')
+    company.admin.ask("ALTER PREFIX '/tight/' LIMIT NONE; DELETE PREFIX '/tight/'")
 
 
 def test_credentials():
@@ -557,7 +563,7 @@ def test_markup():
                   (True, False, [], 0), 'HTML markup is displayed as plain text in ' + where)
 
     for view in ['access', 'access?by=users', 'users', 'users?list=roles', 'users?user=' + quoted, 'users?role=' + quoted,
-                 'load', 'sessions', 'sessions?list=watches', 'sessions?list=credentials',
+                 'load', 'load?list=limits', 'sessions', 'sessions?list=watches', 'sessions?list=credentials',
                  'keys?deleted=1&search=' + quoted, 'keys?folder=' + quoted, 'keys?key=' + quoted]:
         browser.visit(view)
         check(view.replace(quoted, '...'))

@@ -179,8 +179,7 @@ browser.click('td a')
 browser.find('h2', 'Attached keys')
 look('lease')
 for name, address in [('rotation', 'users?user=shop'), ('credentials', 'sessions?list=credentials'), ('revoked', 'sessions?list=revoked'),
-                      ('cluster', 'cluster'), ('load', 'load'), ('sessions', 'sessions'),
-                      ('watches', 'sessions?list=watches'), ('sql', 'sql')]:
+                      ('cluster', 'cluster'), ('sessions', 'sessions'), ('watches', 'sessions?list=watches'), ('sql', 'sql')]:
     browser.visit(address)
     if name == 'sql':
         browser.find('textarea').send_keys('SELECT username, access, keys, known_since\n'
@@ -188,6 +187,17 @@ for name, address in [('rotation', 'users?user=shop'), ('credentials', 'sessions
         browser.click('button', 'Run')
         browser.find('.result')
     look(name)
+for team, part in ('accounts', 1.01), ('catalog', 0.86), ('payments', 0.4):
+    company.admin.ask("ALTER PREFIX '/teams/%s/' LIMIT '1GB'" % team)
+    used = int(company.admin.value("SELECT used_bytes FROM prefix_limits WHERE prefix = '/teams/%s/'" % team))
+    company.admin.ask("ALTER PREFIX '/teams/%s/' LIMIT %d" % (team, used / part))
+browser.visit('load?list=limits')
+look('limits')
+browser.visit('load')
+for n in range(3000):
+    company.error_of(company[n % 3], 'billing', 'KV/Put', key=b'/shop/orders', value=b'v' * 2000)
+browser.find('tr', 'denied')
+look('load')
 for user in 'auditor', 'ana.berg':
     browser.log_out()
     browser.log_in(user)

@@ -9,13 +9,11 @@ import {serverNow} from './api.js';
 import {chart} from './chart.js';
 import {el} from './dom.js';
 import {
-	badge, count, empty, facts, heading, literal, muted, notice, plural, queryPanel, section, size, table,
-	time,
+	badge, count, empty, facts, gauge, heading, literal, muted, notice, plural, queryPanel, section, table, time,
 } from './widgets.js';
 
 const POLL_MS = 5000;
 const EXPIRY_WARNING_MS = 30 * 86400 * 1000;
-const QUOTA_WARNING = 0.8;
 /* a follower is some entries behind whenever there are writes */
 const LAG_WARNING = 1000;
 
@@ -63,15 +61,9 @@ function render(members, alarms, [storage], certificates, calls) {
 }
 
 function storageFacts({revision, keys, bytes, capacity_bytes: capacity, is_encrypted: isEncrypted}) {
-	const part = bytes / capacity;
-
 	return [
 		['Keys', [count(keys), el('small', `at revision ${count(revision)}`)]],
-		['Capacity', [
-			`${Math.round(part * 100)} % `, part >= QUOTA_WARNING && badge('warning', 'nearly full'),
-			el('meter', {max: 1, high: QUOTA_WARNING, value: part, 'aria-label': 'Capacity in use'}),
-			el('small', `${size(bytes)} of ${size(capacity)}`),
-		]],
+		['Capacity', gauge('Capacity in use', bytes, capacity)],
 		['Encryption at rest', isEncrypted ? 'on' : 'off'],
 	];
 }

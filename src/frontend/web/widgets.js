@@ -31,6 +31,8 @@ const UNITS = [['day', 86400], ['hour', 3600], ['minute', 60], ['second', 1]];
 const COLLATOR = new Intl.Collator('en', {numeric: true});
 const TABLE_PAGE_ROWS = 200;
 const LITERAL_CHARACTERS = 2000;
+/* as in doc/monitoring/alerts.yml */
+const NEARLY_FULL = 0.8;
 /* each run of escaped bytes costs an element */
 const KEY_PARTS = 200;
 /* a panel says that it waits for the server */
@@ -190,6 +192,16 @@ function relative(date) {
 	if (Math.abs(seconds) < 5)
 		return 'just now';
 	return new Intl.RelativeTimeFormat('en').format(Math.round(seconds / length), unit);
+}
+
+/* How full something is: a percentage, a bar and the sizes. */
+export function gauge(label, bytes, maxBytes) {
+	const part = maxBytes > 0 ? bytes / maxBytes : 1;
+
+	return el('div.gauge', `${Math.floor(part * 100)} % `,
+		part >= 1 ? badge('error', 'full') : part >= NEARLY_FULL && badge('warning', 'nearly full'),
+		el('meter', {max: 1, high: NEARLY_FULL, value: part, 'aria-label': label}),
+		el('small', `${size(bytes)} of ${size(maxBytes)}`));
 }
 
 /* ---- layout ---- */
