@@ -122,6 +122,10 @@ def test_failing():
         results = {path: (error_of_call(each), bytes(each.data)) for path, each in call_all(connection).items()}
         TAP.is_empty([item for item in results.items() if item[1] != (NOT_AUDITED, b'')],
                      'while a required audit fails, every RPC gets its error and nothing else')
+        ranges = claviger.metric(server, 'etcd_mvcc_range_total')
+        assert error_of_call(Call(connection, 'etcdserverpb.KV/Txn', token, compare=[dict(key=b'k', target='VALUE', value=b'secret')],
+                                  success=[dict(request_range=dict(key=b'k'))]))
+        TAP.equal(claviger.metric(server, 'etcd_mvcc_range_total'), ranges, 'the metrics do not reveal the result of a comparison without an event')
         TAP.equal({sql.error(each) for each in ("PUT 'sql' 'x'", 'SELECT * FROM keys', 'GRANT root TO alice')}, {'57P03'},
                   'while a required audit fails, the console runs no statement')
     TAP.equal(state(), before, 'a request that fails for lack of its event has changed nothing')
@@ -155,6 +159,7 @@ def test_canceled_lock():
     assert wait_until(lambda: Call(connection, RANGE, token, key=b'vote/2').next().count)
     watch = Call(connection, 'etcdserverpb.Watch/Watch', token, create_request=dict(key=b'vote/2'))
     watch.next()
+    TAP.equal({event['class'] for event in audit_events(FILE, rpc='Lock/Lock')}, {'writes'}, 'a waiter needs no further event, which could fail')
     with broken_audit():
         connection.send(frame(RST, 0, waiter.id, bytes(4)))
         TAP.equal(watch.next().events[0].type, 1, 'a canceled waiter leaves the queue of its lock while the audit fails')
@@ -164,7 +169,12 @@ def test_slow():
     connection = connect()
     with stopped(module()):
         calls = call_all(connection, [path for path in AUDITED if RPCS[path].kind != 'RPC_UNARY'] + [RANGE, PUT])
+        watchers = lambda: claviger.metric(server, 'etcd_debugging_mvcc_watcher_total')
         assert not answered(connection, calls)
+        before = watchers()
+        for _ in range(20):
+            calls['etcdserverpb.Watch/Watch'].send(create_request=dict(key=b'idle'))
+        TAP.ok(wait_until(lambda: watchers() >= before + 20), 'the messages of a stream wait for the audit together')
     TAP.is_empty([path for path, each in calls.items() if error_of_call(each)], 'requests and streams continue when their events are recorded')
     TAP.equal(calls['etcdserverpb.Watch/Watch'].next().events[0].kv.value, b'secret', 'a watch that has waited for the audit delivers its events')
     connection.close()

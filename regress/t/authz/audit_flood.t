@@ -19,7 +19,7 @@ import faults
 import jsonclient
 from claviger import wait_until
 from cluster import call
-from rawgrpc import Call, Connection, Failed
+from rawgrpc import Call, Connection, Failed, catch_up
 
 TAP = claviger.Tap()
 FILE = os.path.join(claviger._tmp, 'events')
@@ -111,6 +111,12 @@ for name, flood in FLOODS.items():
     TAP.equal((served[name], kept[name]), (flood[1], flood[1]),
               name + ': each request of the flood is eventually served and audited')
 TAP.equal(lost(), 0, 'no audit event is lost during the floods')
+
+os.kill(module, signal.SIGSTOP)
+crowd = [Connection(server.port) for _ in range(12)]
+flood = [Call(connection, RANGE, token, key=b'\1' * 500) for connection in crowd for _ in range(100)]
+wait_until(lambda: list(map(catch_up, crowd)) and sum(bool(each.data) for each in flood) > 550)
+TAP.ok(all(call(other, 'KV/Put', key=b'other') for _ in range(8)), 'a client is served while others have filled all queues')
 
 server.kill9()
 server.args += ['--modules=audit_log only=writes,logins file=' + FILE]

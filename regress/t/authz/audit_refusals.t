@@ -10,6 +10,7 @@ import time
 HERE = os.path.dirname(os.path.abspath(__file__))
 sys.path[:0] = [os.path.join(HERE, '..', '..', directory) for directory in ('lib', 'fault')]
 import claviger
+import console
 import faults
 from rawgrpc import Call, Connection, error_of_call
 
@@ -54,7 +55,7 @@ def size(event):
     return len(json.dumps({name: event[name] for name in event if name != 'seq'}, separators=',:'))
 
 
-server = claviger.Server(['--modules=audit_log sync=off file=' + FILE, '--audit-required', '--max-request-bytes=4096', *claviger.CHEAP_LOGINS]).start()
+server = console.Server(['--modules=audit_log sync=off file=' + FILE, '--audit-required', '--max-request-bytes=4096', *claviger.CHEAP_LOGINS]).start()
 faults.set_up_auth(server)
 tokens = {name: faults.token_of(server, name, name) for name in ('root', 'alice')}
 send('root', 'etcdserverpb.Auth/UserAdd', name=(LONG * 2).decode(), password='right')
@@ -88,6 +89,9 @@ send('alice', TXN, 20, compare=[dict(key=b'a-compared')], success=TOO_LARGE)
 TAP.equal(sum('continued' not in event for event in events('alice', TXN)), 20, 'a refused transaction that reads keys is not limited if reads are audited')
 TAP.equal((claviger.metric(server, 'claviger_audit_lost_total'), claviger.metric(server, 'claviger_audit_suppressed_total') > 0), (0, True),
           'the metrics count suppressed events, but not as lost')
+console.Client(server).ask('AUTH ENABLE PERMISSIVE')
+send('denied', 'etcdserverpb.KV/Range', 100, key=LONG)
+TAP.equal(sum('enforced' in event for event in events('denied', 'KV/Range')), 100, 'each read that only permissive mode allows has its denial event')
 server.stop()
 TAP.equal({flood.name: sum(event.get('name') != 'root' for event in events(flood.name, flood.path)) +
            sum(event['suppressed'] for event in events(flood.name, 'Control/Suppressed')) for flood in FLOODS},

@@ -194,6 +194,8 @@ serve_read(Request *req)
 	error = readpinned_try(req, &access, read_response);
 	if (likely(error == ERR_NONE))
 		return REQ_DONE;
+	if (error == ERR_NOT_AUDITED && !req->audit.has_failed)
+		return request_await_audit(req, serve_read);
 	if (error == ERR_READ_NOT_SHORT)
 	{
 		buf_free(&req->response.body);
@@ -230,10 +232,14 @@ read_response(Request *req, const StoreVersion *v)
 		.must_be_short = !has_room_for_long_read(req) ||
 						 (nqueued_reads > 0 && !read->is_queued),
 	};
-	MemContext *scratch = mcx_create(NULL, "read");
+	MemContext *scratch;
 	MvccCounts counts = {.ranges = op->kind == KVOP_RANGE};
 	ErrCode error;
 
+	/* the metrics and the duration would reveal the result of a comparison */
+	if (request_awaits_audit(req))
+		return ERR_NOT_AUDITED;
+	scratch = mcx_create(NULL, "read");
 	if (op->kind == KVOP_RANGE)
 		error = mvcc_range(v, &op->range, limit, scratch, &req->response.body);
 	else
@@ -266,8 +272,7 @@ connection_is_full(const Request *req)
 {
 	const RequestOps *ops = req->protocol.ops;
 
-	return ops->backlog != NULL &&
-		   ops->backlog(req) + requests_held_bytes() >= REQUEST_BACKLOG_BYTES;
+	return ops->backlog != NULL && ops->backlog(req) >= REQUEST_BACKLOG_BYTES;
 }
 
 /*

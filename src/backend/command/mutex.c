@@ -276,13 +276,14 @@ check_queue(Request *req)
 
 /*
  * Decide on version v whether the waiter holds the lock, has lost its key, or
- * must wait for the key before its own.
+ * must wait for the key before its own.  The audit event of the put covers
+ * this read, so nothing can fail the request once it holds the lock.
  */
 static ReqResult
 check_queue_at(Request *req, const StoreVersion *v)
 {
 	Waiter *w = req->handler.state;
-	ErrCode error = request_authorize(req, v, &w->access);
+	ErrCode error = request_recheck_access(req, v, &w->access);
 	const KvVersion *own;
 	const KvVersion *blocker;
 

@@ -222,8 +222,10 @@ request_authorize(Request *req, const StoreVersion *v, const AccessList *access)
 		req->auth.identity_error == ERR_NONE &&
 		(req->rpc->flags & RPC_FLAG_OPEN) == 0)
 		error = identity_ops->decided(v, &req->auth.identity, error);
-	if (unlikely(unenforced != ERR_NONE) && error == ERR_NONE)
+	if (unlikely(unenforced != ERR_NONE) && error == ERR_NONE &&
+		!req->auth.was_unenforced)
 	{
+		req->auth.was_unenforced = !request_is_stream(req);
 		counter_add(COUNTER_UNENFORCED, 1);
 		audit_unenforced(req, v, access, unenforced);
 	}

@@ -218,7 +218,7 @@ requests_expire(int64_t now_ms)
 						  req->protocol.deadline_ms <= now_ms;
 
 		if (req->auth_barrier.state == AUTHBARRIER_WAITING &&
-			!req->hold.has_begun)
+			!req->hold.has_response)
 		{
 			request_settle(req, authbarrier_on_expiry(req, now_ms));
 			continue;
@@ -340,7 +340,7 @@ end_audit_wait(Request *req)
 {
 	const bool has_sent = !req->audit.has_failed && request_send_held(req);
 
-	if (req->hold.has_begun)
+	if (req->hold.has_response)
 	{
 		pending_forget(req);
 		request_settle(req, request_end(req));
@@ -350,6 +350,11 @@ end_audit_wait(Request *req)
 		request_complete(req, &(Completion) {.error = ERR_NOT_AUDITED});
 	else if (req->audit.has_failed)
 		request_settle(req, request_fail(req, ERR_NOT_AUDITED));
+	else if (req->hold.caller.req != NULL)
+	{
+		pending_forget(req);
+		request_settle(req, request_identify(req, req->hold.resume));
+	}
 	else if (has_sent)
 		request_writable(req);
 }
@@ -408,7 +413,7 @@ follow_credentials(void)
 static void
 follow_request(Request *req, CredentialState state)
 {
-	if (req->state == REQ_FINISHED || req->hold.has_begun)
+	if (req->state == REQ_FINISHED || req->hold.has_response)
 		return;
 	if (identify_move_to_successor(req))
 		state = sessiontoken_state(req->auth.token);

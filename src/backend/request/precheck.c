@@ -26,6 +26,7 @@
 #include "request/request_internal.h"
 #include "result.h"
 #include "state/apply/predict.h"
+#include "storage/ipc/control.h"
 
 /*
  * An entry up to this size is kept out of the log only if it would fail.  So a
@@ -33,6 +34,7 @@
  */
 #define SMALL_ENTRY_BYTES 1024
 
+static bool may_predict(const Request *req);
 static bool is_worth_avoiding(const StoreVersion *v, const LogOp *op,
 							  size_t entry_bytes);
 static PrecheckResult decide(Request *req, const StoreVersion *v,
@@ -52,8 +54,7 @@ precheck_write(Request *req, const LogOp *op, size_t entry_bytes,
 	PrecheckResult result = PRECHECK_PROPOSE;
 
 	Assert(request_is_permitted(req));
-	/* a cleanup has passed no barrier, and must not wait for its client */
-	if (!req->protocol.must_arrive && is_worth_avoiding(v, op, entry_bytes))
+	if (may_predict(req) && is_worth_avoiding(v, op, entry_bytes))
 		result = decide(req, v, op, done);
 	store_unpin();
 	return result;
@@ -65,6 +66,19 @@ precheck_has_room(const Request *req)
 {
 	return request_has_room(req) &&
 		   requests_held_bytes() < REQUEST_BACKLOG_BYTES;
+}
+
+/*
+ * A cleanup has passed no barrier, and must not wait for its client.  While a
+ * required audit is failing, the duration of a prediction would let a client
+ * compare values without an event.
+ */
+static bool
+may_predict(const Request *req)
+{
+	return !req->protocol.must_arrive &&
+		   !(request_awaits_audit(req) && guc_audit_required &&
+			 control_reports()->audit_is_failing);
 }
 
 /* On this version, would the write fail, or be large and change nothing? */

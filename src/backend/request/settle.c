@@ -45,15 +45,15 @@ static bool must_hide_no_leader(const Request *req);
 
 /*
  * The response, even an error, waits for the audit, and is replaced if the
- * audit fails or takes too long.  A write that may have been committed keeps
- * its result, because its events were acknowledged before it was submitted.
+ * audit fails.  A timeout reveals nothing.  A write that may have been
+ * committed keeps its result, because its events were acknowledged before.
  */
 void
 request_settle(Request *req, ReqResult result)
 {
 	Assert(req->state != REQ_FINISHED);
 	/* the watches of a stream may call while its end is held back */
-	if (req->hold.has_begun && pending_has(req))
+	if (req->hold.has_response && pending_has(req))
 		return;
 	if (result == REQ_PENDING && req->response.error == ERR_NONE)
 	{
@@ -69,18 +69,30 @@ request_settle(Request *req, ReqResult result)
 		request_fail(req, ERR_INTERNAL);
 	}
 	audit_before_response(req);
-	if (request_awaits_audit(req) && req->pending.nproposals == 0)
+	if (request_awaits_audit(req) && req->pending.nproposals == 0 &&
+		req->response.error != ERR_TIMEOUT &&
+		req->response.error != ERR_DEADLINE_EXCEEDED)
 	{
-		if (!req->audit.has_failed && !req->hold.has_begun)
+		if (!req->audit.has_failed && !req->hold.has_response)
 		{
 			hold_response(req);
 			return;
 		}
-		if (req->response.error != ERR_DEADLINE_EXCEEDED)
-			request_fail(req, ERR_NOT_AUDITED);
+		request_fail(req, ERR_NOT_AUDITED);
 	}
 	forget_held(req);
 	finish(req);
+}
+
+/* end_audit_wait() in lifecycle.c continues the request. */
+ReqResult
+request_await_audit(Request *req, ReqEventFn resume)
+{
+	Assert(req->audit.nevents > 0 && !req->audit.has_failed);
+	req->wait.on_completion = NULL;
+	req->hold = (ReqHold) {.resume = resume, .caller.req = req};
+	pending_add_service_call(&req->hold.caller, guc_request_timeout_ms());
+	return REQ_PENDING;
 }
 
 uint32_t
@@ -130,15 +142,11 @@ hold_response(Request *req)
 {
 	pending_give_up(req);
 	timer_forget(req);
-	req->wait.on_completion = NULL;
-	req->hold = (ReqHold) {
-		.has_begun = true,
-		.caller.req = req,
-		.bytes = req->response.body.len,
-	};
+	(void) request_await_audit(req, NULL);
+	req->hold.has_response = true;
+	req->hold.bytes = req->response.body.len;
 	held_bytes += req->hold.bytes;
 	mcx_on_reset(req->mcx, forget_held, req);
-	pending_add_service_call(&req->hold.caller, guc_request_timeout_ms());
 }
 
 /* Remove the request's response from held_bytes, if it is counted there. */

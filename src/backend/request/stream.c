@@ -10,8 +10,7 @@
  * handler.  The protocol keeps the responses that the client has not received
  * yet.  When these reach REQUEST_BACKLOG_BYTES, the handler stops sending and
  * gets no further message.  So a client that sends requests without reading the
- * responses cannot fill the memory.  The handler stops in the same way while a
- * message is held back for the audit.
+ * responses cannot fill the memory.
  */
 #include "server.h"
 
@@ -29,6 +28,9 @@
 
 /* a larger message buffer is freed after use, a smaller one is kept */
 #define MESSAGE_KEEP_BYTES (32 * 1024)
+
+/* a stream pauses while so much is held back for the audit */
+#define HELD_MAX_BYTES (4 * 1024)
 
 static void pass_message(Request *req, Buf *message);
 
@@ -85,6 +87,7 @@ request_send(Request *req, Buf *fields)
 		array_reserve(req->mcx, stream->held, stream->held_cap,
 					  stream->nheld + 1);
 		stream->held[stream->nheld++] = message;
+		stream->held_bytes += message.len;
 		message = (Buf) {0};
 		return;
 	}
@@ -107,7 +110,7 @@ request_may_send(const Request *req)
 			return false;
 	}
 	return !request_is_stream(req) ||
-		   (req->stream.nheld == 0 &&
+		   (req->stream.held_bytes < HELD_MAX_BYTES &&
 			req->protocol.ops->backlog(req) < REQUEST_BACKLOG_BYTES);
 }
 
@@ -150,6 +153,7 @@ request_send_held(Request *req)
 	const uint32_t n = req->stream.nheld;
 
 	req->stream.nheld = 0;
+	req->stream.held_bytes = 0;
 	for (uint32_t i = 0; i < n; i++)
 	{
 		pass_message(req, &req->stream.held[i]);

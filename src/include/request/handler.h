@@ -62,6 +62,13 @@ extern ReqResult request_read_barrier(Request *req, ReqReadFn on_read);
  */
 extern ReqResult request_worker_barrier(Request *req, ReqReadFn on_read);
 
+/*
+ * Wait while request_awaits_audit(), check the credential again, and call
+ * resume.  Only a handler whose work could be observed needs this.  If the
+ * audit fails or takes too long, the request fails instead.
+ */
+extern ReqResult request_await_audit(Request *req, ReqEventFn resume);
+
 /* The bytes of this connection's responses that wait for the audit. */
 extern size_t requests_held_bytes(void);
 

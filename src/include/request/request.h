@@ -209,6 +209,7 @@ typedef struct ReqAuth
 	bool is_always_enforced; /* the console's: permissive mode does not apply */
 	bool was_off;			 /* when the identity was looked up */
 	bool was_permitted;		 /* by request_authorize(), at least once */
+	bool was_unenforced;	 /* so a repeated check notes no second denial */
 	ReqEventFn on_identified; /* called when the authenticator has replied */
 } ReqAuth;
 
@@ -266,6 +267,7 @@ typedef struct ReqStream
 	Buf *held;
 	uint32_t nheld;
 	uint32_t held_cap;
+	size_t held_bytes;
 } ReqStream;
 
 /* Owner: request/audit.c, with auditsend.c.  All text is in Request.mcx. */
@@ -295,10 +297,11 @@ typedef struct ReqAudit
 	TAILQ_ENTRY(Request) link;
 } ReqAudit;
 
-/* Owner: request/settle.c.  The response waits for the audit. */
+/* Owner: request/settle.c.  The request waits only for the audit. */
 typedef struct ReqHold
 {
-	bool has_begun; /* the handler is done */
+	bool has_response; /* the handler is done */
+	ReqEventFn resume; /* otherwise see request_await_audit() */
 	PendingCaller caller;
 	size_t bytes; /* counted in requests_held_bytes() */
 } ReqHold;

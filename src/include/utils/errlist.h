@@ -35,7 +35,7 @@ ERR(ERR_INVALID_CLIENT_API_VERSION, 3, 400, "22023", EFFECT_NONE, LIMIT_NONE, "e
 ERR(ERR_INVALID_SORT_OPTION, 3, 400, "22023", EFFECT_NONE, LIMIT_NONE, "etcdserver: invalid sort option")
 ERR(ERR_REQUEST_TOO_LARGE, 3, 400, "54000", EFFECT_NONE, LIMIT_REQUEST_BYTES, "etcdserver: request is too large")
 ERR(ERR_SERVICE_REQUEST_TOO_LARGE, 3, 400, "54000", EFFECT_NONE, LIMIT_SERVICE_BYTES, "etcdserver: request is too large")
-ERR(ERR_PERMISSION_KEY_TOO_LONG, 3, 400, "54000", EFFECT_NONE, LIMIT_PERMISSION_KEY, "claviger: the key of a permission or limit is longer than 256 MiB")
+ERR(ERR_PERMISSION_KEY_TOO_LONG, 3, 400, "54000", EFFECT_NONE, LIMIT_PERMISSION_KEY, "claviger: the key of a permission is longer than 256 MiB")
 ERR(ERR_TOO_MANY_USER_ROLES, 3, 400, "54000", EFFECT_NONE, LIMIT_USER_ROLES, "claviger: the user has too many roles")
 ERR(ERR_USER_EMPTY, 3, 400, "28000", EFFECT_NONE, LIMIT_NONE, "etcdserver: user name is empty")
 ERR(ERR_ROLE_EMPTY, 3, 400, "22023", EFFECT_NONE, LIMIT_NONE, "etcdserver: role name is empty")

@@ -37,7 +37,7 @@ LIMIT(LIMIT_ORIGIN, INFO, "cors", "an HTTP request comes from a web page of anot
 LIMIT(LIMIT_HEADER_BYTES, INFO, NULL, "the headers of a request are too large")
 LIMIT(LIMIT_REQUEST_BYTES, INFO, "max_request_bytes", "a request is too large")
 LIMIT(LIMIT_SERVICE_BYTES, INFO, NULL, "a login or another request for a service process is too large")
-LIMIT(LIMIT_PERMISSION_KEY, INFO, NULL, "the key of a permission or limit is too long")
+LIMIT(LIMIT_PERMISSION_KEY, INFO, NULL, "the key of a permission is too long")
 LIMIT(LIMIT_USER_ROLES, INFO, NULL, "a user has too many roles")
 LIMIT(LIMIT_REQUEST_TIME, INFO, NULL, "the body of a request did not arrive in time")
 LIMIT(LIMIT_HELD_BYTES, INFO, NULL, "the headers and unfinished requests of a connection use too much memory")
