@@ -7,7 +7,8 @@
  * user may have, and a token made of it must say the same.
  *
  * An HMAC never reaches libjwt.  So E checks the bytes as a token with a
- * random ES256 key, which must refuse them.
+ * random ES256 key, which must refuse them.  The claims of C are also signed
+ * with that key, and libjwt must then accept them.
  */
 #include "server.h"
 
@@ -27,7 +28,7 @@
 /* this layer and below */
 #include "authn/fingerprint.h"
 #include "authn/jwt/token_jwt.h"
-#include "claviger/jose.h"
+#include "common/jws.h"
 
 /* this directory */
 #include "fuzz.h"
@@ -104,22 +105,52 @@ check_claims(JwtProvider *provider, const JwtClaims *claims)
 	buf_free(&token);
 }
 
-static void
-check_forged(Bytes token)
+/* A random private key for ES256, which is generated once. */
+static const Jwk *
+es256_key(void)
 {
 	static Jwk *key;
-	Jws jws;
 
 	if (key == NULL)
 	{
 		EVP_PKEY *pkey = EVP_EC_gen("P-256");
 
-		key = jwk_from_pkey(pkey, false);
+		key = jwk_from_pkey(pkey, true);
 		EVP_PKEY_free(pkey);
 	}
-	if (jws_parse(&jws, (const char *) token.data, token.len) == NULL)
-		require(!jws_verify(&jws, jws_alg_find("ES256"), key));
+	return key;
+}
+
+/* Is the token accepted with that key?  The server and modules must agree. */
+static bool
+is_accepted(Bytes token)
+{
+	const JwsAlg *alg = jws_alg_find("ES256");
+	const Jwk *keys[] = {es256_key(), NULL};
+	uint32_t signer;
+	Jws jws;
+	const bool is_valid =
+		jws_parse_verified(&jws, token, alg, keys, &signer) == NULL;
+
 	jws_free(&jws);
+	require(is_valid ==
+			(jws_parse(&jws, (const char *) token.data, token.len) == NULL &&
+			 jws_verify(&jws, alg, keys[0])));
+	jws_free(&jws);
+	return is_valid;
+}
+
+/* Take the claims past the signature check, to libjwt. */
+static void
+check_authentic(Bytes text)
+{
+	json_t *claims = json_loadb((const char *) text.data, text.len, 0, NULL);
+	char *token = jws_sign(claims, jws_alg_find("ES256"), es256_key(), NULL);
+
+	if (token != NULL && strlen(token) <= JWS_MAX_BYTES)
+		require(is_accepted(bytes_from_cstr(token)));
+	free(token);
+	json_decref(claims);
 }
 
 int
@@ -140,9 +171,11 @@ LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 	rest = bytes_make(data + 1, size - 1);
 	if (data[0] == 'E')
 	{
-		check_forged(rest);
+		require(!is_accepted(rest));
 		return 0;
 	}
+	if (data[0] == 'C')
+		check_authentic(rest);
 	buf_init(&token, NULL);
 	if (data[0] == 'C')
 		make_token(&token, BYTES_LITERAL("{\"alg\":\"HS256\"}"), rest);
@@ -153,6 +186,8 @@ LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 		buf_append(&token, rest.data, rest.len);
 	credential = fingerprint_token(buf_bytes(&token));
 	is_safe = fingerprint_is_safe(buf_bytes(&token));
+	(void) fingerprint_is_jwt(buf_bytes(&token));
+	(void) token_jwt_names_cluster(buf_bytes(&token), 1);
 	if (token_jwt_verify(provider, buf_bytes(&token), NOW, &claims, &why))
 	{
 		check_claims(provider, &claims);

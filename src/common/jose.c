@@ -4,13 +4,15 @@
  *
  *  base64url(header) . base64url(claims) . base64url(signature)
  *
- * libjwt verifies the RS and ES algorithms.  OpenSSL verifies the others, and
- * the tokens that libjwt 1.10 cannot read.  OpenSSL also signs, because libjwt
- * 3 would leave copies of a private key or a secret in freed memory.
+ * OpenSSL verifies every signature first, over the raw text.  An RS or ES token
+ * must then also satisfy libjwt, unless version 1.10 cannot read it.  OpenSSL
+ * also signs, because libjwt 3 would leave copies of a private key or a secret
+ * in freed memory.
  *
  * libjwt lets the token choose the algorithm, and is lax about base64 and JSON.
- * So it gets only tokens that have passed the strict checks in this file, and
- * only keys that this file has encoded.  doc/design/jwt.md lists its traps.
+ * So it gets only authentic tokens that have passed the strict checks in this
+ * file, and only keys that this file has encoded.  doc/design/jwt.md lists its
+ * traps.
  *
  * Each function leaves OpenSSL's error queue empty, because TLS code in the
  * same thread would take an old entry for its own error.
@@ -36,7 +38,7 @@
 #include "utils/mmgr.h"
 
 /* this layer and below */
-#include "claviger/jose.h"
+#include "common/jws.h"
 
 #define MAX_SIGNATURE_BYTES (JWK_MAX_RSA_BITS / 8)
 /* sorted names without blanks, as etcd writes them */
@@ -87,10 +89,14 @@ static const JwsAlg algs[] = {
 
 static Bytes copy_bytes(const void *data, size_t len);
 static void wipe_and_free(const void *data, size_t len);
+static const char *decode_parts(Jws *jws, Bytes token, Bytes *parts);
+static const char *parse_parts(Jws *jws, const Bytes *parts);
+static bool is_signed_by(const Jws *jws, const JwsAlg *alg, const Jwk *key);
 static json_t *load_object(Jws *jws, Bytes text, bool *is_ambiguous);
 static void rewrite_big_integers(Bytes json, Buf *out);
 static size_t lexeme_len(const char *json);
 static size_t signature_bytes(const JwsAlg *alg, const Jwk *key);
+static bool libjwt_agrees(const Jws *jws, const JwsAlg *alg, const Jwk *key);
 static bool libjwt_can_read(const Jws *jws, const JwsAlg *alg);
 static Bytes libjwt_encode_key(const EVP_PKEY *pkey);
 static bool libjwt_verify(const Jws *jws, const JwsAlg *alg, const Jwk *key);
@@ -228,52 +234,49 @@ jwk_fits(const Jwk *key, const JwsAlg *alg, char *reason, size_t reason_size)
 const char *
 jws_parse(Jws *jws, const char *text, size_t len)
 {
-	uint8_t *parts[3];
-	size_t lens[3];
-	uint8_t *out;
-	size_t at = 0;
-	bool is_ambiguous;
+	Bytes parts[JWS_PARTS];
+	const char *why = decode_parts(jws, bytes_make(text, len), parts);
 
-	*jws = (Jws) {.is_jws = false};
-	if (len > JWS_MAX_BYTES)
-		return "the token is too long";
-	/* one allocation: the text, a zero byte, and the decoded parts */
-	jws->text = xcalloc(2 * len + 1, 1);
-	jws->text_bytes = len;
-	if (len > 0)
-		memcpy(jws->text, text, len);
-	out = (uint8_t *) jws->text + len + 1;
-	for (int i = 0; i < 3; i++)
-	{
-		const char *begin = jws->text + at;
-		Bytes part = bytes_make(begin, strcspn(begin, "."));
+	return why != NULL ? why : parse_parts(jws, parts);
+}
 
-		at += part.len;
-		/* a zero byte in the token ends a part too early, and so fails here */
-		if (i < 2 ? jws->text[at] != '.' : at != len)
-			return "the token does not have three parts";
-		if (!base64_decode(BASE64_URL, part, out, part.len, &lens[i]))
-			return "a part of the token is not base64url";
-		if (i == 1)
-			jws->signed_bytes = at;
-		parts[i] = out;
-		out += lens[i];
-		at++;
-	}
-	jws->signature = parts[2];
-	jws->signature_bytes = lens[2];
+/*
+ * The header is not yet parsed, so its kid cannot select the key.  That does
+ * not help a forger, who could have every key tried by omitting the kid.
+ */
+const char *
+jws_parse_verified(Jws *jws, Bytes token, const JwsAlg *alg,
+				   const Jwk *const *keys, uint32_t *signer)
+{
+	Bytes parts[JWS_PARTS];
+	const char *why = decode_parts(jws, token, parts);
+	uint32_t i = 0;
 
-	jws->header =
-		load_object(jws, bytes_make(parts[0], lens[0]), &is_ambiguous);
-	jws->is_jws = jws->header != NULL || is_ambiguous;
-	if (jws->header == NULL)
-		return is_ambiguous ? "the header has a duplicate member" :
-							  "the header is malformed";
-	jws->alg = json_string_value(json_object_get(jws->header, "alg"));
-	jws->kid = json_string_value(json_object_get(jws->header, "kid"));
-	jws->claims =
-		load_object(jws, bytes_make(parts[1], lens[1]), &is_ambiguous);
-	return NULL;
+	if (why != NULL)
+		return why;
+	while (keys[i] != NULL && !is_signed_by(jws, alg, keys[i]))
+		i++;
+	if (keys[i] == NULL)
+		return JWS_BAD_SIGNATURE;
+	if ((why = parse_parts(jws, parts)) != NULL ||
+		(why = jws_check_header(jws, alg)) != NULL)
+		return why;
+	*signer = i;
+	return libjwt_agrees(jws, alg, keys[i]) ? NULL : JWS_BAD_SIGNATURE;
+}
+
+/* Search the decoded bytes.  Nothing is verified, so the result is a hint. */
+bool
+jws_part_contains(Bytes token, JwsPart part, const char *text)
+{
+	Bytes parts[JWS_PARTS];
+	Jws jws;
+	const bool is_found =
+		decode_parts(&jws, token, parts) == NULL &&
+		memmem(parts[part].data, parts[part].len, text, strlen(text)) != NULL;
+
+	jws_free(&jws);
+	return is_found;
 }
 
 void
@@ -309,21 +312,8 @@ jws_check_header(const Jws *jws, const JwsAlg *alg)
 bool
 jws_verify(const Jws *jws, const JwsAlg *alg, const Jwk *key)
 {
-	bool is_valid;
-
-	if (jws_check_header(jws, alg) != NULL || !jwk_fits(key, alg, NULL, 0))
-		return false;
-	if (alg->family == FAMILY_HS)
-		is_valid = hmac_verify(jws, alg, key);
-	/* libjwt writes beyond its buffer if the signature is empty. */
-	else if (jws->signature_bytes != signature_bytes(alg, key))
-		is_valid = false;
-	else if (libjwt_can_read(jws, alg))
-		is_valid = libjwt_verify(jws, alg, key);
-	else
-		is_valid = openssl_verify(jws, alg, key);
-	ERR_clear_error();
-	return is_valid;
+	return jws_check_header(jws, alg) == NULL && is_signed_by(jws, alg, key) &&
+		   libjwt_agrees(jws, alg, key);
 }
 
 /* Sign the claims.  Also returns NULL if they exceed JWS_MAX_BYTES. */
@@ -359,6 +349,81 @@ wipe_and_free(const void *data, size_t len)
 	if (data != NULL)
 		secret_wipe((void *) data, len);
 	free((void *) data);
+}
+
+/*
+ * Initialize *jws with a copy of the token, and decode its JWS_PARTS parts,
+ * which belong to *jws.  Returns NULL, or why the token is malformed.
+ */
+static const char *
+decode_parts(Jws *jws, Bytes token, Bytes *parts)
+{
+	uint8_t *out;
+	size_t at = 0;
+
+	*jws = (Jws) {.is_jws = false};
+	if (token.len > JWS_MAX_BYTES)
+		return "the token is too long";
+	/* one allocation: the text, a zero byte, and the decoded parts */
+	jws->text = xcalloc(2 * token.len + 1, 1);
+	jws->text_bytes = token.len;
+	if (token.len > 0)
+		memcpy(jws->text, token.data, token.len);
+	out = (uint8_t *) jws->text + token.len + 1;
+	for (JwsPart i = JWS_HEADER; i < JWS_PARTS; i++)
+	{
+		const char *begin = jws->text + at;
+		Bytes part = bytes_make(begin, strcspn(begin, "."));
+
+		at += part.len;
+		/* a zero byte in the token ends a part too early, and so fails here */
+		if (i < JWS_SIGNATURE ? jws->text[at] != '.' : at != token.len)
+			return "the token does not have three parts";
+		if (!base64_decode(BASE64_URL, part, out, part.len, &parts[i].len))
+			return "a part of the token is not base64url";
+		if (i == JWS_CLAIMS)
+			jws->signed_bytes = at;
+		parts[i].data = out;
+		out += parts[i].len;
+		at++;
+	}
+	jws->signature_bytes = parts[JWS_SIGNATURE].len;
+	jws->signature = out - jws->signature_bytes;
+	return NULL;
+}
+
+/* Parse the header and the claims.  Returns NULL, or the header's fault. */
+static const char *
+parse_parts(Jws *jws, const Bytes *parts)
+{
+	bool is_ambiguous;
+
+	jws->header = load_object(jws, parts[JWS_HEADER], &is_ambiguous);
+	jws->is_jws = jws->header != NULL || is_ambiguous;
+	if (jws->header == NULL)
+		return is_ambiguous ? "the header has a duplicate member" :
+							  "the header is malformed";
+	jws->alg = json_string_value(json_object_get(jws->header, "alg"));
+	jws->kid = json_string_value(json_object_get(jws->header, "kid"));
+	jws->claims = load_object(jws, parts[JWS_CLAIMS], &is_ambiguous);
+	return NULL;
+}
+
+/* Verify the signature with OpenSSL.  The token need not be parsed. */
+static bool
+is_signed_by(const Jws *jws, const JwsAlg *alg, const Jwk *key)
+{
+	bool is_valid;
+
+	if (!jwk_fits(key, alg, NULL, 0))
+		return false;
+	if (alg->family == FAMILY_HS)
+		is_valid = hmac_verify(jws, alg, key);
+	else
+		is_valid = jws->signature_bytes == signature_bytes(alg, key) &&
+				   openssl_verify(jws, alg, key);
+	ERR_clear_error();
+	return is_valid;
 }
 
 /*
@@ -452,6 +517,17 @@ signature_bytes(const JwsAlg *alg, const Jwk *key)
 }
 
 /* ---- libjwt ---- */
+
+/* Have libjwt check a parsed token that is_signed_by() has accepted. */
+static bool
+libjwt_agrees(const Jws *jws, const JwsAlg *alg, const Jwk *key)
+{
+	const bool is_valid =
+		!libjwt_can_read(jws, alg) || libjwt_verify(jws, alg, key);
+
+	ERR_clear_error();
+	return is_valid;
+}
 
 /*
  * Can this token be given to libjwt?  Version 1.10 rejects big integers and

@@ -25,7 +25,7 @@
 /* this layer and below */
 #include "authn/fingerprint.h"
 #include "authn/token_simple.h"
-#include "claviger/jose.h"
+#include "common/jws.h"
 
 static_assert(TOKEN_HASH_BYTES == CREDENTIAL_FINGERPRINT_BYTES,
 			  "the hash of a simple token is its fingerprint");
@@ -34,7 +34,10 @@ static bool describe_jwt(Bytes token, CredentialInfo *credential);
 static uint64_t time_claim(const Jws *jws, const char *name);
 static Bytes signed_part(Bytes token);
 
-/* Choose the part to digest by the form of the token. */
+/*
+ * Choose the part to digest by the form of the token.  This parses a JWT, so
+ * the authenticator may pass only a credential that has been accepted.
+ */
 CredentialInfo
 fingerprint_token(Bytes token)
 {
@@ -73,11 +76,18 @@ fingerprint_is_safe(Bytes token)
 		   token_parse(token, credential.fingerprint, &index);
 }
 
-/* Only the form is tested, not the signature. */
+/*
+ * The authenticator asks this about forged tokens too, so no JSON is parsed.
+ * As in describe_jwt(), the signature may have any form.
+ */
 bool
 fingerprint_is_jwt(Bytes token)
 {
-	return describe_jwt(fingerprint_trim(token), &(CredentialInfo) {0});
+	const Bytes text = fingerprint_trim(token);
+	const size_t len = signed_part(text).len;
+
+	return len < text.len && jws_part_contains(bytes_make(text.data, len + 1),
+											   JWS_HEADER, "\"alg\"");
 }
 
 /* The text without leading and trailing white space. */

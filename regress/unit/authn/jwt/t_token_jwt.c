@@ -21,6 +21,7 @@
 #include "lib/base64.h"
 
 /* this layer and below */
+#include "authn/fingerprint.h"
 #include "authn/jwt/token_jwt.h"
 #include "claviger/jose.h"
 
@@ -319,7 +320,7 @@ test_algs_do_not_mix(void **state)
 			if (i == j)
 				assert_good(other, token);
 			else
-				assert_refused(other, token, BAD_ALG);
+				assert_refused(other, token, BAD_SIGNATURE);
 			token_jwt_close(other);
 		}
 		free(token);
@@ -365,7 +366,7 @@ test_examples_of_the_rfcs(void **state)
 		strcpy(token, rows[i].token);
 		strrchr(token, '.')[3] ^= 1;
 		assert_refused(provider, token, BAD_SIGNATURE);
-		assert_refused(provider, RFC7519_6_1, BAD_ALG);
+		assert_refused(provider, RFC7519_6_1, BAD_SIGNATURE);
 		token_jwt_close(provider);
 	}
 
@@ -375,7 +376,7 @@ test_examples_of_the_rfcs(void **state)
 	provider = open_provider("jwt,priv-key=rfc.key,sign-method=HS256");
 	assert_refused(provider, RFC7515_A1,
 				   "the claim username is missing or not a string");
-	assert_refused(provider, RFC7519_6_1, BAD_ALG);
+	assert_refused(provider, RFC7519_6_1, BAD_SIGNATURE);
 	token_jwt_close(provider);
 }
 
@@ -482,7 +483,7 @@ test_forms_refused(void **state)
 
 	for (size_t i = 0; i < lengthof(no_parts); i++)
 		assert_refused(provider, no_parts[i], BAD_PARTS);
-	assert_refused(provider, "..", "the header is malformed");
+	assert_refused(provider, "..", BAD_SIGNATURE);
 	/* padding, blanks, the other alphabet, and a fourth part */
 	for (const char *c = "= \n+/"; *c != '\0'; c++)
 	{
@@ -695,7 +696,7 @@ test_public_key_is_no_secret(void **state)
 	char *token = craft(HS256_HEADER, strlen(HS256_HEADER), GOOD_CLAIMS,
 						strlen(GOOD_CLAIMS), pem, len);
 
-	assert_refused(provider, token, BAD_ALG);
+	assert_refused(provider, token, BAD_SIGNATURE);
 	token_jwt_close(provider);
 	assert_not_opened("jwt,priv-key=rsa.pub,sign-method=HS256",
 					  "priv-key \"rsa.pub\" is public");
@@ -819,6 +820,73 @@ test_jose_checks_only_the_signature(void **state)
 	/* src/tools/unstable-build also runs this with JWT_CRYPTO=gnutls */
 	assert_string_equal(jwt_get_crypto_ops(), "openssl");
 #endif
+}
+
+static int njson_allocations;
+
+/* jansson's allocator.  libjwt cannot read a token without calling it. */
+static void *
+count_json_allocation(size_t size)
+{
+	njson_allocations++;
+	return malloc(size);
+}
+
+/* These are the authenticator's calls for a token that nobody has accepted. */
+static void
+test_forged_tokens_are_not_parsed(void **state)
+{
+	json_set_alloc_funcs(count_json_allocation, free);
+	for (size_t i = 0; i < lengthof(kinds); i++)
+	{
+		JwtProvider *provider = open_kind(kinds[i].alg, kinds[i].key);
+		JwtProvider *forger = open_kind(kinds[i].alg, kinds[i].other);
+		Buf token = {0};
+		JwtClaims claims;
+		const char *why;
+
+		assert_true(token_jwt_sign(forger, BYTES_LITERAL("root"),
+								   &(JwtLogin) {.cluster = 42}, NOW, &token,
+								   &why));
+		njson_allocations = 0;
+		assert_false(
+			token_jwt_verify(provider, buf_bytes(&token), NOW, &claims, &why));
+		assert_true(token_jwt_names_cluster(buf_bytes(&token), 42));
+		assert_false(token_jwt_names_cluster(buf_bytes(&token), 4));
+		assert_true(fingerprint_is_jwt(buf_bytes(&token)));
+		assert_int_equal(njson_allocations, 0);
+		assert_true(
+			token_jwt_verify(forger, buf_bytes(&token), NOW, &claims, &why));
+		assert_true(njson_allocations > 0);
+		buf_free(&token);
+		token_jwt_close(forger);
+		token_jwt_close(provider);
+	}
+	assert_false(fingerprint_is_jwt(BYTES_LITERAL("v4.public.AAAA")));
+}
+
+/* A module must parse a token to find its key, but does so without libjwt. */
+static void
+test_libjwt_sees_only_authentic_tokens(void **state)
+{
+	JwtProvider *provider = open_kind("RS256", "rsa");
+	Jwk *right = load_jwk("rsa", false);
+	Jwk *wrong = load_jwk("rsa2", false);
+	char *token = sign(provider);
+	Jws jws;
+
+	json_set_alloc_funcs(count_json_allocation, free);
+	assert_null(jws_parse(&jws, token, strlen(token)));
+	njson_allocations = 0;
+	assert_false(jws_verify(&jws, jws_alg_find("RS256"), wrong));
+	assert_int_equal(njson_allocations, 0);
+	assert_true(jws_verify(&jws, jws_alg_find("RS256"), right));
+	assert_true(njson_allocations > 0);
+	jws_free(&jws);
+	free(token);
+	jwk_free(wrong);
+	jwk_free(right);
+	token_jwt_close(provider);
 }
 
 /* a member whose clock is ahead or behind; there is no tolerance, as in etcd */
@@ -1228,6 +1296,8 @@ main(void)
 		cmocka_unit_test(test_jose_checks_only_the_signature),
 		cmocka_unit_test(test_clocks_differ),
 		cmocka_unit_test(test_options),
+		cmocka_unit_test(test_forged_tokens_are_not_parsed),
+		cmocka_unit_test(test_libjwt_sees_only_authentic_tokens),
 		cmocka_unit_test(test_key_forms),
 		cmocka_unit_test(test_keys_refused),
 		cmocka_unit_test(test_keys_are_exchanged),

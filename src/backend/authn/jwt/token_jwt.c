@@ -10,11 +10,11 @@
  * The claims clav_method and clav_declined contain the LoginMethod.
  * The claim clav_position is the revision of the login, if that is later.
  *
- * The order of the checks is: length, form, header, signature, claims.
+ * The order of the checks is: length, form, signature, header, claims.  The
+ * authenticator has no sandbox, so it parses no JSON that a forger has written.
  *
  * The header of a token chooses neither the algorithm nor the key.  Its alg
- * must be the configured one, and all keys come from the configuration; a kid
- * only says which of them to try.
+ * must be the configured one, and all keys come from the configuration.
  */
 #include "server.h"
 
@@ -28,6 +28,7 @@
 /* this layer and below */
 #include "authn/jwt/token_jwt.h"
 #include "authn/token_simple.h"
+#include "common/jws.h"
 #include "jwt_internal.h"
 
 struct JwtProvider
@@ -37,12 +38,8 @@ struct JwtProvider
 	JwtKeys keys;
 };
 
-static const char *check_token(const JwtProvider *provider, const Jws *jws,
-							   int64_t now_s, JwtClaims *claims);
-static bool check_signature(const JwtProvider *provider, const Jws *jws,
-							uint64_t *key_id);
-static const char *explain_bad_signature(const JwtProvider *provider,
-										 const Jws *jws);
+static const char *check_signature(const JwtProvider *provider, Bytes token,
+								   Jws *jws, uint64_t *key_id);
 static const char *read_claims(const json_t *object, int64_t now_s,
 							   JwtClaims *claims);
 static bool read_method(const json_t *object, LoginMethod *method);
@@ -186,83 +183,56 @@ token_jwt_verify(const JwtProvider *provider, Bytes token, int64_t now_s,
 	*why = "the token is longer than 16 KB";
 	if (token.len > TOKEN_JWT_MAX_BYTES)
 		return false;
-	*why = jws_parse(&jws, (const char *) token.data, token.len);
+	*why = check_signature(provider, token, &jws, &claims->key_id);
 	if (*why == NULL)
-		*why = check_token(provider, &jws, now_s, claims);
+		*why = read_claims(jws.claims, now_s, claims);
+	claims->is_verify_only = !token_jwt_can_sign(provider);
 	jws_free(&jws);
 	return *why == NULL;
 }
 
-/* Read the claim clav_cluster without verifying anything. */
+/* Look for the claim clav_cluster exactly as token_jwt_sign() writes it. */
 bool
 token_jwt_names_cluster(Bytes token, uint64_t cluster)
 {
-	Jws jws;
-	int64_t named;
-	const bool is_named =
-		jws_parse(&jws, (const char *) token.data, token.len) == NULL &&
-		get_number(jws.claims, "clav_cluster", 0, &named) && named != 0 &&
-		(uint64_t) named == cluster;
+	char claim[64];
 
-	jws_free(&jws);
-	return is_named;
+	snprintf(claim, sizeof(claim), "\"clav_cluster\":%" PRIu64 ",", cluster);
+	return cluster != 0 && jws_part_contains(token, JWS_CLAIMS, claim);
 }
 
-/* Returns NULL, or the reason of the refusal. */
+/*
+ * Verify the token and parse it into *jws, which the caller always frees.
+ * Returns NULL and sets *key_id, or returns the reason for the refusal.
+ */
 static const char *
-check_token(const JwtProvider *provider, const Jws *jws, int64_t now_s,
-			JwtClaims *claims)
+check_signature(const JwtProvider *provider, Bytes token, Jws *jws,
+				uint64_t *key_id)
 {
-	const char *why = jws_check_header(jws, provider->options.alg);
+	const JwtKeys *keys = &provider->keys;
+	const Jwk *candidates[TOKEN_JWT_MAX_KEYS + 2] = {NULL};
+	uint32_t signer;
+	const char *why;
 
+	for (uint32_t i = 0; i < keys->nkeys; i++)
+		candidates[i] = keys->keys[i].jwk;
+	/* many tools drop the line end of a secret's file, but etcd does not */
+	candidates[keys->nkeys] = keys->stripped_secret;
+	why = jws_parse_verified(jws, token, provider->options.alg, candidates,
+							 &signer);
 	if (why != NULL)
 		return why;
-	if (!check_signature(provider, jws, &claims->key_id))
-		return explain_bad_signature(provider, jws);
-	if (jws->claims == NULL)
-		return "the claims are malformed";
-	claims->is_verify_only = !token_jwt_can_sign(provider);
-	return read_claims(jws->claims, now_s, claims);
-}
-
-/*
- * A kid that names one of our keys selects that key.  Any other token is tried
- * with each key: etcd writes no kid, nor do we with a single key, and other
- * issuers have names of their own.  On success, *key_id identifies the key.
- */
-static bool
-check_signature(const JwtProvider *provider, const Jws *jws, uint64_t *key_id)
-{
-	const JwsAlg *alg = provider->options.alg;
-	const JwtKeys *keys = &provider->keys;
-
+	if (signer == keys->nkeys)
+		return "the issuer omits the trailing newline of the HMAC secret";
+	*key_id = token_jwt_key_id(provider, signer);
+	/* other issuers have names of their own, but ours must be the right one */
 	for (uint32_t i = 0; jws->kid != NULL && i < keys->nkeys; i++)
 	{
-		*key_id = token_jwt_key_id(provider, i);
-		if (strcmp(keys->keys[i].kid, jws->kid) == 0)
-			return jws_verify(jws, alg, keys->keys[i].jwk);
+		if (strcmp(keys->keys[i].kid, jws->kid) == 0 &&
+			token_jwt_key_id(provider, i) != *key_id)
+			return JWS_BAD_SIGNATURE;
 	}
-	for (uint32_t i = 0; i < keys->nkeys; i++)
-	{
-		*key_id = token_jwt_key_id(provider, i);
-		if (jws_verify(jws, alg, keys->keys[i].jwk))
-			return true;
-	}
-	return false;
-}
-
-/*
- * Why check_signature() has failed.  Many tools drop the line end when they
- * read a secret from a file, but etcd does not.
- */
-static const char *
-explain_bad_signature(const JwtProvider *provider, const Jws *jws)
-{
-	const Jwk *stripped = provider->keys.stripped_secret;
-
-	if (stripped != NULL && jws_verify(jws, provider->options.alg, stripped))
-		return "the issuer omits the trailing newline of the HMAC secret";
-	return "the signature does not match any known key";
+	return NULL;
 }
 
 /*
@@ -279,6 +249,8 @@ read_claims(const json_t *object, int64_t now_s, JwtClaims *claims)
 	int64_t cluster;
 	int64_t position;
 
+	if (object == NULL)
+		return "the claims are malformed";
 	if (!json_is_string(user))
 		return "the claim username is missing or not a string";
 	if (user_len == 0 || user_len > AUTH_MAX_NAME_BYTES)
