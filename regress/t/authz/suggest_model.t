@@ -177,7 +177,8 @@ def check_candidates(world, team, rows, problems):
         grant = grant_of(access, keys)
         groups[group][int(level)].append(grant)
         preselected += [grant] * (is_preselected == 't')
-        real = sum(grant.begin <= key < grant.end and (access, key) not in team.work[RECORDED] for key in world.stored)
+        use = access.replace('READWRITE', 'WRITE')
+        real = sum(grant.begin <= key < grant.end and (use, key) not in team.work[RECORDED] for key in world.stored)
         if int(count) < real or (int(count) > real and is_approximate == 'f'):
             problems['count'].append('%s opens %d, not %s' % (grant, real, count))
         others = [other.user for other in world.active

@@ -9,9 +9,10 @@ import time
 
 sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), '..', '..', 'lib'))
 import claviger
+import console
 import etcd
 import moving
-from cluster import pb
+from cluster import ROOT_PASSWORD, pb
 from following import Pair, Tool, Writer, keys
 
 TAP = claviger.Tap()
@@ -123,6 +124,23 @@ def test_locked_out():
     fails(pair, pair.switch(), 'locks out: the password is no longer accepted: "app"', 'a switch fails if a user could no longer log in')
     pair.switch(*options, '--skip-login-check').expect(TAP, 0, 'promoted',
                                                        "--skip-login-check allows a switch although etcd's credentials are rejected")
+    pair.end()
+
+
+def test_usage_record():
+    pair = Pair()
+
+    def known_since():
+        session = console.Client(pair.new[0], 'root', ROOT_PASSWORD, path=os.path.join(pair.new[0].data, '.s.PGSQL.2378'))
+        (since,), = session.ask("SELECT extract(epoch FROM known_since) FROM users WHERE name = 'root'")
+        session.close()
+        return since and float(since)
+
+    first = claviger.wait_until(known_since, step=0.2)
+    claviger.wait_until(lambda: time.time() > first + 1)
+    began = int(time.time())
+    assert pair.switch().wait() == 0
+    TAP.ok(began <= known_since() <= time.time(), 'the usage record begins at the promotion')
     pair.end()
 
 
@@ -287,6 +305,7 @@ def test_leases():
 
 test_single_members()
 test_locked_out()
+test_usage_record()
 test_no_users()
 test_compactions()
 test_changes_while_stopping()

@@ -710,7 +710,7 @@ def test_suggestion():
     browser.click('button', 'Create the role')
     TAP.like(browser.confirm('Create'), r"gains\s+worker: READ on PREFIX '/shop/carts/'", 'the chosen role has a dry run')
     TAP.equal(sorted(map(' '.join, company.admin.ask("SELECT access, keys FROM effective_permissions WHERE username = 'worker'"))),
-              ["READ PREFIX '/shop/carts/'", "READWRITE PREFIX '/work/a/'", "WRITE KEY '/work/c/1'", "WRITE PREFIX '/work/b/'"],
+              ["READ PREFIX '/shop/carts/'", "READWRITE KEY '/work/c/1'", "READWRITE PREFIX '/work/a/'", "READWRITE PREFIX '/work/b/'"],
               'the new role has exactly the chosen levels')
     company.admin.ask('AUTH ENABLE FORCE')
 

@@ -234,9 +234,9 @@ test_the_candidates(void **state)
 	assert_string_equal(
 		candidates("app"),
 		"1|0|READ|KEY 'k'|t|0|f|||\n"
-		"2|0|WRITE|KEY '/a/b/2026-12-30'|f|0|f|||the name looks generated, and may change\n"
-		"2|1|WRITE|PREFIX '/a/b/'|t|1|f|||\n"
-		"2|2|WRITE|PREFIX '/a/'|f|2|f|other (WRITE)|idle (READ)|not known to be the user's own directory\n"
+		"2|0|READWRITE|KEY '/a/b/2026-12-30'|f|0|f|||the name looks generated, and may change\n"
+		"2|1|READWRITE|PREFIX '/a/b/'|t|1|f|||\n"
+		"2|2|READWRITE|PREFIX '/a/'|f|2|f|other (WRITE)|idle (READ)|not known to be the user's own directory\n"
 		"3|0|clav_compact||t|||||\n");
 }
 
@@ -264,7 +264,8 @@ test_generated_names_get_their_directory(void **state)
 		const char *user = mcx_printf(mcx, "u%zu", i);
 
 		WRITES(user, key_of(mcx_printf(mcx, "/top/%s/%s", user, names[i])));
-		expect(user, mcx_printf(mcx, "WRITE PREFIX '/top/%s/'; ", user), NULL);
+		expect(user, mcx_printf(mcx, "READWRITE PREFIX '/top/%s/'; ", user),
+			   NULL);
 	}
 }
 
@@ -287,7 +288,7 @@ test_an_empty_directory_is_not_the_users_own(void **state)
 	WRITES("shop", key_of("/teams/shop/a"));
 	expect(
 		"shop",
-		"WRITE KEY '/locks/shop'; WRITE KEY '/locks/shop-k8s'; WRITE KEY '/teams/shared/a'; WRITE KEY '/teams/shop/a'; ",
+		"READWRITE KEY '/locks/shop'; READWRITE KEY '/locks/shop-k8s'; READWRITE KEY '/teams/shared/a'; READWRITE KEY '/teams/shop/a'; ",
 		NULL);
 }
 
@@ -299,7 +300,7 @@ test_a_series_does_not_earn_subdirectories(void **state)
 		READS("reader", key_of(mcx_printf(mcx, "/teams/t%d/config", i)));
 	store("/secrets/db/password");
 	store("/teams/t1/password");
-	expect("certbot", "WRITE KEY '/secrets/acme-2048'; ", NULL);
+	expect("certbot", "READWRITE KEY '/secrets/acme-2048'; ", NULL);
 	expect("reader", "", NULL);
 	WRITES("long", key_of(mcx_printf(mcx, "/teams/%*s", USAGE_KEY_BYTES, "")));
 	expect("long", "", "reader (READ)");
@@ -309,7 +310,7 @@ test_a_series_does_not_earn_subdirectories(void **state)
 		store_draft(),
 		&(KvRecord) {.key = B("/secrets/db/password"),
 					 .mod_revision = ++store_draft()->kv_revision});
-	expect("certbot", "WRITE PREFIX '/secrets/'; ", NULL);
+	expect("certbot", "READWRITE PREFIX '/secrets/'; ", NULL);
 }
 
 static void
@@ -351,7 +352,7 @@ test_consumers_leave_a_directory_to_its_writer(void **state)
 	READS("mailer", key_of("/reports/daily/2026-11-30"));
 	READS("lister", prefix_of("/reports/daily/"));
 	READS("backup", KEYRANGE_ALL);
-	expect("cron", "WRITE PREFIX '/reports/daily/'; ", "mailer (READ)");
+	expect("cron", "READWRITE PREFIX '/reports/daily/'; ", "mailer (READ)");
 	use_keys("shop", "/orders/", 100);
 	READS("billing", key_of("/orders/17"));
 	expect("shop", "READWRITE PREFIX '/orders/'; ", "billing (READ)");
@@ -376,7 +377,7 @@ test_keys_of_others_need_not_exist(void **state)
 {
 	WRITES("a", key_of("/nodes/10.0.0.1"));
 	WRITES("b", key_of("/nodes/10.0.0.2"));
-	expect("a", "WRITE KEY '/nodes/10.0.0.1'; ", "looks generated");
+	expect("a", "READWRITE KEY '/nodes/10.0.0.1'; ", "looks generated");
 	assert_non_null(strstr(notice, "may stop working"));
 }
 
@@ -388,7 +389,7 @@ test_reading_is_no_reason_to_write(void **state)
 	store("/c/b");
 	expect("a", "READWRITE PREFIX '/c/'; ", "opens 1 other stored key");
 	WRITES("b", key_of("/c/b"));
-	expect("a", "READ PREFIX '/c/'; WRITE KEY '/c/1000'; ",
+	expect("a", "READ PREFIX '/c/'; READWRITE KEY '/c/1000'; ",
 		   "used by b (WRITE)");
 }
 
@@ -405,7 +406,7 @@ test_merged_ranges(void **state)
 	for (int i = 0; i < 100; i++)
 		READS("c", key_of(mcx_printf(mcx, "/r/k%d", i)));
 	WRITES("c", key_of("/r/k"));
-	expect("c", "READ PREFIX '/r/'; WRITE KEY '/r/k'; ", NULL);
+	expect("c", "READ PREFIX '/r/'; READWRITE KEY '/r/k'; ", NULL);
 }
 
 static void
@@ -447,6 +448,21 @@ test_present_permissions_are_not_widened(void **state)
 }
 
 static void
+test_a_writer_keeps_reading_but_does_not_gain_it(void **state)
+{
+	add_user("app");
+	add_role("r");
+	give_role("app", "r");
+	give_range("r", PERM_WRITE, prefix_of("/inbox/"));
+	give_range("r", PERM_READWRITE, prefix_of("/lock/"));
+	WRITES("app", key_of("/inbox/1000"));
+	WRITES("app", key_of("/lock/1000"));
+	apply_ok(op_plain(LOGOP_AUTH_ENABLE));
+	expect("app", "WRITE PREFIX '/inbox/'; READWRITE PREFIX '/lock/'; ",
+		   "restart it");
+}
+
+static void
 test_all_keys_and_root_are_never_suggested(void **state)
 {
 	READS("backup", KEYRANGE_ALL);
@@ -456,7 +472,8 @@ test_all_keys_and_root_are_never_suggested(void **state)
 		"ALL KEYS TO backup_role;  -- left out: too wide to suggest; opens up to 1 other");
 	READS("lister", prefix_of("/"));
 	WRITES("lister", key_of("/own/1000"));
-	expect("lister", "WRITE PREFIX '/own/'; ", "-- GRANT READ ON PREFIX '/'");
+	expect("lister", "READWRITE PREFIX '/own/'; ",
+		   "-- GRANT READ ON PREFIX '/'");
 	record("boss", USAGE_ADMIN, KEYRANGE_ALL);
 	expect("boss", "", "-- GRANT root TO boss");
 	record("curious", USAGE_SNAPSHOT, KEYRANGE_ALL);
@@ -558,13 +575,14 @@ test_keys_of_idle_teams(void **state)
 	give_range("payroll", PERM_READ, key_of("/cfg/payroll"));
 	WRITES("shop", key_of("/locks/1000"));
 	WRITES("shop", key_of("/cfg/1000"));
-	expect("shop", "WRITE KEY '/cfg/1000'; WRITE KEY '/locks/1000'; ", NULL);
+	expect("shop", "READWRITE KEY '/cfg/1000'; READWRITE KEY '/locks/1000'; ",
+		   NULL);
 
 	/* the operators of an application may have its whole directory */
 	add_user("ann");
 	give_role("ann", "payroll");
 	WRITES("job", key_of("/locks/payroll/1000"));
-	expect("job", "WRITE PREFIX '/locks/payroll/'; ",
+	expect("job", "READWRITE PREFIX '/locks/payroll/'; ",
 		   "also granted to ann (READWRITE)");
 }
 
@@ -590,6 +608,7 @@ main(void)
 		SUGGEST_TEST(test_revoked_access_does_not_return),
 		SUGGEST_TEST(test_flat_keys),
 		SUGGEST_TEST(test_present_permissions_are_not_widened),
+		SUGGEST_TEST(test_a_writer_keeps_reading_but_does_not_gain_it),
 		SUGGEST_TEST(test_all_keys_and_root_are_never_suggested),
 		SUGGEST_TEST(test_a_user_without_use),
 		SUGGEST_TEST(test_hostile_names_and_keys),

@@ -183,7 +183,8 @@ is_redundant(const Suggestion *result, const SuggestedGrant *candidate)
 	{
 		const SuggestedGrant *other = &result->candidates[i];
 
-		if (other->is_preselected && other->access == candidate->access &&
+		if (other->is_preselected &&
+			(candidate->access & ~other->access) == 0 &&
 			keyrange_covers(&other->keys, &candidate->keys) &&
 			(!candidate->is_preselected || other < candidate ||
 			 !keyrange_covers(&candidate->keys, &other->keys)))
@@ -203,23 +204,19 @@ nth_grant(const Suggestion *result, uint32_t i)
 									 &result->grants[i - result->ncandidates];
 }
 
-/* Count the stored keys on which the grant gives more than was used. */
+/* Count the grant's stored keys that were not written, or for READ, read. */
 static void
 count_other_keys(const Suggester *s, SuggestedGrant *grant)
 {
+	const UsageKind kind =
+		(grant->access & ACCESS_WRITE) != 0 ? USAGE_WRITE : USAGE_READ;
 	RangeSet all = {.mcx = mcx_create(s->mcx, "other keys")};
 	RangeSet certain;
 	RangeSet possible;
 
 	rangeset_add(&all, &grant->keys);
-	certain = possible = all;
-	for (UsageKind kind = USAGE_READ; kind <= USAGE_WRITE; kind++)
-	{
-		if ((grant->access & access_of_usage(kind)) == 0)
-			continue;
-		certain = rangeset_intersect(&certain, &s->used_exactly[kind]);
-		possible = rangeset_intersect(&possible, &s->used[kind]);
-	}
+	certain = rangeset_intersect(&all, &s->used_exactly[kind]);
+	possible = rangeset_intersect(&all, &s->used[kind]);
 	/* a scan without an end usually has a limit, and reads few keys */
 	if (grant->doubt == DOUBT_TOO_WIDE)
 		certain.n = 0;

@@ -315,10 +315,15 @@ add_group(Chooser *c, uint32_t group, const Use *uses, uint32_t n)
 	}
 }
 
-/* Append a copy to the list. */
+/*
+ * Append a copy to the list.  Many applications read their own keys only when
+ * they start, so a writer also keeps the permission to read.
+ */
 static void
 add_candidate(Chooser *c, SuggestedGrant candidate)
 {
+	if (rangeset_covers(&c->permitted[USAGE_READ], &candidate.keys))
+		candidate.access |= ACCESS_READ;
 	candidate.has_generated_name =
 		is_generated(keyrange_common_prefix(&candidate.keys), 0);
 	array_reserve(c->mcx, c->candidates, c->cap, c->n + 1);

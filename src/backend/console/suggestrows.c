@@ -130,6 +130,9 @@ put_script(Report *report, const StoreVersion *v, const UsageEntry *entry,
 	reportrows_put_statement(report, NULL,
 							 mcx_printf(mcx, "what %s has done since %s", user,
 										reportrows_time(mcx, entry->since_s)));
+	reportrows_put_statement(
+		report, NULL,
+		"if the application has not started since then, restart it and ask again");
 	if (auth_user(v, usage_name(entry)) == NULL && !is_from_module)
 		reportrows_put_statement(
 			report, mcx_printf(mcx, "CREATE USER IF NOT EXISTS %s", user),

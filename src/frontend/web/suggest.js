@@ -50,7 +50,8 @@ function chooser(name, candidates) {
 			['Grant', row => [levelSelect(row, () => draw(row)), noteFor(row, grants)]],
 			['Effect', row => [otherKeys(chosen(row)), otherUsers(chosen(row))]],
 		], rows, null, view),
-		el('footer.padded', muted(`The role would have ${plural(grants.length, 'grant')}.`), user.isAdmin && create));
+		el('footer.padded', muted(`The role would have ${plural(grants.length, 'grant')}. ` +
+			'Restart the application once first, so that its startup requests are recorded.'), user.isAdmin && create));
 		place.querySelectorAll('select')[rows.indexOf(focused)]?.focus();
 	}
 
@@ -134,7 +135,8 @@ function includes(outer, inner) {
 function usedText({groups}) {
 	const used = groups.flatMap(narrowest);
 	const keys = [...new Set(used.map(c => c.keys))];
-	const verbs = ['READ', 'WRITE'].filter(access => used.some(c => c.access === access));
+	/* the candidates for written keys are READWRITE */
+	const verbs = ['READ', 'WRITE'].filter(access => used.some(c => c.access.endsWith(access)));
 
 	if (keys[0] === null)
 		return [literal(used[0].access), el('small', `For ${PREDEFINED_ROLES.get(used[0].access)}`)];
@@ -166,7 +168,7 @@ function otherKeys(candidates) {
 		const isBound = own.length > 1 || own[0].is_approximate;
 		const keys = sum === 0 ? 'no other stored key' : (isBound ? 'up to ' : '') + plural(sum, 'other stored key');
 
-		return el(sum === 0 ? 'div.muted' : 'div.name', `Can ${access.toLowerCase()} ${keys}`);
+		return el(sum === 0 ? 'div.muted' : 'div.name', `Can ${access.replace('READWRITE', 'read and write').toLowerCase()} ${keys}`);
 	});
 }
 

@@ -53,7 +53,7 @@ typedef struct SuggestedGrant
 	bool is_preselected;
 	bool has_generated_name; /* so the user's next keys may lie outside */
 
-	/* stored keys that the user is not known to have used with this access */
+	/* stored keys that the user is not known to have written (READ: read) */
 	uint64_t nother_keys;
 	bool is_upper_bound;   /* the user may have used some of those */
 	OtherUsers used_by;	   /* apart from the reads of administrators */
@@ -69,7 +69,7 @@ typedef struct SuggestedRole
 
 typedef struct Suggestion
 {
-	SuggestedGrant *candidates; /* by group and level; one access each */
+	SuggestedGrant *candidates; /* by group and level */
 	uint32_t ncandidates;
 	/*
 	 * The preselected candidates, and then the narrowest ones of the groups

@@ -829,6 +829,11 @@ apply_follow(ApplyState *apply, Entry *entry)
 	if (error != ERR_NONE)
 		return error;
 	follow_apply(apply->draft, &entry->op.follow, &sink);
+	/* until now the clients have used etcd, so the record has missed them */
+	if (apply->draft->follow.phase == FOLLOW_PROMOTED)
+		apply_to_usage(apply,
+					   &(LogOp) {.kind = LOGOP_USAGE_DISCARD,
+								 .discard.now_s = entry->op.time_ms / 1000});
 	follow_encode(apply->draft, record_begin(apply));
 	record_put(apply, TABLE_META, FOLLOW_KEY);
 	return ERR_NONE;
