@@ -414,12 +414,14 @@ random_statements(void)
 /*
  * The oracle: all that must stay as it is, as a text.  For each user this is
  * every role through which a probe is reached, with the role's end.
- * Keys inside the scope are left out for the users inside it.
+ * The scope's keys and its shared role "pay" are left out for its users.
  */
 static const char *
 access_outside(void)
 {
 	const PermModel model = permmodel_load(store_draft(), mcx);
+	const char *shared = dump("pay");
+	const char *members = strstr(shared, "CREATE USER");
 	Buf text = {.mcx = mcx};
 
 	for (const UserDef *user = model.users; user < model.users + model.nusers;
@@ -439,6 +441,8 @@ access_outside(void)
 						   user->name.data, (int) name.len, name.data,
 						   user->roles[i].until_s);
 
+			if (is_inside && bytes_equal_cstr(name, "pay"))
+				continue;
 			if (!is_inside || !bytes_has_prefix(name, "pay_"))
 				buf_printf(&text, "%s\n", held);
 			for (size_t j = 0; role != NULL && j < lengthof(probes); j++)
@@ -456,10 +460,12 @@ access_outside(void)
 			}
 		}
 	}
+	/* the definition of the shared role, without its members */
+	buf_append(&text, shared,
+			   members != NULL ? (size_t) (members - shared) : strlen(shared));
 	/* a module may give these roles to anybody */
-	return mcx_printf(mcx, "%.*s%s%s%s%s", (int) text.len, text.data,
-					  dump("payroll"), dump("pay"), dump("root"),
-					  dump("clav%"));
+	return mcx_printf(mcx, "%.*s%s%s%s", (int) text.len, text.data,
+					  dump("payroll"), dump("root"), dump("clav%"));
 }
 
 static void
@@ -482,8 +488,9 @@ test_no_scoped_file_changes_access_outside(void **state)
 			const char *before = access_outside();
 			const char *text = mcx_printf(
 				mcx, "APPLY PERMISSIONS $$%s$$%s", random_statements(),
-				is_scoped ? " WITHIN NAME PREFIX 'pay_', KEY PREFIX '/pay/'" :
-							"");
+				is_scoped ?
+					" WITHIN NAME PREFIX 'pay_', KEY PREFIX '/pay/', SHARED ROLE 'pay', SHARED ROLE 'root', SHARED ROLE 'clav_snapshot'" :
+					"");
 			LogOp op;
 
 			if (!plan_statement(text, &op))
@@ -543,6 +550,46 @@ test_a_scope_is_literal_and_never_empty(void **state)
 		"APPLY PERMISSIONS $$MANAGE USERS LIKE 'r'; CREATE USER r IN ROLE root$$ WITHIN NAME PREFIX 'r'",
 		&op));
 	assert_non_null(strstr(error.message, "predefined role"));
+}
+
+static void
+test_a_shared_role_is_granted_but_never_changed(void **state)
+{
+	static const char *const rows[][2] = {
+		/* a file, and a part of its error */
+		{"MANAGE USERS LIKE 'a%'; GRANT s, a_s TO ann", NULL},
+		{"MANAGE USERS LIKE 'a%'; GRANT s TO ann UNTIL '2999-01-01'", NULL},
+		{"MANAGE USERS LIKE 'a%'", NULL},
+		{"MANAGE USERS LIKE 'a%'; GRANT s2 TO ann", "the role \"s2\""},
+		{"MANAGE USERS LIKE 'a%'; GRANT root TO ann", "predefined"},
+		{"MANAGE USERS LIKE 'bob'", "the user \"bob\""},
+		{"MANAGE USERS LIKE 'bob'; GRANT s, a_s TO bob", "the user \"bob\""},
+		{"MANAGE ROLES LIKE 's'; CREATE ROLE s; GRANT s TO ann, bob",
+		 "shared role"},
+		{"MANAGE ROLES LIKE 'a_s'", "shared role"},
+		{"MANAGE ROLES LIKE 'a_s'; CREATE ROLE a_s; GRANT READ ON KEY '/a/k' TO a_s",
+		 "shared role"},
+	};
+
+	assert_true(apply(
+		"MANAGE ROLES LIKE '%s%'; CREATE ROLE s; CREATE ROLE s2; CREATE ROLE a_s;"
+		"GRANT READ ON PREFIX '/s/' TO s; CREATE USER ann IN ROLE s; CREATE USER bob IN ROLE s"));
+	for (size_t i = 0; i < lengthof(rows); i++)
+	{
+		LogOp op;
+		const bool is_planned = plan_statement(
+			mcx_printf(
+				mcx,
+				"APPLY PERMISSIONS $$%s$$ WITHIN NAME PREFIX 'a', KEY PREFIX '/a/', SHARED ROLE 's', SHARED ROLE 'a_s', SHARED ROLE 'root'",
+				rows[i][0]),
+			&op);
+
+		if (rows[i][1] == NULL ?
+				!is_planned || op.kind == 0 :
+				is_planned || strstr(error.message, rows[i][1]) == NULL)
+			fail_msg("%s for %s", is_planned ? "no error" : error.message,
+					 rows[i][0]);
+	}
 }
 
 /* ---- ASSERT, and errors ---- */
@@ -646,6 +693,7 @@ main(void)
 		STORE_TEST(test_files_are_planned_together),
 		STORE_TEST(test_no_scoped_file_changes_access_outside),
 		STORE_TEST(test_a_scope_is_literal_and_never_empty),
+		STORE_TEST(test_a_shared_role_is_granted_but_never_changed),
 		STORE_TEST(test_assertions),
 		STORE_TEST(test_errors_name_their_line),
 	};

@@ -7,11 +7,13 @@
  * what no statement names.  The invariant is:
  *
  *  A stored user's access changes only if the user's name is in the scope, and
- *  only on keys in the scope.  Nobody gains or loses a predefined role.
+ *  only on keys in the scope or by gaining or losing a shared role.  No shared
+ *  role changes, and nobody gains or loses a predefined role.
  *
  * A user's access changes either with a membership or with a role's definition.
  * So each user and role that is involved must lie in the scope as a whole, both
  * before and after the change, and a changed role must have no other members.
+ * The only exception is a membership in a role that the scope names as shared.
  */
 #include "server.h"
 
@@ -31,7 +33,7 @@ typedef enum UserEffect
 typedef struct ScopeCheck
 {
 	const PermScope *scope;
-	RangeSet keys; /* those of scope->key_prefixes */
+	RangeSet keys; /* those of the scope's key prefixes */
 	const PermModel *before;
 	const PermModel *after;
 	ConsoleError *error;
@@ -46,6 +48,7 @@ static bool check_user(const ScopeCheck *c, Bytes user, UserEffect effect,
 static bool check_role(const ScopeCheck *c, Bytes role);
 static bool check_keys(const ScopeCheck *c, const RoleDef *role);
 static bool has_name(const PermScope *scope, Bytes name);
+static bool is_shared(const PermScope *scope, Bytes role);
 
 /* Fail at the first change that lies outside the scope. */
 bool
@@ -58,12 +61,13 @@ permscope_check(const PermScope *scope, const PermModel *before,
 					error,	mcx_create(after->mcx, "scope")};
 	bool is_inside = true;
 
-	for (uint32_t i = 0; i < scope->nkey_prefixes; i++)
+	for (uint32_t i = 0; i < scope->n; i++)
 	{
 		const KeyRange keys =
-			keyrange_prefix_alloc(after->mcx, scope->key_prefixes[i]);
+			keyrange_prefix_alloc(after->mcx, scope->items[i].text);
 
-		rangeset_add(&c.keys, &keys);
+		if (scope->items[i].kind == SCOPE_KEY_PREFIX)
+			rangeset_add(&c.keys, &keys);
 	}
 	rangeset_normalize(&c.keys);
 	for (uint32_t i = 0; is_inside && i < changes.ndropped; i++)
@@ -87,6 +91,11 @@ permscope_check(const PermScope *scope, const PermModel *before,
 static bool
 check_definition(const ScopeCheck *c, Bytes role)
 {
+	if (is_shared(c->scope, role))
+		return console_fail(
+			c->error, "42501",
+			"the change affects the shared role \"%s\", whose definition is outside the scope",
+			reportrows_name(c->scratch, role));
 	if (!check_role(c, role))
 		return false;
 	for (uint32_t i = 0; i < c->before->nusers; i++)
@@ -111,7 +120,7 @@ check_memberships(const ScopeCheck *c, const UserDef *user,
 		const Membership *same = userdef_membership(other, held->role);
 
 		if ((same == NULL || same->until_s != held->until_s) &&
-			!(check_role(c, held->role) &&
+			!((is_shared(c->scope, held->role) || check_role(c, held->role)) &&
 			  check_user(c, user->name, same == NULL ? effect : EFFECT_EXPIRES,
 						 held->role)))
 			return false;
@@ -169,7 +178,7 @@ check_role(const ScopeCheck *c, Bytes role)
 		"the change affects the role \"%s\", which is outside the scope", name);
 	strcpy(
 		c->error->hint,
-		"The scope's name prefixes are literal.  In a pattern after MANAGE, however, _ matches any character, and \\_ matches an underscore.");
+		"To let the file grant this role, name it with --shared-role.  The scope's name prefixes are literal.  In a pattern after MANAGE, however, _ matches any character, and \\_ matches an underscore.");
 	return false;
 }
 
@@ -196,10 +205,27 @@ check_keys(const ScopeCheck *c, const RoleDef *role)
 static bool
 has_name(const PermScope *scope, Bytes name)
 {
-	for (uint32_t i = 0; i < scope->nname_prefixes; i++)
+	for (uint32_t i = 0; i < scope->n; i++)
 	{
-		if (bytes_begin_with(name, scope->name_prefixes[i]))
+		if (scope->items[i].kind == SCOPE_NAME_PREFIX &&
+			bytes_begin_with(name, scope->items[i].text))
 			return true;
+	}
+	return false;
+}
+
+/*
+ * May the file grant and revoke this role without owning it?  A predefined role
+ * is never shared, because most of them reach the data of all teams.
+ */
+static bool
+is_shared(const PermScope *scope, Bytes role)
+{
+	for (uint32_t i = 0; i < scope->n; i++)
+	{
+		if (scope->items[i].kind == SCOPE_SHARED_ROLE &&
+			bytes_equal(role, scope->items[i].text))
+			return !auth_role_is_predefined(role);
 	}
 	return false;
 }

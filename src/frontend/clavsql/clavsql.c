@@ -58,6 +58,7 @@ enum
 	OPTION_PLAN,
 	OPTION_NAME_PREFIX,
 	OPTION_KEY_PREFIX,
+	OPTION_SHARED_ROLE,
 	OPTION_HELP
 };
 
@@ -65,6 +66,8 @@ static void read_options(int argc, char **argv, Options *options,
 						 Session *session);
 static void read_option(int c, Options *options, Session *session);
 static void take_command(int argc, char **argv, Options *options);
+static void add_to_scope(PlanOptions *plan, const char *option,
+						 const char *keywords);
 static void check_scope(const PlanOptions *plan);
 static bool is_connection(const char *argument);
 static void take_connection(Target *target, char *argument);
@@ -85,7 +88,7 @@ main(int argc, char **argv)
 	};
 	Options options = {
 		.actions = xcalloc((size_t) argc, sizeof(Action)),
-		.plan.prefixes = xcalloc((size_t) argc, sizeof(ScopePrefix)),
+		.plan.scope = xcalloc((size_t) argc, sizeof(ScopeOption)),
 	};
 	int status = EXIT_ALL_DONE;
 
@@ -119,7 +122,7 @@ main(int argc, char **argv)
 	}
 	session_close(&session);
 	free(options.actions);
-	free(options.plan.prefixes);
+	free(options.plan.scope);
 	if (!session.has_failed && fflush(stdout) != 0)
 	{
 		fprintf(stderr, "clavsql: could not write: %s\n", strerror(errno));
@@ -165,6 +168,7 @@ read_options(int argc, char **argv, Options *options, Session *session)
 		{"plan", required_argument, NULL, OPTION_PLAN},
 		{"name-prefix", required_argument, NULL, OPTION_NAME_PREFIX},
 		{"key-prefix", required_argument, NULL, OPTION_KEY_PREFIX},
+		{"shared-role", required_argument, NULL, OPTION_SHARED_ROLE},
 		{"help", no_argument, NULL, OPTION_HELP},
 		{"version", no_argument, NULL, 'V'},
 		{NULL, 0, NULL, 0}};
@@ -279,13 +283,14 @@ read_option(int c, Options *options, Session *session)
 			options->plan.plan_id = optarg;
 			break;
 		case OPTION_NAME_PREFIX:
+			add_to_scope(&options->plan, "--name-prefix", "NAME PREFIX");
+			options->plan.nname_prefixes++;
+			break;
 		case OPTION_KEY_PREFIX:
-			if (optarg[0] == '\0')
-				fail_usage("%s must not be empty", c == OPTION_NAME_PREFIX ?
-													   "--name-prefix" :
-													   "--key-prefix");
-			options->plan.prefixes[options->plan.nprefixes++] =
-				(ScopePrefix) {optarg, c == OPTION_NAME_PREFIX};
+			add_to_scope(&options->plan, "--key-prefix", "KEY PREFIX");
+			break;
+		case OPTION_SHARED_ROLE:
+			add_to_scope(&options->plan, "--shared-role", "SHARED ROLE");
 			break;
 		case OPTION_HELP:
 			help_print_usage(stdout);
@@ -310,9 +315,9 @@ take_command(int argc, char **argv, Options *options)
 
 	if (options->roles != NULL && strcmp(word, "dump") != 0)
 		fail_usage("%s can only be used with dump", "--roles");
-	if (options->plan.nprefixes > 0 && !has_file)
+	if (options->plan.nscope > 0 && !has_file)
 		fail_usage("%s can only be used with plan or apply",
-				   "--name-prefix and --key-prefix");
+				   "--name-prefix, --key-prefix and --shared-role");
 	if (options->plan.plan_id != NULL && strcmp(word, "apply") != 0)
 		fail_usage("%s can only be used with apply", "--plan");
 	if (!has_file && strcmp(word, "dump") != 0)
@@ -334,17 +339,23 @@ take_command(int argc, char **argv, Options *options)
 	check_scope(&options->plan);
 }
 
+/* Add optarg, the argument of this option, to the scope. */
+static void
+add_to_scope(PlanOptions *plan, const char *option, const char *keywords)
+{
+	if (optarg[0] == '\0')
+		fail_usage("%s must not be empty", option);
+	plan->scope[plan->nscope++] = (ScopeOption) {keywords, optarg};
+}
+
 /* Reject a scope that is surely a mistake. */
 static void
 check_scope(const PlanOptions *plan)
 {
-	int nnames = 0;
-
-	for (int i = 0; i < plan->nprefixes; i++)
-		nnames += plan->prefixes[i].is_name;
-	if (plan->nprefixes > 0 && nnames == 0)
-		fail_usage("%s requires --name-prefix", "--key-prefix");
-	if (plan->nfiles > 1 && nnames > 1)
+	if (plan->nscope > 0 && plan->nname_prefixes == 0)
+		fail_usage("%s require --name-prefix",
+				   "--key-prefix and --shared-role");
+	if (plan->nfiles > 1 && plan->nname_prefixes > 1)
 		fail_usage(
 			"several files share one scope, so they can have only one %s; apply each team's file separately",
 			"--name-prefix");

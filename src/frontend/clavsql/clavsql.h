@@ -91,19 +91,20 @@ extern PGresult *query_fetch(Session *session, const char *statement);
 /* pattern: of the roles; NULL: all roles and users */
 extern void permissions_dump(Session *session, const char *pattern);
 
-/* --name-prefix or --key-prefix */
-typedef struct ScopePrefix
+/* --name-prefix, --key-prefix or --shared-role */
+typedef struct ScopeOption
 {
+	const char *keywords; /* of its item after WITHIN */
 	const char *text;
-	bool is_name;
-} ScopePrefix;
+} ScopeOption;
 
 typedef struct PlanOptions
 {
 	char **files; /* their paths; "-" is stdin */
 	int nfiles;
-	ScopePrefix *prefixes; /* none: anything may change */
-	int nprefixes;
+	ScopeOption *scope; /* none: anything may change */
+	int nscope;
+	int nname_prefixes;
 	const char *plan_id; /* that the operator has reviewed; NULL: none */
 } PlanOptions;
 

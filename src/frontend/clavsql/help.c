@@ -88,6 +88,8 @@ help_print_usage(FILE *out)
 		"                            not begin with PREFIX; can be repeated\n"
 		"  --key-prefix PREFIX       with --name-prefix, the keys on which permissions\n"
 		"                            may change; can be repeated\n"
+		"  --shared-role ROLE        with --name-prefix, a role that may be granted and\n"
+		"                            revoked, but not changed; can be repeated\n"
 		"\n"
 		"Output options:\n"
 		"  --json                    print results as JSON\n"

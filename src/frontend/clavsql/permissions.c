@@ -124,13 +124,11 @@ make_statement(Session *session, const PlanOptions *options, Buf *out)
 				   put_constant(session, out, " FROM ", options->files[i]));
 		free(text);
 	}
-	for (int i = 0; is_made && i < options->nprefixes; i++)
+	for (int i = 0; is_made && i < options->nscope; i++)
 	{
-		buf_printf(out, i == 0 ? " WITHIN" : ",");
-		is_made = put_constant(session, out,
-							   options->prefixes[i].is_name ? " NAME PREFIX " :
-															  " KEY PREFIX ",
-							   options->prefixes[i].text);
+		buf_printf(out, "%s %s", i == 0 ? " WITHIN" : ",",
+				   options->scope[i].keywords);
+		is_made = put_constant(session, out, " ", options->scope[i].text);
 	}
 	return is_made;
 }

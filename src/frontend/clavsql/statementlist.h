@@ -114,7 +114,7 @@ STATEMENT("DUMP PERMISSIONS",
 		  "Show users, roles and permissions as a permissions file, as clavsql dump does.",
 		  "DUMP PERMISSIONS FOR ROLES LIKE 'app%';")
 STATEMENT("APPLY PERMISSIONS",
-		  "EXPLAIN APPLY PERMISSIONS 'text' [FROM 'name'], ... [scope]\nAPPLY PERMISSIONS 'text' [FROM 'name'], ... [scope] [IF PLAN 'id']\nscope: WITHIN NAME PREFIX 'prefix' | KEY PREFIX 'prefix', ...",
+		  "EXPLAIN APPLY PERMISSIONS 'text' [FROM 'name'], ... [scope]\nAPPLY PERMISSIONS 'text' [FROM 'name'], ... [scope] [IF PLAN 'id']\nscope: WITHIN NAME PREFIX 'prefix' | KEY PREFIX 'prefix' | SHARED ROLE 'role', ...",
 		  "Plan or apply the texts of permissions files, as clavsql plan and apply do.",
 		  "APPLY PERMISSIONS $$ MANAGE ROLES LIKE 'web'; CREATE ROLE web $$;")
 STATEMENT("AUTH",

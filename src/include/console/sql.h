@@ -128,15 +128,25 @@ typedef struct PermText
 	const char *name; /* for messages; NULL: none */
 } PermText;
 
-/* WITHIN NAME PREFIX 'n', KEY PREFIX 'k'.  No prefix is empty. */
+/* the items after WITHIN */
+typedef enum ScopeKind
+{
+	SCOPE_NAME_PREFIX, /* of users and roles */
+	SCOPE_KEY_PREFIX,
+	SCOPE_SHARED_ROLE
+} ScopeKind;
+
+typedef struct ScopeItem
+{
+	ScopeKind kind;
+	Bytes text; /* never empty */
+} ScopeItem;
+
 typedef struct PermScope
 {
-	Bytes *name_prefixes; /* of users and roles */
-	uint32_t nname_prefixes;
-	uint32_t name_prefixes_cap;
-	Bytes *key_prefixes;
-	uint32_t nkey_prefixes;
-	uint32_t key_prefixes_cap;
+	ScopeItem *items;
+	uint32_t n;
+	uint32_t cap;
 } PermScope;
 
 typedef struct Statement

@@ -1082,25 +1082,30 @@ file:
 
 scope:
 	%empty
-	| within scope_prefixes
+	| within scope_items
 ;
 
 within:
 	NAME							{ statement_check_word(p, @1, $1, "within"); }
 ;
 
-scope_prefixes:
-	scope_prefix
-	| scope_prefixes ',' scope_prefix
+scope_items:
+	scope_item
+	| scope_items ',' scope_item
 ;
 
-scope_prefix:
+scope_item:
 	NAME PREFIX STRING
 		{
 			statement_check_word(p, @1, $1, "name");
-			statement_scope(p, @3, true, $3);
+			statement_scope(p, @3, SCOPE_NAME_PREFIX, $3);
 		}
-	| KEY PREFIX STRING				{ statement_scope(p, @3, false, statement_bytes(p, $3)); }
+	| KEY PREFIX STRING				{ statement_scope(p, @3, SCOPE_KEY_PREFIX, statement_bytes(p, $3)); }
+	| NAME ROLE STRING
+		{
+			statement_check_word(p, @1, $1, "shared");
+			statement_scope(p, @3, SCOPE_SHARED_ROLE, $3);
+		}
 ;
 
 permissions:

@@ -115,7 +115,7 @@ static const Hint forms[] = {
 	 "DISCARD ALL, or DISCARD USAGE [FOR USER name | FOR ANONYMOUS]"},
 	{"dump", NULL, "DUMP PERMISSIONS [FOR ROLES LIKE 'pattern']"},
 	{"apply", NULL,
-	 "APPLY PERMISSIONS 'text of a file' [WITHIN NAME PREFIX 'n', KEY PREFIX 'k'] [IF PLAN 'id']"},
+	 "APPLY PERMISSIONS 'text of a file' [WITHIN NAME PREFIX 'n', KEY PREFIX 'k', SHARED ROLE 'r'] [IF PLAN 'id']"},
 	{"manage", NULL, "MANAGE ROLES | USERS LIKE 'pattern'"},
 	{"assert", NULL, "ASSERT [ONLY] role, ... CAN | CANNOT READ | WRITE " KEYS},
 	{"put", NULL, "PUT 'key' 'value'"},

@@ -222,28 +222,18 @@ statement_file(Parser *p, uint32_t at, Bytes text, const char *name)
 
 /* An empty prefix, such as an unset variable gives, would allow everything. */
 void
-statement_scope(Parser *p, uint32_t at, bool is_name, Bytes prefix)
+statement_scope(Parser *p, uint32_t at, ScopeKind kind, Bytes text)
 {
 	PermScope *scope;
 
-	if (prefix.len == 0)
-		parser_fail(p, at, "22023", "a prefix of the scope must not be empty");
+	if (text.len == 0)
+		parser_fail(p, at, "22023",
+					"a prefix or role of the scope must not be empty");
 	if (p->statement->scope == NULL)
 		p->statement->scope = mcx_alloc0(p->mcx, sizeof(PermScope));
 	scope = p->statement->scope;
-	prefix = mcx_bytes_dup(p->mcx, prefix);
-	if (is_name)
-	{
-		array_reserve(p->mcx, scope->name_prefixes, scope->name_prefixes_cap,
-					  scope->nname_prefixes + 1);
-		scope->name_prefixes[scope->nname_prefixes++] = prefix;
-	}
-	else
-	{
-		array_reserve(p->mcx, scope->key_prefixes, scope->key_prefixes_cap,
-					  scope->nkey_prefixes + 1);
-		scope->key_prefixes[scope->nkey_prefixes++] = prefix;
-	}
+	array_reserve(p->mcx, scope->items, scope->cap, scope->n + 1);
+	scope->items[scope->n++] = (ScopeItem) {kind, mcx_bytes_dup(p->mcx, text)};
 }
 
 /* ---- keys ---- */

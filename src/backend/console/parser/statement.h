@@ -50,8 +50,8 @@ extern void statement_explain(Parser *p, uint32_t at);
 /* APPLY PERMISSIONS: add a file, whose name may be NULL */
 extern void statement_file(Parser *p, uint32_t at, Bytes text,
 						   const char *name);
-/* WITHIN: add a prefix of names or of keys */
-extern void statement_scope(Parser *p, uint32_t at, bool is_name, Bytes prefix);
+/* WITHIN: add an item */
+extern void statement_scope(Parser *p, uint32_t at, ScopeKind kind, Bytes text);
 
 /* ---- keys: '\x2f61' means bytes, as everywhere in the console ---- */
 extern Bytes statement_bytes(Parser *p, Bytes string);
