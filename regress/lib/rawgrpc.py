@@ -43,12 +43,12 @@ class Failed(Exception):
 class Connection:
     """tls is an SSLContext, and source the local address.  Requests must be small, because the server's windows are ignored."""
 
-    def __init__(self, port, tls=None, source=None):
-        self.socket = socket.create_connection(('127.0.0.1', port), 30 * claviger.SLOW, source and (source, 0))
+    def __init__(self, port, tls=None, source=None, host=None):
+        self.socket = socket.create_connection((host or '127.0.0.1', port), 30 * claviger.SLOW, source and (source, 0))
         self.socket.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
         if tls:
             tls.set_alpn_protocols(['h2'])
-            self.socket = tls.wrap_socket(self.socket, server_hostname='localhost')
+            self.socket = tls.wrap_socket(self.socket, server_hostname=host or 'localhost')
         self.calls = {}
         self.error = None
         self._input = self.socket.makefile('rb')

@@ -27,16 +27,16 @@ def refusal(call):
 class Client:
     """One connection, which is opened again when the server closes it.  tls: (CA, certificate, key)."""
 
-    def __init__(self, port, token=None, tls=None):
+    def __init__(self, port, token=None, tls=None, host='127.0.0.1'):
         self.token = token
-        self.origin = '%s://127.0.0.1:%d' % ('https' if tls else 'http', port)
+        self.origin = '%s://%s:%d' % ('https' if tls else 'http', host, port)
         if tls:
             context = ssl.create_default_context(cafile=tls[0])
             if tls[1:]:
                 context.load_cert_chain(*tls[1:])
-            self.connection = http.client.HTTPSConnection('127.0.0.1', port, timeout=60 * claviger.SLOW, context=context)
+            self.connection = http.client.HTTPSConnection(host, port, timeout=60 * claviger.SLOW, context=context)
         else:
-            self.connection = http.client.HTTPConnection('127.0.0.1', port, timeout=60 * claviger.SLOW)
+            self.connection = http.client.HTTPConnection(host, port, timeout=60 * claviger.SLOW)
 
     def request(self, method, path, body=None, **fields):
         """(status, fields, body).  A field is as the page sends it, unless it is given; None leaves it out."""

@@ -45,16 +45,12 @@ def test_recipe(heading, user, permitted, refused):
 
 
 def test_recipes():
-    teams, sharing, settings = blocks('recipes.md', 'Several teams')
-    SHELL.run('export CLAVIGER_DATA_DIR=data CLAVIGER_USER=root CLAVIGER_PASSWORD=third; echo g >grafana.password\n' + teams + sharing + ''.join(
+    """limits/several_teams.t runs the recipe that needs a cluster."""
+    SHELL.run('echo g >grafana.password\n' + ''.join(
         blocks('recipes.md', heading)[0] for heading in ('Kubernetes', 'Patroni', 'A backup job', 'A dashboard')))
-    SHELL.run('cat >teams.conf; claviger --check --data-dir data --config-file teams.conf', stdin=settings)
     test_recipe('Kubernetes', 'apiserver', ['put /registry/a b', 'put compact_rev_key 2', 'compact 2'], ['snapshot save s'])
     test_recipe('Patroni', 'patroni-orders', ['put /service/orders/leader a', 'lease grant 10', 'member list'],
                 ['put /service/orders2/leader a'])
-    test_recipe('teams', 'payments_service', ['put /teams/payments/rates/a b', 'get /shared/a'],
-                ['put /shared/a b', 'get /teams/search/a'])
-    test_recipe('teams', 'search_service', ['get /teams/payments/rates/a'], ['put /teams/payments/rates/a c', 'get /teams/payments/b'])
     test_recipe('backups', 'backup', ['snapshot save s'], ['get /shared/a'])
     SHELL.run('issue ca grafana clientAuth')
     TAP.equal(SHELL.run("""clavsql -h localhost -p %d -U grafana --cacert ca/ca.crt --cert ca/grafana.crt --key ca/grafana.key \\
