@@ -4,6 +4,7 @@
 import collections
 import json
 import os
+import re
 import sys
 import time
 
@@ -92,7 +93,13 @@ TAP.equal((claviger.metric(server, 'claviger_audit_lost_total'), claviger.metric
 console.Client(server).ask('AUTH ENABLE PERMISSIVE')
 send('denied', 'etcdserverpb.KV/Range', 100, key=LONG)
 TAP.equal(sum('enforced' in event for event in events('denied', 'KV/Range')), 100, 'each read that only permissive mode allows has its denial event')
+for address, n in ('127.0.0.5', 800), ('127.0.0.6', 1):
+    send(address, LOGIN, n, name='root', password='wrong')
 server.stop()
+log = claviger.log_since(server, 0)
+counts = list(map(int, re.findall(r'(\d+) further messages about rejected credentials from 127.0.0.5', log)))
+TAP.equal((bool(counts), sum(counts) + log.count('from 127.0.0.5:'), log.count('from 127.0.0.6:')), (True, 800, 1),
+          "the server log counts a flood of failed logins, and still shows another address's")
 TAP.equal({flood.name: sum(event.get('name') != 'root' for event in events(flood.name, flood.path)) +
            sum(event['suppressed'] for event in events(flood.name, 'Control/Suppressed')) for flood in FLOODS},
           {flood.name: flood.n for flood in FLOODS}, 'each request of a flood has an event or is counted for its client')

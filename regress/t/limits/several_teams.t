@@ -315,7 +315,8 @@ def check_growth(before, nchanges, seconds):
                          # these files grow in steps
                          (['raft log'], logged + (32 << 20)), (['tables'], logged + (32 << 20)),
                          (['audit log'], 1000 * nchanges + 8e6 * -(-bursts // 3) + 1e6 + 5000 * seconds),
-                         (['server log'], 50e3 + 1000 * seconds)):
+                         # the rate limit allows a burst of 128 kB
+                         (['server log'], 50e3 + 128e3 + 1000 * seconds)):
         def most():
             after = sizes()
             return max(sum(after[name, host] - before[name, host] for name in names) for host in HOSTS)

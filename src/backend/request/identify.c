@@ -22,8 +22,8 @@
 
 /* lib and utils */
 #include "utils/clock.h"
-#include "utils/elog.h"
 #include "utils/guc.h"
+#include "utils/limitlog.h"
 
 /* this layer and below */
 #include "audit.h"
@@ -342,8 +342,7 @@ look_up(Request *req, const StoreVersion *v)
 	if (req->auth.was_off || len == 0 || len > SESSIONTOKEN_MAX_BYTES)
 	{
 		if (!req->auth.was_off && len > 0)
-			elog_info("token rejected: it is longer than %d bytes",
-					  SESSIONTOKEN_MAX_BYTES);
+			limitlog_report(LIMIT_TOKEN_BYTES);
 		identify_set_token(req, NULL);
 		set_result(req, credentials.has_token && !req->auth.was_off ?
 							ERR_INVALID_AUTH_TOKEN :

@@ -51,6 +51,7 @@ LIMIT(LIMIT_PREFIX_BYTES, INFO, "ALTER PREFIX ... LIMIT", "a prefix has reached 
 LIMIT(LIMIT_LEARNERS, INFO, "max_learners", "the cluster cannot accept another learner")
 LIMIT(LIMIT_LOGINS, WARNING, "auth_hash_queue", "too many logins are waiting to be checked")
 LIMIT(LIMIT_LOGIN_PROPOSALS, WARNING, NULL, "too many logins are waiting for their log entries")
+LIMIT(LIMIT_TOKEN_BYTES, INFO, NULL, "a token is longer than 32768 bytes")
 LIMIT(LIMIT_TOKENS, INFO, "token_cache_size", "dropping a token because the cluster has too many")
 LIMIT(LIMIT_USER_TOKENS, INFO, "token_max_per_user", "dropping the least recently used token of a user")
 LIMIT(LIMIT_LOGOUT_MEMORY, WARNING, "memory_limit", "logged-out tokens have used up their share of the quota or of the memory for data")

@@ -1,6 +1,7 @@
 /*
  * auditlimit.c
- *    Limits the rate at which each client's refusals reach the audit.
+ *    Limits the rate at which each client's refusals reach the audit and the
+ *    server log.
  *
  * Each client has a token bucket of bytes, which is stored as the time at which
  * it will be full again.  A full bucket needs no entry.
@@ -17,6 +18,7 @@
 
 /* lib and utils */
 #include "lib/jsontext.h"
+#include "utils/clock.h"
 #include "utils/elog.h"
 #include "utils/mmgr.h"
 
@@ -24,10 +26,14 @@
 #include "auditlimit.h"
 #include "storage/ipc/control.h"
 
+/* what a line of the server log counts for */
+#define LOG_LINE_BYTES 250
+
 typedef struct Bucket
 {
 	TAILQ_ENTRY(Bucket) link;
-	Bytes client; /* see AuditLimitReportFn; the text follows this struct */
+	Bytes client;	 /* see AuditLimitReportFn; the text follows this struct */
+	bool is_for_log; /* the text is then a plain address instead */
 	int64_t full_ms;
 	uint64_t nsuppressed; /* since the last report */
 } Bucket;
@@ -36,10 +42,12 @@ static void *by_client; /* a tree of tsearch() */
 /* the least recently used first */
 static TAILQ_HEAD(, Bucket) buckets = TAILQ_HEAD_INITIALIZER(buckets);
 static uint32_t nbuckets;
-static int64_t report_ms; /* valid while there are buckets */
+static int64_t report_ms; /* when the counts are reported next */
 static AuditLimitReportFn report_fn;
 
+static bool take(Bucket *bucket, size_t bytes, int64_t now_ms);
 static Bytes describe(const AuditClient *client);
+static Bytes network_text(HbaOrigin origin, char text[ADDRESS_TEXT_BYTES]);
 static void put_member(Buf *out, const char *name, Bytes text);
 static Bucket *use_bucket(Bytes client);
 static void report(Bucket *bucket);
@@ -52,6 +60,7 @@ auditlimit_begin(AuditLimitReportFn fn)
 {
 	Assert(nbuckets == 0);
 	report_fn = fn;
+	report_ms = 0;
 }
 
 /* The counts exist only in this process. */
@@ -62,26 +71,25 @@ auditlimit_end(void)
 		forget(TAILQ_FIRST(&buckets));
 }
 
-/* The last event may overdraw the bucket, so large events get their turn. */
+/* Charge the event to the client's bucket for the audit. */
 bool
 auditlimit_admit(const AuditClient *client, size_t bytes, int64_t now_ms)
 {
-	Bucket *bucket;
+	if (take(use_bucket(describe(client)), bytes, now_ms))
+		return true;
+	counter_add(COUNTER_AUDIT_SUPPRESSED, 1);
+	return false;
+}
 
-	if (nbuckets == 0)
-		report_ms = now_ms + AUDITLIMIT_REPORT_MS;
-	bucket = use_bucket(describe(client));
-	if (bucket->full_ms < now_ms)
-		bucket->full_ms = now_ms;
-	if ((bucket->full_ms - now_ms) * AUDITLIMIT_BYTES_PER_MS >=
-		AUDITLIMIT_BURST_BYTES)
-	{
-		bucket->nsuppressed++;
-		counter_add(COUNTER_AUDIT_SUPPRESSED, 1);
-		return false;
-	}
-	bucket->full_ms += (int64_t) bytes / AUDITLIMIT_BYTES_PER_MS;
-	return true;
+/* The log has separate buckets, so its lines displace no events. */
+bool
+auditlimit_may_log(const HbaOrigin *origin)
+{
+	char address[ADDRESS_TEXT_BYTES];
+	Bucket *bucket = use_bucket(network_text(*origin, address));
+
+	bucket->is_for_log = true;
+	return take(bucket, LOG_LINE_BYTES, clock_monotonic_ms());
 }
 
 /* Report the counts if that is due, and drop the buckets that are full. */
@@ -105,26 +113,51 @@ auditlimit_work(int64_t now_ms)
 	return nbuckets > 0 ? report_ms - now_ms : -1;
 }
 
+/*
+ * Take bytes from a bucket, or count a suppression.  The last event may
+ * overdraw the bucket, so large events get their turn.
+ */
+static bool
+take(Bucket *bucket, size_t bytes, int64_t now_ms)
+{
+	if (bucket->full_ms < now_ms)
+		bucket->full_ms = now_ms;
+	if ((bucket->full_ms - now_ms) * AUDITLIMIT_BYTES_PER_MS >=
+		AUDITLIMIT_BURST_BYTES)
+	{
+		bucket->nsuppressed++;
+		return false;
+	}
+	bucket->full_ms += (int64_t) bytes / AUDITLIMIT_BYTES_PER_MS;
+	return true;
+}
+
 /* The key of a client's bucket.  It is valid until the next call. */
 static Bytes
 describe(const AuditClient *client)
 {
 	static Buf text;
-	HbaOrigin origin = client->origin;
 	char address[ADDRESS_TEXT_BYTES];
 
 	text.len = 0;
 	put_member(&text, "user", client->user);
 	if (text.len > 0)
 		return buf_bytes(&text);
+	put_member(&text, "address", network_text(client->origin, address));
+	put_member(&text, "certificate_serial",
+			   bytes_from_cstr(client->origin.certificate.serial));
+	put_member(&text, "name", client->login_name);
+	return buf_bytes(&text);
+}
+
+/* The text of an IPv4 address, or of the network of an IPv6 address. */
+static Bytes
+network_text(HbaOrigin origin, char text[ADDRESS_TEXT_BYTES])
+{
 	if (!hba_address_is_ipv4(origin.address))
 		memset(origin.address + HBA_IPV6_NETWORK_BYTES, 0,
 			   sizeof(origin.address) - HBA_IPV6_NETWORK_BYTES);
-	put_member(&text, "address", hba_address_text(&origin, address));
-	put_member(&text, "certificate_serial",
-			   bytes_from_cstr(origin.certificate.serial));
-	put_member(&text, "name", client->login_name);
-	return buf_bytes(&text);
+	return hba_address_text(&origin, text);
 }
 
 /* Append a member of a JSON object, unless the text is empty. */
@@ -169,7 +202,12 @@ use_bucket(Bytes client)
 static void
 report(Bucket *bucket)
 {
-	if (bucket->nsuppressed > 0)
+	if (bucket->nsuppressed > 0 && bucket->is_for_log)
+		elog_warning(
+			"%" PRIu64
+			" further messages about rejected credentials from %.*s were suppressed",
+			bucket->nsuppressed, (int) bucket->client.len, bucket->client.data);
+	else if (bucket->nsuppressed > 0)
 		report_fn(bucket->client, bucket->nsuppressed);
 	bucket->nsuppressed = 0;
 }

@@ -1,6 +1,7 @@
 /*
  * auditlimit.h
- *    Limits the rate at which each client's refusals reach the audit.
+ *    Limits the rate at which each client's refusals reach the audit and the
+ *    server log.
  *
  * Thread: the authenticator's main thread.  Times are CLOCK_MONOTONIC.
  */
@@ -37,6 +38,10 @@ extern void auditlimit_end(void);
 /* May an event of this size be recorded?  If not, it is counted. */
 extern bool auditlimit_admit(const AuditClient *client, size_t bytes,
 							 int64_t now_ms);
+
+/* May a line about a refusal at this address be logged?  If not, it is counted.
+ */
+extern bool auditlimit_may_log(const HbaOrigin *origin);
 
 /* Returns the ms until the next call; -1: after the next auditlimit_admit(). */
 extern int64_t auditlimit_work(int64_t now_ms);

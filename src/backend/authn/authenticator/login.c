@@ -68,6 +68,7 @@
 #include "utils/mmgr.h"
 
 /* this layer and below */
+#include "auditlimit.h"
 #include "authenticator.h"
 #include "authn/authenticator/hashpool.h"
 #include "authn/authenticator/loginqueue.h"
@@ -350,9 +351,10 @@ send_refusal(PasswordWork *work)
 
 		counter_add(COUNTER_LOGINS_FAILED, 1);
 		/* quoted, so that a name cannot imitate the rest of the line */
-		elog_write(LOG_LEVEL_WARNING, detail, hint,
-				   "login of user %s from %s failed",
-				   quote_text(work->mcx, loggable_name(work)), work->peer);
+		if (auditlimit_may_log(&work->origin))
+			elog_write(LOG_LEVEL_WARNING, detail, hint,
+					   "login of user %s from %s failed",
+					   quote_text(work->mcx, loggable_name(work)), work->peer);
 	}
 	authreply_send(&work->requester, &(AuthReply) {.error = work->error,
 												   .text = buf_bytes(&source)});
@@ -511,7 +513,7 @@ on_token(void *arg, const ExternalToken *result)
 		work->retry_ms = now_ms + MODULE_DEFER_MS;
 	else if (!is_invalid || result->is_recognized)
 	{
-		if (is_invalid)
+		if (is_invalid && auditlimit_may_log(&work->origin))
 			elog_info("token from %s rejected: %.*s", work->peer,
 					  (int) reason.len, reason.data);
 		note_reason(work, result->reason.module, reason);
@@ -734,10 +736,11 @@ try_next_rule(PasswordWork *work)
 			work->attribution = bytes_from_cstr(
 				mcx_printf(work->mcx, ",\"hba_line\":%d", rule->line));
 		(void) hba_address_text(&work->origin, address);
-		if (rule == NULL)
+		if (rule == NULL && auditlimit_may_log(&work->origin))
 			elog_info("login from %s rejected: no HBA rule permits it",
 					  address);
-		else if (work->is_barred)
+		else if (rule != NULL && work->is_barred &&
+				 auditlimit_may_log(&work->origin))
 			elog_info(
 				"login from %s rejected by the HBA rule on line %d%s", address,
 				rule->line,

@@ -42,6 +42,7 @@
 #include "utils/mmgr.h"
 
 /* this layer and below */
+#include "auditlimit.h"
 #include "authenticator.h"
 #include "authn/connauth.h"
 #include "authn/hba/hba_check.h"
@@ -893,5 +894,6 @@ log_refusal(const HbaOrigin *origin, const char *reason)
 	char address[ADDRESS_TEXT_BYTES];
 
 	(void) hba_address_text(origin, address);
-	elog_info("token from %s rejected: %s", address, reason);
+	if (auditlimit_may_log(origin))
+		elog_info("token from %s rejected: %s", address, reason);
 }
