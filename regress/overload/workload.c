@@ -174,6 +174,16 @@ static const Workload scenarios[] = {
 				.start_ms = 3000),
 		IDLE(1, .address = KUBELET, .bytes = MIB / 4, .start_ms = 6000,
 			 .max_latency_ms = 1500)}},
+	{"80 clients of one user wait only once for memory that another user holds",
+	 12000, POOL_384, .groups = {
+		HOARDERS(100, 2 * MIB),
+		IDLE(80, .address = APP, .user = APP, .start_ms = 4000,
+			 .max_latency_ms = 5500)}},
+	{"80 users wait only once for memory that another user holds",
+	 12000, POOL_384, .groups = {
+		HOARDERS(100, 2 * MIB),
+		IDLE(80, .address = EACH, .user = EACH, .start_ms = 4000,
+			 .max_latency_ms = 5500)}},
 };
 /* clang-format on */
 

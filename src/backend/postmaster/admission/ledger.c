@@ -125,6 +125,17 @@ request_bytes(const LedgerConn *conn)
 	return conn->is_in_login ? CONN_BYTES : conn->wanted_bytes;
 }
 
+/*
+ * Since when that request has waited.  The time in the queue counts, because
+ * the connections ahead were waiting for the same memory in the login slots.
+ */
+static inline int64_t
+request_ms(const LedgerConn *conn)
+{
+	return conn->is_in_login ? conn->since_ms - conn->queued_ms :
+							   conn->waiting_ms;
+}
+
 /* What a connection with a slot costs its user. */
 static inline int64_t
 charged_bytes(const LedgerConn *conn)
@@ -443,9 +454,7 @@ divide_memory(Ledger *ledger)
 		else
 		{
 			promise(ledger, conn, request_bytes(conn));
-			if (conn->unfair_ms > begin_ms ||
-				(conn->is_in_login ? conn->since_ms : conn->waiting_ms) >
-					begin_ms)
+			if (conn->unfair_ms > begin_ms || request_ms(conn) > begin_ms)
 				continue;
 			recall(ledger, 0, true);
 			is_recalling = true;
@@ -678,6 +687,7 @@ admit(Ledger *ledger, PoolId pool)
 		}
 		count(ledger, next, -1);
 		next->has_backend = next->is_in_login = next->is_handshaking = true;
+		next->queued_ms = ledger->now_ms - next->since_ms;
 		next->since_ms = next->address->started_ms = ledger->now_ms;
 		count(ledger, next, 1);
 		add_action(ledger, next, LEDGER_START);
