@@ -48,6 +48,8 @@ static const uint32_t needed[] = {
 	/* the client */
 	__NR_recvfrom,
 	__NR_sendto,
+	__NR_getsockopt,
+	__NR_setsockopt,
 	__NR_shutdown,
 	__NR_close,
 	/* event descriptors, signals and the log */

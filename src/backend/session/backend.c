@@ -70,6 +70,7 @@
 #include "session/consoleconn.h"
 #include "session/consolelimit.h"
 #include "session/sandbox.h"
+#include "sockbuf.h"
 #include "state/watch/watch.h"
 #include "storage/ipc/control.h"
 #include "storage/ipc/mailbox.h"
@@ -182,9 +183,11 @@ static bool is_revoked(void);
 static void take_settings(uint64_t generation);
 static bool is_certificate_still_valid(void);
 static void end_process(int status) NORETURN;
+static void await_delivery(void);
 static void finish_cleanup(void);
 static int64_t cleanup_wait_ms(void);
 static void await_cleanups(void);
+static bool pause_before_exit(void);
 
 /*
  * The process is sealed in attach(), before it reads the client's first byte.
@@ -277,6 +280,7 @@ attach(const BackendStart *start)
 	else
 		conn_limit_unsent(backend.conn, SOCKET_UNSENT_BYTES);
 	heaplimit_begin();
+	sockbuf_begin(start->fd);
 	control_seal();
 	if (may_send)
 		handshake_allow_send();
@@ -751,6 +755,7 @@ read_input(void)
 					backend.peer_closed = true;
 					return true;
 				}
+				sockbuf_count(TCP_RECEIVE, got);
 				/* a short read has emptied the socket */
 				if (got < size && !conn_has_pending(backend.conn))
 					return true;
@@ -819,7 +824,8 @@ write_output(void)
 			return true;
 		}
 		result = conn_write(backend.conn, backend.output.data,
-							backend.output.len, &sent);
+							size_min(backend.output.len, SOCKBUF_WRITE_BYTES),
+							&sent);
 		if (result == CONN_WANT_READ || result == CONN_WANT_WRITE)
 		{
 			if (!backend.is_blocked)
@@ -833,6 +839,7 @@ write_output(void)
 		if (result != CONN_OK)
 			return false;
 		count_bytes(&control_self()->sent, sent);
+		sockbuf_count(TCP_SEND, sent);
 		backend.output.data += sent;
 		backend.output.len -= sent;
 		iteration_bytes += sent;
@@ -866,9 +873,10 @@ static void
 wait_for_events(void)
 {
 	int ready[WAITSET_READY];
-	int64_t until_ms = clock_earlier(next_timer_ms(), heaplimit_work());
+	int64_t until_ms = clock_earlier(next_timer_ms(), sockbuf_work());
 	int n;
 
+	until_ms = clock_earlier(until_ms, heaplimit_work());
 	until_ms = clock_earlier(until_ms, preauth_show_grace());
 	if (backend.has_rings)
 	{
@@ -1033,6 +1041,7 @@ on_stop_signal(int signo)
 	if (signo == SIGINT)
 	{
 		(void) write_output();
+		backend.deadline_ms = 0;
 		end_process(0);
 	}
 	backend.deadline_ms =
@@ -1184,6 +1193,8 @@ end_process(int status)
 		session_destroy(backend.session);
 	backend.session = NULL;
 	limitlog_set_client(NULL);
+	if (!sockbuf_end() && !backend.is_blocked)
+		await_delivery();
 	conn_destroy(backend.conn);
 	if (backend.has_rings)
 		finish_cleanup();
@@ -1194,6 +1205,28 @@ end_process(int status)
 	/* the libraries' exit handlers would cause a third of all page faults */
 	_exit(status);
 #endif
+}
+
+/*
+ * Give the client time to receive the output that closing would discard.  The
+ * connection stays in the ledger meanwhile, and can be closed like any other.
+ */
+static void
+await_delivery(void)
+{
+	const bool was_ending = backend.is_ending;
+	const int64_t until_ms = clock_earlier(
+		backend.deadline_ms, clock_coarse_ms() + guc_client_send_timeout);
+
+	Assert(backend.session == NULL && backend.has_rings);
+	conn_linger(backend.conn, 0);
+	atomic_store(&control_self()->is_past_grace, true);
+	/* a shutdown has set the deadline, but any further signal ends the wait */
+	backend.is_ending = false;
+	while (!sockbuf_end() && clock_coarse_ms() < until_ms &&
+		   pause_before_exit())
+		continue;
+	backend.is_ending |= was_ending;
 }
 
 /*
@@ -1247,14 +1280,22 @@ cleanup_wait_ms(void)
 static void
 await_cleanups(void)
 {
+	while ((requests_are_cleaning_up() || requests_need_audit()) &&
+		   pause_before_exit())
+		continue;
+}
+
+/* Sleep briefly, and take replies.  False if the process must not wait. */
+static bool
+pause_before_exit(void)
+{
 	struct pollfd fds[] = {{.fd = backend.death_fd, .events = POLLIN},
 						   {.fd = backend.signal_fd, .events = POLLIN}};
 
-	while ((requests_are_cleaning_up() || requests_need_audit()) &&
-		   !backend.is_ending && fds[0].revents == 0)
-	{
-		(void) poll(fds, lengthof(fds), CLEANUP_POLL_MS);
-		on_signals();
-		requests_on_completions();
-	}
+	if (backend.is_ending)
+		return false;
+	(void) poll(fds, lengthof(fds), CLEANUP_POLL_MS);
+	on_signals();
+	requests_on_completions();
+	return fds[0].revents == 0;
 }

@@ -5,6 +5,7 @@
 #ifndef SESSION_HEAPLIMIT_H
 #define SESSION_HEAPLIMIT_H
 
+#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 
@@ -19,6 +20,14 @@ extern void heaplimit_begin(void);
  * Returns when to call again (clock_coarse_ms()), or -1.
  */
 extern int64_t heaplimit_work(void);
+
+/*
+ * Claim memory outside the heap that the caller can do without.  Returns false
+ * unless the client has authenticated and the server has plenty.  The caller
+ * releases the memory if workmem_is_short().
+ */
+extern bool heaplimit_acquire_spare(size_t bytes);
+extern void heaplimit_release_spare(size_t bytes);
 
 /* The connection is being closed: do not wait for memory any more. */
 extern void heaplimit_end(void);

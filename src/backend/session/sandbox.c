@@ -16,6 +16,8 @@
  *  read      signals.  An eventfd that others wait for must not be read.
  *  shutdown  the client's socket.  Standard error may be a socket too, and all
  *            processes share it.
+ *  getsockopt, setsockopt
+ *            the client's socket, and only the options that sockbuf.c needs
  *  mmap      private memory without a file, not executable: for malloc()
  *  madvise   MADV_DONTNEED for malloc_trim(), which changes no shared memory;
  *            MADV_REMOVE for exactly the backend's own submission ring
@@ -30,6 +32,8 @@
 /* system */
 #include <linux/filter.h>
 #include <linux/seccomp.h>
+#include <netinet/in.h>
+#include <netinet/tcp.h>
 #include <sys/ioctl.h>
 #include <sys/mman.h>
 #include <sys/prctl.h>
@@ -41,6 +45,7 @@
 
 /* lib and utils */
 #include "lib/errtext.h"
+#include "lib/tcp.h"
 #include "utils/confine.h"
 #include "utils/elog.h"
 #include "utils/guc.h"
@@ -237,6 +242,20 @@ compile(const void *arg, char *error, size_t error_size)
 		SCMP_SYS(timerfd_settime),
 		SCMP_SYS(setitimer),
 	};
+	static const struct
+	{
+		int call;
+		scmp_datum_t level;
+		scmp_datum_t name;
+	} options[] = {
+		{SCMP_SYS(getsockopt), SOL_SOCKET, SO_MEMINFO},
+		{SCMP_SYS(getsockopt), IPPROTO_TCP, TCP_INFO},
+		{SCMP_SYS(setsockopt), SOL_SOCKET, SO_SNDBUF},
+		{SCMP_SYS(setsockopt), SOL_SOCKET, SO_RCVBUF},
+		{SCMP_SYS(setsockopt), SOL_SOCKET, SO_BUF_LOCK},
+		{SCMP_SYS(setsockopt), SOL_SOCKET, SO_LINGER},
+		{SCMP_SYS(setsockopt), IPPROTO_TCP, TCP_WINDOW_CLAMP},
+	};
 	const int *fd = arg;
 	scmp_filter_ctx rules;
 	int rc;
@@ -250,6 +269,11 @@ compile(const void *arg, char *error, size_t error_size)
 	rc = rules == NULL || seccomp_attr_set(rules, SCMP_FLTATR_CTL_OPTIMIZE, 2);
 	for (size_t i = 0; i < lengthof(allowed) && rc == 0; i++)
 		rc = seccomp_rule_add(rules, SCMP_ACT_ALLOW, allowed[i], 0);
+	for (size_t i = 0; i < lengthof(options) && rc == 0; i++)
+		rc = seccomp_rule_add(rules, SCMP_ACT_ALLOW, options[i].call, 3,
+							  SCMP_A0(SCMP_CMP_EQ, CLIENT_FD, 0),
+							  SCMP_A1(SCMP_CMP_EQ, options[i].level, 0),
+							  SCMP_A2(SCMP_CMP_EQ, options[i].name, 0));
 	if (verifier_wakeup_fd >= 0)
 		rc = rc ||
 			 seccomp_rule_add(

@@ -17,6 +17,8 @@
 
 #define BUDGET_MIB ((size_t) 1024 * 1024)
 
+/* the usual size of each of the two buffers of a client's socket */
+#define BUDGET_SOCKET_BUFFER_BYTES ((size_t) 128 * 1024)
 /*
  * A backend with TLS and the kernel's memory for it, after thousands of small
  * requests (regress/soak).  A new one needs a third less.

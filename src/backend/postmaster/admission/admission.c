@@ -15,7 +15,6 @@
 #include "server.h"
 
 /* system */
-#include <linux/sock_diag.h>
 #include <poll.h>
 #include <pthread.h>
 #include <signal.h>
@@ -26,6 +25,7 @@
 #include <unistd.h>
 
 /* lib and utils */
+#include "lib/tcp.h"
 #include "lib/waitset.h"
 #include "utils/budget.h"
 #include "utils/clock.h"
@@ -381,7 +381,8 @@ poll_all(void)
 
 /*
  * Accept even if the queue is full.  The ledger then chooses what to drop,
- * whereas the kernel's backlog cannot prefer one address to another.
+ * whereas the kernel's backlog cannot prefer one address to another.  The
+ * input of a socket counts toward the cgroup's memory once it is accepted.
  */
 static void
 accept_connections(const Listener *listener)
@@ -389,8 +390,10 @@ accept_connections(const Listener *listener)
 	const PoolId pool = pool_of(listener);
 	const uint32_t size = admission.limits.pools[pool].queue_size;
 	const uint32_t *nqueued = &ledger_totals(admission.ledger)->nqueued[pool];
+	int64_t room_bytes = admission.limits.pools[pool].queue_bytes / 4;
 
-	for (int i = 0; i < ACCEPTS_PER_ITERATION && *nqueued <= size + size / 4;
+	for (int i = 0; i < ACCEPTS_PER_ITERATION && *nqueued <= size + size / 4 &&
+					room_bytes > 0;
 		 i++)
 	{
 		struct sockaddr_storage peer;
@@ -414,6 +417,8 @@ accept_connections(const Listener *listener)
 			return;
 		}
 		counter_add(COUNTER_CONNECTIONS, 1);
+		for (TcpBuffer which = 0; which < TCP_BUFFER_COUNT; which++)
+			tcp_set_buffer(fd, which, BUDGET_SOCKET_BUFFER_BYTES);
 		if (fd >= admission.nfds)
 			admission.nfds = fd + 1;
 		pending = &admission.pending[fd];
@@ -425,6 +430,8 @@ accept_connections(const Listener *listener)
 		pending->conn->id = fd;
 		waitset_watch(admission.waitset, fd, EPOLLIN | EPOLLET);
 		check_pending(fd, false);
+		if (pending->conn != NULL)
+			room_bytes -= pending->conn->socket_bytes;
 	}
 }
 
@@ -434,8 +441,7 @@ check_pending(int fd, bool is_readable)
 {
 	ClientAddr *client = &admission.pending[fd].client;
 	LedgerConn *conn = admission.pending[fd].conn;
-	uint32_t memory[SK_MEMINFO_VARS] = {0};
-	socklen_t len = sizeof(memory);
+	size_t input_bytes;
 	bool is_open = true;
 	int nbytes = 0;
 
@@ -450,9 +456,9 @@ check_pending(int fd, bool is_readable)
 							   clientaddr_key(&client->origin));
 	}
 	conn->is_shared = client->origin.is_shared;
-	(void) getsockopt(fd, SOL_SOCKET, SO_MEMINFO, memory, &len);
+	input_bytes = tcp_buffered_bytes(fd, TCP_RECEIVE);
 	if (!conn->has_input && !client->awaits_header &&
-		(is_readable || memory[SK_MEMINFO_RMEM_ALLOC] > 0))
+		(is_readable || input_bytes > 0))
 		conn->has_input = ioctl(fd, FIONREAD, &nbytes) == 0 && nbytes > 0;
 	if (is_readable && !conn->has_input && !client->awaits_header &&
 		poll(&(struct pollfd) {.fd = fd, .events = POLLRDHUP}, 1, 0) > 0)
@@ -463,8 +469,7 @@ check_pending(int fd, bool is_readable)
 		report(LIMIT_HANDSHAKE_TIME, &client->origin);
 		is_open = false;
 	}
-	conn->socket_bytes =
-		(int64_t) size_max(memory[SK_MEMINFO_RMEM_ALLOC], SOCKET_BYTES);
+	conn->socket_bytes = (int64_t) size_max(input_bytes, SOCKET_BYTES);
 	if (is_open)
 		return;
 	ledger_remove(admission.ledger, conn);

@@ -16,6 +16,7 @@
 #include <poll.h>
 
 /* lib and utils */
+#include "lib/tcp.h"
 #include "utils/clock.h"
 
 /* this layer and below */
@@ -168,6 +169,8 @@ accept_one(const Listener *listener)
 		(void) poll(NULL, 0, ACCEPT_PAUSE_MS);
 		return;
 	}
+	/* until admit.c has accepted it */
+	tcp_set_autotuning(fd, false, false);
 	peerconn = peerconn_create(fd, listener->is_tls, TLS_ACCEPTS_PEERS);
 	if (peerconn == NULL)
 		return;

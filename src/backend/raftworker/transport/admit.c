@@ -24,6 +24,9 @@
 /* system */
 #include <pthread.h>
 
+/* lib and utils */
+#include "lib/tcp.h"
+
 /* this layer and below */
 #include "admit.h"
 #include "binding.h"
@@ -185,7 +188,10 @@ serve(void *arg)
 		warn_if_unbound(incoming->hello.from, incoming->peerconn->conn);
 	if (peerconn_is_still_trusted(incoming->peerconn) &&
 		send_reply(incoming, result) && result == WIRE_ACCEPTED)
+	{
+		tcp_set_autotuning(conn_fd(incoming->peerconn->conn), true, true);
 		pass_on(incoming);
+	}
 	admit_close(incoming, NULL);
 	if (is_call)
 		me.ncalls--;

@@ -18,6 +18,7 @@
 #include <sys/socket.h>
 
 /* lib and utils */
+#include "lib/tcp.h"
 #include "lib/waitset.h"
 #include "utils/elog.h"
 
@@ -291,10 +292,7 @@ watch(PeerStream *stream)
 static void
 abandon(PeerStream *stream, const char *reason)
 {
-	struct linger at_once = {.l_onoff = 1, .l_linger = 0};
-
-	(void) setsockopt(conn_fd(stream->peerconn->conn), SOL_SOCKET, SO_LINGER,
-					  &at_once, sizeof(at_once));
+	tcp_set_reset_on_close(conn_fd(stream->peerconn->conn), true);
 	peerstream_close(stream, reason);
 }
 

@@ -14,7 +14,7 @@
 
 /* the postmaster, its permanent children, and the pages of the program */
 #define FIXED_BYTES (24 * BUDGET_MIB)
-/* for what is not counted: page cache, socket buffers, modules */
+/* for what is not counted: page cache, sockets without a backend, modules */
 #define MARGIN_PART 16
 
 #define HASH_PART 16
