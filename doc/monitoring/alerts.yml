@@ -227,6 +227,14 @@ groups:
           summary: "{{ $labels.instance }} uses {{ $value | humanizePercentage }} of max_connections."
           runbook: monitoring.md#clavigerconnectionshigh
 
+      - alert: ClavigerUserOverShare
+        expr: claviger_account_over_share == 1
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "A user of {{ $labels.instance }} holds more than its share, and can lose connections to any other user."
+          runbook: monitoring.md#clavigeruserovershare
+
       - alert: ClavigerConnectionsRefused
         expr: increase(claviger_connections_refused_total[5m]) > 0
         labels: {severity: warning}

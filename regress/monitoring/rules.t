@@ -64,6 +64,7 @@ CASES = [
     ('ConnectionsHigh', 'claviger_account_connections{listener="client"} 81|79', 'claviger_max_connections 100',
      'claviger_account_connections{listener="console"} 81', 'claviger_login_connections{listener="client"} 21',
      'claviger_open_connections 181'),
+    ('UserOverShare', 'claviger_account_over_share 1|0 1 0'),
     ('ConnectionsRefused', 'claviger_connections_refused_total 0+1|5'),
     ('ConnectionsEvicted', 'claviger_account_evictions_total 0+1|5', 'claviger_connections_evicted_total 5+9'),
     ('CorruptAlarm', ALARM % ('CORRUPT', '1|0'), ALARM % ('NOSPACE', 1)),

@@ -19,7 +19,7 @@
 #define POOL_256 (165 * MIB)
 #define POOL_384 (276 * MIB)
 #define POOL_1024 (811 * MIB)
-#define POOL_1280 (1031 * MIB)
+#define POOL_1536 (1250 * MIB)
 #define DEFAULT_HEADROOM (15 * MIB / 2)
 
 /* users and addresses in the scenarios */
@@ -72,7 +72,7 @@ static const Workload scenarios[] = {
 		READER(40, 3500), BYSTANDERS}},
 	{"many small claims take no more than half of the memory from watches",
 	 12000, POOL_256, .groups = {
-		IDLE(96, .address = APP, .user = APP, .min_connected = 81),
+		IDLE(96, .address = APP, .user = APP, .min_connected = 65),
 		HOARDERS(55, MIB * 9 / 10, .start_ms = 3000)}},
 	{"unread responses on a full server do not starve a large read",
 	 12000, POOL_384, 200 * MIB, .groups = {
@@ -86,7 +86,7 @@ static const Workload scenarios[] = {
 	{"one user's reads use nearly all memory, and nobody is closed",
 	 12000, POOL_384, .groups = {
 		{12, .address = API, .user = API, .work = WORK_POLLING,
-		 .bytes = 60 * MIB, .hold_ms = 400, .pause_ms = 1000,
+		 .bytes = 59 * MIB, .hold_ms = 400, .pause_ms = 1000,
 		 .max_latency_ms = 3000},
 		IDLE(5, .address = EACH, .user = EACH, .max_latency_ms = 500),
 		BYSTANDERS}},
@@ -95,13 +95,13 @@ static const Workload scenarios[] = {
 		READER(250, 500),
 		IDLE(5, .address = EACH, .user = EACH, .max_latency_ms = 500),
 		BYSTANDERS}},
-	{"30 uploads that grow in steps take turns on a small server",
+	{"24 uploads that grow in steps take turns on a small server",
 	 12000, POOL_128, .groups = {
-		{30, .address = APP, .user = APP, .bytes = 7 * MIB, .nsteps = 5,
+		{24, .address = APP, .user = APP, .bytes = 7 * MIB, .nsteps = 5,
 		 .hold_ms = 100, .pause_ms = FOREVER_MS, .max_latency_ms = 8000}}},
 	{"two uploads finish after a slow request has returned the headroom",
 	 15000, POOL_128, .groups = {
-		IDLE(35, .address = APP, .user = APP, .bytes = MIB / 32),
+		IDLE(26, .address = APP, .user = APP, .bytes = MIB / 32),
 		UPLOAD(3 * MIB, 1, .start_ms = 1000, .hold_ms = 7000),
 		UPLOAD(DEFAULT_HEADROOM, 2, .start_ms = 1400),
 		UPLOAD(DEFAULT_HEADROOM, 15, .start_ms = 1800)}},
@@ -112,8 +112,8 @@ static const Workload scenarios[] = {
 		UPLOAD(DEFAULT_HEADROOM, 1, .start_ms = 1000)}},
 	{"connections that have only logged in give way to the same user's watches",
 	 8000, POOL_128, .groups = {
-		IDLE(32, .address = APP, .user = APP, .only_logs_in = true),
-		IDLE(32, .address = APP, .user = APP, .start_ms = 2000,
+		IDLE(25, .address = APP, .user = APP, .only_logs_in = true),
+		IDLE(25, .address = APP, .user = APP, .start_ms = 2000,
 			 .max_latency_ms = 2000)}},
 	{"without authentication, one address does not starve the others",
 	 12000, POOL_384, 200 * MIB, .groups = {
@@ -127,18 +127,18 @@ static const Workload scenarios[] = {
 		IDLE(20, .address = APP, .user = APP, .max_latency_ms = 500),
 		BYSTANDERS}},
 	{"1000 password clients from one address all log in at the first attempt",
-	 28000, POOL_1280, .groups = {
+	 28000, POOL_1536, .groups = {
 		IDLE(1000, .address = NAT, .user = APP, .login = LOGIN_PASSWORD,
 			 .max_latency_ms = 27000),
 		BYSTANDERS}},
 	{"1000 password clients from their own addresses all log in",
-	 28000, POOL_1280, .groups = {
+	 28000, POOL_1536, .groups = {
 		IDLE(1000, .address = EACH, .user = APP, .login = LOGIN_PASSWORD,
 			 .max_latency_ms = 27000)}},
 	{"1000 password clients fill a server that is too small for them",
 	 15000, POOL_384, .groups = {
 		IDLE(1000, .address = NAT, .user = APP, .login = LOGIN_PASSWORD,
-			 .min_connected = 257),
+			 .min_connected = 204),
 		BYSTANDERS}},
 	{"600 idle channels stay open and do not delay a login from their address",
 	 8000, POOL_1024, .groups = {
@@ -151,9 +151,9 @@ static const Workload scenarios[] = {
 	{"clients log in behind 330 idle connections from their own address",
 	 10000, POOL_256, .groups = {
 		HOSTILE(330, .address = NAT), NEIGHBOURS(3000)}},
-	{"clients log in behind 1000 idle connections from their own address",
+	{"clients log in behind 800 idle connections from their own address",
 	 12000, POOL_256, .groups = {
-		HOSTILE(1000, .address = NAT), NEIGHBOURS(7500), BYSTANDERS}},
+		HOSTILE(800, .address = NAT), NEIGHBOURS(7500), BYSTANDERS}},
 	{"clients log in behind 330 idle connections on a full server",
 	 12000, POOL_384, 200 * MIB, .groups = {
 		HOSTILE(330, .address = NAT), NEIGHBOURS(6000), BYSTANDERS}},

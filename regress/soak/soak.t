@@ -21,7 +21,7 @@ from systems import tap
 
 DAYS = int(os.environ.get('SOAK_DAYS', 365))
 DAY_SECONDS = float(os.environ.get('SOAK_DAY_SECONDS', 20))
-MEMORY_MIB = 384
+MEMORY_MIB = 464
 MEMBERS = NAMES[1:4]
 RESULTS = pathlib.Path(claviger.BUILDDIR, 'soak')
 # A host cannot see the limit that is imposed on it from outside.
@@ -32,6 +32,8 @@ RESIDENTS = 200
 OPERATORS = 3
 # The budget leaves about 100 kB for each reload to its margin (doc/sizing.md).  The residents date from 50 reloads.
 RELOAD_KB = 100 * 50 // RESIDENTS
+# the part of the charge that is for socket buffers, which the residents do not fill
+SOCKET_KB = 256
 PROCESS_KINDS = {claviger.RAFT_WORKER: 'raft_worker', 'clav authentica': 'authenticator', 'clav backend': 'backends'}
 VOLUMES = {'data': '/var/lib/claviger', 'backups': '/var/backups/claviger', 'logs': '/var/log/claviger'}
 CHARGED = 'claviger_backend_memory_bytes'
@@ -250,7 +252,7 @@ def disconnect():
     applications.process.wait()
     claviger.wait_until(lambda: not pids(True), step=1)
     used_kb, charged_kb = ((a - b) * 1024 / len(MEMBERS) / RESIDENTS for a, b in zip(before, used_and_charged_mib()))
-    tap.ok(used_kb <= charged_kb + RELOAD_KB, 'a connection has used %d kB, and was charged %d kB' % (used_kb, charged_kb))
+    tap.ok(used_kb <= charged_kb - SOCKET_KB + RELOAD_KB, 'a connection has used %d kB, and was charged %d kB' % (used_kb, charged_kb))
 
 
 def check_logs():

@@ -13,7 +13,7 @@ from httpconn import HttpConn, readable
 
 TAP = claviger.Tap()
 SLOTS = 12
-CONNECTION_BYTES = 1000 * 1024
+CONNECTION_BYTES = 1256 * 1024
 COUNTS = 'SELECT name, kind, listener, connections, console_connections, login_connections FROM accounts ORDER BY kind, name, listener'
 
 metrics_port = claviger.free_port()

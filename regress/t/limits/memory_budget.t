@@ -31,7 +31,7 @@ ALL = dict(key=b'/', range_end=b'0')
 VALUE = bytes(100000)
 # what the accounts do not share: the memory for one large request, and that for each login slot
 HEADROOM_BYTES = 7.5 * MIB
-CONNECTION_BYTES = 1000 * 1024
+CONNECTION_BYTES = 1256 * 1024
 METRICS = types.SimpleNamespace(url='http://127.0.0.1:%d' % claviger.free_port())
 
 
@@ -87,7 +87,7 @@ def in_parallel(n, method, **fields):
         cluster.call(client, 'KV/Range', key=b'k')
     with concurrent.futures.ThreadPoolExecutor(n) as pool:
         errors = collections.Counter(pool.map(lambda client: final_error(lambda: cluster.call(client, method, **fields)), clients))
-    TAP.ok(wait_until(lambda: metric('backend_memory_bytes') < (n + 3) * MIB, 60, 0.1), 'idle connections give their memory back')
+    TAP.ok(wait_until(lambda: metric('backend_memory_bytes') < (n + 3) * CONNECTION_BYTES, 60, 0.1), 'idle connections give their memory back')
     for client in clients:
         client.close()
     return errors
@@ -110,7 +110,7 @@ def connections_then_data():
                 watches[-1].next()
         except rawgrpc.Failed as failure:
             error = str(failure)
-    TAP.ok(error == 'claviger: too many connections' and len(held) > 30, 'connections are refused when their memory is used up',
+    TAP.ok(error == 'claviger: too many connections' and len(held) > 24, 'connections are refused when their memory is used up',
            (error, len(held)))
     late = claviger.Client(SERVER)
     watch = rawgrpc.RPCS['etcdserverpb.Watch/Watch']
@@ -128,7 +128,7 @@ def connections_then_data():
            'data can fill its whole share of memory despite many connections, but no more', error)
     TAP.ok(re.search(r'closing the connection of address "127.0.0.1".*share of memory.*memory_limit', SERVER.log_text()),
            'the log says whose connections are closed when stored data needs their memory, and names memory_limit')
-    TAP.ok(metric('max_connections') < 25, 'claviger_max_connections drops when data takes the memory')
+    TAP.ok(metric('max_connections') < 20, 'claviger_max_connections drops when data takes the memory')
     TAP.ok(wait_until(lambda: error_of(lambda: SERVER.call('KV/DeleteRange', key=b'k')) is None),
            'a key can be deleted when the memory is full')
     TAP.equal({len(watch.next().events) for watch in watches}, {1},
@@ -189,7 +189,7 @@ def amplified_requests():
 
 def compact():
     SERVER.call('KV/Compact', revision=SERVER.put('k', 'v').header.revision, physical=True)
-    TAP.ok(wait_until(lambda: metric('max_connections') > 28, 60, 0.1), 'a compaction frees memory for connections')
+    TAP.ok(wait_until(lambda: metric('max_connections') > 22, 60, 0.1), 'a compaction frees memory for connections')
 
 
 def previous_values():
@@ -210,7 +210,7 @@ def previous_values():
 
 
 def large_events():
-    held = [rawgrpc.Connection(SERVER.port) for _ in range(20)]
+    held = [rawgrpc.Connection(SERVER.port) for _ in range(16)]
     watches = [rawgrpc.Call(connection, 'etcdserverpb.Watch/Watch', create_request=dict(key=b'w')) for connection in held]
     for watch in watches:
         watch.next()
@@ -280,7 +280,7 @@ def recovery():
         revision = SERVER.call('KV/DeleteRange', key=b'/%04d' % (n + 1), range_end=b'/%04d' % (n + 10)).header.revision
     SERVER.call('KV/Compact', revision=revision, physical=True)
     TAP.ok(wait_until(lambda: error_of(lambda: SERVER.put('k', 'v')) is None), 'after a compaction, puts are accepted again')
-    TAP.ok(wait_until(lambda: metric('max_connections') > 28, 60, 0.1),
+    TAP.ok(wait_until(lambda: metric('max_connections') > 22, 60, 0.1),
            'connections get the memory that a compaction frees between the remaining values')
     TAP.equal({kv.value for kv in SERVER.call('KV/Range', **ALL).kvs}, {VALUE},
               'the remaining values are intact after their memory is reclaimed')
@@ -291,7 +291,7 @@ def overtaken_request():
     for n in range(50):
         SERVER.put('k/%02d' % n, VALUE)
     token, victim = volumes.add_user(SERVER), rawgrpc.Connection(SERVER.port)
-    held = [rawgrpc.Connection(SERVER.port) for _ in range(30)]
+    held = [rawgrpc.Connection(SERVER.port) for _ in range(24)]
     outcome(victim, SERVER.cluster.token, key=b'k')
     for connection in held:
         outcome(connection, token, key=b'k/')

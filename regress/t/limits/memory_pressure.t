@@ -4,7 +4,8 @@
 """Three members in cgroups of 128, 384 and 1024 MiB, with default settings, encryption and modules.
 
 Each kind of pressure is applied alone, and then all of them together.  The kernel must kill no
-process, probes must answer, and root must be able to delete and compact.  Arguments: other sizes.
+process, probes must answer, and root must be able to delete and compact.  Arguments: other sizes,
+and --sockets for the pressure on sockets alone.  Only cgroups v2 counts those (regress/run-in-vm).
 """
 import collections
 import concurrent.futures
@@ -12,6 +13,8 @@ import http.client
 import json
 import os
 import re
+import resource
+import socket
 import ssl
 import sys
 import threading
@@ -26,6 +29,7 @@ import console
 import encrypting
 import grpc
 import rawgrpc
+import socketflood
 from cgroup import MIB
 from claviger import wait_until
 
@@ -184,6 +188,18 @@ class Trial(cluster.Cluster):
             connection.close()
         return outcome
 
+    def sockets(self, token=None):
+        """As many connections as fit fill their sockets.  Then more do so, which have to wait for a backend."""
+        port = self[0].port
+        held = [socketflood.fill_buffers(port, token) for _ in range(int(claviger.metric(self[0], 'claviger_max_connections')))]
+        held += [socketflood.connect(port) for _ in range(3 * self.mib)]
+        for sock in held[-3 * self.mib:]:
+            attempt(lambda: sock.send(socketflood.request('POST /v3/watch', bytes(200000)), socket.MSG_DONTWAIT))
+        outcome = attempt(lambda: self.call_anew('KV/Range', limit=40, **ALL))
+        for sock in held:
+            sock.close()
+        return outcome
+
     def queries(self):
         def sort(_):
             client = console.Client(self[0], password=cluster.ROOT_PASSWORD)
@@ -255,9 +271,14 @@ class Trial(cluster.Cluster):
         self.wait(lambda: all(claviger.metric(member, 'claviger_store_used_bytes') < 4 * MIB for member in self[1:]), 'the removal', 600)
 
 
-def run(mib):
-    trial = Trial(mib)
-    print('#', re.search('memory budget.*', trial[0].log_text())[0])
+def check_sockets(trial):
+    trial[0].call('Auth/UserAdd', name='mallory', password='pw')
+    for name, token in ('strangers', None), ('a user without roles', trial[0].login('mallory', 'pw')):
+        TAP.equal(trial.check('full sockets of ' + name, lambda: trial.sockets(token)), 'ok',
+                  'an application is served beside the full sockets of ' + name)
+
+
+def check_requests(trial):
     TAP.equal(list(trial.check('logins', trial.logins)), ['ok'], 'all logins succeed')
     TAP.equal(list(trial.check('large writes', trial.uploads)), ['ok'],
               'concurrent large writes all succeed within the memory budget')
@@ -282,12 +303,21 @@ def run(mib):
     print('# %d of %d evicted backends had to be killed' % (nkilled, nevicted))
     TAP.ok(nkilled <= nevicted / 10, 'nearly all evicted backends exit by themselves')
     TAP.equal(len(trial.hashes()), 1, 'all members have the same data')
+
+
+def run(mib):
+    trial = Trial(mib)
+    print('# cgroups v%d,' % cgroup.VERSION, re.search('memory budget.*', trial[0].log_text())[0])
+    check_sockets(trial)
+    if '--sockets' not in sys.argv:
+        check_requests(trial)
     trial.is_over.set()
     trial.kill9()
 
 
 if __name__ == '__main__':
     if TAP.requires(cgroup.IS_AVAILABLE, 'needs to create cgroups'):
-        for size in sys.argv[1:] or (128, 384, 1024):
+        resource.setrlimit(resource.RLIMIT_NOFILE, (16384, 16384))
+        for size in list(filter(str.isdigit, sys.argv)) or (128, 384, 1024):
             run(int(size))
     TAP.done()

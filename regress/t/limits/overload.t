@@ -349,7 +349,7 @@ def through_haproxy(has_header):
     how = 'through HAProxy %s the PROXY protocol' % ('with' if has_header else 'without')
     port, target = claviger.free_port(), claviger.free_port()
     args = ['--load-balancers=' + BALANCER] + ['--proxy-protocol-ports=%d' % target] * has_header
-    with running(384, 200, claviger.CHEAP_LOGINS + args, target) as server:
+    with running(464, 200, claviger.CHEAP_LOGINS + args, target) as server:
         config = write('haproxy.cfg', HAPROXY % (port, '127.0.0.1:%d' % target, BALANCER, 'send-proxy-v2' if has_header else ''))
         proxy = subprocess.Popen(['/usr/sbin/haproxy', '-db', '-f', config])
         wait_until(lambda: attempt(get, port, '/livez')[0] == 'ok')
@@ -371,7 +371,7 @@ def through_haproxy(has_header):
 def many_writers():
     """Each put is in the branch of a transaction that is not taken, because the store could not hold them all."""
     put = dict(request_put=dict(key=b'/k', value=bytes(1400000)))
-    with running(384, 200) as server, probing(server, 'while 200 users write large values'):
+    with running(464, 200) as server, probing(server, 'while 200 users write large values'):
         clients = [server.keep(claviger.Client(server, token=server.tokens[name])) for name in server.users]
         for connections in ('new', 'open'):
             all_succeed('200 users write 1.4 MB each at the same moment on %s connections' % connections,
@@ -414,7 +414,7 @@ def read_beyond_share():
 
 
 def many_watchers():
-    with running(384, 200) as server, probing(server, 'while 200 users receive 1 MB each'):
+    with running(464, 200) as server, probing(server, 'while 200 users receive 1 MB each'):
         held = [server.watch(name) for name in server.users]
         for _ in range(2):
             server.put('/w', bytes(1000000))
@@ -425,7 +425,7 @@ def many_watchers():
 if LONG:
     CASES = [(large_reads, 256, 80, 40), (large_reads, 384, 80, 80), (large_reads, 1024, 80, 80),
              (watches, 256, 15), (shared_address, 256, 330),
-             (one_large_user,), (reconnecting, 1280), (reconnecting, 384), (shared_address, 384, 600, IDLE_GRPC, 'gRPC channels'),
+             (one_large_user,), (reconnecting, 1600), (reconnecting, 384), (shared_address, 384, 600, IDLE_GRPC, 'gRPC channels'),
              (through_haproxy, False), (through_haproxy, True), (many_writers,), (pipelined_writers, 256, 24), (many_watchers,)]
 else:
     CASES = [(large_reads, 128, 52, 16), (watches, 128, 6), (shared_address, 128, 200), (pipelined_writers, 128, 8),

@@ -131,7 +131,7 @@ test_connections_follow_the_limits(void **state UNUSED)
 
 	guc_init_defaults();
 	make_file("/proc/self/cgroup", "3:pids:/p\n0::/c\n");
-	make_file("/sys/fs/cgroup/memory.max", "1900000000\n");
+	make_file("/sys/fs/cgroup/memory.max", "2400000000\n");
 	assert_in_range(max_connections(), 1300, 1600);
 	make_file("/proc/sys/kernel/pid_max", "1600\n");
 	assert_int_equal(max_connections(), 1200);

@@ -21,9 +21,9 @@
 #define BUDGET_SOCKET_BUFFER_BYTES ((size_t) 128 * 1024)
 /*
  * A backend with TLS and the kernel's memory for it, after thousands of small
- * requests (regress/soak).  A new one needs a third less.
+ * requests (regress/soak), and with a full socket.  A new one needs half.
  */
-#define BUDGET_CONNECTION_BYTES ((size_t) 1000 * 1024)
+#define BUDGET_CONNECTION_BYTES (1000 * 1024 + 2 * BUDGET_SOCKET_BUFFER_BYTES)
 /* a request is received, decoded, encoded for the log, and put into a ring */
 #define BUDGET_REQUEST_COPIES 5
 

@@ -50,6 +50,7 @@ static AccountSum read_entry(uint32_t slot);
 static void add_sum(AccountSum *sum, const AccountSum *more);
 static int64_t fair_share(const AccountsScan *s, const AccountSum *sum,
 						  Resource resource, int64_t capacity);
+static bool is_over_share(const AccountsScan *s, const AccountSum *sum, Resource resource, int64_t capacity);
 static int compare_accounts(const void *a, const void *b);
 static int compare_first_slots(const void *a, const void *b);
 static int compare_amounts(const void *a, const void *b);
@@ -84,6 +85,9 @@ static const RowColumn accounts_columns[] = {
 	ROW_COLUMN_OR_NULL(
 		"share_bytes", PG_INT8,
 		"Memory that the account could have now, if larger accounts gave way; NULL: no account."),
+	ROW_COLUMN_OR_NULL(
+		"over_share", PG_BOOL,
+		"The account would lose connections if one more user claimed a full share; NULL: no account."),
 };
 
 const RowSource table_accounts = {
@@ -136,6 +140,9 @@ accounts_next(RowScan *scan, RowValue *row)
 		fair_share(s, sum, RESOURCE_SLOTS, totals->max_slots[POOL_CLIENT]));
 	row[9] =
 		row_number(fair_share(s, sum, RESOURCE_BYTES, totals->shared_bytes));
+	row[10] = row_number(
+		is_over_share(s, sum, RESOURCE_SLOTS, totals->max_slots[POOL_CLIENT]) ||
+		is_over_share(s, sum, RESOURCE_BYTES, totals->shared_bytes));
 	return ROW_FOUND;
 }
 
@@ -237,6 +244,15 @@ fair_share(const AccountsScan *s, const AccountSum *sum, Resource resource,
 	}
 	Assert(nparts > 0 && left >= 0);
 	return left / nparts;
+}
+
+/* Would the account exceed its share beside a newcomer of its own size? */
+static bool
+is_over_share(const AccountsScan *s, const AccountSum *sum, Resource resource, int64_t capacity)
+{
+	const int64_t held = sum->charged[resource];
+
+	return held > fair_share(s, sum, resource, capacity - held);
 }
 
 /*

@@ -786,6 +786,17 @@ end_round(Ledger *ledger)
 		totals->nlogins[p] = ledger->staying.pools[p].nlogins;
 		totals->nqueued[p] = ledger->staying.pools[p].nqueued;
 	}
+	for (uint32_t i = 0; i < ledger->naccounts; i++)
+	{
+		const LedgerAccount *a = &ledger->accounts[i];
+
+		if (a->pool != POOL_COUNT)
+			continue;
+		if (a->bytes > totals->largest_bytes)
+			totals->largest_bytes = a->bytes;
+		if (a->nslots[POOL_CLIENT] > totals->largest_nslots)
+			totals->largest_nslots = a->nslots[POOL_CLIENT];
+	}
 }
 
 /* ---- victims ---- */

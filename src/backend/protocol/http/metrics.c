@@ -122,6 +122,16 @@ get_account_limit(const GaugeSource *s)
 	return bytes > 0 ? (uint64_t) bytes : 0;
 }
 
+/* Would the largest account lose connections to a newcomer of its own size? */
+static uint64_t
+get_over_share(const GaugeSource *s)
+{
+	const WorkMemTotals *t = workmem_totals();
+
+	return (uint64_t) (t->user_bytes + t->largest_bytes) > get_account_limit(s) ||
+		   t->nslots[POOL_CLIENT] + t->largest_nslots > t->max_slots[POOL_CLIENT];
+}
+
 /* Streams that have begun and not ended. */
 static uint64_t
 get_watch_streams(const GaugeSource *s)
@@ -261,6 +271,9 @@ static const Gauge gauges[] = {
 	{"claviger_account_memory_promised_bytes",
 	 "Memory that is being freed for accounts within their share.",
 	 get_promised},
+	{"claviger_account_over_share",
+	 "1 if an account would lose connections if one more user claimed a full share.",
+	 get_over_share},
 	{"claviger_waiting_connections",
 	 "Connections that are waiting for memory, or to leave their login slot.",
 	 get_waiting},
