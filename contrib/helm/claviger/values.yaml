@@ -24,7 +24,8 @@ replicas: 3
 
 # Settings of the server (doc/settings.md), with underscores.  They override those of the chart.
 settings:
-  # With the memory below, this leaves room for about 280 connections when the store is full.
+  # With the memory below, an application with up to 70 connections stays within its share when
+  # the store is full.  For 200 connections, use 2Gi of memory or a quota of 128MiB.
   quota_backend_bytes: 512MiB
   # Use "0" if a client compacts, as kube-apiserver does.
   auto_compaction_retention: 8h

@@ -51,6 +51,10 @@ def wrong_shares():
             if not fits(row, column, int(row[column + 1]), limit) or fits(row, column, int(row[column + 1]) + 1, limit)]
 
 
+def over_share(session):
+    return metrics('account_over_share'), session.ask('SELECT name FROM accounts WHERE over_share')
+
+
 def test_addresses():
     session = console.Client(server)
     conns = [HttpConn(server, host) for host in (2, 2, 3)]
@@ -58,6 +62,7 @@ def test_addresses():
     becomes(lambda: counts(session),
             ['127.0.0.1 address - 0 1 0', '127.0.0.2 address - 2 0 0', '127.0.0.3 address - 1 0 0', SCRAPER],
             'while authentication is off, each address has an account')
+    becomes(lambda: over_share(session), ([0], []), 'small accounts are not reported as over their share')
     session.ask("""CREATE USER root PASSWORD 'root'; CREATE ROLE root; GRANT root TO root;
                    CREATE USER alice PASSWORD 'p' IN ROLE clav_console; CREATE USER bob PASSWORD 'p'; CREATE USER carol PASSWORD 'p';
                    CREATE USER status PASSWORD 'p' IN ROLE clav_console, clav_status;
@@ -87,6 +92,16 @@ def test_users():
     return users, others
 
 
+def test_memory_over_share():
+    small = console.Server(['--memory-limit=128MiB']).start()
+    session, uploads = console.Client(small), [HttpConn(small, 2) for _ in range(3)]
+    for upload in uploads:
+        upload.http.request('POST', '/v3/kv/put', b'{"value": "'.ljust(10**6, b'A'), {'Content-Length': '1500000'})
+    becomes(lambda: (claviger.metric(small, 'claviger_account_over_share'), session.ask('SELECT name FROM accounts WHERE over_share')),
+            (1, [['127.0.0.2']]), 'an account with few connections but most of the memory is reported as over its share')
+    small.kill9()
+
+
 def test_work_memory():
     def held():
         return int(root.value("SELECT memory_bytes FROM accounts WHERE name = 'bob'"))
@@ -112,6 +127,7 @@ def test_visibility():
 def test_eviction(users):
     names = 'account_evictions_total', 'connections_refused_total'
     TAP.equal(metrics(*names), [0, 0], 'no connection of an account is evicted or refused while slots are free')
+    becomes(lambda: over_share(root), ([1], [['alice']]), 'a user with too many connections is reported before it loses any')
     carol = [HttpConn(server).work_as('carol') for _ in range(5)]
     becomes(lambda: root.ask('SELECT name, connections, share_connections FROM accounts WHERE connections > 0 ORDER BY name'),
             [['alice', '5', '5'], ['bob', '2', '4'], ['carol', '5', '5']], 'on a full server, the largest accounts are cut down to their share')
@@ -129,4 +145,5 @@ test_work_memory()
 test_visibility()
 test_eviction(users)
 TAP.equal(server.stop(), 0, 'the server shuts down cleanly')
+test_memory_over_share()
 TAP.done()

@@ -50,7 +50,8 @@ static AccountSum read_entry(uint32_t slot);
 static void add_sum(AccountSum *sum, const AccountSum *more);
 static int64_t fair_share(const AccountsScan *s, const AccountSum *sum,
 						  Resource resource, int64_t capacity);
-static bool is_over_share(const AccountsScan *s, const AccountSum *sum, Resource resource, int64_t capacity);
+static bool is_over_share(const AccountsScan *s, const AccountSum *sum,
+						  Resource resource, int64_t capacity);
 static int compare_accounts(const void *a, const void *b);
 static int compare_first_slots(const void *a, const void *b);
 static int compare_amounts(const void *a, const void *b);
@@ -248,7 +249,8 @@ fair_share(const AccountsScan *s, const AccountSum *sum, Resource resource,
 
 /* Would the account exceed its share beside a newcomer of its own size? */
 static bool
-is_over_share(const AccountsScan *s, const AccountSum *sum, Resource resource, int64_t capacity)
+is_over_share(const AccountsScan *s, const AccountSum *sum, Resource resource,
+			  int64_t capacity)
 {
 	const int64_t held = sum->charged[resource];
 

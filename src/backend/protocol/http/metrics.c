@@ -128,8 +128,10 @@ get_over_share(const GaugeSource *s)
 {
 	const WorkMemTotals *t = workmem_totals();
 
-	return (uint64_t) (t->user_bytes + t->largest_bytes) > get_account_limit(s) ||
-		   t->nslots[POOL_CLIENT] + t->largest_nslots > t->max_slots[POOL_CLIENT];
+	return (uint64_t) (t->user_bytes + t->largest_bytes) >
+			   get_account_limit(s) ||
+		   t->nslots[POOL_CLIENT] + t->largest_nslots >
+			   t->max_slots[POOL_CLIENT];
 }
 
 /* Streams that have begun and not ended. */

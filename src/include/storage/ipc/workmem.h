@@ -49,11 +49,11 @@ workmem_pool_name(PoolId pool)
 /* The sums of the ledger.  Other processes may see them half updated. */
 typedef struct WorkMemTotals
 {
-	int64_t used_bytes;		/* by all backends */
-	int64_t shared_bytes;	/* what the users divide among themselves */
-	int64_t user_bytes;		/* what they hold, including any headroom */
-	int64_t promised_bytes; /* to requests within their share that wait */
-	int64_t largest_bytes; /* the most that one account holds */
+	int64_t used_bytes;		 /* by all backends */
+	int64_t shared_bytes;	 /* what the users divide among themselves */
+	int64_t user_bytes;		 /* what they hold, including any headroom */
+	int64_t promised_bytes;	 /* to requests within their share that wait */
+	int64_t largest_bytes;	 /* the most that one account holds */
 	uint32_t largest_nslots; /* the same for slots of POOL_CLIENT */
 	uint32_t naccounts;
 	uint32_t nwaiting; /* backends that wait for memory or a slot */
