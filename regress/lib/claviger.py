@@ -59,7 +59,7 @@ CHEAP_LOGINS = ['--argon2-memory=64', '--argon2-iterations=1']
 # a server with this environment has no reserve, and writes until its disk is full
 NO_DISK_CHECKS = {'CLAVIGER_DISK_RESERVE': 'false'}
 BYTE_LIMIT = ('claviger: the storage limit of this prefix is reached; old revisions and deleted keys count until they are '
-              'compacted, so compact the history or raise the limit with ALTER PREFIX')
+              'compacted, so an administrator must compact the history or raise the limit with ALTER PREFIX')
 SANITIZER_REPORT = re.compile(r'ERROR: AddressSanitizer|ERROR: LeakSanitizer|WARNING: ThreadSanitizer|runtime error:|'
                               r'Sanitizer CHECK failed|Sanitizer:DEADLYSIGNAL')
 

@@ -180,6 +180,19 @@ def test_slow():
     connection.close()
 
 
+def test_predicted_branch():
+    """Only one branch would be proposed, and the metrics count a proposal that is canceled."""
+    connection, failed = connect(), lambda: claviger.metric(server, 'etcd_server_proposals_failed_total')
+    before = failed()
+    with stopped(module()):
+        txn = Call(connection, 'etcdserverpb.KV/Txn', token, compare=[dict(key=b'k', target='VALUE', value=b'secret')],
+                   success=[dict(request_put=dict(key=b'x'))], failure=[dict(request_put=dict(key=b'x', lease=99))])
+        catch_up(connection)
+        connection.send(frame(RST, 0, txn.id, bytes(4)))
+        catch_up(connection)
+    TAP.equal(failed(), before, 'the check of a write compares no value before its event is recorded')
+
+
 def test_service_call():
     """Without the class reads, the statement's first event is that of its call to the admin worker."""
     claviger.reload_settings(server, modules='"audit_log only=writes file=%s"' % FILE, audit_required='true')
@@ -220,6 +233,6 @@ test_events_survive()
 claviger.reload_settings(server, modules=MODULES, audit_required='true')
 probe = connect()
 test_closed_connection('required', module())
-for test in test_dead_backend, test_failing, test_lost_result, test_canceled_lock, test_slow, test_service_call, test_shutdown:
+for test in test_dead_backend, test_failing, test_lost_result, test_canceled_lock, test_slow, test_predicted_branch, test_service_call, test_shutdown:
     test()
 TAP.done()

@@ -27,7 +27,8 @@ FLOODS = [
     Flood('denied', 100, PUT, dict(key=LONG)),
     Flood('watcher', 100, 'etcdserverpb.Watch/Watch', dict(create_request=dict(key=LONG))),
     Flood('admin', 100, 'etcdserverpb.Auth/RoleAdd', dict(name=LONG.decode())),
-    Flood('large', 100, TXN, dict(success=TOO_LARGE)),
+    Flood('large', 100, TXN, dict(compare=[dict(key=b'a')], success=TOO_LARGE)),
+    Flood('orphan', 100, PUT, dict(key=b'a' + LONG, lease=1, prev_kv=True)),
     Flood('lease', 1000, 'etcdserverpb.Lease/LeaseGrant', dict(TTL=1 << 62)),
     Flood('self', 1000, 'etcdserverpb.Auth/UserGet', dict(name='self')),
     Flood('127.0.0.2', 2000, PUT, dict(key=b'a')),
@@ -86,8 +87,8 @@ for flood in FLOODS:
 TAP.equal([len(events(who, PUT)) for who in ('alice', '127.0.0.9')], [len(FLOODS)] * 2, "no flood hides another client's denial")
 TAP.equal({(event['decision'], event['error'], 'continued' in event) for event in events('large', TXN)},
           {('permitted', 'etcdserver: request is too large', False)}, 'a permitted change that is refused has one event, with the error')
-send('alice', TXN, 20, compare=[dict(key=b'a-compared')], success=TOO_LARGE)
-TAP.equal(sum('continued' not in event for event in events('alice', TXN)), 20, 'a refused transaction that reads keys is not limited if reads are audited')
+assert send('alice', TXN, 100, compare=[dict(key=b'a' + LONG)], success=[dict(request_put=dict(key=b'a', lease=1))])
+TAP.equal(sum('continued' not in event for event in events('alice', TXN)), 100, 'a refusal that depends on a comparison is not limited if reads are audited')
 TAP.equal((claviger.metric(server, 'claviger_audit_lost_total'), claviger.metric(server, 'claviger_audit_suppressed_total') > 0), (0, True),
           'the metrics count suppressed events, but not as lost')
 console.Client(server).ask('AUTH ENABLE PERMISSIVE')

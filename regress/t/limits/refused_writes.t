@@ -24,8 +24,8 @@ LARGE = b'x' * 2000
 NO_LEASE = 'etcdserver: requested lease not found'
 
 
-def start(size):
-    cluster = Cluster(size, ['--max-leases-per-user=2'], kind=clusterauth.Member)
+def start(size, *args):
+    cluster = Cluster(size, ['--max-leases-per-user=2', *args], kind=clusterauth.Member)
     for member in cluster:
         member.points = faults.Points([clusterauth.HOLD, SKIP])
         member.env.update(member.points.env())
@@ -133,6 +133,17 @@ def test_pipeline(member):
               'apply enforces a limit on puts that have all passed the check in the backend')
 
 
+def test_chain(member):
+    connection, errors = rawgrpc.Connection(member.port), []
+    send = lambda method, **fields: rawgrpc.Call(connection, 'etcdserverpb.' + method, member.cluster.token, **fields)
+    for lease in range(100, 120):
+        key = b'chain%d' % lease
+        grant, _ = send('Lease/LeaseGrant', ID=lease, TTL=9000), send('KV/Put', key=key, lease=lease)
+        grant.next()
+        errors.append(rawgrpc.error_of_call(send('KV/Put', key=key, ignore_lease=True)))
+    TAP.equal(set(errors), {None}, 'a put is not refused while the write that it depends on is still waiting')
+
+
 def test_slow_reader(member):
     token, connection = member.login('eve', 'pw'), rawgrpc.Connection(member.port)
     member.put('big', bytes(1000000))
@@ -146,6 +157,10 @@ def test_slow_reader(member):
         call.resume()
     TAP.equal(({len(call.next().responses[1].response_range.kvs[0].value) for call in calls}, entries_of(member, 'eve')),
               ({1000000}, before), 'responses that have waited arrive complete, and without log entries')
+    huge = rawgrpc.Call(connection, 'etcdserverpb.KV/Txn', token, success=[{'request_txn': {}}] + [{'request_range': {'key': b'big'}}] * 60,
+                        failure=[{'request_range': {'key': LARGE}}])
+    TAP.equal(('no memory' in str(rawgrpc.error_of_call(huge)), entries_of(member, 'eve')), (True, before),
+              'a write without an effect has no log entry even if its response does not fit into memory')
 
 
 def test_lagging(cluster):
@@ -179,11 +194,13 @@ def test_lagging(cluster):
     TAP.equal(entries_of(leader, 'ann') - before, len(outcomes), 'a refusal at a follower has no log entry')
 
 
-single = start(1)
-for test in test_against_apply, test_other_calls, test_pipeline, test_slow_reader:
+single = start(1, '--memory-limit=128MiB')
+for test in test_against_apply, test_other_calls, test_pipeline, test_chain, test_slow_reader:
     test(single[0])
 TAP.equal(single.stop(), [0], 'the server stops cleanly')
-three = start(3)
-test_lagging(three)
-TAP.equal(three.stop(), [0] * 3, 'the members stop cleanly')
+# a transaction also waits for its event if reads are audited
+for args in [], ['--modules=audit_log sync=off file=%s/audit' % claviger._tmp]:
+    three = start(3, *args)
+    test_lagging(three)
+    TAP.equal(three.stop(), [0] * 3, 'the members stop cleanly')
 TAP.done()

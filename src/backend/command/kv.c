@@ -194,7 +194,7 @@ serve_read(Request *req)
 	error = readpinned_try(req, &access, read_response);
 	if (likely(error == ERR_NONE))
 		return REQ_DONE;
-	if (error == ERR_NOT_AUDITED && !req->audit.has_failed)
+	if (error == ERR_NOT_AUDITED)
 		return request_await_audit(req, serve_read);
 	if (error == ERR_READ_NOT_SHORT)
 	{

@@ -178,7 +178,7 @@ check_role(const ScopeCheck *c, Bytes role)
 		"the change affects the role \"%s\", which is outside the scope", name);
 	strcpy(
 		c->error->hint,
-		"To let the file grant this role, name it with --shared-role.  The scope's name prefixes are literal.  In a pattern after MANAGE, however, _ matches any character, and \\_ matches an underscore.");
+		"A role that belongs to no team can be named with --shared-role.  The scope's name prefixes are literal.  In a pattern after MANAGE, however, _ matches any character, and \\_ matches an underscore.");
 	return false;
 }
 

@@ -256,7 +256,10 @@ subrequest_propose(SubRequest *subreq, const LogOp *op, const Bytes *password,
 	subreq->op = op;
 	subreq->password = password;
 	request_begin(req);
-	request_settle(req, request_identify(req, propose));
+	/* request/precheck.c relies on the auth barrier for all other operations */
+	request_settle(req, logop_changes_auth(op->kind) ?
+							request_identify(req, propose) :
+							request_run(req, propose));
 }
 
 bool

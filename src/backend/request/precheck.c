@@ -19,6 +19,7 @@
 #include "utils/injection.h"
 
 /* this layer and below */
+#include "audit.h"
 #include "authbarrier.h"
 #include "precheck.h"
 #include "request/handler.h"
@@ -26,7 +27,7 @@
 #include "request/request_internal.h"
 #include "result.h"
 #include "state/apply/predict.h"
-#include "storage/ipc/control.h"
+#include "timer.h"
 
 /*
  * An entry up to this size is kept out of the log only if it would fail.  So a
@@ -34,9 +35,11 @@
  */
 #define SMALL_ENTRY_BYTES 1024
 
-static bool may_predict(const Request *req);
-static bool is_worth_avoiding(const StoreVersion *v, const LogOp *op,
-							  size_t entry_bytes);
+static PrecheckResult examine(Request *req, const StoreVersion *v,
+							  const LogOp *op, size_t entry_bytes,
+							  Completion *done);
+static bool has_earlier_write(const Request *req);
+static bool has_room(const Request *req);
 static PrecheckResult decide(Request *req, const StoreVersion *v,
 							 const LogOp *op, Completion *done);
 static Prediction predict(const StoreVersion *v, const LogOp *op, Buf *out);
@@ -50,44 +53,57 @@ PrecheckResult
 precheck_write(Request *req, const LogOp *op, size_t entry_bytes,
 			   Completion *done)
 {
-	const StoreVersion *v = store_pin();
-	PrecheckResult result = PRECHECK_PROPOSE;
+	PrecheckResult result;
 
 	Assert(request_is_permitted(req));
-	if (may_predict(req) && is_worth_avoiding(v, op, entry_bytes))
-		result = decide(req, v, op, done);
+	result = examine(req, store_pin(), op, entry_bytes, done);
 	store_unpin();
+	req->wait.awaits_writes = result == PRECHECK_AWAIT_WRITES;
 	return result;
 }
 
-/* Is there room for a large response, beside those that await the audit? */
+/* Is the wait for PRECHECK_AWAIT_WRITES or PRECHECK_AWAIT_ROOM over? */
 bool
-precheck_has_room(const Request *req)
+precheck_can_retry(const Request *req)
+{
+	return req->wait.awaits_writes ? !has_earlier_write(req) : has_room(req);
+}
+
+/* Propose the write unless it would fail on v, or is large and has no effect.
+ */
+static PrecheckResult
+examine(Request *req, const StoreVersion *v, const LogOp *op,
+		size_t entry_bytes, Completion *done)
+{
+	const bool is_small = entry_bytes <= SMALL_ENTRY_BYTES;
+	Prediction prediction;
+
+	/* a cleanup has passed no barrier, and must not wait for its client */
+	if (req->protocol.must_arrive || (is_small && !predict_may_fail(v, op)))
+		return PRECHECK_PROPOSE;
+	if (op->kind == LOGOP_TXN && !audit_before_read(req))
+		return PRECHECK_AWAIT_AUDIT;
+	prediction = predict(v, op, NULL);
+	if (!prediction.changes_nothing ||
+		(is_small && prediction.error == ERR_NONE))
+		return PRECHECK_PROPOSE;
+	return decide(req, v, op, done);
+}
+
+/* Is an earlier write of the connection in flight, or waiting for one that is?
+ */
+static bool
+has_earlier_write(const Request *req)
+{
+	return pending_has_earlier_write(req) || timer_has_earlier_write(req);
+}
+
+/* Is there room for a large response, beside those that await the audit? */
+static bool
+has_room(const Request *req)
 {
 	return request_has_room(req) &&
 		   requests_held_bytes() < REQUEST_BACKLOG_BYTES;
-}
-
-/*
- * A cleanup has passed no barrier, and must not wait for its client.  While a
- * required audit is failing, the duration of a prediction would let a client
- * compare values without an event.
- */
-static bool
-may_predict(const Request *req)
-{
-	return !req->protocol.must_arrive &&
-		   !(request_awaits_audit(req) && guc_audit_required &&
-			 control_reports()->audit_is_failing);
-}
-
-/* On this version, would the write fail, or be large and change nothing? */
-static bool
-is_worth_avoiding(const StoreVersion *v, const LogOp *op, size_t entry_bytes)
-{
-	if (entry_bytes > SMALL_ENTRY_BYTES)
-		return predict(v, op, NULL).changes_nothing;
-	return predict_may_fail(v, op) && predict(v, op, NULL).error != ERR_NONE;
 }
 
 /* Take the result from v, if that version is recent enough. */
@@ -106,7 +122,7 @@ decide(Request *req, const StoreVersion *v, const LogOp *op, Completion *done)
 	if (INJECTION_POINT("precheck-skip") != 0)
 		return PRECHECK_PROPOSE;
 	/* a client may send a grant, and a put with that lease, at once */
-	if (pending_has_earlier_write(req))
+	if (has_earlier_write(req))
 		return PRECHECK_AWAIT_WRITES;
 	/* v may be newer than the version on which the request was permitted */
 	required_init(&access, request_scratch(req));
@@ -116,8 +132,10 @@ decide(Request *req, const StoreVersion *v, const LogOp *op, Completion *done)
 	prediction = predict(
 		v, op,
 		req->wait.on_completion == result_take ? &req->response.body : NULL);
-	if (req->response.body.len > REQUEST_SMALL_RESPONSE_BYTES &&
-		!precheck_has_room(req))
+	if (prediction.error == ERR_OUT_OF_MEMORY &&
+		clock_coarse_ms() < req->started_ms + guc_request_timeout_ms())
+		return PRECHECK_AWAIT_ROOM;
+	if (req->response.body.len > REQUEST_SMALL_RESPONSE_BYTES && !has_room(req))
 	{
 		buf_free(&req->response.body);
 		return PRECHECK_AWAIT_ROOM;

@@ -11,6 +11,7 @@
 typedef enum PrecheckResult
 {
 	PRECHECK_PROPOSE,	   /* apply must decide */
+	PRECHECK_AWAIT_AUDIT,  /* try again when its event is acknowledged */
 	PRECHECK_AWAIT_WRITES, /* try again after the connection's earlier writes */
 	PRECHECK_AWAIT_ROOM, /* try again when there is room for a large response */
 	PRECHECK_DONE		 /* the result is known, and needs no entry */
@@ -18,6 +19,6 @@ typedef enum PrecheckResult
 
 extern PrecheckResult precheck_write(Request *req, const LogOp *op,
 									 size_t entry_bytes, Completion *done);
-extern bool precheck_has_room(const Request *req);
+extern bool precheck_can_retry(const Request *req);
 
 #endif /* REQUEST_PRECHECK_H */

@@ -58,7 +58,6 @@ typedef struct Proposal
 {
 	LogOp op;					   /* borrows from the request's memory only */
 	ReqCompletionFn on_completion; /* the handler's */
-	bool awaits_room;			   /* see PRECHECK_AWAIT_ROOM */
 
 	/* for a change of users or roles */
 	int64_t until_ms; /* no further proposal after this time */
@@ -71,7 +70,9 @@ static Buf entry;
 static bool has_unread_input;
 
 static ReqResult propose_if_needed(Request *req, const LogOp *op);
+static ReqResult await_retry(Request *req);
 static ReqResult poll_precheck(Request *req);
+static ReqResult on_audited(Request *req);
 static ReqResult propose_again(Request *req);
 static bool keep_proposal(Request *req, const LogOp *op);
 static ReqResult propose_auth_change(Request *req, const LogOp *op);
@@ -244,8 +245,9 @@ propose_if_needed(Request *req, const LogOp *op)
 	{
 		if (!keep_proposal(req, op))
 			return request_fail(req, ERR_INTERNAL);
-		req->wait.proposal->awaits_room = result == PRECHECK_AWAIT_ROOM;
-		return poll_precheck(req);
+		return result == PRECHECK_AWAIT_AUDIT ?
+				   request_await_audit(req, on_audited) :
+				   await_retry(req);
 	}
 	if (done.error != ERR_NONE)
 		return request_fail(req, done.error);
@@ -255,21 +257,30 @@ propose_if_needed(Request *req, const LogOp *op)
 	return REQ_DONE;
 }
 
-/*
- * All writes poll at the same instants, so that they keep their order.  The
- * credential may be withdrawn during the wait.
- */
+/* All writes poll at the same instants, so that they keep their order. */
 static ReqResult
-poll_precheck(Request *req)
+await_retry(Request *req)
 {
 	const int64_t now_ms = clock_monotonic_ms();
 
-	if (req->wait.proposal->awaits_room ? precheck_has_room(req) :
-										  !pending_has_earlier_write(req))
-		return request_identify(req, propose_again);
 	return request_wait_until(
 		req, now_ms - now_ms % PRECHECK_POLL_MS + PRECHECK_POLL_MS,
 		poll_precheck);
+}
+
+/* The credential may have been withdrawn during the wait. */
+static ReqResult
+poll_precheck(Request *req)
+{
+	return precheck_can_retry(req) ? request_identify(req, propose_again) :
+									 await_retry(req);
+}
+
+/* A write that has waited for its event has not passed an auth barrier yet. */
+static ReqResult
+on_audited(Request *req)
+{
+	return request_run(req, propose_again);
 }
 
 /* Repeat all checks of the operation that has waited. */

@@ -88,7 +88,9 @@ request_settle(Request *req, ReqResult result)
 ReqResult
 request_await_audit(Request *req, ReqEventFn resume)
 {
-	Assert(req->audit.nevents > 0 && !req->audit.has_failed);
+	Assert(request_awaits_audit(req));
+	if (req->audit.has_failed)
+		return request_fail(req, ERR_NOT_AUDITED);
 	req->wait.on_completion = NULL;
 	req->hold = (ReqHold) {.resume = resume, .caller.req = req};
 	pending_add_service_call(&req->hold.caller, guc_request_timeout_ms());

@@ -252,6 +252,7 @@ typedef struct ReqWait
 	ReqReadFn on_read;		   /* the published version is recent enough */
 	ReqReplyFn on_reply;	   /* a service call has its reply */
 	struct Proposal *proposal; /* kept for another proposal */
+	bool awaits_writes;		   /* see PRECHECK_AWAIT_WRITES */
 } ReqWait;
 
 /* Owner: request/stream.c, with stream_abort.c. */
@@ -284,6 +285,7 @@ typedef struct ReqAudit
 
 	Bytes last_event; /* of a unary request */
 	Buf deferred;	  /* the events of a change that may yet be refused */
+	bool defers_read; /* that change also reads keys, and reads are audited */
 	uint32_t nevents; /* that are not yet acknowledged */
 	bool has_failed;  /* a required event was not recorded */
 

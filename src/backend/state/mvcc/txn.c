@@ -210,7 +210,8 @@ mvcc_txn_may_fail(const StoreVersion *v, const TxnOp *txn,
 
 /*
  * Predict the result of mvcc_txn(), in a backend.  out is empty or NULL, and
- * gets the response only if the transaction succeeds without a change.
+ * gets the response only if the transaction succeeds without a change. Building
+ * it can fail with the errors of a read.
  */
 Prediction
 mvcc_txn_predict(const StoreVersion *v, const TxnOp *txn, ReadLimit limit,
@@ -229,10 +230,12 @@ mvcc_txn_predict(const StoreVersion *v, const TxnOp *txn, ReadLimit limit,
 		prediction = (Prediction) {.changes_nothing = true, .error = error};
 	else if (error == ERR_NONE && run.nputs == 0 && !run.deletes_keys)
 	{
-		if (out == NULL || txn_execute(&run, txn) == ERR_NONE)
-			prediction = (Prediction) {.changes_nothing = true,
-									   .succeeded = run.choices.data[0] != 0};
-		else
+		prediction = (Prediction) {
+			.changes_nothing = true,
+			.error = out != NULL ? txn_execute(&run, txn) : ERR_NONE,
+			.succeeded = run.choices.data[0] != 0,
+		};
+		if (prediction.error != ERR_NONE)
 			buf_free(out);
 	}
 	mcx_destroy(run.scratch);
