@@ -198,8 +198,10 @@ def test_deletions_at_compaction(server, client):
 def test_progress(server, client):
     stream = watching.Stream(client)
     stream.send(progress_request=E.WatchProgressRequest())
+    # another thread sends the request, so make sure that it does not arrive together with the first watch
+    refused = stream.create(key=b'n', range_end=b'm')
     put(client, b'elsewhere')
-    TAP.ok(stream.create(key=b'p').created and stream.create(key=b'p1', progress_notify=True).created,
+    TAP.ok(refused.canceled and stream.create(key=b'p').created and stream.create(key=b'p1', progress_notify=True).created,
            'a progress request on a stream without watches is not answered')
     bad = []
     for i in range(200):
@@ -266,6 +268,7 @@ def test_before_any_watch(server, _):
     TAP.ok(stream.create(key=b'n', range_end=b'm').canceled,
            'a new connection without watches ignores progress and cancel requests')
     stream.send(progress_request=E.WatchProgressRequest())
+    assert stream.create(key=b'n', range_end=b'm').canceled
     put(client, b'elsewhere')
     TAP.ok(stream.create(key=b'early', start_revision=rev).created and
            events(stream.get()) == [(0, b'early', rev, b'v')],
