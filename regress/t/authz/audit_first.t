@@ -128,6 +128,7 @@ def test_failing():
         TAP.equal(claviger.metric(server, 'etcd_mvcc_range_total'), ranges, 'the metrics do not reveal the result of a comparison without an event')
         TAP.equal({sql.error(each) for each in ("PUT 'sql' 'x'", 'SELECT * FROM keys', 'GRANT root TO alice')}, {'57P03'},
                   'while a required audit fails, the console runs no statement')
+    TAP.unlike(claviger.log_since(server, 0), 'snapshot at', 'the server log does not announce a snapshot that was refused')
     TAP.equal(state(), before, 'a request that fails for lack of its event has changed nothing')
 
 

@@ -130,7 +130,6 @@ command_snapshot(Request *req)
 		.applied_term = v->applied_term,
 		.timeline = atomic_load(&status->archive.timeline),
 	};
-	elog_info("snapshot at revision %" PRId64 " begins", v->kv_revision);
 	state->user = cowtree_seek(&v->users, &state->users, BYTES_EMPTY);
 	return fetch_hashes(req);
 }
@@ -148,6 +147,9 @@ fetch_hashes(Request *req)
 		return request_fail(req, ERR_SNAPSHOT_RECLAIMED);
 	if (state->user == NULL)
 	{
+		/* not earlier, because a required audit may refuse the calls below */
+		elog_info("snapshot at revision %" PRId64 " begins",
+				  state->content.v->kv_revision);
 		file_begin(state);
 		return measure_slice(req);
 	}
