@@ -27,8 +27,6 @@
 #define MOST_BYTES (4 * BUDGET_MIB)
 /* for 2 Gbit/s, because the kernel may use half of a buffer as overhead */
 #define BYTES_PER_RTT_US 512
-/* a buffer is busy if so much passes through it within one period */
-#define BUSY_BYTES LEAST_BYTES
 #define PERIOD_MS 1000
 /* a closed socket may keep this much, which is about its own size */
 #define ORPHAN_BYTES 4096
@@ -39,6 +37,16 @@ typedef struct Buffer
 	size_t charged_bytes; /* no less; a buffer that shrinks keeps its data */
 	size_t period_bytes;  /* that have passed through it in this period */
 } Buffer;
+
+/*
+ * A buffer is busy if so much passes through it within one period.  A receive
+ * buffer must grow early, because the client may still have the window from
+ * before it shrank, and the kernel drops what does not fit.
+ */
+static const size_t busy_bytes[TCP_BUFFER_COUNT] = {
+	[TCP_SEND] = LEAST_BYTES,
+	[TCP_RECEIVE] = LEAST_BYTES / 4,
+};
 
 /* a backend is one process with one connection */
 static struct
@@ -70,7 +78,7 @@ sockbuf_count(TcpBuffer which, size_t bytes)
 
 	if (which == TCP_SEND && add_reaches(&sock.sent_bytes, bytes, ORPHAN_BYTES))
 		tcp_set_reset_on_close(sock.fd, true);
-	if (add_reaches(&buffer->period_bytes, bytes, BUSY_BYTES) &&
+	if (add_reaches(&buffer->period_bytes, bytes, busy_bytes[which]) &&
 		buffer->extra_bytes == 0)
 		enlarge(which);
 	if (which == TCP_SEND && buffer->extra_bytes > 0)
@@ -91,7 +99,7 @@ sockbuf_work(void)
 
 		if (unlikely(buffer->charged_bytes > 0) &&
 			(buffer->extra_bytes == 0 || workmem_is_short() ||
-			 (is_over && buffer->period_bytes < BUSY_BYTES)))
+			 (is_over && buffer->period_bytes < busy_bytes[which])))
 			shrink(which);
 		if (is_over)
 			buffer->period_bytes = 0;
