@@ -308,9 +308,10 @@ def check_requests(trial):
 def run(mib):
     trial = Trial(mib)
     print('# cgroups v%d,' % cgroup.VERSION, re.search('memory budget.*', trial[0].log_text())[0])
-    check_sockets(trial)
     if '--sockets' not in sys.argv:
         check_requests(trial)
+    # last, because its connections stay in the queue for some time
+    check_sockets(trial)
     trial.is_over.set()
     trial.kill9()
 
