@@ -61,6 +61,7 @@ struct Ledger
 	STAILQ_HEAD(, LedgerConn) changed; /* those that have actions */
 	LedgerConn *headroom_holder;	   /* NULL: none */
 	int64_t headroom_ms;			   /* when it last asked for some of it */
+	int64_t overdue_ms; /* when a login last had waited in vain */
 
 	/* of the latest call of ledger_decide() */
 	LedgerLimits limits;
@@ -123,17 +124,6 @@ static inline int64_t
 request_bytes(const LedgerConn *conn)
 {
 	return conn->is_in_login ? CONN_BYTES : conn->wanted_bytes;
-}
-
-/*
- * Since when that request has waited.  The time in the queue counts, because
- * the connections ahead were waiting for the same memory in the login slots.
- */
-static inline int64_t
-request_ms(const LedgerConn *conn)
-{
-	return conn->is_in_login ? conn->since_ms - conn->queued_ms :
-							   conn->waiting_ms;
 }
 
 /* What a connection with a slot costs its user. */
@@ -219,6 +209,7 @@ ledger_add(Ledger *ledger, PoolId pool, uint64_t address_key, int64_t now_ms)
 	Assert(pool < POOL_COUNT && (void *) conn < (void *) ledger->accounts);
 	*conn = (LedgerConn) {.pool = pool,
 						  .address = acquire_account(ledger, pool, address_key),
+						  .added_ms = now_ms,
 						  .since_ms = now_ms,
 						  .waiting_ms = INT64_MAX};
 	TAILQ_INSERT_TAIL(&ledger->conns, conn, link);
@@ -436,7 +427,8 @@ divide_slots(Ledger *ledger)
 /*
  * Grant the users' requests that fit, and promise memory to the other fair
  * ones.  Returns true if one of those is overdue: it has been waiting, and
- * fair, since begin_ms.
+ * fair, since begin_ms.  Once a connection has waited that long in a login
+ * slot, those that were queued behind it do not wait again.
  */
 static bool
 divide_memory(Ledger *ledger)
@@ -454,7 +446,12 @@ divide_memory(Ledger *ledger)
 		else
 		{
 			promise(ledger, conn, request_bytes(conn));
-			if (conn->unfair_ms > begin_ms || request_ms(conn) > begin_ms)
+			if (conn->unfair_ms > begin_ms)
+				continue;
+			if (conn->is_in_login && conn->since_ms <= begin_ms)
+				ledger->overdue_ms = ledger->now_ms;
+			if (conn->is_in_login ? conn->added_ms >= ledger->overdue_ms :
+									conn->waiting_ms > begin_ms)
 				continue;
 			recall(ledger, 0, true);
 			is_recalling = true;
@@ -687,7 +684,6 @@ admit(Ledger *ledger, PoolId pool)
 		}
 		count(ledger, next, -1);
 		next->has_backend = next->is_in_login = next->is_handshaking = true;
-		next->queued_ms = ledger->now_ms - next->since_ms;
 		next->since_ms = next->address->started_ms = ledger->now_ms;
 		count(ledger, next, 1);
 		add_action(ledger, next, LEDGER_START);
