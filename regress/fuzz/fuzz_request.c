@@ -15,6 +15,7 @@
 /* lib and utils */
 #include "utils/elog.h"
 
+#include "../../src/backend/request/settle.h"
 #include "../unit/dispatch_doubles.h"
 #include "request/dispatch/earlyauth.h"
 #include "state/lease/leasebatch.h"
@@ -237,7 +238,7 @@ play_audited(RpcId id, uint8_t how, Bytes message)
 	while (world.has_events)
 		reply_to_events(ERR_NONE);
 	check(world.pins == 0 && requests_outstanding() == 0 &&
-		  requests_held_bytes() == 0);
+		  settle_held_bytes() == 0);
 }
 
 /* Begin a new world, as the second byte of the input describes it. */

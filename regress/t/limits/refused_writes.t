@@ -133,15 +133,21 @@ def test_pipeline(member):
               'apply enforces a limit on puts that have all passed the check in the backend')
 
 
-def test_chain(member):
-    connection, errors = rawgrpc.Connection(member.port), []
-    send = lambda method, **fields: rawgrpc.Call(connection, 'etcdserverpb.' + method, member.cluster.token, **fields)
-    for lease in range(100, 120):
-        key = b'chain%d' % lease
-        grant, _ = send('Lease/LeaseGrant', ID=lease, TTL=9000), send('KV/Put', key=key, lease=lease)
-        grant.next()
-        errors.append(rawgrpc.error_of_call(send('KV/Put', key=key, ignore_lease=True)))
-    TAP.equal(set(errors), {None}, 'a put is not refused while the write that it depends on is still waiting')
+def test_chains(member):
+    """In each random chain, a write succeeds only after those before it.  The client awaits some results, and not others."""
+    connection, errors = rawgrpc.Connection(member.port), set()
+    for lease in range(100, 130):
+        key, calls = b'chain%d' % lease, []
+        steps = [('Lease/LeaseGrant', dict(ID=lease, TTL=9000))]
+        for fields in dict(lease=lease), dict(ignore_lease=True):
+            put = dict(key=key, value=RANDOM.choice([b'v', LARGE]), **fields)
+            steps.append(RANDOM.choice([('KV/Put', put), ('KV/Txn', dict(compare=[dict(key=b'none')], success=[{'request_put': put}]))]))
+        for method, fields in steps:
+            calls.append(rawgrpc.Call(connection, 'etcdserverpb.' + method, member.cluster.token, **fields))
+            if RANDOM.random() < 0.4:
+                errors.add(rawgrpc.error_of_call(calls.pop(0)))
+        errors.update(map(rawgrpc.error_of_call, calls))
+    TAP.equal(errors, {None}, 'no write is refused while an earlier one that it depends on has no result')
 
 
 def test_slow_reader(member):
@@ -195,12 +201,13 @@ def test_lagging(cluster):
 
 
 single = start(1, '--memory-limit=128MiB')
-for test in test_against_apply, test_other_calls, test_pipeline, test_chain, test_slow_reader:
+for test in test_against_apply, test_other_calls, test_pipeline, test_chains, test_slow_reader:
     test(single[0])
 TAP.equal(single.stop(), [0], 'the server stops cleanly')
 # a transaction also waits for its event if reads are audited
 for args in [], ['--modules=audit_log sync=off file=%s/audit' % claviger._tmp]:
     three = start(3, *args)
     test_lagging(three)
+    test_chains(three.followers()[0])
     TAP.equal(three.stop(), [0] * 3, 'the members stop cleanly')
 TAP.done()

@@ -43,7 +43,7 @@ extern bool audit_before_effect(Request *req);
  * The backend is about to evaluate a transaction that writes.  Returns false if
  * the request must wait for its events first.
  */
-extern bool audit_before_read(Request *req);
+extern bool audit_before_prediction(Request *req);
 
 /* After pending_submit_ring(): a change of keys gets an event of its result. */
 extern void audit_submitted(Request *req, const LogOp *op);

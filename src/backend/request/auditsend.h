@@ -16,8 +16,7 @@ typedef struct AuditOps
 	/* request_settle(), for a request that was throttled */
 	void (*settle)(Request *req, ReqResult result);
 
-	/* All events of the request are acknowledged, or audit.has_failed is set.
-	 */
+	/* The request's events are acknowledged, or audit.has_failed is set. */
 	void (*end_wait)(Request *req);
 } AuditOps;
 

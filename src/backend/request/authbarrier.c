@@ -13,8 +13,9 @@
  *
  * The handler runs in TENTATIVE, and again after WAITING.  So a handler must
  * change nothing before its permissions are checked, and must fail if the check
- * fails.  A permitted write pays for no barrier, and an unauthenticated client
- * causes one.
+ * fails.  A permitted write pays for no barrier unless precheck.c keeps it out
+ * of the log, and an unauthenticated client causes one.  A write that has
+ * waited for its audit event starts over with request_run().
  *
  * A member that is cut off serves what its own state permits, but keys only
  * within auth_max_staleness.  It cannot know that a refusal is right, so it

@@ -23,6 +23,7 @@
 #include "auditsend.h"
 #include "authbarrier.h"
 #include "authn/sessiontoken.h"
+#include "precheck.h"
 #include "request/activity.h"
 #include "request/handler.h"
 #include "request/identify.h"
@@ -122,6 +123,7 @@ request_destroy(Request *req)
 
 	pending_give_up(req);
 	timer_forget(req);
+	precheck_forget(req);
 	request_stream_unguard(req);
 	if (token != NULL)
 		LIST_REMOVE(req, auth.token_link);
@@ -268,6 +270,8 @@ void
 request_complete(Request *req, const Completion *done)
 {
 	audit_result(req, done);
+	if (req->pending.ring_kind == SUBMIT_LOGOP)
+		precheck_forget(req);
 	pending_forget(req);
 	request_settle(req, continue_from_ring(req, done));
 }

@@ -321,21 +321,6 @@ pending_has_cleanup(void)
 	return false;
 }
 
-/* Is a write that the client sent before req still waiting for its result? */
-bool
-pending_has_earlier_write(const Request *req)
-{
-	const Request *other;
-
-	LIST_FOREACH (other, &pending, pending.link)
-	{
-		if (other->pending.nproposals > 0 && !other->protocol.must_arrive &&
-			other->started_us <= req->started_us)
-			return true;
-	}
-	return false;
-}
-
 /* Copy a payload, with room for a session authorization if it names a user. */
 static RecordCopy *
 copy_record(Request *req, bool names_user, Bytes payload)

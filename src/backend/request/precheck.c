@@ -8,7 +8,11 @@
  * a barrier or has had an entry applied, or this is the only member.  In any
  * other state, authbarrier.c runs the handler again after a barrier.
  *
- * Whenever the result is in doubt, the write is proposed and apply decides.
+ * A client may send a grant and a put with that lease at once.  So a write gets
+ * a predicted result only when all earlier writes of its connection have
+ * theirs.
+ *
+ * If a write may change something, it is proposed and apply decides.
  * See doc/design/refusals.md.
  */
 #include "server.h"
@@ -23,11 +27,11 @@
 #include "authbarrier.h"
 #include "precheck.h"
 #include "request/handler.h"
-#include "request/pending.h"
 #include "request/request_internal.h"
 #include "result.h"
+#include "settle.h"
 #include "state/apply/predict.h"
-#include "timer.h"
+#include "storage/ipc/workmem.h"
 
 /*
  * An entry up to this size is kept out of the log only if it would fail.  So a
@@ -35,19 +39,23 @@
  */
 #define SMALL_ENTRY_BYTES 1024
 
+/* the connection's writes that have no result yet, in the order of arrival */
+static TAILQ_HEAD(, Request) undecided = TAILQ_HEAD_INITIALIZER(undecided);
+static uint64_t ndecided;
+
 static PrecheckResult examine(Request *req, const StoreVersion *v,
 							  const LogOp *op, size_t entry_bytes,
 							  Completion *done);
-static bool has_earlier_write(const Request *req);
-static bool has_room(const Request *req);
 static PrecheckResult decide(Request *req, const StoreVersion *v,
 							 const LogOp *op, Completion *done);
+static bool has_room(const Request *req);
+static bool may_await_memory(const Request *req);
 static Prediction predict(const StoreVersion *v, const LogOp *op, Buf *out);
 
 /*
  * Does a permitted write need a log entry?  With PRECHECK_DONE, *done is what
- * the raft worker would have replied, except that the fields which
- * result_take() would copy are already in the response.
+ * the raft worker would have replied, or an error that a read could have.  The
+ * fields that result_take() would copy are then already in the response.
  */
 PrecheckResult
 precheck_write(Request *req, const LogOp *op, size_t entry_bytes,
@@ -56,21 +64,43 @@ precheck_write(Request *req, const LogOp *op, size_t entry_bytes,
 	PrecheckResult result;
 
 	Assert(request_is_permitted(req));
+	/* a cleanup has passed no barrier, and must not wait for its client */
+	if (req->protocol.must_arrive)
+		return PRECHECK_PROPOSE;
+	if (!req->precheck.is_undecided)
+		TAILQ_INSERT_TAIL(&undecided, req, precheck.link);
+	req->precheck.is_undecided = true;
+	req->precheck.ndecided = ndecided;
 	result = examine(req, store_pin(), op, entry_bytes, done);
 	store_unpin();
-	req->wait.awaits_writes = result == PRECHECK_AWAIT_WRITES;
 	return result;
 }
 
-/* Is the wait for PRECHECK_AWAIT_WRITES or PRECHECK_AWAIT_ROOM over? */
+/*
+ * After PRECHECK_RETRY: could another check have a different result?  The write
+ * waits either for earlier ones, or for room and memory for its response.
+ */
 bool
 precheck_can_retry(const Request *req)
 {
-	return req->wait.awaits_writes ? !has_earlier_write(req) : has_room(req);
+	if (req->precheck.is_undecided)
+		return req->precheck.ndecided != ndecided;
+	return has_room(req) && (mmgr_try_reserve(req->precheck.needed_bytes) ||
+							 !may_await_memory(req));
 }
 
-/* Propose the write unless it would fail on v, or is large and has no effect.
- */
+/* The write has its result or has ended, so later ones need not wait for it. */
+void
+precheck_forget(Request *req)
+{
+	if (!req->precheck.is_undecided)
+		return;
+	TAILQ_REMOVE(&undecided, req, precheck.link);
+	req->precheck.is_undecided = false;
+	ndecided++;
+}
+
+/* Propose the write unless it would fail, or is large and has no effect. */
 static PrecheckResult
 examine(Request *req, const StoreVersion *v, const LogOp *op,
 		size_t entry_bytes, Completion *done)
@@ -78,72 +108,75 @@ examine(Request *req, const StoreVersion *v, const LogOp *op,
 	const bool is_small = entry_bytes <= SMALL_ENTRY_BYTES;
 	Prediction prediction;
 
-	/* a cleanup has passed no barrier, and must not wait for its client */
-	if (req->protocol.must_arrive || (is_small && !predict_may_fail(v, op)))
+	if (is_small && !predict_may_fail(v, op))
 		return PRECHECK_PROPOSE;
-	if (op->kind == LOGOP_TXN && !audit_before_read(req))
+	if (op->kind == LOGOP_TXN && !audit_before_prediction(req))
 		return PRECHECK_AWAIT_AUDIT;
 	prediction = predict(v, op, NULL);
 	if (!prediction.changes_nothing ||
 		(is_small && prediction.error == ERR_NONE))
 		return PRECHECK_PROPOSE;
+	*done = (Completion) {.error = prediction.error,
+						  .revision = v->kv_revision,
+						  .count = prediction.succeeded};
 	return decide(req, v, op, done);
 }
 
-/* Is an earlier write of the connection in flight, or waiting for one that is?
- */
-static bool
-has_earlier_write(const Request *req)
+/* Complete the result in *done, if v is recent enough to provide it. */
+static PrecheckResult
+decide(Request *req, const StoreVersion *v, const LogOp *op, Completion *done)
 {
-	return pending_has_earlier_write(req) || timer_has_earlier_write(req);
+	AccessList access;
+
+	if (req->auth_barrier.state != AUTHBARRIER_SETTLED)
+	{
+		done->error = authbarrier_refusal(req, ERR_NO_LEADER);
+		return PRECHECK_DONE;
+	}
+	/* tests compare the result with that of apply */
+	if (INJECTION_POINT("precheck-skip") != 0)
+		return PRECHECK_PROPOSE;
+	if (req != TAILQ_FIRST(&undecided))
+		return PRECHECK_RETRY;
+	/* v may be newer than the version on which the request was permitted */
+	required_init(&access, request_scratch(req));
+	required_add_logop(&access, op);
+	if (authorize_request(v, &op->identity, &access) != ERR_NONE)
+		return PRECHECK_PROPOSE;
+	if (done->error == ERR_NONE && req->wait.on_completion == result_take)
+	{
+		const Prediction full = predict(v, op, &req->response.body);
+
+		if (!full.changes_nothing)
+			return PRECHECK_PROPOSE;
+		done->error = full.error;
+	}
+	precheck_forget(req);
+	if (done->error == ERR_OUT_OF_MEMORY)
+	{
+		req->precheck.needed_bytes =
+			req->precheck.needed_bytes / 2 * 3 + mmgr_refused_bytes();
+		return may_await_memory(req) ? PRECHECK_RETRY : PRECHECK_DONE;
+	}
+	if (req->response.body.len <= REQUEST_SMALL_RESPONSE_BYTES || has_room(req))
+		return PRECHECK_DONE;
+	buf_free(&req->response.body);
+	return PRECHECK_RETRY;
 }
 
 /* Is there room for a large response, beside those that await the audit? */
 static bool
 has_room(const Request *req)
 {
-	return request_has_room(req) &&
-		   requests_held_bytes() < REQUEST_BACKLOG_BYTES;
+	return request_has_room(req) && settle_held_bytes() < REQUEST_BACKLOG_BYTES;
 }
 
-/* Take the result from v, if that version is recent enough. */
-static PrecheckResult
-decide(Request *req, const StoreVersion *v, const LogOp *op, Completion *done)
+/* Can the memory for the response still become available in time? */
+static bool
+may_await_memory(const Request *req)
 {
-	AccessList access;
-	Prediction prediction;
-
-	if (req->auth_barrier.state != AUTHBARRIER_SETTLED)
-	{
-		*done = (Completion) {.error = authbarrier_refusal(req, ERR_NO_LEADER)};
-		return PRECHECK_DONE;
-	}
-	/* tests compare the result with that of apply */
-	if (INJECTION_POINT("precheck-skip") != 0)
-		return PRECHECK_PROPOSE;
-	/* a client may send a grant, and a put with that lease, at once */
-	if (has_earlier_write(req))
-		return PRECHECK_AWAIT_WRITES;
-	/* v may be newer than the version on which the request was permitted */
-	required_init(&access, request_scratch(req));
-	required_add_logop(&access, op);
-	if (authorize_request(v, &op->identity, &access) != ERR_NONE)
-		return PRECHECK_PROPOSE;
-	prediction = predict(
-		v, op,
-		req->wait.on_completion == result_take ? &req->response.body : NULL);
-	if (prediction.error == ERR_OUT_OF_MEMORY &&
-		clock_coarse_ms() < req->started_ms + guc_request_timeout_ms())
-		return PRECHECK_AWAIT_ROOM;
-	if (req->response.body.len > REQUEST_SMALL_RESPONSE_BYTES && !has_room(req))
-	{
-		buf_free(&req->response.body);
-		return PRECHECK_AWAIT_ROOM;
-	}
-	*done = (Completion) {.error = prediction.error,
-						  .revision = v->kv_revision,
-						  .count = prediction.succeeded};
-	return prediction.changes_nothing ? PRECHECK_DONE : PRECHECK_PROPOSE;
+	return clock_coarse_ms() < req->started_ms + guc_request_timeout_ms() &&
+		   workmem_can_fit(req->precheck.needed_bytes);
 }
 
 /* A prediction may pin its version for as long as any other read. */

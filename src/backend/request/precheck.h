@@ -1,6 +1,6 @@
 /*
  * precheck.h
- *    Keeps writes that would change nothing out of the log: for request.c.
+ *    Keeps writes that would change nothing out of the log.
  */
 #ifndef REQUEST_PRECHECK_H
 #define REQUEST_PRECHECK_H
@@ -10,15 +10,15 @@
 
 typedef enum PrecheckResult
 {
-	PRECHECK_PROPOSE,	   /* apply must decide */
-	PRECHECK_AWAIT_AUDIT,  /* try again when its event is acknowledged */
-	PRECHECK_AWAIT_WRITES, /* try again after the connection's earlier writes */
-	PRECHECK_AWAIT_ROOM, /* try again when there is room for a large response */
-	PRECHECK_DONE		 /* the result is known, and needs no entry */
+	PRECHECK_PROPOSE,	  /* apply must decide */
+	PRECHECK_AWAIT_AUDIT, /* try again when its event is acknowledged */
+	PRECHECK_RETRY,		  /* try again when precheck_can_retry() */
+	PRECHECK_DONE		  /* the result is known, and needs no entry */
 } PrecheckResult;
 
 extern PrecheckResult precheck_write(Request *req, const LogOp *op,
 									 size_t entry_bytes, Completion *done);
 extern bool precheck_can_retry(const Request *req);
+extern void precheck_forget(Request *req);
 
 #endif /* REQUEST_PRECHECK_H */

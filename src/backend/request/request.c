@@ -119,7 +119,9 @@ request_permit(Request *req, const LogOp *op)
 	if (error == ERR_NONE)
 		error = owners_check_bytes(v, &req->auth.identity, op, &limit);
 	store_unpin();
-	return error == ERR_NONE ? ERR_NONE : authbarrier_refusal(req, error);
+	return error == ERR_NONE || error == ERR_NOT_AUDITED ?
+			   error :
+			   authbarrier_refusal(req, error);
 }
 
 ReqResult
@@ -276,7 +278,7 @@ poll_precheck(Request *req)
 									 await_retry(req);
 }
 
-/* A write that has waited for its event has not passed an auth barrier yet. */
+/* A write that has waited for its event may have passed no auth barrier. */
 static ReqResult
 on_audited(Request *req)
 {

@@ -105,7 +105,7 @@ requests_outstanding(void)
 
 /* These responses are as unsent as those that the protocol has. */
 size_t
-requests_held_bytes(void)
+settle_held_bytes(void)
 {
 	return held_bytes;
 }

@@ -12,6 +12,9 @@
 /* The size of all unary responses that this process has made. */
 extern uint64_t settle_response_bytes(void);
 
+/* The bytes of this connection's responses that wait for the audit. */
+extern size_t settle_held_bytes(void);
+
 /* Count a request that has ended with this code of gRPC, and log it if slow. */
 extern void settle_report_end(Request *req, int code, int64_t end_us);
 

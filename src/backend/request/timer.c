@@ -63,20 +63,6 @@ timer_forget(Request *req)
 	ntimers--;
 }
 
-/* Does a write that the client sent before req wait for yet earlier writes? */
-bool
-timer_has_earlier_write(const Request *req)
-{
-	const Request *other;
-
-	TAILQ_FOREACH (other, &timers, timer.link)
-	{
-		if (other->wait.awaits_writes && other->started_us < req->started_us)
-			return true;
-	}
-	return false;
-}
-
 uint32_t
 timer_count(void)
 {

@@ -15,7 +15,6 @@
 extern void timer_init(void);
 
 extern bool timer_has(const Request *req);
-extern bool timer_has_earlier_write(const Request *req);
 
 /* Has no effect if the request has no timer. */
 extern void timer_forget(Request *req);

@@ -69,9 +69,6 @@ extern ReqResult request_worker_barrier(Request *req, ReqReadFn on_read);
  */
 extern ReqResult request_await_audit(Request *req, ReqEventFn resume);
 
-/* The bytes of this connection's responses that wait for the audit. */
-extern size_t requests_held_bytes(void);
-
 /* ---- for the handlers of streams ---- */
 
 /*

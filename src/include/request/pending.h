@@ -76,6 +76,5 @@ extern int64_t pending_next_expiry_ms(void);
 extern uint32_t pending_count(void);
 /* Is a request with must_arrive in the table? */
 extern bool pending_has_cleanup(void);
-extern bool pending_has_earlier_write(const Request *req);
 
 #endif /* REQUEST_PENDING_H */

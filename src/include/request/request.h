@@ -252,8 +252,16 @@ typedef struct ReqWait
 	ReqReadFn on_read;		   /* the published version is recent enough */
 	ReqReplyFn on_reply;	   /* a service call has its reply */
 	struct Proposal *proposal; /* kept for another proposal */
-	bool awaits_writes;		   /* see PRECHECK_AWAIT_WRITES */
 } ReqWait;
+
+/* Owner: request/precheck.c. */
+typedef struct ReqPrecheck
+{
+	bool is_undecided; /* in the list of writes that have no result yet */
+	TAILQ_ENTRY(Request) link;
+	uint64_t ndecided;	 /* writes of the connection, at the last check */
+	size_t needed_bytes; /* for the response, after memory has run out */
+} ReqPrecheck;
 
 /* Owner: request/stream.c, with stream_abort.c. */
 typedef struct ReqStream
@@ -376,6 +384,7 @@ struct Request
 	ReqAuthBarrier auth_barrier;
 	ReqHandlerData handler;
 	ReqWait wait;
+	ReqPrecheck precheck;
 	ReqStream stream;
 	ReqAudit audit;
 	ReqHold hold;

@@ -23,8 +23,7 @@ extern void rpcstats_received(Request *req, size_t bytes);
 extern void rpcstats_sent(Request *req, size_t bytes);
 /* The request has ended at end_us (CLOCK_MONOTONIC), with this code of gRPC. */
 extern void rpcstats_handled(Request *req, int code, int64_t end_us);
-/* The sender of what the request has received is now known, or never will be.
- */
+/* The request's sender is now known, or never will be. */
 extern void rpcstats_identified(Request *req);
 /* The request, or one message of a stream, has failed. */
 extern void rpcstats_failed(const Request *req, ErrCode error);

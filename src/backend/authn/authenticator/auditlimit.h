@@ -39,8 +39,7 @@ extern void auditlimit_end(void);
 extern bool auditlimit_admit(const AuditClient *client, size_t bytes,
 							 int64_t now_ms);
 
-/* May a line about a refusal at this address be logged?  If not, it is counted.
- */
+/* The same for a line of the server log about a refusal at this address. */
 extern bool auditlimit_may_log(const HbaOrigin *origin);
 
 /* Returns the ms until the next call; -1: after the next auditlimit_admit(). */

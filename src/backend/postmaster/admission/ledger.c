@@ -61,7 +61,7 @@ struct Ledger
 	STAILQ_HEAD(, LedgerConn) changed; /* those that have actions */
 	LedgerConn *headroom_holder;	   /* NULL: none */
 	int64_t headroom_ms;			   /* when it last asked for some of it */
-	int64_t overdue_ms; /* when a login last had waited in vain */
+	int64_t overdue_ms;				   /* when a login was last overdue */
 
 	/* of the latest call of ledger_decide() */
 	LedgerLimits limits;
@@ -242,7 +242,10 @@ ledger_set_user(Ledger *ledger, LedgerConn *conn, uint64_t key)
 {
 	Assert(conn->has_backend);
 	if (conn->user != NULL)
+	{
 		conn->user->nrefs--;
+		conn->added_ms = ledger->now_ms;
+	}
 	conn->user = key == 0 ? NULL : acquire_account(ledger, POOL_COUNT, key);
 	conn->has_slot = conn->is_refused = false;
 	conn->is_in_login = true;

@@ -115,7 +115,7 @@ typedef struct LedgerConn
 	TAILQ_ENTRY(LedgerConn) link;
 	STAILQ_ENTRY(LedgerConn) action_link;
 	int64_t promised_bytes; /* within ledger_decide() */
-	int64_t added_ms;		/* when it entered the queue */
+	int64_t added_ms;		/* when it was queued, or changed its user */
 	int64_t peak_bytes;		/* of work_bytes, during the present request */
 	int64_t waiting_ms;		/* when that request first had to wait */
 	int64_t asked_ms;		/* when the connection last wanted memory */
