@@ -58,6 +58,8 @@ SANITIZER_ENV = {
 CHEAP_LOGINS = ['--argon2-memory=64', '--argon2-iterations=1']
 # a server with this environment has no reserve, and writes until its disk is full
 NO_DISK_CHECKS = {'CLAVIGER_DISK_RESERVE': 'false'}
+# with this one, writes that fail or change nothing reach the raft worker, as they do after a race
+NO_PRECHECK = {'CLAVIGER_INJECT': 'precheck-skip=error:5'}
 BYTE_LIMIT = ('claviger: the storage limit of this prefix is reached; old revisions and deleted keys count until they are '
               'compacted, so an administrator must compact the history or raise the limit with ALTER PREFIX')
 SANITIZER_REPORT = re.compile(r'ERROR: AddressSanitizer|ERROR: LeakSanitizer|WARNING: ThreadSanitizer|runtime error:|'

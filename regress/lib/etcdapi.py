@@ -32,6 +32,11 @@ def delete(client, key, end=b''):
     return call(client, 'KV/DeleteRange', key=key, range_end=end).header.revision
 
 
+def padded_txn(key, nbytes):
+    """The fields of a transaction whose log entry has this size, but which only stores an empty value."""
+    return dict(success=[op_put(key)], failure=[op_put(key, bytes(nbytes))])
+
+
 def op_put(key, value=b'', **fields):
     """A Put for a transaction."""
     return pb.RequestOp(request_put=pb.PutRequest(key=key, value=value, **fields))

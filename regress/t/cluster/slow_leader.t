@@ -9,6 +9,7 @@ import sys
 sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), '..', '..', 'lib'))
 import claviger
 from cluster import Cluster, pb
+from etcdapi import padded_txn
 
 TAP = claviger.Tap()
 LOG, APPLY = 'logthread-before-append', 'apply-before-batch'
@@ -56,9 +57,9 @@ def lessors_hang(cluster):
 def apply_hangs(cluster):
     slow, other = cluster.leader(), cluster.followers()[0]
     hold(slow, APPLY)
-    # large entries that cost the tables nothing
+    # large entries that cost the tables almost nothing
     for _ in range(130):
-        other.call('KV/DeleteRange', key=b'k' * 1000000)
+        other.call('KV/Txn', **padded_txn(b'padded', 1000000))
         if other.status().leader != slow.id:
             break
     TAP.ok(other.status().leader != slow.id,

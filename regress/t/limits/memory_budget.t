@@ -25,6 +25,7 @@ import rawgrpc
 import volumes
 from cgroup import MIB
 from claviger import error_of, wait_until
+from etcdapi import padded_txn
 
 TAP = claviger.Tap()
 ALL = dict(key=b'/', range_end=b'0')
@@ -333,7 +334,7 @@ TAP.like(claviger.run(*SERVER.command(), '--check')[1], r'memory budget of 128 M
 TAP.like(claviger.run(*SERVER.command(), '--memory-limit=384', '--check')[1], 'memory_limit must be at least',
          '--check rejects a memory_limit whose unit was forgotten')
 SERVER.start().put('k', 'v')
-TAP.equal(in_parallel(12, 'KV/Txn', failure=[dict(request_put=dict(key=b'k', value=bytes(1400000)))]), {None: 12},
+TAP.equal(in_parallel(12, 'KV/Txn', **padded_txn(b'k', 1400000)), {None: 12},
           'concurrent large writes all succeed within the memory budget')
 close([])
 connections_then_data()

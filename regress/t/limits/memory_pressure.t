@@ -32,6 +32,7 @@ import rawgrpc
 import socketflood
 from cgroup import MIB
 from claviger import wait_until
+from etcdapi import padded_txn
 
 TAP = claviger.Tap()
 ALL = dict(key=b'/', range_end=b'0')
@@ -161,9 +162,9 @@ class Trial(cluster.Cluster):
         return in_parallel(40, lambda i: self.call_anew('Auth/Authenticate', name='app0', password='pw'))
 
     def uploads(self):
-        """Large writes at all members, which store nothing."""
-        put = dict(request_put=dict(key=b'/up', value=bytes(1400000)))
-        return in_parallel(30, lambda i: self.call_anew('KV/Txn', 2, max(0, i % 6 - 3), failure=[put]))
+        """Large writes at all members, which store almost nothing."""
+        txn = padded_txn(b'/up', 1400000)
+        return in_parallel(30, lambda i: self.call_anew('KV/Txn', 2, max(0, i % 6 - 3), **txn))
 
     def ranges(self):
         return in_parallel(self.nreaders, lambda i: self.call_anew('KV/Range', limit=(self.mib // 2 if i else 0), sort_target=i % 2 * 3, **ALL))

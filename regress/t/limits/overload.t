@@ -29,6 +29,7 @@ import rawgrpc
 import rawhttp2
 from cgroup import MIB
 from claviger import b64, wait_until
+from etcdapi import padded_txn
 from scratch import write
 
 TAP = claviger.Tap()
@@ -370,15 +371,16 @@ def through_haproxy(has_header):
 
 def many_writers():
     """Each put is in the branch of a transaction that is not taken, because the store could not hold them all."""
-    put = dict(request_put=dict(key=b'/k', value=bytes(1400000)))
+    txn = padded_txn(b'/k', 1400000)
     with running(464, 200) as server, probing(server, 'while 200 users write large values'):
         clients = [server.keep(claviger.Client(server, token=server.tokens[name])) for name in server.users]
         for connections in ('new', 'open'):
             all_succeed('200 users write 1.4 MB each at the same moment on %s connections' % connections,
-                        lambda client: cluster.call(client, 'KV/Txn', failure=[put]), clients)
+                        lambda client: cluster.call(client, 'KV/Txn', **txn), clients)
         for client in clients:
             client.close()
-        body = json.dumps(dict(failure=[dict(request_put=dict(key=b64('/k'), value=b64(bytes(400000))))])).encode()
+        body = json.dumps(dict(success=[dict(request_put=dict(key=b64('/k')))],
+                               failure=[dict(request_put=dict(key=b64('/k'), value=b64(bytes(400000))))])).encode()
 
         def by_json(name):
             with contextlib.closing(jsonclient.Connection(server)) as connection:
@@ -390,12 +392,12 @@ def many_writers():
 
 def pipelined_writers(mib, nconnections):
     """Each connection has more messages on their way than the headroom could finish."""
-    put = dict(request_put=dict(key=b'/k', value=bytes(1400000)))
+    txn = padded_txn(b'/k', 1400000)
     with running(mib) as server:
         clients = [server.keep(claviger.Client(server, token=server.tokens['user0'])) for _ in range(nconnections)]
         for _ in range(2):
             all_succeed('%d connections each send four writes of 1.4 MB at once at %d MiB' % (nconnections, mib),
-                        lambda client: cluster.call(client, 'KV/Txn', failure=[put]), 4 * clients)
+                        lambda client: cluster.call(client, 'KV/Txn', **txn), 4 * clients)
         server.check_nobody_closed('when connections send several large writes at once')
 
 

@@ -7,6 +7,7 @@ HERE = os.path.dirname(os.path.abspath(__file__))
 sys.path[:0] = [os.path.join(HERE, '..', '..', 'lib'), os.path.join(HERE, '..', '..', 'fault')]
 import volumes
 from archiving import Tap, archiving, metric, wait_archived
+from etcdapi import padded_txn
 from volumes import MIB
 
 TAP = Tap()
@@ -14,9 +15,9 @@ volumes.enter_namespace(TAP)
 
 
 def churn(member):
-    """Log more than the volume has room for, and store nothing."""
+    """Log more than the volume has room for, and store almost nothing."""
     for _ in range(100):
-        member.call('KV/DeleteRange', key=b'k' * MIB)
+        member.call('KV/Txn', **padded_txn(b'k', MIB))
 
 
 cluster = archiving(args=['--archive-timeout=100ms'])

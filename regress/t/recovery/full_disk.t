@@ -24,6 +24,7 @@ def failures(member):
 
 members = Cluster(1)
 one = members[0]
+one.env.update(claviger.NO_PRECHECK)
 with volumes.mounted(one, 128):
     members.start()
     user = volumes.add_user(one)
@@ -67,7 +68,8 @@ with volumes.mounted(one, 32):
     members.wait(lambda: volumes.alarms(one), 'the alarm')
     filler = volumes.fill(one.data)
     before = volumes.reserve(one)
-    one.call('KV/DeleteRange', key=b'x' * 9000)
+    for _ in range(10):
+        one.call('KV/DeleteRange', key=b'x' * 900)
     TAP.ok(volumes.reserve(one) < before and 'not kept for the archive' not in one.log_text(),
            'the archive spool uses the reserve on a full volume', one.log_text())
     os.unlink(filler)

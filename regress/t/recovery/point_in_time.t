@@ -14,6 +14,7 @@ from clusterauth import BAD_LOGIN, BAD_TOKEN, outcome
 
 TAP = Tap()
 cluster = archiving(args=['--archive-timeout=20ms'], kind=clusterauth.Member)
+cluster[0].env.update(claviger.NO_PRECHECK)
 cluster.start()
 one, ARCHIVE = cluster[0], cluster.archive
 

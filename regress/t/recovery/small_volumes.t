@@ -18,6 +18,7 @@ sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), '..'
 import claviger
 import volumes
 from cluster import Cluster
+from etcdapi import padded_txn
 from volumes import MIB
 
 TAP = claviger.Tap()
@@ -158,7 +159,7 @@ def slow_receiver():
         members.wait(lambda: 'sending a snapshot' in leader.log_text(), 'the transfer')
         # these entries fill the log, but not the store
         for _ in range(400):
-            leader.call('KV/Txn', failure=[{'request_put': {'key': b'a', 'value': bytes(MIB)}}])
+            leader.call('KV/Txn', **padded_txn(b'a', MIB))
             if 'dropped the snapshot' in leader.log_text():
                 break
         TAP.ok('no room for the log that' in leader.log_text() and 'NOSPACE' not in leader.log_text(),
