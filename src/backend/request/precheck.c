@@ -40,9 +40,11 @@
 #define SMALL_ENTRY_BYTES 1024
 
 /* the connection's writes that have no result yet, in the order of arrival */
-static TAILQ_HEAD(, Request) undecided = TAILQ_HEAD_INITIALIZER(undecided);
-static uint64_t ndecided;
+static TAILQ_HEAD(WriteList, Request) undecided =
+	TAILQ_HEAD_INITIALIZER(undecided);
+static uint64_t ndecided; /* writes that have left the head of that list */
 
+static void add_undecided(Request *req);
 static PrecheckResult examine(Request *req, const StoreVersion *v,
 							  const LogOp *op, size_t entry_bytes,
 							  Completion *done);
@@ -68,8 +70,7 @@ precheck_write(Request *req, const LogOp *op, size_t entry_bytes,
 	if (req->protocol.must_arrive)
 		return PRECHECK_PROPOSE;
 	if (!req->precheck.is_undecided)
-		TAILQ_INSERT_TAIL(&undecided, req, precheck.link);
-	req->precheck.is_undecided = true;
+		add_undecided(req);
 	req->precheck.ndecided = ndecided;
 	result = examine(req, store_pin(), op, entry_bytes, done);
 	store_unpin();
@@ -95,9 +96,24 @@ precheck_forget(Request *req)
 {
 	if (!req->precheck.is_undecided)
 		return;
+	ndecided += req == TAILQ_FIRST(&undecided);
 	TAILQ_REMOVE(&undecided, req, precheck.link);
 	req->precheck.is_undecided = false;
-	ndecided++;
+}
+
+/* A write that has waited elsewhere, such as at a barrier, keeps its place. */
+static void
+add_undecided(Request *req)
+{
+	Request *earlier = TAILQ_LAST(&undecided, WriteList);
+
+	while (earlier != NULL && earlier->started_us > req->started_us)
+		earlier = TAILQ_PREV(earlier, WriteList, precheck.link);
+	if (earlier != NULL)
+		TAILQ_INSERT_AFTER(&undecided, earlier, req, precheck.link);
+	else
+		TAILQ_INSERT_HEAD(&undecided, req, precheck.link);
+	req->precheck.is_undecided = true;
 }
 
 /* Propose the write unless it would fail, or is large and has no effect. */
