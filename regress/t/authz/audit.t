@@ -190,8 +190,10 @@ def check_hashes(server):
     for name in ('Hash', 'HashKV'):
         root.call('etcdserverpb.Maintenance/' + name, getattr(E, name + 'Request')(), getattr(E, name + 'Response'))
     with open(FILE + '.hashes') as file:
-        TAP.equal([json.loads(line)['class'] for line in file][-2:], ['reads'] * 2,
-                  'Hash and HashKV are audited as reads')
+        # the events of check_full_queue() may still be arriving
+        by_root = [e for e in map(json.loads, claviger.whole_lines(file)) if e.get('user') == 'root']
+    TAP.equal([(e['rpc'], e['class']) for e in by_root][-2:], [('Maintenance/Hash', 'reads'), ('Maintenance/HashKV', 'reads')],
+              'Hash and HashKV are audited as reads')
 
 
 def check_console(server):
