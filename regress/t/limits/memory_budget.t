@@ -188,9 +188,24 @@ def amplified_requests():
     compact()
 
 
-def compact():
+def compaction_frees_memory():
+    """With the 3 MiB that recovery() leaves in the store, and 2.4 MiB of free pages, 23 connections fit."""
     SERVER.call('KV/Compact', revision=SERVER.put('k', 'v').header.revision, physical=True)
-    TAP.ok(wait_until(lambda: metric('max_connections') > 22, 60, 0.1), 'a compaction frees memory for connections')
+    return wait_until(lambda: metric('max_connections') > 22, 60, 0.1)
+
+
+def compact():
+    TAP.ok(compaction_frees_memory(), 'a compaction frees memory for connections', metric('backend_memory_limit_bytes'))
+
+
+def small_compactions():
+    """The store keeps some free pages.  Compactions of rising sizes find the most that it keeps."""
+    def leaves_enough(nvalues):
+        for _ in range(nvalues):
+            SERVER.put('k', VALUE)
+        return compaction_frees_memory()
+    TAP.ok(all(map(leaves_enough, range(3, 60, 3))), 'a compaction of any size leaves few free pages in the store',
+           metric('backend_memory_limit_bytes'))
 
 
 def previous_values():
@@ -342,6 +357,7 @@ large_responses()
 unread_responses()
 idle_probes()
 recovery()
+small_compactions()
 amplified_requests()
 previous_values()
 large_events()

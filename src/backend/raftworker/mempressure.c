@@ -364,12 +364,8 @@ trim_store(void)
 {
 	const size_t spare =
 		size_less(server_budget.store_bytes, page_bytes() + deletion_bytes());
-	const size_t keep = page_bytes() + size_max(spare / 8, KEEP_FREE_BYTES);
 
-	if (store_bytes_backed() > keep)
-		(void) store_trim();
-	if (store_bytes_backed() > keep)
-		store_trim_gaps();
+	store_trim_if_above(size_max(spare / 8, KEEP_FREE_BYTES));
 }
 
 /* Publish how much of the pool the backends cannot have. */
@@ -383,7 +379,7 @@ show_pool_bytes(void)
 		atomic_store(&raftstatus_get()->store_pool_bytes, bytes);
 }
 
-/* The pages that hold at least one piece. */
+/* The store's header, and the pages that hold at least one piece. */
 static size_t
 page_bytes(void)
 {

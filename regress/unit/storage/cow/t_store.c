@@ -782,6 +782,8 @@ populate_without_memory(uint32_t arg)
 		sleep_ms(1);
 	child_expect(store_bytes_free() < 16 * MB,
 				 "free bytes do not show that memory has run out");
+	store_trim_if_above(0);
+	child_expect(store_bytes_free() > 0, "the last free pages were released");
 	while (store_bytes_free() > 4096)
 		memset(store_alloc(4096), 1, 4096);
 	/* and when there is memory again, it goes on */
@@ -853,6 +855,29 @@ grow_and_shrink(uint32_t arg)
 		memset(pieces[i], 1, 2 * MB);
 	}
 	store_destroy();
+}
+
+static void
+trim_to_a_bound(uint32_t arg)
+{
+	store_attach_writer();
+	/* with the first version's small pieces, just under 3 MB stay free */
+	store_alloc(MB);
+	store_free(store_alloc(2 * MB), 2 * MB);
+	store_trim_if_above(3 * MB);
+	child_expect(store_bytes_backed() == 4 * MB, "trimmed within the bound");
+	store_trim_if_above(2 * MB);
+	child_expect(store_bytes_backed() == 2 * MB,
+				 "the free extent was not released, or not it alone");
+	store_trim_if_above(MB / 2);
+	child_expect(store_bytes_backed() < MB + MB / 2, "the gap was kept");
+	store_destroy();
+}
+
+static void
+free_pages_are_bounded(void **state)
+{
+	assert_exit(child_start(trim_to_a_bound, 0), CHILD_OK);
 }
 
 static void
@@ -1072,6 +1097,7 @@ main(void)
 		T(many_pin_words_are_read_rarely),
 		T(running_out_is_an_error),
 		T(double_free_is_panic),
+		T(free_pages_are_bounded),
 		T(free_memory_goes_back),
 		T(readers_see_whole_versions),
 		T(a_killed_reader_holds_memory_until_cleared),

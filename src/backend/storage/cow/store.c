@@ -332,11 +332,18 @@ store_trim(void)
 	return slab == NULL ? 0 : slab_trim(slab);
 }
 
-/* Thread: apply. */
+/* Whole extents go first, because releasing single pages splits huge pages. */
 void
-store_trim_gaps(void)
+store_trim_if_above(size_t free_bytes)
 {
-	slab_trim_gaps(slab);
+	const size_t keep = slab_stats(slab).run_bytes + free_bytes;
+
+	if (atomic_load_explicit(&populate.failed, memory_order_relaxed))
+		return;
+	if (store_bytes_backed() > keep)
+		(void) slab_trim(slab);
+	if (store_bytes_backed() > keep)
+		slab_trim_gaps(slab);
 }
 
 size_t

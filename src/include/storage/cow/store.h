@@ -382,10 +382,16 @@ extern bool store_epoch_passed(uint64_t mark);
 
 /* give unused memory back to the system; returns the number of bytes */
 extern size_t store_trim(void);
-/* the same for some of the free pages between data; this breaks huge pages up
+
+/*
+ * Thread: apply.  Give free pages back to the system if they take more than
+ * free_bytes.  A store with many gaps between its data needs several calls.
+ * While the system refuses new memory, all pages stay, because later writes
+ * could not get them again.
  */
-extern void store_trim_gaps(void);
-/* the memory that the store has from the system, including free pages */
+extern void store_trim_if_above(size_t free_bytes);
+
+/* the store's memory, including free pages and excluding its header */
 extern size_t store_bytes_backed(void);
 
 /*
