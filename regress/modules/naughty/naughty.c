@@ -16,10 +16,12 @@
  * are allowed to read from a on, for rbac=false.  Events of the audit are
  * appended to the file `events`, as long as its directory is there.
  */
+#include <fcntl.h>
 #include <signal.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/uio.h>
 #include <time.h>
 #include <unistd.h>
 
@@ -128,10 +130,13 @@ limit(const ClavSubject *subject, ClavPolicy *policy)
 	return CLAV_OK;
 }
 
+/* A line is a single write, because several processes append to the file. */
 static ClavResult
 audit(const char *event)
 {
-	FILE *file;
+	const struct iovec line[] = {{(void *) event, strlen(event)},
+								 {(void *) "\n", 1}};
+	int fd;
 	bool is_kept;
 
 	if (clav_setting("events")[0] == '\0')
@@ -140,11 +145,12 @@ audit(const char *event)
 		usleep(100 * 1000);
 	if (strstr(event, "refused by the audit") != NULL)
 		return CLAV_UNAVAILABLE;
-	file = fopen(clav_setting("events"), "ae");
-	if (file == NULL)
+	fd = open(clav_setting("events"), O_WRONLY | O_APPEND | O_CREAT | O_CLOEXEC,
+			  0600);
+	if (fd < 0)
 		return CLAV_UNAVAILABLE;
-	is_kept = fprintf(file, "%s\n", event) > 0;
-	return fclose(file) == 0 && is_kept ? CLAV_OK : CLAV_UNAVAILABLE;
+	is_kept = writev(fd, line, 2) == (ssize_t) line[0].iov_len + 1;
+	return close(fd) == 0 && is_kept ? CLAV_OK : CLAV_UNAVAILABLE;
 }
 
 static void

@@ -262,7 +262,10 @@ def test_backlog():
     pipe = os.path.join(AUDIT, 'pipe')
     os.mkfifo(pipe)
     reload(modules='naughty events=' + pipe, audit_required=True, module_timeout=120000)
-    client = claviger.Client(SERVER)
+    client = claviger.Client(SERVER, token=token)
+    # a request that is canceled while its token is being checked has no event
+    with open(os.open(pipe, os.O_RDWR)):
+        faults.get(client, b'a')
     grant = client.channel.unary_unary('/etcdserverpb.Lease/LeaseGrant')      # one event each, unlike a put
     begin = lambda i: grant.future(faults.E.LeaseGrantRequest(ID=i + 1, TTL=3600).SerializeToString(), metadata=[('token', token)])
     applied = lambda: int(claviger.metric(SERVER, 'etcd_debugging_lease_granted_total'))

@@ -41,7 +41,10 @@ def last(n, condition=lambda: True):
 def check_events(server):
     count = lambda n: lambda: len(events()) >= n
     root = claviger.Client(server, token=token_of(server, 'root', 'root'))
+    # the events of different connections may overtake each other
+    wait_for(lambda: os.path.exists(FILE) and events())
     alice = claviger.Client(server, token=token_of(server, 'alice', 'alice'))
+    wait_for(count(2))
     text_of(lambda: token_of(server, 'mallory', SECRETS[0]))
     at = {'address': '127.0.0.1'}
     TAP.equal(last(3, count(3)), [

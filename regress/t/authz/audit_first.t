@@ -164,13 +164,15 @@ def test_canceled_lock():
     with broken_audit():
         connection.send(frame(RST, 0, waiter.id, bytes(4)))
         TAP.equal(watch.next().events[0].type, 1, 'a canceled waiter leaves the queue of its lock while the audit fails')
+    connection.close()
 
 
 def test_slow():
+    watchers = lambda: claviger.metric(server, 'etcd_debugging_mvcc_watcher_total')
+    assert wait_until(lambda: watchers() == 0)
     connection = connect()
     with stopped(module()):
         calls = call_all(connection, [path for path in AUDITED if RPCS[path].kind != 'RPC_UNARY'] + [RANGE, PUT])
-        watchers = lambda: claviger.metric(server, 'etcd_debugging_mvcc_watcher_total')
         assert not answered(connection, calls)
         before = watchers()
         for _ in range(20):

@@ -75,7 +75,9 @@ def source(event):
     return event.get('name')
 
 
-server = console.Server(['--modules=audit_log file=' + FILE, '--module-timeout=10m', '--module-processes=1']).start()
+# a throttled request waits until its timeout, which follows from the election timeout
+server = console.Server(['--modules=audit_log file=' + FILE, '--module-timeout=10m', '--module-processes=1',
+                         '--election-timeout=30000']).start()
 faults.set_up_auth(server)
 token = faults.token_of(server, 'root', 'root')
 FLOODS = {      # the requests, their number, and the fewest and the most that are served while the module is stopped

@@ -157,9 +157,9 @@ def main():
            'a compromised backend cannot forge a login')
     TAP.ok('evil' not in str(call(root, 'Cluster/MemberList')),
            'a compromised backend cannot change the cluster membership')
-    TAP.ok('forged' not in open(events).read(), 'a compromised backend cannot forge an audit event')
-    TAP.like(open(events).read(), '"user":null,"unproved":"root"',
+    TAP.like(lambda: open(events).read(), '"user":null,"unproved":"root"',
              'the audit marks a user that a backend only claims as unproved')
+    TAP.ok('forged' not in open(events).read(), 'a compromised backend cannot forge an audit event')
     for client in (root, bystander):
         client.close()
     TAP.equal(server.stop(), 0, 'the server stops cleanly')

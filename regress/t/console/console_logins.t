@@ -120,6 +120,7 @@ def test_secrets(server):
               'no table contains a password')
     TAP.ok('ALTER' not in open(server.log).read() and SECRET not in open(server.log).read(),
            'the debug log contains neither statements nor passwords')
+    wait_until(lambda: 'UserChangePassword' in open(AUDIT).read())
     with open(AUDIT) as events:
         text = events.read()
     TAP.ok('UserChangePassword' in text and SECRET not in text,
