@@ -236,6 +236,7 @@ test_events_survive()
 claviger.reload_settings(server, modules=MODULES, audit_required='true')
 probe = connect()
 test_closed_connection('required', module())
-for test in test_dead_backend, test_failing, test_lost_result, test_canceled_lock, test_slow, test_predicted_branch, test_service_call, test_shutdown:
+# the put of test_dead_backend() may be applied later, so the tests that compare state() come first
+for test in test_failing, test_dead_backend, test_lost_result, test_canceled_lock, test_slow, test_predicted_branch, test_service_call, test_shutdown:
     test()
 TAP.done()
