@@ -2,6 +2,7 @@
 """Clients cannot park memory in the server's sockets, whether these are open or closed."""
 import os
 import signal
+import socket
 import sys
 
 sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), '..', '..', 'lib'))
@@ -19,10 +20,15 @@ def queued(sock):
     return socketflood.queues(sock.getpeername()[1]).get(sock.getsockname()[1], (0, 0))
 
 
+def is_blocked(sock):
+    """Has the peer stopped accepting input?  The fifth byte of tcp_info is tcpi_backoff, which counts the attempts in vain."""
+    return sock.getsockopt(socket.IPPROTO_TCP, socket.TCP_INFO, 8)[4] > 0
+
+
 def test_full_buffers(name, port, token=None):
     def is_full():
         socketflood.send_until_full(sock)
-        return min(queued(sock)) > 30000
+        return queued(sock)[0] > 30000 and is_blocked(sock)
     with socketflood.fill_buffers(port, token) as sock:
         TAP.ok(wait_until(is_full) and max(queued(sock)) <= MOST_BYTES, 'the socket buffers of %s stay small' % name, queued(sock))
 
