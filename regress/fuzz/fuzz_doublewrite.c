@@ -14,7 +14,7 @@
 #include "lib/buf.h"
 
 /* this layer and below */
-#include "storage/bdb/doublewrite.h"
+#include "storage/tables/doublewrite.h"
 
 extern int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
 

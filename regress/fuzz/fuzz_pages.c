@@ -18,8 +18,8 @@
 #include <db.h>
 
 /* this layer and below */
-#include "storage/bdb/pagecheck.h"
-#include "storage/bdb/persist_internal.h"
+#include "storage/tables/pagecheck.h"
+#include "storage/tables/persist_internal.h"
 
 #define MAX_PAGES 64
 #define NROWS 22

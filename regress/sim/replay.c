@@ -23,8 +23,8 @@
 #include "state/lease/lease.h"
 #include "state/membership/member.h"
 #include "state/mvcc/mvcc.h"
-#include "storage/bdb/persist.h"
 #include "storage/ipc/control.h"
+#include "storage/tables/persist.h"
 
 /* what the tests share */
 #include "format_row.h"

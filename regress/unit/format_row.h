@@ -8,7 +8,7 @@
 /* this layer and below */
 #include "common/dataformat.h"
 #include "state/membership/format.h"
-#include "storage/bdb/tables.h"
+#include "storage/tables/tables.h"
 
 /* A PersistFillFn: store the format that an empty store has. */
 static int

@@ -38,7 +38,7 @@
 #include "authstore/authstore.h"
 #include "authstore/revokedcert.h"
 #include "entry.h"
-#include "storage/bdb/tables.h"
+#include "storage/tables/tables.h"
 
 #define CRC_BYTES 4
 #define CRC_CHUNK_BYTES (1u << 30)

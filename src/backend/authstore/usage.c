@@ -19,7 +19,7 @@
 
 /* this layer and below */
 #include "authstore/usage.h"
-#include "storage/bdb/tables.h"
+#include "storage/tables/tables.h"
 
 #define ROW_PREFIX BYTES_LITERAL("usage")
 

@@ -15,7 +15,7 @@
 /* this layer and below */
 #include "backup/snapfile.h"
 #include "etcdrecord.h"
-#include "storage/bdb/tables.h"
+#include "storage/tables/tables.h"
 
 enum
 {

@@ -2,7 +2,7 @@
  * diskspace.c
  *    Fits the member's use of the disk to its volumes.
  *
- * Each volume has a reserve (storage/bdb/reserve.c) with the space that the
+ * Each volume has a reserve (storage/tables/reserve.c) with the space that the
  * member needs to store what it has acknowledged, and then to delete all keys,
  * compact and defragment.  Both logs get a share of the available space, so
  * they shrink as the volume fills up.  See doc/design/disk.md.
@@ -27,8 +27,8 @@
 #include "raftworker/archive/archiver.h"
 #include "raftworker/bootstrap/datadir.h"
 #include "raftworker/bootstrap/snapshot_install.h"
-#include "storage/bdb/persist.h"
-#include "storage/bdb/reserve.h"
+#include "storage/tables/persist.h"
+#include "storage/tables/reserve.h"
 
 #define MIB ((uint64_t) 1024 * 1024)
 /* two more files of Berkeley DB's log */

@@ -33,9 +33,9 @@
 #include "state/membership/member.h"
 #include "state/snapshot/snapcheck.h"
 #include "state/snapshot/snapwire.h"
-#include "storage/bdb/bulk.h"
 #include "storage/ipc/control.h"
 #include "storage/ipc/raftstatus.h"
+#include "storage/tables/bulk.h"
 
 /* calls in a row that bring no record; and beginnings of one fetch */
 #define MAX_FAILURES 3

@@ -40,9 +40,9 @@
 #include "raftworker/worker_internal.h"
 #include "state/alarm/alarm.h"
 #include "state/membership/member.h"
-#include "storage/bdb/persist.h"
 #include "storage/ipc/control.h"
 #include "storage/ipc/raftstatus.h"
+#include "storage/tables/persist.h"
 
 /* a lost connection or a lack of memory is noticed after this time */
 #define DECIDE_INTERVAL_MS 100

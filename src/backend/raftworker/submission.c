@@ -47,11 +47,11 @@
 #include "state/membership/format.h"
 #include "state/mvcc/mvcc.h"
 #include "state/mvcc/prefixsize.h"
-#include "storage/bdb/persist.h"
 #include "storage/cow/store.h"
 #include "storage/ipc/control.h"
 #include "storage/ipc/raftstatus.h"
 #include "storage/ipc/ring.h"
+#include "storage/tables/persist.h"
 
 /* one NODE_SUBMIT takes so much at most */
 #define BATCH_ENTRIES 1024

@@ -43,11 +43,11 @@
 #include "raftworker/worker_internal.h"
 #include "state/apply/apply.h"
 #include "state/membership/member.h"
-#include "storage/bdb/persist.h"
 #include "storage/cow/store.h"
 #include "storage/ipc/control.h"
 #include "storage/ipc/raftstatus.h"
 #include "storage/ipc/ring.h"
+#include "storage/tables/persist.h"
 
 /*
  * All writes wait for this process, so it has the share of three backends.

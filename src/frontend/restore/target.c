@@ -34,9 +34,9 @@
 #include "raftworker/bootstrap/datadir.h"
 #include "raftworker/bootstrap/encrypt.h"
 #include "raftworker/worker.h"
-#include "storage/bdb/reserve.h"
 #include "storage/encryption/filetag.h"
 #include "storage/encryption/keyring.h"
+#include "storage/tables/reserve.h"
 
 /* this program */
 #include "target.h"

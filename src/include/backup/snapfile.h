@@ -15,8 +15,8 @@
 #include "common/attribution.h"
 #include "lib/buf.h"
 #include "state/snapshot/snaprecord.h"
-#include "storage/bdb/tables.h"
 #include "storage/cow/store.h"
+#include "storage/tables/tables.h"
 
 #define SNAPFILE_HASH_BYTES 32
 /* of revisions and versions in a file; the server must be able to count on */

@@ -13,7 +13,7 @@
 #include <stdbool.h>
 #include <stdint.h>
 
-#include "storage/bdb/persist.h"
+#include "storage/tables/persist.h"
 #include "utils/mmgr.h"
 
 /*

@@ -381,7 +381,7 @@ extern void rusage_start(void);
  */
 extern RaftEntry *publish_entry(const StoreVersion *v, uint64_t member_id);
 
-/* passes the changes of apply on to storage/bdb/persist.h */
+/* passes the changes of apply on to storage/tables/persist.h */
 extern const ApplyPersist applythread_persist;
 
 #endif /* RAFTWORKER_WORKER_INTERNAL_H */

@@ -29,9 +29,9 @@
 #include "state/membership/member.h"
 #include "state/mvcc/kvrecord.h"
 #include "state/mvcc/mvcc.h"
-#include "storage/bdb/tables.h"
 #include "storage/cow/store_private.h"
 #include "storage/ipc/control.h"
+#include "storage/tables/tables.h"
 
 #include "guc_double.h"
 

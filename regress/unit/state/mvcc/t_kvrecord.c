@@ -13,7 +13,7 @@
 
 /* this layer and below */
 #include "state/mvcc/kvrecord.h"
-#include "storage/bdb/tables.h"
+#include "storage/tables/tables.h"
 
 static KvVersion *
 version_make(Bytes key, Bytes value, int64_t create, int64_t version,

@@ -33,9 +33,9 @@
 /* this layer and below */
 #include "raftworker/archive/archiver.h"
 #include "spool.h"
-#include "storage/bdb/reserve.h"
 #include "storage/encryption/keyring.h"
 #include "storage/ipc/raftstatus.h"
+#include "storage/tables/reserve.h"
 
 /* a larger batch is written in parts */
 #define WRITE_BYTES ((size_t) 256 * 1024)

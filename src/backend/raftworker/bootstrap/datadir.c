@@ -35,7 +35,7 @@
 #include "raft/log.h"
 #include "raftworker/bootstrap/datadir.h"
 #include "raftworker/worker.h"
-#include "storage/bdb/reserve.h"
+#include "storage/tables/reserve.h"
 
 #define OTHERS (S_IRWXG | S_IRWXO)
 #define LEFTOVERS_WAIT_MS 10000

@@ -51,7 +51,7 @@
 #include "state/membership/change.h"
 #include "state/membership/format.h"
 #include "state/membership/member.h"
-#include "storage/bdb/persist.h"
+#include "storage/tables/persist.h"
 
 #define FIRST_TERM 1
 

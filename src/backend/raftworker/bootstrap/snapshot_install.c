@@ -30,7 +30,7 @@
 /* this layer and below */
 #include "raftworker/bootstrap/datadir.h"
 #include "raftworker/bootstrap/snapshot_install.h"
-#include "storage/bdb/reserve.h"
+#include "storage/tables/reserve.h"
 
 #define FIT_FILE "fit-log"
 #define DROP_FILE "drop-log"

@@ -11,7 +11,7 @@
 
 /* this layer and below */
 #include "state/alarm/alarm.h"
-#include "storage/bdb/tables.h"
+#include "storage/tables/tables.h"
 
 static bool type_is_known(uint32_t type);
 

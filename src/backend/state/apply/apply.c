@@ -55,9 +55,9 @@
 #include "state/mvcc/prefixlimit.h"
 #include "state/mvcc/timehorizon.h"
 #include "state/mvcc/valuecipher.h"
-#include "storage/bdb/tables.h"
 #include "storage/ipc/control.h"
 #include "storage/ipc/mailbox.h"
+#include "storage/tables/tables.h"
 
 /* keys examined and versions removed in one idle step: about 1 ms */
 #define IDLE_STEP_KEYS 1000

@@ -2,8 +2,8 @@
  * load.c
  *    Puts the records of the tables into the store when the server starts.
  *
- * storage/bdb reads the tables, and each module decodes its own records.  This
- * file knows the order of the tables and ends the start if a record is not
+ * storage/tables reads the tables, and each module decodes its own records.
+ * This file knows the order of the tables and ends the start if a record is not
  * valid.
  */
 #include "server.h"

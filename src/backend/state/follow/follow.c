@@ -23,7 +23,7 @@
 /* this layer and below */
 #include "state/follow/follow.h"
 #include "state/lease/lease.h"
-#include "storage/bdb/tables.h"
+#include "storage/tables/tables.h"
 
 /*
  * etcd's events name a lease without its time.  Until the follower sends that,

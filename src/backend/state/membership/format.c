@@ -12,7 +12,7 @@
 /* this layer and below */
 #include "common/dataformat.h"
 #include "state/membership/format.h"
-#include "storage/bdb/tables.h"
+#include "storage/tables/tables.h"
 
 static uint32_t newest_format_of(const CowItem *item);
 static uint64_t count_ids(const StoreVersion *v);

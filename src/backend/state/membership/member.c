@@ -15,8 +15,8 @@
 
 /* this layer and below */
 #include "state/membership/member.h"
-#include "storage/bdb/tables.h"
 #include "storage/ipc/raftstatus.h"
+#include "storage/tables/tables.h"
 
 /* the flags of a record */
 #define FLAG_LEARNER 1

@@ -8,7 +8,7 @@
 #include "state/mvcc/author.h"
 #include "state/mvcc/kvrecord.h"
 #include "state/mvcc/valuecipher.h"
-#include "storage/bdb/tables.h"
+#include "storage/tables/tables.h"
 
 #define FLAG_TOMBSTONE 1
 #define FLAG_ATTRIBUTION 2

@@ -10,7 +10,7 @@
 #include "common/attribution.h"
 #include "state/mvcc/timehorizon.h"
 #include "state/mvcc/vlog.h"
-#include "storage/bdb/tables.h"
+#include "storage/tables/tables.h"
 
 /* Revisions that came from etcd have the time 0, and precede all others. */
 int64_t

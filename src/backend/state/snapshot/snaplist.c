@@ -26,7 +26,7 @@
 #include "state/snapshot/revwalk.h"
 #include "state/snapshot/snaplist.h"
 #include "state/snapshot/walk.h"
-#include "storage/bdb/tables.h"
+#include "storage/tables/tables.h"
 
 struct SnapList
 {

@@ -28,7 +28,7 @@
 #include "state/mvcc/timehorizon.h"
 #include "state/mvcc/valuecipher.h"
 #include "state/snapshot/walk.h"
-#include "storage/bdb/tables.h"
+#include "storage/tables/tables.h"
 
 static bool stage_next(SnapshotWalk *walk, SnapRecord *record);
 static bool item_next(SnapshotWalk *walk, const CowTree *tree,

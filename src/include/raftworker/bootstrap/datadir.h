@@ -19,7 +19,7 @@
  *  <data>/claviger.rotate     asks the next reload for a new data key
  *  <data>/member/             the files of an etcd; only read
  *  <data>/member/claviger.superseded   tells them from a new restore (import.c)
- *  <data>/tables/             Berkeley DB (storage/bdb)
+ *  <data>/tables/             Berkeley DB (storage/tables)
  *  <data>/tables/differs      these tables must not be served (raftworker/corrupt/repair.c)
  *  <data>/tables/reserve      for a full volume (raftworker/diskspace.c); also in log/
  *  <data>/tables.*            a fetched snapshot (snapshot_install.c)
@@ -74,7 +74,7 @@ extern bool datadir_is_data(const char *name);
  */
 extern bool datadir_find(const char *path, bool (*fits)(const char *name),
 						 char *name);
-/* Call a function of storage/bdb/reserve.h, unless subdir is a link. */
+/* Call a function of storage/tables/reserve.h, unless subdir is a link. */
 extern void datadir_use_reserve(const char *dir, const char *subdir,
 								void (*use)(const char *path));
 /* Log a warning if a directory without settings has a file of unknown use. */

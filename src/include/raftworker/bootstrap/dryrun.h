@@ -5,7 +5,7 @@
 #ifndef RAFTWORKER_BOOTSTRAP_DRYRUN_H
 #define RAFTWORKER_BOOTSTRAP_DRYRUN_H
 
-#include "storage/bdb/persist.h"
+#include "storage/tables/persist.h"
 
 typedef struct DryRun
 {

@@ -6,7 +6,7 @@
 #define RAFTWORKER_BOOTSTRAP_SNAPSHOT_INSTALL_H
 
 #include "raft/log.h"
-#include "storage/bdb/persist.h"
+#include "storage/tables/persist.h"
 
 /* in the data directory; snapshot_install.c explains them */
 #define PART_DIR "tables.part"

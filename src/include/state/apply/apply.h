@@ -15,8 +15,8 @@
 #include <stdint.h>
 
 #include "lib/bytes.h"
-#include "storage/bdb/persist.h"
 #include "storage/cow/store.h"
+#include "storage/tables/persist.h"
 #include "utils/errcodes.h"
 
 typedef struct ApplyResult
@@ -38,7 +38,7 @@ typedef struct ApplyResult
 
 /*
  * Callbacks for the rows that change.  They copy the record. table: see
- * storage/bdb/tables.h.
+ * storage/tables/tables.h.
  */
 typedef struct ApplyPersist
 {

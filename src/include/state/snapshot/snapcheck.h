@@ -6,8 +6,8 @@
 #define STATE_SNAPSHOT_SNAPCHECK_H
 
 #include "state/snapshot/snaprecord.h"
-#include "storage/bdb/tables.h"
 #include "storage/cow/store.h"
+#include "storage/tables/tables.h"
 
 /*
  * NULL if the server would load the record from a snapshot with this last

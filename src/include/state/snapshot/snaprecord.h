@@ -1,6 +1,6 @@
 /*
  * snaprecord.h
- *    A record of a snapshot: a row of one of the tables (storage/bdb/tables.h).
+ *    A record of a snapshot: a row of one of the tables (storage/tables/tables.h).
  */
 #ifndef STATE_SNAPSHOT_SNAPRECORD_H
 #define STATE_SNAPSHOT_SNAPRECORD_H

@@ -12,8 +12,8 @@
  *             doubly linked list, which scans follow
  *  overflow   header, a part of a long key or record; doubly linked
  */
-#ifndef STORAGE_BDB_PAGEFORMAT_H
-#define STORAGE_BDB_PAGEFORMAT_H
+#ifndef STORAGE_TABLES_PAGEFORMAT_H
+#define STORAGE_TABLES_PAGEFORMAT_H
 
 #include <assert.h>
 #include <stdint.h>
@@ -69,4 +69,4 @@ typedef struct PageHeader
 #define BODY_BYTES (PAGE_BYTES - sizeof(PageHeader))
 static_assert(BODY_BYTES == PAGE_BODY_BYTES, "a large chunk fills one page");
 
-#endif /* STORAGE_BDB_PAGEFORMAT_H */
+#endif /* STORAGE_TABLES_PAGEFORMAT_H */

@@ -5,7 +5,7 @@
 #include "server.h"
 
 /* this layer and below */
-#include "storage/bdb/tables.h"
+#include "storage/tables/tables.h"
 
 const char *
 table_name(TableId table)

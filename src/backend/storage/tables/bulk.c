@@ -27,8 +27,8 @@
 #include "guard.h"
 #include "persist_internal.h"
 #include "rowcipher.h"
-#include "storage/bdb/bulk.h"
 #include "storage/encryption/keyring.h"
+#include "storage/tables/bulk.h"
 
 /* records come in order, so only the right edge of a tree is in use */
 #define CACHE_BYTES (1024 * 1024)

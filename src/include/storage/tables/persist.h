@@ -14,14 +14,14 @@
  * Berkeley DB is a PANIC: the restart replays the log, which is the durable
  * copy.
  */
-#ifndef STORAGE_BDB_PERSIST_H
-#define STORAGE_BDB_PERSIST_H
+#ifndef STORAGE_TABLES_PERSIST_H
+#define STORAGE_TABLES_PERSIST_H
 
 #include <stdbool.h>
 #include <stdint.h>
 
-#include "storage/bdb/tables.h"
 #include "storage/cow/store.h"
+#include "storage/tables/tables.h"
 
 /*
  * Berkeley DB keeps the log of an open transaction on disk.  So batches and
@@ -138,4 +138,4 @@ extern uint64_t persist_size_bytes(void);
  */
 extern uint64_t persist_reclaimable_bytes(void);
 
-#endif /* STORAGE_BDB_PERSIST_H */
+#endif /* STORAGE_TABLES_PERSIST_H */

@@ -43,7 +43,7 @@
 #include "guard.h"
 #include "pagecheck.h"
 #include "persist_internal.h"
-#include "storage/bdb/tablecheck.h"
+#include "storage/tables/tablecheck.h"
 
 /* the first record of each log file, in the machine's byte order */
 typedef struct LogFileHeader

@@ -17,9 +17,9 @@
 #include <cmocka.h>
 
 /* this layer and below */
-#include "storage/bdb/bulk.h"
-#include "storage/bdb/pagecheck.h"
 #include "storage/encryption/keyring.h"
+#include "storage/tables/bulk.h"
+#include "storage/tables/pagecheck.h"
 
 #define B(s) BYTES_LITERAL(s)
 #define ROW "revision:sub"

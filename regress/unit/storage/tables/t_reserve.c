@@ -18,7 +18,7 @@
 #include "lib/file_utils.h"
 
 /* this layer and below */
-#include "storage/bdb/reserve.h"
+#include "storage/tables/reserve.h"
 
 #define CONTENTS BYTES_LITERAL("value")
 /* the size of a file for which any volume has room, or none has */

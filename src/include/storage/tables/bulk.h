@@ -7,10 +7,10 @@
  * which uses no other tables meanwhile.  Other threads may use open tables, but
  * must not open or close them.  Results are 0 or a code for TableOps.text.
  */
-#ifndef STORAGE_BDB_BULK_H
-#define STORAGE_BDB_BULK_H
+#ifndef STORAGE_TABLES_BULK_H
+#define STORAGE_TABLES_BULK_H
 
-#include "storage/bdb/persist.h"
+#include "storage/tables/persist.h"
 
 typedef struct BulkTables BulkTables;
 
@@ -30,4 +30,4 @@ extern void bulk_close(BulkTables *bulk);
  */
 extern int bulk_copy(const char *from_dir, const char *to_dir);
 
-#endif /* STORAGE_BDB_BULK_H */
+#endif /* STORAGE_TABLES_BULK_H */

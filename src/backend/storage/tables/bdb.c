@@ -45,8 +45,8 @@
 #include "freespace.h"
 #include "guard.h"
 #include "persist_internal.h"
-#include "storage/bdb/reserve.h"
-#include "storage/bdb/tables.h"
+#include "storage/tables/reserve.h"
+#include "storage/tables/tables.h"
 
 #define LOG_BUFFER_BYTES (1024 * 1024)
 /* what the library logs for a row that it moves, beside the row itself */

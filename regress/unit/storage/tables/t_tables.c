@@ -25,7 +25,7 @@
 
 /* this layer and below */
 #include "state/mvcc/kvrecord.h"
-#include "storage/bdb/tables.h"
+#include "storage/tables/tables.h"
 
 #define OPS (&bdb_table_ops)
 #define B(s) BYTES_LITERAL(s)

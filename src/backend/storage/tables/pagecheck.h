@@ -2,8 +2,8 @@
  * pagecheck.h
  *    Checks the structure of a table's file before Berkeley DB reads it.
  */
-#ifndef STORAGE_BDB_PAGECHECK_H
-#define STORAGE_BDB_PAGECHECK_H
+#ifndef STORAGE_TABLES_PAGECHECK_H
+#define STORAGE_TABLES_PAGECHECK_H
 
 #include <stdint.h>
 
@@ -28,4 +28,4 @@ typedef struct PageCheckResult
 extern int pagecheck_file(int fd, uint32_t last_log_file,
 						  PageCheckResult *result);
 
-#endif /* STORAGE_BDB_PAGECHECK_H */
+#endif /* STORAGE_TABLES_PAGECHECK_H */

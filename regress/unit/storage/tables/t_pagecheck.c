@@ -19,8 +19,8 @@
 #include <cmocka.h>
 
 /* this layer and below */
-#include "storage/bdb/tablecheck.h"
-#include "storage/bdb/tables.h"
+#include "storage/tables/tablecheck.h"
+#include "storage/tables/tables.h"
 
 #define OPS (&bdb_table_ops)
 #define NKEYS 400

@@ -2,10 +2,10 @@
  * persist_internal.h
  *    What the files of this directory share.
  */
-#ifndef STORAGE_BDB_PERSIST_INTERNAL_H
-#define STORAGE_BDB_PERSIST_INTERNAL_H
+#ifndef STORAGE_TABLES_PERSIST_INTERNAL_H
+#define STORAGE_TABLES_PERSIST_INTERNAL_H
 
-#include "storage/bdb/persist.h"
+#include "storage/tables/persist.h"
 #include "utils/elog.h"
 
 #define PAGE_BYTES (16 * 1024)
@@ -48,4 +48,4 @@ extern void tables_read_meta(const TableReader *reader, PersistMeta *meta);
 typedef int (*MetaPutFn)(void *arg, Bytes key, Bytes value);
 extern int tables_write_meta(const PersistMeta *meta, MetaPutFn put, void *arg);
 
-#endif /* STORAGE_BDB_PERSIST_INTERNAL_H */
+#endif /* STORAGE_TABLES_PERSIST_INTERNAL_H */

@@ -5,8 +5,8 @@
  * Each function takes the directory that contains the reserve.  Any thread may
  * call them, and they may wait for the disk.
  */
-#ifndef STORAGE_BDB_RESERVE_H
-#define STORAGE_BDB_RESERVE_H
+#ifndef STORAGE_TABLES_RESERVE_H
+#define STORAGE_TABLES_RESERVE_H
 
 #include <stdbool.h>
 #include <stdint.h>
@@ -30,4 +30,4 @@ extern int reserve_recycle_file(const char *dir, const char *path,
 								uint64_t bytes);
 extern void reserve_release(const char *dir);
 
-#endif /* STORAGE_BDB_RESERVE_H */
+#endif /* STORAGE_TABLES_RESERVE_H */

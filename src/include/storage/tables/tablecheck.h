@@ -5,8 +5,8 @@
  *
  * The caller has one thread, and has locked the data directory.
  */
-#ifndef STORAGE_BDB_TABLECHECK_H
-#define STORAGE_BDB_TABLECHECK_H
+#ifndef STORAGE_TABLES_TABLECHECK_H
+#define STORAGE_TABLES_TABLECHECK_H
 
 #include <sys/types.h>
 
@@ -34,4 +34,4 @@ extern TableCheck tablecheck_begin(const char *dir, void (*in_child)(void));
  */
 extern void tablecheck_end(const TableCheck *check);
 
-#endif /* STORAGE_BDB_TABLECHECK_H */
+#endif /* STORAGE_TABLES_TABLECHECK_H */

@@ -7,8 +7,8 @@
  * Berkeley DB accesses its files through functions of doublewrite.c.  A process
  * can have one environment at a time, and one thread at a time may use it.
  */
-#ifndef STORAGE_BDB_DOUBLEWRITE_H
-#define STORAGE_BDB_DOUBLEWRITE_H
+#ifndef STORAGE_TABLES_DOUBLEWRITE_H
+#define STORAGE_TABLES_DOUBLEWRITE_H
 
 #include <stdbool.h>
 
@@ -66,4 +66,4 @@ extern bool doublewrite_decode(Bytes batch,
 										  uint64_t offset, Bytes page),
 							   void *arg);
 
-#endif /* STORAGE_BDB_DOUBLEWRITE_H */
+#endif /* STORAGE_TABLES_DOUBLEWRITE_H */

@@ -28,7 +28,7 @@
 #include "lib/file_utils.h"
 
 /* this layer and below */
-#include "storage/bdb/reserve.h"
+#include "storage/tables/reserve.h"
 
 /* the reserve changes in these steps, and leaves one free for small files */
 #define STEP_BYTES ((uint64_t) 2 * 1024 * 1024)

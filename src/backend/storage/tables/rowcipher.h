@@ -5,10 +5,10 @@
  * One thread at a time may use a RowCipher.  The keys are those of
  * storage/encryption/keyring.h.
  */
-#ifndef STORAGE_BDB_ROWCIPHER_H
-#define STORAGE_BDB_ROWCIPHER_H
+#ifndef STORAGE_TABLES_ROWCIPHER_H
+#define STORAGE_TABLES_ROWCIPHER_H
 
-#include "storage/bdb/tables.h"
+#include "storage/tables/tables.h"
 
 /* of a set of encrypted rows; all zeros: no rows */
 typedef struct RowDigest
@@ -49,4 +49,4 @@ extern Bytes rowcipher_save_digest(RowCipher *cipher);
 /* Continue from a saved digest row.  False if it is not authentic. */
 extern bool rowcipher_load_digest(RowCipher *cipher, Bytes stored);
 
-#endif /* STORAGE_BDB_ROWCIPHER_H */
+#endif /* STORAGE_TABLES_ROWCIPHER_H */

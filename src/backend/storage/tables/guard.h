@@ -2,8 +2,8 @@
  * guard.h
  *    Keeps Berkeley DB from removing tables after an error.
  */
-#ifndef STORAGE_BDB_GUARD_H
-#define STORAGE_BDB_GUARD_H
+#ifndef STORAGE_TABLES_GUARD_H
+#define STORAGE_TABLES_GUARD_H
 
 /*
  * Before the environment is opened, while nobody uses the library.
@@ -30,4 +30,4 @@ extern void guard_check_path(const char *path);
 /* For bulk.c: the calling thread makes tables outside the environment. */
 extern void guard_exempt_thread(bool on);
 
-#endif /* STORAGE_BDB_GUARD_H */
+#endif /* STORAGE_TABLES_GUARD_H */

@@ -37,7 +37,7 @@
 #include "state/membership/member.h"
 #include "state/mvcc/kvrecord.h"
 #include "state/mvcc/mvcc.h"
-#include "storage/bdb/persist.h"
+#include "storage/tables/persist.h"
 
 /* what the tests share */
 #include "await_clock.h"

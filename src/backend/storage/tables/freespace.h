@@ -2,8 +2,8 @@
  * freespace.h
  *    Estimates how much a defragmentation would shorten a table's file.
  */
-#ifndef STORAGE_BDB_FREESPACE_H
-#define STORAGE_BDB_FREESPACE_H
+#ifndef STORAGE_TABLES_FREESPACE_H
+#define STORAGE_TABLES_FREESPACE_H
 
 #include <stdint.h>
 
@@ -14,4 +14,4 @@
  */
 extern uint64_t freespace_estimate(int fd);
 
-#endif /* STORAGE_BDB_FREESPACE_H */
+#endif /* STORAGE_TABLES_FREESPACE_H */

@@ -16,7 +16,7 @@
  *  authUsers  user name                    user_encode()
  *  authRoles  role name                    role_encode()
  *  key        mod revision u64be, sub u32be  state/mvcc/kvrecord.h
- *             the same, chunk u32be        storage/bdb/chunk.c
+ *             the same, chunk u32be        storage/tables/chunk.c
  *  lease      lease id u64be               lease_encode()
  *  member     member id u64be              memberrecord, state/membership/member.h
  *  alarm      member id u64be, type u32be  version
@@ -27,13 +27,13 @@
  *                                          "configuration" its bytes
  *             "dataFormat"                 state/membership/format.h
  *             "timeHorizon"                state/mvcc/timehorizon.h
- *             "digest"                     storage/bdb/rowcipher.c
+ *             "digest"                     storage/tables/rowcipher.c
  *
  * Encryption at rest covers the records, but not the keys of the rows.  So a
  * key of a row must never contain a key or a value of the store.
  */
-#ifndef STORAGE_BDB_TABLES_H
-#define STORAGE_BDB_TABLES_H
+#ifndef STORAGE_TABLES_TABLES_H
+#define STORAGE_TABLES_TABLES_H
 
 #include <stdbool.h>
 #include <stdint.h>
@@ -149,4 +149,4 @@ extern uint64_t table_scan(const TableReader *reader, TableId table,
 extern void table_refuse(TableId table, Bytes key, const char *fmt, ...)
 	__attribute__((format(printf, 3, 4), noreturn));
 
-#endif /* STORAGE_BDB_TABLES_H */
+#endif /* STORAGE_TABLES_TABLES_H */

@@ -27,8 +27,8 @@
 
 /* this layer and below */
 #include "state/mvcc/kvrecord.h"
-#include "storage/bdb/doublewrite.h"
-#include "storage/bdb/tables.h"
+#include "storage/tables/doublewrite.h"
+#include "storage/tables/tables.h"
 
 #define OPS (&bdb_table_ops)
 #define NKEYS 5000

@@ -77,7 +77,7 @@
 #include "doublewrite.h"
 #include "guard.h"
 #include "persist_internal.h"
-#include "storage/bdb/reserve.h"
+#include "storage/tables/reserve.h"
 
 #define MAGIC 0x3257424456414c43u /* "CLAVDBW2" */
 /* pending pages are written when they take this much, even without a sync */

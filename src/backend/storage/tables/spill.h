@@ -4,8 +4,8 @@
  *
  * One thread may write while another reads what was written earlier.
  */
-#ifndef STORAGE_BDB_SPILL_H
-#define STORAGE_BDB_SPILL_H
+#ifndef STORAGE_TABLES_SPILL_H
+#define STORAGE_TABLES_SPILL_H
 
 #include <stdint.h>
 
@@ -28,4 +28,4 @@ extern int spill_write(SpillFile *file, Bytes data, uint64_t *offset);
 extern int spill_read(const SpillFile *file, uint64_t offset, size_t len,
 					  Buf *out);
 
-#endif /* STORAGE_BDB_SPILL_H */
+#endif /* STORAGE_TABLES_SPILL_H */

@@ -5,12 +5,12 @@
  * Results are 0 or a code of Berkeley DB.  txn is NULL for a table without an
  * environment.
  */
-#ifndef STORAGE_BDB_CHUNK_H
-#define STORAGE_BDB_CHUNK_H
+#ifndef STORAGE_TABLES_CHUNK_H
+#define STORAGE_TABLES_CHUNK_H
 
 #include <db.h>
 
-#include "storage/bdb/tables.h"
+#include "storage/tables/tables.h"
 
 /* Reassembles records from rows.  Begin with zeros; free `record` at the end.
  */
@@ -41,4 +41,4 @@ extern int chunk_remove_all(DB *db, DB_TXN *txn, Bytes key);
 extern bool chunk_take_row(ChunkReader *reader, TableId table, Bytes *key,
 						   Bytes *value);
 
-#endif /* STORAGE_BDB_CHUNK_H */
+#endif /* STORAGE_TABLES_CHUNK_H */
