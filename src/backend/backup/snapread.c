@@ -77,13 +77,6 @@ typedef struct Survey
 	KeyScan scan;
 } Survey;
 
-typedef struct Fill
-{
-	const TableOps *ops;
-	TableEnv *env;
-	uint64_t nrecords;
-} Fill;
-
 /* numbers of protobuf fields */
 enum
 {
@@ -96,7 +89,6 @@ enum
 #define BAD_VERSION "a version of a key is malformed"
 /* pages are multiples of this, so the size of a file shows if it has a hash */
 #define SECTOR_BYTES 512
-#define TRANSACTION_RECORDS 4000
 #define OMITTED_DETAIL \
 	"Earlier predefined roles and argon2id hashes are omitted."
 
@@ -298,19 +290,11 @@ snapfile_scan(const SnapFile *file, SnapRecordFn visit, void *arg)
 	return scan.rc;
 }
 
-/*
- * Write the records of the SnapFile `arg` into tables.  This takes several
- * transactions, so an error leaves the tables partly filled.
- */
-int
-snapfile_fill(void *arg, const TableOps *ops, TableEnv *env)
+/* Write the records of the SnapFile `arg` into tables, which keep any error. */
+void
+snapfile_fill(void *arg, Tables *tables)
 {
-	Fill fill = {.ops = ops, .env = env};
-	int rc = ops->txn_begin(env);
-
-	if (rc == 0)
-		rc = snapfile_scan(arg, fill_record, &fill);
-	return rc != 0 ? rc : ops->commit(env);
+	(void) snapfile_scan(arg, fill_record, tables);
 }
 
 /*
@@ -774,20 +758,12 @@ encode_version(KeyScan *scan, const KvRecord *kv)
 
 /* ---- visitors for snapfile_scan() ---- */
 
-/* Store one record, and begin a new transaction every TRANSACTION_RECORDS. */
+/* Store one record in the Tables `arg`. */
 static int
 fill_record(void *arg, const SnapRecord *record)
 {
-	Fill *fill = arg;
-	const TableOps *ops = fill->ops;
-	int rc;
-
-	if (++fill->nrecords % TRANSACTION_RECORDS == 0 &&
-		((rc = ops->commit(fill->env)) != 0 ||
-		 (rc = ops->txn_begin(fill->env)) != 0))
-		return rc;
-	return ops->put(fill->env, snapshot_table_id(record->table), record->key,
-					record->value);
+	return tables_fill(arg, snapshot_table_id(record->table), record->key,
+					   record->value);
 }
 
 /* Hash a record with its lengths, so that field boundaries are unambiguous. */

@@ -43,6 +43,7 @@ enum
 /* the same for a transfer of the leadership */
 #define TRANSFER_POLL_MS 5
 
+static ReqResult defragment_submit(Request *req);
 static ReqResult defragment_begun(Request *req, const Completion *done);
 static ReqResult defragment_poll(Request *req);
 static ReqResult defragment_end(Request *req);
@@ -132,7 +133,7 @@ command_alarm(Request *req)
 
 /*
  * The raft worker returns free memory of the store to the system at once, and
- * compacts the tables in small steps between batches of writes.  Other requests
+ * vacuums the tables in small steps between batches of writes.  Other requests
  * do not wait for that; only this response does.
  */
 ReqResult
@@ -140,9 +141,28 @@ command_defragment(Request *req)
 {
 	ErrCode error = readpinned_check_need(req, NEED_ROLE_OR_ADMIN,
 										  BYTES_LITERAL(AUTH_ROLE_COMPACT));
+	int64_t *compacted;
 
 	if (error != ERR_NONE)
 		return request_fail(req, error);
+	req->handler.state = compacted = mcx_alloc(req->mcx, sizeof(*compacted));
+	*compacted = store_pin()->compacted_revision;
+	store_unpin();
+	return defragment_submit(req);
+}
+
+/*
+ * Wait until the last compaction has removed its versions, so that none of them
+ * stays in the tables.
+ */
+static ReqResult
+defragment_submit(Request *req)
+{
+	const int64_t *compacted = req->handler.state;
+
+	if (atomic_load(&raftstatus_get()->removed_revision) < *compacted)
+		return request_wait_until(
+			req, clock_monotonic_ms() + DEFRAGMENT_POLL_MS, defragment_submit);
 	return request_submit(req, SUBMIT_DEFRAGMENT, BYTES_EMPTY,
 						  defragment_begun);
 }

@@ -220,14 +220,15 @@ log_budget(const BudgetInput *input)
 									store_bytes / 4 * 3 <= budget->data_bytes;
 	char detail[256];
 
-	snprintf(detail, sizeof(detail),
-			 "Data and connections share %zu MiB. Password hashes have %zu MiB "
-			 "(%" PRIu32 " at a time), the table cache %zu MiB, and the write "
-			 "queues %zu MiB.",
-			 budget->pool_bytes / BUDGET_MIB, budget->hash_bytes / BUDGET_MIB,
-			 budget->hash_slots, budget->table_cache_bytes / BUDGET_MIB,
-			 (budget->log_queue_bytes + budget->persist_queue_bytes) /
-				 BUDGET_MIB);
+	snprintf(
+		detail, sizeof(detail),
+		"Data and connections share %zu MiB. Password hashes have %zu MiB "
+		"(%" PRIu32 " at a time), the tables %zu MiB, and the write "
+		"queues %zu MiB.",
+		budget->pool_bytes / BUDGET_MIB, budget->hash_bytes / BUDGET_MIB,
+		budget->hash_slots,
+		(budget->table_index_bytes + budget->table_change_bytes) / BUDGET_MIB,
+		(budget->log_queue_bytes + budget->persist_queue_bytes) / BUDGET_MIB);
 	elog_write(LOG_LEVEL_INFO, detail, NULL,
 			   "memory budget of %zu MiB: up to %zu MiB of data, and up to %zu "
 			   "connections",

@@ -3,9 +3,9 @@
  *    Fits the member's use of the disk to its volumes.
  *
  * Each volume has a reserve (storage/tables/reserve.c) with the space that the
- * member needs to store what it has acknowledged, and then to delete all keys,
- * compact and defragment.  Both logs get a share of the available space, so
- * they shrink as the volume fills up.  See doc/design/disk.md.
+ * member needs to store what it has acknowledged, and then to delete all keys
+ * and compact.  The raft log and the backlog get a share of the available
+ * space, so they shrink as the volume fills up.  See doc/design/disk.md.
  *
  * The persist thread measures as it writes, so the tables cannot outrun the
  * measurements.  The rusage thread also measures once a second, to notice other
@@ -31,10 +31,8 @@
 #include "storage/tables/reserve.h"
 
 #define MIB ((uint64_t) 1024 * 1024)
-/* two more files of Berkeley DB's log */
-#define TABLES_WORK_BYTES (32 * MIB)
-/* a tombstone goes to its table, and about twice to Berkeley DB's log */
-#define TOMBSTONE_FACTOR 3
+/* a copy of one run, and as much again for the archive's spool */
+#define TABLES_WORK_BYTES (16 * MIB)
 /* the tables grow by less than this factor of a change */
 #define GROWTH_FACTOR 2
 /* the reserve follows the backlog in these steps, which saves system calls */
@@ -60,6 +58,9 @@ static LogIo log_io;
 /* atomic: written by the apply thread */
 static _Atomic uint64_t deletion_bytes; /* to delete all keys */
 static _Atomic bool is_loaded;			/* the tables are in the store */
+
+/* atomic: written by the persist thread */
+static _Atomic uint64_t checkpoint_bytes; /* to rewrite all small tables */
 
 /* held during a measurement, and never by consensus; before `lock` */
 static pthread_mutex_t measure_lock = PTHREAD_MUTEX_INITIALIZER;
@@ -113,8 +114,16 @@ diskspace_log_io(void)
 void
 diskspace_note_store(const StoreVersion *v)
 {
-	deletion_bytes = v->tombstones_due * TOMBSTONE_FACTOR;
+	deletion_bytes = v->tombstones_due;
 	is_loaded = true;
+}
+
+/* Thread: persist.  Note the size of the files that a checkpoint may replace.
+ */
+void
+diskspace_note_tables(uint64_t rewritable_bytes)
+{
+	checkpoint_bytes = rewritable_bytes;
 }
 
 /*
@@ -211,7 +220,8 @@ measure_volumes(void)
 	const uint64_t backlog =
 		measured_backlog - measured_backlog % BACKLOG_STEP_BYTES;
 	const uint64_t for_log = (uint64_t) guc_raft_log_segment_bytes;
-	const uint64_t for_tables = TABLES_WORK_BYTES + deletion_bytes;
+	const uint64_t for_tables =
+		TABLES_WORK_BYTES + checkpoint_bytes + deletion_bytes;
 	const DiskSpace tables = measure_volume(
 		tables_reserve_dir, for_tables + (is_shared ? for_log : 0),
 		backlog * GROWTH_FACTOR);

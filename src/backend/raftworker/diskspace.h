@@ -31,6 +31,7 @@ typedef struct DiskSpace
 extern void diskspace_init(const char *tables_dir, const char *log_dir);
 extern const LogIo *diskspace_log_io(void);
 extern void diskspace_note_store(const StoreVersion *v);
+extern void diskspace_note_tables(uint64_t rewritable_bytes);
 extern void diskspace_measure(void);
 extern void diskspace_follow_tables(void);
 extern DiskSpace diskspace_get(uint64_t unapplied_bytes);

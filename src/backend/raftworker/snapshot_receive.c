@@ -35,7 +35,7 @@
 #include "state/snapshot/snapwire.h"
 #include "storage/ipc/control.h"
 #include "storage/ipc/raftstatus.h"
-#include "storage/tables/bulk.h"
+#include "storage/tables/meta.h"
 
 /* calls in a row that bring no record; and beginnings of one fetch */
 #define MAX_FAILURES 3
@@ -72,10 +72,12 @@ typedef struct Fetch
 	/* the snapshot that is being written */
 	uint64_t snapshot_id;
 	SnapFrame head; /* without its body */
-	BulkTables *tables;
+	Tables *tables;
 	uint64_t position;
 	uint64_t nbytes;
-	int nrequired; /* of the three records that must exist */
+	bool has_format; /* the three records that must exist */
+	bool has_auth_mode;
+	bool has_auth_revision;
 } Fetch;
 
 /* consensus thread only, and fixed once the thread runs */
@@ -102,6 +104,7 @@ static Outcome take_record(Fetch *f, const SnapRecord *record);
 static Outcome finish_tables(Fetch *f);
 static bool pause_for(const Fetch *f, int ms);
 static bool is_cancelled(const Fetch *f);
+static Outcome tables_outcome(Fetch *f, int rc);
 static Outcome disk_outcome(Fetch *f, int rc);
 static Outcome fail(Fetch *f, Outcome outcome, const char *fmt, ...)
 	__attribute__((format(printf, 3, 4)));
@@ -190,7 +193,7 @@ snapshot_receive_from(const char *data_dir, const SnapshotSource *source)
 				  f.nbytes);
 	else if (!is_cancelled(&f))
 		elog_warning("gave up fetching the snapshot: %s", f.error);
-	bulk_close(f.tables);
+	tables_close(f.tables);
 	snapshot_install_abandon(data_dir);
 	buf_free(&f.frame);
 	return outcome == FETCH_OK;
@@ -251,11 +254,11 @@ may_try_again(Fetch *f, Outcome outcome)
 static void
 begin_anew(Fetch *f)
 {
-	bulk_close(f->tables);
+	tables_close(f->tables);
 	snapshot_install_abandon(f->data_dir);
 	f->tables = NULL;
 	f->position = f->nbytes = 0;
-	f->nrequired = 0;
+	f->has_format = f->has_auth_mode = f->has_auth_revision = false;
 	if (getrandom(&f->snapshot_id, sizeof(f->snapshot_id), 0) !=
 		sizeof(f->snapshot_id))
 		elog_fatal("could not get random bytes: %s", strerror(errno));
@@ -353,14 +356,15 @@ open_tables(Fetch *f, const SnapFrame *head)
 		return fail(f, FETCH_SPOILED, "the snapshot has no configuration");
 	f->head = *head;
 	f->head.body = BYTES_EMPTY;
-	bulk_close(f->tables);
+	tables_close(f->tables);
 	f->tables = NULL;
+	if ((rc = snapshot_install_begin(f->data_dir, dir)) != 0)
+		return disk_outcome(f, rc);
 	buf_append(&meta.configuration, head->body.data, head->body.len);
-	rc = snapshot_install_begin(f->data_dir, dir);
-	if (rc == 0)
-		rc = bulk_open(dir, &meta, &f->tables);
+	(void) tables_create(dir, &f->tables);
+	rc = meta_write(f->tables, &meta);
 	buf_free(&meta.configuration);
-	return disk_outcome(f, rc);
+	return tables_outcome(f, rc);
 }
 
 /*
@@ -404,13 +408,15 @@ take_record(Fetch *f, const SnapRecord *record)
 		return fail(f, FETCH_SPOILED, "record %" PRIu64 ": %s", f->position,
 					problem);
 	f->position++;
-	if (record->table == SNAP_META ||
-		(record->table == SNAP_AUTH &&
-		 (bytes_equal(record->key, AUTH_KEY_ENABLED) ||
-		  bytes_equal(record->key, AUTH_KEY_REVISION))))
-		f->nrequired++;
-	return disk_outcome(f, bulk_put(f->tables, snapshot_table_id(record->table),
-									record->key, record->value));
+	f->has_format |= record->table == SNAP_META;
+	if (record->table == SNAP_AUTH)
+	{
+		f->has_auth_mode |= bytes_equal(record->key, AUTH_KEY_ENABLED);
+		f->has_auth_revision |= bytes_equal(record->key, AUTH_KEY_REVISION);
+	}
+	return tables_outcome(f, tables_fill(f->tables,
+										 snapshot_table_id(record->table),
+										 record->key, record->value));
 }
 
 static Outcome
@@ -418,14 +424,15 @@ finish_tables(Fetch *f)
 {
 	int rc;
 
-	if (f->nrequired != 3)
+	if (!f->has_format || !f->has_auth_mode || !f->has_auth_revision)
 		return fail(
 			f, FETCH_SPOILED,
 			"the snapshot does not record its data format, or whether authentication is on");
-	rc = bulk_finish(f->tables);
-	bulk_close(f->tables);
+	if ((rc = tables_checkpoint(f->tables)) != 0)
+		return tables_outcome(f, rc);
+	tables_close(f->tables);
 	f->tables = NULL;
-	return disk_outcome(f, rc != 0 ? rc : snapshot_install_commit(f->data_dir));
+	return disk_outcome(f, snapshot_install_commit(f->data_dir));
 }
 
 /* False if the fetch was cancelled meanwhile. */
@@ -448,6 +455,17 @@ is_cancelled(const Fetch *f)
 			sigismember(&pending, CONTROL_STOP_SIGNAL) == 1);
 }
 
+/* The outcome of a call on the new tables. */
+static Outcome
+tables_outcome(Fetch *f, int rc)
+{
+	if (rc == 0)
+		return FETCH_OK;
+	return fail(f, FETCH_DISK_FAILED, "could not write new tables: %s",
+				tables_error(f->tables));
+}
+
+/* The same for any other step on the disk, which has returned 0 or an errno. */
 static Outcome
 disk_outcome(Fetch *f, int rc)
 {
@@ -455,7 +473,7 @@ disk_outcome(Fetch *f, int rc)
 		return FETCH_OK;
 	return fail(f, FETCH_DISK_FAILED,
 				"could not write new tables in \"%s\": %s", f->data_dir,
-				bdb_table_ops.text(NULL, rc));
+				strerror(rc));
 }
 
 static Outcome

@@ -73,7 +73,7 @@ static void measure_tables(void);
 static void before_table_write(void);
 static void on_table_progress(void);
 static void on_durable(void *arg, uint64_t index, uint64_t term);
-static void on_defragmented(void *arg, uint64_t seq, int rc);
+static void on_vacuumed(void *arg, uint64_t seq, int rc);
 static LogOptions log_options(const PersistMeta *meta);
 static RaftLog *load_log(const PersistMeta *meta, RaftNode *node);
 static void take_entry(void *arg, const LogEntry *entry);
@@ -130,6 +130,8 @@ RaftWorkerMain(int slot)
 	corrupt_status_init();
 	node = node_create(meta.applied_index);
 	log = load_log(&meta, node);
+	/* before the measurement, because it deletes what a crash has left */
+	persist_start_thread();
 	diskspace_note_store(store_draft());
 	diskspace_measure();
 	start(&meta, log, node);
@@ -213,16 +215,16 @@ static void
 load_tables(PersistMeta *meta)
 {
 	PersistOptions options = {
-		.ops = tables_ops(),
 		.dir = tables_dir,
 		.load = apply_load_tables,
 		.queue_bytes = server_budget.persist_queue_bytes,
-		.checkpoint_bytes = (uint64_t) guc_checkpoint_bytes,
+		.checkpoint_bytes =
+			size_min((size_t) guc_checkpoint_bytes, server_budget.replay_bytes),
 		.checkpoint_interval_ms = (uint32_t) guc_checkpoint_interval,
 		.before_write = before_table_write,
 		.on_progress = on_table_progress,
 		.on_durable = on_durable,
-		.on_defragmented = on_defragmented,
+		.on_vacuumed = on_vacuumed,
 	};
 	RaftStatus *status = raftstatus_get();
 
@@ -234,14 +236,16 @@ load_tables(PersistMeta *meta)
 	measure_tables();
 }
 
-/* Publish the sizes of the tables, after a checkpoint or their recovery. */
+/* Publish the sizes of the tables, after a start, a checkpoint or a vacuum. */
 static void
 measure_tables(void)
 {
 	RaftStatus *status = raftstatus_get();
+	const TableSizes sizes = persist_measure();
 
-	atomic_store(&status->db_size_bytes, persist_size_bytes());
-	atomic_store(&status->reclaimable_bytes, persist_reclaimable_bytes());
+	atomic_store(&status->db_size_bytes, sizes.file_bytes);
+	atomic_store(&status->reclaimable_bytes, sizes.dead_bytes);
+	diskspace_note_tables(sizes.rewritable_bytes);
 }
 
 /* Thread: persist.  The archive and the reserve stay ahead of the tables. */
@@ -253,8 +257,8 @@ before_table_write(void)
 }
 
 /*
- * Thread: persist.  Apply may wait long for a large deletion, a checkpoint or a
- * defragmentation.  The watchdog must not blame a disk that keeps responding.
+ * Thread: persist.  Apply may wait long for a large deletion or a checkpoint.
+ * The watchdog must not blame a disk that keeps responding.
  */
 static void
 on_table_progress(void)
@@ -274,13 +278,15 @@ on_durable(void *arg, uint64_t index, uint64_t term)
 
 /* Thread: persist. */
 static void
-on_defragmented(void *arg, uint64_t seq, int rc)
+on_vacuumed(void *arg, uint64_t seq, int rc)
 {
 	RaftStatus *status = raftstatus_get();
 
 	measure_tables();
 	diskspace_measure();
 	consensus_wake();
+	if (seq == 0)
+		return;
 	atomic_store(&status->defragment_rc, rc);
 	atomic_store(&status->defragmented, seq);
 }
@@ -320,7 +326,7 @@ take_entry(void *arg, const LogEntry *entry)
 	node_load(arg, entry);
 }
 
-/* Read the vote, then start the log, apply and persist threads and the node. */
+/* Read the vote, then start the log and apply threads and the node. */
 static void
 start(const PersistMeta *meta, RaftLog *log, RaftNode *node)
 {
@@ -342,8 +348,6 @@ start(const PersistMeta *meta, RaftLog *log, RaftNode *node)
 	s.options.engine.seed = (uint32_t) s.options.origin;
 
 	logthread_start(log);
-	/* before apply, whose first idle round may have changes for the tables */
-	persist_start_thread();
 	applythread_start(apply_create(&applythread_persist, log_last_index(log)),
 					  meta->applied_index);
 	consensus_init(&s);

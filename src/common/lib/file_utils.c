@@ -4,7 +4,7 @@
  *
  * A new file survives a power cut only if both the file and its directory have
  * been synced.  The raft log and the tables have their own I/O, because they
- * change files in place.
+ * write a file piece by piece.
  */
 #include "server.h"
 
@@ -101,25 +101,6 @@ file_write_all(int fd, Bytes bytes)
 		done += (size_t) n;
 	}
 	return 0;
-}
-
-/* Only blocks with data are written, so that the holes need no space. */
-int
-file_clear(int fd)
-{
-	static const uint8_t zeros[4096];
-	uint8_t block[sizeof(zeros)];
-	ssize_t n;
-
-	for (off_t at = 0; (n = pread(fd, block, sizeof(block), at)) > 0; at += n)
-	{
-		/* a short write sets no errno */
-		errno = ENOSPC;
-		if (memcmp(block, zeros, (size_t) n) != 0 &&
-			pwrite(fd, zeros, (size_t) n, at) != n)
-			return errno;
-	}
-	return n == 0 ? 0 : errno;
 }
 
 /* A crash can leave a part of the file; file_replace() avoids that. */

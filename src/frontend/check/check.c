@@ -3,7 +3,7 @@
  *    clav_check: verifies a stopped data directory (doc/inspecting.md).
  *
  * Only the server's own code can tell whether a server would start.  That code
- * writes, for example when Berkeley DB recovers, and it ends the process when
+ * writes, for example to install a snapshot, and it ends the process when
  * it finds damage.  So a child process runs it on a copy (copy.c, examine.c).
  * The parent removes the copy, however the child ends, and prints the result.
  */

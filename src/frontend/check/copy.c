@@ -5,9 +5,9 @@
  * This is the only file that opens the data directory, and it opens nothing
  * there for writing.  A shared lock keeps servers out while the copy is made.
  *
- * The owner of the data can prepare symbolic links, or a log of Berkeley DB
- * that names other files.  So root becomes that user before it reads a file.
- * The copy lies below a directory that only the caller can enter.
+ * The owner of the data can prepare symbolic links, so root becomes that user
+ * before it reads a file.  The copy lies below a directory that only the caller
+ * can enter.
  */
 #include "server.h"
 
@@ -132,15 +132,10 @@ copy_subdir(int data_fd, const char *name)
 	closedir(dir);
 }
 
-/* A DB_CONFIG could send Berkeley DB from the copy to the original files. */
+/* Does a start read this file? */
 static bool
 is_wanted(const char *name)
 {
-	if (strcmp(name, "DB_CONFIG") == 0)
-		elog_fatal_hint(
-			NULL,
-			"Claviger does not create this file.  Move it out of the directory.",
-			"cannot check tables that have a DB_CONFIG file");
 	return !datadir_ignores(name) &&
 		   !bytes_has_prefix(bytes_from_cstr(name), "spare");
 }

@@ -121,7 +121,7 @@ typedef int (*SnapRecordFn)(void *arg, const SnapRecord *record);
 extern int snapfile_scan(const SnapFile *file, SnapRecordFn visit, void *arg);
 
 /* A PersistFillFn that writes all records of the SnapFile arg. */
-extern int snapfile_fill(void *arg, const TableOps *ops, TableEnv *env);
+extern void snapfile_fill(void *arg, Tables *tables);
 
 /*
  * Append a SHA-256 of meta, revisions and records.  It is the same for a

@@ -36,12 +36,6 @@ extern const char *file_read_strerror(int rc);
 extern int file_write_all(int fd, Bytes bytes);
 
 /*
- * Fill a file that is open for reading and writing with zeros, without freeing
- * its blocks and without a sync.  Returns 0 or an errno.
- */
-extern int file_clear(int fd);
-
-/*
  * Could this process write the file or directory, or create it?  Its parent
  * must exist unless may_make_parents.  False with errno set.
  */

@@ -4,7 +4,7 @@
  *
  * Threads: consensus (the process's main thread: engine, rings, timers), log
  * (write + fdatasync), apply (store memory, publish, responses), persist
- * (Berkeley DB).  src/backend/raftworker/README draws what they pass to each
+ * (the tables).  src/backend/raftworker/README draws what they pass to each
  * other.
  */
 #ifndef RAFTWORKER_WORKER_H

@@ -2,7 +2,7 @@
  * budget.h
  *    The division of the server's memory among its parts.
  *
- *  | fixed | hashes | table cache | queues |            pool             |
+ *  | fixed | hashes |   tables    | queues |            pool             |
  *                                          | store -->    <-- backends   |
  *
  * The store and the backends share the pool, and the store has precedence.  See
@@ -55,8 +55,10 @@ typedef struct Budget
 	uint32_t hash_slots; /* password hashes at one time, */
 	size_t hash_bytes;	 /* and the memory for all of them */
 
-	size_t table_cache_bytes; /* Berkeley DB's */
-	size_t log_queue_bytes;	  /* entries that wait for the log and for apply */
+	size_t table_index_bytes;  /* storage/tables/rowindex.c */
+	size_t table_change_bytes; /* of the small tables, until a checkpoint */
+	size_t replay_bytes;	   /* log entries since a checkpoint, at a start */
+	size_t log_queue_bytes;	   /* entries that wait for the log and for apply */
 	size_t persist_queue_bytes; /* changes that wait for the tables */
 	size_t watch_range_bytes;	/* the raft worker's index of watched keys */
 	/* of stored data, which one log entry may copy, sort or list in its

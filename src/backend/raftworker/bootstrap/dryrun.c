@@ -39,7 +39,6 @@ dryrun_load_tables(const char *data_dir, DryRun *dryrun)
 {
 	char dir[PATH_MAX];
 	PersistOptions options = {
-		.ops = tables_ops(),
 		.dir = dir,
 		.load = apply_load_tables,
 	};

@@ -96,18 +96,16 @@ static NewCluster cluster_from_file(const InitialCluster *members,
 									SnapFile *file, MemContext *mcx);
 static void write_marker(const char *data_dir, uint32_t format);
 static void write_file(const char *dir, const char *name, const char *text);
-static void sync_dir(const char *dir);
 static void make_empty_dir(const char *data_dir, const char *name);
 static void begin_data_dir(const char *data_dir, const char *progress_file);
 static void end_data_dir(const char *data_dir, const char *progress_file,
 						 uint32_t format);
 static void make_initial_state(const char *data_dir, NewCluster *cluster);
 static uint64_t cluster_id_of(const NewCluster *cluster);
-static int fill_tables(void *arg, const TableOps *ops, TableEnv *env);
-static int fill_auth(void *arg, const TableOps *ops, TableEnv *env);
-static int put_member(const InitialMember *member, const TableOps *ops,
-					  TableEnv *env);
-static int put_format(uint32_t format, const TableOps *ops, TableEnv *env);
+static void fill_tables(void *arg, Tables *tables);
+static void fill_auth(void *arg, Tables *tables);
+static void put_member(const InitialMember *member, Tables *tables);
+static void put_format(uint32_t format, Tables *tables);
 static void make_log(const char *data_dir, uint64_t cluster_id);
 
 void
@@ -334,13 +332,6 @@ write_file(const char *dir, const char *name, const char *text)
 }
 
 static void
-sync_dir(const char *dir)
-{
-	if ((errno = file_sync_dir(dir)) != 0)
-		elog_fatal("could not sync directory \"%s\": %s", dir, strerror(errno));
-}
-
-static void
 make_empty_dir(const char *data_dir, const char *name)
 {
 	char path[PATH_MAX];
@@ -385,9 +376,8 @@ make_initial_state(const char *data_dir, NewCluster *cluster)
 	engine_configuration_encode(voters, first->n, &meta.configuration);
 
 	datadir_path(path, data_dir, "tables");
-	persist_initialise(tables_ops(), path, &meta, fill_tables, cluster);
+	persist_initialise(path, &meta, fill_tables, cluster);
 	buf_free(&meta.configuration);
-	sync_dir(path);
 	(void) INJECTION_POINT("init-tables-made");
 	make_log(data_dir, meta.cluster_id);
 }
@@ -415,28 +405,23 @@ cluster_id_of(const NewCluster *cluster)
 }
 
 /* A PersistFillFn: members and format, then the records of a snapshot. */
-static int
-fill_tables(void *arg, const TableOps *ops, TableEnv *env)
+static void
+fill_tables(void *arg, Tables *tables)
 {
 	const NewCluster *cluster = arg;
-	int rc = ops->txn_begin(env);
 
-	for (uint32_t i = 0; rc == 0 && i < cluster->members->n; i++)
-		rc = put_member(&cluster->members->members[i], ops, env);
-	if (rc == 0)
-		rc = put_format(cluster->state.format, ops, env);
-	if (rc == 0)
-		rc = ops->commit(env);
-	if (rc == 0 && cluster->state.fill != NULL)
-		rc = cluster->state.fill(cluster->state.arg, ops, env);
-	return rc;
+	for (uint32_t i = 0; i < cluster->members->n; i++)
+		put_member(&cluster->members->members[i], tables);
+	put_format(cluster->state.format, tables);
+	if (cluster->state.fill != NULL)
+		cluster->state.fill(cluster->state.arg, tables);
 }
 
 /*
  * A PersistFillFn: the first users and roles, and whether authentication is on.
  */
-static int
-fill_auth(void *arg, const TableOps *ops, TableEnv *env)
+static void
+fill_auth(void *arg, Tables *tables)
 {
 	static const uint8_t revision[8] = {[7] = AUTH_INITIAL_REVISION};
 	const uint8_t is_on = guc_initial_auth;
@@ -448,32 +433,29 @@ fill_auth(void *arg, const TableOps *ops, TableEnv *env)
 								*initial_permissions :
 								(PermBatch) {.users = &root, .nusers = 1};
 	Buf record = {0};
-	int rc = ops->txn_begin(env);
 
-	for (uint32_t i = 0; rc == 0 && i < first.nroles; i++, record.len = 0)
+	for (uint32_t i = 0; i < first.nroles; i++, record.len = 0)
 	{
 		role_encode_def(&first.roles[i], &record);
-		rc =
-			ops->put(env, TABLE_ROLES, first.roles[i].name, buf_bytes(&record));
+		(void) tables_fill(tables, TABLE_ROLES, first.roles[i].name,
+						   buf_bytes(&record));
 	}
-	for (uint32_t i = 0; rc == 0 && i < first.nusers; i++, record.len = 0)
+	for (uint32_t i = 0; i < first.nusers; i++, record.len = 0)
 	{
 		user_encode_def(&first.users[i], &record);
-		rc =
-			ops->put(env, TABLE_USERS, first.users[i].name, buf_bytes(&record));
+		(void) tables_fill(tables, TABLE_USERS, first.users[i].name,
+						   buf_bytes(&record));
 	}
-	if (rc == 0)
-		rc = ops->put(env, TABLE_AUTH, AUTH_KEY_REVISION,
-					  bytes_make(revision, sizeof(revision)));
-	if (rc == 0)
-		rc = ops->put(env, TABLE_AUTH, AUTH_KEY_ENABLED, bytes_make(&is_on, 1));
+	(void) tables_fill(tables, TABLE_AUTH, AUTH_KEY_REVISION,
+					   bytes_make(revision, sizeof(revision)));
+	(void) tables_fill(tables, TABLE_AUTH, AUTH_KEY_ENABLED,
+					   bytes_make(&is_on, 1));
 	buf_free(&record);
-	return rc != 0 ? rc : ops->commit(env);
 }
 
 /* The member publishes its client URLs itself, when it has started. */
-static int
-put_member(const InitialMember *member, const TableOps *ops, TableEnv *env)
+static void
+put_member(const InitialMember *member, Tables *tables)
 {
 	MemberInfo info = {
 		.id = member->id,
@@ -482,27 +464,23 @@ put_member(const InitialMember *member, const TableOps *ops, TableEnv *env)
 	};
 	uint8_t key[MEMBER_KEY_BYTES];
 	Buf record;
-	int rc;
 
 	member_key(member->id, key);
 	buf_init(&record, NULL);
 	member_encode(&info, &record);
-	rc = ops->put(env, TABLE_MEMBER, bytes_make(key, sizeof(key)),
-				  buf_bytes(&record));
+	(void) tables_fill(tables, TABLE_MEMBER, bytes_make(key, sizeof(key)),
+					   buf_bytes(&record));
 	buf_free(&record);
-	return rc;
 }
 
-static int
-put_format(uint32_t format, const TableOps *ops, TableEnv *env)
+static void
+put_format(uint32_t format, Tables *tables)
 {
 	Buf record = {0};
-	int rc;
 
 	format_encode(format, &record);
-	rc = ops->put(env, TABLE_META, FORMAT_KEY, buf_bytes(&record));
+	(void) tables_fill(tables, TABLE_META, FORMAT_KEY, buf_bytes(&record));
 	buf_free(&record);
-	return rc;
 }
 
 /* An empty log that begins behind the initial state, and the vote file. */

@@ -23,7 +23,6 @@
 #include <unistd.h>
 
 /* lib and utils */
-#include "lib/file_utils.h"
 #include "utils/elog.h"
 #include "utils/injection.h"
 
@@ -93,24 +92,12 @@ snapshot_install_is_pending(const char *data_dir)
 int
 snapshot_install_copy(const char *data_dir)
 {
-	char dir[PATH_MAX];
-	int rc;
+	const int rc = datadir_rename(data_dir, PART_DIR, NEW_DIR);
 
-	datadir_path(dir, data_dir, PART_DIR);
-	if ((rc = file_sync_dir(dir)) != 0)
-		return rc;
-	if ((rc = datadir_rename(data_dir, PART_DIR, NEW_DIR)) != 0)
+	if (rc != 0)
 		return rc;
 	snapshot_install_tables(data_dir);
 	return remove_dir(data_dir, MISMATCHED_DIR);
-}
-
-/* Tables that a fetched snapshot replaces are never opened again. */
-void
-snapshot_install_find_tables(const char *data_dir, char *dir)
-{
-	datadir_path(dir, data_dir,
-				 datadir_has(data_dir, NEW_DIR) ? NEW_DIR : "tables");
 }
 
 /*

@@ -10,7 +10,7 @@
  *
  * An entry that is refused still moves the applied index.
  *
- * Changes go to three places: into the draft, as rows to Berkeley DB (through
+ * Changes go to three places: into the draft, as rows to the tables (through
  * ApplyPersist), and into the response if a client waits for it.  The clocks of
  * simple tokens and leases are changed as well.  They are not replicated, and
  * no decision here depends on them.
@@ -935,7 +935,7 @@ count_kv(LogOpKind kind, const MvccCounts *counts)
 		counter_add(COUNTER_TXNS, 1);
 }
 
-/* ---- rows for Berkeley DB ---- */
+/* ---- rows for the tables ---- */
 
 static void
 persist_version(void *arg, const KvVersion *kv)

@@ -38,17 +38,15 @@ typedef struct Loader
 } Loader;
 
 static void take_format(void *arg, Bytes key, Bytes record);
-static void load_auth(const TableReader *reader, StoreVersion *draft,
-					  Bytes key);
-static uint64_t load_table(const TableReader *reader, StoreVersion *draft,
-						   TableId table);
+static void load_auth(Tables *tables, StoreVersion *draft, Bytes key);
+static uint64_t load_table(Tables *tables, StoreVersion *draft, TableId table);
 static void take_record(void *arg, Bytes key, Bytes record);
 static const char *load_record(StoreVersion *draft, TableId table, Bytes key,
 							   Bytes record);
 static void attach_keys_to_leases(StoreVersion *draft);
 
 void
-apply_load_tables(const TableReader *reader, const PersistMeta *meta)
+apply_load_tables(Tables *tables, const PersistMeta *meta)
 {
 	int64_t begin_ms = clock_monotonic_ms();
 	StoreVersion *draft = store_draft();
@@ -63,23 +61,23 @@ apply_load_tables(const TableReader *reader, const PersistMeta *meta)
 							meta->configuration_index);
 
 	/* first, because the format says how to read the other tables */
-	(void) table_scan(reader, TABLE_META, take_format, &format);
+	(void) table_scan(tables, TABLE_META, take_format, &format);
 	if (format == 0)
 		table_refuse(TABLE_META, FORMAT_KEY, "the record is missing");
 	dataformat_require(format, "the data");
 	draft->format = (uint32_t) format;
-	load_table(reader, draft, TABLE_META);
-	load_auth(reader, draft, AUTH_KEY_ENABLED);
-	load_auth(reader, draft, AUTH_KEY_REVISION);
-	load_table(reader, draft, TABLE_AUTH);
+	load_table(tables, draft, TABLE_META);
+	load_auth(tables, draft, AUTH_KEY_ENABLED);
+	load_auth(tables, draft, AUTH_KEY_REVISION);
+	load_table(tables, draft, TABLE_AUTH);
 	/* roles before users, whose permissions follow from them */
-	load_table(reader, draft, TABLE_ROLES);
-	load_table(reader, draft, TABLE_USERS);
-	load_table(reader, draft, TABLE_MEMBER);
-	load_table(reader, draft, TABLE_LEASE);
-	load_table(reader, draft, TABLE_ALARM);
+	load_table(tables, draft, TABLE_ROLES);
+	load_table(tables, draft, TABLE_USERS);
+	load_table(tables, draft, TABLE_MEMBER);
+	load_table(tables, draft, TABLE_LEASE);
+	load_table(tables, draft, TABLE_ALARM);
 	(void) INJECTION_POINT("load-before-keys");
-	nversions = load_table(reader, draft, TABLE_KEY);
+	nversions = load_table(tables, draft, TABLE_KEY);
 	(void) INJECTION_POINT("load-after-keys");
 	attach_keys_to_leases(draft);
 	store_publish();
@@ -102,23 +100,23 @@ take_format(void *arg, Bytes key, Bytes record)
 
 /* Two records of "auth" must exist, so each is read by its key. */
 static void
-load_auth(const TableReader *reader, StoreVersion *draft, Bytes key)
+load_auth(Tables *tables, StoreVersion *draft, Bytes key)
 {
 	Loader loader = {.draft = draft, .table = TABLE_AUTH};
 	Buf record;
 
 	buf_init(&record, NULL);
-	table_get(reader, TABLE_AUTH, key, &record);
+	table_get(tables, TABLE_AUTH, key, &record);
 	take_record(&loader, key, buf_bytes(&record));
 	buf_free(&record);
 }
 
 static uint64_t
-load_table(const TableReader *reader, StoreVersion *draft, TableId table)
+load_table(Tables *tables, StoreVersion *draft, TableId table)
 {
 	Loader loader = {.draft = draft, .table = table};
 
-	return table_scan(reader, table, take_record, &loader);
+	return table_scan(tables, table, take_record, &loader);
 }
 
 static void

@@ -45,9 +45,6 @@
  */
 #include "server.h"
 
-/* lib and utils */
-#include "utils/budget.h"
-
 /* this layer and below */
 #include "mvcc_internal.h"
 #include "state/mvcc/author.h"
@@ -57,9 +54,7 @@
 /* these take as long as examining a short key, which is a unit of work */
 #define KEY_BYTES_PER_UNIT 1024
 #define VERSIONS_PER_UNIT 16
-/* the tables write a removed version to their log, one step in a transaction */
 #define REMOVED_BYTES_PER_UNIT 4096
-#define LEAST_REMOVED_BYTES_PER_UNIT 512
 
 typedef struct CompactState
 {
@@ -74,6 +69,8 @@ typedef struct CompactState
 	Buf key;			   /* the key that it has reached; heap */
 	bool key_is_done;	   /* continue with the next key */
 	const KvVersion *tail; /* cut off, to be freed */
+
+	int64_t removed; /* the revision of the last complete pass */
 } CompactState;
 
 static CompactState compact;
@@ -168,8 +165,17 @@ mvcc_compact_step(StoreVersion *draft, uint32_t max_keys,
 		compact.key_is_done = false;
 	}
 	if (pass_step(draft, max_keys, on_removed))
+	{
+		compact.removed = compact.pass;
 		compact.pass = 0;
+	}
 	return compact.pass == 0 && compact.wanted == 0;
+}
+
+int64_t
+mvcc_compact_removed_revision(void)
+{
+	return compact.removed;
 }
 
 bool
@@ -224,12 +230,6 @@ pass_may_begin(StoreVersion *draft)
 static bool
 pass_step(StoreVersion *draft, uint32_t budget, const MvccSink *on_removed)
 {
-	/* the queue of the tables has to hold the writes that wait for this step */
-	const size_t unit_bytes =
-		size_min(size_max(server_budget.persist_queue_bytes / 2 / budget,
-						  LEAST_REMOVED_BYTES_PER_UNIT),
-				 REMOVED_BYTES_PER_UNIT);
-
 	Assert(compact.pass > 0 && draft->log.kept_revision >= compact.pass);
 	while (budget-- > 0)
 	{
@@ -238,7 +238,7 @@ pass_step(StoreVersion *draft, uint32_t budget, const MvccSink *on_removed)
 
 		if (compact.tail != NULL)
 		{
-			extra = kvversion_size(compact.tail) / unit_bytes;
+			extra = kvversion_size(compact.tail) / REMOVED_BYTES_PER_UNIT;
 			budget -= (uint32_t) size_min(budget, extra);
 			tail_free_one(draft, on_removed);
 			continue;

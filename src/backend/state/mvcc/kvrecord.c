@@ -16,7 +16,7 @@
 static bool get_revision(Cursor *cur, int64_t *v);
 static bool is_valid(const KvRecord *kv, bool is_tombstone);
 
-static_assert(KVRECORD_KEY_BYTES == TABLE_KEY_BYTES, "needed for chunks");
+static_assert(KVRECORD_KEY_BYTES == TABLE_KEY_BYTES, "runs decode these keys");
 
 void
 kvrecord_key(int64_t mod_revision, uint32_t sub_revision,

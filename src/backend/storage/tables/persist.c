@@ -4,31 +4,21 @@
  *
  *  apply thread                       persist thread
  *    persist_put ...  -> filling
- *    persist_submit   -> queue (bounded) -> a moment later one transaction for
- *                                           what is queued, up to ~2048
- *                                           changes, with index, term,
- *                                           revisions
+ *    persist_submit   -> queue (bounded) -> a moment later, tables_put ...
  *                                        -> checkpoint by bytes or time
  *                                        -> on_durable(index, term)
  *
  * A batch is one growing buffer of encoded changes:
- *  u8 what (1 put, 2 remove), u8 table, key, and for a put value
- *  (varint length and bytes each)
+ *  u8 what (CHANGE_x), u8 table, key, value (varint length and bytes each)
  *
  * No request waits for the tables.  The thread therefore collects changes for
- * LINGER_MS, or up to linger_bytes(), because a transaction for each put would
- * cost more than the put itself.  With an archive, each transaction also costs
- * a sync of the spool.  Changes that are submitted meanwhile join the last
- * batch of the queue.
+ * LINGER_MS, or up to linger_bytes(), because waking up for each put would cost
+ * more than the put itself.  With an archive, each batch also costs a sync of
+ * the spool.  Changes that are submitted meanwhile join the last batch of the
+ * queue.
  *
- * A step of a defragmentation occupies the thread for longer than a small queue
- * lasts, and cannot be shortened (see DEFRAGMENT_FACTOR).  When the queue fills
- * up during a step, apply moves the waiting changes to a temporary file
- * (spill.c) instead of waiting.  The next step begins only when all changes
- * that arrived during the previous one are in the tables.
- *
- * on_durable gets the index whose transaction was committed before the
- * checkpoint began.  The same thread commits and makes checkpoints.
+ * During a vacuum pass, the thread alternates between a batch and a step of the
+ * pass.  Both have about the same size, so neither can starve the other.
  *
  * A stop writes the queue for at most STOP_WRITE_MS.  The next start replays
  * the other changes from the log, as after a crash.  The removal of compacted
@@ -36,7 +26,8 @@
  *
  * Errors of the tables are PANIC.  Apply has already published the changes, so
  * the tables would never catch up with the log, and a later checkpoint would
- * allow the log to forget entries that the tables do not have.
+ * allow the log to forget entries that the tables do not have.  A full
+ * volume is no error as long as the queue has room.
  */
 #include "server.h"
 
@@ -53,45 +44,38 @@
 #include "utils/mmgr.h"
 
 /* this layer and below */
-#include "doublewrite.h"
-#include "persist_internal.h"
-#include "spill.h"
 #include "storage/ipc/control.h"
+#include "storage/tables/persist.h"
+#include "vacuum.h"
 
-/* several batches go into one transaction up to this many changes */
-#define TRANSACTION_CHANGES 2048
 #define BATCH_FIRST_BYTES 4096
-/* a transaction begins after this time, or at the latest with so much work */
+/* a batch is written after this time, or at the latest with so much work */
 #define LINGER_MS 100
 #define LINGER_MAX_BYTES (1024 * 1024)
 /* a stop writes the queue for at most this time */
 #define STOP_WRITE_MS 3000
-/* a buffer up to this size is used again */
+/* batches are joined up to this size, and such a buffer is used again */
 #define BATCH_KEEP_BYTES (1024 * 1024)
-/*
- * A step of a defragmentation is large, up to so many times checkpoint_limit(),
- * because Berkeley DB reads and rewrites all free pages in each step.  Smaller
- * steps would take almost as long, and there would be more of them.
- */
-#define DEFRAGMENT_FACTOR 4
-#define DEFRAGMENT_MAX_BYTES (32 * 1024 * 1024)
-/* for queue and spill file together; as much as the queue of a large machine */
-#define SPILL_MAX_BYTES (64 * 1024 * 1024)
+/* between two attempts to write to a full volume */
+#define SPACE_RETRY_MS 250
+/* see is_worth_a_checkpoint() */
+#define CHEAP_CHECKPOINT_BYTES (1024 * 1024)
+#define CHECKPOINT_COST_FACTOR 4
+#define MAX_POSTPONED_INTERVALS 10
 
 #define CHANGE_PUT 1
 #define CHANGE_REMOVE 2
+#define CHANGE_CONFIGURATION 3 /* the key is its index */
 
 typedef struct Batch
 {
 	TAILQ_ENTRY(Batch) link;
 	Buf changes;
-	bool is_spilled; /* the changes are in the spill file instead */
-	size_t spilled_len;
-	uint64_t spilled_offset;
 	uint32_t nchanges;
 	uint32_t nsubmits;
-	uint64_t work_bytes; /* see persist_add_work() */
-	bool is_urgent;		 /* a checkpoint follows at once */
+	uint64_t work_bytes;   /* see persist_add_work() */
+	bool is_urgent;		   /* a checkpoint follows at once */
+	uint64_t vacuum_seqno; /* a request that waits for this batch, or 0 */
 	uint64_t index;
 	uint64_t term;
 	int64_t kv_revision;
@@ -104,7 +88,7 @@ typedef struct Persist
 {
 	/* set at open, never changed until the end */
 	PersistOptions options;
-	TableEnv *env;
+	Tables *tables;
 	pthread_t thread;
 	bool has_thread;
 
@@ -118,31 +102,27 @@ typedef struct Persist
 	BatchQueue queue;
 	uint64_t queued_bytes;		/* with those being written */
 	uint64_t queued_work_bytes; /* at least queued_bytes */
-	uint64_t spilled_bytes; /* the part of queued_bytes that is not in memory */
-	uint64_t spill_used_bytes; /* the same, with those that were read back */
-	SpillFile *spill;		   /* or NULL; does not change while is_spilling */
-	bool is_spilling;		   /* apply is writing to that file */
-	bool is_in_step;		   /* of a defragmentation */
 	int64_t linger_until_ms;
 	bool is_full; /* apply waits for room */
 	Batch *spare; /* an empty one to use again, or NULL */
 	bool is_stopping;
-	int64_t stop_until_ms;		/* then the rest of the queue is left out */
-	uint64_t defragment_wanted; /* last sequence number given */
-	uint64_t defragment_after;	/* queued bytes that must be written first */
+	int64_t stop_until_ms; /* then the rest of the queue is left out */
+	uint64_t last_seqno;   /* numbers the requests for vacuum passes */
+	uint64_t full_seqno;   /* the last one of persist_defragment() */
+	uint64_t due_seqno;	   /* the last one whose batches have left the queue */
 
 	/* persist thread only */
-	uint64_t defragment_running; /* current sequence number, or 0 */
-	uint64_t defragment_done;
-	TableId defragment_table;
-	Buf defragment_from;
-	uint64_t defragment_left_bytes; /* reclaimable after the previous pass */
-	uint64_t committed_index;
-	uint64_t committed_term;
+	PersistMeta meta;	   /* as of the last batch that was written */
+	Vacuum *vacuum;		   /* the running pass, or NULL */
+	uint64_t vacuum_seqno; /* of that pass, or of the last one */
+	bool is_defragmenting; /* it is a full pass */
 	uint64_t bytes_since_checkpoint;
-	bool is_urgent; /* such a batch waits for its checkpoint */
-	bool is_dirty;	/* committed since the last checkpoint */
+	bool is_dirty; /* changed since the last checkpoint */
 	int64_t dirty_since_ms;
+	bool has_dropped_files; /* since the last checkpoint */
+	bool has_warned;		/* of a full volume, likewise */
+	bool gives_up_for_stop; /* see check() for these two */
+	int failure;
 } Persist;
 
 static Persist persist;
@@ -157,146 +137,86 @@ static void batch_destroy(Batch *batch);
 static void batch_recycle(Batch *batch);
 static uint64_t queue_limit(void);
 static void wait_for_room(uint64_t bytes);
-static bool has_room_for(uint64_t bytes);
-static bool may_spill(uint64_t bytes);
-static void spill_queue(void);
-static uint64_t spill_batches(BatchQueue *batches, SpillFile **file);
-static void drop_empty_spill(void);
 static void enqueue(Batch *batch);
 static uint64_t batch_bytes(const Batch *batch);
 static void add_change(uint8_t what, int table, Bytes key, Bytes value);
 static void *persist_main(void *arg);
-static bool take_batches(BatchQueue *batches);
+static uint64_t request_vacuum(bool is_full);
 static void leave_rest(void);
+static bool take_batch(Batch **batch);
 static void linger(void);
 static uint64_t linger_bytes(void);
-static void write_batches(BatchQueue *batches);
-static bool defragment_is_due(void);
-static bool is_defragmenting(void);
-static void set_in_step(bool on);
-static void defragment_step(void);
-static bool needs_another_pass(void);
-static void apply_changes(const Batch *batch);
-static void apply_encoded(Bytes changes);
-static void put_progress(const Batch *last);
-static void put_number(Bytes name, uint64_t number);
+static void write_batch(Batch *batch);
+static void write_change(Cursor *changes);
+static void vacuum_if_due(void);
+static void finish_vacuum(void);
+static void count_work(uint64_t bytes);
 static bool checkpoint_is_due(void);
-static uint64_t checkpoint_limit(void);
 static int64_t checkpoint_deadline_ms(void);
+static bool is_worth_a_checkpoint(void);
 static void checkpoint(void);
-static void check(int rc, const char *what);
-static int put_meta(void *arg, Bytes key, Bytes value);
-static int initialise_records(const TableOps *ops, TableEnv *env,
-							  const PersistMeta *meta);
-static void number_record_make(uint64_t number,
-							   uint8_t record[NUMBER_RECORD_BYTES]);
+static bool wait_for_space(int error);
+static void check(int rc);
 
 /*
  * Create the tables with their first records, and make them durable.  fill,
  * which may be NULL, adds more.  Any failure is FATAL.
  */
 void
-persist_initialise(const TableOps *ops, const char *dir,
-				   const PersistMeta *meta, PersistFillFn fill, void *arg)
+persist_initialise(const char *dir, const PersistMeta *meta, PersistFillFn fill,
+				   void *arg)
 {
-	TableEnv *env;
-	int rc = ops->open(dir, true, &env);
+	static const uint8_t off[] = {0};
+	static const uint8_t one[] = {0, 0, 0, 0, 0, 0, 0, 1};
+	Tables *tables;
 
-	if (rc == EEXIST)
-		elog_fatal_hint(NULL, "Specify an empty data directory.",
-						"tables already exist in \"%s\"", dir);
-	if (rc != 0)
-		elog_fatal("could not create tables in \"%s\": %s", dir,
-				   ops->text(NULL, rc));
-	if ((rc = ops->txn_begin(env)) != 0 ||
-		(rc = initialise_records(ops, env, meta)) != 0 ||
-		(rc = INJECTION_POINT("init-records-written")) != 0 ||
-		(rc = ops->commit(env)) != 0 ||
-		(rc = INJECTION_POINT("init-records-committed")) != 0 ||
-		(fill != NULL && (rc = fill(arg, ops, env)) != 0) ||
-		(rc = ops->checkpoint(env)) != 0)
-		elog_fatal("could not write the first records of the tables in "
-				   "\"%s\": %s",
-				   dir, ops->text(env, rc));
-	ops->close(env);
+	(void) tables_create(dir, &tables);
+	(void) meta_write(tables, meta);
+	(void) tables_put(tables, TABLE_AUTH, AUTH_KEY_ENABLED,
+					  bytes_make(off, sizeof(off)));
+	(void) tables_put(tables, TABLE_AUTH, AUTH_KEY_REVISION,
+					  bytes_make(one, sizeof(one)));
+	if (fill != NULL)
+		fill(arg, tables);
+	(void) INJECTION_POINT("init-records-written");
+	tables_require(tables, tables_checkpoint(tables));
+	tables_close(tables);
 }
 
 /*
- * Pass each row of the table "meta" to put().  Stops at the first error and
- * returns it.
- */
-int
-tables_write_meta(const PersistMeta *meta, MetaPutFn put, void *arg)
-{
-	const struct
-	{
-		Bytes name;
-		uint64_t number;
-	} numbers[] = {
-		{META_FORMAT, TABLES_FORMAT_VERSION},
-		{META_CLUSTER_ID, meta->cluster_id},
-		{META_MEMBER_ID, meta->member_id},
-		{META_APPLIED_INDEX, meta->applied_index},
-		{META_APPLIED_TERM, meta->applied_term},
-		{META_KV_REVISION, (uint64_t) meta->kv_revision},
-		{META_COMPACTED_REVISION, (uint64_t) meta->compacted_revision},
-		{META_CONFIGURATION_INDEX, meta->configuration_index},
-	};
-	Buf configuration;
-	int rc = 0;
-
-	for (size_t i = 0; rc == 0 && i < lengthof(numbers); i++)
-	{
-		uint8_t record[NUMBER_RECORD_BYTES];
-
-		number_record_make(numbers[i].number, record);
-		rc = put(arg, numbers[i].name, bytes_make(record, sizeof(record)));
-	}
-	buf_init(&configuration, NULL);
-	buf_put_u8(&configuration, TABLES_RECORD_VERSION);
-	buf_append(&configuration, meta->configuration.data,
-			   meta->configuration.len);
-	if (rc == 0)
-		rc = put(arg, META_CONFIGURATION, buf_bytes(&configuration));
-	buf_free(&configuration);
-	return rc;
-}
-
-/*
- * Open the tables and load them in the calling thread.  Batches can be
- * submitted only after persist_start_thread().
+ * Open the tables and load them in the calling thread.  No file changes, and no
+ * batch can be submitted, before persist_start_thread().
  */
 void
 persist_open_and_load(const PersistOptions *options, PersistMeta *meta)
 {
-	TableReader reader;
-	int rc;
-
 	Assert(options->load != NULL);
 	persist = (Persist) {.options = *options};
-	rc = options->ops->open(options->dir, false, &persist.env);
-	if (rc != 0)
-		elog_fatal_hint(NULL, tables_hint(rc),
-						"could not open the tables in \"%s\": %s", options->dir,
-						options->ops->text(NULL, rc));
 	pthread_mutex_init(&persist.lock, NULL);
 	pthread_cond_init(&persist.has_work, NULL);
 	pthread_cond_init(&persist.has_room, NULL);
-
-	reader = (TableReader) {.ops = options->ops, .env = persist.env};
-	tables_read_meta(&reader, meta);
-	options->load(&reader, meta);
-	persist.committed_index = meta->applied_index;
-	persist.committed_term = meta->applied_term;
 	TAILQ_INIT(&persist.queue);
 	persist.filling = batch_create();
+
+	/* the first read reports a failure */
+	(void) tables_open(options->dir, &persist.tables);
+	meta_read(persist.tables, &persist.meta);
+	*meta = persist.meta;
+	buf_init(&meta->configuration, NULL);
+	buf_append(&meta->configuration, persist.meta.configuration.data,
+			   persist.meta.configuration.len);
+	options->load(persist.tables, meta);
 }
 
+/* Delete what a crash has left, and start the thread.  A failure is FATAL. */
 void
 persist_start_thread(void)
 {
-	Assert(persist.env != NULL && !persist.has_thread);
-	doublewrite_set_progress_hook(persist.options.on_progress);
+	const TableHooks hooks = {persist.options.on_progress, wait_for_space};
+
+	Assert(persist.tables != NULL && !persist.has_thread);
+	tables_require(persist.tables,
+				   tables_begin_writing(persist.tables, &hooks));
 	persist.thread = thread_start(persist_main, "the persist thread");
 	persist.has_thread = true;
 }
@@ -320,17 +240,8 @@ persist_remove(int table, Bytes key)
 void
 persist_configuration(Bytes encoded, uint64_t index)
 {
-	Buf record;
-	uint8_t number[NUMBER_RECORD_BYTES];
-
-	buf_init(&record, NULL);
-	buf_put_u8(&record, TABLES_RECORD_VERSION);
-	buf_append(&record, encoded.data, encoded.len);
-	persist_put(TABLE_META, META_CONFIGURATION, buf_bytes(&record));
-	buf_free(&record);
-	number_record_make(index, number);
-	persist_put(TABLE_META, META_CONFIGURATION_INDEX,
-				bytes_make(number, sizeof(number)));
+	add_change(CHANGE_CONFIGURATION, TABLE_META,
+			   bytes_make(&index, sizeof(index)), encoded);
 }
 
 void
@@ -396,24 +307,6 @@ persist_keeps_up(void)
 	return has_room;
 }
 
-/*
- * May compaction queue more removals?  Removing a long record takes little room
- * in the queue but a long time, so the queued work is measured instead of the
- * bytes.
- */
-bool
-persist_has_room_for_removals(void)
-{
-	bool has_room;
-
-	pthread_mutex_lock(&persist.lock);
-	Assert(persist.queued_work_bytes >= persist.queued_bytes);
-	has_room = persist.queued_work_bytes - persist.queued_bytes <
-			   persist.options.queue_bytes;
-	pthread_mutex_unlock(&persist.lock);
-	return has_room;
-}
-
 uint64_t
 persist_backlog_bytes(void)
 {
@@ -427,17 +320,16 @@ persist_limit_backlog(uint64_t bytes)
 	backlog_limit = bytes;
 }
 
+void
+persist_vacuum(void)
+{
+	(void) request_vacuum(false);
+}
+
 uint64_t
 persist_defragment(void)
 {
-	uint64_t seqno;
-
-	pthread_mutex_lock(&persist.lock);
-	seqno = ++persist.defragment_wanted;
-	persist.defragment_after = persist.queued_bytes;
-	pthread_cond_signal(&persist.has_work);
-	pthread_mutex_unlock(&persist.lock);
-	return seqno;
+	return request_vacuum(true);
 }
 
 /*
@@ -458,15 +350,22 @@ persist_stop(void)
 		pthread_join(persist.thread, NULL);
 		leave_rest();
 	}
-	persist.options.ops->close(persist.env);
+	if (persist.vacuum != NULL)
+		(void) vacuum_end(persist.vacuum);
+	tables_close(persist.tables);
 	batch_destroy(persist.filling);
 	batch_destroy(persist.spare);
-	spill_destroy(persist.spill);
-	buf_free(&persist.defragment_from);
+	buf_free(&persist.meta.configuration);
 	pthread_cond_destroy(&persist.has_work);
 	pthread_cond_destroy(&persist.has_room);
 	pthread_mutex_destroy(&persist.lock);
-	persist = (Persist) {.env = NULL};
+	persist = (Persist) {.tables = NULL};
+}
+
+TableSizes
+persist_measure(void)
+{
+	return tables_measure(persist.tables);
 }
 
 /* Drop what the thread has not written; the next start has it from the log. */
@@ -487,16 +386,26 @@ leave_rest(void)
 				  n);
 }
 
-uint64_t
-persist_size_bytes(void)
+/*
+ * Have a pass begin after the batches that are queued now, which may contain
+ * the removals that it is for.  Returns the number of the request.
+ */
+static uint64_t
+request_vacuum(bool is_full)
 {
-	return persist.options.ops->size_bytes(persist.env);
-}
+	uint64_t seqno;
 
-uint64_t
-persist_reclaimable_bytes(void)
-{
-	return persist.options.ops->reclaimable_bytes(persist.env);
+	pthread_mutex_lock(&persist.lock);
+	seqno = ++persist.last_seqno;
+	if (is_full)
+		persist.full_seqno = seqno;
+	if (TAILQ_EMPTY(&persist.queue))
+		persist.due_seqno = seqno;
+	else
+		TAILQ_LAST(&persist.queue, BatchQueue)->vacuum_seqno = seqno;
+	pthread_cond_signal(&persist.has_work);
+	pthread_mutex_unlock(&persist.lock);
+	return seqno;
 }
 
 static Batch *
@@ -523,8 +432,7 @@ batch_destroy(Batch *batch)
 static void
 batch_recycle(Batch *batch)
 {
-	if (persist.spare != NULL || batch->changes.cap > BATCH_KEEP_BYTES ||
-		batch->is_spilled)
+	if (persist.spare != NULL || batch->changes.cap > BATCH_KEEP_BYTES)
 	{
 		batch_destroy(batch);
 		return;
@@ -533,6 +441,7 @@ batch_recycle(Batch *batch)
 	batch->nchanges = 0;
 	batch->work_bytes = 0;
 	batch->is_urgent = false;
+	batch->vacuum_seqno = 0;
 	batch->nsubmits = 1;
 	persist.spare = batch;
 }
@@ -551,124 +460,14 @@ queue_limit(void)
 static void
 wait_for_room(uint64_t bytes)
 {
-	while (!has_room_for(bytes))
+	while (persist.queued_bytes > 0 &&
+		   persist.queued_bytes + bytes > queue_limit())
 	{
-		if (may_spill(bytes))
-			spill_queue();
-		if (has_room_for(bytes))
-			break;
 		persist.is_full = true;
 		pthread_cond_signal(&persist.has_work);
 		pthread_cond_wait(&persist.has_room, &persist.lock);
 	}
 	persist.is_full = false;
-}
-
-/* Lock held.  Only the changes in memory count. */
-static bool
-has_room_for(uint64_t bytes)
-{
-	const uint64_t held = persist.queued_bytes - persist.spilled_bytes;
-
-	Assert(persist.queued_bytes >= persist.spilled_bytes);
-	return held == 0 || held + bytes <= queue_limit();
-}
-
-/*
- * May the queue be spilled for a batch of this size?  This remains allowed
- * after a step until the file is read back, or apply would wait for all of it.
- * Lock held.
- */
-static bool
-may_spill(uint64_t bytes)
-{
-	const uint64_t held = persist.queued_bytes - persist.spilled_bytes;
-
-	return (persist.is_in_step || persist.spill != NULL) &&
-		   persist.spill_used_bytes + held + bytes <=
-			   size_min(SPILL_MAX_BYTES, backlog_limit);
-}
-
-/*
- * Thread: apply.  Move the changes of all waiting batches to the spill file.
- * Lock held, but released for the writes.  The batches are off the queue
- * meanwhile; they are its end, so putting them back preserves the order.
- */
-static void
-spill_queue(void)
-{
-	BatchQueue batches = TAILQ_HEAD_INITIALIZER(batches);
-	SpillFile *file = persist.spill;
-	uint64_t bytes;
-	Batch *batch;
-
-	Assert(!persist.is_spilling);
-	while ((batch = TAILQ_LAST(&persist.queue, BatchQueue)) != NULL &&
-		   !batch->is_spilled)
-	{
-		TAILQ_REMOVE(&persist.queue, batch, link);
-		TAILQ_INSERT_HEAD(&batches, batch, link);
-	}
-	persist.is_spilling = true;
-	pthread_mutex_unlock(&persist.lock);
-	bytes = spill_batches(&batches, &file);
-	pthread_mutex_lock(&persist.lock);
-	persist.is_spilling = false;
-	if (persist.spill == NULL)
-		persist.spill = file;
-	persist.spilled_bytes += bytes;
-	persist.spill_used_bytes += bytes;
-	TAILQ_CONCAT(&persist.queue, &batches, link);
-	pthread_cond_signal(&persist.has_work);
-}
-
-/*
- * Thread: apply.  Write batches to *file, which is created if it is NULL.
- * Returns the bytes that they had in the queue.  After an error, such as a full
- * volume, the other batches stay in memory, and apply has to wait.
- */
-static uint64_t
-spill_batches(BatchQueue *batches, SpillFile **file)
-{
-	uint64_t bytes = 0;
-	Batch *batch;
-
-	TAILQ_FOREACH (batch, batches, link)
-	{
-		if (*file == NULL)
-			*file = spill_create(persist.options.dir);
-		if (*file == NULL ||
-			(errno = spill_write(*file, buf_bytes(&batch->changes),
-								 &batch->spilled_offset)) != 0)
-		{
-			elog_warning("writes are waiting for a defragmentation: could not "
-						 "write a temporary file in \"%s\": %s",
-						 persist.options.dir, strerror(errno));
-			break;
-		}
-		batch->is_spilled = true;
-		batch->spilled_len = batch->changes.len;
-		buf_free(&batch->changes);
-		bytes += batch_bytes(batch);
-	}
-	return bytes;
-}
-
-/* Thread: persist.  Remove the spill file once all of it is in the tables. */
-static void
-drop_empty_spill(void)
-{
-	SpillFile *file = NULL;
-
-	pthread_mutex_lock(&persist.lock);
-	if (persist.spilled_bytes == 0 && !persist.is_spilling)
-	{
-		file = persist.spill;
-		persist.spill = NULL;
-		persist.spill_used_bytes = 0;
-	}
-	pthread_mutex_unlock(&persist.lock);
-	spill_destroy(file);
 }
 
 /*
@@ -680,8 +479,7 @@ enqueue(Batch *batch)
 {
 	Batch *tail = TAILQ_LAST(&persist.queue, BatchQueue);
 
-	if (tail != NULL && !tail->is_spilled && !batch->is_urgent &&
-		tail->nchanges + batch->nchanges <= TRANSACTION_CHANGES &&
+	if (tail != NULL && !batch->is_urgent &&
 		tail->work_bytes + batch->work_bytes <= BATCH_KEEP_BYTES)
 	{
 		buf_append(&tail->changes, batch->changes.data, batch->changes.len);
@@ -705,11 +503,10 @@ enqueue(Batch *batch)
 static uint64_t
 batch_bytes(const Batch *batch)
 {
-	return batch->nsubmits * sizeof(*batch) + batch->changes.len +
-		   batch->spilled_len;
+	return batch->nsubmits * sizeof(*batch) + batch->changes.len;
 }
 
-/* Append a put or a removal to the batch that is being filled. */
+/* Append a change to the batch that is being filled. */
 static void
 add_change(uint8_t what, int table, Bytes key, Bytes value)
 {
@@ -719,79 +516,63 @@ add_change(uint8_t what, int table, Bytes key, Bytes value)
 	buf_put_u8(changes, what);
 	buf_put_u8(changes, (uint8_t) table);
 	buf_put_bytes(changes, key);
-	if (what == CHANGE_PUT)
-		buf_put_bytes(changes, value);
+	buf_put_bytes(changes, value);
 	persist.filling->nchanges++;
 }
 
-/* Thread: persist. */
+/* ---- Thread: persist ---- */
+
+/* Write batches, vacuum steps and checkpoints until the stop. */
 static void *
 persist_main(void *arg)
 {
-	BatchQueue batches;
+	Batch *batch;
 
 	(void) pthread_setname_np(pthread_self(), "clav persist");
-	while (take_batches(&batches))
+	while (take_batch(&batch))
 	{
-		if (!TAILQ_EMPTY(&batches))
-			write_batches(&batches);
-		drop_empty_spill();
-		if (persist.is_urgent || checkpoint_is_due())
+		const bool is_urgent = batch != NULL && batch->is_urgent;
+
+		if (batch != NULL)
+			write_batch(batch);
+		if (is_urgent || checkpoint_is_due())
 			checkpoint();
-		persist.is_urgent = false;
-		if (is_defragmenting())
-		{
-			set_in_step(true);
-			defragment_step();
-			set_in_step(false);
-		}
+		vacuum_if_due();
 	}
-	if (persist.is_dirty)
-		checkpoint();
+	checkpoint();
 	return NULL;
 }
 
 /*
- * Wait for batches, and take those for one transaction from the queue; none if
- * a checkpoint or defragmentation is due instead.  False if the thread must
- * end, because the queue is empty or the time for the stop is over.
+ * Wait for a batch and take it from the queue; NULL if a checkpoint or a vacuum
+ * step is due instead.  False if the thread must end, because the queue is
+ * empty or the time for the stop is over.
  */
 static bool
-take_batches(BatchQueue *batches)
+take_batch(Batch **batch)
 {
-	Batch *batch;
-	uint32_t nchanges = 0;
-	uint64_t work_bytes = 0;
-	bool is_time = false;
+	const int64_t until_ms = checkpoint_deadline_ms();
+	bool is_time = persist.vacuum != NULL;
 	bool go_on;
 
-	TAILQ_INIT(batches);
 	pthread_mutex_lock(&persist.lock);
 	while (TAILQ_EMPTY(&persist.queue) && !persist.is_stopping && !is_time &&
-		   !defragment_is_due())
+		   persist.due_seqno == persist.vacuum_seqno)
 	{
 		if (!persist.is_dirty)
 			pthread_cond_wait(&persist.has_work, &persist.lock);
 		else
-			is_time = !thread_wait_until(&persist.has_work, &persist.lock,
-										 checkpoint_deadline_ms());
+			is_time =
+				!thread_wait_until(&persist.has_work, &persist.lock, until_ms);
 	}
 	linger();
-	if (persist.is_stopping && clock_monotonic_ms() >= persist.stop_until_ms)
+	*batch = TAILQ_FIRST(&persist.queue);
+	go_on = !persist.is_stopping ||
+			(*batch != NULL && clock_monotonic_ms() < persist.stop_until_ms);
+	if (go_on && *batch != NULL)
 	{
-		pthread_mutex_unlock(&persist.lock);
-		return false;
-	}
-	go_on = !TAILQ_EMPTY(&persist.queue) || !persist.is_stopping;
-	while ((batch = TAILQ_FIRST(&persist.queue)) != NULL &&
-		   (TAILQ_EMPTY(batches) ||
-			(nchanges + batch->nchanges <= TRANSACTION_CHANGES &&
-			 work_bytes + batch->work_bytes <= PERSIST_STEP_BYTES)))
-	{
-		work_bytes += batch->work_bytes;
-		nchanges += batch->nchanges;
-		TAILQ_REMOVE(&persist.queue, batch, link);
-		TAILQ_INSERT_TAIL(batches, batch, link);
+		TAILQ_REMOVE(&persist.queue, *batch, link);
+		persist.due_seqno = size_max(persist.due_seqno, (*batch)->vacuum_seqno);
 	}
 	pthread_mutex_unlock(&persist.lock);
 	return go_on;
@@ -803,7 +584,7 @@ linger(void)
 {
 	while (!TAILQ_EMPTY(&persist.queue) &&
 		   persist.queued_work_bytes < linger_bytes() && !persist.is_full &&
-		   !persist.is_stopping && persist.defragment_running == 0)
+		   !persist.is_stopping && persist.vacuum == NULL)
 	{
 		if (!thread_wait_until(&persist.has_work, &persist.lock,
 							   persist.linger_until_ms))
@@ -813,7 +594,7 @@ linger(void)
 
 /*
  * The queued work that ends linger().  Most of a small queue must stay free for
- * the changes that arrive during the transaction.
+ * the changes that arrive while a batch is written.
  */
 static uint64_t
 linger_bytes(void)
@@ -821,309 +602,218 @@ linger_bytes(void)
 	return size_min(LINGER_MAX_BYTES, queue_limit() / 4);
 }
 
-/* All batches of the list in one transaction, with the progress of the last. */
+/* Pass a batch to the tables, and give its room in the queue back. */
 static void
-write_batches(BatchQueue *batches)
+write_batch(Batch *batch)
 {
-	const TableOps *ops = persist.options.ops;
+	Cursor changes = cursor_make(buf_bytes(&batch->changes));
 	int64_t begun_us;
-	uint64_t bytes = 0;
-	const Batch *last = TAILQ_LAST(batches, BatchQueue);
-	Batch *batch;
 
 	if (persist.options.before_write != NULL)
 		persist.options.before_write();
 	begun_us = clock_monotonic_us();
-	check(ops->txn_begin(persist.env), "begin a transaction on");
-	TAILQ_FOREACH (batch, batches, link)
-	{
-		apply_changes(batch);
-		check(INJECTION_POINT("persist-in-transaction"), "write to");
-		bytes += batch_bytes(batch);
-		persist.bytes_since_checkpoint += batch->work_bytes;
-		persist.is_urgent |= batch->is_urgent;
-	}
-	put_progress(last);
-	check(INJECTION_POINT("persist-before-commit"), "commit to");
-	check(ops->commit(persist.env), "commit to");
-	check(INJECTION_POINT("persist-after-commit"), "commit to");
+	(void) INJECTION_POINT("persist-before-batch");
+	while (cursor_left(&changes) > 0)
+		write_change(&changes);
+	(void) INJECTION_POINT("persist-after-batch");
 	histogram_observe(HISTOGRAM_TABLE_COMMIT, clock_monotonic_us() - begun_us);
 
-	persist.committed_index = last->index;
-	persist.committed_term = last->term;
-	if (!persist.is_dirty)
-		persist.dirty_since_ms = clock_monotonic_ms();
-	persist.is_dirty = true;
+	persist.meta.applied_index = batch->index;
+	persist.meta.applied_term = batch->term;
+	persist.meta.kv_revision = batch->kv_revision;
+	persist.meta.compacted_revision = batch->compacted_revision;
+	count_work(batch->work_bytes);
 
 	pthread_mutex_lock(&persist.lock);
-	while ((batch = TAILQ_FIRST(batches)) != NULL)
-	{
-		TAILQ_REMOVE(batches, batch, link);
-		persist.queued_work_bytes -= batch->work_bytes;
-		if (batch->is_spilled)
-			persist.spilled_bytes -= batch_bytes(batch);
-		batch_recycle(batch);
-	}
-	Assert(persist.queued_bytes >= bytes);
-	persist.queued_bytes -= bytes;
-	persist.defragment_after -= size_min(persist.defragment_after, bytes);
+	Assert(persist.queued_bytes >= batch_bytes(batch));
+	persist.queued_bytes -= batch_bytes(batch);
+	persist.queued_work_bytes -= batch->work_bytes;
+	batch_recycle(batch);
 	pthread_cond_signal(&persist.has_room);
 	pthread_mutex_unlock(&persist.lock);
 }
 
-/*
- * The removals of an earlier compaction come first, and so do the changes that
- * arrived during the previous step.  Lock held.
- */
-static bool
-defragment_is_due(void)
-{
-	return persist.defragment_wanted > persist.defragment_done &&
-		   persist.defragment_after == 0 && persist.spill == NULL &&
-		   !persist.is_spilling;
-}
-
-/*
- * Is a step due?  Start a defragmentation for the newest sequence number,
- * unless one is running.
- */
-static bool
-is_defragmenting(void)
-{
-	uint64_t seqno;
-
-	pthread_mutex_lock(&persist.lock);
-	seqno = defragment_is_due() && !persist.is_stopping ?
-				persist.defragment_wanted :
-				0;
-	pthread_mutex_unlock(&persist.lock);
-	if (seqno != 0 && persist.defragment_running == 0)
-	{
-		persist.defragment_running = seqno;
-		persist.defragment_table = 0;
-		persist.defragment_from.len = 0;
-		persist.defragment_left_bytes = UINT64_MAX;
-	}
-	return seqno != 0;
-}
-
-/* Thread: persist.  Note that a step begins or ends; see may_spill(). */
+/* Carry out the next change of a batch. */
 static void
-set_in_step(bool on)
+write_change(Cursor *changes)
 {
-	pthread_mutex_lock(&persist.lock);
-	persist.is_in_step = on;
-	persist.defragment_after = persist.queued_bytes;
-	pthread_cond_signal(&persist.has_room);
-	pthread_mutex_unlock(&persist.lock);
-}
-
-/*
- * Defragment a part of one table.  The thread writes batches between the
- * steps, so that the tables keep up with apply.  A step that fails has changed
- * nothing; the rest of the tables is then skipped.
- */
-static void
-defragment_step(void)
-{
-	const TableOps *ops = persist.options.ops;
-	uint64_t bytes =
-		DEFRAGMENT_FACTOR *
-		size_min(checkpoint_limit(), DEFRAGMENT_MAX_BYTES / DEFRAGMENT_FACTOR);
-	int rc = ops->compact(persist.env, persist.defragment_table,
-						  &persist.defragment_from, &bytes);
-
-	(void) INJECTION_POINT("persist-defragment-step");
-	persist.bytes_since_checkpoint += bytes;
-	if (rc != 0)
-		elog_warning("could not defragment table \"%s\": %s",
-					 table_name(persist.defragment_table),
-					 ops->text(persist.env, rc));
-	if (rc == 0 && persist.defragment_from.len > 0)
-		return;
-	persist.defragment_from.len = 0;
-	if (rc == 0 && ++persist.defragment_table < TABLE_COUNT)
-		return;
-	/* this shortens the files and removes old log files */
-	checkpoint();
-	persist.defragment_table = 0;
-	if (rc == 0 && needs_another_pass())
-		return;
-	persist.defragment_done = persist.defragment_running;
-	persist.defragment_running = 0;
-	if (persist.options.on_defragmented != NULL)
-		persist.options.on_defragmented(persist.options.arg,
-										persist.defragment_done, rc);
-}
-
-/*
- * A pass over the tables frees pages as it merges leaves, and can leave them in
- * the middle of a file.  Only the next pass moves the end of the file there.
- * Passes continue while each halves the remainder, so they end even if clients
- * keep freeing space.
- */
-static bool
-needs_another_pass(void)
-{
-	const uint64_t before = persist.defragment_left_bytes;
-
-	persist.defragment_left_bytes = persist_reclaimable_bytes();
-	return persist.defragment_left_bytes > 0 &&
-		   persist.defragment_left_bytes < before / 2;
-}
-
-/* Thread: persist, in a transaction. */
-static void
-apply_changes(const Batch *batch)
-{
-	Buf spilled = {0};
-
-	/* persist.spill does not change while a batch is in that file */
-	if (batch->is_spilled)
-		check(spill_read(persist.spill, batch->spilled_offset,
-						 batch->spilled_len, &spilled),
-			  "read the temporary file of");
-	apply_encoded(buf_bytes(batch->is_spilled ? &spilled : &batch->changes));
-	buf_free(&spilled);
-}
-
-/* The work of apply_changes(), for the encoded changes of one batch. */
-static void
-apply_encoded(Bytes changes)
-{
-	const TableOps *ops = persist.options.ops;
-	Cursor cur = cursor_make(changes);
 	uint8_t what;
 	uint8_t table;
 	Bytes key;
 	Bytes value;
 
-	while (cursor_left(&cur) > 0)
+	/* PANIC, because only damaged memory can cause this */
+	if (!cursor_get_u8(changes, &what) || !cursor_get_u8(changes, &table) ||
+		!cursor_get_bytes(changes, &key) || !cursor_get_bytes(changes, &value))
+		elog_panic("a batch for the tables is damaged in memory");
+	if (what == CHANGE_PUT)
+		check(tables_put(persist.tables, (TableId) table, key, value));
+	else if (what == CHANGE_REMOVE)
+		check(tables_remove(persist.tables, (TableId) table, key));
+	else
 	{
-		bool ok = cursor_get_u8(&cur, &what) && cursor_get_u8(&cur, &table) &&
-				  cursor_get_bytes(&cur, &key);
-
-		if (ok && what == CHANGE_PUT)
-		{
-			ok = cursor_get_bytes(&cur, &value);
-			if (ok)
-				check(ops->put(persist.env, (TableId) table, key, value),
-					  "write to");
-		}
-		else if (ok)
-			check(ops->remove(persist.env, (TableId) table, key),
-				  "remove from");
-		/* PANIC, because only damaged memory can cause this */
-		if (!ok)
-			elog_panic("a batch for the tables is damaged in memory");
+		Assert(what == CHANGE_CONFIGURATION && key.len == sizeof(uint64_t));
+		memcpy(&persist.meta.configuration_index, key.data, sizeof(uint64_t));
+		persist.meta.configuration.len = 0;
+		buf_append(&persist.meta.configuration, value.data, value.len);
 	}
 }
 
 /*
- * Record the log position that the tables will have reached with this
- * transaction.
+ * Take a step of the running pass, or of a new one for all requests that are
+ * due.  Dropped files count as work, so that a checkpoint deletes them before
+ * they fill the volume, and never has many to delete.
  */
 static void
-put_progress(const Batch *last)
+vacuum_if_due(void)
 {
-	put_number(META_APPLIED_INDEX, last->index);
-	put_number(META_APPLIED_TERM, last->term);
-	put_number(META_KV_REVISION, (uint64_t) last->kv_revision);
-	put_number(META_COMPACTED_REVISION, (uint64_t) last->compacted_revision);
+	uint64_t dropped_bytes;
+	bool is_stopping;
+
+	pthread_mutex_lock(&persist.lock);
+	is_stopping = persist.is_stopping;
+	if (persist.vacuum == NULL && persist.due_seqno > persist.vacuum_seqno)
+	{
+		persist.is_defragmenting = persist.full_seqno > persist.vacuum_seqno;
+		persist.vacuum_seqno = persist.due_seqno;
+		persist.vacuum = vacuum_begin(persist.tables, persist.is_defragmenting);
+	}
+	pthread_mutex_unlock(&persist.lock);
+	if (persist.vacuum == NULL || is_stopping)
+		return;
+	check(vacuum_step(persist.vacuum, &dropped_bytes));
+	if (dropped_bytes > 0)
+	{
+		count_work(dropped_bytes);
+		persist.has_dropped_files = true;
+	}
+	if (vacuum_is_done(persist.vacuum))
+		finish_vacuum();
+	else
+		(void) INJECTION_POINT("persist-vacuum-step");
 }
 
-/* Write a number to the table "meta". */
+/* Delete the files that the pass has dropped, and report its end. */
 static void
-put_number(Bytes name, uint64_t number)
+finish_vacuum(void)
 {
-	uint8_t record[NUMBER_RECORD_BYTES];
+	int rc = vacuum_end(persist.vacuum);
 
-	number_record_make(number, record);
-	check(persist.options.ops->put(persist.env, TABLE_META, name,
-								   bytes_make(record, sizeof(record))),
-		  "write to");
+	persist.vacuum = NULL;
+	if (persist.is_defragmenting ||
+		(persist.has_dropped_files && is_worth_a_checkpoint()))
+		checkpoint();
+	if (persist.failure != 0)
+		rc = persist.failure;
+	if (persist.options.on_vacuumed != NULL)
+		persist.options.on_vacuumed(
+			persist.options.arg,
+			persist.is_defragmenting ? persist.vacuum_seqno : 0, rc);
 }
 
+/* The tables have changed, and a checkpoint would free so many more bytes. */
+static void
+count_work(uint64_t bytes)
+{
+	if (!persist.is_dirty)
+		persist.dirty_since_ms = clock_monotonic_ms();
+	persist.is_dirty = true;
+	persist.bytes_since_checkpoint += bytes;
+}
+
+/* Do the work, the memory or the time call for a checkpoint? */
 static bool
 checkpoint_is_due(void)
 {
-	return persist.bytes_since_checkpoint >= checkpoint_limit() ||
-		   (persist.is_dirty &&
-			clock_monotonic_ms() >= checkpoint_deadline_ms());
+	return persist.bytes_since_checkpoint >=
+			   size_min(persist.options.checkpoint_bytes, backlog_limit) ||
+		   tables_need_checkpoint(persist.tables) ||
+		   clock_monotonic_ms() >= checkpoint_deadline_ms();
 }
 
-/* The work after which a checkpoint is due. */
-static uint64_t
-checkpoint_limit(void)
-{
-	return size_min(persist.options.checkpoint_bytes, backlog_limit);
-}
-
+/* The time for a checkpoint, if the tables have changed. */
 static int64_t
 checkpoint_deadline_ms(void)
 {
-	return persist.dirty_since_ms + persist.options.checkpoint_interval_ms;
+	return persist.dirty_since_ms +
+		   (int64_t) persist.options.checkpoint_interval_ms *
+			   (is_worth_a_checkpoint() ? 1 : MAX_POSTPONED_INTERVALS);
 }
 
-/* Make all committed changes durable, and report their index. */
+/*
+ * Is the cost of a checkpoint in proportion to what it frees?  Otherwise one
+ * new lease would rewrite a table of 100 000 in every interval.
+ */
+static bool
+is_worth_a_checkpoint(void)
+{
+	return tables_measure(persist.tables).checkpoint_bytes <=
+		   CHEAP_CHECKPOINT_BYTES +
+			   CHECKPOINT_COST_FACTOR * persist.bytes_since_checkpoint;
+}
+
+/* Make the changes durable, if there are any, and report their index. */
 static void
 checkpoint(void)
 {
-	bool has_news = persist.is_dirty;
-
-	check(INJECTION_POINT("persist-before-checkpoint"), "checkpoint");
-	check(persist.options.ops->checkpoint(persist.env), "checkpoint");
-	check(INJECTION_POINT("persist-after-checkpoint"), "checkpoint");
-	persist.is_dirty = false;
+	if (!persist.is_dirty)
+		return;
+	(void) INJECTION_POINT("persist-before-checkpoint");
+	check(meta_write(persist.tables, &persist.meta));
+	check(tables_checkpoint(persist.tables));
+	if (persist.failure != 0)
+		return;
+	(void) INJECTION_POINT("persist-after-checkpoint");
+	persist.is_dirty = persist.has_dropped_files = persist.has_warned = false;
 	persist.bytes_since_checkpoint = 0;
 	pthread_mutex_lock(&persist.lock);
 	backlog_bytes = persist.queued_bytes;
 	pthread_mutex_unlock(&persist.lock);
-	(void) INJECTION_POINT("persist-before-durable");
-	if (has_news && persist.options.on_durable != NULL)
-		persist.options.on_durable(persist.options.arg, persist.committed_index,
-								   persist.committed_term);
+	if (persist.options.on_durable != NULL)
+		persist.options.on_durable(persist.options.arg,
+								   persist.meta.applied_index,
+								   persist.meta.applied_term);
 }
 
-/* PANIC, not FATAL: see the head of this file */
+/*
+ * TableHooks.wait_for_space.  The member keeps serving from its memory and its
+ * raft log.  It gives up when the queue is full, because apply then stands
+ * still, and clients are better off at another member.
+ */
+static bool
+wait_for_space(int error)
+{
+	const int64_t until_ms = clock_monotonic_ms() + SPACE_RETRY_MS;
+	bool may_wait;
+
+	if (!persist.has_warned)
+		elog_write(LOG_LEVEL_WARNING, "The raft log has all changes.",
+				   elog_errno_hint(error),
+				   "waiting to write the tables in \"%s\": %s",
+				   persist.options.dir, strerror(error));
+	persist.has_warned = true;
+	pthread_mutex_lock(&persist.lock);
+	may_wait = !persist.is_full && !persist.is_stopping;
+	while (!persist.is_full && !persist.is_stopping &&
+		   thread_wait_until(&persist.has_work, &persist.lock, until_ms))
+		continue;
+	persist.gives_up_for_stop = !may_wait && persist.is_stopping;
+	pthread_mutex_unlock(&persist.lock);
+	return may_wait;
+}
+
+/*
+ * PANIC, not FATAL: see the head of this file.  A stop on a full volume only
+ * goes without its checkpoint; the tables ignore all further calls.
+ */
 static void
-check(int rc, const char *what)
+check(int rc)
 {
-	if (unlikely(rc != 0))
-		elog_panic("could not %s the tables in \"%s\": %s", what,
-				   persist.options.dir,
-				   persist.options.ops->text(persist.env, rc));
-}
-
-/* Returns 0 or the code of the put that failed. */
-static int
-initialise_records(const TableOps *ops, TableEnv *env, const PersistMeta *meta)
-{
-	static const uint8_t off[] = {0};
-	static const uint8_t one[] = {0, 0, 0, 0, 0, 0, 0, 1};
-	int rc = tables_write_meta(meta, put_meta, &(TableReader) {ops, env});
-
-	if (rc == 0)
-		rc = ops->put(env, TABLE_AUTH, AUTH_KEY_ENABLED,
-					  bytes_make(off, sizeof(off)));
-	if (rc == 0)
-		rc = ops->put(env, TABLE_AUTH, AUTH_KEY_REVISION,
-					  bytes_make(one, sizeof(one)));
-	return rc;
-}
-
-static int
-put_meta(void *arg, Bytes key, Bytes value)
-{
-	const TableReader *tables = arg;
-
-	return tables->ops->put(tables->env, TABLE_META, key, value);
-}
-
-static void
-number_record_make(uint64_t number, uint8_t record[NUMBER_RECORD_BYTES])
-{
-	record[0] = TABLES_RECORD_VERSION;
-	for (int i = 0; i < 8; i++)
-		record[1 + i] = (uint8_t) (number >> (56 - 8 * i));
+	if (likely(rc == persist.failure))
+		return;
+	if (!persist.gives_up_for_stop)
+		elog_panic("%s", tables_error(persist.tables));
+	persist.failure = rc;
+	elog_warning("stopping without a checkpoint: %s",
+				 tables_error(persist.tables));
 }

@@ -8,9 +8,7 @@
  * all were freed at once, the program that has filled the volume would take it.
  *
  * ext4 gives freed blocks to root first, if root has used up its own share.
- * The files that a start writes therefore get their blocks without a detour
- * through free space: see reserve_supply_file(), reserve_recycle_file(), and
- * allocate_ahead() in bdb.c.
+ * The reserve cannot help on such a volume.
  *
  * raftworker/diskspace.c decides on the size.  The size is not synced, because
  * no data depends on it.
@@ -24,9 +22,6 @@
 #include <sys/statvfs.h>
 #include <unistd.h>
 
-/* lib and utils */
-#include "lib/file_utils.h"
-
 /* this layer and below */
 #include "storage/tables/reserve.h"
 
@@ -34,9 +29,9 @@
 #define STEP_BYTES ((uint64_t) 2 * 1024 * 1024)
 
 /*
- * Held while the file is open for a change.  Otherwise one thread could
- * truncate the file after another has made it a part of a log.  The lock has to
- * cover the disk I/O, but only threads that may wait for the disk take it.
+ * Held while the file is open for a change, which takes several calls.  The
+ * lock has to cover the disk I/O, but only threads that may wait for the disk
+ * take it.
  */
 static pthread_mutex_t lock = PTHREAD_MUTEX_INITIALIZER;
 
@@ -78,6 +73,13 @@ reserve_adjust(const char *dir, uint64_t wanted_bytes, bool may_shrink,
 	return true;
 }
 
+/* Does this errno mean a lack of disk space? */
+bool
+reserve_is_needed(int error)
+{
+	return error == ENOSPC || error == EDQUOT;
+}
+
 /*
  * After a call has failed with this errno, free a part of the reserve if that
  * can help.  Returns true if the caller should try again.  errno is preserved.
@@ -87,8 +89,7 @@ bool
 reserve_draw(const char *dir, int error)
 {
 	const int saved = errno;
-	uint64_t held =
-		error == ENOSPC || error == EDQUOT ? reserved_bytes(dir) : 0;
+	uint64_t held = reserve_is_needed(error) ? reserved_bytes(dir) : 0;
 	bool is_drawn = held > 0 && shrink(dir, held - STEP_BYTES);
 
 	errno = saved;
@@ -101,68 +102,6 @@ reserve_draw_if_full(const char *dir)
 {
 	if (lacks_room(dir, STEP_BYTES / 2))
 		(void) reserve_draw(dir, ENOSPC);
-}
-
-/*
- * Call this before a file of so many bytes is created at path, in the same
- * directory.  If drawing makes no room for it, the last part of the reserve
- * becomes that file, which then reads as zeros.  An existing file is not
- * changed.
- */
-void
-reserve_supply_file(const char *dir, const char *path, uint64_t bytes)
-{
-	char from[PATH_MAX + sizeof(RESERVE_NAME)];
-	int fd;
-
-	Assert(bytes > 0 && bytes % STEP_BYTES == 0);
-	if (access(path, F_OK) == 0 || errno != ENOENT)
-		return;
-	while (lacks_room(dir, bytes) && reserved_bytes(dir) > bytes &&
-		   reserve_draw(dir, ENOSPC))
-		continue;
-	snprintf(from, sizeof(from), "%s/" RESERVE_NAME, dir);
-	if (!lacks_room(dir, bytes) || reserved_bytes(dir) != bytes ||
-		(fd = open_reserve(dir, 0)) < 0)
-		return;
-	/* nothing authenticates the reserve, so it could contain forged records */
-	if (ftruncate(fd, (off_t) bytes) == 0 && file_clear(fd) == 0 &&
-		fdatasync(fd) == 0)
-		(void) rename(from, path);
-	close_reserve(fd);
-}
-
-/*
- * Call this before a file of so many bytes is removed from path, in the same
- * directory.  If neither the volume nor the reserve has room for another such
- * file, this one becomes the reserve, and its contents are erased.  Returns 0,
- * also if the file stays where it is, or the errno of the directory's sync.
- */
-int
-reserve_recycle_file(const char *dir, const char *path, uint64_t bytes)
-{
-	char to[PATH_MAX + sizeof(RESERVE_NAME)];
-	struct stat st;
-	bool is_erased = false;
-	int fd;
-	int rc;
-
-	Assert(bytes > 0 && bytes % STEP_BYTES == 0);
-	snprintf(to, sizeof(to), "%s/" RESERVE_NAME, dir);
-	if (!lacks_room(dir, bytes) || reserved_bytes(dir) >= bytes ||
-		lstat(path, &st) != 0 || !is_usable(&st) || rename(path, to) != 0)
-		return 0;
-	/* first, or a power failure could leave zeros under the old name */
-	rc = file_sync_dir(dir);
-	if (rc == 0 && (fd = open_reserve(dir, 0)) >= 0)
-	{
-		is_erased = file_clear(fd) == 0 && fdatasync(fd) == 0;
-		close_reserve(fd);
-	}
-	/* a copy-on-write file system may have no room for the zeros */
-	if (!is_erased)
-		(void) unlink(to);
-	return rc;
 }
 
 /* Free all of the reserve, if there is one. */

@@ -9,7 +9,7 @@
  * server that does not start.  Messages never show values.
  *
  * This file does not interpret the records: state/apply/load.c puts them into
- * the store.  Only the table "meta" is read here.
+ * the store.
  */
 #include "server.h"
 
@@ -21,8 +21,7 @@
 #include "utils/elog.h"
 
 /* this layer and below */
-#include "persist_internal.h"
-#include "storage/encryption/keyring.h"
+#include "storage/tables/tables.h"
 
 /* longest key that a message shows */
 #define SHOWN_KEY_BYTES 64
@@ -34,53 +33,41 @@ typedef struct Scan
 	uint64_t nrecords;
 } Scan;
 
-static bool scan_record(void *arg, Bytes key, Bytes value);
-static uint64_t get_number(const TableReader *reader, Bytes name);
-static int64_t get_revision(const TableReader *reader, Bytes name);
-static void get_versioned(const TableReader *reader, Bytes name, Buf *out);
+static void count_record(void *arg, Bytes key, Bytes value);
+static void append_value(void *arg, Bytes key, Bytes value);
 static void show_key(Bytes key, Buf *out);
 
+/* Exit with the tables' message and hint unless rc is 0. */
 void
-table_get(const TableReader *reader, TableId table, Bytes key, Buf *out)
+tables_require(const Tables *tables, int rc)
 {
-	bool found;
-	int rc = reader->ops->get(reader->env, table, key, out, &found);
-
 	if (rc != 0)
-		elog_fatal_hint(NULL, tables_hint(rc),
-						"could not read \"%.*s\" in table \"%s\": %s",
-						(int) key.len, (const char *) key.data,
-						table_name(table), reader->ops->text(reader->env, rc));
-	if (!found)
+		elog_fatal_hint(NULL, tables_hint(tables), "%s", tables_error(tables));
+}
+
+/* Append the value of a small table's record, which must exist, to out. */
+void
+table_get(Tables *tables, TableId table, Bytes key, Buf *out)
+{
+	Scan scan = {.fn = append_value, .arg = out};
+
+	tables_require(tables,
+				   tables_find(tables, table, key, count_record, &scan));
+	if (scan.nrecords == 0)
 		table_refuse(table, key, "the record is missing");
 }
 
+/* Call fn for each record, and return their number. */
 uint64_t
-table_scan(const TableReader *reader, TableId table, TableRecordFn fn,
-		   void *arg)
+table_scan(Tables *tables, TableId table, TableRecordFn fn, void *arg)
 {
 	Scan scan = {.fn = fn, .arg = arg};
-	int rc = reader->ops->scan(reader->env, table, scan_record, &scan);
 
-	if (rc != 0)
-		elog_fatal_hint(NULL, tables_hint(rc),
-						"could not read table \"%s\" after %" PRIu64
-						" records: %s",
-						table_name(table), scan.nrecords,
-						reader->ops->text(reader->env, rc));
+	tables_require(tables, tables_scan(tables, table, count_record, &scan));
 	return scan.nrecords;
 }
 
-static bool
-scan_record(void *arg, Bytes key, Bytes value)
-{
-	Scan *scan = arg;
-
-	scan->fn(scan->arg, key, value);
-	scan->nrecords++;
-	return true;
-}
-
+/* Exit because of an invalid record.  The reason must not contain values. */
 void
 table_refuse(TableId table, Bytes key, const char *fmt, ...)
 {
@@ -97,101 +84,21 @@ table_refuse(TableId table, Bytes key, const char *fmt, ...)
 					table_name(table), (char *) text.data, reason);
 }
 
-/* A table that cannot be read is reported by the next reader. */
-bool
-tables_are_encrypted(const TableReader *reader)
-{
-	Buf row = {0};
-	bool found;
-	int rc =
-		reader->ops->get(reader->env, TABLE_META, META_DIGEST, &row, &found);
-
-	buf_free(&row);
-	return rc == 0 && found;
-}
-
-/* The format comes first, because it says how to read the rest. */
-void
-tables_read_meta(const TableReader *reader, PersistMeta *meta)
-{
-	uint64_t format;
-
-	if (keyring_current() == NULL && tables_are_encrypted(reader))
-		elog_fatal_hint(
-			NULL,
-			"Restore claviger.keyring, and set encryption_key_file or encryption_key_command.",
-			"the tables are encrypted, but there is no keyring");
-	format = get_number(reader, META_FORMAT);
-	if (format != TABLES_FORMAT_VERSION)
-		elog_fatal_hint(
-			NULL,
-			"Start the release that wrote them, or specify another data directory.",
-			"the tables have format %" PRIu64 "; this release "
-			"reads format %d",
-			format, TABLES_FORMAT_VERSION);
-	meta->cluster_id = get_number(reader, META_CLUSTER_ID);
-	if (meta->cluster_id == 0)
-		table_refuse(TABLE_META, META_CLUSTER_ID, "a cluster id is never 0");
-	meta->member_id = get_number(reader, META_MEMBER_ID);
-	if (meta->member_id == 0)
-		table_refuse(TABLE_META, META_MEMBER_ID, "a member id is never 0");
-	meta->applied_index = get_number(reader, META_APPLIED_INDEX);
-	meta->applied_term = get_number(reader, META_APPLIED_TERM);
-	if ((meta->applied_index == 0) != (meta->applied_term == 0))
-		table_refuse(TABLE_META, META_APPLIED_TERM,
-					 "term %" PRIu64
-					 " is inconsistent with applied index %" PRIu64,
-					 meta->applied_term, meta->applied_index);
-	meta->kv_revision = get_revision(reader, META_KV_REVISION);
-	if (meta->kv_revision < 1)
-		table_refuse(TABLE_META, META_KV_REVISION,
-					 "a revision is never below 1");
-	meta->compacted_revision = get_revision(reader, META_COMPACTED_REVISION);
-	if (meta->compacted_revision > meta->kv_revision)
-		table_refuse(TABLE_META, META_COMPACTED_REVISION,
-					 "compacted revision %" PRId64
-					 " is beyond revision %" PRId64,
-					 meta->compacted_revision, meta->kv_revision);
-	meta->configuration_index = get_number(reader, META_CONFIGURATION_INDEX);
-	buf_init(&meta->configuration, NULL);
-	get_versioned(reader, META_CONFIGURATION, &meta->configuration);
-}
-
-/* a number of meta; FATAL if it is missing or something else */
-static uint64_t
-get_number(const TableReader *reader, Bytes name)
-{
-	Buf record;
-	Cursor cur;
-	uint64_t number;
-
-	buf_init(&record, NULL);
-	get_versioned(reader, name, &record);
-	cur = cursor_make(buf_bytes(&record));
-	if (record.len != sizeof(number) || !cursor_get_u64be(&cur, &number))
-		table_refuse(TABLE_META, name, "the record is not a number");
-	buf_free(&record);
-	return number;
-}
-
-static int64_t
-get_revision(const TableReader *reader, Bytes name)
-{
-	uint64_t number = get_number(reader, name);
-
-	if (number > INT64_MAX)
-		table_refuse(TABLE_META, name, "the record is not a revision");
-	return (int64_t) number;
-}
-
-/* a record of meta, behind its version byte; FATAL if it has another */
+/* A TableRecordFn that counts for a Scan, and calls its function. */
 static void
-get_versioned(const TableReader *reader, Bytes name, Buf *out)
+count_record(void *arg, Bytes key, Bytes value)
 {
-	table_get(reader, TABLE_META, name, out);
-	if (out->len == 0 || out->data[0] != TABLES_RECORD_VERSION)
-		table_refuse(TABLE_META, name, "the record is of an unknown version");
-	memmove(out->data, out->data + 1, --out->len);
+	Scan *scan = arg;
+
+	scan->fn(scan->arg, key, value);
+	scan->nrecords++;
+}
+
+/* A TableRecordFn that appends to a Buf. */
+static void
+append_value(void *arg, Bytes key, Bytes value)
+{
+	buf_append(arg, value.data, value.len);
 }
 
 /* in hex, and as text if it can be read; ends with a zero */

@@ -2,7 +2,7 @@
  * budget.c
  *    Divides the server's memory among its parts.
  *
- * Caches and queues only buy speed, so they get a small fraction of the limit,
+ * Queues only buy speed, so they get a small fraction of the limit,
  * up to the size beyond which they gain nothing.  The remainder is the pool for
  * data and connections.  The constants come from measurements in a cgroup
  * (doc/results/reliability.md).
@@ -18,12 +18,13 @@
 #define MARGIN_PART 16
 
 #define HASH_PART 16
-#define TABLE_CACHE_PART 96
+/* for the row index, which takes this much if all keys and values are tiny */
+#define TABLE_INDEX_PART 64
 #define QUEUE_PART 192
 #define WATCH_RANGE_PART 128
 /* needed only for a moment, and so taken from the margin */
 #define ENTRY_PART 48
-/* the range of the table cache and of each queue */
+/* the range of each queue */
 #define LEAST_BYTES BUDGET_MIB
 #define MOST_BYTES (64 * BUDGET_MIB)
 /* a queued entry also passes the buffers of the log, the peers and the tables
@@ -48,7 +49,9 @@ Budget server_budget = {
 	.limit_bytes = UNLIMITED,
 	.hash_slots = 1,
 	.hash_bytes = UNLIMITED,
-	.table_cache_bytes = MOST_BYTES,
+	.table_index_bytes = UNLIMITED,
+	.table_change_bytes = MOST_BYTES,
+	.replay_bytes = UNLIMITED,
 	.log_queue_bytes = MOST_BYTES,
 	.persist_queue_bytes = MOST_BYTES,
 	.watch_range_bytes = UNLIMITED,
@@ -78,6 +81,8 @@ budget_divide(const BudgetInput *input)
 	taken = FIXED_BYTES + budget.limit_bytes / MARGIN_PART +
 			size_services(input, &budget);
 	divide_pool(input, size_less(budget.limit_bytes, taken), &budget);
+	/* a start has no other use for the margin */
+	budget.replay_bytes = budget.limit_bytes / MARGIN_PART;
 	budget.socket_bytes = budget.limit_bytes / MARGIN_PART;
 	budget.kept_slots =
 		(uint32_t) size_min(budget.limit_bytes / KEPT_SLOT_BYTES, UINT32_MAX);
@@ -95,7 +100,7 @@ budget_count_connections(const Budget *budget, size_t bytes)
 							   UINT32_MAX);
 }
 
-/* Size the hashes, the cache and the queues.  Returns the bytes they take. */
+/* Size the hashes, the tables and the queues.  Returns the bytes they take. */
 static size_t
 size_services(const BudgetInput *input, Budget *budget)
 {
@@ -109,9 +114,8 @@ size_services(const BudgetInput *input, Budget *budget)
 	/* a large machine has room for a reload that raises argon2_memory */
 	budget->hash_bytes =
 		size_max(budget->hash_slots * input->hash_bytes, limit / HASH_PART / 2);
-	budget->table_cache_bytes =
-		clamp(limit / TABLE_CACHE_PART, LEAST_BYTES, MOST_BYTES);
-	budget->log_queue_bytes =
+	budget->table_index_bytes = limit / TABLE_INDEX_PART;
+	budget->table_change_bytes = budget->log_queue_bytes =
 		clamp(limit / QUEUE_PART, LEAST_BYTES, MOST_BYTES);
 	budget->persist_queue_bytes =
 		input->persist_queue_bytes > 0 ?
@@ -121,9 +125,8 @@ size_services(const BudgetInput *input, Budget *budget)
 	budget->entry_bytes =
 		size_max(limit / ENTRY_PART, input->max_request_bytes);
 
-	/* Berkeley DB adds a quarter to its cache */
-	return budget->hash_bytes + budget->table_cache_bytes / 4 * 5 +
-		   QUEUE_COPIES * budget->log_queue_bytes +
+	return budget->hash_bytes + budget->table_index_bytes +
+		   budget->table_change_bytes + QUEUE_COPIES * budget->log_queue_bytes +
 		   budget->persist_queue_bytes + budget->watch_range_bytes +
 		   WORKER_BUFFER_BYTES;
 }

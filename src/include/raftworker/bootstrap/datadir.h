@@ -19,7 +19,7 @@
  *  <data>/claviger.rotate     asks the next reload for a new data key
  *  <data>/member/             the files of an etcd; only read
  *  <data>/member/claviger.superseded   tells them from a new restore (import.c)
- *  <data>/tables/             Berkeley DB (storage/tables)
+ *  <data>/tables/             the state at the last checkpoint (storage/tables)
  *  <data>/tables/differs      these tables must not be served (raftworker/corrupt/repair.c)
  *  <data>/tables/reserve      for a full volume (raftworker/diskspace.c); also in log/
  *  <data>/tables.*            a fetched snapshot (snapshot_install.c)

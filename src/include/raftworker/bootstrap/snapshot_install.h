@@ -35,8 +35,6 @@ extern int snapshot_install_copy(const char *data_dir);
 
 /* ---- at each start of the worker; FATAL on errors ---- */
 
-/* The directory of the tables that it will open; dir has PATH_MAX bytes. */
-extern void snapshot_install_find_tables(const char *data_dir, char *dir);
 /* before the tables are opened */
 extern void snapshot_install_tables(const char *data_dir);
 /* after they were loaded, and before log and vote are */

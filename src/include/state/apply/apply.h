@@ -54,8 +54,7 @@ extern const ApplyPersist apply_persist_noop;
  * Fill the draft from the tables at start, and publish it.  For
  * PersistOptions.load.  FATAL if a record is not valid.
  */
-extern void apply_load_tables(const TableReader *reader,
-							  const PersistMeta *meta);
+extern void apply_load_tables(Tables *tables, const PersistMeta *meta);
 
 typedef struct ApplyState ApplyState;
 

@@ -185,7 +185,7 @@ extern bool mvcc_is_small(const LogOp *op);
 
 /*
  * A callback for each version that is created or, in mvcc_compact_step(),
- * removed.  The caller writes or deletes its row in Berkeley DB.
+ * removed.  The caller writes or deletes its row in the tables.
  */
 typedef struct MvccSink
 {
@@ -256,14 +256,17 @@ extern ErrCode mvcc_compact_begin(StoreVersion *draft, int64_t revision);
  *
  * The first call after a compaction trims the version log, which moves
  * draft->log.kept_revision. on_removed is called for each removed version, to
- * delete its row.  The rows of one call must reach the disk in one
- * transaction, and the calls must reach the disk in order.
+ * delete its row.  The rows of one call must reach the disk
+ * together, and the calls must reach the disk in order.
  *
  * The caller publishes the draft afterwards if a version was removed or
  * mvcc_compact_awaits_publish() says so.
  */
 extern bool mvcc_compact_step(StoreVersion *draft, uint32_t max_keys,
 							  const MvccSink *on_removed);
+
+/* The last compaction whose removal has ended in this process; 0: none. */
+extern int64_t mvcc_compact_removed_revision(void);
 
 /* True if the removal can continue only after this draft is published. */
 extern bool mvcc_compact_awaits_publish(const StoreVersion *draft);

@@ -151,7 +151,7 @@ typedef struct RaftStatus
 	_Atomic int64_t leader_expected_ms;
 	_Atomic uint64_t commit_index;
 	_Atomic uint64_t last_index;
-	_Atomic uint64_t db_size_bytes;		   /* Berkeley DB files on disk */
+	_Atomic uint64_t db_size_bytes;		   /* the tables on disk */
 	_Atomic uint64_t reclaimable_bytes;	   /* of those, by a defragmentation */
 	_Atomic uint64_t store_response_bytes; /* not yet read by backends */
 	/* the median of the connected voters' quotas; 0: none is known yet */

@@ -3,16 +3,13 @@
  *    Writes the changes of apply to the tables, and reads the tables at start.
  *
  * Apply collects changed records in a batch, and submits it with its applied
- * index.  The persist thread writes the batch and that index in one
- * transaction.  So the tables always match an exact index of the log.  A
- * checkpoint makes them durable, after checkpoint_bytes or
- * checkpoint_interval.  The raft log may then forget older entries.
+ * index.  The persist thread passes the batches to the tables, and makes
+ * checkpoints between them.  So the durable tables always match an exact index
+ * of the raft log, which may forget the entries up to there.
  *
  * The queue of batches is limited (persist_queue_bytes).  When it is full,
- * apply waits, so that a slow disk cannot fill the memory.  During a
- * defragmentation, the queue continues in a temporary file.  An error of
- * Berkeley DB is a PANIC: the restart replays the log, which is the durable
- * copy.
+ * apply waits, so that a slow disk cannot fill the memory.  An error of the
+ * tables is a PANIC: the restart replays the log, which is the durable copy.
  */
 #ifndef STORAGE_TABLES_PERSIST_H
 #define STORAGE_TABLES_PERSIST_H
@@ -21,32 +18,16 @@
 #include <stdint.h>
 
 #include "storage/cow/store.h"
-#include "storage/tables/tables.h"
+#include "storage/tables/meta.h"
 
-/*
- * Berkeley DB keeps the log of an open transaction on disk.  So batches and
- * transactions end after about so many bytes.
- */
+/* Apply ends a batch after about so many bytes, which bounds its buffer. */
 #define PERSIST_STEP_BYTES ((uint64_t) 4 * 1024 * 1024)
-
-typedef struct PersistMeta
-{
-	uint64_t cluster_id;
-	uint64_t member_id;
-	uint64_t applied_index;
-	uint64_t applied_term;
-	int64_t kv_revision;
-	int64_t compacted_revision;
-	Buf configuration; /* encoded by raft/engine.h; heap */
-	uint64_t configuration_index;
-} PersistMeta;
 
 typedef struct PersistOptions
 {
-	const TableOps *ops;
-	const char *dir; /* of the environment */
+	const char *dir;
 	/* Loads the records of all tables into the store: apply_load_tables(). */
-	void (*load)(const TableReader *reader, const PersistMeta *meta);
+	void (*load)(Tables *tables, const PersistMeta *meta);
 	uint64_t queue_bytes;
 	uint64_t checkpoint_bytes;
 	uint32_t checkpoint_interval_ms;
@@ -58,25 +39,27 @@ typedef struct PersistOptions
 	void (*on_progress)(void);
 	/* Thread: persist.  The tables are durable up to this index. */
 	void (*on_durable)(void *arg, uint64_t index, uint64_t term);
-	/* Thread: persist.  See persist_defragment(); may be NULL. */
-	void (*on_defragmented)(void *arg, uint64_t seqno, int rc);
+	/*
+	 * Thread: persist.  A vacuum pass has ended; may be NULL.  seqno is 0
+	 * unless the pass was for persist_defragment().
+	 */
+	void (*on_vacuumed)(void *arg, uint64_t seqno, int rc);
 	void *arg;
 } PersistOptions;
 
 /*
- * Create the environment with its first meta records and with authentication
- * off.  It is durable on return.  If fill is not NULL, it adds further records
- * in transactions of its own, and returns 0 or an error code.  FATAL if dir
- * has tables already, or on any failure.
+ * Create tables in an existing directory, with their first meta records and
+ * with authentication off.  They are durable on return.  If fill is not NULL,
+ * it adds further records with tables_fill().  FATAL if dir has tables already,
+ * or on any failure.
  */
-typedef int (*PersistFillFn)(void *arg, const TableOps *ops, TableEnv *env);
-extern void persist_initialise(const TableOps *ops, const char *dir,
-							   const PersistMeta *meta, PersistFillFn fill,
-							   void *arg);
+typedef void (*PersistFillFn)(void *arg, Tables *tables);
+extern void persist_initialise(const char *dir, const PersistMeta *meta,
+							   PersistFillFn fill, void *arg);
 
 /*
- * Open and recover the tables, read meta, and call options->load for the other
- * tables.  FATAL if a record or page is invalid.  *options is copied, but what
+ * Open the tables, read meta, and call options->load, which scans the other
+ * tables.  FATAL if a record or file is invalid.  *options is copied, but what
  * it points to must stay valid.  meta need not be initialised; the caller frees
  * meta->configuration.
  */
@@ -95,26 +78,28 @@ extern void persist_submit(uint64_t applied_index, uint64_t applied_term,
 						   int64_t kv_revision, int64_t compacted_revision);
 
 /*
- * The open batch stands for so many bytes in a log, even if its changes are
- * smaller.  They count towards the next checkpoint, which frees the logs.
+ * The open batch stands for so many bytes in the raft log, even if its changes
+ * are smaller.  They count towards the next checkpoint, which frees the log.
  */
 extern void persist_add_work(uint64_t bytes);
 
 /* Is half of the queue free, so that a small batch need not wait? */
 extern bool persist_keeps_up(void);
-/* If not, a compaction should pause, or later writes wait behind all of it. */
-extern bool persist_has_room_for_removals(void);
 /* make a checkpoint as soon as the open batch is written */
 extern void persist_urge_checkpoint(void);
 /* record a configuration of members that was applied at this index */
 extern void persist_configuration(Bytes encoded, uint64_t index);
 
 /*
- * Release the space of removed records in the tables, in steps between
- * batches, beginning after those that are queued now.  Any thread.  Returns a
- * sequence number.  When the work is finished and checkpointed, on_defragmented
- * is called with this number or a later one, and with 0 or the error that
- * ended the work early.
+ * Release most of the space of removed versions, in steps between batches,
+ * beginning after those that are queued now.  Any thread.
+ */
+extern void persist_vacuum(void);
+
+/*
+ * The same for all removed versions.  Returns a sequence number.  When their
+ * files are gone, on_vacuumed is called with this number or a later one, and
+ * with 0 or the error that has kept a file.
  */
 extern uint64_t persist_defragment(void);
 
@@ -130,12 +115,7 @@ extern void persist_limit_backlog(uint64_t bytes);
  * ended.
  */
 extern void persist_stop(void);
-/* the size of the environment's files; any thread, between open and stop */
-extern uint64_t persist_size_bytes(void);
-/*
- * About what a defragmentation would release, as of the last checkpoint.
- * Thread: persist, or the opening one before persist_start_thread().
- */
-extern uint64_t persist_reclaimable_bytes(void);
+/* Thread: persist, or the opening one before persist_start_thread(). */
+extern TableSizes persist_measure(void);
 
 #endif /* STORAGE_TABLES_PERSIST_H */

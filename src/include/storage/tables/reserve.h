@@ -22,12 +22,9 @@ typedef struct VolumeSpace
 
 extern bool reserve_adjust(const char *dir, uint64_t wanted_bytes,
 						   bool may_shrink, VolumeSpace *space);
+extern bool reserve_is_needed(int error);
 extern bool reserve_draw(const char *dir, int error);
 extern void reserve_draw_if_full(const char *dir);
-extern void reserve_supply_file(const char *dir, const char *path,
-								uint64_t bytes);
-extern int reserve_recycle_file(const char *dir, const char *path,
-								uint64_t bytes);
 extern void reserve_release(const char *dir);
 
 #endif /* STORAGE_TABLES_RESERVE_H */

@@ -1,8 +1,8 @@
 /*
  * tables.h
- *    The tables in Berkeley DB: their records, and the functions to use them.
+ *    The tables on disk: their records, and the functions to use them.
  *
- * Only the raft worker opens the environment, and only its persist thread
+ * Only the raft worker opens the tables, and only its persist thread
  * writes.  Numbers in keys are big-endian, so that records are in order.  Each
  * record begins with a version byte (TABLES_RECORD_VERSION), except the two of
  * auth.
@@ -16,7 +16,6 @@
  *  authUsers  user name                    user_encode()
  *  authRoles  role name                    role_encode()
  *  key        mod revision u64be, sub u32be  state/mvcc/kvrecord.h
- *             the same, chunk u32be        storage/tables/chunk.c
  *  lease      lease id u64be               lease_encode()
  *  member     member id u64be              memberrecord, state/membership/member.h
  *  alarm      member id u64be, type u32be  version
@@ -27,14 +26,14 @@
  *                                          "configuration" its bytes
  *             "dataFormat"                 state/membership/format.h
  *             "timeHorizon"                state/mvcc/timehorizon.h
- *             "digest"                     storage/tables/rowcipher.c
  *
- * Encryption at rest covers the records, but not the keys of the rows.  So a
- * key of a row must never contain a key or a value of the store.
+ * Encryption at rest covers the records, but not the keys of the small tables.
+ * Such a key must never contain a key or a value of the store.
  */
 #ifndef STORAGE_TABLES_TABLES_H
 #define STORAGE_TABLES_TABLES_H
 
+#include <errno.h>
 #include <stdbool.h>
 #include <stdint.h>
 
@@ -55,92 +54,90 @@ typedef enum TableId
 	TABLE_AUTH,
 	TABLE_USERS,
 	TABLE_ROLES,
-	TABLE_KEY,
 	TABLE_LEASE,
 	TABLE_MEMBER,
 	TABLE_ALARM,
 	TABLE_META,
+	TABLE_KEY,
 	TABLE_COUNT
 } TableId;
 
-typedef struct TableEnv TableEnv;
+/* the tables before "key" are Berkeley DB files */
+#define TABLE_SMALL_COUNT TABLE_KEY
+
+/* codes of the functions below, beside those of system calls */
+#define TABLES_DAMAGED EBADMSG /* a file is damaged, missing or exchanged */
+#define TABLES_NEED_KEY \
+	ENOKEY /* they are encrypted, and the process has none */
+
+typedef struct Tables Tables;
+
+/* key and value are valid only during the call */
+typedef void (*TableRecordFn)(void *arg, Bytes key, Bytes value);
+
+/* Both are called by the thread that uses the tables, and may be NULL. */
+typedef struct TableHooks
+{
+	/* A read or write is done. */
+	void (*on_progress)(void);
+	/*
+	 * A write has failed with this errno, and the reserve is used up.  Wait a
+	 * little and return true for another attempt, or false to let it fail.
+	 */
+	bool (*wait_for_space)(int error);
+} TableHooks;
+
+typedef struct TableSizes
+{
+	uint64_t file_bytes; /* of all tables */
+	uint64_t dead_bytes; /* of those, what a defragmentation would release */
+	uint64_t rewritable_bytes; /* of those, the small tables and the manifest */
+	uint64_t checkpoint_bytes; /* about what the next checkpoint will write */
+} TableSizes;
 
 /*
- * Access to the tables.  It is a struct of functions, so that another library
- * can replace Berkeley DB, and tests can cause errors.  All functions return
- * 0 or an error code: an errno, or a negative code of Berkeley DB.  text()
- * explains a code; its env may be NULL.  After an error of commit or
- * checkpoint, the worker must end.
- *
- * open: with create, the tables must not exist yet (EEXIST), otherwise they
- * must exist (ENOENT).  There is one transaction at a time, and put, remove
- * and commit belong to it.  To remove a record that does not exist is no
- * error.  One thread at a time may use the tables, but any thread may call
- * size_bytes and text.
+ * One thread at a time may use a Tables.  The functions return 0 or an errno.
+ * The first failure is final: every later call does nothing and returns the
+ * same code, so a caller may check only the last of several calls.  tables.c
+ * describes each function.
  */
-typedef struct TableOps
-{
-	int (*open)(const char *dir, bool create, TableEnv **env);
-	void (*close)(TableEnv *env);
-	int (*txn_begin)(TableEnv *env);
-	int (*put)(TableEnv *env, TableId table, Bytes key, Bytes value);
-	int (*remove)(TableEnv *env, TableId table, Bytes key);
-	int (*commit)(TableEnv *env); /* DB_TXN_NOSYNC */
-	void (*abort)(TableEnv *env);
-	int (*checkpoint)(TableEnv *env); /* durable when it returns */
+extern int tables_create(const char *dir, Tables **result);
+extern int tables_open(const char *dir, Tables **result);
+extern void tables_close(Tables *tables);
+extern const char *tables_error(const Tables *tables);
+extern const char *tables_hint(const Tables *tables);
 
-	/*
-	 * Move records together, and release the free end of the file.  One call
-	 * handles about *bytes of records from *from on, in its own transaction. It
-	 * sets *bytes to what it has handled, and *from to the next key, or to an
-	 * empty one at the end.
-	 */
-	int (*compact)(TableEnv *env, TableId table, Buf *from, uint64_t *bytes);
-	/* appends the value to out; sees the changes of a running transaction */
-	int (*get)(TableEnv *env, TableId table, Bytes key, Buf *out, bool *found);
-	/*
-	 * calls fn for each record in key order; if fn returns false, the scan
-	 * stops and returns ECANCELED
-	 */
-	int (*scan)(TableEnv *env, TableId table,
-				bool (*fn)(void *arg, Bytes key, Bytes value), void *arg);
-	uint64_t (*size_bytes)(TableEnv *env);
-	/* about what compact would release, as of the last checkpoint */
-	uint64_t (*reclaimable_bytes)(TableEnv *env);
-	const char *(*text)(TableEnv *env, int code);
-} TableOps;
+extern int tables_scan(Tables *tables, TableId table, TableRecordFn fn,
+					   void *arg);
+extern int tables_find(Tables *tables, TableId table, Bytes key,
+					   TableRecordFn fn, void *arg);
 
-extern const TableOps bdb_table_ops;
-/* These, or ones that encrypt the records if the process has a keyring. */
-extern const TableOps *tables_ops(void);
+extern int tables_begin_writing(Tables *tables, const TableHooks *hooks);
+extern int tables_put(Tables *tables, TableId table, Bytes key, Bytes value);
+extern int tables_remove(Tables *tables, TableId table, Bytes key);
+extern bool tables_need_checkpoint(const Tables *tables);
+extern int tables_checkpoint(Tables *tables);
+
+extern int tables_fill(Tables *tables, TableId table, Bytes key, Bytes value);
+extern int tables_copy(Tables *to, const char *from_dir);
+
+extern TableSizes tables_measure(const Tables *tables);
 extern const char *table_name(TableId table);
 
-/*
- * Check all pages of a table, also those that no scan reads.  The environment
- * must be recovered and closed.  Logs what is wrong; returns 0 or an error
- * code.
- */
-extern int table_verify(const char *dir, TableId table);
+/* ---- at a start, where a failure is FATAL ---- */
 
-/* ---- reading at start, before the persist thread writes ---- */
-
-typedef struct TableReader
-{
-	const TableOps *ops;
-	TableEnv *env;
-} TableReader;
+/* Exit with the tables' message and hint unless rc is 0. */
+extern void tables_require(const Tables *tables, int rc);
 
 /* Append the value of a record to out.  FATAL if the record is missing. */
-extern void table_get(const TableReader *reader, TableId table, Bytes key,
-					  Buf *out);
+extern void table_get(Tables *tables, TableId table, Bytes key, Buf *out);
 
 /*
  * Call fn for each record of a table, in key order.  Returns the number of
  * records.  FATAL if the table cannot be read.
  */
-typedef void (*TableRecordFn)(void *arg, Bytes key, Bytes value);
-extern uint64_t table_scan(const TableReader *reader, TableId table,
-						   TableRecordFn fn, void *arg);
+extern uint64_t table_scan(Tables *tables, TableId table, TableRecordFn fn,
+						   void *arg);
 
 /*
  * End the process with FATAL, because a record is invalid.  The message says
