@@ -5,12 +5,18 @@
  * Changes gather in memory.  A checkpoint merges them with the old file into a
  * new one, so a removed record leaves no trace in a free page.
  *
- * In encrypted tables each record is an envelope, whose context is its table
- * and its key.  The merge copies unchanged envelopes as they are.
+ * Keys need encryption too: they contain user names and prefixes of the store.
+ * The rows are written in order and never searched, so an encrypted row is
+ *
+ *  key    number of the row u64be
+ *  value  envelope of (length varint, real key, record); context "row"
+ *
+ * The file's hash in the manifest ties the envelope to its place.
  */
 #include "server.h"
 
 /* system */
+#include <endian.h>
 #include <search.h>
 
 /* lib and utils */
@@ -22,6 +28,9 @@
 
 /* a node of the tree, and the allocator's overhead */
 #define NODE_BYTES 48
+#define ROW_CONTEXT BYTES_LITERAL("row")
+/* encryption adds at most this much to a row, beside its number */
+#define ROW_ENVELOPE_BYTES (ENVELOPE_BYTES + 5)
 
 typedef struct Change
 {
@@ -31,29 +40,31 @@ typedef struct Change
 	uint8_t bytes[]; /* of key and value */
 } Change;
 
-/* buffers for the encryption of one table's records */
-typedef struct RecordCipher
+typedef struct RowReader
 {
-	const SmallTable *table;
-	Buf context;
-	Buf result;
-} RecordCipher;
+	BdbReader stored;
+	Bytes key; /* of the current row, decrypted */
+	Bytes record;
+	Buf decrypted;
+} RowReader;
 
 typedef struct Merge
 {
-	BdbReader from;
+	RowReader from;
 	bool has_row; /* `from` is at a row that has not been handled */
 	BdbWriter to;
-	RecordCipher cipher;
+	bool is_encrypted;
+	Buf plain;
+	Buf envelope;
 } Merge;
 
 static int write_merged(const SmallTable *table, BdbFile *to);
 static void merge_change(const void *node, VISIT visit, void *arg);
 static void copy_rows(Merge *merge, const Bytes *end_key);
-static Bytes encrypt_record(RecordCipher *cipher, Bytes key, Bytes record);
-static bool decrypt_record(RecordCipher *cipher, Bytes key, Bytes *record);
-static Bytes begin_record(RecordCipher *cipher, Bytes key);
-static void cipher_fini(RecordCipher *cipher);
+static Bytes stored_value(Merge *merge, const Change *change);
+static void write_row(Merge *merge, Bytes key, Bytes value);
+static bool read_row(RowReader *reader);
+static void close_reader(RowReader *reader);
 static uint64_t memory_of(const Change *change);
 static uint64_t growth_of(const Change *change);
 static int compare_changes(const void *a, const void *b);
@@ -84,23 +95,21 @@ bool
 smalltable_scan(const SmallTable *table, const Bytes *only_key,
 				TableRecordFn fn, void *arg)
 {
-	RecordCipher cipher = {.table = table};
-	BdbReader reader;
+	RowReader reader = {0};
 
 	Assert(table->changes == NULL);
-	bdbfile_reader_open(&reader, &table->stored);
-	while (bdbfile_reader_next(&reader))
+	bdbfile_reader_open(&reader.stored, &table->stored);
+	while (read_row(&reader))
 	{
 		const int order =
 			only_key == NULL ? 0 : bytes_compare(reader.key, *only_key);
 
 		if (order > 0)
 			break;
-		if (order == 0 && decrypt_record(&cipher, reader.key, &reader.value))
-			fn(arg, reader.key, reader.value);
+		if (order == 0)
+			fn(arg, reader.key, reader.record);
 	}
-	bdbfile_reader_close(&reader);
-	cipher_fini(&cipher);
+	close_reader(&reader);
 	return table->stored.file.dir->rc == 0;
 }
 
@@ -158,19 +167,20 @@ smalltable_write(SmallTable *table)
 static int
 write_merged(const SmallTable *table, BdbFile *to)
 {
-	Merge merge = {.cipher.table = table};
+	Merge merge = {.is_encrypted = to->file.dir->is_encrypted};
 
 	bdbfile_writer_open(&merge.to, to,
 						table->stored.file.bytes + table->growth_bytes);
 	if (table->stored.file.id != 0)
 	{
-		bdbfile_reader_open(&merge.from, &table->stored);
-		merge.has_row = bdbfile_reader_next(&merge.from);
+		bdbfile_reader_open(&merge.from.stored, &table->stored);
+		merge.has_row = read_row(&merge.from);
 	}
 	twalk_r(table->changes, merge_change, &merge);
 	copy_rows(&merge, NULL);
-	bdbfile_reader_close(&merge.from);
-	cipher_fini(&merge.cipher);
+	close_reader(&merge.from);
+	buf_free(&merge.plain);
+	buf_free(&merge.envelope);
 	return bdbfile_writer_close(&merge.to);
 }
 
@@ -186,11 +196,9 @@ merge_change(const void *node, VISIT visit, void *arg)
 		return;
 	copy_rows(merge, &change->key);
 	if (merge->has_row && bytes_equal(merge->from.key, change->key))
-		merge->has_row = bdbfile_reader_next(&merge->from);
+		merge->has_row = read_row(&merge->from);
 	if (!change->is_removal)
-		bdbfile_writer_put(
-			&merge->to, change->key,
-			encrypt_record(&merge->cipher, change->key, change->value));
+		write_row(merge, change->key, stored_value(merge, change));
 }
 
 /* Copy the old rows before end_key, or all remaining ones if it is NULL. */
@@ -200,53 +208,65 @@ copy_rows(Merge *merge, const Bytes *end_key)
 	while (merge->has_row &&
 		   (end_key == NULL || bytes_compare(merge->from.key, *end_key) < 0))
 	{
-		bdbfile_writer_put(&merge->to, merge->from.key, merge->from.value);
-		merge->has_row = bdbfile_reader_next(&merge->from);
+		write_row(merge, merge->from.key, merge->from.stored.value);
+		merge->has_row = read_row(&merge->from);
 	}
 }
 
-/* The record as it is stored; valid until the cipher is used again. */
+/* The value to store for a put; valid until the next call. */
 static Bytes
-encrypt_record(RecordCipher *cipher, Bytes key, Bytes record)
+stored_value(Merge *merge, const Change *change)
 {
-	if (!cipher->table->stored.file.dir->is_encrypted)
-		return record;
-	envelope_encrypt(&keyring_current()->key, begin_record(cipher, key), record,
-					 &cipher->result);
-	return buf_bytes(&cipher->result);
+	if (!merge->is_encrypted)
+		return change->value;
+	merge->plain.len = merge->envelope.len = 0;
+	buf_put_bytes(&merge->plain, change->key);
+	buf_append(&merge->plain, change->value.data, change->value.len);
+	envelope_encrypt(&keyring_current()->key, ROW_CONTEXT,
+					 buf_bytes(&merge->plain), &merge->envelope);
+	return buf_bytes(&merge->envelope);
 }
 
-/* The reverse of encrypt_record(). */
-static bool
-decrypt_record(RecordCipher *cipher, Bytes key, Bytes *record)
+/* Write the next row, whose value is already in its stored form. */
+static void
+write_row(Merge *merge, Bytes key, Bytes value)
 {
-	const TableFile *file = &cipher->table->stored.file;
+	const uint64_t number = htobe64(merge->to.to->nrows);
 
+	if (merge->is_encrypted)
+		key = bytes_make(&number, sizeof(number));
+	bdbfile_writer_put(&merge->to, key, value);
+}
+
+/* Move to the next row and decrypt it.  False at the end or after a failure. */
+static bool
+read_row(RowReader *reader)
+{
+	const TableFile *file = &reader->stored.from->file;
+	Cursor cur;
+
+	if (!bdbfile_reader_next(&reader->stored))
+		return false;
+	reader->key = reader->stored.key;
+	reader->record = reader->stored.value;
 	if (!file->dir->is_encrypted)
 		return true;
-	if (!keyring_decrypt(begin_record(cipher, key), *record, &cipher->result))
+	reader->decrypted.len = 0;
+	if (!keyring_decrypt(ROW_CONTEXT, reader->record, &reader->decrypted))
 		return tablefile_reject(file, "a record is not authentic");
-	*record = buf_bytes(&cipher->result);
+	cur = cursor_make(buf_bytes(&reader->decrypted));
+	if (!cursor_get_bytes(&cur, &reader->key))
+		return tablefile_reject(file, "a row is incomplete");
+	reader->record = bytes_make(cur.pos, cursor_left(&cur));
 	return true;
 }
 
-/* Empty the cipher's result, and return the context for this key. */
-static Bytes
-begin_record(RecordCipher *cipher, Bytes key)
-{
-	cipher->context.len = cipher->result.len = 0;
-	buf_append(&cipher->context, "row", strlen("row"));
-	buf_put_u8(&cipher->context, (uint8_t) cipher->table->id);
-	buf_append(&cipher->context, key.data, key.len);
-	return buf_bytes(&cipher->context);
-}
-
-/* Free the cipher's buffers. */
+/* Close a reader, which may also have been only zeroed. */
 static void
-cipher_fini(RecordCipher *cipher)
+close_reader(RowReader *reader)
 {
-	buf_free(&cipher->context);
-	buf_free(&cipher->result);
+	bdbfile_reader_close(&reader->stored);
+	buf_free(&reader->decrypted);
 }
 
 /* The heap that a change takes. */
@@ -262,8 +282,9 @@ growth_of(const Change *change)
 {
 	if (change->is_removal)
 		return 0;
-	return bdbfile_item_bytes(change->key.len) +
-		   bdbfile_item_bytes(change->value.len + ENVELOPE_BYTES);
+	return bdbfile_item_bytes(size_max(change->key.len, sizeof(uint64_t))) +
+		   bdbfile_item_bytes(change->key.len + change->value.len +
+							  ROW_ENVELOPE_BYTES);
 }
 
 /* For tsearch().  This is also Berkeley DB's order of keys. */

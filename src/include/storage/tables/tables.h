@@ -26,9 +26,6 @@
  *                                          "configuration" its bytes
  *             "dataFormat"                 state/membership/format.h
  *             "timeHorizon"                state/mvcc/timehorizon.h
- *
- * Encryption at rest covers the records, but not the keys of the small tables.
- * Such a key must never contain a key or a value of the store.
  */
 #ifndef STORAGE_TABLES_TABLES_H
 #define STORAGE_TABLES_TABLES_H
