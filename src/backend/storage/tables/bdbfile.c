@@ -27,6 +27,7 @@
 
 /* this layer and below */
 #include "bdbfile.h"
+#include "storage/tables/reserve.h"
 
 #define PAGE_BYTES 4096
 /* a file is hashed in pieces of this size */
@@ -182,13 +183,14 @@ fail_to_read(const BdbReader *reader, int rc)
 
 /*
  * Give a new file its blocks in advance, because the library's writes cannot
- * draw on the reserve.  A file system that does not support this has none.
+ * draw on the reserve.  After a failure the file may still fit, since the size
+ * is a generous estimate.
  */
 static void
 allocate(TableFile *file, uint64_t bytes)
 {
 	while (fallocate(file->fd, FALLOC_FL_KEEP_SIZE, 0, (off_t) bytes) != 0 &&
-		   tabledir_may_retry(file->dir, errno))
+		   reserve_draw_bytes(file->dir->path, errno, bytes))
 		continue;
 }
 

@@ -176,7 +176,7 @@ install(const TableFile *temporary)
 	(void) INJECTION_POINT("manifest-before-rename");
 	do
 		rc = rename(tablefile_path(temporary, from), to) == 0 ? 0 : errno;
-	while (tabledir_may_retry(dir, rc));
+	while (tabledir_may_retry(dir, rc, 0));
 	if (rc != 0)
 		return tablefile_fail(temporary, "rename", rc);
 	(void) INJECTION_POINT("manifest-after-rename");

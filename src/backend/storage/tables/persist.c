@@ -46,6 +46,7 @@
 /* this layer and below */
 #include "storage/ipc/control.h"
 #include "storage/tables/persist.h"
+#include "storage/tables/reserve.h"
 #include "vacuum.h"
 
 #define BATCH_FIRST_BYTES 4096
@@ -152,6 +153,7 @@ static void vacuum_if_due(void);
 static void finish_vacuum(void);
 static void count_work(uint64_t bytes);
 static bool checkpoint_is_due(void);
+static bool is_time_for_checkpoint(void);
 static int64_t checkpoint_deadline_ms(void);
 static bool is_worth_a_checkpoint(void);
 static void checkpoint(void);
@@ -727,8 +729,26 @@ checkpoint_is_due(void)
 {
 	return persist.bytes_since_checkpoint >=
 			   size_min(persist.options.checkpoint_bytes, backlog_limit) ||
-		   tables_need_checkpoint(persist.tables) ||
-		   clock_monotonic_ms() >= checkpoint_deadline_ms();
+		   tables_need_checkpoint(persist.tables) || is_time_for_checkpoint();
+}
+
+/*
+ * Has the interval passed?  On a full volume it begins again instead, unless
+ * the checkpoint would free space.  Another program may take the blocks of each
+ * file that is replaced, and the reserve must last until the operator comes.
+ */
+static bool
+is_time_for_checkpoint(void)
+{
+	if (!persist.is_dirty || clock_monotonic_ms() < checkpoint_deadline_ms())
+		return false;
+	if (persist.has_dropped_files ||
+		!reserve_lacks_room(persist.options.dir,
+							tables_measure(persist.tables).checkpoint_bytes +
+								CHEAP_CHECKPOINT_BYTES))
+		return true;
+	persist.dirty_since_ms = clock_monotonic_ms();
+	return false;
 }
 
 /* The time for a checkpoint, if the tables have changed. */

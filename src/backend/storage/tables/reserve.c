@@ -25,8 +25,10 @@
 /* this layer and below */
 #include "storage/tables/reserve.h"
 
-/* the reserve changes in these steps, and leaves one free for small files */
+/* the reserve grows in these steps, and leaves one free for small files */
 #define STEP_BYTES ((uint64_t) 2 * 1024 * 1024)
+/* the smallest draw */
+#define UNIT_BYTES ((uint64_t) 64 * 1024)
 
 /*
  * Held while the file is open for a change, which takes several calls.  The
@@ -35,7 +37,6 @@
  */
 static pthread_mutex_t lock = PTHREAD_MUTEX_INITIALIZER;
 
-static bool lacks_room(const char *dir, uint64_t bytes);
 static int grow(const char *dir, uint64_t bytes);
 static bool shrink(const char *dir, uint64_t bytes);
 static uint64_t reserved_bytes(const char *dir);
@@ -88,10 +89,29 @@ reserve_is_needed(int error)
 bool
 reserve_draw(const char *dir, int error)
 {
-	const int saved = errno;
-	uint64_t held = reserve_is_needed(error) ? reserved_bytes(dir) : 0;
-	bool is_drawn = held > 0 && shrink(dir, held - STEP_BYTES);
+	return reserve_draw_bytes(dir, error, STEP_BYTES);
+}
 
+/*
+ * The same for a caller that knows how much it needs, up to a step.  Anything
+ * beyond that would be lost to the program that has filled the volume.
+ */
+bool
+reserve_draw_bytes(const char *dir, int error, uint64_t bytes)
+{
+	const int saved = errno;
+	const uint64_t held = reserve_is_needed(error) ? reserved_bytes(dir) : 0;
+	const uint64_t part = size_min(align_up(bytes + 1, UNIT_BYTES), STEP_BYTES);
+	bool is_drawn = false;
+
+	/* `held` includes the file's extent tree, so a cut may free nothing */
+	for (uint64_t kept = held; kept > 0 && !is_drawn;)
+	{
+		kept = size_less(kept, part);
+		if (!shrink(dir, kept))
+			break;
+		is_drawn = reserved_bytes(dir) < held;
+	}
 	errno = saved;
 	return is_drawn;
 }
@@ -100,7 +120,7 @@ reserve_draw(const char *dir, int error)
 void
 reserve_draw_if_full(const char *dir)
 {
-	if (lacks_room(dir, STEP_BYTES / 2))
+	if (reserve_lacks_room(dir, STEP_BYTES / 2))
 		(void) reserve_draw(dir, ENOSPC);
 }
 
@@ -111,9 +131,9 @@ reserve_release(const char *dir)
 	(void) shrink(dir, 0);
 }
 
-/* Is it known that this user cannot allocate so many bytes? */
-static bool
-lacks_room(const char *dir, uint64_t bytes)
+/* Is it known that this user cannot allocate so many bytes without a draw? */
+bool
+reserve_lacks_room(const char *dir, uint64_t bytes)
 {
 	struct statvfs volume;
 
@@ -145,7 +165,7 @@ shrink(const char *dir, uint64_t bytes)
 	int fd = open_reserve(dir, 0);
 	bool ok;
 
-	Assert(bytes % STEP_BYTES == 0);
+	Assert(bytes % UNIT_BYTES == 0);
 	if (fd < 0)
 		return false;
 	/* blocks beyond the end are freed only when the file becomes shorter */
@@ -155,7 +175,7 @@ shrink(const char *dir, uint64_t bytes)
 	return ok;
 }
 
-/* The size of the reserve in whole steps; 0 if there is no usable one. */
+/* The size of the reserve in whole units; 0 if there is no usable one. */
 static uint64_t
 reserved_bytes(const char *dir)
 {
@@ -165,7 +185,7 @@ reserved_bytes(const char *dir)
 	snprintf(path, sizeof(path), "%s/" RESERVE_NAME, dir);
 	if (lstat(path, &st) != 0 || access(path, W_OK) != 0)
 		return 0;
-	return (uint64_t) st.st_blocks * S_BLKSIZE / STEP_BYTES * STEP_BYTES;
+	return (uint64_t) st.st_blocks * S_BLKSIZE / UNIT_BYTES * UNIT_BYTES;
 }
 
 /* A link or a special file must not be changed, so it cannot be the reserve. */

@@ -155,7 +155,7 @@ smalltable_write(SmallTable *table)
 	{
 		smalltable_init(&next, dir, table->id, tablefile_new_id());
 		rc = write_merged(table, &next.stored);
-	} while (dir->rc == 0 && tabledir_may_retry(dir, rc));
+	} while (dir->rc == 0 && tabledir_may_retry(dir, rc, table->growth_bytes));
 	if (rc != 0)
 		return tablefile_fail(&next.stored.file, "write", rc);
 	smalltable_fini(table);

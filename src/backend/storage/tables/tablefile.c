@@ -81,14 +81,16 @@ tabledir_sweep(TableDir *dir, uint64_t *kept_ids, size_t nkept)
 
 /*
  * Should a call be repeated that has ended with this errno, which may be 0?  On
- * a full volume, this draws on the reserve or waits.  Never use it for a sync.
+ * a full volume, this draws about so many bytes from the reserve, or waits.
+ * Never use it for a sync.
  */
 bool
-tabledir_may_retry(TableDir *dir, int error)
+tabledir_may_retry(TableDir *dir, int error, uint64_t bytes)
 {
-	return reserve_is_needed(error) && (reserve_draw(dir->path, error) ||
-										(dir->hooks.wait_for_space != NULL &&
-										 dir->hooks.wait_for_space(error)));
+	return reserve_is_needed(error) &&
+		   (reserve_draw_bytes(dir->path, error, bytes) ||
+			(dir->hooks.wait_for_space != NULL &&
+			 dir->hooks.wait_for_space(error)));
 }
 
 /* Report that the disk still responds. */
@@ -158,7 +160,7 @@ tablefile_create(TableFile *file)
 		file->fd = open(tablefile_path(file, path),
 						O_RDWR | O_CREAT | O_EXCL | O_CLOEXEC, 0600);
 		rc = file->fd < 0 ? errno : 0;
-	} while (tabledir_may_retry(file->dir, rc));
+	} while (tabledir_may_retry(file->dir, rc, 0));
 	return rc == 0 || tablefile_fail(file, "create", rc);
 }
 
@@ -174,7 +176,7 @@ tablefile_append(TableFile *file, Bytes bytes)
 	{
 		if ((rc = INJECTION_POINT("tables-write")) == 0)
 			rc = file_write_all(file->fd, bytes);
-	} while (tabledir_may_retry(file->dir, rc) &&
+	} while (tabledir_may_retry(file->dir, rc, bytes.len) &&
 			 lseek(file->fd, (off_t) file->bytes, SEEK_SET) >= 0);
 	if (rc != 0)
 		return tablefile_fail(file, "write", rc);

@@ -35,7 +35,7 @@ typedef struct TableFile
 
 extern bool tabledir_sync(TableDir *dir);
 extern void tabledir_sweep(TableDir *dir, uint64_t *kept_ids, size_t nkept);
-extern bool tabledir_may_retry(TableDir *dir, int error);
+extern bool tabledir_may_retry(TableDir *dir, int error, uint64_t bytes);
 extern void tabledir_note_progress(const TableDir *dir);
 extern bool tabledir_fail(TableDir *dir, int rc, const char *fmt, ...)
 	__attribute__((format(printf, 3, 4)));

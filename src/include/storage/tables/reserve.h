@@ -24,6 +24,8 @@ extern bool reserve_adjust(const char *dir, uint64_t wanted_bytes,
 						   bool may_shrink, VolumeSpace *space);
 extern bool reserve_is_needed(int error);
 extern bool reserve_draw(const char *dir, int error);
+extern bool reserve_draw_bytes(const char *dir, int error, uint64_t bytes);
+extern bool reserve_lacks_room(const char *dir, uint64_t bytes);
 extern void reserve_draw_if_full(const char *dir);
 extern void reserve_release(const char *dir);
 
