@@ -63,6 +63,8 @@
 #define CHEAP_CHECKPOINT_BYTES (1024 * 1024)
 #define CHECKPOINT_COST_FACTOR 4
 #define MAX_POSTPONED_INTERVALS 10
+/* the size of a version's removal in a batch */
+#define REMOVAL_BYTES (4 + TABLE_KEY_BYTES)
 
 #define CHANGE_PUT 1
 #define CHANGE_REMOVE 2
@@ -73,6 +75,7 @@ typedef struct Batch
 	TAILQ_ENTRY(Batch) link;
 	Buf changes;
 	uint32_t nchanges;
+	uint32_t nremovals; /* of versions */
 	uint32_t nsubmits;
 	uint64_t work_bytes;   /* see persist_add_work() */
 	bool is_urgent;		   /* a checkpoint follows at once */
@@ -103,6 +106,7 @@ typedef struct Persist
 	BatchQueue queue;
 	uint64_t queued_bytes;		/* with those being written */
 	uint64_t queued_work_bytes; /* at least queued_bytes */
+	uint64_t queued_removals;
 	int64_t linger_until_ms;
 	bool is_full; /* apply waits for room */
 	Batch *spare; /* an empty one to use again, or NULL */
@@ -233,6 +237,7 @@ void
 persist_remove(int table, Bytes key)
 {
 	add_change(CHANGE_REMOVE, table, key, BYTES_EMPTY);
+	persist.filling->nremovals += table == TABLE_KEY;
 }
 
 /*
@@ -288,6 +293,7 @@ persist_submit(uint64_t applied_index, uint64_t applied_term,
 		persist.linger_until_ms = clock_monotonic_ms() + LINGER_MS;
 	persist.queued_bytes += bytes;
 	persist.queued_work_bytes += batch->work_bytes;
+	persist.queued_removals += batch->nremovals;
 	backlog_bytes += bytes;
 	enqueue(batch);
 	pthread_mutex_unlock(&persist.lock);
@@ -305,6 +311,21 @@ persist_keeps_up(void)
 
 	pthread_mutex_lock(&persist.lock);
 	has_room = persist.queued_bytes < queue_limit() / 2;
+	pthread_mutex_unlock(&persist.lock);
+	return has_room;
+}
+
+/*
+ * Removals get a third of the queue.  Other changes do not count, so that a
+ * compaction proceeds even if clients keep the queue full.
+ */
+bool
+persist_has_room_for_removals(void)
+{
+	bool has_room;
+
+	pthread_mutex_lock(&persist.lock);
+	has_room = persist.queued_removals * REMOVAL_BYTES <= queue_limit() / 3;
 	pthread_mutex_unlock(&persist.lock);
 	return has_room;
 }
@@ -440,7 +461,7 @@ batch_recycle(Batch *batch)
 		return;
 	}
 	batch->changes.len = 0;
-	batch->nchanges = 0;
+	batch->nchanges = batch->nremovals = 0;
 	batch->work_bytes = 0;
 	batch->is_urgent = false;
 	batch->vacuum_seqno = 0;
@@ -486,6 +507,7 @@ enqueue(Batch *batch)
 	{
 		buf_append(&tail->changes, batch->changes.data, batch->changes.len);
 		tail->nchanges += batch->nchanges;
+		tail->nremovals += batch->nremovals;
 		tail->nsubmits++;
 		tail->work_bytes += batch->work_bytes;
 		tail->index = batch->index;
@@ -493,7 +515,7 @@ enqueue(Batch *batch)
 		tail->kv_revision = batch->kv_revision;
 		tail->compacted_revision = batch->compacted_revision;
 		batch->changes.len = 0;
-		batch->nchanges = 0;
+		batch->nchanges = batch->nremovals = 0;
 		batch->work_bytes = 0;
 		return;
 	}
@@ -630,6 +652,7 @@ write_batch(Batch *batch)
 	Assert(persist.queued_bytes >= batch_bytes(batch));
 	persist.queued_bytes -= batch_bytes(batch);
 	persist.queued_work_bytes -= batch->work_bytes;
+	persist.queued_removals -= batch->nremovals;
 	batch_recycle(batch);
 	pthread_cond_signal(&persist.has_room);
 	pthread_mutex_unlock(&persist.lock);

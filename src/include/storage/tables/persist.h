@@ -85,6 +85,8 @@ extern void persist_add_work(uint64_t bytes);
 
 /* Is half of the queue free, so that a small batch need not wait? */
 extern bool persist_keeps_up(void);
+/* If not, a compaction must pause, or it would fill the queue. */
+extern bool persist_has_room_for_removals(void);
 /* make a checkpoint as soon as the open batch is written */
 extern void persist_urge_checkpoint(void);
 /* record a configuration of members that was applied at this index */
