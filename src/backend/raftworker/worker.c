@@ -144,7 +144,7 @@ RaftWorkerMain(int slot)
 	logthread_stop();
 	node_destroy(node);
 	applythread_stop();
-	persist_stop();
+	(void) persist_stop();
 	archiver_stop();
 	log_close(log);
 	elog_info("raft worker has stopped");

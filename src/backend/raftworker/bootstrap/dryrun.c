@@ -50,7 +50,7 @@ dryrun_load_tables(const char *data_dir, DryRun *dryrun)
 		.is_forced = datadir_has(data_dir, FORCE_FILE),
 	};
 	persist_open_and_load(&options, &dryrun->meta);
-	persist_stop();
+	(void) persist_stop();
 }
 
 void

@@ -87,7 +87,8 @@ force_if_requested(const LogOptions *options, const PersistMeta *meta)
 	remove_others(store_draft(), meta->member_id);
 	become_sole_voter(store_draft(), meta->member_id);
 	submit();
-	persist_stop();
+	if ((errno = persist_stop()) != 0)
+		elog_fatal("could not store the new cluster: %s", strerror(errno));
 	(void) INJECTION_POINT("force-tables-written");
 	worker_start_over();
 }

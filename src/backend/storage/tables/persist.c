@@ -360,9 +360,11 @@ persist_defragment(void)
  * not written within STOP_WRITE_MS are dropped, and the next start replays them
  * from the log.
  */
-void
+int
 persist_stop(void)
 {
+	int rc;
+
 	if (persist.has_thread)
 	{
 		pthread_mutex_lock(&persist.lock);
@@ -382,7 +384,9 @@ persist_stop(void)
 	pthread_cond_destroy(&persist.has_work);
 	pthread_cond_destroy(&persist.has_room);
 	pthread_mutex_destroy(&persist.lock);
+	rc = persist.failure;
 	persist = (Persist) {.tables = NULL};
+	return rc;
 }
 
 TableSizes

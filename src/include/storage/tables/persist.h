@@ -114,9 +114,10 @@ extern void persist_limit_backlog(uint64_t bytes);
  * Stop: write the submitted batches for a few seconds at most, make a
  * checkpoint (on_durable is called), and close the tables.  The log still has
  * the changes that were not written.  Call this after the apply thread has
- * ended.
+ * ended.  Returns 0, or the errno if a full volume has prevented the
+ * checkpoint.
  */
-extern void persist_stop(void);
+extern int persist_stop(void);
 /* Thread: persist, or the opening one before persist_start_thread(). */
 extern TableSizes persist_measure(void);
 
