@@ -121,6 +121,7 @@ typedef struct Persist
 	Vacuum *vacuum;		   /* the running pass, or NULL */
 	uint64_t vacuum_seqno; /* of that pass, or of the last one */
 	bool is_defragmenting; /* it is a full pass */
+	bool has_made_room;	   /* it has dropped a file */
 	uint64_t bytes_since_checkpoint;
 	bool is_dirty; /* changed since the last checkpoint */
 	int64_t dirty_since_ms;
@@ -691,7 +692,7 @@ write_change(Cursor *changes)
 /*
  * Take a step of the running pass, or of a new one for all requests that are
  * due.  Dropped files count as work, so that a checkpoint deletes them before
- * they fill the volume, and never has many to delete.
+ * they fill the volume, and never has much to delete.
  */
 static void
 vacuum_if_due(void)
@@ -714,7 +715,7 @@ vacuum_if_due(void)
 	if (dropped_bytes > 0)
 	{
 		count_work(dropped_bytes);
-		persist.has_dropped_files = true;
+		persist.has_dropped_files = persist.has_made_room = true;
 	}
 	if (vacuum_is_done(persist.vacuum))
 		finish_vacuum();
@@ -722,16 +723,32 @@ vacuum_if_due(void)
 		(void) INJECTION_POINT("persist-vacuum-step");
 }
 
-/* Delete the files that the pass has dropped, and report its end. */
+/*
+ * Delete the files that the pass has dropped, and report its end.  A pass that
+ * has lacked room is repeated if it has also made some.
+ */
 static void
 finish_vacuum(void)
 {
 	int rc = vacuum_end(persist.vacuum);
+	const bool repeats = rc == ENOSPC && persist.has_made_room;
 
 	persist.vacuum = NULL;
-	if (persist.is_defragmenting ||
+	persist.has_made_room = false;
+	if (persist.is_defragmenting || repeats ||
 		(persist.has_dropped_files && is_worth_a_checkpoint()))
 		checkpoint();
+	if (repeats)
+	{
+		persist.vacuum = vacuum_begin(persist.tables, persist.is_defragmenting);
+		return;
+	}
+	if (rc == ENOSPC)
+		elog_write(
+			LOG_LEVEL_WARNING, NULL,
+			"Free up some space, and then compact or defragment.",
+			"not enough disk space to remove compacted versions from \"%s\"",
+			persist.options.dir);
 	if (persist.failure != 0)
 		rc = persist.failure;
 	if (persist.options.on_vacuumed != NULL)

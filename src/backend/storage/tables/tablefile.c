@@ -46,20 +46,22 @@ tabledir_sync(TableDir *dir)
 
 /*
  * Delete each file whose name has an id other than these.  The array is
- * reordered.  A file that cannot be deleted is left for the next call.
+ * reordered.  A file that cannot be deleted is left for the next call.  Returns
+ * how many of the ids were found.
  */
-void
+size_t
 tabledir_sweep(TableDir *dir, uint64_t *kept_ids, size_t nkept)
 {
 	DIR *stream = opendir(dir->path);
 	const struct dirent *entry;
+	size_t nfound = 0;
 
 	Assert(dir->rc == 0);
 	if (stream == NULL)
 	{
 		elog_warning("could not read directory \"%s\": %s", dir->path,
 					 strerror(errno));
-		return;
+		return 0;
 	}
 	qsort(kept_ids, nkept, sizeof(*kept_ids), compare_ids);
 	while ((entry = readdir(stream)) != NULL)
@@ -67,9 +69,13 @@ tabledir_sweep(TableDir *dir, uint64_t *kept_ids, size_t nkept)
 		char path[PATH_MAX + sizeof(entry->d_name)];
 		uint64_t id;
 
-		if (!parse_name(entry->d_name, &id) ||
-			bsearch(&id, kept_ids, nkept, sizeof(id), compare_ids) != NULL)
+		if (!parse_name(entry->d_name, &id))
 			continue;
+		if (bsearch(&id, kept_ids, nkept, sizeof(id), compare_ids) != NULL)
+		{
+			nfound++;
+			continue;
+		}
 		snprintf(path, sizeof(path), "%s/%s", dir->path, entry->d_name);
 		if (unlink(path) != 0)
 			elog_warning("could not remove \"%s\": %s", path, strerror(errno));
@@ -77,6 +83,7 @@ tabledir_sweep(TableDir *dir, uint64_t *kept_ids, size_t nkept)
 		tabledir_note_progress(dir);
 	}
 	closedir(stream);
+	return nfound;
 }
 
 /*

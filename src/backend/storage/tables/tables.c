@@ -39,6 +39,8 @@ typedef struct Copy
 
 static Tables *tables_make(const char *dir);
 static void sweep(Tables *tables);
+static const TableFile *nth_file(const Tables *tables, size_t i);
+static void report_if_missing(const TableFile *file);
 static void copy_record(void *arg, Bytes key, Bytes value);
 
 /*
@@ -302,16 +304,37 @@ tables_make(const char *dir)
 static void
 sweep(Tables *tables)
 {
-	uint64_t *ids =
-		xcalloc(TABLE_SMALL_COUNT + tables->keys.nruns, sizeof(*ids));
-	size_t n = 0;
+	const size_t n = TABLE_SMALL_COUNT + tables->keys.nruns;
+	uint64_t *ids = xcalloc(n, sizeof(*ids));
 
-	for (TableId table = 0; table < TABLE_SMALL_COUNT; table++)
-		ids[n++] = tables->small[table].stored.file.id;
-	for (uint32_t i = 0; i < tables->keys.nruns; i++)
-		ids[n++] = tables->keys.runs[i]->file.id;
-	tabledir_sweep(&tables->dir, ids, n);
+	for (size_t i = 0; i < n; i++)
+		ids[i] = nth_file(tables, i)->id;
+	if (tabledir_sweep(&tables->dir, ids, n) < n)
+	{
+		for (size_t i = 0; i < n; i++)
+			report_if_missing(nth_file(tables, i));
+	}
 	free(ids);
+}
+
+/* The files of the small tables, followed by the runs. */
+static const TableFile *
+nth_file(const Tables *tables, size_t i)
+{
+	return i < TABLE_SMALL_COUNT ?
+			   &tables->small[i].stored.file :
+			   &tables->keys.runs[i - TABLE_SMALL_COUNT]->file;
+}
+
+/* Tell the operator of a deleted file while the data can still be saved. */
+static void
+report_if_missing(const TableFile *file)
+{
+	char path[TABLEFILE_PATH_BYTES];
+
+	if (access(tablefile_path(file, path), F_OK) != 0 && errno == ENOENT)
+		elog_write(LOG_LEVEL_ERROR, LOST_FILE_DETAIL, LOST_FILE_HINT,
+				   "file \"%s\" is missing", path);
 }
 
 /* A TableRecordFn for tables_copy(), which learns of a failure afterwards. */

@@ -112,11 +112,8 @@ vacuum_step(Vacuum *vacuum, uint64_t *dropped_bytes)
 	else if (vacuum->read_dir.rc != 0)
 	{
 		vacuum->skipped_rc = vacuum->read_dir.rc;
-		elog_write(
-			LOG_LEVEL_ERROR,
-			"The data in memory is complete, but the member cannot start again unless it can read this file.",
-			"Take a snapshot before you stop the member.", "%s",
-			vacuum->read_dir.error);
+		elog_write(LOG_LEVEL_ERROR, LOST_FILE_DETAIL, LOST_FILE_HINT, "%s",
+				   vacuum->read_dir.error);
 		(void) skip_run(vacuum);
 	}
 	return tables->dir.rc;
@@ -200,7 +197,9 @@ has_room(Vacuum *vacuum, const Run *run)
 			run->live_bytes + SPARE_BYTES +
 				tables_measure(vacuum->tables).checkpoint_bytes)
 		return true;
-	vacuum->skipped_rc = ENOSPC;
+	/* merging short runs can wait */
+	if (run->dead_bytes > 0)
+		vacuum->skipped_rc = ENOSPC;
 	return false;
 }
 
