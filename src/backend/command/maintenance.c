@@ -68,7 +68,7 @@ command_status(Request *req)
  * The dbSize of Status and of the metrics, in bytes.  Tools read it in two
  * ways: dbSize - dbSizeInUse is what a defragmentation would release, and
  * dbSize / quota is how close the store is to NOSPACE.  Both hold in etcd,
- * where free pages count toward the quota.  Here they do not count, so they are
+ * where free pages count toward the quota.  Our dead rows do not, so they are
  * added only up to three quarters of the quota, which is below the usual
  * thresholds of alerts.  A larger dbSize is exactly the size that the quota
  * counts.

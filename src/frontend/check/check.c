@@ -199,7 +199,7 @@ check_in_child(const char *data_dir, const char *scratch_dir,
 	}
 	if (!wait_for_child(pid, signals, &status))
 		return OUTCOME_UNKNOWN;
-	/* the process that executes the log of the tables can write the outcome */
+	/* a child that has failed cannot vouch for the data */
 	if (status != 0 && *outcome != OUTCOME_UNKNOWN &&
 		*outcome != OUTCOME_FLAWED)
 		return OUTCOME_REFUSED;
