@@ -1,8 +1,8 @@
 #!/usr/bin/python3
-"""What a disk can do: torn and damaged log records, damaged table pages, no
-space left, writes and syncs that fail.  The server cuts what nobody was told
-of, or refuses to start and names file and place; it never starts with less
-than was acknowledged, and never with wider permissions."""
+"""What a disk can do: torn and damaged log records, no space left, writes and
+syncs that fail.  The server cuts what nobody was told of, or refuses to start
+and names file and place; it never starts with less than was acknowledged, and
+never with wider permissions.  damaged_tables.t damages the tables."""
 import os
 import re
 import shutil
@@ -180,50 +180,6 @@ def check_log():
     server.start()
     TAP.equal(read_state(server), before, 'the server has its original state once the log is restored')
     TAP.equal(server.stop(), 0, 'the server shuts down cleanly')
-    return server, before
-
-
-# ---- tables ----
-
-def check_tables(server, before):
-    """One flipped bit in each page of each table."""
-    copy = Copy(server) if not os.path.exists(server.data + '.copy') else None
-    if copy is None:
-        shutil.rmtree(server.data + '.copy')
-        copy = Copy(server)
-    page = 16384
-    harmless = 0
-    for name in sorted(n for n in os.listdir(server.data + '/tables') if n.endswith('.db')):
-        npages = os.path.getsize(server.data + '/tables/' + name) // page
-        pages = sorted({0, 1, npages // 2, npages - 1}) if name == 'key.db' else range(npages)
-        for number in pages:
-            copy.restore()
-            path = server.data + '/tables/' + name
-            flip_at(path, number * page + (300 if number == 0 else page - 30))
-            position = os.path.getsize(server.log)
-            try:
-                server.start()
-            except RuntimeError:
-                server.kill9()
-                text = log_since(server, position)
-                TAP.ok(re.search(r'(table "%s"|tables/%s)' % (name[:-3], name), text) and
-                       re.search('HINT: .*in a cluster, remove this member', text),
-                       'a flipped bit in page %d of %s prevents startup, and the log names the table' % (number, name), text)
-                continue
-            # a page that nothing refers to
-            same = read_state(server) == before
-            server.kill9()
-            harmless += 1
-            TAP.ok(same, 'a flipped bit in the unused page %d of %s changes no data' % (number, name),
-                   log_since(server, position))
-    copy.restore()
-    os.unlink(server.data + '/tables/authRoles.db')
-    start_refused(server, 'a missing table prevents startup', r'could not open table "authRoles": No such file')
-    copy.restore()
-    server.start()
-    TAP.equal(read_state(server), before, 'the server has its original state once the tables are restored')
-    TAP.equal(server.stop(), 0, 'the server shuts down cleanly')
-    print('# %d pages that nothing reads' % harmless, flush=True)
 
 
 # ---- errors of write and sync ----
@@ -236,10 +192,10 @@ FAILING = (
     ('log-renamed', 5, r'PANIC: could not (write \d+ entries|prepare a log segment).*Input/output error'),
     ('log-before-recycle', 5, r'PANIC: could not recycle log segments: Input/output error'),
     ('log-before-dir-sync', 5, r'PANIC: could not recycle log segments: Input/output error'),
-    ('persist-in-transaction', 28, r'PANIC: could not write to the tables in ".*": No space left'),
-    ('persist-before-commit', 5, r'PANIC: could not commit to the tables in ".*": Input/output error'),
-    ('persist-before-checkpoint', 28, r'PANIC: could not checkpoint the tables in ".*": No space left'),
-    ('bdb-checkpointed', 5, r'PANIC: could not checkpoint the tables in ".*": Input/output error'),
+    ('tables-write', 5, r'PANIC: could not write file ".*/tables/.*": Input/output error'),
+    ('tables-write-small', 5, r'PANIC: could not write file ".*/tables/.*\.db": Input/output error'),
+    # unlike a write, a sync is not repeated on a full volume
+    ('tables-sync', 28, r'PANIC: could not sync file ".*/tables/.*": No space left'),
 )
 
 
@@ -294,8 +250,8 @@ class SmallDisk:
 
 
 def check_full_disk(part, megabytes, pattern):
-    server = claviger.Server(args=ARGS + ['--checkpoint-interval=300ms', '--snapshot-catchup-entries=1000000'],
-                             env=claviger.NO_DISK_CHECKS)
+    server = claviger.Server(args=ARGS + ['--checkpoint-interval=300ms', '--snapshot-catchup-entries=1000000',
+                                          '--persist-queue-bytes=1048576'], env=claviger.NO_DISK_CHECKS)
     server.start()
     server.stop()
     disk = SmallDisk(server.data + '/' + part, megabytes)
@@ -331,12 +287,11 @@ def check_full_disk(part, megabytes, pattern):
 
 
 def main():
-    server, before = check_log()
-    check_tables(server, before)
+    check_log()
     check_errors()
     if privileges.may_mount(TAP, 'filling the disk of the log and of the tables'):
         check_full_disk('log', 6, r'PANIC: could not (write \d+ entries|prepare a log segment).*No space left')
-        check_full_disk('tables', 40, r'PANIC: could not .* the tables in ".*": No space left')
+        check_full_disk('tables', 6, r'PANIC: could not .* file ".*/tables/.*": No space left')
     TAP.done()
 
 

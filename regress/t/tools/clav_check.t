@@ -1,6 +1,7 @@
 #!/usr/bin/python3
 """clav_check changes nothing, and its result and hashes agree with a server that starts on the same files.
 
+recovery/damaged_tables.t damages the files of the tables.
 CHECK_DAMAGES=N adds random damage, CHECK_KILLS=N kills under load; SEED chooses them."""
 import collections
 import glob
@@ -18,11 +19,12 @@ sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), '..'
 import faults
 from faults import claviger
 import console
+import tablefiles
 from cluster import Cluster, call
 from inspecting import ARGS, add_segment, entries, finish, flip, flip_entry, launch, run, segment_path
 
 VALID, REFUSED, USAGE, UNKNOWN, FLAWED = range(5)
-PAGE = 16384
+PAGE = 4096
 TAP = claviger.Tap()
 SERVER = console.Server(args=ARGS)
 DATA = SERVER.data
@@ -103,8 +105,6 @@ def disagreement(result):
     SERVER.launch()
     try:
         claviger.wait_until(lambda: SERVER.state() == 'ready' or SERVER.process.poll() is not None, 60)
-        if result.returncode == UNKNOWN and 'signal' in result.stderr and SERVER.state() != 'ready':
-            return None             # the damage crashes both
         if result.returncode not in ((VALID, FLAWED) if SERVER.state() == 'ready' else (REFUSED,)):
             return 'the server says:\n' + log()
         if result.returncode != VALID:
@@ -126,10 +126,9 @@ def expect(name, status, message, with_server=False, **more):
            '%s\n%s' % (result, problem))
 
 
-def free_page(path):
-    """The offset of the first page on Berkeley DB's list of free ones."""
-    with open(path, 'rb') as file:
-        return int.from_bytes(file.read(32)[28:], sys.byteorder) * PAGE
+def outdate(table):
+    """Only a bug could do this, because the manifest agrees."""
+    tablefiles.take_table(DATA, table, DATA + '.new')
 
 
 def interrupt_swap():
@@ -142,7 +141,7 @@ def check_damage():
     log = entries(DATA + '.killed', '--offsets')
     applied = entries(DATA + '.stopped', '--offsets')[-1]
     index, term = log[-1]['index'], log[-1]['term']
-    vote, keys = DATA + '/log/vote', DATA + '/tables/key.db'
+    vote = DATA + '/log/vote'
     first, second, third = (segment_path(DATA, n) for n in (1, 2, 3))
     for name, state, damage, status, message in (
             ('a clean shutdown', 'stopped', lambda: None, VALID, '^$'),
@@ -173,21 +172,11 @@ def check_damage():
             ('an interrupted restore', 'stopped', lambda: os.rename(DATA + '/claviger.version', DATA + '/claviger.restore'),
              REFUSED, 'only partially restored'),
             ('an interrupted snapshot installation', 'new', interrupt_swap, VALID, '^$'),
-            ('a damaged table page', 'stopped', lambda: flip(keys, 2 * PAGE - 30), REFUSED, 'checksum'),
-            ('a damaged free page', 'stopped', lambda: flip(keys, free_page(keys) + 900), FLAWED, 'table "key"'),
-            ('a page of zeros', 'stopped', lambda: overwrite(keys, PAGE, bytes(PAGE)), REFUSED, 'zeros'),
-            ('a sector of zeros', 'killed', lambda: overwrite(DATA + '/tables/authRoles.db', PAGE, bytes(512)),
-             REFUSED, 'zeros'),
-            ('the loss of the roles table',
-             'stopped', lambda: os.unlink(DATA + '/tables/authRoles.db'), REFUSED, 'authRoles'),
-            ('an outdated lease table',
-             'killed', lambda: take('new', 'tables/lease.db'), REFUSED, 'is attached to lease 7'),
-            ('an outdated roles table',
-             'killed', lambda: take('new', 'tables/authRoles.db'), FLAWED, '"alice" has the role "r"'),
-            ('an outdated users table', 'killed', lambda: take('new', 'tables/authUsers.db'), FLAWED, 'no user root'),
-            ('an outdated auth table', 'killed', lambda: take('new', 'tables/auth.db'), FLAWED, 'newer than auth revision'),
-            ('an outdated key table',
-             'killed', lambda: take('new', 'tables/key.db'), FLAWED, 'revisions 14 to 14 are missing')):
+            ('an outdated lease table', 'killed', lambda: outdate('lease'), REFUSED, 'is attached to lease 7'),
+            ('an outdated roles table', 'killed', lambda: outdate('authRoles'), FLAWED, '"alice" has the role "r"'),
+            ('an outdated users table', 'killed', lambda: outdate('authUsers'), FLAWED, 'no user root'),
+            ('an outdated auth table', 'killed', lambda: outdate('auth'), FLAWED, 'newer than auth revision'),
+            ('an outdated key table', 'killed', lambda: outdate('key'), FLAWED, 'revisions 14 to 14 are missing')):
         restore(state)
         damage()
         result = {VALID: 'valid', REFUSED: 'unusable', FLAWED: 'flawed'}[status]
@@ -196,13 +185,15 @@ def check_damage():
 
 
 def check_failures():
+    restore('new')
+    interrupt_swap()
+    expect('a full disk during clav_check is not reported as damage', UNKNOWN, 'No space', env={'CLAVIGER_INJECT': 'swap-step=error:28'})
     restore('killed')
     write('claviger.version', 'format 1\n')
     TAP.ok('If the data was written by another release' in check().stdout,
            'for an older format, the advice mentions that another release may have written it')
     restore('killed')
-    for name, action in (('a full disk during clav_check', 'error:28'), ('a killed child of clav_check', 'kill')):
-        expect(name + ' is not reported as damage', UNKNOWN, '', env={'CLAVIGER_INJECT': 'bdb-recovered=' + action})
+    expect('a killed child of clav_check is not reported as damage', UNKNOWN, '', env={'CLAVIGER_INJECT': 'load-before-keys=kill'})
     process = launch('clav_check', '-D', DATA, '-T', TEMP, env={'CLAVIGER_INJECT': 'check-copied=stop'})
     process.stderr.readline()
     TAP.equal([entry.stat().st_mode & 0o777 for entry in os.scandir(TEMP)], [0o700],
@@ -219,8 +210,6 @@ def check_failures():
     SERVER.kill9()
     write('tables/differs')
     expect('clav_check reports a member that has diverged', FLAWED, 'diverged')
-    write('tables/DB_CONFIG', 'set_lg_dir %s/tables\n' % DATA)
-    expect('clav_check refuses a DB_CONFIG file, which could point at the original', UNKNOWN, 'DB_CONFIG')
 
 
 def check_spool():
@@ -274,7 +263,7 @@ def check_cluster():
         result = run('clav_check', '-D', member.data, '-T', TEMP)
         TAP.ok(result.returncode == VALID and re.search(wanted, result.stdout),
                'clav_check reports the expected hash and membership for member %s' % member, result)
-    copy(DATA + '.new/tables/member.db', cluster[0].data + '/tables/member.db')
+    tablefiles.take_table(cluster[0].data, 'member', DATA + '.new')
     result = run('clav_check', '-D', cluster[0].data, '-T', TEMP)
     TAP.ok(result.returncode == FLAWED and 'missing from the members table' in result.stderr,
            'clav_check reports a members table that contradicts the configuration', result)
