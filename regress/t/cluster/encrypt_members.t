@@ -24,7 +24,7 @@ for member in cluster:
 fill(first, 'bob')
 cluster.wait_applied()
 found = ' '.join(marked(first.data))
-TAP.is_empty([part for part in ('log/0', 'log/spare', 'tables/key.db', 'tables/log.', '.partial') if part not in found],
+TAP.is_empty([part for part in ('log/0', 'log/spare', 'tables/key.', 'tables/authUsers.', '.partial') if part not in found],
              'before encryption, each kind of file contains the test plaintext')
 
 for member in cluster:
@@ -35,7 +35,7 @@ for member in cluster:
         TAP.like(refusal(member, member.key), 'has no claviger.keyring',
                  'a member with a key refuses unencrypted data unless conversion is requested')
         # interrupted in the tables, between their two names, and in the log
-        for point in ('bulk-before-sync=error:28', 'swap-step=kill', 'log-renamed=kill', 'keyring-before-write=kill'):
+        for point in ('tables-sync=error:28', 'swap-step=kill', 'log-renamed=kill', 'keyring-before-write=kill'):
             member.env['CLAVIGER_INJECT'] = point
             TAP.like(refusal(member, member.key, CONVERT), 'could not be opened',
                      'startup fails if the conversion is interrupted at ' + point)

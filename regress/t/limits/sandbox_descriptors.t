@@ -58,7 +58,6 @@ SERVER = {
 }
 # On entering the sandbox, a process still has the socket with which it hands the filter to its broker.
 INITIALISE = STREAMS + LOCK + LOG_FILE + NEEDS({'write memfd:claviger data keys': 1, 'write own pipe': 2, 'unix socket': 1, 'read peer.key': 1})
-TABLE_RECOVERY = STREAMS + LOCK + LOG_FILE + NEEDS({'write own pipe': 1, 'read own pipe': 1})
 TOOL = NEEDS({'/dev/null': 1, 'write stdout': 1, 'write stderr': 1})
 
 
@@ -260,14 +259,14 @@ check_server('after the raft worker was replaced')
 cluster.etcdctl('--user=root:root-password', 'snapshot', 'save', path('snapshot'), members=[member])
 member.kill9()
 launch()
-check_reported(reported(member.log_text(), 'initialise'), [INITIALISE, TABLE_RECOVERY],
-               'the processes that recover the tables after a crash have only the descriptors that they need')
+check_reported(reported(member.log_text(), 'initialise'), [INITIALISE],
+               'the process that opens the data directory after a crash has only the descriptors that it needs')
 
 snapshot = [path('snapshot'), '--archive', path('archive')]
 check_tool('clav_restore', snapshot + ['--prefix=a', '--endpoint', member.url, '--user=root:root-password'],
            [TOOL + NEEDS({'write own pipe': 1})], 'the child of clav_restore --prefix')
 cluster.kill9()
-check_tool('clav_check', ['-D', member.data], [TOOL + NEEDS({mode + ' own pipe': 1}) for mode in ('read', 'write')], 'clav_check')
+check_tool('clav_check', ['-D', member.data], [TOOL], 'clav_check')
 check_tool('clav_logdump', ['-D', member.data], [TOOL], 'clav_logdump')
 check_tool('clav_dump', [path('snapshot')], [TOOL], 'clav_dump')
 check_tool('clav_dump', ['/dev/stdin'], [TOOL + NEEDS({'read snapshot': 1})], 'clav_dump /dev/stdin', open(path('snapshot')))

@@ -1,5 +1,6 @@
 #!/usr/bin/python3
 """Encryption at rest on one member: what the files show, bad providers, changed records, backups and the tools."""
+import glob
 import hashlib
 import os
 import re
@@ -10,6 +11,7 @@ import sys
 sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), '..', '..', 'lib'))
 import archiving
 import claviger
+import console
 import inspecting
 import privileges
 from cluster import Cluster
@@ -36,6 +38,11 @@ def data_files():
     return {path: data for path, data in files(one.data).items() if not path.endswith(('.lock', '.pid'))}
 
 
+def with_stale_memory(*paths):
+    """The files that contain the patterns of MALLOC_PERTURB_."""
+    return [path for path, data in files(*paths).items() if b'Z' * 16 in data or b'\xa5' * 16 in data]
+
+
 def needs_option(what, program, *arguments):
     status, text = tool(program, *arguments)
     is_refused = status != 0 and ALLOW in text and not os.path.exists(OUTPUT)
@@ -48,12 +55,19 @@ def needs_option(what, program, *arguments):
 # ---- no file shows anything ----
 members = archiving.archiving(1, WITH_KEY + ['--checkpoint-interval=1h'])
 one, ARCHIVE = members[0], members.archive
+ROLES = one.data + '/tables/authRoles.*.db'
 # glibc then fills new memory with Z, and freed memory with its complement
 one.env['MALLOC_PERTURB_'] = '165'
 one.start()
 fill(one, 'alice')
+# these names are keys of the small tables
+sql = console.Client(one, path=one.data + '/.s.PGSQL.2378')
+sql.ask('''CREATE USER "{0}-user" PASSWORD 'password'; CREATE ROLE "{0}-role"; ALTER PREFIX '/{0}/' LIMIT 1000'''.format(NAME.decode()))
+sql.close()
 base = archiving.save(one)
 fill(one, 'bob', n=3, size=700000)
+# Defragment then moves rows to a new run
+one.call('KV/Compact', revision=one.status().header.revision, physical=True)
 one.call('Maintenance/Defragment')
 fill(one, 'carol')
 one.kill9()
@@ -61,8 +75,7 @@ TAP.is_empty(marked(one.data, ARCHIVE, base), 'log, tables, spool, archive and s
 one.start()
 TAP.equal(count(one), 43, 'the encrypted data survives a kill')
 one.stop()
-TAP.is_empty([path for path, data in files(one.data, ARCHIVE, base).items() if b'Z' * 16 in data or b'\xa5' * 16 in data],
-             'no file contains uninitialised memory, which could reveal values')
+TAP.is_empty(with_stale_memory(one.data, ARCHIVE, base), 'no file contains uninitialised memory, which could reveal values')
 one.start()
 
 if (TAP.requires(not claviger.SANITIZER, 'memory cannot be searched under a sanitizer') and
@@ -109,6 +122,7 @@ fill(one, 'dave')
 latest = os.path.join(one.dir, 'latest')
 TAP.equal(one.etcdctl('snapshot', 'save', latest)[0], 0, 'etcdctl saves an encrypted snapshot')
 one.stop()
+TAP.is_empty(marked(one.data, ARCHIVE, latest), 'no file contains plaintext after a rotation')
 status, text = tool('clav_check', '-D', one.data, key(SECOND))
 TAP.ok(status == 0 and 'keys 63' in text, 'clav_check reads records of both data keys', text)
 TAP.equal(tool('clav_check', '-D', one.data)[0], 3, 'clav_check exits with status 3 if it has no key')
@@ -116,21 +130,27 @@ status, text = tool('clav_logdump', '-D', one.data, '--values', *RECOVERY)
 TAP.ok(status == 0 and VALUE.decode() in text, 'clav_logdump reads the log with the recovery key', text[-500:])
 TAP.equal(tool('clav_logdump', '-D', one.data, key(FIRST))[0], 3,
           'clav_logdump cannot read the log with the former master key')
-one.env['CLAVIGER_INJECT'] = 'bulk-before-sync=error:28,keyring-before-write=error:28'
+# only the rewrite fails, because it uses up the trigger
+TRIGGER = one.dir + '/trigger'
+write(TRIGGER)
+one.env['CLAVIGER_INJECT'] = f'tables-sync?{TRIGGER}=error:28,keyring-before-write=error:28'
 one.start()
 TAP.equal((count(one), state(one)['older_keys']), (63, '1'), 'on a full disk the start keeps the older data key')
 status, text = rotate(one)
 TAP.ok(status == 1 and 'No space' in text and state(one)['data_key'] == after['data_key'],
        'a rotation fails on a full disk and keeps the data key', text)
-one.env['CLAVIGER_INJECT'] = 'bulk-before-sync=error:28,keyring-after-write=error:5'
-one.restart()
+one.stop()
+write(TRIGGER)
+one.env['CLAVIGER_INJECT'] = f'tables-sync?{TRIGGER}=error:28,keyring-after-write=error:5'
+one.start()
 status, text = rotate(one)
 TAP.ok(status == 1 and 'not rotated' in text, 'a rotation fails if the new keyring may not be durable', text)
 del one.env['CLAVIGER_INJECT']
 one.restart()
 TAP.equal((count(one), state(one)['older_keys']), (63, '0'), 'a restart drops the older data key')
 one.stop()
-old_roles = files(one.data + '/tables/authRoles.db')
+TAP.is_empty(marked(one.data) + with_stale_memory(one.data), 'the rewritten files contain neither plaintext nor uninitialised memory')
+old_roles, = files(*glob.glob(ROLES)).values()
 one.start()
 one.call('Auth/RoleRevokePermission', role='alice', key=NAME)
 one.put('a', '1')
@@ -162,12 +182,12 @@ os.rename(KEYRING, one.dir + '/keyring')
 TAP.like(refusal(one, *WITH_KEY), 'has no claviger.keyring', 'deleting the keyring does not turn encryption off')
 TAP.like(refusal(one, *WITH_KEY, CONVERT), 'is encrypted, but has no',
          'deleting the keyring does not allow a new conversion')
-TAP.like(refusal(one), 'tables are encrypted, but there is no keyring',
+TAP.like(refusal(one), 'manifest" is encrypted, but there is no keyring',
          'deleting both the keyring and the key setting does not turn encryption off')
 os.rename(one.dir + '/keyring', KEYRING)
 
 
-# ---- changed records; t_encrypted.c has those of the tables ----
+# ---- changed records; forged_tables.t has those of the tables ----
 def refusal_with(contents):
     saved = files(*contents)
     for replacement in (contents, saved):
@@ -239,7 +259,7 @@ TAP.like(refusal(one, *WITH_KEY), re.escape(planted[0]) + '" is damaged',
          'a planted empty log segment prevents startup, even if a later one replaces it')
 for path in planted:
     os.unlink(path)
-TAP.like(refusal_with(old_roles), 'a row has been removed, added or replaced',
+TAP.like(refusal_with({glob.glob(ROLES)[0]: old_roles}), r'authRoles\.\w+\.db" is damaged or was replaced',
          'a role table from before a revocation prevents startup')
 
 # ---- the master key is lost ----

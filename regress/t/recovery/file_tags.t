@@ -22,6 +22,7 @@ TAP = claviger.Tap()
 FIRST, SECOND, THIRD = master_key(), master_key(), master_key()
 KEYS = key_file(FIRST)
 KEY = '--encryption-key-file=' + KEYS
+WRONG_KEYRING = "manifest.*no key of this directory's keyring authenticates it"
 members = archiving.archiving(1)
 one, ARCHIVE = members[0], members.archive
 ARGS = one.args + [KEY]
@@ -68,7 +69,7 @@ def rescue(password, *args, prefix=()):
 one.start()
 sql('ALTER SYSTEM SET max_txn_ops = 200')
 one.stop()
-one.env['CLAVIGER_INJECT'] = 'bulk-before-sync=error:28'
+one.env['CLAVIGER_INJECT'] = 'tables-sync=error:28'
 refusal(one, *ARGS, CONVERT)
 del one.env['CLAVIGER_INJECT']
 converting = read(KEYRING)
@@ -77,7 +78,7 @@ one.start().put('a', 'secret')
 one.stop()
 one.args = ARGS
 shutil.copytree(one.data, one.dir + '/copy', ignore=shutil.ignore_patterns('.s.*'))
-TAP.like(refusal_with(KEYRING, converting, CONVERT), 'not encrypted with a key of',
+TAP.like(refusal_with(KEYRING, converting, CONVERT), WRONG_KEYRING,
          'the keyring of an interrupted conversion cannot open later data')
 shutil.rmtree(one.data)
 os.rename(one.dir + '/copy', one.data)
@@ -204,7 +205,7 @@ members.wait(lambda: not os.path.exists(RESCUE), 'the rescue')
 one.call('Auth/UserChangePassword', token=one.login('root', 'new'), name='root', password=ROOT_PASSWORD)
 one.stop()
 put_file(RESCUE, request)
-TAP.like(refusal_with(KEYRING, keyring), 'not encrypted with a key of',
+TAP.like(refusal_with(KEYRING, keyring), WRONG_KEYRING,
          'a rescue request cannot be replayed together with the keyring of its time')
 put_file(RESCUE, request)
 one.start()

@@ -228,6 +228,9 @@ def target(name, old):
     """Something outside that a program would accept, with a mode that it would change."""
     if not old:
         plaintext(OUTSIDE + '/old', name, None)
+    if name.endswith('.run'):
+        # a start would cut this off
+        os.truncate(OUTSIDE + '/old', os.path.getsize(OUTSIDE + '/old') + 1)
     os.chmod(OUTSIDE + '/old', 0o755)
     return OUTSIDE + '/old'
 
@@ -257,6 +260,9 @@ def outcome(program, attack=None, name=None):
         copy(one.dir + '/learner', learner.data)
     if attack:
         path = os.path.join((learner if program is member else one).data, name)
+        if program is member and name.endswith(('.run', '.db')):
+            # the learner's files have other ids
+            path = min(glob.glob(os.path.join(learner.data, kind_of(name))), default=path)
         os.makedirs(os.path.dirname(path), exist_ok=True)
         ATTACKS[attack](path, name, shutil.move(path, OUTSIDE + '/old') if os.path.lexists(path) else None)
     before = outside()
@@ -280,9 +286,9 @@ def traced():
 
 
 def one_of_each_kind(names):
-    """Prefers a file that exists.  The tables of one directory count as one kind."""
+    """Prefers a file that exists.  The small tables of one directory count as one kind."""
     present = {os.path.relpath(path, one.dir + '/victim') for path in files(one.dir + '/victim')}
-    return sorted({re.sub(r'\w+\.db', '*.db', kind_of(name)): name
+    return sorted({re.sub(r'\w+\.\*\.db', '*.db', kind_of(name)): name
                    for name in sorted(names, key=lambda name: (name in present, name))}.values())
 
 
@@ -312,7 +318,7 @@ for program in PROGRAMS:
 NAMES[server] |= OF_SERVER | set(HANDMADE)
 one.prefix = learner.prefix = []
 TAP.is_empty({'claviger.rescue', 'claviger.force', 'log/vote', 'tables.new', 'archive/timeline', '.s.PGSQL.2378',
-              '.claviger.auto.conf.tmp', 'restore.old', 'tables/reserve'}.difference(*NAMES.values()),
+              '.claviger.auto.conf.tmp', 'restore.old', 'tables/reserve', 'tables/manifest'}.difference(*NAMES.values()),
              'strace finds all paths that the programs are known to use')
 
 
@@ -324,6 +330,8 @@ def is_selected(program, attack, name):
         return re.search(ONLY or '', '%s, %s, %s' % (program.__name__, attack, name))
     if program is server and attack == 'plaintext':
         return re.search(r'\.(conf|rescue|force|partial)$|DB_CONFIG|drop-log', name)
+    if program is server and kind_of(name) == 'tables/key.*.run':
+        return attack in ('hard link', 'symbolic link')
     return (attack, name) in (('symbolic link', 'log'), ('fifo', 'claviger.keyring'), ('fifo', 'claviger.version'),
                               ('hard link', 'tables/reserve'))
 
