@@ -140,7 +140,6 @@ def daily_tasks(day):
 
 
 def weekly_tasks(week):
-    operate('defragmentation', 'etcdctl defrag --command-timeout=60s')
     operate('new leader', f"""etcdctl move-leader $(etcdctl member list | awk -F', ' '$3 == "{MEMBERS[week % 3]}" {{ print $1 }}')""")
     for member in members.values():
         operate('log rotation', 'logrotate -f /etc/logrotate.d/claviger-contrib', member)
