@@ -117,6 +117,18 @@ def test_vacuum(member, mode):
     check_repair(member, run, tables[run], expected, mode + ': damage that a vacuum has met')
 
 
+def test_removal(member, mode):
+    tables = tablefiles.checkpoint(member)
+    TAP.unlike(member.log_text(), 'is missing', mode + ': a checkpoint of complete tables reports no missing file')
+    for kind in 'key', 'alarm':
+        path = '%s/tables/%s' % (member.data, names_of(tables, kind)[0])
+        os.rename(path, member.dir + '/removed')
+        tablefiles.checkpoint(member)
+        TAP.like(member.log_text, 'ERROR: file "%s" is missing.*HINT: .*snapshot' % re.escape(path),
+                 '%s: a checkpoint reports a removed file of the table "%s" while the data can still be saved' % (mode, kind))
+        os.rename(member.dir + '/removed', path)
+
+
 def test_checkpoint(member, mode):
     """Without encryption, the damage changes the key of a permission."""
     tables = change_all_tables(member, 'erin')
@@ -150,6 +162,7 @@ for mode, key in ('plain', []), ('encrypted', [WITH_KEY]):
     member, other = (Cluster(1, key + ['--checkpoint-interval=1h'])[0].start() for _ in range(2))
     test_start(member, other, mode)
     test_vacuum(member, mode)
+    test_removal(member, mode)
     test_checkpoint(member, mode)
     if key:
         rotate(member)

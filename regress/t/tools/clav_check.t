@@ -82,6 +82,8 @@ def make_states():
     call(root, 'Lease/LeaseGrant', ID=7, TTL=100000)
     call(root, 'KV/Put', key=b'leased', value=b'v', lease=7)
     call(root, 'KV/Compact', revision=faults.put(root, b'a', b'1') - 1, physical=True)
+    # otherwise the next start might finish the vacuum, and take a checkpoint at an unknown revision
+    call(root, 'Maintenance/Defragment')
     root.close()
     SERVER.stop()
     copy(DATA, DATA + '.stopped')
