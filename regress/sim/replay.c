@@ -7,7 +7,7 @@
  * were published, checkpoints, restarts, snapshots that it installed.
  * Afterwards each history is gone through from the beginning, one after the
  * other, with real apply, real loading of tables, and rows in memory instead of
- * Berkeley DB.  At the end all states must be the same: keys with all their
+ * files.  At the end all states must be the same: keys with all their
  * versions, users, roles, members, revisions; and the rows as well.
  */
 #include "server.h"
@@ -82,39 +82,12 @@ static void dump_keys(Buf *out, const StoreVersion *v);
 static void dump_lease(Buf *out, const LeaseEntry *lease);
 static bool is_same(const Buf *a, const Buf *b);
 
-static int rows_open(const char *dir, bool create, TableEnv **env);
-static void rows_close(TableEnv *env);
-static int rows_nothing(TableEnv *env);
-static void rows_abort(TableEnv *env);
-static int rows_put(TableEnv *env, TableId table, Bytes key, Bytes value);
-static int rows_remove(TableEnv *env, TableId table, Bytes key);
-static int rows_get(TableEnv *env, TableId table, Bytes key, Buf *out,
-					bool *found);
-static int rows_scan(TableEnv *env, TableId table,
-					 bool (*fn)(void *arg, Bytes key, Bytes value), void *arg);
-static uint64_t rows_size(TableEnv *env);
-static const char *rows_text(TableEnv *env, int code);
 static size_t row_find(TableId table, Bytes key, bool *found);
 static Bytes copy_bytes(Bytes b);
 static void rows_copy(Rows *to, const Rows *from);
 static void rows_clear(Rows *rows);
 static void persist_row(void *arg, int table, Bytes key, Bytes value);
 static void persist_no_row(void *arg, int table, Bytes key);
-
-static const TableOps row_ops = {
-	.open = rows_open,
-	.close = rows_close,
-	.txn_begin = rows_nothing,
-	.put = rows_put,
-	.remove = rows_remove,
-	.commit = rows_nothing,
-	.abort = rows_abort,
-	.checkpoint = rows_nothing,
-	.get = rows_get,
-	.scan = rows_scan,
-	.size_bytes = rows_size,
-	.text = rows_text,
-};
 
 SimResult
 replay_check(void)
@@ -202,7 +175,7 @@ start_world(void)
 
 	rows_clear(&live);
 	buf_put_u8(&meta.configuration, 1);
-	persist_initialise(&row_ops, "rows", &meta, fill_format_row, NULL);
+	persist_initialise("rows", &meta, fill_format_row, NULL);
 	buf_free(&meta.configuration);
 	rows_copy(&durable, &live);
 	load_world(1);
@@ -213,7 +186,7 @@ end_world(void)
 {
 	apply_destroy(apply);
 	apply = NULL;
-	persist_stop();
+	(void) persist_stop();
 	store_destroy();
 }
 
@@ -222,10 +195,8 @@ static void
 load_world(uint64_t log_last)
 {
 	static const ApplyPersist persist = {persist_row, persist_no_row, NULL};
-	PersistOptions table_options = {.ops = &row_ops,
-									.dir = "rows",
-									.load = apply_load_tables,
-									.queue_bytes = 1024};
+	PersistOptions table_options = {
+		.dir = "rows", .load = apply_load_tables, .queue_bytes = 1024};
 	PersistMeta meta;
 
 	memset(&meta, 0, sizeof(meta));
@@ -384,7 +355,7 @@ set_number(Bytes name, uint64_t number)
 	buf_init(&record, NULL);
 	buf_put_u8(&record, TABLES_RECORD_VERSION);
 	buf_put_u64be(&record, number);
-	(void) rows_put(NULL, TABLE_META, name, buf_bytes(&record));
+	(void) tables_put(NULL, TABLE_META, name, buf_bytes(&record));
 	buf_free(&record);
 }
 
@@ -492,37 +463,45 @@ is_same(const Buf *a, const Buf *b)
 	return false;
 }
 
-/* ---- rows ---- */
+/* ---- rows: these functions replace storage/tables/tables.c ---- */
 
-static int
-rows_open(const char *dir, bool create, TableEnv **env)
+/* The rows in `live` need no handle. */
+int
+tables_create(const char *dir, Tables **result)
 {
-	*env = NULL;
+	*result = NULL;
 	return 0;
 }
 
-static void
-rows_close(TableEnv *env)
+/* Likewise. */
+int
+tables_open(const char *dir, Tables **result)
+{
+	return tables_create(dir, result);
+}
+
+/* The rows remain. */
+void
+tables_close(Tables *tables)
 {
 }
 
-static int
-rows_nothing(TableEnv *env)
+/* A history has its own checkpoints. */
+int
+tables_checkpoint(Tables *tables)
 {
 	return 0;
 }
 
-static void
-rows_abort(TableEnv *env)
-{
-}
-
-static int
-rows_put(TableEnv *env, TableId table, Bytes key, Bytes value)
+/* Like the real table "key", this one accepts rows only at its end. */
+int
+tables_put(Tables *tables, TableId table, Bytes key, Bytes value)
 {
 	bool found;
 	size_t i = row_find(table, key, &found);
 
+	if (table == TABLE_KEY && i < live.n)
+		violation("a version of a key was written out of order");
 	if (found)
 		free((void *) live.rows[i].value.data);
 	else
@@ -541,8 +520,9 @@ rows_put(TableEnv *env, TableId table, Bytes key, Bytes value)
 	return 0;
 }
 
-static int
-rows_remove(TableEnv *env, TableId table, Bytes key)
+/* Remove a row, if it exists. */
+int
+tables_remove(Tables *tables, TableId table, Bytes key)
 {
 	bool found;
 	size_t i = row_find(table, key, &found);
@@ -557,42 +537,42 @@ rows_remove(TableEnv *env, TableId table, Bytes key)
 	return 0;
 }
 
-static int
-rows_get(TableEnv *env, TableId table, Bytes key, Buf *out, bool *found)
+/* Pass a row to fn, if it exists. */
+int
+tables_find(Tables *tables, TableId table, Bytes key, TableRecordFn fn,
+			void *arg)
 {
-	size_t i = row_find(table, key, found);
+	bool found;
+	size_t i = row_find(table, key, &found);
 
-	if (*found)
-		buf_append(out, live.rows[i].value.data, live.rows[i].value.len);
+	if (found)
+		fn(arg, key, live.rows[i].value);
 	return 0;
 }
 
-static int
-rows_scan(TableEnv *env, TableId table,
-		  bool (*fn)(void *arg, Bytes key, Bytes value), void *arg)
+/* Pass all rows of a table to fn. */
+int
+tables_scan(Tables *tables, TableId table, TableRecordFn fn, void *arg)
 {
 	bool found;
 
 	for (size_t i = row_find(table, BYTES_EMPTY, &found);
 		 i < live.n && live.rows[i].table == table; i++)
-	{
-		if (!fn(arg, live.rows[i].key, live.rows[i].value))
-			return ECANCELED;
+		fn(arg, live.rows[i].key, live.rows[i].value);
+	return 0;
+}
+
+/* Only the linker needs these: nothing fails, and no thread runs. */
+#define NEVER_CALLED(declaration) \
+	declaration \
+	{ \
+		abort(); \
 	}
-	return 0;
-}
-
-static uint64_t
-rows_size(TableEnv *env)
-{
-	return 0;
-}
-
-static const char *
-rows_text(TableEnv *env, int code)
-{
-	return strerror(code);
-}
+NEVER_CALLED(const char *tables_error(const Tables *tables))
+NEVER_CALLED(const char *tables_hint(const Tables *tables))
+NEVER_CALLED(int tables_begin_writing(Tables *tables, const TableHooks *hooks))
+NEVER_CALLED(bool tables_need_checkpoint(const Tables *tables))
+NEVER_CALLED(TableSizes tables_measure(const Tables *tables))
 
 /* where the row is, or where it belongs */
 static size_t
@@ -658,11 +638,11 @@ rows_clear(Rows *rows)
 static void
 persist_row(void *arg, int table, Bytes key, Bytes value)
 {
-	(void) rows_put(NULL, (TableId) table, key, value);
+	(void) tables_put(NULL, (TableId) table, key, value);
 }
 
 static void
 persist_no_row(void *arg, int table, Bytes key)
 {
-	(void) rows_remove(NULL, (TableId) table, key);
+	(void) tables_remove(NULL, (TableId) table, key);
 }

@@ -11,18 +11,14 @@
 #include "storage/tables/tables.h"
 
 /* A PersistFillFn: store the format that an empty store has. */
-static int
-fill_format_row(void *arg, const TableOps *ops, TableEnv *env)
+static void
+fill_format_row(void *arg, Tables *tables)
 {
 	Buf record = {0};
-	int rc;
 
 	format_encode(DATA_FORMAT_OLDEST, &record);
-	if ((rc = ops->txn_begin(env)) == 0 &&
-		(rc = ops->put(env, TABLE_META, FORMAT_KEY, buf_bytes(&record))) == 0)
-		rc = ops->commit(env);
+	(void) tables_put(tables, TABLE_META, FORMAT_KEY, buf_bytes(&record));
 	buf_free(&record);
-	return rc;
 }
 
 #endif /* REGRESS_FORMAT_ROW_H */

@@ -1,7 +1,7 @@
 /*
  * t_apply.c
  *    Log entries in, state, rows and responses out; with the real layers
- *    below and a table in memory instead of Berkeley DB.
+ *    below and a table in memory instead of files.
  */
 #include "server.h"
 

@@ -2,7 +2,7 @@
  * t_headers.c
  *    Changes each byte of the header of each encrypted format, corrects the
  *    checksums as an attacker would, and reads the file with each key that
- *    opens it.  storage/tables/t_encrypted.c has the headers of pages, and
+ *    opens it.  storage/tables/t_tables.c has the blocks of the tables, and
  *    t_envelope.c the envelopes that rows and rescue requests consist of.
  */
 #include "server.h"

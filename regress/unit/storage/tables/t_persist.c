@@ -13,7 +13,6 @@
 #include "server.h"
 
 /* system */
-#include <dirent.h>
 #include <fcntl.h>
 #include <setjmp.h>
 #include <signal.h>
@@ -27,9 +26,9 @@
 #include <cmocka.h>
 
 /* lib and utils */
-#include "utils/budget.h"
 #include "utils/clock.h"
 #include "utils/elog.h"
+#include "utils/injection.h"
 
 /* this layer and below */
 #include "authstore/authstore.h"
@@ -41,7 +40,9 @@
 
 /* what the tests share */
 #include "await_clock.h"
+#include "disk_double.h"
 #include "format_row.h"
+#include "unit_tables.h"
 
 #define B(s) BYTES_LITERAL(s)
 #define NKEYS 40
@@ -58,123 +59,12 @@ typedef struct Shared
 	_Atomic uint64_t loaded_index;
 	_Atomic uint64_t dump_hash;
 	_Atomic uint64_t dump_bytes;
-	_Atomic uint64_t nsteps;
-	_Atomic uint64_t progress;
-	_Atomic uint64_t progress_in_steps;
-	_Atomic uint64_t index_at_second_step;
-	_Atomic bool holds_step;
 	_Atomic bool is_blocked;
 	_Atomic bool wrong_durable;
 } Shared;
 
-static char dir[] = "/tmp/t_persist.XXXXXX";
-static char home[64];
 static int log_fd;
 static Shared *shared;
-
-/* ---- tables that fail, wait and watch on command ---- */
-
-static struct
-{
-	int fail_put; /* the nth from now fails with EIO; 0: none */
-	int fail_remove;
-	int fail_begin;
-	int fail_commit;
-	int fail_checkpoint;
-	uint64_t put_index; /* last value of appliedIndex */
-	uint64_t committed_index;
-	uint64_t checkpoint_index; /* committed when the last one began */
-} twin;
-
-static bool
-counts_down(int *n)
-{
-	return *n > 0 && --*n == 0;
-}
-
-static int
-twin_txn_begin(TableEnv *env)
-{
-	return counts_down(&twin.fail_begin) ? EIO : bdb_table_ops.txn_begin(env);
-}
-
-static int
-twin_put(TableEnv *env, TableId table, Bytes key, Bytes value)
-{
-	if (counts_down(&twin.fail_put))
-		return EIO;
-	if (table == TABLE_META && bytes_equal_cstr(key, "appliedIndex"))
-	{
-		Cursor cur = {value.data + 1, value.data + value.len};
-
-		cursor_get_u64be(&cur, &twin.put_index);
-	}
-	return bdb_table_ops.put(env, table, key, value);
-}
-
-static int
-twin_remove(TableEnv *env, TableId table, Bytes key)
-{
-	return counts_down(&twin.fail_remove) ?
-			   EIO :
-			   bdb_table_ops.remove(env, table, key);
-}
-
-static int
-twin_commit(TableEnv *env)
-{
-	int rc;
-
-	while (atomic_load(&shared->is_blocked))
-		usleep(500);
-	if (counts_down(&twin.fail_commit))
-	{
-		bdb_table_ops.abort(env);
-		return EIO;
-	}
-	rc = bdb_table_ops.commit(env);
-	twin.committed_index = twin.put_index;
-	return rc;
-}
-
-static int
-twin_checkpoint(TableEnv *env)
-{
-	if (counts_down(&twin.fail_checkpoint))
-		return EIO;
-	twin.checkpoint_index = twin.committed_index;
-	return bdb_table_ops.checkpoint(env);
-}
-
-static int
-twin_compact(TableEnv *env, TableId table, Buf *from, uint64_t *bytes)
-{
-	const uint64_t progress = atomic_load(&shared->progress);
-	int rc;
-
-	if (atomic_fetch_add(&shared->nsteps, 1) == 1)
-		atomic_store(&shared->index_at_second_step, twin.committed_index);
-	while (atomic_load(&shared->holds_step))
-		usleep(500);
-	rc = bdb_table_ops.compact(env, table, from, bytes);
-	atomic_fetch_add(&shared->progress_in_steps,
-					 atomic_load(&shared->progress) - progress);
-	return rc;
-}
-
-static TableOps
-twin_ops(void)
-{
-	TableOps ops = bdb_table_ops;
-
-	ops.txn_begin = twin_txn_begin;
-	ops.put = twin_put;
-	ops.remove = twin_remove;
-	ops.commit = twin_commit;
-	ops.checkpoint = twin_checkpoint;
-	ops.compact = twin_compact;
-	return ops;
-}
 
 /* ---- the workload ---- */
 
@@ -509,17 +399,22 @@ typedef struct Life
 	uint32_t checkpoint_ms;
 	bool no_stop; /* wait to be killed */
 	bool defragments;
-	bool writes_during_step; /* the entries follow the start of a step */
-	uint64_t backlog_limit;
-	size_t cache_bytes;
 } Life;
 
 static void
 on_durable(void *arg, uint64_t index, uint64_t term)
 {
-	/* exactly what was committed when the checkpoint began */
-	if (index != twin.checkpoint_index || term != 1 + index / 1000 ||
-		index <= atomic_load(&shared->durable))
+	const Life *life = arg;
+	Tables *tables;
+	PersistMeta stored;
+
+	/* exactly what a start would find now; only a pass repeats an index */
+	(void) tables_open(home, &tables);
+	meta_read(tables, &stored);
+	tables_close(tables);
+	buf_free(&stored.configuration);
+	if (index != stored.applied_index || term != 1 + index / 1000 ||
+		index < atomic_load(&shared->durable) + (life->defragments ? 0 : 1))
 		atomic_store(&shared->wrong_durable, true);
 	/* whoever sees the index sees it counted */
 	atomic_fetch_add(&shared->ndurable, 1);
@@ -527,27 +422,17 @@ on_durable(void *arg, uint64_t index, uint64_t term)
 }
 
 static void
-on_defragmented(void *arg, uint64_t seq, int rc)
+on_vacuumed(void *arg, uint64_t seq, int rc)
 {
 	atomic_store(&shared->defragmented, seq);
 }
 
+/* The tables stand still for as long as the test says. */
 static void
-on_progress(void)
+before_write(void)
 {
-	atomic_fetch_add(&shared->progress, 1);
-}
-
-static void
-live_during_step(uint64_t from, uint64_t to)
-{
-	const uint64_t seq = persist_defragment();
-
-	while (atomic_load(&shared->nsteps) == 0)
-		usleep(1000);
-	run_entries(from, to);
-	while (atomic_load(&shared->defragmented) < seq)
-		usleep(1000);
+	while (atomic_load(&shared->is_blocked))
+		usleep(500);
 }
 
 /* asked for in between and at the end, when it is waited for */
@@ -580,10 +465,8 @@ make_store(void)
 static void
 live(const Life *life)
 {
-	TableOps ops = twin_ops();
 	PersistMeta meta;
 	PersistOptions options = {
-		.ops = &ops,
 		.dir = home,
 		.load = apply_load_tables,
 		.queue_bytes = life->queue_bytes ? life->queue_bytes : 200000,
@@ -591,18 +474,16 @@ live(const Life *life)
 			life->checkpoint_bytes ? life->checkpoint_bytes : 100000,
 		.checkpoint_interval_ms =
 			life->checkpoint_ms ? life->checkpoint_ms : 60000,
-		.on_progress = on_progress,
+		.before_write = before_write,
 		.on_durable = on_durable,
-		.on_defragmented = on_defragmented,
+		.on_vacuumed = on_vacuumed,
+		.arg = (void *) life,
 	};
 
 	atomic_store(&shared->defragmented, 0);
-	if (life->backlog_limit > 0)
-		persist_limit_backlog(life->backlog_limit);
-	if (life->cache_bytes > 0)
-		server_budget.table_cache_bytes = life->cache_bytes;
 	if (life->inject != NULL)
 		setenv("CLAVIGER_INJECT", life->inject, 1);
+	injection_reload();
 	make_store();
 	persist_open_and_load(&options, &meta);
 	atomic_store(&shared->loaded_index, meta.applied_index);
@@ -610,22 +491,20 @@ live(const Life *life)
 	dump();
 	if (store_draft()->applied_index != meta.applied_index ||
 		meta.cluster_id != 77 || meta.member_id != 88 ||
-		persist_size_bytes() == 0)
+		persist_measure().file_bytes == 0)
 		_exit(8);
 	buf_free(&meta.configuration);
 	has_tables = true;
 	persist_start_thread();
 	if (life->defragments)
 		live_defragmenting(meta.applied_index + 1, life->until);
-	else if (life->writes_during_step)
-		live_during_step(meta.applied_index + 1, life->until);
 	else if (life->until > 0)
 		run_entries(meta.applied_index + 1, life->until);
 	while (life->no_stop)
 		pause();
 	if (life->until > 0)
 		dump();
-	persist_stop();
+	(void) persist_stop();
 	if (life->until > meta.applied_index &&
 		atomic_load(&shared->durable) != life->until)
 		_exit(7);
@@ -696,36 +575,21 @@ expect_log(const char *text)
 }
 
 static void
-remove_home(void)
-{
-	DIR *d = opendir(home);
-	struct dirent *e;
-
-	if (d == NULL)
-		return;
-	while ((e = readdir(d)) != NULL)
-		unlinkat(dirfd(d), e->d_name, 0);
-	closedir(d);
-	rmdir(home);
-}
-
-static void
 initialise(const Life *life)
 {
 	PersistMeta meta = {.cluster_id = 77, .member_id = 88, .kv_revision = 1};
 
 	buf_init(&meta.configuration, NULL);
 	buf_append(&meta.configuration, "conf", 4);
-	persist_initialise(&bdb_table_ops, home, &meta, fill_format_row, NULL);
+	persist_initialise(home, &meta, fill_format_row, NULL);
 	buf_free(&meta.configuration);
 }
 
 static void
 fresh(void)
 {
-	remove_home();
+	home_remove("*");
 	memset(shared, 0, sizeof(*shared));
-	memset(&twin, 0, sizeof(twin));
 	expect_end(spawn(initialise, NULL), 0);
 }
 
@@ -762,9 +626,9 @@ test_empty(void **state)
 	expect_log("tables already exist in");
 	/* and those are as they were */
 	expect_prefix(0, 0);
-	remove_home();
+	home_remove("*");
 	expect_end(spawn(live, &(Life) {0}), ELOG_EXIT_FATAL);
-	expect_log("could not open the tables in");
+	expect_log("manifest\" is missing");
 }
 
 static void
@@ -785,9 +649,10 @@ static void
 test_kill(void **state)
 {
 	static const char *const injections[] = {
-		"persist-before-commit@3=kill",		"persist-after-commit@4=kill",
+		"persist-before-batch@3=kill",		"persist-after-batch@4=kill",
 		"persist-before-checkpoint@2=kill", "persist-after-checkpoint@2=kill",
-		"persist-before-commit=kill",		"persist-after-commit=kill",
+		"manifest-before-rename@2=kill",	"manifest-after-rename@2=kill",
+		"tables-before-sweep@2=kill",		"tables-file-removed@3=kill",
 	};
 	uint64_t index = 0;
 
@@ -829,16 +694,16 @@ test_defragment(void **state)
 	fresh();
 	expect_end(spawn(live, &(Life) {.until = 900, .defragments = true}), 0);
 	index = expect_prefix(900, 900);
-	/* a step for each table at least */
-	for (int i = 1; i <= TABLE_COUNT; i++)
+	for (int i = 1; i <= 3; i++)
 	{
 		char inject[64];
-		Life life = {.until = index + 300,
+		Life life = {.until = index + 600,
 					 .inject = inject,
+					 .queue_bytes = 20000,
 					 .checkpoint_bytes = 30000,
 					 .defragments = true};
 
-		snprintf(inject, sizeof(inject), "persist-defragment-step@%d=kill", i);
+		snprintf(inject, sizeof(inject), "persist-vacuum-step@%d=kill", i);
 		expect_end(spawn(live, &life), 128 + SIGKILL);
 		index = expect_prefix(atomic_load(&shared->durable), life.until);
 	}
@@ -853,41 +718,30 @@ test_errors(void **state)
 {
 	static const struct
 	{
-		int *counter;
-		int n;
+		const char *inject;
 		const char *message;
 	} cases[] = {
-		{&twin.fail_put, 1, "could not write to the tables in"},
-		{&twin.fail_put, 150, "could not write to the tables in"},
-		{&twin.fail_remove, 2, "could not remove from the tables in"},
-		{&twin.fail_begin, 2, "could not begin a transaction on the tables in"},
-		{&twin.fail_commit, 1, "could not commit to the tables in"},
-		{&twin.fail_commit, 4, "could not commit to the tables in"},
-		{&twin.fail_checkpoint, 1, "could not checkpoint the tables in"},
-		{&twin.fail_checkpoint, 3, "could not checkpoint the tables in"},
+		{"tables-write=error:5", ".run\": Input/output error"},
+		{"tables-write@5=error:5", "could not write file"},
+		{"tables-write-small@7=error:5", ".db\": Input/output error"},
+		{"tables-sync@9=error:5", "could not sync file"},
+		{"tables-sync=error:28", "No space left on device"},
 	};
 	uint64_t index = 0;
 
 	fresh();
 	for (size_t i = 0; i < lengthof(cases); i++)
 	{
-		/* a small queue, so that there are several transactions */
+		/* a small queue, so that there are several checkpoints */
 		Life life = {.until = index + 400,
+					 .inject = cases[i].inject,
 					 .checkpoint_bytes = 30000,
 					 .queue_bytes = 20000};
 
-		*cases[i].counter = cases[i].n;
 		expect_end(spawn(live, &life), ELOG_EXIT_PANIC);
 		expect_log(cases[i].message);
-		expect_log("Input/output error");
-		*cases[i].counter = 0;
 		index = expect_prefix(atomic_load(&shared->durable), life.until);
 	}
-	expect_end(
-		spawn(live, &(Life) {.until = index + 100,
-							 .inject = "persist-before-commit=error:28"}),
-		ELOG_EXIT_PANIC);
-	expect_log("No space left on device");
 }
 
 /* rather than ready to run, on a machine that does not let it */
@@ -951,99 +805,6 @@ test_back_pressure(void **state)
 	expect_prefix(1000, 1000);
 }
 
-/* Start a life whose first step lasts until holds_step is cleared. */
-static pid_t
-spawn_in_step(Life life)
-{
-	fresh();
-	atomic_store(&shared->holds_step, true);
-	life.writes_during_step = true;
-	return spawn(live, &life);
-}
-
-/* Let that life submit all its entries, then end the step. */
-static void
-end_step_after(uint64_t index)
-{
-	const int64_t until = clock_monotonic_ms() + PATIENCE_MS;
-	uint64_t submitted;
-
-	while ((submitted = atomic_load(&shared->submitted)) < index &&
-		   clock_monotonic_ms() < until)
-		usleep(1000);
-	atomic_store(&shared->holds_step, false);
-	assert_int_equal(submitted, index);
-}
-
-/*
- * However small the queue is, apply does not wait for a step, and the next step
- * waits for all that has arrived meanwhile.  The largest queue needs no file.
- */
-static void
-test_writes_during_step(void **state)
-{
-	static const uint64_t queues[] = {1, 50000, 1 << 20, 64 << 20};
-
-	for (size_t i = 0; i < lengthof(queues); i++)
-	{
-		pid_t pid =
-			spawn_in_step((Life) {.until = 3000, .queue_bytes = queues[i]});
-
-		end_step_after(3000);
-		expect_end(pid, 0);
-		assert_int_equal(atomic_load(&shared->index_at_second_step), 3000);
-		expect_prefix(3000, 3000);
-	}
-}
-
-/* Without room on the disk apply waits, and nothing is lost. */
-static void
-test_spill_failures(void **state)
-{
-	static const Life waiting[] = {
-		{.until = 1000, .queue_bytes = 50000, .backlog_limit = 200000},
-		{.until = 1000,
-		 .queue_bytes = 50000,
-		 .inject = "spill-before-write=error:28"},
-		{.until = 1000,
-		 .queue_bytes = 50000,
-		 .inject = "spill-before-write@3=error:28"},
-	};
-	pid_t pid;
-
-	for (size_t i = 0; i < lengthof(waiting); i++)
-	{
-		pid = spawn_in_step(waiting[i]);
-		assert_in_range(await_standstill(pid), 20, 600);
-		atomic_store(&shared->holds_step, false);
-		expect_end(pid, 0);
-		if (waiting[i].inject != NULL)
-			expect_log("could not write a temporary file");
-		expect_prefix(1000, 1000);
-	}
-
-	pid = spawn_in_step((Life) {.until = 1000,
-								.queue_bytes = 50000,
-								.inject = "spill-before-read@9=error:5"});
-	end_step_after(1000);
-	expect_end(pid, ELOG_EXIT_PANIC);
-	expect_log("could not read the temporary file");
-	expect_prefix(0, 999);
-}
-
-/* The watchdog blames the disk unless a long step reports progress. */
-static void
-test_progress_in_step(void **state)
-{
-	fresh();
-	expect_end(spawn(live, &(Life) {.until = 3000}), 0);
-	expect_end(spawn(live, &(Life) {.until = 3000,
-									.defragments = true,
-									.cache_bytes = 512 * 1024}),
-			   0);
-	assert_true(atomic_load(&shared->progress_in_steps) > 0);
-}
-
 static void
 test_checkpoints(void **state)
 {
@@ -1084,7 +845,6 @@ write_configuration(const Life *life)
 {
 	PersistMeta meta;
 	PersistOptions options = {
-		.ops = &bdb_table_ops,
 		.dir = home,
 		.load = apply_load_tables,
 		.queue_bytes = 1000,
@@ -1101,7 +861,7 @@ write_configuration(const Life *life)
 	persist_start_thread();
 	persist_configuration(B("other"), 5);
 	persist_submit(5, 2, 1, 0);
-	persist_stop();
+	(void) persist_stop();
 }
 
 static void
@@ -1114,23 +874,17 @@ test_configuration_change(void **state)
 
 /* ---- what the loader refuses ---- */
 
-/* put a record, or take it away (value.data NULL); old gets the former one */
+/* put a record, or take it away (value.data NULL) */
 static void
-change_record(TableId table, Bytes key, Bytes value, Buf *old, bool *was_there)
+change_record(TableId table, Bytes key, Bytes value)
 {
-	const TableOps *ops = &bdb_table_ops;
-	TableEnv *env;
+	Tables *tables = open_for_writing();
 
-	assert_int_equal(ops->open(home, false, &env), 0);
-	if (old != NULL)
-		assert_int_equal(ops->get(env, table, key, old, was_there), 0);
-	assert_int_equal(ops->txn_begin(env), 0);
-	assert_int_equal(value.data == NULL ? ops->remove(env, table, key) :
-										  ops->put(env, table, key, value),
-					 0);
-	assert_int_equal(ops->commit(env), 0);
-	assert_int_equal(ops->checkpoint(env), 0);
-	ops->close(env);
+	if (value.data == NULL)
+		(void) tables_remove(tables, table, key);
+	else
+		(void) tables_put(tables, table, key, value);
+	checkpoint_and_close(tables);
 }
 
 #define KEY(mod, sub) B("\0\0\0\0\0\0\0" mod "\0\0\0" sub)
@@ -1226,7 +980,7 @@ test_refusals(void **state)
 		 "the key is not an alarm"},
 		{TABLE_ALARM, B("\0\0\0\0\0\0\0\1\0\0\0\1"), B("\2"),
 		 "the record is of an unknown version"},
-		{TABLE_KEY, B("short"), B("\1"), "the key is not a revision"},
+		{TABLE_KEY, KEY("\0", "\1"), B("\1"), "the key is not a revision"},
 		{TABLE_KEY, KEY("\1", "\0"), B("\2\0\1\1\0\1k"),
 		 "table \"key\" is "
 		 "invalid at key 0x000000000000000100000000: the record of revision "
@@ -1239,46 +993,32 @@ test_refusals(void **state)
 		 "version 2, but was created at 1"},
 	};
 
-	fresh();
 	for (size_t i = 0; i < lengthof(cases); i++)
 	{
-		Buf old;
-		bool was_there;
-
-		buf_init(&old, NULL);
-		change_record(cases[i].table, cases[i].key, cases[i].value, &old,
-					  &was_there);
+		fresh();
+		change_record(cases[i].table, cases[i].key, cases[i].value);
 		expect_end(spawn(live, &(Life) {0}), ELOG_EXIT_FATAL);
 		expect_log(cases[i].message);
 		expect_log("HINT: ");
-		change_record(cases[i].table, cases[i].key,
-					  was_there ? buf_bytes(&old) : BYTES_EMPTY, NULL, NULL);
-		buf_free(&old);
 	}
-	/* the fixed record is accepted */
-	expect_prefix(0, 0);
 }
 
 static int
 setup(void **state)
 {
-	if (mkdtemp(dir) == NULL)
-		return -1;
-	snprintf(home, sizeof(home), "%s/db", dir);
 	log_fd = memfd_create("log", MFD_CLOEXEC);
 	fcntl(log_fd, F_SETFL, O_APPEND);
 	elog_set_fd(log_fd);
 	shared = mmap(NULL, sizeof(*shared), PROT_READ | PROT_WRITE,
 				  MAP_SHARED | MAP_ANONYMOUS, -1, 0);
-	return 0;
+	return home_setup(state);
 }
 
 static int
 teardown(void **state)
 {
-	remove_home();
 	munmap(shared, sizeof(*shared));
-	return rmdir(dir);
+	return home_teardown(state);
 }
 
 int
@@ -1291,9 +1031,6 @@ main(void)
 		cmocka_unit_test(test_defragment),
 		cmocka_unit_test(test_errors),
 		cmocka_unit_test(test_back_pressure),
-		cmocka_unit_test(test_writes_during_step),
-		cmocka_unit_test(test_spill_failures),
-		cmocka_unit_test(test_progress_in_step),
 		cmocka_unit_test(test_checkpoints),
 		cmocka_unit_test(test_configuration_change),
 		cmocka_unit_test(test_refusals),

@@ -1,110 +1,96 @@
 /*
  * t_reserve.c
- *    An old file becomes the reserve only if it is needed and may be changed,
- *    and it then has none of its contents.
+ *    The reserve is given back in steps, and only for a lack of space.  A link
+ *    in its place is never changed.
  */
 #include "server.h"
 
 /* system */
 #include <setjmp.h>
 #include <stdarg.h>
-#include <unistd.h>
 
 /* libraries */
 #include <cmocka.h>
 
 /* lib and utils */
-#include "lib/buf.h"
 #include "lib/file_utils.h"
 
 /* this layer and below */
 #include "storage/tables/reserve.h"
 
-#define CONTENTS BYTES_LITERAL("value")
-/* the size of a file for which any volume has room, or none has */
-#define SMALL_BYTES ((uint64_t) 2 * 1024 * 1024)
-#define HUGE_BYTES ((uint64_t) 1 << 60)
+/* what the tests share */
+#include "unit_tables.h"
 
-/* the working directory of the tests */
-static char dir[] = "/tmp/t_reserve.XXXXXX";
+/* the smallest draw */
+#define UNIT_BYTES (64 * KIB)
 
-static void
-assert_contents(const char *path, Bytes expected)
+/* The space that a file takes, in whole units. */
+static uint64_t
+allocated_bytes(const char *path)
 {
-	Buf found = {0};
+	struct stat st;
 
-	assert_int_equal(file_read(path, 100, &found), 0);
-	assert_true(bytes_equal(buf_bytes(&found), expected));
-	buf_free(&found);
+	assert_int_equal(stat(path, &st), 0);
+	return (uint64_t) st.st_blocks * S_BLKSIZE / UNIT_BYTES * UNIT_BYTES;
 }
 
+/* The reserve shrinks only when it is asked to, or when a write needs it. */
 static void
-test_erased(void **state)
+test_steps(void **state)
 {
-	assert_int_equal(reserve_recycle_file(".", "./old", HUGE_BYTES), 0);
-	assert_int_equal(access("old", F_OK), -1);
-	assert_contents(RESERVE_NAME, BYTES_LITERAL("\0\0\0\0\0"));
+	VolumeSpace space;
+
+	assert_true(reserve_adjust(".", 5 * MIB, false, &space));
+	if (space.error == EOPNOTSUPP)
+		skip();
+	assert_true(reserve_adjust(".", 0, false, &space));
+	assert_false(reserve_draw(".", EIO));
+	assert_int_equal(allocated_bytes(RESERVE_NAME), 6 * MIB);
+	assert_true(reserve_adjust(".", 4 * MIB, true, &space));
+	assert_true(reserve_draw_bytes(".", ENOSPC, 100 * MIB));
+	assert_int_equal(allocated_bytes(RESERVE_NAME), 2 * MIB);
+	assert_true(reserve_draw_bytes(".", ENOSPC, 0));
+	assert_int_equal(allocated_bytes(RESERVE_NAME), 2 * MIB - UNIT_BYTES);
+	assert_true(reserve_draw_bytes(".", ENOSPC, 100 * KIB));
+	assert_int_equal(allocated_bytes(RESERVE_NAME), 2 * MIB - 3 * UNIT_BYTES);
+	assert_true(reserve_draw(".", EDQUOT));
+	assert_false(reserve_draw(".", ENOSPC));
 }
 
-static void
-test_not_needed(void **state)
-{
-	assert_int_equal(reserve_recycle_file(".", "./old", SMALL_BYTES), 0);
-	assert_int_equal(access(RESERVE_NAME, F_OK), -1);
-	assert_contents("old", CONTENTS);
-}
-
-/* Such a reserve could neither be erased nor grow again. */
+/* The file behind a link neither grows nor shrinks. */
 static void
 test_links(void **state)
 {
 	int (*const kinds[])(const char *, const char *) = {link, symlink};
+	VolumeSpace space;
 
+	assert_int_equal(file_create("./other", zeros(5)), 0);
 	for (size_t i = 0; i < lengthof(kinds); i++)
 	{
-		assert_int_equal(kinds[i]("old", "link"), 0);
-		assert_int_equal(reserve_recycle_file(".", "./link", HUGE_BYTES), 0);
-		assert_int_equal(unlink("link"), 0);
-		assert_int_equal(access(RESERVE_NAME, F_OK), -1);
-		assert_contents("old", CONTENTS);
+		home_remove(RESERVE_NAME);
+		assert_int_equal(kinds[i]("other", RESERVE_NAME), 0);
+		assert_true(reserve_adjust(".", 4 * MIB, true, &space));
+		assert_int_not_equal(space.error, 0);
+		assert_true(allocated_bytes("other") < MIB);
+		reserve_release(".");
+		assert_int_equal(home_bytes("other"), 5);
 	}
 }
 
-static int
-create_file(void **state)
-{
-	return file_create("./old", CONTENTS);
-}
-
-static int
-remove_files(void **state)
-{
-	unlink("old");
-	unlink(RESERVE_NAME);
-	return 0;
-}
-
+/* The tests run in home. */
 static int
 setup(void **state)
 {
-	return mkdtemp(dir) == NULL ? -1 : chdir(dir);
-}
-
-static int
-teardown(void **state)
-{
-	return rmdir(dir);
+	return home_setup(state) == 0 ? chdir(home) : -1;
 }
 
 int
 main(void)
 {
 	const struct CMUnitTest tests[] = {
-		cmocka_unit_test_setup_teardown(test_erased, create_file, remove_files),
-		cmocka_unit_test_setup_teardown(test_not_needed, create_file,
-										remove_files),
-		cmocka_unit_test_setup_teardown(test_links, create_file, remove_files),
+		cmocka_unit_test(test_steps),
+		cmocka_unit_test(test_links),
 	};
 
-	return cmocka_run_group_tests(tests, setup, teardown);
+	return cmocka_run_group_tests(tests, setup, home_teardown);
 }

@@ -1,572 +1,417 @@
 /*
  * t_tables.c
- *    The tables on Berkeley DB: round trip, scans, reopening, kill -9 between
- *    commits, damage on disk.
+ *    The tables against wrong calls, damaged and forged files, and failed reads
+ *    and allocations.  t_tables_model.c covers their ordinary use.
  */
 #include "server.h"
 
 /* system */
-#include <dirent.h>
-#include <fcntl.h>
+#include <endian.h>
 #include <setjmp.h>
-#include <signal.h>
 #include <stdarg.h>
-#include <sys/mman.h>
-#include <sys/stat.h>
 #include <sys/wait.h>
-#include <unistd.h>
 
 /* libraries */
 #include <cmocka.h>
+#include <isa-l/crc.h>
 
 /* lib and utils */
+#include "lib/file_utils.h"
+#include "utils/budget.h"
 #include "utils/elog.h"
-#include "utils/injection.h"
 
-/* this layer and below */
-#include "state/mvcc/kvrecord.h"
-#include "storage/tables/tables.h"
+/* what the tests share */
+#include "disk_double.h"
+#include "unit_tables.h"
 
-#define OPS (&bdb_table_ops)
 #define B(s) BYTES_LITERAL(s)
+/* what load() returns for the tables of create() */
+#define SAMPLE "0123AB"
+#define FORGED "no key of this directory's keyring authenticates it"
+/* see block.c and manifest.c */
+#define HEADER_BYTES 8
+#define MAGIC_BYTES 8
 
-static char dir[] = "/tmp/t_tables.XXXXXX";
-static char home[64]; /* of the environment */
-static int log_fd;
+/* a file of the tables, with its original contents */
+typedef struct File
+{
+	char path[128];
+	uint8_t data[16 * KIB];
+	size_t len;
+} File;
+
+/* the nth read from now fails; 0: none */
+static int reads_left;
+
+/* Replaces the function of the C library. */
+ssize_t
+pread(int fd, void *data, size_t n, off_t offset)
+{
+	if (reads_left == 0 || --reads_left > 0)
+		return syscall(SYS_pread64, fd, data, n, offset);
+	errno = EIO;
+	return -1;
+}
 
 /* ---- helpers ---- */
 
+/* Create tables with two roles, and with two runs of two blocks each. */
 static void
-remove_home(void)
+create(bool is_encrypted)
 {
-	DIR *d = opendir(home);
-	struct dirent *entry;
+	Tables *tables;
 
-	if (d == NULL)
-		return;
-	while ((entry = readdir(d)) != NULL)
-		unlinkat(dirfd(d), entry->d_name, 0);
-	closedir(d);
-	rmdir(home);
+	home_remove("*");
+	use_encryption(is_encrypted);
+	(void) tables_create(home, &tables);
+	(void) tables_put(tables, TABLE_ROLES, B("a"), B("A"));
+	(void) tables_put(tables, TABLE_ROLES, B("b"), B("B"));
+	checkpoint_and_close(tables);
+	for (size_t i = 0; i < 4; i += 2)
+	{
+		tables = open_for_writing();
+		for (size_t k = i; k < i + 2; k++)
+		{
+			(void) tables_put(tables, TABLE_KEY, row_key(k),
+							  bytes_make(&SAMPLE[k], 1));
+			assert_int_equal(tables_checkpoint(tables), 0);
+		}
+		tables_close(tables);
+	}
 }
 
-static TableEnv *
-open_env(bool create)
-{
-	TableEnv *env;
-
-	assert_int_equal(OPS->open(home, create, &env), 0);
-	return env;
-}
-
-static TableEnv *
-new_env(void)
-{
-	remove_home();
-	return open_env(true);
-}
-
+/* A TableRecordFn that appends the value to a string. */
 static void
-expect(TableEnv *env, TableId table, Bytes key, const char *value)
+append_value(void *arg, Bytes key, Bytes value)
 {
-	Buf out;
-	bool found;
-
-	buf_init(&out, NULL);
-	assert_int_equal(OPS->get(env, table, key, &out, &found), 0);
-	assert_true(found == (value != NULL));
-	if (value != NULL)
-		assert_true(bytes_equal_cstr(buf_bytes(&out), value));
-	buf_free(&out);
+	strncat(arg, (const char *) value.data, value.len);
 }
 
-static bool
-log_has(const char *text)
+/* The values of all keys and roles, or the error. */
+static const char *
+load(const char *dir)
 {
-	static char buf[65536];
-	ssize_t n = pread(log_fd, buf, sizeof(buf) - 1, 0);
+	static char text[512];
+	Tables *tables;
 
-	assert_true(n >= 0);
-	buf[n] = '\0';
-	return strstr(buf, text) != NULL;
+	text[0] = '\0';
+	(void) tables_open(dir, &tables);
+	(void) tables_scan(tables, TABLE_KEY, append_value, text);
+	if (tables_scan(tables, TABLE_ROLES, append_value, text) != 0)
+		snprintf(text, sizeof(text), "%s", tables_error(tables));
+	tables_close(tables);
+	return text;
+}
+
+/* Read the nth file that matches the pattern. */
+static File
+read_file(const char *pattern, int nth)
+{
+	File file;
+	int fd;
+
+	snprintf(file.path, sizeof(file.path), "%s", home_files(pattern)[nth]);
+	fd = open(file.path, O_RDONLY);
+	file.len = (size_t) read(fd, file.data, sizeof(file.data));
+	assert_true(file.len < sizeof(file.data));
+	close(fd);
+	return file;
+}
+
+/* Give a file the contents of another, or its own original ones. */
+static void
+write_file(const File *file, const File *contents)
+{
+	(void) unlink(file->path);
+	assert_int_equal(
+		file_create(file->path, bytes_make(contents->data, contents->len)), 0);
+}
+
+/* With these contents, the file is rejected by name.  Then restore it. */
+static void
+expect_rejected(const File *file, const File *contents, const char *reason)
+{
+	const char *text;
+
+	write_file(file, contents);
+	text = load(home);
+	if (strstr(text, file->path) == NULL || strstr(text, reason) == NULL)
+		fail_msg("expected \"%s\" for %s, but got: %s", reason, file->path,
+				 text);
+	write_file(file, file);
+}
+
+/* Correct the checksums of a run or the manifest, as an attacker would. */
+static void
+fix_checksums(File *file)
+{
+	const char *id = strchr(strrchr(file->path, '/'), '.');
+	uint64_t context[3] = {0, id ? htobe64(strtoull(id + 1, NULL, 16)) : 0};
+	uint32_t header[2];
+
+	memcpy(context, "tblblock", sizeof(context[0]));
+	for (size_t at = id ? 0 : MAGIC_BYTES; at < file->len;
+		 at += HEADER_BYTES + be32toh(header[0]))
+	{
+		context[2] = htobe64(at);
+		memcpy(header, file->data + at, HEADER_BYTES);
+		header[1] = htobe32(~crc32_iscsi(
+			file->data + at + HEADER_BYTES, (int) be32toh(header[0]),
+			crc32_iscsi((uint8_t *) context, sizeof(context), UINT32_MAX)));
+		memcpy(file->data + at, header, HEADER_BYTES);
+	}
 }
 
 /* ---- cases ---- */
 
-static void
-test_round_trip(void **state)
-{
-	TableEnv *env = new_env();
-
-	assert_int_equal(OPS->txn_begin(env), 0);
-	for (int t = 0; t < TABLE_COUNT; t++)
-		assert_int_equal(
-			OPS->put(env, t, B("k"), bytes_from_cstr(table_name(t))), 0);
-	assert_int_equal(OPS->put(env, TABLE_AUTH, B("empty"), BYTES_EMPTY), 0);
-	assert_int_equal(OPS->put(env, TABLE_AUTH, B("\0z\xff"), B("v")), 0);
-	assert_int_equal(OPS->put(env, TABLE_AUTH, B("twice"), B("1")), 0);
-	assert_int_equal(OPS->put(env, TABLE_AUTH, B("twice"), B("2")), 0);
-	assert_int_equal(OPS->commit(env), 0);
-
-	assert_int_equal(OPS->txn_begin(env), 0);
-	assert_int_equal(OPS->remove(env, TABLE_LEASE, B("k")), 0);
-	assert_int_equal(OPS->remove(env, TABLE_LEASE, B("never there")), 0);
-	assert_int_equal(OPS->commit(env), 0);
-
-	assert_int_equal(OPS->txn_begin(env), 0);
-	assert_int_equal(OPS->put(env, TABLE_AUTH, B("aborted"), B("x")), 0);
-	assert_int_equal(OPS->remove(env, TABLE_AUTH, B("k")), 0);
-	OPS->abort(env);
-	assert_int_equal(OPS->checkpoint(env), 0);
-	OPS->close(env);
-
-	env = open_env(false);
-	for (int t = 0; t < TABLE_COUNT; t++)
-		expect(env, t, B("k"), t == TABLE_LEASE ? NULL : table_name(t));
-	expect(env, TABLE_AUTH, B("empty"), "");
-	expect(env, TABLE_AUTH, B("\0z\xff"), "v");
-	expect(env, TABLE_AUTH, B("twice"), "2");
-	expect(env, TABLE_AUTH, B("aborted"), NULL);
-	assert_true(OPS->size_bytes(env) > TABLE_COUNT * 4096);
-	OPS->close(env);
-}
-
+/* Tables are private, and are neither overwritten nor created by accident. */
 static void
 test_open_mistakes(void **state)
 {
-	TableEnv *env = new_env();
-	char path[128];
+	const mode_t mask = umask(0);
+	Tables *tables;
 	struct stat st;
-	DIR *d;
-	int nfiles = 0;
 
-	OPS->close(env);
-	assert_int_equal(OPS->open(home, true, &env), EEXIST);
-	assert_null(env);
-	/* what is there belongs to us alone */
-	d = opendir(home);
-	for (struct dirent *e = readdir(d); e != NULL; e = readdir(d))
-	{
-		snprintf(path, sizeof(path), "%s/%.60s", home, e->d_name);
-		assert_int_equal(stat(path, &st), 0);
-		if (!S_ISREG(st.st_mode))
-			continue;
-		nfiles++;
-		if ((st.st_mode & 0777) != 0600)
-			fail_msg("%s has mode %o", path, st.st_mode & 0777);
-	}
-	closedir(d);
-	assert_true(nfiles >= TABLE_COUNT + 1);
+	create(false);
+	umask(mask);
+	assert_int_equal(tables_create(home, &tables), EEXIST);
+	assert_int_equal(tables_checkpoint(tables), EEXIST);
+	tables_close(tables);
+	assert_string_equal(load(home), SAMPLE);
+	for (char **path = home_files("*"); *path != NULL; path++)
+		assert_true(stat(*path, &st) == 0 && (st.st_mode & 0777) == 0600);
 
-	remove_home();
-	assert_int_equal(OPS->open(home, false, &env), ENOENT);
-	assert_int_equal(access(home, F_OK), -1);
-	/* an empty directory stays empty */
-	mkdir(home, 0700);
-	assert_int_equal(OPS->open(home, false, &env), ENOENT);
-	assert_int_equal(rmdir(home), 0);
-	assert_int_equal(OPS->open("/proc/none/x", true, &env), ENOENT);
-	assert_string_equal(OPS->text(NULL, ENOENT), "No such file or directory");
-	assert_non_null(strstr(OPS->text(NULL, -30973), "RUNRECOVERY"));
+	home_remove("*");
+	assert_non_null(strstr(load(home), "manifest\" is missing"));
+	assert_int_equal(home_count("*"), 0);
 }
 
-typedef struct Scan
-{
-	uint32_t n;
-	uint32_t stop_at;
-	bool is_wrong;
-} Scan;
-
-/* record i has the key of revision i+1 and i % 5000 bytes, the last 3 MB */
-static bool
-see_record(void *arg, Bytes key, Bytes value)
-{
-	Scan *scan = arg;
-	int64_t mod;
-	uint32_t sub;
-
-	if (!kvrecord_key_decode(key, &mod, &sub) || mod != (int64_t) scan->n + 1 ||
-		value.len != (scan->n == 3000 ? 3000000 : scan->n % 5000) ||
-		(value.len > 0 && value.data[value.len - 1] != (uint8_t) scan->n))
-		scan->is_wrong = true;
-	scan->n++;
-	return scan->n != scan->stop_at;
-}
-
+/* A snapshot can contain any keys, but the table needs ascending ones. */
 static void
-test_scan(void **state)
+test_wrong_keys(void **state)
 {
-	TableEnv *env = new_env();
-	uint8_t *value = xmalloc(3000000);
-	Scan scan = {0};
+	const Bytes keys[] = {zeros(TABLE_KEY_BYTES), row_key(3), B("short"),
+						  B("thirteen long")};
 
-	assert_int_equal(OPS->scan(env, TABLE_KEY, see_record, &scan), 0);
-	assert_int_equal(scan.n, 0);
-	assert_int_equal(OPS->txn_begin(env), 0);
-	/* written backwards, to be found forwards */
-	for (int i = 3000; i >= 0; i--)
+	create(false);
+	for (size_t i = 0; i < lengthof(keys); i++)
 	{
-		uint8_t key[KVRECORD_KEY_BYTES];
+		Tables *tables = open_for_writing();
 
-		kvrecord_key(i + 1, 0, key);
-		memset(value, i, i == 3000 ? 3000000 : i % 5000);
-		assert_int_equal(
-			OPS->put(env, TABLE_KEY, bytes_make(key, sizeof(key)),
-					 bytes_make(value, i == 3000 ? 3000000 : i % 5000)),
-			0);
+		assert_int_equal(tables_remove(tables, TABLE_KEY, keys[i]), 0);
+		assert_int_equal(tables_put(tables, TABLE_KEY, keys[i], B("")), EINVAL);
+		assert_int_equal(tables_checkpoint(tables), EINVAL);
+		tables_close(tables);
 	}
-	assert_int_equal(OPS->commit(env), 0);
-	assert_int_equal(OPS->scan(env, TABLE_KEY, see_record, &scan), 0);
-	assert_int_equal(scan.n, 3001);
-	assert_false(scan.is_wrong);
-
-	scan = (Scan) {.stop_at = 777};
-	assert_int_equal(OPS->scan(env, TABLE_KEY, see_record, &scan), ECANCELED);
-	assert_int_equal(scan.n, 777);
-	free(value);
-	OPS->close(env);
+	assert_string_equal(load(home), SAMPLE);
 }
 
-/* ---- kill -9 ---- */
-
-#define KEYS_PER_COMMIT 5
-#define ROUNDS 6
-
-typedef struct Progress
-{
-	_Atomic uint64_t durable; /* index of the last finished checkpoint */
-	_Atomic uint64_t committed;
-} Progress;
-
-/* Transaction i writes i into meta and five keys, and takes away an old one. */
+/* Filling a small table takes neither unlimited memory nor quadratic time. */
 static void
-write_until_killed(Progress *progress, uint64_t i)
+test_fill(void **state)
 {
-	TableEnv *env;
+	const size_t saved = server_budget.table_change_bytes;
+	Tables *tables;
 
-	if (OPS->open(home, false, &env) != 0)
-		_exit(1);
-	for (;; i++)
-	{
-		uint8_t key[KVRECORD_KEY_BYTES];
-		char text[300];
-		int rc = OPS->txn_begin(env);
-
-		for (uint32_t sub = 0; sub < KEYS_PER_COMMIT; sub++)
-		{
-			kvrecord_key((int64_t) i, sub, key);
-			snprintf(text, sizeof(text), "%0250" PRIu64, i);
-			rc |= OPS->put(env, TABLE_KEY, bytes_make(key, sizeof(key)),
-						   bytes_from_cstr(text));
-		}
-		kvrecord_key((int64_t) i - 100, 2, key);
-		if (i > 100)
-			rc |= OPS->remove(env, TABLE_KEY, bytes_make(key, sizeof(key)));
-		snprintf(text, sizeof(text), "%" PRIu64, i);
-		rc |=
-			OPS->put(env, TABLE_META, B("appliedIndex"), bytes_from_cstr(text));
-		rc |= OPS->commit(env);
-		if (rc != 0)
-			_exit(2);
-		atomic_store(&progress->committed, i);
-		if (i % 500 == 0)
-		{
-			if (OPS->checkpoint(env) != 0)
-				_exit(3);
-			atomic_store(&progress->durable, i);
-		}
-	}
+	create(false);
+	tables = open_for_writing();
+	server_budget.table_change_bytes = KIB;
+	disk.nrenames = 0;
+	for (uint64_t i = 0; i < 2000; i++)
+		(void) tables_fill(tables, TABLE_LEASE, row_key(i), zeros(300));
+	server_budget.table_change_bytes = saved;
+	checkpoint_and_close(tables);
+	assert_in_range(disk.nrenames, 5, 30);
+	tables = open_for_writing();
+	assert_int_equal(table_scan(tables, TABLE_LEASE, ignore_record, NULL),
+					 2000);
+	tables_close(tables);
 }
 
-typedef struct Prefix
-{
-	uint64_t last;	 /* the commit that is the end */
-	uint64_t commit; /* being seen */
-	uint32_t sub;
-	bool is_wrong;
-} Prefix;
-
-static bool
-see_commit(void *arg, Bytes key, Bytes value)
-{
-	Prefix *p = arg;
-	char text[300];
-	int64_t mod;
-	uint32_t sub;
-
-	if (p->sub == KEYS_PER_COMMIT)
-	{
-		p->commit++;
-		p->sub = 0;
-	}
-	if (p->sub == 2 && p->commit + 100 <= p->last)
-		p->sub++;
-	snprintf(text, sizeof(text), "%0250" PRIu64, p->commit);
-	if (!kvrecord_key_decode(key, &mod, &sub) || mod != (int64_t) p->commit ||
-		sub != p->sub || !bytes_equal_cstr(value, text))
-		p->is_wrong = true;
-	p->sub++;
-	return !p->is_wrong;
-}
-
-static void
-test_kill(void **state)
-{
-	Progress *progress = mmap(NULL, sizeof(*progress), PROT_READ | PROT_WRITE,
-							  MAP_SHARED | MAP_ANONYMOUS, -1, 0);
-	uint64_t start = 0;
-
-	OPS->close(new_env());
-	for (int round = 0; round < ROUNDS; round++)
-	{
-		pid_t pid = fork();
-		TableEnv *env;
-		Buf out;
-		bool found;
-		Prefix prefix = {.commit = 1};
-		int status;
-
-		if (pid == 0)
-			write_until_killed(progress, start + 1);
-		/* well into the work, each round at another moment */
-		while (atomic_load(&progress->committed) <
-			   start + 300 + 171 * (uint64_t) round)
-		{
-			assert_int_equal(waitpid(pid, &status, WNOHANG), 0);
-			usleep(100 + 137 * (unsigned) round);
-		}
-		kill(pid, SIGKILL);
-		waitpid(pid, &status, 0);
-		assert_true(WIFSIGNALED(status));
-
-		env = open_env(false);
-		buf_init(&out, NULL);
-		assert_int_equal(
-			OPS->get(env, TABLE_META, B("appliedIndex"), &out, &found), 0);
-		if (found)
-		{
-			buf_put_u8(&out, 0);
-			prefix.last = strtoull((char *) out.data, NULL, 10);
-		}
-		buf_free(&out);
-		assert_true(prefix.last >= atomic_load(&progress->durable));
-		assert_true(prefix.last <= atomic_load(&progress->committed) + 1);
-		/* a round may lose commits, but not those of the rounds before: the
-		 * opening after them made a checkpoint */
-		assert_true(prefix.last >= start);
-		assert_int_equal(OPS->scan(env, TABLE_KEY, see_commit, &prefix), 0);
-		assert_false(prefix.is_wrong);
-		if (prefix.last > 0)
-			assert_true(prefix.commit == prefix.last &&
-						prefix.sub == KEYS_PER_COMMIT);
-		OPS->close(env);
-		start = prefix.last;
-		atomic_store(&progress->committed, start);
-	}
-	assert_true(start > 0);
-	munmap(progress, sizeof(*progress));
-}
-
-/* ---- damage ---- */
-
-static bool
-count_record(void *arg, Bytes key, Bytes value)
-{
-	++*(uint32_t *) arg;
-	return true;
-}
-
-/* flip one bit of a file of the environment */
-static void
-damage(const char *name, off_t offset)
-{
-	char path[128];
-	uint8_t byte;
-	int fd;
-
-	snprintf(path, sizeof(path), "%s/%s", home, name);
-	fd = open(path, O_RDWR);
-	assert_true(fd >= 0);
-	assert_int_equal(pread(fd, &byte, 1, offset), 1);
-	byte ^= 0x10;
-	assert_int_equal(pwrite(fd, &byte, 1, offset), 1);
-	close(fd);
-}
-
-static int
-scan_damaged(void)
-{
-	TableEnv *env;
-	uint32_t n = 0;
-	int rc = OPS->open(home, false, &env);
-
-	if (rc != 0)
-		return 1;
-	rc = OPS->scan(env, TABLE_KEY, count_record, &n);
-	if (rc == 0 || rc == ECANCELED || n >= 5000 || OPS->text(env, rc) == NULL)
-		return 2;
-	OPS->close(env);
-	return 0;
-}
-
-static int
-open_damaged(void)
-{
-	TableEnv *env;
-
-	return OPS->open(home, false, &env) != 0 && env == NULL ? 0 : 1;
-}
-
-/* after damage the library gives up without giving back its memory */
-static int
-in_child(int (*fn)(void))
-{
-	pid_t pid = fork();
-	int status;
-
-	if (pid == 0)
-		_exit(fn());
-	waitpid(pid, &status, 0);
-	return WIFEXITED(status) ? WEXITSTATUS(status) : -1;
-}
-
+/* A flipped bit or a truncation is noticed anywhere in any kind of file. */
 static void
 test_damage(void **state)
 {
-	TableEnv *env = new_env();
+	static const char *const patterns[] = {"manifest", "*.run", "authRoles.*"};
 
-	assert_int_equal(OPS->txn_begin(env), 0);
-	for (int i = 1; i <= 5000; i++)
+	for (size_t i = 0; i < 2 * lengthof(patterns); i++)
 	{
-		uint8_t key[KVRECORD_KEY_BYTES];
+		File file;
 
-		kvrecord_key(i, 0, key);
-		assert_int_equal(OPS->put(env, TABLE_KEY, bytes_make(key, sizeof(key)),
-								  B("some value of some length")),
-						 0);
+		create(i % 2 == 1);
+		file = read_file(patterns[i / 2], 0);
+		for (size_t at = 0; at < file.len; at += 1 + at / 32)
+		{
+			File damaged = file;
+
+			damaged.data[at] ^= (uint8_t) (1 << at % 8);
+			expect_rejected(&file, &damaged, "is damaged");
+			damaged.len = at;
+			expect_rejected(&file, &damaged, "is damaged");
+		}
+		assert_string_equal(load(home), SAMPLE);
 	}
-	assert_int_equal(OPS->commit(env), 0);
-	assert_int_equal(OPS->checkpoint(env), 0);
-	OPS->close(env);
-
-	/* in the middle of a page in the middle of the file */
-	damage("key.db", 16384 * 7 + 16000);
-	assert_int_equal(in_child(scan_damaged), 0);
-	assert_true(log_has("checksum error"));
-
-	/* the page that says what the file is */
-	damage("auth.db", 40);
-	assert_int_equal(in_child(open_damaged), 0);
 }
 
-/* ---- what the library may not do ---- */
-
-#define SMALL_RECORDS 20
-
-/* Tables with a log that begins with their making, and ends without a
- * checkpoint. */
-static int
-make_small(void)
+/* A pass skips a damaged run, and a checkpoint does not copy damage. */
+static void
+test_damage_while_open(void **state)
 {
-	TableEnv *env = new_env();
+	Tables *tables;
+	File file;
+	File damaged;
 
-	for (int i = 0; i < SMALL_RECORDS; i++)
+	create(false);
+	tables = open_for_writing();
+	damaged = file = read_file("*.run", 0);
+	damaged.data[file.len - 1] ^= 1;
+	write_file(&file, &damaged);
+	(void) tables_remove(tables, TABLE_KEY, row_key(0));
+	(void) tables_remove(tables, TABLE_KEY, row_key(2));
+	assert_int_equal(vacuum_all(tables, true), TABLES_DAMAGED);
+	assert_int_equal(tables_checkpoint(tables), 0);
+	write_file(&file, &file);
+
+	damaged = file = read_file("authRoles.*", 0);
+	*(uint8_t *) memrchr(damaged.data, 'A', file.len) = 'X';
+	write_file(&file, &damaged);
+	(void) tables_remove(tables, TABLE_ROLES, B("b"));
+	assert_int_equal(tables_checkpoint(tables), TABLES_DAMAGED);
+	tables_close(tables);
+	write_file(&file, &file);
+	assert_string_equal(load(home), "13AB");
+}
+
+/* Change each byte in a range of a file, and correct the checksums. */
+static void
+expect_authenticated(const File *file, size_t from, size_t to)
+{
+	for (size_t at = from; at < to; at++)
 	{
-		char key[16];
+		File forged = *file;
 
-		snprintf(key, sizeof(key), "k%02d", i);
-		if (OPS->txn_begin(env) != 0 ||
-			OPS->put(env, TABLE_AUTH, bytes_from_cstr(key), B("v")) != 0 ||
-			OPS->put(env, TABLE_KEY, bytes_from_cstr(key), B("v")) != 0 ||
-			OPS->commit(env) != 0)
-			return 1;
-		if (i == SMALL_RECORDS / 2 && OPS->checkpoint(env) != 0)
-			return 2;
+		forged.data[at] ^= 1;
+		fix_checksums(&forged);
+		expect_rejected(file, &forged, FORGED);
 	}
-	return OPS->checkpoint(env);
 }
 
-/* 0: all is there */
-static int
-check_small(void)
+/* An encrypted block cannot be changed, or moved within or between runs. */
+static void
+test_forged_blocks(void **state)
 {
-	TableEnv *env;
-	uint32_t n[2] = {0, 0};
+	File file;
+	File forged;
 
-	if (OPS->open(home, false, &env) != 0)
-		return 10;
-	if (OPS->scan(env, TABLE_AUTH, count_record, &n[0]) != 0 ||
-		OPS->scan(env, TABLE_KEY, count_record, &n[1]) != 0)
-		return 11;
-	return n[0] == SMALL_RECORDS && n[1] == SMALL_RECORDS ? 0 : 12;
+	create(true);
+	file = read_file("manifest", 0);
+	expect_authenticated(&file, MAGIC_BYTES + HEADER_BYTES, file.len);
+	forged = file = read_file("*.run", 0);
+	expect_authenticated(&file, HEADER_BYTES, file.len / 2);
+
+	memcpy(forged.data, file.data + file.len / 2, file.len / 2);
+	fix_checksums(&forged);
+	expect_rejected(&file, &forged, FORGED);
+
+	forged = read_file("*.run", 1);
+	strcpy(forged.path, file.path);
+	fix_checksums(&forged);
+	expect_rejected(&file, &forged, FORGED);
+	assert_string_equal(load(home), SAMPLE);
 }
 
-/* the nth read of the log fails */
-static int
-open_without_read(void)
+/* An older file cannot revive a role, nor can another table's remove one. */
+static void
+test_exchanged_tables(void **state)
 {
-	TableEnv *env;
-	int rc;
+	Tables *tables;
+	File file;
+	File other;
 
-	injection_reload();
-	rc = OPS->open(home, false, &env);
-	return rc == 0 ? 0 : 50;
+	create(true);
+	other = read_file("authRoles.*", 0);
+	tables = open_for_writing();
+	(void) tables_remove(tables, TABLE_ROLES, B("a"));
+	checkpoint_and_close(tables);
+	file = read_file("authRoles.*", 0);
+	expect_rejected(&file, &other, "wrong checksum");
+	other = read_file("authUsers.*", 0);
+	expect_rejected(&file, &other, "wrong checksum");
+	assert_string_equal(load(home), "0123B");
 }
 
-/*
- * A recovery that takes such a read for the end of the log removes tables, and
- * the next one cannot be good.
- */
+/* Plaintext is accepted only in a conversion, and ciphertext with its key. */
+static void
+test_wrong_keyring(void **state)
+{
+	create(false);
+	use_encryption(true);
+	assert_non_null(strstr(load(home), "it is not encrypted"));
+	keyring_set_converting(true);
+	assert_string_equal(load(home), SAMPLE);
+	keyring_set_converting(false);
+
+	create(true);
+	use_encryption(true);
+	assert_non_null(strstr(load(home), FORGED));
+	use_encryption(false);
+	assert_non_null(strstr(load(home), "there is no keyring"));
+}
+
+/* A copy needs no older key, and does not make a forged file valid. */
+static void
+test_copy(void **state)
+{
+	char copy[64];
+	Tables *tables;
+	File file;
+	File forged;
+
+	create(true);
+	assert_true(keyring_add_new_key());
+	tables = open_for_writing();
+	(void) tables_put(tables, TABLE_ROLES, B("c"), B("C"));
+	(void) tables_remove(tables, TABLE_KEY, row_key(1));
+	checkpoint_and_close(tables);
+	snprintf(copy, sizeof(copy), "%s/copy", home);
+	assert_int_equal(mkdir(copy, 0700), 0);
+
+	forged = file = read_file("*.run", 0);
+	forged.data[file.len - 1] ^= 1;
+	fix_checksums(&forged);
+	write_file(&file, &forged);
+	(void) tables_create(copy, &tables);
+	assert_int_equal(tables_copy(tables, home), TABLES_DAMAGED);
+	tables_close(tables);
+
+	write_file(&file, &file);
+	(void) tables_create(copy, &tables);
+	assert_int_equal(tables_copy(tables, home), 0);
+	tables_close(tables);
+	keyring_drop_older();
+	assert_string_equal(load(copy), "023ABC");
+	home_remove("copy/*");
+}
+
+/* A failed read is never taken for the end of a table. */
 static void
 test_failed_read(void **state)
 {
 	int nth = 0;
-	int status;
 
-	assert_int_equal(in_child(make_small), 0);
-	do
+	create(false);
+	while (reads_left == 0)
 	{
-		char inject[64];
+		const char *text;
 
-		snprintf(inject, sizeof(inject), "bdb-read-log@%d=error:5", ++nth);
-		setenv("CLAVIGER_INJECT", inject, 1);
-		status = in_child(open_without_read);
-		unsetenv("CLAVIGER_INJECT");
-		assert_true(status == 0 || status == 50);
-		assert_int_equal(in_child(check_small), 0);
-	} while (status != 0);
-	assert_true(nth > 2);
-}
-
-/* The same where the log is damaged: as it was, once the byte is put back. */
-static void
-test_damaged_log(void **state)
-{
-	int nrefused = 0;
-
-	/* through the making of the tables, record after record */
-	for (off_t at = 200; at < 140000; at += 12007)
-	{
-		int status;
-
-		assert_int_equal(in_child(make_small), 0);
-		damage("log.0000000001", at);
-		status = in_child(check_small);
-		nrefused += status == ELOG_EXIT_FATAL;
-		for (int i = 0; i < TABLE_COUNT; i++)
-		{
-			char path[128];
-
-			snprintf(path, sizeof(path), "%s/%s.db", home,
-					 table_name((TableId) i));
-			assert_int_equal(access(path, F_OK), 0);
-		}
-		if (status != ELOG_EXIT_FATAL)
-			continue;
-		damage("log.0000000001", at);
-		assert_int_equal(in_child(check_small), 0);
+		reads_left = ++nth;
+		text = load(home);
+		/* Berkeley DB tries again */
+		if (strstr(text, strerror(EIO)) == NULL)
+			assert_string_equal(text, SAMPLE);
 	}
-	assert_true(nrefused > 5);
+	reads_left = 0;
+	assert_true(nth > 10);
 }
 
 #if !defined(__SANITIZE_ADDRESS__) && !defined(__SANITIZE_THREAD__)
@@ -602,44 +447,41 @@ realloc(void *old, size_t size)
 	return allocation_fails() ? NULL : __libc_realloc(old, size);
 }
 
-static int nth_allocation;
-
-static int
-open_without_memory(void)
+/* In a child: rewrite the roles.  Exits with 0 if no allocation has failed. */
+static void
+write_without_memory(int nth)
 {
-	TableEnv *env;
-	int rc;
+	Tables *tables;
 
-	allocations_left = nth_allocation;
-	rc = OPS->open(home, false, &env);
-	if (allocations_left > 0)
-		return 0;
-	/* libc's own, of a directory's list for one, need not matter */
-	return rc == 0 ? 51 : 50;
+	elog_set_fd(open("/dev/null", O_WRONLY));
+	allocations_left = nth;
+	tables = open_for_writing();
+	(void) tables_put(tables, TABLE_ROLES, B("a"), B("A"));
+	checkpoint_and_close(tables);
+	_exit(allocations_left > 0 ? 0 : ELOG_EXIT_FATAL);
 }
 
+/* A failed allocation causes neither a signal nor a loss of rows. */
 static void
 test_failed_allocation(void **state)
 {
+	int nth = 0;
 	int status;
 
-	assert_int_equal(in_child(make_small), 0);
-	nth_allocation = 0;
+	create(false);
 	do
 	{
-		nth_allocation += nth_allocation < 160 ? 1 : 7;
-		status = in_child(open_without_memory);
-		/* and no signal */
-		assert_true(status == 0 || status == ELOG_EXIT_FATAL || status == 50 ||
-					status == 51);
-		/* where the library took the log to end, none would be good any more */
-		if (nth_allocation % 40 == 0)
-			assert_int_equal(in_child(check_small), 0);
+		nth++;
+		if (fork() == 0)
+			write_without_memory(nth);
+		assert_true(wait(&status) > 0 && WIFEXITED(status));
+		assert_in_range(WEXITSTATUS(status), 0, ELOG_EXIT_FATAL);
+		assert_string_equal(load(home), SAMPLE);
 	} while (status != 0);
-	assert_true(nth_allocation > 100);
-	assert_int_equal(in_child(check_small), 0);
+	assert_true(nth > 50);
 }
 #else
+/* The sanitizers have their own allocator. */
 static void
 test_failed_allocation(void **state)
 {
@@ -647,38 +489,22 @@ test_failed_allocation(void **state)
 }
 #endif
 
-static int
-setup(void **state)
-{
-	if (mkdtemp(dir) == NULL)
-		return -1;
-	snprintf(home, sizeof(home), "%s/db", dir);
-	log_fd = memfd_create("log", MFD_CLOEXEC);
-	fcntl(log_fd, F_SETFL, O_APPEND);
-	elog_set_fd(log_fd);
-	return 0;
-}
-
-static int
-teardown(void **state)
-{
-	remove_home();
-	return rmdir(dir);
-}
-
 int
 main(void)
 {
 	const struct CMUnitTest tests[] = {
-		cmocka_unit_test(test_round_trip),
 		cmocka_unit_test(test_open_mistakes),
-		cmocka_unit_test(test_scan),
-		cmocka_unit_test(test_kill),
+		cmocka_unit_test(test_wrong_keys),
+		cmocka_unit_test(test_fill),
 		cmocka_unit_test(test_damage),
+		cmocka_unit_test(test_damage_while_open),
+		cmocka_unit_test(test_forged_blocks),
+		cmocka_unit_test(test_exchanged_tables),
+		cmocka_unit_test(test_wrong_keyring),
+		cmocka_unit_test(test_copy),
 		cmocka_unit_test(test_failed_read),
-		cmocka_unit_test(test_damaged_log),
 		cmocka_unit_test(test_failed_allocation),
 	};
 
-	return cmocka_run_group_tests(tests, setup, teardown);
+	return cmocka_run_group_tests(tests, home_setup, home_teardown);
 }
