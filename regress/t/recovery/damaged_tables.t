@@ -134,11 +134,13 @@ def test_checkpoint(member, mode):
     tables = change_all_tables(member, 'erin')
     name = name_of(tables, 'authRoles')
     fill(member, 'frank', n=1)
-    expected = state(member)
     damage(member, name, tables[name])
-    claviger.error_of(lambda: member.call('Maintenance/Defragment'))
-    TAP.like(member.log_text, 'PANIC: .*%s" is damaged' % name, mode + ': a checkpoint does not merge a damaged table')
-    member.kill9()
+    TAP.ok(all(claviger.error_of(lambda: member.call('Maintenance/Defragment')) for _ in range(2)),
+           mode + ': Defragment fails if a changed table is damaged')
+    TAP.like(member.log_text, 'ERROR: .*%s" is damaged.*HINT: .*snapshot' % name, mode + ': a checkpoint does not merge a damaged table')
+    fill(member, 'grace', n=1)
+    expected = state(member)
+    TAP.equal(member.stop(), 0, mode + ': a member with a damaged small table keeps serving')
     check_repair(member, name, tables[name], expected, mode + ': damage that a checkpoint has met')
 
 

@@ -26,8 +26,8 @@
  *
  * Errors of the tables are PANIC.  Apply has already published the changes, so
  * the tables would never catch up with the log, and a later checkpoint would
- * allow the log to forget entries that the tables do not have.  A full
- * volume is no error as long as the queue has room.
+ * allow the log to forget entries that the tables do not have.  check()
+ * has the exceptions.  A full volume is no error while the queue has room.
  */
 #include "server.h"
 
@@ -47,6 +47,7 @@
 #include "storage/ipc/control.h"
 #include "storage/tables/persist.h"
 #include "storage/tables/reserve.h"
+#include "tablefile.h"
 #include "vacuum.h"
 
 #define BATCH_FIRST_BYTES 4096
@@ -717,7 +718,7 @@ vacuum_if_due(void)
 		count_work(dropped_bytes);
 		persist.has_dropped_files = persist.has_made_room = true;
 	}
-	if (vacuum_is_done(persist.vacuum))
+	if (vacuum_is_done(persist.vacuum) || persist.failure != 0)
 		finish_vacuum();
 	else
 		(void) INJECTION_POINT("persist-vacuum-step");
@@ -825,15 +826,20 @@ checkpoint(void)
 	(void) INJECTION_POINT("persist-before-checkpoint");
 	check(meta_write(persist.tables, &persist.meta));
 	check(tables_checkpoint(persist.tables));
-	if (persist.failure != 0)
-		return;
 	(void) INJECTION_POINT("persist-after-checkpoint");
 	persist.is_dirty = persist.has_dropped_files = persist.has_warned = false;
 	persist.bytes_since_checkpoint = 0;
 	pthread_mutex_lock(&persist.lock);
 	backlog_bytes = persist.queued_bytes;
 	pthread_mutex_unlock(&persist.lock);
-	if (persist.options.on_durable != NULL)
+	if (persist.failure == TABLES_DAMAGED)
+		elog_write(LOG_LEVEL_ERROR, LOST_FILE_DETAIL, LOST_FILE_HINT,
+				   "could not make a checkpoint: %s",
+				   tables_error(persist.tables));
+	else if (persist.failure != 0)
+		elog_warning("stopping without a checkpoint: %s",
+					 tables_error(persist.tables));
+	else if (persist.options.on_durable != NULL)
 		persist.options.on_durable(persist.options.arg,
 								   persist.meta.applied_index,
 								   persist.meta.applied_term);
@@ -867,17 +873,15 @@ wait_for_space(int error)
 }
 
 /*
- * PANIC, not FATAL: see the head of this file.  A stop on a full volume only
- * goes without its checkpoint; the tables ignore all further calls.
+ * A failure is a PANIC (see the head of this file), unless a restart would not
+ * help: during a stop on a full volume, or if a file is damaged, so that the
+ * memory may be the only good copy.  The tables then ignore all further calls,
+ * and the raft log keeps its entries because no checkpoint is reported.
  */
 static void
 check(int rc)
 {
-	if (likely(rc == persist.failure))
-		return;
-	if (!persist.gives_up_for_stop)
+	if (unlikely(rc != 0) && rc != TABLES_DAMAGED && !persist.gives_up_for_stop)
 		elog_panic("%s", tables_error(persist.tables));
 	persist.failure = rc;
-	elog_warning("stopping without a checkpoint: %s",
-				 tables_error(persist.tables));
 }

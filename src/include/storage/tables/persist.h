@@ -114,7 +114,7 @@ extern void persist_limit_backlog(uint64_t bytes);
  * Stop: write the submitted batches for a few seconds at most, make a
  * checkpoint (on_durable is called), and close the tables.  The log still has
  * the changes that were not written.  Call this after the apply thread has
- * ended.  Returns 0, or the errno if a full volume has prevented the
+ * ended.  Returns 0, or the code of the error that has prevented the
  * checkpoint.
  */
 extern int persist_stop(void);
