@@ -2,6 +2,7 @@
 process of a running server, looking at its processes, load that must not
 fail, and a record of what has been acknowledged."""
 import atexit
+import contextlib
 import http.client
 import json
 import os
@@ -55,6 +56,16 @@ class Points:
             pass
         os.rename(path + '.new', path)
         return path
+
+    @contextlib.contextmanager
+    def held(self, server, point, cause):
+        """Call cause(), and run the block while a thread of the server waits at the point."""
+        position = os.path.getsize(server.log)
+        armed = self.arm(point, 'hold')
+        cause()
+        assert wait_until(lambda: point in log_since(server, position), 60), point + ' was not reached'
+        yield
+        self.disarm(armed)
 
     def disarm(self, path):
         """True if it was still armed."""

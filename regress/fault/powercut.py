@@ -8,19 +8,35 @@ likes may leave it:
 
   data       of what was written after the last sync of its file each sector of
              512 bytes is there or not, whatever became of the others
-  names      created, renamed and removed files in the order in which that was
-             done, up to some point behind the last sync that covers it.
-             journalled: any sync covers all names, as in ext4 and xfs, which
-             commit their journal in order; strict: only that of the directory
+  names      on a journalling file system such as ext4 or xfs, files are created,
+             renamed and removed in order, and any sync covers all names.
+             Otherwise only the sync of a directory covers its names, and a change
+             may survive although an earlier change of other names is lost.
 """
+import collections
 import json
 import os
 import pathlib
+import re
 import struct
+
+import claviger
 
 HEADER = struct.Struct('<IIQqQ')
 CREATE, WRITE, ZEROS, TRUNCATE, SYNC_BEGIN, SYNC_END, RENAME, UNLINK, MKDIR, MARK = range(1, 11)
 SECTOR = 512
+# in place of a probability: of all that was not synced, only the latest change of a name survives
+LATEST_NAME = 'latest name'
+TABLE_FILE = re.compile(r'manifest|\w+\.[0-9a-f]{16}\.(run|db|tmp)')
+
+# entries: {name: a File, a Directory, or None for a removal}, which change atomically
+NameChange = collections.namedtuple('NameChange', 'number directory entries')
+
+
+def environment(journal, root):
+    """The variables that make a program record its changes below root."""
+    return {'LD_PRELOAD': os.path.join(claviger.BUILDDIR, 'fault', 'diskjournal.so'),
+            'DISKJOURNAL_FILE': journal, 'DISKJOURNAL_DIR': root}
 
 
 class Marker:
@@ -76,12 +92,15 @@ def complete(path, root):
 def missed_names(disk, inodes):
     """The records that give the disk the real names.  The caller replays each before it takes the next."""
     for name, inode in inodes.items():
-        known = [old for old, file in disk.current.items() if file is disk.files.get(inode)]
-        if name not in known:
-            print('# the journal had missed the name', name)
-            yield (RENAME, [known[0], name], 0, 0, 0, b'') if known else (CREATE, [name], inode, 0, 0, b'')
-    for name, file in list(disk.current.items()):
-        if isinstance(file, File) and name not in inodes:
+        files, file = dict(disk.top.files(disk.root)), disk.inodes.get(inode)
+        if file and files.get(name) is file:
+            continue
+        print('# the journal had missed the name', name)
+        # a new file may have the inode of one whose removal was missed as well
+        known = [old for old in files if files[old] is file and file.survivors(None, 1) == pathlib.Path(name).read_bytes()]
+        yield (RENAME, [known[0], name], 0, 0, 0, b'') if known else (CREATE, [name], inode, 0, 0, b'')
+    for name in dict(disk.top.files(disk.root)):
+        if name not in inodes:
             print('# the journal had missed the removal of', name)
             yield UNLINK, [name], 0, 0, 0, b''
 
@@ -89,7 +108,7 @@ def missed_names(disk, inodes):
 def missed_contents(disk, inodes):
     """The records that give the disk's files their real sizes and bytes."""
     for name, inode in inodes.items():
-        file, real = disk.files[inode], pathlib.Path(name).read_bytes()
+        file, real = disk.inodes[inode], pathlib.Path(name).read_bytes()
         file.sync(disk.number + 1)
         if file.synced == real:
             continue
@@ -101,6 +120,38 @@ def missed_contents(disk, inodes):
             sector = real[at:at + SECTOR]
             if known[at:at + SECTOR] != sector:
                 yield WRITE, [], inode, at, len(sector), sector
+
+
+def missing_syncs(path, root):
+    """Check the order of the syncs at every checkpoint in a journal, and describe each violation.
+
+    All files of the tables, and their names, must be durable before the manifest is replaced.  The new manifest must
+    be durable before a file of the tables is removed or truncated."""
+    disk = Disk(root)
+    for record in records(path):
+        kind, paths, inode = record[:3]
+        if kind == TRUNCATE:
+            paths = [name for name, file in disk.top.files(root) if file is disk.inodes[inode]]
+        if kind in (RENAME, UNLINK, TRUNCATE) and paths and TABLE_FILE.fullmatch(os.path.basename(paths[-1])):
+            directory, base = disk.locate(paths[-1])
+            unsynced = {name for change in disk.pending if change.directory is directory
+                        for name in change.entries if change.entries[name]}
+            if kind != RENAME and 'manifest' in unsynced:
+                yield '%s is removed or truncated before the manifest is durable' % without_id(base)
+            elif kind == RENAME and base == 'manifest':
+                for name in filter(TABLE_FILE.fullmatch, directory.current):
+                    pending = directory.current[name].pending
+                    # each start cuts off what the manifest does not cover, and needs no sync for that
+                    if pending and not (name.endswith('.run') and pending[-1][1] == TRUNCATE):
+                        yield 'the manifest is replaced before the contents of %s are durable' % without_id(name)
+                    if name in unsynced and not name.endswith('.tmp'):
+                        yield 'the manifest is replaced before the name of %s is durable' % without_id(name)
+        disk.replay(record)
+
+
+def without_id(name):
+    """The name of a file, with "ID" in place of its number."""
+    return re.sub(r'[0-9a-f]{16}', 'ID', name)
 
 
 class File:
@@ -115,8 +166,14 @@ class File:
             apply(self.synced, kind, offset, data)
 
     def survivors(self, rng, chance):
+        """The contents after a power cut."""
+        if chance in (0, LATEST_NAME) or not self.pending:
+            return self.synced
         content = bytearray(self.synced)
         for _, kind, offset, data in self.pending:
+            if chance == 1:
+                apply(content, kind, offset, data)
+                continue
             if kind == TRUNCATE:
                 # what came after it went to a file that had been cut
                 if rng.random() >= chance:
@@ -140,14 +197,33 @@ def apply(content, kind, offset, data):
     content[offset:offset + len(data)] = data
 
 
+class Directory:
+    def __init__(self):
+        self.current = {}               # name: a File or a Directory
+        self.synced = {}
+
+    def files(self, path):
+        """(path, File) of all files that a running program sees below this directory."""
+        for name, node in self.current.items():
+            if isinstance(node, File):
+                yield os.path.join(path, name), node
+            else:
+                yield from node.files(os.path.join(path, name))
+
+
+def updated(entries, changes):
+    """The entries of a directory after these changes."""
+    return {name: node for name, node in {**entries, **changes}.items() if node}
+
+
 class Disk:
-    def __init__(self, root):
+    def __init__(self, root, is_journalled=False):
         self.root = root
-        self.files = {}                 # inode: File
-        self.directories = {}           # inode: path
-        self.current = {}               # path: a File, or the path at which a directory was made
-        self.names = []                 # (number, directory, change)
-        self.synced_names = {}          # directory: changes before this record are there for good
+        self.is_journalled = is_journalled
+        self.top = Directory()
+        # The latest owner of each inode.  An earlier one lives on until its removal is durable.
+        self.inodes = {}
+        self.pending = []               # the NameChanges that are not durable
         self.syncs = {}                 # of those under way: the record that began it
         self.marks = []
         self.number = 0
@@ -158,76 +234,78 @@ class Disk:
         if kind == MARK:
             self.marks.append(json.loads(data))
         elif kind in (WRITE, ZEROS, TRUNCATE):
-            self.files[inode].pending.append((self.number, kind, offset, bytes(length) if kind == ZEROS else data))
+            self.inodes[inode].pending.append((self.number, kind, offset, bytes(length) if kind == ZEROS else data))
         elif kind == SYNC_BEGIN:
             self.syncs[inode, offset] = self.number
         elif kind == SYNC_END:
-            self.sync(inode, self.syncs.pop((inode, offset)))
+            self.sync(self.inodes[inode], self.syncs.pop((inode, offset)))
+        elif paths == [self.root]:
+            self.inodes[inode] = self.top
         else:
             self.name(kind, paths, inode)
 
+    def locate(self, path):
+        """The Directory that contains a path, and the name in it."""
+        *parents, base = os.path.relpath(path, self.root).split('/')
+        directory = self.top
+        for name in parents:
+            directory = directory.current[name]
+        return directory, base
+
     def name(self, kind, paths, inode):
-        directory, base = os.path.split(paths[0])
-        if kind == CREATE:
-            # not the inode: it may be another file's before the old name is gone for good
-            file = self.files[inode] = self.current[paths[0]] = File()
-            change = lambda entries: entries.update({base: file})
-        elif kind == MKDIR:
-            self.directories[inode] = self.current[paths[0]] = paths[0]
-            if paths[0] == self.root:
-                return
-            change = lambda entries: entries.update({base: paths[0]})
-        elif kind == UNLINK:
-            # the journal does not see a socket being made
-            self.current.pop(paths[0], None)
-            change = lambda entries: entries.pop(base, None)
-        else:
-            new_directory, new_base = os.path.split(paths[1])
-            moved = self.current[paths[1]] = self.current.pop(paths[0])
+        """Replay a record that changes a directory."""
+        directory, base = self.locate(paths[0])
+        changes = {directory: {base: None}}
+        if kind in (CREATE, MKDIR):
+            changes[directory][base] = self.inodes[inode] = File() if kind == CREATE else Directory()
+        elif kind == RENAME:
             # two directories are synced separately, so the file may end up in both or in none
-            self.names.append((self.number, new_directory, lambda entries: entries.update({new_base: moved})))
-            change = lambda entries: entries.pop(base)
-        self.names.append((self.number, directory, change))
+            new_directory, new_base = self.locate(paths[1])
+            changes.setdefault(new_directory, {})[new_base] = directory.current[base]
+        for directory, entries in changes.items():
+            directory.current = updated(directory.current, entries)
+            self.pending.append(NameChange(self.number, directory, entries))
 
-    def sync(self, inode, until):
-        if inode in self.files:
-            self.files[inode].sync(until)
-        for directory in self.directories.values():
-            if self.is_journalled or self.directories.get(inode) == directory:
-                self.synced_names[directory] = max(until, self.synced_names.get(directory, 0))
-
-    # set before the replay begins
-    is_journalled = True
+    def sync(self, node, until):
+        """Replay the sync of a File or Directory that began with record `until`."""
+        if isinstance(node, File):
+            node.sync(until)
+        for change in list(self.pending):
+            if change.number < until and (self.is_journalled or change.directory is node):
+                change.directory.synced = updated(change.directory.synced, change.entries)
+                self.pending.remove(change)
 
     def survive(self, to, rng, chance):
         """Write to the directory `to` what is left; chance: of each thing that
-        had not been synced, 0 to 1."""
-        cut = self.cut(rng, chance)
-        entries = {self.root: {}}
-        for number, directory, change in self.names:
-            if number <= cut[directory]:
-                change(entries.setdefault(directory, {}))
-        self.write(self.root, to, entries, rng, chance)
+        had not been synced, 0 to 1, or LATEST_NAME."""
+        self.write(self.top, to, self.surviving_names(rng, chance), rng, chance)
 
-    def cut(self, rng, chance):
-        """Up to which record the names of each directory are as they were changed."""
-        def one(first):
-            later = [number for number, _, _ in self.names if number >= first]
-            if chance in (0, 1) or not later:
-                return first - 1 if chance == 0 else self.number
-            return rng.choice([first - 1] + later)
-        directories = {directory for _, directory, _ in self.names}
-        if self.is_journalled:
-            all_of_them = one(max(self.synced_names.values(), default=0))
-            return {d: all_of_them for d in directories}
-        return {d: one(self.synced_names.get(d, 0)) for d in directories}
+    def surviving_names(self, rng, chance):
+        """Choose the pending NameChanges that reach the disk."""
+        if self.is_journalled and chance not in (0, 1, LATEST_NAME):
+            last = rng.choice([0] + [change.number for change in self.pending])
+            return [change for change in self.pending if change.number <= last]
+        chosen, later_names = [], set()
+        for change in reversed(self.pending):
+            names = {(change.directory, name) for name in change.entries}
+            is_chosen = not chosen if chance == LATEST_NAME else rng.random() < chance
+            # the changes of one name always keep their order
+            if is_chosen or names & later_names or self.is_journalled and chosen:
+                chosen.insert(0, change)
+                later_names |= names
+        return chosen
 
-    def write(self, directory, to, entries, rng, chance):
+    def write(self, directory, to, changes, rng, chance):
+        """The work of survive() for one directory."""
         os.mkdir(to, 0o700)
-        for base, held in entries.get(directory, {}).items():
-            if isinstance(held, str):
-                self.write(held, os.path.join(to, base), entries, rng, chance)
+        entries = directory.synced
+        for change in changes:
+            if change.directory is directory:
+                entries = updated(entries, change.entries)
+        for base, node in entries.items():
+            if isinstance(node, Directory):
+                self.write(node, os.path.join(to, base), changes, rng, chance)
                 continue
             fd = os.open(os.path.join(to, base), os.O_WRONLY | os.O_CREAT, 0o600)
             with open(fd, 'wb') as file:
-                file.write(held.survivors(rng, chance))
+                file.write(node.survivors(rng, chance))

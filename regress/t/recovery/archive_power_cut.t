@@ -26,8 +26,7 @@ one = Cluster(1, ['--archive-timeout=200ms'])[0]
 ARCHIVE = os.path.join(one.data, '.archive')
 JOURNAL = os.path.join(one.dir, 'journal')
 one.args += ['--archive-directory=' + ARCHIVE]
-one.env.update(LD_PRELOAD=os.path.join(claviger.BUILDDIR, 'fault', 'diskjournal.so'), DISKJOURNAL_FILE=JOURNAL,
-               DISKJOURNAL_DIR=one.data)
+one.env.update(powercut.environment(JOURNAL, one.data))
 one.start()
 subprocess.run(['sh', '-c', 'mkdir "$1" && sync "$2"', 'sh', ARCHIVE, one.data], env=one.env, check=True)
 base = save(one)
@@ -43,7 +42,6 @@ del one.env['LD_PRELOAD']
 records = list(powercut.records(JOURNAL))
 moments = set(rng.choices(range(first, len(records)), k=int(os.environ.get('POWER_CUTS', '4'))))
 disk = powercut.Disk(one.data)
-disk.is_journalled = False
 for number, record in enumerate(records):
     disk.replay(record)
     if number in moments:

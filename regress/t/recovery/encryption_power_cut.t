@@ -27,8 +27,7 @@ OLD, NEW = master_key(), master_key()
 def journalled(*args):
     one = Cluster(1, ['--checkpoint-interval=1h', *args])[0]
     one.journal = os.path.join(one.dir, 'journal')
-    one.env.update(LD_PRELOAD=os.path.join(claviger.BUILDDIR, 'fault', 'diskjournal.so'), DISKJOURNAL_FILE=one.journal,
-                   DISKJOURNAL_DIR=one.data)
+    one.env.update(powercut.environment(one.journal, one.data))
     one.mark = powercut.Marker(one.journal)
     one.start()
     fill(one, 'alice', n=3, size=400000)
@@ -43,7 +42,7 @@ def position(one):
 
 
 def rewrite(one):
-    """A start up to the raft worker; the simulated disk cannot follow a renamed directory further."""
+    """Start up to the raft worker, which encrypts all data.  Returns the numbers of the records."""
     one.kill9()
     first = position(one)
     status, text = claviger.run(*one.command(), '--init-only', env=one.env)
@@ -57,14 +56,13 @@ def cut_power(one, numbers, name):
     moments = rng.sample(steps, min(len(steps), int(os.environ.get('POWER_CUTS', '8'))))
     one.env.pop('LD_PRELOAD', None)
     disk = powercut.Disk(one.data)
-    disk.is_journalled = False
-    problems = []
+    problems = list(powercut.missing_syncs(one.journal, one.data))
     for number, record in enumerate(records):
         disk.replay(record)
         if number not in moments:
             continue
         shutil.rmtree(one.data)
-        disk.survive(one.data, rng, rng.choice((0, 0.5, 1)))
+        disk.survive(one.data, rng, rng.choice((0, 0.5, 1, powercut.LATEST_NAME)))
         if count(one.start()) < disk.marks[-1]['keys']:
             problems.append('record %d: keys are lost' % number)
         one.kill9()
