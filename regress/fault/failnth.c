@@ -1,6 +1,6 @@
 /*
  * failnth.c
- *    Makes the nth allocation, write, sync or send of a process fail.
+ *    Makes the nth allocation, write, sync, send or change of a name fail.
  *
  * For tests, as LD_PRELOAD of a whole server.  FAILNTH_CONTROL names a file
  * that is mapped when the first process starts and stays mapped in its
@@ -11,17 +11,25 @@
  * Writes and syncs are those of regular files; the log on standard error is
  * left out, because a line of it that is lost is allowed.  A write may also
  * do half of its work first, as a disk does that becomes full.
+ *
+ * Two kinds concern only the directory "tables": its syncs, and the creation,
+ * renaming and removal of its files.  After a sync has failed there, the same
+ * process must make none of these calls but a removal; any others are counted.
  */
 #define _GNU_SOURCE
 
 /* system */
 #include <errno.h>
 #include <fcntl.h>
+#include <limits.h>
 #include <malloc.h>
+#include <stdarg.h>
 #include <stdatomic.h>
 #include <stdbool.h>
 #include <stdint.h>
+#include <stdio.h>
 #include <stdlib.h>
+#include <string.h>
 #include <sys/mman.h>
 #include <sys/socket.h>
 #include <sys/stat.h>
@@ -39,7 +47,9 @@ typedef enum FailKind
 	FAIL_ALLOCATION,
 	FAIL_WRITE,
 	FAIL_SYNC,
-	FAIL_SEND
+	FAIL_SEND,
+	FAIL_TABLE_SYNC,
+	FAIL_TABLE_NAME
 } FailKind;
 
 /* written by the test while kind is FAIL_NOTHING; all little-endian words */
@@ -57,9 +67,11 @@ typedef struct Control
 	_Atomic uint32_t count; /* calls counted */
 	_Atomic uint32_t fired; /* calls that failed */
 	_Atomic uint32_t fired_pid;
+	_Atomic uint32_t after_failed_sync; /* calls that must not have been made */
 } Control;
 
 static Control *control;
+static _Atomic bool has_failed_table_sync;
 
 static void *(*real_malloc)(size_t);
 static void *(*real_calloc)(size_t, size_t);
@@ -71,6 +83,9 @@ static ssize_t (*real_writev)(int, const struct iovec *, int);
 static ssize_t (*real_pwrite)(int, const void *, size_t, off_t);
 static int (*real_fsync)(int);
 static int (*real_fdatasync)(int);
+static int (*real_open)(const char *, int, ...);
+static int (*real_rename)(const char *, const char *);
+static int (*real_unlink)(const char *);
 static ssize_t (*real_send)(int, const void *, size_t, int);
 static ssize_t (*real_sendmsg)(int, const struct msghdr *, int);
 static ssize_t (*real_sendto)(int, const void *, size_t, int,
@@ -101,6 +116,9 @@ find_all(void)
 	FIND(pwrite);
 	FIND(fsync);
 	FIND(fdatasync);
+	FIND(open);
+	FIND(rename);
+	FIND(unlink);
 	FIND(send);
 	FIND(sendmsg);
 	FIND(sendto);
@@ -298,16 +316,85 @@ pwrite64(int fd, const void *data, size_t n, off64_t offset)
 	return pwrite(fd, data, n, offset);
 }
 
+/* Is this the directory of the tables, or a file in it? */
+static bool
+is_of_tables(const char *path)
+{
+	const char *found = strstr(path, "/data/tables");
+
+	/* the reserve holds no data */
+	return found != NULL && strstr(found, "/reserve") == NULL;
+}
+
+/* should_fail() for a call that must not follow a failed sync of the tables. */
+static bool
+table_call_should_fail(FailKind kind)
+{
+	if (has_failed_table_sync)
+		atomic_fetch_add(&control->after_failed_sync, 1);
+	return should_fail(kind);
+}
+
+/* should_fail() for both kinds of syncs. */
+static bool
+sync_should_fail(int fd)
+{
+	char link[64];
+	char path[PATH_MAX] = "";
+
+	snprintf(link, sizeof(link), "/proc/self/fd/%d", fd);
+	if (readlink(link, path, sizeof(path) - 1) < 0 || !is_of_tables(path))
+		return should_fail(FAIL_SYNC);
+	if (!table_call_should_fail(FAIL_TABLE_SYNC) && !should_fail(FAIL_SYNC))
+		return false;
+	has_failed_table_sync = true;
+	return true;
+}
+
 int
 fsync(int fd)
 {
-	return should_fail(FAIL_SYNC) ? -1 : real_fsync(fd);
+	return sync_should_fail(fd) ? -1 : real_fsync(fd);
 }
 
 int
 fdatasync(int fd)
 {
-	return should_fail(FAIL_SYNC) ? -1 : real_fdatasync(fd);
+	return sync_should_fail(fd) ? -1 : real_fdatasync(fd);
+}
+
+/* ---- names ---- */
+
+int
+open(const char *path, int flags, ...)
+{
+	va_list args;
+	int mode;
+
+	find_all();
+	va_start(args, flags);
+	mode = (flags & O_CREAT) != 0 ? va_arg(args, int) : 0;
+	va_end(args);
+	if ((flags & O_CREAT) != 0 && is_of_tables(path) &&
+		table_call_should_fail(FAIL_TABLE_NAME))
+		return -1;
+	return real_open(path, flags, mode);
+}
+
+int
+rename(const char *from, const char *to)
+{
+	if (is_of_tables(to) && table_call_should_fail(FAIL_TABLE_NAME))
+		return -1;
+	return real_rename(from, to);
+}
+
+int
+unlink(const char *path)
+{
+	if (is_of_tables(path) && should_fail(FAIL_TABLE_NAME))
+		return -1;
+	return real_unlink(path);
 }
 
 /* ---- sends ---- */

@@ -4,7 +4,8 @@
 watches, over gRPC and the JSON gateway) fails, for many
 n: each request ends with an answer or an error, what must be refused never
 succeeds, what was acknowledged is there afterwards, nothing hangs, and no slot
-or descriptor is lost.
+or descriptor is lost.  The same holds if a call fails while the tables make a
+checkpoint or move a run, and they write nothing after a failed sync.
 
 SWEEP: how many n of each sweep in a running server (default 12, spread
 evenly; a quarter of it in sweeps over starts), or "all".
@@ -20,6 +21,7 @@ import time
 
 sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), '..', '..', 'fault'))
 import faults
+from etcdapi import call
 from faults import E, KV, auth, children, claviger, error_of, get, grpc, put, raft_worker, wait_for
 from jsonclient import JsonClient
 from leasework import LE
@@ -33,7 +35,9 @@ ARGS = ['--argon2-memory=64', '--argon2-iterations=1', '--worker-restart-pause=0
         '--checkpoint-interval=100ms', '--snapshot-catchup-entries=20', '--max-connections=12']
 # kind, errno and how many calls fail.  (Berkeley DB tries a failed write once more, in another way.)
 KINDS = {'allocation': (1, 12, 1), 'write': (2, 28, 1), 'half write': (2, 28, 1), 'writes from here on': (2, 28, 1 << 30),
-         'sync': (3, 5, 1), 'send': (4, 104, 1)}
+         'sync': (3, 5, 1), 'send': (4, 104, 1), 'write with EIO': (2, 5, 1),
+         # ENOSPC is the error after which a write is repeated, but a sync must not be
+         'sync with ENOSPC': (5, 28, 1), 'name with ENOSPC': (6, 28, 1), 'name with EIO': (6, 5, 1)}
 # what is answered is answered long before, unless the machine is starved
 HANG_SECONDS = 60
 DENIED = (grpc.StatusCode.PERMISSION_DENIED, 'etcdserver: permission denied')
@@ -42,7 +46,7 @@ DENIED = (grpc.StatusCode.PERMISSION_DENIED, 'etcdserver: permission denied')
 class Control:
     """The shim's words; see failnth.c."""
     FIELDS = ('kind', 'pid', 'spared0', 'spared1', 'spared2', 'spared3', 'nth', 'times', 'error', 'is_half', 'count',
-              'fired', 'fired_pid')
+              'fired', 'fired_pid', 'after_failed_sync')
 
     def __init__(self, directory):
         self.path = os.path.join(directory, 'failnth')
@@ -276,6 +280,9 @@ class Sweep:
         return sorted({1 + (2 * i + 1) * total // (2 * n) for i in range(n)})
 
     def report(self, name, numbers, fired, total):
+        if self.control.read('after_failed_sync'):
+            self.problems.append('the tables were synced or changed after a failed sync')
+            self.control.write('after_failed_sync', 0)
         TAP.ok(not self.problems and fired > 0, '%s: with %d of %d calls failing and %d restarts, each request is answered '
                'or refused, and no data is lost' % (name, fired, total, self.restarts),
                '\n'.join(self.problems[:10]) or 'no fault fired')
@@ -323,6 +330,39 @@ class Sweep:
                 break
         self.report('%s of %s' % (what, whom), None, fired, total)
 
+    def run_tables(self, what):
+        """A fault during a Defragment, which finishes the last run, moves the runs and makes a checkpoint.  The next
+        start reads what was written."""
+        server = claviger.Server(args=ARGS + ['--checkpoint-interval=1h'], env=self.control.env()).start()
+        values = {}
+
+        def defragment(nth):
+            with contextlib.closing(claviger.Client(server)) as client:
+                call(client, 'Maintenance/Defragment')
+                for key in b't/%d' % nth, b't/large', b't/large':
+                    values[key] = os.urandom(20000 if key == b't/large' else 10)
+                    revision = put(client, key, values[key])
+                call(client, 'KV/Compact', revision=revision)
+                self.control.arm(what, nth, pid=raft_worker(server))
+                response = self.call('defragment', lambda: call(client, 'Maintenance/Defragment', HANG_SECONDS))
+            count, did = self.control.disarm()
+            self.restarts += response is None
+            if did and 'sync' in what and response is not None:
+                self.problems.append('n = %d: a sync failed and the raft worker went on' % nth)
+            if what in ('half write', 'name with ENOSPC') and response is None:
+                self.problems.append('n = %d: the call was not repeated' % nth)
+            server.kill9()
+            with contextlib.closing(claviger.Client(server.start())) as client:
+                if {kv.key: kv.value for kv in get(client, b't/', range_end=b't0').kvs} != values:
+                    self.problems.append('n = %d: the keys differ' % nth)
+            return count, did
+
+        # from the second time on, there is also an older run
+        total = [defragment(0) for _ in range(2)][-1][0]
+        fired = sum(defragment(nth)[1] for nth in self.numbers(total, 1 if 'sync' in what else 3))
+        server.kill9()
+        self.report('%s of the tables' % what, None, fired, total)
+
     def run_start(self, what, is_empty):
         """A fault while a server starts: in an empty directory, or with
         something to replay."""
@@ -341,11 +381,9 @@ class Sweep:
                 server.kill9()
             position = os.path.getsize(server.log) if os.path.exists(server.log) else 0
             self.control.arm(what, nth)
-            try:
-                server.start(HANG_SECONDS)
-                started = True
-            except RuntimeError:
-                started = False
+            server.launch()
+            wait_for(lambda: server.process.poll() is not None or self.is_serving(server, position), HANG_SECONDS)
+            started = server.process.poll() is None and self.is_serving(server, position)
             if not started and server.process.poll() is None:
                 self.problems.append('n = %d: neither started nor ended' % nth)
             count, did = self.control.disarm()
@@ -373,6 +411,12 @@ class Sweep:
             server.kill9()
         self.report('%s while %s' % (what, 'an empty directory is initialised' if is_empty else
                                      'a server starts over'), None, fired, total)
+
+    @staticmethod
+    def is_serving(server, position):
+        """A server whose tables wait for space keeps serving, even if it cannot say so in its pid file."""
+        text = faults.log_since(server, position)
+        return server.state() == 'ready' or 'ready to serve' in text and 'claviger.pid: No space' in text
 
     @staticmethod
     def revision_of_empty(server):
@@ -501,6 +545,8 @@ def main():
         ('worker', 'allocation'), ('worker', 'write'), ('worker', 'half write'),
         ('worker', 'writes from here on'), ('worker', 'sync'),
         ('backends', 'allocation'), ('backends', 'send'))]
+    sweeps += [('%s of tables' % what, lambda what=what: sweep.run_tables(what)) for what in (
+        'sync with ENOSPC', 'name with ENOSPC', 'name with EIO', 'half write', 'write with EIO', 'allocation')]
     sweeps += [('allocation of postmaster', sweep.run_postmaster)]
     sweeps += [('%s at start' % what, lambda what=what: sweep.run_start(what, False))
                for what in ('allocation', 'writes from here on', 'sync')]
