@@ -1,6 +1,6 @@
 /*
  * mutant.c
- *    Disables one access check, and records which checks refuse something.
+ *    Disables one access check or sync, and records which ones have an effect.
  *
  * Only the instrumented copy of the server contains this file.  MUTANT is the
  * id of the check to disable.  MUTANT_REACHED names a file with one byte for
@@ -18,6 +18,7 @@
 #include "mutant.h"
 
 #define MAX_NEEDS 64
+#define MAX_CALLERS 16
 
 static int active = -1;
 static volatile char *reached;
@@ -26,6 +27,12 @@ static volatile char *reached;
 static _Thread_local int needs[MAX_NEEDS];
 static _Thread_local int nneeds;
 static _Thread_local bool needs_are_decided;
+
+/* the MUTANT_SYNCING sites that this thread is in */
+static _Thread_local int callers[MAX_CALLERS];
+static _Thread_local int ncallers;
+/* only a test that simulates power cuts can notice a missing sync */
+static bool has_disk_journal;
 
 /* Record that a check refuses.  Returns true if the check is disabled. */
 bool
@@ -67,6 +74,34 @@ mutant_need(int id)
 	return id == active;
 }
 
+/* Begin a call that may sync. */
+void
+mutant_enter(int id)
+{
+	if (ncallers == MAX_CALLERS)
+		abort();
+	callers[ncallers++] = id;
+}
+
+/* End that call, and pass its result on. */
+bool
+mutant_leave(bool result)
+{
+	ncallers--;
+	return result;
+}
+
+/* Record a sync and its callers.  Returns true if one of them is disabled. */
+bool
+mutant_skips_sync(int id)
+{
+	bool skips = has_disk_journal && mutant_refusal(id);
+
+	for (int i = 0; has_disk_journal && i < ncallers; i++)
+		skips |= mutant_refusal(callers[i]);
+	return skips;
+}
+
 /* Read the environment.  A process that cannot map the file records nothing. */
 __attribute__((constructor)) static void
 mutant_init(void)
@@ -76,6 +111,7 @@ mutant_init(void)
 	int fd = path != NULL ? open(path, O_RDWR) : -1;
 	void *map;
 
+	has_disk_journal = getenv("DISKJOURNAL_FILE") != NULL;
 	if (id != NULL)
 		active = atoi(id);
 	if (fd < 0)

@@ -1,8 +1,8 @@
 /*
  * mutant.h
- *    The switches that sites.py wraps around access checks.
+ *    The switches that sites.py wraps around access checks and syncs.
  *
- * Each macro evaluates its expression once.  It yields the value unchanged,
+ * Each macro evaluates its expression once and yields the value unchanged,
  * unless the mutant with this id is active.
  */
 #ifndef MUTANT_H
@@ -21,9 +21,16 @@
 	(!mutant_need(id)									? (need) : \
 	 (need) == NEED_IDENTITY || (need) == NEED_ANY_NAME ? NEED_NOBODY : \
 														  NEED_IDENTITY)
+/* a system call that syncs, and returns 0 on success */
+#define MUTANT_SYNC(id, ...) (mutant_skips_sync(id) ? 0 : (__VA_ARGS__))
+/* a call that leads to one, and returns bool; it keeps its other effects */
+#define MUTANT_SYNCING(id, ...) (mutant_enter(id), mutant_leave(__VA_ARGS__))
 
 extern bool mutant_refusal(int id);
 extern int mutant_error(int id, int error);
 extern bool mutant_need(int id);
+extern void mutant_enter(int id);
+extern bool mutant_leave(bool result);
+extern bool mutant_skips_sync(int id);
 
 #endif /* MUTANT_H */

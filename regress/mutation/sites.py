@@ -1,4 +1,4 @@
-"""Finds the access checks in C source, and wraps each in a macro of mutant.h.
+"""Finds the access checks and the syncs of the tables in C source, and wraps each in a macro of mutant.h.
 
 The rules use names and the layout that clang-format guarantees, so they need no parser.
 """
@@ -32,6 +32,8 @@ NO = re.compile(r'return (false|decline)\b')
 EXPIRED = re.compile(r'expires_s <= |>= [\w.>-]*expires_s|left_ms <= 0')
 # Conditions that only pass on the result of a check, or that decode its input.
 NO_CHECK = re.compile(r'[\w.>-]*(error|code) [=!]= ERR_\w+$|!\w*(decode|cursor_get)\w*\(')
+# The calls that sync in storage/tables, and the functions there whose purpose includes a sync.
+SYNC_CALL = re.compile(r'(?<![\w>])(?:(?P<system>fsync|fdatasync|file_sync_dir)|\w+_sync|run_finish)\(')
 
 FUNCTION = re.compile(r'^(?P<type>\w.*)\n(?P<name>\w+)\([^{};]*\)\n(?P<body>\{\n(?s:.*?)^\})', re.MULTILINE)
 COMMENT_OR_LITERAL = re.compile(r'''/\*.*?\*/|"(\\.|[^"\\])*"|'(\\.|[^'\\])*\'''', re.DOTALL)
@@ -120,18 +122,32 @@ def conditions(body, is_predicate):
         yield *compare.span(), 'TRUE' if compare[1] == '==' else 'FALSE'
 
 
+def access_checks(function, checks):
+    """(begin, end, macro) of the access checks in the body of a function."""
+    body = function['body']
+    spans = list(expressions(body, checks))
+    for begin, end, macro in conditions(body, checks.get(function['name']) == 'TRUE'):
+        # a condition that contains a site is disabled through that site
+        if not NO_CHECK.match(body[begin:end].strip()) and not any(begin <= other[0] < end for other in spans):
+            spans.append((begin, end, macro))
+    return spans
+
+
+def syncs(body):
+    """(begin, end, macro) of each call that syncs."""
+    for call in SYNC_CALL.finditer(body):
+        yield call.start(), closing(body, call.end() - 1) + 1, 'SYNC' if call['system'] else 'SYNCING'
+
+
 def find(path, text, checks):
     """The sites of a file.  Their names contain no line number, so they outlast changes elsewhere."""
     sites, seen = [], collections.Counter()
-    if path.startswith('storage/'):
+    is_tables = path.startswith('storage/tables/')
+    if path.startswith('storage/') and not is_tables:
         return sites        # its timeouts and digests only look like those of tokens
     for function in FUNCTION.finditer(code_of(text)):
-        body, offset = function['body'], function.start('body')
-        spans = list(expressions(body, checks))
-        for begin, end, macro in conditions(body, checks.get(function['name']) == 'TRUE'):
-            # a condition that contains a site is disabled through that site
-            if not NO_CHECK.match(body[begin:end].strip()) and not any(begin <= other[0] < end for other in spans):
-                spans.append((begin, end, macro))
+        offset = function.start('body')
+        spans = syncs(function['body']) if is_tables else access_checks(function, checks)
         for begin, end, macro in sorted(spans):
             words = re.sub(r'(\w)\(([^()]|\([^()]*\))*\)', r'\1()', ' '.join(text[offset + begin:offset + end].split()))
             name = '%s: %s: %s' % (path, function['name'], words)
