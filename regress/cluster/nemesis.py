@@ -209,7 +209,11 @@ def flood(trial, victim, rng):
 
 @fault
 def defragment(trial, victim, rng):
-    with _repeating(lambda: victim.call('Maintenance/Defragment', 1), 0.5):
+    def rewrite():
+        # only runs with compacted rows are moved
+        claviger.error_of(lambda: victim.call('KV/Compact', 1, revision=trial.workload.watched_revision()))
+        victim.call('Maintenance/Defragment', 1)
+    with _repeating(rewrite, 0.5):
         yield
 
 

@@ -19,7 +19,7 @@ from scratch import write
 TAP = claviger.Tap()
 DIFFERS, BREAKS = 4, 5
 PLANNED = ('auth-change-planned', 'stop')
-KILLS = [(point, 'kill') for point in ('consensus-proposed', 'apply-entry-done', 'persist-before-commit')]
+KILLS = [(point, 'kill') for point in ('consensus-proposed', 'apply-entry-done', 'persist-before-batch')]
 
 
 class Member(clusterauth.Member):

@@ -93,7 +93,7 @@ def test_failures():
     for point in 'snapshot-before-write@2', 'swap-before-commit':
         launch(late, point + '=kill').wait_exit()
         TAP.equal(table_dirs(late), ['tables', 'tables.part'], 'a crash at %s leaves the old tables' % point)
-    launch(late, 'snapshot-before-write@2=error:28,bulk-before-sync=error:28')
+    launch(late, 'snapshot-before-write@2=error:28,swap-before-commit=error:28')
     wait_log(late, 'starting over')
     TAP.ok(re.search('gave up .* No space left', late.log_text()),
            'a member abandons a snapshot transfer when its disk is full')

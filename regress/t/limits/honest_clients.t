@@ -29,10 +29,12 @@ def begin(server, data):
 
 
 def test_first_request():
-    hold = ('persist-defragment-step', 'hold')
+    hold = ('persist-before-checkpoint', 'hold')
     points = faults.Points([hold])
     server = claviger.Server(['--first-request-timeout=1s'], env=points.env()).start()
     held = points.arm(*hold)
+    # after a change, Defragment needs a checkpoint
+    assert server.etcdctl('put', 'a', 'b')[0] == 0
     defrag = begin(server, unary(1, b'/etcdserverpb.Maintenance/Defragment', b''))
     upload = begin(server, frame(0xff, 0, 0, bytes(16000)) * 60)       # unknown frames need no window
     for wire in defrag, upload:

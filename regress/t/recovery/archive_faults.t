@@ -13,7 +13,7 @@ TAP = Tap()
 cluster = archiving(args=['--archive-timeout=20ms', '--archive-max-pending-bytes=65536'])
 one, ARCHIVE = cluster[0], cluster.archive
 SPOOL = os.path.join(one.data, 'archive')
-KILLS = ['spool-before-write', 'replace-before-rename', 'archive-after-copy', 'persist-before-commit']
+KILLS = ['spool-before-write', 'replace-before-rename', 'archive-after-copy', 'persist-before-batch']
 ACTIONS = [(point, 'kill') for point in KILLS] + [
     ('archive-before-copy', 'hold'), ('replace-before-rename', 'error:28'), ('spool-before-write', 'error:28')]
 

@@ -1,5 +1,6 @@
 #!/usr/bin/python3
 """The auth tables are Berkeley DB files that the library's own tool can read, even after kill -9 and recovery."""
+import glob
 import os
 import re
 import shutil
@@ -14,7 +15,8 @@ server = claviger.Server(claviger.CHEAP_LOGINS)
 
 def dump(table):
     """{key: value} of a table of the stopped server, with unprintable bytes escaped."""
-    status, output = claviger.run(shutil.which('db5.3_dump') or 'db_dump', '-p', '%s/tables/%s.db' % (server.data, table))
+    [path] = glob.glob('%s/tables/%s.*.db' % (server.data, table))
+    status, output = claviger.run(shutil.which('db5.3_dump') or 'db_dump', '-p', path)
     assert status == 0, output
     lines = [line[1:] for line in output.splitlines() if line.startswith(' ')]
     return dict(zip(lines[::2], lines[1::2]))

@@ -182,19 +182,6 @@ def put_one(server, token):
     return revision
 
 
-def fill_cache(server, token):
-    """Berkeley DB fills its cache of 64 MB once; what grows later is a leak."""
-    clients = [claviger.Client(server, token=token) for _ in range(4)]
-    threads = [threading.Thread(target=lambda c=c: [put(c, b'cache', os.urandom(200000)) for _ in range(100)])
-               for c in clients]
-    for thread in threads:
-        thread.start()
-    for thread in threads:
-        thread.join()
-    for client in clients:
-        client.close()
-
-
 def empty_store(server, token):
     """Delete all keys but one, one of 20 MB of versions among them, and wait for the
     memory.  (Bytes that wait for readers, bytes used at all)"""
@@ -212,19 +199,19 @@ def empty_store(server, token):
 
 
 def open_files(server):
-    """Count the descriptors by process and target.  The numbered files of a log share one name."""
+    """Count the descriptors by process and target.  The log's segments share one name, and so do the runs."""
     data = os.path.realpath(server.data) + '/'
     return collections.Counter(
-        (name, re.sub(r'^(tables/log\.|log/)[0-9a-f]{10,}', r'\1N', target.removeprefix(data)))
+        (name, re.sub(r'^(tables/key\.|log/)[0-9a-f]{10,}', r'\1N', target.removeprefix(data)))
         for name, pid in (('postmaster', server.process.pid), ('raft worker', raft_worker(server)))
         for target in claviger.descriptors(pid).values())
 
 
 def check_descriptors(server, before):
-    # Each log needs one descriptor, but `before` may have none or two if the log was switching to its next file.
+    # The log and the last run need one descriptor each, but `before` may have none or two during a switch of files.
     needed = before.copy()
-    for log in 'tables/log.N', 'log/N.log':
-        needed['raft worker', log] = 1
+    for name in 'tables/key.N.run', 'log/N.log':
+        needed['raft worker', name] = 1
     leaked = open_files(server) - needed
 
     def are_closed():
@@ -278,7 +265,6 @@ def check_backends():
     token = faults.token_of(server, 'root', 'root')
     worker = raft_worker(server)
     use_all_slots(server, 'before the crashes')
-    fill_cache(server, token)
     # twice: files and heap grow with the first, too
     empty_store(server, token)
     store_before = empty_store(server, token)

@@ -38,17 +38,20 @@ RUNNING = '''log-before-write log-after-write log-before-sync log-after-sync log
     log-spare-before-sync logthread-before-append logthread-persisted consensus-proposed consensus-committed consensus-before-compact
     consensus-compacted apply-before-batch apply-entry-done apply-before-publish store-root-replaced
     apply-after-publish apply-responded apply-after-flush apply-after-submit apply-idle compact-step
-    persist-in-transaction persist-before-commit persist-after-commit persist-before-checkpoint bdb-checkpointed
-    persist-after-checkpoint persist-before-durable persist-defragment-step consensus-lease-renewed
+    persist-before-batch persist-after-batch persist-before-checkpoint tables-write tables-write-small tables-sync
+    manifest-before-rename manifest-after-rename tables-before-sweep tables-file-removed
+    persist-after-checkpoint persist-vacuum-step consensus-lease-renewed
     apply-watch-taken apply-watchers-told'''.split()
 # passed when a directory with something to replay is started
-STARTING = '''postmaster-memory-made bdb-recovered load-before-keys load-after-keys log-segment-read log-before-sync
+STARTING = '''postmaster-memory-made load-before-keys load-after-keys log-segment-read log-before-sync
     vote-before-store vote-before-sync vote-after-store log-before-write log-after-sync apply-entry-done
-    apply-before-publish persist-before-commit consensus-before-ready postmaster-worker-ready'''.split()
+    apply-before-publish persist-before-batch manifest-after-rename tables-file-removed
+    consensus-before-ready postmaster-worker-ready'''.split()
 # passed by the postmaster when one of its children has ended: a backend, the lessor
 REAPING = ['postmaster-slot-reaped', 'postmaster-auxiliary-reaped']
 # passed while an empty directory is initialised
-INITIALISING = '''init-begin init-announced init-dirs-made init-records-written init-records-committed
+INITIALISING = '''init-begin init-announced init-dirs-made init-records-written
+    tables-write-small tables-sync@4 manifest-before-rename manifest-after-rename
     init-tables-made log-before-write log-before-sync log-before-rename log-renamed init-log-made vote-before-store
     vote-before-sync vote-after-store init-before-marker init-file-opened init-file-opened@2 init-before-rename
     init-after-marker'''.split()
@@ -326,7 +329,7 @@ def main():
         for point in wanted(RUNNING):
             for mode in MODES or [('all', 'worker')[turn % 2]]:
                 strike = trial.all_at if mode == 'all' else trial.worker_at
-                trial.defragments = point == 'persist-defragment-step'
+                trial.defragments = point == 'persist-vacuum-step'
                 trial.watches = point == 'apply-watch-taken'
                 trial.round('%s, %s' % (point, 'everything' if mode == 'all' else 'raft worker'),
                             lambda: strike(point))

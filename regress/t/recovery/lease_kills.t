@@ -16,8 +16,8 @@ from leasework import SHORT, User, check, revoke_long, state_of
 TAP = claviger.Tap()
 # what dies -> where
 POINTS = {
-    'all': ['apply-entry-done', 'apply-before-publish', 'apply-after-publish', 'persist-before-commit',
-            'persist-after-commit', 'logthread-persisted', 'consensus-lease-renewed'],
+    'all': ['apply-entry-done', 'apply-before-publish', 'apply-after-publish', 'persist-before-batch',
+            'persist-after-batch', 'logthread-persisted', 'consensus-lease-renewed'],
     'worker': ['apply-entry-done', 'apply-before-publish', 'apply-responded', 'consensus-proposed', 'consensus-lease-renewed',
                'consensus-lease-checkpointed'],
     'lessor': ['lessor-before-revoke', 'lessor-proposed', 'auxiliary-attached', 'auxiliary-loop'],

@@ -262,7 +262,7 @@ def test_killed():
     """The same directory is killed at each step, and then gets to the end."""
     data = restored()
     before = etcd_files(data)
-    points = ['init-begin', 'init-announced', 'init-dirs-made', 'init-records-written', 'init-records-committed',
+    points = ['init-begin', 'init-announced', 'init-dirs-made', 'init-records-written', 'manifest-after-rename',
               'init-tables-made', 'init-log-made', 'init-file-opened@3', 'init-before-marker', 'init-before-rename']
     stuck = []
     for point, signo in zip(points, itertools.cycle([signal.SIGKILL, signal.SIGKILL, signal.SIGTERM])):
