@@ -29,6 +29,8 @@
 #include "tablefile.h"
 
 #define ID_DIGITS 16
+/* a file system may report ENOSPC while it still has this much */
+#define SLACK_BYTES (1024 * 1024)
 
 static bool parse_name(const char *name, uint64_t *id);
 static int compare_ids(const void *a, const void *b);
@@ -94,10 +96,18 @@ tabledir_sweep(TableDir *dir, uint64_t *kept_ids, size_t nkept)
 bool
 tabledir_may_retry(TableDir *dir, int error, uint64_t bytes)
 {
-	return reserve_is_needed(error) &&
-		   (reserve_draw_bytes(dir->path, error, bytes) ||
-			(dir->hooks.wait_for_space != NULL &&
-			 dir->hooks.wait_for_space(error)));
+	if (!reserve_is_needed(error))
+		return false;
+	/*
+	 * If something other than blocks is short, such as inodes, the reserve
+	 * would grow back faster than small draws can use it up.
+	 */
+	if (reserve_lacks_room(dir->path, bytes + SLACK_BYTES) ?
+			reserve_draw_bytes(dir->path, error, bytes) :
+			reserve_draw(dir->path, error))
+		return true;
+	return dir->hooks.wait_for_space != NULL &&
+		   dir->hooks.wait_for_space(error);
 }
 
 /* Report that the disk still responds. */
