@@ -76,6 +76,24 @@ def reserve(member, subdirectory='tables'):
     return os.stat(path).st_blocks * 512 // MIB if os.path.exists(path) else 0
 
 
+def runs(member):
+    """The size of each file of the table of keys, by its path.  A running member may delete one at any time."""
+    while True:
+        with contextlib.suppress(FileNotFoundError):
+            return {path: os.path.getsize(path) for path in glob.glob(member.data + '/tables/key.*.run')}
+
+
+def run_bytes(member):
+    return sum(runs(member).values())
+
+
+def flush(member):
+    """Bring all acknowledged writes into the files.  Defragment ends with a checkpoint."""
+    # once this is applied, all earlier writes are queued for the tables
+    member.call('KV/DeleteRange', key=b'none')
+    member.call('Maintenance/Defragment', 300)
+
+
 def write(member, size, total=1 << 40, clients=1, key_size=0):
     """Write values until the total is reached or space is refused.  Returns how many were acknowledged."""
     value, each = os.urandom(size), max(1, min(128, MIB // (size + key_size)))
@@ -124,7 +142,7 @@ def alarms(member):
 
 def is_short(member):
     log = member.log_text()
-    return log.rfind('is nearly full') > log.rfind('has enough free space again')
+    return log.rfind('is nearly full') > max(log.rfind('has enough free space again'), log.rfind('tables loaded'))
 
 
 def is_set_aside(member):
@@ -132,11 +150,27 @@ def is_set_aside(member):
     return member.state() == 'set aside'
 
 
+def thin_out(member, is_deleted):
+    """Delete the keys of write() whose position satisfies the predicate.  Returns the revision."""
+    keys = [kv.key for i, kv in enumerate(member.call('KV/Range', keys_only=True, **ALL).kvs) if is_deleted(i)]
+    for i in range(0, len(keys), 128):
+        done = member.call('KV/Txn', success=[{'request_delete_range': {'key': key}} for key in keys[i:i + 128]])
+    return done.header.revision
+
+
 def free_space(member, **keys):
-    """Delete, compact and defragment."""
+    """Delete and compact.  The files shrink a little later."""
     revision = member.call('KV/DeleteRange', **(keys or ALL)).header.revision
     member.call('KV/Compact', 300, revision=revision, physical=True)
-    member.call('Maintenance/Defragment', 300)
+
+
+def grant_leases(member, n):
+    client = claviger.Client(member)
+    grant, request = client.channel.unary_unary('/etcdserverpb.Lease/LeaseGrant'), pb.LeaseGrantRequest(TTL=36000).SerializeToString()
+    for done in range(0, n, 500):
+        for call in [grant.future(request) for _ in range(min(500, n - done))]:
+            call.result()
+    client.close()
 
 
 def disarm(member):

@@ -87,7 +87,7 @@ def full_follower(members):
     follower = members.followers([leader, other])[0]
     follower.kill9()
     members.wait(lambda: 'no room for the log entries' in full.log_text(), 'the full member to give up')
-    TAP.ok(is_set_aside(full) and volumes.reserve(full) >= 24, 'a member that is needed but has missed too much keeps its reserve')
+    TAP.ok(is_set_aside(full) and volumes.reserve(full) >= 12, 'a member that is needed but has missed too much keeps its reserve')
     follower.start()
 
     os.unlink(filler)
@@ -143,9 +143,10 @@ def small_member(members):
 
 def fragmented_member(members):
     leader, full = members.leader(), members.followers()[0]
-    volumes.write(leader, MIB, 60 * MIB)
-    leader.call('KV/Compact', revision=leader.call('KV/DeleteRange', **volumes.ALL).header.revision, physical=True)
-    members.wait(lambda: full.status().dbSize - full.status().dbSizeInUse > 50 * MIB, 'free pages')
+    volumes.write(leader, MIB // 8, 100 * MIB)
+    # too few of each file for the compaction to free the space
+    leader.call('KV/Compact', revision=volumes.thin_out(leader, lambda i: i % 9 in (1, 3, 5, 7)), physical=True)
+    members.wait(lambda: full.status().dbSize - full.status().dbSizeInUse > 40 * MIB, 'reclaimable space')
     position = os.path.getsize(full.log)
     # a running member could defragment before the volume is quite full, and fill() would then take what it has freed
     full.pause()

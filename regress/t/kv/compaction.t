@@ -150,11 +150,14 @@ def test_off():
 def test_stop():
     """An order to stop while the tables are far behind: what they have not got
     in a few seconds is left to the log, and the removal to the next start."""
-    # 2048 changes each time
-    world = World(env={'CLAVIGER_INJECT': 'persist-in-transaction=sleep:400'})
+    # a batch has at most 1 MiB
+    world = World(env={'CLAVIGER_INJECT': 'persist-before-batch=sleep:2000'})
     for n in range(400):
-        last = world.client.call(KV + 'Txn', E.TxnRequest(success=[E.RequestOp(request_put=E.PutRequest(
-            key=b'k%d' % i, value=b'%d' % n)) for i in range(128)]), E.TxnResponse).header.revision
+        world.client.call(KV + 'Txn', E.TxnRequest(success=[E.RequestOp(request_put=E.PutRequest(
+            key=b'k%d' % i, value=b'%d' % n)) for i in range(128)]), E.TxnResponse)
+    for _ in range(10):
+        world.put(b'k0', bytes(1 << 20))
+    last = world.put(b'k0', b'399')
     world.client.call(KV + 'Compact', E.CompactionRequest(revision=last, physical=True), E.CompactionResponse)
     world.client.close()
     TAP.equal(world.server.stop(seconds=60), 0, 'the server shuts down cleanly right after a large compaction')

@@ -1,24 +1,21 @@
 #!/usr/bin/python3
 """dbSize - dbSizeInUse is what a defragmentation releases, and dbSize does not make the quota look fuller than it is."""
-import glob
 import os
 import random
 import sys
-import time
 
 sys.path[:0] = [os.path.join(os.path.dirname(os.path.abspath(__file__)), '..', '..', name) for name in ('lib', 'fault')]
 import claviger
 import clusterauth
+import volumes
 from cluster import Cluster
 
 TAP = claviger.Tap()
 MIB = 1 << 20
 RANDOM = random.Random(1)
-SIZES = {'small': lambda: 300, 'nine to a page': lambda: 1700, 'chunked': lambda: 4200, 'large': lambda: 200000,
-         'mixed': lambda: int(2 ** RANDOM.uniform(4, 15))}
-# whether to delete the i-th of n keys
-PATTERNS = {'the older half': lambda i, n: i < n / 2, 'two of three': lambda i, n: i % 3 > 0,
-            'a random 40 %': lambda i, n: RANDOM.random() < 0.4}
+SIZES = {'small': lambda: 300, 'medium': lambda: 4200, 'large': lambda: 100000, 'mixed': lambda: int(2 ** RANDOM.uniform(4, 15))}
+# whether to delete the i-th of n keys; if most were deleted, the compaction would release the space
+PATTERNS = {'the oldest third': lambda i, n: i < n / 3, 'one of three': lambda i, n: i % 3 == 0}
 
 
 def start(*args):
@@ -31,10 +28,6 @@ def start(*args):
 def gap(member):
     status = member.status()
     return status.dbSize - status.dbSizeInUse
-
-
-def file_bytes(member):
-    return sum(os.path.getsize(path) for path in glob.glob(member.data + '/tables/*.db'))
 
 
 def write(member, size, total):
@@ -64,15 +57,15 @@ def estimate(member):
 def check_defragmentation(member, what):
     """The oracle is the change in the size of the files."""
     claviger.wait_until(lambda: gap(member) > MIB, 20)
-    promised, before = gap(member), file_bytes(member)
+    promised, before = gap(member), volumes.run_bytes(member)
     member.call('Maintenance/Defragment')
-    released, rest = before - file_bytes(member), gap(member)
+    released, rest = before - volumes.run_bytes(member), gap(member)
     figures = '%s: files %d kB, promised %d, released %d, then promised %d' % (
         what, before >> 10, promised >> 10, released >> 10, rest >> 10)
     print('# ' + figures)
-    TAP.ok(released > MIB and abs(promised - released) < before / 8,
+    TAP.ok(released > MIB and abs(promised - released) < before / 25,
            what + ': dbSize - dbSizeInUse predicts the space that Defragment releases', figures)
-    TAP.ok(rest < before / 50, what + ': dbSize is close to dbSizeInUse after Defragment', figures)
+    TAP.ok(rest == 0, what + ': dbSize equals dbSizeInUse after Defragment', figures)
 
 
 def test_gap():
@@ -81,16 +74,17 @@ def test_gap():
     for name, size in SIZES.items():
         for pattern, is_deleted in PATTERNS.items():
             keys = write(member, size, 4 * MIB)
+            volumes.flush(member)
             remove(member, [key for i, key in enumerate(keys) if is_deleted(i, len(keys))])
             check_defragmentation(member, '%s values, %s deleted' % (name, pattern))
             member.call('KV/DeleteRange', key=b'k', range_end=b'l')
             remove(member, [])
             member.call('Maintenance/Defragment')
 
-    # more pages than samples
-    keys = write(member, SIZES['mixed'], 36 * MIB)
-    member.call('Maintenance/Defragment')
-    remove(member, keys[::2])
+    # several files
+    keys = write(member, SIZES['mixed'], 15 * MIB)
+    volumes.flush(member)
+    remove(member, keys[::3])
     claviger.wait_until(lambda: gap(member) > MIB, 20)
     status = member.status()
     TAP.equal([claviger.metric(member, name) for name in (
@@ -107,30 +101,30 @@ def test_gap():
 def test_frequent_compactions():
     member = start()
     checkpoints = lambda: claviger.metric(member, 'claviger_checkpoints_total')
-    before, pauses = checkpoints(), 0
-    for _ in range(8):
-        began = time.monotonic()
-        remove(member, write(member, SIZES['chunked'], 2 * MIB))
-        # on a slow machine, the server may see a pause in the writes
-        pauses += int(time.monotonic() - began)
-    TAP.ok(checkpoints() - before <= 2 + pauses, 'frequent compactions do not cause a checkpoint each', checkpoints() - before)
+    write(member, SIZES['medium'], 2 * MIB)
+    before = checkpoints()
+    for i in range(8):
+        reclaimable = estimate(member)
+        remove(member, [b'k%07d' % (20 * i + j) for j in range(20)])
+        assert claviger.wait_until(lambda: estimate(member) > reclaimable)
+    TAP.ok(checkpoints() - before <= 2, 'compactions that free no file do not cause a checkpoint each', checkpoints() - before)
     member.stop()
 
 
 def test_quota():
     quota = 8 * MIB
     member = start('--quota-backend-bytes=%d' % quota)
-    remove(member, write(member, SIZES['chunked'], 7 * MIB))
-    TAP.ok(claviger.wait_until(lambda: estimate(member) > 0.8 * quota, 20),
-           'the reclaimable bytes approach the quota after all keys are compacted away', estimate(member))
+    remove(member, write(member, SIZES['medium'], 7 * MIB)[::3])
+    TAP.ok(claviger.wait_until(lambda: estimate(member) > quota / 4, 20),
+           'a compaction that removes a third of a full store leaves that space reclaimable', estimate(member))
     sizes = []
     while not claviger.error_of(lambda: member.put('k%d' % len(sizes), bytes(100000))):
         status = member.status()
         sizes.append((status.dbSize, status.dbSizeInUse))
     TAP.equal([pair for pair in sizes if pair[0] != max(pair[1], quota * 3 // 4)], [],
               'dbSize exceeds three quarters of the quota only if the data does, and then equals it')
-    TAP.ok(sizes[0][1] < 0.05 * quota and sizes[-1][0] > 0.95 * quota,
-           'the sizes that Status reported range from an empty store to NOSPACE', sizes)
+    TAP.ok(sizes[0][1] < 0.7 * quota and sizes[-1][0] > 0.95 * quota,
+           'the sizes that Status reported range from below three quarters of the quota to NOSPACE', sizes)
     member.stop()
 
 

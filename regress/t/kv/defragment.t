@@ -1,6 +1,6 @@
 #!/usr/bin/python3
 # check-long: tsan
-"""Defragment gives memory and space on disk back, and stops nobody."""
+"""Defragment gives memory back, and stops nobody.  db_size.t and vacuum.t check its effect on the files."""
 import os
 import re
 import subprocess
@@ -9,6 +9,7 @@ import threading
 
 sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), '..', '..', 'fault'))
 import faults
+import volumes
 from faults import claviger
 from claviger import wait_until
 
@@ -17,11 +18,7 @@ TAP = claviger.Tap()
 KV, MA = 'etcdserverpb.KV/', 'etcdserverpb.Maintenance/'
 MB = 1024 * 1024
 # where one may have to wait for it, and for how long
-POINT, HOLD, FOR_EVER = 'persist-defragment-step', 'hold', 'sleep:600000'
-
-
-def directory_bytes(path):
-    return sum(os.path.getsize(os.path.join(path, name)) for name in os.listdir(path) if name.endswith('.db'))
+POINT, HOLD, FOR_EVER = 'persist-vacuum-step', 'hold', 'sleep:600000'
 
 
 def shared_bytes(server):
@@ -37,6 +34,12 @@ def main():
     client = claviger.Client(server)
     put = lambda key, value=b'': client.call(KV + 'Put', E.PutRequest(key=key, value=value), E.PutResponse)
     defragment = lambda c: c.call(MA + 'Defragment', E.DefragmentRequest(), E.DefragmentResponse, timeout=60)
+
+    def leave_dead_version():
+        """Give Defragment something to do, but too little for the compaction to move any key."""
+        put(b'small00000')
+        client.call(KV + 'Compact', E.CompactionRequest(revision=put(b'small00000').header.revision), E.CompactionResponse)
+
     defragment(client)
     TAP.ok(True, 'Defragment succeeds on an empty store')
 
@@ -46,17 +49,13 @@ def main():
                 E.DeleteRangeResponse)
     client.call(KV + 'Compact', E.CompactionRequest(revision=last + 1, physical=True), E.CompactionResponse)
     want = client.call(MA + 'HashKV', E.HashKVRequest(), E.HashKVResponse).hash
-    # the tables are written behind
-    TAP.ok(wait_until(lambda: directory_bytes(server.data + '/tables') > 100 * MB, 30),
-           'a compaction alone does not shrink the table files', directory_bytes(server.data + '/tables'))
-    full, held = directory_bytes(server.data + '/tables'), shared_bytes(server)
+    held = shared_bytes(server)
     defragment(client)
-    tables, memory = directory_bytes(server.data + '/tables'), shared_bytes(server)
-    TAP.ok(tables < 20 * MB, 'Defragment shrinks the table files from 150 MB to less than 20 MB', tables)
-    print('# tables %d -> %d MB, memory %d -> %d MB' % tuple(n // MB for n in (full, tables, held, memory)))
+    tables, memory = volumes.run_bytes(server), shared_bytes(server)
+    TAP.ok(tables < 2 * MB, 'the table files have shrunk from 150 MB to less than 2 MB when Defragment returns', tables)
     TAP.ok(memory < held - 20 * MB, 'Defragment releases the memory that the compaction had kept', (held, memory))
     told = claviger.metric(server, 'claviger_tables_bytes')
-    TAP.ok(told < 100 * MB, 'claviger_tables_bytes reports the smaller size after Defragment', told)
+    TAP.ok(tables < told < 2 * MB, 'claviger_tables_bytes reports the smaller size after Defragment', told)
     TAP.equal(client.call(MA + 'HashKV', E.HashKVRequest(), E.HashKVResponse).hash, want,
               'Defragment does not change the result of HashKV')
 
@@ -65,6 +64,7 @@ def main():
         client.call(KV + 'Txn', E.TxnRequest(success=[
             E.RequestOp(request_put=E.PutRequest(key=b'small%05d' % (i * 128 + j), value=b'y' * 200))
             for j in range(128)]), E.TxnResponse)
+    leave_dead_version()
     others = [claviger.Client(server) for _ in range(4)]
     # connected, so that nothing but the defragmentation takes time
     TAP.ok(all(wait_until(lambda: claviger.error_of(lambda: c.call(MA + 'Status', E.StatusRequest(), E.StatusResponse)) is None)
@@ -87,6 +87,7 @@ def main():
                           timeout=60 * claviger.SLOW)
     TAP.ok('Finished defragmenting etcd member' in done.stdout, 'etcdctl defrag succeeds', done.stdout)
 
+    leave_dead_version()
     want = client.call(MA + 'HashKV', E.HashKVRequest(), E.HashKVResponse).hash
     armed = points.arm(POINT, FOR_EVER)
     asked = claviger.Client(server).channel.unary_unary(

@@ -1,30 +1,46 @@
 #!/usr/bin/python3
-"""A member with little memory accepts writes while a step of a defragmentation occupies its tables."""
+"""A member with little memory accepts writes throughout a defragmentation."""
 import os
 import sys
 from concurrent.futures import ThreadPoolExecutor
 
-sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), '..', '..', 'lib'))
+sys.path[:0] = [os.path.join(os.path.dirname(os.path.abspath(__file__)), '..', '..', name) for name in ('lib', 'fault')]
 import claviger
+import faults
 import volumes
 from cluster import Cluster
 
 TAP = claviger.Tap()
 members = Cluster(1, args=['--memory-limit=256MiB'])
 one = members[0]
-hold = one.dir + '/hold'
-one.env = dict(one.env, CLAVIGER_INJECT='persist-defragment-step?%s=hold' % hold)
+STEP, BATCH = ('persist-vacuum-step', 'hold'), ('persist-after-batch', 'hold')
+points = faults.Points([STEP, BATCH])
+one.env = dict(one.env, **points.env())
 members.start()
-values = {b'k/%d' % i: os.urandom(400000) for i in range(30)}
+volumes.write(one, 100000, 20 * volumes.MIB)
+one.call('KV/Compact', revision=volumes.thin_out(one, lambda i: i % 20 == 0), physical=True)
+values = {b'new/%d' % i: os.urandom(800000) for i in range(15)}
 
-open(hold, 'w').close()
+
+def advance(held, point):
+    """Let the persist thread continue to the point.  Returns its trigger file."""
+    position, armed = os.path.getsize(one.log), points.arm(*point)
+    points.disarm(held)
+    members.wait(lambda: point[0] in claviger.log_since(one, position), point[0])
+    return armed
+
+
 with ThreadPoolExecutor(1) as pool:
+    held = points.arm(*STEP)
     defragmentation = pool.submit(one.call, 'Maintenance/Defragment', 300)
-    members.wait(lambda: 'defragmented memory' in one.log_text(), 'the defragmentation')
-    error = volumes.error_of(lambda: [one.put(key, value) for key, value in values.items()])
-    TAP.equal((error, defragmentation.done()), ('', False),
-              'puts of several times the size of the queue succeed during one step of a defragmentation')
-    os.unlink(hold)
+    members.wait(lambda: STEP[0] + ' fires' in one.log_text(), 'the defragmentation')
+    for key, value in values.items():
+        one.put(key, value)
+        # once this is applied, the put is queued for the tables
+        one.call('KV/DeleteRange', key=b'none')
+        held = advance(advance(held, BATCH), STEP)
+    TAP.ok(not defragmentation.done(), 'puts of several times the size of the queue succeed during the steps of a defragmentation')
+    points.disarm(held)
     defragmentation.result()
 one.restart()
 TAP.ok(all(one.call('KV/Range', key=key).kvs[0].value == value for key, value in values.items()),

@@ -1,9 +1,8 @@
 #!/usr/bin/python3
-"""A member starts on an ext4 volume that root has filled.
+"""A member loses nothing on an ext4 volume that root has filled, says what it lacks, and works again once there is room.
 
-Every block that the member frees there goes to root's share, so the start must do with the blocks that its files have.
+Every block that the member frees there goes to root's share, so the reserve is useless and no checkpoint can be written.
 """
-import glob
 import os
 import re
 import sys
@@ -40,9 +39,12 @@ def starts_with(member, nkeys, name):
         TAP.done()
 
 
-def newest_log(member):
-    """The number of the newest file of the tables' log."""
-    return max(int(path.rsplit('.', 1)[1]) for path in glob.glob(member.data + '/tables/log.*'))
+def logs(member, pattern, name):
+    TAP.ok(claviger.wait_until(lambda: re.search(pattern, member.log_text()), 60), name, member.log_text())
+
+
+def make_room(member):
+    os.unlink(member.data + '/filler')
 
 
 def ctl(member, command, *more):
@@ -50,9 +52,10 @@ def ctl(member, command, *more):
 
 
 for kind in 'a member', 'an encrypted member':
-    members = Cluster(1, args=['--raft-log-segment-bytes=33554432'])
+    members = Cluster(1, args=['--raft-log-segment-bytes=16777216', '--checkpoint-interval=1s'])
     one = members[0]
     one.prefix = UNPRIVILEGED
+    one.env['CLAVIGER_INJECT'] = 'persist-before-batch?%s/hold=hold' % one.dir
     if 'encrypted' in kind:
         with open(os.open(one.dir + '/key', os.O_WRONLY | os.O_CREAT, 0o600), 'w') as key:
             print(os.urandom(32).hex(), file=key)
@@ -61,37 +64,51 @@ for kind in 'a member', 'an encrypted member':
         one.args += ['--auto-tls']
     with volumes.mounted(one, 512, 'ext4', root_percent=30):
         members.start()
-        written = volumes.write(one, SMALL, 5 * MIB)
-        # The tables lag behind the acknowledgements.  The end of this test kills a member before they have caught up.
-        members.wait(lambda: os.stat(one.data + '/tables/key.db').st_blocks * 512 >= written * SMALL + 2 * MIB, 'blocks for the values')
-        one.kill9()
-        starts_with(one, written, kind + ' that was killed before a checkpoint starts on a volume that root has filled')
+        written = volumes.write(one, SMALL, MIB)
+        volumes.wait_spare(one)
         one.stop()
         starts_with(one, written, kind + ' that was stopped starts on a volume that root has filled')
+        written -= one.call('KV/DeleteRange', key=one.call('KV/Range', limit=1, **volumes.ALL).kvs[0].key).deleted
+        logs(one, 'WARNING: waiting to write the tables.*No space left', kind + ' says why it cannot write a checkpoint')
         one.kill9()
         starts_with(one, written, kind + ' that was killed on a volume that root has filled starts again')
-        TAP.unlike(open(one.log).read(), 'PANIC|FATAL|could not write', 'no write of %s fails during these starts' % kind)
+        TAP.equal(one.stop(), 0, kind + ' stops on a volume that root has filled')
+        starts_with(one, written, kind + ' that has stopped without a checkpoint has lost nothing')
+        members.wait(lambda: 'waiting to write the tables' in one.log_text(), 'the next attempt')
+        make_room(one)
+        volumes.flush(one)
+        TAP.ok(volumes.resumes(one), kind + ' completes its checkpoint and accepts writes once there is room')
+        TAP.unlike(open(one.log).read(), 'PANIC|FATAL', kind + ' that has little to store does not fail while it waits for room')
+
+        open(one.dir + '/hold', 'w').close()
+        # resumes() has written one key
+        written += 1 + volumes.write(one, SMALL, 5 * MIB)
+        one.kill9()
+        os.unlink(one.dir + '/hold')
+        fill_as_root(one)
+        one.launch()
+        logs(one, r'(?s)PANIC: could not \w+ file "[^\n]*/tables/[^\n]*No space left.*raft worker exited',
+             kind + ' says why it cannot start if the tables have no room for the acknowledged writes')
+        one.kill9()
+        make_room(one)
+        TAP.equal(volumes.count(one.start()), written, kind + ' has all of these writes once there is room')
         if 'encrypted' in kind:
             continue
 
-        one.stop()
-        os.unlink(one.data + '/filler')
-        volumes.resumes(one.start())
-        volumes.write(one, SMALL, 48 * MIB)         # the removal of a value is logged with its contents
-        one.call('Maintenance/Defragment', 300)     # returns when the tables have caught up
-        assert claviger.wait_until(lambda: volumes.reserve(one) > 32)
-        volumes.wait_spare(one)
+        # the tombstones outgrow the queue
+        volumes.resumes(one)
+        volumes.write(one, 1, 400, key_size=SMALL)
+        volumes.flush(one)
         fill_as_root(one)
-        before = newest_log(one)
-        volumes.free_space(one)
-        TAP.ok(newest_log(one) >= before + 3, 'the log of the tables gets one new file after another on a volume that root has filled')
-        one.stop()
-        kept = open(one.data + '/tables/reserve', 'rb').read()
-        TAP.ok(kept == bytes(16 * MIB), 'the old log file that has become the reserve has none of the deleted values')
-        starts_with(one, 0, 'a member starts after it has deleted, compacted and defragmented on that volume')
+        members.wait(lambda: volumes.alarms(one), 'the alarm')
+        for _ in range(2):
+            volumes.error_of(one.call, 'KV/DeleteRange', **volumes.ALL)
+        logs(one, '(?s)PANIC[^\n]*No space left.*raft worker exited', 'a running member says why it cannot store a large deletion')
+        make_room(one)
+        members.wait(lambda: not volumes.error_of(volumes.count, one), 'the restart')
+        TAP.ok(volumes.count(one) == 0 and volumes.resumes(one), 'that member returns by itself, with the deletion, once there is room')
         one.stop()
 
-        os.unlink(one.data + '/filler')
         ctl(one, 'start', '-l', one.log, '--', *one.command()[len(UNPRIVILEGED) + 1:])
         try:
             for nth in 'first', 'second':
@@ -100,25 +117,4 @@ for kind in 'a member', 'an encrypted member':
                          'the %s clav_ctl restart succeeds on a volume that root has filled' % nth)
         finally:
             ctl(one, 'stop')
-
-members = Cluster(1, args=['--raft-log-segment-bytes=33554432'])
-one = members[0]
-one.prefix = UNPRIVILEGED
-one.env['CLAVIGER_INJECT'] = 'persist-before-commit?%s/hold=hold' % one.dir
-with volumes.mounted(one, 512, 'ext4', root_percent=30):
-    members.start()
-    volumes.wait_spare(one)
-    open(one.dir + '/hold', 'w').close()
-    written = volumes.write(one, SMALL, 5 * MIB)
-    one.kill9()
-    os.unlink(one.dir + '/hold')
-    fill_as_root(one)
-    one.args += ['--checkpoint-bytes=1048576']
-    one.launch()
-    TAP.ok(claviger.wait_until(lambda: re.search('(?s)PANIC: could not checkpoint the tables[^\n]*No space left.*raft worker exited',
-                                                 one.log_text()), 60),
-           'the raft worker stops and says why if the tables have no blocks for the acknowledged writes', one.log_text())
-    one.kill9()
-    os.unlink(one.data + '/filler')
-    TAP.equal(volumes.count(one.start()), written, 'the member has all of these writes once there is room')
 TAP.done()

@@ -15,10 +15,8 @@ TAP = claviger.Tap()
 
 
 def table_bytes(member):
-    # once this is applied, all earlier writes are queued for the tables
-    member.call('KV/DeleteRange', key=b'none')
-    member.call('Maintenance/Defragment')
-    return os.path.getsize(member.data + '/tables/key.db')
+    volumes.flush(member)
+    return volumes.run_bytes(member)
 
 
 def growth(member, size):
@@ -30,16 +28,16 @@ def growth(member, size):
 
 def check_copy(member, how):
     TAP.ok(member.call('KV/Range', serializable=True, **volumes.ALL).kvs == CONTENTS and
-           os.path.getsize(member.data + '/tables/key.db') < 1.1 * BYTES,
+           0.9 * BYTES < volumes.run_bytes(member) < 1.1 * BYTES,
            'the table has the same contents and about the same size after ' + how)
 
 
 members = Cluster(1)
 members.start()
 one = members[0]
-for size in (1000, 1900, 3300, 4200, 8300, 17000, 1000000):
+for size in (1000, 4200, 140000, 1000000):
     ratio = growth(one, size)
-    TAP.ok(ratio < 1.5, 'values of %d bytes take less than 1.5 times their size in the table (%.2f)' % (size, ratio))
+    TAP.ok(1 < ratio < 1.1, 'values of %d bytes take less than 1.1 times their size in the table (%.2f)' % (size, ratio))
 CONTENTS, BYTES = one.call('KV/Range', **volumes.ALL).kvs, table_bytes(one)
 
 snapshot = archiving.save(one)

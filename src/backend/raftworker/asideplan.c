@@ -36,7 +36,7 @@ asideplan_decide(PlanMember *members, uint32_t n, bool has_alarm)
 	{
 		if (m->resources.disk != DISK_SHORT)
 			continue;
-		/* under the alarm, the operator expects to defragment every member */
+		/* under the alarm, wait for a member that is about to have room */
 		if (!m->is_voter ||
 			(can_spare_disk && !(has_alarm && m->resources.can_defragment)))
 			m->is_aside = true;

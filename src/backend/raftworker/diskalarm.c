@@ -227,7 +227,7 @@ report_change(void)
 	snprintf(detail, sizeof(detail),
 			 "%" PRIu64
 			 " MiB are free or reserved, and the member needs %" PRIu64
-			 " MiB to be able to delete, compact and defragment.",
+			 " MiB to be able to delete and compact.",
 			 space.available_bytes >> 20, diskspace_needed(&space) >> 20);
 	if (is_short)
 		elog_write(
@@ -263,7 +263,7 @@ keep_alarm_on(void)
 		elog_write(
 			LOG_LEVEL_WARNING,
 			"There is no quorum of other members that are connected and have plenty of space.",
-			"Make room on the volume, or delete keys, compact and defragment.  If the alarm then remains active, run \"etcdctl alarm disarm\".",
+			"Make room on the volume, or delete keys and compact.  If the alarm then remains active, run \"etcdctl alarm disarm\".",
 			"raising alarm NOSPACE: the cluster cannot continue without this member");
 		propose_alarm(consensus->own_id, true);
 	}

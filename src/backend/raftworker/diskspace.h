@@ -18,7 +18,7 @@ typedef struct DiskSpace
 	uint64_t measurement; /* counts them */
 	const char *dir;
 	uint64_t available_bytes; /* free, or in the reserve */
-	uint64_t recovery_bytes;  /* to delete, compact and defragment */
+	uint64_t recovery_bytes;  /* to delete and compact */
 	uint64_t backlog_bytes;	  /* to store the changes that are under way */
 	uint64_t margin_bytes;	  /* for writes until the alarm is on */
 	uint64_t

@@ -67,7 +67,7 @@ static struct
 
 	int64_t aside_since_ms; /* 0: the leader does not name this member */
 	bool is_fetching;
-	uint64_t defragmentation; /* its number; 0: none in this shortage */
+	uint64_t defragmentation; /* the running or failed one; 0: none */
 
 	/* see stepaside_admits() */
 	uint64_t taken_bytes;
@@ -464,16 +464,24 @@ step_aside(void)
 }
 
 /*
- * Defragment once in a shortage if that would end it, and if the member is or
- * would otherwise be set aside, where no operator can reach it.
+ * Defragment if that would end a shortage, because a compaction leaves the dead
+ * rows of files that are mostly alive.  A defragmentation that has failed is
+ * not repeated in the same shortage.
  */
 static void
 defragment_if_useful(void)
 {
+	const RaftStatus *status = raftstatus_get();
+
 	if (!diskalarm_is_short())
 		me.defragmentation = 0;
-	else if (me.defragmentation == 0 && me.own.resources.can_defragment &&
-			 (stepaside_is_aside() || stepaside_can_spare_disk()))
+	else if (me.defragmentation != 0)
+	{
+		if (me.defragmentation <= atomic_load(&status->defragmented) &&
+			atomic_load(&status->defragment_rc) == 0)
+			me.defragmentation = 0;
+	}
+	else if (me.own.resources.can_defragment)
 	{
 		elog_info("defragmenting the tables to make room");
 		me.defragmentation = persist_defragment();
