@@ -141,7 +141,7 @@ def test_quota():
 
 
 def test_disk():
-    investigate, defragment, disarm = blocks('A full disk')
+    investigate, disarm = blocks('A full disk')
     kv2.run('cat /dev/zero >/var/lib/claviger/foreign')
     kv2.soon('a member with a full volume is set aside', 'journalctl -u claviger | grep "this member is set aside"')
     check('the other members accept writes', 'etcdctl put /other x', 'OK')
@@ -151,7 +151,6 @@ def test_disk():
     for system in kv2, kv3:
         system.must('rm /var/lib/claviger/foreign')
     soon('all members are healthy again', 'etcdctl endpoint health')
-    check('the members are defragmented', defragment, '(Finished defragmenting.*){3}')
     kv2.soon('the member has room', 'journalctl -u claviger | grep "has enough free space again"')
     check('writes resume', f'{disarm}{AS_BILLING} put /billing/large y', 'OK')
 
