@@ -52,7 +52,7 @@ def ctl(member, command, *more):
 
 
 for kind in 'a member', 'an encrypted member':
-    members = Cluster(1, args=['--raft-log-segment-bytes=16777216', '--checkpoint-interval=1s'])
+    members = Cluster(1, args=['--raft-log-segment-bytes=16777216'])
     one = members[0]
     one.prefix = UNPRIVILEGED
     one.env['CLAVIGER_INJECT'] = 'persist-before-batch?%s/hold=hold' % one.dir
@@ -64,12 +64,14 @@ for kind in 'a member', 'an encrypted member':
         one.args += ['--auto-tls']
     with volumes.mounted(one, 512, 'ext4', root_percent=30):
         members.start()
-        written = volumes.write(one, SMALL, MIB)
+        written = volumes.write(one, 1, 50, key_size=SMALL)
         volumes.wait_spare(one)
         one.stop()
         starts_with(one, written, kind + ' that was stopped starts on a volume that root has filled')
-        written -= one.call('KV/DeleteRange', key=one.call('KV/Range', limit=1, **volumes.ALL).kvs[0].key).deleted
-        logs(one, 'WARNING: waiting to write the tables.*No space left', kind + ' says why it cannot write a checkpoint')
+        # the tombstones fill a block, but not the queue
+        volumes.thin_out(one, lambda i: i < 15)
+        written -= 15
+        logs(one, 'WARNING: waiting to write the tables.*No space left', kind + ' says why it cannot write its tables')
         one.kill9()
         starts_with(one, written, kind + ' that was killed on a volume that root has filled starts again')
         TAP.equal(one.stop(), 0, kind + ' stops on a volume that root has filled')
@@ -77,7 +79,7 @@ for kind in 'a member', 'an encrypted member':
         members.wait(lambda: 'waiting to write the tables' in one.log_text(), 'the next attempt')
         make_room(one)
         volumes.flush(one)
-        TAP.ok(volumes.resumes(one), kind + ' completes its checkpoint and accepts writes once there is room')
+        TAP.ok(volumes.resumes(one), kind + ' writes its tables and accepts writes once there is room')
         TAP.unlike(open(one.log).read(), 'PANIC|FATAL', kind + ' that has little to store does not fail while it waits for room')
 
         open(one.dir + '/hold', 'w').close()
