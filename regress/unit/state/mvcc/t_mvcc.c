@@ -29,6 +29,7 @@
 #include "etcdserverpb.pb-c.h"
 #include "state/lease/lease.h"
 #include "state/mvcc/mvcc.h"
+#include "state/mvcc/prefixlimit.h"
 #include "state/mvcc/prefixsize.h"
 #include "state/mvcc/vlog.h"
 #include "storage/cow/store.h"
@@ -1020,10 +1021,32 @@ check_all_removed(void)
 	assert_null(store_check());
 }
 
+/* Set nested limits, and single ones. */
+static void
+add_limits(void)
+{
+	static const char *const prefixes[] = {"", "b", "bz", "da", "f"};
+
+	for (size_t i = 0; i < lengthof(prefixes); i++)
+		assert_int_equal(
+			prefixlimit_set(store_draft(), bytes_from_cstr(prefixes[i]), 0),
+			ERR_NONE);
+}
+
+/* The running count of each limit equals a full count. */
+static void
+check_limits(const StoreVersion *v)
+{
+	COWTREE_FOREACH (item, &v->prefix_limits)
+		assert_int_equal(atomic_load(&((const PrefixLimit *) item)->used_bytes),
+						 prefixsize_count(v, cowitem_key(item)));
+}
+
 /* start over from the rows, as after a crash: also amid a removal */
 static void
 restart(void)
 {
+	const uint64_t used_bytes = prefixsize_count(store_draft(), BYTES_EMPTY);
 	StoreVersion *draft;
 
 	store_close();
@@ -1049,6 +1072,8 @@ restart(void)
 		draft->compacted_revision = model.compacted;
 	mvcc_compact_resume(draft);
 	assert_null(lease_load_keys(draft));
+	assert_int_equal(prefixsize_count(draft, BYTES_EMPTY), used_bytes);
+	add_limits();
 	store_publish();
 }
 
@@ -1175,6 +1200,7 @@ run_model(uint64_t seed, int nsteps)
 	scratch = mcx_create(NULL, "scratch");
 	model_reset();
 	store_open();
+	add_limits();
 	for (int i = 0; i < nsteps; i++)
 	{
 		uint32_t what = rnd(100);
@@ -1185,6 +1211,7 @@ run_model(uint64_t seed, int nsteps)
 			check_log(store_draft());
 		check_leases(store_draft());
 		check_live_keys(store_draft());
+		check_limits(store_draft());
 		if (pinned != NULL)
 			check_leases(pinned);
 		if (what < 40)

@@ -115,7 +115,7 @@ mvcc_compact_begin(StoreVersion *draft, int64_t revision)
 	draft->previous_compacted = draft->compacted_revision;
 	/* 0 means "never compacted", so 0 is stored as 1; see mvcc.h */
 	draft->compacted_revision = revision == 0 ? 1 : revision;
-	prefixlimit_recount(draft);
+	prefixlimit_count_compaction(draft);
 	compact.wanted = draft->compacted_revision;
 	compact.wanted_draft = draft->number;
 	compact.has_mark = false;

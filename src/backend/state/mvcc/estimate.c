@@ -108,7 +108,7 @@ static uint64_t count_keys(const StoreVersion *v, const KeyRange *range);
 /*
  * True for a few puts that do not read the old value, and for operations that
  * do not touch keys.  A delete and a revoke may remove any number of keys, and
- * a compaction may visit them.
+ * a compaction may visit any number of versions.
  */
 bool
 mvcc_is_small(const LogOp *op)
@@ -158,10 +158,9 @@ mvcc_estimate_steps(const StoreVersion *v, const LogOp *op,
 		case LOGOP_LEASE_REVOKE:
 			return lease_steps(v, op->lease.id);
 		case LOGOP_COMPACT:
-			/* prefixlimit_recount() */
+			/* prefixlimit_count_compaction() visits two versions for each */
 			if (v->prefix_limits.nitems > 0)
-				return v->prefix_limits.nitems + v->keys.nitems +
-					   (v->log.end - v->log.first);
+				return CHANGE_STEPS + 2 * (v->log.end - v->log.first);
 			break;
 		case LOGOP_ANY_FOLLOW:
 			return CHANGE_STEPS * (1 + op->follow.keys.n + op->follow.leases.n);

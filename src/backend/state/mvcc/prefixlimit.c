@@ -15,6 +15,7 @@
 /* this layer and below */
 #include "state/mvcc/prefixlimit.h"
 #include "state/mvcc/prefixsize.h"
+#include "state/mvcc/vlog.h"
 
 /* the limits on the puts of an operation, each of them once */
 typedef struct LimitSet
@@ -27,6 +28,7 @@ typedef struct LimitSet
 #define KEY_PREFIX "limit/"
 #define RECORD_VERSION 1
 
+static void uncount_version(StoreVersion *draft, const KvVersion *kv);
 static void collect_txn(LimitSet *set, const TxnOp *txn);
 static void collect_key(LimitSet *set, Bytes key);
 static PrefixLimit *next_limit(const StoreVersion *v, Bytes key, size_t *len);
@@ -115,11 +117,35 @@ prefixlimit_count_version(StoreVersion *draft, const KvVersion *kv)
 }
 
 /*
- * Count everything again, after loading the keys or after a compaction.
- *
- * XXX Writers wait meanwhile.  That hurts with millions of versions under
- * limited prefixes.
+ * Subtract the versions that the compaction just begun has made unreadable.
+ * These are the tombstones since the previous compacted revision, and the
+ * values that the changes since then have replaced.  No member can have removed
+ * them yet, so all members get the same result.
  */
+void
+prefixlimit_count_compaction(StoreVersion *draft)
+{
+	const VersionLog *log = &draft->log;
+
+	Assert(log->kept_revision <= draft->previous_compacted);
+	if (draft->prefix_limits.nitems == 0)
+		return;
+	for (uint64_t i = vlog_seek(log, draft->previous_compacted + 1);
+		 i < log->end; i++)
+	{
+		const KvVersion *kv = vlog_get(log, i);
+		const KvVersion *replaced = kvversion_prev(kv);
+
+		if (kv->mod_revision > draft->compacted_revision)
+			break;
+		if (replaced != NULL && !kvversion_is_tombstone(replaced))
+			uncount_version(draft, replaced);
+		if (kvversion_is_tombstone(kv))
+			uncount_version(draft, kv);
+	}
+}
+
+/* Count everything, after loading the keys. */
 void
 prefixlimit_recount(StoreVersion *draft)
 {
@@ -179,6 +205,21 @@ prefixlimit_load(StoreVersion *draft, Bytes key, Bytes record)
 		prefixlimit_set(draft, prefix, (int64_t) max_bytes) != ERR_NONE)
 		return "there are too many storage limits";
 	return NULL;
+}
+
+/* Subtract a version from the used bytes of each limit on its key. */
+static void
+uncount_version(StoreVersion *draft, const KvVersion *kv)
+{
+	const uint64_t bytes = prefixsize_of_version(kv);
+	PrefixLimit *limit;
+	size_t len = 0;
+
+	while ((limit = next_limit(draft, kvversion_key(kv), &len)) != NULL)
+	{
+		Assert(atomic_load(&limit->used_bytes) >= bytes);
+		atomic_fetch_sub(&limit->used_bytes, bytes);
+	}
 }
 
 /* Add the limits on the puts of both branches. */

@@ -45,6 +45,7 @@ extern TightestLimit prefixlimit_tightest(const StoreVersion *v,
 extern ErrCode prefixlimit_set(StoreVersion *draft, Bytes prefix,
 							   int64_t max_bytes);
 extern void prefixlimit_count_version(StoreVersion *draft, const KvVersion *kv);
+extern void prefixlimit_count_compaction(StoreVersion *draft);
 extern void prefixlimit_recount(StoreVersion *draft);
 
 /* ---- rows of the table "auth" ---- */
