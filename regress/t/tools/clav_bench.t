@@ -96,8 +96,9 @@ def all_operations(name, url, ca=None):
     works(name + ': the mixed benchmark runs without errors', url, '-o', 'mixed', '-r', '50', '-c', '4', *user, ca=ca)
     works(name + ': the login benchmark runs without errors', url, '-o', 'login', *user, ca=ca)
     works(name + ': the watch benchmark runs without errors', url, '-o', 'watch', '-c', '2', '-s', '3', *user, ca=ca)
-    status, paced, lines, _ = bench(url, '-o', 'watch', '--put-rate', '5', *user, ca=ca, seconds=1)
-    TAP.ok(status == 0 and 1 <= paced['requests'] <= 6, name + ': the watch benchmark does not exceed --put-rate', lines)
+    for op in 'put', 'watch':
+        status, paced, lines, _ = bench(url, '-o', op, '--put-rate', '5', *user, ca=ca, seconds=1)
+        TAP.ok(status == 0 and 1 <= paced['requests'] <= 6, '%s: the %s benchmark does not exceed --put-rate' % (name, op), lines)
     works(name + ': the kubernetes benchmark runs without errors', url, '-o', 'kubernetes', '-c', '2', *user, ca=ca)
     works(name + ': the keepalive benchmark runs without errors',
           url, '-o', 'keepalive', '-c', '2', '-s', '3', *user, ca=ca)

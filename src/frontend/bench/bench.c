@@ -48,7 +48,7 @@ typedef struct Bench
 	BenchResult result;
 	uint64_t progress_count;
 	uint64_t nwatches; /* watch: created so far */
-	uint64_t nputs;	   /* answered */
+	uint64_t nputs;	   /* watch: answered; paced puts: sent */
 	uint64_t nevents;
 	uint64_t first_lease; /* keepalive: the number of the first */
 	char token[4096];
@@ -63,6 +63,8 @@ static void log_in(Bench *bench);
 static void on_interrupt(int signo);
 static void open_connections(Bench *bench);
 static void run(Bench *bench, double seconds);
+static bool is_paced(const Bench *bench);
+static void send_due_puts(Bench *bench, int64_t now_us);
 static void await_responses(Bench *bench);
 static void open_connection(Slot *slot);
 static void close_connections(Bench *bench);
@@ -174,7 +176,7 @@ run(Bench *bench, double seconds)
 	bench->is_sending = true;
 	bench->began_us = last_us = clock_monotonic_us();
 	end_us = bench->began_us + (int64_t) (seconds * 1e6);
-	for (int i = 0; i < bench->options->connections; i++)
+	for (int i = 0; i < bench->options->connections && !is_paced(bench); i++)
 	{
 		begin_asking(&bench->slots[i]);
 		flush_slot(&bench->slots[i]);
@@ -188,12 +190,41 @@ run(Bench *bench, double seconds)
 			 bench->result.latency.count >= bench->options->max_requests))
 			break;
 		show_progress(bench, now_us, &last_us);
-		wait_once(bench, 100);
+		if (is_paced(bench))
+			send_due_puts(bench, now_us);
+		wait_once(bench, is_paced(bench) ? 1 : 100);
 	}
 	bench->result.seconds =
 		(double) (clock_monotonic_us() - bench->began_us) / 1e6;
 	bench->is_sending = false;
 	await_responses(bench);
+}
+
+/* Are puts sent by the clock, instead of after each response? */
+static bool
+is_paced(const Bench *bench)
+{
+	return bench->options->op == BENCH_PUT && bench->options->put_rate > 0 &&
+		   !bench->is_loading;
+}
+
+/* The connections take turns.  A put waits if its connection has no stream. */
+static void
+send_due_puts(Bench *bench, int64_t now_us)
+{
+	const BenchOptions *options = bench->options;
+	const double seconds = (double) (now_us - bench->began_us) / 1e6;
+
+	for (; (double) bench->nputs <= seconds * options->put_rate; bench->nputs++)
+	{
+		Slot *slot =
+			&bench->slots[bench->nputs % (uint64_t) options->connections];
+
+		if (client_outstanding(slot->client) >= (uint32_t) options->streams)
+			break;
+		send_next(slot);
+		flush_slot(slot);
+	}
 }
 
 /* Wait until no request is outstanding, for DRAIN_SECONDS at most. */
@@ -634,7 +665,8 @@ on_response(void *arg, const ClientResponse *response)
 	}
 	else if (bench->options->op == BENCH_KUBERNETES && !bench->is_loading)
 		send_for_resource(slot, response->message);
-	else if (bench->is_sending && response->kind == CALL_UNARY)
+	else if (bench->is_sending && response->kind == CALL_UNARY &&
+			 !is_paced(bench))
 		send_next(slot);
 	return bench->is_sending;
 }
@@ -990,7 +1022,7 @@ print_help(FILE *out)
 		"                          watch (one writer; each stream watches its key),\n"
 		"                          kubernetes (each connection reads, updates, lists\n"
 		"                          and watches its share of the keys; without -s)\n"
-		"      --put-rate N        for watch, the maximum number of puts per second\n"
+		"      --put-rate N        for put and watch, the maximum puts per second\n"
 		"  -r, --read-percent N    for mixed, the percentage of ranges (default 90)\n"
 		"  -c, --connections N     number of connections (default 1)\n"
 		"  -s, --streams N         concurrent requests per connection (default 1)\n"

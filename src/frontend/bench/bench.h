@@ -42,7 +42,7 @@ typedef struct BenchOptions
 	int streams; /* at one time, on each connection */
 	double seconds;
 	uint64_t max_requests; /* end the run after so many; 0: no limit */
-	double put_rate;	   /* of BENCH_WATCH, in a second; 0: no limit */
+	double put_rate;	   /* of put and watch, in a second; 0: no limit */
 	uint64_t keys;
 	uint64_t range_keys; /* in one range; at most keys */
 	uint32_t value_bytes;
