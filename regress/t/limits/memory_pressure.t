@@ -5,10 +5,12 @@
 
 Each kind of pressure is applied alone, and then all of them together.  The kernel must kill no
 process, probes must answer, and root must be able to delete and compact.  Arguments: other sizes,
-and --sockets for the pressure on sockets alone.  Only cgroups v2 counts those (regress/run-in-vm).
+and --requests, --tables or --sockets for that part alone.  Only cgroups v2 counts sockets
+(regress/run-in-vm).
 """
 import collections
 import concurrent.futures
+import glob
 import http.client
 import json
 import os
@@ -236,6 +238,49 @@ class Trial(cluster.Cluster):
         new.start(300)
         self.wait_applied(seconds=300)
 
+    def replay(self, write):
+        """The last member is killed with the longest possible log: its checkpoint hangs until it accepts no more entries."""
+        member, hold = self[2], self[2].dir + '/hold'
+        member.env['CLAVIGER_INJECT'] = 'persist-before-checkpoint?%s=hold' % hold
+        member.env['CLAVIGER_CHECKPOINT_INTERVAL'] = '1h'
+        member.restart()
+        self.move_leader(self[1])
+        indexes = [0, self.wait_applied(seconds=300)]
+        open(hold, 'w').close()
+        while indexes[-1] > indexes[-2] and len(indexes) < self.mib:
+            write()
+            indexes.append(self.wait(member.status, 'the status').raftIndex)
+        member.kill9()
+        os.unlink(hold)
+        member.start(300)
+        self.wait_applied(seconds=300)
+        return '%d entries' % (indexes[-1] - indexes[1])
+
+    def tiny_entries(self):
+        """Transactions whose comparison fails."""
+        claviger.run(claviger.BINDIR + '/clav_bench', '-e', self[1].url, '-u', 'root:' + cluster.ROOT_PASSWORD,
+                     '-o', 'cas', '-v', '1', '-s', '100', '-t', '300', '--requests', '10000')
+
+    def large_entries(self):
+        """Transactions that store almost nothing."""
+        for _ in range(50):
+            self[1].call('KV/Txn', **padded_txn(b'/up', 300000))
+
+    def thin_out(self, nkeys, percent):
+        """Delete so many of each 100 keys, and compact."""
+        for n in range(0, nkeys, 100):
+            self[1].call('KV/DeleteRange', key=b'/data/%010d' % n, range_end=b'/data/%010d' % (n + percent))
+        self[1].call('KV/Compact', 300, revision=self[1].status().header.revision, physical=True)
+
+    def vacuum(self, nkeys):
+        """The first runs are replaced without a request, and the next ones by a defragmentation."""
+        largest = [max(glob.glob(member.data + '/tables/key.*.run'), key=os.path.getsize) for member in self]
+        self.thin_out(nkeys, 60)
+        self.wait(lambda: not any(map(os.path.exists, largest)), 'the vacuum', 600)
+        self.thin_out(nkeys, 65)
+        for member in self:
+            member.call('Maintenance/Defragment', 300)
+
     def together(self):
         """All kinds at once, until the store is full."""
         is_full = threading.Event()
@@ -279,6 +324,18 @@ def check_sockets(trial):
                   'an application is served beside the full sockets of ' + name)
 
 
+def check_tables(trial):
+    nkeys = trial.check('tiny keys', lambda: trial.fill(1))
+    trial.check('making room for a few writes', lambda: trial.thin_out(nkeys, 10))
+    trial.check('replaying tiny entries', lambda: trial.replay(trial.tiny_entries))
+    trial.check('replaying large entries', lambda: trial.replay(trial.large_entries))
+    trial.check('a vacuum', lambda: trial.vacuum(nkeys))
+    TAP.equal(len(trial.hashes()), 1, 'all members have the same data after replays and a vacuum')
+    trial.check('recovery', trial.recover)
+    trial.check('connections, then tiny versions', lambda: trial.connections(lambda: trial.fill(1, 128)))
+    trial.check('recovery', trial.recover)
+
+
 def check_requests(trial):
     TAP.equal(list(trial.check('logins', trial.logins)), ['ok'], 'all logins succeed')
     TAP.equal(list(trial.check('large writes', trial.uploads)), ['ok'],
@@ -309,10 +366,10 @@ def check_requests(trial):
 def run(mib):
     trial = Trial(mib)
     print('# cgroups v%d,' % cgroup.VERSION, re.search('memory budget.*', trial[0].log_text())[0])
-    if '--sockets' not in sys.argv:
-        check_requests(trial)
-    # last, because its connections stay in the queue for some time
-    check_sockets(trial)
+    # sockets come last, because their connections stay in the queue for some time
+    parts = {'--requests': check_requests, '--tables': check_tables, '--sockets': check_sockets}
+    for name in [name for name in parts if name in sys.argv] or parts:
+        parts[name](trial)
     trial.is_over.set()
     trial.kill9()
 
