@@ -38,6 +38,7 @@
 
 /* lib and utils */
 #include "lib/thread.h"
+#include "utils/budget.h"
 #include "utils/clock.h"
 #include "utils/elog.h"
 #include "utils/injection.h"
@@ -143,6 +144,7 @@ static Batch *batch_create(void);
 static void batch_destroy(Batch *batch);
 static void batch_recycle(Batch *batch);
 static uint64_t queue_limit(void);
+static bool is_far_behind(void);
 static void wait_for_room(uint64_t bytes);
 static void enqueue(Batch *batch);
 static uint64_t batch_bytes(const Batch *batch);
@@ -312,7 +314,7 @@ persist_keeps_up(void)
 	bool has_room;
 
 	pthread_mutex_lock(&persist.lock);
-	has_room = persist.queued_bytes < queue_limit() / 2;
+	has_room = persist.queued_bytes < queue_limit() / 2 && !is_far_behind();
 	pthread_mutex_unlock(&persist.lock);
 	return has_room;
 }
@@ -483,6 +485,18 @@ queue_limit(void)
 }
 
 /*
+ * Entries that change little take little room in the queue, but a start must
+ * hold them in memory.  Do these fill the memory for that?  Lock held.
+ */
+static bool
+is_far_behind(void)
+{
+	Assert(persist.queued_work_bytes >= persist.queued_bytes);
+	return persist.queued_work_bytes - persist.queued_bytes >
+		   server_budget.replay_bytes;
+}
+
+/*
  * Thread: apply.  Return when a batch of this size may enter the queue.  Lock
  * held; other threads can take it meanwhile.
  */
@@ -490,7 +504,7 @@ static void
 wait_for_room(uint64_t bytes)
 {
 	while (persist.queued_bytes > 0 &&
-		   persist.queued_bytes + bytes > queue_limit())
+		   (persist.queued_bytes + bytes > queue_limit() || is_far_behind()))
 	{
 		persist.is_full = true;
 		pthread_cond_signal(&persist.has_work);
