@@ -36,8 +36,9 @@ the_parts_fit_into_every_limit(void **state UNUSED)
 		const Budget b = budget_divide(&input);
 
 		assert_false(b.is_overcommitted);
-		assert_true(b.hash_bytes + b.table_cache_bytes + b.log_queue_bytes +
-						b.persist_queue_bytes + b.pool_bytes <
+		assert_true(b.hash_bytes + b.table_index_bytes + b.table_change_bytes +
+						b.log_queue_bytes + b.persist_queue_bytes +
+						b.pool_bytes <
 					input.limit_bytes - 32 * BUDGET_MIB);
 		assert_in_range(b.hash_slots, 1, input.ncpus);
 		assert_true(b.hash_slots * input.hash_bytes <= b.hash_bytes);
@@ -65,7 +66,8 @@ a_large_machine_is_not_restricted(void **state UNUSED)
 
 	assert_int_equal(b.hash_slots, 32);
 	assert_int_equal(b.max_connections, 10000);
-	assert_int_equal(b.table_cache_bytes, 64 * BUDGET_MIB);
+	assert_int_equal(b.table_change_bytes, 64 * BUDGET_MIB);
+	assert_true(b.replay_bytes >= 64 * BUDGET_MIB);
 	assert_int_equal(b.log_queue_bytes, 64 * BUDGET_MIB);
 }
 
