@@ -1021,6 +1021,28 @@ check_all_removed(void)
 	assert_null(store_check());
 }
 
+/* Add up the versions that the last compaction has left readable. */
+static uint64_t
+count_prefix(const StoreVersion *v, Bytes prefix)
+{
+	uint64_t bytes = 0;
+	CowCursor cursor;
+
+	for (const CowItem *item = cowtree_seek(&v->keys, &cursor, prefix);
+		 item != NULL && bytes_begin_with(cowitem_key(item), prefix);
+		 item = cowtree_next(&cursor))
+	{
+		const KvVersion *kv = kvversion_from_item(item);
+
+		for (; kv != NULL && kv->mod_revision > v->compacted_revision;
+			 kv = kvversion_prev(kv))
+			bytes += prefixsize_of_version(kv);
+		if (kv != NULL && !kvversion_is_tombstone(kv))
+			bytes += prefixsize_of_version(kv);
+	}
+	return bytes;
+}
+
 /* Set nested limits, and single ones. */
 static void
 add_limits(void)
@@ -1039,14 +1061,14 @@ check_limits(const StoreVersion *v)
 {
 	COWTREE_FOREACH (item, &v->prefix_limits)
 		assert_int_equal(atomic_load(&((const PrefixLimit *) item)->used_bytes),
-						 prefixsize_count(v, cowitem_key(item)));
+						 count_prefix(v, cowitem_key(item)));
 }
 
 /* start over from the rows, as after a crash: also amid a removal */
 static void
 restart(void)
 {
-	const uint64_t used_bytes = prefixsize_count(store_draft(), BYTES_EMPTY);
+	const uint64_t used_bytes = count_prefix(store_draft(), BYTES_EMPTY);
 	StoreVersion *draft;
 
 	store_close();
@@ -1072,7 +1094,7 @@ restart(void)
 		draft->compacted_revision = model.compacted;
 	mvcc_compact_resume(draft);
 	assert_null(lease_load_keys(draft));
-	assert_int_equal(prefixsize_count(draft, BYTES_EMPTY), used_bytes);
+	assert_int_equal(count_prefix(draft, BYTES_EMPTY), used_bytes);
 	add_limits();
 	store_publish();
 }
@@ -1326,6 +1348,40 @@ delete_from(const char *key)
 	mvcc_write_begin(&w, store_draft(), NULL, scratch);
 	mvcc_delete_range(&w, &op, NULL);
 	mvcc_write_end(&w);
+}
+
+/* Compactions end anywhere in a history of many sections, while limits change.
+ */
+static void
+test_limits_with_long_history(void **state)
+{
+	rng = 88172645463325252;
+	add_limits();
+	for (int round = 0; round < 150; round++)
+	{
+		StoreVersion *draft = store_draft();
+		const int64_t history = draft->kv_revision - draft->compacted_revision;
+
+		if (rnd(6) == 0)
+			(void) mvcc_compact_begin(draft, draft->kv_revision -
+												 rnd((uint32_t) history));
+		check_limits(draft);
+		(void) prefixlimit_set(draft, key_bytes((int) rnd(NKEYS)),
+							   (int64_t) rnd(2) - 1);
+		if (rnd(20) == 0)
+			prefixlimit_recount(draft);
+		for (int i = 0; i < PREFIXLIMIT_SECTION_VERSIONS / 8; i++)
+		{
+			if (rnd(10) == 0)
+				delete_from(key_names[rnd(NKEYS)]);
+			else
+				put(key_names[rnd(NKEYS)], &"some value"[rnd(10)]);
+		}
+		(void) mvcc_compact_step(store_draft(), 4000, NULL);
+		store_publish();
+		store_reclaim();
+	}
+	assert_null(store_check());
 }
 
 /* a new store counts as compacted at -1 (doc/reference/etcd-data.md 5) */
@@ -2317,6 +2373,8 @@ main(void)
 {
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test(test_model),
+		cmocka_unit_test_setup_teardown(test_limits_with_long_history, setup,
+										teardown),
 		cmocka_unit_test_setup_teardown(test_compact_fresh, setup, teardown),
 		cmocka_unit_test_setup_teardown(test_compact_bounds, setup, teardown),
 		cmocka_unit_test_setup_teardown(test_compact_waits_for_readers, setup,

@@ -29,6 +29,7 @@
 /* this layer and below */
 #include "mvcc_internal.h"
 #include "state/lease/lease.h"
+#include "state/mvcc/prefixlimit.h"
 
 /*
  * making a new version, its entry in the version log and its row in the tables
@@ -108,7 +109,7 @@ static uint64_t count_keys(const StoreVersion *v, const KeyRange *range);
 /*
  * True for a few puts that do not read the old value, and for operations that
  * do not touch keys.  A delete and a revoke may remove any number of keys, and
- * a compaction may visit any number of versions.
+ * a compaction may visit thousands of versions.
  */
 bool
 mvcc_is_small(const LogOp *op)
@@ -158,9 +159,11 @@ mvcc_estimate_steps(const StoreVersion *v, const LogOp *op,
 		case LOGOP_LEASE_REVOKE:
 			return lease_steps(v, op->lease.id);
 		case LOGOP_COMPACT:
-			/* prefixlimit_count_compaction() visits two versions for each */
+			/* prefixlimit_count_compaction() */
 			if (v->prefix_limits.nitems > 0)
-				return CHANGE_STEPS + 2 * (v->log.end - v->log.first);
+				return v->prefix_limits.nitems +
+					   2 * size_min(v->log.end - v->log.first,
+									PREFIXLIMIT_SECTION_VERSIONS);
 			break;
 		case LOGOP_ANY_FOLLOW:
 			return CHANGE_STEPS * (1 + op->follow.keys.n + op->follow.leases.n);

@@ -9,6 +9,12 @@
  *
  * The used bytes follow from the keys, so they are not on disk.
  * state/apply/owners.c decides to whom the limits apply.
+ *
+ * Apply decides by the used bytes, so a compaction must lower them at once, and
+ * writers wait meanwhile.  To keep that short, each limit adds up in advance
+ * what each section of the version log makes obsolete.  A compaction visits
+ * only the versions of the section in which it ends.  The sections differ among
+ * members, but the result does not.
  */
 #include "server.h"
 
@@ -27,8 +33,17 @@ typedef struct LimitSet
 
 #define KEY_PREFIX "limit/"
 #define RECORD_VERSION 1
+#define SECTION_VERSIONS PREFIXLIMIT_SECTION_VERSIONS
 
-static void uncount_version(StoreVersion *draft, const KvVersion *kv);
+static void count_all(const StoreVersion *draft, PrefixLimit *limit);
+static void uncount_sections(PrefixLimit *limit, uint64_t end_section);
+static void uncount_change(StoreVersion *draft, const KvVersion *kv);
+static uint64_t position_after(const VersionLog *log, int64_t revision);
+static uint64_t section_of(const VersionLog *log, const KvVersion *kv);
+static uint64_t obsoleted_by(const KvVersion *kv);
+static void obsolete_add(ObsoleteBytes *obsolete, uint64_t section,
+						 uint64_t bytes);
+static void obsolete_free(const ObsoleteBytes *obsolete);
 static void collect_txn(LimitSet *set, const TxnOp *txn);
 static void collect_key(LimitSet *set, Bytes key);
 static PrefixLimit *next_limit(const StoreVersion *v, Bytes key, size_t *len);
@@ -84,7 +99,10 @@ prefixlimit_set(StoreVersion *draft, Bytes prefix, int64_t max_bytes)
 	if (old == NULL && draft->prefix_limits.nitems >= PREFIXLIMIT_MAX_COUNT)
 		return ERR_TOO_MANY_BYTE_LIMITS;
 	if (max_bytes < 0)
+	{
+		obsolete_free(&old->obsolete);
 		cowtree_delete(&draft->prefix_limits, prefix);
+	}
 	else
 	{
 		PrefixLimit *limit = store_alloc(size);
@@ -93,11 +111,16 @@ prefixlimit_set(StoreVersion *draft, Bytes prefix, int64_t max_bytes)
 			.item.key_len = (uint32_t) prefix.len,
 			.item.key_offset = offsetof(PrefixLimit, prefix),
 			.max_bytes = max_bytes,
-			.used_bytes = old != NULL ? atomic_load(&old->used_bytes) :
-										prefixsize_count(draft, prefix),
 		};
 		if (prefix.len > 0)
 			memcpy(limit->prefix, prefix.data, prefix.len);
+		if (old == NULL)
+			count_all(draft, limit);
+		else
+		{
+			atomic_init(&limit->used_bytes, atomic_load(&old->used_bytes));
+			limit->obsolete = old->obsolete;
+		}
 		cowtree_put(&draft->prefix_limits, &limit->item);
 	}
 	if (old != NULL)
@@ -105,7 +128,7 @@ prefixlimit_set(StoreVersion *draft, Bytes prefix, int64_t max_bytes)
 	return ERR_NONE;
 }
 
-/* Add a new version to the used bytes of each limit on its key. */
+/* Count the last version of the version log for each limit on its key. */
 void
 prefixlimit_count_version(StoreVersion *draft, const KvVersion *kv)
 {
@@ -113,36 +136,29 @@ prefixlimit_count_version(StoreVersion *draft, const KvVersion *kv)
 	size_t len = 0;
 
 	while ((limit = next_limit(draft, kvversion_key(kv), &len)) != NULL)
+	{
 		atomic_fetch_add(&limit->used_bytes, prefixsize_of_version(kv));
+		obsolete_add(&limit->obsolete, (draft->log.end - 1) / SECTION_VERSIONS,
+					 obsoleted_by(kv));
+	}
 }
 
-/*
- * Subtract the versions that the compaction just begun has made unreadable.
- * These are the tombstones since the previous compacted revision, and the
- * values that the changes since then have replaced.  No member can have removed
- * them yet, so all members get the same result.
- */
+/* Subtract the versions that the compaction just begun has made unreadable. */
 void
 prefixlimit_count_compaction(StoreVersion *draft)
 {
 	const VersionLog *log = &draft->log;
+	const uint64_t begin = position_after(log, draft->previous_compacted);
+	const uint64_t end = position_after(log, draft->compacted_revision);
 
 	Assert(log->kept_revision <= draft->previous_compacted);
 	if (draft->prefix_limits.nitems == 0)
 		return;
-	for (uint64_t i = vlog_seek(log, draft->previous_compacted + 1);
-		 i < log->end; i++)
-	{
-		const KvVersion *kv = vlog_get(log, i);
-		const KvVersion *replaced = kvversion_prev(kv);
-
-		if (kv->mod_revision > draft->compacted_revision)
-			break;
-		if (replaced != NULL && !kvversion_is_tombstone(replaced))
-			uncount_version(draft, replaced);
-		if (kvversion_is_tombstone(kv))
-			uncount_version(draft, kv);
-	}
+	COWTREE_FOREACH (item, &draft->prefix_limits)
+		uncount_sections((PrefixLimit *) item, end / SECTION_VERSIONS);
+	for (uint64_t i = size_max(begin, end - end % SECTION_VERSIONS); i < end;
+		 i++)
+		uncount_change(draft, vlog_get(log, i));
 }
 
 /* Count everything, after loading the keys. */
@@ -150,8 +166,7 @@ void
 prefixlimit_recount(StoreVersion *draft)
 {
 	COWTREE_FOREACH (item, &draft->prefix_limits)
-		atomic_store(&((PrefixLimit *) item)->used_bytes,
-					 prefixsize_count(draft, cowitem_key(item)));
+		count_all(draft, (PrefixLimit *) item);
 }
 
 /* Append the row of a prefix.  Without a limit, only the key is appended. */
@@ -207,19 +222,145 @@ prefixlimit_load(StoreVersion *draft, Bytes key, Bytes record)
 	return NULL;
 }
 
-/* Subtract a version from the used bytes of each limit on its key. */
+/* Count the versions that the last compaction has left readable. */
 static void
-uncount_version(StoreVersion *draft, const KvVersion *kv)
+count_all(const StoreVersion *draft, PrefixLimit *limit)
 {
-	const uint64_t bytes = prefixsize_of_version(kv);
+	const Bytes prefix = cowitem_key(&limit->item);
+	const uint64_t begin =
+		position_after(&draft->log, draft->compacted_revision);
+	uint64_t bytes = 0;
+	CowCursor cursor;
+
+	obsolete_free(&limit->obsolete);
+	limit->obsolete =
+		(ObsoleteBytes) {.first_section = begin / SECTION_VERSIONS};
+	for (const CowItem *item = cowtree_seek(&draft->keys, &cursor, prefix);
+		 item != NULL && bytes_begin_with(cowitem_key(item), prefix);
+		 item = cowtree_next(&cursor))
+	{
+		const KvVersion *kv = kvversion_from_item(item);
+
+		for (; kv != NULL && kv->mod_revision > draft->compacted_revision;
+			 kv = kvversion_prev(kv))
+		{
+			bytes += prefixsize_of_version(kv);
+			if (obsoleted_by(kv) > 0)
+				obsolete_add(&limit->obsolete, section_of(&draft->log, kv),
+							 obsoleted_by(kv));
+		}
+		if (kv != NULL && !kvversion_is_tombstone(kv))
+			bytes += prefixsize_of_version(kv);
+	}
+	atomic_store(&limit->used_bytes, bytes);
+}
+
+/* Subtract and forget the sums of all sections before this one. */
+static void
+uncount_sections(PrefixLimit *limit, uint64_t end_section)
+{
+	ObsoleteBytes *obsolete = &limit->obsolete;
+	const uint64_t n = end_section - obsolete->first_section;
+
+	Assert(end_section >= obsolete->first_section);
+	for (size_t i = 0; i < obsolete->nsums; i++)
+	{
+		if (i < n)
+			atomic_fetch_sub(&limit->used_bytes, obsolete->sums[i]);
+		obsolete->sums[i] = i + n < obsolete->nsums ? obsolete->sums[i + n] : 0;
+	}
+	obsolete->first_section = end_section;
+}
+
+/* Subtract what a version of the first section has made obsolete. */
+static void
+uncount_change(StoreVersion *draft, const KvVersion *kv)
+{
+	const uint64_t bytes = obsoleted_by(kv);
 	PrefixLimit *limit;
 	size_t len = 0;
 
-	while ((limit = next_limit(draft, kvversion_key(kv), &len)) != NULL)
+	while (bytes > 0 &&
+		   (limit = next_limit(draft, kvversion_key(kv), &len)) != NULL)
 	{
-		Assert(atomic_load(&limit->used_bytes) >= bytes);
+		Assert(limit->obsolete.nsums > 0 && limit->obsolete.sums[0] >= bytes);
+		limit->obsolete.sums[0] -= bytes;
 		atomic_fetch_sub(&limit->used_bytes, bytes);
 	}
+}
+
+/* The position of the first version with a later revision, or the end. */
+static uint64_t
+position_after(const VersionLog *log, int64_t revision)
+{
+	return revision < INT64_MAX ? vlog_seek(log, revision + 1) : log->end;
+}
+
+/* Binary search for the section of a version that is in the log. */
+static uint64_t
+section_of(const VersionLog *log, const KvVersion *kv)
+{
+	uint64_t low = log->first / SECTION_VERSIONS;
+	uint64_t high = (log->end - 1) / SECTION_VERSIONS;
+
+	Assert(log->first < log->end);
+	while (low < high)
+	{
+		const uint64_t middle = high - (high - low) / 2;
+		const KvVersion *first = vlog_get(log, middle * SECTION_VERSIONS);
+
+		if (first->mod_revision != kv->mod_revision ?
+				first->mod_revision < kv->mod_revision :
+				first->sub_revision <= kv->sub_revision)
+			low = middle;
+		else
+			high = middle - 1;
+	}
+	return low;
+}
+
+/*
+ * The bytes that stop counting when a compaction reaches this version: the
+ * value that it replaced, and the version itself if it is a tombstone.  No
+ * member removes either of them before that compaction.
+ */
+static uint64_t
+obsoleted_by(const KvVersion *kv)
+{
+	const KvVersion *replaced = kvversion_prev(kv);
+	uint64_t bytes = kvversion_is_tombstone(kv) ? prefixsize_of_version(kv) : 0;
+
+	if (replaced != NULL && !kvversion_is_tombstone(replaced))
+		bytes += prefixsize_of_version(replaced);
+	return bytes;
+}
+
+/* Add to the sum of a section.  The array grows as needed. */
+static void
+obsolete_add(ObsoleteBytes *obsolete, uint64_t section, uint64_t bytes)
+{
+	const uint64_t at = section - obsolete->first_section;
+
+	Assert(section >= obsolete->first_section);
+	if (at >= obsolete->nsums)
+	{
+		const ObsoleteBytes old = *obsolete;
+
+		obsolete->nsums = 2 * (at + 1);
+		obsolete->sums = store_alloc(obsolete->nsums * sizeof(*old.sums));
+		for (size_t i = 0; i < obsolete->nsums; i++)
+			obsolete->sums[i] = i < old.nsums ? old.sums[i] : 0;
+		obsolete_free(&old);
+	}
+	obsolete->sums[at] += bytes;
+}
+
+/* Free the sums at once, because no reader uses them. */
+static void
+obsolete_free(const ObsoleteBytes *obsolete)
+{
+	if (obsolete->nsums > 0)
+		store_free(obsolete->sums, obsolete->nsums * sizeof(*obsolete->sums));
 }
 
 /* Add the limits on the puts of both branches. */

@@ -28,28 +28,6 @@ static uint64_t txn_cost(Costing *costing, const TxnOp *txn);
 static uint64_t branch_cost(Costing *costing, const KvOp *ops, uint32_t n);
 static uint64_t put_cost(Costing *costing, const PutOp *put);
 
-/* Add up the versions that the last compaction has left readable. */
-uint64_t
-prefixsize_count(const StoreVersion *v, Bytes prefix)
-{
-	uint64_t bytes = 0;
-	CowCursor cursor;
-
-	for (const CowItem *item = cowtree_seek(&v->keys, &cursor, prefix);
-		 item != NULL && bytes_begin_with(cowitem_key(item), prefix);
-		 item = cowtree_next(&cursor))
-	{
-		const KvVersion *kv = kvversion_from_item(item);
-
-		for (; kv != NULL && kv->mod_revision > v->compacted_revision;
-			 kv = kvversion_prev(kv))
-			bytes += prefixsize_of_version(kv);
-		if (kv != NULL && !kvversion_is_tombstone(kv))
-			bytes += prefixsize_of_version(kv);
-	}
-	return bytes;
-}
-
 /* A tombstone counts like an empty value. */
 uint64_t
 prefixsize_of_version(const KvVersion *kv)

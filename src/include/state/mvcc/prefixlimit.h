@@ -19,6 +19,17 @@
 #define PREFIXLIMIT_MAX_COUNT 1000
 #define PREFIXLIMIT_MAX_PREFIX_BYTES 256
 
+/* A compaction visits at most one section of the version log. */
+#define PREFIXLIMIT_SECTION_VERSIONS 8192
+
+/* For each section of the version log, the bytes that compacting it frees. */
+typedef struct ObsoleteBytes
+{
+	uint64_t first_section; /* that of sums[0] */
+	size_t nsums;			/* later sections free nothing */
+	uint64_t *sums;			/* in the store */
+} ObsoleteBytes;
+
 /* An item of StoreVersion.prefix_limits. */
 typedef struct PrefixLimit
 {
@@ -26,6 +37,7 @@ typedef struct PrefixLimit
 	int64_t max_bytes; /* not negative */
 	/* apply changes it in place, so it may be newer than a pinned version */
 	_Atomic uint64_t used_bytes;
+	ObsoleteBytes obsolete; /* for apply only */
 	uint8_t prefix[];
 } PrefixLimit;
 

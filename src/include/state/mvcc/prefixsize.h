@@ -15,10 +15,7 @@
 #include "state/mvcc/kvversion.h"
 #include "storage/cow/store.h"
 
-/* The size of a prefix.  This visits all versions under it. */
-extern uint64_t prefixsize_count(const StoreVersion *v, Bytes prefix);
-
-/* What one version adds to that size. */
+/* What one version adds to the size of a prefix. */
 extern uint64_t prefixsize_of_version(const KvVersion *kv);
 
 /*
