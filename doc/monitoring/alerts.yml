@@ -354,6 +354,13 @@ groups:
           summary: "{{ $labels.instance }} cannot find its master key. Do not restart it."
           runbook: runbooks.md#a-lost-master-key
 
+      - alert: ClavigerTablesDamaged
+        expr: claviger_table_read_failures_total > 0
+        labels: {severity: critical}
+        annotations:
+          summary: "{{ $labels.instance }} cannot read a file of its tables. Do not restart it."
+          runbook: runbooks.md#a-damaged-file
+
       - alert: ClavigerBackendCrashed
         expr: increase(claviger_backend_crashes_total[1h]) > 0
         labels: {severity: warning}

@@ -83,6 +83,7 @@ CASES = [
     ('PermissionsDenied', 'claviger_permission_denied_total 0+100|0+10'),
     ('HandshakesFail', 'claviger_tls_handshakes_failed_total 0+10|0+1'),
     ('AuditLost', 'claviger_audit_lost_total 0x80 1|1'),
+    ('TablesDamaged', 'claviger_table_read_failures_total 1|0'),
     ('MasterKeyMissing', 'claviger_master_key_available 0|0 0 1'),
     ('BackendCrashed', 'claviger_backend_crashes_total 0x60 1|1'),
     ('CertificateExpiresSoon', 'claviger_certificate_expiry_time_seconds{setting="a"} %d|%d' % (20 * DAY, 22 * DAY)),

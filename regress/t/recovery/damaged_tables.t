@@ -111,7 +111,9 @@ def test_vacuum(member, mode):
     run, = (name for name in names_of(tables, 'key') if tables[name] != before[name])
     damage(member, run, tables[run])
     member.call('KV/Compact', revision=revision, physical=True)
-    TAP.ok(claviger.error_of(lambda: member.call('Maintenance/Defragment')), mode + ': Defragment fails if a run is damaged')
+    TAP.like(str(claviger.error_of(lambda: member.call('Maintenance/Defragment'))), 'a file of the tables is damaged',
+             mode + ': Defragment fails if a run is damaged')
+    TAP.ok(claviger.metric(member, 'claviger_table_read_failures_total') > 0, mode + ': a metric reports the damage')
     TAP.like(member.log_text, 'ERROR: .*%s" is damaged' % run, mode + ': the log names the run that Defragment could not read')
     TAP.equal((state(member), member.stop()), (expected, 0), mode + ': a member with a damaged run keeps serving')
     check_repair(member, run, tables[run], expected, mode + ': damage that a vacuum has met')

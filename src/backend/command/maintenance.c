@@ -203,7 +203,7 @@ defragment_end(Request *req)
 
 	if (rc == ENOSPC || rc == EDQUOT)
 		return request_fail(req, ERR_NO_SPACE_TO_DEFRAGMENT);
-	return rc == 0 ? REQ_DONE : request_fail(req, ERR_INTERNAL);
+	return rc == 0 ? REQ_DONE : request_fail(req, ERR_TABLES_UNREADABLE);
 }
 
 /* As in etcd, only the leader takes this request. */

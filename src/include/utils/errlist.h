@@ -178,5 +178,6 @@ ERR(ERR_PASSWORD_TOO_LONG, 3, 400, "22001", EFFECT_NONE, LIMIT_NONE, "claviger: 
 ERR(ERR_PASSWORD_REFUSED, 3, 400, "22023", EFFECT_NONE, LIMIT_NONE, "claviger: the password is not good enough")
 ERR(ERR_FOLLOW_INVALID, 3, 400, "22023", EFFECT_NONE, LIMIT_NONE, "claviger: the operation of the follower is not valid")
 ERR(ERR_NAME_TOO_LONG, 3, 400, "22001", EFFECT_NONE, LIMIT_NONE, "claviger: the name is longer than 1024 bytes")
+ERR(ERR_TABLES_UNREADABLE, 13, 500, "XX001", EFFECT_NONE, LIMIT_NONE, "claviger: a file of the tables is damaged or unreadable; see the member's log")
 ERR(ERR_UNIMPLEMENTED, 12, 501, "0A000", EFFECT_NONE, LIMIT_NONE, "unknown method")
 ERR(ERR_INTERNAL, 13, 500, "XX000", EFFECT_UNKNOWN, LIMIT_NONE, "internal error")

@@ -48,7 +48,6 @@
 #include "storage/ipc/control.h"
 #include "storage/tables/persist.h"
 #include "storage/tables/reserve.h"
-#include "tablefile.h"
 #include "vacuum.h"
 
 #define BATCH_FIRST_BYTES 4096
@@ -166,6 +165,7 @@ static int64_t checkpoint_deadline_ms(void);
 static bool is_worth_a_checkpoint(void);
 static void checkpoint(void);
 static bool wait_for_space(int error);
+static void report_damage(const char *message);
 static void check(int rc);
 
 /*
@@ -222,7 +222,8 @@ persist_open_and_load(const PersistOptions *options, PersistMeta *meta)
 void
 persist_start_thread(void)
 {
-	const TableHooks hooks = {persist.options.on_progress, wait_for_space};
+	const TableHooks hooks = {persist.options.on_progress, wait_for_space,
+							  report_damage};
 
 	Assert(persist.tables != NULL && !persist.has_thread);
 	tables_require(persist.tables,
@@ -788,7 +789,8 @@ checkpoint_is_due(void)
 {
 	return persist.bytes_since_checkpoint >=
 			   size_min(persist.options.checkpoint_bytes, backlog_limit) ||
-		   tables_need_checkpoint(persist.tables) || is_time_for_checkpoint();
+		   (persist.failure == 0 && tables_need_checkpoint(persist.tables)) ||
+		   is_time_for_checkpoint();
 }
 
 /*
@@ -847,9 +849,7 @@ checkpoint(void)
 	backlog_bytes = persist.queued_bytes;
 	pthread_mutex_unlock(&persist.lock);
 	if (persist.failure == TABLES_DAMAGED)
-		elog_write(LOG_LEVEL_ERROR, LOST_FILE_DETAIL, LOST_FILE_HINT,
-				   "could not make a checkpoint: %s",
-				   tables_error(persist.tables));
+		report_damage(tables_error(persist.tables));
 	else if (persist.failure != 0)
 		elog_warning("stopping without a checkpoint: %s",
 					 tables_error(persist.tables));
@@ -884,6 +884,18 @@ wait_for_space(int error)
 	persist.gives_up_for_stop = !may_wait && persist.is_stopping;
 	pthread_mutex_unlock(&persist.lock);
 	return may_wait;
+}
+
+/* TableHooks.on_damage. */
+static void
+report_damage(const char *message)
+{
+	counter_add(COUNTER_TABLE_READ_FAILURES, 1);
+	elog_write(
+		LOG_LEVEL_ERROR,
+		"The data in memory is complete, but the member cannot start again unless it can read this file.",
+		"Take a snapshot before you stop the member.  Then replace the member, or restore the snapshot if it is a single server.",
+		"%s", message);
 }
 
 /*

@@ -167,13 +167,17 @@ smalltable_write(SmallTable *table)
 static int
 write_merged(const SmallTable *table, BdbFile *to)
 {
-	Merge merge = {.is_encrypted = to->file.dir->is_encrypted};
+	TableDir *dir = to->file.dir;
+	Merge merge = {.is_encrypted = dir->is_encrypted};
 
 	bdbfile_writer_open(&merge.to, to,
 						table->stored.file.bytes + table->growth_bytes);
-	if (table->stored.file.id != 0)
+	if (dir->rc == 0 && table->stored.file.id != 0)
 	{
 		bdbfile_reader_open(&merge.from.stored, &table->stored);
+		/* unlike a failed write, a bad sector is not cured by a restart */
+		if (dir->rc == EIO)
+			dir->rc = TABLES_DAMAGED;
 		merge.has_row = read_row(&merge.from);
 	}
 	twalk_r(table->changes, merge_change, &merge);

@@ -118,6 +118,15 @@ tabledir_note_progress(const TableDir *dir)
 		dir->hooks.on_progress();
 }
 
+/* Report the failure that a copy of the tables' TableDir has recorded. */
+void
+tabledir_note_damage(const TableDir *dir)
+{
+	Assert(dir->rc != 0);
+	if (dir->hooks.on_damage != NULL)
+		dir->hooks.on_damage(dir->error);
+}
+
 /* Record a failure, unless there is an earlier one.  Returns false. */
 bool
 tabledir_fail(TableDir *dir, int rc, const char *fmt, ...)

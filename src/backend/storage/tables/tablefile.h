@@ -15,11 +15,6 @@
 #define MANIFEST_NAME "manifest"
 #define TABLEFILE_PATH_BYTES (PATH_MAX + 64)
 
-/* for a file that a running member finds damaged or missing */
-#define LOST_FILE_DETAIL \
-	"The data in memory is complete, but the member cannot start again unless it can read this file."
-#define LOST_FILE_HINT "Take a snapshot before you stop the member."
-
 typedef struct TableDir
 {
 	char path[PATH_MAX];
@@ -42,6 +37,7 @@ extern bool tabledir_sync(TableDir *dir);
 extern size_t tabledir_sweep(TableDir *dir, uint64_t *kept_ids, size_t nkept);
 extern bool tabledir_may_retry(TableDir *dir, int error, uint64_t bytes);
 extern void tabledir_note_progress(const TableDir *dir);
+extern void tabledir_note_damage(const TableDir *dir);
 extern bool tabledir_fail(TableDir *dir, int rc, const char *fmt, ...)
 	__attribute__((format(printf, 3, 4)));
 

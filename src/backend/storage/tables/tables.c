@@ -331,10 +331,12 @@ static void
 report_if_missing(const TableFile *file)
 {
 	char path[TABLEFILE_PATH_BYTES];
+	TableDir copy = *file->dir;
 
-	if (access(tablefile_path(file, path), F_OK) != 0 && errno == ENOENT)
-		elog_write(LOG_LEVEL_ERROR, LOST_FILE_DETAIL, LOST_FILE_HINT,
-				   "file \"%s\" is missing", path);
+	if (access(tablefile_path(file, path), F_OK) == 0 || errno != ENOENT)
+		return;
+	(void) tabledir_fail(&copy, TABLES_DAMAGED, "file \"%s\" is missing", path);
+	tabledir_note_damage(&copy);
 }
 
 /* A TableRecordFn for tables_copy(), which learns of a failure afterwards. */

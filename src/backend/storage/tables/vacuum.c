@@ -19,9 +19,6 @@
  */
 #include "server.h"
 
-/* lib and utils */
-#include "utils/elog.h"
-
 /* this layer and below */
 #include "storage/tables/reserve.h"
 #include "tables_internal.h"
@@ -112,8 +109,7 @@ vacuum_step(Vacuum *vacuum, uint64_t *dropped_bytes)
 	else if (vacuum->read_dir.rc != 0)
 	{
 		vacuum->skipped_rc = vacuum->read_dir.rc;
-		elog_write(LOG_LEVEL_ERROR, LOST_FILE_DETAIL, LOST_FILE_HINT, "%s",
-				   vacuum->read_dir.error);
+		tabledir_note_damage(&vacuum->read_dir);
 		(void) skip_run(vacuum);
 	}
 	return tables->dir.rc;

@@ -38,6 +38,7 @@ COUNTER(COUNTER_SLOW, "etcd_server_slow_apply_total", "Applied operations and ra
 COUNTER(COUNTER_READS_SLOW, "etcd_server_slow_read_indexes_total", "Linearizable reads to which the raft worker did not reply in time.")
 COUNTER(COUNTER_READS_FAILED, "etcd_server_read_indexes_failed_total", "Linearizable reads that failed because there was no leader.")
 COUNTER(COUNTER_CHECKPOINTS, "claviger_checkpoints_total", "Checkpoints of the tables.")
+COUNTER(COUNTER_TABLE_READ_FAILURES, "claviger_table_read_failures_total", "Times that a file of the tables was found to be damaged, missing or unreadable.")
 COUNTER(COUNTER_CORRUPT_CHECKS, "claviger_corruption_checks_total", "Corruption checks that were completed.")
 COUNTER(COUNTER_CORRUPT_CHECKS_FAILED, "claviger_corruption_checks_failed_total", "Corruption checks that found a mismatch between members.")
 COUNTER(COUNTER_HEALTH_SUCCESS, "etcd_server_health_success", "Successful health checks at /health.")

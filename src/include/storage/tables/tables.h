@@ -72,7 +72,7 @@ typedef struct Tables Tables;
 /* key and value are valid only during the call */
 typedef void (*TableRecordFn)(void *arg, Bytes key, Bytes value);
 
-/* Both are called by the thread that uses the tables, and may be NULL. */
+/* These are called by the thread that uses the tables, and may be NULL. */
 typedef struct TableHooks
 {
 	/* A read or write is done. */
@@ -82,6 +82,8 @@ typedef struct TableHooks
 	 * little and return true for another attempt, or false to let it fail.
 	 */
 	bool (*wait_for_space)(int error);
+	/* A file is unreadable, but the tables can continue without reading it. */
+	void (*on_damage)(const char *message);
 } TableHooks;
 
 typedef struct TableSizes
