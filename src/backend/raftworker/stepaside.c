@@ -481,7 +481,8 @@ defragment_if_useful(void)
 			atomic_load(&status->defragment_rc) == 0)
 			me.defragmentation = 0;
 	}
-	else if (me.own.resources.can_defragment)
+	else if (me.own.resources.can_defragment &&
+			 !diskalarm_would_have_room(0, 0))
 	{
 		elog_info("defragmenting the tables to make room");
 		me.defragmentation = persist_defragment();
