@@ -7,6 +7,7 @@ import re
 import struct
 
 import inspecting
+import volumes
 from encrypting import refusal
 
 # in the order of the manifest
@@ -32,10 +33,10 @@ def write(data, tables):
 
 
 def checkpoint(member):
-    """Returns the tables once they contain all earlier writes.  This adds a lease, because a write is answered before
-    it is queued for the tables."""
+    """Returns the tables once they contain all earlier writes."""
+    # without a change there would be no checkpoint
     member.call('Lease/LeaseGrant', TTL=100000)
-    member.call('Maintenance/Defragment')
+    volumes.flush(member)
     return read(member.data)
 
 

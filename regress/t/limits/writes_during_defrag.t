@@ -33,15 +33,19 @@ def advance(held, point):
 with ThreadPoolExecutor(1) as pool:
     held = points.arm(*STEP)
     defragmentation = pool.submit(one.call, 'Maintenance/Defragment', 300)
-    members.wait(lambda: STEP[0] + ' fires' in one.log_text(), 'the defragmentation')
-    for key, value in values.items():
-        one.put(key, value)
-        # once this is applied, the put is queued for the tables
-        one.call('KV/DeleteRange', key=b'none')
-        held = advance(advance(held, BATCH), STEP)
-    TAP.ok(not defragmentation.done(), 'puts of several times the size of the queue succeed during the steps of a defragmentation')
+    try:
+        members.wait(lambda: STEP[0] + ' fires' in one.log_text(), 'the defragmentation')
+        for key, value in values.items():
+            one.put(key, value)
+            # once this is applied, the put is queued for the tables
+            one.call('KV/DeleteRange', key=b'none')
+            held = advance(advance(held, BATCH), STEP)
+    except Exception:
+        # or the pool would wait for the held call
+        one.kill9()
+        raise
     points.disarm(held)
-    defragmentation.result()
+    TAP.equal(defragmentation.exception(), None, 'a defragmentation alternates with puts of several times the size of the queue')
 one.restart()
 TAP.ok(all(one.call('KV/Range', key=key).kvs[0].value == value for key, value in values.items()),
        'the values that were put during a defragmentation are intact after a restart')

@@ -7,6 +7,7 @@ import sys
 sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), '..', '..', 'lib'))
 import claviger
 import cluster
+import volumes
 
 TAP = claviger.Tap()
 SERVER = cluster.Cluster(1)[0]
@@ -15,7 +16,7 @@ SERVER.popen['cwd'] = os.path.dirname(SERVER.data)
 
 SERVER.start()
 SERVER.put('k', 'old')
-SERVER.call('Maintenance/Defragment')
+volumes.flush(SERVER)
 OLD_FILES = [path for pattern in ('key.*.run', 'meta.*.db') for path in glob.glob(os.path.join(SERVER.data, 'tables', pattern))]
 TAP.ok(any(path.endswith('.run') for path in OLD_FILES), 'a run is created in a relative data directory')
 SERVER.call('KV/Compact', revision=SERVER.put('k', 'new').header.revision)
