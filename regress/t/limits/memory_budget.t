@@ -111,7 +111,7 @@ def connections_then_data():
                 watches[-1].next()
         except rawgrpc.Failed as failure:
             error = str(failure)
-    TAP.ok(error == 'claviger: too many connections' and len(held) > 23, 'connections are refused when their memory is used up',
+    TAP.ok(error == 'claviger: too many connections' and len(held) > 24, 'connections are refused when their memory is used up',
            (error, len(held)))
     late = claviger.Client(SERVER)
     watch = rawgrpc.RPCS['etcdserverpb.Watch/Watch']
@@ -125,7 +125,7 @@ def connections_then_data():
         error = error_of(lambda: SERVER.put('/%04d' % n, VALUE))
         if error and 'space exceeded' in error[1]:
             break
-    TAP.ok(19 * MIB < metric('store_used_bytes') < 30 * MIB,
+    TAP.ok(20 * MIB < metric('store_used_bytes') < 30 * MIB,
            'data can fill its whole share of memory despite many connections, but no more', error)
     TAP.ok(re.search(r'closing the connection of address "127.0.0.1".*share of memory.*memory_limit', SERVER.log_text()),
            'the log says whose connections are closed when stored data needs their memory, and names memory_limit')
@@ -189,9 +189,9 @@ def amplified_requests():
 
 
 def compaction_frees_memory():
-    """With the 3 MiB that recovery() leaves in the store, and 2.4 MiB of free pages, 22 connections fit."""
+    """With the 3 MiB that recovery() leaves in the store, and 2.4 MiB of free pages, 23 connections fit."""
     SERVER.call('KV/Compact', revision=SERVER.put('k', 'v').header.revision, physical=True)
-    return wait_until(lambda: metric('max_connections') > 21, 60, 0.1)
+    return wait_until(lambda: metric('max_connections') > 22, 60, 0.1)
 
 
 def compact():
@@ -296,7 +296,7 @@ def recovery():
         revision = SERVER.call('KV/DeleteRange', key=b'/%04d' % (n + 1), range_end=b'/%04d' % (n + 10)).header.revision
     SERVER.call('KV/Compact', revision=revision, physical=True)
     TAP.ok(wait_until(lambda: error_of(lambda: SERVER.put('k', 'v')) is None), 'after a compaction, puts are accepted again')
-    TAP.ok(wait_until(lambda: metric('max_connections') > 21, 60, 0.1),
+    TAP.ok(wait_until(lambda: metric('max_connections') > 22, 60, 0.1),
            'connections get the memory that a compaction frees between the remaining values')
     TAP.equal({kv.value for kv in SERVER.call('KV/Range', **ALL).kvs}, {VALUE},
               'the remaining values are intact after their memory is reclaimed')

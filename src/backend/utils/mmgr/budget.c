@@ -30,7 +30,7 @@
 /* a queued entry also passes the buffers of the log, the peers and the tables
  */
 #define QUEUE_COPIES 3
-#define WORKER_BUFFER_BYTES (16 * BUDGET_MIB)
+#define WORKER_BUFFER_BYTES (13 * BUDGET_MIB)
 
 #define LEAST_REQUEST_BYTES (4 * BUDGET_MIB)
 /* a full store leaves room for this many connections */
