@@ -304,6 +304,29 @@ test_room_for_removals(void **state)
 	}
 }
 
+/* Entries without changes fill the queue too, because a start replays them. */
+static void
+test_log_fills_queue(void **state)
+{
+	const size_t saved = server_budget.replay_bytes;
+	int n = 0;
+
+	server_budget.replay_bytes = 8 * BUDGET_MIB;
+	start(8 * ROW_BYTES);
+	holds = true;
+	put_rows(0, 1);
+	AWAIT(seen.is_held);
+	for (; n < 100 && persist_keeps_up(); n++)
+	{
+		persist_add_work(BUDGET_MIB);
+		submit();
+	}
+	holds = false;
+	AWAIT(persist_keeps_up());
+	server_budget.replay_bytes = saved;
+	assert_int_equal(n, 9);
+}
+
 /* Only a defragmentation moves a dense run, and reports its number. */
 static void
 test_kinds_of_passes(void **state)
@@ -484,17 +507,12 @@ int
 main(void)
 {
 	const struct CMUnitTest tests[] = {
-		TEST(test_checkpoint_by_time),
-		TEST(test_postponed_checkpoint),
-		TEST(test_checkpoint_by_size),
-		TEST(test_room_for_removals),
-		TEST(test_kinds_of_passes),
-		TEST(test_defragment_after_queue),
-		TEST(test_during_pass),
-		TEST(test_no_timed_checkpoint),
-		TEST(test_wait_for_space),
-		TEST(test_stop_without_space),
-		TEST(test_full_queue_without_space),
+		TEST(test_checkpoint_by_time),	   TEST(test_postponed_checkpoint),
+		TEST(test_checkpoint_by_size),	   TEST(test_room_for_removals),
+		TEST(test_log_fills_queue),		   TEST(test_kinds_of_passes),
+		TEST(test_defragment_after_queue), TEST(test_during_pass),
+		TEST(test_no_timed_checkpoint),	   TEST(test_wait_for_space),
+		TEST(test_stop_without_space),	   TEST(test_full_queue_without_space),
 	};
 
 	server_budget.table_change_bytes = 3 * MIB;
