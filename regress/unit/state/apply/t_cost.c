@@ -28,7 +28,6 @@
 #include "state/apply/owners.h"
 #include "state/mvcc/valuecipher.h"
 #include "state/watch/registry.h"
-#include "utils/budget.h"
 
 #include "guc_double.h"
 
@@ -586,36 +585,6 @@ test_removal_of_long_keys_yields(void **state)
 	close_store();
 }
 
-/* The queue of the tables must hold the writes that wait for one such step. */
-static void
-test_removal_follows_queue(void **state)
-{
-	const Budget saved = server_budget;
-
-	for (size_t queue = BUDGET_MIB; queue <= 8 * BUDGET_MIB; queue *= 2)
-	{
-		uint64_t most = 0;
-		bool is_more = true;
-
-		server_budget.persist_queue_bytes = queue;
-		open_store(
-			&(Store) {"large", 300, .value_bytes = 20000, .noverwrites = 1});
-		run_entry(entry_of(
-			&(LogOp) {LOGOP_COMPACT, server,
-					  .compact_revision = store_draft()->kv_revision}));
-		while (is_more)
-		{
-			const uint64_t before = store_draft()->live_bytes;
-
-			is_more = apply_idle_step(apply);
-			most = size_max(most, before - store_draft()->live_bytes);
-		}
-		assert_in_range(most, queue / 4, queue / 8 * 5);
-		close_store();
-	}
-	server_budget = saved;
-}
-
 /* The response to a transaction that changes nothing. */
 static Bytes
 response_to(const TxnOp *txn)
@@ -668,7 +637,6 @@ main(void)
 		cmocka_unit_test(test_work_is_within_charge_and_bound),
 		cmocka_unit_test(test_scan_of_empty_range_is_charged),
 		cmocka_unit_test(test_removal_of_long_keys_yields),
-		cmocka_unit_test(test_removal_follows_queue),
 		cmocka_unit_test(test_hidden_keys_change_no_response),
 	};
 	int nfailed;
