@@ -12,7 +12,6 @@ in each phase.  To see whether a pause grows with the store, compare two sizes o
 """
 import concurrent.futures
 import contextlib
-import glob
 import os
 import subprocess
 import sys
@@ -24,6 +23,7 @@ import cluster
 import console
 import encrypting
 import rawgrpc
+import volumes
 
 TAP = claviger.Tap()
 VALUE_BYTES = 1000
@@ -60,14 +60,6 @@ def ask(statement):
         return client.ask(statement)
 
 
-def run_bytes():
-    total = 0
-    for path in glob.glob(SERVER.data + '/tables/key.*.run'):
-        with contextlib.suppress(FileNotFoundError):
-            total += os.path.getsize(path)
-    return total
-
-
 def phase(name, work):
     """Run the probe beside the work, whose result is returned.  Any failed request ends the test."""
     probes = [('KV/Put', dict(key=b'bench/probe')),
@@ -84,7 +76,7 @@ def phase(name, work):
                 concurrent.futures.wait([result], 0.005)
             heap_kb = max(heap_kb, claviger.private_kb(worker))
     print('# %-32s %6.1f s, longest pause %5d ms, heap %4d MiB, runs %5d MB' %
-          (name, time.monotonic() - began, pause * 1000, heap_kb >> 10, run_bytes() / 1e6), flush=True)
+          (name, time.monotonic() - began, pause * 1000, heap_kb >> 10, volumes.run_bytes(SERVER) / 1e6), flush=True)
     return result.result()
 
 
@@ -99,7 +91,7 @@ def delete_most():
 
 
 def has_shrunk():
-    return run_bytes() < 2 * NKEYS // 5 * (VALUE_BYTES + 100)
+    return volumes.run_bytes(SERVER) < 2 * NKEYS // 5 * (VALUE_BYTES + 100)
 
 
 def state():
@@ -135,7 +127,7 @@ phase('compacting the whole load', compact)
 phase('overwriting, with checkpoints', lambda: bench('-o', 'put', '-s', 64, '-t', TIMEOUT, '--requests', NOVERWRITES))
 phase('compacting the overwrites', compact)
 phase('defragmenting', lambda: SERVER.call('Maintenance/Defragment', TIMEOUT))
-TAP.ok(run_bytes() < NKEYS * (VALUE_BYTES + 100), 'after a defragmentation, the runs are about as large as the data', run_bytes())
+TAP.ok(volumes.run_bytes(SERVER) < NKEYS * (VALUE_BYTES + 100), 'after a defragmentation, the runs are about as large as the data', volumes.run_bytes(SERVER))
 check_restart('with the full store')
 phase('deleting four fifths', delete_most)
 phase('compacting the deletions', compact)

@@ -10,7 +10,6 @@ and --requests, --tables or --sockets for that part alone.  Only cgroups v2 coun
 """
 import collections
 import concurrent.futures
-import glob
 import http.client
 import json
 import os
@@ -32,6 +31,7 @@ import encrypting
 import grpc
 import rawgrpc
 import socketflood
+import volumes
 from cgroup import MIB
 from claviger import wait_until
 from etcdapi import padded_txn
@@ -247,9 +247,12 @@ class Trial(cluster.Cluster):
         self.move_leader(self[1])
         indexes = [0, self.wait_applied(seconds=300)]
         open(hold, 'w').close()
-        while indexes[-1] > indexes[-2] and len(indexes) < self.mib:
+        position = os.path.getsize(member.log)
+        is_held = lambda: 'persist-before-checkpoint fires' in claviger.log_since(member, position)
+        while (not is_held() or indexes[-1] > indexes[-2]) and len(indexes) < self.mib:
             write()
             indexes.append(self.wait(member.status, 'the status').raftIndex)
+        assert is_held(), 'no checkpoint has begun'
         member.kill9()
         os.unlink(hold)
         member.start(300)
@@ -274,7 +277,7 @@ class Trial(cluster.Cluster):
 
     def vacuum(self, nkeys):
         """The first runs are replaced without a request, and the next ones by a defragmentation."""
-        largest = [max(glob.glob(member.data + '/tables/key.*.run'), key=os.path.getsize) for member in self]
+        largest = [max(runs, key=runs.get) for runs in map(volumes.runs, self)]
         self.thin_out(nkeys, 60)
         self.wait(lambda: not any(map(os.path.exists, largest)), 'the vacuum', 600)
         self.thin_out(nkeys, 65)

@@ -1022,7 +1022,7 @@ print_help(FILE *out)
 		"                          watch (one writer; each stream watches its key),\n"
 		"                          kubernetes (each connection reads, updates, lists\n"
 		"                          and watches its share of the keys; without -s)\n"
-		"      --put-rate N        for put and watch, the maximum puts per second\n"
+		"      --put-rate N        for put and watch, the average puts per second\n"
 		"  -r, --read-percent N    for mixed, the percentage of ranges (default 90)\n"
 		"  -c, --connections N     number of connections (default 1)\n"
 		"  -s, --streams N         concurrent requests per connection (default 1)\n"
