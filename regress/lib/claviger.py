@@ -486,7 +486,7 @@ class Server:
             lines = open(os.path.join(self.data, 'claviger.pid')).read().split('\n')
         except OSError:
             return None
-        if len(lines) < 3 or lines[0] != str(self.process.pid):
+        if len(lines) < 3 or not self.process or lines[0] != str(self.process.pid):
             return None
         return lines[2]
 
