@@ -417,12 +417,15 @@ test_during_pass(void **state)
 
 /* ---- a full volume ---- */
 
-/* Time alone is no reason to draw on the reserve. */
+/* One checkpoint trims the log.  More would only wear down the reserve. */
 static void
 test_no_timed_checkpoint(void **state)
 {
 	start(1);
 	disk.reports_no_room = true;
+	submit();
+	assert_false(is_durable_after(0));
+	assert_true(is_durable_after(INTERVAL_S));
 	submit();
 	assert_false(is_durable_after(0));
 	assert_false(is_durable_after(20 * INTERVAL_S));

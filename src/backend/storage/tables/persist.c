@@ -126,6 +126,7 @@ typedef struct Persist
 	uint64_t bytes_since_checkpoint;
 	bool is_dirty; /* changed since the last checkpoint */
 	int64_t dirty_since_ms;
+	bool lacks_room;		/* when the interval last passed */
 	bool has_dropped_files; /* since the last checkpoint */
 	bool has_warned;		/* of a full volume, likewise */
 	bool gives_up_for_stop; /* see check() for these two */
@@ -797,16 +798,19 @@ checkpoint_is_due(void)
  * Has the interval passed?  On a full volume it begins again instead, unless
  * the checkpoint would free space.  Another program may take the blocks of each
  * file that is replaced, and the reserve must last until the operator comes.
+ * The first checkpoint there frees space by letting the raft log shrink.
  */
 static bool
 is_time_for_checkpoint(void)
 {
+	const bool lacked_room = persist.lacks_room;
+
 	if (!persist.is_dirty || clock_monotonic_ms() < checkpoint_deadline_ms())
 		return false;
-	if (persist.has_dropped_files ||
-		!reserve_lacks_room(persist.options.dir,
-							tables_measure(persist.tables).checkpoint_bytes +
-								CHEAP_CHECKPOINT_BYTES))
+	persist.lacks_room = reserve_lacks_room(
+		persist.options.dir, tables_measure(persist.tables).checkpoint_bytes +
+								 CHEAP_CHECKPOINT_BYTES);
+	if (!persist.lacks_room || !lacked_room || persist.has_dropped_files)
 		return true;
 	persist.dirty_since_ms = clock_monotonic_ms();
 	return false;
