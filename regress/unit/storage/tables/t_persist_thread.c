@@ -429,6 +429,18 @@ test_no_timed_checkpoint(void **state)
 	submit();
 	assert_false(is_durable_after(0));
 	assert_false(is_durable_after(20 * INTERVAL_S));
+
+	/* after the log has grown, there is something to trim again */
+	persist_add_work(BUDGET_MIB);
+	persist_urge_checkpoint();
+	submit();
+	assert_true(is_durable_after(0));
+	submit();
+	assert_false(is_durable_after(0));
+	assert_true(is_durable_after(INTERVAL_S));
+
+	submit();
+	assert_false(is_durable_after(0));
 	disk.reports_no_room = false;
 	assert_true(is_durable_after(INTERVAL_S));
 }

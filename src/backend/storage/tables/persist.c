@@ -126,7 +126,7 @@ typedef struct Persist
 	uint64_t bytes_since_checkpoint;
 	bool is_dirty; /* changed since the last checkpoint */
 	int64_t dirty_since_ms;
-	bool lacks_room;		/* when the interval last passed */
+	bool lacks_room;		/* see is_time_for_checkpoint() */
 	bool has_dropped_files; /* since the last checkpoint */
 	bool has_warned;		/* of a full volume, likewise */
 	bool gives_up_for_stop; /* see check() for these two */
@@ -848,6 +848,9 @@ checkpoint(void)
 	check(tables_checkpoint(persist.tables));
 	(void) INJECTION_POINT("persist-after-checkpoint");
 	persist.is_dirty = persist.has_dropped_files = persist.has_warned = false;
+	/* the log has grown, so a timed checkpoint may free space again */
+	if (persist.bytes_since_checkpoint >= CHEAP_CHECKPOINT_BYTES)
+		persist.lacks_room = false;
 	persist.bytes_since_checkpoint = 0;
 	pthread_mutex_lock(&persist.lock);
 	backlog_bytes = persist.queued_bytes;
