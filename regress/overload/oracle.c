@@ -102,7 +102,8 @@ oracle_begin(void)
 
 	previous_ms = previous_total_bytes = stalled_ms = stalemate_ms = 0;
 	exit_ms = workload->exit_ms + TICK_MS;
-	is_cooperative = workload->store == STORE_CONSTANT;
+	is_cooperative = workload->store == STORE_CONSTANT ||
+					 workload->store_bytes <= workload->overdraft_bytes;
 	for (int g = 0; g < MAX_GROUPS; g++)
 	{
 		const ClientGroup *group = &workload->groups[g];
@@ -147,6 +148,7 @@ oracle_before_round(void)
 
 		conn->is_new = conn->is_newly_closed = conn->is_newly_granted = false;
 		conn->has_left_login = false;
+		conn->had_work_memory = conn->work_bytes > 0;
 		conn->login_bytes = conn->has_slot ? 0 : conn->work_bytes;
 		add_held(&all, conn);
 		if (conn->reason == LEDGER_OPEN)
@@ -175,6 +177,10 @@ void
 oracle_after_round(const WorkMemTotals *totals)
 {
 	count_held();
+	/* only an overdraft makes up for what a login brings into the headroom */
+	if (sim.limits.overdraft_bytes == 0 && brought_bytes() > 0 &&
+		charged_bytes(&held.open) > shared_bytes)
+		is_cooperative = false;
 	check_limits();
 	for (int i = 0; i < sim.nconns; i++)
 	{
@@ -335,16 +341,23 @@ add_held(Sums *sums, const SimConn *conn)
 
 /* ---- limits ---- */
 
-/* Closed backends may exceed limits that have shrunk, but open ones may not. */
+/*
+ * Closed backends may exceed limits that have shrunk, and open ones by no more
+ * than the overdraft.  Of that, only a request that has begun may get any.
+ */
 static void
 check_limits(void)
 {
 	const int64_t charged = charged_bytes(&held.all);
+	int64_t overdraft_bytes = 0;
 
+	for (int i = 0; i < sim.nconns; i++)
+		if (sim.conns[i]->is_newly_granted && sim.conns[i]->had_work_memory)
+			overdraft_bytes = sim.limits.overdraft_bytes;
 	if (charged > charged_before + brought_bytes() &&
-		charged > shared_bytes + sim.limits.headroom_bytes)
+		charged > shared_bytes + sim.limits.headroom_bytes + overdraft_bytes)
 		sim_fail(CHECK_LIMITS, NULL, "more memory was granted than there is");
-	if (used_bytes(&held.open) > sim.limits.bytes)
+	if (used_bytes(&held.open) > sim.limits.bytes + sim.limits.overdraft_bytes)
 		sim_fail(CHECK_STORE, NULL, "the backends keep the store's memory");
 	for (PoolId pool = 0; pool < POOL_COUNT; pool++)
 	{
@@ -435,7 +448,7 @@ check_closed_user(const SimConn *conn)
 	if (borrowed_bytes(&held.open) > 0)
 		sim_fail(CHECK_BORROWERS, conn,
 				 "a user was closed before the borrowers");
-	if (!has_shrunk && brought_bytes() == 0 &&
+	if ((!has_shrunk || is_cooperative) && brought_bytes() == 0 &&
 		(demand.waiting_user == 0 || demand.waiting_user == conn->user))
 		sim_fail(CHECK_OWN_REQUESTS, conn,
 				 "a user was closed although no other user waits");
@@ -552,9 +565,11 @@ check_queue_wait(SimConn *conn)
 	const bool has_room = held.nhandshakes[pool] < limits->max_handshakes &&
 						  held.totals.nclosing == 0 && everything_fits(conn);
 
-	/* the store and the users come first, and take what borrowers have freed */
-	if ((has_shrunk || demand.has_grown) &&
-		held.all.nlogins[pool] > limits->login_slots)
+	/* the store and the users come first, and take what exits have freed */
+	if (((has_shrunk || demand.has_grown) &&
+		 held.all.nlogins[pool] > limits->login_slots) ||
+		(has_shrunk &&
+		 held.all.nslots[pool] >= limits->slots + limits->login_slots))
 		conn->backend_wait_ms =
 			least(conn->backend_wait_ms, sim.limits.grace_ms);
 	conn->backend_wait_ms =
@@ -569,13 +584,15 @@ check_queue_wait(SimConn *conn)
 
 /*
  * If backends wait for memory that fits into the headroom, one that holds work
- * memory must be running, or a closed one must be about to exit.
+ * memory must be running, or a closed one must be about to exit.  But a growing
+ * store can push logins and idle connections into the headroom.
  */
 static void
 check_progress(void)
 {
 	const SimConn *blocked = NULL;
-	bool is_running = held.totals.nclosing > 0 || !is_cooperative;
+	bool is_running = held.totals.nclosing > 0 || !is_cooperative ||
+					  sim.workload->store != STORE_CONSTANT;
 
 	for (int i = 0; i < sim.nconns && !is_running; i++)
 	{

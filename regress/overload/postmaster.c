@@ -185,6 +185,7 @@ set_limits(void)
 	sim.limits = (LedgerLimits) {
 		.bytes = (int64_t) bytes,
 		.headroom_bytes = workload->headroom_bytes,
+		.overdraft_bytes = workload->overdraft_bytes,
 		.max_login_work_bytes =
 			(int64_t) size_max(size_min(bytes / 4, 16 * headroom), headroom),
 		.grace_ms = workload->grace_ms,

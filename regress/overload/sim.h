@@ -93,6 +93,7 @@ typedef struct Workload
 	int64_t store_bytes;
 	StoreKind store;
 	int64_t headroom_bytes;
+	int64_t overdraft_bytes;
 	int64_t grace_ms;
 	int64_t hash_ms; /* for one password; a multiple of TICK_MS */
 	int64_t exit_ms; /* a closed backend needs at most this long to exit */
@@ -139,6 +140,7 @@ typedef struct SimConn
 	bool is_newly_closed;
 	bool is_newly_granted;
 	bool has_left_login;
+	bool had_work_memory; /* at its beginning */
 	int64_t
 		login_bytes; /* its work memory, if it began the round without a slot */
 	/* and how long the connection has waited although it should not have to */

@@ -21,6 +21,7 @@
 #define POOL_1024 (811 * MIB)
 #define POOL_1536 (1250 * MIB)
 #define DEFAULT_HEADROOM (15 * MIB / 2)
+#define DEFAULT_OVERDRAFT (8 * MIB)
 
 /* users and addresses in the scenarios */
 enum
@@ -99,6 +100,11 @@ static const Workload scenarios[] = {
 	 12000, POOL_128, .groups = {
 		{24, .address = APP, .user = APP, .bytes = 7 * MIB, .nsteps = 5,
 		 .hold_ms = 100, .pause_ms = FOREVER_MS, .max_latency_ms = 8000}}},
+	{"uploads finish although the store grows into the headroom",
+	 12000, POOL_128, DEFAULT_OVERDRAFT, STORE_GROWING, .groups = {
+		{12, .address = APP, .user = APP, .bytes = DEFAULT_HEADROOM,
+		 .nsteps = 5, .step_ms = 150, .hold_ms = 300, .pause_ms = FOREVER_MS,
+		 .max_latency_ms = 10000}}},
 	{"two uploads finish after a slow request has returned the headroom",
 	 15000, POOL_128, .groups = {
 		IDLE(26, .address = APP, .user = APP, .bytes = MIB / 32),
@@ -189,10 +195,11 @@ static const Workload scenarios[] = {
 
 static void generate_group(const Workload *workload, bool is_cooperative,
 						   ClientGroup *group);
+static void generate_overdraft(Workload *workload, bool is_cooperative);
 
 /*
  * Most servers are small, so that a few clients overload them.  In a third of
- * the workloads, the store is constant and all requests end.
+ * the workloads, all requests end, and the store stays within the overdraft.
  */
 void
 workload_generate(Workload *workload)
@@ -220,6 +227,7 @@ workload_generate(Workload *workload)
 	workload->queue_size = PICK(30, 3300, 3300);
 	for (int g = 0; g < ngroups; g++)
 		generate_group(workload, is_cooperative, &workload->groups[g]);
+	generate_overdraft(workload, is_cooperative);
 }
 
 /* The scenarios have the default settings. */
@@ -230,6 +238,7 @@ workload_get_scenario(int number, Workload *workload)
 		return false;
 	*workload = scenarios[number - 1];
 	workload->headroom_bytes = DEFAULT_HEADROOM;
+	workload->overdraft_bytes = DEFAULT_OVERDRAFT;
 	workload->grace_ms = 1000;
 	workload->hash_ms = 25;
 	workload->exit_ms = 50;
@@ -281,4 +290,25 @@ generate_group(const Workload *workload, bool is_cooperative,
 	if (is_cooperative &&
 		(group->bytes > headroom || group->step_ms >= LEDGER_PATIENCE_MS))
 		group->nsteps = 1;
+}
+
+/*
+ * Half of the servers have no overdraft, because it hides mistakes in lending
+ * the headroom.  The generator is put back, so that the seeds which are
+ * recorded in Makefile.tests keep their course.
+ */
+static void
+generate_overdraft(Workload *workload, bool is_cooperative)
+{
+	const uint64_t random_state = sim.random_state;
+
+	workload->overdraft_bytes = PICK(DEFAULT_OVERDRAFT, 2 * MIB, 0, 0);
+	if (is_cooperative && workload->overdraft_bytes > 0)
+	{
+		workload->store = sim_random(4);
+		workload->pool_bytes +=
+			workload->overdraft_bytes - workload->store_bytes;
+		workload->store_bytes = workload->overdraft_bytes;
+	}
+	sim.random_state = random_state;
 }

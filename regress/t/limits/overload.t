@@ -2,7 +2,7 @@
 # check-long: no asan
 """A user within its share of connections and memory is served, whatever other clients do.
 
-Three attacks and two honest loads run against a small server.  With CLAVIGER_LONG they run against
+Three attacks and three honest loads run against a small server.  With CLAVIGER_LONG they run against
 larger ones, with more honest loads.  No client repeats a request.  Arguments select cases by name.
 """
 import collections
@@ -401,6 +401,15 @@ def pipelined_writers(mib, nconnections):
         server.check_nobody_closed('when connections send several large writes at once')
 
 
+def growing_store(mib, nconnections, nputs, nbytes):
+    """The writers hold all memory, and their own values make the store grow into it."""
+    with running(mib) as server:
+        clients = [server.keep(claviger.Client(server, token=server.tokens['user0'])) for _ in range(nconnections)]
+        what = '%d connections each put %d values of %d kB at once at %d MiB' % (nconnections, nputs, nbytes // 1000, mib)
+        all_succeed(what, lambda client: cluster.call(client, 'KV/Put', key=b'/k', value=bytes(nbytes)), nputs * clients)
+        server.check_nobody_closed('when ' + what)
+
+
 def read_beyond_share():
     """The connection keeps the memory of its watches while the read asks again and again."""
     with running(128) as server:
@@ -428,10 +437,11 @@ if LONG:
     CASES = [(large_reads, 256, 80, 40), (large_reads, 384, 80, 80), (large_reads, 1024, 80, 80),
              (watches, 256, 15), (shared_address, 256, 330),
              (one_large_user,), (reconnecting, 1600), (reconnecting, 384), (shared_address, 384, 600, IDLE_GRPC, 'gRPC channels'),
-             (through_haproxy, False), (through_haproxy, True), (many_writers,), (pipelined_writers, 256, 24), (many_watchers,)]
+             (through_haproxy, False), (through_haproxy, True), (many_writers,), (pipelined_writers, 256, 24), (many_watchers,),
+             (growing_store, 384, 40, 3, 1570000)]
 else:
     CASES = [(large_reads, 128, 52, 16), (watches, 128, 6), (shared_address, 128, 200), (pipelined_writers, 128, 8),
-             (read_beyond_share,)]
+             (growing_store, 128, 7, 3, 1400000), (read_beyond_share,)]
 for case, *parameters in CASES:
     if case.__name__ in sys.argv[1:] or not sys.argv[1:]:
         started = time.monotonic()

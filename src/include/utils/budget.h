@@ -71,6 +71,8 @@ typedef struct Budget
 
 	/* enough for a backend to complete one request of the greatest size */
 	size_t request_bytes;
+	/* how far the store may grow into memory that backends have yet to free */
+	size_t overdraft_bytes;
 	uint32_t max_connections;
 	size_t socket_bytes; /* of accepted connections without a backend */
 	/* process slots below this number may keep their pages; see control.c */

@@ -72,6 +72,8 @@ typedef struct MemLimitOps
 	size_t (*claim)(size_t bytes, bool must_succeed);
 	/* should the process avoid holding more than it must? */
 	bool (*is_short)(void);
+	/* give back the memory that the process holds but does not use */
+	void (*trim)(void);
 } MemLimitOps;
 
 /* ops is not copied; credit: the bytes to allocate until its first call */
@@ -90,6 +92,7 @@ extern bool mmgr_try_reserve(size_t bytes);
 /* the size that mmgr_try_reserve() has refused most recently */
 extern size_t mmgr_refused_bytes(void);
 extern bool mmgr_is_short(void);
+extern void mmgr_trim(void);
 
 /* overwrite a secret so that the compiler cannot leave it out */
 extern void secret_wipe(void *p, size_t len);

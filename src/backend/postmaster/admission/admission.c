@@ -312,6 +312,7 @@ set_limits(AdmissionMode mode)
 	*limits = (LedgerLimits) {
 		.bytes = (int64_t) bytes,
 		.headroom_bytes = (int64_t) request_bytes,
+		.overdraft_bytes = (int64_t) server_budget.overdraft_bytes,
 		.max_login_work_bytes = (int64_t) size_max(
 			size_min(bytes / 4, 16 * request_bytes), request_bytes),
 		.grace_ms = guc_grace_period_ms(),

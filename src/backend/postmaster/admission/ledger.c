@@ -11,8 +11,8 @@
  * the size that its own account would reach.  Only a fair request closes
  * another user's connection, and only one of a larger account.  Memory that is
  * being freed for a request is promised to it, and counts as used.  Accounts
- * beyond their share also lose connections in a deadlock, or if even the
- * headroom is overdrawn.
+ * beyond their share also lose connections in a deadlock, or if the store has
+ * grown so far that even the headroom and the overdraft are used up.
  *
  * Each call of ledger_decide() forgets the promises and adds up all connections
  * anew.  Within the call, a connection is changed by taking it out of the sums
@@ -78,6 +78,9 @@ static LedgerConn *next_request(const Ledger *ledger);
 static bool is_fair(const Ledger *ledger, const LedgerConn *conn);
 static void recall(Ledger *ledger, int64_t spare, bool is_overdue);
 static void lend_headroom(Ledger *ledger);
+static bool fits_headroom(const Ledger *ledger, const LedgerConn *conn,
+						  int64_t spare, bool may_overdraw);
+static bool is_deadlocked(const Ledger *ledger, bool may_overdraw);
 static void break_deadlock(Ledger *ledger);
 static void serve_login_work(Ledger *ledger);
 static void trim_addresses(Ledger *ledger);
@@ -297,7 +300,7 @@ ledger_decide(Ledger *ledger, const LedgerLimits *limits, int64_t now_ms)
 	add_up(ledger);
 	divide_slots(ledger);
 	/* the store may have grown into memory that is in use */
-	recall(ledger, -limits->headroom_bytes, true);
+	recall(ledger, -limits->headroom_bytes - limits->overdraft_bytes, true);
 	if (!divide_memory(ledger))
 		lend_headroom(ledger);
 	recall(ledger, 0, false);
@@ -529,14 +532,15 @@ recall(Ledger *ledger, int64_t spare, bool is_overdue)
  * Backends that each hold a part of what they need would wait for each other
  * forever.  So the headroom is lent to one connection at a time, which can then
  * finish.  The connection that has waited longest is next, also if the holder
- * has stopped asking but keeps its part.
+ * has stopped asking but keeps its part.  If the store has taken so much of the
+ * headroom that nobody could finish, the overdraft makes up for it.
  */
 static void
 lend_headroom(Ledger *ledger)
 {
-	const int64_t left = ledger->limits.headroom_bytes -
-						 positive(-spare_bytes(ledger, &ledger->all) -
-								  ledger->all.promised_bytes);
+	const int64_t spare =
+		spare_bytes(ledger, &ledger->all) + ledger->all.promised_bytes;
+	const bool may_overdraw = is_deadlocked(ledger, false);
 	const LedgerConn *holder = ledger->headroom_holder;
 	LedgerConn *next = NULL;
 
@@ -550,7 +554,8 @@ lend_headroom(Ledger *ledger)
 		LedgerConn *conn = ledger->askers[i];
 
 		if (conn->has_slot && conn->reason == LEDGER_OPEN &&
-			conn->wanted_bytes > 0 && conn->wanted_bytes <= left &&
+			conn->wanted_bytes > 0 &&
+			fits_headroom(ledger, conn, spare, may_overdraw) &&
 			(ledger->headroom_holder == NULL ||
 			 ledger->headroom_holder == conn) &&
 			(next == NULL || conn->waiting_ms < next->waiting_ms))
@@ -564,40 +569,62 @@ lend_headroom(Ledger *ledger)
 }
 
 /*
- * Requests that outgrow the headroom can still wait for each other.  If none of
- * them could go on even after all running requests had ended, close the largest
- * of the largest account, among those that have waited for LEDGER_PATIENCE_MS.
- * None has a promise, so all are beyond their share.
+ * Could the headroom serve the connection, if so much shared memory were spare?
+ * The overdraft is only for requests that hold memory and cannot turn back.
  */
-static void
-break_deadlock(Ledger *ledger)
+static bool
+fits_headroom(const Ledger *ledger, const LedgerConn *conn, int64_t spare,
+			  bool may_overdraw)
+{
+	if (may_overdraw && is_blocked(conn) && conn->work_bytes > 0)
+		spare += ledger->limits.overdraft_bytes;
+	return conn->wanted_bytes <=
+		   ledger->limits.headroom_bytes - positive(-spare);
+}
+
+/* Could no blocked request go on, even after all running ones had ended? */
+static bool
+is_deadlocked(const Ledger *ledger, bool may_overdraw)
 {
 	const LedgerConn *holder = ledger->headroom_holder;
 	int64_t spare = ledger->totals.shared_bytes;
-	LedgerConn *victim = NULL;
-	LedgerConn *conn;
+	const LedgerConn *conn;
 
-	if (ledger->totals.nwaiting == 0 || ledger->all.promised_bytes > 0 ||
+	if (ledger->totals.nwaiting == 0 ||
 		ledger->all.user_bytes > ledger->staying.user_bytes)
-		return;
+		return false;
 	TAILQ_FOREACH (conn, &ledger->conns, link)
 		if (conn->has_slot)
 			spare -=
 				charged_bytes(conn) - (is_blocked(conn) ? 0 : conn->work_bytes);
 	TAILQ_FOREACH (conn, &ledger->conns, link)
-	{
-		if (!is_blocked(conn))
-			continue;
-		if (conn->wanted_bytes <= spare ||
-			(conn->wanted_bytes <=
-				 ledger->limits.headroom_bytes - positive(-spare) &&
-			 (holder == NULL || holder == conn || !is_blocked(holder))))
-			return;
-		if (conn->work_bytes > 0 &&
+		if (is_blocked(conn) &&
+			(conn->wanted_bytes <= spare ||
+			 (fits_headroom(ledger, conn, spare, may_overdraw) &&
+			  (holder == NULL || holder == conn || !is_blocked(holder)))))
+			return false;
+	return true;
+}
+
+/*
+ * Requests that outgrow the headroom and the overdraft can still wait for each
+ * other.  Close the largest of the largest account, among those that have
+ * waited for LEDGER_PATIENCE_MS.  None has a promise, so all are beyond their
+ * share.
+ */
+static void
+break_deadlock(Ledger *ledger)
+{
+	LedgerConn *victim = NULL;
+	LedgerConn *conn;
+
+	if (ledger->all.promised_bytes > 0 || !is_deadlocked(ledger, true))
+		return;
+	TAILQ_FOREACH (conn, &ledger->conns, link)
+		if (is_blocked(conn) && conn->work_bytes > 0 &&
 			conn->waiting_ms <= ledger->now_ms - LEDGER_PATIENCE_MS &&
 			(victim == NULL || compare_memory(conn, victim) > 0))
 			victim = conn;
-	}
 	if (victim != NULL)
 		close_conn(ledger, victim, LEDGER_FOR_DEADLOCK);
 }
@@ -774,6 +801,8 @@ end_round(Ledger *ledger)
 	totals->promised_bytes = promised_bytes;
 	totals->user_bytes = ledger->all.user_bytes;
 	totals->used_bytes = totals->user_bytes;
+	totals->login_bytes =
+		ledger->limits.pools[POOL_CLIENT].login_slots * CONN_BYTES;
 	for (PoolId p = 0; p < POOL_COUNT; p++)
 	{
 		totals->used_bytes += ledger->all.pools[p].nlogins * CONN_BYTES +

@@ -754,7 +754,9 @@ grant_window(GrpcStream *stream)
 	if (session->reserved_bytes > 0 &&
 		(total > RESERVED_MESSAGES * greatest || is_unauthenticated(session)))
 		return false;
-	if (!workmem_set_surplus(size_less(total, greatest)))
+	/* overlapping messages would keep their memory from the store forever */
+	if ((session->reserved_bytes > 0 && workmem_is_overdrawn()) ||
+		!workmem_set_surplus(size_less(total, greatest)))
 	{
 		if (session->now_ms + MEMORY_RETRY_MS < session->earliest_deadline_ms)
 			session->earliest_deadline_ms = session->now_ms + MEMORY_RETRY_MS;

@@ -102,9 +102,16 @@ workmem_can_fit(size_t bytes)
 }
 
 bool
+workmem_is_overdrawn(void)
+{
+	return totals != NULL && totals->user_bytes + totals->login_bytes >
+								 (int64_t) workmem_limit_bytes();
+}
+
+bool
 workmem_is_short(void)
 {
-	return totals->promised_bytes > 0 ||
+	return totals->promised_bytes > 0 || workmem_is_overdrawn() ||
 		   totals->shared_bytes - totals->user_bytes <
 			   (int64_t) server_budget.request_bytes / 2;
 }
@@ -143,6 +150,8 @@ workmem_notify(void)
 void
 workmem_announce(int64_t message_bytes)
 {
+	if (message_bytes > 0 && workmem_is_overdrawn())
+		mmgr_trim();
 	announced_bytes += message_bytes;
 	Assert(announced_bytes >= 0);
 }

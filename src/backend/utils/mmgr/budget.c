@@ -33,6 +33,8 @@
 #define WORKER_BUFFER_BYTES (13 * BUDGET_MIB)
 
 #define LEAST_REQUEST_BYTES (4 * BUDGET_MIB)
+/* a few large puts; a server with a wide margin allows more */
+#define OVERDRAFT_BYTES (8 * BUDGET_MIB)
 /* a full store leaves room for this many connections */
 #define LEAST_CONNECTIONS 12
 #define LEAST_STORE_BYTES (16 * BUDGET_MIB)
@@ -84,6 +86,10 @@ budget_divide(const BudgetInput *input)
 	/* a start has no other use for the margin */
 	budget.replay_bytes = budget.limit_bytes / MARGIN_PART;
 	budget.socket_bytes = budget.limit_bytes / MARGIN_PART;
+	/* from the margin, because backends rarely use their whole claims */
+	budget.overdraft_bytes =
+		clamp(OVERDRAFT_BYTES, budget.limit_bytes / MARGIN_PART / 2,
+			  budget.limit_bytes / MARGIN_PART);
 	budget.kept_slots =
 		(uint32_t) size_min(budget.limit_bytes / KEPT_SLOT_BYTES, UINT32_MAX);
 	Assert(budget.data_bytes < budget.store_bytes &&

@@ -323,6 +323,13 @@ mmgr_is_short(void)
 }
 
 void
+mmgr_trim(void)
+{
+	if (limit != NULL)
+		limit->trim();
+}
+
+void
 secret_wipe(void *p, size_t len)
 {
 	/* a block of 0 bytes may be NULL, and explicit_bzero() forbids that */

@@ -59,6 +59,8 @@ typedef struct LedgerLimits
 {
 	int64_t bytes;			/* for all backends together */
 	int64_t headroom_bytes; /* of these: enough to finish one large request */
+	/* if `bytes` shrinks, running requests may exceed it by this much */
+	int64_t overdraft_bytes;
 	int64_t max_login_work_bytes; /* of all connections without an account */
 	int64_t grace_ms;			  /* for a new backend to authenticate */
 	uint32_t max_per_address;	  /* login slots in one pool; 0: no limit */

@@ -52,6 +52,7 @@ typedef struct WorkMemTotals
 	int64_t used_bytes;		 /* by all backends */
 	int64_t shared_bytes;	 /* what the users divide among themselves */
 	int64_t user_bytes;		 /* what they hold, including any headroom */
+	int64_t login_bytes;	 /* of workmem_limit_bytes(): kept for logins */
 	int64_t promised_bytes;	 /* to requests within their share that wait */
 	int64_t largest_bytes;	 /* the most that one account holds */
 	uint32_t largest_nslots; /* the same for slots of POOL_CLIENT */
@@ -113,6 +114,12 @@ extern WorkMemEntry *workmem_entry(int slot);
 /* Could a backend allocate this much if it were the only one? */
 extern bool workmem_can_fit(size_t bytes);
 
+/*
+ * Has the store grown into memory that users still hold?  This does not wait
+ * for the postmaster to notice.  False in a program without shared memory.
+ */
+extern bool workmem_is_overdrawn(void);
+
 /* Should backends give back memory that they can do without? */
 extern bool workmem_is_short(void);
 
@@ -132,7 +139,8 @@ extern void workmem_notify(void);
  * A message of this length is on its way; negative: it has been served.  A
  * backend that needs work memory meanwhile claims workmem_least_claim() bytes
  * in one step.  Otherwise many backends would each hold a part of their need,
- * and be closed for the first small steps of the others.
+ * and be closed for the first small steps of the others.  If the memory is
+ * overdrawn, a new message does not inherit the claim of earlier ones.
  */
 extern void workmem_announce(int64_t message_bytes);
 extern size_t workmem_least_claim(void);
