@@ -64,6 +64,8 @@ static int64_t previous_total_bytes;
 static int64_t charged_before; /* charged_bytes() of all, before the round */
 static int64_t exit_ms;		   /* the longest from closing to exit */
 static bool is_cooperative;	   /* a deadlock must not occur; see README */
+static bool has_brought;	   /* brought_bytes(), in any round so far */
+static int64_t overdrawn_ms; /* since when, before this round; or FOREVER_MS */
 static int64_t stalled_ms;
 static int64_t stalemate_ms;
 
@@ -72,6 +74,7 @@ static int64_t water_level(const int64_t *demands, int64_t capacity);
 static void count_held(void);
 static void add_held(Sums *sums, const SimConn *conn);
 static void check_limits(void);
+static void check_overdraft(void);
 static void check_grant(const SimConn *conn);
 static void check_closed_user(const SimConn *conn);
 static void check_closed_login(const SimConn *conn);
@@ -84,6 +87,7 @@ static bool waits_for_logins(const SimConn *conn);
 static void check_totals(const WorkMemTotals *totals);
 static bool is_within_share(const SimConn *conn);
 static bool everything_fits(const SimConn *conn);
+static bool is_overdraft_due(void);
 static bool is_in_grace(const SimConn *conn);
 static int64_t demanded_bytes(const SimConn *conn);
 static int64_t wanted_bytes(const SimConn *conn);
@@ -101,6 +105,8 @@ oracle_begin(void)
 	const Workload *workload = sim.workload;
 
 	previous_ms = previous_total_bytes = stalled_ms = stalemate_ms = 0;
+	overdrawn_ms = FOREVER_MS;
+	has_brought = false;
 	exit_ms = workload->exit_ms + TICK_MS;
 	is_cooperative = workload->store == STORE_CONSTANT ||
 					 workload->store_bytes <= workload->overdraft_bytes;
@@ -202,6 +208,7 @@ oracle_after_round(const WorkMemTotals *totals)
 		else if (!conn->has_backend && conn->has_input)
 			check_queue_wait(conn);
 	}
+	check_overdraft();
 	check_progress();
 	check_stalemate();
 	check_totals(totals);
@@ -368,6 +375,26 @@ check_limits(void)
 	}
 }
 
+/*
+ * An overdraft ends in time.  Requests that fit into the headroom need none
+ * beside a constant store, unless a login has brought memory along.
+ */
+static void
+check_overdraft(void)
+{
+	has_brought |= brought_bytes() > 0;
+	if (charged_bytes(&held.open) <= shared_bytes + sim.limits.headroom_bytes)
+	{
+		overdrawn_ms = FOREVER_MS;
+		return;
+	}
+	overdrawn_ms = least(overdrawn_ms, sim.now_ms);
+	if (sim.now_ms > overdrawn_ms + LEDGER_PATIENCE_MS + SLACK_MS)
+		sim_fail(CHECK_STORE, NULL, "the overdraft is not recalled");
+	if (is_cooperative && sim.workload->store == STORE_CONSTANT && !has_brought)
+		sim_fail(CHECK_LIMITS, NULL, "the overdraft was lent without need");
+}
+
 /* The connection has got a backend or work memory in this round. */
 static void
 check_grant(const SimConn *conn)
@@ -448,7 +475,8 @@ check_closed_user(const SimConn *conn)
 	if (borrowed_bytes(&held.open) > 0)
 		sim_fail(CHECK_BORROWERS, conn,
 				 "a user was closed before the borrowers");
-	if ((!has_shrunk || is_cooperative) && brought_bytes() == 0 &&
+	if ((!has_shrunk || is_cooperative) && !is_overdraft_due() &&
+		brought_bytes() == 0 &&
 		(demand.waiting_user == 0 || demand.waiting_user == conn->user))
 		sim_fail(CHECK_OWN_REQUESTS, conn,
 				 "a user was closed although no other user waits");
@@ -472,8 +500,9 @@ check_closed_login(const SimConn *conn)
 	}
 	if (everything_fits(conn))
 		sim_fail(CHECK_FITS, conn, "a login was closed although all fit");
-	if (!is_in_grace(conn) || (conn->reason == LEDGER_FOR_USERS &&
-							   (has_shrunk || demand.waiting_user != 0)))
+	if (!is_in_grace(conn) ||
+		(conn->reason == LEDGER_FOR_USERS &&
+		 (has_shrunk || is_overdraft_due() || demand.waiting_user != 0)))
 		return;
 	for (int i = 0; i < sim.nconns; i++)
 	{
@@ -703,6 +732,13 @@ everything_fits(const SimConn *conn)
 				   sim.conns[i]->address == conn->address &&
 				   (sim.conns[i]->is_in_login || !sim.conns[i]->has_backend);
 	return nlogins <= sim.limits.max_per_address;
+}
+
+/* Have the running requests had their time to return the overdraft? */
+static bool
+is_overdraft_due(void)
+{
+	return sim.now_ms >= overdrawn_ms + LEDGER_PATIENCE_MS;
 }
 
 /* Is the backend new, or waiting for the check of its first credential? */

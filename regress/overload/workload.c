@@ -102,9 +102,8 @@ static const Workload scenarios[] = {
 		 .hold_ms = 100, .pause_ms = FOREVER_MS, .max_latency_ms = 8000}}},
 	{"uploads finish although the store grows into the headroom",
 	 12000, POOL_128, DEFAULT_OVERDRAFT, STORE_GROWING, .groups = {
-		{12, .address = APP, .user = APP, .bytes = DEFAULT_HEADROOM,
-		 .nsteps = 5, .step_ms = 150, .hold_ms = 300, .pause_ms = FOREVER_MS,
-		 .max_latency_ms = 10000}}},
+		{5, .address = APP, .user = APP, .bytes = MIB * 73 / 10,
+		 .hold_ms = 1800, .pause_ms = FOREVER_MS, .max_latency_ms = 4000}}},
 	{"two uploads finish after a slow request has returned the headroom",
 	 15000, POOL_128, .groups = {
 		IDLE(26, .address = APP, .user = APP, .bytes = MIB / 32),

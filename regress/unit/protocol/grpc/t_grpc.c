@@ -1282,6 +1282,39 @@ test_large_messages(void **state)
 	free(message);
 }
 
+static bool
+is_always_short(void)
+{
+	return true;
+}
+
+static void
+test_messages_take_turns_while_memory_is_short(void **state)
+{
+	static const MemLimitOps ops = {.is_short = is_always_short};
+	static const uint8_t message[200000] = {'P'};
+
+	mmgr_set_limit(&ops, SIZE_MAX);
+	send_messages(5, message, sizeof(message));
+	pump();
+	assert_int_equal(doubled.dispatched, 2);
+	double_finish(doubled.pending[0]);
+	pump();
+	assert_int_equal(doubled.dispatched, 3);
+
+	/* requests that keep running hold up the next one only once */
+	assert_in_range(grpc_session_next_timer_ms(server) - clock_coarse_ms(), 0,
+					1000);
+	clock_s++;
+	grpc_session_on_timer(server, clock_coarse_ms());
+	pump();
+	assert_int_equal(doubled.dispatched, 4);
+	double_finish(doubled.pending[2]);
+	pump();
+	assert_int_equal(doubled.dispatched, 5);
+	mmgr_set_limit(NULL, 0);
+}
+
 /* a reservation is held while the request runs, and passed on afterwards */
 static void
 test_reservation_is_passed_on(void **state)
@@ -2323,6 +2356,7 @@ main(void)
 		TEST(test_many_streams),
 		TEST(test_large_response),
 		TEST(test_large_messages),
+		TEST(test_messages_take_turns_while_memory_is_short),
 		TEST(test_reservation_is_passed_on),
 		TEST(test_unread_responses),
 		TEST(test_closed_window),

@@ -11,8 +11,8 @@
  * the size that its own account would reach.  Only a fair request closes
  * another user's connection, and only one of a larger account.  Memory that is
  * being freed for a request is promised to it, and counts as used.  Accounts
- * beyond their share also lose connections in a deadlock, or if the store has
- * grown so far that even the headroom and the overdraft are used up.
+ * beyond their share also lose connections in a deadlock, or if even the
+ * headroom is overdrawn, by too much or for too long.
  *
  * Each call of ledger_decide() forgets the promises and adds up all connections
  * anew.  Within the call, a connection is changed by taking it out of the sums
@@ -62,6 +62,7 @@ struct Ledger
 	LedgerConn *headroom_holder;	   /* NULL: none */
 	int64_t headroom_ms;			   /* when it last asked for some of it */
 	int64_t overdue_ms;				   /* when a login was last overdue */
+	int64_t overdraft_due_ms; /* when it is recalled; 0: none is used */
 
 	/* of the latest call of ledger_decide() */
 	LedgerLimits limits;
@@ -73,6 +74,7 @@ struct Ledger
 
 static void add_up(Ledger *ledger);
 static void divide_slots(Ledger *ledger);
+static void limit_overdraft(Ledger *ledger);
 static bool divide_memory(Ledger *ledger);
 static LedgerConn *next_request(const Ledger *ledger);
 static bool is_fair(const Ledger *ledger, const LedgerConn *conn);
@@ -299,8 +301,7 @@ ledger_decide(Ledger *ledger, const LedgerLimits *limits, int64_t now_ms)
 	ledger->now_ms = now_ms;
 	add_up(ledger);
 	divide_slots(ledger);
-	/* the store may have grown into memory that is in use */
-	recall(ledger, -limits->headroom_bytes - limits->overdraft_bytes, true);
+	limit_overdraft(ledger);
 	if (!divide_memory(ledger))
 		lend_headroom(ledger);
 	recall(ledger, 0, false);
@@ -431,6 +432,21 @@ divide_slots(Ledger *ledger)
 }
 
 /*
+ * The store may have grown into memory that is in use.  Within the overdraft,
+ * the running requests have LEDGER_PATIENCE_MS to finish and return it.
+ */
+static void
+limit_overdraft(Ledger *ledger)
+{
+	int64_t spare = -ledger->limits.headroom_bytes;
+
+	if (ledger->overdraft_due_ms == 0 ||
+		ledger->now_ms < ledger->overdraft_due_ms)
+		spare -= ledger->limits.overdraft_bytes;
+	recall(ledger, spare, true);
+}
+
+/*
  * Grant the users' requests that fit, and promise memory to the other fair
  * ones.  Returns true if one of those is overdue: it has been waiting, and
  * fair, since begin_ms.  Once a connection has waited that long in a login
@@ -532,8 +548,8 @@ recall(Ledger *ledger, int64_t spare, bool is_overdue)
  * Backends that each hold a part of what they need would wait for each other
  * forever.  So the headroom is lent to one connection at a time, which can then
  * finish.  The connection that has waited longest is next, also if the holder
- * has stopped asking but keeps its part.  If the store has taken so much of the
- * headroom that nobody could finish, the overdraft makes up for it.
+ * has stopped asking but keeps its part.  If nobody could finish otherwise, as
+ * when the store has taken a part of the headroom, the overdraft is lent too.
  */
 static void
 lend_headroom(Ledger *ledger)
@@ -775,7 +791,7 @@ trim_queue(Ledger *ledger, PoolId pool)
 	}
 }
 
-/* Tell the askers about their promises, and bring the totals up to date. */
+/* Tell the askers about their promises, and update the timers and totals. */
 static void
 end_round(Ledger *ledger)
 {
@@ -798,6 +814,10 @@ end_round(Ledger *ledger)
 	}
 	if (totals->nwaiting > 0 || ledger->all.promised_bytes > 0)
 		add_up(ledger);
+	if (spare_bytes(ledger, &ledger->staying) >= -ledger->limits.headroom_bytes)
+		ledger->overdraft_due_ms = 0;
+	else if (ledger->overdraft_due_ms == 0)
+		ledger->overdraft_due_ms = ledger->now_ms + LEDGER_PATIENCE_MS;
 	totals->promised_bytes = promised_bytes;
 	totals->user_bytes = ledger->all.user_bytes;
 	totals->used_bytes = totals->user_bytes;

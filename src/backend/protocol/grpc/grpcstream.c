@@ -53,6 +53,9 @@
 #define RESERVED_MESSAGES 4
 /* a reservation that the server had no memory for is tried again after this */
 #define MEMORY_RETRY_MS 250
+/* while memory is short, messages beyond this sum take turns of this length */
+#define TURNS_FROM_BYTES (256 * 1024)
+#define TURN_MS 1000
 /* headers and messages of requests that do not run yet, of one connection */
 #define HELD_MAX_BYTES (32 * 1024 * 1024)
 /* with more streams than this the first window becomes smaller */
@@ -93,6 +96,7 @@ static bool find_rpc(GrpcStream *stream);
 static bool take_deadline(GrpcStream *stream);
 static void reserve_if_large(GrpcStream *stream);
 static bool grant_window(GrpcStream *stream);
+static bool must_take_turns(const GrpcSession *session);
 static void widen_window(GrpcStream *stream);
 static void announce_window(GrpcSession *session);
 static void narrow_if_due(GrpcSession *session);
@@ -754,8 +758,7 @@ grant_window(GrpcStream *stream)
 	if (session->reserved_bytes > 0 &&
 		(total > RESERVED_MESSAGES * greatest || is_unauthenticated(session)))
 		return false;
-	/* overlapping messages would keep their memory from the store forever */
-	if ((session->reserved_bytes > 0 && workmem_is_overdrawn()) ||
+	if (must_take_turns(session) ||
 		!workmem_set_surplus(size_less(total, greatest)))
 	{
 		if (session->now_ms + MEMORY_RETRY_MS < session->earliest_deadline_ms)
@@ -763,6 +766,8 @@ grant_window(GrpcStream *stream)
 		return false;
 	}
 	session->reserved_bytes += bytes;
+	session->last_reserved = stream;
+	session->last_reserved_ms = session->now_ms;
 	stream->reserved_bytes = bytes;
 	workmem_announce((int64_t) bytes);
 	stream->wants_window = false;
@@ -772,6 +777,20 @@ grant_window(GrpcStream *stream)
 	grpcstream_note_held(stream);
 	widen_window(stream);
 	return true;
+}
+
+/*
+ * Must a large message wait for the previous one?  A connection whose messages
+ * always overlap would never return its memory, although the store may need it.
+ * A slow upload or a waiting Campaign holds up the others only for a moment.
+ */
+static bool
+must_take_turns(const GrpcSession *session)
+{
+	return session->reserved_bytes >= TURNS_FROM_BYTES &&
+		   session->last_reserved != NULL &&
+		   session->now_ms < session->last_reserved_ms + TURN_MS &&
+		   mmgr_is_short();
 }
 
 /*
@@ -798,6 +817,8 @@ release_reservation(GrpcStream *stream)
 	(void) workmem_set_surplus(
 		size_less(stream->session->reserved_bytes,
 				  recvlimit_max_bytes() + GRPC_PREFIX_BYTES));
+	if (stream->session->last_reserved == stream)
+		stream->session->last_reserved = NULL;
 	stream->session->has_room = true;
 	stream->reserved_bytes = 0;
 }

@@ -139,6 +139,9 @@ struct GrpcSession
 	size_t reserved_bytes;
 	Outbox outbox;
 	bool has_room;
+	/* the stream that got the last reservation, while it has it; or NULL */
+	const GrpcStream *last_reserved;
+	int64_t last_reserved_ms;
 	LIST_HEAD(, GrpcStream) due; /* grpcmessages.c has work for them */
 	bool has_succeeded;			 /* a request was answered without error */
 

@@ -49,6 +49,7 @@ static int64_t announced_bytes;
 static size_t surplus_bytes;
 
 static size_t bitmap_bytes(const ControlSizes *sizes);
+static bool is_overdrawn(void);
 
 size_t
 workmem_shmem_size(const ControlSizes *sizes)
@@ -102,16 +103,9 @@ workmem_can_fit(size_t bytes)
 }
 
 bool
-workmem_is_overdrawn(void)
-{
-	return totals != NULL && totals->user_bytes + totals->login_bytes >
-								 (int64_t) workmem_limit_bytes();
-}
-
-bool
 workmem_is_short(void)
 {
-	return totals->promised_bytes > 0 || workmem_is_overdrawn() ||
+	return totals->promised_bytes > 0 || is_overdrawn() ||
 		   totals->shared_bytes - totals->user_bytes <
 			   (int64_t) server_budget.request_bytes / 2;
 }
@@ -150,7 +144,7 @@ workmem_notify(void)
 void
 workmem_announce(int64_t message_bytes)
 {
-	if (message_bytes > 0 && workmem_is_overdrawn())
+	if (message_bytes > 0 && is_overdrawn())
 		mmgr_trim();
 	announced_bytes += message_bytes;
 	Assert(announced_bytes >= 0);
@@ -271,4 +265,15 @@ static size_t
 bitmap_bytes(const ControlSizes *sizes)
 {
 	return page_align((sizes->nslots + 63) / 64 * sizeof(*notified));
+}
+
+/*
+ * Has the store grown into memory that users still hold?  This does not wait
+ * for the postmaster to notice.  False in a program without shared memory.
+ */
+static bool
+is_overdrawn(void)
+{
+	return totals != NULL && totals->user_bytes + totals->login_bytes >
+								 (int64_t) workmem_limit_bytes();
 }

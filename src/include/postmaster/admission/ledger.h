@@ -59,7 +59,7 @@ typedef struct LedgerLimits
 {
 	int64_t bytes;			/* for all backends together */
 	int64_t headroom_bytes; /* of these: enough to finish one large request */
-	/* if `bytes` shrinks, running requests may exceed it by this much */
+	/* running requests may exceed `bytes` by this, for LEDGER_PATIENCE_MS */
 	int64_t overdraft_bytes;
 	int64_t max_login_work_bytes; /* of all connections without an account */
 	int64_t grace_ms;			  /* for a new backend to authenticate */
@@ -165,8 +165,9 @@ extern void ledger_ask(Ledger *ledger, LedgerConn *conn, int64_t kept_bytes,
 
 /*
  * Grant, promise and close.  Call it after each change, and regularly while
- * ledger_totals() shows waiting connections.  It starts only a few backends at
- * a time, and returns true if it should be called again at once.
+ * ledger_totals() shows waiting connections or little free memory.  It starts
+ * only a few backends at a time, and returns true if it should be called again
+ * at once.
  */
 extern bool ledger_decide(Ledger *ledger, const LedgerLimits *limits,
 						  int64_t now_ms);

@@ -114,12 +114,6 @@ extern WorkMemEntry *workmem_entry(int slot);
 /* Could a backend allocate this much if it were the only one? */
 extern bool workmem_can_fit(size_t bytes);
 
-/*
- * Has the store grown into memory that users still hold?  This does not wait
- * for the postmaster to notice.  False in a program without shared memory.
- */
-extern bool workmem_is_overdrawn(void);
-
 /* Should backends give back memory that they can do without? */
 extern bool workmem_is_short(void);
 
@@ -139,8 +133,9 @@ extern void workmem_notify(void);
  * A message of this length is on its way; negative: it has been served.  A
  * backend that needs work memory meanwhile claims workmem_least_claim() bytes
  * in one step.  Otherwise many backends would each hold a part of their need,
- * and be closed for the first small steps of the others.  If the memory is
- * overdrawn, a new message does not inherit the claim of earlier ones.
+ * and be closed for the first small steps of the others.  If the store has
+ * grown into granted memory, a message does not inherit the claim of earlier
+ * ones.
  */
 extern void workmem_announce(int64_t message_bytes);
 extern size_t workmem_least_claim(void);
