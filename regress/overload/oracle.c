@@ -132,6 +132,7 @@ oracle_before_round(void)
 	const size_t array_bytes = (size_t) sim.nkeys * sizeof(int64_t);
 	const int64_t previous_user_bytes = demand.sums.user_bytes;
 	Sums all = {0};
+	Sums open = {0};
 
 	shared_bytes = ledger_shared_bytes(&sim.limits);
 	has_shrunk = sim.limits.bytes < previous_total_bytes ||
@@ -157,9 +158,13 @@ oracle_before_round(void)
 		conn->had_work_memory = conn->work_bytes > 0;
 		conn->login_bytes = conn->has_slot ? 0 : conn->work_bytes;
 		add_held(&all, conn);
-		if (conn->reason == LEDGER_OPEN)
-			count_demand(conn);
+		if (conn->reason != LEDGER_OPEN)
+			continue;
+		add_held(&open, conn);
+		count_demand(conn);
 	}
+	if (charged_bytes(&open) <= shared_bytes + sim.limits.headroom_bytes)
+		overdrawn_ms = FOREVER_MS;
 	charged_before = charged_bytes(&all);
 	demand.has_grown = demand.sums.user_bytes > previous_user_bytes;
 	demand.is_memory_enough =

@@ -1293,14 +1293,24 @@ test_messages_take_turns_while_memory_is_short(void **state)
 {
 	static const MemLimitOps ops = {.is_short = is_always_short};
 	static const uint8_t message[200000] = {'P'};
+	const uint8_t *headers;
+	ssize_t len;
 
 	mmgr_set_limit(&ops, SIZE_MAX);
 	send_messages(5, message, sizeof(message));
 	pump();
 	assert_int_equal(doubled.dispatched, 2);
+
+	/* a turn ends between the headers and the body of a new call */
+	send_messages(1, message, sizeof(message));
+	len = nghttp2_session_mem_send(client, &headers);
+	assert_true(
+		grpc_session_receive(server, bytes_make(headers, (size_t) len)));
 	double_finish(doubled.pending[0]);
 	pump();
 	assert_int_equal(doubled.dispatched, 3);
+	/* the newcomer has not taken the turn of an older stream */
+	assert_int_equal(server->last_reserved->id, calls[2].id);
 
 	/* requests that keep running hold up the next one only once */
 	assert_in_range(grpc_session_next_timer_ms(server) - clock_coarse_ms(), 0,

@@ -74,6 +74,7 @@ struct Ledger
 
 static void add_up(Ledger *ledger);
 static void divide_slots(Ledger *ledger);
+static void time_overdraft(Ledger *ledger);
 static void limit_overdraft(Ledger *ledger);
 static bool divide_memory(Ledger *ledger);
 static LedgerConn *next_request(const Ledger *ledger);
@@ -300,6 +301,7 @@ ledger_decide(Ledger *ledger, const LedgerLimits *limits, int64_t now_ms)
 	ledger->limits = *limits;
 	ledger->now_ms = now_ms;
 	add_up(ledger);
+	time_overdraft(ledger);
 	divide_slots(ledger);
 	limit_overdraft(ledger);
 	if (!divide_memory(ledger))
@@ -429,6 +431,19 @@ divide_slots(Ledger *ledger)
 			ledger->staying.pools[p].nlogins > (int64_t) limits[p].login_slots)
 			grant(ledger, conn, true);
 	}
+}
+
+/*
+ * Note whether an overdraft has begun or ended.  This is done before and after
+ * the decisions, so that a new loan does not inherit an old deadline.
+ */
+static void
+time_overdraft(Ledger *ledger)
+{
+	if (spare_bytes(ledger, &ledger->staying) >= -ledger->limits.headroom_bytes)
+		ledger->overdraft_due_ms = 0;
+	else if (ledger->overdraft_due_ms == 0)
+		ledger->overdraft_due_ms = ledger->now_ms + LEDGER_PATIENCE_MS;
 }
 
 /*
@@ -814,10 +829,7 @@ end_round(Ledger *ledger)
 	}
 	if (totals->nwaiting > 0 || ledger->all.promised_bytes > 0)
 		add_up(ledger);
-	if (spare_bytes(ledger, &ledger->staying) >= -ledger->limits.headroom_bytes)
-		ledger->overdraft_due_ms = 0;
-	else if (ledger->overdraft_due_ms == 0)
-		ledger->overdraft_due_ms = ledger->now_ms + LEDGER_PATIENCE_MS;
+	time_overdraft(ledger);
 	totals->promised_bytes = promised_bytes;
 	totals->user_bytes = ledger->all.user_bytes;
 	totals->used_bytes = totals->user_bytes;

@@ -53,8 +53,9 @@
 #define RESERVED_MESSAGES 4
 /* a reservation that the server had no memory for is tried again after this */
 #define MEMORY_RETRY_MS 250
-/* while memory is short, messages beyond this sum take turns of this length */
+/* while memory is short, messages take turns once so much is reserved */
 #define TURNS_FROM_BYTES (256 * 1024)
+/* a turn ends with the response, or after this */
 #define TURN_MS 1000
 /* headers and messages of requests that do not run yet, of one connection */
 #define HELD_MAX_BYTES (32 * 1024 * 1024)
@@ -740,7 +741,11 @@ reserve_if_large(GrpcStream *stream)
 		stream->frame.length + GRPC_PREFIX_BYTES <=
 			stream->session->stream_window)
 		return;
-	stream->wants_window = !grant_window(stream);
+	/* older streams may be waiting, so leave it to grpcstream_run_waiting() */
+	if (mmgr_is_short())
+		stream->wants_window = stream->session->has_room = true;
+	else
+		stream->wants_window = !grant_window(stream);
 }
 
 /*
@@ -782,7 +787,7 @@ grant_window(GrpcStream *stream)
 /*
  * Must a large message wait for the previous one?  A connection whose messages
  * always overlap would never return its memory, although the store may need it.
- * A slow upload or a waiting Campaign holds up the others only for a moment.
+ * A slow upload or a waiting Campaign loses its turn after TURN_MS.
  */
 static bool
 must_take_turns(const GrpcSession *session)

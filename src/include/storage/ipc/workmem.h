@@ -134,7 +134,7 @@ extern void workmem_notify(void);
  * backend that needs work memory meanwhile claims workmem_least_claim() bytes
  * in one step.  Otherwise many backends would each hold a part of their need,
  * and be closed for the first small steps of the others.  If the store has
- * grown into granted memory, a message does not inherit the claim of earlier
+ * grown into granted memory, a message does not inherit the claim of finished
  * ones.
  */
 extern void workmem_announce(int64_t message_bytes);
