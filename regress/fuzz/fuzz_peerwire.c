@@ -11,7 +11,7 @@
 /* this layer and below */
 #include "net/listen.h"
 #include "raftworker/clocksample.h"
-#include "raftworker/memberreport.h"
+#include "raftworker/health/memberreport.h"
 #include "raftworker/transport/peer.h"
 #include "raftworker/transport/urlmatch.h"
 #include "raftworker/transport/wire.h"

@@ -33,7 +33,7 @@
 #include "utils/injection.h"
 
 /* this layer and below */
-#include "diskspace.h"
+#include "raftworker/health/diskspace.h"
 #include "peerprobe.h"
 #include "raftworker/bootstrap/encrypt.h"
 #include "raftworker/corrupt/corrupt_check.h"

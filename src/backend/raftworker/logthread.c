@@ -27,7 +27,7 @@
 #include "utils/mmgr.h"
 
 /* this layer and below */
-#include "diskspace.h"
+#include "raftworker/health/diskspace.h"
 #include "raftworker/worker_internal.h"
 #include "storage/ipc/control.h"
 #include "storage/ipc/raftstatus.h"

@@ -16,7 +16,7 @@
 #include "utils/guc.h"
 
 /* this layer and below */
-#include "diskspace.h"
+#include "raftworker/health/diskspace.h"
 #include "raftworker/transport/peer.h"
 #include "raftworker/worker_internal.h"
 #include "state/membership/member.h"

@@ -26,7 +26,7 @@
 #include "utils/guc.h"
 
 /* this layer and below */
-#include "diskspace.h"
+#include "raftworker/health/diskspace.h"
 #include "raftworker/worker_internal.h"
 #include "storage/ipc/raftstatus.h"
 

@@ -27,7 +27,7 @@
 #include "utils/stalltimer.h"
 
 /* this layer and below */
-#include "diskspace.h"
+#include "raftworker/health/diskspace.h"
 #include "raft/engine.h"
 #include "raftworker/corrupt/corrupt_check.h"
 #include "raftworker/snapshot_transfer.h"

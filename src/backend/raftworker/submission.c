@@ -38,7 +38,7 @@
 #include "authstore/usage.h"
 #include "authz/authorize.h"
 #include "common/logop.h"
-#include "diskspace.h"
+#include "raftworker/health/diskspace.h"
 #include "fairqueue.h"
 #include "raftworker/transport/peer.h"
 #include "raftworker/worker_internal.h"

@@ -30,7 +30,7 @@
 
 /* this layer and below */
 #include "common/logop.h"
-#include "diskspace.h"
+#include "raftworker/health/diskspace.h"
 #include "raftworker/archive/archiver.h"
 #include "raftworker/bootstrap/encrypt.h"
 #include "raftworker/bootstrap/filecheck.h"

@@ -9,7 +9,7 @@
  *
  * Only a compaction frees a key or a value.  An entry reads nothing that an
  * earlier compaction frees.  The caller holds later ones back until the backend
- * has taken the response (raftworker/mempressure.c).
+ * has taken the response (raftworker/health/mempressure.c).
  *
  * Thread: apply.  Other processes never make value references.
  */

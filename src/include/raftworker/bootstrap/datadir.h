@@ -21,7 +21,7 @@
  *  <data>/member/claviger.superseded   tells them from a new restore (import.c)
  *  <data>/tables/             the state at the last checkpoint (storage/tables)
  *  <data>/tables/differs      these tables must not be served (raftworker/corrupt/repair.c)
- *  <data>/tables/reserve      for a full volume (raftworker/diskspace.c); also in log/
+ *  <data>/tables/reserve      for a full volume (raftworker/health/diskspace.c); also in log/
  *  <data>/tables.*            a fetched snapshot (snapshot_install.c)
  *  <data>/log/                raft log and vote (raft/log.c, raft/vote.c)
  *  <data>/log/rolled-back     this log has lost entries (raftworker/rollback.c)

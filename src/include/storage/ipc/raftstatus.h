@@ -129,7 +129,7 @@ typedef struct EncryptionStatus
 	_Atomic int64_t created_ms;	 /* since 1970 */
 } EncryptionStatus;
 
-/* a process that does not give memory back; see raftworker/mempressure.c */
+/* a process that does not give memory back; see raftworker/health/mempressure.c */
 typedef struct Eviction
 {
 	Seqlock lock;
@@ -186,7 +186,7 @@ typedef struct RaftStatus
 	_Atomic bool is_removed; /* from the cluster: the server has to stop */
 	/* this member is new, and waits for an access policy like the others' */
 	_Atomic bool has_policy_mismatch;
-	/* it was set aside (raftworker/stepaside.c), and is not ready again yet */
+	/* it was set aside (raftworker/health/stepaside.c), and is not ready again yet */
 	_Atomic bool is_set_aside;
 	/* a string constant, or NULL; see raftstatus_impairment() */
 	const char *_Atomic impairment;

@@ -12,7 +12,7 @@
 #include <cmocka.h>
 
 /* this layer and below */
-#include "raftworker/memberreport.h"
+#include "raftworker/health/memberreport.h"
 
 #define HBA (1U << MEMBER_POLICY_HBA)
 #define MODULES (1U << MEMBER_POLICY_MODULES)

@@ -23,7 +23,7 @@
 #include "utils/guc.h"
 
 /* this layer and below */
-#include "diskspace.h"
+#include "raftworker/health/diskspace.h"
 #include "raftworker/archive/archiver.h"
 #include "raftworker/bootstrap/datadir.h"
 #include "raftworker/bootstrap/snapshot_install.h"

@@ -13,7 +13,7 @@
 #include "server.h"
 
 /* this layer and below */
-#include "asideplan.h"
+#include "raftworker/health/asideplan.h"
 
 static bool has_larger_quorum(const PlanMember *members, uint32_t n,
 							  const PlanMember *small);

@@ -3,10 +3,10 @@
  *    Fits the member's use of the disk to its volumes (diskspace.c), and raises
  *    the alarm NOSPACE in time (diskalarm.c).
  */
-#ifndef RAFTWORKER_DISKSPACE_H
-#define RAFTWORKER_DISKSPACE_H
+#ifndef RAFTWORKER_HEALTH_DISKSPACE_H
+#define RAFTWORKER_HEALTH_DISKSPACE_H
 
-#include "asideplan.h"
+#include "raftworker/health/asideplan.h"
 #include "common/logop.h"
 #include "raft/log.h"
 #include "storage/cow/store.h"
@@ -53,4 +53,4 @@ extern bool diskalarm_would_have_room(uint64_t freed_bytes,
 extern bool diskalarm_is_short(void);
 extern ErrCode diskalarm_admit(const LogOp *op, size_t entry_bytes);
 
-#endif /* RAFTWORKER_DISKSPACE_H */
+#endif /* RAFTWORKER_HEALTH_DISKSPACE_H */

@@ -33,8 +33,8 @@
 #include "utils/guc.h"
 
 /* this layer and below */
-#include "asideplan.h"
-#include "diskspace.h"
+#include "raftworker/health/asideplan.h"
+#include "raftworker/health/diskspace.h"
 #include "memberreport.h"
 #include "raftworker/snapshot_transfer.h"
 #include "raftworker/worker_internal.h"

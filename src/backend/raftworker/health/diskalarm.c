@@ -19,7 +19,7 @@
 
 /* this layer and below */
 #include "authstore/authstore.h"
-#include "diskspace.h"
+#include "raftworker/health/diskspace.h"
 #include "raftworker/worker_internal.h"
 #include "state/alarm/alarm.h"
 #include "storage/ipc/raftstatus.h"

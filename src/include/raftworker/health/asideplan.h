@@ -2,8 +2,8 @@
  * asideplan.h
  *    Which members are set aside for lack of disk space or memory; no I/O.
  */
-#ifndef RAFTWORKER_ASIDEPLAN_H
-#define RAFTWORKER_ASIDEPLAN_H
+#ifndef RAFTWORKER_HEALTH_ASIDEPLAN_H
+#define RAFTWORKER_HEALTH_ASIDEPLAN_H
 
 #include <stdbool.h>
 #include <stdint.h>
@@ -51,4 +51,4 @@ extern bool asideplan_decide(PlanMember *members, uint32_t n, bool has_alarm);
 extern bool asideplan_fits_memory(const MemberResources *member,
 								  uint64_t data_bytes);
 
-#endif /* RAFTWORKER_ASIDEPLAN_H */
+#endif /* RAFTWORKER_HEALTH_ASIDEPLAN_H */

@@ -2,8 +2,8 @@
  * memberpolicy_digest.h
  *    Computes the digest of this member's access policy.
  */
-#ifndef RAFTWORKER_MEMBERPOLICY_DIGEST_H
-#define RAFTWORKER_MEMBERPOLICY_DIGEST_H
+#ifndef RAFTWORKER_HEALTH_MEMBERPOLICY_DIGEST_H
+#define RAFTWORKER_HEALTH_MEMBERPOLICY_DIGEST_H
 
 #include <stdbool.h>
 
@@ -18,4 +18,4 @@ extern void memberpolicy_digest_start(void);
  */
 extern bool memberpolicy_digest_take(MemberPolicyDigest *digest);
 
-#endif /* RAFTWORKER_MEMBERPOLICY_DIGEST_H */
+#endif /* RAFTWORKER_HEALTH_MEMBERPOLICY_DIGEST_H */

@@ -14,13 +14,13 @@
  * the encryption.  Unknown parts, and bytes behind the last field, are ignored:
  * a later release may have more to say.
  */
-#ifndef RAFTWORKER_MEMBERREPORT_H
-#define RAFTWORKER_MEMBERREPORT_H
+#ifndef RAFTWORKER_HEALTH_MEMBERREPORT_H
+#define RAFTWORKER_HEALTH_MEMBERREPORT_H
 
 #include <stdbool.h>
 #include <stdint.h>
 
-#include "asideplan.h"
+#include "raftworker/health/asideplan.h"
 #include "common/memberpolicy.h"
 #include "lib/buf.h"
 #include "storage/ipc/raftstatus.h"
@@ -65,4 +65,4 @@ extern bool memberreport_decode(Bytes frame, MemberReport *report);
 extern MemberPolicyParts memberreport_compare(const MemberPolicyDigest *own,
 											  const MemberPolicyDigest *other);
 
-#endif /* RAFTWORKER_MEMBERREPORT_H */
+#endif /* RAFTWORKER_HEALTH_MEMBERREPORT_H */

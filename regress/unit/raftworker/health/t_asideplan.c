@@ -12,7 +12,7 @@
 #include <cmocka.h>
 
 /* this layer and below */
-#include "raftworker/asideplan.h"
+#include "raftworker/health/asideplan.h"
 
 #define MIB ((uint64_t) 1024 * 1024)
 #define MAX_MEMBERS 7
