@@ -7,6 +7,7 @@
 /* this layer and below */
 #include "authz/suggest.h"
 #include "console/permsql.h"
+#include "console/reportcolumns.h"
 #include "console/suggestrows.h"
 #include "state/mvcc/mvcc.h"
 
@@ -111,7 +112,8 @@ run(StatementKind kind, const char *user, Report *report, ConsoleError *error)
 static const char *
 candidates(const char *user)
 {
-	Report report = {.mcx = mcx, .ncolumns = SUGGESTROWS_COLUMNS};
+	Report report = {.mcx = mcx,
+					 .ncolumns = sizeof(SuggestGrantsRow) / sizeof(char *)};
 	ConsoleError error;
 	Buf text = {.mcx = mcx};
 
@@ -121,7 +123,7 @@ candidates(const char *user)
 				   report.values[i].is_null ?
 					   "" :
 					   (const char *) report.values[i].text.data,
-				   (i + 1) % SUGGESTROWS_COLUMNS == 0 ? '\n' : '|');
+				   (i + 1) % report.ncolumns == 0 ? '\n' : '|');
 	return mcx_strndup(mcx, text.data, text.len);
 }
 

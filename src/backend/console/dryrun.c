@@ -13,15 +13,6 @@
 #include "dryrun.h"
 #include "storage/ipc/control.h"
 
-const ConsoleColumn dryrun_columns[DRYRUN_COLUMNS] = {
-	{"effect", PG_TEXT},
-	{"username", PG_TEXT},
-	{"address", PG_TEXT},
-	{"access", PG_TEXT},
-	{"keys", PG_TEXT},
-	{"last_used", PG_TIMESTAMPTZ},
-	{"known_since", PG_TIMESTAMPTZ}};
-
 static uint32_t compare_logins(Bytes user, Bytes old_roles, Bytes new_roles);
 static bool has_role(const HbaUser *user, Bytes role);
 
@@ -108,16 +99,17 @@ dryrun_put_rows(const Impact *impact, Report *report)
 			const ImpactRow *row = &impact->effects[effect].rows[i];
 			const char *name = reportrows_name(mcx, row->name);
 
-			reportrows_put(report, (const char *const[]) {
-									   dryrun_effect_name(effect),
-									   row->is_address ? NULL : name,
-									   row->is_address ? name : NULL,
-									   usagekind_name(row->kind),
-									   row->kind <= USAGE_WRITE ?
-										   reportrows_keys(mcx, &row->keys) :
-										   NULL,
-									   reportrows_time(mcx, row->last_s),
-									   reportrows_time(mcx, row->since_s)});
+			reportrows_put(
+				report,
+				REPORT_ROW(DryRunRow, .effect = dryrun_effect_name(effect),
+						   .username = row->is_address ? NULL : name,
+						   .address = row->is_address ? name : NULL,
+						   .access = usagekind_name(row->kind),
+						   .keys = row->kind <= USAGE_WRITE ?
+									   reportrows_keys(mcx, &row->keys) :
+									   NULL,
+						   .last_used = reportrows_time(mcx, row->last_s),
+						   .known_since = reportrows_time(mcx, row->since_s)));
 		}
 	}
 	report->notice = dryrun_caveats(impact);

@@ -18,9 +18,7 @@ extern const char *dryrun_describe(const Impact *impact, const ImpactRow *row);
 /* One sentence on what the result rests on, and what it leaves out. */
 extern const char *dryrun_caveats(const Impact *impact);
 
-/* The rows of EXPLAIN, with the columns of dryrun_columns. */
-#define DRYRUN_COLUMNS 7
-extern const ConsoleColumn dryrun_columns[DRYRUN_COLUMNS];
+/* Add the rows of EXPLAIN (DryRunRow) to the report. */
 extern void dryrun_put_rows(const Impact *impact, Report *report);
 
 #endif /* CONSOLE_DRYRUN_H */

@@ -119,13 +119,15 @@ permplan_explain(const StoreVersion *v, const Statement *s, Report *report,
 	}
 	write_changes(&plan.before, &plan.changes, &lines);
 	for (uint32_t i = 0; i < lines.nvalues; i++)
-		reportrows_put(report,
-					   (const char *const[]) {
-						   "change", (const char *) lines.values[i].text.data});
+		reportrows_put(
+			report,
+			REPORT_ROW(PermPlanRow, .kind = "change",
+					   .line = (const char *) lines.values[i].text.data));
 	for (uint32_t i = 0; i < plan.ndrops; i++)
 		put_effect(report, IMPACT_MAY_BREAK, plan.drops[i]);
 	put_impact(&plan.impact, report);
-	reportrows_put(report, (const char *const[]) {"plan", plan.id});
+	reportrows_put(report,
+				   REPORT_ROW(PermPlanRow, .kind = "plan", .line = plan.id));
 	return true;
 }
 
@@ -296,9 +298,9 @@ put_effect(Report *report, ImpactEffect effect, const char *text)
 static void
 put_comment(Report *report, const char *kind, const char *comment)
 {
-	reportrows_put(report,
-				   (const char *const[]) {
-					   kind, reportrows_line(report->mcx, NULL, comment)});
+	reportrows_put(report, REPORT_ROW(PermPlanRow, .kind = kind,
+									  .line = reportrows_line(report->mcx, NULL,
+															  comment)));
 }
 
 /* ---- changes as statements ---- */

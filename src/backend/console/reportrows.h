@@ -8,6 +8,7 @@
 
 #include "common/keyrange.h"
 #include "console/console.h"
+#include "reportcolumns.h"
 #include "utils/mmgr.h"
 
 typedef struct Report

@@ -59,25 +59,17 @@ typedef struct Reporter
 	Granted write;
 } Reporter;
 
-static const ConsoleColumn access_columns[] = {{"role", PG_TEXT},
-											   {"access", PG_TEXT},
-											   {"keys", PG_TEXT},
-											   {"effect", PG_TEXT}};
-static const ConsoleColumn who_columns[] = {
-	{"user", PG_TEXT},	 {"role", PG_TEXT},	  {"keys", PG_TEXT},
-	{"access", PG_TEXT}, {"covers", PG_TEXT}, {"via", PG_TEXT}};
-static const ConsoleColumn statement_columns[] = {{"statement", PG_TEXT}};
-static const ConsoleColumn plan_columns[] = {{"kind", PG_TEXT},
-											 {"line", PG_TEXT}};
+static const ConsoleColumn access_columns[] = {
+	EXPLAIN_ACCESS_COLUMNS(REPORT_COLUMN)};
+static const ConsoleColumn who_columns[] = {WHO_CAN_COLUMNS(REPORT_COLUMN)};
+static const ConsoleColumn plan_columns[] = {PERM_PLAN_COLUMNS(REPORT_COLUMN)};
 static const ConsoleColumn undo_plan_columns[] = {
-	{"key", PG_TEXT},
-	{"action", PG_TEXT},
-	{"reason", PG_TEXT},
-	{"mod_revision", PG_INT8},
-	{"restored_revision", PG_INT8}};
-static const ConsoleColumn undo_columns[] = {
-	{"created", PG_INT8}, {"updated", PG_INT8},		 {"deleted", PG_INT8},
-	{"skipped", PG_INT8}, {"transactions", PG_INT8}, {"revision", PG_INT8}};
+	UNDO_PLAN_COLUMNS(REPORT_COLUMN)};
+static const ConsoleColumn undo_columns[] = {UNDO_COLUMNS(REPORT_COLUMN)};
+static const ConsoleColumn dryrun_columns[] = {DRY_RUN_COLUMNS(REPORT_COLUMN)};
+static const ConsoleColumn suggest_columns[] = {
+	SUGGEST_GRANTS_COLUMNS(REPORT_COLUMN)};
+static const ConsoleColumn statement_columns[] = {{"statement", PG_TEXT}};
 
 static bool may_see_report(const StoreVersion *v, const Identity *reader,
 						   const Statement *s);
@@ -129,7 +121,7 @@ reports_columns(const Statement *statement, const ConsoleColumn **columns)
 	if (statement->is_explained)
 	{
 		*columns = dryrun_columns;
-		return DRYRUN_COLUMNS;
+		return lengthof(dryrun_columns);
 	}
 	switch (statement->kind)
 	{
@@ -140,8 +132,8 @@ reports_columns(const Statement *statement, const ConsoleColumn **columns)
 			*columns = who_columns;
 			return lengthof(who_columns);
 		case STATEMENT_SUGGEST_GRANTS:
-			*columns = suggestrows_columns;
-			return SUGGESTROWS_COLUMNS;
+			*columns = suggest_columns;
+			return lengthof(suggest_columns);
 		case STATEMENT_SUGGEST_ROLE:
 		case STATEMENT_DUMP:
 			*columns = statement_columns;
@@ -394,7 +386,9 @@ put_assumptions(Reporter *r)
 static void
 put_remark(Reporter *r, const char *text)
 {
-	reportrows_put(r->report, (const char *const[]) {"", "", "", text});
+	reportrows_put(r->report,
+				   REPORT_ROW(ExplainAccessRow, .role = "", .access = "",
+							  .keys = "", .effect = text));
 }
 
 /* The permissions of one role that touch the requested keys. */
@@ -410,8 +404,9 @@ explain_role(Reporter *r, Bytes role)
 	if (bytes_equal_cstr(role, AUTH_ROOT_ROLE))
 		reportrows_put(
 			r->report,
-			(const char *const[]) {name, "READWRITE", "ALL KEYS",
-								   "administrator: everything is permitted"});
+			REPORT_ROW(ExplainAccessRow, .role = name, .access = "READWRITE",
+					   .keys = "ALL KEYS",
+					   .effect = "administrator: everything is permitted"));
 	if (entry == NULL)
 		return;
 	role_perms_begin(entry, &cursor);
@@ -426,9 +421,10 @@ explain_role(Reporter *r, Bytes role)
 		if ((access & ACCESS_WRITE) != 0)
 			note_granted(r, &r->write, &range);
 		reportrows_put(r->report,
-					   (const char *const[]) {name, reportrows_access(access),
-											  reportrows_keys(r->mcx, &range),
-											  effect_of(r, &range, access)});
+					   REPORT_ROW(ExplainAccessRow, .role = name,
+								  .access = reportrows_access(access),
+								  .keys = reportrows_keys(r->mcx, &range),
+								  .effect = effect_of(r, &range, access)));
 	}
 }
 
@@ -486,9 +482,10 @@ put_decision(Reporter *r)
 				   r->mode);
 	buf_put_u8(&effect, 0);
 	reportrows_put(r->report,
-				   (const char *const[]) {"", reportrows_access(s->access),
-										  reportrows_keys(r->mcx, &s->keys),
-										  (const char *) effect.data});
+				   REPORT_ROW(ExplainAccessRow, .role = "",
+							  .access = reportrows_access(s->access),
+							  .keys = reportrows_keys(r->mcx, &s->keys),
+							  .effect = (const char *) effect.data));
 }
 
 /* The decision about a client that has got its identity. */
@@ -673,17 +670,19 @@ put_path(Reporter *r, const AccessPath *path)
 							"" :
 							mcx_printf(r->mcx, " until %s",
 									   reportrows_time(r->mcx, path->until_s));
-	const char *const row[] = {
-		path->user.len == 0 ? NULL : reportrows_name(r->mcx, path->user),
-		path->role.len == 0 ? NULL : reportrows_name(r->mcx, path->role),
-		reportrows_keys(r->mcx, &path->keys),
-		reportrows_access(path->access),
-		path->covers_all ? "all" : "part",
-		mcx_printf(r->mcx, "%s%s%s", subjects[path->subject], vias[path->via],
-				   until),
+	const WhoCanRow row = {
+		.user =
+			path->user.len == 0 ? NULL : reportrows_name(r->mcx, path->user),
+		.role =
+			path->role.len == 0 ? NULL : reportrows_name(r->mcx, path->role),
+		.keys = reportrows_keys(r->mcx, &path->keys),
+		.access = reportrows_access(path->access),
+		.covers = path->covers_all ? "all" : "part",
+		.via = mcx_printf(r->mcx, "%s%s%s", subjects[path->subject],
+						  vias[path->via], until),
 	};
 
-	reportrows_put(r->report, row);
+	reportrows_put(r->report, row.texts);
 }
 
 /* What the member's modules and HBA rules add to the list; NULL: nothing. */

@@ -12,13 +12,6 @@
 #include "authz/suggest.h"
 #include "suggestrows.h"
 
-const ConsoleColumn suggestrows_columns[SUGGESTROWS_COLUMNS] = {
-	{"key_group", PG_INT8},		 {"level", PG_INT8},
-	{"access", PG_TEXT},		 {"keys", PG_TEXT},
-	{"preselected", PG_BOOL},	 {"other_keys", PG_INT8},
-	{"is_approximate", PG_BOOL}, {"used_by", PG_TEXT},
-	{"granted_to", PG_TEXT},	 {"note", PG_TEXT}};
-
 static const char *const doubt_texts[] = {
 	[DOUBT_NONE] = NULL,
 	[DOUBT_MERGED] = "only some of these keys may be in use",
@@ -83,37 +76,36 @@ put_candidates(Report *report, const Suggestion *s)
 	for (uint32_t i = 0; i < s->ncandidates; i++)
 	{
 		const SuggestedGrant *c = &s->candidates[i];
-		const char *const row[SUGGESTROWS_COLUMNS] = {
-			mcx_printf(mcx, "%u", c->group),
-			mcx_printf(mcx, "%u", c->level),
-			reportrows_access(c->access),
-			reportrows_keys(mcx, &c->keys),
-			c->is_preselected ? "t" : "f",
-			mcx_printf(mcx, "%" PRIu64, c->nother_keys),
-			c->is_upper_bound ? "t" : "f",
-			others_text(mcx, &c->used_by),
-			others_text(mcx, &c->granted_to),
-			c->doubt == DOUBT_NONE && c->has_generated_name ?
-				generated_text :
-				doubt_texts[c->doubt],
+		const SuggestGrantsRow row = {
+			.key_group = mcx_printf(mcx, "%u", c->group),
+			.level = mcx_printf(mcx, "%u", c->level),
+			.access = reportrows_access(c->access),
+			.keys = reportrows_keys(mcx, &c->keys),
+			.preselected = c->is_preselected ? "t" : "f",
+			.other_keys = mcx_printf(mcx, "%" PRIu64, c->nother_keys),
+			.is_approximate = c->is_upper_bound ? "t" : "f",
+			.used_by = others_text(mcx, &c->used_by),
+			.granted_to = others_text(mcx, &c->granted_to),
+			.note = c->doubt == DOUBT_NONE && c->has_generated_name ?
+						generated_text :
+						doubt_texts[c->doubt],
 		};
 
-		reportrows_put(report, row);
+		reportrows_put(report, row.texts);
 		group = c->group;
 	}
 	for (uint32_t i = 0; i < s->npredefined; i++)
 	{
 		const SuggestedRole *role = &s->predefined[i];
-		const char *const row[SUGGESTROWS_COLUMNS] = {
-			mcx_printf(mcx, "%u", ++group),
-			"0",
-			usagekind_role(role->kind),
-			NULL,
-			role->doubt == DOUBT_NONE ? "t" : "f",
-			[SUGGESTROWS_COLUMNS - 1] = doubt_texts[role->doubt],
+		const SuggestGrantsRow row = {
+			.key_group = mcx_printf(mcx, "%u", ++group),
+			.level = "0",
+			.access = usagekind_role(role->kind),
+			.preselected = role->doubt == DOUBT_NONE ? "t" : "f",
+			.note = doubt_texts[role->doubt],
 		};
 
-		reportrows_put(report, row);
+		reportrows_put(report, row.texts);
 	}
 }
 

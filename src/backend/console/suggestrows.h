@@ -9,10 +9,6 @@
 #include "reportrows.h"
 #include "storage/cow/store.h"
 
-/* The columns of SUGGEST GRANTS.  SUGGEST ROLE has a single one. */
-#define SUGGESTROWS_COLUMNS 10
-extern const ConsoleColumn suggestrows_columns[SUGGESTROWS_COLUMNS];
-
 /*
  * Add the rows of either statement to the report.  They name other users, so
  * they are for administrators and auditors.  False with the error set.

@@ -311,12 +311,14 @@ take_item(Undo *undo, const UndoItem *item)
 		return check_write(undo, change);
 	if (undo->phase != PHASE_LIST)
 		return UNDO_CONTINUE;
-	return make_row(undo, (const char *const[]) {
-							  reportrows_name(undo->step_mcx, change->key),
-							  keychange_action_name(change->action),
-							  item->skip_reason,
-							  revision_text(undo, change->mod_revision),
-							  revision_text(undo, item->restored_rev)});
+	return make_row(
+		undo,
+		REPORT_ROW(
+			UndoPlanRow, .key = reportrows_name(undo->step_mcx, change->key),
+			.action = keychange_action_name(change->action),
+			.reason = item->skip_reason,
+			.mod_revision = revision_text(undo, change->mod_revision),
+			.restored_revision = revision_text(undo, item->restored_rev)));
 }
 
 /*
@@ -556,13 +558,14 @@ end_statement(Undo *undo, const RowSink *rows)
 		rows->warn(
 			rows->arg,
 			"more keys were skipped; EXPLAIN lists all keys that still differ");
-	return make_row(undo, (const char *const[]) {
-							  number_text(undo, counts[KEYACTION_CREATE]),
-							  number_text(undo, counts[KEYACTION_UPDATE]),
-							  number_text(undo, counts[KEYACTION_DELETE]),
-							  number_text(undo, counts[KEYACTION_SKIP]),
-							  number_text(undo, undo->ntransactions),
-							  revision_text(undo, undo->written_rev)});
+	return make_row(
+		undo, REPORT_ROW(UndoRow,
+						 .created = number_text(undo, counts[KEYACTION_CREATE]),
+						 .updated = number_text(undo, counts[KEYACTION_UPDATE]),
+						 .deleted = number_text(undo, counts[KEYACTION_DELETE]),
+						 .skipped = number_text(undo, counts[KEYACTION_SKIP]),
+						 .transactions = number_text(undo, undo->ntransactions),
+						 .revision = revision_text(undo, undo->written_rev)));
 }
 
 /*
@@ -580,9 +583,10 @@ make_summary(Undo *undo)
 	if (undo->lacks_write)
 		text =
 			mcx_printf(undo->step_mcx, "%s, but WRITE would be denied", text);
-	return make_row(undo, (const char *const[]) {
-							  NULL, "total", text,
-							  revision_text(undo, undo->scan.last_rev), NULL});
+	return make_row(
+		undo,
+		REPORT_ROW(UndoPlanRow, .action = "total", .reason = text,
+				   .mod_revision = revision_text(undo, undo->scan.last_rev)));
 }
 
 /* Set the row of undo_row(), with a text for each of reports_columns(). */

@@ -104,7 +104,7 @@ catalogue_get(uint32_t i)
 }
 
 RowStep
-catalogue_no_row(RowScan *scan, RowValue *row)
+catalogue_no_row(RowScan *scan, void *row)
 {
 	return ROW_END;
 }

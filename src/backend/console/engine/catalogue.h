@@ -49,7 +49,7 @@ typedef struct CatalogueScan
 
 /* The functions that cataloguelist.h names. */
 #define CATALOGUE(schema, name, oid, rows) \
-	extern RowStep rows(RowScan *scan, RowValue *row);
+	extern RowStep rows(RowScan *scan, void *row);
 #define COLUMN(name, type)
 #define CATALOGUE_END(name)
 #include "cataloguelist.h"

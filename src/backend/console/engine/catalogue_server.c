@@ -58,9 +58,9 @@ static const CowItem *next_item(CatalogueScan *s, const CowTree *tree);
 
 /* The only row of pg_database. */
 RowStep
-catalogue_database(RowScan *scan, RowValue *row)
+catalogue_database(RowScan *scan, void *row)
 {
-	struct pg_database_row *r = (struct pg_database_row *) row;
+	struct pg_database_row *r = row;
 	CatalogueScan *s = scan->state;
 
 	if (s->i++ > 0)
@@ -82,9 +82,9 @@ catalogue_database(RowScan *scan, RowValue *row)
 
 /* The only row of pg_tablespace. */
 RowStep
-catalogue_tablespace(RowScan *scan, RowValue *row)
+catalogue_tablespace(RowScan *scan, void *row)
 {
-	struct pg_tablespace_row *r = (struct pg_tablespace_row *) row;
+	struct pg_tablespace_row *r = row;
 	CatalogueScan *s = scan->state;
 
 	if (s->i++ > 0)
@@ -99,9 +99,9 @@ catalogue_tablespace(RowScan *scan, RowValue *row)
 
 /* First the users, then the stored roles, then the other predefined roles. */
 RowStep
-catalogue_roles(RowScan *scan, RowValue *row)
+catalogue_roles(RowScan *scan, void *row)
 {
-	struct pg_roles_row *r = (struct pg_roles_row *) row;
+	struct pg_roles_row *r = row;
 	const StoreVersion *v = scan->view->version;
 	CatalogueScan *s = scan->state;
 	bool is_user = s->i == 0;
@@ -144,9 +144,9 @@ catalogue_roles(RowScan *scan, RowValue *row)
 
 /* The next row of pg_user. */
 RowStep
-catalogue_user(RowScan *scan, RowValue *row)
+catalogue_user(RowScan *scan, void *row)
 {
-	struct pg_user_row *r = (struct pg_user_row *) row;
+	struct pg_user_row *r = row;
 	const CowItem *item = next_item(scan->state, &scan->view->version->users);
 
 	if (item == NULL)
@@ -167,9 +167,9 @@ catalogue_user(RowScan *scan, RowValue *row)
  * oid.
  */
 RowStep
-catalogue_auth_members(RowScan *scan, RowValue *row)
+catalogue_auth_members(RowScan *scan, void *row)
 {
-	struct pg_auth_members_row *r = (struct pg_auth_members_row *) row;
+	struct pg_auth_members_row *r = row;
 	const StoreVersion *v = scan->view->version;
 	CatalogueScan *s = scan->state;
 	const CowItem *item = s->item;
@@ -204,9 +204,9 @@ catalogue_auth_members(RowScan *scan, RowValue *row)
 
 /* Fill a row of pg_settings, with secrets masked. */
 static void
-put_setting(RowScan *scan, RowValue *row, const GucInfo *info)
+put_setting(RowScan *scan, void *row, const GucInfo *info)
 {
-	struct pg_settings_row *r = (struct pg_settings_row *) row;
+	struct pg_settings_row *r = row;
 
 	r->name = row_literal(info->name);
 	r->setting = row_text(tables_without_secrets(rowsource_row_memory(scan),
@@ -226,9 +226,9 @@ put_setting(RowScan *scan, RowValue *row, const GucInfo *info)
  * those of the table settings.
  */
 RowStep
-catalogue_settings(RowScan *scan, RowValue *row)
+catalogue_settings(RowScan *scan, void *row)
 {
-	struct pg_settings_row *r = (struct pg_settings_row *) row;
+	struct pg_settings_row *r = row;
 	CatalogueScan *s = scan->state;
 	uint32_t i = s->i++;
 	GucInfo info;
@@ -282,25 +282,25 @@ catalogue_setting(const RowView *view, const char *name, MemContext *mcx)
 
 /* This member's rows of the table sessions, in PostgreSQL's words. */
 RowStep
-catalogue_stat_activity(RowScan *scan, RowValue *row)
+catalogue_stat_activity(RowScan *scan, void *row)
 {
-	struct pg_stat_activity_row *r = (struct pg_stat_activity_row *) row;
-	RowValue session[SESSION_COLUMNS] = {0};
+	struct pg_stat_activity_row *r = row;
+	SessionsRow session = {0};
 	RowStep step;
 
 	/* the table sessions uses the state of this scan */
 	Assert(table_sessions.state_bytes <= scan->source->state_bytes);
-	step = table_sessions.next(scan, session);
+	step = table_sessions.next(scan, &session);
 	if (step != ROW_FOUND)
 		return step;
 	r->datid = row_number(OID_DATABASE);
 	r->datname = row_literal(CATALOGUE_DATABASE);
-	r->pid = session[SESSION_PID];
-	r->usename = session[SESSION_USERNAME];
-	r->client_addr = session[SESSION_ADDRESS];
-	r->state = session[SESSION_STATE];
-	r->query = session[SESSION_RPC];
-	r->backend_start = session[SESSION_SINCE];
+	r->pid = session.pid;
+	r->usename = session.username;
+	r->client_addr = session.address;
+	r->state = session.state;
+	r->query = session.rpc;
+	r->backend_start = session.since;
 	r->backend_type = row_literal("client backend");
 	return ROW_FOUND;
 }

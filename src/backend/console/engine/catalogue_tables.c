@@ -23,9 +23,9 @@ static const RowSource *next_column(CatalogueScan *s, const RowScan *scan);
 
 /* The next row of pg_namespace. */
 RowStep
-catalogue_namespace(RowScan *scan, RowValue *row)
+catalogue_namespace(RowScan *scan, void *row)
 {
-	struct pg_namespace_row *r = (struct pg_namespace_row *) row;
+	struct pg_namespace_row *r = row;
 	CatalogueScan *s = scan->state;
 
 	if (s->i == lengthof(schemas))
@@ -39,9 +39,9 @@ catalogue_namespace(RowScan *scan, RowValue *row)
 
 /* The next row of pg_class.  Every table appears as a view. */
 RowStep
-catalogue_class(RowScan *scan, RowValue *row)
+catalogue_class(RowScan *scan, void *row)
 {
-	struct pg_class_row *r = (struct pg_class_row *) row;
+	struct pg_class_row *r = row;
 	CatalogueScan *s = scan->state;
 	const RowSource *table = tables_get(s->i++);
 
@@ -65,9 +65,9 @@ catalogue_class(RowScan *scan, RowValue *row)
 
 /* The next row of pg_attribute: one column of a table. */
 RowStep
-catalogue_attribute(RowScan *scan, RowValue *row)
+catalogue_attribute(RowScan *scan, void *row)
 {
-	struct pg_attribute_row *r = (struct pg_attribute_row *) row;
+	struct pg_attribute_row *r = row;
 	CatalogueScan *s = scan->state;
 	const RowSource *table = next_column(s, scan);
 	const RowColumn *column;
@@ -97,9 +97,9 @@ catalogue_attribute(RowScan *scan, RowValue *row)
 
 /* The next row of pg_type. */
 RowStep
-catalogue_type_rows(RowScan *scan, RowValue *row)
+catalogue_type_rows(RowScan *scan, void *row)
 {
-	struct pg_type_row *r = (struct pg_type_row *) row;
+	struct pg_type_row *r = row;
 	CatalogueScan *s = scan->state;
 	const CatalogueType *type = catalogue_type(s->i++);
 
@@ -129,9 +129,9 @@ catalogue_type_rows(RowScan *scan, RowValue *row)
 
 /* Comments of tables (column 0) and of their columns. */
 RowStep
-catalogue_description(RowScan *scan, RowValue *row)
+catalogue_description(RowScan *scan, void *row)
 {
-	struct pg_description_row *r = (struct pg_description_row *) row;
+	struct pg_description_row *r = row;
 	CatalogueScan *s = scan->state;
 	const RowSource *table;
 
@@ -159,9 +159,9 @@ catalogue_description(RowScan *scan, RowValue *row)
 
 /* The next row of pg_views. */
 RowStep
-catalogue_views(RowScan *scan, RowValue *row)
+catalogue_views(RowScan *scan, void *row)
 {
-	struct pg_views_row *r = (struct pg_views_row *) row;
+	struct pg_views_row *r = row;
 	CatalogueScan *s = scan->state;
 	const RowSource *table = tables_get(s->i++);
 
@@ -177,9 +177,9 @@ catalogue_views(RowScan *scan, RowValue *row)
 
 /* The next row of information_schema.schemata. */
 RowStep
-catalogue_info_schemata(RowScan *scan, RowValue *row)
+catalogue_info_schemata(RowScan *scan, void *row)
 {
-	struct schemata_row *r = (struct schemata_row *) row;
+	struct schemata_row *r = row;
 	CatalogueScan *s = scan->state;
 
 	if (s->i == lengthof(schemas))
@@ -192,9 +192,9 @@ catalogue_info_schemata(RowScan *scan, RowValue *row)
 
 /* The next row of information_schema.tables. */
 RowStep
-catalogue_info_tables(RowScan *scan, RowValue *row)
+catalogue_info_tables(RowScan *scan, void *row)
 {
-	struct tables_row *r = (struct tables_row *) row;
+	struct tables_row *r = row;
 	CatalogueScan *s = scan->state;
 	const RowSource *table = tables_get(s->i++);
 
@@ -211,9 +211,9 @@ catalogue_info_tables(RowScan *scan, RowValue *row)
 
 /* The next row of information_schema.columns. */
 RowStep
-catalogue_info_columns(RowScan *scan, RowValue *row)
+catalogue_info_columns(RowScan *scan, void *row)
 {
-	struct columns_row *r = (struct columns_row *) row;
+	struct columns_row *r = row;
 	CatalogueScan *s = scan->state;
 	const RowSource *table = next_column(s, scan);
 	const RowColumn *column;

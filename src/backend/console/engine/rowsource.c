@@ -355,10 +355,8 @@ rowsource_step(RowScan *scan, const RowValue **row)
 	c->has_memory = false;
 	scan->rowid = ++c->nrows;
 	*row = c->row;
-	if (!source->is_cluster_wide)
-		return source->next(scan, c->row);
-	step = source->next(scan, c->row + 1);
-	if (step == ROW_FOUND)
+	step = source->next(scan, c->row);
+	if (step == ROW_FOUND && source->is_cluster_wide)
 		c->row[0] = row_text(bytes_from_cstr(member_name(
 			scan->view->version, atomic_load(&raftstatus_get()->member_id),
 			rowsource_row_memory(scan))));

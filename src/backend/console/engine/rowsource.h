@@ -10,6 +10,7 @@
 #define CONSOLE_ENGINE_ROWSOURCE_H
 
 #include <stdbool.h>
+#include <stddef.h>
 #include <stdint.h>
 
 #include <sqlite3.h>
@@ -76,11 +77,41 @@ typedef struct RowColumn
 	bool has_nulls;
 } RowColumn;
 
-#define ROW_COLUMN(name, type, comment) {name, type, comment, false}
-#define ROW_COLUMN_OR_NULL(name, type, comment) {name, type, comment, true}
-#define ROW_COLUMN_MEMBER \
-	ROW_COLUMN("member", PG_TEXT, \
-			   "Name of the member that this row comes from.")
+/*
+ * A table lists its columns once, in a macro:
+ *
+ *    #define PETS_COLUMNS(COLUMN) \
+ *        COLUMN(name, PG_TEXT, NOT_NULL, "The pet's name.") \
+ *        COLUMN(age, PG_INT8, NULLABLE, "Its age in years.")
+ *    ROW_DEFINE(PetsRow, pets_columns, PETS_COLUMNS);
+ *
+ * This defines pets_columns[] for the RowSource, and the struct PetsRow with a
+ * RowValue for each column.  The table's next() sets row->name and row->age,
+ * and rowsource.c reads the same memory as an array.
+ */
+#define ROW_DEFINE(Row, array, LIST) \
+	ROW_TYPE(Row, LIST); \
+	static const RowColumn array[] = {LIST(ROW_COLUMN)}; \
+	static_assert(sizeof(Row) == lengthof(array) * sizeof(RowValue), \
+				  "a row is laid out like an array")
+#define ROW_TYPE(Row, LIST) \
+	typedef struct Row \
+	{ \
+		LIST(ROW_FIELD) \
+	} Row
+#define ROW_FIELD(name, type, nulls, comment) RowValue name;
+#define ROW_COLUMN(name, type, nulls, comment) \
+	{#name, type, comment, ROW_COLUMN_##nulls},
+#define ROW_COLUMN_NOT_NULL false
+#define ROW_COLUMN_NULLABLE true
+
+/* The position of a column, counted from 1. */
+#define ROW_COLUMN_NUMBER(Row, name) \
+	(offsetof(Row, name) / sizeof(RowValue) + 1)
+
+#define MEMBER_COLUMN(COLUMN) \
+	COLUMN(member, PG_TEXT, NOT_NULL, \
+		   "Name of the member that this row comes from.")
 
 typedef struct RowSource RowSource;
 
@@ -123,7 +154,7 @@ struct RowSource
 	const RowColumn *columns;
 	uint32_t ncolumns;
 
-	/* the columns whose conditions a scan gets, counted from 1; 0: none */
+	/* the columns whose conditions a scan gets (ROW_COLUMN_NUMBER); 0: none */
 	uint32_t key_column;
 	uint32_t number_column;
 	bool has_stored_keys; /* RowView.on_scan is told of each scan */
@@ -133,7 +164,7 @@ struct RowSource
 	/*
 	 * The table has the rows of all members, and next() gives those of this
 	 * one.  Then these rules hold:
-	 * - The first column is ROW_COLUMN_MEMBER.  The row of next() lacks it.
+	 * - The first column is MEMBER_COLUMN, which rowsource.c fills in.
 	 * - The state begins with a uint32_t position, from which a new scan can
 	 *   go on.  There is no begin().
 	 * - next() decides by RowView.observer, because it also runs in the admin
@@ -144,10 +175,10 @@ struct RowSource
 	size_t state_bytes;
 	void (*begin)(RowScan *scan); /* may be NULL */
 	/*
-	 * Fill in the row: ncolumns values, all NULL before.  A step takes a few
-	 * microseconds.
+	 * Fill in the table's row struct, whose values are all NULL before.  A step
+	 * takes a few microseconds.
 	 */
-	RowStep (*next)(RowScan *scan, RowValue *row);
+	RowStep (*next)(RowScan *scan, void *row);
 };
 
 #define ROW_COLUMNS(array) .columns = (array), .ncolumns = lengthof(array)

@@ -24,14 +24,27 @@ typedef struct TokensScan
 	char fingerprint[TOKEN_HASH_BYTES * 2 + 1];
 } TokensScan;
 
+#define TOKENS_COLUMNS(COLUMN) \
+	COLUMN(fingerprint, PG_TEXT, NOT_NULL, \
+		   "SHA-256 of the token's random part; accepted by REVOKE TOKEN.") \
+	COLUMN(username, PG_TEXT, NOT_NULL, "The user that the token belongs to.") \
+	COLUMN(source, PG_TEXT, NOT_NULL, \
+		   "password: a login; module: a module has authenticated the user.") \
+	COLUMN(login_index, PG_INT8, NOT_NULL, "Log index of the login.") \
+	COLUMN( \
+		expires, PG_TIMESTAMPTZ, NOT_NULL, \
+		"When the token expires if it is not used again; a recent use may not be reflected yet.")
+ROW_DEFINE(TokensRow, tokens_columns, TOKENS_COLUMNS);
+
 /*
  * The next token, for administrators and auditors.  The store learns of a use
  * within a quarter of the TTL (authenticator/token_ttl.c), so the expiry may be
  * that much too early, but a token in use does not drop out of the table.
  */
 static RowStep
-tokens_next(RowScan *scan, RowValue *row)
+tokens_next(RowScan *scan, void *out)
 {
+	TokensRow *row = out;
 	const StoreVersion *v = scan->view->version;
 	TokensScan *s = scan->state;
 	const SimpleToken *token;
@@ -46,27 +59,14 @@ tokens_next(RowScan *scan, RowValue *row)
 		return ROW_HIDDEN;
 	for (size_t i = 0; i < TOKEN_HASH_BYTES; i++)
 		snprintf(s->fingerprint + 2 * i, 3, "%02x", token->hash[i]);
-	row[0] = row_text(bytes_from_cstr(s->fingerprint));
-	row[1] = row_stored(token->owner.user);
-	row[2] = row_literal(token->owner.kind == IDENTITY_MODULE ? "module" :
-																"password");
-	row[3] = row_number((int64_t) token->index);
-	row[4] = row_time(clock_realtime_ms() + left_ms);
+	row->fingerprint = row_text(bytes_from_cstr(s->fingerprint));
+	row->username = row_stored(token->owner.user);
+	row->source = row_literal(
+		token->owner.kind == IDENTITY_MODULE ? "module" : "password");
+	row->login_index = row_number((int64_t) token->index);
+	row->expires = row_time(clock_realtime_ms() + left_ms);
 	return ROW_FOUND;
 }
-
-static const RowColumn tokens_columns[] = {
-	ROW_COLUMN("fingerprint", PG_TEXT,
-			   "SHA-256 of the token's random part; accepted by REVOKE TOKEN."),
-	ROW_COLUMN("username", PG_TEXT, "The user that the token belongs to."),
-	ROW_COLUMN(
-		"source", PG_TEXT,
-		"password: a login; module: a module has authenticated the user."),
-	ROW_COLUMN("login_index", PG_INT8, "Log index of the login."),
-	ROW_COLUMN(
-		"expires", PG_TIMESTAMPTZ,
-		"When the token expires if it is not used again; a recent use may not be reflected yet."),
-};
 
 const RowSource table_tokens = {
 	.schema = "public",
@@ -124,27 +124,68 @@ keys_of(RowScan *scan, const Denial *denial)
 	return rowsource_keys(scan, &range);
 }
 
+#define DENIALS_COLUMNS(COLUMN) \
+	MEMBER_COLUMN(COLUMN) \
+	COLUMN(at, PG_TIMESTAMPTZ, NOT_NULL, "When the request was denied.") \
+	COLUMN( \
+		username, PG_TEXT, NOT_NULL, \
+		"The user who was denied; empty: no user was logged in; <unknown>: a login with an unknown name.") \
+	COLUMN(address, PG_TEXT, NOT_NULL, "Where the request came from.") \
+	COLUMN(rpc, PG_TEXT, NOT_NULL, "The call that was made.") \
+	COLUMN(wanted, PG_TEXT, NOT_NULL, "READ, WRITE, ADMINISTER, or LOGIN.") \
+	COLUMN( \
+		keys, PG_TEXT, NULLABLE, \
+		"The keys involved, in GRANT syntax; long keys are truncated.  Only administrators and auditors see the keys of other users.") \
+	COLUMN(reason, PG_TEXT, NOT_NULL, \
+		   "The error that the client received, or would have received.") \
+	COLUMN( \
+		module, PG_TEXT, NULLABLE, \
+		"The module whose policy denied the request, that locked the client out, or that checked the credential.") \
+	COLUMN( \
+		rule, PG_TEXT, NULLABLE, \
+		"The rule of that policy, the kind of lockout, or why the credential was rejected.  Visible to administrators and auditors.") \
+	COLUMN(enforced, PG_BOOL, NOT_NULL, \
+		   "False if permissive mode allowed the request to proceed.") \
+	COLUMN(missing_role, PG_TEXT, NULLABLE, \
+		   "The predefined role that the call requires.") \
+	COLUMN( \
+		token, PG_TEXT, NULLABLE, \
+		"Fingerprint of the request's token, unless the text may be a password.  Visible to its user, administrators and auditors.") \
+	COLUMN(password_state, PG_TEXT, NULLABLE, \
+		   "Which password the token depended on: current, old or withdrawn.") \
+	COLUMN(certificate_serial, PG_TEXT, NULLABLE, \
+		   "The serial number of the client's certificate.") \
+	COLUMN(certificate_issuer, PG_TEXT, NULLABLE, \
+		   "The issuer of that certificate.") \
+	COLUMN( \
+		unproved, PG_TEXT, NULLABLE, \
+		"If the certificate itself was rejected, its subject.  Anyone can present a certificate with this subject.")
+ROW_DEFINE(DenialsRow, denials_columns, DENIALS_COLUMNS);
+
 /* Add the client's certificate to a row of denials. */
 static void
-put_certificate(const RefusedCertificate *certificate, RowValue *row)
+put_certificate(const RefusedCertificate *certificate, DenialsRow *row)
 {
 	if (certificate->summary.serial[0] == '\0')
 		return;
-	row[13] = row_text(bytes_from_cstr(certificate->summary.serial));
-	row[14] = row_text(bytes_from_cstr(certificate->summary.issuer));
+	row->certificate_serial =
+		row_text(bytes_from_cstr(certificate->summary.serial));
+	row->certificate_issuer =
+		row_text(bytes_from_cstr(certificate->summary.issuer));
 	if (certificate->reason == CERT_ACCEPTED)
 		return;
-	row[3] = row_literal("TLS/Handshake");
-	row[6] = row_literal(certid_refusal_text(certificate->reason));
-	row[15] = row_text(bytes_from_cstr(certificate->summary.subject));
+	row->rpc = row_literal("TLS/Handshake");
+	row->reason = row_literal(certid_refusal_text(certificate->reason));
+	row->unproved = row_text(bytes_from_cstr(certificate->summary.subject));
 }
 
 /*
  * The next row of denials.  Only a reader who may see the user sees the keys.
  */
 static RowStep
-denied_next(RowScan *scan, RowValue *row)
+denied_next(RowScan *scan, void *out)
 {
+	DenialsRow *row = out;
 	DenialsScan *s = scan->state;
 	const Denial *denial = &s->denial;
 	bool is_own;
@@ -155,71 +196,32 @@ denied_next(RowScan *scan, RowValue *row)
 	if (!is_own && !row_access_server(scan->view))
 		return ROW_HIDDEN;
 	scan->rowid = s->position;
-	row[0] = row_time(denial->at_ms);
-	row[1] = row_bytes(bytes_from_cstr(denial->user));
-	row[2] = row_text(bytes_from_cstr(denial->peer));
-	row[3] =
+	row->at = row_time(denial->at_ms);
+	row->username = row_bytes(bytes_from_cstr(denial->user));
+	row->address = row_text(bytes_from_cstr(denial->peer));
+	row->rpc =
 		row_literal(denial->rpc == RPC_NONE ? "claviger.Console" :
 											  tables_rpc_name(denial->rpc));
-	row[4] = row_literal(wanted(denial->need));
+	row->wanted = row_literal(wanted(denial->need));
 	if (is_own)
-		row[5] = keys_of(scan, denial);
-	row[6] = row_literal(denial->error < ERR_COUNT ?
-							 err_info((ErrCode) denial->error)->text :
-							 NULL);
+		row->keys = keys_of(scan, denial);
+	row->reason = row_literal(denial->error < ERR_COUNT ?
+								  err_info((ErrCode) denial->error)->text :
+								  NULL);
 	if (denial->module[0] != '\0')
-		row[7] = row_text(bytes_from_cstr(denial->module));
+		row->module = row_text(bytes_from_cstr(denial->module));
 	/* a rule may name other users, and networks */
 	if (denial->rule[0] != '\0' && scan->view->observer.sees_all)
-		row[8] = row_text(bytes_from_cstr(denial->rule));
-	row[9] = row_number(denial->is_enforced != 0);
+		row->rule = row_text(bytes_from_cstr(denial->rule));
+	row->enforced = row_number(denial->is_enforced != 0);
 	if (denial->role[0] != '\0')
-		row[10] = row_text(bytes_from_cstr(denial->role));
+		row->missing_role = row_text(bytes_from_cstr(denial->role));
 	if (is_own && denial->has_token != 0)
-		row[11] = tables_fingerprint(scan, denial->token);
-	row[12] = row_literal(token_password_name(denial->password));
+		row->token = tables_fingerprint(scan, denial->token);
+	row->password_state = row_literal(token_password_name(denial->password));
 	put_certificate(&denial->certificate, row);
 	return ROW_FOUND;
 }
-
-static const RowColumn denials_columns[] = {
-	ROW_COLUMN_MEMBER,
-	ROW_COLUMN("at", PG_TIMESTAMPTZ, "When the request was denied."),
-	ROW_COLUMN(
-		"username", PG_TEXT,
-		"The user who was denied; empty: no user was logged in; <unknown>: a login with an unknown name."),
-	ROW_COLUMN("address", PG_TEXT, "Where the request came from."),
-	ROW_COLUMN("rpc", PG_TEXT, "The call that was made."),
-	ROW_COLUMN("wanted", PG_TEXT, "READ, WRITE, ADMINISTER, or LOGIN."),
-	ROW_COLUMN_OR_NULL(
-		"keys", PG_TEXT,
-		"The keys involved, in GRANT syntax; long keys are truncated.  Only administrators and auditors see the keys of other users."),
-	ROW_COLUMN("reason", PG_TEXT,
-			   "The error that the client received, or would have received."),
-	ROW_COLUMN_OR_NULL(
-		"module", PG_TEXT,
-		"The module whose policy denied the request, that locked the client out, or that checked the credential."),
-	ROW_COLUMN_OR_NULL(
-		"rule", PG_TEXT,
-		"The rule of that policy, the kind of lockout, or why the credential was rejected.  Visible to administrators and auditors."),
-	ROW_COLUMN("enforced", PG_BOOL,
-			   "False if permissive mode allowed the request to proceed."),
-	ROW_COLUMN_OR_NULL("missing_role", PG_TEXT,
-					   "The predefined role that the call requires."),
-	ROW_COLUMN_OR_NULL(
-		"token", PG_TEXT,
-		"Fingerprint of the request's token, unless the text may be a password.  Visible to its user, administrators and auditors."),
-	ROW_COLUMN_OR_NULL(
-		"password_state", PG_TEXT,
-		"Which password the token depended on: current, old or withdrawn."),
-	ROW_COLUMN_OR_NULL("certificate_serial", PG_TEXT,
-					   "The serial number of the client's certificate."),
-	ROW_COLUMN_OR_NULL("certificate_issuer", PG_TEXT,
-					   "The issuer of that certificate."),
-	ROW_COLUMN_OR_NULL(
-		"unproved", PG_TEXT,
-		"If the certificate itself was rejected, its subject.  Anyone can present a certificate with this subject."),
-};
 
 const RowSource table_denials = {
 	.schema = "public",

@@ -44,7 +44,37 @@ typedef struct AccountsScan
 	int64_t *charged[RESOURCE_COUNT]; /* of all sums, in ascending order */
 } AccountsScan;
 
-static RowStep accounts_next(RowScan *scan, RowValue *row);
+#define ACCOUNTS_COLUMNS(COLUMN) \
+	MEMBER_COLUMN(COLUMN) \
+	COLUMN(name, PG_TEXT, NOT_NULL, "The user, or else the client's address.") \
+	COLUMN( \
+		kind, PG_TEXT, NOT_NULL, \
+		"user; address: authentication is not enforced; or unauthenticated: connections without an account.") \
+	COLUMN( \
+		listener, PG_TEXT, NULLABLE, \
+		"Of unauthenticated connections: client, metrics, console or local_console.") \
+	COLUMN(connections, PG_INT4, NOT_NULL, \
+		   "Client connections that count toward max_connections.") \
+	COLUMN(console_connections, PG_INT4, NOT_NULL, \
+		   "Connections to the console and the web console.") \
+	COLUMN(login_connections, PG_INT4, NOT_NULL, \
+		   "Connections in login slots.") \
+	COLUMN(memory_bytes, PG_INT8, NOT_NULL, \
+		   "Memory that is granted to all of these connections.") \
+	COLUMN(wanted_bytes, PG_INT8, NOT_NULL, \
+		   "Additional memory that the connections are waiting for.") \
+	COLUMN( \
+		share_connections, PG_INT4, NULLABLE, \
+		"Client connections that the account could have now, if larger accounts gave way; NULL: no account.") \
+	COLUMN( \
+		share_bytes, PG_INT8, NULLABLE, \
+		"Memory that the account could have now, if larger accounts gave way; NULL: no account.") \
+	COLUMN( \
+		over_share, PG_BOOL, NULLABLE, \
+		"The account would lose connections if one more user claimed a full share; NULL: no account.")
+ROW_DEFINE(AccountsRow, accounts_columns, ACCOUNTS_COLUMNS);
+
+static RowStep accounts_next(RowScan *scan, void *out);
 static void read_ledger(AccountsScan *s, MemContext *mcx);
 static AccountSum read_entry(uint32_t slot);
 static void add_sum(AccountSum *sum, const AccountSum *more);
@@ -60,35 +90,6 @@ static const char *const kind_names[] = {
 	[ACCOUNT_NONE] = "unauthenticated",
 	[ACCOUNT_USER] = "user",
 	[ACCOUNT_ADDRESS] = "address",
-};
-
-static const RowColumn accounts_columns[] = {
-	ROW_COLUMN_MEMBER,
-	ROW_COLUMN("name", PG_TEXT, "The user, or else the client's address."),
-	ROW_COLUMN(
-		"kind", PG_TEXT,
-		"user; address: authentication is not enforced; or unauthenticated: connections without an account."),
-	ROW_COLUMN_OR_NULL(
-		"listener", PG_TEXT,
-		"Of unauthenticated connections: client, metrics, console or local_console."),
-	ROW_COLUMN("connections", PG_INT4,
-			   "Client connections that count toward max_connections."),
-	ROW_COLUMN("console_connections", PG_INT4,
-			   "Connections to the console and the web console."),
-	ROW_COLUMN("login_connections", PG_INT4, "Connections in login slots."),
-	ROW_COLUMN("memory_bytes", PG_INT8,
-			   "Memory that is granted to all of these connections."),
-	ROW_COLUMN("wanted_bytes", PG_INT8,
-			   "Additional memory that the connections are waiting for."),
-	ROW_COLUMN_OR_NULL(
-		"share_connections", PG_INT4,
-		"Client connections that the account could have now, if larger accounts gave way; NULL: no account."),
-	ROW_COLUMN_OR_NULL(
-		"share_bytes", PG_INT8,
-		"Memory that the account could have now, if larger accounts gave way; NULL: no account."),
-	ROW_COLUMN_OR_NULL(
-		"over_share", PG_BOOL,
-		"The account would lose connections if one more user claimed a full share; NULL: no account."),
 };
 
 const RowSource table_accounts = {
@@ -109,8 +110,9 @@ const RowSource table_accounts = {
  * so that an account that ends between two pages does not shift the others.
  */
 static RowStep
-accounts_next(RowScan *scan, RowValue *row)
+accounts_next(RowScan *scan, void *out)
 {
+	AccountsRow *row = out;
 	const WorkMemTotals *totals = workmem_totals();
 	AccountsScan *s = scan->state;
 	const AccountSum *sum;
@@ -125,23 +127,23 @@ accounts_next(RowScan *scan, RowValue *row)
 							sum->account.name))
 		return ROW_HIDDEN;
 	scan->rowid = s->position = sum->first_slot + 1;
-	row[0] = row_bytes(bytes_from_cstr(sum->account.name));
-	row[1] = row_literal(kind_names[sum->account.kind]);
-	row[3] = row_number(sum->charged[RESOURCE_SLOTS]);
-	row[4] = row_number(sum->nconsoles);
-	row[5] = row_number(sum->nlogins);
-	row[6] = row_number(sum->memory_bytes);
-	row[7] = row_number(sum->wanted_bytes);
+	row->name = row_bytes(bytes_from_cstr(sum->account.name));
+	row->kind = row_literal(kind_names[sum->account.kind]);
+	row->connections = row_number(sum->charged[RESOURCE_SLOTS]);
+	row->console_connections = row_number(sum->nconsoles);
+	row->login_connections = row_number(sum->nlogins);
+	row->memory_bytes = row_number(sum->memory_bytes);
+	row->wanted_bytes = row_number(sum->wanted_bytes);
 	if (sum->account.kind == ACCOUNT_NONE)
 	{
-		row[2] = row_literal(workmem_pool_name(sum->account.pool));
+		row->listener = row_literal(workmem_pool_name(sum->account.pool));
 		return ROW_FOUND;
 	}
-	row[8] = row_number(
+	row->share_connections = row_number(
 		fair_share(s, sum, RESOURCE_SLOTS, totals->max_slots[POOL_CLIENT]));
-	row[9] =
+	row->share_bytes =
 		row_number(fair_share(s, sum, RESOURCE_BYTES, totals->shared_bytes));
-	row[10] = row_number(
+	row->over_share = row_number(
 		is_over_share(s, sum, RESOURCE_SLOTS, totals->max_slots[POOL_CLIENT]) ||
 		is_over_share(s, sum, RESOURCE_BYTES, totals->shared_bytes));
 	return ROW_FOUND;

@@ -47,26 +47,56 @@ static bool next_item(RowScan *scan, const CowTree *tree);
 static bool next_user(RowScan *scan);
 static bool next_role(AuthScan *s);
 static void open_role(AuthScan *s, const RowView *view, Bytes name);
-static void put_permission(RowScan *scan, RowValue *row, uint32_t type,
-						   const KeyRange *range);
 
-#define COLUMN_VALID_UNTIL \
-	ROW_COLUMN_OR_NULL("valid_until", PG_TIMESTAMPTZ, \
-					   "When the user loses the role; NULL: never.")
-#define COLUMN_KNOWN_SINCE \
-	ROW_COLUMN_OR_NULL( \
-		"known_since", PG_TIMESTAMPTZ, \
+#define VALID_UNTIL_COLUMN(COLUMN) \
+	COLUMN(valid_until, PG_TIMESTAMPTZ, NULLABLE, \
+		   "When the user loses the role; NULL: never.")
+#define KNOWN_SINCE_COLUMN(COLUMN) \
+	COLUMN( \
+		known_since, PG_TIMESTAMPTZ, NULLABLE, \
 		"The usage record covers all of this user's activity since this time; NULL: nothing is recorded.")
 
 /* ---- users ---- */
+
+#define USERS_COLUMNS(COLUMN) \
+	COLUMN(name, PG_TEXT, NOT_NULL, "The user's name.") \
+	COLUMN(roles, PG_TEXT_ARRAY, NOT_NULL, "Roles that the user has.") \
+	COLUMN(is_admin, PG_BOOL, NOT_NULL, \
+		   "Whether the user has the role root, which permits everything.") \
+	COLUMN(has_password, PG_BOOL, NOT_NULL, \
+		   "Whether the user may log in with a password.") \
+	COLUMN( \
+		credential_revision, PG_INT8, NOT_NULL, \
+		"Revision at which the password was set; older tokens are invalid.") \
+	COLUMN( \
+		password_scheme, PG_TEXT, NULLABLE, \
+		"How the password is hashed: algorithm, version and cost.  The hash itself is never shown.") \
+	COLUMN(last_login, PG_TIMESTAMPTZ, NULLABLE, \
+		   "Time of the last password login; can be up to an hour too early.") \
+	COLUMN( \
+		last_used, PG_TIMESTAMPTZ, NULLABLE, \
+		"Time of the last request, with the same precision; NULL: none since known_since.") \
+	KNOWN_SINCE_COLUMN(COLUMN) \
+	COLUMN(can_login, PG_BOOL, NOT_NULL, \
+		   "False after ALTER USER ... NOLOGIN: all credentials are refused.") \
+	COLUMN(has_old_password, PG_BOOL, NOT_NULL, \
+		   "Whether the previous password is retained.") \
+	COLUMN( \
+		old_password_until, PG_TIMESTAMPTZ, NULLABLE, \
+		"When the retained password expires; NULL: never, or there is none.") \
+	COLUMN( \
+		is_external, PG_BOOL, NOT_NULL, \
+		"Whether the roles come from a module; such a user is listed only while disabled.")
+ROW_DEFINE(UsersRow, users_columns, USERS_COLUMNS);
 
 /*
  * The next row of users.  The row names the scheme of the password hash, never
  * the hash.
  */
 static RowStep
-users_next(RowScan *scan, RowValue *row)
+users_next(RowScan *scan, void *out)
 {
+	UsersRow *row = out;
 	AuthScan *s = scan->state;
 	const UserEntry *user;
 	const UsageEntry *usage;
@@ -85,57 +115,24 @@ users_next(RowScan *scan, RowValue *row)
 		arraytext_add(&roles, &role);
 	arraytext_end(&roles);
 	scan->rowid = (int64_t) (intptr_t) s->item;
-	row[0] = row_stored(cowitem_key(s->item));
-	row[1] = row_text(buf_bytes(&roles));
-	row[2] = row_number(user->is_admin);
-	row[3] = row_number(user->phc_len > 0);
-	row[4] = row_number((int64_t) user->cred_rev);
+	row->name = row_stored(cowitem_key(s->item));
+	row->roles = row_text(buf_bytes(&roles));
+	row->is_admin = row_number(user->is_admin);
+	row->has_password = row_number(user->phc_len > 0);
+	row->credential_revision = row_number((int64_t) user->cred_rev);
 	if (user->phc_scheme[0] != '\0')
-		row[5] = row_text(bytes_from_cstr(user->phc_scheme));
+		row->password_scheme = row_text(bytes_from_cstr(user->phc_scheme));
 	usage = usage_of_user(scan->view->version, cowitem_key(s->item));
-	row[6] = row_seconds(usage_last_s(usage, USAGE_LOGIN, NULL));
-	row[7] = row_seconds(usage != NULL ? usage->last_s : 0);
-	row[8] = row_seconds(usage_since_s(scan->view->version, usage));
-	row[9] = row_number(!user->no_login);
-	row[10] = row_number(user->old_until_s != 0);
+	row->last_login = row_seconds(usage_last_s(usage, USAGE_LOGIN, NULL));
+	row->last_used = row_seconds(usage != NULL ? usage->last_s : 0);
+	row->known_since = row_seconds(usage_since_s(scan->view->version, usage));
+	row->can_login = row_number(!user->no_login);
+	row->has_old_password = row_number(user->old_until_s != 0);
 	if (user->old_until_s != (int64_t) CLOCK_MAX_S)
-		row[11] = row_seconds(user->old_until_s);
-	row[12] = row_number(user->is_external);
+		row->old_password_until = row_seconds(user->old_until_s);
+	row->is_external = row_number(user->is_external);
 	return ROW_FOUND;
 }
-
-static const RowColumn users_columns[] = {
-	ROW_COLUMN("name", PG_TEXT, "The user's name."),
-	ROW_COLUMN("roles", PG_TEXT_ARRAY, "Roles that the user has."),
-	ROW_COLUMN("is_admin", PG_BOOL,
-			   "Whether the user has the role root, which permits everything."),
-	ROW_COLUMN("has_password", PG_BOOL,
-			   "Whether the user may log in with a password."),
-	ROW_COLUMN(
-		"credential_revision", PG_INT8,
-		"Revision at which the password was set; older tokens are invalid."),
-	ROW_COLUMN_OR_NULL(
-		"password_scheme", PG_TEXT,
-		"How the password is hashed: algorithm, version and cost.  The hash itself is never shown."),
-	ROW_COLUMN_OR_NULL(
-		"last_login", PG_TIMESTAMPTZ,
-		"Time of the last password login; can be up to an hour too early."),
-	ROW_COLUMN_OR_NULL(
-		"last_used", PG_TIMESTAMPTZ,
-		"Time of the last request, with the same precision; NULL: none since known_since."),
-	COLUMN_KNOWN_SINCE,
-	ROW_COLUMN(
-		"can_login", PG_BOOL,
-		"False after ALTER USER ... NOLOGIN: all credentials are refused."),
-	ROW_COLUMN("has_old_password", PG_BOOL,
-			   "Whether the previous password is retained."),
-	ROW_COLUMN_OR_NULL(
-		"old_password_until", PG_TIMESTAMPTZ,
-		"When the retained password expires; NULL: never, or there is none."),
-	ROW_COLUMN(
-		"is_external", PG_BOOL,
-		"Whether the roles come from a module; such a user is listed only while disabled."),
-};
 
 const RowSource table_users = {
 	.schema = "public",
@@ -143,7 +140,7 @@ const RowSource table_users = {
 	.oid = 20003,
 	.comment = "Users.",
 	ROW_COLUMNS(users_columns),
-	.key_column = 1,
+	.key_column = ROW_COLUMN_NUMBER(UsersRow, name),
 	.is_sorted = true,
 	.usual_rows = 100,
 	.state_bytes = sizeof(AuthScan),
@@ -152,9 +149,17 @@ const RowSource table_users = {
 
 /* ---- roles ---- */
 
+#define ROLES_COLUMNS(COLUMN) \
+	COLUMN(name, PG_TEXT, NOT_NULL, "The role's name.") \
+	COLUMN( \
+		permissions, PG_INT8, NOT_NULL, \
+		"Number of permissions that the role has (see the permissions table).")
+ROW_DEFINE(RolesRow, roles_columns, ROLES_COLUMNS);
+
 static RowStep
-roles_next(RowScan *scan, RowValue *row)
+roles_next(RowScan *scan, void *out)
 {
+	RolesRow *row = out;
 	AuthScan *s = scan->state;
 
 	if (!next_item(scan, &scan->view->version->roles))
@@ -162,18 +167,11 @@ roles_next(RowScan *scan, RowValue *row)
 	if (!row_access_role(scan->view, cowitem_key(s->item)))
 		return ROW_HIDDEN;
 	scan->rowid = (int64_t) (intptr_t) s->item;
-	row[0] = row_stored(cowitem_key(s->item));
-	row[1] = row_number(
+	row->name = row_stored(cowitem_key(s->item));
+	row->permissions = row_number(
 		(int64_t) container_of(s->item, RoleEntry, item)->perms.nitems);
 	return ROW_FOUND;
 }
-
-static const RowColumn roles_columns[] = {
-	ROW_COLUMN("name", PG_TEXT, "The role's name."),
-	ROW_COLUMN(
-		"permissions", PG_INT8,
-		"Number of permissions that the role has (see the permissions table)."),
-};
 
 const RowSource table_roles = {
 	.schema = "public",
@@ -181,7 +179,7 @@ const RowSource table_roles = {
 	.oid = 20004,
 	.comment = "Roles.",
 	ROW_COLUMNS(roles_columns),
-	.key_column = 1,
+	.key_column = ROW_COLUMN_NUMBER(RolesRow, name),
 	.is_sorted = true,
 	.usual_rows = 100,
 	.state_bytes = sizeof(AuthScan),
@@ -190,27 +188,28 @@ const RowSource table_roles = {
 
 /* ---- memberships ---- */
 
+#define MEMBERSHIPS_COLUMNS(COLUMN) \
+	COLUMN(username, PG_TEXT, NOT_NULL, "A user.") \
+	COLUMN(role, PG_TEXT, NOT_NULL, "A role that the user has.") \
+	VALID_UNTIL_COLUMN(COLUMN)
+ROW_DEFINE(MembershipsRow, memberships_columns, MEMBERSHIPS_COLUMNS);
+
 /* The next row of memberships: one role of a user. */
 static RowStep
-memberships_next(RowScan *scan, RowValue *row)
+memberships_next(RowScan *scan, void *out)
 {
+	MembershipsRow *row = out;
 	AuthScan *s = scan->state;
 
 	if (next_role(s))
 	{
-		row[0] = row_stored(s->user);
-		row[1] = row_stored(s->role_name);
-		row[2] = row_seconds(s->until_s);
+		row->username = row_stored(s->user);
+		row->role = row_stored(s->role_name);
+		row->valid_until = row_seconds(s->until_s);
 		return ROW_FOUND;
 	}
 	return next_user(scan) ? ROW_HIDDEN : ROW_END;
 }
-
-static const RowColumn memberships_columns[] = {
-	ROW_COLUMN("username", PG_TEXT, "A user."),
-	ROW_COLUMN("role", PG_TEXT, "A role that the user has."),
-	COLUMN_VALID_UNTIL,
-};
 
 const RowSource table_memberships = {
 	.schema = "public",
@@ -225,18 +224,49 @@ const RowSource table_memberships = {
 
 /* ---- permissions ---- */
 
+#define GRANT_COLUMNS(COLUMN) \
+	COLUMN(access, PG_TEXT, NOT_NULL, "READ, WRITE or READWRITE.") \
+	COLUMN(keys, PG_TEXT, NOT_NULL, "The keys, in GRANT syntax.") \
+	COLUMN(range_begin, PG_TEXT, NOT_NULL, "The first key.") \
+	COLUMN( \
+		range_end, PG_TEXT, NULLABLE, \
+		"The exclusive end of the range; NULL: a single key, or no upper bound.")
+
+#define PERMISSIONS_COLUMNS(COLUMN) \
+	COLUMN(role, PG_TEXT, NOT_NULL, "A role.") \
+	GRANT_COLUMNS(COLUMN)
+ROW_DEFINE(PermissionsRow, permissions_columns, PERMISSIONS_COLUMNS);
+
+/* Describe a permission of the current role. */
+static PermissionsRow
+describe_permission(RowScan *scan, uint32_t type, const KeyRange *range)
+{
+	const AuthScan *s = scan->state;
+	PermissionsRow row = {
+		.role = row_stored(s->role_name),
+		.access = row_literal(
+			type < lengthof(access_names) ? access_names[type] : "unknown"),
+		.keys = rowsource_keys(scan, range),
+		.range_begin = row_stored(range->begin),
+	};
+
+	if (range->kind == KEYRANGE_SPAN)
+		row.range_end = row_stored(range->end);
+	return row;
+}
+
 /* The next row of permissions: one grant of a role. */
 static RowStep
-permissions_next(RowScan *scan, RowValue *row)
+permissions_next(RowScan *scan, void *out)
 {
+	PermissionsRow *row = out;
 	AuthScan *s = scan->state;
 	uint32_t type;
 	KeyRange range;
 
 	if (s->has_perms && role_perms_next(&s->perms, &type, &range))
 	{
-		row[0] = row_stored(s->role_name);
-		put_permission(scan, row + 1, type, &range);
+		*row = describe_permission(scan, type, &range);
 		return ROW_FOUND;
 	}
 	if (!next_item(scan, &scan->view->version->roles))
@@ -246,19 +276,6 @@ permissions_next(RowScan *scan, RowValue *row)
 		open_role(s, scan->view, cowitem_key(s->item));
 	return ROW_HIDDEN;
 }
-
-#define PERMISSION_COLUMNS \
-	ROW_COLUMN("access", PG_TEXT, "READ, WRITE or READWRITE."), \
-		ROW_COLUMN("keys", PG_TEXT, "The keys, in GRANT syntax."), \
-		ROW_COLUMN("range_begin", PG_TEXT, "The first key."), \
-		ROW_COLUMN_OR_NULL( \
-			"range_end", PG_TEXT, \
-			"The exclusive end of the range; NULL: a single key, or no upper bound.")
-
-static const RowColumn permissions_columns[] = {
-	ROW_COLUMN("role", PG_TEXT, "A role."),
-	PERMISSION_COLUMNS,
-};
 
 const RowSource table_permissions = {
 	.schema = "public",
@@ -273,12 +290,41 @@ const RowSource table_permissions = {
 
 /* ---- effective_permissions ---- */
 
+#define EFFECTIVE_COLUMNS(COLUMN) \
+	COLUMN(username, PG_TEXT, NOT_NULL, "A user.") \
+	GRANT_COLUMNS(COLUMN) \
+	COLUMN(role, PG_TEXT, NOT_NULL, "The role that grants this permission.") \
+	COLUMN( \
+		last_used, PG_TIMESTAMPTZ, NULLABLE, \
+		"When the user last used the permission; can be up to an hour too early.  NULL: not since known_since.") \
+	COLUMN(used_access, PG_TEXT, NULLABLE, \
+		   "What the user did with these keys: READ, WRITE or READWRITE.") \
+	COLUMN(is_approximate, PG_BOOL, NOT_NULL, \
+		   "Whether last_used may reflect the use of other keys nearby.") \
+	KNOWN_SINCE_COLUMN(COLUMN) \
+	VALID_UNTIL_COLUMN(COLUMN)
+ROW_DEFINE(EffectiveRow, effective_columns, EFFECTIVE_COLUMNS);
+
+/* Fill in the columns that this table shares with the table permissions. */
+static void
+put_permission(RowScan *scan, EffectiveRow *row, uint32_t type,
+			   const KeyRange *range)
+{
+	const PermissionsRow permission = describe_permission(scan, type, range);
+
+	row->role = permission.role;
+	row->access = permission.access;
+	row->keys = permission.keys;
+	row->range_begin = permission.range_begin;
+	row->range_end = permission.range_end;
+}
+
 /*
  * Fill in a row for a permission of the current role.  A merged range that
  * reaches beyond the permission does not prove that the permission was used.
  */
 static RowStep
-put_effective(RowScan *scan, RowValue *row, uint32_t type,
+put_effective(RowScan *scan, EffectiveRow *row, uint32_t type,
 			  const KeyRange *range)
 {
 	const AuthScan *s = scan->state;
@@ -308,48 +354,47 @@ put_effective(RowScan *scan, RowValue *row, uint32_t type,
 			(is_root || !item.is_merged || keyrange_covers(range, &item.keys)))
 			proven_s = item.last_s;
 	}
-	put_permission(scan, row + 1, type, range);
-	row[5] = row_stored(s->role_name);
-	row[6] = row_seconds(last_s);
+	put_permission(scan, row, type, range);
+	row->last_used = row_seconds(last_s);
 	if (is_used[USAGE_READ] || is_used[USAGE_WRITE])
-		row[7] = row_literal(access_names[!is_used[USAGE_WRITE] ? PERM_READ :
-										  is_used[USAGE_READ] ? PERM_READWRITE :
-																PERM_WRITE]);
-	row[8] = row_number(proven_s < last_s);
-	row[9] = row_seconds(usage_since_s(scan->view->version, usage));
-	row[10] = row_seconds(s->until_s);
+		row->used_access =
+			row_literal(access_names[!is_used[USAGE_WRITE] ? PERM_READ :
+									 is_used[USAGE_READ]   ? PERM_READWRITE :
+															 PERM_WRITE]);
+	row->is_approximate = row_number(proven_s < last_s);
+	row->known_since = row_seconds(usage_since_s(scan->view->version, usage));
+	row->valid_until = row_seconds(s->until_s);
 	return ROW_FOUND;
 }
 
 /* Fill in the row of the role clav_snapshot: a snapshot contains all values. */
 static RowStep
-put_snapshot(RowScan *scan, RowValue *row)
+put_snapshot(RowScan *scan, EffectiveRow *row)
 {
 	const AuthScan *s = scan->state;
 	const UsageEntry *usage = usage_of_user(scan->view->version, s->user);
 	const int64_t last_s = usage_last_s(usage, USAGE_SNAPSHOT, NULL);
 
-	put_permission(scan, row + 1, PERM_READ,
-				   &(KeyRange) {.kind = KEYRANGE_FROM});
-	row[5] = row_stored(s->role_name);
-	row[6] = row_seconds(last_s);
+	put_permission(scan, row, PERM_READ, &(KeyRange) {.kind = KEYRANGE_FROM});
+	row->last_used = row_seconds(last_s);
 	if (last_s != 0)
-		row[7] = row_literal(access_names[PERM_READ]);
-	row[8] = row_number(false);
-	row[9] = row_seconds(usage_since_s(scan->view->version, usage));
-	row[10] = row_seconds(s->until_s);
+		row->used_access = row_literal(access_names[PERM_READ]);
+	row->is_approximate = row_number(false);
+	row->known_since = row_seconds(usage_since_s(scan->view->version, usage));
+	row->valid_until = row_seconds(s->until_s);
 	return ROW_FOUND;
 }
 
 /* The next row of effective_permissions: one grant of one role of a user. */
 static RowStep
-effective_next(RowScan *scan, RowValue *row)
+effective_next(RowScan *scan, void *out)
 {
+	EffectiveRow *row = out;
 	AuthScan *s = scan->state;
 	uint32_t type;
 	KeyRange range;
 
-	row[0] = row_stored(s->user);
+	row->username = row_stored(s->user);
 	if (s->has_perms && role_perms_next(&s->perms, &type, &range))
 		return put_effective(scan, row, type, &range);
 	s->has_perms = false;
@@ -365,22 +410,6 @@ effective_next(RowScan *scan, RowValue *row)
 	return ROW_HIDDEN;
 }
 
-static const RowColumn effective_columns[] = {
-	ROW_COLUMN("username", PG_TEXT, "A user."),
-	PERMISSION_COLUMNS,
-	ROW_COLUMN("role", PG_TEXT, "The role that grants this permission."),
-	ROW_COLUMN_OR_NULL(
-		"last_used", PG_TIMESTAMPTZ,
-		"When the user last used the permission; can be up to an hour too early.  NULL: not since known_since."),
-	ROW_COLUMN_OR_NULL(
-		"used_access", PG_TEXT,
-		"What the user did with these keys: READ, WRITE or READWRITE."),
-	ROW_COLUMN("is_approximate", PG_BOOL,
-			   "Whether last_used may reflect the use of other keys nearby."),
-	COLUMN_KNOWN_SINCE,
-	COLUMN_VALID_UNTIL,
-};
-
 const RowSource table_effective_permissions = {
 	.schema = "public",
 	.name = "effective_permissions",
@@ -394,10 +423,20 @@ const RowSource table_effective_permissions = {
 
 /* ---- prefix_limits ---- */
 
+#define PREFIX_LIMITS_COLUMNS(COLUMN) \
+	COLUMN(prefix, PG_TEXT, NOT_NULL, "A key prefix.") \
+	COLUMN(max_bytes, PG_INT8, NOT_NULL, \
+		   "Users without the role root may fill the prefix up to this size.") \
+	COLUMN( \
+		used_bytes, PG_INT8, NOT_NULL, \
+		"Bytes currently stored under the prefix, including history that is not yet compacted.")
+ROW_DEFINE(PrefixLimitsRow, prefix_limits_columns, PREFIX_LIMITS_COLUMNS);
+
 /* Users see the limits on the keys that they can write. */
 static RowStep
-prefix_limits_next(RowScan *scan, RowValue *row)
+prefix_limits_next(RowScan *scan, void *out)
 {
+	PrefixLimitsRow *row = out;
 	const RowView *view = scan->view;
 	AuthScan *s = scan->state;
 	MemContext *mcx = rowsource_row_memory(scan);
@@ -412,21 +451,11 @@ prefix_limits_next(RowScan *scan, RowValue *row)
 		!explain_permits_part(view->version, view->identity, ACCESS_WRITE,
 							  &keys, mcx))
 		return ROW_HIDDEN;
-	row[0] = row_stored(cowitem_key(s->item));
-	row[1] = row_number(limit->max_bytes);
-	row[2] = row_number((int64_t) atomic_load(&limit->used_bytes));
+	row->prefix = row_stored(cowitem_key(s->item));
+	row->max_bytes = row_number(limit->max_bytes);
+	row->used_bytes = row_number((int64_t) atomic_load(&limit->used_bytes));
 	return ROW_FOUND;
 }
-
-static const RowColumn prefix_limits_columns[] = {
-	ROW_COLUMN("prefix", PG_TEXT, "A key prefix."),
-	ROW_COLUMN(
-		"max_bytes", PG_INT8,
-		"Users without the role root may fill the prefix up to this size."),
-	ROW_COLUMN(
-		"used_bytes", PG_INT8,
-		"Bytes currently stored under the prefix, including history that is not yet compacted."),
-};
 
 const RowSource table_prefix_limits = {
 	.schema = "public",
@@ -461,10 +490,28 @@ may_see_used_keys(const RowView *view, const KeyRange *keys)
 			!policy_denies(view->identity->policy, POLICY_READ, keys));
 }
 
+#define USAGE_COLUMNS(COLUMN) \
+	COLUMN(username, PG_TEXT, NULLABLE, \
+		   "A user; NULL: unauthenticated clients.") \
+	COLUMN(address, PG_TEXT, NULLABLE, \
+		   "Where unauthenticated clients connected from.") \
+	COLUMN( \
+		access, PG_TEXT, NOT_NULL, \
+		"READ, WRITE, LOGIN, ANY USER, or the predefined role that the calls require.") \
+	COLUMN(keys, PG_TEXT, NULLABLE, "The keys, in GRANT syntax.") \
+	COLUMN(is_merged, PG_BOOL, NOT_NULL, \
+		   "Whether only some of these keys were used.") \
+	COLUMN(first_used, PG_TIMESTAMPTZ, NOT_NULL, "Time of the first use.") \
+	COLUMN(last_used, PG_TIMESTAMPTZ, NOT_NULL, \
+		   "Time of the last use; can be up to an hour too early.") \
+	KNOWN_SINCE_COLUMN(COLUMN)
+ROW_DEFINE(UsageRow, usage_columns, USAGE_COLUMNS);
+
 /* The next row of usage. */
 static RowStep
-usage_next(RowScan *scan, RowValue *row)
+usage_next(RowScan *scan, void *out)
 {
+	UsageRow *row = out;
 	const RowView *view = scan->view;
 	UsageScan *s = scan->state;
 	UsageItem item;
@@ -486,33 +533,19 @@ usage_next(RowScan *scan, RowValue *row)
 	}
 	if (item.kind <= USAGE_WRITE && !may_see_used_keys(view, &item.keys))
 		return ROW_HIDDEN;
-	row[usage_is_of_user(s->entry) ? 0 : 1] = row_stored(usage_name(s->entry));
-	row[2] = row_literal(usagekind_name(item.kind));
+	if (usage_is_of_user(s->entry))
+		row->username = row_stored(usage_name(s->entry));
+	else
+		row->address = row_stored(usage_name(s->entry));
+	row->access = row_literal(usagekind_name(item.kind));
 	if (item.kind <= USAGE_WRITE)
-		row[3] = rowsource_keys(scan, &item.keys);
-	row[4] = row_number(item.is_merged);
-	row[5] = row_seconds(item.first_s);
-	row[6] = row_seconds(item.last_s);
-	row[7] = row_seconds(s->entry->since_s);
+		row->keys = rowsource_keys(scan, &item.keys);
+	row->is_merged = row_number(item.is_merged);
+	row->first_used = row_seconds(item.first_s);
+	row->last_used = row_seconds(item.last_s);
+	row->known_since = row_seconds(s->entry->since_s);
 	return ROW_FOUND;
 }
-
-static const RowColumn usage_columns[] = {
-	ROW_COLUMN_OR_NULL("username", PG_TEXT,
-					   "A user; NULL: unauthenticated clients."),
-	ROW_COLUMN_OR_NULL("address", PG_TEXT,
-					   "Where unauthenticated clients connected from."),
-	ROW_COLUMN(
-		"access", PG_TEXT,
-		"READ, WRITE, LOGIN, ANY USER, or the predefined role that the calls require."),
-	ROW_COLUMN_OR_NULL("keys", PG_TEXT, "The keys, in GRANT syntax."),
-	ROW_COLUMN("is_merged", PG_BOOL,
-			   "Whether only some of these keys were used."),
-	ROW_COLUMN("first_used", PG_TIMESTAMPTZ, "Time of the first use."),
-	ROW_COLUMN("last_used", PG_TIMESTAMPTZ,
-			   "Time of the last use; can be up to an hour too early."),
-	COLUMN_KNOWN_SINCE,
-};
 
 const RowSource table_usage = {
 	.schema = "public",
@@ -603,17 +636,4 @@ open_role(AuthScan *s, const RowView *view, Bytes name)
 	s->has_perms = role != NULL;
 	if (role != NULL)
 		role_perms_begin(role, &s->perms);
-}
-
-/* Fill in PERMISSION_COLUMNS. */
-static void
-put_permission(RowScan *scan, RowValue *row, uint32_t type,
-			   const KeyRange *range)
-{
-	row[0] = row_literal(type < lengthof(access_names) ? access_names[type] :
-														 "unknown");
-	row[1] = rowsource_keys(scan, range);
-	row[2] = row_stored(range->begin);
-	if (range->kind == KEYRANGE_SPAN)
-		row[3] = row_stored(range->end);
 }

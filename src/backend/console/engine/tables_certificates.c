@@ -29,36 +29,36 @@ certificates_begin(RowScan *scan)
 		expiry_read(&s->validity);
 }
 
+#define CERTIFICATES_COLUMNS(COLUMN) \
+	COLUMN(setting, PG_TEXT, NOT_NULL, "The setting that names the file.") \
+	COLUMN(kind, PG_TEXT, NOT_NULL, "certificate or revocation list.") \
+	COLUMN( \
+		subject, PG_TEXT, NOT_NULL, \
+		"The subject of a certificate, or the issuer of a revocation list.") \
+	COLUMN(serial, PG_TEXT, NULLABLE, \
+		   "A certificate's serial number, in hexadecimal.") \
+	COLUMN(expires, PG_TIMESTAMPTZ, NOT_NULL, \
+		   "When the certificate expires, or the list is due to be replaced.")
+ROW_DEFINE(CertificatesRow, certificates_columns, CERTIFICATES_COLUMNS);
+
 static RowStep
-certificates_next(RowScan *scan, RowValue *row)
+certificates_next(RowScan *scan, void *out)
 {
+	CertificatesRow *row = out;
 	CertificatesScan *s = scan->state;
 	const ValidityDate *date;
 
 	if (s->i >= s->validity.n)
 		return ROW_END;
 	date = &s->validity.dates[s->i++];
-	row[0] = row_text(bytes_from_cstr(date->setting));
-	row[1] = row_literal(date->is_list ? "revocation list" : "certificate");
-	row[2] = row_text(bytes_from_cstr(date->subject));
+	row->setting = row_text(bytes_from_cstr(date->setting));
+	row->kind = row_literal(date->is_list ? "revocation list" : "certificate");
+	row->subject = row_text(bytes_from_cstr(date->subject));
 	if (!date->is_list)
-		row[3] = row_text(bytes_from_cstr(date->serial));
-	row[4] = row_time(date->until_s * 1000);
+		row->serial = row_text(bytes_from_cstr(date->serial));
+	row->expires = row_time(date->until_s * 1000);
 	return ROW_FOUND;
 }
-
-static const RowColumn certificates_columns[] = {
-	ROW_COLUMN("setting", PG_TEXT, "The setting that names the file."),
-	ROW_COLUMN("kind", PG_TEXT, "certificate or revocation list."),
-	ROW_COLUMN(
-		"subject", PG_TEXT,
-		"The subject of a certificate, or the issuer of a revocation list."),
-	ROW_COLUMN_OR_NULL("serial", PG_TEXT,
-					   "A certificate's serial number, in hexadecimal."),
-	ROW_COLUMN(
-		"expires", PG_TIMESTAMPTZ,
-		"When the certificate expires, or the list is due to be replaced."),
-};
 
 const RowSource table_certificates = {
 	.schema = "public",
@@ -79,10 +79,20 @@ typedef struct RevokedScan
 	bool has_begun;
 } RevokedScan;
 
+#define REVOKED_COLUMNS(COLUMN) \
+	COLUMN(serial, PG_TEXT, NOT_NULL, "The serial number, in hexadecimal.") \
+	COLUMN(issuer, PG_TEXT, NOT_NULL, \
+		   "The issuer, as the statement spelled it.") \
+	COLUMN(revoked_at, PG_TIMESTAMPTZ, NOT_NULL, "When it was revoked.") \
+	COLUMN(revoked_by, PG_TEXT, NOT_NULL, \
+		   "Who revoked it; empty: no user was logged in.")
+ROW_DEFINE(RevokedRow, revoked_columns, REVOKED_COLUMNS);
+
 /* The next revocation, for administrators and auditors. */
 static RowStep
-revoked_next(RowScan *scan, RowValue *row)
+revoked_next(RowScan *scan, void *out)
 {
+	RevokedRow *row = out;
 	RevokedScan *s = scan->state;
 	const CowTree *tree = &scan->view->version->revoked_certificates;
 	const CowItem *item = s->has_begun ?
@@ -94,20 +104,12 @@ revoked_next(RowScan *scan, RowValue *row)
 	if (item == NULL || !row_access_auditor(scan->view))
 		return ROW_END;
 	revoked = container_of(item, RevokedCert, item);
-	row[0] = row_text(revoked->certificate.serial);
-	row[1] = row_text(revoked->certificate.issuer);
-	row[2] = row_time(revoked->certificate.at_s * 1000);
-	row[3] = row_bytes(revoked->revoked_by);
+	row->serial = row_text(revoked->certificate.serial);
+	row->issuer = row_text(revoked->certificate.issuer);
+	row->revoked_at = row_time(revoked->certificate.at_s * 1000);
+	row->revoked_by = row_bytes(revoked->revoked_by);
 	return ROW_FOUND;
 }
-
-static const RowColumn revoked_columns[] = {
-	ROW_COLUMN("serial", PG_TEXT, "The serial number, in hexadecimal."),
-	ROW_COLUMN("issuer", PG_TEXT, "The issuer, as the statement spelled it."),
-	ROW_COLUMN("revoked_at", PG_TIMESTAMPTZ, "When it was revoked."),
-	ROW_COLUMN("revoked_by", PG_TEXT,
-			   "Who revoked it; empty: no user was logged in."),
-};
 
 const RowSource table_revoked_certificates = {
 	.schema = "public",

@@ -50,23 +50,63 @@ hex_id(RowScan *scan, uint64_t id)
 
 /* ---- members ---- */
 
+#define MEMBERS_COLUMNS(COLUMN) \
+	COLUMN(id, PG_TEXT, NOT_NULL, "The member's id, in hexadecimal.") \
+	COLUMN(name, PG_TEXT, NOT_NULL, \
+		   "Its name; empty: it has not started yet.") \
+	COLUMN(peer_urls, PG_TEXT, NOT_NULL, "Where other members reach it.") \
+	COLUMN(client_urls, PG_TEXT, NOT_NULL, "Where clients reach it.") \
+	COLUMN(is_learner, PG_BOOL, NOT_NULL, \
+		   "Whether it is a learner, which cannot vote until it is promoted.") \
+	COLUMN(is_leader, PG_BOOL, NOT_NULL, \
+		   "Whether it is the leader, as far as this member knows.") \
+	COLUMN( \
+		is_this, PG_BOOL, NOT_NULL, \
+		"Whether it is the member that runs the query.  The next four columns are filled only for that member.") \
+	COLUMN(term, PG_INT8, NULLABLE, "Its raft term.") \
+	COLUMN(last_index, PG_INT8, NULLABLE, "The last entry of its log.") \
+	COLUMN(commit_index, PG_INT8, NULLABLE, "The last committed entry.") \
+	COLUMN(applied_index, PG_INT8, NULLABLE, "The last applied entry.") \
+	COLUMN(has_vote, PG_BOOL, NULLABLE, \
+		   "Whether it votes.  A new member votes once it has caught up.") \
+	COLUMN(is_connected, PG_BOOL, NULLABLE, \
+		   "Whether the member that runs the query can reach it.") \
+	COLUMN( \
+		match_index, PG_INT8, NULLABLE, \
+		"The last entry that it has stored, as last reported by the leader.") \
+	COLUMN( \
+		lag, PG_INT8, NULLABLE, \
+		"Number of entries by which it lags the most advanced member in that report.") \
+	COLUMN(data_format, PG_INT8, NOT_NULL, \
+		   "The data format that the cluster uses.") \
+	COLUMN(release, PG_TEXT, NULLABLE, "The release that the member runs.") \
+	COLUMN(newest_format, PG_INT8, NULLABLE, \
+		   "The newest data format that this release supports.") \
+	COLUMN( \
+		policy_difference, PG_TEXT, NULLABLE, \
+		"The parts of its access policy that differ from those of the member that runs the query.") \
+	COLUMN(is_encrypted, PG_BOOL, NULLABLE, \
+		   "Whether it encrypts its data at rest.")
+ROW_DEFINE(MembersRow, members_columns, MEMBERS_COLUMNS);
+
 /* The columns from has_vote on.  They stay NULL until raft has the member. */
 static void
-put_progress(RowValue *row, const MemberStatus *member)
+put_progress(MembersRow *row, const MemberStatus *member)
 {
 	if (member == NULL)
 		return;
-	row[0] = row_number(atomic_load(&member->is_voter));
-	row[1] = row_number(atomic_load(&member->connected_since_ms) != 0);
-	row[2] = row_number((int64_t) atomic_load(&member->match_index));
-	row[3] = row_number((int64_t) member_lag(member));
+	row->has_vote = row_number(atomic_load(&member->is_voter));
+	row->is_connected =
+		row_number(atomic_load(&member->connected_since_ms) != 0);
+	row->match_index = row_number((int64_t) atomic_load(&member->match_index));
+	row->lag = row_number((int64_t) member_lag(member));
 }
 
 /*
  * The columns from release on.  They stay NULL unless the member is connected.
  */
 static void
-put_report(RowScan *scan, RowValue *row, const MemberStatus *member)
+put_report(RowScan *scan, MembersRow *row, const MemberStatus *member)
 {
 	MemContext *mcx = rowsource_row_memory(scan);
 	uint32_t format = member != NULL ? atomic_load(&member->newest_format) : 0;
@@ -76,13 +116,14 @@ put_report(RowScan *scan, RowValue *row, const MemberStatus *member)
 	if (format == 0)
 		return;
 	member_release(member, release);
-	row[0] = row_text(bytes_from_cstr(mcx_strdup(mcx, release)));
-	row[1] = row_number(format);
+	row->release = row_text(bytes_from_cstr(mcx_strdup(mcx, release)));
+	row->newest_format = row_number(format);
 	buf_init(&parts, mcx);
 	memberpolicy_put_part_names(atomic_load(&member->policy_difference),
 								&parts);
-	row[2] = parts.len > 0 ? row_text(buf_bytes(&parts)) : row_literal("");
-	row[3] =
+	row->policy_difference =
+		parts.len > 0 ? row_text(buf_bytes(&parts)) : row_literal("");
+	row->is_encrypted =
 		row_number(atomic_load(&member->encryption) == MEMBER_ENCRYPTION_ON);
 }
 
@@ -91,8 +132,9 @@ put_report(RowScan *scan, RowValue *row, const MemberStatus *member)
  * positions of its log.
  */
 static RowStep
-members_next(RowScan *scan, RowValue *row)
+members_next(RowScan *scan, void *out)
 {
+	MembersRow *row = out;
 	const RaftStatus *status = raftstatus_get();
 	const CowItem *item = next_item(scan, &scan->view->version->members);
 	MemberInfo info;
@@ -101,64 +143,26 @@ members_next(RowScan *scan, RowValue *row)
 		!row_access(scan->view, (AccessOp) {.need = NEED_IDENTITY}))
 		return ROW_END;
 	info = member_info(container_of(item, MemberEntry, item));
-	row[0] = hex_id(scan, info.id);
-	row[1] = row_stored(info.name);
-	row[2] = row_stored(info.peer_urls);
-	row[3] = row_stored(info.client_urls);
-	row[4] = row_number(info.is_learner);
-	row[5] = row_number(info.id == atomic_load(&status->leader_id));
-	row[6] = row_number(info.id == atomic_load(&status->member_id));
-	put_progress(&row[11], member_status(info.id));
-	row[15] = row_number(scan->view->version->format);
-	put_report(scan, &row[16], member_status(info.id));
+	row->id = hex_id(scan, info.id);
+	row->name = row_stored(info.name);
+	row->peer_urls = row_stored(info.peer_urls);
+	row->client_urls = row_stored(info.client_urls);
+	row->is_learner = row_number(info.is_learner);
+	row->is_leader = row_number(info.id == atomic_load(&status->leader_id));
+	row->is_this = row_number(info.id == atomic_load(&status->member_id));
+	put_progress(row, member_status(info.id));
+	row->data_format = row_number(scan->view->version->format);
+	put_report(scan, row, member_status(info.id));
 	if (info.id != atomic_load(&status->member_id))
 		return ROW_FOUND;
-	row[7] = row_number((int64_t) atomic_load(&status->term));
-	row[8] = row_number((int64_t) atomic_load(&status->last_index));
-	row[9] = row_number((int64_t) atomic_load(&status->commit_index));
-	row[10] = row_number((int64_t) scan->view->version->applied_index);
+	row->term = row_number((int64_t) atomic_load(&status->term));
+	row->last_index = row_number((int64_t) atomic_load(&status->last_index));
+	row->commit_index =
+		row_number((int64_t) atomic_load(&status->commit_index));
+	row->applied_index =
+		row_number((int64_t) scan->view->version->applied_index);
 	return ROW_FOUND;
 }
-
-static const RowColumn members_columns[] = {
-	ROW_COLUMN("id", PG_TEXT, "The member's id, in hexadecimal."),
-	ROW_COLUMN("name", PG_TEXT, "Its name; empty: it has not started yet."),
-	ROW_COLUMN("peer_urls", PG_TEXT, "Where other members reach it."),
-	ROW_COLUMN("client_urls", PG_TEXT, "Where clients reach it."),
-	ROW_COLUMN(
-		"is_learner", PG_BOOL,
-		"Whether it is a learner, which cannot vote until it is promoted."),
-	ROW_COLUMN("is_leader", PG_BOOL,
-			   "Whether it is the leader, as far as this member knows."),
-	ROW_COLUMN(
-		"is_this", PG_BOOL,
-		"Whether it is the member that runs the query.  The next four columns are filled only for that member."),
-	ROW_COLUMN_OR_NULL("term", PG_INT8, "Its raft term."),
-	ROW_COLUMN_OR_NULL("last_index", PG_INT8, "The last entry of its log."),
-	ROW_COLUMN_OR_NULL("commit_index", PG_INT8, "The last committed entry."),
-	ROW_COLUMN_OR_NULL("applied_index", PG_INT8, "The last applied entry."),
-	ROW_COLUMN_OR_NULL(
-		"has_vote", PG_BOOL,
-		"Whether it votes.  A new member votes once it has caught up."),
-	ROW_COLUMN_OR_NULL("is_connected", PG_BOOL,
-					   "Whether the member that runs the query can reach it."),
-	ROW_COLUMN_OR_NULL(
-		"match_index", PG_INT8,
-		"The last entry that it has stored, as last reported by the leader."),
-	ROW_COLUMN_OR_NULL(
-		"lag", PG_INT8,
-		"Number of entries by which it lags the most advanced member in that report."),
-	ROW_COLUMN("data_format", PG_INT8,
-			   "The data format that the cluster uses."),
-	ROW_COLUMN_OR_NULL("release", PG_TEXT, "The release that the member runs."),
-	ROW_COLUMN_OR_NULL("newest_format", PG_INT8,
-					   "The newest data format that this release supports."),
-	ROW_COLUMN_OR_NULL(
-		"policy_difference", PG_TEXT,
-		"The parts of its access policy that differ from those of the member that runs the query."),
-	ROW_COLUMN_OR_NULL("is_encrypted", PG_BOOL,
-					   "Whether it encrypts its data at rest."),
-};
 
 const RowSource table_members = {
 	.schema = "public",
@@ -172,9 +176,17 @@ const RowSource table_members = {
 
 /* ---- alarms ---- */
 
+#define ALARMS_COLUMNS(COLUMN) \
+	COLUMN(member, PG_TEXT, NOT_NULL, \
+		   "ID of the member that raised the alarm.") \
+	COLUMN(alarm, PG_TEXT, NOT_NULL, \
+		   "NOSPACE: puts are rejected; CORRUPT: all changes are rejected.")
+ROW_DEFINE(AlarmsRow, alarms_columns, ALARMS_COLUMNS);
+
 static RowStep
-alarms_next(RowScan *scan, RowValue *row)
+alarms_next(RowScan *scan, void *out)
 {
+	AlarmsRow *row = out;
 	const CowItem *item = next_item(scan, &scan->view->version->alarms);
 	const AlarmEntry *alarm;
 
@@ -182,17 +194,10 @@ alarms_next(RowScan *scan, RowValue *row)
 		!row_access(scan->view, (AccessOp) {.need = NEED_ANY_NAME}))
 		return ROW_END;
 	alarm = container_of(item, AlarmEntry, item);
-	row[0] = hex_id(scan, alarm->member_id);
-	row[1] = row_literal(alarm_name(alarm->type));
+	row->member = hex_id(scan, alarm->member_id);
+	row->alarm = row_literal(alarm_name(alarm->type));
 	return ROW_FOUND;
 }
-
-static const RowColumn alarms_columns[] = {
-	ROW_COLUMN("member", PG_TEXT, "ID of the member that raised the alarm."),
-	ROW_COLUMN(
-		"alarm", PG_TEXT,
-		"NOSPACE: puts are rejected; CORRUPT: all changes are rejected."),
-};
 
 const RowSource table_alarms = {
 	.schema = "public",
@@ -206,49 +211,52 @@ const RowSource table_alarms = {
 
 /* ---- storage ---- */
 
+#define STORAGE_COLUMNS(COLUMN) \
+	COLUMN(revision, PG_INT8, NOT_NULL, "Revision of the store.") \
+	COLUMN(compacted_revision, PG_INT8, NOT_NULL, \
+		   "Revision of the last compaction; 0: none.") \
+	COLUMN(auth_revision, PG_INT8, NOT_NULL, "Revision of users and roles.") \
+	COLUMN(keys, PG_INT8, NOT_NULL, "Number of keys.") \
+	COLUMN(bytes, PG_INT8, NOT_NULL, "Bytes counted toward the quota.") \
+	COLUMN(quota_bytes, PG_INT8, NOT_NULL, "The quota (quota_backend_bytes).") \
+	COLUMN(memory_bytes, PG_INT8, NOT_NULL, "Shared memory used by the data.") \
+	COLUMN( \
+		retired_bytes, PG_INT8, NOT_NULL, \
+		"Shared memory that is retained only for readers of older versions.") \
+	COLUMN(disk_bytes, PG_INT8, NOT_NULL, "Size of the tables on disk.") \
+	COLUMN(reclaimable_bytes, PG_INT8, NOT_NULL, \
+		   "Estimate of the disk space that a defragmentation would release.") \
+	COLUMN(capacity_bytes, PG_INT8, NOT_NULL, \
+		   "The quota, or the memory for data if that is smaller.")
+ROW_DEFINE(StorageRow, storage_columns, STORAGE_COLUMNS);
+
 /* The only row of storage. */
 static RowStep
-storage_next(RowScan *scan, RowValue *row)
+storage_next(RowScan *scan, void *out)
 {
+	StorageRow *row = out;
 	ClusterScan *s = scan->state;
 	const StoreVersion *v = scan->view->version;
 	const RaftStatus *status = raftstatus_get();
 
 	if (s->i++ > 0 || !row_access_server(scan->view))
 		return ROW_END;
-	row[0] = row_number(v->kv_revision);
-	row[1] = row_number(v->compacted_revision);
-	row[2] = row_number((int64_t) v->auth_revision);
-	row[3] = row_number((int64_t) cowtree_live(&v->keys));
-	row[4] = row_number((int64_t) store_bytes_in_use(v));
-	row[5] = row_number(guc_effective_quota());
-	row[6] = row_number((int64_t) atomic_load(&store_status()->used_bytes));
-	row[7] = row_number((int64_t) atomic_load(&store_status()->retired_bytes));
-	row[8] = row_number((int64_t) atomic_load(&status->db_size_bytes));
-	row[9] = row_number((int64_t) atomic_load(&status->reclaimable_bytes));
-	row[10] = row_number((int64_t) raftstatus_capacity_bytes());
+	row->revision = row_number(v->kv_revision);
+	row->compacted_revision = row_number(v->compacted_revision);
+	row->auth_revision = row_number((int64_t) v->auth_revision);
+	row->keys = row_number((int64_t) cowtree_live(&v->keys));
+	row->bytes = row_number((int64_t) store_bytes_in_use(v));
+	row->quota_bytes = row_number(guc_effective_quota());
+	row->memory_bytes =
+		row_number((int64_t) atomic_load(&store_status()->used_bytes));
+	row->retired_bytes =
+		row_number((int64_t) atomic_load(&store_status()->retired_bytes));
+	row->disk_bytes = row_number((int64_t) atomic_load(&status->db_size_bytes));
+	row->reclaimable_bytes =
+		row_number((int64_t) atomic_load(&status->reclaimable_bytes));
+	row->capacity_bytes = row_number((int64_t) raftstatus_capacity_bytes());
 	return ROW_FOUND;
 }
-
-static const RowColumn storage_columns[] = {
-	ROW_COLUMN("revision", PG_INT8, "Revision of the store."),
-	ROW_COLUMN("compacted_revision", PG_INT8,
-			   "Revision of the last compaction; 0: none."),
-	ROW_COLUMN("auth_revision", PG_INT8, "Revision of users and roles."),
-	ROW_COLUMN("keys", PG_INT8, "Number of keys."),
-	ROW_COLUMN("bytes", PG_INT8, "Bytes counted toward the quota."),
-	ROW_COLUMN("quota_bytes", PG_INT8, "The quota (quota_backend_bytes)."),
-	ROW_COLUMN("memory_bytes", PG_INT8, "Shared memory used by the data."),
-	ROW_COLUMN(
-		"retired_bytes", PG_INT8,
-		"Shared memory that is retained only for readers of older versions."),
-	ROW_COLUMN("disk_bytes", PG_INT8, "Size of the tables on disk."),
-	ROW_COLUMN(
-		"reclaimable_bytes", PG_INT8,
-		"Estimate of the disk space that a defragmentation would release."),
-	ROW_COLUMN("capacity_bytes", PG_INT8,
-			   "The quota, or the memory for data if that is smaller."),
-};
 
 const RowSource table_storage = {
 	.schema = "public",
@@ -263,25 +271,32 @@ const RowSource table_storage = {
 
 /* ---- metrics ---- */
 
+#define METRICS_COLUMNS(COLUMN) \
+	COLUMN(name, PG_TEXT, NOT_NULL, "The name, as in /metrics.") \
+	COLUMN(value, PG_FLOAT8, NOT_NULL, \
+		   "The value since the server was started; times are in seconds.") \
+	COLUMN(description, PG_TEXT, NOT_NULL, "What is counted.")
+ROW_DEFINE(MetricsRow, metrics_columns, METRICS_COLUMNS);
+
 /* The counters of modules have a name only while the server runs. */
 static bool
-put_module_counter(RowScan *scan, RowValue *row, uint32_t i)
+put_module_counter(RowScan *scan, MetricsRow *row, uint32_t i)
 {
 	const NamedCounter *counter = namedcounter_get(i);
 
 	if (counter == NULL)
 		return false;
-	row[0] = row_text(bytes_from_cstr(
+	row->name = row_text(bytes_from_cstr(
 		mcx_printf(rowsource_row_memory(scan), "claviger_module_%s_%s",
 				   counter->module, counter->name)));
-	row[1] = row_real((double) atomic_load(&counter->value));
-	row[2] = row_literal("Counted by the module.");
+	row->value = row_real((double) atomic_load(&counter->value));
+	row->description = row_literal("Counted by the module.");
 	return true;
 }
 
 /* Two rows for each histogram: its count and its sum. */
 static void
-put_histogram(RowScan *scan, RowValue *row, uint32_t i)
+put_histogram(RowScan *scan, MetricsRow *row, uint32_t i)
 {
 	const HistogramInfo *info = histogram_info((HistogramId) (i / 2));
 	HistogramValues values;
@@ -290,12 +305,12 @@ put_histogram(RowScan *scan, RowValue *row, uint32_t i)
 	histogram_get((HistogramId) (i / 2), &values);
 	for (uint32_t k = 0; k <= info->nbuckets; k++)
 		count += values.counts[k];
-	row[0] = row_text(
+	row->name = row_text(
 		bytes_from_cstr(mcx_printf(rowsource_row_memory(scan), "%s_%s",
 								   info->name, i % 2 == 0 ? "count" : "sum")));
-	row[1] =
+	row->value =
 		row_real(i % 2 == 0 ? (double) count : (double) values.sum_us / 1e6);
-	row[2] = row_literal(info->help);
+	row->description = row_literal(info->help);
 }
 
 /*
@@ -303,8 +318,9 @@ put_histogram(RowScan *scan, RowValue *row, uint32_t i)
  * of modules.
  */
 static RowStep
-metrics_next(RowScan *scan, RowValue *row)
+metrics_next(RowScan *scan, void *out)
 {
+	MetricsRow *row = out;
 	ClusterScan *s = scan->state;
 	uint32_t i = s->i++;
 
@@ -312,9 +328,9 @@ metrics_next(RowScan *scan, RowValue *row)
 		return ROW_END;
 	if (i < COUNTER_COUNT)
 	{
-		row[0] = row_literal(counter_name((CounterId) i));
-		row[1] = row_real((double) counter_get((CounterId) i));
-		row[2] = row_literal(counter_help((CounterId) i));
+		row->name = row_literal(counter_name((CounterId) i));
+		row->value = row_real((double) counter_get((CounterId) i));
+		row->description = row_literal(counter_help((CounterId) i));
 		return ROW_FOUND;
 	}
 	i -= COUNTER_COUNT;
@@ -326,13 +342,6 @@ metrics_next(RowScan *scan, RowValue *row)
 	return put_module_counter(scan, row, i - 2 * HISTOGRAM_COUNT) ? ROW_FOUND :
 																	ROW_END;
 }
-
-static const RowColumn metrics_columns[] = {
-	ROW_COLUMN("name", PG_TEXT, "The name, as in /metrics."),
-	ROW_COLUMN("value", PG_FLOAT8,
-			   "The value since the server was started; times are in seconds."),
-	ROW_COLUMN("description", PG_TEXT, "What is counted."),
-};
 
 const RowSource table_metrics = {
 	.schema = "public",
@@ -358,10 +367,22 @@ static const struct
 #undef RPC
 };
 
+#define CALLS_COLUMNS(COLUMN) \
+	COLUMN(service, PG_TEXT, NOT_NULL, "Service of etcd's API.") \
+	COLUMN(method, PG_TEXT, NOT_NULL, "Method of the service.") \
+	COLUMN(started, PG_INT8, NOT_NULL, "Calls started.") \
+	COLUMN(ended, PG_INT8, NOT_NULL, "Calls completed.") \
+	COLUMN(failed, PG_INT8, NOT_NULL, "Calls that completed with an error.") \
+	COLUMN(received, PG_INT8, NOT_NULL, "Messages from clients.") \
+	COLUMN(sent, PG_INT8, NOT_NULL, "Messages to clients.") \
+	COLUMN(seconds, PG_FLOAT8, NOT_NULL, "Total duration of the calls.")
+ROW_DEFINE(CallsRow, calls_columns, CALLS_COLUMNS);
+
 /* The next row of calls: the totals of one RPC. */
 static RowStep
-calls_next(RowScan *scan, RowValue *row)
+calls_next(RowScan *scan, void *out)
 {
+	CallsRow *row = out;
 	ClusterScan *s = scan->state;
 	uint32_t id = RPC_NONE + 1 + s->i++;
 	RpcStats stats;
@@ -371,27 +392,16 @@ calls_next(RowScan *scan, RowValue *row)
 		return ROW_END;
 	rpcstats_get((RpcId) id, &stats);
 	sums = rpcstats_sum(&stats);
-	row[0] = row_literal(rpcs[id].service);
-	row[1] = row_literal(rpcs[id].method);
-	row[2] = row_number((int64_t) stats.started);
-	row[3] = row_number((int64_t) sums.ended);
-	row[4] = row_number((int64_t) sums.failed);
-	row[5] = row_number((int64_t) stats.received);
-	row[6] = row_number((int64_t) stats.sent);
-	row[7] = row_real((double) sums.took_us / 1e6);
+	row->service = row_literal(rpcs[id].service);
+	row->method = row_literal(rpcs[id].method);
+	row->started = row_number((int64_t) stats.started);
+	row->ended = row_number((int64_t) sums.ended);
+	row->failed = row_number((int64_t) sums.failed);
+	row->received = row_number((int64_t) stats.received);
+	row->sent = row_number((int64_t) stats.sent);
+	row->seconds = row_real((double) sums.took_us / 1e6);
 	return ROW_FOUND;
 }
-
-static const RowColumn calls_columns[] = {
-	ROW_COLUMN("service", PG_TEXT, "Service of etcd's API."),
-	ROW_COLUMN("method", PG_TEXT, "Method of the service."),
-	ROW_COLUMN("started", PG_INT8, "Calls started."),
-	ROW_COLUMN("ended", PG_INT8, "Calls completed."),
-	ROW_COLUMN("failed", PG_INT8, "Calls that completed with an error."),
-	ROW_COLUMN("received", PG_INT8, "Messages from clients."),
-	ROW_COLUMN("sent", PG_INT8, "Messages to clients."),
-	ROW_COLUMN("seconds", PG_FLOAT8, "Total duration of the calls."),
-};
 
 const RowSource table_calls = {
 	.schema = "public",
@@ -415,13 +425,25 @@ typedef struct CallHistoryScan
 	CallPeriod period;
 } CallHistoryScan;
 
+#define CALL_HISTORY_COLUMNS(COLUMN) \
+	COLUMN(at, PG_TIMESTAMPTZ, NOT_NULL, \
+		   "End of a period of about ten seconds.") \
+	COLUMN(period, PG_FLOAT8, NOT_NULL, "Length of the period in seconds.") \
+	COLUMN(service, PG_TEXT, NOT_NULL, "Service of etcd's API.") \
+	COLUMN(method, PG_TEXT, NOT_NULL, "Method of the service.") \
+	COLUMN(ended, PG_INT8, NOT_NULL, "Calls that ended in the period.") \
+	COLUMN(failed, PG_INT8, NOT_NULL, "Calls that completed with an error.") \
+	COLUMN(seconds, PG_FLOAT8, NOT_NULL, "Total duration of the calls.")
+ROW_DEFINE(CallHistoryRow, call_history_columns, CALL_HISTORY_COLUMNS);
+
 /*
  * The next row of call_history: one RPC in one period, unless no call ended in
  * that period.
  */
 static RowStep
-call_history_next(RowScan *scan, RowValue *row)
+call_history_next(RowScan *scan, void *out)
 {
+	CallHistoryRow *row = out;
 	CallHistoryScan *s = scan->state;
 	const RpcSums *counts;
 
@@ -442,25 +464,15 @@ call_history_next(RowScan *scan, RowValue *row)
 	counts = &s->period.calls[++s->rpc];
 	if (counts->ended == 0)
 		return ROW_HIDDEN;
-	row[0] = row_time(s->period.end_ms);
-	row[1] = row_real((double) s->period.length_ms / 1000);
-	row[2] = row_literal(rpcs[s->rpc].service);
-	row[3] = row_literal(rpcs[s->rpc].method);
-	row[4] = row_number((int64_t) counts->ended);
-	row[5] = row_number((int64_t) counts->failed);
-	row[6] = row_real((double) counts->took_us / 1e6);
+	row->at = row_time(s->period.end_ms);
+	row->period = row_real((double) s->period.length_ms / 1000);
+	row->service = row_literal(rpcs[s->rpc].service);
+	row->method = row_literal(rpcs[s->rpc].method);
+	row->ended = row_number((int64_t) counts->ended);
+	row->failed = row_number((int64_t) counts->failed);
+	row->seconds = row_real((double) counts->took_us / 1e6);
 	return ROW_FOUND;
 }
-
-static const RowColumn call_history_columns[] = {
-	ROW_COLUMN("at", PG_TIMESTAMPTZ, "End of a period of about ten seconds."),
-	ROW_COLUMN("period", PG_FLOAT8, "Length of the period in seconds."),
-	ROW_COLUMN("service", PG_TEXT, "Service of etcd's API."),
-	ROW_COLUMN("method", PG_TEXT, "Method of the service."),
-	ROW_COLUMN("ended", PG_INT8, "Calls that ended in the period."),
-	ROW_COLUMN("failed", PG_INT8, "Calls that completed with an error."),
-	ROW_COLUMN("seconds", PG_FLOAT8, "Total duration of the calls."),
-};
 
 const RowSource table_call_history = {
 	.schema = "public",

@@ -24,9 +24,30 @@ static const char *const results[] = {
 	[ROUND_MEMBER_MISMATCH] = "differs",
 };
 
+#define CORRUPTION_CHECKS_COLUMNS(COLUMN) \
+	COLUMN(at, PG_TIMESTAMPTZ, NOT_NULL, \
+		   "When this member finished hashing its tables.") \
+	COLUMN(log_index, PG_INT8, NOT_NULL, \
+		   "The log entry at which the members were compared.") \
+	COLUMN(is_latest, PG_BOOL, NOT_NULL, \
+		   "Whether it is the latest corruption check.") \
+	COLUMN(member, PG_TEXT, NOT_NULL, "Id of a member.") \
+	COLUMN(name, PG_TEXT, NULLABLE, "Its name, unless it was removed.") \
+	COLUMN(table_name, PG_TEXT, NOT_NULL, \
+		   "The part of its state that was hashed.") \
+	COLUMN( \
+		hash, PG_TEXT, NULLABLE, \
+		"The hash, if the member has reported one and the reader may take snapshots.") \
+	COLUMN( \
+		result, PG_TEXT, NOT_NULL, \
+		"equal, differs (from the majority), no majority, missing, or other release.")
+ROW_DEFINE(CorruptionChecksRow, corruption_checks_columns,
+		   CORRUPTION_CHECKS_COLUMNS);
+
 /* A round has a row for each member and table; this is row i. */
 static void
-put_comparison(RowScan *scan, RowValue *row, const Round *round, uint32_t i)
+put_comparison(RowScan *scan, CorruptionChecksRow *row, const Round *round,
+			   uint32_t i)
 {
 	const CorruptionCheckScan *s = scan->state;
 	const RoundMember *member = &round->members[i / DIGEST_TABLES];
@@ -35,23 +56,24 @@ put_comparison(RowScan *scan, RowValue *row, const Round *round, uint32_t i)
 	const AccessOp snapshot = {.need = NEED_ROLE_OR_ADMIN,
 							   .name = BYTES_LITERAL(AUTH_ROLE_SNAPSHOT)};
 
-	row[0] = row_time(round->at_ms);
-	row[1] = row_number((int64_t) round->index);
-	row[2] = row_number(round == &s->status.latest);
-	row[3] = row_text(bytes_from_cstr(
+	row->at = row_time(round->at_ms);
+	row->log_index = row_number((int64_t) round->index);
+	row->is_latest = row_number(round == &s->status.latest);
+	row->member = row_text(bytes_from_cstr(
 		mcx_printf(rowsource_row_memory(scan), "%" PRIx64, member->id)));
 	if (entry != NULL)
-		row[4] = row_stored(member_info(entry).name);
-	row[5] = row_literal(digest_table_name(table));
+		row->name = row_stored(member_info(entry).name);
+	row->table_name = row_literal(digest_table_name(table));
 	/* a hash lets its reader test guesses of the data */
 	if (round_has_digest(member) && row_access(scan->view, snapshot))
 	{
 		row_access_note_use(scan->view, snapshot);
-		row[6] = row_text(bytes_from_cstr(
+		row->hash = row_text(bytes_from_cstr(
 			mcx_printf(rowsource_row_memory(scan), "%016" PRIx64,
 					   member->digest.hashes[table])));
 	}
-	row[7] = row_literal(results[round_table_status(round, member, table)]);
+	row->result =
+		row_literal(results[round_table_status(round, member, table)]);
 }
 
 /*
@@ -59,8 +81,9 @@ put_comparison(RowScan *scan, RowValue *row, const Round *round, uint32_t i)
  * round that found a mismatch.
  */
 static RowStep
-corruption_checks_next(RowScan *scan, RowValue *row)
+corruption_checks_next(RowScan *scan, void *out)
 {
+	CorruptionChecksRow *row = out;
 	CorruptionCheckScan *s = scan->state;
 	const Round *latest = &s->status.latest;
 	const Round *difference = &s->status.mismatch;
@@ -82,24 +105,6 @@ corruption_checks_next(RowScan *scan, RowValue *row)
 	put_comparison(scan, row, difference, i);
 	return ROW_FOUND;
 }
-
-static const RowColumn corruption_checks_columns[] = {
-	ROW_COLUMN("at", PG_TIMESTAMPTZ,
-			   "When this member finished hashing its tables."),
-	ROW_COLUMN("log_index", PG_INT8,
-			   "The log entry at which the members were compared."),
-	ROW_COLUMN("is_latest", PG_BOOL,
-			   "Whether it is the latest corruption check."),
-	ROW_COLUMN("member", PG_TEXT, "Id of a member."),
-	ROW_COLUMN_OR_NULL("name", PG_TEXT, "Its name, unless it was removed."),
-	ROW_COLUMN("table_name", PG_TEXT, "The part of its state that was hashed."),
-	ROW_COLUMN_OR_NULL(
-		"hash", PG_TEXT,
-		"The hash, if the member has reported one and the reader may take snapshots."),
-	ROW_COLUMN(
-		"result", PG_TEXT,
-		"equal, differs (from the majority), no majority, missing, or other release."),
-};
 
 const RowSource table_corruption_checks = {
 	.schema = "public",

@@ -22,26 +22,27 @@ typedef struct CredentialsScan
 	ProcStatCredential entry;
 } CredentialsScan;
 
-static RowStep credentials_next(RowScan *scan, RowValue *row);
-static void put_credential(RowScan *scan, int slot, int32_t pid, RowValue *row);
+#define CREDENTIALS_COLUMNS(COLUMN) \
+	MEMBER_COLUMN(COLUMN) \
+	COLUMN(session, PG_TEXT, NOT_NULL, \
+		   "The id of the connection, as in sessions.") \
+	COLUMN(address, PG_TEXT, NOT_NULL, "Where the connection comes from.") \
+	COLUMN(username, PG_TEXT, NOT_NULL, "The user of the credential.") \
+	COLUMN( \
+		kind, PG_TEXT, NOT_NULL, \
+		"simple token; bearer token: a JWT or a module's token; or connection.") \
+	COLUMN(uses_old_password, PG_BOOL, NULLABLE, \
+		   "Whether DISCARD OLD PASSWORD would invalidate it; NULL: unknown.") \
+	COLUMN( \
+		fingerprint, PG_TEXT, NULLABLE, \
+		"The fingerprint that REVOKE TOKEN accepts.  Visible to its user, administrators and auditors.")
+ROW_DEFINE(CredentialsRow, credentials_columns, CREDENTIALS_COLUMNS);
+
+static RowStep credentials_next(RowScan *scan, void *out);
+static void put_credential(RowScan *scan, int slot, int32_t pid,
+						   CredentialsRow *row);
 static bool resolve(const StoreVersion *v, ProcStatCredential *entry);
 static const char *kind_name(const Identity *identity);
-
-static const RowColumn credentials_columns[] = {
-	ROW_COLUMN_MEMBER,
-	ROW_COLUMN("session", PG_TEXT, "The id of the connection, as in sessions."),
-	ROW_COLUMN("address", PG_TEXT, "Where the connection comes from."),
-	ROW_COLUMN("username", PG_TEXT, "The user of the credential."),
-	ROW_COLUMN(
-		"kind", PG_TEXT,
-		"simple token; bearer token: a JWT or a module's token; or connection."),
-	ROW_COLUMN_OR_NULL(
-		"uses_old_password", PG_BOOL,
-		"Whether DISCARD OLD PASSWORD would invalidate it; NULL: unknown."),
-	ROW_COLUMN_OR_NULL(
-		"fingerprint", PG_TEXT,
-		"The fingerprint that REVOKE TOKEN accepts.  Visible to its user, administrators and auditors."),
-};
 
 const RowSource table_session_credentials = {
 	.schema = "public",
@@ -87,8 +88,9 @@ tables_fingerprint(RowScan *scan, const uint8_t *fingerprint)
 
 /* The next row of session_credentials.  The rules are those of watches. */
 static RowStep
-credentials_next(RowScan *scan, RowValue *row)
+credentials_next(RowScan *scan, void *out)
 {
+	CredentialsRow *row = out;
 	CredentialsScan *s = scan->state;
 	const CredentialInfo *credential = &s->entry.identity.credential;
 	const uint32_t slot = s->position / PROCSTAT_MAX_CREDENTIALS;
@@ -113,13 +115,13 @@ credentials_next(RowScan *scan, RowValue *row)
 	scan->rowid = s->position;
 	put_credential(scan, (int) slot, pid, row);
 	if (is_own && identity_has_token(&s->entry.identity))
-		row[5] = tables_fingerprint(scan, credential->fingerprint);
+		row->fingerprint = tables_fingerprint(scan, credential->fingerprint);
 	return ROW_FOUND;
 }
 
 /* The columns that every reader of the row sees. */
 static void
-put_credential(RowScan *scan, int slot, int32_t pid, RowValue *row)
+put_credential(RowScan *scan, int slot, int32_t pid, CredentialsRow *row)
 {
 	const CredentialsScan *s = scan->state;
 	const Identity *identity = &s->entry.identity;
@@ -128,14 +130,14 @@ put_credential(RowScan *scan, int slot, int32_t pid, RowValue *row)
 	const ProcSlot *session = control_slot(slot);
 	MemContext *mcx = rowsource_row_memory(scan);
 
-	row[0] = row_text(bytes_from_cstr(
+	row->session = row_text(bytes_from_cstr(
 		memberrequest_session_id(mcx, atomic_load(&raftstatus_get()->member_id),
 								 pid, session->started_ms)));
-	row[1] = row_bytes(bytes_from_cstr(
+	row->address = row_bytes(bytes_from_cstr(
 		mcx_strndup(mcx, session->peer, sizeof(session->peer))));
-	row[2] = row_bytes(identity->user);
-	row[3] = row_literal(kind_name(identity));
-	row[4] = row_number(password == TOKEN_PASSWORD_OLD);
+	row->username = row_bytes(identity->user);
+	row->kind = row_literal(kind_name(identity));
+	row->uses_old_password = row_number(password == TOKEN_PASSWORD_OLD);
 }
 
 /*

@@ -20,13 +20,31 @@ row_key_id(RowScan *scan, uint32_t id)
 		bytes_from_cstr(mcx_printf(rowsource_row_memory(scan), KEY_ID, id)));
 }
 
+#define ENCRYPTION_COLUMNS(COLUMN) \
+	COLUMN(is_encrypted, PG_BOOL, NOT_NULL, \
+		   "Whether log, tables and archive are encrypted.") \
+	COLUMN(encrypts_snapshots, PG_BOOL, NOT_NULL, \
+		   "Whether the snapshots that clients save are encrypted.") \
+	COLUMN(master_key, PG_TEXT, NULLABLE, "Id of the master key.") \
+	COLUMN(recovery_key, PG_TEXT, NULLABLE, \
+		   "Id of the recovery key, if there is one.") \
+	COLUMN(data_key, PG_TEXT, NULLABLE, \
+		   "Id of the key that encrypts new records.") \
+	COLUMN(rotated_at, PG_TIMESTAMPTZ, NULLABLE, \
+		   "When that key was generated.") \
+	COLUMN( \
+		older_keys, PG_INT8, NULLABLE, \
+		"Earlier data keys that may still be in use for some records; 0 after a restart.")
+ROW_DEFINE(EncryptionRow, encryption_columns, ENCRYPTION_COLUMNS);
+
 /*
  * Return the table's only row, if the user may see server state.  The key
  * columns are NULL on a member that does not encrypt.
  */
 static RowStep
-encryption_next(RowScan *scan, RowValue *row)
+encryption_next(RowScan *scan, void *out)
 {
+	EncryptionRow *row = out;
 	const EncryptionStatus *status = &raftstatus_get()->encryption;
 	uint32_t data_key_id = status->data_key_id;
 	bool *is_given = scan->state;
@@ -34,35 +52,19 @@ encryption_next(RowScan *scan, RowValue *row)
 	if (*is_given || !row_access_server(scan->view))
 		return ROW_END;
 	*is_given = true;
-	row[0] = row_number(data_key_id != 0);
-	row[1] = row_number(data_key_id != 0 && guc_encrypt_snapshots);
+	row->is_encrypted = row_number(data_key_id != 0);
+	row->encrypts_snapshots =
+		row_number(data_key_id != 0 && guc_encrypt_snapshots);
 	if (data_key_id == 0)
 		return ROW_FOUND;
-	row[2] = row_key_id(scan, status->master_key_id);
+	row->master_key = row_key_id(scan, status->master_key_id);
 	if (status->recovery_key_id != 0)
-		row[3] = row_key_id(scan, status->recovery_key_id);
-	row[4] = row_key_id(scan, data_key_id);
-	row[5] = row_time(status->created_ms);
-	row[6] = row_number(status->older_keys);
+		row->recovery_key = row_key_id(scan, status->recovery_key_id);
+	row->data_key = row_key_id(scan, data_key_id);
+	row->rotated_at = row_time(status->created_ms);
+	row->older_keys = row_number(status->older_keys);
 	return ROW_FOUND;
 }
-
-static const RowColumn encryption_columns[] = {
-	ROW_COLUMN("is_encrypted", PG_BOOL,
-			   "Whether log, tables and archive are encrypted."),
-	ROW_COLUMN("encrypts_snapshots", PG_BOOL,
-			   "Whether the snapshots that clients save are encrypted."),
-	ROW_COLUMN_OR_NULL("master_key", PG_TEXT, "Id of the master key."),
-	ROW_COLUMN_OR_NULL("recovery_key", PG_TEXT,
-					   "Id of the recovery key, if there is one."),
-	ROW_COLUMN_OR_NULL("data_key", PG_TEXT,
-					   "Id of the key that encrypts new records."),
-	ROW_COLUMN_OR_NULL("rotated_at", PG_TIMESTAMPTZ,
-					   "When that key was generated."),
-	ROW_COLUMN_OR_NULL(
-		"older_keys", PG_INT8,
-		"Earlier data keys that may still be in use for some records; 0 after a restart."),
-};
 
 const RowSource table_encryption = {
 	.schema = "public",

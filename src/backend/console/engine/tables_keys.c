@@ -21,14 +21,15 @@
 
 /* The name must lie in the version that the query reads. */
 void
-tables_put_attribution(RowValue row[3], Attribution attribution)
+tables_put_attribution(Attribution attribution, RowValue *at,
+					   RowValue *username, RowValue *author_kind)
 {
 	if (attribution.time_ms == 0)
 		return;
-	row[0] = row_time(attribution.time_ms);
+	*at = row_time(attribution.time_ms);
 	if (attribution.user.len > 0)
-		row[1] = row_stored(attribution.user);
-	row[2] = row_literal(attribution_kind_name(attribution.kind));
+		*username = row_stored(attribution.user);
+	*author_kind = row_literal(attribution_kind_name(attribution.kind));
 }
 
 /* ---- keys ---- */
@@ -39,10 +40,27 @@ keys_begin(RowScan *scan)
 	keywalk_begin(scan->state, scan, false);
 }
 
+#define KEYS_COLUMNS(COLUMN) \
+	COLUMN(key, PG_TEXT, NOT_NULL, \
+		   "The key; \\x and hexadecimal digits if it is not text.") \
+	COLUMN(value, PG_TEXT, NOT_NULL, "Its value, in the same form.") \
+	COLUMN(create_revision, PG_INT8, NOT_NULL, \
+		   "Revision at which the key was created.") \
+	COLUMN(mod_revision, PG_INT8, NOT_NULL, "Revision of the last change.") \
+	COLUMN(version, PG_INT8, NOT_NULL, \
+		   "Number of changes since the key was created.") \
+	COLUMN(lease, PG_INT8, NOT_NULL, \
+		   "Lease that the key is attached to; 0: none.") \
+	ATTRIBUTION_COLUMNS(COLUMN) \
+	COLUMN(size, PG_INT8, NOT_NULL, \
+		   "Size of the value in bytes; the value is not read for this.")
+ROW_DEFINE(KeysRow, keys_columns, KEYS_COLUMNS);
+
 /* The next row of keys.  It points into the store. */
 static RowStep
-keys_next(RowScan *scan, RowValue *row)
+keys_next(RowScan *scan, void *out)
 {
+	KeysRow *row = out;
 	KeyWalk *walk = scan->state;
 	const KvVersion *kv = keywalk_next(walk, scan);
 
@@ -51,31 +69,17 @@ keys_next(RowScan *scan, RowValue *row)
 	if (!walk->sees_all && !row_access_key(scan->view, kvversion_key(kv)))
 		return ROW_HIDDEN;
 	scan->rowid = (int64_t) (intptr_t) kv;
-	row[0] = row_stored(kvversion_key(kv));
-	row[1] = row_value_of(kv);
-	row[2] = row_number(kv->create_revision);
-	row[3] = row_number(kv->mod_revision);
-	row[4] = row_number(kv->version);
-	row[5] = row_number(kv->lease);
-	tables_put_attribution(&row[6], author_get(kv));
-	row[9] = row_number(kv->value_len);
+	row->key = row_stored(kvversion_key(kv));
+	row->value = row_value_of(kv);
+	row->create_revision = row_number(kv->create_revision);
+	row->mod_revision = row_number(kv->mod_revision);
+	row->version = row_number(kv->version);
+	row->lease = row_number(kv->lease);
+	tables_put_attribution(author_get(kv), &row->at, &row->username,
+						   &row->author_kind);
+	row->size = row_number(kv->value_len);
 	return ROW_FOUND;
 }
-
-static const RowColumn keys_columns[] = {
-	ROW_COLUMN("key", PG_TEXT,
-			   "The key; \\x and hexadecimal digits if it is not text."),
-	ROW_COLUMN("value", PG_TEXT, "Its value, in the same form."),
-	ROW_COLUMN("create_revision", PG_INT8,
-			   "Revision at which the key was created."),
-	ROW_COLUMN("mod_revision", PG_INT8, "Revision of the last change."),
-	ROW_COLUMN("version", PG_INT8,
-			   "Number of changes since the key was created."),
-	ROW_COLUMN("lease", PG_INT8, "Lease that the key is attached to; 0: none."),
-	ATTRIBUTION_COLUMNS,
-	ROW_COLUMN("size", PG_INT8,
-			   "Size of the value in bytes; the value is not read for this."),
-};
 
 const RowSource table_keys = {
 	.schema = "public",
@@ -84,7 +88,7 @@ const RowSource table_keys = {
 	.comment = "Keys and their values.",
 	ROW_COLUMNS(keys_columns),
 	.has_stored_keys = true,
-	.key_column = 1,
+	.key_column = ROW_COLUMN_NUMBER(KeysRow, key),
 	.is_sorted = true,
 	.usual_rows = 1000000,
 	.state_bytes = sizeof(KeyWalk),
@@ -134,10 +138,28 @@ history_find(RowScan *scan)
 	return kv;
 }
 
+#define HISTORY_COLUMNS(COLUMN) \
+	COLUMN(key, PG_TEXT, NOT_NULL, "The key, as in the table keys.") \
+	COLUMN(revision, PG_INT8, NOT_NULL, "Revision of the change.") \
+	COLUMN(change, PG_TEXT, NOT_NULL, "put or delete.") \
+	COLUMN(value, PG_TEXT, NULLABLE, "The value after the change.") \
+	COLUMN(create_revision, PG_INT8, NULLABLE, \
+		   "Revision at which the key was created.") \
+	COLUMN(version, PG_INT8, NULLABLE, \
+		   "Number of changes since the key was created.") \
+	COLUMN(lease, PG_INT8, NULLABLE, \
+		   "Lease that the key was attached to; 0: none.") \
+	ATTRIBUTION_COLUMNS(COLUMN) \
+	COLUMN(deleted, PG_BOOL, NOT_NULL, "Whether the change is a deletion.") \
+	COLUMN(compacted, PG_BOOL, NOT_NULL, \
+		   "Whether the state before the change has been compacted.")
+ROW_DEFINE(HistoryRow, history_columns, HISTORY_COLUMNS);
+
 /* The next row of history: one put or deletion. */
 static RowStep
-history_next(RowScan *scan, RowValue *row)
+history_next(RowScan *scan, void *out)
 {
+	HistoryRow *row = out;
 	const StoreVersion *v = scan->view->version;
 	const KvVersion *kv = history_find(scan);
 	bool is_deletion;
@@ -151,37 +173,21 @@ history_next(RowScan *scan, RowValue *row)
 		!row_access_key(scan->view, kvversion_key(kv)))
 		return ROW_HIDDEN;
 	scan->rowid = (int64_t) (intptr_t) kv;
-	row[0] = row_stored(kvversion_key(kv));
-	row[1] = row_number(kv->mod_revision);
-	row[2] = row_literal(is_deletion ? "delete" : "put");
-	tables_put_attribution(&row[7], author_get(kv));
-	row[10] = row_number(is_deletion);
-	row[11] = row_number(kv->mod_revision <= v->compacted_revision);
+	row->key = row_stored(kvversion_key(kv));
+	row->revision = row_number(kv->mod_revision);
+	row->change = row_literal(is_deletion ? "delete" : "put");
+	tables_put_attribution(author_get(kv), &row->at, &row->username,
+						   &row->author_kind);
+	row->deleted = row_number(is_deletion);
+	row->compacted = row_number(kv->mod_revision <= v->compacted_revision);
 	if (is_deletion)
 		return ROW_FOUND;
-	row[3] = row_value_of(kv);
-	row[4] = row_number(kv->create_revision);
-	row[5] = row_number(kv->version);
-	row[6] = row_number(kv->lease);
+	row->value = row_value_of(kv);
+	row->create_revision = row_number(kv->create_revision);
+	row->version = row_number(kv->version);
+	row->lease = row_number(kv->lease);
 	return ROW_FOUND;
 }
-
-static const RowColumn history_columns[] = {
-	ROW_COLUMN("key", PG_TEXT, "The key, as in the table keys."),
-	ROW_COLUMN("revision", PG_INT8, "Revision of the change."),
-	ROW_COLUMN("change", PG_TEXT, "put or delete."),
-	ROW_COLUMN_OR_NULL("value", PG_TEXT, "The value after the change."),
-	ROW_COLUMN_OR_NULL("create_revision", PG_INT8,
-					   "Revision at which the key was created."),
-	ROW_COLUMN_OR_NULL("version", PG_INT8,
-					   "Number of changes since the key was created."),
-	ROW_COLUMN_OR_NULL("lease", PG_INT8,
-					   "Lease that the key was attached to; 0: none."),
-	ATTRIBUTION_COLUMNS,
-	ROW_COLUMN("deleted", PG_BOOL, "Whether the change is a deletion."),
-	ROW_COLUMN("compacted", PG_BOOL,
-			   "Whether the state before the change has been compacted."),
-};
 
 const RowSource table_history = {
 	.schema = "public",
@@ -190,9 +196,9 @@ const RowSource table_history = {
 	.comment = "All changes to keys since the last compaction.",
 	ROW_COLUMNS(history_columns),
 	.has_stored_keys = true,
-	.key_column = 1,
+	.key_column = ROW_COLUMN_NUMBER(HistoryRow, key),
 	.is_sorted = true,
-	.number_column = 2,
+	.number_column = ROW_COLUMN_NUMBER(HistoryRow, revision),
 	.usual_rows = 4000000,
 	.state_bytes = sizeof(HistoryScan),
 	.begin = history_begin,

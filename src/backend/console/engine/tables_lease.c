@@ -67,10 +67,27 @@ is_leader(void)
 
 /* ---- leases ---- */
 
+#define LEASES_COLUMNS(COLUMN) \
+	COLUMN(id, PG_INT8, NOT_NULL, \
+		   "The lease's id, as in the column lease of keys.") \
+	COLUMN(hex, PG_TEXT, NOT_NULL, \
+		   "The lease ID in the format that etcdctl prints.") \
+	COLUMN(ttl, PG_INT8, NOT_NULL, \
+		   "Seconds that the lease lives after each keepalive.") \
+	COLUMN( \
+		remaining, PG_FLOAT8, NULLABLE, \
+		"Seconds until it expires; NULL on a member that is not the leader.") \
+	COLUMN(keys, PG_INT8, NOT_NULL, "Number of keys that are attached to it.") \
+	COLUMN( \
+		owner, PG_TEXT, NULLABLE, \
+		"The user who created the lease; NULL: none, or a user that you are not permitted to see.")
+ROW_DEFINE(LeasesRow, leases_columns, LEASES_COLUMNS);
+
 /* The next row of leases.  Only the leader shows the remaining time. */
 static RowStep
-leases_next(RowScan *scan, RowValue *row)
+leases_next(RowScan *scan, void *out)
 {
+	LeasesRow *row = out;
 	const LeaseEntry *lease = next_lease(scan);
 	bool is_own;
 
@@ -83,35 +100,19 @@ leases_next(RowScan *scan, RowValue *row)
 	if (!is_own && !row_access_server(scan->view))
 		return ROW_HIDDEN;
 	scan->rowid = lease->id;
-	row[0] = row_number(lease->id);
-	row[1] = row_text(bytes_from_cstr(mcx_printf(
+	row->id = row_number(lease->id);
+	row->hex = row_text(bytes_from_cstr(mcx_printf(
 		rowsource_row_memory(scan), "%016" PRIx64, (uint64_t) lease->id)));
-	row[2] = row_number(lease->granted_sec);
+	row->ttl = row_number(lease->granted_sec);
 	if (is_leader())
-		row[3] = row_real(
+		row->remaining = row_real(
 			(double) lease_remaining_ms(lease, clock_monotonic_ms()) / 1000);
-	row[4] = row_number((int64_t) lease_nkeys(lease));
+	row->keys = row_number((int64_t) lease_nkeys(lease));
 	if (lease->owner != NULL &&
 		row_access_user(scan->view, cowitem_key(&lease->owner->item)))
-		row[5] = row_stored(cowitem_key(&lease->owner->item));
+		row->owner = row_stored(cowitem_key(&lease->owner->item));
 	return ROW_FOUND;
 }
-
-static const RowColumn leases_columns[] = {
-	ROW_COLUMN("id", PG_INT8,
-			   "The lease's id, as in the column lease of keys."),
-	ROW_COLUMN("hex", PG_TEXT,
-			   "The lease ID in the format that etcdctl prints."),
-	ROW_COLUMN("ttl", PG_INT8,
-			   "Seconds that the lease lives after each keepalive."),
-	ROW_COLUMN_OR_NULL(
-		"remaining", PG_FLOAT8,
-		"Seconds until it expires; NULL on a member that is not the leader."),
-	ROW_COLUMN("keys", PG_INT8, "Number of keys that are attached to it."),
-	ROW_COLUMN_OR_NULL(
-		"owner", PG_TEXT,
-		"The user who created the lease; NULL: none, or a user that you are not permitted to see."),
-};
 
 const RowSource table_leases = {
 	.schema = "public",
@@ -119,7 +120,7 @@ const RowSource table_leases = {
 	.oid = 20008,
 	.comment = "Leases.",
 	ROW_COLUMNS(leases_columns),
-	.number_column = 1,
+	.number_column = ROW_COLUMN_NUMBER(LeasesRow, id),
 	.usual_rows = 1000,
 	.state_bytes = sizeof(LeaseScan),
 	.next = leases_next,
@@ -127,18 +128,24 @@ const RowSource table_leases = {
 
 /* ---- lease_keys ---- */
 
+#define LEASE_KEYS_COLUMNS(COLUMN) \
+	COLUMN(lease, PG_INT8, NOT_NULL, "A lease.") \
+	COLUMN(key, PG_TEXT, NOT_NULL, "A key that is attached to it.")
+ROW_DEFINE(LeaseKeysRow, lease_keys_columns, LEASE_KEYS_COLUMNS);
+
 /* The next row of lease_keys: one key of a lease that the reader may see. */
 static RowStep
-lease_keys_next_row(RowScan *scan, RowValue *row)
+lease_keys_next_row(RowScan *scan, void *out)
 {
+	LeaseKeysRow *row = out;
 	LeaseScan *s = scan->state;
 	const LeaseEntry *lease;
 
 	if (s->kv != NULL)
 	{
 		scan->rowid = (int64_t) (intptr_t) s->kv;
-		row[0] = row_number(s->kv->lease);
-		row[1] = row_stored(kvversion_key(s->kv));
+		row->lease = row_number(s->kv->lease);
+		row->key = row_stored(kvversion_key(s->kv));
 		s->kv = lease_keys_next(&s->keys);
 		return ROW_FOUND;
 	}
@@ -150,11 +157,6 @@ lease_keys_next_row(RowScan *scan, RowValue *row)
 	return ROW_HIDDEN;
 }
 
-static const RowColumn lease_keys_columns[] = {
-	ROW_COLUMN("lease", PG_INT8, "A lease."),
-	ROW_COLUMN("key", PG_TEXT, "A key that is attached to it."),
-};
-
 const RowSource table_lease_keys = {
 	.schema = "public",
 	.name = "lease_keys",
@@ -162,7 +164,7 @@ const RowSource table_lease_keys = {
 	.comment = "Keys that are attached to leases.",
 	ROW_COLUMNS(lease_keys_columns),
 	.has_stored_keys = true,
-	.number_column = 1,
+	.number_column = ROW_COLUMN_NUMBER(LeaseKeysRow, lease),
 	.usual_rows = 1000,
 	.state_bytes = sizeof(LeaseScan),
 	.next = lease_keys_next_row,

@@ -10,10 +10,20 @@
 #include "rowaccess.h"
 #include "tables.h"
 
+#define PERMHISTORY_COLUMNS(COLUMN) \
+	COLUMN(number, PG_INT8, NOT_NULL, "Position in the order of all changes.") \
+	ATTRIBUTION_COLUMNS(COLUMN) \
+	COLUMN(statement, PG_TEXT, NOT_NULL, \
+		   "The effect, written as a statement.") \
+	COLUMN(target_user, PG_TEXT, NULLABLE, "The user named in the change.") \
+	COLUMN(target_role, PG_TEXT, NULLABLE, "The role named in the change.")
+ROW_DEFINE(PermhistoryRow, permhistory_columns, PERMHISTORY_COLUMNS);
+
 /* The next change, for administrators and auditors. */
 static RowStep
-permhistory_next(RowScan *scan, RowValue *row)
+permhistory_next(RowScan *scan, void *out)
 {
+	PermhistoryRow *row = out;
 	uint64_t *last_number = scan->state;
 	PermHistoryRecord record;
 
@@ -22,24 +32,17 @@ permhistory_next(RowScan *scan, RowValue *row)
 		return ROW_END;
 	Assert(record.number > *last_number);
 	*last_number = record.number;
-	row[0] = row_number((int64_t) record.number);
-	tables_put_attribution(&row[1], record.attribution);
-	row[4] = row_text(bytes_from_cstr(
+	row->number = row_number((int64_t) record.number);
+	tables_put_attribution(record.attribution, &row->at, &row->username,
+						   &row->author_kind);
+	row->statement = row_text(bytes_from_cstr(
 		changetext_statement(rowsource_row_memory(scan), &record.change)));
 	if (record.change.user.len > 0)
-		row[5] = row_stored(record.change.user);
+		row->target_user = row_stored(record.change.user);
 	if (record.change.role.len > 0)
-		row[6] = row_stored(record.change.role);
+		row->target_role = row_stored(record.change.role);
 	return ROW_FOUND;
 }
-
-static const RowColumn permhistory_columns[] = {
-	ROW_COLUMN("number", PG_INT8, "Position in the order of all changes."),
-	ATTRIBUTION_COLUMNS,
-	ROW_COLUMN("statement", PG_TEXT, "The effect, written as a statement."),
-	ROW_COLUMN_OR_NULL("target_user", PG_TEXT, "The user named in the change."),
-	ROW_COLUMN_OR_NULL("target_role", PG_TEXT, "The role named in the change."),
-};
 
 const RowSource table_permission_history = {
 	.schema = "public",

@@ -22,12 +22,25 @@ typedef struct WatchesScan
 	ProcStatWatch entry;
 } WatchesScan;
 
+#define WATCHES_COLUMNS(COLUMN) \
+	MEMBER_COLUMN(COLUMN) \
+	COLUMN(pid, PG_INT4, NOT_NULL, \
+		   "Process of the connection, as in sessions.") \
+	COLUMN(username, PG_TEXT, NOT_NULL, \
+		   "The user who is watching; empty: no user was logged in.") \
+	COLUMN( \
+		keys, PG_TEXT, NULLABLE, \
+		"The watched keys, in GRANT syntax; long keys are truncated.  Only administrators and auditors see the keys of other users.") \
+	COLUMN(since, PG_TIMESTAMPTZ, NOT_NULL, "When the watch began.")
+ROW_DEFINE(WatchesRow, watches_columns, WATCHES_COLUMNS);
+
 /*
  * The next row of watches.  Only a reader who may see the user sees the keys.
  */
 static RowStep
-watches_next(RowScan *scan, RowValue *row)
+watches_next(RowScan *scan, void *out)
 {
+	WatchesRow *row = out;
 	WatchesScan *s = scan->state;
 	const ProcStatWatch *entry = &s->entry;
 	KeyRange range;
@@ -45,24 +58,13 @@ watches_next(RowScan *scan, RowValue *row)
 		.end = bytes_make(entry->end, entry->end_len),
 	};
 	scan->rowid = s->position;
-	row[0] = row_number(pid);
-	row[1] = row_bytes(bytes_from_cstr(entry->user));
+	row->pid = row_number(pid);
+	row->username = row_bytes(bytes_from_cstr(entry->user));
 	if (is_own)
-		row[2] = rowsource_keys(scan, &range);
-	row[3] = row_time(entry->began_ms);
+		row->keys = rowsource_keys(scan, &range);
+	row->since = row_time(entry->began_ms);
 	return ROW_FOUND;
 }
-
-static const RowColumn watches_columns[] = {
-	ROW_COLUMN_MEMBER,
-	ROW_COLUMN("pid", PG_INT4, "Process of the connection, as in sessions."),
-	ROW_COLUMN("username", PG_TEXT,
-			   "The user who is watching; empty: no user was logged in."),
-	ROW_COLUMN_OR_NULL(
-		"keys", PG_TEXT,
-		"The watched keys, in GRANT syntax; long keys are truncated.  Only administrators and auditors see the keys of other users."),
-	ROW_COLUMN("since", PG_TIMESTAMPTZ, "When the watch began."),
-};
 
 const RowSource table_watches = {
 	.schema = "public",
@@ -84,10 +86,20 @@ typedef struct LogScan
 	ProcStatLogLine line;
 } LogScan;
 
+#define LOG_COLUMNS(COLUMN) \
+	COLUMN(at, PG_TIMESTAMPTZ, NOT_NULL, "When it was written.") \
+	COLUMN(level, PG_TEXT, NOT_NULL, "info, warning, error, fatal or panic.") \
+	COLUMN(process, PG_TEXT, NOT_NULL, "The process that wrote it.") \
+	COLUMN(pid, PG_INT4, NOT_NULL, "The process ID.") \
+	COLUMN(message, PG_TEXT, NOT_NULL, \
+		   "The message; long messages are truncated.")
+ROW_DEFINE(LogRow, log_columns, LOG_COLUMNS);
+
 /* The next row of log, for readers who may observe the server. */
 static RowStep
-log_next(RowScan *scan, RowValue *row)
+log_next(RowScan *scan, void *out)
 {
+	LogRow *row = out;
 	static const char *const levels[] = {"debug", "info",  "warning",
 										 "error", "fatal", "panic"};
 	LogScan *s = scan->state;
@@ -97,24 +109,16 @@ log_next(RowScan *scan, RowValue *row)
 		!procstat_log_next(&s->position, &s->line))
 		return ROW_END;
 	scan->rowid = s->position;
-	row[0] = row_time(line->at_ms);
-	row[1] = row_literal(line->level >= 0 &&
-								 line->level < (int32_t) lengthof(levels) ?
-							 levels[line->level] :
-							 NULL);
-	row[2] = row_text(bytes_from_cstr(line->process));
-	row[3] = row_number(line->pid);
-	row[4] = row_text(bytes_from_cstr(line->message));
+	row->at = row_time(line->at_ms);
+	row->level = row_literal(line->level >= 0 &&
+									 line->level < (int32_t) lengthof(levels) ?
+								 levels[line->level] :
+								 NULL);
+	row->process = row_text(bytes_from_cstr(line->process));
+	row->pid = row_number(line->pid);
+	row->message = row_text(bytes_from_cstr(line->message));
 	return ROW_FOUND;
 }
-
-static const RowColumn log_columns[] = {
-	ROW_COLUMN("at", PG_TIMESTAMPTZ, "When it was written."),
-	ROW_COLUMN("level", PG_TEXT, "info, warning, error, fatal or panic."),
-	ROW_COLUMN("process", PG_TEXT, "The process that wrote it."),
-	ROW_COLUMN("pid", PG_INT4, "The process ID."),
-	ROW_COLUMN("message", PG_TEXT, "The message; long messages are truncated."),
-};
 
 const RowSource table_log = {
 	.schema = "public",

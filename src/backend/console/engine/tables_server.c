@@ -93,17 +93,17 @@ name_of(const char *const *names, size_t n, uint32_t i)
 }
 
 static void
-put_certificate(RowScan *scan, int slot, RowValue *row)
+put_certificate(RowScan *scan, int slot, SessionsRow *row)
 {
 	ClientCertificate certificate;
 
 	if (!clientcert_get(slot, &certificate))
 		return;
-	row[SESSION_CERTIFICATE_ISSUER] = slot_text(
-		scan, certificate.summary.issuer, sizeof(certificate.summary.issuer));
-	row[SESSION_CERTIFICATE_SERIAL] = slot_text(
-		scan, certificate.summary.serial, sizeof(certificate.summary.serial));
-	row[SESSION_CERTIFICATE_EXPIRES] = row_time(certificate.expires_ms);
+	row->certificate_issuer = slot_text(scan, certificate.summary.issuer,
+										sizeof(certificate.summary.issuer));
+	row->certificate_serial = slot_text(scan, certificate.summary.serial,
+										sizeof(certificate.summary.serial));
+	row->certificate_expires = row_time(certificate.expires_ms);
 }
 
 /*
@@ -111,8 +111,9 @@ put_certificate(RowScan *scan, int slot, RowValue *row)
  * may be from different moments.
  */
 static RowStep
-sessions_next(RowScan *scan, RowValue *row)
+sessions_next(RowScan *scan, void *out)
 {
+	SessionsRow *row = out;
 	ServerScan *s = scan->state;
 	uint32_t state;
 	int32_t pid;
@@ -134,72 +135,32 @@ sessions_next(RowScan *scan, RowValue *row)
 	if (state == SLOT_IDLE && nstreams > 0)
 		state = SLOT_ACTIVE;
 	scan->rowid = s->i;
-	row[SESSION_ID] = row_text(bytes_from_cstr(memberrequest_session_id(
+	row->id = row_text(bytes_from_cstr(memberrequest_session_id(
 		rowsource_row_memory(scan), atomic_load(&raftstatus_get()->member_id),
 		pid, slot->started_ms)));
-	row[SESSION_PID] = row_number(pid);
-	row[SESSION_USERNAME] = slot_text(scan, slot->user, sizeof(slot->user));
-	row[SESSION_ADDRESS] = slot_text(scan, slot->peer, sizeof(slot->peer));
-	row[SESSION_STATE] = row_literal(state_names[state]);
-	row[SESSION_RPC] = row_literal(tables_rpc_name(rpc));
-	row[SESSION_STREAMS] = row_number(nstreams);
-	row[SESSION_WATCHES] =
+	row->pid = row_number(pid);
+	row->username = slot_text(scan, slot->user, sizeof(slot->user));
+	row->address = slot_text(scan, slot->peer, sizeof(slot->peer));
+	row->state = row_literal(state_names[state]);
+	row->rpc = row_literal(tables_rpc_name(rpc));
+	row->streams = row_number(nstreams);
+	row->watches =
 		row_number(atomic_load_explicit(&slot->nwatches, memory_order_relaxed));
-	row[SESSION_SINCE] = row_time(slot->started_ms);
-	row[SESSION_PROTOCOL] =
+	row->since = row_time(slot->started_ms);
+	row->protocol =
 		name_of(protocols, lengthof(protocols), atomic_load(&slot->protocol));
-	row[SESSION_TLS] = row_number(atomic_load(&slot->is_tls) != 0);
-	row[SESSION_CERTIFICATE] =
-		row_number(atomic_load(&slot->has_certificate) != 0);
-	row[SESSION_WAIT] =
-		name_of(waits, lengthof(waits), atomic_load(&slot->wait));
-	row[SESSION_RECEIVED] = row_number((int64_t) atomic_load(&slot->received));
-	row[SESSION_SENT] = row_number((int64_t) atomic_load(&slot->sent));
+	row->tls = row_number(atomic_load(&slot->is_tls) != 0);
+	row->certificate = row_number(atomic_load(&slot->has_certificate) != 0);
+	row->wait = name_of(waits, lengthof(waits), atomic_load(&slot->wait));
+	row->received = row_number((int64_t) atomic_load(&slot->received));
+	row->sent = row_number((int64_t) atomic_load(&slot->sent));
 	put_certificate(scan, (int) s->i - 1, row);
-	row[SESSION_USES_OLD_PASSWORD] =
+	row->uses_old_password =
 		tables_uses_old_password(scan->view->version, (int) s->i - 1);
 	return ROW_FOUND;
 }
 
-static const RowColumn sessions_columns[] = {
-	ROW_COLUMN_MEMBER,
-	ROW_COLUMN(
-		"id", PG_TEXT,
-		"Identifies the session within the cluster; accepted by KILL SESSION."),
-	ROW_COLUMN("pid", PG_INT4,
-			   "Process that serves the connection, on the member's machine."),
-	ROW_COLUMN(
-		"username", PG_TEXT,
-		"The user of the last request or login, or else of the certificate; empty: none."),
-	ROW_COLUMN("address", PG_TEXT, "Where the connection comes from."),
-	ROW_COLUMN("state", PG_TEXT,
-			   "handshake, idle, or active (a call or statement is open)."),
-	ROW_COLUMN_OR_NULL("rpc", PG_TEXT, "The call that is running; NULL: none."),
-	ROW_COLUMN("streams", PG_INT4,
-			   "Calls, streams and statements that are open."),
-	ROW_COLUMN("watches", PG_INT4, "Watches on these streams."),
-	ROW_COLUMN("since", PG_TIMESTAMPTZ, "When the connection began."),
-	ROW_COLUMN_OR_NULL("protocol", PG_TEXT,
-					   "grpc, http, console or web; NULL: not known yet."),
-	ROW_COLUMN("tls", PG_BOOL, "Whether the connection is encrypted."),
-	ROW_COLUMN("certificate", PG_BOOL,
-			   "Whether the client presented a certificate."),
-	ROW_COLUMN(
-		"wait", PG_TEXT,
-		"What the connection is waiting for: client, raft worker or authenticator."),
-	ROW_COLUMN("received", PG_INT8, "Bytes from the client."),
-	ROW_COLUMN("sent", PG_INT8, "Bytes to the client."),
-	ROW_COLUMN_OR_NULL(
-		"certificate_issuer", PG_TEXT,
-		"The CA of the client's certificate; NULL: there is no verified one."),
-	ROW_COLUMN_OR_NULL("certificate_serial", PG_TEXT,
-					   "The certificate's serial number, in hexadecimal."),
-	ROW_COLUMN_OR_NULL("certificate_expires", PG_TIMESTAMPTZ,
-					   "When the certificate expires."),
-	ROW_COLUMN_OR_NULL(
-		"uses_old_password", PG_BOOL,
-		"Whether a token of any of its users depends on a retained password; NULL: unknown."),
-};
+static const RowColumn sessions_columns[] = {SESSIONS_COLUMNS(ROW_COLUMN)};
 
 const RowSource table_sessions = {
 	.schema = "public",
@@ -213,13 +174,25 @@ const RowSource table_sessions = {
 	.next = sessions_next,
 };
 
+#define PROCESSES_COLUMNS(COLUMN) \
+	COLUMN(pid, PG_INT4, NOT_NULL, "The process.") \
+	COLUMN(kind, PG_TEXT, NOT_NULL, \
+		   "client: it serves a connection; server: it works for the server.") \
+	COLUMN(state, PG_TEXT, NOT_NULL, "starting, handshake, idle or active.") \
+	COLUMN(since, PG_TIMESTAMPTZ, NOT_NULL, "When it was started.") \
+	COLUMN( \
+		reading, PG_FLOAT8, NULLABLE, \
+		"Seconds for which it has been reading one version of the store; NULL: it is not reading.")
+ROW_DEFINE(ProcessesRow, processes_columns, PROCESSES_COLUMNS);
+
 /*
  * The next row of processes, with the time for which the process has held a
  * version of the store.
  */
 static RowStep
-processes_next(RowScan *scan, RowValue *row)
+processes_next(RowScan *scan, void *out)
 {
+	ProcessesRow *row = out;
 	ServerScan *s = scan->state;
 	uint32_t state;
 	int32_t pid;
@@ -229,32 +202,21 @@ processes_next(RowScan *scan, RowValue *row)
 	if (slot == NULL || !row_access_server(scan->view))
 		return ROW_END;
 	scan->rowid = s->i;
-	row[0] = row_number(pid);
-	row[1] = row_literal(s->i <= control_sizes()->auxiliary_slots ? "server" :
-																	"client");
-	row[2] = row_literal(state_names[state]);
-	row[3] = row_time(slot->started_ms);
+	row->pid = row_number(pid);
+	row->kind = row_literal(
+		s->i <= control_sizes()->auxiliary_slots ? "server" : "client");
+	row->state = row_literal(state_names[state]);
+	row->since = row_time(slot->started_ms);
 	since_ms = atomic_load_explicit(&slot->hold.since_ms, memory_order_relaxed);
 	if (atomic_load_explicit(&slot->hold.epoch, memory_order_relaxed) == 0)
 		since_ms =
 			atomic_load_explicit(&slot->pin.since_ms, memory_order_relaxed);
 	if (atomic_load_explicit(&slot->hold.epoch, memory_order_relaxed) != 0 ||
 		atomic_load_explicit(&slot->pin.epoch, memory_order_relaxed) != 0)
-		row[4] = row_real((double) (clock_monotonic_ms() - since_ms) / 1000);
+		row->reading =
+			row_real((double) (clock_monotonic_ms() - since_ms) / 1000);
 	return ROW_FOUND;
 }
-
-static const RowColumn processes_columns[] = {
-	ROW_COLUMN("pid", PG_INT4, "The process."),
-	ROW_COLUMN(
-		"kind", PG_TEXT,
-		"client: it serves a connection; server: it works for the server."),
-	ROW_COLUMN("state", PG_TEXT, "starting, handshake, idle or active."),
-	ROW_COLUMN("since", PG_TIMESTAMPTZ, "When it was started."),
-	ROW_COLUMN_OR_NULL(
-		"reading", PG_FLOAT8,
-		"Seconds for which it has been reading one version of the store; NULL: it is not reading."),
-};
 
 const RowSource table_processes = {
 	.schema = "public",
@@ -270,37 +232,39 @@ const RowSource table_processes = {
 
 /* ---- settings ---- */
 
+#define SETTINGS_COLUMNS(COLUMN) \
+	COLUMN(name, PG_TEXT, NOT_NULL, \
+		   "The setting's name, as in claviger.conf.") \
+	COLUMN(value, PG_TEXT, NOT_NULL, "The current value.") \
+	COLUMN(unit, PG_TEXT, NOT_NULL, "Unit of the value; empty: none.") \
+	COLUMN(default_value, PG_TEXT, NOT_NULL, "The default value.") \
+	COLUMN( \
+		needs_restart, PG_BOOL, NOT_NULL, \
+		"Whether a change requires a restart; otherwise a reload is sufficient.") \
+	COLUMN(topic, PG_TEXT, NOT_NULL, "The group that the setting belongs to.") \
+	COLUMN(description, PG_TEXT, NOT_NULL, "Description of the setting.")
+ROW_DEFINE(SettingsRow, settings_columns, SETTINGS_COLUMNS);
+
 /* The next row of settings, with secrets masked. */
 static RowStep
-settings_next(RowScan *scan, RowValue *row)
+settings_next(RowScan *scan, void *out)
 {
+	SettingsRow *row = out;
 	ServerScan *s = scan->state;
 	GucInfo info;
 
 	if (!row_access_server(scan->view) || !guc_describe(s->i++, &info))
 		return ROW_END;
-	row[0] = row_literal(info.name);
-	row[1] = row_without_secrets(scan, bytes_from_cstr(info.value));
-	row[2] = row_literal(info.unit);
-	row[3] = row_text(bytes_from_cstr(
+	row->name = row_literal(info.name);
+	row->value = row_without_secrets(scan, bytes_from_cstr(info.value));
+	row->unit = row_literal(info.unit);
+	row->default_value = row_text(bytes_from_cstr(
 		mcx_strdup(rowsource_row_memory(scan), info.default_value)));
-	row[4] = row_number(info.when == GUC_START);
-	row[5] = row_literal(info.group);
-	row[6] = row_literal(info.text);
+	row->needs_restart = row_number(info.when == GUC_START);
+	row->topic = row_literal(info.group);
+	row->description = row_literal(info.text);
 	return ROW_FOUND;
 }
-
-static const RowColumn settings_columns[] = {
-	ROW_COLUMN("name", PG_TEXT, "The setting's name, as in claviger.conf."),
-	ROW_COLUMN("value", PG_TEXT, "The current value."),
-	ROW_COLUMN("unit", PG_TEXT, "Unit of the value; empty: none."),
-	ROW_COLUMN("default_value", PG_TEXT, "The default value."),
-	ROW_COLUMN(
-		"needs_restart", PG_BOOL,
-		"Whether a change requires a restart; otherwise a reload is sufficient."),
-	ROW_COLUMN("topic", PG_TEXT, "The group that the setting belongs to."),
-	ROW_COLUMN("description", PG_TEXT, "Description of the setting."),
-};
 
 const RowSource table_settings = {
 	.schema = "public",
@@ -322,10 +286,18 @@ may_see_rules(const RowView *view)
 	return row_access_server(view) || row_access_auditor(view);
 }
 
+#define HBA_FILE_RULES_COLUMNS(COLUMN) \
+	COLUMN(line, PG_INT4, NOT_NULL, \
+		   "Line in claviger_hba.conf.  The first matching rule applies.") \
+	COLUMN(rule, PG_TEXT, NOT_NULL, "The rule.") \
+	COLUMN(method, PG_TEXT, NOT_NULL, "The authentication method.")
+ROW_DEFINE(HbaFileRulesRow, hba_file_rules_columns, HBA_FILE_RULES_COLUMNS);
+
 /* The next row of hba_file_rules, with secrets masked. */
 static RowStep
-hba_file_rules_next(RowScan *scan, RowValue *row)
+hba_file_rules_next(RowScan *scan, void *out)
 {
+	HbaFileRulesRow *row = out;
 	ServerScan *s = scan->state;
 
 	if (hba_current() == NULL || !may_see_rules(scan->view))
@@ -333,18 +305,11 @@ hba_file_rules_next(RowScan *scan, RowValue *row)
 	s->rule = hba_next_rule(hba_current(), s->rule);
 	if (s->rule == NULL)
 		return ROW_END;
-	row[0] = row_number(s->rule->line);
-	row[1] = row_without_secrets(scan, s->rule->text);
-	row[2] = row_text(bytes_from_cstr(hba_method_name(s->rule)));
+	row->line = row_number(s->rule->line);
+	row->rule = row_without_secrets(scan, s->rule->text);
+	row->method = row_text(bytes_from_cstr(hba_method_name(s->rule)));
 	return ROW_FOUND;
 }
-
-static const RowColumn hba_file_rules_columns[] = {
-	ROW_COLUMN("line", PG_INT4,
-			   "Line in claviger_hba.conf.  The first matching rule applies."),
-	ROW_COLUMN("rule", PG_TEXT, "The rule."),
-	ROW_COLUMN("method", PG_TEXT, "The authentication method."),
-};
 
 const RowSource table_hba_file_rules = {
 	.schema = "public",
@@ -375,10 +340,20 @@ find_module(RowScan *scan, uint32_t i, ModuleInfo *module)
 	return false;
 }
 
+#define MODULES_COLUMNS(COLUMN) \
+	COLUMN(name, PG_TEXT, NOT_NULL, "The module.") \
+	COLUMN(options, PG_TEXT, NOT_NULL, "Its options.") \
+	COLUMN(line, PG_INT4, NOT_NULL, \
+		   "Line of its HBA rule; null: it is in the setting modules.") \
+	COLUMN(sandbox, PG_TEXT, NOT_NULL, \
+		   "on, with what the module may use; or off, with the reason.")
+ROW_DEFINE(ModulesRow, modules_columns, MODULES_COLUMNS);
+
 /* The next row of modules, with secret options masked. */
 static RowStep
-modules_next(RowScan *scan, RowValue *row)
+modules_next(RowScan *scan, void *out)
 {
+	ModulesRow *row = out;
 	ServerScan *s = scan->state;
 	ModuleInfo module;
 	Cursor settings;
@@ -399,22 +374,13 @@ modules_next(RowScan *scan, RowValue *row)
 				   (int) name.len, (const char *) name.data, (int) value.len,
 				   (const char *) value.data);
 	}
-	row[0] = row_text(module.name);
-	row[1] = row_text(buf_bytes(&text));
-	row[2] = module.line == 0 ? (RowValue) {.kind = ROW_NULL} :
-								row_number(module.line);
-	row[3] = row_text(module.sandbox);
+	row->name = row_text(module.name);
+	row->options = row_text(buf_bytes(&text));
+	row->line = module.line == 0 ? (RowValue) {.kind = ROW_NULL} :
+								   row_number(module.line);
+	row->sandbox = row_text(module.sandbox);
 	return ROW_FOUND;
 }
-
-static const RowColumn modules_columns[] = {
-	ROW_COLUMN("name", PG_TEXT, "The module."),
-	ROW_COLUMN("options", PG_TEXT, "Its options."),
-	ROW_COLUMN("line", PG_INT4,
-			   "Line of its HBA rule; null: it is in the setting modules."),
-	ROW_COLUMN("sandbox", PG_TEXT,
-			   "on, with what the module may use; or off, with the reason."),
-};
 
 const RowSource table_modules = {
 	.schema = "public",

@@ -12,52 +12,63 @@
 #include "storage/ipc/traffic.h"
 #include "tables.h"
 
-/* in the row of next(); the totals follow in the order of TrafficCounter */
-#define FIRST_TOTAL 8
+#define TRAFFIC_COLUMNS(COLUMN) \
+	MEMBER_COLUMN(COLUMN) \
+	COLUMN(name, PG_TEXT, NOT_NULL, "The user, or else the client's address.") \
+	COLUMN(kind, PG_TEXT, NOT_NULL, \
+		   "user; or address: requests whose user is not known.") \
+	COLUMN(request_rate, PG_FLOAT8, NOT_NULL, \
+		   "Requests per second, averaged over about ten seconds.") \
+	COLUMN(received_rate, PG_FLOAT8, NOT_NULL, "Bytes received per second.") \
+	COLUMN(sent_rate, PG_FLOAT8, NOT_NULL, "Bytes sent per second.") \
+	COLUMN(refusal_rate, PG_FLOAT8, NOT_NULL, \
+		   "Refusals per second, of all kinds from denied to evicted.") \
+	COLUMN( \
+		top_refusal, PG_TEXT, NULLABLE, \
+		"The kind of refusal that is most frequent now; NULL: refusal_rate is 0.") \
+	COLUMN(since, PG_TIMESTAMPTZ, NOT_NULL, \
+		   "When the counts in the following columns began.") \
+	COLUMN(requests, PG_INT8, NOT_NULL, \
+		   "Calls of etcd's API, and messages from clients on streams.") \
+	COLUMN(received_bytes, PG_INT8, NOT_NULL, "Size of these requests.") \
+	COLUMN(sent_bytes, PG_INT8, NOT_NULL, \
+		   "Size of responses and watch events.") \
+	COLUMN(denied, PG_INT8, NOT_NULL, "Refusals for lack of a permission.") \
+	COLUMN(unauthenticated, PG_INT8, NOT_NULL, \
+		   "Refusals for a missing or invalid credential.") \
+	COLUMN(over_limit, PG_INT8, NOT_NULL, \
+		   "Refusals by the limit of a prefix, or a limit on leases.") \
+	COLUMN(no_space, PG_INT8, NOT_NULL, \
+		   "Refusals because the quota, the store or a disk is full.") \
+	COLUMN(too_large, PG_INT8, NOT_NULL, \
+		   "Refusals for the size of a request or its response.") \
+	COLUMN( \
+		too_many, PG_INT8, NOT_NULL, \
+		"Refusals for too many requests, logins, watches or connections, or for lack of memory.") \
+	COLUMN(invalid, PG_INT8, NOT_NULL, \
+		   "Other refusals, such as for a lease that does not exist.") \
+	COLUMN(evicted, PG_INT8, NOT_NULL, \
+		   "Connections that were closed to make room for others.")
+ROW_DEFINE(TrafficTableRow, traffic_columns, TRAFFIC_COLUMNS);
 
-static RowStep traffic_row(RowScan *scan, RowValue *row);
-static RowValue row_rate(float rate);
-
-static const RowColumn traffic_columns[] = {
-	ROW_COLUMN_MEMBER,
-	ROW_COLUMN("name", PG_TEXT, "The user, or else the client's address."),
-	ROW_COLUMN("kind", PG_TEXT,
-			   "user; or address: requests whose user is not known."),
-	ROW_COLUMN("request_rate", PG_FLOAT8,
-			   "Requests per second, averaged over about ten seconds."),
-	ROW_COLUMN("received_rate", PG_FLOAT8, "Bytes received per second."),
-	ROW_COLUMN("sent_rate", PG_FLOAT8, "Bytes sent per second."),
-	ROW_COLUMN("refusal_rate", PG_FLOAT8,
-			   "Refusals per second, of all kinds from denied to evicted."),
-	ROW_COLUMN_OR_NULL(
-		"top_refusal", PG_TEXT,
-		"The kind of refusal that is most frequent now; NULL: refusal_rate is 0."),
-	ROW_COLUMN("since", PG_TIMESTAMPTZ,
-			   "When the counts in the following columns began."),
-	ROW_COLUMN("requests", PG_INT8,
-			   "Calls of etcd's API, and messages from clients on streams."),
-	ROW_COLUMN("received_bytes", PG_INT8, "Size of these requests."),
-	ROW_COLUMN("sent_bytes", PG_INT8, "Size of responses and watch events."),
-	ROW_COLUMN("denied", PG_INT8, "Refusals for lack of a permission."),
-	ROW_COLUMN("unauthenticated", PG_INT8,
-			   "Refusals for a missing or invalid credential."),
-	ROW_COLUMN("over_limit", PG_INT8,
-			   "Refusals by the limit of a prefix, or a limit on leases."),
-	ROW_COLUMN("no_space", PG_INT8,
-			   "Refusals because the quota, the store or a disk is full."),
-	ROW_COLUMN("too_large", PG_INT8,
-			   "Refusals for the size of a request or its response."),
-	ROW_COLUMN(
-		"too_many", PG_INT8,
-		"Refusals for too many requests, logins, watches or connections, or for lack of memory."),
-	ROW_COLUMN("invalid", PG_INT8,
-			   "Other refusals, such as for a lease that does not exist."),
-	ROW_COLUMN("evicted", PG_INT8,
-			   "Connections that were closed to make room for others."),
+/* the position of the column that shows the total of each counter */
+#define TOTAL(name) (ROW_COLUMN_NUMBER(TrafficTableRow, name) - 1)
+static const uint32_t total_columns[TRAFFIC_COUNTERS] = {
+	[TRAFFIC_REQUESTS] = TOTAL(requests),
+	[TRAFFIC_RECEIVED_BYTES] = TOTAL(received_bytes),
+	[TRAFFIC_SENT_BYTES] = TOTAL(sent_bytes),
+	[TRAFFIC_DENIED] = TOTAL(denied),
+	[TRAFFIC_UNAUTHENTICATED] = TOTAL(unauthenticated),
+	[TRAFFIC_OVER_LIMIT] = TOTAL(over_limit),
+	[TRAFFIC_NO_SPACE] = TOTAL(no_space),
+	[TRAFFIC_TOO_LARGE] = TOTAL(too_large),
+	[TRAFFIC_TOO_MANY] = TOTAL(too_many),
+	[TRAFFIC_INVALID] = TOTAL(invalid),
+	[TRAFFIC_EVICTED] = TOTAL(evicted),
 };
 
-static_assert(lengthof(traffic_columns) == 1 + FIRST_TOTAL + TRAFFIC_COUNTERS,
-			  "each counter has a column");
+static RowStep traffic_row(RowScan *scan, void *out);
+static RowValue row_rate(float rate);
 
 const RowSource table_traffic = {
 	.schema = "public",
@@ -74,8 +85,10 @@ const RowSource table_traffic = {
 
 /* The next row of traffic. */
 static RowStep
-traffic_row(RowScan *scan, RowValue *row)
+traffic_row(RowScan *scan, void *out)
 {
+	TrafficTableRow *row = out;
+	RowValue *values = out;
 	TrafficRow *t = mcx_alloc(rowsource_row_memory(scan), sizeof(*t));
 	uint32_t *position = scan->state;
 	int top = TRAFFIC_FIRST_REFUSAL;
@@ -92,17 +105,21 @@ traffic_row(RowScan *scan, RowValue *row)
 			top = c;
 	}
 	scan->rowid = *position;
-	row[0] = row_bytes(bytes_from_cstr(t->name));
-	row[1] = row_literal(t->is_user ? "user" : "address");
-	row[2] = row_rate(t->rates[TRAFFIC_REQUESTS]);
-	row[3] = row_rate(t->rates[TRAFFIC_RECEIVED_BYTES]);
-	row[4] = row_rate(t->rates[TRAFFIC_SENT_BYTES]);
-	row[5] = row_rate(refusal_rate);
-	if (row[5].real > 0)
-		row[6] = row_literal(traffic_columns[1 + FIRST_TOTAL + top].name);
-	row[7] = row_time(t->since_ms);
+	row->name = row_bytes(bytes_from_cstr(t->name));
+	row->kind = row_literal(t->is_user ? "user" : "address");
+	row->request_rate = row_rate(t->rates[TRAFFIC_REQUESTS]);
+	row->received_rate = row_rate(t->rates[TRAFFIC_RECEIVED_BYTES]);
+	row->sent_rate = row_rate(t->rates[TRAFFIC_SENT_BYTES]);
+	row->refusal_rate = row_rate(refusal_rate);
+	if (row->refusal_rate.real > 0)
+		row->top_refusal =
+			row_literal(traffic_columns[total_columns[top]].name);
+	row->since = row_time(t->since_ms);
 	for (int c = 0; c < TRAFFIC_COUNTERS; c++)
-		row[FIRST_TOTAL + c] = row_number((int64_t) t->totals[c]);
+	{
+		Assert(total_columns[c] != 0);
+		values[total_columns[c]] = row_number((int64_t) t->totals[c]);
+	}
 	return ROW_FOUND;
 }
 
