@@ -230,7 +230,7 @@ double_reset(void)
 	atomic_store(&world.raft.member_id, TEST_MEMBER_ID);
 	atomic_store(&world.raft.term, TEST_TERM);
 	atomic_store(&world.raft.leader_id, TEST_MEMBER_ID);
-	atomic_store(&world.raft.is_ready, true);
+	world.raft.conditions = CONDITION_STARTING; /* inverted */
 	atomic_store(&world.raft.reads_are_local, true);
 	guc_max_txn_ops = 128;
 	guc_max_request_bytes = 1572864;
@@ -1340,10 +1340,10 @@ usagereport_is_pending(void)
 	return false;
 }
 
-const char *
-control_stalled_process(HealthProbe probe)
+ConditionSet
+raftstatus_conditions(void)
 {
-	return NULL;
+	return raftstatus_worker_conditions();
 }
 
 bool

@@ -139,15 +139,16 @@ store_unpin(void)
 RaftStatus *
 raftstatus_get(void)
 {
-	static RaftStatus status = {.leader_id = 1, .is_ready = true};
+	static RaftStatus status = {
+		.leader_id = 1, .conditions = CONDITION_STARTING /* inverted */};
 
 	return &status;
 }
 
-const char *
-raftstatus_impairment(void)
+ConditionSet
+raftstatus_conditions(void)
 {
-	return NULL;
+	return 0;
 }
 
 bool
@@ -164,12 +165,6 @@ workmem_announce(int64_t message_bytes)
 void
 counter_add(CounterId id, uint64_t n)
 {
-}
-
-const char *
-control_stalled_process(HealthProbe probe)
-{
-	return NULL;
 }
 
 void

@@ -6,7 +6,8 @@
 Each fault of fault/localfaults.py strikes a follower, the leader, a minority and then a majority, while
 etcd's Go client makes calls: one client has the endpoints of the healthy members, one has those of all members,
 and a third starts during the fault.  Whatever the fault strikes, no acknowledged write is lost, no revoked permission is honored, and the
-cluster recovers when the cause is removed.
+cluster recovers when the cause is removed.  During the fault and after it, the probes, the metrics, clav_ctl and the table
+`members` agree with what a client experiences at each member.
 
 CI runs the cases in SAMPLE.  With CLAVIGER_LONG, the test runs all cases, lets each fault last longer, and
 limits the time for which calls may fail.  Arguments select cases from all of them.  SEED chooses the victims
@@ -27,6 +28,7 @@ import console
 import goclient
 import grpc
 import privileges
+import reporters
 import volumes
 import watching
 from cluster import Cluster, pb
@@ -70,6 +72,13 @@ def execute(member, statement):
     with contextlib.closing(member.console()) as session:
         session.ask(statement)
     return True
+
+
+def serves_new_client(member):
+    """Can a client connect with TLS, log in and write?"""
+    return claviger.run('etcdctl', '--endpoints=' + member.tls_url, '--cacert=%s/ca.crt' % member.cluster.certificates,
+                        '--user=app:app', '--dial-timeout=%gs' % (2 * claviger.SLOW), '--command-timeout=%gs' % (2 * claviger.SLOW),
+                        'put', 'app/probe', 'x')[0] == 0
 
 
 class Revocation:
@@ -186,6 +195,7 @@ class Case:
                 limit = (FAILOVER_SECONDS + self.fault.detection_seconds * (name != HEALTHY_CLIENT)) * claviger.SLOW
                 self.check(client.outage(struck, removed) <= limit, 'the calls of %s fail for at most %d s' % (name, limit), summary)
         if has_recovered:
+            self.check_reporters('after the fault')
             self.check_safety()
         return has_recovered
 
@@ -237,6 +247,16 @@ class Case:
         unserved = self.unserved_clients(names)
         for name in names:
             self.check(name not in unserved, name + ' is served')
+        self.check_reporters('during the fault')
+
+    def check_reporters(self, when):
+        problems = []
+
+        def agree():
+            problems[:] = reporters.disagreements(self.cluster, self.healthy[0], serves_new_client)
+            return not problems
+        self.check(self.wait(agree), "all reporters agree with each member's clients " + when, '\n'.join(problems))
+        print('# %s: %s' % (when, reporters.status(self.victims[0]).strip().replace('\n', '\n#   ')))
 
     def check_expiry(self, member):
         def roles():

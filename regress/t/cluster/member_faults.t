@@ -14,6 +14,7 @@ sys.path[:0] = [os.path.join(HERE, '..', '..', 'lib'), os.path.join(HERE, '..', 
 import claviger
 import clusterauth
 import encrypting
+import reporters
 import volumes
 from cluster import ROOT_PASSWORD, Cluster
 from clusterauth import outcome, reads, writes
@@ -84,12 +85,20 @@ def repair_audit(member):
 
 def test_audit(cluster):
     first, (second, third) = cluster.leader(), cluster.followers()
+    TAP.like(lambda: reporters.status(first), '^3 of 3 voting members serve clients, and 1 may fail\n.*, ready, ',
+             'clav_ctl status leads with the number of members that may fail')
     break_audit(first)
     TAP.equal(writes([second, third], cluster.token), [None] * 2, "followers accept writes while the leader's audit fails")
     TAP.ok(sends_clients_away(first, 'audit'), 'the only member whose required audit fails is not ready and refuses gRPC')
     TAP.ok(wait(lambda: outcome(lambda: first.get('k'))), 'the only member whose required audit fails ends open gRPC connections')
     TAP.equal(status_of(first, '/livez'), 200, 'a member whose required audit fails is live')
+    TAP.like(lambda: reporters.status(first), '^2 of 3 voting members serve clients, and no more may fail\n.*, audit failing, .*\n'
+             'not serving: the audit is not available\nsee runbooks.md#', 'clav_ctl status gives the reason and the runbook')
+    TAP.ok(wait(lambda: reporters.row(first, third) == ['audit failing', 'none', '0']),
+           "another member's table shows that the member does not serve")
     break_audit(second)
+    TAP.like(lambda: reporters.status(third), r'^3 of 3 voting members serve clients \(2 only in part\), and none may fail',
+             'members that share a fault serve in part, and do not count toward the tolerance')
     TAP.ok(wait(lambda: [status_of(member, '/readyz') for member in cluster] == [200] * 3),
            'all members are ready while the audit of a majority fails')
     TAP.ok(wait(lambda: reads(cluster, cluster.token) == [None] * 3),
@@ -149,6 +158,7 @@ def test_keys(cluster):
     others = cluster.others(member)
     os.rename(member.dir + '/keys', member.dir + '/lost')
     TAP.ok(claviger.try_reload(member)[0] != 0, 'a reload without the key files is rejected')
+    TAP.like(lambda: reporters.status(member), 'warning: the master key is missing', 'clav_ctl status warns of a missing master key')
     TAP.equal(writes(cluster, member.login('root', ROOT_PASSWORD)), [None] * 3,
               'a member continues to use the keys that it has loaded when their files are missing')
     os.kill(claviger.auxiliary(member, 'authentica'), signal.SIGKILL)

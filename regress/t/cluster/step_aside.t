@@ -66,7 +66,7 @@ def full_follower(members):
     TAP.ok(claviger.wait_until(lambda: grpc.ChannelConnectivity.TRANSIENT_FAILURE in states) and grpc.ChannelConnectivity.READY not in states,
            'a gRPC channel to the member that is set aside does not become ready, so balancers skip it')
     channel.close()
-    TAP.like(claviger.run(os.path.join(claviger.BINDIR, 'clavsql'), '-D', full.data, '-c', 'SELECT 1')[1], 'this member is set aside',
+    TAP.like(claviger.run(os.path.join(claviger.BINDIR, 'clavsql'), '-D', full.data, '-c', 'SELECT 1')[1], 'set aside for lack of disk space',
              'the console of the member that is set aside turns its clients away')
     TAP.like(volumes.error_of(leader.call, 'Maintenance/MoveLeader', targetID=full.id), 'bad leader transferee',
              'the leadership cannot be moved to a member that is set aside')

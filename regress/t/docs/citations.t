@@ -49,6 +49,16 @@ def missing_links_and_paths():
         yield from ('%s: %s' % (path, cited) for cited in links + paths if not os.path.exists(cited))
 
 
+def undocumented_conditions():
+    rows = re.findall(r'(?m)^CONDITION\(.*?"(.*?)".*"(.*)#(.*)"\)', TEXTS['src/include/common/conditionlist.h'])
+    assert len(rows) == TEXTS['src/include/common/conditionlist.h'].count('\nCONDITION(') > 0
+    for state, chapter, anchor in rows:
+        if not re.search(r'(?m)^\|[^|]*`%s`' % state, TEXTS['doc/cluster.md']):
+            yield 'doc/cluster.md: ' + state
+        if not re.search(r'(?mi)^#+ %s$' % anchor.replace('-', '[ -]'), TEXTS['doc/' + chapter]):
+            yield '%s#%s' % (chapter, anchor)
+
+
 def missing_short_paths():
     """Headers of other projects are cited in angle brackets, which this check skips."""
     for path in TEXTS:
@@ -168,4 +178,5 @@ TAP.is_empty(long_lines(), 'prose is wrapped at 80 columns')
 TAP.is_empty(diary_entries(), 'the chapters name no dates, commits or tests')
 TAP.is_empty((name for name in re.findall(r'(?m)^RPC\(\w+, "[\w.]+", "(\w+)"', TEXTS['src/include/request/rpclist.h'])
              if '`%s`' % name not in TEXTS['doc/authorization.md']), 'doc/authorization.md says what each RPC needs')
+TAP.is_empty(undocumented_conditions(), 'the manual has the state and the runbook of every condition')
 TAP.done()

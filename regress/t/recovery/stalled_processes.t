@@ -14,6 +14,7 @@ import urllib.request
 sys.path[:0] = [os.path.join(os.path.dirname(os.path.abspath(__file__)), '..', '..', name) for name in ('lib', 'fault')]
 import claviger
 import faults
+import reporters
 
 TAP = claviger.Tap()
 H = claviger.load_protos()['health']
@@ -22,7 +23,7 @@ READY_PAGES = ('/readyz', '/health', '/health?serializable=true')
 STALL_TIMEOUT = 5       # seconds: the default of worker_stall_timeout
 HANG = ('auxiliary-heartbeat', 'sleep:600000')
 with open(os.path.join(claviger.TOP, 'src', 'include', 'storage', 'ipc', 'auxlist.h')) as listing:
-    IS_ESSENTIAL = {name: flag == 'true' for name, flag in re.findall(r'(?m)^AUXILIARY\(.*"(.*)".* (\w+)\)', listing.read())}
+    IS_ESSENTIAL = {name: flag != '0' for name, flag in re.findall(r'(?m)^AUXILIARY\(.*"(.*)".* (\w+)\)', listing.read())}
 
 
 def wait(condition):
@@ -85,6 +86,7 @@ def probes(name):
     if IS_ESSENTIAL[name]:
         yield 'the readiness pages fail and name the stalled process', \
             wait(lambda: all(reason in server.failure(page) for page in READY_PAGES))
+        yield 'clav_ctl status names the stalled process', 'not serving: ' + reason in reporters.status(server)
         yield 'gRPC health is NOT_SERVING during the stall', server.grpc_health() == NOT_SERVING == next(statuses).status
     else:
         yield 'the probes pass while a non-essential process is stalled', wait(server.is_healthy)
@@ -139,6 +141,16 @@ def pause(witness):
         {**server.pids(), witness: old[witness]} == old and stalled <= {witness}
 
 
+def postmaster(_):
+    server = Server()
+    yield 'the probes pass at first', wait(server.is_healthy)
+    os.kill(server.process.pid, signal.SIGSTOP)
+    yield 'clav_ctl status does not call the server ready', 'not serving: the postmaster' in reporters.status(server)
+    yield 'gRPC health is NOT_SERVING on an open connection', wait(lambda: server.grpc_health() == NOT_SERVING)
+    os.kill(server.process.pid, signal.SIGCONT)
+    yield 'the server is ready when the postmaster continues', wait(server.is_healthy) and ', ready, ' in reporters.status(server)
+
+
 def full_pipe(name):
     reader, writer = os.pipe()
     pipe = '/proc/%d/fd/%d' % (os.getpid(), writer)
@@ -165,7 +177,7 @@ def main():
     TAP.equal(len(IS_ESSENTIAL), len(claviger.AUXILIARIES), 'the test covers every auxiliary process in auxlist.h')
     scenes = [(probes, name) for name in IS_ESSENTIAL]
     scenes += [(replacement, 'stopped'), (replacement, 'hanging'), (successors, 'stop'), (full_pipe, 'authenticator')]
-    scenes += [(pause, 'lessor'), (pause, 'compactor')]
+    scenes += [(pause, 'lessor'), (pause, 'compactor'), (postmaster, 'stopped')]
     with concurrent.futures.ThreadPoolExecutor(len(scenes)) as pool:
         for (scene, argument), results in zip(scenes, pool.map(list, [scene(argument) for scene, argument in scenes])):
             for what, is_ok in results:

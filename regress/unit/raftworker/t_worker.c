@@ -195,7 +195,7 @@ start_worker(void)
 	if (worker == 0)
 		RaftWorkerMain(worker_slot);
 	store_close_writer_fd();
-	while (!atomic_load(&raftstatus_get()->is_ready))
+	while (!raftstatus_is_open())
 	{
 		assert_int_equal(waitpid(worker, NULL, WNOHANG), 0);
 		assert_true(clock_monotonic_ms() < until);

@@ -65,7 +65,7 @@ do_due_work(void)
 	if (policy.retention == 0)
 		return -1;
 	/* until the store is loaded its revision is 1, which must not be noted */
-	if (!atomic_load(&raftstatus_get()->is_ready))
+	if (!raftstatus_is_open())
 		return NOT_READY_MS;
 	v = store_pin();
 	revision = v->kv_revision;

@@ -4,7 +4,7 @@
  *
  * Any client may call it, because a load balancer has no user.  Only one
  * service is registered: the whole server, whose name is the empty string.  The
- * status is SERVING unless a process that clients need is stalled.  While the
+ * status is SERVING unless a condition has EFFECT_FAILS_READYZ.  While the
  * store is not loaded, dispatch refuses the request before it reaches this
  * file.
  */
@@ -21,7 +21,7 @@
 #include "command/command.h"
 #include "readpinned.h"
 #include "request/handler.h"
-#include "storage/ipc/control.h"
+#include "storage/ipc/raftstatus.h"
 
 #define SERVICE_UNKNOWN \
 	GRPC__HEALTH__V1__HEALTH_CHECK_RESPONSE__SERVING_STATUS__SERVICE_UNKNOWN
@@ -125,8 +125,7 @@ send_status(Request *req, uint32_t status)
 static uint32_t
 current_status(void)
 {
-	return control_stalled_process(PROBE_READINESS) == NULL ? SERVING :
-															  NOT_SERVING;
+	return raftstatus_has_effect(EFFECT_FAILS_READYZ) ? NOT_SERVING : SERVING;
 }
 
 static ReqResult

@@ -53,7 +53,7 @@ typedef struct AuxProc
 	int64_t due_ms;	  /* not before; 0: at once */
 	int64_t pause_ms; /* the last one */
 	int64_t pause_max_ms;
-	bool is_essential;
+	ConditionSet condition; /* while it is stalled; 0: it is not essential */
 
 	/* of the current process */
 	int slot;
@@ -65,11 +65,11 @@ typedef struct AuxProc
 } AuxProc;
 
 static AuxProc procs[AUX_COUNT] = {
-#define AUXILIARY(symbol, name_, main_fn, pause_max, essential) \
+#define AUXILIARY(symbol, name_, main_fn, pause_max, condition_) \
 	{.name = name_, \
 	 .main = main_fn, \
 	 .pause_max_ms = pause_max, \
-	 .is_essential = essential},
+	 .condition = condition_},
 #include "storage/ipc/auxlist.h"
 #undef AUXILIARY
 };
@@ -131,35 +131,28 @@ auxproc_check_progress(void)
 	}
 }
 
-/* Liveness fails later than readiness, after a replacement has been tried. */
-const char *
-auxproc_find_stalled(HealthProbe probe)
+/*
+ * A process is down only after a replacement has been tried.  Repeated failures
+ * are more certain than a stall, so they count sooner.
+ */
+ConditionSet
+auxproc_conditions(void)
 {
-	int64_t limit_ms = probe == PROBE_LIVENESS ? STALL_MS : AUX_STALL_MS;
+	ConditionSet conditions = 0;
 
 	for (const AuxProc *proc = procs; proc < procs + AUX_COUNT; proc++)
 	{
-		if (proc->is_essential && proc->outage_ms >= limit_ms)
-			return proc->name;
+		if (proc->condition == 0 || proc->outage_ms < STALL_CHECK_MS)
+			continue;
+		if (proc->pause_ms > PAUSE_MIN_MS &&
+			clock_monotonic_ms() - proc->started_ms < LIFE_LONG_MS)
+			conditions |= CONDITION_PROCESS_FAILING;
+		if (proc->outage_ms >= AUX_STALL_MS)
+			conditions |= proc->condition;
+		if (proc->outage_ms >= STALL_MS)
+			conditions |= CONDITION_PROCESS_DOWN;
 	}
-	return NULL;
-}
-
-/* Repeated failures are more certain than a stall, so they count sooner. */
-bool
-auxproc_is_down(void)
-{
-	for (const AuxProc *proc = procs; proc < procs + AUX_COUNT; proc++)
-	{
-		const bool keeps_failing =
-			proc->pause_ms > PAUSE_MIN_MS &&
-			clock_monotonic_ms() - proc->started_ms < LIFE_LONG_MS;
-
-		if (proc->is_essential &&
-			proc->outage_ms >= (keeps_failing ? STALL_CHECK_MS : STALL_MS))
-			return true;
-	}
-	return false;
+	return conditions;
 }
 
 /*
@@ -219,7 +212,7 @@ is_needed(const AuxProc *proc)
 		return tlsreload_context() != NULL || hba_current() != NULL;
 	if (proc == &procs[AUX_LOGGER])
 		return elog_pipe_end() >= 0;
-	return atomic_load(&raftstatus_get()->is_ready);
+	return raftstatus_is_open();
 }
 
 /* Account for one interval, and kill a process that has lost too much time. */

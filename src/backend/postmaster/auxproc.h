@@ -27,10 +27,8 @@ extern int auxproc_next_start_ms(void);
  */
 extern void auxproc_check_progress(void);
 
-/* The name of an essential process whose stall fails the probe, or NULL. */
-extern const char *auxproc_find_stalled(HealthProbe probe);
-/* Does an essential process keep failing, or stall even after a restart? */
-extern bool auxproc_is_down(void);
+/* What is wrong with the essential processes; 0: nothing. */
+extern ConditionSet auxproc_conditions(void);
 
 /* a child of kind CHILD_AUXILIARY is gone; is_running: it should not be */
 extern void auxproc_on_exit(const Child *child, int status, bool is_running);

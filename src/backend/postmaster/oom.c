@@ -3,9 +3,9 @@
  *    The postmaster's part when the store is short of memory.
  *
  * The raft worker decides which processes must release memory
- * (raftworker/health/mempressure.c).  The postmaster sizes the store and does the
- * killing. Only it knows the process of a slot for certain: a backend can write
- * any process id into its slot.
+ * (raftworker/health/mempressure.c).  The postmaster sizes the store and does
+ * the killing. Only it knows the process of a slot for certain: a backend can
+ * write any process id into its slot.
  */
 #include "server.h"
 

@@ -19,10 +19,12 @@ pidfile_write(const char *data_dir, const PidFile *pidfile)
 {
 	char text[4096];
 
-	snprintf(text, sizeof(text), "%d\n%lld\n%s\n%s\n%lld\n%s\n%s\n",
+	snprintf(text, sizeof(text),
+			 "%d\n%lld\n%s\n%s\n%lld\n%s\n%s\n%" PRIx64 "\n%s\n",
 			 (int) pidfile->pid, pidfile->started_ms, pidfile->state,
 			 pidfile->addresses, pidfile->reloaded_us,
-			 pidfile->reload_failed ? "failed" : "ok", pidfile->reload_text);
+			 pidfile->reload_failed ? "failed" : "ok", pidfile->reload_text,
+			 pidfile->conditions, pidfile->socket_name);
 	errno = datadir_publish(data_dir, PIDFILE_NAME, bytes_from_cstr(text));
 	return errno == 0;
 }
@@ -33,6 +35,7 @@ pidfile_read(const char *data_dir, PidFile *pidfile)
 	char path[PATH_MAX];
 	char number[32];
 	char outcome[16];
+	char conditions[32];
 	int fd;
 	FILE *file;
 	bool is_valid;
@@ -59,6 +62,10 @@ pidfile_read(const char *data_dir, PidFile *pidfile)
 		read_field(file, number, sizeof(number)) &&
 		read_field(file, outcome, sizeof(outcome)) &&
 		read_field(file, pidfile->reload_text, sizeof(pidfile->reload_text));
+	/* a server of release 2.0 writes no more, and must still be stopped */
+	if (read_field(file, conditions, sizeof(conditions)) &&
+		read_field(file, pidfile->socket_name, sizeof(pidfile->socket_name)))
+		pidfile->conditions = strtoull(conditions, NULL, 16);
 	fclose(file);
 	if (!is_valid || pidfile->pid <= 0)
 		return false;

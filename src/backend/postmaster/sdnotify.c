@@ -35,40 +35,29 @@ void
 sdnotify_ready(void)
 {
 	is_running = true;
-	tell("READY=1\nSTATUS=Serving clients");
+	tell("READY=1");
 }
 
+/* Only a change is sent. */
 void
-sdnotify_waiting(void)
+sdnotify_status(const char *reason)
 {
-	tell("STATUS=Waiting for other members");
-}
+	static const char *told = "";
+	char message[256];
 
-void
-sdnotify_policy_mismatch(void)
-{
-	tell(
-		"STATUS=Serving no clients: the access policy differs from that of the other members");
-}
-
-void
-sdnotify_set_aside(void)
-{
-	tell(
-		"STATUS=Serving no clients: set aside for lack of disk space or memory");
-}
-
-void
-sdnotify_starting_over(void)
-{
-	tell("STATUS=Starting over from disk");
+	if (reason == told)
+		return;
+	told = reason;
+	snprintf(message, sizeof(message), "STATUS=%s",
+			 reason != NULL ? reason : "serving clients");
+	tell(message);
 }
 
 void
 sdnotify_stopping(void)
 {
 	is_running = false;
-	tell("STOPPING=1\nSTATUS=Stopping");
+	tell("STOPPING=1");
 }
 
 void

@@ -12,12 +12,8 @@
 #include <stdint.h>
 
 extern void sdnotify_ready(void);
-/* the data is loaded, but the cluster has no leader */
-extern void sdnotify_waiting(void);
-extern void sdnotify_policy_mismatch(void);
-extern void sdnotify_set_aside(void);
-/* the raft worker has died, and all starts over from disk */
-extern void sdnotify_starting_over(void);
+/* the text for `systemctl status`: MemberCondition.reason, which is kept */
+extern void sdnotify_status(const char *reason);
 extern void sdnotify_stopping(void);
 
 /* around a reload; once the server has been ready */

@@ -82,6 +82,16 @@ watchdog_check(Watchdog *watch, const WorkerProgress *progress, int64_t now_ms,
 	return STALL_OVER;
 }
 
+/* What is wrong with the worker as of the last check; 0: nothing. */
+ConditionSet
+watchdog_conditions(const Watchdog *watch)
+{
+	if (!watch->is_stalled)
+		return 0;
+	return watch->stopped_ms >= STALL_MS ? CONDITION_WORKER_STOPPED :
+										   CONDITION_DISK_HANGS;
+}
+
 /*
  * The time after which a stalled process is replaced (0: never), given the
  * value of worker_stall_timeout and the default for that kind of process.

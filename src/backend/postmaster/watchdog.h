@@ -8,11 +8,11 @@
 #include <stdbool.h>
 #include <stdint.h>
 
+#include "storage/ipc/control.h"
+
 /* interval of the checks; calls in between cost nothing */
 #define STALL_CHECK_MS 1000
-/* a worker that shows no progress for so long is stalled */
-#define STALL_MS 10000
-/* by default it is replaced after so long */
+/* by default a stalled worker (STALL_MS) is replaced after so long */
 #define STALL_REPLACE_MS 60000
 
 /* A copy of what the worker's threads count in RaftStatus. */
@@ -55,6 +55,7 @@ extern StallEvent watchdog_check(Watchdog *watch,
 								 const WorkerProgress *progress, int64_t now_ms,
 								 int64_t timeout_ms);
 
+extern ConditionSet watchdog_conditions(const Watchdog *watch);
 extern int64_t watchdog_timeout_ms(int64_t setting_ms, int64_t default_ms);
 
 #endif /* POSTMASTER_WATCHDOG_H */

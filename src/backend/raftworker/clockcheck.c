@@ -81,7 +81,7 @@ clockcheck_work(void)
 	bool must_report;
 
 	if (clock_coarse_ms() < me.next_check_ms || consensus->is_stopping ||
-		consensus->leader_id == 0 || !atomic_load(&status->is_ready))
+		consensus->leader_id == 0 || !raftstatus_is_open())
 		return;
 	me.next_check_ms = clock_coarse_ms() + CHECK_INTERVAL_MS;
 	origin_ms = clock_origin_ms();

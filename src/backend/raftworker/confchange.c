@@ -153,7 +153,7 @@ confchange_is_disputed(void)
 
 /* Chooses the connected voter with the longest log that is not set aside. */
 bool
-confchange_hand_over(void)
+confchange_hand_over(ConditionSet unfit)
 {
 	const RaftEngine *engine = node_engine(consensus->node);
 	const StoreVersion *v = store_pin();
@@ -176,6 +176,7 @@ confchange_hand_over(void)
 		if (id != consensus->own_id && member->role == MEMBER_VOTER &&
 			state_of(id) == PEER_CONNECTED && member_find(v, id) != NULL &&
 			!replicate_is_withheld(id) &&
+			(raftstatus_member_conditions(member_status(id)) & unfit) == 0 &&
 			engine_match_index(engine, id) > engine_match_index(engine, best))
 			best = id;
 	}
@@ -232,7 +233,7 @@ remove_one(const StoreVersion *v)
 		}
 	}
 	if (member_find_removed(v, consensus->own_id) != NULL)
-		(void) confchange_hand_over();
+		(void) confchange_hand_over(0);
 }
 
 /* False: another change is under way.  For the address see url_in_log(). */
@@ -391,6 +392,7 @@ show_member(const EngineMember *member)
 		atomic_store(&status->match_index, 0);
 		atomic_store(&status->is_caught_up, false);
 		atomic_store(&status->newest_format, 0);
+		atomic_store(&status->conditions, CONDITION_UNREACHABLE);
 	}
 	atomic_store(&status->is_voter, member->role == MEMBER_VOTER);
 	atomic_store(&status->is_other_cluster, state == PEER_OTHER_CLUSTER);

@@ -152,21 +152,20 @@ void
 consensus_begin_serving(void)
 {
 	Assert(me.startup_phase == STARTUP_COMPARING);
+	Assert((raftstatus_worker_conditions() & CONDITION_CORRUPT) == 0);
 	me.startup_phase = STARTUP_SERVING;
 	elog_info("%s of term %" PRIu64 ", log applied up to index %" PRIu64,
 			  consensus->role == ENGINE_LEADER ? "leader" : "follower",
 			  consensus->term, applythread_applied());
 	(void) INJECTION_POINT("consensus-before-ready");
 	atomic_store(&raftstatus_get()->ready_index, applythread_applied());
-	atomic_store(&raftstatus_get()->is_ready, true);
-	atomic_store(&raftstatus_get()->is_set_aside, false);
+	raftstatus_note(conditions_with(EFFECT_REFUSES_ALL), false);
 }
 
 /* A read that is under way must come back before the next one can begin. */
 void
-consensus_stop_serving(void)
+consensus_repeat_startup(void)
 {
-	atomic_store(&raftstatus_get()->is_ready, false);
 	if (me.startup_phase != STARTUP_READING)
 		me.startup_phase = STARTUP_MUST_READ;
 }
@@ -321,7 +320,7 @@ respond(const NodeResponse *a)
 	if (a->waiter.slot == OWN_READ)
 	{
 		if (a->outcome != OUTCOME_READ && consensus->leader_id == 0 &&
-			!atomic_load(&raftstatus_get()->is_set_aside))
+			!raftstatus_has_effect(EFFECT_SET_ASIDE))
 			elog_warning(
 				"no leader yet: this member will serve clients once it can reach a majority of the members");
 		me.startup_phase =

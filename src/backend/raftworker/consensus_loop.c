@@ -121,6 +121,7 @@ consensus_run(void)
 		stepaside_work();
 		diskalarm_work(stepaside_can_spare_disk(),
 					   !stepaside_awaits_defragmentation());
+		monitor_work();
 		takes_submissions = submission_take(&has_more);
 		if (consensus_has_written())
 			take_results();
@@ -131,7 +132,6 @@ consensus_run(void)
 		memberstatus_work();
 		peerprobe_work();
 		clockcheck_work();
-		overload_work();
 		lease_checkpoint_work();
 		corrupt_check_work();
 		if (repair_is_marked() && !consensus->is_stopping)
@@ -262,7 +262,8 @@ begin_stop(void)
 	consensus_state_set_stopping();
 	mempressure_stop_waiting();
 	lease_checkpoint_all();
-	if (confchange_hand_over())
+	if (confchange_hand_over(conditions_with(EFFECT_NO_SERVICE)) ||
+		confchange_hand_over(0))
 		me.hand_over_until_ms = now_ms() + (uint64_t) guc_election_timeout;
 }
 

@@ -100,7 +100,7 @@ membercall_serve(PeerCall *call, uint64_t from, Bytes frame)
 		buf_printf(&reply, "XX000malformed request");
 	else if (request.member_id != atomic_load(&raftstatus_get()->member_id))
 		buf_printf(&reply, "58000another member has the member's peer URL");
-	else if (!atomic_load(&raftstatus_get()->is_ready))
+	else if (!raftstatus_is_open())
 		buf_printf(&reply, "57P03the member is not serving clients yet");
 	else
 	{

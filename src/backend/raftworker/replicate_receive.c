@@ -162,7 +162,7 @@ take_message(uint64_t from, Bytes frame)
 		if (!stepaside_admits(&m, frame.len))
 			return true;
 		/* the follower repeats what it does not find in the log */
-		if (m.kind == MESSAGE_FORWARD && overload_is_full())
+		if (m.kind == MESSAGE_FORWARD && monitor_backlog_is_full())
 			return true;
 		if (consensus_step(&(NodeEvent) {.kind = NODE_MESSAGE, .message = &m}))
 			return true;

@@ -228,7 +228,7 @@ send_members(Sender *s)
 	};
 	StoreHold hold;
 
-	if (!atomic_load(&raftstatus_get()->is_ready))
+	if (!raftstatus_is_open())
 		frame.index = atomic_load(&raftstatus_get()->last_index);
 	snapwire_begin(&frame, &s->frame);
 	snaplist_put_members(store_hold_in_worker(&hold), &s->frame);

@@ -219,8 +219,7 @@ BackendMain(const BackendStart *start)
 		(start->use == LISTENER_FOR_METRICS || start->use == LISTENER_FOR_WEB))
 		conn_prefer_http1(backend.conn, false);
 	else if (start->tls != NULL && start->use != LISTENER_FOR_CONSOLE &&
-			 (!atomic_load(&raftstatus_get()->is_ready) ||
-			  raftstatus_impairment() != NULL))
+			 raftstatus_has_effect(EFFECT_REFUSES_ALL | EFFECT_CLOSES_GRPC))
 		conn_prefer_http1(backend.conn, true);
 	if (start->tls != NULL && tls_context_checks_clients(start->tls))
 		conncert_begin(backend.conn);
@@ -234,7 +233,7 @@ BackendMain(const BackendStart *start)
 		end_process(0);
 	backend.can_move =
 		protocol == PROTOCOL_HTTP2 && start->use != LISTENER_FOR_METRICS;
-	if (backend.can_move && raftstatus_impairment() != NULL)
+	if (backend.can_move && raftstatus_has_effect(EFFECT_CLOSES_GRPC))
 		end_process(0);
 	open_session(start, protocol);
 	serve();
@@ -594,7 +593,7 @@ sniff_protocol(ListenerUse use)
 static bool
 may_serve(ListenerUse use, SessionProtocol protocol)
 {
-	return atomic_load(&raftstatus_get()->is_ready) ||
+	return raftstatus_is_open() ||
 		   (protocol != PROTOCOL_HTTP2 && use != LISTENER_FOR_WEB);
 }
 
@@ -948,7 +947,7 @@ on_timers(void)
 						!backend.has_more_input);
 	requests_expire(now);
 	follow_credential();
-	if (backend.can_move && unlikely(raftstatus_impairment() != NULL))
+	if (backend.can_move && unlikely(raftstatus_has_effect(EFFECT_CLOSES_GRPC)))
 		end_session_by(now + REFUSED_LIFETIME_MS);
 	/* the response to this client's own AuthDisable is still to be sent */
 	if (backend.needs_auth_enabled && backend.deadline_ms < 0 &&

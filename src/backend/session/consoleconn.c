@@ -33,6 +33,7 @@ PgConn
 consoleconn_make(const Conn *conn, const BackendStart *start, Bytes user)
 {
 	const HbaOrigin origin = connauth_origin(control_own_slot());
+	const MemberCondition own = raftstatus_condition();
 	const bool offers_tls = start->tls != NULL;
 	const bool is_clear = offers_tls && !conn_is_tls(conn);
 
@@ -48,7 +49,7 @@ consoleconn_make(const Conn *conn, const BackendStart *start, Bytes user)
 		.lacks_certificate =
 			is_clear && tls_context_checks_clients(start->tls) &&
 			!handshake_start(control_own_slot())->may_lack_certificate,
-		.is_set_aside = !atomic_load(&raftstatus_get()->is_ready),
+		.refusal = own.effects & EFFECT_REFUSES_ALL ? own.reason : NULL,
 		.pid = getpid(),
 		.cancel_key = make_cancel_key(),
 		.claim_slot = preauth_claim_slot,

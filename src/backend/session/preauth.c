@@ -82,7 +82,7 @@ preauth_on_headers(const RpcInfo *rpc, const GrpcHead *head)
 		return;
 	if (atomic_load(&store_status()->auth_enabled))
 		earlyauth_begin(head);
-	else if (atomic_load(&raftstatus_get()->is_ready))
+	else if (raftstatus_is_open())
 		become_authenticated();
 }
 

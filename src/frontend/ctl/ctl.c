@@ -48,7 +48,7 @@ static const CtlCommand commands[] = {
 	{"restart", ctl_restart, "check the settings, then restart as last started",
 	 TARGET_DATA},
 	{"status", ctl_status,
-	 "show whether the server is running and where it listens", TARGET_DATA},
+	 "show whether the server and its cluster serve clients", TARGET_DATA},
 	{"reload", ctl_reload, "reload settings and certificates", TARGET_DATA},
 	{"rotate-key", ctl_rotate_key,
 	 "reload, fetch the master key, and generate a new data key", TARGET_DATA},

@@ -28,18 +28,15 @@
 
 /* this layer and below */
 #include "postmaster/pidfile.h"
+#include "postmaster/statussocket.h"
 
 /* this program */
 #include "ctl.h"
 
 #define LOCK_FILE_NAME "claviger.lock"
 #define POLL_MS 20
-#define MISMATCH_TEXT \
-	"this new member serves no clients until its access policy matches that of another member; its log names the parts that differ"
-#define ASIDE_TEXT \
-	"this member lacks disk space or memory and serves no clients; its log says which"
-#define WAITING_TEXT \
-	"the server is waiting for other members and will accept clients when enough of them are running"
+/* as long as the linearizable read of a probe may take */
+#define STATUS_TIMEOUT_SEC 5
 
 static int start_with(const CtlOptions *options, const char *flag);
 static int find_server(const CtlOptions *options, PidFile *pidfile);
@@ -49,8 +46,8 @@ static bool signal_as_owner(const char *data_dir, pid_t pid, int signo);
 static bool lock_is_held(const char *data_dir, pid_t *holder);
 static int wait_until_ready(const CtlOptions *options, pid_t pid,
 							StartLog *log);
-static const char *waiting_text(const PidFile *pidfile);
 static void report_exit(int status);
+static void print_cluster(const ClusterCondition *cluster);
 static int report_reload(const PidFile *pidfile);
 static void exec_server(char *const *args, int log_fd)
 	__attribute__((noreturn));
@@ -195,6 +192,7 @@ wait_until_ready(const CtlOptions *options, pid_t pid, StartLog *log)
 
 	while (clock_monotonic_ms() < deadline)
 	{
+		MemberCondition own;
 		int status;
 
 		/* read the log, because the server blocks when the pipe is full */
@@ -207,24 +205,22 @@ wait_until_ready(const CtlOptions *options, pid_t pid, StartLog *log)
 		/* until the server has the lock, the pid file is not its own */
 		if (!pidfile_read(options->data_dir, &pidfile) || pidfile.pid != pid ||
 			find_server(options, &pidfile) != CTL_OK)
-			pidfile.state[0] = '\0';
-		if (strcmp(pidfile.state, PIDFILE_MISMATCH) == 0)
+			pidfile.conditions = CONDITION_STARTING;
+		own = member_condition(pidfile.conditions);
+		if ((pidfile.conditions & CONDITION_POLICY_DIFFERS) != 0)
 		{
-			fprintf(
-				stderr,
-				"clav_ctl: the server (process %d) is left running\n" MISMATCH_TEXT
-				"\n",
-				(int) pid);
+			fprintf(stderr,
+					"clav_ctl: the server (process %d) is left running\n%s\n",
+					(int) pid, own.reason);
 			return CTL_FAILED;
 		}
-		if (strcmp(pidfile.state, "ready") == 0 ||
-			waiting_text(&pidfile) != NULL)
+		if (own.reason == NULL || (own.effects & EFFECT_WAITS) != 0)
 		{
 			printf("server started (process %d)%s%s\n", (int) pid,
 				   pidfile.addresses[0] != '\0' ? ", listening on " : "",
 				   pidfile.addresses);
-			if (waiting_text(&pidfile) != NULL)
-				puts(waiting_text(&pidfile));
+			if (own.reason != NULL)
+				puts(own.reason);
 			if (options->log_file == NULL && log->read_fds[1] < 0)
 				printf(
 					"the server log is discarded; start the server with -l FILE to keep it\n");
@@ -237,15 +233,6 @@ wait_until_ready(const CtlOptions *options, pid_t pid, StartLog *log)
 		"clav_ctl: the server (process %d) is not ready after %d seconds; it is left running\n",
 		(int) pid, options->timeout_sec);
 	return CTL_FAILED;
-}
-
-/* Why a server that has started serves no clients yet; NULL: another state. */
-static const char *
-waiting_text(const PidFile *pidfile)
-{
-	if (strcmp(pidfile->state, PIDFILE_ASIDE) == 0)
-		return ASIDE_TEXT;
-	return strcmp(pidfile->state, "waiting") == 0 ? WAITING_TEXT : NULL;
 }
 
 static void
@@ -309,25 +296,72 @@ ctl_stop(const CtlOptions *options)
 	return CTL_FAILED;
 }
 
+/* clav_ctl status: the state of the cluster, and then that of this member. */
 int
 ctl_status(const CtlOptions *options)
 {
 	PidFile pidfile;
 	int status = find_server(options, &pidfile);
+	StatusReply reply;
+	MemberCondition own;
+	int rc;
 
 	if (status == CTL_NOT_RUNNING)
 		printf("no server is running on %s\n", options->data_dir);
 	if (status != CTL_OK)
 		return status;
+	rc = statussocket_ask(&pidfile, STATUS_TIMEOUT_SEC, &reply);
+	if (rc == 0)
+	{
+		print_cluster(&reply.cluster);
+		own = member_condition(reply.conditions);
+	}
+	else if (pidfile.conditions != 0)
+	{
+		own = member_condition(pidfile.conditions);
+		own.state = pidfile.state;
+	}
+	else if (rc == EAGAIN)
+		own = member_condition(CONDITION_POSTMASTER_STALLED);
+	else
+	{
+		warnx("could not ask the server for its state: %s", strerror(rc));
+		own = (MemberCondition) {.state = "state unknown"};
+	}
 	printf("server is running on %s: process %d, %s%s%s\n", options->data_dir,
-		   (int) pidfile.pid, pidfile.state,
+		   (int) pidfile.pid, own.state,
 		   pidfile.addresses[0] != '\0' ? ", listening on " : "",
 		   pidfile.addresses);
-	if (waiting_text(&pidfile) != NULL)
-		puts(waiting_text(&pidfile));
-	if (strcmp(pidfile.state, PIDFILE_MISMATCH) == 0)
-		puts(MISMATCH_TEXT);
+	if (own.reason != NULL)
+		printf("%s: %s\nsee %s in the manual\n",
+			   own.effects & EFFECT_NO_SERVICE ? "not serving" :
+			   own.effects & EFFECT_PARTIAL_SERVICE ?
+												 "serving only some requests" :
+												 "warning",
+			   own.reason, own.runbook);
 	return CTL_OK;
+}
+
+/* Print how many members serve and how many may fail, if there are several. */
+static void
+print_cluster(const ClusterCondition *cluster)
+{
+	if (cluster->nvoters <= 1)
+		return;
+	printf("%u of %u voting members %s clients", cluster->nserving,
+		   cluster->nvoters, cluster->nserving == 1 ? "serves" : "serve");
+	if (cluster->npartial > 0)
+		printf(" (%u only in part)", cluster->npartial);
+	if (cluster->failure_tolerance > 0)
+		printf(", and %u %smay fail", cluster->failure_tolerance,
+			   cluster->nserving < cluster->nvoters ? "more " : "");
+	else if (cluster->nserving > 0)
+		printf(", and %s may fail",
+			   cluster->nserving < cluster->nvoters ? "no more" : "none");
+	if (cluster->nunreachable > 0)
+		printf("; %u cannot be reached from this member",
+			   cluster->nunreachable);
+	putchar('\n');
 }
 
 /* clav_ctl reload: send SIGHUP, and wait for the outcome in the pid file. */
@@ -343,7 +377,7 @@ ctl_reload(const CtlOptions *options)
 	if (status != CTL_OK)
 		return status;
 	/* the signal stays pending until the member has data and listeners */
-	if (waiting_text(&pidfile) != NULL && pidfile.addresses[0] == '\0')
+	if (pidfile.conditions == CONDITION_WAITING && pidfile.addresses[0] == '\0')
 	{
 		warnx("not reloaded: the member has no data yet; restart it instead");
 		return CTL_FAILED;

@@ -28,8 +28,8 @@ typedef struct PgConn
 	/* the client came in clear, but the server demands this of each client */
 	bool lacks_tls;
 	bool lacks_certificate;
-	/* the member is not ready, so the session must not see its store */
-	bool is_set_aside;
+	/* why the session must not see the member's store; NULL: it may */
+	const char *refusal;
 	int32_t pid; /* for BackendKeyData, with a secret of 4 random bytes */
 	uint32_t cancel_key;
 	/*

@@ -2,12 +2,16 @@
  * pidfile.h
  *    DATA/claviger.pid: how clav_ctl finds the server.
  *
- * One field a line: process id, start (ms since 1970), state ("joining",
- * "importing", "starting", "waiting" for other members, PIDFILE_MISMATCH,
- * PIDFILE_ASIDE, "ready", "stopping"), the addresses that the server listens
- * on, and the last reload: when it began, "ok" or "failed", and a text.  The
- * file is information only; what keeps two servers apart is the lock
- * (datadir_lock()).
+ * One field a line: process id, start (ms since 1970), phase, the addresses
+ * that the server listens on, the last reload (when it began, "ok" or "failed",
+ * and a text), the phase's conditions in hexadecimal, and the name of the
+ * status socket.  The file is information only; what keeps two servers apart is
+ * the lock (datadir_lock()).
+ *
+ * The phase says how far the start or the stop has come.  It is "joining",
+ * "importing", "stopping", or the state that results from the conditions with
+ * EFFECT_REFUSES_ALL.  The other conditions are not written, because the disk
+ * may be their cause; see statussocket.c.
  *
  * clav_ctl recognises the result of its own signal by the time: a reload that
  * began after the signal was sent has read the settings of that moment or newer
@@ -20,16 +24,15 @@
 #include <stddef.h>
 #include <sys/types.h>
 
-/* the state of a new member whose access policy matches no other member's */
-#define PIDFILE_MISMATCH "mismatch"
-/* the member lacks disk space or memory, and the others continue without it */
-#define PIDFILE_ASIDE "set aside"
+#include "common/condition.h"
 
 typedef struct PidFile
 {
 	pid_t pid;
 	long long started_ms;
-	char state[16];
+	char state[16]; /* the phase */
+	ConditionSet conditions;
+	char socket_name[16]; /* empty: there is none */
 	char addresses[1024]; /* separated by blanks */
 
 	long long reloaded_us; /* CLOCK_MONOTONIC; 0: no reload yet */

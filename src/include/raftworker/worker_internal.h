@@ -17,6 +17,7 @@
 #include <stdint.h>
 #include <unistd.h>
 
+#include "common/condition.h"
 #include "authn/sessionauth.h"
 #include "common/logop.h"
 #include "lib/buf.h"
@@ -75,8 +76,9 @@ extern void consensus_take_persisted(void);
  */
 extern bool consensus_advance_startup(void);
 extern void consensus_begin_serving(void);
-/* The member is no longer ready, and has to take the steps of a start again. */
-extern void consensus_stop_serving(void);
+/* Take those steps again.  The caller reports a condition that refuses clients.
+ */
+extern void consensus_repeat_startup(void);
 /* Does the node or the startup wait for the progress of apply? */
 extern bool consensus_awaits_apply(void);
 /* The postmaster is gone.  Any thread. */
@@ -222,9 +224,10 @@ extern bool confchange_take_progress(uint64_t from, Bytes frame);
 /* Is the cluster new, and one of its members part of another cluster? */
 extern bool confchange_is_disputed(void);
 /*
- * Begin to hand leadership over.  False: not leader, or no other voter is up.
+ * Begin to hand leadership over to a voter that has none of the conditions in
+ * `unfit`.  False: not leader, or no such voter is up.
  */
-extern bool confchange_hand_over(void);
+extern bool confchange_hand_over(ConditionSet unfit);
 /* The same for a given member.  False: the node has refused the transfer. */
 extern bool confchange_transfer(uint64_t to);
 
@@ -272,11 +275,11 @@ extern void rollback_check_mark(const char *log_dir);
 extern void rollback_send_match(uint64_t id);
 extern bool rollback_take_match(uint64_t from, Bytes frame);
 
-/* ---- overload.c.  Thread: consensus. ---- */
+/* ---- health/monitor.c.  Thread: consensus. ---- */
 
-extern void overload_work(void);
+extern void monitor_work(void);
 /* Is so much unapplied that a leader must take no forwarded proposal? */
-extern bool overload_is_full(void);
+extern bool monitor_backlog_is_full(void);
 
 /* ---- logthread.c; called by consensus ---- */
 

@@ -50,7 +50,7 @@ test_later_release(void **state)
 	buf_put_u8(&frame, 1);
 	buf_put_u64(&frame, 77);
 	buf_put_u64(&frame, 88);
-	buf_put_u8(&frame, true);
+	buf_put_u64(&frame, 1 << 20);
 	for (size_t len = 0; len < frame.len; len++)
 		assert_false(memberreport_decode(bytes_make(frame.data, len), &report));
 	buf_put_u64(&frame, 0);
@@ -64,7 +64,7 @@ test_later_release(void **state)
 	assert_int_equal(report.space.naside, 1);
 	assert_int_equal(report.space.aside[0], 77);
 	assert_int_equal(report.quota_bytes, 88);
-	assert_true(report.has_fault);
+	assert_int_equal(report.conditions, CONDITION_AUDIT_FAILING);
 	assert_int_equal(report.encryption, MEMBER_ENCRYPTION_ON);
 	assert_int_equal(report.newest_format, 9);
 	assert_true(report.is_new);

@@ -145,7 +145,7 @@ unpacked_message_takes_the_same_road(void **state)
 	put.key.len = 7;
 	dispatch_unpacked(double_request(RPC_KV_PUT, "bob"), &put.base);
 	expect_error(ERR_PERMISSION_DENIED);
-	atomic_store(&world.raft.is_ready, false);
+	world.raft.conditions = 0; /* as at the start */
 	dispatch_unpacked(double_request(RPC_KV_PUT, "alice"), &put.base);
 	expect_error(ERR_NO_LEADER);
 }
@@ -474,7 +474,7 @@ static void
 not_ready_refuses_everything(void **state)
 {
 	/* an unloaded store has authentication off */
-	atomic_store(&world.raft.is_ready, false);
+	world.raft.conditions = 0; /* as at the start */
 	send_range(NULL, "k", true);
 	expect_error(ERR_NO_LEADER);
 	assert_int_equal(world.nranges, 0);

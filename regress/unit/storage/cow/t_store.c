@@ -419,7 +419,7 @@ the_writer_shows_to_others(void **state)
 	assert_int_equal(v->keys.nitems, 0);
 	assert_false(v->auth_enabled);
 	store_unpin();
-	assert_false(atomic_load(&raftstatus_get()->is_ready));
+	assert_false(raftstatus_is_open());
 
 	assert_exit(child_start(attach_writer, 0), CHILD_OK);
 	assert_int_equal(atomic_load(&raftstatus_get()->term), 42);

@@ -35,7 +35,7 @@ staleness_probe_work(void)
 		due_ms = now_ms + AGAIN_MS;
 		if (atomic_load(&status->reads_are_local))
 			note_current();
-		else if (atomic_load(&status->is_ready))
+		else if (raftstatus_is_open())
 		{
 			staleness_note_probe(now_ms);
 			is_probing = auxprocess_read_barrier(on_barrier, NULL);

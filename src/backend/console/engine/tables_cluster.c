@@ -86,7 +86,17 @@ hex_id(RowScan *scan, uint64_t id)
 		policy_difference, PG_TEXT, NULLABLE, \
 		"The parts of its access policy that differ from those of the member that runs the query.") \
 	COLUMN(is_encrypted, PG_BOOL, NULLABLE, \
-		   "Whether it encrypts its data at rest.")
+		   "Whether it encrypts its data at rest.") \
+	COLUMN(state, PG_TEXT, NOT_NULL, \
+		   "ready, or what is wrong with the member.") \
+	COLUMN(service, PG_TEXT, NOT_NULL, \
+		   "The service that its clients get: full, partial or none.") \
+	COLUMN(reason, PG_TEXT, NULLABLE, \
+		   "An explanation of the state, unless it is ready.") \
+	COLUMN(runbook, PG_TEXT, NULLABLE, \
+		   "The section of the manual that says what to do.") \
+	COLUMN(failure_tolerance, PG_INT8, NOT_NULL, \
+		   "How many more voters of the cluster may fail.")
 ROW_DEFINE(MembersRow, members_columns, MEMBERS_COLUMNS);
 
 /* The columns from has_vote on.  They stay NULL until raft has the member. */
@@ -127,6 +137,23 @@ put_report(RowScan *scan, MembersRow *row, const MemberStatus *member)
 		row_number(atomic_load(&member->encryption) == MEMBER_ENCRYPTION_ON);
 }
 
+/* The columns from state on. */
+static void
+put_state(MembersRow *row, const MemberStatus *member)
+{
+	const MemberCondition condition =
+		member_condition(raftstatus_member_conditions(member));
+
+	row->state = row_literal(condition.state);
+	row->service = row_literal(condition.service);
+	row->failure_tolerance =
+		row_number(raftstatus_cluster_condition().failure_tolerance);
+	if (condition.reason == NULL)
+		return;
+	row->reason = row_literal(condition.reason);
+	row->runbook = row_literal(condition.runbook);
+}
+
 /*
  * The next row of members.  Only this member's row has the term and the
  * positions of its log.
@@ -153,6 +180,7 @@ members_next(RowScan *scan, void *out)
 	put_progress(row, member_status(info.id));
 	row->data_format = row_number(scan->view->version->format);
 	put_report(scan, row, member_status(info.id));
+	put_state(row, member_status(info.id));
 	if (info.id != atomic_load(&status->member_id))
 		return ROW_FOUND;
 	row->term = row_number((int64_t) atomic_load(&status->term));

@@ -120,7 +120,7 @@ static bool step_startup(PgSession *session);
 static void begin_startup(PgSession *session, const PgStartup *startup);
 static void begin_session(PgSession *session, const PgStartup *startup);
 static void refuse_clear(PgSession *session);
-static void refuse_set_aside(PgSession *session);
+static void refuse_unavailable(PgSession *session);
 static void set_option(void *arg, const char *name, const char *value);
 static bool login(PgSession *session, const char *password);
 static void request_password(PgSession *session);
@@ -411,9 +411,9 @@ begin_session(PgSession *session, const PgStartup *startup)
 		refuse_clear(session);
 		return;
 	}
-	if (session->conn.is_set_aside)
+	if (session->conn.refusal != NULL)
 	{
-		refuse_set_aside(session);
+		refuse_unavailable(session);
 		return;
 	}
 	pgstartup_negotiate(startup, &session->output);
@@ -445,15 +445,12 @@ refuse_clear(PgSession *session)
 
 /* Send the client to another member. */
 static void
-refuse_set_aside(PgSession *session)
+refuse_unavailable(PgSession *session)
 {
 	ConsoleError error;
 
-	(void) console_fail(&error, "57P03",
-						"this member is set aside and serves no clients");
-	snprintf(
-		error.hint, sizeof(error.hint),
-		"Connect to another member.  The log of this one names the cause.");
+	(void) console_fail(&error, "57P03", "%s", session->conn.refusal);
+	snprintf(error.hint, sizeof(error.hint), "Connect to another member.");
 	end_with_error(session, &error);
 }
 

@@ -7,6 +7,10 @@
  * where other reads are local; so the check fails if the worker hangs.  It
  * must succeed within READ_TIMEOUT_MS.
  *
+ * etcd's checks for alarms, leader and learner can be excluded by name, and
+ * respond without delay, so they read those facts themselves.  All other
+ * conditions (common/conditionlist.h) fail the serializable read.
+ *
  * Any client may open these pages.  Their responses say nothing about the
  * stored data, and their read has no user.
  */
@@ -34,8 +38,6 @@
 
 /* probes give up after 5 to 10 seconds themselves */
 #define READ_TIMEOUT_MS 5000
-#define SET_ASIDE_REASON \
-	"the member is set aside for lack of disk space or memory"
 
 typedef enum HealthPage
 {
@@ -175,14 +177,15 @@ static void
 run_health(HealthRun *run)
 {
 	HttpExchange *x = run->x;
+	const MemberCondition own = raftstatus_condition();
 	const char *reason = NULL;
 	bool is_local = false;
 	size_t at = 0;
 	Bytes value;
 
 	/* first, because the alarms of such a member are out of date */
-	if (atomic_load(&raftstatus_get()->is_set_aside))
-		reason = SET_ASIDE_REASON;
+	if (own.effects & EFFECT_SET_ASIDE)
+		reason = own.reason;
 	else if (has_alarm(ALARM_NO_SPACE) && !is_excluded(x, "NOSPACE"))
 		reason = "ALARM NOSPACE";
 	else if (has_alarm(ALARM_CORRUPT) && !is_excluded(x, "CORRUPT"))
@@ -322,26 +325,18 @@ has_alarm(AlarmType type)
 	return is_on;
 }
 
-/*
- * Does the member serve reads, and do its processes make progress?  Returns
- * the reason if not, else NULL.  A member that waits for the others passes
- * /livez, because a restart would not help.
- */
+/* The reason if the state of the member fails this page, else NULL. */
 static const char *
 read_locally(const HealthRun *run)
 {
-	const char *stalled = control_stalled_process(
-		run->page == PAGE_LIVEZ ? PROBE_LIVENESS : PROBE_READINESS);
+	const MemberCondition own = raftstatus_condition();
 
-	if (run->page != PAGE_LIVEZ && !atomic_load(&raftstatus_get()->is_ready))
-		return atomic_load(&raftstatus_get()->is_set_aside) ?
-				   SET_ASIDE_REASON :
-				   "the member waits for its cluster";
-	if (stalled != NULL)
-		return mcx_printf(run->x->mcx, "the %s makes no progress", stalled);
+	if (own.effects &
+		(run->page == PAGE_LIVEZ ? EFFECT_FAILS_LIVEZ : EFFECT_FAILS_READYZ))
+		return own.reason;
 	(void) store_pin();
 	store_unpin();
-	return run->page == PAGE_LIVEZ ? NULL : raftstatus_impairment();
+	return NULL;
 }
 
 /*

@@ -83,9 +83,6 @@ GAUGE_GET(get_store_limit, atomic_load(&s->status->store_data_limit_bytes))
 GAUGE_GET(get_store_used, atomic_load(&store_status()->used_bytes))
 GAUGE_GET(get_store_retired, atomic_load(&store_status()->retired_bytes))
 GAUGE_GET(get_store_responses, atomic_load(&s->status->store_response_bytes))
-GAUGE_GET(get_store_full, atomic_load(&s->status->store_is_full))
-GAUGE_GET(get_set_aside, atomic_load(&s->status->is_set_aside))
-GAUGE_GET(get_impaired, raftstatus_impairment() != NULL)
 GAUGE_GET(get_revision, s->v->kv_revision)
 GAUGE_GET(get_compacted, s->v->compacted_revision)
 GAUGE_GET(get_auth_revision, s->v->auth_revision)
@@ -214,14 +211,6 @@ static const Gauge gauges[] = {
 	{"claviger_store_data_limit_bytes",
 	 "Memory use in bytes, excluding retired memory and responses, at which this member refuses writes.",
 	 get_store_limit},
-	{"claviger_store_full",
-	 "1 while this member refuses writes for lack of memory.", get_store_full},
-	{"claviger_member_set_aside",
-	 "1 while this member serves no clients because it lacks disk space or memory that the others have.",
-	 get_set_aside},
-	{"claviger_member_impaired",
-	 "1 while this member sends gRPC clients to the others because its audit, a module or a process keeps failing.",
-	 get_impaired},
 	{"claviger_store_keys",
 	 "Keys in the index, including deleted keys that are not yet compacted.",
 	 get_keys},

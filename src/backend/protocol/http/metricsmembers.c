@@ -1,7 +1,7 @@
 /*
  * metricsmembers.c
- *    The releases of the members, the data format, and differences of their
- *    access policies.
+ *    The state of this member and its cluster, the releases of the members, the
+ *    data format, and differences of their access policies.
  *
  * Members that are not connected to this one are left out.
  */
@@ -15,6 +15,8 @@
 #define RELEASE_METRIC "claviger_member_newest_data_format"
 #define POLICY_METRIC "claviger_policy_difference"
 
+static void put_state(Buf *out);
+static void put_cluster(Buf *out);
 static void put_release(Buf *out, const MemberStatus *member);
 static void put_difference(Buf *out, const MemberStatus *member);
 
@@ -40,6 +42,55 @@ metrics_write_members(Buf *out)
 		"Whether a part of the access policy of a member differs from that of this member: 1 or 0.");
 	for (size_t i = 0; i < lengthof(status->members); i++)
 		put_difference(out, &status->members[i]);
+	put_state(out);
+	put_cluster(out);
+}
+
+/* Append the metrics that show the state of this member. */
+static void
+put_state(Buf *out)
+{
+	const ConditionSet conditions = raftstatus_conditions();
+	const MemberCondition own = member_condition(conditions);
+
+	metrics_put_head(out, "claviger_member_state", "gauge",
+					 "1 for the state of this member.");
+	buf_printf(
+		out,
+		"claviger_member_state{state=\"%s\",service=\"%s\",reason=\"%s\",runbook=\"%s\"} 1\n",
+		own.state, own.service, own.reason != NULL ? own.reason : "",
+		own.runbook != NULL ? own.runbook : "");
+	metrics_put_value(out, "claviger_member_serving", "gauge",
+					  "1 while this member serves clients, fully or partially.",
+					  (own.effects & EFFECT_NO_SERVICE) == 0);
+	metrics_put_value(
+		out, "claviger_member_set_aside", "gauge",
+		"1 while this member serves no clients because it lacks disk space or memory that the others have.",
+		(own.effects & EFFECT_SET_ASIDE) != 0);
+	metrics_put_value(
+		out, "claviger_member_impaired", "gauge",
+		"1 while this member sends gRPC clients to the others because its audit, a module or a process keeps failing.",
+		(own.effects & EFFECT_CLOSES_GRPC) != 0);
+	metrics_put_value(out, "claviger_store_full", "gauge",
+					  "1 while this member refuses writes for lack of memory.",
+					  (conditions & CONDITION_MEMORY_FULL) != 0);
+}
+
+/* Append the metrics that show the cluster as this member sees it. */
+static void
+put_cluster(Buf *out)
+{
+	const ClusterCondition cluster = raftstatus_cluster_condition();
+
+	metrics_put_value(out, "claviger_cluster_voters", "gauge",
+					  "Members that vote.", cluster.nvoters);
+	metrics_put_value(out, "claviger_cluster_serving_voters", "gauge",
+					  "Voters that serve clients, as far as this member knows.",
+					  cluster.nserving);
+	metrics_put_value(
+		out, "claviger_cluster_failure_tolerance", "gauge",
+		"How many more voters may fail, as far as this member knows.",
+		cluster.failure_tolerance);
 }
 
 /*

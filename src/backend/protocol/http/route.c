@@ -366,9 +366,8 @@ find_route(Bytes path)
 static void
 respond_metrics(HttpExchange *x)
 {
-	if (x->transport->conn->is_for_metrics &&
-		!atomic_load(&raftstatus_get()->is_ready) &&
-		!atomic_load(&raftstatus_get()->is_set_aside))
+	if (x->transport->conn->is_for_metrics && !raftstatus_is_open() &&
+		!raftstatus_has_effect(EFFECT_SET_ASIDE))
 		httpresponse_send(x, 503, CONTENT_TEXT,
 						  BYTES_LITERAL("the member waits for its cluster\n"));
 	else

@@ -86,7 +86,7 @@ corrupt_check_work(void)
 	now_ms = clock_coarse_ms();
 	take_round(now_ms);
 	needs_alarm = lacks_alarm() && consensus->role == ENGINE_LEADER;
-	if (consensus->is_stopping || !atomic_load(&raftstatus_get()->is_ready))
+	if (consensus->is_stopping || !raftstatus_is_open())
 		return;
 	if (start_index == 0)
 		start_index = applythread_applied();

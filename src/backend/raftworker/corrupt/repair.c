@@ -49,9 +49,6 @@ static pid_t postmaster;
 static char tables_dir[PATH_MAX];
 static char mark_path[PATH_MAX];
 
-/* atomic: written by consensus */
-static _Atomic bool is_marked;
-
 static int write_mark(const Round *round);
 static Mark read_mark(void);
 static void add_other_members(Mark *mark);
@@ -73,6 +70,7 @@ repair_if_marked(void)
 	if (access(mark_path, F_OK) != 0 && errno == ENOENT)
 		return;
 	mark = read_mark();
+	raftstatus_note(CONDITION_CORRUPT, true);
 	elog_write(
 		LOG_LEVEL_WARNING, NULL, CORRUPT_CHECK_HINT,
 		"this member has diverged from the majority: it will serve clients again after fetching a snapshot from another member");
@@ -96,9 +94,8 @@ repair_mark(const Round *round)
 	int rc;
 
 	Assert(round->result == CHECK_RESULT_MINORITY);
-	if (atomic_exchange(&is_marked, true))
+	if (!raftstatus_note(CONDITION_CORRUPT, true))
 		return;
-	atomic_store(&raftstatus_get()->is_ready, false);
 	if ((rc = write_mark(round)) == 0)
 		return;
 	/* without the mark, the next worker would serve this state again */
@@ -114,7 +111,7 @@ repair_mark(const Round *round)
 bool
 repair_is_marked(void)
 {
-	return atomic_load(&is_marked);
+	return (raftstatus_worker_conditions() & CONDITION_CORRUPT) != 0;
 }
 
 /*

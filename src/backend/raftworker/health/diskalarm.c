@@ -58,8 +58,7 @@ diskalarm_measure(uint64_t unapplied_bytes)
 {
 	bool lacks_room;
 
-	if (!atomic_load(&raftstatus_get()->is_ready) &&
-		!atomic_load(&raftstatus_get()->is_set_aside))
+	if (!raftstatus_is_open() && !raftstatus_has_effect(EFFECT_SET_ASIDE))
 		unapplied_bytes = 0;
 	space = diskspace_get(unapplied_bytes);
 	lacks_room = !has_room(space.available_bytes);
@@ -88,7 +87,7 @@ diskalarm_work(bool can_be_spared, bool may_clear)
 
 	will_step_aside = can_be_spared;
 	if (likely(!is_short && !owns_alarm) || consensus->leader_id == 0 ||
-		consensus->is_stopping || !atomic_load(&status->is_ready))
+		consensus->is_stopping || !raftstatus_is_open())
 		return;
 	owns_alarm = has_alarm(consensus->own_id);
 	if (!has_room(space.available_bytes) && !can_be_spared &&
@@ -211,9 +210,8 @@ has_room(uint64_t available_bytes)
 	uint64_t needed = diskspace_needed(&space);
 
 	if (is_short)
-		needed += atomic_load(&raftstatus_get()->is_set_aside) ?
-					  space.margin_bytes :
-					  HYSTERESIS_BYTES;
+		needed += raftstatus_has_effect(EFFECT_SET_ASIDE) ? space.margin_bytes :
+															HYSTERESIS_BYTES;
 	return available_bytes >= needed;
 }
 

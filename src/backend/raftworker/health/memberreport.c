@@ -35,7 +35,7 @@ memberreport_encode(const MemberReport *report, Buf *out)
 	buf_put_u8(out, (uint8_t) report->encryption);
 	put_space(&report->space, out);
 	buf_put_u64(out, (uint64_t) report->quota_bytes);
-	buf_put_u8(out, report->has_fault);
+	buf_put_u64(out, report->conditions);
 }
 
 /*
@@ -50,7 +50,6 @@ memberreport_decode(Bytes frame, MemberReport *report)
 	uint8_t nparts;
 	uint8_t encryption;
 	uint64_t quota;
-	uint8_t has_fault;
 	Bytes release;
 
 	memset(report, 0, sizeof(*report));
@@ -78,10 +77,9 @@ memberreport_decode(Bytes frame, MemberReport *report)
 		return false;
 	report->encryption = (MemberEncryption) encryption;
 	if (!get_space(&cur, &report->space) || !cursor_get_u64(&cur, &quota) ||
-		quota > INT64_MAX || !cursor_get_u8(&cur, &has_fault))
+		quota > INT64_MAX || !cursor_get_u64(&cur, &report->conditions))
 		return false;
 	report->quota_bytes = (int64_t) quota;
-	report->has_fault = has_fault != 0;
 	return true;
 }
 

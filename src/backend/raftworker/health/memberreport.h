@@ -4,7 +4,7 @@
  *    its resources.
  *
  *  report := newest format u16, is new u8, release, number of parts u8, parts,
- *            encryption u8, space, quota u64, has fault u8
+ *            encryption u8, space, quota u64, conditions u64
  *  part   := name, is local u8, digest u64
  *  space  := disk level u8, lacks memory u8, memory capacity u64, data bytes
  *            u64, tables bytes u64, can defragment u8, is exhausted u8, can
@@ -50,7 +50,7 @@ typedef struct MemberReport
 	MemberEncryption encryption;
 	SpaceReport space;
 	int64_t quota_bytes; /* positive; 0: not reported */
-	bool has_fault;		 /* it cannot serve its clients properly */
+	ConditionSet conditions;
 } MemberReport;
 
 /* Append the body of a PEER_FRAME_STATUS. */

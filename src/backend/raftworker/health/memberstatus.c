@@ -1,7 +1,7 @@
 /*
  * memberstatus.c
  *    Members tell each other their release, the digest of their access policy,
- *    their resources and quota, and whether they can serve clients.
+ *    their resources and quota, and their conditions.
  *
  * Each member sends its report (memberreport.h) when a stream is new, when the
  * report changes, and once a second.  A report is valid while the member is
@@ -33,15 +33,12 @@
 #include "raftworker/transport/peer.h"
 #include "raftworker/worker_internal.h"
 #include "state/membership/member.h"
-#include "storage/ipc/control.h"
 
 #define SEND_INTERVAL_MS 1000
 /* a new member without any report to compare with complains after this time */
 #define SILENCE_MS (3 * SEND_INTERVAL_MS)
 /* the end of a connection shows in RaftStatus after this time at the latest */
 #define LOOK_INTERVAL_MS 100
-/* longer than the restart of a module, and than the delay of a report */
-#define IMPAIRED_AFTER_MS 2000
 
 /* what this member knows of another one */
 typedef struct Peer
@@ -63,8 +60,6 @@ static void send_report(void);
 static void show_member(MemberStatus *status);
 static void show_capacity(void);
 static void insert_sorted(uint64_t *values, size_t *n, uint64_t value);
-static void show_impairment(int64_t now_ms);
-static const char *find_fault(void);
 static const MemberReport *voter_report(const MemberStatus *status);
 static void log_difference(Peer *peer, MemberPolicyParts parts);
 static bool matches_another(bool is_new_cluster);
@@ -184,10 +179,12 @@ memberstatus_set_space(const SpaceReport *space)
 void
 memberstatus_work(void)
 {
+	const ConditionSet conditions = raftstatus_conditions();
 	int64_t now_ms = clock_coarse_ms();
 
-	if (memberpolicy_digest_take(&own.policy))
+	if (memberpolicy_digest_take(&own.policy) || conditions != own.conditions)
 		next_send_ms = next_look_ms = 0;
+	own.conditions = conditions;
 	if (now_ms < next_look_ms)
 		return;
 	next_look_ms = now_ms + LOOK_INTERVAL_MS;
@@ -209,7 +206,6 @@ memberstatus_work(void)
 	for (size_t i = 0; i < STATUS_MAX_MEMBERS; i++)
 		show_member(&raftstatus_get()->members[i]);
 	show_capacity();
-	show_impairment(now_ms);
 }
 
 /*
@@ -239,7 +235,6 @@ memberstatus_may_serve(void)
 					 guc_data_dir, strerror(rc));
 	own.is_new = false;
 	next_send_ms = next_look_ms = 0;
-	atomic_store(&raftstatus_get()->has_policy_mismatch, false);
 	return true;
 }
 
@@ -263,7 +258,7 @@ send_report(void)
 static void
 show_member(MemberStatus *status)
 {
-	static const MemberReport none;
+	static const MemberReport none = {.conditions = CONDITION_UNREACHABLE};
 	uint64_t id = atomic_load(&status->id);
 	Peer *peer = find_peer(id);
 	const MemberReport *report = id == consensus->own_id ? &own : &none;
@@ -285,6 +280,7 @@ show_member(MemberStatus *status)
 							  memory_order_relaxed);
 	atomic_store(&status->policy_difference, parts);
 	atomic_store(&status->encryption, report->encryption);
+	atomic_store(&status->conditions, report->conditions);
 	atomic_store(&status->is_short,
 				 space != NULL && (space->resources.disk == DISK_SHORT ||
 								   space->resources.lacks_memory));
@@ -339,60 +335,6 @@ insert_sorted(uint64_t *values, size_t *n, uint64_t value)
 	for (at = (*n)++; at > 0 && values[at - 1] > value; at--)
 		values[at] = values[at - 1];
 	values[at] = value;
-}
-
-/*
- * Send this member's clients elsewhere while it has a lasting fault, provided
- * that a majority of the voters have none.  So a fault that all members share,
- * or that a client brings about on all, leaves them serving what they still
- * can.
- */
-static void
-show_impairment(int64_t now_ms)
-{
-	static int64_t worked_ms;
-	const char *fault = find_fault();
-	const bool has_fault =
-		fault != NULL || !atomic_load(&raftstatus_get()->is_ready);
-	const char *earlier;
-	size_t nvoters = 0;
-	size_t nworking = 0;
-
-	if (own.has_fault != has_fault)
-		next_send_ms = 0;
-	own.has_fault = has_fault;
-	if (fault == NULL)
-		worked_ms = now_ms;
-	for (size_t i = 0; i < STATUS_MAX_MEMBERS; i++)
-	{
-		const MemberStatus *status = &raftstatus_get()->members[i];
-		const MemberReport *report = voter_report(status);
-
-		nvoters += status->id != 0 && status->is_voter;
-		nworking += report != NULL && !report->has_fault;
-	}
-	if (now_ms - worked_ms < IMPAIRED_AFTER_MS || nworking <= nvoters / 2)
-		fault = NULL;
-	earlier = atomic_exchange(&raftstatus_get()->impairment, fault);
-	if (earlier == NULL && fault != NULL)
-		elog_warning("sending clients to the other members: %s", fault);
-	if (earlier != NULL && fault == NULL)
-		elog_info("no longer sending clients to the other members");
-}
-
-/* What makes this member fail its clients' requests?  NULL: nothing. */
-static const char *
-find_fault(void)
-{
-	const ControlReports *reports = control_reports();
-
-	if (reports->auxiliary_is_down)
-		return "an essential process makes no progress";
-	if (reports->module_is_down)
-		return "a module cannot start";
-	if (guc_audit_required && reports->audit_is_failing)
-		return "the audit is not available";
-	return NULL;
 }
 
 /* The report of this member or a connected one; NULL unless it is a voter. */
@@ -460,14 +402,12 @@ matches_another(bool is_new_cluster)
 
 /*
  * Tell the operator why this member is waiting, once the reports have had time
- * to arrive.  A leader also hands over its leadership, because leases expire
- * only under a leader that serves clients.
+ * to arrive.
  */
 static void
 refuse_to_serve(void)
 {
 	static int64_t since_ms;
-	static int64_t next_hand_over_ms;
 	MemberPolicyParts parts = 0;
 	bool has_compared = false;
 	Buf names = {0};
@@ -483,10 +423,7 @@ refuse_to_serve(void)
 		since_ms = clock_coarse_ms();
 	if (!has_compared && clock_coarse_ms() < since_ms + SILENCE_MS)
 		return;
-	if (has_heard_established && clock_coarse_ms() >= next_hand_over_ms &&
-		confchange_hand_over())
-		next_hand_over_ms = clock_coarse_ms() + guc_election_timeout;
-	if (atomic_exchange(&raftstatus_get()->has_policy_mismatch, true))
+	if (!raftstatus_note(CONDITION_POLICY_DIFFERS, true))
 		return;
 	if (parts == 0)
 		buf_printf(&names, "No member that has served clients is connected");

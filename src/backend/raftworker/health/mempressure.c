@@ -149,7 +149,7 @@ mempressure_admit(const LogOp *op)
 	uint64_t stored_bytes;
 
 	if (own_bytes > 0 &&
-		unlikely(atomic_load(&raftstatus_get()->store_is_full)))
+		unlikely((raftstatus_worker_conditions() & CONDITION_MEMORY_FULL) != 0))
 		return ERR_STORE_FULL;
 	if (own_bytes == 0 || op->kind != LOGOP_TXN)
 		return ERR_NONE;
@@ -313,7 +313,7 @@ mempressure_is_short(void)
 static bool
 wait_for_memory(void)
 {
-	if (is_told_to_stop() || !atomic_load(&raftstatus_get()->is_ready))
+	if (is_told_to_stop() || !raftstatus_is_open())
 		return false;
 	if (may_warn())
 		elog_write(LOG_LEVEL_ERROR, "Reads continue to be served.",
@@ -457,11 +457,8 @@ room_bytes(void)
 static void
 show_full(bool is_full_now)
 {
-	RaftStatus *status = raftstatus_get();
-
-	if (is_full_now == atomic_load(&status->store_is_full))
+	if (!raftstatus_note(CONDITION_MEMORY_FULL, is_full_now))
 		return;
-	atomic_store(&status->store_is_full, is_full_now);
 	if (is_full_now)
 		elog_write(
 			LOG_LEVEL_WARNING, NULL,

@@ -36,6 +36,7 @@
 #include "raftworker/health/asideplan.h"
 #include "raftworker/health/diskspace.h"
 #include "memberreport.h"
+#include "raftworker/health/shortage.h"
 #include "raftworker/snapshot_transfer.h"
 #include "raftworker/worker_internal.h"
 #include "state/alarm/alarm.h"
@@ -62,7 +63,6 @@ static struct
 	DiskLevel level; /* likewise */
 	SpaceReport own;
 	bool awaits_defragmentation;
-	int64_t next_hand_over_ms;
 	int64_t next_disarm_ms;
 
 	int64_t aside_since_ms; /* 0: the leader does not name this member */
@@ -103,9 +103,6 @@ stepaside_work(void)
 	const bool has_news = memberstatus_take_space_news();
 	uint64_t leader_id;
 
-	/* a read from before this time must not make the member ready */
-	if (stepaside_is_aside())
-		consensus_stop_serving();
 	if (!has_news && me.role == consensus->role &&
 		me.level == diskalarm_level() &&
 		clock_coarse_ms() < me.next_decision_ms)
@@ -128,6 +125,21 @@ stepaside_work(void)
 	if (me.aside_since_ms == 0)
 		step_aside();
 	fetch_if_useful(leader_id);
+}
+
+/* The result of the last stepaside_work(). */
+const Shortage *
+shortage_get(void)
+{
+	static Shortage shortage;
+
+	shortage = (Shortage) {
+		.lacks_disk = diskalarm_is_short(),
+		.lacks_memory = me.own.resources.lacks_memory,
+		.is_aside = stepaside_is_aside(),
+		.must_hand_over = is_named(&me.own, consensus->own_id),
+	};
+	return &shortage;
 }
 
 /* Must this member wait before it catches up and serves clients? */
@@ -206,7 +218,7 @@ static bool
 is_catching_up_in_need(void)
 {
 	return (diskalarm_is_short() || me.own.resources.lacks_memory) &&
-		   !atomic_load(&raftstatus_get()->is_ready);
+		   !raftstatus_is_open();
 }
 
 /* Let the member try again when it has more room, or another member leads. */
@@ -273,8 +285,8 @@ own_resources(void)
 	const uint64_t data_bytes = mempressure_data_bytes();
 	const uint64_t reclaimable = atomic_load(&status->reclaimable_bytes);
 	/* a member whose disk hangs cannot stand in for another one */
-	const bool is_stalled = control_stalled_process(PROBE_LIVENESS) != NULL &&
-							!control_reports()->auxiliary_is_down;
+	const bool is_stalled =
+		(raftstatus_conditions() & CONDITION_DISK_HANGS) != 0;
 
 	return (MemberResources) {
 		.disk = is_stalled && !diskalarm_is_short() ? DISK_UNKNOWN :
@@ -388,15 +400,7 @@ lead(void)
 
 	Assert(consensus->role == ENGINE_LEADER);
 	if (is_named(&me.own, consensus->own_id))
-	{
-		if (now_ms >= me.next_hand_over_ms && confchange_hand_over())
-		{
-			me.next_hand_over_ms = retry_ms;
-			elog_warning(
-				"transferring leadership: this member lacks disk space or memory");
-		}
 		return;
-	}
 	if (now_ms < me.next_disarm_ms || me.awaits_defragmentation)
 		return;
 	for (uint32_t i = 0; i < me.own.naside; i++)
@@ -435,7 +439,6 @@ static void
 step_aside(void)
 {
 	static const char *logged_detail;
-	RaftStatus *status = raftstatus_get();
 	bool was_aside;
 	const char *detail =
 		is_exhausted() ?
@@ -443,9 +446,7 @@ step_aside(void)
 			"The other members continue without this one.";
 
 	me.aside_since_ms = clock_coarse_ms();
-	was_aside = atomic_exchange(&status->is_set_aside, true);
-	consensus_stop_serving();
-	(void) kill(getppid(), SIGCHLD);
+	was_aside = raftstatus_has_effect(EFFECT_SET_ASIDE);
 	/* without a quorum, every new term names the member again */
 	if (was_aside && detail == logged_detail)
 		return;

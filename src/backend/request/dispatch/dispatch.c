@@ -217,7 +217,7 @@ check_preconditions(const Request *req)
 	const RaftStatus *status = raftstatus_get();
 
 	/* An unloaded store has no users, and would permit everything. */
-	if (!atomic_load(&status->is_ready))
+	if (!raftstatus_is_open())
 		return ERR_NO_LEADER;
 	if (atomic_load(&status->is_learner) && !serves_on_learner(req))
 		return ERR_NOT_SUPPORTED_FOR_LEARNER;

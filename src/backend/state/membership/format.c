@@ -3,9 +3,9 @@
  *    The data format in force, on which the members have agreed.
  *
  * The member that receives FINALIZE UPGRADE checks what all others have told it
- * about their releases (raftworker/health/memberstatus.c).  Apply cannot repeat that
- * check, because connections are not replicated.  Apply only makes sure that
- * the check has covered all members.
+ * about their releases (raftworker/health/memberstatus.c).  Apply cannot repeat
+ * that check, because connections are not replicated.  Apply only makes sure
+ * that the check has covered all members.
  */
 #include "server.h"
 

@@ -149,7 +149,7 @@ auxprocess_is_leader(void)
 {
 	const RaftStatus *status = raftstatus_get();
 
-	return atomic_load(&status->is_ready) &&
+	return raftstatus_is_open() &&
 		   atomic_load(&status->leader_id) == atomic_load(&status->member_id);
 }
 

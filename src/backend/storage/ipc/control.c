@@ -82,7 +82,6 @@ typedef struct ControlHeader
 	/* atomic: written by the postmaster */
 	_Atomic uint64_t reload_generation;
 	_Atomic uint64_t certificate_generation;
-	const char *_Atomic stalled_processes[PROBE_COUNT];
 	_Atomic uint32_t nslots_used;
 
 	/* atomic: see control_note_hooks() */
@@ -579,18 +578,6 @@ control_bump_certificate_generation(void)
 	atomic_fetch_add(&header->certificate_generation, 1);
 }
 
-/*
- * Postmaster.  name is NULL or a string constant, which has the same address in
- * all processes.
- */
-void
-control_note_stalled_process(HealthProbe probe, const char *name)
-{
-	/* every request reads this cache line, so avoid needless writes */
-	if (control_stalled_process(probe) != name)
-		atomic_store(&header->stalled_processes[probe], name);
-}
-
 void
 control_note_hooks(uint64_t functions)
 {
@@ -604,15 +591,6 @@ control_hooks_have(uint32_t call)
 	return header != NULL &&
 		   (atomic_load_explicit(&header->hooks, memory_order_relaxed) >> call &
 			1) != 0;
-}
-
-/* Any process.  Nothing is stalled while there is no control area. */
-const char *
-control_stalled_process(HealthProbe probe)
-{
-	Assert(probe < PROBE_COUNT);
-	return header == NULL ? NULL :
-							atomic_load(&header->stalled_processes[probe]);
 }
 
 void

@@ -3,7 +3,7 @@
  *    The location of the raft worker's status.
  *
  * The status lies in store memory, and not in the control area, which every
- * process can write.  A backend that could set reads_are_local or is_ready
+ * process can write.  A backend that could set reads_are_local or conditions
  * would make all backends serve stale data and stale permissions.
  */
 #include "server.h"
@@ -29,6 +29,18 @@ RaftStatus *
 raftstatus_get(void)
 {
 	return substitute != NULL ? substitute : store_fixed_area();
+}
+
+/* Every request reads this cache line, so it is written only for a change. */
+bool
+raftstatus_note(ConditionSet conditions, bool are_present)
+{
+	const ConditionSet old = raftstatus_worker_conditions();
+	const ConditionSet changed = conditions & (are_present ? ~old : old);
+
+	if (changed != 0)
+		atomic_fetch_xor(&raftstatus_get()->conditions, changed);
+	return changed != 0;
 }
 
 /* Steps within the tolerance add up, because the reference stays as it is. */

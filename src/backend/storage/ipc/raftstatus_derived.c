@@ -15,16 +15,40 @@
 #include "storage/ipc/control.h"
 #include "storage/ipc/raftstatus.h"
 
-/* A raft worker that is stopped cannot report that itself. */
-const char *
-raftstatus_impairment(void)
+/* The postmaster finds what the raft worker cannot say about itself. */
+ConditionSet
+raftstatus_conditions(void)
 {
-	const RaftStatus *status = raftstatus_get();
+	return raftstatus_worker_conditions() | control_reports()->conditions;
+}
 
-	if (atomic_load(&status->peers.has_peers) &&
-		control_reports()->worker_is_stopped)
-		return "the raft worker makes no progress";
-	return atomic_load(&status->impairment);
+/* A stopped raft worker receives no reports, so the last ones are too old. */
+ConditionSet
+raftstatus_member_conditions(const MemberStatus *member)
+{
+	const ConditionSet own = raftstatus_conditions();
+
+	if (member != NULL && member->id == raftstatus_get()->member_id)
+		return own;
+	if (member == NULL || (own & CONDITION_WORKER_STOPPED) != 0)
+		return CONDITION_UNREACHABLE;
+	return member->conditions;
+}
+
+ClusterCondition
+raftstatus_cluster_condition(void)
+{
+	ConditionSet voters[STATUS_MAX_MEMBERS] = {0};
+	size_t n = 0;
+
+	for (size_t i = 0; i < STATUS_MAX_MEMBERS; i++)
+	{
+		const MemberStatus *member = &raftstatus_get()->members[i];
+
+		if (member->id != 0 && member->is_voter)
+			voters[n++] = raftstatus_member_conditions(member);
+	}
+	return cluster_condition(voters, n);
 }
 
 /*

@@ -10,8 +10,8 @@
  * ext4 gives freed blocks to root first, if root has used up its own share.
  * The reserve cannot help on such a volume.
  *
- * raftworker/health/diskspace.c decides on the size.  The size is not synced, because
- * no data depends on it.
+ * raftworker/health/diskspace.c decides on the size.  The size is not synced,
+ * because no data depends on it.
  */
 #include "server.h"
 

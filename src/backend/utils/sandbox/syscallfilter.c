@@ -267,8 +267,7 @@ allow_conditional(scmp_filter_ctx filter, const CompileJob *job)
 	}
 	if (signo != 0 &&
 		(!allow_if(filter, (CallRule) {SCMP_SYS(kill), 1, UINT32_MAX, signo}) ||
-		 !allow_two(filter, SCMP_SYS(kill), job->parent_pid, SIGINT) ||
-		 !allow_two(filter, SCMP_SYS(kill), job->parent_pid, SIGCHLD)))
+		 !allow_two(filter, SCMP_SYS(kill), job->parent_pid, SIGINT)))
 		return false;
 	return allow_two(filter, SCMP_SYS(setpriority), PRIO_PROCESS, 0) &&
 		   allow_if(filter, (CallRule) {SCMP_SYS(kill), 0, UINT32_MAX, pid}) &&

@@ -40,7 +40,7 @@ extern void corrupt_check_on_connected(void);
 extern void repair_mark(const Round *round);
 /* At the start, with the tables loaded.  Does not return if they are marked. */
 extern void repair_if_marked(void);
-/* Has repair_mark() been called?  Any thread. */
+/* Are the tables marked?  Any thread. */
 extern bool repair_is_marked(void);
 
 #endif /* RAFTWORKER_CORRUPT_CORRUPT_CHECK_H */

@@ -1,7 +1,7 @@
 /*
  * auxlist.h
  *    The auxiliary processes: AUXILIARY(symbol, name, main function, longest
- *    pause, is essential).
+ *    pause, condition).
  *
  *  void main_fn(const AuxiliaryStart *start)   never returns
  *
@@ -10,16 +10,17 @@
  * process.
  *
  * The postmaster replaces any of them that stalls.  Clients are not served
- * properly without an essential one, so the health checks fail meanwhile.
+ * properly without an essential one, so the member has its condition
+ * (common/conditionlist.h) meanwhile.  The others have the condition 0.
  *
  * The name appears in log lines and, after "clav ", in top, which shows 15
  * bytes.  regress/lib/claviger.py has these names too, to tell the processes
  * from backends.  No include guard: the list is expanded where it is needed.
  */
-AUXILIARY(AUX_LESSOR, "lessor", LessorMain, 60000, true)
-AUXILIARY(AUX_COMPACTOR, "compactor", CompactorMain, 60000, false)
-AUXILIARY(AUX_SIGNER, "signer", SignerMain, 1000, true)
-AUXILIARY(AUX_VERIFIER, "verifier", VerifierMain, 1000, true)
-AUXILIARY(AUX_AUTHENTICATOR, "authenticator", AuthenticatorMain, 1000, true)
-AUXILIARY(AUX_LOGGER, "logger", LoggerMain, 1000, false)
-AUXILIARY(AUX_ADMIN_WORKER, "admin worker", AdminWorkerMain, 1000, false)
+AUXILIARY(AUX_LESSOR, "lessor", LessorMain, 60000, CONDITION_LESSOR_STALLED)
+AUXILIARY(AUX_COMPACTOR, "compactor", CompactorMain, 60000, 0)
+AUXILIARY(AUX_SIGNER, "signer", SignerMain, 1000, CONDITION_SIGNER_STALLED)
+AUXILIARY(AUX_VERIFIER, "verifier", VerifierMain, 1000, CONDITION_VERIFIER_STALLED)
+AUXILIARY(AUX_AUTHENTICATOR, "authenticator", AuthenticatorMain, 1000, CONDITION_AUTHENTICATOR_STALLED)
+AUXILIARY(AUX_LOGGER, "logger", LoggerMain, 1000, 0)
+AUXILIARY(AUX_ADMIN_WORKER, "admin worker", AdminWorkerMain, 1000, 0)

@@ -30,7 +30,7 @@
 
 typedef enum AuxiliaryKind
 {
-#define AUXILIARY(symbol, name, main_fn, pause_max_ms, is_essential) symbol,
+#define AUXILIARY(symbol, name, main_fn, pause_max_ms, condition) symbol,
 #include "storage/ipc/auxlist.h"
 #undef AUXILIARY
 	AUX_COUNT
@@ -46,7 +46,7 @@ typedef struct AuxiliaryStart
 	uint64_t reload_generation; /* of the settings and rules at the fork */
 } AuxiliaryStart;
 
-#define AUXILIARY(symbol, name, main_fn, pause_max_ms, is_essential) \
+#define AUXILIARY(symbol, name, main_fn, pause_max_ms, condition) \
 	extern void main_fn(const AuxiliaryStart *start) __attribute__((noreturn));
 #include "storage/ipc/auxlist.h"
 #undef AUXILIARY

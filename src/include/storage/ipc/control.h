@@ -17,6 +17,7 @@
 #include <stddef.h>
 #include <stdint.h>
 
+#include "common/condition.h"
 #include "lib/bytes.h"
 #include "storage/cow/store.h"
 
@@ -193,6 +194,10 @@ typedef enum MasterKeyState
 	MASTER_KEY_MISSING
 } MasterKeyState;
 
+/* a raft worker or a postmaster that shows no progress for so long is stalled
+ */
+#define STALL_MS 10000
+
 /* What the other processes have found out.  Backends can only read it. */
 typedef struct ControlReports
 {
@@ -201,8 +206,10 @@ typedef struct ControlReports
 	/* by the authenticator: a module that all clients need cannot start */
 	_Atomic bool module_is_down;
 	_Atomic MasterKeyState master_key; /* by the admin worker */
-	_Atomic bool auxiliary_is_down; /* by the postmaster: auxproc_is_down() */
-	_Atomic bool worker_is_stopped; /* by the postmaster */
+	/* by the postmaster: the conditions that it has found */
+	_Atomic ConditionSet conditions;
+	/* by the postmaster: changes once a second while it accepts connections */
+	_Atomic uint64_t postmaster_heartbeat;
 } ControlReports;
 
 extern ControlReports *control_reports(void);
@@ -337,18 +344,6 @@ extern void control_bump_reload_generation(void);
 /* the same for new certificates without a reload of the settings */
 extern uint64_t control_certificate_generation(void);
 extern void control_bump_certificate_generation(void);
-
-/* the two questions that a health check can ask */
-typedef enum HealthProbe
-{
-	PROBE_READINESS, /* should clients use this member? */
-	PROBE_LIVENESS,	 /* can it recover without a restart? */
-	PROBE_COUNT
-} HealthProbe;
-
-/* The name of a stalled process that makes the probe fail, or NULL. */
-extern const char *control_stalled_process(HealthProbe probe);
-extern void control_note_stalled_process(HealthProbe probe, const char *name);
 
 /*
  * The calls that the modules of the setting `modules` implement:

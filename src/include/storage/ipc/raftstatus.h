@@ -12,6 +12,7 @@
 #include <stdbool.h>
 #include <stdint.h>
 
+#include "common/condition.h"
 #include "lib/seqlock.h"
 
 /*
@@ -33,6 +34,8 @@ typedef struct ProcessResources
 #define STATUS_MAX_MEMBERS 64
 #define STATUS_MAX_EVICTIONS 64
 #define STATUS_RELEASE_BYTES 32
+/* a member that has no leader for so many election timeouts says so */
+#define STATUS_WAITING_ELECTIONS 3
 
 /* Does a member encrypt at rest?  The numbers are sent to other members. */
 typedef enum MemberEncryption
@@ -64,6 +67,8 @@ typedef struct MemberStatus
 	_Atomic uint32_t policy_difference;
 	_Atomic MemberEncryption encryption;
 
+	/* see raftstatus_member_conditions() */
+	_Atomic ConditionSet conditions;
 	/* it lacks disk space or memory, as of its last report, however old */
 	_Atomic bool is_short;
 } MemberStatus;
@@ -129,7 +134,8 @@ typedef struct EncryptionStatus
 	_Atomic int64_t created_ms;	 /* since 1970 */
 } EncryptionStatus;
 
-/* a process that does not give memory back; see raftworker/health/mempressure.c */
+/* a process that does not give memory back; see raftworker/health/mempressure.c
+ */
 typedef struct Eviction
 {
 	Seqlock lock;
@@ -161,7 +167,6 @@ typedef struct RaftStatus
 	/* more data makes the store full */
 	_Atomic uint64_t store_data_limit_bytes;
 	_Atomic uint64_t store_pool_bytes;		  /* taken from Budget.pool_bytes */
-	_Atomic bool store_is_full;				  /* this member refuses writes */
 	Eviction evictions[STATUS_MAX_EVICTIONS]; /* for the postmaster */
 	/*
 	 * versions that a compaction up to this revision made unreachable were
@@ -184,12 +189,6 @@ typedef struct RaftStatus
 	_Atomic int64_t clock_origin_ms;
 	_Atomic bool is_learner;
 	_Atomic bool is_removed; /* from the cluster: the server has to stop */
-	/* this member is new, and waits for an access policy like the others' */
-	_Atomic bool has_policy_mismatch;
-	/* it was set aside (raftworker/health/stepaside.c), and is not ready again yet */
-	_Atomic bool is_set_aside;
-	/* a string constant, or NULL; see raftstatus_impairment() */
-	const char *_Atomic impairment;
 	MemberStatus members[STATUS_MAX_MEMBERS];
 	ProcessResources resources;
 	/* raftworker/corrupt/corrupt_status.c */
@@ -213,11 +212,12 @@ typedef struct RaftStatus
 	_Atomic bool reads_are_local;
 
 	/*
-	 * tables loaded, log replayed, and a leader was known: backends may serve
-	 * clients
+	 * The conditions that the raft worker has found.  CONDITION_STARTING is
+	 * inverted, so that zeroed memory lets no client in.
 	 */
-	_Atomic bool is_ready;
-	/* the applied index when the member last became ready; 0: it has not yet */
+	_Atomic ConditionSet conditions;
+	/* the applied index when the member last finished a start; 0: it has not
+	 * yet */
 	_Atomic uint64_t ready_index;
 } RaftStatus;
 
@@ -261,14 +261,53 @@ extern uint64_t raftstatus_capacity_bytes(void);
 #define CAPACITY_LEAST_SHARE_BYTES (256 * 1024)
 
 /*
- * Why should clients use the other members?  NULL if this one is to serve them.
- * An impaired member takes part in raft, but is not ready and ends gRPC
- * connections (doc/design/localfaults.md).  The result is a string constant
- * that any client may see.  Any process.
+ * The conditions of this member, of any member as this one sees it (NULL: raft
+ * does not know the member yet), and of all voters.  Any process and thread.
  */
-extern const char *raftstatus_impairment(void);
+extern ConditionSet raftstatus_conditions(void);
+extern ConditionSet raftstatus_member_conditions(const MemberStatus *member);
+extern ClusterCondition raftstatus_cluster_condition(void);
+/*
+ * Report that conditions have begun or ended.  Returns true if that is news.
+ * Any thread of the raft worker, but always the same one for a condition.
+ */
+extern bool raftstatus_note(ConditionSet conditions, bool are_present);
 /* Before the store exists: make raftstatus_get() return this status. */
 extern void raftstatus_substitute(RaftStatus *status);
+
+/* The state of this member.  Any process and thread. */
+static inline MemberCondition
+raftstatus_condition(void)
+{
+	return member_condition(raftstatus_conditions());
+}
+
+/* Does the state of this member have any of these effects? */
+static inline bool
+raftstatus_has_effect(ConditionEffect effects)
+{
+	return (raftstatus_condition().effects & effects) != 0;
+}
+
+/* Those conditions of this member that the raft worker has found. */
+static inline ConditionSet
+raftstatus_worker_conditions(void)
+{
+	return atomic_load(&raftstatus_get()->conditions) ^ CONDITION_STARTING;
+}
+
+/*
+ * Has the store caught up with the cluster, so that clients may be served from
+ * it?  Only the raft worker decides that.
+ */
+static inline bool
+raftstatus_is_open(void)
+{
+	const ConditionSet conditions = raftstatus_worker_conditions();
+
+	return likely(conditions == 0) ||
+		   (conditions & conditions_with(EFFECT_REFUSES_ALL)) == 0;
+}
 
 /*
  * Count the voters that this member is connected to, which includes itself.

@@ -1,0 +1,88 @@
+/*
+ * condition.c
+ *    Decides what a member's conditions mean for it and for its cluster.
+ *
+ * Both functions are pure, so every process of a member, the other members and
+ * clav_ctl come to the same result.
+ */
+#include "server.h"
+
+/* this layer and below */
+#include "common/condition.h"
+
+static const struct
+{
+	ConditionSet condition;
+	MemberCondition meaning;
+} rows[] = {
+#define CONDITION(symbol, bit, state, effects, reason, runbook) \
+	{symbol, {effects, NULL, state, reason, runbook}},
+#include "common/conditionlist.h"
+#undef CONDITION
+};
+
+static const ConditionSet known =
+#define CONDITION(symbol, bit, state, effects, reason, runbook) symbol |
+#include "common/conditionlist.h"
+#undef CONDITION
+	MAJORITY_IS_WELL;
+
+/*
+ * The state of a member.  Any set is valid, including one from another member.
+ * The empty set is cheap enough for every request.
+ *
+ * A fault that most members share, or that a client brings about on all of
+ * them, impairs none, so they keep serving what they still can.
+ */
+MemberCondition
+member_condition(ConditionSet conditions)
+{
+	MemberCondition result = {.service = "full", .state = "ready"};
+
+	if (likely(conditions == 0))
+		return result;
+	if ((conditions & ~known) != 0)
+		conditions |= CONDITION_UNKNOWN;
+	for (size_t i = 0; i < lengthof(rows); i++)
+	{
+		if ((conditions & rows[i].condition) == 0)
+			continue;
+		if (result.reason == NULL)
+			result = rows[i].meaning;
+		result.effects |= rows[i].meaning.effects;
+	}
+	if ((result.effects & EFFECT_IMPAIRS) && (conditions & MAJORITY_IS_WELL))
+		result.effects |= EFFECTS_IMPAIRED;
+	if (result.effects & EFFECT_NO_SERVICE)
+		result.effects &= ~(unsigned) EFFECT_PARTIAL_SERVICE;
+	result.service = result.effects & EFFECT_NO_SERVICE		 ? "none" :
+					 result.effects & EFFECT_PARTIAL_SERVICE ? "partial" :
+															   "full";
+	return result;
+}
+
+/*
+ * The state of a cluster, given the conditions of each of its n voters.
+ *
+ * A member that is not well may still vote, but the tolerance does not count on
+ * it.  Once the cluster needs that member, the member takes clients again and
+ * fails their requests, or raises an alarm.
+ */
+ClusterCondition
+cluster_condition(const ConditionSet *voters, size_t n)
+{
+	ClusterCondition result = {.nvoters = (uint32_t) n};
+
+	for (size_t i = 0; i < n; i++)
+	{
+		const ConditionEffect effects = member_condition(voters[i]).effects;
+
+		result.nunreachable += (voters[i] & CONDITION_UNREACHABLE) != 0;
+		result.nserving += (effects & EFFECT_NO_SERVICE) == 0;
+		result.npartial += (effects & EFFECT_PARTIAL_SERVICE) != 0;
+		result.nwell += (effects & (EFFECT_NO_SERVICE | EFFECT_IMPAIRS)) == 0;
+	}
+	result.failure_tolerance = (uint32_t) size_less(result.nwell, n / 2 + 1);
+	Assert(result.nserving + result.nunreachable <= result.nvoters);
+	return result;
+}

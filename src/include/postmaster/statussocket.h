@@ -1,0 +1,24 @@
+/*
+ * statussocket.h
+ *    How clav_ctl asks a running postmaster for the state of its member.
+ */
+#ifndef POSTMASTER_STATUSSOCKET_H
+#define POSTMASTER_STATUSSOCKET_H
+
+#include <stdbool.h>
+
+#include "common/condition.h"
+#include "postmaster/pidfile.h"
+
+typedef struct StatusReply
+{
+	ConditionSet conditions;
+	ClusterCondition cluster; /* all zeros until the data is loaded */
+} StatusReply;
+
+extern int statussocket_open(PidFile *pidfile);
+extern void statussocket_reply(int listener, const StatusReply *reply);
+extern int statussocket_ask(const PidFile *pidfile, int timeout_sec,
+							StatusReply *reply);
+
+#endif /* POSTMASTER_STATUSSOCKET_H */
