@@ -2,7 +2,8 @@
  * attribution.c
  *    Who made a change, and when.
  *
- *  attribution := time varint, AuthorKind u8, user bytes
+ *  attribution := time varint, kind u8, user bytes
+ *  kind        := an AuthorKind, plus ATTRIBUTION_UNCONFIRMED
  */
 #include "server.h"
 
@@ -30,22 +31,22 @@ attribution_make(const Identity *identity, int64_t time_ms)
 	{
 		case IDENTITY_TOKEN:
 		case IDENTITY_CN:
-			return (Attribution) {time_ms, AUTHOR_USER, user};
+			return (Attribution) {time_ms, AUTHOR_USER, user, false};
 		case IDENTITY_MODULE:
-			return (Attribution) {time_ms, AUTHOR_MODULE, user};
+			return (Attribution) {time_ms, AUTHOR_MODULE, user, false};
 		case IDENTITY_INTERNAL:
-			return (Attribution) {time_ms, AUTHOR_SERVER, BYTES_EMPTY};
+			return (Attribution) {time_ms, AUTHOR_SERVER, BYTES_EMPTY, false};
 		case IDENTITY_NONE:
 			break;
 	}
-	return (Attribution) {time_ms, AUTHOR_ANONYMOUS, BYTES_EMPTY};
+	return (Attribution) {time_ms, AUTHOR_ANONYMOUS, BYTES_EMPTY, false};
 }
 
 /* Whatever the clock says, the result can be encoded. */
 int64_t
 attribution_now_ms(void)
 {
-	const int64_t now_ms = clock_system_ms();
+	const int64_t now_ms = clock_realtime_ms();
 
 	return now_ms < 1 ? 1 : now_ms < MAX_TIME_MS ? now_ms : MAX_TIME_MS;
 }
@@ -54,8 +55,14 @@ attribution_now_ms(void)
 bool
 attribution_code(Codec *c, Attribution *attribution)
 {
-	return attribution_code_time(c, &attribution->time_ms) &&
-		   codec_enum(c, &attribution->kind, AUTHOR_SERVER) &&
+	uint8_t kind = codec_is_decoder(c) ? 0 : attribution_pack_kind(attribution);
+
+	if (!attribution_code_time(c, &attribution->time_ms) ||
+		!codec_raw(c, &kind, 1))
+		return false;
+	if (codec_is_decoder(c))
+		attribution_unpack_kind(attribution, kind);
+	return attribution->kind <= AUTHOR_SERVER &&
 		   codec_bytes(c, &attribution->user) &&
 		   attribution->user.len <= ATTRIBUTION_MAX_NAME_BYTES;
 }

@@ -377,9 +377,9 @@ model_response(const Model *m, const Client *c, const Request *r)
 
 	if (r->form == ASK_LOG &&
 		(r->kind == LOGOP_MEMBER_PUBLISH || r->kind == LOGOP_USER_REHASH ||
-		 r->kind == LOGOP_CORRUPT_CHECK || r->kind == LOGOP_CLOCK_ERROR ||
-		 r->kind == LOGOP_USAGE || r->kind == LOGOP_ROLES_EXPIRED ||
-		 r->kind == LOGOP_PASSWORDS_EXPIRED || r->kind == LOGOP_ISSUER ||
+		 r->kind == LOGOP_CORRUPT_CHECK || r->kind == LOGOP_USAGE ||
+		 r->kind == LOGOP_ROLES_EXPIRED || r->kind == LOGOP_PASSWORDS_EXPIRED ||
+		 r->kind == LOGOP_ISSUER ||
 		 (r->kind >= LOGOP_LOGIN && r->kind <= LOGOP_LOGINS_EXPIRED) ||
 		 r->kind == LOGOP_LEASE_CHECKPOINT))
 		return c->kind == IDENTITY_INTERNAL ? ERR_NONE : ERR_PERMISSION_DENIED;

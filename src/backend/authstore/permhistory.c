@@ -61,7 +61,6 @@ static_assert(lengthof(((PermHistory *) NULL)->bytes) == QUEUE_COUNT,
 
 static AuthChange truncated(const AuthChange *change);
 static Queue queue_of(const StoreVersion *draft, const LogOp *op);
-static int64_t next_time_ms(const StoreVersion *draft, int64_t proposed_ms);
 static void make_room(const PermHistoryWriter *writer, Queue queue,
 					  size_t bytes);
 static void link_row(PermHistory *log, Bytes key, Bytes data);
@@ -100,8 +99,7 @@ permhistory_add(PermHistoryWriter *writer, const AuthChange *change)
 
 	if (op->time_ms == 0 || *added == SIZE_MAX)
 		return;
-	record.attribution = attribution_make(
-		&op->identity, next_time_ms(writer->draft, op->time_ms));
+	record.attribution = attribution_make(&op->identity, op->time_ms);
 	is_valid = code_record(&(Codec) {.out = &row}, &record);
 	Assert(is_valid);
 	/* an invalid row would stop the next start */
@@ -213,23 +211,6 @@ queue_of(const StoreVersion *draft, const LogOp *op)
 	return is_own_password || op->kind == LOGOP_PASSWORDS_EXPIRED ?
 			   QUEUE_ROUTINE :
 			   QUEUE_ADMINISTRATION;
-}
-
-/*
- * Time does not run backwards, except after a clock was far off.  Nothing
- * searches this history by time, so such a record need not affect the later
- * ones.
- */
-static int64_t
-next_time_ms(const StoreVersion *draft, int64_t proposed_ms)
-{
-	PermHistoryRecord last;
-
-	if (permhistory_seek(draft, draft->perm_history.last_number, &last) &&
-		last.attribution.time_ms > proposed_ms &&
-		last.attribution.time_ms - proposed_ms <= ATTRIBUTION_MAX_SKEW_MS)
-		return last.attribution.time_ms;
-	return proposed_ms;
 }
 
 /* Remove the oldest records of a queue until so many bytes fit. */

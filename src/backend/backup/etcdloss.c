@@ -101,7 +101,6 @@ losses_of(LogOpKind kind)
 		case LOGOP_PUT:
 		case LOGOP_DELETE:
 		case LOGOP_TXN:
-		case LOGOP_CLOCK_ERROR:
 		case LOGOP_USAGE:
 		case LOGOP_AUTH_ENABLE:
 		case LOGOP_AUTH_DISABLE:

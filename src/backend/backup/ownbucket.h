@@ -4,7 +4,8 @@
  *
  *  key                        value
  *  0                          data format u32, revision, compacted revision,
- *                             then the fields of SnapMeta (u64 each)
+ *                             then the numbers of SnapMeta (u64 each), and
+ *                             one more byte if is_time_unconfirmed
  *  table u8, key of the row   the row, for auth, roles, users, leases and usage
  *
  * Numbers are little-endian.  The rows repeat what etcd's buckets have, and add

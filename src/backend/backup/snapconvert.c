@@ -5,7 +5,9 @@
  * Release 2.0 writes format 7, or format 6 if its upgrade was never finalized.
  * No other file knows these formats.  They differ from format 8 as follows:
  *
- *  6        a lease has no since_revision, and there is no time horizon
+ *  6        a lease has no since_revision, and no clock was checked
+ *  7        one record, the time horizon, marks all times up to a revision as
+ *           unconfirmed: version u8, revision u64 big-endian, 8 more bytes
  *  6 and 7  a retained password may have no credential revision, and the head
  *           of an encrypted file may have no MAC
  *  6 and 7  storage limits belong to roles, and follow their permissions:
@@ -28,7 +30,9 @@
 #include "state/snapshot/snapcheck.h"
 
 #define OLD_LEASE_RECORD_VERSION 1
+#define OLD_SNAP_TIME_HORIZON 12
 
+static bool load_horizon(const SnapRecord *record, int64_t *revision);
 static bool load_old_lease(StoreVersion *state, const SnapRecord *record);
 static bool load_old_role(StoreVersion *state, const SnapRecord *record);
 static void convert_limit(StoreVersion *state, Bytes role, Bytes prefix,
@@ -38,16 +42,28 @@ static void date_retained_passwords(StoreVersion *state);
 
 /*
  * Like snapshot_load_record(), for a state that has the format and the revision
- * of the file.
+ * of the file.  A time horizon is stored in *horizon_rev instead.
  */
 const char *
-snapconvert_load_record(StoreVersion *state, const SnapRecord *record)
+snapconvert_load_record(StoreVersion *state, int64_t *horizon_rev,
+						const SnapRecord *record)
 {
+	if (state->format <= 7 && (int) record->table == OLD_SNAP_TIME_HORIZON)
+		return load_horizon(record, horizon_rev) ?
+				   NULL :
+				   "the time horizon is malformed";
 	if (state->format == 6 && record->table == SNAP_LEASES)
 		return load_old_lease(state, record) ? NULL : "a lease is malformed";
 	if (state->format <= 7 && record->table == SNAP_ROLES)
 		return load_old_role(state, record) ? NULL : "a role is malformed";
 	return snapshot_load_record(state, record);
+}
+
+/* The newest revision whose time release 2.0 did not trust; 0: none. */
+int64_t
+snapconvert_unconfirmed_rev(const StoreVersion *state, int64_t horizon_rev)
+{
+	return state->format == 6 ? state->kv_revision : horizon_rev;
 }
 
 /* Bring the complete state of a file to a format that the server runs. */
@@ -56,10 +72,6 @@ snapconvert_state(StoreVersion *state)
 {
 	if (state->format >= DATA_FORMAT_OLDEST)
 		return;
-	/* no member has checked its clock, so no time can be trusted */
-	if (state->format == 6)
-		state->time_horizon =
-			(TimeHorizon) {state->kv_revision, state->kv_revision};
 	date_retained_passwords(state);
 	report_limits(state);
 	state->format = DATA_FORMAT_OLDEST;
@@ -79,6 +91,21 @@ snapconvert_warn_unverified(const DataKey *key, const char *path)
 		"could not verify the part of \"%s\" that is meant for %s key", path,
 		keywrap_has_master_key_id(key->master_id) ? "a recovery" :
 													"the master");
+}
+
+/* Read the revision of a time horizon.  False if the record is malformed. */
+static bool
+load_horizon(const SnapRecord *record, int64_t *revision)
+{
+	Cursor cur = cursor_make(record->value);
+	uint8_t version;
+	uint64_t number;
+
+	if (!cursor_get_u8(&cur, &version) || !cursor_get_u64be(&cur, &number) ||
+		cursor_left(&cur) != sizeof(uint64_t) || number > INT64_MAX)
+		return false;
+	*revision = (int64_t) number;
+	return true;
 }
 
 /* Insert the file's revision between the lease's two times and its owner. */

@@ -12,7 +12,10 @@
 #define SNAPCONVERT_OLDEST_FORMAT 6
 
 extern const char *snapconvert_load_record(StoreVersion *state,
+										   int64_t *horizon_rev,
 										   const SnapRecord *record);
+extern int64_t snapconvert_unconfirmed_rev(const StoreVersion *state,
+										   int64_t horizon_rev);
 extern void snapconvert_state(StoreVersion *state);
 extern void snapconvert_warn_unverified(const DataKey *key, const char *path);
 

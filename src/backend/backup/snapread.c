@@ -48,7 +48,8 @@ typedef struct OwnBucket
 {
 	MemContext *mcx;
 	SnapMeta meta;
-	StoreVersion state; /* format 0: there is no such bucket */
+	StoreVersion state;	 /* format 0: there is no such bucket */
+	int64_t horizon_rev; /* see snapconvert_load_record() */
 	bool etcd_has_run;
 	bool is_ignored; /* too old to read, and a mere leftover in etcd's data */
 } OwnBucket;
@@ -217,11 +218,8 @@ snapfile_load(EtcdDb *source)
 	etcddb_scan(source, "alarm", report_alarm, NULL);
 	survey_keys(file);
 	complete_leases(state, &own);
-	/* etcd's revisions have no time, and must not follow any that is trusted */
-	if (own.state.kv_revision == state->kv_revision)
-		state->time_horizon = own.state.time_horizon;
-	else if (own.state.format != 0)
-		state->time_horizon.revision = state->kv_revision;
+	file->unconfirmed_rev =
+		snapconvert_unconfirmed_rev(&own.state, own.horizon_rev);
 	if (!own.etcd_has_run && own.state.kv_revision == state->kv_revision &&
 		own.state.compacted_revision == state->compacted_revision)
 	{
@@ -257,8 +255,10 @@ snapfile_attribution(const SnapFile *file, int64_t revision)
 		codec_decoder(found != NULL ? found->attribution : BYTES_EMPTY, NULL);
 	Attribution attribution;
 
-	return attribution_code(&c, &attribution) ? attribution :
-												(Attribution) {.time_ms = 0};
+	if (!attribution_code(&c, &attribution))
+		return (Attribution) {.time_ms = 0};
+	attribution.is_time_unconfirmed |= revision <= file->unconfirmed_rev;
+	return attribution;
 }
 
 /*
@@ -336,7 +336,6 @@ snapfile_table_name(SnapTable table)
 		[SNAP_REVOKED_TOKENS] = "revoked token",
 		[SNAP_PERM_HISTORY] = "permission history",
 		[SNAP_FOLLOW] = "follow",
-		[SNAP_TIME_HORIZON] = "time horizon",
 	};
 
 	Assert(table >= SNAP_AUTH && table < lengthof(names));
@@ -436,7 +435,7 @@ take_own_record(void *arg, Bytes key, Bytes value)
 	if (own->state.format == 0 || row.table == SNAP_KEYS ||
 		row.table == SNAP_META)
 		return "a record is out of place";
-	return snapconvert_load_record(&own->state, &row);
+	return snapconvert_load_record(&own->state, &own->horizon_rev, &row);
 }
 
 /*
@@ -470,7 +469,7 @@ take_own_header(OwnBucket *own, Bytes value)
 		!cursor_get_u64(&cur, &created) || created > INT64_MAX ||
 		!cursor_get_u64(&cur, &meta->applied_index) ||
 		!cursor_get_u64(&cur, &meta->applied_term) ||
-		!cursor_get_u64(&cur, &meta->timeline) || cursor_left(&cur) != 0)
+		!cursor_get_u64(&cur, &meta->timeline) || cursor_left(&cur) > 1)
 		return "the header is malformed";
 	if (revision < 1 || revision > INT64_MAX)
 		return "the revision is out of range";
@@ -478,6 +477,7 @@ take_own_header(OwnBucket *own, Bytes value)
 	own->state.kv_revision = (int64_t) revision;
 	own->state.compacted_revision = (int64_t) compacted;
 	meta->created_ms = (int64_t) created;
+	meta->is_time_unconfirmed = cursor_left(&cur) != 0;
 	return NULL;
 }
 

@@ -287,6 +287,8 @@ put_own_header(SnapWriter *w)
 	buf_put_u64(&w->value, meta->applied_index);
 	buf_put_u64(&w->value, meta->applied_term);
 	buf_put_u64(&w->value, meta->timeline);
+	if (meta->is_time_unconfirmed)
+		buf_put_u8(&w->value, 1);
 }
 
 /* Write one record for each revision that has a version with an attribution. */

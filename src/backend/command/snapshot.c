@@ -125,7 +125,8 @@ command_snapshot(Request *req)
 	state->content.meta = (SnapMeta) {
 		.cluster_id = atomic_load(&status->cluster_id),
 		.member_id = atomic_load(&status->member_id),
-		.created_ms = clock_system_ms(),
+		.created_ms = clock_realtime_ms(),
+		.is_time_unconfirmed = !clock_is_confirmed(),
 		.applied_index = v->applied_index,
 		.applied_term = v->applied_term,
 		.timeline = atomic_load(&status->archive.timeline),

@@ -523,7 +523,7 @@ audit_target(const Portal *portal)
 	if (s->kind == STATEMENT_ALTER_SYSTEM)
 		return bytes_from_cstr(s->name);
 	if (s->target_time != NULL && timetext_read(bytes_from_cstr(s->target_time),
-												clock_system_ms(), &time_ms))
+												clock_realtime_ms(), &time_ms))
 		timetext_write(time_ms, time);
 	if (sql_restores_keys(s))
 		return bytes_from_cstr(s->target_time != NULL ?

@@ -62,6 +62,7 @@ struct Undo
 	bool is_dry_run;
 	UndoPhase phase;
 	UndoScan scan;
+	int64_t shown_rev; /* the choice for TO TIME; otherwise 0 */
 	UndoPosition position;
 	MemContext *step_mcx; /* reset by each step */
 	Report row;			  /* in step_mcx */
@@ -116,6 +117,7 @@ undo_begin(const UndoCaller *caller, ConsoleError *error)
 {
 	const Statement *s = caller->statement;
 	Undo *undo = mcx_alloc(caller->mcx, sizeof(*undo));
+	const StoreVersion *v;
 	bool is_good;
 
 	Assert(sql_restores_keys(s));
@@ -132,7 +134,10 @@ undo_begin(const UndoCaller *caller, ConsoleError *error)
 	};
 	for (size_t i = 0; i < MAX_NAMED_KEYS; i++)
 		buf_init(&undo->skipped[i], caller->mcx);
-	is_good = choose_revisions(s, store_pin(), &undo->scan, error);
+	v = store_pin();
+	is_good = choose_revisions(s, v, &undo->scan, error);
+	if (is_good && s->target_time != NULL)
+		undo->shown_rev = undotime_shown_revision(&undo->scan, v);
 	store_unpin();
 	return is_good ? undo : NULL;
 }
@@ -519,6 +524,11 @@ count_batch(Undo *undo)
 static UndoStep
 end_check(Undo *undo, const RowSink *rows)
 {
+	if (undo->shown_rev != 0)
+		rows->warn(rows->arg,
+				   mcx_printf(undo->step_mcx,
+							  "the time corresponds to revision %" PRId64,
+							  undo->shown_rev));
 	if (undo->lacks_write)
 		rows->warn(
 			rows->arg,

@@ -11,5 +11,7 @@
 extern bool undotime_find(const char *time, const UndoScan *scan,
 						  const StoreVersion *v, int64_t *revision,
 						  ConsoleError *error);
+extern int64_t undotime_shown_revision(const UndoScan *scan,
+									   const StoreVersion *v);
 
 #endif /* CONSOLE_UNDOTIME_H */

@@ -102,6 +102,7 @@ consensus_propose(LogOp *op)
 	Buf encoded;
 
 	op->identity.kind = IDENTITY_INTERNAL;
+	logop_stamp(op);
 	buf_init(&encoded, NULL);
 	logop_encode(op, &encoded);
 	entry = raft_entry_create(buf_bytes(&encoded));

@@ -95,7 +95,6 @@ consensus_init(const ConsensusStart *start)
 	submission_init();
 	lease_forward_init(start->options.origin);
 	memberstatus_init();
-	clockcheck_init();
 }
 
 /*
@@ -131,7 +130,6 @@ consensus_run(void)
 		confchange_work();
 		memberstatus_work();
 		peerprobe_work();
-		clockcheck_work();
 		lease_checkpoint_work();
 		corrupt_check_work();
 		if (repair_is_marked() && !consensus->is_stopping)

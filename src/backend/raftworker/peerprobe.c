@@ -20,7 +20,7 @@
 #include "utils/elog.h"
 
 /* this layer and below */
-#include "common/attribution.h"
+#include "clocksample.h"
 #include "peerprobe.h"
 #include "raftworker/transport/peer.h"
 #include "raftworker/worker_internal.h"
@@ -60,6 +60,7 @@ static int64_t last_origin_ms; /* clock_origin_ms() at the last bounds */
 
 static void send_probe(uint64_t to, const PeerProbe *probe);
 static void take_reply(ProbedPeer *peer, const PeerProbe *reply);
+static bool get_offset(const ProbedPeer *peer, ClockOffset *offset);
 static void publish_offset(const ProbedPeer *peer);
 static void log_offset(ProbedPeer *peer);
 static void publish_bounds(void);
@@ -134,26 +135,6 @@ peerprobe_take_frame(uint64_t from, Bytes frame)
 	return true;
 }
 
-/* Compare the member's latest sample with our clock; see peerprobe.h. */
-bool
-peerprobe_clock_offset(uint64_t id, ClockOffset *offset)
-{
-	const ProbedPeer *peer = find_peer(id);
-	int64_t now_us;
-	int64_t realtime_ms;
-
-	if (peer == NULL || peer->sample.received_us == 0)
-		return false;
-	now_us = clock_monotonic_us();
-	realtime_ms = clock_system_ms();
-	if (now_us - peer->sample.received_us > SAMPLE_VALID_MS * 1000)
-		return false;
-	*offset = clocksample_offset(&peer->sample, now_us, realtime_ms);
-	/* this thread may have been descheduled between its two readings */
-	offset->error_ms += (clock_monotonic_us() - now_us + 999) / 1000;
-	return true;
-}
-
 /* The wait is limited, because the clocks may never agree. */
 bool
 peerprobe_may_serve(void)
@@ -163,9 +144,7 @@ peerprobe_may_serve(void)
 	if (until_ms == 0)
 		until_ms = clock_coarse_ms() + AGREEMENT_WAIT_MS;
 	return consensus_is_alone() || clock_coarse_ms() >= until_ms ||
-		   (clock_bounds->is_set &&
-			clock_bounds->latest_ms - clock_bounds->earliest_ms <=
-				2 * CLOCK_TOLERANCE_MS);
+		   clock_is_confirmed();
 }
 
 /* Queue a probe or a reply.  The next probe makes up for one that is lost. */
@@ -207,13 +186,35 @@ take_reply(ProbedPeer *peer, const PeerProbe *reply)
 	log_offset(peer);
 }
 
+/*
+ * How far is the member's system clock ahead of ours, as ours reads now?  False
+ * if the member has not replied within SAMPLE_VALID_MS.
+ */
+static bool
+get_offset(const ProbedPeer *peer, ClockOffset *offset)
+{
+	int64_t now_us;
+	int64_t realtime_ms;
+
+	if (peer->sample.received_us == 0)
+		return false;
+	now_us = clock_monotonic_us();
+	realtime_ms = clock_system_ms();
+	if (now_us - peer->sample.received_us > SAMPLE_VALID_MS * 1000)
+		return false;
+	*offset = clocksample_offset(&peer->sample, now_us, realtime_ms);
+	/* this thread may have been descheduled between its two readings */
+	offset->error_ms += (clock_monotonic_us() - now_us + 999) / 1000;
+	return true;
+}
+
 /* Show the part of the offset that the delay of the reply cannot explain. */
 static void
 publish_offset(const ProbedPeer *peer)
 {
 	PeerTraffic *traffic = traffic_of(peer);
 	ClockOffset offset;
-	const bool is_known = peerprobe_clock_offset(peer->id, &offset);
+	const bool is_known = get_offset(peer, &offset);
 
 	if (is_known)
 		traffic->clock_offset_ms = clocksample_least_offset_ms(offset);
@@ -231,13 +232,12 @@ log_offset(ProbedPeer *peer)
 	ClockOffset offset;
 	int64_t size_ms;
 
-	if (!peerprobe_clock_offset(peer->id, &offset))
+	if (!get_offset(peer, &offset))
 		return;
 	size_ms = llabs(offset.offset_ms);
-	if (peer->is_reported ?
-			size_ms + offset.error_ms > ATTRIBUTION_TOLERANCE_MS / 2 :
-			size_ms - offset.error_ms <= ATTRIBUTION_TOLERANCE_MS ||
-				clock_coarse_ms() < peer->next_warning_ms)
+	if (peer->is_reported ? size_ms + offset.error_ms > CLOCK_TOLERANCE_MS / 2 :
+							size_ms - offset.error_ms <= CLOCK_TOLERANCE_MS ||
+								clock_coarse_ms() < peer->next_warning_ms)
 		return;
 	peer->is_reported = !peer->is_reported;
 	member_label(store_pin(), peer->id, label);
@@ -250,7 +250,7 @@ log_offset(ProbedPeer *peer)
 	peer->next_warning_ms = clock_coarse_ms() + WARNING_INTERVAL_MS;
 	elog_write(
 		LOG_LEVEL_WARNING,
-		"The times of revisions depend on the clock of each member.  JWTs and temporary roles expire by the clocks of a majority.",
+		"The times of revisions, and the expiry of JWTs and temporary roles, follow the clocks of a majority.",
 		"Synchronize the clocks of all members, for example with NTP.",
 		"the clock of member %s is %.1f s %s that of this member", label,
 		(double) size_ms / 1e3, offset.offset_ms > 0 ? "ahead of" : "behind");
@@ -264,12 +264,17 @@ log_offset(ProbedPeer *peer)
  * because all of this machine's clocks may have been paused since.  Without
  * such a majority only the lower bound remains, so that nothing that has
  * expired becomes valid again.
+ *
+ * Only recent readings confirm the time.  The others can merely narrow the
+ * bounds, so the time of day stays within the range that was confirmed.
  */
 static void
 publish_bounds(void)
 {
 	ClockRange origins[STATUS_MAX_MEMBERS];
+	ClockRange recent[STATUS_MAX_MEMBERS];
 	ClockRange bounds;
+	bool is_confirmed = consensus_is_alone();
 	size_t nvoters = 0;
 	size_t nknown = 0;
 	size_t nrecent = 0;
@@ -284,8 +289,9 @@ publish_bounds(void)
 		nvoters++;
 		if (!read_clock(member->id, &origins[nknown], &is_recent))
 			continue;
+		if (is_recent)
+			recent[nrecent++] = origins[nknown];
 		nknown++;
-		nrecent += is_recent;
 	}
 	if (consensus_is_alone())
 		clock_bounds->is_set = false;
@@ -297,7 +303,11 @@ publish_bounds(void)
 		clock_bounds->earliest_ms = bounds.earliest_ms;
 		clock_bounds->latest_ms = bounds.latest_ms;
 		clock_bounds->is_set = true;
+		bounds = clocksample_majority(recent, nrecent, nvoters / 2 + 1);
+		is_confirmed =
+			bounds.latest_ms - bounds.earliest_ms <= CLOCK_TOLERANCE_MS;
 	}
+	clock_bounds->is_confirmed = is_confirmed;
 }
 
 /*
@@ -316,8 +326,9 @@ read_clock(uint64_t id, ClockRange *origin, bool *is_recent)
 		const int64_t before_ms = clock_ms(CLOCK_BOOTTIME);
 		const int64_t system_ms = clock_system_ms();
 
-		*origin = (ClockRange) {system_ms - clock_ms(CLOCK_BOOTTIME),
-								system_ms - before_ms};
+		/* each reading is rounded down to a millisecond */
+		*origin = (ClockRange) {system_ms - clock_ms(CLOCK_BOOTTIME) - 1,
+								system_ms - before_ms + 1};
 		*is_recent = true;
 		return true;
 	}

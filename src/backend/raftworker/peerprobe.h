@@ -8,7 +8,6 @@
 #include <stdbool.h>
 #include <stdint.h>
 
-#include "clocksample.h"
 #include "lib/bytes.h"
 
 /* Thread: consensus, for all of this file. */
@@ -24,16 +23,5 @@ extern bool peerprobe_take_frame(uint64_t from, Bytes frame);
  * of a majority agree, and two seconds after the first call at the latest.
  */
 extern bool peerprobe_may_serve(void);
-
-/*
- * How far is the CLOCK_REALTIME of member `id` ahead of this member's, as it
- * reads now?  A step of this member's clock shows at once, and a step of the
- * other's with its next reply, normally within a second.
- *
- * Returns false if that is unknown: the member has not replied in the last five
- * seconds, runs a release that does not reply, or is this member.  Costs two
- * readings of a clock.
- */
-extern bool peerprobe_clock_offset(uint64_t id, ClockOffset *offset);
 
 #endif /* RAFTWORKER_PEERPROBE_H */

@@ -41,7 +41,8 @@ static void on_connected(uint64_t id);
 static void on_unreachable(uint64_t id);
 static void on_call(PeerCall *call, uint64_t from);
 static bool take_message(uint64_t from, Bytes frame);
-static bool commands_are_valid(const EngineMessage *m);
+static bool take_commands(EngineMessage *m);
+static bool correct_time(LogOp *op);
 
 /* Give the transport its callbacks. */
 void
@@ -155,7 +156,7 @@ take_message(uint64_t from, Bytes frame)
 
 	mcx_reset(scratch);
 	if (engine_message_decode(frame, &m, scratch) && m.from == from &&
-		(m.kind != MESSAGE_FORWARD || commands_are_valid(&m)))
+		(m.kind != MESSAGE_FORWARD || take_commands(&m)))
 	{
 		if (from == consensus->leader_id && consensus->role == ENGINE_FOLLOWER)
 			leases_note_leader();
@@ -173,19 +174,50 @@ take_message(uint64_t from, Bytes frame)
 	return false;
 }
 
-/* A command that apply cannot decode would end every member, for good. */
+/*
+ * Check the commands of a MESSAGE_FORWARD, and correct their times.  False if
+ * one is malformed, because it would end every member at apply, for good.
+ */
 static bool
-commands_are_valid(const EngineMessage *m)
+take_commands(EngineMessage *m)
 {
-	LogOp op;
+	Bytes *commands = mcx_alloc(scratch, m->forward.ncommands * sizeof(Bytes));
 
 	for (uint32_t i = 0; i < m->forward.ncommands; i++)
 	{
-		Bytes command = m->forward.commands[i];
+		Buf encoded = {.mcx = scratch};
+		LogOp op;
 
+		commands[i] = m->forward.commands[i];
 		/* empty: the client has given up */
-		if (command.len > 0 && !logop_decode(command, &op, scratch))
+		if (commands[i].len == 0)
+			continue;
+		if (!logop_decode(commands[i], &op, scratch))
 			return false;
+		if (!correct_time(&op))
+			continue;
+		logop_encode(&op, &encoded);
+		commands[i] = buf_bytes(&encoded);
 	}
+	m->forward.commands = commands;
+	return true;
+}
+
+/*
+ * Replace a follower's time unless it is confirmed and current.  The proposal
+ * may have waited for a connection, or all clocks of the follower's machine may
+ * have been paused.  Returns false if the operation can stay as it is.
+ */
+static bool
+correct_time(LogOp *op)
+{
+	if (op->time_ms == 0 ||
+		(!op->is_time_unconfirmed &&
+		 llabs(op->time_ms - clock_realtime_ms()) <= CLOCK_TOLERANCE_MS))
+		return false;
+	if (clock_is_confirmed())
+		logop_stamp(op);
+	else
+		op->is_time_unconfirmed = true;
 	return true;
 }

@@ -873,8 +873,7 @@ make_entry(const Submission *s)
 {
 	Buf encoded;
 
-	clockcheck_stamp(&me.op, store_pin());
-	store_unpin();
+	logop_stamp(&me.op);
 	buf_init(&encoded, me.scratch);
 	(void) buf_reserve(&encoded, s->payload.len + ENTRY_SLACK_BYTES);
 	logop_encode(&me.op, &encoded);

@@ -23,8 +23,15 @@ clock_realtime_ms(void)
 		return system_ms;
 	boot_ms = clock_ms(CLOCK_BOOTTIME);
 	bound_ms = boot_ms + atomic_load(&clock_bounds->earliest_ms);
-	if (system_ms < bound_ms - CLOCK_TOLERANCE_MS)
+	if (system_ms < bound_ms)
 		return bound_ms;
 	bound_ms = boot_ms + atomic_load(&clock_bounds->latest_ms);
-	return system_ms > bound_ms + CLOCK_TOLERANCE_MS ? bound_ms : system_ms;
+	return system_ms > bound_ms ? bound_ms : system_ms;
+}
+
+/* Without a control area, there are no other clocks to compare. */
+bool
+clock_is_confirmed(void)
+{
+	return clock_bounds == NULL || atomic_load(&clock_bounds->is_confirmed);
 }

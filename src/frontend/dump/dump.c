@@ -406,6 +406,8 @@ dump_key(const SnapFile *file, const SnapRecord *record)
 	if (attribution.time_ms != 0)
 		printf(",\"time_ms\":%" PRId64 ",\"author_kind\":\"%s\"",
 			   attribution.time_ms, attribution_kind_name(attribution.kind));
+	if (attribution.is_time_unconfirmed)
+		printf(",\"time_unconfirmed\":true");
 	if (attribution.user.len > 0)
 		put_text("username", attribution.user);
 	if (kv.version == 0)

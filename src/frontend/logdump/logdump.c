@@ -90,7 +90,8 @@ static void take_entry(void *arg, const LogEntry *log,
 					   const EntryLocation *location);
 static void print_entry(Dump *dump, const DecodedEntry *entry,
 						const EntryLocation *location);
-static void describe_record(Line *line, const EntryLocation *location);
+static void describe_record(Line *line, const LogOp *op,
+							const EntryLocation *location);
 static void count_entry(Count *count, const LogEntry *log, bool is_replaced);
 static void print_stats(Dump *dump);
 static void print_count(Line *line, const char *kind, const Count *count);
@@ -309,7 +310,7 @@ print_entry(Dump *dump, const DecodedEntry *entry,
 	line_begin(line);
 	line_flag(line, "replaced", location->is_replaced);
 	if (location->record != NULL)
-		describe_record(line, location);
+		describe_record(line, &entry->op, location);
 	describe_entry(line, entry, dump->with_values);
 	if (dump->with_offsets)
 	{
@@ -320,15 +321,19 @@ print_entry(Dump *dump, const DecodedEntry *entry,
 	print_line(line);
 }
 
-/* The time is one word that clav_restore accepts as a target. */
+/*
+ * The time is one word that clav_restore accepts as a target.  For an entry
+ * without a time of its own, it is the time at which the member applied it.
+ */
 static void
-describe_record(Line *line, const EntryLocation *location)
+describe_record(Line *line, const LogOp *op, const EntryLocation *location)
 {
 	char text[TIMETEXT_BYTES];
 
 	snprintf(text, sizeof(text), ARCHIVE_TIMELINE, location->timeline);
 	line_word(line, "timeline", text);
-	timetext_write(location->record->time_ms, text);
+	timetext_write(op->time_ms != 0 ? op->time_ms : location->record->time_ms,
+				   text);
 	*strchr(text, ' ') = 'T';
 	line_word(line, "time", text);
 	line_int(line, "revision_after", location->record->revision);

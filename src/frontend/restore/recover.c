@@ -24,11 +24,10 @@
 
 /* this layer and below */
 #include "backup/snapcipher.h"
-#include "common/attribution.h"
 #include "common/dataformat.h"
+#include "common/timesearch.h"
 #include "common/timetext.h"
 #include "raftworker/worker.h"
-#include "state/mvcc/timehorizon.h"
 
 /* this program */
 #include "recover.h"
@@ -46,8 +45,7 @@ typedef struct Progress
 	uint64_t index;
 	int64_t revision;
 	int64_t time_ms;
-
-	bool has_late_entry; /* one that was proposed after the target time */
+	bool is_time_unconfirmed;
 } Progress;
 
 /* Progress.key, which outlives its file */
@@ -55,8 +53,8 @@ static DataKey first_key;
 
 static void choose_timelines(Recovery *recovery, const SnapMeta *base);
 static void replay_to_target(Progress *p);
-static void check_times(const Progress *p, ArchiveScan *scan,
-						ArchiveRecord *record);
+static void check_times(const Progress *p, TimeSearch *search,
+						ArchiveScan *scan);
 static void check_end(const Progress *p, uint64_t known_index);
 static void refuse_gap(const Progress *p, uint64_t last_missing)
 	__attribute__((noreturn));
@@ -151,6 +149,7 @@ recover_run(Recovery *recovery, SnapFile *file)
 		.index = file->meta.applied_index,
 		.revision = file->state.kv_revision,
 		.time_ms = file->meta.created_ms,
+		.is_time_unconfirmed = file->meta.is_time_unconfirmed,
 	};
 	Bytes result;
 
@@ -180,6 +179,7 @@ recover_run(Recovery *recovery, SnapFile *file)
 	archive_list_free(&recovery->files);
 
 	p.base.created_ms = p.time_ms;
+	p.base.is_time_unconfirmed = p.is_time_unconfirmed;
 	result = replay_end(p.base);
 	file = snapfile_open_bytes("recovered state", result);
 	file->key = p.key;
@@ -239,7 +239,10 @@ choose_timelines(Recovery *recovery, const SnapMeta *base)
 		choice->timelines[0]);
 }
 
-/* Only a later entry proves that no entry before a target time is missing. */
+/*
+ * Only a later entry proves that no entry before a target time is missing.  The
+ * search skips entries without a time, which change nothing that is recovered.
+ */
 static void
 replay_to_target(Progress *p)
 {
@@ -247,9 +250,13 @@ replay_to_target(Progress *p)
 	ArchiveScan *scan = archive_scan_begin(&recovery->files, &recovery->choice);
 	ArchiveRecord record;
 	ArchiveHeader source;
+	TimeSearch search = {.target_ms = recovery->target};
 
+	(void) timesearch_add(&search, p->time_ms, p->is_time_unconfirmed);
 	while (!is_at_target(p))
 	{
+		Proposal proposal = {0};
+
 		if (!archive_scan_next(scan, &record, &source))
 		{
 			check_end(p, archive_scan_end(scan));
@@ -262,10 +269,13 @@ replay_to_target(Progress *p)
 					   source.timeline, source.cluster_id, p->base.cluster_id);
 		if (record.entry.index > p->index + 1)
 			refuse_gap(p, record.entry.index - 1);
-		if (recovery->target_kind == TARGET_TIME &&
-			record.entry.index > p->index && record.time_ms > recovery->target)
+		if (record.entry.index > p->index)
+			proposal = replay_proposal(&record);
+		if (recovery->target_kind == TARGET_TIME && proposal.time_ms != 0 &&
+			!timesearch_add(&search, proposal.time_ms,
+							proposal.is_time_unconfirmed))
 		{
-			check_times(p, scan, &record);
+			check_times(p, &search, scan);
 			break;
 		}
 		if (!replay_record(&record))
@@ -276,49 +286,41 @@ replay_to_target(Progress *p)
 		keep_key(p, &source);
 		p->index = record.entry.index;
 		p->revision = record.revision;
-		p->time_ms = record.time_ms;
-		if (recovery->target_kind == TARGET_TIME &&
-			replay_proposal(&record).time_ms - ATTRIBUTION_TOLERANCE_MS >
-				recovery->target)
-			p->has_late_entry = true;
+		if (proposal.time_ms == 0)
+			continue;
+		p->time_ms = proposal.time_ms;
+		p->is_time_unconfirmed = proposal.is_time_unconfirmed;
 	}
 	(void) archive_scan_end(scan);
 }
 
 /*
- * The replay has stopped before *record, by the clock of the member that
- * archived it.  FATAL unless the times at which the entries were proposed agree
- * with that, and no member has reported a clock error since the last replayed
- * revision.  This reads the rest of the archive, because an error is often
- * noticed only later.
+ * The replay has stopped at the cut.  Read the rest of the archive, and exit
+ * with FATAL unless the times divide it there.
  */
 static void
-check_times(const Progress *p, ArchiveScan *scan, ArchiveRecord *record)
+check_times(const Progress *p, TimeSearch *search, ArchiveScan *scan)
 {
-	const StoreVersion *v = store_draft();
-	const int64_t target = p->recovery->target;
-	bool is_trusted =
-		!p->has_late_entry && v->time_horizon.revision < p->revision;
 	Progress offer = *p;
+	ArchiveRecord record;
 	ArchiveHeader source;
 	Buf detail = {0};
 
-	do
+	while (archive_scan_next(scan, &record, &source))
 	{
-		const Proposal proposal = replay_proposal(record);
+		const Proposal proposal = replay_proposal(&record);
 
-		if (proposal.has_clock_error ||
-			proposal.time_ms < target - ATTRIBUTION_TOLERANCE_MS)
-			is_trusted = false;
-		if (proposal.time_ms > target)
+		(void) timesearch_add(search, proposal.time_ms,
+							  proposal.is_time_unconfirmed);
+		if (proposal.time_ms == 0 || proposal.time_ms > search->target_ms)
 			continue;
-		offer.index = record->entry.index;
-		offer.revision = record->revision;
+		offer.index = record.entry.index;
+		offer.revision = record.revision;
 		offer.time_ms = proposal.time_ms;
-	} while (archive_scan_next(scan, record, &source));
-	if (is_trusted)
+	}
+	if (timesearch_divides(search))
 		return;
-	buf_printf(&detail, "The last entry before the target seems to be at %s",
+	buf_printf(&detail, "The last entry that may precede the target is at %s",
 			   describe(p));
 	if (offer.revision != p->revision)
 		buf_printf(&detail, ", or as late as %s", describe(&offer));
@@ -327,7 +329,7 @@ check_times(const Progress *p, ArchiveScan *scan, ArchiveRecord *record)
 	elog_fatal_hint(
 		(const char *) detail.data,
 		"Find the last good entry with clav_logdump --archive DIR, and specify it with --target-index or --target-revision.",
-		"the recorded times cannot be trusted for this target: a clock was wrong, was set or was not checked, or entries were archived late");
+		"the recorded times do not divide the history at this time");
 }
 
 /* The records have ended.  FATAL unless that is the target and the true end. */
@@ -476,12 +478,12 @@ is_successor(const Progress *p, const ArchiveFile *file)
 	return is_later;
 }
 
-/* In the unit of the target. */
+/* In the unit of the target; 0 if it is not known. */
 static int64_t
 position(const Progress *p)
 {
 	if (p->recovery->target_kind == TARGET_TIME)
-		return p->time_ms;
+		return p->is_time_unconfirmed ? 0 : p->time_ms;
 	return p->recovery->target_kind == TARGET_INDEX ? (int64_t) p->index :
 													  p->revision;
 }

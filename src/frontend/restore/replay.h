@@ -13,7 +13,7 @@
 typedef struct Proposal
 {
 	int64_t time_ms;
-	bool has_clock_error;
+	bool is_time_unconfirmed;
 } Proposal;
 
 extern void replay_begin(const SnapFile *file);

@@ -30,7 +30,8 @@ typedef struct SnapMeta
 	int64_t created_ms; /* since 1970 */
 	uint64_t applied_index;
 	uint64_t applied_term;
-	uint64_t timeline; /* of the member's archive; 0: it has none */
+	uint64_t timeline;		  /* of the member's archive; 0: it has none */
+	bool is_time_unconfirmed; /* created_ms; see clock_is_confirmed() */
 } SnapMeta;
 
 /* ---- writing (snapwrite.c) ---- */
@@ -89,6 +90,7 @@ typedef struct SnapFile
 	struct EtcdDb *source;
 	void *orphans;
 	Buf revisions;
+	int64_t unconfirmed_rev; /* see snapconvert_unconfirmed_rev() */
 } SnapFile;
 
 /*

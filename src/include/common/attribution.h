@@ -20,12 +20,6 @@
 /* A clock that differs by more than this is wrong, and not just imprecise. */
 #define ATTRIBUTION_MAX_SKEW_MS (INT64_C(24) * 3600 * 1000)
 
-/*
- * Clocks that differ by no more than this agree (doc/history.md, "Clocks"). The
- * alert ClavigerClocksDiffer has the same threshold.
- */
-#define ATTRIBUTION_TOLERANCE_MS 1000
-
 /* these numbers are stored */
 typedef enum AuthorKind
 {
@@ -39,13 +33,32 @@ typedef struct Attribution
 {
 	int64_t time_ms; /* since 1970; 0: neither time nor author is known */
 	AuthorKind kind;
-	Bytes user; /* empty unless the author is a user */
+	Bytes user;				  /* empty unless the author is a user */
+	bool is_time_unconfirmed; /* no restore may rely on the time */
 } Attribution;
+
+#define ATTRIBUTION_UNCONFIRMED 0x80
+
+/* The byte in which the kind and is_time_unconfirmed are stored. */
+static inline uint8_t
+attribution_pack_kind(const Attribution *a)
+{
+	return (uint8_t) (a->kind |
+					  (a->is_time_unconfirmed ? ATTRIBUTION_UNCONFIRMED : 0));
+}
+
+/* The reverse; the kind is not validated. */
+static inline void
+attribution_unpack_kind(Attribution *a, uint8_t byte)
+{
+	a->kind = (AuthorKind) (byte & ~ATTRIBUTION_UNCONFIRMED);
+	a->is_time_unconfirmed = (byte & ATTRIBUTION_UNCONFIRMED) != 0;
+}
 
 /* The result borrows from the identity. */
 extern Attribution attribution_make(const Identity *identity, int64_t time_ms);
 
-/* The present time, within the range that can be stored. */
+/* clock_realtime_ms(), within the range that can be stored. */
 extern int64_t attribution_now_ms(void);
 
 /* Encode or decode; false if it is invalid, which includes the time 0. */

@@ -4,8 +4,8 @@
  *
  * LOGOP(symbol, number, name, submitter, format, metric, permit, flags)
  *
- *  number     stored in logs, and never reused (13, 31, 33 and 38 are retired);
- *             less than OPSTATS_KINDS
+ *  number     stored in logs, and never reused (7, 13, 31, 33 and 38 are
+ *             retired); less than OPSTATS_KINDS
  *  name       for clav_logdump
  *  submitter  a LogOpSubmitter, enforced by raftworker/submission.c
  *  format     the first supported data format that has the kind (dataformat.h)
@@ -22,7 +22,6 @@ LOGOP(LOGOP_TXN, 3, "txn", BY_BACKEND, 8, "Txn", PERMIT_TXN, OP_OPEN_IF_PERMISSI
 LOGOP(LOGOP_COMPACT, 4, "compact", BY_BACKEND, 8, "Compaction", PERMIT_COMPACT, OP_OPEN_IF_PERMISSIVE | OP_REFUSED_IF_CORRUPT | OP_REFUSED_IF_FOLLOWING)
 LOGOP(LOGOP_FOLLOW, 5, "follow", BY_BACKEND, 8, "Follow", PERMIT_ADMIN, OP_REFUSED_IF_CORRUPT)
 LOGOP(LOGOP_FOLLOW_AUTH, 6, "follow auth", BY_BACKEND, 8, "FollowAuth", PERMIT_ADMIN, OP_REFUSED_IF_CORRUPT | OP_CHANGES_AUTH)
-LOGOP(LOGOP_CLOCK_ERROR, 7, "clock error", BY_RAFT_WORKER, 8, "ClockError", PERMIT_INTERNAL, 0)
 LOGOP(LOGOP_LEASE_GRANT, 10, "lease grant", BY_BACKEND, 8, "LeaseGrant", PERMIT_IDENTITY, OP_OPEN_IF_PERMISSIVE | OP_REFUSED_IF_CORRUPT | OP_REFUSED_IF_FOLLOWING)
 LOGOP(LOGOP_LEASE_REVOKE, 11, "lease revoke", BY_BACKEND, 8, "LeaseRevoke", PERMIT_LEASE, OP_OPEN_IF_PERMISSIVE | OP_REFUSED_IF_CORRUPT | OP_REFUSED_IF_FOLLOWING)
 LOGOP(LOGOP_LEASE_CHECKPOINT, 12, "lease checkpoint", BY_RAFT_WORKER, 8, "LeaseCheckpoint", PERMIT_INTERNAL, OP_REFUSED_IF_FOLLOWING)

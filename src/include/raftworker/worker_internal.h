@@ -257,13 +257,6 @@ extern bool stepaside_admits(const EngineMessage *m, size_t bytes);
 extern bool stepaside_can_spare_disk(void);
 extern bool stepaside_awaits_defragmentation(void);
 
-/* ---- clockcheck.c.  Thread: consensus. ---- */
-
-extern void clockcheck_init(void);
-extern void clockcheck_work(void);
-/* For each submitted operation; v is the published version. */
-extern void clockcheck_stamp(LogOp *op, const StoreVersion *v);
-
 /* ---- authfence.c.  Thread: consensus. ---- */
 
 extern ErrCode authfence_admit(LogOp *op);

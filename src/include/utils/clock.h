@@ -38,8 +38,8 @@ clock_coarse_ms(void)
 }
 
 /*
- * This machine's time of day, however wrong it is.  For comparing clocks, for
- * the times of revisions, and for times that the kernel or a tool interprets.
+ * This machine's time of day, however wrong it is.  For comparing clocks, and
+ * for times that the kernel or a tool interprets.
  */
 static inline int64_t
 clock_system_ms(void)
@@ -56,12 +56,16 @@ clock_system_ms(void)
 typedef struct ClockBounds
 {
 	_Atomic bool is_set;
+	_Atomic bool is_confirmed; /* see clock_is_confirmed() */
 	_Atomic int64_t earliest_ms;
 	_Atomic int64_t latest_ms; /* may be CLOCK_UNBOUNDED_MS */
 } ClockBounds;
 
 #define CLOCK_UNBOUNDED_MS (INT64_MAX / 2)
-/* the system clock is used unless it misses the bounds by more than this */
+/*
+ * Clocks that differ by no more than this agree (doc/history.md, "Clocks"). The
+ * alert ClavigerClocksDiffer has the same threshold.
+ */
 #define CLOCK_TOLERANCE_MS 1000
 
 /*
@@ -71,10 +75,18 @@ typedef struct ClockBounds
 extern ClockBounds *clock_bounds;
 
 /*
- * The time of day by which everything expires, in milliseconds since 1970: the
- * system clock, unless a majority of the voters contradict it.  Any thread.
+ * The time of day by which everything expires and is recorded, in milliseconds
+ * since 1970: the system clock, unless a majority of the voters contradict it.
+ * Any thread.
  */
 extern int64_t clock_realtime_ms(void);
+
+/*
+ * Do recent readings of a majority of the voters' clocks agree?  If so, and if
+ * only a minority of the clocks is wrong, clock_realtime_ms() is right to
+ * within CLOCK_TOLERANCE_MS.  A single server is its own majority.  Any thread.
+ */
+extern bool clock_is_confirmed(void);
 
 /*
  * CLOCK_REALTIME at the zero of CLOCK_MONOTONIC.  NTP adjusts the rates of both

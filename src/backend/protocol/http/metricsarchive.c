@@ -30,7 +30,7 @@ metrics_write_archive(Buf *out)
 		(double) status->pending_bytes);
 	put(out, "claviger_archive_lag_seconds", "gauge",
 		"Age of the oldest entry waiting to be archived.",
-		since_ms == 0 ? 0 : (double) (clock_system_ms() - since_ms) / 1e3);
+		since_ms == 0 ? 0 : (double) (clock_realtime_ms() - since_ms) / 1e3);
 	put(out, "claviger_archive_failures_total", "counter",
 		"Failed attempts to archive.", (double) status->failures);
 	put(out, "claviger_archive_last_gap_time_seconds", "gauge",

@@ -168,7 +168,7 @@ spool_add(const LogEntry *entry, const ApplyResult *result)
 		spool.header.first_index = entry->index;
 	record = (ArchiveRecord) {
 		.entry = *entry,
-		.time_ms = clock_system_ms(),
+		.time_ms = clock_realtime_ms(),
 		.is_refused = err_info(result->error)->effect != EFFECT_APPLIED,
 		.revision = store_draft()->kv_revision,
 		.auth_revision = store_draft()->auth_revision,
@@ -418,7 +418,7 @@ open_file(void)
 	if (spool.fd < 0)
 		return errno;
 	spool.file_bytes = 0;
-	spool.opened_ms = clock_system_ms();
+	spool.opened_ms = clock_realtime_ms();
 	spool.close_at_ms = clock_monotonic_ms() + spool.timeout_ms;
 	if (spool.status->pending_since_ms == 0)
 		spool.status->pending_since_ms = spool.opened_ms;

@@ -84,7 +84,6 @@ table_of(const SnapRecord *record)
 	switch (record->table)
 	{
 		case SNAP_KEYS:
-		case SNAP_TIME_HORIZON:
 			return DIGEST_KEYS;
 		case SNAP_LEASES:
 			return DIGEST_LEASES;

@@ -53,7 +53,6 @@
 #include "state/mvcc/kvrecord.h"
 #include "state/mvcc/mvcc.h"
 #include "state/mvcc/prefixlimit.h"
-#include "state/mvcc/timehorizon.h"
 #include "state/mvcc/valuecipher.h"
 #include "storage/ipc/control.h"
 #include "storage/ipc/mailbox.h"
@@ -100,7 +99,6 @@ static ErrCode entry_authorize(ApplyState *apply, const Entry *entry);
 static ErrCode entry_dispatch(ApplyState *apply, Entry *entry);
 static ErrCode apply_kv(ApplyState *apply, Entry *entry);
 static void write_begin(ApplyState *apply, const LogOp *op, MvccWrite *w);
-static void advance_time_horizon(ApplyState *apply, int64_t before);
 static ErrCode apply_lease_grant(ApplyState *apply, Entry *entry);
 static ErrCode apply_lease_revoke(ApplyState *apply, Entry *entry);
 static void apply_lease_checkpoint(ApplyState *apply, const Entry *entry);
@@ -332,7 +330,6 @@ index_check(const StoreVersion *draft, uint64_t index)
 static ErrCode
 entry_execute(ApplyState *apply, Entry *entry)
 {
-	const int64_t revision = apply->draft->kv_revision;
 	ErrCode error = entry_authorize(apply, entry);
 	TightestLimit limit;
 
@@ -352,10 +349,7 @@ entry_execute(ApplyState *apply, Entry *entry)
 		return ERR_INTERNAL;
 	apply->perm_history =
 		permhistory_begin(apply->draft, &entry->op, &apply->auth);
-	error = entry_dispatch(apply, entry);
-	if (error == ERR_NONE && unlikely(entry->op.has_clock_error))
-		advance_time_horizon(apply, revision);
-	return error;
+	return entry_dispatch(apply, entry);
 }
 
 static ErrCode
@@ -418,9 +412,6 @@ entry_dispatch(ApplyState *apply, Entry *entry)
 		case LOGOP_CORRUPT_CHECK:
 			entry->result->is_corrupt_check = true;
 			return ERR_NONE;
-		case LOGOP_CLOCK_ERROR:
-			/* only its has_clock_error matters */
-			return ERR_NONE;
 		case LOGOP_ANY_FOLLOW:
 			return apply_follow(apply, entry);
 		case LOGOP_FORMAT:
@@ -482,20 +473,8 @@ static void
 write_begin(ApplyState *apply, const LogOp *op, MvccWrite *w)
 {
 	mvcc_write_begin(w, apply->draft, &apply->on_version, apply->scratch);
-	w->attribution = attribution_make(
-		&op->identity, op->has_clock_error ?
-						   op->time_ms :
-						   author_next_time_ms(apply->draft, op->time_ms));
-}
-
-/* No revision so far has a time on which RESTORE may rely. */
-static void
-advance_time_horizon(ApplyState *apply, int64_t before)
-{
-	if (!timehorizon_advance(apply->draft, before))
-		return;
-	timehorizon_encode(apply->draft, record_begin(apply));
-	record_put(apply, TABLE_META, TIME_HORIZON_KEY);
+	w->attribution = attribution_make(&op->identity, op->time_ms);
+	w->attribution.is_time_unconfirmed = op->is_time_unconfirmed;
 }
 
 static ErrCode

@@ -29,7 +29,6 @@
 #include "state/membership/member.h"
 #include "state/mvcc/mvcc.h"
 #include "state/mvcc/prefixlimit.h"
-#include "state/mvcc/timehorizon.h"
 
 typedef struct Loader
 {
@@ -136,8 +135,6 @@ load_record(StoreVersion *draft, TableId table, Bytes key, Bytes record)
 	switch (table)
 	{
 		case TABLE_META:
-			if (bytes_equal(key, TIME_HORIZON_KEY))
-				return timehorizon_load(draft, key, record);
 			return bytes_equal(key, FOLLOW_KEY) ?
 					   follow_load(draft, key, record) :
 					   NULL;

@@ -10,8 +10,6 @@
 
 /* this layer and below */
 #include "state/mvcc/author.h"
-#include "state/mvcc/timehorizon.h"
-#include "state/mvcc/vlog.h"
 
 /* of a name; the row of a put has this much room within KVVERSION_QUOTA_BYTES
  */
@@ -22,7 +20,7 @@ typedef struct Author
 {
 	CowItem item;
 	uint64_t nversions; /* changed in place */
-	uint8_t key[];		/* the AuthorKind, then the name */
+	uint8_t key[];		/* attribution_pack_kind(), then the name */
 } Author;
 
 /* Look up the name of a version's author. */
@@ -30,13 +28,14 @@ Attribution
 author_get(const KvVersion *kv)
 {
 	const Author *author = kv->author;
+	Attribution attribution = {.time_ms = kv->time_ms};
 
 	Assert((author == NULL) == (kv->time_ms == 0));
 	if (author == NULL)
-		return (Attribution) {.time_ms = 0};
-	return (Attribution) {
-		kv->time_ms, (AuthorKind) author->key[0],
-		bytes_make(author->key + 1, author->item.key_len - 1)};
+		return attribution;
+	attribution_unpack_kind(&attribution, author->key[0]);
+	attribution.user = bytes_make(author->key + 1, author->item.key_len - 1);
+	return attribution;
 }
 
 /* Each put has the name in its row, and the quota must also bound the tables.
@@ -55,26 +54,6 @@ author_name_quota_bytes(Bytes name)
 	return size_less(name.len, FREE_NAME_BYTES);
 }
 
-/*
- * Time does not run backwards above the time horizon.
- *
- * Only versions from the compacted revision on are read, because members remove
- * the others at different moments.
- */
-int64_t
-author_next_time_ms(const StoreVersion *draft, int64_t proposed_ms)
-{
-	const VersionLog *log = &draft->log;
-	const KvVersion *last =
-		log->end > log->first ? vlog_get(log, log->end - 1) : NULL;
-
-	if (last == NULL || last->mod_revision < draft->compacted_revision ||
-		last->mod_revision <= draft->time_horizon.revision ||
-		proposed_ms >= last->time_ms)
-		return proposed_ms;
-	return last->time_ms;
-}
-
 /* Find the author, or add it to the tree. */
 void
 author_set(StoreVersion *draft, KvVersion *kv, const Attribution *attribution)
@@ -86,7 +65,7 @@ author_set(StoreVersion *draft, KvVersion *kv, const Attribution *attribution)
 	Assert(kv->author == NULL && len <= sizeof(key));
 	if (attribution->time_ms == 0)
 		return;
-	key[0] = (uint8_t) attribution->kind;
+	key[0] = attribution_pack_kind(attribution);
 	if (len > 1)
 		memcpy(key + 1, attribution->user.data, len - 1);
 	author = (Author *) cowtree_get(&draft->authors, bytes_make(key, len));

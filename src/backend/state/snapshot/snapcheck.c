@@ -24,7 +24,6 @@
 #include "state/mvcc/kvrecord.h"
 #include "state/mvcc/mvcc.h"
 #include "state/mvcc/prefixlimit.h"
-#include "state/mvcc/timehorizon.h"
 #include "state/snapshot/snapcheck.h"
 
 static const char *check_format(uint64_t format);
@@ -76,9 +75,6 @@ snapshot_check_record(const SnapRecord *record, int64_t revision,
 			return permhistory_load(NULL, key, value);
 		case SNAP_FOLLOW:
 			return follow_load(&(StoreVersion) {0}, key, value);
-		case SNAP_TIME_HORIZON:
-			return timehorizon_load(&(StoreVersion) {.kv_revision = revision},
-									key, value);
 		case SNAP_MEMBERS:
 			return member_load(NULL, key, value);
 		case SNAP_ALARMS:
@@ -119,8 +115,6 @@ snapshot_load_record(StoreVersion *state, const SnapRecord *record)
 			return permhistory_load(state, key, value);
 		case SNAP_FOLLOW:
 			return follow_load(state, key, value);
-		case SNAP_TIME_HORIZON:
-			return timehorizon_load(state, key, value);
 		case SNAP_MEMBERS:
 		case SNAP_ALARMS:
 			break;
@@ -138,7 +132,6 @@ snapshot_table_id(SnapTable table)
 		[SNAP_ALARMS] = TABLE_ALARM,	  [SNAP_META] = TABLE_META,
 		[SNAP_USAGE] = TABLE_AUTH,		  [SNAP_REVOKED_TOKENS] = TABLE_AUTH,
 		[SNAP_PERM_HISTORY] = TABLE_AUTH, [SNAP_FOLLOW] = TABLE_META,
-		[SNAP_TIME_HORIZON] = TABLE_META,
 	};
 
 	Assert(table >= SNAP_AUTH && table < lengthof(ids));

@@ -25,7 +25,6 @@
 #include "state/membership/format.h"
 #include "state/mvcc/mvcc.h"
 #include "state/mvcc/prefixlimit.h"
-#include "state/mvcc/timehorizon.h"
 #include "state/mvcc/valuecipher.h"
 #include "state/snapshot/walk.h"
 #include "storage/tables/tables.h"
@@ -186,12 +185,6 @@ stage_next(SnapshotWalk *walk, SnapRecord *record)
 				return false;
 			follow_encode(walk->v, &walk->record);
 			return put_single(walk, SNAP_FOLLOW, FOLLOW_KEY, record);
-		case WALK_TIME_HORIZON:
-			if (walk->v->time_horizon.revision == 0)
-				return false;
-			timehorizon_encode(walk->v, &walk->record);
-			return put_single(walk, SNAP_TIME_HORIZON, TIME_HORIZON_KEY,
-							  record);
 		case WALK_KEYS:
 			return put_version(walk, record);
 		case WALK_DONE:

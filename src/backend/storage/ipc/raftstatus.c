@@ -9,7 +9,6 @@
 #include "server.h"
 
 /* this layer and below */
-#include "common/attribution.h"
 #include "storage/cow/store.h"
 #include "storage/ipc/raftstatus.h"
 
@@ -41,12 +40,4 @@ raftstatus_note(ConditionSet conditions, bool are_present)
 	if (changed != 0)
 		atomic_fetch_xor(&raftstatus_get()->conditions, changed);
 	return changed != 0;
-}
-
-/* Steps within the tolerance add up, because the reference stays as it is. */
-bool
-raftstatus_clock_was_set(int64_t origin_ms)
-{
-	return llabs(origin_ms - atomic_load(&raftstatus_get()->clock_origin_ms)) >
-		   ATTRIBUTION_TOLERANCE_MS;
 }

@@ -25,10 +25,6 @@ extern size_t author_name_quota_bytes(Bytes name);
 
 /* ---- the writer (Thread: apply, or the loader) ---- */
 
-/* The time for the next revision, if its log entry has this one (0: none). */
-extern int64_t author_next_time_ms(const StoreVersion *draft,
-								   int64_t proposed_ms);
-
 /* Give a new version its attribution, unless that has no time.  Copies the
  * name. */
 extern void author_set(StoreVersion *draft, KvVersion *kv,

@@ -20,7 +20,7 @@ typedef enum SnapTable
 	SNAP_REVOKED_TOKENS = 9, /* rows of the table "auth" too */
 	SNAP_PERM_HISTORY = 10,	 /* and so are these */
 	SNAP_FOLLOW = 11,		 /* a row of "meta" (state/follow/follow.h) */
-	SNAP_TIME_HORIZON = 12,	 /* another one (state/mvcc/timehorizon.h) */
+	/* 12 occurs only in files of release 2.0 (backup/snapconvert.c) */
 
 	/* only between members (state/snapshot/snapwire.h); no file has them */
 	SNAP_MEMBERS = 14,

@@ -76,14 +76,6 @@ typedef struct PermHistory
 	uint64_t bytes[2]; /* of each queue */
 } PermHistory;
 
-/* see state/mvcc/timehorizon.h */
-typedef struct TimeHorizon
-{
-	int64_t revision; /* the newest whose time may be wrong; 0: none */
-	/* the newest up to there that no clock error came with; 0: none */
-	int64_t vouched_revision;
-} TimeHorizon;
-
 typedef struct StoreVersion
 {
 	uint64_t number; /* draft counter; also the stamp of new nodes */
@@ -141,7 +133,6 @@ typedef struct StoreVersion
 	uint64_t configuration_index;
 
 	uint32_t format; /* the data format in force; state/membership/format.h */
-	TimeHorizon time_horizon;
 	FollowState follow; /* state/follow/follow.h */
 
 	uint64_t applied_index;

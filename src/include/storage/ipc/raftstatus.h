@@ -182,11 +182,6 @@ typedef struct RaftStatus
 	/* sequence number of the last finished defragmentation */
 	_Atomic uint64_t defragmented;
 	_Atomic int defragment_rc; /* its result; written first */
-	/*
-	 * clock_origin_ms() as of the last step of the clock that the time horizon
-	 * covers (raftworker/clockcheck.c)
-	 */
-	_Atomic int64_t clock_origin_ms;
 	_Atomic bool is_learner;
 	_Atomic bool is_removed; /* from the cluster: the server has to stop */
 	MemberStatus members[STATUS_MAX_MEMBERS];
@@ -223,11 +218,6 @@ typedef struct RaftStatus
 
 /* After store_create().  Read-only outside the raft worker. */
 extern RaftStatus *raftstatus_get(void);
-/*
- * Has the clock been set since the raft worker last accounted for that?
- * origin_ms is a recent result of clock_origin_ms().  Any process.
- */
-extern bool raftstatus_clock_was_set(int64_t origin_ms);
 /*
  * The quota that this member enforces, in bytes: quota_backend_bytes, or the
  * median of the voters' quotas if that is larger.  Any process.

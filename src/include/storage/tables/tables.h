@@ -25,7 +25,6 @@
  *                                          version, u64 big-endian; for
  *                                          "configuration" its bytes
  *             "dataFormat"                 state/membership/format.h
- *             "timeHorizon"                state/mvcc/timehorizon.h
  */
 #ifndef STORAGE_TABLES_TABLES_H
 #define STORAGE_TABLES_TABLES_H
