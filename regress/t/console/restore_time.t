@@ -1,6 +1,8 @@
 #!/usr/bin/python3
-"""A restore to a time gives the state at that real time or is refused, however the members' clocks jump."""
+"""A restore to a time gives the state at that real time while a majority of the clocks is right, or is refused."""
+import concurrent.futures
 import datetime
+import glob
 import os
 import random
 import re
@@ -18,10 +20,9 @@ from restoring import refusal
 TAP = archiving.Tap()
 SEED = int(os.environ.get('SEED', 1))
 HOUR = 3600
-# in seconds; no two are so close that the members would take them for the same
-OFFSETS = [sign * size for sign in (1, -1) for size in (3, 60, 8 * HOUR, 400 * 24 * HOUR)]
+OFFSETS = [sign * size for sign in (1, -1) for size in (1, 3, 60, 8 * HOUR, 400 * 24 * HOUR)]
 KEYS = ['/k/%d' % n for n in range(4)]
-REFUSED = '55000: the recorded times cannot be trusted'
+REFUSED = '55000: the recorded times do not divide'
 
 
 def start(size):
@@ -32,17 +33,21 @@ def start(size):
     return members
 
 
+def let_pass(seconds):
+    due = time.time() + seconds
+    claviger.wait_until(lambda: time.time() > due, 60, 0.002)
+
+
+def time_text(seconds):
+    return datetime.datetime.fromtimestamp(seconds, datetime.timezone.utc).isoformat(timespec='milliseconds')
+
+
 def now():
     """The real time, in a millisecond in which nothing is written."""
-    def next_millisecond():
-        begun = time.time_ns() // 10**6
-        while time.time_ns() // 10**6 == begun:
-            pass
-        return begun + 1
-
-    ms = next_millisecond()
-    next_millisecond()
-    return (datetime.datetime(1970, 1, 1) + datetime.timedelta(milliseconds=ms)).isoformat(timespec='milliseconds') + 'Z'
+    let_pass(0.002)
+    at = time_text(time.time())
+    let_pass(0.002)
+    return at
 
 
 def write(member, key='/k/0'):
@@ -65,60 +70,48 @@ def judge(member, moment):
     return 'exact' if got == want else '%s at %s: %r instead of %r' % (member, at, got, want)
 
 
-def wait_trusted(members):
-    """Write until a restore to the time of the last write works at all members."""
-    def moment():
-        revision = write(members[0])
-        found = (now(), revision)
-        return all(judge(member, found) == 'exact' for member in members) and found
-
-    return claviger.wait_until(moment, 60, 0.1)
+def write_moment(member):
+    """Write, and return (a time after that, the revision at that time)."""
+    revision = write(member)
+    return now(), revision
 
 
-def random_history(members, rng, nsteps, outcomes):
-    """Change keys and clocks, and try all moments so far.  Returns the moments."""
-    offsets = {member: 0 for member in members}
-    revision = write(members[0])
-    moments = []
-    for _ in range(nsteps):
-        member, dice = rng.choice(members), rng.random()
-        if dice < 0.12:
-            offsets[member] = 0 if offsets[member] and rng.random() < 0.7 else rng.choice([n for n in OFFSETS if n not in offsets.values()])
-            member.set_clock(offsets[member])
-            # Half of the jumps last until the member writes with its new time in good faith.
-            if len(members) == 1 and rng.random() < 0.5:
-                claviger.wait_until(lambda: 'has just been set' not in str(plan(member, "TIME 'now'")))
-        elif dice < 0.25:
-            revision = member.call('KV/DeleteRange', key=rng.choice(KEYS).encode()).header.revision
-        else:
-            revision = write(member, rng.choice(KEYS))
-        moments.append((now(), revision))
-        # A sole member cannot know that its clock is wrong at present.
-        if dice > 0.7 and (len(members) > 1 or offsets[member] == 0):
-            outcomes += [judge(rng.choice(members), moment) for moment in moments[-3:] + rng.sample(moments, min(3, len(moments)))]
-    for member in members:
-        member.set_clock(0)
-    outcomes += [judge(rng.choice(members), moment) for moment in moments]
-    return moments
+def precision(member):
+    """In seconds: a corrected clock is only as precise as the round trips of the member's probes."""
+    text = claviger.page(member, '/metrics')[1]
+    buckets = re.findall(r'round_trip_time_seconds_bucket{To="(\w+)",le="(.*)"} (\d+)', text)
+    totals = {to: n for to, _, n in buckets}
+    return 0.02 + min(1, max(min(float(le) for to, le, n in buckets if (to, n) == total) for total in totals.items()))
 
 
-def test_random(size, nrounds):
-    members, rng, outcomes, recovered = start(size), random.Random(SEED * 10 + size), [], []
-    base = archiving.save(members[0])
-    for number in range(nrounds):
-        moments = random_history(members, rng, 30, outcomes)
-        if number == 0:
-            recovered = recover_to(members, base, moments[::3])
-        # This ends the doubt that a write in the future has caused.
-        members[0].call('KV/Compact', revision=write(members[0]))
-        outcomes.append('exact' if wait_trusted(members) else 'round %d: refused although all clocks are right again' % number)
-    name = '%d member%s' % (size, 's' * (size > 1))
-    TAP.is_empty(set(outcomes) - {'exact', 'refused'}, name + ': RESTORE TO TIME is exact or refused')
-    TAP.ok(min(outcomes.count('exact'), outcomes.count('refused')) > 2 * nrounds,
-           '%s: random clock jumps lead to both exact and refused restores (%d exact, %d refused)' %
-           (name, outcomes.count('exact'), outcomes.count('refused')))
-    TAP.is_empty(set(recovered) - {'exact', 'refused'}, name + ': clav_restore --target-time is exact or refused')
-    members.kill9()
+def timed_write(member):
+    """Write, and return (earliest time, latest time, revision), with the times in seconds that the member may record."""
+    begun = time.time()
+    revision = write(member)
+    ended, margin = time.time(), precision(member)
+    let_pass(2.2 * margin)
+    return begun - margin, ended + margin, revision
+
+
+def moments_between(writes):
+    """The moments between consecutive results of timed_write() that are far enough from all of them."""
+    gaps = [(max(w[1] for w in writes[:i]), min(w[0] for w in writes[i:]), writes[i - 1][2]) for i in range(1, len(writes))]
+    return [(time_text((low + high) / 2), revision) for low, high, revision in gaps if low < high]
+
+
+def wait_confirmed(member, is_confirmed=True):
+    member.cluster.wait(lambda: ('do not agree' in str(plan(member, "TIME 'now'"))) != is_confirmed, 'the comparison of the clocks')
+
+
+def lead(member):
+    if member.cluster.leader() is not member:
+        member.cluster.move_leader(member)
+
+
+def told_revision(member, at, **login):
+    client = member.console(**login)
+    client.ask("EXPLAIN RESTORE PREFIX '/k/' TO TIME '%s'" % at)
+    return int(re.search(r'corresponds to revision (\d+)', str(client.notices))[1])
 
 
 def recover_to(members, base, moments):
@@ -126,7 +119,7 @@ def recover_to(members, base, moments):
     def outcome(at, revision):
         got = archiving.recover(base, members.archive, '--target-time', at)
         if isinstance(got, str):
-            return 'refused' if re.search('cannot be trusted|not reached|earlier than the snapshot', got) else got
+            return 'refused' if re.search('do not divide|not reached|earlier than the snapshot', got) else got
         return 'exact' if got[0] == revision else '%s: revision %d instead of %d' % (at, got[0], revision)
 
     write(members[0])
@@ -153,7 +146,6 @@ def test_wrong_at_start(offset):
 
 def test_offer():
     member = test_wrong_at_start(8 * HOUR)
-    TAP.ok(claviger.wait_until(lambda: "in the future by this member's clock" in member.log_text()), 'the log reports a revision in the future')
     good = write(member)
     member.put('/other', 'v')
     at = now()
@@ -168,83 +160,112 @@ def test_offer():
                'AUTH ENABLE PERMISSIVE' % cluster.ROOT_PASSWORD)
     error = refusal(lambda: member.console('eve', 'eve').ask("EXPLAIN RESTORE PREFIX '/k/' TO TIME '%s'" % at))
     TAP.unlike(str(error) + (error.detail or ''), r'revision \d', 'a user who may not read the keys is offered no revision')
+    member.cluster.token = member.login('root', cluster.ROOT_PASSWORD)
+    member.console().ask("CREATE ROLE reader; GRANT READ ON PREFIX '/k/' TO reader; GRANT reader TO eve")
+    member.call('KV/Compact', revision=write(member))
+    own, other = write(member), member.put('/other', 'v').header.revision
+    at = now()
+    write(member)
+    TAP.equal([told_revision(member, at), told_revision(member, at, user='eve', password='eve')], [other, own],
+              'RESTORE prints the revision that it chose, but none that changed only keys of other users')
     member.stop()
 
 
-def test_right_clocks():
-    """The horizon is replicated state, and only a clock error moves it."""
-    members = start(3)
-    early = wait_trusted(members)
-    members[1].set_clock(HOUR)
-    write(members[1])
-    members.wait(lambda: all('no longer accepts earlier times' in member.log_text() for member in members), 'the reports')
-    members[1].set_clock(0)
-    late = wait_trusted(members)
-    write(members[2])
+def check_exact(members, base, writes, name):
+    moments = moments_between(writes)
+    TAP.equal({judge(member, moment) for member in members for moment in moments}, {'exact'}, name + ': RESTORE TO TIME is exact')
+    TAP.equal(set(recover_to(members, base, moments)), {'exact'}, name + ': clav_restore --target-time is exact')
+
+
+def test_minority_jumps(members, base):
+    """The archiving member's clock jumps right before each write, while it is the leader and while it is not."""
+    rng, writes = random.Random(SEED), []
+    for leader in members[:2]:
+        lead(leader)
+        for _ in range(int(os.environ.get('ROUNDS', 4))):
+            members[0].set_clock(rng.choice(OFFSETS))
+            writes.append(timed_write(rng.choice([members[0], rng.choice(members)])))
+    check_exact(members, base, writes, 'one clock of three jumps')
+
+
+def test_minority_restarts(members, base):
+    """The archiving member starts with a wrong clock, and applies a write that it has missed."""
+    member, writes = members[0], []
+    env = member.env
+    for offset in '+0.8', '-2h', '+400d':
+        member.stop()
+        writes.append(timed_write(members[1]))
+        member.env = env | dict(LD_PRELOAD=glob.glob('/usr/lib/*/faketime/libfaketimeMT.so.1')[0], FAKETIME=offset,
+                                FAKETIME_DONT_FAKE_MONOTONIC='1')
+        member.start()
+        members.wait(lambda: claviger.page(member, '/metrics')[1].count('clock_offset_seconds{') == 2, 'both readings')
+        writes.append(timed_write(member))
+    check_exact(members, base, writes, 'one member of three starts with a wrong clock')
+    member.env = env
+
+
+def test_concurrent(members):
+    with concurrent.futures.ThreadPoolExecutor(6) as pool:
+        revisions = list(pool.map(write, list(members) * 30))
+    times = [datetime.datetime.fromisoformat(at).timestamp()
+             for at, in members[1].ask('SELECT at FROM history WHERE revision >= %d ORDER BY revision' % min(revisions))]
+    if TAP.requires(all(max(times[:i + 1]) - at < 1 for i, at in enumerate(times)), 'the machine has delayed a write by a second'):
+        TAP.is_empty([got for at in times[::5] if isinstance(got := plan(members[1], "TIME '%s'" % time_text(at)), str)],
+                     'concurrent writes through all members cause no refusal')
+
+
+def test_paused_follower(members):
+    """CLOCK_BOOTTIME falls behind too, as in a paused virtual machine, so the member cannot notice until its next probe."""
+    member = members[0]
+    member.stop()
+    member.set_clock(0)
+    member.env['CLOCKJUMP_BOOTTIME'] = '1'
+    wait_confirmed(member.start())
+    lead(members[1])
+    moment = write_moment(members[1])
+    member.set_clock(-10)
+    write(member)
+    TAP.equal(judge(members[1], moment), 'exact', 'the leader replaces the time of a write that reaches it seconds late')
+
+
+def test_two_voters():
+    """Neither clock is a majority, so the times are unconfirmed while the clocks differ."""
+    members = start(2)
+    for member in members:
+        wait_confirmed(member)
+    base = archiving.save(members[0])
+    moments = [write_moment(members[0]), write_moment(members[1])]
+    members[0].set_clock(-HOUR)
+    for member in members:
+        wait_confirmed(member, False)
+    moments += [write_moment(member) for member in members]
+    backdated = archiving.save(members[0])
+    members[0].set_clock(0)
+    for member in members:
+        wait_confirmed(member)
+    moments.append(write_moment(members[0]))
+    want = ['exact', 'refused', 'refused', 'refused', 'exact']
 
     def check(member, name):
-        TAP.equal([judge(member, early), judge(member, late)], ['refused', 'exact'], 'only times after the clock error are accepted ' + name)
+        TAP.equal([judge(member, moment) for moment in moments], want, 'RESTORE refuses only the targets next to unconfirmed times ' + name)
 
-    check(members[0], 'at another member')
-    members.leader().kill9()
-    members.leader()
-    members.stop()
-    members.start()
-    check(members[0], 'after a failover and a restart')
-    members[0].call('KV/Compact', revision=early[1], physical=True)
-    learner = members.add(learner=True).start()
-    members.promote(learner)
-    check(learner, 'at a new member')
+    check(members[1], 'in a cluster of two')
+    TAP.equal(recover_to(members, base, moments), want, 'clav_restore refuses only the targets next to unconfirmed times')
+    TAP.equal(recover_to(members, backdated, moments[::4]), ['refused', 'exact'], 'clav_restore does not rely on the unconfirmed time of a snapshot')
     restored, _ = clusterauth.replace_from_snapshot(members)
     check(restored, 'after a restore')
     restored.stop()
 
 
-def test_majority_wrong():
-    """Two members agree on the wrong time, and no client writes through the third."""
-    members = start(3)
-    base = archiving.save(members[0])
-    wait_trusted(members)
-    for member in members[:2]:
-        member.set_clock(-5)
-    members.wait(lambda: all('was set' in member.log_text() for member in members[:2]), 'the reports')
-    members[0].call('KV/Compact', revision=write(members[0]))
-    members.wait(lambda: 'has just been set' not in str(plan(members[0], "TIME 'now'")), 'the new time')
-    moments = []
-    for key in KEYS:
-        revision = write(members[0], key)
-        moments.append((now(), revision))
-    TAP.equal({judge(member, moment) for member in members for moment in moments}, {'refused'},
-              'RESTORE TO TIME is refused if a majority of the clocks is wrong')
-    TAP.equal(set(recover_to(members, base, moments)), {'refused'},
-              'clav_restore --target-time is refused if a majority of the clocks was wrong')
-    members.kill9()
-
-
-def test_archive():
-    members = start(1)
-    base, moments = archiving.save(members[0]), []
-    for key in KEYS:
-        revision = write(members[0], key)
-        moments.append((now(), revision))
-    TAP.equal(recover_to(members, base, moments), ['exact'] * len(KEYS),
-              'with a correct clock, every recovery to a time is exact')
-    members[0].set_clock(HOUR)
-    write(members[0])
-    members[0].set_clock(0)
-    at, revision = wait_trusted(members)
-    write(members[0])
-    archiving.wait_archived(members[0])
-    TAP.says(archiving.recover(base, members.archive, '--target-time', at), 'revision %d,' % revision,
-             'after a clock error, a refused recovery offers the revision at the target')
-    members.stop()
-
-
-test_random(1, int(os.environ.get('ROUNDS', 4)))
-test_random(3, int(os.environ.get('ROUNDS', 4)))
+MEMBERS = start(3)
+BASE = archiving.save(MEMBERS[0])
+test_minority_jumps(MEMBERS, BASE)
+if TAP.requires(not claviger.SANITIZER, 'faketime does not work with a sanitizer'):
+    test_minority_restarts(MEMBERS, BASE)
+test_concurrent(MEMBERS)
+test_paused_follower(MEMBERS)
+MEMBERS.kill9()
+test_two_voters()
 test_wrong_at_start(-8 * HOUR).stop()
 test_offer()
-test_right_clocks()
-test_majority_wrong()
-test_archive()
 TAP.done()

@@ -193,16 +193,11 @@ def warnings(output):
 def record_server(place):
     (place / 'archive').mkdir(0o700, parents=True)
     member = new_member(place, '--archive-directory=%s/archive' % place, '--archive-timeout=20ms')
-    member.set_clock(-60)
     member.start().cluster.enable_auth()
     member.console().ask(BEFORE_SNAPSHOT)
     member.call('KV/Compact', revision=3)
     member.call('Lease/LeaseGrant', ID=1, TTL=CENTURY)
     shutil.copy(archiving.save(member), place / 'base.db')
-    member.restart()
-    # this leaves a time horizon
-    member.set_clock(0)
-    member.cluster.wait(lambda: 'clock' in member.log_text(), 'the clock error')
     member.restart().put('/app/leased', 'x', lease=1)
     member.console().ask(AFTER_SNAPSHOT)
     add_rare_state(member)
@@ -266,6 +261,8 @@ def test_snapshot(snapshot, name):
     for record in recorded['dump']:
         if summary['format'] == 6 and record.get('table') == 'lease':
             record['since_revision'] = summary['revision']
+    if summary['format'] < 8:
+        expect_unconfirmed_times(recorded)
     TAP.equal(dump(snapshot), recorded['dump'], name + ': clav_dump shows the same records')
     member, output = restore(snapshot)
     TAP.equal(warnings(output), recorded['warnings'], name + ': clav_restore gives the same warnings')
@@ -305,6 +302,15 @@ def expect_prefix_limits(recorded):
     with_prefix_limits(recorded['seen'])
     recorded['queries'].append(LIMITS_QUERY)
     return limits
+
+
+def expect_unconfirmed_times(recorded):
+    """All times become unconfirmed that precede the first one to which release 2.0 would restore."""
+    plans = [query for query in recorded['queries'] if query.startswith('EXPLAIN RESTORE')]
+    trusted = [int(by_revision.split()[-1]) for by_revision, by_time in zip(plans[::2], plans[1::2]) if recorded['seen'][by_time] != '55000']
+    for record in recorded['dump']:
+        if 'time_ms' in record and all(record['mod_revision'] < revision for revision in trusted):
+            record['time_unconfirmed'] = True
 
 
 def expect_new_revision(records):
