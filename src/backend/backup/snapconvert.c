@@ -48,7 +48,7 @@ const char *
 snapconvert_load_record(StoreVersion *state, int64_t *horizon_rev,
 						const SnapRecord *record)
 {
-	if (state->format <= 7 && (int) record->table == OLD_SNAP_TIME_HORIZON)
+	if ((int) record->table == OLD_SNAP_TIME_HORIZON)
 		return load_horizon(record, horizon_rev) ?
 				   NULL :
 				   "the time horizon is malformed";
