@@ -992,7 +992,7 @@ required_add_logop(AccessList *list, const LogOp *op)
 
 /* users: alice (password, role r1), nopass; both with cred_rev 7 */
 static UserEntry double_alice = {.cred_rev = 7};
-static UserEntry double_nopass = {.cred_rev = 7, .no_password = true};
+static UserEntry double_nopass = {.cred_rev = 7, .attrs.no_password = true};
 static RoleEntry double_role;
 
 const UserEntry *

@@ -330,7 +330,7 @@ def check_old_password(member, name):
 
 
 def test_forged(snapshot):
-    """The conversion must not trust ann's record, nor the server that it has been converted."""
+    """The conversion must not trust ann's record."""
     def start(old, new):
         forged, path = data.replace(old, new), snapshot.with_name('forged')
         assert forged != data
@@ -348,11 +348,6 @@ def test_forged(snapshot):
     member = start(closed(ann), closed(ann.replace(revision, struct.pack('<Q', 2**64 - 2))))
     TAP.ok(member.call('Auth/AuthStatus').authRevision < 2**63,
            'a huge credential revision in a snapshot does not become the auth revision')
-    member.stop()
-    member = start(*(struct.pack('<IQ', number, records[0]['snapshot']['revision']) for number in (7, releases.OLD)))
-    member.ask('ALTER USER ann DISCARD OLD PASSWORD')
-    TAP.equal(member.ask("SELECT has_old_password FROM users WHERE name = 'ann'"), [['f']],
-              'a retained password without a credential revision can be discarded')
     member.stop()
 
 

@@ -653,11 +653,11 @@ test_no_password_user_keeps_no_hash(void **state)
 	unit_store_open();
 	apply_ok(op_user(LOGOP_USER_ADD, B("carol"), B("$phc"), true));
 	carol = auth_user(store_draft(), B("carol"));
-	assert_true(carol->no_password);
+	assert_true(carol->attrs.no_password);
 	assert_int_equal(carol->phc_len, 0);
 	apply_ok(op_user(LOGOP_USER_CHANGE_PASSWORD, B("carol"), B("$new"), false));
 	carol = auth_user(store_draft(), B("carol"));
-	assert_true(carol->no_password);
+	assert_true(carol->attrs.no_password);
 	assert_int_equal(carol->phc_len, 0);
 	assert_int_equal(carol->cred_rev, store_draft()->auth_revision);
 	unit_store_close();
@@ -1071,13 +1071,12 @@ load_sealed(LoadFn load, Bytes name, Buf *record)
 }
 
 static Buf
-user_head(uint8_t version, uint8_t flags, uint64_t cred_rev, Bytes phc)
+user_head(uint8_t version, uint64_t cred_rev, Bytes phc)
 {
 	Buf buf;
 
 	buf_init(&buf, NULL);
 	buf_put_u8(&buf, version);
-	buf_put_u8(&buf, flags);
 	buf_put_u64(&buf, cred_rev);
 	buf_put_bytes(&buf, phc);
 	return buf;
@@ -1086,11 +1085,14 @@ user_head(uint8_t version, uint8_t flags, uint64_t cred_rev, Bytes phc)
 static Buf
 user_record(uint64_t nroles, const char *const *roles, uint32_t n)
 {
-	Buf buf = user_head(1, 0, 2, B("$phc"));
+	Buf buf = user_head(1, 2, B("$phc"));
 
 	buf_put_varint(&buf, nroles);
 	for (uint32_t i = 0; i < n; i++)
+	{
 		buf_put_bytes(&buf, bytes_from_cstr(roles[i]));
+		buf_put_varint(&buf, 0);
+	}
 	return buf;
 }
 
@@ -1122,22 +1124,27 @@ test_invalid_user_records_are_refused(void **state)
 	buf = user_record(UINT64_MAX, sorted, 2);
 	assert_false(load_sealed(user_load, name, &buf));
 
-	buf = user_head(2, 0, 2, B("$phc")); /* version */
+	buf = user_head(2, 2, B("$phc")); /* version */
 	buf_put_varint(&buf, 0);
 	assert_false(load_sealed(user_load, name, &buf));
-	buf = user_head(1, 16, 2, B("$phc")); /* a flag without meaning */
+	buf = user_head(1, 2, B("$phc")); /* an unknown attribute */
+	buf_put_varint(&buf, 0);
+	buf_append(&buf, (uint8_t[]) {AUTHATTR_END, 1}, 2);
+	assert_false(load_sealed(user_load, name, &buf));
+	buf = user_record(0, NULL, 0); /* the old password is not older */
+	authattr_encode(&(AuthAttrs) {.old_cred_rev = 2}, ATTR_OF_USER, &buf);
+	assert_false(load_sealed(user_load, name, &buf));
+	buf = user_head(1, 2, B("$phc")); /* no password, yet a hash */
+	buf_put_varint(&buf, 0);
+	authattr_encode(&(AuthAttrs) {.no_password = true}, ATTR_OF_USER, &buf);
+	assert_false(load_sealed(user_load, name, &buf));
+	buf = user_head(1, 0, B("$phc")); /* never set */
 	buf_put_varint(&buf, 0);
 	assert_false(load_sealed(user_load, name, &buf));
-	buf = user_head(1, 1, 2, B("$phc")); /* no password, yet a hash */
+	buf = user_head(1, 2, bytes_make(long_phc, sizeof(long_phc)));
 	buf_put_varint(&buf, 0);
 	assert_false(load_sealed(user_load, name, &buf));
-	buf = user_head(1, 0, 0, B("$phc")); /* never set */
-	buf_put_varint(&buf, 0);
-	assert_false(load_sealed(user_load, name, &buf));
-	buf = user_head(1, 0, 2, bytes_make(long_phc, sizeof(long_phc)));
-	buf_put_varint(&buf, 0);
-	assert_false(load_sealed(user_load, name, &buf));
-	buf = user_head(1, 0, 2, B("$phc")); /* 0 in two bytes */
+	buf = user_head(1, 2, B("$phc")); /* 0 in two bytes */
 	buf_put_u8(&buf, 0x80);
 	buf_put_u8(&buf, 0x00);
 	assert_false(load_sealed(user_load, name, &buf));
@@ -1148,7 +1155,7 @@ test_invalid_user_records_are_refused(void **state)
 static bool
 load_with_end(uint64_t until_s)
 {
-	Buf buf = user_head(1, 2, 2, B("$phc"));
+	Buf buf = user_head(1, 2, B("$phc"));
 
 	buf_put_varint(&buf, 1);
 	buf_put_bytes(&buf, B("r"));
@@ -1157,7 +1164,7 @@ load_with_end(uint64_t until_s)
 }
 
 static void
-test_only_a_role_that_ends_changes_the_record(void **state)
+test_end_of_a_role_in_the_record(void **state)
 {
 	static const char *const roles[] = {"r"};
 	Buf expected = user_record(1, roles, 1);
@@ -1165,7 +1172,6 @@ test_only_a_role_that_ends_changes_the_record(void **state)
 
 	unit_store_open();
 	add_role("r");
-	assert_false(load_with_end(0));
 	assert_false(load_with_end(CLOCK_MAX_S + 1));
 	assert_true(load_with_end(CLOCK_MAX_S));
 	assert_int_equal(auth_user(store_draft(), B("u"))->first_end_s,
@@ -1236,15 +1242,34 @@ static void
 test_placeholder_record(void **state)
 {
 	unit_store_open();
-	for (uint8_t flags = 16; flags < 24; flags++)
+	for (uint8_t flags = 0; flags < 4; flags++)
 	{
 		const Bytes name = bytes_make(&flags, 1);
-		Buf buf = user_head(1, flags, 2, BYTES_EMPTY);
+		Buf buf = user_head(1, 2, BYTES_EMPTY);
 
 		buf_put_varint(&buf, 0);
-		assert_int_equal(load_sealed(user_load, name, &buf),
-						 flags == (16 | 4 | 1));
+		authattr_encode(&(AuthAttrs) {.no_password = flags & 1,
+									  .no_login = flags >> 1,
+									  .is_external = true},
+						ATTR_OF_USER, &buf);
+		assert_int_equal(load_sealed(user_load, name, &buf), flags == 3);
 	}
+	unit_store_close();
+}
+
+/* Only a forged snapshot has such a password, but it can still be discarded. */
+static void
+test_old_password_without_revision(void **state)
+{
+	Buf buf = user_head(1, 2, B("$new\n9 $old"));
+
+	unit_store_open();
+	buf_put_varint(&buf, 0);
+	assert_true(load_sealed(user_load, B("u"), &buf));
+	assert_int_equal(auth_user(store_draft(), B("u"))->old_until_s, 9);
+	apply_ok((LogOp) {.kind = LOGOP_USER_ALTER,
+					  .user = {B("u"), .action = USER_DISCARD_PASSWORD}});
+	assert_int_equal(auth_user(store_draft(), B("u"))->old_until_s, 0);
 	unit_store_close();
 }
 
@@ -1257,12 +1282,14 @@ test_imported_user_replaces_placeholder(void **state)
 
 	unit_store_open();
 	apply_ok((LogOp) {.kind = LOGOP_USER_ALTER,
-					  .user = {.name = def.name, .action = USER_NOLOGIN}});
+					  .user = {.name = def.name,
+							   .action = USER_SET_ATTRIBUTE,
+							   .attribute = {AUTHATTR_NO_LOGIN, true}}});
 	assert_null(auth_stored_user(store_draft(), def.name));
 	auth_apply_changes(store_draft(), &(PermBatch) {.users = &def, .nusers = 1},
 					   NULL);
 	user = auth_stored_user(store_draft(), def.name);
-	assert_true(user != NULL && user->no_login && user->nroles == 1);
+	assert_true(user != NULL && user->attrs.no_login && user->nroles == 1);
 	unit_store_close();
 }
 
@@ -1292,6 +1319,7 @@ main(void)
 		cmocka_unit_test(test_deleted_role_is_nobodys),
 		cmocka_unit_test(test_credential_revision),
 		cmocka_unit_test(test_placeholder_record),
+		cmocka_unit_test(test_old_password_without_revision),
 		cmocka_unit_test(test_imported_user_replaces_placeholder),
 		cmocka_unit_test(test_old_password_cannot_set_a_new_one),
 		cmocka_unit_test(test_no_password_user_keeps_no_hash),
@@ -1303,7 +1331,7 @@ main(void)
 		cmocka_unit_test(test_random_history),
 		cmocka_unit_test(test_damaged_records_are_refused),
 		cmocka_unit_test(test_invalid_user_records_are_refused),
-		cmocka_unit_test(test_only_a_role_that_ends_changes_the_record),
+		cmocka_unit_test(test_end_of_a_role_in_the_record),
 		cmocka_unit_test(test_invalid_role_records_are_refused),
 		cmocka_unit_test(test_late_rehash_is_refused),
 	};

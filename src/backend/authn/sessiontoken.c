@@ -490,7 +490,7 @@ is_enabled_user(const StoreVersion *v, Bytes name)
 {
 	const UserEntry *user = auth_user(v, name);
 
-	return user != NULL && !user->no_login;
+	return user != NULL && !user->attrs.no_login;
 }
 
 /* Does sessionauth_verify() demand a session authorization for this entry? */

@@ -190,9 +190,9 @@ look_up_jwt(const StoreVersion *v, Bytes token, const TokenLookupOps *ops,
 	user = auth_user(v, reply->identity.user);
 	if (user != NULL && user->cred_rev <= claims.revision)
 		reply->identity.cred_rev = user->cred_rev;
-	else if (user != NULL && user->old_cred_rev != 0 &&
-			 user->old_cred_rev <= claims.revision)
-		reply->identity.cred_rev = user->old_cred_rev;
+	else if (user != NULL && user->attrs.old_cred_rev != 0 &&
+			 user->attrs.old_cred_rev <= claims.revision)
+		reply->identity.cred_rev = user->attrs.old_cred_rev;
 	return is_up_to_date;
 }
 

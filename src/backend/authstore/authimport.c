@@ -5,8 +5,8 @@
  * Whatever etcd no longer has is removed, so that access which was withdrawn
  * there does not survive here.  What etcd cannot express is kept, because the
  * operator sets it up before the switch: memberships in the predefined roles
- * other than root, storage limits, NOLOGIN, revoked certificates, and users
- * such as that of a backup job.
+ * other than root, storage limits, attributes such as NOLOGIN, revoked
+ * certificates, and users such as that of a backup job.
  *
  * Thread: apply.
  */
@@ -26,7 +26,6 @@ static void keep_predefined_roles(const StoreVersion *v, UserDef *user,
 								  MemContext *mcx);
 static void drop_other_users(StoreVersion *draft, const PermBatch *changes,
 							 const AuthSink *sink, MemContext *mcx);
-static bool names_user(const PermBatch *changes, Bytes name);
 
 /* Plan and check all changes, and only then make them. */
 ErrCode
@@ -62,9 +61,9 @@ auth_import(StoreVersion *draft, const FollowOp *op, const AuthSink *sink,
 bool
 auth_import_keeps(const UserEntry *user)
 {
-	if (user->is_external)
+	if (user->attrs.is_external)
 		return true;
-	return user->phc_len == 0 && !user->no_password && user->nroles > 0 &&
+	return user->phc_len == 0 && !user->attrs.no_password && user->nroles > 0 &&
 		   user_has_only_maintenance_roles(user);
 }
 
@@ -76,7 +75,7 @@ is_valid(const FollowOp *op, const PermBatch *changes)
 	FollowPassword password;
 
 	if (op->passwords.n != changes->nusers ||
-		!names_user(changes, BYTES_LITERAL(AUTH_ROOT_USER)))
+		!permbatch_sets_user(changes, BYTES_LITERAL(AUTH_ROOT_USER)))
 		return false;
 	for (uint32_t i = 0; followop_code_password(&passwords, &password); i++)
 	{
@@ -144,7 +143,7 @@ drop_other_users(StoreVersion *draft, const PermBatch *changes,
 	/* list them first: a cursor becomes invalid when its tree changes */
 	COWTREE_FOREACH (item, &draft->users)
 	{
-		if (!names_user(changes, cowitem_key(item)) &&
+		if (!permbatch_sets_user(changes, cowitem_key(item)) &&
 			!auth_import_keeps(container_of(item, UserEntry, item)))
 			names[n++] = cowitem_key(item);
 	}
@@ -152,12 +151,4 @@ drop_other_users(StoreVersion *draft, const PermBatch *changes,
 		(void) auth_apply(
 			draft, &(LogOp) {.kind = LOGOP_USER_DELETE, .user.name = names[i]},
 			sink);
-}
-
-/* Is this one of etcd's users? */
-static bool
-names_user(const PermBatch *changes, Bytes name)
-{
-	return bsearch(&name, changes->users, changes->nusers, sizeof(UserDef),
-				   bytes_compare_pointed) != NULL;
 }

@@ -43,6 +43,10 @@ static ErrCode user_delete(const Change *change, const LogOp *op);
 static ErrCode user_change_password(const Change *change, const LogOp *op);
 static ErrCode user_rehash(const Change *change, const LogOp *op);
 static ErrCode user_alter(const Change *change, const LogOp *op);
+static ErrCode set_attribute(const Change *change, const LogOp *op);
+static ErrCode set_user_attribute(const Change *change, const LogOp *op);
+static ErrCode set_role_attribute(const Change *change, const LogOp *op);
+static ErrCode change_login(const Change *change, const LogOp *op);
 static ErrCode disable_external_user(const Change *change, const LogOp *op);
 static void enable_external_user(const Change *change, const UserEntry *user);
 static ErrCode retain_password(const Change *change, const UserEntry *user,
@@ -225,14 +229,14 @@ auth_set_password(StoreVersion *draft, Bytes user,
 	UserParts parts;
 
 	Assert(old != NULL && password->phc.len <= AUTH_MAX_PHC_BYTES);
-	if (old->no_password == password->no_password &&
+	if (old->attrs.no_password == password->no_password &&
 		bytes_equal(user_phc(old, plain), password->phc))
 		return;
 	bump_revision(&change);
 	parts = user_parts(old, password->phc);
-	parts.no_password = password->no_password;
+	parts.attrs.no_password = password->no_password;
 	parts.cred_rev = draft->auth_revision;
-	parts.old_cred_rev = 0;
+	parts.attrs.old_cred_rev = 0;
 	tell_password(&change, user, password->phc);
 	replace_credentials(&change, old, &parts);
 }
@@ -257,7 +261,7 @@ auth_enable(const Change *change, bool is_permissive)
 		return ERR_ROOT_USER_NOT_EXIST;
 	if (!root->is_admin)
 		return ERR_ROOT_ROLE_NOT_EXIST;
-	if (root->no_login)
+	if (root->attrs.no_login)
 		return ERR_ROOT_DISABLED;
 	/* store_auth_stamp() must change; coming from off, it does so by itself */
 	if (store_authenticates(draft))
@@ -300,7 +304,7 @@ static ErrCode
 user_add(const Change *change, const LogOp *op)
 {
 	UserParts parts = {.name = op->user.name,
-					   .no_password = op->user.no_password};
+					   .attrs.no_password = op->user.no_password};
 
 	if (parts.name.len == 0)
 		return ERR_USER_EMPTY;
@@ -310,7 +314,7 @@ user_add(const Change *change, const LogOp *op)
 		return ERR_BAD_HASHED_PASSWORD;
 	if (auth_user(change->draft, parts.name) != NULL)
 		return ERR_USER_ALREADY_EXIST;
-	if (!parts.no_password)
+	if (!parts.attrs.no_password)
 		parts.phc = op->user.phc;
 	bump_revision(change);
 	add_user(change, &parts);
@@ -337,7 +341,7 @@ user_delete(const Change *change, const LogOp *op)
 	if (user == NULL)
 		return ERR_USER_NOT_FOUND;
 	/* cleaning up unused users must not let anybody back in */
-	if (user->is_external)
+	if (user->attrs.is_external)
 		return ERR_USER_IS_EXTERNAL;
 	tell_memberships(change, user, &(UserParts) {.name = name});
 	authchange_tell(change->sink,
@@ -364,18 +368,18 @@ user_change_password(const Change *change, const LogOp *op)
 
 	if (old == NULL)
 		return ERR_USER_NOT_FOUND;
-	if (old->is_external)
+	if (old->attrs.is_external)
 		return ERR_USER_IS_EXTERNAL;
 	if (op->user.phc.len > AUTH_MAX_PHC_BYTES)
 		return ERR_BAD_HASHED_PASSWORD;
 	/* a user with clav_password must know the current password */
-	if (!old->is_admin && old->old_cred_rev != 0 &&
-		op->identity.cred_rev == old->old_cred_rev &&
+	if (!old->is_admin && old->attrs.old_cred_rev != 0 &&
+		op->identity.cred_rev == old->attrs.old_cred_rev &&
 		bytes_equal(op->identity.user, op->user.name))
 		return ERR_PASSWORD_IN_GRACE;
 	set_password(
 		change, old,
-		old->no_password ?
+		old->attrs.no_password ?
 			BYTES_EMPTY :
 			passwordpair_change(op->user.phc, user_phc(old, plain), both));
 	return ERR_NONE;
@@ -394,13 +398,15 @@ user_rehash(const Change *change, const LogOp *op)
 	UserParts parts;
 	Bytes phc;
 
-	if (old == NULL || old->no_password || old->cred_rev != op->rehash.cred_rev)
+	if (old == NULL || old->attrs.no_password ||
+		old->cred_rev != op->rehash.cred_rev)
 		return ERR_AUTH_FAILED;
 	if (op->rehash.phc.len > AUTH_MAX_PHC_BYTES)
 		return ERR_BAD_HASHED_PASSWORD;
 	phc = passwordpair_rehash(op->rehash.phc, user_phc(old, plain), both);
 	/* a longer hash must not displace the retained password */
-	if (old->old_cred_rev != 0 && passwordpair_split(phc).earlier.len == 0)
+	if (old->attrs.old_cred_rev != 0 &&
+		passwordpair_split(phc).earlier.len == 0)
 		return ERR_CANNOT_RETAIN;
 	parts = user_parts(old, phc);
 	replace_user(change, old, &parts);
@@ -414,33 +420,107 @@ user_alter(const Change *change, const LogOp *op)
 {
 	const UserEntry *user = auth_user(change->draft, op->user.name);
 
-	if (user == NULL)
-		return op->user.action == USER_NOLOGIN ?
-				   disable_external_user(change, op) :
-				   ERR_USER_NOT_FOUND;
+	if (user == NULL && op->user.action != USER_SET_ATTRIBUTE)
+		return ERR_USER_NOT_FOUND;
 	switch (op->user.action)
 	{
 		case USER_RETAIN_PASSWORD:
 			return retain_password(change, user, op);
 		case USER_DISCARD_PASSWORD:
-			if (user->old_cred_rev != 0 || user->old_until_s != 0)
+			if (user->attrs.old_cred_rev != 0 || user->old_until_s != 0)
 				discard_old_password(change, user);
 			break;
-		case USER_NOLOGIN:
-			if (user->no_login)
-				break;
-			if (!op->user.is_forced &&
-				could_lock_out(change->draft, user, op->identity.user))
-				return ERR_NOLOGIN_LOCKS_OUT;
-			set_no_login(change, user, true);
-			break;
-		case USER_LOGIN:
-			if (user->is_external)
-				enable_external_user(change, user);
-			else if (user->no_login)
-				set_no_login(change, user, false);
-			break;
+		case USER_SET_ATTRIBUTE:
+			return set_attribute(change, op);
 	}
+	return ERR_NONE;
+}
+
+/* Set or remove an attribute of a user or role, and report any change. */
+static ErrCode
+set_attribute(const Change *change, const LogOp *op)
+{
+	const uint64_t old_revision = change->draft->auth_revision;
+	AuthChange told = {CHANGE_ATTRIBUTE, .attribute = op->user.attribute};
+	ErrCode error;
+
+	if (authattr_info(told.attribute.attr)->owner == ATTR_OF_ROLE)
+	{
+		told.role = op->user.name;
+		error = set_role_attribute(change, op);
+	}
+	else
+	{
+		told.user = op->user.name;
+		error = logop_changes_login(op) ? change_login(change, op) :
+										  set_user_attribute(change, op);
+	}
+	if (change->draft->auth_revision != old_revision)
+		authchange_tell(change->sink, told);
+	return error;
+}
+
+/* Store an attribute of a user, without any effect on the credentials. */
+static ErrCode
+set_user_attribute(const Change *change, const LogOp *op)
+{
+	const AuthAttrChange *wanted = &op->user.attribute;
+	const UserEntry *old = auth_user(change->draft, op->user.name);
+	uint8_t phc[AUTH_MAX_PHC_BYTES];
+	UserParts parts;
+
+	if (old == NULL)
+		return ERR_USER_NOT_FOUND;
+	if (old->attrs.is_external)
+		return ERR_USER_IS_EXTERNAL;
+	if (old->attrs.values[wanted->attr] == wanted->value)
+		return ERR_NONE;
+	parts = user_parts(old, user_phc(old, phc));
+	parts.attrs.values[wanted->attr] = wanted->value;
+	replace_user(change, old, &parts);
+	free(parts.roles);
+	bump_revision(change);
+	return ERR_NONE;
+}
+
+/* The same for a role.  Even a predefined role must have been added. */
+static ErrCode
+set_role_attribute(const Change *change, const LogOp *op)
+{
+	const AuthAttrChange *wanted = &op->user.attribute;
+	const RoleEntry *old = auth_role(change->draft, op->user.name);
+	RoleEntry *role;
+
+	if (old == NULL)
+		return ERR_ROLE_NOT_FOUND;
+	if (old->attrs.values[wanted->attr] == wanted->value)
+		return ERR_NONE;
+	role = role_copy(old);
+	role->attrs.values[wanted->attr] = wanted->value;
+	put_role(change, role);
+	bump_revision(change);
+	return ERR_NONE;
+}
+
+/* LOGIN and NOLOGIN, which also end tokens and work for external users. */
+static ErrCode
+change_login(const Change *change, const LogOp *op)
+{
+	const UserEntry *user = auth_user(change->draft, op->user.name);
+	const bool no_login = op->user.attribute.value != 0;
+
+	if (user == NULL)
+		return no_login ? disable_external_user(change, op) :
+						  ERR_USER_NOT_FOUND;
+	if (user->attrs.no_login == no_login)
+		return ERR_NONE;
+	if (no_login && !op->user.is_forced &&
+		could_lock_out(change->draft, user, op->identity.user))
+		return ERR_NOLOGIN_LOCKS_OUT;
+	if (user->attrs.is_external)
+		enable_external_user(change, user);
+	else
+		set_no_login(change, user, no_login);
 	return ERR_NONE;
 }
 
@@ -451,10 +531,9 @@ user_alter(const Change *change, const LogOp *op)
 static ErrCode
 disable_external_user(const Change *change, const LogOp *op)
 {
-	UserParts parts = {.name = op->user.name,
-					   .no_password = true,
-					   .no_login = true,
-					   .is_external = true};
+	UserParts parts = {
+		.name = op->user.name,
+		.attrs = {.no_password = true, .no_login = true, .is_external = true}};
 
 	if (parts.name.len == 0)
 		return ERR_USER_EMPTY;
@@ -469,8 +548,6 @@ disable_external_user(const Change *change, const LogOp *op)
 	readpermlog_add(change->draft, (ReadPermChange) {.user = parts.name});
 	bump_revision(change);
 	parts.cred_rev = change->draft->auth_revision;
-	authchange_tell(change->sink,
-					(AuthChange) {CHANGE_NOLOGIN, .user = parts.name});
 	replace_credentials(change, NULL, &parts);
 	return ERR_NONE;
 }
@@ -479,10 +556,7 @@ disable_external_user(const Change *change, const LogOp *op)
 static void
 enable_external_user(const Change *change, const UserEntry *user)
 {
-	Assert(user->is_external);
-	authchange_tell(
-		change->sink,
-		(AuthChange) {CHANGE_LOGIN, .user = cowitem_key(&user->item)});
+	Assert(user->attrs.is_external);
 	remove_user(change, user);
 	bump_revision(change);
 }
@@ -502,7 +576,7 @@ retain_password(const Change *change, const UserEntry *user, const LogOp *op)
 	const Bytes phc = passwordpair_join(&pair, both);
 
 	/* a repeated statement would drop the password that clients still use */
-	if (user->old_cred_rev != 0)
+	if (user->attrs.old_cred_rev != 0)
 		return ERR_ALREADY_RETAINED;
 	if (phc.len == 0)
 		return ERR_CANNOT_RETAIN;
@@ -522,7 +596,7 @@ set_password(const Change *change, const UserEntry *old, Bytes phc)
 
 	bump_revision(change);
 	parts.cred_rev = change->draft->auth_revision;
-	parts.old_cred_rev = keeps_tokens ? old->cred_rev : 0;
+	parts.attrs.old_cred_rev = keeps_tokens ? old->cred_rev : 0;
 	tell_password(change, parts.name, phc);
 	replace_credentials(change, old, &parts);
 }
@@ -538,7 +612,7 @@ discard_old_password(const Change *change, const UserEntry *old)
 	bump_revision(change);
 	authchange_tell(change->sink,
 					(AuthChange) {CHANGE_DISCARD_PASSWORD, .user = parts.name});
-	parts.old_cred_rev = 0;
+	parts.attrs.old_cred_rev = 0;
 	replace_credentials(change, old, &parts);
 }
 
@@ -551,7 +625,7 @@ passwords_expire(const Change *change, int64_t now_s)
 
 	for (size_t i = 0; i < nusers; i++)
 	{
-		if (users[i]->old_cred_rev != 0 && users[i]->old_until_s <= now_s)
+		if (users[i]->attrs.old_cred_rev != 0 && users[i]->old_until_s <= now_s)
 			discard_old_password(change, users[i]);
 	}
 	free(users);
@@ -566,7 +640,7 @@ set_no_login(const Change *change, const UserEntry *old, bool no_login)
 	UserParts parts =
 		user_parts(old, passwordpair_split(user_phc(old, plain)).current);
 
-	Assert(old->no_login != no_login);
+	Assert(old->attrs.no_login != no_login);
 	/*
 	 * A certificate is valid again after LOGIN.  For a watch that has missed
 	 * both changes, the user has lost all roles and got them back.
@@ -580,11 +654,8 @@ set_no_login(const Change *change, const UserEntry *old, bool no_login)
 										  .role = parts.roles[i].role});
 	bump_revision(change);
 	parts.cred_rev = change->draft->auth_revision;
-	parts.old_cred_rev = 0;
-	parts.no_login = no_login;
-	authchange_tell(change->sink,
-					(AuthChange) {no_login ? CHANGE_NOLOGIN : CHANGE_LOGIN,
-								  .user = parts.name});
+	parts.attrs.old_cred_rev = 0;
+	parts.attrs.no_login = no_login;
 	replace_credentials(change, old, &parts);
 }
 
@@ -612,7 +683,8 @@ has_other_admin(const StoreVersion *v, const UserEntry *user, Bytes caller)
 	{
 		const UserEntry *other = container_of(item, UserEntry, item);
 
-		if (other != user && !other->no_login && is_permanent_admin(other) &&
+		if (other != user && !other->attrs.no_login &&
+			is_permanent_admin(other) &&
 			(other->phc_len > 0 || bytes_equal(cowitem_key(item), caller)))
 			return true;
 	}
@@ -650,7 +722,7 @@ user_grant_role(const Change *change, const LogOp *op)
 
 	if (user == NULL)
 		return ERR_USER_NOT_FOUND;
-	if (user->is_external)
+	if (user->attrs.is_external)
 		return ERR_USER_IS_EXTERNAL;
 	if (!auth_role_is_known(change->draft, granted.role))
 		return ERR_ROLE_NOT_FOUND;
@@ -850,29 +922,33 @@ apply_permissions(const Change *change, const LogOp *op)
 	return error;
 }
 
+/* Create a role, or replace its permissions.  Its attributes stay. */
 static void
 set_role(const Change *change, const RoleDef *def)
 {
-	RoleEntry *role = role_from_def(def);
-	const CowItem *old = cowtree_put(&change->draft->roles, &role->item);
+	const RoleEntry *old = auth_role(change->draft, def->name);
+	RoleEntry *role =
+		role_from_def(def, old != NULL ? old->attrs : (AuthAttrs) {0});
 
+	cowtree_put(&change->draft->roles, &role->item);
 	role->change_number = readpermlog_number(change->draft);
-	tell_permissions(change, (const RoleEntry *) old, def);
+	tell_permissions(change, old, def);
 	if (old != NULL)
-		role_drop((const RoleEntry *) old);
+		role_drop(old);
 	tell_role(change, def->name, role);
 }
 
 /*
- * A new user has no password yet.  An old one keeps the credentials.  A user of
- * a followed etcd may replace a placeholder, and is then disabled as well.
+ * A new user has no password yet.  An old one keeps the credentials and the
+ * attributes.  A user of a followed etcd may replace a placeholder, and is then
+ * disabled as well.
  */
 static void
 set_user(const Change *change, const UserDef *def)
 {
 	const UserEntry *old = auth_user(change->draft, def->name);
 
-	if (old != NULL && !old->is_external)
+	if (old != NULL && !old->attrs.is_external)
 	{
 		replace_roles(change, old, def->roles, def->nroles);
 		return;
@@ -880,7 +956,7 @@ set_user(const Change *change, const UserDef *def)
 	if (old != NULL)
 		remove_user(change, old);
 	add_user(change, &(UserParts) {.name = def->name,
-								   .no_login = old != NULL,
+								   .attrs.no_login = old != NULL,
 								   .roles = def->roles,
 								   .nroles = def->nroles});
 }
@@ -1001,11 +1077,12 @@ replace_user(const Change *change, const UserEntry *old, const UserParts *parts)
 {
 	UserEntry *user = user_make(parts);
 
-	Assert(!user->is_external ||
-		   (user->no_login && user->no_password && user->nroles == 0));
+	Assert(
+		!user->attrs.is_external ||
+		(user->attrs.no_login && user->attrs.no_password && user->nroles == 0));
 	user->change_number = readpermlog_number(change->draft);
 	cowtree_put(&change->draft->users, &user->item);
-	if (!user->is_external)
+	if (!user->attrs.is_external)
 		tell_memberships(change, old, parts);
 	if (old != NULL)
 		user_retire(old);

@@ -73,8 +73,8 @@ auth_user(const StoreVersion *v, Bytes name)
 bool
 user_accepts_revision(const UserEntry *user, uint64_t cred_rev)
 {
-	return user != NULL && !user->no_login && cred_rev != 0 &&
-		   (cred_rev == user->cred_rev || cred_rev == user->old_cred_rev);
+	return user != NULL && !user->attrs.no_login && cred_rev != 0 &&
+		   (cred_rev == user->cred_rev || cred_rev == user->attrs.old_cred_rev);
 }
 
 const RoleEntry *
@@ -407,10 +407,7 @@ user_parts(const UserEntry *user, Bytes phc)
 {
 	return (UserParts) {.name = cowitem_key(&user->item),
 						.cred_rev = user->cred_rev,
-						.old_cred_rev = user->old_cred_rev,
-						.no_password = user->no_password,
-						.no_login = user->no_login,
-						.is_external = user->is_external,
+						.attrs = user->attrs,
 						.phc = phc,
 						.roles = user_copy_memberships(user),
 						.nroles = user->nroles};
@@ -448,7 +445,7 @@ user_make(const UserParts *parts)
 		.item = {.key_len = (uint32_t) parts->name.len,
 				 .key_offset = sizeof(UserEntry)},
 		.cred_rev = parts->cred_rev,
-		.old_cred_rev = parts->old_cred_rev,
+		.attrs = parts->attrs,
 		.first_end_s = first_end_s,
 		.size = (uint32_t) size,
 		.nroles = parts->nroles,
@@ -456,10 +453,7 @@ user_make(const UserParts *parts)
 		.phc_crc = ~crc32_iscsi((uint8_t *) (uintptr_t) parts->phc.data,
 								(int) parts->phc.len, ~UINT32_C(0)),
 		.phc_offset = (uint32_t) (sizeof(UserEntry) + parts->name.len),
-		.phc_len = (uint32_t) parts->phc.len,
-		.no_password = parts->no_password,
-		.no_login = parts->no_login,
-		.is_external = parts->is_external};
+		.phc_len = (uint32_t) parts->phc.len};
 	put_scheme(user->phc_scheme, pair.current);
 	if (pair.earlier.len > 0)
 		user->old_until_s = clock_earlier(pair.until_s, CLOCK_MAX_S);
@@ -624,10 +618,11 @@ role_remove_perm(RoleEntry *mine, const KeyRange *range)
  * duplicates.
  */
 RoleEntry *
-role_from_def(const RoleDef *def)
+role_from_def(const RoleDef *def, AuthAttrs attrs)
 {
 	RoleEntry *role = role_make(def->name);
 
+	role->attrs = attrs;
 	for (uint32_t i = 0; i < def->nperms; i++)
 	{
 		PermEntry *perm =

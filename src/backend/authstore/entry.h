@@ -20,10 +20,7 @@ typedef struct UserParts
 {
 	Bytes name;
 	uint64_t cred_rev;
-	uint64_t old_cred_rev;
-	bool no_password;
-	bool no_login;
-	bool is_external;
+	AuthAttrs attrs;
 	Bytes phc;
 	Membership *roles;
 	uint32_t nroles;
@@ -71,8 +68,8 @@ extern void role_put_perm(RoleEntry *mine, uint32_t perm_type,
 						  const KeyRange *range);
 extern void role_remove_perm(RoleEntry *mine, const KeyRange *range);
 
-/* a new role with these permissions */
-extern RoleEntry *role_from_def(const RoleDef *def);
+/* a new role with these permissions and attributes */
+extern RoleEntry *role_from_def(const RoleDef *def, AuthAttrs attrs);
 
 /*
  * Read a record, which may be hostile.  The result borrows from name and
@@ -80,14 +77,7 @@ extern RoleEntry *role_from_def(const RoleDef *def);
  */
 extern bool user_decode(Bytes name, Bytes record, MemContext *mcx,
 						UserParts *parts);
-/* rest is as in role_load_partial(), and usually NULL */
 extern bool role_decode(Bytes name, Bytes record, MemContext *mcx,
-						RoleDef *role, Bytes *rest);
-
-/* ---- the frame of records: version, fields, checksum (record.c) ---- */
-
-#define AUTH_RECORD_VERSION 1
-extern void authrecord_close(Buf *out, size_t start, Bytes name);
-extern bool authrecord_open(Bytes name, Bytes record, Cursor *cur);
+						RoleDef *role, AuthAttrs *attrs);
 
 #endif /* AUTHSTORE_ENTRY_H */

@@ -9,8 +9,8 @@
 #include "server.h"
 
 /* this layer and below */
+#include "authstore/authstore.h"
 #include "authstore/issuer.h"
-#include "entry.h"
 
 /*
  * Several members may propose an id, and the first entry wins.  The effect on

@@ -7,8 +7,8 @@
  *             number of dropped roles varint, name bytes ...
  *
  * The records are those of the tables (record.c), so a new cluster can begin
- * with them.  Only the roles in a user's record are used.  authstore.c applies
- * the changes.
+ * with them.  Only the roles in a user's record are used, and no record may
+ * have attributes.  authstore.c applies the changes.
  */
 #include "server.h"
 
@@ -61,12 +61,14 @@ permbatch_decode(Bytes text, MemContext *mcx, PermBatch *changes)
 	Bytes name = BYTES_EMPTY;
 	Bytes record;
 	UserParts user;
+	AuthAttrs attrs;
 
 	changes->roles = get_array(&cur, mcx, sizeof(RoleDef), &changes->nroles);
 	for (uint32_t i = 0; i < changes->nroles; i++)
 	{
 		if (!get_next_name(&cur, &name) || !cursor_get_bytes(&cur, &record) ||
-			!role_decode(name, record, mcx, &changes->roles[i], NULL))
+			!role_decode(name, record, mcx, &changes->roles[i], &attrs) ||
+			authattr_any_is_set(&attrs))
 			return false;
 	}
 	name = BYTES_EMPTY;
@@ -74,7 +76,8 @@ permbatch_decode(Bytes text, MemContext *mcx, PermBatch *changes)
 	for (uint32_t i = 0; i < changes->nusers; i++)
 	{
 		if (!get_next_name(&cur, &name) || !cursor_get_bytes(&cur, &record) ||
-			!user_decode(name, record, mcx, &user))
+			!user_decode(name, record, mcx, &user) ||
+			authattr_any_is_set(&user.attrs))
 			return false;
 		changes->users[i] =
 			(UserDef) {name, user.roles, user.nroles, user.nroles};
@@ -98,6 +101,15 @@ permbatch_sets_role(const PermBatch *changes, Bytes name)
 {
 	return changes->nroles > 0 &&
 		   bsearch(&name, changes->roles, changes->nroles, sizeof(RoleDef),
+				   bytes_compare_pointed) != NULL;
+}
+
+/* The same for a user. */
+bool
+permbatch_sets_user(const PermBatch *changes, Bytes name)
+{
+	return changes->nusers > 0 &&
+		   bsearch(&name, changes->users, changes->nusers, sizeof(UserDef),
 				   bytes_compare_pointed) != NULL;
 }
 

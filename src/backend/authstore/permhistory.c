@@ -18,7 +18,6 @@
 
 /* this layer and below */
 #include "authstore/permhistory.h"
-#include "entry.h"
 
 #define KEY_PREFIX "history/"
 #define PREFIX_BYTES (sizeof(KEY_PREFIX) - 1)
@@ -275,7 +274,7 @@ decode_row(Bytes key, Bytes data, PermHistoryRecord *record)
 		   code_record(&c, record) && cursor_left(&c.cur) == 0;
 }
 
-/* All kinds have the same fields. */
+/* All kinds have the same fields, except for the last one. */
 static bool
 code_record(Codec *c, PermHistoryRecord *record)
 {
@@ -293,7 +292,9 @@ code_record(Codec *c, PermHistoryRecord *record)
 		   (uint64_t) change->until_s <= CLOCK_MAX_S &&
 		   codec_int(c, &change->max_bytes) && codec_bytes(c, &change->id) &&
 		   codec_bytes(c, &change->issuer) &&
-		   codec_flags(c, &change->is_truncated);
+		   codec_flags(c, &change->is_truncated) &&
+		   (change->kind != CHANGE_ATTRIBUTE ||
+			authattr_code_change(c, &change->attribute));
 }
 
 /* Build the key of a row in room. */

@@ -2,16 +2,14 @@
  * record.c
  *    Records of users and roles, for the tables and for snapshots.
  *
- *  user record := version u8, flags u8, credential revision u64,
- *      with flag 8: credential revision of the old password u64,
- *      phc bytes, number of roles varint,
- *      (role name bytes, with flag 2: until_s varint) ..., crc u32
+ *  user record := version u8, credential revision u64, phc bytes,
+ *      number of roles varint, (role name bytes, until_s varint) ...,
+ *      attributes, crc u32
  *  role record := version u8, number of permissions varint,
- *      (type varint, key bytes, range_end bytes) ..., crc u32
+ *      (type varint, key bytes, range_end bytes) ..., attributes, crc u32
  *
  *  bytes := length varint, that many bytes
- *  flags := 1 no password, 2 a role ends, 4 NOLOGIN, 8 a retained password,
- *      16 the placeholder of an external user (with 1 and 4, and no roles)
+ *  attributes := optional tagged fields; see common/authattr.c
  *
  * Role names are sorted, and permissions by (key, range_end); there are no
  * duplicates.
@@ -43,19 +41,9 @@
 #define CRC_BYTES 4
 #define CRC_CHUNK_BYTES (1u << 30)
 
-/* the least bytes that a role name and a permission take; bounds the arrays */
-#define ROLE_NAME_MIN_BYTES 2
+/* the least bytes that a membership and a permission take; bounds the arrays */
+#define MEMBERSHIP_MIN_BYTES 3
 #define PERM_MIN_BYTES 4
-
-enum
-{
-	USER_RECORD_NO_PASSWORD = 1,
-	USER_RECORD_HAS_ENDS = 2,
-	USER_RECORD_NO_LOGIN = 4,
-	USER_RECORD_HAS_OLD_REV = 8, /* likewise */
-	USER_RECORD_IS_EXTERNAL = 16,
-	USER_RECORD_ALL_FLAGS = 31
-};
 
 enum
 {
@@ -68,9 +56,9 @@ static uint32_t record_crc(Bytes name, Bytes body);
 static uint32_t crc_add(uint32_t crc, Bytes b);
 
 static void put_user(const UserParts *user, Buf *out);
-static bool get_user(Cursor *cur, UserParts *parts, bool *has_ends);
-static bool get_roles(Cursor *cur, Membership *roles, uint32_t n,
-					  bool has_ends);
+static void put_role(const RoleDef *role, const AuthAttrs *attrs, Buf *out);
+static bool user_is_consistent(const UserParts *user);
+static bool get_roles(Cursor *cur, Membership *roles, uint32_t n);
 static bool get_perms(Cursor *cur, RolePerm *perms, size_t n);
 static bool get_perm(Cursor *cur, RolePerm *perm);
 static bool get_count(Cursor *cur, size_t min_bytes, uint64_t max, uint64_t *n);
@@ -109,30 +97,22 @@ user_encode_def(const UserDef *user, Buf *out)
 			 out);
 }
 
+/* Append the record of a stored role. */
 void
 role_encode(const RoleEntry *role, Buf *out)
 {
 	MemContext *mcx = mcx_create(NULL, "role record");
 	const RoleDef def = role_def(role, mcx);
 
-	role_encode_def(&def, out);
+	put_role(&def, &role->attrs, out);
 	mcx_destroy(mcx);
 }
 
+/* Append the record of a role without attributes. */
 void
 role_encode_def(const RoleDef *role, Buf *out)
 {
-	size_t start = out->len;
-
-	buf_put_u8(out, AUTH_RECORD_VERSION);
-	buf_put_varint(out, role->nperms);
-	for (uint32_t i = 0; i < role->nperms; i++)
-	{
-		buf_put_varint(out, role->perms[i].perm_type);
-		buf_put_bytes(out, role->perms[i].range.begin);
-		buf_put_bytes(out, keyrange_wire_end(&role->perms[i].range));
-	}
-	authrecord_close(out, start, role->name);
+	put_role(role, &(AuthAttrs) {0}, out);
 }
 
 void
@@ -194,20 +174,14 @@ user_load(StoreVersion *draft, Bytes name, Bytes record)
 bool
 role_load(StoreVersion *draft, Bytes name, Bytes record)
 {
-	return role_load_partial(draft, name, record, NULL);
-}
-
-/* Unless rest is NULL, accept bytes after the permissions and return them. */
-bool
-role_load_partial(StoreVersion *draft, Bytes name, Bytes record, Bytes *rest)
-{
 	MemContext *mcx = mcx_create(NULL, "role record");
 	RoleDef def;
-	bool is_valid = role_decode(name, record, mcx, &def, rest) &&
+	AuthAttrs attrs;
+	bool is_valid = role_decode(name, record, mcx, &def, &attrs) &&
 					(draft == NULL || auth_role(draft, name) == NULL);
 
 	if (is_valid && draft != NULL)
-		cowtree_put(&draft->roles, &role_from_def(&def)->item);
+		cowtree_put(&draft->roles, &role_from_def(&def, attrs)->item);
 	mcx_destroy(mcx);
 	return is_valid;
 }
@@ -217,25 +191,23 @@ user_decode(Bytes name, Bytes record, MemContext *mcx, UserParts *parts)
 {
 	Cursor cur;
 	uint64_t nroles;
-	bool has_ends;
 
 	*parts = (UserParts) {.name = name};
 	if (!authrecord_open(name, record, &cur) ||
-		!get_user(&cur, parts, &has_ends) ||
-		!get_count(&cur, ROLE_NAME_MIN_BYTES, AUTH_MAX_USER_ROLES, &nroles))
-		return false;
-	if (parts->is_external &&
-		(!parts->no_login || !parts->no_password || nroles > 0))
+		!cursor_get_u64(&cur, &parts->cred_rev) ||
+		!get_bytes(&cur, AUTH_MAX_PHC_BYTES, &parts->phc) ||
+		!get_count(&cur, MEMBERSHIP_MIN_BYTES, AUTH_MAX_USER_ROLES, &nroles))
 		return false;
 	parts->roles = mcx_alloc(mcx, nroles * sizeof(*parts->roles) + 1);
 	parts->nroles = (uint32_t) nroles;
-	return get_roles(&cur, parts->roles, parts->nroles, has_ends) &&
-		   cursor_left(&cur) == 0;
+	return get_roles(&cur, parts->roles, parts->nroles) &&
+		   authattr_decode(&cur, ATTR_OF_USER, &parts->attrs) &&
+		   user_is_consistent(parts);
 }
 
 bool
 role_decode(Bytes name, Bytes record, MemContext *mcx, RoleDef *role,
-			Bytes *rest)
+			AuthAttrs *attrs)
 {
 	Cursor cur;
 	uint64_t nperms;
@@ -247,8 +219,7 @@ role_decode(Bytes name, Bytes record, MemContext *mcx, RoleDef *role,
 	array_reserve(mcx, role->perms, role->perms_cap, nperms);
 	role->nperms = (uint32_t) nperms;
 	return get_perms(&cur, role->perms, role->nperms) &&
-		   (rest != NULL ? cursor_get_raw(&cur, cursor_left(&cur), rest) :
-						   cursor_left(&cur) == 0);
+		   authattr_decode(&cur, ATTR_OF_ROLE, attrs);
 }
 
 /* ---- the frame ---- */
@@ -311,82 +282,72 @@ crc_add(uint32_t crc, Bytes b)
 
 /* ---- the fields ---- */
 
-/*
- * Append a user record.  Optional fields are written only when they are needed,
- * so that a user without them keeps its short record.
- */
+/* Append a user record. */
 static void
 put_user(const UserParts *user, Buf *out)
 {
 	size_t start = out->len;
-	uint8_t flags = (user->no_password ? USER_RECORD_NO_PASSWORD : 0) |
-					(user->no_login ? USER_RECORD_NO_LOGIN : 0) |
-					(user->is_external ? USER_RECORD_IS_EXTERNAL : 0) |
-					(user->old_cred_rev != 0 ? USER_RECORD_HAS_OLD_REV : 0);
 
-	for (uint32_t i = 0; i < user->nroles; i++)
-		flags |= user->roles[i].until_s != 0 ? USER_RECORD_HAS_ENDS : 0;
 	buf_put_u8(out, AUTH_RECORD_VERSION);
-	buf_put_u8(out, flags);
 	buf_put_u64(out, user->cred_rev);
-	if (user->old_cred_rev != 0)
-		buf_put_u64(out, user->old_cred_rev);
 	buf_put_bytes(out, user->phc);
 	buf_put_varint(out, user->nroles);
 	for (uint32_t i = 0; i < user->nroles; i++)
 	{
 		buf_put_bytes(out, user->roles[i].role);
-		if ((flags & USER_RECORD_HAS_ENDS) != 0)
-			buf_put_varint(out, (uint64_t) user->roles[i].until_s);
+		buf_put_varint(out, (uint64_t) user->roles[i].until_s);
 	}
+	authattr_encode(&user->attrs, ATTR_OF_USER, out);
 	authrecord_close(out, start, user->name);
 }
 
-/* Read all fields but the roles. */
-static bool
-get_user(Cursor *cur, UserParts *parts, bool *has_ends)
+/* Append a role record. */
+static void
+put_role(const RoleDef *role, const AuthAttrs *attrs, Buf *out)
 {
-	uint8_t flags;
+	size_t start = out->len;
 
-	if (!cursor_get_u8(cur, &flags) || (flags & ~USER_RECORD_ALL_FLAGS) != 0 ||
-		!cursor_get_u64(cur, &parts->cred_rev) || parts->cred_rev == 0)
-		return false;
-	if ((flags & USER_RECORD_HAS_OLD_REV) != 0 &&
-		(!cursor_get_u64(cur, &parts->old_cred_rev) ||
-		 parts->old_cred_rev == 0 || parts->old_cred_rev >= parts->cred_rev))
-		return false;
-	if (!get_bytes(cur, AUTH_MAX_PHC_BYTES, &parts->phc))
-		return false;
-	parts->no_login = (flags & USER_RECORD_NO_LOGIN) != 0;
-	parts->is_external = (flags & USER_RECORD_IS_EXTERNAL) != 0;
-	*has_ends = (flags & USER_RECORD_HAS_ENDS) != 0;
-	parts->no_password = (flags & USER_RECORD_NO_PASSWORD) != 0;
-	return !parts->no_password || parts->phc.len == 0;
+	buf_put_u8(out, AUTH_RECORD_VERSION);
+	buf_put_varint(out, role->nperms);
+	for (uint32_t i = 0; i < role->nperms; i++)
+	{
+		buf_put_varint(out, role->perms[i].perm_type);
+		buf_put_bytes(out, role->perms[i].range.begin);
+		buf_put_bytes(out, keyrange_wire_end(&role->perms[i].range));
+	}
+	authattr_encode(attrs, ATTR_OF_ROLE, out);
+	authrecord_close(out, start, role->name);
 }
 
-/*
- * Read n memberships, whose names must be strictly ascending.  If has_ends is
- * set, at least one must have an expiry time.
- */
+/* Do a user's fields agree with each other?  This also excludes cred_rev 0. */
 static bool
-get_roles(Cursor *cur, Membership *roles, uint32_t n, bool has_ends)
+user_is_consistent(const UserParts *user)
 {
-	bool has_found_end = false;
+	const AuthAttrs *attrs = &user->attrs;
 
+	if (attrs->is_external &&
+		(!attrs->no_login || !attrs->no_password || user->nroles > 0))
+		return false;
+	return attrs->old_cred_rev < user->cred_rev &&
+		   (!attrs->no_password || user->phc.len == 0);
+}
+
+/* Read n memberships, whose names must be strictly ascending. */
+static bool
+get_roles(Cursor *cur, Membership *roles, uint32_t n)
+{
 	for (uint32_t i = 0; i < n; i++)
 	{
-		uint64_t until_s = 0;
+		uint64_t until_s;
 
 		if (!get_bytes(cur, AUTH_MAX_NAME_BYTES, &roles[i].role) ||
 			!name_is_valid(roles[i].role) ||
 			(i > 0 && bytes_compare(roles[i - 1].role, roles[i].role) >= 0) ||
-			(has_ends && !cursor_get_short_varint(cur, &until_s)) ||
-			until_s > CLOCK_MAX_S)
+			!cursor_get_short_varint(cur, &until_s) || until_s > CLOCK_MAX_S)
 			return false;
 		roles[i].until_s = (int64_t) until_s;
-		has_found_end |= until_s != 0;
 	}
-	return has_found_end == has_ends;
+	return true;
 }
 
 /* Read n permissions, which must be in ascending order. */

@@ -32,8 +32,9 @@ token_is_valid(const StoreVersion *v, const Identity *identity,
 	if (depends_on_password(identity))
 		return user_accepts_revision(stored, identity->cred_rev);
 	if (identity->kind == IDENTITY_TOKEN)
-		return stored != NULL && !stored->no_login;
-	if (identity->kind == IDENTITY_CN && stored != NULL && stored->no_login)
+		return stored != NULL && !stored->attrs.no_login;
+	if (identity->kind == IDENTITY_CN && stored != NULL &&
+		stored->attrs.no_login)
 		return false;
 	/* a name means one user, and a stored user may have got it since */
 	if (identity->kind == IDENTITY_MODULE)

@@ -92,7 +92,7 @@ permmodel_load(const StoreVersion *v, MemContext *mcx)
 	{
 		const UserEntry *user = container_of(item, UserEntry, item);
 
-		if (!user->is_external)
+		if (!user->attrs.is_external)
 			model.users[model.nusers++] = user_def(user, mcx);
 	}
 	return model;
@@ -321,7 +321,7 @@ run_part(PermModel *m, const PermPart *part)
 {
 	const UserEntry *user = m->v != NULL ? auth_user(m->v, part->user) : NULL;
 
-	if (user != NULL && user->is_external)
+	if (user != NULL && user->attrs.is_external)
 		return ERR_USER_IS_EXTERNAL;
 	switch (part->kind)
 	{

@@ -90,7 +90,7 @@ list_stored_user(Lister *l, const UserEntry *user)
 {
 	const UserDef def = user_def(user, l->mcx);
 
-	if (user->is_external)
+	if (user->attrs.is_external)
 		return;
 	for (uint32_t i = 0; i < def.nroles; i++)
 	{
@@ -101,8 +101,9 @@ list_stored_user(Lister *l, const UserEntry *user)
 				l, (AccessPath) {.role = held->role, .until_s = held->until_s});
 	}
 	add_policy(l);
-	end_subject(l, user->no_login ? SUBJECT_DISABLED_USER : SUBJECT_STORED_USER,
-				def.name);
+	end_subject(
+		l, user->attrs.no_login ? SUBJECT_DISABLED_USER : SUBJECT_STORED_USER,
+		def.name);
 }
 
 /* The record also knows the users that a module of another member has named. */

@@ -4,8 +4,9 @@
  *
  * All replicated state is written by log operations.  So the list is made from
  * logoplist.h: losses_of() names what etcd loses of each kind's effects, and a
- * new kind does not compile until it is there.  New state in an existing kind
- * needs a new data format, which the assertion below stops.
+ * new kind does not compile until it is there.  The same holds for the
+ * attributes of users and roles.  Other new state in an existing kind needs a
+ * new data format, which the assertion below stops.
  */
 #include "server.h"
 
@@ -46,6 +47,7 @@ typedef struct Listing
 } Listing;
 
 static unsigned losses_of(LogOpKind kind);
+static unsigned losses_of_attribute(AuthAttr attr);
 #define ETCDLOSS(symbol, opens, list, title) static void list(const Listing *l);
 #include "backup/etcdlosslist.h"
 #undef ETCDLOSS
@@ -73,6 +75,8 @@ etcdloss_list(const SnapFile *file, EtcdLossFn report, void *arg)
 #define LOGOP(symbol, ...) all |= losses_of(symbol);
 #include "common/logoplist.h"
 #undef LOGOP
+	AUTHATTR_FOREACH (attr)
+		all |= losses_of_attribute(attr);
 	Assert(all == (1u << ETCDLOSS_COUNT) - 1);
 	for (l.loss = 0; l.loss < ETCDLOSS_COUNT; l.loss++)
 	{
@@ -121,10 +125,9 @@ losses_of(LogOpKind kind)
 		case LOGOP_USER_GRANT_ROLE:
 		case LOGOP_USER_REHASH:
 		case LOGOP_FOLLOW_AUTH:
-			return LOSSES_OF_DEFINITIONS;
 		case LOGOP_USER_CHANGE_PASSWORD:
 		case LOGOP_USER_ALTER:
-			return LOSSES_OF_DEFINITIONS | LOSS(OLD_PASSWORDS) | LOSS(NOLOGIN);
+			return LOSSES_OF_DEFINITIONS;
 		case LOGOP_USER_GRANT_ROLE_UNTIL:
 		case LOGOP_PERMISSIONS:
 		case LOGOP_STATEMENT:
@@ -157,6 +160,24 @@ losses_of(LogOpKind kind)
 		case LOGOP_QUOTA_REACHED:
 		case LOGOP_CORRUPT_CHECK:
 		case LOGOP_FORMAT:
+			break;
+	}
+	return 0;
+}
+
+/* The same for an attribute of a user or role. */
+static unsigned
+losses_of_attribute(AuthAttr attr)
+{
+	switch (attr)
+	{
+		case AUTHATTR_NO_LOGIN:
+		case AUTHATTR_IS_EXTERNAL:
+			return LOSS(NOLOGIN);
+		case AUTHATTR_OLD_CRED_REV:
+			return LOSS(OLD_PASSWORDS);
+		/* etcd has it too */
+		case AUTHATTR_NO_PASSWORD:
 			break;
 	}
 	return 0;
@@ -212,7 +233,7 @@ list_nologin(const Listing *l)
 {
 	FOREACH_USER (user, l)
 	{
-		if (user->no_login)
+		if (user->attrs.no_login)
 			say(l, "user %s has NOLOGIN, and loses the password and all roles",
 				name_of(l, &user->item));
 	}
@@ -245,7 +266,7 @@ list_old_passwords(const Listing *l)
 {
 	FOREACH_USER (user, l)
 	{
-		if (is_exported(user) && user->old_cred_rev != 0)
+		if (is_exported(user) && user->attrs.old_cred_rev != 0)
 			say(l, "user %s loses the retained old password",
 				name_of(l, &user->item));
 	}
@@ -312,7 +333,7 @@ list_records(const Listing *l)
 static bool
 is_exported(const UserEntry *user)
 {
-	return !user->no_login && utf8_is_valid(cowitem_key(&user->item));
+	return !user->attrs.no_login && utf8_is_valid(cowitem_key(&user->item));
 }
 
 /* The quoted name of a user or role, or a quoted prefix. */

@@ -67,15 +67,15 @@ exportauth_user(const StoreVersion *v, const UserEntry *user, Bytes phc,
 		return false;
 	pbwire_put_bytes(out, ETCD_USER_NAME, name);
 	pbwire_put_bytes(out, ETCD_USER_HASH,
-					 user->no_login ? BYTES_EMPTY : exportauth_hash(phc));
-	for (uint32_t i = 0; !user->no_login && role_names_next(&cursor, &role);
-		 i++)
+					 user->attrs.no_login ? BYTES_EMPTY : exportauth_hash(phc));
+	for (uint32_t i = 0;
+		 !user->attrs.no_login && role_names_next(&cursor, &role); i++)
 	{
 		/* in etcd a temporary role would never expire */
 		if (is_role_for_etcd(v, role) && user_role_until_s(user, i) == 0)
 			pbwire_put_bytes(out, ETCD_USER_ROLE, role);
 	}
-	pbwire_put_uint(&options, ETCD_OPTION_NO_PASSWORD, user->no_password);
+	pbwire_put_uint(&options, ETCD_OPTION_NO_PASSWORD, user->attrs.no_password);
 	put_message(out, ETCD_USER_OPTIONS, &options);
 	buf_free(&options);
 	return true;

@@ -12,6 +12,13 @@
  *           of an encrypted file may have no MAC
  *  6 and 7  storage limits belong to roles, and follow their permissions:
  *           (prefix bytes, max_bytes varint) ...
+ *  6 and 7  a user has flags instead of attributes:
+ *           version u8, flags u8, credential revision u64,
+ *           with OLD_HAS_OLD_REV: that of the retained password u64, phc bytes,
+ *           number of roles varint,
+ *           (role name bytes, with OLD_HAS_ENDS: until_s varint) ..., crc u32
+ *  6 and 7  the history has two kinds, for NOLOGIN and LOGIN, in the place of
+ *           CHANGE_ATTRIBUTE
  *
  * regress/t/recovery/earlier_releases.t restores files that 2.0.0 has written.
  */
@@ -23,6 +30,7 @@
 
 /* this layer and below */
 #include "authstore/authstore.h"
+#include "authstore/permhistory.h"
 #include "common/dataformat.h"
 #include "snapconvert.h"
 #include "state/lease/lease.h"
@@ -31,10 +39,29 @@
 
 #define OLD_LEASE_RECORD_VERSION 1
 #define OLD_SNAP_TIME_HORIZON 12
+#define OLD_CHANGE_NOLOGIN 14
+#define OLD_CHANGE_LOGIN 15
+
+/* the flags of a user */
+enum
+{
+	OLD_NO_PASSWORD = 1,
+	OLD_HAS_ENDS = 2,
+	OLD_NO_LOGIN = 4,
+	OLD_HAS_OLD_REV = 8,
+	OLD_ALL_FLAGS = 15
+};
+
+static_assert(CHANGE_ATTRIBUTE == OLD_CHANGE_NOLOGIN, "see load_old_change()");
 
 static bool load_horizon(const SnapRecord *record, int64_t *revision);
 static bool load_old_lease(StoreVersion *state, const SnapRecord *record);
+static bool load_old_user(StoreVersion *state, const SnapRecord *record);
+static bool convert_user(Cursor *cur, Buf *row);
+static const char *load_old_change(StoreVersion *state,
+								   const SnapRecord *record);
 static bool load_old_role(StoreVersion *state, const SnapRecord *record);
+static bool skip_permissions(Cursor *cur);
 static void convert_limit(StoreVersion *state, Bytes role, Bytes prefix,
 						  int64_t max_bytes);
 static void report_limits(const StoreVersion *state);
@@ -56,6 +83,10 @@ snapconvert_load_record(StoreVersion *state, int64_t *horizon_rev,
 		return load_old_lease(state, record) ? NULL : "a lease is malformed";
 	if (state->format <= 7 && record->table == SNAP_ROLES)
 		return load_old_role(state, record) ? NULL : "a role is malformed";
+	if (state->format <= 7 && record->table == SNAP_USERS)
+		return load_old_user(state, record) ? NULL : "a user is malformed";
+	if (state->format <= 7 && record->table == SNAP_PERM_HISTORY)
+		return load_old_change(state, record);
 	return snapshot_load_record(state, record);
 }
 
@@ -133,15 +164,108 @@ load_old_lease(StoreVersion *state, const SnapRecord *record)
 	return is_valid;
 }
 
+/* Load a user.  user_load() validates the converted fields. */
+static bool
+load_old_user(StoreVersion *state, const SnapRecord *record)
+{
+	Cursor cur;
+	Buf row = {0};
+	bool is_valid = authrecord_open(record->key, record->value, &cur) &&
+					convert_user(&cur, &row);
+
+	if (is_valid)
+	{
+		authrecord_close(&row, 0, record->key);
+		is_valid = user_load(state, record->key, buf_bytes(&row));
+	}
+	buf_free(&row);
+	return is_valid;
+}
+
+/* Append a user's new record without its checksum.  False if malformed. */
+static bool
+convert_user(Cursor *cur, Buf *row)
+{
+	AuthAttrs attrs = {0};
+	uint8_t flags;
+	uint64_t cred_rev;
+	uint64_t nroles;
+	Bytes phc;
+
+	if (!cursor_get_u8(cur, &flags) || (flags & ~OLD_ALL_FLAGS) != 0 ||
+		!cursor_get_u64(cur, &cred_rev) ||
+		((flags & OLD_HAS_OLD_REV) != 0 &&
+		 !cursor_get_u64(cur, &attrs.old_cred_rev)) ||
+		!cursor_get_bytes(cur, &phc) || !cursor_get_short_varint(cur, &nroles))
+		return false;
+	buf_put_u8(row, AUTH_RECORD_VERSION);
+	buf_put_u64(row, cred_rev);
+	buf_put_bytes(row, phc);
+	buf_put_varint(row, nroles);
+	for (uint64_t i = 0; i < nroles; i++)
+	{
+		Bytes role;
+		uint64_t until_s = 0;
+
+		if (!cursor_get_bytes(cur, &role) ||
+			((flags & OLD_HAS_ENDS) != 0 &&
+			 !cursor_get_short_varint(cur, &until_s)))
+			return false;
+		buf_put_bytes(row, role);
+		buf_put_varint(row, until_s);
+	}
+	attrs.no_password = (flags & OLD_NO_PASSWORD) != 0;
+	attrs.no_login = (flags & OLD_NO_LOGIN) != 0;
+	authattr_encode(&attrs, ATTR_OF_USER, row);
+	return cursor_left(cur) == 0;
+}
+
+/* Load a row of the permission history.  Returns NULL, or why it is invalid. */
+static const char *
+load_old_change(StoreVersion *state, const SnapRecord *record)
+{
+	Codec c = codec_decoder(record->value, NULL);
+	Attribution attribution = {0};
+	uint8_t version;
+	uint8_t kind;
+	Buf row = {0};
+	const char *problem;
+
+	if (!cursor_get_u8(&c.cur, &version) ||
+		!attribution_code(&c, &attribution) || !cursor_get_u8(&c.cur, &kind))
+		return "a change of permissions is malformed";
+	buf_append(&row, record->value.data,
+			   record->value.len - cursor_left(&c.cur) - sizeof(kind));
+	buf_put_u8(&row, kind >= OLD_CHANGE_LOGIN ? kind - 1 : kind);
+	buf_append(&row, c.cur.pos, cursor_left(&c.cur));
+	if (kind == OLD_CHANGE_NOLOGIN || kind == OLD_CHANGE_LOGIN)
+	{
+		AuthAttrChange change = {AUTHATTR_NO_LOGIN, kind == OLD_CHANGE_NOLOGIN};
+
+		(void) authattr_code_change(&(Codec) {.out = &row}, &change);
+	}
+	problem = permhistory_load(state, record->key, buf_bytes(&row));
+	buf_free(&row);
+	return problem;
+}
+
 /* Load a role, and move its limits to their prefixes. */
 static bool
 load_old_role(StoreVersion *state, const SnapRecord *record)
 {
-	Bytes limits;
+	Cursor cur;
+	Buf row = {0};
+	bool is_valid;
 
-	if (!role_load_partial(state, record->key, record->value, &limits))
+	if (!authrecord_open(record->key, record->value, &cur) ||
+		!skip_permissions(&cur))
 		return false;
-	for (Cursor cur = cursor_make(limits); cursor_left(&cur) > 0;)
+	buf_append(&row, record->value.data,
+			   (size_t) (cur.pos - record->value.data));
+	authrecord_close(&row, 0, record->key);
+	is_valid = role_load(state, record->key, buf_bytes(&row));
+	buf_free(&row);
+	while (is_valid && cursor_left(&cur) > 0)
 	{
 		Bytes prefix;
 		uint64_t max_bytes;
@@ -151,7 +275,22 @@ load_old_role(StoreVersion *state, const SnapRecord *record)
 			return false;
 		convert_limit(state, record->key, prefix, (int64_t) max_bytes);
 	}
-	return true;
+	return is_valid;
+}
+
+/* Move past the permissions of a role.  False if the record ends early. */
+static bool
+skip_permissions(Cursor *cur)
+{
+	uint64_t n = 0;
+	uint64_t type;
+	Bytes key;
+	bool is_valid = cursor_get_short_varint(cur, &n);
+
+	while (is_valid && n-- > 0)
+		is_valid = cursor_get_short_varint(cur, &type) &&
+				   cursor_get_bytes(cur, &key) && cursor_get_bytes(cur, &key);
+	return is_valid;
 }
 
 /*
@@ -205,10 +344,11 @@ date_retained_passwords(StoreVersion *state)
 	{
 		UserEntry *user = (UserEntry *) container_of(item, UserEntry, item);
 
-		if (user->old_until_s == 0 || user->old_cred_rev != 0)
+		if (user->old_until_s == 0 || user->attrs.old_cred_rev != 0)
 			continue;
 		/* of the two numbers, only the auth revision has been validated */
-		user->old_cred_rev = size_min(user->cred_rev, state->auth_revision);
+		user->attrs.old_cred_rev =
+			size_min(user->cred_rev, state->auth_revision);
 		user->cred_rev = ++state->auth_revision;
 	}
 }

@@ -120,8 +120,8 @@ describe_user(const UserEntry *user, MemContext *mcx)
 {
 	PolicyUser described = {
 		.name = cowitem_key(&user->item),
-		.can_login = !user->no_login,
-		.has_password = user->phc_len > 0 && !user->no_password,
+		.can_login = !user->attrs.no_login,
+		.has_password = user->phc_len > 0 && !user->attrs.no_password,
 		.survives_import = auth_import_keeps(user),
 	};
 	RoleNameCursor roles = user_roles(user);

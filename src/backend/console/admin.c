@@ -305,13 +305,13 @@ alter_user(Planner *p)
 	static const UserAction actions[] = {
 		[USER_CLAUSE_RETAIN] = USER_RETAIN_PASSWORD,
 		[USER_CLAUSE_DISCARD] = USER_DISCARD_PASSWORD,
-		[USER_CLAUSE_NOLOGIN] = USER_NOLOGIN,
-		[USER_CLAUSE_LOGIN] = USER_LOGIN,
+		[USER_CLAUSE_ATTRIBUTE] = USER_SET_ATTRIBUTE,
 	};
 	const Statement *s = p->statement;
 	LogOp op = {.kind = LOGOP_USER_ALTER,
 				.user.name = bytes_from_cstr(s->names[0]),
 				.user.action = actions[s->user_clause],
+				.user.attribute = s->attribute,
 				.user.is_forced = s->is_forced};
 
 	if (s->has_password && p->is_admin && has_no_password(s->names[0]))
@@ -325,7 +325,7 @@ alter_user(Planner *p)
 			"Recreate the user with DROP USER and CREATE USER ... PASSWORD, adding IN ROLE for the roles.");
 		return false;
 	}
-	if (s->user_clause == USER_CLAUSE_NOLOGIN && p->is_admin &&
+	if (logop_changes_login(&op) && s->attribute.value != 0 && p->is_admin &&
 		!check_user_to_disable(p, op.user.name))
 		return false;
 	if (s->user_clause == USER_CLAUSE_NONE)
@@ -387,7 +387,7 @@ static bool
 has_no_password(const char *name)
 {
 	const UserEntry *user = auth_user(store_pin(), bytes_from_cstr(name));
-	bool has_none = user != NULL && user->no_password;
+	bool has_none = user != NULL && user->attrs.no_password;
 
 	store_unpin();
 	return has_none;

@@ -7,6 +7,9 @@
  */
 #include "server.h"
 
+/* system */
+#include <ctype.h>
+
 /* this layer and below */
 #include "common/certid.h"
 #include "common/keytext.h"
@@ -30,8 +33,7 @@ static const char *const templates[] = {
 	[CHANGE_RETAIN_PASSWORD] =
 		"ALTER USER $u PASSWORD <hidden> RETAIN CURRENT PASSWORD UNTIL '$t'",
 	[CHANGE_DISCARD_PASSWORD] = "ALTER USER $u DISCARD OLD PASSWORD",
-	[CHANGE_NOLOGIN] = "ALTER USER $u NOLOGIN",
-	[CHANGE_LOGIN] = "ALTER USER $u LOGIN",
+	[CHANGE_ATTRIBUTE] = "ALTER $o $c$v",
 	[CHANGE_REVOKE_TOKEN] = "REVOKE TOKEN '$x'",
 	[CHANGE_REVOKE_CERTIFICATE] = "REVOKE CERTIFICATE SERIAL $n ISSUER $s",
 	[CHANGE_REINSTATE_CERTIFICATE] =
@@ -75,6 +77,17 @@ changetext_statement(MemContext *mcx, const AuthChange *change)
 	return (const char *) text.data;
 }
 
+/* The keywords of ALTER for a change that a statement can make, in mcx. */
+const char *
+changetext_clause(MemContext *mcx, const AuthAttrChange *change)
+{
+	char *clause = mcx_printf(mcx, "%s", authattr_clause(change));
+
+	for (char *c = clause; *c != '\0'; c++)
+		*c = (char) toupper((unsigned char) *c);
+	return clause;
+}
+
 /* The text for one placeholder of a template. */
 static const char *
 field_text(MemContext *mcx, const AuthChange *change, char letter)
@@ -85,6 +98,17 @@ field_text(MemContext *mcx, const AuthChange *change, char letter)
 			return name_text(mcx, change->user);
 		case 'r':
 			return name_text(mcx, change->role);
+		case 'o':
+			return change->role.len > 0 ?
+					   mcx_printf(mcx, "ROLE %s",
+								  name_text(mcx, change->role)) :
+					   mcx_printf(mcx, "USER %s", name_text(mcx, change->user));
+		case 'c':
+			return changetext_clause(mcx, &change->attribute);
+		case 'v':
+			return authattr_argument(&change->attribute) == 0 ?
+					   "" :
+					   mcx_printf(mcx, " %" PRIu64, change->attribute.value);
 		case 'a':
 			return reportrows_access(change->access);
 		case 'k':

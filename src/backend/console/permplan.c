@@ -25,8 +25,6 @@
 #include "permplan.h"
 
 #define PLAN_ID_BYTES 16
-#define NOTICE_NOLOGIN \
-	"some users have NOLOGIN, which a file of permissions neither sets nor removes"
 
 typedef struct Plan
 {
@@ -40,6 +38,11 @@ typedef struct Plan
 	const char *id; /* hexadecimal; NULL: nothing changes */
 } Plan;
 
+static const char *describe_attributes(const StoreVersion *v,
+									   const PermBatch *dumped, bool is_whole,
+									   MemContext *mcx);
+static bool has_attribute(const StoreVersion *v, const PermBatch *dumped,
+						  bool is_whole, AuthAttr attr);
 static bool make_plan(const StoreVersion *v, const Statement *s,
 					  MemContext *mcx, Plan *plan, ConsoleError *error);
 static void find_held_drops(Plan *plan, MemContext *mcx);
@@ -77,8 +80,6 @@ permplan_dump(const StoreVersion *v, const Statement *s, Report *report)
 			like_matches(pattern, all.roles[i].name, NULL))
 			changes.roles[changes.nroles++] = all.roles[i];
 	}
-	if (is_whole && all.nusers < v->users.nitems)
-		report->notice = NOTICE_NOLOGIN;
 	for (uint32_t i = 0; i < all.nusers; i++)
 	{
 		UserDef user = all.users[i];
@@ -91,12 +92,9 @@ permplan_dump(const StoreVersion *v, const Statement *s, Report *report)
 				user.roles[user.nroles++] = user.roles[j];
 		}
 		if (reportrows_can_quote(user.name) && (is_whole || user.nroles > 0))
-		{
 			changes.users[changes.nusers++] = user;
-			if (auth_user(v, user.name)->no_login)
-				report->notice = NOTICE_NOLOGIN;
-		}
 	}
+	report->notice = describe_attributes(v, &changes, is_whole, report->mcx);
 	write_changes(&before, &changes, report);
 }
 
@@ -166,6 +164,51 @@ permplan_make_entry(const StoreVersion *v, const Statement *s, MemContext *mcx,
 	}
 	*op = plan.op;
 	return true;
+}
+
+/* A notice in mcx about the attributes that a dump leaves out, or NULL. */
+static const char *
+describe_attributes(const StoreVersion *v, const PermBatch *dumped,
+					bool is_whole, MemContext *mcx)
+{
+	Buf text = {.mcx = mcx};
+
+	AUTHATTR_FOREACH (attr)
+	{
+		const AuthAttrInfo *info = authattr_info(attr);
+
+		if (info->set != NULL && has_attribute(v, dumped, is_whole, attr))
+			buf_printf(&text, "%ssome %s have %s", text.len > 0 ? " and " : "",
+					   info->owner == ATTR_OF_ROLE ? "roles" : "users",
+					   changetext_clause(mcx, &(AuthAttrChange) {attr, 1}));
+	}
+	if (text.len == 0)
+		return NULL;
+	buf_printf(&text, ", which a file of permissions neither sets nor removes");
+	return mcx_strndup(mcx, text.data, text.len);
+}
+
+/*
+ * Does a dumped role or user have the attribute?  A whole dump also stands for
+ * the disabled external users, although it does not list them.
+ */
+static bool
+has_attribute(const StoreVersion *v, const PermBatch *dumped, bool is_whole,
+			  AuthAttr attr)
+{
+	COWTREE_FOREACH (item, &v->roles)
+	{
+		if (container_of(item, RoleEntry, item)->attrs.values[attr] != 0 &&
+			permbatch_sets_role(dumped, cowitem_key(item)))
+			return true;
+	}
+	COWTREE_FOREACH (item, &v->users)
+	{
+		if (container_of(item, UserEntry, item)->attrs.values[attr] != 0 &&
+			(is_whole || permbatch_sets_user(dumped, cowitem_key(item))))
+			return true;
+	}
+	return false;
 }
 
 /*

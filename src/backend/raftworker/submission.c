@@ -632,7 +632,7 @@ check_format(void)
 	const StoreVersion *v = store_pin();
 	ErrCode error = ERR_NONE;
 
-	if (logop_format(me.op.kind) > v->format)
+	if (logop_format(&me.op) > v->format)
 		error = ERR_NEEDS_FORMAT;
 	else if (me.op.kind == LOGOP_FORMAT)
 		error = format_check_proposal(v, &me.op.format);

@@ -137,13 +137,13 @@ request_propose(Request *req, LogOp *op, ReqCompletionFn on_completion)
 		return request_fail(req, error);
 	format = store_pin()->format;
 	store_unpin();
-	if (logop_format(op->kind) > format)
+	if (logop_format(op) > format)
 		return request_fail_text(
 			req, ERR_NEEDS_FORMAT, -1,
 			"claviger: this needs data format %" PRIu32
 			", and the cluster has format %" PRIu32
 			"; upgrade all members and run FINALIZE UPGRADE",
-			logop_format(op->kind), format);
+			logop_format(op), format);
 	op->identity = authbarrier_proposer(req);
 	if (op->kind == LOGOP_LEASE_GRANT && op->identity.user.len > 0)
 	{

@@ -65,6 +65,7 @@ static int dump_record(void *arg, const SnapRecord *record);
 static void dump_auth(const StoreVersion *state, const SnapRecord *record);
 static void dump_role(const RoleEntry *role);
 static void dump_user(const UserEntry *user, bool shows_hash);
+static void dump_attributes(const AuthAttrs *attrs);
 static void dump_lease(const SnapRecord *record);
 static void dump_key(const SnapFile *file, const SnapRecord *record);
 static void put_text(const char *name, Bytes text);
@@ -337,6 +338,7 @@ dump_role(const RoleEntry *role)
 		is_first = false;
 	}
 	printf("]");
+	dump_attributes(&role->attrs);
 }
 
 static void
@@ -345,13 +347,14 @@ dump_user(const UserEntry *user, bool shows_hash)
 	RoleNameCursor cursor = user_roles(user);
 	uint8_t text[AUTH_MAX_PHC_BYTES];
 	Bytes phc = user_phc(user, text);
+	AuthAttrs attrs = user->attrs;
 	Bytes role;
 	bool is_first = true;
 
 	put_text("name", cowitem_key(&user->item));
 	printf(",\"credential_revision\":%" PRIu64 ",\"no_password\":%s"
 		   ",\"has_password\":%s,\"roles\":[",
-		   user->cred_rev, user->no_password ? "true" : "false",
+		   user->cred_rev, user->attrs.no_password ? "true" : "false",
 		   phc.len > 0 ? "true" : "false");
 	while (role_names_next(&cursor, &role))
 	{
@@ -364,14 +367,32 @@ dump_user(const UserEntry *user, bool shows_hash)
 	for (uint32_t i = 0; user->first_end_s != 0 && i < user->nroles; i++)
 		printf("%s%" PRId64 "%s", i == 0 ? ",\"roles_until\":[" : ",",
 			   user_role_until_s(user, i), i + 1 == user->nroles ? "]" : "");
-	if (user->no_login)
-		printf(",\"no_login\":true");
-	if (user->is_external)
+	/* these have another form in a dump */
+	attrs.no_password = attrs.is_external = attrs.old_cred_rev = 0;
+	dump_attributes(&attrs);
+	if (user->attrs.is_external)
 		printf(",\"external\":true");
-	if (user->old_cred_rev != 0)
+	if (user->attrs.old_cred_rev != 0)
 		printf(",\"old_password_until\":%" PRId64, user->old_until_s);
 	if (shows_hash && phc.len > 0)
 		put_text("password_hash", passwordpair_split(phc).current);
+}
+
+/* Print a member for each attribute that is set. */
+static void
+dump_attributes(const AuthAttrs *attrs)
+{
+	AUTHATTR_FOREACH (attr)
+	{
+		const AuthAttrInfo *info = authattr_info(attr);
+
+		if (attrs->values[attr] == 0)
+			continue;
+		if (info->max == 1)
+			printf(",\"%s\":true", info->field);
+		else
+			printf(",\"%s\":%" PRIu64, info->field, attrs->values[attr]);
+	}
 }
 
 static void

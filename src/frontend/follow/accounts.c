@@ -170,7 +170,8 @@ encode_passwords(const StoreVersion *etcd, Buf *out)
 	{
 		const UserEntry *user = container_of(item, UserEntry, item);
 		uint8_t phc[AUTH_MAX_PHC_BYTES];
-		FollowPassword password = {user_phc(user, phc), user->no_password};
+		FollowPassword password = {user_phc(user, phc),
+								   user->attrs.no_password};
 
 		(void) followop_code_password(&(Codec) {.out = out}, &password);
 	}

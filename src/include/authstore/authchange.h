@@ -27,8 +27,7 @@ typedef enum AuthChangeKind
 	CHANGE_NO_PASSWORD,			  /* user */
 	CHANGE_RETAIN_PASSWORD,		  /* user, until_s */
 	CHANGE_DISCARD_PASSWORD,	  /* user */
-	CHANGE_NOLOGIN,				  /* user */
-	CHANGE_LOGIN,				  /* user */
+	CHANGE_ATTRIBUTE,			  /* user or role, attribute */
 	CHANGE_REVOKE_TOKEN,		  /* id is its fingerprint */
 	CHANGE_REVOKE_CERTIFICATE,	  /* issuer; id is the serial number */
 	CHANGE_REINSTATE_CERTIFICATE, /* the same */
@@ -50,6 +49,7 @@ typedef struct AuthChange
 	int64_t max_bytes; /* negative: the limit is removed */
 	Bytes id;
 	Bytes issuer;
+	AuthAttrChange attribute;
 	bool is_truncated; /* the history has kept only the start of keys or id */
 } AuthChange;
 

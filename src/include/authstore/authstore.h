@@ -64,7 +64,7 @@ typedef struct UserEntry
 	CowItem item;			/* the name */
 	uint64_t change_number; /* readpermlog_number(); 0: loaded at the start */
 	uint64_t cred_rev;
-	uint64_t old_cred_rev; /* of the old password; 0: there is none */
+	AuthAttrs attrs;
 	/* when the old password expires; 0: there is none; CLOCK_MAX_S: never */
 	int64_t old_until_s;
 	int64_t
@@ -78,14 +78,7 @@ typedef struct UserEntry
 	uint32_t phc_len;	   /* 0: no password can match */
 	uint32_t roles_offset; /* up to the end of the item, nroles times: u32
 							  length, bytes; sorted */
-	bool no_password;
-	bool no_login; /* ALTER USER ... NOLOGIN: all credentials are refused */
-	bool is_admin; /* holds the role root */
-	/*
-	 * The entry is a placeholder that disables an external user, whose roles
-	 * come from a module.  It has no_login, no_password and no roles.
-	 */
-	bool is_external;
+	bool is_admin;		   /* holds the role root */
 	/*
 	 * what stands before the salt, such as "$argon2id$v=19$m=65536,t=3,p=1";
 	 * may be cut
@@ -104,6 +97,7 @@ typedef struct RoleEntry
 {
 	CowItem item;			/* the name */
 	uint64_t change_number; /* as in a UserEntry */
+	AuthAttrs attrs;
 	uint32_t size;
 	CowTree perms;	   /* PermEntry, by (key, range_end) */
 	IntervalTree read; /* intervals that may be read */
@@ -116,7 +110,11 @@ typedef struct RolePerm
 	KeyRange range;
 } RolePerm;
 
-/* A role outside the store, in arrays that may grow (lib/array.h). */
+/*
+ * The permissions of a role outside the store, in arrays that may grow
+ * (lib/array.h).  Files, statements and imports produce such definitions.  A
+ * definition has no attributes: storing it keeps those of the stored role.
+ */
 typedef struct RoleDef
 {
 	Bytes name;
@@ -152,7 +150,7 @@ auth_stored_user(const StoreVersion *v, Bytes name)
 {
 	const UserEntry *user = auth_user(v, name);
 
-	return user != NULL && user->is_external ? NULL : user;
+	return user != NULL && user->attrs.is_external ? NULL : user;
 }
 
 /* Are tokens with this credential revision valid?  user may be NULL. */
@@ -341,9 +339,11 @@ extern void role_encode(const RoleEntry *role, Buf *out);
  */
 extern bool user_load(StoreVersion *draft, Bytes name, Bytes record);
 extern bool role_load(StoreVersion *draft, Bytes name, Bytes record);
-/* For the conversion of old snapshots: *rest gets any further fields. */
-extern bool role_load_partial(StoreVersion *draft, Bytes name, Bytes record,
-							  Bytes *rest);
+
+/* the frame of these records and others: version, fields, checksum */
+#define AUTH_RECORD_VERSION 1
+extern void authrecord_close(Buf *out, size_t start, Bytes name);
+extern bool authrecord_open(Bytes name, Bytes record, Cursor *cur);
 
 /*
  * Thread: loader.  Put a record of the table "auth" into the draft: whether

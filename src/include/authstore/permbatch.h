@@ -37,6 +37,7 @@ permbatch_is_empty(const PermBatch *changes)
 }
 
 extern bool permbatch_sets_role(const PermBatch *changes, Bytes name);
+extern bool permbatch_sets_user(const PermBatch *changes, Bytes name);
 
 /*
  * SHA-256 of all roles, and of all users with their roles.  Passwords and

@@ -11,5 +11,7 @@
  * bytes. */
 extern const char *changetext_statement(MemContext *mcx,
 										const AuthChange *change);
+extern const char *changetext_clause(MemContext *mcx,
+									 const AuthAttrChange *change);
 
 #endif /* CONSOLE_CHANGETEXT_H */

@@ -107,10 +107,10 @@ typedef enum StatementKind
 typedef enum UserClause
 {
 	USER_CLAUSE_NONE,
-	USER_CLAUSE_RETAIN,	 /* RETAIN CURRENT PASSWORD; until */
-	USER_CLAUSE_DISCARD, /* DISCARD OLD PASSWORD */
-	USER_CLAUSE_NOLOGIN, /* is_forced */
-	USER_CLAUSE_LOGIN
+	USER_CLAUSE_RETAIN,	  /* RETAIN CURRENT PASSWORD; until */
+	USER_CLAUSE_DISCARD,  /* DISCARD OLD PASSWORD */
+	USER_CLAUSE_NOLOGIN,  /* of CREATE USER, where it means "no password" */
+	USER_CLAUSE_ATTRIBUTE /* attribute, is_forced; may be that of a role */
 } UserClause;
 
 /* WITH TLS, WITHOUT TLS */
@@ -180,6 +180,7 @@ typedef struct Statement
 	bool has_password;
 	Bytes password; /* the caller wipes it */
 	UserClause user_clause;
+	AuthAttrChange attribute;
 	uint32_t access;
 	KeyRange keys;
 	Bytes value;

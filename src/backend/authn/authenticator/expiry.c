@@ -67,7 +67,7 @@ find_due(int64_t now_s)
 
 			if (user->first_end_s != 0)
 				role_end_s = clock_earlier(role_end_s, user->first_end_s);
-			if (user->old_cred_rev != 0)
+			if (user->attrs.old_cred_rev != 0)
 				password_end_s =
 					clock_earlier(password_end_s, user->old_until_s);
 		}

@@ -991,7 +991,7 @@ look_up_user(PasswordWork *work)
 	const UserEntry *user = auth_user(v, buf_bytes(&work->name));
 
 	work->auth_revision = v->auth_revision;
-	if (user != NULL && user->no_login)
+	if (user != NULL && user->attrs.no_login)
 	{
 		work->is_disabled = work->is_barred = true;
 		work->is_trusted = false;
@@ -1004,10 +1004,10 @@ look_up_user(PasswordWork *work)
 		static_assert(AUTH_MAX_PHC_BYTES < PASSWORD_PHC_BYTES,
 					  "a job has room for a hash");
 		work->cred_rev = user->cred_rev;
-		work->old_cred_rev = user->old_cred_rev;
-		if (!user->no_password && pair.current.len > 0)
+		work->old_cred_rev = user->attrs.old_cred_rev;
+		if (!user->attrs.no_password && pair.current.len > 0)
 			memcpy(work->job.phc, pair.current.data, pair.current.len);
-		if (!user->no_password && pair.earlier.len > 0 &&
+		if (!user->attrs.no_password && pair.earlier.len > 0 &&
 			pair.until_s > clock_realtime_ms() / 1000)
 			memcpy(work->job.earlier_phc, pair.earlier.data, pair.earlier.len);
 	}

@@ -128,7 +128,7 @@ moduleuser_resolve(const ModuleReport *response, const StoreVersion *v,
 		identity->roles = known_roles(v, identity->roles);
 	if (response->is_stored && user == NULL)
 		return "no stored user has this name";
-	if (user != NULL && user->no_login)
+	if (user != NULL && user->attrs.no_login)
 		return "the user is disabled by NOLOGIN";
 	if (!response->is_stored && user != NULL)
 		return "the module gives roles of its own, but a stored user has this name";

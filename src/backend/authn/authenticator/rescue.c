@@ -148,7 +148,7 @@ find_next(LogOp *op)
 	const UserEntry *root = auth_user(store_pin(), name);
 	bool exists = root != NULL;
 	bool is_admin = exists && root->is_admin;
-	bool no_login = exists && root->no_login;
+	bool no_login = exists && root->attrs.no_login;
 
 	store_unpin();
 	if (step == RESCUE_PASSWORD)
@@ -159,7 +159,9 @@ find_next(LogOp *op)
 	else if (no_login)
 		*op = (LogOp) {
 			.kind = LOGOP_USER_ALTER,
-			.user = {.name = name, .action = USER_LOGIN},
+			.user = {.name = name,
+					 .action = USER_SET_ATTRIBUTE,
+					 .attribute = {AUTHATTR_NO_LOGIN, false}},
 		};
 	else
 		*op = (LogOp) {
@@ -184,7 +186,7 @@ finish(void)
 {
 	const UserEntry *root =
 		auth_user(store_pin(), BYTES_LITERAL(AUTH_ROOT_USER));
-	bool has_password = root != NULL && !root->no_password;
+	bool has_password = root != NULL && !root->attrs.no_password;
 
 	store_unpin();
 	step = RESCUE_NOTHING;

@@ -126,11 +126,11 @@ users_next(RowScan *scan, void *out)
 	row->last_login = row_seconds(usage_last_s(usage, USAGE_LOGIN, NULL));
 	row->last_used = row_seconds(usage != NULL ? usage->last_s : 0);
 	row->known_since = row_seconds(usage_since_s(scan->view->version, usage));
-	row->can_login = row_number(!user->no_login);
+	row->can_login = row_number(!user->attrs.no_login);
 	row->has_old_password = row_number(user->old_until_s != 0);
 	if (user->old_until_s != (int64_t) CLOCK_MAX_S)
 		row->old_password_until = row_seconds(user->old_until_s);
-	row->is_external = row_number(user->is_external);
+	row->is_external = row_number(user->attrs.is_external);
 	return ROW_FOUND;
 }
 

@@ -938,12 +938,12 @@ user_change:
 	| PASSWORD STRING retain_password	{ statement_password(p, @2, $2); }
 	| PASSWORD STRING discard_password	{ statement_password(p, @2, $2); }
 	| discard_password
-	| LOGIN							{ p->statement->user_clause = USER_CLAUSE_LOGIN; }
-	| NOLOGIN						{ statement_no_login(p, @1); }
+	| LOGIN							{ statement_attribute(p, @1, AUTHATTR_NO_LOGIN, NULL); }
+	| NOLOGIN						{ statement_attribute(p, @1, AUTHATTR_NO_LOGIN, "1"); }
 	| NOLOGIN NAME
 		{
 			statement_check_word(p, @2, $2, "force");
-			statement_no_login(p, @1);
+			statement_attribute(p, @1, AUTHATTR_NO_LOGIN, "1");
 			p->statement->is_forced = true;
 		}
 ;

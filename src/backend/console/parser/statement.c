@@ -158,6 +158,27 @@ check_login(Parser *p, uint32_t at)
 			"A user without a password can log in with a certificate only.");
 }
 
+/*
+ * Set an attribute to a decimal number, or remove it if number is NULL.  The
+ * number 0 is refused, because it would silently mean "not set".
+ */
+void
+statement_attribute(Parser *p, uint32_t at, AuthAttr attr, const char *number)
+{
+	const uint64_t max = authattr_info(attr)->max;
+	Statement *s = p->statement;
+
+	s->user_clause = USER_CLAUSE_ATTRIBUTE;
+	s->attribute = (AuthAttrChange) {attr, 0};
+	if (number == NULL)
+		return;
+	statement_number(p, at, number);
+	s->attribute.value = (uint64_t) s->number;
+	if (s->number < 1 || s->attribute.value > max)
+		parser_fail(p, at, "22003", "the value must be between 1 and %" PRIu64,
+					max);
+}
+
 /* Turn the names of privileges into the bits ACCESS_READ and ACCESS_WRITE. */
 void
 statement_access(Parser *p, uint32_t at, const NameList *names)

@@ -41,6 +41,8 @@ typedef enum UserOption
 extern void statement_option(Parser *p, uint32_t at, UserOption option);
 /* NOLOGIN: excludes a password */
 extern void statement_no_login(Parser *p, uint32_t at);
+extern void statement_attribute(Parser *p, uint32_t at, AuthAttr attr,
+								const char *number);
 /* READ, WRITE, READWRITE, or PostgreSQL's SELECT, INSERT, UPDATE, DELETE */
 extern void statement_access(Parser *p, uint32_t at, const NameList *names);
 /* AUTH ENABLE PERMISSIVE, or AUTH ENABLE FORCE */

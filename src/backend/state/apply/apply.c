@@ -542,8 +542,7 @@ apply_auth(ApplyState *apply, Entry *entry)
 	apply->has_changed_auth = true;
 	valuecipher_note_revocation();
 	/* other issuers continue to issue tokens while a user is disabled */
-	if (op->kind == LOGOP_USER_ALTER && entry->result->count != 0 &&
-		(op->user.action == USER_NOLOGIN || op->user.action == USER_LOGIN))
+	if (logop_changes_login(op) && entry->result->count != 0)
 		revokedtoken_cut_off(&tokens, op->user.name, op->time_ms / 1000);
 	if (op->kind == LOGOP_AUTH_DISABLE)
 		usage_discard(&usage, BYTES_EMPTY, 0);
