@@ -5,17 +5,18 @@
  * The first byte chooses: bit 0, a role instead of a user; bit 1, the checksum
  * is put behind the rest, since no fuzzer would guess it.  What is taken must
  * be encoded to the same bytes, leave the trees valid, and go away again.
+ * Each input is also converted as a record of release 2.0, and the result must
+ * be a valid record.
  */
 #include "server.h"
-
-/* libraries */
-#include <isa-l/crc.h>
 
 /* lib and utils */
 #include "utils/elog.h"
 
 /* this layer and below */
 #include "authstore/authstore.h"
+#include "backup/snapconvert.h"
+#include "state/mvcc/prefixlimit.h"
 
 /* this directory */
 #include "fuzz.h"
@@ -32,24 +33,11 @@ start_once(void)
 	if (is_started)
 		return;
 	is_started = true;
+	elog_set_level(LOG_LEVEL_ERROR);
 	store_use_populate_thread(false);
 	require(store_create((size_t) 1 << 30));
 	store_attach_writer();
 	store_draft()->auth_revision = 1;
-}
-
-/* record.c: over length of the name, name and record */
-static void
-put_crc(Buf *record)
-{
-	static const uint8_t name[] = {4, 0, 'f', 'u', 'z', 'z'};
-	uint32_t crc;
-
-	crc = crc32_iscsi((unsigned char *) (uintptr_t) name, sizeof(name),
-					  UINT32_MAX);
-	if (record->len > 0)
-		crc = crc32_iscsi(record->data, (int) record->len, crc);
-	buf_put_u32(record, ~crc);
 }
 
 static void
@@ -83,10 +71,14 @@ static void delete(LogOpKind kind)
 {
 	LogOp op = {.kind = kind};
 
-	if (kind == LOGOP_USER_DELETE)
-		op.user.name = NAME;
-	else
+	if (kind == LOGOP_ROLE_DELETE)
 		op.role.name = NAME;
+	else if (auth_stored_user(store_draft(), NAME) != NULL)
+		op.user.name = NAME;
+	else /* only LOGIN removes a placeholder */
+		op = (LogOp) {LOGOP_USER_ALTER,
+					  .user = {NAME, .action = USER_SET_ATTRIBUTE,
+							   .attribute = {AUTHATTR_NO_LOGIN, false}}};
 	require(auth_apply(store_draft(), &op, &sink) == ERR_NONE);
 	store_publish();
 	store_reclaim();
@@ -129,6 +121,35 @@ try_role(Bytes record)
 	delete (LOGOP_ROLE_DELETE);
 }
 
+/* Load a record of format 7, and remove whatever that has added. */
+static void
+try_conversion(SnapTable table, Bytes record)
+{
+	StoreVersion *draft = store_draft();
+	const CowItem *limit;
+	CowCursor cursor;
+	Buf out = {0};
+
+	draft->format = 7;
+	(void) snapconvert_load_record(draft, &(SnapRecord) {table, NAME, record});
+	while ((limit = cowtree_seek(&draft->prefix_limits, &cursor,
+								 BYTES_EMPTY)) != NULL)
+		require(prefixlimit_set(draft, cowitem_key(limit), -1) == ERR_NONE);
+	if (auth_user(draft, NAME) != NULL)
+	{
+		user_encode(auth_user(draft, NAME), &out);
+		require(user_load(NULL, NAME, buf_bytes(&out)));
+		delete (LOGOP_USER_DELETE);
+	}
+	else if (auth_role(draft, NAME) != NULL)
+	{
+		role_encode(auth_role(draft, NAME), &out);
+		require(role_load(NULL, NAME, buf_bytes(&out)));
+		delete (LOGOP_ROLE_DELETE);
+	}
+	buf_free(&out);
+}
+
 int
 LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 {
@@ -140,11 +161,12 @@ LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 	buf_init(&record, NULL);
 	buf_append(&record, data + 1, size - 1);
 	if (data[0] & 2)
-		put_crc(&record);
+		authrecord_close(&record, 0, NAME);
 	if (data[0] & 1)
 		try_role(buf_bytes(&record));
 	else
 		try_user(buf_bytes(&record));
+	try_conversion(data[0] & 1 ? SNAP_ROLES : SNAP_USERS, buf_bytes(&record));
 	buf_free(&record);
 	return 0;
 }
