@@ -123,7 +123,7 @@ try_role(Bytes record)
 
 /* Load a record of format 7, and remove whatever that has added. */
 static void
-try_conversion(SnapTable table, Bytes record)
+try_conversion(StateKind kind, Bytes record)
 {
 	StoreVersion *draft = store_draft();
 	const CowItem *limit;
@@ -131,7 +131,8 @@ try_conversion(SnapTable table, Bytes record)
 	Buf out = {0};
 
 	draft->format = 7;
-	(void) snapconvert_load_record(draft, &(SnapRecord) {table, NAME, record});
+	(void) snapconvert_load_record(draft, NULL, state_kinds[kind].tag, NAME,
+								   record);
 	while ((limit = cowtree_seek(&draft->prefix_limits, &cursor,
 								 BYTES_EMPTY)) != NULL)
 		require(prefixlimit_set(draft, cowitem_key(limit), -1) == ERR_NONE);
@@ -166,7 +167,7 @@ LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 		try_role(buf_bytes(&record));
 	else
 		try_user(buf_bytes(&record));
-	try_conversion(data[0] & 1 ? SNAP_ROLES : SNAP_USERS, buf_bytes(&record));
+	try_conversion(data[0] & 1 ? STATE_ROLES : STATE_USERS, buf_bytes(&record));
 	buf_free(&record);
 	return 0;
 }

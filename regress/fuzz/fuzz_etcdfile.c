@@ -19,7 +19,7 @@
 /* the program */
 #include "backend/backup/etcd34.h"
 #include "backend/backup/etcdwal.h"
-#include "state/snapshot/snapcheck.h"
+#include "state/snapshot/statekind.h"
 
 #define PAGE_BYTES 64
 
@@ -28,7 +28,7 @@ extern int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
 static int
 load_record(void *draft, const SnapRecord *record)
 {
-	if (snapshot_load_record(draft, record) != NULL)
+	if (statekind_load(draft, record) != NULL)
 		abort();
 	return 0;
 }

@@ -17,7 +17,7 @@
 #include "common/dataformat.h"
 #include "state/apply/apply.h"
 #include "state/lease/lease.h"
-#include "state/snapshot/snapcheck.h"
+#include "state/snapshot/statekind.h"
 #include "state/snapshot/walk.h"
 
 /* this directory */
@@ -66,13 +66,13 @@ check_records(MemContext *mcx)
 	while (snapshot_walk_next(&walk, &record))
 	{
 		hash = snapshot_hash_add(hash, &record);
-		if (record.table == SNAP_USERS)
+		if (record.kind == STATE_USERS)
 		{
 			user.len = 0;
 			user_encode(auth_user(v, record.key), &user);
 			record.value = buf_bytes(&user);
 		}
-		require(snapshot_check_record(&record, v->kv_revision, 0) == NULL);
+		require(statekind_check(&record, v->kv_revision, 0) == NULL);
 	}
 	snapshot_walk_end(&walk);
 	return hash;

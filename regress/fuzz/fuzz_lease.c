@@ -46,7 +46,7 @@ try_record(Bytes key, Bytes input)
 		memcpy(lease.owner->name, record.owner.data, record.owner.len);
 	}
 	buf_init(&out, NULL);
-	lease_encode(&lease, &out);
+	lease_save(NULL, &lease.item, &out);
 	free(lease.owner);
 	require(bytes_equal(input, buf_bytes(&out)));
 	buf_free(&out);

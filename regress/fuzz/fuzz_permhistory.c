@@ -21,7 +21,7 @@ static void
 try_row(Bytes row, uint32_t format)
 {
 	static bool has_store; /* kept while it is empty, which is much faster */
-	const SnapRecord input = {SNAP_PERM_HISTORY, KEY, row};
+	const uint8_t tag = state_kinds[STATE_PERM_HISTORY].tag;
 	MemContext *mcx = mcx_create(NULL, "statement");
 	PermHistoryRecord record;
 	bool is_loaded;
@@ -29,7 +29,8 @@ try_row(Bytes row, uint32_t format)
 	if (!has_store)
 		store_create_private();
 	store_draft()->format = format;
-	is_loaded = snapconvert_load_record(store_draft(), &input) == NULL;
+	is_loaded =
+		snapconvert_load_record(store_draft(), NULL, tag, KEY, row) == NULL;
 	if (format == DATA_FORMAT_NEWEST &&
 		is_loaded != (permhistory_load(NULL, KEY, row) == NULL))
 		abort();

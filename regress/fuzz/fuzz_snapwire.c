@@ -28,7 +28,10 @@ LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 		if (!bytes_equal(snapwire_end(&again), buf_bytes(&sealed)))
 			abort();
 		while (snapwire_get_record(&body, &record))
+		{
+			(void) statekind_check(&record, 1000, 1000);
 			snapwire_put_record(&record, &again);
+		}
 	}
 	buf_free(&sealed);
 	buf_free(&again);

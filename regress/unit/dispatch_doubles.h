@@ -589,7 +589,7 @@ snapshot_walk_next(SnapshotWalk *walk, SnapRecord *record)
 	if (walk->cursor.depth == 0)
 		return false;
 	walk->cursor.depth--;
-	*record = (SnapRecord) {.table = SNAP_KEYS,
+	*record = (SnapRecord) {.kind = STATE_KEYS,
 							.key = BYTES_LITERAL("k"),
 							.value = buf_bytes(&walk->record)};
 	return true;

@@ -68,8 +68,8 @@ def test_senders():
             ('a frame is out of order', [records]),
             ('the record is not a user', [head, seal(records[:-4].replace(b'alice', b'mally'))]),
             ('a record cannot be decoded', [head, seal(records[:-5])]),
-            ('whether authentication is on', [seal(head[:10] + bytes([head[10] - 1]) + head[11:-4]),
-                                              seal(records[:-4].replace(on_off, b''))])):
+            ('authEnabled is missing', [seal(head[:10] + bytes([head[10] - 1]) + head[11:-4]),
+                                        seal(records[:-4].replace(on_off, b''))])):
         with first.take_peer_port() as listener:
             listener.settimeout(60 * claviger.SLOW)
             launch(a)

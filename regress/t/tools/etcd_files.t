@@ -90,9 +90,10 @@ def test_damage():
             (snapshot(claviger={b'\0': HEADER[:-1]}), 'header is malformed'),
             (snapshot(claviger={b'\0': HEADER[:4] + bytes(64)}), 'revision is out of range'),
             (snapshot(claviger={b'\3u': b''}), 'out of place'),
-            (snapshot(claviger={b'\0': HEADER, b'\5k': b''}), 'out of place'),
+            *((snapshot(claviger={b'\0': HEADER, key: b''}), 'out of place')
+              for key in (b'\5k', b'\6dataFormat', b'\1usage', b'\x10login///', b'\x12tokenIssuer', b'\xff')),
             (snapshot(claviger={b'\0': HEADER, b'\3u': b''}), 'a user is malformed (bucket "claviger")'),
-            (snapshot(claviger={b'\0': HEADER, b'\16m': b''}), 'no table of snapshot files'),
+            (snapshot(claviger={b'\0': HEADER, b'\16m': b''}), 'out of place'),
             (snapshot(lease={bytes(7) + b'\1': message(1, 0)}), 'lease is malformed'),
             (snapshot(authUsers={b'u': message(b'u', BCRYPT, [b'root', b'app'])}), 'user is malformed'),
             (snapshot(authRoles={b'r' * 1025: message(b'r' * 1025)}), 'longer than 1024 bytes')):

@@ -31,7 +31,7 @@ static StoreVersion table; /* has the rows that were written */
 static void
 on_row(void *arg, Bytes key, Bytes record)
 {
-	assert_true(revokedtoken_owns_row(key));
+	assert_true(bytes_has_prefix(key, "withdrawn/"));
 	if (record.len == 0)
 	{
 		assert_non_null(cowtree_delete(&table.revoked_tokens, key));
@@ -127,7 +127,7 @@ restart(void)
 	COWTREE_FOREACH (item, &table.revoked_tokens)
 	{
 		record.len = 0;
-		revokedtoken_encode(item, &record);
+		revokedtoken_save(&table, item, &record);
 		assert_null(revokedtoken_load(change.draft, cowitem_key(item),
 									  buf_bytes(&record)));
 	}

@@ -7,10 +7,13 @@
 /* this layer and below */
 #include "authstore/entry.h"
 #include "authstore/simpletoken.h"
+#include "state/snapshot/walk.h"
 #include "authstore/tokenvalid.h"
 
 /* what the tests share */
 #include "unit_auth.h"
+
+#define TOKEN_KINDS (STATE_BIT(STATE_TOKENS) | STATE_BIT(STATE_TOKEN_CUTOFF))
 
 static uint32_t max_logins;
 static uint32_t max_per_user;
@@ -35,7 +38,7 @@ teardown(void **state)
 static void
 on_row(void *arg, Bytes key, Bytes record)
 {
-	assert_true(simpletoken_owns_row(key));
+	assert_true(TOKEN_KINDS & STATE_BIT(statekind_by_table(TABLE_AUTH, key)));
 }
 
 static const SimpleTokenChange *
@@ -179,20 +182,51 @@ model_log_in(ModelToken token)
 	(void) model_take(victim);
 }
 
+/* A SnapRecordFn that loads a record into a StoreVersion. */
+static int
+load_record(void *draft, const SnapRecord *record)
+{
+	assert_null(statekind_load(draft, record));
+	return 0;
+}
+
+/* The same, after trying the record with each byte changed, and truncated. */
+static int
+load_after_damage(void *draft, const SnapRecord *record)
+{
+	Buf value = {0};
+	SnapRecord damaged = *record;
+
+	buf_append(&value, record->value.data, record->value.len);
+	for (size_t i = 0; i < value.len; i++)
+	{
+		damaged.value = bytes_make(value.data, i);
+		assert_non_null(statekind_load(draft, &damaged));
+		value.data[i] ^= 1;
+		damaged.value = buf_bytes(&value);
+		assert_non_null(statekind_load(draft, &damaged));
+		value.data[i] ^= 1;
+	}
+	buf_free(&value);
+	return load_record(draft, record);
+}
+
+/* A SnapRecordFn that appends the value to a Buf. */
+static int
+append_value(void *out, const SnapRecord *record)
+{
+	buf_put_bytes(out, record->value);
+	return 0;
+}
+
 /* Replace the tokens by what a restart would load from their rows. */
 static void
 restart(void)
 {
 	const StoreVersion old = *store_draft();
-	SimpleTokenWalk walk = {0};
-	Buf record = {0};
-	Bytes key;
 
 	store_draft()->logins = (SimpleTokenTable) {0};
-	for (; simpletoken_walk_next(&walk, &old, &key, &record); record.len = 0)
-		assert_null(
-			simpletoken_load(store_draft(), key, buf_bytes(&record), 0));
-	buf_free(&record);
+	(void) snapshot_scan(&old, TOKEN_KINDS, load_record, store_draft());
 }
 
 /*
@@ -279,36 +313,20 @@ static void
 test_rows_give_the_same_state(void **state)
 {
 	StoreVersion copy = {.applied_index = 100};
-	SimpleTokenWalk walk = {0};
-	SimpleTokenWalk again = {0};
 	Buf record = {0};
 	Buf same = {0};
-	Bytes key;
 	uint64_t granted;
-	int n = 0;
 
 	simpletoken_invalidate_all(next_entry(), BYTES_EMPTY);
 	granted = add("eve", B("\1\0\0\0r"));
 	report(simpletoken_note_uses, granted, 70);
 	log_in("alice");
 	remove_login(log_in("bob"));
-	for (; simpletoken_walk_next(&walk, store_draft(), &key, &record); n++)
-	{
-		for (size_t i = 0; i < record.len; i++)
-		{
-			assert_non_null(
-				simpletoken_load(&copy, key, bytes_make(record.data, i), 0));
-			record.data[i] ^= 1;
-			assert_non_null(
-				simpletoken_load(&copy, key, buf_bytes(&record), 0));
-			record.data[i] ^= 1;
-		}
-		assert_null(simpletoken_load(&copy, key, buf_bytes(&record), 0));
-		assert_true(simpletoken_walk_next(&again, &copy, &key, &same));
-		assert_true(bytes_equal(buf_bytes(&record), buf_bytes(&same)));
-		record.len = same.len = 0;
-	}
-	assert_int_equal(n, 3);
+	(void) snapshot_scan(store_draft(), TOKEN_KINDS, load_after_damage, &copy);
+	(void) snapshot_scan(store_draft(), TOKEN_KINDS, append_value, &record);
+	(void) snapshot_scan(&copy, TOKEN_KINDS, append_value, &same);
+	assert_true(bytes_equal(buf_bytes(&record), buf_bytes(&same)));
+	assert_int_equal(copy.logins.by_index.nitems, 2);
 	assert_true(
 		bytes_equal(simpletoken_find(&copy, granted)->owner.user, B("eve")));
 	assert_true(bytes_equal(simpletoken_find(&copy, granted)->owner.roles,

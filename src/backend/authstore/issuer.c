@@ -38,13 +38,14 @@ issuer_has_row(const StoreVersion *v)
 	return v->issuer.id != 0;
 }
 
-/* Append the record of the row. */
+/* Append the record of the row, if there is one. */
 void
-issuer_encode(const StoreVersion *v, Buf *out)
+issuer_save(const StoreVersion *v, const CowItem *item, Buf *out)
 {
 	const size_t start = out->len;
 
-	Assert(issuer_has_row(v));
+	if (!issuer_has_row(v))
+		return;
 	buf_put_u8(out, AUTH_RECORD_VERSION);
 	buf_put_u64(out, v->issuer.id);
 	buf_put_u64(out, v->issuer.min_revision);
@@ -53,12 +54,12 @@ issuer_encode(const StoreVersion *v, Buf *out)
 
 /* Read the record of the row into the draft. */
 const char *
-issuer_load(StoreVersion *draft, Bytes record)
+issuer_load(StoreVersion *draft, Bytes key, Bytes record)
 {
 	TokenIssuer *issuer = &draft->issuer;
 	Cursor cur;
 
-	if (!authrecord_open(ISSUER_KEY, record, &cur) ||
+	if (!authrecord_open(key, record, &cur) ||
 		!cursor_get_u64(&cur, &issuer->id) ||
 		!cursor_get_u64(&cur, &issuer->min_revision) || cursor_left(&cur) != 0)
 		return "the record does not describe the issuer of tokens";

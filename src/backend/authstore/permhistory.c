@@ -127,8 +127,9 @@ permhistory_seek(const StoreVersion *v, uint64_t from,
 			(first == NULL || number_of(row->key) < number_of(first->key)))
 			first = row;
 	}
-	return first != NULL && decode_row(cowitem_key(&first->item),
-									   permhistory_row(&first->item), record);
+	return first != NULL &&
+		   decode_row(cowitem_key(&first->item),
+					  bytes_make(first->data, first->len), record);
 }
 
 /* Reads the whole queue, because a wrong clock can put times out of order. */
@@ -142,7 +143,7 @@ permhistory_count_own_passwords(const StoreVersion *v, Bytes user,
 
 	while ((row = seek_row(&v->perm_history, QUEUE_ROUTINE,
 						   record.number + 1)) != NULL &&
-		   decode_row(cowitem_key(&row->item), permhistory_row(&row->item),
+		   decode_row(cowitem_key(&row->item), bytes_make(row->data, row->len),
 					  &record))
 		n += record.change.kind == CHANGE_PASSWORD &&
 			 bytes_equal(record.change.user, user) &&
@@ -151,20 +152,13 @@ permhistory_count_own_passwords(const StoreVersion *v, Bytes user,
 	return n;
 }
 
-/* Recognize the key of a record. */
-bool
-permhistory_owns_row(Bytes key)
-{
-	return bytes_has_prefix(key, KEY_PREFIX);
-}
-
-/* The store keeps each record in its encoded form. */
-Bytes
-permhistory_row(const CowItem *item)
+/* Append a record, which the store keeps in its encoded form. */
+void
+permhistory_save(const StoreVersion *v, const CowItem *item, Buf *out)
 {
 	const Row *row = container_of(item, Row, item);
 
-	return bytes_make(row->data, row->len);
+	buf_append(out, row->data, row->len);
 }
 
 /* Validate a row from the tables or a snapshot, and add it to the draft. */
@@ -266,7 +260,7 @@ decode_row(Bytes key, Bytes data, PermHistoryRecord *record)
 {
 	Codec c = codec_decoder(data, NULL);
 
-	if (key.len != KEY_BYTES || !permhistory_owns_row(key) ||
+	if (key.len != KEY_BYTES || !bytes_has_prefix(key, KEY_PREFIX) ||
 		key.data[PREFIX_BYTES] >= QUEUE_COUNT || data.len > ENTRY_MAX_BYTES)
 		return false;
 	*record = (PermHistoryRecord) {.number = number_of(key.data)};

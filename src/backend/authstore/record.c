@@ -34,7 +34,6 @@
 
 /* this layer and below */
 #include "authstore/authstore.h"
-#include "authstore/revokedcert.h"
 #include "entry.h"
 #include "storage/tables/tables.h"
 
@@ -115,40 +114,72 @@ role_encode_def(const RoleDef *role, Buf *out)
 	put_role(role, &(AuthAttrs) {0}, out);
 }
 
+/* Append the record of the mode: 0 off, 1 on, 2 permissive. */
 void
-auth_encode_mode(const StoreVersion *v, Buf *out)
+auth_save_mode(const StoreVersion *v, const CowItem *item, Buf *out)
 {
 	buf_put_u8(out, v->auth_permissive ? MODE_PERMISSIVE :
 					v->auth_enabled	   ? MODE_ON :
 										 MODE_OFF);
 }
 
-/*
- * Load a row of the table "auth": the mode, the auth revision or a revoked
- * certificate.  Returns NULL, or why the row is invalid.
- */
+/* The reverse of auth_save_mode(). */
 const char *
-auth_load(StoreVersion *draft, Bytes key, Bytes record)
+auth_load_mode(StoreVersion *draft, Bytes key, Bytes record)
+{
+	if (record.len != 1 || record.data[0] > MODE_PERMISSIVE)
+		return "the record is not off, on or permissive";
+	draft->auth_enabled = record.data[0] == MODE_ON;
+	draft->auth_permissive = record.data[0] == MODE_PERMISSIVE;
+	return NULL;
+}
+
+/* Append the record of the auth revision. */
+void
+auth_save_revision(const StoreVersion *v, const CowItem *item, Buf *out)
+{
+	buf_put_u64be(out, v->auth_revision);
+}
+
+/* The reverse of auth_save_revision(). */
+const char *
+auth_load_revision(StoreVersion *draft, Bytes key, Bytes record)
 {
 	Cursor cur = cursor_make(record);
 
-	if (revokedcert_owns_row(key))
-		return revokedcert_load(draft, key, record);
-	if (bytes_equal(key, AUTH_KEY_ENABLED))
-	{
-		if (record.len != 1 || record.data[0] > MODE_PERMISSIVE)
-			return "the record is not off, on or permissive";
-		draft->auth_enabled = record.data[0] == MODE_ON;
-		draft->auth_permissive = record.data[0] == MODE_PERMISSIVE;
-		return NULL;
-	}
-	if (!bytes_equal(key, AUTH_KEY_REVISION))
-		return "there is no such record";
-	return record.len == sizeof(uint64_t) &&
-				   cursor_get_u64be(&cur, &draft->auth_revision) &&
-				   draft->auth_revision > 0 ?
-			   NULL :
-			   "the record is not an auth revision";
+	if (record.len != sizeof(uint64_t) ||
+		!cursor_get_u64be(&cur, &draft->auth_revision) ||
+		draft->auth_revision == 0)
+		return "the record is not an auth revision";
+	return NULL;
+}
+
+/* role_encode() for an item of v->roles. */
+void
+auth_save_role(const StoreVersion *v, const CowItem *item, Buf *out)
+{
+	role_encode(container_of(item, RoleEntry, item), out);
+}
+
+/* role_load(), with a message if it fails. */
+const char *
+auth_load_role(StoreVersion *draft, Bytes key, Bytes record)
+{
+	return role_load(draft, key, record) ? NULL : "the record is not a role";
+}
+
+/* user_encode() for an item of v->users. */
+void
+auth_save_user(const StoreVersion *v, const CowItem *item, Buf *out)
+{
+	user_encode(container_of(item, UserEntry, item), out);
+}
+
+/* user_load(), with a message if it fails. */
+const char *
+auth_load_user(StoreVersion *draft, Bytes key, Bytes record)
+{
+	return user_load(draft, key, record) ? NULL : "the record is not a user";
 }
 
 /*

@@ -80,11 +80,13 @@ revokedcert_apply(StoreVersion *draft, const LogOp *op, const AuthSink *sink)
 	return true;
 }
 
-/* Recognize the key of a revocation. */
-bool
-revokedcert_owns_row(Bytes key)
+/* Append the record of a revocation. */
+void
+revokedcert_save(const StoreVersion *v, const CowItem *item, Buf *out)
 {
-	return bytes_has_prefix(key, KEY_PREFIX);
+	const Bytes record = container_of(item, RevokedCert, item)->record;
+
+	buf_append(out, record.data, record.len);
 }
 
 /* Validate a row from the tables or a snapshot, and add it to the draft. */

@@ -245,16 +245,9 @@ revokedtoken_forget_user(const SimpleTokenChange *change, Bytes user)
 	remove_entry(change, owner_key(&key, ENTRY_HORIZON, &owner));
 }
 
-/* Recognize a row by the prefix of its key. */
-bool
-revokedtoken_owns_row(Bytes key)
-{
-	return bytes_has_prefix(key, ROW_PREFIX);
-}
-
 /* Append the record of an entry. */
 void
-revokedtoken_encode(const CowItem *item, Buf *out)
+revokedtoken_save(const StoreVersion *v, const CowItem *item, Buf *out)
 {
 	buf_put_u8(out, AUTH_RECORD_VERSION);
 	buf_put_u64(out, container_of(item, RevokedTokenEntry, item)->position);
@@ -356,7 +349,8 @@ put_entry(const SimpleTokenChange *change, Bytes key, uint64_t position)
 	Buf record = {0};
 
 	Assert(is_valid_key(key));
-	revokedtoken_encode(link_entry(change->draft, key, position), &record);
+	revokedtoken_save(change->draft, link_entry(change->draft, key, position),
+					  &record);
 	change->on_row(change->arg, key, buf_bytes(&record));
 	buf_free(&record);
 }
@@ -416,7 +410,7 @@ is_valid_key(Bytes key)
 	uint8_t kind;
 	size_t name_len;
 
-	if (!revokedtoken_owns_row(key) ||
+	if (!bytes_has_prefix(key, ROW_PREFIX) ||
 		!cursor_get_raw(&cur, PREFIX_BYTES, &part) ||
 		!cursor_get_u8(&cur, &kind))
 		return false;

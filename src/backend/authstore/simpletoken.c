@@ -15,14 +15,13 @@
  *
  *  complement of the number of tokens | by_use key of the least recently used
  *
- * Rows have a name of 8 bytes and a log index as their key.  Records are
- * framed with version and checksum like those of users (record.c).
+ * Records are framed with version and checksum like those of users (record.c).
  *
  *  "login///" index    hash, ttl u32, expires, issued, age at last use, index
  *                      of last use (u64 each), identity_encode() of the owner
  *                      (the fingerprint of its credential is left zero, because
  *                      it is the hash)
- *  "voidupto" index    nothing; at most one row
+ *  "voidupto"          invalid_up_to u64, unless that is 0
  *
  * The name "revoked/" has been on disks, and is not used again.
  *
@@ -34,6 +33,7 @@
 #include <endian.h>
 
 /* lib and utils */
+#include "utils/clock.h"
 #include "utils/elog.h"
 #include "utils/limitlog.h"
 
@@ -42,7 +42,9 @@
 #include "entry.h"
 
 #define INDEX_BYTES sizeof(uint64_t)
-#define ROW_NAME_BYTES (SIMPLETOKEN_ROW_KEY_BYTES - INDEX_BYTES)
+#define ROW_PREFIX "login///"
+#define ROW_KEY_BYTES (sizeof(ROW_PREFIX) - 1 + INDEX_BYTES)
+#define CUTOFF_KEY BYTES_LITERAL("voidupto")
 
 /* times beyond this are invalid, and sums of them could overflow */
 #define MAX_TIME (UINT64_C(1) << 52)
@@ -62,15 +64,6 @@ typedef struct OwnerEntry
 	CowItem item;
 	uint64_t key[3]; /* big-endian */
 } OwnerEntry;
-
-typedef enum RowKind
-{
-	ROW_TOKEN,
-	ROW_INVALID_UP_TO,
-	ROW_KINDS
-} RowKind;
-
-static const char *const row_names[ROW_KINDS] = {"login///", "voidupto"};
 
 static const char *read_row(Bytes key, Bytes record, uint64_t applied_index,
 							SimpleToken *token);
@@ -96,14 +89,9 @@ static void put_owner_key(const Identity *owner, Buf *out);
 static const CowItem *item_at(const CowTree *tree, uint64_t index);
 static uint64_t index_after(const CowTree *tree, uint64_t index);
 static uint64_t index_in(Bytes key);
-static void put_row(const SimpleTokenChange *change, RowKind kind,
-					uint64_t index);
-static void remove_row(const SimpleTokenChange *change, RowKind kind,
-					   uint64_t index);
-static Bytes row_key(RowKind kind, uint64_t index,
-					 uint8_t key[SIMPLETOKEN_ROW_KEY_BYTES]);
-static RowKind row_kind(Bytes key);
-static void encode_row(const StoreVersion *v, Bytes key, Buf *out);
+static void put_row(const SimpleTokenChange *change, uint64_t index);
+static void remove_row(const SimpleTokenChange *change, uint64_t index);
+static Bytes row_key(uint64_t index, uint8_t key[ROW_KEY_BYTES]);
 static bool decode_token(Cursor *cur, SimpleToken *token);
 static bool get_time(Cursor *cur, int64_t *time);
 static int64_t bounded_time(uint64_t time);
@@ -196,7 +184,7 @@ simpletoken_add(const SimpleTokenChange *change, const LogOp *op,
 		limitlog_report(LIMIT_TOKENS);
 	/* the new token counts when the owner with the most is chosen */
 	insert_token(change->draft, &token);
-	put_row(change, ROW_TOKEN, token.index);
+	put_row(change, token.index);
 	trim_all(change, op->authenticate.max_logins);
 	Assert(simpletoken_find(change->draft, token.index) != NULL);
 }
@@ -228,7 +216,7 @@ simpletoken_note_uses(const SimpleTokenChange *change, Bytes uses)
 		unlink_token(change->draft, old);
 		link_token(change->draft, &token);
 		link_owner(change->draft, &token.owner);
-		put_row(change, ROW_TOKEN, token.index);
+		put_row(change, token.index);
 	}
 }
 
@@ -279,7 +267,7 @@ simpletoken_remove(const SimpleTokenChange *change,
 void
 simpletoken_invalidate_all(const SimpleTokenChange *change, Bytes user)
 {
-	SimpleTokenTable *logins = &change->draft->logins;
+	Buf record = {0};
 
 	if (user.len > 0)
 	{
@@ -289,57 +277,75 @@ simpletoken_invalidate_all(const SimpleTokenChange *change, Bytes user)
 		return;
 	}
 	trim_all(change, 0);
-	if (logins->invalid_up_to != 0)
-		remove_row(change, ROW_INVALID_UP_TO, logins->invalid_up_to);
-	logins->invalid_up_to = change->index;
-	put_row(change, ROW_INVALID_UP_TO, logins->invalid_up_to);
+	change->draft->logins.invalid_up_to = change->index;
+	simpletoken_save_cutoff(change->draft, NULL, &record);
+	change->on_row(change->arg, CUTOFF_KEY, buf_bytes(&record));
+	buf_free(&record);
 }
 
 /* ---- rows ---- */
 
-bool
-simpletoken_walk_next(SimpleTokenWalk *walk, const StoreVersion *v, Bytes *key,
-					  Buf *record)
+/* Append the record of invalid_up_to, if there is one. */
+void
+simpletoken_save_cutoff(const StoreVersion *v, const CowItem *item, Buf *out)
 {
-	for (; walk->kind < ROW_KINDS; walk->kind++)
-	{
-		if (walk->kind == ROW_INVALID_UP_TO)
-			walk->index = walk->index == 0 ? v->logins.invalid_up_to : 0;
-		else
-			walk->index = index_after(&v->logins.by_index, walk->index);
-		if (walk->index == 0)
-			continue;
-		*key = row_key((RowKind) walk->kind, walk->index, walk->key);
-		encode_row(v, *key, record);
-		return true;
-	}
-	return false;
+	const size_t start = out->len;
+
+	if (v->logins.invalid_up_to == 0)
+		return;
+	buf_put_u8(out, AUTH_RECORD_VERSION);
+	buf_put_u64(out, v->logins.invalid_up_to);
+	authrecord_close(out, start, CUTOFF_KEY);
 }
 
-bool
-simpletoken_owns_row(Bytes key)
+/* The reverse of simpletoken_save_cutoff(). */
+const char *
+simpletoken_load_cutoff(StoreVersion *draft, Bytes key, Bytes record)
 {
-	return row_kind(key) != ROW_KINDS;
+	Cursor cur;
+	uint64_t index;
+
+	if (!authrecord_open(key, record, &cur) || !cursor_get_u64(&cur, &index) ||
+		cursor_left(&cur) != 0 || index == 0 || index > draft->applied_index)
+		return "the record is not the index of an applied entry";
+	draft->logins.invalid_up_to = index;
+	return NULL;
+}
+
+/* Append the record of an item of by_index. */
+void
+simpletoken_save(const StoreVersion *v, const CowItem *item, Buf *out)
+{
+	const SimpleToken *token =
+		&container_of(item, SimpleTokenEntry, by_index)->info;
+	const size_t start = out->len;
+	uint8_t key[ROW_KEY_BYTES];
+
+	buf_put_u8(out, AUTH_RECORD_VERSION);
+	buf_append(out, token->hash, TOKEN_HASH_BYTES);
+	buf_put_u32(out, token->ttl_sec);
+	buf_put_u64(out, (uint64_t) token->expires_s);
+	buf_put_u64(out, (uint64_t) token->issued_ms);
+	buf_put_u64(out, (uint64_t) token->used_age_ms);
+	buf_put_u64(out, token->used_index);
+	identity_encode(&token->owner, out);
+	authrecord_close(out, start, row_key(token->index, key));
 }
 
 /*
  * Validate a stored row and add it to the draft, whose applied_index must be
- * set.  A token's idle time restarts at now_ms.
+ * set.  A token's idle time restarts now.
  */
 const char *
-simpletoken_load(StoreVersion *draft, Bytes key, Bytes record, int64_t now_ms)
+simpletoken_load(StoreVersion *draft, Bytes key, Bytes record)
 {
-	RowKind kind = row_kind(key);
 	SimpleToken token;
 	const char *problem = read_row(key, record, draft->applied_index, &token);
 
 	if (problem != NULL)
 		return problem;
-	token.born_ms = now_ms - token.used_age_ms;
-	if (kind == ROW_TOKEN)
-		insert_token(draft, &token);
-	else
-		draft->logins.invalid_up_to = token.index;
+	token.born_ms = clock_monotonic_ms() - token.used_age_ms;
+	insert_token(draft, &token);
 	return NULL;
 }
 
@@ -355,15 +361,14 @@ simpletoken_check_row(Bytes key, Bytes record, uint64_t applied_index)
 static const char *
 read_row(Bytes key, Bytes record, uint64_t applied_index, SimpleToken *token)
 {
-	RowKind kind = row_kind(key);
 	Cursor cur;
 
-	Assert(kind != ROW_KINDS);
+	if (key.len != ROW_KEY_BYTES)
+		return "the key is not that of a login";
 	*token = (SimpleToken) {.index = index_in(key), .is_inherited = true};
 	if (token->index == 0 || token->index > applied_index)
 		return "the key is not the index of an applied entry";
-	if (!authrecord_open(key, record, &cur) ||
-		(kind == ROW_TOKEN && !decode_token(&cur, token)) ||
+	if (!authrecord_open(key, record, &cur) || !decode_token(&cur, token) ||
 		cursor_left(&cur) != 0)
 		return "the record is not that of a login";
 	return NULL;
@@ -484,7 +489,7 @@ remove_outdated(const SimpleTokenChange *change, Bytes name)
 static void
 remove_token(const SimpleTokenChange *change, const SimpleToken *token)
 {
-	remove_row(change, ROW_TOKEN, token->index);
+	remove_row(change, token->index);
 	unlink_owner(change->draft, &token->owner);
 	unlink_token(change->draft, token);
 	link_owner(change->draft, &token->owner);
@@ -652,69 +657,33 @@ index_in(Bytes key)
 /* ---- static: rows ---- */
 
 static void
-put_row(const SimpleTokenChange *change, RowKind kind, uint64_t index)
+put_row(const SimpleTokenChange *change, uint64_t index)
 {
-	uint8_t room[SIMPLETOKEN_ROW_KEY_BYTES];
-	Bytes key = row_key(kind, index, room);
+	uint8_t room[ROW_KEY_BYTES];
+	Bytes key = row_key(index, room);
 	Buf record;
 
 	buf_init(&record, NULL);
-	encode_row(change->draft, key, &record);
+	simpletoken_save(change->draft,
+					 item_at(&change->draft->logins.by_index, index), &record);
 	change->on_row(change->arg, key, buf_bytes(&record));
 	buf_free(&record);
 }
 
 static void
-remove_row(const SimpleTokenChange *change, RowKind kind, uint64_t index)
+remove_row(const SimpleTokenChange *change, uint64_t index)
 {
-	uint8_t room[SIMPLETOKEN_ROW_KEY_BYTES];
+	uint8_t room[ROW_KEY_BYTES];
 
-	change->on_row(change->arg, row_key(kind, index, room), BYTES_EMPTY);
+	change->on_row(change->arg, row_key(index, room), BYTES_EMPTY);
 }
 
 static Bytes
-row_key(RowKind kind, uint64_t index, uint8_t key[SIMPLETOKEN_ROW_KEY_BYTES])
+row_key(uint64_t index, uint8_t key[ROW_KEY_BYTES])
 {
 	index = htobe64(index);
-	memcpy(key, row_names[kind], ROW_NAME_BYTES);
-	memcpy(key + ROW_NAME_BYTES, &index, INDEX_BYTES);
-	return bytes_make(key, SIMPLETOKEN_ROW_KEY_BYTES);
-}
-
-/* ROW_KINDS: it is another row of the table. */
-static RowKind
-row_kind(Bytes key)
-{
-	RowKind kind = key.len == SIMPLETOKEN_ROW_KEY_BYTES ? ROW_TOKEN : ROW_KINDS;
-
-	while (kind < ROW_KINDS &&
-		   memcmp(key.data, row_names[kind], ROW_NAME_BYTES) != 0)
-		kind++;
-	return kind;
-}
-
-/*
- * Append the record for a row key.  For a token row, the token must exist in v.
- */
-static void
-encode_row(const StoreVersion *v, Bytes key, Buf *out)
-{
-	size_t start = out->len;
-
-	buf_put_u8(out, AUTH_RECORD_VERSION);
-	if (row_kind(key) == ROW_TOKEN)
-	{
-		const SimpleToken *token = simpletoken_find(v, index_in(key));
-
-		buf_append(out, token->hash, TOKEN_HASH_BYTES);
-		buf_put_u32(out, token->ttl_sec);
-		buf_put_u64(out, (uint64_t) token->expires_s);
-		buf_put_u64(out, (uint64_t) token->issued_ms);
-		buf_put_u64(out, (uint64_t) token->used_age_ms);
-		buf_put_u64(out, token->used_index);
-		identity_encode(&token->owner, out);
-	}
-	authrecord_close(out, start, key);
+	memcpy(mempcpy(key, ROW_PREFIX, strlen(ROW_PREFIX)), &index, INDEX_BYTES);
+	return bytes_make(key, ROW_KEY_BYTES);
 }
 
 /*

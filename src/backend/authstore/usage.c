@@ -197,19 +197,25 @@ usage_encode_row(const StoreVersion *v, const UsageEntry *entry, Buf *key,
 				 Buf *record)
 {
 	buf_append(key, ROW_PREFIX.data, ROW_PREFIX.len);
-	buf_put_u8(record, TABLES_RECORD_VERSION);
-	buf_put_varint(record, (uint64_t) usage_since_s(v, entry));
-	if (entry == NULL)
-		return;
-	buf_append(key, cowitem_key(&entry->item).data, entry->item.key_len);
-	buf_put_bytes(record, entry->roles);
-	buf_put_bytes(record, entry->items);
+	if (entry != NULL)
+		buf_append(key, cowitem_key(&entry->item).data, entry->item.key_len);
+	usage_save(v, (const CowItem *) entry, record);
 }
 
-bool
-usage_owns_row(Bytes key)
+/* Append the record of an entry, or without an item that of since_s, if set. */
+void
+usage_save(const StoreVersion *v, const CowItem *item, Buf *out)
 {
-	return bytes_begin_with(key, ROW_PREFIX);
+	const UsageEntry *entry = (const UsageEntry *) item;
+
+	if (entry == NULL && v->usage.since_s == 0)
+		return;
+	buf_put_u8(out, TABLES_RECORD_VERSION);
+	buf_put_varint(out, (uint64_t) usage_since_s(v, entry));
+	if (entry == NULL)
+		return;
+	buf_put_bytes(out, entry->roles);
+	buf_put_bytes(out, entry->items);
 }
 
 /*
@@ -225,7 +231,7 @@ usage_load(StoreVersion *draft, Bytes key, Bytes record)
 	uint8_t version;
 	uint64_t since_s;
 
-	if (!usage_owns_row(key) || !cursor_get_u8(&cur, &version) ||
+	if (!bytes_begin_with(key, ROW_PREFIX) || !cursor_get_u8(&cur, &version) ||
 		version != TABLES_RECORD_VERSION ||
 		!cursor_get_varint(&cur, &since_s) || since_s > CLOCK_MAX_S)
 		return problem;

@@ -6,7 +6,8 @@
  * logoplist.h: losses_of() names what etcd loses of each kind's effects, and a
  * new kind does not compile until it is there.  The same holds for the
  * attributes of users and roles.  Other new state in an existing kind needs a
- * new data format, which the assertion below stops.
+ * new data format, which the first assertion below stops.  A new kind of state
+ * names its loss in statelist.h.
  */
 #include "server.h"
 
@@ -26,6 +27,14 @@
 
 _Static_assert(DATA_FORMAT_NEWEST == 8,
 			   "add what etcd loses of the new format to etcdlosslist.h");
+
+#define ETCDLOSS_NONE ETCDLOSS_COUNT
+#define STATE_KIND(symbol, digest, loss, backup, ...) \
+	_Static_assert(BACKUP_##backup != BACKUP_ALWAYS || \
+					   ETCDLOSS_##loss != ETCDLOSS_NONE, \
+				   "etcd ignores " #symbol ", so it needs a loss");
+#include "state/statelist.h"
+#undef STATE_KIND
 
 #define LOSS(name) (1u << ETCDLOSS_##name)
 /* whatever creates users and roles, or changes them in bulk */

@@ -6,14 +6,14 @@
  *  0                          data format u32, revision, compacted revision,
  *                             then the numbers of SnapMeta (u64 each), and
  *                             one more byte if is_time_unconfirmed
- *  table u8, key of the row   the row, for auth, roles, users, leases and usage
+ *  tag u8, key of the row     the row; see `backup` in state/statelist.h
  *
  * Numbers are little-endian.  The rows repeat what etcd's buckets have, and add
  * argon2id hashes, predefined roles, limits, and owners and times of leases.
  *
  * etcd keeps this bucket without updating it.  So in a file that has passed
  * through etcd it may be stale, and must not bring back a permission or a
- * password.  snapread.c has the conditions under which each part counts.
+ * password.  StateBackup has the conditions under which each kind is used.
  *
  * The bucket "clavigerRevisions" maps each revision (u64, big-endian) to its
  * attribution.  It stays true in etcd, which reuses no revision.

@@ -35,7 +35,7 @@
 #include "snapconvert.h"
 #include "state/lease/lease.h"
 #include "state/mvcc/prefixlimit.h"
-#include "state/snapshot/snapcheck.h"
+#include "state/snapshot/statekind.h"
 
 #define OLD_LEASE_RECORD_VERSION 1
 #define OLD_SNAP_TIME_HORIZON 12
@@ -68,26 +68,33 @@ static void report_limits(const StoreVersion *state);
 static void date_retained_passwords(StoreVersion *state);
 
 /*
- * Like snapshot_load_record(), for a state that has the format and the revision
- * of the file.  A time horizon is stored in *horizon_rev instead.
+ * Load a row of our own bucket into a state that has the format and the
+ * revision of the file.  A time horizon is stored in *horizon_rev instead.
+ * Returns NULL, or why the row is invalid.
  */
 const char *
-snapconvert_load_record(StoreVersion *state, int64_t *horizon_rev,
-						const SnapRecord *record)
+snapconvert_load_record(StoreVersion *state, int64_t *horizon_rev, uint8_t tag,
+						Bytes key, Bytes value)
 {
-	if ((int) record->table == OLD_SNAP_TIME_HORIZON)
-		return load_horizon(record, horizon_rev) ?
+	const SnapRecord row = {statekind_by_tag(tag, key), key, value};
+
+	if (tag == OLD_SNAP_TIME_HORIZON)
+		return load_horizon(&row, horizon_rev) ?
 				   NULL :
 				   "the time horizon is malformed";
-	if (state->format == 6 && record->table == SNAP_LEASES)
-		return load_old_lease(state, record) ? NULL : "a lease is malformed";
-	if (state->format <= 7 && record->table == SNAP_ROLES)
-		return load_old_role(state, record) ? NULL : "a role is malformed";
-	if (state->format <= 7 && record->table == SNAP_USERS)
-		return load_old_user(state, record) ? NULL : "a user is malformed";
-	if (state->format <= 7 && record->table == SNAP_PERM_HISTORY)
-		return load_old_change(state, record);
-	return snapshot_load_record(state, record);
+	if (row.kind == STATE_KINDS ||
+		state_kinds[row.kind].backup == BACKUP_NEVER ||
+		state_kinds[row.kind].backup == BACKUP_SEPARATE)
+		return "a record is out of place";
+	if (state->format == 6 && row.kind == STATE_LEASES)
+		return load_old_lease(state, &row) ? NULL : "a lease is malformed";
+	if (state->format <= 7 && row.kind == STATE_ROLES)
+		return load_old_role(state, &row) ? NULL : "a role is malformed";
+	if (state->format <= 7 && row.kind == STATE_USERS)
+		return load_old_user(state, &row) ? NULL : "a user is malformed";
+	if (state->format <= 7 && row.kind == STATE_PERM_HISTORY)
+		return load_old_change(state, &row);
+	return statekind_load(state, &row);
 }
 
 /* The newest revision whose time release 2.0 did not trust; 0: none. */
@@ -159,7 +166,7 @@ load_old_lease(StoreVersion *state, const SnapRecord *record)
 	buf_put_varint(&row, remaining_sec);
 	buf_put_varint(&row, (uint64_t) state->kv_revision);
 	buf_append(&row, cur.pos, cursor_left(&cur));
-	is_valid = lease_load(state, record->key, buf_bytes(&row));
+	is_valid = lease_load(state, record->key, buf_bytes(&row)) == NULL;
 	buf_free(&row);
 	return is_valid;
 }

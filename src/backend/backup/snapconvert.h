@@ -12,8 +12,8 @@
 #define SNAPCONVERT_OLDEST_FORMAT 6
 
 extern const char *snapconvert_load_record(StoreVersion *state,
-										   int64_t *horizon_rev,
-										   const SnapRecord *record);
+										   int64_t *horizon_rev, uint8_t tag,
+										   Bytes key, Bytes value);
 extern int64_t snapconvert_unconfirmed_rev(const StoreVersion *state,
 										   int64_t horizon_rev);
 extern void snapconvert_state(StoreVersion *state);

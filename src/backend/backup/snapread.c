@@ -8,14 +8,10 @@
  * the server removes them at its start.
  *
  * etcd's buckets are authoritative.  Ours (ownbucket.h) adds to them only what
- * etcd cannot have made stale:
- *
- *  users and roles    if etcd's auth revision and state are still those that
- *                     were written; each change of a user or role raises it
- *  times and owners   if etcd has not run on the data, which is when it writes
- *  of leases          the bucket "cluster"; "snapshot restore" does not
- *  SnapMeta and       the same, and if the revisions were not bumped
- *  FollowState
+ * etcd cannot have made stale, as the column `backup` of state/statelist.h
+ * says.  etcd raises its auth revision with each change of a user or role.  It
+ * writes the bucket "cluster" when it runs on the data; "snapshot restore" does
+ * not.
  */
 #include "server.h"
 
@@ -40,7 +36,7 @@
 #include "ownbucket.h"
 #include "snapconvert.h"
 #include "state/mvcc/author.h"
-#include "state/snapshot/snapcheck.h"
+#include "state/snapshot/statekind.h"
 #include "state/snapshot/walk.h"
 
 /* the contents of our own bucket */
@@ -213,6 +209,7 @@ snapfile_load(EtcdDb *source)
 	if (own.state.format != 0 &&
 		bolt_has_bucket(&source->bolt, REVISIONS_BUCKET))
 		etcddb_scan(source, REVISIONS_BUCKET, take_revision, file);
+	statekind_copy(state, &own.state, BACKUP_ALWAYS);
 	read_auth(file, &own);
 	etcddb_scan(source, "lease", take_lease, state);
 	etcddb_scan(source, "alarm", report_alarm, NULL);
@@ -224,7 +221,7 @@ snapfile_load(EtcdDb *source)
 		own.state.compacted_revision == state->compacted_revision)
 	{
 		file->meta = own.meta;
-		state->follow = own.state.follow;
+		statekind_copy(state, &own.state, BACKUP_IF_SAME_REVISION);
 	}
 	file->format = state->format;
 	snapconvert_state(state);
@@ -269,18 +266,8 @@ int
 snapfile_scan(const SnapFile *file, SnapRecordFn visit, void *arg)
 {
 	KeyScan scan = {.file = file, .visit = visit, .arg = arg};
-	SnapshotWalk walk;
-	SnapRecord record;
-	Buf hashes = {0};
 
-	snapshot_list_hashes(&file->state, &hashes);
-	snapshot_walk_begin(&walk, &file->state, file->state.kv_revision, false);
-	snapshot_walk_give_hashes(&walk, buf_bytes(&hashes));
-	while (scan.rc == 0 && snapshot_walk_next(&walk, &record))
-		scan.rc = visit(arg, &record);
-	snapshot_walk_end(&walk);
-	buf_free(&hashes);
-
+	scan.rc = snapshot_scan(&file->state, STATE_ALL, visit, arg);
 	if (scan.rc == 0 &&
 		bolt_scan(&file->source->bolt, "key", convert_version, &scan) != NULL &&
 		scan.rc == 0)
@@ -320,26 +307,6 @@ snapfile_digest(const SnapFile *file, Buf *out)
 	out->len += SNAPFILE_HASH_BYTES;
 	buf_free(&head);
 	EVP_MD_CTX_free(sha);
-}
-
-const char *
-snapfile_table_name(SnapTable table)
-{
-	static const char *const names[] = {
-		[SNAP_AUTH] = "auth",
-		[SNAP_ROLES] = "role",
-		[SNAP_USERS] = "user",
-		[SNAP_LEASES] = "lease",
-		[SNAP_KEYS] = "key",
-		[SNAP_META] = "meta",
-		[SNAP_USAGE] = "usage",
-		[SNAP_REVOKED_TOKENS] = "revoked token",
-		[SNAP_PERM_HISTORY] = "permission history",
-		[SNAP_FOLLOW] = "follow",
-	};
-
-	Assert(table >= SNAP_AUTH && table < lengthof(names));
-	return names[table];
 }
 
 /*
@@ -414,28 +381,21 @@ read_own_bucket(EtcdDb *source, OwnBucket *own)
 			"an old release of Claviger once used this data; only etcd's part of it is imported");
 }
 
-/*
- * Load one record of our bucket.  The first byte of its key names the table;
- * the header must come first.
- */
+/* Load one record of our bucket.  The header must come first. */
 static const char *
 take_own_record(void *arg, Bytes key, Bytes value)
 {
 	OwnBucket *own = arg;
-	SnapRecord row = {
-		.table = (SnapTable) key.data[0],
-		.key = bytes_make(key.data + 1, key.len - 1),
-		.value = value,
-	};
 
 	if (bytes_equal(key, OWN_HEADER_KEY))
 		return take_own_header(own, value);
 	if (own->is_ignored)
 		return NULL;
-	if (own->state.format == 0 || row.table == SNAP_KEYS ||
-		row.table == SNAP_META)
+	if (own->state.format == 0)
 		return "a record is out of place";
-	return snapconvert_load_record(&own->state, &own->horizon_rev, &row);
+	return snapconvert_load_record(&own->state, &own->horizon_rev, key.data[0],
+								   bytes_make(key.data + 1, key.len - 1),
+								   value);
 }
 
 /*
@@ -528,25 +488,15 @@ read_auth(SnapFile *file, const OwnBucket *own)
 	const EtcdMeta *etcd = &file->source->meta;
 	StoreVersion *state = &file->state;
 
-	/* these stay true whatever etcd has done to users and roles since */
-	state->revoked_tokens = own->state.revoked_tokens;
-	state->logout_bytes = own->state.logout_bytes;
-	state->revoked_certificates = own->state.revoked_certificates;
-	state->prefix_limits = own->state.prefix_limits;
-	state->perm_history = own->state.perm_history;
 	if (own->state.auth_revision > 0 &&
 		own->state.auth_revision + ETCD_AUTH_REVISION_STEP ==
 			etcd->auth_revision &&
 		own->state.auth_enabled == etcd->auth_enabled)
 	{
-		state->users = own->state.users;
-		state->roles = own->state.roles;
-		state->auth_revision = own->state.auth_revision;
-		state->auth_enabled = own->state.auth_enabled;
-		state->auth_permissive = own->state.auth_permissive;
+		statekind_copy(state, &own->state, BACKUP_IF_SAME_AUTH);
 		/* etcd has not recorded what its clients did */
 		if (!own->etcd_has_run)
-			state->usage = own->state.usage;
+			statekind_copy(state, &own->state, BACKUP_IF_UNUSED);
 		return;
 	}
 	if (own->state.format != 0 && file->source->problem == NULL)
@@ -750,7 +700,7 @@ encode_version(KeyScan *scan, const KvRecord *kv)
 	scan->value.len = 0;
 	kvrecord_write(kv, &scan->value);
 	return (SnapRecord) {
-		.table = SNAP_KEYS,
+		.kind = STATE_KEYS,
 		.key = bytes_make(scan->key, sizeof(scan->key)),
 		.value = buf_bytes(&scan->value),
 	};
@@ -762,7 +712,7 @@ encode_version(KeyScan *scan, const KvRecord *kv)
 static int
 fill_record(void *arg, const SnapRecord *record)
 {
-	return tables_fill(arg, snapshot_table_id(record->table), record->key,
+	return tables_fill(arg, state_kinds[record->kind].table, record->key,
 					   record->value);
 }
 
@@ -770,8 +720,8 @@ fill_record(void *arg, const SnapRecord *record)
 static int
 digest_record(void *sha, const SnapRecord *record)
 {
-	uint64_t head[] = {htole64(record->table), htole64(record->key.len),
-					   htole64(record->value.len)};
+	uint64_t head[] = {htole64(state_kinds[record->kind].tag),
+					   htole64(record->key.len), htole64(record->value.len)};
 
 	return EVP_DigestUpdate(sha, head, sizeof(head)) != 1 ||
 		   EVP_DigestUpdate(sha, record->key.data, record->key.len) != 1 ||

@@ -102,6 +102,7 @@ snapwriter_create(const SnapContent *content, Buf *out)
 	w->bolt = bolt_create(content->database_bytes, out);
 	w->hashes = cursor_make(content->hashes);
 	snapshot_walk_begin(&w->rows, v, v->kv_revision, false);
+	w->rows.kinds &= ~statekind_with_backup(BACKUP_SEPARATE);
 	snapshot_walk_give_hashes(&w->rows, content->hashes);
 	return w;
 }
@@ -246,9 +247,8 @@ step_user(SnapWriter *w)
 }
 
 /*
- * Write the header of our own bucket, and then the rows of the tables that
- * precede the keys.  The walk lists the tables in numerical order, so the
- * records are sorted.
+ * Write the header of our own bucket, and then its rows.  They are sorted,
+ * because statelist.h is in the order of the tags.
  */
 static bool
 step_own(SnapWriter *w)
@@ -260,11 +260,9 @@ step_own(SnapWriter *w)
 		put_own_header(w);
 		return true;
 	}
-	if (!snapshot_walk_next(&w->rows, &row) || row.table == SNAP_KEYS)
+	if (!snapshot_walk_next(&w->rows, &row))
 		return false;
-	if (row.table == SNAP_META)
-		return true;
-	buf_put_u8(&w->key, (uint8_t) row.table);
+	buf_put_u8(&w->key, state_kinds[row.kind].tag);
 	buf_append(&w->key, row.key.data, row.key.len);
 	buf_append(&w->value, row.value.data, row.value.len);
 	return true;

@@ -31,7 +31,7 @@
 #include "raftworker/snapshot_transfer.h"
 #include "raftworker/worker_internal.h"
 #include "state/membership/member.h"
-#include "state/snapshot/snapcheck.h"
+#include "state/snapshot/statekind.h"
 #include "state/snapshot/snapwire.h"
 #include "storage/ipc/control.h"
 #include "storage/ipc/raftstatus.h"
@@ -75,9 +75,7 @@ typedef struct Fetch
 	Tables *tables;
 	uint64_t position;
 	uint64_t nbytes;
-	bool has_format; /* the three records that must exist */
-	bool has_auth_mode;
-	bool has_auth_revision;
+	StateSet kinds; /* of the records so far */
 } Fetch;
 
 /* consensus thread only, and fixed once the thread runs */
@@ -258,7 +256,7 @@ begin_anew(Fetch *f)
 	snapshot_install_abandon(f->data_dir);
 	f->tables = NULL;
 	f->position = f->nbytes = 0;
-	f->has_format = f->has_auth_mode = f->has_auth_revision = false;
+	f->kinds = 0;
 	if (getrandom(&f->snapshot_id, sizeof(f->snapshot_id), 0) !=
 		sizeof(f->snapshot_id))
 		elog_fatal("could not get random bytes: %s", strerror(errno));
@@ -400,22 +398,17 @@ take_records(Fetch *f, const SnapFrame *frame)
 static Outcome
 take_record(Fetch *f, const SnapRecord *record)
 {
-	const char *problem = snapshot_check_record(
-		record, (int64_t) f->head.revision, f->head.index);
+	const char *problem =
+		statekind_check(record, (int64_t) f->head.revision, f->head.index);
 
 	Assert(f->position < f->head.nrecords);
 	if (problem != NULL)
 		return fail(f, FETCH_SPOILED, "record %" PRIu64 ": %s", f->position,
 					problem);
 	f->position++;
-	f->has_format |= record->table == SNAP_META;
-	if (record->table == SNAP_AUTH)
-	{
-		f->has_auth_mode |= bytes_equal(record->key, AUTH_KEY_ENABLED);
-		f->has_auth_revision |= bytes_equal(record->key, AUTH_KEY_REVISION);
-	}
+	f->kinds |= STATE_BIT(record->kind);
 	return tables_outcome(f, tables_fill(f->tables,
-										 snapshot_table_id(record->table),
+										 state_kinds[record->kind].table,
 										 record->key, record->value));
 }
 
@@ -424,10 +417,12 @@ finish_tables(Fetch *f)
 {
 	int rc;
 
-	if (!f->has_format || !f->has_auth_mode || !f->has_auth_revision)
-		return fail(
-			f, FETCH_SPOILED,
-			"the snapshot does not record its data format, or whether authentication is on");
+	for (StateKind kind = 0; kind < STATE_KINDS; kind++)
+	{
+		if (state_kinds[kind].is_required && !(f->kinds & STATE_BIT(kind)))
+			return fail(f, FETCH_SPOILED, "the record %s is missing",
+						state_kinds[kind].key);
+	}
 	if ((rc = tables_checkpoint(f->tables)) != 0)
 		return tables_outcome(f, rc);
 	tables_close(f->tables);

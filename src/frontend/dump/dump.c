@@ -39,6 +39,12 @@
 
 #define EXIT_USAGE 2
 
+/* the server's own bookkeeping, which is not printed */
+#define HIDDEN_KINDS \
+	(STATE_BIT(STATE_FORMAT) | STATE_BIT(STATE_USAGE_START) | \
+	 STATE_BIT(STATE_USAGE) | STATE_BIT(STATE_REVOKED_TOKENS) | \
+	 STATE_BIT(STATE_PERM_HISTORY) | STATE_BIT(STATE_FOLLOW))
+
 typedef struct Options
 {
 	const char *file; /* NULL: fetch it */
@@ -62,7 +68,7 @@ static void warn_of_etcd(const SnapFile *file);
 static void warn_of_loss(void *arg, EtcdLoss loss, const char *text);
 static void dump_meta(const SnapFile *file);
 static int dump_record(void *arg, const SnapRecord *record);
-static void dump_auth(const StoreVersion *state, const SnapRecord *record);
+static void dump_other(const StoreVersion *state, const SnapRecord *record);
 static void dump_role(const RoleEntry *role);
 static void dump_user(const UserEntry *user, bool shows_hash);
 static void dump_attributes(const AuthAttrs *attrs);
@@ -260,31 +266,30 @@ dump_record(void *arg, const SnapRecord *record)
 {
 	const Dump *dump = arg;
 
-	if (record->table > SNAP_KEYS)
+	if (HIDDEN_KINDS & STATE_BIT(record->kind))
 		return 0;
-	printf("{\"table\":\"%s\"", snapfile_table_name(record->table));
-	if (record->table == SNAP_AUTH)
-		dump_auth(&dump->file->state, record);
-	else if (record->table == SNAP_ROLES)
+	printf("{\"table\":\"%s\"", state_kinds[record->kind].name);
+	if (record->kind == STATE_KEYS)
+		dump_key(dump->file, record);
+	else if (record->kind == STATE_ROLES)
 		dump_role(auth_role(&dump->file->state, record->key));
-	else if (record->table == SNAP_USERS)
+	else if (record->kind == STATE_USERS)
 		dump_user(auth_user(&dump->file->state, record->key),
 				  dump->shows_hashes);
-	else if (record->table == SNAP_LEASES)
+	else if (record->kind == STATE_LEASES)
 		dump_lease(record);
 	else
-		dump_key(dump->file, record);
+		dump_other(&dump->file->state, record);
 	printf("}\n");
 	return 0;
 }
 
+/* Print a record of any other kind; by default, only its key. */
 static void
-dump_auth(const StoreVersion *state, const SnapRecord *record)
+dump_other(const StoreVersion *state, const SnapRecord *record)
 {
-	Cursor cur = cursor_make(record->value);
 	const CowItem *item =
 		cowtree_get(&state->revoked_certificates, record->key);
-	uint64_t revision = 0;
 
 	if (item != NULL)
 	{
@@ -295,7 +300,7 @@ dump_auth(const StoreVersion *state, const SnapRecord *record)
 		put_text("issuer", revoked->certificate.issuer);
 		return;
 	}
-	if (prefixlimit_owns_row(record->key))
+	if (record->kind == STATE_PREFIX_LIMITS)
 	{
 		const Bytes prefix = prefixlimit_row_prefix(record->key);
 
@@ -306,11 +311,11 @@ dump_auth(const StoreVersion *state, const SnapRecord *record)
 		return;
 	}
 	put_text("name", record->key);
-	if (record->value.len == 1)
+	if (record->kind == STATE_AUTH_MODE)
 		printf(",\"value\":%s%s", state->auth_enabled ? "true" : "false",
 			   state->auth_permissive ? ",\"permissive\":true" : "");
-	else if (cursor_get_u64be(&cur, &revision))
-		printf(",\"value\":%" PRIu64, revision);
+	else if (record->kind == STATE_AUTH_REVISION)
+		printf(",\"value\":%" PRIu64, state->auth_revision);
 }
 
 static void

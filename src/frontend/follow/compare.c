@@ -31,16 +31,23 @@
 #define FIRST_PAGE_KEYS 64
 #define SHOWN_DIFFERENCES 20
 
+/* the kinds of state in which the two servers must agree */
+#define COMPARED_KINDS \
+	(STATE_BIT(STATE_AUTH_MODE) | STATE_BIT(STATE_AUTH_REVISION) | \
+	 STATE_BIT(STATE_REVOKED_CERTS) | STATE_BIT(STATE_PREFIX_LIMITS) | \
+	 STATE_BIT(STATE_ROLES) | STATE_BIT(STATE_USERS) | \
+	 STATE_BIT(STATE_LEASES) | STATE_BIT(STATE_KEYS))
+
 /* the state of one server */
 typedef struct State
 {
 	SnapFile *file;
 	MemContext *mcx;
 	int64_t history_after; /* versions up to this revision are left out */
-	SnapRecord *records;   /* sorted by table and key */
+	SnapRecord *records;   /* sorted by kind and key */
 	size_t nrecords;
 	uint32_t capacity;
-	uint64_t counts[SNAP_KEYS + 1];
+	uint64_t counts[STATE_KINDS];
 } State;
 
 static bool pages_are_equal(const Etcdserverpb__RangeResponse *a,
@@ -134,8 +141,8 @@ compare_snapshots(Side *from, Side *to, int64_t revision)
 	if (is_equal)
 		printf("equal: %" PRIu64 " changes in the history, %" PRIu64
 			   " leases, %" PRIu64 " users, %" PRIu64 " roles\n",
-			   a.counts[SNAP_KEYS], a.counts[SNAP_LEASES], a.counts[SNAP_USERS],
-			   a.counts[SNAP_ROLES]);
+			   a.counts[STATE_KEYS], a.counts[STATE_LEASES],
+			   a.counts[STATE_USERS], a.counts[STATE_ROLES]);
 	free(a.records);
 	free(b.records);
 	snapfile_close(a.file);
@@ -209,9 +216,9 @@ take_record(void *arg, const SnapRecord *record)
 	Buf value = {0};
 	KvRecord kv;
 
-	if (record->table > SNAP_KEYS)
+	if (!(COMPARED_KINDS & STATE_BIT(record->kind)))
 		return 0;
-	if (record->table != SNAP_KEYS)
+	if (record->kind != STATE_KEYS)
 		buf_append(&value, record->value.data, record->value.len);
 	else if (kvrecord_read(record->key, record->value, INT64_MAX, &kv) != NULL)
 		return EINVAL;
@@ -227,11 +234,11 @@ take_record(void *arg, const SnapRecord *record)
 	}
 	array_reserve(NULL, state->records, state->capacity, state->nrecords + 1);
 	state->records[state->nrecords++] = (SnapRecord) {
-		.table = record->table,
+		.kind = record->kind,
 		.key = mcx_bytes_dup(state->mcx, record->key),
 		.value = mcx_bytes_dup(state->mcx, buf_bytes(&value)),
 	};
-	state->counts[record->table]++;
+	state->counts[record->kind]++;
 	buf_free(&value);
 	return 0;
 }
@@ -242,8 +249,8 @@ order_records(const void *left, const void *right)
 	const SnapRecord *a = left;
 	const SnapRecord *b = right;
 
-	return a->table != b->table ? (int) a->table - (int) b->table :
-								  bytes_compare(a->key, b->key);
+	return a->kind != b->kind ? (int) a->kind - (int) b->kind :
+								bytes_compare(a->key, b->key);
 }
 
 static bool
@@ -269,9 +276,9 @@ states_are_equal(const State *from, const State *to)
 		/*
 		 * An imported user contains the auth revision, so all would be listed.
 		 */
-		if (order == 0 && a->table == SNAP_USERS && auth_differs)
+		if (order == 0 && a->kind == STATE_USERS && auth_differs)
 			continue;
-		auth_differs |= order == 0 && a->table == SNAP_AUTH;
+		auth_differs |= order == 0 && state_kinds[a->kind].table == TABLE_AUTH;
 		if (ndifferences++ < SHOWN_DIFFERENCES)
 			print_record(order > 0 ? b : a, order);
 	}
@@ -290,9 +297,9 @@ records_are_equal(const SnapRecord *from, const SnapRecord *to)
 
 	if (bytes_equal(from->value, to->value))
 		return true;
-	if (from->table == SNAP_USERS)
+	if (from->kind == STATE_USERS)
 		return users_are_equal(from, to);
-	return from->table == SNAP_LEASES &&
+	return from->kind == STATE_LEASES &&
 		   lease_decode(from->key, from->value, &a) &&
 		   lease_decode(to->key, to->value, &b) &&
 		   a.granted_sec == b.granted_sec;
@@ -332,20 +339,16 @@ print_record(const SnapRecord *record, int order)
 	LeaseRecord lease;
 	char id[32];
 
-	if (record->table == SNAP_KEYS && kvrecord_decode(record->value, &kv))
+	if (record->kind == STATE_KEYS && kvrecord_decode(record->value, &kv))
 		print_difference("history of key", kv.key, order);
-	else if (record->table == SNAP_LEASES &&
+	else if (record->kind == STATE_LEASES &&
 			 lease_decode(record->key, record->value, &lease))
 	{
 		snprintf(id, sizeof(id), "%016" PRIx64, (uint64_t) lease.id);
 		print_difference("lease", bytes_from_cstr(id), order);
 	}
 	else
-		print_difference(
-			record->table == SNAP_USERS ? "user" :
-			record->table == SNAP_ROLES ? "role" :
-										  snapfile_table_name(record->table),
-			record->key, order);
+		print_difference(state_kinds[record->kind].name, record->key, order);
 }
 
 /* Below 0, only --from has the item; above 0, only --to. */

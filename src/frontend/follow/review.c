@@ -450,7 +450,7 @@ take_version(void *arg, const SnapRecord *record)
 	Writes *current = &history->current;
 	KvRecord kv;
 
-	if (record->table != SNAP_KEYS)
+	if (record->kind != STATE_KEYS)
 		return 0;
 	if (kvrecord_read(record->key, record->value, INT64_MAX, &kv) != NULL)
 		return EINVAL;

@@ -160,7 +160,7 @@ take_record(void *arg, const SnapRecord *record)
 	FollowKey key;
 	KvRecord kv;
 
-	if (record->table != SNAP_KEYS)
+	if (record->kind != STATE_KEYS)
 		return 0;
 	if (kvrecord_read(record->key, record->value, INT64_MAX, &kv) != NULL)
 		return EINVAL;

@@ -330,8 +330,6 @@ extern void user_encode_with_phc(const UserEntry *user, Bytes phc, Buf *out);
 #define AUTH_INITIAL_REVISION 3
 extern void user_encode_def(const UserDef *user, Buf *out);
 extern void role_encode_def(const RoleDef *role, Buf *out);
-/* The row "authEnabled": 0 off, 1 on, 2 permissive. */
-extern void auth_encode_mode(const StoreVersion *v, Buf *out);
 extern void role_encode(const RoleEntry *role, Buf *out);
 /*
  * Add to the draft.  False if the record is invalid; then the server must not
@@ -345,11 +343,19 @@ extern bool role_load(StoreVersion *draft, Bytes name, Bytes record);
 extern void authrecord_close(Buf *out, size_t start, Bytes name);
 extern bool authrecord_open(Bytes name, Bytes record, Cursor *cur);
 
-/*
- * Thread: loader.  Put a record of the table "auth" into the draft: whether
- * authentication is on, or its revision.  Returns NULL, or why the record is
- * invalid.
- */
-extern const char *auth_load(StoreVersion *draft, Bytes key, Bytes record);
+/* for state/statelist.h */
+extern void auth_save_mode(const StoreVersion *v, const CowItem *item,
+						   Buf *out);
+extern const char *auth_load_mode(StoreVersion *draft, Bytes key, Bytes record);
+extern void auth_save_revision(const StoreVersion *v, const CowItem *item,
+							   Buf *out);
+extern const char *auth_load_revision(StoreVersion *draft, Bytes key,
+									  Bytes record);
+extern void auth_save_role(const StoreVersion *v, const CowItem *item,
+						   Buf *out);
+extern const char *auth_load_role(StoreVersion *draft, Bytes key, Bytes record);
+extern void auth_save_user(const StoreVersion *v, const CowItem *item,
+						   Buf *out);
+extern const char *auth_load_user(StoreVersion *draft, Bytes key, Bytes record);
 
 #endif /* AUTHSTORE_AUTHSTORE_H */

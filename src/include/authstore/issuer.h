@@ -24,10 +24,8 @@ extern void issuer_apply(StoreVersion *draft, const IssuerOp *op);
 /* Does this version have the row? */
 extern bool issuer_has_row(const StoreVersion *v);
 
-/* Append the record of the row, which must exist. */
-extern void issuer_encode(const StoreVersion *v, Buf *out);
-
-/* Read that record.  Returns NULL, or why it is invalid. */
-extern const char *issuer_load(StoreVersion *draft, Bytes record);
+/* for state/statelist.h */
+extern void issuer_save(const StoreVersion *v, const CowItem *item, Buf *out);
+extern const char *issuer_load(StoreVersion *draft, Bytes key, Bytes record);
 
 #endif /* AUTHSTORE_ISSUER_H */

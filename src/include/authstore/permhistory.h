@@ -54,16 +54,10 @@ extern uint32_t permhistory_count_own_passwords(const StoreVersion *v,
 												Bytes user, int64_t from_ms,
 												int64_t to_ms);
 
-/* ---- rows of the table "auth" ---- */
-
-extern bool permhistory_owns_row(Bytes key);
-
-/* The row of an item of PermHistory.rows; its key is that of the item. */
-extern Bytes permhistory_row(const CowItem *item);
-
-/*
- * Returns NULL, or why the row is invalid.  With a NULL draft it only checks.
- */
-extern const char *permhistory_load(StoreVersion *draft, Bytes key, Bytes row);
+/* for state/statelist.h */
+extern void permhistory_save(const StoreVersion *v, const CowItem *item,
+							 Buf *out);
+extern const char *permhistory_load(StoreVersion *draft, Bytes key,
+									Bytes record);
 
 #endif /* AUTHSTORE_PERMHISTORY_H */

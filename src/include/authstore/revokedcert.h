@@ -37,13 +37,9 @@ extern bool revokedcert_in_chain(const StoreVersion *v, const CertChain *chain);
 extern bool revokedcert_apply(StoreVersion *draft, const LogOp *op,
 							  const AuthSink *sink);
 
-/* Is this row of the table "auth" a revocation? */
-extern bool revokedcert_owns_row(Bytes key);
-
-/*
- * Copy such a row into the draft, or only check it if draft is NULL.  Returns
- * NULL, or a static text that says why the row is invalid.
- */
+/* for state/statelist.h */
+extern void revokedcert_save(const StoreVersion *v, const CowItem *item,
+							 Buf *out);
 extern const char *revokedcert_load(StoreVersion *draft, Bytes key,
 									Bytes record);
 

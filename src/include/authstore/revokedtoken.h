@@ -64,13 +64,9 @@ extern bool revokedtoken_has_room(const StoreVersion *v,
 extern void revokedtoken_forget_user(const SimpleTokenChange *change,
 									 Bytes user);
 
-/* ---- rows of the table "auth" ---- */
-
-/* Does this key of the table belong to this module? */
-extern bool revokedtoken_owns_row(Bytes key);
-/* Append the record of an item of v->revoked_tokens, whose key is the row's. */
-extern void revokedtoken_encode(const CowItem *item, Buf *out);
-/* Returns NULL, or why the row is invalid.  With draft NULL, only checks it. */
+/* for state/statelist.h */
+extern void revokedtoken_save(const StoreVersion *v, const CowItem *item,
+							  Buf *out);
 extern const char *revokedtoken_load(StoreVersion *draft, Bytes key,
 									 Bytes record);
 

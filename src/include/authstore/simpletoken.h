@@ -23,8 +23,6 @@
 #include "lib/buf.h"
 #include "storage/cow/store.h"
 
-#define SIMPLETOKEN_ROW_KEY_BYTES 16
-
 typedef struct SimpleToken
 {
 	/* the same on all members */
@@ -94,29 +92,17 @@ extern void simpletoken_invalidate_all(const SimpleTokenChange *change,
 
 /* ---- rows of the table "auth" ---- */
 
-/* begins zeroed */
-typedef struct SimpleTokenWalk
-{
-	uint32_t kind;	/* of the rows that are being listed */
-	uint64_t index; /* of the last one */
-	uint8_t key[SIMPLETOKEN_ROW_KEY_BYTES];
-} SimpleTokenWalk;
-
-/*
- * List the rows, for other members.  The record is appended to the buffer; the
- * key borrows from the walk.  False at the end.
- */
-extern bool simpletoken_walk_next(SimpleTokenWalk *walk, const StoreVersion *v,
-								  Bytes *key, Buf *record);
-
-/* Does this key of the table belong to this module? */
-extern bool simpletoken_owns_row(Bytes key);
-/* Thread: loader.  Returns NULL, or why the record is invalid. */
+/* for state/statelist.h */
+extern void simpletoken_save(const StoreVersion *v, const CowItem *item,
+							 Buf *out);
 extern const char *simpletoken_load(StoreVersion *draft, Bytes key,
-									Bytes record, int64_t now_ms);
-/*
- * The same check without a store, for a snapshot at applied_index.  Any thread.
- */
+									Bytes record);
+extern void simpletoken_save_cutoff(const StoreVersion *v, const CowItem *item,
+									Buf *out);
+extern const char *simpletoken_load_cutoff(StoreVersion *draft, Bytes key,
+										   Bytes record);
+
+/* Check a token's row without a store, for a snapshot at applied_index. */
 extern const char *simpletoken_check_row(Bytes key, Bytes record,
 										 uint64_t applied_index);
 

@@ -140,12 +140,9 @@ extern void usage_discard(const UsageChange *change, Bytes subjects,
 /* Append key and record of the row of an entry; NULL: of the record's head. */
 extern void usage_encode_row(const StoreVersion *v, const UsageEntry *entry,
 							 Buf *key, Buf *record);
-/* Does this key of the table belong to this module? */
-extern bool usage_owns_row(Bytes key);
-/*
- * Thread: loader.  Returns NULL, or why the row is invalid.  Without a draft
- * the row is only checked, in any thread.
- */
+
+/* for state/statelist.h */
+extern void usage_save(const StoreVersion *v, const CowItem *item, Buf *out);
 extern const char *usage_load(StoreVersion *draft, Bytes key, Bytes record);
 
 #endif /* AUTHSTORE_USAGE_H */

@@ -14,7 +14,7 @@
 
 #include "common/attribution.h"
 #include "lib/buf.h"
-#include "state/snapshot/snaprecord.h"
+#include "state/snapshot/statekind.h"
 #include "storage/cow/store.h"
 #include "storage/tables/tables.h"
 
@@ -111,9 +111,6 @@ extern void snapfile_close(SnapFile *file);
 /* Who wrote this revision, and when?  The name borrows from the file. */
 extern Attribution snapfile_attribution(const SnapFile *file, int64_t revision);
 
-/* The record is valid during the call.  Returns 0 to go on. */
-typedef int (*SnapRecordFn)(void *arg, const SnapRecord *record);
-
 /*
  * Call visit for each record, in the order of state/snapshot/walk.h, but with
  * the versions of keys in the order of their revisions.  Returns 0, or the
@@ -130,8 +127,5 @@ extern void snapfile_fill(void *arg, Tables *tables);
  * snapshot and for the directories that etcd's tools restore from it.
  */
 extern void snapfile_digest(const SnapFile *file, Buf *out);
-
-/* "key", "user" and so on, for a table that files have */
-extern const char *snapfile_table_name(SnapTable table);
 
 #endif /* BACKUP_SNAPFILE_H */

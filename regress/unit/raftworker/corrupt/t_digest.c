@@ -163,7 +163,7 @@ test_each_table(void **state)
 	for (DigestTable t = 0; t < DIGEST_TABLES; t++)
 		all = all * 31 + last.hashes[t];
 	assert_int_equal(DIGEST_DEFINITION, 1);
-	assert_int_equal(all, UINT64_C(0x27b55d25040a9006));
+	assert_int_equal(all, UINT64_C(0xb4ea904fd343a95b));
 }
 
 /* Members remove old versions at their own speeds, also across compactions. */

@@ -212,13 +212,13 @@ test_records(void **state)
 	buf_init(&record, NULL);
 	assert_int_equal(lease_grant(draft, -2, 300), ERR_NONE);
 	assert_true(lease_set_remaining(draft, -2, 77));
-	lease_encode(lease_find(draft, -2), &record);
+	lease_save(draft, &lease_find(draft, -2)->item, &record);
 	lease_key(-2, key);
 	/* twice is one too many */
-	assert_false(
+	assert_non_null(
 		lease_load(draft, bytes_make(key, sizeof(key)), buf_bytes(&record)));
 	lease_remove(draft, -2);
-	assert_true(
+	assert_null(
 		lease_load(draft, bytes_make(key, sizeof(key)), buf_bytes(&record)));
 	lease = lease_find(draft, -2);
 	assert_int_equal(lease->granted_sec, 300);
@@ -227,10 +227,10 @@ test_records(void **state)
 	assert_true(lease_remaining_ms(lease, clock_monotonic_ms()) <= 77000);
 	lease_remove(draft, -2);
 	for (size_t n = 0; n < record.len; n++)
-		assert_false(lease_load(draft, bytes_make(key, sizeof(key)),
-								bytes_make(record.data, n)));
+		assert_non_null(lease_load(draft, bytes_make(key, sizeof(key)),
+								   bytes_make(record.data, n)));
 	buf_put_u8(&record, 0);
-	assert_false(
+	assert_non_null(
 		lease_load(draft, bytes_make(key, sizeof(key)), buf_bytes(&record)));
 	/* never more than was granted, nor less than nothing */
 	assert_int_equal(lease_grant(draft, 3, 10), ERR_NONE);

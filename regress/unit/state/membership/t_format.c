@@ -20,7 +20,7 @@
 /* this layer and below */
 #include "common/dataformat.h"
 #include "state/membership/format.h"
-#include "state/snapshot/snapcheck.h"
+#include "state/snapshot/statekind.h"
 
 #define OLD DATA_FORMAT_NEWEST
 #define NEXT (DATA_FORMAT_NEWEST + 1)
@@ -129,13 +129,13 @@ static void
 test_old_snapshot_of_a_member(void **state)
 {
 	Buf row = {0};
-	SnapRecord record = {.table = SNAP_META, .key = FORMAT_KEY};
+	SnapRecord record = {.kind = STATE_FORMAT, .key = FORMAT_KEY};
 
 	format_encode(DATA_FORMAT_OLDEST, &row);
 	record.value = buf_bytes(&row);
-	assert_null(snapshot_check_record(&record, 1, 1));
+	assert_null(statekind_check(&record, 1, 1));
 	row.data[row.len - 1]--;
-	assert_string_equal(snapshot_check_record(&record, 1, 1),
+	assert_string_equal(statekind_check(&record, 1, 1),
 						"its data format is too old; " OLD_FORMAT_REMEDY);
 	buf_free(&row);
 }

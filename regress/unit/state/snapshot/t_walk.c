@@ -20,7 +20,7 @@
 #include "state/lease/lease.h"
 #include "state/mvcc/mvcc.h"
 #include "state/snapshot/revwalk.h"
-#include "state/snapshot/snapcheck.h"
+#include "state/snapshot/statekind.h"
 #include "state/snapshot/snaplist.h"
 #include "state/snapshot/walk.h"
 
@@ -119,7 +119,7 @@ walk_keys(const StoreVersion *v, int64_t revision, bool keys_only, Buf *text)
 		int64_t mod;
 		uint32_t sub;
 
-		if (record.table != SNAP_KEYS)
+		if (record.kind != STATE_KEYS)
 		{
 			assert_false(keys_only);
 			hash = snapshot_hash_add(hash, &record);
@@ -221,9 +221,9 @@ static void
 test_hash_differs(void **state)
 {
 	SnapRecord records[] = {
-		{SNAP_KEYS, B("k"), B("v")}, {SNAP_USERS, B("k"), B("v")},
-		{SNAP_KEYS, B("kv"), B("")}, {SNAP_KEYS, B(""), B("kv")},
-		{SNAP_KEYS, B("k"), B("w")}, {SNAP_KEYS, B("k"), B("vv")},
+		{STATE_KEYS, B("k"), B("v")}, {STATE_USERS, B("k"), B("v")},
+		{STATE_KEYS, B("kv"), B("")}, {STATE_KEYS, B(""), B("kv")},
+		{STATE_KEYS, B("k"), B("w")}, {STATE_KEYS, B("k"), B("vv")},
 	};
 
 	for (size_t i = 0; i < lengthof(records); i++)
@@ -256,9 +256,9 @@ user_op(LogOpKind kind, const char *user, const char *role)
 static void
 test_all_tables(void **state)
 {
-	static const SnapTable want[] = {
-		SNAP_META,	SNAP_AUTH,	SNAP_AUTH,	 SNAP_ROLES,
-		SNAP_USERS, SNAP_USERS, SNAP_LEASES, SNAP_KEYS,
+	static const StateKind want[] = {
+		STATE_FORMAT, STATE_AUTH_MODE, STATE_AUTH_REVISION, STATE_ROLES,
+		STATE_USERS,  STATE_USERS,	   STATE_LEASES,		STATE_KEYS,
 	};
 	SnapshotWalk walk;
 	SnapRecord record;
@@ -275,7 +275,7 @@ test_all_tables(void **state)
 	while (snapshot_walk_next(&walk, &record))
 	{
 		assert_true(n < lengthof(want));
-		assert_int_equal(record.table, want[n]);
+		assert_int_equal(record.kind, want[n]);
 		if (n == 4)
 			assert_true(bytes_equal(record.key, B("alice")));
 		n++;
@@ -300,7 +300,7 @@ hash_of_role(PermType type)
 	buf_init(&record, scratch);
 	role_encode(auth_role(store_draft(), B("r")), &record);
 	return snapshot_hash_add(
-		0, &(SnapRecord) {SNAP_ROLES, B("r"), buf_bytes(&record)});
+		0, &(SnapRecord) {STATE_ROLES, B("r"), buf_bytes(&record)});
 }
 
 static void
@@ -340,8 +340,8 @@ test_state_list(void **state)
 	for (Cursor cur = cursor_make(buf_bytes(&records));
 		 snapwire_get_record(&cur, &record);)
 	{
-		assert_null(snapshot_check_record(&record, 9, 0));
-		if (record.table != SNAP_KEYS)
+		assert_null(statekind_check(&record, 9, 0));
+		if (record.kind != STATE_KEYS)
 			continue;
 		assert_null(kvrecord_read(record.key, record.value, 9, &kv));
 		buf_printf(&text, "%c@%" PRId64 " ", kv.key.data[0], kv.mod_revision);

@@ -61,6 +61,14 @@ alarm_key(uint64_t member_id, uint32_t type, uint8_t key[ALARM_KEY_BYTES])
 		key[8 + i] = (uint8_t) (type >> (24 - 8 * i));
 }
 
+/* Append the record of an alarm, whose key holds all of its contents. */
+void
+alarm_save(const StoreVersion *v, const CowItem *item, Buf *out)
+{
+	buf_put_u8(out, TABLES_RECORD_VERSION);
+}
+
+/* Validate a row, and raise its alarm in the draft if there is one. */
 const char *
 alarm_load(StoreVersion *draft, Bytes key, Bytes record)
 {

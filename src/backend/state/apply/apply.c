@@ -54,6 +54,7 @@
 #include "state/mvcc/mvcc.h"
 #include "state/mvcc/prefixlimit.h"
 #include "state/mvcc/valuecipher.h"
+#include "state/snapshot/statekind.h"
 #include "storage/ipc/control.h"
 #include "storage/ipc/mailbox.h"
 #include "storage/tables/tables.h"
@@ -74,6 +75,7 @@ struct ApplyState
 	StoreVersion *draft; /* within a batch, else NULL */
 	MemContext *scratch; /* emptied for each entry */
 	Buf record;			 /* the row that is being made; heap, reused */
+	Buf key;			 /* its key; likewise */
 	MvccSink on_version;
 	MvccSink on_removed;
 	AuthSink auth;
@@ -128,6 +130,9 @@ static bool result_set_body(ApplyResult *result, Bytes refs, Bytes fields,
 static void result_set_dropped(ApplyResult *result, Bytes trace);
 static void count_kv(LogOpKind kind, const MvccCounts *counts);
 
+static void persist_state(ApplyState *apply, StateKind kind, Bytes item_key);
+static void persist_item(ApplyState *apply, StateKind kind, Bytes item_key,
+						 const CowItem *item);
 static void persist_version(void *arg, const KvVersion *kv);
 static void persist_version_removed(void *arg, const KvVersion *kv);
 static void persist_lease(void *arg, int64_t id);
@@ -135,11 +140,10 @@ static void persist_member(ApplyState *apply, const MemberEntry *member);
 static void persist_user(void *arg, Bytes name, const UserEntry *user);
 static void persist_role(void *arg, Bytes name, const RoleEntry *role);
 static void persist_auth(void *arg, const StoreVersion *draft);
-static void persist_issuer(ApplyState *apply);
 static void persist_auth_row(void *arg, Bytes key, Bytes record);
 static void invalidate_tokens(void *arg, Bytes user);
-static Buf *record_begin(ApplyState *apply);
-static void record_put(ApplyState *apply, TableId table, Bytes key);
+static void persist_row(ApplyState *apply, TableId table, Bytes key,
+						Bytes record);
 
 /* Set up apply for the loaded state.  *persist is copied. */
 ApplyState *
@@ -176,6 +180,7 @@ apply_destroy(ApplyState *apply)
 	if (apply == NULL)
 		return;
 	buf_free(&apply->record);
+	buf_free(&apply->key);
 	mcx_destroy(apply->scratch);
 	free(apply);
 }
@@ -392,7 +397,7 @@ entry_dispatch(ApplyState *apply, Entry *entry)
 			return apply_token_revoke(apply, entry->op.authenticate.token_hash);
 		case LOGOP_ISSUER:
 			issuer_apply(apply->draft, &entry->op.issuer);
-			persist_issuer(apply);
+			persist_state(apply, STATE_ISSUER, BYTES_EMPTY);
 			persist_auth(apply, apply->draft);
 			return ERR_NONE;
 		case LOGOP_MEMBER_PUBLISH:
@@ -571,12 +576,10 @@ change_limit(ApplyState *apply, const LogOp *op)
 	const Bytes prefix = op->limit.prefix;
 	const ErrCode error =
 		prefixlimit_set(apply->draft, prefix, op->limit.max_bytes);
-	Buf key = {.mcx = apply->scratch};
 
 	if (error != ERR_NONE)
 		return error;
-	prefixlimit_encode(apply->draft, prefix, &key, record_begin(apply));
-	persist_auth_row(apply, buf_bytes(&key), buf_bytes(&apply->record));
+	persist_state(apply, STATE_PREFIX_LIMITS, prefix);
 	record_change(apply, &(AuthChange) {CHANGE_LIMIT, .id = prefix,
 										.max_bytes = op->limit.max_bytes});
 	return ERR_NONE;
@@ -790,8 +793,7 @@ apply_format(ApplyState *apply, const FormatOp *op)
 	if (apply->draft->format == before)
 		return error;
 	Assert(error == ERR_NONE && apply->draft->format == dataformat_newest());
-	format_encode(apply->draft->format, record_begin(apply));
-	record_put(apply, TABLE_META, FORMAT_KEY);
+	persist_state(apply, STATE_FORMAT, BYTES_EMPTY);
 	return ERR_NONE;
 }
 
@@ -812,8 +814,7 @@ apply_follow(ApplyState *apply, Entry *entry)
 		apply_to_usage(apply,
 					   &(LogOp) {.kind = LOGOP_USAGE_DISCARD,
 								 .discard.now_s = entry->op.time_ms / 1000});
-	follow_encode(apply->draft, record_begin(apply));
-	record_put(apply, TABLE_META, FOLLOW_KEY);
+	persist_state(apply, STATE_FOLLOW, BYTES_EMPTY);
 	return ERR_NONE;
 }
 
@@ -838,8 +839,7 @@ apply_alarm(ApplyState *apply, const Entry *entry)
 		if (!alarm_clear(apply->draft, member_id, type))
 			return;
 		alarm_key(member_id, type, key);
-		apply->persist.remove(apply->persist.arg, TABLE_ALARM,
-							  bytes_make(key, sizeof(key)));
+		persist_state(apply, STATE_ALARMS, bytes_make(key, sizeof(key)));
 	}
 	if (entry->out != NULL)
 		alarm_put_field(entry->out, ALARM_RESPONSE_ALARMS, member_id, type);
@@ -854,8 +854,7 @@ raise_alarm(ApplyState *apply, uint64_t member_id, uint32_t type)
 	if (!alarm_raise(apply->draft, member_id, type))
 		return;
 	alarm_key(member_id, type, key);
-	buf_put_u8(record_begin(apply), TABLES_RECORD_VERSION);
-	record_put(apply, TABLE_ALARM, bytes_make(key, sizeof(key)));
+	persist_state(apply, STATE_ALARMS, bytes_make(key, sizeof(key)));
 }
 
 /*
@@ -915,6 +914,33 @@ count_kv(LogOpKind kind, const MvccCounts *counts)
 
 /* ---- rows for the tables ---- */
 
+/*
+ * Write the row of an item as it is in the draft, or remove the row if the item
+ * is gone.  item_key is empty for a kind without a tree.
+ */
+static void
+persist_state(ApplyState *apply, StateKind kind, Bytes item_key)
+{
+	const CowTree *tree = statekind_tree(kind, apply->draft);
+
+	persist_item(apply, kind, item_key,
+				 tree != NULL ? cowtree_get(tree, item_key) : NULL);
+}
+
+/* The same for a caller that has the item, or NULL if it is being removed. */
+static void
+persist_item(ApplyState *apply, StateKind kind, Bytes item_key,
+			 const CowItem *item)
+{
+	const StateKindInfo *info = &state_kinds[kind];
+
+	apply->record.len = 0;
+	if (info->tree_offset == 0 || item != NULL)
+		info->save(apply->draft, item, &apply->record);
+	persist_row(apply, info->table, statekind_key(kind, item_key, &apply->key),
+				buf_bytes(&apply->record));
+}
+
 static void
 persist_version(void *arg, const KvVersion *kv)
 {
@@ -922,8 +948,10 @@ persist_version(void *arg, const KvVersion *kv)
 	uint8_t key[KVRECORD_KEY_BYTES];
 
 	kvrecord_key(kv->mod_revision, kv->sub_revision, key);
-	(void) kvrecord_encode(kv, record_begin(apply));
-	record_put(apply, TABLE_KEY, bytes_make(key, sizeof(key)));
+	apply->record.len = 0;
+	(void) kvrecord_encode(kv, &apply->record);
+	persist_row(apply, TABLE_KEY, bytes_make(key, sizeof(key)),
+				buf_bytes(&apply->record));
 }
 
 static void
@@ -935,8 +963,7 @@ persist_version_removed(void *arg, const KvVersion *kv)
 	Assert(kv->mod_revision > 0);
 	apply->nremoved++;
 	kvrecord_key(kv->mod_revision, kv->sub_revision, key);
-	apply->persist.remove(apply->persist.arg, TABLE_KEY,
-						  bytes_make(key, sizeof(key)));
+	persist_row(apply, TABLE_KEY, bytes_make(key, sizeof(key)), BYTES_EMPTY);
 }
 
 /*
@@ -946,91 +973,46 @@ persist_version_removed(void *arg, const KvVersion *kv)
 static void
 persist_lease(void *arg, int64_t id)
 {
-	ApplyState *apply = arg;
-	const LeaseEntry *lease = lease_find(apply->draft, id);
 	uint8_t key[LEASE_KEY_BYTES];
 
 	lease_key(id, key);
-	if (lease == NULL)
-	{
-		apply->persist.remove(apply->persist.arg, TABLE_LEASE,
-							  bytes_make(key, sizeof(key)));
-		return;
-	}
-	lease_encode(lease, record_begin(apply));
-	record_put(apply, TABLE_LEASE, bytes_make(key, sizeof(key)));
+	persist_state(arg, STATE_LEASES, bytes_make(key, sizeof(key)));
 }
 
 static void
 persist_member(ApplyState *apply, const MemberEntry *member)
 {
-	MemberInfo info = member_info(member);
-	uint8_t key[MEMBER_KEY_BYTES];
-
-	member_key(info.id, key);
-	member_encode(&info, record_begin(apply));
-	record_put(apply, TABLE_MEMBER, bytes_make(key, sizeof(key)));
+	persist_state(apply,
+				  member->is_removed ? STATE_REMOVED_MEMBERS : STATE_MEMBERS,
+				  cowitem_key(&member->item));
 }
 
 /* AuthSink.on_user: write the user's row, or remove it if user is NULL. */
 static void
 persist_user(void *arg, Bytes name, const UserEntry *user)
 {
-	ApplyState *apply = arg;
-
-	if (user == NULL)
-	{
-		apply->persist.remove(apply->persist.arg, TABLE_USERS, name);
-		return;
-	}
-	user_encode(user, record_begin(apply));
-	record_put(apply, TABLE_USERS, name);
+	persist_item(arg, STATE_USERS, name, user != NULL ? &user->item : NULL);
 }
 
 /* AuthSink.on_role: write the role's row, or remove it if role is NULL. */
 static void
 persist_role(void *arg, Bytes name, const RoleEntry *role)
 {
-	ApplyState *apply = arg;
-
-	if (role == NULL)
-	{
-		apply->persist.remove(apply->persist.arg, TABLE_ROLES, name);
-		return;
-	}
-	role_encode(role, record_begin(apply));
-	record_put(apply, TABLE_ROLES, name);
+	persist_item(arg, STATE_ROLES, name, role != NULL ? &role->item : NULL);
 }
 
 static void
 persist_auth(void *arg, const StoreVersion *draft)
 {
-	ApplyState *apply = arg;
-
-	auth_encode_mode(draft, record_begin(apply));
-	record_put(apply, TABLE_AUTH, AUTH_KEY_ENABLED);
-	buf_put_u64be(record_begin(apply), draft->auth_revision);
-	record_put(apply, TABLE_AUTH, AUTH_KEY_REVISION);
-}
-
-/* Write the row of the token issuer as it is in the draft. */
-static void
-persist_issuer(ApplyState *apply)
-{
-	issuer_encode(apply->draft, record_begin(apply));
-	record_put(apply, TABLE_AUTH, ISSUER_KEY);
+	persist_state(arg, STATE_AUTH_MODE, BYTES_EMPTY);
+	persist_state(arg, STATE_AUTH_REVISION, BYTES_EMPTY);
 }
 
 /* Write a row of the table "auth".  An empty record removes the row. */
 static void
 persist_auth_row(void *arg, Bytes key, Bytes record)
 {
-	ApplyState *apply = arg;
-
-	if (record.len == 0)
-		apply->persist.remove(apply->persist.arg, TABLE_AUTH, key);
-	else
-		apply->persist.put(apply->persist.arg, TABLE_AUTH, key, record);
+	persist_row(arg, TABLE_AUTH, key, record);
 }
 
 static void
@@ -1041,18 +1023,13 @@ invalidate_tokens(void *arg, Bytes user)
 	simpletoken_invalidate_all(&change, user);
 }
 
-/* Begin a row in the buffer that all rows share. */
-static Buf *
-record_begin(ApplyState *apply)
-{
-	apply->record.len = 0;
-	return &apply->record;
-}
-
-/* Pass the row in the buffer on. */
+/* Write a row of a kind in statelist.h.  An empty record removes the row. */
 static void
-record_put(ApplyState *apply, TableId table, Bytes key)
+persist_row(ApplyState *apply, TableId table, Bytes key, Bytes record)
 {
-	apply->persist.put(apply->persist.arg, table, key,
-					   buf_bytes(&apply->record));
+	Assert(statekind_by_table(table, key) != STATE_KINDS);
+	if (record.len == 0)
+		apply->persist.remove(apply->persist.arg, table, key);
+	else
+		apply->persist.put(apply->persist.arg, table, key, record);
 }

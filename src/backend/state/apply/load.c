@@ -3,8 +3,8 @@
  *    Puts the records of the tables into the store when the server starts.
  *
  * storage/tables reads the tables, and each module decodes its own records.
- * This file knows the order of the tables and ends the start if a record is not
- * valid.
+ * state/statelist.h gives the order of the tables and the module of each
+ * record.  This file ends the start if a record is missing or invalid.
  */
 #include "server.h"
 
@@ -14,34 +14,22 @@
 #include "utils/injection.h"
 
 /* this layer and below */
-#include "authstore/authstore.h"
-#include "authstore/issuer.h"
-#include "authstore/permhistory.h"
-#include "authstore/revokedtoken.h"
-#include "authstore/simpletoken.h"
-#include "authstore/usage.h"
 #include "common/dataformat.h"
-#include "state/alarm/alarm.h"
 #include "state/apply/apply.h"
-#include "state/follow/follow.h"
 #include "state/lease/lease.h"
 #include "state/membership/format.h"
-#include "state/membership/member.h"
 #include "state/mvcc/mvcc.h"
-#include "state/mvcc/prefixlimit.h"
+#include "state/snapshot/statekind.h"
 
 typedef struct Loader
 {
 	StoreVersion *draft;
 	TableId table; /* being read */
+	bool has_kind[STATE_KINDS];
 } Loader;
 
-static void take_format(void *arg, Bytes key, Bytes record);
-static void load_auth(Tables *tables, StoreVersion *draft, Bytes key);
 static uint64_t load_table(Tables *tables, StoreVersion *draft, TableId table);
 static void take_record(void *arg, Bytes key, Bytes record);
-static const char *load_record(StoreVersion *draft, TableId table, Bytes key,
-							   Bytes record);
 static void attach_keys_to_leases(StoreVersion *draft);
 
 void
@@ -49,7 +37,7 @@ apply_load_tables(Tables *tables, const PersistMeta *meta)
 {
 	int64_t begin_ms = clock_monotonic_ms();
 	StoreVersion *draft = store_draft();
-	uint64_t format = 0;
+	bool is_loaded[TABLE_COUNT] = {0};
 	uint64_t nversions;
 
 	draft->kv_revision = meta->kv_revision;
@@ -59,22 +47,14 @@ apply_load_tables(Tables *tables, const PersistMeta *meta)
 	store_set_configuration(buf_bytes(&meta->configuration),
 							meta->configuration_index);
 
-	/* first, because the format says how to read the other tables */
-	(void) table_scan(tables, TABLE_META, take_format, &format);
-	if (format == 0)
-		table_refuse(TABLE_META, FORMAT_KEY, "the record is missing");
-	dataformat_require(format, "the data");
-	draft->format = (uint32_t) format;
-	load_table(tables, draft, TABLE_META);
-	load_auth(tables, draft, AUTH_KEY_ENABLED);
-	load_auth(tables, draft, AUTH_KEY_REVISION);
-	load_table(tables, draft, TABLE_AUTH);
-	/* roles before users, whose permissions follow from them */
-	load_table(tables, draft, TABLE_ROLES);
-	load_table(tables, draft, TABLE_USERS);
-	load_table(tables, draft, TABLE_MEMBER);
-	load_table(tables, draft, TABLE_LEASE);
-	load_table(tables, draft, TABLE_ALARM);
+	for (StateKind kind = 0; kind < STATE_KEYS; kind++)
+	{
+		const TableId table = state_kinds[kind].table;
+
+		if (!is_loaded[table])
+			load_table(tables, draft, table);
+		is_loaded[table] = true;
+	}
 	(void) INJECTION_POINT("load-before-keys");
 	nversions = load_table(tables, draft, TABLE_KEY);
 	(void) INJECTION_POINT("load-after-keys");
@@ -86,93 +66,44 @@ apply_load_tables(Tables *tables, const PersistMeta *meta)
 			  meta->applied_index);
 }
 
-/* Pick the data format out of the table "meta". */
-static void
-take_format(void *arg, Bytes key, Bytes record)
-{
-	uint64_t *format = arg;
-
-	if (bytes_equal(key, FORMAT_KEY) &&
-		(*format = format_decode(key, record)) == 0)
-		table_refuse(TABLE_META, key, "the record is not a data format");
-}
-
-/* Two records of "auth" must exist, so each is read by its key. */
-static void
-load_auth(Tables *tables, StoreVersion *draft, Bytes key)
-{
-	Loader loader = {.draft = draft, .table = TABLE_AUTH};
-	Buf record;
-
-	buf_init(&record, NULL);
-	table_get(tables, TABLE_AUTH, key, &record);
-	take_record(&loader, key, buf_bytes(&record));
-	buf_free(&record);
-}
-
+/* Load all records of a table in one pass, and return their number. */
 static uint64_t
 load_table(Tables *tables, StoreVersion *draft, TableId table)
 {
 	Loader loader = {.draft = draft, .table = table};
+	const uint64_t nrecords = table_scan(tables, table, take_record, &loader);
 
-	return table_scan(tables, table, take_record, &loader);
+	for (StateKind kind = 0; kind < STATE_KINDS; kind++)
+	{
+		const StateKindInfo *info = &state_kinds[kind];
+
+		if (info->table == table && info->is_required && !loader.has_kind[kind])
+			table_refuse(table, bytes_from_cstr(info->key),
+						 "the record is missing");
+	}
+	return nrecords;
 }
 
+/* A TableRecordFn that loads one record for a Loader. */
 static void
 take_record(void *arg, Bytes key, Bytes record)
 {
-	const Loader *loader = arg;
-	const char *reason = load_record(loader->draft, loader->table, key, record);
+	Loader *loader = arg;
+	const StateKind kind = statekind_by_table(loader->table, key);
+	const char *reason;
 
+	/* "meta" also has the records of storage/tables/meta.c */
+	if (kind == STATE_KINDS && loader->table == TABLE_META)
+		return;
+	if (kind == STATE_KINDS)
+		table_refuse(loader->table, key, "there is no such record");
+	/* the format of another release must not be reported as damage */
+	if (kind == STATE_FORMAT && format_decode(key, record) != 0)
+		dataformat_require(format_decode(key, record), "the data");
+	reason = state_kinds[kind].load(loader->draft, key, record);
 	if (unlikely(reason != NULL))
 		table_refuse(loader->table, key, "%s", reason);
-}
-
-/* Returns NULL, or why the record is not valid. */
-static const char *
-load_record(StoreVersion *draft, TableId table, Bytes key, Bytes record)
-{
-	switch (table)
-	{
-		case TABLE_META:
-			return bytes_equal(key, FOLLOW_KEY) ?
-					   follow_load(draft, key, record) :
-					   NULL;
-		case TABLE_AUTH:
-			if (simpletoken_owns_row(key))
-				return simpletoken_load(draft, key, record,
-										clock_monotonic_ms());
-			if (bytes_equal(key, ISSUER_KEY))
-				return issuer_load(draft, record);
-			if (revokedtoken_owns_row(key))
-				return revokedtoken_load(draft, key, record);
-			if (permhistory_owns_row(key))
-				return permhistory_load(draft, key, record);
-			if (prefixlimit_owns_row(key))
-				return prefixlimit_load(draft, key, record);
-			if (usage_owns_row(key))
-				return usage_load(draft, key, record);
-			return auth_load(draft, key, record);
-		case TABLE_ROLES:
-			return role_load(draft, key, record) ? NULL :
-												   "the record is not a role";
-		case TABLE_USERS:
-			return user_load(draft, key, record) ? NULL :
-												   "the record is not a user";
-		case TABLE_MEMBER:
-			return member_load(draft, key, record);
-		case TABLE_LEASE:
-			if (key.len != LEASE_KEY_BYTES)
-				return "the key is not a lease id";
-			return lease_load(draft, key, record) ? NULL :
-													"the record is not a lease";
-		case TABLE_ALARM:
-			return alarm_load(draft, key, record);
-		case TABLE_KEY:
-			return mvcc_load(draft, key, record);
-		default:
-			return "this table has no loader";
-	}
+	loader->has_kind[kind] = true;
 }
 
 /* FATAL if a lease is missing: nothing would ever delete its keys. */

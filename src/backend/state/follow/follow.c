@@ -98,24 +98,24 @@ follow_apply(StoreVersion *draft, const FollowOp *op, const FollowSink *sink)
 
 /* The row is a version byte and the encoded FollowState. */
 void
-follow_encode(const StoreVersion *v, Buf *out)
+follow_save(const StoreVersion *v, const CowItem *item, Buf *out)
 {
 	FollowState state = v->follow;
 
-	Assert(state.phase != FOLLOW_NONE);
+	if (state.phase == FOLLOW_NONE)
+		return;
 	buf_put_u8(out, TABLES_RECORD_VERSION);
 	(void) followop_code_state(&(Codec) {.out = out}, &state);
 }
 
-/* The reverse of follow_encode(). */
+/* The reverse of follow_save(). */
 const char *
 follow_load(StoreVersion *draft, Bytes key, Bytes record)
 {
 	Codec c = codec_decoder(record, NULL);
 	uint8_t version;
 
-	if (!bytes_equal(key, FOLLOW_KEY) || !cursor_get_u8(&c.cur, &version) ||
-		version != TABLES_RECORD_VERSION ||
+	if (!cursor_get_u8(&c.cur, &version) || version != TABLES_RECORD_VERSION ||
 		!followop_code_state(&c, &draft->follow) ||
 		draft->follow.phase == FOLLOW_NONE || cursor_left(&c.cur) != 0)
 		return "the record is not the state of a follower";

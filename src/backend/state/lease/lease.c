@@ -275,9 +275,12 @@ lease_key(int64_t id, uint8_t key[LEASE_KEY_BYTES])
 	memcpy(key, &be, sizeof(be));
 }
 
+/* Append the record of a lease. */
 void
-lease_encode(const LeaseEntry *lease, Buf *out)
+lease_save(const StoreVersion *v, const CowItem *item, Buf *out)
 {
+	const LeaseEntry *lease = lease_from_item(item);
+
 	Assert(lease->remaining_sec < lease->granted_sec);
 	Assert(lease->since_revision > 0);
 	buf_put_u8(out, LEASE_RECORD_VERSION);
@@ -309,17 +312,24 @@ lease_decode(Bytes key, Bytes record, LeaseRecord *lease)
 		   lease->remaining_sec < lease->granted_sec;
 }
 
-bool
+/* Validate a row and, if there is a draft, add its lease without keys. */
+const char *
 lease_load(StoreVersion *draft, Bytes key, Bytes record)
 {
 	LeaseRecord lease;
 
-	if (!lease_decode(key, record, &lease) || lease_exists(draft, lease.id))
-		return false;
+	if (key.len != LEASE_KEY_BYTES)
+		return "the key is not a lease id";
+	if (!lease_decode(key, record, &lease))
+		return "the record is not a lease";
+	if (draft == NULL)
+		return NULL;
+	if (lease_exists(draft, lease.id))
+		return "a lease is recorded twice";
 	cowtree_put(&draft->leases, &entry_create(&lease)->item);
 	lease_set_owner(draft, lease.id, lease.owner);
 	draft->live_bytes += LEASE_LIVE_BYTES;
-	return true;
+	return NULL;
 }
 
 const KvVersion *

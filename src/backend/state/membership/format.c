@@ -86,6 +86,29 @@ format_decode(Bytes key, Bytes record)
 	return format;
 }
 
+/* Append the record of the format in force. */
+void
+format_save(const StoreVersion *v, const CowItem *item, Buf *out)
+{
+	format_encode(v->format, out);
+}
+
+/* The reverse of format_save(), for a format that this release supports. */
+const char *
+format_load(StoreVersion *draft, Bytes key, Bytes record)
+{
+	const uint64_t format = format_decode(key, record);
+
+	if (format == 0)
+		return "the record is not a data format";
+	if (format < DATA_FORMAT_OLDEST)
+		return "its data format is too old; " OLD_FORMAT_REMEDY;
+	if (!dataformat_is_supported(format))
+		return "this release does not support its data format";
+	draft->format = (uint32_t) format;
+	return NULL;
+}
+
 /* For an item of StoreVersion.members.  0: the member is not connected. */
 static uint32_t
 newest_format_of(const CowItem *item)

@@ -222,6 +222,15 @@ member_decode(Bytes record, MemberInfo *info)
 		   (flags & ~(FLAG_LEARNER | FLAG_REMOVED)) == 0;
 }
 
+/* Append the record of a current or removed member. */
+void
+member_save(const StoreVersion *v, const CowItem *item, Buf *out)
+{
+	const MemberInfo info = member_info(container_of(item, MemberEntry, item));
+
+	member_encode(&info, out);
+}
+
 /*
  * Check a row of the table and, unless draft is NULL, add its member.  Returns
  * NULL, or the reason for a refusal.

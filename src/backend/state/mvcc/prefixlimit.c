@@ -169,32 +169,20 @@ prefixlimit_recount(StoreVersion *draft)
 		count_all(draft, (PrefixLimit *) item);
 }
 
-/* Append the row of a prefix.  Without a limit, only the key is appended. */
+/* Append the record of a limit. */
 void
-prefixlimit_encode(const StoreVersion *v, Bytes prefix, Buf *key, Buf *record)
+prefixlimit_save(const StoreVersion *v, const CowItem *item, Buf *out)
 {
-	const PrefixLimit *limit = prefixlimit_find(v, prefix);
-
-	buf_append(key, KEY_PREFIX, strlen(KEY_PREFIX));
-	buf_append(key, prefix.data, prefix.len);
-	if (limit == NULL)
-		return;
-	buf_put_u8(record, RECORD_VERSION);
-	buf_put_varint(record, (uint64_t) limit->max_bytes);
+	buf_put_u8(out, RECORD_VERSION);
+	buf_put_varint(out,
+				   (uint64_t) container_of(item, PrefixLimit, item)->max_bytes);
 }
 
-/* Is this row of the table "auth" a limit? */
-bool
-prefixlimit_owns_row(Bytes key)
-{
-	return bytes_has_prefix(key, KEY_PREFIX);
-}
-
-/* The limited prefix in the key of such a row. */
+/* The limited prefix in the key of its row. */
 Bytes
 prefixlimit_row_prefix(Bytes key)
 {
-	Assert(prefixlimit_owns_row(key));
+	Assert(bytes_has_prefix(key, KEY_PREFIX));
 	return bytes_make(key.data + strlen(KEY_PREFIX),
 					  key.len - strlen(KEY_PREFIX));
 }

@@ -2,8 +2,8 @@
  * snaplist.c
  *    A snapshot for another member, as numbered records.
  *
- * Beside the records of a snapshot file, this snapshot has members, alarms and
- * simple tokens.  The versions of keys come last, in the order of their
+ * Unlike a snapshot file, this snapshot has every kind of state in
+ * statelist.h.  The versions of keys come last, in the order of their
  * revisions.  That is the order of their table, so the receiver only appends.
  *
  * A held StoreVersion keeps every tree node that later writes replace, which is
@@ -17,16 +17,10 @@
 #include "utils/mmgr.h"
 
 /* this layer and below */
-#include "authstore/authstore.h"
-#include "authstore/issuer.h"
-#include "authstore/simpletoken.h"
-#include "state/alarm/alarm.h"
-#include "state/membership/member.h"
 #include "state/mvcc/vlog.h"
 #include "state/snapshot/revwalk.h"
 #include "state/snapshot/snaplist.h"
 #include "state/snapshot/walk.h"
-#include "storage/tables/tables.h"
 
 struct SnapList
 {
@@ -42,10 +36,7 @@ struct SnapList
 	Buf scratch;
 };
 
-static void put_walked(const StoreVersion *v, Buf *out);
-static void put_tokens(const StoreVersion *v, Buf *out);
-static void put_member_tree(const CowTree *tree, Buf *out);
-static void put_alarms(const StoreVersion *v, Buf *out);
+static int copy_record(void *out, const SnapRecord *record);
 static void index_copied(SnapList *list);
 static void list_versions(SnapList *list, const StoreVersion *v);
 
@@ -60,10 +51,7 @@ snaplist_create(const StoreVersion *v)
 
 	buf_append(&list->configuration, v->configuration.data,
 			   v->configuration.len);
-	put_walked(v, &list->copied);
-	put_tokens(v, &list->copied);
-	snaplist_put_members(v, &list->copied);
-	put_alarms(v, &list->copied);
+	(void) snapshot_scan(v, ~STATE_BIT(STATE_KEYS), copy_record, &list->copied);
 	index_copied(list);
 	list_versions(list, v);
 	list->head = (SnapFrame) {
@@ -104,7 +92,7 @@ void
 snaplist_put_record(SnapList *list, uint64_t position, Buf *out)
 {
 	uint8_t key[KVRECORD_KEY_BYTES];
-	SnapRecord record = {.table = SNAP_KEYS, .key = {key, sizeof(key)}};
+	SnapRecord record = {.kind = STATE_KEYS, .key = {key, sizeof(key)}};
 	const KvVersion *kv;
 
 	Assert(position < list->head.nrecords);
@@ -125,80 +113,17 @@ snaplist_put_record(SnapList *list, uint64_t position, Buf *out)
 void
 snaplist_put_members(const StoreVersion *v, Buf *out)
 {
-	put_member_tree(&v->members, out);
-	put_member_tree(&v->removed_members, out);
+	(void) snapshot_scan(
+		v, STATE_BIT(STATE_MEMBERS) | STATE_BIT(STATE_REMOVED_MEMBERS),
+		copy_record, out);
 }
 
-/* The records that a snapshot file has before its keys. */
-static void
-put_walked(const StoreVersion *v, Buf *out)
+/* A SnapRecordFn that appends to a Buf. */
+static int
+copy_record(void *out, const SnapRecord *record)
 {
-	SnapshotWalk walk;
-	SnapRecord record;
-	Buf hashes = {0};
-
-	snapshot_list_hashes(v, &hashes);
-	snapshot_walk_begin(&walk, v, v->kv_revision, false);
-	snapshot_walk_give_hashes(&walk, buf_bytes(&hashes));
-	while (snapshot_walk_next(&walk, &record) && record.table != SNAP_KEYS)
-		snapwire_put_record(&record, out);
-	snapshot_walk_end(&walk);
-	if (hashes.len > 0)
-		secret_wipe(hashes.data, hashes.len);
-	buf_free(&hashes);
-}
-
-static void
-put_tokens(const StoreVersion *v, Buf *out)
-{
-	SimpleTokenWalk walk = {0};
-	SnapRecord record = {.table = SNAP_AUTH};
-	Buf value = {0};
-
-	for (; simpletoken_walk_next(&walk, v, &record.key, &value); value.len = 0)
-	{
-		record.value = buf_bytes(&value);
-		snapwire_put_record(&record, out);
-	}
-	if (issuer_has_row(v))
-	{
-		issuer_encode(v, &value);
-		snapwire_put_record(
-			&(SnapRecord) {SNAP_AUTH, ISSUER_KEY, buf_bytes(&value)}, out);
-	}
-	buf_free(&value);
-}
-
-/* Append a record for each member in a tree of current or removed members. */
-static void
-put_member_tree(const CowTree *tree, Buf *out)
-{
-	Buf value = {0};
-
-	COWTREE_FOREACH (item, tree)
-	{
-		MemberInfo info = member_info(container_of(item, MemberEntry, item));
-		SnapRecord record = {.table = SNAP_MEMBERS, .key = cowitem_key(item)};
-
-		value.len = 0;
-		member_encode(&info, &value);
-		record.value = buf_bytes(&value);
-		snapwire_put_record(&record, out);
-	}
-	buf_free(&value);
-}
-
-static void
-put_alarms(const StoreVersion *v, Buf *out)
-{
-	static const uint8_t version = TABLES_RECORD_VERSION;
-
-	COWTREE_FOREACH (item, &v->alarms)
-	{
-		SnapRecord record = {SNAP_ALARMS, cowitem_key(item), {&version, 1}};
-
-		snapwire_put_record(&record, out);
-	}
+	snapwire_put_record(record, out);
+	return 0;
 }
 
 static void

@@ -51,7 +51,7 @@ snapwire_begin(const SnapFrame *frame, Buf *out)
 void
 snapwire_put_record(const SnapRecord *record, Buf *out)
 {
-	buf_put_u8(out, (uint8_t) record->table);
+	buf_put_u8(out, state_kinds[record->kind].tag);
 	buf_put_bytes(out, record->key);
 	buf_put_bytes(out, record->value);
 }
@@ -93,16 +93,17 @@ snapwire_decode(Bytes encoded, SnapFrame *frame)
 	return kind != SNAPFRAME_HEAD || head_is_valid(frame);
 }
 
+/* Returns false if the record is incomplete, or of no known kind. */
 bool
 snapwire_get_record(Cursor *body, SnapRecord *record)
 {
-	uint8_t table;
+	uint8_t tag;
 
-	if (!cursor_get_u8(body, &table))
+	if (!cursor_get_u8(body, &tag) || !cursor_get_bytes(body, &record->key) ||
+		!cursor_get_bytes(body, &record->value))
 		return false;
-	record->table = (SnapTable) table;
-	return cursor_get_bytes(body, &record->key) &&
-		   cursor_get_bytes(body, &record->value);
+	record->kind = statekind_by_tag(tag, record->key);
+	return record->kind != STATE_KINDS;
 }
 
 /* Tables with other numbers in "meta" could not be loaded. */

@@ -16,32 +16,14 @@
 
 /* this layer and below */
 #include "authstore/authstore.h"
-#include "authstore/permhistory.h"
-#include "authstore/revokedcert.h"
-#include "authstore/revokedtoken.h"
-#include "authstore/usage.h"
-#include "state/follow/follow.h"
-#include "state/lease/lease.h"
-#include "state/membership/format.h"
 #include "state/mvcc/mvcc.h"
-#include "state/mvcc/prefixlimit.h"
 #include "state/mvcc/valuecipher.h"
 #include "state/snapshot/walk.h"
-#include "storage/tables/tables.h"
 
-static bool stage_next(SnapshotWalk *walk, SnapRecord *record);
+static bool put_record(SnapshotWalk *walk, SnapRecord *record);
 static bool item_next(SnapshotWalk *walk, const CowTree *tree,
 					  const CowItem **item);
-static bool put_single(SnapshotWalk *walk, SnapTable table, Bytes name,
-					   SnapRecord *record);
-static bool put_certificate(SnapshotWalk *walk, SnapRecord *record);
-static bool put_limit(SnapshotWalk *walk, SnapRecord *record);
-static bool put_role(SnapshotWalk *walk, SnapRecord *record);
-static bool put_user(SnapshotWalk *walk, SnapRecord *record);
-static bool put_lease(SnapshotWalk *walk, SnapRecord *record);
-static bool put_usage(SnapshotWalk *walk, SnapRecord *record);
-static bool put_revoked_token(SnapshotWalk *walk, SnapRecord *record);
-static bool put_auth_change(SnapshotWalk *walk, SnapRecord *record);
+static void save_user(SnapshotWalk *walk, const UserEntry *user);
 static bool put_version(SnapshotWalk *walk, SnapRecord *record);
 static const KvVersion *first_version(const SnapshotWalk *walk,
 									  const KvVersion *kv);
@@ -49,8 +31,6 @@ static const KvVersion *next_version(const SnapshotWalk *walk,
 									 const KvVersion *kv);
 static const KvVersion *if_counted(const SnapshotWalk *walk,
 								   const KvVersion *kv);
-static void record_done(SnapshotWalk *walk, SnapTable table, Bytes key,
-						SnapRecord *record);
 
 void
 snapshot_walk_begin(SnapshotWalk *walk, const StoreVersion *v, int64_t revision,
@@ -61,7 +41,8 @@ snapshot_walk_begin(SnapshotWalk *walk, const StoreVersion *v, int64_t revision,
 		.v = v,
 		.revision = revision,
 		.is_state = keys_only,
-		.stage = keys_only ? WALK_KEYS : WALK_FORMAT,
+		.kinds = keys_only ? STATE_BIT(STATE_KEYS) :
+							 ~statekind_with_backup(BACKUP_NEVER),
 	};
 	buf_init(&walk->record, NULL);
 }
@@ -69,7 +50,7 @@ snapshot_walk_begin(SnapshotWalk *walk, const StoreVersion *v, int64_t revision,
 void
 snapshot_walk_give_hashes(SnapshotWalk *walk, Bytes hashes)
 {
-	Assert(walk->stage < WALK_USERS);
+	Assert(walk->kind < STATE_USERS);
 	walk->hashes = cursor_make(hashes);
 	walk->has_hashes = true;
 }
@@ -95,30 +76,52 @@ bool
 snapshot_walk_next(SnapshotWalk *walk, SnapRecord *record)
 {
 	Assert(walk->v != NULL);
-	while (walk->stage != WALK_DONE)
+	for (; walk->kind < STATE_KINDS; walk->kind++, walk->is_begun = false)
 	{
-		walk->record.len = walk->long_key.len = 0;
-		if (stage_next(walk, record))
+		if (!(walk->kinds & STATE_BIT(walk->kind)))
+			continue;
+		walk->record.len = 0;
+		if (walk->kind == STATE_KEYS ? put_version(walk, record) :
+									   put_record(walk, record))
 			return true;
-		walk->stage++;
-		walk->is_begun = false;
 	}
 	return false;
 }
 
 /*
- * Add table, lengths, key and value of a record to the hash.  The record of use
+ * Visit all records of these kinds, with password hashes, so not in a
+ * backend.  A nonzero result from visit() stops the scan and is returned.
+ */
+int
+snapshot_scan(const StoreVersion *v, StateSet kinds, SnapRecordFn visit,
+			  void *arg)
+{
+	SnapshotWalk walk;
+	SnapRecord record;
+	int rc = 0;
+
+	snapshot_walk_begin(&walk, v, v->kv_revision, false);
+	walk.kinds = kinds;
+	walk.reads_hashes = true;
+	while (rc == 0 && snapshot_walk_next(&walk, &record))
+		rc = visit(arg, &record);
+	snapshot_walk_end(&walk);
+	return rc;
+}
+
+/*
+ * Add tag, lengths, key and value of a record to the hash.  The record of use
  * is left out, because asking for the hash may change it.
  */
 uint32_t
 snapshot_hash_add(uint32_t hash, const SnapRecord *record)
 {
-	uint8_t head[9] = {(uint8_t) record->table};
+	uint8_t head[9] = {state_kinds[record->kind].tag};
 	uint32_t crc = ~hash;
 	size_t value_len = record->value.len;
 
 	Assert(record->key.len <= INT_MAX && record->value.len <= INT_MAX);
-	if (record->table == SNAP_USAGE)
+	if (record->kind == STATE_USAGE_START || record->kind == STATE_USAGE)
 		return hash;
 	for (int i = 0; i < 4; i++)
 	{
@@ -129,7 +132,7 @@ snapshot_hash_add(uint32_t hash, const SnapRecord *record)
 	 * Users and roles end with their own CRC32C.  With it, all records of one
 	 * length would have the same hash.
 	 */
-	if (record->table == SNAP_USERS || record->table == SNAP_ROLES)
+	if (record->kind == STATE_USERS || record->kind == STATE_ROLES)
 		value_len -= size_min(value_len, sizeof(uint32_t));
 	/* records are below 2 GB; the library reads only */
 	crc = crc32_iscsi(head, sizeof(head), crc);
@@ -140,60 +143,30 @@ snapshot_hash_add(uint32_t hash, const SnapRecord *record)
 	return ~crc;
 }
 
-/*
- * Write the next record of the current stage.  Returns false if the stage has
- * no more.
- */
+/* Make the next record of the current kind; false after the last. */
 static bool
-stage_next(SnapshotWalk *walk, SnapRecord *record)
+put_record(SnapshotWalk *walk, SnapRecord *record)
 {
-	switch (walk->stage)
-	{
-		case WALK_FORMAT:
-			format_encode(walk->v->format, &walk->record);
-			return put_single(walk, SNAP_META, FORMAT_KEY, record);
-		case WALK_AUTH_ENABLED:
-			auth_encode_mode(walk->v, &walk->record);
-			return put_single(walk, SNAP_AUTH, AUTH_KEY_ENABLED, record);
-		case WALK_AUTH_REVISION:
-			buf_put_u64be(&walk->record, walk->v->auth_revision);
-			return put_single(walk, SNAP_AUTH, AUTH_KEY_REVISION, record);
-		case WALK_CERTIFICATES:
-			return put_certificate(walk, record);
-		case WALK_LIMITS:
-			return put_limit(walk, record);
-		case WALK_ROLES:
-			return put_role(walk, record);
-		case WALK_USERS:
-			return put_user(walk, record);
-		case WALK_LEASES:
-			return put_lease(walk, record);
-		case WALK_USAGE_HEAD:
-			if (walk->v->usage.since_s == 0)
-				return false;
-			usage_encode_row(walk->v, NULL, &walk->long_key, &walk->record);
-			return put_single(walk, SNAP_USAGE, buf_bytes(&walk->long_key),
-							  record);
-		case WALK_USAGE:
-			return put_usage(walk, record);
-		case WALK_REVOKED_TOKENS:
-			return put_revoked_token(walk, record);
-		case WALK_PERM_HISTORY:
-			return put_auth_change(walk, record);
-		case WALK_FOLLOW:
-			if (walk->v->follow.phase == FOLLOW_NONE)
-				return false;
-			follow_encode(walk->v, &walk->record);
-			return put_single(walk, SNAP_FOLLOW, FOLLOW_KEY, record);
-		case WALK_KEYS:
-			return put_version(walk, record);
-		case WALK_DONE:
-			break;
-	}
-	return false;
+	const StateKind kind = walk->kind;
+	const CowTree *tree = statekind_tree(kind, walk->v);
+	const CowItem *item = NULL;
+
+	if (tree != NULL ? !item_next(walk, tree, &item) : walk->is_begun)
+		return false;
+	walk->is_begun = true;
+	if (kind == STATE_USERS && !walk->reads_hashes)
+		save_user(walk, container_of(item, UserEntry, item));
+	else
+		state_kinds[kind].save(walk->v, item, &walk->record);
+	Assert(walk->record.len > 0 || tree == NULL);
+	record->kind = kind;
+	record->key = statekind_key(
+		kind, item != NULL ? cowitem_key(item) : BYTES_EMPTY, &walk->long_key);
+	record->value = buf_bytes(&walk->record);
+	return record->value.len > 0;
 }
 
-/* Find the next item of the stage's tree. */
+/* Find the next item of the current kind's tree. */
 static bool
 item_next(SnapshotWalk *walk, const CowTree *tree, const CowItem **item)
 {
@@ -205,130 +178,16 @@ item_next(SnapshotWalk *walk, const CowTree *tree, const CowItem **item)
 	return *item != NULL;
 }
 
-/* A stage with one record. */
-static bool
-put_single(SnapshotWalk *walk, SnapTable table, Bytes name, SnapRecord *record)
+/* Encode a user with the next of the given hashes, or else with a checksum. */
+static void
+save_user(SnapshotWalk *walk, const UserEntry *user)
 {
-	if (walk->is_begun)
-		return false;
-	walk->is_begun = true;
-	record_done(walk, table, name, record);
-	return true;
-}
+	Bytes phc = bytes_make(&user->phc_crc, sizeof(user->phc_crc));
 
-/* Make the record of the next revoked certificate; false after the last. */
-static bool
-put_certificate(SnapshotWalk *walk, SnapRecord *record)
-{
-	const CowItem *item;
-	Bytes row;
-
-	if (!item_next(walk, &walk->v->revoked_certificates, &item))
-		return false;
-	row = container_of(item, RevokedCert, item)->record;
-	buf_append(&walk->record, row.data, row.len);
-	record_done(walk, SNAP_AUTH, cowitem_key(item), record);
-	return true;
-}
-
-/* Make the record of the next storage limit; false after the last. */
-static bool
-put_limit(SnapshotWalk *walk, SnapRecord *record)
-{
-	const CowItem *item;
-
-	if (!item_next(walk, &walk->v->prefix_limits, &item))
-		return false;
-	prefixlimit_encode(walk->v, cowitem_key(item), &walk->long_key,
-					   &walk->record);
-	record_done(walk, SNAP_AUTH, buf_bytes(&walk->long_key), record);
-	return true;
-}
-
-static bool
-put_role(SnapshotWalk *walk, SnapRecord *record)
-{
-	const CowItem *item;
-
-	if (!item_next(walk, &walk->v->roles, &item))
-		return false;
-	role_encode(container_of(item, RoleEntry, item), &walk->record);
-	record_done(walk, SNAP_ROLES, cowitem_key(item), record);
-	return true;
-}
-
-/*
- * Make the record of the next user; false after the last.  Without a list of
- * password hashes, a checksum replaces the hash.
- */
-static bool
-put_user(SnapshotWalk *walk, SnapRecord *record)
-{
-	const CowItem *item;
-	const UserEntry *user;
-	Bytes phc;
-
-	if (!item_next(walk, &walk->v->users, &item))
-		return false;
-	user = container_of(item, UserEntry, item);
-	phc = bytes_make(&user->phc_crc, sizeof(user->phc_crc));
 	/* the caller has made the list from the same version */
 	if (walk->has_hashes && !cursor_get_bytes(&walk->hashes, &phc))
 		elog_fatal("the snapshot has fewer password hashes than users");
 	user_encode_with_phc(user, phc, &walk->record);
-	record_done(walk, SNAP_USERS, cowitem_key(item), record);
-	return true;
-}
-
-static bool
-put_lease(SnapshotWalk *walk, SnapRecord *record)
-{
-	const CowItem *item;
-
-	if (!item_next(walk, &walk->v->leases, &item))
-		return false;
-	lease_encode(lease_from_item(item), &walk->record);
-	record_done(walk, SNAP_LEASES, cowitem_key(item), record);
-	return true;
-}
-
-static bool
-put_usage(SnapshotWalk *walk, SnapRecord *record)
-{
-	const CowItem *item;
-
-	if (!item_next(walk, &walk->v->usage.entries, &item))
-		return false;
-	usage_encode_row(walk->v, container_of(item, UsageEntry, item),
-					 &walk->long_key, &walk->record);
-	record_done(walk, SNAP_USAGE, buf_bytes(&walk->long_key), record);
-	return true;
-}
-
-/* Make the next record of the list of revoked tokens; false after the last. */
-static bool
-put_revoked_token(SnapshotWalk *walk, SnapRecord *record)
-{
-	const CowItem *item;
-
-	if (!item_next(walk, &walk->v->revoked_tokens, &item))
-		return false;
-	revokedtoken_encode(item, &walk->record);
-	record_done(walk, SNAP_REVOKED_TOKENS, cowitem_key(item), record);
-	return true;
-}
-
-/* Make the next record of the history of permissions; false after the last. */
-static bool
-put_auth_change(SnapshotWalk *walk, SnapRecord *record)
-{
-	const CowItem *item;
-
-	if (!item_next(walk, &walk->v->perm_history.rows, &item))
-		return false;
-	*record = (SnapRecord) {SNAP_PERM_HISTORY, cowitem_key(item),
-							permhistory_row(item)};
-	return true;
 }
 
 /*
@@ -357,8 +216,9 @@ put_version(SnapshotWalk *walk, SnapRecord *record)
 	walk->lacks_key = !valuecipher_read(kv, &walk->record);
 	if (walk->lacks_key)
 		return false;
-	record_done(walk, SNAP_KEYS, bytes_make(walk->key, sizeof(walk->key)),
-				record);
+	*record =
+		(SnapRecord) {STATE_KEYS, bytes_make(walk->key, sizeof(walk->key)),
+					  buf_bytes(&walk->record)};
 	return true;
 }
 
@@ -398,15 +258,4 @@ if_counted(const SnapshotWalk *walk, const KvVersion *kv)
 		(walk->is_state || kv->mod_revision < walk->v->compacted_revision))
 		return NULL;
 	return kv;
-}
-
-static void
-record_done(SnapshotWalk *walk, SnapTable table, Bytes key, SnapRecord *record)
-{
-	Assert(walk->record.len > 0);
-	*record = (SnapRecord) {
-		.table = table,
-		.key = key,
-		.value = buf_bytes(&walk->record),
-	};
 }

@@ -73,10 +73,9 @@ extern bool alarm_clear(StoreVersion *draft, uint64_t member_id, uint32_t type);
 
 extern void alarm_key(uint64_t member_id, uint32_t type,
 					  uint8_t key[ALARM_KEY_BYTES]);
-/*
- * Thread: loader.  Put a record of the table "alarm" into the draft.  Returns
- * NULL, or why the record is not valid.  Without a draft it is only checked.
- */
+
+/* for state/statelist.h */
+extern void alarm_save(const StoreVersion *v, const CowItem *item, Buf *out);
 extern const char *alarm_load(StoreVersion *draft, Bytes key, Bytes record);
 
 #endif /* STATE_ALARM_ALARM_H */

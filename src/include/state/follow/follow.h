@@ -10,9 +10,6 @@
 #include "storage/cow/store.h"
 #include "utils/errcodes.h"
 
-/* the row of the table "meta"; absent in the phase FOLLOW_NONE */
-#define FOLLOW_KEY BYTES_LITERAL("follow")
-
 /* Callbacks for each change, so that the tables follow. */
 typedef struct FollowSink
 {
@@ -43,10 +40,8 @@ extern ErrCode follow_check(const StoreVersion *v, const FollowOp *op);
 extern void follow_apply(StoreVersion *draft, const FollowOp *op,
 						 const FollowSink *sink);
 
-/* Append the row of the state. */
-extern void follow_encode(const StoreVersion *v, Buf *out);
-
-/* Read that row into the draft.  Returns NULL, or why it is not valid. */
+/* for state/statelist.h */
+extern void follow_save(const StoreVersion *v, const CowItem *item, Buf *out);
 extern const char *follow_load(StoreVersion *draft, Bytes key, Bytes record);
 
 #endif /* STATE_FOLLOW_FOLLOW_H */

@@ -208,7 +208,6 @@ extern void lease_detach(StoreVersion *draft, int64_t id, Bytes key);
 
 #define LEASE_KEY_BYTES sizeof(uint64_t)
 extern void lease_key(int64_t id, uint8_t key[LEASE_KEY_BYTES]);
-extern void lease_encode(const LeaseEntry *lease, Buf *out);
 
 typedef struct LeaseRecord
 {
@@ -219,14 +218,12 @@ typedef struct LeaseRecord
 	Bytes owner; /* empty: none; borrows from the record */
 } LeaseRecord;
 
-/* false for what lease_key() and lease_encode() cannot have written */
+/* false for what lease_key() and lease_save() cannot have written */
 extern bool lease_decode(Bytes key, Bytes record, LeaseRecord *lease);
 
-/*
- * Add a lease without keys to a draft.  Returns false if the record is not
- * valid or the lease exists already.
- */
-extern bool lease_load(StoreVersion *draft, Bytes key, Bytes record);
+/* for state/statelist.h */
+extern void lease_save(const StoreVersion *v, const CowItem *item, Buf *out);
+extern const char *lease_load(StoreVersion *draft, Bytes key, Bytes record);
 
 /*
  * Attach all keys to their leases, once all keys are loaded.  Returns NULL, or

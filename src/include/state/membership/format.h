@@ -50,4 +50,8 @@ extern void format_encode(uint32_t format, Buf *out);
 /* The number in a row; 0 if the row is malformed. */
 extern uint64_t format_decode(Bytes key, Bytes record);
 
+/* for state/statelist.h */
+extern void format_save(const StoreVersion *v, const CowItem *item, Buf *out);
+extern const char *format_load(StoreVersion *draft, Bytes key, Bytes record);
+
 #endif /* STATE_MEMBERSHIP_FORMAT_H */

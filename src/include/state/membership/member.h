@@ -84,10 +84,8 @@ extern void member_encode(const MemberInfo *info, Buf *out);
 /* info borrows from record; false if member_encode() cannot have written it */
 extern bool member_decode(Bytes record, MemberInfo *info);
 
-/*
- * Thread: loader.  Put a record of the table "member" into the draft.  Returns
- * NULL, or why the record is not valid.  Without a draft it is only checked.
- */
+/* for state/statelist.h */
+extern void member_save(const StoreVersion *v, const CowItem *item, Buf *out);
 extern const char *member_load(StoreVersion *draft, Bytes key, Bytes record);
 
 #endif /* STATE_MEMBERSHIP_MEMBER_H */

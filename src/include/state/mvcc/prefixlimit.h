@@ -62,10 +62,11 @@ extern void prefixlimit_recount(StoreVersion *draft);
 
 /* ---- rows of the table "auth" ---- */
 
-extern void prefixlimit_encode(const StoreVersion *v, Bytes prefix, Buf *key,
-							   Buf *record);
-extern bool prefixlimit_owns_row(Bytes key);
 extern Bytes prefixlimit_row_prefix(Bytes key);
+
+/* for state/statelist.h */
+extern void prefixlimit_save(const StoreVersion *v, const CowItem *item,
+							 Buf *out);
 extern const char *prefixlimit_load(StoreVersion *draft, Bytes key,
 									Bytes record);
 

@@ -4,7 +4,7 @@
  *    (InstallSnapshot).
  *
  *  frame  := kind u8, the numbers of SnapFrame (varints), body, CRC32C u32
- *  record := table u8, key, value (length varint and bytes each)
+ *  record := tag u8, key, value (length varint and bytes each)
  *
  *  GET_MEMBERS  -->
  *               <-- MEMBERS
@@ -22,13 +22,13 @@
 #include <stdint.h>
 
 #include "lib/buf.h"
-#include "state/snapshot/snaprecord.h"
+#include "state/snapshot/statekind.h"
 
 /* these numbers are sent on the wire */
 typedef enum SnapFrameKind
 {
 	SNAPFRAME_GET_MEMBERS = 1,
-	SNAPFRAME_MEMBERS = 2, /* body: records of SNAP_MEMBERS */
+	SNAPFRAME_MEMBERS = 2, /* body: records of STATE_MEMBERS */
 	SNAPFRAME_GET_SNAPSHOT = 3,
 	SNAPFRAME_HEAD = 4,	   /* body: raft's configuration */
 	SNAPFRAME_RECORDS = 5, /* body: records; none as a sign of life */
@@ -75,7 +75,7 @@ extern Bytes snapwire_end(Buf *out);
 
 /* False if the frame is damaged or malformed.  The body is borrowed. */
 extern bool snapwire_decode(Bytes encoded, SnapFrame *frame);
-/* The record is borrowed, and not yet checked (state/snapshot/snapcheck.h). */
+/* The record is borrowed, and not yet checked (state/snapshot/statekind.h). */
 extern bool snapwire_get_record(Cursor *body, SnapRecord *record);
 
 #endif /* STATE_SNAPSHOT_SNAPWIRE_H */

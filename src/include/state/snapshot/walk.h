@@ -3,9 +3,8 @@
  *    Lists all records of a StoreVersion, for snapshots and hashes.
  *
  * The caller holds the StoreVersion during the walk (store_hold()).  The
- * records come in a fixed order: data format, auth state, roles, users, leases
- * and the record of use, each by its key; then the keys in their order, each
- * with its versions from the newest down.
+ * records come in the order of state/statelist.h, and within a kind in the
+ * order of their keys.  The versions of a key come from the newest down.
  *
  * Two members with the same state list the same records, even if one of them
  * has removed more old versions after a compaction.  So the walk leaves out
@@ -22,42 +21,27 @@
 #include "lib/buf.h"
 #include "state/mvcc/kvrecord.h"
 #include "state/mvcc/kvversion.h"
-#include "state/snapshot/snaprecord.h"
+#include "state/snapshot/statekind.h"
 #include "storage/cow/store.h"
-
-typedef enum WalkStage
-{
-	WALK_FORMAT,
-	WALK_AUTH_ENABLED,
-	WALK_AUTH_REVISION,
-	WALK_CERTIFICATES,
-	WALK_LIMITS,
-	WALK_ROLES,
-	WALK_USERS,
-	WALK_LEASES,
-	WALK_USAGE_HEAD,
-	WALK_USAGE,
-	WALK_REVOKED_TOKENS,
-	WALK_PERM_HISTORY,
-	WALK_FOLLOW,
-	WALK_KEYS,
-	WALK_DONE
-} WalkStage;
 
 typedef struct SnapshotWalk
 {
+	/* the caller may change these two before the first record */
+	StateSet kinds;	   /* to list; at first, those of a snapshot file */
+	bool reads_hashes; /* list password hashes, which a backend cannot read */
+
 	const StoreVersion *v;
 	int64_t revision; /* versions of keys above it are left out */
 	bool is_state; /* only the version of each key that lived at the revision */
-	WalkStage stage;
-	bool is_begun; /* the stage has its cursor */
+	StateKind kind; /* being listed */
+	bool is_begun;	/* its first record has been read */
 	CowCursor cursor;
 	Cursor hashes; /* see snapshot_walk_give_hashes() */
 	bool has_hashes;
 	bool lacks_key;		 /* the walk has ended early: see valuecipher_read() */
 	const KvVersion *kv; /* the next version of the current key, or NULL */
 	Buf record;			 /* value of the last record; heap */
-	Buf long_key;		 /* its key, if it has a name in it; heap */
+	Buf long_key;		 /* its key, unless it is a version of a key; heap */
 	uint8_t key[KVRECORD_KEY_BYTES];
 } SnapshotWalk;
 
@@ -85,6 +69,9 @@ extern void snapshot_list_hashes(const StoreVersion *v, Buf *out);
  */
 extern bool snapshot_walk_next(SnapshotWalk *walk, SnapRecord *record);
 extern void snapshot_walk_end(SnapshotWalk *walk);
+
+extern int snapshot_scan(const StoreVersion *v, StateSet kinds,
+						 SnapRecordFn visit, void *arg);
 
 /*
  * CRC32C over the records of a walk.  It begins with SNAPSHOT_HASH_BEGIN, so

@@ -7,24 +7,8 @@
  * record begins with a version byte (TABLES_RECORD_VERSION), except the two of
  * auth.
  *
- *  table      key                          record
- *  auth       "authEnabled"                u8, auth_encode_mode()
- *             "authRevision"               u64 big-endian
- *             name of 8 bytes, log index   see authstore/simpletoken.c
- *             "usage", subject             see authstore/usage.c
- *             "certificate/", fingerprint  see authstore/revokedcert.c
- *  authUsers  user name                    user_encode()
- *  authRoles  role name                    role_encode()
- *  key        mod revision u64be, sub u32be  state/mvcc/kvrecord.h
- *  lease      lease id u64be               lease_encode()
- *  member     member id u64be              memberrecord, state/membership/member.h
- *  alarm      member id u64be, type u32be  version
- *  meta       "format", "clusterId", "memberId", "appliedIndex",
- *             "appliedTerm", "kvRevision", "compactedRevision",
- *             "configuration", "configurationIndex":
- *                                          version, u64 big-endian; for
- *                                          "configuration" its bytes
- *             "dataFormat"                 state/membership/format.h
+ * state/statelist.h lists the records of each table, and the functions that
+ * encode them.  The table "meta" also has the records of meta.c.
  */
 #ifndef STORAGE_TABLES_TABLES_H
 #define STORAGE_TABLES_TABLES_H
