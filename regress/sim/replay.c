@@ -537,19 +537,6 @@ tables_remove(Tables *tables, TableId table, Bytes key)
 	return 0;
 }
 
-/* Pass a row to fn, if it exists. */
-int
-tables_find(Tables *tables, TableId table, Bytes key, TableRecordFn fn,
-			void *arg)
-{
-	bool found;
-	size_t i = row_find(table, key, &found);
-
-	if (found)
-		fn(arg, key, live.rows[i].value);
-	return 0;
-}
-
 /* Pass all rows of a table to fn. */
 int
 tables_scan(Tables *tables, TableId table, TableRecordFn fn, void *arg)

@@ -26,9 +26,10 @@
 #define META_CONFIGURATION BYTES_LITERAL("configuration")
 #define META_CONFIGURATION_INDEX BYTES_LITERAL("configurationIndex")
 
-static uint64_t get_number(Tables *tables, Bytes name);
-static int64_t get_revision(Tables *tables, Bytes name);
-static void get_versioned(Tables *tables, Bytes name, Buf *out);
+static void copy_row(void *rows, Bytes key, Bytes value);
+static uint64_t get_number(const Buf *rows, Bytes name);
+static int64_t get_revision(const Buf *rows, Bytes name);
+static Bytes get_versioned(const Buf *rows, Bytes name);
 static void put_number(Tables *tables, Bytes name, uint64_t number);
 static int put_versioned(Tables *tables, Bytes name, Bytes contents);
 
@@ -56,8 +57,13 @@ meta_write(Tables *tables, const PersistMeta *meta)
 void
 meta_read(Tables *tables, PersistMeta *meta)
 {
-	const uint64_t format = get_number(tables, META_FORMAT);
+	Buf rows = {0};
+	uint64_t format;
+	Bytes configuration;
 
+	/* one scan, because each verifies the whole file */
+	(void) table_scan(tables, TABLE_META, copy_row, &rows);
+	format = get_number(&rows, META_FORMAT);
 	if (format != TABLES_FORMAT_VERSION)
 		elog_fatal_hint(
 			NULL,
@@ -65,56 +71,61 @@ meta_read(Tables *tables, PersistMeta *meta)
 			"the tables have format %" PRIu64 "; this release "
 			"reads format %d",
 			format, TABLES_FORMAT_VERSION);
-	meta->cluster_id = get_number(tables, META_CLUSTER_ID);
+	meta->cluster_id = get_number(&rows, META_CLUSTER_ID);
 	if (meta->cluster_id == 0)
 		table_refuse(TABLE_META, META_CLUSTER_ID, "a cluster id is never 0");
-	meta->member_id = get_number(tables, META_MEMBER_ID);
+	meta->member_id = get_number(&rows, META_MEMBER_ID);
 	if (meta->member_id == 0)
 		table_refuse(TABLE_META, META_MEMBER_ID, "a member id is never 0");
-	meta->applied_index = get_number(tables, META_APPLIED_INDEX);
-	meta->applied_term = get_number(tables, META_APPLIED_TERM);
+	meta->applied_index = get_number(&rows, META_APPLIED_INDEX);
+	meta->applied_term = get_number(&rows, META_APPLIED_TERM);
 	if ((meta->applied_index == 0) != (meta->applied_term == 0))
 		table_refuse(TABLE_META, META_APPLIED_TERM,
 					 "term %" PRIu64
 					 " is inconsistent with applied index %" PRIu64,
 					 meta->applied_term, meta->applied_index);
-	meta->kv_revision = get_revision(tables, META_KV_REVISION);
+	meta->kv_revision = get_revision(&rows, META_KV_REVISION);
 	if (meta->kv_revision < 1)
 		table_refuse(TABLE_META, META_KV_REVISION,
 					 "a revision is never below 1");
-	meta->compacted_revision = get_revision(tables, META_COMPACTED_REVISION);
+	meta->compacted_revision = get_revision(&rows, META_COMPACTED_REVISION);
 	if (meta->compacted_revision > meta->kv_revision)
 		table_refuse(TABLE_META, META_COMPACTED_REVISION,
 					 "compacted revision %" PRId64
 					 " is beyond revision %" PRId64,
 					 meta->compacted_revision, meta->kv_revision);
-	meta->configuration_index = get_number(tables, META_CONFIGURATION_INDEX);
+	meta->configuration_index = get_number(&rows, META_CONFIGURATION_INDEX);
 	buf_init(&meta->configuration, NULL);
-	get_versioned(tables, META_CONFIGURATION, &meta->configuration);
+	configuration = get_versioned(&rows, META_CONFIGURATION);
+	buf_append(&meta->configuration, configuration.data, configuration.len);
+	buf_free(&rows);
+}
+
+/* A TableRecordFn that appends the key and the value to a Buf. */
+static void
+copy_row(void *rows, Bytes key, Bytes value)
+{
+	buf_put_bytes(rows, key);
+	buf_put_bytes(rows, value);
 }
 
 /* a number of meta; FATAL if it is missing or something else */
 static uint64_t
-get_number(Tables *tables, Bytes name)
+get_number(const Buf *rows, Bytes name)
 {
-	Buf record;
-	Cursor cur;
+	Cursor cur = cursor_make(get_versioned(rows, name));
 	uint64_t number;
 
-	buf_init(&record, NULL);
-	get_versioned(tables, name, &record);
-	cur = cursor_make(buf_bytes(&record));
-	if (record.len != sizeof(number) || !cursor_get_u64be(&cur, &number))
+	if (!cursor_get_u64be(&cur, &number) || cursor_left(&cur) != 0)
 		table_refuse(TABLE_META, name, "the record is not a number");
-	buf_free(&record);
 	return number;
 }
 
 /* the same for a revision */
 static int64_t
-get_revision(Tables *tables, Bytes name)
+get_revision(const Buf *rows, Bytes name)
 {
-	uint64_t number = get_number(tables, name);
+	uint64_t number = get_number(rows, name);
 
 	if (number > INT64_MAX)
 		table_refuse(TABLE_META, name, "the record is not a revision");
@@ -122,13 +133,21 @@ get_revision(Tables *tables, Bytes name)
 }
 
 /* a record of meta, behind its version byte; FATAL if it has another */
-static void
-get_versioned(Tables *tables, Bytes name, Buf *out)
+static Bytes
+get_versioned(const Buf *rows, Bytes name)
 {
-	table_get(tables, TABLE_META, name, out);
-	if (out->len == 0 || out->data[0] != TABLES_RECORD_VERSION)
+	Cursor cur = cursor_make(buf_bytes(rows));
+	Bytes key;
+	Bytes value;
+
+	do
+	{
+		if (!cursor_get_bytes(&cur, &key) || !cursor_get_bytes(&cur, &value))
+			table_refuse(TABLE_META, name, "the record is missing");
+	} while (!bytes_equal(key, name));
+	if (value.len == 0 || value.data[0] != TABLES_RECORD_VERSION)
 		table_refuse(TABLE_META, name, "the record is of an unknown version");
-	memmove(out->data, out->data + 1, --out->len);
+	return bytes_make(value.data + 1, value.len - 1);
 }
 
 /* The reverse of get_number(). */

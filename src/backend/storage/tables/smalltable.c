@@ -87,28 +87,16 @@ smalltable_fini(SmallTable *table)
 	tdestroy(table->changes, free);
 }
 
-/*
- * Pass the records of the file to fn, in the order of their keys.  Unless
- * only_key is NULL, records with other keys are skipped.
- */
+/* Pass the records of the file to fn, in the order of their keys. */
 bool
-smalltable_scan(const SmallTable *table, const Bytes *only_key,
-				TableRecordFn fn, void *arg)
+smalltable_scan(const SmallTable *table, TableRecordFn fn, void *arg)
 {
 	RowReader reader = {0};
 
 	Assert(table->changes == NULL);
 	bdbfile_reader_open(&reader.stored, &table->stored);
 	while (read_row(&reader))
-	{
-		const int order =
-			only_key == NULL ? 0 : bytes_compare(reader.key, *only_key);
-
-		if (order > 0)
-			break;
-		if (order == 0)
-			fn(arg, reader.key, reader.record);
-	}
+		fn(arg, reader.key, reader.record);
 	close_reader(&reader);
 	return table->stored.file.dir->rc == 0;
 }

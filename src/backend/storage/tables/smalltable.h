@@ -20,8 +20,8 @@ typedef struct SmallTable
 extern void smalltable_init(SmallTable *table, TableDir *dir, TableId id,
 							uint64_t file_id);
 extern void smalltable_fini(SmallTable *table);
-extern bool smalltable_scan(const SmallTable *table, const Bytes *only_key,
-							TableRecordFn fn, void *arg);
+extern bool smalltable_scan(const SmallTable *table, TableRecordFn fn,
+							void *arg);
 extern void smalltable_change(SmallTable *table, Bytes key, const Bytes *value);
 extern bool smalltable_write(SmallTable *table);
 

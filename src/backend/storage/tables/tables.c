@@ -119,18 +119,7 @@ tables_scan(Tables *tables, TableId table, TableRecordFn fn, void *arg)
 	if (tables->dir.rc == 0 && table == TABLE_KEY)
 		(void) keytable_load(&tables->keys, fn, arg);
 	else if (tables->dir.rc == 0)
-		(void) smalltable_scan(&tables->small[table], NULL, fn, arg);
-	return tables->dir.rc;
-}
-
-/* The same for one record of a small table, if the record exists. */
-int
-tables_find(Tables *tables, TableId table, Bytes key, TableRecordFn fn,
-			void *arg)
-{
-	Assert(table < TABLE_SMALL_COUNT);
-	if (tables->dir.rc == 0)
-		(void) smalltable_scan(&tables->small[table], &key, fn, arg);
+		(void) smalltable_scan(&tables->small[table], fn, arg);
 	return tables->dir.rc;
 }
 

@@ -34,7 +34,6 @@ typedef struct Scan
 } Scan;
 
 static void count_record(void *arg, Bytes key, Bytes value);
-static void append_value(void *arg, Bytes key, Bytes value);
 static void show_key(Bytes key, Buf *out);
 
 /* Exit with the tables' message and hint unless rc is 0. */
@@ -43,18 +42,6 @@ tables_require(const Tables *tables, int rc)
 {
 	if (rc != 0)
 		elog_fatal_hint(NULL, tables_hint(tables), "%s", tables_error(tables));
-}
-
-/* Append the value of a small table's record, which must exist, to out. */
-void
-table_get(Tables *tables, TableId table, Bytes key, Buf *out)
-{
-	Scan scan = {.fn = append_value, .arg = out};
-
-	tables_require(tables,
-				   tables_find(tables, table, key, count_record, &scan));
-	if (scan.nrecords == 0)
-		table_refuse(table, key, "the record is missing");
 }
 
 /* Call fn for each record, and return their number. */
@@ -92,13 +79,6 @@ count_record(void *arg, Bytes key, Bytes value)
 
 	scan->fn(scan->arg, key, value);
 	scan->nrecords++;
-}
-
-/* A TableRecordFn that appends to a Buf. */
-static void
-append_value(void *arg, Bytes key, Bytes value)
-{
-	buf_append(arg, value.data, value.len);
 }
 
 /* in hex, and as text if it can be read; ends with a zero */

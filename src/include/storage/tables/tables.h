@@ -91,8 +91,6 @@ extern const char *tables_hint(const Tables *tables);
 
 extern int tables_scan(Tables *tables, TableId table, TableRecordFn fn,
 					   void *arg);
-extern int tables_find(Tables *tables, TableId table, Bytes key,
-					   TableRecordFn fn, void *arg);
 
 extern int tables_begin_writing(Tables *tables, const TableHooks *hooks);
 extern int tables_put(Tables *tables, TableId table, Bytes key, Bytes value);
@@ -110,9 +108,6 @@ extern const char *table_name(TableId table);
 
 /* Exit with the tables' message and hint unless rc is 0. */
 extern void tables_require(const Tables *tables, int rc);
-
-/* Append the value of a record to out.  FATAL if the record is missing. */
-extern void table_get(Tables *tables, TableId table, Bytes key, Buf *out);
 
 /*
  * Call fn for each record of a table, in key order.  Returns the number of
