@@ -1,5 +1,6 @@
 #!/usr/bin/python3
 """Archives of several members: only committed entries, and one member fills the gap of another."""
+import glob
 import os
 import sys
 import threading
@@ -101,6 +102,34 @@ def test_other_cluster():
              'the archive of another cluster is refused')
 
 
-for test in (test_refused_entry, test_deposed_leader, test_force_new_cluster, test_other_cluster):
+def test_late_start():
+    """Both members fetch a snapshot before they have archived anything, but only one has served clients."""
+    new = archiving(3, FLAGS + ['--archive-timeout=50ms'])
+    first, unlucky, late = new
+    volume = os.path.join(unlucky.dir, 'volume')
+    unlucky.args += ['--archive-directory=' + volume]
+    new.start([first, unlucky])
+    forget_log([first, unlucky])
+    base = save(late.start())
+    wait_log(late, 'fetched a snapshot')
+    late.put('after the start', 'x')
+    want = state(late)
+    TAP.equal((metric(late, 'last_gap_time_seconds'), 'lacks entries' in late.log_text()), (0, False),
+              'a member that starts late in a new cluster reports no gap')
+    TAP.equal(recover(base, new.archive), want, 'its archive continues its first snapshot')
+
+    unlucky.kill9()
+    for path in glob.glob(unlucky.data + '/archive/*.partial'):
+        os.remove(path)
+    os.mkdir(volume)
+    new.leader([first, late])
+    forget_log([first, late])
+    unlucky.start().put('after the fetch', 'x')
+    state(unlucky)
+    TAP.ok(metric(unlucky, 'last_gap_time_seconds') > 0, 'a member that has lost its very first entries reports the gap')
+    new.kill9()
+
+
+for test in (test_refused_entry, test_deposed_leader, test_force_new_cluster, test_other_cluster, test_late_start):
     test()
 TAP.done()

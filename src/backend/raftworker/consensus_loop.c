@@ -35,6 +35,7 @@
 /* this layer and below */
 #include "raftworker/health/diskspace.h"
 #include "peerprobe.h"
+#include "raftworker/archive/archiver.h"
 #include "raftworker/bootstrap/encrypt.h"
 #include "raftworker/corrupt/corrupt_check.h"
 #include "raftworker/snapshot_transfer.h"
@@ -144,6 +145,10 @@ consensus_run(void)
 		if (snapshot_receive_is_over() && !consensus->is_stopping)
 		{
 			snapshot_receive_stop();
+			/* as for a member that joins, the archive begins at the snapshot */
+			if (atomic_load(&raftstatus_get()->last_index) ==
+				BOOTSTRAP_FIRST_INDEX)
+				archiver_discard_timeline();
 			worker_start_over();
 		}
 	}

@@ -99,6 +99,23 @@ archiver_stop(void)
 			status->pending_bytes, spool_dir);
 }
 
+/*
+ * Make the next start begin a new timeline.  The member must never have applied
+ * an entry, so that no file and no snapshot belongs to the present one.  A
+ * failure only causes a false report of a gap.
+ */
+void
+archiver_discard_timeline(void)
+{
+	char path[PATH_MAX];
+
+	if (status == NULL)
+		return;
+	snprintf(path, sizeof(path), "%s/%s", spool_dir, SPOOL_STATE_FILE);
+	if (unlink(path) != 0)
+		elog_warning("could not remove \"%s\": %s", path, strerror(errno));
+}
+
 /* False if the data directory has no timeline yet. */
 static bool
 load_state(void)

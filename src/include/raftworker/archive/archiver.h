@@ -14,6 +14,8 @@
 extern void archiver_start(const PersistMeta *meta);
 /* after the last entry was applied */
 extern void archiver_stop(void);
+/* before the worker starts over, if the log has never had an entry */
+extern void archiver_discard_timeline(void);
 
 /* Thread: apply.  Right after apply_entry(). */
 extern void spool_add(const LogEntry *entry, const ApplyResult *result);
