@@ -2,6 +2,7 @@
 """The web console in Chromium, on a cluster of three."""
 import os
 import random
+import re
 import sys
 
 sys.path.insert(0, os.path.join(os.path.dirname(__file__), '..', '..', 'lib'))
@@ -398,6 +399,29 @@ def test_load():
     company.admin.ask("ALTER PREFIX '/tight/' LIMIT NONE; DELETE PREFIX '/tight/'")
 
 
+def test_bounds():
+    company.admin.ask("CREATE USER stubborn PASSWORD 'stubborn'")
+    for member in company:
+        for _ in range(25):
+            assert is_refused(member, 'stubborn', 'KV/Range', key=b'/again')
+    browser.visit('denials')
+    TAP.like(browser.read('tr', 'total 75'), r'at least 30\s+user’s total 75\s+stubborn',
+             'the number of kept denials is shown as a bound, with the true total of the user')
+    company.admin.ask('DROP USER stubborn')
+    browser.visit('users?user=shop')
+    TAP.like(browser.read('.facts'), r'Last login\s+within the last .*\s+Last request\s+within the last',
+             'times from the usage record are shown as bounds')
+    ages = [n + 0.5 for n in range(24 * 60)]
+    texts = browser.module('widgets.js', """const {serverNow} = await import('./api.js');
+        return arguments[0].map(minutes => m.usageTime(new Date(serverNow() - minutes * 60000)).textContent)""", ages)
+
+    def is_true(age, text):
+        least, most = [0, *map(int, re.findall(r'\d+', text) or [1])][-2:]
+        unit = 60 if 'hour' in text else 1
+        return least * unit <= max(age - 60, 0) and age <= most * unit
+    TAP.is_empty([pair for pair in zip(ages, texts) if not is_true(*pair)], 'each period contains all possible times of the last use')
+
+
 def test_credentials():
     def works(*passwords):
         return [claviger.error_of(lambda: company[0].login('dave', password)) is None for password in passwords]
@@ -770,6 +794,7 @@ test_write_during_dry_run()
 test_lists()
 test_sessions()
 test_load()
+test_bounds()
 test_credentials()
 test_other_user()
 test_logout_without_server()

@@ -18,7 +18,7 @@ import {
 import {TREE_SQL, arrowKeys, branchButton, leafLabel, treeOf} from './tree.js';
 import {
 	badge, button, count, dialog, empty, heading, keyName, listing, literal, muted, notice, panel, permission, plural,
-	queryPanel, roleLink, source, switcher, table, textInput, time, userLink,
+	queryPanel, roleLink, source, switcher, table, textInput, usageTime, userLink,
 } from './widgets.js';
 
 const ACCESSES = ['READ', 'WRITE'];
@@ -321,7 +321,7 @@ function explain(subject, range) {
 		subject.uses && [el('h3', 'Recorded usage'), table([
 			!subject.isUser && ['User', use => userLink(use.username)],
 			['Access', use => permission(use.access, use.keys)],
-			['Last used', use => time(use.last_used)],
+			['Last used', use => usageTime(use.last_used)],
 		], subject.uses.filter(use => overlaps(use.range, range)), muted('None.'))]), 'wide');
 }
 

@@ -10,7 +10,7 @@ import {el, put} from './dom.js';
 import {quote} from './keyrange.js';
 import {
 	badge, button, dialog, failure, literal, loading, muted, notice, permission, sentence, statement,
-	table, time, toast,
+	table, toast, usageTime,
 } from './widgets.js';
 
 /* a dry run waits until the user has stopped typing */
@@ -140,7 +140,7 @@ function effectsOf(rows) {
 		['Effect', row => level(row.effect)],
 		['User', row => el('bdi.name', row.username ?? `no user, at ${row.address}`)],
 		['Access', row => permission(row.access, row.keys)],
-		['Last used', row => time(row.last_used)],
+		['Last used', row => usageTime(row.last_used)],
 	];
 
 	return [

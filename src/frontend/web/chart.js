@@ -29,7 +29,7 @@ export function chart({title, periods, unit, now, isZeroBetween}) {
 	const current = isCurrent ? digits(last.value) : isZeroBetween ? '0' : '–';
 
 	return el('figure.chart',
-		el('figcaption', el('strong', current), ` ${unit}`, el('span.muted', `highest ${digits(highest)}`)),
+		el('figcaption', el('strong', current), ` ${unit}`, el('span.muted', `highest 10 s average ${digits(highest)}`)),
 		el('div.scale', {'aria-hidden': 'true'}, [top, top / 2, 0].map(value => el('span', digits(value)))),
 		svg('svg', {
 			viewBox: `0 0 ${SIZE} ${SIZE}`, preserveAspectRatio: 'none', role: 'img',

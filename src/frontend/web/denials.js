@@ -30,7 +30,8 @@ const DENIALS_SQL = `SELECT max(at) AS at, count(*) AS times,
   username, rpc, wanted, keys, reason, module, rule, missing_role, enforced
 FROM denials
 GROUP BY username, rpc, wanted, keys, reason, module, rule, missing_role, enforced
-ORDER BY wanted = 'LOGIN', 1 DESC LIMIT ${MAX_ROWS}`;
+ORDER BY wanted = 'LOGIN', 1 DESC LIMIT ${MAX_ROWS};
+SELECT name, sum(denied) AS denied FROM traffic WHERE kind = 'user' AND denied > 0 GROUP BY name`;
 
 export function show(parameters, signal) {
 	const list = listing();
@@ -39,13 +40,13 @@ export function show(parameters, signal) {
 
 	/* permissions can be many, so they are read only when something has happened */
 	async function load() {
-		const [denials] = await query(DENIALS_SQL, {signal});
+		const [denials, totals] = await query(DENIALS_SQL, {signal});
 		const requests = JSON.stringify(denials.filter(row => row.wanted !== 'LOGIN'));
 
 		if (requests !== last)
 			permissions = await query(PERMISSIONS_SQL, {signal});
 		last = requests;
-		return [denials, permissions];
+		return [denials, totals, permissions];
 	}
 
 	addEventListener('changed', () => last = undefined, {signal});
@@ -53,16 +54,19 @@ export function show(parameters, signal) {
 		heading('Denials', user.seesAll ? 'The most recent denied requests of each connection, on all members.' :
 			'The most recent denied requests that you are allowed to see, on all members.', el('span.live', 'Live'), list.filter),
 		el('section.card', panel({load, render: data => render(list, data), signal, everyMs: POLL_MS}),
+			el('p.small', 'Only the last ten denials of each connection are kept. ',
+				'The total of a user counts all denied API calls since each member started.'),
 			source(DENIALS_SQL)),
 	];
 }
 
-function render(list, [denials, permissions]) {
+function render(list, [denials, totals, permissions]) {
 	const model = arrange(permissions);
+	const deniedOf = new Map(totals.map(({name, denied}) => [name, Number(denied)]));
 
 	return [warnings(denials.warnings), list.show([
 		['When', row => time(row.at), 'tight', row => row.at],
-		['Times', row => count(row.times), 'number', row => row.times],
+		['Times', row => timesOf(row, deniedOf.get(row.username)), 'number', row => row.times],
 		['Who', row => [
 			model.users.has(row.username) || row.username === '' ? userLink(row.username) :
 				el('bdi.name', row.username),
@@ -75,6 +79,12 @@ function render(list, [denials, permissions]) {
 		['What would help', row => remedyFor(model, row), 'remedy'],
 	], denials, empty('No request was refused', 'New denials appear here automatically.')),
 	denials.length === MAX_ROWS && el('p.small', `Only ${count(MAX_ROWS)} are listed. Query the denials table to see all of them.`)];
+}
+
+/* The server counts denials only by user.  total: that count, or undefined. */
+function timesOf({times, wanted, enforced}, total) {
+	return [muted('at least '), count(times),
+		enforced && wanted !== 'LOGIN' && total > times && el('small', `user’s total ${count(total)}`)];
 }
 
 /* The hosts that sent the request, each with the member that refused it. */

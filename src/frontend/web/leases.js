@@ -79,9 +79,9 @@ function owner(row) {
 	return row.owner === null ? muted('unknown') : userLink(row.owner);
 }
 
-/* '90 s', '15 min', '24 h' */
+/* '90 s', '15 min', 'about 24 h' */
 function duration(seconds) {
 	const [unit, length] = [['days', 86400], ['h', 3600], ['min', 60]].find(([, n]) => seconds >= 2 * n) ?? ['s', 1];
 
-	return `${count(Math.round(seconds / length))} ${unit}`;
+	return `${seconds % length ? 'about ' : ''}${count(Math.round(seconds / length))} ${unit}`;
 }

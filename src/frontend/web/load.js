@@ -30,7 +30,8 @@ ORDER BY sum(request_rate + (received_rate + sent_rate) / 4096) DESC, sum(reques
 			.map(reason => [badge('warning', reason.replace('_', ' ')), ' '])],
 	],
 	whenEmpty: ['No requests yet'],
-	note: 'Rates cover about the last ten seconds on all members. The totals below them include closed connections.',
+	note: 'Rates are averages of about the last ten seconds on all members. The totals below them include closed ' +
+		'connections, but a member forgets them when it restarts or needs the room for busier users.',
 };
 
 const LIMIT_LIST = {

@@ -53,6 +53,7 @@ GROUP BY member, username, keys ORDER BY username, keys, member`,
 		MEMBER, WATCHES, BEGAN,
 	],
 	whenEmpty: 'No watches',
+	note: 'At most 500 watches of each connection are counted here. The list of connections has the full numbers.',
 };
 
 const CREDENTIAL_LIST = {
@@ -92,7 +93,7 @@ export function show(parameters, signal) {
 		...user.seesAll ? [['revoked', REVOKED_LIST]] : [],
 	]);
 	const current = lists.get(parameters.get('list')) ?? CONNECTION_LIST;
-	const {sql, columns, whenEmpty, action, rowAction} = current;
+	const {sql, columns, whenEmpty, note, action, rowAction} = current;
 	const buttons = user.isAdmin && rowAction !== undefined && ['', rowAction, 'actions'];
 	const list = listing();
 	const render = rows => list.show([...columns, buttons], rows, empty(whenEmpty));
@@ -101,7 +102,7 @@ export function show(parameters, signal) {
 		heading('Sessions', 'Who is connected to any member, and what they watch.', el('span.live', 'Live'),
 			list.filter, user.isAdmin && action?.()),
 		listSwitcher('sessions', lists, current),
-		el('section.card', queryPanel({sql, render, signal, everyMs: POLL_MS})),
+		el('section.card', queryPanel({sql, render, signal, everyMs: POLL_MS}), note && el('p.small', note)),
 	];
 }
 

@@ -14,13 +14,13 @@ import {
 import {suggestion} from './suggest.js';
 import {
 	author, badge, button, count, empty, facts, field, heading, listSwitcher, listing, literal, muted, notice,
-	passwordFields, permission, queryPanel, roleLink, section, table, textInput, time, timestamp, userLink,
+	passwordFields, permission, queryPanel, roleLink, section, table, textInput, time, timestamp, usageTime, userLink,
 } from './widgets.js';
 
 const USERS_SQL = `${PERMISSIONS_SQL};\n${GRANTED_SQL}`;
 
 const USER_SQL = `${PERMISSIONS_SQL};
-SELECT role, access, keys, last_used, used_access, known_since
+SELECT role, access, keys, last_used, used_access, is_approximate, known_since
 FROM effective_permissions WHERE username = $1;
 SELECT fingerprint, source, expires FROM tokens WHERE username = $1;
 ${GRANTED_SQL}`;
@@ -68,7 +68,7 @@ function userTable(list, results) {
 			!row.has_password && el('small', row.is_external ? 'external user' : 'no password')], '', row => row.name],
 		['Roles', row => el('span.chips', row.memberships.map(({role, valid_until: until}) =>
 			el('span', roleLink(role), until && muted(' ends ', time(until)))))],
-		['Last login', row => time(row.last_login, 'none'), 'tight', row => row.last_login],
+		['Last login', row => usageTime(row.last_login, 'none'), 'tight', row => row.last_login],
 		['Last request', row => lastUse(row, isOld, {user: row.name}), 'tight', row => row.last_used],
 	], [...arrange(results).users.values()], empty('No users'));
 }
@@ -82,7 +82,7 @@ function roleTable(list, results) {
 			role.grants.slice(0, SHOWN).map(grant => el('div', grantText(grant))),
 			role.grants.length > SHOWN && el('small', `and ${count(role.grants.length - SHOWN)} more`),
 		]],
-		['Users', role => count(role.memberships.length), 'number', role => role.memberships.length],
+		[user.seesAll ? 'Stored users' : 'Users that you may see', role => count(role.memberships.length), 'number', role => role.memberships.length],
 	], [...arrange(results).roles.values()], empty('No roles'));
 }
 
@@ -117,7 +117,7 @@ function grantText({access, range}) {
 /* isOld and subject: see ageCheck() */
 function lastUse({last_used: last, known_since: since}, isOld, subject) {
 	if (last !== null || since === null)
-		return time(last, 'not recorded');
+		return usageTime(last, 'not recorded');
 	return isOld(since, subject) ? [badge('warning', 'unused'), el('small', 'recording began ', time(since))] :
 		muted('none yet');
 }
@@ -182,19 +182,20 @@ function userPage(name, results) {
 			row.old_password_until && [', and expires ', time(row.old_password_until)], '. ',
 			user.isAdmin && button('Discard…', () => discardOldPassword(name)))),
 		facts(['Logs in with', !row.can_login ? disabledBadge() : row.has_password ? 'a password' : 'a certificate or module'],
-			['Last login', time(row.last_login, 'none')], ['Last request', lastUse(row, isOld, {user: name})]),
+			['Last login', usageTime(row.last_login, 'none')], ['Last request', lastUse(row, isOld, {user: name})]),
 		section('Roles', membershipTable(row.memberships, ['Role', held => roleLink(held.role)], 'No roles'),
 			user.isAdmin && !row.is_external && button('Grant a role…', () => grantRole(lacking, [name]))),
 		section('Permissions', table([
 			['Permission', grant => permission(grant.access, grant.keys)],
 			['Through role', grant => roleLink(grant.role)],
 			['Last used', grant => [lastUse(grant, isOld, {user: name, role: grant.role}),
+				grant.is_approximate && el('small', 'possibly for other keys nearby'),
 				grant.used_access && grant.used_access !== grant.access && el('small', `only ${grant.used_access}`)]],
 		], permissions, empty('No permissions on keys'))),
 		user.seesAll && section('Tokens', table([
 			['Fingerprint', fingerprintText],
 			['From', token => token.source],
-			['Expires if unused', token => time(token.expires)],
+			['Expires if unused', token => [time(token.expires), ' or later']],
 			user.isAdmin && ['', token => button('Revoke…', () => revokeToken(token.fingerprint)), 'actions'],
 		], tokens, empty('No simple tokens'))),
 	];
@@ -257,7 +258,7 @@ function rolePage(name, results) {
 	return [
 		section('Permissions', table([
 			['Permission', grantText],
-			['Last used by its users', grant => time(lastUsed.get(rangeText(grant.range)) ?? null, 'not recorded')],
+			['Last used by its users', grant => usageTime(lastUsed.get(rangeText(grant.range)) ?? null, 'not recorded')],
 			['', grant => mayChange && button('Revoke…', () => revokeFromRole(grant)), 'actions'],
 		], role.grants, empty('No permissions on keys')),
 		mayChange && button('Grant…', () => grantToRole(name))),

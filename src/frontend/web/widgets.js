@@ -170,7 +170,15 @@ export function time(date, never) {
 	return el('time', {datetime: date.toISOString(), title: date.toUTCString()}, relative(date));
 }
 
-/* The same with the exact time below it, for comparing with logs. */
+/* The same for a time from the usage record, which is only a bound: "within the last 5 minutes". */
+export function usageTime(date, never) {
+	if (date === null)
+		return time(date, never);
+	return el('time.usage', {datetime: date.toISOString(), title: `${date.toUTCString()}, or up to an hour later`},
+		usagePeriod(date));
+}
+
+/* Like time(), with the exact time below it, for comparing with logs. */
 export function timestamp(date) {
 	return [time(date, 'not recorded'), date && el('small.tight', `${utcText(date)} UTC`)];
 }
@@ -182,7 +190,7 @@ function utcText(date) {
 
 setInterval(() => {
 	for (const element of document.querySelectorAll('time'))
-		element.textContent = relative(new Date(element.dateTime));
+		element.textContent = (element.matches('.usage') ? usagePeriod : relative)(new Date(element.dateTime));
 }, 5000);
 
 function relative(date) {
@@ -192,6 +200,18 @@ function relative(date) {
 	if (Math.abs(seconds) < 5)
 		return 'just now';
 	return new Intl.RelativeTimeFormat('en').format(Math.round(seconds / length), unit);
+}
+
+/* When the last use was, given that it can be an hour later than recorded (USAGE_LAG_S in authstore/usage.h). */
+function usagePeriod(recorded) {
+	const minutes = Math.ceil((serverNow() - recorded) / 60000);
+	const hours = Math.ceil(minutes / 60);
+
+	if (hours > 24)
+		return `about ${relative(recorded)}`;
+	if (hours > 2)
+		return `${hours - 2} to ${hours} hours ago`;
+	return `within the last ${hours === 2 ? '2 hours' : minutes > 1 ? `${minutes} minutes` : 'minute'}`;
 }
 
 /* How full something is: a percentage, a bar and the sizes. */

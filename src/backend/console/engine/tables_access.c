@@ -228,7 +228,7 @@ const RowSource table_denials = {
 	.name = "denials",
 	.oid = 20022,
 	.comment =
-		"The most recent denied requests and logins of each connection, on all members.",
+		"The last ten denied requests and logins of each connection, on all members.",
 	ROW_COLUMNS(denials_columns),
 	.is_cluster_wide = true,
 	.usual_rows = 100,

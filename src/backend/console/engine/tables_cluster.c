@@ -435,7 +435,8 @@ const RowSource table_calls = {
 	.schema = "public",
 	.name = "calls",
 	.oid = 20019,
-	.comment = "How often each call of etcd's API was made.",
+	.comment =
+		"How often each call of etcd's API was made on this member since it started.",
 	ROW_COLUMNS(calls_columns),
 	.usual_rows = 50,
 	.state_bytes = sizeof(ClusterScan),
@@ -507,7 +508,7 @@ const RowSource table_call_history = {
 	.name = "call_history",
 	.oid = 20025,
 	.comment =
-		"Calls of etcd's API in the last six hours, in periods of ten seconds.",
+		"Calls of etcd's API on this member in the last six hours, in periods of ten seconds.",
 	ROW_COLUMNS(call_history_columns),
 	.usual_rows = 10000,
 	.state_bytes = sizeof(CallHistoryScan),

@@ -19,10 +19,13 @@
 		   "user; or address: requests whose user is not known.") \
 	COLUMN(request_rate, PG_FLOAT8, NOT_NULL, \
 		   "Requests per second, averaged over about ten seconds.") \
-	COLUMN(received_rate, PG_FLOAT8, NOT_NULL, "Bytes received per second.") \
-	COLUMN(sent_rate, PG_FLOAT8, NOT_NULL, "Bytes sent per second.") \
-	COLUMN(refusal_rate, PG_FLOAT8, NOT_NULL, \
-		   "Refusals per second, of all kinds from denied to evicted.") \
+	COLUMN(received_rate, PG_FLOAT8, NOT_NULL, \
+		   "Bytes received per second, averaged likewise.") \
+	COLUMN(sent_rate, PG_FLOAT8, NOT_NULL, \
+		   "Bytes sent per second, averaged likewise.") \
+	COLUMN( \
+		refusal_rate, PG_FLOAT8, NOT_NULL, \
+		"Refusals per second, of all kinds from denied to evicted, averaged likewise.") \
 	COLUMN( \
 		top_refusal, PG_TEXT, NULLABLE, \
 		"The kind of refusal that is most frequent now; NULL: refusal_rate is 0.") \
