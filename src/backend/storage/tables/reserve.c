@@ -29,6 +29,8 @@
 #define STEP_BYTES ((uint64_t) 2 * 1024 * 1024)
 /* the smallest draw */
 #define UNIT_BYTES ((uint64_t) 64 * 1024)
+/* the free space that one free inode makes usable; most files are larger */
+#define BYTES_PER_INODE ((uint64_t) 1024 * 1024)
 
 /*
  * Held while the file is open for a change, which takes several calls.  The
@@ -46,7 +48,8 @@ static void close_reserve(int fd);
 
 /*
  * Measure the volume, and bring the reserve to wanted_bytes as far as there is
- * room.  Returns false if the file system does not report its size.
+ * room.  Free space counts only as far as there are inodes for it.  Returns
+ * false if the file system does not report its size.
  */
 bool
 reserve_adjust(const char *dir, uint64_t wanted_bytes, bool may_shrink,
@@ -68,6 +71,10 @@ reserve_adjust(const char *dir, uint64_t wanted_bytes, bool may_shrink,
 		(void) shrink(dir, wanted);
 	else if (held < size_min(wanted, most))
 		space->error = grow(dir, size_min(wanted, most));
+	/* f_files is 0 if the file system has no limit on inodes */
+	if (volume.f_files != 0 &&
+		volume.f_favail < (space->available_bytes - held) / BYTES_PER_INODE)
+		space->available_bytes = held + volume.f_favail * BYTES_PER_INODE;
 	/* statvfs() does not show the disk quota of a user */
 	if (space->error == EDQUOT)
 		space->available_bytes = reserved_bytes(dir);
