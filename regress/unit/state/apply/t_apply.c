@@ -908,6 +908,49 @@ test_member_publish(void **state)
 	assert_refused(&op, ERR_PERMISSION_DENIED);
 }
 
+/* In any order of entries, the server clears only a NOSPACE of its own. */
+static void
+test_automatic_alarm(void **state)
+{
+	const uint32_t automatic = ALARM_NO_SPACE | ALARM_AUTOMATIC;
+	uint32_t expected = ALARM_NONE;
+
+	for (int i = 0; i < 300; i++)
+	{
+		const bool is_server = random() % 2;
+		LogOp op = {.kind = LOGOP_ALARM,
+					.alarm = {.is_on = random() % 2,
+							  .member_id = 7,
+							  .type = ALARM_NO_SPACE}};
+		uint8_t key[ALARM_KEY_BYTES];
+		uint64_t id;
+		bool found;
+
+		op.identity.kind = is_server ? IDENTITY_INTERNAL : IDENTITY_NONE;
+		if (!is_server && op.alarm.is_on && random() % 2)
+			op.kind = LOGOP_QUOTA_REACHED;
+		if (op.kind == LOGOP_ALARM && random() % 8 == 0)
+			op.alarm.type = automatic; /* in an entry, this type is unknown */
+		else if (!is_server)
+			expected = op.alarm.is_on ? ALARM_NO_SPACE : ALARM_NONE;
+		else if (expected != ALARM_NO_SPACE)
+			expected = op.alarm.is_on ? automatic : ALARM_NONE;
+		assert_int_equal(run(&op), ERR_NONE);
+		assert_int_equal(store_draft()->alarms.nitems, expected != ALARM_NONE);
+		assert_int_equal(alarm_is_on(store_draft(), ALARM_NO_SPACE),
+						 expected != ALARM_NONE);
+		assert_int_equal(alarm_list_automatic(store_draft(), &id, 1),
+						 expected == automatic);
+		for (uint32_t type = ALARM_NO_SPACE; type <= automatic;
+			 type += ALARM_AUTOMATIC)
+		{
+			alarm_key(7, type, key);
+			row_find(TABLE_ALARM, bytes_make(key, sizeof(key)), &found);
+			assert_int_equal(found, type == expected);
+		}
+	}
+}
+
 /*
  * what an alarm forbids is decided by the state, so it is the same everywhere
  */
@@ -1308,6 +1351,7 @@ main(void)
 		cmocka_unit_test(test_replayed_logins_are_inherited),
 		cmocka_unit_test(test_logout_ends_only_an_own_token),
 		WITH_WORLD(test_member_publish),
+		WITH_WORLD(test_automatic_alarm),
 		WITH_WORLD(test_alarms),
 		WITH_WORLD(test_compaction),
 		WITH_WORLD(test_removal_needs_no_entry),

@@ -30,7 +30,8 @@ alarm_raise(StoreVersion *draft, uint64_t member_id, uint32_t type)
 		.item.key_len = ALARM_KEY_BYTES,
 		.item.key_offset = offsetof(AlarmEntry, key),
 		.member_id = member_id,
-		.type = type,
+		.type = type & ~ALARM_AUTOMATIC,
+		.is_automatic = (type & ALARM_AUTOMATIC) != 0,
 	};
 	memcpy(entry->key, key, sizeof(key));
 	cowtree_put(&draft->alarms, &entry->item);
@@ -89,5 +90,5 @@ alarm_load(StoreVersion *draft, Bytes key, Bytes record)
 static bool
 type_is_known(uint32_t type)
 {
-	return type == ALARM_NO_SPACE || type == ALARM_CORRUPT;
+	return (type & ~ALARM_AUTOMATIC) == ALARM_NO_SPACE || type == ALARM_CORRUPT;
 }

@@ -125,6 +125,7 @@ static ErrCode apply_format(ApplyState *apply, const FormatOp *op);
 static ErrCode apply_follow(ApplyState *apply, Entry *entry);
 static void apply_alarm(ApplyState *apply, const Entry *entry);
 static void raise_alarm(ApplyState *apply, uint64_t member_id, uint32_t type);
+static bool clear_alarm(ApplyState *apply, uint64_t member_id, uint32_t type);
 static bool result_set_body(ApplyResult *result, Bytes refs, Bytes fields,
 							Bytes trace);
 static void result_set_dropped(ApplyResult *result, Bytes trace);
@@ -821,6 +822,7 @@ apply_follow(ApplyState *apply, Entry *entry)
 /*
  * Raise or clear an alarm.  As in etcd, raising an alarm that is on returns it
  * again, clearing one that is off returns nothing, and neither is an error.
+ * The server's own NOSPACE is automatic, and it can clear no other one.
  */
 static void
 apply_alarm(ApplyState *apply, const Entry *entry)
@@ -828,33 +830,53 @@ apply_alarm(ApplyState *apply, const Entry *entry)
 	const LogOp *op = &entry->op;
 	uint64_t member_id = op->alarm.member_id;
 	uint32_t type = op->alarm.type;
-	uint8_t key[ALARM_KEY_BYTES];
+	const uint32_t flag =
+		type == ALARM_NO_SPACE && op->identity.kind == IDENTITY_INTERNAL ?
+			ALARM_AUTOMATIC :
+			0;
 
 	if (type != ALARM_NO_SPACE && type != ALARM_CORRUPT)
 		return;
 	if (op->alarm.is_on)
-		raise_alarm(apply, member_id, type);
-	else
-	{
-		if (!alarm_clear(apply->draft, member_id, type))
-			return;
-		alarm_key(member_id, type, key);
-		persist_state(apply, STATE_ALARMS, bytes_make(key, sizeof(key)));
-	}
+		raise_alarm(apply, member_id, type | flag);
+	else if (!clear_alarm(apply, member_id, type | flag))
+		return;
 	if (entry->out != NULL)
 		alarm_put_field(entry->out, ALARM_RESPONSE_ALARMS, member_id, type);
 }
 
+/* Store an alarm.  A plain NOSPACE takes precedence over an automatic one. */
 static void
 raise_alarm(ApplyState *apply, uint64_t member_id, uint32_t type)
 {
 	uint8_t key[ALARM_KEY_BYTES];
 
-	Assert(type == ALARM_NO_SPACE || type == ALARM_CORRUPT);
+	if (type == ALARM_NO_SPACE)
+		(void) clear_alarm(apply, member_id, type | ALARM_AUTOMATIC);
+	else if ((type & ALARM_AUTOMATIC) != 0 &&
+			 alarm_is_on_for(apply->draft, member_id, ALARM_NO_SPACE))
+		return;
 	if (!alarm_raise(apply->draft, member_id, type))
 		return;
 	alarm_key(member_id, type, key);
 	persist_state(apply, STATE_ALARMS, bytes_make(key, sizeof(key)));
+}
+
+/*
+ * Remove an alarm, and return false if it was off.  A plain NOSPACE also
+ * matches an automatic one.
+ */
+static bool
+clear_alarm(ApplyState *apply, uint64_t member_id, uint32_t type)
+{
+	uint8_t key[ALARM_KEY_BYTES];
+
+	if (!alarm_clear(apply->draft, member_id, type))
+		return type == ALARM_NO_SPACE &&
+			   clear_alarm(apply, member_id, type | ALARM_AUTOMATIC);
+	alarm_key(member_id, type, key);
+	persist_state(apply, STATE_ALARMS, bytes_make(key, sizeof(key)));
+	return true;
 }
 
 /*

@@ -33,17 +33,25 @@ typedef enum AlarmType
 	ALARM_CORRUPT = 2
 } AlarmType;
 
+/*
+ * A flag in the type of a stored NOSPACE: the leader has raised the alarm for a
+ * full volume, and will clear it.  Clients never see the flag.  A member has
+ * NOSPACE either with the flag or without it, but not both.
+ */
+#define ALARM_AUTOMATIC 0x100U
+
 /* in place of a member id: the fence of "clav_follow switch-back" */
 #define ALARM_FENCE_ID UINT64_MAX
 
-/* member id (u64 big-endian) and type (u32 big-endian) */
+/* member id (u64 big-endian) and type with its flag (u32 big-endian) */
 #define ALARM_KEY_BYTES 12
 
 typedef struct AlarmEntry
 {
 	CowItem item;
 	uint64_t member_id;
-	uint32_t type;
+	uint32_t type; /* without the flag */
+	bool is_automatic;
 	uint8_t key[ALARM_KEY_BYTES];
 } AlarmEntry;
 
@@ -52,6 +60,10 @@ extern bool alarm_is_on(const StoreVersion *v, AlarmType type);
 /* true if this member has it */
 extern bool alarm_is_on_for(const StoreVersion *v, uint64_t member_id,
 							AlarmType type);
+/* Store the ids of up to max members with an automatic alarm; returns how many.
+ */
+extern uint32_t alarm_list_automatic(const StoreVersion *v, uint64_t *ids,
+									 uint32_t max);
 
 /*
  * Do the alarms that are on allow this operation?  The backend checks before
@@ -67,7 +79,7 @@ extern void alarm_put_field(Buf *out, unsigned field, uint64_t member_id,
 /* "NOSPACE", "CORRUPT", or "NONE" for any other number */
 extern const char *alarm_name(uint32_t type);
 
-/* Thread: apply or loader.  False if nothing changed. */
+/* Thread: apply or loader.  type includes the flag.  False: nothing changed. */
 extern bool alarm_raise(StoreVersion *draft, uint64_t member_id, uint32_t type);
 extern bool alarm_clear(StoreVersion *draft, uint64_t member_id, uint32_t type);
 
