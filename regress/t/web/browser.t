@@ -760,16 +760,46 @@ def test_idle():
     browser.wait(lambda: browser.text('h1'), 'the view')
 
 
+def shows_cluster(level, headline, *states):
+    """Check the headline's colour and text, and 'colour state' of each member."""
+    def shown():
+        browser.visit('cluster')
+        return browser.script("""return [...document.querySelectorAll('.panel .headline .notice, [data-title=State] .badge')]
+            .slice(0, 4).map(e => `${e.classList[1]} ${(e.querySelector('strong') ?? e).textContent}`)""")
+    want = [level + ' ' + headline, *states]
+    TAP.ok(claviger.wait_until(lambda: shown() == want, 30, step=0.2), 'the cluster view says: ' + headline, shown())
+
+
+def test_member_states():
+    alarm = {'memberID': company[1].id, 'alarm': 'NOSPACE'}
+    company[0].call('Maintenance/Alarm', action='ACTIVATE', **alarm)
+    shows_cluster('warning', '3 of 3 voting members serve clients only in part, and 1 may fail', *['warning alarm'] * 3)
+    company[0].call('Maintenance/Alarm', action='DEACTIVATE', **alarm)
+    shows_cluster('ok', '3 of 3 voting members serve clients, and 1 may fail', *['ok ready'] * 3)
+    set_hidden = lambda is_hidden: browser.script("""
+        Object.defineProperty(document, 'hidden', {value: arguments[0], configurable: true});
+        document.dispatchEvent(new Event('visibilitychange'));
+        return document.querySelector('.panel .headline').checkVisibility()""", is_hidden)
+    TAP.ok(not set_hidden(True), 'a tab that stops polling withdraws its headline')
+    set_hidden(False)
+    browser.find('.headline')
+
+
 def test_failures():
     company[2].kill9()
-    browser.visit('cluster')
-    TAP.like(browser.read('tr', 'unreachable'), '^m3', 'the cluster view shows a killed member as unreachable')
+    shows_cluster('error', '2 of 3 voting members serve clients, and no more may fail', 'ok ready', 'ok ready', 'error unreachable')
+    TAP.like(browser.read('tr', 'unreachable'), r'(?s)^m3.*is down.*runbooks\.md#a-lost-member',
+             'the row of a killed member has the reason and the runbook')
     browser.visit('denials')
     TAP.ok(browser.find('.notice', 'is missing rows from member m3'),
            'the denials view warns that the rows of a killed member are missing')
+    company[1].kill9()
+    shows_cluster('error', '0 of 3 voting members serve clients', 'error no leader', *['error unreachable'] * 2)
     company[0].kill9()
-    TAP.like(browser.read('[role=alert]'), 'is not responding(.|\n)*out of date',
+    TAP.like(browser.read('[role=alert]', 'Try again'), 'is not responding(.|\n)*out of date',
              'the page warns that its data is out of date when its server is down')
+    TAP.equal([e.text for e in browser.all('.headline strong')], ['The state of the cluster is unknown'],
+              'the cluster view shows no headline from old data')
     company.start()
     browser.wait(lambda: not browser.all('[role=alert]') and browser.all('.panel'), 'the recovery')
     TAP.equal(browser.complaints(), [], 'the page recovers by itself, and no script has failed')
@@ -803,6 +833,7 @@ test_keys_against_the_server()
 test_long_texts()
 test_slow_query()
 test_idle()
+test_member_states()
 test_failures()
 test_from_the_start()
 test_suggestion()

@@ -388,7 +388,7 @@ function compare(a, b) {
  * after each change of change.js.
  */
 export function panel({load, render, signal, everyMs}) {
-	const problem = el('div');
+	const problem = el('div.problem');
 	const content = el('div', loading());
 	let shown;
 	let generation = 0;
@@ -410,6 +410,14 @@ export function panel({load, render, signal, everyMs}) {
 		}
 		clearTimeout(slow);
 		isLoading &&= own !== generation;
+	}
+
+	/* a user who comes back must not take the old data for current */
+	function poll() {
+		if (document.hidden || isIdle())
+			content.classList.add('stale');
+		else if (!isLoading)
+			refresh();
 	}
 
 	/* the same data leaves the elements alone, and with them a selection */
@@ -448,8 +456,9 @@ export function panel({load, render, signal, everyMs}) {
 	refresh();
 	addEventListener('changed', refresh, {signal});
 	if (everyMs) {
-		const timer = setInterval(() => isLoading || document.hidden || isIdle() || refresh(), everyMs);
+		const timer = setInterval(poll, everyMs);
 
+		document.addEventListener('visibilitychange', poll, {signal});
 		signal.addEventListener('abort', () => clearInterval(timer));
 	}
 	return el('div.panel', problem, content);
