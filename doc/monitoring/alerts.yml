@@ -22,6 +22,21 @@ groups:
           summary: "{{ $labels.instance }} is not responding."
           runbook: monitoring.md#clavigermemberdown
 
+      # The excluded states are normal or have their own alerts.  The reason is not
+      # a label of the alert, because each new reason would restart the minute.
+      - alert: ClavigerMemberUnhealthy
+        expr: |
+          count by (job, instance) (claviger_member_state{state!~"learner|no leader|alarm|memory full"}
+            unless claviger_member_state{service="full"})
+        for: 1m
+        labels: {severity: critical}
+        annotations:
+          summary: >-
+            {{ $labels.instance }} is failing its clients
+            {{- range printf "claviger_member_state{job=%q, instance=%q}" $labels.job $labels.instance | query -}}
+            : {{ .Labels.reason }} (see {{ .Labels.runbook }}){{ end }}.
+          runbook: monitoring.md#clavigermemberunhealthy
+
       - alert: ClavigerUnavailable
         expr: |
           count by (job) (up{job=~"claviger.*"})
@@ -194,22 +209,6 @@ groups:
         annotations:
           summary: "{{ $labels.instance }} is rejecting writes for lack of memory."
           runbook: monitoring.md#clavigermemoryfull
-
-      - alert: ClavigerMemberSetAside
-        expr: claviger_member_set_aside == 1
-        for: 1m
-        labels: {severity: critical}
-        annotations:
-          summary: "{{ $labels.instance }} is set aside for lack of disk space or memory."
-          runbook: monitoring.md#clavigermembersetaside
-
-      - alert: ClavigerMemberImpaired
-        expr: claviger_member_impaired == 1
-        for: 1m
-        labels: {severity: critical}
-        annotations:
-          summary: "{{ $labels.instance }} is sending its clients to the other members."
-          runbook: monitoring.md#clavigermemberimpaired
 
       - alert: ClavigerDiskLow
         expr: claviger_disk_free_bytes / claviger_disk_size_bytes < 0.1

@@ -69,6 +69,18 @@ def raises(fault, *alerts):
     TAP.ok(soon(lambda: set(alerts) <= set(active())), '%s: %s' % (fault, ', '.join(alerts)), active())
 
 
+def leads_with(serving, tolerance, *colours):
+    """Check the first three panels, with the colours that Grafana gives to the members."""
+    panels = monitoring.DASHBOARD['panels'][:3]
+    mapping = panels[2]['fieldConfig']['overrides'][0]['properties'][0]['value'][0]['options']
+
+    def shown():
+        values = [[found['value'][1] for found in query(panel['targets'][0]['expr'])] for panel in panels]
+        return values[0] + values[1] + sorted(mapping[value]['color'] for value in values[2])
+    want = [str(serving), str(tolerance), *colours]
+    TAP.ok(soon(lambda: shown() == want), 'the dashboard leads with ' + ', '.join(want), shown())
+
+
 cluster = monitoring.start_cluster(3)
 first = cluster[0]
 start_prometheus()
@@ -81,6 +93,7 @@ for variable in monitoring.DASHBOARD['templating']['list'][1:]:
 TAP.ok(soon(lambda: set(active()) <= UNSTEADY), 'a healthy cluster has no alerts', active())
 selectors = {text for rule in monitoring.RULES for text in SELECTOR.findall(rule['expr'])}
 TAP.equal([text for text in selectors if not soon(lambda: query(text))], [], 'each selector of the rules finds series')
+leads_with(3, 1, 'green', 'green', 'green')
 
 os.rename(first.archive, first.archive + '.gone')
 first.put('a', '')
@@ -98,8 +111,10 @@ raises('auth disable', 'AuthDisabled')
 cluster[2].kill9()
 raises('a member dies', 'MemberDown', 'PeerUnreachable')
 TAP.ok(soon(lambda: 'Unavailable' not in active()), 'two members are enough')
+leads_with(2, 0, 'orange', 'orange', 'red')
 cluster[1].kill9()
 raises('a second one dies', 'NoLeader', 'Unavailable')
+leads_with(0, 0, 'red', 'red', 'red')
 
 TAP.equal([rule['health'] for group in ask('rules')['groups'] for rule in group['rules']],
           ['ok'] * len(monitoring.RULES), 'each rule is evaluated without an error')

@@ -21,12 +21,17 @@ DURATION = 'etcd_server_request_duration_seconds_bucket{type="%s",le="%s"} %s'
 SYNC = 'etcd_disk_wal_fsync_duration_seconds_bucket{le="%s"} %s'
 PREFIX = 'claviger_prefix_%s_bytes{prefix="%s",instance="%s"} %s'
 ALARM = 'etcd_debugging_server_alarms{alarm_type="%s"} %s'
+STATE = 'claviger_member_state{state="%s",service="%s"} %s'
 
 # A series is "name values" or "name bad values|harmless values", with a sample each minute.  Values are in
 # promtool's notation; the last one is repeated.  So "5" is a constant, and "0+2" grows by 2 in a minute.
 CASES = [
     ('NotScraped', 'up _|0'),
     ('MemberDown', 'up 0|1 0 0 1'),
+    ('MemberUnhealthy', STATE % ('set aside', 'none', '1|1 stale _')),
+    ('MemberUnhealthy', STATE % ('audit failing', 'partial', '1|_'), STATE % ('learner', 'none', '_|1')),
+    ('MemberUnhealthy', STATE % ('stalled', 'none', '1 stale ' * MINUTES + '_|_'),
+     STATE % ('lagging', 'none', 'stale 1 ' * MINUTES + '_|_'), STATE % ('damaged', 'full', '_|1')),
     ('Unavailable', 'up 1', 'etcd_server_has_leader 0', 'etcd_server_has_leader{instance="b"} 0|1'),
     ('Unavailable', 'up 0|1', 'etcd_server_has_leader _|1', 'etcd_server_has_leader{job="claviger-2"} 1'),
     ('NoLeader', 'etcd_server_has_leader 0|1 0 1', 'etcd_server_has_leader{job="etcd"} 0'),
@@ -57,8 +62,6 @@ CASES = [
     ('MemoryHigh', 'claviger_store_used_bytes 90', 'claviger_store_retired_bytes 0|6',
      'claviger_store_response_bytes 6', 'claviger_store_data_limit_bytes 100'),
     ('MemoryFull', 'claviger_store_full 1|0 1 0'),
-    ('MemberImpaired', 'claviger_member_impaired 1|0 1 0'),
-    ('MemberSetAside', 'claviger_member_set_aside 1|0 1 0'),
     ('DiskLow', 'claviger_disk_free_bytes 9|11', 'claviger_disk_size_bytes 100'),
     ('DiskLow', 'claviger_disk_free_bytes 0', 'claviger_disk_size_bytes 100|0'),
     ('ConnectionsHigh', 'claviger_account_connections{listener="client"} 81|79', 'claviger_max_connections 100',
@@ -125,4 +128,14 @@ TAP.equal({'Claviger' + case[0] for case in CASES}, set(monitoring.ALERTS), 'eac
 for alert, *texts in CASES:
     check(alert, texts, True)
     check(alert, texts, False)
+with tempfile.NamedTemporaryFile('w') as file:
+    json.dump({'rule_files': [monitoring.RULES_FILE], 'tests': [{
+        'interval': '1m',
+        'input_series': [series('claviger_member_state{state="stalled",service="none",reason="why",runbook="a.md#b"} 1', True, 5)],
+        'alert_rule_test': [{'eval_time': '5m', 'alertname': 'ClavigerMemberUnhealthy', 'exp_alerts': [{
+            'exp_labels': {'job': 'claviger', 'instance': 'a', 'severity': 'critical'},
+            'exp_annotations': {'summary': 'a is failing its clients: why (see a.md#b).',
+                                'runbook': 'monitoring.md#clavigermemberunhealthy'}}]}]}]}, file)
+    file.flush()
+    promtool('the summary of MemberUnhealthy has the reason and its runbook', 'test', 'rules', file.name)
 TAP.done()
