@@ -129,9 +129,6 @@ class FullDataVolume(FullVolume):
     def evidence(self, member):
         return member.log_text().count('is nearly full')
 
-    def repair(self, cluster, victims):
-        volumes.disarm(cluster.others(*victims)[0])
-
 
 class FullAuditVolume(FullVolume):
     def configure(self, member, stack):
@@ -183,7 +180,8 @@ class LessMemory(Fault):
         member.kill9()
         member.launch()
 
-    repair = FullDataVolume.repair
+    def repair(self, cluster, victims):
+        volumes.disarm(cluster.others(*victims)[0])
 
 
 # ---- files ----

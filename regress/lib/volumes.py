@@ -112,6 +112,13 @@ def write(member, size, total=1 << 40, clients=1, key_size=0):
         return sum(pool.map(client, range(clients)))
 
 
+def write_until_alarm(member, size, clients=1):
+    """Like write(), but continues if the alarm has already ended.  Also returns the alarms."""
+    counts = [write(member, size, clients=clients)]
+    ids = member.cluster.wait(lambda: alarms(member) or counts.append(write(member, size)), 'the alarm')
+    return sum(counts), ids
+
+
 def error_of(function, *args, **kwargs):
     """The text of the gRPC error that the call raises, or ''."""
     try:
@@ -178,7 +185,7 @@ def disarm(member):
         member.call('Maintenance/Alarm', action=pb.AlarmRequest.DEACTIVATE, memberID=member_id, alarm=pb.NOSPACE)
 
 
-def resumes(member):
-    """Does the member accept writes once all members have room and the alarm is cleared?"""
+def resumes(member, is_quota=False):
+    """Does the member accept writes once all members have room?  Only the alarm for the quota has to be disarmed."""
     member.cluster.wait(lambda: not any(map(is_short, member.cluster.running())), 'room')
-    return claviger.wait_until(lambda: disarm(member) or write(member, MIB, 1))
+    return claviger.wait_until(lambda: is_quota and disarm(member) or write(member, MIB, 1))

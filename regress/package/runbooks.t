@@ -141,7 +141,7 @@ def test_quota():
 
 
 def test_disk():
-    investigate, disarm = blocks('A full disk')
+    investigate, = blocks('A full disk')
     kv2.run('cat /dev/zero >/var/lib/claviger/foreign')
     kv2.soon('a member with a full volume is set aside', 'journalctl -u claviger | grep "this member is set aside"')
     check('the other members accept writes', 'etcdctl put /other x', 'OK')
@@ -152,7 +152,7 @@ def test_disk():
         system.must('rm /var/lib/claviger/foreign')
     soon('all members are healthy again', 'etcdctl endpoint health')
     kv2.soon('the member has room', 'journalctl -u claviger | grep "has enough free space again"')
-    check('writes resume', f'{disarm}{AS_BILLING} put /billing/large y', 'OK')
+    soon('writes resume', f'{AS_BILLING} put /billing/large y')
 
 
 def test_member_and_quorum():

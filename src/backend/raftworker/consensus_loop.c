@@ -33,7 +33,7 @@
 #include "utils/injection.h"
 
 /* this layer and below */
-#include "raftworker/health/diskspace.h"
+#include "raftworker/health/shortage.h"
 #include "peerprobe.h"
 #include "raftworker/archive/archiver.h"
 #include "raftworker/bootstrap/encrypt.h"
@@ -117,10 +117,7 @@ consensus_run(void)
 		wait_for_events(has_more || consensus_has_written());
 		atomic_fetch_add(&raftstatus_get()->consensus_iterations, 1);
 		take_results();
-		diskalarm_measure(submission_unapplied_load().bytes);
-		stepaside_work();
-		diskalarm_work(stepaside_can_spare_disk(),
-					   !stepaside_awaits_defragmentation());
+		shortage_work();
 		monitor_work();
 		takes_submissions = submission_take(&has_more);
 		if (consensus_has_written())
@@ -135,7 +132,7 @@ consensus_run(void)
 		corrupt_check_work();
 		if (repair_is_marked() && !consensus->is_stopping)
 			begin_stop();
-		if (!repair_is_marked() && !stepaside_is_aside() &&
+		if (!repair_is_marked() && !shortage_get()->is_aside &&
 			consensus_advance_startup() && peerprobe_may_serve() &&
 			memberstatus_may_serve())
 			consensus_begin_serving();

@@ -31,6 +31,7 @@
 #include "raftworker/worker_internal.h"
 #include "storage/ipc/control.h"
 #include "storage/ipc/raftstatus.h"
+#include "storage/tables/persist.h"
 
 /* after so long without work the thread prepares a spare segment */
 #define IDLE_MS 50
@@ -61,6 +62,7 @@ static uint64_t trim_to;   /* 0: nothing to trim */
 static uint64_t persisted; /* serial; 0: nothing new */
 static LogRead *wanted_read;
 static bool is_stopping;
+static _Atomic bool must_shrink; /* do_work() resets it without the lock */
 
 /* atomic: written with role_lock */
 static _Atomic bool has_spare;
@@ -128,6 +130,19 @@ logthread_trim(uint64_t first_kept)
 	Assert(first_kept > 0);
 	pthread_mutex_lock(&lock);
 	trim_to = first_kept;
+	pthread_cond_signal(&has_work);
+	pthread_mutex_unlock(&lock);
+}
+
+/*
+ * Only a checkpoint trims the log.  The log thread requests it, because
+ * first_affordable must be up to date when the checkpoint ends.
+ */
+void
+logthread_shrink(void)
+{
+	pthread_mutex_lock(&lock);
+	must_shrink = true;
 	pthread_cond_signal(&has_work);
 	pthread_mutex_unlock(&lock);
 }
@@ -227,6 +242,7 @@ wait_for_work(bool *is_idle)
 static void
 do_work(bool is_idle)
 {
+	const bool shrinks = atomic_exchange(&must_shrink, false);
 	uint64_t trim;
 	LogRead *read;
 	int rc;
@@ -241,6 +257,8 @@ do_work(bool is_idle)
 		/* PANIC: see the head of this file */
 		elog_panic("could not recycle log segments: %s", strerror(rc));
 	first_affordable = log_fit(raft_log, diskspace_log_budget());
+	if (shrinks && first_affordable > 0)
+		persist_request_checkpoint();
 	if (is_idle)
 		prepare_spare(false);
 	atomic_fetch_add(&raftstatus_get()->log_writes, 1);
@@ -268,7 +286,8 @@ take_work(uint64_t *trim, LogRead **read)
 static bool
 has_no_work(void)
 {
-	return queued.n == 0 && trim_to == 0 && wanted_read == NULL && !is_stopping;
+	return queued.n == 0 && trim_to == 0 && !must_shrink &&
+		   wanted_read == NULL && !is_stopping;
 }
 
 /* Write and sync the entries in `writing`, and report them to consensus. */

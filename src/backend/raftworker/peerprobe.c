@@ -5,7 +5,7 @@
  * Once a second, each member sends a probe to every other one, which replies
  * with the reading of its clock (clocksample.h).  Probes share the streams and
  * the thread of raft's messages, so the round trip includes the delays that
- * those suffer.  Releases before 2.0 ignore probes.
+ * those suffer.
  *
  * The results go to PeerTraffic, for /metrics.  A clock that differs is also
  * reported in the log, but never stops a member.  Instead, the voters' clocks

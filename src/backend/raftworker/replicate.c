@@ -50,7 +50,7 @@ static uint32_t next_reader; /* the backlogs take turns */
 
 static Buf encoded; /* the message that leaves */
 
-/* the members that are set aside (stepaside.c) */
+/* the members that are set aside (shortage.c) */
 static uint64_t withheld[ENGINE_MAX_MEMBERS];
 static uint32_t nwithheld;
 

@@ -22,6 +22,7 @@
 #include "membercall.h"
 #include "peerprobe.h"
 #include "raftworker/corrupt/corrupt_check.h"
+#include "raftworker/health/shortage.h"
 #include "raftworker/memberrequest.h"
 #include "raftworker/snapshot_transfer.h"
 #include "raftworker/transport/peer.h"
@@ -160,7 +161,7 @@ take_message(uint64_t from, Bytes frame)
 	{
 		if (from == consensus->leader_id && consensus->role == ENGINE_FOLLOWER)
 			leases_note_leader();
-		if (!stepaside_admits(&m, frame.len))
+		if (!shortage_admit_message(&m, frame.len))
 			return true;
 		/* the follower repeats what it does not find in the log */
 		if (m.kind == MESSAGE_FORWARD && monitor_backlog_is_full())

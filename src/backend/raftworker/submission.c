@@ -39,6 +39,7 @@
 #include "authz/authorize.h"
 #include "common/logop.h"
 #include "raftworker/health/diskspace.h"
+#include "raftworker/health/shortage.h"
 #include "fairqueue.h"
 #include "raftworker/transport/peer.h"
 #include "raftworker/worker_internal.h"
@@ -465,9 +466,9 @@ may_take(void)
 static size_t
 max_pending_bytes(void)
 {
-	return diskalarm_is_short() ? server_budget.log_queue_bytes :
-								  size_min(server_budget.log_queue_bytes,
-										   diskspace_pending_budget());
+	return shortage_get()->lacks_disk ? server_budget.log_queue_bytes :
+										size_min(server_budget.log_queue_bytes,
+												 diskspace_pending_budget());
 }
 
 /*
@@ -512,7 +513,7 @@ take_one(const Submission *s, const RaftWaiter *who, RaftEntry **batch,
 		submission_response(who, error);
 	}
 	else if ((error = mempressure_admit(&me.op)) != ERR_NONE ||
-			 (error = diskalarm_admit(&me.op, s->payload.len)) != ERR_NONE ||
+			 (error = shortage_admit_op(&me.op, s->payload.len)) != ERR_NONE ||
 			 (error = authfence_admit(&me.op)) != ERR_NONE ||
 			 (error = leases_admit(&me.op)) != ERR_NONE)
 		submission_response(who, error);

@@ -249,14 +249,6 @@ extern const struct SpaceReport *memberstatus_space(uint64_t id,
 													bool *is_current);
 extern void memberstatus_set_space(const struct SpaceReport *space);
 
-/* ---- stepaside.c.  Thread: consensus. ---- */
-
-extern void stepaside_work(void);
-extern bool stepaside_is_aside(void);
-extern bool stepaside_admits(const EngineMessage *m, size_t bytes);
-extern bool stepaside_can_spare_disk(void);
-extern bool stepaside_awaits_defragmentation(void);
-
 /* ---- authfence.c.  Thread: consensus. ---- */
 
 extern ErrCode authfence_admit(LogOp *op);
@@ -298,6 +290,8 @@ extern void logthread_start(RaftLog *log);
 extern bool logthread_append(RaftEntry *const *entries, uint32_t n,
 							 bool may_inline);
 extern void logthread_trim(uint64_t first_kept);
+/* Ask for a checkpoint if the log exceeds its present share of the volume. */
+extern void logthread_shrink(void);
 /* Entries before this index exceed the log's share of the volume; 0: none. */
 extern uint64_t logthread_first_affordable(void);
 /* One at a time.  *read is the log thread's until it sets is_done. */

@@ -43,7 +43,7 @@ generate(PlanMember *members)
 			m->resources.memory_capacity =
 				capacities[(size_t) random() % lengthof(capacities)] * MIB;
 		m->resources.lacks_memory = random() % 3 == 0;
-		m->resources.can_defragment = random() % 4 == 0;
+		m->resources.expects_room = random() % 4 == 0;
 		m->resources.is_exhausted = random() % 10 == 0;
 		if (m->resources.disk == DISK_UNKNOWN)
 			m->resources = (MemberResources) {0};
@@ -65,7 +65,7 @@ test_quorum_remains(void **state)
 		uint32_t naside = 0;
 		uint32_t nworking = 0;
 
-		(void) asideplan_decide(members, n, random() % 2);
+		asideplan_decide(members, n, random() % 2);
 		for (const PlanMember *m = members; m < members + n; m++)
 		{
 			const bool is_short = m->resources.disk == DISK_SHORT;
@@ -83,23 +83,6 @@ test_quorum_remains(void **state)
 		ncases_with_aside += naside > 0;
 	}
 	assert_true(ncases_with_aside > CASES / 20);
-}
-
-/* A member that is told that it can be spared raises no alarm, so it must be.
- */
-static void
-test_spared_member_is_set_aside(void **state)
-{
-	for (int i = 0; i < CASES; i++)
-	{
-		PlanMember members[MAX_MEMBERS];
-		const uint32_t n = generate(members);
-
-		if (!asideplan_decide(members, n, false))
-			continue;
-		for (const PlanMember *m = members; m < members + n; m++)
-			assert_true(m->is_aside || m->resources.disk != DISK_SHORT);
-	}
 }
 
 /* Any subset of equal members fails in one of two ways. */
@@ -125,7 +108,7 @@ test_exactly_minorities(void **state)
 					else if (failed & 1U << i)
 						members[i].resources.disk = DISK_SHORT;
 				}
-				(void) asideplan_decide(members, n, false);
+				asideplan_decide(members, n, false);
 				for (uint32_t i = 0; i < n; i++)
 				{
 					if (is_minority || small == 0 || small == failed)
@@ -145,23 +128,23 @@ test_filling_together(void **state)
 	PlanMember members[] = {healthy, healthy, healthy};
 
 	members[0].resources.lacks_memory = true;
-	assert_true(asideplan_decide(members, 3, false));
+	asideplan_decide(members, 3, false);
 	assert_false(members[0].is_aside);
 
 	members[0].resources.disk = DISK_SHORT;
 	members[1].resources.disk = DISK_LOW;
-	assert_false(asideplan_decide(members, 3, false));
+	asideplan_decide(members, 3, false);
 	assert_false(members[0].is_aside);
 
 	/* the other two have been defragmented */
 	members[1] = healthy;
-	members[0].resources.can_defragment = true;
-	(void) asideplan_decide(members, 3, true);
+	members[0].resources.expects_room = true;
+	asideplan_decide(members, 3, true);
 	assert_false(members[0].is_aside);
 
 	/* or their volumes have been enlarged */
-	members[0].resources.can_defragment = false;
-	(void) asideplan_decide(members, 3, true);
+	members[0].resources.expects_room = false;
+	asideplan_decide(members, 3, true);
 	assert_true(members[0].is_aside);
 }
 
@@ -170,7 +153,6 @@ main(void)
 {
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test(test_quorum_remains),
-		cmocka_unit_test(test_spared_member_is_set_aside),
 		cmocka_unit_test(test_exactly_minorities),
 		cmocka_unit_test(test_filling_together),
 	};

@@ -46,7 +46,6 @@ test_later_release(void **state)
 	buf_put_u64(&frame, 30);
 	buf_put_u8(&frame, false);
 	buf_put_u8(&frame, true);
-	buf_put_u8(&frame, true);
 	buf_put_u8(&frame, 1);
 	buf_put_u64(&frame, 77);
 	buf_put_u64(&frame, 88);
@@ -59,7 +58,7 @@ test_later_release(void **state)
 	assert_int_equal(report.space.resources.memory_capacity, 10);
 	assert_int_equal(report.space.resources.data_bytes, 20);
 	assert_int_equal(report.space.resources.tables_bytes, 30);
-	assert_false(report.space.resources.can_defragment);
+	assert_false(report.space.resources.expects_room);
 	assert_true(report.space.resources.is_exhausted);
 	assert_int_equal(report.space.naside, 1);
 	assert_int_equal(report.space.aside[0], 77);

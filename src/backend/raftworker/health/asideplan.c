@@ -22,7 +22,7 @@ static bool can_stand_in(const PlanMember *member);
 static bool is_quorum(const PlanMember *members, uint32_t n, uint32_t nvoters);
 
 /* Memory comes first, because a member that is set aside cannot stand in. */
-bool
+void
 asideplan_decide(PlanMember *members, uint32_t n, bool has_alarm)
 {
 	bool can_spare_disk;
@@ -38,10 +38,9 @@ asideplan_decide(PlanMember *members, uint32_t n, bool has_alarm)
 			continue;
 		/* under the alarm, wait for a member that is about to have room */
 		if (!m->is_voter ||
-			(can_spare_disk && !(has_alarm && m->resources.can_defragment)))
+			(can_spare_disk && !(has_alarm && m->resources.expects_room)))
 			m->is_aside = true;
 	}
-	return can_spare_disk;
 }
 
 /* The same fraction as in mempressure_is_short(). */

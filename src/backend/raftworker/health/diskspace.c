@@ -10,7 +10,7 @@
  * The persist thread measures as it writes, so the tables cannot outrun the
  * measurements.  The rusage thread also measures once a second, to notice other
  * programs.  The consensus thread, which must not wait for a disk, only reads
- * the result (diskalarm.c).
+ * the result (shortage.c).
  */
 #include "server.h"
 
@@ -245,7 +245,6 @@ measure_volumes(void)
 	persist_limit_backlog(size_max(least / CHECKPOINT_SHARE, MIB));
 
 	pthread_mutex_lock(&lock);
-	tightest.measurement = latest.measurement + 1;
 	latest = tightest;
 	pthread_mutex_unlock(&lock);
 }
@@ -264,7 +263,7 @@ measure_volume(const char *dir, uint64_t recovery_bytes, uint64_t backlog_bytes)
 		!reserve_adjust(dir, recovery_bytes + backlog_bytes,
 						persist_backlog_bytes() < MIB, &volume))
 		volume = (VolumeSpace) {UNLIMITED_BYTES, UNLIMITED_BYTES, 0};
-	/* diskalarm.c reports a lack of space */
+	/* shortage.c reports a lack of space */
 	if (volume.error != 0 && volume.error != ENOSPC &&
 		volume.error != reported_error)
 	{

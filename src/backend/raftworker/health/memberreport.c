@@ -130,9 +130,8 @@ put_space(const SpaceReport *space, Buf *out)
 	buf_put_u64(out, space->resources.memory_capacity);
 	buf_put_u64(out, space->resources.data_bytes);
 	buf_put_u64(out, space->resources.tables_bytes);
-	buf_put_u8(out, space->resources.can_defragment);
+	buf_put_u8(out, space->resources.expects_room);
 	buf_put_u8(out, space->resources.is_exhausted);
-	buf_put_u8(out, space->can_spare_disk);
 	buf_put_u8(out, (uint8_t) space->naside);
 	for (uint32_t i = 0; i < space->naside; i++)
 		buf_put_u64(out, space->aside[i]);
@@ -145,9 +144,8 @@ get_space(Cursor *cur, SpaceReport *space)
 	MemberResources *resources = &space->resources;
 	uint8_t disk;
 	uint8_t lacks_memory;
-	uint8_t can_defragment;
+	uint8_t expects_room;
 	uint8_t is_exhausted;
-	uint8_t can_spare_disk;
 	uint8_t naside;
 
 	if (!cursor_get_u8(cur, &disk) || disk > DISK_PLENTY ||
@@ -155,16 +153,14 @@ get_space(Cursor *cur, SpaceReport *space)
 		!cursor_get_u64(cur, &resources->memory_capacity) ||
 		!cursor_get_u64(cur, &resources->data_bytes) ||
 		!cursor_get_u64(cur, &resources->tables_bytes) ||
-		!cursor_get_u8(cur, &can_defragment) ||
-		!cursor_get_u8(cur, &is_exhausted) ||
-		!cursor_get_u8(cur, &can_spare_disk) || !cursor_get_u8(cur, &naside) ||
+		!cursor_get_u8(cur, &expects_room) ||
+		!cursor_get_u8(cur, &is_exhausted) || !cursor_get_u8(cur, &naside) ||
 		naside > lengthof(space->aside))
 		return false;
 	resources->disk = (DiskLevel) disk;
 	resources->lacks_memory = lacks_memory != 0;
-	resources->can_defragment = can_defragment != 0;
+	resources->expects_room = expects_room != 0;
 	resources->is_exhausted = is_exhausted != 0;
-	space->can_spare_disk = can_spare_disk != 0;
 	for (space->naside = 0; space->naside < naside; space->naside++)
 	{
 		if (!cursor_get_u64(cur, &space->aside[space->naside]))

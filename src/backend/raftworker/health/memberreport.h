@@ -7,12 +7,11 @@
  *            encryption u8, space, quota u64, conditions u64
  *  part   := name, is local u8, digest u64
  *  space  := disk level u8, lacks memory u8, memory capacity u64, data bytes
- *            u64, tables bytes u64, can defragment u8, is exhausted u8, can
- *            spare disk u8, number of ids u8, ids u64
+ *            u64, tables bytes u64, expects room u8, is exhausted u8,
+ *            number of ids u8, ids u64
  *
- * Texts have their lengths before them.  Releases before 2.0 send nothing after
- * the encryption.  Unknown parts, and bytes behind the last field, are ignored:
- * a later release may have more to say.
+ * Texts have their lengths before them.  Unknown parts, and bytes behind the
+ * last field, are ignored: a later release may have more to say.
  */
 #ifndef RAFTWORKER_HEALTH_MEMBERREPORT_H
 #define RAFTWORKER_HEALTH_MEMBERREPORT_H
@@ -32,12 +31,11 @@ typedef struct MemberPolicyDigest
 	uint64_t digests[MEMBER_POLICY_NPARTS];
 } MemberPolicyDigest;
 
-/* see stepaside.c; all zeros if the member has sent none */
+/* see shortagestep.c; all zeros if the member has sent none */
 typedef struct SpaceReport
 {
 	MemberResources resources;
-	bool can_spare_disk; /* the result of the member's asideplan_decide() */
-	uint32_t naside;	 /* 0 unless the member leads */
+	uint32_t naside;					/* 0 unless the member leads */
 	uint64_t aside[STATUS_MAX_MEMBERS]; /* ids of the members set aside */
 } SpaceReport;
 

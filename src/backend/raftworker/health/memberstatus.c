@@ -163,9 +163,8 @@ memberstatus_set_space(const SpaceReport *space)
 
 	if (space->resources.disk != old->resources.disk ||
 		space->resources.lacks_memory != old->resources.lacks_memory ||
-		space->resources.can_defragment != old->resources.can_defragment ||
+		space->resources.expects_room != old->resources.expects_room ||
 		space->resources.is_exhausted != old->resources.is_exhausted ||
-		space->can_spare_disk != old->can_spare_disk ||
 		space->naside != old->naside ||
 		memcmp(space->aside, old->aside, space->naside * sizeof(uint64_t)) != 0)
 		next_send_ms = next_look_ms = 0;

@@ -117,6 +117,9 @@ typedef struct Persist
 	uint64_t full_seqno;   /* the last one of persist_defragment() */
 	uint64_t due_seqno;	   /* the last one whose batches have left the queue */
 
+	/* atomic: set with lock, and reset by the persist thread */
+	_Atomic bool is_checkpoint_requested;
+
 	/* persist thread only */
 	PersistMeta meta;	   /* as of the last batch that was written */
 	Vacuum *vacuum;		   /* the running pass, or NULL */
@@ -334,6 +337,16 @@ persist_has_room_for_removals(void)
 	has_room = persist.queued_removals * REMOVAL_BYTES <= queue_limit() / 3;
 	pthread_mutex_unlock(&persist.lock);
 	return has_room;
+}
+
+/* Unlike persist_urge_checkpoint(), this needs no batch. */
+void
+persist_request_checkpoint(void)
+{
+	pthread_mutex_lock(&persist.lock);
+	persist.is_checkpoint_requested = true;
+	pthread_cond_signal(&persist.has_work);
+	pthread_mutex_unlock(&persist.lock);
 }
 
 uint64_t
@@ -609,6 +622,7 @@ take_batch(Batch **batch)
 			pthread_cond_wait(&persist.has_work, &persist.lock);
 		else
 			is_time =
+				persist.is_checkpoint_requested ||
 				!thread_wait_until(&persist.has_work, &persist.lock, until_ms);
 	}
 	linger();
@@ -784,11 +798,12 @@ count_work(uint64_t bytes)
 	persist.bytes_since_checkpoint += bytes;
 }
 
-/* Do the work, the memory or the time call for a checkpoint? */
+/* Does a request, the work, the memory or the time call for a checkpoint? */
 static bool
 checkpoint_is_due(void)
 {
-	return persist.bytes_since_checkpoint >=
+	return persist.is_checkpoint_requested ||
+		   persist.bytes_since_checkpoint >=
 			   size_min(persist.options.checkpoint_bytes, backlog_limit) ||
 		   (persist.failure == 0 && tables_need_checkpoint(persist.tables)) ||
 		   is_time_for_checkpoint();
@@ -843,6 +858,7 @@ checkpoint(void)
 {
 	if (!persist.is_dirty)
 		return;
+	persist.is_checkpoint_requested = false;
 	(void) INJECTION_POINT("persist-before-checkpoint");
 	check(meta_write(persist.tables, &persist.meta));
 	check(tables_checkpoint(persist.tables));

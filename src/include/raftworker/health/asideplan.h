@@ -11,7 +11,7 @@
 /* The room on a member's tightest volume.  The numbers are sent to peers. */
 typedef enum DiskLevel
 {
-	DISK_UNKNOWN, /* no report, a release before 2.0, or a disk that hangs */
+	DISK_UNKNOWN, /* no report, or a disk that hangs */
 	DISK_SHORT,	  /* the member must take no more data */
 	DISK_LOW,	  /* it will be short soon, if the data grows */
 	DISK_PLENTY
@@ -25,8 +25,8 @@ typedef struct MemberResources
 	uint64_t memory_capacity; /* bytes of data; depends on its settings only */
 	uint64_t data_bytes;	  /* in its memory */
 	uint64_t tables_bytes;	  /* on its disk, without what is reclaimable */
-	bool can_defragment; /* and that would end its shortage of disk space */
-	bool is_exhausted;	 /* it cannot store what it has missed */
+	bool expects_room;		  /* its shortage of disk space is about to end */
+	bool is_exhausted;		  /* it cannot store what it has missed */
 } MemberResources;
 
 typedef struct PlanMember
@@ -39,13 +39,12 @@ typedef struct PlanMember
 
 /*
  * Set is_aside for all n members of a configuration.  has_alarm says whether
- * NOSPACE is on.  Returns true if a voter that runs short of disk space can be
- * set aside, because a quorum has plenty.
+ * NOSPACE is on.
  *
  * If a voter that is not exhausted is set aside, the connected voters that are
  * not set aside form a quorum.
  */
-extern bool asideplan_decide(PlanMember *members, uint32_t n, bool has_alarm);
+extern void asideplan_decide(PlanMember *members, uint32_t n, bool has_alarm);
 
 /* Does so much data fit into a member's memory, with room to grow? */
 extern bool asideplan_fits_memory(const MemberResources *member,

@@ -1,21 +1,16 @@
 /*
  * diskspace.h
- *    Fits the member's use of the disk to its volumes (diskspace.c), and raises
- *    the alarm NOSPACE in time (diskalarm.c).
+ *    Fits the member's use of the disk to its volumes.
  */
 #ifndef RAFTWORKER_HEALTH_DISKSPACE_H
 #define RAFTWORKER_HEALTH_DISKSPACE_H
 
-#include "raftworker/health/asideplan.h"
-#include "common/logop.h"
 #include "raft/log.h"
 #include "storage/cow/store.h"
-#include "utils/errcodes.h"
 
 /* the volume with the least room */
 typedef struct DiskSpace
 {
-	uint64_t measurement; /* counts them */
 	const char *dir;
 	uint64_t available_bytes; /* free, or in the reserve */
 	uint64_t recovery_bytes;  /* to delete and compact */
@@ -40,17 +35,5 @@ extern uint64_t diskspace_pending_budget(void);
 extern uint64_t diskspace_log_budget(void);
 extern uint64_t diskspace_tables_bytes(uint64_t data_bytes);
 extern bool diskspace_can_keep_log(void);
-
-/* Thread: consensus. */
-extern void diskalarm_measure(uint64_t unapplied_bytes);
-extern void diskalarm_work(bool can_be_spared, bool may_clear);
-extern bool diskalarm_clear(uint64_t member_id);
-extern DiskLevel diskalarm_level(void);
-extern uint64_t diskalarm_entry_budget(void);
-extern bool diskalarm_can_take_snapshot(const MemberResources *sender);
-extern bool diskalarm_would_have_room(uint64_t freed_bytes,
-									  uint64_t data_bytes);
-extern bool diskalarm_is_short(void);
-extern ErrCode diskalarm_admit(const LogOp *op, size_t entry_bytes);
 
 #endif /* RAFTWORKER_HEALTH_DISKSPACE_H */

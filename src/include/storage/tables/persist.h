@@ -105,6 +105,10 @@ extern void persist_vacuum(void);
  */
 extern uint64_t persist_defragment(void);
 
+/* Make a checkpoint now, or after the next change if there is none.  Any
+ * thread. */
+extern void persist_request_checkpoint(void);
+
 /* Bytes that are queued, or written since the last checkpoint.  Any thread. */
 extern uint64_t persist_backlog_bytes(void);
 /* Cap queue_bytes and checkpoint_bytes until the next call.  Any thread. */
