@@ -9,6 +9,7 @@
 
 /* lib and utils */
 #include "lib/buf.h"
+#include "lib/jsontext.h"
 
 /* this program */
 #include "rowset.h"
@@ -218,21 +219,12 @@ put_json_chars(Buf *line, Bytes text, bool is_string)
 		int columns;
 
 		n = safetext_next(text, pos, &code, &columns);
-		if (is_string && (code == '"' || code == '\\'))
-			buf_printf(line, "\\%c", code);
-		else if (columns >= 0 || (!is_string && code < 0x20))
-			buf_append(line, text.data + pos, n);
-		else if (n == 1 && code >= 0x80)
-			buf_append(line, "\\ufffd", 6);
-		else if (code == '\n')
-			buf_append(line, "\\n", 2);
-		else if (code == '\t')
-			buf_append(line, "\\t", 2);
-		else if (code > 0xffff)
-			buf_printf(line, "\\u%04x\\u%04x", 0xd7c0 + (code >> 10),
-					   0xdc00 + (code & 0x3ff));
+		if (!is_string && code < 0x7f)
+			buf_put_u8(line, text.data[pos]);
 		else
-			buf_printf(line, "\\u%04x", code);
+			(void) jsontext_put_char(line, text.data + pos, n,
+									 columns >= 0 ? JSON_ESCAPE_MINIMAL :
+													JSON_ESCAPE_NON_ASCII);
 	}
 }
 

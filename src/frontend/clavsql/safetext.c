@@ -110,12 +110,7 @@ safetext_next(Bytes text, size_t pos, uint32_t *code, int *columns)
 	*columns = -1;
 	if (n == 0)
 		return 1;
-	if (n > 1)
-	{
-		*code = p[0] & (0xffu >> (n + 1));
-		for (size_t i = 1; i < n; i++)
-			*code = *code << 6 | (p[i] & 0x3f);
-	}
+	*code = utf8_code(p, n);
 	/* wcwidth() knows no width for control characters, but one for 0 */
 	if (*code != 0 && !changes_direction(*code))
 		*columns = wcwidth((wchar_t) *code);

@@ -18,6 +18,7 @@
 #include <openssl/evp.h>
 
 /* lib and utils */
+#include "lib/jsontext.h"
 #include "lib/utf8.h"
 #include "utils/elog.h"
 #include "utils/mmgr.h"
@@ -469,26 +470,11 @@ put_text(const char *name, Bytes text)
 static void
 put_string(Bytes text)
 {
-	putchar('"');
-	for (size_t i = 0; i < text.len; i++)
-	{
-		uint8_t c = text.data[i];
-		size_t n = utf8_sequence(text.data + i, text.len - i);
-		uint32_t control = utf8_control(text.data + i, n);
+	Buf out = {0};
 
-		if (control != 0)
-		{
-			printf("\\u%04x", control);
-			i += n - 1;
-		}
-		else if (c == '"' || c == '\\')
-			printf("\\%c", c);
-		else if (c < 0x20 || c == 0x7f)
-			printf("\\u%04x", c);
-		else
-			putchar(c);
-	}
-	putchar('"');
+	jsontext_put_string_as(&out, text, JSON_ESCAPE_CONTROLS);
+	buf_write(&out, stdout);
+	buf_free(&out);
 }
 
 static void

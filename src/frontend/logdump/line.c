@@ -10,6 +10,7 @@
 #include "server.h"
 
 /* lib and utils */
+#include "lib/jsontext.h"
 #include "lib/utf8.h"
 
 /* this layer and below */
@@ -143,27 +144,8 @@ begins_with_text(Bytes bytes)
 static size_t
 put_character(Buf *out, const uint8_t *p, size_t left)
 {
-	size_t n = utf8_sequence(p, left);
-	uint32_t code = n == 1 ? p[0] : p[0] & (0x7fu >> n);
-
-	if (n == 0 || p[0] == 0)
-	{
-		keytext_put_hex(out, bytes_make(p, 1));
-		return 1;
-	}
-	for (size_t i = 1; i < n; i++)
-		code = code << 6 | (p[i] & 0x3f);
-	if (code == '"' || code == '\\')
-		buf_put_u8(out, '\\');
-	if (code >= ' ' && code <= '~')
-		buf_put_u8(out, p[0]);
-	else if (code <= 0xffff)
-		buf_printf(out, "\\u%04x", code);
-	else
-	{
-		/* a surrogate pair: RFC 8259, section 7 */
-		buf_printf(out, "\\u%04x\\u%04x", 0xd800 + ((code - 0x10000) >> 10),
-				   0xdc00 + (code & 0x3ff));
-	}
-	return n;
+	if (p[0] != 0 && utf8_sequence(p, left) > 0)
+		return jsontext_put_char(out, p, left, JSON_ESCAPE_NON_ASCII);
+	keytext_put_hex(out, bytes_make(p, 1));
+	return 1;
 }

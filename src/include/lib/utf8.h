@@ -68,6 +68,17 @@ utf8_is_text(Bytes text)
 		   (memchr(text.data, 0, text.len) == NULL && utf8_is_valid(text));
 }
 
+/* The code point at p.  n is the result of utf8_sequence() for p, and not 0. */
+static inline uint32_t
+utf8_code(const uint8_t *p, size_t n)
+{
+	uint32_t code = n == 1 ? p[0] : p[0] & (0x7fu >> n);
+
+	for (size_t i = 1; i < n; i++)
+		code = code << 6 | (p[i] & 0x3f);
+	return code;
+}
+
 /*
  * The code of a character beyond ASCII that controls a terminal or changes the
  * direction of text, or 0.  n is the result of utf8_sequence() for p.
@@ -75,12 +86,11 @@ utf8_is_text(Bytes text)
 static inline uint32_t
 utf8_control(const uint8_t *p, size_t n)
 {
-	uint32_t code = p[0] & (0x7fu >> n);
+	uint32_t code;
 
 	if (n < 2)
 		return 0;
-	for (size_t i = 1; i < n; i++)
-		code = code << 6 | (p[i] & 0x3f);
+	code = utf8_code(p, n);
 	return code <= 0x9f || code == 0x061c || code == 0x200e || code == 0x200f ||
 				   (code >= 0x2028 && code <= 0x202e) ||
 				   (code >= 0x2066 && code <= 0x2069) ?

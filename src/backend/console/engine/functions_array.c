@@ -10,6 +10,7 @@
 
 /* lib and utils */
 #include "lib/array.h"
+#include "lib/jsontext.h"
 
 /* this layer and below */
 #include "arraytext.h"
@@ -448,23 +449,7 @@ put_json(Buf *out, Bytes element)
 	else if (is_json_number(element))
 		buf_append(out, element.data, element.len);
 	else
-	{
-		buf_put_u8(out, '"');
-		for (size_t i = 0; i < element.len; i++)
-		{
-			uint8_t c = element.data[i];
-
-			if (c < 0x20)
-				buf_printf(out, "\\u%04x", c);
-			else
-			{
-				if (c == '"' || c == '\\')
-					buf_put_u8(out, '\\');
-				buf_put_u8(out, c);
-			}
-		}
-		buf_put_u8(out, '"');
-	}
+		jsontext_put_string(out, element);
 }
 
 /* A whole number without leading zeros, which a text may have. */

@@ -15,6 +15,7 @@
 #include "server.h"
 
 /* lib and utils */
+#include "lib/jsontext.h"
 #include "lib/utf8.h"
 
 /* this layer and below */
@@ -162,28 +163,15 @@ put_json(char *line, size_t used, size_t limit, const char *text)
 	Assert(used <= limit);
 	while (left > 0)
 	{
-		const uint8_t *p = (const uint8_t *) text;
-		size_t n = utf8_sequence(p, left);
-		char piece[8];
-		size_t len = n;
+		const JsonChar c =
+			jsontext_char((const uint8_t *) text, left, JSON_ESCAPE_CONTROLS);
 
-		if (n == 0 || *p < 0x20 || *p == 0x7f)
-			len = (size_t) snprintf(piece, sizeof(piece), "\\u%04x",
-									n == 0 ? 0xfffdU : *p);
-		else if (utf8_control(p, n) != 0)
-			len = (size_t) snprintf(piece, sizeof(piece), "\\u%04x",
-									utf8_control(p, n));
-		else if (*p == '"' || *p == '\\')
-			len = (size_t) snprintf(piece, sizeof(piece), "\\%c", *p);
-		else
-			memcpy(piece, p, n);
-		if (used + len > limit)
+		if (used + c.len > limit)
 			break;
-		memcpy(line + used, piece, len);
-		used += len;
-		n = size_max(n, 1);
-		text += n;
-		left -= n;
+		memcpy(line + used, c.text, c.len);
+		used += c.len;
+		text += c.consumed;
+		left -= c.consumed;
 	}
 	return used;
 }
