@@ -19,13 +19,11 @@
  */
 #include "server.h"
 
-/* system */
-#include <sys/random.h>
-
 /* libraries */
 #include "etcdserverpb.pb-c.h"
 
 /* lib and utils */
+#include "lib/random.h"
 #include "utils/clock.h"
 #include "utils/elog.h"
 #include "utils/guc.h"
@@ -354,9 +352,5 @@ normal_urls(MemContext *mcx, char *const *urls, size_t n)
 static uint64_t
 choose_id(void)
 {
-	uint64_t id;
-
-	if (getrandom(&id, sizeof(id), 0) != (ssize_t) sizeof(id))
-		elog_fatal("could not get random bytes: %s", strerror(errno));
-	return id | UINT64_C(1) << 63;
+	return random_uint64() | UINT64_C(1) << 63;
 }

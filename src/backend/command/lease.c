@@ -7,14 +7,12 @@
  */
 #include "server.h"
 
-/* system */
-#include <sys/random.h>
-
 /* libraries */
 #include "etcdserverpb.pb-c.h"
 
 /* lib and utils */
 #include "lib/pbwire.h"
+#include "lib/random.h"
 #include "utils/clock.h"
 #include "utils/elog.h"
 #include "utils/guc.h"
@@ -82,9 +80,7 @@ lease_choose_id(const StoreVersion *v)
 
 	do
 	{
-		if (getrandom(&id, sizeof(id), 0) != (ssize_t) sizeof(id))
-			elog_fatal("could not get random bytes: %s", strerror(errno));
-		id &= INT64_MAX;
+		id = (int64_t) (random_uint64() & INT64_MAX);
 	} while (id == 0 || lease_exists(v, id));
 	return id;
 }

@@ -29,7 +29,6 @@
 /* system */
 #include <dirent.h>
 #include <fcntl.h>
-#include <sys/random.h>
 #include <sys/stat.h>
 #include <unistd.h>
 
@@ -37,6 +36,7 @@
 #include "lib/array.h"
 #include "lib/buf.h"
 #include "lib/errtext.h"
+#include "lib/random.h"
 #include "utils/elog.h"
 #include "utils/injection.h"
 #include "utils/mmgr.h"
@@ -1231,10 +1231,7 @@ random_salt(void)
 
 	/* the tag, its low half, must differ from the zeros of a new file */
 	while ((uint32_t) salt == 0)
-	{
-		if (getrandom(&salt, sizeof(salt), 0) != (ssize_t) sizeof(salt))
-			elog_fatal("could not get random bytes: %s", strerror(errno));
-	}
+		salt = random_uint64();
 	return salt;
 }
 

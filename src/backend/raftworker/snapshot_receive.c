@@ -16,10 +16,10 @@
 #include <pthread.h>
 #include <signal.h>
 #include <stdarg.h>
-#include <sys/random.h>
 #include <unistd.h>
 
 /* lib and utils */
+#include "lib/random.h"
 #include "lib/thread.h"
 #include "utils/clock.h"
 #include "utils/elog.h"
@@ -257,9 +257,7 @@ begin_anew(Fetch *f)
 	f->tables = NULL;
 	f->position = f->nbytes = 0;
 	f->kinds = 0;
-	if (getrandom(&f->snapshot_id, sizeof(f->snapshot_id), 0) !=
-		sizeof(f->snapshot_id))
-		elog_fatal("could not get random bytes: %s", strerror(errno));
+	f->snapshot_id = random_uint64();
 }
 
 static Outcome

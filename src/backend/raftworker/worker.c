@@ -17,11 +17,11 @@
 /* system */
 #include <malloc.h>
 #include <signal.h>
-#include <sys/random.h>
 #include <unistd.h>
 
 /* lib and utils */
 #include "lib/proctitle.h"
+#include "lib/random.h"
 #include "utils/budget.h"
 #include "utils/elog.h"
 #include "utils/guc.h"
@@ -342,9 +342,7 @@ start(const PersistMeta *meta, RaftLog *log, RaftNode *node)
 	};
 
 	Assert(log != NULL && node != NULL);
-	if (getrandom(&s.options.origin, sizeof(s.options.origin), 0) !=
-		(ssize_t) sizeof(s.options.origin))
-		elog_fatal("could not get random bytes: %s", strerror(errno));
+	s.options.origin = random_uint64();
 	s.options.engine.seed = (uint32_t) s.options.origin;
 
 	logthread_start(log);

@@ -5,11 +5,11 @@
 #include "server.h"
 
 /* system */
-#include <sys/random.h>
 #include <time.h>
 #include <unistd.h>
 
 /* lib and utils */
+#include "lib/random.h"
 #include "utils/elog.h"
 #include "utils/guc.h"
 
@@ -64,11 +64,7 @@ make_cancel_key(void)
 	uint32_t key = 0;
 
 	while (key == 0)
-	{
-		if (getrandom(&key, sizeof(key), 0) != sizeof(key))
-			elog_fatal("could not generate a random number: %s",
-					   strerror(errno));
-	}
+		key = (uint32_t) random_uint64();
 	atomic_store(&control_self()->cancel_key, key);
 	return key;
 }

@@ -7,11 +7,9 @@
  */
 #include "server.h"
 
-/* system */
-#include <sys/random.h>
-
 /* lib and utils */
 #include "lib/codec.h"
+#include "lib/random.h"
 #include "utils/elog.h"
 #include "utils/errcodes.h"
 #include "utils/injection.h"
@@ -176,11 +174,7 @@ target_send_accounts(Follower *f, Bytes permissions, FollowList passwords)
 static uint64_t
 first_session(void)
 {
-	uint32_t random;
-
-	if (getrandom(&random, sizeof(random), 0) != sizeof(random))
-		elog_fatal("no random bytes are available: %s", strerror(errno));
-	return (uint64_t) random << 32 | 1;
+	return random_uint64() << 32 | 1;
 }
 
 /* Send and empty the batches.  The cluster is in this phase afterwards. */

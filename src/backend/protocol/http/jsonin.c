@@ -19,7 +19,6 @@
 #include <malloc.h>
 #include <math.h>
 #include <stdarg.h>
-#include <sys/random.h>
 
 /* libraries */
 #include <jansson.h>
@@ -27,6 +26,7 @@
 /* lib and utils */
 #include "lib/base64.h"
 #include "lib/pbwire.h"
+#include "lib/random.h"
 #include "utils/elog.h"
 #include "utils/mmgr.h"
 
@@ -88,7 +88,6 @@ void
 jsonin_init(void)
 {
 	static bool is_done;
-	uint32_t seed;
 
 	if (is_done)
 		return;
@@ -98,9 +97,7 @@ jsonin_init(void)
 	 * The seed of jansson's hash tables.  By itself, jansson would read it from
 	 * /dev/urandom at the first object, and a backend may not open files then.
 	 */
-	if (getrandom(&seed, sizeof(seed), 0) != (ssize_t) sizeof(seed))
-		elog_fatal("could not get random bytes: %s", strerror(errno));
-	json_object_seed(seed | 1); /* 0 would mean: read it */
+	json_object_seed(random_id()); /* 0 would mean: read it */
 }
 
 bool

@@ -19,6 +19,7 @@
 
 /* lib and utils */
 #include "lib/file_utils.h"
+#include "lib/random.h"
 #include "lib/thread.h"
 #include "utils/clock.h"
 #include "utils/guc.h"
@@ -140,7 +141,7 @@ load_state(void)
 static void
 begin_timeline(uint64_t applied_index)
 {
-	status->timeline = spool_random();
+	status->timeline = random_id();
 	status->archived_index = applied_index;
 	if ((mkdir(spool_dir, 0700) != 0 && errno != EEXIST) ||
 		(errno = file_sync_dir(guc_data_dir)) != 0 ||

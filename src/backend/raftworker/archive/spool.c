@@ -19,12 +19,12 @@
 
 /* system */
 #include <fcntl.h>
-#include <sys/random.h>
 #include <sys/stat.h>
 #include <unistd.h>
 
 /* lib and utils */
 #include "lib/file_utils.h"
+#include "lib/random.h"
 #include "lib/thread.h"
 #include "utils/clock.h"
 #include "utils/guc.h"
@@ -134,17 +134,6 @@ spool_close(void)
 	spool.is_over = true;
 	pthread_cond_signal(&has_news);
 	pthread_mutex_unlock(&lock);
-}
-
-/* Never 0. */
-uint64_t
-spool_random(void)
-{
-	uint64_t number;
-
-	if (getrandom(&number, sizeof(number), 0) != (ssize_t) sizeof(number))
-		elog_fatal("could not get random bytes: %s", strerror(errno));
-	return number | 1;
 }
 
 /* The time is only recorded; apply has decided without it. */
@@ -408,7 +397,7 @@ open_file(void)
 	spool.name = (ArchiveName) {
 		.timeline = spool.header.timeline,
 		.first_index = spool.header.first_index,
-		.tag = (uint32_t) spool_random(),
+		.tag = (uint32_t) random_id(),
 	};
 	archive_format_name(&spool.name, name);
 	snprintf(path, sizeof(path), "%s/%s", spool.dir, name);

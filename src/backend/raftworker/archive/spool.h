@@ -13,7 +13,6 @@
 
 extern void spool_open(const char *dir, const ArchiveHeader *header);
 extern void spool_close(void);
-extern uint64_t spool_random(void);
 
 /* Thread: archive. */
 extern bool spool_wait(int64_t until_ms);

@@ -15,6 +15,7 @@
 #include "server.h"
 
 /* lib and utils */
+#include "lib/random.h"
 #include "utils/injection.h"
 
 /* this layer and below */
@@ -55,8 +56,7 @@ bool
 manifest_write(Tables *tables)
 {
 	TableDir *dir = &tables->dir;
-	TableFile file =
-		tablefile_make(dir, MANIFEST_NAME, tablefile_new_id(), "tmp");
+	TableFile file = tablefile_make(dir, MANIFEST_NAME, random_id(), "tmp");
 	Buf contents = {0};
 	Buf scratch = {0};
 	bool is_written;

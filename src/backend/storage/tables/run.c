@@ -17,6 +17,9 @@
 #include <fcntl.h>
 #include <unistd.h>
 
+/* lib and utils */
+#include "lib/random.h"
+
 /* this layer and below */
 #include "run.h"
 
@@ -53,7 +56,7 @@ run_free(Run *run)
 Run *
 run_create(TableDir *dir)
 {
-	Run *run = run_make(dir, tablefile_new_id());
+	Run *run = run_make(dir, random_id());
 
 	if (tablefile_create(&run->file))
 		return run;

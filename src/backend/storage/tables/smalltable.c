@@ -20,6 +20,7 @@
 #include <search.h>
 
 /* lib and utils */
+#include "lib/random.h"
 #include "utils/elog.h"
 
 /* this layer and below */
@@ -141,7 +142,7 @@ smalltable_write(SmallTable *table)
 		return true;
 	do
 	{
-		smalltable_init(&next, dir, table->id, tablefile_new_id());
+		smalltable_init(&next, dir, table->id, random_id());
 		rc = write_merged(table, &next.stored);
 	} while (dir->rc == 0 && tabledir_may_retry(dir, rc, table->growth_bytes));
 	if (rc != 0)

@@ -15,7 +15,6 @@
 #include <dirent.h>
 #include <fcntl.h>
 #include <stdarg.h>
-#include <sys/random.h>
 #include <sys/stat.h>
 #include <unistd.h>
 
@@ -141,17 +140,6 @@ tabledir_fail(TableDir *dir, int rc, const char *fmt, ...)
 	vsnprintf(dir->error, sizeof(dir->error), fmt, args);
 	va_end(args);
 	return false;
-}
-
-/* A random id for a new file; never 0. */
-uint64_t
-tablefile_new_id(void)
-{
-	uint64_t id;
-
-	if (getrandom(&id, sizeof(id), 0) != (ssize_t) sizeof(id))
-		elog_fatal("could not get random bytes: %s", strerror(errno));
-	return id | 1;
 }
 
 /* Describe a closed, empty file.  The suffix is "run", "db" or "tmp". */

@@ -41,7 +41,6 @@ extern void tabledir_note_damage(const TableDir *dir);
 extern bool tabledir_fail(TableDir *dir, int rc, const char *fmt, ...)
 	__attribute__((format(printf, 3, 4)));
 
-extern uint64_t tablefile_new_id(void);
 extern TableFile tablefile_make(TableDir *dir, const char *name, uint64_t id,
 								const char *suffix);
 extern char *tablefile_path(const TableFile *file,
