@@ -65,8 +65,7 @@ sessionauth_shmem_init(void *memory, const ControlSizes *sizes)
 	key = memory;
 	invalidations = (Invalidations *) (key + page_size());
 	if (getrandom(key, KEY_BYTES, 0) != KEY_BYTES)
-		elog_fatal("no random bytes are available for a key: %s",
-				   strerror(errno));
+		elog_fatal("no random bytes are available for a key: %m");
 }
 
 /* Hide the key from a process that reads untrusted input. */

@@ -557,7 +557,7 @@ create(const Credentials *credentials)
 	memcpy(entry->text, text.data, text.len);
 	token_digest(text, entry->digest);
 	if (tsearch(entry, &by_digest, compare_entries) == NULL)
-		elog_fatal("out of memory");
+		elog_fatal_errno(ENOMEM, "out of memory");
 	TAILQ_INSERT_HEAD(&in_use, entry, link);
 	return entry;
 }

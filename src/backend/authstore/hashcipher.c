@@ -47,8 +47,7 @@ hashcipher_shmem_init(void *memory, const ControlSizes *sizes)
 {
 	page = memory;
 	if (getrandom(page->key, KEY_BYTES, 0) != KEY_BYTES)
-		elog_fatal("no random bytes are available for a key: %s",
-				   strerror(errno));
+		elog_fatal("no random bytes are available for a key: %m");
 }
 
 /* Subsystem.seal */

@@ -361,7 +361,7 @@ say(const Listing *l, const char *fmt, ...)
 
 	va_start(args, fmt);
 	if (vasprintf(&text, fmt, args) < 0)
-		elog_fatal("out of memory");
+		elog_fatal_errno(ENOMEM, "out of memory");
 	va_end(args);
 	l->report(l->arg, l->loss, text);
 	free(text);

@@ -634,7 +634,7 @@ note_orphan(SnapFile *file, const KvRecord *kv)
 	orphan = xmalloc(sizeof(*orphan));
 	*orphan = *kv;
 	if (tsearch(orphan, &file->orphans, compare_keys) == NULL)
-		elog_fatal("out of memory");
+		elog_fatal_errno(ENOMEM, "out of memory");
 }
 
 /* The orphan with the same key, or NULL. */

@@ -97,7 +97,7 @@ start_child(uint32_t key_id)
 	check.reload_generation = auxprocess_reload_generation();
 	check.pid = fork();
 	if (check.pid < 0)
-		elog_warning("could not check the master key: %s", strerror(errno));
+		elog_warning("could not check the master key: %m");
 	if (check.pid != 0)
 		return;
 	/* a child that hangs must not keep the lock on the data directory */

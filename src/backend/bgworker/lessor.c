@@ -277,7 +277,7 @@ owner_of(const LeaseEntry *lease)
 	owner = xmalloc(sizeof(*owner));
 	*owner = key;
 	if (tsearch(owner, &owners_by_id, owner_compare) == NULL)
-		elog_fatal("out of memory");
+		elog_fatal_errno(ENOMEM, "out of memory");
 	TAILQ_INSERT_TAIL(&round_robin, owner, link);
 	return owner;
 }

@@ -87,8 +87,7 @@ SignerMain(const AuxiliaryStart *start)
 {
 	/* no core file, and no debugger of the same user */
 	if (prctl(PR_SET_DUMPABLE, 0) != 0)
-		elog_fatal("could not protect the memory of the signer: %s",
-				   strerror(errno));
+		elog_fatal("could not protect the memory of the signer: %m");
 	auxprocess_begin(start, "signer");
 	keystore_fd = start->keystore_fd;
 	served = xcalloc(control_sizes()->nslots, sizeof(*served));
@@ -109,7 +108,7 @@ static void
 start_helpers(void)
 {
 	if (sem_init(&more, 0, 0) != 0)
-		elog_fatal("could not create a semaphore: %s", strerror(errno));
+		elog_fatal("could not create a semaphore: %m");
 	for (int i = 0; i < HELPERS; i++)
 		(void) thread_start(help, "a thread");
 }

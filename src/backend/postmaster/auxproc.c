@@ -322,7 +322,7 @@ start(AuxProc *proc)
 		close(log_fd);
 	if (pid < 0)
 	{
-		elog_error("could not fork the %s: %s", proc->name, strerror(errno));
+		elog_error("could not fork the %s: %m", proc->name);
 		control_reap_slot(slot);
 		fail(proc);
 		return;

@@ -49,7 +49,7 @@ datakeys_init(void)
 {
 	master_fd = keyprovider_inherited_fd(guc_encryption_key_file);
 	if (encrypt_is_configured() && (store_fd = keyring_store_create()) < 0)
-		elog_fatal("could not create the key store: %s", strerror(errno));
+		elog_fatal("could not create the key store: %m");
 }
 
 /* Copy this child's keyring into the key store.  A failure is FATAL. */
@@ -57,7 +57,7 @@ void
 datakeys_publish(void)
 {
 	if (store_fd >= 0 && !keyring_store_write(store_fd))
-		elog_fatal("could not write to the key store: %s", strerror(errno));
+		elog_fatal("could not write to the key store: %m");
 }
 
 /* Fork a child that gets the data keys from datakeys_enter_child(). */
@@ -146,8 +146,7 @@ reopen_for_reading(int fd, const char *path)
 	int opened = open(path, O_RDONLY | O_CLOEXEC);
 
 	if (opened < 0 || dup3(opened, fd, fd == STDIN_FILENO ? 0 : O_CLOEXEC) < 0)
-		elog_fatal("could not reopen descriptor %d as \"%s\": %s", fd, path,
-				   strerror(errno));
+		elog_fatal("could not reopen descriptor %d as \"%s\": %m", fd, path);
 	close(opened);
 }
 

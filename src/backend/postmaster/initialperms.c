@@ -39,8 +39,7 @@ initialperms_read(void)
 			"initial_permissions_file is set, but the data directory contains users and roles from etcd");
 	buf_init(&text, mcx_create(NULL, "initial permissions"));
 	if ((errno = file_read(path, FILE_NO_LIMIT, &text)) != 0)
-		elog_fatal("could not read initial_permissions_file \"%s\": %s", path,
-				   strerror(errno));
+		elog_fatal("could not read initial_permissions_file \"%s\": %m", path);
 	if (!permfile_read_initial(buf_bytes(&text), guc_initial_auth, text.mcx,
 							   &changes, &error))
 		elog_fatal_hint(NULL, error.hint[0] != '\0' ? error.hint : NULL,

@@ -45,7 +45,7 @@ pmchild_init(uint32_t nslots, void (*close_in_child_fn)(void))
 {
 	Assert(nslots > 0 && close_in_child_fn != NULL);
 	if (pipe2(death_pipe, O_CLOEXEC) != 0)
-		elog_fatal("could not create a pipe: %s", strerror(errno));
+		elog_fatal("could not create a pipe: %m");
 	Assert(children == NULL);
 	close_in_child = close_in_child_fn;
 	nentries = nslots;

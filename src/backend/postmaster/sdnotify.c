@@ -121,8 +121,7 @@ tell(const char *message)
 			0 ||
 		sendto(fd, message, strlen(message), MSG_NOSIGNAL,
 			   (struct sockaddr *) &address, len) < 0)
-		elog_warning("could not notify systemd at \"%s\": %s", path,
-					 strerror(errno));
+		elog_warning("could not notify systemd at \"%s\": %m", path);
 	if (fd >= 0)
 		close(fd);
 }

@@ -244,9 +244,7 @@ check_log_files(void)
 		if (output[0] == '\0' || !elog_is_file(output) ||
 			file_may_write(output, false))
 			continue;
-		elog_write(LOG_LEVEL_ERROR, NULL, elog_errno_hint(errno),
-				   "could not write log file \"%s\": %s", output,
-				   strerror(errno));
+		elog_error("could not write log file \"%s\": %m", output);
 		is_good = false;
 	}
 	return is_good;
@@ -258,8 +256,8 @@ check_archive(void)
 {
 	if (guc_archive_directory[0] != '\0' &&
 		access(guc_archive_directory, W_OK) != 0)
-		elog_warning("could not write to archive_directory \"%s\": %s",
-					 guc_archive_directory, strerror(errno));
+		elog_warning("could not write to archive_directory \"%s\": %m",
+					 guc_archive_directory);
 }
 
 static bool
@@ -325,9 +323,7 @@ check_data_dir(void)
 {
 	if (!file_may_write(guc_data_dir, true))
 	{
-		elog_write(LOG_LEVEL_ERROR, NULL, elog_errno_hint(errno),
-				   "could not write data directory \"%s\": %s", guc_data_dir,
-				   strerror(errno));
+		elog_error("could not write data directory \"%s\": %m", guc_data_dir);
 		return false;
 	}
 	if (access(guc_data_dir, F_OK) == 0)

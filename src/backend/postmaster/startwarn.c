@@ -35,7 +35,7 @@ startwarn_limit_core_files(void)
 	if (guc_core_files)
 		return;
 	if (setrlimit(RLIMIT_CORE, &(struct rlimit) {0, 0}) != 0)
-		elog_fatal("could not turn core files off: %s", strerror(errno));
+		elog_fatal("could not turn core files off: %m");
 	fd = open("/proc/self/coredump_filter", O_WRONLY | O_CLOEXEC);
 	if (fd < 0 || write(fd, "0", 1) < 0)
 		elog_debug("could not write coredump_filter: %s", strerror(errno));

@@ -62,6 +62,7 @@ struct RaftLog
 	uint64_t segment_bytes;
 	uint64_t cluster_id;
 	const LogIo *io;
+	int load_errno; /* why log_load() fails; 0 if the log is damaged */
 
 	SegmentHeader *segments; /* by number; at least one */
 	uint32_t nsegments;
@@ -147,6 +148,8 @@ static void spare_path(const RaftLog *log, uint64_t number, char *path);
 static void release_buffer(RaftLog *log);
 static uint64_t random_salt(void);
 static int fail_spare(RaftLog *log, const char *path, int rc);
+static bool fail_to_load(RaftLog *log, int rc, const char *action,
+						 const char *path, char *error, size_t error_size);
 static int fail(RaftLog *log, int rc);
 
 /*
@@ -184,6 +187,7 @@ log_create(const LogOptions *options, uint64_t first_index, char *error,
 		snprintf(error, error_size, "could not create log segment \"%s\": %s",
 				 to, strerror(rc));
 	log_close(log);
+	errno = rc;
 	return rc == 0;
 }
 
@@ -225,14 +229,16 @@ log_load(const LogOptions *options, uint64_t min_index,
 		rc = errno;
 	if (rc != 0)
 	{
-		snprintf(error, error_size, "could not sync the log in \"%s\": %s",
-				 log->dir, strerror(rc));
+		(void) fail_to_load(log, rc, "sync the log in", log->dir, error,
+							error_size);
 		goto failed;
 	}
 	return log;
 
 failed:
+	rc = log->load_errno;
 	log_close(log);
+	errno = rc;
 	return NULL;
 }
 
@@ -556,6 +562,16 @@ compare_segments(const void *a, const void *b)
 	return x < y ? -1 : x > y;
 }
 
+/* Record an error of the system for log_load().  Returns false. */
+static bool
+fail_to_load(RaftLog *log, int rc, const char *action, const char *path,
+			 char *error, size_t error_size)
+{
+	log->load_errno = rc;
+	return errtext_fail(error, error_size, "could not %s \"%s\": %s", action,
+						path, strerror(rc));
+}
+
 /* Find segments and spares, and remove files that were not finished. */
 static bool
 list_dir(RaftLog *log, char *error, size_t error_size)
@@ -564,9 +580,8 @@ list_dir(RaftLog *log, char *error, size_t error_size)
 	struct dirent *e;
 
 	if (dir == NULL)
-		return errtext_fail(error, error_size,
-							"could not open log directory \"%s\": %s", log->dir,
-							strerror(errno));
+		return fail_to_load(log, errno, "open log directory", log->dir, error,
+							error_size);
 	while ((e = readdir(dir)) != NULL)
 	{
 		char path[PATH_BYTES];
@@ -645,8 +660,8 @@ read_headers(RaftLog *log, char *error, size_t error_size)
 			got = pread(fd, bytes, sizeof(bytes), 0);
 		/* an error of the system is not damage */
 		if (got < 0)
-			snprintf(error, error_size, "could not read log segment \"%s\": %s",
-					 path, strerror(errno));
+			(void) fail_to_load(log, errno, "read log segment", path, error,
+								error_size);
 		if (fd >= 0)
 			close(fd);
 		if (got < 0)
@@ -734,8 +749,8 @@ read_segment(RaftLog *log, uint32_t i, Loader *loader, char *error,
 	rc = read_range(path, 0, (size_t) info->size, &data);
 	if (rc != 0)
 	{
-		snprintf(error, error_size, "could not read log segment \"%s\": %s",
-				 path, strerror(rc));
+		(void) fail_to_load(log, rc, "read log segment", path, error,
+							error_size);
 		buf_free(&data);
 		return false;
 	}
@@ -794,9 +809,8 @@ read_segment(RaftLog *log, uint32_t i, Loader *loader, char *error,
 	log->chain = scan.chain;
 	log->fd = log->io->open(path, O_RDWR | O_CLOEXEC, 0);
 	if (log->fd < 0)
-		return errtext_fail(error, error_size,
-							"could not open log segment \"%s\": %s", path,
-							strerror(errno));
+		return fail_to_load(log, errno, "open log segment", path, error,
+							error_size);
 	return true;
 }
 

@@ -27,7 +27,6 @@
 
 /* lib and utils */
 #include "lib/buf.h"
-#include "lib/errtext.h"
 #include "lib/file_utils.h"
 #include "utils/elog.h"
 #include "utils/injection.h"
@@ -105,25 +104,23 @@ vote_load(const char *dir, uint64_t *term, uint64_t *voted_for, char *error,
 		rc = errno;
 	if (fd >= 0)
 		close(fd);
-	if (rc != 0 && rc != ENOENT)
-		return errtext_fail(error, error_size,
-							"could not read vote file \"%s\": %s", path,
-							strerror(rc));
-	if (rc == ENOENT)
+	if (rc != 0 || nvalid == 0)
 	{
-		snprintf(error, error_size,
-				 "vote file \"%s\" is missing; a member must "
-				 "not forget how it voted; " DAMAGE_ADVICE,
-				 path);
-		return false;
-	}
-	if (nvalid == 0)
-	{
-		snprintf(error, error_size,
-				 "vote file \"%s\" is damaged: neither of "
-				 "its two copies is valid; a member must not forget how it "
-				 "voted; " DAMAGE_ADVICE,
-				 path);
+		if (rc == 0)
+			snprintf(error, error_size,
+					 "vote file \"%s\" is damaged: neither of "
+					 "its two copies is valid; a member must not forget how it "
+					 "voted; " DAMAGE_ADVICE,
+					 path);
+		else if (rc == ENOENT)
+			snprintf(error, error_size,
+					 "vote file \"%s\" is missing; a member must "
+					 "not forget how it voted; " DAMAGE_ADVICE,
+					 path);
+		else
+			snprintf(error, error_size, "could not read vote file \"%s\": %s",
+					 path, strerror(rc));
+		errno = rc;
 		return false;
 	}
 	if (nvalid == 1)

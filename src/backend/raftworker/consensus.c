@@ -298,8 +298,8 @@ store_vote(const NodeUpdate *update)
 	 * a vote can make a second leader.
 	 */
 	if (rc != 0)
-		elog_panic("could not store term %" PRIu64 " and vote: %s",
-				   update->term, strerror(rc));
+		elog_panic_errno(rc, "could not store term %" PRIu64 " and vote: %m",
+						 update->term);
 }
 
 /*

@@ -21,7 +21,7 @@ consensus_wake_open(void)
 {
 	wake_fd = eventfd(0, EFD_NONBLOCK | EFD_CLOEXEC);
 	if (wake_fd < 0)
-		elog_fatal("could not create a descriptor: %s", strerror(errno));
+		elog_fatal("could not create a descriptor: %m");
 	return wake_fd;
 }
 
@@ -36,5 +36,5 @@ consensus_wake(void)
 		return;
 	/* EAGAIN: the counter, which nobody reads, is full after 2^64 calls */
 	if (eventfd_write(wake_fd, 1) < 0 && errno != EAGAIN)
-		elog_error("could not wake the consensus thread: %s", strerror(errno));
+		elog_error("could not wake the consensus thread: %m");
 }

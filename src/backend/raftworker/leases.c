@@ -299,7 +299,7 @@ note_operation(const LogOp *op, uint64_t index)
 	revocation = xmalloc(sizeof(*revocation));
 	*revocation = (Revocation) {.id = op->lease.id, .index = index};
 	if (tsearch(revocation, &revocations_by_id, compare_revocations) == NULL)
-		elog_fatal("out of memory");
+		elog_fatal_errno(ENOMEM, "out of memory");
 	TAILQ_INSERT_TAIL(&revocations, revocation, link);
 }
 

@@ -255,7 +255,7 @@ do_work(bool is_idle)
 		read_entries(read);
 	if (trim > 0 && (rc = log_trim(raft_log, trim)) != 0)
 		/* PANIC: see the head of this file */
-		elog_panic("could not recycle log segments: %s", strerror(rc));
+		elog_panic_errno(rc, "could not recycle log segments: %m");
 	first_affordable = log_fit(raft_log, diskspace_log_budget());
 	if (shrinks && first_affordable > 0)
 		persist_request_checkpoint();
@@ -313,9 +313,10 @@ write_batch(void)
 	rc = log_append(raft_log, batch, n);
 	/* PANIC: see the head of this file */
 	if (rc != 0)
-		elog_panic("could not write %u entries from index %" PRIu64
-				   " to the log: %s",
-				   n, batch[0].index, strerror(rc));
+		elog_panic_errno(rc,
+						 "could not write %u entries from index %" PRIu64
+						 " to the log: %m",
+						 n, batch[0].index);
 	histogram_observe(HISTOGRAM_LOG_SYNC, clock_monotonic_us() - begun_us);
 	counter_add(COUNTER_LOG_SYNCS, 1);
 	counter_add(COUNTER_LOG_BYTES, bytes);
@@ -348,8 +349,9 @@ read_entries(LogRead *read)
 				  add_read_entry, read);
 	/* PANIC: the log may be damaged, and another member can lead instead */
 	if (rc != 0 && rc != ERANGE)
-		elog_panic("could not read entry %" PRIu64 " from the log: %s",
-				   read->first, strerror(rc));
+		elog_panic_errno(rc,
+						 "could not read entry %" PRIu64 " from the log: %m",
+						 read->first);
 	atomic_store(&read->is_done, true);
 	consensus_wake();
 }
@@ -373,10 +375,10 @@ prepare_spare(bool is_bulk)
 	if (rc == ENOSPC || rc == EDQUOT)
 	{
 		if (!spare_is_missing)
-			elog_write(
-				LOG_LEVEL_WARNING, NULL,
+			elog_write_errno(
+				rc, LOG_LEVEL_WARNING, NULL,
 				"Free up disk space before the current segment is full, or the server will stop.",
-				"could not prepare a log segment: %s", strerror(rc));
+				"could not prepare a log segment: %m");
 		spare_is_missing = true;
 		/* try again when the next batch has been written */
 		has_spare = true;
@@ -384,7 +386,7 @@ prepare_spare(bool is_bulk)
 	}
 	/* PANIC: see the head of this file */
 	if (rc != 0 && rc != EAGAIN)
-		elog_panic("could not prepare a log segment: %s", strerror(rc));
+		elog_panic_errno(rc, "could not prepare a log segment: %m");
 	has_spare = rc == 0;
 	spare_is_missing = spare_is_missing && !has_spare;
 }

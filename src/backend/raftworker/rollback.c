@@ -83,8 +83,8 @@ rollback_take_match(uint64_t from, Bytes frame)
 
 	datadir_path(text, guc_data_dir, "log");
 	if ((rc = datadir_touch(text, ROLLBACK_FILE)) != 0)
-		elog_error("could not create \"%s/%s\": %s", text, ROLLBACK_FILE,
-				   strerror(rc));
+		elog_write_errno(rc, LOG_LEVEL_ERROR, NULL, NULL,
+						 "could not create \"%s/%s\": %m", text, ROLLBACK_FILE);
 	snprintf(text, sizeof(text),
 			 "It acknowledged entry %" PRIu64 " to member %" PRIx64
 			 ", but its log lacks that entry.",

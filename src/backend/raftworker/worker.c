@@ -174,7 +174,7 @@ worker_engine_start(const char *vote_dir, const PersistMeta *meta,
 	rollback_check_mark(vote_dir);
 	if (!vote_load(vote_dir, &engine.term, &engine.voted_for, error,
 				   sizeof(error)))
-		elog_fatal("%s", error);
+		elog_fatal_errno(errno, "%s", error);
 	return engine;
 }
 
@@ -312,7 +312,7 @@ load_log(const PersistMeta *meta, RaftNode *node)
 	log = log_load(&options, meta->applied_index, take_entry, node, error,
 				   sizeof(error));
 	if (log == NULL)
-		elog_fatal("%s", error);
+		elog_fatal_errno(errno, "%s", error);
 	atomic_store(&raftstatus_get()->last_index, log_last_index(log));
 	elog_info("tables are at index %" PRIu64 ", log at index %" PRIu64,
 			  meta->applied_index, log_last_index(log));

@@ -55,8 +55,7 @@ consolelimit_restart_timer(void)
 		.it_value = {.tv_sec = CONSOLELIMIT_BUSY_SECONDS}};
 
 	if (is_limited && setitimer(ITIMER_PROF, &timer, NULL) != 0)
-		elog_fatal("could not limit the time of this process: %s",
-				   strerror(errno));
+		elog_fatal("could not limit the time of this process: %m");
 }
 
 /*
@@ -76,8 +75,7 @@ limit_memory(void)
 	if (getrlimit(RLIMIT_DATA, &old) != 0 ||
 		(bytes < old.rlim_cur &&
 		 setrlimit(RLIMIT_DATA, &(struct rlimit) {bytes, bytes}) != 0))
-		elog_fatal("could not limit the memory of this process: %s",
-				   strerror(errno));
+		elog_fatal("could not limit the memory of this process: %m");
 }
 
 /*

@@ -122,8 +122,7 @@ sandbox_enter(int signal_fd, int client_fd)
 			own[i].k = (uint32_t) ring.len;
 	}
 	if (filter.len > 0 && !install(own))
-		elog_fatal("could not restrict the system calls of this process: %s",
-				   strerror(errno));
+		elog_fatal("could not restrict the system calls of this process: %m");
 }
 
 /* The verifier compiles a filter of its own, in place of the inherited one. */

@@ -86,13 +86,13 @@ regexp_compile(Bytes pattern, RegexpUnit unit,
 
 	context = pcre2_compile_context_create(NULL);
 	if (context == NULL)
-		elog_fatal("out of memory in a regular expression");
+		elog_fatal_errno(ENOMEM, "out of memory in a regular expression");
 	pcre2_set_parens_nest_limit(context, MAX_NESTING);
 	code = pcre2_compile(pattern.data, pattern.len, options, &error, &offset,
 						 context);
 	pcre2_compile_context_free(context);
 	if (code == NULL && error == PCRE2_ERROR_HEAP_FAILED)
-		elog_fatal("out of memory in a regular expression");
+		elog_fatal_errno(ENOMEM, "out of memory in a regular expression");
 	if (code == NULL)
 	{
 		pcre2_get_error_message(error, (uint8_t *) problem,

@@ -21,7 +21,7 @@ waitset_open(void)
 	int set = epoll_create1(EPOLL_CLOEXEC);
 
 	if (set < 0)
-		elog_fatal("could not create an epoll descriptor: %s", strerror(errno));
+		elog_fatal("could not create an epoll descriptor: %m");
 	return set;
 }
 
@@ -33,15 +33,14 @@ waitset_watch(int set, int fd, uint32_t events)
 	Assert(set >= 0 && fd >= 0);
 	if (epoll_ctl(set, EPOLL_CTL_MOD, fd, &event) != 0 &&
 		(errno != ENOENT || epoll_ctl(set, EPOLL_CTL_ADD, fd, &event) != 0))
-		elog_fatal("could not wait for a descriptor: %s", strerror(errno));
+		elog_fatal("could not wait for a descriptor: %m");
 }
 
 void
 waitset_forget(int set, int fd)
 {
 	if (epoll_ctl(set, EPOLL_CTL_DEL, fd, NULL) != 0)
-		elog_fatal("could not stop waiting for a descriptor: %s",
-				   strerror(errno));
+		elog_fatal("could not stop waiting for a descriptor: %m");
 }
 
 int
@@ -50,7 +49,7 @@ waitset_watch_signals(int set, const sigset_t *signals)
 	int fd = signalfd(-1, signals, SFD_NONBLOCK | SFD_CLOEXEC);
 
 	if (fd < 0)
-		elog_fatal("could not create a signal descriptor: %s", strerror(errno));
+		elog_fatal("could not create a signal descriptor: %m");
 	waitset_watch(set, fd, EPOLLIN);
 	return fd;
 }
@@ -64,7 +63,7 @@ waitset_wait(int set, int64_t timeout_ms, int ready[WAITSET_READY])
 
 	Assert(timeout_ms >= -1);
 	if (n < 0 && errno != EINTR)
-		elog_fatal("waiting for events failed: %s", strerror(errno));
+		elog_fatal("waiting for events failed: %m");
 	for (int i = 0; i < n; i++)
 		ready[i] = events[i].data.fd;
 	return n < 0 ? 0 : n;
@@ -76,7 +75,7 @@ waitset_add_timer(int set)
 	int fd = timerfd_create(CLOCK_MONOTONIC, TFD_CLOEXEC);
 
 	if (fd < 0)
-		elog_fatal("could not create a timer descriptor: %s", strerror(errno));
+		elog_fatal("could not create a timer descriptor: %m");
 	/* with EPOLLET the descriptor need not be read */
 	waitset_watch(set, fd, EPOLLIN | EPOLLET);
 	return (WaitTimer) {.fd = fd, .due_ms = -1};
@@ -112,7 +111,7 @@ start_timer(WaitTimer *timer, int64_t due_ms)
 	if (ms <= 0)
 		return false;
 	if (timerfd_settime(timer->fd, 0, &setting, NULL) != 0)
-		elog_fatal("could not start a timer: %s", strerror(errno));
+		elog_fatal("could not start a timer: %m");
 	timer->due_ms = due_ms;
 	return true;
 }

@@ -93,7 +93,7 @@ clean(const char *dir, const SnapMeta *meta, bool is_dry_run)
 	int rc = archive_list_add(&list, dir);
 
 	if (rc != 0)
-		elog_fatal("could not read directory \"%s\": %s", dir, strerror(rc));
+		elog_fatal_errno(rc, "could not read directory \"%s\": %m", dir);
 	for (uint32_t i = 0; i < list.n; i++)
 	{
 		const ArchiveFile *file = &list.files[i];
@@ -108,8 +108,7 @@ clean(const char *dir, const SnapMeta *meta, bool is_dry_run)
 		if (is_dry_run)
 			printf("%s\n", file->path);
 		else if (unlink(file->path) != 0 && errno != ENOENT)
-			elog_fatal("could not remove \"%s\": %s", file->path,
-					   strerror(errno));
+			elog_fatal("could not remove \"%s\": %m", file->path);
 		nremoved++;
 	}
 	if (!is_dry_run)

@@ -62,8 +62,7 @@ copy_and_enter(const char *data_dir, const char *scratch_dir)
 	if (data_fd < 0 ||
 		(fstatat(data_fd, MARKER_FILE, &st, AT_SYMLINK_NOFOLLOW) != 0 &&
 		 fstatat(data_fd, "tables", &st, AT_SYMLINK_NOFOLLOW) != 0))
-		elog_fatal("no Claviger data found in \"%s\": %s", data_dir,
-				   strerror(errno));
+		elog_fatal("no Claviger data found in \"%s\": %m", data_dir);
 	if (chdir(scratch_dir) != 0 || mkdir(COPY_DIR, 0700) != 0 ||
 		chdir(COPY_DIR) != 0)
 		fail_to_write();
@@ -97,8 +96,8 @@ become_owner(const struct stat *st)
 		(account != NULL ? initgroups(account->pw_name, group) :
 						   setgroups(0, NULL)) != 0 ||
 		setgid(group) != 0 || setuid(st->st_uid) != 0)
-		elog_fatal("could not switch to the owner of the data (uid %u): %s",
-				   (unsigned) st->st_uid, strerror(errno));
+		elog_fatal("could not switch to the owner of the data (uid %u): %m",
+				   (unsigned) st->st_uid);
 }
 
 static void
@@ -149,8 +148,8 @@ warn_if_read_only(int data_fd, const char *path)
 	if (has_warned || faccessat(data_fd, path, W_OK, 0) == 0)
 		return;
 	has_warned = true;
-	elog_warning("a server with uid %u could not write \"%s\": %s",
-				 (unsigned) getuid(), path, strerror(errno));
+	elog_warning("a server with uid %u could not write \"%s\": %m",
+				 (unsigned) getuid(), path);
 }
 
 /*
@@ -217,8 +216,8 @@ open_source(int data_fd, const char *path)
 static void
 fail_to_read(const char *path)
 {
-	elog_fatal("could not read \"%s\" with uid %u: %s", path,
-			   (unsigned) getuid(), strerror(errno));
+	elog_fatal("could not read \"%s\" with uid %u: %m", path,
+			   (unsigned) getuid());
 }
 
 static void
@@ -227,5 +226,5 @@ fail_to_write(void)
 	elog_fatal_hint(
 		NULL,
 		"Use --temp-dir to specify a directory with enough space for the tables and the log.",
-		"could not write the copy of the data: %s", strerror(errno));
+		"could not write the copy of the data: %m");
 }

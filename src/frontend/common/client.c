@@ -408,7 +408,7 @@ open_session(Client *client)
 	};
 
 	if (nghttp2_session_callbacks_new(&callbacks) != 0)
-		elog_fatal("out of memory");
+		elog_fatal_errno(ENOMEM, "out of memory");
 	nghttp2_session_callbacks_set_on_header_callback(callbacks, on_header);
 	nghttp2_session_callbacks_set_on_data_chunk_recv_callback(callbacks,
 															  on_data);
@@ -418,7 +418,7 @@ open_session(Client *client)
 								lengthof(settings)) != 0 ||
 		nghttp2_session_set_local_window_size(
 			client->session, NGHTTP2_FLAG_NONE, 0, WINDOW_BYTES) != 0)
-		elog_fatal("out of memory");
+		elog_fatal_errno(ENOMEM, "out of memory");
 	nghttp2_session_callbacks_del(callbacks);
 	if (fcntl(client->fd, F_SETFL, O_NONBLOCK) != 0)
 		(void) fail(client, "could not set up the socket", strerror(errno));

@@ -230,7 +230,8 @@ read_text(const char *path, size_t max_bytes, MemContext *mcx)
 	const int rc = file_read(path, max_bytes, &text);
 
 	if (rc != 0)
-		elog_fatal("could not read \"%s\": %s", path, file_read_strerror(rc));
+		elog_fatal_errno(rc, "could not read \"%s\": %s", path,
+						 file_read_strerror(rc));
 	*buf_reserve(&text, 1) = '\0';
 	return text;
 }

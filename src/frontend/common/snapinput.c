@@ -117,7 +117,7 @@ snapinput_export(const SnapFile *file, const char *path)
 			 file_replace(dirname(strdupa(path)), basename(strdupa(path)),
 						  buf_bytes(&out));
 	if (rc != 0)
-		elog_fatal("could not write \"%s\": %s", path, strerror(rc));
+		elog_fatal_errno(rc, "could not write \"%s\": %m", path);
 	buf_free(&out);
 }
 
@@ -144,8 +144,7 @@ create_temporary(void)
 	fd = mkostemp(path, O_CLOEXEC);
 	if (fd < 0 || unlink(path) != 0 || (file = fdopen(fd, "w+")) == NULL)
 		elog_fatal_hint(NULL, TEMPORARY_HINT,
-						"could not create a temporary file in \"%s\": %s", dir,
-						strerror(errno));
+						"could not create a temporary file in \"%s\": %m", dir);
 	return file;
 }
 
@@ -171,7 +170,6 @@ download(Remote *remote, FILE *file)
 	}
 	if (ferror(file) || fflush(file) != 0)
 		elog_fatal_hint(NULL, TEMPORARY_HINT,
-						"could not write to a temporary file: %s",
-						strerror(errno));
+						"could not write to a temporary file: %m");
 	return event == REMOTE_END;
 }

@@ -126,7 +126,7 @@ main(int argc, char **argv)
 							 &(Dump) {file, options.shows_hashes});
 	snapfile_close(file);
 	if (fflush(stdout) != 0 || ferror(stdout))
-		elog_fatal("could not write: %s", strerror(errno));
+		elog_fatal("could not write: %m");
 	return EXIT_SUCCESS;
 }
 

@@ -37,7 +37,7 @@ child_prepare(size_t shared_bytes)
 						MAP_SHARED | MAP_ANONYMOUS, -1, 0);
 
 	if (shared == MAP_FAILED)
-		elog_fatal("out of memory");
+		elog_fatal_errno(ENOMEM, "out of memory");
 	for (size_t i = 0; i < lengthof(interrupts); i++)
 	{
 		if (signal(interrupts[i], on_interrupt) == SIG_IGN)
@@ -67,7 +67,7 @@ child_run(void (*work)(void *), void *arg, bool is_interruptible,
 	if (is_interrupted)
 		on_interrupt(0);
 	if (pid < 0 || TEMP_FAILURE_RETRY(waitpid(pid, &status, 0)) != pid)
-		elog_fatal("could not run a child process: %s", strerror(errno));
+		elog_fatal("could not run a child process: %m");
 	child = 0;
 	if (WIFEXITED(status))
 		return WEXITSTATUS(status);

@@ -134,7 +134,7 @@ read_cas(Bytes text, MemContext *mcx)
 	while ((cert = PEM_read_bio_X509(bio, NULL, NULL, NULL)) != NULL)
 	{
 		if (sk_X509_push(cas, cert) <= 0)
-			elog_fatal("out of memory");
+			elog_fatal_errno(ENOMEM, "out of memory");
 	}
 	if (text.len > 0 && sk_X509_num(cas) <= 0)
 		elog_fatal("a file of trusted CAs contains no certificate");
@@ -220,7 +220,7 @@ open_text(Bytes text)
 								   (int) text.len);
 
 	if (bio == NULL)
-		elog_fatal("out of memory");
+		elog_fatal_errno(ENOMEM, "out of memory");
 	return bio;
 }
 

@@ -67,7 +67,7 @@ report_add(Change change, const char *fmt, ...)
 
 	va_start(args, fmt);
 	if (vasprintf(&added.text, fmt, args) < 0)
-		elog_fatal("out of memory");
+		elog_fatal_errno(ENOMEM, "out of memory");
 	va_end(args);
 	if (change == CHANGE_OPENS && rules != NULL)
 	{

@@ -296,7 +296,7 @@ is_hash_of_empty(Bytes phc)
 	*checked = (CheckedHash) {mcx_bytes_dup(mcx, phc),
 							  password_is_bcrypt_of_empty(phc)};
 	if (tsearch(checked, &tree, bytes_compare_pointed) == NULL)
-		elog_fatal("out of memory");
+		elog_fatal_errno(ENOMEM, "out of memory");
 	return checked->is_empty;
 }
 

@@ -64,7 +64,7 @@ stop_check_command(const char *command)
 	if (strchr(word, '/') != NULL && strpbrk(word, "$`'\"\\~=(*?[#") == NULL &&
 		access(word, X_OK) != 0)
 		elog_fatal_hint(NULL, "The stop command must be an executable file.",
-						"cannot execute \"%s\": %s", word, strerror(errno));
+						"cannot execute \"%s\": %m", word);
 }
 
 /*
@@ -349,7 +349,7 @@ start_polling(Inspection inspect, const OldCluster *old)
 	Side **sides;
 
 	if (pid < 0)
-		elog_fatal("could not run a child process: %s", strerror(errno));
+		elog_fatal("could not run a child process: %m");
 	if (pid > 0)
 		return pid;
 	(void) prctl(PR_SET_PDEATHSIG, SIGKILL);
@@ -430,7 +430,7 @@ start_shell(const char *command, const char *flags)
 	int status;
 
 	if (pid < 0)
-		elog_fatal("could not run a child process: %s", strerror(errno));
+		elog_fatal("could not run a child process: %m");
 	if (pid > 0)
 		return pid;
 	if (setsid() < 0)

@@ -110,8 +110,7 @@ attempt(void *arg)
 		elog_fatal("the fence was disarmed, or could not be confirmed");
 	(void) alarm(0);
 	if ((errno = file_rename(back->unfinished, back->options->output)) != 0)
-		elog_fatal("could not rename \"%s\": %s", back->unfinished,
-				   strerror(errno));
+		elog_fatal("could not rename \"%s\": %m", back->unfinished);
 	elog_info("saved revision %" PRId64 " in \"%s\"; restore etcd from it now",
 			  old->revision, back->options->output);
 	stop_warn_of_survivors(old, 0);
@@ -126,8 +125,7 @@ check(const SwitchBack *back)
 
 	stop_check_command(back->options->stop_command);
 	if (!file_may_write(back->unfinished, false))
-		elog_fatal("cannot write \"%s\": %s", back->unfinished,
-				   strerror(errno));
+		elog_fatal("cannot write \"%s\": %m", back->unfinished);
 	(void) target_status(&f->to, &state);
 	if (follow_is_active(&state))
 		elog_fatal_hint(NULL, "Use \"clav_follow abort\" to stay with etcd.",

@@ -113,7 +113,7 @@ write_record(FILE *out, RecordHeader header, Bytes data)
 	if (INJECTION_POINT("keystream-write") != 0 ||
 		fwrite(&header, sizeof(header), 1, out) != 1 ||
 		fwrite(data.data, 1, data.len, out) != data.len || fflush(out) != 0)
-		elog_fatal("could not forward the keys: %s", strerror(errno));
+		elog_fatal("could not forward the keys: %m");
 }
 
 /* Read exactly len bytes.  A child that fails has logged the reason. */

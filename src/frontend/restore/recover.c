@@ -548,5 +548,5 @@ write_output(const char *path, Bytes file)
 		file_replace(dirname(strdupa(path)), basename(strdupa(path)), file);
 
 	if (rc != 0)
-		elog_fatal("could not write \"%s\": %s", path, strerror(rc));
+		elog_fatal_errno(rc, "could not write \"%s\": %m", path);
 }

@@ -544,7 +544,7 @@ enter_sandbox(const Options *options, char *work_dir)
 		return -1;
 	}
 	if (socketpair(AF_UNIX, SOCK_STREAM, 0, ends) != 0 || (pid = fork()) < 0)
-		elog_fatal("could not start a process: %s", strerror(errno));
+		elog_fatal("could not start a process: %m");
 	close(ends[pid == 0 ? 0 : 1]);
 	if (pid > 0)
 		exit(supervise(options, pid, ends[0]));
@@ -665,7 +665,7 @@ restore_prefix(Options *options)
 	if (pipe2(ends, O_CLOEXEC) != 0 || (pid = fork()) < 0 ||
 		(stream = pid == 0 ? fdopen(ends[1], "w") : fdopen(ends[0], "r")) ==
 			NULL)
-		elog_fatal("could not start a process: %s", strerror(errno));
+		elog_fatal("could not start a process: %m");
 	close(ends[pid == 0 ? 0 : 1]);
 	if (pid == 0)
 	{
@@ -681,7 +681,7 @@ restore_prefix(Options *options)
 	fclose(stream);
 	(void) waitpid(pid, NULL, 0);
 	if (fflush(stdout) != 0 || ferror(stdout))
-		elog_fatal("could not write the report: %s", strerror(errno));
+		elog_fatal("could not write the report: %m");
 	return EXIT_SUCCESS;
 }
 

@@ -169,9 +169,8 @@ target_begin(const char *data_dir, bool may_replace)
 		int error = errno;
 
 		target_abandon();
-		elog_fatal_hint(NULL, elog_errno_hint(error),
-						"could not write to directory \"%s\": %s", data_dir,
-						strerror(error));
+		elog_fatal_errno(error, "could not write to directory \"%s\": %m",
+						 data_dir);
 	}
 }
 
@@ -335,7 +334,7 @@ remove_tree(int parent, const char *name)
 		closedir(dir);
 	if (unlinkat(parent, name, fd < 0 ? 0 : AT_REMOVEDIR) != 0 &&
 		errno != ENOENT)
-		elog_error("could not remove \"%s\": %s", name, strerror(errno));
+		elog_error("could not remove \"%s\": %m", name);
 }
 
 /*
@@ -348,8 +347,9 @@ step(int rc)
 	if (rc == 0)
 		rc = INJECTION_POINT("restore-step");
 	if (rc != 0)
-		elog_fatal_hint(
-			"No data was lost.", "Fix the problem, and run clav_restore again.",
-			"could not move the restored data into place in \"%s\": %s",
-			target.dir, strerror(rc));
+		elog_fatal_hint_errno(
+			rc, "No data was lost.",
+			"Fix the problem, and run clav_restore again.",
+			"could not move the restored data into place in \"%s\": %m",
+			target.dir);
 }

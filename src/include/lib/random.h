@@ -5,7 +5,6 @@
 #ifndef LIB_RANDOM_H
 #define LIB_RANDOM_H
 
-#include <errno.h>
 #include <stdint.h>
 #include <sys/random.h>
 
@@ -18,7 +17,7 @@ random_uint64(void)
 	uint64_t number;
 
 	if (getrandom(&number, sizeof(number), 0) != (ssize_t) sizeof(number))
-		elog_fatal("could not get random bytes: %s", strerror(errno));
+		elog_fatal("could not get random bytes: %m");
 	return number;
 }
 

@@ -20,7 +20,7 @@ thread_start(void *(*run)(void *), const char *what)
 	int rc = pthread_create(&id, NULL, run, NULL);
 
 	if (rc != 0)
-		elog_fatal("could not start %s: %s", what, strerror(rc));
+		elog_fatal_errno(rc, "could not start %s: %m", what);
 	return id;
 }
 

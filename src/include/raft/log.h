@@ -64,6 +64,11 @@ typedef struct LogOptions
 		cluster_id; /* in each segment's header; 0: as the first one says */
 } LogOptions;
 
+/*
+ * When log_create(), log_load() or vote_load() fails, errno is the error of the
+ * system, or 0 if the contents of the files are at fault.
+ */
+
 /* make an empty log, whose first entry will have index first_index */
 extern bool log_create(const LogOptions *options, uint64_t first_index,
 					   char *error, size_t error_size);

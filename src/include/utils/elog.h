@@ -11,6 +11,11 @@
  * restarts all processes from disk.  Each use of PANIC says in a comment why
  * FATAL is not enough.
  *
+ * Report an error of the system with %m, not with strerror().  %m stands for
+ * errno, or for the first argument of the _errno macros, which also serve for
+ * messages without %m.  The number goes to the observer, and selects the hint
+ * of a warning or worse if the caller passes none.
+ *
  * Any thread may log; a line is written with one write().
  */
 #ifndef UTILS_ELOG_H
@@ -115,10 +120,10 @@ extern bool elog_copy_lines(int pipe_end);
 
 /*
  * Called with each line that is logged, in any thread.  process and message are
- * valid until it returns.
+ * valid until it returns.  errnum is the errno that was reported, or 0.
  */
-typedef void (*ElogObserver)(LogLevel level, int64_t at_ms, const char *process,
-							 const char *message);
+typedef void (*ElogObserver)(LogLevel level, int errnum, int64_t at_ms,
+							 const char *process, const char *message);
 extern void elog_set_observer(ElogObserver fn);
 
 /*
@@ -134,29 +139,25 @@ extern void elog_set_observer(ElogObserver fn);
 /* The hint for an errno, or NULL if there is no general advice. */
 extern const char *elog_errno_hint(int errnum);
 
-/*
- * The errno with whose text (strerror()) the message ends, if there is a hint
- * for it, else 0.  Warnings and worse get that hint automatically if the
- * caller passes none.
- */
-extern int elog_message_errno(const char *message);
-
 /* The source location of a call, for the log format json. */
 #define ELOG_TEXT(x) #x
 #define ELOG_LINE(line) ELOG_TEXT(line)
 #define ELOG_HERE __FILE__ ":" ELOG_LINE(__LINE__)
 
-/* detail and hint may be NULL */
-extern void elog_write_at(const char *caller, LogLevel level,
-						  const char *detail, const char *hint, const char *fmt,
-						  ...) __attribute__((format(printf, 5, 6), cold));
-extern void elog_fatal_at(const char *caller, const char *detail,
-						  const char *hint, const char *fmt, ...)
-	__attribute__((format(printf, 4, 5), noreturn));
-extern void elog_panic_at(const char *caller, const char *fmt, ...)
-	__attribute__((format(printf, 2, 3), noreturn));
+/* as errnum: errno if the format contains %m, and otherwise none */
+#define ELOG_IMPLICIT (-1)
 
-#define elog_write(...) elog_write_at(ELOG_HERE, __VA_ARGS__)
+/* detail and hint may be NULL */
+extern void elog_write_at(const char *caller, int errnum, LogLevel level,
+						  const char *detail, const char *hint, const char *fmt,
+						  ...) __attribute__((format(printf, 6, 7), cold));
+extern void elog_fatal_at(const char *caller, int errnum, const char *detail,
+						  const char *hint, const char *fmt, ...)
+	__attribute__((format(printf, 5, 6), noreturn));
+extern void elog_panic_at(const char *caller, int errnum, const char *fmt, ...)
+	__attribute__((format(printf, 3, 4), noreturn));
+
+#define elog_write(...) elog_write_at(ELOG_HERE, ELOG_IMPLICIT, __VA_ARGS__)
 #define elog_debug(...) \
 	do \
 	{ \
@@ -166,8 +167,19 @@ extern void elog_panic_at(const char *caller, const char *fmt, ...)
 #define elog_info(...) elog_write(LOG_LEVEL_INFO, NULL, NULL, __VA_ARGS__)
 #define elog_warning(...) elog_write(LOG_LEVEL_WARNING, NULL, NULL, __VA_ARGS__)
 #define elog_error(...) elog_write(LOG_LEVEL_ERROR, NULL, NULL, __VA_ARGS__)
-#define elog_fatal(...) elog_fatal_at(ELOG_HERE, NULL, NULL, __VA_ARGS__)
-#define elog_fatal_hint(...) elog_fatal_at(ELOG_HERE, __VA_ARGS__)
-#define elog_panic(...) elog_panic_at(ELOG_HERE, __VA_ARGS__)
+#define elog_fatal(...) \
+	elog_fatal_at(ELOG_HERE, ELOG_IMPLICIT, NULL, NULL, __VA_ARGS__)
+#define elog_fatal_hint(...) \
+	elog_fatal_at(ELOG_HERE, ELOG_IMPLICIT, __VA_ARGS__)
+#define elog_panic(...) elog_panic_at(ELOG_HERE, ELOG_IMPLICIT, __VA_ARGS__)
+
+#define elog_write_errno(errnum, ...) \
+	elog_write_at(ELOG_HERE, errnum, __VA_ARGS__)
+#define elog_fatal_errno(errnum, ...) \
+	elog_fatal_at(ELOG_HERE, errnum, NULL, NULL, __VA_ARGS__)
+#define elog_fatal_hint_errno(errnum, ...) \
+	elog_fatal_at(ELOG_HERE, errnum, __VA_ARGS__)
+#define elog_panic_errno(errnum, ...) \
+	elog_panic_at(ELOG_HERE, errnum, __VA_ARGS__)
 
 #endif /* UTILS_ELOG_H */

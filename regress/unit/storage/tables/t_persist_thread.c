@@ -102,10 +102,12 @@ on_vacuumed(void *arg, uint64_t seqno, int rc)
 
 /* An ElogObserver.  The only expected PANIC is for a full volume. */
 static void
-on_log(LogLevel level, int64_t at_ms, const char *process, const char *message)
+on_log(LogLevel level, int errnum, int64_t at_ms, const char *process,
+	   const char *message)
 {
 	seen.nwarnings += level == LOG_LEVEL_WARNING;
-	if (level == LOG_LEVEL_PANIC && strstr(message, strerror(ENOSPC)) == NULL)
+	if (level == LOG_LEVEL_PANIC &&
+		(errnum != ENOSPC || strstr(message, strerror(ENOSPC)) == NULL))
 		abort();
 }
 

@@ -66,6 +66,67 @@ say_long(void)
 	elog_info("%s", big);
 }
 
+static int given_errnum;
+static int observed_errnum;
+
+/* The ElogObserver of test_errno(). */
+static void
+observe(LogLevel level, int errnum, int64_t at_ms, const char *process,
+		const char *message)
+{
+	observed_errnum = errnum;
+}
+
+/* Report the error through errno. */
+static void
+say_errno(void)
+{
+	errno = given_errnum;
+	elog_error("failed: %m, twice");
+}
+
+/* Report the error as a result code, while errno has another value. */
+static void
+say_result(void)
+{
+	errno = EIO;
+	elog_write_errno(given_errnum, LOG_LEVEL_ERROR, NULL, NULL, "failed: %m");
+	assert_int_equal(errno, EIO);
+}
+
+/* Report the error as text, like a line from a module. */
+static void
+say_text(void)
+{
+	errno = EIO;
+	elog_error("failed: %s", strerror(given_errnum));
+}
+
+/* Every form has the text and the hint, but a text never becomes a number. */
+static void
+test_errno(void **state UNUSED)
+{
+	void (*const forms[])(void) = {say_errno, say_result, say_text};
+
+	elog_set_observer(observe);
+	for (given_errnum = 1; given_errnum <= EHWPOISON; given_errnum++)
+	{
+		const char *hint = elog_errno_hint(given_errnum);
+
+		for (size_t i = 0; i < lengthof(forms); i++)
+		{
+			const char *line = logged(forms[i]);
+
+			assert_non_null(strstr(line, strerror(given_errnum)));
+			assert_true(hint != NULL ? strstr(line, hint) != NULL :
+									   strstr(line, "HINT") == NULL);
+			assert_int_equal(observed_errnum,
+							 forms[i] == say_text ? 0 : given_errnum);
+		}
+	}
+	elog_set_observer(NULL);
+}
+
 static void
 test_a_line_cannot_be_forged(void **state UNUSED)
 {
@@ -392,6 +453,7 @@ main(void)
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test(test_a_line_cannot_be_forged),
 		cmocka_unit_test(test_detail_and_hint),
+		cmocka_unit_test(test_errno),
 		cmocka_unit_test(test_levels),
 		cmocka_unit_test(test_a_long_line_is_cut),
 		cmocka_unit_test(test_json_has_the_fields_of_etcd),

@@ -191,7 +191,7 @@ use_bucket(Bytes client)
 		bucket->client =
 			bytes_make(memcpy(bucket + 1, client.data, client.len), client.len);
 		if (tsearch(bucket, &by_client, compare_buckets) == NULL)
-			elog_fatal("out of memory");
+			elog_fatal_errno(ENOMEM, "out of memory");
 		nbuckets++;
 	}
 	TAILQ_INSERT_TAIL(&buckets, bucket, link);

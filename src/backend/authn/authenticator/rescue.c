@@ -69,7 +69,7 @@ rescue_begin(void)
 	if (file == NULL)
 	{
 		if (errno != ENOENT)
-			elog_error("could not open \"%s\": %s", path, strerror(errno));
+			elog_error("could not open \"%s\": %m", path);
 		return;
 	}
 	contents = bytes_make(room, fread(room, 1, sizeof(room), file));
@@ -193,8 +193,8 @@ finish(void)
 	auditqueue_note_rescue(requester);
 	if (unlink(path) != 0)
 		elog_error(
-			"could not remove \"%s\", so root's password will be set again at the next start: %s",
-			path, strerror(errno));
+			"could not remove \"%s\", so root's password will be set again at the next start: %m",
+			path);
 	if (has_password)
 		elog_warning("root has a new password: clav_ctl rescue, %s", requester);
 	else

@@ -301,7 +301,7 @@ set_number(json_t *object, const char *name, uint64_t number)
 	if (number != 0 &&
 		json_object_set_new(object, name, json_integer((json_int_t) number)) !=
 			0)
-		elog_fatal("out of memory");
+		elog_fatal_errno(ENOMEM, "out of memory");
 }
 
 /* False if the member is there and is not a whole number of 0 or more. */

@@ -146,7 +146,7 @@ static void
 make_context(void)
 {
 	if (getcontext(&inside.context) != 0)
-		elog_fatal("could not start a fiber: %s", strerror(errno));
+		elog_fatal("could not start a fiber: %m");
 	inside.context.uc_stack.ss_sp = (void *) inside.stack;
 	inside.context.uc_stack.ss_size = inside.stack_bytes;
 	makecontext(&inside.context, loop, 0);

@@ -126,7 +126,7 @@ sqlexec_prepare_process(void)
 	uint8_t byte;
 
 	if (!fiber_prepare())
-		elog_fatal("out of memory in the console: %s", strerror(errno));
+		elog_fatal("out of memory in the console: %m");
 	limit_allocator();
 	sqlite3_initialize();
 	/* opens /dev/urandom */

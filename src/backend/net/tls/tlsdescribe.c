@@ -34,7 +34,7 @@ tls_context_describe(const TlsContext *tls, Buf *inputs)
 		int len = i2d_X509(ca, &der);
 
 		if (len <= 0)
-			elog_fatal("out of memory");
+			elog_fatal_errno(ENOMEM, "out of memory");
 		add_hash(inputs, MEMBER_POLICY_CLIENT_CAS,
 				 bytes_make(der, (size_t) len));
 		OPENSSL_free(der);
@@ -65,7 +65,7 @@ describe_list(X509_CRL *crl, Buf *inputs)
 	if (sk_X509_REVOKED_num(revoked) <= 0)
 		return;
 	if (X509_NAME_get0_der(X509_CRL_get_issuer(crl), &issuer, &issuer_len) != 1)
-		elog_fatal("out of memory");
+		elog_fatal_errno(ENOMEM, "out of memory");
 	buf_put_bytes(&text, bytes_make(issuer, issuer_len));
 	for (int i = 0; i < sk_X509_REVOKED_num(revoked); i++)
 	{

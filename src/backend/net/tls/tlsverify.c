@@ -306,7 +306,7 @@ read_certificates(const char *path)
 		   (cert = PEM_read_bio_X509(bio, NULL, NULL, NULL)) != NULL)
 	{
 		if (sk_X509_push(certs, cert) <= 0)
-			elog_fatal("out of memory");
+			elog_fatal_errno(ENOMEM, "out of memory");
 	}
 	BIO_free(bio);
 	return certs;
@@ -408,7 +408,7 @@ load_trusted_ca(TlsJob *job, Bytes text)
 	if (job->policy->authorities == NULL ||
 		X509_STORE_set_ex_data(store, STORE_APP_DATA,
 							   job->policy->authorities) != 1)
-		elog_fatal("out of memory");
+		elog_fatal_errno(ENOMEM, "out of memory");
 	return true;
 }
 

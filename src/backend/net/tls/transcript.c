@@ -141,7 +141,7 @@ transcript_bind(TlsContext *tls, TranscriptBinding *binding)
 
 	Assert(tls_context_checks_clients(tls));
 	if (getrandom(random, sizeof(random), 0) != sizeof(random))
-		elog_fatal("could not generate a random number: %s", strerror(errno));
+		elog_fatal("could not generate a random number: %m");
 	buf_put_hex(&digits, bytes_make(random, sizeof(random)));
 	memcpy(binding->nonce, digits.data, sizeof(binding->nonce));
 	buf_free(&digits);

@@ -162,7 +162,8 @@ admission_init(const Listener *listeners, int n, uint32_t nslots,
 	admission.backends = allocate(nslots * sizeof(LedgerConn *), MADV_DONTFORK);
 	admission.pending = allocate(MAX_FD * sizeof(PendingConn), MADV_NORMAL);
 	if (pthread_atfork(NULL, NULL, forget_in_child) != 0)
-		elog_fatal("out of memory: cannot register a handler for forks");
+		elog_fatal_errno(ENOMEM,
+						 "out of memory: cannot register a handler for forks");
 }
 
 int
@@ -283,7 +284,8 @@ allocate(size_t bytes, int advice)
 						MAP_PRIVATE | MAP_ANONYMOUS, -1, 0);
 
 	if (memory == MAP_FAILED || madvise(memory, bytes, advice) != 0)
-		elog_fatal("out of memory: cannot allocate the connection list");
+		elog_fatal_errno(ENOMEM,
+						 "out of memory: cannot allocate the connection list");
 	return memory;
 }
 
@@ -413,7 +415,7 @@ accept_connections(const Listener *listener)
 			if (errno != EMFILE && errno != ENFILE && errno != ENOMEM &&
 				errno != ENOBUFS)
 				return;
-			elog_error("could not accept a connection: %s", strerror(errno));
+			elog_error("could not accept a connection: %m");
 			admission.is_paused = true;
 			return;
 		}
@@ -619,7 +621,7 @@ start_backend(LedgerConn *conn)
 	pid = fork_backend(&pending, fd, slot);
 	if (pid < 0)
 	{
-		elog_error("could not fork a backend: %s", strerror(errno));
+		elog_error("could not fork a backend: %m");
 		control_reap_slot(slot);
 		admission.is_paused = true;
 	}

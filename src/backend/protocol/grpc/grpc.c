@@ -346,7 +346,7 @@ h2_create(GrpcSession *session)
 	nghttp2_session *h2;
 
 	if (nghttp2_option_new(&option) != 0)
-		elog_fatal("out of memory");
+		elog_fatal_errno(ENOMEM, "out of memory");
 	nghttp2_option_set_no_auto_window_update(option, 1);
 	nghttp2_option_set_no_closed_streams(option, 1);
 	nghttp2_option_set_max_settings(option, H2_MAX_SETTINGS);
@@ -373,7 +373,7 @@ h2_callbacks(void)
 	if (cb != NULL)
 		return cb;
 	if (nghttp2_session_callbacks_new(&cb) != 0)
-		elog_fatal("out of memory");
+		elog_fatal_errno(ENOMEM, "out of memory");
 	nghttp2_session_callbacks_set_on_begin_frame_callback(cb, on_begin_frame);
 	nghttp2_session_callbacks_set_on_begin_headers_callback(cb,
 															on_begin_headers);

@@ -185,7 +185,7 @@ websocket_create(MemContext *mcx, const HttpHead1 *head, OutQueue *out)
 	ws->out = out;
 	ws->message_ms = ws->heard_ms = clock_coarse_ms();
 	if (wslay_frame_context_init(&ws->frames, &callbacks, ws) != 0)
-		elog_fatal("out of memory for a WebSocket");
+		elog_fatal_errno(ENOMEM, "out of memory for a WebSocket");
 	buf_init(&text, mcx);
 	buf_printf(&text, "HTTP/1.1 101 Switching Protocols\r\n"
 					  "Upgrade: websocket\r\n"

@@ -190,7 +190,7 @@ open_file(ArchiveScan *scan, const ArchiveFile *file)
 	bool is_open;
 
 	if (rc != 0)
-		elog_fatal("could not read \"%s\": %s", file->path, strerror(rc));
+		elog_fatal_errno(rc, "could not read \"%s\": %m", file->path);
 	is_open = archive_reader_open(&open.reader, buf_bytes(&open.contents));
 	if (archive_format_problem(&open.reader) != NULL)
 	{

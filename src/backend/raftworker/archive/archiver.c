@@ -68,7 +68,7 @@ archiver_start(const PersistMeta *meta)
 	/* copies, because a reload may replace the strings of settings */
 	if (asprintf(&spool_dir, "%s/" SPOOL_DIR, guc_data_dir) < 0 ||
 		(archive_dir = strdup(guc_archive_directory)) == NULL)
-		elog_fatal("out of memory");
+		elog_fatal_errno(ENOMEM, "out of memory");
 	if (!load_state())
 		begin_timeline(meta->applied_index);
 	spool_open(spool_dir, &(ArchiveHeader) {
@@ -114,7 +114,7 @@ archiver_discard_timeline(void)
 		return;
 	snprintf(path, sizeof(path), "%s/%s", spool_dir, SPOOL_STATE_FILE);
 	if (unlink(path) != 0)
-		elog_warning("could not remove \"%s\": %s", path, strerror(errno));
+		elog_warning("could not remove \"%s\": %m", path);
 }
 
 /* False if the data directory has no timeline yet. */
@@ -146,8 +146,8 @@ begin_timeline(uint64_t applied_index)
 	if ((mkdir(spool_dir, 0700) != 0 && errno != EEXIST) ||
 		(errno = file_sync_dir(guc_data_dir)) != 0 ||
 		(errno = store_state()) != 0)
-		elog_fatal("could not create \"%s/%s\": %s", spool_dir,
-				   SPOOL_STATE_FILE, strerror(errno));
+		elog_fatal("could not create \"%s/%s\": %m", spool_dir,
+				   SPOOL_STATE_FILE);
 	elog_write(LOG_LEVEL_INFO, NULL,
 			   "Take a snapshot, because recovery must start from one.",
 			   "a new timeline begins after index %" PRIu64, applied_index);
@@ -317,10 +317,9 @@ succeeds(int rc, const char *action, const char *path)
 	if (clock_monotonic_ms() < warn_again_ms)
 		return false;
 	warn_again_ms = clock_monotonic_ms() + WARN_MS;
-	elog_write(
-		LOG_LEVEL_WARNING,
+	elog_write_errno(
+		rc, LOG_LEVEL_WARNING,
 		"Entries wait in the data directory, up to archive_max_pending_bytes. The server retries every second.",
-		NULL, "archiving failed: could not %s \"%s\": %s", action, path,
-		strerror(rc));
+		NULL, "archiving failed: could not %s \"%s\": %m", action, path);
 	return false;
 }

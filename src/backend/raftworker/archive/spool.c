@@ -108,7 +108,7 @@ spool_open(const char *dir, const ArchiveHeader *header)
 	struct stat st;
 
 	if (rc != 0)
-		elog_fatal("could not read directory \"%s\": %s", dir, strerror(rc));
+		elog_fatal_errno(rc, "could not read directory \"%s\": %m", dir);
 	spool.dir = dir;
 	spool.header = *header;
 	spool.status = &raftstatus_get()->archive;
@@ -475,8 +475,7 @@ sync_and_close(int fd)
 	if (fdatasync(fd) != 0)
 	{
 		spool.status->failures++;
-		elog_error("could not sync a file in \"%s\": %s", spool.dir,
-				   strerror(errno));
+		elog_error("could not sync a file in \"%s\": %m", spool.dir);
 	}
 	close(fd);
 }

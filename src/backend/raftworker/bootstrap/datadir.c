@@ -75,9 +75,7 @@ datadir_create(const char *data_dir)
 		errno = ENAMETOOLONG;
 	else if (make_with_parents(path))
 		return true;
-	elog_fatal_hint(NULL, elog_errno_hint(errno),
-					"could not create data directory \"%s\": %s", data_dir,
-					strerror(errno));
+	elog_fatal("could not create data directory \"%s\": %m", data_dir);
 }
 
 /*
@@ -92,9 +90,7 @@ datadir_check_owner(const char *data_dir)
 	struct stat st;
 
 	if (stat(data_dir, &st) != 0)
-		elog_fatal_hint(NULL, elog_errno_hint(errno),
-						"could not access data directory \"%s\": %s", data_dir,
-						strerror(errno));
+		elog_fatal("could not access data directory \"%s\": %m", data_dir);
 	if (!S_ISDIR(st.st_mode))
 		elog_fatal("data directory \"%s\" is not a directory", data_dir);
 	if ((st.st_mode & OTHERS) != 0)
@@ -138,9 +134,7 @@ datadir_lock(const char *data_dir)
 	datadir_path(path, data_dir, LOCK_FILE);
 	write_fd = open(path, O_RDWR | O_CREAT | O_NOFOLLOW | O_CLOEXEC, 0600);
 	if (write_fd < 0 || (lock_fd = open_for_lock(path, write_fd)) < 0)
-		elog_fatal_hint(NULL, elog_errno_hint(errno),
-						"could not open lock file \"%s\": %s", path,
-						strerror(errno));
+		elog_fatal("could not open lock file \"%s\": %m", path);
 	if (!take_lock(path, &holder))
 		elog_fatal_hint(
 			NULL,
@@ -153,9 +147,7 @@ datadir_lock(const char *data_dir)
 	/* in this order, so that the file keeps its block */
 	if (pwrite(write_fd, text, (size_t) n, 0) != n ||
 		ftruncate(write_fd, n) != 0)
-		elog_fatal_hint(NULL, elog_errno_hint(errno),
-						"could not write lock file \"%s\": %s", path,
-						strerror(errno));
+		elog_fatal("could not write lock file \"%s\": %m", path);
 	close(write_fd);
 	close_to_others(data_dir);
 }
@@ -193,8 +185,7 @@ datadir_read_format(const char *data_dir)
 
 	datadir_path(path, data_dir, MARKER_FILE);
 	if (rc != 0)
-		elog_fatal_hint(NULL, elog_errno_hint(rc), "could not read \"%s\": %s",
-						path, strerror(rc));
+		elog_fatal_errno(rc, "could not read \"%s\": %m", path);
 	if (sscanf(text, "format %d\n", &format) != 1 || format < 1)
 		elog_fatal_hint(
 			NULL, DAMAGE_HINT,
@@ -287,9 +278,7 @@ datadir_find(const char *path, bool (*fits)(const char *name), char *name)
 	if (dir == NULL && errno == ENOENT)
 		return false;
 	if (dir == NULL)
-		elog_fatal_hint(NULL, elog_errno_hint(errno),
-						"could not open data directory \"%s\": %s", path,
-						strerror(errno));
+		elog_fatal("could not open data directory \"%s\": %m", path);
 	while (!is_found && (e = readdir(dir)) != NULL)
 	{
 		snprintf(name, NAME_MAX + 1, "%s", e->d_name);
@@ -471,7 +460,7 @@ take_lock(const char *path, pid_t *holder)
 		char text[32] = "";
 
 		if (errno != EWOULDBLOCK)
-			elog_fatal("could not lock \"%s\": %s", path, strerror(errno));
+			elog_fatal("could not lock \"%s\": %m", path);
 		*holder =
 			pread(lock_fd, text, sizeof(text) - 1, 0) > 0 ? atoi(text) : 0;
 		if (*holder <= 0 || kill(*holder, 0) == 0 || errno != ESRCH ||
@@ -499,9 +488,7 @@ remove_stale_files(const char *data_dir)
 	{
 		datadir_path(path, data_dir, names[i]);
 		if (unlink(path) != 0 && errno != ENOENT)
-			elog_fatal_hint(NULL, elog_errno_hint(errno),
-							"could not remove \"%s\": %s", path,
-							strerror(errno));
+			elog_fatal("could not remove \"%s\": %m", path);
 	}
 }
 
@@ -601,10 +588,9 @@ close_to_others(const char *data_dir)
 		datadir_path(path, data_dir, subdirs[i]);
 		if (stat(path, &st) == 0 && (st.st_mode & OTHERS) != 0 &&
 			chmod(path, 0700) != 0)
-			elog_write(LOG_LEVEL_WARNING, NULL, elog_errno_hint(errno),
-					   "other users can read \"%s\" (mode %04o), which could "
-					   "not be changed: %s",
-					   path, (unsigned) st.st_mode & 07777, strerror(errno));
+			elog_warning("other users can read \"%s\" (mode %04o), which could "
+						 "not be changed: %m",
+						 path, (unsigned) st.st_mode & 07777);
 	}
 }
 

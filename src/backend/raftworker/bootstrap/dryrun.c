@@ -78,7 +78,7 @@ dryrun_replay_log(const char *data_dir, DryRun *dryrun)
 	log = log_load(&options, meta->applied_index, take_entry, &replay, error,
 				   sizeof(error));
 	if (log == NULL)
-		elog_fatal("%s", error);
+		elog_fatal_errno(errno, "%s", error);
 	dryrun->first_index = log_first_index(log);
 	dryrun->last_index = log_last_index(log);
 	log_close(log);

@@ -55,13 +55,12 @@ filecheck_vote(const char *data_dir)
 		return;
 	/* a missing or unreadable vote has a more precise message */
 	if (!vote_load(log_dir, &term, &voted_for, error, sizeof(error)))
-		elog_fatal("%s", error);
+		elog_fatal_errno(errno, "%s", error);
 	if (rc == EBADMSG)
 		elog_fatal_hint(NULL, DAMAGE_HINT,
 						"vote file \"%s/vote\" is damaged: it is not authentic",
 						log_dir);
-	elog_fatal("could not verify vote file \"%s/vote\": %s", log_dir,
-			   strerror(rc));
+	elog_fatal_errno(rc, "could not verify vote file \"%s/vote\": %m", log_dir);
 }
 
 /* Is the claviger.auto.conf that this process has parsed authentic? */
@@ -137,9 +136,7 @@ filecheck_spool(const char *data_dir)
 	if (rc == 0)
 		rc = file_sync_dir(dir);
 	if (rc != 0)
-		elog_fatal_hint(NULL, elog_errno_hint(rc),
-						"could not verify the files in \"%s\": %s", dir,
-						strerror(rc));
+		elog_fatal_errno(rc, "could not verify the files in \"%s\": %m", dir);
 }
 
 /*
@@ -164,7 +161,7 @@ filecheck_read_rescue(const char *data_dir, Buf *request)
 	if (is_valid || rc == ENOENT)
 		return is_valid;
 	if ((rc = datadir_remove(data_dir, RESCUE_FILE)) != 0)
-		elog_fatal("could not remove \"%s\": %s", path, strerror(rc));
+		elog_fatal_errno(rc, "could not remove \"%s\": %m", path);
 	elog_write(LOG_LEVEL_WARNING,
 			   "It is forged, or older than the last start or key rotation.",
 			   "If root still needs a new password, run clav_ctl rescue again.",
@@ -181,8 +178,8 @@ filecheck_write_rescue(const char *data_dir, Bytes request)
 
 	envelope_encrypt(&keyring_current()->key, RESCUE_CONTEXT, request, &file);
 	if ((rc = file_replace(data_dir, RESCUE_FILE, buf_bytes(&file))) != 0)
-		elog_fatal("could not write \"%s/" RESCUE_FILE "\": %s", data_dir,
-				   strerror(rc));
+		elog_fatal_errno(rc, "could not write \"%s/" RESCUE_FILE "\": %m",
+						 data_dir);
 	buf_free(&file);
 }
 

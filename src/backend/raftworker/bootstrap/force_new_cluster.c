@@ -48,9 +48,8 @@ bootstrap_force_new_cluster(const char *data_dir)
 	int rc = datadir_touch(data_dir, FORCE_FILE);
 
 	if (rc != 0)
-		elog_fatal_hint(NULL, elog_errno_hint(rc),
-						"could not create \"%s/%s\": %s", data_dir, FORCE_FILE,
-						strerror(rc));
+		elog_fatal_errno(rc, "could not create \"%s/%s\": %m", data_dir,
+						 FORCE_FILE);
 	elog_write(
 		LOG_LEVEL_WARNING, NULL,
 		"Remove the setting before the next start, or any members that have joined by then will also be removed.",
@@ -75,8 +74,8 @@ force_if_requested(const LogOptions *options, const PersistMeta *meta)
 		is_alone(store_draft(), meta->member_id))
 	{
 		if ((errno = datadir_remove(guc_data_dir, FORCE_FILE)) != 0)
-			elog_fatal("could not remove \"%s/%s\": %s", guc_data_dir,
-					   FORCE_FILE, strerror(errno));
+			elog_fatal("could not remove \"%s/%s\": %m", guc_data_dir,
+					   FORCE_FILE);
 		return;
 	}
 	persist_start_thread();
@@ -88,7 +87,7 @@ force_if_requested(const LogOptions *options, const PersistMeta *meta)
 	become_sole_voter(store_draft(), meta->member_id);
 	submit();
 	if ((errno = persist_stop()) != 0)
-		elog_fatal("could not store the new cluster: %s", strerror(errno));
+		elog_fatal("could not store the new cluster: %m");
 	(void) INJECTION_POINT("force-tables-written");
 	worker_start_over();
 }
@@ -104,7 +103,7 @@ read_log(const LogOptions *options, const PersistMeta *meta, ApplyState *apply)
 	uint64_t last_index;
 
 	if (log == NULL)
-		elog_fatal("%s", error);
+		elog_fatal_errno(errno, "%s", error);
 	last_index = log_last_index(log);
 	log_close(log);
 	return last_index;

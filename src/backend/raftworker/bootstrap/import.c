@@ -170,9 +170,7 @@ import_check_writable(const char *data_dir)
 
 	datadir_path(path, data_dir, ETCD_DIR);
 	if (etcddir_exists(data_dir) && !file_may_write(path, false))
-		elog_fatal_hint(NULL, elog_errno_hint(errno),
-						"could not write to directory \"%s\": %s", path,
-						strerror(errno));
+		elog_fatal("could not write to directory \"%s\": %m", path);
 }
 
 /*
@@ -205,8 +203,8 @@ import_update_times(const char *data_dir)
 {
 	if (compare_times(data_dir) == FILES_COPIED &&
 		(errno = write_times(data_dir)) != 0)
-		elog_warning("could not write \"%s/" SUPERSEDED_PATH "\": %s", data_dir,
-					 strerror(errno));
+		elog_warning("could not write \"%s/" SUPERSEDED_PATH "\": %m",
+					 data_dir);
 }
 
 /*

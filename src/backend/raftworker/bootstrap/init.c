@@ -243,8 +243,7 @@ initialise_from_etcd(const char *data_dir, MemContext *mcx)
 	make_initial_state(data_dir, &cluster);
 	write_file(data_dir, IMPORTED_FILE, "this data began as that of etcd\n");
 	if ((errno = import_write_stamp(data_dir)) != 0)
-		elog_fatal("could not record the import in \"%s\": %s", data_dir,
-				   strerror(errno));
+		elog_fatal("could not record the import in \"%s\": %m", data_dir);
 	end_data_dir(data_dir, PROGRESS_FILE, cluster.state.format);
 	import_report(&import);
 	snapfile_close(import.file);
@@ -303,8 +302,7 @@ end_data_dir(const char *data_dir, const char *progress_file, uint32_t format)
 	write_marker(data_dir, format);
 	(void) INJECTION_POINT("init-after-marker");
 	if ((errno = datadir_remove(data_dir, progress_file)) != 0)
-		elog_fatal("could not remove \"%s/%s\": %s", data_dir, progress_file,
-				   strerror(errno));
+		elog_fatal("could not remove \"%s/%s\": %m", data_dir, progress_file);
 }
 
 static void
@@ -318,8 +316,7 @@ write_marker(const char *data_dir, uint32_t format)
 	write_file(data_dir, MARKER_NEW_FILE, text);
 	(void) INJECTION_POINT("init-before-rename");
 	if ((errno = datadir_rename(data_dir, MARKER_NEW_FILE, MARKER_FILE)) != 0)
-		elog_fatal("could not create \"%s/%s\": %s", data_dir, MARKER_FILE,
-				   strerror(errno));
+		elog_fatal("could not create \"%s/%s\": %m", data_dir, MARKER_FILE);
 }
 
 static void
@@ -328,7 +325,7 @@ write_file(const char *dir, const char *name, const char *text)
 	int rc = datadir_write(dir, name, text);
 
 	if (rc != 0)
-		elog_fatal("could not write \"%s/%s\": %s", dir, name, strerror(rc));
+		elog_fatal_errno(rc, "could not write \"%s/%s\": %m", dir, name);
 }
 
 static void
@@ -340,12 +337,10 @@ make_empty_dir(const char *data_dir, const char *name)
 	if (mkdir(path, 0700) == 0)
 		return;
 	if (errno != EEXIST)
-		elog_fatal("could not create directory \"%s\": %s", path,
-				   strerror(errno));
+		elog_fatal("could not create directory \"%s\": %m", path);
 	/* an interrupted initialisation made it */
 	if ((errno = datadir_clear(path, NULL)) != 0)
-		elog_fatal("could not clear directory \"%s\": %s", path,
-				   strerror(errno));
+		elog_fatal("could not clear directory \"%s\": %m", path);
 }
 
 /* Tables, log and vote of a new cluster. */
@@ -498,10 +493,10 @@ make_log(const char *data_dir, uint64_t cluster_id)
 
 	datadir_path(path, data_dir, "log");
 	if (!log_create(&options, BOOTSTRAP_FIRST_INDEX + 1, error, sizeof(error)))
-		elog_fatal("%s", error);
+		elog_fatal_errno(errno, "%s", error);
 	(void) INJECTION_POINT("init-log-made");
 	rc = vote_create(path, FIRST_TERM, 0);
 	if (rc != 0)
-		elog_fatal("could not create the vote file in \"%s\": %s", path,
-				   strerror(rc));
+		elog_fatal_errno(rc, "could not create the vote file in \"%s\": %m",
+						 path);
 }

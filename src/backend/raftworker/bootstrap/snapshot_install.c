@@ -161,7 +161,7 @@ raise_term(const char *log_dir, uint64_t term)
 	uint64_t voted_for;
 
 	if (!vote_load(log_dir, &stored, &voted_for, error, sizeof(error)))
-		elog_fatal("%s", error);
+		elog_fatal_errno(errno, "%s", error);
 	step(stored < term ? vote_store(log_dir, term, 0) : 0, log_dir);
 }
 
@@ -176,7 +176,7 @@ log_continues(const LogOptions *options, const PersistMeta *meta)
 	bool continues;
 
 	if (log == NULL)
-		elog_fatal("%s", error);
+		elog_fatal_errno(errno, "%s", error);
 	continues = last.term == meta->applied_term ||
 				log_first_index(log) > meta->applied_index;
 	log_close(log);
@@ -211,7 +211,7 @@ renew_log(const LogOptions *options, uint64_t first_index)
 
 	step(datadir_clear(options->dir, "vote"), options->dir);
 	if (!log_create(options, first_index, error, sizeof(error)))
-		elog_fatal("%s", error);
+		elog_fatal_errno(errno, "%s", error);
 	step(0, options->dir);
 }
 
@@ -235,8 +235,7 @@ step(int rc, const char *dir)
 	if (rc == 0)
 		rc = INJECTION_POINT("swap-step");
 	if (rc != 0)
-		elog_fatal_hint("The next start will resume the installation.",
-						elog_errno_hint(rc),
-						"could not install the fetched snapshot in \"%s\": %s",
-						dir, strerror(rc));
+		elog_fatal_hint_errno(
+			rc, "The next start will resume the installation.", NULL,
+			"could not install the fetched snapshot in \"%s\": %m", dir);
 }

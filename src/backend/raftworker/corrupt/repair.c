@@ -99,11 +99,10 @@ repair_mark(const Round *round)
 	if ((rc = write_mark(round)) == 0)
 		return;
 	/* without the mark, the next worker would serve this state again */
-	elog_write(
-		LOG_LEVEL_ERROR,
+	elog_write_errno(
+		rc, LOG_LEVEL_ERROR,
 		"This member differs from the majority, so the server is stopping.",
-		elog_errno_hint(rc), "could not write file \"%s\": %s", mark_path,
-		strerror(rc));
+		NULL, "could not write file \"%s\": %m", mark_path);
 	if (getppid() == postmaster)
 		(void) kill(postmaster, SIGINT);
 }
@@ -134,8 +133,8 @@ write_mark(const Round *round)
 	}
 	fd = open(mark_path, O_WRONLY | O_SYNC | O_CLOEXEC);
 	if (fd < 0 || write(fd, ids.data, ids.len) < 0)
-		elog_warning("could not record the majority in file \"%s\": %s",
-					 mark_path, strerror(errno));
+		elog_warning("could not record the majority in file \"%s\": %m",
+					 mark_path);
 	if (fd >= 0)
 		close(fd);
 	buf_free(&ids);
@@ -150,8 +149,7 @@ read_mark(void)
 	Mark mark = {0};
 
 	if (file == NULL)
-		elog_fatal("could not open file \"%s\": %s", mark_path,
-				   strerror(errno));
+		elog_fatal("could not open file \"%s\": %m", mark_path);
 	while (mark.nsources < lengthof(mark.sources) &&
 		   fscanf(file, "%16" SCNx64 " ", &mark.sources[mark.nsources]) == 1)
 		mark.nsources++;

@@ -268,11 +268,10 @@ measure_volume(const char *dir, uint64_t recovery_bytes, uint64_t backlog_bytes)
 		volume.error != reported_error)
 	{
 		reported_error = volume.error;
-		elog_write(LOG_LEVEL_WARNING,
-				   "Without it, the member stops when the volume is full.",
-				   elog_errno_hint(volume.error),
-				   "could not allocate \"%s/" RESERVE_NAME "\": %s", dir,
-				   strerror(volume.error));
+		elog_write_errno(
+			volume.error, LOG_LEVEL_WARNING,
+			"Without it, the member stops when the volume is full.", NULL,
+			"could not allocate \"%s/" RESERVE_NAME "\": %m", dir);
 	}
 	return (DiskSpace) {
 		.dir = dir,

@@ -149,8 +149,8 @@ compute(Bytes text, MemberPolicyDigest *digest)
 			continue;
 		if (was_complete)
 			elog_warning(
-				"could not read \"%.*s\" to compare it with the other members: %s",
-				(int) input.path.len, input.path.data, strerror(errno));
+				"could not read \"%.*s\" to compare it with the other members: %m",
+				(int) input.path.len, input.path.data);
 		is_complete = false;
 	}
 	was_complete = is_complete;

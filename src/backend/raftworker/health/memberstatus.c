@@ -230,8 +230,9 @@ memberstatus_may_serve(void)
 	}
 	/* if the file stays, the next start only compares again */
 	if ((rc = datadir_remove(guc_data_dir, NEW_MEMBER_FILE)) != 0)
-		elog_warning("could not remove \"%s/" NEW_MEMBER_FILE "\": %s",
-					 guc_data_dir, strerror(rc));
+		elog_write_errno(rc, LOG_LEVEL_WARNING, NULL, NULL,
+						 "could not remove \"%s/" NEW_MEMBER_FILE "\": %m",
+						 guc_data_dir);
 	own.is_new = false;
 	next_send_ms = next_look_ms = 0;
 	return true;

@@ -26,7 +26,7 @@ handover_open(void)
 {
 	wake_fd = eventfd(0, EFD_CLOEXEC | EFD_NONBLOCK);
 	if (wake_fd < 0)
-		elog_fatal("could not create an event descriptor: %s", strerror(errno));
+		elog_fatal("could not create an event descriptor: %m");
 	return wake_fd;
 }
 

@@ -119,7 +119,7 @@ links_init(uint64_t cluster_id, uint64_t own_id, const PeerOps *ops)
 	me.wake_fd = handover_open();
 	me.timer_fd = timerfd_create(CLOCK_MONOTONIC, TFD_CLOEXEC | TFD_NONBLOCK);
 	if (me.timer_fd < 0)
-		elog_fatal("could not create a timer: %s", strerror(errno));
+		elog_fatal("could not create a timer: %m");
 	waitset_watch(me.waitset, me.wake_fd, EPOLLIN);
 	waitset_watch(me.waitset, me.timer_fd, EPOLLIN);
 	me.silence_ms =
@@ -572,7 +572,7 @@ set_timer(void)
 	if (is_needed != me.is_ticking &&
 		timerfd_settime(me.timer_fd, 0, &(struct itimerspec) {period, period},
 						NULL) != 0)
-		elog_fatal("could not set a timer: %s", strerror(errno));
+		elog_fatal("could not set a timer: %m");
 	me.is_ticking = is_needed;
 }
 

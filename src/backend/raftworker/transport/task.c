@@ -48,7 +48,7 @@ task_init(void)
 		close(stop_fd);
 	stop_fd = eventfd(0, EFD_CLOEXEC);
 	if (stop_fd < 0)
-		elog_fatal("could not create an event descriptor: %s", strerror(errno));
+		elog_fatal("could not create an event descriptor: %m");
 }
 
 void

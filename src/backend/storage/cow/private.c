@@ -38,7 +38,7 @@ store_create_private(void)
 	{
 		bytes /= 2;
 		if ((errno != ENOMEM && errno != EFBIG) || bytes == 0)
-			elog_fatal("could not reserve memory: %s", strerror(errno));
+			elog_fatal("could not reserve memory: %m");
 	}
 	store_attach_writer();
 	store_set_pin_words(get_pin_word, 1);

@@ -894,8 +894,8 @@ table_map(size_t bytes)
 
 	if (table == MAP_FAILED)
 		elog_fatal("out of memory: cannot map %zu bytes for the page table "
-				   "of the store: %s",
-				   bytes, strerror(errno));
+				   "of the store: %m",
+				   bytes);
 	return table;
 }
 

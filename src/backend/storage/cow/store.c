@@ -184,7 +184,7 @@ store_attach_writer(void)
 	if (mmap(store_header, reserved_bytes, PROT_READ | PROT_WRITE,
 			 MAP_SHARED | MAP_FIXED | MAP_NORESERVE, writer_fd,
 			 0) == MAP_FAILED)
-		elog_fatal("could not map the store for writing: %s", strerror(errno));
+		elog_fatal("could not map the store for writing: %m");
 	store_close_writer_fd();
 	advise_mapping();
 	Assert(store_header->magic == STORE_MAGIC && slab == NULL);
@@ -278,8 +278,8 @@ store_alloc(size_t size)
 	while (unlikely((p = store_try_alloc(size)) == NULL))
 	{
 		if (waiter == NULL || !waiter())
-			elog_fatal_hint(
-				NULL,
+			elog_fatal_hint_errno(
+				ENOMEM, NULL,
 				"Give the server more memory, and raise shared_memory_size or ulimit -v and -f.",
 				"out of memory in the store: cannot allocate %zu bytes, %zu of %zu bytes are in use",
 				size, store_bytes_used(), reserved_bytes);
@@ -495,8 +495,7 @@ commit_extent(void *arg, size_t offset, bool is_fresh)
 		return true;
 	}
 	if (!commit_has_failed)
-		elog_error("could not allocate memory for the store: %s",
-				   strerror(errno));
+		elog_error("could not allocate memory for the store: %m");
 	commit_has_failed = true;
 	return false;
 }
@@ -523,8 +522,7 @@ back_pages(void *arg, size_t offset, size_t bytes, bool is_backed)
 				MADV_REMOVE) == 0)
 		return true;
 	elog_warning(
-		"could not release store memory: %s; it will be kept for reuse from now on",
-		strerror(errno));
+		"could not release store memory: %m; it will be kept for reuse from now on");
 	release_is_supported = false;
 	return false;
 }
@@ -655,8 +653,7 @@ populate_main(void *arg)
 				elog_write(LOG_LEVEL_WARNING, NULL,
 						   "Lower quota_backend_bytes, or give the machine or "
 						   "its cgroup more memory.",
-						   "cannot preallocate memory for the store: %s",
-						   strerror(errno));
+						   "cannot preallocate memory for the store: %m");
 			failed = true;
 		}
 		atomic_store_explicit(&populate.failed, failed, memory_order_relaxed);

@@ -190,7 +190,7 @@ static void
 watch_forks(void)
 {
 	if (pthread_atfork(NULL, NULL, drop_nonces) != 0)
-		elog_fatal("out of memory");
+		elog_fatal_errno(ENOMEM, "out of memory");
 }
 
 /* Runs in a forked child, where only the forking thread's supply survives. */

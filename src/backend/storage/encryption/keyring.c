@@ -271,7 +271,7 @@ keyring_store_refresh(void)
 		add_key(&key);
 	secret_wipe(&key, sizeof(key));
 	if (n < 0)
-		elog_fatal("could not read the key store: %s", strerror(errno));
+		elog_fatal("could not read the key store: %m");
 }
 
 /* ---- static ---- */

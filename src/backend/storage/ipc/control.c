@@ -863,5 +863,5 @@ protect(void *at, size_t bytes, int protection)
 {
 	Assert((uintptr_t) at % page_size() == 0);
 	if (mprotect(at, page_align(bytes), protection) != 0)
-		elog_fatal("could not protect shared memory: %s", strerror(errno));
+		elog_fatal("could not protect shared memory: %m");
 }

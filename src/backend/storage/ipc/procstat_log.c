@@ -23,7 +23,7 @@
 
 static _Atomic uint32_t postmaster_lines;
 
-static void keep(LogLevel level, int64_t at_ms, const char *process,
+static void keep(LogLevel level, int errnum, int64_t at_ms, const char *process,
 				 const char *message);
 static uint32_t next_index(void);
 
@@ -56,7 +56,8 @@ procstat_log_next(uint32_t *position, ProcStatLogLine *line)
 
 /* Any thread may call this; two threads write to different records. */
 static void
-keep(LogLevel level, int64_t at_ms, const char *process, const char *message)
+keep(LogLevel level, int errnum, int64_t at_ms, const char *process,
+	 const char *message)
 {
 	ProcStatLogLine line = {
 		.at_ms = at_ms, .pid = getpid(), .level = (int32_t) level};

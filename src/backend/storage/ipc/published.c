@@ -141,8 +141,7 @@ published_shmem_init(void *memory, const ControlSizes *sizes)
 		(writable = mmap(NULL, bytes, PROT_READ | PROT_WRITE, MAP_SHARED, fd,
 						 0)) == MAP_FAILED ||
 		madvise(writable, bytes, MADV_DONTFORK) != 0)
-		elog_fatal("could not create shared memory for the settings: %s",
-				   strerror(errno));
+		elog_fatal("could not create shared memory for the settings: %m");
 	/* if this fails, core dumps are larger */
 	(void) madvise(shared, bytes, MADV_DONTDUMP);
 	(void) madvise(writable, bytes, MADV_DONTDUMP);

@@ -203,7 +203,7 @@ int
 workmem_create_fd(void)
 {
 	if ((notify_fd = eventfd(0, EFD_CLOEXEC | EFD_NONBLOCK)) < 0)
-		elog_fatal("could not create an event descriptor: %s", strerror(errno));
+		elog_fatal("could not create an event descriptor: %m");
 	return notify_fd;
 }
 

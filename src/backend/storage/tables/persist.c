@@ -874,8 +874,9 @@ checkpoint(void)
 	if (persist.failure == TABLES_DAMAGED)
 		report_damage(tables_error(persist.tables));
 	else if (persist.failure != 0)
-		elog_warning("stopping without a checkpoint: %s",
-					 tables_error(persist.tables));
+		elog_write_errno(persist.failure, LOG_LEVEL_WARNING, NULL, NULL,
+						 "stopping without a checkpoint: %s",
+						 tables_error(persist.tables));
 	else if (persist.options.on_durable != NULL)
 		persist.options.on_durable(persist.options.arg,
 								   persist.meta.applied_index,
@@ -894,10 +895,9 @@ wait_for_space(int error)
 	bool may_wait;
 
 	if (!persist.has_warned)
-		elog_write(LOG_LEVEL_WARNING, "The raft log has all changes.",
-				   elog_errno_hint(error),
-				   "waiting to write the tables in \"%s\": %s",
-				   persist.options.dir, strerror(error));
+		elog_write_errno(
+			error, LOG_LEVEL_WARNING, "The raft log has all changes.", NULL,
+			"waiting to write the tables in \"%s\": %m", persist.options.dir);
 	persist.has_warned = true;
 	pthread_mutex_lock(&persist.lock);
 	may_wait = !persist.is_full && !persist.is_stopping;
@@ -931,6 +931,6 @@ static void
 check(int rc)
 {
 	if (unlikely(rc != 0) && rc != TABLES_DAMAGED && !persist.gives_up_for_stop)
-		elog_panic("%s", tables_error(persist.tables));
+		elog_panic_errno(rc, "%s", tables_error(persist.tables));
 	persist.failure = rc;
 }

@@ -118,7 +118,7 @@ smalltable_change(SmallTable *table, Bytes key, const Bytes *value)
 		memcpy(change->bytes + key.len, value->data, value_len);
 
 	if ((slot = tsearch(change, &table->changes, compare_changes)) == NULL)
-		elog_fatal("out of memory");
+		elog_fatal_errno(ENOMEM, "out of memory");
 	if (*slot != change)
 	{
 		table->change_bytes -= memory_of(*slot);

@@ -60,8 +60,7 @@ tabledir_sweep(TableDir *dir, uint64_t *kept_ids, size_t nkept)
 	Assert(dir->rc == 0);
 	if (stream == NULL)
 	{
-		elog_warning("could not read directory \"%s\": %s", dir->path,
-					 strerror(errno));
+		elog_warning("could not read directory \"%s\": %m", dir->path);
 		return 0;
 	}
 	qsort(kept_ids, nkept, sizeof(*kept_ids), compare_ids);
@@ -79,7 +78,7 @@ tabledir_sweep(TableDir *dir, uint64_t *kept_ids, size_t nkept)
 		}
 		snprintf(path, sizeof(path), "%s/%s", dir->path, entry->d_name);
 		if (unlink(path) != 0)
-			elog_warning("could not remove \"%s\": %s", path, strerror(errno));
+			elog_warning("could not remove \"%s\": %m", path);
 		(void) INJECTION_POINT("tables-file-removed");
 		tabledir_note_progress(dir);
 	}

@@ -41,7 +41,8 @@ void
 tables_require(const Tables *tables, int rc)
 {
 	if (rc != 0)
-		elog_fatal_hint(NULL, tables_hint(tables), "%s", tables_error(tables));
+		elog_fatal_hint_errno(rc, NULL, tables_hint(tables), "%s",
+							  tables_error(tables));
 }
 
 /* Call fn for each record, and return their number. */

@@ -23,6 +23,7 @@
 #include "utils/elog.h"
 
 /* this layer and below */
+#include "errnohint.h"
 #include "logline.h"
 #include "logpipe.h"
 
@@ -65,8 +66,9 @@ static int nheld;
 
 static ElogObserver observer;
 
-static void log_event(const char *caller, LogLevel level, const char *detail,
-					  const char *hint, const char *fmt, va_list args);
+static void log_event(const char *caller, int errnum, LogLevel level,
+					  const char *detail, const char *hint, const char *fmt,
+					  va_list args);
 static void write_event(const LogEvent *event);
 static bool wait_writable(LogOutput *output);
 static bool wants_json(const LogOutput *output);
@@ -301,8 +303,8 @@ elog_copy_lines(int pipe_end)
 }
 
 void
-elog_write_at(const char *caller, LogLevel level, const char *detail,
-			  const char *hint, const char *fmt, ...)
+elog_write_at(const char *caller, int errnum, LogLevel level,
+			  const char *detail, const char *hint, const char *fmt, ...)
 {
 	va_list args;
 
@@ -310,30 +312,30 @@ elog_write_at(const char *caller, LogLevel level, const char *detail,
 	if (level < min_level && !is_holding)
 		return;
 	va_start(args, fmt);
-	log_event(caller, level, detail, hint, fmt, args);
+	log_event(caller, errnum, level, detail, hint, fmt, args);
 	va_end(args);
 }
 
 void
-elog_fatal_at(const char *caller, const char *detail, const char *hint,
-			  const char *fmt, ...)
+elog_fatal_at(const char *caller, int errnum, const char *detail,
+			  const char *hint, const char *fmt, ...)
 {
 	va_list args;
 
 	va_start(args, fmt);
-	log_event(caller, LOG_LEVEL_FATAL, detail, hint, fmt, args);
+	log_event(caller, errnum, LOG_LEVEL_FATAL, detail, hint, fmt, args);
 	va_end(args);
 	elog_release();
 	_exit(ELOG_EXIT_FATAL);
 }
 
 void
-elog_panic_at(const char *caller, const char *fmt, ...)
+elog_panic_at(const char *caller, int errnum, const char *fmt, ...)
 {
 	va_list args;
 
 	va_start(args, fmt);
-	log_event(caller, LOG_LEVEL_PANIC, NULL, NULL, fmt, args);
+	log_event(caller, errnum, LOG_LEVEL_PANIC, NULL, NULL, fmt, args);
 	va_end(args);
 	_exit(ELOG_EXIT_PANIC);
 }
@@ -349,7 +351,7 @@ elog_set_observer(ElogObserver fn)
  * log before it looks at errno.
  */
 static void
-log_event(const char *caller, LogLevel level, const char *detail,
+log_event(const char *caller, int errnum, LogLevel level, const char *detail,
 		  const char *hint, const char *fmt, va_list args)
 {
 	char message[LOGLINE_MESSAGE_BYTES];
@@ -365,15 +367,19 @@ log_event(const char *caller, LogLevel level, const char *detail,
 	int saved_errno = errno;
 
 	clock_gettime(CLOCK_REALTIME, &event.time);
+	if (errnum == ELOG_IMPLICIT && strstr(fmt, "%m") != NULL)
+		errnum = saved_errno;
+	errno = errnum; /* for %m */
 	vsnprintf(message, sizeof(message), fmt, args);
 	if (hint == NULL && level >= LOG_LEVEL_WARNING)
-		event.hint = elog_errno_hint(elog_message_errno(message));
+		event.hint = errnum == ELOG_IMPLICIT ? errnohint_for_text(message) :
+											   elog_errno_hint(errnum);
 	if (is_holding)
 		hold_event(&event);
 	else
 		write_event(&event);
 	if (observer != NULL)
-		observer(level,
+		observer(level, errnum == ELOG_IMPLICIT ? 0 : errnum,
 				 (int64_t) event.time.tv_sec * 1000 +
 					 event.time.tv_nsec / 1000000,
 				 process_name, message);

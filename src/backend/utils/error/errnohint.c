@@ -10,6 +10,9 @@
 /* lib and utils */
 #include "utils/elog.h"
 
+/* this layer and below */
+#include "errnohint.h"
+
 /* the errors that have a hint */
 static const int known[] = {
 	ENOSPC, EDQUOT, EROFS, EACCES, EPERM, EMFILE,
@@ -17,10 +20,12 @@ static const int known[] = {
 };
 
 /*
- * Log messages end with strerror(), so the number can be found from the text.
+ * The hint for a message that ends with a text of strerror(), or NULL.  Errors
+ * from modules, other servers and error buffers (lib/errtext.h) have no number.
+ * This is only a guess, so it yields advice and must never decide anything.
  */
-int
-elog_message_errno(const char *message)
+const char *
+errnohint_for_text(const char *message)
 {
 	size_t len = strlen(message);
 
@@ -30,9 +35,9 @@ elog_message_errno(const char *message)
 		size_t n = strlen(text);
 
 		if (len >= n && strcmp(message + len - n, text) == 0)
-			return known[i];
+			return elog_errno_hint(known[i]);
 	}
-	return 0;
+	return NULL;
 }
 
 const char *

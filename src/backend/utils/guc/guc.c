@@ -194,7 +194,7 @@ guc_reload(GucTrial take_files, char *text, size_t size)
 	 * mistake
 	 */
 	if (!elog_reopen() && getpid() == loader_pid)
-		elog_error("could not reopen the log files: %s", strerror(errno));
+		elog_error("could not reopen the log files: %m");
 	guc_draft_init(&draft, text, size);
 	draft.is_reload = true;
 	ok = draft_fill(&draft, saved_argc, saved_argv, &command) &&

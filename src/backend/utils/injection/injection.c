@@ -134,7 +134,7 @@ read_environment(void)
 		return;
 	copy = strdup(list);
 	if (copy == NULL)
-		elog_fatal("out of memory");
+		elog_fatal_errno(ENOMEM, "out of memory");
 	for (char *item = strtok_r(copy, ",", &save); item != NULL;
 		 item = strtok_r(NULL, ",", &save))
 	{

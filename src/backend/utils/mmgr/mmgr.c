@@ -243,7 +243,8 @@ xmalloc(size_t size)
 	mmgr_charge(size);
 	p = malloc(size == 0 ? 1 : size);
 	if (unlikely(p == NULL))
-		elog_fatal("out of memory: cannot allocate %zu bytes", size);
+		elog_fatal_errno(ENOMEM, "out of memory: cannot allocate %zu bytes",
+						 size);
 	return p;
 }
 
@@ -256,8 +257,9 @@ xcalloc(size_t n, size_t size)
 	mmgr_charge(n * size);
 	p = calloc(n == 0 ? 1 : n, size == 0 ? 1 : size);
 	if (unlikely(p == NULL))
-		elog_fatal("out of memory: cannot allocate %zu times %zu bytes", n,
-				   size);
+		elog_fatal_errno(ENOMEM,
+						 "out of memory: cannot allocate %zu times %zu bytes",
+						 n, size);
 	return p;
 }
 
@@ -269,7 +271,8 @@ xrealloc(void *old, size_t size)
 	mmgr_charge(size);
 	p = realloc(old, size == 0 ? 1 : size);
 	if (unlikely(p == NULL))
-		elog_fatal("out of memory: cannot allocate %zu bytes", size);
+		elog_fatal_errno(ENOMEM, "out of memory: cannot allocate %zu bytes",
+						 size);
 	return p;
 }
 

@@ -53,7 +53,7 @@ confine_process(const Confinement *confinement)
 	}
 	if (possible.broker_policy != NULL &&
 		(channel = broker_start(&possible)) < 0)
-		elog_fatal("could not start the file broker: %s", strerror(errno));
+		elog_fatal("could not start the file broker: %m");
 	inherited_close(grants_path, confinement);
 	if (landlock_abi() < 0)
 		is_complete = warn_of_missing(
@@ -62,15 +62,13 @@ confine_process(const Confinement *confinement)
 				"This process can read and write all files that its user can access." :
 				"This process can read all files that its user can access.");
 	else if (!landlock_enforce(&possible))
-		elog_fatal("could not restrict the file access of this process: %s",
-				   strerror(errno));
+		elog_fatal("could not restrict the file access of this process: %m");
 	if (!syscallfilter_is_available())
 		return warn_of_missing("seccomp",
 							   "This process can make any system call.");
 	if ((listener = syscallfilter_install(&possible)) < 0 ||
 		(channel >= 0 && !broker_hand_over(channel, listener)))
-		elog_fatal("could not restrict the system calls of this process: %s",
-				   strerror(errno));
+		elog_fatal("could not restrict the system calls of this process: %m");
 	return is_complete;
 }
 
@@ -115,7 +113,7 @@ warn_of_missing(const char *feature, const char *consequence)
 	elog_write(LOG_LEVEL_WARNING, consequence,
 			   "Enable it in the kernel, and allow its system calls in the "
 			   "container or service.",
-			   "the sandbox is incomplete, because %s is not available: %s",
-			   feature, strerror(errno));
+			   "the sandbox is incomplete, because %s is not available: %m",
+			   feature);
 	return false;
 }

@@ -136,6 +136,6 @@ release(int fd)
 	}
 	if ((null = open("/dev/null", O_RDONLY | O_CLOEXEC)) < 0 ||
 		dup2(null, fd) < 0)
-		elog_fatal("could not open \"/dev/null\": %s", strerror(errno));
+		elog_fatal("could not open \"/dev/null\": %m");
 	close(null);
 }

@@ -64,7 +64,7 @@ pathlist_add(PathList *list, const char *fmt, ...)
 
 	va_start(args, fmt);
 	if (vasprintf(&path, fmt, args) < 0)
-		elog_fatal("out of memory");
+		elog_fatal_errno(ENOMEM, "out of memory");
 	va_end(args);
 	array_reserve(NULL, list->paths, list->cap, list->n + 2);
 	list->paths[list->n++] = path;
