@@ -19,6 +19,7 @@ sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), '..'
 import faults
 from faults import claviger
 import console
+import privileges
 import tablefiles
 from cluster import Cluster, call
 from inspecting import ARGS, add_segment, entries, finish, flip, flip_entry, launch, run, segment_path
@@ -214,6 +215,39 @@ def check_failures():
     expect('clav_check reports a member that has diverged', FLAWED, 'diverged')
 
 
+def traced(*options):
+    """Run clav_check under strace.  Returns the exit status and the trace."""
+    trace, temp = SERVER.dir + '/trace', SERVER.dir + '/traced'
+    os.mkdir(temp)
+    status = subprocess.run(['strace', '-f', '-y', '-o', trace, *options, claviger.BINDIR + '/clav_check', '-D', DATA, '-T', temp],
+                            env={**claviger.SANITIZER_ENV, **os.environ, 'LSAN_OPTIONS': 'detect_leaks=0'},
+                            capture_output=True).returncode
+    shutil.rmtree(temp)
+    with open(trace) as file:
+        return status, file.read()
+
+
+def check_io_errors():
+    """Fail each call that reads or syncs the copy's marker, manifest, log or vote."""
+    if not privileges.may_trace(TAP, 'injecting I/O errors'):
+        return
+    restore('new')
+    counts = collections.Counter()
+    statuses = {}
+    calls = re.findall(r'(?m)^(\d+) +(\w+)\((.*)', traced('--trace=chdir,openat,read,pread64,getdents64,fsync,fdatasync')[1])
+    parent = calls[0][0]
+    for pid, name, rest in calls:
+        counts[pid, name] += 1
+        # strace counts in each process, so a low number would already stop the parent
+        if counts[pid, name] <= counts[parent, name]:
+            continue
+        if counts[pid, 'chdir'] and 'O_CREAT' not in rest and re.search(r'/copy/(claviger.version|tables/manifest|log)', rest):
+            injection = '--inject=%s:error=EIO:when=%d' % (name, counts[pid, name])
+            statuses[injection, rest] = traced('--trace=' + name, injection)[0]
+    TAP.ok(len(statuses) > 10 and set(statuses.values()) == {UNKNOWN}, 'after an I/O error, clav_check gives no result',
+           (len(statuses), {call: status for call, status in statuses.items() if status != UNKNOWN}))
+
+
 def check_spool():
     restore('new')
     os.mkdir(SERVER.dir + '/archive')
@@ -330,6 +364,7 @@ def main():
     make_states()
     check_damage()
     check_failures()
+    check_io_errors()
     check_spool()
     check_other_user()
     check_cluster()

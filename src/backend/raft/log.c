@@ -578,11 +578,12 @@ list_dir(RaftLog *log, char *error, size_t error_size)
 {
 	DIR *dir = opendir(log->dir);
 	struct dirent *e;
+	int rc;
 
 	if (dir == NULL)
 		return fail_to_load(log, errno, "open log directory", log->dir, error,
 							error_size);
-	while ((e = readdir(dir)) != NULL)
+	for (errno = 0; (e = readdir(dir)) != NULL; errno = 0)
 	{
 		char path[PATH_BYTES];
 		uint64_t number;
@@ -606,7 +607,12 @@ list_dir(RaftLog *log, char *error, size_t error_size)
 				 strcmp(e->d_name, "spare.tmp") == 0)
 			unlink(path);
 	}
+	rc = errno;
 	closedir(dir);
+	/* an incomplete list might lack the newest segments */
+	if (rc != 0)
+		return fail_to_load(log, rc, "read log directory", log->dir, error,
+							error_size);
 	if (log->nsegments == 0)
 	{
 		snprintf(error, error_size,
