@@ -10,6 +10,9 @@
  *
  * If CLOCKJUMP_BOOTTIME is set, CLOCK_BOOTTIME moves too, as it does while a
  * machine is suspended.  The modules in contrib use it for their timers.
+ *
+ * If CLOCKJUMP_MONOTONIC is set, so does CLOCK_MONOTONIC.  A test can then stop
+ * a server and take the time off its clocks, as in a paused virtual machine.
  */
 #define _GNU_SOURCE
 
@@ -27,6 +30,7 @@
 
 static const _Atomic int64_t *control;
 static bool moves_boottime;
+static bool moves_monotonic;
 static int (*real_clock_gettime)(clockid_t, struct timespec *);
 
 static void __attribute__((constructor))
@@ -50,6 +54,7 @@ start(void)
 	if (memory == MAP_FAILED)
 		abort();
 	moves_boottime = getenv("CLOCKJUMP_BOOTTIME") != NULL;
+	moves_monotonic = getenv("CLOCKJUMP_MONOTONIC") != NULL;
 	control = memory;
 }
 
@@ -64,7 +69,9 @@ clock_gettime(clockid_t clock, struct timespec *now)
 	rc = real_clock_gettime(clock, now);
 	if (rc == 0 && control != NULL &&
 		(clock == CLOCK_REALTIME || clock == CLOCK_REALTIME_COARSE ||
-		 (clock == CLOCK_BOOTTIME && moves_boottime)))
+		 (clock == CLOCK_BOOTTIME && moves_boottime) ||
+		 ((clock == CLOCK_MONOTONIC || clock == CLOCK_MONOTONIC_COARSE) &&
+		  moves_monotonic)))
 		now->tv_sec += (time_t) atomic_load(control);
 	return rc;
 }

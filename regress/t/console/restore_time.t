@@ -25,10 +25,11 @@ KEYS = ['/k/%d' % n for n in range(4)]
 REFUSED = '55000: the recorded times do not divide'
 
 
-def start(size):
-    members = archiving.archiving(size, ['--archive-timeout=20ms'], kind=clusterauth.Member)
+def start(size, *args, **env):
+    members = archiving.archiving(size, ['--archive-timeout=20ms', *args], kind=clusterauth.Member)
     for member in members:
         member.set_clock(0)
+        member.env.update(env)
     members.start()
     return members
 
@@ -228,6 +229,24 @@ def test_paused_follower(members):
     TAP.equal(judge(members[1], moment), 'exact', 'the leader replaces the time of a write that reaches it seconds late')
 
 
+def test_paused_leader():
+    """All clocks of the leader stand still, but not for so long that it would lose its office or its streams."""
+    members = start(2, '--election-timeout=2000', CLOCKJUMP_BOOTTIME='1', CLOCKJUMP_MONOTONIC='1')
+    leader = members.leader()
+    wait_confirmed(leader)
+    revision = write(leader)
+    leader.pause()
+    let_pass(3.05)
+    at = now()
+    leader.set_clock(-3)
+    leader.resume()
+    leader.call('KV/Range', key=b'/k/0')
+    write(leader)
+    TAP.is_empty({judge(member, (at, revision)) for member in members} - {'exact', 'refused'},
+                 'a write after the pause of a leader is not dated back into the pause')
+    members.kill9()
+
+
 def test_two_voters():
     """Neither clock is a majority, so the times are unconfirmed while the clocks differ."""
     members = start(2)
@@ -265,6 +284,7 @@ if TAP.requires(not claviger.SANITIZER, 'faketime does not work with a sanitizer
 test_concurrent(MEMBERS)
 test_paused_follower(MEMBERS)
 MEMBERS.kill9()
+test_paused_leader()
 test_two_voters()
 test_wrong_at_start(-8 * HOUR).stop()
 test_offer()

@@ -21,7 +21,7 @@ typedef struct PeerProbe
 	bool is_reply;
 	/* CLOCK_MONOTONIC of the member that probes; the reply repeats it */
 	int64_t sent_us;
-	/* CLOCK_REALTIME of the member that replies; 0 in the request */
+	/* CLOCK_REALTIME of the sender */
 	int64_t realtime_ms;
 } PeerProbe;
 

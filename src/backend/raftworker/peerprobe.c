@@ -34,7 +34,9 @@
  * other member drops its reply if its own stream is not open yet.
  */
 #define REPEAT_MS 100
-#define SAMPLE_VALID_MS (5 * PROBE_INTERVAL_MS)
+/* a sample is recent until so many further probes have had no reply */
+#define SAMPLE_VALID_PROBES 5
+#define SAMPLE_VALID_MS (SAMPLE_VALID_PROBES * PROBE_INTERVAL_MS)
 /* between two warnings about a member whose clock keeps jumping */
 #define WARNING_INTERVAL_MS 60000
 /* a member that starts waits so long for a majority of the clocks to agree */
@@ -58,7 +60,8 @@ static int64_t next_probe_ms; /* 0: a stream is new */
 static int64_t next_bounds_ms;
 static int64_t last_origin_ms; /* clock_origin_ms() at the last bounds */
 
-static void send_probe(uint64_t to, const PeerProbe *probe);
+static void send_probe(uint64_t to, PeerProbe probe);
+static void check_sample(ProbedPeer *peer, int64_t reached_ms);
 static void take_reply(ProbedPeer *peer, const PeerProbe *reply);
 static bool get_offset(const ProbedPeer *peer, ClockOffset *offset);
 static void publish_offset(const ProbedPeer *peer);
@@ -103,7 +106,7 @@ peerprobe_work(void)
 			continue;
 		publish_offset(peer);
 		peer->nunanswered++;
-		send_probe(id, &(PeerProbe) {.sent_us = clock_monotonic_us()});
+		send_probe(id, (PeerProbe) {.sent_us = clock_monotonic_us()});
 	}
 }
 
@@ -125,10 +128,11 @@ peerprobe_take_frame(uint64_t from, Bytes frame)
 		return false;
 	if (!probe.is_reply)
 	{
+		if (peer != NULL)
+			check_sample(peer, probe.realtime_ms);
 		probe.is_reply = true;
-		probe.realtime_ms = clock_system_ms();
 		if (peer_state(from) == PEER_CONNECTED)
-			send_probe(from, &probe);
+			send_probe(from, probe);
 	}
 	else if (peer != NULL)
 		take_reply(peer, &probe);
@@ -149,13 +153,33 @@ peerprobe_may_serve(void)
 
 /* Queue a probe or a reply.  The next probe makes up for one that is lost. */
 static void
-send_probe(uint64_t to, const PeerProbe *probe)
+send_probe(uint64_t to, PeerProbe probe)
 {
 	static Buf frame;
 
 	frame.len = 0;
-	clocksample_encode_probe(probe, &frame);
+	probe.realtime_ms = clock_system_ms();
+	clocksample_encode_probe(&probe, &frame);
 	(void) peer_send(to, PEER_FRAME_PROBE, buf_bytes(&frame));
+}
+
+/*
+ * Take a new sample if the member's clock has reached a time that the old one
+ * rules out.  Either that clock was set, or all clocks of this machine were
+ * paused, and then only the probes that have queued up meanwhile can show it.
+ */
+static void
+check_sample(ProbedPeer *peer, int64_t reached_ms)
+{
+	ClockRange origin;
+	bool is_recent;
+
+	if (!read_clock(peer->id, &origin, &is_recent) || !is_recent ||
+		reached_ms <= origin.latest_ms + clock_ms(CLOCK_BOOTTIME))
+		return;
+	peer->nunanswered = SAMPLE_VALID_PROBES + 1;
+	next_probe_ms = 0;
+	publish_bounds();
 }
 
 /* Record the round trip and the reading of the member's clock. */
@@ -339,7 +363,7 @@ read_clock(uint64_t id, ClockRange *origin, bool *is_recent)
 	*origin = (ClockRange) {offset.offset_ms - offset.error_ms,
 							offset.offset_ms + offset.error_ms};
 	/* not by age, so that a stall of this process withdraws no bound */
-	*is_recent = peer->nunanswered <= SAMPLE_VALID_MS / PROBE_INTERVAL_MS;
+	*is_recent = peer->nunanswered <= SAMPLE_VALID_PROBES;
 	return true;
 }
 
