@@ -15,7 +15,7 @@ import archiving
 import claviger
 import cluster
 import clusterauth
-from restoring import refusal
+from restoring import refusal, stopped
 
 TAP = archiving.Tap()
 SEED = int(os.environ.get('SEED', 1))
@@ -172,6 +172,24 @@ def test_offer():
     member.stop()
 
 
+def test_compacted_meanwhile():
+    """The search takes several steps, and a compaction overtakes it after the first."""
+    member = start(1, CLAVIGER_INJECT='undo-time-step@2=stop')[0]
+    outcomes = []
+    for beyond in 0, 1:
+        member.call('KV/Txn', success=[{'request_put': {'key': b'/other/%d' % i}} for i in range(100)])
+        at, revision = write_moment(member)
+        write(member)
+        session = member.console()
+        session.send("EXPLAIN RESTORE PREFIX '/k/' TO TIME '%s'" % at)
+        with stopped(session.pid):
+            member.call('KV/Compact', revision=revision + beyond, physical=True)
+        outcomes.append(str(refusal(session.rows)) if beyond else session.rows() == plan(member, 'REVISION %d' % revision))
+    TAP.equal(outcomes, [True, '72000: the history has no revision for this time'],
+              'a compaction during the search fails it only if it removes the target')
+    member.stop()
+
+
 def check_exact(members, base, writes, name):
     moments = moments_between(writes)
     TAP.equal({judge(member, moment) for member in members for moment in moments}, {'exact'}, name + ': RESTORE TO TIME is exact')
@@ -288,4 +306,5 @@ test_paused_leader()
 test_two_voters()
 test_wrong_at_start(-8 * HOUR).stop()
 test_offer()
+test_compacted_meanwhile()
 TAP.done()

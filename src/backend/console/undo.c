@@ -12,6 +12,8 @@
  * only one batch in memory.  If a guard fails, that batch is collected again.
  * The changed key is then skipped, so a key causes at most one retry.
  *
+ * With TO TIME, PHASE_TIME comes first and finds the revision (undotime.c).
+ *
  * See doc/design/undo.md.
  */
 #include "server.h"
@@ -40,6 +42,7 @@
 
 typedef enum UndoPhase
 {
+	PHASE_TIME,
 	PHASE_CHECK,
 	PHASE_LIST,
 	PHASE_WRITE,
@@ -62,7 +65,7 @@ struct Undo
 	bool is_dry_run;
 	UndoPhase phase;
 	UndoScan scan;
-	int64_t shown_rev; /* the choice for TO TIME; otherwise 0 */
+	UndoTime time; /* zeros without TO TIME */
 	UndoPosition position;
 	MemContext *step_mcx; /* reset by each step */
 	Report row;			  /* in step_mcx */
@@ -84,8 +87,9 @@ struct Undo
 	Buf skipped[MAX_NAMED_KEYS]; /* warnings, with a zero byte */
 };
 
-static bool choose_revisions(const Statement *s, const StoreVersion *v,
-							 UndoScan *scan, ConsoleError *error);
+static bool choose_revisions(Undo *undo, const StoreVersion *v,
+							 ConsoleError *error);
+static UndoStep search_time(Undo *undo);
 static size_t max_batch_bytes(const Identity *writer, MemContext *mcx);
 static UndoStep fail_scan(Undo *undo, ErrCode code);
 static void set_failure(Undo *undo, ErrCode code);
@@ -117,13 +121,13 @@ undo_begin(const UndoCaller *caller, ConsoleError *error)
 {
 	const Statement *s = caller->statement;
 	Undo *undo = mcx_alloc(caller->mcx, sizeof(*undo));
-	const StoreVersion *v;
 	bool is_good;
 
 	Assert(sql_restores_keys(s));
 	*undo = (Undo) {
 		.caller = *caller,
 		.is_dry_run = s->is_explained,
+		.phase = s->target_time != NULL ? PHASE_TIME : PHASE_CHECK,
 		.scan.reader = caller->identity,
 		.scan.keys = s->kind == STATEMENT_RESTORE ? &s->keys : NULL,
 		.scan.max_bytes = max_batch_bytes(caller->identity, caller->mcx),
@@ -134,10 +138,7 @@ undo_begin(const UndoCaller *caller, ConsoleError *error)
 	};
 	for (size_t i = 0; i < MAX_NAMED_KEYS; i++)
 		buf_init(&undo->skipped[i], caller->mcx);
-	v = store_pin();
-	is_good = choose_revisions(s, v, &undo->scan, error);
-	if (is_good && s->target_time != NULL)
-		undo->shown_rev = undotime_shown_revision(&undo->scan, v);
+	is_good = choose_revisions(undo, store_pin(), error);
 	store_unpin();
 	return is_good ? undo : NULL;
 }
@@ -156,6 +157,8 @@ undo_step(Undo *undo, const RowSink *rows, ConsoleError *error)
 		*error = undo->failure;
 		return UNDO_FAILED;
 	}
+	if (undo->phase == PHASE_TIME)
+		return search_time(undo);
 	if (undo->phase == PHASE_END)
 		return UNDO_DONE;
 	mcx_reset(undo->step_mcx);
@@ -201,7 +204,7 @@ undo_explain_failure(const Undo *undo, ConsoleError *error)
 	const char *done = "No key was changed.";
 
 	Assert(!undo->is_waiting);
-	if (undo->is_dry_run)
+	if (undo->is_dry_run || undo->phase == PHASE_TIME)
 		return;
 	if (undo->written_rev != 0)
 		done = mcx_printf(
@@ -232,16 +235,23 @@ undo_explain_failure(const Undo *undo, ConsoleError *error)
 
 /* ---- the beginning ---- */
 
-/* Set the two revisions of the scan.  False with the error set. */
+/*
+ * Set the two revisions of the scan, or begin the search for its target.  False
+ * with the error set.
+ */
 static bool
-choose_revisions(const Statement *s, const StoreVersion *v, UndoScan *scan,
-				 ConsoleError *error)
+choose_revisions(Undo *undo, const StoreVersion *v, ConsoleError *error)
 {
-	int64_t revision = s->target_revision;
+	const Statement *s = undo->caller.statement;
+	const int64_t revision = s->target_revision;
+	UndoScan *scan = &undo->scan;
 
-	if (s->target_time != NULL &&
-		!undotime_find(s->target_time, scan, v, &revision, error))
-		return false;
+	scan->target_rev = revision;
+	scan->last_rev = s->has_revision && s->number < v->kv_revision ?
+						 s->number :
+						 v->kv_revision;
+	if (s->target_time != NULL)
+		return undotime_begin(&undo->time, s->target_time, v, error);
 	if (revision < 1 || revision > v->kv_revision)
 		return console_fail(error, err_info(ERR_FUTURE_REV)->sqlstate,
 							"revision %" PRId64 " does not exist", revision);
@@ -249,13 +259,22 @@ choose_revisions(const Statement *s, const StoreVersion *v, UndoScan *scan,
 	{
 		scan->target_rev = revision - 1;
 		scan->last_rev = revision;
-		return true;
 	}
-	scan->target_rev = revision;
-	scan->last_rev = s->has_revision && s->number < v->kv_revision ?
-						 s->number :
-						 v->kv_revision;
 	return true;
+}
+
+/* One step of PHASE_TIME. */
+static UndoStep
+search_time(Undo *undo)
+{
+	(void) INJECTION_POINT("undo-time-step");
+	if (!undotime_step(&undo->time, &undo->scan) &&
+		undotime_end(&undo->time, &undo->failure))
+	{
+		undo->scan.target_rev = undo->time.revision;
+		undo->phase = PHASE_CHECK;
+	}
+	return UNDO_CONTINUE;
 }
 
 /* The room for changes in a log entry, which also contains the identity. */
@@ -524,11 +543,11 @@ count_batch(Undo *undo)
 static UndoStep
 end_check(Undo *undo, const RowSink *rows)
 {
-	if (undo->shown_rev != 0)
+	if (undo->time.shown_rev != 0)
 		rows->warn(rows->arg,
 				   mcx_printf(undo->step_mcx,
 							  "the time corresponds to revision %" PRId64,
-							  undo->shown_rev));
+							  undo->time.shown_rev));
 	if (undo->lacks_write)
 		rows->warn(
 			rows->arg,

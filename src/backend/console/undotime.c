@@ -15,7 +15,6 @@
 #include "utils/clock.h"
 
 /* this layer and below */
-#include "common/timesearch.h"
 #include "common/timetext.h"
 #include "state/mvcc/author.h"
 #include "state/mvcc/vlog.h"
@@ -23,44 +22,54 @@
 
 /* a client's clock may be so far ahead */
 #define CLOCK_SLACK_MS 5000
+/* other clients of the backend may get their turn after so many versions */
+#define STEP_VERSIONS 64
 
 static bool read_target(const char *text, int64_t now_ms, int64_t *time_ms,
 						ConsoleError *error);
-static bool refuse(const UndoScan *scan, const StoreVersion *v, int64_t time_ms,
-				   ConsoleError *error);
-static void describe_change(const KvVersion *kv, const char *side,
-							ConsoleError *error);
+static void skip_compacted(UndoTime *t, const StoreVersion *v);
+static void take_version(UndoTime *t, const UndoScan *scan,
+						 const StoreVersion *v, const KvVersion *kv);
+static void describe_offer(UndoOffer offer, const char *side,
+						   ConsoleError *error);
 
 /*
- * Set *revision to the revision that was current at `time`, a text as for
- * timetext_read().  Only the reader and the keys of the scan need to be set.
- * False with the error set.
+ * Begin to search the history up to v for the revision that was current at
+ * `time`, a text as for timetext_read().  False with the error set.
  */
 bool
-undotime_find(const char *time, const UndoScan *scan, const StoreVersion *v,
-			  int64_t *revision, ConsoleError *error)
+undotime_begin(UndoTime *t, const char *time, const StoreVersion *v,
+			   ConsoleError *error)
 {
-	const int64_t now_ms = attribution_now_ms();
-	TimeSearch search = {0};
-	const KvVersion *last = NULL;
-	bool is_covered = false;
+	*t = (UndoTime) {.end = v->log.end};
+	skip_compacted(t, v);
+	return read_target(time, attribution_now_ms(), &t->search.target_ms, error);
+}
 
-	Assert(scan->keys != NULL);
-	if (!read_target(time, now_ms, &search.target_ms, error))
-		return false;
-	for (uint64_t at = vlog_seek(&v->log, v->compacted_revision);
-		 at < v->log.end; at++)
-	{
-		const KvVersion *kv = vlog_get(&v->log, at);
+/*
+ * Examine a few versions, and return whether any are left.  Only the reader and
+ * the keys of the scan need to be set.
+ */
+bool
+undotime_step(UndoTime *t, const UndoScan *scan)
+{
+	const StoreVersion *v = store_pin();
 
-		if (timesearch_add(&search, kv->time_ms,
-						   author_get(kv).is_time_unconfirmed))
-			last = kv;
-		is_covered |=
-			kv->time_ms != 0 && (kv == last || kv->time_ms <= search.target_ms);
-	}
+	Assert(scan->keys != NULL && t->end <= v->log.end);
+	if (t->at < v->log.first)
+		skip_compacted(t, v);
+	for (int i = 0; i < STEP_VERSIONS && t->at < t->end; i++)
+		take_version(t, scan, v, vlog_get(&v->log, t->at++));
+	store_unpin();
+	return t->at < t->end;
+}
+
+/* After the last step: are the results usable?  False with the error set. */
+bool
+undotime_end(UndoTime *t, ConsoleError *error)
+{
 	/* a mistyped year must not select the empty store */
-	if (!is_covered)
+	if (!t->is_covered)
 	{
 		(void) console_fail(error, err_info(ERR_COMPACTED)->sqlstate,
 							"the history has no revision for this time");
@@ -70,33 +79,20 @@ undotime_find(const char *time, const UndoScan *scan, const StoreVersion *v,
 		return false;
 	}
 	/* the present contradicts a time in the future, as the next write would */
-	if (search.first_after_ms != 0)
-		(void) timesearch_add(&search, now_ms, !clock_is_confirmed());
-	if (last == NULL || !timesearch_divides(&search))
-		return refuse(scan, v, search.target_ms, error);
-	*revision = last->mod_revision;
-	return true;
-}
-
-/*
- * The revision to show for scan->target_rev: the newest up to it that changed a
- * key which the user may read, or else the oldest that exists.  Both give the
- * same restore, because that requires READ on all of its keys.
- */
-int64_t
-undotime_shown_revision(const UndoScan *scan, const StoreVersion *v)
-{
-	const uint64_t first = vlog_seek(&v->log, v->compacted_revision);
-
-	for (uint64_t at = vlog_seek(&v->log, scan->target_rev + 1); at > first;
-		 at--)
-	{
-		const KvVersion *kv = vlog_get(&v->log, at - 1);
-
-		if (undoscan_may_read(scan, v, kvversion_key(kv)))
-			return kv->mod_revision;
-	}
-	return v->compacted_revision > 1 ? v->compacted_revision : 1;
+	if (t->search.first_after_ms != 0)
+		(void) timesearch_add(&t->search, attribution_now_ms(),
+							  !clock_is_confirmed());
+	if (timesearch_divides(&t->search))
+		return true;
+	(void) console_fail(
+		error, "55000",
+		"the recorded times do not divide the history at this time");
+	describe_offer(t->before, "last change to these keys before", error);
+	describe_offer(t->after, "first change to these keys after", error);
+	strcpy(
+		error->hint,
+		"Find the last good revision in the table history, and restore with TO REVISION.");
+	return false;
 }
 
 /* Parse and check the text after TO TIME.  False with the error set. */
@@ -124,53 +120,58 @@ read_target(const char *text, int64_t now_ms, int64_t *time_ms,
 	return false;
 }
 
-/*
- * Fail because of the times, and offer the two changes that they seem to
- * place around time_ms.  Those times need not ascend, so this reads the history
- * from its end.  Returns false.
- */
-static bool
-refuse(const UndoScan *scan, const StoreVersion *v, int64_t time_ms,
-	   ConsoleError *error)
+/* Start over at the oldest revision, since a gap could hide the right one. */
+static void
+skip_compacted(UndoTime *t, const StoreVersion *v)
 {
-	const uint64_t first = vlog_seek(&v->log, v->compacted_revision);
-	const KvVersion *before = NULL;
-	const KvVersion *after = NULL;
+	*t = (UndoTime) {
+		.shown_rev = v->compacted_revision > 1 ? v->compacted_revision : 1,
+		.search.target_ms = t->search.target_ms,
+		.at = vlog_seek(&v->log, v->compacted_revision),
+		.end = t->end,
+	};
+}
 
-	for (uint64_t at = v->log.end; at > first && before == NULL; at--)
+/* Pass a version to the search, and remember it if a message may name it. */
+static void
+take_version(UndoTime *t, const UndoScan *scan, const StoreVersion *v,
+			 const KvVersion *kv)
+{
+	const Bytes key = kvversion_key(kv);
+	const UndoOffer offer = {kv->mod_revision, kv->time_ms};
+	const bool seems_before = kv->time_ms <= t->search.target_ms;
+	const bool is_before = timesearch_add(&t->search, kv->time_ms,
+										  author_get(kv).is_time_unconfirmed);
+
+	t->is_covered |= kv->time_ms != 0 && (is_before || seems_before);
+	if (is_before)
+		t->revision = kv->mod_revision;
+	if (!undoscan_may_read(scan, v, key))
+		return;
+	if (is_before)
+		t->shown_rev = kv->mod_revision;
+	if (!keyrange_contains(scan->keys, key))
+		return;
+	if (seems_before)
 	{
-		const KvVersion *kv = vlog_get(&v->log, at - 1);
-
-		if (!keyrange_contains(scan->keys, kvversion_key(kv)) ||
-			!undoscan_may_read(scan, v, kvversion_key(kv)))
-			continue;
-		if (kv->time_ms <= time_ms)
-			before = kv;
-		else
-			after = kv;
+		t->before = offer;
+		t->after = (UndoOffer) {0};
 	}
-	(void) console_fail(
-		error, "55000",
-		"the recorded times do not divide the history at this time");
-	describe_change(before, "last change to these keys before", error);
-	describe_change(after, "first change to these keys after", error);
-	strcpy(
-		error->hint,
-		"Find the last good revision in the table history, and restore with TO REVISION.");
-	return false;
+	else if (t->after.revision == 0)
+		t->after = offer;
 }
 
 /* Add a sentence about a change to the detail, unless it has no time. */
 static void
-describe_change(const KvVersion *kv, const char *side, ConsoleError *error)
+describe_offer(UndoOffer offer, const char *side, ConsoleError *error)
 {
 	const size_t len = strlen(error->detail);
 	char time[TIMETEXT_BYTES];
 
-	if (kv == NULL || kv->time_ms == 0)
+	if (offer.time_ms == 0)
 		return;
-	timetext_write(kv->time_ms, time);
+	timetext_write(offer.time_ms, time);
 	snprintf(error->detail + len, sizeof(error->detail) - len,
 			 "%sThe %s that time seems to be revision %" PRId64 " (%s).",
-			 len > 0 ? "  " : "", side, kv->mod_revision, time);
+			 len > 0 ? "  " : "", side, offer.revision, time);
 }
