@@ -43,7 +43,6 @@ static void on_unreachable(uint64_t id);
 static void on_call(PeerCall *call, uint64_t from);
 static bool take_message(uint64_t from, Bytes frame);
 static bool take_commands(EngineMessage *m);
-static bool correct_time(LogOp *op);
 
 /* Give the transport its callbacks. */
 void
@@ -176,8 +175,10 @@ take_message(uint64_t from, Bytes frame)
 }
 
 /*
- * Check the commands of a MESSAGE_FORWARD, and correct their times.  False if
- * one is malformed, because it would end every member at apply, for good.
+ * Check the commands of a MESSAGE_FORWARD, and give them the leader's time.
+ * The follower may have read only some clocks yet, or may have been paused.
+ * False if a command is malformed, because it would end every member at apply,
+ * for good.
  */
 static bool
 take_commands(EngineMessage *m)
@@ -195,30 +196,13 @@ take_commands(EngineMessage *m)
 			continue;
 		if (!logop_decode(commands[i], &op, scratch))
 			return false;
-		if (!correct_time(&op))
-			continue;
+		if (clock_is_confirmed())
+			logop_stamp(&op);
+		else
+			op.is_time_unconfirmed = op.time_ms != 0;
 		logop_encode(&op, &encoded);
 		commands[i] = buf_bytes(&encoded);
 	}
 	m->forward.commands = commands;
-	return true;
-}
-
-/*
- * Replace a follower's time unless it is confirmed and current.  The proposal
- * may have waited for a connection, or all clocks of the follower's machine may
- * have been paused.  Returns false if the operation can stay as it is.
- */
-static bool
-correct_time(LogOp *op)
-{
-	if (op->time_ms == 0 ||
-		(!op->is_time_unconfirmed &&
-		 llabs(op->time_ms - clock_realtime_ms()) <= CLOCK_TOLERANCE_MS))
-		return false;
-	if (clock_is_confirmed())
-		logop_stamp(op);
-	else
-		op->is_time_unconfirmed = true;
 	return true;
 }
