@@ -23,6 +23,15 @@
 
 #define MAX_ROWS 256
 
+/*
+ * The only kinds that a restore may lose.  They are not taken from statelist.h,
+ * so that a BACKUP_NEVER copied from a neighboring line fails the test.
+ */
+#define LOST_IN_RESTORE \
+	(STATE_BIT(STATE_MEMBERS) | STATE_BIT(STATE_REMOVED_MEMBERS) | \
+	 STATE_BIT(STATE_ALARMS) | STATE_BIT(STATE_TOKENS) | \
+	 STATE_BIT(STATE_TOKEN_CUTOFF) | STATE_BIT(STATE_ISSUER))
+
 /* a field of StoreVersion */
 typedef struct Field
 {
@@ -468,7 +477,7 @@ run(LogOp op)
 	check_digest();
 	restore_backup(&restored);
 	install_snapshot(&installed);
-	check_reload(&restored, statekind_with_backup(BACKUP_NEVER), "a restore");
+	check_reload(&restored, LOST_IN_RESTORE, "a restore");
 	check_reload(&installed, 0, "InstallSnapshot");
 	check_reload(&disk, 0, "a restart");
 	/* the loader skips unknown rows of "meta" */
