@@ -166,8 +166,18 @@ run_workload(void)
 							.max_learners = 1,
 							.peer_urls = B("http://b:2380")}});
 	run((LogOp) {.kind = LOGOP_ALARM, .alarm = {true, 1, ALARM_NO_SPACE}});
+	/* an administrator's alarm replaces the automatic one, under another key */
+	root.credential.is_known = false;
+	run((LogOp) {.kind = LOGOP_ALARM,
+				 .identity = root,
+				 .alarm = {true, 1, ALARM_NO_SPACE}});
+	run((LogOp) {.kind = LOGOP_USER_ALTER,
+				 .user = {B("external"), .action = USER_SET_ATTRIBUTE,
+						  .attribute = {AUTHATTR_NO_LOGIN, true}}});
 
-	run((LogOp) {.kind = LOGOP_ALARM, .alarm = {false, 1, ALARM_NO_SPACE}});
+	run((LogOp) {.kind = LOGOP_ALARM,
+				 .identity = root,
+				 .alarm = {false, 1, ALARM_NO_SPACE}});
 	run((LogOp) {.kind = LOGOP_MEMBER_REMOVE, .change.id = 2});
 	run((LogOp) {.kind = LOGOP_LEASE_REVOKE, .lease.id = 7});
 	run((LogOp) {.kind = LOGOP_PREFIX_LIMIT, .limit = {B("k"), -1}});
@@ -415,6 +425,33 @@ check_truncated(SnapRecord record)
 		(void) check_like_loader(&record);
 }
 
+/* Try a record with one byte of key or value replaced, and a valid checksum. */
+static void
+check_forged(const SnapRecord *record, size_t position, uint8_t byte)
+{
+	Buf key = {0};
+	Buf value = {0};
+	StateKind kind;
+
+	buf_append(&key, record->key.data, record->key.len);
+	buf_append(&value, record->value.data, record->value.len);
+	if (position < key.len)
+		key.data[position] = byte;
+	else
+		value.data[position - key.len] = byte;
+	if (authrecord_open(record->key, record->value, &(Cursor) {0}))
+	{
+		value.len -= sizeof(uint32_t);
+		authrecord_close(&value, 0, buf_bytes(&key));
+	}
+	kind = statekind_by_tag(state_kinds[record->kind].tag, buf_bytes(&key));
+	if (kind != STATE_KINDS)
+		(void) check_like_loader(
+			&(SnapRecord) {kind, buf_bytes(&key), buf_bytes(&value)});
+	buf_free(&key);
+	buf_free(&value);
+}
+
 /* Fill tables as the receiver of InstallSnapshot does. */
 static void
 install_snapshot(Tables *tables)
@@ -431,6 +468,11 @@ install_snapshot(Tables *tables)
 		assert_true(snapwire_get_record(&cur, &record));
 		assert_true(check_like_loader(&record));
 		check_truncated(record);
+		for (size_t i = 0; i < record.key.len + record.value.len; i++)
+		{
+			check_forged(&record, i, 0);
+			check_forged(&record, i, INT8_MAX);
+		}
 		(void) fill_record(tables, &record);
 	}
 }
