@@ -82,8 +82,7 @@ test_only_the_canonical_encoding_is_accepted(void **state)
 	}
 }
 
-/* A compromised backend cannot, for example, revive an old password's tokens.
- */
+/* Otherwise a compromised backend could revive an old password's tokens. */
 static void
 test_only_attributes_with_clauses_can_be_changed(void **state)
 {

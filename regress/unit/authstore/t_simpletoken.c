@@ -7,8 +7,8 @@
 /* this layer and below */
 #include "authstore/entry.h"
 #include "authstore/simpletoken.h"
-#include "state/snapshot/walk.h"
 #include "authstore/tokenvalid.h"
+#include "state/snapshot/walk.h"
 
 /* what the tests share */
 #include "unit_auth.h"

@@ -268,7 +268,7 @@ decode_row(Bytes key, Bytes data, PermHistoryRecord *record)
 		   code_record(&c, record) && cursor_left(&c.cur) == 0;
 }
 
-/* All kinds have the same fields, except for the last one. */
+/* All kinds have the same fields, and CHANGE_ATTRIBUTE has one more. */
 static bool
 code_record(Codec *c, PermHistoryRecord *record)
 {

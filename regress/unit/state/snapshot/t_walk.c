@@ -20,8 +20,8 @@
 #include "state/lease/lease.h"
 #include "state/mvcc/mvcc.h"
 #include "state/snapshot/revwalk.h"
-#include "state/snapshot/statekind.h"
 #include "state/snapshot/snaplist.h"
+#include "state/snapshot/statekind.h"
 #include "state/snapshot/walk.h"
 
 #define B(s) BYTES_LITERAL(s)
