@@ -86,6 +86,10 @@ if TAP.requires(os.geteuid() == 0, 'files of another user need root'):
         see(os.path.relpath(path, server.data) + ' of another user', start(server), 'check the owner')
         os.chown(path, user, user)
     TAP.ok('ready to serve' in start(server), 'the server starts once the file owners are corrected')
+    server.args += ['--archive-directory=' + os.path.join(server.dir, 'archive')]
+    start(server)
+    os.chown(os.path.join(server.data, 'archive/timeline'), 0, 0)
+    see('archive/timeline of another user', start(server), 'check the owner')
 
 # ---- a disk that is full, and one that is read-only ----
 disk = os.path.join(server.dir, 'disk')

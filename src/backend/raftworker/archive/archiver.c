@@ -129,6 +129,9 @@ load_state(void)
 	rc = archive_read_state(path, &state);
 	if (rc == ENOENT)
 		return false;
+	/* a problem of the machine is no reason to give up the timeline */
+	if (elog_errno_hint(rc) != NULL)
+		elog_fatal_errno(rc, "could not read \"%s\": %m", path);
 	if (rc != 0)
 		elog_fatal_hint(NULL, SPOOL_STATE_HINT, "could not read \"%s\": %s",
 						path, rc == EBADMSG ? "it is damaged" : strerror(rc));
