@@ -104,6 +104,9 @@ test_psql(void **state)
 		"WHERE a.attrelid = '20003' AND a.attnum > 0 AND NOT a.attisdropped ORDER BY a.attnum LIMIT 3",
 		"name|text|t roles|text[]|t is_admin|boolean|t");
 	assert_response(
+		"SELECT is_nullable FROM information_schema.columns WHERE table_name = 'modules' AND column_name = 'line'",
+		"YES");
+	assert_response(
 		"SELECT rolname FROM pg_catalog.pg_roles WHERE rolname LIKE 'al%'",
 		"alice");
 	assert_response(

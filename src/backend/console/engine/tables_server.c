@@ -343,8 +343,8 @@ find_module(RowScan *scan, uint32_t i, ModuleInfo *module)
 #define MODULES_COLUMNS(COLUMN) \
 	COLUMN(name, PG_TEXT, NOT_NULL, "The module.") \
 	COLUMN(options, PG_TEXT, NOT_NULL, "Its options.") \
-	COLUMN(line, PG_INT4, NOT_NULL, \
-		   "Line of its HBA rule; null: it is in the setting modules.") \
+	COLUMN(line, PG_INT4, NULLABLE, \
+		   "Line of its HBA rule; NULL: it is in the setting modules.") \
 	COLUMN(sandbox, PG_TEXT, NOT_NULL, \
 		   "on, with what the module may use; or off, with the reason.")
 ROW_DEFINE(ModulesRow, modules_columns, MODULES_COLUMNS);
