@@ -69,6 +69,8 @@ static const uint32_t total_columns[TRAFFIC_COUNTERS] = {
 	[TRAFFIC_INVALID] = TOTAL(invalid),
 	[TRAFFIC_EVICTED] = TOTAL(evicted),
 };
+static_assert(lengthof(traffic_columns) == TOTAL(requests) + TRAFFIC_COUNTERS,
+			  "each counter has a column");
 
 static RowStep traffic_row(RowScan *scan, void *out);
 static RowValue row_rate(float rate);
