@@ -55,7 +55,7 @@ export function show(parameters, signal) {
 			'The most recent denied requests that you are allowed to see, on all members.', el('span.live', 'Live'), list.filter),
 		el('section.card', panel({load, render: data => render(list, data), signal, everyMs: POLL_MS}),
 			el('p.small', 'Only the last ten denials of each connection are kept. ',
-				'The total of a user counts all denied API calls since each member started.'),
+				'A user’s total covers all keys, but a member forgets it when it restarts or needs the room.'),
 			source(DENIALS_SQL)),
 	];
 }
