@@ -101,7 +101,7 @@ datakeys_enter_child(void)
 bool
 datakeys_has_request(void)
 {
-	return datadir_has(guc_data_dir, ROTATE_FILE);
+	return datadir_lookup(guc_data_dir, ROTATE_FILE) == 0;
 }
 
 /*

@@ -469,6 +469,8 @@ log_fit(RaftLog *log, uint64_t max_bytes)
 	return first > 0 ? lowest_first_index(log, first) : 0;
 }
 
+/* Does any segment have an encrypted header?  FATAL if they cannot be listed.
+ */
 bool
 log_is_encrypted(const char *dir)
 {
@@ -477,7 +479,9 @@ log_is_encrypted(const char *dir)
 	struct dirent *e;
 	Buf front = {0};
 
-	while (stream != NULL && !is_encrypted && (e = readdir(stream)) != NULL)
+	if (stream == NULL)
+		elog_fatal("could not open log directory \"%s\": %m", dir);
+	for (errno = 0; !is_encrypted && (e = readdir(stream)) != NULL; errno = 0)
 	{
 		char path[PATH_BYTES];
 		SegmentHeader header;
@@ -490,8 +494,9 @@ log_is_encrypted(const char *dir)
 			segment_header_decode(buf_bytes(&front), &header, &why) &&
 			header.is_encrypted;
 	}
-	if (stream != NULL)
-		closedir(stream);
+	if (errno != 0)
+		elog_fatal("could not read log directory \"%s\": %m", dir);
+	closedir(stream);
 	buf_free(&front);
 	return is_encrypted;
 }

@@ -52,6 +52,7 @@ static void spare_path(char *path, const char *dir, const char *name);
 static bool is_private_file(const struct stat *st);
 static int overwrite(const char *path, int flags, Bytes contents);
 static void check_makers(const char *data_dir);
+static struct dirent *next_entry(DIR *dir, const char *path);
 static void close_to_others(const char *data_dir);
 static bool is_expected(const char *name);
 static bool is_unknown(const char *name);
@@ -232,14 +233,32 @@ datadir_path(char *path, const char *dir, const char *name)
 		elog_fatal("the path of data directory \"%s\" is too long", dir);
 }
 
+/*
+ * Does the entry exist?  FATAL after an error of the disk or the kernel,
+ * because an overlooked marker could let a member use data that it must not
+ * use.  If the path is unusable, the caller's next access reports that more
+ * precisely.
+ */
 bool
 datadir_has(const char *dir, const char *name)
+{
+	const int rc = datadir_lookup(dir, name);
+
+	if (rc != 0 && rc != ENOENT && rc != ENOTDIR && rc != EACCES &&
+		rc != ELOOP && rc != ENAMETOOLONG)
+		elog_fatal_errno(rc, "could not access \"%s/%s\": %m", dir, name);
+	return rc == 0;
+}
+
+/* The same for callers that must survive any error.  Returns 0 or an errno. */
+int
+datadir_lookup(const char *dir, const char *name)
 {
 	char path[PATH_MAX];
 	struct stat st;
 
 	datadir_path(path, dir, name);
-	return lstat(path, &st) == 0;
+	return lstat(path, &st) == 0 ? 0 : errno;
 }
 
 /* This may run before the directory has been checked for planted links. */
@@ -279,7 +298,7 @@ datadir_find(const char *path, bool (*fits)(const char *name), char *name)
 		return false;
 	if (dir == NULL)
 		elog_fatal("could not open data directory \"%s\": %m", path);
-	while (!is_found && (e = readdir(dir)) != NULL)
+	while (!is_found && (e = next_entry(dir, path)) != NULL)
 	{
 		snprintf(name, NAME_MAX + 1, "%s", e->d_name);
 		is_found = fits(name);
@@ -413,17 +432,18 @@ datadir_clear(const char *path, const char *kept)
 {
 	DIR *dir = opendir(path);
 	struct dirent *e;
-	int rc = 0;
+	int rc;
 
 	if (dir == NULL)
 		return errno;
-	while (rc == 0 && (e = readdir(dir)) != NULL)
+	for (errno = 0; (e = readdir(dir)) != NULL; errno = 0)
 	{
 		if ((kept == NULL || strcmp(e->d_name, kept) != 0) &&
 			unlinkat(dirfd(dir), e->d_name, 0) != 0 &&
 			!datadir_ignores(e->d_name))
-			rc = errno;
+			break;
 	}
+	rc = errno;
 	closedir(dir);
 	return rc != 0 ? rc : file_sync_dir(path);
 }
@@ -561,7 +581,7 @@ check_makers(const char *data_dir)
 	/* the callers report a directory that is missing or cannot be read */
 	if (dir == NULL)
 		return;
-	while ((e = readdir(dir)) != NULL)
+	while ((e = next_entry(dir, data_dir)) != NULL)
 	{
 		if (!datadir_ignores(e->d_name) &&
 			filetrust_has_untrusted_owner(data_dir, e->d_name, &owner))
@@ -572,6 +592,18 @@ check_makers(const char *data_dir)
 				e->d_name, (unsigned) owner);
 	}
 	closedir(dir);
+}
+
+/* Like readdir(), but an error is FATAL, so NULL always means the end. */
+static struct dirent *
+next_entry(DIR *dir, const char *path)
+{
+	struct dirent *e;
+
+	errno = 0;
+	if ((e = readdir(dir)) == NULL && errno != 0)
+		elog_fatal("could not read data directory \"%s\": %m", path);
+	return e;
 }
 
 /* Give the subdirectories mode 0700 again, or warn. */

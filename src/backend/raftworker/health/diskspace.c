@@ -136,8 +136,8 @@ diskspace_measure(void)
 {
 	pthread_mutex_lock(&measure_lock);
 	measured_backlog = persist_backlog_bytes();
-	if (is_loaded && !datadir_has(guc_data_dir, PART_DIR) &&
-		!datadir_has(guc_data_dir, NEW_DIR))
+	if (is_loaded && datadir_lookup(guc_data_dir, PART_DIR) != 0 &&
+		datadir_lookup(guc_data_dir, NEW_DIR) != 0)
 		measure_volumes();
 	pthread_mutex_unlock(&measure_lock);
 }

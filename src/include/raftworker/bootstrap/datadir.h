@@ -64,7 +64,10 @@ extern void datadir_check_format(const char *data_dir);
 
 /* path has PATH_MAX bytes; FATAL if they are too few */
 extern void datadir_path(char *path, const char *dir, const char *name);
+/* Does the entry exist?  FATAL after an I/O error. */
 extern bool datadir_has(const char *dir, const char *name);
+/* 0 if the entry exists, or else an errno. */
+extern int datadir_lookup(const char *dir, const char *name);
 /* Does an entry of this name belong to the data, and not to the settings? */
 extern bool datadir_is_data(const char *name);
 
