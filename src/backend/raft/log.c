@@ -469,8 +469,7 @@ log_fit(RaftLog *log, uint64_t max_bytes)
 	return first > 0 ? lowest_first_index(log, first) : 0;
 }
 
-/* Does any segment have an encrypted header?  FATAL if they cannot be listed.
- */
+/* Is any segment encrypted?  FATAL if the segments cannot be listed. */
 bool
 log_is_encrypted(const char *dir)
 {

@@ -102,7 +102,7 @@ say_text(void)
 	elog_error("failed: %s", strerror(given_errnum));
 }
 
-/* Every form has the text and the hint, but a text never becomes a number. */
+/* Every form has the text, but a text never yields a number or a hint. */
 static void
 test_errno(void **state UNUSED)
 {
@@ -118,8 +118,9 @@ test_errno(void **state UNUSED)
 			const char *line = logged(forms[i]);
 
 			assert_non_null(strstr(line, strerror(given_errnum)));
-			assert_true(hint != NULL ? strstr(line, hint) != NULL :
-									   strstr(line, "HINT") == NULL);
+			assert_true(hint != NULL && forms[i] != say_text ?
+							strstr(line, hint) != NULL :
+							strstr(line, "HINT") == NULL);
 			assert_int_equal(observed_errnum,
 							 forms[i] == say_text ? 0 : given_errnum);
 		}

@@ -23,7 +23,6 @@
 #include "utils/elog.h"
 
 /* this layer and below */
-#include "errnohint.h"
 #include "logline.h"
 #include "logpipe.h"
 
@@ -367,19 +366,18 @@ log_event(const char *caller, int errnum, LogLevel level, const char *detail,
 	int saved_errno = errno;
 
 	clock_gettime(CLOCK_REALTIME, &event.time);
-	if (errnum == ELOG_IMPLICIT && strstr(fmt, "%m") != NULL)
-		errnum = saved_errno;
+	if (errnum == ELOG_IMPLICIT)
+		errnum = strstr(fmt, "%m") != NULL ? saved_errno : 0;
 	errno = errnum; /* for %m */
 	vsnprintf(message, sizeof(message), fmt, args);
 	if (hint == NULL && level >= LOG_LEVEL_WARNING)
-		event.hint = errnum == ELOG_IMPLICIT ? errnohint_for_text(message) :
-											   elog_errno_hint(errnum);
+		event.hint = elog_errno_hint(errnum);
 	if (is_holding)
 		hold_event(&event);
 	else
 		write_event(&event);
 	if (observer != NULL)
-		observer(level, errnum == ELOG_IMPLICIT ? 0 : errnum,
+		observer(level, errnum,
 				 (int64_t) event.time.tv_sec * 1000 +
 					 event.time.tv_nsec / 1000000,
 				 process_name, message);

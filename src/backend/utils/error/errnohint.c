@@ -10,36 +10,7 @@
 /* lib and utils */
 #include "utils/elog.h"
 
-/* this layer and below */
-#include "errnohint.h"
-
-/* the errors that have a hint */
-static const int known[] = {
-	ENOSPC, EDQUOT, EROFS, EACCES, EPERM, EMFILE,
-	ENFILE, ENOMEM, EIO,   EAGAIN, EFBIG,
-};
-
-/*
- * The hint for a message that ends with a text of strerror(), or NULL.  Errors
- * from modules, other servers and error buffers (lib/errtext.h) have no number.
- * This is only a guess, so it yields advice and must never decide anything.
- */
-const char *
-errnohint_for_text(const char *message)
-{
-	size_t len = strlen(message);
-
-	for (size_t i = 0; i < lengthof(known); i++)
-	{
-		const char *text = strerror(known[i]);
-		size_t n = strlen(text);
-
-		if (len >= n && strcmp(message + len - n, text) == 0)
-			return elog_errno_hint(known[i]);
-	}
-	return NULL;
-}
-
+/* The hint for an errno, or NULL if there is no general advice. */
 const char *
 elog_errno_hint(int errnum)
 {
