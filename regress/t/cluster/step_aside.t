@@ -7,6 +7,7 @@ import contextlib
 import json
 import os
 import re
+import signal
 import sys
 import urllib.error
 import urllib.request
@@ -14,6 +15,7 @@ import urllib.request
 sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), '..', '..', 'lib'))
 import claviger
 import grpc
+import reporters
 import volumes
 import watching
 from cluster import Cluster
@@ -118,6 +120,21 @@ def full_leader(members):
                  'no disk write has failed on a full volume')
 
 
+def unfit_successors(members):
+    """The followers still forward writes, and the leader raises no alarm because it can be spared."""
+    full = members.leader()
+    lessors = [claviger.auxiliary(member, 'lessor') for member in members.others(full)]
+    for pid in lessors:
+        os.kill(pid, signal.SIGSTOP)
+    members.wait(lambda: reporters.status(full).startswith('1 of 3'), 'the stalls')
+    filler = volumes.fill(full.data)
+    TAP.ok(claviger.wait_until(lambda: is_set_aside(full), 30), 'a full leader hands over even if every follower has a stalled process')
+    for pid in lessors:
+        os.kill(pid, signal.SIGCONT)
+    os.unlink(filler)
+    members.wait(lambda: all(reporters.status(member).startswith('3 of 3 voting members serve clients,') for member in members), 'all members')
+
+
 def small_member(members):
     small = members.leader()
     small.args += ['--memory-limit=128MiB']
@@ -162,6 +179,6 @@ with contextlib.ExitStack() as stack:
     for one in cluster:
         stack.enter_context(volumes.mounted(one, 300))
     cluster.start()
-    for case in (full_follower, full_leader, small_member, fragmented_member):
+    for case in (unfit_successors, full_follower, full_leader, small_member, fragmented_member):
         case(cluster)
 TAP.done()

@@ -181,7 +181,13 @@ note_majority(void)
 		elog_info("no longer sending clients to the other members");
 }
 
-/* A failed leadership transfer holds writes up, so attempts are rare. */
+/*
+ * A failed leadership transfer holds writes up, so attempts are rare.
+ *
+ * No alarm protects a leader that is stepping aside from the writes that the
+ * others forward, so it accepts any successor that can have clients.  That
+ * successor sets it aside, and therefore does not hand the leadership back.
+ */
 static void
 hand_over_if_needed(void)
 {
@@ -189,8 +195,11 @@ hand_over_if_needed(void)
 	const ConditionSet causes = raftstatus_conditions() & unfit;
 
 	if (causes == 0 || consensus->role != ENGINE_LEADER ||
-		clock_coarse_ms() < me.next_hand_over_ms ||
-		!confchange_hand_over(unfit))
+		clock_coarse_ms() < me.next_hand_over_ms)
+		return;
+	if (!confchange_hand_over(unfit) &&
+		((causes & CONDITION_STEPPING_ASIDE) == 0 ||
+		 !confchange_hand_over(conditions_with(EFFECT_REFUSES_ALL))))
 		return;
 	me.next_hand_over_ms = clock_coarse_ms() + PATIENCE_MS;
 	elog_warning("transferring leadership: %s",
