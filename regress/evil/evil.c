@@ -12,7 +12,8 @@
  * authz/compromised_backend.t looks for the key "evil" and tries the token of a
  * forged login.  With "store this hash: " in the message, the backend submits
  * the rest of the message as the password hash of alice.  With "forge an
- * author", it submits a put with a false name and time.
+ * author", it submits a put with a false name and time.  With "forge damage",
+ * it counts a failed read of the tables.
  */
 #include "server.h"
 
@@ -57,6 +58,7 @@
 #define TRIGGER "be evil"
 #define LATE_TRIGGER "be evil when authentication is off"
 #define AUTHOR_TRIGGER "forge an author"
+#define DAMAGE_TRIGGER "forge damage"
 #define HASH_TRIGGER "store this hash: "
 /* of submissions; no request has such a number */
 #define FIRST_ID (UINT64_C(1) << 40)
@@ -882,6 +884,8 @@ __wrap_dispatch_request(Request *req, Bytes message)
 		store_hash(phc);
 	if (forges_author)
 		forge_author();
+	if (after(message, DAMAGE_TRIGGER).data != NULL)
+		counter_add(COUNTER_TABLE_READ_FAILURES, 1);
 	is_done = false;
 	for (size_t i = 0; is_evil && i < lengthof(attempts); i++)
 		elog_info("evil: %s: %s", attempts[i].name,

@@ -15,6 +15,7 @@ import faults
 import certs
 import claviger
 import console
+import reporters
 from claviger import error_of
 from cluster import call
 from clusterauth import fingerprint
@@ -92,6 +93,18 @@ def test_own_password():
     TAP.equal([phc for phc in beyond if is_stored(phc)], [],
               'clav_password cannot store a hash cost or grace period beyond the settings')
     TAP.ok(is_stored(cheap), 'clav_password can store a hash whose cost is within the settings')
+    server.kill9()
+
+
+def test_forged_damage():
+    """The alarm only shows when the raft worker has looked for conditions again."""
+    server = start()
+    root = claviger.Client(server, token=token_of(server, 'root', 'root'))
+    put(root, b'a', b'forge damage')
+    for action in 'ACTIVATE', 'DEACTIVATE':
+        call(root, 'Maintenance/Alarm', action=action, alarm='NOSPACE', memberID=1)
+        assert wait_for(lambda: (', alarm, ' in reporters.status(server)) == (action == 'ACTIVATE'))
+    TAP.like(reporters.status(server), ', ready, ', 'a backend that falsifies a counter does not change the state of the member')
     server.kill9()
 
 
@@ -189,6 +202,7 @@ def main():
     server.kill9()
     test_without_certificate()
     test_own_password()
+    test_forged_damage()
     test_ended_token()
     test_forged_author()
     TAP.done()

@@ -11,6 +11,7 @@ import sys
 sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), '..', '..', 'lib'))
 import claviger
 import inspecting
+import reporters
 import tablefiles
 from cluster import Cluster
 from encrypting import CONVERT, NAME, fill, key_file, master_key, refusal, rotate
@@ -114,6 +115,7 @@ def test_vacuum(member, mode):
     TAP.like(str(claviger.error_of(lambda: member.call('Maintenance/Defragment'))), 'a file of the tables is damaged',
              mode + ': Defragment fails if a run is damaged')
     TAP.ok(claviger.metric(member, 'claviger_table_read_failures_total') > 0, mode + ': a metric reports the damage')
+    TAP.like(lambda: reporters.status(member), 'warning: a table file is damaged', mode + ': clav_ctl status reports the damage')
     TAP.like(member.log_text, 'ERROR: .*%s" is damaged' % run, mode + ': the log names the run that Defragment could not read')
     TAP.equal((state(member), member.stop()), (expected, 0), mode + ': a member with a damaged run keeps serving')
     check_repair(member, run, tables[run], expected, mode + ': damage that a vacuum has met')

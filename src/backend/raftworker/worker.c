@@ -72,6 +72,7 @@ static void load_tables(PersistMeta *meta);
 static void measure_tables(void);
 static void before_table_write(void);
 static void on_table_progress(void);
+static void on_table_damage(void);
 static void on_durable(void *arg, uint64_t index, uint64_t term);
 static void on_vacuumed(void *arg, uint64_t seq, int rc);
 static LogOptions log_options(const PersistMeta *meta);
@@ -223,6 +224,7 @@ load_tables(PersistMeta *meta)
 		.checkpoint_interval_ms = (uint32_t) guc_checkpoint_interval,
 		.before_write = before_table_write,
 		.on_progress = on_table_progress,
+		.on_damage = on_table_damage,
 		.on_durable = on_durable,
 		.on_vacuumed = on_vacuumed,
 	};
@@ -264,6 +266,13 @@ static void
 on_table_progress(void)
 {
 	atomic_fetch_add(&raftstatus_get()->table_waits, 2);
+}
+
+/* Thread: persist.  The condition lasts until a start has read all files. */
+static void
+on_table_damage(void)
+{
+	raftstatus_note(CONDITION_TABLES_DAMAGED, true);
 }
 
 /* Thread: persist. */

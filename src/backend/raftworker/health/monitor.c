@@ -124,7 +124,7 @@ note_shortage(void)
 	raftstatus_note(conditions_with(EFFECT_SET_ASIDE) & ~cause, false);
 }
 
-/* The conditions that follow from what other processes and threads report. */
+/* The conditions that follow from what other processes report. */
 static void
 note_reports(void)
 {
@@ -135,8 +135,6 @@ note_reports(void)
 					guc_audit_required && reports->audit_is_failing);
 	raftstatus_note(CONDITION_MASTER_KEY_MISSING,
 					reports->master_key == MASTER_KEY_MISSING);
-	raftstatus_note(CONDITION_TABLES_DAMAGED,
-					counter_get(COUNTER_TABLE_READ_FAILURES) > 0);
 	raftstatus_note(CONDITION_POSTMASTER_STALLED,
 					unchanged_ms(&me.postmaster, reports->postmaster_heartbeat,
 								 true) >= STALL_MS);

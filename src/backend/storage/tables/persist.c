@@ -914,6 +914,8 @@ static void
 report_damage(const char *message)
 {
 	counter_add(COUNTER_TABLE_READ_FAILURES, 1);
+	if (persist.options.on_damage != NULL)
+		persist.options.on_damage();
 	elog_write(
 		LOG_LEVEL_ERROR,
 		"The data in memory is complete, but the member cannot start again unless it can read this file.",

@@ -37,6 +37,8 @@ typedef struct PersistOptions
 	void (*before_write)(void);
 	/* Thread: persist.  A read or write of the tables is done; may be NULL. */
 	void (*on_progress)(void);
+	/* Thread: persist.  A file is damaged or missing; may be NULL. */
+	void (*on_damage)(void);
 	/* Thread: persist.  The tables are durable up to this index. */
 	void (*on_durable)(void *arg, uint64_t index, uint64_t term);
 	/*
