@@ -4,6 +4,7 @@ The scenes mostly wait, so they run side by side.  (The raft worker: stalled_wor
 import concurrent.futures
 import os
 import re
+import resource
 import signal
 import socket
 import sys
@@ -151,6 +152,21 @@ def postmaster(_):
     yield 'the server is ready when the postmaster continues', wait(server.is_healthy) and ', ready, ' in reporters.status(server)
 
 
+def descriptors(_):
+    def sleeps():
+        with open('/proc/%d/stat' % pid) as stat:
+            return stat.read().rsplit(')', 1)[1].split()[0] == 'S'
+
+    server = Server()
+    pid = server.process.pid
+    limits = resource.prlimit(pid, resource.RLIMIT_NOFILE)
+    resource.prlimit(pid, resource.RLIMIT_NOFILE, (0, limits[1]))
+    yield 'clav_ctl status says that no connection is accepted', 'not serving: the postmaster' in reporters.status(server)
+    yield 'the postmaster does not spin on the connection of clav_ctl', wait(sleeps)
+    resource.prlimit(pid, resource.RLIMIT_NOFILE, limits)
+    yield 'clav_ctl status gets a reply afterwards', wait(lambda: ', ready, ' in reporters.status(server))
+
+
 def full_pipe(name):
     reader, writer = os.pipe()
     pipe = '/proc/%d/fd/%d' % (os.getpid(), writer)
@@ -177,7 +193,7 @@ def main():
     TAP.equal(len(IS_ESSENTIAL), len(claviger.AUXILIARIES), 'the test covers every auxiliary process in auxlist.h')
     scenes = [(probes, name) for name in IS_ESSENTIAL]
     scenes += [(replacement, 'stopped'), (replacement, 'hanging'), (successors, 'stop'), (full_pipe, 'authenticator')]
-    scenes += [(pause, 'lessor'), (pause, 'compactor'), (postmaster, 'stopped')]
+    scenes += [(pause, 'lessor'), (pause, 'compactor'), (postmaster, 'stopped'), (descriptors, 'exhausted')]
     with concurrent.futures.ThreadPoolExecutor(len(scenes)) as pool:
         for (scene, argument), results in zip(scenes, pool.map(list, [scene(argument) for scene, argument in scenes])):
             for what, is_ok in results:

@@ -53,8 +53,9 @@ statussocket_open(PidFile *pidfile)
 /*
  * Answer one waiting connection, without blocking.  An abstract socket has no
  * permissions, so other users than the server's and root get no reply.
+ * Returns false, with errno set, if no connection could be accepted.
  */
-void
+bool
 statussocket_reply(int listener, const StatusReply *reply)
 {
 	const int fd = accept4(listener, NULL, NULL, SOCK_NONBLOCK | SOCK_CLOEXEC);
@@ -63,7 +64,7 @@ statussocket_reply(int listener, const StatusReply *reply)
 	struct ucred peer;
 
 	if (fd < 0)
-		return;
+		return false;
 	snprintf(line, sizeof(line), "%" PRIx64 " %u %u %u %u %u %u\n",
 			 reply->conditions, cluster->nvoters, cluster->nunreachable,
 			 cluster->nserving, cluster->npartial, cluster->nwell,
@@ -71,6 +72,7 @@ statussocket_reply(int listener, const StatusReply *reply)
 	if (get_peer(fd, &peer) && (peer.uid == 0 || peer.uid == geteuid()))
 		(void) send(fd, line, strlen(line), MSG_NOSIGNAL);
 	close(fd);
+	return true;
 }
 
 /*

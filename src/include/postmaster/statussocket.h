@@ -17,7 +17,7 @@ typedef struct StatusReply
 } StatusReply;
 
 extern int statussocket_open(PidFile *pidfile);
-extern void statussocket_reply(int listener, const StatusReply *reply);
+extern bool statussocket_reply(int listener, const StatusReply *reply);
 extern int statussocket_ask(const PidFile *pidfile, int timeout_sec,
 							StatusReply *reply);
 
