@@ -17,14 +17,17 @@ static bool read_field(FILE *file, char *field, int size);
 bool
 pidfile_write(const char *data_dir, const PidFile *pidfile)
 {
+	/* other fields follow, so this must be one line that read_field() takes */
+	const int reload_len = (int) size_min(strcspn(pidfile->reload_text, "\n"),
+										  sizeof(pidfile->reload_text) - 2);
 	char text[4096];
 
 	snprintf(text, sizeof(text),
-			 "%d\n%lld\n%s\n%s\n%lld\n%s\n%s\n%" PRIx64 "\n%s\n",
+			 "%d\n%lld\n%s\n%s\n%lld\n%s\n%.*s\n%" PRIx64 "\n%s\n",
 			 (int) pidfile->pid, pidfile->started_ms, pidfile->state,
 			 pidfile->addresses, pidfile->reloaded_us,
-			 pidfile->reload_failed ? "failed" : "ok", pidfile->reload_text,
-			 pidfile->conditions, pidfile->socket_name);
+			 pidfile->reload_failed ? "failed" : "ok", reload_len,
+			 pidfile->reload_text, pidfile->conditions, pidfile->socket_name);
 	errno = datadir_publish(data_dir, PIDFILE_NAME, bytes_from_cstr(text));
 	return errno == 0;
 }
