@@ -441,7 +441,8 @@ disturb(Node *n)
 		n->reclaimable_bytes = pick(60) * MIB;
 	if (fault(n->is_up ? 20 : 4))
 		crash(n, pick(2));
-	n->p.in.is_stalled = fault(30);
+	if (sim.has_faults)
+		n->p.in.is_stalled = fault(30);
 	if (!has_quorum(is_current))
 		return;
 	if (fault(10))
@@ -470,7 +471,7 @@ run(uint32_t nticks)
 		{
 			if (!n->is_up)
 				continue;
-			if (pick(4) == 0)
+			if (pick(4) == 0 && !n->p.in.is_stalled)
 				finish_work(n);
 			receive_reports(n);
 			/* for a while, a member may believe in an earlier leader */
@@ -608,12 +609,37 @@ test_restart_keeps_alarm(void **state)
 	}
 }
 
+/* A defragmentation that hangs does not keep the others from taking writes. */
+static void
+test_hanging_defragmentation(void **state)
+{
+	for (seed = 1; seed <= 30; seed++)
+	{
+		Node *sick = &sim.nodes[0];
+
+		srandom(seed);
+		create_cluster();
+		sick->available_bytes = sick->reclaimable_bytes = RECOVERY_BYTES;
+		sick->p.in.is_defragmenting = sick->p.in.is_stalled = true;
+		sim.nodes[1].available_bytes = sim.nodes[2].available_bytes =
+			NEEDED_BYTES;
+		run(CALM_TICKS);
+		CHECK(sim.alarms[sick->id] == AUTOMATIC);
+		sim.nodes[1].available_bytes = sim.nodes[2].available_bytes = 500 * MIB;
+		run(CALM_TICKS);
+		CHECK(sim.nnodes < 3 ||
+			  (sim.alarms[sick->id] == OFF && sick->p.out.shortage.is_aside));
+		CHECK(!sick->p.is_fetching);
+	}
+}
+
 int
 main(void)
 {
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test(test_generated),
 		cmocka_unit_test(test_restart_keeps_alarm),
+		cmocka_unit_test(test_hanging_defragmentation),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);

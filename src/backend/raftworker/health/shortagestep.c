@@ -115,7 +115,8 @@ shortagestep_run(ShortageState *state, const ShortageInput *in,
 			!in->is_defragmenting && !would_have_room(in, 0, 0);
 		state->has_defragmented |= out->must_defragment;
 	}
-	else if (named_by != 0 && is_fetch_useful(state, in, named_by))
+	else if (named_by != 0 && !in->is_stalled &&
+			 is_fetch_useful(state, in, named_by))
 	{
 		out->fetch_from = named_by;
 		state->is_fetching = true;
@@ -256,14 +257,15 @@ own_resources(const ShortageState *state, const ShortageInput *in)
 			in->reclaimable_bytes;
 
 	return (MemberResources) {
-		/* a member whose disk hangs cannot stand in for another one */
+		/* a member whose disk hangs can neither stand in nor make room */
 		.disk = in->is_stalled && !is_short ? DISK_UNKNOWN : state->level,
 		.lacks_memory = is_memory_full(in),
 		.memory_capacity = in->memory_capacity,
 		.data_bytes = in->data_bytes,
 		.tables_bytes = size_less(in->files_bytes, in->reclaimable_bytes),
-		.expects_room = is_short && (in->is_defragmenting ||
-									 would_have_room(in, reclaimable, 0)),
+		.expects_room =
+			is_short && !in->is_stalled &&
+			(in->is_defragmenting || would_have_room(in, reclaimable, 0)),
 		.is_exhausted = is_exhausted(state),
 	};
 }
