@@ -72,6 +72,9 @@ check_set(ConditionSet set)
 		assert_true(has(shown(set), ANY_LOSS));
 	if (has(set, EFFECT_NO_SERVICE))
 		assert_true(has(shown(set) | MAJORITY_IS_WELL, EFFECT_NO_SERVICE));
+	/* under this alarm no majority is well, so a failing state is partial */
+	if (set & CONDITION_ALARM_CORRUPT)
+		assert_true(has(shown(set), EFFECT_NO_SERVICE));
 }
 
 static void

@@ -38,6 +38,9 @@ CONDITION(CONDITION_POSTMASTER_STALLED, 15, "stalled", EFFECTS_NOT_READY, "the p
 CONDITION(CONDITION_NO_LEADER, 16, "no leader", EFFECT_NO_SERVICE, "the member cannot reach a leader", "runbooks.md#a-lost-quorum")
 CONDITION(CONDITION_LAGGING, 17, "lagging", EFFECT_NO_SERVICE | EFFECT_HANDS_OVER, "the member cannot store or apply log entries in time", "runbooks.md#a-stalled-member")
 
+/* All members refuse requests, so none of them is impaired. */
+CONDITION(CONDITION_ALARM_CORRUPT, 23, "alarm", EFFECT_NO_SERVICE, "the alarm CORRUPT is active", "runbooks.md#members-that-disagree")
+
 /* Some requests fail, and other members may be able to serve them. */
 CONDITION(CONDITION_PROCESS_FAILING, 18, "process failing", EFFECT_PARTIAL_SERVICE | EFFECT_IMPAIRS, "an essential process keeps failing", "runbooks.md#a-stalled-member")
 CONDITION(CONDITION_MODULE_FAILING, 19, "module failing", EFFECT_PARTIAL_SERVICE | EFFECT_IMPAIRS, "a module cannot start", "runbooks.md#a-failing-audit-or-module")
@@ -48,7 +51,6 @@ CONDITION(CONDITION_UNKNOWN, 21, "unknown", EFFECT_NO_SERVICE, "the member repor
 CONDITION(CONDITION_LEARNER, 22, "learner", EFFECT_NO_SERVICE, "a learner serves only serializable reads until it is promoted", "cluster.md#learners")
 
 /* Writes are refused. */
-CONDITION(CONDITION_ALARM_CORRUPT, 23, "alarm", EFFECT_NO_SERVICE, "the alarm CORRUPT is active", "runbooks.md#members-that-disagree")
 CONDITION(CONDITION_STEPPING_ASIDE, 24, "stepping aside", EFFECT_PARTIAL_SERVICE | EFFECT_HANDS_OVER, "the member lacks disk space or memory that the others have", "operations.md#a-member-that-is-set-aside")
 CONDITION(CONDITION_DISK_FULL, 25, "disk full", EFFECT_PARTIAL_SERVICE, "the member refuses new data because its volume is nearly full", "runbooks.md#a-full-disk")
 CONDITION(CONDITION_MEMORY_FULL, 26, "memory full", EFFECT_PARTIAL_SERVICE, "the member refuses new data for lack of memory", "monitoring.md#clavigermemoryfull")

@@ -8,8 +8,8 @@
  * must succeed within READ_TIMEOUT_MS.
  *
  * etcd's checks for alarms, leader and learner can be excluded by name, and
- * respond without delay, so they read those facts themselves.  All other
- * conditions (common/conditionlist.h) fail the serializable read.
+ * respond without delay, so they read those facts themselves.  A condition
+ * (common/conditionlist.h) that fails a page does so in the serializable read.
  *
  * Any client may open these pages.  Their responses say nothing about the
  * stored data, and their read has no user.
