@@ -42,14 +42,15 @@ class Member(cluster.Member):
             file.write(struct.pack('=q', seconds))
         self.env.update(LD_PRELOAD=os.path.join(claviger.BUILDDIR, 'fault', 'clockjump.so'), CLOCKJUMP_CONTROL=path)
 
+    def has_clock(self, seconds):
+        """Is the time that the member goes by so far ahead, give or take two seconds?"""
+        before = time.time()
+        with urllib.request.urlopen(self.url + '/version', timeout=60 * claviger.SLOW) as response:
+            shown = email.utils.parsedate_to_datetime(response.headers['Date']).timestamp()
+        return before - 3 <= shown - seconds <= time.time() + 2
+
     def wait_clock(self, seconds):
-        """Wait until the time that the member goes by is so far ahead, give or take two seconds."""
-        def is_there():
-            before = time.time()
-            with urllib.request.urlopen(self.url + '/version', timeout=60 * claviger.SLOW) as response:
-                shown = email.utils.parsedate_to_datetime(response.headers['Date']).timestamp()
-            return before - 3 <= shown - seconds <= time.time() + 2
-        self.cluster.wait(is_there, 'the clock of ' + self.name)
+        self.cluster.wait(lambda: self.has_clock(seconds), 'the clock of ' + self.name)
 
     def console(self, user='root', password=cluster.ROOT_PASSWORD):
         return console.Client(self, user, password, self.console_path)

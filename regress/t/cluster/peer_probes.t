@@ -95,6 +95,18 @@ TAP.ok(len(lines) == 2 and far.name in lines[0] and ' s ahead of ' in lines[0] a
        'the log reports a clock difference and its end, but not another jump within a minute', lines)
 TAP.ok(any(' s behind ' in line for line in clock_lines(far)), 'the member with the wrong clock logs a warning too')
 
+# The others' probes contradict the member's readings, and its own probes are delayed.
+far.set_clock(3600)
+wait_probes(far, near, 3)
+for member in near, leader:
+    cluster.cut(far, member, both=False)
+    member.set_clock(1)
+wait_probes(near, leader, 2)
+is_corrected = far.has_clock(1)
+if TAP.requires(None not in (offset(far, near), offset(far, leader)), 'the readings have expired on this slow machine'):
+    TAP.ok(is_corrected, 'a small step of the other clocks does not make a member use its own wrong clock')
+cluster.heal()
+
 far.kill9()
 TAP.ok(wait(lambda: value(near, 'etcd_network_peer_sent_failures_total', far) > 2),
        'the probes for a member that is down count as send failures')

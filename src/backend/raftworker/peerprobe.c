@@ -50,6 +50,7 @@ typedef struct ProbedPeer
 	ClockSample sample;	  /* the latest; received_us is 0 before the first */
 	int64_t slept_ms;	  /* CLOCK_BOOTTIME - CLOCK_MONOTONIC at the sample */
 	uint64_t nunanswered; /* probes since the sample */
+	bool is_disproved;	  /* the sample; see check_sample() */
 	bool is_reported;	  /* the log last said that the clock differs */
 	int64_t next_warning_ms;
 } ProbedPeer;
@@ -167,6 +168,9 @@ send_probe(uint64_t to, PeerProbe probe)
  * Take a new sample if the member's clock has reached a time that the old one
  * rules out.  Either that clock was set, or all clocks of this machine were
  * paused, and then only the probes that have queued up meanwhile can show it.
+ *
+ * The old sample no longer confirms the time, but still limits it.  Otherwise a
+ * step of a few milliseconds could put our own wrong clock into effect.
  */
 static void
 check_sample(ProbedPeer *peer, int64_t reached_ms)
@@ -174,11 +178,11 @@ check_sample(ProbedPeer *peer, int64_t reached_ms)
 	ClockRange origin;
 	bool is_recent;
 
-	if (!read_clock(peer->id, &origin, &is_recent) || !is_recent ||
+	if (peer->is_disproved || !read_clock(peer->id, &origin, &is_recent) ||
 		reached_ms <= origin.latest_ms + clock_ms(CLOCK_BOOTTIME))
 		return;
-	peer->nunanswered = SAMPLE_VALID_PROBES + 1;
-	next_probe_ms = 0;
+	peer->is_disproved = true;
+	send_probe(peer->id, (PeerProbe) {.sent_us = clock_monotonic_us()});
 	publish_bounds();
 }
 
@@ -205,6 +209,7 @@ take_reply(ProbedPeer *peer, const PeerProbe *reply)
 	};
 	peer->slept_ms = clock_ms(CLOCK_BOOTTIME) - clock_monotonic_ms();
 	peer->nunanswered = 0;
+	peer->is_disproved = false;
 	next_bounds_ms = 0;
 	publish_offset(peer);
 	log_offset(peer);
@@ -289,23 +294,25 @@ log_offset(ProbedPeer *peer)
  * such a majority only the lower bound remains, so that nothing that has
  * expired becomes valid again.
  *
- * Only recent readings confirm the time.  The others can merely narrow the
- * bounds, so the time of day stays within the range that was confirmed.
+ * Only recent readings that are not disproved confirm the time.  The others can
+ * merely narrow the bounds, so the time of day stays in the confirmed range.
  */
 static void
 publish_bounds(void)
 {
 	ClockRange origins[STATUS_MAX_MEMBERS];
-	ClockRange recent[STATUS_MAX_MEMBERS];
+	ClockRange trusted[STATUS_MAX_MEMBERS];
 	ClockRange bounds;
 	bool is_confirmed = consensus_is_alone();
 	size_t nvoters = 0;
 	size_t nknown = 0;
 	size_t nrecent = 0;
+	size_t ntrusted = 0;
 
 	for (size_t i = 0; i < STATUS_MAX_MEMBERS; i++)
 	{
 		const MemberStatus *member = &raftstatus_get()->members[i];
+		const ProbedPeer *peer = find_peer(member->id);
 		bool is_recent;
 
 		if (member->id == 0 || !member->is_voter)
@@ -313,8 +320,9 @@ publish_bounds(void)
 		nvoters++;
 		if (!read_clock(member->id, &origins[nknown], &is_recent))
 			continue;
-		if (is_recent)
-			recent[nrecent++] = origins[nknown];
+		if (is_recent && (peer == NULL || !peer->is_disproved))
+			trusted[ntrusted++] = origins[nknown];
+		nrecent += is_recent;
 		nknown++;
 	}
 	if (consensus_is_alone())
@@ -327,7 +335,10 @@ publish_bounds(void)
 		clock_bounds->earliest_ms = bounds.earliest_ms;
 		clock_bounds->latest_ms = bounds.latest_ms;
 		clock_bounds->is_set = true;
-		bounds = clocksample_majority(recent, nrecent, nvoters / 2 + 1);
+	}
+	if (!is_confirmed && ntrusted > nvoters / 2)
+	{
+		bounds = clocksample_majority(trusted, ntrusted, nvoters / 2 + 1);
 		is_confirmed =
 			bounds.latest_ms - bounds.earliest_ms <= CLOCK_TOLERANCE_MS;
 	}
