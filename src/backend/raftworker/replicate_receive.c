@@ -200,6 +200,8 @@ take_commands(EngineMessage *m)
 			logop_stamp(&op);
 		else
 			op.is_time_unconfirmed = op.time_ms != 0;
+		/* a buffer that grows in a context leaves its old copies there */
+		(void) buf_reserve(&encoded, commands[i].len);
 		logop_encode(&op, &encoded);
 		commands[i] = buf_bytes(&encoded);
 	}
