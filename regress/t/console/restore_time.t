@@ -86,10 +86,10 @@ def precision(member):
 
 
 def timed_write(member):
-    """Write, and return (earliest time, latest time, revision), with the times in seconds that the member may record."""
+    """Write, and return (earliest time, latest time, revision), with the times in seconds that the leader may record."""
     begun = time.time()
     revision = write(member)
-    ended, margin = time.time(), precision(member)
+    ended, margin = time.time(), precision(member.cluster.leader())
     let_pass(2.2 * margin)
     return begun - margin, ended + margin, revision
 
@@ -102,6 +102,10 @@ def moments_between(writes):
 
 def wait_confirmed(member, is_confirmed=True):
     member.cluster.wait(lambda: ('do not agree' in str(plan(member, "TIME 'now'"))) != is_confirmed, 'the comparison of the clocks')
+
+
+def wait_readings(member):
+    member.cluster.wait(lambda: claviger.page(member, '/metrics')[1].count('clock_offset_seconds{') == 2, 'both readings')
 
 
 def lead(member):
@@ -201,6 +205,7 @@ def test_minority_jumps(members, base):
     rng, writes = random.Random(SEED), []
     for leader in members[:2]:
         lead(leader)
+        wait_readings(leader)
         for _ in range(int(os.environ.get('ROUNDS', 4))):
             members[0].set_clock(rng.choice(OFFSETS))
             writes.append(timed_write(rng.choice([members[0], rng.choice(members)])))
@@ -217,7 +222,7 @@ def test_minority_restarts(members, base):
         member.env = env | dict(LD_PRELOAD=glob.glob('/usr/lib/*/faketime/libfaketimeMT.so.1')[0], FAKETIME=offset,
                                 FAKETIME_DONT_FAKE_MONOTONIC='1')
         member.start()
-        members.wait(lambda: claviger.page(member, '/metrics')[1].count('clock_offset_seconds{') == 2, 'both readings')
+        wait_readings(member)
         writes.append(timed_write(member))
     check_exact(members, base, writes, 'one member of three starts with a wrong clock')
     member.env = env
