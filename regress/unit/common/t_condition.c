@@ -100,7 +100,7 @@ test_rows(void **state)
 		assert_true(row.reason == NULL ||
 					strpbrk(row.reason, "\"\\\n") == NULL);
 	}
-	assert_string_equal(member_condition((ConditionSet) 1 << 63).service,
+	assert_string_equal(member_condition((ConditionSet) 1 << 62).service,
 						"none");
 }
 

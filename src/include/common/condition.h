@@ -16,6 +16,7 @@
 /* any combination of the CONDITION_ constants, and MAJORITY_IS_WELL */
 typedef uint64_t ConditionSet;
 
+/* GNU C and C23 widen an enum to fit its largest constant */
 enum
 {
 #define CONDITION(symbol, bit, state, effects, reason, runbook) \
@@ -24,7 +25,7 @@ enum
 #undef CONDITION
 
 	/* not a fault: the other members can take over this one's clients */
-	MAJORITY_IS_WELL = 1 << 30
+	MAJORITY_IS_WELL = (ConditionSet) 1 << 63
 };
 
 typedef enum ConditionEffect
