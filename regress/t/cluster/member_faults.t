@@ -164,6 +164,8 @@ def test_keys(cluster):
     os.kill(claviger.auxiliary(member, 'authentica'), signal.SIGKILL)
     TAP.equal(writes(others, cluster.token), [None] * 2, "the others serve when the leader's authenticator restarts without keys")
     TAP.ok(sends_clients_away(member, 'authenticator'), 'a member whose authenticator cannot start is not ready and refuses gRPC')
+    TAP.like(reporters.status(member), '(?s)not serving: .*warning: the master key is missing',
+             'clav_ctl status still warns of the master key when the member has a graver fault')
     TAP.ok(wait(lambda: others[0].status().leader not in (0, member.id)),
            'a leader whose authenticator cannot start transfers leadership')
     member.stop()

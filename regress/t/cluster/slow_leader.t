@@ -8,6 +8,7 @@ import sys
 
 sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), '..', '..', 'lib'))
 import claviger
+import reporters
 from cluster import Cluster, pb
 from etcdapi import padded_txn
 
@@ -50,6 +51,11 @@ def lessors_hang(cluster):
     for pid in lessors:
         os.kill(pid, signal.SIGSTOP)
     TAP.ok(lease_expires(cluster[2]), 'leases expire if the lessors of the leader and of another member hang', cluster.logs())
+    hold(cluster[2], LOG)
+    cluster[0].put('k', '')
+    TAP.ok(claviger.wait_until(lambda: cluster[0].status().leader not in (0, cluster[2].id), 30),
+           'a leader whose log writes hang hands over even if the lessors of all others hang')
+    release(cluster[2], LOG)
     for pid in lessors:
         os.kill(pid, signal.SIGCONT)
 
@@ -91,7 +97,9 @@ def follower_hangs(cluster):
             call.result()
     TAP.equal(list(slow.keep_alive([new])), [90],
               'a follower answers keepalives while many entries wait for its disk')
+    TAP.like(lambda: reporters.status(slow), '(?s)^2 of 3 .*, lagging, ', 'a follower that stays behind the leader does not count as serving')
     release(slow, LOG)
+    TAP.like(lambda: reporters.status(slow), '(?s)^3 of 3 .*, ready, ', 'the follower is ready when it has caught up')
 
 
 def main():

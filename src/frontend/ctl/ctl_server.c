@@ -47,6 +47,7 @@ static bool lock_is_held(const char *data_dir, pid_t *holder);
 static int wait_until_ready(const CtlOptions *options, pid_t pid,
 							StartLog *log);
 static void report_exit(int status);
+static void print_reason(MemberCondition own);
 static void print_cluster(const ClusterCondition *cluster);
 static int report_reload(const PidFile *pidfile);
 static void exec_server(char *const *args, int log_fd)
@@ -332,6 +333,18 @@ ctl_status(const CtlOptions *options)
 		   (int) pidfile.pid, own.state,
 		   pidfile.addresses[0] != '\0' ? ", listening on " : "",
 		   pidfile.addresses);
+	print_reason(own);
+	/* a graver state must not hide that a restart would fail */
+	if (rc == 0 && own.effects != EFFECT_MAY_NOT_RESTART)
+		print_reason(member_condition(reply.conditions &
+									  conditions_with(EFFECT_MAY_NOT_RESTART)));
+	return CTL_OK;
+}
+
+/* Print the reason for a state and its runbook, unless the member is ready. */
+static void
+print_reason(MemberCondition own)
+{
 	if (own.reason != NULL)
 		printf("%s: %s\nsee %s in the manual\n",
 			   own.effects & EFFECT_NO_SERVICE ? "not serving" :
@@ -339,7 +352,6 @@ ctl_status(const CtlOptions *options)
 												 "serving only some requests" :
 												 "warning",
 			   own.reason, own.runbook);
-	return CTL_OK;
 }
 
 /* Print how many members serve and how many may fail, if there are several. */

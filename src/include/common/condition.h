@@ -48,7 +48,12 @@ typedef enum ConditionEffect
 	EFFECT_HANDS_OVER = 1 << 8,
 	/* with MAJORITY_IS_WELL, this adds EFFECTS_IMPAIRED */
 	EFFECT_IMPAIRS = 1 << 9,
+	/* as the leader, the member could not keep up with the others' writes */
+	EFFECT_BLOCKS_WRITES = 1 << 10,
+	/* the member works, but might not start again */
+	EFFECT_MAY_NOT_RESTART = 1 << 11,
 
+	EFFECTS_CANNOT_LEAD = EFFECT_HANDS_OVER | EFFECT_BLOCKS_WRITES,
 	EFFECTS_NOT_READY = EFFECT_NO_SERVICE | EFFECT_FAILS_READYZ,
 	EFFECTS_DEAD = EFFECTS_NOT_READY | EFFECT_FAILS_LIVEZ,
 	EFFECTS_CLOSED = EFFECTS_NOT_READY | EFFECT_REFUSES_ALL,

@@ -18,7 +18,7 @@ CONDITION(CONDITION_UNREACHABLE, 0, "unreachable", EFFECT_NO_SERVICE, "the membe
 /* found by the postmaster */
 CONDITION(CONDITION_STOPPING, 1, "stopping", EFFECT_NO_SERVICE, "the server is shutting down", "operations.md#shutdown-modes")
 CONDITION(CONDITION_WORKER_STOPPED, 2, "stalled", EFFECTS_DEAD | EFFECT_IMPAIRS, "the raft worker makes no progress", "runbooks.md#a-stalled-member")
-CONDITION(CONDITION_DISK_HANGS, 3, "stalled", EFFECTS_DEAD | EFFECT_HANDS_OVER, "the raft worker makes no progress because the disk is not responding", "runbooks.md#a-stalled-member")
+CONDITION(CONDITION_DISK_HANGS, 3, "stalled", EFFECTS_DEAD | EFFECTS_CANNOT_LEAD, "the raft worker makes no progress because the disk is not responding", "runbooks.md#a-stalled-member")
 CONDITION(CONDITION_AUTHENTICATOR_STALLED, 4, "stalled", EFFECTS_NOT_READY | EFFECT_HANDS_OVER, "the authenticator makes no progress", "runbooks.md#a-stalled-member")
 CONDITION(CONDITION_SIGNER_STALLED, 5, "stalled", EFFECTS_NOT_READY | EFFECT_HANDS_OVER, "the signer makes no progress", "runbooks.md#a-stalled-member")
 CONDITION(CONDITION_VERIFIER_STALLED, 6, "stalled", EFFECTS_NOT_READY | EFFECT_HANDS_OVER, "the verifier makes no progress", "runbooks.md#a-stalled-member")
@@ -36,7 +36,7 @@ CONDITION(CONDITION_STARTING, 14, "starting", EFFECTS_CLOSED, "the member is loa
 /* Requests time out.  The linearizable read of a probe notices the last two by itself. */
 CONDITION(CONDITION_POSTMASTER_STALLED, 15, "stalled", EFFECTS_NOT_READY, "the postmaster is not accepting connections", "runbooks.md#a-stalled-member")
 CONDITION(CONDITION_NO_LEADER, 16, "no leader", EFFECT_NO_SERVICE, "the member cannot reach a leader", "runbooks.md#a-lost-quorum")
-CONDITION(CONDITION_LAGGING, 17, "lagging", EFFECT_NO_SERVICE | EFFECT_HANDS_OVER, "the member cannot store or apply log entries in time", "runbooks.md#a-stalled-member")
+CONDITION(CONDITION_LAGGING, 17, "lagging", EFFECT_NO_SERVICE | EFFECTS_CANNOT_LEAD, "the member cannot store or apply log entries in time", "runbooks.md#a-stalled-member")
 
 /* All members refuse requests, so none of them is impaired. */
 CONDITION(CONDITION_ALARM_CORRUPT, 23, "alarm", EFFECT_NO_SERVICE, "the alarm CORRUPT is active", "runbooks.md#members-that-disagree")
@@ -51,11 +51,11 @@ CONDITION(CONDITION_UNKNOWN, 21, "unknown", EFFECT_NO_SERVICE, "the member repor
 CONDITION(CONDITION_LEARNER, 22, "learner", EFFECT_NO_SERVICE, "a learner serves only serializable reads until it is promoted", "cluster.md#learners")
 
 /* Writes are refused. */
-CONDITION(CONDITION_STEPPING_ASIDE, 24, "stepping aside", EFFECT_PARTIAL_SERVICE | EFFECT_HANDS_OVER, "the member lacks disk space or memory that the others have", "operations.md#a-member-that-is-set-aside")
+CONDITION(CONDITION_STEPPING_ASIDE, 24, "stepping aside", EFFECT_PARTIAL_SERVICE | EFFECTS_CANNOT_LEAD, "the member lacks disk space or memory that the others have", "operations.md#a-member-that-is-set-aside")
 CONDITION(CONDITION_DISK_FULL, 25, "disk full", EFFECT_PARTIAL_SERVICE, "the member refuses new data because its volume is nearly full", "runbooks.md#a-full-disk")
 CONDITION(CONDITION_MEMORY_FULL, 26, "memory full", EFFECT_PARTIAL_SERVICE, "the member refuses new data for lack of memory", "monitoring.md#clavigermemoryfull")
 CONDITION(CONDITION_ALARM_NO_SPACE, 27, "alarm", EFFECT_PARTIAL_SERVICE, "the member refuses new data because the alarm NOSPACE is active", "runbooks.md#a-full-quota")
 
 /* Clients notice nothing. */
-CONDITION(CONDITION_TABLES_DAMAGED, 28, "damaged", 0, "a table file is damaged, so the member may be unable to restart", "runbooks.md#a-damaged-file")
-CONDITION(CONDITION_MASTER_KEY_MISSING, 29, "key missing", 0, "the master key is missing, so the member would be unable to restart", "runbooks.md#a-lost-master-key")
+CONDITION(CONDITION_TABLES_DAMAGED, 28, "damaged", EFFECT_MAY_NOT_RESTART, "a table file is damaged, so the member may be unable to restart", "runbooks.md#a-damaged-file")
+CONDITION(CONDITION_MASTER_KEY_MISSING, 29, "key missing", EFFECT_MAY_NOT_RESTART, "the master key is missing, so the member would be unable to restart", "runbooks.md#a-lost-master-key")

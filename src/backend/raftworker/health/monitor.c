@@ -30,6 +30,7 @@
 #include "raftworker/health/shortage.h"
 #include "raftworker/worker_internal.h"
 #include "state/alarm/alarm.h"
+#include "state/membership/member.h"
 #include "storage/ipc/control.h"
 #include "storage/ipc/raftstatus.h"
 #include "storage/ipc/wakeup.h"
@@ -57,7 +58,8 @@ static struct
 	int64_t next_hand_over_ms;
 	StallTimer without_leader;
 	StallTimer with_fault;
-	Progress log; /* an index that a majority has, but not this member */
+	Progress log;	   /* an index that others have, but not this member */
+	bool log_was_late; /* for the previous such index */
 	Progress apply;
 	Progress postmaster;
 } me;
@@ -67,7 +69,10 @@ static void note_reports(void);
 static void note_raft(void);
 static void note_majority(void);
 static void hand_over_if_needed(void);
-static bool is_lagging(void);
+static bool hand_over(MemberCondition cause, ConditionEffect effect);
+static bool apply_lags(void);
+static bool log_lags(void);
+static uint64_t index_of_others(void);
 static int64_t unchanged_ms(Progress *progress, uint64_t value, bool is_due);
 static int64_t lasted_ms(StallTimer *timer, bool is_present);
 
@@ -145,6 +150,7 @@ static void
 note_raft(void)
 {
 	const StoreVersion *v = store_pin();
+	const bool has_slow_log = log_lags();
 	const bool lacks_leader =
 		lasted_ms(&me.without_leader, consensus->leader_id == 0) >= PATIENCE_MS;
 
@@ -154,7 +160,7 @@ note_raft(void)
 	raftstatus_note(CONDITION_LEARNER, raftstatus_get()->is_learner);
 	raftstatus_note(CONDITION_NO_LEADER, lacks_leader && raftstatus_is_open());
 	raftstatus_note(CONDITION_WAITING, lacks_leader && !raftstatus_is_open());
-	raftstatus_note(CONDITION_LAGGING, is_lagging());
+	raftstatus_note(CONDITION_LAGGING, apply_lags() || has_slow_log);
 }
 
 /*
@@ -180,50 +186,78 @@ note_majority(void)
 }
 
 /*
- * A failed leadership transfer holds writes up, so attempts are rare.
- *
- * No alarm protects a leader that is stepping aside from the writes that the
- * others forward, so it accepts any successor that can have clients.  That
- * successor sets it aside, and therefore does not hand the leadership back.
+ * Hand over to a member that is better off, so that it does not hand back.  A
+ * failed transfer holds writes up, so attempts are rare.
  */
 static void
 hand_over_if_needed(void)
 {
-	const ConditionSet unfit = conditions_with(EFFECT_HANDS_OVER);
-	const ConditionSet causes = raftstatus_conditions() & unfit;
+	const MemberCondition cause = member_condition(
+		raftstatus_conditions() & conditions_with(EFFECT_HANDS_OVER));
 
-	if (causes == 0 || consensus->role != ENGINE_LEADER ||
+	if (cause.reason == NULL || consensus->role != ENGINE_LEADER ||
 		clock_coarse_ms() < me.next_hand_over_ms)
 		return;
-	if (!confchange_hand_over(unfit) &&
-		((causes & CONDITION_STEPPING_ASIDE) == 0 ||
-		 !confchange_hand_over(conditions_with(EFFECT_REFUSES_ALL))))
+	if (!hand_over(cause, EFFECT_HANDS_OVER) &&
+		!hand_over(cause, EFFECT_BLOCKS_WRITES))
 		return;
 	me.next_hand_over_ms = clock_coarse_ms() + PATIENCE_MS;
-	elog_warning("transferring leadership: %s",
-				 member_condition(causes).reason);
+	elog_warning("transferring leadership: %s", cause.reason);
+}
+
+/* If the cause has this effect, look for an open successor without it. */
+static bool
+hand_over(MemberCondition cause, ConditionEffect effect)
+{
+	return (cause.effects & effect) != 0 &&
+		   confchange_hand_over(conditions_with(effect | EFFECT_REFUSES_ALL));
+}
+
+/* Has apply stopped with entries waiting, or do they pile up on a leader? */
+static bool
+apply_lags(void)
+{
+	const int64_t stalled_ms = unchanged_ms(&me.apply, applythread_applied(),
+											applythread_load().entries > 0);
+
+	if (stalled_ms > MIN_APPLY_STALL_MS && stalled_ms > PATIENCE_MS)
+		return true;
+	return consensus->role == ENGINE_LEADER && !consensus_is_alone() &&
+		   monitor_backlog_is_full();
 }
 
 /*
- * Has apply stopped while committed entries are waiting, or has a leader fallen
- * behind its followers?  consensus->commit_index counts only the entries that
- * are on this member's disk.
+ * Does the log need more than PATIENCE_MS to get where the others have been?
+ * One index is timed after the other, and the answer stands until the next one
+ * is known.  consensus->commit_index counts only entries on this member's disk.
  */
 static bool
-is_lagging(void)
+log_lags(void)
 {
-	const bool leads =
-		consensus->role == ENGINE_LEADER && !consensus_is_alone();
-	const int64_t apply_ms = unchanged_ms(&me.apply, applythread_applied(),
-										  applythread_load().entries > 0);
-	const bool is_awaited = leads && consensus->commit_index < me.log.value;
-	const int64_t log_ms = lasted_ms(&me.log.timer, is_awaited);
+	const uint64_t index = index_of_others();
+	const bool is_behind = consensus->commit_index < index;
+	const bool is_late = lasted_ms(&me.log.timer, is_behind) > PATIENCE_MS;
 
-	if (!is_awaited)
-		me.log.value =
-			leads ? engine_majority_index(node_engine(consensus->node)) : 0;
-	return (apply_ms > MIN_APPLY_STALL_MS && apply_ms > PATIENCE_MS) ||
-		   log_ms > PATIENCE_MS || (leads && monitor_backlog_is_full());
+	if (is_behind && consensus->commit_index < me.log.value)
+		return is_late || me.log_was_late;
+	me.log.value = index;
+	me.log_was_late = is_late;
+	stalltimer_restart(&me.log.timer);
+	return is_late;
+}
+
+/* The last index that a majority has stored or, on a follower, the leader. */
+static uint64_t
+index_of_others(void)
+{
+	const MemberStatus *leader;
+
+	if (consensus->leader_id == 0 || consensus_is_alone())
+		return 0;
+	if (consensus->role == ENGINE_LEADER)
+		return engine_majority_index(node_engine(consensus->node));
+	leader = member_status(consensus->leader_id);
+	return leader == NULL ? 0 : atomic_load(&leader->match_index);
 }
 
 /* For how long has a value stayed the same although a change was due? */
