@@ -194,6 +194,15 @@ def test_compacted_meanwhile():
     member.stop()
 
 
+def test_archive_lag():
+    member = start(1, '--archive-timeout=30m')[0]
+    write(member)
+    member.set_clock(-HOUR)
+    TAP.ok(claviger.wait_until(lambda: claviger.metric(member, 'claviger_archive_lag_seconds') > 0, 30),
+           'a waiting entry whose time is in the future does not make the lag of the archive negative')
+    member.kill9()
+
+
 def check_exact(members, base, writes, name):
     moments = moments_between(writes)
     TAP.equal({judge(member, moment) for member in members for moment in moments}, {'exact'}, name + ': RESTORE TO TIME is exact')
@@ -312,4 +321,5 @@ test_two_voters()
 test_wrong_at_start(-8 * HOUR).stop()
 test_offer()
 test_compacted_meanwhile()
+test_archive_lag()
 TAP.done()

@@ -28,9 +28,11 @@ metrics_write_archive(Buf *out)
 	put(out, "claviger_archive_pending_bytes", "gauge",
 		"Bytes in the data directory waiting to be archived.",
 		(double) status->pending_bytes);
+	/* an entry from a clock that was fast must not hide those behind it */
 	put(out, "claviger_archive_lag_seconds", "gauge",
 		"Age of the oldest entry waiting to be archived.",
-		since_ms == 0 ? 0 : (double) (clock_realtime_ms() - since_ms) / 1e3);
+		since_ms == 0 ? 0 :
+						(double) llabs(clock_realtime_ms() - since_ms) / 1e3);
 	put(out, "claviger_archive_failures_total", "counter",
 		"Failed attempts to archive.", (double) status->failures);
 	put(out, "claviger_archive_last_gap_time_seconds", "gauge",
