@@ -26,13 +26,20 @@ class Manager:
         self.socket = socket.socket(socket.AF_UNIX, socket.SOCK_DGRAM)
         self.socket.bind(address)
         self.npings = 0             # that next() has skipped
+        self.statuses = []
+
+    def receive(self):
+        """The next message that is no status."""
+        while (message := self.socket.recv(4096).decode()).startswith('STATUS='):
+            self.statuses.append(message.removeprefix('STATUS='))
+        return message
 
     def next(self, seconds=60):
-        """The next message that is no ping; None if there is none."""
+        """The next message that is no ping and no status; None if there is none."""
         while True:
             self.socket.settimeout(seconds * claviger.SLOW)
             try:
-                message = self.socket.recv(4096).decode()
+                message = self.receive()
             except socket.timeout:
                 return None
             if message != 'WATCHDOG=1':
@@ -42,7 +49,7 @@ class Manager:
     def is_pinged(self, seconds):
         self.socket.settimeout(seconds)
         try:
-            return self.socket.recv(4096) == b'WATCHDOG=1'
+            return self.receive() == 'WATCHDOG=1'
         except socket.timeout:
             return False
 
@@ -50,7 +57,7 @@ class Manager:
         self.socket.settimeout(0)
         try:
             while True:
-                self.socket.recv(4096)
+                self.receive()
         except BlockingIOError:
             pass
 
@@ -68,7 +75,7 @@ path = os.path.join(server.dir, 'notify')
 manager = Manager(path)
 server.env.update(NOTIFY_SOCKET=path, WATCHDOG_USEC=str(WATCHDOG_USEC))
 server.start()
-TAP.ok(manager.next().startswith('READY=1\n'), 'systemd is notified when the server is ready')
+TAP.equal(manager.next(), 'READY=1', 'systemd is notified when the server is ready')
 server.process.send_signal(signal.SIGHUP)
 TAP.ok(re.match(r'RELOADING=1\nMONOTONIC_USEC=\d+$', manager.next()), 'systemd is notified when a reload begins')
 TAP.equal(manager.next(), 'READY=1', 'systemd is notified when a reload has finished')
@@ -87,9 +94,11 @@ os.kill(worker, signal.SIGCONT)
 TAP.ok(manager.is_pinged(60), 'watchdog pings resume when the raft worker makes progress')
 
 server.signal_together(signal.SIGHUP, signal.SIGTERM)
-TAP.ok(manager.next().startswith('STOPPING=1\n'), 'systemd is notified when the server begins to shut down')
+TAP.equal(manager.next(), 'STOPPING=1', 'systemd is notified when the server begins to shut down')
 TAP.equal(server.process.wait(60 * claviger.SLOW), 0, 'the server exits with status 0 on SIGTERM')
 TAP.equal(manager.next(0.1), None, 'a reload during the shutdown does not report the server as ready again')
+TAP.like('; '.join(manager.statuses), 'serving clients; .*the raft worker makes no progress; .*the server is shutting down$',
+         'the status of the unit follows the state of the member')
 
 # ---- a stop as systemd does it: SIGTERM to all processes of the unit ----
 server = claviger.Server().start()
@@ -116,7 +125,7 @@ if seccomp.is_possible():
     server.env['ASAN_OPTIONS'] = server.env.get('ASAN_OPTIONS', '') + ':detect_leaks=0'
     server.popen = {'preexec_fn': seccomp.hardened()}
     server.start()
-    TAP.ok(manager.next().startswith('READY=1\n'),
+    TAP.ok(manager.next() == 'READY=1',
            'the server becomes ready under the system call filter of a hardened unit')
     client = claviger.Client(server)
     lease = client.call(LE + 'LeaseGrant', E.LeaseGrantRequest(TTL=100), E.LeaseGrantResponse).ID
