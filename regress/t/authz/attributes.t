@@ -22,7 +22,8 @@ TAP = claviger.Tap()
 EFFECTS = {
     'no_login': (True, lambda member: member.login('ann', 'ann')),
 }
-DESCRIBED_IN = ('doc/statements.md', 'src/frontend/clavsql/statementlist.h', 'src/frontend/clavsql/completionlist.h')
+DESCRIBED_IN = ('doc/statements.md', 'src/frontend/clavsql/statementlist.h', 'src/frontend/clavsql/completionlist.h',
+                'src/backend/console/parser/sqlhint.c')
 FILE = "MANAGE ROLES LIKE 'app%'; CREATE ROLE app, app2; GRANT READ ON KEY 'k' TO app; CREATE USER ann IN ROLE app, app2"
 Attribute = collections.namedtuple('Attribute', 'owner field set reset')
 
@@ -69,6 +70,9 @@ def test_attribute(attribute, value, request):
     root = member.console()
     root.ask("CREATE ROLE app; CREATE USER ann PASSWORD 'ann' IN ROLE app, clav_console")
     check(member.ask(sets, user='ann', password='ann')[:5], '42501', 'an ordinary user cannot set it')
+    words = sorted(set((attribute.set + ' ' + attribute.reset).lower().split()))
+    check([word for word in words if isinstance(member.ask('CREATE ROLE %s; DROP ROLE %s' % (word, word)), str)], [],
+          'its keywords can still be names')
     effect_before, row_before = effect(), row()
 
     root.ask(sets)
