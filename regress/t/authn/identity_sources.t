@@ -171,7 +171,11 @@ def test_audit_and_denials():
               'the audit shows which rule has failed a password')
     TAP.ok('lines 2 and 3 can yield the same user names' in configure('host all all %s map=people\nhost all all %s' % (JWT, JWT.replace('jwks ', 'jwks2 ')), maps),
            'a reload warns about sources that share names')
+    # with another key file, the second rule would be another issuer, and would not wait for a slow first one
+    configure('host all all %s map=people\nhost all all %s' % (JWT, JWT), maps)
     TAP.equal(read(sign('eve', 'r')), INVALID, 'a token that a map has refused does not reach a later rule')
+    configure('host all all %s' % JWT)
+    TAP.equal(read(sign('eve', 'r')), None, 'the later rule alone accepts that token')
 
 
 def test_withdrawal():

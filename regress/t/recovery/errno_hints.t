@@ -2,6 +2,7 @@
 """A full or read-only disk, files of the wrong owner and too few descriptors are
 no damage: the log says what to do about them, and never to remove or restore the
 data."""
+import glob
 import os
 import re
 import resource
@@ -82,6 +83,9 @@ if TAP.requires(os.geteuid() == 0, 'files of another user need root'):
         # the server starts without a spare segment that it cannot open
         if path.endswith(('claviger.pid', 'claviger.pid.new', 'claviger.conf', 'data')) or 'log/spare-' in path:
             continue
+        # a start that fails late may have written a checkpoint, which renames the table
+        if not os.path.exists(path):
+            path, = glob.glob(re.sub(r'[0-9a-f]{16}', '*', path))
         os.chown(path, 0, 0)
         see(os.path.relpath(path, server.data) + ' of another user', start(server), 'check the owner')
         os.chown(path, user, user)
