@@ -97,8 +97,8 @@ def test_audit(cluster):
     TAP.ok(wait(lambda: reporters.row(first, third) == ['audit failing', 'none', '0']),
            "another member's table shows that the member does not serve")
     break_audit(second)
-    TAP.like(lambda: reporters.status(third), r'^3 of 3 voting members serve clients \(2 only in part\), and none may fail',
-             'members that share a fault serve in part, and do not count toward the tolerance')
+    TAP.like(lambda: reporters.status(third), '^1 of 3 voting members serves clients, and no more may fail',
+             'a second failing audit lowers the number of members that serve')
     TAP.ok(wait(lambda: [status_of(member, '/readyz') for member in cluster] == [200] * 3),
            'all members are ready while the audit of a majority fails')
     TAP.ok(wait(lambda: reads(cluster, cluster.token) == [None] * 3),

@@ -109,8 +109,8 @@ static void
 test_tolerance(void **state)
 {
 	static const ConditionSet kinds[] = {
-		0, CONDITION_ALARM_NO_SPACE, CONDITION_AUDIT_FAILING,
-		CONDITION_AUDIT_FAILING | MAJORITY_IS_WELL, CONDITION_UNREACHABLE};
+		0, CONDITION_ALARM_NO_SPACE, CONDITION_MODULE_FAILING,
+		CONDITION_MODULE_FAILING | MAJORITY_IS_WELL, CONDITION_UNREACHABLE};
 	size_t ncases = 1;
 
 	for (uint32_t n = 0; n <= 7; n++, ncases *= lengthof(kinds))

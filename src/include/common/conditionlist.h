@@ -41,10 +41,10 @@ CONDITION(CONDITION_LAGGING, 17, "lagging", EFFECT_NO_SERVICE | EFFECTS_CANNOT_L
 /* All members refuse requests, so none of them is impaired. */
 CONDITION(CONDITION_ALARM_CORRUPT, 23, "alarm", EFFECT_NO_SERVICE, "the alarm CORRUPT is active", "runbooks.md#members-that-disagree")
 
-/* Some requests fail, and other members may be able to serve them. */
+/* Requests fail, and other members may be able to serve them. */
+CONDITION(CONDITION_AUDIT_FAILING, 20, "audit failing", EFFECT_NO_SERVICE | EFFECT_IMPAIRS, "the audit is not available", "runbooks.md#a-failing-audit-or-module")
 CONDITION(CONDITION_PROCESS_FAILING, 18, "process failing", EFFECT_PARTIAL_SERVICE | EFFECT_IMPAIRS, "an essential process keeps failing", "runbooks.md#a-stalled-member")
 CONDITION(CONDITION_MODULE_FAILING, 19, "module failing", EFFECT_PARTIAL_SERVICE | EFFECT_IMPAIRS, "a module cannot start", "runbooks.md#a-failing-audit-or-module")
-CONDITION(CONDITION_AUDIT_FAILING, 20, "audit failing", EFFECT_PARTIAL_SERVICE | EFFECT_IMPAIRS, "the audit is not available", "runbooks.md#a-failing-audit-or-module")
 
 /* stands for any bit that a later release defines */
 CONDITION(CONDITION_UNKNOWN, 21, "unknown", EFFECT_NO_SERVICE, "the member reports a condition that this release does not know", "cluster.md#the-state-of-a-member")
