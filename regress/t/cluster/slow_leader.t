@@ -60,6 +60,19 @@ def lessors_hang(cluster):
         os.kill(pid, signal.SIGCONT)
 
 
+def followers_hang(cluster):
+    """Reads need no disk, so they still succeed."""
+    leader, followers = cluster.leader(), cluster.followers()
+    for member in followers:
+        hold(member, LOG)
+    claviger.error_of(lambda: leader.call('KV/Put', 1, key=b'k'))
+    TAP.like(lambda: reporters.status(leader), '(?s)^0 of 3 .*, followers lag, ', 'no member serves while the logs of a majority hang')
+    TAP.equal([[claviger.page(member, page)[0] for page in ('/readyz', '/health?serializable=true')] for member in cluster], [[503, 200]] * 3,
+              'members that cannot commit are not ready, but pass the probe that would restart them')
+    for member in followers:
+        release(member, LOG)
+
+
 def apply_hangs(cluster):
     slow, other = cluster.leader(), cluster.followers()[0]
     hold(slow, APPLY)
@@ -107,9 +120,10 @@ def main():
     for member in cluster:
         member.env['CLAVIGER_INJECT'] = ','.join('%s?%s/%s=hold' % (p, member.dir, p) for p in (LOG, APPLY))
     cluster.start()
-    for test in (log_hangs, idle_apply_hangs, lessors_hang, apply_hangs, follower_hangs):
+    for test in (log_hangs, idle_apply_hangs, lessors_hang, followers_hang, apply_hangs, follower_hangs):
         test(cluster)
         TAP.equal(len(cluster.hashes()), 1, 'the slow member catches up')
+        cluster.wait(lambda: all(reporters.status(member).startswith('3 of 3') for member in cluster), 'all members')
     cluster.kill9()
     TAP.done()
 

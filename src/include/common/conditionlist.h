@@ -33,10 +33,11 @@ CONDITION(CONDITION_POLICY_DIFFERS, 12, "mismatch", EFFECTS_CLOSED | EFFECT_WAIT
 CONDITION(CONDITION_WAITING, 13, "waiting", EFFECTS_CLOSED | EFFECT_WAITS, "the server is waiting for other members and will accept clients when enough of them are running", "runbooks.md#a-lost-quorum")
 CONDITION(CONDITION_STARTING, 14, "starting", EFFECTS_CLOSED, "the member is loading its data or catching up", "cluster.md#members-that-lag")
 
-/* Requests time out.  The linearizable read of a probe notices the last two by itself. */
+/* Requests time out.  The linearizable read of a probe notices a missing leader by itself. */
 CONDITION(CONDITION_POSTMASTER_STALLED, 15, "stalled", EFFECTS_NOT_READY, "the postmaster is not accepting connections", "runbooks.md#a-stalled-member")
 CONDITION(CONDITION_NO_LEADER, 16, "no leader", EFFECT_NO_SERVICE, "the member cannot reach a leader", "runbooks.md#a-lost-quorum")
-CONDITION(CONDITION_LAGGING, 17, "lagging", EFFECT_NO_SERVICE | EFFECTS_CANNOT_LEAD, "the member cannot store or apply log entries in time", "runbooks.md#a-stalled-member")
+CONDITION(CONDITION_LAGGING, 17, "lagging", EFFECTS_SLOW | EFFECTS_CANNOT_LEAD, "the member cannot store or apply log entries in time", "runbooks.md#a-stalled-member")
+CONDITION(CONDITION_MAJORITY_LAGS, 30, "followers lag", EFFECTS_SLOW, "too few other members store log entries in time", "runbooks.md#a-stalled-member")
 
 /* All members refuse requests, so none of them is impaired. */
 CONDITION(CONDITION_ALARM_CORRUPT, 23, "alarm", EFFECT_NO_SERVICE, "the alarm CORRUPT is active", "runbooks.md#members-that-disagree")

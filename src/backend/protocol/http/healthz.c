@@ -9,7 +9,7 @@
  *
  * etcd's checks for alarms, leader and learner can be excluded by name, and
  * respond without delay, so they read those facts themselves.  A condition
- * (common/conditionlist.h) that fails a page does so in the serializable read.
+ * (common/conditionlist.h) that fails a page does so in one of the reads.
  *
  * Any client may open these pages.  Their responses say nothing about the
  * stored data, and their read has no user.
@@ -359,11 +359,14 @@ static void
 read_finished(Request *req)
 {
 	HealthRun *run = req->protocol.state;
+	const MemberCondition own = raftstatus_condition();
 	const char *failure = NULL;
 
 	run->req = NULL;
 	if (req->response.error != ERR_NONE)
 		failure = mcx_strdup(run->x->mcx, status_of_request(req).text);
+	else if (own.effects & EFFECT_FAILS_LINEARIZABLE)
+		failure = own.reason;
 	request_destroy(req);
 	run->failures[CHECK_LINEARIZABLE_READ] = failure;
 	if (run->page != PAGE_HEALTH)

@@ -36,10 +36,11 @@
 #include "storage/ipc/wakeup.h"
 
 #define POLL_INTERVAL_MS 100
-/* for an election, for the log, and between two attempts to hand over */
+/* for an election, and between two attempts to hand over */
 #define PATIENCE_MS (STATUS_WAITING_ELECTIONS * guc_election_timeout)
-/* apply may take so long for one batch, if that is more than PATIENCE_MS */
-#define MIN_APPLY_STALL_MS 3000
+/* the log and apply may take so long for one batch */
+#define MIN_LAG_MS 3000
+#define LAG_MS (PATIENCE_MS > MIN_LAG_MS ? PATIENCE_MS : MIN_LAG_MS)
 /* longer than the restart of a module, and than the delay of a report */
 #define IMPAIRED_AFTER_MS 2000
 /* above all that submission.c takes from this member's own clients */
@@ -52,14 +53,23 @@ typedef struct Progress
 	StallTimer timer;
 } Progress;
 
+/* the wait for an entry that some member has stored; see commit_lags() */
+typedef struct Lag
+{
+	uint64_t index;
+	StallTimer waiting;
+	StallTimer on_time;
+	bool is_present;
+} Lag;
+
 static struct
 {
 	int64_t next_poll_ms;
 	int64_t next_hand_over_ms;
 	StallTimer without_leader;
 	StallTimer with_fault;
-	Progress log;	   /* an index that others have, but not this member */
-	bool log_was_late; /* for the previous such index */
+	Lag own_log;
+	Lag followers;
 	Progress apply;
 	Progress postmaster;
 } me;
@@ -67,12 +77,13 @@ static struct
 static void note_shortage(void);
 static void note_reports(void);
 static void note_raft(void);
+static void note_lag(void);
+static void note_and_log(ConditionSet condition, bool is_present);
 static void note_majority(void);
 static void hand_over_if_needed(void);
 static bool hand_over(MemberCondition cause, ConditionEffect effect);
-static bool apply_lags(void);
-static bool log_lags(void);
-static uint64_t index_of_others(void);
+static bool commit_lags(Lag *lag, uint64_t index);
+static uint64_t index_of_leader(void);
 static int64_t unchanged_ms(Progress *progress, uint64_t value, bool is_due);
 static int64_t lasted_ms(StallTimer *timer, bool is_present);
 
@@ -89,6 +100,7 @@ monitor_work(void)
 	me.next_poll_ms = clock_coarse_ms() + POLL_INTERVAL_MS;
 	note_reports();
 	note_raft();
+	note_lag();
 	note_majority();
 	hand_over_if_needed();
 }
@@ -150,7 +162,6 @@ static void
 note_raft(void)
 {
 	const StoreVersion *v = store_pin();
-	const bool has_slow_log = log_lags();
 	const bool lacks_leader =
 		lasted_ms(&me.without_leader, consensus->leader_id == 0) >= PATIENCE_MS;
 
@@ -160,7 +171,44 @@ note_raft(void)
 	raftstatus_note(CONDITION_LEARNER, raftstatus_get()->is_learner);
 	raftstatus_note(CONDITION_NO_LEADER, lacks_leader && raftstatus_is_open());
 	raftstatus_note(CONDITION_WAITING, lacks_leader && !raftstatus_is_open());
-	raftstatus_note(CONDITION_LAGGING, apply_lags() || has_slow_log);
+}
+
+/*
+ * A follower lags behind the leader's log, and a leader behind that of a
+ * majority.  If a leader waits for entries that it has, the followers are slow.
+ */
+static void
+note_lag(void)
+{
+	const bool leads =
+		consensus->role == ENGINE_LEADER && !consensus_is_alone();
+	const uint64_t ahead =
+		leads ? engine_majority_index(node_engine(consensus->node)) :
+				index_of_leader();
+	/* a member that is starting or set aside is expected to be behind */
+	const bool log_lags =
+		commit_lags(&me.own_log, leads || raftstatus_is_open() ? ahead : 0);
+	const int64_t apply_ms = unchanged_ms(&me.apply, applythread_applied(),
+										  applythread_load().entries > 0);
+
+	note_and_log(CONDITION_LAGGING, log_lags || apply_ms > LAG_MS ||
+										(leads && monitor_backlog_is_full()));
+	note_and_log(CONDITION_MAJORITY_LAGS,
+				 commit_lags(&me.followers, leads ? index_of_leader() : 0));
+}
+
+/* Report a condition whose cause leaves no other trace in the log. */
+static void
+note_and_log(ConditionSet condition, bool is_present)
+{
+	const MemberCondition meaning = member_condition(condition);
+
+	if (!raftstatus_note(condition, is_present))
+		return;
+	if (is_present)
+		elog_warning("%s", meaning.reason);
+	else
+		elog_info("the state \"%s\" has ended", meaning.state);
 }
 
 /*
@@ -213,50 +261,36 @@ hand_over(MemberCondition cause, ConditionEffect effect)
 		   confchange_hand_over(conditions_with(effect | EFFECT_REFUSES_ALL));
 }
 
-/* Has apply stopped with entries waiting, or do they pile up on a leader? */
-static bool
-apply_lags(void)
-{
-	const int64_t stalled_ms = unchanged_ms(&me.apply, applythread_applied(),
-											applythread_load().entries > 0);
-
-	if (stalled_ms > MIN_APPLY_STALL_MS && stalled_ms > PATIENCE_MS)
-		return true;
-	return consensus->role == ENGINE_LEADER && !consensus_is_alone() &&
-		   monitor_backlog_is_full();
-}
-
 /*
- * Does the log need more than PATIENCE_MS to get where the others have been?
- * One index is timed after the other, and the answer stands until the next one
- * is known.  consensus->commit_index counts only entries on this member's disk.
+ * Does the commit index take too long to reach `index`?  It counts only entries
+ * on this member's disk.  One value of `index` is timed after the other.
+ *
+ * A slow disk also catches up now and then.  So a lag ends only when no wait
+ * has been noticeable for a while.
  */
 static bool
-log_lags(void)
+commit_lags(Lag *lag, uint64_t index)
 {
-	const uint64_t index = index_of_others();
-	const bool is_behind = consensus->commit_index < index;
-	const bool is_late = lasted_ms(&me.log.timer, is_behind) > PATIENCE_MS;
+	const bool is_awaited =
+		consensus->commit_index < index && consensus->commit_index < lag->index;
+	const bool is_late = lasted_ms(&lag->waiting, is_awaited) >
+						 (lag->is_present ? MIN_LAG_MS / 3 : LAG_MS);
 
-	if (is_behind && consensus->commit_index < me.log.value)
-		return is_late || me.log_was_late;
-	me.log.value = index;
-	me.log_was_late = is_late;
-	stalltimer_restart(&me.log.timer);
-	return is_late;
+	lag->is_present |= is_late;
+	if (lasted_ms(&lag->on_time, !is_late) >= MIN_LAG_MS)
+		lag->is_present = false;
+	if (!is_awaited)
+		lag->index = index;
+	return lag->is_present;
 }
 
-/* The last index that a majority has stored or, on a follower, the leader. */
+/* The last index that the leader has stored, or 0 if that is not known. */
 static uint64_t
-index_of_others(void)
+index_of_leader(void)
 {
-	const MemberStatus *leader;
+	const MemberStatus *leader =
+		consensus->leader_id == 0 ? NULL : member_status(consensus->leader_id);
 
-	if (consensus->leader_id == 0 || consensus_is_alone())
-		return 0;
-	if (consensus->role == ENGINE_LEADER)
-		return engine_majority_index(node_engine(consensus->node));
-	leader = member_status(consensus->leader_id);
 	return leader == NULL ? 0 : atomic_load(&leader->match_index);
 }
 
