@@ -167,7 +167,12 @@ snapcipher_peek(Bytes file, SnapSummary *summary)
 			return false;
 	}
 	*summary = (SnapSummary) {
-		.meta = {n[0], n[1], (int64_t) n[2], n[3], n[4], n[5]},
+		.meta = {.cluster_id = n[0],
+				 .member_id = n[1],
+				 .created_ms = (int64_t) n[2],
+				 .applied_index = n[3],
+				 .applied_term = n[4],
+				 .timeline = n[5]},
 		.revision = (int64_t) n[6],
 		.database_bytes = n[7],
 	};
