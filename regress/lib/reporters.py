@@ -44,7 +44,10 @@ def services(member, observer):
     }
     # the probe knows only two results
     is_ready = page(member, '/readyz')[0] == 200
-    found['/readyz'] = 'none' if not is_ready else 'partial' if found['metrics'] == 'partial' else 'full'
+    # it also passes if a majority shares one of these faults, because some reads work and no other member is better off
+    counts = re.match(r'(\d+) of (\d+)', text)
+    is_shared = counts and 2 * int(counts[1]) <= int(counts[2]) and re.search(', (audit failing|lagging|majority lags), ', text)
+    found['/readyz'] = 'none' if not is_ready or is_shared else 'partial' if found['metrics'] == 'partial' else 'full'
     return found
 
 

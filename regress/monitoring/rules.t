@@ -29,7 +29,7 @@ CASES = [
     ('NotScraped', 'up _|0'),
     ('MemberDown', 'up 0|1 0 0 1'),
     ('MemberUnhealthy', STATE % ('set aside', 'none', '1|1 stale _')),
-    ('MemberUnhealthy', STATE % ('audit failing', 'partial', '1|_'), STATE % ('learner', 'none', '_|1')),
+    ('MemberUnhealthy', STATE % ('module failing', 'partial', '1|_'), STATE % ('learner', 'none', '_|1')),
     ('MemberUnhealthy', STATE % ('stalled', 'none', '1 stale ' * MINUTES + '_|_'),
      STATE % ('lagging', 'none', 'stale 1 ' * MINUTES + '_|_'), STATE % ('damaged', 'full', '_|1')),
     ('Unavailable', 'up 1', 'etcd_server_has_leader 0', 'etcd_server_has_leader{instance="b"} 0|1'),

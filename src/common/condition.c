@@ -53,6 +53,8 @@ member_condition(ConditionSet conditions)
 	}
 	if ((result.effects & EFFECT_IMPAIRS) && (conditions & MAJORITY_IS_WELL))
 		result.effects |= EFFECTS_IMPAIRED;
+	if ((result.effects & EFFECT_SLOW) && (conditions & MAJORITY_IS_WELL))
+		result.effects |= EFFECT_FAILS_LINEARIZABLE;
 	if (result.effects & EFFECT_NO_SERVICE)
 		result.effects &= ~(unsigned) EFFECT_PARTIAL_SERVICE;
 	result.service = result.effects & EFFECT_NO_SERVICE		 ? "none" :

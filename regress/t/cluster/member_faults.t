@@ -66,6 +66,7 @@ def test_quota(cluster, low):
     second.restart()
     TAP.ok(wait(lambda: outcome(lambda: low.put('k', '')) and volumes.alarms(low)),
            'a quota that a majority of the members have raises NOSPACE')
+    TAP.like(lambda: reporters.status(low), r'^3 of 3 voting members serve clients \(3 only in part\)', 'members serve in part under NOSPACE')
     volumes.free_space(low)
     volumes.disarm(low)
 

@@ -36,6 +36,21 @@ def log_hangs(cluster):
     release(slow, LOG)
 
 
+def log_hangs_at_start(cluster):
+    """The followers cannot finish their start under such a leader."""
+    slow, others = cluster[0], cluster[1:]
+    cluster.kill9()
+    hold(slow, LOG)
+    for member in others:
+        member.args += ['--election-timeout=5000']
+    for member in cluster:
+        member.launch()
+    TAP.ok(claviger.wait_until(lambda: all(', ready, ' in reporters.status(member) for member in others), 60, 0.2),
+           'a cluster starts even if the log writes of its first leader hang', cluster.logs())
+    release(slow, LOG)
+    slow.wait_ready()
+
+
 def idle_apply_hangs(cluster):
     slow, other = cluster.leader(), cluster.followers()[0]
     hold(slow, APPLY)
@@ -66,10 +81,23 @@ def followers_hang(cluster):
     for member in followers:
         hold(member, LOG)
     claviger.error_of(lambda: leader.call('KV/Put', 1, key=b'k'))
-    TAP.like(lambda: reporters.status(leader), '(?s)^0 of 3 .*, followers lag, ', 'no member serves while the logs of a majority hang')
-    TAP.equal([[claviger.page(member, page)[0] for page in ('/readyz', '/health?serializable=true')] for member in cluster], [[503, 200]] * 3,
-              'members that cannot commit are not ready, but pass the probe that would restart them')
+    TAP.like(lambda: reporters.status(leader), '(?s)^0 of 3 .*, majority lags, ', 'no member serves while the logs of a majority hang')
+    TAP.equal([claviger.page(member, '/readyz')[0] for member in cluster], [200] * 3,
+              'a lag that a majority shares takes no member out of a load balancer')
     for member in followers:
+        release(member, LOG)
+
+
+def all_hang(cluster):
+    """As when the members share their storage."""
+    leader = cluster.leader()
+    position = len(leader.log_text())
+    for member in cluster:
+        hold(member, LOG)
+    claviger.error_of(lambda: leader.call('KV/Put', 1, key=b'k'))
+    TAP.ok(claviger.wait_until(lambda: all(', majority lags, ' in reporters.status(member) for member in cluster), 30, 0.2) and
+           'transferring' not in leader.log_text()[position:], 'a pause of all logs is blamed on no member')
+    for member in cluster:
         release(member, LOG)
 
 
@@ -89,6 +117,7 @@ def apply_hangs(cluster):
 def follower_hangs(cluster):
     cluster.enable_auth()
     leader, slow = cluster.leader(), cluster.followers()[0]
+    position = len(slow.log_text())
     kept, revoked = (slow.call('Lease/LeaseGrant', TTL=60).ID for _ in range(2))
     hold(slow, LOG)
     with concurrent.futures.ThreadPoolExecutor(1) as pool:
@@ -111,6 +140,9 @@ def follower_hangs(cluster):
     TAP.equal(list(slow.keep_alive([new])), [90],
               'a follower answers keepalives while many entries wait for its disk')
     TAP.like(lambda: reporters.status(slow), '(?s)^2 of 3 .*, lagging, ', 'a follower that stays behind the leader does not count as serving')
+    slow.cluster.wait(lambda: slow.log_text().rfind('WARNING: sending clients') > position, 'the comparison with the others')
+    TAP.equal(claviger.page(slow, '/health?serializable=true')[0], 200, 'a lagging follower passes the probe that would restart it')
+    TAP.like(claviger.page(slow, '/readyz')[1], 'linearizable_read failed: the member cannot store', 'a lagging follower is not ready')
     release(slow, LOG)
     TAP.like(lambda: reporters.status(slow), '(?s)^3 of 3 .*, ready, ', 'the follower is ready when it has caught up')
 
@@ -120,7 +152,7 @@ def main():
     for member in cluster:
         member.env['CLAVIGER_INJECT'] = ','.join('%s?%s/%s=hold' % (p, member.dir, p) for p in (LOG, APPLY))
     cluster.start()
-    for test in (log_hangs, idle_apply_hangs, lessors_hang, followers_hang, apply_hangs, follower_hangs):
+    for test in (log_hangs, idle_apply_hangs, lessors_hang, followers_hang, all_hang, apply_hangs, follower_hangs, log_hangs_at_start):
         test(cluster)
         TAP.equal(len(cluster.hashes()), 1, 'the slow member catches up')
         cluster.wait(lambda: all(reporters.status(member).startswith('3 of 3') for member in cluster), 'all members')

@@ -64,7 +64,7 @@ check_set(ConditionSet set)
 					 (set & conditions_with(EFFECT_REFUSES_ALL)) != 0);
 
 	/* clients are sent away only if there is a place for them to go */
-	if (has(set, EFFECT_CLOSES_GRPC))
+	if (has(set, EFFECT_CLOSES_GRPC | EFFECT_FAILS_LINEARIZABLE))
 		assert_true(set & MAJORITY_IS_WELL);
 
 	/* a lesser fault does not hide the reason for a loss of service */

@@ -480,9 +480,9 @@ engine_match_index(const RaftEngine *engine, uint64_t id)
 }
 
 uint64_t
-engine_majority_index(const RaftEngine *engine)
+engine_stored_index(const RaftEngine *engine)
 {
-	return raft_commit_index(&engine->raft);
+	return engine->persisted;
 }
 
 bool

@@ -335,9 +335,14 @@ ctl_status(const CtlOptions *options)
 		   pidfile.addresses);
 	print_reason(own);
 	/* a graver state must not hide that a restart would fail */
-	if (rc == 0 && own.effects != EFFECT_MAY_NOT_RESTART)
-		print_reason(member_condition(reply.conditions &
-									  conditions_with(EFFECT_MAY_NOT_RESTART)));
+	for (ConditionSet bit = 1; rc == 0 && bit != 0; bit <<= 1)
+	{
+		const MemberCondition other = member_condition(reply.conditions & bit);
+
+		if ((other.effects & EFFECT_MAY_NOT_RESTART) &&
+			other.reason != own.reason)
+			print_reason(other);
+	}
 	return CTL_OK;
 }
 

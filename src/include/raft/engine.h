@@ -320,8 +320,8 @@ extern EngineChangeResult engine_propose_configuration(
  */
 extern bool engine_transfer(RaftEngine *engine, uint64_t now_ms,
 							uint64_t target, EngineUpdate *update);
-/* the last committed entry, even if this member has not stored it yet */
-extern uint64_t engine_majority_index(const RaftEngine *engine);
+/* the last entry on this member's disk, committed or not */
+extern uint64_t engine_stored_index(const RaftEngine *engine);
 /* the last entry that a member is known to have; 0 unless this one leads */
 extern uint64_t engine_match_index(const RaftEngine *engine, uint64_t id);
 /* Has a member enough of the log to vote?  False unless this one leads. */

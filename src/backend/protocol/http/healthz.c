@@ -363,10 +363,10 @@ read_finished(Request *req)
 	const char *failure = NULL;
 
 	run->req = NULL;
-	if (req->response.error != ERR_NONE)
-		failure = mcx_strdup(run->x->mcx, status_of_request(req).text);
-	else if (own.effects & EFFECT_FAILS_LINEARIZABLE)
+	if (own.effects & EFFECT_FAILS_LINEARIZABLE)
 		failure = own.reason;
+	else if (req->response.error != ERR_NONE)
+		failure = mcx_strdup(run->x->mcx, status_of_request(req).text);
 	request_destroy(req);
 	run->failures[CHECK_LINEARIZABLE_READ] = failure;
 	if (run->page != PAGE_HEALTH)

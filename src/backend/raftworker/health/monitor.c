@@ -53,23 +53,16 @@ typedef struct Progress
 	StallTimer timer;
 } Progress;
 
-/* the wait for an entry that some member has stored; see commit_lags() */
-typedef struct Lag
-{
-	uint64_t index;
-	StallTimer waiting;
-	StallTimer on_time;
-	bool is_present;
-} Lag;
-
 static struct
 {
 	int64_t next_poll_ms;
 	int64_t next_hand_over_ms;
 	StallTimer without_leader;
 	StallTimer with_fault;
-	Lag own_log;
-	Lag followers;
+	StallTimer without_own_lag;
+	StallTimer without_majority_lag;
+	Progress log;	 /* an index that this member has yet to store */
+	Progress commit; /* one that it has, and that has yet to commit */
 	Progress apply;
 	Progress postmaster;
 } me;
@@ -77,13 +70,14 @@ static struct
 static void note_shortage(void);
 static void note_reports(void);
 static void note_raft(void);
-static void note_lag(void);
-static void note_and_log(ConditionSet condition, bool is_present);
+static void note_lags(void);
+static void note_lag(ConditionSet condition, int64_t waited_ms,
+					 StallTimer *on_time);
 static void note_majority(void);
 static void hand_over_if_needed(void);
 static bool hand_over(MemberCondition cause, ConditionEffect effect);
-static bool commit_lags(Lag *lag, uint64_t index);
-static uint64_t index_of_leader(void);
+static uint64_t index_of_others(void);
+static int64_t behind_ms(Progress *progress, uint64_t index, uint64_t goal);
 static int64_t unchanged_ms(Progress *progress, uint64_t value, bool is_due);
 static int64_t lasted_ms(StallTimer *timer, bool is_present);
 
@@ -100,7 +94,7 @@ monitor_work(void)
 	me.next_poll_ms = clock_coarse_ms() + POLL_INTERVAL_MS;
 	note_reports();
 	note_raft();
-	note_lag();
+	note_lags();
 	note_majority();
 	hand_over_if_needed();
 }
@@ -174,41 +168,47 @@ note_raft(void)
 }
 
 /*
- * A follower lags behind the leader's log, and a leader behind that of a
- * majority.  If a leader waits for entries that it has, the followers are slow.
+ * Time the three stages of an entry: this member's log, the commit, and apply.
+ * A follower that is starting or set aside is expected to be behind.
  */
 static void
-note_lag(void)
+note_lags(void)
 {
 	const bool leads =
 		consensus->role == ENGINE_LEADER && !consensus_is_alone();
-	const uint64_t ahead =
-		leads ? engine_majority_index(node_engine(consensus->node)) :
-				index_of_leader();
-	/* a member that is starting or set aside is expected to be behind */
-	const bool log_lags =
-		commit_lags(&me.own_log, leads || raftstatus_is_open() ? ahead : 0);
+	const bool is_timed =
+		leads || (consensus->role == ENGINE_FOLLOWER &&
+				  consensus->leader_id != 0 && raftstatus_is_open());
+	const uint64_t stored = engine_stored_index(node_engine(consensus->node));
+	const int64_t log_ms =
+		behind_ms(&me.log, stored, is_timed ? index_of_others() : 0);
 	const int64_t apply_ms = unchanged_ms(&me.apply, applythread_applied(),
 										  applythread_load().entries > 0);
+	int64_t own_ms = log_ms > apply_ms ? log_ms : apply_ms;
 
-	note_and_log(CONDITION_LAGGING, log_lags || apply_ms > LAG_MS ||
-										(leads && monitor_backlog_is_full()));
-	note_and_log(CONDITION_MAJORITY_LAGS,
-				 commit_lags(&me.followers, leads ? index_of_leader() : 0));
+	if (leads && monitor_backlog_is_full())
+		own_ms = INT64_MAX;
+	note_lag(CONDITION_LAGGING, own_ms, &me.without_own_lag);
+	note_lag(CONDITION_MAJORITY_LAGS,
+			 behind_ms(&me.commit, consensus->commit_index,
+					   is_timed && log_ms == 0 ? consensus->last_index : 0),
+			 &me.without_majority_lag);
 }
 
-/* Report a condition whose cause leaves no other trace in the log. */
+/*
+ * A lag begins with a wait of LAG_MS.  Even a slow disk catches up now and
+ * then, so it ends only after LAG_MS without a wait of half that length.
+ */
 static void
-note_and_log(ConditionSet condition, bool is_present)
+note_lag(ConditionSet condition, int64_t waited_ms, StallTimer *on_time)
 {
-	const MemberCondition meaning = member_condition(condition);
+	const int64_t on_time_ms = lasted_ms(on_time, waited_ms <= LAG_MS / 2);
 
-	if (!raftstatus_note(condition, is_present))
-		return;
-	if (is_present)
-		elog_warning("%s", meaning.reason);
-	else
-		elog_info("the state \"%s\" has ended", meaning.state);
+	if (waited_ms > LAG_MS && raftstatus_note(condition, true))
+		elog_warning("%s", member_condition(condition).reason);
+	if (on_time_ms > LAG_MS && raftstatus_note(condition, false))
+		elog_info("the state \"%s\" has ended",
+				  member_condition(condition).state);
 }
 
 /*
@@ -221,7 +221,8 @@ note_majority(void)
 	const MemberCondition own = raftstatus_condition();
 	const ClusterCondition cluster = raftstatus_cluster_condition();
 	const bool is_well =
-		lasted_ms(&me.with_fault, (own.effects & EFFECT_IMPAIRS) != 0) >=
+		lasted_ms(&me.with_fault,
+				  (own.effects & (EFFECT_IMPAIRS | EFFECT_SLOW)) != 0) >=
 			IMPAIRED_AFTER_MS &&
 		cluster.nwell > cluster.nvoters / 2;
 
@@ -253,45 +254,52 @@ hand_over_if_needed(void)
 	elog_warning("transferring leadership: %s", cause.reason);
 }
 
-/* If the cause has this effect, look for an open successor without it. */
+/*
+ * If the cause has this effect, look for a successor without it.  One that is
+ * starting will do, because it may only be waiting for this leader.
+ */
 static bool
 hand_over(MemberCondition cause, ConditionEffect effect)
 {
 	return (cause.effects & effect) != 0 &&
-		   confchange_hand_over(conditions_with(effect | EFFECT_REFUSES_ALL));
+		   confchange_hand_over(conditions_with(effect | EFFECT_WAITS) |
+								CONDITION_CORRUPT);
 }
 
 /*
- * Does the commit index take too long to reach `index`?  It counts only entries
- * on this member's disk.  One value of `index` is timed after the other.
- *
- * A slow disk also catches up now and then.  So a lag ends only when no wait
- * has been noticeable for a while.
+ * The last index that the leader has stored or, on the leader, any voter.  So
+ * a pause of storage that all members share is not blamed on one of them.
  */
-static bool
-commit_lags(Lag *lag, uint64_t index)
+static uint64_t
+index_of_others(void)
 {
-	const bool is_awaited =
-		consensus->commit_index < index && consensus->commit_index < lag->index;
-	const bool is_late = lasted_ms(&lag->waiting, is_awaited) >
-						 (lag->is_present ? MIN_LAG_MS / 3 : LAG_MS);
+	const RaftEngine *engine = node_engine(consensus->node);
+	uint64_t index = 0;
 
-	lag->is_present |= is_late;
-	if (lasted_ms(&lag->on_time, !is_late) >= MIN_LAG_MS)
-		lag->is_present = false;
-	if (!is_awaited)
-		lag->index = index;
-	return lag->is_present;
+	for (size_t i = 0; i < STATUS_MAX_MEMBERS; i++)
+	{
+		const MemberStatus *member = &raftstatus_get()->members[i];
+
+		if (consensus->role == ENGINE_LEADER && member->is_voter)
+			index = size_max(index, engine_match_index(engine, member->id));
+		else if (member->id == consensus->leader_id)
+			index = member->match_index;
+	}
+	return index;
 }
 
-/* The last index that the leader has stored, or 0 if that is not known. */
-static uint64_t
-index_of_leader(void)
+/*
+ * For how long has an index been on its way to an earlier value of the goal?
+ * When it arrives, or the log is truncated, the current goal is timed next.
+ */
+static int64_t
+behind_ms(Progress *progress, uint64_t index, uint64_t goal)
 {
-	const MemberStatus *leader =
-		consensus->leader_id == 0 ? NULL : member_status(consensus->leader_id);
+	const bool is_behind = index < progress->value && index < goal;
 
-	return leader == NULL ? 0 : atomic_load(&leader->match_index);
+	if (!is_behind)
+		progress->value = goal;
+	return lasted_ms(&progress->timer, is_behind);
 }
 
 /* For how long has a value stayed the same although a change was due? */
