@@ -160,6 +160,8 @@ LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 		return 0;
 	start_once();
 	buf_init(&record, NULL);
+	/* even an empty record needs an address */
+	(void) buf_reserve(&record, size);
 	buf_append(&record, data + 1, size - 1);
 	if (data[0] & 2)
 		authrecord_close(&record, 0, NAME);
