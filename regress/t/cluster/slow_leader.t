@@ -39,13 +39,18 @@ def log_hangs(cluster):
 def log_hangs_at_start(cluster):
     """The followers cannot finish their start under such a leader."""
     slow, others = cluster[0], cluster[1:]
-    cluster.kill9()
+    if cluster.leader() is not slow:
+        cluster.move_leader(slow)
+    slow.put('k', '')
+    for member in *others, slow:
+        member.kill9()
     hold(slow, LOG)
     for member in others:
-        member.args += ['--election-timeout=5000']
+        member.args += ['--election-timeout=10000']
     for member in cluster:
         member.launch()
-    TAP.ok(claviger.wait_until(lambda: all(', ready, ' in reporters.status(member) for member in others), 60, 0.2),
+    TAP.ok(claviger.wait_until(lambda: all(', ready, ' in reporters.status(member) for member in others), 60, 0.2) and
+           'transferring leadership' in slow.log_text(),
            'a cluster starts even if the log writes of its first leader hang', cluster.logs())
     release(slow, LOG)
     slow.wait_ready()
@@ -73,6 +78,21 @@ def lessors_hang(cluster):
     release(cluster[2], LOG)
     for pid in lessors:
         os.kill(pid, signal.SIGCONT)
+
+
+def follower_lags(cluster):
+    """The state lasts only a few seconds after the log has resumed, so a slow machine may need another attempt."""
+    def reports():
+        position = len(slow.log_text())
+        hold(slow, LOG)
+        cluster.leader().put('k', '')
+        claviger.wait_until(lambda: 'WARNING: sending clients' in slow.log_text()[position:], 10)
+        release(slow, LOG)
+        return '%s%s%s' % (reporters.status(slow), claviger.page(slow, '/readyz')[1], claviger.page(slow, '/health?serializable=true')[1])
+
+    slow = cluster.followers()[0]
+    TAP.like(reports, '(?s)^2 of 3 .*, lagging, .*linearizable_read failed: the member cannot store.*"health":"true"',
+             'a follower that falls behind does not count as serving and is not ready, but passes the probe that would restart it')
 
 
 def followers_hang(cluster):
@@ -117,7 +137,6 @@ def apply_hangs(cluster):
 def follower_hangs(cluster):
     cluster.enable_auth()
     leader, slow = cluster.leader(), cluster.followers()[0]
-    position = len(slow.log_text())
     kept, revoked = (slow.call('Lease/LeaseGrant', TTL=60).ID for _ in range(2))
     hold(slow, LOG)
     with concurrent.futures.ThreadPoolExecutor(1) as pool:
@@ -139,12 +158,7 @@ def follower_hangs(cluster):
             call.result()
     TAP.equal(list(slow.keep_alive([new])), [90],
               'a follower answers keepalives while many entries wait for its disk')
-    TAP.like(lambda: reporters.status(slow), '(?s)^2 of 3 .*, lagging, ', 'a follower that stays behind the leader does not count as serving')
-    slow.cluster.wait(lambda: slow.log_text().rfind('WARNING: sending clients') > position, 'the comparison with the others')
-    TAP.equal(claviger.page(slow, '/health?serializable=true')[0], 200, 'a lagging follower passes the probe that would restart it')
-    TAP.like(claviger.page(slow, '/readyz')[1], 'linearizable_read failed: the member cannot store', 'a lagging follower is not ready')
     release(slow, LOG)
-    TAP.like(lambda: reporters.status(slow), '(?s)^3 of 3 .*, ready, ', 'the follower is ready when it has caught up')
 
 
 def main():
@@ -152,7 +166,7 @@ def main():
     for member in cluster:
         member.env['CLAVIGER_INJECT'] = ','.join('%s?%s/%s=hold' % (p, member.dir, p) for p in (LOG, APPLY))
     cluster.start()
-    for test in (log_hangs, idle_apply_hangs, lessors_hang, followers_hang, all_hang, apply_hangs, follower_hangs, log_hangs_at_start):
+    for test in (log_hangs, idle_apply_hangs, lessors_hang, follower_lags, followers_hang, all_hang, apply_hangs, follower_hangs, log_hangs_at_start):
         test(cluster)
         TAP.equal(len(cluster.hashes()), 1, 'the slow member catches up')
         cluster.wait(lambda: all(reporters.status(member).startswith('3 of 3') for member in cluster), 'all members')

@@ -37,7 +37,7 @@ CONDITION(CONDITION_STARTING, 14, "starting", EFFECTS_CLOSED, "the member is loa
 CONDITION(CONDITION_POSTMASTER_STALLED, 15, "stalled", EFFECTS_NOT_READY, "the postmaster is not accepting connections", "runbooks.md#a-stalled-member")
 CONDITION(CONDITION_NO_LEADER, 16, "no leader", EFFECT_NO_SERVICE, "the member cannot reach a leader", "runbooks.md#a-lost-quorum")
 CONDITION(CONDITION_LAGGING, 17, "lagging", EFFECT_NO_SERVICE | EFFECT_SLOW | EFFECTS_CANNOT_LEAD, "the member cannot store or apply log entries in time", "runbooks.md#a-stalled-member")
-CONDITION(CONDITION_MAJORITY_LAGS, 30, "majority lags", EFFECT_NO_SERVICE, "too few other members store log entries in time", "runbooks.md#a-stalled-member")
+CONDITION(CONDITION_MAJORITY_LAGS, 30, "majority lags", EFFECT_NO_SERVICE, "too few members store log entries in time", "runbooks.md#a-stalled-member")
 
 /* All members refuse requests, so none of them is impaired. */
 CONDITION(CONDITION_ALARM_CORRUPT, 23, "alarm", EFFECT_NO_SERVICE, "the alarm CORRUPT is active", "runbooks.md#members-that-disagree")

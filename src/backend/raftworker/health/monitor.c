@@ -58,11 +58,11 @@ static struct
 	int64_t next_poll_ms;
 	int64_t next_hand_over_ms;
 	StallTimer without_leader;
-	StallTimer with_fault;
 	StallTimer without_own_lag;
 	StallTimer without_majority_lag;
 	Progress log;	 /* an index that this member has yet to store */
-	Progress commit; /* one that it has, and that has yet to commit */
+	Progress commit; /* one that it has received, and that has yet to commit */
+	Progress fault;	 /* whether it is one that impairs */
 	Progress apply;
 	Progress postmaster;
 } me;
@@ -75,7 +75,6 @@ static void note_lag(ConditionSet condition, int64_t waited_ms,
 					 StallTimer *on_time);
 static void note_majority(void);
 static void hand_over_if_needed(void);
-static bool hand_over(MemberCondition cause, ConditionEffect effect);
 static uint64_t index_of_others(void);
 static int64_t behind_ms(Progress *progress, uint64_t index, uint64_t goal);
 static int64_t unchanged_ms(Progress *progress, uint64_t value, bool is_due);
@@ -189,10 +188,11 @@ note_lags(void)
 	if (leads && monitor_backlog_is_full())
 		own_ms = INT64_MAX;
 	note_lag(CONDITION_LAGGING, own_ms, &me.without_own_lag);
-	note_lag(CONDITION_MAJORITY_LAGS,
-			 behind_ms(&me.commit, consensus->commit_index,
-					   is_timed && log_ms == 0 ? consensus->last_index : 0),
-			 &me.without_majority_lag);
+	note_lag(
+		CONDITION_MAJORITY_LAGS,
+		behind_ms(&me.commit, consensus->commit_index,
+				  is_timed && log_ms <= LAG_MS / 2 ? consensus->last_index : 0),
+		&me.without_majority_lag);
 }
 
 /*
@@ -221,8 +221,8 @@ note_majority(void)
 	const MemberCondition own = raftstatus_condition();
 	const ClusterCondition cluster = raftstatus_cluster_condition();
 	const bool is_well =
-		lasted_ms(&me.with_fault,
-				  (own.effects & (EFFECT_IMPAIRS | EFFECT_SLOW)) != 0) >=
+		unchanged_ms(&me.fault, own.effects & EFFECT_IMPAIRS,
+					 (own.effects & (EFFECT_IMPAIRS | EFFECT_SLOW)) != 0) >=
 			IMPAIRED_AFTER_MS &&
 		cluster.nwell > cluster.nvoters / 2;
 
@@ -236,34 +236,34 @@ note_majority(void)
 
 /*
  * Hand over to a member that is better off, so that it does not hand back.  A
- * failed transfer holds writes up, so attempts are rare.
+ * leader that blocks writes settles for any member that would not, even for one
+ * that is starting, which may only be waiting for this leader.  A failed
+ * transfer holds writes up, so attempts are rare.
  */
 static void
 hand_over_if_needed(void)
 {
+	const ConditionSet unwell =
+		conditions_with(EFFECT_HANDS_OVER | EFFECT_REFUSES_ALL);
+	const ConditionSet unable =
+		conditions_with(EFFECT_BLOCKS_WRITES | EFFECT_WAITS) |
+		CONDITION_CORRUPT;
+	/* the report of a lag outlasts the lag */
+	const ConditionSet past =
+		me.without_own_lag.stalled_ms > 0 ? CONDITION_LAGGING : 0;
 	const MemberCondition cause = member_condition(
-		raftstatus_conditions() & conditions_with(EFFECT_HANDS_OVER));
+		raftstatus_conditions() & conditions_with(EFFECT_HANDS_OVER) & ~past);
 
 	if (cause.reason == NULL || consensus->role != ENGINE_LEADER ||
 		clock_coarse_ms() < me.next_hand_over_ms)
 		return;
-	if (!hand_over(cause, EFFECT_HANDS_OVER) &&
-		!hand_over(cause, EFFECT_BLOCKS_WRITES))
-		return;
-	me.next_hand_over_ms = clock_coarse_ms() + PATIENCE_MS;
-	elog_warning("transferring leadership: %s", cause.reason);
-}
-
-/*
- * If the cause has this effect, look for a successor without it.  One that is
- * starting will do, because it may only be waiting for this leader.
- */
-static bool
-hand_over(MemberCondition cause, ConditionEffect effect)
-{
-	return (cause.effects & effect) != 0 &&
-		   confchange_hand_over(conditions_with(effect | EFFECT_WAITS) |
-								CONDITION_CORRUPT);
+	if (confchange_hand_over(unwell) ||
+		((cause.effects & EFFECT_BLOCKS_WRITES) &&
+		 confchange_hand_over(unable)))
+	{
+		me.next_hand_over_ms = clock_coarse_ms() + PATIENCE_MS;
+		elog_warning("transferring leadership: %s", cause.reason);
+	}
 }
 
 /*
