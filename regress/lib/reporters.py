@@ -5,6 +5,7 @@ import os
 import re
 
 import claviger
+import console
 
 STATUS_WORDS = {'not serving': 'none', 'serving only some requests': 'partial'}
 
@@ -40,8 +41,11 @@ def services(member, observer):
         'clav_ctl status': next((service for words, service in STATUS_WORDS.items() if '\n%s: ' % words in text),
                                 'full' if ': process ' in text else 'none'),
         'metrics': label[1] if label else 'none',
-        'members': row(member, observer)[1],
+        'members': 'none',
     }
+    # without a quorum, nobody can log in
+    with contextlib.suppress(console.Refused):
+        found['members'] = row(member, observer)[1]
     # the probe knows only two results
     is_ready = page(member, '/readyz')[0] == 200
     # it also passes if a majority shares one of these faults, because some reads work and no other member is better off
