@@ -26,7 +26,7 @@ groups:
       # a label of the alert, because each new reason would restart the minute.
       - alert: ClavigerMemberUnhealthy
         expr: |
-          count by (job, instance) (claviger_member_state{state!~"learner|no leader|alarm|memory full"}
+          count by (job, instance) (claviger_member_state{state!~"learner|no leader|alarm|memory full|nearly full"}
             unless claviger_member_state{service="full"})
         for: 1m
         labels: {severity: critical}

@@ -11,6 +11,7 @@ sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), '..'
 import claviger
 import console
 import lagging
+import reporters
 from cluster import ROOT_PASSWORD, Cluster, pb
 
 TAP = claviger.Tap()
@@ -241,7 +242,9 @@ def test_quota(member):
               'reaching 95 % of the quota logs a warning but raises no alarm')
     TAP.like(member.log_text(), r'reserved for administrators \(limit: quota_backend_bytes',
              'the log says that the rest of the quota is reserved for administrators')
+    TAP.like(lambda: reporters.status(member), ', nearly full, ', 'a member that refuses the writes of all ordinary users is not shown as ready')
     compact(member)
+    TAP.like(lambda: reporters.status(member), ', ready, ', 'the member is ready again after a compaction')
     TAP.equal(eve.put(b'k', 200000), None, 'users can write again after a compaction')
 
 

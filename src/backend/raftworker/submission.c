@@ -133,6 +133,8 @@ static ErrCode check_format(void);
 static ErrCode check_administrative(void);
 static ErrCode check_own_password(void);
 static ErrCode check_user_quota(void);
+static ErrCode check_reserve(const StoreVersion *v, uint64_t claim,
+							 uint64_t unapplied);
 static bool reaches_reserve(uint64_t bytes, uint64_t limit);
 static void warn_of_reserve(const char *reason, const char *hint);
 static bool quota_is_near(void);
@@ -181,6 +183,19 @@ submission_unapplied_load(void)
 	load.bytes += consensus->held.bytes;
 	load.steps += consensus->held.steps;
 	return load;
+}
+
+/*
+ * This follows from the data, so a request alone cannot bring it about.
+ * Refusals keep the data below the reserve, by up to the size of a request.
+ */
+bool
+submission_is_nearly_full(const StoreVersion *v)
+{
+	const uint64_t claim = size_min((size_t) guc_max_request_bytes,
+									raftstatus_capacity_bytes() / 100);
+
+	return v->auth_enabled && check_reserve(v, claim, 0) != ERR_NONE;
 }
 
 /*
@@ -707,29 +722,24 @@ check_user_quota(void)
 	const Identity *identity = &me.op.identity;
 	const StoreVersion *v;
 	uint64_t claim;
-	bool lacks_quota;
-	bool lacks_memory;
+	ErrCode error;
 	bool is_refused;
 
 	if (identity->user.len == 0)
 		return ERR_NONE;
 	v = store_pin();
 	claim = prefixsize_claim(v, &me.op);
-	lacks_quota = reaches_reserve(prefixsize_store_claimed(v) + claim,
-								  (uint64_t) raftstatus_quota_bytes());
-	lacks_memory = reaches_reserve(
-		mempressure_claimed_bytes(v) +
-			MEMORY_PER_CLAIM * (me.claimed_before + me.claimed_after + claim),
-		raftstatus_memory_bytes());
-	is_refused = claim > 0 && (lacks_quota || lacks_memory) &&
-				 auth_is_limited(v, identity, NULL);
+	error = claim == 0 ?
+				ERR_NONE :
+				check_reserve(v, claim, me.claimed_before + me.claimed_after);
+	is_refused = error != ERR_NONE && auth_is_limited(v, identity, NULL);
 	store_unpin();
 	if (!is_refused)
 	{
 		me.claimed_after += claim;
 		return ERR_NONE;
 	}
-	if (lacks_quota)
+	if (error == ERR_USER_QUOTA_EXCEEDED)
 	{
 		warn_of_reserve(
 			"the quota is nearly reached",
@@ -740,6 +750,20 @@ check_user_quota(void)
 					"Delete keys and compact, or give the members more memory "
 					"(memory_limit, shared_memory_size, ulimit -v and -f).");
 	return ERR_USER_STORE_FULL;
+}
+
+/* Which limit, if any, has no room for a claim outside root's reserve? */
+static ErrCode
+check_reserve(const StoreVersion *v, uint64_t claim, uint64_t unapplied)
+{
+	if (reaches_reserve(prefixsize_store_claimed(v) + claim,
+						(uint64_t) raftstatus_quota_bytes()))
+		return ERR_USER_QUOTA_EXCEEDED;
+	if (reaches_reserve(mempressure_claimed_bytes(v) +
+							MEMORY_PER_CLAIM * (unapplied + claim),
+						raftstatus_memory_bytes()))
+		return ERR_USER_STORE_FULL;
+	return ERR_NONE;
 }
 
 /* Would so many bytes use the part of a limit that is reserved for root? */

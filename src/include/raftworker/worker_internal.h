@@ -132,6 +132,8 @@ extern bool submission_may_sleep(void);
 /* Do submissions stay in the rings until apply gets on? */
 extern bool submission_awaits_apply(void);
 extern RaftLoad submission_unapplied_load(void);
+/* Does a put of up to 1% of the capacity need the role root by now? */
+extern bool submission_is_nearly_full(const StoreVersion *v);
 
 /* ---- submission_reply.c.  Thread: consensus. ---- */
 

@@ -160,6 +160,7 @@ note_raft(void)
 
 	raftstatus_note(CONDITION_ALARM_CORRUPT, alarm_is_on(v, ALARM_CORRUPT));
 	raftstatus_note(CONDITION_ALARM_NO_SPACE, alarm_is_on(v, ALARM_NO_SPACE));
+	raftstatus_note(CONDITION_NEARLY_FULL, submission_is_nearly_full(v));
 	store_unpin();
 	raftstatus_note(CONDITION_LEARNER, raftstatus_get()->is_learner);
 	raftstatus_note(CONDITION_NO_LEADER, lacks_leader && raftstatus_is_open());
