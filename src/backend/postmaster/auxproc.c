@@ -53,7 +53,7 @@ typedef struct AuxProc
 	int64_t due_ms;	  /* not before; 0: at once */
 	int64_t pause_ms; /* the last one */
 	int64_t pause_max_ms;
-	ConditionSet condition; /* while it is stalled; 0: it is not essential */
+	ConditionSet condition; /* of a stall; 0: the process is not essential */
 
 	/* of the current process */
 	int slot;

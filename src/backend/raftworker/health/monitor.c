@@ -62,7 +62,7 @@ static struct
 	StallTimer without_majority_lag;
 	Progress log;	 /* an index that this member has yet to store */
 	Progress commit; /* one that it has received, and that has yet to commit */
-	Progress fault;	 /* whether it is one that impairs */
+	Progress fault;	 /* EFFECT_IMPAIRS if a fault has that effect, else 0 */
 	Progress apply;
 	Progress postmaster;
 } me;

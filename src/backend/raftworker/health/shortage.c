@@ -201,8 +201,7 @@ gather_members(ShortageInput *in)
 	store_unpin();
 }
 
-/* Log and propose a change.  The server's identity makes the alarm automatic.
- */
+/* Log and propose a change.  The server's own alarms are automatic. */
 static void
 propose_alarm(AlarmChange change)
 {
