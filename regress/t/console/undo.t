@@ -94,7 +94,7 @@ class History:
         row = [str(n) for n in counts + [ntransactions]] + [str(self.revision + ntransactions) if ntransactions else None]
         totals = '%d created, %d updated, %d deleted, %d skipped' % tuple(counts) + ', in %d transactions' % ntransactions * (ntransactions > 1)
         summary = [None, 'total', totals, str(last), None]
-        *listed, last_row = root.ask('EXPLAIN ' + text)
+        *listed, last_row = root.ask('EXPLAIN VERBOSE ' + text)
         got = ({bytes_of(key): (action, reason) for key, action, reason, _, _ in listed}, last_row,
                root.ask(text), state(kv, b'/m/'), root.ask(text)[0][4])
         if got != (plan, summary, [row], want, '0'):
@@ -111,6 +111,27 @@ def test_model():
         seen.update(history.check_statement(problems))
     TAP.is_empty(problems, 'RESTORE, UNDO and their dry runs match the model, and a second run writes nothing')
     TAP.equal(len(seen), 6, 'the random statements cover every action and every reason to skip a key')
+
+
+def test_long_lists():
+    def plan(explain):
+        *listed, total = root.ask("%s RESTORE PREFIX '/long/' TO REVISION %d" % (explain, revision))
+        return [row[:2] for row in listed], total[2]
+
+    created = [['/long/%d/%d' % divmod(n, 10), 'create'] for n in range(11)]
+    revision = [put(kv, key.encode()) for key, _ in created][-1]
+    put(kv, b'/long/new')
+    delete(kv, b'/long/0/')
+    deleted = [['/long/new', 'delete']]
+    TAP.equal(plan('EXPLAIN'), (created[:10] + deleted, '10 created, 0 updated, 1 deleted, 0 skipped, in 3 transactions'),
+              'a dry run lists ten keys for each action')
+    delete(kv, b'/long/1/')
+    totals = '11 created, 0 updated, 1 deleted, 0 skipped, in 3 transactions'
+    TAP.equal(plan('EXPLAIN'), (created[:10] + deleted, totals + '; EXPLAIN VERBOSE lists all keys'),
+              'a dry run counts the keys that it omits, and says how to see them')
+    TAP.equal(plan('EXPLAIN VERBOSE'), (created + deleted, totals), 'EXPLAIN VERBOSE lists all keys')
+    TAP.equal([root.error(text) for text in ('VERBOSE UNDO REVISION 2', 'EXPLAIN VERBOSE AUTH DISABLE', 'SELECT 1 AS verbose')],
+              ['42601', '42601', None], 'VERBOSE is a keyword only between EXPLAIN and a restore')
 
 
 def test_targets():
@@ -239,6 +260,7 @@ root.ask("""CREATE ROLE app; GRANT ALL ON PREFIX '/app/' TO app; GRANT WRITE ON 
             CREATE USER alice PASSWORD 'alice' IN ROLE app, clav_console""")
 kv = claviger.Client(server, token=faults.token_of(server, 'root', 'root'))
 test_model()
+test_long_lists()
 test_targets()
 test_etcd_history()
 test_sizes()

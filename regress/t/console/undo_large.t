@@ -47,8 +47,8 @@ snapshot = server.dir + '/snapshot'
 server.etcdctl('--user=root:root', 'snapshot', 'save', snapshot)
 
 undo = 'UNDO REVISION %d' % delete(kv, b'/k/')
-TAP.equal(len(timed('EXPLAIN UNDO', lambda: root.ask('EXPLAIN ' + undo))[:-1]), NKEYS,
-          'EXPLAIN UNDO lists all 100,000 keys')
+TAP.equal(len(timed('EXPLAIN UNDO', lambda: root.ask('EXPLAIN VERBOSE ' + undo))[:-1]), NKEYS,
+          'EXPLAIN VERBOSE UNDO lists all 100,000 keys')
 timed('UNDO', lambda: root.ask(undo))
 TAP.ok(contents() == want, 'UNDO REVISION restores 100,000 keys')
 print('# backend:', *[line.strip() for line in open('/proc/%d/status' % root.pid) if line.startswith('RssAnon')])

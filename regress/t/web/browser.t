@@ -309,7 +309,7 @@ def test_write_during_dry_run():
     browser.visit('keys?folder=/busy/')
     browser.script('''const [send, began] = [fetch, arguments[0]];
         window.fetch = (path, options) =>
-            send(path, {...options, body: options.body.replace(/EXPLAIN RESTORE PREFIX '.busy[^"]*/, `$& IF REVISION ${began}`)})''', began)
+            send(path, {...options, body: options.body.replace(/EXPLAIN VERBOSE RESTORE PREFIX '.busy[^"]*/, `$& IF REVISION ${began}`)})''', began)
     browser.click('button', 'Restore')
     browser.fill('Time', str(good))
     TAP.like(browser.confirm('Restore'), '1 key will be left alone',

@@ -44,6 +44,8 @@ static const struct
 	{"explain restore range 'a' to ", "", "@keys"},
 	{"explain restore range 'a' to 'b' to ", "", "REVISION"},
 	{"explain undo ", "", "REVISION"},
+	{"explain verbose undo ", "", "REVISION"},
+	{"explain verbose restore range 'a' to 'b' to ", "", "REVISION"},
 	{"alter user alice\n", "", "PASSWORD"},
 	{"alter user alice password ", "", ""},
 	{"\\d ke", "ke", "@tables"},

@@ -4,7 +4,7 @@
  *
  * A statement scans its keys twice (undoscan.c):
  *
- *  PHASE_CHECK --+--> PHASE_LIST    EXPLAIN: a row for each key --+--> PHASE_END
+ *  PHASE_CHECK --+--> PHASE_LIST    EXPLAIN: rows for the keys  --+--> PHASE_END
  *                +--> PHASE_WRITE   guarded transactions ---------+
  *
  * The first scan checks permissions and counts the transactions, so that a
@@ -37,6 +37,8 @@
 /* warnings name so many skipped keys, and so many bytes of each */
 #define MAX_NAMED_KEYS 10
 #define MAX_NAMED_BYTES 100
+/* without VERBOSE, a dry run lists so many keys for each action */
+#define MAX_LISTED_KEYS 10
 /* for the counts and the time, by which an entry can exceed an empty one */
 #define ENTRY_SLACK_BYTES 64
 
@@ -94,6 +96,8 @@ static size_t max_batch_bytes(const Identity *writer, MemContext *mcx);
 static UndoStep fail_scan(Undo *undo, ErrCode code);
 static void set_failure(Undo *undo, ErrCode code);
 static UndoStep take_item(Undo *undo, const UndoItem *item);
+static uint64_t count_so_far(const Undo *undo, KeyAction action);
+static bool exceeds_list(const Undo *undo, KeyAction action);
 static UndoStep check_write(Undo *undo, const KeyChange *change);
 static UndoStep refuse(Undo *undo, const AccessList *access);
 static void on_refused(void *arg, const SubRequestResult *result);
@@ -333,7 +337,7 @@ take_item(Undo *undo, const UndoItem *item)
 	add_to_batch(undo, item);
 	if (undo->phase == PHASE_CHECK && change->action != KEYACTION_SKIP)
 		return check_write(undo, change);
-	if (undo->phase != PHASE_LIST)
+	if (undo->phase != PHASE_LIST || exceeds_list(undo, change->action))
 		return UNDO_CONTINUE;
 	return make_row(
 		undo,
@@ -343,6 +347,24 @@ take_item(Undo *undo, const UndoItem *item)
 			.reason = item->skip_reason,
 			.mod_revision = revision_text(undo, change->mod_revision),
 			.restored_revision = revision_text(undo, item->restored_rev)));
+}
+
+/* The keys with this action that the current scan has found. */
+static uint64_t
+count_so_far(const Undo *undo, KeyAction action)
+{
+	return undo->counts.of[action] + undo->batch.counts.of[action];
+}
+
+/*
+ * Has the dry run found more keys with this action than it lists?  Each action
+ * has its own limit, so that many creations cannot hide one deletion.
+ */
+static bool
+exceeds_list(const Undo *undo, KeyAction action)
+{
+	return !undo->caller.statement->is_verbose &&
+		   count_so_far(undo, action) > MAX_LISTED_KEYS;
 }
 
 /*
@@ -411,8 +433,7 @@ static void
 add_to_batch(Undo *undo, const UndoItem *item)
 {
 	UndoBatch *batch = &undo->batch;
-	const uint64_t nskipped =
-		undo->counts.of[KEYACTION_SKIP] + batch->counts.of[KEYACTION_SKIP];
+	const uint64_t nskipped = count_so_far(undo, KEYACTION_SKIP);
 
 	batch->counts.of[item->change.action]++;
 	if (item->change.action == KEYACTION_SKIP)
@@ -586,7 +607,7 @@ end_statement(Undo *undo, const RowSink *rows)
 	if (counts[KEYACTION_SKIP] > MAX_NAMED_KEYS)
 		rows->warn(
 			rows->arg,
-			"more keys were skipped; EXPLAIN lists all keys that still differ");
+			"more keys were skipped; EXPLAIN VERBOSE lists all keys that still differ");
 	return make_row(
 		undo, REPORT_ROW(UndoRow,
 						 .created = number_text(undo, counts[KEYACTION_CREATE]),
@@ -605,13 +626,19 @@ static UndoStep
 make_summary(Undo *undo)
 {
 	const char *text = keychange_describe(&undo->counts, undo->step_mcx);
+	bool is_shortened = false;
 
+	for (KeyAction action = 0; action < KEYACTION_COUNT; action++)
+		is_shortened |= exceeds_list(undo, action);
 	if (undo->ntransactions > 1)
 		text = mcx_printf(undo->step_mcx, "%s, in %" PRIu64 " transactions",
 						  text, undo->ntransactions);
 	if (undo->lacks_write)
 		text =
 			mcx_printf(undo->step_mcx, "%s, but WRITE would be denied", text);
+	if (is_shortened)
+		text = mcx_printf(undo->step_mcx, "%s; EXPLAIN VERBOSE lists all keys",
+						  text);
 	return make_row(
 		undo,
 		REPORT_ROW(UndoPlanRow, .action = "total", .reason = text,

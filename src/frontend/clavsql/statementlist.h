@@ -26,12 +26,12 @@ STATEMENT("DELETE",
 		  "Delete keys.  With IF REVISION, delete only if none of them was written after revision n.",
 		  "DELETE PREFIX '/app/cache/';")
 STATEMENT("RESTORE",
-		  "[EXPLAIN] RESTORE keys TO REVISION n | TIME 'time' [IF REVISION m]\n"
+		  "[EXPLAIN [VERBOSE]] RESTORE keys TO REVISION n | TIME 'time' [IF REVISION m]\n"
 		  "keys: KEY 'k' | PREFIX 'p' | RANGE 'a' TO 'b' | FROM KEY 'a' | ALL KEYS",
 		  "Restore keys to an earlier state, except those changed after revision m.  EXPLAIN is a dry run.",
 		  "EXPLAIN RESTORE PREFIX '/app/' TO REVISION 4711;")
 STATEMENT("UNDO REVISION",
-		  "[EXPLAIN] UNDO REVISION n",
+		  "[EXPLAIN [VERBOSE]] UNDO REVISION n",
 		  "Revert the changes of one revision, keeping all later writes.  EXPLAIN is a dry run.",
 		  "UNDO REVISION 4712;")
 STATEMENT("CREATE USER",

@@ -112,8 +112,8 @@ export function withPassword(password, sql) {
 }
 
 /* A statement that EXPLAIN can try out. */
-export function explained(sql) {
-	return {sql, dryRun: `EXPLAIN ${sql}`};
+export function explained(sql, explain = 'EXPLAIN') {
+	return {sql, dryRun: `${explain} ${sql}`};
 }
 
 function summaryOf({sql, shown = sql}) {

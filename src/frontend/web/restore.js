@@ -29,7 +29,7 @@ export function restoreTo(range, revision) {
 		/* the page writes revisions with commas */
 		const target = /^\d[\d,]*$/.test(typed) ? `REVISION ${typed.replaceAll(',', '')}` : `TIME ${quote(typed)}`;
 
-		return typed ? explained(`RESTORE ${rangeText(range)} TO ${target}`) : null;
+		return typed ? explained(`RESTORE ${rangeText(range)} TO ${target}`, 'EXPLAIN VERBOSE') : null;
 	}
 
 	confirmChange({
@@ -51,7 +51,7 @@ export function undo(revision) {
 		title: `Undo revision ${count(revision)}`,
 		text: 'This reverts the whole revision, so you need access to all of its keys, even in other folders. ' +
 			'Keys that have changed since are left alone.',
-		make: () => explained(`UNDO REVISION ${BigInt(revision)}`),
+		make: () => explained(`UNDO REVISION ${BigInt(revision)}`, 'EXPLAIN VERBOSE'),
 		review,
 		report,
 		verb: 'Undo',

@@ -176,6 +176,7 @@ typedef struct Statement
 	bool is_anonymous;
 	bool is_forced;
 	bool is_explained; /* EXPLAIN stands before it, so it changes nothing */
+	bool is_verbose;   /* EXPLAIN VERBOSE */
 	bool has_revision; /* IF REVISION number */
 	bool has_password;
 	Bytes password; /* the caller wipes it */

@@ -73,7 +73,7 @@ static void grammar_error(const GRAMMAR_LTYPE *location, Parser *p, const char *
 /* first words of other statements */
 %token COPY DECLARE FETCH CLOSE DEALLOCATE DISCARD BEGIN_ START COMMIT ROLLBACK SET RESET SHOW CREATE
 %token ALTER DROP GRANT REVOKE AUTH EXPLAIN SUGGEST PUT GET DELETE KILL COMPACT CHECKPOINT RELOAD
-%token FINALIZE SAVEPOINT RELEASE UNLISTEN DUMP APPLY MANAGE ASSERT LOGOUT REINSTATE RESTORE UNDO
+%token FINALIZE SAVEPOINT RELEASE UNLISTEN DUMP APPLY MANAGE ASSERT LOGOUT REINSTATE RESTORE UNDO VERBOSE
 
 /* words of administration; those of "name" are names elsewhere */
 %token <name> LOGIN RETAIN
@@ -1133,6 +1133,7 @@ server_statement:
 	| DELETE data_keys if_revision	{ statement_is(p, STATEMENT_DELETE, "DELETE"); }
 	| restore
 	| EXPLAIN restore				{ statement_explain(p, @2); }
+	| EXPLAIN VERBOSE restore		{ statement_explain(p, @3); p->statement->is_verbose = true; }
 	| KILL optional_session NUMBER
 		{ statement_is(p, STATEMENT_KILL_SESSION, "KILL SESSION"); statement_number(p, @3, $3); }
 	| KILL optional_session STRING

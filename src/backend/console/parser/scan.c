@@ -552,7 +552,7 @@ find_word(Parser *p, const Raw *raw, const char *name)
 
 	if (p->token == AS || p->token == '.')
 		return NAME;
-	if (p->token == EXPLAIN)
+	if (p->token == EXPLAIN || p->token == VERBOSE)
 		where |= FIRST;
 	if (p->token == ASSERT)
 		where |= AFTER_ASSERT;

@@ -59,6 +59,7 @@ static const Hint foreign[] = {
 	{"explain", "apply", NULL},
 	{"explain", "restore", NULL},
 	{"explain", "undo", NULL},
+	{"explain", "verbose", NULL},
 	{"explain", NULL,
 	 "Use EXPLAIN ACCESS user READ KEY 'k', EXPLAIN WHO CAN READ KEY 'k', or EXPLAIN before GRANT, REVOKE, DROP or AUTH ENABLE."},
 	{"vacuum", NULL, "Use COMPACT to discard old versions of keys."},
@@ -110,6 +111,7 @@ static const Hint forms[] = {
 	 "EXPLAIN ACCESS user READ | WRITE " KEYS
 	 " [FROM 'address'] [WITH | WITHOUT TLS] [IN ROLE role]"},
 	{"explain", "who", "EXPLAIN WHO CAN READ | WRITE " KEYS},
+	{"explain", "verbose", "EXPLAIN VERBOSE RESTORE ... | UNDO REVISION n"},
 	{"suggest", NULL, "SUGGEST ROLE | GRANTS FOR USER name"},
 	{"discard", NULL,
 	 "DISCARD ALL, or DISCARD USAGE [FOR USER name | FOR ANONYMOUS]"},
