@@ -196,8 +196,9 @@ $(FUZZ): $(if $(filter fuzz,$(FLAVOUR)),,$(BUILDDIR)/regress/fuzz/replay.o)
 
 micro: $(MICRO)  ## build the benchmarks of single parts
 
-bench:  ## measure beside the etcd in PATH, as root, and write doc/results/speed.md
+bench:  ## measure beside the etcd in PATH, as root, and write to doc/results
 	$(MAKE) FLAVOUR=release all contrib micro
+	src/tools/benchmark --cloud --output doc/results/cloud.md
 	src/tools/benchmark --output doc/results/speed.md
 
 # ---- for editors and people ----

@@ -149,13 +149,14 @@ for wrong in (['-o', 'nothing'], ['-c', '0'], ['-o', 'login'], ['-u', 'nocolon']
 if os.environ.get('CLAVIGER_LONG'):
     program = os.path.join(claviger.TOP, 'src', 'tools', 'benchmark')
     page = os.path.join(certificates.name, 'speed.md')
-    result = subprocess.run([program, '--small', '--output', page], capture_output=True, text=True,
-                            env=dict(os.environ, BUILDDIR=claviger.BUILDDIR))
     with open(program) as file:
-        sections = file.read().count('\n@section(')
-    TAP.ok(result.returncode == 0 and open(page).read().count('\n### ') == sections,
-           'src/tools/benchmark --small writes every section of its report',
-           result.stdout[-2000:] + result.stderr)
+        all_sections = file.read().count('\n@section(')
+    for options, sections in ('--small', all_sections), ('--small --cloud', 4):
+        result = subprocess.run([program, *options.split(), '--output', page], capture_output=True, text=True,
+                                env=dict(os.environ, BUILDDIR=claviger.BUILDDIR))
+        TAP.ok(result.returncode == 0 and open(page).read().count('\n### ') == sections,
+               'src/tools/benchmark %s writes every section of its report' % options,
+               result.stdout[-2000:] + result.stderr)
 
 own.stop()
 secure.stop()
