@@ -10,6 +10,7 @@ import tempfile
 
 import document
 import etcd
+import loopvolume
 import tarball
 from claviger import TOP
 from systems import booted, host
@@ -54,12 +55,15 @@ def connect(pids):
 
 
 @contextlib.contextmanager
-def hosts(memory={}):
+def hosts(memory={}, on_cloud_volumes=()):
     """A System for each of NAMES, after the chapter's first step has installed Claviger.  memory has a Cgroup for each
-    name whose memory is limited."""
+    name whose memory is limited.  Each host that on_cloud_volumes names has all its files on one such volume."""
     os.chdir(TOP)
-    make_systems()
     with contextlib.ExitStack() as stack:
+        for name in on_cloud_volumes:
+            os.mkdir(f'{WORK}/{name}')
+            stack.enter_context(loopvolume.mounted(f'{WORK}/{name}', is_cloud=True))
+        make_systems()
         systems, pids, _ = zip(*(stack.enter_context(booted(f'{WORK}/{name}', 'systemd', '/lib/systemd/systemd', memory.get(name)))
                                  for name in NAMES))
         connect(pids)

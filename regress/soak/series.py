@@ -22,6 +22,8 @@ PANELS = [
     Panel('Kernel memory of the host', 'MiB', ['kernel_mib'], 0.02, 1),
     Panel('Size of the store', 'MiB', ['store_mib'], 0.02, 1),
     Panel('Shared memory of the store', 'MiB', ['store_file_mib'], None, None),
+    # the history of calls takes six hours to fill its 3 MiB
+    Panel('Shared memory of the control area', 'MiB', ['control_mib'], 0, 0.5),
     Panel('Memory charged to connections', 'MiB', ['charged_mib'], 0.02, 1),
     Panel('Descriptors of all backends', '', ['backend_descriptors'], 0, 30),
     Panel('Descriptors of the other processes', '', ['descriptors'], 0, 2),
@@ -79,7 +81,7 @@ def plot(path, picture):
     from matplotlib import pyplot
 
     rows = read(path)
-    figure, grid = pyplot.subplots(len(PANELS) // 2, 2, figsize=(10, 20), sharex=True, constrained_layout=True)
+    figure, grid = pyplot.subplots((len(PANELS) + 1) // 2, 2, figsize=(10, 22), sharex=True, constrained_layout=True)
     for panel, axes in zip(PANELS, grid.flat):
         for label, minutes, values in lines(rows, panel):
             axes.plot(minutes, values, label=label, linewidth=0.8)

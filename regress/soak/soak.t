@@ -29,6 +29,8 @@ OPTIONS = f' --passwords --web -- --memory-limit={MEMORY_MIB}MiB --auto-compacti
 CLIENTS = '/srv/claviger/admin/clients/'
 # Even numbers have a password, and odd ones a certificate.  The first half keep their connections all year.
 RESIDENTS = 200
+# A connection's ring for replies takes memory as it fills.  At the residents' pace, its 1088 entries would outlast the run.
+FIRST_READS = 1200
 OPERATORS = 3
 # The budget leaves about 100 kB for each reload to its margin (doc/sizing.md).  The residents date from 50 reloads.
 RELOAD_KB = 100 * 50 // RESIDENTS
@@ -70,9 +72,10 @@ class Applications:
             self.failures.append(failure)
             print('# ' + failure, flush=True)
 
-    def start(self, n, password):
+    def start(self, n, password, reads=0):
         """Start or restart a resident.  Those with odd numbers ignore the password."""
-        self.send(User=f'app{n}', Prefix=f'/app{n}/', Password='' if n % 2 else password, Certificate=f'{CLIENTS}app{n}')
+        self.send(User=f'app{n}', Prefix=f'/app{n}/', Password='' if n % 2 else password, Certificate=f'{CLIENTS}app{n}',
+                  Reads=reads)
 
     def latencies(self):
         """The columns of a sample for the calls since the previous one."""
@@ -180,11 +183,11 @@ def metrics(name):
     return {metric: float(value) for metric, value in (line.rsplit(' ', 1) for line in lines if line and line[0] != '#')}
 
 
-def store_file_mib(pid):
-    """The pages of the raft worker's store, including the free ones that it keeps."""
+def shared_mib(pid, name):
+    """The pages of the process's shared mappings with this name, whichever process has touched them."""
     with open(f'/proc/{pid}/maps') as maps:
-        addresses = next(line.split()[0] for line in maps if 'memfd:claviger-store' in line)
-    return os.stat(f'/proc/{pid}/map_files/{addresses}').st_blocks * 512 / MIB
+        files = [os.stat(f'/proc/{pid}/map_files/{line.split()[0]}') for line in maps if name in line]
+    return sum({file.st_ino: file.st_blocks for file in files}.values()) * 512 / MIB
 
 
 def increases(owner, **counters):
@@ -209,7 +212,7 @@ def measure(name):
     for pid, kind, mib, descriptors in processes(members[name]):
         row.update({kind + '_mib': mib, 'backend_descriptors' if kind == 'backends' else 'descriptors': descriptors})
         if kind == 'raft_worker':
-            row['store_file_mib'] = store_file_mib(pid)
+            row['store_file_mib'], row['control_mib'] = shared_mib(pid, 'memfd:claviger-store'), shared_mib(pid, '/dev/zero')
     row['private_mib'], row['shared_mib'], row['kernel_mib'] = memory[name].usage()
     sizes = members[name].run('du -sk %s 2>/dev/null' % ' '.join(VOLUMES.values())).stdout.split()[::2]
     row.update({volume + '_mib': int(size) / 1024 for volume, size in zip(VOLUMES, sizes)})
@@ -268,7 +271,7 @@ RESULTS.mkdir(parents=True, exist_ok=True)
 memory = {name: Cgroup(MEMORY_MIB) for name in MEMBERS}
 tasks, failed_tasks, passwords = collections.Counter(), [], ['first'] * RESIDENTS
 last_counters = {}
-with hosts(memory) as systems, open(RESULTS / 'soak.csv', 'w') as samples:
+with hosts(memory, on_cloud_volumes=MEMBERS) as systems, open(RESULTS / 'soak.csv', 'w') as samples:
     admin, members = systems[0], dict(zip(MEMBERS, systems[1:]))
     admin.must(VARIABLES + INIT.rstrip() + OPTIONS + START + SNAPSHOTS)
     for system in members.values():
@@ -278,7 +281,7 @@ with hosts(memory) as systems, open(RESULTS / 'soak.csv', 'w') as samples:
     fill_permission_history()
     applications = Applications()
     for number in range(RESIDENTS):
-        applications.start(number, passwords[number])
+        applications.start(number, passwords[number], FIRST_READS * (number < RESIDENTS // 2))
     applications.send(Visitors=True)
     first_backends, first_others = pids(True), pids(False)
     run_year(samples)

@@ -29,9 +29,11 @@ const (
 )
 
 // With a User, the resident of that name is started or restarted.  It has a Password, or else the
-// files Certificate.crt and Certificate.key.  Visitors makes the visitors begin to arrive.
+// files Certificate.crt and Certificate.key.  It begins with so many Reads at each member.  Visitors
+// makes the visitors begin to arrive.
 type soakCommand struct {
 	User, Prefix, Password, Certificate string
+	Reads                               int
 	Visitors                            bool
 }
 
@@ -120,6 +122,24 @@ func (r *resident) start(ctx context.Context) {
 		r.version = kv.Version
 	}
 	r.events = r.Watch(context.Background(), r.Prefix+"counter", clientv3.WithRev(answer.Header.Revision+1))
+}
+
+// Makes the first reads, a few at a time.  The client sends them to the members in rotation.
+func (r *resident) warmUp() {
+	const nreaders = 12
+	var readers sync.WaitGroup
+	for i := 0; i < nreaders; i++ {
+		readers.Add(1)
+		go func() {
+			defer readers.Done()
+			timed("first reads", r.User, func(ctx context.Context) {
+				for n := 0; n < r.Reads*len(r.Endpoints())/nreaders; n++ {
+					must(errorOf(r.Get(ctx, r.Prefix+"counter")))
+				}
+			})
+		}()
+	}
+	readers.Wait()
 }
 
 // Raises the counter.  The response, a read and the watch must show the write exactly once.
@@ -247,6 +267,7 @@ func runSoak() {
 		r := &resident{soakCommand: command, stop: make(chan struct{}), stopped: make(chan struct{})}
 		if r.User != "" && timed("start", r.User, r.start) {
 			residents[r.User] = r
+			r.warmUp()
 			go r.run()
 		}
 		if command.Visitors {
