@@ -87,7 +87,7 @@ static bool is_deadlocked(const Ledger *ledger, bool may_overdraw);
 static void break_deadlock(Ledger *ledger);
 static void serve_login_work(Ledger *ledger);
 static void trim_addresses(Ledger *ledger);
-static bool admit(Ledger *ledger, PoolId pool);
+static bool admit(Ledger *ledger, PoolId pool, bool may_displace);
 static bool make_room(Ledger *ledger, LedgerConn *asker);
 static void trim_queue(Ledger *ledger, PoolId pool);
 static void end_round(Ledger *ledger);
@@ -296,6 +296,7 @@ ledger_ask(Ledger *ledger, LedgerConn *conn, int64_t kept_bytes,
 bool
 ledger_decide(Ledger *ledger, const LedgerLimits *limits, int64_t now_ms)
 {
+	bool is_cut_short[POOL_COUNT];
 	bool has_more = false;
 
 	ledger->limits = *limits;
@@ -310,9 +311,12 @@ ledger_decide(Ledger *ledger, const LedgerLimits *limits, int64_t now_ms)
 	break_deadlock(ledger);
 	serve_login_work(ledger);
 	trim_addresses(ledger);
+	/* starts come first, or one pool's promises could starve the next pool */
+	for (PoolId pool = 0; pool < POOL_COUNT; pool++)
+		is_cut_short[pool] = admit(ledger, pool, false);
 	for (PoolId pool = 0; pool < POOL_COUNT; pool++)
 	{
-		has_more |= admit(ledger, pool);
+		has_more |= is_cut_short[pool] || admit(ledger, pool, true);
 		trim_queue(ledger, pool);
 	}
 	end_round(ledger);
@@ -704,12 +708,12 @@ trim_addresses(Ledger *ledger)
 }
 
 /*
- * Start backends, or make room for them.  The oldest connection of the address
- * with the lowest LedgerAccount.nnew is next.  Returns true if more could be
- * started now.
+ * Start backends, and with may_displace also make room for them.  The oldest
+ * connection of the address with the lowest LedgerAccount.nnew is next. Returns
+ * true if more could be started now.
  */
 static bool
-admit(Ledger *ledger, PoolId pool)
+admit(Ledger *ledger, PoolId pool, bool may_displace)
 {
 	int nstarted = 0;
 
@@ -739,7 +743,7 @@ admit(Ledger *ledger, PoolId pool)
 			break;
 		if (lacking_bytes(ledger, ledger->all, next, NULL) > 0)
 		{
-			if (!make_room(ledger, next))
+			if (!may_displace || !make_room(ledger, next))
 				break;
 			continue;
 		}
