@@ -215,7 +215,7 @@ GUC_ALIAS(experimental_snapshot_catch_up_entries, snapshot_catchup_entries)
 GUC_ALIAS(log_output, log_outputs)
 
 /* ---- ignored: member ---- */
-GUC_IGNORED(max_anonymous_uploads, "This setting from release 1.x is no longer needed, because a token is now checked before the body of its request is read.")
+GUC_IGNORED(max_anonymous_uploads, "A token is checked before the body of its request is read.")
 GUC_IGNORED(snapshot_count, "The tables are updated continuously from the log; see checkpoint_bytes.")
 GUC_IGNORED(max_wals, "Log segments are recycled as soon as they are no longer needed.")
 GUC_IGNORED(max_snapshots, "Log segments are recycled as soon as they are no longer needed.")
