@@ -1,6 +1,6 @@
 #!/usr/bin/python3
 # access checks
-"""A web page whose own name leads to a loopback listener gets nothing, with default settings."""
+"""A web page whose own name leads to a loopback listener gets only the pages for monitoring, with default settings."""
 import http.client
 import os
 import socket
@@ -14,6 +14,8 @@ from rawhttp2 import Wire
 
 TAP = claviger.Tap()
 EVIL = 'evil.example:2379'
+FULL_NAME = 'kv1.example.org:2381'
+MONITORING = '/metrics', '/health', '/livez', '/readyz', '/readyz/data_corruption'
 RANGE = ('POST', '/v3/kv/range', '{"key":"YQ=="}')
 UPGRADE = {'Upgrade': 'websocket', 'Connection': 'Upgrade', 'Sec-WebSocket-Version': '13',
            'Sec-WebSocket-Key': claviger.b64(bytes(16))}
@@ -35,7 +37,7 @@ def status_without_host(port):
 
 def http2_status(server, host):
     return subprocess.run(['curl', '-s', '--noproxy', '*', '--http2-prior-knowledge', '-o', os.devnull, '-w', '%{http_code}',
-                           '-H', 'Host: ' + host, server.url + '/version'], capture_output=True, text=True).stdout
+                           '-H', 'Host: ' + host, server.url + '/debug/vars'], capture_output=True, text=True).stdout
 
 
 def test_default():
@@ -43,11 +45,16 @@ def test_default():
     server = claviger.Server(args=['--listen-metrics-urls=http://127.0.0.1:%d,http://0.0.0.0:%d' % (metrics, public),
                                    '--advertise-client-urls=http://db.example:2379']).start()
     for name, request, success in (('a JSON request', RANGE, 200), ('a WebSocket upgrade', ('GET', '/v3/watch', None, UPGRADE), 101),
-                                   ('/debug/vars', ('GET', '/debug/vars'), 200), ('/health', ('GET', '/health'), 200)):
+                                   ('/debug/vars', ('GET', '/debug/vars'), 200)):
         TAP.equal([status(server.port, host, *request) for host in (EVIL, 'localhost:2379')], [421, success],
                   name + ' gets 421 with a foreign Host, and succeeds with localhost')
-    TAP.equal([status(port, EVIL, 'GET', '/metrics') for port in (server.port, metrics, public)], [421, 421, 200],
-              '/metrics rejects a foreign Host only on loopback listeners')
+    for path in MONITORING:
+        TAP.equal([status(port, FULL_NAME, 'GET', path) for port in (server.port, metrics, public)], [200] * 3,
+                  path + ' accepts any Host on every listener')
+    TAP.equal(status(server.port, FULL_NAME, 'GET', '/version'), 200, '/version accepts any Host')
+    paths = [page + rest for page in ('/metrics', '/health', '/readyz') for rest in ('/../v3/kv/range', '?/v3/kv/range')]
+    TAP.equal([path for path in paths if status(server.port, EVIL, 'POST', path, RANGE[2]) not in (404, 405, 421)], [],
+              'the path of a page for monitoring does not lead to the API')
     TAP.equal([http2_status(server, host) for host in (EVIL, 'localhost')], ['421', '200'],
               'an HTTP/2 request with a foreign :authority gets 421')
     own = ['LocalHost', '127.0.0.1:1', '[::1]:2379', '192.0.2.1', 'DB.example:2379']
@@ -68,13 +75,17 @@ def test_settings():
 
 
 def test_health_checks():
-    """With the whitelist that `clav_ctl init --systemd` writes."""
+    """As in etcd, a whitelist applies to the whole client port, and not to the metrics port."""
     metrics = claviger.free_port()
     server = claviger.Server(args=['--listen-metrics-urls=http://0.0.0.0:%d' % metrics, '--host-whitelist=kv1,localhost']).start()
-    TAP.equal([status(metrics, host, 'GET', '/readyz') for host in ('kv1:2381', '10.0.0.1:2381', '[fd00::1]:2381', EVIL)]
-              + [status_without_host(metrics)], [200, 200, 200, 421, 200],
-              'despite a whitelist, the metrics port answers a request with an IP address or no Host, but none with a foreign name')
-    TAP.equal(status(server.port, '10.0.0.1:2379', *RANGE), 421, 'the client port accepts only the listed hosts')
+    for path in MONITORING:
+        TAP.equal([status(metrics, host, 'GET', path) for host in ('kv1:2381', '10.0.0.1:2381', '[fd00::1]:2381', FULL_NAME)], [200] * 4,
+                  'despite a whitelist, the metrics port serves %s under any name' % path)
+    TAP.equal(status_without_host(metrics), 200, 'despite a whitelist, the metrics port answers a request without a Host')
+    TAP.equal([status(metrics, EVIL, *request) for request in (RANGE, ('GET', '/v3/watch', None, UPGRADE), ('GET', '/debug/vars'))],
+              [404] * 3, 'the metrics port serves nothing else')
+    TAP.equal([status(server.port, '10.0.0.1:2379', *request) for request in (RANGE, ('GET', '/metrics'))], [421, 421],
+              'the client port accepts only the listed hosts')
     server.kill9()
 
 

@@ -563,9 +563,8 @@ put_unit_settings(const CtlMember *member, Buf *settings)
 	buf_printf(settings,
 			   "archive_directory = \"" CTL_UNIT_ARCHIVE_DIR "\";\n"
 			   "auto_compaction_retention = \"8h\";\n"
-			   "listen_metrics_urls = \"http://%s:%d\";\n"
-			   "host_whitelist = \"%s,localhost\";\n",
-			   listen_host(member), METRICS_PORT, member->host);
+			   "listen_metrics_urls = \"http://%s:%d\";\n",
+			   listen_host(member), METRICS_PORT);
 }
 
 /* Turn on the web console, and print its URL. */

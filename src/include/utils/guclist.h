@@ -193,7 +193,7 @@ GUC_ALIAS(experimental_watch_progress_notify_interval, watch_progress_notify_int
 GUC_GROUP("HTTP")
 GUC_BOOL(enable_grpc_gateway, true, GUC_RELOAD, "Serve the JSON API under /v3/.")
 GUC_STRING(cors, "", GUC_RELOAD, "Comma-separated origins whose web pages can make cross-origin requests to the HTTP API; * allows any origin, except where clients present certificates.")
-GUC_STRING(host_whitelist, "", GUC_RELOAD, "Comma-separated host names that plain HTTP requests can use; * allows any. If empty, a loopback listener accepts localhost, IP addresses and the hosts in the server's URLs. While authentication is enabled, it also accepts other hosts from clients that are not web pages. Other listeners accept any host. A metrics listener always accepts localhost, IP addresses and the hosts in the server's URLs.")
+GUC_STRING(host_whitelist, "", GUC_RELOAD, "Comma-separated host names that plain HTTP requests can use; * allows any. If empty, a loopback listener accepts localhost, IP addresses and the hosts in the server's URLs. It accepts other hosts for health checks and metrics and, while authentication is enabled, from clients that are not web pages. Other listeners accept any host. A metrics listener ignores this setting.")
 GUC_STRING(metrics, "basic", GUC_START, "Level of detail for metrics: basic, or extensive to include the duration of each RPC.")
 GUC_INT(warning_apply_duration, 100, 1, 86400000, "ms", GUC_RELOAD, "Duration above which an applied operation or a range request is counted as slow in the metrics.")
 GUC_ALIAS(experimental_warning_apply_duration, warning_apply_duration)

@@ -12,8 +12,9 @@
  * Two checks come first, as in etcd (doc/reference/etcd-api.md 12).  Without
  * TLS the Host is checked against host_whitelist, or a web page could reach the
  * server under a host name of its own (DNS rebinding).  Unlike in etcd,
- * loopback listeners check the Host without that setting too.  And CORS fields
- * tell the browser which origins may read the response.
+ * loopback listeners check the Host without that setting too, except on the
+ * pages for monitoring.  And CORS fields tell the browser which origins may
+ * read the response.
  *
  * The common name of a client certificate counts as it does for gRPC, because
  * this gateway runs in the process that made the TLS handshake.  etcd's
@@ -83,6 +84,7 @@ const HttpHandlerOps gateway_handler = {
 static void replace_old_prefix(HttpExchange *x);
 static bool check_host(HttpExchange *x);
 static bool is_allowed_host(const HttpExchange *x);
+static bool is_monitoring_path(Bytes path);
 static bool is_safe_under_any_host(const HttpExchange *x);
 static void add_cors_fields(HttpExchange *x);
 static bool is_of_foreign_page(const HttpExchange *x);
@@ -212,9 +214,8 @@ check_host(HttpExchange *x)
 
 /*
  * With TLS the browser compares the host with the certificate.  Only the
- * operator knows all names of an address other than loopback.  Health checks
- * often send an IP address or no host at all, and etcd's metrics port answers
- * them whatever the whitelist says.
+ * operator knows all names of an address other than loopback.  A listener for
+ * metrics ignores the whitelist, as in etcd (doc/design/http.md).
  */
 static bool
 is_allowed_host(const HttpExchange *x)
@@ -222,20 +223,31 @@ is_allowed_host(const HttpExchange *x)
 	const HttpConn *conn = x->transport->conn;
 	const Bytes host = origin_host_name(x->head->host);
 
-	if (conn->is_tls || list_has(guc_host_whitelist, BYTES_LITERAL("*")))
+	if (conn->is_tls || conn->is_for_metrics ||
+		list_has(guc_host_whitelist, BYTES_LITERAL("*")))
 		return true;
 	if (guc_host_whitelist[0] != '\0')
-		return list_has(guc_host_whitelist, host) ||
-			   (conn->is_for_metrics && origin_is_own_host(host));
+		return list_has(guc_host_whitelist, host);
 	return !conn->is_loopback || origin_is_own_host(host) ||
-		   is_safe_under_any_host(x);
+		   is_monitoring_path(x->path) || is_safe_under_any_host(x);
+}
+
+/*
+ * Is this a page that Prometheus and load balancers request, under any name?
+ * These pages change nothing, and contain no keys or values.
+ */
+static bool
+is_monitoring_path(Bytes path)
+{
+	return healthz_is_path(path) || bytes_equal_cstr(path, "/metrics") ||
+		   bytes_equal_cstr(path, "/version");
 }
 
 /*
  * A local proxy may send any Host.  That is safe if the request needs a token,
  * which a web page does not have.  The page must not guess passwords either;
  * browsers send Origin with each POST and WebSocket.  What remains for the page
- * are the health pages and metrics, which are open to every client.
+ * are the pages that need no login.
  */
 static bool
 is_safe_under_any_host(const HttpExchange *x)
