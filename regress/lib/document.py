@@ -13,6 +13,22 @@ import textwrap
 import claviger
 import privileges
 
+# shell functions for CAs and certificates that do not come from clav_ctl
+CA_FUNCTIONS = r'''
+new_ca() {      # DIRECTORY [PARENT'S DIRECTORY]
+    mkdir -m 700 "$1" &&
+    openssl req -config /dev/null -x509 -newkey ec -pkeyopt ec_paramgen_curve:P-256 -noenc -days 3650 \
+        ${2:+-CA "$2/ca.crt" -CAkey "$2/ca.key"} -subj "/CN=Claviger $1" -keyout "$1/ca.key" -out "$1/ca.crt" \
+        -addext basicConstraints=critical,CA:TRUE -addext keyUsage=critical,keyCertSign,cRLSign
+}
+issue() {       # DIRECTORY NAME USAGE [HOSTS]; writes NAME.crt and NAME.key there
+    openssl req -config /dev/null -x509 -newkey ec -pkeyopt ec_paramgen_curve:P-256 -noenc -days 365 \
+        -CA "$1/ca.crt" -CAkey "$1/ca.key" -subj "/CN=$2" -keyout "$1/$2.key" -out "$1/$2.crt" \
+        -addext basicConstraints=critical,CA:FALSE -addext "extendedKeyUsage=$3" \
+        ${4:+"-addext=subjectAltName=$4"}
+}
+'''
+
 
 def read(name):
     with open(os.path.join(claviger.TOP, 'doc', name)) as file:
@@ -83,8 +99,8 @@ class Shell:
 
 
 def start_with_certificates(shell):
-    """The first steps of certificates.md, and authentication.  Later commands have its variables and functions."""
+    """The first steps of certificates.md, and authentication.  Later commands have its variables, and CA_FUNCTIONS."""
     start, variables = blocks('certificates.md', 'The first certificates')
     shell.run(start)
-    shell.preamble = variables + blocks('certificates.md', 'Another CA')[0]
+    shell.preamble = variables + CA_FUNCTIONS
     shell.run('etcdctl user add root:lost; etcdctl auth enable')

@@ -1,7 +1,7 @@
 """The machines of doc/production.md in a second, without the packages and systemd that lib/production.py needs.
 
 The test's own namespaces are the administration machine.  Each host has a network and small volumes of its own, and
-scripts stand in for ssh and systemctl.  So the chapter's steps 2 and 3 run as printed, with the programs of this build.
+scripts stand in for ssh and systemctl.  So the chapter's steps 2 to 5 run as printed, with the programs of this build.
 """
 import os
 import pathlib
@@ -21,7 +21,7 @@ SYNC_MICROSECONDS = 5000
 class Machines(document.Shell):
     """A shell on the administration machine.  Runs the test again in new namespaces, or skips it."""
 
-    def __init__(self, tap):
+    def __init__(self, tap, hosts=HOSTS):
         if not privileges.may_mount(tap, 'the whole test'):
             tap.done()
         document.use_own_network(tap, own_mounts=True)
@@ -37,12 +37,17 @@ class Machines(document.Shell):
             mkdir -p /srv/claviger {' '.join(VOLUMES_MIB)}; mount -t tmpfs -o mode=700 admin /srv/claviger
             sed -i /^claviger:/d /etc/passwd /etc/group
             echo claviger:x:0:0::/: >>/etc/passwd; echo claviger:x:0: >>/etc/group
-            for n in 1 2 3; do echo 10.0.0.1$n kv$n; done >/etc/hosts; echo 127.0.0.1 localhost >>/etc/hosts''')
-        self.pids = {name: self._add_host(name) for name in HOSTS}
+            for n in 1 2 3 4; do echo 10.0.0.1$n kv$n; done >/etc/hosts; echo 127.0.0.1 localhost >>/etc/hosts''')
+        self.pids = {name: self._add_host(name) for name in hosts}
         production.connect([os.getpid(), *self.pids.values()])
         self._add_program('ssh', f'pid=$(cat {self.dir}/$1.pid); shift; exec nsenter -m -n -t $pid bash -c "$*"')
         self._add_program('systemctl', f'''set -a; . /etc/default/claviger
-            {os.path.abspath(claviger.BUILDDIR)}/bench/b_slowsync {SYNC_MICROSECONDS} claviger >{SERVER_LOG} 2>&1 &''')
+            case $* in
+                *.timer) ;;
+                'start claviger-snapshot') env $(grep ^ETCDCTL /etc/claviger/snapshot.env) clav_backup /var/backups/claviger;;
+                'reload claviger' | 'stop claviger') clav_ctl $1;;
+                *) {os.path.abspath(claviger.BUILDDIR)}/bench/b_slowsync {SYNC_MICROSECONDS} claviger >{SERVER_LOG} 2>&1 &
+            esac''')
         self.env['PATH'] = self.path('bin') + ':' + self.env['PATH']
         self.preamble = production.VARIABLES
 

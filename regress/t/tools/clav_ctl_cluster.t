@@ -63,14 +63,44 @@ def retired_ca():
     """The operator has replaced a CA at the members, but not in admin."""
     for name in 'ca.crt', 'peer-ca.crt':
         shell = document.Shell()
-        shell.preamble = document.blocks('certificates.md', 'Another CA')[0]
+        shell.preamble = document.CA_FUNCTIONS
         shell.run('clav_ctl init -D c --cluster a=h,b=i; new_ca new; cp new/ca.crt c/b/tls/%s; cp -a c before' % name)
-        for command in 'renew -D c', 'init -D c --add d=j':
+        for command in ['renew -D c', 'init -D c --add d=j'] + ['issue -D c alice'] * (name == 'ca.crt'):
             done = shell.attempt('clav_ctl ' + command)
             TAP.ok(done.returncode == 1 and 'has a CA that' in done.stdout and shell.attempt('diff -r c before').returncode == 0,
                    '%s does not bring a retired %s back' % (command, name), done.stdout)
     shell.run('cat new/ca.crt c/admin/peer-ca.crt >both; cp both c/b/tls/peer-ca.crt; clav_ctl renew -D c')
     TAP.equal(shell.attempt('cmp both c/b/tls/peer-ca.crt').stdout, '', 'clav_ctl renew keeps a second trusted CA')
+
+
+def other_issuers():
+    """The operator has installed a certificate from another CA, and has kept the keys in admin."""
+    for stem in 'admin/root', 'b/tls/server', 'b/tls/backup', 'b/tls/peer':
+        shell = document.Shell()
+        shell.preamble = document.CA_FUNCTIONS
+        shell.run(f'clav_ctl init -C c --systemd --cluster a=h,b=i; new_ca new; issue new x serverAuth; cp new/x.crt c/{stem}.crt; cp -a c before')
+        done = shell.attempt('clav_ctl renew -C c')
+        TAP.ok(done.returncode == 1 and stem + '.crt was issued by another CA' in done.stdout and shell.attempt('diff -r c before').returncode == 0,
+               'clav_ctl renew changes nothing if %s.crt comes from another CA' % stem, done.stdout)
+    TAP.equal(shell.attempt('clav_ctl renew -C c --force; ! cmp new/x.crt c/b/tls/peer.crt').returncode, 0,
+              'clav_ctl renew --force replaces such a certificate')
+
+
+def external_cas():
+    """regress/t/docs/external_ca.t runs a cluster whose clients have an external CA."""
+    shell = document.Shell()
+    shell.run('clav_ctl init -C c --systemd --cluster a=h,b=i; rm c/admin/peer-ca.key; cp -a c before')
+    listed = lambda command: re.findall(r'not issued: \S*/c/(\S+).crt', shell.run(command))
+    TAP.equal(listed('clav_ctl renew -C c; cmp {before,c}/a/tls/peer.crt; ! cmp {before,c}/a/tls/server.crt'), ['a/tls/peer', 'b/tls/peer'],
+              "without the key of the members' CA, renew lists the peer certificates and renews the others")
+    shell.run('rm -r before c/admin/ca.key; cp -a c before')
+    for command in 'renew', 'issue alice', 'change-ca trust', 'change-ca --peer trust':
+        done = shell.attempt('clav_ctl ' + re.sub(r'^\S+', r'\g<0> -C c', command))
+        TAP.ok(done.returncode == 1 and 'An external CA' in done.stdout and shell.attempt('diff -r c before').returncode == 0,
+               'without any key of a CA, %s fails and changes nothing' % command, done.stdout)
+    TAP.equal([listed('clav_ctl init -C c --add d=j'), shell.run('ls c/d/tls').split()],
+              [['d/tls/server', 'd/tls/backup', 'd/tls/peer'], ['ca.crt', 'peer-ca.crt']],
+              'without any key of a CA, init --add lists the certificates that it has left out')
 
 
 def replaced_certificates():
@@ -329,6 +359,8 @@ def main():
     lists()
     first_start()
     retired_ca()
+    other_issuers()
+    external_cas()
     replaced_certificates()
     issue_and_expiry()
     interrupted_steps()

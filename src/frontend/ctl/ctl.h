@@ -53,7 +53,7 @@ typedef struct CtlOptions
 	const char *ca_dir;		/* of a single server's CA; NULL: DIR/tls */
 	int days;				/* issue, expiry; -1: not given */
 	bool is_for_peers;		/* change-ca */
-	bool is_forced;			/* issue, change-ca, revoke */
+	bool is_forced;			/* issue, renew, change-ca, revoke */
 	int timeout_sec;
 	bool with_tls;
 	int nserver_args; /* behind "--" */
@@ -80,6 +80,7 @@ extern int ctl_cluster_init(const CtlOptions *options);
 extern int ctl_cluster_add(const CtlOptions *options);
 extern int ctl_cluster_remove(const CtlOptions *options);
 extern int ctl_cluster_renew(const CtlOptions *options);
+extern void ctl_cluster_check_ca(const CtlOptions *options);
 extern int ctl_start(const CtlOptions *options);
 extern int ctl_force_new_cluster(const CtlOptions *options);
 extern int ctl_stop(const CtlOptions *options);
@@ -306,7 +307,8 @@ extern const char *ctl_ca_dir(const CtlOptions *options);
 
 /*
  * The same for a command that writes: waits for other such commands.  Ends the
- * program after a message if the key is missing, or DIR is another user's.
+ * program after a message if a single server's CA has no key, or DIR is another
+ * user's.
  */
 extern const char *ctl_lock_ca_dir(const CtlOptions *options);
 

@@ -25,6 +25,9 @@
  * file decides which of them signs.  A member's files of trusted CAs are
  * written once, with its directory.  After that, change-ca or the operator
  * changes them.
+ *
+ * A CA without a .key file is external.  The operator obtains its certificates,
+ * and the commands here only list them.
  */
 #include "server.h"
 
@@ -85,8 +88,10 @@ static bool take_setting(const char *argument);
 static bool any_share_host(void);
 static void find_directory(const CtlOptions *options);
 static void open_cluster(const CtlOptions *options);
+static void read_members(const CtlOptions *options);
 static void check_trust(const CtlMember *member, const char *name,
-						const Pair *ca);
+						STACK_OF(X509) *cas);
+static void check_issuers(const char *dir, const char *pattern, const Pair *ca);
 static const char *find_source(int nmembers);
 static const char *begin_member(const CtlMember *member);
 static void create_policy(const CtlMember *member, uint64_t token,
@@ -115,6 +120,8 @@ static void print_etcdctl(int nmembers);
 static void print_start(const CtlMember *member);
 static void certify_root(void);
 static void certify_member(const CtlMember *member);
+static void certify(const char *stem, const CertRequest *request,
+					const Pair *ca);
 static CertRequest server_request(const CtlMember *member);
 static const char *names_of(const CtlMember *member, const char *more);
 static const char *peer_uri(const CtlMember *member);
@@ -239,8 +246,8 @@ ctl_cluster_add(const CtlOptions *options)
 		 strcmp(cluster.data_dirs[nold], CTL_UNIT_DATA_DIR) != 0))
 		ctl_fail(
 			"under systemd, a member needs its own host, and --from must name a copy of another member's " CTL_UNIT_CONFIG_DIR);
-	check_trust(member, "ca.crt", &cluster.ca);
-	check_trust(member, "peer-ca.crt", &cluster.peer_ca);
+	check_trust(member, "ca.crt", cluster.ca.trusted);
+	check_trust(member, "peer-ca.crt", cluster.peer_ca.trusted);
 	mark_data_dir(member);
 	end_member(member, &shared);
 	write_members();
@@ -274,10 +281,24 @@ ctl_cluster_remove(const CtlOptions *options)
 	return CTL_OK;
 }
 
+/* Renew the certificates of the CAs that are not external. */
 int
 ctl_cluster_renew(const CtlOptions *options)
 {
 	open_cluster(options);
+	if (cluster.ca.key == NULL && cluster.peer_ca.key == NULL)
+		ctl_fail(
+			"%s contains no key of a CA, so nothing can be renewed; " PEM_EXTERNAL_HINT,
+			cluster.admin);
+	for (int i = 0; i < cluster.members.n && !options->is_forced; i++)
+	{
+		const char *dir = path_of(cluster.dir, cluster.members.all[i].name);
+
+		check_issuers(dir, "tls/{server," CTL_BACKUP_USER "}.crt", &cluster.ca);
+		check_issuers(dir, "tls/peer.crt", &cluster.peer_ca);
+	}
+	if (!options->is_forced)
+		check_issuers(cluster.admin, "root.crt", &cluster.ca);
 	certify_root();
 	for (int i = 0; i < cluster.members.n; i++)
 	{
@@ -295,6 +316,19 @@ ctl_cluster_renew(const CtlOptions *options)
 		"the new certificates are valid for %d days; running members load them automatically\n",
 		CTL_LEAF_DAYS);
 	return CTL_OK;
+}
+
+/* End the program if a member does not trust the clients' CA in DIR/admin. */
+void
+ctl_cluster_check_ca(const CtlOptions *options)
+{
+	STACK_OF(X509) *cas;
+
+	read_members(options);
+	cas = pem_read_certificates(path_of(cluster.admin, "ca.crt"));
+	for (int i = 0; i < cluster.members.n; i++)
+		check_trust(&cluster.members.all[i], "ca.crt", cas);
+	sk_X509_pop_free(cas, X509_free);
 }
 
 /*
@@ -438,21 +472,28 @@ find_directory(const CtlOptions *options)
 static void
 open_cluster(const CtlOptions *options)
 {
-	find_directory(options);
-	if (!ctl_members_read(&cluster.members, path_of(cluster.admin, "members")))
-		exit(CTL_FAILED);
+	read_members(options);
 	cluster.is_for_systemd = options->is_for_systemd ||
 							 ctl_exists(path_of(cluster.admin, "systemd"));
 	take_hosts(ctl_exists(path_of(cluster.admin, "hosts")) ?
 				   ctl_read_file(path_of(cluster.admin, "hosts")) :
 				   BYTES_LITERAL(""));
-	cluster.ca = pem_read_pair(path_of(cluster.admin, "ca"));
-	cluster.peer_ca = pem_read_pair(path_of(cluster.admin, "peer-ca"));
+	cluster.ca = pem_read_ca(path_of(cluster.admin, "ca"));
+	cluster.peer_ca = pem_read_ca(path_of(cluster.admin, "peer-ca"));
 	for (int i = 0; i < cluster.members.n; i++)
 	{
-		check_trust(&cluster.members.all[i], "ca.crt", &cluster.ca);
-		check_trust(&cluster.members.all[i], "peer-ca.crt", &cluster.peer_ca);
+		check_trust(&cluster.members.all[i], "ca.crt", cluster.ca.trusted);
+		check_trust(&cluster.members.all[i], "peer-ca.crt",
+					cluster.peer_ca.trusted);
 	}
+}
+
+static void
+read_members(const CtlOptions *options)
+{
+	find_directory(options);
+	if (!ctl_members_read(&cluster.members, path_of(cluster.admin, "members")))
+		exit(CTL_FAILED);
 }
 
 /*
@@ -460,7 +501,7 @@ open_cluster(const CtlOptions *options)
  * trust.  The member's directory may have been moved to its host.
  */
 static void
-check_trust(const CtlMember *member, const char *name, const Pair *ca)
+check_trust(const CtlMember *member, const char *name, STACK_OF(X509) *cas)
 {
 	const char *path = mcx_printf(cluster.mcx, "%s/%s/tls/%s", cluster.dir,
 								  member->name, name);
@@ -470,17 +511,35 @@ check_trust(const CtlMember *member, const char *name, const Pair *ca)
 	if (access(path, F_OK) != 0 && errno == ENOENT)
 		return;
 	trusted = pem_read_certificates(path);
-	for (int i = 0; i < sk_X509_num(ca->trusted); i++)
-		nfound += pem_find(trusted, sk_X509_value(ca->trusted, i)) >= 0;
+	for (int i = 0; i < sk_X509_num(cas); i++)
+		nfound += pem_find(trusted, sk_X509_value(cas, i)) >= 0;
 	sk_X509_pop_free(trusted, X509_free);
-	if (nfound == sk_X509_num(ca->trusted))
+	if (nfound == sk_X509_num(cas))
 		return;
 	fprintf(
 		stderr,
 		"clav_ctl: %s/%s has a CA that %s lacks; if that CA is the new one, copy "
-		"the file to each member; if it is retired, put the new certificate and its key into %s\n",
+		"the file to each member; if it is retired, put the new certificate and its key into %s, "
+		"or " PEM_EXTERNAL_HINT "\n",
 		cluster.admin, name, path, cluster.admin);
 	exit(CTL_FAILED);
+}
+
+/*
+ * End the program if a renewal with this CA would overwrite a certificate from
+ * another one.  Clients may trust only the other CA.
+ */
+static void
+check_issuers(const char *dir, const char *pattern, const Pair *ca)
+{
+	for (const char *const *path = ctl_glob(dir, pattern); *path != NULL;
+		 path++)
+	{
+		if (ca->key != NULL && pem_has_other_issuer(*path, ca->trusted))
+			ctl_fail(
+				"%s was issued by another CA; use --force to replace it, or " PEM_EXTERNAL_HINT,
+				*path);
+	}
 }
 
 /* ---- settings ---- */
@@ -880,7 +939,7 @@ certify_root(void)
 	CertRequest request = root_request;
 
 	request.alternative_names = ctl_client_names(cluster.admin);
-	pem_issue(path_of(cluster.admin, "root"), &request, &cluster.ca);
+	certify(path_of(cluster.admin, "root"), &request, &cluster.ca);
 }
 
 /*
@@ -895,21 +954,31 @@ certify_member(const CtlMember *member)
 	const char *names = names_of(member, "");
 
 	ctl_make_dir(dir);
-	pem_issue(path_of(dir, "server"), &server, &cluster.ca);
+	certify(path_of(dir, "server"), &server, &cluster.ca);
 	if (cluster.is_for_systemd)
-		pem_issue(path_of(dir, CTL_BACKUP_USER),
-				  &(CertRequest) {CTL_BACKUP_USER,
-								  ctl_client_names(cluster.admin), "clientAuth",
-								  CTL_LEAF_DAYS},
-				  &cluster.ca);
+		certify(path_of(dir, CTL_BACKUP_USER),
+				&(CertRequest) {CTL_BACKUP_USER,
+								ctl_client_names(cluster.admin), "clientAuth",
+								CTL_LEAF_DAYS},
+				&cluster.ca);
 	if (!is_certified(member))
 		record_peer_uri(member);
-	pem_issue(path_of(dir, "peer"),
-			  &(CertRequest) {
-				  member->name,
-				  mcx_printf(cluster.mcx, "%s,URI:%s", names, peer_uri(member)),
-				  "serverAuth,clientAuth", CTL_LEAF_DAYS},
-			  &cluster.peer_ca);
+	certify(path_of(dir, "peer"),
+			&(CertRequest) {
+				member->name,
+				mcx_printf(cluster.mcx, "%s,URI:%s", names, peer_uri(member)),
+				"serverAuth,clientAuth", CTL_LEAF_DAYS},
+			&cluster.peer_ca);
+}
+
+/* Issue a certificate, or tell the operator to obtain it. */
+static void
+certify(const char *stem, const CertRequest *request, const Pair *ca)
+{
+	if (ca->key != NULL)
+		pem_issue(stem, request, ca);
+	else
+		printf("not issued: %s.crt; " PEM_EXTERNAL_HINT "\n", stem);
 }
 
 /* The certificate of the member's client port. */

@@ -151,7 +151,8 @@ check_cluster_options(const CtlOptions *options)
 		(options->ca_cert != NULL && !is_new))
 		errx(
 			CTL_USAGE,
-			"--ca-cert and --ca-key must be used together, and require --cluster");
+			"--ca-cert and --ca-key must be used together, and require --cluster; "
+			"if you do not have the key, " PEM_EXTERNAL_HINT);
 	if (options->with_passwords && !options->with_auth)
 		errx(CTL_USAGE, "--passwords requires --auth");
 	if (options->requires_certificate && !options->with_auth)

@@ -87,7 +87,7 @@ ctl_lock_ca_dir(const CtlOptions *options)
 		ctl_fail(
 			"--ca-dir is for a single server; this cluster's CAs are in %s",
 			dir);
-	if (!ctl_exists(ctl_text("%s/ca.key", dir)))
+	if (!ctl_is_cluster(options) && !ctl_exists(ctl_text("%s/ca.key", dir)))
 		ctl_fail(
 			"%s/ca.key does not exist; specify the directory created by \"init --cluster\" with -C or -D, or a single server's CA directory with --ca-dir",
 			dir);
@@ -116,6 +116,8 @@ ctl_issue(const CtlOptions *options)
 		return CTL_USAGE;
 	}
 	dir = ctl_lock_ca_dir(options);
+	if (ctl_is_cluster(options))
+		ctl_cluster_check_ca(options);
 	stem = ctl_text("%s/" CTL_CLIENTS_DIR "/%s", dir, user);
 	if (!options->is_forced && (ctl_exists(ctl_text("%s.crt", stem)) ||
 								ctl_exists(ctl_text("%s.key", stem))))

@@ -36,6 +36,7 @@
 static X509 *make_certificate(const CertRequest *request, const Pair *ca,
 							  EVP_PKEY **key);
 static void keep_replaced(const char *stem);
+static X509 *read_if_intact(const char *path);
 static void write_certificates(const char *path, STACK_OF(X509) *certs);
 static int is_fatal_for_glob(const char *path, int error);
 static const char *temporary_for(const char *path);
@@ -175,12 +176,18 @@ pem_read_pair(const char *stem)
 	Pair pair = {.trusted = pem_read_certificates(ctl_text("%s.crt", stem))};
 	FILE *file = fopen(path, "re");
 
+	if (file == NULL && errno == ENOENT)
+		ctl_fail(
+			"%s does not exist, so only the owner of this CA can issue certificates or replace it; " PEM_EXTERNAL_HINT,
+			path);
 	must(file != NULL &&
 			 PEM_read_PrivateKey(file, &pair.key, NULL, NULL) != NULL,
 		 "read", path);
 	fclose(file);
 	if ((pair.cert = pem_find_by_key(pair.trusted, pair.key)) == NULL)
-		ctl_fail("could not find the certificate of %s", path);
+		ctl_fail(
+			"could not find the certificate of %s; if that CA is retired, " PEM_EXTERNAL_HINT,
+			path);
 	path = ctl_text("%s" PEM_CHAIN_SUFFIX, stem);
 	if (ctl_exists(path))
 		pair.chain = pem_read_certificates(path);
@@ -191,6 +198,15 @@ pem_read_pair(const char *stem)
 		pair.chain = NULL;
 	}
 	return pair;
+}
+
+/* The caller must call pem_free_pair(), and check `key` before it signs. */
+Pair
+pem_read_ca(const char *stem)
+{
+	if (ctl_exists(ctl_text("%s.key", stem)))
+		return pem_read_pair(stem);
+	return (Pair) {.trusted = pem_read_certificates(ctl_text("%s.crt", stem))};
 }
 
 void
@@ -354,6 +370,18 @@ pem_days_left(const X509 *cert)
 	return days;
 }
 
+bool
+pem_has_other_issuer(const char *path, STACK_OF(X509) *cas)
+{
+	X509 *cert = read_if_intact(path);
+	bool is_other = cert != NULL;
+
+	for (int i = 0; is_other && i < sk_X509_num(cas); i++)
+		is_other = !pem_is_issuer(sk_X509_value(cas, i), cert);
+	X509_free(cert);
+	return is_other;
+}
+
 /* Check only the signature, not the names or the dates. */
 bool
 pem_is_issuer(X509 *ca, X509 *cert)
@@ -432,19 +460,12 @@ keep_replaced(const char *stem)
 	const char *path = ctl_text("%s.crt", stem);
 	const char *kept;
 	STACK_OF(X509) *certs;
-	FILE *file;
 	X509 *old;
 
 	if (!ctl_exists(path))
 		return;
-	file = fopen(path, "re");
-	must(file != NULL, "read", path);
-	old = PEM_read_X509(file, NULL, NULL, NULL);
-	must(!ferror(file), "read", path);
-	fclose(file);
-	if (old == NULL)
+	if ((old = read_if_intact(path)) == NULL)
 	{
-		ERR_clear_error();
 		printf("%s is damaged, so no copy of it is kept\n", path);
 		return;
 	}
@@ -455,6 +476,23 @@ keep_replaced(const char *stem)
 	printf("the previous certificate remains valid unless you revoke it: %s\n",
 		   kept);
 	sk_X509_pop_free(certs, X509_free);
+}
+
+/* A file's first certificate, or NULL if the file is missing or damaged. */
+static X509 *
+read_if_intact(const char *path)
+{
+	FILE *file = fopen(path, "re");
+	X509 *cert;
+
+	must(file != NULL || errno == ENOENT, "read", path);
+	if (file == NULL)
+		return NULL;
+	cert = PEM_read_X509(file, NULL, NULL, NULL);
+	must(!ferror(file), "read", path);
+	fclose(file);
+	ERR_clear_error();
+	return cert;
 }
 
 /* Write and flush a new file. */

@@ -18,7 +18,10 @@
 /* after the stem of an intermediate CA: its certificate and its parents */
 #define PEM_CHAIN_SUFFIX "-chain.crt"
 
-/* a CA that can sign */
+/* for messages about a CA whose key clav_ctl does not have */
+#define PEM_EXTERNAL_HINT "see \"An external CA\" in certificates.md"
+
+/* a CA; an external one has only `trusted`, and cannot sign */
 typedef struct Pair
 {
 	X509 *cert; /* the element of trusted that belongs to key */
@@ -76,6 +79,8 @@ extern MemContext *ctl_context(void);
 
 /* Read STEM.key, and find its certificate among those of STEM.crt. */
 extern Pair pem_read_pair(const char *stem);
+/* The same, but without STEM.key the result is an external CA. */
+extern Pair pem_read_ca(const char *stem);
 extern void pem_free_pair(Pair *pair);
 
 /* ctl_importca.c: read an existing CA, and then store it under a stem. */
@@ -117,6 +122,12 @@ extern X509 *pem_find_by_key(STACK_OF(X509) *certs, const EVP_PKEY *key);
 
 /* Whole days until the certificate expires. */
 extern int pem_days_left(const X509 *cert);
+
+/*
+ * Does the file begin with a certificate that none of these CAs has signed?
+ * False if the file is missing or damaged.
+ */
+extern bool pem_has_other_issuer(const char *path, STACK_OF(X509) *cas);
 
 /* Has the key of ca signed cert? */
 extern bool pem_is_issuer(X509 *ca, X509 *cert);
