@@ -25,11 +25,12 @@ return [...scope.querySelectorAll(selector)].filter(e => e.checkVisibility() && 
 
 
 class Browser:
-    def __init__(self):
+    def __init__(self, preferences={}):
         options = webdriver.ChromeOptions()
         options.binary_location = shutil.which('chromium')
         for flag in FLAGS + (['--no-sandbox'] if os.geteuid() == 0 else []):
             options.add_argument(flag)
+        options.add_experimental_option('prefs', preferences)
         options.set_capability('goog:loggingPrefs', {'browser': 'ALL'})
         self.driver = webdriver.Chrome(options=options, service=Service(shutil.which('chromedriver'), claviger.free_port()))
         self.driver.set_script_timeout(120 * claviger.SLOW)

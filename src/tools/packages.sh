@@ -23,7 +23,7 @@ PACKAGES_TEST="$PACKAGES_SHORT git perl etcd-server
 	$PACKAGES_MODULES
 	cracklib-runtime slapd faketime iproute2 nftables
 	golang-go ca-certificates patch mount strace bindfs e2fsprogs
-	mkdocs mkdocs-material chromium chromium-driver python3-selenium"
+	mkdocs mkdocs-material chromium chromium-driver python3-selenium libnss3-tools"
 # for libFuzzer: make check-fuzz and make check-long; not in CI
 PACKAGES_FUZZ="clang libclang-rt-dev"
 # for make check-long: regress/monitoring, the benchmark, proxies and identity providers

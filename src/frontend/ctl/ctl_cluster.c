@@ -76,6 +76,7 @@ static struct
 	const char *hosts;	   /* additional names, each after a comma */
 	const char *overrides; /* settings from the command line, as in a file */
 	bool is_for_systemd;
+	bool web_needs_certificate; /* in the TLS handshake */
 	Pair ca;
 	Pair peer_ca;
 	const char *unfinished; /* a member's directory, removed after an error */
@@ -115,6 +116,7 @@ static int remove_entry(const char *path, const struct stat *st, int kind,
 static void put_own_settings(const CtlMember *member, Buf *out);
 static void write_members(void);
 static void print_next_steps(const CtlOptions *options);
+static void print_web_steps(void);
 static void print_revocation(const char *name);
 static void print_etcdctl(int nmembers);
 static void print_start(const CtlMember *member);
@@ -402,6 +404,10 @@ take_settings(const CtlOptions *options)
 		if (take_setting(options->etcd.flags[i]))
 			printf("to match etcd: %s\n", options->etcd.flags[i] + 2);
 	}
+	cluster.web_needs_certificate =
+		strstr(cluster.overrides, "\nclient_cert_optional = ") != NULL ?
+			!guc_client_cert_optional :
+			options->requires_certificate;
 	if (options->etcd.trusted_cas.len > 0)
 		printf("to match etcd: its CAs are trusted (tls/ca.crt)\n");
 	if (options->etcd.revocation_list.len > 0)
@@ -885,11 +891,25 @@ print_next_steps(const CtlOptions *options)
 	else
 		printf(
 			"authentication is off: any certificate issued by the CA has full access (see --auth)\n");
+	if (options->with_web)
+		print_web_steps();
 	printf(
 		"keep %s secret: its keys can issue certificates for every user and member\n"
 		"the certificates are valid for %d days; \"clav_ctl renew -%c %s\" issues new ones\n",
 		cluster.admin, CTL_LEAF_DAYS, options->has_config_dir ? 'C' : 'D',
 		cluster.dir);
+}
+
+/* Explain what a browser needs before it can open the web console. */
+static void
+print_web_steps(void)
+{
+	printf("to open the web console, a browser must trust %s/ca.crt%s;\n"
+		   "  see \"Certificates for the browser\" in web.md\n",
+		   cluster.admin,
+		   cluster.web_needs_certificate ?
+			   ", and must also present a client certificate" :
+			   "");
 }
 
 /* A removed member's client certificate outlives its membership. */
