@@ -117,6 +117,9 @@ def test_revocation_lists():
         return Tool([*sides, *arguments, '--etcd-config', moving.new_path(' '.join([*flags, more]).encode())])
 
     tool('run').expect(TAP, 1, 'valid again: "1002 of CN=second CA"\n', "a serial number that only etcd refuses for the second CA is reported")
+    exported = moving.new_path()
+    tool('export-crl', '--output', exported).wait()
+    tool('run', more='--client-crl-file=' + exported).expect(TAP, 1, 'valid again: "1002 of CN=second CA"\n', 'so is one in a list from export-crl')
     messages = protos['clavigerpb']
     policy = claviger.Client(new, first.ca, *root).call('clavigerpb.Migration/Follow', messages.FollowRequest(wants_policy=True),
                                                         messages.FollowResponse).policy
@@ -179,6 +182,10 @@ def test_members_and_modules():
                                                                 messages.FollowResponse)), 'user name is empty', 'it is not sent to anonymous clients')
     pair.switch('--dry-run', '--to', pair.new[0].url + ',' + pair.new[1].url).expect(
         TAP, 1, 'not in --to: "%s"' % odd.name, 'a member that is left out of --to counts as opening')
+    crl = moving.new_path()
+    pair.tool('export-crl', '--output', crl, '--to', pair.new[0].url).expect(
+        TAP, 1, 'not in --to', 'such a member stops export-crl, because it may have a revocation list of its own')
+    TAP.ok(not os.path.exists(crl), 'no incomplete list is written')
     pair.end()
 
 

@@ -148,6 +148,10 @@ list_other_revocations(const Member *member, const Member *other, Change change,
 	{
 		const CertificateOp *cert = &member->policy.revoked[i];
 
+		/* member.c repeats the entries of such a list for each trusted CA */
+		if (sk_X509_num(member->cas) > 0 &&
+			bytes_equal_cstr(cert->issuer, "CN=" ETCDCRL_COMMON_NAME))
+			continue;
 		if (!other->checks_certificates || !member_revokes(other, cert))
 			namelist_add(&names,
 						 bytes_from_cstr(mcx_printf(

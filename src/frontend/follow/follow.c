@@ -58,6 +58,11 @@ main(int argc, char **argv)
 		keyoptions_load();
 		return switchback_run(f, &switch_options);
 	}
+	if (strcmp(command, "export-crl") == 0)
+	{
+		review_export_crl(f, switch_options.output);
+		return EXIT_SUCCESS;
+	}
 	f->watch = f->from;
 	side_open(&f->from);
 	side_open(&f->watch);
@@ -180,9 +185,11 @@ static void
 check_options(const char *command)
 {
 	const bool is_back = command != NULL && strcmp(command, "switch-back") == 0;
+	const bool is_for_etcd =
+		is_back || (command != NULL && strcmp(command, "export-crl") == 0);
 
 	if (command == NULL || !is_complete(&follower.to) ||
-		(!is_back && !is_complete(&follower.from)))
+		(!is_for_etcd && !is_complete(&follower.from)))
 	{
 		print_help(stderr);
 		exit(EXIT_USAGE);
@@ -197,11 +204,12 @@ check_options(const char *command)
 	else if (switch_options.stop_command == NULL ||
 			 switch_options.stop_command[0] == '\0')
 		exit_usage("switch and switch-back require --stop-command");
-	if (is_back &&
-		(switch_options.output == NULL || follower.review.etcd_config == NULL))
-		exit_usage("switch-back requires --output and --etcd-config");
-	if (!is_back && switch_options.output != NULL)
-		exit_usage("--output can only be used with switch-back");
+	if (is_back && follower.review.etcd_config == NULL)
+		exit_usage("switch-back requires --etcd-config");
+	if (is_for_etcd && switch_options.output == NULL)
+		exit_usage("switch-back and export-crl require --output");
+	if (!is_for_etcd && switch_options.output != NULL)
+		exit_usage("--output can only be used with switch-back and export-crl");
 }
 
 /* The value of --timeout. */
@@ -272,12 +280,14 @@ print_help(FILE *out)
 		"\n"
 		"usage: clav_follow COMMAND --from URLS --to URLS [OPTION ...]\n"
 		"       clav_follow switch-back --to URLS --output FILE [OPTION ...]\n"
+		"       clav_follow export-crl --to URLS --output FILE [OPTION ...]\n"
 		"\n"
 		"Commands:\n"
 		"  run                 copy etcd into the empty cluster and keep the copy current\n"
 		"  switch              check, fence and stop etcd, then promote the new cluster\n"
 		"  abort               cancel an incomplete switch, so that etcd accepts writes\n"
 		"  switch-back         check, fence and stop Claviger, and save its data for etcd\n"
+		"  export-crl          save Claviger's revocations for etcd's --client-crl-file\n"
 		"  check-keys          compare all keys at the revision of --to\n"
 		"  check               compare all data after a migration by snapshot\n"
 		"  keep-leases         renew all leases during a migration by snapshot\n"
@@ -299,7 +309,7 @@ print_help(FILE *out)
 		"  --stop-command CMD  switch, switch-back: shell command that stops the old\n"
 		"                      cluster and moves its addresses\n"
 		"  --dry-run           switch, switch-back: check everything, but do not fence\n"
-		"  --output FILE       switch-back: write the snapshot for etcd to FILE\n"
+		"  --output FILE       switch-back, export-crl: the file to write for etcd\n"
 		"  --timeout SECONDS   switch: time limit for each step while writes are paused\n"
 		"                      (default 30)\n"
 		"  --passwords-unchanged  switch: assume that no password is changed in etcd 3.4\n"

@@ -109,7 +109,7 @@ typedef struct SwitchOptions
 	const char *stop_command;
 	unsigned timeout_s; /* of each step while etcd is fenced */
 	bool passwords_unchanged;
-	const char *output; /* switch-back: the file for etcd */
+	const char *output; /* switch-back, export-crl: the file for etcd */
 	bool is_dry_run;
 } SwitchOptions;
 
@@ -252,6 +252,7 @@ extern NORETURN void replay_run(Follower *f);
 /* ---- review.c ---- */
 extern void review_move_in(Follower *f, const SnapFile *file);
 extern void review_move_out(Follower *f, const SnapFile *file);
+extern void review_export_crl(Follower *f, const char *path);
 
 /* ---- child.c ---- */
 extern void *child_prepare(size_t shared_bytes);

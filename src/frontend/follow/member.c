@@ -18,6 +18,7 @@
 /* this program */
 #include "review.h"
 
+static bool is_trusted_ca(const Member *member, const CertificateOp *cert);
 static void add_listeners(Listeners *listeners, const char *urls,
 						  ListenerUse use);
 static STACK_OF(X509) *read_cas(Bytes text, MemContext *mcx);
@@ -64,7 +65,11 @@ member_complete(Member *member, MemContext *mcx)
 	add_revocation_lists(member, mcx);
 }
 
-/* Does the member refuse this certificate?  etcd ignores the issuer. */
+/*
+ * Does the member refuse this certificate?  etcd ignores the issuer.  It checks
+ * only the certificates that a client sends, which need not include a trusted
+ * CA.
+ */
 bool
 member_revokes(const Member *member, const CertificateOp *cert)
 {
@@ -73,8 +78,10 @@ member_revokes(const Member *member, const CertificateOp *cert)
 	const CertificateOp *found = bsearch(cert, all, member->policy.nrevoked,
 										 sizeof(*all), compare_serials);
 
-	if (found == NULL || member->is_etcd)
-		return found != NULL;
+	if (found == NULL)
+		return false;
+	if (member->is_etcd)
+		return !is_trusted_ca(member, cert);
 	while (found > all && compare_serials(found - 1, cert) == 0)
 		found--;
 	for (; found < end && compare_serials(found, cert) == 0; found++)
@@ -94,6 +101,31 @@ member_user(const Member *member, Bytes name)
 			   NULL :
 			   bsearch(&name, member->policy.users, member->policy.nusers,
 					   sizeof(PolicyUser), bytes_compare_pointed);
+}
+
+/* Is this certificate in the member's file of trusted CAs? */
+static bool
+is_trusted_ca(const Member *member, const CertificateOp *cert)
+{
+	uint8_t fingerprint[sizeof(cert->fingerprint)];
+	Buf serial = {0};
+	Buf issuer = {0};
+	bool is_found = false;
+
+	for (int i = 0; i < sk_X509_num(member->cas) && !is_found; i++)
+	{
+		const X509 *ca = sk_X509_value(member->cas, i);
+
+		serial.len = issuer.len = 0;
+		certinfo_put_serial(X509_get0_serialNumber(ca), &serial);
+		certinfo_put_name(X509_get_issuer_name(ca), &issuer);
+		certid_fingerprint(buf_bytes(&serial), buf_bytes(&issuer), fingerprint);
+		is_found =
+			memcmp(fingerprint, cert->fingerprint, sizeof(fingerprint)) == 0;
+	}
+	buf_free(&serial);
+	buf_free(&issuer);
+	return is_found;
 }
 
 /* Add a list of URLs.  A host name other than localhost counts as remote. */

@@ -134,6 +134,23 @@ review_move_out(Follower *f, const SnapFile *file)
 	mcx_destroy(r.mcx);
 }
 
+/*
+ * The command "export-crl".  Each member may have a list of its own, so one
+ * that cannot be asked ends the program unless the options accept that.
+ */
+void
+review_export_crl(Follower *f, const char *path)
+{
+	Review r = {f, .mcx = mcx_create(NULL, "review")};
+
+	/* this also notes the cluster ID, which each member must then have */
+	(void) side_revision(&f->to);
+	read_members(&r);
+	report_enforce(&f->review);
+	etcdcrl_write(path, r.members, r.nmembers, r.mcx);
+	mcx_destroy(r.mcx);
+}
+
 /* Take etcd's settings from a file, or its defaults if path is NULL. */
 static void
 read_etcd(Review *r, const char *path)
@@ -169,7 +186,7 @@ check_new_etcd(const Review *r)
 		(crl == NULL || X509_CRL_get_version(crl) != X509_CRL_VERSION_2))
 		elog_fatal_hint(
 			"With any other list, current releases of etcd refuse all clients.",
-			"Create it as described under \"Moving out\" in migration.md.",
+			"Create it with \"clav_follow export-crl\".",
 			"etcd's client-crl-file must be a version 2 list in DER format");
 	X509_CRL_free(crl);
 	if ((int64_t) snapfile_database(r->file).len >=

@@ -6,7 +6,8 @@
  *     |-- member.c      derives listeners, CAs and revocations from a policy
  *     |-- logins.c      compares the credentials that each user needs
  *     |-- access.c      compares all other settings
- *     '-- report.c      collects the differences
+ *     |-- report.c      collects the differences
+ *     '-- etcdcrl.c     writes the members' revocations as a list for etcd
  *
  * The comparisons take the member before the move and the member after it, so
  * they serve both directions.
@@ -19,6 +20,9 @@
 #include "authn/hba/hba.h"
 #include "command/accesspolicy.h"
 #include "follow.h"
+
+/* the issuer of a list from etcdcrl_write(), which has issued no certificate */
+#define ETCDCRL_COMMON_NAME "clav_follow export-crl"
 
 /* in the order of the report */
 typedef enum Change
@@ -90,5 +94,9 @@ extern void report_add(Change change, const char *fmt, ...)
 extern void report_add_names(Change change, const char *text,
 							 const NameList *list);
 extern void report_enforce(const ReviewOptions *options);
+
+/* ---- etcdcrl.c ---- */
+extern void etcdcrl_write(const char *path, const Member *members,
+						  uint32_t nmembers, MemContext *mcx);
 
 #endif /* FOLLOW_REVIEW_H */
