@@ -20,16 +20,18 @@ ADOPT = ' ' + document.blocks('migration.md', '1. Set up the new cluster')[0]
 WAY_IN, WAY_BACK = (re.findall(r'(?ms)^```sh\n(.*?)^```', document.read('migration.md').split('\n## %s\n' % title)[1].split('\n## ')[0])
                     for title in ('Moving a running etcd', 'Moving out'))
 COPY_CONFIG, FOLLOW, REHEARSE, SWITCH = WAY_IN
-MAKE_CRL, MAKE_SCRIPT, REHEARSE_BACK, SWITCH_BACK, RESTORE_ETCD = WAY_BACK
+EXPORT_CRL, MAKE_SCRIPT, REHEARSE_BACK, SWITCH_BACK, RESTORE_ETCD = WAY_BACK
+TO = re.search(r'(?m)^TO=.*\n', FOLLOW)[0]
+# the first etcd lacks the last line of the manual's flags
+*TLS_FLAGS, LAST_FLAGS = document.blocks('migration.md', '1. Prepare etcd')[0].splitlines()
 AT_ETCD = '''cd /deb; export ETCDCTL_ENDPOINTS=https://etcd1:2379,https://etcd2:2379,https://etcd3:2379 ETCDCTL_CACERT=/etc/etcd/ca.crt
     export ETCDCTL_CERT=host.crt ETCDCTL_KEY=host.key\n'''
 AS_APP = AT_ETCD + 'export ETCDCTL_USER=app:secret\n'
 # sets the variables of the manual's restore
-FOR_ETCD = '''CLUSTER=1=http://10.0.0.21:2380,2=http://10.0.0.22:2380,3=http://10.0.0.23:2380
-    for NAME in 1 2 3; do PEER_URL=http://10.0.0.2$NAME:2380 DATA_DIR=/deb/$NAME.etcd\n'''
-RUN_ETCD = '''ip address add 10.0.0.2$NAME/32 dev br0
-    systemd-run -G -d -u etcd$NAME etcd --name $NAME --data-dir $DATA_DIR --cert-file etcd.crt --key-file etcd.key \\
-        --trusted-ca-file /etc/etcd/ca.crt --client-cert-auth --max-txn-ops 1024 $MORE \\
+FOR_ETCD = '''CLUSTER=1=https://10.0.0.21:2380,2=https://10.0.0.22:2380,3=https://10.0.0.23:2380
+    for NAME in 1 2 3; do PEER_URL=https://10.0.0.2$NAME:2380 DATA_DIR=/deb/$NAME.etcd\n'''
+RUN_ETCD = f'''ip address add 10.0.0.2$NAME/32 dev br0
+    systemd-run -G -d -u etcd$NAME etcd --name $NAME --data-dir $DATA_DIR {' '.join(TLS_FLAGS)} --max-txn-ops 1024 $MORE \\
         --listen-client-urls https://10.0.0.2$NAME:2379 --advertise-client-urls https://etcd$NAME:2379 \\
         --listen-peer-urls $PEER_URL --initial-advertise-peer-urls $PEER_URL --initial-cluster $CLUSTER
     done\n'''
@@ -49,6 +51,10 @@ def start_etcd(admin):
             openssl req $key -keyout $name.key -out $name.crt -subj /CN=${name#etcd-} -CA /etc/etcd/ca.crt -CAkey etcd-ca.key \\
                 -addext subjectAltName=DNS:etcd1,DNS:etcd2,DNS:etcd3
         done
+        mv etcd.crt /etc/etcd/server.crt; mv etcd.key /etc/etcd/server.key
+        openssl req $key -keyout peer-ca.key -out /etc/etcd/peer-ca.crt -subj /CN=peer-ca -addext basicConstraints=critical,CA:TRUE
+        openssl req $key -keyout /etc/etcd/peer.key -out /etc/etcd/peer.crt -subj /CN=peer -CA /etc/etcd/peer-ca.crt -CAkey peer-ca.key \\
+            -addext subjectAltName=IP:10.0.0.10,IP:10.0.0.21,IP:10.0.0.22,IP:10.0.0.23
         ''' + FOR_ETCD + RUN_ETCD + '''
         etcdctl user add root:secret --command-timeout=60s --dial-timeout=60s
         etcdctl user add app:secret; etcdctl role add app; etcdctl user grant-role app app
@@ -105,15 +111,16 @@ def hand_back(admin):
         rm -r ?.etcd
         {MAKE_SCRIPT}
         echo 'for n in 1 2 3; do ssh kv$n ip address del 10.0.0.2$n/32 dev eth0; done' >>hand-back''')
-    rehearse = f'cd /deb; {VARIABLES}! {{ {REHEARSE_BACK} }} >report 2>&1\n{TAKE_ACCEPT}'
-    admin.check('a dry run says that a revoked certificate would be valid again', rehearse, 'revoked certificates are valid again')
-    admin.must(f"cd /deb; {MAKE_CRL}printf '%s\\0' --client-crl-file=/deb/etcd/revoked.crl >>etcd/config")
-    admin.check("with the manual's revocation list, it no longer says so", rehearse, r'\A(?!.*revoked)')
-    admin.check('the commands for the way back succeed', f'''{rehearse}{REHEARSE_BACK}
+    admin.check('a dry run says that a revoked certificate would be valid again', f'cd /deb; {VARIABLES}{TO}! {{ {REHEARSE_BACK} }} 2>&1',
+                'revoked certificates are valid again')
+    admin.check('the commands for the way back succeed without --accept', f'''cd /deb; {VARIABLES}{TO}{EXPORT_CRL}
+        cp etcd/revoked.crl /etc/etcd; cp /etc/etcd/peer-ca.crt etcd
+        printf '%s\\0' {LAST_FLAGS} >>etcd/config
+        {REHEARSE_BACK}
         began=$SECONDS
         {SWITCH_BACK}
         etcdutl() {{ etcdctl "$@"; }}
-        MORE=--client-crl-file=/deb/etcd/revoked.crl
+        MORE='{LAST_FLAGS}'
         {FOR_ETCD}{RESTORE_ETCD}{RUN_ETCD}
         echo $((SECONDS - began)) >seconds''', 'all checks passed.*restore etcd from it')
     print('# from switch-back to the start of etcd: %s s' % admin.must('cat /deb/seconds').strip())

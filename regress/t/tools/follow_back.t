@@ -57,7 +57,7 @@ class WayBack:
 
 def test_failures(back):
     cluster = back.cluster
-    back.fails(back.rehearsal, 'would grant access', 'the way back needs --accept, because etcd checks less')
+    back.fails(back.rehearsal, 'would grant access', "the way back needs --accept for etcd's default of cors")
     back.fails(back.tool('--output', '/absent/etcd.db'), 'cannot write', 'an unusable --output is found before the fence')
     back.fails(back.tool('--etcd-config', moving.new_path(b'--quota-backend-bytes=1000')), 'higher quota',
                "a snapshot that exceeds etcd's quota is refused")

@@ -3,8 +3,9 @@
  *    Compares all that decides access, apart from the credentials of each user.
  *
  * What cannot be compared, such as the decisions of a module, counts as
- * opening. Each setting of command/accesssettinglist.h is used here or in
- * logins.c.
+ * opening.  A weakness that every etcd has is only noted, because an operator
+ * who must always accept some lines stops reading them.  Each setting of
+ * command/accesssettinglist.h is used here or in logins.c.
  */
 #include "server.h"
 
@@ -18,9 +19,22 @@
 /* this program */
 #include "review.h"
 
+/* etcd's cors cannot be empty, so this origin of no page stands for none */
+#define NO_ORIGIN "https://none.invalid:443"
+
 #define LIMIT(name, zero_is_unlimited) \
 	compare_limit(#name, before->policy.name, after->policy.name, \
 				  zero_is_unlimited)
+
+/* modules that etcd has no equivalent of, and that keep no user out */
+static const struct
+{
+	const char *name;
+	const char *effect_of_loss;
+} password_guards[] = {
+	{"auth_delay", "clients that guess passwords are no longer locked out"},
+	{"password_policy", "weak new passwords are no longer rejected"},
+};
 
 static void compare_certificates(const Member *before, const Member *after,
 								 MemContext *mcx);
@@ -31,11 +45,13 @@ static void list_other_revocations(const Member *member, const Member *other,
 								   MemContext *mcx);
 static void compare_protocols(const Member *before, const Member *after,
 							  MemContext *mcx);
+static const char *allowed_origins(const Member *member);
 static void compare_listeners(const Member *before, const Member *after);
 static bool serves_metrics_openly(const Member *member);
 static bool trusts_any_peer(const Member *member);
 static void list_extensions(const Member *member, bool is_after,
 							MemContext *mcx);
+static void report_lost_module(Bytes name, MemContext *mcx);
 static void compare_tokens(const AccessPolicy *before,
 						   const AccessPolicy *after);
 static void compare_roles(const Member *before, const Member *after,
@@ -186,11 +202,13 @@ compare_protocols(const Member *before, const Member *after, MemContext *mcx)
 					"the JSON API (enable_grpc_gateway)");
 	if (old->enable_grpc_gateway && new->enable_grpc_gateway)
 	{
-		/* an empty list means all origins in etcd, and none in Claviger */
-		compare_allowed(
-			"cors",
-			old->cors[0] != '\0' || before->is_etcd ? old->cors : "none",
-			new->cors[0] != '\0' || after->is_etcd ? new->cors : "none", mcx);
+		compare_allowed("cors", allowed_origins(before), allowed_origins(after),
+						mcx);
+		if (after->is_etcd)
+			report_add(
+				CHANGE_OTHER,
+				"etcd's cors hides responses from web pages (--cors=" NO_ORIGIN
+				" from all), but only --enable-grpc-gateway=false stops their requests and WebSockets");
 		if (etcd->auth_enabled && etcd->client_cert_auth)
 			report_add(after->is_etcd ? CHANGE_CLOSES : CHANGE_OTHER,
 					   "the JSON API %s certificates that have a common name",
@@ -200,6 +218,18 @@ compare_protocols(const Member *before, const Member *after, MemContext *mcx)
 			compare_allowed("host_whitelist", old->host_whitelist,
 							new->host_whitelist, mcx);
 	}
+}
+
+/* The setting cors, as a list for compare_allowed(). */
+static const char *
+allowed_origins(const Member *member)
+{
+	const char *cors = member->policy.cors;
+
+	/* an empty list means all origins in etcd, and none in Claviger */
+	if (strcmp(cors, NO_ORIGIN) == 0 || (cors[0] == '\0' && !member->is_etcd))
+		return "none";
+	return cors;
 }
 
 /* The ports that need no login, and the addresses of the others. */
@@ -272,19 +302,35 @@ list_extensions(const Member *member, bool is_after, MemContext *mcx)
 			is_after ? "modules instead of roles" : "roles instead of modules");
 	for (uint32_t i = 0; i < modules->n; i++)
 	{
-		const char *name = quote_text(mcx, modules->names[i]);
-
 		if (bytes_equal_cstr(modules->names[i], "audit_log"))
 			report_add(CHANGE_OTHER, "an audit log is %swritten",
 					   is_after ? "" : "no longer ");
 		else if (is_after)
 			report_add(CHANGE_CLOSES,
-					   "the module %s can refuse logins or requests", name);
+					   "the module %s can refuse logins or requests",
+					   quote_text(mcx, modules->names[i]));
 		else
-			report_add(CHANGE_OPENS,
-					   "the module %s no longer refuses logins or requests",
-					   name);
+			report_lost_module(modules->names[i], mcx);
 	}
+}
+
+/* On the way back: a module whose decisions are not known counts as opening. */
+static void
+report_lost_module(Bytes name, MemContext *mcx)
+{
+	for (size_t i = 0; i < lengthof(password_guards); i++)
+	{
+		if (bytes_equal_cstr(name, password_guards[i].name))
+		{
+			report_add(CHANGE_OTHER, "%s (%s)",
+					   password_guards[i].effect_of_loss,
+					   password_guards[i].name);
+			return;
+		}
+	}
+	report_add(CHANGE_OPENS,
+			   "the module %s no longer refuses logins or requests",
+			   quote_text(mcx, name));
 }
 
 /* The keys of two clusters are on other hosts, and are not compared. */
@@ -327,7 +373,7 @@ compare_roles(const Member *before, const Member *after, MemContext *mcx)
 	if (after->is_etcd)
 	{
 		report_add(
-			CHANGE_OPENS,
+			CHANGE_OTHER,
 			"etcd lets a watch outlive its permission, and depending on its release, lets clients without a user compact, list members and grant leases (see api.md)");
 		return;
 	}
