@@ -2,10 +2,13 @@
 """A data directory that another user has prepared: the server uses nothing of it,
 and what symbolic links in it lead to stays as it is.  Needs root."""
 import os
+import re
+import subprocess
 import sys
 
 sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), '..', '..', 'lib'))
 import claviger
+import moving
 from claviger import start_error as refusal
 
 TAP = claviger.Tap()
@@ -56,4 +59,15 @@ server = prepare('claviger.conf', 'max_connections = 7;')
 os.chmod(server.data, 0o755)
 server.start()
 TAP.equal(server.stop(), 0, "another user's settings file is accepted if only the owner can write the directory")
+
+# Kubespray's recovery restores a snapshot, gives the directory to the user etcd, and starts the server as root
+server = claviger.Server()
+moving.etcd_restore(moving.new_path(moving.sample('3.4-compacted')), server.data)
+for data in "etcd's restored data", 'its own data':
+    subprocess.run(['chown', '-R', str(OTHER_UID), server.data], check=True)
+    text = refusal(server)
+    advice = re.search(r'belongs to another user.*"(chown -R [^"\\]*)', text)
+    TAP.ok(advice, 'after chown -R, the server refuses %s, and names a command' % data, text)
+    subprocess.run(advice[1], shell=True, check=True)
+    TAP.equal(server.start().stop(), 0, 'the server starts after that command')
 TAP.done()

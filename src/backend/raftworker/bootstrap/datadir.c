@@ -52,6 +52,7 @@ static void spare_path(char *path, const char *dir, const char *name);
 static bool is_private_file(const struct stat *st);
 static int overwrite(const char *path, int flags, Bytes contents);
 static void check_makers(const char *data_dir);
+static const char *hint_for_owner(const char *data_dir);
 static struct dirent *next_entry(DIR *dir, const char *path);
 static void close_to_others(const char *data_dir);
 static bool is_expected(const char *name);
@@ -107,11 +108,9 @@ datadir_check_owner(const char *data_dir)
 	datadir_path(path, data_dir, MARKER_FILE);
 	if (geteuid() == 0 && stat(path, &st) == 0 &&
 		!filetrust_is_own(data_dir, st.st_uid))
-		elog_fatal_hint(
-			NULL,
-			"Run the server as that user, or make root the owner of the directory with chown -R.",
-			"the data in \"%s\" belongs to another user (uid %u)", data_dir,
-			(unsigned) st.st_uid);
+		elog_fatal_hint(NULL, hint_for_owner(data_dir),
+						"the data in \"%s\" belongs to another user (uid %u)",
+						data_dir, (unsigned) st.st_uid);
 }
 
 /*
@@ -586,12 +585,25 @@ check_makers(const char *data_dir)
 		if (!datadir_ignores(e->d_name) &&
 			filetrust_has_untrusted_owner(data_dir, e->d_name, &owner))
 			elog_fatal_hint(
-				"Other users can write to the directory and may have planted the data.",
-				"If the data is yours, run the server as that user, or make the server's user its owner with chown -R.",
+				"Another user owns the directory or can write to it, and may have planted the data.",
+				hint_for_owner(data_dir),
 				"\"%s/%s\" belongs to another user (uid %u)", data_dir,
 				e->d_name, (unsigned) owner);
 	}
 	closedir(dir);
+}
+
+/* The hint for a refusal of another user's data, in a static buffer. */
+static const char *
+hint_for_owner(const char *data_dir)
+{
+	static char hint[PATH_MAX + 256];
+
+	snprintf(
+		hint, sizeof(hint),
+		"If you trust the data, run the server as that user, or run \"chown -R %u %s\" and correct any script that changes the owner.",
+		(unsigned) geteuid(), data_dir);
+	return hint;
 }
 
 /* Like readdir(), but an error is FATAL, so NULL always means the end. */
