@@ -21,10 +21,10 @@ TAP = claviger.Tap()
 
 
 class SlowLink:
-    """Delays each piece of a server's responses, and counts the pieces."""
+    """Delays each piece of a server's responses, and counts the pieces.  A new connection also waits for `setup`."""
 
     def __init__(self, server):
-        self.delay, self.pieces = 0.01, 0
+        self.delay, self.pieces, self.setup = 0.01, 0, 0
         listener = socket.create_server(('127.0.0.1', 0))
         self.url = 'http://127.0.0.1:%d' % listener.getsockname()[1]
         threading.Thread(target=self.accept, args=(listener, server.port), daemon=True).start()
@@ -39,6 +39,7 @@ class SlowLink:
     def pump(self, source, sink, is_slow):
         with contextlib.suppress(OSError):
             sink.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
+            time.sleep(self.setup)
             while piece := source.recv(1 << 20):
                 self.pieces += is_slow
                 time.sleep(self.delay * is_slow)
@@ -48,6 +49,14 @@ class SlowLink:
 
 def leases(member):
     return moving.leases(moving.Session(member, 'root', ROOT_PASSWORD))
+
+
+def start_proxy(member):
+    address = '127.0.0.1:%d' % claviger.free_port()
+    proxy = subprocess.Popen([etcd.PROGRAM, 'grpc-proxy', 'start', '--endpoints', member.url, '--listen-addr', address],
+                             stderr=subprocess.DEVNULL)
+    assert claviger.wait_until(lambda: claviger.etcdctl('--endpoints', address, '--user', 'root:' + ROOT_PASSWORD, 'get', 'k')[0] == 0, 120)
+    return proxy, address
 
 
 def test_far_etcd():
@@ -70,12 +79,44 @@ def test_far_etcd():
     pair.end()
 
 
+def test_slow_login():
+    """A busy etcd can take seconds to check a password, and the watch has a connection of its own."""
+    pair = Pair()
+    link = SlowLink(pair.old[0])
+    tool = pair.switch_until('follow-compared', '--dry-run', '--from', link.url)
+    pair.old[0].put('late', '1')
+    link.setup = 3
+    tool.release('follow-compared').expect(TAP, 0, 'all checks passed', 'a dry run succeeds although each login is slow')
+    TAP.unlike(tool.text(), 'grpc-proxy', 'a slow login is not taken for a proxy that withholds events')
+    pair.end()
+
+
+def test_shared_proxy():
+    pair = Pair()
+    old = pair.old[0]
+    old.call('Auth/UserAdd', name='ann', password='pw')
+    old.call('Auth/RoleAdd', name='ann')
+    old.call('Auth/RoleGrantPermission', name='ann', perm=dict(key=b'own'))
+    old.call('Auth/UserGrantRole', user='ann', role='ann')
+    proxy, address = start_proxy(old)
+    watcher = subprocess.Popen(['etcdctl', '--endpoints', address, '--user', 'ann:pw', 'watch', '--rev=1', 'own'],
+                               env=claviger.etcdctl_environment(), stdout=subprocess.PIPE)
+    old.put('own', '1')
+    watcher.stdout.readline()
+    follower = pair.tool('run', '--from', address).until('following at')
+    old.put('late', '1')
+    claviger.wait_until(lambda: len(keys(pair.new)) > 1 or 'retrying' in follower.text(), 120)
+    TAP.like(follower.text(), 'grpc-proxy, no other user may watch', "clav_follow warns of a proxy that withholds root's events")
+    for process in watcher, proxy, follower:
+        process.kill()
+        process.wait()
+    pair.end()
+
+
 def test_proxy():
     pair = Pair()
-    old, address = pair.old[0], '127.0.0.1:%d' % claviger.free_port()
-    proxy = subprocess.Popen([etcd.PROGRAM, 'grpc-proxy', 'start', '--endpoints', old.url, '--listen-addr', address],
-                             stderr=subprocess.DEVNULL)
-    assert claviger.wait_until(lambda: claviger.etcdctl('--endpoints', address, '--user', 'root:' + ROOT_PASSWORD, 'get', 'k')[0] == 0, 120)
+    old = pair.old[0]
+    proxy, address = start_proxy(old)
     follower = pair.tool('run', '--from', address).until('following at')
     old.put('late', '1', lease=old.call('Lease/LeaseGrant', TTL=600).ID)
     claviger.wait_until(lambda: keys(pair.new) or 'retrying' in follower.text(), 120)
@@ -89,5 +130,7 @@ def test_proxy():
 
 
 test_far_etcd()
+test_slow_login()
 test_proxy()
+test_shared_proxy()
 TAP.done()

@@ -98,10 +98,12 @@ replay_until(Follower *f, int64_t revision)
 	while (f->revision < revision)
 	{
 		const int64_t before = f->revision;
+		const bool was_watching = f->is_watching;
 
 		if (!receive(f))
 			return false;
-		if (f->revision > before)
+		/* a new watch owes nothing for the login, which can take seconds */
+		if (f->revision > before || !was_watching)
 			progress_ms = clock_monotonic_ms();
 		else if (clock_monotonic_ms() - progress_ms > stall_ms)
 		{
