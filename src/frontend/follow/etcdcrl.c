@@ -66,8 +66,7 @@ etcdcrl_write(const char *path, const Member *members, uint32_t nmembers,
 	errno = file_replace(dirname(mcx_strdup(mcx, path)),
 						 basename(mcx_strdup(mcx, path)),
 						 sign(crl, issuer, key, mcx));
-	/* scp keeps the mode, and etcd refuses all clients if it cannot read this
-	 */
+	/* scp keeps the mode, and an unreadable list makes etcd refuse everyone */
 	if (errno != 0 || chmod(path, 0644) != 0)
 		elog_fatal("could not write \"%s\": %m", path);
 	elog_info("wrote %u serial numbers to \"%s\"", nentries, path);

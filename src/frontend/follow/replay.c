@@ -102,7 +102,7 @@ replay_until(Follower *f, int64_t revision)
 
 		if (!receive(f))
 			return false;
-		/* a new watch owes nothing for the login, which can take seconds */
+		/* the login for a new watch can take seconds, and is not a stall */
 		if (f->revision > before || !was_watching)
 			progress_ms = clock_monotonic_ms();
 		else if (clock_monotonic_ms() - progress_ms > stall_ms)
