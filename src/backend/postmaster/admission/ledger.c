@@ -62,7 +62,8 @@ struct Ledger
 	LedgerConn *headroom_holder;	   /* NULL: none */
 	int64_t headroom_ms;			   /* when it last asked for some of it */
 	int64_t overdue_ms;				   /* when a login was last overdue */
-	int64_t overdraft_due_ms; /* when it is recalled; 0: none is used */
+	int64_t overdraft_due_ms;		/* when it is recalled; 0: none is used */
+	int64_t started_ms[POOL_COUNT]; /* when a backend was last started */
 
 	/* of the latest call of ledger_decide() */
 	LedgerLimits limits;
@@ -87,7 +88,8 @@ static bool is_deadlocked(const Ledger *ledger, bool may_overdraw);
 static void break_deadlock(Ledger *ledger);
 static void serve_login_work(Ledger *ledger);
 static void trim_addresses(Ledger *ledger);
-static bool admit(Ledger *ledger, PoolId pool, bool may_displace);
+static bool admit_all(Ledger *ledger);
+static bool admit(Ledger *ledger, PoolId pool);
 static bool make_room(Ledger *ledger, LedgerConn *asker);
 static void trim_queue(Ledger *ledger, PoolId pool);
 static void end_round(Ledger *ledger);
@@ -296,8 +298,7 @@ ledger_ask(Ledger *ledger, LedgerConn *conn, int64_t kept_bytes,
 bool
 ledger_decide(Ledger *ledger, const LedgerLimits *limits, int64_t now_ms)
 {
-	bool is_cut_short[POOL_COUNT];
-	bool has_more = false;
+	bool has_more;
 
 	ledger->limits = *limits;
 	ledger->now_ms = now_ms;
@@ -311,14 +312,9 @@ ledger_decide(Ledger *ledger, const LedgerLimits *limits, int64_t now_ms)
 	break_deadlock(ledger);
 	serve_login_work(ledger);
 	trim_addresses(ledger);
-	/* starts come first, or one pool's promises could starve the next pool */
+	has_more = admit_all(ledger);
 	for (PoolId pool = 0; pool < POOL_COUNT; pool++)
-		is_cut_short[pool] = admit(ledger, pool, false);
-	for (PoolId pool = 0; pool < POOL_COUNT; pool++)
-	{
-		has_more |= is_cut_short[pool] || admit(ledger, pool, true);
 		trim_queue(ledger, pool);
-	}
 	end_round(ledger);
 	return has_more;
 }
@@ -708,12 +704,38 @@ trim_addresses(Ledger *ledger)
 }
 
 /*
- * Start backends, and with may_displace also make room for them.  The oldest
- * connection of the address with the lowest LedgerAccount.nnew is next. Returns
- * true if more could be started now.
+ * Call admit() for each pool.  The pools share the memory that logins borrow,
+ * so they take turns: the one that has waited longest for a start is first.
+ * In a fixed order, one pool could take all the room that another has made.
  */
 static bool
-admit(Ledger *ledger, PoolId pool, bool may_displace)
+admit_all(Ledger *ledger)
+{
+	bool is_done[POOL_COUNT] = {0};
+	bool has_more = false;
+
+	for (int i = 0; i < POOL_COUNT; i++)
+	{
+		PoolId next = POOL_COUNT;
+
+		for (PoolId p = 0; p < POOL_COUNT; p++)
+			if (!is_done[p] &&
+				(next == POOL_COUNT ||
+				 ledger->started_ms[p] < ledger->started_ms[next]))
+				next = p;
+		is_done[next] = true;
+		has_more |= admit(ledger, next);
+	}
+	return has_more;
+}
+
+/*
+ * Start backends, or make room for them.  The oldest connection of the address
+ * with the lowest LedgerAccount.nnew is next.  Returns true if more could be
+ * started now.
+ */
+static bool
+admit(Ledger *ledger, PoolId pool)
 {
 	int nstarted = 0;
 
@@ -743,13 +765,14 @@ admit(Ledger *ledger, PoolId pool, bool may_displace)
 			break;
 		if (lacking_bytes(ledger, ledger->all, next, NULL) > 0)
 		{
-			if (!may_displace || !make_room(ledger, next))
+			if (!make_room(ledger, next))
 				break;
 			continue;
 		}
 		count(ledger, next, -1);
 		next->has_backend = next->is_in_login = next->is_handshaking = true;
 		next->since_ms = next->address->started_ms = ledger->now_ms;
+		ledger->started_ms[pool] = ledger->now_ms;
 		count(ledger, next, 1);
 		add_action(ledger, next, LEDGER_START);
 		nstarted++;
