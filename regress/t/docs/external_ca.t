@@ -48,7 +48,7 @@ def create_cas():
         vault write pki/config/issuers default=$(vault list -detailed -format=json pki/issuers |
             python3 -c 'import json, sys; print(*(k for k, v in json.load(sys.stdin)["data"]["key_info"].items() if v["key_id"]))')
         role='key_type=ec allow_bare_domains=true allow_localhost=false ttl=2160h not_before_duration=1s'
-        vault write pki/roles/serverAuth $role client_flag=false allowed_domains=kv1,kv2,kv3,kv4
+        vault write pki/roles/serverAuth $role client_flag=false allowed_domains=kv1,kv2,kv3,kv4,example.org allow_subdomains=true
         vault write pki/roles/clientAuth $role server_flag=false allowed_domains=root,backup,billing
         vault read -field=ca_chain pki/cert/ca_chain >chain.crt''')
 
@@ -76,6 +76,8 @@ def test_setup():
     TAP.ok(done.returncode == 1 and 'An external CA' in done.stdout, 'clav_ctl issue refers to the manual', done.stdout)
     run(re.sub('clav_ctl issue.*', REQUEST_BILLING, production.APPLICATIONS))
     TAP.ok(writes(BILLING), 'an application that trusts only the root CA can write')
+    TAP.like(ADMIN.attempt(re.search(r'(?m)^TO=.*\n', document.read('migration.md'))[0] + 'clav_follow export-crl $TO --output list').stdout,
+             'wrote 0 serial numbers', "the tools connect with the manual's ETCDCTL_CACERT, which is an intermediate CA")
     run('issue theirs root clientAuth; cat theirs/ca.crt >>theirs/root.crt; issue top root clientAuth')
     TAP.equal([writes('theirs/root'), writes('top/root')], [False, False],
               'neither another intermediate nor the root CA can issue a certificate for root')

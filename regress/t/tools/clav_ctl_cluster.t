@@ -82,6 +82,10 @@ def other_issuers():
         done = shell.attempt('clav_ctl renew -C c')
         TAP.ok(done.returncode == 1 and stem + '.crt was issued by another CA' in done.stdout and shell.attempt('diff -r c before').returncode == 0,
                'clav_ctl renew changes nothing if %s.crt comes from another CA' % stem, done.stdout)
+    shell.run('clav_ctl init -D d --cluster a=localhost:1:2; clav_ctl change-ca -D d --peer trust; cp new/x.crt d/a/tls/server.crt; cp -a d kept')
+    done = shell.attempt('clav_ctl change-ca -D d --peer reissue')
+    TAP.ok('was issued by another CA' in done.stdout and shell.attempt('diff -r d kept').returncode == 0,
+           'change-ca does not switch to the new key if it cannot renew', done.stdout)
     TAP.equal(shell.attempt('clav_ctl renew -C c --force; ! cmp new/x.crt c/b/tls/peer.crt').returncode, 0,
               'clav_ctl renew --force replaces such a certificate')
 
@@ -90,10 +94,14 @@ def external_cas():
     """regress/t/docs/external_ca.t runs a cluster whose clients have an external CA."""
     shell = document.Shell()
     shell.run('clav_ctl init -C c --systemd --cluster a=h,b=i; rm c/admin/peer-ca.key; cp -a c before')
+    done = shell.attempt('clav_ctl renew -C c')
+    TAP.ok(done.returncode == 1 and 'peer-ca.key does not exist' in done.stdout and shell.attempt('diff -r c before').returncode == 0,
+           'renew fails if the key of a CA that is not marked as external is missing', done.stdout)
+    shell.run('touch c/admin/peer-ca.external')
     listed = lambda command: re.findall(r'not issued: \S*/c/(\S+).crt', shell.run(command))
     TAP.equal(listed('clav_ctl renew -C c; cmp {before,c}/a/tls/peer.crt; ! cmp {before,c}/a/tls/server.crt'), ['a/tls/peer', 'b/tls/peer'],
               "without the key of the members' CA, renew lists the peer certificates and renews the others")
-    shell.run('rm -r before c/admin/ca.key; cp -a c before')
+    shell.run('rm -r before c/admin/ca.key; touch c/admin/ca.external; cp -a c before')
     for command in 'renew', 'issue alice', 'change-ca trust', 'change-ca --peer trust':
         done = shell.attempt('clav_ctl ' + re.sub(r'^\S+', r'\g<0> -C c', command))
         TAP.ok(done.returncode == 1 and 'An external CA' in done.stdout and shell.attempt('diff -r c before').returncode == 0,

@@ -120,6 +120,9 @@ client_make_tls(const RemoteOptions *options)
 		SSL_CTX_set_alpn_protos(tls, (const uint8_t *) "\x02h2", 3) != 0)
 		elog_fatal("OpenSSL could not be set up");
 	SSL_CTX_set_verify(tls, SSL_VERIFY_PEER, NULL);
+	/* as for etcdctl, the trusted CA can be an intermediate */
+	X509_VERIFY_PARAM_set_flags(SSL_CTX_get0_param(tls),
+								X509_V_FLAG_PARTIAL_CHAIN);
 	if (options->ca_file == NULL ?
 			!trust_system_cas(tls) :
 			SSL_CTX_load_verify_locations(tls, options->ca_file, NULL) != 1)

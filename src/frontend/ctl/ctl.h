@@ -80,6 +80,7 @@ extern int ctl_cluster_init(const CtlOptions *options);
 extern int ctl_cluster_add(const CtlOptions *options);
 extern int ctl_cluster_remove(const CtlOptions *options);
 extern int ctl_cluster_renew(const CtlOptions *options);
+extern void ctl_cluster_check_renewal(const CtlOptions *options);
 extern void ctl_cluster_check_ca(const CtlOptions *options);
 extern int ctl_start(const CtlOptions *options);
 extern int ctl_force_new_cluster(const CtlOptions *options);

@@ -153,6 +153,8 @@ reissue(void)
 	if (!read_change() || !trusts_new(file(".crt")))
 		ctl_fail("first run: %s", command("trust"));
 	refuse_if_any(count_unready_members(NEEDS_TRUST));
+	if (ctl_is_cluster(change.options))
+		ctl_cluster_check_renewal(change.options);
 	if (ctl_exists(file("-new.key")))
 	{
 		/* the old key can still sign a revocation list */

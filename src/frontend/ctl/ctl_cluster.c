@@ -26,8 +26,10 @@
  * written once, with its directory.  After that, change-ca or the operator
  * changes them.
  *
- * A CA without a .key file is external.  The operator obtains its certificates,
- * and the commands here only list them.
+ * The empty file ca.external or peer-ca.external marks a CA as external.  The
+ * operator obtains its certificates, and the commands here only list them.  A
+ * missing key does not have that effect, because it may be on a volume that is
+ * not mounted, and a renewal must then fail.
  */
 #include "server.h"
 
@@ -92,7 +94,8 @@ static void open_cluster(const CtlOptions *options);
 static void read_members(const CtlOptions *options);
 static void check_trust(const CtlMember *member, const char *name,
 						STACK_OF(X509) *cas);
-static void check_issuers(const char *dir, const char *pattern, const Pair *ca);
+static void check_issuers(const char *dir, const char *pattern,
+						  const char *ca_stem);
 static const char *find_source(int nmembers);
 static const char *begin_member(const CtlMember *member);
 static void create_policy(const CtlMember *member, uint64_t token,
@@ -287,20 +290,8 @@ ctl_cluster_remove(const CtlOptions *options)
 int
 ctl_cluster_renew(const CtlOptions *options)
 {
+	ctl_cluster_check_renewal(options);
 	open_cluster(options);
-	if (cluster.ca.key == NULL && cluster.peer_ca.key == NULL)
-		ctl_fail(
-			"%s contains no key of a CA, so nothing can be renewed; " PEM_EXTERNAL_HINT,
-			cluster.admin);
-	for (int i = 0; i < cluster.members.n && !options->is_forced; i++)
-	{
-		const char *dir = path_of(cluster.dir, cluster.members.all[i].name);
-
-		check_issuers(dir, "tls/{server," CTL_BACKUP_USER "}.crt", &cluster.ca);
-		check_issuers(dir, "tls/peer.crt", &cluster.peer_ca);
-	}
-	if (!options->is_forced)
-		check_issuers(cluster.admin, "root.crt", &cluster.ca);
 	certify_root();
 	for (int i = 0; i < cluster.members.n; i++)
 	{
@@ -315,9 +306,34 @@ ctl_cluster_renew(const CtlOptions *options)
 				   member->host);
 	}
 	printf(
-		"the new certificates are valid for %d days; running members load them automatically\n",
-		CTL_LEAF_DAYS);
+		"the new %scertificates are valid for %d days; running members load them automatically\n",
+		cluster.ca.key == NULL ? "peer " : "", CTL_LEAF_DAYS);
 	return CTL_OK;
+}
+
+/* End the program if ctl_cluster_renew() would refuse.  Changes no file. */
+void
+ctl_cluster_check_renewal(const CtlOptions *options)
+{
+	const char *ca;
+
+	read_members(options);
+	ca = path_of(cluster.admin, "ca");
+	if (pem_is_external(ca) &&
+		pem_is_external(path_of(cluster.admin, "peer-ca")))
+		ctl_fail(
+			"both CAs in %s are external, so nothing can be renewed; " PEM_EXTERNAL_HINT,
+			cluster.admin);
+	if (options->is_forced)
+		return;
+	check_issuers(cluster.admin, "root.crt", ca);
+	for (int i = 0; i < cluster.members.n; i++)
+	{
+		const char *dir = path_of(cluster.dir, cluster.members.all[i].name);
+
+		check_issuers(dir, "tls/{server," CTL_BACKUP_USER "}.crt", ca);
+		check_issuers(dir, "tls/peer.crt", path_of(cluster.admin, "peer-ca"));
+	}
 }
 
 /* End the program if a member does not trust the clients' CA in DIR/admin. */
@@ -498,6 +514,7 @@ static void
 read_members(const CtlOptions *options)
 {
 	find_directory(options);
+	cluster.members.n = 0;
 	if (!ctl_members_read(&cluster.members, path_of(cluster.admin, "members")))
 		exit(CTL_FAILED);
 }
@@ -536,16 +553,22 @@ check_trust(const CtlMember *member, const char *name, STACK_OF(X509) *cas)
  * another one.  Clients may trust only the other CA.
  */
 static void
-check_issuers(const char *dir, const char *pattern, const Pair *ca)
+check_issuers(const char *dir, const char *pattern, const char *ca_stem)
 {
+	STACK_OF(X509) *cas;
+
+	if (pem_is_external(ca_stem))
+		return;
+	cas = pem_read_certificates(ctl_text("%s.crt", ca_stem));
 	for (const char *const *path = ctl_glob(dir, pattern); *path != NULL;
 		 path++)
 	{
-		if (ca->key != NULL && pem_has_other_issuer(*path, ca->trusted))
+		if (pem_has_other_issuer(*path, cas))
 			ctl_fail(
 				"%s was issued by another CA; use --force to replace it, or " PEM_EXTERNAL_HINT,
 				*path);
 	}
+	sk_X509_pop_free(cas, X509_free);
 }
 
 /* ---- settings ---- */

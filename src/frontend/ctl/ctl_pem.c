@@ -178,7 +178,7 @@ pem_read_pair(const char *stem)
 
 	if (file == NULL && errno == ENOENT)
 		ctl_fail(
-			"%s does not exist, so only the owner of this CA can issue certificates or replace it; " PEM_EXTERNAL_HINT,
+			"%s does not exist, so this CA cannot be used or replaced; if somebody else has its key, " PEM_EXTERNAL_HINT,
 			path);
 	must(file != NULL &&
 			 PEM_read_PrivateKey(file, &pair.key, NULL, NULL) != NULL,
@@ -200,11 +200,17 @@ pem_read_pair(const char *stem)
 	return pair;
 }
 
+bool
+pem_is_external(const char *stem)
+{
+	return ctl_exists(ctl_text("%s.external", stem));
+}
+
 /* The caller must call pem_free_pair(), and check `key` before it signs. */
 Pair
 pem_read_ca(const char *stem)
 {
-	if (ctl_exists(ctl_text("%s.key", stem)))
+	if (!pem_is_external(stem))
 		return pem_read_pair(stem);
 	return (Pair) {.trusted = pem_read_certificates(ctl_text("%s.crt", stem))};
 }
