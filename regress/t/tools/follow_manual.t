@@ -102,6 +102,14 @@ def test_certificates():
     site.run('rm /srv/claviger/admin/*ca.key')
     TAP.like(site.run(EXPORT_CRL + 'stat -c %a etcd/revoked.crl'), 'wrote 4 serial numbers.*\n644',
              'export-crl needs no CA key, and replaces the list with one that etcd can read')
+    site.run('cp etcd/config etcd/plain; echo " --listen-client-http-urls=https://127.0.0.1:2382" >>etcd/config')
+    TAP.like('\n'.join(site.opens()), 'may ignore client-crl-file', 'a listener on which etcd may skip the list stops the way back')
+    site.run('mv etcd/plain etcd/config')
+    TAP.like(site.attempt('claviger --check --data-dir unused ' + ' '.join(site.etcd_flags) +
+                          ' --advertise-client-urls=https://127.0.0.1:2379').stdout,
+             'ERROR.*exported for etcd', 'the server refuses the exported list, which it could not enforce')
+    TAP.like(site.run('clav_ctl init -D again --cluster a=h --auth --etcd-config etcd/config; test -e again/a/tls/ca.crt -a ! -e again/a/tls/revoked.crl'),
+             r'(?s)\A(?!.*list applies).*cannot be taken over', 'clav_ctl init says that it cannot take the exported list over')
     report = site.return_to_etcd('without --passwords')
     TAP.unlike(report, 'export-crl', "the report does not take the list's issuer for a CA")
     TAP.like(report, '(?m)^note: etcd lets a watch outlive', "it still mentions etcd's missing checks")
@@ -149,6 +157,8 @@ def test_real_openings():
     opens = '\n'.join(site.opens())
     TAP.like(opens, 'valid again: "\\w+ of CN=second CA"', 'a revoked CA that etcd trusts stops the way back, although the list has it')
     TAP.like(opens, 'the module "abac" no longer refuses', 'so does any other module')
+    site.run('etcdctl auth disable')
+    TAP.like('\n'.join(site.opens()), 'only --enable-grpc-gateway=false', 'without authentication, so do the writes of web pages')
     site.run('./hand-back')
 
 

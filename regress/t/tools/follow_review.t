@@ -119,7 +119,9 @@ def test_revocation_lists():
     tool('run').expect(TAP, 1, 'valid again: "1002 of CN=second CA"\n', "a serial number that only etcd refuses for the second CA is reported")
     exported = moving.new_path()
     tool('export-crl', '--output', exported).wait()
-    tool('run', more='--client-crl-file=' + exported).expect(TAP, 1, 'valid again: "1002 of CN=second CA"\n', 'so is one in a list from export-crl')
+    moving_in = tool('run', more='--client-crl-file=' + exported)
+    moving_in.expect(TAP, 1, 'valid again: "1002 of CN=second CA"\n', 'so is one in a list from export-crl')
+    TAP.like(moving_in.text(), '(?m)^opens .*names no issuers', 'such a list may also concern intermediate CAs, which opens')
     messages = protos['clavigerpb']
     policy = claviger.Client(new, first.ca, *root).call('clavigerpb.Migration/Follow', messages.FollowRequest(wants_policy=True),
                                                         messages.FollowResponse).policy

@@ -8,9 +8,15 @@
  */
 #include "server.h"
 
+/* libraries */
+#include <openssl/err.h>
+
 /* lib and utils */
 #include "utils/elog.h"
 #include "utils/guc.h"
+
+/* this layer and below */
+#include "net/tls/certinfo.h"
 
 /* this program */
 #include "../common/etcdconfig.h"
@@ -41,6 +47,7 @@ static const char *const adopted_settings[] = {
 };
 
 static bool is_adopted(const char *name);
+static bool is_exported_list(Bytes list);
 
 /*
  * Read options->etcd_config, and complete the options from it.  Leaves etcd's
@@ -68,7 +75,11 @@ ctl_etcd_adopt(CtlOptions *options)
 				ctl_text("--%s=%s", info.name, info.value);
 	}
 	etcd->trusted_cas = config.trusted_cas;
-	etcd->revocation_list = config.revocation_list;
+	if (is_exported_list(config.revocation_list))
+		elog_warning(
+			"etcd's revocation list was exported from Claviger, and cannot be taken over; use REVOKE CERTIFICATE for its entries, which the dry run of clav_follow lists");
+	else
+		etcd->revocation_list = config.revocation_list;
 	if (!options->with_auth)
 		return;
 	/* etcd cannot check the argon2id hashes that would replace its own */
@@ -89,4 +100,17 @@ is_adopted(const char *name)
 			return true;
 	}
 	return false;
+}
+
+/* Is this a revocation list from `clav_follow export-crl`? */
+static bool
+is_exported_list(Bytes list)
+{
+	X509_CRL *crl =
+		list.len > 0 ? d2i_X509_CRL(NULL, &list.data, (long) list.len) : NULL;
+	const bool is_exported = crl != NULL && certinfo_is_exported_list(crl);
+
+	X509_CRL_free(crl);
+	ERR_clear_error();
+	return is_exported;
 }

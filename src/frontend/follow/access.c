@@ -159,6 +159,7 @@ list_other_revocations(const Member *member, const Member *other, Change change,
 					   const char *text, MemContext *mcx)
 {
 	NameList names = {0};
+	bool lacks_issuers = false;
 
 	for (uint32_t i = 0; i < member->policy.nrevoked; i++)
 	{
@@ -166,8 +167,11 @@ list_other_revocations(const Member *member, const Member *other, Change change,
 
 		/* member.c repeats the entries of such a list for each trusted CA */
 		if (sk_X509_num(member->cas) > 0 &&
-			bytes_equal_cstr(cert->issuer, "CN=" ETCDCRL_COMMON_NAME))
+			bytes_equal_cstr(cert->issuer, "CN=" EXPORTED_CRL_COMMON_NAME))
+		{
+			lacks_issuers = true;
 			continue;
+		}
 		if (!other->checks_certificates || !member_revokes(other, cert))
 			namelist_add(&names,
 						 bytes_from_cstr(mcx_printf(
@@ -177,6 +181,10 @@ list_other_revocations(const Member *member, const Member *other, Change change,
 						 mcx);
 	}
 	report_add_names(change, text, &names);
+	if (lacks_issuers && change == CHANGE_OPENS)
+		report_add(
+			change,
+			"etcd's list from export-crl names no issuers; if an intermediate CA has issued any of its certificates, revoke those with that issuer");
 }
 
 /* Versions and ciphers of TLS, and the use of HTTP. */
@@ -204,9 +212,10 @@ compare_protocols(const Member *before, const Member *after, MemContext *mcx)
 	{
 		compare_allowed("cors", allowed_origins(before), allowed_origins(after),
 						mcx);
+		/* with authentication, a web page would need a token */
 		if (after->is_etcd)
 			report_add(
-				CHANGE_OTHER,
+				etcd->auth_enabled ? CHANGE_OTHER : CHANGE_OPENS,
 				"etcd's cors hides responses from web pages (--cors=" NO_ORIGIN
 				" from all), but only --enable-grpc-gateway=false stops their requests and WebSockets");
 		if (etcd->auth_enabled && etcd->client_cert_auth)

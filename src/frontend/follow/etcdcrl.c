@@ -18,6 +18,7 @@
 #include "utils/elog.h"
 
 /* this layer and below */
+#include "net/tls/certinfo.h"
 #include "net/tls/certmake.h"
 
 /* this program */
@@ -38,7 +39,7 @@ void
 etcdcrl_write(const char *path, const Member *members, uint32_t nmembers,
 			  MemContext *mcx)
 {
-	const CertRequest request = {ETCDCRL_COMMON_NAME, .days = VALID_DAYS};
+	const CertRequest request = {EXPORTED_CRL_COMMON_NAME, .days = VALID_DAYS};
 	X509_CRL *crl = X509_CRL_new();
 	NameList serials = {0};
 	uint32_t nentries = 0;

@@ -188,6 +188,11 @@ check_new_etcd(const Review *r)
 			"With any other list, current releases of etcd refuse all clients.",
 			"Create it with \"clav_follow export-crl\".",
 			"etcd's client-crl-file must be a version 2 list in DER format");
+	if (crl != NULL && sk_X509_REVOKED_num(X509_CRL_get_REVOKED(crl)) > 0 &&
+		r->etcd.policy.listen_client_http_urls[0] != '\0')
+		report_add(
+			CHANGE_OPENS,
+			"with listen-client-http-urls, etcd before 3.5.32 and 3.6.13 may ignore client-crl-file for gRPC");
 	X509_CRL_free(crl);
 	if ((int64_t) snapfile_database(r->file).len >=
 		r->etcd.policy.capacity_bytes)

@@ -21,9 +21,6 @@
 #include "command/accesspolicy.h"
 #include "follow.h"
 
-/* the issuer of a list from etcdcrl_write(), which has issued no certificate */
-#define ETCDCRL_COMMON_NAME "clav_follow export-crl"
-
 /* in the order of the report */
 typedef enum Change
 {

@@ -87,6 +87,19 @@ certinfo_describe_chain(STACK_OF(X509) *certs, CertChain *chain)
 	buf_free(&issuer);
 }
 
+bool
+certinfo_is_exported_list(const X509_CRL *crl)
+{
+	Buf issuer = {0};
+	bool is_exported;
+
+	certinfo_put_name(X509_CRL_get_issuer(crl), &issuer);
+	is_exported =
+		bytes_equal_cstr(buf_bytes(&issuer), "CN=" EXPORTED_CRL_COMMON_NAME);
+	buf_free(&issuer);
+	return is_exported;
+}
+
 /* Classify a result of OpenSSL's verification. */
 CertRefusal
 certinfo_refusal(int error)

@@ -441,6 +441,14 @@ load_lists(TlsJob *job, Bytes text)
 		return tls_complain(
 			job, "%s \"%s\": the file contains no revocation list (PEM or DER)",
 			tls_names(job)->crl, path);
+	for (size_t i = 0; i < job->policy->nlists; i++)
+	{
+		if (certinfo_is_exported_list(job->policy->lists[i].crl))
+			return tls_complain(
+				job,
+				"%s \"%s\": this list was exported for etcd and has no effect here; remove it, and use REVOKE CERTIFICATE for its entries",
+				tls_names(job)->crl, path);
+	}
 	return true;
 }
 

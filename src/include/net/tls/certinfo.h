@@ -11,6 +11,9 @@
 
 #include "common/certid.h"
 
+/* the issuer of a list from `clav_follow export-crl`, which no CA has signed */
+#define EXPORTED_CRL_COMMON_NAME "clav_follow export-crl"
+
 /* Append a whole serial number, in the form of certid_read_serial(). */
 extern void certinfo_put_serial(const ASN1_INTEGER *serial, Buf *out);
 
@@ -22,6 +25,9 @@ extern void certinfo_summarize(const X509 *cert, CertSummary *summary);
 
 /* certs is a verified chain of 1 to CERT_MAX_CHAIN certificates. */
 extern void certinfo_describe_chain(STACK_OF(X509) *certs, CertChain *chain);
+
+/* Was this list exported for etcd?  It then applies to no certificate here. */
+extern bool certinfo_is_exported_list(const X509_CRL *crl);
 
 /* The reason for an X509_V code. */
 extern CertRefusal certinfo_refusal(int error);
