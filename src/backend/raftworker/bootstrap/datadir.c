@@ -601,8 +601,8 @@ hint_for_owner(const char *data_dir)
 
 	snprintf(
 		hint, sizeof(hint),
-		"If you trust the data, run the server as that user, or run \"chown -R %u %s\" and correct any script that changes the owner.",
-		(unsigned) geteuid(), data_dir);
+		"Run the command as that user.  Only if the server should run as uid %u and you trust the data, run \"chown -R %u '%s/'\", and correct any script that changes the owner.",
+		(unsigned) geteuid(), (unsigned) geteuid(), data_dir);
 	return hint;
 }
 
