@@ -128,7 +128,7 @@ func (r *resident) start(ctx context.Context) {
 func (r *resident) warmUp() {
 	const nreaders = 12
 	var readers sync.WaitGroup
-	for i := 0; i < nreaders; i++ {
+	for i := 0; i < nreaders && r.Reads > 0; i++ {
 		readers.Add(1)
 		go func() {
 			defer readers.Done()
