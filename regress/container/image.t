@@ -1,5 +1,5 @@
 #!/usr/bin/python3
-"""The commands of doc/container.md and README, with podman and Docker's compose."""
+"""The commands of doc/container.md, with podman and Docker's compose."""
 import os
 import sys
 
@@ -43,12 +43,10 @@ def test_contents():
         TAP.ok(commands and done.returncode == 0, name, done.stdout)
 
 
-def test_readme():
-    """Its commands are pasted as one block, so nothing waits for the server."""
-    build, *commands = next(block for block in blocks('../README', 'Try it') if 'podman' in block).splitlines(True)
-    TAP.equal(build, blocks('container.md', 'Build the image')[0], 'README builds the image as the manual does')
-    TAP.like(SHELL.run(''.join(commands)), r'hello +\| world', "README's commands work")
-    SHELL.run('podman rm -f -v -t 0 claviger')
+def test_pasted():
+    """The commands are pasted as one block, so nothing waits for the server."""
+    TAP.like(SHELL.run(RUN + INSIDE), r'hello +\| world', 'the commands for one server work without a pause')
+    SHELL.run('podman rm -f -t 0 claviger; podman volume rm claviger')
 
 
 def test_server(options):
@@ -87,7 +85,7 @@ def test_compose():
 
 SHELL.run('podman load -i ' + images.ARCHIVE)
 test_contents()
-test_readme()
+test_pasted()
 test_server('--memory 384m')
 test_server('--memory 384m --user 12345:54321 --passwd=false')
 test_compose()
