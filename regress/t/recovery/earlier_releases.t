@@ -63,7 +63,7 @@ REMEDY = 'which is older than this release supports; save a snapshot with releas
 CENTURY = 100 * 365 * 86400
 # Tokens of a module.  The fingerprint of the last one covers only the part before the dot.
 VALID, LOGGED_OUT, *REVOKED = TOKENS = 'v' * 32, 'l' * 32, 'r' * 32, 'TheTokenOfAnotherOwner.5'
-HBA = write('hba', 'local all password\nhost root,ann,gone,off,two,lea all password\nhost all all auth_file file=%s tokens=%s\n' % (
+HBA = write('hba', 'local all password\nhost root,ann,gone,off,two,lea all password\nhost all,+clav_console all auth_file file=%s tokens=%s\n' % (
     write('users', ''),
     write('tokens', ''.join('%s:bob:clav_console\n' % hashlib.sha256(token.encode()).hexdigest() for token in TOKENS))))
 BEFORE_SNAPSHOT = """
