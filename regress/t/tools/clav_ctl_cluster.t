@@ -86,6 +86,9 @@ def other_issuers():
     done = shell.attempt('clav_ctl change-ca -D d --peer reissue')
     TAP.ok('was issued by another CA' in done.stdout and shell.attempt('diff -r d kept').returncode == 0,
            'change-ca does not switch to the new key if it cannot renew', done.stdout)
+    done = shell.attempt('rm {d,kept}/admin/ca.key; clav_ctl change-ca -D d --peer --force reissue')
+    TAP.ok('ca.key does not exist' in done.stdout and shell.attempt('diff -r d kept').returncode == 0,
+           "nor does it if the other CA's key is missing", done.stdout)
     TAP.equal(shell.attempt('clav_ctl renew -C c --force; ! cmp new/x.crt c/b/tls/peer.crt').returncode, 0,
               'clav_ctl renew --force replaces such a certificate')
 
@@ -101,14 +104,14 @@ def external_cas():
     listed = lambda command: re.findall(r'not issued: \S*/c/(\S+).crt', shell.run(command))
     TAP.equal(listed('clav_ctl renew -C c; cmp {before,c}/a/tls/peer.crt; ! cmp {before,c}/a/tls/server.crt'), ['a/tls/peer', 'b/tls/peer'],
               "without the key of the members' CA, renew lists the peer certificates and renews the others")
-    shell.run('rm -r before c/admin/ca.key; touch c/admin/ca.external; cp -a c before')
+    shell.run('rm -r before; touch c/admin/ca.external; cp -a c before')
     for command in 'renew', 'issue alice', 'change-ca trust', 'change-ca --peer trust':
         done = shell.attempt('clav_ctl ' + re.sub(r'^\S+', r'\g<0> -C c', command))
         TAP.ok(done.returncode == 1 and 'An external CA' in done.stdout and shell.attempt('diff -r c before').returncode == 0,
-               'without any key of a CA, %s fails and changes nothing' % command, done.stdout)
+               'with two external CAs, %s fails and changes nothing' % command, done.stdout)
     TAP.equal([listed('clav_ctl init -C c --add d=j'), shell.run('ls c/d/tls').split()],
               [['d/tls/server', 'd/tls/backup', 'd/tls/peer'], ['ca.crt', 'peer-ca.crt']],
-              'without any key of a CA, init --add lists the certificates that it has left out')
+              'with two external CAs, init --add lists the certificates that it has left out')
 
 
 def replaced_certificates():

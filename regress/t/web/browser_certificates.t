@@ -65,7 +65,7 @@ def test_browser():
     # the browser may notice the closed connection before it reads the TLS alert
     TAP.like(error_of('https://kv1:2377'), '^ERR_(?!CERT_)', 'a browser that trusts the CA still needs a certificate')
     # these options replace the prompts for a password
-    ADMIN.run(EXPORT.rstrip() + ' -passout pass:secret\n' + TRUST + IMPORT.rstrip() + ' -W secret')
+    ADMIN.run(EXPORT.rstrip() + ' -passout pass:secret\n' + IMPORT.rstrip() + ' -W secret')
     with new_browser() as browser:
         for url in 'https://kv1:2377', 'https://console.example.org:2377':
             browser.driver.get(url)

@@ -94,8 +94,7 @@ static void open_cluster(const CtlOptions *options);
 static void read_members(const CtlOptions *options);
 static void check_trust(const CtlMember *member, const char *name,
 						STACK_OF(X509) *cas);
-static void check_issuers(const char *dir, const char *pattern,
-						  const char *ca_stem);
+static void check_issuers(const char *dir, const char *pattern, const Pair *ca);
 static const char *find_source(int nmembers);
 static const char *begin_member(const CtlMember *member);
 static void create_policy(const CtlMember *member, uint64_t token,
@@ -291,7 +290,6 @@ int
 ctl_cluster_renew(const CtlOptions *options)
 {
 	ctl_cluster_check_renewal(options);
-	open_cluster(options);
 	certify_root();
 	for (int i = 0; i < cluster.members.n; i++)
 	{
@@ -311,28 +309,24 @@ ctl_cluster_renew(const CtlOptions *options)
 	return CTL_OK;
 }
 
-/* End the program if ctl_cluster_renew() would refuse.  Changes no file. */
+/* Read the CAs, and end the program if a renewal is not possible with them. */
 void
 ctl_cluster_check_renewal(const CtlOptions *options)
 {
-	const char *ca;
-
-	read_members(options);
-	ca = path_of(cluster.admin, "ca");
-	if (pem_is_external(ca) &&
-		pem_is_external(path_of(cluster.admin, "peer-ca")))
+	open_cluster(options);
+	if (cluster.ca.key == NULL && cluster.peer_ca.key == NULL)
 		ctl_fail(
 			"both CAs in %s are external, so nothing can be renewed; " PEM_EXTERNAL_HINT,
 			cluster.admin);
 	if (options->is_forced)
 		return;
-	check_issuers(cluster.admin, "root.crt", ca);
+	check_issuers(cluster.admin, "root.crt", &cluster.ca);
 	for (int i = 0; i < cluster.members.n; i++)
 	{
 		const char *dir = path_of(cluster.dir, cluster.members.all[i].name);
 
-		check_issuers(dir, "tls/{server," CTL_BACKUP_USER "}.crt", ca);
-		check_issuers(dir, "tls/peer.crt", path_of(cluster.admin, "peer-ca"));
+		check_issuers(dir, "tls/{server," CTL_BACKUP_USER "}.crt", &cluster.ca);
+		check_issuers(dir, "tls/peer.crt", &cluster.peer_ca);
 	}
 }
 
@@ -500,6 +494,8 @@ open_cluster(const CtlOptions *options)
 	take_hosts(ctl_exists(path_of(cluster.admin, "hosts")) ?
 				   ctl_read_file(path_of(cluster.admin, "hosts")) :
 				   BYTES_LITERAL(""));
+	pem_free_pair(&cluster.ca);
+	pem_free_pair(&cluster.peer_ca);
 	cluster.ca = pem_read_ca(path_of(cluster.admin, "ca"));
 	cluster.peer_ca = pem_read_ca(path_of(cluster.admin, "peer-ca"));
 	for (int i = 0; i < cluster.members.n; i++)
@@ -553,22 +549,16 @@ check_trust(const CtlMember *member, const char *name, STACK_OF(X509) *cas)
  * another one.  Clients may trust only the other CA.
  */
 static void
-check_issuers(const char *dir, const char *pattern, const char *ca_stem)
+check_issuers(const char *dir, const char *pattern, const Pair *ca)
 {
-	STACK_OF(X509) *cas;
-
-	if (pem_is_external(ca_stem))
-		return;
-	cas = pem_read_certificates(ctl_text("%s.crt", ca_stem));
 	for (const char *const *path = ctl_glob(dir, pattern); *path != NULL;
 		 path++)
 	{
-		if (pem_has_other_issuer(*path, cas))
+		if (ca->key != NULL && pem_has_other_issuer(*path, ca->trusted))
 			ctl_fail(
 				"%s was issued by another CA; use --force to replace it, or " PEM_EXTERNAL_HINT,
 				*path);
 	}
-	sk_X509_pop_free(cas, X509_free);
 }
 
 /* ---- settings ---- */

@@ -36,6 +36,7 @@
 static X509 *make_certificate(const CertRequest *request, const Pair *ca,
 							  EVP_PKEY **key);
 static void keep_replaced(const char *stem);
+static bool is_external(const char *stem);
 static X509 *read_if_intact(const char *path);
 static void write_certificates(const char *path, STACK_OF(X509) *certs);
 static int is_fatal_for_glob(const char *path, int error);
@@ -174,11 +175,16 @@ pem_read_pair(const char *stem)
 {
 	const char *path = ctl_text("%s.key", stem);
 	Pair pair = {.trusted = pem_read_certificates(ctl_text("%s.crt", stem))};
-	FILE *file = fopen(path, "re");
+	FILE *file;
 
+	if (is_external(stem))
+		ctl_fail(
+			"%s.crt is an external CA, so only its owner can issue certificates or replace it; " PEM_EXTERNAL_HINT,
+			stem);
+	file = fopen(path, "re");
 	if (file == NULL && errno == ENOENT)
 		ctl_fail(
-			"%s does not exist, so this CA cannot be used or replaced; if somebody else has its key, " PEM_EXTERNAL_HINT,
+			"%s does not exist; if somebody else has this key, " PEM_EXTERNAL_HINT,
 			path);
 	must(file != NULL &&
 			 PEM_read_PrivateKey(file, &pair.key, NULL, NULL) != NULL,
@@ -200,17 +206,11 @@ pem_read_pair(const char *stem)
 	return pair;
 }
 
-bool
-pem_is_external(const char *stem)
-{
-	return ctl_exists(ctl_text("%s.external", stem));
-}
-
 /* The caller must call pem_free_pair(), and check `key` before it signs. */
 Pair
 pem_read_ca(const char *stem)
 {
-	if (!pem_is_external(stem))
+	if (!is_external(stem))
 		return pem_read_pair(stem);
 	return (Pair) {.trusted = pem_read_certificates(ctl_text("%s.crt", stem))};
 }
@@ -482,6 +482,13 @@ keep_replaced(const char *stem)
 	printf("the previous certificate remains valid unless you revoke it: %s\n",
 		   kept);
 	sk_X509_pop_free(certs, X509_free);
+}
+
+/* Has the operator marked this CA as external? */
+static bool
+is_external(const char *stem)
+{
+	return ctl_exists(ctl_text("%s.external", stem));
 }
 
 /* A file's first certificate, or NULL if the file is missing or damaged. */

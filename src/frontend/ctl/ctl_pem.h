@@ -79,10 +79,8 @@ extern MemContext *ctl_context(void);
 
 /* Read STEM.key, and find its certificate among those of STEM.crt. */
 extern Pair pem_read_pair(const char *stem);
-/* The same, but for an external CA the result has no key. */
+/* The same, but if STEM.external exists, the result is a CA without a key. */
 extern Pair pem_read_ca(const char *stem);
-/* Has the operator marked this CA as external, with STEM.external? */
-extern bool pem_is_external(const char *stem);
 extern void pem_free_pair(Pair *pair);
 
 /* ctl_importca.c: read an existing CA, and then store it under a stem. */

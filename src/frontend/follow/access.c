@@ -184,7 +184,7 @@ list_other_revocations(const Member *member, const Member *other, Change change,
 	if (lacks_issuers && change == CHANGE_OPENS)
 		report_add(
 			change,
-			"etcd's list from export-crl names no issuers; if an intermediate CA has issued any of its certificates, revoke those with that issuer");
+			"etcd's list from export-crl names no issuers; before you accept this, revoke any of its certificates that an intermediate CA has issued, and name that CA as the issuer");
 }
 
 /* Versions and ciphers of TLS, and the use of HTTP. */

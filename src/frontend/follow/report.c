@@ -145,7 +145,7 @@ report_enforce(const ReviewOptions *options)
 	if (locks_out && !options->skips_login_check)
 		elog_fatal_hint(
 			NULL,
-			"Allow these credentials, or set the passwords again, for etcd with password_encryption = bcrypt.  If the users do not need them, add --skip-login-check.",
+			"Allow these credentials, or set the passwords again; before a move to etcd, first set password_encryption to bcrypt.  If the users do not need them, add --skip-login-check.",
 			"the move would lock out users");
 }
 

@@ -446,7 +446,7 @@ load_lists(TlsJob *job, Bytes text)
 		if (certinfo_is_exported_list(job->policy->lists[i].crl))
 			return tls_complain(
 				job,
-				"%s \"%s\": this list was exported for etcd and has no effect here; remove it, and use REVOKE CERTIFICATE for its entries",
+				"%s \"%s\": this list was exported for etcd and has no effect here; unset the setting, and revoke its client certificates with REVOKE CERTIFICATE",
 				tls_names(job)->crl, path);
 	}
 	return true;

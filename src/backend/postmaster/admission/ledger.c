@@ -705,7 +705,7 @@ trim_addresses(Ledger *ledger)
 
 /*
  * Call admit() for each pool.  The pools share the memory that logins borrow,
- * so they take turns: the one that has waited longest for a start is first.
+ * so they take turns: the one that least recently started a backend is first.
  * In a fixed order, one pool could take all the room that another has made.
  */
 static bool
