@@ -21,7 +21,7 @@ TAP = claviger.Tap()
 
 
 class SlowLink:
-    """Delays each piece of a server's responses, and counts the pieces.  A new connection also waits for `setup`."""
+    """Delays each piece of a server's responses, and counts the pieces.  A client's first piece is delayed by `setup`."""
 
     def __init__(self, server):
         self.delay, self.pieces, self.setup = 0.01, 0, 0
@@ -39,10 +39,11 @@ class SlowLink:
     def pump(self, source, sink, is_slow):
         with contextlib.suppress(OSError):
             sink.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
-            time.sleep(self.setup)
+            setup = self.setup * (not is_slow)
             while piece := source.recv(1 << 20):
                 self.pieces += is_slow
-                time.sleep(self.delay * is_slow)
+                time.sleep(self.delay * is_slow + setup)
+                setup = 0
                 sink.sendall(piece)
             sink.shutdown(socket.SHUT_WR)
 
