@@ -83,13 +83,15 @@ def test_reloads():
     for _ in range(3):
         renew(server)
         Client(server)
-    check_share(alone.kb(), 0.6, heap_kb(alone.pid, 'Rss'), 'the only backend from its renewal still shares much of its heap')
+    # A backend trims its heap after a while, so both clients are measured three reloads after they have connected.
+    alone_kb = alone.kb()
+    check_share(alone_kb, 0.6, heap_kb(alone.pid, 'Rss'), 'the only backend from its renewal still shares much of its heap')
 
     clients = []
     for _ in range(4):
         claviger.reload(server)
         clients.append(Client(server))
-    check_share(clients[0].kb(), 0.85, alone.kb(), 'reloads without a new certificate cost less')
+    check_share(clients[0].kb(), 0.85, alone_kb, 'reloads without a new certificate cost less')
     twin.request()
     TAP.equal(server.stop(), 0, 'the server shuts down cleanly')
 
