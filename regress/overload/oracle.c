@@ -62,6 +62,7 @@ static int64_t elapsed_ms;	/* since the previous round */
 static int64_t previous_ms; /* the time of the previous round */
 static int64_t previous_total_bytes;
 static int64_t charged_before; /* charged_bytes() of all, before the round */
+static int64_t users_before;   /* the memory of the open users at that time */
 static int64_t exit_ms;		   /* the longest from closing to exit */
 static bool is_cooperative;	   /* a deadlock must not occur; see README */
 static bool has_brought;	   /* brought_bytes(), in any round so far */
@@ -166,6 +167,7 @@ oracle_before_round(void)
 	if (charged_bytes(&open) <= shared_bytes + sim.limits.headroom_bytes)
 		overdrawn_ms = FOREVER_MS;
 	charged_before = charged_bytes(&all);
+	users_before = open.user_bytes;
 	demand.has_grown = demand.sums.user_bytes > previous_user_bytes;
 	demand.is_memory_enough =
 		charged_bytes(&demand.sums) <= shared_bytes &&
@@ -530,10 +532,13 @@ check_user_wait(SimConn *conn)
 	const int64_t bytes = wanted_bytes(conn);
 	const int64_t longest_ms =
 		LEDGER_PATIENCE_MS + MAX_RECALLS * exit_ms + SLACK_MS;
+	/* until a user was closed in this round, that user was in the way too */
+	const int64_t user_bytes = users_before > held.open.user_bytes ?
+								   users_before :
+								   held.open.user_bytes;
 	const bool is_kept_by_borrowers =
 		!conn->is_in_login && bytes > 0 && borrowed_bytes(&held.open) > 0 &&
-		held.open.user_bytes + held.promised_bytes +
-				(conn->is_promised ? 0 : bytes) <=
+		user_bytes + held.promised_bytes + (conn->is_promised ? 0 : bytes) <=
 			shared_bytes &&
 		charged_bytes(&held.open) + bytes > shared_bytes;
 
