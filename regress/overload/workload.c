@@ -115,6 +115,12 @@ static const Workload scenarios[] = {
 		{8, .address = APP, .user = APP, .bytes = 24 * MIB, .nsteps = 6,
 		 .hold_ms = 100, .pause_ms = FOREVER_MS},
 		UPLOAD(DEFAULT_HEADROOM, 1, .start_ms = 1000)}},
+	{"an upload that has become fair is not closed as part of a deadlock",
+	 8000, POOL_256, .groups = {
+		HOARDERS(73, 0),
+		{1, .address = API, .user = API, .bytes = 20 * MIB, .hold_ms = 3000,
+		 .pause_ms = FOREVER_MS, .reconnects = true},
+		UPLOAD(64 * MIB, 2, .start_ms = 2000)}},
 	{"connections that have only logged in give way to the same user's watches",
 	 8000, POOL_128, .groups = {
 		IDLE(25, .address = APP, .user = APP, .only_logs_in = true),

@@ -613,7 +613,10 @@ fits_headroom(const Ledger *ledger, const LedgerConn *conn, int64_t spare,
 		   ledger->limits.headroom_bytes - positive(-spare);
 }
 
-/* Could no blocked request go on, even after all running ones had ended? */
+/*
+ * Could no blocked request go on, even after all running ones had ended?  As in
+ * lend_headroom(), promises do not count, because they may still lapse.
+ */
 static bool
 is_deadlocked(const Ledger *ledger, bool may_overdraw)
 {
@@ -626,8 +629,8 @@ is_deadlocked(const Ledger *ledger, bool may_overdraw)
 		return false;
 	TAILQ_FOREACH (conn, &ledger->conns, link)
 		if (conn->has_slot)
-			spare -=
-				charged_bytes(conn) - (is_blocked(conn) ? 0 : conn->work_bytes);
+			spare -= charged_bytes(conn) - conn->promised_bytes -
+					 (is_blocked(conn) ? 0 : conn->work_bytes);
 	TAILQ_FOREACH (conn, &ledger->conns, link)
 		if (is_blocked(conn) &&
 			(conn->wanted_bytes <= spare ||
@@ -640,7 +643,7 @@ is_deadlocked(const Ledger *ledger, bool may_overdraw)
 /*
  * Requests that outgrow the headroom and the overdraft can still wait for each
  * other.  Close the largest of the largest account, among those that have
- * waited for LEDGER_PATIENCE_MS.  None has a promise, so all are beyond their
+ * waited for LEDGER_PATIENCE_MS and have no promise, and so are beyond their
  * share.
  */
 static void
@@ -649,10 +652,11 @@ break_deadlock(Ledger *ledger)
 	LedgerConn *victim = NULL;
 	LedgerConn *conn;
 
-	if (ledger->all.promised_bytes > 0 || !is_deadlocked(ledger, true))
+	if (!is_deadlocked(ledger, true))
 		return;
 	TAILQ_FOREACH (conn, &ledger->conns, link)
 		if (is_blocked(conn) && conn->work_bytes > 0 &&
+			conn->promised_bytes == 0 &&
 			conn->waiting_ms <= ledger->now_ms - LEDGER_PATIENCE_MS &&
 			(victim == NULL || compare_memory(conn, victim) > 0))
 			victim = conn;
