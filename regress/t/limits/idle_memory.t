@@ -12,6 +12,7 @@ sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), '..'
 import claviger
 
 TAP = claviger.Tap()
+WITH_TCACHE = 'glibc.malloc.tcache_count=7'
 
 
 def heap_kb(pid, field):
@@ -54,11 +55,11 @@ def check_share(kb, share, base_kb, name):
 
 
 def test_filling():
-    server = start(CLAVIGER_INJECT='heap-holes-fill=error:1')
+    server = start(CLAVIGER_INJECT='heap-holes-fill=error:1', GLIBC_TUNABLES=WITH_TCACHE)
     unfilled_kb = Client(server).kb()
     server.stop()
     server = start()
-    check_share(Client(server).kb(), 0.8, unfilled_kb, 'a backend has a small heap of its own')
+    check_share(Client(server).kb(), 0.75, unfilled_kb, 'a backend has a small heap of its own')
     server.stop()
 
 
@@ -96,6 +97,25 @@ def test_reloads():
     TAP.equal(server.stop(), 0, 'the server shuts down cleanly')
 
 
+def test_tcache():
+    def kb_after_renewals(tunables):
+        server = start('--trusted-ca-file', ca, GLIBC_TUNABLES=tunables)
+        for _ in range(40):
+            Client(server)
+            renew(server)
+        client = Client(server)
+        renew(server)
+        kb = client.kb()
+        TAP.equal(pathlib.Path('/proc/%d/comm' % server.process.pid).read_text(), 'claviger\n',
+                  'the postmaster keeps its name with ' + tunables)
+        server.stop()
+        return kb
+
+    # both values are glibc's defaults
+    check_share(kb_after_renewals('glibc.malloc.perturb=0'), 0.9, kb_after_renewals(WITH_TCACHE),
+                "after many renewals, a backend is smaller than with glibc's tcache")
+
+
 def test_changed_cas():
     """The backend is killed when it verifies its client again for the second time."""
     def is_served_after_reload():
@@ -130,5 +150,6 @@ context = ssl.create_default_context(cafile=ca)
 context.load_cert_chain(claviger._tmp + '/client.crt', claviger._tmp + '/client.key')
 test_filling()
 test_reloads()
+test_tcache()
 test_changed_cas()
 TAP.done()

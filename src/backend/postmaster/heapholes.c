@@ -13,6 +13,10 @@
  * and filling the holes at each reload would leave the backends of each reload
  * with their own copy of the whole heap.
  *
+ * Later holes must therefore close by merging with their neighbors.  A piece in
+ * glibc's per-thread cache (tcache) never merges, and each new TLS context
+ * would scatter those pieces further, so the server runs without that cache.
+ *
  * Only the saving depends on how glibc works.  With another allocator, such as
  * that of a sanitizer, no hole is found.
  */
@@ -20,6 +24,7 @@
 
 /* system */
 #include <malloc.h>
+#include <sys/auxv.h>
 #include <unistd.h>
 
 /* lib and utils */
@@ -33,9 +38,38 @@
 #define SMALLEST_BYTES 24
 #define STEP_BYTES 16
 
+#define TUNABLES "GLIBC_TUNABLES"
+#define TCACHE_COUNT "glibc.malloc.tcache_count="
+
 static bool is_filled;
 
 static void fill_range(uintptr_t begin, uintptr_t end, size_t bytes);
+
+/*
+ * glibc reads its tunables only when a program is loaded, and mallopt() has no
+ * counterpart to this one.  AT_EXECFN, unlike /proc/self/exe, preserves the
+ * name of the process.  With AT_SECURE, as after setcap, glibc removes the
+ * tunable from the environment, so the program would execute itself forever.
+ */
+void
+heapholes_disable_tcache(char **argv)
+{
+	const char *program = (const char *) getauxval(AT_EXECFN);
+	const char *given = getenv(TUNABLES);
+	char *tunables;
+
+	if (given == NULL)
+		given = "";
+	if (program == NULL || getauxval(AT_SECURE) != 0 ||
+		strstr(given, TCACHE_COUNT) != NULL)
+		return;
+	if (asprintf(&tunables, TCACHE_COUNT "0%s%s", given[0] != '\0' ? ":" : "",
+				 given) < 0)
+		return;
+	if (setenv(TUNABLES, tunables, 1) == 0)
+		execv(program, argv);
+	free(tunables);
+}
 
 /* Large pieces come first, so that few are needed. */
 void

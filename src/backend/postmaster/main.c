@@ -24,6 +24,7 @@
 /* this layer and below */
 #include "buildid.h"
 #include "machine.h"
+#include "postmaster/heapholes.h"
 #include "postmaster/postmaster.h"
 
 static void give_openssl_memory(void) CONSTRUCTOR(1);
@@ -42,6 +43,7 @@ main(int argc, char **argv)
 	bool init_only;
 	bool only_checks;
 
+	heapholes_disable_tcache(argv);
 	/* for the children; the postmaster keeps its command line */
 	proctitle_init(argc, argv);
 	init_only = take_flag(&argc, argv, "--init-only");

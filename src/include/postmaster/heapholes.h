@@ -5,6 +5,14 @@
 #ifndef POSTMASTER_HEAPHOLES_H
 #define POSTMASTER_HEAPHOLES_H
 
+/*
+ * Execute this program again without glibc's tcache.  main() calls this first,
+ * with its own argv.  Returns if GLIBC_TUNABLES already sets the size of the
+ * cache, as it does the second time, or if the attempt fails, which only costs
+ * memory.
+ */
+extern void heapholes_disable_tcache(char **argv);
+
 /* Before the fork of a backend.  Only the first call has an effect. */
 extern void heapholes_fill(void);
 
