@@ -342,9 +342,13 @@ class Cluster:
 
     def hashes(self, among=None):
         """The set of (revision, hash of the keys) once all have applied the same; it should have one element."""
-        self.wait_applied(among)
-        answers = [member.call('Maintenance/HashKV') for member in among or self.running()]
-        return {(answer.header.revision, answer.hash) for answer in answers}
+        def at_one_index():
+            index = self.wait_applied(among)
+            answers = [member.call('Maintenance/HashKV') for member in among or self.running()]
+            found = {(answer.header.revision, answer.hash) for answer in answers}
+            # a write that has timed out, or the expiry of a lease, can commit between the calls
+            return found if len(found) == 1 or self.wait_applied(among) == index else None
+        return self.wait(at_one_index, 'the hashes at one index')
 
     # ---- membership and leadership ----
 
