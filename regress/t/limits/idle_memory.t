@@ -55,11 +55,12 @@ def check_share(kb, share, base_kb, name):
 
 
 def test_filling():
+    """The effect is clearer with tcache, which leaves more holes."""
     server = start(CLAVIGER_INJECT='heap-holes-fill=error:1', GLIBC_TUNABLES=WITH_TCACHE)
     unfilled_kb = Client(server).kb()
     server.stop()
-    server = start()
-    check_share(Client(server).kb(), 0.75, unfilled_kb, 'a backend has a small heap of its own')
+    server = start(GLIBC_TUNABLES=WITH_TCACHE)
+    check_share(Client(server).kb(), 0.8, unfilled_kb, 'a backend has a small heap of its own')
     server.stop()
 
 
@@ -111,7 +112,7 @@ def test_tcache():
         server.stop()
         return kb
 
-    # both values are glibc's defaults
+    # perturb=0 changes nothing, but the server must add its own tunable to it
     check_share(kb_after_renewals('glibc.malloc.perturb=0'), 0.9, kb_after_renewals(WITH_TCACHE),
                 "after many renewals, a backend is smaller than with glibc's tcache")
 

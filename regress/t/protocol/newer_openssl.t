@@ -26,6 +26,8 @@ def main():
     command = server.command()
     server.command = lambda: loader + command
     server.start()
+    with open('/proc/%d/maps' % server.process.pid) as maps:
+        TAP.ok(libraries + '/libssl.so' in maps.read(), 'the server keeps the libraries that its loader was given')
     for version in '1.2', '1.3':
         done = subprocess.run(loader + ['/usr/bin/curl', '-sS', '--tls-max', version, '--cacert', ca.ca,
                                         '--cert', files['alice'][0], '--key', files['alice'][1], server.url + '/health'],

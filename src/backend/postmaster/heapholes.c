@@ -28,12 +28,13 @@
 #include <unistd.h>
 
 /* lib and utils */
+#include "lib/filemark.h"
 #include "utils/injection.h"
 
 /* this layer and below */
 #include "postmaster/heapholes.h"
 
-/* glibc caches free pieces of these sizes, each for its own size only */
+/* glibc can cache free pieces of these sizes, each for its own size only */
 #define LARGEST_BYTES 1032
 #define SMALLEST_BYTES 24
 #define STEP_BYTES 16
@@ -43,6 +44,7 @@
 
 static bool is_filled;
 
+static bool runs_directly(const char *program);
 static void fill_range(uintptr_t begin, uintptr_t end, size_t bytes);
 
 /*
@@ -60,8 +62,8 @@ heapholes_disable_tcache(char **argv)
 
 	if (given == NULL)
 		given = "";
-	if (program == NULL || getauxval(AT_SECURE) != 0 ||
-		strstr(given, TCACHE_COUNT) != NULL)
+	if (strstr(given, TCACHE_COUNT) != NULL || getauxval(AT_SECURE) != 0 ||
+		program == NULL || !runs_directly(program))
 		return;
 	if (asprintf(&tunables, TCACHE_COUNT "0%s%s", given[0] != '\0' ? ":" : "",
 				 given) < 0)
@@ -91,6 +93,20 @@ heapholes_fill(void)
 }
 
 /*
+ * Has the kernel itself loaded this file?  Otherwise execv() would leave an
+ * emulator such as Valgrind, or lose the options of an explicit ld.so, for
+ * which AT_BASE is 0.
+ */
+static bool
+runs_directly(const char *program)
+{
+	const FileMark named = filemark_take(program);
+	const FileMark running = filemark_take("/proc/self/exe");
+
+	return getauxval(AT_BASE) != 0 && filemark_equal(&named, &running);
+}
+
+/*
  * Allocate pieces of one size until one lies outside the range.  Lack of memory
  * is no error here.
  */
@@ -106,7 +122,7 @@ fill_range(uintptr_t begin, uintptr_t end, size_t bytes)
 
 	/*
 	 * Return the last piece to the end of the heap.  At its present size glibc
-	 * would cache it.
+	 * might cache it.
 	 */
 	larger = realloc(piece, 2 * LARGEST_BYTES);
 	free(larger != NULL ? larger : piece);

@@ -8,8 +8,8 @@
 /*
  * Execute this program again without glibc's tcache.  main() calls this first,
  * with its own argv.  Returns if GLIBC_TUNABLES already sets the size of the
- * cache, as it does the second time, or if the attempt fails, which only costs
- * memory.
+ * cache, as it does the second time, or if the program cannot be executed
+ * in the same way again, which only costs memory.
  */
 extern void heapholes_disable_tcache(char **argv);
 
