@@ -17,12 +17,12 @@ PERMITS = re.compile(r'''
   | token_is_valid | token_jwt_verify | check_signature | identity_error | is_certificate_still_valid
   | hba_\w*accepts_certificate | rule_fits_origin | fits_(address|issuer) | \w*passes_rules | has_certificate_for
   | sessiontoken_confirm | may_start | user_accepts_revision | token_jwt_has_key | is_for_this_cluster | accepts_method
-  | has_source | vouches_for
+  | has_source | vouches_for | accept_user | audit_before_(effect|prediction)
   | origin_is_(same|own_host|allowed) | is_allowed_host''', re.VERBOSE)
 # Functions that return true to refuse something.
 REFUSES = re.compile(r'is_denied|policy_denies\w*|\w+_is_revoked|revokedtoken_contains|presents_revoked_token|connauth_needs_auth_enabled'
                      r'|sessionauth_is_stale|is_withdrawn|withdrawal_has_begun|revokedcert_in_chain|readpermlog_has_revocation'
-                     r'|hba_is_reserved_user|must_wait')
+                     r'|hba_is_reserved_user|hba_is_unnamed_administrator|must_wait')
 # Fields that hold an earlier decision.  A stored user's is_admin is data.
 FIELD = re.compile(r'(?<![\w.>])(?!user->|root->|old->)(\w+(\.|->))+(\w*is_admin|is_auditor|sees_\w+)\b(?! [|&]?=\s)')
 ERROR = r'ERR_(PERMISSION_DENIED|AUTH_FAILED|INVALID_AUTH_TOKEN|USER_EMPTY|TOKEN_REVOKED|LOGIN_TOO_OLD|PASSWORD_IN_GRACE)\b'
@@ -37,7 +37,7 @@ SYNC_CALL = re.compile(r'(?<![\w>])(?:(?P<system>fsync|fdatasync|file_sync_dir)|
 
 FUNCTION = re.compile(r'^(?P<type>\w.*)\n(?P<name>\w+)\([^{};]*\)\n(?P<body>\{\n(?s:.*?)^\})', re.MULTILINE)
 COMMENT_OR_LITERAL = re.compile(r'''/\*.*?\*/|"(\\.|[^"\\])*"|'(\\.|[^'\\])*\'''', re.DOTALL)
-DECIDES_NOTHING = re.compile(r'\t(Assert\(|static |(if \(.*\n\t+)?row_access_note_use\()[^;]*')
+DECIDES_NOTHING = re.compile(r'\t(Assert\(|static |(if \(.*\n\t+)?row_access_note_use\()[^;]*|#define (.*\\\n)*.*')
 
 Site = collections.namedtuple('Site', 'name line begin end macro')
 
