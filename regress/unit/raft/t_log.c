@@ -807,6 +807,33 @@ static const LogIo failing_io = {
 	.fsync_dir = failing_fsync_dir,
 };
 
+/* Changes of names that share a sync can reach the disk in any order. */
+static void
+test_each_removal_is_synced(void **state)
+{
+	LogOptions options = make_options(&failing_io);
+
+	failing = CALL_FSYNC_DIR;
+	/* the first segments become spares, and the later ones are unlinked */
+	for (uint32_t syncs = 1; syncs <= 8; syncs++)
+	{
+		RaftLog *log;
+		uint32_t segments;
+
+		remove_files(dir);
+		fails_at = passages = 0;
+		assert_true(log_create(&options, 1, error, sizeof(error)));
+		log = log_load(&options, 0, NULL, NULL, error, sizeof(error));
+		assert_int_equal(append_range(log, 1, 250, 1), 0);
+		segments = count_files("", ".log");
+		fails_at = syncs;
+		assert_int_equal(log_trim(log, 250), fails_with);
+		assert_int_equal(count_files("", ".log"), segments - syncs);
+		log_close(log);
+	}
+	fails_at = 0;
+}
+
 /* what was acknowledged when the log failed */
 static uint64_t acked;
 static uint64_t trimmed;
@@ -1020,6 +1047,7 @@ main(void)
 		LOG_TEST(test_wrong_batches_are_refused),
 		LOG_TEST(test_record_larger_than_a_segment),
 		LOG_TEST(test_recycling),
+		LOG_TEST(test_each_removal_is_synced),
 		LOG_TEST(test_spare_is_made_in_steps),
 		LOG_TEST(test_writing_on_truncates),
 		LOG_TEST(test_torn_tail_at_every_byte),

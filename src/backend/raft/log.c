@@ -366,31 +366,27 @@ log_read(const RaftLog *log, LogCursor *cursor, uint64_t first, Buf *room,
 int
 log_trim(RaftLog *log, uint64_t first_kept)
 {
-	bool has_changed = false;
-	int rc;
-
 	Assert(log->nsegments > 0);
 	if (log->has_failed)
 		return EIO;
 	/*
-	 * Oldest first, so that a crash leaves numbers without a gap.  A later
-	 * segment may begin at a lower index than this one ends; it replaces those
-	 * entries.
+	 * Oldest first, so that a crash leaves numbers without a gap.  That takes a
+	 * sync for each segment, because not every file system keeps changes of
+	 * names in order.  A later segment may begin at a lower index than this one
+	 * ends; it replaces those entries.
 	 */
 	while (log->nsegments > 1 && lowest_first_index(log, 1) <= first_kept)
 	{
-		rc = retire_first_segment(log);
+		int rc = retire_first_segment(log);
+
+		if (rc == 0)
+			rc = INJECTION_POINT("log-before-dir-sync");
+		if (rc == 0 && log->io->fsync_dir(log->dir) != 0)
+			rc = errno;
 		if (rc != 0)
 			return fail(log, rc);
-		has_changed = true;
 	}
-	if (!has_changed)
-		return 0;
-	rc = INJECTION_POINT("log-before-dir-sync");
-	if (rc != 0)
-		return fail(log, rc);
-	rc = log->io->fsync_dir(log->dir);
-	return rc == 0 ? 0 : fail(log, errno);
+	return 0;
 }
 
 /*
