@@ -256,8 +256,9 @@ def refusal_of_start(program, case):
     """The output of a server that ends by itself, or None.  Only one can run, because the ports are the default ones."""
     with tempfile.TemporaryDirectory(dir=WORK) as directory:
         process = launch([program], case, directory)
-        # a server that logs elsewhere and has another port shows nothing
-        claviger.wait_until(lambda: process.poll() is not None or 'ready to serve' in output_in(directory) or is_healthy(), 10)
+        # A server that logs elsewhere and has another port shows nothing.  etcd can still fail after it has logged that it is ready.
+        claviger.wait_until(lambda: process.poll() is not None or is_healthy() or
+                            program == PROGRAM and 'ready to serve' in output_in(directory), 10)
         if process.poll() is not None:
             return output_in(directory)
         os.killpg(process.pid, signal.SIGKILL)
