@@ -501,11 +501,11 @@ class Server:
 
     def kill9(self):
         if self.process is not None:
-            try:
-                os.killpg(self.process.pid, signal.SIGKILL)
-            except ProcessLookupError:
-                pass
             pid = self.process.pid
+            # the number of a postmaster that has ended by itself may now belong to another test's server
+            if self.process.returncode is None or not os.path.exists('/proc/%d' % pid):
+                with contextlib.suppress(ProcessLookupError):
+                    os.killpg(pid, signal.SIGKILL)
             self.process.wait()
             self.process = None
             # the lock on the data directory goes with the last of its children

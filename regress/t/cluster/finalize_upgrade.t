@@ -36,7 +36,9 @@ def in_force(cluster):
 
 
 def refusal_of_start(member):
-    return member.log_text() if member.launch().wait_exit() == 1 else ''
+    status = member.launch().wait_exit()
+    assert status == 1, 'exit status %d\n%s' % (status, member.log_text())
+    return member.log_text()
 
 
 def tool(name, *arguments, newest=NEWEST):
