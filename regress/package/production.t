@@ -77,6 +77,7 @@ def start_application(admin):
             [ ! -e enough ] || { mv acknowledged all-acknowledged; break; }
             if etcdctl put /imported/n$n x; then echo /imported/n$n >>acknowledged; fi
         done >writes 2>&1 &''')
+    admin.soon('the application renews its lease at etcd', 'grep -a "keepalived with TTL(60)" /deb/renewals')
 
 
 def check_application(admin, where):
