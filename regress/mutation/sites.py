@@ -22,7 +22,7 @@ PERMITS = re.compile(r'''
 # Functions that return true to refuse something.
 REFUSES = re.compile(r'is_denied|policy_denies\w*|\w+_is_revoked|revokedtoken_contains|presents_revoked_token|connauth_needs_auth_enabled'
                      r'|sessionauth_is_stale|is_withdrawn|withdrawal_has_begun|revokedcert_in_chain|readpermlog_has_revocation'
-                     r'|hba_is_reserved_user|hba_is_unnamed_administrator|must_wait')
+                     r'|hba_is_reserved_user|hba_is_unnamed_administrator|must_wait|request_awaits_audit')
 # Fields that hold an earlier decision.  A stored user's is_admin is data.
 FIELD = re.compile(r'(?<![\w.>])(?!user->|root->|old->)(\w+(\.|->))+(\w*is_admin|is_auditor|sees_\w+)\b(?! [|&]?=\s)')
 ERROR = r'ERR_(PERMISSION_DENIED|AUTH_FAILED|INVALID_AUTH_TOKEN|USER_EMPTY|TOKEN_REVOKED|LOGIN_TOO_OLD|PASSWORD_IN_GRACE)\b'

@@ -90,7 +90,7 @@ def test_functions(root, alice):
 def test_errors(root, alice):
     """The errors that help an administrator would tell others which users, roles and certificates exist."""
     for statement in ("CREATE USER u PASSWORD 'p' IN ROLE missing", "ALTER USER hidden_service PASSWORD 'p'", 'GRANT missing TO alice',
-                      "REVOKE READ ON KEY 'k' FROM hidden_role", 'DISCARD USAGE FOR USER missing',
+                      "REVOKE READ ON KEY 'k' FROM hidden_role", 'DISCARD USAGE FOR USER missing', 'ALTER USER missing NOLOGIN',
                       "APPLY PERMISSIONS 'MANAGE nothing'", "REVOKE CERTIFICATE SERIAL '2' ISSUER 'CN=missing'"):
         TAP.equal((alice.error(statement), root.error(statement) in (None, '42501')), ('42501', False),
                   'root gets a specific error, an ordinary user only "permission denied": ' + statement)

@@ -19,6 +19,7 @@
 #include "authstore/entry.h"
 #include "authstore/permbatch.h"
 #include "authstore/readpermlog.h"
+#include "authstore/tokenvalid.h"
 
 /* what the tests share */
 #include "unit_auth.h"
@@ -1293,6 +1294,26 @@ test_imported_user_replaces_placeholder(void **state)
 	unit_store_close();
 }
 
+/* Such a token has no credential revision that NOLOGIN could outdate. */
+static void
+test_external_token_of_stored_user(void **state)
+{
+	const Identity eve = {.kind = IDENTITY_TOKEN,
+						  .user = B("eve"),
+						  .credential.method.accepted_by = LOGIN_ELSEWHERE};
+
+	unit_store_open();
+	assert_false(token_is_valid(store_draft(), &eve, NULL));
+	add_user("eve");
+	assert_true(token_is_valid(store_draft(), &eve, NULL));
+	apply_ok((LogOp) {.kind = LOGOP_USER_ALTER,
+					  .user = {.name = eve.user,
+							   .action = USER_SET_ATTRIBUTE,
+							   .attribute = {AUTHATTR_NO_LOGIN, true}}});
+	assert_false(token_is_valid(store_draft(), &eve, NULL));
+	unit_store_close();
+}
+
 /* A login that overlaps a change must not bring the old password back. */
 static void
 test_late_rehash_is_refused(void **state)
@@ -1333,6 +1354,7 @@ main(void)
 		cmocka_unit_test(test_invalid_user_records_are_refused),
 		cmocka_unit_test(test_end_of_a_role_in_the_record),
 		cmocka_unit_test(test_invalid_role_records_are_refused),
+		cmocka_unit_test(test_external_token_of_stored_user),
 		cmocka_unit_test(test_late_rehash_is_refused),
 	};
 	int failed = cmocka_run_group_tests(tests, NULL, NULL);

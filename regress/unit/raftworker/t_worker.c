@@ -594,6 +594,18 @@ attach_many_keys(const Identity *who, int64_t lease)
 	assert_int_equal(ask_op(&txn, NULL), ERR_NONE);
 }
 
+/* Apply would refuse the revocation too, but only after it is in the log. */
+static void
+check_revocation_is_not_proposed(const Identity *who, ErrCode error)
+{
+	const LogOp op = {
+		.kind = LOGOP_LEASE_REVOKE, .identity = *who, .lease.id = 1};
+	Completion c;
+
+	assert_int_equal(ask_op(&op, &c), error);
+	assert_int_equal(c.index, 0);
+}
+
 static void
 test_permissions_are_checked_again(void **state)
 {
@@ -616,12 +628,16 @@ test_permissions_are_checked_again(void **state)
 		.identity = alice,
 		.change = {.id = 1, .peer_urls = BYTES_LITERAL("http://a.invalid:1")}};
 	int slot = control_own_slot();
+	LeaseResult result;
 	Completion c;
 	int64_t ttl;
 
 	for (size_t i = 0; i < lengthof(ops); i++)
 		assert_int_equal(ask_op(&ops[i], NULL), ERR_NONE);
 	assert_int_equal(renew_as(&nobody, 1, &ttl), ERR_USER_EMPTY);
+	assert_int_equal(ask_batch(&nobody, LEASEBATCH_TIME_TO_LIVE,
+							   &(LeaseBatchItem) {.id = 1}, 1, &result),
+					 ERR_USER_EMPTY);
 	assert_int_equal(defragment_as(&nobody), ERR_USER_EMPTY);
 	/* the client is not authenticated as one of them */
 	assert_int_equal(renew_as(&root, 1, &ttl), ERR_INTERNAL);
@@ -629,6 +645,7 @@ test_permissions_are_checked_again(void **state)
 
 	authenticate_as(slot, &alice);
 	assert_int_equal(renew_as(&alice, 1, &ttl), ERR_PERMISSION_DENIED);
+	check_revocation_is_not_proposed(&alice, ERR_PERMISSION_DENIED);
 	assert_int_equal(defragment_as(&alice), ERR_PERMISSION_DENIED);
 	assert_int_equal(move_leader_as(&alice), ERR_PERMISSION_DENIED);
 	/* apply would refuse it too, but the peer port would be open by then */
@@ -646,6 +663,7 @@ test_permissions_are_checked_again(void **state)
 	assert_int_equal(renew_as(&alice, 1, &ttl), ERR_PERMISSION_DENIED);
 	authenticate_as(slot, &root);
 	assert_int_equal(renew_as(&nobody, 1, &ttl), ERR_USER_EMPTY);
+	check_revocation_is_not_proposed(&nobody, ERR_USER_EMPTY);
 
 	sessionauth_invalidate_all();
 	assert_int_equal(renew_as(&root, 1, &ttl), ERR_SESSIONAUTH_STALE);

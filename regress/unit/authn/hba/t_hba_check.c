@@ -90,6 +90,10 @@ test_module_renames_its_user(void **state)
 	assert_true(hba_permits_module_user(v, &tls, &external, &stored, second));
 	assert_false(hba_permits_module_user(v, &tls, &external, &shown, second));
 
+	install("host alice all reject\nhost all all lenient");
+	second = hba_find_for_identity(v, &tls, &shown, NULL);
+	assert_false(hba_permits_module_user(v, &tls, &external, &stored, second));
+
 	install("host alice all same\nhost all all same");
 	second = hba_find_for_identity(v, &tls, &shown, NULL);
 	assert_false(hba_permits_module_user(v, &tls, &external, &shown, second));
@@ -275,6 +279,39 @@ test_module_ids(void **state)
 }
 
 static void
+test_token_needs_its_module(void **state)
+{
+	const StoreVersion *v = store_draft();
+	Identity user = stored;
+
+	install("host all all m");
+	user.credential.method = hba_module_method(
+		v, &tls, &user, hba_find_for_identity(v, &tls, &user, NULL));
+	install("host alice all trust\nhost all all m");
+	assert_true(hba_permits_token(v, &tls, &user));
+	install("host alice all trust");
+	assert_false(hba_permits_token(v, &tls, &user));
+}
+
+static void
+test_rule_stops_giving_predefined_role(void **state)
+{
+	const StoreVersion *v = store_draft();
+	Identity user = external;
+	Buf roles = {0};
+
+	role_names_add(&roles, B("root"));
+	user.roles = buf_bytes(&roles);
+	install("host alice,+root all m");
+	user.credential.method = hba_module_method(
+		v, &tls, &user, hba_find_for_identity(v, &tls, &user, NULL));
+	assert_true(hba_permits_token(v, &tls, &user));
+	install("host alice all m");
+	assert_false(hba_permits_token(v, &tls, &user));
+	buf_free(&roles);
+}
+
+static void
 test_trust_with_clientcert(void **state)
 {
 	Buf user = {0};
@@ -311,6 +348,8 @@ main(void)
 		cmocka_unit_test(test_external_token),
 		cmocka_unit_test(test_module_above_cert),
 		cmocka_unit_test(test_module_ids),
+		cmocka_unit_test(test_token_needs_its_module),
+		cmocka_unit_test(test_rule_stops_giving_predefined_role),
 		cmocka_unit_test(test_trust_with_clientcert),
 		cmocka_unit_test(test_clientcert_after_failed_search),
 	};

@@ -48,6 +48,8 @@ test_warnings(void **state)
 		 "line 2 also receives the passwords for line 3"},
 		{ROOT "host all 10.0.0.0/8 one map=a\nhost all all password", "a x y",
 		 NULL},
+		{ROOT "host all 10.0.0.0/8 one map=a\nhost all 10.1.0.0/16 password",
+		 "a x y", "line 2 also receives"},
 		{ROOT "hostssl all all one map=a\nconsole all all password", "a x y",
 		 "line 2 also receives"},
 		{USERS("all", "/^a:"), "", SHARED},
