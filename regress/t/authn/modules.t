@@ -1,5 +1,6 @@
 #!/usr/bin/python3
 """Modules behind HBA rules: the transcript T4, revocation, and modules that crash or hang."""
+import hashlib
 import json
 import os
 import signal
@@ -11,6 +12,7 @@ import urllib.request
 sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), '..', '..', 'fault'))
 import faults
 import claviger
+import console
 import webservice
 from certs import openssl
 from claviger import text_of
@@ -44,9 +46,9 @@ def etcdctl(server, *args):
     return server.etcdctl(*args)[1].strip()
 
 
-def start(rules, args=()):
+def start(rules, args=(), **options):
     """A server with the users of faults.set_up_auth(), and then with these rules."""
-    server = claviger.Server(args=claviger.CHEAP_LOGINS + list(args)).start()
+    server = claviger.Server(args=claviger.CHEAP_LOGINS + list(args), **options).start()
     faults.set_up_auth(server)
     root = claviger.Client(server, token=token_of(server, 'root', 'root'))
     put(root, b'ak', b'value')
@@ -269,6 +271,50 @@ def long_token_as_name():
     server.stop()
 
 
+def token_found_by_module():
+    """The server takes a name with a password for an ordinary login.  Only the module knows that the name is a token."""
+    token = 'a-token-of-some-length'
+    tokens = write('tokens', '%s:eve:clav_console\n' % hashlib.sha256(token.encode()).hexdigest())
+    empty = write('empty', '')
+    server = console.Server().start()
+    server.set_up()
+
+    def log_in(console_user):
+        claviger.reload(server, ident=claviger.identity_map('clav_console'),
+                        hba='host root all password\nconsole %s all auth_file tokens=%s map=same\n'
+                            'host all all auth_file file=%s tokens=%s map=same\n' % (console_user, empty, empty, tokens))
+        try:
+            console.Client(server, token, 'x').close()
+        except console.Refused as refused:
+            return str(refused)
+    TAP.equal(log_in('ann'), None, 'the console accepts a token as the user name')
+    TAP.like(str(log_in('eve')), 'password authentication failed',
+             "a token as the user name does not bypass the console's rule for the tokens of its user")
+    server.stop()
+
+
+def reload_during_check():
+    stop = ('mailbox-replied', 'stop')
+    points = faults.Points([stop])
+    server = start('host root all password\nhost all all naughty\n', env=points.env())
+    connection = Connection(server.port)
+    catch_up(connection)
+    backend = claviger.backend_of(server, connection.socket)
+    armed = points.arm(*stop, backend)
+    has_reply = lambda: not os.path.exists(armed) and faults.is_stopped(backend)
+    call = Call(connection, 'etcdserverpb.KV/Range', 'naughty-token-of-eve', key=b'ak')
+    # the first reply only says that the token needs a module
+    assert wait_for(has_reply)
+    points.arm(*stop, backend)
+    os.kill(backend, signal.SIGCONT)
+    assert wait_for(has_reply)
+    claviger.reload(server, hba='host root all password\nhost ann all reject\nhost all all naughty\n')
+    os.kill(backend, signal.SIGCONT)
+    TAP.equal(error_of_call(call), None, 'a request waits for another check of its token if a reload makes the first one stale')
+    connection.close()
+    server.stop()
+
+
 def main():
     transcript_t4()
     two_issuers()
@@ -276,6 +322,8 @@ def main():
     rules_change()
     naughty_modules()
     long_token_as_name()
+    token_found_by_module()
+    reload_during_check()
     TAP.done()
 
 

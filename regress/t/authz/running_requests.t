@@ -1,6 +1,7 @@
 #!/usr/bin/python3
-"""Watches and locks lose their access while they run.  Each case leaves only one check that can notice it."""
+"""Watches, locks and writes lose their access while they run.  Each case leaves only one check that can notice it."""
 import concurrent.futures
+import itertools
 import os
 import signal
 import sys
@@ -9,6 +10,7 @@ sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), '..'
 import faults
 import claviger
 import console
+import grpc
 from cluster import call
 from watching import Stream
 
@@ -16,7 +18,8 @@ TAP = claviger.Tap()
 L = faults.P['v3lockpb']
 POOL = concurrent.futures.ThreadPoolExecutor()
 STOP = ('ring-completion-taken', 'stop')
-POINTS = faults.Points([STOP])
+PINNED = ('store-pinned', 'stop')
+POINTS = faults.Points([STOP, PINNED])
 DENIED = 'etcdserver: permission denied'
 
 
@@ -82,6 +85,41 @@ def test_free_lock():
     TAP.equal(waiter.result(), DENIED, "Lock is denied if the role is revoked just after the lock's key was stored")
 
 
+def test_predicted_write():
+    """The backend itself answers a large Txn that changes nothing.  Revoke the role at each of its reads of the store in turn."""
+    client, other = new_user('writer'), new_user('other')
+    call(client, 'KV/Put', key=b'app/k')
+    backend = backend_of('writer')
+
+    def swap():
+        """It reads no value, because the encryption of values is a second check."""
+        try:
+            response = call(client, 'KV/Txn', compare=[dict(key=b'app/k', target='VERSION', version=0)],
+                            success=[dict(request_put=dict(key=b'app/k', value=b'v' * 2000))],
+                            failure=[dict(request_range=dict(key=b'app/secret', count_only=True))])
+        except grpc.RpcError as error:
+            return error.details()
+        return response.responses[0].response_range.count
+
+    def swap_revoked_at(npins):
+        root.ask('GRANT app TO writer')
+        call(other, 'KV/DeleteRange', key=b'app/secret')
+        armed = POINTS.arm(*PINNED, backend)
+        result = POOL.submit(swap)
+        for i in range(npins):
+            if i > 0:
+                POINTS.arm(*PINNED, backend)
+                os.kill(backend, signal.SIGCONT)
+            assert faults.wait_for(lambda: not os.path.exists(armed) and faults.is_stopped(backend))
+        root.ask("REVOKE app FROM writer; PUT 'app/secret' 'v'")
+        os.kill(backend, signal.SIGCONT)
+        return result.result()
+
+    results = map(swap_revoked_at, itertools.count(1))
+    TAP.equal([next(results), next(result for result in results if result != DENIED)], [DENIED, 0],
+              'a Txn without an effect never sees a key that was created after its role was revoked')
+
+
 server = console.Server(env=POINTS.env()).start()
 early = watch_of(claviger.Client(server, token='never.1'))
 server.set_up()
@@ -92,5 +130,6 @@ assert claviger.wait_until(lambda: claviger.metric(server, 'claviger_watch_range
 test_held_lock()
 test_free_lock()
 test_gap()
+test_predicted_write()
 TAP.equal(server.stop(), 0, 'the server stops cleanly')
 TAP.done()

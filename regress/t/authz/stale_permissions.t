@@ -72,6 +72,11 @@ def check_switch(cluster, leader, slow):
     with slow.lagging() as ask:
         leader.call('Auth/AuthEnable')
         expect(ask(requests(slow, '')), [NO_USER], 'AuthEnable takes effect at once on a lagging follower')
+    slow.call('Auth/AuthDisable', token=slow.login('root', ROOT_PASSWORD))
+    with slow.lagging() as ask:
+        leader.call('Auth/AuthEnable')
+        expect(ask({'keepalive': lambda: slow.keep_alive('never.1', LEASE)}), [BAD_TOKEN],
+               'a lagging follower checks the token of a keepalive right after AuthEnable')
     token = slow.login('root', ROOT_PASSWORD)
     with slow.lagging() as ask:
         leader.call('Auth/AuthDisable')
