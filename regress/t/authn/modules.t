@@ -290,6 +290,8 @@ def token_found_by_module():
     TAP.equal(log_in('ann'), None, 'the console accepts a token as the user name')
     TAP.like(str(log_in('eve')), 'password authentication failed',
              "a token as the user name does not bypass the console's rule for the tokens of its user")
+    console.Client(server).ask("REVOKE TOKEN SECRET '%s'" % token)
+    TAP.like(str(log_in('ann')), 'password authentication failed', 'a revoked token cannot log in as the user name')
     server.stop()
 
 
