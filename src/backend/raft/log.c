@@ -521,6 +521,14 @@ log_rewrite(const LogOptions *options, char *error, size_t error_size)
 }
 
 uint64_t
+log_first_index_without(const RaftLog *log, uint64_t nsegments)
+{
+	if (nsegments >= log->nsegments)
+		return UINT64_MAX;
+	return lowest_first_index(log, (uint32_t) nsegments);
+}
+
+uint64_t
 log_first_index(const RaftLog *log)
 {
 	return lowest_first_index(log, 0);

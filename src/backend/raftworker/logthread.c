@@ -23,6 +23,7 @@
 #include "lib/thread.h"
 #include "utils/clock.h"
 #include "utils/elog.h"
+#include "utils/guc.h"
 #include "utils/injection.h"
 #include "utils/mmgr.h"
 
@@ -43,6 +44,8 @@
 #define BUSY_STEP_BYTES (512 * 1024)
 /* a batch of this size takes several times as long as a change of extents */
 #define BULK_BATCH_BYTES (128 * 1024)
+/* a batch waits for so many segments to be trimmed, with one sync for each */
+#define TRIM_STEP_SEGMENTS 4
 
 typedef struct EntryQueue
 {
@@ -83,6 +86,7 @@ static void do_work(bool is_idle);
 static void take_work(uint64_t *trim, LogRead **read);
 static bool has_no_work(void);
 static void write_batch(void);
+static void trim_step(uint64_t first_kept);
 static void read_entries(LogRead *read);
 static void add_read_entry(void *arg, const LogEntry *entry);
 static void prepare_spare(bool is_bulk);
@@ -129,7 +133,8 @@ logthread_trim(uint64_t first_kept)
 {
 	Assert(first_kept > 0);
 	pthread_mutex_lock(&lock);
-	trim_to = first_kept;
+	if (first_kept > trim_to)
+		trim_to = first_kept;
 	pthread_cond_signal(&has_work);
 	pthread_mutex_unlock(&lock);
 }
@@ -238,14 +243,13 @@ wait_for_work(bool *is_idle)
 	return go_on;
 }
 
-/* Do all that is queued.  The caller holds role_lock. */
+/* Do what is queued.  The caller holds role_lock. */
 static void
 do_work(bool is_idle)
 {
 	const bool shrinks = atomic_exchange(&must_shrink, false);
 	uint64_t trim;
 	LogRead *read;
-	int rc;
 
 	atomic_fetch_add(&raftstatus_get()->log_writes, 1);
 	take_work(&trim, &read);
@@ -253,9 +257,8 @@ do_work(bool is_idle)
 		write_batch();
 	if (read != NULL)
 		read_entries(read);
-	if (trim > 0 && (rc = log_trim(raft_log, trim)) != 0)
-		/* PANIC: see the head of this file */
-		elog_panic_errno(rc, "could not recycle log segments: %m");
+	if (trim > 0)
+		trim_step(trim);
 	first_affordable = log_fit(raft_log, diskspace_log_budget());
 	if (shrinks && first_affordable > 0)
 		persist_request_checkpoint();
@@ -333,6 +336,27 @@ write_batch(void)
 	unprepared_bytes += bytes;
 	if (unprepared_bytes >= BUSY_STEP_BYTES)
 		prepare_spare(bytes >= BULK_BATCH_BYTES);
+}
+
+/*
+ * Trim a few segments and queue the rest, because one checkpoint can release
+ * hundreds.  The step grows with the batch, so that trimming outpaces writing
+ * even if the entries fill only half of each segment.
+ */
+static void
+trim_step(uint64_t first_kept)
+{
+	const uint64_t nadded =
+		2 * writing.bytes / (uint64_t) guc_raft_log_segment_bytes;
+	const uint64_t limit =
+		log_first_index_without(raft_log, TRIM_STEP_SEGMENTS + nadded);
+	const int rc = log_trim(raft_log, limit < first_kept ? limit : first_kept);
+
+	/* PANIC: see the head of this file */
+	if (rc != 0)
+		elog_panic_errno(rc, "could not recycle log segments: %m");
+	if (limit <= first_kept)
+		logthread_trim(first_kept);
 }
 
 /*

@@ -114,7 +114,10 @@ extern int log_read(const RaftLog *log, LogCursor *cursor, uint64_t first,
 					Buf *room, void (*fn)(void *arg, const LogEntry *entry),
 					void *arg);
 
-/* recycle segments that hold only entries below first_kept; 0 or an errno */
+/*
+ * Recycle the segments that hold only entries below first_kept, with one sync
+ * for each.  Returns 0 or an errno.
+ */
 extern int log_trim(RaftLog *log, uint64_t first_kept);
 
 /*
@@ -133,6 +136,12 @@ extern int log_prepare_spare(RaftLog *log, bool is_bulk);
  * segment always fits.
  */
 extern uint64_t log_fit(RaftLog *log, uint64_t max_bytes);
+
+/*
+ * The first index that the log would have without its oldest nsegments, or
+ * UINT64_MAX if it has no others.
+ */
+extern uint64_t log_first_index_without(const RaftLog *log, uint64_t nsegments);
 
 extern uint64_t log_first_index(const RaftLog *log);
 extern uint64_t log_last_index(const RaftLog *log);
