@@ -55,13 +55,14 @@ def check_share(kb, share, base_kb, name):
 
 
 def test_filling():
-    """The effect is clearer with tcache, which leaves more holes."""
-    server = start(CLAVIGER_INJECT='heap-holes-fill=error:1', GLIBC_TUNABLES=WITH_TCACHE)
-    unfilled_kb = Client(server).kb()
-    server.stop()
-    server = start(GLIBC_TUNABLES=WITH_TCACHE)
-    check_share(Client(server).kb(), 0.8, unfilled_kb, 'a backend has a small heap of its own')
-    server.stop()
+    """The effect is larger with tcache, which leaves more holes."""
+    for tunables, share, when in ('', 0.9, 'by default'), (WITH_TCACHE, 0.8, 'with tcache'):
+        server = start(CLAVIGER_INJECT='heap-holes-fill=error:1', GLIBC_TUNABLES=tunables)
+        unfilled_kb = Client(server).kb()
+        server.stop()
+        server = start(GLIBC_TUNABLES=tunables)
+        check_share(Client(server).kb(), share, unfilled_kb, 'a backend has a small heap of its own ' + when)
+        server.stop()
 
 
 def test_reloads():
