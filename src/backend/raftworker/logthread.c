@@ -109,6 +109,7 @@ logthread_append(RaftEntry *const *entries, uint32_t n, bool may_inline)
 	pthread_mutex_lock(&lock);
 	queue_add(&queued, entries, n);
 	pthread_mutex_unlock(&lock);
+	(void) INJECTION_POINT("logthread-queued");
 	if (!may_inline || pthread_mutex_trylock(&role_lock) != 0)
 	{
 		/* without the lock, or the thread would wake only to wait for it */

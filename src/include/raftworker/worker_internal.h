@@ -302,7 +302,8 @@ extern void logthread_read(LogRead *read);
 extern uint64_t logthread_queued_bytes(void);
 /* serial of the last entry that was synced; false if there is nothing new */
 extern bool logthread_take_persisted(uint64_t *serial);
-extern void logthread_stop(void); /* finishes what is queued */
+/* Writes the queued entries, but may abandon a trim. */
+extern void logthread_stop(void);
 
 /* ---- applythread.c; called by consensus ---- */
 
