@@ -287,7 +287,8 @@ with hosts(memory, on_cloud_volumes=MEMBERS) as systems, open(RESULTS / 'soak.cs
     run_year(samples)
     tap.equal(pids(False), first_others, 'no permanent process of the servers has been restarted')
     lasting = len(first_backends & pids(True))
-    tap.ok(lasting > len(MEMBERS) * RESIDENTS // 2, '%d connections have lasted all year' % lasting)
+    # half of the residents, and the client that adds the visitors
+    tap.ok(lasting >= len(MEMBERS) * (RESIDENTS // 2 + 1), '%d connections have lasted all year' % lasting)
     tap.equal([metrics(name)[metric] for name in MEMBERS for metric in INCIDENTS], [0] * 9,
               'no backend has crashed, and no connection was evicted or refused')
     disconnect()

@@ -271,6 +271,10 @@ func runSoak() {
 			go r.run()
 		}
 		if command.Visitors {
+			// The server closes a connection that has never been used, so each of root's gets a call.
+			for range root.Endpoints() {
+				timed("get", "root", func(ctx context.Context) { must(errorOf(root.Get(ctx, "/visitors/"))) })
+			}
 			go repeat(nil, visit)
 		}
 		soak.Lock()
