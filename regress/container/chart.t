@@ -10,7 +10,6 @@ import claviger
 import document
 import goclient
 import node
-import releases
 from trial import CLIENT, ENDPOINTS, NODE, PODS, SHELL, TAP, blocks, get, lose_volumes, run, secrets, soon, sql, wait_ready
 
 UPGRADE = 'helm upgrade claviger contrib/helm/claviger --reuse-values '
@@ -179,32 +178,6 @@ def test_failed_install():
     TAP.like(SHELL.attempt(CLIENT.replace('claviger', 'small-claviger') + 'get a').stdout, 'user name is empty', 'with the given CA')
 
 
-def test_previous_chart():
-    """The name is so long that the previous chart has truncated it.  Both charts run the current image."""
-    if not (previous := releases.previous_chart(TAP)):
-        return
-    NODE.add_volumes(1)
-    NODE.tag_image(releases.OLD_CHART_VERSION)
-    release = 'a-release-whose-name-has-over-40-characters'
-    run(f"""helm uninstall small
-        helm install {release} {previous} --set replicas=1,minReadySeconds=0,image.repository={node.REPOSITORY}""")
-    pod = release[:40] + '-0'
-    sql("PUT 'a' 'old'", pod)
-    upgrade = f'helm upgrade {release} contrib/helm/claviger --reuse-values --wait '
-    TAP.ok(SHELL.attempt(upgrade).returncode != 0, 'an upgrade from the previous chart does not rename a cluster')
-    log = run(f'kubectl logs -l app.kubernetes.io/instance={release},app.kubernetes.io/component=check')
-    run(upgrade + '--set %s,%s' % re.search(r'set (nameOverride=\S+) and (\S+)', log).groups())
-    TAP.equal(sql("SELECT value FROM keys WHERE key = 'a'", pod), 'old', 'with the values in the log, the upgrade keeps the data')
-
-
-def test_previous_state():
-    """The previous chart leaves this ConfigMap when it is uninstalled."""
-    run('kubectl create configmap gone-claviger-state --from-literal CLAVIGER_INITIAL_CLUSTER_STATE=existing')
-    TAP.ok(SHELL.attempt('helm install gone contrib/helm/claviger --set image.repository=' + node.REPOSITORY).returncode != 0 and
-           'kubectl delete configmap gone-claviger-state' in run('kubectl logs job/gone-claviger-install'),
-           "an installation does not wait for the cluster of the previous chart's state")
-
-
 def test_store():
     TAP.like(NODE.shell.attempt('etcdctl get --rev=2 a').stdout, 'compacted', 'kube-apiserver has compacted its store')
     TAP.like(NODE.shell.run('curl -s 127.0.0.1:2381/metrics'), '\nclaviger_permission_denied_total 0\n', 'and was refused nothing')
@@ -212,6 +185,6 @@ def test_store():
 
 for test in (test_install, test_wrong_setting, test_rolling_upgrade, test_logins, test_breaking_permissions, test_new_certificate,
              test_encryption, test_lost_volume, test_scaling, test_backup_and_restore, test_reinstall, test_failed_install,
-             test_previous_chart, test_previous_state, test_store, test_traffic_policy):
+             test_store, test_traffic_policy):
     test()
 TAP.done()

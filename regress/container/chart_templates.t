@@ -36,8 +36,6 @@ EXTRAS = {
     'extraVolumeMounts': [{'name': 'a', 'mountPath': '/a'}],
     'initContainers': [{'name': 'first', 'envFrom': [{'secretRef': {'name': 'extra'}}]}], 'sidecars': [{'name': 'beside'}]}
 
-# The state that the chart 1.1.0 writes.
-OLD_STATE = {'helm': {'CLAVIGER_INITIAL_CLUSTER_STATE': 'existing'}}
 # These functions replace programs, except for "exec".  The file state.WRITER contains the keys that one writer has in the state.
 STAND_INS = r'''
 curl() {
@@ -95,14 +93,12 @@ def wave(item):
 
 
 class Release:
-    """Runs the commands of the chart's pods in a directory.  `state` maps the writers of the state to their keys."""
+    """Runs the commands of the chart's pods in a directory."""
 
-    def __init__(self, state=None, is_installed=True):
-        self.shell, self.is_installed = document.Shell(), is_installed
+    def __init__(self):
+        self.shell = document.Shell()
         self.shell.run("""mkdir -p bin etc/claviger/{root,server,peer}; touch token namespace etc/claviger/{root,server,peer}/{ca,tls}.crt
             echo echo started >bin/claviger; echo echo restored >bin/clav_restore; chmod +x bin/*""")
-        for writer, keys in (state or {}).items():
-            self.write('state.' + writer, keys)
 
     def write(self, file, content):
         with open(self.shell.path(file), 'w') as out:
@@ -118,7 +114,7 @@ class Release:
         """The status and the output of the pod of the object whose name ends with this suffix, as one string."""
         item = next(item for item in self.items if item['kind'] in ('Job', 'StatefulSet') and name(item).endswith(suffix))
         container = item['spec']['template']['spec']['containers'][0]
-        maps = {'kv-claviger-config': {'claviger.conf': 'a'} if self.is_installed else {}, 'kv-claviger-state': {}}
+        maps = {'kv-claviger-config': {'claviger.conf': 'a'}, 'kv-claviger-state': {}}
         for path in glob.glob(self.shell.path('state.*')):
             maps['kv-claviger-state'] |= json.load(open(path))
         local = lambda text: re.sub('/var/run/secrets/kubernetes.io/serviceaccount|/tmp', '.', text.replace('$$', '$')).replace(
@@ -297,25 +293,14 @@ def test_restore():
     release.run('-permissions')
     TAP.like(release.apply(restore(5)).run('-restore-0'), '^1 set restore.revision above 5', 'a number confirms only one restore')
 
-    TAP.like(Release(OLD_STATE).apply(restore(7)).run('-check'), '^1 upgrade to this chart', 'the upgrade from the chart 1.1.0 cannot restore')
-    for what, state in ('the upgrade from the chart 1.1.0', OLD_STATE), ('the loss of the state', {}):
-        release = Release(state)
-        release.apply({'restore': {'revision': 7}}).run('-permissions')
-        TAP.like(release.apply(restore(7)).run('-check'), '^1 set restore.revision above 7', 'a reused number confirms nothing after ' + what)
-        TAP.equal(release.apply(restore(8)).run('-check'), '0 restored', 'a higher number confirms a restore after ' + what)
+    release = Release()
+    release.apply({'restore': {'revision': 7}}).run('-permissions')
+    TAP.like(release.apply(restore(7)).run('-check'), '^1 set restore.revision above 7', 'a reused number confirms nothing after the loss of the state')
+    TAP.equal(release.apply(restore(8)).run('-check'), '0 restored', 'a higher number confirms a restore after the loss of the state')
 
     pod = pods(render({'backup': BACKUP | {'downloadCommand': 'false "$1" | cat\ntrue'}} | RESTORE))['restore']['spec']
     command = [word.replace('$$', '$') for word in pod['initContainers'][0]['command']]
     TAP.equal(subprocess.run(command + ['a', 'b']).returncode, 1, 'a download fails if any part of its command fails')
-
-
-def test_old_state():
-    TAP.like(Release(OLD_STATE, is_installed=False).apply({}).run('-install'), '^1 .*kubectl delete configmap kv-claviger-state',
-             'an installation rejects the state that the chart 1.1.0 has left')
-    TAP.equal([Release(OLD_STATE).apply({}).run(job) for job in ('-install', '-check')], ['0 '] * 2, 'an upgrade accepts that state')
-    for values in {'nameOverride': 'alias'}, {'nameOverride': 'alias', 'fullnameOverride': 'kv-claviger'}:
-        TAP.like(Release(OLD_STATE).apply(values).run('-check'), '^1 .*set nameOverride=claviger and fullnameOverride=kv-claviger\n',
-                 'a cluster of the chart 1.1.0 cannot be upgraded with %s' % values)
 
 
 def test_previous_chart():
@@ -334,6 +319,6 @@ def test_previous_chart():
         TAP.equal(text(SHELL.path('reused'), values), text(CHART, values), f"the previous chart's defaults give the same objects for {what}")
 
 
-for test in test_only_values, test_argo_cd, test_names, test_platform, test_network, test_maps, test_restore, test_old_state, test_previous_chart:
+for test in test_only_values, test_argo_cd, test_names, test_platform, test_network, test_maps, test_restore, test_previous_chart:
     test()
 TAP.done()

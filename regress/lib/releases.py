@@ -14,14 +14,14 @@ import faults
 
 OLD, NEWEST = 8, 9
 ARGS = ['--heartbeat-interval=50', '--election-timeout=500']
-# the last chart with other names and another state
-OLD_CHART_VERSION, OLD_CHART_COMMIT = '1.1.0', '45a3770255571ff0e1e404060a70070955c8446d'
+# release 2.0.0
+PREVIOUS_COMMIT = 'b8801ebefdebd1ba99d4bf6978e032e51e591800'
 
 
 def previous_chart(tap):
-    """The directory of that Helm chart, from the history.  Skips a check and returns None if there is no history."""
+    """The directory of the previous release's Helm chart, from the history.  Skips a check and returns None if there is no history."""
     top = tempfile.mkdtemp(prefix='chart-', dir=claviger._tmp)
-    done = subprocess.run('git -C %s archive %s contrib/helm | tar -x' % (claviger.TOP, OLD_CHART_COMMIT), shell=True, cwd=top)
+    done = subprocess.run('git -C %s archive %s contrib/helm | tar -x' % (claviger.TOP, PREVIOUS_COMMIT), shell=True, cwd=top)
     return top + '/contrib/helm/claviger' if tap.requires(done.returncode == 0, 'this tree has no history') else None
 
 

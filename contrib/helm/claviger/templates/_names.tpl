@@ -19,11 +19,6 @@ An alias is appended even if the name of the release contains it, because that m
 {{- .Values.fullnameOverride | default $name }}
 {{- end }}
 
-{{/* What claviger.name was in the chart 1.1.0. */}}
-{{- define "claviger.oldName" -}}
-{{ contains "claviger" .Release.Name | ternary .Release.Name (print .Release.Name "-claviger") | trunc 40 | trimSuffix "-" }}
-{{- end }}
-
 {{/* The host name of the service for clients. */}}
 {{- define "claviger.service" -}}
 {{ include "claviger.name" . }}.{{ .Release.Namespace }}.svc

@@ -41,15 +41,8 @@ spec:
 {{- /* The environment of files/check-release. */}}
 {{- define "claviger.releaseEnv" }}
 {{- $name := include "claviger.name" . }}
-{{- $old := include "claviger.oldName" . }}
 {{- include "claviger.scriptEnv" . }}
 - {name: INSTALLED_CONFIG, valueFrom: {configMapKeyRef: {name: {{ $name }}-config, key: claviger.conf, optional: true}}}
-{{- /* A cluster of the chart 1.1.0 must keep its name and its labels.  Another fullnameOverride asks for another cluster. */}}
-{{- if eq $name $old | ternary (ne (include "claviger.chartName" .) "claviger") (empty .Values.fullnameOverride) }}
-- {name: OLD_NAME, value: {{ quote $old }}}
-- {{ include "claviger.stateVariable" (list $old "OLD_CLUSTER_STATE" "CLAVIGER_INITIAL_CLUSTER_STATE") }}
-- {{ include "claviger.stateVariable" (list $old "OLD_RESTORE_EXPIRED" "restore-expired") }}
-{{- end }}
 {{- end }}
 
 {{- define "claviger.checkJob" }}
