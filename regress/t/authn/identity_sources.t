@@ -189,6 +189,14 @@ def test_withdrawal():
     for more in '', '\nhost all all token':
         configure(rule + more, 'a /^(.*)$ a:\\1\na group:ops +r')
         TAP.equal(read(token), INVALID, 'a change of its own map invalidates that token' + (more and ', even above a token rule'))
+    # both rules are one source, which has the identity of the first
+    rules = 'host all 192.0.2.0/24 {0}\nhost %s all {0}\nhost all all token'.format(service('a', 'passwords'))
+    configure(rules % 'all,+clav_snapshot')
+    tokens = [login('ann', secret('a', 'ann', groups)) for groups in (['r'], ['r', 'clav_snapshot'])]
+    before = list(map(read, tokens))
+    configure(rules % 'all')
+    TAP.equal([before, list(map(read, tokens))], [[None, None], [None, INVALID]],
+              'a token is invalid once no rule of its source names its predefined role')
     configure('host all all %s map=a' % service('a', 'both'), 'a boss app\na /^(.*)$ \\1')
     for role in 'root', 'clav_snapshot':
         clients = [claviger.Client(SERVER, token=login(name, secret('a', user, None))) for user in ('app', 'boss') for name in ('token', user)]
