@@ -306,7 +306,7 @@ def test_restore():
 def test_previous_chart():
     if not (previous := releases.previous_chart(TAP)):
         return
-    for release in 'kv', 'claviger', 'my-claviger-1', 'x' * 31:
+    for release in 'kv', 'claviger', 'my-claviger-1', 'x' * 31, 'x' * 53:
         old, new = render({}, release, previous), render({'commonLabels': {'a': 'b'}, 'commonAnnotations': {'a': 'b'}}, release)
         fixed = lambda items: [(name(item), [item['spec'][key] for key in ('selector', 'serviceName', 'podManagementPolicy', 'volumeClaimTemplates')])
                                for item in items if item['kind'] == 'StatefulSet']
@@ -315,7 +315,7 @@ def test_previous_chart():
     SHELL.run(f'cp -r {CHART} reused; cp {previous}/values.yaml reused')
     text = lambda chart, values: re.sub(r'checksum/values\W+\w+', '', helm(values, chart=chart).stdout)
     for what, values in ('a running cluster', {}), ('a restore', RESTORE):
-        values = values | {'backup': {'existingClaim': 'snapshots'}}
+        values = values | {'backup': {'existingClaim': 'snapshots'}, 'serviceAccountLogin': {'enabled': True}}
         TAP.equal(text(SHELL.path('reused'), values), text(CHART, values), f"the previous chart's defaults give the same objects for {what}")
 
 
