@@ -11,9 +11,10 @@ from claviger import metric, wait_until     # sides has put lib/ on the path
 PATIENCE = 30
 Event = P['mvccpb'].Event
 PERMISSION = 'rpc error: code = PermissionDenied desc = etcdserver: permission denied'
+INVALID_TOKEN = 'rpc error: code = Unauthenticated desc = etcdserver: invalid auth token'
 EMPTY_RANGE = 'mvcc: watcher range is empty'
 WITHDRAWN = ('UNAVAILABLE', 'claviger: the token is no longer valid, log in again')
-REVOKED = (PERMISSION, 'rpc error: code = Unauthenticated desc = etcdserver: invalid auth token',
+REVOKED = (PERMISSION, INVALID_TOKEN,
            'rpc error: code = InvalidArgument desc = etcdserver: user name is empty',
            'rpc error: code = InvalidArgument desc = etcdserver: revision of auth store is old')
 
@@ -171,6 +172,9 @@ class Run:
             own = [r for r in streams[1].snapshot()[0] if r.created][before[1]]
             if own.canceled and not created.canceled and self.is_from_key(step, streams[1], own):
                 self.reason = self.known['watch-from-key']
+                self.reason.seen += 1
+            if not self.auth and created.cancel_reason == INVALID_TOKEN and not own.canceled:
+                self.reason = self.known['token-auth-off']
                 self.reason.seen += 1
             if 0 < step.message.create_request.start_revision < self.compacted and not created.canceled:
                 # that it ends is told in its own time, which a cancel must not overtake
