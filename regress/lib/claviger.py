@@ -777,8 +777,9 @@ class Tap:
     def like(self, text, pattern, name):
         """If text is a function, waits for a match: a server may log an event after the client has seen it."""
         if callable(text):
-            wait_until(lambda: re.search(pattern, text()), step=0.05)
-            text = text()
+            # the state that matched may be over before a further call
+            match = wait_until(lambda: re.search(pattern, text()), step=0.05)
+            text = match.string if match else text()
         return self.ok(re.search(pattern, text), name, 'got:  %s\nwant: %s' % (text, pattern))
 
     def unlike(self, text, pattern, name):
