@@ -180,7 +180,9 @@ def by_address():
               'with authentication off, clients that read are exempt from the per-address limit')
     balanced = [HttpConn(server, 11).get() for _ in range(4)]
     anonymous = [HttpConn(server, 12).get() for _ in range(3)]
-    TAP.equal(readable(anonymous), [0], 'an address at its limit evicts its own oldest unauthenticated client')
+    # the server has room, so the third is served while the evicted backend is still exiting
+    TAP.equal(wait_until(lambda: readable(anonymous)), [0],
+              'an address at its limit evicts its own oldest unauthenticated client')
     TAP.equal(readable(known + balanced), [],
               'the per-address limit spares clients that have read a key, and load balancers')
     silent = [HttpConn(server, 2) for _ in range(300)]
