@@ -469,11 +469,14 @@ any_share_host(void)
 	return false;
 }
 
+/* Only the first call has an effect; change-ca opens the cluster twice. */
 static void
 find_directory(const CtlOptions *options)
 {
 	struct stat st;
 
+	if (cluster.mcx != NULL)
+		return;
 	umask(077);
 	cluster.dir = ctl_absolute_path(options->config_dir);
 	must(stat(cluster.dir, &st) == 0, "find", options->config_dir);
