@@ -71,7 +71,7 @@ certid_read_serial(Bytes text, Buf *serial)
 		(void) skip_word(&text, "serial number:");
 	/* "openssl x509 -text" prints a small number as "4096 (0x1000)" */
 	if (text.len > 0 && text.data[text.len - 1] == ')' &&
-		(open = memchr(text.data, '(', text.len)) != NULL)
+		(open = bytes_find(text, '(')) != NULL)
 	{
 		decimal = bytes_make(text.data, (size_t) (open - text.data));
 		text = bytes_make(open + 1, text.len - decimal.len - 2);
@@ -239,7 +239,7 @@ static bool
 has_whole_bytes(Bytes text)
 {
 	Assert(text.len > 0);
-	if (memchr(text.data, ':', text.len) == NULL)
+	if (bytes_find(text, ':') == NULL)
 		return true;
 	for (size_t i = 0; i < text.len; i++)
 	{

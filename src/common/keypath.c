@@ -91,9 +91,7 @@ keypath_common_directory(Bytes a, Bytes b)
 static Separator
 separator_of(Bytes path)
 {
-	return path.len > 0 && memchr(path.data, '/', path.len) != NULL ?
-			   is_slash :
-			   is_punctuation;
+	return bytes_find(path, '/') != NULL ? is_slash : is_punctuation;
 }
 
 static bool

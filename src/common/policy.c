@@ -204,7 +204,7 @@ policy_add_sources(Buf *sources, Bytes module, Bytes policy, Bytes rules)
 	while (rules.len > 0 && sources->len < POLICY_MAX_NAMES_BYTES &&
 		   policy_next(&items, &item))
 	{
-		const uint8_t *end = memchr(rules.data, '\n', rules.len);
+		const uint8_t *end = bytes_find(rules, '\n');
 		Bytes rule;
 
 		if (end == NULL)

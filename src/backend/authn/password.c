@@ -230,8 +230,7 @@ static bool
 fits_bcrypt(Bytes password)
 {
 	return password.len <= BCRYPT_MAX_PASSWORD_BYTES &&
-		   (password.len == 0 ||
-			memchr(password.data, 0, password.len) == NULL);
+		   bytes_find(password, 0) == NULL;
 }
 
 /* Is this a well-formed bcrypt hash whose cost is within the limits? */
@@ -497,8 +496,7 @@ static bool
 take_base64(Bytes *rest, size_t min_bytes, size_t max_bytes, uint8_t *out,
 			size_t *out_len)
 {
-	const uint8_t *end =
-		rest->len == 0 ? NULL : memchr(rest->data, '$', rest->len);
+	const uint8_t *end = bytes_find(*rest, '$');
 	size_t n = end == NULL ? rest->len : (size_t) (end - rest->data);
 
 	if (!base64_decode(BASE64_PLAIN, bytes_make(rest->data, n), out, max_bytes,

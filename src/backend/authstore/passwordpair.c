@@ -17,8 +17,7 @@ PasswordPair
 passwordpair_split(Bytes text)
 {
 	PasswordPair pair = {.current = text};
-	const uint8_t *line =
-		text.len == 0 ? NULL : memchr(text.data, '\n', text.len);
+	const uint8_t *line = bytes_find(text, '\n');
 	const uint8_t *end;
 
 	if (line == NULL)

@@ -213,7 +213,7 @@ check_new_password(Planner *p)
 				"Omit PASSWORD for a user who logs in only with a certificate or through a module.");
 		return false;
 	}
-	if (memchr(s->password.data, '\0', s->password.len) != NULL)
+	if (bytes_find(s->password, '\0') != NULL)
 		return console_fail(p->error, "22023",
 							"a password cannot contain a zero byte");
 	return true;

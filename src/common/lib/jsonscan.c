@@ -84,8 +84,7 @@ take_member(Cursor *cur, int depth, JsonMember *member)
 	if (!take_string(cur))
 		return false;
 	member->name = bytes_make(begin + 1, (size_t) (cur->pos - begin) - 2);
-	if (memchr(member->name.data, '\\', member->name.len) != NULL ||
-		!take_punctuation(cur, ':'))
+	if (bytes_find(member->name, '\\') != NULL || !take_punctuation(cur, ':'))
 		return false;
 	skip_spaces(cur);
 	begin = cur->pos;

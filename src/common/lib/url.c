@@ -76,7 +76,7 @@ url_parse_address(Bytes text, Url *url)
 		return parse_ipv6_address(bytes_make(text.data + 1, len - 1), url);
 	if (!split(bytes_make(text.data, len), ":", &url->host, &port))
 		return URL_NO_PORT;
-	if (memchr(port.data, ':', port.len) != NULL)
+	if (bytes_find(port, ':') != NULL)
 		return URL_BAD_BRACKETS;
 	return url->host.len == 0 ? URL_NO_HOST : parse_port(port, url);
 }

@@ -169,7 +169,7 @@ put_value_lines(Buf *out, Bytes text, size_t indent)
 {
 	while (text.len > 0)
 	{
-		const uint8_t *end = memchr(text.data, '\n', text.len);
+		const uint8_t *end = bytes_find(text, '\n');
 		size_t n = end == NULL ? text.len : (size_t) (end - text.data);
 
 		(void) safetext_put(out, bytes_make(text.data, n), SAFE_ONE_LINE);

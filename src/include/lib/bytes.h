@@ -88,6 +88,13 @@ bytes_end_with(Bytes text, Bytes suffix)
 											 suffix.data, suffix.len) == 0);
 }
 
+/* The first occurrence of c, or NULL.  Unlike memchr(), accepts NULL data. */
+static inline const uint8_t *
+bytes_find(Bytes text, char c)
+{
+	return text.len == 0 ? NULL : memchr(text.data, c, text.len);
+}
+
 /* How many bytes from the start are the same in both? */
 static inline size_t
 bytes_common_length(Bytes a, Bytes b)
@@ -149,8 +156,7 @@ bytes_hash(Bytes b)
 static inline Bytes
 bytes_take_line(Bytes *text)
 {
-	const uint8_t *end =
-		text->len > 0 ? memchr(text->data, '\n', text->len) : NULL;
+	const uint8_t *end = bytes_find(*text, '\n');
 	const Bytes line = end != NULL ?
 						   bytes_make(text->data, (size_t) (end - text->data)) :
 						   *text;

@@ -64,8 +64,7 @@ utf8_is_valid(Bytes text)
 static inline bool
 utf8_is_text(Bytes text)
 {
-	return text.len == 0 ||
-		   (memchr(text.data, 0, text.len) == NULL && utf8_is_valid(text));
+	return bytes_find(text, 0) == NULL && utf8_is_valid(text);
 }
 
 /* The code point at p.  n is the result of utf8_sequence() for p, and not 0. */

@@ -885,7 +885,7 @@ static bool
 read_option(HbaReader *reader, const HbaLine *line, const HbaWord *word,
 			const IdentMap *maps, Rule *rule, Buf *settings)
 {
-	const uint8_t *equals = memchr(word->text.data, '=', word->text.len);
+	const uint8_t *equals = bytes_find(word->text, '=');
 	Bytes name;
 	Bytes value;
 

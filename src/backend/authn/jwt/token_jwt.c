@@ -146,7 +146,7 @@ token_jwt_sign(const JwtProvider *provider, Bytes user, const JwtLogin *login,
 		return false;
 	*why = "the user name is empty, is too long, or contains a zero byte";
 	if (user.len == 0 || user.len > AUTH_MAX_NAME_BYTES ||
-		memchr(user.data, '\0', user.len) != NULL)
+		bytes_find(user, '\0') != NULL)
 		return false;
 	token_make_random(id, id_hash);
 	claims = json_pack("{s:I,s:s,s:I,s:s%}", "exp",

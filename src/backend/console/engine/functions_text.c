@@ -238,9 +238,7 @@ fn_quote_literal(sqlite3_context *context, int n, sqlite3_value **args)
 	if (fn_is_null(args[0]))
 		return;
 	buf_init(&out, NULL);
-	buf_printf(&out, text.len > 0 && memchr(text.data, '\\', text.len) != NULL ?
-						 "E'" :
-						 "'");
+	buf_printf(&out, bytes_find(text, '\\') != NULL ? "E'" : "'");
 	for (size_t i = 0; i < text.len; i++)
 	{
 		if (text.data[i] == '\'' || text.data[i] == '\\')

@@ -611,8 +611,7 @@ is_number(Bytes string)
 		 i++)
 		ndigits += string.data[i] != '.';
 	return ndigits > 0 && i == string.len && string.len < 40 &&
-		   memchr(string.data, '.', string.len) ==
-			   memrchr(string.data, '.', string.len);
+		   bytes_find(string, '.') == memrchr(string.data, '.', string.len);
 }
 
 /* ---- casts ---- */

@@ -91,7 +91,7 @@ statement_size(Parser *p, uint32_t at, Bytes size)
 const char *
 statement_account(Parser *p, uint32_t at, Bytes string)
 {
-	if (string.len == 0 || memchr(string.data, 0, string.len) != NULL)
+	if (string.len == 0 || bytes_find(string, 0) != NULL)
 		parser_fail(p, at, "42602", "invalid name");
 	return text_join(p, text_bytes(p, string));
 }

@@ -288,7 +288,7 @@ static bool
 number_text(Bytes text, char *copy)
 {
 	if (text.len == 0 || text.len > NUMBER_MAX_CHARS ||
-		memchr(text.data, '\0', text.len) != NULL)
+		bytes_find(text, '\0') != NULL)
 		return false;
 	memcpy(copy, text.data, text.len);
 	copy[text.len] = '\0';

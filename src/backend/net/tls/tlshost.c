@@ -68,7 +68,7 @@ name_matches(Bytes name, Bytes host)
 	host.len -= host.data[host.len - 1] == '.';
 	if (!is_valid_host(host))
 		return false;
-	dot = memchr(host.data, '.', host.len);
+	dot = bytes_find(host, '.');
 	if (dot == NULL || !bytes_has_prefix(name, "*."))
 		return is_equal(name, host);
 	return is_equal(bytes_make(name.data + 1, name.len - 1),

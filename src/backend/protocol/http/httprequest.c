@@ -15,7 +15,7 @@ httprequest_create(HttpTransport *transport, const HttpHead *head)
 	MemContext *mcx = mcx_create(transport->mcx, "http exchange");
 	HttpExchange *x = mcx_alloc0(mcx, sizeof(*x));
 	const Bytes target = head->target;
-	const uint8_t *mark = memchr(target.data, '?', target.len);
+	const uint8_t *mark = bytes_find(target, '?');
 
 	x->mcx = mcx;
 	x->transport = transport;

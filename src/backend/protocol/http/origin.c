@@ -27,7 +27,7 @@ origin_host_name(Bytes host)
 
 	if (host.len > 0 && host.data[0] == '[')
 	{
-		end = memchr(host.data, ']', host.len);
+		end = bytes_find(host, ']');
 		return end == NULL ?
 				   host :
 				   bytes_make(host.data + 1, (size_t) (end - host.data) - 1);

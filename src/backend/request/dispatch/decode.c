@@ -239,7 +239,7 @@ scan_string(Scan *scan, Bytes text)
 {
 	if (!utf8_is_valid(text))
 		scan->why = "string field contains invalid UTF-8";
-	else if (text.len > 0 && memchr(text.data, 0, text.len) != NULL)
+	else if (bytes_find(text, 0) != NULL)
 		scan->why = "string field contains a zero byte";
 }
 

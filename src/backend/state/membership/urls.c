@@ -32,7 +32,7 @@ urls_next(Bytes *list, Bytes *item)
 {
 	while (list->len > 0)
 	{
-		const uint8_t *comma = memchr(list->data, ',', list->len);
+		const uint8_t *comma = bytes_find(*list, ',');
 		size_t n = comma ? (size_t) (comma - list->data) : list->len;
 
 		*item = trim(bytes_make(list->data, n));
@@ -136,8 +136,7 @@ is_peer_address(const Url *url)
 	if (!url->has_brackets)
 		return is_host_name(url->host);
 	return (url->zone.len == 0 || is_host_name(url->zone)) &&
-		   memchr(url->host.data, ':', url->host.len) != NULL &&
-		   parse_ip(url->host, &unused);
+		   bytes_find(url->host, ':') != NULL && parse_ip(url->host, &unused);
 }
 
 /* An IPv4 address is returned in its IPv6 form, ::ffff:10.0.0.1. */

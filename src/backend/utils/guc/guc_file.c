@@ -104,7 +104,7 @@ guc_read_text(GucDraft *draft, const char *path, bool may_miss, Buf *text)
 								  "; does the data directory belong to another "
 								  "user?" :
 								  "");
-	if (memchr(text->data, '\0', text->len) != NULL)
+	if (bytes_find(buf_bytes(text), '\0') != NULL)
 		return guc_draft_fail(
 			draft, "%s: the settings file contains a zero byte", path);
 	buf_put_u8(text, '\0');
