@@ -299,10 +299,10 @@ execute_prepare(ConsoleSession *session, Bytes text, const PgType *types,
 		prepared->types[i] = types[i];
 	prepared->columns = double_is(prepared, "count") ? double_count :
 						double_is(prepared, "echo")	 ? double_echo :
-						double_is(prepared, "show")	 ? double_show :
+						double_is(prepared, "show ") ? double_show :
 													   double_types;
 	prepared->ncolumns =
-		double_is(prepared, "count") || double_is(prepared, "show") ? 1 :
+		double_is(prepared, "count") || double_is(prepared, "show ") ? 1 :
 		double_is(prepared, "echo") ? prepared->nparameters :
 		double_is(prepared, "types") || double_is(prepared, "copy") ?
 									  lengthof(double_types) :
@@ -412,7 +412,7 @@ double_row(const Portal *portal, uint32_t i, ConsoleValue *values, char *text,
 		values[0] = (ConsoleValue) {.text = bytes_from_cstr(text)};
 		return i < size_min((size_t) atoi(prepared->text + 5), 100000);
 	}
-	if (double_is(prepared, "show"))
+	if (double_is(prepared, "show "))
 		values[0].text = bytes_from_cstr(
 			execute_setting(prepared->session, prepared->text + 5));
 	else if (double_is(prepared, "echo"))
