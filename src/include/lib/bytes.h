@@ -58,7 +58,6 @@ bytes_compare(Bytes a, Bytes b)
 	return a.len < b.len ? -1 : a.len > b.len;
 }
 
-/* If b is a literal, the compiler needs no call of memcmp(). */
 /* For qsort() and bsearch() over items that begin with a Bytes. */
 static inline int
 bytes_compare_pointed(const void *a, const void *b)
@@ -66,6 +65,7 @@ bytes_compare_pointed(const void *a, const void *b)
 	return bytes_compare(*(const Bytes *) a, *(const Bytes *) b);
 }
 
+/* If b is a literal, the compiler needs no call of memcmp(). */
 static inline bool
 bytes_equal(Bytes a, Bytes b)
 {
