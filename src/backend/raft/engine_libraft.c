@@ -117,13 +117,8 @@ engine_create(const EngineStart *start, uint64_t now_ms, EngineUpdate *update,
 static void
 set_up(RaftEngine *engine, const EngineStart *start)
 {
-	int rc;
+	int rc = raft_init(&engine->raft, NULL, NULL, start->id, start->address);
 
-	/* a shared libraft can be upgraded; see engine_internal.h */
-	if (raft_version_number() != RAFT_VERSION_NUMBER)
-		elog_fatal("libraft has version number %d, but this program needs %d",
-				   raft_version_number(), RAFT_VERSION_NUMBER);
-	rc = raft_init(&engine->raft, NULL, NULL, start->id, start->address);
 	if (rc != 0)
 		engine_panic("start", rc);
 	/* with a tracer the library formats a line for each event */
