@@ -15,6 +15,10 @@
 
 #include "../unit/unit_auth.h"
 
+/* Otherwise the inputs would be rejected early, and nothing would fail. */
+static_assert(sizeof(SessionAuth) == 80,
+			  "resize the record in the corpora of this header's targets");
+
 static const Identity client = {
 	.kind = IDENTITY_MODULE,
 	.user = B("eve"),
