@@ -15,9 +15,12 @@
 
 #include "../unit/unit_auth.h"
 
-/* Otherwise the inputs would be rejected early, and nothing would fail. */
+/*
+ * The corpora contain this record.  If its size changed, the targets would
+ * reject their inputs early, and CI would pass without testing much.
+ */
 static_assert(sizeof(SessionAuth) == 80,
-			  "resize the record in the corpora of this header's targets");
+			  "convert the corpora of keyissue, service and submission");
 
 static const Identity client = {
 	.kind = IDENTITY_MODULE,
