@@ -114,6 +114,7 @@ def hand_back(admin):
         echo 'for n in 1 2 3; do ssh kv$n ip address del 10.0.0.2$n/32 dev eth0; done' >>hand-back''')
     admin.check('a dry run says that a revoked certificate would be valid again', f'cd /deb; {VARIABLES}{TO}! {{ {REHEARSE_BACK} }} 2>&1',
                 'revoked certificates are valid again')
+    admin.check('the watch from before the switch is still running', 'cd /deb; ! grep canceled events')
     admin.check('the commands for the way back succeed without --accept', f'''cd /deb; {VARIABLES}{TO}{EXPORT_CRL}
         cp etcd/revoked.crl /etc/etcd; cp /etc/etcd/peer-ca.crt etcd
         printf '%s\\0' {LAST_FLAGS} >>etcd/config
@@ -133,7 +134,13 @@ def hand_back(admin):
     admin.check('no acknowledged write is lost on either way', AS_APP + '''
         etcdctl get --prefix /imported/n --keys-only --sort-by=MODIFY | grep . >stored
         ! grep -vxFf stored all-acknowledged''')
-    admin.soon('one watch has seen each write once', 'cd /deb; grep ^/imported/ events | diff - stored || { tail -n 5 events; false; }')
+    # as the manual says, etcd may have ended the watch because of its token
+    admin.must(AS_APP + '''
+        if grep 'canceled.*invalid auth token' events; then
+            last=$(etcdctl get "$(grep ^/imported/ events | tail -n 1)" -w fields | sed -n 's/^"ModRevision" : //p')
+            etcdctl watch --prefix /imported/n --rev $((last + 1)) >>events 2>&1 &
+        fi''')
+    admin.soon('the watch has seen each write once', 'cd /deb; grep ^/imported/ events | diff - stored || { tail -n 5 events; false; }')
     print('# %s acknowledged writes' % admin.must('wc -l </deb/all-acknowledged').strip())
     admin.check('Claviger is still fenced after a restart, until the alarm is cleared', f'''{VARIABLES}
         systemctl stop etcd1 etcd2 etcd3
