@@ -68,7 +68,7 @@ reportrows_line(MemContext *mcx, const char *statement, const char *comment)
 bool
 reportrows_can_quote(Bytes name)
 {
-	return name.len > 0 && utf8_is_valid(name) && bytes_find(name, 0) == NULL;
+	return name.len > 0 && utf8_is_text(name);
 }
 
 /*

@@ -175,8 +175,7 @@ read_permissions(Session *session, const char *path)
 		close(fd);
 	if (rc != 0)
 		problem = rc == EFBIG ? "it is larger than 1 MiB" : strerror(rc);
-	else if (bytes_find(buf_bytes(&text), '\0') != NULL ||
-			 !utf8_is_valid(buf_bytes(&text)))
+	else if (!utf8_is_text(buf_bytes(&text)))
 		problem = "it is not valid UTF-8 text";
 	buf_put_u8(&text, '\0');
 	if (problem == NULL)
