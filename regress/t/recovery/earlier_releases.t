@@ -120,6 +120,8 @@ def columns(member):
 
 
 def names(member):
+    # this metric appears only after the first check of the master key
+    claviger.wait_until(lambda: 'claviger_master_key_available' in urllib.request.urlopen(member.url + '/metrics').read().decode())
     with urllib.request.urlopen(member.url + '/metrics') as page:
         metrics = re.findall(r'(?m)^# TYPE (\S+ \S+)', page.read().decode())
     return (['metric ' + metric for metric in metrics] + ['column %s.%s %s' % tuple(row) for row in columns(member)] +
