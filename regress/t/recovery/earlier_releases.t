@@ -35,7 +35,6 @@ import subprocess
 import sys
 import tempfile
 import time
-import urllib.request
 
 sys.path[:0] = [os.path.join(os.path.dirname(os.path.abspath(__file__)), '..', '..', name) for name in ('lib', 'fault')]
 import archiving
@@ -120,11 +119,12 @@ def columns(member):
 
 
 def names(member):
-    # this metric appears only after the first check of the master key
-    claviger.wait_until(lambda: 'claviger_master_key_available' in urllib.request.urlopen(member.url + '/metrics').read().decode())
-    with urllib.request.urlopen(member.url + '/metrics') as page:
-        metrics = re.findall(r'(?m)^# TYPE (\S+ \S+)', page.read().decode())
-    return (['metric ' + metric for metric in metrics] + ['column %s.%s %s' % tuple(row) for row in columns(member)] +
+    """Of an encrypted member, whose metrics are complete after the first check of the master key."""
+    def metrics():
+        return re.findall(r'(?m)^# TYPE (\S+ \S+)', claviger.page(member, '/metrics')[1])
+
+    member.cluster.wait(lambda: 'claviger_master_key_available gauge' in metrics(), 'the check of the master key')
+    return (['metric ' + metric for metric in metrics()] + ['column %s.%s %s' % tuple(row) for row in columns(member)] +
             ['setting ' + name for name, in member.ask('SELECT name FROM settings')])
 
 
@@ -206,7 +206,8 @@ def record_server(place):
     shutil.copy(archiving.save(member), place.parent / 'snapshots' / (place.name + '.db'))
     queries = table_queries(member, TABLES)
     (place / 'rows.json').write_text(json.dumps({query: member.console().ask(query) for query in queries}, indent=1))
-    (place.parent / 'names.json').write_text(json.dumps(names(member), indent=1))
+    if place.name == 'encrypted':
+        (place.parent / 'names.json').write_text(json.dumps(names(member), indent=1))
     archiving.wait_archived(member)
     member.kill9()
     shutil.copytree(member.data, place / 'data', ignore=shutil.ignore_patterns('.s.PGSQL.*'))
