@@ -21,7 +21,7 @@
 #include "utils/elog.h"
 #include "utils/mmgr.h"
 
-/* with its header 1 kB: glibc has a fast cache for pieces up to that size */
+/* the smallest block takes 1 kB, including its header */
 #define BLOCK_MIN_BYTES (1024 - sizeof(Block))
 #define BLOCK_MAX_BYTES (256 * 1024)
 #define PIECE_ALIGN 16
