@@ -128,6 +128,8 @@ def test_passwords():
 
     site.run("cp etcd/config etcd/strict; sed -i 's/--cors=[^ ]*//' etcd/config")
     TAP.equal(site.opens(), ['cors is "*" instead of "none"'], "etcd's default for cors stops the way back")
+    site.run("sed 's|--listen-client-urls=|&http://10.0.0.1:2379,|' etcd/strict >etcd/config")
+    TAP.like('\n'.join(site.opens()), 'compact, .* without a login', 'so does a listener at which etcd requires no certificate')
     site.run('mv etcd/strict etcd/config')
 
     rules = site.run('cat /etc/claviger/claviger_hba.conf')

@@ -47,6 +47,7 @@ static void compare_protocols(const Member *before, const Member *after,
 							  MemContext *mcx);
 static const char *allowed_origins(const Member *member);
 static void compare_listeners(const Member *before, const Member *after);
+static bool has_only_mutual_tls(const Member *member);
 static bool serves_metrics_openly(const Member *member);
 static bool trusts_any_peer(const Member *member);
 static void list_extensions(const Member *member, bool is_after,
@@ -212,7 +213,7 @@ compare_protocols(const Member *before, const Member *after, MemContext *mcx)
 	{
 		compare_allowed("cors", allowed_origins(before), allowed_origins(after),
 						mcx);
-		/* with authentication, a web page would need a token */
+		/* with authentication, a web page would need a token for any key */
 		if (after->is_etcd)
 			report_add(
 				etcd->auth_enabled ? CHANGE_OTHER : CHANGE_OPENS,
@@ -261,12 +262,17 @@ compare_listeners(const Member *before, const Member *after)
 		 before->api.reaches[SCOPE_REMOTE][true]) &&
 		!before->is_guessed)
 		report_add(
-			after->policy.auth_enabled ||
-					(after->checks_certificates &&
-					 !listeners_have(&after->api, false)) ?
+			after->policy.auth_enabled || has_only_mutual_tls(after) ?
 				CHANGE_OTHER :
 				CHANGE_OPENS,
 			"the members listen on all their addresses, and no longer on chosen ones");
+}
+
+/* Does every listener of the API ask its clients for a certificate? */
+static bool
+has_only_mutual_tls(const Member *member)
+{
+	return member->checks_certificates && !listeners_have(&member->api, false);
 }
 
 static bool
@@ -381,9 +387,11 @@ compare_roles(const Member *before, const Member *after, MemContext *mcx)
 		return;
 	if (after->is_etcd)
 	{
+		report_add(CHANGE_OTHER, "etcd lets a watch outlive its permission");
+		/* only a required certificate keeps strangers from these calls */
 		report_add(
-			CHANGE_OTHER,
-			"etcd lets a watch outlive its permission, and depending on its release, lets clients without a user compact, list members and grant leases (see api.md)");
+			has_only_mutual_tls(after) ? CHANGE_OTHER : CHANGE_OPENS,
+			"depending on its release, etcd lets any client that can connect compact, list members, and use leases and alarms without a login (CVE-2026-33413)");
 		return;
 	}
 	report_add(
