@@ -86,6 +86,9 @@ def other_issuers():
     done = shell.attempt('clav_ctl change-ca -D d --peer reissue')
     TAP.ok('was issued by another CA' in done.stdout and shell.attempt('diff -r d kept').returncode == 0,
            'change-ca does not switch to the new key if it cannot renew', done.stdout)
+    shell.run('clav_ctl init -D e --cluster a=127.0.0.1:1:2,b=h.invalid; clav_ctl change-ca -D e --peer trust; cp new/x.crt e/a/tls/server.crt')
+    TAP.like(shell.attempt('clav_ctl change-ca -D e --peer reissue').stdout, '(?s)could not contact member b.*was issued by another CA',
+             'an unreachable member does not hide a certificate that --force would replace')
     done = shell.attempt('rm {d,kept}/admin/ca.key; clav_ctl change-ca -D d --peer --force reissue')
     TAP.ok('ca.key does not exist' in done.stdout and shell.attempt('diff -r d kept').returncode == 0,
            "nor does it if the other CA's key is missing", done.stdout)
@@ -112,6 +115,11 @@ def external_cas():
     TAP.equal([listed('clav_ctl init -C c --add d=j'), shell.run('ls c/d/tls').split()],
               [['d/tls/server', 'd/tls/backup', 'd/tls/peer'], ['ca.crt', 'peer-ca.crt']],
               'with two external CAs, init --add lists the certificates that it has left out')
+    shell.run('''clav_ctl init -C e --systemd --cluster a=h; cp e/a/tls/ca.crt .; clav_ctl change-ca -C e trust
+        cp ca.crt e/a/tls; cp ca.crt e/admin; touch e/admin/ca.external; cp -a e kept''')
+    done = shell.attempt('clav_ctl change-ca -C e trust')
+    TAP.ok('An external CA' in done.stdout and shell.attempt('diff -r e kept').returncode == 0,
+           'the CA of an abandoned change is not trusted again beside an external CA', done.stdout)
 
 
 def replaced_certificates():

@@ -104,6 +104,7 @@ ctl_change_ca(const CtlOptions *options)
 	change.dir = ctl_lock_ca_dir(options);
 	change.name = options->is_for_peers ? "peer-ca" : "ca";
 	change.stem = ctl_text("%s/%s", change.dir, change.name);
+	pem_refuse_external(change.stem);
 	if (!ctl_is_cluster(options))
 		change.members.n = 1;
 	else if (!ctl_members_read(&change.members,
@@ -150,11 +151,15 @@ trust(void)
 static void
 reissue(void)
 {
+	int nunready;
+
 	if (!read_change() || !trusts_new(file(".crt")))
 		ctl_fail("first run: %s", command("trust"));
-	refuse_if_any(count_unready_members(NEEDS_TRUST));
+	/* --force overrides both checks, so print all that it would override */
+	nunready = count_unready_members(NEEDS_TRUST);
 	if (ctl_is_cluster(change.options))
 		ctl_cluster_check_renewal(change.options);
+	refuse_if_any(nunready);
 	if (ctl_exists(file("-new.key")))
 	{
 		/* the old key can still sign a revocation list */

@@ -177,10 +177,7 @@ pem_read_pair(const char *stem)
 	Pair pair = {.trusted = pem_read_certificates(ctl_text("%s.crt", stem))};
 	FILE *file;
 
-	if (is_external(stem))
-		ctl_fail(
-			"%s.crt is an external CA, so only its owner can issue certificates or replace it; " PEM_EXTERNAL_HINT,
-			stem);
+	pem_refuse_external(stem);
 	file = fopen(path, "re");
 	if (file == NULL && errno == ENOENT)
 		ctl_fail(
@@ -213,6 +210,16 @@ pem_read_ca(const char *stem)
 	if (!is_external(stem))
 		return pem_read_pair(stem);
 	return (Pair) {.trusted = pem_read_certificates(ctl_text("%s.crt", stem))};
+}
+
+/* End the program if STEM.external marks the CA as external. */
+void
+pem_refuse_external(const char *stem)
+{
+	if (is_external(stem))
+		ctl_fail(
+			"%s.crt is an external CA, so only its owner can issue certificates or replace it; " PEM_EXTERNAL_HINT,
+			stem);
 }
 
 void

@@ -81,6 +81,7 @@ extern MemContext *ctl_context(void);
 extern Pair pem_read_pair(const char *stem);
 /* The same, but if STEM.external exists, the result is a CA without a key. */
 extern Pair pem_read_ca(const char *stem);
+extern void pem_refuse_external(const char *stem);
 extern void pem_free_pair(Pair *pair);
 
 /* ctl_importca.c: read an existing CA, and then store it under a stem. */
