@@ -135,6 +135,7 @@ def hand_back(admin):
         etcdctl get --prefix /imported/n --keys-only --sort-by=MODIFY | grep . >stored
         ! grep -vxFf stored all-acknowledged''')
     # as the manual says, etcd may have ended the watch because of its token
+    admin.soon('the watch has caught up or ended', 'cd /deb; grep -e canceled -e "^$(tail -n 1 stored)$" events')
     admin.must(AS_APP + '''
         if grep 'canceled.*invalid auth token' events; then
             last=$(etcdctl get "$(grep ^/imported/ events | tail -n 1)" -w fields | sed -n 's/^"ModRevision" : //p')
