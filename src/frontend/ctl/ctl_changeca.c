@@ -155,7 +155,7 @@ reissue(void)
 
 	if (!read_change() || !trusts_new(file(".crt")))
 		ctl_fail("first run: %s", command("trust"));
-	/* --force overrides both checks, so print all that it would override */
+	/* --force overrides both checks, so run both before advising it */
 	nunready = count_unready_members(NEEDS_TRUST);
 	if (ctl_is_cluster(change.options))
 		ctl_cluster_check_renewal(change.options);
