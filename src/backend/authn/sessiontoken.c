@@ -244,7 +244,10 @@ sessiontoken_retain(SessionToken *token)
 	return token;
 }
 
-/* Only accepted credentials are cached, so strangers cannot fill the cache. */
+/*
+ * Only accepted credentials are cached, so unauthenticated clients cannot fill
+ * the cache.
+ */
 void
 sessiontoken_release(SessionToken *token)
 {

@@ -388,7 +388,7 @@ compare_roles(const Member *before, const Member *after, MemContext *mcx)
 	if (after->is_etcd)
 	{
 		report_add(CHANGE_OTHER, "etcd lets a watch outlive its permission");
-		/* only a required certificate keeps strangers from these calls */
+		/* only mutual TLS keeps unauthenticated clients from these calls */
 		report_add(
 			has_only_mutual_tls(after) ? CHANGE_OTHER : CHANGE_OPENS,
 			"depending on its release, etcd lets any client that can connect compact, list members, and use leases and alarms without a login (CVE-2026-33413)");
