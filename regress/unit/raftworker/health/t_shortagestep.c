@@ -633,6 +633,56 @@ test_hanging_defragmentation(void **state)
 	}
 }
 
+/* Create a single server that leads and has caught up, and return it. */
+static Node *
+create_single_server(void)
+{
+	do
+		create_cluster();
+	while (sim.nnodes > 1);
+	run(CALM_TICKS);
+	CHECK(sim.leader == sim.nodes && sim.leader->p.in.is_ready);
+	return sim.leader;
+}
+
+/* A shortage lasts for two seconds, even if the room is back at once. */
+static void
+test_brief_shortage(void **state)
+{
+	Node *n = create_single_server();
+
+	n->available_bytes = RECOVERY_BYTES;
+	step(n);
+	CHECK(n->p.out.shortage.lacks_disk);
+	n->available_bytes = 500 * MIB;
+	sim.now_ms += 1999;
+	step(n);
+	CHECK(n->p.out.shortage.lacks_disk);
+	sim.now_ms++;
+	step(n);
+	CHECK(!n->p.out.shortage.lacks_disk);
+}
+
+/* A leader that is replaying its log sees old alarms, so it changes none. */
+static void
+test_replaying_leader(void **state)
+{
+	for (int is_short = 0; is_short <= 1; is_short++)
+	{
+		Node *n = create_single_server();
+
+		n->available_bytes = is_short ? RECOVERY_BYTES : 500 * MIB;
+		n->applied[n->id] = is_short ? OFF : AUTOMATIC;
+		n->p.in.is_ready = false;
+		shortagestep_run(&n->p.state, gather(n, 0), &n->p.out);
+		CHECK(n->p.out.alarm.member_id == 0);
+		n->p.in.is_ready = true;
+		shortagestep_run(&n->p.state, gather(n, 0), &n->p.out);
+		CHECK(n->p.out.alarm.member_id == n->id &&
+			  n->p.out.alarm.is_on == is_short);
+	}
+}
+
 int
 main(void)
 {
@@ -640,6 +690,8 @@ main(void)
 		cmocka_unit_test(test_generated),
 		cmocka_unit_test(test_restart_keeps_alarm),
 		cmocka_unit_test(test_hanging_defragmentation),
+		cmocka_unit_test(test_brief_shortage),
+		cmocka_unit_test(test_replaying_leader),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);
