@@ -118,6 +118,8 @@ def test_scaling():
     pods = {get('pod/' + pod)['metadata']['uid'] for pod in PODS}
     NODE.add_volumes(1)
     grow, shrink = blocks('More or fewer members')
+    # the first member may still be dialling the former address of a pod that has just restarted
+    assert claviger.wait_until(lambda: sql("SELECT count(*) FROM members WHERE state = 'ready'") == '3', 240, step=1)
     run(grow)
     TAP.equal(sql("SELECT value FROM keys WHERE key = '/shop/a'", 'claviger-3'), '1', 'a fourth member joins')
     SHELL.attempt(UPGRADE + '--set replicas=3')

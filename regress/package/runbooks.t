@@ -147,7 +147,8 @@ def test_disk():
     check('the other members accept writes', 'etcdctl put /other x', 'OK')
     kv3.run('cat /dev/zero >/var/lib/claviger/foreign')
     soon('a second full volume stops writes', f'etcdctl put /other x 2>&1 | grep "{NO_SPACE}"')
-    check('the volume and the file are found', investigate, 'NOSPACE.*100%.*/foreign')
+    # a member that is short of space may have deleted a segment of its log, which is 3 % of the volume
+    check('the volume and the file are found', investigate, 'NOSPACE.*(97|100)%.*/foreign')
     for system in kv2, kv3:
         system.must('rm /var/lib/claviger/foreign')
     soon('all members are healthy again', 'etcdctl endpoint health')

@@ -22,10 +22,11 @@ SELECT name FROM roles;
 SELECT * FROM memberships;
 SELECT role, access, keys FROM permissions;
 SELECT username, keys FROM effective_permissions;
--- Rows of each table.  A new one has to be thought about.  Usage and traffic grow meanwhile.
-SELECT count(*) FROM (SELECT username FROM usage UNION SELECT name FROM traffic) t WHERE username IS DISTINCT FROM 'alice';
+-- Rows of each table.  A new one has to be thought about.  Accounts, usage and traffic grow meanwhile.
+SELECT count(*) FROM (SELECT username FROM usage UNION SELECT name FROM traffic UNION SELECT name FROM accounts) t
+	WHERE username IS DISTINCT FROM 'alice';
 SELECT 'SELECT ' || quote_literal(relname) || ' AS "table", count(*) FROM ' || relname FROM pg_class
-	WHERE relkind = 'v' AND relnamespace = 'public'::regnamespace AND relname NOT IN ('usage', 'traffic') ORDER BY relname
+	WHERE relkind = 'v' AND relnamespace = 'public'::regnamespace AND relname NOT IN ('accounts', 'usage', 'traffic') ORDER BY relname
 \set ECHO none
 \t on
 \pset format unaligned

@@ -61,6 +61,10 @@ def test_streams():
     backends = claviger.backends(server)
     watch = client.channel.unary_stream('/etcdserverpb.Watch/Watch')
     streams = [watch(WATCH, 300) for _ in range(5500)]
+    # gRPC 1.51 overlooks a raised limit on streams until it begins another call
+    read, reads = client.channel.unary_unary('/etcdserverpb.KV/Range'), []
+    assert wait_until(lambda: claviger.metric(server, 'etcd_debugging_mvcc_watch_stream_total') == len(streams)
+                      or reads.append(read.future(E.RangeRequest(key=b'a').SerializeToString())))
     next(streams[-1])
     put()
     TAP.ok(E.WatchResponse.FromString(next(streams[-1])).events, 'the last of 5500 watch streams sees a put of its connection')
