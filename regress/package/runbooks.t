@@ -156,6 +156,14 @@ def test_disk():
     soon('writes resume', f'{AS_BILLING} put /billing/large y')
 
 
+def test_damaged_file():
+    save, = blocks('A damaged file')
+    kv3.must('cd /var/lib/claviger; mkdir moved; mv tables/key.*.run moved')
+    check('a member without its runs gives a snapshot', save + 'test -s saved.db')
+    kv3.must('cd /var/lib/claviger; mv moved/* tables; rmdir moved; systemctl restart claviger')
+    check_cluster('it restarts when the runs are back')
+
+
 def test_member_and_quorum():
     investigate, rejoin, health = blocks('A lost member')
     kv3.must('systemctl stop claviger; rm -r /var/lib/claviger/tables')
@@ -215,6 +223,7 @@ with hosts() as (admin, kv1, kv2, kv3, _):
     test_compromised_ca()
     test_deleted_prefix()
     test_disagreement()
+    test_damaged_file()
     test_quota()
     test_disk()
     test_member_and_quorum()

@@ -559,6 +559,10 @@ NEVER_CALLED(const char *tables_error(const Tables *tables))
 NEVER_CALLED(const char *tables_hint(const Tables *tables))
 NEVER_CALLED(int tables_begin_writing(Tables *tables, const TableHooks *hooks))
 NEVER_CALLED(bool tables_need_checkpoint(const Tables *tables))
+NEVER_CALLED(int tables_prepare_checkpoint(Tables *tables))
+NEVER_CALLED(void tables_verify(Tables *tables))
+NEVER_CALLED(uint32_t tables_verify_run(Tables *tables, uint32_t position))
+NEVER_CALLED(bool tables_are_damaged(const Tables *tables))
 NEVER_CALLED(TableSizes tables_measure(const Tables *tables))
 
 /* where the row is, or where it belongs */

@@ -64,6 +64,21 @@ member_condition(ConditionSet conditions)
 }
 
 /*
+ * What to do before a stop, for a single condition: a constant hint in full
+ * sentences.  NULL unless the condition has EFFECT_MAY_NOT_RESTART.
+ */
+const char *
+condition_advice(ConditionSet condition)
+{
+	if (condition == CONDITION_TABLES_DAMAGED)
+		return "The server log names the damaged or missing file.  Before you stop the member, stop its clients and run \"etcdctl snapshot save FILE\", as root if authentication is enabled.  After the stop, restore a single server with \"clav_restore FILE --replace\" and its -D or -C option, or let a member of a cluster rejoin with an empty data directory.";
+	if (condition == CONDITION_MASTER_KEY_MISSING)
+		return "Before you stop the member, put the key back and run \"clav_ctl reload\".  If no copy is left, install a new key, run \"clav_ctl rotate-key\", and take a new snapshot.";
+	Assert((condition & conditions_with(EFFECT_MAY_NOT_RESTART)) == 0);
+	return NULL;
+}
+
+/*
  * The state of a cluster, given the conditions of each of its n voters.
  *
  * A member that is not well may still vote, but the tolerance does not count on

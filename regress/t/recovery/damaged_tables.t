@@ -2,7 +2,8 @@
 """Each kind of file in tables/ meets each kind of accident, with and without encryption.
 
 The start fails with the file's name and the cure, clav_check says the same, and no file of the tables changes.
-Damage that appears later is never copied into a valid file.  forged_tables.t has deliberate changes.
+Damage that appears later is never copied into a valid file.  forged_tables.t has deliberate changes, and
+table_repair.t the repairs.
 """
 import os
 import re
@@ -124,13 +125,12 @@ def test_vacuum(member, mode):
 def test_removal(member, mode):
     tables = tablefiles.checkpoint(member)
     TAP.unlike(member.log_text(), 'is missing', mode + ': a checkpoint of complete tables reports no missing file')
-    for kind in 'key', 'alarm':
-        path = '%s/tables/%s' % (member.data, names_of(tables, kind)[0])
-        os.rename(path, member.dir + '/removed')
-        tablefiles.checkpoint(member)
-        TAP.like(member.log_text, 'ERROR: file "%s" is missing.*HINT: .*snapshot' % re.escape(path),
-                 '%s: a checkpoint reports a removed file of the table "%s" while the data can still be saved' % (mode, kind))
-        os.rename(member.dir + '/removed', path)
+    path = '%s/tables/%s' % (member.data, names_of(tables, 'key')[0])
+    os.rename(path, member.dir + '/removed')
+    tablefiles.checkpoint(member)
+    TAP.like(member.log_text, 'ERROR: file "%s" is missing.*HINT: .*snapshot' % re.escape(path),
+             mode + ': a checkpoint reports a removed run while the data can still be saved')
+    os.rename(member.dir + '/removed', path)
 
 
 def test_checkpoint(member, mode):
@@ -139,13 +139,12 @@ def test_checkpoint(member, mode):
     name = name_of(tables, 'authRoles')
     fill(member, 'frank', n=1)
     damage(member, name, tables[name])
-    TAP.ok(all(claviger.error_of(lambda: member.call('Maintenance/Defragment')) for _ in range(2)),
-           mode + ': Defragment fails if a changed table is damaged')
-    TAP.like(member.log_text, 'ERROR: .*%s" is damaged.*HINT: .*snapshot' % name, mode + ': a checkpoint does not merge a damaged table')
+    TAP.ok(name not in tablefiles.checkpoint(member), mode + ': a checkpoint replaces a changed table that is damaged')
+    TAP.like(member.log_text, 'WARNING: .*%s" is damaged' % name, mode + ': the log names the table that could not be merged')
     fill(member, 'grace', n=1)
     expected = state(member)
-    TAP.equal(member.stop(), 0, mode + ': a member with a damaged small table keeps serving')
-    check_repair(member, name, tables[name], expected, mode + ': damage that a checkpoint has met')
+    member.kill9()
+    TAP.equal(state(member.start()), expected, mode + ': damage that a checkpoint has met has not spread to the new file')
 
 
 def test_rewrite(member, what, *args):

@@ -24,6 +24,7 @@
 #include "utils/guc.h"
 
 /* this layer and below */
+#include "common/condition.h"
 #include "keycheck.h"
 #include "storage/encryption/keyprovider.h"
 #include "storage/encryption/keywrap.h"
@@ -160,11 +161,11 @@ report(CheckResult result)
 		(result != previous || clock_monotonic_ms() >= next_warning_ms))
 	{
 		next_warning_ms = clock_monotonic_ms() + WARNING_INTERVAL_MS;
-		elog_write(
-			LOG_LEVEL_WARNING, "The server would be unable to restart.",
-			"Do not stop the server.  Restore the key, or replace it with a new key, run clav_ctl rotate-key, and take a new snapshot.",
-			"master key " KEY_ID " is missing: encryption_key_file \"%s\" %s",
-			check.key_id, guc_encryption_key_file, problems[result]);
+		elog_write(LOG_LEVEL_WARNING, "The server would be unable to restart.",
+				   condition_advice(CONDITION_MASTER_KEY_MISSING),
+				   "master key " KEY_ID
+				   " is missing: encryption_key_file \"%s\" %s",
+				   check.key_id, guc_encryption_key_file, problems[result]);
 	}
 	else if (result == CHECK_FOUND && problems[previous] != NULL)
 		elog_info("master key " KEY_ID " is available", check.key_id);

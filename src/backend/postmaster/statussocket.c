@@ -65,10 +65,12 @@ statussocket_reply(int listener, const StatusReply *reply)
 
 	if (fd < 0)
 		return false;
-	snprintf(line, sizeof(line), "%" PRIx64 " %u %u %u %u %u %u\n",
+	snprintf(line, sizeof(line),
+			 "%" PRIx64 " %u %u %u %u %u %u %" PRId64 " %" PRIu64 "\n",
 			 reply->conditions, cluster->nvoters, cluster->nunreachable,
 			 cluster->nserving, cluster->npartial, cluster->nwell,
-			 cluster->failure_tolerance);
+			 cluster->failure_tolerance, reply->verified_us,
+			 reply->verify_steps);
 	if (get_peer(fd, &peer) && (peer.uid == 0 || peer.uid == geteuid()))
 		(void) send(fd, line, strlen(line), MSG_NOSIGNAL);
 	close(fd);
@@ -118,10 +120,13 @@ receive_reply(int fd, pid_t server, StatusReply *reply)
 		return ECONNREFUSED;
 	if (recv(fd, line, sizeof(line) - 1, 0) < 0)
 		return errno;
-	if (sscanf(line, "%" SCNx64 " %u %u %u %u %u %u", &reply->conditions,
-			   &cluster->nvoters, &cluster->nunreachable, &cluster->nserving,
-			   &cluster->npartial, &cluster->nwell,
-			   &cluster->failure_tolerance) != 7)
+	reply->verified_us = -1;
+	reply->verify_steps = 0;
+	if (sscanf(line, "%" SCNx64 " %u %u %u %u %u %u %" SCNd64 " %" SCNu64,
+			   &reply->conditions, &cluster->nvoters, &cluster->nunreachable,
+			   &cluster->nserving, &cluster->npartial, &cluster->nwell,
+			   &cluster->failure_tolerance, &reply->verified_us,
+			   &reply->verify_steps) < 7)
 		return EACCES;
 	return 0;
 }

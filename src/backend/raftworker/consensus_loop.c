@@ -45,6 +45,7 @@
 #include "storage/ipc/raftstatus.h"
 #include "storage/ipc/ring.h"
 #include "storage/ipc/takesettings.h"
+#include "storage/tables/persist.h"
 
 static struct
 {
@@ -171,6 +172,7 @@ open_descriptors(void)
 
 	sigemptyset(&signals);
 	sigaddset(&signals, CONTROL_STOP_SIGNAL);
+	sigaddset(&signals, CONTROL_VERIFY_SIGNAL);
 	sigaddset(&signals, SIGHUP);
 	me.waitset = waitset_open();
 	me.signal_fd = waitset_watch_signals(me.waitset, &signals);
@@ -226,7 +228,7 @@ sleep_ms(void)
 	return deadline > now ? (int) (deadline - now) : 0;
 }
 
-/* SIGHUP reloads the settings; any other signal begins the stop. */
+/* Reload the settings, verify the tables or begin the stop, as signaled. */
 static void
 read_signals(void)
 {
@@ -236,6 +238,8 @@ read_signals(void)
 	{
 		if (info.ssi_signo == SIGHUP)
 			reload();
+		else if (info.ssi_signo == CONTROL_VERIFY_SIGNAL)
+			persist_request_verification();
 		else if (!consensus->is_stopping)
 			begin_stop();
 	}

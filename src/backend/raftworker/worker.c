@@ -43,6 +43,7 @@
 #include "raftworker/worker_internal.h"
 #include "state/apply/apply.h"
 #include "state/membership/member.h"
+#include "state/snapshot/statekind.h"
 #include "storage/cow/store.h"
 #include "storage/ipc/control.h"
 #include "storage/ipc/raftstatus.h"
@@ -72,7 +73,10 @@ static void load_tables(PersistMeta *meta);
 static void measure_tables(void);
 static void before_table_write(void);
 static void on_table_progress(void);
-static void on_table_damage(void);
+static void on_table_damage(bool is_damaged);
+static void on_verify_step(int64_t verified_us);
+static bool read_table_row(TableId table, Buf *key, Buf *record,
+						   uint64_t *index);
 static void on_durable(void *arg, uint64_t index, uint64_t term);
 static void on_vacuumed(void *arg, uint64_t seq, int rc);
 static LogOptions log_options(const PersistMeta *meta);
@@ -181,9 +185,9 @@ worker_engine_start(const char *vote_dir, const PersistMeta *meta,
 
 /*
  * Called before the first thread starts, because threads inherit the mask.  The
- * consensus thread reads the stop signal and SIGHUP from a descriptor.  SIGINT
- * and SIGTERM are ignored: a terminal or systemd sends them to all processes,
- * but the postmaster decides when this one ends.
+ * consensus thread reads the blocked signals from a descriptor.  SIGINT and
+ * SIGTERM are ignored: a terminal or systemd sends them to all processes, but
+ * the postmaster decides when this one ends.
  */
 static void
 set_signals(void)
@@ -194,6 +198,7 @@ set_signals(void)
 
 	sigemptyset(&blocked);
 	sigaddset(&blocked, CONTROL_STOP_SIGNAL);
+	sigaddset(&blocked, CONTROL_VERIFY_SIGNAL);
 	sigaddset(&blocked, SIGHUP);
 	sigprocmask(SIG_BLOCK, &blocked, NULL);
 	sigaction(SIGQUIT, &at_once, NULL);
@@ -225,8 +230,10 @@ load_tables(PersistMeta *meta)
 		.before_write = before_table_write,
 		.on_progress = on_table_progress,
 		.on_damage = on_table_damage,
+		.read_row = read_table_row,
 		.on_durable = on_durable,
 		.on_vacuumed = on_vacuumed,
+		.on_verify_step = on_verify_step,
 	};
 	RaftStatus *status = raftstatus_get();
 
@@ -268,11 +275,37 @@ on_table_progress(void)
 	atomic_fetch_add(&raftstatus_get()->table_waits, 2);
 }
 
-/* Thread: persist.  The condition lasts until a start has read all files. */
+/* Thread: persist.  PersistOptions.on_damage. */
 static void
-on_table_damage(void)
+on_table_damage(bool is_damaged)
 {
-	raftstatus_note(CONDITION_TABLES_DAMAGED, true);
+	raftstatus_note(CONDITION_TABLES_DAMAGED, is_damaged);
+}
+
+/* Thread: persist.  PersistOptions.on_verify_step. */
+static void
+on_verify_step(int64_t verified_us)
+{
+	Assert(verified_us == 0 || verified_us >= raftstatus_get()->verified_us);
+	if (verified_us != 0)
+		atomic_store(&raftstatus_get()->verified_us, verified_us);
+	atomic_fetch_add(&raftstatus_get()->verify_steps, 1);
+}
+
+/*
+ * Thread: persist.  PersistOptions.read_row.  Each row has a hold of its own,
+ * so that a slow or full disk keeps no old version in memory.
+ */
+static bool
+read_table_row(TableId table, Buf *key, Buf *record, uint64_t *index)
+{
+	StoreHold hold;
+	const StoreVersion *v = store_hold_in_worker(&hold);
+	const bool has_row = statekind_next_row(v, table, key, record);
+
+	*index = v->applied_index;
+	store_release_in_worker(&hold);
+	return has_row;
 }
 
 /* Thread: persist. */

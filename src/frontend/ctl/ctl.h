@@ -53,7 +53,7 @@ typedef struct CtlOptions
 	const char *ca_dir;		/* of a single server's CA; NULL: DIR/tls */
 	int days;				/* issue, expiry; -1: not given */
 	bool is_for_peers;		/* change-ca */
-	bool is_forced;			/* issue, renew, change-ca, revoke */
+	bool is_forced;			/* --force */
 	int timeout_sec;
 	bool with_tls;
 	int nserver_args; /* behind "--" */
@@ -85,6 +85,7 @@ extern void ctl_cluster_check_ca(const CtlOptions *options);
 extern int ctl_start(const CtlOptions *options);
 extern int ctl_force_new_cluster(const CtlOptions *options);
 extern int ctl_stop(const CtlOptions *options);
+extern bool ctl_may_stop(const CtlOptions *options);
 extern int ctl_restart(const CtlOptions *options);
 extern int ctl_status(const CtlOptions *options);
 extern int ctl_reload(const CtlOptions *options);

@@ -115,6 +115,10 @@ ctl_restart(const CtlOptions *options)
 	status = ctl_server_pid(options, &pid);
 	if (status != CTL_OK)
 		return status;
+	if (!ctl_may_stop(options))
+		return CTL_FAILED;
+	/* once is enough, and a server that does not answer makes it slow */
+	again.is_forced = true;
 	mcx = mcx_create(NULL, "restart");
 	if (!read_record(options->data_dir, pid, mcx, &record))
 	{

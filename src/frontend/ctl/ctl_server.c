@@ -29,6 +29,7 @@
 /* this layer and below */
 #include "postmaster/pidfile.h"
 #include "postmaster/statussocket.h"
+#include "storage/ipc/control.h"
 
 /* this program */
 #include "ctl.h"
@@ -37,8 +38,14 @@
 #define POLL_MS 20
 /* as long as the linearizable read of a probe may take */
 #define STATUS_TIMEOUT_SEC 5
+/* the operator is told of a verification that takes longer */
+#define VERIFY_NOTICE_MS 2000
+/* clav_ctl waits this long for each step of a verification */
+#define VERIFY_STEP_MS 5000
 
 static int start_with(const CtlOptions *options, const char *flag);
+static const char *verify_tables(const CtlOptions *options,
+								 const PidFile *pidfile, StatusReply *reply);
 static int find_server(const CtlOptions *options, PidFile *pidfile);
 static int signal_server(const CtlOptions *options, int signo,
 						 PidFile *pidfile);
@@ -261,7 +268,7 @@ ctl_stop(const CtlOptions *options)
 		int signo;
 	} modes[] = {{"smart", SIGTERM}, {"fast", SIGINT}, {"immediate", SIGQUIT}};
 	PidFile pidfile;
-	int64_t deadline = clock_monotonic_ms() + options->timeout_sec * 1000;
+	int64_t deadline;
 	int signo = 0;
 	int status;
 
@@ -278,9 +285,12 @@ ctl_stop(const CtlOptions *options)
 				options->mode);
 		return CTL_USAGE;
 	}
+	if (!ctl_may_stop(options))
+		return CTL_FAILED;
 	status = signal_server(options, signo, &pidfile);
 	if (status != CTL_OK)
 		return status;
+	deadline = clock_monotonic_ms() + options->timeout_sec * 1000;
 	while (clock_monotonic_ms() < deadline)
 	{
 		if (!lock_is_held(options->data_dir, NULL))
@@ -295,6 +305,85 @@ ctl_stop(const CtlOptions *options)
 		"clav_ctl: the server (process %d) is still running after %d seconds; try -m fast\n",
 		(int) pidfile.pid, options->timeout_sec);
 	return CTL_FAILED;
+}
+
+/*
+ * False, after a message, if the server says that it may be unable to start
+ * again, unless --force was given.  The server verifies its files first, except
+ * for an immediate stop.  A server that does not answer, or that is already
+ * stopping, may always be stopped.
+ */
+bool
+ctl_may_stop(const CtlOptions *options)
+{
+	const ConditionSet risks = conditions_with(EFFECT_MAY_NOT_RESTART);
+	PidFile pidfile;
+	StatusReply reply = {0};
+	const char *obstacle;
+
+	/* unlike find_server(), this leaves all messages to the caller */
+	if (options->is_forced || !lock_is_held(options->data_dir, NULL) ||
+		!pidfile_read(options->data_dir, &pidfile))
+		return true;
+	if (strcmp(options->mode, "immediate") == 0)
+		(void) statussocket_ask(&pidfile, STATUS_TIMEOUT_SEC, &reply);
+	else if ((obstacle = verify_tables(options, &pidfile, &reply)) != NULL)
+		warnx("the table files were not verified: %s", obstacle);
+	if ((reply.conditions & CONDITION_STOPPING) != 0 ||
+		(reply.conditions & risks) == 0)
+		return true;
+	for (ConditionSet bit = 1; bit != 0; bit <<= 1)
+	{
+		if (bit & reply.conditions & risks)
+			warnx("%s\n%s\nsee %s in the manual", member_condition(bit).reason,
+				  condition_advice(bit), member_condition(bit).runbook);
+	}
+	warnx("the server is still running; use --force to stop it anyway");
+	return false;
+}
+
+/*
+ * Have the server verify all its table files, and wait for as long as it makes
+ * progress.  Returns NULL, or the reason for giving up.  *reply is the server's
+ * last reply, and is unchanged if there was none.
+ */
+static const char *
+verify_tables(const CtlOptions *options, const PidFile *pidfile,
+			  StatusReply *reply)
+{
+	const int64_t asked_us = clock_monotonic_us();
+	int64_t step_ms = 0; /* the last progress; 0: the signal is not sent yet */
+	uint64_t steps = 0;
+	bool has_told = false;
+
+	while (statussocket_ask(pidfile, STATUS_TIMEOUT_SEC, reply) == 0)
+	{
+		const int64_t now_ms = clock_monotonic_ms();
+		const int64_t waited_ms = now_ms - asked_us / 1000;
+
+		if (reply->verified_us < 0 || reply->verified_us >= asked_us)
+			return NULL;
+		if ((reply->conditions & (CONDITION_STARTING | CONDITION_STOPPING)) !=
+			0)
+			return "the server is starting or stopping";
+		if (step_ms == 0 && !signal_as_owner(options->data_dir, pidfile->pid,
+											 CONTROL_VERIFY_SIGNAL))
+			return strerror(errno);
+		if (step_ms == 0 || reply->verify_steps != steps)
+			step_ms = now_ms;
+		steps = reply->verify_steps;
+		if (now_ms - step_ms >= VERIFY_STEP_MS)
+			return "the server makes no progress; its disk may be full or not responding";
+		if (!has_told && waited_ms >= VERIFY_NOTICE_MS)
+		{
+			warnx(
+				"waiting for the server to verify its table files; --force skips this");
+			has_told = true;
+		}
+		/* a small store needs only a few milliseconds */
+		sleep_ms(waited_ms < POLL_MS ? 1 : POLL_MS);
+	}
+	return "the server does not respond";
 }
 
 /* clav_ctl status: the state of the cluster, and then that of this member. */

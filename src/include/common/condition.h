@@ -87,6 +87,7 @@ typedef struct ClusterCondition
 } ClusterCondition;
 
 extern MemberCondition member_condition(ConditionSet conditions);
+extern const char *condition_advice(ConditionSet condition);
 extern ClusterCondition cluster_condition(const ConditionSet *voters, size_t n);
 
 /* All conditions that are listed with an effect.  The compiler folds this. */

@@ -14,6 +14,9 @@ typedef struct StatusReply
 {
 	ConditionSet conditions;
 	ClusterCondition cluster; /* all zeros until the data is loaded */
+	/* as in RaftStatus; -1 from release 3.0.0, which verifies nothing */
+	int64_t verified_us;
+	uint64_t verify_steps;
 } StatusReply;
 
 extern int statussocket_open(PidFile *pidfile);

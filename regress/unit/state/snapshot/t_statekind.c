@@ -392,6 +392,29 @@ check_digest(void)
 	}
 }
 
+/* A table that is written anew must get the rows that apply has written. */
+static void
+check_rows(void)
+{
+	qsort(disk.rows, disk.n, sizeof(Row), compare_rows);
+	for (TableId table = 0; table < TABLE_SMALL_COUNT; table++)
+	{
+		Buf key = {.mcx = mcx};
+		Buf record = {.mcx = mcx};
+
+		for (const Row *row = disk.rows; row < disk.rows + disk.n; row++)
+		{
+			if (row->table != table)
+				continue;
+			assert_true(
+				statekind_next_row(store_draft(), table, &key, &record));
+			assert_true(bytes_equal(buf_bytes(&key), row->key));
+			assert_true(bytes_equal(buf_bytes(&record), row->value));
+		}
+		assert_false(statekind_next_row(store_draft(), table, &key, &record));
+	}
+}
+
 /* ---- the ways of a state ---- */
 
 /*
@@ -517,6 +540,7 @@ run(LogOp op)
 	last = take_image();
 	check_change(&before, &last, op.kind);
 	check_digest();
+	check_rows();
 	restore_backup(&restored);
 	install_snapshot(&installed);
 	check_reload(&restored, LOST_IN_RESTORE, "a restore");

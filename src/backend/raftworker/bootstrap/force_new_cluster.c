@@ -78,6 +78,8 @@ force_if_requested(const LogOptions *options, const PersistMeta *meta)
 					   FORCE_FILE);
 		return;
 	}
+	/* the changes below are never published */
+	persist_disable_repairs();
 	persist_start_thread();
 	(void) read_log(options, meta,
 					apply_create(&applythread_persist, last_index));

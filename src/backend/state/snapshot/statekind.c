@@ -43,6 +43,8 @@ const StateKindInfo state_kinds[STATE_KINDS] = {
 #undef STATE_KIND
 };
 
+static bool find_after(StateKind kind, const StoreVersion *v, Bytes after,
+					   const CowItem **item);
 static bool has_key(const StateKindInfo *info, Bytes key);
 
 /* The kind of a record in a snapshot, or STATE_KINDS if it has none. */
@@ -104,6 +106,51 @@ statekind_key(StateKind kind, Bytes item_key, Buf *room)
 }
 
 /*
+ * Replace *key with the next greater key in a small table, and *record with its
+ * record.  An empty key precedes all others.  False at the end.  Unlike a walk,
+ * this keeps no position in v, and interleaves the kinds that share the table.
+ * The records contain password hashes, so a backend cannot call it.
+ */
+bool
+statekind_next_row(const StoreVersion *v, TableId table, Buf *key, Buf *record)
+{
+	Buf after = {0};
+	Buf room = {0};
+	Buf saved = {0};
+
+	Assert(table < TABLE_SMALL_COUNT);
+	buf_append(&after, key->data, key->len);
+	record->len = 0;
+	for (StateKind kind = 0; kind < STATE_KINDS; kind++)
+	{
+		const CowItem *item;
+		Bytes found;
+
+		if (state_kinds[kind].table != table ||
+			!find_after(kind, v, buf_bytes(&after), &item))
+			continue;
+		found = statekind_key(
+			kind, item != NULL ? cowitem_key(item) : BYTES_EMPTY, &room);
+		if (record->len > 0 && bytes_compare(found, buf_bytes(key)) > 0)
+			continue;
+		saved.len = 0;
+		state_kinds[kind].save(v, item, &saved);
+		/* an optional record is absent */
+		if (saved.len == 0)
+			continue;
+		key->len = record->len = 0;
+		buf_append(key, found.data, found.len);
+		buf_append(record, saved.data, saved.len);
+	}
+	Assert(record->len == 0 ||
+		   bytes_compare(buf_bytes(key), buf_bytes(&after)) > 0);
+	buf_free(&after);
+	buf_free(&room);
+	buf_free(&saved);
+	return record->len > 0;
+}
+
+/*
  * Returns NULL if the server would load the record from a snapshot with this
  * last revision and log index, or else the reason.  Needs no store; one thread
  * at a time.
@@ -153,6 +200,39 @@ statekind_copy(StoreVersion *to, const StoreVersion *from, StateBackup backup)
 	}
 #include "state/statelist.h"
 #undef STATE_KIND
+}
+
+/*
+ * Can the kind have a record with a greater key than `after`?  *item is set to
+ * the first such item of its tree, or to NULL if it has no tree.
+ */
+static bool
+find_after(StateKind kind, const StoreVersion *v, Bytes after,
+		   const CowItem **item)
+{
+	const StateKindInfo *info = &state_kinds[kind];
+	const CowTree *tree = statekind_tree(kind, v);
+	const Bytes prefix =
+		info->items_have_prefix ? BYTES_EMPTY : bytes_from_cstr(info->key);
+	CowCursor cursor;
+
+	*item = NULL;
+	if (tree != NULL && bytes_begin_with(after, prefix))
+	{
+		const Bytes rest =
+			after.len == prefix.len ?
+				BYTES_EMPTY :
+				bytes_make(after.data + prefix.len, after.len - prefix.len);
+
+		*item = cowtree_seek(tree, &cursor, rest);
+		if (*item != NULL && bytes_equal(cowitem_key(*item), rest))
+			*item = cowtree_next(&cursor);
+		return *item != NULL;
+	}
+	if (bytes_compare(prefix, after) <= 0)
+		return false;
+	return tree == NULL ||
+		   (*item = cowtree_seek(tree, &cursor, BYTES_EMPTY)) != NULL;
 }
 
 /* Can a record of this kind have this key? */

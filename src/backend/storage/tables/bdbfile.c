@@ -33,7 +33,6 @@
 /* a file is hashed in pieces of this size */
 #define HASH_BYTES (64 * 1024)
 
-static bool verify(const BdbFile *expected);
 static bool fail_to_read(const BdbReader *reader, int rc);
 static void allocate(TableFile *file, uint64_t bytes);
 static bool seal(BdbFile *to);
@@ -46,6 +45,23 @@ static void *reallocate_zeroed(void *old, size_t size);
 static int skip_sync(int fd);
 static void on_error(const DB_ENV *env, const char *prefix, const char *text);
 
+/* Is the file on disk the one that was written? */
+bool
+bdbfile_verify(const BdbFile *expected)
+{
+	TableFile file = expected->file;
+	uint8_t sha256[sizeof(expected->sha256)];
+	uint64_t size;
+	const bool is_read =
+		tablefile_open(&file, &size) && hash_file(&file, sha256);
+
+	tablefile_close(&file);
+	if (is_read && (size != file.bytes ||
+					memcmp(sha256, expected->sha256, sizeof(sha256)) != 0))
+		return tablefile_reject(&file, "it has a wrong checksum");
+	return is_read;
+}
+
 /* Verify and open a file.  The caller closes the reader in any case. */
 void
 bdbfile_reader_open(BdbReader *reader, const BdbFile *from)
@@ -53,7 +69,7 @@ bdbfile_reader_open(BdbReader *reader, const BdbFile *from)
 	int rc;
 
 	*reader = (BdbReader) {.from = from};
-	if (!verify(from))
+	if (!bdbfile_verify(from))
 		return;
 	/* with a mapping, a read error would be a signal */
 	rc = open_database(&from->file, DB_RDONLY | DB_NOMMAP, &reader->db);
@@ -154,23 +170,6 @@ bdbfile_item_bytes(size_t len)
 {
 	return len < PAGE_BYTES / 8 ? len + len / 4 + 8 :
 								  len + len / 64 + PAGE_BYTES;
-}
-
-/* Is the file on disk the one that was written? */
-static bool
-verify(const BdbFile *expected)
-{
-	TableFile file = expected->file;
-	uint8_t sha256[sizeof(expected->sha256)];
-	uint64_t size;
-	const bool is_read =
-		tablefile_open(&file, &size) && hash_file(&file, sha256);
-
-	tablefile_close(&file);
-	if (is_read && (size != file.bytes ||
-					memcmp(sha256, expected->sha256, sizeof(sha256)) != 0))
-		return tablefile_reject(&file, "it has a wrong checksum");
-	return is_read;
 }
 
 /* Record an errno, or a negative code of the library.  Returns false. */

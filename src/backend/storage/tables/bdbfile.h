@@ -33,8 +33,10 @@ typedef struct BdbWriter
 {
 	BdbFile *to;
 	DB *db;
-	int rc; /* of the first call that has failed */
+	int rc; /* of the first call that has failed; set it to discard the file */
 } BdbWriter;
+
+extern bool bdbfile_verify(const BdbFile *expected);
 
 extern void bdbfile_reader_open(BdbReader *reader, const BdbFile *from);
 extern bool bdbfile_reader_next(BdbReader *reader);

@@ -14,6 +14,9 @@
  */
 #include "server.h"
 
+/* libraries */
+#include <isa-l/crc.h>
+
 /* lib and utils */
 #include "lib/random.h"
 #include "utils/injection.h"
@@ -25,30 +28,30 @@
 #define MAGIC_PLAIN BYTES_LITERAL("CLAVTBL1")
 #define MAGIC_ENCRYPTED BYTES_LITERAL("CLAVTBE1")
 
+static bool read_file(TableFile file, Tables *tables, bool only_compares);
+static uint32_t crc_of(Bytes contents);
 static bool check_magic(const TableFile *file, Bytes magic);
 static bool decode(Tables *tables, Bytes contents);
 static void encode(const Tables *tables, Buf *out);
-static bool install(const TableFile *temporary);
+static bool install(Tables *tables, const TableFile *temporary, uint32_t crc);
 
 /* Fill empty tables from the manifest.  The other files are not opened. */
 bool
 manifest_read(Tables *tables)
 {
-	TableFile file = {.dir = &tables->dir, .name = MANIFEST_NAME, .fd = -1};
-	BlockReader reader = {.offset = MAGIC_PLAIN.len};
-	Buf magic = {0};
-	Bytes contents;
+	return read_file(tables->manifest, tables, false);
+}
 
-	if (tablefile_open(&file, &file.bytes) &&
-		tablefile_read(&file, 0, MAGIC_PLAIN.len, &magic) &&
-		check_magic(&file, buf_bytes(&magic)) &&
-		block_read(&reader, &file, &contents) &&
-		(reader.offset != file.bytes || !decode(tables, contents)))
-		(void) tablefile_reject(&file, "it is malformed");
-	buf_free(&magic);
-	block_reader_fini(&reader);
-	tablefile_close(&file);
-	return tables->dir.rc == 0;
+/* Mark the manifest as damaged unless it is the one last read or written. */
+void
+manifest_verify(Tables *tables)
+{
+	TableDir read_dir = tabledir_for_reading(&tables->dir);
+	TableFile file = tables->manifest;
+
+	file.dir = &read_dir;
+	(void) read_file(file, tables, true);
+	(void) tablefile_note_damage(&tables->manifest, &read_dir, true);
 }
 
 /* Replace the manifest durably.  The files that it names must be synced. */
@@ -60,10 +63,12 @@ manifest_write(Tables *tables)
 	Buf contents = {0};
 	Buf scratch = {0};
 	bool is_written;
+	uint32_t crc;
 
 	/* the block is read under the final name, which has no id */
 	file.id = 0;
 	encode(tables, &contents);
+	crc = crc_of(buf_bytes(&contents));
 	is_written = tablefile_create(&file) &&
 				 tablefile_append(&file, dir->is_encrypted ? MAGIC_ENCRYPTED :
 															 MAGIC_PLAIN) &&
@@ -72,7 +77,42 @@ manifest_write(Tables *tables)
 	tablefile_close(&file);
 	buf_free(&contents);
 	buf_free(&scratch);
-	return is_written && install(&file);
+	return is_written && install(tables, &file, crc);
+}
+
+/* Read a manifest, and either decode it into tables or compare it with them. */
+static bool
+read_file(TableFile file, Tables *tables, bool only_compares)
+{
+	BlockReader reader = {.offset = MAGIC_PLAIN.len};
+	Buf magic = {0};
+	Bytes contents;
+
+	if (tablefile_open(&file, &file.bytes) &&
+		tablefile_read(&file, 0, MAGIC_PLAIN.len, &magic) &&
+		check_magic(&file, buf_bytes(&magic)) &&
+		block_read(&reader, &file, &contents))
+	{
+		if (reader.offset != file.bytes ||
+			(!only_compares && !decode(tables, contents)))
+			(void) tablefile_reject(&file, "it is malformed");
+		else if (!only_compares)
+			tables->manifest_crc = crc_of(contents);
+		else if (tables->manifest_crc != crc_of(contents))
+			(void) tablefile_reject(&file, "it is not the current one");
+	}
+	buf_free(&magic);
+	block_reader_fini(&reader);
+	tablefile_close(&file);
+	return file.dir->rc == 0;
+}
+
+/* Tells one manifest from another. */
+static uint32_t
+crc_of(Bytes contents)
+{
+	return crc32_iscsi((uint8_t *) (uintptr_t) contents.data,
+					   (int) contents.len, UINT32_MAX);
 }
 
 /*
@@ -163,7 +203,7 @@ encode(const Tables *tables, Buf *out)
  * old manifest could return after its files and its raft log are gone.
  */
 static bool
-install(const TableFile *temporary)
+install(Tables *tables, const TableFile *temporary, uint32_t crc)
 {
 	TableDir *dir = temporary->dir;
 	char from[TABLEFILE_PATH_BYTES];
@@ -179,6 +219,7 @@ install(const TableFile *temporary)
 	while (tabledir_may_retry(dir, rc, 0));
 	if (rc != 0)
 		return tablefile_fail(temporary, "rename", rc);
+	tables->manifest_crc = crc;
 	(void) INJECTION_POINT("manifest-after-rename");
 	return tabledir_sync(dir);
 }

@@ -24,6 +24,10 @@
  * the other changes from the log, as after a crash.  The removal of compacted
  * versions is in no log entry; each start looks for such versions again.
  *
+ * The thread reads the files again from time to time, and before a stop, while
+ * the memory still has what a damaged file has lost.  The next checkpoint
+ * writes a damaged small table anew; see prepare_checkpoint().
+ *
  * Errors of the tables are PANIC.  Apply has already published the changes, so
  * the tables would never catch up with the log, and a later checkpoint would
  * allow the log to forget entries that the tables do not have.  check()
@@ -45,6 +49,7 @@
 #include "utils/mmgr.h"
 
 /* this layer and below */
+#include "common/condition.h"
 #include "storage/ipc/control.h"
 #include "storage/tables/persist.h"
 #include "storage/tables/reserve.h"
@@ -64,6 +69,8 @@
 #define CHEAP_CHECKPOINT_BYTES (1024 * 1024)
 #define CHECKPOINT_COST_FACTOR 4
 #define MAX_POSTPONED_INTERVALS 10
+/* the files are verified after so many checkpoint intervals */
+#define VERIFY_INTERVALS 10
 /* the size of a version's removal in a batch */
 #define REMOVAL_BYTES (4 + TABLE_KEY_BYTES)
 
@@ -116,6 +123,7 @@ typedef struct Persist
 	uint64_t last_seqno;   /* numbers the requests for vacuum passes */
 	uint64_t full_seqno;   /* the last one of persist_defragment() */
 	uint64_t due_seqno;	   /* the last one whose batches have left the queue */
+	bool is_verification_requested;
 
 	/* atomic: set with lock, and reset by the persist thread */
 	_Atomic bool is_checkpoint_requested;
@@ -134,6 +142,12 @@ typedef struct Persist
 	bool has_warned;		/* of a full volume, likewise */
 	bool gives_up_for_stop; /* see check() for these two */
 	int failure;
+	int64_t verified_ms;
+	uint32_t next_verified_run; /* for tables_verify_run() */
+	int64_t verifying_since_us; /* of a requested verification; 0: none runs */
+	bool is_damaged;			/* a start would fail */
+	uint32_t nrepairs;	 /* damaged files that the next checkpoint replaces */
+	uint64_t read_index; /* the newest of any row that was read from memory */
 } Persist;
 
 static Persist persist;
@@ -156,20 +170,32 @@ static void *persist_main(void *arg);
 static uint64_t request_vacuum(bool is_full);
 static void leave_rest(void);
 static bool take_batch(Batch **batch);
+static Batch *dequeue(void);
 static void linger(void);
 static uint64_t linger_bytes(void);
 static void write_batch(Batch *batch);
 static void write_change(Cursor *changes);
 static void vacuum_if_due(void);
 static void finish_vacuum(void);
+static bool verify_if_requested(void);
+static void verify_if_due(void);
+static void verify_next_run(void);
+static void verify_and_repair(void);
+static int64_t verify_deadline_ms(void);
 static void count_work(uint64_t bytes);
 static bool checkpoint_is_due(void);
 static bool is_time_for_checkpoint(void);
 static int64_t checkpoint_deadline_ms(void);
 static bool is_worth_a_checkpoint(void);
 static void checkpoint(void);
+static void write_checkpoint(void);
+static void prepare_checkpoint(void);
+static void catch_up(void);
+static bool read_row(TableId table, Buf *key, Buf *record);
 static bool wait_for_space(int error);
-static void report_damage(const char *message);
+static void report_damage(const char *message, bool is_repairable);
+static void set_damaged(bool is_damaged);
+static void review_damage(void);
 static void check(int rc);
 
 /*
@@ -222,16 +248,32 @@ persist_open_and_load(const PersistOptions *options, PersistMeta *meta)
 	options->load(persist.tables, meta);
 }
 
+/*
+ * For a caller whose batches will differ from its published state, before
+ * persist_start_thread().  A damaged small table is then a failure.
+ */
+void
+persist_disable_repairs(void)
+{
+	Assert(persist.tables != NULL && !persist.has_thread);
+	persist.options.read_row = NULL;
+}
+
 /* Delete what a crash has left, and start the thread.  A failure is FATAL. */
 void
 persist_start_thread(void)
 {
-	const TableHooks hooks = {persist.options.on_progress, wait_for_space,
-							  report_damage};
+	const TableHooks hooks = {
+		.on_progress = persist.options.on_progress,
+		.wait_for_space = wait_for_space,
+		.on_damage = report_damage,
+		.read_row = persist.options.read_row != NULL ? read_row : NULL,
+	};
 
 	Assert(persist.tables != NULL && !persist.has_thread);
 	tables_require(persist.tables,
 				   tables_begin_writing(persist.tables, &hooks));
+	persist.verified_ms = clock_monotonic_ms();
 	persist.thread = thread_start(persist_main, "the persist thread");
 	persist.has_thread = true;
 }
@@ -345,6 +387,15 @@ persist_request_checkpoint(void)
 {
 	pthread_mutex_lock(&persist.lock);
 	persist.is_checkpoint_requested = true;
+	pthread_cond_signal(&persist.has_work);
+	pthread_mutex_unlock(&persist.lock);
+}
+
+void
+persist_request_verification(void)
+{
+	pthread_mutex_lock(&persist.lock);
+	persist.is_verification_requested = true;
 	pthread_cond_signal(&persist.has_work);
 	pthread_mutex_unlock(&persist.lock);
 }
@@ -596,46 +647,57 @@ persist_main(void *arg)
 			write_batch(batch);
 		if (is_urgent || checkpoint_is_due())
 			checkpoint();
+		/* a vacuum step could move an unread run to an earlier position */
+		if (verify_if_requested())
+			continue;
 		vacuum_if_due();
+		verify_if_due();
 	}
+	tables_verify(persist.tables);
 	checkpoint();
 	return NULL;
 }
 
 /*
- * Wait for a batch and take it from the queue; NULL if a checkpoint or a vacuum
- * step is due instead.  False if the thread must end, because the queue is
- * empty or the time for the stop is over.
+ * Wait for a batch and take it from the queue; NULL if a checkpoint, a vacuum
+ * step or a verification is due instead.  False if the thread must end, because
+ * the queue is empty or the time for the stop is over.
  */
 static bool
 take_batch(Batch **batch)
 {
-	const int64_t until_ms = checkpoint_deadline_ms();
-	bool is_time = persist.vacuum != NULL;
+	const int64_t until_ms = clock_earlier(
+		verify_deadline_ms(), persist.is_dirty ? checkpoint_deadline_ms() : -1);
+	bool is_time = persist.vacuum != NULL || persist.verifying_since_us != 0;
 	bool go_on;
 
 	pthread_mutex_lock(&persist.lock);
 	while (TAILQ_EMPTY(&persist.queue) && !persist.is_stopping && !is_time &&
-		   persist.due_seqno == persist.vacuum_seqno)
-	{
-		if (!persist.is_dirty)
-			pthread_cond_wait(&persist.has_work, &persist.lock);
-		else
-			is_time =
-				persist.is_checkpoint_requested ||
-				!thread_wait_until(&persist.has_work, &persist.lock, until_ms);
-	}
+		   persist.due_seqno == persist.vacuum_seqno &&
+		   !persist.is_verification_requested)
+		is_time =
+			(persist.is_dirty && persist.is_checkpoint_requested) ||
+			!thread_wait_until(&persist.has_work, &persist.lock, until_ms);
 	linger();
-	*batch = TAILQ_FIRST(&persist.queue);
-	go_on = !persist.is_stopping ||
-			(*batch != NULL && clock_monotonic_ms() < persist.stop_until_ms);
-	if (go_on && *batch != NULL)
-	{
-		TAILQ_REMOVE(&persist.queue, *batch, link);
-		persist.due_seqno = size_max(persist.due_seqno, (*batch)->vacuum_seqno);
-	}
+	go_on =
+		!persist.is_stopping || (!TAILQ_EMPTY(&persist.queue) &&
+								 clock_monotonic_ms() < persist.stop_until_ms);
+	*batch = go_on ? dequeue() : NULL;
 	pthread_mutex_unlock(&persist.lock);
 	return go_on;
+}
+
+/* Take the first batch from the queue; NULL if there is none.  Lock held. */
+static Batch *
+dequeue(void)
+{
+	Batch *batch = TAILQ_FIRST(&persist.queue);
+
+	if (batch == NULL)
+		return NULL;
+	TAILQ_REMOVE(&persist.queue, batch, link);
+	persist.due_seqno = size_max(persist.due_seqno, batch->vacuum_seqno);
+	return batch;
 }
 
 /* Let more changes gather.  Lock held; other threads can take it meanwhile. */
@@ -644,7 +706,9 @@ linger(void)
 {
 	while (!TAILQ_EMPTY(&persist.queue) &&
 		   persist.queued_work_bytes < linger_bytes() && !persist.is_full &&
-		   !persist.is_stopping && persist.vacuum == NULL)
+		   !persist.is_stopping && persist.vacuum == NULL &&
+		   !persist.is_verification_requested &&
+		   persist.verifying_since_us == 0)
 	{
 		if (!thread_wait_until(&persist.has_work, &persist.lock,
 							   persist.linger_until_ms))
@@ -788,6 +852,87 @@ finish_vacuum(void)
 			persist.is_defragmenting ? persist.vacuum_seqno : 0, rc);
 }
 
+/*
+ * Take a step of a requested verification; false if there is none.  Each step
+ * reads one run.  The last step also reads the other files, and repairs them.
+ */
+static bool
+verify_if_requested(void)
+{
+	int64_t verified_us = 0;
+	bool is_stopping;
+
+	pthread_mutex_lock(&persist.lock);
+	is_stopping = persist.is_stopping;
+	if (persist.is_verification_requested && persist.verifying_since_us == 0)
+	{
+		persist.is_verification_requested = false;
+		persist.verifying_since_us = clock_monotonic_us();
+		persist.next_verified_run = 0;
+	}
+	pthread_mutex_unlock(&persist.lock);
+	if (persist.verifying_since_us == 0 || is_stopping)
+		return false;
+	(void) INJECTION_POINT("persist-verify-step");
+	verify_next_run();
+	if (persist.next_verified_run == 0)
+	{
+		verify_and_repair();
+		verified_us = persist.verifying_since_us;
+		persist.verifying_since_us = 0;
+	}
+	if (persist.options.on_verify_step != NULL)
+		persist.options.on_verify_step(verified_us);
+	return true;
+}
+
+/*
+ * Look for damage in files that nothing else reads before the next start.  One
+ * run at a time is little enough to fit between two batches.
+ */
+static void
+verify_if_due(void)
+{
+	if (clock_monotonic_ms() < verify_deadline_ms())
+		return;
+	verify_next_run();
+	verify_and_repair();
+}
+
+/* Read one run.  After a failure the member stays damaged, so none is read. */
+static void
+verify_next_run(void)
+{
+	persist.next_verified_run =
+		persist.failure != 0 ?
+			0 :
+			tables_verify_run(persist.tables, persist.next_verified_run);
+}
+
+/* Read and repair the other files, and update the member's state. */
+static void
+verify_and_repair(void)
+{
+	if (persist.failure == 0)
+	{
+		tables_verify(persist.tables);
+		review_damage();
+	}
+	/* see review_damage() */
+	if (persist.nrepairs > 0 ||
+		(persist.is_damaged && persist.has_dropped_files))
+		checkpoint();
+	persist.verified_ms = clock_monotonic_ms();
+}
+
+/* The time for the next verification. */
+static int64_t
+verify_deadline_ms(void)
+{
+	return persist.verified_ms +
+		   (int64_t) persist.options.checkpoint_interval_ms * VERIFY_INTERVALS;
+}
+
 /* The tables have changed, and a checkpoint would free so many more bytes. */
 static void
 count_work(uint64_t bytes)
@@ -852,15 +997,30 @@ is_worth_a_checkpoint(void)
 			   CHECKPOINT_COST_FACTOR * persist.bytes_since_checkpoint;
 }
 
-/* Make the changes durable, if there are any, and report their index. */
+/*
+ * Make the changes durable, if there are any, and replace damaged files.  The
+ * first checkpoint may find at its end that a file is missing.  If the second
+ * finds that too, the file waits for the next occasion.
+ */
 static void
 checkpoint(void)
 {
-	if (!persist.is_dirty)
-		return;
+	if (persist.is_dirty)
+		write_checkpoint();
+	if (persist.nrepairs > 0 && persist.failure == 0)
+		write_checkpoint();
+}
+
+/* Make one checkpoint, and report its index. */
+static void
+write_checkpoint(void)
+{
+	uint32_t nrepaired;
+
 	persist.is_checkpoint_requested = false;
 	(void) INJECTION_POINT("persist-before-checkpoint");
-	check(meta_write(persist.tables, &persist.meta));
+	prepare_checkpoint();
+	nrepaired = persist.nrepairs;
 	check(tables_checkpoint(persist.tables));
 	(void) INJECTION_POINT("persist-after-checkpoint");
 	persist.is_dirty = persist.has_dropped_files = persist.has_warned = false;
@@ -871,16 +1031,76 @@ checkpoint(void)
 	pthread_mutex_lock(&persist.lock);
 	backlog_bytes = persist.queued_bytes;
 	pthread_mutex_unlock(&persist.lock);
-	if (persist.failure == TABLES_DAMAGED)
-		report_damage(tables_error(persist.tables));
-	else if (persist.failure != 0)
-		elog_write_errno(persist.failure, LOG_LEVEL_WARNING, NULL, NULL,
-						 "stopping without a checkpoint: %s",
-						 tables_error(persist.tables));
-	else if (persist.options.on_durable != NULL)
+	if (persist.failure != 0)
+		return;
+	Assert(persist.read_index <= persist.meta.applied_index);
+	persist.nrepairs -= nrepaired;
+	review_damage();
+	if (nrepaired > 0)
+	{
+		counter_add(COUNTER_TABLE_REPAIRS, nrepaired);
+		elog_info("repaired %" PRIu32 " file%s in \"%s\"", nrepaired,
+				  nrepaired == 1 ? "" : "s", persist.options.dir);
+	}
+	if (persist.options.on_durable != NULL)
 		persist.options.on_durable(persist.options.arg,
 								   persist.meta.applied_index,
 								   persist.meta.applied_term);
+}
+
+/*
+ * Write the files of a checkpoint, so that they all match one index.
+ *
+ * The rows of a damaged small table come from memory while apply continues, so
+ * each may belong to another index, up to read_index.  Every row that differs
+ * between these indexes is also put or removed by a batch up to read_index.  So
+ * the table is exact again when those batches have been written.
+ */
+static void
+prepare_checkpoint(void)
+{
+	for (;;)
+	{
+		check(meta_write(persist.tables, &persist.meta));
+		check(tables_prepare_checkpoint(persist.tables));
+		if (persist.failure != 0 ||
+			persist.meta.applied_index >= persist.read_index)
+			return;
+		(void) INJECTION_POINT("persist-before-catch-up");
+		catch_up();
+	}
+}
+
+/* Write the batches up to read_index, even if the time for a stop is over. */
+static void
+catch_up(void)
+{
+	while (persist.meta.applied_index < persist.read_index)
+	{
+		Batch *batch;
+
+		pthread_mutex_lock(&persist.lock);
+		while ((batch = dequeue()) == NULL)
+		{
+			/* apply has submitted all that it has published before it ends */
+			Assert(!persist.is_stopping);
+			pthread_cond_wait(&persist.has_work, &persist.lock);
+		}
+		pthread_mutex_unlock(&persist.lock);
+		write_batch(batch);
+	}
+}
+
+/* TableHooks.read_row. */
+static bool
+read_row(TableId table, Buf *key, Buf *record)
+{
+	bool has_row;
+
+	(void) INJECTION_POINT("persist-read-row");
+	has_row = persist.options.read_row(table, key, record, &persist.read_index);
+	Assert(persist.read_index >= persist.meta.applied_index);
+	return has_row;
 }
 
 /*
@@ -911,16 +1131,48 @@ wait_for_space(int error)
 
 /* TableHooks.on_damage. */
 static void
-report_damage(const char *message)
+report_damage(const char *message, bool is_repairable)
 {
+	set_damaged(true);
+	if (is_repairable && persist.failure == 0)
+	{
+		persist.nrepairs++;
+		elog_write(
+			LOG_LEVEL_WARNING,
+			"The member will write this file anew from memory.",
+			"Check the disk, and whether another program changes the data directory.",
+			"%s", message);
+		return;
+	}
 	counter_add(COUNTER_TABLE_READ_FAILURES, 1);
-	if (persist.options.on_damage != NULL)
-		persist.options.on_damage();
 	elog_write(
 		LOG_LEVEL_ERROR,
-		"The data in memory is complete, but the member cannot start again unless it can read this file.",
-		"Take a snapshot before you stop the member.  Then replace the member, or restore the snapshot if it is a single server.",
-		"%s", message);
+		persist.failure == 0 ?
+			"The data in memory is complete, but the member cannot start again unless it can read this file." :
+			"The data in memory is complete, but the member makes no more checkpoints, and may be unable to start again.",
+		condition_advice(CONDITION_TABLES_DAMAGED), "%s", message);
+}
+
+/* Record and report whether a start would fail. */
+static void
+set_damaged(bool is_damaged)
+{
+	persist.is_damaged = is_damaged;
+	if (persist.options.on_damage != NULL)
+		persist.options.on_damage(is_damaged);
+}
+
+/*
+ * Notice that all damaged files are readable again, or no longer needed.  The
+ * durable manifest names a replaced or dropped file until the next checkpoint.
+ */
+static void
+review_damage(void)
+{
+	Assert(persist.failure == 0);
+	if (persist.nrepairs == 0 && !persist.has_dropped_files &&
+		!tables_are_damaged(persist.tables))
+		set_damaged(false);
 }
 
 /*
@@ -932,7 +1184,16 @@ report_damage(const char *message)
 static void
 check(int rc)
 {
-	if (unlikely(rc != 0) && rc != TABLES_DAMAGED && !persist.gives_up_for_stop)
-		elog_panic_errno(rc, "%s", tables_error(persist.tables));
+	if (likely(rc == 0) || persist.failure != 0)
+		return;
 	persist.failure = rc;
+	tables_verify(persist.tables);
+	if (persist.is_damaged || rc == TABLES_DAMAGED)
+		report_damage(tables_error(persist.tables), false);
+	else if (persist.gives_up_for_stop)
+		elog_write_errno(rc, LOG_LEVEL_WARNING, NULL, NULL,
+						 "stopping without a checkpoint: %s",
+						 tables_error(persist.tables));
+	else
+		elog_panic_errno(rc, "%s", tables_error(persist.tables));
 }

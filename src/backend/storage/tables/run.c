@@ -158,6 +158,31 @@ run_load(Run *run, RowKey after, TableRecordFn fn, void *arg)
 }
 
 /*
+ * Read the blocks that have been written, and update file.is_damaged.  The run
+ * may be open.
+ */
+void
+run_verify(Run *run)
+{
+	TableDir read_dir = tabledir_for_reading(run->file.dir);
+	TableFile file = run->file;
+	BlockReader reader = {0};
+	Bytes contents;
+	uint64_t size;
+
+	file.dir = &read_dir;
+	file.fd = -1;
+	(void) tablefile_open(&file, &size);
+	while (read_dir.rc == 0 && reader.offset < file.bytes)
+		(void) block_read(&reader, &file, &contents);
+	block_reader_fini(&reader);
+	tablefile_close(&file);
+	if (read_dir.rc == 0)
+		run->file.is_damaged = false;
+	(void) tablefile_note_damage(&run->file, &read_dir, false);
+}
+
+/*
  * Cut off the rows that were appended after the last checkpoint.  Their values
  * must not outlast a compaction.  No sync is needed, as each start does this.
  */

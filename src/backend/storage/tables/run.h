@@ -58,6 +58,7 @@ extern bool run_finish(Run *run);
 extern bool run_remove(Run *run, RowKey key);
 
 extern bool run_load(Run *run, RowKey after, TableRecordFn fn, void *arg);
+extern void run_verify(Run *run);
 extern bool run_truncate(Run *run);
 extern void run_reader_open(RunReader *reader, const Run *run, TableDir *dir);
 extern bool run_reader_next(RunReader *reader);

@@ -3,7 +3,9 @@
  *    Any table except "key": a Berkeley DB file, and the changes since then.
  *
  * Changes gather in memory.  A checkpoint merges them with the old file into a
- * new one, so a removed record leaves no trace in a free page.
+ * new one, so a removed record leaves no trace in a free page.  If the old file
+ * is damaged, the old rows come from TableHooks.read_row instead, one at a
+ * time.
  *
  * Keys need encryption too: they contain user names and prefixes of the store.
  * The rows are written in order and never searched, so an encrypted row is
@@ -51,7 +53,11 @@ typedef struct RowReader
 
 typedef struct Merge
 {
-	RowReader from;
+	const SmallTable *table;
+	bool is_from_memory;
+	RowReader from; /* from memory, only its key and its record are set */
+	Buf memory_key;
+	Buf memory_record;
 	bool has_row; /* `from` is at a row that has not been handled */
 	BdbWriter to;
 	bool is_encrypted;
@@ -59,10 +65,12 @@ typedef struct Merge
 	Buf envelope;
 } Merge;
 
-static int write_merged(const SmallTable *table, BdbFile *to);
+static bool can_repair(const SmallTable *table);
+static int write_merged(SmallTable *table, BdbFile *to);
 static void merge_change(const void *node, VISIT visit, void *arg);
 static void copy_rows(Merge *merge, const Bytes *end_key);
-static Bytes stored_value(Merge *merge, const Change *change);
+static void next_old_row(Merge *merge);
+static Bytes stored_value(Merge *merge, Bytes key, Bytes record);
 static void write_row(Merge *merge, Bytes key, Bytes value);
 static bool read_row(RowReader *reader);
 static void close_reader(RowReader *reader);
@@ -130,50 +138,102 @@ smalltable_change(SmallTable *table, Bytes key, const Bytes *value)
 	table->growth_bytes += growth_of(change);
 }
 
-/* Write and sync a new file if the table has changed.  The old file remains. */
+/* Mark the file as damaged unless it matches its hash. */
+void
+smalltable_verify(SmallTable *table)
+{
+	TableDir read_dir = tabledir_for_reading(table->stored.file.dir);
+	BdbFile stored = table->stored;
+
+	Assert(stored.file.id != 0);
+	stored.file.dir = &read_dir;
+	(void) bdbfile_verify(&stored);
+	(void) tablefile_note_damage(&table->stored.file, &read_dir,
+								 can_repair(table));
+}
+
+/*
+ * Write and sync a new file if the table has changed, or if its file is
+ * damaged.  The old file remains.
+ */
 bool
 smalltable_write(SmallTable *table)
 {
-	TableDir *dir = table->stored.file.dir;
+	const TableFile *old = &table->stored.file;
+	TableDir *dir = old->dir;
 	SmallTable next;
+	bool was_damaged;
 	int rc;
 
-	if (table->changes == NULL && table->stored.file.id != 0)
+	if (table->changes == NULL && old->id != 0 && !old->is_damaged)
 		return true;
 	do
 	{
+		was_damaged = old->is_damaged;
 		smalltable_init(&next, dir, table->id, random_id());
 		rc = write_merged(table, &next.stored);
-	} while (dir->rc == 0 && tabledir_may_retry(dir, rc, table->growth_bytes));
+	} while (dir->rc == 0 &&
+			 (old->is_damaged != was_damaged ||
+			  tabledir_may_retry(dir, rc, table->growth_bytes)));
 	if (rc != 0)
 		return tablefile_fail(&next.stored.file, "write", rc);
+	next.is_rewritten = table->is_rewritten || old->is_damaged;
 	smalltable_fini(table);
 	*table = next;
 	return true;
 }
 
-/* One attempt to write the new file.  Returns as bdbfile_writer_close(). */
+/*
+ * May the rows come from memory?  Only once in a checkpoint, which otherwise
+ * would never end on a disk that damages every file.
+ */
+static bool
+can_repair(const SmallTable *table)
+{
+	return table->stored.file.dir->hooks.read_row != NULL &&
+		   !table->is_rewritten;
+}
+
+/*
+ * One attempt to write the new file.  Returns as bdbfile_writer_close().  An
+ * old file that cannot be read either fails the tables, or is marked as
+ * damaged, so that the next attempt does without it.
+ */
 static int
-write_merged(const SmallTable *table, BdbFile *to)
+write_merged(SmallTable *table, BdbFile *to)
 {
 	TableDir *dir = to->file.dir;
-	Merge merge = {.is_encrypted = dir->is_encrypted};
+	TableDir read_dir = tabledir_for_reading(dir);
+	BdbFile old = table->stored;
+	Merge merge = {
+		.table = table,
+		.is_from_memory = old.file.is_damaged && can_repair(table),
+		.is_encrypted = dir->is_encrypted,
+	};
 
-	bdbfile_writer_open(&merge.to, to,
-						table->stored.file.bytes + table->growth_bytes);
-	if (dir->rc == 0 && table->stored.file.id != 0)
+	old.file.dir = &read_dir;
+	bdbfile_writer_open(&merge.to, to, old.file.bytes + table->growth_bytes);
+	if (dir->rc == 0 && old.file.id != 0)
 	{
-		bdbfile_reader_open(&merge.from.stored, &table->stored);
-		/* unlike a failed write, a bad sector is not cured by a restart */
-		if (dir->rc == EIO)
-			dir->rc = TABLES_DAMAGED;
-		merge.has_row = read_row(&merge.from);
+		if (!merge.is_from_memory)
+			bdbfile_reader_open(&merge.from.stored, &old);
+		next_old_row(&merge);
 	}
 	twalk_r(table->changes, merge_change, &merge);
 	copy_rows(&merge, NULL);
 	close_reader(&merge.from);
+	buf_free(&merge.memory_key);
+	buf_free(&merge.memory_record);
 	buf_free(&merge.plain);
 	buf_free(&merge.envelope);
+	if (read_dir.rc != 0)
+	{
+		Assert(!merge.is_from_memory);
+		merge.to.rc = ECANCELED;
+		if (!can_repair(table) ||
+			!tablefile_note_damage(&table->stored.file, &read_dir, true))
+			(void) tabledir_fail(dir, read_dir.rc, "%s", read_dir.error);
+	}
 	return bdbfile_writer_close(&merge.to);
 }
 
@@ -189,9 +249,10 @@ merge_change(const void *node, VISIT visit, void *arg)
 		return;
 	copy_rows(merge, &change->key);
 	if (merge->has_row && bytes_equal(merge->from.key, change->key))
-		merge->has_row = read_row(&merge->from);
+		next_old_row(merge);
 	if (!change->is_removal)
-		write_row(merge, change->key, stored_value(merge, change));
+		write_row(merge, change->key,
+				  stored_value(merge, change->key, change->value));
 }
 
 /* Copy the old rows before end_key, or all remaining ones if it is NULL. */
@@ -201,20 +262,44 @@ copy_rows(Merge *merge, const Bytes *end_key)
 	while (merge->has_row &&
 		   (end_key == NULL || bytes_compare(merge->from.key, *end_key) < 0))
 	{
-		write_row(merge, merge->from.key, merge->from.stored.value);
-		merge->has_row = read_row(&merge->from);
+		const RowReader *from = &merge->from;
+
+		write_row(merge, from->key,
+				  merge->is_from_memory ?
+					  stored_value(merge, from->key, from->record) :
+					  from->stored.value);
+		next_old_row(merge);
 	}
 }
 
-/* The value to store for a put; valid until the next call. */
+/* Move to the next old row, in the file or in memory. */
+static void
+next_old_row(Merge *merge)
+{
+	const TableHooks *hooks = &merge->table->stored.file.dir->hooks;
+
+	if (!merge->is_from_memory)
+		merge->has_row = read_row(&merge->from);
+	else
+	{
+		/* no more rows are needed for a file that has failed */
+		merge->has_row = merge->to.rc == 0 &&
+						 hooks->read_row(merge->table->id, &merge->memory_key,
+										 &merge->memory_record);
+		merge->from.key = buf_bytes(&merge->memory_key);
+		merge->from.record = buf_bytes(&merge->memory_record);
+	}
+}
+
+/* The value to store for a record; valid until the next call. */
 static Bytes
-stored_value(Merge *merge, const Change *change)
+stored_value(Merge *merge, Bytes key, Bytes record)
 {
 	if (!merge->is_encrypted)
-		return change->value;
+		return record;
 	merge->plain.len = merge->envelope.len = 0;
-	buf_put_bytes(&merge->plain, change->key);
-	buf_append(&merge->plain, change->value.data, change->value.len);
+	buf_put_bytes(&merge->plain, key);
+	buf_append(&merge->plain, record.data, record.len);
 	envelope_encrypt(&keyring_current()->key, ROW_CONTEXT,
 					 buf_bytes(&merge->plain), &merge->envelope);
 	return buf_bytes(&merge->envelope);

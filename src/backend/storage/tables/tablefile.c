@@ -116,13 +116,14 @@ tabledir_note_progress(const TableDir *dir)
 		dir->hooks.on_progress();
 }
 
-/* Report the failure that a copy of the tables' TableDir has recorded. */
-void
-tabledir_note_damage(const TableDir *dir)
+/* A copy that takes the failure of a read, so that the tables can continue. */
+TableDir
+tabledir_for_reading(const TableDir *dir)
 {
-	Assert(dir->rc != 0);
-	if (dir->hooks.on_damage != NULL)
-		dir->hooks.on_damage(dir->error);
+	TableDir copy = *dir;
+
+	copy.rc = 0;
+	return copy;
 }
 
 /* Record a failure, unless there is an earlier one.  Returns false. */
@@ -279,6 +280,26 @@ tablefile_close(TableFile *file)
 	if (file->fd >= 0)
 		close(file->fd);
 	file->fd = -1;
+}
+
+/*
+ * Has a read of the file through tabledir_for_reading() failed in a way that
+ * would also stop a start?  If so, mark the file, and report it unless it was
+ * marked before.
+ */
+bool
+tablefile_note_damage(TableFile *file, const TableDir *read_dir,
+					  bool is_repairable)
+{
+	const int rc = read_dir->rc;
+
+	Assert(read_dir != file->dir);
+	if (rc == 0 || rc == EMFILE || rc == ENFILE || rc == ENOMEM)
+		return false;
+	if (!file->is_damaged && read_dir->hooks.on_damage != NULL)
+		read_dir->hooks.on_damage(read_dir->error, is_repairable);
+	file->is_damaged = true;
+	return true;
 }
 
 /* Record that a call on the file has failed with an errno.  Returns false. */

@@ -27,17 +27,18 @@ typedef struct TableDir
 typedef struct TableFile
 {
 	TableDir *dir;
-	uint64_t id;	/* random; 0 for the manifest */
-	char name[48];	/* NAME.ID.SUFFIX */
-	uint64_t bytes; /* written so far, or according to the manifest */
-	int fd;			/* -1: closed */
+	uint64_t id;	 /* random; 0 for the manifest */
+	char name[48];	 /* NAME.ID.SUFFIX */
+	uint64_t bytes;	 /* written so far, or according to the manifest */
+	int fd;			 /* -1: closed */
+	bool is_damaged; /* see tablefile_note_damage() */
 } TableFile;
 
 extern bool tabledir_sync(TableDir *dir);
 extern size_t tabledir_sweep(TableDir *dir, uint64_t *kept_ids, size_t nkept);
 extern bool tabledir_may_retry(TableDir *dir, int error, uint64_t bytes);
 extern void tabledir_note_progress(const TableDir *dir);
-extern void tabledir_note_damage(const TableDir *dir);
+extern TableDir tabledir_for_reading(const TableDir *dir);
 extern bool tabledir_fail(TableDir *dir, int rc, const char *fmt, ...)
 	__attribute__((format(printf, 3, 4)));
 
@@ -52,6 +53,8 @@ extern bool tablefile_open(TableFile *file, uint64_t *size);
 extern bool tablefile_read(const TableFile *file, uint64_t offset, size_t n,
 						   Buf *out);
 extern void tablefile_close(TableFile *file);
+extern bool tablefile_note_damage(TableFile *file, const TableDir *read_dir,
+								  bool is_repairable);
 extern bool tablefile_fail(const TableFile *file, const char *verb, int error);
 extern bool tablefile_reject(const TableFile *file, const char *reason);
 

@@ -40,7 +40,6 @@ typedef struct Copy
 static Tables *tables_make(const char *dir);
 static void sweep(Tables *tables);
 static const TableFile *nth_file(const Tables *tables, size_t i);
-static void report_if_missing(const TableFile *file);
 static void copy_record(void *arg, Bytes key, Bytes value);
 
 /*
@@ -193,11 +192,13 @@ tables_need_checkpoint(const Tables *tables)
 }
 
 /*
- * Make all changes durable, atomically, and delete the files that are no longer
- * needed.  After a failure, the next open finds all of the changes or none.
+ * Write and sync all files of a checkpoint except the manifest.  Only this step
+ * calls TableHooks.read_row.  If those rows were newer than the changes so far,
+ * the caller adds the missing changes, and repeats this step, before it calls
+ * tables_checkpoint().  No table is read from memory twice for one checkpoint.
  */
 int
-tables_checkpoint(Tables *tables)
+tables_prepare_checkpoint(Tables *tables)
 {
 	bool ok = tables->dir.rc == 0;
 
@@ -205,12 +206,69 @@ tables_checkpoint(Tables *tables)
 		ok = run_sync(tables->keys.tail);
 	for (TableId table = 0; ok && table < TABLE_SMALL_COUNT; table++)
 		ok = smalltable_write(&tables->small[table]);
-	if (ok && manifest_write(tables))
-	{
-		(void) INJECTION_POINT("tables-before-sweep");
-		sweep(tables);
-	}
 	return tables->dir.rc;
+}
+
+/*
+ * Make all changes durable, atomically, and delete the files that are no longer
+ * needed.  After a failure, the next open finds all of the changes or none.
+ */
+int
+tables_checkpoint(Tables *tables)
+{
+	if (tables_prepare_checkpoint(tables) != 0 || !manifest_write(tables))
+		return tables->dir.rc;
+	tables->manifest.is_damaged = false;
+	for (TableId table = 0; table < TABLE_SMALL_COUNT; table++)
+		tables->small[table].is_rewritten = false;
+	(void) INJECTION_POINT("tables-before-sweep");
+	sweep(tables);
+	return tables->dir.rc;
+}
+
+/*
+ * Read the manifest and the small tables, and look whether the runs exist.
+ * Damage is reported to TableHooks.on_damage, and is no failure of the tables.
+ * This also works after a failure.
+ */
+void
+tables_verify(Tables *tables)
+{
+	manifest_verify(tables);
+	for (TableId table = 0; table < TABLE_SMALL_COUNT; table++)
+		smalltable_verify(&tables->small[table]);
+	for (uint32_t i = 0; i < tables->keys.nruns; i++)
+	{
+		Run *run = tables->keys.runs[i];
+		char path[TABLEFILE_PATH_BYTES];
+
+		if (access(tablefile_path(&run->file, path), R_OK) != 0)
+			run_verify(run);
+	}
+}
+
+/*
+ * The same for the contents of the run at this position, if there is one.
+ * Returns the next position, or 0 after the last run.  Only a vacuum step
+ * changes the position of a run.
+ */
+uint32_t
+tables_verify_run(Tables *tables, uint32_t position)
+{
+	if (position < tables->keys.nruns)
+		run_verify(tables->keys.runs[position]);
+	return position + 1 < tables->keys.nruns ? position + 1 : 0;
+}
+
+/* Do the tables have a file that was damaged when it was last read? */
+bool
+tables_are_damaged(const Tables *tables)
+{
+	bool is_damaged = tables->manifest.is_damaged;
+
+	for (size_t i = 0; i < TABLE_SMALL_COUNT + tables->keys.nruns; i++)
+		is_damaged |= nth_file(tables, i)->is_damaged;
+	return is_damaged;
 }
 
 /*
@@ -284,12 +342,17 @@ tables_make(const char *dir)
 	snprintf(tables->dir.path, sizeof(tables->dir.path), "%s", dir);
 	tables->dir.is_encrypted = keyring_current() != NULL;
 	tables->keys.dir = &tables->dir;
+	tables->manifest =
+		(TableFile) {.dir = &tables->dir, .name = MANIFEST_NAME, .fd = -1};
 	for (TableId table = 0; table < TABLE_SMALL_COUNT; table++)
 		smalltable_init(&tables->small[table], &tables->dir, table, 0);
 	return tables;
 }
 
-/* Delete all other files.  The tables must match the durable manifest. */
+/*
+ * Delete all other files, and report those that are missing.  The tables must
+ * match the durable manifest.
+ */
 static void
 sweep(Tables *tables)
 {
@@ -299,10 +362,7 @@ sweep(Tables *tables)
 	for (size_t i = 0; i < n; i++)
 		ids[i] = nth_file(tables, i)->id;
 	if (tabledir_sweep(&tables->dir, ids, n) < n)
-	{
-		for (size_t i = 0; i < n; i++)
-			report_if_missing(nth_file(tables, i));
-	}
+		tables_verify(tables);
 	free(ids);
 }
 
@@ -313,19 +373,6 @@ nth_file(const Tables *tables, size_t i)
 	return i < TABLE_SMALL_COUNT ?
 			   &tables->small[i].stored.file :
 			   &tables->keys.runs[i - TABLE_SMALL_COUNT]->file;
-}
-
-/* Tell the operator of a deleted file while the data can still be saved. */
-static void
-report_if_missing(const TableFile *file)
-{
-	char path[TABLEFILE_PATH_BYTES];
-	TableDir copy = *file->dir;
-
-	if (access(tablefile_path(file, path), F_OK) == 0 || errno != ENOENT)
-		return;
-	(void) tabledir_fail(&copy, TABLES_DAMAGED, "file \"%s\" is missing", path);
-	tabledir_note_damage(&copy);
 }
 
 /* A TableRecordFn for tables_copy(), which learns of a failure afterwards. */

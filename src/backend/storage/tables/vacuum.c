@@ -109,7 +109,7 @@ vacuum_step(Vacuum *vacuum, uint64_t *dropped_bytes)
 	else if (vacuum->read_dir.rc != 0)
 	{
 		vacuum->skipped_rc = vacuum->read_dir.rc;
-		tabledir_note_damage(&vacuum->read_dir);
+		(void) tablefile_note_damage(&run->file, &vacuum->read_dir, false);
 		(void) skip_run(vacuum);
 	}
 	return tables->dir.rc;
@@ -143,7 +143,7 @@ find_source(Vacuum *vacuum)
 			/* it may be the tail */
 			if (!run_finish(run))
 				return false;
-			vacuum->read_dir = vacuum->tables->dir;
+			vacuum->read_dir = tabledir_for_reading(&vacuum->tables->dir);
 			run_reader_open(&vacuum->source, run, &vacuum->read_dir);
 			return true;
 		}

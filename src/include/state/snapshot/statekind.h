@@ -82,6 +82,8 @@ extern StateKind statekind_by_tag(uint8_t tag, Bytes key);
 extern StateKind statekind_by_table(TableId table, Bytes key);
 extern StateSet statekind_with_backup(StateBackup backup);
 extern Bytes statekind_key(StateKind kind, Bytes item_key, Buf *room);
+extern bool statekind_next_row(const StoreVersion *v, TableId table, Buf *key,
+							   Buf *record);
 extern const char *statekind_check(const SnapRecord *record, int64_t revision,
 								   uint64_t index);
 extern const char *statekind_load(StoreVersion *draft,

@@ -32,6 +32,11 @@
  * cancels the running statement.
  */
 #define CONTROL_CANCEL_SIGNAL SIGUSR2
+/*
+ * clav_ctl sends this to the postmaster, which passes it on to the raft worker:
+ * verify all table files.  A backend's sandbox does not let it send the signal.
+ */
+#define CONTROL_VERIFY_SIGNAL SIGUSR2
 
 typedef enum SlotState
 {

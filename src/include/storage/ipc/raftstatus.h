@@ -182,6 +182,9 @@ typedef struct RaftStatus
 	/* sequence number of the last finished defragmentation */
 	_Atomic uint64_t defragmented;
 	_Atomic int defragment_rc; /* its result; written first */
+	/* see PersistOptions.on_verify_step; written after the conditions */
+	_Atomic int64_t verified_us;
+	_Atomic uint64_t verify_steps;
 	_Atomic bool is_learner;
 	_Atomic bool is_removed; /* from the cluster: the server has to stop */
 	MemberStatus members[STATUS_MAX_MEMBERS];

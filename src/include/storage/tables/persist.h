@@ -37,8 +37,17 @@ typedef struct PersistOptions
 	void (*before_write)(void);
 	/* Thread: persist.  A read or write of the tables is done; may be NULL. */
 	void (*on_progress)(void);
-	/* Thread: persist.  A file is damaged or missing; may be NULL. */
-	void (*on_damage)(void);
+	/*
+	 * Thread: persist.  Would a start fail on a damaged or missing file?  The
+	 * same answer may be repeated.  May be NULL.
+	 */
+	void (*on_damage)(bool is_damaged);
+	/*
+	 * Thread: persist.  TableHooks.read_row, from a state that includes all
+	 * submitted changes; may be NULL.  *index is set to the applied index of
+	 * that state, even at the end, and apply must submit it without delay.
+	 */
+	bool (*read_row)(TableId table, Buf *key, Buf *record, uint64_t *index);
 	/* Thread: persist.  The tables are durable up to this index. */
 	void (*on_durable)(void *arg, uint64_t index, uint64_t term);
 	/*
@@ -46,6 +55,12 @@ typedef struct PersistOptions
 	 * unless the pass was for persist_defragment().
 	 */
 	void (*on_vacuumed)(void *arg, uint64_t seqno, int rc);
+	/*
+	 * Thread: persist.  persist_request_verification() has made a step; may be
+	 * NULL.  verified_us is 0, except after the last step: then it is the time
+	 * of CLOCK_MONOTONIC since which all files have been read.
+	 */
+	void (*on_verify_step)(int64_t verified_us);
 	void *arg;
 } PersistOptions;
 
@@ -67,6 +82,7 @@ extern void persist_initialise(const char *dir, const PersistMeta *meta,
  */
 extern void persist_open_and_load(const PersistOptions *options,
 								  PersistMeta *meta);
+extern void persist_disable_repairs(void);
 extern void persist_start_thread(void);
 
 /*
@@ -111,16 +127,22 @@ extern uint64_t persist_defragment(void);
  * thread. */
 extern void persist_request_checkpoint(void);
 
+/*
+ * Read all files, in steps between batches, and repair those that can be
+ * repaired.  A running verification is finished first.  Any thread.
+ */
+extern void persist_request_verification(void);
+
 /* Bytes that are queued, or written since the last checkpoint.  Any thread. */
 extern uint64_t persist_backlog_bytes(void);
 /* Cap queue_bytes and checkpoint_bytes until the next call.  Any thread. */
 extern void persist_limit_backlog(uint64_t bytes);
 
 /*
- * Stop: write the submitted batches for a few seconds at most, make a
- * checkpoint (on_durable is called), and close the tables.  The log still has
- * the changes that were not written.  Call this after the apply thread has
- * ended.  Returns 0, or the code of the error that has prevented the
+ * Stop: write the submitted batches for a few seconds at most, repair damaged
+ * files, make a checkpoint (on_durable is called), and close the tables.  The
+ * log still has the changes that were not written.  Call this after the apply
+ * thread has ended.  Returns 0, or the code of the error that has prevented the
  * checkpoint.
  */
 extern int persist_stop(void);

@@ -65,8 +65,17 @@ typedef struct TableHooks
 	 * little and return true for another attempt, or false to let it fail.
 	 */
 	bool (*wait_for_space)(int error);
-	/* A file is unreadable, but the tables can continue without reading it. */
-	void (*on_damage)(const char *message);
+	/*
+	 * A file is damaged, missing or unreadable, but the tables can continue.
+	 * It is reported once.  If is_repairable, the next checkpoint replaces it.
+	 */
+	void (*on_damage)(const char *message, bool is_repairable);
+	/*
+	 * Replace *key (at first empty) with the next greater key of a small table,
+	 * and *record with its record, from a copy in memory.  False at the end.
+	 * Without this hook, a damaged small table cannot be repaired.
+	 */
+	bool (*read_row)(TableId table, Buf *key, Buf *record);
 } TableHooks;
 
 typedef struct TableSizes
@@ -96,7 +105,12 @@ extern int tables_begin_writing(Tables *tables, const TableHooks *hooks);
 extern int tables_put(Tables *tables, TableId table, Bytes key, Bytes value);
 extern int tables_remove(Tables *tables, TableId table, Bytes key);
 extern bool tables_need_checkpoint(const Tables *tables);
+extern int tables_prepare_checkpoint(Tables *tables);
 extern int tables_checkpoint(Tables *tables);
+
+extern void tables_verify(Tables *tables);
+extern uint32_t tables_verify_run(Tables *tables, uint32_t position);
+extern bool tables_are_damaged(const Tables *tables);
 
 extern int tables_fill(Tables *tables, TableId table, Bytes key, Bytes value);
 extern int tables_copy(Tables *to, const char *from_dir);
