@@ -21,6 +21,8 @@
 
 #define ACTION(name) ETCDSERVERPB__ALARM_REQUEST__ALARM_ACTION__##name
 
+static AlarmType harmless_alarm(const Side *side);
+static void check_alarms(Side *side, AlarmType ignored);
 static uint64_t find_abandoned(Follower *f);
 static Etcdserverpb__AlarmResponse *call_alarm(
 	Side *side, Etcdserverpb__AlarmRequest__AlarmAction action, uint64_t id);
@@ -74,22 +76,30 @@ fence_lift_abandoned(Follower *f)
 }
 
 /*
- * Is the session's fence etcd's only alarm?  Another may be a switch to a
- * second cluster, or NOSPACE, with which etcd 3.4 deletes keys again.  Returns
- * false if etcd does not answer.
+ * Is the session's fence the only alarm that matters?  Another may be a switch
+ * to a second cluster.  Returns false if the cluster does not answer.
  */
 bool
 fence_read(Side *from, uint64_t session, bool *is_intact)
 {
 	const Etcdserverpb__AlarmResponse *list = call_alarm(from, ACTION(GET), 0);
+	size_t nfences = 0;
+	size_t nothers = 0;
 
-	*is_intact = list != NULL && list->n_alarms == 1 &&
-				 list->alarms[0]->memberid == session &&
-				 list->alarms[0]->alarm == ETCDSERVERPB__ALARM_TYPE__CORRUPT;
+	for (size_t i = 0; list != NULL && i < list->n_alarms; i++)
+	{
+		const AlarmType type = (AlarmType) list->alarms[i]->alarm;
+
+		if (type == ALARM_CORRUPT && list->alarms[i]->memberid == session)
+			nfences++;
+		else if (type != harmless_alarm(from))
+			nothers++;
+	}
+	*is_intact = nfences == 1 && nothers == 0;
 	return list != NULL;
 }
 
-/* Does the cluster have this fence, and no other alarm? */
+/* Does the cluster have this fence, and no other alarm that matters? */
 bool
 fence_is_raised(Side *side, uint64_t id)
 {
@@ -100,24 +110,49 @@ fence_is_raised(Side *side, uint64_t id)
 	return is_intact;
 }
 
-/*
- * End the program if the cluster has an alarm.  etcd 3.4 would accept writes
- * again when its alarm NOSPACE is disarmed, in spite of the fence.
- */
+/* End the program if the cluster has an alarm that a fence cannot tolerate. */
+void
+fence_check_can_raise(Side *side)
+{
+	check_alarms(side, harmless_alarm(side));
+}
+
+/* End the program if the cluster that is to take over has any alarm. */
 void
 fence_check_no_alarms(Side *side)
+{
+	check_alarms(side, ALARM_NONE);
+}
+
+/*
+ * The alarm that does not affect a fence, or ALARM_NONE.  In spite of a fence,
+ * etcd 3.4 deletes keys during NOSPACE, and accepts writes when that is
+ * disarmed.  Claviger does neither, and shows NOSPACE while its store is full.
+ */
+static AlarmType
+harmless_alarm(const Side *side)
+{
+	return side->is_claviger ? ALARM_NO_SPACE : ALARM_NONE;
+}
+
+/* End the program if the cluster has an alarm of any type but the given one. */
+static void
+check_alarms(Side *side, AlarmType ignored)
 {
 	const Etcdserverpb__AlarmResponse *list = call_alarm(side, ACTION(GET), 0);
 
 	if (list == NULL)
 		side_give_up(side);
-	if (list->n_alarms > 0)
-		elog_fatal_hint(
-			NULL,
-			"Resolve the alarm first.  CORRUPT may be the fence of a switch to another cluster.",
-			"\"%s\" has the alarm %s for member %" PRIx64,
-			side->options.endpoint, alarm_name(list->alarms[0]->alarm),
-			list->alarms[0]->memberid);
+	for (size_t i = 0; i < list->n_alarms; i++)
+	{
+		if ((AlarmType) list->alarms[i]->alarm != ignored)
+			elog_fatal_hint(
+				NULL,
+				"Resolve the alarm first.  CORRUPT may be the fence of a switch to another cluster.",
+				"\"%s\" has the alarm %s for member %" PRIx64,
+				side->options.endpoint, alarm_name(list->alarms[i]->alarm),
+				list->alarms[i]->memberid);
+	}
 }
 
 /* The session of an abandoned fence, or 0. */

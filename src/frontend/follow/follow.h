@@ -224,6 +224,7 @@ extern void fence_check_permission(Side *from, uint64_t session);
 extern void fence_lift_abandoned(Follower *f);
 extern bool fence_read(Side *from, uint64_t session, bool *is_intact);
 extern bool fence_is_raised(Side *side, uint64_t id);
+extern void fence_check_can_raise(Side *side);
 extern void fence_check_no_alarms(Side *side);
 
 /* ---- accounts.c ---- */

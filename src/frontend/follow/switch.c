@@ -204,7 +204,7 @@ check(Attempt *a)
 	replay_take_over(f, !a->options->is_dry_run);
 	a->progress->step = STEP_CHECK;
 	stop_check_command(a->options->stop_command);
-	fence_check_no_alarms(&f->from);
+	fence_check_can_raise(&f->from);
 	(void) stamp_has_changed(a);
 	snapshot_copy(f);
 	check_accounts(a);

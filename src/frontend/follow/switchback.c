@@ -131,7 +131,7 @@ check(const SwitchBack *back)
 		elog_fatal_hint(NULL, "Use \"clav_follow abort\" to stay with etcd.",
 						"the cluster has not been promoted");
 	if (!fence_is_raised(&f->to, ALARM_FENCE_ID))
-		fence_check_no_alarms(&f->to);
+		fence_check_can_raise(&f->to);
 	snapfile_close(read_and_review(f));
 	store_destroy();
 }
