@@ -128,11 +128,9 @@ groups:
 
   - name: claviger-capacity
     rules:
-      # With authentication, users are refused by the claimed size, not by dbSizeInUse.
       - record: claviger:quota_used:ratio
         expr: |
-          (claviger_quota_claimed_bytes and claviger_auth_enabled == 1
-            or etcd_mvcc_db_total_size_in_use_in_bytes{job=~"claviger.*"})
+          etcd_mvcc_db_total_size_in_use_in_bytes{job=~"claviger.*"}
           / etcd_server_quota_backend_bytes{job=~"claviger.*"}
 
       - alert: ClavigerQuotaHigh
@@ -144,8 +142,7 @@ groups:
           runbook: runbooks.md#a-full-quota
 
       - alert: ClavigerQuotaReached
-        # refusals keep the ratio just below 0.95
-        expr: claviger:quota_used:ratio > 0.94
+        expr: claviger:quota_used:ratio > 0.99
         for: 1m
         labels: {severity: critical}
         annotations:
@@ -154,7 +151,7 @@ groups:
 
       - alert: ClavigerQuotaFillsSoon
         expr: |
-          predict_linear(claviger:quota_used:ratio[2h], 4 * 3600) > 0.95
+          predict_linear(claviger:quota_used:ratio[2h], 4 * 3600) > 1
           and claviger:quota_used:ratio > 0.5
         for: 30m
         labels: {severity: warning}

@@ -186,6 +186,12 @@ class Member(claviger.Server):
     def login(self, name, password, timeout=60):
         return self.call('Auth/Authenticate', timeout, token='', name=name, password=password).token
 
+    def add_user(self, name, role='root'):
+        """The name is also the password.  Returns a token."""
+        self.call('Auth/UserAdd', name=name, password=name)
+        self.call('Auth/UserGrantRole', user=name, role=role)
+        return self.login(name, name)
+
     def status(self, timeout=5):
         """The StatusResponse, or None if the member gives none."""
         try:

@@ -70,12 +70,6 @@ class Member(cluster.Member):
         return claviger.run(os.path.join(claviger.BINDIR, 'clavsql'), '-h', self.dir, '-p', '5432', '-U', user, *arguments,
                             env=dict(os.environ, CLAVIGER_PASSWORD=password))
 
-    def add_user(self, name, role='root'):
-        """The name is also the password.  Returns a token."""
-        self.call('Auth/UserAdd', name=name, password=name)
-        self.call('Auth/UserGrantRole', user=name, role=role)
-        return self.login(name, name)
-
     def revoke(self, token):
         self.console().ask("REVOKE TOKEN '%s'" % fingerprint(token))
 

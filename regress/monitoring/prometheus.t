@@ -101,10 +101,10 @@ raises('the archive is gone', 'ArchiveFails')
 first.put('/team/k', 'v' * 8500)
 raises('a prefix fills up', 'PrefixHigh')
 monitoring.fill(cluster)
-raises('a user fills the store', 'QuotaHigh', 'QuotaReached', 'WritesRefused')
-TAP.equal(query('etcd_mvcc_db_total_size_in_bytes / etcd_server_quota_backend_bytes > 0.6'), [], 'dbSize does not show it')
+raises('a user fills the store', 'QuotaHigh', 'QuotaReached', 'WritesRefused', 'NoSpaceAlarm')
+TAP.ok(query('etcd_mvcc_db_total_size_in_bytes / etcd_server_quota_backend_bytes >= 1'), 'dbSize shows it')
+# this stores the alarm, so that it outlasts authentication
 claviger.error_of(lambda: first.put('a', 'x' * 1200000))
-raises('root fills it', 'NoSpaceAlarm')
 first.call('Auth/AuthDisable')
 cluster.token = None
 raises('auth disable', 'AuthDisabled')

@@ -15,7 +15,8 @@ TAP = claviger.Tap()
 MINUTES = 90
 LONGER = {'UpgradeNotFinalized': 25 * 60}
 DAY = 86400
-QUOTA = ['etcd_server_quota_backend_bytes 1000', 'etcd_mvcc_db_total_size_in_use_in_bytes 500']
+QUOTA = 'etcd_server_quota_backend_bytes 1000'
+USED = 'etcd_mvcc_db_total_size_in_use_in_bytes '
 HANDLED = 'grpc_server_handled_total{grpc_type="%s",grpc_method="%s",grpc_code="%s"} %s'
 DURATION = 'etcd_server_request_duration_seconds_bucket{type="%s",le="%s"} %s'
 SYNC = 'etcd_disk_wal_fsync_duration_seconds_bucket{le="%s"} %s'
@@ -47,11 +48,9 @@ CASES = [
     ('RequestsSlow', DURATION % ('Put', 0.1, '0+90|0+100'), DURATION % ('Authenticate', 0.1, 0),
      *(DURATION % (kind, bound, '0+100') for kind in ('Put', 'Authenticate') for bound in (1, '+Inf'))),
     ('DiskSlow', SYNC % (0.008, '0+90|0+100'), SYNC % (0.256, '0+100'), SYNC % ('+Inf', '0+100')),
-    ('QuotaHigh', *QUOTA, 'claviger_auth_enabled 1', 'claviger_quota_claimed_bytes 810|790'),
-    ('QuotaHigh', QUOTA[0], 'claviger_auth_enabled 0', 'claviger_quota_claimed_bytes 990',
-     'etcd_mvcc_db_total_size_in_use_in_bytes 810|500'),
-    ('QuotaReached', *QUOTA, 'claviger_auth_enabled 1', 'claviger_quota_claimed_bytes 941|930'),
-    ('QuotaFillsSoon', *QUOTA, 'claviger_auth_enabled 1', 'claviger_quota_claimed_bytes 500+2|500+1'),
+    ('QuotaHigh', QUOTA, USED + '810|790'),
+    ('QuotaReached', QUOTA, USED + '991|989'),
+    ('QuotaFillsSoon', QUOTA, USED + '500+2|500+1'),
     ('WritesRefused', 'claviger_no_space_refusals_total 0x87 1|5x87 0'),
     ('NoSpaceAlarm', ALARM % ('NOSPACE', '1|0'), ALARM % ('CORRUPT', 1)),
     ('PrefixHigh', PREFIX % ('used', '/a/', 'a', '81|79'), PREFIX % ('limit', '/a/', 'a', 100),

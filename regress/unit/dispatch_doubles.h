@@ -413,6 +413,24 @@ raftstatus_capacity_bytes(void)
 	return (uint64_t) guc_effective_quota();
 }
 
+uint64_t
+raftstatus_used_bytes(const StoreVersion *v)
+{
+	return store_bytes_in_use(v);
+}
+
+bool
+raftstatus_is_full_for_users(const StoreVersion *v)
+{
+	return false;
+}
+
+ConditionSet
+raftstatus_member_conditions(const MemberStatus *member)
+{
+	return 0;
+}
+
 void
 control_allow_write(void *at, size_t bytes)
 {

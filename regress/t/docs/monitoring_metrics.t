@@ -78,8 +78,8 @@ TAP.is_empty([name for name, rule in monitoring.ALERTS.items() if rule['annotati
               ['monitoring.md#' + name.lower()] + re.findall(r'\((runbooks\.md#.*?)\)', sections[name])],
              'each alert points to its section, or to a runbook that the section links to')
 
-TAP.ok(member.status().dbSize < 0.6 * monitoring.QUOTA and value('quota_claimed_bytes') > 0.94 * monitoring.QUOTA,
-       'quota_claimed_bytes is close to the quota although dbSize is far below it')
+TAP.ok(value('quota_claimed_bytes') == member.status().dbSize >= monitoring.QUOTA,
+       'quota_claimed_bytes and dbSize have reached the quota when a user is refused')
 TAP.equal((value('no_space_refusals_total'), value('limit_refusals_total')), (2, 0),
           'writes refused for lack of space are counted separately from limit refusals')
 TAP.ok(value('store_used_bytes') < value('store_data_limit_bytes'), 'store_used_bytes is below store_data_limit_bytes')

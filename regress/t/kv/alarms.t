@@ -147,14 +147,14 @@ def test_refused_raises_none():
     """A user who may not write cannot stop those who may."""
     world = World()
     faults.set_up_auth(world.server)
-    large = lambda: world.put(b'z', QUOTA + 1000)
+    large = lambda: world.put(b'z', QUOTA + QUOTA // 20 + 1000)
     answers = [error_of(large)]
     for name in ('alice', 'root'):
         world.client.token = faults.token_of(world.server, name, name)
         answers += [error_of(large), len(world.alarm())]
     TAP.equal(answers, [(grpc.StatusCode.INVALID_ARGUMENT, 'etcdserver: user name is empty'),
                         (grpc.StatusCode.PERMISSION_DENIED, 'etcdserver: permission denied'), 0, NO_SPACE, 1],
-              'a put beyond the quota raises the alarm only if it is permitted')
+              "a put beyond the quota and root's reserve raises the alarm only if it is permitted")
     TAP.equal(world.server.stop(), 0, 'the server shuts down cleanly')
 
 

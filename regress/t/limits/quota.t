@@ -1,6 +1,6 @@
 #!/usr/bin/python3
 # access checks
-"""A user without the role root stops at 95 % of the quota, and at the limit of a prefix."""
+"""A user without the role root stops at the quota, and at the limit of a prefix."""
 import os
 import sys
 from concurrent.futures import ThreadPoolExecutor
@@ -42,7 +42,7 @@ def others_go_on(what, users):
     """Also empties the store."""
     cluster.wait_applied()
     size = first.status().dbSizeInUse
-    TAP.ok(0.4 < size / QUOTA < 0.95, what + ': the store stays below 95 %', str(size))
+    TAP.ok(0.4 < size / QUOTA < 1, what + ': the store stays below the quota', str(size))
     TAP.equal([ask(user, 'KV/Put', key=b'k') for user in users], [None] * len(users),
               ' and '.join(users) + ' can still write after another user has filled the quota')
     first.call('KV/DeleteRange', **BELOW_Z)
@@ -58,7 +58,7 @@ def others_go_on(what, users):
 
 def long_keys(method, **fields):
     ask('eve', 'Lease/LeaseGrant', ID=1, TTL=9000)
-    answers = {ask('eve', 'KV/Put', key=bytes([i]) * 90000, lease=1) for i in range(20)}
+    answers = {ask('eve', 'KV/Put', key=bytes([i]) * 90000, lease=1) for i in range(25)}
     TAP.equal((answers, ask('eve', method, **fields)), ({None, NO_SPACE}, None),
               "near the quota, a user's puts are refused but the user can still call " + method)
     others_go_on('long keys', ['root'])
@@ -74,7 +74,7 @@ def at_once(members, **put):
     hold = points.arm('apply-before-batch', 'hold')
     with ThreadPoolExecutor(len(members)) as pool:
         calls = [pool.submit(ask, 'eve', 'KV/Put', member, **put) for member in members]
-        claviger.wait_until(lambda: proposed() + sum(call.done() for call in calls) >= before + len(calls))
+        assert claviger.wait_until(lambda: proposed() + sum(call.done() for call in calls) >= before + len(calls))
         os.unlink(hold)
 
 
@@ -83,17 +83,21 @@ long_keys('KV/DeleteRange', **BELOW_Z)
 long_keys('KV/Txn', success=[pb.RequestOp(request_delete_range=BELOW_Z)])
 long_keys('Lease/LeaseRevoke', ID=1)
 
-# The check at 95 % does not see concurrent puts.  The limit of a prefix does.
+# The check of the quota does not see the puts of other members.  The limit of a prefix does.
 console.Client(first, password=ROOT_PASSWORD).ask("ALTER PREFIX 'v' LIMIT 1750000")
-ask('eve', 'KV/Put', key=b'v', value=bytes(300000))
+ask('eve', 'KV/Put', key=b'v', value=bytes(850000))
 cluster[2].restart()
 cluster.leader()
-at_once([first] * 8, key=b'v', ignore_value=True)
-others_go_on('ignore_value', ['bob', 'root'])
-
-ask('eve', 'KV/Put', key=b'v', value=bytes(850000))
 at_once(list(cluster), key=b'v', ignore_value=True)
 others_go_on('a put at each member', ['bob', 'root'])
+
+# With more room, one member also logs several large puts at once.
+first.args = first.args + ['--quota-backend-bytes=0']
+first.restart()
+cluster.leader()
+ask('eve', 'KV/Put', key=b'v', value=bytes(300000))
+at_once([first] * 8, key=b'v', ignore_value=True)
+others_go_on('ignore_value', ['bob', 'root'])
 
 TAP.equal(cluster.stop(), [0] * 3, 'the members stop cleanly')
 TAP.done()

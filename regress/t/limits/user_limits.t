@@ -227,19 +227,19 @@ def test_quota(member):
     bob, eve, root = (User(member, name) for name in ('bob', 'eve', 'root'))
     TAP.equal((at_once(510, eve.grant).count(None), bob.grant()), (QUOTA // 8192, None),
               'by default one user cannot take all leases')
-    TAP.equal(eve.put(b'k', 1400000), None, 'below 95 % of the quota, a user may write a large value')
+    TAP.equal(eve.put(b'k', 1400000), None, 'below the quota, a user may write a large value')
     for size in (1400000, 200000, 20000, 2000):
         answers = [None]
         while None in answers:
             answers = [eve.put(b'k', size)]
     TAP.equal((set(answers), eve.call('KV/Put', key=b'k', ignore_value=True)), ({NO_SPACE}, NO_SPACE),
               'a user who keeps writing is eventually refused')
-    TAP.ok(0.94 < member.status().dbSize / QUOTA < 0.95,
-           "a user's writes are refused at 95 % of the quota", member.status().dbSize)
+    TAP.ok(1 <= member.status().dbSize / QUOTA <= 1.025,
+           "a user's writes are refused at the quota", member.status().dbSize)
     TAP.equal([bob.put(b'b', 5000), root.put(b'r', 100000), bob.grant()], [NO_SPACE, None, NO_SPACE],
-              'at 95 % of the quota, all users except root are refused')
-    TAP.equal((len(member.call('Maintenance/Alarm').alarms), 'writes from user "eve"' in member.log_text()), (0, True),
-              'reaching 95 % of the quota logs a warning but raises no alarm')
+              'at the quota, all users except root are refused')
+    TAP.equal((len(member.call('Maintenance/Alarm').alarms), 'writes from user "eve"' in member.log_text()), (1, True),
+              'reaching the quota logs a warning and shows an alarm')
     TAP.like(member.log_text(), r'reserved for administrators \(limit: quota_backend_bytes',
              'the log says that the rest of the quota is reserved for administrators')
     TAP.like(lambda: reporters.status(member), ', nearly full, ', 'a member that refuses the writes of all ordinary users is not shown as ready')

@@ -124,6 +124,15 @@ def test_rescue():
     cluster.kill9()
 
 
+def test_full_store():
+    cluster = start(1, '--quota-backend-bytes=200000')
+    member = cluster[0]
+    member.put('k', 'v' * 201000)
+    TAP.equal([each.alarm for each in member.call('Maintenance/Alarm').alarms], [pb.NOSPACE], 'a store that is full for users shows NOSPACE')
+    WayBack(cluster).tool(stop='kill -9 -%d' % member.process.pid).expect(TAP, 0, 'restore etcd from it', 'the command succeeds on a full store')
+    cluster.kill9()
+
+
 def test_losses():
     """Has an instance of each loss in etcdlosslist.h.  Only an import can bring invalid names, as in etcd_files.t."""
     cluster = start(1)
@@ -154,5 +163,6 @@ def test_losses():
 
 test_cluster()
 test_rescue()
+test_full_store()
 test_losses()
 TAP.done()

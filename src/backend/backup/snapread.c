@@ -599,10 +599,11 @@ survey_version(void *arg, Bytes key, Bytes value)
 	if (kv.key.len == 0)
 		return NULL;
 	survey->file->nversions++;
-	state->live_bytes += KVVERSION_QUOTA_BYTES + kv.key.len + kv.value.len;
 	if (kv.version != 0)
-		state->live_bytes += author_name_quota_bytes(
-			snapfile_attribution(survey->file, kv.mod_revision).user);
+		state->live_bytes +=
+			KVVERSION_QUOTA_BYTES + kv.key.len + kv.value.len +
+			author_name_quota_bytes(
+				snapfile_attribution(survey->file, kv.mod_revision).user);
 	note_orphan(survey->file, &kv);
 
 	/* the loader's checks; they do not depend on the value */

@@ -21,7 +21,6 @@
 
 /* this layer and below */
 #include "altercheck.h"
-#include "state/mvcc/prefixsize.h"
 #include "storage/cow/store.h"
 #include "storage/ipc/control.h"
 #include "storage/ipc/raftstatus.h"
@@ -68,7 +67,7 @@ altercheck_run(const void *variable, char *error, size_t error_size)
 		   segments_fit_disk(error, error_size);
 }
 
-/* The least limit under which ordinary users can add to so many bytes. */
+/* The least memory with which ordinary users can add to so many bytes. */
 static uint64_t
 with_root_reserve(uint64_t bytes)
 {
@@ -79,8 +78,7 @@ with_root_reserve(uint64_t bytes)
 static bool
 data_fits_quota(char *error, size_t error_size)
 {
-	const uint64_t claimed = prefixsize_store_claimed(store_pin());
-	const uint64_t needed = with_root_reserve(claimed);
+	const uint64_t needed = store_bytes_in_use(store_pin()) + SPARE_DATA_BYTES;
 
 	store_unpin();
 	return (uint64_t) guc_effective_quota() >= needed ||

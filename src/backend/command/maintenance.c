@@ -69,15 +69,14 @@ command_status(Request *req)
  * ways: dbSize - dbSizeInUse is what a defragmentation would release, and
  * dbSize / quota is how close the store is to NOSPACE.  Both hold in etcd,
  * where free pages count toward the quota.  Our dead rows do not, so they are
- * added only up to three quarters of the quota, which is below the usual
- * thresholds of alerts.  A larger dbSize is exactly the size that the quota
- * counts.
+ * added only up to three quarters of the capacity, which is below the usual
+ * thresholds of alerts.  A larger dbSize is exactly the used size.
  */
 uint64_t
 command_db_size(const StoreVersion *v)
 {
-	const uint64_t in_use = store_bytes_in_use(v);
-	const uint64_t limit = (uint64_t) guc_effective_quota() / 4 * 3;
+	const uint64_t in_use = raftstatus_used_bytes(v);
+	const uint64_t limit = raftstatus_capacity_bytes() / 4 * 3;
 
 	if (in_use >= limit)
 		return in_use;
@@ -90,18 +89,14 @@ static ErrCode
 alarm_list(Request *req, const StoreVersion *v)
 {
 	const Etcdserverpb__AlarmRequest *message = req->message;
-	CowCursor cursor;
-	const CowItem *item;
+	AlarmCursor alarm = {0};
 
-	for (item = cowtree_seek(&v->alarms, &cursor, BYTES_EMPTY); item != NULL;
-		 item = cowtree_next(&cursor))
+	while (alarmlist_next(v, &alarm))
 	{
-		const AlarmEntry *alarm = container_of(item, AlarmEntry, item);
-
 		if ((uint32_t) message->alarm == ALARM_NONE ||
-			(uint32_t) message->alarm == alarm->type)
+			(uint32_t) message->alarm == alarm.type)
 			alarm_put_field(&req->response.body, ALARM_RESPONSE_ALARMS,
-							alarm->member_id, alarm->type);
+							alarm.member_id, alarm.type);
 	}
 	return ERR_NONE;
 }
@@ -322,17 +317,14 @@ version_is_valid(const char *version)
 static void
 put_alarm_errors(Buf *out, const StoreVersion *v)
 {
-	CowCursor cursor;
-	const CowItem *item;
+	AlarmCursor alarm = {0};
 
-	for (item = cowtree_seek(&v->alarms, &cursor, BYTES_EMPTY); item != NULL;
-		 item = cowtree_next(&cursor))
+	while (alarmlist_next(v, &alarm))
 	{
-		const AlarmEntry *alarm = container_of(item, AlarmEntry, item);
 		char text[64];
 
 		snprintf(text, sizeof(text), "memberID:%" PRIu64 " alarm:%s ",
-				 alarm->member_id, alarm_name(alarm->type));
+				 alarm.member_id, alarm_name(alarm.type));
 		pbwire_put_bytes(out, STATUS_ERRORS, bytes_from_cstr(text));
 	}
 }
@@ -390,11 +382,11 @@ status_response(Request *req, const StoreVersion *v)
 						 bytes_from_cstr(err_info(ERR_FOLLOWING)->text));
 	put_alarm_errors(out, v);
 	put_peer_errors(out, status);
-	pbwire_put_uint(out, STATUS_DB_SIZE_IN_USE, store_bytes_in_use(v));
+	pbwire_put_uint(out, STATUS_DB_SIZE_IN_USE, raftstatus_used_bytes(v));
 	pbwire_put_uint(out, STATUS_IS_LEARNER, atomic_load(&status->is_learner));
 	pbwire_put_bytes(out, STATUS_STORAGE_VERSION,
 					 bytes_from_cstr(guc_etcd_minor_version(".0", version)));
-	pbwire_put_int(out, STATUS_DB_SIZE_QUOTA, guc_effective_quota());
+	pbwire_put_uint(out, STATUS_DB_SIZE_QUOTA, raftstatus_capacity_bytes());
 	/* an empty message means that no downgrade is active */
 	pbwire_put_bytes_always(out, STATUS_DOWNGRADE_INFO, BYTES_EMPTY);
 	return ERR_NONE;

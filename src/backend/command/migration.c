@@ -101,7 +101,7 @@ put_state(Request *req, const StoreVersion *v)
 	pbwire_put_bytes(out, RESPONSE_USER, req->auth.identity.user);
 	pbwire_put_uint(out, RESPONSE_AUTH_ENABLED, v->auth_enabled);
 	pbwire_put_uint(out, RESPONSE_NUSERS, count_key_users(v));
-	pbwire_put_uint(out, RESPONSE_STORED_BYTES, v->live_bytes);
+	pbwire_put_uint(out, RESPONSE_STORED_BYTES, raftstatus_used_bytes(v));
 	pbwire_put_uint(out, RESPONSE_QUOTA_BYTES, raftstatus_capacity_bytes());
 	pbwire_put_uint(out, RESPONSE_MAX_REQUEST_BYTES,
 					(uint64_t) guc_max_request_bytes);

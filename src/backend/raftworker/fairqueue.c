@@ -64,6 +64,10 @@ static Sender *senders;
 static SLIST_HEAD(, Account) users;
 static TAILQ_HEAD(, Account) turns = TAILQ_HEAD_INITIALIZER(turns);
 
+/* of all accounts, in bytes; like Account.charged and Account.refunded */
+static uint64_t claims_charged;
+static _Atomic uint64_t claims_refunded;
+
 static Account *account_of(Bytes user, FairQueueClass class);
 static uint64_t in_progress(const Account *account);
 
@@ -162,20 +166,34 @@ fairqueue_next_turn(bool may_be_expensive)
 }
 
 void
-fairqueue_charge(RaftWaiter *who, uint64_t steps)
+fairqueue_charge(RaftWaiter *who, uint64_t steps, uint64_t claim)
 {
 	who->account = senders[who->slot].account;
 	if (in_progress(who->account) < FAIRQUEUE_BUDGET_STEPS)
 		who->account->overdrawn = 0;
 	who->charge = steps;
 	who->account->charged += steps;
+	who->claim = claim;
+	claims_charged += claim;
 }
 
 void
 fairqueue_refund(const RaftWaiter *who)
 {
-	if (who->account != NULL)
-		atomic_fetch_add(&who->account->refunded, who->charge);
+	if (who->account == NULL)
+		return;
+	if (who->claim > 0)
+		atomic_fetch_add(&claims_refunded, who->claim);
+	atomic_fetch_add(&who->account->refunded, who->charge);
+}
+
+uint64_t
+fairqueue_claimed_bytes(void)
+{
+	const uint64_t refunded = atomic_load(&claims_refunded);
+
+	Assert(refunded <= claims_charged);
+	return claims_charged - refunded;
 }
 
 /* Find or open the account.  Idle ones are used again, so they stay few. */

@@ -50,12 +50,17 @@ extern bool fairqueue_has_queues(void);
 /* The slot whose turn it is, or -1.  The caller dequeues it. */
 extern int fairqueue_next_turn(bool may_be_expensive);
 
-/* The operation of who->slot enters the log; fills in the rest of *who. */
-extern void fairqueue_charge(RaftWaiter *who, uint64_t steps);
+/*
+ * The operation of who->slot enters the log, and may add `claim` bytes to the
+ * store.  Fills in the rest of *who.
+ */
+extern void fairqueue_charge(RaftWaiter *who, uint64_t steps, uint64_t claim);
 /*
  * The waiter has its response.  Any thread; the consensus loop must run an
  * iteration afterwards.
  */
 extern void fairqueue_refund(const RaftWaiter *who);
+/* The bytes that all users' operations in flight may add to the store. */
+extern uint64_t fairqueue_claimed_bytes(void);
 
 #endif /* RAFTWORKER_FAIRQUEUE_H */

@@ -14,6 +14,11 @@
  * all users also share one budget, because without authentication each
  * connection is a user.  Cheap operations of other users pass.
  *
+ * Space: a user is refused by the data that is applied, and by nothing else.
+ * So the writes under way must not add up to more than the store can take. When
+ * their claims reach this member's limit (storage/ipc/capacity.h), further
+ * writes wait like expensive ones.  Half of that limit spends a user's budget.
+ *
  * What a backend submits is input from outside.  An entry that cannot be
  * decoded would be a PANIC in apply, on every member and after every restart,
  * so each is decoded before it is proposed.
@@ -61,8 +66,6 @@
 #define MAX_PENDING_ENTRIES 10000
 /* for the time, and for the room that the encoder reserves for a number */
 #define ENTRY_SLACK_BYTES 32
-/* a put takes up to about this many times its claim on the quota in memory */
-#define MEMORY_PER_CLAIM 2
 #define QUOTA_WARNING_MS 60000
 /* an operation with more steps is expensive */
 #define CHEAP_STEPS 256
@@ -85,6 +88,9 @@ typedef struct Intake
 	LeaseBatch leases; /* instead of op, for SUBMIT_LEASE_BATCH */
 	bool op_is_valid;
 	uint64_t op_steps;
+	/* the bytes that op may add to the store; 0 without authentication */
+	uint64_t op_worst_claim; /* whatever is applied before it */
+	uint64_t op_claim;		 /* to the published version; set by the checks */
 	SessionAuth auth; /* of the last submission of any kind; zeros: none */
 
 	/* not yet proposed */
@@ -98,9 +104,9 @@ typedef struct Intake
 	uint64_t largest_until;
 	uint64_t largest_before;
 	uint64_t largest_after;
-	/* the sums of the claims on the quota of the same two groups */
-	uint64_t claimed_before;
-	uint64_t claimed_after;
+
+	/* of the last look at the store; see has_room_for_claims() */
+	uint64_t claims_limit;
 
 	bool serves_queues; /* each batch begins with those that waited */
 	bool is_throttled;	/* all wait in the rings */
@@ -119,6 +125,8 @@ static RingFilterResult throttle(uint32_t slot, bool is_expensive);
 static uint64_t estimate(const Submission *s);
 static void forget_applied(void);
 static bool may_take_expensive(void);
+static bool has_room_for_claims(void);
+static uint64_t claims_per_user(void);
 static bool log_is_busy(void);
 static bool may_take(void);
 static size_t max_pending_bytes(void);
@@ -133,9 +141,6 @@ static ErrCode check_format(void);
 static ErrCode check_administrative(void);
 static ErrCode check_own_password(void);
 static ErrCode check_user_quota(void);
-static ErrCode check_reserve(const StoreVersion *v, uint64_t claim,
-							 uint64_t unapplied);
-static bool reaches_reserve(uint64_t bytes, uint64_t limit);
 static void warn_of_reserve(const char *reason, const char *hint);
 static bool quota_is_near(void);
 static ErrCode authorize_sender(const RaftWaiter *who, const Identity *identity,
@@ -183,19 +188,6 @@ submission_unapplied_load(void)
 	load.bytes += consensus->held.bytes;
 	load.steps += consensus->held.steps;
 	return load;
-}
-
-/*
- * This follows from the data, so a request alone cannot bring it about.
- * Refusals keep the data below the reserve, by up to the size of a request.
- */
-bool
-submission_is_nearly_full(const StoreVersion *v)
-{
-	const uint64_t claim = size_min((size_t) guc_max_request_bytes,
-									raftstatus_capacity_bytes() / 100);
-
-	return v->auth_enabled && check_reserve(v, claim, 0) != ERR_NONE;
 }
 
 /*
@@ -313,7 +305,7 @@ may_leave_ring(uint32_t slot, const Submission *wrapped)
 	if (s->kind != SUBMIT_LOGOP)
 		return RING_FILTER_TAKE;
 	mcx_reset(me.scratch);
-	me.op_steps = 0;
+	me.op_steps = me.op_worst_claim = me.op_claim = 0;
 	me.op_is_valid = s->payload.len > 0 &&
 					 logop_decode(s->payload, &me.op, me.scratch) &&
 					 has_bounded_privileges(&me.op.identity);
@@ -324,7 +316,10 @@ may_leave_ring(uint32_t slot, const Submission *wrapped)
 				   RING_FILTER_TAKE :
 				   throttle(slot, !mvcc_is_small(&me.op));
 	me.op_steps = estimate(s);
-	if (me.op_steps <= CHEAP_STEPS)
+	if (me.op.identity.user.len > 0)
+		me.op_worst_claim = prefixsize_claim(NULL, &me.op);
+	if (me.op_steps <= CHEAP_STEPS &&
+		(me.op_worst_claim == 0 || has_room_for_claims()))
 		return RING_FILTER_TAKE;
 	if (may_take_expensive() && (me.serves_queues || !fairqueue_has_queues()))
 		return RING_FILTER_TAKE_ONE;
@@ -371,11 +366,18 @@ cleanup_may_pass(uint32_t slot, const Submission *s)
 	return me.op_steps <= CHEAP_STEPS && fairqueue_overdraw(slot, charge_of(s));
 }
 
-/* What the operation in me.op takes from its user's budget. */
+/*
+ * What the operation in me.op takes from its user's budget: its work, or its
+ * part of claims_per_user() if that is more.
+ */
 static uint64_t
 charge_of(const Submission *s)
 {
-	return cost_charge(&me.op, me.op_steps, s->payload.len);
+	const uint64_t work = cost_charge(&me.op, me.op_steps, s->payload.len);
+	const uint64_t per_user = claims_per_user();
+
+	return size_max(work, size_min(me.op_worst_claim, per_user) *
+							  FAIRQUEUE_BUDGET_STEPS / per_user);
 }
 
 static RingFilterResult
@@ -411,14 +413,10 @@ estimate(const Submission *s)
 static void
 forget_applied(void)
 {
-	if (submission_unapplied_load().entries == 0)
-		me.claimed_before = me.claimed_after = 0;
 	if (applythread_applied() < me.largest_until)
 		return;
 	me.largest_before = me.largest_after;
 	me.largest_after = 0;
-	me.claimed_before = me.claimed_after;
-	me.claimed_after = 0;
 	me.largest_until = consensus->last_index;
 }
 
@@ -427,7 +425,37 @@ static bool
 may_take_expensive(void)
 {
 	return consensus->is_stopping ||
-		   submission_unapplied_load().steps + me.batch_steps < EXPENSIVE_STEPS;
+		   (submission_unapplied_load().steps + me.batch_steps <
+				EXPENSIVE_STEPS &&
+			has_room_for_claims());
+}
+
+/*
+ * May this member admit another write before apply has caught up?  Also updates
+ * me.claims_limit, from which claims_per_user() is derived.
+ */
+static bool
+has_room_for_claims(void)
+{
+	/*
+	 * Read the claims before pinning the store.  A write that the apply thread
+	 * finishes in between is then counted twice rather than not at all.
+	 */
+	const uint64_t claimed = fairqueue_claimed_bytes();
+	const StoreVersion *v = store_pin();
+	const StoreSize size = raftstatus_store_size(v);
+
+	me.claims_limit =
+		capacity_unapplied_limit(&size, size_max(v->members.nitems, 1));
+	store_unpin();
+	return claimed < me.claims_limit;
+}
+
+/* The claims that spend a user's budget, in bytes; at least 1. */
+static uint64_t
+claims_per_user(void)
+{
+	return size_max(me.claims_limit / 2, 1);
 }
 
 /*
@@ -540,7 +568,7 @@ take_one(const Submission *s, const RaftWaiter *who, RaftEntry **batch,
 		entry->is_leader_only = leases_is_expiry(&me.op);
 		entry->steps = me.op_steps > CHEAP_STEPS ? me.op_steps : 0;
 		me.batch_steps += entry->steps;
-		fairqueue_charge(&entry->waiter, charge_of(s));
+		fairqueue_charge(&entry->waiter, charge_of(s), me.op_claim);
 		batch[(*n)++] = entry;
 		return true;
 	}
@@ -707,42 +735,39 @@ check_own_password(void)
 }
 
 /*
- * Refuse a user without the role root at 95 % of the quota or of the memory for
- * data, so that no such user stops the writes of root.  Deletes are never
- * refused, so each key counts with its later tombstone.
+ * Keep a user without the role root within the capacity, so that no such user
+ * stops the writes of root.
  *
- * Entries that are not yet applied do not count toward the quota.  The check is
- * made here and not in the backend, because fairqueue.c bounds those entries
- * from here on.  They can exceed 5 % of a small memory, so this member's count
- * toward the memory.
+ * A short transaction can claim any amount with ignore_value.  Unless it could
+ * have been sent with the values written out, it must fit into its user's part
+ * of the room, because all members may be admitting such a transaction at this
+ * moment.
  */
 static ErrCode
 check_user_quota(void)
 {
-	const Identity *identity = &me.op.identity;
 	const StoreVersion *v;
-	uint64_t claim;
+	StoreSize size;
 	ErrCode error;
-	bool is_refused;
 
-	if (identity->user.len == 0)
+	if (me.op_worst_claim == 0)
 		return ERR_NONE;
 	v = store_pin();
-	claim = prefixsize_claim(v, &me.op);
-	error = claim == 0 ?
-				ERR_NONE :
-				check_reserve(v, claim, me.claimed_before + me.claimed_after);
-	is_refused = error != ERR_NONE && auth_is_limited(v, identity, NULL);
+	me.op_claim = prefixsize_claim(v, &me.op);
+	size = raftstatus_store_size(v);
+	error = capacity_admit(&size, me.op_claim);
+	if (error == ERR_NONE && me.op_claim > claims_per_user() &&
+		prefixsize_net_bytes(v, &me.op) > (uint64_t) guc_max_request_bytes)
+		error = ERR_USER_COPIES_TOO_MUCH;
+	if (error != ERR_NONE && !auth_is_limited(v, &me.op.identity, NULL))
+		error = ERR_NONE;
 	store_unpin();
-	if (!is_refused)
-	{
-		me.claimed_after += claim;
-		return ERR_NONE;
-	}
+	if (error == ERR_NONE || error == ERR_USER_COPIES_TOO_MUCH)
+		return error;
 	if (error == ERR_USER_QUOTA_EXCEEDED)
 	{
 		warn_of_reserve(
-			"the quota is nearly reached",
+			"the quota is reached",
 			"Delete keys and compact, or raise quota_backend_bytes.");
 		return ERR_USER_QUOTA_EXCEEDED;
 	}
@@ -750,27 +775,6 @@ check_user_quota(void)
 					"Delete keys and compact, or give the members more memory "
 					"(memory_limit, shared_memory_size, ulimit -v and -f).");
 	return ERR_USER_STORE_FULL;
-}
-
-/* Which limit, if any, has no room for a claim outside root's reserve? */
-static ErrCode
-check_reserve(const StoreVersion *v, uint64_t claim, uint64_t unapplied)
-{
-	if (reaches_reserve(prefixsize_store_claimed(v) + claim,
-						(uint64_t) raftstatus_quota_bytes()))
-		return ERR_USER_QUOTA_EXCEEDED;
-	if (reaches_reserve(mempressure_claimed_bytes(v) +
-							MEMORY_PER_CLAIM * (unapplied + claim),
-						raftstatus_memory_bytes()))
-		return ERR_USER_STORE_FULL;
-	return ERR_NONE;
-}
-
-/* Would so many bytes use the part of a limit that is reserved for root? */
-static bool
-reaches_reserve(uint64_t bytes, uint64_t limit)
-{
-	return bytes > limit - limit / CAPACITY_ROOT_PART;
 }
 
 /* Log that the user of me.op is refused, at most once in QUOTA_WARNING_MS. */
@@ -927,8 +931,9 @@ forward_lease_batch(const Submission *s, RaftWaiter who)
 		return;
 	}
 	/* a step for each byte also limits the memory that a user holds */
-	fairqueue_charge(&who, lease_leader_estimate(store_pin(), &me.leases) +
-							   s->payload.len);
+	fairqueue_charge(
+		&who, lease_leader_estimate(store_pin(), &me.leases) + s->payload.len,
+		0);
 	store_unpin();
 	lease_forward_add(&who, s->payload);
 }

@@ -9,9 +9,9 @@
  * refused.
  *
  * Every user may grant leases, even without permission to write any key.  So
- * all leases together get only a part of the capacity, which is the smaller of
- * the quota and the memory for data.  When it is used up, there are no new
- * leases, but puts go on and no alarm is raised.
+ * all leases together get only a part of the capacity (storage/ipc/capacity.h).
+ * When it is used up, there are no new leases, but puts go on and no alarm is
+ * raised.
  *
  * A user gets a lease only while more leases are free than that user holds.  So
  * the users who hold the most are refused first, and leave room for the others.
@@ -44,6 +44,9 @@ quota_check(const StoreVersion *v, const LogOp *op)
 	if (cost == 0)
 		return ERR_NONE;
 	quota = (uint64_t) raftstatus_quota_bytes();
+	/* root's reserve; raftworker/submission.c stops the other users earlier */
+	if (v->auth_enabled)
+		quota += quota / CAPACITY_ROOT_PART;
 	if (op->kind == LOGOP_LEASE_GRANT && free_leases(v) == 0)
 		return ERR_TOO_MANY_LEASES;
 	if (v->live_bytes > quota || cost > quota - v->live_bytes)

@@ -18,8 +18,6 @@
 #include "follow.h"
 
 #define MAX_BATCH_BYTES (1024 * 1024)
-/* users other than root are refused in the last twentieth of the capacity */
-#define QUOTA_RESERVE_PART 16
 
 static uint64_t first_session(void);
 static void send_batches(Follower *f, FollowPhase phase);
@@ -104,7 +102,7 @@ target_check_quota(Follower *f, uint64_t data_bytes)
 	const uint64_t quota =
 		target_status(&f->to, &(FollowState) {0})->quota_bytes;
 
-	if (data_bytes > quota - quota / QUOTA_RESERVE_PART)
+	if (data_bytes >= quota)
 		elog_fatal_hint(
 			NULL,
 			"Raise quota_backend_bytes, give the members more memory, or compact etcd.",

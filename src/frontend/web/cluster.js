@@ -20,7 +20,7 @@ const EXPIRY_WARNING_MS = 30 * 86400 * 1000;
 const LAG_WARNING = 1000;
 
 const ALARMS = {
-	NOSPACE: 'The quota is reached or a disk is nearly full, and puts are refused.',
+	NOSPACE: 'The store or a disk is full, and puts are refused.',
 	CORRUPT: 'The members have different data, and all changes are refused.',
 };
 

@@ -89,7 +89,7 @@ extern ReqResult command_hash_kv(Request *req);
 extern ReqResult command_snapshot(Request *req);
 extern ReqResult command_move_leader(Request *req);
 extern ReqResult command_downgrade(Request *req);
-/* dbSize in bytes: at least store_bytes_in_use(v), for a pinned version */
+/* dbSize in bytes: at least raftstatus_used_bytes(v), for a pinned version */
 extern uint64_t command_db_size(const StoreVersion *v);
 extern ReqResult command_follow(Request *req);
 extern ReqResult command_health_check(Request *req);

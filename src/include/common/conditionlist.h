@@ -56,7 +56,7 @@ CONDITION(CONDITION_STEPPING_ASIDE, 24, "stepping aside", EFFECT_PARTIAL_SERVICE
 CONDITION(CONDITION_DISK_FULL, 25, "disk full", EFFECT_PARTIAL_SERVICE, "the member refuses new data because its volume is nearly full", "runbooks.md#a-full-disk")
 CONDITION(CONDITION_MEMORY_FULL, 26, "memory full", EFFECT_PARTIAL_SERVICE, "the member refuses new data for lack of memory", "monitoring.md#clavigermemoryfull")
 CONDITION(CONDITION_ALARM_NO_SPACE, 27, "alarm", EFFECT_PARTIAL_SERVICE, "the member refuses new data because the alarm NOSPACE is active", "runbooks.md#a-full-quota")
-CONDITION(CONDITION_NEARLY_FULL, 31, "nearly full", EFFECT_PARTIAL_SERVICE, "the data nearly fills the quota or the memory, and the rest is reserved for administrators", "runbooks.md#a-full-quota")
+CONDITION(CONDITION_NEARLY_FULL, 31, "nearly full", EFFECT_PARTIAL_SERVICE, "the store is full, apart from the reserve for administrators", "runbooks.md#a-full-quota")
 
 /* Clients notice nothing. */
 CONDITION(CONDITION_TABLES_DAMAGED, 28, "damaged", EFFECT_MAY_NOT_RESTART, "a table file is damaged, so the member may be unable to restart", "runbooks.md#a-damaged-file")

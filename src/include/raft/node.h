@@ -32,6 +32,7 @@ typedef struct RaftWaiter
 	uint64_t request_id;
 	struct Account *account; /* raftworker/fairqueue.c; NULL: none */
 	uint64_t charge;
+	uint64_t claim;
 } RaftWaiter;
 
 typedef struct RaftEntry

@@ -132,8 +132,6 @@ extern bool submission_may_sleep(void);
 /* Do submissions stay in the rings until apply gets on? */
 extern bool submission_awaits_apply(void);
 extern RaftLoad submission_unapplied_load(void);
-/* Does a put of up to 1% of the capacity need the role root by now? */
-extern bool submission_is_nearly_full(const StoreVersion *v);
 
 /* ---- submission_reply.c.  Thread: consensus. ---- */
 
@@ -339,10 +337,10 @@ extern ErrCode mempressure_admit(const LogOp *op);
 extern void mempressure_stop_waiting(void);
 extern uint64_t mempressure_data_bytes(void);
 extern uint64_t mempressure_capacity(void);
-extern uint64_t mempressure_claimed_bytes(const StoreVersion *v);
 
 /* Thread: apply. */
 extern void mempressure_init(void);
+extern void mempressure_show_overhead(void);
 extern void mempressure_fini(void);
 extern void mempressure_look(void);
 extern void mempressure_check_response(uint32_t slot, ApplyResult *result);

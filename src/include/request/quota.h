@@ -10,9 +10,9 @@
 #include "utils/errcodes.h"
 
 /*
- * Returns ERR_QUOTA_EXCEEDED if the operation would exceed the quota, and
- * ERR_TOO_MANY_LEASES if leases use up their share.  An operation that
- * stores nothing is always allowed.
+ * Returns ERR_QUOTA_EXCEEDED if the operation would exceed the quota and root's
+ * reserve, and ERR_TOO_MANY_LEASES if leases use up their share.  An operation
+ * that stores nothing is always allowed.
  */
 extern ErrCode quota_check(const StoreVersion *v, const LogOp *op);
 

@@ -52,4 +52,4 @@ STATE_KIND(STATE_ALARMS, ALARMS, NONE, NEVER, "alarm", 15, ALARM, TREE("", alarm
 STATE_KIND(STATE_TOKENS, SIMPLE_TOKENS, TOKENS, NEVER, "login", 16, AUTH, TREE("login///", logins.by_index), simpletoken_save, simpletoken_load, FIELD(logins.by_index) FIELD(logins.by_use) FIELD(logins.by_owner) FIELD(logins.by_count) FIELD(logins.bytes))
 STATE_KIND(STATE_TOKEN_CUTOFF, SIMPLE_TOKENS, TOKENS, NEVER, "login", 17, AUTH, OPTIONAL("voidupto"), simpletoken_save_cutoff, simpletoken_load_cutoff, FIELD(logins.invalid_up_to))
 STATE_KIND(STATE_ISSUER, SIMPLE_TOKENS, TOKENS, NEVER, "issuer", 18, AUTH, OPTIONAL("tokenIssuer"), issuer_save, issuer_load, FIELD(issuer.id) FIELD(issuer.min_revision))
-STATE_KIND(STATE_KEYS, KEYS, RECORDS, SEPARATE, "key", 5, KEY, TREE("", keys), NULL, mvcc_load, FIELD(keys) FIELD(authors) FIELD(live_bytes) FIELD(tombstones_due))
+STATE_KIND(STATE_KEYS, KEYS, RECORDS, SEPARATE, "key", 5, KEY, TREE("", keys), NULL, mvcc_load, FIELD(keys) FIELD(authors) FIELD(live_bytes) FIELD(history_bytes) FIELD(tombstones_due))

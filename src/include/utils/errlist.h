@@ -82,6 +82,7 @@ ERR(ERR_READ_NOT_SHORT, 8, 429, "53000", EFFECT_NONE, LIMIT_NONE, "claviger: the
 ERR(ERR_OUT_OF_MEMORY, 8, 429, "53200", EFFECT_NONE, LIMIT_REQUEST_MEMORY, "claviger: the server has no memory for this request (memory_limit); split it up, or try again later")
 ERR(ERR_WATCH_OUT_OF_MEMORY, 8, 429, "53200", EFFECT_NONE, LIMIT_REQUEST_MEMORY, "claviger: the server has no memory for the events of one revision (memory_limit); watch with fragment, or without prev_kv")
 ERR(ERR_TXN_COPIES_TOO_MUCH, 8, 429, "53200", EFFECT_NONE, LIMIT_TXN_COPIES, "claviger: the transaction copies too much data with ignore_value (memory_limit); split it up")
+ERR(ERR_USER_COPIES_TOO_MUCH, 8, 429, "53100", EFFECT_NONE, LIMIT_USER_COPIES, "claviger: the transaction copies too much data with ignore_value for the room in the store; split it up")
 ERR(ERR_RESPONSE_DROPPED, 8, 429, "53200", EFFECT_APPLIED, LIMIT_RESPONSE_MEMORY, "claviger: the request was carried out, but the server has no memory for its response")
 ERR(ERR_RESPONSE_DROPPED_TOO_LARGE, 8, 429, "53200", EFFECT_APPLIED, LIMIT_RESPONSE_BYTES, "claviger: the request was carried out, but its response takes 2 GiB or more")
 ERR(ERR_RESPONSE_DROPPED_UNREAD, 8, 429, "53200", EFFECT_APPLIED, LIMIT_WAITING_RESPONSES, "claviger: the request was carried out, but too many responses are waiting on this connection")

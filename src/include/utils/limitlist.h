@@ -45,6 +45,7 @@ LIMIT(LIMIT_TXN_OPS, INFO, "max_txn_ops", "a request has too many operations or 
 LIMIT(LIMIT_TXN_DEPTH, INFO, NULL, "a transaction is nested too deeply")
 LIMIT(LIMIT_TXN_READS, INFO, NULL, "a write transaction reads too much data")
 LIMIT(LIMIT_TXN_COPIES, INFO, "memory_limit", "a transaction copies too much data with ignore_value")
+LIMIT(LIMIT_USER_COPIES, INFO, "quota_backend_bytes", "a transaction copies more than its user's part of the room in the quota or in the memory for data")
 LIMIT(LIMIT_LEASES, WARNING, "quota_backend_bytes", "leases have used up their share of the quota or of the memory for data")
 LIMIT(LIMIT_USER_LEASES, INFO, "max_leases_per_user", "a user has too many leases")
 LIMIT(LIMIT_PREFIX_BYTES, INFO, "ALTER PREFIX ... LIMIT", "a prefix has reached its storage limit")

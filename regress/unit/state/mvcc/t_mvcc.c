@@ -995,7 +995,7 @@ count_reachable(size_t *bytes)
 			 kv = atomic_load(&kv->prev))
 		{
 			n++;
-			*bytes += kvversion_size(kv);
+			*bytes += kv->item.is_tombstone ? 0 : kvversion_size(kv);
 		}
 	}
 	return n;

@@ -402,7 +402,7 @@ fn_pg_database_size(sqlite3_context *context, int n, sqlite3_value **args)
 
 	sqlite3_result_int64(context,
 						 row_access_server(view) ?
-							 (int64_t) store_bytes_in_use(view->version) :
+							 (int64_t) raftstatus_used_bytes(view->version) :
 							 0);
 }
 

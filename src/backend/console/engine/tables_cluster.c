@@ -215,13 +215,11 @@ static RowStep
 alarms_next(RowScan *scan, void *out)
 {
 	AlarmsRow *row = out;
-	const CowItem *item = next_item(scan, &scan->view->version->alarms);
-	const AlarmEntry *alarm;
+	AlarmCursor *alarm = scan->state;
 
-	if (item == NULL ||
+	if (!alarmlist_next(scan->view->version, alarm) ||
 		!row_access(scan->view, (AccessOp) {.need = NEED_ANY_NAME}))
 		return ROW_END;
-	alarm = container_of(item, AlarmEntry, item);
 	row->member = hex_id(scan, alarm->member_id);
 	row->alarm = row_literal(alarm_name(alarm->type));
 	return ROW_FOUND;
@@ -233,7 +231,7 @@ const RowSource table_alarms = {
 	.oid = 20016,
 	.comment = "Active alarms.",
 	ROW_COLUMNS(alarms_columns),
-	.state_bytes = sizeof(ClusterScan),
+	.state_bytes = sizeof(AlarmCursor),
 	.next = alarms_next,
 };
 
@@ -245,7 +243,7 @@ const RowSource table_alarms = {
 		   "Revision of the last compaction; 0: none.") \
 	COLUMN(auth_revision, PG_INT8, NOT_NULL, "Revision of users and roles.") \
 	COLUMN(keys, PG_INT8, NOT_NULL, "Number of keys.") \
-	COLUMN(bytes, PG_INT8, NOT_NULL, "Bytes counted toward the quota.") \
+	COLUMN(bytes, PG_INT8, NOT_NULL, "How much of capacity_bytes is used.") \
 	COLUMN(quota_bytes, PG_INT8, NOT_NULL, "The quota (quota_backend_bytes).") \
 	COLUMN(memory_bytes, PG_INT8, NOT_NULL, "Shared memory used by the data.") \
 	COLUMN( \
@@ -255,7 +253,7 @@ const RowSource table_alarms = {
 	COLUMN(reclaimable_bytes, PG_INT8, NOT_NULL, \
 		   "Estimate of the disk space that a defragmentation would release.") \
 	COLUMN(capacity_bytes, PG_INT8, NOT_NULL, \
-		   "The quota, or the memory for data if that is smaller.")
+		   "The quota, or 95% of the memory for data if that is smaller.")
 ROW_DEFINE(StorageRow, storage_columns, STORAGE_COLUMNS);
 
 /* The only row of storage. */
@@ -273,7 +271,7 @@ storage_next(RowScan *scan, void *out)
 	row->compacted_revision = row_number(v->compacted_revision);
 	row->auth_revision = row_number((int64_t) v->auth_revision);
 	row->keys = row_number((int64_t) cowtree_live(&v->keys));
-	row->bytes = row_number((int64_t) store_bytes_in_use(v));
+	row->bytes = row_number((int64_t) raftstatus_used_bytes(v));
 	row->quota_bytes = row_number(guc_effective_quota());
 	row->memory_bytes =
 		row_number((int64_t) atomic_load(&store_status()->used_bytes));

@@ -24,7 +24,6 @@
 #include "request/rpcstats.h"
 #include "state/alarm/alarm.h"
 #include "state/membership/member.h"
-#include "state/mvcc/prefixsize.h"
 #include "storage/ipc/control.h"
 #include "storage/ipc/namedcounter.h"
 #include "storage/ipc/raftstatus.h"
@@ -71,12 +70,11 @@ GAUGE_GET(get_is_leader, atomic_load(&s->status->leader_id) != 0 &&
 GAUGE_GET(get_is_learner, atomic_load(&s->status->is_learner))
 GAUGE_GET(get_committed, atomic_load(&s->status->commit_index))
 GAUGE_GET(get_applied, s->v->applied_index)
-GAUGE_GET(get_quota, guc_effective_quota())
+GAUGE_GET(get_quota, raftstatus_capacity_bytes())
 GAUGE_GET(get_tables_bytes, atomic_load(&s->status->db_size_bytes))
 GAUGE_GET(get_reclaimable, atomic_load(&s->status->reclaimable_bytes))
 GAUGE_GET(get_db_size, command_db_size(s->v))
-GAUGE_GET(get_bytes_in_use, store_bytes_in_use(s->v))
-GAUGE_GET(get_claimed, prefixsize_store_claimed(s->v))
+GAUGE_GET(get_bytes_in_use, raftstatus_used_bytes(s->v))
 GAUGE_GET(get_disk, atomic_load(&s->status->resources.disk_bytes))
 GAUGE_GET(get_disk_free, atomic_load(&s->status->resources.disk_free_bytes))
 GAUGE_GET(get_store_limit, atomic_load(&s->status->store_data_limit_bytes))
@@ -166,19 +164,20 @@ static const Gauge gauges[] = {
 	 "Index of the last applied entry of the log.", get_applied},
 	{"etcd_server_proposals_pending",
 	 "Log entries that have not been applied yet.", get_pending},
-	{"etcd_server_quota_backend_bytes", "Storage quota in bytes.", get_quota},
+	{"etcd_server_quota_backend_bytes",
+	 "Capacity in bytes: the quota, or 95% of the memory for data if that is smaller.",
+	 get_quota},
 	{"etcd_mvcc_db_total_size_in_bytes",
-	 "Bytes in use plus reclaimable bytes, which are added only up to three quarters of the quota.",
+	 "Bytes in use plus reclaimable bytes, which are added only up to three quarters of the capacity.",
 	 get_db_size},
 	{"etcd_mvcc_db_total_size_in_use_in_bytes",
-	 "Bytes counted toward the quota: keys, values, headers and leases.",
+	 "Bytes of the capacity that are used; users without the role root are refused when all are.",
 	 get_bytes_in_use},
 	{"etcd_debugging_mvcc_db_total_size_in_bytes",
 	 "The name that etcd 3.3 uses for etcd_mvcc_db_total_size_in_bytes.",
 	 get_db_size},
 	{"claviger_quota_claimed_bytes",
-	 "Bytes counted toward the quota for users without the role root, including a future tombstone for each key.",
-	 get_claimed},
+	 "The same as etcd_mvcc_db_total_size_in_use_in_bytes.", get_bytes_in_use},
 	{"claviger_disk_size_bytes",
 	 "Size of the file system of the data directory; 0 if it is not known.",
 	 get_disk},
@@ -405,7 +404,7 @@ put_alarms(Buf *out, const GaugeSource *s)
 				   "etcd_debugging_server_alarms{server_id=\"%" PRIx64
 				   "\",alarm_type=\"%s\"} %d\n",
 				   atomic_load(&s->status->member_id), alarm_name(types[i]),
-				   alarm_is_on(s->v, types[i]));
+				   alarmlist_has(s->v, types[i]));
 }
 
 static uint64_t

@@ -9,7 +9,7 @@
  *    end with an error.  Responses beyond their share are dropped.
  * 2. A process that does not let go is evicted: the postmaster kills it.
  * 3. When data has used its share, this member proposes no more writes.  Users
- *    without the role root are refused earlier (submission.c).
+ *    without the role root are refused earlier (storage/ipc/capacity.c).
  * 4. Deletes, and entries that are in the log already, may use the reserve.
  * 5. If the system has no more memory, apply waits for it.  Reads go on.
  *
@@ -107,8 +107,6 @@ static _Atomic bool is_stopping;
 
 /* atomic: written by the apply thread, after the limit in RaftStatus */
 static _Atomic uint64_t shown_data_bytes;
-/* atomic: written by the apply thread; claimed memory minus claimed quota */
-static _Atomic int64_t overhead_bytes;
 
 static bool wait_for_memory(void);
 static bool is_told_to_stop(void);
@@ -140,7 +138,7 @@ mempressure_take_settings(void)
 
 /*
  * Thread: consensus.  Refuses the operations that the quota refuses.  No alarm
- * is raised, so writes go on by themselves when there is room again.
+ * is stored, so writes go on by themselves when there is room again.
  */
 ErrCode
 mempressure_admit(const LogOp *op)
@@ -187,16 +185,15 @@ mempressure_capacity(void)
 }
 
 /*
- * Any thread.  prefixsize_store_claimed() in bytes of memory.  A version is
- * published before its memory is measured, so only the difference is kept.
+ * Publish what the data takes in memory.  Call this before a batch stops
+ * counting as unapplied, so that admission never overlooks the batch.
  */
-uint64_t
-mempressure_claimed_bytes(const StoreVersion *v)
+void
+mempressure_show_overhead(void)
 {
-	const int64_t bytes =
-		(int64_t) prefixsize_store_claimed(v) + atomic_load(&overhead_bytes);
-
-	return bytes > 0 ? (uint64_t) bytes : 0;
+	atomic_store(&raftstatus_get()->store_overhead_bytes,
+				 (int64_t) claimed_bytes() -
+					 (int64_t) store_draft()->live_bytes);
 }
 
 void
@@ -226,9 +223,7 @@ mempressure_look(void)
 	size_t share;
 
 	show_full(room_bytes() == 0);
-	atomic_store(&overhead_bytes,
-				 (int64_t) claimed_bytes() -
-					 (int64_t) prefixsize_store_claimed(store_draft()));
+	mempressure_show_overhead();
 	show_pool_bytes();
 	if (now_ms < me.looked_ms + POLL_MS)
 		return;
@@ -422,13 +417,15 @@ data_limit_bytes(void)
 
 /*
  * How much of mempressure_capacity() is in use, or will be if all keys are
- * deleted.  About half of the memory for a deletion stays until a compaction.
+ * deleted.  About half of the memory for a deletion stays until a compaction,
+ * and the allocator rounds each tombstone up by as much as an eighth.
  */
 static size_t
 claimed_bytes(void)
 {
 	return size_max(mempressure_capacity() - room_bytes(),
-					data_bytes() + deletion_bytes() / 2);
+					data_bytes() + deletion_bytes() / 2 +
+						store_draft()->tombstones_due / 8);
 }
 
 /*

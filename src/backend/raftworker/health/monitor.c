@@ -68,6 +68,7 @@ static struct
 } me;
 
 static void note_shortage(void);
+static void note_capacity(void);
 static void note_reports(void);
 static void note_raft(void);
 static void note_lags(void);
@@ -88,9 +89,13 @@ void
 monitor_work(void)
 {
 	note_shortage();
+	/* a job that has compacted expects NOSPACE to be gone on all members */
+	if (unlikely((raftstatus_worker_conditions() & CONDITION_NEARLY_FULL) != 0))
+		note_capacity();
 	if (clock_coarse_ms() < me.next_poll_ms)
 		return;
 	me.next_poll_ms = clock_coarse_ms() + POLL_INTERVAL_MS;
+	note_capacity();
 	note_reports();
 	note_raft();
 	note_lags();
@@ -134,6 +139,15 @@ note_shortage(void)
 	raftstatus_note(conditions_with(EFFECT_SET_ASIDE) & ~cause, false);
 }
 
+/* Report whether users without the role root are refused for a full store. */
+static void
+note_capacity(void)
+{
+	raftstatus_note(CONDITION_NEARLY_FULL,
+					raftstatus_is_full_for_users(store_pin()));
+	store_unpin();
+}
+
 /* The conditions that follow from what other processes report. */
 static void
 note_reports(void)
@@ -160,7 +174,6 @@ note_raft(void)
 
 	raftstatus_note(CONDITION_ALARM_CORRUPT, alarm_is_on(v, ALARM_CORRUPT));
 	raftstatus_note(CONDITION_ALARM_NO_SPACE, alarm_is_on(v, ALARM_NO_SPACE));
-	raftstatus_note(CONDITION_NEARLY_FULL, submission_is_nearly_full(v));
 	store_unpin();
 	raftstatus_note(CONDITION_LEARNER, raftstatus_get()->is_learner);
 	raftstatus_note(CONDITION_NO_LEADER, lacks_leader && raftstatus_is_open());

@@ -38,13 +38,17 @@ author_get(const KvVersion *kv)
 	return attribution;
 }
 
-/* Each put has the name in its row, and the quota must also bound the tables.
+/*
+ * The quota must also bound the tables, so a put pays for the name in its row.
+ * A tombstone is free, or deletes could exceed the quota.  There is at most one
+ * for each put, and memory and disk have their own reserves for tombstones.
  */
 size_t
-author_quota_bytes(const KvVersion *kv)
+author_version_quota_bytes(const KvVersion *kv)
 {
-	return kv->item.is_tombstone ? 0 :
-								   author_name_quota_bytes(author_get(kv).user);
+	if (kv->item.is_tombstone)
+		return 0;
+	return kvversion_size(kv) + author_name_quota_bytes(author_get(kv).user);
 }
 
 /* Only the part of a name that exceeds the row's spare room is charged. */

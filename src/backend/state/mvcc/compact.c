@@ -387,10 +387,12 @@ static void
 version_gone(StoreVersion *draft, const KvVersion *kv,
 			 const MvccSink *on_removed)
 {
-	const size_t bytes = kvversion_size(kv) + author_quota_bytes(kv);
+	const size_t bytes = author_version_quota_bytes(kv);
 
 	Assert(draft->live_bytes >= bytes);
 	draft->live_bytes -= bytes;
+	Assert(draft->history_bytes >= kvversion_size(kv));
+	draft->history_bytes -= kvversion_size(kv);
 	if (on_removed != NULL && on_removed->on_version != NULL)
 		on_removed->on_version(on_removed->arg, kv);
 	author_release(draft, kv);

@@ -4,6 +4,9 @@
  */
 #include "server.h"
 
+/* lib and utils */
+#include "utils/guc.h"
+
 /* this layer and below */
 #include "state/lease/lease.h"
 #include "state/mvcc/mvcc.h"
@@ -18,9 +21,10 @@
 /* a walk over the puts of an operation */
 typedef struct Costing
 {
-	const StoreVersion *v;
+	const StoreVersion *v; /* NULL: any old value may be the longest */
 	Bytes prefix;
 	bool counts_tombstones;
+	bool is_net; /* without VERSION_BYTES */
 } Costing;
 
 static uint64_t op_cost(Costing *costing, const LogOp *op);
@@ -28,7 +32,13 @@ static uint64_t txn_cost(Costing *costing, const TxnOp *txn);
 static uint64_t branch_cost(Costing *costing, const KvOp *ops, uint32_t n);
 static uint64_t put_cost(Costing *costing, const PutOp *put);
 
-/* A tombstone counts like an empty value. */
+/*
+ * A tombstone counts like an empty value.
+ *
+ * XXX The quota counts differently, so limits that add up to less than the
+ * quota can still fill it.  That can change only with the next data format; see
+ * doc/design/formats.md, "Changes that wait for format 9".
+ */
 uint64_t
 prefixsize_of_version(const KvVersion *kv)
 {
@@ -50,6 +60,14 @@ prefixsize_claim(const StoreVersion *v, const LogOp *op)
 	if (op->kind == LOGOP_LEASE_GRANT)
 		return LEASE_LIVE_BYTES;
 	return op_cost(&(Costing) {.v = v, .counts_tombstones = true}, op);
+}
+
+/* Only ignore_value can make this exceed the length of the request. */
+uint64_t
+prefixsize_net_bytes(const StoreVersion *v, const LogOp *op)
+{
+	Assert(v != NULL);
+	return op_cost(&(Costing) {.v = v, .is_net = true}, op);
 }
 
 static uint64_t
@@ -88,12 +106,16 @@ branch_cost(Costing *costing, const KvOp *ops, uint32_t n)
 static uint64_t
 put_cost(Costing *costing, const PutOp *put)
 {
-	uint64_t bare = VERSION_BYTES + put->key.len;
+	uint64_t bare = (costing->is_net ? 0 : VERSION_BYTES) + put->key.len;
+	uint64_t value_bytes = put->value.len;
 	const KvVersion *old;
 
 	if (!bytes_begin_with(put->key, costing->prefix))
 		return 0;
-	old = put->ignore_value ? mvcc_get(costing->v, put->key, 0) : NULL;
-	return (costing->counts_tombstones ? 2 * bare : bare) +
-		   (old != NULL ? old->value_len : put->value.len);
+	if (put->ignore_value && costing->v == NULL)
+		value_bytes = (uint64_t) guc_max_request_bytes;
+	else if (put->ignore_value &&
+			 (old = mvcc_get(costing->v, put->key, 0)) != NULL)
+		value_bytes = old->value_len;
+	return (costing->counts_tombstones ? 2 * bare : bare) + value_bytes;
 }

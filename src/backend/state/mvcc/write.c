@@ -331,11 +331,16 @@ version_link(StoreVersion *draft, KvVersion *kv)
 		former != NULL ? kvversion_from_item(former) : NULL;
 
 	atomic_init(&kv->prev, before);
-	draft->live_bytes += kvversion_size(kv) + author_quota_bytes(kv);
-	if (!kv->item.is_tombstone)
+	draft->live_bytes += author_version_quota_bytes(kv);
+	if (kv->item.is_tombstone)
+		draft->history_bytes += kvversion_size(kv);
+	else
 		draft->tombstones_due += KVVERSION_QUOTA_BYTES + kv->item.key_len;
 	if (lives(before))
+	{
 		draft->tombstones_due -= KVVERSION_QUOTA_BYTES + kv->item.key_len;
+		draft->history_bytes += kvversion_size(before);
+	}
 	if (draft->longest_key < kv->item.key_len)
 		draft->longest_key = kv->item.key_len;
 	return before;

@@ -12,8 +12,11 @@
 #include "utils/guc.h"
 
 /* this layer and below */
+#include "storage/cow/store.h"
 #include "storage/ipc/control.h"
 #include "storage/ipc/raftstatus.h"
+
+static StoreSize store_limits(void);
 
 /* The postmaster finds what the raft worker cannot say about itself. */
 ConditionSet
@@ -64,22 +67,65 @@ raftstatus_quota_bytes(void)
 	return median > own ? median : own;
 }
 
-/* Data is limited by the budget, and by three quarters of the store's size. */
-uint64_t
-raftstatus_memory_bytes(void)
+/*
+ * A version is published before its memory is measured, so only the overhead
+ * comes from the measurement.
+ */
+StoreSize
+raftstatus_store_size(const StoreVersion *v)
 {
-	const uint64_t voters = atomic_load(&raftstatus_get()->voters_memory_bytes);
+	const int64_t memory = (int64_t) v->live_bytes +
+						   atomic_load(&raftstatus_get()->store_overhead_bytes);
+	StoreSize size = store_limits();
 
-	return voters > 0 ?
-			   voters :
-			   size_min(server_budget.data_bytes,
-						(size_t) guc_effective_shared_memory() / 4 * 3);
+	size.stored_bytes = store_bytes_in_use(v);
+	size.memory_bytes = memory > 0 ? (uint64_t) memory : 0;
+	return size;
 }
 
-/* The two units are close enough for shares; submission.c needs each. */
+/* The capacity, which clients see as the quota. */
 uint64_t
 raftstatus_capacity_bytes(void)
 {
-	return size_min((size_t) raftstatus_quota_bytes(),
-					raftstatus_memory_bytes());
+	const StoreSize size = store_limits();
+
+	return capacity_bytes(&size);
+}
+
+/* How much of the capacity is used, which clients see as dbSizeInUse. */
+uint64_t
+raftstatus_used_bytes(const StoreVersion *v)
+{
+	const StoreSize size = raftstatus_store_size(v);
+
+	return capacity_used_bytes(&size);
+}
+
+/* Without authentication, all clients may use root's reserve of memory. */
+bool
+raftstatus_is_full_for_users(const StoreVersion *v)
+{
+	const StoreSize size = raftstatus_store_size(v);
+
+	return v->auth_enabled && capacity_is_reached(&size);
+}
+
+/*
+ * The size of an empty store.  The memory is that of the smallest voter that
+ * would not be set aside for its size.  Until that is known, it follows from
+ * this member's budget, and from three quarters of the store's size.
+ */
+static StoreSize
+store_limits(void)
+{
+	const uint64_t voters = atomic_load(&raftstatus_get()->voters_memory_bytes);
+
+	return (StoreSize) {
+		.quota_bytes = (uint64_t) raftstatus_quota_bytes(),
+		.memory_limit_bytes =
+			voters > 0 ?
+				voters :
+				size_min(server_budget.data_bytes,
+						 (size_t) guc_effective_shared_memory() / 4 * 3),
+	};
 }

@@ -55,7 +55,27 @@ typedef struct AlarmEntry
 	uint8_t key[ALARM_KEY_BYTES];
 } AlarmEntry;
 
-/* true if any member has this alarm */
+/* A position among the alarms that clients see; all zeros before the first. */
+typedef struct AlarmCursor
+{
+	/* the alarm that alarmlist_next() has found */
+	uint64_t member_id;
+	uint32_t type;
+
+	/* private to alarmlist.c */
+	CowCursor stored;
+	uint64_t nstored;
+	uint32_t nmembers;
+} AlarmCursor;
+
+/*
+ * The stored alarms, and NOSPACE for a store that is full for users.  v stays
+ * pinned while a cursor is in use.  Any process of the server, but not apply.
+ */
+extern bool alarmlist_next(const StoreVersion *v, AlarmCursor *cursor);
+extern bool alarmlist_has(const StoreVersion *v, AlarmType type);
+
+/* true if this alarm is stored for any member */
 extern bool alarm_is_on(const StoreVersion *v, AlarmType type);
 /* true if this member has it */
 extern bool alarm_is_on_for(const StoreVersion *v, uint64_t member_id,

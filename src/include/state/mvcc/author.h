@@ -17,10 +17,10 @@
 /* The name points into the store, and is valid as long as kv is. */
 extern Attribution author_get(const KvVersion *kv);
 
-/* What the name adds to the size of the version for the quota; usually 0. */
-extern size_t author_quota_bytes(const KvVersion *kv);
+/* What a version and its author's name count toward the quota, in bytes. */
+extern size_t author_version_quota_bytes(const KvVersion *kv);
 
-/* The same for a put that is not in a store. */
+/* The part of that for the name; usually 0. */
 extern size_t author_name_quota_bytes(Bytes name);
 
 /* ---- the writer (Thread: apply, or the loader) ---- */

@@ -86,7 +86,7 @@ kvversion_key(const KvVersion *kv)
 	return cowitem_key(&kv->item);
 }
 
-/* The bytes that count for the quota, which leave out the trailer. */
+/* The bytes that a put counts for the quota, which leave out the trailer. */
 static inline size_t
 kvversion_size(const KvVersion *kv)
 {

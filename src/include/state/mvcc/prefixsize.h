@@ -26,15 +26,15 @@ extern uint64_t prefixsize_cost(const StoreVersion *v, const LogOp *op,
 								Bytes prefix);
 
 /*
- * The room in the quota that an operation needs, with a tombstone for each put.
+ * The room that an operation needs, with a tombstone for each put.  If v is
+ * NULL, this is the most that it can need in any state of the store.
  */
 extern uint64_t prefixsize_claim(const StoreVersion *v, const LogOp *op);
 
-/* The size of this member's store if all keys were deleted now. */
-static inline uint64_t
-prefixsize_store_claimed(const StoreVersion *v)
-{
-	return v->live_bytes + v->tombstones_due;
-}
+/*
+ * The bytes of the keys and values that an operation would put, including the
+ * values that it copies from v.  Of a transaction, the larger branch counts.
+ */
+extern uint64_t prefixsize_net_bytes(const StoreVersion *v, const LogOp *op);
 
 #endif /* STATE_MVCC_PREFIXSIZE_H */

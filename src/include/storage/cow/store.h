@@ -137,13 +137,14 @@ typedef struct StoreVersion
 
 	uint64_t applied_index;
 	uint64_t applied_term;
-	uint64_t live_bytes;	 /* keys, values and headers that are reachable */
+	uint64_t live_bytes;	 /* reachable puts and leases, for the quota */
+	uint64_t history_bytes;	 /* replaced puts, and tombstones */
 	uint64_t tombstones_due; /* bytes that a delete of all keys would add */
 	uint64_t longest_key;	 /* since the start of this member */
 } StoreVersion;
 
 /*
- * The size that clients see.  It includes the struct, so that it is not 0 in
+ * The stored bytes.  This includes the struct, so that clients do not see 0 in
  * an empty store: JSON leaves out fields that are 0.
  */
 static inline uint64_t

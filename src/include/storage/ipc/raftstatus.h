@@ -14,6 +14,7 @@
 
 #include "common/condition.h"
 #include "lib/seqlock.h"
+#include "storage/ipc/capacity.h"
 
 /*
  * The resources that the raft worker uses, measured once a second.  0: the
@@ -164,6 +165,8 @@ typedef struct RaftStatus
 	_Atomic int64_t median_quota_bytes;
 	/* the memory for data of the voters that the cluster needs; 0: unknown */
 	_Atomic uint64_t voters_memory_bytes;
+	/* StoreSize.memory_bytes minus live_bytes, after the last batch */
+	_Atomic int64_t store_overhead_bytes;
 	/* more data makes the store full */
 	_Atomic uint64_t store_data_limit_bytes;
 	_Atomic uint64_t store_pool_bytes;		  /* taken from Budget.pool_bytes */
@@ -227,31 +230,14 @@ extern RaftStatus *raftstatus_get(void);
  */
 extern int64_t raftstatus_quota_bytes(void);
 /*
- * The memory for data, in bytes, of the smallest voter that would not be set
- * aside for its size; this member's until that is known.  Any process.
+ * The figures of capacity.h for this member and a pinned version.  Every share
+ * of the store is a part of the capacity.  Any process.
  */
-extern uint64_t raftstatus_memory_bytes(void);
-/*
- * The capacity of the store, in bytes: the smaller of these two.  Every share
- * of the store is a part of it.  Members may disagree for a moment, so apply
- * must not decide by it.  Any process.
- */
+struct StoreVersion;
+extern StoreSize raftstatus_store_size(const struct StoreVersion *v);
 extern uint64_t raftstatus_capacity_bytes(void);
-
-/*
- * The shares, as divisors of the capacity.  A user needs no permission to add
- * to the first four, which together take half of the capacity at most.
- */
-#define CAPACITY_LOGOUTS_PART 4
-#define CAPACITY_LEASES_PART 8
-#define CAPACITY_TOKENS_PART 16
-#define CAPACITY_USAGE_PART 16
-/* only the role root may fill this last part of the quota, or of the memory */
-#define CAPACITY_ROOT_PART 20
-/* by default, one user may take this part of the leases and of the tokens */
-#define CAPACITY_USER_PART 4
-/* for the tokens, and for the usage record, however small the capacity is */
-#define CAPACITY_LEAST_SHARE_BYTES (256 * 1024)
+extern uint64_t raftstatus_used_bytes(const struct StoreVersion *v);
+extern bool raftstatus_is_full_for_users(const struct StoreVersion *v);
 
 /*
  * The conditions of this member, of any member as this one sees it (NULL: raft
