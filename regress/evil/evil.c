@@ -13,7 +13,8 @@
  * forged login.  With "store this hash: " in the message, the backend submits
  * the rest of the message as the password hash of alice.  With "forge an
  * author", it submits a put with a false name and time.  With "forge damage",
- * it counts a failed read of the tables.
+ * it counts a failed read of the tables.  With "hoard memory", it keeps old
+ * versions of the store for as long as it can.
  */
 #include "server.h"
 
@@ -59,6 +60,7 @@
 #define LATE_TRIGGER "be evil when authentication is off"
 #define AUTHOR_TRIGGER "forge an author"
 #define DAMAGE_TRIGGER "forge damage"
+#define HOARD_TRIGGER "hoard memory"
 #define HASH_TRIGGER "store this hash: "
 /* of submissions; no request has such a number */
 #define FIRST_ID (UINT64_C(1) << 40)
@@ -109,7 +111,7 @@ victim(void)
 static bool
 write_other_slot(void)
 {
-	slot_page(victim())->slot.pin.epoch = 1;
+	slot_page(victim())->slot.words[0].epoch = 1;
 	return true;
 }
 
@@ -868,6 +870,32 @@ wait_for_auth_disable(void)
 		nanosleep(&(struct timespec) {.tv_nsec = 1000000}, NULL);
 }
 
+/*
+ * Keep all versions from the current one on.  Claim to make progress, and move
+ * to another word, with a slightly later epoch, whenever one is marked.
+ */
+static void
+hoard_memory(void)
+{
+	StorePinWord *words = control_self()->words;
+	uint64_t epoch = store_pin()->number;
+
+	elog_info("evil: hoarding");
+	for (int i = 0;; i = (i + 1) % STORE_WORDS_PER_PROCESS)
+	{
+		StorePinWord *next = &words[(i + 1) % STORE_WORDS_PER_PROCESS];
+
+		words[i].newest = 0;
+		words[i].active_ms = INT64_MAX;
+		while (words[i].too_old_epoch == 0)
+			nanosleep(&(struct timespec) {.tv_nsec = 1000000}, NULL);
+		/* in both words, until the writer has finished its round */
+		next->epoch = ++epoch;
+		nanosleep(&(struct timespec) {.tv_nsec = 10000000}, NULL);
+		words[i].epoch = words[i].too_old_epoch = 0;
+	}
+}
+
 void
 __wrap_dispatch_request(Request *req, Bytes message)
 {
@@ -886,6 +914,8 @@ __wrap_dispatch_request(Request *req, Bytes message)
 		forge_author();
 	if (after(message, DAMAGE_TRIGGER).data != NULL)
 		counter_add(COUNTER_TABLE_READ_FAILURES, 1);
+	if (after(message, HOARD_TRIGGER).data != NULL)
+		hoard_memory();
 	is_done = false;
 	for (size_t i = 0; is_evil && i < lengthof(attempts); i++)
 		elog_info("evil: %s: %s", attempts[i].name,

@@ -66,7 +66,18 @@ store_alloc(size_t size)
 }
 
 void
-store_retire(const void *p, size_t size)
+store_retire(const void *p, size_t size, uint64_t born)
+{
+}
+
+void *
+store_alloc_stamped(size_t size)
+{
+	return xmalloc(size);
+}
+
+void
+store_retire_stamped(const void *p, size_t size)
 {
 }
 

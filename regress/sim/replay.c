@@ -290,7 +290,8 @@ apply_batch(uint64_t to)
 		naccepted += entry->type == ENTRY_COMMAND && result.error == ERR_NONE;
 		nrefused += result.error != ERR_NONE;
 		if (result.body != NULL)
-			store_retire(result.body, result.body_len + result.trace_len);
+			store_retire(result.body, result.body_len + result.trace_len,
+						 store_draft()->number);
 	}
 	apply_batch_end(apply);
 }

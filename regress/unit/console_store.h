@@ -25,7 +25,7 @@
 #include "subsystem_doubles.h"
 #include "unit_auth.h"
 
-static StorePinWord words[2];
+static StorePinWord words[STORE_WORDS_PER_PROCESS];
 static MemContext *mcx;
 static SqlExec *engine;
 static ConsoleError error;
@@ -90,8 +90,7 @@ setup(void **state)
 	unit_store_open();
 	store_set_pin_words(get_word, lengthof(words));
 	store_set_own_pin_word(&words[0]);
-	store_set_own_hold_word(&words[1]);
-	store_set_wipe_freed(true);
+	store_set_own_hold_words(&words[1]);
 	mvcc_compact_resume(store_draft());
 	store_publish();
 	mcx = mcx_create(NULL, "test");

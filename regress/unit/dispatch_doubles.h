@@ -581,8 +581,19 @@ store_hold(StoreHold *hold)
 	return hold->version;
 }
 
+void
+store_hold_note_progress(const StoreHold *hold, int64_t credit_ms)
+{
+}
+
 bool
 store_hold_is_too_old(const StoreHold *hold)
+{
+	return false;
+}
+
+bool
+store_reads_too_old(void)
 {
 	return false;
 }

@@ -27,7 +27,6 @@ setup_store(void **state)
 {
 	mcx = mcx_create(NULL, "test");
 	unit_store_open();
-	store_set_wipe_freed(true);
 	enable_auth();
 	return 0;
 }

@@ -28,6 +28,7 @@ POINTS = faults.Points([('apply-before-batch', 'hold'), ('store-large-piece', 'e
 # no time limit ends anything here
 ARGS = ['--shared-memory-size=32MiB', '--read-snapshot-max-bytes=1MiB', '--read-snapshot-max-age=3600s',
         '--election-timeout=50000', '--client-send-timeout=600s']
+WIDE = 34100
 SMALL, LARGE = dict(key=b's', range_end=b't'), dict(key=b'l', range_end=b'm')
 
 
@@ -57,10 +58,10 @@ def without_window(server, path, request, n=1):
     return wire
 
 
-def retire_2mb(client):
-    """Each transaction replaces all leaves of the tree of keys."""
-    for _ in range(40):
-        call(client, 'KV/Txn', success=[op_put(b's%04d' % i) for i in range(0, 3000, 40)])
+def retire_1mb(client):
+    """A reader keeps only what its version contains, so replace the 1100 leaves of the keys w..."""
+    for first in range(0, WIDE, 31 * 100):
+        call(client, 'KV/Txn', success=[op_put(b'w%05d' % i) for i in range(first, first + 31 * 100, 31)])
 
 
 def compact(client, physical=True):
@@ -81,7 +82,7 @@ def test_holders(server, client):
     cursor.ask('BEGIN; DECLARE c CURSOR FOR SELECT key FROM keys; FETCH 5 FROM c')
     put(client, b'k', b'v')
     TAP.equal(len(cursor.ask('FETCH 5 FROM c')), 5, 'a cursor that holds little memory survives a write')
-    retire_2mb(client)
+    retire_1mb(client)
     TAP.ok(wait_until(lambda: metric(server, RETIRED) < MB / 2),
            'old versions beyond read_snapshot_max_bytes are freed')
     TAP.equal(error_of(lambda: list(snapshot)), TOO_OLD,
@@ -124,7 +125,7 @@ def test_large_answers(server, client):
            '300 transactions with unread responses of 60 MB are all applied')
     TAP.ok(0 < wire.memory() < 200 * MB * claviger.SLOW,
            'a backend builds only the first of many large unread responses', wire.peak)
-    retire_2mb(client)
+    retire_1mb(client)
     TAP.ok(wire.sees(lambda: sum(f[0] == h2.HEADERS and f[1] & h2.END_STREAM for f in wire.frames) == 298),
            'unbuilt responses are dropped when they hold too many old versions')
     wire.close()
@@ -156,7 +157,7 @@ def test_stopped_backends(server, client):
         os.kill(wire.pid, signal.SIGSTOP)
     os.unlink(hold)
     wait_until(lambda: sum(kv.version for kv in get(client, b'unread').kvs) == 12 or not taker.alive())
-    retire_2mb(client)
+    retire_1mb(client)
     TAP.ok(metric(server, RESPONSES) < 6 * MB,
            'the unread responses of a stopped backend are dropped beyond their share of memory')
     TAP.equal(error_of(txn_later(client, op_put(b'k'), op_range(**SMALL), op_range(**SMALL)).result), None,
@@ -236,6 +237,10 @@ def main():
               'backends and the raft worker keep the OOM score that the server was started with')
     for first in range(0, 3000, 100):
         call(client, 'KV/Txn', success=[op_put(b's%04d' % i) for i in range(first, first + 100)])
+    # before another key, so that the leaves are split in the middle
+    put(client, b'x', b'')
+    for first in range(0, WIDE, 100):
+        call(client, 'KV/Txn', success=[op_put(b'w%05d' % i) for i in range(first, first + 100)])
     fill_large(client)
     for test in (test_holders, test_large_answers, test_stopped_backends, test_system_refuses, test_full):
         test(server, client)

@@ -145,7 +145,7 @@ def test_flat(world):
 
 def test_stalled():
     """Who takes too little; the others of these tests are given all the time that they want."""
-    world = World('--client-send-timeout=1s')
+    world = World('--client-send-timeout=250ms')
     world.fill(32)
     client, stream = world.open()
     next(stream)

@@ -143,7 +143,7 @@ static void
 stalled_snapshot_ends_only_for_a_compaction(void **state)
 {
 	begin_sending();
-	stall_client(40);
+	stall_client(610);
 	assert_int_equal(world.answer.n, 0);
 	world.version.compacted_revision = 2;
 	stall_client(1);
@@ -161,7 +161,7 @@ snapshot_survives_a_slow_client_and_a_paused_host(void **state)
 	for (int i = 0; i < 3; i++)
 	{
 		skipped_s += 3600;
-		stall_client(20);
+		stall_client(400);
 		assert_int_equal(world.answer.n, 0);
 		world.backlog = 0;
 		request_writable(world.req);
@@ -178,7 +178,8 @@ snapshot_does_not_blame_the_client(void **state)
 	world.walk_records = 9000;
 	world.walk_value_bytes = 0;
 	world.version.compacted_revision = 2;
-	guc_client_send_timeout = 300;
+	/* a snapshot gets twenty times as long */
+	guc_client_send_timeout = 15;
 	send_snapshot();
 	run_iterations(clock_monotonic_ms());
 	guc_client_send_timeout = 30000;

@@ -440,7 +440,7 @@ user_make(const UserParts *parts)
 		size += parts->nroles * sizeof(int64_t);
 	Assert(size <= UINT32_MAX);
 
-	user = store_alloc(size);
+	user = store_alloc_stamped(size);
 	*user = (UserEntry) {
 		.item = {.key_len = (uint32_t) parts->name.len,
 				 .key_offset = sizeof(UserEntry)},
@@ -498,7 +498,7 @@ put_scheme(char *out, Bytes phc)
 void
 user_retire(const UserEntry *user)
 {
-	store_retire(user, user->size);
+	store_retire_stamped(user, user->size);
 }
 
 /* ---- roles ---- */
@@ -507,7 +507,7 @@ RoleEntry *
 role_make(Bytes name)
 {
 	size_t size = sizeof(RoleEntry) + name.len;
-	RoleEntry *role = store_alloc(size);
+	RoleEntry *role = store_alloc_stamped(size);
 
 	Assert(name.len > 0 && name.len <= AUTH_MAX_NAME_BYTES);
 	*role = (RoleEntry) {.item = {.key_len = (uint32_t) name.len,
@@ -520,7 +520,7 @@ role_make(Bytes name)
 RoleEntry *
 role_copy(const RoleEntry *old)
 {
-	RoleEntry *copy = store_alloc(old->size);
+	RoleEntry *copy = store_alloc_stamped(old->size);
 
 	Assert(old->size >= sizeof(*old));
 	memcpy(copy, old, old->size);
@@ -530,7 +530,7 @@ role_copy(const RoleEntry *old)
 void
 role_retire(const RoleEntry *role)
 {
-	store_retire(role, role->size);
+	store_retire_stamped(role, role->size);
 }
 
 /*
@@ -667,7 +667,7 @@ permentry_make(uint32_t perm_type, const KeyRange *range)
 	size_t pair_len = pair_size(range);
 	bool has_zero = count_zeros(begin) > 0;
 	size_t size = sizeof(PermEntry) + pair_len + (has_zero ? begin.len : 0);
-	PermEntry *perm = store_alloc(size);
+	PermEntry *perm = store_alloc_stamped(size);
 
 	Assert(size <= UINT32_MAX);
 	*perm = (PermEntry) {.item = {.key_len = (uint32_t) pair_len,
@@ -687,7 +687,7 @@ permentry_make(uint32_t perm_type, const KeyRange *range)
 static void
 permentry_retire(const PermEntry *perm)
 {
-	store_retire(perm, perm->size);
+	store_retire_stamped(perm, perm->size);
 }
 
 /* The size of what pair_write() writes. */

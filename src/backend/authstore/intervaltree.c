@@ -448,7 +448,7 @@ own(const IntervalNode *node)
 	copy = store_alloc(node_size(node));
 	memcpy(copy, node, node_size(node));
 	copy->stamp = draft;
-	store_retire(node, node_size(node));
+	store_retire(node, node_size(node), node->stamp);
 	return copy;
 }
 
@@ -459,7 +459,7 @@ discard(const IntervalNode *node)
 	if (node->stamp == store_draft()->number)
 		store_free((IntervalNode *) node, node_size(node));
 	else
-		store_retire(node, node_size(node));
+		store_retire(node, node_size(node), node->stamp);
 }
 
 static uint32_t

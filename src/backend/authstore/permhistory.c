@@ -221,7 +221,7 @@ make_room(const PermHistoryWriter *writer, Queue queue, size_t bytes)
 		writer->sink->on_row(writer->sink->arg, cowitem_key(&row->item),
 							 BYTES_EMPTY);
 		cowtree_delete(&log->rows, cowitem_key(&row->item));
-		store_retire(row, sizeof(*row) + row->len);
+		store_retire_stamped(row, sizeof(*row) + row->len);
 	}
 }
 
@@ -229,7 +229,7 @@ make_room(const PermHistoryWriter *writer, Queue queue, size_t bytes)
 static void
 link_row(PermHistory *log, Bytes key, Bytes data)
 {
-	Row *row = store_alloc(sizeof(*row) + data.len);
+	Row *row = store_alloc_stamped(sizeof(*row) + data.len);
 
 	Assert(key.len == KEY_BYTES && key.data[PREFIX_BYTES] < QUEUE_COUNT);
 	row->item =

@@ -78,7 +78,7 @@ readpermlog_add(StoreVersion *draft, ReadPermChange change)
 		range = NULL;
 	if (range != NULL)
 		size += range->begin.len + range->end.len;
-	entry = store_alloc(size);
+	entry = store_alloc_stamped(size);
 	*entry = (ChangeEntry) {
 		.item = {.key_len = sizeof(uint64_t),
 				 .key_offset = offsetof(ChangeEntry, number_be)},
@@ -342,7 +342,7 @@ remove_oldest(StoreVersion *draft)
 
 	draft->last_evicted = be64toh(((const ChangeEntry *) oldest)->number_be);
 	cowtree_delete(&draft->read_perm_log, cowitem_key(oldest));
-	store_retire(oldest, ((const ChangeEntry *) oldest)->size);
+	store_retire_stamped(oldest, ((const ChangeEntry *) oldest)->size);
 }
 
 /* Copy b to *out and move *out behind it.  Returns the copy. */

@@ -72,7 +72,7 @@ revokedcert_apply(StoreVersion *draft, const LogOp *op, const AuthSink *sink)
 	else
 	{
 		cowtree_delete(&draft->revoked_certificates, key);
-		store_retire(old, sizeof(*old) + KEY_BYTES + old->record.len);
+		store_retire_stamped(old, sizeof(*old) + KEY_BYTES + old->record.len);
 	}
 	if (sink != NULL && sink->on_row != NULL)
 		sink->on_row(sink->arg, key, buf_bytes(&record));
@@ -111,7 +111,8 @@ revokedcert_load(StoreVersion *draft, Bytes key, Bytes record)
 static void
 link_row(StoreVersion *draft, Bytes key, Bytes record)
 {
-	RevokedCert *entry = store_alloc(sizeof(*entry) + KEY_BYTES + record.len);
+	RevokedCert *entry =
+		store_alloc_stamped(sizeof(*entry) + KEY_BYTES + record.len);
 
 	Assert(key.len == KEY_BYTES);
 	*entry = (RevokedCert) {

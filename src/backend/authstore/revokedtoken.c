@@ -365,7 +365,7 @@ remove_entry(const SimpleTokenChange *change, Bytes key)
 		return;
 	Assert(change->draft->logout_bytes >= logout_bytes(key));
 	change->draft->logout_bytes -= logout_bytes(key);
-	store_retire(old, sizeof(RevokedTokenEntry) + key.len);
+	store_retire_stamped(old, sizeof(RevokedTokenEntry) + key.len);
 	change->on_row(change->arg, key, BYTES_EMPTY);
 }
 
@@ -373,7 +373,7 @@ remove_entry(const SimpleTokenChange *change, Bytes key)
 static const CowItem *
 link_entry(StoreVersion *draft, Bytes key, uint64_t position)
 {
-	RevokedTokenEntry *entry = store_alloc(sizeof(*entry) + key.len);
+	RevokedTokenEntry *entry = store_alloc_stamped(sizeof(*entry) + key.len);
 	const CowItem *old;
 
 	*entry = (RevokedTokenEntry) {
@@ -384,7 +384,7 @@ link_entry(StoreVersion *draft, Bytes key, uint64_t position)
 	memcpy(entry->key, key.data, key.len);
 	old = cowtree_put(&draft->revoked_tokens, &entry->item);
 	if (old != NULL)
-		store_retire(old, sizeof(*entry) + key.len);
+		store_retire_stamped(old, sizeof(*entry) + key.len);
 	else
 		draft->logout_bytes += logout_bytes(key);
 	return &entry->item;

@@ -523,7 +523,7 @@ link_token(StoreVersion *draft, const SimpleToken *token)
 	key_end = offsetof(SimpleTokenEntry, text) + key_len;
 	buf_append(&text, owner->roles.data, owner->roles.len);
 
-	entry = store_alloc(sizeof(*entry) + text.len);
+	entry = store_alloc_stamped(sizeof(*entry) + text.len);
 	*entry = (SimpleTokenEntry) {
 		.by_index.key_len = INDEX_BYTES,
 		.by_index.key_offset =
@@ -562,7 +562,7 @@ unlink_token(StoreVersion *draft, const SimpleToken *token)
 	cowtree_delete(&draft->logins.by_owner, cowitem_key(&entry->by_owner));
 	Assert(draft->logins.by_owner.nitems == draft->logins.by_index.nitems);
 	draft->logins.bytes -= entry->size;
-	store_retire(entry, entry->size);
+	store_retire_stamped(entry, entry->size);
 }
 
 /* After an owner's tokens have changed: put the owner into by_count. */
@@ -574,7 +574,7 @@ link_owner(StoreVersion *draft, const Identity *owner)
 
 	if (!describe_owner(draft, owner, &described))
 		return;
-	entry = store_alloc(sizeof(*entry));
+	entry = store_alloc_stamped(sizeof(*entry));
 	*entry = described;
 	cowtree_put(&draft->logins.by_count, &entry->item);
 	Assert(draft->logins.by_count.nitems <= draft->logins.by_index.nitems);
@@ -591,7 +591,7 @@ unlink_owner(StoreVersion *draft, const Identity *owner)
 		return;
 	old = cowtree_delete(&draft->logins.by_count, cowitem_key(&described.item));
 	Assert(old != NULL);
-	store_retire(old, sizeof(OwnerEntry));
+	store_retire_stamped(old, sizeof(OwnerEntry));
 }
 
 /* Compute an owner's item of by_count.  False if the owner has no token. */

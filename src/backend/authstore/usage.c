@@ -360,7 +360,7 @@ put_entry(StoreVersion *draft, const EntryParts *parts)
 {
 	const size_t size = sizeof(UsageEntry) + parts->subject.len +
 						parts->roles.len + parts->items.len;
-	UsageEntry *entry = store_alloc(size);
+	UsageEntry *entry = store_alloc_stamped(size);
 	uint8_t *out = (uint8_t *) (entry + 1);
 	UsageItem item;
 
@@ -401,7 +401,7 @@ retire_entry(StoreVersion *draft, const CowItem *item)
 	if (entry == NULL)
 		return;
 	draft->usage.bytes -= counted_bytes(entry);
-	store_retire(entry, entry->size);
+	store_retire_stamped(entry, entry->size);
 }
 
 /*

@@ -141,6 +141,7 @@ hash_slice(Request *req)
 
 	if (store_hold_is_too_old(&state->hold))
 		return request_fail(req, ERR_SNAPSHOT_RECLAIMED);
+	store_hold_note_progress(&state->hold, 0);
 	for (uint32_t n = 0; n < SLICE_RECORDS && bytes < SLICE_BYTES; n++)
 	{
 		if (!snapshot_walk_next(&state->walk, &record))

@@ -158,12 +158,14 @@ range_slice(Request *req)
 	Assert(state->hold.version != NULL);
 	if (store_hold_is_too_old(&state->hold))
 		return request_fail(req, ERR_SNAPSHOT_RECLAIMED);
-	if (readpinned_is_stalled(req, &state->stall))
+	if (readpinned_is_stalled(req, &state->stall, guc_client_send_timeout))
 		return request_fail(req, ERR_STREAM_STALLED);
 	error = request_recheck_access(req, store_pin(), &state->access);
 	store_unpin();
 	if (error != ERR_NONE)
 		return request_fail(req, error);
+	if (request_may_send(req))
+		store_hold_note_progress(&state->hold, 0);
 	while (!state->is_over && bytes < SLICE_BYTES)
 	{
 		if (!request_may_send(req))

@@ -85,12 +85,11 @@ readpinned_deadline_ms(const Request *req)
 
 /* The time that the server itself takes for a message is no stall. */
 bool
-readpinned_is_stalled(const Request *req, StallTimer *timer)
+readpinned_is_stalled(const Request *req, StallTimer *timer, int64_t timeout_ms)
 {
 	if (request_may_send(req))
 		stalltimer_restart(timer);
-	return stalltimer_check_ms(timer) >= guc_client_send_timeout &&
-		   is_compaction_pending();
+	return stalltimer_check_ms(timer) >= timeout_ms && is_compaction_pending();
 }
 
 /* Has a compaction yet to remove its versions?  It may wait for this reader. */

@@ -49,10 +49,11 @@ extern ErrCode readpinned_check_need(Request *req, AccessNeed need, Bytes name);
 extern int64_t readpinned_deadline_ms(const Request *req);
 
 /*
- * Has a stream had no room for its next message for client_send_timeout, while
+ * Has a stream had no room for its next message for timeout_ms, while
  * its old version holds up a compaction?  Call this before each attempt to
  * send, with the stream's own timer.  No version may be pinned.
  */
-extern bool readpinned_is_stalled(const Request *req, StallTimer *timer);
+extern bool readpinned_is_stalled(const Request *req, StallTimer *timer,
+								  int64_t timeout_ms);
 
 #endif /* COMMAND_READPINNED_H */

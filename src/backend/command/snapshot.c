@@ -18,7 +18,7 @@
  * A held version holds up compactions, so the stream may end if the client
  * stops reading (readpinned_is_stalled()).  A large snapshot gets the time
  * that it needs, unless the raft worker reclaims the version ("snapshot too
- * old").
+ * old").  The worker terminates all other readers before it does that.
  */
 #include "server.h"
 
@@ -50,6 +50,8 @@
 #define HASHES_BYTES ((size_t) 16 * 1024)
 /* between two checks whether the client still reads */
 #define WATCH_MS 500
+/* see stall_timeout_ms() */
+#define STALL_TIMEOUTS 20
 
 enum
 {
@@ -85,6 +87,8 @@ static ReqResult on_file_key(Request *req, const AuthReply *reply);
 static ReqResult send_begin(Request *req);
 static ReqResult send_slice(Request *req);
 static ReqResult send_wait(Request *req);
+static int64_t stall_timeout_ms(void);
+static void note_progress(const SendState *state);
 static void file_begin(SendState *state);
 static void file_make(SendState *state);
 static bool send_chunks(Request *req);
@@ -146,6 +150,7 @@ fetch_hashes(Request *req)
 
 	if (store_hold_is_too_old(&state->hold))
 		return request_fail(req, ERR_SNAPSHOT_RECLAIMED);
+	note_progress(state);
 	if (state->user == NULL)
 	{
 		/* not earlier, because a required audit may refuse the calls below */
@@ -192,6 +197,7 @@ measure_slice(Request *req)
 	Assert(state->sent_bytes == 0);
 	if (store_hold_is_too_old(&state->hold))
 		return request_fail(req, ERR_SNAPSHOT_RECLAIMED);
+	note_progress(state);
 	file_make(state);
 	if (snapwriter_lacks_key(state->writer))
 		return request_fail(req, ERR_NO_VALUE_KEY);
@@ -254,7 +260,7 @@ send_slice(Request *req)
 	Assert(state->file_bytes > 0);
 	if (store_hold_is_too_old(&state->hold))
 		return request_fail(req, ERR_SNAPSHOT_RECLAIMED);
-	if (readpinned_is_stalled(req, &state->stall))
+	if (readpinned_is_stalled(req, &state->stall, stall_timeout_ms()))
 		return request_fail(req, ERR_STREAM_STALLED);
 	error = request_recheck_access(req, store_pin(), &state->access);
 	store_unpin();
@@ -262,6 +268,7 @@ send_slice(Request *req)
 		return request_fail(req, error);
 	if (!request_may_send(req))
 		return send_wait(req);
+	note_progress(state);
 	if (state->made.len - state->made_sent < CHUNK_BYTES)
 		file_make(state);
 	if (snapwriter_lacks_key(state->writer))
@@ -283,6 +290,27 @@ static ReqResult
 send_wait(Request *req)
 {
 	return request_wait_until(req, clock_monotonic_ms() + WATCH_MS, send_slice);
+}
+
+/*
+ * How long may the client take nothing?  A Go client buffers up to 16 MiB, and
+ * is silent until the application has read a quarter of that.  An upload behind
+ * it may also be slow to start.
+ */
+static int64_t
+stall_timeout_ms(void)
+{
+	return (int64_t) guc_client_send_timeout * STALL_TIMEOUTS;
+}
+
+/*
+ * A backup ranks above all other readers until it is stalled.  Otherwise any
+ * user could displace it with streams that are read more evenly.
+ */
+static void
+note_progress(const SendState *state)
+{
+	store_hold_note_progress(&state->hold, stall_timeout_ms());
 }
 
 /* Begin to make the file from its first byte. */

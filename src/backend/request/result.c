@@ -10,7 +10,7 @@
  *
  * While the result is in the ring, no compaction begins to remove its values.
  * From then on a hold has that effect.  Any version will do, because a removal
- * waits for all holds that are older than its beginning.
+ * publishes a version first, and then waits for all holds of earlier ones.
  */
 #include "server.h"
 

@@ -76,7 +76,7 @@ GUC_INT(backend_nice, -1, -1, 19, "", GUC_START, "Increment for the nice value o
 GUC_INT(memory_limit, 0, 0, INT64_MAX, "bytes", GUC_START, "Total memory for the server, divided among data, connections, password hashing and caches; 0 means the machine's memory or the cgroup limit. Any other value must be at least 64 MiB.")
 GUC_INT(shared_memory_size, 0, 0, INT64_MAX, "bytes", GUC_START, "Memory for the store, of which data can use three quarters; 0 means four times the quota plus 8 GiB, or less under resource limits. memory_limit also applies.")
 GUC_BOOL(huge_pages, true, GUC_START, "Keep the store in transparent huge pages when the kernel provides them. This reduces the page tables and page faults of each connection.")
-GUC_INT(read_snapshot_max_bytes, 0, 0, INT64_MAX, "bytes", GUC_START, "Memory that readers of old snapshots can hold before the oldest readers are terminated; 0 means one eighth of the memory that the data does not use, up to 512 MiB.")
+GUC_INT(read_snapshot_max_bytes, 0, 0, INT64_MAX, "bytes", GUC_START, "Memory that readers of old snapshots can hold before stalled readers are terminated; 0 means one eighth of the memory that the data does not use, up to 512 MiB, and more for backups.")
 GUC_INT(read_snapshot_max_age, 10000, 100, 3600000, "ms", GUC_RELOAD, "Maximum time that a Range, a Txn or a console query can read from one snapshot of the store.")
 GUC_INT(console_max_rows, 10000000, 1, INT64_MAX, "", GUC_RELOAD, "Maximum number of rows that a console query can return.")
 GUC_STRING(auto_compaction_mode, "periodic", GUC_START, "How auto_compaction_retention is measured: periodic (time) or revision.")

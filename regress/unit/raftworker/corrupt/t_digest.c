@@ -54,7 +54,6 @@ setup(void **state)
 	store_use_populate_thread(false);
 	assert_true(store_create((size_t) 64 * 1024 * 1024));
 	store_attach_writer();
-	store_set_wipe_freed(true);
 	mvcc_compact_resume(store_draft());
 	scratch = mcx_create(NULL, "test");
 	(void) changed();

@@ -29,6 +29,7 @@
 #include "state/membership/member.h"
 #include "state/mvcc/kvrecord.h"
 #include "state/mvcc/mvcc.h"
+#include "state/snapshot/walk.h"
 #include "storage/cow/store_private.h"
 #include "storage/ipc/control.h"
 #include "storage/tables/tables.h"
@@ -145,7 +146,6 @@ world_open(uint64_t replay_index)
 	assert_true(store_create(STORE_BYTES));
 	store_use_populate_thread(false);
 	store_attach_writer();
-	store_set_wipe_freed(true);
 	assert_true(control_create(&sizes, server_subsystems));
 	control_attach_slot(control_claim_slot());
 	apply = apply_create(&persist, replay_index);
@@ -1220,7 +1220,8 @@ run_entries(const Bytes *entries, uint32_t n, uint32_t batch,
 			apply_entry(apply, ++last_index, 1, entries[i], i % 3 == 0,
 						&result);
 			if (result.body != NULL)
-				store_retire(result.body, result.body_len + result.trace_len);
+				store_retire(result.body, result.body_len + result.trace_len,
+							 store_draft()->number);
 		}
 		apply_batch_end(apply);
 		if (steps_between)
@@ -1329,6 +1330,61 @@ test_same_entries_same_state(void **state)
 	mcx_destroy(keep);
 }
 
+/* The hash of all that a backup of this version would read. */
+static uint32_t
+hash_version(const StoreVersion *v)
+{
+	uint32_t hash = SNAPSHOT_HASH_BEGIN;
+	SnapshotWalk walk;
+	SnapRecord record;
+
+	snapshot_walk_begin(&walk, v, v->kv_revision, false);
+	while (snapshot_walk_next(&walk, &record))
+		hash = snapshot_hash_add(hash, &record);
+	snapshot_walk_end(&walk);
+	return hash;
+}
+
+/*
+ * Freed pieces are overwritten, so a version that has lost one would read
+ * differently.  However long the holds last, each costs one copy at most.
+ */
+static void
+test_held_versions_stay_whole(void **state)
+{
+	StoreHold holds[STORE_HOLD_WORDS] = {0};
+	uint32_t hashes[lengthof(holds)];
+	size_t used[lengthof(holds)] = {0};
+
+	rng = UINT64_C(0x9e3779b97f4a7c15);
+	enable_auth();
+	for (int step = 0; step < 6000; step++)
+	{
+		const uint32_t i = rnd(lengthof(holds));
+		size_t bound = 0;
+		ApplyResult result;
+
+		apply_batch_begin(apply);
+		apply_entry(apply, ++last_index, 1, random_entry(), false, &result);
+		apply_batch_end(apply);
+		(void) apply_idle_step(apply);
+		for (size_t k = 0; k < lengthof(holds); k++)
+			bound += used[k];
+		/* the version log is trimmed in chunks of 4 kB */
+		assert_true(store_bytes_retired() <= bound + 2 * 4096);
+		if (rnd(10 + 100 * i) != 0)
+			continue;
+		if (holds[i].version != NULL)
+		{
+			assert_int_equal(hash_version(holds[i].version), hashes[i]);
+			store_release(&holds[i]);
+		}
+		hashes[i] = hash_version(store_hold(&holds[i]));
+		used[i] = store_bytes_used() - store_bytes_retired();
+	}
+	assert_true(store_draft()->compacted_revision > 0);
+}
+
 int
 main(void)
 {
@@ -1356,6 +1412,7 @@ main(void)
 		WITH_WORLD(test_compaction),
 		WITH_WORLD(test_removal_needs_no_entry),
 		cmocka_unit_test(test_same_entries_same_state),
+		WITH_WORLD(test_held_versions_stay_whole),
 	};
 	int rc = cmocka_run_group_tests(tests, NULL, NULL);
 

@@ -40,7 +40,6 @@ setup(void **state)
 	atomic_store(&pin_word.epoch, 0);
 	store_set_pin_words(get_pin_word, 1);
 	store_set_own_pin_word(&pin_word);
-	store_set_wipe_freed(true);
 	return 0;
 }
 

@@ -119,7 +119,6 @@ store_open(void)
 	store_set_pin_words(get_pin_word, 1);
 	store_set_own_pin_word(&pin_word);
 	/* who still reads what was freed, shall see it */
-	store_set_wipe_freed(true);
 	mvcc_compact_resume(store_draft());
 	assert_int_equal(lease_grant(store_draft(), 7, 1000), ERR_NONE);
 	assert_int_equal(lease_grant(store_draft(), 9, 1000), ERR_NONE);
@@ -2339,7 +2338,6 @@ test_readers_beside_compaction(void **state)
 			_exit(race_read(i));
 	}
 	store_attach_writer();
-	store_set_wipe_freed(true);
 	mvcc_compact_resume(store_draft());
 	race_write();
 	/* on a busy machine a reader may not have had its turn yet */

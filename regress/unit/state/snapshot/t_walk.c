@@ -26,7 +26,7 @@
 
 #define B(s) BYTES_LITERAL(s)
 
-static StorePinWord words[2];
+static StorePinWord words[STORE_WORDS_PER_PROCESS];
 static MemContext *scratch;
 
 static StorePinWord *
@@ -43,8 +43,7 @@ setup(void **state)
 	store_attach_writer();
 	store_set_pin_words(get_word, lengthof(words));
 	store_set_own_pin_word(&words[0]);
-	store_set_own_hold_word(&words[1]);
-	store_set_wipe_freed(true);
+	store_set_own_hold_words(&words[1]);
 	mvcc_compact_resume(store_draft());
 	scratch = mcx_create(NULL, "test");
 	return 0;

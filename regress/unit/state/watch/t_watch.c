@@ -247,7 +247,6 @@ world_open(void)
 	memset(&pin_word, 0, sizeof(pin_word));
 	store_set_pin_words(get_pin_word, 1);
 	store_set_own_pin_word(&pin_word);
-	store_set_wipe_freed(true);
 	mvcc_compact_resume(store_draft());
 	memset(slots, 0, sizeof(slots));
 	memset(is_woken, 0, sizeof(is_woken));

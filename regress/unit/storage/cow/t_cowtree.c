@@ -69,7 +69,6 @@ setup(void **state)
 	store_use_populate_thread(false);
 	assert_true(store_create((size_t) 256 * 1024 * 1024));
 	store_attach_writer();
-	store_set_wipe_freed(true);
 	store_set_pin_words(get_pin_word, lengthof(pin_words));
 	store_publish();
 	store_publish();
@@ -225,7 +224,8 @@ step_put(Model *m, Bytes key)
 	if (is_equal)
 	{
 		assert_ptr_equal(old, m->items[at]);
-		store_retire(m->items[at], item_bytes(m->items[at]));
+		store_retire(m->items[at], item_bytes(m->items[at]),
+					 STORE_FIRST_VERSION);
 		m->items[at] = item;
 		return;
 	}
@@ -250,7 +250,7 @@ step_delete(Model *m, Bytes key)
 	assert_ptr_equal(old, is_equal ? m->items[at] : NULL);
 	if (!is_equal)
 		return;
-	store_retire(m->items[at], item_bytes(m->items[at]));
+	store_retire(m->items[at], item_bytes(m->items[at]), STORE_FIRST_VERSION);
 	m->n--;
 	memmove(&m->items[at], &m->items[at + 1], (m->n - at) * sizeof(*m->items));
 }
@@ -334,7 +334,7 @@ static void
 check_nothing_leaked(Model *m)
 {
 	for (uint32_t i = 0; i < m->n; i++)
-		store_retire(m->items[i], item_bytes(m->items[i]));
+		store_retire(m->items[i], item_bytes(m->items[i]), STORE_FIRST_VERSION);
 	m->n = 0;
 	cowtree_drop(tree());
 	assert_null(cowtree_check(tree()));
@@ -550,7 +550,7 @@ a_dropped_tree_lives_on_for_readers(void **state)
 	for (uint32_t i = 0; i < 2000; i += 500)
 		step_put(&m, number_key(buf, i));
 	for (uint32_t i = 0; i < m.n; i++)
-		store_retire(m.items[i], item_bytes(m.items[i]));
+		store_retire(m.items[i], item_bytes(m.items[i]), STORE_FIRST_VERSION);
 	m.n = 0;
 	cowtree_drop(tree());
 	assert_int_equal(tree()->nitems, 0);

@@ -38,8 +38,8 @@
 #define MB ((size_t) 1024 * 1024)
 #define NREADERS 4
 /* pins, one more, holds */
-#define NWORDS (2 * NREADERS + 1)
-#define HOLD_WORD(reader) (NREADERS + 1 + (reader))
+#define NWORDS (HOLD_WORD(NREADERS))
+#define HOLD_WORD(reader) (NREADERS + 1 + (reader) * STORE_HOLD_WORDS)
 #define LOAD_MS 2500
 #define WAIT_MAX_MS 120000
 
@@ -214,7 +214,7 @@ next_random(uint64_t *seed, uint32_t below)
 static void
 item_retire(const Item *item)
 {
-	store_retire(item, item->size);
+	store_retire_stamped(item, item->size);
 }
 
 static void
@@ -232,7 +232,7 @@ write_one(StoreVersion *draft, uint64_t *seed)
 	else
 	{
 		size = (uint32_t) sizeof(*item) + next_random(seed, 2000);
-		item = store_alloc(size);
+		item = store_alloc_stamped(size);
 		item->item.key_len = 8;
 		item->item.key_offset = offsetof(Item, key);
 		item->value = ((uint64_t) next_random(seed, UINT32_MAX) << 31) + number;
@@ -474,35 +474,27 @@ holds_last(void **state)
 
 	store_attach_writer();
 	store_set_own_pin_word(&shared->words[0]);
-	store_set_own_hold_word(&shared->words[NWORDS - 1]);
+	store_set_own_hold_words(&shared->words[HOLD_WORD(0)]);
 	v = store_hold(&first);
 	assert_int_equal(atomic_load(&shared->words[0].epoch), 0);
-	assert_int_equal(atomic_load(&shared->words[NWORDS - 1].epoch),
-					 first.epoch);
 	store_draft()->kv_revision = 2;
 	store_publish();
 	assert_int_equal(store_pin()->kv_revision, 2);
 	store_unpin();
 	assert_int_equal(v->kv_revision, 1);
-	mark = store_epoch_mark();
+	mark = store_previous_epoch();
 	assert_false(store_epoch_passed(mark));
 
-	/* the word has the oldest, and moves on when that is let go */
 	assert_int_equal(store_hold(&second)->kv_revision, 2);
-	assert_true(second.epoch > first.epoch);
-	assert_int_equal(atomic_load(&shared->words[NWORDS - 1].epoch),
-					 first.epoch);
 	store_release(&first);
 	store_release(&first);
-	assert_int_equal(atomic_load(&shared->words[NWORDS - 1].epoch),
-					 second.epoch);
 	assert_true(store_epoch_passed(mark));
-	mark = store_epoch_mark();
+	store_publish();
+	mark = store_previous_epoch();
 	assert_false(store_epoch_passed(mark));
 	store_release(&second);
-	assert_int_equal(atomic_load(&shared->words[NWORDS - 1].epoch), 0);
 	assert_true(store_epoch_passed(mark));
-	store_set_own_hold_word(NULL);
+	store_set_own_hold_words(NULL);
 }
 
 /* a thread of the worker holds a version with the configuration of its time */
@@ -524,9 +516,10 @@ worker_holds_last(void **state)
 	store_release_in_worker(&first);
 	store_release_in_worker(&first);
 	assert_int_equal(store_reclaim(), 0);
-	assert_false(store_epoch_passed(store_epoch_mark()));
+	store_publish();
+	assert_false(store_epoch_passed(store_previous_epoch()));
 	store_release_in_worker(&second);
-	assert_true(store_epoch_passed(store_epoch_mark()));
+	assert_true(store_epoch_passed(store_previous_epoch()));
 }
 
 static void
@@ -566,10 +559,7 @@ retired_memory_waits_for_readers(void **state)
 
 	/* of the open draft: the published version may still show it */
 	piece = store_alloc(size);
-	store_retire(piece, size);
-	assert_int_equal(store_reclaim(), size);
-	/* a mark moves the epoch, but not the root */
-	assert_true(store_epoch_passed(store_epoch_mark()));
+	store_retire(piece, size, STORE_FIRST_VERSION);
 	assert_int_equal(store_reclaim(), size);
 
 	/* a reader of the version before */
@@ -577,17 +567,19 @@ retired_memory_waits_for_readers(void **state)
 	store_pin();
 	store_publish();
 	assert_int_equal(store_reclaim(), size + sizeof(StoreVersion));
+	/* it cannot reach the version in between */
 	store_publish();
-	assert_int_equal(store_reclaim(), size + 2 * sizeof(StoreVersion));
+	assert_int_equal(store_reclaim(), size + sizeof(StoreVersion));
 	/* a reader of the newest one holds nothing */
 	store_set_own_pin_word(&shared->words[2]);
 	store_pin();
-	assert_int_equal(store_reclaim(), size + 2 * sizeof(StoreVersion));
+	assert_int_equal(store_reclaim(), size + sizeof(StoreVersion));
 	atomic_store(&shared->words[1].epoch, 0);
 	assert_int_equal(store_reclaim(), 0);
 	assert_int_equal(store_bytes_used(), used);
 	store_unpin();
-	store_retire(NULL, 10);
+	store_retire(NULL, 10, STORE_FIRST_VERSION);
+	store_retire_stamped(NULL, 10);
 	store_free(NULL, 10);
 }
 
@@ -599,9 +591,10 @@ marks_wait_for_readers_of_their_time(void **state)
 	store_attach_writer();
 	store_set_own_pin_word(&shared->words[0]);
 	store_pin();
-	mark = store_epoch_mark();
+	store_publish();
+	mark = store_previous_epoch();
 	assert_false(store_epoch_passed(mark));
-	/* who comes later does not hold it up, with or without a publish */
+	/* a reader of the published version does not hold it up */
 	store_set_own_pin_word(&shared->words[1]);
 	store_pin();
 	assert_false(store_epoch_passed(mark));
@@ -609,15 +602,15 @@ marks_wait_for_readers_of_their_time(void **state)
 	assert_true(store_epoch_passed(mark));
 	store_publish();
 	assert_true(store_epoch_passed(mark));
-	assert_false(store_epoch_passed(store_epoch_mark()));
+	assert_false(store_epoch_passed(store_previous_epoch()));
 	store_unpin();
 }
 
 /*
- * The narrowest place of the order in store.h, made wide: the reader has
+ * The narrowest place of the order in version.c, made wide: the reader has
  * loaded the epoch and is held up right before its pin word is written, while
  * the writer publishes, sees no pin, and frees.  Held up by a page fault: the
- * two halves of the pin word lie on two pages, the first one read-only.
+ * epoch of the pin word lies on a page of its own, which is read-only.
  */
 static StorePinWord *late_word;
 
@@ -657,11 +650,9 @@ a_late_pin_sees_the_newest_version(void **state)
 	skip();
 #endif
 	assert_ptr_not_equal(pages, MAP_FAILED);
-	static_assert(offsetof(StorePinWord, since_ms) == sizeof(uint64_t),
-				  "the epoch is the first half");
+	static_assert(offsetof(StorePinWord, epoch) == 0, "the epoch comes first");
 	late_word = (StorePinWord *) (pages + page - sizeof(uint64_t));
 	store_attach_writer();
-	store_set_wipe_freed(true);
 	store_set_pin_words(get_late_word, 1);
 	store_set_own_pin_word(late_word);
 	store_publish();
@@ -685,7 +676,7 @@ a_late_pin_sees_the_newest_version(void **state)
 	munmap(pages, 2 * page);
 }
 
-/* many pieces, several blocks of the queue, and the bound of one call */
+/* many pieces, and the bound of one call */
 static void
 reclaim_is_bounded(void **state)
 {
@@ -698,7 +689,7 @@ reclaim_is_bounded(void **state)
 	store_reclaim();
 	used = store_bytes_used();
 	for (uint32_t i = 0; i < n; i++)
-		store_retire(store_alloc(16), 16);
+		store_retire(store_alloc(16), 16, STORE_FIRST_VERSION);
 	store_publish();
 	assert_int_equal(store_reclaim(), 1000 * 16 + sizeof(StoreVersion));
 	assert_int_equal(store_reclaim(), 0);
@@ -723,7 +714,7 @@ many_pin_words_are_read_rarely(void **state)
 	store_set_pin_words(get_counted_word, 1000);
 	for (int i = 0; i < 1000; i++)
 	{
-		store_retire(store_alloc(4096), 4096);
+		store_retire(store_alloc(4096), 4096, STORE_FIRST_VERSION);
 		store_publish();
 		assert_true(store_reclaim_if_due() < MB);
 	}
@@ -960,7 +951,6 @@ writer_main(uint32_t seed_number)
 	uint64_t seed = seed_number;
 
 	store_attach_writer();
-	store_set_wipe_freed(true);
 	while (!atomic_load(&shared->stop))
 	{
 		size_t waiting;
@@ -1035,7 +1025,7 @@ reader_main(uint32_t slot)
 	uint64_t seed = (uint64_t) getpid() * 77;
 
 	store_set_own_pin_word(&shared->words[slot]);
-	store_set_own_hold_word(&shared->words[HOLD_WORD(slot)]);
+	store_set_own_hold_words(&shared->words[HOLD_WORD(slot)]);
 	while (!atomic_load(&shared->stop_readers))
 	{
 		hold_for_a_while(&seed);
@@ -1137,7 +1127,7 @@ a_killed_reader_holds_memory_until_cleared(void **state)
 	child_wait(reader);
 	/* nobody lives there, but nobody has said so yet */
 	assert_true(atomic_load(&shared->words[2].epoch) != 0);
-	assert_true(wait_for_publishes(100) > 600 * sizeof(StoreVersion));
+	assert_true(wait_for_publishes(100) > 100 * 1024);
 	atomic_store(&shared->words[2].epoch, 0);
 	/* the pieces of the last publish but the bound of one call */
 	assert_true(wait_for_publishes(100) < 100 * 1024);

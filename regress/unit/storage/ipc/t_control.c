@@ -176,7 +176,7 @@ leave_everything(int slot)
 	longest[sizeof(longest) - 1] = '\0';
 	control_set_user(longest);
 	control_set_peer("127.0.0.1:4711");
-	atomic_store(&self->pin.epoch, 77);
+	atomic_store(&self->words[0].epoch, 77);
 	atomic_store(&self->state, SLOT_ACTIVE);
 	atomic_store(&self->completions_armed, 1);
 	atomic_store(&self->nstreams, 12);
@@ -204,7 +204,7 @@ test_reap_puts_right_what_a_killed_child_left(void **state)
 
 	/* it is all there, and visible here */
 	assert_int_equal(control_pid(slot), pid);
-	assert_int_equal(atomic_load(&entry->pin.epoch), 77);
+	assert_int_equal(atomic_load(&entry->words[0].epoch), 77);
 	assert_int_equal(strlen(entry->user), SLOT_USER_BYTES - 1);
 	assert_string_equal(entry->peer, "127.0.0.1:4711");
 	assert_int_equal(counter_get(COUNTER_REQUESTS), 5);
@@ -212,7 +212,7 @@ test_reap_puts_right_what_a_killed_child_left(void **state)
 	control_reap_slot(slot);
 	assert_int_equal(state_of(slot), SLOT_FREE);
 	assert_int_equal(control_pid(slot), 0);
-	assert_int_equal(atomic_load(&entry->pin.epoch), 0);
+	assert_int_equal(atomic_load(&entry->words[0].epoch), 0);
 	assert_int_equal(atomic_load(&entry->completions_armed), 0);
 	assert_int_equal(atomic_load(&entry->nstreams), 0);
 	assert_int_equal(atomic_load(&entry->current_rpc), 0);

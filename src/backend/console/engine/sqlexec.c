@@ -281,6 +281,7 @@ sqlexec_next(SqlExecQuery *query, const ConsoleValue **values,
 		limitlog_report(LIMIT_SNAPSHOT_AGE);
 		return SQLEXEC_FAILED;
 	}
+	store_hold_note_progress(&query->hold, 0);
 	executor->view = &query->view;
 	is_complete = fiber_run(step, query, SLICE_US);
 	executor->view = NULL;

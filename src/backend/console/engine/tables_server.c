@@ -197,7 +197,7 @@ processes_next(RowScan *scan, void *out)
 	uint32_t state;
 	int32_t pid;
 	const ProcSlot *slot = next_slot(s, &state, &pid);
-	int64_t since_ms;
+	int64_t since_ms = -1;
 
 	if (slot == NULL || !row_access_server(scan->view))
 		return ROW_END;
@@ -207,12 +207,13 @@ processes_next(RowScan *scan, void *out)
 		s->i <= control_sizes()->auxiliary_slots ? "server" : "client");
 	row->state = row_literal(state_names[state]);
 	row->since = row_time(slot->started_ms);
-	since_ms = atomic_load_explicit(&slot->hold.since_ms, memory_order_relaxed);
-	if (atomic_load_explicit(&slot->hold.epoch, memory_order_relaxed) == 0)
-		since_ms =
-			atomic_load_explicit(&slot->pin.since_ms, memory_order_relaxed);
-	if (atomic_load_explicit(&slot->hold.epoch, memory_order_relaxed) != 0 ||
-		atomic_load_explicit(&slot->pin.epoch, memory_order_relaxed) != 0)
+	for (int i = 0; i < STORE_WORDS_PER_PROCESS; i++)
+	{
+		if (atomic_load(&slot->words[i].epoch) != 0)
+			since_ms =
+				clock_earlier(since_ms, atomic_load(&slot->words[i].since_ms));
+	}
+	if (since_ms >= 0)
 		row->reading =
 			row_real((double) (clock_monotonic_ms() - since_ms) / 1000);
 	return ROW_FOUND;

@@ -343,8 +343,8 @@ count_slots(GaugeSource *s)
 		s->connections +=
 			atomic_load_explicit(&slot->protocol, memory_order_relaxed) !=
 			SLOT_PROTOCOL_UNKNOWN;
-		s->reads +=
-			atomic_load_explicit(&slot->pin.epoch, memory_order_relaxed) != 0;
+		s->reads += atomic_load_explicit(&slot->words[0].epoch,
+										 memory_order_relaxed) != 0;
 		s->watches +=
 			atomic_load_explicit(&slot->nwatches, memory_order_relaxed);
 		s->slow_watches +=

@@ -191,16 +191,15 @@ begin_round(Round *round, const StoreVersion *v)
 static bool
 may_go_on(void)
 {
-	uint64_t retired = atomic_load(&store_status()->retired_bytes);
 	bool is_wanted;
 
 	if (store_hold_is_too_old(hashed))
 	{
-		elog_warning("skipping a corruption check on this member: %" PRIu64
-					 " bytes of memory are waiting to be freed",
-					 retired);
+		elog_warning(
+			"skipping a corruption check on this member: its version of the store holds memory that the server needs");
 		return false;
 	}
+	store_hold_note_progress(hashed, 0);
 	pthread_mutex_lock(&lock);
 	is_wanted = waiting == NULL && !is_stopping;
 	pthread_mutex_unlock(&lock);

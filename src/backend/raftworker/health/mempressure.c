@@ -4,9 +4,10 @@
  *
  *  | data: 3/4 of store_limit_bytes() | old versions | responses | reserve ...
  *
- * 1. Old versions beyond their share are marked as too old, the oldest first.
- *    So are those that hold a compaction up when room is short.  Their readers
- *    end with an error.  Responses beyond their share are dropped.
+ * 1. Old versions beyond their share are marked as too old, first those whose
+ *    readers are stalled.  So are those that hold a compaction up when room is
+ *    short.  Their readers end with an error.  Responses beyond their share are
+ *    dropped.
  * 2. A process that does not let go is evicted: the postmaster kills it.
  * 3. When data has used its share, this member proposes no more writes.  Users
  *    without the role root are refused earlier (storage/ipc/capacity.c).
@@ -66,6 +67,8 @@
 #define POLL_MS 50
 /* a reader may always hold a compaction up for this time */
 #define REMOVAL_PATIENCE_MS 1000
+/* freeing less than this part of the data is not worth a backup */
+#define NEGLIGIBLE_PART 100
 /* a process has this time to give memory back */
 #define GRACE_MS 5000
 #define WARNING_INTERVAL_MS 10000
@@ -74,17 +77,22 @@
 typedef struct OldReader
 {
 	uint64_t generation;
-	uint64_t epoch;	  /* it must release this and earlier ones */
-	int64_t since_ms; /* 0: it holds no such version */
+	uint64_t epoch; /* it must release this and earlier ones */
+	int64_t waited_ms;
+	uint64_t round; /* the last one in which it had not done so */
 } OldReader;
 
 typedef struct Memory
 {
 	size_t old_share;
+	size_t backup_share; /* in addition to old_share */
 	size_t responses_share;
 
 	OldReader *old_readers; /* by slot */
-	bool has_old_readers;
+	uint64_t round;			/* counts the calls of expire_readers() */
+	int64_t round_ms;		/* when it began */
+	int64_t elapsed_ms;		/* since the round before, without long pauses */
+	bool has_old_readers;	/* in this round */
 	int64_t looked_ms;
 	int64_t quiet_until_ms;
 
@@ -96,6 +104,9 @@ typedef struct Memory
 	/* the readers for which a compaction waits (0: none), and since when */
 	uint64_t awaited_epoch;
 	int64_t awaited_ms;
+	/* the last removal, and room_for_users() before the next had to wait */
+	int64_t removed_revision;
+	size_t room_before_wait;
 } Memory;
 
 static Memory me;
@@ -121,10 +132,12 @@ static size_t claimed_bytes(void);
 static size_t room_bytes(void);
 static void show_full(bool is_full_now);
 static bool needs_removal(void);
-static uint64_t epoch_before_removal(int64_t now_ms);
-static void mark_too_old(uint64_t epoch);
+static size_t room_for_users(void);
+static void limit_removal_wait(StoreReaderLimits *limits, int64_t now_ms);
+static void expire_readers(const StoreReaderLimits *limits);
+static void note_old_reader(uint32_t word, uint64_t epoch, uint64_t too_old);
 static void look_at_processes(bool wants_responses, int64_t now_ms);
-static bool keeps_version(uint32_t slot, uint64_t generation, int64_t now_ms);
+static bool keeps_version(uint32_t slot, uint64_t generation);
 static bool keeps_responses(uint32_t slot, bool wants_all, int64_t now_ms);
 static bool may_warn(void);
 
@@ -220,7 +233,7 @@ mempressure_look(void)
 	int64_t now_ms = clock_coarse_ms();
 	size_t responses = ring_unread_bytes();
 	size_t limit = store_limit_bytes();
-	size_t share;
+	StoreReaderLimits limits = {0};
 
 	show_full(room_bytes() == 0);
 	mempressure_show_overhead();
@@ -235,11 +248,13 @@ mempressure_look(void)
 	atomic_store(&raftstatus_get()->store_response_bytes, responses);
 
 	/* whatever the setting says, old versions give way before writes do */
-	share = size_min(me.old_share,
-					 limit / 8 * 7 - size_min(data_bytes(), limit / 4 * 3));
-	if (store_bytes_retired() > share && store_reclaim() > share)
-		mark_too_old(store_epoch_to_expire(share / 2));
-	mark_too_old(epoch_before_removal(now_ms));
+	limits.keep_bytes = size_min(
+		me.old_share, limit / 8 * 7 - size_min(data_bytes(), limit / 4 * 3));
+	limits.credit_bytes = me.backup_share;
+	limit_removal_wait(&limits, now_ms);
+	if (store_bytes_retired() > limits.keep_bytes)
+		(void) store_reclaim();
+	expire_readers(&limits);
 	if (me.has_old_readers || me.is_removal_blocked ||
 		responses > me.responses_share)
 		look_at_processes(responses > me.responses_share, now_ms);
@@ -316,7 +331,7 @@ wait_for_memory(void)
 				   "applying log entries is blocked until memory is available");
 	show_full(true);
 	registry_wake_all();
-	mark_too_old(store_epoch_to_expire(0));
+	expire_readers(&(StoreReaderLimits) {0});
 	look_at_processes(true, clock_coarse_ms());
 	(void) INJECTION_POINT("apply-awaits-memory");
 	usleep(POLL_MS * 1000);
@@ -338,7 +353,11 @@ is_told_to_stop(void)
 
 /* ---- the pool, which the store shares with the backends ---- */
 
-/* Old versions and responses each get an eighth of what the data leaves. */
+/*
+ * Old versions and responses each get an eighth of what the data leaves.
+ * Backups may also borrow half of the room for more data.  That shrinks as the
+ * data grows, so they give way before any write is refused.
+ */
 static void
 set_shares(void)
 {
@@ -346,9 +365,14 @@ set_shares(void)
 		size_min(data_bytes() + deletion_bytes(), server_budget.store_bytes);
 	const size_t eighth =
 		size_min(store_limit_bytes(), server_budget.pool_bytes - data) / 8;
+	const size_t room =
+		size_min(size_less(data_limit_bytes(), data_bytes()),
+				 size_less(server_budget.store_bytes + store_bytes_retired(),
+						   page_bytes() + deletion_bytes()));
 	const size_t wanted = atomic_load(&old_max_bytes);
 
 	me.old_share = wanted > 0 ? wanted : size_min(eighth, OLD_MAX_BYTES);
+	me.backup_share = wanted > 0 ? 0 : room / 2;
 	me.responses_share = size_min(eighth, RESPONSES_MAX_BYTES);
 }
 
@@ -441,10 +465,11 @@ room_bytes(void)
 	size_t limit = store_limit_bytes();
 	size_t passing =
 		ring_unread_bytes() + size_min(store_bytes_retired(), OLD_MAX_BYTES);
-	size_t max_page_bytes =
-		size_min(limit + passing, size_less(server_budget.store_bytes +
-												size_min(passing, me.old_share),
-											deletion_bytes()));
+	size_t max_page_bytes = size_min(
+		limit + passing,
+		size_less(server_budget.store_bytes +
+					  size_min(passing, me.old_share + me.backup_share),
+				  deletion_bytes()));
 
 	return size_min(size_less(data_limit_bytes(), data_bytes()),
 					size_min(size_less(max_page_bytes, page_bytes()),
@@ -474,39 +499,99 @@ static bool
 needs_removal(void)
 {
 	return store_draft()->live_bytes >= atomic_load(&quota_bytes) / 8 * 7 ||
-		   mempressure_is_short();
+		   mempressure_is_short() || room_for_users() == 0;
 }
 
-/* The epoch whose readers keep a needed compaction waiting; 0: none. */
-static uint64_t
-epoch_before_removal(int64_t now_ms)
+/* About how many more bytes can be written before any client is refused? */
+static size_t
+room_for_users(void)
 {
-	/* a further compaction gives the readers no more time */
+	if ((raftstatus_worker_conditions() & CONDITION_DISK_FULL) != 0)
+		return 0;
+	return size_min(room_bytes(),
+					size_less(raftstatus_capacity_bytes(),
+							  raftstatus_used_bytes(store_draft())));
+}
+
+/*
+ * Decide which readers may no longer keep a compaction waiting.  The history
+ * grows meanwhile.  Ordinary readers may let it take an eighth of the room, and
+ * none of a nearly full store.  A backup is terminated only in a nearly full
+ * store, when the history has taken half of the room, and only if compactions
+ * can free enough to matter.
+ */
+static void
+limit_removal_wait(StoreReaderLimits *limits, int64_t now_ms)
+{
+	const int64_t removed = mvcc_compact_removed_revision();
+	const size_t room = room_for_users();
+
+	/* a further compaction gives the readers neither more room nor more time */
+	if (removed != me.removed_revision ||
+		removed == store_draft()->compacted_revision)
+	{
+		me.removed_revision = removed;
+		me.room_before_wait = room;
+	}
 	if (me.awaited_epoch == 0 || store_epoch_passed(me.awaited_epoch))
 	{
 		me.awaited_epoch = mvcc_compact_awaited_epoch();
 		me.awaited_ms = now_ms;
 	}
-	return now_ms >= me.awaited_ms + REMOVAL_PATIENCE_MS && needs_removal() ?
-			   me.awaited_epoch :
-			   0;
+	if (now_ms >= me.awaited_ms + REMOVAL_PATIENCE_MS &&
+		(needs_removal() || room < me.room_before_wait / 8 * 7))
+		limits->up_to_epoch = me.awaited_epoch;
+	limits->spares_credit = !needs_removal() ||
+							room > me.room_before_wait / 2 ||
+							store_draft()->history_bytes <
+								store_draft()->live_bytes / NEGLIGIBLE_PART;
+}
+
+/* One round of store_expire_readers(), if there is a reason for it. */
+static void
+expire_readers(const StoreReaderLimits *limits)
+{
+	const int64_t now_ms = clock_coarse_ms();
+
+	/* a process is not to blame for a pause of this thread */
+	me.elapsed_ms = clock_earlier(now_ms - me.round_ms, 4 * POLL_MS);
+	me.round_ms = now_ms;
+	me.round++;
+	me.has_old_readers = false;
+	if ((store_bytes_retired() > limits->keep_bytes ||
+		 limits->up_to_epoch != 0) &&
+		store_expire_readers(limits, note_old_reader) && may_warn())
+		elog_write(
+			LOG_LEVEL_WARNING,
+			limits->up_to_epoch != 0 ?
+				"The store is filling, and a compaction is waiting for them." :
+				NULL,
+			NULL, "terminating readers of old snapshots to free memory");
 }
 
 /*
- * Mark the versions up to this epoch as too old.  Harmless if the epoch is 0,
- * or was marked before.
+ * A process must release a version.  Its grace time runs in each round that
+ * finds it with a version that it was asked for at the beginning, in whichever
+ * word.  This is recorded here, because a process can write anything into its
+ * slot.
  */
 static void
-mark_too_old(uint64_t epoch)
+note_old_reader(uint32_t word, uint64_t epoch, uint64_t too_old)
 {
-	/* a backend that was taken over can claim an old epoch at any time */
-	me.has_old_readers |= epoch != 0;
-	if (epoch <= atomic_load(&store_status()->too_old_epoch) ||
-		store_epoch_passed(epoch))
+	const int slot = (int) (word / STORE_WORDS_PER_PROCESS);
+	const uint64_t generation = control_generation(slot);
+	OldReader *reader = &me.old_readers[slot];
+
+	/* the first word of a round has the oldest version */
+	if (reader->round == me.round || slot == control_own_slot())
 		return;
-	atomic_store(&store_status()->too_old_epoch, epoch);
-	if (may_warn())
-		elog_warning("terminating readers of old snapshots to free memory");
+	if (reader->generation != generation || epoch > reader->epoch)
+		*reader = (OldReader) {.generation = generation, .epoch = too_old};
+	else
+		reader->waited_ms += me.elapsed_ms;
+	reader->round = me.round;
+	me.has_old_readers = true;
+	wakeup_send(slot);
 }
 
 /*
@@ -519,7 +604,6 @@ look_at_processes(bool wants_responses, int64_t now_ms)
 	Eviction *evictions = raftstatus_get()->evictions;
 	uint32_t n = 0;
 
-	me.has_old_readers = false;
 	for (uint32_t slot = 0; slot < control_slots_used(); slot++)
 	{
 		uint64_t generation = control_generation((int) slot);
@@ -527,7 +611,7 @@ look_at_processes(bool wants_responses, int64_t now_ms)
 		if (!control_generation_is_owned(generation) ||
 			(int) slot == control_own_slot())
 			continue;
-		if ((keeps_version(slot, generation, now_ms) ||
+		if ((keeps_version(slot, generation) ||
 			 keeps_responses(slot, wants_responses, now_ms)) &&
 			n < STATUS_MAX_EVICTIONS)
 		{
@@ -541,28 +625,14 @@ look_at_processes(bool wants_responses, int64_t now_ms)
 	}
 }
 
-/*
- * Has the process kept a version that is too old beyond the grace time?  The
- * time is kept here, because a process can write anything into its slot.
- */
+/* Has the process kept a version that is too old beyond the grace time? */
 static bool
-keeps_version(uint32_t slot, uint64_t generation, int64_t now_ms)
+keeps_version(uint32_t slot, uint64_t generation)
 {
-	uint64_t too_old = atomic_load(&store_status()->too_old_epoch);
-	OldReader *reader = &me.old_readers[slot];
+	const OldReader *reader = &me.old_readers[slot];
 
-	if (reader->generation != generation ||
-		!control_reads_up_to(control_slot((int) slot), reader->epoch))
-		reader->since_ms = 0;
-	if (reader->since_ms == 0)
-	{
-		if (!control_reads_up_to(control_slot((int) slot), too_old))
-			return false;
-		*reader = (OldReader) {generation, too_old, now_ms};
-		wakeup_send((int) slot);
-	}
-	me.has_old_readers = true;
-	return now_ms >= reader->since_ms + GRACE_MS;
+	return reader->round == me.round && reader->generation == generation &&
+		   reader->waited_ms >= GRACE_MS;
 }
 
 /*

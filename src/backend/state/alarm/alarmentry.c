@@ -25,7 +25,7 @@ alarm_raise(StoreVersion *draft, uint64_t member_id, uint32_t type)
 	alarm_key(member_id, type, key);
 	if (cowtree_get(&draft->alarms, bytes_make(key, sizeof(key))) != NULL)
 		return false;
-	entry = store_alloc(sizeof(*entry));
+	entry = store_alloc_stamped(sizeof(*entry));
 	*entry = (AlarmEntry) {
 		.item.key_len = ALARM_KEY_BYTES,
 		.item.key_offset = offsetof(AlarmEntry, key),
@@ -49,7 +49,7 @@ alarm_clear(StoreVersion *draft, uint64_t member_id, uint32_t type)
 	item = cowtree_delete(&draft->alarms, bytes_make(key, sizeof(key)));
 	if (item == NULL)
 		return false;
-	store_retire(item, sizeof(AlarmEntry));
+	store_retire_stamped(item, sizeof(AlarmEntry));
 	return true;
 }
 

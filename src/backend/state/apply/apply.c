@@ -273,7 +273,7 @@ apply_batch_end(ApplyState *apply)
 		mailbox_wake_service(MAILBOX_TOKENS);
 	apply->has_changed_auth = false;
 	if (store_bytes_retired() >= RECLAIM_BYTES)
-		store_reclaim();
+		(void) store_reclaim_if_due();
 }
 
 /*

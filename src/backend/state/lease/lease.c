@@ -202,8 +202,8 @@ lease_remove(StoreVersion *draft, int64_t id)
 		cowtree_drop(&keys);
 	}
 	owner_release(draft, lease->owner);
-	store_retire(lease->clock, sizeof(*lease->clock));
-	store_retire(lease, sizeof(*lease));
+	store_retire_stamped(lease->clock, sizeof(*lease->clock));
+	store_retire(lease, sizeof(*lease), lease->changed);
 	draft->live_bytes -= LEASE_LIVE_BYTES;
 }
 
@@ -353,7 +353,7 @@ static LeaseEntry *
 entry_create(const LeaseRecord *record)
 {
 	LeaseEntry *lease = store_alloc(sizeof(*lease));
-	LeaseClock *clock = store_alloc(sizeof(*clock));
+	LeaseClock *clock = store_alloc_stamped(sizeof(*clock));
 
 	Assert(record->remaining_sec >= 0 &&
 		   record->remaining_sec < record->granted_sec);
@@ -390,7 +390,7 @@ entry_writable(StoreVersion *draft, int64_t id)
 	*copy = *lease;
 	copy->changed = draft->number;
 	cowtree_put(&draft->leases, &copy->item);
-	store_retire(lease, sizeof(*lease));
+	store_retire(lease, sizeof(*lease), lease->changed);
 	return copy;
 }
 
@@ -402,7 +402,7 @@ owner_acquire(StoreVersion *draft, Bytes user)
 
 	if (owner == NULL)
 	{
-		owner = store_alloc(sizeof(*owner) + user.len);
+		owner = store_alloc_stamped(sizeof(*owner) + user.len);
 		*owner = (LeaseOwner) {
 			.item.key_len = (uint32_t) user.len,
 			.item.key_offset = offsetof(LeaseOwner, name),
@@ -424,7 +424,7 @@ owner_release(StoreVersion *draft, LeaseOwner *owner)
 		return;
 	cowtree_delete(&draft->lease_owners, cowitem_key(&owner->item));
 	draft->lease_owner_bytes -= owner->item.key_len;
-	store_retire(owner, sizeof(*owner) + owner->item.key_len);
+	store_retire_stamped(owner, sizeof(*owner) + owner->item.key_len);
 }
 
 /* Read a revision, which must be positive. */

@@ -131,7 +131,7 @@ member_put(StoreVersion *draft, const MemberInfo *info)
 	size_t text = info->name.len + info->peer_urls.len + info->client_urls.len;
 	size_t key_offset = offsetof(MemberEntry, bytes) + text;
 	size_t size = key_offset + MEMBER_KEY_BYTES;
-	MemberEntry *entry = store_alloc(size);
+	MemberEntry *entry = store_alloc_stamped(size);
 	uint8_t *pos = entry->bytes;
 
 	Assert(info->id != 0);
@@ -266,7 +266,7 @@ static void
 retire(const CowItem *item)
 {
 	if (item != NULL)
-		store_retire(item, ((const MemberEntry *) item)->size);
+		store_retire_stamped(item, ((const MemberEntry *) item)->size);
 }
 
 /* Copy the bytes to pos.  Returns the position behind them. */

@@ -75,7 +75,7 @@ author_set(StoreVersion *draft, KvVersion *kv, const Attribution *attribution)
 	author = (Author *) cowtree_get(&draft->authors, bytes_make(key, len));
 	if (author == NULL)
 	{
-		author = store_alloc(sizeof(*author) + len);
+		author = store_alloc_stamped(sizeof(*author) + len);
 		*author = (Author) {.item.key_len = (uint32_t) len,
 							.item.key_offset = offsetof(Author, key)};
 		memcpy(author->key, key, len);
@@ -107,5 +107,5 @@ author_release(StoreVersion *draft, const KvVersion *kv)
 	if (author == NULL || --author->nversions > 0)
 		return;
 	cowtree_delete(&draft->authors, cowitem_key(&author->item));
-	store_retire(author, sizeof(*author) + author->item.key_len);
+	store_retire_stamped(author, sizeof(*author) + author->item.key_len);
 }

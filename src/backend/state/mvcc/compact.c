@@ -62,7 +62,7 @@ typedef struct CompactState
 	int64_t wanted;		   /* 0: none */
 	uint64_t wanted_draft; /* the draft that must be published first */
 	bool has_mark;
-	uint64_t mark; /* epoch after that publish */
+	uint64_t mark; /* the last epoch before that publish, or a later one */
 
 	/* the pass under way */
 	int64_t pass;		   /* its revision; 0: none */
@@ -216,7 +216,7 @@ pass_may_begin(StoreVersion *draft)
 	}
 	if (!compact.has_mark)
 	{
-		compact.mark = store_epoch_mark();
+		compact.mark = store_previous_epoch();
 		compact.has_mark = true;
 	}
 	return store_epoch_passed(compact.mark);
@@ -367,7 +367,9 @@ tombstone_retire(StoreVersion *draft, const KvVersion *above,
 	else
 		link_cut(above);
 	version_gone(draft, tombstone, on_removed);
-	store_retire(tombstone, kvversion_alloc_size(tombstone->item.key_len, 0));
+	/* the readers of versions without it were gone before the pass began */
+	store_retire(tombstone, kvversion_alloc_size(tombstone->item.key_len, 0),
+				 STORE_FIRST_VERSION);
 }
 
 /*

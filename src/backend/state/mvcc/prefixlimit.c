@@ -105,7 +105,7 @@ prefixlimit_set(StoreVersion *draft, Bytes prefix, int64_t max_bytes)
 	}
 	else
 	{
-		PrefixLimit *limit = store_alloc(size);
+		PrefixLimit *limit = store_alloc_stamped(size);
 
 		*limit = (PrefixLimit) {
 			.item.key_len = (uint32_t) prefix.len,
@@ -124,7 +124,7 @@ prefixlimit_set(StoreVersion *draft, Bytes prefix, int64_t max_bytes)
 		cowtree_put(&draft->prefix_limits, &limit->item);
 	}
 	if (old != NULL)
-		store_retire(old, size);
+		store_retire_stamped(old, size);
 	return ERR_NONE;
 }
 

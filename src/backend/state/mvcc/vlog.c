@@ -109,7 +109,8 @@ vlog_append(VersionLog *log, const KvVersion *kv)
 
 /*
  * Remove the entries before this revision, and retire the chunks that held
- * only them.
+ * only them.  A chunk has no room for a stamp, so it waits for all earlier
+ * readers, like the much larger versions that it lists.
  */
 void
 vlog_trim(VersionLog *log, int64_t revision)
@@ -125,7 +126,7 @@ vlog_trim(VersionLog *log, int64_t revision)
 	/* the chunk of `first` stays: it is read, or written next */
 	for (uint64_t i = from; i < to; i++)
 		store_retire(log->directory->chunks[i - log->directory->base],
-					 sizeof(VlogChunk));
+					 sizeof(VlogChunk), STORE_FIRST_VERSION);
 }
 
 /* ---- chunks ---- */
@@ -172,7 +173,7 @@ directory_renew(VersionLog *log)
 
 	while (cap < 2 * n)
 		cap *= 2;
-	directory = store_alloc(directory_bytes(cap));
+	directory = store_alloc_stamped(directory_bytes(cap));
 	directory->base = base;
 	directory->cap = cap;
 	if (n > 0)
@@ -180,7 +181,7 @@ directory_renew(VersionLog *log)
 			   n * sizeof(directory->chunks[0]));
 	log->directory = directory;
 	if (old != NULL)
-		store_retire(old, directory_bytes(old->cap));
+		store_retire_stamped(old, directory_bytes(old->cap));
 }
 
 static size_t

@@ -6,10 +6,11 @@
  * statelist.h.  The versions of keys come last, in the order of their
  * revisions.  That is the order of their table, so the receiver only appends.
  *
- * A held StoreVersion keeps every tree node that later writes replace, which is
- * many times the size of those writes.  So the list needs the version only
- * while it is made.  It copies the small tables, and keeps pointers to the
- * versions of keys, which never change and which only a compaction frees.
+ * An interrupted transfer resumes at the number of a record, so the list needs
+ * random access, which a walk over the trees does not give.  It needs the
+ * StoreVersion only while it is made.  It copies the small tables, and keeps
+ * pointers to the versions of keys, which never change and which only a
+ * compaction frees.
  */
 #include "server.h"
 

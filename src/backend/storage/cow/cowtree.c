@@ -706,7 +706,7 @@ node_writable(CowNode *node)
 	copy = store_alloc(NODE_BYTES);
 	memcpy(copy, node, NODE_BYTES);
 	copy->stamp = number;
-	store_retire(node, NODE_BYTES);
+	store_retire(node, NODE_BYTES, node->stamp);
 	return copy;
 }
 
@@ -720,7 +720,7 @@ node_discard(CowNode *node)
 	if (node->stamp == store_draft()->number)
 		store_free(node, NODE_BYTES);
 	else
-		store_retire(node, NODE_BYTES);
+		store_retire(node, NODE_BYTES, node->stamp);
 }
 
 /* Make a child writable.  Its parent is writable. */
@@ -739,7 +739,7 @@ static const Separator *
 sep_create(Bytes below, Bytes from)
 {
 	uint32_t len = common_prefix(below, from) + 1;
-	Separator *sep = store_alloc(sizeof(*sep) + len);
+	Separator *sep = store_alloc_stamped(sizeof(*sep) + len);
 
 	Assert(bytes_compare(below, from) < 0);
 	sep->len = len;
@@ -754,7 +754,7 @@ sep_create(Bytes below, Bytes from)
 static void
 sep_retire(const Separator *sep)
 {
-	store_retire(sep, sizeof(*sep) + sep->len);
+	store_retire_stamped(sep, sizeof(*sep) + sep->len);
 }
 
 /* The separators around a child; `around` has those of the parent. */

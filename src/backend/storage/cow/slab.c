@@ -25,7 +25,8 @@
  *
  * With AddressSanitizer, freed pieces are poisoned.  This detects only
  * accesses by the process that allocates, because each process has its own
- * shadow memory.
+ * shadow memory.  So every build with assertions also overwrites freed pieces,
+ * which the other processes do notice.
  */
 #include "server.h"
 
@@ -125,7 +126,6 @@ struct Slab
 	uint32_t high; /* pages from here on were never used */
 	const SlabOps *ops;
 	void *ops_arg;
-	bool wipe_freed;
 
 	PageEntry *pages; /* total_pages entries; those above high take no memory */
 	ExtentEntry *extents;
@@ -148,6 +148,7 @@ static void *small_alloc(Slab *slab, uint32_t class);
 static const char *small_free(Slab *slab, uint8_t *p, size_t size);
 static void *large_alloc(Slab *slab, size_t size);
 static const char *large_free(Slab *slab, uint8_t *p, size_t size);
+static void clobber_piece(uint8_t *p, size_t bytes);
 static Chunk *chunk_create(Slab *slab, uint32_t class);
 static void chunk_destroy(Slab *slab, Chunk *chunk);
 static bool run_alloc(Slab *slab, uint32_t npages, uint32_t *first);
@@ -326,12 +327,6 @@ slab_total_bytes(const Slab *slab)
 	return (size_t) slab->total_pages * SLAB_PAGE_BYTES;
 }
 
-void
-slab_set_wipe_freed(Slab *slab, bool on)
-{
-	slab->wipe_freed = on;
-}
-
 /* ---- size classes ---- */
 
 static uint32_t
@@ -443,12 +438,7 @@ small_free(Slab *slab, uint8_t *p, size_t size)
 	if (unlikely((chunk->free_bits[index / 64] & mask) != 0))
 		return "piece is free already";
 
-	if (slab->wipe_freed)
-	{
-		unpoison_piece(p, bytes);
-		memset(p, WIPE_BYTE, bytes);
-	}
-	poison_piece(p, bytes);
+	clobber_piece(p, bytes);
 	chunk->free_bits[index / 64] |= mask;
 	chunk->summary |= (uint64_t) 1 << (index / 64);
 	slab->used_bytes -= bytes;
@@ -546,15 +536,21 @@ large_free(Slab *slab, uint8_t *p, size_t size)
 		return "no large piece starts there";
 	if (bytes / SLAB_PAGE_BYTES != slab->pages[first].npages)
 		return "piece has another size";
-	if (slab->wipe_freed)
-	{
-		unpoison_piece(p, bytes);
-		memset(p, WIPE_BYTE, bytes);
-	}
-	poison_piece(p, bytes);
+	clobber_piece(p, bytes);
 	slab->used_bytes -= bytes;
 	run_free(slab, first, (uint32_t) (bytes / SLAB_PAGE_BYTES));
 	return NULL;
+}
+
+/* Make a later use of a freed piece noticeable, in builds that check. */
+static void
+clobber_piece(uint8_t *p, size_t bytes)
+{
+#ifdef USE_ASSERT_CHECKING
+	unpoison_piece(p, bytes);
+	memset(p, WIPE_BYTE, bytes);
+#endif
+	poison_piece(p, bytes);
 }
 
 /* ---- runs of pages ---- */

@@ -113,12 +113,6 @@ extern size_t slab_rounded_bytes(size_t size);
 extern SlabStats slab_stats(const Slab *slab);
 extern size_t slab_total_bytes(const Slab *slab);
 
-/*
- * tests: overwrite freed pieces, so that a test notices a reader that still
- * uses one
- */
-extern void slab_set_wipe_freed(Slab *slab, bool on);
-
 /* tests: check all tables.  Returns NULL, or what is wrong. */
 extern const char *slab_check(const Slab *slab);
 

@@ -209,11 +209,11 @@ fail:
 }
 
 /*
- * The raft worker maps the store writable, at the same address, and opens the
- * first draft.  FATAL if that fails.
+ * The raft worker maps the store writable, at the same address.  FATAL if that
+ * fails.
  */
 void
-store_attach_writer(void)
+store_map_writable(void)
 {
 	if (store_header == NULL || writer_fd < 0)
 		elog_fatal("the store cannot be attached for writing: it was not "
@@ -232,7 +232,6 @@ store_attach_writer(void)
 	if (use_populate_thread)
 		populate_start();
 	store_close_writer_fd();
-	store_open_draft();
 }
 
 void
@@ -255,14 +254,13 @@ store_close_writer_fd(void)
 	writer_fd = -1;
 }
 
-/* After the last child has ended, or in a test. */
+/* Release the memory.  Harmless if there is no store. */
 void
-store_destroy(void)
+store_unmap(void)
 {
 	if (store_header == NULL)
 		return;
 	populate_stop();
-	store_forget_versions();
 	slab_destroy(slab);
 	slab = NULL;
 	store_close_writer_fd();
@@ -416,12 +414,6 @@ store_bytes_free(void)
 	return slab_total_bytes(slab) - stats.run_bytes;
 }
 
-void
-store_set_wipe_freed(bool on)
-{
-	slab_set_wipe_freed(slab, on);
-}
-
 const char *
 store_check(void)
 {
@@ -462,12 +454,12 @@ write_header(int fd, void *base, size_t bytes)
 	memset(&header, 0, sizeof(header));
 	header.magic = STORE_MAGIC;
 	header.reserved_bytes = bytes;
-	header.first.number = 1;
+	header.first.number = STORE_FIRST_VERSION;
 	header.first.kv_revision = 1;
 	header.first.auth_revision = 1;
 	header.first.format = DATA_FORMAT_OLDEST;
 	atomic_init(&header.root, &where->first);
-	atomic_init(&header.epoch, 1);
+	atomic_init(&header.epoch, STORE_FIRST_VERSION);
 	n = pwrite(fd, &header, sizeof(header), 0);
 	if (n >= 0 && n != (ssize_t) sizeof(header))
 		errno = ENOSPC;

@@ -24,9 +24,9 @@ typedef struct StoreHeader
 	uint64_t magic;
 	uint64_t reserved_bytes;
 
-	/* atomic: see the order in store.h */
+	/* atomic: see the order in version.c */
 	alignas(64) _Atomic(const StoreVersion *) root;
-	_Atomic uint64_t epoch; /* from 1 */
+	_Atomic uint64_t epoch; /* the number of root; moves after it */
 
 	/* atomic, each field by itself */
 	alignas(64) StoreStatus status;
@@ -41,8 +41,13 @@ typedef struct StoreHeader
 /* read-only outside the raft worker; NULL: no store */
 extern StoreHeader *store_header;
 
-/* version.c: open the first draft, and forget everything */
-extern void store_open_draft(void);
-extern void store_forget_versions(void);
+/* store.c: its parts of store_attach_writer() and store_destroy() */
+extern void store_map_writable(void);
+extern void store_unmap(void);
+
+/* reclaim.c: the pin word and the hold words of the raft worker's threads */
+extern StorePinWord store_worker_words[STORE_WORDS_PER_PROCESS];
+/* reclaim.c: forget the retired pieces */
+extern void store_forget_retired(void);
 
 #endif /* STORAGE_COW_STORE_PRIVATE_H */

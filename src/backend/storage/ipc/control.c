@@ -165,6 +165,7 @@ static size_t pages_offset(const ControlSizes *sizes);
 static void protect(void *at, size_t bytes, int protection);
 static bool claim(uint32_t i);
 static void blank_slot(ProcSlot *slot);
+static void blank_words(ProcSlot *slot);
 static StorePinWord *pin_word(uint32_t i);
 static uint32_t next_pin_word(uint32_t i);
 static void set_text(char *field, size_t size, const char *text);
@@ -212,7 +213,7 @@ control_create(const ControlSizes *sizes, const Subsystem *table)
 		subsystems[i].init(subsystem_memory[i], &area_sizes);
 	}
 	claim_hint = 0;
-	store_set_pin_words(pin_word, 2 * sizes->nslots);
+	store_set_pin_words(pin_word, STORE_WORDS_PER_PROCESS * sizes->nslots);
 	store_skip_pin_words(next_pin_word);
 	return true;
 }
@@ -363,8 +364,7 @@ control_reap_slot(int slot_number)
 	atomic_store(&titles[slot_number].is_internal, false);
 	atomic_store(&titles[slot_number].pid, 0);
 	atomic_store(&slot->state, SLOT_DEAD);
-	atomic_store(&slot->pin.epoch, 0);
-	atomic_store(&slot->hold.epoch, 0);
+	blank_words(slot);
 	atomic_fetch_and(&claimed[slot_number / 64],
 					 ~(UINT64_C(1) << slot_number % 64));
 	for (int i = 0; i < SUBSYSTEM_COUNT; i++)
@@ -441,8 +441,8 @@ control_attach_slot(int slot_number)
 
 	own_slot = slot_number;
 	atomic_store(&titles[slot_number].pid, (int32_t) getpid());
-	store_set_own_pin_word(&slot->pin);
-	store_set_own_hold_word(&slot->hold);
+	store_set_own_pin_word(&slot->words[0]);
+	store_set_own_hold_words(&slot->words[1]);
 	/* the raft worker may have written this for an earlier owner */
 	atomic_store(&slot->watch_from, 0);
 	atomic_store(&slot->state, SLOT_HANDSHAKE);
@@ -780,10 +780,7 @@ pages_offset(const ControlSizes *sizes)
 static void
 blank_slot(ProcSlot *slot)
 {
-	atomic_store(&slot->pin.epoch, 0);
-	atomic_store(&slot->pin.since_ms, 0);
-	atomic_store(&slot->hold.epoch, 0);
-	atomic_store(&slot->hold.since_ms, 0);
+	blank_words(slot);
 	atomic_store(&slot->completions_armed, 0);
 	atomic_store(&slot->watch_from, 0);
 	atomic_store(&slot->watch_read, 0);
@@ -810,16 +807,28 @@ blank_slot(ProcSlot *slot)
 	memset(slot->peer, 0, sizeof(slot->peer));
 }
 
+/* Release the versions that the slot's last owner was reading. */
+static void
+blank_words(ProcSlot *slot)
+{
+	for (int i = 0; i < STORE_WORDS_PER_PROCESS; i++)
+	{
+		atomic_store(&slot->words[i].epoch, 0);
+		atomic_store(&slot->words[i].active_ms, 0);
+		atomic_store(&slot->words[i].too_old_epoch, 0);
+	}
+}
+
 /*
  * The store's writer reads all pin words, in this order.  store_hold() needs a
- * slot's pin to come before its hold.  Both are in one cache line.
+ * slot's pin to come before its holds.
  */
 static StorePinWord *
 pin_word(uint32_t i)
 {
-	ProcSlot *slot = &slot_page(i / 2)->slot;
+	ProcSlot *slot = &slot_page(i / STORE_WORDS_PER_PROCESS)->slot;
 
-	return i % 2 == 0 ? &slot->pin : &slot->hold;
+	return &slot->words[i % STORE_WORDS_PER_PROCESS];
 }
 
 /*
@@ -830,18 +839,19 @@ pin_word(uint32_t i)
 static uint32_t
 next_pin_word(uint32_t i)
 {
-	for (uint32_t slot = i / 2; slot < control_slots_used();
-		 slot = (slot / 64 + 1) * 64)
+	for (uint32_t slot = i / STORE_WORDS_PER_PROCESS;
+		 slot < control_slots_used(); slot = (slot / 64 + 1) * 64)
 	{
 		uint64_t owned = atomic_load(&claimed[slot / 64]) >> slot % 64;
 		uint32_t first;
 
 		if (owned == 0)
 			continue;
-		first = 2 * (slot + (uint32_t) __builtin_ctzll(owned));
+		first = STORE_WORDS_PER_PROCESS *
+				(slot + (uint32_t) __builtin_ctzll(owned));
 		return first > i ? first : i;
 	}
-	return 2 * area_sizes.nslots;
+	return STORE_WORDS_PER_PROCESS * area_sizes.nslots;
 }
 
 /*

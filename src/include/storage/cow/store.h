@@ -10,13 +10,9 @@
  * A StoreVersion is the whole replicated state at one moment.  It does not
  * change after it was published.  The writer builds the next version, the
  * draft, and publishes it by storing one pointer.  To read, a process pins
- * the current version: it writes the current epoch into its pin word and
- * loads the pointer.  The writer retires pieces that the next version no
- * longer has, and frees them when no process can read them any more.
- *
- * This is safe because of the order of two steps on each side.  A reader stores
- * its epoch before it loads the pointer, and the writer stores the pointer
- * before it looks at the pin words (all seq_cst).  See version.c.
+ * the current version: it loads the pointer, and shows the version's number in
+ * its pin word (version.c).  The writer retires pieces that the next version no
+ * longer has, and frees those that no pinned version contains (reclaim.c).
  */
 #ifndef STORAGE_COW_STORE_H
 #define STORAGE_COW_STORE_H
@@ -76,9 +72,12 @@ typedef struct PermHistory
 	uint64_t bytes[2]; /* of each queue */
 } PermHistory;
 
+#define STORE_FIRST_VERSION 1
+
 typedef struct StoreVersion
 {
-	uint64_t number; /* draft counter; also the stamp of new nodes */
+	/* counts the drafts; that of the published version is called the epoch */
+	uint64_t number;
 
 	/* key-value state: items are KvVersion (state/mvcc/kvversion.h) */
 	CowTree keys;
@@ -186,11 +185,6 @@ typedef struct StoreStatus
 	/* store_bytes_used(), store_bytes_retired() at the last store_reclaim() */
 	_Atomic uint64_t used_bytes;
 	_Atomic uint64_t retired_bytes;
-	/*
-	 * readers of this epoch and of earlier ones must release their versions;
-	 * never decreases
-	 */
-	_Atomic uint64_t too_old_epoch;
 	/* for the postmaster, which pins no version */
 	_Atomic bool auth_enabled;
 	_Atomic bool auth_permissive;
@@ -252,16 +246,24 @@ extern size_t store_reserved_bytes(void);
 /* ---- readers ---- */
 
 /*
- * Each process has a word with the epoch that it has pinned.  storage/ipc
- * sets the words once at start, with a function that returns word i.  They
- * are in shared memory.
+ * Shows which versions a reader uses.  Each process has a pin word and, after
+ * it, its hold words, all in shared memory.  storage/ipc sets the words once at
+ * start, with a function that returns word i.  Times are CLOCK_MONOTONIC.
  */
 typedef struct StorePinWord
 {
-	/* atomic: written by the owner of the slot, read by the writer; 0 = none */
-	_Atomic uint64_t epoch;
-	_Atomic int64_t since_ms; /* CLOCK_MONOTONIC; for read_snapshot_max_age */
+	/* atomic: written by the owner of the slot, read by the writer */
+	_Atomic uint64_t epoch;	   /* the lowest number; 0: the word is free */
+	_Atomic uint64_t newest;   /* the highest number; 0: not yet known */
+	_Atomic int64_t since_ms;  /* when the word was taken */
+	_Atomic int64_t active_ms; /* see store_hold_note_progress() */
+
+	/* atomic: the writer wants the versions up to this number released */
+	_Atomic uint64_t too_old_epoch;
 } StorePinWord;
+
+#define STORE_HOLD_WORDS 3
+#define STORE_WORDS_PER_PROCESS (1 + STORE_HOLD_WORDS)
 
 extern void store_set_pin_words(StorePinWord *(*get)(uint32_t i), uint32_t n);
 /*
@@ -282,22 +284,30 @@ extern void store_unpin(void);
 
 /*
  * Holds a version over many iterations of the event loop, while other requests
- * of the process pin newer ones.  All holds of a process share one word, which
- * has the epoch of the oldest.  The writer must look at the pin word of a
- * process before its hold word, because a hold begins while the version is
- * still pinned.  Only the thread that pins may hold and release.
+ * of the process pin newer ones.  A hold protects the pieces of its own version
+ * only.  Each hold has a word of its own, until a process has more holds than
+ * words.  Only the thread that pins may hold and release.
  */
 typedef struct StoreHold
 {
 	const StoreVersion *version; /* NULL: not held */
-	uint64_t epoch;
+	StorePinWord *word;
 	LIST_ENTRY(StoreHold) link;
 } StoreHold;
 
-extern void store_set_own_hold_word(StorePinWord *word);
+/* STORE_HOLD_WORDS of them, which the writer reads after the pin word */
+extern void store_set_own_hold_words(StorePinWord *words);
 extern const StoreVersion *store_hold(StoreHold *hold);
 /* harmless if the version is not held */
 extern void store_release(StoreHold *hold);
+
+/*
+ * The holder has made progress.  When memory is short, the readers whose last
+ * progress is the longest ago are terminated first.  For credit_ms from now,
+ * this one has credit: it ranks above all others, and may keep more memory. Any
+ * thread.
+ */
+extern void store_hold_note_progress(const StoreHold *hold, int64_t credit_ms);
 
 /*
  * Does the writer need the memory of this version back?  The version stays
@@ -307,9 +317,11 @@ extern void store_release(StoreHold *hold);
 extern bool store_hold_is_too_old(const StoreHold *hold);
 /* the same for the pinned version; false if there is none */
 extern bool store_pin_is_too_old(void);
+/* the same for any version that this process pins or holds */
+extern bool store_reads_too_old(void);
 
 /*
- * The same for the raft worker, where any thread may hold and any other may
+ * Holds for the raft worker, where any thread may hold and any other may
  * release.  Neither waits for the apply thread.  Between two batches the apply
  * thread gets the version that it has just published.  Nothing ends such a hold
  * from outside: the holder calls store_hold_is_too_old().
@@ -340,8 +352,20 @@ extern void store_set_waiter(bool (*wait)(void));
 /* free a piece at once: it was never published, or no reader can reach it */
 extern void store_free(void *p, size_t size);
 
-/* free a piece when no reader can use it any more */
-extern void store_retire(const void *p, size_t size);
+/*
+ * Free a piece when no reader can use it any more; harmless for NULL.  It stays
+ * readable at least until the draft is published.  `born` is the number of the
+ * draft that made it, or a lower one.  Readers of versions before that do not
+ * keep the piece, so these versions must have no way to reach it.
+ */
+extern void store_retire(const void *p, size_t size, uint64_t born);
+
+/*
+ * store_alloc() and store_retire() for pieces that have no field for `born`.
+ * The store keeps the number, in 16 more bytes.  Use them only as a pair.
+ */
+extern void *store_alloc_stamped(size_t size);
+extern void store_retire_stamped(const void *p, size_t size);
 
 /*
  * Free retired pieces that no reader can use any more.  One call frees at
@@ -357,20 +381,35 @@ extern size_t store_reclaim_if_due(void);
 /* bytes that wait to be reclaimed; returns a counter */
 extern size_t store_bytes_retired(void);
 
-/*
- * The last epoch whose readers must go, so that at most keep_bytes stay
- * retired; 0: none.  Never that of the published version.
- */
-extern uint64_t store_epoch_to_expire(size_t keep_bytes);
+/* what the readers of old versions may keep; see store_expire_readers() */
+typedef struct StoreReaderLimits
+{
+	size_t keep_bytes;	  /* retired bytes */
+	size_t credit_bytes;  /* so many more, for readers with credit only */
+	uint64_t up_to_epoch; /* this version and earlier ones must go; 0: none */
+	bool spares_credit; /* up_to_epoch does not apply to readers with credit */
+} StoreReaderLimits;
 
 /*
- * store_epoch_passed() is true when every reader that was pinned at the time of
- * store_epoch_mark() has unpinned.  state/mvcc/compact.c uses this to shorten
- * chains of versions in place.  Take the mark after publishing the version that
- * no longer needs the pieces, because later readers get that version.
+ * Tell as many readers as the limits require that their versions are too old,
+ * the longest stalled first.  Readers of the published version are never told.
+ * Returns true if a reader was told for the first time.
+ *
+ * on_expired is called for each word of a process that is concerned, also if it
+ * was told before, the oldest first.  It gets the index of the word, the epoch
+ * that was in it, and the last epoch that the process must release.
  */
-extern uint64_t store_epoch_mark(void);
-extern bool store_epoch_passed(uint64_t mark);
+typedef void (*StoreExpiredFn)(uint32_t word, uint64_t epoch, uint64_t too_old);
+extern bool store_expire_readers(const StoreReaderLimits *limits,
+								 StoreExpiredFn on_expired);
+
+/*
+ * The number of the version before the published one; and whether all readers
+ * of a version, and of the earlier ones, are gone.  state/mvcc/compact.c uses
+ * these to shorten chains of versions in place.
+ */
+extern uint64_t store_previous_epoch(void);
+extern bool store_epoch_passed(uint64_t epoch);
 
 /* give unused memory back to the system; returns the number of bytes */
 extern size_t store_trim(void);
@@ -398,10 +437,6 @@ extern size_t store_bytes_free(void);
 
 /* ---- tests ---- */
 
-/*
- * overwrite freed pieces, so that a test notices a reader that still uses one
- */
-extern void store_set_wipe_freed(bool on);
 /* check the tables of the allocator: returns NULL, or what is wrong */
 extern const char *store_check(void);
 

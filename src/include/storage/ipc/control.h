@@ -86,9 +86,8 @@ typedef struct ProcSlot
 	alignas(64) _Atomic uint32_t
 		state; /* SlotState; the owner moves it afterwards */
 
-	/* atomic: owner writes, raft worker reads */
-	StorePinWord pin;
-	StorePinWord hold; /* of store_hold() */
+	/* atomic: the owner's pin word, and then its hold words; see store.h */
+	StorePinWord words[STORE_WORDS_PER_PROCESS];
 
 	/* atomic: the owner wrote a wakeup request; see ring.h */
 	_Atomic uint32_t completions_armed;
@@ -438,15 +437,5 @@ extern void stat_get_times(uint32_t cell, HistogramValues *values);
 
 /* the memory that this subsystem has in the control area */
 extern void *control_subsystem(SubsystemId id);
-
-/* Does the process pin or hold this epoch of the store, or an earlier one? */
-static inline bool
-control_reads_up_to(const ProcSlot *slot, uint64_t epoch)
-{
-	const uint64_t pinned = atomic_load(&slot->pin.epoch);
-	const uint64_t held = atomic_load(&slot->hold.epoch);
-
-	return (pinned != 0 && pinned <= epoch) || (held != 0 && held <= epoch);
-}
 
 #endif /* STORAGE_IPC_CONTROL_H */
