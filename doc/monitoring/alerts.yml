@@ -387,6 +387,34 @@ groups:
           summary: "A revocation list of {{ $labels.instance }} is overdue."
           runbook: monitoring.md#clavigerrevocationliststale
 
+  # clav_backup reports through node_exporter, and the chart's CronJob through
+  # kube-state-metrics.  The pod NAME-0 belongs to the CronJob NAME-backup.
+  - name: claviger-backups
+    rules:
+      - alert: ClavigerBackupOld
+        expr: |
+          time() - claviger_backup_last_success_time_seconds > 26 * 3600
+          or time() - kube_cronjob_status_last_successful_time > 26 * 3600
+            and on (namespace, cronjob) label_replace(up{job=~"claviger.*"}, "cronjob", "$1-backup", "pod", "(.*)-[0-9]+")
+        for: 30m
+        labels: {severity: warning}
+        annotations:
+          summary: >-
+            {{ with $labels.cronjob }}{{ $labels.namespace }}/{{ . }}{{ else }}{{ $labels.instance }}{{ end }}
+            has no backup from the last 26 hours.
+          runbook: monitoring.md#clavigerbackupold
+
+      - alert: ClavigerBackupMissing
+        expr: |
+          label_replace(etcd_server_id{job=~"claviger.*"}, "cronjob", "$1-backup", "pod", "(.*)-[0-9]+")
+          unless on (server_id) claviger_backup_last_success_time_seconds
+          unless on (namespace, cronjob) kube_cronjob_status_last_successful_time
+        for: 1h
+        labels: {severity: warning}
+        annotations:
+          summary: "No successful backup of {{ $labels.instance }} has been reported."
+          runbook: monitoring.md#clavigerbackupmissing
+
   - name: claviger-archive
     rules:
       - alert: ClavigerArchiveFails

@@ -18,6 +18,8 @@ import yaml
 
 TAP = claviger.Tap()
 ADDRESS = '127.0.0.1:%d' % claviger.free_port()
+NODE_ADDRESS = '127.0.0.1:%d' % claviger.free_port()
+TEXTFILES = tempfile.mkdtemp()
 SELECTOR = re.compile(r'\b(?:up\b|(?:claviger|etcd|grpc_server|process)[_:][\w:]+)(?:\{[^}]*\})?')
 # These depend on the machine, or wait for more time than the test has.
 UNSTEADY = {'DiskLow', 'DiskSlow', 'RequestsSlow', 'NotCompared', 'LeaderChanges'}
@@ -29,6 +31,8 @@ def start_prometheus():
     config['global'] = {'evaluation_interval': '1s'}
     config['scrape_configs'][0].update(scrape_interval='2s',
                                        static_configs=[{'targets': [m.metrics_endpoint for m in cluster]}])
+    node_job, = yaml.safe_load(re.search(r'```yaml\n(  - job_name: node.*?)```', monitoring.MANUAL, re.S).group(1))
+    config['scrape_configs'].append(node_job | {'scrape_interval': '2s', 'static_configs': [{'targets': [NODE_ADDRESS]}]})
     shutil.copy(monitoring.RULES_FILE, directory)
     with open(os.path.join(directory, 'prometheus.yml'), 'w') as file:
         json.dump(config, file)
@@ -36,6 +40,18 @@ def start_prometheus():
                                 '--web.listen-address=' + ADDRESS, '--log.level=warn'], cwd=directory)
     atexit.register(process.kill)
     cluster.wait(is_scraping, 'Prometheus')
+
+
+def start_node_exporter():
+    process = subprocess.Popen(['prometheus-node-exporter', '--collector.disable-defaults', '--collector.textfile', '--log.level=warn',
+                                '--collector.textfile.directory=' + TEXTFILES, '--web.listen-address=' + NODE_ADDRESS])
+    atexit.register(process.kill)
+
+
+def back_up(*options):
+    subprocess.run([claviger.BINDIR + '/clav_backup', '--reserve=0', '--metrics-file=%s/claviger.prom' % TEXTFILES, *options,
+                    TEXTFILES + '/snapshots'], stdout=sys.stderr, env=claviger.etcdctl_environment() | {
+                        'ETCDCTL_ENDPOINTS': ','.join(m.url for m in cluster), 'ETCDCTL_USER': 'root:' + monitoring.ROOT_PASSWORD})
 
 
 def ask(path, **parameters):
@@ -51,7 +67,7 @@ def query(text):
 
 def is_scraping():
     try:
-        return len(query('up == 1')) == len(cluster)
+        return len(query('up == 1')) == len(cluster) + 1
     except OSError:
         return False
 
@@ -83,7 +99,12 @@ def leads_with(serving, tolerance, *colours):
 
 cluster = monitoring.start_cluster(3)
 first = cluster[0]
+start_node_exporter()
 start_prometheus()
+raises('no backup has run', 'BackupMissing')
+back_up('--upload-command=false')
+raises('the first backup fails', 'BackupOld', 'BackupMissing')
+back_up()
 claviger.error_of(lambda: first.put('forbidden', '', token=cluster.eve))
 for title, text in monitoring.QUERIES:
     TAP.ok(soon(lambda: first.put('a', '') and query(text)), 'the panel has data: ' + title, text)

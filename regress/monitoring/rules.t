@@ -13,7 +13,7 @@ import monitoring
 
 TAP = claviger.Tap()
 MINUTES = 90
-LONGER = {'UpgradeNotFinalized': 25 * 60}
+LONGER = {'UpgradeNotFinalized': 25 * 60, 'BackupOld': 27 * 60}
 DAY = 86400
 QUOTA = 'etcd_server_quota_backend_bytes 1000'
 USED = 'etcd_mvcc_db_total_size_in_use_in_bytes '
@@ -23,6 +23,9 @@ SYNC = 'etcd_disk_wal_fsync_duration_seconds_bucket{le="%s"} %s'
 PREFIX = 'claviger_prefix_%s_bytes{prefix="%s",instance="%s"} %s'
 ALARM = 'etcd_debugging_server_alarms{alarm_type="%s"} %s'
 STATE = 'claviger_member_state{state="%s",service="%s"} %s'
+BACKUP = 'claviger_backup_last_success_time_seconds{job="node",instance="n",server_id="%s"} %s'
+CRONJOB = 'kube_cronjob_status_last_successful_time{job="kube",namespace="%s",cronjob="%s"} %s'
+POD = '{namespace="kv",pod="etcd-0"} 1'
 
 # A series is "name values" or "name bad values|harmless values", with a sample each minute.  Values are in
 # promtool's notation; the last one is repeated.  So "5" is a constant, and "0+2" grows by 2 in a minute.
@@ -92,6 +95,13 @@ CASES = [
     ('CertificateExpires', 'claviger_certificate_expiry_time_seconds{setting="a"} %d' % (9 * DAY),
      'claviger_peer_certificate_expiry_time_seconds 60|%d' % (4 * DAY)),
     ('RevocationListStale', 'claviger_revocation_list_next_update_time_seconds 60|%d' % DAY),
+    ('BackupOld', BACKUP % ('1', '60|60x1470 %d' % (DAY + 1800))),
+    ('BackupOld', BACKUP % ('', '0|0x10 stale _')),
+    ('BackupOld', 'up' + POD, CRONJOB % ('kv', 'etcd-backup', '60|%d' % DAY), CRONJOB % ('kv', 'other-backup', 60),
+     CRONJOB % ('other', 'etcd-backup', 60)),
+    ('BackupMissing', 'etcd_server_id{server_id="1"} 1', BACKUP % ('1', '_|_x30 1800'), BACKUP % ('2', 60),
+     'etcd_server_id{job="etcd",server_id="3"} 1'),
+    ('BackupMissing', 'etcd_server_id' + POD, CRONJOB % ('kv', 'etcd-backup', '_|60'), CRONJOB % ('other', 'etcd-backup', 60)),
     ('ArchiveFails', 'claviger_archive_failures_total 0+60|0 0 30'),
     ('ArchiveLags', 'claviger_archive_lag_seconds 0+60|60'),
     ('ArchiveGap', 'claviger_archive_last_gap_time_seconds 0x80 4800|0'),

@@ -100,7 +100,10 @@ def test_logrotate(s):
 
 
 def test_snapshots(s):
+    read_metrics = 'runuser -u nobody -- cat /var/lib/prometheus/node-exporter/claviger-snapshot'
+    s.must('mkdir -p /var/lib/prometheus/node-exporter')
     s.check('no snapshot without a login', '! systemctl start claviger-snapshot')
+    s.check('node_exporter can read that no backup has succeeded', read_metrics + '.prom', r'\} 0\n')
     s.check('an instance must name its server', '''touch /etc/claviger/snapshot-blue.env
         ! systemctl start claviger-snapshot@blue && [ ! -e /var/backups/claviger/blue ]''')
     s.must('''printf '%s\\n' ETCDCTL_USER=backup ETCDCTL_PASSWORD=sesame 'SNAPSHOT_OPTIONS=--keep 1 --reserve 0' \
@@ -111,6 +114,7 @@ def test_snapshots(s):
         done
         systemctl enable --now claviger-snapshot.timer claviger-snapshot@blue.timer''')
     s.soon('the timers take snapshots', 'ls /var/backups/claviger{,/blue}/*.snap')
+    s.soon('node_exporter can read the time of each backup', f"[ $({read_metrics}{{,-blue}}.prom | grep -c '}} [1-9]') = 2 ]")
     s.must('rm -r /run/systemd/system/claviger*.d; systemctl daemon-reload')
     s.check('the password is hidden', '''{ journalctl; systemctl show claviger-snapshot; } | grep sesame && exit 1
         stat -c %U:%a /etc/claviger/snapshot.env''', 'root:600')
@@ -121,6 +125,23 @@ def test_snapshots(s):
         systemctl start claviger-snapshot && exit 1
         [ "$(ls -A $d)" = "$before" ]; clav_dump --summary $d/*.snap
         rm $d/filler; systemctl start claviger-snapshot''')
+    s.check('the snapshot timers start those that trim the archives', 'systemctl is-active claviger-archive-trim{,@blue}.timer',
+            r'\Aactive\nactive\n\Z')
+    s.check('an archive that fills a volume of the operator is trimmed', '''d=/srv/backups
+        mount --mkdir -t tmpfs -o size=8m,uid=claviger,mode=700 tmpfs $d; install -d -o claviger -m 700 $d/archive
+        mkdir /run/systemd/system/claviger{,-snapshot}@flood.service.d
+        printf '%s\\n' [Service] ReadWritePaths=$d | tee /run/systemd/system/claviger{,-snapshot}@flood.service.d/paths.conf
+        printf 'CLAVIGER_%s\\n' LISTEN_CLIENT_URLS=http://localhost:2679 ARCHIVE_DIRECTORY=$d/archive ARCHIVE_TIMEOUT=10 \\
+            >/etc/default/claviger-flood
+        export ETCDCTL_ENDPOINTS=http://localhost:2679
+        printf '%s\\n' ETCDCTL_ENDPOINTS=$ETCDCTL_ENDPOINTS SNAPSHOT_DIR=$d 'SNAPSHOT_OPTIONS=--reserve 1' >/etc/claviger/snapshot-flood.env
+        systemctl daemon-reload; systemctl start claviger@flood; systemctl start claviger-snapshot@flood
+        until [ $(df -k --output=avail $d | tail -n 1) -lt 800 ]; do
+            printf '\\nput k v\\n\\nput k %0100000d\\n\\n' 0 | etcdctl txn >/dev/null
+        done
+        systemctl start claviger-archive-trim@flood; systemctl stop claviger@flood
+        ls $d/*[0-9].snap $d/*.extra.snap; [ $(df -k --output=avail $d | tail -n 1) -gt 4000 ]
+        umount $d; rm -r /run/systemd/system/claviger*.d /etc/default/claviger-flood /etc/claviger/snapshot-flood.env''')
     s.check('the job fails until its upload command succeeds', '''d=/var/backups/claviger; systemctl reset-failed
         echo "SNAPSHOT_UPLOAD_COMMAND='cp \\"\\$1\\" $d/copies/'" >>/etc/claviger/snapshot.env
         systemctl start claviger-snapshot && exit 1
@@ -136,10 +157,13 @@ def test_upgrade(s):
     pids = 'systemctl show -P MainPID claviger claviger@blue'
     settings = 'cat /etc/default/claviger* /etc/claviger/*; ls -l /etc/claviger; find /etc/systemd -name "clav*" | sort'
     pids_before, settings_before = s.must(pids).split(), s.must(settings)
+    # as in a release without this timer
+    s.must('systemctl stop claviger-archive-trim.timer')
     s.check('upgrade', 'apt-get install -qy /new/*.deb', '4 upgraded')
     tap.equal(set(s.must(pids).split()) & {'0', *pids_before}, set(), 'running servers are restarted')
     s.check('a stopped server stays stopped', '! systemctl is-active claviger@tls')
     s.check('the timer goes on', 'systemctl is-active claviger-snapshot.timer')
+    s.check('the upgrade starts the timer that trims the archive', 'systemctl is-active claviger-archive-trim.timer')
     tap.equal(s.must(settings), settings_before, 'settings survive')
     s.check('keys and authentication survive', f'{READ_KEY}; {BLUE} get k; ! etcdctl get k', 'precious.*azure')
 
@@ -152,7 +176,7 @@ def test_removal(s):
     s.check('a purge names what it keeps', 'apt-get purge -qy claviger claviger-contrib',
             'keeping /var/lib/claviger;.*keeping /var/lib/claviger-blue;.*keeping /var/backups/claviger;')
     s.check('and leaves no file of the packages',
-            'find /usr /etc/systemd /etc/logrotate.d -name "clav*" -o -name "_clav*"; [ ! -e /etc/claviger/snapshot.env ]', r'\A\Z')
+            'find /usr /etc/systemd /etc/logrotate.d /var/lib/prometheus -name "clav*" -o -name "_clav*"; [ ! -e /etc/claviger/snapshot.env ]', r'\A\Z')
     s.check('a new installation finds the keys', f'''dpkg -i /new/*.deb
         systemctl is-active claviger && exit 1
         sed -i /example/d /var/lib/claviger/claviger_hba.conf; systemctl start claviger; {READ_KEY}''', 'precious')

@@ -27,8 +27,8 @@ PACKAGES_TEST="$PACKAGES_SHORT git perl etcd-server
 # for libFuzzer: make check-fuzz and make check-long; not in CI
 PACKAGES_FUZZ="clang libclang-rt-dev"
 # for make check-long: regress/monitoring, the benchmark, proxies and identity providers
-PACKAGES_LONG="prometheus python3-matplotlib linux-perf valgrind haproxy nginx-light
-	libnginx-mod-stream postgresql qemu-system-x86 e2fsprogs
+PACKAGES_LONG="prometheus prometheus-node-exporter python3-matplotlib linux-perf valgrind
+	haproxy nginx-light libnginx-mod-stream postgresql qemu-system-x86 e2fsprogs
 	maven samba samba-ad-provision samba-dsdb-modules samba-vfs-modules"
 # for make deb and regress/package; not in CI
 PACKAGES_DEB="build-essential debhelper lintian mmdebstrap"

@@ -22,6 +22,8 @@ ETCD_SELECTORS = '''
     grpc_server_handling_seconds_bucket{grpc_type="unary"}
     grpc_server_handled_total{grpc_code=~"DataLoss|DeadlineExceeded|FailedPrecondition|Internal|ResourceExhausted|Unavailable|Unknown"}
     '''
+# tools/clav_backup.t checks these
+FROM_CLAV_BACKUP = {'claviger_backup_last_success_time_seconds'}
 cluster = monitoring.start_cluster(2)
 member = cluster[0]
 
@@ -70,9 +72,9 @@ complaints, samples = promcheck.check(urllib.request.urlopen('http://%s/metrics'
 TAP.equal(complaints, [], 'the /metrics page is well-formed')
 for what in ('RULES', 'DASHBOARD', 'MANUAL'):
     named = set(re.findall(r'\b(?:claviger|etcd|grpc_server|process)_\w+', str(getattr(monitoring, what))))
-    missing = named - {name for name, labels in samples}
+    missing = named - {name for name, labels in samples} - FROM_CLAV_BACKUP
     TAP.ok(named and not missing, 'the %d metrics in the %s exist' % (len(named), what.lower()), missing)
-sections = dict(re.findall(r'(?ms)^### (\w+)\n(.*?)(?=^#|\Z)', monitoring.MANUAL))
+sections = dict(re.findall(r'(?ms)^### (Claviger\w+)\n(.*?)(?=^#|\Z)', monitoring.MANUAL))
 TAP.equal(list(monitoring.ALERTS), list(sections), 'each alert has a section in the manual')
 TAP.is_empty([name for name, rule in monitoring.ALERTS.items() if rule['annotations']['runbook'] not in
               ['monitoring.md#' + name.lower()] + re.findall(r'\((runbooks\.md#.*?)\)', sections[name])],

@@ -6,8 +6,11 @@ import pathlib
 import shutil
 import subprocess
 import sys
+import time
+import urllib.request
 
 sys.path.insert(0, os.path.join(os.path.dirname(__file__), '..', '..', 'lib'))
+import promcheck
 from claviger import BINDIR, CHEAP_LOGINS, Server, Tap, etcdctl_environment
 
 tap = Tap()
@@ -157,6 +160,39 @@ if tap.requires(os.geteuid() == 0, 'files of another user need root'):
     refused('root uploading the archive of another user', 'belongs to another user', UPLOAD, '--archive', archive)
 store = store.with_name('my snapshots')
 
+metrics = pathlib.Path(server.dir, 'metrics', 'claviger.prom')
+metrics.parent.mkdir()
+
+
+def reported(*options, **variables):
+    """The exit status of a backup, and the member and the time that its metrics file reports afterward."""
+    status = backup('--metrics-file', metrics, *options, **variables).returncode
+    complaints, samples = promcheck.check(metrics.read_text())
+    ((name, labels), value), = samples.items()
+    assert not complaints and name == 'claviger_backup_last_success_time_seconds', (complaints, name)
+    return status, dict(labels)['server_id'], value
+
+
+tap.equal(reported(**down), (1, '', 0), 'a backup that has never succeeded reports the time 0')
+began = int(time.time())
+status, server_id, when = reported()
+tap.ok(status == 0 and began <= when <= time.time() and
+       'etcd_server_id{server_id="%s"}' % server_id in urllib.request.urlopen(server.url + '/metrics').read().decode(),
+       "a successful backup reports its time and the member's ID", metrics.read_text())
+tap.equal(metrics.stat().st_mode & 0o777, 0o644, 'everyone can read the metrics file')
+metrics.write_text(metrics.read_text().replace(' %d\n' % when, ' 5\n'))
+tap.equal(reported('--upload-command=false'), (1, server_id, 5), 'a failed upload is not reported as a success')
+tap.equal(reported('--if-short', '--archive', archive), (0, server_id, 5), '--if-short is not reported as a backup')
+
+# Another user who can write to the directory plants a link under the temporary name, having guessed or seen it.
+pipe = pathlib.Path(server.dir, 'pipe')
+os.mkfifo(pipe)
+reader = os.open(pipe, os.O_RDONLY | os.O_NONBLOCK)
+subprocess.run(['bash', '-c', 'export LINK=$2.$$; ln -s "$1" "$LINK"; exec "$0" --reserve=0 --metrics-file "$2" "$3"',
+                os.path.join(BINDIR, 'clav_backup'), pipe, metrics, store], capture_output=True, check=True,
+               env=environment | {'ETCDCTL_USER': 'backup:sesame', 'PATH': path_with('mktemp', 'echo "$LINK"')})
+tap.equal(os.read(reader, 1000), b'', 'the metrics are not written through a symbolic link')
+
 # A second server with the same cluster id stands for a member that lags.
 behind = Server(CHEAP_LOGINS).start()
 foreign = Server(CHEAP_LOGINS + ['--initial-cluster-token=other']).start()
@@ -173,6 +209,11 @@ tap.ok(done.returncode == 0 and '-r2.snap' in done.stdout and behind.url not in 
 done = backup(ETCDCTL_ENDPOINTS=several, PATH=fails_at('*dead:1 | "snapshot %s"' % server.url))
 tap.ok(done.returncode == 0 and "-r1.snap'" in done.stdout,
        'the next endpoint is used if the most current one fails', done.stdout)
+terminated = ('if [ "$1" = snapshot ] && %s; then echo "Error: rpc error: code = Unavailable desc = claviger: the request was '
+              'ended because its snapshot holds memory that the server needs"; echo late log line; exit 1; fi; exec ' + shutil.which('etcdctl') + ' "$@"')
+done = backup(PATH=path_with('etcdctl', terminated % ('mkdir %s/once' % server.dir)))
+tap.ok(done.returncode == 0 and 'holds memory' in done.stdout, 'a download that the server has terminated is repeated', done.stdout)
+refused('a server that terminates every download', 'no server provided', PATH=path_with('etcdctl', terminated % 'true'))
 refused('endpoints of two clusters', 'different clusters', ETCDCTL_ENDPOINTS=server.url + ',' + foreign.url)
 behind.stop()
 foreign.stop()

@@ -40,12 +40,12 @@ tap.equal([p for p in destdir.rglob('*') if p.stat().st_mode & 0o7777 not in (0o
           'the modes of installed files do not depend on the umask')
 
 units = {p.name: p.read_text() for p in (prefix / 'lib/systemd/system').iterdir()}
-tap.equal(len(units), 6, 'six systemd units are installed')
+tap.equal(len(units), 12, 'twelve systemd units are installed')
 for name, text in sorted(units.items()):
     tap.ok(not re.search(r'@\w+@|[<>]', text) and ('%i' in text) == ('@' in name),
            name + ' contains no unexpanded placeholders', text)
     if name.endswith('.service'):
-        tap.ok('ExecStart=/opt/kv/bin/' in text and 'ProtectSystem=strict' in text,
+        tap.ok(('ExecStart=/opt/kv/bin/' in text or '-metrics' in name) and 'ProtectSystem=strict' in text,
                name + ' uses the installation prefix and ProtectSystem=strict', text)
 
 foreign = {'opt/kv/bin/clav_mine', 'opt/kv/lib/claviger/mine.so', 'opt/kv/share/doc/claviger/notes'}

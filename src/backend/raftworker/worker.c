@@ -129,7 +129,7 @@ RaftWorkerMain(int slot)
 	bootstrap_check_first_start(&meta);
 	options = log_options(&meta);
 	snapshot_install_fit_log(guc_data_dir, &options, &meta);
-	archiver_start(&meta);
+	archiver_start(&meta, diskspace_can_spare);
 	force_if_requested(&options, &meta);
 	repair_if_marked();
 	corrupt_status_init();

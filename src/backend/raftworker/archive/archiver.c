@@ -40,6 +40,7 @@
 static ArchiveStatus *status; /* NULL: archiving is off */
 static char *spool_dir;
 static char *archive_dir;
+static ArchiveRoomFn archive_has_room;
 static pthread_t thread;
 
 /* archive thread only; 0: the last attempt has succeeded */
@@ -60,11 +61,12 @@ static bool succeeds(int rc, const char *action, const char *path);
  * FATAL if the data directory cannot have a spool.  The archive need not work.
  */
 void
-archiver_start(const PersistMeta *meta)
+archiver_start(const PersistMeta *meta, ArchiveRoomFn has_room)
 {
 	if (guc_archive_directory[0] == '\0')
 		return;
 	status = &raftstatus_get()->archive;
+	archive_has_room = has_room;
 	/* copies, because a reload may replace the strings of settings */
 	if (asprintf(&spool_dir, "%s/" SPOOL_DIR, guc_data_dir) < 0 ||
 		(archive_dir = strdup(guc_archive_directory)) == NULL)
@@ -248,6 +250,9 @@ copy_records(ArchiveName name, Bytes contents)
 	while (archive_reader_next(&reader, &record));
 	contents.len -= cursor_left(&reader.rest);
 
+	/* a member that is set aside gives no snapshot to replace these files */
+	if (!archive_has_room(archive_dir, contents.len))
+		return succeeds(ENOSPC, "find room beside the data for", archive_dir);
 	rc = INJECTION_POINT("archive-before-copy");
 	if (rc == 0)
 		rc = add_file(name, contents);

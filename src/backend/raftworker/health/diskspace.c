@@ -73,7 +73,11 @@ static _Atomic uint64_t pending_budget = UNLIMITED_BYTES;
 static pthread_mutex_t lock = PTHREAD_MUTEX_INITIALIZER;
 static DiskSpace latest = {.available_bytes = UNLIMITED_BYTES,
 						   .tables_available_bytes = UNLIMITED_BYTES};
+static DiskSpace latest_tables = {.available_bytes = UNLIMITED_BYTES};
+static DiskSpace latest_log = {.available_bytes = UNLIMITED_BYTES};
 
+static bool has_plenty(const DiskSpace *space, uint64_t bytes);
+static bool is_same_volume(const char *a, const char *b);
 static void measure_volumes(void);
 static DiskSpace measure_volume(const char *dir, uint64_t recovery_bytes,
 								uint64_t backlog_bytes);
@@ -208,8 +212,47 @@ diskspace_can_keep_log(void)
 {
 	const DiskSpace space = diskspace_get(0);
 
-	return space.available_bytes >=
-		   diskspace_needed(&space) + space.margin_bytes + space.plenty_bytes;
+	return has_plenty(&space, 0);
+}
+
+/*
+ * May `bytes` that the member does not need be added to a directory?  On one of
+ * the member's volumes, the same room must remain as for a longer raft log.
+ * Any thread that may wait for that directory and for the disk.
+ */
+bool
+diskspace_can_spare(const char *dir, uint64_t bytes)
+{
+	const bool has_tables = is_same_volume(dir, tables_reserve_dir);
+	DiskSpace space;
+
+	if (!has_tables && !is_same_volume(dir, log_reserve_dir))
+		return true;
+	diskspace_measure();
+	pthread_mutex_lock(&lock);
+	space = has_tables ? latest_tables : latest_log;
+	pthread_mutex_unlock(&lock);
+	return has_plenty(&space, bytes);
+}
+
+/* Would more than plenty of room remain on the volume after adding `bytes`? */
+static bool
+has_plenty(const DiskSpace *space, uint64_t bytes)
+{
+	return space->available_bytes >= bytes + diskspace_needed(space) +
+										 space->margin_bytes +
+										 space->plenty_bytes;
+}
+
+/* Are both directories on one file system?  False if either is missing. */
+static bool
+is_same_volume(const char *a, const char *b)
+{
+	struct stat first;
+	struct stat second;
+
+	return stat(a, &first) == 0 && stat(b, &second) == 0 &&
+		   first.st_dev == second.st_dev;
 }
 
 /* The work of diskspace_measure().  measure_lock held. */
@@ -246,6 +289,8 @@ measure_volumes(void)
 
 	pthread_mutex_lock(&lock);
 	latest = tightest;
+	latest_tables = tables;
+	latest_log = log;
 	pthread_mutex_unlock(&lock);
 }
 

@@ -10,8 +10,11 @@
 #include "raft/log.h"
 #include "state/apply/apply.h"
 
+/* Thread: archive.  May a file of this size be added to the directory? */
+typedef bool (*ArchiveRoomFn)(const char *dir, uint64_t bytes);
+
 /* after the tables are loaded, before an entry is applied */
-extern void archiver_start(const PersistMeta *meta);
+extern void archiver_start(const PersistMeta *meta, ArchiveRoomFn has_room);
 /* after the last entry was applied */
 extern void archiver_stop(void);
 /* before the worker starts over, if the log has never had an entry */

@@ -35,5 +35,6 @@ extern uint64_t diskspace_pending_budget(void);
 extern uint64_t diskspace_log_budget(void);
 extern uint64_t diskspace_tables_bytes(uint64_t data_bytes);
 extern bool diskspace_can_keep_log(void);
+extern bool diskspace_can_spare(const char *dir, uint64_t bytes);
 
 #endif /* RAFTWORKER_HEALTH_DISKSPACE_H */
