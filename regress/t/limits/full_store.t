@@ -137,6 +137,19 @@ def test_long_keys():
     cluster.stop()
 
 
+def test_long_name():
+    """Each put also stores its author's name, which here is most of its size."""
+    cluster = start(1, '--quota-backend-bytes=%d' % QUOTA)
+    member = cluster[0]
+    token = member.add_user('n' * 1000, 'app')
+    member.put('/big', bytes(QUOTA // 100 * 97), token=token)
+    puts = [pb.RequestOp(request_put=dict(key=b'/%d' % n)) for n in range(128)]
+    TAP.equal([refusal(lambda: member.call('KV/Txn', token=token, success=puts[:n])) for n in (128, 40)], [NO_SPACE, None],
+              "a user's name counts toward the room that a transaction needs")
+    TAP.equal(refusal(lambda: member.put('root', 'v')), None, 'root can write after a user with a long name has filled the store')
+    cluster.stop()
+
+
 def send_at_once(senders, request, n):
     """Each (member, token) sends the transaction n times without waiting.  Returns the futures."""
     stubs = [(claviger.Client(member).channel.unary_unary('/etcdserverpb.KV/Txn', pb.TxnRequest.SerializeToString),
@@ -221,6 +234,7 @@ def test_one_member():
 test_quota()
 test_memory()
 test_long_keys()
+test_long_name()
 test_bursts()
 test_many_copies()
 test_idle_claims()

@@ -317,7 +317,7 @@ may_leave_ring(uint32_t slot, const Submission *wrapped)
 				   throttle(slot, !mvcc_is_small(&me.op));
 	me.op_steps = estimate(s);
 	if (me.op.identity.user.len > 0)
-		me.op_worst_claim = prefixsize_claim(NULL, &me.op);
+		me.op_worst_claim = prefixsize_claim(NULL, &me.op, me.op.identity.user);
 	if (me.op_steps <= CHEAP_STEPS &&
 		(me.op_worst_claim == 0 || has_room_for_claims()))
 		return RING_FILTER_TAKE;
@@ -753,7 +753,7 @@ check_user_quota(void)
 	if (me.op_worst_claim == 0)
 		return ERR_NONE;
 	v = store_pin();
-	me.op_claim = prefixsize_claim(v, &me.op);
+	me.op_claim = prefixsize_claim(v, &me.op, me.op.identity.user);
 	size = raftstatus_store_size(v);
 	error = capacity_admit(&size, me.op_claim);
 	if (error == ERR_NONE && me.op_claim > claims_per_user() &&

@@ -169,7 +169,7 @@ mempressure_admit(const LogOp *op)
 	 * With ignore_value, a short transaction can copy many long values.  Such
 	 * operations count as expensive, so only one is under way at a time.
 	 */
-	stored_bytes = prefixsize_claim(store_pin(), op);
+	stored_bytes = prefixsize_claim(store_pin(), op, BYTES_EMPTY);
 	store_unpin();
 	return stored_bytes > 2 * own_bytes + server_budget.entry_bytes ?
 			   ERR_TXN_COPIES_TOO_MUCH :

@@ -9,6 +9,7 @@
 
 /* this layer and below */
 #include "state/lease/lease.h"
+#include "state/mvcc/author.h"
 #include "state/mvcc/mvcc.h"
 #include "state/mvcc/prefixsize.h"
 
@@ -24,7 +25,8 @@ typedef struct Costing
 	const StoreVersion *v; /* NULL: any old value may be the longest */
 	Bytes prefix;
 	bool counts_tombstones;
-	bool is_net; /* without VERSION_BYTES */
+	bool is_net;	   /* without VERSION_BYTES */
+	size_t name_bytes; /* what each put counts for its author */
 } Costing;
 
 static uint64_t op_cost(Costing *costing, const LogOp *op);
@@ -55,11 +57,15 @@ prefixsize_cost(const StoreVersion *v, const LogOp *op, Bytes prefix)
  * An overwrite needs no further tombstone, but finding that out costs a search.
  */
 uint64_t
-prefixsize_claim(const StoreVersion *v, const LogOp *op)
+prefixsize_claim(const StoreVersion *v, const LogOp *op, Bytes author)
 {
+	Costing costing = {.v = v,
+					   .counts_tombstones = true,
+					   .name_bytes = author_name_quota_bytes(author)};
+
 	if (op->kind == LOGOP_LEASE_GRANT)
 		return LEASE_LIVE_BYTES;
-	return op_cost(&(Costing) {.v = v, .counts_tombstones = true}, op);
+	return op_cost(&costing, op);
 }
 
 /* Only ignore_value can make this exceed the length of the request. */
@@ -117,5 +123,6 @@ put_cost(Costing *costing, const PutOp *put)
 	else if (put->ignore_value &&
 			 (old = mvcc_get(costing->v, put->key, 0)) != NULL)
 		value_bytes = old->value_len;
-	return (costing->counts_tombstones ? 2 * bare : bare) + value_bytes;
+	return (costing->counts_tombstones ? 2 * bare : bare) + value_bytes +
+		   costing->name_bytes;
 }

@@ -27,9 +27,12 @@ extern uint64_t prefixsize_cost(const StoreVersion *v, const LogOp *op,
 
 /*
  * The room that an operation needs, with a tombstone for each put.  If v is
- * NULL, this is the most that it can need in any state of the store.
+ * NULL, this is the most that it can need in any state of the store.  Each put
+ * also counts the name `author`, as the quota does.  The memory has each name
+ * only once, so a caller that asks about memory alone passes an empty one.
  */
-extern uint64_t prefixsize_claim(const StoreVersion *v, const LogOp *op);
+extern uint64_t prefixsize_claim(const StoreVersion *v, const LogOp *op,
+								 Bytes author);
 
 /*
  * The bytes of the keys and values that an operation would put, including the
