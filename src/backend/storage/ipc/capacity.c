@@ -59,6 +59,7 @@ capacity_admit(const StoreSize *size, uint64_t claim)
 
 	Assert(claim > 0);
 	after.stored_bytes += claim;
+	/* errs on the safe side for a long author's name, which is stored once */
 	after.memory_bytes += CAPACITY_MEMORY_PER_CLAIM * claim;
 	if (!capacity_is_reached(size) &&
 		capacity_used_bytes(&after) <= capacity + half_reserve(capacity))
