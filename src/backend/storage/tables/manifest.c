@@ -28,7 +28,8 @@
 #define MAGIC_PLAIN BYTES_LITERAL("CLAVTBL1")
 #define MAGIC_ENCRYPTED BYTES_LITERAL("CLAVTBE1")
 
-static bool read_file(TableFile file, Tables *tables, bool only_compares);
+static bool read_contents(TableFile *file, BlockReader *reader,
+						  Bytes *contents);
 static uint32_t crc_of(Bytes contents);
 static bool check_magic(const TableFile *file, Bytes magic);
 static bool decode(Tables *tables, Bytes contents);
@@ -39,7 +40,19 @@ static bool install(Tables *tables, const TableFile *temporary, uint32_t crc);
 bool
 manifest_read(Tables *tables)
 {
-	return read_file(tables->manifest, tables, false);
+	TableFile file = tables->manifest;
+	BlockReader reader;
+	Bytes contents;
+
+	if (read_contents(&file, &reader, &contents))
+	{
+		if (decode(tables, contents))
+			tables->manifest_crc = crc_of(contents);
+		else
+			(void) tablefile_reject(&file, "it is malformed");
+	}
+	block_reader_fini(&reader);
+	return tables->dir.rc == 0;
 }
 
 /* Mark the manifest as damaged unless it is the one last read or written. */
@@ -48,9 +61,14 @@ manifest_verify(Tables *tables)
 {
 	TableDir read_dir = tabledir_for_reading(&tables->dir);
 	TableFile file = tables->manifest;
+	BlockReader reader;
+	Bytes contents;
 
 	file.dir = &read_dir;
-	(void) read_file(file, tables, true);
+	if (read_contents(&file, &reader, &contents) &&
+		crc_of(contents) != tables->manifest_crc)
+		(void) tablefile_reject(&file, "it is not the current one");
+	block_reader_fini(&reader);
 	(void) tablefile_note_damage(&tables->manifest, &read_dir, true);
 }
 
@@ -80,31 +98,26 @@ manifest_write(Tables *tables)
 	return is_written && install(tables, &file, crc);
 }
 
-/* Read a manifest, and either decode it into tables or compare it with them. */
+/*
+ * Read the only block of a manifest.  *contents lives in the reader, which the
+ * caller ends with block_reader_fini() in any case.
+ */
 static bool
-read_file(TableFile file, Tables *tables, bool only_compares)
+read_contents(TableFile *file, BlockReader *reader, Bytes *contents)
 {
-	BlockReader reader = {.offset = MAGIC_PLAIN.len};
 	Buf magic = {0};
-	Bytes contents;
+	bool is_read;
 
-	if (tablefile_open(&file, &file.bytes) &&
-		tablefile_read(&file, 0, MAGIC_PLAIN.len, &magic) &&
-		check_magic(&file, buf_bytes(&magic)) &&
-		block_read(&reader, &file, &contents))
-	{
-		if (reader.offset != file.bytes ||
-			(!only_compares && !decode(tables, contents)))
-			(void) tablefile_reject(&file, "it is malformed");
-		else if (!only_compares)
-			tables->manifest_crc = crc_of(contents);
-		else if (tables->manifest_crc != crc_of(contents))
-			(void) tablefile_reject(&file, "it is not the current one");
-	}
+	*reader = (BlockReader) {.offset = MAGIC_PLAIN.len};
+	is_read = tablefile_open(file, &file->bytes) &&
+			  tablefile_read(file, 0, MAGIC_PLAIN.len, &magic) &&
+			  check_magic(file, buf_bytes(&magic)) &&
+			  block_read(reader, file, contents);
 	buf_free(&magic);
-	block_reader_fini(&reader);
-	tablefile_close(&file);
-	return file.dir->rc == 0;
+	tablefile_close(file);
+	if (is_read && reader->offset != file->bytes)
+		return tablefile_reject(file, "it is malformed");
+	return is_read;
 }
 
 /* Tells one manifest from another. */
