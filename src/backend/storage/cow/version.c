@@ -66,6 +66,7 @@ static HoldSet worker_holds = {.words = &store_worker_words[1]};
 static StoreVersion *draft;
 static const StoreVersion *published;
 
+static void open_draft(void);
 static inline const StoreVersion *word_pin(StorePinWord *word);
 static inline void word_unpin(StorePinWord *word);
 static bool word_is_too_old(const StorePinWord *word);
@@ -251,7 +252,13 @@ store_publish(void)
 	/* last, so that pieces of this draft keep the epoch that ends here */
 	Assert(published->number == atomic_load(&store_header->epoch) + 1);
 	atomic_store(&store_header->epoch, published->number);
+	open_draft();
+}
 
+/* Begin the next draft as a copy of the published version. */
+static void
+open_draft(void)
+{
 	draft = store_alloc(sizeof(*draft));
 	*draft = *published;
 	draft->number++;
@@ -266,9 +273,7 @@ store_attach_writer(void)
 	store_map_writable();
 	Assert(draft == NULL);
 	published = &store_header->first;
-	draft = store_alloc(sizeof(*draft));
-	*draft = *published;
-	draft->number++;
+	open_draft();
 }
 
 /* After the last child has ended, or in a test. */
