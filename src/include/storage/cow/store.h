@@ -10,9 +10,10 @@
  * A StoreVersion is the whole replicated state at one moment.  It does not
  * change after it was published.  The writer builds the next version, the
  * draft, and publishes it by storing one pointer.  To read, a process pins
- * the current version: it loads the pointer, and shows the version's number in
- * its pin word (version.c).  The writer retires pieces that the next version no
- * longer has, and frees those that no pinned version contains (reclaim.c).
+ * the current version: the reader loads the pointer, and shows the version's
+ * number in its pin word (version.c).  The writer retires pieces that the next
+ * version no longer has, and frees those that no pinned version contains
+ * (reclaim.c).
  */
 #ifndef STORAGE_COW_STORE_H
 #define STORAGE_COW_STORE_H
@@ -304,8 +305,8 @@ extern void store_release(StoreHold *hold);
 /*
  * The holder has made progress.  When memory is short, the readers whose last
  * progress is the longest ago are terminated first.  For credit_ms from now,
- * this one has credit: it ranks above all others, and may keep more memory. Any
- * thread.
+ * the holder has credit: it ranks above all other readers, and may keep more
+ * memory. Any thread.
  */
 extern void store_hold_note_progress(const StoreHold *hold, int64_t credit_ms);
 
