@@ -27,7 +27,7 @@ def main():
     own = certs.make(path('server'), '/CN=server', ca)
     files = certs.make(path('client'), '/CN=root', ca, serial=1, days=1)
     server = console.Server(['--cert-file', own[0], '--key-file', own[1], '--trusted-ca-file', ca[0], '--client-cert-auth'], tls=True,
-                            env={'LD_PRELOAD': os.path.join(claviger.BUILDDIR, 'fault', 'clockjump.so'),
+                            env={'LD_PRELOAD': claviger.CLOCKJUMP,
                                  'CLOCKJUMP_CONTROL': path('clock')}).start()
     server.set_up()
     sql = console.Client(server, path=server.socket_path)

@@ -54,6 +54,8 @@ SANITIZER_ENV = {
              'LSAN_OPTIONS': 'suppressions=' + _SUPPRESSIONS + '/lsan.supp'},
     'tsan': {'TSAN_OPTIONS': 'second_deadlock_stack=1:suppressions=' + _SUPPRESSIONS + '/tsan.supp'},
 }.get(SANITIZER, {})
+# preloaded, this library sets a program's clock (regress/fault/clockjump.c)
+CLOCKJUMP = os.path.abspath(os.path.join(BUILDDIR, 'fault', 'clockjump.so'))
 # a hash that takes more than 5 s on a starved machine makes a login time out
 CHEAP_LOGINS = ['--argon2-memory=64', '--argon2-iterations=1']
 # a server with this environment has no reserve, and writes until its disk is full
@@ -666,6 +668,13 @@ def etcdctl_environment():
     (Not together with the options of that name.)"""
     return dict(os.environ, ETCDCTL_API='3', ETCDCTL_DIAL_TIMEOUT='%ds' % (20 * SLOW),
                 ETCDCTL_COMMAND_TIMEOUT='%ds' % (20 * SLOW))
+
+
+def with_clock(**settings):
+    """A prefix for a command, which then runs with these CLOCKJUMP_ variables, as in with_clock(offset_ms=-1000)."""
+    variables = dict(SANITIZER_ENV, LD_PRELOAD=CLOCKJUMP,
+                     **{'CLOCKJUMP_' + name.upper(): value for name, value in settings.items()})
+    return ['env', *('%s=%s' % pair for pair in variables.items())]
 
 
 def run(*command, **more):

@@ -40,7 +40,7 @@ class Member(cluster.Member):
         path = os.path.join(self.dir, 'clock')
         with open(path, 'r+b' if os.path.exists(path) else 'wb') as file:
             file.write(struct.pack('=q', seconds))
-        self.env.update(LD_PRELOAD=os.path.join(claviger.BUILDDIR, 'fault', 'clockjump.so'), CLOCKJUMP_CONTROL=path)
+        self.env.update(LD_PRELOAD=claviger.CLOCKJUMP, CLOCKJUMP_CONTROL=path)
 
     def has_clock(self, seconds):
         """Is the time that the member goes by so far ahead, give or take two seconds?"""

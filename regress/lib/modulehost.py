@@ -101,7 +101,7 @@ class Clock:
         self.offset = 0
         self.file = tempfile.NamedTemporaryFile(prefix='clock-')
         self.env = {**claviger.SANITIZER_ENV, **os.environ, 'CLOCKJUMP_CONTROL': self.file.name, 'CLOCKJUMP_BOOTTIME': '1',
-                    'LD_PRELOAD': os.path.join(claviger.BUILDDIR, 'fault', 'clockjump.so')}
+                    'LD_PRELOAD': claviger.CLOCKJUMP}
         self.advance(0)
 
     def advance(self, seconds):

@@ -21,7 +21,7 @@ PACKAGES_SHORT="etcd-client postgresql-client curl openssl procps xz-utils db5.3
 PACKAGES_TEST="$PACKAGES_SHORT git perl etcd-server
 	nghttp2-client clang-format-19 mandoc zsh bash-completion
 	$PACKAGES_MODULES
-	cracklib-runtime slapd faketime iproute2 nftables
+	cracklib-runtime slapd iproute2 nftables
 	golang-go ca-certificates patch mount strace bindfs e2fsprogs
 	mkdocs mkdocs-material chromium chromium-driver python3-selenium libnss3-tools"
 # for libFuzzer: make check-fuzz and make check-long; not in CI

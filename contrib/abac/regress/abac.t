@@ -1,4 +1,5 @@
 #!/usr/bin/python3
+# build: asan
 """abac: rules and their conditions, time windows and daylight-saving time, and files that change or break."""
 import datetime
 import os
@@ -104,7 +105,7 @@ def test_size():
 
 
 def test_windows():
-    """The clock of clav_module is set with faketime, in UTC.  With -f it stands still."""
+    """The clock of clav_module stands still at each time, which is in UTC."""
     rules('deny read key office for all during Mon-Fri 08:00-18:00 Europe/Berlin',
           'deny read key night for all during Sat,Sun 22:00-06:00 UTC',
           'deny read key spring for all during Sun 02:30-03:30 Europe/Berlin',
@@ -126,10 +127,11 @@ def test_windows():
             ('2026-10-25 02:30:00', 'night weekend'),
             ('2026-10-26 06:59:59', ''),
             ('2026-10-26 07:00:00', 'office')):
-        run = subprocess.run(['faketime', '-f', at, os.path.join(claviger.BINDIR, 'clav_module'), 'abac',
+        clock = claviger.with_clock(stopped_at=int(datetime.datetime.fromisoformat(at + '+00:00').timestamp()))
+        run = subprocess.run([*clock, os.path.join(claviger.BINDIR, 'clav_module'), 'abac',
                               'file=' + path('rules'), 'limits', 'ann'], env=dict(os.environ, TZ='UTC'),
                              stdout=subprocess.PIPE, text=True, timeout=60 * claviger.SLOW)
-        TAP.equal(run.stdout.split()[3::4], ['[%s,' % key for key in want.split()],
+        TAP.equal((run.returncode, run.stdout.split()[3::4]), (0, ['[%s,' % key for key in want.split()]),
                   'the right time windows are in effect at %s UTC' % at)
 
 
@@ -234,8 +236,7 @@ def test_mistakes():
 test_rules()
 test_networks()
 test_size()
-if TAP.requires(not claviger.SANITIZER, 'time windows: faketime does not work with a sanitizer'):
-    test_windows()
+test_windows()
 test_recheck()
 test_changes()
 test_mistakes()

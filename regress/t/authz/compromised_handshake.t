@@ -202,7 +202,7 @@ def test_statement_and_expiry():
     path = os.path.join(claviger._tmp, 'clock')
     clock = os.open(path, os.O_CREAT | os.O_WRONLY)
     os.pwrite(clock, bytes(8), 0)
-    server, _ = start(env={'LD_PRELOAD': os.path.join(claviger.BUILDDIR, 'fault', 'clockjump.so'), 'CLOCKJUMP_CONTROL': path})
+    server, _ = start(env={'LD_PRELOAD': claviger.CLOCKJUMP, 'CLOCKJUMP_CONTROL': path})
     alice, root, verifier = proved(server, 'alice'), proved(server, 'root'), claviger.auxiliary(server, 'verifier')
     TAP.equal([alice.puts_as('alice'), alice.forges_fingerprint('alice')], [True, False],
               "a backend cannot write with another certificate's fingerprint")

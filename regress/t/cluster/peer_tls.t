@@ -185,7 +185,7 @@ def main():
         give(member, name)
         configure(member)
     if not claviger.SANITIZER:
-        m1.env.update(LD_PRELOAD=os.path.join(claviger.BUILDDIR, 'fault', 'clockjump.so'), CLOCKJUMP_CONTROL=at('clock'))
+        m1.env.update(LD_PRELOAD=claviger.CLOCKJUMP, CLOCKJUMP_CONTROL=at('clock'))
     cluster.start()
     accepting(m1)
     left = claviger.metric(m1, 'claviger_peer_certificate_expiry_time_seconds') - time.time()

@@ -2,7 +2,6 @@
 """A restore to a time gives the state at that real time while a majority of the clocks is right, or is refused."""
 import concurrent.futures
 import datetime
-import glob
 import os
 import random
 import re
@@ -106,6 +105,12 @@ def wait_confirmed(member, is_confirmed=True):
 
 def wait_readings(member):
     member.cluster.wait(lambda: claviger.page(member, '/metrics')[1].count('clock_offset_seconds{') == 2, 'both readings')
+
+
+def is_ahead(member, seconds):
+    """Does the member find its clock so far ahead of both others, give or take 0.4 s?"""
+    offsets = re.findall(r'^claviger_peer_clock_offset_seconds\S* (\S+)$', claviger.page(member, '/metrics')[1], re.M)
+    return [abs(float(offset) + seconds) < 0.4 for offset in offsets] == [True, True]
 
 
 def lead(member):
@@ -225,13 +230,13 @@ def test_minority_restarts(members, base):
     """The archiving member starts with a wrong clock, and applies a write that it has missed."""
     member, writes = members[0], []
     env = member.env
-    for offset in '+0.8', '-2h', '+400d':
+    for offset_ms in 800, -2 * HOUR * 1000, 400 * 24 * HOUR * 1000:
         member.stop()
         writes.append(timed_write(members[1]))
-        member.env = env | dict(LD_PRELOAD=glob.glob('/usr/lib/*/faketime/libfaketimeMT.so.1')[0], FAKETIME=offset,
-                                FAKETIME_DONT_FAKE_MONOTONIC='1')
+        member.set_clock(0)
+        member.env = env | dict(CLOCKJUMP_OFFSET_MS=str(offset_ms))
         member.start()
-        wait_readings(member)
+        members.wait(lambda: is_ahead(member, offset_ms / 1000), 'readings of the wrong clock')
         writes.append(timed_write(member))
     check_exact(members, base, writes, 'one member of three starts with a wrong clock')
     member.env = env
@@ -311,8 +316,7 @@ def test_two_voters():
 MEMBERS = start(3)
 BASE = archiving.save(MEMBERS[0])
 test_minority_jumps(MEMBERS, BASE)
-if TAP.requires(not claviger.SANITIZER, 'faketime does not work with a sanitizer'):
-    test_minority_restarts(MEMBERS, BASE)
+test_minority_restarts(MEMBERS, BASE)
 test_concurrent(MEMBERS)
 test_paused_follower(MEMBERS)
 MEMBERS.kill9()

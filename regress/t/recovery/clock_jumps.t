@@ -15,7 +15,6 @@ import faults
 from faults import claviger, error_of, get, grpc, put, raft_worker, wait_for
 
 TAP = claviger.Tap()
-SHIM = os.path.join(claviger.BUILDDIR, 'fault', 'clockjump.so')
 ARGS = ['--argon2-memory=64', '--argon2-iterations=1', '--raft-log-segment-bytes=1048576', '--checkpoint-interval=200ms',
         '--snapshot-catchup-entries=20']
 DENIED = (grpc.StatusCode.PERMISSION_DENIED, 'etcdserver: permission denied')
@@ -35,7 +34,7 @@ class Clock:
             file.write(bytes(8))
 
     def env(self):
-        return {'LD_PRELOAD': SHIM, 'CLOCKJUMP_CONTROL': self.path}
+        return {'LD_PRELOAD': claviger.CLOCKJUMP, 'CLOCKJUMP_CONTROL': self.path}
 
     def set(self, seconds):
         with open(self.path, 'r+b', buffering=0) as file:

@@ -4,6 +4,7 @@ import http.client
 import json
 import os
 import re
+import shlex
 import ssl
 import sys
 
@@ -68,8 +69,9 @@ def test_kinds_of_ca():
 
 
 def test_refusals():
-    run('''cert leaf leaf $(by top) -addext basicConstraints=CA:FALSE
-        ca old; faketime -f -2d openssl x509 -in old.pem -key old-key.pem -days 1 -out expired.pem
+    two_days_ago = shlex.join(claviger.with_clock(offset_ms=-2 * 24 * 3600 * 1000))
+    run(f'''cert leaf leaf $(by top) -addext basicConstraints=CA:FALSE
+        ca old; {two_days_ago} openssl x509 -in old.pem -key old-key.pem -days 1 -out expired.pem
         ca orphan $(by old); cat expired.pem >>orphan.pem
         ca narrow -addext 'nameConstraints=permitted;DNS:example.org'; ca servers $(by top) -addext extendedKeyUsage=serverAuth''')
     ca = lambda cert, key=None: '--ca-cert %s.pem --ca-key %s-key.pem' % (cert, key or cert)
