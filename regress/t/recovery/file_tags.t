@@ -211,11 +211,11 @@ put_file(RESCUE, request)
 one.start()
 TAP.ok('is not valid, and has been removed' in one.log_text() and one.login('root', ROOT_PASSWORD),
        'a replayed rescue request is removed and has no effect')
-rescue('expired', KEY, prefix=claviger.with_clock(offset_ms=-16 * 60 * 1000))
+done = rescue('expired', KEY, prefix=claviger.with_clock(offset_ms=-16 * 60 * 1000))
 one.restart()
 members.wait(lambda: not os.path.exists(RESCUE), 'the end of the request')
-TAP.ok('has expired' in one.log_text() and one.login('root', ROOT_PASSWORD),
-       'an expired rescue request has no effect')
+TAP.ok(done.returncode == 0 and 'has expired' in one.log_text() and one.login('root', ROOT_PASSWORD),
+       'an expired rescue request has no effect', done.stderr)
 rescue('newer', KEY)
 write(KEYS, THIRD, SECOND)
 one.restart()
