@@ -63,7 +63,9 @@ class Member:
                 'pg_hba': ['local all all trust', 'host replication replication 127.0.0.1/32 md5',
                            'host all all 127.0.0.1/32 md5'],
                 'parameters': {'unix_socket_directories': self.dir, 'fsync': 'off', 'shared_buffers': '16MB',
-                               'max_connections': 20, 'max_worker_processes': 2}},
+                               'max_connections': 20, 'max_worker_processes': 2,
+                               # a killed PostgreSQL would otherwise leave its segments in /dev/shm
+                               'dynamic_shared_memory_type': 'mmap'}},
         }
 
     def start(self):

@@ -1,14 +1,13 @@
 """A limit on memory or CPU time for a server, as a container has it.  Needs root."""
 import atexit
 import contextlib
-import itertools
 import os
 import signal
+import tempfile
 
 import claviger
 
 MIB = 1 << 20
-_numbers = itertools.count()
 
 
 def _find_parent(controller):
@@ -35,8 +34,9 @@ class _Group:
     """`prefix` is a command that runs its arguments inside the group."""
 
     def __init__(self, parent):
-        self.path = os.path.join(parent, 'claviger-test-%d-%d' % (os.getpid(), next(_numbers)))
-        os.mkdir(self.path)
+        # A killed test leaves its groups behind, so the process ID would not make the name unique.
+        self.path = tempfile.mkdtemp(prefix='claviger-test-', dir=parent)
+        os.chmod(self.path, 0o755)      # a server that runs as another user reads its limits here
         atexit.register(self._remove)
         self.prefix = ['sh', '-c', 'echo $$ >%s/cgroup.procs && exec "$@"' % self.path, 'sh']
 

@@ -13,6 +13,7 @@ import sys
 sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), '..', '..', 'fault'))
 import faults
 import privileges
+import volumes
 from faults import claviger, error_of, get, log_since, put, wait_for
 
 TAP = claviger.Tap()
@@ -287,9 +288,12 @@ def check_full_disk(part, megabytes, pattern):
 
 
 def main():
+    may_mount = privileges.may_mount(TAP, 'filling the disk of the log and of the tables')
+    if may_mount:
+        volumes.enter_namespace(TAP)
     check_log()
     check_errors()
-    if privileges.may_mount(TAP, 'filling the disk of the log and of the tables'):
+    if may_mount:
         check_full_disk('log', 6, r'PANIC: could not (write \d+ entries|prepare a log segment).*No space left')
         check_full_disk('tables', 6, r'PANIC: could not .* file ".*/tables/.*": No space left')
     TAP.done()

@@ -13,10 +13,14 @@ sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), '..'
 import claviger
 import grpc
 import privileges
+import volumes
 
 P = claviger.load_protos()
 E = P['etcdserverpb']
 TAP = claviger.Tap()
+MAY_MOUNT = privileges.may_mount(TAP, 'a full or read-only disk')
+if MAY_MOUNT:
+    volumes.enter_namespace(TAP)
 # "restore a snapshot", "remove the data directory", "remove this member"
 DANGEROUS = re.compile(r'restore (it|the|a)|remove (it|the|this)', re.I)
 
@@ -98,7 +102,7 @@ if TAP.requires(os.geteuid() == 0, 'files of another user need root'):
 # ---- a disk that is full, and one that is read-only ----
 disk = os.path.join(server.dir, 'disk')
 os.mkdir(disk)
-if privileges.may_mount(TAP, 'a full or read-only disk'):
+if MAY_MOUNT:
     subprocess.run(['mount', '-t', 'tmpfs', '-o', 'size=24m', 'tmpfs', disk], check=True)
     try:
         server = claviger.Server(['--raft-log-segment-bytes=1048576', '--worker-restart-pause=60s'], env=claviger.NO_DISK_CHECKS)
