@@ -154,13 +154,19 @@ def set_clocks(members, seconds):
             member.wait_clock(seconds)
 
 
+def clock_offsets(member):
+    """By how many seconds each clock that the member has read is ahead of its own."""
+    text = claviger.page(member, '/metrics')[1]
+    return [float(offset) for offset in re.findall(r'^claviger_peer_clock_offset_seconds\S* (\S+)$', text, re.M)]
+
+
 def reset_clocks(members):
     """Correct the clocks of a whole running cluster, and wait until each member has read all the others again.
 
     Until then, an old reading and the next clock that is set could form a wrong majority."""
     def agrees(member):
-        offsets = re.findall(r'^claviger_peer_clock_offset_seconds\S* (\S+)$', claviger.page(member, '/metrics')[1], re.M)
-        return len(offsets) == len(members) - 1 and all(abs(float(offset)) < 1 for offset in offsets)
+        offsets = clock_offsets(member)
+        return len(offsets) == len(members) - 1 and all(abs(offset) < 1 for offset in offsets)
     set_clocks(members, 0)
     members.wait(lambda: all(map(agrees, members)), 'new readings of the clocks')
 

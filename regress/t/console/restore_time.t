@@ -104,13 +104,12 @@ def wait_confirmed(member, is_confirmed=True):
 
 
 def wait_readings(member):
-    member.cluster.wait(lambda: claviger.page(member, '/metrics')[1].count('clock_offset_seconds{') == 2, 'both readings')
+    member.cluster.wait(lambda: len(clusterauth.clock_offsets(member)) == 2, 'both readings')
 
 
 def is_ahead(member, seconds):
     """Does the member find its clock so far ahead of both others, give or take 0.4 s?"""
-    offsets = re.findall(r'^claviger_peer_clock_offset_seconds\S* (\S+)$', claviger.page(member, '/metrics')[1], re.M)
-    return [abs(float(offset) + seconds) < 0.4 for offset in offsets] == [True, True]
+    return [abs(offset + seconds) < 0.4 for offset in clusterauth.clock_offsets(member)] == [True, True]
 
 
 def lead(member):

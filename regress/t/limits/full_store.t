@@ -8,6 +8,7 @@ sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), '..'
 import claviger
 import console
 import reporters
+from claviger import text_of
 from cluster import ROOT_PASSWORD, Cluster, pb
 
 TAP = claviger.Tap()
@@ -28,11 +29,6 @@ def start(size, *args):
     return cluster
 
 
-def refusal(call):
-    error = claviger.error_of(call)
-    return error and error[1]
-
-
 def alarms(member):
     return sorted((each.memberID, each.alarm) for each in member.call('Maintenance/Alarm').alarms)
 
@@ -44,7 +40,7 @@ def fill(member, token, value_bytes, per_txn):
         status = member.status()
         puts = [pb.RequestOp(request_put=dict(key=b'/services/some-namespace/%016d' % n, value=bytes(value_bytes)))
                 for n in range(first, first + per_txn)]
-        if error := refusal(lambda: member.call('KV/Txn', token=token, success=puts)):
+        if error := text_of(lambda: member.call('KV/Txn', token=token, success=puts)):
             assert error == NO_SPACE, error
             return ratio
         ratio = status.dbSizeInUse / status.dbSizeQuota
@@ -73,7 +69,7 @@ def empty(cluster):
 def test_quota():
     cluster = start(3, '--quota-backend-bytes=%d' % QUOTA)
     follower = cluster.followers()[0]
-    TAP.equal((refusal(lambda: follower.put('/k', 'v' * 1030000, token=cluster.app)), alarms(follower)), (NO_SPACE, []),
+    TAP.equal((text_of(lambda: follower.put('/k', 'v' * 1030000, token=cluster.app)), alarms(follower)), (NO_SPACE, []),
               'a request that is larger than the store is refused without an alarm')
     TAP.ok(0.98 < fill(follower, cluster.app, 0, 100) < 1, 'a user can fill the whole quota with small keys, and no more')
     TAP.ok((follower.id, pb.NOSPACE) in alarms(follower), 'a client that was just refused finds NOSPACE')
@@ -82,7 +78,7 @@ def test_quota():
            'each member lists NOSPACE for all members')
     TAP.equal(set.union(*map(reports, cluster)), {(follower.status().dbSize, QUOTA, 3)},
               'Status, the console and the metrics of all members agree on a full store')
-    TAP.equal({refusal(lambda: member.put('/', '', token=cluster.app)) for member in cluster}, {NO_SPACE},
+    TAP.equal({text_of(lambda: member.put('/', '', token=cluster.app)) for member in cluster}, {NO_SPACE},
               'all members refuse the smallest put of a user during the alarm')
     TAP.equal((cluster.etcdctl('alarm', 'disarm').returncode, alarms(follower)), (0, everywhere),
               'disarming succeeds, and changes nothing while the store is full')
@@ -96,11 +92,11 @@ def test_quota():
               "the manual's checks and a backup succeed on a full store")
     cluster.app = follower.login('app', 'app')
     follower.call('KV/DeleteRange', token=cluster.app, **KEYS)
-    TAP.equal({refusal(lambda: member.put('root', 'v' * 5000)) for member in cluster}, {None},
+    TAP.equal({text_of(lambda: member.put('root', 'v' * 5000)) for member in cluster}, {None},
               'root can write after a user has filled the store and deleted everything')
     TAP.equal(empty(cluster), [0] * 3, 'a job can compact, defragment and disarm')
     TAP.ok(claviger.wait_until(lambda: not any(map(alarms, cluster))), 'the alarm ends on all members when there is room')
-    TAP.equal(refusal(lambda: follower.put('/k', 'v', token=cluster.app)), None, 'the user can write when there is room')
+    TAP.equal(text_of(lambda: follower.put('/k', 'v', token=cluster.app)), None, 'the user can write when there is room')
 
     TAP.ok(1.03 < fill(follower, None, 5000, 1) < 1.05, 'root can write 5 % more than the quota')
     TAP.equal((alarms(follower), claviger.page(follower, '/health')[0]), ([(follower.id, pb.NOSPACE)], 503),
@@ -130,9 +126,9 @@ def test_long_keys():
     """The allocator rounds these keys up by an eighth, and their tombstones too."""
     cluster = start(1, '--shared-memory-size=32MiB')
     put = lambda n: cluster[0].put((b'/%d' % n).ljust(4025), '', token=cluster.app)
-    assert any(refusal(lambda: put(n)) for n in range(10000))
+    assert any(text_of(lambda: put(n)) for n in range(10000))
     cluster[0].call('KV/DeleteRange', token=cluster.app, **KEYS)
-    TAP.ok(cluster[0].status().dbSizeInUse < 1.03 * cluster[0].status().dbSizeQuota and not refusal(lambda: cluster[0].put('root', 'v')),
+    TAP.ok(cluster[0].status().dbSizeInUse < 1.03 * cluster[0].status().dbSizeQuota and not text_of(lambda: cluster[0].put('root', 'v')),
            'root can write after a user has filled the memory with long keys and deleted them')
     cluster.stop()
 
@@ -144,9 +140,9 @@ def test_long_name():
     token = member.add_user('n' * 1000, 'app')
     member.put('/big', bytes(QUOTA // 100 * 97), token=token)
     puts = [pb.RequestOp(request_put=dict(key=b'/%d' % n)) for n in range(128)]
-    TAP.equal([refusal(lambda: member.call('KV/Txn', token=token, success=puts[:n])) for n in (128, 40)], [NO_SPACE, None],
+    TAP.equal([text_of(lambda: member.call('KV/Txn', token=token, success=puts[:n])) for n in (128, 40)], [NO_SPACE, None],
               "a user's name counts toward the room that a transaction needs")
-    TAP.equal(refusal(lambda: member.put('root', 'v')), None, 'root can write after a user with a long name has filled the store')
+    TAP.equal(text_of(lambda: member.put('root', 'v')), None, 'root can write after a user with a long name has filled the store')
     cluster.stop()
 
 
@@ -182,7 +178,7 @@ def test_bursts():
             what = 'a burst of %d user(s) on all members, from %d %% with %s' % (nusers, ratio * 100, limit[0])
             TAP.ok(errors == {None, NO_SPACE} and 0.99 < status.dbSizeInUse / status.dbSizeQuota < 1.05,
                    what + ', fills the store but not the reserve', (errors, status))
-            TAP.equal({refusal(lambda: member.put('root', 'v')) for member in cluster}, {None}, 'root can write after ' + what)
+            TAP.equal({text_of(lambda: member.put('root', 'v')) for member in cluster}, {None}, 'root can write after ' + what)
             empty(cluster)
         cluster.stop()
 
@@ -198,9 +194,9 @@ def test_many_copies():
     TAP.equal([each.exception() and each.exception().details() for each in calls], [COPIES_TOO_MUCH] * 3,
               "a user's transaction may not copy more than its part of the room")
     padding = [pb.RequestOp(request_put=dict(key=b'/padding', value=bytes(1400000)))]
-    TAP.equal(refusal(lambda: cluster[0].call('KV/Txn', token=cluster.app, success=copies[:13], failure=padding)), COPIES_TOO_MUCH,
+    TAP.equal(text_of(lambda: cluster[0].call('KV/Txn', token=cluster.app, success=copies[:13], failure=padding)), COPIES_TOO_MUCH,
               'a large put in the other branch does not let it copy more')
-    TAP.equal([refusal(lambda: cluster[0].call('KV/Txn', token=token, success=copies[:n])) for token, n in ((cluster.app, 5), (None, 100))],
+    TAP.equal([text_of(lambda: cluster[0].call('KV/Txn', token=token, success=copies[:n])) for token, n in ((cluster.app, 5), (None, 100))],
               [None, None], 'a user may copy a few values at once, and root as many as fit')
     cluster.stop()
 
@@ -212,7 +208,7 @@ def test_idle_claims():
     fill_to(cluster, 0.9)
     calls = send_at_once([(cluster[0], cluster.app)] * 2, pb.TxnRequest(failure=COPY), 300)
     while not errors or not calls[-1].done():
-        errors.add(refusal(lambda: cluster[0].put('/k', 'v' * 1000, token=other)))
+        errors.add(text_of(lambda: cluster[0].put('/k', 'v' * 1000, token=other)))
     TAP.equal(errors | {each.exception() and each.exception().details() for each in calls}, {None},
               'writes that are under way get nobody refused while the store has room')
     cluster.stop()

@@ -80,14 +80,19 @@ def connect(server):
     return h2.Wire(server, settings=h2.setting(4, 0))
 
 
+def put_large(client, value_bytes):
+    """Put the keys that RANGE_STREAM reads."""
+    for first in range(0, NLARGE, 100):
+        call(client, 'KV/Txn', success=[op_put(b'l%04d' % i, bytes(value_bytes)) for i in range(first, first + 100)])
+
+
 def start(**popen):
     server = claviger.Server(args=ARGS, env=POINTS.env())
     server.popen = popen
     client = claviger.Client(server.start())
     # before another key, so that the leaves are split in the middle
     put(client, b'x')
-    for first in range(0, NLARGE, 100):
-        call(client, 'KV/Txn', success=[op_put(b'l%04d' % i, bytes(10000)) for i in range(first, first + 100)])
+    put_large(client, 10000)
     for first in range(0, NWIDE, 100):
         call(client, 'KV/Txn', success=[op_put(b'w%04d' % i) for i in range(first, first + 100)])
     return server, client
@@ -183,8 +188,7 @@ def test_backup_borrows():
             call(client, 'KV/Txn', success=[op_put(name + b'%d' % lease, lease=lease)
                                             for lease in leases[first:first + 100]])
 
-    for first in range(0, NLARGE, 100):
-        call(client, 'KV/Txn', success=[op_put(b'l%04d' % i, bytes(1000)) for i in range(first, first + 100)])
+    put_large(client, 1000)
     attach_keys(b'a')
     attach_keys(b'b')
     backup = Stream(connect(server), SNAPSHOT)
@@ -211,8 +215,7 @@ def test_compactions():
     """The keys take 45 % of the quota.  A stalled stream shows when the server has acted for a compaction."""
     server = console.Server(args=['--quota-backend-bytes=14000000'] + ARGS[1:]).start()
     client = claviger.Client(server)
-    for first in range(0, NLARGE, 100):
-        call(client, 'KV/Txn', success=[op_put(b'l%04d' % i, bytes(2060)) for i in range(first, first + 100)])
+    put_large(client, 2060)
     backup, stalled = Stream(connect(server), SNAPSHOT), Stream(connect(server), RANGE_STREAM)
     compact(client)
     put(client, b'filler', bytes(1100000))
@@ -247,8 +250,7 @@ def test_nothing_to_free():
 
     server = console.Server(args=list(ARGS[1:])).start()
     client = claviger.Client(server)
-    for first in range(0, NLARGE, 100):
-        call(client, 'KV/Txn', success=[op_put(b'l%04d' % i, bytes(2060)) for i in range(first, first + 100)])
+    put_large(client, 2060)
     call(client, 'KV/Txn', success=[op_put((b'k%d' % i).ljust(2000)) for i in range(100)])
     server.stop()
     server.args.append('--quota-backend-bytes=6300000')
