@@ -47,6 +47,10 @@ for name, text in sorted(units.items()):
     if name.endswith('.service'):
         tap.ok(('ExecStart=/opt/kv/bin/' in text or '-metrics' in name) and 'ProtectSystem=strict' in text,
                name + ' uses the installation prefix and ProtectSystem=strict', text)
+        # The last setting takes effect.  The trim job cannot know the paths that an operator has added for backups.
+        wanted = ['ProtectSystem=full', 'ReadOnlyPaths=/var/lib /var/log /run'] * ('-trim' in name)
+        tap.equal(re.findall('(?m)^(?:ProtectSystem|ReadOnlyPaths)=.*', text), ['ProtectSystem=strict', *wanted],
+                  name + " does not give up the protection of the server's files")
 
 foreign = {'opt/kv/bin/clav_mine', 'opt/kv/lib/claviger/mine.so', 'opt/kv/share/doc/claviger/notes'}
 for name in foreign:
