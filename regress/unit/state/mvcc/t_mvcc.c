@@ -118,7 +118,6 @@ store_open(void)
 	atomic_store(&pin_word.epoch, 0);
 	store_set_pin_words(get_pin_word, 1);
 	store_set_own_pin_word(&pin_word);
-	/* who still reads what was freed, shall see it */
 	mvcc_compact_resume(store_draft());
 	assert_int_equal(lease_grant(store_draft(), 7, 1000), ERR_NONE);
 	assert_int_equal(lease_grant(store_draft(), 9, 1000), ERR_NONE);

@@ -305,8 +305,8 @@ extern void store_release(StoreHold *hold);
 /*
  * The holder has made progress.  When memory is short, the readers whose last
  * progress is the longest ago are terminated first.  For credit_ms from now,
- * the holder has credit: it ranks above all other readers, and may keep more
- * memory. Any thread.
+ * the holder has credit.  A reader with credit ranks above all other readers,
+ * and may keep more memory.  Any thread.
  */
 extern void store_hold_note_progress(const StoreHold *hold, int64_t credit_ms);
 
