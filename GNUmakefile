@@ -119,7 +119,7 @@ $$(BUILDDIR)/lib/claviger/$(1).so: $$(wildcard $(2)/$(1)/*.[ch] $(2)/$(1)/Makefi
 		CFLAGS="$$(SANITIZE) $$(CFLAGS)"
 endef
 $(foreach c,$(CONTRIB),$(eval $(call contrib_rule,$(c),contrib)))
-$(eval $(call contrib_rule,naughty,regress/modules))
+$(eval $(call contrib_rule,naughty,regress/lib/modules))
 
 $(BUILDDIR)/gen/proto/%.pb-c.c $(BUILDDIR)/gen/proto/%.pb-c.h &: src/common/proto/%.proto \
 	| $(LIBRARIES_FOUND)
@@ -170,13 +170,13 @@ $(BUILDID): FORCE
 		if cmp -s $$new $@; then rm $$new; else mv $$new $@; fi
 $(MAIN_OBJ): $(BUILDID)
 
-# servers whose backends or raft worker turn against them (regress/evil)
+# servers whose backends or raft worker turn against them (regress/lib/evil)
 EVIL := $(addprefix $(BUILDDIR)/evil/,claviger records services snoop worker)
-$(BUILDDIR)/evil/claviger: $(BUILDDIR)/regress/evil/evil.o $(BUILDDIR)/regress/evil/handshake.o
-$(BUILDDIR)/evil/records: $(BUILDDIR)/regress/evil/records.o
-$(BUILDDIR)/evil/services: $(BUILDDIR)/regress/evil/services.o
-$(BUILDDIR)/evil/snoop: $(BUILDDIR)/regress/evil/snoop.o
-$(BUILDDIR)/evil/worker: $(BUILDDIR)/regress/evil/worker.o $(BUILDDIR)/regress/modules/naughty/attacks.o
+$(BUILDDIR)/evil/claviger: $(BUILDDIR)/regress/lib/evil/evil.o $(BUILDDIR)/regress/lib/evil/handshake.o
+$(BUILDDIR)/evil/records: $(BUILDDIR)/regress/lib/evil/records.o
+$(BUILDDIR)/evil/services: $(BUILDDIR)/regress/lib/evil/services.o
+$(BUILDDIR)/evil/snoop: $(BUILDDIR)/regress/lib/evil/snoop.o
+$(BUILDDIR)/evil/worker: $(BUILDDIR)/regress/lib/evil/worker.o $(BUILDDIR)/regress/lib/modules/naughty/attacks.o
 $(EVIL): LINK_WITH = -Wl,--wrap=sandbox_enter -Wl,--wrap=dispatch_request
 $(BUILDDIR)/evil/records $(BUILDDIR)/evil/services: LINK_WITH = -Wl,--wrap=dispatch_request
 $(BUILDDIR)/evil/claviger: LINK_WITH += -Wl,--wrap=conn_handshake
@@ -198,8 +198,8 @@ micro: $(MICRO)  ## build the benchmarks of single parts
 
 bench:  ## measure beside the etcd in PATH, as root, and write to doc/results
 	$(MAKE) FLAVOUR=release all contrib micro
-	src/tools/benchmark --cloud --output doc/results/cloud.md
-	src/tools/benchmark --output doc/results/speed.md
+	regress/run-one regress/bench/benchmark --cloud --output doc/results/cloud.md
+	regress/run-one regress/bench/benchmark --output doc/results/speed.md
 
 # ---- for editors and people ----
 compile_commands.json: $(PROTO_H) $(GRAMMAR_H) $(BUILDID) $(MODULE_HEADERS) FORCE  ## for clangd and other tools

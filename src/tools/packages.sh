@@ -26,20 +26,20 @@ PACKAGES_TEST="$PACKAGES_SHORT git perl etcd-server
 	mkdocs mkdocs-material chromium chromium-driver python3-selenium libnss3-tools"
 # for libFuzzer: make check-fuzz and make check-long; not in CI
 PACKAGES_FUZZ="clang libclang-rt-dev"
-# for make check-long: regress/monitoring, the benchmark, proxies and identity providers
+# for make check-long: regress/t/monitoring, the benchmark, proxies and identity providers
 PACKAGES_LONG="prometheus prometheus-node-exporter python3-matplotlib linux-perf valgrind
 	haproxy nginx-light libnginx-mod-stream postgresql qemu-system-x86 e2fsprogs
 	maven samba samba-ad-provision samba-dsdb-modules samba-vfs-modules"
-# for make deb and regress/package; not in CI
+# for make deb and regress/packaging/package; not in CI
 PACKAGES_DEB="build-essential debhelper lintian mmdebstrap"
-# for regress/container; not in CI
+# for regress/packaging/container; not in CI
 PACKAGES_CONTAINER="mmdebstrap podman runc netavark aardvark-dns catatonit iptables conntrack
 	containerd containernetworking-plugins"
 # for make dist on x86-64, and src/tools/cross-build; not in CI
 PACKAGES_CROSS="gcc-aarch64-linux-gnu qemu-user"
-# for regress/dist; not in CI
+# for regress/packaging/dist; not in CI
 PACKAGES_DIST_TEST="qemu-system-arm busybox-static"
-# what regress/clients tries; prepare_postgresql first, and install_npm
+# what regress/t/clients tries; prepare_postgresql first, and install_npm
 PACKAGES_CLIENTS="etcd-client etcd-server python3-etcd3 python3-etcd3gw curl
 	postgresql patroni python3-etcd python3-dnspython python3-psycopg2
 	python3-psycopg python3-asyncpg libdbd-pg-perl libpostgresql-jdbc-java

@@ -4,13 +4,11 @@
 import datetime
 import os
 import subprocess
-import sys
 import time
 
-sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), '../../../regress/lib'))
 import claviger
-from modulehost import Clock, LONG, Module, Reader, try_module
-from scratch import path, write
+from claviger.auth.modulehost import LONG, Clock, Module, Reader, try_module
+from claviger.harness.scratch import path, write
 
 TAP = claviger.Tap()
 ACCESS = '', 'read', 'write', 'readwrite'

@@ -3,17 +3,15 @@
 """An edit of the policy disturbs only the requests that it forbids, although it changes everybody's identity."""
 import concurrent.futures
 import os
-import sys
 import threading
 
-HERE = os.path.dirname(os.path.abspath(__file__))
-sys.path[:0] = [os.path.join(HERE, '../../../regress', directory) for directory in ('lib', 'fault')]
 import claviger
-import clusterauth
-from cluster import Cluster, call
-from clusterauth import DENIED, outcome, told
-from scratch import write
-from watching import Stream
+from claviger.auth import access
+from claviger.auth.access import DENIED, outcome, told
+from claviger.client.rpc import call
+from claviger.client.watch import Stream
+from claviger.harness.scratch import write
+from claviger.server.cluster import Cluster
 
 TAP = claviger.Tap()
 EDITS = 6
@@ -36,7 +34,7 @@ def count_up(client, key, is_over):
 
 def main():
     path = write('rules', '# none\n')
-    cluster = Cluster(1, ['--modules=abac file=' + path], kind=clusterauth.Member).start()
+    cluster = Cluster(1, ['--modules=abac file=' + path], kind=access.Member).start()
     cluster.enable_auth()
     member = cluster[0]
     client = claviger.Client(member, token=member.add_user('ann'))

@@ -7,13 +7,11 @@ import os
 import resource
 import socket
 import subprocess
-import sys
 import time
 
-sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), '../../../regress/lib'))
 import claviger
-from modulehost import Module, try_module
-from scratch import path
+from claviger.auth.modulehost import Module, try_module
+from claviger.harness.scratch import path
 
 TAP = claviger.Tap()
 CHECK = os.path.join(os.path.dirname(os.path.abspath(__file__)), '../check-audit')

@@ -2,12 +2,9 @@
 # build: asan
 """auth_delay: who is locked out, who is not, and floods that try to make it forget."""
 import itertools
-import os
-import sys
 
-sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), '../../../regress/lib'))
 import claviger
-from modulehost import Clock, Module
+from claviger.auth.modulehost import Clock, Module
 
 TAP = claviger.Tap()
 HERE, THERE = '192.0.2.7', '192.0.2.8'

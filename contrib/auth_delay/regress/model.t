@@ -5,13 +5,11 @@ import collections
 import os
 import random
 import re
-import sys
+
+import claviger
+from claviger.auth.modulehost import Clock, Module
 
 HERE = os.path.dirname(os.path.abspath(__file__))
-sys.path.insert(0, os.path.join(HERE, '../../../regress/lib'))
-import claviger
-from modulehost import Clock, Module
-
 TAP = claviger.Tap()
 Options = collections.namedtuple('Options', 'attempts window_seconds lock_seconds max_lock_seconds')
 

@@ -5,14 +5,12 @@ import concurrent.futures
 import hashlib
 import os
 import statistics
-import sys
 import time
 
-sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), '../../../regress/lib'))
 import claviger
-import scratch
-from modulehost import Module, try_module
-from scratch import path
+from claviger.auth.modulehost import Module, try_module
+from claviger.harness import scratch
+from claviger.harness.scratch import path
 
 TAP = claviger.Tap()
 # cheap ones, of the passwords "argon secret" and so on

@@ -2,16 +2,13 @@
 # build: asan
 """A web service decides who the client is: its responses, its failures, and the cache."""
 import json
-import os
-import sys
 import threading
 import time
 
-sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), '../../../regress/lib'))
 import claviger
-from modulehost import Clock, Module, SILENT_DNS, try_module
-from scratch import path
-from webservice import Service, make_certificates
+from claviger.auth.modulehost import SILENT_DNS, Clock, Module, try_module
+from claviger.auth.webservice import Service, make_certificates
+from claviger.harness.scratch import path
 
 TAP = claviger.Tap()
 ALICE = {'user': 'alice', 'password': 'secret'}

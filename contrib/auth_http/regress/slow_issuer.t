@@ -4,19 +4,17 @@
 import concurrent.futures
 import json
 import os
-import sys
 import threading
 
-HERE = os.path.dirname(os.path.abspath(__file__))
-sys.path[:0] = [os.path.join(HERE, '../../../regress', directory) for directory in ('lib', 'fault')]
 import claviger
-import clusterauth
 from claviger import reload
-from cluster import Cluster, call
-from clusterauth import BAD_TOKEN, DENIED, outcome, told
-from scratch import write
-from watching import Stream
-from webservice import Service
+from claviger.auth import access
+from claviger.auth.access import BAD_TOKEN, DENIED, outcome, told
+from claviger.auth.webservice import Service
+from claviger.client.rpc import call
+from claviger.client.watch import Stream
+from claviger.harness.scratch import write
+from claviger.server.cluster import Cluster
 
 TAP = claviger.Tap()
 
@@ -51,7 +49,7 @@ def main():
     rules = 'local all password\nhost root,ann all password\nhost all,+root all auth_http url=%s timeout_ms=60000\n' % Service(issuer, None).url
     policy = write('policy', '# none\n')
     cluster = Cluster(1, ['--hba-file=' + write('rules', rules), '--module-timeout=100s', '--modules=abac file=' + policy],
-                      kind=clusterauth.Member).start()
+                      kind=access.Member).start()
     cluster.enable_auth()
     member = cluster[0]
     ann = claviger.Client(member, token=member.add_user('ann'))

@@ -6,17 +6,15 @@ import hmac
 import json
 import os
 import queue
-import sys
 import threading
 import time
 
-sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), '../../../regress/lib'))
 import claviger
-from certs import openssl
-from jwts import unb64, url64
-from modulehost import Clock, LONG, Module, SILENT_DNS, try_module
-from scratch import path, write
-from webservice import Proxy, Service, make_certificates
+from claviger.auth.certs import openssl
+from claviger.auth.jwts import unb64, url64
+from claviger.auth.modulehost import LONG, SILENT_DNS, Clock, Module, try_module
+from claviger.auth.webservice import Proxy, Service, make_certificates
+from claviger.harness.scratch import path, write
 
 TAP = claviger.Tap()
 ISSUER = 'https://issuer.example'

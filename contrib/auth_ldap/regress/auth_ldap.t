@@ -7,11 +7,10 @@ import sys
 import threading
 import time
 
-sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), '../../../regress/lib'))
 import claviger
-from modulehost import LONG, Module, try_module
-from scratch import path, write
-from webservice import make_certificate
+from claviger.auth.modulehost import LONG, Module, try_module
+from claviger.auth.webservice import make_certificate
+from claviger.harness.scratch import path, write
 
 TAP = claviger.Tap()
 USERS = {'basedn': 'ou=people,dc=test'}

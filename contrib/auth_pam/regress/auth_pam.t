@@ -2,13 +2,11 @@
 """Module auth_pam: logins with PAM stacks of the test's own, also broken ones and one that hangs."""
 import os
 import subprocess
-import sys
 import unittest.mock
 
-sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), '../../../regress/lib'))
 import claviger
-from modulehost import Module
-from scratch import path, write
+from claviger.auth.modulehost import Module
+from claviger.harness.scratch import path, write
 
 TAP = claviger.Tap()
 

@@ -1,13 +1,10 @@
 #!/usr/bin/python3
 # build: asan
 """example: who is a guest, and files without a password."""
-import os
-import sys
 
-sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), '../../../regress/lib'))
 import claviger
-from modulehost import Module
-from scratch import path, write
+from claviger.auth.modulehost import Module
+from claviger.harness.scratch import path, write
 
 TAP = claviger.Tap()
 

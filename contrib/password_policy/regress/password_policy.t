@@ -3,12 +3,10 @@
 """password_policy: each rule, the words for the client, and dictionaries that fail."""
 import os
 import shutil
-import sys
 
-sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), '../../../regress/lib'))
 import claviger
-from modulehost import Module
-from scratch import path, write
+from claviger.auth.modulehost import Module
+from claviger.harness.scratch import path, write
 
 TAP = claviger.Tap()
 DICTIONARY = path('leaked')

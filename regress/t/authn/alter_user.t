@@ -9,17 +9,22 @@ import itertools
 import os
 import random
 import subprocess
-import sys
 
-HERE = os.path.dirname(os.path.abspath(__file__))
-sys.path[:0] = [os.path.join(HERE, '..', '..', 'lib'), os.path.join(HERE, '..', '..', 'fault')]
-import certs
 import claviger
-import clusterauth
-import console
-from cluster import Cluster, call
-from clusterauth import BAD_LOGIN, BAD_TOKEN, audit_events, outcome, reads, told, writes
-from scratch import write
+from claviger.auth import access, certs
+from claviger.auth.access import (
+    BAD_LOGIN,
+    BAD_TOKEN,
+    audit_events,
+    outcome,
+    reads,
+    told,
+    writes,
+)
+from claviger.client import console
+from claviger.client.rpc import call
+from claviger.harness.scratch import write
+from claviger.server.cluster import Cluster
 
 TAP = claviger.Tap()
 JWT = '--auth-token=jwt,sign-method=HS256,ttl=100h,priv-key=' + write('jwt.key', 'a key of the test, and long enough for HS256')
@@ -36,7 +41,7 @@ Login = collections.namedtuple('Login', 'password token watch')
 
 
 def start(size, *args):
-    cluster = Cluster(size, ARGS + list(args), kind=clusterauth.Member)
+    cluster = Cluster(size, ARGS + list(args), kind=access.Member)
     for member in cluster:
         member.set_clock(0)
     cluster.start().enable_auth()
@@ -183,7 +188,7 @@ def test_other_credentials(member):
               'session_credentials shows no token fingerprint for a certificate')
     root.ask('ALTER USER eve NOLOGIN; ALTER USER bot NOLOGIN')
     root.ask("APPLY PERMISSIONS $$ MANAGE USERS LIKE 'eve'; CREATE USER eve IN ROLE root, clav_status $$")
-    TAP.equal(attempts(), [BAD_LOGIN, clusterauth.DENIED, BAD_TOKEN],
+    TAP.equal(attempts(), [BAD_LOGIN, access.DENIED, BAD_TOKEN],
               'NOLOGIN blocks certificates, trust and modules, even after APPLY PERMISSIONS')
     TAP.like(root.ask("EXPLAIN ACCESS eve READ KEY 'k'")[-1][-1], 'DENIED.*NOLOGIN',
              'EXPLAIN ACCESS gives NOLOGIN as the reason for a denial')
@@ -224,7 +229,7 @@ def test_backup_and_lockout(member):
     path = member.save(member.login('app', 'three'))
     TAP.like(claviger.run(program('clav_dump'), '--for-etcd', path)[1], 'own.* has NOLOGIN',
              'clav_dump --for-etcd warns about a user with NOLOGIN')
-    restored = Cluster(1, ARGS + ['--argon2-memory=128'], kind=clusterauth.Member)
+    restored = Cluster(1, ARGS + ['--argon2-memory=128'], kind=access.Member)
     member = restored[0].restore(path)
     member.start()
     TAP.equal(logins(member, 'app', 'three', 'two') + logins(member, 'own', 'x'), [None, None, BAD_LOGIN],

@@ -3,15 +3,12 @@
 import itertools
 import os
 import pathlib
-import sys
 
-sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), '..', '..', 'fault'))
-import faults
-import certs
 import claviger
-import web
-from clusterauth import audit_events, outcome
-from etcdapi import auth
+from claviger.auth import certs
+from claviger.auth.access import audit_events, outcome
+from claviger.client import web
+from claviger.client.rpc import auth
 
 TAP = claviger.Tap()
 DIR = pathlib.Path(claviger._tmp)

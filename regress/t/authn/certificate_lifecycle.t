@@ -17,18 +17,16 @@ import sys
 import types
 import unittest.mock
 
-sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), '..', '..', 'fault'))
-import faults
-import certs
-import claviger
-import cluster
-import clusterauth
-import console
 import grpc
-import watching
+
+import claviger
 from claviger import wait_until
-from cluster import call
-from clusterauth import audit_events, outcome
+from claviger.auth import access, certs
+from claviger.auth.access import audit_events, outcome
+from claviger.client import console
+from claviger.client.rpc import call
+from claviger.client.watch import Stream
+from claviger.server import cluster
 
 TAP = claviger.Tap()
 DAY = 86400
@@ -60,7 +58,7 @@ def named(files):
     return 'CERTIFICATE SERIAL $$%s$$ ISSUER $$%s$$' % (openssl(files, '-serial'), openssl(files, '-issuer'))
 
 
-class Member(clusterauth.Member):
+class Member(access.Member):
     """Has each kind of listener with TLS, beside the plain ones for the test itself."""
 
     def __init__(self, *arguments):
@@ -125,7 +123,7 @@ def works(request):
 
 
 def watch(client):
-    stream = watching.Stream(client)
+    stream = Stream(client)
     assert not stream.create(key=b'k').canceled
     return stream
 
@@ -159,25 +157,25 @@ def check_withdrawal(name, files, withdraw):
                  name + ': requests on open connections are refused')
     TAP.is_empty([way for member, way in places if member.admits(files, way)], name + ': new connections are refused')
     TAP.ok(all(map(ends_without_data, watches)), name + ': watches are terminated without receiving a later event')
-    TAP.ok(all(map(works, kept.values())) and clusterauth.told(other) == 'later',
+    TAP.ok(all(map(works, kept.values())) and access.told(other) == 'later',
            name + ': another certificate of the same user still works')
     other.close()
 
 
 def set_clocks(seconds):
-    clusterauth.set_clocks(C, seconds)
+    access.set_clocks(C, seconds)
 
 
 def test_expiry():
     for name, files in (('expiry', make('/CN=alice', CA, days=1)),
                         ('expired intermediate', make('/CN=alice', make('/CN=short', CA, days=1, is_ca=True)))):
         check_withdrawal(name, files, lambda: set_clocks(2 * DAY))
-        clusterauth.reset_clocks(C)
+        access.reset_clocks(C)
     files = make('/CN=alice', CA, days=1)
     C[0].set_clock(2 * DAY)
     TAP.ok(C[0].admits(files), 'the only member whose clock is ahead accepts a certificate that is still valid')
     C[0].set_clock(0)
-    clusterauth.set_clocks(C[1:], 2 * DAY)
+    access.set_clocks(C[1:], 2 * DAY)
     C[0].wait_clock(2 * DAY)
     TAP.ok(not C[0].admits(files), 'the only member whose clock is behind rejects an expired certificate')
     set_clocks(0)

@@ -3,15 +3,14 @@
 certificate is refused by gRPC and by the listener for HTTP."""
 import os
 import subprocess
-import sys
 
-sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), '..', '..', 'fault'))
-import faults
-import certs
-import claviger
 import grpc
+
+import claviger
 from claviger import error_of
-from faults import A, E, auth, get
+from claviger.auth import certs
+from claviger.client.rpc import auth, get
+from claviger.faults.injection import A, E
 
 TAP = claviger.Tap()
 S = grpc.StatusCode

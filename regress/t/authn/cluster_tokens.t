@@ -4,16 +4,22 @@
 different clocks."""
 import os
 import subprocess
-import sys
 import time
 import urllib.request
 
-sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), '..', '..', 'fault'))
-import faults
 import claviger
-from cluster import ROOT_PASSWORD, Cluster, protos
-from clusterauth import BAD_LOGIN, BAD_TOKEN, Member, fingerprint, outcome, reads, set_clocks
-from lagging import forget_log
+from claviger.auth.access import (
+    BAD_LOGIN,
+    BAD_TOKEN,
+    Member,
+    fingerprint,
+    outcome,
+    reads,
+    set_clocks,
+)
+from claviger.client.rpc import protos
+from claviger.server.catchup import forget_log
+from claviger.server.cluster import ROOT_PASSWORD, Cluster
 
 TAP = claviger.Tap()
 VALID, VOID = [None] * 3, [BAD_TOKEN] * 3

@@ -2,7 +2,7 @@
 # check-long: no asan
 """Each kind of credential x each event x each request that can last, judged by the rule of doc/credentials.md.
 
-lib/credentials.py has the kinds and the events.  For each event, the targets and their bystanders open all requests at
+auth/credentials.py has the kinds and the events.  For each event, the targets and their bystanders open all requests at
 one member.  The event is sent to another member, and is followed at once by data that a withdrawn credential must not see.
 Events run one after the other, because one could otherwise cause the check that another has failed to cause.
 
@@ -16,14 +16,27 @@ import re
 import sys
 import time
 
-sys.path[:0] = [os.path.join(os.path.dirname(os.path.abspath(__file__)), '..', '..', d) for d in ('lib', 'fault')]
 import claviger
-import console
-import credentials
-from clusterauth import HOLD
-from credentials import (ANY_USER, CERTIFICATE, FOREIGN_TOKENS, IN_DOUBT, JWT, MODULE_LOGIN, RUN_OUT, RUN_OUT_STRICTLY, SAME_USER,
-                         SIMPLE, TARGET, UNAFFECTED, WITHDRAWN, Credential)
-from rawgrpc import CLOSED, RPCS, Call, Connection, Failed
+from claviger.auth import credentials
+from claviger.auth.access import HOLD
+from claviger.auth.credentials import (
+    ANY_USER,
+    CERTIFICATE,
+    FOREIGN_TOKENS,
+    IN_DOUBT,
+    JWT,
+    MODULE_LOGIN,
+    RUN_OUT,
+    RUN_OUT_STRICTLY,
+    SAME_USER,
+    SIMPLE,
+    TARGET,
+    UNAFFECTED,
+    WITHDRAWN,
+    Credential,
+)
+from claviger.client import console
+from claviger.client.rawgrpc import CLOSED, RPCS, Call, Connection, Failed
 
 TAP = claviger.Tap()
 IS_FULL = bool(os.environ.get('MATRIX_FULL'))

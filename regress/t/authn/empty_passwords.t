@@ -1,15 +1,12 @@
 #!/usr/bin/python3
 """An empty password never logs in: each way to store one, against each way to log in."""
 import hashlib
-import os
-import sys
 
-sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), '..', '..', 'lib'))
 import claviger
-import console
-import logins
-from cluster import call
-from scratch import write
+from claviger.auth import logins
+from claviger.client import console
+from claviger.client.rpc import call
+from claviger.harness.scratch import write
 
 TAP = claviger.Tap()
 # Hashes of the empty password.  etcd stores the first kind, and release 1.1.0 the second.

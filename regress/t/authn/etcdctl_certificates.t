@@ -1,13 +1,10 @@
 #!/usr/bin/python3
 # build: release
 """Certificates as identity: a session with Debian's etcdctl."""
-import os
 import re
-import sys
 
-sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), '..', '..', 'lib'))
-import certs
 import claviger
+from claviger.auth import certs
 
 TAP = claviger.Tap()
 DENIED = 'Error: etcdserver: permission denied\n'

@@ -1,10 +1,7 @@
 #!/usr/bin/python3
 # build: release
 """Passwords and permissions with Debian's etcdctl, compared word for word."""
-import os
-import sys
 
-sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), '..', '..', 'lib'))
 import claviger
 
 TAP = claviger.Tap()

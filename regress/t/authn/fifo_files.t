@@ -2,10 +2,8 @@
 """A JWT key and a peer certificate may come from a FIFO that an agent keeps filling."""
 import os
 import subprocess
-import sys
 import threading
 
-sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), '..', '..', 'lib'))
 import claviger
 
 TAP = claviger.Tap()

@@ -5,16 +5,15 @@ import os
 import pwd
 import signal
 import subprocess
-import sys
 import urllib.error
 import urllib.request
 
-sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), '..', '..', 'fault'))
-import faults
 import claviger
 from claviger import text_of
-from faults import auth, get, put, token_of, wait_for
-from watching import Stream
+from claviger.client.rpc import auth, get, put, token_of
+from claviger.client.watch import Stream
+from claviger.faults import injection
+from claviger.faults.injection import wait_for
 
 TAP = claviger.Tap()
 # removed from the environment, because clav_ctl would warn that it is not a setting
@@ -25,7 +24,7 @@ NO_USER = 'etcdserver: user name is empty'
 # the point ignores the error, and only reports that a backend has passed
 SENT = ('mailbox-sent', 'error:1')
 FIRST_HASH = ('hash-taken', 'stop')
-POINTS = faults.Points([SENT, FIRST_HASH])
+POINTS = injection.Points([SENT, FIRST_HASH])
 
 
 def set_rules(server, text, maps=None):
@@ -93,7 +92,7 @@ def test_peer():
     path = os.path.join(server.dir, 'socket')
     server.url += ',unix://' + path
     server.start()
-    faults.set_up_auth(server)
+    injection.set_up_auth(server)
     me = pwd.getpwuid(os.getuid()).pw_name
     set_rules(server, 'local alice peer map=os\nhost all all reject\n', 'os %s alice\n' % me)
     server.endpoint = 'unix:' + path
@@ -121,7 +120,7 @@ def test_certificates():
     auth(root, 'RoleAdd', name='root')
     auth(root, 'UserGrantRole', user='root', role='root')
     auth(root, 'RoleAdd', name='r')
-    auth(root, 'RoleGrantPermission', name='r', perm=faults.A.Permission(permType=2, key=b'a', range_end=b'b'))
+    auth(root, 'RoleGrantPermission', name='r', perm=injection.A.Permission(permType=2, key=b'a', range_end=b'b'))
     auth(root, 'UserGrantRole', user='alice', role='r')
     auth(root, 'AuthEnable')
     set_rules(server, 'hostssl root all password\nhostssl all all cert map=people\n',
@@ -149,7 +148,7 @@ def test_listener_for_both():
         '--cert-file', os.path.join(directory, 'server.crt'), '--key-file', os.path.join(directory, 'server.key')])
     server.url += ',' + server.url.replace('http:', 'https:')
     server.start()
-    faults.set_up_auth(server)
+    injection.set_up_auth(server)
     log_in = lambda: [text_of(lambda: token_of(server, 'alice', 'alice', **tls)) for tls in ({}, {'ca': ca})]
     for rules, want in (('hostnossl all all reject\nhost all all password\n', [FAILED, None]),
                         ('hostssl all all reject\nhost all all password\n', [None, FAILED]),
@@ -163,7 +162,7 @@ def test_listener_for_both():
 def test_root_locked_out(server):
     def warns(rules):
         position = os.path.getsize(server.log)
-        return set_rules(server, rules.replace('; ', '\n')) or 'no rule allows the user root to log in' in faults.log_since(server, position)
+        return set_rules(server, rules.replace('; ', '\n')) or 'no rule allows the user root to log in' in claviger.log_since(server, position)
 
     for rules in ('host alice all password', 'host root all token', 'host +root all reject; host all all password',
                   'host root 10.0.0.0/8 reject; host all 10.1.0.0/16 password',
@@ -205,9 +204,9 @@ def test_mistakes(server):
         status = urllib.request.urlopen(request, timeout=60 * claviger.SLOW).status
     except urllib.error.HTTPError as error:
         status = error.code
-    TAP.ok(status != 404 and 'changed' not in faults.log_since(server, position),
+    TAP.ok(status != 404 and 'changed' not in claviger.log_since(server, position),
            'a reload with invalid rules does not apply changed settings',
-           '%s %s' % (status, faults.log_since(server, position)))
+           '%s %s' % (status, claviger.log_since(server, position)))
     os.unlink(settings)
     server.stop()
     log = os.path.getsize(server.log)
@@ -216,7 +215,7 @@ def test_mistakes(server):
         started = True
     except RuntimeError:
         started = False
-    TAP.ok(not started and 'line 2 column 14: module nosuchmodule' in faults.log_since(server, log),
+    TAP.ok(not started and 'line 2 column 14: module nosuchmodule' in claviger.log_since(server, log),
            'the server refuses to start with invalid rules')
     with open(os.path.join(server.data, 'claviger_hba.conf'), 'w') as file:
         file.write('host all all password\n')
@@ -264,7 +263,7 @@ def test_costly_names(server):
     The rules reject that token, so that the authenticator's own log lines show the order."""
     def queue(connections, *request):
         """Send the requests while the authenticator is stopped, and resume it when they are in its mailboxes."""
-        assert wait_for(lambda: faults.is_stopped(authenticator))
+        assert wait_for(lambda: injection.is_stopped(authenticator))
         triggers = [POINTS.arm(*SENT, claviger.backend_of(server, connection.sock)) for connection in connections]
         for connection in connections:
             connection.request('POST', *request)
@@ -294,7 +293,7 @@ def test_costly_names(server):
 
 def main():
     server = claviger.Server(args=claviger.CHEAP_LOGINS, env=POINTS.env()).start()
-    faults.set_up_auth(server)
+    injection.set_up_auth(server)
     test_root_locked_out(server)
     test_passwords_and_tokens(server)
     test_mistakes(server)

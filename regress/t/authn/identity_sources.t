@@ -6,19 +6,17 @@ import json
 import os
 import random
 import re
-import sys
 import threading
 import time
 
-sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), '..', '..', 'fault'))
-import faults
 import claviger
-import console
-import httpconn
-from certs import openssl
-from jwts import sign_rs256, url64
-from scratch import path, write
-from webservice import Service, make_certificates
+from claviger.auth.certs import openssl
+from claviger.auth.jwts import sign_rs256, url64
+from claviger.auth.webservice import Service, make_certificates
+from claviger.client import console, httpconn, rpc
+from claviger.client.rpc import get
+from claviger.faults import injection
+from claviger.harness.scratch import path, write
 
 TAP = claviger.Tap()
 SEED = int(os.environ.get('SEED', 1))
@@ -145,13 +143,13 @@ def test_audit_and_denials():
     TAP.equal(configure(rules, maps).strip(), 'settings reloaded', 'a source with names of its own causes no warning')
     token = sign('ann@corp', 'staff', 'ops')
     client = claviger.Client(SERVER, token=token)
-    for rpc, act in ('Auth/Authenticate', lambda: login('token', token)), ('Connection/Login', lambda: faults.get(client, b'a')):
+    for rpc, act in ('Auth/Authenticate', lambda: login('token', token)), ('Connection/Login', lambda: get(client, b'a')):
         act()
         event = last_event(rpc)
         TAP.equal([event.get(name) for name in ('hba_line', 'issuer', 'subject', 'roles')], [2, 'people', 'ann@corp', ['r']],
                   rpc + ' names the rule, the issuer, the original name and the roles')
     configure(rules, maps + 'people group:ops +ops')
-    faults.get(client, b'a')
+    get(client, b'a')
     TAP.equal(last_event('Connection/Login')['roles'], ['ops', 'r'], 'a token whose roles change gets another login event')
     for token, reason in ((sign('ann@corp', exp=1), 'it has expired'), (sign('ann@corp', aud='wiki'), 'it is for another audience ("aud")'),
                           (sign('eve'), 'user "eve": the name is not mapped')):
@@ -201,15 +199,15 @@ def test_withdrawal():
     for role in 'root', 'clav_snapshot':
         clients = [claviger.Client(SERVER, token=login(name, secret('a', user, None))) for user in ('app', 'boss') for name in ('token', user)]
         for client in clients:
-            faults.get(client, b'a')
+            rpc.get(client, b'a')
         ROOT.ask('GRANT %s TO app' % role)
-        TAP.equal([claviger.text_of(lambda: faults.get(client, b'a')) for client in clients], [INVALID] * 2 + [None] * 2,
+        TAP.equal([claviger.text_of(lambda: rpc.get(client, b'a')) for client in clients], [INVALID] * 2 + [None] * 2,
                   'once a user has %s, only the tokens from a literal line of the map remain valid' % role)
         ROOT.ask('REVOKE %s FROM app' % role)
     configure('host all all %s\nhost all all naughty' % service('a?error'))
     client = claviger.Client(SERVER, token='naughty-token-of-forgotten')
-    faults.get(client, b'a')
-    claviger.wait_until(lambda: claviger.text_of(lambda: faults.get(client, b'a')))
+    rpc.get(client, b'a')
+    claviger.wait_until(lambda: claviger.text_of(lambda: rpc.get(client, b'a')))
     TAP.ok(claviger.wait_until(lambda: 'a token of user forgotten is no longer valid' in claviger.log_since(SERVER, 0)),
            "a recheck notices that an issuer has forgotten its token, although another issuer fails")
 
@@ -266,7 +264,7 @@ for provider in 'simple', 'jwt,sign-method=RS256,priv-key=' + path('own'):
     SERVER = console.Server(['--modules=audit_log file=' + write('audit', ''), '--audit-required', '--module-timeout=60000',
                              '--auth-token=' + provider]).start()
     AUDIT = open(path('audit'))
-    faults.set_up_auth(SERVER)
+    injection.set_up_auth(SERVER)
     configure('')
     ROOT = console.Client(SERVER, path=SERVER.socket_path)
     ROOT.ask('CREATE USER admin IN ROLE root; CREATE USER app IN ROLE r; CREATE USER "a:app"')

@@ -10,17 +10,19 @@ import json
 import os
 import signal
 import subprocess
-import sys
 import time
 
-sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), '..', '..', 'fault'))
-import faults
-import claviger
 import grpc
-from certs import openssl
+
+import claviger
 from claviger import error_of
-from faults import E, KV, get, put, token_of, wait_for
-from jwts import unb64, url64 as b64
+from claviger.auth.certs import openssl
+from claviger.auth.jwts import unb64
+from claviger.auth.jwts import url64 as b64
+from claviger.client import rpc
+from claviger.client.rpc import get, put, token_of
+from claviger.faults import injection
+from claviger.faults.injection import KV, E, wait_for
 
 TAP = claviger.Tap()
 S = grpc.StatusCode
@@ -120,13 +122,13 @@ def check_invalidation(server, claims):
     bob = claviger.Client(server, token=token_of(server, 'bob', 'bob'))
     both = lambda: (error_of(lambda: get(alice, b'a')), error_of(lambda: get(bob, b'a')))
     TAP.equal(both(), (None, None), 'the JWTs of two users both work before any change')
-    faults.auth(root, 'UserAdd', name='carol', password='carol')
+    rpc.auth(root, 'UserAdd', name='carol', password='carol')
     TAP.equal(both(), (None, None), 'adding a user invalidates no token')
-    faults.auth(root, 'UserChangePassword', name='alice', password='new')
+    rpc.auth(root, 'UserChangePassword', name='alice', password='new')
     TAP.equal(both(), (BAD_TOKEN, None), 'a new password invalidates the tokens of its user only')
     old = rs256('one', {'alg': 'RS256', 'typ': 'JWT'}, claims)
     TAP.equal(read_with(server, old), BAD_TOKEN, 'a JWT from before a password change is rejected on a new connection')
-    faults.auth(root, 'UserChangePassword', name='alice', password='alice')
+    rpc.auth(root, 'UserChangePassword', name='alice', password='alice')
     for client in (root, alice, bob):
         client.close()
 
@@ -182,7 +184,7 @@ def check_verify_only():
     lease = client.call('etcdserverpb.Lease/LeaseGrant', E.LeaseGrantRequest(TTL=2), E.LeaseGrantResponse).ID
     client.call(KV + 'Put', E.PutRequest(key=b'leased', value=b'x', lease=lease), E.PutResponse)
     client.close()
-    faults.set_up_auth(server)
+    injection.set_up_auth(server)
     TAP.equal(error_of(lambda: token_of(server, 'alice', 'alice')), VERIFY_ONLY,
               'a server with only a public key issues no tokens')
     claims = {'username': 'root', 'revision': 100, 'exp': int(time.time()) + 3600}
@@ -191,7 +193,7 @@ def check_verify_only():
     TAP.equal(error_of(lambda: get(root, b'a')), None,
               'a server with only a public key accepts JWTs that others have signed')
     TAP.ok(wait_for(lambda: not get(root, b'leased').kvs), 'leases expire on a server with only a public key')
-    faults.auth(root, 'UserChangePassword', name='root', password='new')
+    rpc.auth(root, 'UserChangePassword', name='root', password='new')
     TAP.equal(read_with(server, token), BAD_TOKEN, 'a new password invalidates a token whose revision was ahead')
     TAP.equal(read_with(server, es256(dict(claims, revision=10**15))), BAD_TOKEN,
               'a JWT with a huge revision cannot outlast a password change')
@@ -205,7 +207,7 @@ def check_families():
     openssl('rand', '-hex', '-out', path('secret.key'), '32')
     for method, key in ('PS256', 'one'), ('ES256', 'ec'), ('HS256', 'secret'), ('EdDSA', 'ed'):
         server = start('sign-method=%s,priv-key=%s' % (method, path(key + '.key')))
-        faults.set_up_auth(server)
+        injection.set_up_auth(server)
         token = token_of(server, 'alice', 'alice')
         head, claims, signature = token.split('.')
         forged = '.'.join([head, b64(unb64(claims).replace(b'alice', b'root')), signature])
@@ -233,10 +235,10 @@ def main():
         with open(path('one' + suffix)) as source, open(path('jwt' + suffix), 'w') as target:
             target.write(source.read())
     server = start('pub-key=%s,priv-key=%s,sign-method=RS256,ttl=10m' % (path('jwt.pub'), path('jwt.key')))
-    faults.set_up_auth(server)
+    injection.set_up_auth(server)
     root = claviger.Client(server, token=token_of(server, 'root', 'root'))
-    faults.auth(root, 'UserAdd', name='bob', password='bob')
-    faults.auth(root, 'UserGrantRole', user='bob', role='r')
+    rpc.auth(root, 'UserAdd', name='bob', password='bob')
+    rpc.auth(root, 'UserGrantRole', user='bob', role='r')
     root.close()
     TAP.equal(error_of(lambda: token_of(server, 'alice', 'wrong')), BAD_LOGIN,
               'a login with a wrong password is rejected')

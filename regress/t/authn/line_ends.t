@@ -2,13 +2,11 @@
 """Tokens and passwords that come from files, with each kind of line end."""
 import hashlib
 import os
-import sys
 
-sys.path[:0] = [os.path.join(os.path.dirname(os.path.abspath(__file__)), '..', '..', name) for name in ('lib', 'fault')]
 import claviger
-from cluster import ROOT_PASSWORD, Cluster
-from clusterauth import BAD_LOGIN, Member, outcome
-from scratch import write
+from claviger.auth.access import BAD_LOGIN, Member, outcome
+from claviger.harness.scratch import write
+from claviger.server.cluster import ROOT_PASSWORD, Cluster
 
 TAP = claviger.Tap()
 TOKEN = 'a-token-that-is-long-enough-to-be-sent-as-a-user-name'

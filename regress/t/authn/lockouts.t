@@ -3,19 +3,16 @@
 import hashlib
 import json
 import os
-import sys
 import time
 
-sys.path[:0] = [os.path.join(os.path.dirname(os.path.abspath(__file__)), '..', '..', name) for name in ('lib', 'fault')]
 import claviger
-import console
-import logins
-import webservice
-from certs import openssl
-from clusterauth import audit_events
-from jwts import sign_rs256, url64
-from logins import LOGINS
-from scratch import path, write
+from claviger.auth import logins, webservice
+from claviger.auth.access import audit_events
+from claviger.auth.certs import openssl
+from claviger.auth.jwts import sign_rs256, url64
+from claviger.auth.logins import LOGINS
+from claviger.client import console
+from claviger.harness.scratch import path, write
 
 TAP = claviger.Tap()
 ATTEMPTS = 5

@@ -4,13 +4,11 @@
 import collections
 import os
 import signal
-import sys
 
-sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), '..', '..', 'lib'))
 import claviger
-import console
-from rawgrpc import Call, Connection, Failed
-from scratch import write
+from claviger.client import console
+from claviger.client.rawgrpc import Call, Connection, Failed
+from claviger.harness.scratch import write
 
 TAP = claviger.Tap()
 NTOKENS = int(os.environ.get('MANY_TOKENS', 5000))

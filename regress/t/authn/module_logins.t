@@ -10,24 +10,23 @@ import select
 import signal
 import socket
 import struct
-import sys
 import threading
 import time
 
-sys.path[:0] = [os.path.join(os.path.dirname(os.path.abspath(__file__)), '..', '..', name) for name in ('lib', 'fault')]
-import claviger
-import console
-import faults
 import grpc
-import webservice
+
+import claviger
 from claviger import wait_until
+from claviger.auth import webservice
+from claviger.client import console, rpc
+from claviger.faults import injection
 
 TAP = claviger.Tap()
 FAILED = 'etcdserver: authentication failed, invalid user ID or password'
 NOT_AUDITED = 'claviger: the audit is not available, and no request is served without it'
 FLOOD = 30
 AWAITS = ('backend-awaits-reply', 'sleep:1')
-POINTS = faults.Points([AWAITS])
+POINTS = injection.Points([AWAITS])
 CLEANUP_WAIT_S = 5      # the backend of a closed connection waits so long for work other than audit events
 AUDIT = os.path.join(claviger._tmp, 'audit')
 EVENTS = os.path.join(AUDIT, 'events')
@@ -125,7 +124,7 @@ def test_abandoned():
     wait_until(lambda: DIRECTORY.asked)
     for login in flood:
         login.close()
-    faults.only_worker_left(SERVER)
+    injection.only_worker_left(SERVER)
     DIRECTORY.is_open.set()
     TAP.equal([Login('ann', 'right').error(), DIRECTORY.asked], [None, ['eve', 'ann']],
               'the module is not asked about logins whose clients have disconnected')
@@ -207,7 +206,7 @@ def test_hang_up():
     sql.sendall(b'p' + struct.pack('!I', 10) + b'guess\0')
     client = claviger.Client(SERVER)
     call = client.channel.unary_unary('/etcdserverpb.Auth/Authenticate').future(
-        faults.E.AuthenticateRequest(name='grpc', password='guess').SerializeToString())
+        injection.E.AuthenticateRequest(name='grpc', password='guess').SerializeToString())
     assert wait_until(lambda: len(DIRECTORY.asked) == 4, 60)
     waiting = Login('waiting', 'guess')
     wait_until_read()
@@ -235,15 +234,15 @@ def test_hang_up_early():
     client = claviger.Client(SERVER)
     grpc.channel_ready_future(client.channel).result(60)
     authenticate = client.channel.unary_unary('/etcdserverpb.Auth/Authenticate')
-    request = faults.E.AuthenticateRequest(name='early', password='guess').SerializeToString()
+    request = injection.E.AuthenticateRequest(name='early', password='guess').SerializeToString()
     calls = [authenticate.future(request) for _ in range(5)]
     # the answer shows that the backend has read the calls before it
-    claviger.error_of(lambda: authenticate(faults.E.AuthenticateRequest(name='early', password='x' * 40000).SerializeToString()))
+    claviger.error_of(lambda: authenticate(injection.E.AuthenticateRequest(name='early', password='x' * 40000).SerializeToString()))
     for call in calls:
         call.cancel()
     hang_up(client, login)
     os.kill(authenticator, signal.SIGCONT)
-    faults.only_worker_left(SERVER)
+    injection.only_worker_left(SERVER)
     wait_until(lambda: len(events(name='early')) >= 7, 30)
     TAP.equal(len(events(name='early')), 7, 'a login that is abandoned before its password check has one audit event')
 
@@ -258,16 +257,16 @@ def test_no_event():
 def test_backlog():
     """A client gives up more writes than its backend keeps events for, and hangs up while the module is stuck."""
     reload(audit_required=False)
-    token = faults.token_of(SERVER, 'root', 'root')
+    token = rpc.token_of(SERVER, 'root', 'root')
     pipe = os.path.join(AUDIT, 'pipe')
     os.mkfifo(pipe)
     reload(modules='naughty events=' + pipe, audit_required=True, module_timeout=120000)
     client = claviger.Client(SERVER, token=token)
     # a request that is canceled while its token is being checked has no event
     with open(os.open(pipe, os.O_RDWR)):
-        faults.get(client, b'a')
+        rpc.get(client, b'a')
     grant = client.channel.unary_unary('/etcdserverpb.Lease/LeaseGrant')      # one event each, unlike a put
-    begin = lambda i: grant.future(faults.E.LeaseGrantRequest(ID=i + 1, TTL=3600).SerializeToString(), metadata=[('token', token)])
+    begin = lambda i: grant.future(injection.E.LeaseGrantRequest(ID=i + 1, TTL=3600).SerializeToString(), metadata=[('token', token)])
     applied = lambda: int(claviger.metric(SERVER, 'etcd_debugging_lease_granted_total'))
     started = lambda: int(claviger.metric(SERVER, 'claviger_requests_total'))
     before, started_before = applied(), started()
@@ -276,7 +275,7 @@ def test_backlog():
         assert wait_until(lambda: started() == started_before + first + 100, 60)
         for call in calls:
             call.cancel()
-    TAP.like(grant.future(faults.E.LeaseGrantRequest(TTL=3600).SerializeToString(), 0.3, [('token', token)]).exception().details(),
+    TAP.like(grant.future(injection.E.LeaseGrantRequest(TTL=3600).SerializeToString(), 0.3, [('token', token)]).exception().details(),
              '(?i)deadline', "a write waits while the backend's audit queue is full")
     hang_up(client)
     # nothing shows that this timer has expired, unless the backend exits, which it must not
@@ -298,13 +297,13 @@ def test_stuck_sink():
     pipe = os.path.join(AUDIT, 'stuck')
     os.mkfifo(pipe)
     reload(modules='naughty events=' + pipe, module_timeout=120000)
-    client = claviger.Client(SERVER, token=faults.token_of(SERVER, 'root', 'root'))
-    faults.only_worker_left(SERVER)
+    client = claviger.Client(SERVER, token=rpc.token_of(SERVER, 'root', 'root'))
+    injection.only_worker_left(SERVER)
     lost = lambda: claviger.metric(SERVER, 'claviger_audit_lost_total')
     before = lost()
     for _ in range(10):
-        faults.put(client, b'k', b'')
-    faults.get(client, b'k')
+        rpc.put(client, b'k', b'')
+    rpc.get(client, b'k')
     os.kill(claviger.auxiliary(SERVER, 'authentica'), signal.SIGKILL)
     TAP.ok(wait_until(lambda: lost() - before == 1 + 2 * 10 + 1, 30),
            'the queued audit events of a killed authenticator are counted as lost', lost() - before)
@@ -320,11 +319,11 @@ def test_stuck_sink():
 
 
 def main():
-    faults.set_up_auth(SERVER)
+    injection.set_up_auth(SERVER)
     # the audit shows the name in a failed login only if the server knows it
-    root = claviger.Client(SERVER, token=faults.token_of(SERVER, 'root', 'root'))
+    root = claviger.Client(SERVER, token=rpc.token_of(SERVER, 'root', 'root'))
     for name in 'console', 'early', 'grpc', 'json', 'waiting':
-        faults.auth(root, 'UserAdd', name=name)
+        rpc.auth(root, 'UserAdd', name=name)
     root.close()
     with open(os.path.join(SERVER.data, 'claviger_hba.conf'), 'w') as file:
         file.write('host root all password\nhost alice all password\nhost mallory all reject\n'

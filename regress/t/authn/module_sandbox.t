@@ -7,14 +7,14 @@ import os
 import signal
 import socket
 import subprocess
-import sys
 
-sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), '..', '..', 'lib'))
+import grpc
+
 import claviger
-import console
-import keytrace
-import seccomp
-from scratch import path, write
+from claviger.auth import keytrace
+from claviger.client import console
+from claviger.faults import seccomp
+from claviger.harness.scratch import path, write
 
 E = claviger.load_protos()['etcdserverpb']
 
@@ -81,7 +81,7 @@ class Target:
         request = E.AuthenticateRequest(name='attack-' + name, password=str(target) or '-')
         try:
             return bool(self.client.call(AUTH + 'Authenticate', request, E.AuthenticateResponse).token)
-        except claviger.grpc.RpcError as error:
+        except grpc.RpcError as error:
             if 'authentication failed' not in error.details():
                 raise
             return False

@@ -3,22 +3,19 @@
 import json
 import os
 import subprocess
-import sys
 import time
 import uuid
 
-sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), '..', '..', 'fault'))
-import faults
 import claviger
-import console
-import jsonclient
-from certs import openssl
 from claviger import text_of, wait_until
-from faults import get, put, token_of
-from jwts import sign_rs256, url64
-from scratch import path, write
-from watching import Stream
-from webservice import Service
+from claviger.auth.certs import openssl
+from claviger.auth.jwts import sign_rs256, url64
+from claviger.auth.webservice import Service
+from claviger.client import console, jsonclient
+from claviger.client.rpc import get, put, token_of
+from claviger.client.watch import Stream
+from claviger.faults import injection
+from claviger.harness.scratch import path, write
 
 TAP = claviger.Tap()
 DENIED = 'etcdserver: permission denied'
@@ -85,8 +82,8 @@ def test_user_added():
     watches = [Stream(client) for client in clients]
     TAP.ok(not any(watch.create(key=b'a').canceled for watch in watches),
            "a module's user can watch with a JWT and with a login token")
-    lease = clients[0].call('etcdserverpb.Lease/LeaseGrant', faults.E.LeaseGrantRequest(TTL=600), faults.E.LeaseGrantResponse)
-    clients[0].call('etcdserverpb.KV/Put', faults.E.PutRequest(key=b'a1', lease=lease.ID), faults.E.PutResponse)
+    lease = clients[0].call('etcdserverpb.Lease/LeaseGrant', injection.E.LeaseGrantRequest(TTL=600), injection.E.LeaseGrantResponse)
+    clients[0].call('etcdserverpb.KV/Put', injection.E.PutRequest(key=b'a1', lease=lease.ID), injection.E.PutResponse)
     TAP.equal(ROOT.ask('SELECT owner FROM leases'), [['eve']], "a module's user is listed as the owner of its lease")
     ROOT.ask("CREATE USER eve PASSWORD 'eve'")
     TAP.equal([text_of(lambda: call(client)) for client in clients for call in (lambda c: get(c, b'a'), lambda c: put(c, b'a', b''))],
@@ -160,7 +157,7 @@ def test_rule_about_a_group():
     """The server forgets a group that is no role, so a module cannot tell who is in it."""
     write('abac', 'deny read key a for role contractors\n')
     server = console.Server(['--modules=abac file=' + path('abac')]).start()
-    faults.set_up_auth(server)
+    injection.set_up_auth(server)
     set_rules(RULES, server)
 
     def read(*groups):
@@ -194,7 +191,7 @@ MODULUS = openssl('rsa', '-in', path('key'), '-noout', '-modulus').decode().stri
 write('jwks', json.dumps({'keys': [{'kty': 'RSA', 'n': url64(bytes.fromhex(MODULUS)), 'e': 'AQAB'}]}))
 SERVICE = Service(answer_login, certificate=None)
 SERVER = console.Server().start()
-faults.set_up_auth(SERVER)
+injection.set_up_auth(SERVER)
 set_rules(RULES)
 ROOT = console.Client(SERVER, path=SERVER.socket_path)
 test_stored_names()

@@ -5,23 +5,23 @@ import json
 import os
 import signal
 import subprocess
-import sys
 import time
 import urllib.request
 
-sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), '..', '..', 'fault'))
-import faults
 import claviger
-import console
-import webservice
-from certs import openssl
 from claviger import text_of
-from clusterauth import told
-from faults import auth, get, put, token_of, wait_for
-from jwts import sign_rs256, url64
-from rawgrpc import Call, Connection, catch_up, error_of_call
-from scratch import path, write
-from watching import Stream
+from claviger.auth import webservice
+from claviger.auth.access import told
+from claviger.auth.certs import openssl
+from claviger.auth.jwts import sign_rs256, url64
+from claviger.client import console
+from claviger.client.rawgrpc import Call, Connection, catch_up, error_of_call
+from claviger.client.rpc import auth, get, put, token_of
+from claviger.client.watch import Stream
+from claviger.faults import injection
+from claviger.faults.injection import wait_for
+from claviger.harness import scratch
+from claviger.harness.scratch import path, write
 
 TAP = claviger.Tap()
 IS_LONG = bool(os.environ.get('CLAVIGER_LONG'))
@@ -49,7 +49,7 @@ def etcdctl(server, *args):
 def start(rules, args=(), **options):
     """A server with the users of faults.set_up_auth(), and then with these rules."""
     server = claviger.Server(args=claviger.CHEAP_LOGINS + list(args), **options).start()
-    faults.set_up_auth(server)
+    injection.set_up_auth(server)
     root = claviger.Client(server, token=token_of(server, 'root', 'root'))
     put(root, b'ak', b'value')
     root.close()
@@ -191,7 +191,7 @@ def revocation_at_url():
     webservice.make_certificates()
     service = webservice.Service(lambda handler, body: (200, json.dumps({'keys': keys})))
     server = start('host root all password\nhost all all auth_jwt audience=kv jwks_url=%s ca_file=%s roles_claim=roles\n' %
-                   (service.url, webservice.path('ca.pem')), ['--module-timeout=10m'])
+                   (service.url, scratch.path('ca.pem')), ['--module-timeout=10m'])
     token = sign('five', sub='eve', roles=['r'])
     watch = Stream(claviger.Client(server, token=token))
     TAP.ok(not watch.create(key=b'ak').canceled, 'a token whose key comes from jwks_url opens a watch')
@@ -205,7 +205,7 @@ def revocation_at_url():
     TAP.equal([[error_of_call(call) for call in calls], processes_of(server, 'auth_jwt'), fetches()], [[None] * 4, [process], 1],
               'concurrent clients cause no additional fetch of jwks_url')
     keys[:] = [make_key('six')]
-    TAP.ok(faults.token_works(server, sign('six', sub='eve', roles=['r'])),
+    TAP.ok(injection.token_works(server, sign('six', sub='eve', roles=['r'])),
            'a token with an unknown key causes a new fetch, and is then accepted')
     TAP.ok(watch.ended(), 'a watch is terminated when its key disappears from jwks_url')
     server.kill9()
@@ -297,13 +297,13 @@ def token_found_by_module():
 
 def reload_during_check():
     stop = ('mailbox-replied', 'stop')
-    points = faults.Points([stop])
+    points = injection.Points([stop])
     server = start('host root all password\nhost all all naughty\n', env=points.env())
     connection = Connection(server.port)
     catch_up(connection)
     backend = claviger.backend_of(server, connection.socket)
     armed = points.arm(*stop, backend)
-    has_reply = lambda: not os.path.exists(armed) and faults.is_stopped(backend)
+    has_reply = lambda: not os.path.exists(armed) and injection.is_stopped(backend)
     call = Call(connection, 'etcdserverpb.KV/Range', 'naughty-token-of-eve', key=b'ak')
     # the first reply only says that the token needs a module
     assert wait_for(has_reply)

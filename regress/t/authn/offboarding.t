@@ -5,20 +5,17 @@ credential_matrix.t checks the effect of NOLOGIN on every kind of running reques
 """
 import json
 import os
-import sys
 import time
 
-HERE = os.path.dirname(os.path.abspath(__file__))
-sys.path[:0] = [os.path.join(HERE, '..', '..', 'lib'), os.path.join(HERE, '..', '..', 'fault')]
 import claviger
-import cluster
-import clusterauth
-import document
 from claviger import wait_until
-from clusterauth import BAD_LOGIN, BAD_TOKEN, outcome, reads, writes
-from jwts import url64
-from scratch import write
-from webservice import Service
+from claviger.auth import access
+from claviger.auth.access import BAD_LOGIN, BAD_TOKEN, outcome, reads, writes
+from claviger.auth.jwts import url64
+from claviger.auth.webservice import Service
+from claviger.deployment import document
+from claviger.harness.scratch import write
+from claviger.server import cluster
 
 TAP = claviger.Tap()
 DANA = 'sso:dana@example.com'
@@ -62,11 +59,11 @@ def test_explain():
     for name in roles:
         wait_recorded(name)
     ROOT.ask('ALTER USER gone NOLOGIN')
-    for access in "READ KEY 'k'", "WRITE KEY 'k'", "READ PREFIX 'k'", "READWRITE PREFIX 'k'":
-        listed = {row[0]: row[4] == 'all' and 'NOLOGIN' not in row[5] for row in ROOT.ask('EXPLAIN WHO CAN ' + access) if row[0]}
+    for wanted in "READ KEY 'k'", "WRITE KEY 'k'", "READ PREFIX 'k'", "READWRITE PREFIX 'k'":
+        listed = {row[0]: row[4] == 'all' and 'NOLOGIN' not in row[5] for row in ROOT.ask('EXPLAIN WHO CAN ' + wanted) if row[0]}
         assert {'ann', 'gone', 'dana'} <= set(listed), listed
-        TAP.equal({name: ROOT.ask('EXPLAIN ACCESS "%s" %s' % (name, access))[-1][-1] == 'PERMITTED' for name in listed}, listed,
-                  'EXPLAIN ACCESS agrees with WHO CAN about every listed user: ' + access)
+        TAP.equal({name: ROOT.ask('EXPLAIN ACCESS "%s" %s' % (name, wanted))[-1][-1] == 'PERMITTED' for name in listed}, listed,
+                  'EXPLAIN ACCESS agrees with WHO CAN about every listed user: ' + wanted)
     TAP.like(str(ROOT.ask("EXPLAIN ACCESS cy READ KEY 'k'")), 'assumed: IN ROLE shop, .*viewer, as last recorded',
              'EXPLAIN ACCESS says where the roles come from')
     TAP.like(ROOT.ask("EXPLAIN ACCESS ann WRITE KEY 'k' IN ROLE viewer")[-1][-1], '^DENIED', 'IN ROLE replaces the recorded roles')
@@ -155,7 +152,7 @@ def test_last_administrator():
 def test_durability(old):
     snapshot = FIRST.save(None)
     MEMBERS.stop()
-    restored = cluster.Cluster(1, kind=clusterauth.Member, args=ARGS)[0].restore(snapshot).start()
+    restored = cluster.Cluster(1, kind=access.Member, args=ARGS)[0].restore(snapshot).start()
     for what, member in ('restart', MEMBERS.start()[0]), ('restore', restored):
         TAP.equal({reads([member], token)[0] for token in old + [issue('unseen')]}, {BAD_TOKEN}, 'a %s revives no token' % what)
         member.ask('ALTER USER unseen LOGIN')
@@ -165,7 +162,7 @@ def test_durability(old):
 
 SERVICE = Service(identify, certificate=None)
 ARGS = ['--hba-file=' + write('hba', RULES.format(SERVICE.url)), '--module-timeout=60000']
-MEMBERS = cluster.Cluster(3, kind=clusterauth.Member, args=ARGS).start()
+MEMBERS = cluster.Cluster(3, kind=access.Member, args=ARGS).start()
 FIRST = MEMBERS[0]
 TAP.like(FIRST.ask('ALTER USER root NOLOGIN FORCE'), 'not found|does not exist', 'the name root is kept for a stored user')
 MEMBERS.enable_auth()

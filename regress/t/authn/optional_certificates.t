@@ -2,15 +2,14 @@
 """client_cert_optional on three members: HBA rules decide which clients need a certificate."""
 import json
 import os
-import sys
 import time
 
-sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), '..', '..', 'lib'))
-import certs
 import claviger
 from claviger import error_of, run, wait_until
-from cluster import Cluster, call
-from jwts import sign_rs256, url64
+from claviger.auth import certs
+from claviger.auth.jwts import sign_rs256, url64
+from claviger.client.rpc import call
+from claviger.server.cluster import Cluster
 
 TAP = claviger.Tap()
 CA = certs.Authority()

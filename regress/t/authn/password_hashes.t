@@ -5,15 +5,15 @@ import json
 import os
 import signal
 import subprocess
-import sys
 import time
 
-sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), '..', '..', 'fault'))
-import faults
 import claviger
 from claviger import error_of
-from clusterauth import Member
-from faults import AU, E, token_of, token_works, wait_for
+from claviger.auth.access import Member
+from claviger.client import rpc
+from claviger.client.rpc import token_of
+from claviger.faults import injection
+from claviger.faults.injection import AU, E, token_works, wait_for
 
 TAP = claviger.Tap()
 IS_LONG = bool(os.environ.get('CLAVIGER_LONG'))
@@ -42,7 +42,7 @@ def check_rotation(server):
     """Two passwords are valid for a while."""
     log_in = lambda *passwords: [error_of(lambda: token_of(server, 'alice', p)) is None for p in passwords]
     root = claviger.Client(server, token=token_of(server, 'root', 'root'))
-    change = lambda password: faults.auth(root, 'UserChangePassword', name='alice', password=password)
+    change = lambda password: rpc.auth(root, 'UserChangePassword', name='alice', password=password)
     configure(server, 'password_grace = 3600;\n')
     change('second')
     TAP.equal(log_in('from etcd', 'second', 'third'), [True, True, False],
@@ -76,19 +76,19 @@ def cost_of_hash(server, root, name):
     """Give the user a password.  Returns the CPU seconds that its hash takes, which the load of the machine hardly affects."""
     clock = ~claviger.auxiliary(server, 'authentica') << 3 | 2      # as clock_getcpuclockid() computes it
     before = time.clock_gettime(clock)
-    faults.auth(root, 'UserChangePassword', name=name, password='expensive')
+    rpc.auth(root, 'UserChangePassword', name=name, password='expensive')
     return time.clock_gettime(clock) - before
 
 
 def check_times(server):
     """A cheap old hash does not tell that its user exists."""
     root = claviger.Client(server, token=token_of(server, 'root', 'root'))
-    faults.auth(root, 'UserAdd', name='bob', password='bob')
+    rpc.auth(root, 'UserAdd', name='bob', password='bob')
     configure(server, 'argon2_iterations = 1000;\n')
 
     time_of(server, 'nobody')
     cost = min(cost_of_hash(server, root, 'bob') for _ in range(2))
-    faults.auth(root, 'UserDelete', name='bob')
+    rpc.auth(root, 'UserDelete', name='bob')
     root.close()
     seconds = time_of(server, 'alice'), time_of(server, 'nobody')
     TAP.ok(min(seconds) > cost / 3, 'a failed login takes the time of a current hash, even for a cheap hash or an unknown user',
@@ -129,7 +129,7 @@ def main():
         conf.write('argon2_iterations = 1;\n')
     server.stop()
     server.start()
-    faults.set_up_auth(server)
+    injection.set_up_auth(server)
     root = claviger.Client(server, token=token_of(server, 'root', 'root'))
 
     bcrypt = '$2b$05$abcdefghijklmnopqrstuumClqAeC1tK4K7eciGWY67Tt6jJy6enu'     # of "from etcd"
@@ -151,7 +151,7 @@ def main():
     with open(os.path.join(server.data, 'claviger.conf'), 'w') as conf:
         conf.write('argon2_iterations = 3;\n')
     os.kill(server.process.pid, signal.SIGHUP)
-    wait_for(lambda: 'reloaded' in faults.log_since(server, position))
+    wait_for(lambda: 'reloaded' in claviger.log_since(server, position))
     TAP.ok(wait_for(lambda: token_of(server, 'alice', 'from etcd') and
                     hash_of(server, 'alice').startswith('$argon2id$v=19$m=64,t=3,p=1$')),
            'the next login rehashes the password after the cost is raised', hash_of(server, 'alice'))

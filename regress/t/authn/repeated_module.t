@@ -3,14 +3,12 @@
 import hashlib
 import json
 import os
-import sys
 
-sys.path[:0] = [os.path.join(os.path.dirname(os.path.abspath(__file__)), '..', '..', d) for d in ('lib', 'fault')]
 import claviger
-import clusterauth
-import httpconn
-from cluster import Cluster
-from scratch import write
+from claviger.auth import access
+from claviger.client import httpconn
+from claviger.harness.scratch import write
+from claviger.server.cluster import Cluster
 
 TAP = claviger.Tap()
 TOKENS = {user: os.urandom(32).hex() for user in ('ann', 'bob', 'dave')}
@@ -45,7 +43,7 @@ def accepts_login(case, token):
 
 rules = ['host %s %s %s\n' % (users, ADDRESS[case], method) for case in CASES for users, method in CASES[case][0]]
 rules += ['host all 127.0.0.1 password\n', 'local all password\n']
-cluster = Cluster(1, kind=clusterauth.Member, args=['--hba-file=' + write('hba', ''.join(rules))]).start()
+cluster = Cluster(1, kind=access.Member, args=['--hba-file=' + write('hba', ''.join(rules))]).start()
 cluster[0].console().ask(''.join('CREATE USER %s IN ROLE root;' % user for user in TOKENS))
 cluster.enable_auth()
 for case, (_, admitted) in CASES.items():

@@ -7,15 +7,14 @@ import os
 import re
 import shutil
 import signal
-import sys
 import tempfile
 import time
 
-sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), '..', '..', 'lib'))
-import certs
-import claviger
 import grpc
+
+import claviger
 from claviger import error_of
+from claviger.auth import certs
 
 TAP = claviger.Tap()
 

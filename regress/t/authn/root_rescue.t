@@ -3,13 +3,12 @@
 import json
 import os
 import subprocess
-import sys
 
-sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), '..', '..', 'fault'))
-import faults
 import claviger
 from claviger import error_of
-from faults import auth, put, token_of, wait_for
+from claviger.client.rpc import auth, put, token_of
+from claviger.faults import injection
+from claviger.faults.injection import wait_for
 
 TAP = claviger.Tap()
 
@@ -33,7 +32,7 @@ def main():
     audit = os.path.join(claviger._tmp, 'audit')
     server = claviger.Server(args=claviger.CHEAP_LOGINS + ['--modules', 'auth_delay attempts=1000 address_attempts=0; audit_log file=' + audit]).start()
     file = os.path.join(server.data, 'claviger.rescue')
-    faults.set_up_auth(server)
+    injection.set_up_auth(server)
     server.stop()
 
     TAP.equal(rescue(server.data, '')[0], 1, 'clav_ctl rescue rejects an empty password')
@@ -47,8 +46,8 @@ def main():
     server.start()
     TAP.ok(wait_for(lambda: log_in(server, 'root', 'new')), 'root logs in with the new password after a rescue')
     TAP.ok(wait_for(lambda: not os.path.exists(file)), 'the server removes the rescue file after applying it')
-    TAP.ok('root has a new password: clav_ctl rescue, uid %d' % os.getuid() in faults.log_since(server, position),
-           'the log records the rescue and the uid that requested it', faults.log_since(server, position))
+    TAP.ok('root has a new password: clav_ctl rescue, uid %d' % os.getuid() in claviger.log_since(server, position),
+           'the log records the rescue and the uid that requested it', claviger.log_since(server, position))
     TAP.equal([(e['class'], e['target_user'], 'uid %d' % os.getuid() in e['name']) for e in wait_for(lambda: rescues(audit))],
               [('auth', 'root', True)], 'the audit log records the rescue and the uid that requested it')
     TAP.equal([log_in(server, 'root', 'root'), log_in(server, 'alice', 'alice')], [False, True],
@@ -74,7 +73,7 @@ def main():
         request.write('x\ny\n')
     position = os.path.getsize(server.log)
     server.start()
-    TAP.ok(wait_for(lambda: 'run clav_ctl rescue again' in faults.log_since(server, position)) and
+    TAP.ok(wait_for(lambda: 'run clav_ctl rescue again' in claviger.log_since(server, position)) and
            log_in(server, 'root', 'newer'), 'a malformed rescue file is reported and changes nothing')
     TAP.equal(server.stop(), 0, 'the server stops cleanly')
     TAP.done()

@@ -3,14 +3,12 @@
 """Sandboxed modules and the tools find the system's CAs where each family of distributions keeps them."""
 import os
 import subprocess
-import sys
 
-sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), '..', '..', 'lib'))
 import claviger
-import volumes
-import webservice
-from modulehost import try_module
-from scratch import path
+from claviger.auth import webservice
+from claviger.auth.modulehost import try_module
+from claviger.harness.scratch import path
+from claviger.storage import volumes
 
 TAP = claviger.Tap()
 volumes.enter_namespace(TAP)

@@ -15,23 +15,23 @@ import json
 import os
 import signal
 import struct
-import sys
 import time
 
-sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), '..', '..', 'fault'))
-import faults
-import claviger
-import console
 import grpc
-from certs import openssl
+
+import claviger
 from claviger import error_of, metric, reload
-from cluster import Cluster
-from clusterauth import Member, fingerprint
-from faults import E, KV, UNAUTHENTICATED, auth, get, put, token_of, wait_for
-from jwts import url64 as b64
-from rawgrpc import Call, Connection, Failed, catch_up
-from scratch import write
-from watching import Stream
+from claviger.auth.access import Member, fingerprint
+from claviger.auth.certs import openssl
+from claviger.auth.jwts import url64 as b64
+from claviger.client import console
+from claviger.client.rawgrpc import Call, Connection, Failed, catch_up
+from claviger.client.rpc import auth, get, put, token_of
+from claviger.client.watch import Stream
+from claviger.faults import injection
+from claviger.faults.injection import KV, UNAUTHENTICATED, E, wait_for
+from claviger.harness.scratch import write
+from claviger.server.cluster import Cluster
 
 TAP = claviger.Tap()
 os.environ['CLAVIGER_MEMORY_ENCRYPTION'] = 'false'
@@ -51,7 +51,7 @@ def authenticator(server):
 def stopped(server):
     pid = authenticator(server)
     os.kill(pid, signal.SIGSTOP)
-    wait_for(lambda: faults.is_stopped(pid))
+    wait_for(lambda: injection.is_stopped(pid))
     try:
         yield pid
     finally:
@@ -112,7 +112,7 @@ def start(*args, env=None):
     write(server.rules, RULES % '')
     server.args += ['--hba-file=' + server.rules, '--listen-console=unix://' + server.console]
     Member.set_clock(server, 0)
-    faults.set_up_auth(server.start())
+    injection.set_up_auth(server.start())
     root = claviger.Client(server, token=token_of(server, 'root', 'root'))
     auth(root, 'RoleAdd', name='barred')
     return server, root
@@ -205,7 +205,7 @@ def check_end(what, server, token, change, ends_watch=True):
 def check_ends(kind, server, root):
     def add_again():
         auth(root, 'UserDelete', name='twice')
-        auth(root, 'UserAdd', name='twice', options=faults.A.UserAddOptions(no_password=True))
+        auth(root, 'UserAdd', name='twice', options=injection.A.UserAddOptions(no_password=True))
         auth(root, 'UserGrantRole', user='twice', role='r')
 
     def reject():
@@ -255,7 +255,7 @@ def check_simple():
 def check_idle_time():
     ttl = 3
     lifetime = ttl * 9 / 8 + 0.05       # the server adds the interval at which uses are reported
-    points = faults.Points([('backend-awaits-reply', 'stop')])
+    points = injection.Points([('backend-awaits-reply', 'stop')])
     server, _ = start('--auth-token-ttl=%d' % ttl, env=points.env())
     for _ in range(10):
         last, longest = time.monotonic(), 0
@@ -295,7 +295,7 @@ def check_idle_time():
 
 
 def check_jwt():
-    points = faults.Points([('tokencache-writing', 'stop')])
+    points = injection.Points([('tokencache-writing', 'stop')])
     server, root = start(*JWT, env=points.env())
     claims = json.loads(base64.urlsafe_b64decode(token_of(server, 'alice', 'alice').split('.')[1] + '=='))
     before = metric(server, VERIFICATIONS)
@@ -319,7 +319,7 @@ def check_jwt():
     pid = authenticator(server)
     points.arm('tokencache-writing', 'stop')
     first = Call(Connection(server.port), KV + 'Range', half, key=b'a')
-    is_writing = wait_for(lambda: faults.is_stopped(pid))
+    is_writing = wait_for(lambda: injection.is_stopped(pid))
     catch_up(first.connection)
     TAP.ok(is_writing and not first.data and not is_served(server, half),
            'a half-written token cache entry is not served')
@@ -366,7 +366,7 @@ def check_late_reply():
     reload(server)
     wait_for(lambda: read(server, token) is None)
 
-    raw, frames = faults.Raw(server, token), []
+    raw, frames = injection.Raw(server, token), []
     send, raw._send = raw._send, frames.append
     for raw.token in [token] + ['junk%d' % i for i in range(32)] + [token]:
         last = raw.send(KV + 'Range', E.RangeRequest(key=b'b'))
@@ -481,7 +481,7 @@ def check_refused_use():
 
 def check_reload_at_start(point):
     """A new authenticator has the rules and settings of its fork."""
-    points = faults.Points([(point, 'stop')])
+    points = injection.Points([(point, 'stop')])
     server, root = start(env=points.env())
     token = add_user(server, root, 'bob')
     client = claviger.Client(server, token=token)
@@ -561,10 +561,10 @@ def check_backlog():
     """Calls that no request waits for must not fill the memory of a backend."""
     def growth_kb(action):
         action()
-        before = faults.private_kb(pid)
+        before = claviger.private_kb(pid)
         for _ in range(3):
             action()
-        return faults.private_kb(pid) - before
+        return claviger.private_kb(pid) - before
 
     def alternate():
         for i in range(300):

@@ -2,15 +2,11 @@
 """A token from each kind of login, at each kind of HBA rule: it opens no door that its login would not have opened."""
 import json
 import os
-import sys
 
-sys.path[:0] = [os.path.join(os.path.dirname(os.path.abspath(__file__)), '..', '..', d) for d in ('lib', 'fault')]
 import claviger
-import console
-import httpconn
-import web
-from cluster import Cluster
-from scratch import path, write
+from claviger.client import console, httpconn, web
+from claviger.harness.scratch import path, write
+from claviger.server.cluster import Cluster
 
 TAP = claviger.Tap()
 # of the password "secret"

@@ -4,16 +4,14 @@ import base64
 import hashlib
 import itertools
 import os
-import sys
 
-sys.path[:0] = [os.path.join(os.path.dirname(os.path.abspath(__file__)), '..', '..', d) for d in ('lib', 'fault')]
 import claviger
-import clusterauth
-import watching
-import web
-from cluster import Cluster, call
-from clusterauth import BAD_LOGIN, BAD_TOKEN, outcome, reads, told
-from scratch import path, write
+from claviger.auth import access
+from claviger.auth.access import BAD_LOGIN, BAD_TOKEN, outcome, reads, told
+from claviger.client import watch, web
+from claviger.client.rpc import call
+from claviger.harness.scratch import path, write
+from claviger.server.cluster import Cluster
 
 TAP = claviger.Tap()
 P256_ORDER = 0xffffffff00000000ffffffffffffffffbce6faada7179e84f3b9cac2fc632551
@@ -23,7 +21,7 @@ HASH = '$6$rounds=1000$saltsalt$LAV5VE5Y7w1d73x1mFNspYWUpazfmwv2SoepNXNKJ/otop/Z
 OPAQUE = [os.urandom(32).hex() for _ in range(20)]
 
 
-class Member(clusterauth.Member):
+class Member(access.Member):
     def __init__(self, *arguments):
         super().__init__(*arguments)
         self.web_port = claviger.free_port()
@@ -122,9 +120,9 @@ def test_evicted(m1, m2):
 
 def test_retrying_watcher(member):
     client = claviger.Client(member, token='invalid')
-    streams = [watching.Stream(client) for _ in range(17)]
+    streams = [watch.Stream(client) for _ in range(17)]
     reasons = {stream.create(key=b'k').cancel_reason.endswith('invalid auth token') for stream in streams[:-1]}
-    streams[-1].send(create_request=watching.E.WatchCreateRequest(key=b'k'))
+    streams[-1].send(create_request=watch.E.WatchCreateRequest(key=b'k'))
     TAP.equal((reasons, streams[-1].ended()[1]), ({True}, 'etcdserver: invalid auth token'),
               'a client that retries with an invalid token cannot keep unlimited streams open')
     client.close()

@@ -3,16 +3,15 @@
 what does not, on every backend."""
 import os
 import stat
-import sys
 import threading
 import time
 
-sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), '..', '..', 'fault'))
-import faults
-import claviger
 import grpc
+
+import claviger
 from claviger import error_of
-from etcdapi import auth, token_of
+from claviger.client.rpc import auth, token_of
+from claviger.faults import injection
 
 P = claviger.load_protos()
 E = P['etcdserverpb']
@@ -152,7 +151,7 @@ def check_lifetime():
 
 def check_login_queue():
     """More logins than may wait: an error for some, no harm for the others."""
-    points = faults.Points([('hash-taken', 'hold')])
+    points = injection.Points([('hash-taken', 'hold')])
     server = claviger.Server(args=['--auth-hash-slots=1', '--auth-hash-queue=4', '--argon2-memory=64',
                                    '--argon2-iterations=1'], env=points.env()).start()
     set_up(server)

@@ -5,14 +5,12 @@ connections with a certificate, and nothing else."""
 import os
 import signal
 import subprocess
-import sys
 
-sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), '..', '..', 'lib'))
-import certs
 import claviger
-import transcript
 from claviger import wait_until
-from cluster import call
+from claviger.auth import certs
+from claviger.client import transcript
+from claviger.client.rpc import call
 
 TAP = claviger.Tap()
 CA = certs.Authority()

@@ -8,14 +8,12 @@ import json
 import os
 import pathlib
 import re
-import sys
 
-sys.path[:0] = [os.path.join(os.path.dirname(os.path.abspath(__file__)), '..', '..', name) for name in ('lib', 'fault')]
 import claviger
-import clusterauth
-from cluster import ROOT_PASSWORD, Cluster
-from clusterauth import audit_events, outcome
-from lagging import tool
+from claviger.auth import access
+from claviger.auth.access import audit_events, outcome
+from claviger.server.catchup import tool
+from claviger.server.cluster import ROOT_PASSWORD, Cluster
 
 TAP = claviger.Tap()
 # For each attribute: a value (True for a flag), and a request of the user ann, who has the role app, whose outcome it changes.
@@ -39,7 +37,7 @@ def settable_attributes():
 
 
 def new_member(*args):
-    return Cluster(1, ['--argon2-memory=64', *args], kind=clusterauth.Member)[0]
+    return Cluster(1, ['--argon2-memory=64', *args], kind=access.Member)[0]
 
 
 def test_attribute(attribute, value, request):

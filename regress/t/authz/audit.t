@@ -7,17 +7,17 @@ import json
 import os
 import signal
 import subprocess
-import sys
 import threading
 import urllib.request
 
-sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), '..', '..', 'fault'))
-import faults
 import claviger
-import console
-from claviger import reload_settings as reload, text_of
-from faults import E, auth, get, put, token_of, wait_for
-from watching import Stream
+from claviger import reload_settings as reload
+from claviger import text_of
+from claviger.client import console
+from claviger.client.rpc import auth, get, put, token_of
+from claviger.client.watch import Stream
+from claviger.faults import injection
+from claviger.faults.injection import E, wait_for
 
 TAP = claviger.Tap()
 NOT_AUDITED = 'claviger: the audit is not available, and no request is served without it'
@@ -65,7 +65,7 @@ def check_events(server):
               'a write, a read and a denied write are audited with their user and keys')
     auth(root, 'UserAdd', name='bob', password=SECRETS[0])
     auth(root, 'UserGrantRole', user='bob', role='r')
-    auth(root, 'RoleGrantPermission', name='r', perm=faults.A.Permission(permType=1, key=b'b', range_end=b'c'))
+    auth(root, 'RoleGrantPermission', name='r', perm=injection.A.Permission(permType=1, key=b'b', range_end=b'c'))
     auth(root, 'RoleRevokePermission', role='r', key=b'b', range_end=b'c')
     changes = last(4, count(10))
     TAP.equal([e.pop('rpc') for e in changes],
@@ -133,7 +133,7 @@ def check_required(server, alice):
 def check_request_after_reload():
     """The backend finds the reload and the request at the same time."""
     stop = ('backend-loop', 'stop')
-    points = faults.Points([stop])
+    points = injection.Points([stop])
     server = claviger.Server(['--modules=naughty events=/nowhere/events'], env=points.env()).start()
     connection = http.client.HTTPConnection(server.endpoint, timeout=60 * claviger.SLOW)
     request = '/v3/kv/range', '{"key": "YQ=="}'
@@ -142,7 +142,7 @@ def check_request_after_reload():
     backend = claviger.backend_of(server, connection.sock)
     points.arm(*stop, backend)
     connection.sock.sendall(b'P')       # the first letter of POST wakes it
-    wait_for(lambda: faults.is_stopped(backend))
+    wait_for(lambda: injection.is_stopped(backend))
     reload(server, audit_required='true')
     connection.request('OST', *request)
     os.kill(backend, signal.SIGCONT)
@@ -309,7 +309,7 @@ def check_revocations(server):
         writer.join()
     TAP.ok(None in outcomes and outcomes <= {None, 'etcdserver: invalid auth token'},
            'writes during reloads either succeed or fail with an invalid token', outcomes)
-    TAP.ok('malformed' not in faults.log_since(server, 0), 'writes during reloads are not logged as malformed')
+    TAP.ok('malformed' not in claviger.log_since(server, 0), 'writes during reloads are not logged as malformed')
     TAP.equal([e for e in events() if 'unproved' in e], [],
               'no audit event has an unproved user after reloads under load')
 
@@ -319,7 +319,7 @@ def check_long_events(server):
     root = claviger.Client(server, token=token_of(server, 'root', 'root'))
     role = '\x01' * 1000
     auth(root, 'RoleAdd', name=role)
-    auth(root, 'RoleGrantPermission', name=role, perm=faults.A.Permission(permType=2, key=b'a', range_end=b'b'))
+    auth(root, 'RoleGrantPermission', name=role, perm=injection.A.Permission(permType=2, key=b'a', range_end=b'b'))
     auth(root, 'UserRevokeRole', name='alice', role='r')
     auth(root, 'UserGrantRole', user='alice', role=role)
     alice = claviger.Client(server, token=token_of(server, 'alice', 'alice'))
@@ -358,7 +358,7 @@ def main():
     check_request_after_reload()
     os.mkdir(DIRECTORY)
     server = console.Server().start()
-    faults.set_up_auth(server)
+    injection.set_up_auth(server)
     reload(server, modules='"naughty events=%s"' % FILE)
     alice = check_events(server)
     check_required(server, alice)
@@ -371,7 +371,7 @@ def main():
     check_hashes(server)
     check_logins(server)
     check_names(server)
-    TAP.ok(wait_for(lambda: 'events are missing from the audit log' in faults.log_since(server, 0)),
+    TAP.ok(wait_for(lambda: 'events are missing from the audit log' in claviger.log_since(server, 0)),
            'the server log reports lost audit events')
     TAP.equal(server.stop(), 0, 'the server stops cleanly')
     TAP.done()

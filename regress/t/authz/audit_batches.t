@@ -6,16 +6,14 @@ import os
 import resource
 import signal
 import socket
-import sys
 
-HERE = os.path.dirname(os.path.abspath(__file__))
-sys.path[:0] = [os.path.join(HERE, '..', '..', directory) for directory in ('lib', 'fault')]
 import claviger
-import faults
 from claviger import wait_until
-from modulehost import Module
-from rawgrpc import Call, Connection, catch_up, error_of_call
-from scratch import path
+from claviger.auth.modulehost import Module
+from claviger.client import rpc
+from claviger.client.rawgrpc import Call, Connection, catch_up, error_of_call
+from claviger.faults import injection
+from claviger.harness.scratch import path
 
 TAP = claviger.Tap()
 CHECK_AUDIT = os.path.join(claviger.TOP, 'contrib', 'audit_log', 'check-audit')
@@ -42,8 +40,8 @@ def send(module, n):
 def start(modules, *args):
     """A server with authentication, root's token, and the process of the audit module."""
     server = claviger.Server(['--modules=' + modules, '--module-processes=1', *claviger.CHEAP_LOGINS, *args]).start()
-    faults.set_up_auth(server)
-    return server, faults.token_of(server, 'root', 'root'), int(*claviger._child_pids(claviger.auxiliary(server, 'authentica')))
+    injection.set_up_auth(server)
+    return server, rpc.token_of(server, 'root', 'root'), int(*claviger._child_pids(claviger.auxiliary(server, 'authentica')))
 
 
 def gathered(server, module, token, keys):
@@ -109,8 +107,8 @@ def test_few_writes():
     server, token, module = start('audit_log chain=on file=' + path('few'), '--module-timeout=10m')
     name = '\x01' * 1024
     root = claviger.Client(server, token=token)
-    faults.auth(root, 'UserAdd', name=name, password='p')
-    faults.auth(root, 'UserGrantRole', user=name, role='root')
+    rpc.auth(root, 'UserAdd', name=name, password='p')
+    rpc.auth(root, 'UserGrantRole', user=name, role='root')
     before = os.geteuid() == 0 and write_calls(module)
     keys = ['k%d' % i for i in range(500)]
     gathered(server, module, token, keys)
@@ -120,7 +118,7 @@ def test_few_writes():
     else:
         TAP.skip("only root can read a module's counters")
     keys = ['\x01' * 500 + key for key in keys[:50]]
-    gathered(server, module, faults.token_of(server, name, 'p'), keys)
+    gathered(server, module, rpc.token_of(server, name, 'p'), keys)
     TAP.ok(wait_until(lambda: keys_of('few')[-50:] == keys), 'batches fit into a packet with the longest names and keys')
     TAP.equal((claviger.metric(server, 'claviger_audit_lost_total'), claviger.run(CHECK_AUDIT, path('few'))[0]), (0, 0),
               'batches lose no event, and form one hash chain')
@@ -164,7 +162,7 @@ def test_denied_keepalive():
     Call(connection, 'etcdserverpb.KV/Put', root, key=b'k', lease=2).next()
     gateway = http.client.HTTPConnection('127.0.0.1', server.port, timeout=60)
     gateway.request('POST', '/v3/lease/keepalive', '{"ID":1}{"ID":2}{"ID":1}',
-                    {'Authorization': faults.token_of(server, 'holder', 'secret')})
+                    {'Authorization': rpc.token_of(server, 'holder', 'secret')})
     TAP.equal([list(json.loads(line)) for line in gateway.getresponse().read().splitlines()], [['result'], ['error']],
               'a stream answers the keepalives before a denied one, and none after it')
     TAP.ok('Lease/LeaseKeepAlive' in [event['rpc'] for event in events('denied')], 'the denied keepalive is audited')

@@ -6,19 +6,16 @@ import json
 import os
 import random
 import signal
-import sys
 import time
 
-HERE = os.path.dirname(os.path.abspath(__file__))
-sys.path[:0] = [os.path.join(HERE, '..', '..', directory) for directory in ('lib', 'fault')]
 import claviger
-import console
-import faults
 from claviger import wait_until
-from cluster import call, pb
-from clusterauth import audit_events
-from rawgrpc import Call, Connection, catch_up
-from rawhttp2 import RST, frame
+from claviger.auth.access import audit_events
+from claviger.client import console, rpc
+from claviger.client.rawgrpc import Call, Connection, catch_up
+from claviger.client.rawhttp2 import RST, frame
+from claviger.client.rpc import call, pb
+from claviger.faults import injection
 
 TAP = claviger.Tap()
 FILE = os.path.join(claviger._tmp, 'events')
@@ -181,7 +178,7 @@ def evict_writer(key):
     backend = claviger.backend_of(server, connection.socket)
     open(HOLD, 'w').close()
     Call(connection, 'etcdserverpb.KV/Txn', None, success=[put(key.encode())])
-    assert wait_until(lambda: faults.is_stopped(worker))
+    assert wait_until(lambda: injection.is_stopped(worker))
     trigger = '%s.end.%d' % (HOLD, backend)
     open(trigger, 'w').close()
     began = time.monotonic()
@@ -209,8 +206,8 @@ server = console.Server(['--modules=audit_log sync=off file=' + FILE, '--audit-r
                         env={'CLAVIGER_INJECT': 'apply-txn-done?{0}=stop,apply-txn-done?{0}.drop=error:12,'
                                                 'backend-awaits-reply?{0}.end=sleep:1,precheck-skip=error:5'.format(HOLD)})
 server.start()
-faults.set_up_auth(server)
-token = faults.token_of(server, 'root', 'root')
+injection.set_up_auth(server)
+token = rpc.token_of(server, 'root', 'root')
 client = claviger.Client(server, token=token)
 sql = console.Client(server, path=server.socket_path)
 trail = open(FILE)

@@ -4,17 +4,20 @@
 import contextlib
 import os
 import signal
-import sys
 
-HERE = os.path.dirname(os.path.abspath(__file__))
-sys.path[:0] = [os.path.join(HERE, '..', '..', directory) for directory in ('lib', 'fault')]
 import claviger
-import console
-import faults
 from claviger import wait_until
-from clusterauth import audit_events
-from rawgrpc import RPCS, Call, Connection, catch_up, error_of_call
-from rawhttp2 import RST, frame
+from claviger.auth.access import audit_events
+from claviger.client import console, rpc
+from claviger.client.rawgrpc import (
+    RPCS,
+    Call,
+    Connection,
+    catch_up,
+    error_of_call,
+)
+from claviger.client.rawhttp2 import RST, frame
+from claviger.faults import injection
 
 TAP = claviger.Tap()
 NOT_AUDITED = 'claviger: the audit is not available, and no request is served without it'
@@ -73,7 +76,7 @@ def state():
 @contextlib.contextmanager
 def stopped(pid):
     os.kill(pid, signal.SIGSTOP)
-    assert wait_until(lambda: faults.is_stopped(pid))
+    assert wait_until(lambda: injection.is_stopped(pid))
     yield
     os.kill(pid, signal.SIGCONT)
 
@@ -221,9 +224,9 @@ def test_shutdown():
 os.mkdir(DIRECTORY)
 MODULES = '"audit_log sync=off file=%s"' % FILE
 server = console.Server(['--module-timeout=10m', '--module-processes=1', '--election-timeout=20000', *claviger.CHEAP_LOGINS]).start()
-faults.set_up_auth(server)
+injection.set_up_auth(server)
 claviger.reload_settings(server, modules=MODULES)
-token = faults.token_of(server, 'root', 'root')
+token = rpc.token_of(server, 'root', 'root')
 authenticator = claviger.auxiliary(server, 'authentica')
 call(PUT, key=b'k', value=b'secret')
 for lease in 1, 2:

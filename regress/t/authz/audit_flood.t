@@ -8,18 +8,14 @@ import collections
 import json
 import os
 import signal
-import sys
 import threading
 
-HERE = os.path.dirname(os.path.abspath(__file__))
-sys.path[:0] = [os.path.join(HERE, '..', '..', directory) for directory in ('lib', 'fault')]
 import claviger
-import console
-import faults
-import jsonclient
 from claviger import wait_until
-from cluster import call
-from rawgrpc import Call, Connection, Failed, catch_up
+from claviger.client import console, jsonclient, rpc
+from claviger.client.rawgrpc import Call, Connection, Failed, catch_up
+from claviger.client.rpc import call
+from claviger.faults import injection
 
 TAP = claviger.Tap()
 FILE = os.path.join(claviger._tmp, 'events')
@@ -55,7 +51,7 @@ def messages():
 
 def posts():
     client = jsonclient.JsonClient(server, token=token)
-    return (client.call(RANGE, faults.E.RangeRequest(key=b'json'), faults.E.RangeResponse) for _ in range(N))
+    return (client.call(RANGE, injection.E.RangeRequest(key=b'json'), injection.E.RangeResponse) for _ in range(N))
 
 
 def statements(session):
@@ -78,8 +74,8 @@ def source(event):
 # a throttled request waits until its timeout, which follows from the election timeout
 server = console.Server(['--modules=audit_log file=' + FILE, '--module-timeout=10m', '--module-processes=1',
                          '--election-timeout=30000']).start()
-faults.set_up_auth(server)
-token = faults.token_of(server, 'root', 'root')
+injection.set_up_auth(server)
+token = rpc.token_of(server, 'root', 'root')
 FLOODS = {      # the requests, their number, and the fewest and the most that are served while the module is stopped
     'grpc': (calls(RANGE, token, key=b'grpc'), N, 600, 1000),
     'closed': (calls(RANGE, token, 100, key=b'closed'), 100, 100, 100),
@@ -122,7 +118,7 @@ TAP.ok(all(call(other, 'KV/Put', key=b'other') for _ in range(8)), 'a client is 
 
 server.kill9()
 server.args += ['--modules=audit_log only=writes,logins file=' + FILE]
-token = faults.token_of(server.start(), 'root', 'root')
+token = rpc.token_of(server.start(), 'root', 'root')
 call(claviger.Client(server, token=token), 'KV/Put', key=b'wanted')
 TAP.ok(wait_until(lambda: source(events()[-1]) == 'wanted'),
        'an audit module with only= receives the classes that it lists')

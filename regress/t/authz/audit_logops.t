@@ -6,14 +6,12 @@ A new row of logoplist.h fails this test until it has a case here.
 import json
 import os
 import re
-import sys
 
-TOP = os.path.join(os.path.dirname(os.path.abspath(__file__)), '..', '..', '..')
-sys.path.insert(0, os.path.join(TOP, 'regress', 'fault'))
-import faults
 import claviger
-import console
-from faults import A, E
+from claviger.client import console
+from claviger.client.rpc import token_of
+from claviger.faults import injection
+from claviger.faults.injection import A, E
 
 TAP = claviger.Tap()
 FILE = os.path.join(claviger._tmp, 'audit', 'events')
@@ -24,9 +22,9 @@ ANY = object()
 
 def cases(server):
     """For each kind: a request, the class of its event, and members that the event must have."""
-    root = claviger.Client(server, token=faults.token_of(server, 'root', 'root'))
+    root = claviger.Client(server, token=token_of(server, 'root', 'root'))
     session = console.Client(server)
-    faults.token_of(server, 'alice', 'alice')
+    token_of(server, 'alice', 'alice')
     token = session.ask("SELECT fingerprint FROM tokens WHERE username = 'alice'")[0][0]
 
     def follow(permissions):
@@ -105,9 +103,9 @@ def last_event(request):
 def main():
     os.mkdir(os.path.dirname(FILE))
     server = console.Server(['--modules', 'audit_log file=%s sync=off' % FILE, '--audit-required=true']).start()
-    faults.set_up_auth(server)
+    injection.set_up_auth(server)
     todo = cases(server)
-    with open(os.path.join(TOP, 'src', 'include', 'common', 'logoplist.h')) as file:
+    with open(os.path.join(claviger.TOP, 'src', 'include', 'common', 'logoplist.h')) as file:
         kinds = set(re.findall(r'^LOGOP\(LOGOP_(\w+),.*BY_BACKEND', file.read(), re.M))
     TAP.equal(sorted(todo), sorted(kinds - INDIRECT),
               'the test has a case for each log operation that a client can request')

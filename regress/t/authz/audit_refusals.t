@@ -5,15 +5,12 @@ import collections
 import json
 import os
 import re
-import sys
 import time
 
-HERE = os.path.dirname(os.path.abspath(__file__))
-sys.path[:0] = [os.path.join(HERE, '..', '..', directory) for directory in ('lib', 'fault')]
 import claviger
-import console
-import faults
-from rawgrpc import Call, Connection, error_of_call
+from claviger.client import console, rpc
+from claviger.client.rawgrpc import Call, Connection, error_of_call
+from claviger.faults import injection
 
 TAP = claviger.Tap()
 FILE = os.path.join(claviger._tmp, 'events')
@@ -58,13 +55,13 @@ def size(event):
 
 
 server = console.Server(['--modules=audit_log sync=off file=' + FILE, '--audit-required', '--max-request-bytes=4096', *claviger.CHEAP_LOGINS]).start()
-faults.set_up_auth(server)
-tokens = {name: faults.token_of(server, name, name) for name in ('root', 'alice')}
+injection.set_up_auth(server)
+tokens = {name: rpc.token_of(server, name, name) for name in ('root', 'alice')}
 send('root', 'etcdserverpb.Auth/UserAdd', name=(LONG * 2).decode(), password='right')
 for name in (flood.name for flood in FLOODS if flood.name.isalpha()):
     send('root', 'etcdserverpb.Auth/UserAdd', name=name, password=name)
     send('root', 'etcdserverpb.Auth/UserGrantRole', user=name, role='r')
-    tokens[name] = faults.token_of(server, name, name)
+    tokens[name] = rpc.token_of(server, name, name)
 
 for flood in FLOODS:
     began = time.monotonic()

@@ -4,17 +4,14 @@ import itertools
 import json
 import os
 import signal
-import sys
 import time
 
-HERE = os.path.dirname(os.path.abspath(__file__))
-sys.path[:0] = [os.path.join(HERE, '..', '..', directory) for directory in ('lib', 'fault')]
 import claviger
-import console
-import faults
 from claviger import wait_until
-from cluster import call
-from rawgrpc import Call, Connection
+from claviger.client import console, rpc
+from claviger.client.rawgrpc import Call, Connection
+from claviger.client.rpc import call
+from claviger.faults import injection
 
 TAP = claviger.Tap()
 # less than the time for which a result is held
@@ -29,8 +26,8 @@ class Audited:
         self.server = console.Server(['--unsafe-no-fsync', *args])
         self.file = os.path.join(self.server.dir, 'events')
         self.server.args += ['--modules=audit_log sync=off only=writes file=' + self.file]
-        faults.set_up_auth(self.server.start())
-        self.root = claviger.Client(self.server, token=faults.token_of(self.server, 'root', 'root'))
+        injection.set_up_auth(self.server.start())
+        self.root = claviger.Client(self.server, token=rpc.token_of(self.server, 'root', 'root'))
 
     def result(self, key):
         """The result event of the put of a key, or None."""
@@ -56,7 +53,7 @@ class Audited:
         name = 'user%d' % next(NUMBERS)
         call(self.root, 'Auth/UserAdd', name=name, password=name)
         call(self.root, 'Auth/UserGrantRole', user=name, role='root')
-        token = faults.token_of(self.server, name, name)
+        token = rpc.token_of(self.server, name, name)
         connection = Connection(self.server.port)
         Call(connection, 'etcdserverpb.KV/Range', token, key=b'k').next()
         pid = claviger.backend_of(self.server, connection.socket)

@@ -4,16 +4,14 @@ import json
 import os
 import signal
 import socket
-import sys
 import threading
 import time
 import tty
 
-sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), '..', '..', 'lib'))
 import claviger
-import privileges
 from claviger import wait_until
-from cluster import call
+from claviger.client.rpc import call
+from claviger.harness import privileges
 
 TAP = claviger.Tap()
 FILE = os.path.join(claviger._tmp, 'output')

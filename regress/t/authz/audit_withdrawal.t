@@ -4,17 +4,14 @@ import contextlib
 import os
 import signal
 import ssl
-import sys
 
-HERE = os.path.dirname(os.path.abspath(__file__))
-sys.path[:0] = [os.path.join(HERE, '..', '..', directory) for directory in ('lib', 'fault')]
-import certs
 import claviger
-import console
 from claviger import wait_until
-from clusterauth import audit_events
-from rawgrpc import Call, Connection, catch_up, error_of_call
-from rawhttp2 import RST, frame
+from claviger.auth import certs
+from claviger.auth.access import audit_events
+from claviger.client import console
+from claviger.client.rawgrpc import Call, Connection, catch_up, error_of_call
+from claviger.client.rawhttp2 import RST, frame
 
 TAP = claviger.Tap()
 FILE = os.path.join(claviger._tmp, 'events')

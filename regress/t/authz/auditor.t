@@ -6,15 +6,12 @@ rpc_matrix.t covers the RPCs; hostile_services.t and snooping_backend.t cover a 
 """
 import os
 import re
-import sys
 
-HERE = os.path.dirname(os.path.abspath(__file__))
-sys.path[:0] = [os.path.join(HERE, '..', '..', directory) for directory in ('lib', 'fault')]
 import claviger
-import clusterauth
-import console
-from cluster import Cluster
-from clusterauth import outcome
+from claviger.auth import access
+from claviger.auth.access import outcome
+from claviger.client import console
+from claviger.server.cluster import Cluster
 
 TAP = claviger.Tap()
 SECRET = 'classified'
@@ -80,7 +77,7 @@ OF_FILES = ['MANAGE_ROLES', 'MANAGE_USERS', 'ASSERT_CAN', 'ASSERT_CANNOT', 'ASSE
 
 
 def source(path):
-    with open(os.path.join(HERE, '..', '..', '..', 'src', path)) as file:
+    with open(os.path.join(claviger.TOP, 'src', path)) as file:
         return file.read()
 
 
@@ -171,7 +168,7 @@ def test_other_roles(cluster, root, auditor):
 
 
 def main():
-    cluster = Cluster(2, ['--corrupt-check-time=1s', '--auth-token-ttl=3600'], kind=clusterauth.Member)
+    cluster = Cluster(2, ['--corrupt-check-time=1s', '--auth-token-ttl=3600'], kind=access.Member)
     here, there = cluster
     rules = write(here, 'hba', 'host all 192.0.2.1/32 naughty\nhost all all password\nlocal all password\n')
     for member in cluster:

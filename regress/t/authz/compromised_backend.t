@@ -1,25 +1,23 @@
 #!/usr/bin/python3
 # check-long: no asan
-"""A backend that an attacker has taken over tries to become more (regress/evil).
+"""A backend that an attacker has taken over tries to become more (regress/lib/evil).
 
 The same attempts without the filter for system calls succeed in part, so they are
 real attempts.
 """
 import os
 import re
-import sys
 import threading
 
-sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), '..', '..', 'fault'))
-import faults
-import certs
 import claviger
-import console
-import reporters
 from claviger import error_of
-from cluster import call
-from clusterauth import fingerprint
-from faults import get, put, token_of, token_works, wait_for
+from claviger.auth import certs
+from claviger.auth.access import fingerprint
+from claviger.client import console, rpc
+from claviger.client.rpc import call, get, put, token_of
+from claviger.faults import injection
+from claviger.faults.injection import token_works, wait_for
+from claviger.server import reporters
 
 TAP = claviger.Tap()
 LAST = 'submit a login of root'
@@ -29,8 +27,8 @@ def start(*args, env=None):
     server = claviger.Server(args=list(args) + claviger.CHEAP_LOGINS, env=env)
     server.popen = {'executable': os.path.join(claviger.BUILDDIR, 'evil', 'claviger')}
     server.start()
-    faults.set_up_auth(server)
-    faults.auth(claviger.Client(server, token=token_of(server, 'root', 'root')), 'UserGrantRole', user='alice',
+    injection.set_up_auth(server)
+    rpc.auth(claviger.Client(server, token=token_of(server, 'root', 'root')), 'UserGrantRole', user='alice',
                 role='clav_console')
     return server
 
@@ -76,7 +74,7 @@ def test_own_password():
     """The dearest stored hash sets the time of all refused logins, so alice must not choose its cost."""
     server = start()
     root = claviger.Client(server, token=token_of(server, 'root', 'root'))
-    faults.auth(root, 'UserGrantRole', user='alice', role='clav_password')
+    rpc.auth(root, 'UserGrantRole', user='alice', role='clav_password')
     alice = claviger.Client(server, token=token_of(server, 'alice', 'alice'))
     put(alice, b'a', b'the connection has a session authorization now')
 

@@ -1,6 +1,6 @@
 #!/usr/bin/python3
 # check-long: no asan
-"""An attacker takes a backend over before its TLS handshake (regress/evil/handshake.c).
+"""An attacker takes a backend over before its TLS handshake (regress/lib/evil/handshake.c).
 
 The attacker records, edits and signs transcripts.  One that root has signed for this connection and
 this server is accepted, so the others fail because of their one difference.
@@ -12,16 +12,13 @@ import socket
 import ssl
 import struct
 import subprocess
-import sys
 import urllib.request
 
-sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), '..', '..', 'lib'))
-import certs
 import claviger
-import console
-import transcript
 from claviger import wait_until
-from cluster import call
+from claviger.auth import certs
+from claviger.client import console, transcript
+from claviger.client.rpc import call
 
 TAP = claviger.Tap()
 CA = certs.Authority()

@@ -1,14 +1,11 @@
 #!/usr/bin/python3
 """A dry run warns of what roles mean to HBA rules and the policies of modules.  Real requests then confirm it."""
 import os
-import sys
 
-HERE = os.path.dirname(os.path.abspath(__file__))
-sys.path[:0] = [os.path.join(HERE, '..', '..', 'lib'), os.path.join(HERE, '..', '..', 'fault')]
 import claviger
-import clusterauth
-from cluster import Cluster
-from scratch import write
+from claviger.auth import access
+from claviger.harness.scratch import write
+from claviger.server.cluster import Cluster
 
 TAP = claviger.Tap()
 BREAKS = 5
@@ -37,7 +34,7 @@ POLICY_CASES = [
 
 
 def start(*args):
-    cluster = Cluster(1, list(args), kind=clusterauth.Member)
+    cluster = Cluster(1, list(args), kind=access.Member)
     os.makedirs(cluster[0].data, 0o700, exist_ok=True)
     write(os.path.join(cluster[0].data, 'claviger_hba.conf'), RULES)
     cluster.start().enable_auth()
@@ -46,7 +43,7 @@ def start(*args):
 
 
 def can_read(member, user):
-    return clusterauth.outcome(lambda: member.get('k', token=member.login(user, 'pw'))) is None
+    return access.outcome(lambda: member.get('k', token=member.login(user, 'pw'))) is None
 
 
 def add_active_user(member, user, roles):

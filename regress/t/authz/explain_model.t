@@ -13,14 +13,12 @@ import os
 import random
 import re
 import ssl
-import sys
 
-sys.path[:0] = [os.path.join(os.path.dirname(os.path.abspath(__file__)), '..', '..', d) for d in ('lib', 'fault')]
 import claviger
-import cluster
-import clusterauth
 from claviger import b64
-from scratch import path, write
+from claviger.auth import access
+from claviger.harness.scratch import path, write
+from claviger.server import cluster
 
 TAP = claviger.Tap()
 SEED = int(os.environ.get('SEED', 1))
@@ -45,7 +43,7 @@ NO_IDENTITY = 'etcdserver: invalid auth token', 'etcdserver: user name is empty'
 CA = claviger.make_certificates(claviger._tmp, 'nobody', *STORED)
 
 
-class Member(clusterauth.Member):
+class Member(access.Member):
     def __init__(self, *arguments):
         super().__init__(*arguments)
         self.tls_port = claviger.free_port()

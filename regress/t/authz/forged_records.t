@@ -1,20 +1,18 @@
 #!/usr/bin/python3
-"""A compromised backend forges, replays and hoards session authorizations (regress/evil/records.c).
+"""A compromised backend forges, replays and hoards session authorizations (regress/lib/evil/records.c).
 
 Each attack starts from a record that has just worked, so none fails merely because its request is malformed.
 """
 import os
 import re
-import sys
 
-HERE = os.path.dirname(os.path.abspath(__file__))
-sys.path[:0] = [os.path.join(HERE, '..', '..', directory) for directory in ('lib', 'fault')]
 import claviger
-import clusterauth
-import faults
 from claviger import wait_until
-from cluster import Cluster, pb
-from lagging import tool
+from claviger.auth import access
+from claviger.client.rpc import pb
+from claviger.faults import injection
+from claviger.server.catchup import tool
+from claviger.server.cluster import Cluster
 
 TAP = claviger.Tap()
 SESSIONAUTH_BYTES = 72
@@ -27,7 +25,7 @@ FORGED = ['ERR_INTERNAL', 'ERR_PERMISSION_DENIED', 'ERR_NO_VALUE_KEY']
 WITHDRAWN = ['ERR_INVALID_AUTH_TOKEN'] + FORGED[1:]
 
 
-class Member(clusterauth.Member):
+class Member(access.Member):
     def program(self):
         return os.path.join(claviger.BUILDDIR, 'evil', 'records')
 
@@ -43,7 +41,7 @@ class Member(clusterauth.Member):
         witness.close()
 
 
-class Backend(faults.Raw):
+class Backend(injection.Raw):
     def __init__(self, member):
         super().__init__(member, None)
         self.member = member

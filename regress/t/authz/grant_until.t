@@ -5,15 +5,21 @@ The grants last an hour and the test moves the clocks, so that a slow machine ca
 """
 import concurrent.futures
 import os
-import sys
 import time
 
-HERE = os.path.dirname(os.path.abspath(__file__))
-sys.path[:0] = [os.path.join(HERE, '..', '..', 'lib'), os.path.join(HERE, '..', '..', 'fault')]
 import claviger
-import clusterauth
-from cluster import Cluster, pb, protos
-from clusterauth import DENIED, NO_LEADER, outcome, reads, set_clocks, told, writes
+from claviger.auth import access
+from claviger.auth.access import (
+    DENIED,
+    NO_LEADER,
+    outcome,
+    reads,
+    set_clocks,
+    told,
+    writes,
+)
+from claviger.client.rpc import pb, protos
+from claviger.server.cluster import Cluster
 
 TAP = claviger.Tap()
 LOCKS = protos['v3lockpb']
@@ -147,7 +153,7 @@ def test_failover(cluster, *members):
 
 
 def test_restart_and_restore(cluster, m1, m2, m3):
-    ann = grant(cluster)
+    grant(cluster)
     snapshot = m1.save(cluster.token)
     cluster.stop()
     set_clocks(cluster, LATER)
@@ -156,7 +162,7 @@ def test_restart_and_restore(cluster, m1, m2, m3):
     cluster.stop()
 
     for seconds, wanted, when in (0, None, 'before'), (LATER, DENIED, 'after'):
-        member = Cluster(1, kind=clusterauth.Member)[0].restore(snapshot)
+        member = Cluster(1, kind=access.Member)[0].restore(snapshot)
         member.set_clock(seconds)
         member.start()
         TAP.equal(reads([member], member.login('ann', 'ann')), [wanted],
@@ -174,7 +180,7 @@ def test_restart_and_restore(cluster, m1, m2, m3):
 
 
 def main():
-    cluster = Cluster(3, kind=clusterauth.Member, links=True)
+    cluster = Cluster(3, kind=access.Member, links=True)
     set_clocks(cluster, 0)
     cluster.start().enable_auth()
     cluster[0].console().ask(SETUP)

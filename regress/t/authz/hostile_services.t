@@ -1,24 +1,22 @@
 #!/usr/bin/python3
-"""A compromised backend requests each service of servicelist.h, for each kind of client (regress/evil/services.c).
+"""A compromised backend requests each service of servicelist.h, for each kind of client (regress/lib/evil/services.c).
 
 EXPECTED is written from the manual, not derived from the permissions in the list.  The test fails if it lacks a service.
 """
 import collections
 import os
 import re
-import sys
 
-HERE = os.path.dirname(os.path.abspath(__file__))
-sys.path[:0] = [os.path.join(HERE, '..', '..', directory) for directory in ('lib', 'fault')]
 import claviger
-import clusterauth
-import encrypting
-from cluster import ROOT_PASSWORD, Cluster, call
+from claviger.auth import access
+from claviger.client.rpc import call
+from claviger.server.cluster import ROOT_PASSWORD, Cluster
+from claviger.storage import encryption
 
 TAP = claviger.Tap()
 SERVED, DENIED, BAD_TOKEN, NOT_CHECKED, NOT_FOUND, MALFORMED = 'served', '42501', '28000', '57P03', '42704', 'XX000'
 
-with open(os.path.join(HERE, '..', '..', '..', 'src', 'include', 'authstore', 'authstore.h')) as header:
+with open(os.path.join(claviger.TOP, 'src', 'include', 'authstore', 'authstore.h')) as header:
     PREDEFINED = set(re.findall(r'"(clav_\w+)"', header.read()))
 
 # Each user is named after its only role.  "plain" may read and write all keys, and "demoted" has just lost root.
@@ -58,7 +56,7 @@ EXPECTED = {
 
 
 def start():
-    cluster = Cluster(2, ['--encryption-key-file=' + encrypting.key_file(encrypting.master_key())], kind=clusterauth.Member)
+    cluster = Cluster(2, ['--encryption-key-file=' + encryption.key_file(encryption.master_key())], kind=access.Member)
     cluster[0].popen = {'executable': os.path.join(claviger.BUILDDIR, 'evil', 'services')}
     cluster.start().enable_auth()
     root = cluster[0].console()
@@ -79,7 +77,7 @@ def attack(member, root, user):
         call(client, 'KV/Put', key=b'k')
         root.ask('REVOKE root FROM demoted')
     begin = len(member.log_text())
-    clusterauth.outcome(lambda: call(client, 'KV/Put', key=b'request all services'))
+    access.outcome(lambda: call(client, 'KV/Put', key=b'request all services'))
     member.cluster.wait(lambda: 'all services were requested' in member.log_text()[begin:], 'the requests of ' + user)
     client.close()
     return re.findall(r'service SERVICE_(\w+) (\w+): (\w+)', member.log_text()[begin:])

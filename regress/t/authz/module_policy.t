@@ -1,15 +1,16 @@
 #!/usr/bin/python3
 """A module limits what users may do: for tokens and certificates, in transactions, watches and leases."""
 import os
-import sys
 
-sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), '..', '..', 'fault'))
-import faults
 import claviger
-from claviger import error_of, reload_settings as reload, text_of
-from clusterauth import told
-from faults import E, auth, get, put, token_of, wait_for
-from watching import Stream
+from claviger import error_of
+from claviger import reload_settings as reload
+from claviger import text_of
+from claviger.auth.access import told
+from claviger.client.rpc import auth, get, put, token_of
+from claviger.client.watch import Stream
+from claviger.faults import injection
+from claviger.faults.injection import E, wait_for
 
 TAP = claviger.Tap()
 DENIED = 'etcdserver: permission denied'
@@ -87,9 +88,9 @@ def check_certificates():
     root = client('root')
     for name in ('root', 'r'):
         auth(root, 'RoleAdd', name=name)
-    auth(root, 'RoleGrantPermission', name='r', perm=faults.A.Permission(permType=2, key=b'a', range_end=b'b'))
+    auth(root, 'RoleGrantPermission', name='r', perm=injection.A.Permission(permType=2, key=b'a', range_end=b'b'))
     for name, role in (('root', 'root'), ('alice', 'r')):
-        auth(root, 'UserAdd', name=name, options=faults.A.UserAddOptions(no_password=True))
+        auth(root, 'UserAdd', name=name, options=injection.A.UserAddOptions(no_password=True))
         auth(root, 'UserGrantRole', user=name, role=role)
     auth(root, 'AuthEnable')
     alice = client('alice')
@@ -111,7 +112,7 @@ def check_everything():
     with open(rules, 'w') as file:
         file.write('deny read everything for user root unless address local\n')
     server = claviger.Server(args=claviger.CHEAP_LOGINS).start()
-    faults.set_up_auth(server)
+    injection.set_up_auth(server)
     reload(server, modules='"abac file=%s"' % rules)
     root = claviger.Client(server, token=token_of(server, 'root', 'root'))
     TAP.equal([text_of(lambda: auth(root, 'AuthDisable')), text_of(lambda: auth(root, 'UserAdd', name='x', password='x')),
@@ -126,7 +127,7 @@ def check_many():
     with open(rules, 'w') as file:
         file.write('# none\n')
     server = claviger.Server(args=claviger.CHEAP_LOGINS + ['--module-processes=1']).start()
-    faults.set_up_auth(server)
+    injection.set_up_auth(server)
     with open(os.path.join(server.data, 'claviger_hba.conf'), 'w') as file:
         file.write('host root all password\nhost all all naughty\n')
     reload(server, modules='"abac file=%s"' % rules)
@@ -154,7 +155,7 @@ def check_huge_policy():
     with open(rules + '2', 'w') as file:
         file.writelines('deny write key a/%0100d for user alice\n' % i for i in range(15))
     server = claviger.Server(args=claviger.CHEAP_LOGINS + ['--modules=abac file=%s; abac file=%s2' % (rules, rules)]).start()
-    faults.set_up_auth(server)
+    injection.set_up_auth(server)
     TAP.equal(text_of(lambda: get(claviger.Client(server, token=token_of(server, 'alice', 'alice')), b'a')), DENIED,
               'a user whose policy is too large has no access')
     server.kill9()
@@ -163,7 +164,7 @@ def check_huge_policy():
 def check_huge_request():
     """The names of a user's roles do not fit into a packet for the module."""
     server = claviger.Server(args=claviger.CHEAP_LOGINS + ['--modules=naughty']).start()
-    faults.set_up_auth(server)
+    injection.set_up_auth(server)
     root = claviger.Client(server, token=token_of(server, 'root', 'root'))
     for role in ('%d%s' % (i, 'r' * 1000) for i in range(66)):
         auth(root, 'RoleAdd', name=role)
@@ -171,7 +172,7 @@ def check_huge_request():
     position = os.path.getsize(server.log)
     TAP.equal(text_of(lambda: get(claviger.Client(server, token=token_of(server, 'alice', 'alice')), b'a')),
               'claviger: the credentials could not be checked, try again', 'a user with 66 kB of role names has no access')
-    log = faults.log_since(server, position)
+    log = claviger.log_since(server, position)
     TAP.ok('too large' in log and 'killing' not in log and 'killed' not in log,
            'an oversized request to a module is logged, and the module is not killed', log)
     server.kill9()
@@ -179,7 +180,7 @@ def check_huge_request():
 
 def main():
     server = claviger.Server(args=claviger.CHEAP_LOGINS).start()
-    faults.set_up_auth(server)
+    injection.set_up_auth(server)
     check_tokens(server)
     TAP.equal(server.stop(), 0, 'the server stops cleanly')
     server.start()

@@ -1,17 +1,14 @@
 #!/usr/bin/python3
 """The role clav_password: a user changes the own password after a recent login, and nothing more."""
 import os
-import sys
 
-HERE = os.path.dirname(os.path.abspath(__file__))
-sys.path[:0] = [os.path.join(HERE, '..', '..', 'lib'), os.path.join(HERE, '..', '..', 'fault')]
-import certs
 import claviger
-import clusterauth
-import releases
-from cluster import Cluster, call
-from clusterauth import BAD_LOGIN, BAD_TOKEN, DENIED, outcome
-from scratch import write
+from claviger.auth import access, certs
+from claviger.auth.access import BAD_LOGIN, BAD_TOKEN, DENIED, outcome
+from claviger.client.rpc import call
+from claviger.harness.scratch import write
+from claviger.server import releases
+from claviger.server.cluster import Cluster
 
 TAP = claviger.Tap()
 TOO_OLD = 'to change your own password, log in with it again; the last login was over a minute ago'
@@ -30,7 +27,7 @@ def logins(members, name, password):
 
 
 def start(size, *args):
-    cluster = Cluster(size, releases.ARGS + list(args), kind=clusterauth.Member)
+    cluster = Cluster(size, releases.ARGS + list(args), kind=access.Member)
     for member in cluster:
         member.set_clock(0)
     cluster.start().enable_auth()
@@ -51,7 +48,7 @@ def test_age(kind, cluster, m1, m2, m3):
     token = m1.add_user('old', 'clav_password')
     m1.console().ask('GRANT clav_console TO old')
     session = m2.console('old', 'old')
-    clusterauth.set_clocks(cluster, 90)
+    access.set_clocks(cluster, 90)
     TAP.equal(outcome(lambda: m2.call('Auth/UserGet', token=token, name='old')), None,
               kind + ': a token still works 90 s after the login')
     TAP.equal(change(m2, token, 'old'), TOO_OLD,
@@ -88,7 +85,7 @@ def test_frequency(cluster, m1, m2, m3):
     TAP.equal((changes('calm', 1), change(m2, cluster.token, 'busy', 'busy')), ([None], None),
               "one user's password changes stop neither another user nor an administrator")
     for offset_s, when in (3700, 'an hour later'), (-90000, 'if earlier changes have times far in the future'):
-        clusterauth.set_clocks(cluster, offset_s)
+        access.set_clocks(cluster, offset_s)
         TAP.equal(changes('busy', 1), [None], 'a user can change their own password again ' + when)
 
 

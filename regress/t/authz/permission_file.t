@@ -3,18 +3,15 @@
 import os
 import re
 import signal
-import sys
 
-HERE = os.path.dirname(os.path.abspath(__file__))
-sys.path[:0] = [os.path.join(HERE, '..', '..', 'lib'), os.path.join(HERE, '..', '..', 'fault')]
 import claviger
-import clusterauth
-import console
-import faults
-import releases
-from cluster import Cluster
-from clusterauth import DENIED, NO_USER, reads, told
-from scratch import write
+from claviger.auth import access
+from claviger.auth.access import DENIED, NO_USER, reads, told
+from claviger.client import console
+from claviger.faults import injection
+from claviger.harness.scratch import write
+from claviger.server import releases
+from claviger.server.cluster import Cluster
 
 TAP = claviger.Tap()
 DIFFERS, BREAKS = 4, 5
@@ -22,10 +19,10 @@ PLANNED = ('auth-change-planned', 'stop')
 KILLS = [(point, 'kill') for point in ('consensus-proposed', 'apply-entry-done', 'persist-before-batch')]
 
 
-class Member(clusterauth.Member):
+class Member(access.Member):
     def __init__(self, *arguments):
         super().__init__(*arguments)
-        self.points = faults.Points([PLANNED] + KILLS)
+        self.points = injection.Points([PLANNED] + KILLS)
         self.env.update(self.points.env())
         self.audit = os.path.join(self.dir, 'audit')
         self.args += ['--modules=audit_log file=' + self.audit]
@@ -83,7 +80,7 @@ def test_cycle(cluster, m1, m2, m3):
     TAP.like(log, 'team_a', 'clav_logdump --prefix finds an applied file by the keys of its permissions')
     TAP.equal(list(m2.call('Auth/UserGet', name='ann').roles), ['other', 'team_a'],
               "clavsql apply keeps a user's role that is outside MANAGE")
-    events = clusterauth.audit_events(m3.audit, statement='APPLY PERMISSIONS', **{'class': 'auth'})
+    events = access.audit_events(m3.audit, statement='APPLY PERMISSIONS', **{'class': 'auth'})
     TAP.equal([(event['user'], event['changes'][:2]) for event in events],
               [('root', [{'change': 'set role', 'target_role': 'team_a'},
                          {'change': 'permission', 'target_role': 'team_a', 'permission': 'read', 'key': 'k'}])],
@@ -194,7 +191,7 @@ def test_race(cluster, m1, m2, m3):
     session = m1.console()
     m1.points.arm(*PLANNED, session.pid)
     session.send(reviewed(m1, team('team_c')))
-    cluster.wait(lambda: faults.is_stopped(session.pid), 'the first plan')
+    cluster.wait(lambda: injection.is_stopped(session.pid), 'the first plan')
     m2.console().ask(reviewed(m2, team('team_d')))
     os.kill(session.pid, signal.SIGCONT)
     TAP.equal(console.sqlstate(session.rows), '40001',
@@ -230,7 +227,7 @@ def prepare(member):
 
 def test_first_start():
     path = write('first.sql', team('team_a') + 'GRANT team_missing TO ann;')
-    cluster = Cluster(3, releases.ARGS + ['--initial-auth', '--initial-permissions-file=' + path], kind=clusterauth.Member)
+    cluster = Cluster(3, releases.ARGS + ['--initial-auth', '--initial-permissions-file=' + path], kind=access.Member)
     m1, m2, m3 = cluster
     status, output = claviger.run(*m1.command(), '--check')
     TAP.ok(status == 1 and 'line 6' in output,

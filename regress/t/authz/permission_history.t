@@ -1,15 +1,11 @@
 #!/usr/bin/python3
 """The table permission_history has each effect on users, roles and credentials, and is bounded."""
-import os
 import random
-import sys
 
-sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), '..', '..', 'lib'))
-sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), '..', '..', 'fault'))
 import claviger
-import cluster
-import clusterauth
-import console
+from claviger.auth import access
+from claviger.client import console
+from claviger.server import cluster
 
 TAP = claviger.Tap()
 RANDOM = random.Random(46)
@@ -47,7 +43,7 @@ def change_randomly():
 
 def test_replay():
     statements = recorded(change_randomly)
-    copy = cluster.Cluster(1, kind=clusterauth.Member)[0].start()
+    copy = cluster.Cluster(1, kind=access.Member)[0].start()
     sql = copy.console()
     for statement in statements:
         sql.ask(statement)
@@ -67,7 +63,7 @@ def test_credentials():
               ['root ann None CREATE USER ann', 'root ann None ALTER USER ann PASSWORD <hidden>',
                'root ann clav_password GRANT clav_password TO ann'],
               'a history row contains its author and target, but no password')
-    for statement in ("REVOKE TOKEN '%s'" % clusterauth.fingerprint(SERVER.login('ann', 'secret')),
+    for statement in ("REVOKE TOKEN '%s'" % access.fingerprint(SERVER.login('ann', 'secret')),
                       "ALTER USER ann PASSWORD 'new' RETAIN CURRENT PASSWORD UNTIL '2100-01-01 00:00:00+00'",
                       'ALTER USER ann DISCARD OLD PASSWORD', 'ALTER USER ann NOLOGIN', 'ALTER USER ann LOGIN',
                       "REVOKE CERTIFICATE SERIAL '0x12' ISSUER 'CN=ca' FORCE", "REINSTATE CERTIFICATE SERIAL '0x12' ISSUER 'CN=ca'",
@@ -121,7 +117,7 @@ def test_bounds():
     TAP.equal(SERVER.ask(summary), before, 'a restart keeps the remaining history rows')
 
 
-CLUSTER = cluster.Cluster(1, ['--checkpoint-interval=1h'], kind=clusterauth.Member)
+CLUSTER = cluster.Cluster(1, ['--checkpoint-interval=1h'], kind=access.Member)
 SERVER = CLUSTER[0].start()
 SQL = SERVER.console()
 test_replay()

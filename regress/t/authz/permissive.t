@@ -2,17 +2,23 @@
 # build: asan
 """Permissive mode on three members: what it lets through and notes, what it still refuses, and the way to enforcement."""
 import os
-import sys
 
-HERE = os.path.dirname(os.path.abspath(__file__))
-sys.path[:0] = [os.path.join(HERE, '..', '..', 'lib'), os.path.join(HERE, '..', '..', 'fault')]
-import certs
 import claviger
-import clusterauth
-import console
-import releases
-from cluster import ROOT_PASSWORD, Cluster, call
-from clusterauth import BAD_LOGIN, BAD_TOKEN, DENIED, NO_USER, outcome, reads, told, writes
+from claviger.auth import access, certs
+from claviger.auth.access import (
+    BAD_LOGIN,
+    BAD_TOKEN,
+    DENIED,
+    NO_USER,
+    outcome,
+    reads,
+    told,
+    writes,
+)
+from claviger.client import console
+from claviger.client.rpc import call
+from claviger.server import releases
+from claviger.server.cluster import ROOT_PASSWORD, Cluster
 
 TAP = claviger.Tap()
 CA = certs.Authority()
@@ -24,7 +30,7 @@ SETUP = '''
     CREATE USER bob PASSWORD 'bob' IN ROLE clav_console''' % ROOT_PASSWORD
 
 
-class Member(clusterauth.Member):
+class Member(access.Member):
     """With an audit, and a second port on which certificates are optional."""
 
     def __init__(self, *arguments):
@@ -84,7 +90,7 @@ def test_noting(cluster, m1, m2, m3):
     TAP.equal(m3.ask('SELECT username, keys, enforced FROM denials WHERE keys IS NOT NULL ORDER BY keys'),
               [['', "KEY 'anonymous'", 'f']] * 3 + [['ann', "KEY 'other'", 'f']] * 3,
               'requests without permission appear in denials as not enforced')
-    events = clusterauth.audit_events(m2.audit, user='ann', enforced=False)
+    events = access.audit_events(m2.audit, user='ann', enforced=False)
     TAP.equal([(event['rpc'], event['error'], event['keys'][0]['key']) for event in events],
               [('KV/Put', 'etcdserver: ' + DENIED, 'other')], 'a request without permission is audited as not enforced')
     TAP.equal(read(m1.over_tls('web')), None, 'a certificate without a stored user can read in permissive mode')
@@ -123,7 +129,7 @@ def test_still_refused(cluster, m1, m2, m3):
 
 
 def test_snapshot(cluster, m1, m2, m3):
-    restored = Cluster(1, kind=clusterauth.Member)[0].restore(m2.save(cluster.token)).start()
+    restored = Cluster(1, kind=access.Member)[0].restore(m2.save(cluster.token)).start()
     TAP.equal((modes(restored.cluster), writes([restored], ''), writes([restored], restored.login('ann', 'ann'))),
               ({(0, 1)}, [None], [None]), 'a restored snapshot keeps permissive mode and the passwords')
     restored.stop()

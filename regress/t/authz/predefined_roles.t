@@ -2,14 +2,14 @@
 """Roles that exist without being added, for jobs that need one right of root."""
 import os
 import subprocess
-import sys
 
-sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), '..', '..', 'fault'))
-import faults
-import claviger
 import grpc
+
+import claviger
 from claviger import error_of
-from faults import E, KV, auth, put, token_of
+from claviger.client.rpc import auth, put, token_of
+from claviger.faults import injection
+from claviger.faults.injection import KV, E
 
 TAP = claviger.Tap()
 MA = 'etcdserverpb.Maintenance/'
@@ -42,7 +42,7 @@ MAY = {None: [], 'clav_snapshot': ['Snapshot'], 'clav_compact': ['Compact', 'Def
 
 def main():
     server = claviger.Server(args=claviger.CHEAP_LOGINS).start()
-    faults.set_up_auth(server)
+    injection.set_up_auth(server)
     root = claviger.Client(server, token=token_of(server, 'root', 'root'))
     auth(root, 'UserAdd', name='job', password='job')
     job = claviger.Client(server, token=token_of(server, 'job', 'job'))
@@ -63,7 +63,7 @@ def main():
     for role in ('clav_status', 'r'):
         auth(root, 'UserGrantRole', user='job', role=role)
     TAP.equal(hashes(), [DENIED, DENIED], 'clav_status gives no hash of keys that the user may not read')
-    auth(root, 'RoleGrantPermission', name='r', perm=faults.A.Permission(permType=0, key=b'\0', range_end=b'\0'))
+    auth(root, 'RoleGrantPermission', name='r', perm=injection.A.Permission(permType=0, key=b'\0', range_end=b'\0'))
     TAP.equal(hashes(), [None, DENIED], 'clav_status with READ on all keys permits HashKV, but not Hash')
     auth(root, 'UserGrantRole', user='job', role='clav_snapshot')
     TAP.equal(hashes(), [None, None], 'clav_status with READ on all keys and clav_snapshot also permits Hash')

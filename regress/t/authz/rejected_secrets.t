@@ -12,18 +12,15 @@ import os
 import random
 import re
 import string
-import sys
 import urllib.request
 
-sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), '..', '..', 'fault'))
-import faults
 import claviger
-import console
-import logins
-from cluster import call
-from clusterauth import audit_events
-from logins import LOGINS, TOKEN_FIELDS
-from scratch import path, write
+from claviger.auth import logins
+from claviger.auth.access import audit_events
+from claviger.auth.logins import LOGINS, TOKEN_FIELDS
+from claviger.client import console
+from claviger.client.rpc import call
+from claviger.harness.scratch import path, write
 
 TAP = claviger.Tap()
 RANDOM = random.Random(1)

@@ -5,17 +5,15 @@ Without the revocation, these watches would go on for a minute or for ever.  So 
 doc/security.md has the times.  authn/modules.t removes a key of an issuer, and authn/revoked_certificates.t a certificate.
 """
 import os
-import sys
 import time
 import types
 
-sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), '..', '..', 'fault'))
-import faults
 import claviger
 from claviger import reload
-from faults import auth, token_of
-from scratch import write
-from watching import Stream
+from claviger.client.rpc import auth, token_of
+from claviger.client.watch import Stream
+from claviger.faults import injection
+from claviger.harness.scratch import write
 
 TAP = claviger.Tap()
 LIMIT_SECONDS = 30
@@ -88,7 +86,7 @@ def main():
     server = claviger.Server(args=claviger.CHEAP_LOGINS + ['--modules', 'abac file=' + limits, '--module-processes=1'])
     server.url += ',unix://' + SOCKET
     server.start()
-    faults.set_up_auth(server)
+    injection.set_up_auth(server)
     write(os.path.join(server.data, 'claviger_hba.conf'), RULES)
     reload(server)
     root = claviger.Client(server, token=token_of(server, 'root', 'root'))

@@ -9,11 +9,10 @@ but for what has no path there."""
 import os
 import sys
 
-sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), '..', '..', 'lib'))
-import claviger
-import console
 import grpc
-import jsonclient
+
+import claviger
+from claviger.client import console, jsonclient
 
 P = claviger.load_protos()
 E = P['etcdserverpb']

@@ -4,22 +4,21 @@ import concurrent.futures
 import itertools
 import os
 import signal
-import sys
 
-sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), '..', '..', 'fault'))
-import faults
-import claviger
-import console
 import grpc
-from cluster import call
-from watching import Stream
+
+import claviger
+from claviger.client import console, rpc
+from claviger.client.rpc import call
+from claviger.client.watch import Stream
+from claviger.faults import injection
 
 TAP = claviger.Tap()
-L = faults.P['v3lockpb']
+L = injection.P['v3lockpb']
 POOL = concurrent.futures.ThreadPoolExecutor()
 STOP = ('ring-completion-taken', 'stop')
 PINNED = ('store-pinned', 'stop')
-POINTS = faults.Points([STOP, PINNED])
+POINTS = injection.Points([STOP, PINNED])
 DENIED = 'etcdserver: permission denied'
 
 
@@ -31,7 +30,7 @@ def new_user(name):
     """A client of a new user with the role app."""
     root.ask("CREATE USER %s PASSWORD 'p' IN ROLE app" % name)
     client = claviger.Client(server)
-    return client.with_token(faults.auth(client, 'Authenticate', name=name, password='p').token)
+    return client.with_token(rpc.auth(client, 'Authenticate', name=name, password='p').token)
 
 
 def watch_of(client):
@@ -56,7 +55,7 @@ def test_gap():
     watch = watch_of(new_user('gap'))
     backend = backend_of('gap')
     os.kill(backend, signal.SIGSTOP)
-    assert claviger.wait_until(lambda: faults.is_stopped(backend))
+    assert claviger.wait_until(lambda: injection.is_stopped(backend))
     root.ask("REVOKE app FROM gap; PUT 'app/k' 'secret'; GRANT app TO gap")
     os.kill(backend, signal.SIGCONT)
     TAP.like(next_of(watch), DENIED, 'a watch is cancelled even if its role is granted again before the backend runs')
@@ -79,7 +78,7 @@ def test_free_lock():
     backend = backend_of('late')
     POINTS.arm(*STOP, backend)
     waiter = POOL.submit(lock, client, b'app/free', lease)
-    assert claviger.wait_until(lambda: faults.is_stopped(backend))
+    assert claviger.wait_until(lambda: injection.is_stopped(backend))
     root.ask('REVOKE app FROM late')
     os.kill(backend, signal.SIGCONT)
     TAP.equal(waiter.result(), DENIED, "Lock is denied if the role is revoked just after the lock's key was stored")
@@ -110,7 +109,7 @@ def test_predicted_write():
             if i > 0:
                 POINTS.arm(*PINNED, backend)
                 os.kill(backend, signal.SIGCONT)
-            assert faults.wait_for(lambda: not os.path.exists(armed) and faults.is_stopped(backend))
+            assert injection.wait_for(lambda: not os.path.exists(armed) and injection.is_stopped(backend))
         root.ask("REVOKE app FROM writer; PUT 'app/secret' 'v'")
         os.kill(backend, signal.SIGCONT)
         return result.result()

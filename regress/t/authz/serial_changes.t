@@ -9,14 +9,12 @@ import concurrent.futures
 import itertools
 import os
 import random
-import sys
 
-HERE = os.path.dirname(os.path.abspath(__file__))
-sys.path[:0] = [os.path.join(HERE, '..', '..', 'lib'), os.path.join(HERE, '..', '..', 'fault')]
-import claviger
-import clusterauth
 import grpc
-from cluster import Cluster
+
+import claviger
+from claviger.auth import access
+from claviger.server.cluster import Cluster
 
 TAP = claviger.Tap()
 RANDOM = random.Random(int(os.environ.get('SEED', 1)))
@@ -147,8 +145,8 @@ def test_no_revoke_is_lost(cluster):
     left = []
     for _ in range(10):
         sessions[2].ask("GRANT ALL ON PREFIX '/a/' TO r")
-        for session, access in zip(sessions, ('READ', 'WRITE')):
-            session.send(f"REVOKE {access} ON PREFIX '/a/' FROM r")
+        for session, kind in zip(sessions, ('READ', 'WRITE')):
+            session.send(f"REVOKE {kind} ON PREFIX '/a/' FROM r")
         for session in sessions[:2]:
             session.rows()
         left += sessions[2].ask("SELECT access FROM permissions WHERE role = 'r'")
@@ -160,7 +158,7 @@ def test_all_or_nothing(cluster):
     session.ask("CREATE ROLE p, q; CREATE USER ann PASSWORD 'ann' IN ROLE p, q; CREATE USER bob; "
                 "GRANT ALL ON KEY 'k' TO p, q; REVOKE WRITE ON KEY 'k' FROM p, q")
     token = cluster[0].login('ann', 'ann')
-    TAP.equal(clusterauth.reads(cluster[:1], token) + clusterauth.writes(cluster[:1], token), [None, clusterauth.DENIED],
+    TAP.equal(access.reads(cluster[:1], token) + access.writes(cluster[:1], token), [None, access.DENIED],
               'statements with several parts take effect')
     before = session.ask('DUMP PERMISSIONS')
     for statement, error in (
@@ -176,7 +174,7 @@ def test_all_or_nothing(cluster):
         TAP.equal((cluster[0].ask(statement), session.ask('DUMP PERMISSIONS')), (error, before),
                   statement + ' fails and changes nothing')
     session.ask('DROP USER IF EXISTS typo, ann, bob; CREATE ROLE clav_status; DROP ROLE p, clav_status, q')
-    TAP.equal(clusterauth.reads(cluster[:1], token), [clusterauth.BAD_TOKEN],
+    TAP.equal(access.reads(cluster[:1], token), [access.BAD_TOKEN],
               'DROP USER with several names invalidates their tokens')
 
 
@@ -184,8 +182,8 @@ def test_audit(cluster):
     """Each part has the event of the corresponding call of etcd's API."""
     cluster[0].console().ask("CREATE ROLE x, y; CREATE USER eve PASSWORD 'pw' IN ROLE x; GRANT ALL ON KEY 'k' TO y; "
                              "REVOKE WRITE ON KEY 'k' FROM y; DROP USER eve")
-    clusterauth.audit_events(cluster[0].audit, rpc='Auth/UserDelete', target_user='eve')
-    events = clusterauth.audit_events(cluster[0].audit, **{'class': 'auth'})[-7:]
+    access.audit_events(cluster[0].audit, rpc='Auth/UserDelete', target_user='eve')
+    events = access.audit_events(cluster[0].audit, **{'class': 'auth'})[-7:]
     TAP.equal([' '.join(filter(None, map(event.get, ('rpc', 'target_user', 'target_role', 'permission')))) for event in events],
               ['Auth/RoleAdd x', 'Auth/RoleAdd y', 'Auth/UserAdd eve', 'Auth/UserGrantRole eve x',
                'Auth/RoleGrantPermission y readwrite', 'Auth/RoleRevokePermission y write', 'Auth/UserDelete eve'],
@@ -196,12 +194,12 @@ def test_audit_of_many_parts(cluster):
     """More parts than a connection's queue of events can hold."""
     session = cluster[0].console()
     session.ask('CREATE ROLE %s; CREATE ROLE last_one' % ', '.join('many%d' % i for i in range(3000)))
-    TAP.ok(clusterauth.audit_events(cluster[0].audit, target_role='last_one') and
+    TAP.ok(access.audit_events(cluster[0].audit, target_role='last_one') and
            claviger.metric(cluster[0], 'claviger_audit_lost_total') == 0, 'a long statement loses no audit events')
 
 
 def start(size):
-    cluster = Cluster(size, ['--election-timeout=2000'], kind=clusterauth.Member)
+    cluster = Cluster(size, ['--election-timeout=2000'], kind=access.Member)
     for member in cluster:
         member.audit = os.path.join(member.dir, 'audit')
         member.args += ['--modules=audit_log only=auth file=' + member.audit]

@@ -1,21 +1,21 @@
 #!/usr/bin/python3
 # check-long: no asan
 # check-long: no tsan
-"""A backend that an attacker has taken over looks for marked values in all its memory (regress/evil/snoop.c).
+"""A backend that an attacker has taken over looks for marked values in all its memory (regress/lib/evil/snoop.c).
 
 Meanwhile other clients write and read them in each way that passes shared memory.
 """
 import contextlib
 import os
 import re
-import sys
 import threading
 
-sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), '..', '..', 'fault'))
-import faults
 import claviger
-import clusterauth
-from cluster import Cluster, call, pb
+from claviger.auth import access
+from claviger.client import rpc
+from claviger.client.rpc import call, pb
+from claviger.faults import injection
+from claviger.server.cluster import Cluster
 
 TAP = claviger.Tap()
 SLOTS = 150         # more than the server has
@@ -24,7 +24,7 @@ SMALL = ['--shared-memory-size=67108864', '--quota-backend-bytes=16777216', '--m
 SECRETS = {'early', 'put', 'previous', 'compared', 'deleted', 'large', 'console', 'queried', 'gone', 'neighbour'}
 
 
-class Member(clusterauth.Member):
+class Member(access.Member):
     def __init__(self, *arguments):
         super().__init__(*arguments)
         del self.env['CLAVIGER_INJECT']         # it would turn the sandbox off
@@ -77,7 +77,7 @@ def snoop(member, client):
 
 def logged_in(member, user):
     client = claviger.Client(member, token=member.login(user, user))
-    faults.get(client, b'/own/k')
+    rpc.get(client, b'/own/k')
     return client
 
 
@@ -91,7 +91,7 @@ def start(*args):
         PUT '/own/k' 'marked:own;'; PUT '/secret/narrow' 'marked:narrow;'; PUT '/secret/narrower' 'marked:neighbour;'""")
     cluster.enable_auth()
     for _ in range(SLOTS):
-        client = faults.Raw(member, cluster.token)
+        client = injection.Raw(member, cluster.token)
         client.wait(client.send('etcdserverpb.KV/Put', pb.PutRequest(key=b'/secret/gone', value=marked('gone'))))
         client.close()
     return member
@@ -113,7 +113,7 @@ def test_encrypted():
         with open(os.path.join(member.data, 'claviger_hba.conf'), 'w') as file:
             file.write('local all password\nhost eve all reject\nhost all all password\n')
         member.console().ask('RELOAD')
-        claviger.wait_until(lambda: clusterauth.outcome(lambda: faults.get(eve, b'/own/k')))
+        claviger.wait_until(lambda: access.outcome(lambda: rpc.get(eve, b'/own/k')))
 
     for tag, revoke, restore in (
             ('role', lambda: member.ask('REVOKE own FROM eve'), 'GRANT own TO eve'),

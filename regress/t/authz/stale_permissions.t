@@ -2,14 +2,22 @@
 """A follower that has not applied a change of users or permissions decides as the leader does.
 A member that is cut off serves by its old permissions for a limited time. """
 import os
-import sys
 import types
 
-sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), '..', '..', 'fault'))
-import faults
 import claviger
-from cluster import ROOT_PASSWORD, Cluster, call as call_with, protos
-from clusterauth import BAD_LOGIN, BAD_TOKEN, DENIED, NO_LEADER, NO_USER, Member, outcome, reads
+from claviger.auth.access import (
+    BAD_LOGIN,
+    BAD_TOKEN,
+    DENIED,
+    NO_LEADER,
+    NO_USER,
+    Member,
+    outcome,
+    reads,
+)
+from claviger.client.rpc import call as call_with
+from claviger.client.rpc import protos
+from claviger.server.cluster import ROOT_PASSWORD, Cluster
 
 TAP = claviger.Tap()
 LEASE = 7

@@ -17,10 +17,9 @@ import sys
 import time
 import uuid
 
-sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), '..', '..', 'lib'))
 import claviger
-import console
-from cluster import call
+from claviger.client import console
+from claviger.client.rpc import call
 
 TAP = claviger.Tap()
 SEED = int(os.environ.get('SEED', 1))

@@ -1,19 +1,15 @@
 #!/usr/bin/python3
 """The suggested role is enough for what kube-apiserver, Vault and CoreDNS do later, and no wider than their directories.
 
-The calls were recorded from the real programs: `regress/clients/least_privilege --record` ran each on three members
+The calls were recorded from the real programs: `regress/t/clients/least_privilege --record` ran each on three members
 with the module audit_log, and wrote the distinct calls into regress/data/traces.  Here all three share a cluster.
 """
-import os
-import sys
 
-sys.path[:0] = [os.path.join(os.path.dirname(os.path.abspath(__file__)), '..', '..', name) for name in ('lib', 'fault')]
-import calltrace
 import claviger
-import clusterauth
-import leastprivilege
-from cluster import Cluster, pb
-from watching import Stream
+from claviger.auth import access, calltrace, leastprivilege
+from claviger.client.rpc import pb
+from claviger.client.watch import Stream
+from claviger.server.cluster import Cluster
 
 TAP = claviger.Tap()
 
@@ -33,7 +29,7 @@ class Application:
         failures = []
         for n, call in enumerate(self.trace[part]):
             if methods is None or call[0] in methods:
-                error = clusterauth.outcome(lambda: self.send(self.cluster[n % 3], *call))
+                error = access.outcome(lambda: self.send(self.cluster[n % 3], *call))
                 failures += ['%s: %s' % (call, error)] * bool(error)
         return failures
 
@@ -61,11 +57,11 @@ class Application:
         stream.send(create_request=pb.WatchCreateRequest(**keys))
         answer = next(answer for answer in iter(stream.get, None) if answer.created or answer.canceled)
         if answer.canceled:
-            raise clusterauth.Refusal(answer.cancel_reason)
+            raise access.Refusal(answer.cancel_reason)
 
 
 def main():
-    cluster = Cluster(3, ['--heartbeat-interval=50', '--election-timeout=500'], kind=clusterauth.Member).start()
+    cluster = Cluster(3, ['--heartbeat-interval=50', '--election-timeout=500'], kind=access.Member).start()
     leastprivilege.begin_permissive(cluster)
     kube, _, _ = applications = [Application(cluster, user) for user in ('kube', 'vault', 'coredns')]
     for application in applications:
@@ -96,7 +92,7 @@ def main():
            'kube: watches continue across AUTH ENABLE')
     TAP.equal([row for row in leastprivilege.refusals(cluster) if row[0] not in leastprivilege.CHOICES], [],
               'no request is denied under the preselected roles of the applications that write')
-    TAP.equal(clusterauth.outcome(lambda: cluster[0].get('/vault/core/mounts', token=kube.token)), clusterauth.DENIED,
+    TAP.equal(access.outcome(lambda: cluster[0].get('/vault/core/mounts', token=kube.token)), access.DENIED,
               "one application cannot read another's keys")
     # the second part has so many keys that the record merges them
     leastprivilege.ask(cluster[0], 'REVOKE kube_role FROM kube; GRANT root TO kube')

@@ -4,15 +4,12 @@ import hashlib
 import os
 import random
 import re
-import sys
 
-sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), '..', '..', 'lib'))
-import certs
 import claviger
-import console
-import logins
-from cluster import call
-from scratch import path, write
+from claviger.auth import certs, logins
+from claviger.client import console
+from claviger.client.rpc import call
+from claviger.harness.scratch import path, write
 
 TAP = claviger.Tap()
 SERIAL = "%s CERTIFICATE SERIAL '%s' ISSUER 'CN=ca'"

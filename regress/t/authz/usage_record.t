@@ -4,15 +4,13 @@
 import os
 import random
 import signal
-import sys
 
-HERE = os.path.dirname(os.path.abspath(__file__))
-sys.path[:0] = [os.path.join(HERE, '..', '..', 'lib'), os.path.join(HERE, '..', '..', 'fault')]
 import claviger
-import clusterauth
-import inspecting
-import releases
-from cluster import Cluster, call, pb
+from claviger.auth import access
+from claviger.client.rpc import call, pb
+from claviger.server import releases
+from claviger.server.cluster import Cluster
+from claviger.storage import logfiles
 
 TAP = claviger.Tap()
 SETUP = '''
@@ -37,17 +35,17 @@ def expect(cluster, name, wanted, what):
 def entries_about(member, name):
     """The indexes of the usage entries that mention a user.  clav_logdump does not decode their reports."""
     def record(entry):
-        with open(inspecting.segment_path(member.data, int(entry['segment'], 16)), 'rb') as file:
+        with open(logfiles.segment_path(member.data, int(entry['segment'], 16)), 'rb') as file:
             return os.pread(file.fileno(), entry['record_bytes'], entry['offset'])
     member.cluster.wait_applied()
-    return [entry['index'] for entry in inspecting.entries(member.data, '--kind=usage', '--offsets') if name in record(entry)]
+    return [entry['index'] for entry in logfiles.entries(member.data, '--kind=usage', '--offsets') if name in record(entry)]
 
 
 def test_what_counts(cluster, m1, m2, m3):
     ann = m1.add_user('ann', 'app')
     m1.put('/app/a', 'v', token=ann)
     m2.get('/app/b', token=ann)
-    clusterauth.outcome(lambda: m2.get('/refused', token=ann))
+    access.outcome(lambda: m2.get('/refused', token=ann))
     watch = m3.watch(ann, '/app/w')
     expect(cluster, 'ann', {LOGIN, ('WRITE', "KEY '/app/a'"), ('READ', "KEY '/app/b'"), ('READ', "KEY '/app/w'")},
            "each member's usage table lists the requests at all members, except denied ones")
@@ -160,7 +158,7 @@ def test_survival(cluster, m1, m2, m3):
     pid = claviger.auxiliary(m2, 'authentica')
     os.kill(pid, signal.SIGKILL)
     cluster.wait(lambda: claviger.auxiliary(m2, 'authentica') not in (None, pid), 'a new authenticator')
-    cluster.wait(lambda: clusterauth.outcome(lambda: m2.get('/app/late', token=token)) is None, 'a read')
+    cluster.wait(lambda: access.outcome(lambda: m2.get('/app/late', token=token)) is None, 'a read')
     expect(cluster, 'late', {LOGIN, ('READ', "KEY '/app/late'")}, 'a restarted authenticator continues the usage record')
 
     rows = m1.ask(RECORD)
@@ -176,7 +174,7 @@ def test_survival(cluster, m1, m2, m3):
     cluster.wait(lambda: new.ask(checked) == [['4']], 'a corruption check of four members')
     TAP.equal(sum(claviger.metric(member, 'claviger_corruption_checks_failed_total') for member in cluster), 0,
               'the corruption check finds no difference between the usage records')
-    restored = Cluster(1, kind=clusterauth.Member)[0].restore(snapshot).start()
+    restored = Cluster(1, kind=access.Member)[0].restore(snapshot).start()
     TAP.equal(restored.ask(RECORD), rows, 'a restored snapshot has the same usage record')
     restored.stop()
 
@@ -192,7 +190,7 @@ def test_forgetting(cluster, m1, m2, m3, m4):
 
 
 def main():
-    cluster = Cluster(3, releases.ARGS, kind=clusterauth.Member).start()
+    cluster = Cluster(3, releases.ARGS, kind=access.Member).start()
     cluster.enable_auth()
     cluster[0].console().ask(SETUP)
     for test in test_what_counts, test_bounds, test_privacy, test_explain, test_survival, test_forgetting:

@@ -3,18 +3,18 @@
 import contextlib
 import os
 import signal
-import sys
 import time
 
-sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), '..', '..', 'fault'))
-import faults
-import claviger
-import clusterauth
 import grpc
-import rawgrpc
-import watching
-from cluster import Cluster, call, pb
-from clusterauth import outcome, told
+
+import claviger
+from claviger.auth import access
+from claviger.auth.access import outcome, told
+from claviger.client import rawgrpc, rpc
+from claviger.client.rpc import call, pb
+from claviger.client.watch import Stream
+from claviger.faults import injection
+from claviger.server.cluster import Cluster
 
 TAP = claviger.Tap()
 TIMED_OUT = 'request timed out'
@@ -33,10 +33,10 @@ FORMS = {
 }
 
 
-class Member(clusterauth.Member):
+class Member(access.Member):
     def __init__(self, *arguments):
         super().__init__(*arguments)
-        self.points = faults.Points([KILL])
+        self.points = injection.Points([KILL])
         self.env.update(self.points.env())
 
 
@@ -89,7 +89,7 @@ def test_round_trips(cluster, ann):
 def test_proxy(cluster, ann):
     member = cluster[0]
     shared = claviger.Client(member)
-    watch = watching.Stream(shared.with_token(ann))
+    watch = Stream(shared.with_token(ann))
     watch.create(key=b'/dir/k')
     member.call('Auth/UserAdd', name='bob', password='bob')
     for _ in range(40):
@@ -104,7 +104,7 @@ def test_first_event(cluster, ann):
     new_epoch(member)
     member.get('/dir/k')
     before = requests(member)
-    watch = watching.Stream(claviger.Client(member, token=ann))
+    watch = Stream(claviger.Client(member, token=ann))
     for key in b'/dir/a', b'/dir/b', b'/other/forbidden':
         watch.create(key=key)
     TAP.ok(claviger.wait_until(lambda: requests(member) > before), 'creating a watch fetches its decryption key')
@@ -122,12 +122,12 @@ def test_late_prefetch(cluster, ann):
     position = len(member.log_text())
     pid = claviger.auxiliary(member, 'authentica')
     os.kill(pid, signal.SIGSTOP)
-    watch = watching.Stream(client)
+    watch = Stream(client)
     watch.create(key=b'/dir/late')
     os.kill(pid, signal.SIGCONT)
     TAP.ok('did not provide the key' not in member.log_text()[position:],
            'creating a watch does not wait for a stopped authenticator as long as a read does')
-    TAP.equal(faults.get(client, b'/dir/late').kvs[0].value, b'late', 'a read gets its key after the request for a watch was abandoned')
+    TAP.equal(rpc.get(client, b'/dir/late').kvs[0].value, b'late', 'a read gets its key after the request for a watch was abandoned')
     watch.close()
 
 
@@ -159,9 +159,9 @@ def test_past_epochs(cluster, ann):
     def requests_for_old_value_after(epochs):
         for _ in range(epochs):
             new_epoch(member)
-            faults.get(client, b'/dir/k')
+            rpc.get(client, b'/dir/k')
         before = requests(member)
-        faults.get(client, b'/dir/old')
+        rpc.get(client, b'/dir/old')
         return requests(member) - before
 
     new_epoch(member, '/dir/old')
@@ -184,17 +184,17 @@ def test_stall(cluster, ann):
     watch = member.watch(ann, '/dir/k')
     member.call('Auth/RoleAdd', name='stall')
     client = claviger.Client(member, token=cluster.token)
-    faults.get(client, b'job-1')
-    version = faults.get(client, b'/dir/k').kvs[0].version
+    rpc.get(client, b'job-1')
+    version = rpc.get(client, b'/dir/k').kvs[0].version
     # so that the client's cache is due to be emptied
     for _ in range(70):
         new_epoch(member, '/dir/other')
 
     pid = claviger.auxiliary(member, 'authentica')
     os.kill(pid, signal.SIGSTOP)
-    faults.put(client, b'/dir/k', b'stalled')
+    rpc.put(client, b'/dir/k', b'stalled')
     session.send("SELECT value FROM keys WHERE key = '/dir/k'")
-    TAP.equal(outcome(lambda: faults.get(client, b'/dir/k')), TIMED_OUT,
+    TAP.equal(outcome(lambda: rpc.get(client, b'/dir/k')), TIMED_OUT,
               'a read that needs a new decryption key fails while the authenticator is stopped')
     TAP.equal(outcome(session.rows), TIMED_OUT,
               'a query that needs a new decryption key fails while the authenticator is stopped')
@@ -203,13 +203,13 @@ def test_stall(cluster, ann):
     compare = [pb.Compare(key=b'/dir/k', target='VALUE', value=b'stalled')]
     TAP.equal([outcome(lambda: call(client, 'KV/Txn', compare=compare)), outcome(lambda: call(client, 'Maintenance/HashKV'))],
               [TIMED_OUT] * 2, 'a value compare and HashKV fail instead of using encrypted bytes')
-    TAP.equal(faults.get(client, b'job-1').kvs[0].value, b'a prefix without a slash' * 20,
+    TAP.equal(rpc.get(client, b'job-1').kvs[0].value, b'a prefix without a slash' * 20,
               'values with cached decryption keys are readable while the authenticator is stopped')
     TAP.like(outcome(lambda: call(client, 'KV/Put', key=b'/dir/k', value=b'again', prev_kv=True)), 'was carried out, but its response timed out',
              'a write whose prev_kv gets no key in time reports that it was applied')
     os.kill(pid, signal.SIGCONT)
-    claviger.wait_until(lambda: outcome(lambda: faults.get(client, b'/dir/k')) is None)
-    kv = faults.get(client, b'/dir/k').kvs[0]
+    claviger.wait_until(lambda: outcome(lambda: rpc.get(client, b'/dir/k')) is None)
+    kv = rpc.get(client, b'/dir/k').kvs[0]
     TAP.equal((kv.value, kv.version), (b'again', version + 2),
               'the connection reads again after the stall, and each write was applied once')
 

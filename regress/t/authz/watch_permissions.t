@@ -7,16 +7,14 @@ The refused watch must end with etcd's text, and no event may have a revision
 after the one at which the right went (the revision in the answer to the call
 that took it); the watches of others go on.
 """
-import os
-import sys
 import threading
 import time
 
-sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), '..', '..', 'lib'))
-import claviger
 import grpc
-import watching
-from watching import AU, E, KV, P
+
+import claviger
+from claviger.client import watch
+from claviger.client.watch import AU, KV, E, P
 
 TAP = claviger.Tap()
 DENIED = 'rpc error: code = PermissionDenied desc = etcdserver: permission denied'
@@ -133,7 +131,7 @@ def trial(world, name, take_away, want, put_back=None):
     bystander = world.log_in('bystander')
     writer_client = world.log_in('root')
     writer = Writer(writer_client)
-    streams = [watching.Stream(alice), watching.Stream(bystander)]
+    streams = [watch.Stream(alice), watch.Stream(bystander)]
     for stream in streams:
         created = stream.create(key=b'a/', range_end=b'a0')
         assert created.created and not created.canceled, created
@@ -152,7 +150,7 @@ def trial(world, name, take_away, want, put_back=None):
     if want == INVALID:
         TAP.ok('log in again' in streams[0].ended()[1],
                '%s: the stream is terminated with a request to log in again' % name)
-        streams[0] = watching.Stream(alice)
+        streams[0] = watch.Stream(alice)
     else:
         TAP.ok(got and got[-1].canceled and got[-1].cancel_reason == want,
                '%s: the watch is cancelled with "permission denied"' % name,
@@ -213,7 +211,7 @@ def test_granted_again_in_between(world):
     alice = world.log_in('alice')
     writer_client = world.log_in('root')
     writer = Writer(writer_client)
-    stream = watching.Stream(alice)
+    stream = watch.Stream(alice)
     stream.create(key=b'a/', range_end=b'a0')
     for i in range(20):
         world.call('UserAdd', E.AuthUserAddRequest(name='u%d' % i, password='u'), E.AuthUserAddResponse)
@@ -234,7 +232,7 @@ def test_granted_again_in_between(world):
 def test_token_expires(world):
     """The idle time of a token limits new requests, not what runs."""
     alice = world.log_in('alice')
-    stream, quiet = watching.Stream(alice), watching.Stream(alice)
+    stream, quiet = watch.Stream(alice), watch.Stream(alice)
     stream.create(key=b'a/', range_end=b'a0')
     quiet.create(key=b'a/quiet')
     range_answer = lambda: alice.call(KV + 'Range', E.RangeRequest(key=b'a/k'), E.RangeResponse)
@@ -269,7 +267,7 @@ def test_enable(world):
     world.call('AuthDisable', E.AuthDisableRequest(), E.AuthDisableResponse)
     client = claviger.Client(world.server)
     writer = Writer(claviger.Client(world.server))
-    stream = watching.Stream(client)
+    stream = watch.Stream(client)
     created = stream.create(key=b'a/', range_end=b'a0')
     writer.wait(20)
     TAP.ok(is_told(stream), 'an anonymous watch receives events while authentication is off')

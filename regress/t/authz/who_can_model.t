@@ -9,13 +9,11 @@ import http.client
 import json
 import os
 import random
-import sys
 
-sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), '..', '..', 'lib'))
 import claviger
-import console
 from claviger import b64
-from scratch import write
+from claviger.client import console
+from claviger.harness.scratch import write
 
 TAP = claviger.Tap()
 SEED = int(os.environ.get('SEED', 1))

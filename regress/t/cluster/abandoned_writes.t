@@ -4,17 +4,14 @@ import concurrent.futures
 import os
 import signal
 import socket
-import sys
 import threading
 
-HERE = os.path.dirname(os.path.abspath(__file__))
-sys.path[:0] = [os.path.join(HERE, '..', '..', 'lib'), os.path.join(HERE, '..', '..', 'fault')]
 import claviger
-import faults
-import jsonclient
-import rawhttp2
-from cluster import Cluster, call, pb
-from clusterauth import Member, outcome
+from claviger.auth.access import Member, outcome
+from claviger.client import jsonclient, rawhttp2
+from claviger.client.rpc import call, pb
+from claviger.faults import injection
+from claviger.server.cluster import Cluster
 
 TAP = claviger.Tap()
 # A request lives for 5 s and two election timeouts, and each scene must end within that time.
@@ -52,7 +49,7 @@ def settle(member):
 
 
 def begin_grant(member, user):
-    connection = faults.Raw(member, member.cluster.token)
+    connection = injection.Raw(member, member.cluster.token)
     connection.send('etcdserverpb.KV/Range', pb.RangeRequest(key=b'k'))
     connection.wait(connection.stream)
     return connection, lambda: connection.send('etcdserverpb.Auth/UserGrantRole',
@@ -133,10 +130,10 @@ def statement_is_delayed(cluster):
     session = follower.console()
     follower.points.arm(*STOP_WITH_PLAN, session.pid)
     session.send('GRANT app TO delayed, paused')
-    cluster.wait(lambda: faults.is_stopped(session.pid), 'the plan')
+    cluster.wait(lambda: injection.is_stopped(session.pid), 'the plan')
     follower.points.arm(*STOP_IN_SUBMIT, session.pid)
     os.kill(session.pid, signal.SIGCONT)
-    cluster.wait(lambda: faults.is_stopped(session.pid), 'the submission')
+    cluster.wait(lambda: injection.is_stopped(session.pid), 'the submission')
     session.close()
     revoke(leader, 'paused')
     follower.points.arm(*SLOW_SUBMIT, session.pid)
@@ -155,7 +152,7 @@ def backend_is_paused(cluster):
         raw, grant = begin_grant(member, 'paused')
         backend = claviger.backend_of(member, raw.socket)
         os.kill(backend, signal.SIGSTOP)
-        cluster.wait(lambda: faults.is_stopped(backend), 'the stop')
+        cluster.wait(lambda: injection.is_stopped(backend), 'the stop')
         stream = grant()
         if how == 'reset':
             raw.socket.sendall(rawhttp2.frame(rawhttp2.RST, 0, stream, b'\0\0\0\x08'))
@@ -174,7 +171,7 @@ def backend_is_paused_before_it_submits(cluster):
     backend = claviger.backend_of(member, raw.socket)
     member.points.arm(*STOP_IN_SUBMIT, backend)
     grant()
-    cluster.wait(lambda: faults.is_stopped(backend), 'the stop')
+    cluster.wait(lambda: injection.is_stopped(backend), 'the stop')
     raw.close()
     outcome(lambda: revoke(member, 'paused'))
     member.points.arm(*SLOW_SUBMIT, backend)

@@ -11,21 +11,19 @@ import socket
 import ssl
 import struct
 import subprocess
-import sys
 import tempfile
 import threading
 
-sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), '..', '..', 'lib'))
 import claviger
-import document
+from claviger.auth.certs import Authority
+from claviger.client import peerwire
+from claviger.deployment import document
+from claviger.server.catchup import FLAGS, is_refused, tool, wait_log
+from claviger.server.cluster import Cluster
 
 TAP = claviger.Tap()
 document.use_own_network(TAP, own_mounts=True)
 
-import peerwire
-from certs import Authority
-from cluster import Cluster
-from lagging import FLAGS, is_refused, tool, wait_log
 
 ESTABLISHED = 'established TCP streaming connection with remote peer'
 DIR = tempfile.TemporaryDirectory(prefix='addresses-')

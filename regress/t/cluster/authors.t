@@ -3,13 +3,10 @@
 import json
 import os
 import random
-import sys
 
-sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), '..', '..', 'lib'))
-sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), '..', '..', 'fault'))
 import claviger
-import cluster
-import clusterauth
+from claviger.auth import access
+from claviger.server import cluster
 
 TAP = claviger.Tap()
 RANDOM = random.Random(46)
@@ -72,7 +69,7 @@ def test_restore(before):
     TAP.equal({row.get('username') == AUTHORS[row['mod_revision']] for row in dumped if 'mod_revision' in row}, {True},
               'clav_dump shows the authors in a snapshot')
     CLUSTER.kill9()
-    restored = cluster.Cluster(1, kind=clusterauth.Member)
+    restored = cluster.Cluster(1, kind=access.Member)
     member = restored[0].restore(path).start()
     restored.token = member.login('root', cluster.ROOT_PASSWORD)
     TAP.equal(records(member), before, 'a restore preserves the authors and timestamps of all revisions')
@@ -113,7 +110,7 @@ def test_quota_warning(member):
              'clav_restore includes long author names in its quota estimate')
 
 
-CLUSTER = cluster.Cluster(3, kind=clusterauth.Member)
+CLUSTER = cluster.Cluster(3, kind=access.Member)
 for MEMBER, OFFSET in zip(CLUSTER, (0, HOUR, -YEAR)):
     MEMBER.set_clock(OFFSET)
 CLUSTER.start()

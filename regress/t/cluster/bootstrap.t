@@ -3,14 +3,11 @@
 import os
 import signal
 import socket
-import sys
 
-sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), '..', '..', 'lib'))
-sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), '..', '..', 'fault'))
 import claviger
-import faults
-from cluster import Cluster
-from lagging import FLAGS, ctl, is_refused, launch, wait_log
+from claviger.faults import injection
+from claviger.server.catchup import FLAGS, ctl, is_refused, launch, wait_log
+from claviger.server.cluster import Cluster
 
 TAP = claviger.Tap()
 
@@ -99,7 +96,7 @@ def test_auto():
     TAP.equal(m3.stop(), 0, 'auto: a member that is waiting for the others shuts down cleanly')
     m3.args.pop()
     launch(m3, 'postmaster-memory-made=stop')
-    cluster.wait(lambda: faults.is_stopped(m3.process.pid), 'the end of the wait')
+    cluster.wait(lambda: injection.is_stopped(m3.process.pid), 'the end of the wait')
     TAP.equal(ctl('status', m3)[0], 0, 'clav_ctl status finds a member that has just initialized its directory')
     m3.process.send_signal(signal.SIGCONT)
     cluster.start()

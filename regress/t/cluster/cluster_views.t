@@ -9,20 +9,16 @@ import signal
 import socket
 import ssl
 import struct
-import sys
 import threading
 
-HERE = os.path.dirname(os.path.abspath(__file__))
-sys.path[:0] = [os.path.join(HERE, '..', '..', 'lib'), os.path.join(HERE, '..', '..', 'fault')]
-import certs
 import claviger
-import clusterauth
-import peerwire
-import watching
 from claviger import wait_until
-from cluster import ROOT_PASSWORD, Cluster, call, pb
-from clusterauth import outcome
-from peerwire import frame, receive
+from claviger.auth import access, certs
+from claviger.auth.access import outcome
+from claviger.client import peerwire, watch
+from claviger.client.peerwire import frame, receive
+from claviger.client.rpc import call, pb
+from claviger.server.cluster import ROOT_PASSWORD, Cluster
 
 TAP = claviger.Tap()
 ANSWER, CALL = 129, 131
@@ -113,7 +109,7 @@ def test_rows():
     for stream in streams:
         stream.close()
 
-    stream = watching.Stream(claviger.Client(m3, token=cluster.token))
+    stream = watch.Stream(claviger.Client(m3, token=cluster.token))
     for i in range(500):
         stream.send(create_request=pb.WatchCreateRequest(key=b'%080d' % i, range_end=b'z' * 80))
     wait_until(lambda: stream.answers.qsize() == 500)
@@ -271,7 +267,7 @@ def test_savepoints():
               'ROLLBACK TO fails on each member after a successful change')
     TAP.equal(roll_back(root, "KILL SESSION '%s0'" % id_of(m1, spare)), ['42704', None],
               'ROLLBACK TO works after a statement that the admin worker has rejected')
-    held = m2.points.arm(*clusterauth.HOLD)
+    held = m2.points.arm(*access.HOLD)
     put, rollback = roll_back(consoles[1], "PUT 'saved' '3'")
     m2.points.disarm(held)
     TAP.equal((put is not None, rollback), (True, '0A000'), 'ROLLBACK TO fails after a change whose outcome is unknown')
@@ -292,7 +288,7 @@ def test_no_quorum():
 
 authority = certs.Authority()
 cluster = Cluster(3, ['--client-cert-auth', '--trusted-ca-file=' + authority.ca,
-                      *map('--{}-file={}'.format, ('cert', 'key'), authority.issue('server'))], kind=clusterauth.Member)
+                      *map('--{}-file={}'.format, ('cert', 'key'), authority.issue('server'))], kind=access.Member)
 m1, m2, m3 = cluster
 for variable in m1.points.env():        # injection points would turn the sandbox off
     del m1.env[variable]

@@ -1,6 +1,6 @@
 #!/usr/bin/python3
 # check-long: no asan
-"""A compromised raft worker reaches only its data, the archive and its certificates.  regress/evil/worker.c tries each
+"""A compromised raft worker reaches only its data, the archive and its certificates.  regress/lib/evil/worker.c tries each
 attack inside a real worker.  Each must fail in the sandbox, and succeed without it."""
 import glob
 import os
@@ -9,14 +9,13 @@ import shutil
 import signal
 import socket
 import subprocess
-import sys
 
-sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), '..', '..', 'lib'))
-import certs
 import claviger
-import seccomp
 from claviger import wait_until
-from cluster import Cluster, call
+from claviger.auth import certs
+from claviger.client.rpc import call
+from claviger.faults import seccomp
+from claviger.server.cluster import Cluster
 
 TAP = claviger.Tap()
 # the system may lack these, or forbid them to everybody

@@ -8,15 +8,15 @@ A member is made to differ by an injection point at which it skips the next entr
 import os
 import re
 import subprocess
-import sys
 import threading
 
-sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), '..', '..', 'lib'))
-import claviger
 import grpc
-import lagging
+
+import claviger
 from claviger import error_of
-from cluster import ROOT_PASSWORD, Cluster, pb, protos
+from claviger.client.rpc import pb, protos
+from claviger.server import catchup
+from claviger.server.cluster import ROOT_PASSWORD, Cluster
 
 TAP = claviger.Tap()
 CORRUPT = (grpc.StatusCode.DATA_LOSS, 'etcdserver: corrupt cluster')
@@ -120,7 +120,7 @@ def test_no_false_alarm(cluster):
               'corruption_checks shows a member that is down as missing')
     for n in range(60):
         steady.put('k', str(n))
-    lagging.forget_log([steady, second])
+    catchup.forget_log([steady, second])
     third.start()
     TAP.ok(wait_equal(cluster) and 'fetched a snapshot' in third.log_text(),
            'corruption checks pass after a member has fetched a snapshot')
@@ -260,9 +260,9 @@ def test_after_start(cluster):
     with open(second.data + '/tables/differs', 'w') as mark:
         mark.write('%x\n' % leader.id)
     second.launch()
-    lagging.wait_log(third, 'diverged tables')
+    catchup.wait_log(third, 'diverged tables')
     cluster.start().etcdctl('alarm', 'disarm')
-    TAP.ok(third.put('k', 'v') and lagging.are_equal(cluster),
+    TAP.ok(third.put('k', 'v') and catchup.are_equal(cluster),
            'all members adopt the state of the member that the operator has chosen')
 
 

@@ -6,14 +6,12 @@ import socket
 import socketserver
 import struct
 import subprocess
-import sys
 import threading
 
-sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), '..', '..', 'lib'))
-import certs
 import claviger
-import document
-from cluster import Cluster, EtcdMember
+from claviger.auth import certs
+from claviger.deployment import document
+from claviger.server.cluster import Cluster, EtcdMember
 
 TAP = claviger.Tap()
 DOMAIN = 'example.test'

@@ -3,12 +3,11 @@
 import concurrent.futures
 import os
 import signal
-import sys
 import threading
 
-sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), '..', '..', 'lib'))
 import claviger
-from cluster import Cluster, pb
+from claviger.client.rpc import pb
+from claviger.server.cluster import Cluster
 
 TAP = claviger.Tap()
 

@@ -1,15 +1,23 @@
 #!/usr/bin/python3
 """A running cluster is encrypted member by member, each with a master key of its own."""
 import os
-import sys
 
-sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), '..', '..', 'lib'))
 import claviger
-import console
-from archiving import save
-from cluster import Cluster
-from encrypting import CONVERT, count, fill, key_file, marked, master_key, refusal, rotate, state
-from lagging import tool
+from claviger.client import console
+from claviger.server.catchup import tool
+from claviger.server.cluster import Cluster
+from claviger.storage.archives import save
+from claviger.storage.encryption import (
+    CONVERT,
+    count,
+    fill,
+    key_file,
+    marked,
+    master_key,
+    refusal,
+    rotate,
+    state,
+)
 
 TAP = claviger.Tap()
 cluster = Cluster(3, ['--snapshot-catchup-entries=0', '--checkpoint-interval=1h'])

@@ -2,13 +2,10 @@
 # check-long: only
 # check-long: no asan
 """An encrypted cluster is upgraded to the next release member by member, with clav_ctl."""
-import os
-import sys
 
-sys.path[:0] = [os.path.join(os.path.dirname(os.path.abspath(__file__)), '..', '..', name) for name in ('lib', 'fault')]
 import claviger
-import document
-import releases
+from claviger.deployment import document
+from claviger.server import releases
 
 TAP = claviger.Tap()
 SHELL = document.Shell(CLAVIGER_LISTEN_CONSOLE='postgresql://127.0.0.1:0', CLAVIGER_RAFT_LOG_SEGMENT_BYTES='1048576')

@@ -2,15 +2,13 @@
 # build: asan
 """Every member serves clients: through a change of leader, after a time away, and without a quorum."""
 import concurrent.futures
-import os
-import sys
 import threading
 
-sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), '..', '..', 'lib'))
-import claviger
 import grpc
+
+import claviger
 from claviger import error_of
-from cluster import Cluster
+from claviger.server.cluster import Cluster
 
 TAP = claviger.Tap()
 POOL = concurrent.futures.ThreadPoolExecutor(8)

@@ -2,17 +2,14 @@
 # access checks
 """Members agree on a data format: who may raise it, and what happens to members that are down, killed or too old."""
 import os
-import sys
 import tempfile
 import urllib.request
 
-HERE = os.path.dirname(os.path.abspath(__file__))
-sys.path[:0] = [os.path.join(HERE, '..', '..', 'lib'), os.path.join(HERE, '..', '..', 'fault')]
 import claviger
-import releases
-from cluster import Cluster
-from clusterauth import HOLD
-from releases import NEWEST, OLD, has_newest_feature
+from claviger.auth.access import HOLD
+from claviger.server import releases
+from claviger.server.cluster import Cluster
+from claviger.server.releases import NEWEST, OLD, has_newest_feature
 
 TAP = claviger.Tap()
 FINALIZE = 'FINALIZE UPGRADE'

@@ -4,13 +4,20 @@
 import os
 import re
 import shutil
-import sys
 
-sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), '..', '..', 'lib'))
-import claviger
 import grpc
-from cluster import ROOT_PASSWORD, Cluster, pb
-from lagging import FLAGS, are_equal, forget_log, launch, table_dirs, wait_log
+
+import claviger
+from claviger.client.rpc import pb
+from claviger.server.catchup import (
+    FLAGS,
+    are_equal,
+    forget_log,
+    launch,
+    table_dirs,
+    wait_log,
+)
+from claviger.server.cluster import ROOT_PASSWORD, Cluster
 
 TAP = claviger.Tap()
 cluster = Cluster(3, FLAGS, links=True)

@@ -2,12 +2,18 @@
 """A member joins a cluster, and costs the sender of its snapshot only so much."""
 import os
 import re
-import sys
 
-sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), '..', '..', 'lib'))
 import claviger
-from cluster import Cluster
-from lagging import FLAGS, are_equal, ctl, is_refused, launch, table_dirs, wait_log
+from claviger.server.catchup import (
+    FLAGS,
+    are_equal,
+    ctl,
+    is_refused,
+    launch,
+    table_dirs,
+    wait_log,
+)
+from claviger.server.cluster import Cluster
 
 TAP = claviger.Tap()
 cluster = Cluster(1, FLAGS, peer_tls=True)

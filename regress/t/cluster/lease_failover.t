@@ -5,13 +5,11 @@ import contextlib
 import os
 import signal
 import subprocess
-import sys
 import time
 
-sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), '..', '..', 'lib'))
 import claviger
 from claviger import error_of
-from cluster import Cluster
+from claviger.server.cluster import Cluster
 
 TAP = claviger.Tap()
 POOL = concurrent.futures.ThreadPoolExecutor(8)

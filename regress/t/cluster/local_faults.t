@@ -21,18 +21,18 @@ import sys
 import time
 import traceback
 
-sys.path[:0] = [os.path.join(os.path.dirname(os.path.abspath(__file__)), '..', '..', name) for name in ('lib', 'fault')]
-import claviger
-import clusterauth
-import console
-import goclient
 import grpc
-import privileges
-import reporters
-import volumes
-import watching
-from cluster import Cluster, pb
-from localfaults import FAULTS
+
+import claviger
+from claviger.auth import access
+from claviger.client import console, watch
+from claviger.client.rpc import pb
+from claviger.faults.localfaults import FAULTS
+from claviger.harness import privileges
+from claviger.server import reporters
+from claviger.server.cluster import Cluster
+from claviger.storage import volumes
+from claviger.workload import goclient
 
 TAP = claviger.Tap()
 LONG = bool(os.environ.get('CLAVIGER_LONG'))
@@ -49,7 +49,7 @@ STALENESS_SECONDS = 1
 HEALTHY_CLIENT = 'a client of the healthy members'
 
 
-class Member(clusterauth.Member):
+class Member(access.Member):
     """The Go clients and the other members connect with TLS, for which each member has its own copy of the key."""
 
     def set_up_tls(self):
@@ -110,7 +110,7 @@ class Revocation:
                            600 * claviger.SLOW, [('token', client.token)])
 
     def watch(self, member, **fields):
-        stream = watching.Stream(self.clients[member])
+        stream = watch.Stream(self.clients[member])
         stream.send(create_request=pb.WatchCreateRequest(key=self.key, **fields))
         return stream
 

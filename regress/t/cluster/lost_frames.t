@@ -6,15 +6,13 @@ also demands that no client waits much longer than one election timeout.
 """
 import concurrent.futures
 import os
-import sys
 import time
 
-sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), '..', '..', 'lib'))
 import claviger
 from claviger import error_of
-from cluster import Cluster
-from framerelay import KINDS, FrameRelays
-from lagging import forget_log
+from claviger.faults.framerelay import KINDS, FrameRelays
+from claviger.server.catchup import forget_log
+from claviger.server.cluster import Cluster
 
 TAP = claviger.Tap()
 POOL = concurrent.futures.ThreadPoolExecutor(8)

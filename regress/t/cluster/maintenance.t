@@ -1,12 +1,10 @@
 #!/usr/bin/python3
 """Compaction, the quota and alarms with three members."""
-import os
-import sys
 
-sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), '..', '..', 'lib'))
 import claviger
 from claviger import error_of
-from cluster import Cluster, pb
+from claviger.client.rpc import pb
+from claviger.server.cluster import Cluster
 
 TAP = claviger.Tap()
 RETENTION = 5

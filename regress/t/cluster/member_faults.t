@@ -7,17 +7,13 @@ import http.client
 import os
 import signal
 import socket
-import sys
 
-HERE = os.path.dirname(os.path.abspath(__file__))
-sys.path[:0] = [os.path.join(HERE, '..', '..', 'lib'), os.path.join(HERE, '..', '..', 'fault')]
 import claviger
-import clusterauth
-import encrypting
-import reporters
-import volumes
-from cluster import ROOT_PASSWORD, Cluster
-from clusterauth import outcome, reads, writes
+from claviger.auth import access
+from claviger.auth.access import outcome, reads, writes
+from claviger.server import reporters
+from claviger.server.cluster import ROOT_PASSWORD, Cluster
+from claviger.storage import encryption, volumes
 
 TAP = claviger.Tap()
 ABAC = '# no rules'
@@ -72,7 +68,7 @@ def test_quota(cluster, low):
 
 
 def require_audit(member, value):
-    encrypting.write(member.dir + '/conf', 'audit_required = %s;' % value)
+    encryption.write(member.dir + '/conf', 'audit_required = %s;' % value)
 
 
 def break_audit(member):
@@ -177,14 +173,14 @@ def test_keys(cluster):
 
 
 def main():
-    cluster = Cluster(3, kind=clusterauth.Member)
+    cluster = Cluster(3, kind=access.Member)
     for member in cluster:
         for name in 'audit', 'keys':
             os.mkdir(os.path.join(member.dir, name), 0o700)
-        for name, text in ('jwt', 'k' * 32), ('master', encrypting.master_key()):
-            encrypting.write(member.dir + '/keys/' + name, text)
+        for name, text in ('jwt', 'k' * 32), ('master', encryption.master_key()):
+            encryption.write(member.dir + '/keys/' + name, text)
             os.chmod(member.dir + '/keys/' + name, 0o600)
-        encrypting.write(member.dir + '/abac', ABAC)
+        encryption.write(member.dir + '/abac', ABAC)
         require_audit(member, 'true')
         member.args += ['--config-file=%s/conf' % member.dir,
                         '--modules=audit_log file=%s/audit/log only=writes; abac file=%s/abac' % (member.dir, member.dir),

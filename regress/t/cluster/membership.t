@@ -2,16 +2,14 @@
 # build: asan
 """Members come and go, by etcdctl: the steps of doc/cluster.md, and the refusals."""
 import concurrent.futures
-import concurrent.futures
 import os
 import re
 import subprocess
-import sys
 
-sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), '..', '..', 'lib'))
 import claviger
 from claviger import error_of, page
-from cluster import ROOT_PASSWORD, Cluster, call
+from claviger.client.rpc import call
+from claviger.server.cluster import ROOT_PASSWORD, Cluster
 
 TAP = claviger.Tap()
 NOWHERE = 'http://127.0.0.1:1'

@@ -1,17 +1,14 @@
 #!/usr/bin/python3
 """The peer port with non-members, with silent members, and with members of another cluster."""
-import os
 import random
 import subprocess
-import sys
 import urllib.request
 
-sys.path.insert(0, os.path.join(os.path.dirname(__file__), '..', '..', 'lib'))
 import claviger
-import peerwire
-import promcheck
 from claviger import wait_until
-from cluster import Cluster
+from claviger.client import peerwire
+from claviger.server import promcheck
+from claviger.server.cluster import Cluster
 
 TAP = claviger.Tap()
 

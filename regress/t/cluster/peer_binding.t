@@ -5,14 +5,12 @@ import os
 import socket
 import ssl
 import struct
-import sys
 import tempfile
 
-sys.path.insert(0, os.path.join(os.path.dirname(__file__), '..', '..', 'lib'))
 import claviger
-import peerwire
-from cluster import Cluster
-from lagging import FLAGS, tool
+from claviger.client import peerwire
+from claviger.server.catchup import FLAGS, tool
+from claviger.server.cluster import Cluster
 
 TAP = claviger.Tap()
 DIR = tempfile.mkdtemp(prefix='binding-')

@@ -1,15 +1,11 @@
 #!/usr/bin/python3
 """Members measure round trips, late heartbeats and the offsets of their clocks, and tell a slow member from a wrong clock."""
-import os
-import sys
 import urllib.request
 
-HERE = os.path.dirname(os.path.abspath(__file__))
-sys.path[:0] = [os.path.join(HERE, '..', '..', 'lib'), os.path.join(HERE, '..', '..', 'fault')]
 import claviger
-import clusterauth
-import promcheck
-from cluster import Cluster
+from claviger.auth import access
+from claviger.server import promcheck
+from claviger.server.cluster import Cluster
 
 TAP = claviger.Tap()
 ROUND_TRIP = 'etcd_network_peer_round_trip_time_seconds'
@@ -46,7 +42,7 @@ def clock_lines(member):
 
 
 # A stream outlasts a silence of two election timeouts.
-cluster = Cluster(3, ['--election-timeout=4000'], links=True, kind=clusterauth.Member)
+cluster = Cluster(3, ['--election-timeout=4000'], links=True, kind=access.Member)
 for member in cluster:
     member.set_clock(0)
 cluster.start()

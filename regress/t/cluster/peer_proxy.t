@@ -1,15 +1,12 @@
 #!/usr/bin/python3
 """Members reach each other through a TCP proxy that accepts connections while its member is down."""
-import os
 import select
 import socket
-import sys
 import threading
 
-sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), '..', '..', 'lib'))
 import claviger
-import peerwire
-from cluster import Cluster
+from claviger.client import peerwire
+from claviger.server.cluster import Cluster
 
 TAP = claviger.Tap()
 ESTABLISHED = 'established TCP streaming connection with remote peer'

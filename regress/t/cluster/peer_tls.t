@@ -6,18 +6,16 @@ import shutil
 import ssl
 import struct
 import subprocess
-import sys
 import tempfile
 import time
 
-sys.path.insert(0, os.path.join(os.path.dirname(__file__), '..', '..', 'lib'))
-import certs
 import claviger
-import peerwire
-import privileges
 from claviger import wait_until
-from cluster import Cluster
-from keytrace import has_key
+from claviger.auth import certs
+from claviger.auth.keytrace import has_key
+from claviger.client import peerwire
+from claviger.harness import privileges
+from claviger.server.cluster import Cluster
 
 TAP = claviger.Tap()
 DIR = tempfile.mkdtemp(prefix='peer-tls-')

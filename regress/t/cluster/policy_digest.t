@@ -4,16 +4,13 @@ import os
 import pathlib
 import re
 import select
-import sys
 import urllib.request
 
-HERE = os.path.dirname(os.path.abspath(__file__))
-sys.path[:0] = [os.path.join(HERE, '..', '..', 'lib'), os.path.join(HERE, '..', '..', 'fault')]
-import certs
-import claviger
-import clusterauth
 import grpc
-from cluster import Cluster
+
+import claviger
+from claviger.auth import access, certs
+from claviger.server.cluster import Cluster
 
 TAP = claviger.Tap()
 ARGS = ['--heartbeat-interval=50', '--election-timeout=500']
@@ -43,7 +40,7 @@ SETTINGS = {'hba_file': '{dir}/hba', 'ident_file': '{dir}/ident', 'modules': MOD
             'auth_token': 'jwt,sign-method=EdDSA,pub-key={dir}/jwt.pub,priv-key={dir}/jwt.key'}
 
 
-class Member(clusterauth.Member):
+class Member(access.Member):
     def __init__(self, *arguments):
         super().__init__(*arguments)
         self.metrics_url = 'http://127.0.0.1:%d' % claviger.free_port()

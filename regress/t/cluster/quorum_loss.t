@@ -2,12 +2,17 @@
 """After the loss of the quorum: force-new-cluster, and the restore of several members."""
 import os
 import signal
-import sys
 
-sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), '..', '..', 'lib'))
 import claviger
-from cluster import Cluster
-from lagging import FLAGS, are_equal, ctl, launch, tool, wait_log
+from claviger.server.catchup import (
+    FLAGS,
+    are_equal,
+    ctl,
+    launch,
+    tool,
+    wait_log,
+)
+from claviger.server.cluster import Cluster
 
 TAP = claviger.Tap()
 

@@ -1,13 +1,10 @@
 #!/usr/bin/python3
 """A member that comes back with an older copy of its directory, or with none, stops or catches up."""
-import os
 import shutil
-import sys
 
-sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), '..', '..', 'lib'))
 import claviger
-from cluster import Cluster
-from lagging import are_equal, launch, put_uncommitted, tool
+from claviger.server.catchup import are_equal, launch, put_uncommitted, tool
+from claviger.server.cluster import Cluster
 
 TAP = claviger.Tap()
 LOST = 'this member has lost acknowledged writes'

@@ -4,13 +4,12 @@ etcd where both must say the same."""
 import os
 import shutil
 import subprocess
-import sys
 import tempfile
 import time
 
-sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), '..', '..', 'lib'))
-import claviger
 import grpc
+
+import claviger
 
 E = claviger.load_protos()['etcdserverpb']
 TAP = claviger.Tap()

@@ -4,13 +4,11 @@ whose disk hangs answers keepalives."""
 import concurrent.futures
 import os
 import signal
-import sys
 
-sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), '..', '..', 'lib'))
 import claviger
-import reporters
-from cluster import Cluster, pb
-from etcdapi import padded_txn
+from claviger.client.rpc import padded_txn, pb
+from claviger.server import reporters
+from claviger.server.cluster import Cluster
 
 TAP = claviger.Tap()
 LOG, APPLY = 'logthread-before-append', 'apply-before-batch'

@@ -2,17 +2,14 @@
 # build: asan
 # access checks
 """The test speaks state/snapshot/snapwire.h: as a caller that may not have a snapshot, and as a sender of bad ones."""
-import os
 import socket
 import struct
-import sys
 
-sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), '..', '..', 'lib'))
 import claviger
-import inspecting
-from cluster import Cluster
-from lagging import FLAGS, launch, table_dirs, wait_log
-from peerwire import FORMAT, receive
+from claviger.client.peerwire import FORMAT, receive
+from claviger.server.catchup import FLAGS, launch, table_dirs, wait_log
+from claviger.server.cluster import Cluster
+from claviger.storage import logfiles
 
 TAP = claviger.Tap()
 HELLO, ANSWER, CALL = 128, 129, 131
@@ -20,7 +17,7 @@ GET_MEMBERS, MEMBERS, GET_SNAPSHOT, HEAD, RECORDS, DONE, WAIT, GONE, REFUSED = r
 
 
 def seal(data):
-    return data + struct.pack('<I', inspecting._crc(data, 0xffffffff) ^ 0xffffffff)
+    return data + struct.pack('<I', logfiles._crc(data, 0xffffffff) ^ 0xffffffff)
 
 
 def send(sock, body, kind=CALL):

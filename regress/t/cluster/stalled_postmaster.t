@@ -1,14 +1,13 @@
 #!/usr/bin/python3
 """A connection that needs memory from a stalled postmaster waits for it."""
 import contextlib
-import os
 import signal
-import sys
 
-sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), '..', '..', 'lib'))
-import claviger
 import grpc
-from cluster import Cluster, pb
+
+import claviger
+from claviger.client.rpc import pb
+from claviger.server.cluster import Cluster
 
 TAP = claviger.Tap()
 STALL_SECONDS = 4

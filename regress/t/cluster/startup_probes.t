@@ -5,12 +5,10 @@ import select
 import signal
 import socket
 import ssl
-import sys
 import urllib.request
 
-sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), '..', '..', 'lib'))
 import claviger
-from cluster import Cluster
+from claviger.server.cluster import Cluster
 
 TAP = claviger.Tap()
 PLAIN, TLS = ('%s://127.0.0.1:%d' % (scheme, claviger.free_port()) for scheme in ('http', 'https'))

@@ -8,18 +8,17 @@ import json
 import os
 import re
 import signal
-import sys
 import urllib.error
 import urllib.request
 
-sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), '..', '..', 'lib'))
-import claviger
 import grpc
-import reporters
-import volumes
-import watching
-from cluster import Cluster
-from volumes import MIB, is_set_aside
+
+import claviger
+from claviger.client.watch import Stream
+from claviger.server import reporters
+from claviger.server.cluster import Cluster
+from claviger.storage import volumes
+from claviger.storage.volumes import MIB, is_set_aside
 
 TAP = claviger.Tap()
 volumes.enter_namespace(TAP)
@@ -49,7 +48,7 @@ def full_follower(members):
     leader, (full, other) = members.leader(), members.followers()
     user = volumes.add_user(leader)
     leader.put('k/secret', '1')
-    watch = watching.Stream(claviger.Client(full, token=user))
+    watch = Stream(claviger.Client(full, token=user))
     TAP.ok(watch.create(key=b'k/secret').created and gateway_status(full, user) == 200, 'the follower serves the user at first')
 
     filler = fill(full)

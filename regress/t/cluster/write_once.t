@@ -2,18 +2,14 @@
 """A write that may still be applied gets no status on which a client library repeats it."""
 import concurrent.futures
 import json
-import os
 import re
 import subprocess
-import sys
 
-HERE = os.path.dirname(os.path.abspath(__file__))
-sys.path[:0] = [os.path.join(HERE, '..', '..', 'lib'), os.path.join(HERE, '..', '..', 'fault')]
 import claviger
-import jsonclient
-import rawhttp2
-from clusterauth import HOLD, Member
-from cluster import Cluster, pb, protos
+from claviger.auth.access import HOLD, Member
+from claviger.client import jsonclient, rawhttp2
+from claviger.client.rpc import pb, protos
+from claviger.server.cluster import Cluster
 
 TAP = claviger.Tap()
 UNKNOWN, DEADLINE_EXCEEDED, UNAVAILABLE = 2, 4, 14

@@ -3,18 +3,21 @@
 """One member of three, leader or follower, has a clock that is a day ahead or behind.  Nothing expires early or late."""
 import json
 import os
-import sys
 import time
 
-HERE = os.path.dirname(os.path.abspath(__file__))
-sys.path[:0] = [os.path.join(HERE, '..', '..', 'lib'), os.path.join(HERE, '..', '..', 'fault')]
 import claviger
-import clusterauth
-import jwts
-from certs import openssl
-from cluster import Cluster
-from clusterauth import BAD_TOKEN, DENIED, reads, reset_clocks, set_clocks, writes
-from scratch import write
+from claviger.auth import access, jwts
+from claviger.auth.access import (
+    BAD_TOKEN,
+    DENIED,
+    reads,
+    reset_clocks,
+    set_clocks,
+    writes,
+)
+from claviger.auth.certs import openssl
+from claviger.harness.scratch import write
+from claviger.server.cluster import Cluster
 
 TAP = claviger.Tap()
 DAY, HOUR = 86400, 3600
@@ -99,7 +102,7 @@ def test_restarts(cluster):
 def main():
     if not TAP.requires(not claviger.SANITIZER, 'sanitizers want to be loaded first'):
         TAP.done()
-    cluster = Cluster(3, kind=clusterauth.Member)
+    cluster = Cluster(3, kind=access.Member)
     key = os.path.join(cluster[0].dir, 'key')
     with open(os.open(key, os.O_WRONLY | os.O_CREAT, 0o600), 'w') as file:
         file.write('k' * 32)

@@ -8,14 +8,11 @@ import os
 import random
 import re
 import resource
-import sys
 
-HERE = os.path.dirname(os.path.abspath(__file__))
-sys.path[:0] = [os.path.join(HERE, '..', '..', directory) for directory in ('lib', 'fault')]
 import claviger
-import console
-import faults
-from cluster import call
+from claviger.client import console, rpc
+from claviger.client.rpc import call
+from claviger.faults import injection
 
 TAP = claviger.Tap()
 ROUNDS = int(os.environ.get('ALTER_ROUNDS', 0))
@@ -38,7 +35,7 @@ def restart():
     server.kill9()
     server.start()
     sql = console.Client(server)
-    root = claviger.Client(server, token=faults.token_of(server, 'root', 'root'))
+    root = claviger.Client(server, token=rpc.token_of(server, 'root', 'root'))
 
 
 def nearest(name, good, wanted):
@@ -84,7 +81,7 @@ server = console.Server()
 del server.env['CLAVIGER_WORKER_STALL_TIMEOUT']
 server.args += ['--config-file=%s/settings' % server.dir]
 configure('')
-faults.set_up_auth(server.start())
+injection.set_up_auth(server.start())
 restart()
 TAP.equal([alter('shared_memory_size', 1), alter('shared_memory_size', 2**62), alter('quota_backend_bytes', 1),
            alter('quota_backend_bytes', -2**63)], [REFUSED] * 4, 'ALTER SYSTEM rejects sizes with which no server can run')

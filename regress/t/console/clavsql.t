@@ -5,11 +5,9 @@ import json
 import os
 import re
 import subprocess
-import sys
 
-sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), '..', '..', 'lib'))
 import claviger
-import document
+from claviger.deployment import document
 
 TAP = claviger.Tap()
 CLAVSQL = os.path.join(claviger.BINDIR, 'clavsql')

@@ -3,11 +3,9 @@
 import os
 import re
 import subprocess
-import sys
 
-sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), '..', '..', 'lib'))
 import claviger
-from terminal import Terminal
+from claviger.harness.terminal import Terminal
 
 TAP = claviger.Tap()
 CLAVSQL = os.path.join(claviger.BINDIR, 'clavsql')

@@ -5,14 +5,11 @@
 import os
 import pwd
 import subprocess
-import sys
 
-sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), '..', '..', 'fault'))
-import faults
 import claviger
-import console
 from claviger import wait_until
-from watching import Stream
+from claviger.client import console, rpc
+from claviger.client.watch import Stream
 
 TAP = claviger.Tap()
 
@@ -85,7 +82,7 @@ def test_hba_file_rules(server):
     TAP.equal([login(server, user, path=server.socket_path) for user in ('root', 'alice')] +
               [login(server, 'bob', password='wrong', path=server.socket_path)], ['28P01', '28P01', None],
               "HBA rules of the type console apply to the console's Unix socket")
-    TAP.equal([claviger.error_of(lambda: faults.token_of(server, user, user)) is None for user in ('root', 'alice')],
+    TAP.equal([claviger.error_of(lambda: rpc.token_of(server, user, user)) is None for user in ('root', 'alice')],
               [False, True], 'HBA rules of the type console do not apply to etcd clients')
     TAP.ok('console: claviger_hba.conf line 3' in clav_ctl(server, 'hba-check', 'alice', '10.0.0.1'),
            'clav_ctl hba-check shows the matching console rule')
@@ -114,10 +111,10 @@ def test_long_names(server, root):
     short, long = 'n' * 63, 'n' * 63 + '-other'
     for name in (short, long):
         root.ask("CREATE USER '%s' PASSWORD '%s' IN ROLE app, clav_console" % (name, name))
-    other = claviger.Client(server, token=faults.token_of(server, long, long))
+    other = claviger.Client(server, token=rpc.token_of(server, long, long))
     watch = Stream(other)
     watch.create(key=b'/app/watched')
-    claviger.error_of(lambda: faults.put(other, b'/refused', b''))
+    claviger.error_of(lambda: rpc.put(other, b'/refused', b''))
     query = "SELECT keys FROM watches UNION ALL SELECT keys FROM denials WHERE keys LIKE '%refused%'"
     TAP.equal([console.Client(server, short).ask(query), root.ask(query)], [[], [["KEY '/app/watched'"], ["KEY '/refused'"]]],
               'a user does not see the watches and denials of a user with a longer, similar name')

@@ -7,16 +7,13 @@ import contextlib
 import os
 import signal
 import socket
-import sys
 import time
 
-sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), '..', '..', 'lib'))
-sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), '..', '..', 'fault'))
 import claviger
-import console
-import faults
 from claviger import wait_until
-from watching import Stream
+from claviger.client import console, rpc
+from claviger.client.watch import Stream
+from claviger.faults import injection
 
 TAP = claviger.Tap()
 ENDLESS = "WITH RECURSIVE t(x) AS (SELECT 1 UNION ALL SELECT x + 1 FROM t) SELECT %s FROM t"
@@ -68,9 +65,9 @@ def test_client_that_does_not_read(server):
         used.append(cpu_ticks(greedy.pid))
         return len(used) > 5 and used[-1] == used[-5]
     TAP.ok(wait_until(has_settled, 60, 0.05), 'a backend stops using the CPU while its client does not read')
-    TAP.ok(faults.private_kb(greedy.pid) < 32 * 1024 * claviger.SLOW,
+    TAP.ok(claviger.private_kb(greedy.pid) < 32 * 1024 * claviger.SLOW,
            'a backend buffers little for a client that does not read',
-           '%d kB' % faults.private_kb(greedy.pid))
+           '%d kB' % claviger.private_kb(greedy.pid))
     other = console.Client(server)
     TAP.ok(wait_until(lambda: other.value('SELECT state FROM sessions WHERE pid = %d' % greedy.pid) == 'active'),
            'another session is served and sees the blocked session as active')
@@ -125,7 +122,7 @@ def test_ended_sessions(server):
 
 
 def check_revocation(server, root, restarts):
-    token = faults.token_of(server, 'alice', 'alice')
+    token = rpc.token_of(server, 'alice', 'alice')
     watch = Stream(claviger.Client(server, token=token))
     TAP.ok(watch.create(key=b'a').created, 'a user can create a watch with a token')
     # apply wakes only the backends that have a watch; the authenticator must wake this one
@@ -142,7 +139,7 @@ def check_revocation(server, root, restarts):
     root.ask("REVOKE TOKEN '%s'" % fingerprint)
     TAP.ok(watch.ended(), 'REVOKE TOKEN terminates a watch that uses the token')
     TAP.ok(idle.ended(), 'REVOKE TOKEN terminates a stream that has no watch')
-    TAP.ok(not faults.token_works(server, token), 'a token is rejected after REVOKE TOKEN')
+    TAP.ok(not injection.token_works(server, token), 'a token is rejected after REVOKE TOKEN')
 
 
 def test_port_is_full(server):
@@ -196,8 +193,8 @@ def test_addresses():
 
     clients = [claviger.Client(server) for _ in range(3)]
     for client in clients[:2]:
-        faults.put(client, b'a', b'x')
-    TAP.ok(claviger.error_of(lambda: faults.put(clients[2], b'a', b'x')), 'a client beyond max_connections is rejected')
+        rpc.put(client, b'a', b'x')
+    TAP.ok(claviger.error_of(lambda: rpc.put(clients[2], b'a', b'x')), 'a client beyond max_connections is rejected')
     path = os.path.join(server.data, '.s.PGSQL.2378')
     TAP.equal(console.Client(server, path=path).value('SELECT count(*) > 2 FROM sessions'), 't',
               'the console is available when max_connections is reached')

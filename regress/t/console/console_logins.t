@@ -6,14 +6,12 @@ import contextlib
 import os
 import pwd
 import signal
-import sys
 
-sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), '..', '..', 'lib'))
 import claviger
-import console
-from console import sqlstate as refusal
 from claviger import wait_until
-from cluster import call
+from claviger.client import console
+from claviger.client.console import sqlstate as refusal
+from claviger.client.rpc import call
 
 TAP = claviger.Tap()
 DIRECTORY = os.path.join(claviger._tmp, 'certificates')

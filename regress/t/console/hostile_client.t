@@ -4,12 +4,10 @@ statements that need too much memory or never pause."""
 import os
 import signal
 import struct
-import sys
 
-sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), '..', '..', 'lib'))
 import claviger
-import console
 from claviger import wait_until
+from claviger.client import console
 
 TAP = claviger.Tap()
 LIMIT_KB = 128 * 1024

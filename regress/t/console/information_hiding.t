@@ -7,15 +7,12 @@ The name of every object that alice must not see contains "hidden".  The test re
 the server lists, so it also covers future ones.
 """
 import os
-import sys
 
-sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), '..', '..', 'fault'))
-import faults
-import certs
 import claviger
-import console
-from cluster import call
-from watching import Stream
+from claviger.auth import certs
+from claviger.client import console, rpc
+from claviger.client.rpc import call
+from claviger.client.watch import Stream
 
 TAP = claviger.Tap()
 CA = certs.Authority()
@@ -45,11 +42,11 @@ def populate(server, root):
                 CREATE ROLE hidden_role; GRANT ALL ON PREFIX '/hidden/' TO hidden_role; CREATE USER hidden_service NOLOGIN;
                 CREATE USER hidden_user PASSWORD 'p' IN ROLE hidden_role, app; PUT '/app/open' 'x'; PUT '/app/hidden' 'x'""")
     root.ask("REVOKE CERTIFICATE SERIAL '1' ISSUER 'CN=hidden' FORCE")
-    other = claviger.Client(server, token=faults.token_of(server, 'hidden_user', 'p'))
+    other = claviger.Client(server, token=rpc.token_of(server, 'hidden_user', 'p'))
     call(other, 'KV/Put', key=b'/hidden/key', lease=call(other, 'Lease/LeaseGrant', TTL=9000).ID)
-    faults.get(other, b'/app/hidden')
-    faults.get(other, b'/app/open')
-    claviger.error_of(lambda: faults.put(other, b'/app/open', b''))
+    rpc.get(other, b'/app/hidden')
+    rpc.get(other, b'/app/open')
+    claviger.error_of(lambda: rpc.put(other, b'/app/open', b''))
     watch = Stream(other)
     watch.create(key=b'/hidden/key')
     claviger.wait_until(lambda: any('hidden_user' in row and '/app/open' in str(row) for row in root.ask('SELECT * FROM usage')), step=0.2)

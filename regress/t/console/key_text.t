@@ -2,12 +2,10 @@
 """Generated keys: each has a readable form of its own, which means that key in queries and statements."""
 import os
 import random
-import sys
 
-sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), '..', '..', 'lib'))
 import claviger
-import console
-from cluster import call
+from claviger.client import console
+from claviger.client.rpc import call
 
 TAP = claviger.Tap()
 RANDOM = random.Random(1)

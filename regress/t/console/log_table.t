@@ -2,12 +2,10 @@
 """The table `log` shows the latest lines of each process, however many the postmaster had written before the fork."""
 import os
 import signal
-import sys
 
-sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), '..', '..', 'lib'))
 import claviger
-import console
-from rawgrpc import Call, Connection
+from claviger.client import console
+from claviger.client.rawgrpc import Call, Connection
 
 TAP = claviger.Tap()
 server = console.Server(['--log-min-duration=0']).start()

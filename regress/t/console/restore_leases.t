@@ -1,14 +1,10 @@
 #!/usr/bin/python3
 """A restored key gets its own lease back and never a later one with the same ID, wherever the state has been since."""
 import os
-import sys
 
-sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), '..', '..', 'lib'))
-sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), '..', '..', 'fault'))
 import claviger
-import cluster
-import clusterauth
-import releases
+from claviger.auth import access
+from claviger.server import cluster, releases
 
 TAP = claviger.Tap()
 REUSED = 'lease ID may have been reused'
@@ -28,7 +24,7 @@ def reasons(member, revision):
     return [row[2] for row in member.ask('EXPLAIN UNDO REVISION %d' % revision)[:-1]]
 
 
-members = cluster.Cluster(3, releases.ARGS, kind=clusterauth.Member).start()
+members = cluster.Cluster(3, releases.ARGS, kind=access.Member).start()
 # the other history below grants the same ID at revision 1
 members[0].put('/other', 'v')
 old = lose_keys(members[0], -2)
@@ -55,19 +51,19 @@ TAP.equal(len({member.call('Maintenance/Hash').hash for member in members}), 1, 
 learner = members.add(learner=True)
 members.promote(learner.start())
 check(learner, 'at a new member')
-restored, path = clusterauth.replace_from_snapshot(members)
+restored, path = access.replace_from_snapshot(members)
 check(restored, 'after a restore from a snapshot')
 restored.stop()
 
 # The backup is from a history that was abandoned, and its lease ID is in use in the new one.
-fresh = cluster.Cluster(1, kind=clusterauth.Member)[0].start()
+fresh = cluster.Cluster(1, kind=access.Member)[0].start()
 fresh.call('Lease/LeaseGrant', ID=-2, TTL=9000)
 while fresh.put('/other', 'v').header.revision < new:
     pass
 TAP.like(claviger.run(os.path.join(claviger.BINDIR, 'clav_restore'), path, '--prefix=/l/', '--target-revision=%d' % (since - 1),
                       '--endpoint', fresh.url)[1], "skip '/l/old': " + REUSED,
          'clav_restore skips a key whose lease ID is in use in a different history')
-first = cluster.Cluster(1, kind=clusterauth.Member)[0].start()
+first = cluster.Cluster(1, kind=access.Member)[0].start()
 first.put('/l/first', 'v', lease=first.call('Lease/LeaseGrant', ID=7, TTL=9000).ID)
 etcd = cluster.Cluster(1, kind=cluster.EtcdMember)[0].start()
 etcd.put('/other', 'v', lease=etcd.call('Lease/LeaseGrant', ID=7, TTL=9000).ID)

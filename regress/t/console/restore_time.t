@@ -5,18 +5,15 @@ import datetime
 import os
 import random
 import re
-import sys
 import time
 
-sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), '..', '..', 'lib'))
-sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), '..', '..', 'fault'))
-import archiving
 import claviger
-import cluster
-import clusterauth
-from restoring import refusal, stopped
+from claviger.auth import access
+from claviger.server import cluster
+from claviger.storage import archives
+from claviger.storage.restores import refusal, stopped
 
-TAP = archiving.Tap()
+TAP = archives.Tap()
 SEED = int(os.environ.get('SEED', 1))
 HOUR = 3600
 OFFSETS = [sign * size for sign in (1, -1) for size in (1, 3, 60, 8 * HOUR, 400 * 24 * HOUR)]
@@ -25,7 +22,7 @@ REFUSED = '55000: the recorded times do not divide'
 
 
 def start(size, *args, **env):
-    members = archiving.archiving(size, ['--archive-timeout=20ms', *args], kind=clusterauth.Member)
+    members = archives.archiving(size, ['--archive-timeout=20ms', *args], kind=access.Member)
     for member in members:
         member.set_clock(0)
         member.env.update(env)
@@ -104,12 +101,12 @@ def wait_confirmed(member, is_confirmed=True):
 
 
 def wait_readings(member):
-    member.cluster.wait(lambda: len(clusterauth.clock_offsets(member)) == 2, 'both readings')
+    member.cluster.wait(lambda: len(access.clock_offsets(member)) == 2, 'both readings')
 
 
 def is_ahead(member, seconds):
     """Does the member find its clock so far ahead of both others, give or take 0.4 s?"""
-    return [abs(offset + seconds) < 0.4 for offset in clusterauth.clock_offsets(member)] == [True, True]
+    return [abs(offset + seconds) < 0.4 for offset in access.clock_offsets(member)] == [True, True]
 
 
 def lead(member):
@@ -126,20 +123,20 @@ def told_revision(member, at, **login):
 def recover_to(members, base, moments):
     """The outcomes of recoveries from the archive, as for judge()."""
     def outcome(at, revision):
-        got = archiving.recover(base, members.archive, '--target-time', at)
+        got = archives.recover(base, members.archive, '--target-time', at)
         if isinstance(got, str):
             return 'refused' if re.search('do not divide|not reached|earlier than the snapshot', got) else got
         return 'exact' if got[0] == revision else '%s: revision %d instead of %d' % (at, got[0], revision)
 
     write(members[0])
-    archiving.wait_archived(members[0])
+    archives.wait_archived(members[0])
     return [outcome(*moment) for moment in moments]
 
 
 def test_wrong_at_start(offset):
     """The clock is wrong from one start to the next, so that the server sees no step."""
     members = start(1)
-    member, base, moments = members[0], archiving.save(members[0]), []
+    member, base, moments = members[0], archives.save(members[0]), []
     for seconds in 0, offset, 0:
         member.stop()
         member.set_clock(seconds)
@@ -288,13 +285,13 @@ def test_two_voters():
     members = start(2)
     for member in members:
         wait_confirmed(member)
-    base = archiving.save(members[0])
+    base = archives.save(members[0])
     moments = [write_moment(members[0]), write_moment(members[1])]
     members[0].set_clock(-HOUR)
     for member in members:
         wait_confirmed(member, False)
     moments += [write_moment(member) for member in members]
-    backdated = archiving.save(members[0])
+    backdated = archives.save(members[0])
     members[0].set_clock(0)
     for member in members:
         wait_confirmed(member)
@@ -307,13 +304,13 @@ def test_two_voters():
     check(members[1], 'in a cluster of two')
     TAP.equal(recover_to(members, base, moments), want, 'clav_restore refuses only the targets next to unconfirmed times')
     TAP.equal(recover_to(members, backdated, moments[::4]), ['refused', 'exact'], 'clav_restore does not rely on the unconfirmed time of a snapshot')
-    restored, _ = clusterauth.replace_from_snapshot(members)
+    restored, _ = access.replace_from_snapshot(members)
     check(restored, 'after a restore')
     restored.stop()
 
 
 MEMBERS = start(3)
-BASE = archiving.save(MEMBERS[0])
+BASE = archives.save(MEMBERS[0])
 test_minority_jumps(MEMBERS, BASE)
 test_minority_restarts(MEMBERS, BASE)
 test_concurrent(MEMBERS)

@@ -1,22 +1,20 @@
 #!/usr/bin/python3
 # build: asan
 # access checks
-"""What psql prints for the scripts in regress/console/sql, in the manner of PostgreSQL's pg_regress.
+"""What psql prints for the scripts in regress/data/console/sql, in the manner of PostgreSQL's pg_regress.
 
 Each script has a server of its own, and runs with the simple and with the extended protocol.  Both must
-give the text in regress/console/expected.  CONSOLE_ACCEPT=1 writes that text anew: read the difference.
+give the text in regress/data/console/expected.  CONSOLE_ACCEPT=1 writes that text anew: read the difference.
 """
 import concurrent.futures
 import difflib
 import os
-import sys
 
-sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), '..', '..', 'lib'))
 import claviger
-import console
+from claviger.client import console
 
 TAP = claviger.Tap()
-DIRECTORY = os.path.join(claviger.TOP, 'regress', 'console')
+DIRECTORY = os.path.join(claviger.TOP, 'regress', 'data', 'console')
 ONLY = os.environ.get('CONSOLE_ONLY', '').split()
 ACCEPT = 'CONSOLE_ACCEPT' in os.environ
 

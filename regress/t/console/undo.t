@@ -5,16 +5,13 @@
 import os
 import random
 import struct
-import sys
 
-sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), '..', '..', 'fault'))
-import faults
-import archiving
 import claviger
-import console
-import web
-from cluster import Cluster, EtcdMember, call
-from restoring import delete, lose, put, refusal, state
+from claviger.client import console, rpc, web
+from claviger.client.rpc import call, put
+from claviger.server.cluster import Cluster, EtcdMember
+from claviger.storage import archives
+from claviger.storage.restores import delete, lose, refusal, state
 
 TAP = claviger.Tap()
 KEYS = [b'/m/%s/%s' % (folder, name) for folder in (b'a', b'b') for name in (b'', b'1', b'1\0', b'2', b'3', b'4', b'\xff')]
@@ -165,7 +162,7 @@ def test_etcd_history():
     source[0].put('k', 'old')
     source[0].call('KV/Txn', success=[{'request_delete_range': {'key': b'k', 'range_end': b'\0'}}, {'request_put': {'key': b'k'}}])
     imported = console.Server()
-    claviger.run(os.path.join(claviger.BINDIR, 'clav_restore'), archiving.save(source[0]), '-D', imported.data)
+    claviger.run(os.path.join(claviger.BINDIR, 'clav_restore'), archives.save(source[0]), '-D', imported.data)
     source.kill9()
     session = console.Client(imported.start(), path=imported.socket_path)
     TAP.equal(session.error("RESTORE 'k' TO TIME 'yesterday'"), '72000',
@@ -258,7 +255,7 @@ root = console.Client(server)
 root.ask("""CREATE ROLE app; GRANT ALL ON PREFIX '/app/' TO app; GRANT WRITE ON PREFIX '/hidden/' TO app;
             GRANT READ ON PREFIX '/team/' TO app; GRANT ALL ON PREFIX '/team/rw/' TO app;
             CREATE USER alice PASSWORD 'alice' IN ROLE app, clav_console""")
-kv = claviger.Client(server, token=faults.token_of(server, 'root', 'root'))
+kv = claviger.Client(server, token=rpc.token_of(server, 'root', 'root'))
 test_model()
 test_long_lists()
 test_targets()

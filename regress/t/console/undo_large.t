@@ -4,15 +4,12 @@
 import os
 import re
 import signal
-import sys
 import time
 
-sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), '..', '..', 'fault'))
-import faults
 import claviger
-import console
-from cluster import call
-from restoring import delete, put, refusal, state, stopped
+from claviger.client import console, rpc
+from claviger.client.rpc import call, put
+from claviger.storage.restores import delete, refusal, state, stopped
 
 TAP = claviger.Tap()
 NKEYS = 100000
@@ -39,7 +36,7 @@ server = console.Server(['--memory-limit=384MiB', '--quota-backend-bytes=%d' % Q
                         env={'CLAVIGER_INJECT': 'undo-before-txn?%s=stop' % HOLD}).start()
 server.set_up()
 root = console.Client(server)
-kv = claviger.Client(server, token=faults.token_of(server, 'root', 'root'))
+kv = claviger.Client(server, token=rpc.token_of(server, 'root', 'root'))
 for first in range(0, NKEYS, 125):
     call(kv, 'KV/Txn', success=[{'request_put': {'key': b'/k/%d/%d' % (i % 10, i), 'value': b'%100d' % i}} for i in range(first, first + 125)])
 want = contents()

@@ -2,18 +2,15 @@
 """What can happen during RESTORE and UNDO REVISION.  Each session stops before its second transaction of four keys."""
 import concurrent.futures
 import contextlib
-import os
 import re
-import sys
 import time
 
-sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), '..', '..', 'fault'))
-import faults
 import claviger
-import console
-import web
-from cluster import Cluster, call
-from restoring import delete, lose, put, refusal, state, stopped
+from claviger.client import console, rpc, web
+from claviger.client.rpc import call, put
+from claviger.faults import injection
+from claviger.server.cluster import Cluster
+from claviger.storage.restores import delete, lose, refusal, state, stopped
 
 TAP = claviger.Tap()
 ARGS = ['--max-txn-ops=4']
@@ -93,7 +90,7 @@ def test_timeout():
         session = console.Client(server)
         session.ask('SET statement_timeout = %d' % (seconds * 1000))
         session.send(restore)
-        if claviger.wait_until(lambda: faults.is_stopped(session.pid), 20):
+        if claviger.wait_until(lambda: injection.is_stopped(session.pid), 20):
             break
         delete(kv, b'/t/')
     with stopped(session.pid):
@@ -166,7 +163,7 @@ def test_cluster():
         undo = 'UNDO REVISION %d' % lose(other, b'/k/', 16)
         session = console.Client(follower, statement_timeout='%ds' % seconds)
         session.send(undo)
-        if claviger.wait_until(lambda: faults.is_stopped(session.pid), 20):
+        if claviger.wait_until(lambda: injection.is_stopped(session.pid), 20):
             break
     with stopped(session.pid):
         members.isolate(follower)
@@ -191,7 +188,7 @@ WEB_PORT = claviger.free_port()
 server = console.Server(ARGS + ['--listen-web=http://127.0.0.1:%d' % WEB_PORT], env=ENV).start()
 server.set_up()
 root = console.Client(server)
-kv = claviger.Client(server, token=faults.token_of(server, 'root', 'root'))
+kv = claviger.Client(server, token=rpc.token_of(server, 'root', 'root'))
 for test in test_writes, test_lease, test_compaction, test_timeout, test_quota, test_failure_and_timeout, test_revocation, test_disconnect:
     test()
 TAP.equal(server.stop(), 0, 'the server shuts down cleanly')

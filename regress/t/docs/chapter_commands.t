@@ -1,13 +1,10 @@
 #!/usr/bin/python3
 """The commands of doc/certificates.md, doc/lost-password.md and doc/recipes.md."""
-import os
 import re
-import sys
 
-sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), '..', '..', 'lib'))
 import claviger
-import document
-from document import blocks
+from claviger.deployment import document
+from claviger.deployment.document import blocks
 
 TAP = claviger.Tap()
 URL = 'https://localhost:%d' % claviger.free_port()

@@ -4,9 +4,7 @@ documents and comments cite exist, and the README of each directory of src/backe
 import glob
 import os
 import re
-import sys
 
-sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), '..', '..', 'lib'))
 import claviger
 
 TAP = claviger.Tap()

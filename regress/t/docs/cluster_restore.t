@@ -1,11 +1,8 @@
 #!/usr/bin/python3
 """A cluster of clav_ctl init --auth, and the commands that restore it in doc/cluster.md and doc/operations.md."""
-import os
-import sys
 
-sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), '..', '..', 'lib'))
 import claviger
-import document
+from claviger.deployment import document
 
 TAP = claviger.Tap()
 NAMES = 'm1', 'm2', 'm3'

@@ -6,16 +6,12 @@ CONSOLE_ACCEPT=1 writes both into the pages: read the difference.
 import difflib
 import os
 import re
-import sys
 
-sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), '..', '..', 'lib'))
-sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), '..', '..', 'fault'))
 import claviger
-import console
-import document
-import faults
 from claviger import wait_until
-from watching import Stream
+from claviger.client import console, rpc
+from claviger.client.watch import Stream
+from claviger.deployment import document
 
 TAP = claviger.Tap()
 BLOCK = re.compile(r'(?<=```console\n)(.*?)(?=```)', re.S)
@@ -35,13 +31,13 @@ def prepare(server):
         CREATE USER alice PASSWORD 'alice' IN ROLE reader;
         CREATE USER bob PASSWORD 'bob' IN ROLE accounting;
         CREATE USER billing PASSWORD 'billing' IN ROLE root""")
-    billing = claviger.Client(server, token=faults.token_of(server, 'billing', 'billing'))
-    faults.put(billing, b'/billing/rates', b'1.5')
-    faults.get(billing, b'/billing/', range_end=b'/billing0')
+    billing = claviger.Client(server, token=rpc.token_of(server, 'billing', 'billing'))
+    rpc.put(billing, b'/billing/rates', b'1.5')
+    rpc.get(billing, b'/billing/', range_end=b'/billing0')
     watch = Stream(billing)
     watch.create(key=b'/config/billing')
-    alice = claviger.Client(server, token=faults.token_of(server, 'alice', 'alice'))
-    claviger.error_of(lambda: faults.put(alice, b'/billing/rates', b'0'))
+    alice = claviger.Client(server, token=rpc.token_of(server, 'alice', 'alice'))
+    claviger.error_of(lambda: rpc.put(alice, b'/billing/rates', b'0'))
     # the logins had connections of their own
     root = console.Client(server, path=server.socket_path)
     wait_until(lambda: root.value('SELECT count(*) FROM sessions') == '3')

@@ -1,12 +1,9 @@
 #!/usr/bin/python3
 """The commands of doc/encryption.md."""
-import os
 import re
-import sys
 
-sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), '..', '..', 'lib'))
 import claviger
-import document
+from claviger.deployment import document
 
 TAP = claviger.Tap()
 URL = 'http://127.0.0.1:%d' % claviger.free_port()

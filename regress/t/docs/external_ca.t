@@ -7,14 +7,10 @@ in for Vault, unless REAL_PROVIDERS is set.
 """
 import os
 import re
-import sys
 
-sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), '..', '..', 'lib'))
 import claviger
-import conda
-import document
-import minihosts
-import production
+from claviger.deployment import document, minihosts, production
+from claviger.harness import conda
 
 TAP = claviger.Tap()
 IS_REAL = bool(os.environ.get('REAL_PROVIDERS'))

@@ -1,12 +1,9 @@
 #!/usr/bin/python3
 """The examples of doc/gateway.md do what the page says."""
-import os
 import re
-import sys
 
-sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), '..', '..', 'lib'))
 import claviger
-import document
+from claviger.deployment import document
 
 TAP = claviger.Tap()
 server = claviger.Server().start()

@@ -6,11 +6,9 @@ import json
 import os
 import re
 import subprocess
-import sys
 import tempfile
 import urllib.parse
 
-sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), '..', '..', 'lib'))
 import claviger
 
 TAP = claviger.Tap()

@@ -13,24 +13,21 @@ import queue
 import re
 import sys
 
-sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), '..', '..', 'lib'))
+import grpc
+
 import claviger
-import document
+from claviger.auth import providers, realproviders
+from claviger.auth.providers import AUDIENCE, PASSWORD, Issuer
+from claviger.client import watch
+from claviger.client.rpc import auth, grant, pb, put
+from claviger.deployment import document
+from claviger.harness.scratch import path, write
 
 TAP = claviger.Tap()
 IS_REAL = bool(os.environ.get('REAL_PROVIDERS'))
 if IS_REAL:
-    import realproviders
     realproviders.install()
 document.use_own_network(TAP, own_mounts=True)
-
-import grpc
-
-import providers
-import watching
-from etcdapi import auth, grant, pb, put
-from providers import AUDIENCE, PASSWORD, Issuer
-from scratch import path, write
 
 # The hosts are local, and so is their CA.
 for variable in [name for name in os.environ if re.search('_proxy$|^SSL_CERT_', name, re.I)]:
@@ -83,7 +80,7 @@ class Client:
         self.connection = claviger.Client(SERVER, CA, *self.source.certificate)
         self.session = self.connection.with_token(self.source.log_in(self.connection))
         self.lease = grant(self.session)
-        self.watch = watching.Stream(self.session)
+        self.watch = watch.Stream(self.session)
         assert not self.watch.create(key=self.key).canceled
         self.keepalives = queue.Queue()
         self.renewals = self.session.channel.stream_stream(

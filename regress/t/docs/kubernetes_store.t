@@ -1,18 +1,16 @@
 #!/usr/bin/python3
 """The recipes of doc/kubernetes.md for the store of kube-apiserver, as far as they need no container.
-regress/container/kubeadm.t runs the patch with kubeadm and a kubelet."""
+regress/packaging/container/kubeadm.t runs the patch with kubeadm and a kubelet."""
 import functools
 import json
 import os
 import re
-import sys
 
 import yaml
 
-sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), '..', '..', 'lib'))
 import claviger
-import document
-from moving import Session, login, save
+from claviger.deployment import document
+from claviger.deployment.migration import Session, login, save
 
 TAP = claviger.Tap()
 SHELL = document.Shell()

@@ -3,12 +3,10 @@
 import glob
 import os
 import re
-import sys
 
-sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), '..', '..', 'lib'))
 import claviger
-import document
-from terminal import Terminal
+from claviger.deployment import document
+from claviger.harness.terminal import Terminal
 
 TAP = claviger.Tap()
 URL = 'http://127.0.0.1:%d' % claviger.free_port()

@@ -5,13 +5,11 @@ import os
 import re
 import shutil
 import signal
-import sys
 import urllib.request
 
-sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), '..', '..', 'lib'))
 import claviger
-import monitoring
-import promcheck
+from claviger.deployment import monitoring
+from claviger.server import promcheck
 
 TAP = claviger.Tap()
 # the counters and histograms of which etcd's alert rules take a rate

@@ -1,14 +1,11 @@
 #!/usr/bin/python3
 # check-long: no asan
 """The transcripts of README, the tutorial and the chapters on access print what they say, word for word."""
-import os
 import re
-import sys
 import textwrap
 
-sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), '..', '..', 'lib'))
 import claviger
-import document
+from claviger.deployment import document
 
 TAP = claviger.Tap()
 document.use_own_network(TAP)

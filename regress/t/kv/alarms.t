@@ -2,15 +2,14 @@
 # build: release
 """Quota and alarms: reached, told, kept over a crash, cleared; and what goes on
 meanwhile."""
-import os
 import subprocess
-import sys
 
-sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), '..', '..', 'fault'))
-import faults
-import claviger
 import grpc
+
+import claviger
 from claviger import error_of
+from claviger.client import rpc
+from claviger.faults import injection
 
 E = claviger.load_protos()['etcdserverpb']
 TAP = claviger.Tap()
@@ -146,11 +145,11 @@ def test_corrupt(world):
 def test_refused_raises_none():
     """A user who may not write cannot stop those who may."""
     world = World()
-    faults.set_up_auth(world.server)
+    injection.set_up_auth(world.server)
     large = lambda: world.put(b'z', QUOTA + QUOTA // 20 + 1000)
     answers = [error_of(large)]
     for name in ('alice', 'root'):
-        world.client.token = faults.token_of(world.server, name, name)
+        world.client.token = rpc.token_of(world.server, name, name)
         answers += [error_of(large), len(world.alarm())]
     TAP.equal(answers, [(grpc.StatusCode.INVALID_ARGUMENT, 'etcdserver: user name is empty'),
                         (grpc.StatusCode.PERMISSION_DENIED, 'etcdserver: permission denied'), 0, NO_SPACE, 1],

@@ -6,14 +6,13 @@ import os
 import re
 import signal
 import subprocess
-import sys
 import time
 
-sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), '..', '..', 'fault'))
-import faults
-from faults import claviger
 import grpc
+
+import claviger
 from claviger import error_of
+from claviger.faults import injection
 
 E = claviger.load_protos()['etcdserverpb']
 TAP = claviger.Tap()
@@ -46,7 +45,7 @@ class World:
 def test_revision():
     # the point ignores the error, and only reports that the process has woken up
     wakeup = ('auxiliary-loop', 'error:1')
-    points = faults.Points([wakeup])
+    points = injection.Points([wakeup])
     world = World('--auto-compaction-mode=revision', '--auto-compaction-retention=10',
                   '--auto-compaction-interval=300ms', env=points.env())
     for _ in range(30):
@@ -84,7 +83,7 @@ def test_revision():
 def test_killed():
     """Dead before it has asked, and after: the next one compacts as far."""
     names = ['compactor-before-compact', 'compactor-proposed']
-    points = faults.Points([(name, 'kill') for name in names])
+    points = injection.Points([(name, 'kill') for name in names])
     world = World('--auto-compaction-mode=revision', '--auto-compaction-retention=10',
                   '--auto-compaction-interval=200ms', env=points.env())
     for name in names:
@@ -92,12 +91,12 @@ def test_killed():
         armed = points.arm(name, 'kill')
         for _ in range(30):
             last = world.put()
-        TAP.ok(faults.wait_for(lambda: not os.path.exists(armed)),
+        TAP.ok(injection.wait_for(lambda: not os.path.exists(armed)),
                'the compactor is killed at the injection point %s' % name)
         TAP.equal(world.wait_compacted(last - 10, 30), last - 10,
                   'the compaction is completed although the compactor died during it')
         # what the first had asked for may have been compacted without another
-        TAP.ok(faults.wait_for(lambda: claviger.auxiliary(world.server, 'compactor') not in (None, killed)),
+        TAP.ok(injection.wait_for(lambda: claviger.auxiliary(world.server, 'compactor') not in (None, killed)),
                'a new process replaces the compactor that died during a compaction')
     world.stop()
 
@@ -179,7 +178,7 @@ def test_stop():
         # so that the tables have it too
         world.client.call(MA + 'Defragment', E.DefragmentRequest(), E.DefragmentResponse)
         world.stop()
-    loaded = re.findall(r'tables loaded in \d+ ms: (\d+) key versions', faults.log_since(world.server, position))
+    loaded = re.findall(r'tables loaded in \d+ ms: (\d+) key versions', claviger.log_since(world.server, position))
     TAP.equal(loaded, ['128'], 'the tables finally contain only the current key versions')
 
 

@@ -1,14 +1,11 @@
 #!/usr/bin/python3
 """dbSize - dbSizeInUse is what a defragmentation releases, and dbSize does not make the quota look fuller than it is."""
-import os
 import random
-import sys
 
-sys.path[:0] = [os.path.join(os.path.dirname(os.path.abspath(__file__)), '..', '..', name) for name in ('lib', 'fault')]
 import claviger
-import clusterauth
-import volumes
-from cluster import Cluster
+from claviger.auth import access
+from claviger.server.cluster import Cluster
+from claviger.storage import volumes
 
 TAP = claviger.Tap()
 MIB = 1 << 20
@@ -20,7 +17,7 @@ PATTERNS = {'the oldest third': lambda i, n: i < n / 3, 'one of three': lambda i
 
 def start(*args):
     """Only a compaction or a defragmentation causes a checkpoint."""
-    cluster = Cluster(1, kind=clusterauth.Member, args=['--checkpoint-interval=3600000', '--max-txn-ops=1000', *args])
+    cluster = Cluster(1, kind=access.Member, args=['--checkpoint-interval=3600000', '--max-txn-ops=1000', *args])
     cluster.start()
     return cluster[0]
 

@@ -4,14 +4,12 @@
 import os
 import re
 import subprocess
-import sys
 import threading
 
-sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), '..', '..', 'fault'))
-import faults
-import volumes
-from faults import claviger
+import claviger
 from claviger import wait_until
+from claviger.faults import injection
+from claviger.storage import volumes
 
 E = claviger.load_protos()['etcdserverpb']
 TAP = claviger.Tap()
@@ -29,7 +27,7 @@ def shared_bytes(server):
 
 
 def main():
-    points = faults.Points([(POINT, HOLD), (POINT, FOR_EVER)])
+    points = injection.Points([(POINT, HOLD), (POINT, FOR_EVER)])
     server = claviger.Server(env=points.env()).start()
     client = claviger.Client(server)
     put = lambda key, value=b'': client.call(KV + 'Put', E.PutRequest(key=key, value=value), E.PutResponse)

@@ -1,11 +1,8 @@
 #!/usr/bin/python3
 """etcdctl's lease commands, word for word as etcd 3.4 answers them."""
-import os
 import re
 import subprocess
-import sys
 
-sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), '..', '..', 'lib'))
 import claviger
 
 TAP = claviger.Tap()

@@ -1,15 +1,14 @@
 #!/usr/bin/python3
 """etcdctl lock and etcdctl elect, which wait by watching: a waiter that is
 killed, one that gives up, a listener."""
-import os
 import signal
 import subprocess
-import sys
 
-sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), '..', '..', 'lib'))
 import claviger
 from claviger import wait_until
-from etcdapi import call, grant, contenders as get, leader_of
+from claviger.client.rpc import call
+from claviger.client.rpc import contenders as get
+from claviger.client.rpc import grant, leader_of
 
 TAP = claviger.Tap()
 

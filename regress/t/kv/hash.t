@@ -2,13 +2,11 @@
 # access checks
 """Hash and HashKV: equal for equal states, over restarts and removals, and they
 hold up nobody."""
-import os
 import subprocess
-import sys
 
-sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), '..', '..', 'lib'))
-import claviger
 import grpc
+
+import claviger
 from claviger import error_of
 
 E = claviger.load_protos()['etcdserverpb']

@@ -1,14 +1,12 @@
 #!/usr/bin/python3
 """The consensus thread of a sole member writes and applies small batches itself (doc/design/speed.md)."""
 import glob
-import os
 import re
-import sys
 import time
 
-sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), '..', '..', 'fault'))
-import faults
 import claviger
+from claviger.client import rpc
+from claviger.faults import injection
 
 TAP = claviger.Tap()
 PUTS = 300
@@ -27,7 +25,7 @@ def put_all(thread, value):
     """(sleeps of the thread, seconds)"""
     begun, before = time.monotonic(), sleeps(thread)
     for _ in range(PUTS):
-        faults.put(client, b'k', value)
+        rpc.put(client, b'k', value)
     return sleeps(thread) - before, time.monotonic() - begun
 
 
@@ -35,7 +33,7 @@ server = claviger.Server().start()
 client = claviger.Client(server)
 # The log thread sleeps hundreds of times while it syncs the spare, so count only after that.
 put_all('log', b'v')
-TAP.ok(faults.wait_for(lambda: glob.glob(server.data + '/log/spare-*')), 'the log thread still prepares a spare segment')
+TAP.ok(injection.wait_for(lambda: glob.glob(server.data + '/log/spare-*')), 'the log thread still prepares a spare segment')
 for thread in 'log', 'apply':
     count, seconds = put_all(thread, b'v')
     TAP.ok(count < PUTS / 2 + seconds * TIMER_SLEEPS_PER_SECOND, 'small puts do not wake the %s thread' % thread, count)
@@ -44,7 +42,7 @@ TAP.ok(count > PUTS / 2, 'large puts are left to the apply thread', count)
 server.kill9()
 server.env['CLAVIGER_INJECT'] = 'apply-inline=error:16'
 client = claviger.Client(server.start())
-TAP.equal(faults.get(client, b'k').kvs[0].version, 4 * PUTS, 'all puts survive kill -9')
+TAP.equal(rpc.get(client, b'k').kvs[0].version, 4 * PUTS, 'all puts survive kill -9')
 count, _ = put_all('apply', b'v')
 TAP.ok(count > PUTS / 2, 'small puts go to the apply thread when they cannot be applied inline', count)
 TAP.done()

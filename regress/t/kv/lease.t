@@ -5,15 +5,13 @@ may do what while a stream is open."""
 import os
 import queue
 import signal
-import sys
 import time
 
-sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), '..', '..', 'lib'))
-import claviger
 import grpc
-from claviger import wait_until
-from claviger import error_of
-from etcdapi import delete, revoke
+
+import claviger
+from claviger import error_of, wait_until
+from claviger.client.rpc import delete, revoke
 
 P = claviger.load_protos()
 E = P['etcdserverpb']
@@ -251,7 +249,7 @@ def test_lessor_dies(server, c):
 
 
 def test_auth(server, c):
-    A, T = P['authpb'], P['authpb'].Permission
+    T = P['authpb'].Permission
     for name in ('root', 'user'):
         c.call(AU + 'UserAdd', E.AuthUserAddRequest(name=name, password=name), E.AuthUserAddResponse)
         c.call(AU + 'RoleAdd', E.AuthRoleAddRequest(name=name), E.AuthRoleAddResponse)

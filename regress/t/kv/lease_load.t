@@ -7,16 +7,15 @@ LEASES: how many end at one time (default 10000)."""
 import os
 import signal
 import subprocess
-import sys
 import threading
 import time
 
-sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), '..', '..', 'lib'))
-import claviger
 import grpc
-import privileges
+
+import claviger
 from claviger import wait_until
-from etcdapi import put
+from claviger.client.rpc import put
+from claviger.harness import privileges
 
 P = claviger.load_protos()
 E = P['etcdserverpb']

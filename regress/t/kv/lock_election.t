@@ -3,19 +3,16 @@
 # build: asan
 """The services Lock and Election: clients that wait, give up, go away, lose
 their lease or their right; observers."""
-import os
-import sys
 import threading
 import time
 
-sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), '..', '..', 'lib'))
-import claviger
 import grpc
-import jsonclient
-import rawhttp2
-from claviger import wait_until
-from claviger import error_of
-from etcdapi import contenders as get, grant, leader_of, revoke
+
+import claviger
+from claviger import error_of, wait_until
+from claviger.client import jsonclient, rawhttp2
+from claviger.client.rpc import contenders as get
+from claviger.client.rpc import grant, leader_of, revoke
 
 P = claviger.load_protos()
 E, L, C = P['etcdserverpb'], P['v3lockpb'], P['v3electionpb']

@@ -4,21 +4,20 @@ The backend of the cancelled call is stopped meanwhile, so that its clean-up com
 import contextlib
 import os
 import signal
-import sys
 
-sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), '..', '..', 'fault'))
-import faults
-from faults import claviger
+import claviger
 from claviger import metric, wait_until
-from cluster import call
+from claviger.client import rpc
+from claviger.client.rpc import call
+from claviger.faults import injection
 
 TAP = claviger.Tap()
-POINTS = faults.Points([('apply-before-batch', 'hold'), ('mutex-before-withdraw', 'stop')])
+POINTS = injection.Points([('apply-before-batch', 'hold'), ('mutex-before-withdraw', 'stop')])
 SERVER = claviger.Server(env=POINTS.env()).start()
 CLIENT = claviger.Client(SERVER)
 HOLDER, KEY = b'l/holder', b'l/7'
-REQUESTS = {'v3lockpb.Lock/Lock': faults.P['v3lockpb'].LockRequest(name=b'l', lease=7),
-            'v3electionpb.Election/Campaign': faults.P['v3electionpb'].CampaignRequest(name=b'l', lease=7, value=b'v')}
+REQUESTS = {'v3lockpb.Lock/Lock': injection.P['v3lockpb'].LockRequest(name=b'l', lease=7),
+            'v3electionpb.Election/Campaign': injection.P['v3electionpb'].CampaignRequest(name=b'l', lease=7, value=b'v')}
 
 
 class Attempt:
@@ -58,7 +57,7 @@ def delete(key):
 
 def reset():
     delete(KEY)
-    faults.put(CLIENT, HOLDER, b'')
+    rpc.put(CLIENT, HOLDER, b'')
     assert wait_until(lambda: metric(SERVER, 'claviger_watch_ranges') == 0)
 
 

@@ -1,13 +1,11 @@
 #!/usr/bin/python3
 """KV.RangeStream: parts of one version, the counts in the last message, a client that stops reading."""
-import os
-import sys
 
-sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), '..', '..', 'lib'))
-import claviger
 import grpc
-import rawhttp2
-from watching import E, KV
+
+import claviger
+from claviger.client import rawhttp2
+from claviger.client.watch import KV, E
 
 TAP = claviger.Tap()
 

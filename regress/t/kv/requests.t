@@ -3,12 +3,10 @@
 # check-long: tsan
 """Codes and texts of refused requests, limits, and answers of the key-value
 calls, as etcd has them (doc/reference/etcd-api.md), from a running server."""
-import os
-import sys
 
-sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), '..', '..', 'lib'))
-import claviger
 import grpc
+
+import claviger
 from claviger import error_of
 
 P = claviger.load_protos()

@@ -3,20 +3,18 @@
 """Disk space comes back by itself after a compaction, and Defragment leaves no compacted value in the tables."""
 import glob
 import os
-import sys
 
-sys.path[:0] = [os.path.join(os.path.dirname(os.path.abspath(__file__)), '..', '..', name) for name in ('lib', 'fault')]
 import claviger
-import faults
-import volumes
 from claviger import wait_until
-from cluster import Cluster
-from volumes import MIB, run_bytes
+from claviger.faults import injection
+from claviger.server.cluster import Cluster
+from claviger.storage import volumes
+from claviger.storage.volumes import MIB, run_bytes
 
 TAP = claviger.Tap()
 VALUE = 50000
 STAGES = 'compact-step', 'persist-vacuum-step', 'persist-before-checkpoint'
-POINTS = faults.Points([(point, 'hold') for point in STAGES])
+POINTS = injection.Points([(point, 'hold') for point in STAGES])
 
 
 def start():

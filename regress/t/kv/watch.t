@@ -3,15 +3,14 @@
 """Watch: what a stream answers and tells, with the Python client and etcdctl."""
 import os
 import subprocess
-import sys
 from concurrent.futures import ThreadPoolExecutor
 
-sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), '..', '..', 'lib'))
-import claviger
 import grpc
-import watching
-from etcdapi import delete, put
-from watching import E, KV
+
+import claviger
+from claviger.client import watch
+from claviger.client.rpc import delete, put
+from claviger.client.watch import KV, E
 
 TAP = claviger.Tap()
 NOPUT, NODELETE = E.WatchCreateRequest.NOPUT, E.WatchCreateRequest.NODELETE
@@ -26,7 +25,7 @@ def events(answer):
 
 
 def test_follow(server, client):
-    stream = watching.Stream(client)
+    stream = watch.Stream(client)
     created = stream.create(key=b'foo')
     TAP.ok(created.created and created.watch_id == 0 and not created.canceled,
            'the first watch of a stream is created with ID 0')
@@ -58,7 +57,7 @@ def test_follow(server, client):
 
 
 def test_many_on_a_stream(server, client):
-    stream = watching.Stream(client)
+    stream = watch.Stream(client)
     TAP.equal([stream.create(key=b'm').watch_id, stream.create(key=b'm', range_end=b'n', watch_id=1).watch_id,
                stream.create(key=b'm1', watch_id=7).watch_id, stream.create(key=b'm2').watch_id],
               [0, 1, 7, 2], 'watch IDs are assigned in order, skipping those in use')
@@ -93,7 +92,7 @@ def test_many_on_a_stream(server, client):
 
 
 def test_options(server, client):
-    stream = watching.Stream(client)
+    stream = watch.Stream(client)
     base = put(client, b'o', b'1')
     put(client, b'o', b'2')
     delete(client, b'o')
@@ -124,7 +123,7 @@ def test_options(server, client):
            'a watch that filters out puts and deletes receives no events')
     stream.close()
     # the empty key means the lowest one; all keys
-    stream = watching.Stream(client)
+    stream = watch.Stream(client)
     stream.create(key=b'', range_end=b'\0')
     rev = put(client, b'\0', b'low')
     TAP.equal(events(stream.get()), [(0, b'\0', rev, b'low')],
@@ -139,7 +138,7 @@ def test_compaction(server, client):
     first = put(client, b'c', b'1')
     for i in range(5):
         last = put(client, b'c', b'x')
-    stream = watching.Stream(client)
+    stream = watch.Stream(client)
     stream.create(key=b'c')
     compact(client, last - 1)
     stream.create(key=b'c', start_revision=first)
@@ -160,7 +159,7 @@ def test_compaction(server, client):
 def test_deletions_at_compaction(server, client):
     """A watch from the compacted revision on is told of the deletions of that revision."""
     def told(**fields):
-        stream = watching.Stream(client)
+        stream = watch.Stream(client)
         stream.create(**fields)
         got = events(stream.get())
         stream.close()
@@ -196,7 +195,7 @@ def test_deletions_at_compaction(server, client):
 
 
 def test_progress(server, client):
-    stream = watching.Stream(client)
+    stream = watch.Stream(client)
     stream.send(progress_request=E.WatchProgressRequest())
     # another thread sends the request, so make sure that it does not arrive together with the first watch
     refused = stream.create(key=b'n', range_end=b'm')
@@ -230,7 +229,7 @@ def test_progress_before_start(server, client):
     streams = {}
     for start in (0, rev - 1, rev, rev + 1, rev + 2, 1 << 62):
         for order in ((1, 2), (2, 1)):
-            stream = streams[start, order] = watching.Stream(client)
+            stream = streams[start, order] = watch.Stream(client)
             for id in order:
                 stream.send(create_request=E.WatchCreateRequest(key=b'quiet', watch_id=id, progress_notify=True,
                                                                 start_revision=start if id == 2 else 0))
@@ -259,7 +258,7 @@ def test_progress_before_start(server, client):
 def test_before_any_watch(server, _):
     """What a new connection asks before it has made a watch; kube-apiserver does so."""
     client = claviger.Client(server)
-    stream = watching.Stream(client)
+    stream = watch.Stream(client)
     stream.send(progress_request=E.WatchProgressRequest())
     rev = put(client, b'early')
     stream.send(cancel_request=E.WatchCancelRequest(watch_id=3))
@@ -296,7 +295,7 @@ def test_before_any_watch(server, _):
 
 
 def test_fragments(server, client):
-    stream = watching.Stream(client)
+    stream = watch.Stream(client)
     for letter in (b'x', b'y'):
         rev = client.call(KV + 'Txn', E.TxnRequest(success=[
             E.RequestOp(request_put=E.PutRequest(key=b'frag%d' % i, value=letter * 300000)) for i in range(4)]),
@@ -353,7 +352,7 @@ def main():
     test_deletions_at_compaction(server, client)
     # a stop cuts streams and does not wait for them
     client = claviger.Client(server)
-    stream = watching.Stream(client)
+    stream = watch.Stream(client)
     stream.create(key=b'x')
     TAP.equal(server.stop(), 0, 'the server shuts down cleanly')
     TAP.equal(stream.ended(), (grpc.StatusCode.UNAVAILABLE, 'etcdserver: server stopped'),

@@ -3,17 +3,14 @@
 """Many watches on a connection; a client that does not read; a backend that is killed."""
 import os
 import signal
-import sys
 import time
 
-sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), '..', '..', 'lib'))
 import claviger
-import privileges
-import rawhttp2
-import watching
 from claviger import wait_until
-from etcdapi import put
-from watching import E, KV
+from claviger.client import rawhttp2, watch
+from claviger.client.rpc import put
+from claviger.client.watch import KV, E
+from claviger.harness import privileges
 
 TAP = claviger.Tap()
 MANY = 10000
@@ -35,8 +32,7 @@ def ranges(server):
 def test_many(server, client):
     before = claviger.backends(server)
     watcher = claviger.Client(server)
-    stream = watching.Stream(watcher)
-    start = time.time()
+    stream = watch.Stream(watcher)
     for i in range(MANY):
         stream.send(create_request=E.WatchCreateRequest(key=b'many/%05d' % i))
     ids = [stream.get().watch_id for _ in range(MANY)]
@@ -88,7 +84,7 @@ def test_stalled(server, client):
                                  rawhttp2.request_head(b'/etcdserverpb.Watch/Watch')) +
                   rawhttp2.frame(rawhttp2.DATA, 0, 1, rawhttp2.message(create)), read=False)
     good_client = claviger.Client(server)
-    good = watching.Stream(good_client)
+    good = watch.Stream(good_client)
     good.create(key=b's/', range_end=b's0')
     TAP.ok(wait_until(lambda: ranges(server) == 3, 20),
            'two stalled watches and an active one are registered', str(ranges(server)))
@@ -135,7 +131,7 @@ def test_stalled(server, client):
 def test_kill(server, client):
     before = claviger.backends(server)
     victim = claviger.Client(server)
-    stream = watching.Stream(victim)
+    stream = watch.Stream(victim)
     for i in range(100):
         stream.create(key=b'kill/%d' % i, range_end=b'\0')
     TAP.ok(wait_until(lambda: ranges(server) == 100, 20),

@@ -6,13 +6,11 @@ import os
 import signal
 import socket
 import struct
-import sys
 
-sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), '..', '..', 'lib'))
 import claviger
-import certs
-import console
 from claviger import wait_until
+from claviger.auth import certs
+from claviger.client import console
 
 TAP = claviger.Tap()
 REQUEST = b'GET /version HTTP/1.1\r\nHost: localhost\r\nConnection: close\r\n\r\n'

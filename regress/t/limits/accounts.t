@@ -1,15 +1,12 @@
 #!/usr/bin/python3
 # access checks
 """The console table accounts and the metrics show the ledger of connections and memory."""
-import os
 import re
-import sys
 
-sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), '..', '..', 'lib'))
 import claviger
-import console
 from claviger import wait_until
-from httpconn import HttpConn, readable
+from claviger.client import console
+from claviger.client.httpconn import HttpConn, readable
 
 TAP = claviger.Tap()
 SLOTS = 12

@@ -5,13 +5,11 @@ import os
 import pathlib
 import resource
 import signal
-import sys
 
-sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), '..', '..', 'lib'))
 import claviger
-import privileges
 from claviger import wait_until
-from httpconn import HttpConn, close_all, enable_auth, readable
+from claviger.client.httpconn import HttpConn, close_all, enable_auth, readable
+from claviger.harness import privileges
 
 TAP = claviger.Tap()
 GRACE = 1

@@ -1,15 +1,12 @@
 #!/usr/bin/python3
 """With authentication on, requests that are open to everybody authenticate nobody:
 a connection that makes no others keeps its slot only until another client needs it."""
-import os
-import sys
 
-sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), '..', '..', 'lib'))
 import claviger
-import jsonclient
 from claviger import b64, wait_until
-from jsonclient import post
-from rawhttp2 import Wire
+from claviger.client import jsonclient
+from claviger.client.jsonclient import post
+from claviger.client.rawhttp2 import Wire
 
 TAP = claviger.Tap()
 P = claviger.load_protos()

@@ -1,14 +1,11 @@
 #!/usr/bin/python3
 # access checks
 """When a table that all users share is full, users who have not filled it are still served (doc/design/limits.md)."""
-import os
-import sys
 from concurrent.futures import ThreadPoolExecutor
 
-sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), '..', '..', 'lib'))
 import claviger
-import console
-from watching import AU, E, KV, Stream
+from claviger.client import console
+from claviger.client.watch import AU, KV, E, Stream
 
 TAP = claviger.Tap()
 QUOTA = 1024000

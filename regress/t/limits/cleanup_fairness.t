@@ -4,29 +4,29 @@ Apply or the lessor is held meanwhile, so no result depends on the speed of the 
 import os
 import re
 import signal
-import sys
 import time
 
-sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), '..', '..', 'fault'))
-import faults
-from etcdapi import grant
-from faults import E, KV, claviger
+import claviger
 from claviger import metric, wait_until
+from claviger.client import rpc
+from claviger.client.rpc import grant
+from claviger.faults import injection
+from claviger.faults.injection import KV, E
 
 TAP = claviger.Tap()
 THROTTLED, PROPOSED = 'claviger_proposals_throttled_total', 'claviger_proposals_total'
-L = faults.P['v3lockpb']
+L = injection.P['v3lockpb']
 # the point ignores the error, and only reports that a backend has passed
 AWAITS_REPLY = ('backend-awaits-reply', 'error:1')
-POINTS = faults.Points([('apply-before-batch', 'hold'), ('lessor-before-revoke', 'hold'), AWAITS_REPLY])
+POINTS = injection.Points([('apply-before-batch', 'hold'), ('lessor-before-revoke', 'hold'), AWAITS_REPLY])
 # LAST_WORDS_MS of backend.c
 LAST_WORDS_SECONDS = 5
 
 
 def start(*args):
     server = claviger.Server(args=list(args) + claviger.CHEAP_LOGINS, env=POINTS.env()).start()
-    faults.set_up_auth(server)
-    return [server] + [claviger.Client(server, token=faults.token_of(server, name, name)) for name in ('root', 'alice')]
+    injection.set_up_auth(server)
+    return [server] + [claviger.Client(server, token=rpc.token_of(server, name, name)) for name in ('root', 'alice')]
 
 
 def later(client, method, request):
@@ -81,7 +81,7 @@ def waiters_leave():
     # its entries for the usage record would be counted as proposals; the write follows any that it has sent
     authenticator = claviger.auxiliary(server, 'authentica')
     os.kill(authenticator, signal.SIGSTOP)
-    assert wait_until(lambda: faults.is_stopped(authenticator))
+    assert wait_until(lambda: injection.is_stopped(authenticator))
     put_keys(root, b'barrier', 1)
     hold = POINTS.arm('apply-before-batch', 'hold')
     proposed, throttled = metric(server, PROPOSED), metric(server, THROTTLED)

@@ -1,17 +1,14 @@
 #!/usr/bin/python3
 # access checks
 """The slots of a full server are divided evenly among accounts: users, or addresses if no user is needed."""
-import os
 import re
 import ssl
-import sys
 
-sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), '..', '..', 'lib'))
 import claviger
-import rawgrpc
 from claviger import wait_until
-from httpconn import HttpConn, enable_auth, readable
-from scratch import path
+from claviger.client import rawgrpc
+from claviger.client.httpconn import HttpConn, enable_auth, readable
+from claviger.harness.scratch import path
 
 TAP = claviger.Tap()
 REFUSED = 'claviger: too many connections'

@@ -7,13 +7,11 @@ import select
 import signal
 import socket
 import ssl
-import sys
 import time
 
-sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), '..', '..', 'lib'))
 import claviger
-import certs
 from claviger import wait_until
+from claviger.auth import certs
 
 TAP = claviger.Tap()
 CLIENTS, HANDSHAKES, TIMEOUT = 300, 20, 30

@@ -2,20 +2,31 @@
 # access checks
 """A token is checked when the headers of its request arrive, so that a slow upload is charged to its user."""
 import json
-import os
 import signal
-import sys
 
-sys.path[:0] = [os.path.join(os.path.dirname(os.path.abspath(__file__)), '..', '..', name) for name in ('lib', 'fault')]
-import claviger
-import clusterauth
 import grpc
 import hpack
+
+import claviger
 from claviger import wait_until
-from cluster import ROOT_PASSWORD, Cluster, pb
-from httpconn import KEY, HttpConn, close_all, enable_auth
-from rawhttp2 import ACK, DATA, END_HEADERS, END_STREAM, HEADERS, PING, Wire, field, frame, message, request_head
-from scratch import write
+from claviger.auth import access
+from claviger.client.httpconn import KEY, HttpConn, close_all, enable_auth
+from claviger.client.rawhttp2 import (
+    ACK,
+    DATA,
+    END_HEADERS,
+    END_STREAM,
+    HEADERS,
+    PING,
+    Wire,
+    field,
+    frame,
+    message,
+    request_head,
+)
+from claviger.client.rpc import pb
+from claviger.harness.scratch import write
+from claviger.server.cluster import ROOT_PASSWORD, Cluster
 
 TAP = claviger.Tap()
 GRACE = 1
@@ -133,14 +144,14 @@ def test_one_server():
 
 def test_cluster():
     rules = write('hba', 'local all password\nhost root all password\nhost all all naughty\n')
-    cluster = Cluster(2, limits(4) + ['--hba-file=' + rules], kind=clusterauth.Member).start()
+    cluster = Cluster(2, limits(4) + ['--hba-file=' + rules], kind=access.Member).start()
     leader = cluster.leader()
     member, = [one for one in cluster if one is not leader]
     leader.console().ask("CREATE ROLE r; GRANT READWRITE ON KEY 'a' TO r")
     cluster.enable_auth()
     member.get('k')
     of_module = GrpcUpload(member, 'naughty-token-of-bob')
-    held = member.points.arm(*clusterauth.HOLD)
+    held = member.points.arm(*access.HOLD)
     unapplied = GrpcUpload(member, leader.login('root', ROOT_PASSWORD))
     invalid = GrpcUpload(member, 'unknown.1')
     member.points.disarm(held)

@@ -4,13 +4,14 @@ the log, in turns, while cheap ones pass, and those that nobody waits for any
 more are dropped before they reach the log.  Apply is held meanwhile, so nothing
 depends on the clock."""
 import os
-import sys
 
-sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), '..', '..', 'fault'))
-import faults
-import inspecting
-from faults import E, KV, claviger, error_of, get
-from claviger import metric, wait_until
+import claviger
+from claviger import error_of, metric, wait_until
+from claviger.client import rpc
+from claviger.client.rpc import get
+from claviger.faults import injection
+from claviger.faults.injection import KV, E
+from claviger.storage import logfiles
 
 TAP = claviger.Tap()
 # more than the estimate looks at, so the most is assumed
@@ -46,10 +47,10 @@ def revision(call):
 
 def users_take_turns(server, points):
     """alice has many connections, and root has one."""
-    faults.set_up_auth(server)
-    root = claviger.Client(server, token=faults.token_of(server, 'root', 'root'))
-    faults.auth(root, 'RoleGrantPermission', name='r', perm=faults.A.Permission(permType=0, key=b'k', range_end=b'l'))
-    token = faults.token_of(server, 'alice', 'alice')
+    injection.set_up_auth(server)
+    root = claviger.Client(server, token=rpc.token_of(server, 'root', 'root'))
+    rpc.auth(root, 'RoleGrantPermission', name='r', perm=injection.A.Permission(permType=0, key=b'k', range_end=b'l'))
+    token = rpc.token_of(server, 'alice', 'alice')
     alices = [claviger.Client(server, token=token) for _ in range(EXPENSIVE)]
     for client in alices:
         get(client, b'a')
@@ -75,12 +76,12 @@ def users_take_turns(server, points):
     large = E.PutRequest(key=b'a', value=b'v' * 1400000)
     # PROPOSED would also count the entries for the usage record
     n = behind_alice(lambda: [later(client, 'Put', large, E.PutResponse) for client in alices * 2], 5, put_later,
-                     lambda: len(inspecting.entries(server.data, '--kind=put', '--user=root')))
+                     lambda: len(logfiles.entries(server.data, '--kind=put', '--user=root')))
     TAP.ok(n == 14, 'large puts are throttled by size over all connections of a user, at 19 MB', str(n))
 
 
 def main():
-    points = faults.Points([('apply-before-batch', 'hold')])
+    points = injection.Points([('apply-before-batch', 'hold')])
     # requests wait for longer than any machine needs here
     server = claviger.Server(args=['--election-timeout=50000'] + claviger.CHEAP_LOGINS, env=points.env()).start()
     greedy, other, honest = (claviger.Client(server) for _ in range(3))
@@ -89,7 +90,7 @@ def main():
     greedy.call(KV + 'Txn', E.TxnRequest(success=[E.RequestOp(request_put=E.PutRequest(key=b'k%03d' % i))
                                                   for i in range(100)]), E.TxnResponse)
     for i in range(100, KEYS):
-        faults.put(greedy, b'k%03d' % i, b'v')
+        rpc.put(greedy, b'k%03d' % i, b'v')
 
     def reaches(name, n):
         return wait_until(lambda: metric(server, name) >= n)
@@ -149,7 +150,7 @@ def main():
     TAP.ok(claviger.are_gone(server, {backend}),
            'the backend of a client with throttled operations exits when it disconnects')
     os.unlink(hold)
-    faults.put(honest, b'after', b'v')
+    rpc.put(honest, b'after', b'v')
     TAP.equal((metric(server, PROPOSED) - proposed, version(honest, b'left')), (2, 1),
               'the throttled operations of a disconnected client are not applied')
     for client in (greedy, other, honest):

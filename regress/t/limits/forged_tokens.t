@@ -11,11 +11,10 @@ import json
 import os
 import re
 import signal
-import sys
 
-sys.path[:0] = [os.path.join(os.path.dirname(os.path.abspath(__file__)), '..', '..', name) for name in ('lib', 'fault')]
 import claviger
-import faults
+from claviger.client import rpc
+from claviger.faults import injection
 
 TAP = claviger.Tap()
 FLOOD = 20
@@ -25,7 +24,7 @@ with open(KEY, 'wb') as key_file:
     key_file.write(SECRET)
 # the point ignores the error, and only reports that a backend has sent its request
 SENT = ('mailbox-sent', 'error:1')
-POINTS = faults.Points([SENT])
+POINTS = injection.Points([SENT])
 SERVER = claviger.Server(['--auth-token=jwt,sign-method=HS256,priv-key=' + KEY, '--log-level=debug',
                           '--first-request-timeout=0'] + claviger.CHEAP_LOGINS, env=POINTS.env()).start()
 
@@ -54,8 +53,8 @@ def refusals():
     return re.findall(r'rejected a JWT: the (\w+)', open(SERVER.log).read())
 
 
-faults.set_up_auth(SERVER)
-valid = faults.token_of(SERVER, 'alice', 'alice')
+injection.set_up_auth(SERVER)
+valid = rpc.token_of(SERVER, 'alice', 'alice')
 authenticator = claviger.auxiliary(SERVER, 'authentica')
 # the flood has the lower process slots
 flood = [Connection('127.0.0.1') for _ in range(FLOOD)]

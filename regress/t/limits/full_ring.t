@@ -4,11 +4,10 @@ room, in order and without an error; while they do, nothing more is read from
 it, so that it costs a bounded amount of memory, and others are served."""
 import os
 import signal
-import sys
 
-sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), '..', '..', 'fault'))
-from faults import E, KV, claviger, error_of, private_kb
-from claviger import wait_until
+import claviger
+from claviger import error_of, private_kb, wait_until
+from claviger.faults.injection import KV, E
 
 TAP = claviger.Tap()
 # beside the ring, which is not its own: the line, what is being read, and what gRPC keeps

@@ -2,14 +2,13 @@
 """Every report of the size, and the alarm NOSPACE, show a full store exactly while its users are refused."""
 import os
 import re
-import sys
 
-sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), '..', '..', 'lib'))
 import claviger
-import console
-import reporters
 from claviger import text_of
-from cluster import ROOT_PASSWORD, Cluster, pb
+from claviger.client import console
+from claviger.client.rpc import pb
+from claviger.server import reporters
+from claviger.server.cluster import ROOT_PASSWORD, Cluster
 
 TAP = claviger.Tap()
 NO_SPACE = 'etcdserver: mvcc: database space exceeded'

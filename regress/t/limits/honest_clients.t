@@ -1,16 +1,22 @@
 #!/usr/bin/python3
 """Limits spare a long first request, many watch streams and many logins, and are logged when they act."""
-import os
-import sys
 import time
 
-sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), '..', '..', 'lib'))
-sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), '..', '..', 'fault'))
 import claviger
-import faults
-import rawgrpc
 from claviger import wait_until
-from rawhttp2 import END_HEADERS, HEADERS, PREFACE, RST, SETTINGS, Wire, frame, request_head, unary
+from claviger.client import rawgrpc, rpc
+from claviger.client.rawhttp2 import (
+    END_HEADERS,
+    HEADERS,
+    PREFACE,
+    RST,
+    SETTINGS,
+    Wire,
+    frame,
+    request_head,
+    unary,
+)
+from claviger.faults import injection
 
 TAP = claviger.Tap()
 E = claviger.load_protos()['etcdserverpb']
@@ -30,7 +36,7 @@ def begin(server, data):
 
 def test_first_request():
     hold = ('persist-before-checkpoint', 'hold')
-    points = faults.Points([hold])
+    points = injection.Points([hold])
     server = claviger.Server(['--first-request-timeout=1s'], env=points.env()).start()
     held = points.arm(*hold)
     # after a change, Defragment needs a checkpoint
@@ -84,7 +90,7 @@ def test_paused_watcher():
     watch.next()
     client = claviger.Client(server)
     for _ in range(3):
-        faults.put(client, b'a', bytes(1 << 20))
+        rpc.put(client, b'a', bytes(1 << 20))
     read = rawgrpc.Call(rawgrpc.Connection(server.port), 'etcdserverpb.KV/Range', key=b'a')
     TAP.ok(is_logged(server, 'client_send_timeout'), 'client_send_timeout still applies to an unread response')
     read.connection.close()
@@ -96,13 +102,13 @@ def test_paused_watcher():
 def test_logins():
     """etcd's Go client logs in for each stream that it opens."""
     server = claviger.Server(['--auth-hash-queue=2'] + claviger.CHEAP_LOGINS).start()
-    faults.set_up_auth(server)
+    injection.set_up_auth(server)
     client = claviger.Client(server)
     login = client.channel.unary_unary('/etcdserverpb.Auth/Authenticate', E.AuthenticateRequest.SerializeToString)
     calls = [login.future(E.AuthenticateRequest(name='root', password='root')) for _ in range(30)]
     TAP.equal({call.exception() for call in calls}, {None}, 'the logins of one connection take one place in the queue')
-    root = client.with_token(faults.token_of(server, 'root', 'root'))
-    TAP.equal([claviger.error_of(lambda: faults.put(root, b'/big', bytes(size))) is None for size in (1572828, 1572864)], [True, False],
+    root = client.with_token(rpc.token_of(server, 'root', 'root'))
+    TAP.equal([claviger.error_of(lambda: rpc.put(root, b'/big', bytes(size))) is None for size in (1572828, 1572864)], [True, False],
               "a token leaves room for etcd's largest value")
     client.close()
     server.kill9()

@@ -8,17 +8,16 @@ doc/results/reliability.md has the outcome.  Arguments select cases by name.  Al
 """
 import concurrent.futures
 import http.client
-import os
 import shutil
 import sys
 import time
 
-sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), '..', '..', 'lib'))
-import claviger
-import etcd
 import grpc
-import rawgrpc
-from rawhttp2 import PING, WINDOW, frame
+
+import claviger
+from claviger.client import rawgrpc
+from claviger.client.rawhttp2 import PING, WINDOW, frame
+from claviger.server import etcd
 
 TAP = claviger.Tap()
 E = claviger.load_protos()['etcdserverpb']

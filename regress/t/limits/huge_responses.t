@@ -7,14 +7,13 @@ import http.client
 import json
 import os
 import subprocess
-import sys
 
-sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), '..', '..', 'lib'))
-import claviger
-import cluster
 import grpc
-import rawgrpc
+
+import claviger
 from claviger import error_of
+from claviger.client import rawgrpc
+from claviger.server import cluster
 
 TAP = claviger.Tap()
 GIB = 1 << 30

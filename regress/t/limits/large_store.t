@@ -14,16 +14,12 @@ import concurrent.futures
 import contextlib
 import os
 import subprocess
-import sys
 import time
 
-sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), '..', '..', 'lib'))
 import claviger
-import cluster
-import console
-import encrypting
-import rawgrpc
-import volumes
+from claviger.client import console, rawgrpc
+from claviger.server import cluster
+from claviger.storage import encryption, volumes
 
 TAP = claviger.Tap()
 VALUE_BYTES = 1000
@@ -114,7 +110,7 @@ def check_restart(when):
 SERVER = cluster.Cluster(1, kind=Member)[0]
 SERVER.console_port = claviger.free_port()
 SERVER.args += ['--listen-console=postgresql://127.0.0.1:%d' % SERVER.console_port,
-                '--encryption-key-file=' + encrypting.key_file(encrypting.master_key())]
+                '--encryption-key-file=' + encryption.key_file(encryption.master_key())]
 SERVER.start()
 call_many('Lease/LeaseGrant', NLEASES, lambda n: dict(ID=n + 1, TTL=86400))
 call_many('Auth/RoleAdd', NROLES, lambda n: dict(name='role%d' % n))

@@ -6,14 +6,13 @@ A login costs a hash, on purpose.  One connection full of them must not shut out
 the others; what is not a login must cost an anonymous client no hash at all.
 """
 import os
-import sys
 import time
 
-sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), '..', '..', 'lib'))
-import claviger
 import grpc
-from etcdapi import auth
-from rawhttp2 import END_STREAM, HEADERS, Wire, setting, unary
+
+import claviger
+from claviger.client.rawhttp2 import END_STREAM, HEADERS, Wire, setting, unary
+from claviger.client.rpc import auth
 
 P = claviger.load_protos()
 E = P['etcdserverpb']

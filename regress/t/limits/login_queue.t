@@ -7,18 +7,15 @@ logins with the right password show the order of their hashes.
 """
 import http.client
 import json
-import os
 import select
-import sys
 
-sys.path[:0] = [os.path.join(os.path.dirname(os.path.abspath(__file__)), '..', '..', name) for name in ('lib', 'fault')]
 import claviger
-import faults
+from claviger.faults import injection
 
 TAP = claviger.Tap()
 QUEUE = 16
 HOLD = ('hash-taken', 'hold')
-POINTS = faults.Points([HOLD])
+POINTS = injection.Points([HOLD])
 SERVER = claviger.Server(['--auth-hash-slots=1', '--auth-hash-queue=%d' % QUEUE, '--argon2-memory=8192',
                           '--argon2-iterations=3', '--first-request-timeout=0'], env=POINTS.env()).start()
 
@@ -95,7 +92,7 @@ def test_gone():
     take_displaced(flood)
     for connection in flood:
         connection.close()
-    faults.only_worker_left(SERVER)
+    injection.only_worker_left(SERVER)
     POINTS.disarm(held)
     TAP.ok(Connection().ask('root', 'root').index(),
            'root logs in after the clients of a login flood have disconnected')
@@ -103,7 +100,7 @@ def test_gone():
               'of the logins of disconnected clients, only the one already being hashed is counted')
 
 
-faults.set_up_auth(SERVER)
+injection.set_up_auth(SERVER)
 test_order()
 test_refusal_waits()
 test_gone()

@@ -2,15 +2,13 @@
 """Logouts cost other users neither value keys nor memory."""
 import hashlib
 import os
-import sys
 
-sys.path[:0] = [os.path.join(os.path.dirname(os.path.abspath(__file__)), '..', '..', d) for d in ('lib', 'fault')]
 import claviger
-import clusterauth
-import web
-from cluster import Cluster
-from clusterauth import BAD_TOKEN, reads
-from scratch import write
+from claviger.auth import access
+from claviger.auth.access import BAD_TOKEN, reads
+from claviger.client import web
+from claviger.harness.scratch import write
+from claviger.server.cluster import Cluster
 
 TAP = claviger.Tap()
 FULL = (200, '54000')
@@ -19,7 +17,7 @@ BOB = [os.urandom(16).hex() for _ in range(257)]
 STRANGERS = [os.urandom(16).hex() for _ in range(1500)]
 
 
-class Member(clusterauth.Member):
+class Member(access.Member):
     def __init__(self, *arguments):
         super().__init__(*arguments)
         self.web_port = claviger.free_port()

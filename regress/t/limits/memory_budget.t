@@ -11,21 +11,18 @@ import contextlib
 import json
 import os
 import re
-import sys
 import types
 
-sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), '..', '..', 'lib'))
-import cgroup
-import claviger
-import cluster
-import console
 import grpc
-import jsonclient
-import rawgrpc
-import volumes
-from cgroup import MIB
+
+import claviger
 from claviger import error_of, wait_until
-from etcdapi import padded_txn
+from claviger.client import console, jsonclient, rawgrpc, rpc
+from claviger.client.rpc import padded_txn
+from claviger.faults import cgroup
+from claviger.faults.cgroup import MIB
+from claviger.server import cluster
+from claviger.storage import volumes
 
 TAP = claviger.Tap()
 ALL = dict(key=b'/', range_end=b'0')
@@ -85,9 +82,9 @@ def in_parallel(n, method, **fields):
     """Count the errors (None: success) of a call on each of n connections."""
     clients = [claviger.Client(SERVER) for _ in range(n)]
     for client in clients:
-        cluster.call(client, 'KV/Range', key=b'k')
+        rpc.call(client, 'KV/Range', key=b'k')
     with concurrent.futures.ThreadPoolExecutor(n) as pool:
-        errors = collections.Counter(pool.map(lambda client: final_error(lambda: cluster.call(client, method, **fields)), clients))
+        errors = collections.Counter(pool.map(lambda client: final_error(lambda: rpc.call(client, method, **fields)), clients))
     TAP.ok(wait_until(lambda: metric('backend_memory_bytes') < (n + 3) * CONNECTION_BYTES, 60, 0.1), 'idle connections give their memory back')
     for client in clients:
         client.close()

@@ -5,13 +5,10 @@ import errno
 import mmap
 import os
 import re
-import sys
 
-sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), '..', '..', 'fault'))
-import faults
 import claviger
-import etcdapi
-import privileges
+from claviger.client import rpc
+from claviger.harness import privileges
 
 TAP = claviger.Tap()
 MADV_COLLAPSE = 25
@@ -41,8 +38,8 @@ def kernel_collapses():
 
 def huge_kb_of_reader(server):
     client = claviger.Client(server)
-    faults.put(client, b'k', b'v')
-    assert faults.get(client, b'k').count == 1
+    rpc.put(client, b'k', b'v')
+    assert rpc.get(client, b'k').count == 1
     kb = sum(map(huge_kb, claviger.backends(server)))
     client.close()
     claviger.wait_until(lambda: not claviger.backends(server))
@@ -60,13 +57,13 @@ class Store:
     def put(self, numbers, nbytes):
         for n in numbers:
             self.values[n] = os.urandom(100) * (nbytes // 100)
-            etcdapi.put(self.client, b'/%03d' % n, self.values[n])
+            rpc.put(self.client, b'/%03d' % n, self.values[n])
 
     def remove(self, numbers):
         for n in numbers:
             del self.values[n]
-            etcdapi.delete(self.client, b'/%03d' % n)
-        etcdapi.call(self.client, 'KV/Compact', revision=etcdapi.put(self.client, b'k'), physical=True)
+            rpc.delete(self.client, b'/%03d' % n)
+        rpc.call(self.client, 'KV/Compact', revision=rpc.put(self.client, b'k'), physical=True)
 
     def mapped_kb(self, pid):
         """How much of the store a process maps: (in all, in small pages)."""
@@ -79,14 +76,14 @@ class Store:
 
     def small_kb(self):
         """What the backend maps in small pages after it has visited every key."""
-        etcdapi.get(self.client, keys_only=True, **ALL)
+        rpc.get(self.client, keys_only=True, **ALL)
         return self.mapped_kb(*claviger.backends(self.server))[1]
 
     def check_huge(self, name):
         TAP.ok(claviger.wait_until(lambda: self.small_kb() == 0, step=0.1), name, '%d kB in small pages' % self.small_kb())
 
     def has_its_values(self):
-        return all(etcdapi.get(self.client, b'/%03d' % n).kvs[0].value == value for n, value in self.values.items())
+        return all(rpc.get(self.client, b'/%03d' % n).kvs[0].value == value for n, value in self.values.items())
 
     def close(self):
         self.client.close()
@@ -131,7 +128,7 @@ def log_without_huge_pages(*args):
     server.popen['preexec_fn'] = lambda: ctypes.CDLL(None).prctl(PR_SET_THP_DISABLE, *map(ctypes.c_ulong, (1, 0, 0, 0)))
     client = claviger.Client(server.start())
     for n in range(8):
-        etcdapi.put(client, b'/%d' % n, bytes(900000))
+        rpc.put(client, b'/%d' % n, bytes(900000))
     client.close()
     server.stop()
     return open(server.log).read()

@@ -22,19 +22,16 @@ import threading
 import time
 import urllib.request
 
-sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), '..', '..', 'lib'))
-import cgroup
-import claviger
-import cluster
-import console
-import encrypting
 import grpc
-import rawgrpc
-import socketflood
-import volumes
-from cgroup import MIB
+
+import claviger
 from claviger import wait_until
-from etcdapi import padded_txn
+from claviger.client import console, rawgrpc, rpc, socketflood
+from claviger.client.rpc import padded_txn
+from claviger.faults import cgroup
+from claviger.faults.cgroup import MIB
+from claviger.server import cluster
+from claviger.storage import encryption, volumes
 
 TAP = claviger.Tap()
 ALL = dict(key=b'/', range_end=b'0')
@@ -87,7 +84,7 @@ class Trial(cluster.Cluster):
             member.args += ['--listen-client-urls=%s,https://127.0.0.1:%d' % (member.url, member.tls_port),
                             '--cert-file=%s/server.crt' % self.certificates, '--key-file=%s/server.key' % self.certificates,
                             '--listen-console=postgresql://127.0.0.1:%d' % member.console_port,
-                            '--encryption-key-file=' + encrypting.key_file(encrypting.master_key()),
+                            '--encryption-key-file=' + encryption.key_file(encryption.master_key()),
                             '--modules=auth_delay; audit_log file=%s/audit only=logins,denied,auth' % member.dir]
         self.start()
         self.enable_auth()
@@ -117,7 +114,7 @@ class Trial(cluster.Cluster):
         client = claviger.Client(self[member], token=self.tokens[0])
         try:
             for _ in range(n):
-                cluster.call(client, method, **fields)
+                rpc.call(client, method, **fields)
         finally:
             client.close()
 

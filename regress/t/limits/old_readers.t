@@ -5,24 +5,21 @@ import contextlib
 import hashlib
 import os
 import signal
-import sys
 
-sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), '..', '..', 'fault'))
-import faults
 import claviger
-import console
-import privileges
-import rawhttp2 as h2
-import volumes
 from claviger import metric, wait_until
-from cluster import Cluster
-from etcdapi import auth, call, get, grant, op_put, pb, put, revoke
+from claviger.client import console, rawhttp2
+from claviger.client.rpc import auth, call, get, grant, op_put, pb, put, revoke
+from claviger.faults import injection
+from claviger.harness import privileges
+from claviger.server.cluster import Cluster
+from claviger.storage import volumes
 
 TAP = claviger.Tap()
 MB = 1 << 20
 RETIRED = 'claviger_store_retired_bytes'
 WINDOWS = ('store-epoch-read', 'store-epoch-shown')
-POINTS = faults.Points((point, 'stop') for point in WINDOWS)
+POINTS = injection.Points((point, 'stop') for point in WINDOWS)
 # no time limit ends anything here
 ARGS = ['--read-snapshot-max-bytes=1MiB', '--client-send-timeout=600s', '--election-timeout=50000']
 NLARGE = 3000
@@ -37,21 +34,21 @@ class Stream:
 
     def __init__(self, wire, rpc, number=1):
         self.wire, self.rpc, self.number = wire, rpc, number
-        wire.send(h2.unary(number, b'/etcdserverpb.' + rpc[0], rpc[1].SerializeToString()))
-        assert wire.sees(lambda: self.frames(h2.HEADERS))
+        wire.send(rawhttp2.unary(number, b'/etcdserverpb.' + rpc[0], rpc[1].SerializeToString()))
+        assert wire.sees(lambda: self.frames(rawhttp2.HEADERS))
 
     def frames(self, kind):
         return [frame for frame in self.wire.frames if frame[0] == kind and frame[2] == self.number]
 
     def received(self):
-        return sum(len(frame[3]) for frame in self.frames(h2.DATA))
+        return sum(len(frame[3]) for frame in self.frames(rawhttp2.DATA))
 
     def has_ended(self):
-        return len(self.frames(h2.HEADERS)) > 1 or self.frames(h2.RST)
+        return len(self.frames(rawhttp2.HEADERS)) > 1 or self.frames(rawhttp2.RST)
 
     def take(self, nbytes):
         total = self.received() + nbytes
-        self.wire.send(b''.join(h2.frame(h2.WINDOW, 0, to, nbytes.to_bytes(4, 'big')) for to in (0, self.number)))
+        self.wire.send(b''.join(rawhttp2.frame(rawhttp2.WINDOW, 0, to, nbytes.to_bytes(4, 'big')) for to in (0, self.number)))
         assert self.wire.sees(lambda: self.received() >= total or self.has_ended())
 
     def is_released(self, server):
@@ -62,7 +59,7 @@ class Stream:
     def rest(self):
         """Read to the end, and return all messages."""
         self.take(100 * MB)
-        data, messages, at = b''.join(frame[3] for frame in self.frames(h2.DATA)), [], 0
+        data, messages, at = b''.join(frame[3] for frame in self.frames(rawhttp2.DATA)), [], 0
         while at < len(data):
             end = at + 5 + int.from_bytes(data[at + 1:at + 5], 'big')
             messages += [data[at + 5:end]] * (end <= len(data))
@@ -77,7 +74,7 @@ class Stream:
 
 
 def connect(server):
-    return h2.Wire(server, settings=h2.setting(4, 0))
+    return rawhttp2.Wire(server, settings=rawhttp2.setting(4, 0))
 
 
 def put_large(client, value_bytes):
@@ -107,7 +104,7 @@ def replace_leaves(client):
 def test_small_writes(server, client):
     def change_role():
         auth(client, 'RoleAdd', name='r' * 200)
-        auth(client, 'RoleGrantPermission', name='r' * 200, perm=faults.A.Permission(key=b'k' * 500))
+        auth(client, 'RoleGrantPermission', name='r' * 200, perm=injection.A.Permission(key=b'k' * 500))
         auth(client, 'RoleDelete', role='r' * 200)
 
     def read_beside():
@@ -115,7 +112,7 @@ def test_small_writes(server, client):
         number = 2 * len(short) + 3
         short.append(Stream(backup.wire, RANGE_STREAM, number))
         put(client, b'k')
-        backup.wire.send(h2.frame(h2.RST, 0, number - 2, b'\0\0\0\x08') * (len(short) > 1))
+        backup.wire.send(rawhttp2.frame(rawhttp2.RST, 0, number - 2, b'\0\0\0\x08') * (len(short) > 1))
 
     backup, short = Stream(connect(server), SNAPSHOT), []
     for name, write, n in (('puts', lambda: put(client, b'k'), 1000),
@@ -168,7 +165,7 @@ def test_overtaken(server, client):
         read = reader.channel.unary_unary('/etcdserverpb.KV/Range', pb.RangeRequest.SerializeToString,
                                            pb.RangeResponse.FromString)
         answer = read.future(pb.RangeRequest(key=b'w', range_end=b'x', serializable=True))
-        assert wait_until(lambda: faults.is_stopped(backend))
+        assert wait_until(lambda: injection.is_stopped(backend))
         for _ in range(2):
             replace_leaves(client)
         os.kill(backend, signal.SIGCONT)
@@ -290,7 +287,7 @@ def test_slow_consumer():
 def test_compromised_backend():
     server, client = start(executable=os.path.join(claviger.BUILDDIR, 'evil', 'claviger'))
     wire = connect(server)
-    wire.send(h2.unary(1, b'/etcdserverpb.KV/Range', pb.RangeRequest(key=b'hoard memory').SerializeToString()))
+    wire.send(rawhttp2.unary(1, b'/etcdserverpb.KV/Range', pb.RangeRequest(key=b'hoard memory').SerializeToString()))
     assert wait_until(lambda: 'evil: hoarding' in claviger.log_since(server, 0))
     # more versions than it gives up, one by one, during its grace time
     for _ in range(1000):

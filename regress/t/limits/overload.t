@@ -19,18 +19,15 @@ import sys
 import threading
 import time
 
-sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), '..', '..', 'lib'))
-import claviger
-import cluster
-import console
 import grpc
-import jsonclient
-import rawgrpc
-import rawhttp2
-from cgroup import MIB
+
+import claviger
 from claviger import b64, wait_until
-from etcdapi import padded_txn
-from scratch import write
+from claviger.client import console, jsonclient, rawgrpc, rawhttp2, rpc
+from claviger.client.rpc import padded_txn
+from claviger.faults.cgroup import MIB
+from claviger.harness.scratch import write
+from claviger.server import cluster
 
 TAP = claviger.Tap()
 LONG = bool(os.environ.get('CLAVIGER_LONG'))
@@ -309,8 +306,8 @@ def one_large_user():
     def serve_others(when):
         def work(name):
             with contextlib.closing(claviger.Client(server, token=server.tokens[name])) as client:
-                cluster.call(client, 'KV/Put', key=b'/k', value=bytes(1000000))
-                expect(len(cluster.call(client, 'KV/Range', key=b'/k').kvs), 1)
+                rpc.call(client, 'KV/Put', key=b'/k', value=bytes(1000000))
+                expect(len(rpc.call(client, 'KV/Range', key=b'/k').kvs), 1)
         print('# %s: %d of %d MiB in use' % (when, *(server.metric('backend_memory_%sbytes' % n) // MIB for n in ('', 'limit_'))))
         all_succeed('other users and root write and read 1 MB ' + when, work, server.users[1:] + ['root'])
 
@@ -376,7 +373,7 @@ def many_writers():
         clients = [server.keep(claviger.Client(server, token=server.tokens[name])) for name in server.users]
         for connections in ('new', 'open'):
             all_succeed('200 users write 1.4 MB each at the same moment on %s connections' % connections,
-                        lambda client: cluster.call(client, 'KV/Txn', **txn), clients)
+                        lambda client: rpc.call(client, 'KV/Txn', **txn), clients)
         for client in clients:
             client.close()
         body = json.dumps(dict(success=[dict(request_put=dict(key=b64('/k')))],
@@ -397,7 +394,7 @@ def pipelined_writers(mib, nconnections):
         clients = [server.keep(claviger.Client(server, token=server.tokens['user0'])) for _ in range(nconnections)]
         for _ in range(2):
             all_succeed('%d connections each send four writes of 1.4 MB at once at %d MiB' % (nconnections, mib),
-                        lambda client: cluster.call(client, 'KV/Txn', **txn), 4 * clients)
+                        lambda client: rpc.call(client, 'KV/Txn', **txn), 4 * clients)
         server.check_nobody_closed('when connections send several large writes at once')
 
 
@@ -406,7 +403,7 @@ def growing_store(mib, nconnections, nputs, nbytes):
     with running(mib) as server:
         clients = [server.keep(claviger.Client(server, token=server.tokens['user0'])) for _ in range(nconnections)]
         what = '%d connections each put %d values of %d kB at once at %d MiB' % (nconnections, nputs, nbytes // 1000, mib)
-        all_succeed(what, lambda client: cluster.call(client, 'KV/Put', key=b'/k', value=bytes(nbytes)), nputs * clients)
+        all_succeed(what, lambda client: rpc.call(client, 'KV/Put', key=b'/k', value=bytes(nbytes)), nputs * clients)
         server.check_nobody_closed('when ' + what)
 
 

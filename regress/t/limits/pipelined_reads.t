@@ -7,12 +7,10 @@ import json
 import os
 import signal
 import struct
-import sys
 
-sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), '..', '..', 'lib'))
 import claviger
-import cluster
-import rawhttp2 as h2
+from claviger.client import rawhttp2
+from claviger.server import cluster
 
 E = claviger.load_protos()['etcdserverpb']
 TAP = claviger.Tap()
@@ -22,29 +20,29 @@ ALL = dict(key=b'l', range_end=b'm')
 
 
 def grpc_range(head=None, **fields):
-    return lambda stream: h2.unary(stream, b'/etcdserverpb.KV/Range', E.RangeRequest(**fields).SerializeToString(), head)
+    return lambda stream: rawhttp2.unary(stream, b'/etcdserverpb.KV/Range', E.RangeRequest(**fields).SerializeToString(), head)
 
 
 def grpc_txn(stream):
     gets = [dict(request_range=dict(key=b'l%d' % i)) for i in range(5)]
-    return h2.unary(stream, b'/etcdserverpb.KV/Txn', E.TxnRequest(success=gets).SerializeToString())
+    return rawhttp2.unary(stream, b'/etcdserverpb.KV/Txn', E.TxnRequest(success=gets).SerializeToString())
 
 
 def json_range(stream):
-    head = (h2.field(b':method', b'POST') + h2.field(b':scheme', b'http') + h2.field(b':path', b'/v3/kv/range') +
-            h2.field(b':authority', b'127.0.0.1'))
+    head = (rawhttp2.field(b':method', b'POST') + rawhttp2.field(b':scheme', b'http') + rawhttp2.field(b':path', b'/v3/kv/range') +
+            rawhttp2.field(b':authority', b'127.0.0.1'))
     body = json.dumps({name: claviger.b64(key) for name, key in ALL.items()}).encode()
-    return h2.frame(h2.HEADERS, h2.END_HEADERS, stream, head) + h2.frame(h2.DATA, h2.END_STREAM, stream, body)
+    return rawhttp2.frame(rawhttp2.HEADERS, rawhttp2.END_HEADERS, stream, head) + rawhttp2.frame(rawhttp2.DATA, rawhttp2.END_STREAM, stream, body)
 
 
 def begun(wire):
     """The numbers of the requests whose responses have begun."""
-    return [f[2] // 2 for f in wire.frames if f[0] == h2.HEADERS and not f[1] & h2.END_STREAM]
+    return [f[2] // 2 for f in wire.frames if f[0] == rawhttp2.HEADERS and not f[1] & rawhttp2.END_STREAM]
 
 
 def burst(server, requests):
     """Send all at once, and wait for the head of the last response.  The window of the connection stays small."""
-    wire = h2.Wire(server, settings=h2.setting(4, WIDE))
+    wire = rawhttp2.Wire(server, settings=rawhttp2.setting(4, WIDE))
     wire.send(b''.join(request(2 * i + 1) for i, request in enumerate(requests)))
     wire.sees(lambda: len(requests) - 1 in begun(wire))
     return wire
@@ -52,15 +50,15 @@ def burst(server, requests):
 
 def read_all(wire, n):
     """Open the window, and wait for the ends of n calls."""
-    wire.send(h2.frame(h2.WINDOW, 0, 0, struct.pack('>I', WIDE)))
-    assert wire.sees(lambda: sum(f[0] == h2.HEADERS and f[1] & h2.END_STREAM for f in wire.frames) == n)
+    wire.send(rawhttp2.frame(rawhttp2.WINDOW, 0, 0, struct.pack('>I', WIDE)))
+    assert wire.sees(lambda: sum(f[0] == rawhttp2.HEADERS and f[1] & rawhttp2.END_STREAM for f in wire.frames) == n)
 
 
 def withdrawn_while_waiting(server):
     """The client decides how long its reads wait, and an HBA rule rejects it meanwhile."""
     server.cluster.enable_auth()
     token = server.login('root', cluster.ROOT_PASSWORD)
-    head = h2.request_head(extra=h2.field(b'token', token.encode()))
+    head = rawhttp2.request_head(extra=rawhttp2.field(b'token', token.encode()))
     wire = burst(server, [grpc_range(head, **ALL)] * 16 + [grpc_range(head, key=b'l0')])
     served = begun(wire)
     with open(os.path.join(server.data, 'claviger_hba.conf'), 'w') as file:
@@ -90,7 +88,7 @@ def main():
     wire = burst(server, [grpc_range(**ALL)] * 16 + [grpc_range(key=b'l0')])
     TAP.equal(begun(wire), list(range(13)) + [16], 'a read of one large value overtakes waiting ranges')
     read_all(wire, 17)
-    TAP.equal(sum(len(f[3]) for f in wire.frames if f[0] == h2.DATA) // MB, 16 * 5 + 1,
+    TAP.equal(sum(len(f[3]) for f in wire.frames if f[0] == rawhttp2.DATA) // MB, 16 * 5 + 1,
               'all waiting reads are answered once the client reads')
     wire.close()
     withdrawn_while_waiting(server)

@@ -1,12 +1,21 @@
 #!/usr/bin/python3
 """A client without an identity gets little memory, but honest clients may begin with large requests."""
-import os
-import sys
 
-sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), '..', '..', 'lib'))
 import claviger
-from rawhttp2 import ACK, DATA, END_HEADERS, END_STREAM, HEADERS, PING, Wire, field, frame, request_head, setting
-from httpconn import enable_auth
+from claviger.client.httpconn import enable_auth
+from claviger.client.rawhttp2 import (
+    ACK,
+    DATA,
+    END_HEADERS,
+    END_STREAM,
+    HEADERS,
+    PING,
+    Wire,
+    field,
+    frame,
+    request_head,
+    setting,
+)
 
 TAP = claviger.Tap()
 E = claviger.load_protos()['etcdserverpb']

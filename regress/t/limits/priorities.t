@@ -5,11 +5,9 @@ These servers share their session and cgroup with the test, so by default they k
 unit/utils/priority has the places where the default lowers it.
 """
 import os
-import sys
 
-sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), '..', '..', 'lib'))
 import claviger
-import jsonclient
+from claviger.client import jsonclient
 
 TAP = claviger.Tap()
 OWN = os.getpriority(os.PRIO_PROCESS, 0)

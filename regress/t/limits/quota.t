@@ -2,14 +2,13 @@
 # access checks
 """A user without the role root stops at the quota, and at the limit of a prefix."""
 import os
-import sys
 from concurrent.futures import ThreadPoolExecutor
 
-sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), '..', '..', 'fault'))
-import faults
-from faults import claviger
-import console
-from cluster import ROOT_PASSWORD, Cluster, pb
+import claviger
+from claviger.client import console
+from claviger.client.rpc import pb
+from claviger.faults import injection
+from claviger.server.cluster import ROOT_PASSWORD, Cluster
 
 TAP = claviger.Tap()
 NO_SPACE = 'etcdserver: mvcc: database space exceeded'
@@ -17,7 +16,7 @@ QUOTA = 2000000
 ALL = dict(key=b'\0', range_end=b'\0')
 BELOW_Z = dict(key=b'\0', range_end=b'z')
 
-points = faults.Points([('apply-before-batch', 'hold')])
+points = injection.Points([('apply-before-batch', 'hold')])
 cluster = Cluster(3, ['--quota-backend-bytes=%d' % QUOTA], env=points.env())
 first = cluster[0]
 first.console_port = claviger.free_port()

@@ -4,16 +4,15 @@
 import collections
 import os
 import random
-import sys
 
-sys.path[:0] = [os.path.join(os.path.dirname(os.path.abspath(__file__)), '..', '..', name) for name in ('lib', 'fault')]
-import claviger
-import clusterauth
-import faults
 import grpc
-import inspecting
-import rawgrpc
-from cluster import Cluster
+
+import claviger
+from claviger.auth import access
+from claviger.client import rawgrpc
+from claviger.faults import injection
+from claviger.server.cluster import Cluster
+from claviger.storage import logfiles
 
 TAP = claviger.Tap()
 SEED = int(os.environ.get('SEED', 1))
@@ -25,9 +24,9 @@ NO_LEASE = 'etcdserver: requested lease not found'
 
 
 def start(size, *args):
-    cluster = Cluster(size, ['--max-leases-per-user=2', *args], kind=clusterauth.Member)
+    cluster = Cluster(size, ['--max-leases-per-user=2', *args], kind=access.Member)
     for member in cluster:
-        member.points = faults.Points([clusterauth.HOLD, SKIP])
+        member.points = injection.Points([access.HOLD, SKIP])
         member.env.update(member.points.env())
     cluster.start().enable_auth()
     cluster[0].console().ask("CREATE ROLE app; GRANT ALL ON ALL KEYS TO app; ALTER PREFIX '/full/' LIMIT 1;" + ''.join(
@@ -36,7 +35,7 @@ def start(size, *args):
 
 
 def entries_of(member, user):
-    return len(inspecting.entries('-D', member.data, '--user', user))
+    return len(logfiles.entries('-D', member.data, '--user', user))
 
 
 def random_put(key):
@@ -122,7 +121,7 @@ def test_pipeline(member):
     send = lambda method, **fields: rawgrpc.Call(connection, 'etcdserverpb.' + method, token, **fields)
     member.console().ask("ALTER PREFIX '/one/' LIMIT 3000")
     send('KV/Put', key=b'first').next()
-    held = member.points.arm(*clusterauth.HOLD)
+    held = member.points.arm(*access.HOLD)
     calls = [send('Lease/LeaseGrant', ID=10, TTL=9000), send('KV/Put', key=b'k', lease=10), send('KV/Put', key=b'k', lease=11)]
     burst = [send('KV/Put', key=b'/one/k', value=LARGE) for _ in range(3)]
     rawgrpc.catch_up(connection)

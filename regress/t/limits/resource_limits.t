@@ -4,11 +4,9 @@
 import os
 import re
 import resource
-import sys
 
-sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), '..', '..', 'lib'))
 import claviger
-import etcdapi
+from claviger.client import rpc
 
 TAP = claviger.Tap()
 KIB, MIB, GIB = 1 << 10, 1 << 20, 1 << 30
@@ -40,7 +38,7 @@ def check_works(**limits):
                      '--listen-metrics-urls=http://127.0.0.1:%d' % claviger.free_port()).start()
     clients = [claviger.Client(server) for _ in range(10)]
     for n, client in enumerate(clients * 2):
-        etcdapi.put(client, b'%d' % n, bytes(MIB))
+        rpc.put(client, b'%d' % n, bytes(MIB))
     assert server.etcdctl('user', 'add', 'alice:secret')[0] == 0
     assert alter(server, "quota_backend_bytes = '4GiB'")[0] == 0
     for client in clients:

@@ -4,13 +4,11 @@ and answers that arrive before a short one, so nothing depends on the clock."""
 import os
 import signal
 import struct
-import sys
 
-sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), '..', '..', 'fault'))
-import faults
-from faults import E, claviger
-import rawhttp2 as h2
+import claviger
 from claviger import wait_until
+from claviger.client import rawhttp2, rpc
+from claviger.faults.injection import E
 
 TAP = claviger.Tap()
 MB = 1 << 20
@@ -20,47 +18,47 @@ SHORT = 101                         # the stream that has priority
 
 def ranges(n):
     request = E.RangeRequest(key=b'l', range_end=b'm').SerializeToString()
-    return b''.join(h2.unary(2 * i + 1, b'/etcdserverpb.KV/Range', request) for i in range(n))
+    return b''.join(rawhttp2.unary(2 * i + 1, b'/etcdserverpb.KV/Range', request) for i in range(n))
 
 
 def get(key):
-    return h2.unary(SHORT, b'/etcdserverpb.KV/Range', E.RangeRequest(key=key).SerializeToString())
+    return rawhttp2.unary(SHORT, b'/etcdserverpb.KV/Range', E.RangeRequest(key=key).SerializeToString())
 
 
 def window(n):
-    return h2.frame(h2.WINDOW, 0, 0, struct.pack('>I', n))
+    return rawhttp2.frame(rawhttp2.WINDOW, 0, 0, struct.pack('>I', n))
 
 
 def connect(server):
-    return h2.Wire(server, settings=h2.setting(4, WIDE), receive_buffer=65536)
+    return rawhttp2.Wire(server, settings=rawhttp2.setting(4, WIDE), receive_buffer=65536)
 
 
 def begun(wire):
-    return [f[2] for f in wire.frames if f[0] == h2.HEADERS and not f[1] & h2.END_STREAM]
+    return [f[2] for f in wire.frames if f[0] == rawhttp2.HEADERS and not f[1] & rawhttp2.END_STREAM]
 
 
 def has_ended(wire, stream):
-    return any(f[0] == h2.HEADERS and f[2] == stream and f[1] & h2.END_STREAM for f in wire.frames)
+    return any(f[0] == rawhttp2.HEADERS and f[2] == stream and f[1] & rawhttp2.END_STREAM for f in wire.frames)
 
 
 def bytes_before_end(wire, stream):
     """Of other streams."""
     assert wire.sees(lambda: has_ended(wire, stream))
     last = max(i for i, f in enumerate(wire.frames) if f[2] == stream)
-    return sum(len(f[3]) for f in wire.frames[:last] if f[0] == h2.DATA and f[2] != stream)
+    return sum(len(f[3]) for f in wire.frames[:last] if f[0] == rawhttp2.DATA and f[2] != stream)
 
 
 def main():
     server = claviger.Server().start()
     client = claviger.Client(server)
     for i in range(5):
-        faults.put(client, b'l%d' % i, b'v' * MB)
-    faults.put(client, b'middle', b'v' * 100000)
+        rpc.put(client, b'l%d' % i, b'v' * MB)
+    rpc.put(client, b'middle', b'v' * 100000)
 
     wire = connect(server)
     wire.send(ranges(15))
     wire.sees(lambda: len(begun(wire)) == 13)
-    wire.send(h2.unary(SHORT, b'/etcdserverpb.KV/Put', E.PutRequest(key=b'k').SerializeToString()))
+    wire.send(rawhttp2.unary(SHORT, b'/etcdserverpb.KV/Put', E.PutRequest(key=b'k').SerializeToString()))
     TAP.ok(wire.sees(lambda: SHORT in begun(wire)) and len(begun(wire)) == 14,
            'a put overtakes large reads that wait for buffer space')
     wire.send(window(1000))

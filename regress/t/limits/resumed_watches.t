@@ -7,17 +7,13 @@ The store has shrunk and grown again.  Each watch starts at the oldest revision,
 whole store.  With huge pages, a connection must cost no more than the budget charges.  Without them,
 it may also cost the page tables that doc/sizing.md gives.  Memory is the PSS plus the page tables.
 """
-import os
 import re
 import resource
 import subprocess
-import sys
 
-sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), '..', '..', 'lib'))
 import claviger
-import etcdapi
-import privileges
-import rawgrpc
+from claviger.client import rawgrpc, rpc
+from claviger.harness import privileges
 
 TAP = claviger.Tap()
 NWATCHES, DATA_MIB, LIMIT_MIB = 500, 1024, 2560
@@ -56,12 +52,12 @@ def trial(name, args, allowed_kb):
     client = claviger.Client(server)
     worker = claviger.raft_worker(server)
     fill(server)
-    etcdapi.delete(client, b'\0', b'\0')
-    oldest = etcdapi.put(client, b'k')
-    etcdapi.call(client, 'KV/Compact', revision=oldest, physical=True)
+    rpc.delete(client, b'\0', b'\0')
+    oldest = rpc.put(client, b'k')
+    rpc.call(client, 'KV/Compact', revision=oldest, physical=True)
     TAP.ok(claviger.wait_until(lambda: kb(worker, 'status', 'RssShmem') < DATA_MIB * 1024 // 4), name + ': the store shrinks')
     fill(server)
-    etcdapi.put(client, b'/quiet')
+    rpc.put(client, b'/quiet')
 
     before = memory_kb(server)
     connections = [resume_watch(server, oldest) for _ in range(NWATCHES)]

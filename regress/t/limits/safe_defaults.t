@@ -2,12 +2,10 @@
 """Safe defaults: core files, UserAdd with a hash, and warnings.  protocol/gateway_origin.t tests cors."""
 import os
 import resource
-import sys
 
-sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), '..', '..', 'lib'))
 import claviger
-import privileges
-from httpconn import HttpConn, enable_auth
+from claviger.client.httpconn import HttpConn, enable_auth
+from claviger.harness import privileges
 
 TAP = claviger.Tap()
 HARD = resource.getrlimit(resource.RLIMIT_CORE)[1]

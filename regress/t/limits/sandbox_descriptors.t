@@ -11,13 +11,11 @@ import signal
 import socket
 import ssl
 import subprocess
-import sys
 
-sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), '..', '..', 'lib'))
-import certs
 import claviger
-import privileges
-from cluster import Cluster
+from claviger.auth import certs
+from claviger.harness import privileges
+from claviger.server.cluster import Cluster
 
 TAP = claviger.Tap()
 SHIM = {'LD_PRELOAD': os.path.join(claviger.BUILDDIR, 'fault', 'descriptors.so')}

@@ -9,14 +9,12 @@ import json
 import os
 import re
 import subprocess
-import sys
+
+import claviger
+from claviger.client import jsonclient
+from claviger.faults import seccomp
 
 HERE = os.path.dirname(os.path.abspath(__file__))
-sys.path.insert(0, os.path.join(HERE, '..', '..', 'lib'))
-import claviger
-import jsonclient
-import seccomp
-
 TAP = claviger.Tap()
 LOG = os.path.join(claviger._tmp, 'calls')
 # with CLAVIGER_INJECT, be it empty, the server does without its own filter (sandbox.c)

@@ -5,9 +5,8 @@ Nor does it start if the library cannot make the filter."""
 import os
 import sys
 
-sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), '..', '..', 'lib'))
 import claviger
-import seccomp
+from claviger.faults import seccomp
 
 TAP = claviger.Tap()
 

@@ -15,22 +15,19 @@ import json
 import os
 import re
 import ssl
-import sys
 import threading
 import time
 import types
 from concurrent.futures import ThreadPoolExecutor
 
-sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), '..', '..', 'lib'))
-import claviger
-import document
 import grpc
-import minihosts
-import rawgrpc
-import web
-from etcdapi import call, pb
-from minihosts import HOSTS
-from rawgrpc import Failed
+
+import claviger
+from claviger.client import rawgrpc, web
+from claviger.client.rawgrpc import Failed
+from claviger.client.rpc import call, pb
+from claviger.deployment import document, minihosts
+from claviger.deployment.minihosts import HOSTS
 
 TAP = claviger.Tap()
 ADMIN = minihosts.Machines(TAP)

@@ -4,16 +4,16 @@ are refused, and reads and deletes go on.  Large answers take the memory of thei
 own backend.  The raft worker survives all of it."""
 import os
 import signal
-import sys
 
-sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), '..', '..', 'fault'))
-import faults
-from etcdapi import op_put
-from faults import E, KV, claviger, error_of, get, grpc, put
-import console
-import rawhttp2 as h2
-from claviger import metric, wait_until
-from cluster import Cluster, call
+import grpc
+
+import claviger
+from claviger import error_of, metric, wait_until
+from claviger.client import console, rawhttp2
+from claviger.client.rpc import call, get, op_put, put
+from claviger.faults import injection
+from claviger.faults.injection import KV, E
+from claviger.server.cluster import Cluster
 
 TAP = claviger.Tap()
 MB = 1 << 20
@@ -23,7 +23,7 @@ TOO_OLD = (grpc.StatusCode.UNAVAILABLE,
 DROPPED = (grpc.StatusCode.RESOURCE_EXHAUSTED,
            'claviger: the request was carried out, but the server has no memory for its response')
 RETIRED, RESPONSES, FULL = ('claviger_store_' + s for s in ('retired_bytes', 'response_bytes', 'full'))
-POINTS = faults.Points([('apply-before-batch', 'hold'), ('store-large-piece', 'error:12'), ('store-pinned', 'stop'),
+POINTS = injection.Points([('apply-before-batch', 'hold'), ('store-large-piece', 'error:12'), ('store-pinned', 'stop'),
                         ('apply-awaits-memory', 'hold'), ('ring-completion-taken', 'stop')])
 # no time limit ends anything here
 ARGS = ['--shared-memory-size=32MiB', '--read-snapshot-max-bytes=1MiB', '--read-snapshot-max-age=3600s',
@@ -52,9 +52,9 @@ def connect(server):
 
 def without_window(server, path, request, n=1):
     """A connection that asks n times and lets the server send only headers."""
-    wire = h2.Wire(server, settings=h2.setting(4, 0))
-    wire.send(b''.join(h2.unary(2 * i + 1, b'/etcdserverpb.' + path, request.SerializeToString()) for i in range(n)))
-    assert wire.sees(lambda: any(f[0] == h2.HEADERS for f in wire.frames))
+    wire = rawhttp2.Wire(server, settings=rawhttp2.setting(4, 0))
+    wire.send(b''.join(rawhttp2.unary(2 * i + 1, b'/etcdserverpb.' + path, request.SerializeToString()) for i in range(n)))
+    assert wire.sees(lambda: any(f[0] == rawhttp2.HEADERS for f in wire.frames))
     return wire
 
 
@@ -89,7 +89,7 @@ def test_holders(server, client):
               'a Snapshot stream fails with a clear error when its version is reclaimed')
     TAP.equal(cursor.error('FETCH 5 FROM c'), '72000',
               'a console cursor fails with SQLSTATE 72000 when its version is reclaimed')
-    wire.send(h2.frame(h2.SETTINGS, 0, 0, h2.setting(4, 65535)))
+    wire.send(rawhttp2.frame(rawhttp2.SETTINGS, 0, 0, rawhttp2.setting(4, 65535)))
     TAP.ok(wire.is_served(3), 'the connection of a RangeStream survives when its version is reclaimed')
     TAP.ok('killing' not in claviger.log_since(server, 0), 'no process is killed to reclaim old versions')
     for each in (narrow, wire, cursor):
@@ -103,7 +103,7 @@ def test_large_answers(server, client):
     POINTS.arm('ring-completion-taken', 'stop', backend)
     answer = txn_later(other, op_range(key=b'l03'), nested, op_range(**SMALL), E.RequestOp(
         request_delete_range=E.DeleteRangeRequest(key=b'l08', range_end=b'm', prev_kv=True)))
-    wait_until(lambda: faults.is_stopped(backend))
+    wait_until(lambda: injection.is_stopped(backend))
     TAP.ok(wait_until(lambda: 0 < metric(server, RESPONSES) < MB / 4),
            'a transaction response of 6 MB takes little shared memory')
     fill_large(client)
@@ -126,32 +126,32 @@ def test_large_answers(server, client):
     TAP.ok(0 < wire.memory() < 200 * MB * claviger.SLOW,
            'a backend builds only the first of many large unread responses', wire.peak)
     retire_1mb(client)
-    TAP.ok(wire.sees(lambda: sum(f[0] == h2.HEADERS and f[1] & h2.END_STREAM for f in wire.frames) == 298),
+    TAP.ok(wire.sees(lambda: sum(f[0] == rawhttp2.HEADERS and f[1] & rawhttp2.END_STREAM for f in wire.frames) == 298),
            'unbuilt responses are dropped when they hold too many old versions')
     wire.close()
 
     wire = without_window(server, b'KV/Txn', E.TxnRequest(success=[op_put(b'hit'), op_range(**LARGE)]), 17)
     wait_until(lambda: get(client, b'hit').kvs[0].version == 317)
-    wire.sees(lambda: sum(f[0] == h2.HEADERS for f in wire.frames) == 16)
-    wire.send(h2.frame(h2.RST, 0, 1, b'\0\0\0\x08'))
-    TAP.ok(wire.sees(lambda: any(f[:3] == (h2.HEADERS, h2.END_HEADERS, 33) for f in wire.frames)),
+    wire.sees(lambda: sum(f[0] == rawhttp2.HEADERS for f in wire.frames) == 16)
+    wire.send(rawhttp2.frame(rawhttp2.RST, 0, 1, b'\0\0\0\x08'))
+    TAP.ok(wire.sees(lambda: any(f[:3] == (rawhttp2.HEADERS, rawhttp2.END_HEADERS, 33) for f in wire.frames)),
            'a waiting response is built when its connection has room again')
     wire.close()
 
 
 def test_stopped_backends(server, client):
     holder = without_window(server, b'KV/RangeStream', E.RangeRequest(**LARGE))
-    pinner, taker, harmless = (h2.Wire(server) for _ in range(3))
+    pinner, taker, harmless = (rawhttp2.Wire(server) for _ in range(3))
     for wire in (pinner, taker, harmless):
         wire.is_served(1)
     POINTS.arm('store-pinned', 'stop', pinner.pid)
-    pinner.send(h2.unary(3, b'/etcdserverpb.KV/Range', b'\x0a\x01k'))
-    wait_until(lambda: faults.is_stopped(pinner.pid))
+    pinner.send(rawhttp2.unary(3, b'/etcdserverpb.KV/Range', b'\x0a\x01k'))
+    wait_until(lambda: injection.is_stopped(pinner.pid))
 
     # small keys are copied into the answer: 1 MB each
     hold = POINTS.arm('apply-before-batch', 'hold')
     request = E.TxnRequest(success=[op_put(b'unread')] + [op_range(**SMALL)] * 20).SerializeToString()
-    taker.send(b''.join(h2.unary(3 + 2 * i, b'/etcdserverpb.KV/Txn', request) for i in range(12)))
+    taker.send(b''.join(rawhttp2.unary(3 + 2 * i, b'/etcdserverpb.KV/Txn', request) for i in range(12)))
     taker.is_served(101)
     for wire in (holder, taker, harmless):
         os.kill(wire.pid, signal.SIGSTOP)

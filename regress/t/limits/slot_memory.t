@@ -2,14 +2,12 @@
 """A closed connection leaves no more shared memory in its process slot than the memory budget reserves."""
 import os
 import ssl
-import sys
 
-sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), '..', '..', 'lib'))
-import certs
 import claviger
-import console
-import privileges
-from rawgrpc import Call, Connection, catch_up, error_of_call
+from claviger.auth import certs
+from claviger.client import console
+from claviger.client.rawgrpc import Call, Connection, catch_up, error_of_call
+from claviger.harness import privileges
 
 TAP = claviger.Tap()
 # SLOT_BYTES in budget.c

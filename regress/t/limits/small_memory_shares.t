@@ -7,16 +7,14 @@ Only check-long runs all cases.
 import hashlib
 import itertools
 import os
-import sys
 from concurrent.futures import ThreadPoolExecutor
 
-sys.path[:0] = [os.path.join(os.path.dirname(os.path.abspath(__file__)), '..', '..', d) for d in ('lib', 'fault')]
 import claviger
-import clusterauth
-import volumes
-from cluster import Cluster
-from scratch import write
-from volumes import error_of
+from claviger.auth import access
+from claviger.harness.scratch import write
+from claviger.server.cluster import Cluster
+from claviger.storage import volumes
+from claviger.storage.volumes import error_of
 
 TAP = claviger.Tap()
 NO_SPACE = 'etcdserver: mvcc: database space exceeded'
@@ -115,7 +113,7 @@ def test_names_of_a_module():
     secrets = [os.urandom(16).hex() for _ in range(2000 if TINY != MEMORY else 9000)]
     tokens = write('tokens', ''.join('%s:%s:none\n' % (hashlib.sha256(secret.encode()).hexdigest(), secret.ljust(1000, 'x')) for secret in secrets))
     hba = write('hba', 'host root,app all password\nhost all all auth_file file=%s tokens=%s\nlocal all password\n' % (write('users', ''), tokens))
-    cluster = Cluster(1, TINY + ['--hba-file=' + hba], kind=clusterauth.Member).start()
+    cluster = Cluster(1, TINY + ['--hba-file=' + hba], kind=access.Member).start()
     member = cluster[0]
     writer = volumes.add_user(member)
     before = data_bytes(member)

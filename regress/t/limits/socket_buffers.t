@@ -3,13 +3,10 @@
 import os
 import signal
 import socket
-import sys
 
-sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), '..', '..', 'lib'))
 import claviger
-import httpconn
-import socketflood
 from claviger import wait_until
+from claviger.client import httpconn, socketflood
 
 TAP = claviger.Tap()
 # one packet may exceed a buffer

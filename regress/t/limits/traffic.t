@@ -4,16 +4,14 @@
 import os
 import re
 import signal
-import sys
 
-sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), '..', '..', 'lib'))
 import claviger
-import console
-import document
 from claviger import wait_until
-from etcdapi import call, op_put, pb
-from httpconn import HttpConn
-from rawgrpc import Call, Connection, error_of_call
+from claviger.client import console
+from claviger.client.httpconn import HttpConn
+from claviger.client.rawgrpc import Call, Connection, error_of_call
+from claviger.client.rpc import call, op_put, pb
+from claviger.deployment import document
 
 TAP = claviger.Tap()
 REFUSALS = 'denied unauthenticated over_limit no_space too_large too_many invalid evicted'.split()

@@ -1,14 +1,12 @@
 #!/usr/bin/python3
 """A transaction that writes is carried out while everybody waits: what it may
 read there, so that a small request neither stops nor fills the server."""
-import os
-import sys
 
-sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), '..', '..', 'lib'))
-import claviger
 import grpc
+
+import claviger
 from claviger import error_of
-from etcdapi import op_put
+from claviger.client.rpc import op_put
 
 E = claviger.load_protos()['etcdserverpb']
 TAP = claviger.Tap()

@@ -3,16 +3,14 @@
 """Leases and bytes have an owner: the limits, and that every copy of the state has them."""
 import os
 import re
-import sys
 import types
 from concurrent.futures import ThreadPoolExecutor
 
-sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), '..', '..', 'lib'))
 import claviger
-import console
-import lagging
-import reporters
-from cluster import ROOT_PASSWORD, Cluster, pb
+from claviger.client import console
+from claviger.client.rpc import pb
+from claviger.server import catchup, reporters
+from claviger.server.cluster import ROOT_PASSWORD, Cluster
 
 TAP = claviger.Tap()
 LEASE_LIMIT = 'claviger: the user has too many leases'
@@ -143,16 +141,16 @@ def test_copies(cluster):
     first.kill9()
     cluster.start()
     check_state(first, 'after a crash')
-    lagging.forget_log([first])
+    catchup.forget_log([first])
     check_state(first.restart(), 'when loaded from the tables')
 
     path = os.path.join(first.dir, 'snapshot')
     cluster.etcdctl('snapshot', 'save', path)
-    dump = lagging.tool('clav_dump', path)[1]
+    dump = catchup.tool('clav_dump', path)[1]
     TAP.ok('"owner":"ann"' in dump and '"prefix":"/a/b/","max_bytes":1000' in dump,
            'clav_dump shows lease owners and prefix limits')
     restored = with_console(Cluster(1, cluster.args)[0])
-    lagging.tool('clav_restore', path, '--data-dir', restored.data)
+    catchup.tool('clav_restore', path, '--data-dir', restored.data)
     check_state(restored.start(), 'after a restore')
     restored.stop()
 
@@ -161,7 +159,7 @@ def test_copies(cluster):
     second.args[0] = '--max-leases-per-user=4'
     second.restart()
     cluster.leader()
-    TAP.equal((User(second, 'ann').grant(), bool(lagging.are_equal(cluster))), (None, True),
+    TAP.equal((User(second, 'ann').grant(), bool(catchup.are_equal(cluster))), (None, True),
               'all members apply the lease limit of the member that received the request')
 
 

@@ -1,20 +1,18 @@
 #!/usr/bin/python3
 """A member with little memory accepts writes throughout a defragmentation."""
 import os
-import sys
 from concurrent.futures import ThreadPoolExecutor
 
-sys.path[:0] = [os.path.join(os.path.dirname(os.path.abspath(__file__)), '..', '..', name) for name in ('lib', 'fault')]
 import claviger
-import faults
-import volumes
-from cluster import Cluster
+from claviger.faults import injection
+from claviger.server.cluster import Cluster
+from claviger.storage import volumes
 
 TAP = claviger.Tap()
 members = Cluster(1, args=['--memory-limit=256MiB'])
 one = members[0]
 STEP, BATCH = ('persist-vacuum-step', 'hold'), ('persist-after-batch', 'hold')
-points = faults.Points([STEP, BATCH])
+points = injection.Points([STEP, BATCH])
 one.env = dict(one.env, **points.env())
 members.start()
 volumes.write(one, 100000, 20 * volumes.MIB)

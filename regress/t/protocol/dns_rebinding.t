@@ -5,12 +5,10 @@ import http.client
 import os
 import socket
 import subprocess
-import sys
 
-sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), '..', '..', 'lib'))
 import claviger
-import console
-from rawhttp2 import Wire
+from claviger.client import console
+from claviger.client.rawhttp2 import Wire
 
 TAP = claviger.Tap()
 EVIL = 'evil.example:2379'

@@ -1,13 +1,11 @@
 #!/usr/bin/python3
 """etcd's gateway and grpc-proxy work in front of a cluster with authentication.  The etcd is the first in PATH."""
-import os
 import socket
-import sys
 import threading
 
-sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), '..', '..', 'lib'))
 import claviger
-from cluster import ROOT_PASSWORD, Cluster, pb
+from claviger.client.rpc import pb
+from claviger.server.cluster import ROOT_PASSWORD, Cluster
 
 TAP = claviger.Tap()
 

@@ -1,15 +1,12 @@
 #!/usr/bin/python3
 """Every interface reports the same version of etcd, which a setting can change."""
 import json
-import os
 import re
 import signal
-import sys
 import urllib.request
 
-sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), '..', '..', 'lib'))
 import claviger
-from cluster import Cluster
+from claviger.server.cluster import Cluster
 
 TAP = claviger.Tap()
 cluster = Cluster(1)

@@ -11,15 +11,13 @@ import re
 import signal
 import socket
 import ssl
-import sys
 import time
 
-sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), '..', '..', 'lib'))
 import claviger
-import jsonclient
-import promcheck
 from claviger import b64, wait_until
-from httpconn import HttpConn
+from claviger.client import jsonclient
+from claviger.client.httpconn import HttpConn
+from claviger.server import promcheck
 
 SLOW = claviger.SLOW
 TAP = claviger.Tap()

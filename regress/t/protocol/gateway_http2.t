@@ -5,9 +5,7 @@ prior knowledge and by ALPN, with tokens and with a certificate's name."""
 import json
 import os
 import subprocess
-import sys
 
-sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), '..', '..', 'lib'))
 import claviger
 from claviger import b64
 

@@ -4,13 +4,11 @@
 origin may do with the JSON API of a server that asks for certificates."""
 import json
 import os
-import sys
 import tempfile
 
-sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), '..', '..', 'lib'))
 import claviger
-import jsonclient
 from claviger import b64
+from claviger.client import jsonclient
 
 TAP = claviger.Tap()
 REFUSED = ('claviger: a page of another origin may not use the client certificate; '

@@ -11,16 +11,14 @@ import re
 import socket
 import ssl
 import struct
-import sys
 import tempfile
 import time
 
-sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), '..', '..', 'lib'))
 import claviger
-import jsonclient
-import keytrace
-import privileges
 from claviger import b64
+from claviger.auth import keytrace
+from claviger.client import jsonclient
+from claviger.harness import privileges
 
 SLOW = claviger.SLOW
 TAP = claviger.Tap()

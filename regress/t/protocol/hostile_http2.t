@@ -22,12 +22,32 @@ import tempfile
 import termios
 import time
 
-HERE = os.path.dirname(os.path.abspath(__file__))
-sys.path.insert(0, os.path.join(HERE, '..', '..', 'lib'))
-import claviger
 import grpc
-from rawhttp2 import (ACK, CONTINUATION, DATA, END_HEADERS, END_STREAM, GOAWAY, HEADERS, PING, PREFACE, PRIORITY,
-                      PUSH, RST, SETTINGS, WINDOW, Wire, field, frame, message, request_head, setting, unary)
+
+import claviger
+from claviger.client.rawhttp2 import (
+    ACK,
+    CONTINUATION,
+    DATA,
+    END_HEADERS,
+    END_STREAM,
+    GOAWAY,
+    HEADERS,
+    PING,
+    PREFACE,
+    PRIORITY,
+    PUSH,
+    RST,
+    SETTINGS,
+    WINDOW,
+    Wire,
+    field,
+    frame,
+    message,
+    request_head,
+    setting,
+    unary,
+)
 
 SLOW = claviger.SLOW
 IS_TIMED = bool(os.environ.get('CLAVIGER_LONG'))

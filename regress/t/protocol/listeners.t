@@ -3,11 +3,10 @@
 and ports that the system chooses."""
 import os
 import subprocess
-import sys
 
-sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), '..', '..', 'lib'))
-import claviger
 import grpc
+
+import claviger
 
 E = claviger.load_protos()['etcdserverpb']
 TAP = claviger.Tap()

@@ -5,14 +5,15 @@ will do, but there must be one, and no process may die."""
 import itertools
 import os
 import re
-import sys
 
+import grpc
 from google.protobuf.empty_pb2 import Empty
 
-sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), '..', '..', 'fault'))
-import faults
-import jsonclient
-from faults import claviger, error_of, grpc, token_of
+import claviger
+from claviger import error_of
+from claviger.client import jsonclient
+from claviger.client.rpc import token_of
+from claviger.faults import injection
 
 TAP = claviger.Tap()
 # beyond a name, nearly a mailbox, beyond it, a packet for a module, and all mailboxes of a slot
@@ -65,7 +66,7 @@ def unary_calls():
     """(method, class of its request), from the server's own list."""
     plain = lambda name: re.sub(r'[._]', '', name).lower()
     classes = {plain(descriptor.full_name): getattr(module, name)
-               for module in faults.P.values() for name, descriptor in module.DESCRIPTOR.message_types_by_name.items()}
+               for module in injection.P.values() for name, descriptor in module.DESCRIPTOR.message_types_by_name.items()}
     return [(method, classes[plain(request)]) for _, method, kind, request in jsonclient.rpcs() if kind == 'RPC_UNARY']
 
 
@@ -84,13 +85,13 @@ def sweep(client):
 def main():
     audit = os.path.join(claviger._tmp, 'audit')
     server = claviger.Server(args=claviger.CHEAP_LOGINS + ['--modules', 'audit_log file=' + audit]).start()
-    faults.set_up_auth(server)
+    injection.set_up_auth(server)
     for who in (None, 'alice', 'root'):
         position = os.path.getsize(server.log)
         ncalls, unanswered = sweep(claviger.Client(server, token=who and token_of(server, who, who)))
         TAP.ok(ncalls > 200 and not unanswered,
                '%s: each of %d calls with an oversized field is answered' % (who or 'anonymous', ncalls), unanswered)
-        TAP.equal(DEATH.findall(faults.log_since(server, position)), [], 'no process dies from oversized fields')
+        TAP.equal(DEATH.findall(claviger.log_since(server, position)), [], 'no process dies from oversized fields')
     TAP.equal(server.stop(), 0, 'the server shuts down cleanly')
     TAP.done()
 

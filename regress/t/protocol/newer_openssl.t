@@ -4,12 +4,10 @@
 """A server that was built with OpenSSL 3.0 runs with Debian 13's OpenSSL 3.5, which can compress certificates."""
 import os
 import subprocess
-import sys
 
-sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), '..', '..', 'lib'))
-import certs
 import claviger
-import tarball
+from claviger.auth import certs
+from claviger.deployment import tarball
 
 TAP = claviger.Tap()
 

@@ -3,17 +3,14 @@
 """The PROXY protocol: who must send a header, who may not, and who then sees the client's address."""
 import http.client
 import json
-import os
 import signal
 import socket
 import struct
-import sys
 
-sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), '..', '..', 'lib'))
 import claviger
-import console
 from claviger import wait_until
-from scratch import path, write
+from claviger.client import console
+from claviger.harness.scratch import path, write
 
 TAP = claviger.Tap()
 BALANCER, STRANGER = '127.0.0.2', '127.0.0.3'

@@ -4,13 +4,11 @@
 import os
 import socket
 import subprocess
-import sys
 
-sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), '..', '..', 'lib'))
 import claviger
-import console
 from claviger import wait_until
-from scratch import path, write
+from claviger.client import console
+from claviger.harness.scratch import path, write
 
 TAP = claviger.Tap()
 BALANCER, BARRED = '127.0.0.2', '127.0.0.9'

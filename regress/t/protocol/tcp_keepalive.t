@@ -3,12 +3,10 @@
 import os
 import socket
 import subprocess
-import sys
 
-sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), '..', '..', 'lib'))
 import claviger
 from claviger import sends_keepalives
-from cluster import Cluster
+from claviger.server.cluster import Cluster
 
 TAP = claviger.Tap()
 LISTENERS = {name: claviger.free_port() for name in ('client-http-urls', 'metrics-urls', 'web', 'console')}

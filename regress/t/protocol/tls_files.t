@@ -9,12 +9,11 @@ import shutil
 import socket
 import ssl
 import subprocess
-import sys
 
-sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), '..', '..', 'lib'))
-import certs
-import claviger
 import grpc
+
+import claviger
+from claviger.auth import certs
 
 TAP = claviger.Tap()
 DIRECTORY = os.path.join(claviger._tmp, 'certs')

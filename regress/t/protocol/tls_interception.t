@@ -1,16 +1,14 @@
 #!/usr/bin/python3
 """An attacker between a client and the server reads, alters, repeats and drops a request.  Without TLS the same attacks succeed."""
 import json
-import os
 import socket
 import ssl
 import sys
 
-sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), '..', '..', 'lib'))
-import certs
 import claviger
 from claviger import b64
-from cluster import call
+from claviger.auth import certs
+from claviger.client.rpc import call
 
 TAP = claviger.Tap()
 CA = certs.Authority()

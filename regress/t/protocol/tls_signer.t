@@ -8,13 +8,11 @@ import signal
 import socket
 import ssl
 import subprocess
-import sys
 
-sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), '..', '..', 'lib'))
 import claviger
-import keytrace
-import privileges
 from claviger import wait_until
+from claviger.auth import keytrace
+from claviger.harness import privileges
 
 TAP = claviger.Tap()
 DIRECTORY = os.path.join(claviger._tmp, 'keys')

@@ -2,19 +2,26 @@
 """Archives of several members: only committed entries, and one member fills the gap of another."""
 import glob
 import os
-import sys
 import threading
 
-sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), '..', '..', 'lib'))
-sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), '..', '..', 'fault'))
 import claviger
-import clusterauth
-from archiving import Tap, archiving, contents, entries, metric, recover, save, summary, wait_archived
-from cluster import pb
-from lagging import FLAGS, forget_log, put_uncommitted, wait_log
+from claviger.auth import access
+from claviger.client.rpc import pb
+from claviger.server.catchup import FLAGS, forget_log, put_uncommitted, wait_log
+from claviger.storage.archives import (
+    Tap,
+    archiving,
+    contents,
+    entries,
+    metric,
+    recover,
+    save,
+    summary,
+    wait_archived,
+)
 
 TAP = Tap()
-cluster = archiving(3, FLAGS + ['--archive-timeout=50ms'], links=True, kind=clusterauth.Member)
+cluster = archiving(3, FLAGS + ['--archive-timeout=50ms'], links=True, kind=access.Member)
 cluster.start()
 ARCHIVE = cluster.archive
 
@@ -29,7 +36,7 @@ def test_refused_entry():
     """A follower that has not yet applied an alarm lets a put into the log.  Apply refuses the put."""
     leader, follower = cluster.leader(), cluster.followers()[0]
     alarm = {'memberID': leader.id, 'alarm': pb.NOSPACE}
-    held = follower.points.arm(*clusterauth.HOLD)
+    held = follower.points.arm(*access.HOLD)
     leader.call('Maintenance/Alarm', action=pb.AlarmRequest.ACTIVATE, **alarm)
     base = save(leader)
     client = threading.Thread(target=claviger.error_of, args=[lambda: follower.put('refused', 'x')])

@@ -2,12 +2,20 @@
 # check-long: tsan
 """An archive that is missing, full or hangs stops no write and hides no loss; a crash loses no entry."""
 import os
-import sys
 
-sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), '..', '..', 'lib'))
 import claviger
-from archiving import Tap, archiving, contents, entries, files, metric, recover, save, wait_archived
-from lagging import wait_log
+from claviger.server.catchup import wait_log
+from claviger.storage.archives import (
+    Tap,
+    archiving,
+    contents,
+    entries,
+    files,
+    metric,
+    recover,
+    save,
+    wait_archived,
+)
 
 TAP = Tap()
 cluster = archiving(args=['--archive-timeout=20ms', '--archive-max-pending-bytes=65536'])

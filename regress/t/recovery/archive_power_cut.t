@@ -8,12 +8,10 @@ import shutil
 import subprocess
 import sys
 
-sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), '..', '..', 'lib'))
-sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), '..', '..', 'fault'))
 import claviger
-import powercut
-from archiving import contents, files, recover, save
-from cluster import Cluster
+from claviger.faults import powercut
+from claviger.server.cluster import Cluster
+from claviger.storage.archives import contents, files, recover, save
 
 if claviger.SANITIZER:
     print('1..0 # SKIP a sanitizer and a preloaded library do not go together')

@@ -1,14 +1,11 @@
 #!/usr/bin/python3
 """Entries that wait for a failing archive do not fill the volume of the data directory."""
 import os
-import sys
 
-HERE = os.path.dirname(os.path.abspath(__file__))
-sys.path[:0] = [os.path.join(HERE, '..', '..', 'lib'), os.path.join(HERE, '..', '..', 'fault')]
-import volumes
-from archiving import Tap, archiving, metric, wait_archived
-from etcdapi import padded_txn
-from volumes import MIB
+from claviger.client.rpc import padded_txn
+from claviger.storage import volumes
+from claviger.storage.archives import Tap, archiving, metric, wait_archived
+from claviger.storage.volumes import MIB
 
 TAP = Tap()
 volumes.enter_namespace(TAP)

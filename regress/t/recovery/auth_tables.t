@@ -1,12 +1,9 @@
 #!/usr/bin/python3
 """The auth tables are Berkeley DB files that the library's own tool can read, even after kill -9 and recovery."""
 import glob
-import os
 import re
 import shutil
-import sys
 
-sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), '..', '..', 'lib'))
 import claviger
 
 TAP = claviger.Tap()

@@ -7,12 +7,16 @@ they are, and a start under a wrong clock finds all that was acknowledged."""
 import datetime
 import os
 import struct
-import sys
 import time
 
-sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), '..', '..', 'fault'))
-import faults
-from faults import claviger, error_of, get, grpc, put, raft_worker, wait_for
+import grpc
+
+import claviger
+from claviger import error_of, raft_worker
+from claviger.client import rpc
+from claviger.client.rpc import get, put
+from claviger.faults import injection
+from claviger.faults.injection import wait_for
 
 TAP = claviger.Tap()
 ARGS = ['--argon2-memory=64', '--argon2-iterations=1', '--raft-log-segment-bytes=1048576', '--checkpoint-interval=200ms',
@@ -48,7 +52,7 @@ def year_at(seconds):
 def check_running(server, clock, token, acknowledged):
     """Jumps under load."""
     worker = raft_worker(server)
-    writers = faults.Writers(server, 4, token=token)
+    writers = injection.Writers(server, 4, token=token)
     for name, seconds in JUMPS:
         began = time.time()
         clock.set(seconds)
@@ -57,15 +61,15 @@ def check_running(server, clock, token, acknowledged):
         went_on = wait_for(lambda: writers.errors or writers.count() >= before + 100, 60)
         root = claviger.Client(server, token=token)
         # it logs a line that bears the time
-        wrong = error_of(lambda: faults.token_of(server, 'root', 'wrong'))
-        alice = claviger.Client(server, token=faults.token_of(server, 'alice', 'alice'))
+        wrong = error_of(lambda: rpc.token_of(server, 'root', 'wrong'))
+        alice = claviger.Client(server, token=rpc.token_of(server, 'alice', 'alice'))
         problems = [p for p in (
             writers.errors, not went_on and 'the writers stand still', error_of(lambda: get(root, b'k')),
             error_of(lambda: put(alice, b'a', b'x')), error_of(lambda: put(alice, b'b', b'x')) != DENIED and 'not denied',
             wrong is None and 'a wrong password was taken', raft_worker(server) != worker and 'the raft worker died') if p]
         root.close()
         alice.close()
-        text = faults.log_since(server, position)
+        text = claviger.log_since(server, position)
         if not any(year_at(when + seconds) in text for when in (began, time.time())):
             problems.append('the server has not seen the jump: ' + text)
         TAP.ok(not problems, 'requests, tokens and permissions are unaffected by a clock jump: %s' % name, repr(problems))
@@ -74,9 +78,9 @@ def check_running(server, clock, token, acknowledged):
 
 def check_suspended(server, token, acknowledged):
     """Stopped for longer than an election takes."""
-    writers = faults.Writers(server, 4, b'v/', token=token)
+    writers = injection.Writers(server, 4, b'v/', token=token)
     wait_for(lambda: writers.errors or writers.count() > 50)
-    faults.suspend(server, 3)
+    injection.suspend(server, 3)
     before = writers.count()
     went_on = wait_for(lambda: writers.errors or writers.count() >= before + 100, 60)
     acknowledged += writers.end()
@@ -89,10 +93,10 @@ def check_starting(server, clock, acknowledged):
         server.kill9()
         clock.set(seconds)
         server.start()
-        token = faults.token_of(server, 'root', 'root')
+        token = rpc.token_of(server, 'root', 'root')
         client = claviger.Client(server, token=token)
-        missing = faults.missing_of(client, [pair for pair in acknowledged if pair[0].startswith(b'w/')])[0]
-        missing += faults.missing_of(client, [pair for pair in acknowledged if pair[0].startswith(b'v/')], b'v/')[0]
+        missing = injection.missing_of(client, [pair for pair in acknowledged if pair[0].startswith(b'w/')])[0]
+        missing += injection.missing_of(client, [pair for pair in acknowledged if pair[0].startswith(b'v/')], b'v/')[0]
         clock.set(0)
         TAP.ok(not missing and error_of(lambda: put(client, b'k', b'x')) is None,
                'a restart with the clock %s keeps all %d acknowledged puts, and a token stays valid '
@@ -106,8 +110,8 @@ def main():
         return
     clock = Clock()
     server = claviger.Server(args=ARGS, env=clock.env()).start()
-    faults.set_up_auth(server)
-    token = faults.token_of(server, 'root', 'root')
+    injection.set_up_auth(server)
+    token = rpc.token_of(server, 'root', 'root')
     acknowledged = []
     check_running(server, clock, token, acknowledged)
     check_suspended(server, token, acknowledged)

@@ -14,16 +14,18 @@ import re
 import signal
 import socket
 import ssl
-import sys
 import threading
 import time
 
-sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), '..', '..', 'fault'))
-import faults
-import console
 import grpc
-from faults import E, KV, claviger, error_of, get, put, raft_worker, wait_for
-from follower import Follower
+
+import claviger
+from claviger import error_of, raft_worker
+from claviger.client import console, rpc
+from claviger.client.rpc import get, put
+from claviger.faults import injection
+from claviger.faults.injection import KV, E, wait_for
+from claviger.workload.watchcheck import Follower
 
 TAP = claviger.Tap()
 KILLS = int(os.environ.get('ISOLATION_KILLS', '200'))
@@ -46,12 +48,12 @@ CRASHES = ('kill', 'abort')
 random.seed(int(os.environ.get('SEED', '1')))
 
 
-PUT, RANGE, LOGIN = KV + 'Put', KV + 'Range', faults.AU + 'Authenticate'
+PUT, RANGE, LOGIN = KV + 'Put', KV + 'Range', injection.AU + 'Authenticate'
 LEASE, WATCH = 'etcdserverpb.Lease/', 'etcdserverpb.Watch/Watch'
 LOGIN_REQUEST = E.AuthenticateRequest(name='root', password='root')
 
 
-class Victim(faults.Raw):
+class Victim(injection.Raw):
     """A connection of its own, and the process behind it."""
 
     def __init__(self, server, token):
@@ -126,7 +128,7 @@ def kill_at_random(server, token):
         victim.send_all()
     if random.random() < 0.5:
         victim.send_streams()
-    faults.random_moment(random.choice((0.0005, 0.003, 0.02)))
+    injection.random_moment(random.choice((0.0005, 0.003, 0.02)))
     os.kill(victim.pid, signal.SIGKILL)
     gone = victim.is_gone()
     victim.close()
@@ -138,7 +140,7 @@ def crash_at(server, points, point, token):
     action = random.choice(CRASHES)
     if point in AT_START:
         armed = points.arm(point, action)
-        victim = faults.Raw(server, token)
+        victim = injection.Raw(server, token)
         gone = not victim.wait(0)
     else:
         victim = (GatewayVictim if point in IN_GATEWAY else Victim)(server, token)
@@ -160,8 +162,8 @@ def crash_at(server, points, point, token):
 
 def use_all_slots(server, name):
     """Each of max_connections can be had at one time, and works.  Root would never be refused."""
-    token = faults.token_of(server, 'alice', 'alice')
-    TAP.ok(faults.only_worker_left(server), '%s: all earlier backends have exited' % name)
+    token = rpc.token_of(server, 'alice', 'alice')
+    TAP.ok(injection.only_worker_left(server), '%s: all earlier backends have exited' % name)
     clients = [claviger.Client(server, token=token) for _ in range(CONNECTIONS)]
     errors = [e for e in (error_of(lambda: put(c, b'all slots', b'x')) for c in clients) if e]
     more = claviger.Client(server, token=token)
@@ -172,7 +174,7 @@ def use_all_slots(server, name):
     TAP.equal(errors, [], '%s: all %d connection slots can be used at the same time' % (name, CONNECTIONS))
     TAP.ok(refused is not None and refused[0] == grpc.StatusCode.RESOURCE_EXHAUSTED,
            '%s: a connection beyond max_connections is refused' % name)
-    TAP.ok(faults.only_worker_left(server), '%s: all backends exit when their clients disconnect' % name)
+    TAP.ok(injection.only_worker_left(server), '%s: all backends exit when their clients disconnect' % name)
 
 
 def put_one(server, token):
@@ -225,8 +227,8 @@ def check_descriptors(server, before):
 def measure(server):
     worker = raft_worker(server)
     return {
-        'worker kB': faults.private_kb(worker),
-        'postmaster kB': faults.private_kb(server.process.pid),
+        'worker kB': claviger.private_kb(worker),
+        'postmaster kB': claviger.private_kb(server.process.pid),
     }
 
 
@@ -235,7 +237,7 @@ def under_load(server, points, kills, one_kill):
     fire, the number of requests, and the failures of the load."""
     missed, requests, failures, died = [], 0, [], 0
     while died < kills and not failures:
-        load = faults.Load(server, LOAD)
+        load = injection.Load(server, LOAD)
         # a point for whoever begins must not find one of these
         load.wait_served(points, *LOAD_IS_SERVED)
         while died < kills and load.runs():
@@ -251,7 +253,7 @@ def under_load(server, points, kills, one_kill):
 
 
 def check_backends():
-    points = faults.Points([(p, a) for p in ALL + IN_TOKEN for a in CRASHES] + [('hash-taken', 'hold'), LOAD_IS_SERVED])
+    points = injection.Points([(p, a) for p in ALL + IN_TOKEN for a in CRASHES] + [('hash-taken', 'hold'), LOAD_IS_SERVED])
     server = claviger.Server(args=['--max-connections=%d' % CONNECTIONS, '--reserved-connections=0',
                                    '--auth-hash-slots=1', '--argon2-memory=64',
                                    '--argon2-iterations=1', '--checkpoint-interval=1s',
@@ -261,8 +263,8 @@ def check_backends():
     # A slow disk keeps the load's requests in flight without using all CPUs.
     server.env['CLAVIGER_INJECT'] += ',log-before-sync=sleep:3'
     server.start()
-    faults.set_up_auth(server)
-    token = faults.token_of(server, 'root', 'root')
+    injection.set_up_auth(server)
+    token = rpc.token_of(server, 'root', 'root')
     worker = raft_worker(server)
     use_all_slots(server, 'before the crashes')
     # twice: files and heap grow with the first, too
@@ -316,8 +318,8 @@ def authenticator(server):
 
 def check_authenticator(server, points):
     """The next authenticator takes over the logins of a dead one, and clients notice nothing."""
-    token = faults.token_of(server, 'root', 'root')
-    writers = faults.Writers(server, 4, token=token)
+    token = rpc.token_of(server, 'root', 'root')
+    writers = injection.Writers(server, 4, token=token)
     wait_for(lambda: writers.errors or min(len(one) for one in writers.acknowledged) > 0)
     observer = console.Client(server, 'root', 'root', server.data + '/.s.PGSQL.2378')
     errors, again = [], []
@@ -326,7 +328,7 @@ def check_authenticator(server, points):
         held = points.arm('hash-taken', 'hold')
         results = []
         logins = [threading.Thread(target=lambda: results.append(
-            error_of(lambda: faults.token_of(server, 'root', 'root')))) for _ in range(3)]
+            error_of(lambda: rpc.token_of(server, 'root', 'root')))) for _ in range(3)]
         for thread in logins:
             thread.start()
         victim = authenticator(server)
@@ -338,7 +340,7 @@ def check_authenticator(server, points):
         for thread in logins:
             thread.join()
         errors += results
-        again.append(error_of(lambda: faults.token_of(server, 'root', 'root')))
+        again.append(error_of(lambda: rpc.token_of(server, 'root', 'root')))
     observer.close()
     acknowledged = writers.end()
     TAP.equal(set(errors), {None}, 'logins that are in progress when the authenticator dies succeed')
@@ -349,16 +351,16 @@ def check_authenticator(server, points):
 
 def check_tokens_survive(server, points):
     """The authenticator dies in the middle of a login: no token is lost."""
-    tokens = [faults.token_of(server, 'root', 'root') for _ in range(5)]
-    writers = faults.Writers(server, 4, token=tokens[0])
+    tokens = [rpc.token_of(server, 'root', 'root') for _ in range(5)]
+    writers = injection.Writers(server, 4, token=tokens[0])
     wait_for(lambda: writers.errors or min(len(one) for one in writers.acknowledged) > 0)
     fired = 0
     for _ in range(5):
         victim = authenticator(server)
         armed = points.arm('login-applied', random.choice(CRASHES), victim)
-        error_of(lambda: faults.token_of(server, 'root', 'root'))
+        error_of(lambda: rpc.token_of(server, 'root', 'root'))
         fired += wait_for(lambda: authenticator(server) not in (None, victim)) and not points.disarm(armed)
-        tokens.append(faults.token_of(server, 'root', 'root'))
+        tokens.append(rpc.token_of(server, 'root', 'root'))
     acknowledged = writers.end()
     TAP.equal((fired, writers.errors), (5, []), 'writers continue while the authenticator dies during 5 logins (%d puts)' %
               len(acknowledged))
@@ -368,28 +370,28 @@ def check_tokens_survive(server, points):
 
 def check_stopped(server):
     """Not dead, but it does not go on either: only logins wait for it."""
-    root = claviger.Client(server, token=faults.token_of(server, 'root', 'root'))
+    root = claviger.Client(server, token=rpc.token_of(server, 'root', 'root'))
     # a read would not wait for the session authorization
     put(root, b'k', b'v')
     victim = authenticator(server)
     os.kill(victim, signal.SIGSTOP)
-    changed = error_of(lambda: root.call(faults.AU + 'UserDelete', E.AuthUserDeleteRequest(name='alice'),
+    changed = error_of(lambda: root.call(injection.AU + 'UserDelete', E.AuthUserDeleteRequest(name='alice'),
                                          E.AuthUserDeleteResponse))
     written = error_of(lambda: put(root, b'k', b'v'))
     os.kill(victim, signal.SIGCONT)
     TAP.equal((changed, written), (None, None), 'while the authenticator is stopped, users can be deleted and keys written')
-    TAP.equal(error_of(lambda: faults.token_of(server, 'root', 'root')), None,
+    TAP.equal(error_of(lambda: rpc.token_of(server, 'root', 'root')), None,
               'logins succeed after the stopped authenticator is resumed')
     root.close()
 
 
 def check_after(server, token, worker, before, files_before, store_before):
     # first, as whoever comes into a slot takes its pin
-    TAP.ok(faults.only_worker_left(server), 'all crashed backends have been reaped')
+    TAP.ok(injection.only_worker_left(server), 'all crashed backends have been reaped')
     # the store also holds the tokens of the victims' logins, until a new password revokes them
-    claviger.Client(server, token=token).call(faults.AU + 'UserChangePassword', E.AuthUserChangePasswordRequest(name='root', password='root'),
+    claviger.Client(server, token=token).call(injection.AU + 'UserChangePassword', E.AuthUserChangePasswordRequest(name='root', password='root'),
                                               E.AuthUserChangePasswordResponse)
-    store_after = empty_store(server, faults.token_of(server, 'root', 'root'))
+    store_after = empty_store(server, rpc.token_of(server, 'root', 'root'))
     TAP.ok(store_after[0] < STORE_SLACK_BYTES, 'crashed backends leave no pin that keeps the store from freeing memory',
            '%d bytes wait for readers' % store_after[0])
     TAP.ok(store_after[1] < store_before[1] + STORE_SLACK_BYTES, 'crashed backends leak no memory in the store',
@@ -419,9 +421,9 @@ def check_tls():
     """Death in the middle of a TLS handshake."""
     # the first passage is after the server's answer to the hello, the second at the end
     names = ('tls-handshake', 'tls-handshake@2')
-    points = faults.Points([(n, a) for n in names for a in CRASHES])
+    points = injection.Points([(n, a) for n in names for a in CRASHES])
     directory = points.dir
-    cert, key = faults.self_signed(directory)
+    cert, key = injection.self_signed(directory)
     server = claviger.Server(tls=True, args=['--cert-file', cert, '--key-file', key, '--max-connections=8'],
                              env=points.env()).start()
     trust = ssl.create_default_context(cafile=cert)

@@ -7,16 +7,28 @@ table_repair.t the repairs.
 """
 import os
 import re
-import sys
 
-sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), '..', '..', 'lib'))
 import claviger
-import inspecting
-import reporters
-import tablefiles
-from cluster import Cluster
-from encrypting import CONVERT, NAME, fill, key_file, master_key, refusal, rotate
-from tablefiles import CURE, SMALL_TABLES, flipped, name_of, names_of, refusal_problem
+from claviger.server import reporters
+from claviger.server.cluster import Cluster
+from claviger.storage import logfiles, tablefiles
+from claviger.storage.encryption import (
+    CONVERT,
+    NAME,
+    fill,
+    key_file,
+    master_key,
+    refusal,
+    rotate,
+)
+from claviger.storage.tablefiles import (
+    CURE,
+    SMALL_TABLES,
+    flipped,
+    name_of,
+    names_of,
+    refusal_problem,
+)
 
 TAP = claviger.Tap()
 WITH_KEY = '--encryption-key-file=' + key_file(master_key())
@@ -77,11 +89,11 @@ def test_start(member, other, mode):
     TAP.ok(reason in refusal(member, *member.args) and tablefiles.read(member.data) == foreign,
            mode + ': the complete tables of another cluster are refused', member.log_text())
     tablefiles.write(member.data, tables)
-    segment = inspecting.segment_path(member.data, 1)
-    inspecting.flip(segment, 20)
+    segment = logfiles.segment_path(member.data, 1)
+    logfiles.flip(segment, 20)
     TAP.ok('checksum of its header' in refusal(member, *member.args) and tablefiles.read(member.data) == tables,
            mode + ': a start that refuses the log does not change the tables', member.log_text())
-    inspecting.flip(segment, 20)
+    logfiles.flip(segment, 20)
 
     TAP.equal(state(member.start()), expected, mode + ': the member has all its data once the files are back')
     member.stop()
@@ -94,7 +106,7 @@ def test_start(member, other, mode):
 
 def damage(member, name, contents):
     """Flip a bit in a record near the end of a file.  Flipping it again repairs the file."""
-    inspecting.flip('%s/tables/%s' % (member.data, name), contents.rfind(NAME) if NAME in contents else len(contents) - 30)
+    logfiles.flip('%s/tables/%s' % (member.data, name), contents.rfind(NAME) if NAME in contents else len(contents) - 30)
 
 
 def check_repair(member, name, contents, expected, what):

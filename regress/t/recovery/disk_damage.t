@@ -8,13 +8,15 @@ import re
 import shutil
 import struct
 import subprocess
-import sys
 
-sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), '..', '..', 'fault'))
-import faults
-import privileges
-import volumes
-from faults import claviger, error_of, get, log_since, put, wait_for
+import claviger
+from claviger import error_of, log_since
+from claviger.client import rpc
+from claviger.client.rpc import get, put
+from claviger.faults import injection
+from claviger.faults.injection import wait_for
+from claviger.harness import privileges
+from claviger.storage import volumes
 
 TAP = claviger.Tap()
 ARGS = ['--argon2-memory=64', '--argon2-iterations=1', '--worker-restart-pause=0', '--raft-log-segment-bytes=1048576']
@@ -38,9 +40,9 @@ def start_refused(server, name, *patterns):
 
 def read_state(server, token_user='root'):
     """The state of the server, read by root."""
-    client = claviger.Client(server, token=faults.token_of(server, token_user, token_user))
+    client = claviger.Client(server, token=rpc.token_of(server, token_user, token_user))
     kvs = get(client, b'\0', range_end=b'\0')
-    state = ([(kv.key, kv.value, kv.mod_revision) for kv in kvs.kvs], faults.auth_state(client))
+    state = ([(kv.key, kv.value, kv.mod_revision) for kv in kvs.kvs], injection.auth_state(client))
     client.close()
     return state
 
@@ -93,8 +95,8 @@ class Copy:
 def check_log():
     # what is cut off the log must not be in the tables already
     server = claviger.Server(args=ARGS + ['--checkpoint-interval=1h']).start()
-    faults.set_up_auth(server)
-    client = claviger.Client(server, token=faults.token_of(server, 'root', 'root'))
+    injection.set_up_auth(server)
+    client = claviger.Client(server, token=rpc.token_of(server, 'root', 'root'))
     for i in range(120):
         put(client, b'k%03d' % i, b'v' * 20000)
     client.close()
@@ -201,7 +203,7 @@ FAILING = (
 
 
 def check_errors():
-    points = faults.Points([(p, 'error:%d' % n) for p, n, _ in FAILING])
+    points = injection.Points([(p, 'error:%d' % n) for p, n, _ in FAILING])
     # at first the log is kept, because no spare is prepared while there are recycled segments
     server = claviger.Server(args=ARGS + ['--checkpoint-interval=200ms', '--snapshot-catchup-entries=1000000'],
                              env=points.env()).start()
@@ -212,16 +214,16 @@ def check_errors():
             server.args[-1] = '--snapshot-catchup-entries=20'
             server.start()
         position = os.path.getsize(server.log)
-        writers = faults.Writers(server, 4, b'e%d/' % i, value=b'v' * 10000)
+        writers = injection.Writers(server, 4, b'e%d/' % i, value=b'v' * 10000)
         wait_for(lambda: writers.errors or writers.count() > 0)
         armed = points.arm(point, 'error:%d' % number)
         fired = wait_for(lambda: not os.path.exists(armed), 60)
-        ready = faults.wait_restart(server, position)
+        ready = claviger.wait_restart(server, position)
         acknowledged = writers.end()
         kept += acknowledged
         text = log_since(server, position)
         client = claviger.Client(server)
-        missing, gaps, found = faults.missing_of(client, kept, b'e')
+        missing, gaps, found = injection.missing_of(client, kept, b'e')
         client.close()
         TAP.ok(fired and ready and re.search(pattern, text) and len(re.findall('PANIC', text)) == 1,
                'a failure at %s with errno %d causes one PANIC that names the reason, and a restart' % (point, number), text)
@@ -259,7 +261,7 @@ def check_full_disk(part, megabytes, pattern):
     try:
         position = os.path.getsize(server.log)
         server.start()
-        writers = faults.Writers(server, 4, b'f/', value=os.urandom(20000))
+        writers = injection.Writers(server, 4, b'f/', value=os.urandom(20000))
         full = wait_for(lambda: re.search(pattern, log_since(server, position)), 120)
         acknowledged = writers.end()
         TAP.ok(full,
@@ -276,7 +278,7 @@ def check_full_disk(part, megabytes, pattern):
         disk.grow(512)
         server.start()
         client = claviger.Client(server)
-        missing, gaps, found = faults.missing_of(client, acknowledged, b'f/')
+        missing, gaps, found = injection.missing_of(client, acknowledged, b'f/')
         TAP.ok(len(acknowledged) > 50 and not missing and not gaps,
                'all %d acknowledged puts are present once there is space again' % len(acknowledged), (missing[:3], gaps[:3]))
         TAP.ok(put(client, b'g', b'h') > 1, 'writes succeed once there is space again')

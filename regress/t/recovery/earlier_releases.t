@@ -36,18 +36,15 @@ import sys
 import tempfile
 import time
 
-sys.path[:0] = [os.path.join(os.path.dirname(os.path.abspath(__file__)), '..', '..', name) for name in ('lib', 'fault')]
-import archiving
 import claviger
-import clusterauth
-import encrypting
-import inspecting
-import releases
-import web
-from cluster import ROOT_PASSWORD, Cluster
-from clusterauth import BAD_LOGIN, BAD_TOKEN, DENIED, outcome
-from lagging import tool
-from scratch import write
+from claviger.auth import access
+from claviger.auth.access import BAD_LOGIN, BAD_TOKEN, DENIED, outcome
+from claviger.client import web
+from claviger.harness.scratch import write
+from claviger.server import releases
+from claviger.server.catchup import tool
+from claviger.server.cluster import ROOT_PASSWORD, Cluster
+from claviger.storage import archives, encryption, logfiles
 
 TAP = claviger.Tap()
 # Only a major release may remove a name, and CHANGELOG lists it.
@@ -89,7 +86,7 @@ def key_options(place):
 def new_member(place, *args):
     port = claviger.free_port()
     member = Cluster(1, [*key_options(place), '--hba-file=' + HBA, '--listen-web=http://127.0.0.1:%d' % port, *args],
-                     kind=clusterauth.Member)[0]
+                     kind=access.Member)[0]
     member.web_port = port
     return member
 
@@ -199,16 +196,16 @@ def record_server(place):
     member.console().ask(BEFORE_SNAPSHOT)
     member.call('KV/Compact', revision=3)
     member.call('Lease/LeaseGrant', ID=1, TTL=CENTURY)
-    shutil.copy(archiving.save(member), place / 'base.db')
+    shutil.copy(archives.save(member), place / 'base.db')
     member.restart().put('/app/leased', 'x', lease=1)
     member.console().ask(AFTER_SNAPSHOT)
     add_rare_state(member)
-    shutil.copy(archiving.save(member), place.parent / 'snapshots' / (place.name + '.db'))
+    shutil.copy(archives.save(member), place.parent / 'snapshots' / (place.name + '.db'))
     queries = table_queries(member, TABLES)
     (place / 'rows.json').write_text(json.dumps({query: member.console().ask(query) for query in queries}, indent=1))
     if place.name == 'encrypted':
         (place.parent / 'names.json').write_text(json.dumps(names(member), indent=1))
-    archiving.wait_archived(member)
+    archives.wait_archived(member)
     member.kill9()
     shutil.copytree(member.data, place / 'data', ignore=shutil.ignore_patterns('.s.PGSQL.*'))
 
@@ -216,7 +213,7 @@ def record_server(place):
 def record(top):
     release = re.search(r'claviger (\S+)', tool('claviger', '--version')[1])[1]
     (top / 'master.key').touch(0o600)
-    (top / 'master.key').write_text(encrypting.master_key())
+    (top / 'master.key').write_text(encryption.master_key())
     (top / 'snapshots').mkdir()
     for extra in sys.argv[2:]:
         shutil.copytree(extra, top, dirs_exist_ok=True)
@@ -342,7 +339,7 @@ def test_forged(snapshot):
 
     def closed(record):
         """With its checksum, which also covers the length of the name (authstore/record.c)."""
-        return record + struct.pack('<I', inspecting._crc(b'\3\0' + record, 0xffffffff) ^ 0xffffffff)
+        return record + struct.pack('<I', logfiles._crc(b'\3\0' + record, 0xffffffff) ^ 0xffffffff)
 
     data, records = snapshot.read_bytes()[:-32], json.loads(snapshot.with_suffix('.json').read_text())['dump']
     revision, = (struct.pack('<Q', record['credential_revision']) for record in records if record.get('name') == 'ann')
@@ -369,13 +366,13 @@ def test_too_old(place, name):
     shutil.copytree(place / 'data', member.data)
     target, data, key = os.path.join(member.dir, 'target'), ('-D', member.data), key_options(place)
     archive, snapshot = ('--archive', place / 'archive'), place.parent / 'snapshots' / (place.name + '.db')
-    before = encrypting.files(member.data), encrypting.files(str(place))
+    before = encryption.files(member.data), encryption.files(str(place))
     for what, *command in (('the server', 'claviger', *member.command()[1:]),
                            ('claviger --check', 'claviger', *member.command()[1:], '--check'),
                            *(('clav_ctl ' + verb, 'clav_ctl', verb, *data, '--', *key) for verb in ('start', 'rescue', 'force-new-cluster')),
                            ('clav_check', 'clav_check', *data, *key),
                            ('clav_logdump', 'clav_logdump', *data, *key),
-                           ('clav_logdump of a segment', 'clav_logdump', inspecting.segment_path(member.data, 1), *key),
+                           ('clav_logdump of a segment', 'clav_logdump', logfiles.segment_path(member.data, 1), *key),
                            ('clav_logdump --archive', 'clav_logdump', *archive, *key),
                            ('a recovery into a directory', 'clav_restore', place / 'base.db', *archive, '-D', target, *key),
                            ('a recovery into a file', 'clav_restore', place / 'base.db', *archive, '--output', target, *key)):
@@ -383,18 +380,18 @@ def test_too_old(place, name):
         TAP.ok(status != 0 and REMEDY in text, '%s: %s fails, and explains the way through a snapshot' % (name, what), text)
     status, text = tool('clav_archivecleanup', place / 'archive', snapshot)
     TAP.ok(status == 0 and REMEDY in text, name + ': clav_archivecleanup warns, so that clav_backup continues', text)
-    TAP.ok((encrypting.files(member.data), encrypting.files(str(place))) == before and not os.path.exists(target),
+    TAP.ok((encryption.files(member.data), encryption.files(str(place))) == before and not os.path.exists(target),
            name + ': no refused command has changed or created a file')
 
     status, text = tool('clav_restore', snapshot, *data, '--replace', *key)
     TAP.ok(status == 0, name + ': clav_restore --replace replaces the old directory', text)
     member.cluster.token = member.start().login('root', ROOT_PASSWORD)
-    base = archiving.save(member)
+    base = archives.save(member)
     check_state(member, place, name + ', replaced')
-    archiving.wait_archived(member)
+    archives.wait_archived(member)
     member.stop()
     status, text = tool('clav_restore', base, *archive, '--output', target, *key)
-    TAP.ok(status == 0 and before[1].items() < encrypting.files(str(place)).items(),
+    TAP.ok(status == 0 and before[1].items() < encryption.files(str(place)).items(),
            name + ': a new timeline beside the old files can be recovered, and leaves them unchanged', text)
 
 

@@ -8,11 +8,11 @@ import concurrent.futures
 import os
 import signal
 import subprocess
-import sys
 
-sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), '..', '..', 'fault'))
-import faults
-from faults import E, KV, claviger, log_since, raft_worker, wait_for
+import claviger
+from claviger import log_since, raft_worker
+from claviger.faults import injection
+from claviger.faults.injection import KV, E, wait_for
 
 TAP = claviger.Tap()
 BEGINS = ('child-begins', 'stop')
@@ -51,7 +51,7 @@ def end_of(server):
 def check_reload_of_backend(server, points):
     position = os.path.getsize(server.log)
     points.arm(*BEGINS)
-    client = faults.Raw(server)
+    client = injection.Raw(server)
     child = stopped(server)
     server.process.send_signal(signal.SIGHUP)
     TAP.ok(says(server, 'settings reloaded', position), 'a reload completes while a backend is starting')
@@ -65,7 +65,7 @@ def check_reload_of_backend(server, points):
 def check_stop_of_backend(server, points):
     position = os.path.getsize(server.log)
     points.arm(*BEGINS)
-    client = faults.Raw(server)
+    client = injection.Raw(server)
     stopped(server)
     server.process.send_signal(signal.SIGTERM)
     TAP.ok(says(server, 'stop requested', position), 'a shutdown request is accepted while a backend is starting')
@@ -105,13 +105,13 @@ def check_stop_while_starting_over(server, points, signo):
     """The raft worker has died, and the postmaster is stopped while it waits for
     the backends' ends."""
     server.start()
-    client = faults.Raw(server)
+    client = injection.Raw(server)
     TAP.ok(client.wait(client.send(KV + 'Put', E.PutRequest(key=b'k', value=b'v'))),
            'a put is answered before the raft worker is killed')
     position = os.path.getsize(server.log)
     points.arm(*REAPED)
     os.kill(raft_worker(server), signal.SIGKILL)
-    TAP.ok(wait_for(lambda: faults.is_stopped(server.process.pid)),
+    TAP.ok(wait_for(lambda: injection.is_stopped(server.process.pid)),
            'the postmaster begins a restart after the raft worker dies')
     server.process.send_signal(signo)
     os.kill(server.process.pid, signal.SIGCONT)
@@ -124,7 +124,7 @@ def check_stop_while_starting_over(server, points, signo):
 def check_stopped_backend(server):
     """A backend that is stopped holds up neither a restart nor a stop."""
     server.start()
-    client = faults.Raw(server)
+    client = injection.Raw(server)
     TAP.ok(client.wait(client.send(KV + 'Put', E.PutRequest(key=b'k', value=b'v'))),
            'a put is answered before the raft worker is killed')
     position = os.path.getsize(server.log)
@@ -132,7 +132,7 @@ def check_stopped_backend(server):
     os.kill(raft_worker(server), signal.SIGKILL)
     TAP.ok(claviger.wait_restart(server, position), 'the server restarts even though a backend is suspended')
     client.close()
-    client = faults.Raw(server)
+    client = injection.Raw(server)
     TAP.ok(client.wait(client.send(KV + 'Put', E.PutRequest(key=b'k', value=b'v'))), 'a put is answered after the restart')
     os.kill(claviger.backend_of(server, client.socket), signal.SIGSTOP)
     TAP.equal(server.stop(), 0, 'the server shuts down cleanly even though a backend is suspended')
@@ -163,7 +163,7 @@ def check_reload_with_immediate_stop():
 
 
 def main():
-    points = faults.Points([BEGINS, REAPED])
+    points = injection.Points([BEGINS, REAPED])
     server = claviger.Server(env=points.env()).start()
     check_reload_of_backend(server, points)
     check_stop_of_backend(server, points)

@@ -6,18 +6,32 @@ import os
 import re
 import shutil
 import struct
-import sys
 
-sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), '..', '..', 'lib'))
-import archiving
 import claviger
-import console
-import inspecting
-import privileges
-from cluster import Cluster
-from encrypting import (CONVERT, HASH, NAME, VALUE, count, files, fill, has_key_store, key_file, marked, master_key,
-                        memory_has, recovery_key, refusal, rotate, state, write)
-from lagging import tool
+from claviger.client import console
+from claviger.harness import privileges
+from claviger.server.catchup import tool
+from claviger.server.cluster import Cluster
+from claviger.storage import archives, logfiles
+from claviger.storage.encryption import (
+    CONVERT,
+    HASH,
+    NAME,
+    VALUE,
+    count,
+    files,
+    fill,
+    has_key_store,
+    key_file,
+    marked,
+    master_key,
+    memory_has,
+    recovery_key,
+    refusal,
+    rotate,
+    state,
+    write,
+)
 
 TAP = claviger.Tap()
 FIRST, SECOND, OTHER = master_key(), master_key(), master_key()
@@ -53,7 +67,7 @@ def needs_option(what, program, *arguments):
 
 
 # ---- no file shows anything ----
-members = archiving.archiving(1, WITH_KEY + ['--checkpoint-interval=1h'])
+members = archives.archiving(1, WITH_KEY + ['--checkpoint-interval=1h'])
 one, ARCHIVE = members[0], members.archive
 ROLES = one.data + '/tables/authRoles.*.db'
 # glibc then fills new memory with Z, and freed memory with its complement
@@ -64,7 +78,7 @@ fill(one, 'alice')
 sql = console.Client(one, path=one.data + '/.s.PGSQL.2378')
 sql.ask('''CREATE USER "{0}-user" PASSWORD 'password'; CREATE ROLE "{0}-role"; ALTER PREFIX '/{0}/' LIMIT 1000'''.format(NAME.decode()))
 sql.close()
-base = archiving.save(one)
+base = archives.save(one)
 fill(one, 'bob', n=3, size=700000)
 # Defragment then moves rows to a new run
 one.call('KV/Compact', revision=one.status().header.revision, physical=True)
@@ -83,7 +97,7 @@ if (TAP.requires(not claviger.SANITIZER, 'memory cannot be searched under a sani
     worker = claviger.raft_worker(one)
     with open(next(path for path, target in claviger.descriptors(worker).items() if 'data keys' in target), 'rb') as store:
         data_key = store.read(36)[4:]
-    archiving.save(one)
+    archives.save(one)
     everybody = [('postmaster', one.process.pid)] + [(p.comm, p.pid) for p in claviger.processes(one)
                                                      if p.comm != 'clav backend' or p.pid in claviger.backends(one)]
 
@@ -208,11 +222,11 @@ def forged_segment(edit):
         records.append([old[at + 8:at + 40], bytearray(old[at + 40:at + 40 + length])])
         at += 40 + length + -length % 8
     edit(header, records)
-    crc = inspecting._crc(header, 0)
+    crc = logfiles._crc(header, 0)
     new = header + struct.pack('<I', crc)
     for fields, data in records:
         record = struct.pack('<I', len(data)) + fields + data
-        crc = inspecting._crc(record, crc)
+        crc = logfiles._crc(record, crc)
         new += struct.pack('<I', crc) + record + bytes(-len(data) % 8)
     return {path: new.ljust(len(old), b'\0')}
 
@@ -250,7 +264,7 @@ def empty_segment(step):
     front = header[:16] + struct.pack('<Q', number) + header[24:40] + struct.pack('<Q', 64) + header[48:]
     path = os.path.join(os.path.dirname(last), '%016x.log' % number)
     with open(path, 'wb') as file:
-        file.write(front + struct.pack('<I', inspecting._crc(front, 0)))
+        file.write(front + struct.pack('<I', logfiles._crc(front, 0)))
     return path
 
 
@@ -270,14 +284,14 @@ one.start().stop()
 one.args = ['--encryption-key-command=cat ' + key_file(OTHER), '--encrypt-snapshots=false']
 one.start()
 TAP.equal(count(one), 63, 'the recovery key converts the directory to a new master key, read from a command')
-plain = archiving.save(one)
+plain = archives.save(one)
 TAP.equal(len(marked(plain)), 3, 'a snapshot is in plaintext with --encrypt-snapshots=false')
 one.stop()
 
 # ---- backups ----
 status, text = tool('clav_dump', latest)
 TAP.ok(status == 1 and 'no key was provided' in text, 'clav_dump needs a key to read an encrypted snapshot', text)
-TAP.ok(archiving.summary(latest)['encrypted'], 'the summary of an encrypted snapshot needs no key')
+TAP.ok(archives.summary(latest)['encrypted'], 'the summary of an encrypted snapshot needs no key')
 status, text = tool('clav_dump', latest, key(SECOND), '--decrypt-to', one.dir + '/for-etcd')
 TAP.equal((status, claviger.etcdctl('snapshot', 'status', one.dir + '/for-etcd')[0]), (0, 0),
           'clav_dump --decrypt-to writes a snapshot that etcdctl can read')
@@ -352,7 +366,7 @@ timeline = int(os.path.basename(path)[:16], 16)
 
 def frame(body, seed):
     body = struct.pack('<I', len(body)) + body
-    return struct.pack('<I', inspecting._crc(body, ~seed & 0xffffffff)) + body
+    return struct.pack('<I', logfiles._crc(body, ~seed & 0xffffffff)) + body
 
 
 second = 16 + struct.unpack_from('<I', whole, 12)[0]

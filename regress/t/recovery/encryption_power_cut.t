@@ -7,12 +7,19 @@ import random
 import shutil
 import sys
 
-sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), '..', '..', 'lib'))
-sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), '..', '..', 'fault'))
 import claviger
-import powercut
-from cluster import Cluster
-from encrypting import CONVERT, count, fill, key_file, marked, master_key, rotate, write
+from claviger.faults import powercut
+from claviger.server.cluster import Cluster
+from claviger.storage.encryption import (
+    CONVERT,
+    count,
+    fill,
+    key_file,
+    marked,
+    master_key,
+    rotate,
+    write,
+)
 
 if claviger.SANITIZER:
     print('1..0 # SKIP a sanitizer and a preloaded library do not go together')

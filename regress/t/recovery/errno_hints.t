@@ -7,13 +7,12 @@ import os
 import re
 import resource
 import subprocess
-import sys
 
-sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), '..', '..', 'lib'))
-import claviger
 import grpc
-import privileges
-import volumes
+
+import claviger
+from claviger.harness import privileges
+from claviger.storage import volumes
 
 P = claviger.load_protos()
 E = P['etcdserverpb']

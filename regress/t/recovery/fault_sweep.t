@@ -19,13 +19,16 @@ import struct
 import sys
 import time
 
-sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), '..', '..', 'fault'))
-import faults
-from etcdapi import call
-from faults import E, KV, auth, children, claviger, error_of, get, grpc, put, raft_worker, wait_for
-from jsonclient import JsonClient
-from leasework import LE
-import watching
+import grpc
+
+import claviger
+from claviger import error_of, raft_worker
+from claviger.client import rpc, watch
+from claviger.client.jsonclient import JsonClient
+from claviger.client.rpc import auth, call, get, put
+from claviger.faults import injection
+from claviger.faults.injection import KV, E, children, wait_for
+from claviger.workload.leasework import LE
 
 TAP = claviger.Tap()
 SWEEP = os.environ.get('SWEEP', '12')
@@ -85,7 +88,7 @@ class Sweep:
     def __init__(self):
         self.control = Control(claviger._tmp)
         self.server = claviger.Server(args=ARGS, env=self.control.env()).start()
-        faults.set_up_auth(self.server)
+        injection.set_up_auth(self.server)
         self.acknowledged = []
         self.gone = []          # keys whose lease was revoked
         self.users = {'root', 'alice'}
@@ -115,9 +118,9 @@ class Sweep:
     def scenario(self):
         self.turn += 1
         t, n = HANG_SECONDS, self.turn
-        login = lambda user, password: self.call('login of ' + user, lambda: faults.token_of(
+        login = lambda user, password: self.call('login of ' + user, lambda: rpc.token_of(
             self.server, user, password, t))
-        self.call('login with a wrong password', lambda: faults.token_of(self.server, 'root', 'wrong', t), DENIED)
+        self.call('login with a wrong password', lambda: rpc.token_of(self.server, 'root', 'wrong', t), DENIED)
         root = claviger.Client(self.server, token=login('root', 'root') or 'none.1')
         alice = claviger.Client(self.server, token=login('alice', 'alice') or 'none.1')
         nobody = claviger.Client(self.server)
@@ -186,7 +189,7 @@ class Sweep:
     def watches(self, root, alice, revision):
         """One that has something to tell, and one beyond the permissions."""
         for client, may in ((root, True), (alice, False)):
-            stream = watching.Stream(client)
+            stream = watch.Stream(client)
             stream.send(create_request=E.WatchCreateRequest(key=b's/', range_end=b's0', start_revision=revision))
             answers = []
             end = time.time() + HANG_SECONDS
@@ -212,14 +215,14 @@ class Sweep:
         """Ready again, whoever had to start over.  worker: the one that was
         hit, None if somebody else was.  On a busy machine it may take its time
         from its last words in the log to its end, and the postmaster to notice."""
-        last_words = lambda: re.search(r'raft worker (PANIC|FATAL):', faults.log_since(self.server, position))
+        last_words = lambda: re.search(r'raft worker (PANIC|FATAL):', claviger.log_since(self.server, position))
         if worker:
             wait_for(lambda: last_words() or worker not in children(self.server), 0.03)
             if must_end or last_words():
                 wait_for(lambda: worker not in children(self.server), 60)
             if worker not in children(self.server):
                 self.restarts += 1
-                faults.wait_restart(self.server, position)
+                claviger.wait_restart(self.server, position)
         if self.server.process.poll() is not None:
             self.server.kill9()
             self.server.start()
@@ -241,11 +244,11 @@ class Sweep:
                 self.come_back(None, 0)
 
     def look(self, whole):
-        client = claviger.Client(self.server, token=faults.token_of(self.server, 'root', 'root'))
-        missing, gaps, found = faults.missing_of(
+        client = claviger.Client(self.server, token=rpc.token_of(self.server, 'root', 'root'))
+        missing, gaps, found = injection.missing_of(
             client, self.acknowledged if whole else self.acknowledged[-3:], b's/' if whole else b's/%d/' % self.turn)
         users = set(auth(client, 'UserList').users)
-        alice = claviger.Client(self.server, token=faults.token_of(self.server, 'alice', 'alice'))
+        alice = claviger.Client(self.server, token=rpc.token_of(self.server, 'alice', 'alice'))
         if whole:
             mine = missing
         else:
@@ -300,7 +303,7 @@ class Sweep:
             # the fault may strike during any of these requests
             with contextlib.suppress(grpc.RpcError, OSError, http.client.HTTPException):
                 before = checkpoints()
-                token = faults.token_of(self.server, 'root', 'root')
+                token = rpc.token_of(self.server, 'root', 'root')
                 with contextlib.closing(claviger.Client(self.server, token=token)) as root:
                     put(root, b'checkpoint', b'x')
                 assert wait_for(lambda: has_fired() or checkpoints() > before, 60, 0.03), 'no checkpoint'
@@ -399,7 +402,7 @@ class Sweep:
                 server.kill9()
                 try:
                     server.start()
-                except RuntimeError as error:
+                except RuntimeError:
                     self.problems.append('n = %d: it does not start afterwards: %s' % (nth, open(server.log).read()[position:]))
                     break
             if is_empty:
@@ -415,7 +418,7 @@ class Sweep:
     @staticmethod
     def is_serving(server, position):
         """A server whose tables wait for space keeps serving, even if it cannot say so in its pid file."""
-        text = faults.log_since(server, position)
+        text = claviger.log_since(server, position)
         return server.state() == 'ready' or 'ready to serve' in text and 'claviger.pid: No space' in text
 
     @staticmethod
@@ -437,7 +440,7 @@ class Sweep:
         """An allocation of the postmaster while it reloads settings and
         certificates, takes connections, starts the lessor again, and starts
         everything over."""
-        cert, key = faults.self_signed(claviger._tmp)
+        cert, key = injection.self_signed(claviger._tmp)
         server = claviger.Server(tls=True, args=ARGS + ['--cert-file', cert, '--key-file', key],
                                  env=self.control.env()).start()
         acknowledged = []
@@ -470,7 +473,7 @@ class Sweep:
             position = os.path.getsize(server.log)
             os.utime(cert)      # or the reload would keep the TLS context
             os.kill(server.process.pid, signal.SIGHUP)
-            wait_for(lambda: has_ended() or re.search('reloaded', faults.log_since(server, position)))
+            wait_for(lambda: has_ended() or re.search('reloaded', claviger.log_since(server, position)))
             write()
             lessor = find_lessor()
             if lessor and turn in (0, 4, 8) and not has_ended():
@@ -480,7 +483,7 @@ class Sweep:
             if worker and not has_ended():
                 position = os.path.getsize(server.log)
                 os.kill(worker[0], signal.SIGKILL)
-                faults.wait_restart(server, position)
+                claviger.wait_restart(server, position)
 
         self.control.arm('allocation', 0, pid=server.process.pid)
         act(0)
@@ -494,7 +497,7 @@ class Sweep:
             fired += self.control.disarm()[1]
             if has_ended():
                 self.restarts += 1
-                text = faults.log_since(server, position)
+                text = claviger.log_since(server, position)
                 if 'FATAL' not in text:
                     self.problems.append('it ended and did not say why: %s' % text[-500:])
                 if not wait_for(lambda: not claviger._group_lives(server.process.pid, server.data)):
@@ -512,7 +515,7 @@ class Sweep:
         client = claviger.Client(server, ca=cert)
         # the signer may have died of the last fault, and be starting again
         if wait_for(lambda: error_of(lambda: get(client, b'p/')) is None):
-            missing = faults.missing_of(client, acknowledged, b'p/')[0]
+            missing = injection.missing_of(client, acknowledged, b'p/')[0]
         else:
             missing = []
             self.problems.append('no range afterwards: %s' % open(server.log).read()[-2000:])
@@ -524,8 +527,8 @@ class Sweep:
         self.report('allocation of the postmaster', None, fired, total)
 
     def check_slots(self):
-        token = faults.token_of(self.server, 'root', 'root')
-        TAP.ok(faults.only_worker_left(self.server), 'all backends have exited after the sweeps')
+        token = rpc.token_of(self.server, 'root', 'root')
+        TAP.ok(injection.only_worker_left(self.server), 'all backends have exited after the sweeps')
         clients = [claviger.Client(self.server, token=token) for _ in range(12)]
         errors = [e for e in (error_of(lambda: put(c, b'slots', b'x')) for c in clients) if e]
         TAP.equal(errors, [], 'all connection slots can be used after the sweeps')

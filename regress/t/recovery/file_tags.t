@@ -6,24 +6,32 @@ import os
 import shutil
 import struct
 import subprocess
-import sys
 
-sys.path[:0] = [os.path.join(os.path.dirname(os.path.abspath(__file__)), '..', '..', name) for name in ('lib', 'fault')]
-import archiving
 import claviger
-import console
-import inspecting
-from cluster import ROOT_PASSWORD
-from encrypting import (CONVERT, files, forged_vote, key_file, marked, master_key, put_file, recovery_key, refusal,
-                        rotate, write)
-from lagging import tool
+from claviger.client import console
+from claviger.server.catchup import tool
+from claviger.server.cluster import ROOT_PASSWORD
+from claviger.storage import archives, logfiles
+from claviger.storage.encryption import (
+    CONVERT,
+    files,
+    forged_vote,
+    key_file,
+    marked,
+    master_key,
+    put_file,
+    recovery_key,
+    refusal,
+    rotate,
+    write,
+)
 
 TAP = claviger.Tap()
 FIRST, SECOND, THIRD = master_key(), master_key(), master_key()
 KEYS = key_file(FIRST)
 KEY = '--encryption-key-file=' + KEYS
 WRONG_KEYRING = "manifest.*no key of this directory's keyring authenticates it"
-members = archiving.archiving(1)
+members = archives.archiving(1)
 one, ARCHIVE = members[0], members.archive
 ARGS = one.args + [KEY]
 AUTO, KEYRING, RESCUE, VOTE, TIMELINE = (one.data + '/' + name for name in (
@@ -93,7 +101,7 @@ TAP.like(refusal_with(VOTE, forged_vote(read(VOTE))), 'vote" is damaged: it is n
 put_file(one.data + '/tables/fit-log', b'')
 early = b'CLVGVOTE' + struct.pack('<IIQQQ', 1, 0, 2, 0, 0)
 vote = read(VOTE)
-put_file(VOTE, early + struct.pack('<I', inspecting._crc(early, 0)))
+put_file(VOTE, early + struct.pack('<I', logfiles._crc(early, 0)))
 TAP.like(tool('clav_check', '-D', one.data, KEY)[1], 'not authentic', 'fit-log does not hide a forged vote from clav_check')
 TAP.like(refusal(one, *ARGS), 'not authentic', 'fit-log does not hide a forged vote from the server')
 put_file(VOTE, vote)
@@ -120,7 +128,7 @@ sql('ALTER SYSTEM SET max_txn_ops = 300')
 TAP.equal(tool('clav_ctl', 'reload', '-D', one.data)[0], 0, 'ALTER SYSTEM works after a rotation')
 one.restart().restart()
 TAP.equal(sql('SHOW max_txn_ops'), [['300']], 'ALTER SYSTEM settings survive the removal of older data keys')
-snapshot = archiving.save(one)
+snapshot = archives.save(one)
 one.stop()
 
 # ---- the spool ----
@@ -129,7 +137,7 @@ data = bytearray(read(spooled))
 put_file(one.data + '/archive/' + 'f' * 16 + os.path.basename(spooled)[16:], data)
 end = 16 + struct.unpack_from('<I', data, 12)[0]
 data[end - 10] ^= 1
-data[8:12] = struct.pack('<I', inspecting._crc(data[12:end], 0xffffffff))
+data[8:12] = struct.pack('<I', logfiles._crc(data[12:end], 0xffffffff))
 put_file(spooled, data)
 os.mkdir(ARCHIVE)
 one.start().stop()
@@ -144,7 +152,7 @@ rotate(one.start())
 one.put('c', 'rotated')
 one.stop()
 header = data[12:52] + wrapped_key(read(max(glob.glob(ARCHIVE + '/*'))))
-spool_again(oldest, data[:8] + struct.pack('<I', inspecting._crc(header, 0xffffffff)) + header + data[12 + len(header):])
+spool_again(oldest, data[:8] + struct.pack('<I', logfiles._crc(header, 0xffffffff)) + header + data[12 + len(header):])
 one.start().stop()
 TAP.ok(read(oldest) == data, 'a planted spool file does not overwrite an archive file')
 status, text = tool('clav_logdump', '--archive', ARCHIVE, KEY)
@@ -180,7 +188,7 @@ TAP.equal((tool(*DECRYPT)[0], [name for name in PLANTED if os.path.exists(plain 
 
 # ---- tools without a key ----
 one.start()
-other = archiving.directory(one)
+other = archives.directory(one)
 for name in ('claviger.lock', 'claviger.pid', '.s.PGSQL.2378'):
     os.symlink(one.data + '/' + name, other + '/' + name)
 TAP.like(tool('clavsql', '-D', other, '-U', 'root', '-c', 'SELECT 1')[1], 'no server is listening', 'clavsql follows no link to another server')

@@ -5,13 +5,11 @@ Every block that the member frees there goes to root's share, so the reserve is 
 """
 import os
 import re
-import sys
 
-sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), '..', '..', 'lib'))
 import claviger
-import volumes
-from cluster import Cluster
-from volumes import MIB
+from claviger.server.cluster import Cluster
+from claviger.storage import volumes
+from claviger.storage.volumes import MIB
 
 TAP = claviger.Tap()
 volumes.enter_namespace(TAP)

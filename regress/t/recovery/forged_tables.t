@@ -4,15 +4,30 @@ import os
 import re
 import shutil
 import subprocess
-import sys
 
-sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), '..', '..', 'lib'))
 import claviger
-import inspecting
-import tablefiles
-from cluster import Cluster
-from encrypting import CONVERT, NAME, VALUE, count, files, fill, key_file, marked, master_key, put_file, refusal
-from tablefiles import flipped, name_of, payloads, refusal_problem, with_payloads
+from claviger.server.cluster import Cluster
+from claviger.storage import logfiles, tablefiles
+from claviger.storage.encryption import (
+    CONVERT,
+    NAME,
+    VALUE,
+    count,
+    files,
+    fill,
+    key_file,
+    marked,
+    master_key,
+    put_file,
+    refusal,
+)
+from claviger.storage.tablefiles import (
+    flipped,
+    name_of,
+    payloads,
+    refusal_problem,
+    with_payloads,
+)
 
 TAP = claviger.Tap()
 WITH_KEY = '--encryption-key-file=' + key_file(master_key())
@@ -109,7 +124,7 @@ for directory in one.data, HOME:
     for name, contents in PLANTED.items():
         put_file(directory + '/' + name, contents)
 one.env['DB_HOME'] = one.popen['cwd'] = HOME
-result = inspecting.run('clav_check', '-D', one.data, WITH_KEY, cwd=HOME, env={'DB_HOME': HOME})
+result = logfiles.run('clav_check', '-D', one.data, WITH_KEY, cwd=HOME, env={'DB_HOME': HOME})
 TAP.ok(result.returncode == 0 and 'keys 7' in result.stdout, 'clav_check ignores added blocks, added files and DB_CONFIG', result)
 fill(one.start(), 'carol', n=1)
 TAP.equal((count(one), one.get(NAME + b'/a0'), one.stop()), (8, None, 0),
@@ -127,7 +142,7 @@ TAP.equal(plain.stop(), 0, 'the server ignores a DB_CONFIG in a working director
 # ---- a snapshot that waits for its installation ----
 for name, contents in PLAIN.items():
     put_file(one.data + '/tables.new/' + name, contents)
-TAP.like(inspecting.run('clav_check', '-D', one.data, WITH_KEY).stderr, 'manifest" .*it is not encrypted',
+TAP.like(logfiles.run('clav_check', '-D', one.data, WITH_KEY).stderr, 'manifest" .*it is not encrypted',
          'clav_check refuses plaintext tables that pose as a fetched snapshot')
 TAP.like(refusal(one, *one.args), 'FATAL: .*manifest" .*it is not encrypted',
          'the server refuses plaintext tables that pose as a fetched snapshot')

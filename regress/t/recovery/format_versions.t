@@ -2,13 +2,11 @@
 """Data and members of other releases are refused, as doc/upgrade.md says."""
 import os
 import pathlib
-import sys
 
-sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), '..', '..', 'lib'))
 import claviger
-import document
-import peerwire
-from cluster import Cluster
+from claviger.client import peerwire
+from claviger.deployment import document
+from claviger.server.cluster import Cluster
 
 TAP = claviger.Tap()
 NEW = os.path.abspath(claviger.BINDIR)

@@ -8,17 +8,15 @@ import os
 import shutil
 import signal
 import subprocess
-import sys
 import tempfile
 import urllib.request
 
-sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), '..', '..', 'lib'))
 import claviger
-import volumes
 from claviger import wait_until
-from cluster import Cluster
-from etcdapi import op_put
-from volumes import MIB
+from claviger.client.rpc import op_put
+from claviger.server.cluster import Cluster
+from claviger.storage import volumes
+from claviger.storage.volumes import MIB
 
 TAP = claviger.Tap()
 volumes.enter_namespace(TAP)

@@ -15,16 +15,20 @@ import itertools
 import os
 import random
 import signal
-import sys
 import threading
 import time
 
-sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), '..', '..', 'fault'))
-import faults
-from faults import A, E, KV, auth, children, claviger, error_of, get, grpc, put, raft_worker, wait_for
-from follower import Follower
-from jsonclient import JsonClient
-import leasework
+import grpc
+
+import claviger
+from claviger import error_of, raft_worker
+from claviger.client import rpc
+from claviger.client.jsonclient import JsonClient
+from claviger.client.rpc import auth, get, put
+from claviger.faults import injection
+from claviger.faults.injection import KV, A, E, children, wait_for
+from claviger.workload import leasework
+from claviger.workload.watchcheck import Follower
 
 TAP = claviger.Tap()
 MA = 'etcdserverpb.Maintenance/'
@@ -131,29 +135,29 @@ class Trial:
 
     def __init__(self):
         names = dict.fromkeys(RUNNING + STARTING + REAPING + ['postmaster-before-restart'])
-        self.points = faults.Points([(name, 'kill') for name in names] + [NO_CHECKPOINT])
+        self.points = injection.Points([(name, 'kill') for name in names] + [NO_CHECKPOINT])
         self.server = claviger.Server(args=ARGS, env=self.points.env()).start()
-        faults.set_up_auth(self.server)
+        injection.set_up_auth(self.server)
         self.expected = {'users': set(), 'keys': set(), 'all': []}
         self.kept = []
         self.rounds = 0
         self.acknowledged = 0
         self.leases = 0
         self.renewals = 0
-        self.follower = Follower(self.server, lambda: faults.token_of(self.server, 'root', 'root')).begin()
+        self.follower = Follower(self.server, lambda: rpc.token_of(self.server, 'root', 'root')).begin()
 
     def round(self, name, strike):
         """Load, strike(), and a look at what is left."""
         self.rounds += 1
         random.seed('%s %d' % (name, self.rounds))
         prefix = b'w%d/' % self.rounds
-        token = faults.token_of(self.server, 'root', 'root')
+        token = rpc.token_of(self.server, 'root', 'root')
         client = claviger.Client(self.server, token=token)
         self.kept.append((b'keep/%d' % self.rounds, put(client, b'keep/%d' % self.rounds, b'k')))
         admin = Admin(self.server, token, self.expected)
-        writers = faults.Writers(self.server, 3, prefix, token, os.urandom(8000), 0.003)
-        large = faults.Writers(self.server, 1, prefix + b'l', token, os.urandom(1200000), 0.04)
-        gateway = faults.Writers(self.server, 1, prefix + b'j', token, b'j' * 100, 0.005, JsonClient)
+        writers = injection.Writers(self.server, 3, prefix, token, os.urandom(8000), 0.003)
+        large = injection.Writers(self.server, 1, prefix + b'l', token, os.urandom(1200000), 0.04)
+        gateway = injection.Writers(self.server, 1, prefix + b'j', token, b'j' * 100, 0.005, JsonClient)
         user = leasework.User(self.server, self.rounds, token)
         user.start()
         admin.start()
@@ -205,17 +209,17 @@ class Trial:
     def check(self, name, fired, token, puts, prefix, admin):
         acknowledged, churn, user = puts
         old = claviger.Client(self.server, token=token)
-        client = claviger.Client(self.server, token=faults.token_of(self.server, 'root', 'root'))
+        client = claviger.Client(self.server, token=rpc.token_of(self.server, 'root', 'root'))
         old_token_error = error_of(lambda: get(old, b'k'))
         leases, keys, seen = leasework.state_of(client)
         wrong_leases = leasework.check([user], self.restarted, self.died, leases, keys, seen)
-        missing, _, _ = faults.missing_of(client, acknowledged, prefix)
+        missing, _, _ = injection.missing_of(client, acknowledged, prefix)
         gateway = JsonClient(self.server, token=client.token)
         kept = {kv.key: kv.mod_revision for kv in get(gateway, b'keep/', range_end=b'keep0').kvs}
         not_followed = self.follower.check(acknowledged + user.puts, get(client, b'k').header.revision)
         lost = [pair for pair in self.kept if kept.get(pair[0]) != pair[1]]
         wrong = admin.differences(client)
-        alice = claviger.Client(self.server, token=faults.token_of(self.server, 'alice', 'alice'))
+        alice = claviger.Client(self.server, token=rpc.token_of(self.server, 'alice', 'alice'))
         denied = error_of(lambda: put(alice, b'b', b'x'))
         allowed = error_of(lambda: put(alice, b'a', b'x'))
         client.call(KV + 'DeleteRange', E.DeleteRangeRequest(key=prefix, range_end=prefix[:-1] + b'0'),
@@ -230,7 +234,7 @@ class Trial:
             ('the watcher: %r' % not_followed[:3], not_followed),
             ('leases: %r' % wrong_leases[:3], wrong_leases),
             ('users or permissions differ: %r' % wrong[:3], wrong),
-            ('the old token: %r' % (old_token_error,), old_token_error != faults.UNAUTHENTICATED),
+            ('the old token: %r' % (old_token_error,), old_token_error != injection.UNAUTHENTICATED),
             ('alice beyond the permissions: %r' % (denied,),
              denied != (grpc.StatusCode.PERMISSION_DENIED, 'etcdserver: permission denied')),
             ('alice within the permissions: %r' % (allowed,), allowed),
@@ -258,7 +262,7 @@ class Trial:
 
     def worker_at(self, point):
         position = os.path.getsize(self.server.log)
-        return self.fire(point) and faults.wait_restart(self.server, position)
+        return self.fire(point) and claviger.wait_restart(self.server, position)
 
     def end_at(self, point):
         """One of its children dies, and the postmaster when it has noticed."""
@@ -300,7 +304,7 @@ def wanted(names):
 
 def check_initialising():
     """Killed in the middle of initialising: the next start does it all."""
-    points = faults.Points([(p, 'kill') for p in INITIALISING])
+    points = injection.Points([(p, 'kill') for p in INITIALISING])
     for point in wanted(INITIALISING):
         server = claviger.Server(env=points.env(), args=ARGS)
         armed = points.arm(point, 'kill')

@@ -5,13 +5,18 @@ everything, of the raft worker, of the lessor.  Afterwards no acknowledged lease
 is lost, a key is there if and only if its lease is, what hangs on a lease is
 what says so, and everything ends in time."""
 import os
-import sys
 import time
 
-sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), '..', '..', 'fault'))
-import faults
-from faults import claviger, wait_for
-from leasework import SHORT, User, check, revoke_long, state_of
+import claviger
+from claviger.faults import injection
+from claviger.faults.injection import wait_for
+from claviger.workload.leasework import (
+    SHORT,
+    User,
+    check,
+    revoke_long,
+    state_of,
+)
 
 TAP = claviger.Tap()
 # what dies -> where
@@ -38,7 +43,7 @@ def strike(server, points, who, point):
         server.kill9()
         server.start()
     elif who == 'worker':
-        fired = fired and faults.wait_restart(server, position)
+        fired = fired and claviger.wait_restart(server, position)
     else:
         wait_for(lambda: claviger.auxiliary(server, 'lessor') is not None)
     return fired
@@ -46,7 +51,7 @@ def strike(server, points, who, point):
 
 def main():
     names = sorted({point for _, point in ROUNDS})
-    points = faults.Points([(p, 'kill') for p in names])
+    points = injection.Points([(p, 'kill') for p in names])
     server = claviger.Server(args=ARGS, env=points.env()).start()
     total = renewed = 0
     for n, (who, point) in enumerate(ROUNDS):

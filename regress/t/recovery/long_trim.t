@@ -2,18 +2,15 @@
 """Writes go on while the raft worker removes the many segments that one checkpoint has released."""
 import concurrent.futures
 import glob
-import os
-import sys
 
-sys.path[:0] = [os.path.join(os.path.dirname(os.path.abspath(__file__)), '..', '..', name) for name in ('lib', 'fault')]
 import claviger
-import faults
-import volumes
-from cluster import Cluster
+from claviger.faults import injection
+from claviger.server.cluster import Cluster
+from claviger.storage import volumes
 
 TAP = claviger.Tap()
 TRIMMING, QUEUED, WRITTEN = 'log-before-dir-sync', 'logthread-queued', 'logthread-persisted'
-POINTS = faults.Points((point, 'hold') for point in (TRIMMING, QUEUED, WRITTEN))
+POINTS = injection.Points((point, 'hold') for point in (TRIMMING, QUEUED, WRITTEN))
 POOL = concurrent.futures.ThreadPoolExecutor()
 SEGMENTS = 30
 

@@ -3,15 +3,12 @@
 import os
 import re
 import signal
-import sys
 import urllib.request
 
-HERE = os.path.dirname(os.path.abspath(__file__))
-sys.path[:0] = [os.path.join(HERE, '..', '..', directory) for directory in ('lib', 'fault')]
 import claviger
 from claviger import wait_until
-from cluster import Cluster
-from encrypting import key_file, master_key, rotate, write
+from claviger.server.cluster import Cluster
+from claviger.storage.encryption import key_file, master_key, rotate, write
 
 TAP = claviger.Tap()
 KEY, OTHER = master_key(), master_key()

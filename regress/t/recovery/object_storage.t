@@ -3,13 +3,11 @@
 """Backups in object storage as doc/install.md describes them, with rclone and a local S3 server."""
 import glob
 import os
-import sys
 import tempfile
 
-sys.path.insert(0, os.path.join(os.path.dirname(__file__), '..', '..', 'lib'))
 import claviger
-import document
-import s3
+from claviger.deployment import document
+from claviger.storage import s3
 
 s3.install()
 tap = claviger.Tap()

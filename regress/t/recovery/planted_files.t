@@ -15,28 +15,33 @@ import os
 import re
 import shutil
 import subprocess
-import sys
 
-sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), '..', '..', 'lib'))
-import archiving
-import claviger
-import console
 import grpc
-import privileges
-from cluster import ROOT_PASSWORD
-from encrypting import files, forged_vote, key_file, master_key, put_file
+
+import claviger
+from claviger.client import console
+from claviger.harness import privileges
+from claviger.server.cluster import ROOT_PASSWORD
+from claviger.storage import archives
+from claviger.storage.encryption import (
+    files,
+    forged_vote,
+    key_file,
+    master_key,
+    put_file,
+)
 
 TAP = claviger.Tap()
 if not privileges.may_trace(TAP, 'the whole test'):
     TAP.done()
 ONLY = os.environ.get('ONLY')
 LONG = os.environ.get('CLAVIGER_LONG') or ONLY
-members = archiving.archiving(1, ['--heartbeat-interval=20', '--election-timeout=200'])
+members = archives.archiving(1, ['--heartbeat-interval=20', '--election-timeout=200'])
 one, ARCHIVE = members[0], members.archive
 one.initial_cluster = members.initial_cluster()
 ARGS = list(one.args)
 KEY = ['--encryption-key-file=' + key_file(master_key())]
-OUTSIDE, TRACES = one.dir + '/outside', archiving.directory(one)
+OUTSIDE, TRACES = one.dir + '/outside', archives.directory(one)
 REFUSED = 'refused'
 # An earlier authentic state cannot be told from the present one: see "Limits" in doc/encryption.md.
 UNNOTICED = {('remove', 'claviger.auto.conf'): 'settings', ('empty', 'claviger.auto.conf'): 'settings',
@@ -92,7 +97,7 @@ def live(name, key):
     learner = members.add(learner=True, args=key)
     members.enable_auth()
     sql(one, 'ALTER SYSTEM SET max_txn_ops = %d' % (100 + len(name)))
-    snapshot = archiving.save(one)
+    snapshot = archives.save(one)
     if key is KEY:
         learner.prefix = one.prefix
         learner.start().stop()

@@ -2,18 +2,28 @@
 """A snapshot and the archive give the state at an index, a revision or a time, or an error."""
 import os
 import shutil
-import sys
 
-sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), '..', '..', 'lib'))
-sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), '..', '..', 'fault'))
 import claviger
-import clusterauth
-from archiving import Tap, archiving, contents, directory, entries, files, recover, save, summary, tool, wait_archived
-from cluster import ROOT_PASSWORD, Cluster, pb
-from clusterauth import BAD_LOGIN, BAD_TOKEN, outcome
+from claviger.auth import access
+from claviger.auth.access import BAD_LOGIN, BAD_TOKEN, outcome
+from claviger.client.rpc import pb
+from claviger.server.catchup import tool
+from claviger.server.cluster import ROOT_PASSWORD, Cluster
+from claviger.storage.archives import (
+    Tap,
+    archiving,
+    contents,
+    directory,
+    entries,
+    files,
+    recover,
+    save,
+    summary,
+    wait_archived,
+)
 
 TAP = Tap()
-cluster = archiving(args=['--archive-timeout=20ms'], kind=clusterauth.Member)
+cluster = archiving(args=['--archive-timeout=20ms'], kind=access.Member)
 cluster[0].env.update(claviger.NO_PRECHECK)
 cluster.start()
 one, ARCHIVE = cluster[0], cluster.archive

@@ -10,15 +10,14 @@ acknowledged.
 RANDOM_KILLS: how often (default 8).  SEED: of the moments."""
 import os
 import random
-import sys
 import time
 
-sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), '..', '..', 'fault'))
-import faults
-from faults import claviger, get
-from follower import Follower
-from jsonclient import JsonClient
-from leasework import User, check, revoke_long, state_of
+import claviger
+from claviger.client.jsonclient import JsonClient
+from claviger.client.rpc import get
+from claviger.faults import injection
+from claviger.workload.leasework import User, check, revoke_long, state_of
+from claviger.workload.watchcheck import Follower
 
 TAP = claviger.Tap()
 KILLS = int(os.environ.get('RANDOM_KILLS', '8'))
@@ -38,15 +37,15 @@ def main():
     bad_watches = []
     slowest = leases = through_gateway = 0
     for i in range(KILLS):
-        writers = faults.Writers(server, 14, b'w/%d/' % i, value=b'x' * 200)
-        gateway = faults.Writers(server, 2, b'w/%d/j' % i, value=b'x' * 200, make=JsonClient)
+        writers = injection.Writers(server, 14, b'w/%d/' % i, value=b'x' * 200)
+        gateway = injection.Writers(server, 2, b'w/%d/j' % i, value=b'x' * 200, make=JsonClient)
         users = [User(server, i * 2 + n) for n in range(2)]
         for user in users:
             user.start()
         # the random moment is one of the load, however long that takes to begin
-        faults.wait_for(lambda: writers.errors or writers.count() > 20 and gateway.count() > 1 and
+        injection.wait_for(lambda: writers.errors or writers.count() > 20 and gateway.count() > 1 and
                         all(user.leases for user in users), 60)
-        faults.random_moment(0.7)
+        injection.random_moment(0.7)
         restarted = time.time()         # no earlier than this
         server.kill9()
         died = time.time()
@@ -69,7 +68,7 @@ def main():
             bad_watches += follower.check(new + puts, revision)
         # all of it now and then, and at the end; else what is new
         whole = i % 20 == 0 or i == KILLS - 1
-        missing, _, found = faults.missing_of(client, acknowledged if whole else new,
+        missing, _, found = injection.missing_of(client, acknowledged if whole else new,
                                               b'w/' if whole else b'w/%d/' % i)
         client.close()
         if missing:

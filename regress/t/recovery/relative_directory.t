@@ -2,12 +2,10 @@
 """The raft worker's sandbox lets it replace the files of the tables in a data directory with a relative name."""
 import glob
 import os
-import sys
 
-sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), '..', '..', 'lib'))
 import claviger
-import cluster
-import volumes
+from claviger.server import cluster
+from claviger.storage import volumes
 
 TAP = claviger.Tap()
 SERVER = cluster.Cluster(1)[0]

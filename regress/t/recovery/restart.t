@@ -5,15 +5,14 @@ tokens are gone, and a dead backend costs its own connection only."""
 import contextlib
 import os
 import signal
-import sys
 import threading
 
-sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), '..', '..', 'fault'))
-import faults
-import claviger
 import grpc
+
+import claviger
 from claviger import error_of
-from etcdapi import auth, put, token_of
+from claviger.client.rpc import auth, put, token_of
+from claviger.faults import injection
 
 P = claviger.load_protos()
 E = P['etcdserverpb']
@@ -170,7 +169,7 @@ def main():
     # a backend: its own connection and nothing else
     one, other = log_in(server, 'root', 'root'), log_in(server, 'root', 'root')
     put(other, b'a', b'1')
-    mine = faults.Raw(server, one.token)
+    mine = injection.Raw(server, one.token)
     TAP.ok(mine.wait(mine.send(KV + 'Put', E.PutRequest(key=b'a', value=b'2'))),
            'a put is answered on the connection whose backend will be killed')
     backend = claviger.backend_of(server, mine.socket)

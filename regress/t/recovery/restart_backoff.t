@@ -9,12 +9,13 @@ import os
 import re
 import resource
 import signal
-import sys
 import time
 
-sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), '..', '..', 'fault'))
-import faults
-from faults import claviger, get, put, raft_worker, wait_for
+import claviger
+from claviger import raft_worker
+from claviger.client.rpc import get, put
+from claviger.faults import injection
+from claviger.faults.injection import wait_for
 
 TAP = claviger.Tap()
 
@@ -24,10 +25,10 @@ def kill_worker(server):
     position = os.path.getsize(server.log)
     died = time.time()
     os.kill(raft_worker(server), signal.SIGKILL)
-    if not faults.wait_restart(server, position):
+    if not claviger.wait_restart(server, position):
         return None
     took = time.time() - died
-    said = re.search(r'start over from disk(?: in (\d+) ms)?', faults.log_since(server, position))
+    said = re.search(r'start over from disk(?: in (\d+) ms)?', claviger.log_since(server, position))
     pause = int(said.group(1) or 0)
     return pause if took >= pause / 1000 else 'ready %.3f s after the end, not in %d ms' % (took, pause)
 
@@ -38,24 +39,24 @@ def set_longest(server, text):
     if server.process is not None:
         position = os.path.getsize(server.log)
         os.kill(server.process.pid, signal.SIGHUP)
-        wait_for(lambda: 'settings reloaded' in faults.log_since(server, position))
+        wait_for(lambda: 'settings reloaded' in claviger.log_since(server, position))
 
 
 def end_soon():
     """Each write ends the worker, as with a full disk."""
-    points = faults.Points([('log-before-write', 'error:28')])
+    points = injection.Points([('log-before-write', 'error:28')])
     server = claviger.Server(args=['--worker-restart-pause=30s'], env=points.env()).start()
     pauses = []
     for _ in range(4):
         position = os.path.getsize(server.log)
         points.arm('log-before-write', 'error:28')
         client = claviger.Client(server)
-        faults.error_of(lambda: put(client, b'a', b'b'))
+        claviger.error_of(lambda: put(client, b'a', b'b'))
         client.close()
-        if not faults.wait_restart(server, position):
+        if not claviger.wait_restart(server, position):
             break
         pauses += [int(ms or 0) for ms in re.findall(r'start over from disk(?: in (\d+) ms)?',
-                                                     faults.log_since(server, position))]
+                                                     claviger.log_since(server, position))]
     TAP.equal(pauses, [0, 100, 200, 400], 'the restart delay doubles when each log write fails')
     TAP.equal(server.stop(), 0, 'the server shuts down cleanly')
 
@@ -65,7 +66,7 @@ def no_memory_to_start_over():
     server = claviger.Server().start()
     resource.prlimit(server.process.pid, resource.RLIMIT_AS, (1 << 30, 1 << 30))
     os.kill(raft_worker(server), signal.SIGKILL)
-    status, log = server.process.wait(60 * claviger.SLOW), faults.log_since(server, 0)
+    status, log = server.process.wait(60 * claviger.SLOW), claviger.log_since(server, 0)
     TAP.ok(status == 1 and 'could not reserve' in log, 'without room for new shared memory the server ends with an error',
            (status, log))
 
@@ -84,11 +85,11 @@ def main():
     # the next pause is the longest of this test, which leaves time for the stop
     position = os.path.getsize(server.log)
     os.kill(raft_worker(server), signal.SIGKILL)
-    wait_for(lambda: 'start over from disk in' in faults.log_since(server, position))
+    wait_for(lambda: 'start over from disk in' in claviger.log_since(server, position))
     TAP.equal(server.stop(), 0, 'the server shuts down cleanly during a restart delay')
-    TAP.ok('not starting over' in faults.log_since(server, position),
+    TAP.ok('not starting over' in claviger.log_since(server, position),
            'a shutdown during a restart delay logs that the server is not starting over',
-           faults.log_since(server, position))
+           claviger.log_since(server, position))
     server.start()
     client = claviger.Client(server)
     TAP.equal(get(client, b'k').kvs[0].mod_revision, revision,
@@ -99,7 +100,7 @@ def main():
         kill_worker(server)
     position = os.path.getsize(server.log)
     os.kill(raft_worker(server), signal.SIGKILL)
-    wait_for(lambda: 'start over from disk in' in faults.log_since(server, position))
+    wait_for(lambda: 'start over from disk in' in claviger.log_since(server, position))
     client = claviger.Client(server)
     TAP.equal(get(client, b'k').kvs[0].mod_revision, revision,
               'a request sent during a restart delay is answered after the restart')

@@ -4,21 +4,17 @@ import datetime
 import gzip
 import os
 import subprocess
-import sys
 import time
 
-sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), '..', '..', 'fault'))
-import faults
-import archiving
 import claviger
-import cluster
-import encrypting
-from cluster import call
-from restoring import delete, put, state, stopped
+from claviger.client.rpc import call, put
+from claviger.server import cluster
+from claviger.storage import archives, encryption
+from claviger.storage.restores import delete, state, stopped
 
 TAP = claviger.Tap()
-KEY = '--encryption-key-file=' + encrypting.key_file(encrypting.master_key())
-LOGIN = '--login=' + encrypting.key_file('root:' + cluster.ROOT_PASSWORD)
+KEY = '--encryption-key-file=' + encryption.key_file(encryption.master_key())
+LOGIN = '--login=' + encryption.key_file('root:' + cluster.ROOT_PASSWORD)
 
 
 def launch(*options, file=None, access=(KEY, LOGIN), inject=''):
@@ -145,7 +141,7 @@ def test_sources():
              'keys can be restored from an etcd snapshot')
 
 
-members = archiving.archiving(args=[KEY, '--max-txn-ops=8', '--max-request-bytes=65536', '--archive-timeout=1s'])
+members = archives.archiving(args=[KEY, '--max-txn-ops=8', '--max-request-bytes=65536', '--archive-timeout=1s'])
 members.start()
 members.enable_auth()
 member = members[0]
@@ -155,7 +151,7 @@ for i in range(40):
 put(kv, b'/p/\0\xff', b'')
 for lease, name in (1, b'/p/leased'), (2, b'/p/lost'):
     put(kv, name, lease=call(kv, 'Lease/LeaseGrant', ID=lease, TTL=9000).ID)
-snapshot = archiving.save(member)
+snapshot = archives.save(member)
 saved = state(kv, b'/p/')
 del saved[b'/p/lost']
 put(kv, b'/q/other')

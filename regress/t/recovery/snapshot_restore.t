@@ -10,11 +10,10 @@ import random
 import shutil
 import signal
 import subprocess
-import sys
 
-sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), '..', '..', 'lib'))
-import claviger
 import grpc
+
+import claviger
 from claviger import error_of, run, wait_until
 
 P = claviger.load_protos()

@@ -8,13 +8,12 @@ import os
 import signal
 import socket
 import subprocess
-import sys
 import threading
 import time
 
-sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), '..', '..', 'lib'))
-import claviger
 import grpc
+
+import claviger
 
 E = claviger.load_protos()['etcdserverpb']
 TAP = claviger.Tap()

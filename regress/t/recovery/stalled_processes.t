@@ -7,15 +7,13 @@ import re
 import resource
 import signal
 import socket
-import sys
 import time
 import urllib.error
 import urllib.request
 
-sys.path[:0] = [os.path.join(os.path.dirname(os.path.abspath(__file__)), '..', '..', name) for name in ('lib', 'fault')]
 import claviger
-import faults
-import reporters
+from claviger.faults import injection
+from claviger.server import reporters
 
 TAP = claviger.Tap()
 H = claviger.load_protos()['health']
@@ -35,7 +33,7 @@ class Server(claviger.Server):
     """A server that needs all processes, because it has a TLS listener and a log file."""
 
     def __init__(self, *args, **env):
-        self.points = faults.Points([HANG])
+        self.points = injection.Points([HANG])
         super().__init__(args, env=dict(self.points.env(), **env))
         del self.env['CLAVIGER_WORKER_STALL_TIMEOUT']
         self.args += ['--listen-client-urls=%s,https://127.0.0.1:%d' % (self.url, claviger.free_port()),
@@ -134,7 +132,7 @@ def pause(witness):
     """The witness is stopped after the pause.  When it is replaced, the others have been idle for the stall timeout."""
     server = Server()
     old = server.pids()
-    faults.suspend(server, STALL_TIMEOUT + 1)
+    injection.suspend(server, STALL_TIMEOUT + 1)
     os.kill(old[witness], signal.SIGSTOP)
     yield 'the stopped process is replaced', wait(lambda: server.pids()[witness] not in (None, old[witness]))
     stalled = set(re.findall(r'the ([\w ]+?) makes no progress', claviger.log_since(server, 0)))

@@ -6,13 +6,14 @@ postmaster replaces a worker that is stopped, but not one that waits for its dis
 import os
 import select
 import signal
-import sys
 import tempfile
 import threading
 
-sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), '..', '..', 'fault'))
-import faults
-from faults import claviger, get, log_since, put, raft_worker, wait_for
+import claviger
+from claviger import log_since, raft_worker
+from claviger.client.rpc import get, put
+from claviger.faults import injection
+from claviger.faults.injection import wait_for
 
 TAP = claviger.Tap()
 PROGRESS = 'the raft worker makes no progress'
@@ -57,7 +58,7 @@ def hanging(results):
     worker = raft_worker(server)
     with open(hangs, 'w'):
         pass
-    error = faults.error_of(lambda: put(client, b'k', b'new'))
+    error = claviger.error_of(lambda: put(client, b'k', b'new'))
     results['a write times out while the disk hangs'] = error is not None and error[1] == 'etcdserver: request timed out'
     results['a hanging disk is reported in the log'] = has_logged(server, 'the disk is not responding')
     status, text = livez(server)
@@ -80,7 +81,7 @@ def hanging_spool(results):
     worker = os.pidfd_open(raft_worker(server))
     with open(hangs, 'w'):
         pass
-    faults.error_of(lambda: put(client, b'k', b'new'))
+    claviger.error_of(lambda: put(client, b'k', b'new'))
     results['a hanging write to the archive spool is reported in the log'] = has_logged(server, 'the disk is not responding')
     client.close()
     server.process.kill()
@@ -95,7 +96,7 @@ def stopped_at_the_end(results):
     worker = raft_worker(server)
     os.kill(worker, signal.SIGSTOP)
     # the postmaster sees a process as stopped when all its threads are
-    wait_for(lambda: all(faults.is_stopped(int(thread)) for thread in os.listdir('/proc/%d/task' % worker)))
+    wait_for(lambda: all(injection.is_stopped(int(thread)) for thread in os.listdir('/proc/%d/task' % worker)))
     results['the server shuts down cleanly while its raft worker is suspended'] = server.stop() == 0
 
 

@@ -4,20 +4,15 @@ import glob
 import os
 import re
 import signal
-import sys
 from concurrent.futures import ThreadPoolExecutor
 
-HERE = os.path.dirname(os.path.abspath(__file__))
-sys.path[:0] = [os.path.join(HERE, '..', '..', directory) for directory in ('lib', 'fault')]
 import claviger
-import faults
-import inspecting
-import lagging
-import reporters
-import volumes
 from claviger import wait_until
-from cluster import Cluster
-from encrypting import key_file, master_key, rotate, write
+from claviger.faults import injection
+from claviger.server import catchup, reporters
+from claviger.server.cluster import Cluster
+from claviger.storage import logfiles, volumes
+from claviger.storage.encryption import key_file, master_key, rotate, write
 
 TAP = claviger.Tap()
 KEY = master_key()
@@ -27,11 +22,11 @@ DAMAGED, SAVE = 'a table file is damaged', 'etcdctl snapshot save FILE.*clav_res
 NO_KEY, PUT_BACK = 'the master key is missing', 'put the key back.*clav_ctl rotate-key'
 RARELY, UNVERIFIED = '--checkpoint-interval=1h', 'the table files were not verified'
 STEP = 'persist-verify-step'
-POINTS = faults.Points([(STEP, 'hold')])
+POINTS = injection.Points([(STEP, 'hold')])
 
 
 def ctl(member, command, *options):
-    return lagging.tool('clav_ctl', command, '-D', member.data, *options)
+    return catchup.tool('clav_ctl', command, '-D', member.data, *options)
 
 
 def await_state(member, text, is_shown=True):
@@ -42,7 +37,7 @@ def damage_run(member):
     """Nothing but the periodic verification reads the run.  A second flip of the result repairs it."""
     volumes.flush(member)
     run = max(volumes.runs(member), key=os.path.getmtime)
-    inspecting.flip(run, 20)
+    logfiles.flip(run, 20)
     await_state(member, DAMAGED)
     return run
 
@@ -62,14 +57,14 @@ def test_damage():
     run = damage_run(member)
     check_refusals(member, DAMAGED, SAVE)
     TAP.equal(member.log_text().count('ERROR: file "%s" is damaged' % run), 1, 'the log names a damaged run once')
-    inspecting.flip(run, 20)
+    logfiles.flip(run, 20)
     TAP.ok(wait_until(lambda: DAMAGED not in reporters.status(member)), 'the state ends when the run is intact again')
 
     for signo in signal.SIGTERM, signal.SIGINT, signal.SIGQUIT:
         run = damage_run(member)
         TAP.ok(member.stop(signo) == 0 and re.search('stopping although %s.*%s' % (DAMAGED, SAVE), member.log_text()),
                '%s stops a damaged member, which logs the advice' % signo.name, member.log_text())
-        inspecting.flip(run, 20)
+        logfiles.flip(run, 20)
         member.start()
 
     damage_run(member)
@@ -78,7 +73,7 @@ def test_damage():
     TAP.equal((saved.returncode, ctl(member, 'stop', '--force')), (0, (0, 'server stopped\n')),
               'a damaged member gives a snapshot, and stops with --force')
     member.wait_exit()
-    restored = lagging.tool('clav_restore', member.dir + '/saved', '--replace', '-D', member.data, ARGS[0], '--name', member.name,
+    restored = catchup.tool('clav_restore', member.dir + '/saved', '--replace', '-D', member.data, ARGS[0], '--name', member.name,
                             '--initial-advertise-peer-urls', member.peer_url, '--initial-cluster', cluster.initial_cluster())
     TAP.ok(restored[0] == 0 and member.start().get('k') == b'last', 'the restored server has the last write', restored)
 
@@ -92,7 +87,7 @@ def test_damage():
 def test_unnoticed_damage():
     """No periodic verification is due, so only clav_ctl makes the member read its files."""
     member = Cluster(1, [RARELY])[0]
-    lagging.ctl('start', member)
+    catchup.ctl('start', member)
     try:
         member.put('k', 'v')
         volumes.write(member, 1 << 19, 20 << 20)
@@ -100,16 +95,16 @@ def test_unnoticed_damage():
         runs = sorted(volumes.runs(member))
         missed = []
         for run in runs:
-            inspecting.flip(run, 20)
+            logfiles.flip(run, 20)
             status, output = ctl(member, 'restart')
-            inspecting.flip(run, 20)
+            logfiles.flip(run, 20)
             missed += [output] * (status != 1 or 'use --force' not in output or 'file "%s" is damaged' % run not in claviger.log_since(member, 0))
         TAP.ok(len(runs) > 2 and not missed, 'clav_ctl restart finds new damage in any run, and refuses', missed)
 
         os.rename(runs[0], member.dir + '/moved')
         TAP.equal(ctl(member, 'stop')[0], 1, 'clav_ctl stop finds that a run was moved')
         os.rename(member.dir + '/moved', runs[0])
-        inspecting.flip(glob.glob(member.data + '/tables/lease.*.db')[0], 20)
+        logfiles.flip(glob.glob(member.data + '/tables/lease.*.db')[0], 20)
         status, output = ctl(member, 'restart')
         TAP.ok(status == 0 and member.get('k') == b'v', 'once the run is back, a restart repairs a small table and succeeds', output)
     finally:
@@ -140,7 +135,7 @@ def test_slow_verification():
 
 def test_missing_key():
     member = Cluster(1, ARGS)[0]
-    lagging.ctl('start', member)
+    catchup.ctl('start', member)
     try:
         member.put('k', 'v')
         for what, cure in (('put back', lambda: (write(PATH, KEY), ctl(member, 'reload'))),

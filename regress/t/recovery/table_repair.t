@@ -7,22 +7,16 @@ import glob
 import os
 import re
 import shutil
-import sys
 
-HERE = os.path.dirname(os.path.abspath(__file__))
-sys.path[:0] = [os.path.join(HERE, '..', '..', directory) for directory in ('lib', 'fault')]
 import claviger
-import faults
-import inspecting
-import lagging
-import privileges
-import reporters
-import tablefiles
-import volumes
 from claviger import wait_until
-from cluster import ROOT_PASSWORD, Cluster
-from encrypting import fill, key_file, marked, master_key
-from tablefiles import SMALL_TABLES
+from claviger.faults import injection
+from claviger.harness import privileges
+from claviger.server import catchup, reporters
+from claviger.server.cluster import ROOT_PASSWORD, Cluster
+from claviger.storage import logfiles, tablefiles, volumes
+from claviger.storage.encryption import fill, key_file, marked, master_key
+from claviger.storage.tablefiles import SMALL_TABLES
 
 TAP = claviger.Tap()
 WITH_KEY = '--encryption-key-file=' + key_file(master_key())
@@ -30,12 +24,12 @@ RARELY, OFTEN = '--checkpoint-interval=1h', '--checkpoint-interval=100ms'
 DAMAGED = 'a table file is damaged'
 STEPS = ('persist-read-row', 'tables-write-small', 'tables-sync', 'persist-before-catch-up', 'manifest-before-rename',
          'manifest-after-rename', 'tables-before-sweep', 'tables-file-removed')
-POINTS = faults.Points([('persist-read-row', 'hold'), ('tables-write-small', 'error:5'), ('tables-sync', 'error:5')] +
+POINTS = injection.Points([('persist-read-row', 'hold'), ('tables-write-small', 'error:5'), ('tables-sync', 'error:5')] +
                        [(point, 'kill') for point in STEPS])
 
 
 def flip(path):
-    inspecting.flip(path, os.path.getsize(path) - 3)
+    logfiles.flip(path, os.path.getsize(path) - 3)
 
 
 def populate(cluster):
@@ -174,7 +168,7 @@ def test_failing_disk():
     member = populate(Cluster(1, [RARELY], POINTS.env()).start())[0]
     for point in 'tables-write-small', 'tables-sync':
         path, _ = repair_beside_writes(member, point, lambda: POINTS.arm(point, 'error:5'))
-        lagging.wait_log(member, 'makes no more checkpoints')
+        catchup.wait_log(member, 'makes no more checkpoints')
         for _ in range(3):
             member.put('later', point)
             claviger.error_of(lambda: member.call('Maintenance/Defragment'))
@@ -199,7 +193,7 @@ def test_full_disk():
         filler = volumes.fill(directory)
         flip(path)
         change_auth(member, 'full')
-        lagging.wait_log(member, 'waiting to write the tables')
+        catchup.wait_log(member, 'waiting to write the tables')
         member.put('meanwhile', 'x')
         expected = state(member)
         TAP.like(lambda: reporters.status(member), DAMAGED, 'a member is reported as damaged while its repair waits for space')
@@ -227,7 +221,7 @@ def test_cluster():
         was_repaired = wait_until(lambda: is_repaired(member, path))
         member.kill9()
         cluster.start()
-        TAP.ok(was_repaired and lagging.are_equal(cluster), role + ' repairs a table beside writes, and then equals the others',
+        TAP.ok(was_repaired and catchup.are_equal(cluster), role + ' repairs a table beside writes, and then equals the others',
                member.log_text())
     token = member.login('root', ROOT_PASSWORD)
     path = path_of(member, 'auth')

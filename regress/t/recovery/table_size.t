@@ -2,14 +2,11 @@
 """Values take little more than their size in the tables, however they get there."""
 import os
 import subprocess
-import sys
 
-sys.path[:0] = [os.path.join(os.path.dirname(os.path.abspath(__file__)), '..', '..', name) for name in ('lib', 'fault')]
-import archiving
 import claviger
-import volumes
-from cluster import Cluster
-from encrypting import key_file, master_key
+from claviger.server.cluster import Cluster
+from claviger.storage import archives, volumes
+from claviger.storage.encryption import key_file, master_key
 
 TAP = claviger.Tap()
 
@@ -40,7 +37,7 @@ for size in (1000, 4200, 140000, 1000000):
     TAP.ok(1 < ratio < 1.1, 'values of %d bytes take less than 1.1 times their size in the table (%.2f)' % (size, ratio))
 CONTENTS, BYTES = one.call('KV/Range', **volumes.ALL).kvs, table_bytes(one)
 
-snapshot = archiving.save(one)
+snapshot = archives.save(one)
 one.wipe()
 subprocess.run([claviger.BINDIR + '/clav_restore', snapshot, '-D', one.data, '--name', one.name,
                 '--initial-advertise-peer-urls', one.peer_url], check=True, capture_output=True)

@@ -5,13 +5,11 @@ import os
 import pathlib
 import shutil
 import subprocess
-import sys
 import time
 import urllib.request
 
-sys.path.insert(0, os.path.join(os.path.dirname(__file__), '..', '..', 'lib'))
-import promcheck
 from claviger import BINDIR, CHEAP_LOGINS, Server, Tap, etcdctl_environment
+from claviger.server import promcheck
 
 tap = Tap()
 server = Server(CHEAP_LOGINS).start()

@@ -3,16 +3,14 @@
 """clav_bench: every operation, with and without TLS and token, against this
 server and Debian's etcd; what it reports, and what it says when it cannot.
 
-CLAVIGER_LONG=1 also runs src/tools/benchmark --small as a whole.
+CLAVIGER_LONG=1 also runs regress/bench/benchmark --small as a whole.
 """
 import atexit
 import json
 import os
 import subprocess
-import sys
 import tempfile
 
-sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), '..', '..', 'lib'))
 import claviger
 
 TAP = claviger.Tap()
@@ -155,7 +153,7 @@ if os.environ.get('CLAVIGER_LONG'):
         result = subprocess.run([program, *options.split(), '--output', page], capture_output=True, text=True,
                                 env=dict(os.environ, BUILDDIR=claviger.BUILDDIR))
         TAP.ok(result.returncode == 0 and open(page).read().count('\n### ') == sections,
-               'src/tools/benchmark %s writes every section of its report' % options,
+               'regress/bench/benchmark %s writes every section of its report' % options,
                result.stdout[-2000:] + result.stderr)
 
 own.stop()

@@ -11,18 +11,27 @@ import re
 import shutil
 import signal
 import subprocess
-import sys
 import time
 import zlib
 
-sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), '..', '..', 'fault'))
-import faults
-from faults import claviger
-import console
-import privileges
-import tablefiles
-from cluster import Cluster, call
-from inspecting import ARGS, add_segment, entries, finish, flip, flip_entry, launch, run, segment_path
+import claviger
+from claviger.client import console, rpc
+from claviger.client.rpc import call
+from claviger.faults import injection
+from claviger.harness import privileges
+from claviger.server.cluster import Cluster
+from claviger.storage import tablefiles
+from claviger.storage.logfiles import (
+    ARGS,
+    add_segment,
+    entries,
+    finish,
+    flip,
+    flip_entry,
+    launch,
+    run,
+    segment_path,
+)
 
 VALID, REFUSED, USAGE, UNKNOWN, FLAWED = range(5)
 PAGE = 4096
@@ -69,20 +78,20 @@ def stamps(with_bytes=False):
 
 
 def as_root():
-    return claviger.Client(SERVER, token=faults.token_of(SERVER, 'root', 'root'))
+    return claviger.Client(SERVER, token=rpc.token_of(SERVER, 'root', 'root'))
 
 
 def make_states():
     """Three copies: new, stopped in order with data, and killed with more data."""
     SERVER.start().stop()
     copy(DATA, DATA + '.new')
-    faults.set_up_auth(SERVER.start())
+    injection.set_up_auth(SERVER.start())
     root = as_root()
     for _ in range(11):
-        faults.put(root, b'large', b'v' * 200000)
+        rpc.put(root, b'large', b'v' * 200000)
     call(root, 'Lease/LeaseGrant', ID=7, TTL=100000)
     call(root, 'KV/Put', key=b'leased', value=b'v', lease=7)
-    call(root, 'KV/Compact', revision=faults.put(root, b'a', b'1') - 1, physical=True)
+    call(root, 'KV/Compact', revision=rpc.put(root, b'a', b'1') - 1, physical=True)
     # otherwise the next start might finish the vacuum, and take a checkpoint at an unknown revision
     call(root, 'Maintenance/Defragment')
     root.close()
@@ -92,10 +101,10 @@ def make_states():
     root = as_root()
     call(root, 'KV/Txn', success=[dict(request_put=dict(key=key)) for key in (b'a', b'b', b'c')])
     call(root, 'KV/DeleteRange', key=b'b', range_end=b'd')
-    faults.token_of(SERVER, 'alice', 'alice')
+    rpc.token_of(SERVER, 'alice', 'alice')
     sql = console.Client(SERVER, 'root', 'root')
     sql.ask("REVOKE TOKEN '%s'" % sql.ask("SELECT fingerprint FROM tokens WHERE username = 'alice'")[0][0])
-    faults.put(root, b'b', b'last')
+    rpc.put(root, b'b', b'last')
     root.close()
     SERVER.kill9()
     copy(DATA, DATA + '.killed')
@@ -254,7 +263,7 @@ def check_spool():
     plain = SERVER.args
     SERVER.args = plain + ['--archive-directory=' + SERVER.dir + '/archive', '--archive-timeout=1h']
     client = claviger.Client(SERVER.start())
-    faults.put(client, b'a', b'1')
+    rpc.put(client, b'a', b'1')
     client.close()
     SERVER.kill9()
     SERVER.args = plain
@@ -344,12 +353,12 @@ def check_random_kills(rounds):
     for i in range(rounds):
         SERVER.start()
         root = as_root()
-        writers = faults.Writers(SERVER, 3, token=root.token, value=b'v' * RANDOM.choice([10, 3000, 40000]))
+        writers = injection.Writers(SERVER, 3, token=root.token, value=b'v' * RANDOM.choice([10, 3000, 40000]))
         time.sleep(RANDOM.random() / 3)
         dump = run('clav_logdump', DATA, '--stats')
         TAP.ok(dump.returncode == 0, 'clav_logdump succeeds while clients are writing', dump)
         call(root, 'KV/DeleteRange', key=b'w/1', range_end=b'w/3')
-        call(root, 'KV/Compact', revision=faults.put(root, b'a', b''), physical=i % 2 == 0)
+        call(root, 'KV/Compact', revision=rpc.put(root, b'a', b''), physical=i % 2 == 0)
         if i % 3 == 0:
             claviger.error_of(lambda: call(root, 'Maintenance/Defragment', timeout=0.02))
         time.sleep(RANDOM.random() / 10)

@@ -6,12 +6,10 @@ import os
 import re
 import shlex
 import ssl
-import sys
 
-sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), '..', '..', 'lib'))
 import claviger
-import document
-import etcd
+from claviger.deployment import document
+from claviger.server import etcd
 
 TAP = claviger.Tap()
 PORT, WEB_PORT, CONSOLE_PORT = (claviger.free_port() for _ in range(3))
@@ -131,7 +129,7 @@ def test_logins():
 
 
 def test_switch():
-    """regress/package/production.t does this with three members, and with the commands of the manual."""
+    """regress/packaging/package/production.t does this with three members, and with the commands of the manual."""
     run('cert etcd etcd $(by top) -addext subjectAltName=IP:127.0.0.2; echo root:secret >root.login')
     url = 'https://127.0.0.2:%d' % claviger.free_port()
     old = etcd.EtcdServer(['--listen-client-urls', url, '--cert-file', SHELL.path('etcd.pem'), '--key-file', SHELL.path('etcd-key.pem')]).start()
@@ -163,7 +161,7 @@ def test_settings():
 
 
 def test_systemd():
-    """regress/package/production.t runs these files."""
+    """regress/packaging/package/production.t runs these files."""
     text = run('clav_ctl init -C s --cluster a=h,b=i,c=j --systemd --auth --encrypt s; clav_ctl init -C s --remove a --add d=k; clav_ctl init -C s --remove c')
     TAP.equal(run('cut -d= -f1 s/admin/members').split(), ['b', 'd'], '--remove deletes members from the member list')
     TAP.equal(re.findall('revoke .*/(.)/tls/backup.crt', text), ['a', 'c'], '--remove names the certificates to revoke')

@@ -5,11 +5,9 @@ import os
 import pathlib
 import signal
 import subprocess
-import sys
 
-sys.path.insert(0, os.path.join(os.path.dirname(__file__), '..', '..', 'lib'))
 from claviger import Server, Tap
-from lagging import tool
+from claviger.server.catchup import tool
 
 tap = Tap()
 SERVICE_USER = 54321

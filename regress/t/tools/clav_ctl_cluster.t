@@ -7,18 +7,16 @@ import re
 import shlex
 import shutil
 import subprocess
-import sys
 import tempfile
 import threading
 import types
 
-sys.path.insert(0, os.path.join(os.path.dirname(__file__), '..', '..', 'lib'))
 import claviger
-import document
-import privileges
 from claviger import wait_until
-from cluster import call
-from keytrace import has_key
+from claviger.auth.keytrace import has_key
+from claviger.client.rpc import call
+from claviger.deployment import document
+from claviger.harness import privileges
 
 TAP = claviger.Tap()
 DIR = tempfile.mkdtemp(prefix='ctl-') + '/cluster'

@@ -5,15 +5,14 @@ import os
 import re
 import shutil
 import subprocess
-import sys
 import threading
 
-sys.path.insert(0, os.path.join(os.path.dirname(__file__), '..', '..', 'lib'))
-import claviger
-import etcd
 import grpc
+
+import claviger
 from claviger import wait_until
-from watching import E, P, Stream
+from claviger.client.watch import E, P, Stream
+from claviger.server import etcd
 
 TAP = claviger.Tap()
 ALL = dict(key=b'\0', range_end=b'\0')

@@ -3,13 +3,23 @@
 import os
 import re
 import signal
-import sys
 
-sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), '..', '..', 'fault'))
-import faults
-from faults import claviger
-from cluster import Cluster, call
-from inspecting import ARGS, add_segment, entries, finish, flip, flip_entry, launch, run, segment_path
+import claviger
+from claviger.client import rpc
+from claviger.client.rpc import call
+from claviger.faults import injection
+from claviger.server.cluster import Cluster
+from claviger.storage.logfiles import (
+    ARGS,
+    add_segment,
+    entries,
+    finish,
+    flip,
+    flip_entry,
+    launch,
+    run,
+    segment_path,
+)
 
 TAP = claviger.Tap()
 HOSTILE = 'h\x1b]0;x\x07\r\nindex=1 "\\\x7f\x9b\u202e\U0001f511'
@@ -21,9 +31,9 @@ def dump(*args, **more):
 
 def fill(server):
     """Returns alice's token."""
-    faults.set_up_auth(server)
-    root = claviger.Client(server, token=faults.token_of(server, 'root', 'root'))
-    alice = root.with_token(faults.token_of(server, 'alice', 'alice'))
+    injection.set_up_auth(server)
+    root = claviger.Client(server, token=rpc.token_of(server, 'root', 'root'))
+    alice = root.with_token(rpc.token_of(server, 'alice', 'alice'))
     call(alice, 'Lease/LeaseGrant', ID=0xabc, TTL=3000)
     call(alice, 'KV/Put', key=b'a/1', value=b'secret', lease=0xabc)
     call(root, 'KV/Txn', compare=[dict(key=b'c', target=3, result=3, value=b'secret')],
@@ -32,7 +42,7 @@ def fill(server):
     call(root, 'KV/DeleteRange', key=b'A', range_end=b'b')
     for key in (HOSTILE.encode(), b'h\xff\0'):
         call(root, 'KV/Put', key=key, value=key)
-    faults.auth(root, 'UserChangePassword', name='alice', password='other')
+    rpc.auth(root, 'UserChangePassword', name='alice', password='other')
     for i in range(12):
         call(root, 'KV/Put', key=b'z', value=b'v' * 200000)
     root.close()
@@ -89,7 +99,7 @@ def expect(result, status, message, name):
 def dump_across(change, data):
     """Call change() after the first read of the first segment."""
     process = launch('clav_logdump', data, env={'CLAVIGER_INJECT': 'logdump-segment-read@1=stop'})
-    claviger.wait_until(lambda: faults.is_stopped(process.pid))
+    claviger.wait_until(lambda: injection.is_stopped(process.pid))
     change()
     process.send_signal(signal.SIGCONT)
     return finish(process)

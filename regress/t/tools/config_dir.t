@@ -4,12 +4,10 @@ import itertools
 import json
 import os
 import re
-import sys
 
-sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), '..', '..', 'lib'))
 import claviger
-import document
-import encrypting
+from claviger.deployment import document
+from claviger.storage import encryption
 
 TAP = claviger.Tap()
 URL = 'https://127.0.0.1:%d' % claviger.free_port()
@@ -37,7 +35,7 @@ def move(data, config):
 
 def new_server():
     os.mkdir(SHELL.path('keys'))
-    encrypting.write(SHELL.path('keys/recovery.pub'), encrypting.recovery_key()[1])
+    encryption.write(SHELL.path('keys/recovery.pub'), encryption.recovery_key()[1])
     TAP.like(run('clav_ctl init -D data --tls --auth --encrypt keys'), 'start -C .*/keys ', 'init puts the settings beside the keys')
     for command in 'start', 'force-new-cluster', 'rescue':
         refused('clav_ctl %s -D data' % command, '-C DIR, or')
@@ -96,7 +94,7 @@ def planted_files():
         os.remove(SHELL.path('data/' + name))
     run('cp -a data stripped; rm stripped/claviger.keyring')
     for data, name in itertools.product(('data', 'stripped'), ('claviger.auto.conf', 'claviger.conf')):
-        encrypting.write(SHELL.path(data + '/' + name), 'encryption_key_command = "touch ran"; log_outputs = "ran";')
+        encryption.write(SHELL.path(data + '/' + name), 'encryption_key_command = "touch ran"; log_outputs = "ran";')
         commands = ['claviger --check --data-dir ', 'clav_ctl start -D ']
         if name == 'claviger.conf':
             commands += ['clav_restore snap --replace -D ', 'clav_restore snap --replace' + KEY + '-D ']

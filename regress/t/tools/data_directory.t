@@ -3,9 +3,7 @@
 root who stays the owner, and permissions for a group."""
 import os
 import stat
-import sys
 
-sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), '..', '..', 'lib'))
 import claviger
 from claviger import start_error as refusal
 

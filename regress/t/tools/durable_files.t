@@ -4,14 +4,12 @@
 The test reads the system calls from strace, because a preloaded library does not see those of stdio."""
 import os
 import re
-import sys
 
-sys.path.insert(0, os.path.join(os.path.dirname(__file__), '..', '..', 'lib'))
-import archiving
 import claviger
-import document
-import privileges
-from cluster import Cluster
+from claviger.deployment import document
+from claviger.harness import privileges
+from claviger.server.cluster import Cluster
+from claviger.storage import archives
 
 TAP = claviger.Tap()
 # LeakSanitizer fails under strace
@@ -71,7 +69,7 @@ check('clav_ctl rescue -D parent/data', 'password\n')
 check('clav_ctl init -D encrypted -C config --encrypt keys')
 
 server = Cluster(1).start()[0]
-SHELL.run('cp %s snapshot' % archiving.save(server))
+SHELL.run('cp %s snapshot' % archives.save(server))
 server.stop()
 check('clav_restore snapshot -D restored')
 check('clav_restore snapshot -D restored --replace')

@@ -5,9 +5,7 @@ import os
 import shlex
 import signal
 import subprocess
-import sys
 
-sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), '..', '..', 'lib'))
 import claviger
 
 TAP = claviger.Tap()

@@ -5,15 +5,27 @@ import os
 import shutil
 import signal
 import subprocess
-import sys
 
-sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), '..', '..', 'lib'))
 import claviger
-import privileges
-from cluster import Cluster, EtcdMember
-from lagging import FLAGS, are_equal, tool
-from moving import (ALL, SAMPLE_USERS, Session, compare, etcd_restore, files_of, login, new_etcd, new_path, sample,
-                    save, stop_etcd, view, view_of_copy)
+from claviger.deployment.migration import (
+    ALL,
+    SAMPLE_USERS,
+    Session,
+    compare,
+    etcd_restore,
+    files_of,
+    login,
+    new_etcd,
+    new_path,
+    sample,
+    save,
+    stop_etcd,
+    view,
+    view_of_copy,
+)
+from claviger.harness import privileges
+from claviger.server.catchup import FLAGS, are_equal, tool
+from claviger.server.cluster import Cluster, EtcdMember
 
 TAP = claviger.Tap()
 SMALL = claviger.CHEAP_LOGINS + ['--raft-log-segment-bytes=1048576']

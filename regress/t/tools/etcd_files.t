@@ -6,14 +6,20 @@ import json
 import os
 import struct
 import subprocess
-import sys
 import tarfile
 
-sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), '..', '..', 'lib'))
 import claviger
-import privileges
-from lagging import tool
-from moving import SAMPLES, Session, history, move_in, new_path, refusal, sample
+from claviger.deployment.migration import (
+    SAMPLES,
+    Session,
+    history,
+    move_in,
+    new_path,
+    refusal,
+    sample,
+)
+from claviger.harness import privileges
+from claviger.server.catchup import tool
 
 TAP = claviger.Tap()
 GOOD = sample('3.7-full')

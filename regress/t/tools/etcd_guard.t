@@ -4,14 +4,18 @@ import os
 import re
 import shutil
 import subprocess
-import sys
 
-sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), '..', '..', 'lib'))
 import claviger
-import etcd
-from cluster import Cluster
-from lagging import FLAGS, tool
-from moving import Session, etcd_restore, files_of, new_path, sample
+from claviger.deployment.migration import (
+    Session,
+    etcd_restore,
+    files_of,
+    new_path,
+    sample,
+)
+from claviger.server import etcd
+from claviger.server.catchup import FLAGS, tool
+from claviger.server.cluster import Cluster
 
 TAP = claviger.Tap()
 SMALL = ['--raft-log-segment-bytes=1048576']

@@ -1,16 +1,33 @@
 #!/usr/bin/python3
 """Data moves from etcd to Claviger and back, and clients see the same."""
 import os
-import sys
 import urllib.request
 
-sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), '..', '..', 'lib'))
 import claviger
-import console
-from cluster import Cluster
-from lagging import FLAGS, are_equal, tool
-from moving import (ALL, SAMPLE_USERS, Session, accounts, compare, etcd_restore, history, login, move_in, new_etcd,
-                    new_path, refusal, permissions, sample, save, start_etcd, stop_etcd, view, view_of_copy)
+from claviger.client import console
+from claviger.deployment.migration import (
+    ALL,
+    SAMPLE_USERS,
+    Session,
+    accounts,
+    compare,
+    etcd_restore,
+    history,
+    login,
+    move_in,
+    new_etcd,
+    new_path,
+    permissions,
+    refusal,
+    sample,
+    save,
+    start_etcd,
+    stop_etcd,
+    view,
+    view_of_copy,
+)
+from claviger.server.catchup import FLAGS, are_equal, tool
+from claviger.server.cluster import Cluster
 
 TAP = claviger.Tap()
 READ, WRITE = 0, 1

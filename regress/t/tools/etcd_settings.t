@@ -19,12 +19,11 @@ import shlex
 import signal
 import socket
 import subprocess
-import sys
 import tempfile
 
-sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), '..', '..', 'lib'))
 import claviger
-import document
+from claviger.auth import certs
+from claviger.deployment import document
 
 TAP = claviger.Tap()
 PROGRAM = os.path.join(claviger.BINDIR, 'claviger')
@@ -276,7 +275,7 @@ def etcd_refuses(programs, case, flag):
 def main():
     if IS_LONG or RECORDED_PROGRAMS:
         document.use_own_network(TAP)
-    authority = claviger.certs.Authority(WORK)
+    authority = certs.Authority(WORK)
     authority.issue('server')
     authority.crl()
     with open(RECORD) as file:

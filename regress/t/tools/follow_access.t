@@ -16,28 +16,26 @@ import os
 import random
 import re
 import shlex
-import sys
 import types
 
 os.environ['GRPC_VERBOSITY'] = 'NONE'       # each refused handshake would be logged
-sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), '..', '..', 'lib'))
-import certs
-import claviger
-import document
-import etcd
 import grpc
-import moving
 from cryptography import x509
 from cryptography.hazmat.primitives import hashes, serialization
-from etcdapi import auth, call, op_put
-from following import Tool
+
+import claviger
+from claviger.auth import certs
+from claviger.client.rpc import auth, call, op_put
+from claviger.deployment import document, migration
+from claviger.deployment.clavfollow import Tool
+from claviger.server import etcd
 
 TAP = claviger.Tap()
 document.use_own_network(TAP)
 os.system('ip address add 10.1.0.1/32 dev lo; ip address add 10.2.0.1/32 dev lo')
 if 'SWITCH_FROM' in os.environ:
     etcd.PROGRAM = os.environ['SWITCH_FROM']
-    moving.ETCDUTL = etcd.PROGRAM + 'utl'
+    migration.ETCDUTL = etcd.PROGRAM + 'utl'
 
 # a client that dials one of these addresses also comes from it
 ADDRESSES = '127.0.0.1', '10.1.0.1', '10.2.0.1'
@@ -57,8 +55,8 @@ SERVER = CA.issue('server', san=','.join('IP:' + each for each in ADDRESSES) + '
 CERTS = {name: CA.issue(name, cn='' if name == 'nameless' else name, san='DNS:app.example') for name in [*PASSWORDS, 'nameless']}
 CERTS.update(foreign=OTHER_CA.issue('alice', san='DNS:app.example'), revoked=CA.issue('revoked', cn='alice', san='DNS:app.example'),
              unlisted=CA.issue('unlisted', cn='alice', san='DNS:elsewhere.example'))
-BOTH_CAS = moving.new_path(b''.join(open(each.ca, 'rb').read() for each in (CA, OTHER_CA)))
-LOGIN = moving.new_path(b'root:root-pw')
+BOTH_CAS = migration.new_path(b''.join(open(each.ca, 'rb').read() for each in (CA, OTHER_CA)))
+LOGIN = migration.new_path(b'root:root-pw')
 
 
 def revocation_list():
@@ -68,7 +66,7 @@ def revocation_list():
     entry = x509.RevokedCertificateBuilder(revoked.serial_number, now, []).build()
     builder = x509.CertificateRevocationListBuilder(revoked.issuer, now, now + datetime.timedelta(9), [], [entry])
     key = serialization.load_pem_private_key(open(CA.export_key(), 'rb').read(), None)
-    return moving.new_path(builder.add_extension(x509.CRLNumber(1), False).sign(key, hashes.SHA256()).public_bytes(serialization.Encoding.DER))
+    return migration.new_path(builder.add_extension(x509.CRLNumber(1), False).sign(key, hashes.SHA256()).public_bytes(serialization.Encoding.DER))
 
 
 CRL = revocation_list()
@@ -125,7 +123,7 @@ class Setup:
             in_block = lambda name: name.endswith('-file') or name == 'client-cert-auth'
             forms.append(''.join('%s: %s\n' % each for each in self.flags.items() if not in_block(each[0])) + 'client-transport-security:\n' +
                          ''.join('  %s: %s\n' % each for each in self.flags.items() if in_block(each[0])))
-        return moving.new_path(rng.choice(forms).encode())
+        return migration.new_path(rng.choice(forms).encode())
 
 
 def log_in(client, user, password):
@@ -215,7 +213,7 @@ def judge(report, before, after):
 def start_etcd(setup, snapshot=None):
     server = etcd.EtcdServer(['--heartbeat-interval=10', '--election-timeout=100', *setup.arguments()])
     if snapshot:
-        moving.etcd_restore(snapshot, server.data)
+        migration.etcd_restore(snapshot, server.data)
     server.launch()
     assert claviger.wait_until(lambda: server.log_text().count('serving client traffic') >= len(setup.ports), 120), server.log_text()
     return server
@@ -239,7 +237,7 @@ def hba_rules(rng, has_ca):
         method = rng.choice(methods)
         rules.append('%s %s %s %s' % ('hostssl' if 'cert' in method else rng.choice(['host', 'host', 'hostssl']), users,
                                       rng.choice(['all', 'all', '10.1.0.0/16']), method))
-    return moving.new_path('\n'.join(rules).encode() + b'\n')
+    return migration.new_path('\n'.join(rules).encode() + b'\n')
 
 
 def generated_claviger(rng, has_auth):
@@ -303,7 +301,7 @@ def test_round(seed):
         TAP.is_empty([str(each) for each in first if first[each] != second[each] and not expected(each)],
                      'seed %d: init --etcd-config keeps who is served, and the limits' % seed)
 
-    last_setup, snapshot = Setup(rng), moving.new_path()
+    last_setup, snapshot = Setup(rng), migration.new_path()
     report = move('seed %d, out' % seed, ['switch-back', *to, '--etcd-config', last_setup.config_file(rng), '--output', snapshot])
     stop_new()
     last = start_etcd(last_setup, snapshot)

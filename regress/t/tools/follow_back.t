@@ -2,25 +2,23 @@
 # access checks
 """clav_follow switch-back: its fence, its failures, and the list of what etcd loses.
 
-regress/package/production.t runs the commands of the manual on the cluster of production.md.
+regress/packaging/package/production.t runs the commands of the manual on the cluster of production.md.
 """
 import os
 import re
-import sys
 import types
 
-sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), '..', '..', 'lib'))
 import claviger
-import console
-import document
-import moving
-from cluster import ROOT_PASSWORD, Cluster, pb
-from following import FENCED, Tool, Writer, accepts_writes
-from lagging import tool as run_tool
+from claviger.client import console
+from claviger.client.rpc import pb
+from claviger.deployment import document, migration
+from claviger.deployment.clavfollow import FENCED, Tool, Writer, accepts_writes
+from claviger.server.catchup import tool as run_tool
+from claviger.server.cluster import ROOT_PASSWORD, Cluster
 
 TAP = claviger.Tap()
-LOGIN = moving.new_path(b'root:' + ROOT_PASSWORD.encode())
-CONFIG = moving.new_path(b'--listen-client-urls=http://127.0.0.1:2379\n')
+LOGIN = migration.new_path(b'root:' + ROOT_PASSWORD.encode())
+CONFIG = migration.new_path(b'--listen-client-urls=http://127.0.0.1:2379\n')
 FENCE = 2 ** 64 - 1
 
 
@@ -38,7 +36,7 @@ def ask(cluster, text):
 
 class WayBack:
     def __init__(self, cluster, *options):
-        self.cluster, self.output, self.options = cluster, moving.new_path(), list(options)
+        self.cluster, self.output, self.options = cluster, migration.new_path(), list(options)
         self.rehearsal = self.tool('--dry-run')
         self.options += self.rehearsal.accept()
 
@@ -59,7 +57,7 @@ def test_failures(back):
     cluster = back.cluster
     back.fails(back.rehearsal, 'would grant access', "the way back needs --accept for etcd's default of cors")
     back.fails(back.tool('--output', '/absent/etcd.db'), 'cannot write', 'an unusable --output is found before the fence')
-    back.fails(back.tool('--etcd-config', moving.new_path(b'--quota-backend-bytes=1000')), 'higher quota',
+    back.fails(back.tool('--etcd-config', migration.new_path(b'--quota-backend-bytes=1000')), 'higher quota',
                "a snapshot that exceeds etcd's quota is refused")
     back.fails(back.tool(stop='false'), 'fence was lifted', 'the fence is lifted if the stop command fails')
     back.fails(back.tool(inject='follow-back-fenced=kill'), 'fence was lifted', 'the fence is lifted after a crash')
@@ -85,7 +83,7 @@ def test_failures(back):
 
 
 def test_cluster():
-    key = moving.new_path(os.urandom(32).hex().encode())
+    key = migration.new_path(os.urandom(32).hex().encode())
     os.chmod(key, 0o600)
     cluster = start(3, env=dict(CLAVIGER_ENCRYPTION_KEY_FILE=key))
     back = WayBack(cluster, '--encryption-key-file', key)
@@ -98,8 +96,8 @@ def test_cluster():
         tool.expect(TAP, 0, 'restore etcd from it', 'the command succeeds under load')
     TAP.equal(re.findall('Claviger is still running at "(.*)"', tool.text()), [cluster[2].url], 'it warns about a member that was not stopped')
     back.tool().expect(TAP, 1, 'already exists', 'it does not replace its file')
-    root = moving.Session(moving.start_etcd(back.output), 'root', ROOT_PASSWORD)
-    TAP.equal({each[1:] for each in writer.acknowledged} - {(kv.key, kv.mod_revision) for kv in root('KV/Range', **moving.ALL).kvs}, set(),
+    root = migration.Session(migration.start_etcd(back.output), 'root', ROOT_PASSWORD)
+    TAP.equal({each[1:] for each in writer.acknowledged} - {(kv.key, kv.mod_revision) for kv in root('KV/Range', **migration.ALL).kvs}, set(),
               'etcd has every acknowledged write at its revision')
     TAP.equal(list(root('Maintenance/Alarm').alarms), [], 'etcd has no alarm')
     root.client.token = token
@@ -120,7 +118,7 @@ def test_rescue():
     member.stop()
     document.Shell().run('clav_ctl rescue -D ' + member.data, 'rescued\nrescued\n')
     member.start()
-    TAP.ok(claviger.wait_until(lambda: moving.login(member, 'root', 'rescued'), 60, 0.2), 'clav_ctl rescue works behind the fence')
+    TAP.ok(claviger.wait_until(lambda: migration.login(member, 'root', 'rescued'), 60, 0.2), 'clav_ctl rescue works behind the fence')
     cluster.kill9()
 
 
@@ -148,7 +146,7 @@ def test_losses():
                  'PREDEFINED_ROLES': 'permissions of role "clav_status"', 'TOKENS': 'all tokens', 'LEASES': 'leases restart', 'RECORDS': 'usage record'}
     with open(os.path.join(claviger.TOP, 'src/include/backup/etcdlosslist.h')) as file:
         rows = re.findall(r'(?m)^ETCDLOSS\(ETCDLOSS_(\w+), (\w+), \w+, "(.*)"\)', file.read())
-    dumped = run_tool('clav_dump', '--for-etcd', moving.save(member, 'root:' + ROOT_PASSWORD))[1]
+    dumped = run_tool('clav_dump', '--for-etcd', migration.save(member, 'root:' + ROOT_PASSWORD))[1]
     report = WayBack(cluster).rehearsal.text()
     TAP.equal(sorted([*instances, 'NAMES']), sorted(row[0] for row in rows), 'this test knows each loss')
     TAP.is_empty([name for name, text in instances.items() if text not in dumped], 'clav_dump --for-etcd names each loss')

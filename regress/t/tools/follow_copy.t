@@ -3,16 +3,22 @@
 # access checks
 """clav_follow: what the copy of a running etcd contains, whom it serves, and how it recovers."""
 import os
-import sys
 
-sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), '..', '..', 'lib'))
 import claviger
-import console
-import moving
-from cluster import ROOT_PASSWORD, pb, protos
-from following import FOLLOWING, Pair, Tool, keys, put_many, revision
-from lagging import tool
-from watching import Stream
+from claviger.client import console
+from claviger.client.rpc import pb, protos
+from claviger.client.watch import Stream
+from claviger.deployment import migration
+from claviger.deployment.clavfollow import (
+    FOLLOWING,
+    Pair,
+    Tool,
+    keys,
+    put_many,
+    revision,
+)
+from claviger.server.catchup import tool
+from claviger.server.cluster import ROOT_PASSWORD
 
 TAP = claviger.Tap()
 pair = Pair()
@@ -37,7 +43,7 @@ def copy(name, text='all checks passed', options=()):
 
 def accounts(root):
     """Without the role root, which etcd 3.4 describes differently from later releases."""
-    users, roles = moving.accounts(root)
+    users, roles = migration.accounts(root)
     return users, dict(roles, root=None)
 
 
@@ -47,10 +53,10 @@ def test_refusals():
            'only an administrator may call Migration/Follow')
     pair.tool('run', '--to', old.url).expect(TAP, 1, 'is not Claviger', 'clav_follow refuses an etcd as its target')
     pair.tool('run', '--from', new.url).expect(TAP, 1, 'same cluster id', 'clav_follow refuses to copy a cluster to itself')
-    pair.tool('run', '--from-login', moving.new_path(b'root:x')).expect(TAP, 1, 'authentication failed',
+    pair.tool('run', '--from-login', migration.new_path(b'root:x')).expect(TAP, 1, 'authentication failed',
                                                                         'clav_follow fails if the password for etcd is wrong')
     new.call('Auth/UserGrantRole', user='local', role='root')
-    pair.tool('run', '--to-login', moving.new_path(b'local:pw')).expect(
+    pair.tool('run', '--to-login', migration.new_path(b'local:pw')).expect(
         TAP, 1, "would not work with etcd's users",
         "clav_follow refuses a login that would stop working once etcd's users are copied")
     new.call('Lease/LeaseGrant', ID=1, TTL=600)
@@ -77,17 +83,17 @@ def test_first_copy():
     put_many(old, b'many/', 9000)
     pair.tool('run', inject='follow-before-send@3=kill').wait()
     TAP.ok(0 < len(keys(pair.new)) < 9000, 'a kill during the first copy leaves only some of the keys')
-    TAP.ok('incomplete' in moving.refusal(moving.save(new, 'root:' + ROOT_PASSWORD)),
+    TAP.ok('incomplete' in migration.refusal(migration.save(new, 'root:' + ROOT_PASSWORD)),
            'clav_restore refuses a snapshot of an incomplete copy')
     copy('an interrupted first copy is completed')
     TAP.equal(new.call('Auth/UserList').users, ['alice', 'bob', 'root'], "etcd's users replace those of the target")
 
 
 def test_clients():
-    alice = moving.Session(new, 'alice', 'pw')
+    alice = migration.Session(new, 'alice', 'pw')
     TAP.equal([alice.may('KV/Range', key=key, serializable=True) for key in (b'a/1', b'z')], [True, False],
               'a following cluster serves logins and enforces permissions on serializable reads')
-    root = moving.Session(new, 'root', ROOT_PASSWORD)
+    root = migration.Session(new, 'root', ROOT_PASSWORD)
     for method, fields in {'KV/Range': dict(key=b'a'), 'KV/Put': dict(key=b'a'), 'KV/DeleteRange': dict(key=b'a'), 'KV/Txn': {},
                            'KV/Compact': dict(revision=2), 'Lease/LeaseGrant': dict(TTL=9), 'Lease/LeaseRevoke': dict(ID=-8),
                            'Lease/LeaseTimeToLive': dict(ID=5)}.items():
@@ -189,25 +195,25 @@ def test_switch():
     TAP.equal(new.call('Auth/UserGet', name='alice').roles, ['alice', 'clav_compact'],
               'the switch keeps predefined roles granted on the target, except root')
     new.call('Auth/UserRevokeRole', name='alice', role='clav_compact')
-    here, there = (moving.Session(member, 'root', ROOT_PASSWORD) for member in (new, old))
-    for part in moving.history, moving.leases, accounts:
+    here, there = (migration.Session(member, 'root', ROOT_PASSWORD) for member in (new, old))
+    for part in migration.history, migration.leases, accounts:
         TAP.equal(part(here), part(there), part.__name__ + ': the new cluster matches etcd after the switch')
-    TAP.equal([moving.login(new, 'alice', typed) is not None for typed in ('pw', 'late')], [False, True],
+    TAP.equal([migration.login(new, 'alice', typed) is not None for typed in ('pw', 'late')], [False, True],
               "only a user's latest password works after the switch")
     pair.tool('run').expect(TAP, 1, 'already been promoted', 'clav_follow run refuses a cluster that has been promoted')
 
 
 def test_without_authentication():
-    source, target = moving.new_etcd().start(), claviger.Server().start()
-    moving.Session(source)('KV/Put', key=b'a')
-    moving.Session(source)('Auth/UserAdd', name='anybody', password='pw')
+    source, target = migration.new_etcd().start(), claviger.Server().start()
+    migration.Session(source)('KV/Put', key=b'a')
+    migration.Session(source)('Auth/UserAdd', name='anybody', password='pw')
     watch = Stream(claviger.Client(target))
     watch.create(key=b'a')
     command = ['switch', '--from', source.url, '--to', target.url, '--stop-command', 'true']
     Tool(command + ['--dry-run']).wait()
     TAP.ok(FOLLOWING in str(watch.ended(120)), 'a watch that was opened before the copy began is terminated')
     Tool(command).expect(TAP, 0, 'promoted', 'a switch succeeds between clusters without authentication')
-    TAP.equal(moving.Session(target)('Auth/UserList').users, [],
+    TAP.equal(migration.Session(target)('Auth/UserList').users, [],
               'a switch from an etcd without authentication copies no users')
     target.stop()
 

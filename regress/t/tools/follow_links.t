@@ -2,20 +2,17 @@
 """clav_follow when etcd is far away, or behind etcd's grpc-proxy."""
 import concurrent.futures
 import contextlib
-import os
 import re
 import socket
 import subprocess
-import sys
 import threading
 import time
 
-sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), '..', '..', 'lib'))
 import claviger
-import etcd
-import moving
-from cluster import ROOT_PASSWORD
-from following import Pair, keys
+from claviger.deployment import migration
+from claviger.deployment.clavfollow import Pair, keys
+from claviger.server import etcd
+from claviger.server.cluster import ROOT_PASSWORD
 
 TAP = claviger.Tap()
 
@@ -49,7 +46,7 @@ class SlowLink:
 
 
 def leases(member):
-    return moving.leases(moving.Session(member, 'root', ROOT_PASSWORD))
+    return migration.leases(migration.Session(member, 'root', ROOT_PASSWORD))
 
 
 def start_proxy(member):

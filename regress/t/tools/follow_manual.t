@@ -2,21 +2,18 @@
 # access checks
 """The commands of "Moving out" in migration.md, for a member with the settings of production.md.
 
-regress/package/production.t runs them on three hosts.  moving.py says how to try another release of etcd.
+regress/packaging/package/production.t runs them on three hosts.  migration.py says how to try another release of etcd.
 """
 import os
 import re
-import sys
 import types
 
 os.environ['GRPC_VERBOSITY'] = 'NONE'       # a refused handshake would be logged
-sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), '..', '..', 'lib'))
-import certs
 import claviger
-import document
-import etcd
-import moving
-from etcdapi import call
+from claviger.auth import certs
+from claviger.client.rpc import call
+from claviger.deployment import document, migration
+from claviger.server import etcd
 
 TAP = claviger.Tap()
 document.use_own_network(TAP)
@@ -67,7 +64,7 @@ class Site(document.Shell):
         TAP.ok(done.returncode == 0 and 'restore etcd from it' in done.stdout, name + ': the way back needs no --accept', done.stdout)
         # the peer URL of the test's etcd has no TLS
         self.etcd = etcd.EtcdServer([flag for flag in self.etcd_flags if not flag.startswith('--peer')], tls=True)
-        moving.etcd_restore(self.path('etcd.db'), self.etcd.data)
+        migration.etcd_restore(self.path('etcd.db'), self.etcd.data)
         self.etcd.start()
         return done.stdout
 

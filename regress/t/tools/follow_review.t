@@ -6,18 +6,16 @@ follow_access.t has the comparison of logins and limits, for generated configura
 """
 import os
 import re
-import sys
 import types
 
 os.environ['GRPC_VERBOSITY'] = 'NONE'       # a refused handshake would be logged
-sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), '..', '..', 'lib'))
-import certs
 import claviger
-import document
-import etcd
-import moving
-from cluster import ROOT_PASSWORD, protos
-from following import Pair, Tool, put_many
+from claviger.auth import certs
+from claviger.client.rpc import protos
+from claviger.deployment import document, migration
+from claviger.deployment.clavfollow import Pair, Tool, put_many
+from claviger.server import etcd
+from claviger.server.cluster import ROOT_PASSWORD
 
 TAP = claviger.Tap()
 
@@ -51,7 +49,7 @@ def test_mutual_tls():
     for name, arguments in ('a dry run', dry_run), ('a dry run with --etcd-config', dry_run + config), ('run', ['run'] + config):
         tool(*arguments).expect(TAP, 1, opens, name + ' stops if the new cluster would drop mutual TLS')
     TAP.equal(shell.run(f'etcdctl --endpoints {url} --cacert ca.crt --cert root.crt --key root.key get /secret'), '', 'nothing has been copied')
-    tool(*dry_run, '--etcd-config', moving.new_path(b'--listen-client-urls=https://127.0.0.1:1 --cert-file=x')).expect(
+    tool(*dry_run, '--etcd-config', migration.new_path(b'--listen-client-urls=https://127.0.0.1:1 --cert-file=x')).expect(
         TAP, 1, 'requires a certificate, but', 'a configuration that is laxer than the running etcd is refused')
     shell.run('clav_ctl stop -m immediate -D open/m')
 
@@ -104,7 +102,7 @@ def test_revocation_lists():
     server, root = first.issue('server'), first.issue('root')
     first.issue('lost')
     first.revoke('lost')
-    cas, with_key = (moving.new_path(b''.join(open(path, 'rb').read() for path in paths))
+    cas, with_key = (migration.new_path(b''.join(open(path, 'rb').read() for path in paths))
                      for paths in ((first.ca, second.ca), (first.ca, first.export_key(), second.ca)))
     flags = ['--cert-file=' + server[0], '--key-file=' + server[1], '--trusted-ca-file=' + cas, '--client-crl-file=' + first.crl()]
     old = etcd.EtcdServer(flags, tls=True).start()
@@ -114,10 +112,10 @@ def test_revocation_lists():
     flags.append('--listen-client-urls=' + old.url)
 
     def tool(*arguments, more=''):
-        return Tool([*sides, *arguments, '--etcd-config', moving.new_path(' '.join([*flags, more]).encode())])
+        return Tool([*sides, *arguments, '--etcd-config', migration.new_path(' '.join([*flags, more]).encode())])
 
     tool('run').expect(TAP, 1, 'valid again: "1002 of CN=second CA"\n', "a serial number that only etcd refuses for the second CA is reported")
-    exported = moving.new_path()
+    exported = migration.new_path()
     tool('export-crl', '--output', exported).wait()
     moving_in = tool('run', more='--client-crl-file=' + exported)
     moving_in.expect(TAP, 1, 'valid again: "1002 of CN=second CA"\n', 'so is one in a list from export-crl')
@@ -127,13 +125,13 @@ def test_revocation_lists():
                                                         messages.FollowResponse).policy
     TAP.equal([policy.count(b'BEGIN CERTIFICATE'), b'KEY-----' in policy], [2, False], "a member's policy has its CAs, but no key")
 
-    back = ['switch-back', '--dry-run', '--stop-command', 'true', '--output', moving.new_path()]
+    back = ['switch-back', '--dry-run', '--stop-command', 'true', '--output', migration.new_path()]
     tool(*back).expect(TAP, 1, 'in DER format', 'the way back refuses a revocation list that would make etcd refuse everybody')
     peers = '--client-crl-file= --listen-peer-urls=https://0.0.0.0:2380 --peer-trusted-ca-file=%s '
     own = '--peer-cert-file=%s --peer-key-file=%s' % server
-    for name, more, lines in [('peer-auto-tls, which ignores the CA', peers % certs.Authority(moving.new_path()).ca + '--peer-auto-tls', ['any host can pose']),
+    for name, more, lines in [('peer-auto-tls, which ignores the CA', peers % certs.Authority(migration.new_path()).ca + '--peer-auto-tls', ['any host can pose']),
                               ("the clients' CA", peers % second.ca + own, ["a client's certificate may pass"]),
-                              ('a CA of its own', peers % certs.Authority(moving.new_path()).ca + own, [])]:
+                              ('a CA of its own', peers % certs.Authority(migration.new_path()).ca + own, [])]:
         dry_run = tool(*back, more=more)
         dry_run.expect(TAP, 1, 'valid again: "1002 of CN=test CA"', 'the way back reports a revocation that etcd lacks')
         TAP.equal(re.findall("any host can pose|a client's certificate may pass", dry_run.text()), lines, "it judges etcd's peer port with " + name)
@@ -142,7 +140,7 @@ def test_revocation_lists():
 
 
 def test_late_user():
-    pair = Pair(args=['--hba-file=' + moving.new_path(b'host /^late all trust\nhost all all password\n')])
+    pair = Pair(args=['--hba-file=' + migration.new_path(b'host /^late all trust\nhost all all password\n')])
     tool = pair.switch_until('follow-compared')
     pair.old[0].call('Auth/UserAdd', name='late', password='pw')
     tool.release('follow-compared').expect(TAP, 1, 'without credentials are admitted', 'a user who is added during the checks is reviewed too')
@@ -168,7 +166,7 @@ def test_evidence():
 
 def test_members_and_modules():
     pair = Pair(3)
-    users = moving.new_path(b'')
+    users = migration.new_path(b'')
     os.chmod(users, 0o600)
     odd = pair.new[2]
     claviger.reload(odd, hba='host root all password\nhost all all auth_file file=%s\n' % users, conf='rbac = false;\n')
@@ -184,7 +182,7 @@ def test_members_and_modules():
                                                                 messages.FollowResponse)), 'user name is empty', 'it is not sent to anonymous clients')
     pair.switch('--dry-run', '--to', pair.new[0].url + ',' + pair.new[1].url).expect(
         TAP, 1, 'not in --to: "%s"' % odd.name, 'a member that is left out of --to counts as opening')
-    crl = moving.new_path()
+    crl = migration.new_path()
     pair.tool('export-crl', '--output', crl, '--to', pair.new[0].url).expect(
         TAP, 1, 'not in --to', 'such a member stops export-crl, because it may have a revocation list of its own')
     TAP.ok(not os.path.exists(crl), 'no incomplete list is written')
@@ -202,9 +200,9 @@ def test_configuration_files():
                               ('a missing CA', '--cert-file a --trusted-ca-file /absent/ca.pem', 'copy it to'),
                               ('a key that etcd ignores', '{"name": "a", "Client-CRL-file": "/x"}', 'etcd ignores the key "client-crl-file"'),
                               ('a TLS setting outside its block', 'name: a\nclient-cert-auth: true', 'etcd ignores the key')]:
-        pair.switch('--dry-run', '--etcd-config', moving.new_path(text.encode())).expect(TAP, 1, error, '--etcd-config refuses ' + name)
+        pair.switch('--dry-run', '--etcd-config', migration.new_path(text.encode())).expect(TAP, 1, error, '--etcd-config refuses ' + name)
     os.environ['ETCD_MAX_TXN_OPS'] = '7'
-    tool = pair.switch('--dry-run', '--etcd-config', moving.new_path(b'DAEMON_ARGS=--max-txn-ops=9\nDAEMON_ARGS="--initial-cluster A=http://a:1 --max-request-bytes 2000000"'))
+    tool = pair.switch('--dry-run', '--etcd-config', migration.new_path(b'DAEMON_ARGS=--max-txn-ops=9\nDAEMON_ARGS="--initial-cluster A=http://a:1 --max-request-bytes 2000000"'))
     del os.environ['ETCD_MAX_TXN_OPS']
     tool.expect(TAP, 0, 'max_request_bytes is 1572864 instead of 2000000', "--etcd-config reads Debian's DAEMON_ARGS, and flags with separate values")
     TAP.unlike(tool.text(), 'max_txn_ops', "it ignores an overridden DAEMON_ARGS, and the tool's own environment")
@@ -213,7 +211,7 @@ def test_configuration_files():
 
 def test_init():
     shell = document.Shell()
-    config = moving.new_path(b'--max-txn-ops=1024 --max-request-bytes=3000000 --name old --data-dir /var/lib/etcd')
+    config = migration.new_path(b'--max-txn-ops=1024 --max-request-bytes=3000000 --name old --data-dir /var/lib/etcd')
     shell.run(f'clav_ctl init -D c --cluster m=127.0.0.1 --auth --etcd-config {config} -- --max-request-bytes=4000000')
     TAP.equal(sorted(re.findall(r'(?m)^(?:max_|password_|name|data_dir).*', shell.run('cat c/m/claviger.conf'))),
               ['max_request_bytes = "4000000";', 'max_txn_ops = "1024";', 'name = "m";', 'password_encryption = "bcrypt";'],

@@ -4,16 +4,15 @@ import itertools
 import os
 import re
 import signal
-import sys
 import time
 
-sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), '..', '..', 'lib'))
 import claviger
-import console
-import etcd
-import moving
-from cluster import ROOT_PASSWORD, pb
-from following import Pair, Tool, Writer, keys
+from claviger.client import console
+from claviger.client.rpc import pb
+from claviger.deployment import migration
+from claviger.deployment.clavfollow import Pair, Tool, Writer, keys
+from claviger.server import etcd
+from claviger.server.cluster import ROOT_PASSWORD
 
 TAP = claviger.Tap()
 FENCED_STEPS = ['follow-fenced', 'follow-copied', 'follow-prepared', 'follow-stopped']
@@ -74,7 +73,7 @@ def test_failures(pair):
 
 
 def test_kills(pair, writer):
-    lock = moving.new_path(b'')
+    lock = migration.new_path(b'')
     pair.switch(stop='flock %s sh -c "echo locked; sleep 600"' % lock).until('locked\n').kill9()
     TAP.equal(os.system('flock -w 120 %s true' % lock), 0, 'the stop command is terminated when clav_follow is killed')
     for step in FENCED_STEPS:
@@ -82,7 +81,7 @@ def test_kills(pair, writer):
         TAP.equal(pair.writable(), '', 'neither cluster accepts writes after clav_follow is killed at %s' % step)
     pair.tool('run').expect(TAP, 1, 'a switch has begun', 'clav_follow run refuses to start while a switch is prepared')
     pair.switch('--dry-run').expect(TAP, 1, 'a switch has begun', 'a dry run refuses to start while a switch is prepared')
-    tool = pair.switch('--from-login', moving.new_path(b'root:x'))
+    tool = pair.switch('--from-login', migration.new_path(b'root:x'))
     tool.expect(TAP, 1, 'authentication failed', 'a switch does not treat an etcd that rejects its login as stopped')
     TAP.like(tool.text(), 'could not begin', 'a switch that cannot log in to etcd says that it could not begin')
     pair.tool('abort').expect(TAP, 0, 'fence was lifted', 'clav_follow abort lifts the fence of a killed switch')
@@ -114,10 +113,10 @@ def test_single_members():
 
 
 def test_locked_out():
-    pair = Pair(args=['--hba-file=' + moving.new_path(b'host root all password\nhost admin 127.0.0.2/32 password\n')])
+    pair = Pair(args=['--hba-file=' + migration.new_path(b'host root all password\nhost admin 127.0.0.2/32 password\n')])
     pair.old[0].call('Auth/UserAdd', name='admin', password='pw')
     pair.old[0].call('Auth/UserGrantRole', user='admin', role='root')
-    options = ['--from-login', moving.new_path(b'admin:pw')]
+    options = ['--from-login', migration.new_path(b'admin:pw')]
     fails(pair, pair.switch(*options), 'do not work on the new cluster',
           "a switch fails if the new cluster's HBA rules reject etcd's credentials")
     pair.old[0].call('Auth/UserAdd', name='app', password='pw')
@@ -217,13 +216,13 @@ def test_changes_while_stopping():
         change()
         fails(pair, tool, text, 'a switch kills the stop command if ' + name)
 
-    tool = pair.switch('--from-login', moving.new_path(b'admin:pw'), stop='echo stopping; sleep 600').until('stopping\n')
+    tool = pair.switch('--from-login', migration.new_path(b'admin:pw'), stop='echo stopping; sleep 600').until('stopping\n')
     set_password('admin')()
     tool.expect(TAP, 1, 'users or roles changed', "a switch kills the stop command if its own password is changed")
     pair.tool('abort').wait()
 
     # the tool is suspended, so that it can learn of the write only from an etcd that is dead
-    gate = moving.new_path(b'')
+    gate = migration.new_path(b'')
     tool = pair.switch(stop='echo stopping; while [ -e %s ]; do sleep 0.01; done' % gate).until('stopping\n')
     os.killpg(tool.pid, signal.SIGSTOP)
     fence = lift()

@@ -1,13 +1,10 @@
 #!/usr/bin/python3
 # check-long: no asan
 """The commands of README install nothing on other distributions, and the tarball's build refuses a newer glibc."""
-import os
-import sys
 
-sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), '..', '..', 'lib'))
 import claviger
-import document
-import privileges
+from claviger.deployment import document
+from claviger.harness import privileges
 
 TAP = claviger.Tap()
 SYSTEMS = ('ID=rhel VERSION_ID=9.6', 'ID=ubuntu ID_LIKE=debian VERSION_ID=24.04', 'ID=debian VERSION_ID=11', 'ID=arch', '')

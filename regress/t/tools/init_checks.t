@@ -5,12 +5,10 @@ import os
 import shlex
 import shutil
 import subprocess
-import sys
 
-sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), '..', '..', 'lib'))
 import claviger
-import document
-import seccomp
+from claviger.deployment import document
+from claviger.faults import seccomp
 
 TAP = claviger.Tap()
 NOBODY, NAMELESS = 65534, 54321

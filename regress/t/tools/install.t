@@ -1,5 +1,5 @@
 #!/usr/bin/python3
-"""make install and make uninstall, with DESTDIR.  regress/package tests the packages."""
+"""make install and make uninstall, with DESTDIR.  regress/packaging/package tests the packages."""
 import os
 import pathlib
 import re
@@ -7,7 +7,6 @@ import subprocess
 import sys
 import tempfile
 
-sys.path.insert(0, os.path.join(os.path.dirname(__file__), '..', '..', 'lib'))
 from claviger import BUILDDIR, TOP, Tap, run
 
 tap = Tap()

@@ -4,11 +4,9 @@ import os
 import re
 import shutil
 import subprocess
-import sys
 
-sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), '..', '..', 'lib'))
 import claviger
-from scratch import path, write
+from claviger.harness.scratch import path, write
 
 TAP = claviger.Tap()
 

@@ -3,16 +3,14 @@
 import json
 import os
 import re
-import sys
 import time
 
-sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), '..', '..', 'fault'))
-import faults
-from faults import claviger
-import console
+import claviger
 from claviger import error_of, wait_until
-from cluster import call, pb
-from jsonclient import JsonClient
+from claviger.client import console
+from claviger.client.jsonclient import JsonClient
+from claviger.client.rpc import call, pb
+from claviger.faults import injection
 
 TAP = claviger.Tap()
 LOCKS = claviger.load_protos()['v3lockpb']
@@ -132,7 +130,7 @@ def in_the_sandbox():
 
 
 def client_gives_up():
-    points = faults.Points([('apply-before-batch', 'hold')])
+    points = injection.Points([('apply-before-batch', 'hold')])
     server = claviger.Server(['--warning-unary-request-duration=1', '--log-min-duration=1'], env=points.env()).start()
     client = claviger.Client(server)
     held = points.arm('apply-before-batch', 'hold')

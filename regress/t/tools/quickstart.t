@@ -3,10 +3,8 @@
 import os
 import pathlib
 import subprocess
-import sys
 import tempfile
 
-sys.path.insert(0, os.path.join(os.path.dirname(__file__), '..', '..', 'lib'))
 from claviger import TOP, Tap
 
 tap = Tap()

@@ -2,12 +2,10 @@
 """Root runs a server and its tools on a volume that gives root's files to nobody, as NFS does with root_squash."""
 import os
 import subprocess
-import sys
 
-sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), '..', '..', 'lib'))
 import claviger
-import document
-import volumes
+from claviger.deployment import document
+from claviger.storage import volumes
 
 TAP = claviger.Tap()
 volumes.enter_namespace(TAP)

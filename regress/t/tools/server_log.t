@@ -10,14 +10,12 @@ import socket
 import ssl
 import struct
 import subprocess
-import sys
 
-sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), '..', '..', 'lib'))
 import claviger
-import certs
-import privileges
-import rawhttp2
 from claviger import wait_until
+from claviger.auth import certs
+from claviger.client import rawhttp2
+from claviger.harness import privileges
 
 TAP = claviger.Tap()
 

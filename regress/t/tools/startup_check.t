@@ -2,11 +2,9 @@
 """claviger --check tells what a start would trip over, and changes nothing."""
 import os
 import subprocess
-import sys
 
-sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), '..', '..', 'lib'))
-import certs
 import claviger
+from claviger.auth import certs
 
 TAP = claviger.Tap()
 

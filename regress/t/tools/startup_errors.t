@@ -7,12 +7,10 @@ import re
 import select
 import signal
 import subprocess
-import sys
 
-sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), '..', '..', 'lib'))
-import certs
 import claviger
 from claviger import Server
+from claviger.auth import certs
 
 TAP = claviger.Tap()
 CA = certs.Authority()

@@ -5,12 +5,10 @@ import os
 import re
 import signal
 import socket
-import sys
 
-sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), '..', '..', 'lib'))
 import claviger
-import seccomp
 from claviger import wait_until
+from claviger.faults import seccomp
 
 P = claviger.load_protos()
 E = P['etcdserverpb']

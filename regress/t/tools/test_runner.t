@@ -1,18 +1,16 @@
 #!/usr/bin/python3
-"""The tools of the tests: regress/run overlooks no failure and no skip, and lib/guard
+"""The tools of the tests: regress/run overlooks no failure and no skip, and regress/run-one
 leaves no server behind when a test is stopped from outside."""
 import os
 import re
 import signal
 import subprocess
-import sys
 import tempfile
 
-sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), '..', '..', 'lib'))
 import claviger
 
 TAP = claviger.Tap()
-LIB = os.path.join(claviger.TOP, 'regress', 'lib')
+RUN_ONE = os.path.join(claviger.TOP, 'regress', 'run-one')
 RUN = os.path.join(claviger.TOP, 'regress', 'run')
 DIRECTORY = tempfile.mkdtemp()
 
@@ -40,16 +38,14 @@ FUZZ_FINDS = '#!/bin/sh\nprintf "#512\\tNEW    cov: 9\\nERROR: libFuzzer: deadly
 
 PYTHON_SERVER = '''#!/usr/bin/python3
 import signal, sys
-sys.path.insert(0, %r)
 import claviger
-print('# server %%d' %% claviger.Server().start().process.pid, file=sys.stderr, flush=True)
+print('# server %d' % claviger.Server().start().process.pid, file=sys.stderr, flush=True)
 signal.pause()
-''' % LIB
+'''
 
 # stands for a thread that crashes in gRPC when the interpreter frees its objects
 CRASH_IN_TEARDOWN = '''#!/usr/bin/python3
 import atexit, os, signal, sys, threading
-sys.path.insert(0, %r)
 import claviger
 class Crash:
     def __del__(self, crash=os._exit):
@@ -61,7 +57,7 @@ if sys.argv[1] == 'raises an exception':
     raise RuntimeError
 tap.ok(sys.argv[1] == 'passes', 'the check')
 tap.done()
-''' % LIB
+'''
 
 
 def write_program(name, text):
@@ -148,8 +144,7 @@ def test_report_of_fuzz_target():
 
 def start_test(command):
     """A test, and the process id of its server."""
-    test = subprocess.Popen(command, stdout=subprocess.PIPE, stderr=subprocess.PIPE, text=True,
-                            env={name: value for name, value in os.environ.items() if name != 'CLAVIGER_GUARD'})
+    test = subprocess.Popen(command, stdout=subprocess.PIPE, stderr=subprocess.PIPE, text=True)
     for line in test.stderr:
         if line.startswith('# server '):
             return test, int(line.split()[2])
@@ -158,8 +153,9 @@ def start_test(command):
 
 def test_nothing_left_behind():
     python = write_program('python.t', PYTHON_SERVER)
-    for command, signo in ((['prove', python], signal.SIGTERM), (['prove', python], signal.SIGKILL),
-                           ([python], signal.SIGTERM), ([python], signal.SIGINT), ([python], signal.SIGHUP)):
+    prove = ['prove', '--exec', RUN_ONE, python]
+    for command, signo in ((prove, signal.SIGTERM), (prove, signal.SIGKILL),
+                           ([RUN_ONE, python], signal.SIGTERM), ([RUN_ONE, python], signal.SIGINT), ([RUN_ONE, python], signal.SIGHUP)):
         test, server = start_test(command)
         test.send_signal(signo)
         test.wait()

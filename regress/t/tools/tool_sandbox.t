@@ -1,14 +1,12 @@
 #!/usr/bin/python3
 # check-long: no asan
-"""The tools are confined when they parse tables, logs and backups.  regress/fault/breakout.c attacks at that moment."""
+"""The tools are confined when they parse tables, logs and backups.  regress/lib/fault/breakout.c attacks at that moment."""
 import os
 import re
 import subprocess
-import sys
 
-sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), '..', '..', 'lib'))
 import claviger
-import seccomp
+from claviger.faults import seccomp
 
 TAP = claviger.Tap()
 SERVER = claviger.Server(['--raft-log-segment-bytes=1048576'])

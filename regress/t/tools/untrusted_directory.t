@@ -6,10 +6,9 @@ import re
 import subprocess
 import sys
 
-sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), '..', '..', 'lib'))
 import claviger
-import moving
 from claviger import start_error as refusal
+from claviger.deployment import migration
 
 TAP = claviger.Tap()
 OTHER_UID = 54321                # nobody on this machine
@@ -62,7 +61,7 @@ TAP.equal(server.stop(), 0, "another user's settings file is accepted if only th
 
 # Kubespray's recovery restores a snapshot, gives the directory to the user etcd, and starts the server as root
 server = claviger.Server()
-moving.etcd_restore(moving.new_path(moving.sample('3.4-compacted')), server.data)
+migration.etcd_restore(migration.new_path(migration.sample('3.4-compacted')), server.data)
 for data in "etcd's restored data", 'its own data':
     subprocess.run(['chown', '-R', str(OTHER_UID), server.data], check=True)
     text = refusal(server)

@@ -3,17 +3,15 @@
 import os
 import random
 import re
-import sys
 
-sys.path.insert(0, os.path.join(os.path.dirname(__file__), '..', '..', 'lib'))
-import claviger
-import console
-import web
-from browser import Browser
-from company import Company
 from selenium.webdriver import Keys
 from selenium.webdriver.common.by import By
 from selenium.webdriver.support.select import Select
+
+import claviger
+from claviger.client import console, web
+from claviger.client.browser import Browser
+from claviger.workload.company import Company
 
 TAP = claviger.Tap()
 SEED = int(os.environ.get('SEED', 1))

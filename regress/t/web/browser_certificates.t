@@ -7,14 +7,12 @@ SCREENSHOTS=DIR saves a picture.
 import contextlib
 import os
 import re
-import sys
 
-sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), '..', '..', 'lib'))
-import claviger
-import document
-import minihosts
-from browser import Browser
 from selenium.common.exceptions import WebDriverException
+
+import claviger
+from claviger.client.browser import Browser
+from claviger.deployment import document, minihosts
 
 TAP = claviger.Tap()
 ADMIN = minihosts.Machines(TAP)

@@ -6,14 +6,12 @@
 # SCREENSHOTS=DIR saves the pictures.  `make screenshots` renews those of the manual.
 import math
 import os
-import sys
 import threading
 import time
 
-sys.path.insert(0, os.path.join(os.path.dirname(__file__), '..', '..', 'lib'))
 import claviger
-from browser import Browser
-from company import NUL_KEY, Company
+from claviger.client.browser import Browser
+from claviger.workload.company import NUL_KEY, Company
 
 DIRECTORY = os.environ.get('SCREENSHOTS')
 # the charts get a point in ten seconds

@@ -5,13 +5,10 @@
 import json
 import os
 import socket
-import sys
 
-sys.path.insert(0, os.path.join(os.path.dirname(__file__), '..', '..', 'lib'))
-import certs
 import claviger
-import console
-import web
+from claviger.auth import certs
+from claviger.client import console, web
 
 TAP = claviger.Tap()
 POLICY = ("default-src 'none'; script-src 'self'; style-src 'self'; img-src 'self'; connect-src 'self'; base-uri 'none'; "

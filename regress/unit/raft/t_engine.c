@@ -5,7 +5,7 @@
  *
  * Each guard has a test that is passed with it and, where the simulator's
  * random runs seldom get there, is run once more without it to see that it
- * fails then (regress/sim/README).
+ * fails then (regress/sim/raft/README).
  */
 #include "server.h"
 

@@ -3,9 +3,9 @@
  *    The guards against what libraft 0.22.1 does wrong (doc/reference/raft.md
  *    3).
  *
- * The simulator (regress/sim) found these cases.  It can leave out each guard,
- * to show what happens without it.  A guard only decides, or changes one or two
- * fields of a message; engine_receive.c and engine_libraft.c call them.
+ * The simulator (regress/sim/raft) found these cases.  It can leave out each
+ * guard, to show what happens without it.  A guard only decides, or changes one
+ * or two fields of a message; engine_receive.c and engine_libraft.c call them.
  */
 #include "server.h"
 

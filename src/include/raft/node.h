@@ -6,8 +6,8 @@
  * entries that are not committed yet, knows which of them are on disk, brings
  * proposals and reads to the leader, and says how much of the log may go.  It
  * does no I/O, reads no clock, takes no lock and starts no thread.  The raft
- * worker (raftworker/consensus.c) and the simulator (regress/sim/member.c) are
- * its two drivers, so the simulated code is the code that runs.
+ * worker (raftworker/consensus.c) and the simulator (regress/sim/raft/member.c)
+ * are its two drivers, so the simulated code is the code that runs.
  *
  * Memory: an entry belongs to the node from NODE_SUBMIT, or from the update
  * that reports it, until an update hands it over as committed.  From then on it

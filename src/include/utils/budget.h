@@ -21,7 +21,8 @@
 #define BUDGET_SOCKET_BUFFER_BYTES ((size_t) 128 * 1024)
 /*
  * A backend with TLS and the kernel's memory for it, after thousands of small
- * requests (regress/soak), and with a full socket.  A new one needs half.
+ * requests (regress/trials/soak), and with a full socket.  A new one needs
+ * half.
  */
 #define BUDGET_CONNECTION_BYTES (1000 * 1024 + 2 * BUDGET_SOCKET_BUFFER_BYTES)
 /* a request is received, decoded, encoded for the log, and put into a ring */

@@ -14,7 +14,7 @@
 /* this layer and below */
 #include "console_store.h"
 
-#define RECORDED "regress/console/data/statements.txt"
+#define RECORDED "regress/data/console/recorded/statements.txt"
 
 /*
  * Why a recorded query may fail: it is about the tables of the server that it

@@ -20,7 +20,7 @@
 #include "console/sql.h"
 #include "console/sqlfunctions.h"
 
-#define RECORDED "regress/console/data/statements.txt"
+#define RECORDED "regress/data/console/recorded/statements.txt"
 
 static MemContext *mcx;
 static ConsoleError error;

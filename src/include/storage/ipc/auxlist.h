@@ -14,7 +14,7 @@
  * (common/conditionlist.h) meanwhile.  The others have the condition 0.
  *
  * The name appears in log lines and, after "clav ", in top, which shows 15
- * bytes.  regress/lib/claviger.py has these names too, to tell the processes
+ * bytes.  The tests' processes.py has these names too, to tell the processes
  * from backends.  No include guard: the list is expanded where it is needed.
  */
 AUXILIARY(AUX_LESSOR, "lessor", LessorMain, 60000, CONDITION_LESSOR_STALLED)

@@ -1,0 +1,1 @@
+"""Credentials, identity providers and modules."""

@@ -1,0 +1,1 @@
+"""Clients for each protocol of the server."""

@@ -1,0 +1,1 @@
+"""Claviger as the manual installs, monitors and migrates it."""

@@ -1,0 +1,1 @@
+"""Ways to disturb a server: injection points, clocks, networks and disks."""

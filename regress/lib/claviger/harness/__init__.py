@@ -1,0 +1,1 @@
+"""What runs a test: its checks, its files, and what the machine allows."""

@@ -1,0 +1,1 @@
+"""Servers and clusters, and what they report about themselves."""

@@ -1,0 +1,1 @@
+"""The files of a server: its log, tables, snapshots, archive and volumes."""

@@ -1,0 +1,1 @@
+"""Applications and background load, and checks of what they were told."""
