@@ -1,5 +1,6 @@
 #!/usr/bin/python3
-"""Module auth_pam: logins with PAM stacks of the test's own, also broken ones and one that hangs."""
+"""Module auth_pam: logins with PAM stacks of the test's own, also broken ones
+and one that hangs."""
 import os
 import subprocess
 import unittest.mock
@@ -10,7 +11,8 @@ from claviger.harness.scratch import path, write
 
 TAP = claviger.Tap()
 
-# A PAM module that does what the password says: a number is the result that it returns.
+# A PAM module that does what the password says: a number is the result that it
+# returns.
 PAM_MODULE = r'''
 #include <stdlib.h>
 #include <string.h>
@@ -77,7 +79,13 @@ getpwnam(const char *name)
 }
 '''
 # of _pam_types.h
-SYSTEM_ERR, PERM_DENIED, AUTHINFO_UNAVAIL, USER_UNKNOWN, AUTHTOK_EXPIRED = 4, 6, 9, 10, 27
+SYSTEM_ERR, PERM_DENIED, AUTHINFO_UNAVAIL, USER_UNKNOWN, AUTHTOK_EXPIRED = (
+    4,
+    6,
+    9,
+    10,
+    27,
+)
 
 
 def service(name, auth, account='pam_permit.so'):
@@ -93,60 +101,148 @@ def test_logins(module):
         return module.login(user=user, password=password, **login).result
 
     report = module.login(user='alice', password='right')
-    TAP.equal((report.result, report.user, report.is_stored), ('ok', 'alice', True),
-              'a correct password logs in as a stored user')
-    TAP.equal(result('wrong'), 'refused', 'a wrong password is rejected without the delay that PAM requests')
+    TAP.equal(
+        (report.result, report.user, report.is_stored),
+        ('ok', 'alice', True),
+        'a correct password logs in as a stored user',
+    )
+    TAP.equal(
+        result('wrong'),
+        'refused',
+        'a wrong password is rejected without the delay that PAM requests',
+    )
     TAP.equal(result(''), 'refused', 'an empty password is rejected')
-    TAP.equal(result('x' * 512), 'refused', 'a password that is too long for PAM is rejected')
-    TAP.equal(result('right', 'expired'), 'refused', 'an expired account is rejected')
-    TAP.equal([result(str(code)) for code in (PERM_DENIED, USER_UNKNOWN, AUTHTOK_EXPIRED)], ['refused'] * 3,
-              'PERM_DENIED, USER_UNKNOWN and AUTHTOK_EXPIRED reject the login')
+    TAP.equal(
+        result('x' * 512),
+        'refused',
+        'a password that is too long for PAM is rejected',
+    )
+    TAP.equal(
+        result('right', 'expired'), 'refused', 'an expired account is rejected'
+    )
+    TAP.equal(
+        [
+            result(str(code))
+            for code in (PERM_DENIED, USER_UNKNOWN, AUTHTOK_EXPIRED)
+        ],
+        ['refused'] * 3,
+        'PERM_DENIED, USER_UNKNOWN and AUTHTOK_EXPIRED reject the login',
+    )
     TAP.equal(module.log, '', 'the module does not log rejected logins')
-    for code, log in (SYSTEM_ERR, 'System error'), (AUTHINFO_UNAVAIL, 'cannot retrieve authentication info'):
+    for code, log in (SYSTEM_ERR, 'System error'), (
+        AUTHINFO_UNAVAIL,
+        'cannot retrieve authentication info',
+    ):
         report = result(str(code))
-        TAP.ok(report == 'unavailable' and log in module.log,
-               'a PAM failure is logged and reported as unavailable: ' + log, report + ' ' + module.log)
-    TAP.equal([result('address'), result('address', address='192.0.2.8'), result('address', address='local')],
-              ['ok', 'refused', 'refused'], 'PAM knows the address of the client')
-    TAP.equal(module.login(user='alice', password='rename').user, 'renamed', 'PAM can change the user name')
-    TAP.equal(result('code'), 'ok', 'the password is not given to a prompt for something else')
-    TAP.equal([result('right', 'x' * 257), module.login(token='right').result], ['not mine'] * 2,
-              'tokens are not passed to PAM')
+        TAP.ok(
+            report == 'unavailable' and log in module.log,
+            'a PAM failure is logged and reported as unavailable: ' + log,
+            report + ' ' + module.log,
+        )
+    TAP.equal(
+        [
+            result('address'),
+            result('address', address='192.0.2.8'),
+            result('address', address='local'),
+        ],
+        ['ok', 'refused', 'refused'],
+        'PAM knows the address of the client',
+    )
+    TAP.equal(
+        module.login(user='alice', password='rename').user,
+        'renamed',
+        'PAM can change the user name',
+    )
+    TAP.equal(
+        result('code'),
+        'ok',
+        'the password is not given to a prompt for something else',
+    )
+    TAP.equal(
+        [result('right', 'x' * 257), module.login(token='right').result],
+        ['not mine'] * 2,
+        'tokens are not passed to PAM',
+    )
 
 
 def test_roles():
     module = start('good', role='reader,writer')
     report = module.login(user='alice', password='right')
-    TAP.equal((report.result, report.is_stored, report.roles), ('ok', False, ['reader', 'writer']),
-              'with the option role, the user gets these roles and need not be stored')
+    TAP.equal(
+        (report.result, report.is_stored, report.roles),
+        ('ok', False, ['reader', 'writer']),
+        'with the option role, the user gets these roles and need not be stored',
+    )
     report = module.login(user='alice', password='wrong')
-    TAP.equal((report.result, report.roles), ('refused', []), 'a wrong password gets no roles')
+    TAP.equal(
+        (report.result, report.roles),
+        ('refused', []),
+        'a wrong password gets no roles',
+    )
     module.stop()
 
 
 def test_spellings():
-    subprocess.run(['gcc', '-shared', '-fPIC', '-o', path('users.so'), write('users.c', USER_DATABASE)], check=True)
+    subprocess.run(
+        [
+            'gcc',
+            '-shared',
+            '-fPIC',
+            '-o',
+            path('users.so'),
+            write('users.c', USER_DATABASE),
+        ],
+        check=True,
+    )
     options = os.environ.get('ASAN_OPTIONS', '') + ':verify_asan_link_order=0'
-    with unittest.mock.patch.dict(os.environ, LD_PRELOAD=path('users.so'), ASAN_OPTIONS=options):
+    with unittest.mock.patch.dict(
+        os.environ, LD_PRELOAD=path('users.so'), ASAN_OPTIONS=options
+    ):
         module = start('good')
-    reports = [module.login(*login) for login in (('ALICE', 'right'), ('Alice', 'wrong'), ('Bob', 'right'), ('broken', 'right'))]
-    TAP.equal([(report.result, report.user) for report in reports],
-              [('ok', 'alice'), ('refused', 'alice'), ('ok', 'Bob'), ('unavailable', '')],
-              "a user name is reported as the system's user database spells it")
+    reports = [
+        module.login(*login)
+        for login in (
+            ('ALICE', 'right'),
+            ('Alice', 'wrong'),
+            ('Bob', 'right'),
+            ('broken', 'right'),
+        )
+    ]
+    TAP.equal(
+        [(report.result, report.user) for report in reports],
+        [
+            ('ok', 'alice'),
+            ('refused', 'alice'),
+            ('ok', 'Bob'),
+            ('unavailable', ''),
+        ],
+        "a user name is reported as the system's user database spells it",
+    )
     module.stop()
 
 
 def test_broken():
-    for name, want, log in ('deny', 'refused', ''), ('missing', 'unavailable', 'Module is unknown'):
+    for name, want, log in ('deny', 'refused', ''), (
+        'missing',
+        'unavailable',
+        'Module is unknown',
+    ):
         service(name, 'pam_%s.so' % name)
         module = start(name)
         report = module.login(user='alice', password='right').result
-        TAP.ok(report == want and log in module.log, 'a stack with pam_%s.so has the result "%s"' % (name, want),
-               report + ' ' + module.log)
+        TAP.ok(
+            report == want and log in module.log,
+            'a stack with pam_%s.so has the result "%s"' % (name, want),
+            report + ' ' + module.log,
+        )
         module.stop()
     module = start('none')
-    TAP.ok(not module.started and 'could not start the service "none"' in module.log,
-           'the module does not start with an unknown service', module.log)
+    TAP.ok(
+        not module.started
+        and 'could not start the service "none"' in module.log,
+        'the module does not start with an unknown service',
+        module.log,
+    )
     module.stop()
 
 
@@ -157,20 +253,35 @@ def test_hanging():
     except TimeoutError:
         report = 'none'
     TAP.equal(report, 'none', 'a stack that hangs gives no reply')
-    module.process.kill()           # as the server does
+    module.process.kill()  # as the server does
     module.stop()
     module = start('good')
     try:
         report = module.login(user='alice', password='crash').result
     except EOFError:
         report = 'none'
-    TAP.equal(report, 'none', 'a stack that crashes terminates the module without a reply')
+    TAP.equal(
+        report,
+        'none',
+        'a stack that crashes terminates the module without a reply',
+    )
     module.stop()
 
 
 def main():
     library = path('pam_test.so')
-    subprocess.run(['gcc', '-shared', '-fPIC', '-o', library, write('pam_test.c', PAM_MODULE), '-lpam'], check=True)
+    subprocess.run(
+        [
+            'gcc',
+            '-shared',
+            '-fPIC',
+            '-o',
+            library,
+            write('pam_test.c', PAM_MODULE),
+            '-lpam',
+        ],
+        check=True,
+    )
     service('good', library, library)
     module = start('good')
     test_logins(module)

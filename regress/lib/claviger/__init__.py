@@ -4,6 +4,7 @@ The client is made from the project's .proto files with protoc when a test
 starts; methods are called by their path, so no generated service code is
 needed.  Run with Debian's python3 (python3-grpcio, python3-protobuf).
 """
+
 import atexit
 import base64
 import contextlib
@@ -39,37 +40,60 @@ from claviger.harness import workarounds
 TOP = os.path.abspath(os.path.join(os.path.dirname(__file__), '..', '..', '..'))
 BUILDDIR = os.environ.get('BUILDDIR', os.path.join(TOP, 'build'))
 BINDIR = os.environ.get('CLAVIGER_BINDIR', os.path.join(BUILDDIR, 'bin'))
-SANITIZER = next((s for s in ('asan', 'tsan') if os.path.basename(BUILDDIR) == 'build-' + s), None)
+SANITIZER = next(
+    (s for s in ('asan', 'tsan') if os.path.basename(BUILDDIR) == 'build-' + s),
+    None,
+)
 # how much more time everything is given; what is demanded stays the same
-SLOW = float(os.environ.get('CLAVIGER_SLOW') or {'asan': 4, 'tsan': 8}.get(SANITIZER, 1))
+SLOW = float(
+    os.environ.get('CLAVIGER_SLOW') or {'asan': 4, 'tsan': 8}.get(SANITIZER, 1)
+)
 _SUPPRESSIONS = os.path.join(TOP, 'regress', 'data', 'sanitizers')
 SANITIZER_ENV = {
-    # a preloaded library, such as that for the clock, comes before the sanitizer's
-    'asan': {'ASAN_OPTIONS': 'detect_stack_use_after_return=1:quarantine_size_mb=64:verify_asan_link_order=0',
-             'UBSAN_OPTIONS': 'print_stacktrace=1:suppressions=' + _SUPPRESSIONS + '/ubsan.supp',
-             'LSAN_OPTIONS': 'suppressions=' + _SUPPRESSIONS + '/lsan.supp'},
-    'tsan': {'TSAN_OPTIONS': 'second_deadlock_stack=1:suppressions=' + _SUPPRESSIONS + '/tsan.supp'},
+    # a preloaded library, such as that for the clock, comes before the
+    # sanitizer's
+    'asan': {
+        'ASAN_OPTIONS': 'detect_stack_use_after_return=1:quarantine_size_mb=64:verify_asan_link_order=0',
+        'UBSAN_OPTIONS': 'print_stacktrace=1:suppressions='
+        + _SUPPRESSIONS
+        + '/ubsan.supp',
+        'LSAN_OPTIONS': 'suppressions=' + _SUPPRESSIONS + '/lsan.supp',
+    },
+    'tsan': {
+        'TSAN_OPTIONS': 'second_deadlock_stack=1:suppressions='
+        + _SUPPRESSIONS
+        + '/tsan.supp'
+    },
 }.get(SANITIZER, {})
 # preloaded, this library sets a program's clock (regress/lib/fault/clockjump.c)
 CLOCKJUMP = os.path.abspath(os.path.join(BUILDDIR, 'fault', 'clockjump.so'))
 # a hash that takes more than 5 s on a starved machine makes a login time out
 CHEAP_LOGINS = ['--argon2-memory=64', '--argon2-iterations=1']
-# a server with this environment has no reserve, and writes until its disk is full
+# a server with this environment has no reserve, and writes until its disk is
+# full
 NO_DISK_CHECKS = {'CLAVIGER_DISK_RESERVE': 'false'}
-# with this one, writes that fail or change nothing reach the raft worker, as they do after a race
+# with this one, writes that fail or change nothing reach the raft worker, as
+# they do after a race
 NO_PRECHECK = {'CLAVIGER_INJECT': 'precheck-skip=error:5'}
-BYTE_LIMIT = ('claviger: the storage limit of this prefix is reached; old revisions and deleted keys count until they are '
-              'compacted, so an administrator must compact the history or raise the limit with ALTER PREFIX')
-SANITIZER_REPORT = re.compile(r'ERROR: AddressSanitizer|ERROR: LeakSanitizer|WARNING: ThreadSanitizer|runtime error:|'
-                              r'Sanitizer CHECK failed|Sanitizer:DEADLYSIGNAL')
+BYTE_LIMIT = (
+    'claviger: the storage limit of this prefix is reached; old revisions and deleted keys count until they are '
+    'compacted, so an administrator must compact the history or raise the limit with ALTER PREFIX'
+)
+SANITIZER_REPORT = re.compile(
+    r'ERROR: AddressSanitizer|ERROR: LeakSanitizer|WARNING: ThreadSanitizer|runtime error:|'
+    r'Sanitizer CHECK failed|Sanitizer:DEADLYSIGNAL'
+)
 
 _tmp = tempfile.mkdtemp(prefix='claviger-py-')
 _servers = []
-_exit_status = None     # of a test that has completed its plan or raised an exception
+# of a test that has completed its plan or raised an exception
+_exit_status = None
 
 # all servers and tools of the test inherit the key
 if os.environ.get('ENCRYPT_AT_REST'):
-    os.environ['CLAVIGER_ENCRYPTION_KEY_FILE'] = os.path.join(_tmp, 'master.key')
+    os.environ['CLAVIGER_ENCRYPTION_KEY_FILE'] = os.path.join(
+        _tmp, 'master.key'
+    )
     with open(os.environ['CLAVIGER_ENCRYPTION_KEY_FILE'], 'w') as _file:
         _file.write(os.urandom(32).hex())
 
@@ -85,20 +109,22 @@ def _clean_up():
         print('# a sanitizer has reported:\n' + reports[0], flush=True)
         os._exit(1)
     if _exit_status is not None:
-        # Python can crash if it tears down the interpreter while a daemon thread is inside gRPC.
+        # Python can crash if it tears down the interpreter while a daemon
+        # thread is inside gRPC.
         sys.stdout.flush()
         os._exit(_exit_status)
 
 
 def _exit_on_exception(*exception):
-    """Python would first wait for the test's threads, which may be writing to a server forever."""
+    """Python would first wait for the test's threads, which may be writing to a
+    server forever."""
     global _exit_status
     sys.__excepthook__(*exception)
     _exit_status = 1
     atexit._run_exitfuncs()
 
 
-if not hasattr(sys, 'ps1'):     # not at an interactive prompt
+if not hasattr(sys, 'ps1'):  # not at an interactive prompt
     sys.excepthook = _exit_on_exception
 
 
@@ -109,7 +135,9 @@ def sanitizer_report(server):
     except OSError:
         return None
     found = SANITIZER_REPORT.search(text)
-    return found and '# ' + text[max(0, found.start() - 200):found.start() + 8000].replace('\n', '\n# ')
+    return found and '# ' + text[
+        max(0, found.start() - 200) : found.start() + 8000
+    ].replace('\n', '\n# ')
 
 
 @functools.cache
@@ -117,8 +145,11 @@ def load_protos():
     """The generated modules by package name."""
     proto = os.path.join(TOP, 'src', 'common', 'proto')
     names = sorted(n for n in os.listdir(proto) if n.endswith('.proto'))
-    subprocess.run(['protoc', '--proto_path=' + proto, '--python_out=' + _tmp] + names,
-                   check=True, cwd=proto)
+    subprocess.run(
+        ['protoc', '--proto_path=' + proto, '--python_out=' + _tmp] + names,
+        check=True,
+        cwd=proto,
+    )
     sys.path.insert(0, _tmp)
     return {n[:-6]: importlib.import_module(n[:-6] + '_pb2') for n in names}
 
@@ -136,7 +167,8 @@ def free_port():
 
     It is none of those that the kernel gives to clients: one of these could be
     anybody's in the moment before the server binds it, or while it restarts.
-    An abstract socket serves as the lock against other tests, whichever user runs them.
+    An abstract socket serves as the lock against other tests, whichever user
+    runs them.
     """
     first, beyond = 10000, _first_ephemeral_port()
     for _ in range(1000):
@@ -156,8 +188,15 @@ def free_port():
 
 
 # storage/ipc/auxlist.h; the names by which top shows them
-AUXILIARIES = ('clav lessor', 'clav compactor', 'clav signer', 'clav authentica', 'clav logger',
-               'clav admin work', 'clav verifier')
+AUXILIARIES = (
+    'clav lessor',
+    'clav compactor',
+    'clav signer',
+    'clav authentica',
+    'clav logger',
+    'clav admin work',
+    'clav verifier',
+)
 RAFT_WORKER = 'clav consensus'
 
 
@@ -173,8 +212,9 @@ class Process:
 
 
 def _child_pids(pid):
-    """The children of a process with one thread, as strings.  The kernel may omit a child if the
-    one before it is reaped during the read.  A second read shows whether any was."""
+    """The children of a process with one thread, as strings.  The kernel may
+    omit a child if the one before it is reaped during the read.  A second read
+    shows whether any was."""
     earlier = None
     while True:
         try:
@@ -212,32 +252,73 @@ def children(server):
 
 def auxiliary(server, name):
     """Process id of the auxiliary process of this name, or None."""
-    return next((p.pid for p in processes(server) if p.lives and p.comm == 'clav ' + name), None)
+    return next(
+        (
+            p.pid
+            for p in processes(server)
+            if p.lives and p.comm == 'clav ' + name
+        ),
+        None,
+    )
 
 
 def raft_worker(server):
     """Process id of the raft worker, waited for."""
-    found = wait_until(lambda: [p.pid for p in processes(server) if p.lives and p.comm == RAFT_WORKER], 30)
+    found = wait_until(
+        lambda: [
+            p.pid
+            for p in processes(server)
+            if p.lives and p.comm == RAFT_WORKER
+        ],
+        30,
+    )
     if not found:
-        raise RuntimeError('no raft worker:\n' + open(server.log).read()[-3000:])
+        raise RuntimeError(
+            'no raft worker:\n' + open(server.log).read()[-3000:]
+        )
     return found[-1]
 
 
 def private_kb(pid):
     """The anonymous memory of a process, or 0 if it is a zombie."""
     with open('/proc/%d/status' % pid) as file:
-        return next((int(line.split()[1]) for line in file if line.startswith('RssAnon:')), 0)
+        return next(
+            (
+                int(line.split()[1])
+                for line in file
+                if line.startswith('RssAnon:')
+            ),
+            0,
+        )
 
 
 def _tcp_sockets():
-    """(local port, remote port, the kernel's message) of the IPv4 loopback.  This uses sock_diag(7), because
-    /proc/net/tcp is slow while other tests leave thousands of sockets in TIME_WAIT."""
-    netlink_sock_diag, by_family, dump_request, done, time_wait = 4, 20, 0x301, 3, 6
+    """(local port, remote port, the kernel's message) of the IPv4 loopback.
+    This uses sock_diag(7), because /proc/net/tcp is slow while other tests
+    leave thousands of sockets in TIME_WAIT."""
+    netlink_sock_diag, by_family, dump_request, done, time_wait = (
+        4,
+        20,
+        0x301,
+        3,
+        6,
+    )
     found = []
-    with socket.socket(socket.AF_NETLINK, socket.SOCK_RAW, netlink_sock_diag) as kernel:
+    with socket.socket(
+        socket.AF_NETLINK, socket.SOCK_RAW, netlink_sock_diag
+    ) as kernel:
         # nlmsghdr and inet_diag_req_v2
-        kernel.send(struct.pack('=IHH8xBB2xI48x', 72, by_family, dump_request,
-                                socket.AF_INET, socket.IPPROTO_TCP, 0xfff & ~(1 << time_wait)))
+        kernel.send(
+            struct.pack(
+                '=IHH8xBB2xI48x',
+                72,
+                by_family,
+                dump_request,
+                socket.AF_INET,
+                socket.IPPROTO_TCP,
+                0xFFF & ~(1 << time_wait),
+            )
+        )
         data = b''
         while True:
             data = data or kernel.recv(1 << 16)
@@ -245,7 +326,9 @@ def _tcp_sockets():
             if kind == done:
                 return found
             if kind != by_family:
-                raise RuntimeError('the kernel does not support sock_diag for TCP')
+                raise RuntimeError(
+                    'the kernel does not support sock_diag for TCP'
+                )
             # nlmsghdr and inet_diag_msg
             local, remote, address = struct.unpack_from('!20xHHI', data)
             if address == socket.INADDR_LOOPBACK:
@@ -255,47 +338,77 @@ def _tcp_sockets():
 
 def connections():
     """(local port, remote port, inode) of the IPv4 loopback."""
-    return [(local, remote, '%d' % struct.unpack_from('=84xI', message)) for local, remote, message in _tcp_sockets()]
+    return [
+        (local, remote, '%d' % struct.unpack_from('=84xI', message))
+        for local, remote, message in _tcp_sockets()
+    ]
 
 
 def sends_keepalives(local=None, remote=None):
-    """Wait for a socket with this local or remote port whose next TCP keepalive probe is due within 30 s."""
+    """Wait for a socket with this local or remote port whose next TCP keepalive
+    probe is due within 30 s."""
+
     def is_due(message):
         established, keepalive_timer = 1, 2
         state, timer, expires_ms = struct.unpack_from('=17xBB49xI', message)
-        return (state, timer) == (established, keepalive_timer) and expires_ms <= 30000
-    return wait_until(lambda: any(is_due(message) for own, other, message in _tcp_sockets()
-                                  if own == local or other == remote))
+        return (state, timer) == (
+            established,
+            keepalive_timer,
+        ) and expires_ms <= 30000
+
+    return wait_until(
+        lambda: any(
+            is_due(message)
+            for own, other, message in _tcp_sockets()
+            if own == local or other == remote
+        )
+    )
 
 
 def descriptors(pid):
-    """{path in /proc: target} for the open files of a process.  For a backend this needs privileges.may_inspect()."""
+    """{path in /proc: target} for the open files of a process.  For a backend
+    this needs privileges.may_inspect()."""
     found = {}
-    with contextlib.suppress(FileNotFoundError, ProcessLookupError):    # the process has exited
+    with contextlib.suppress(FileNotFoundError, ProcessLookupError):
+        # the process has exited
         for fd in os.listdir('/proc/%d/fd' % pid):
             path = '/proc/%d/fd/%s' % (pid, fd)
-            with contextlib.suppress(FileNotFoundError):                # it has closed this descriptor
+            with contextlib.suppress(FileNotFoundError):
+                # it has closed this descriptor
                 found[path] = os.readlink(path)
     return found
 
 
 def sockets_of(pid):
-    """Inodes of its sockets.  For a backend this needs privileges.may_inspect()."""
+    """Inodes of its sockets.  For a backend this needs
+    privileges.may_inspect()."""
     try:
-        return {target[8:-1] for target in descriptors(pid).values() if target.startswith('socket:[')}
-    except PermissionError:         # only root can list the descriptors of a zombie
+        return {
+            target[8:-1]
+            for target in descriptors(pid).values()
+            if target.startswith('socket:[')
+        }
+    except PermissionError:  # only root can list the descriptors of a zombie
         return set()
 
 
 def backends_of(server, ports):
-    """{port of a client: process id of the backend that serves it}.  The port is read from the backend's
-    title, because the sandbox hides its descriptors from a process without CAP_SYS_PTRACE.
-    A backend is missing while it starts or rewrites its title."""
+    """{port of a client: process id of the backend that serves it}.  The port
+    is read from the backend's title, because the sandbox hides its descriptors
+    from a process without CAP_SYS_PTRACE.  A backend is missing while it starts
+    or rewrites its title."""
     found = {}
     for process in processes(server):
-        with contextlib.suppress(OSError), open('/proc/%d/cmdline' % process.pid, 'rb') as file:
+        with (
+            contextlib.suppress(OSError),
+            open('/proc/%d/cmdline' % process.pid, 'rb') as file,
+        ):
             title = re.match(rb'claviger: \S+ \S+:(\d+) ', file.read())
-            if process.comm == 'clav backend' and title and int(title[1]) in ports:
+            if (
+                process.comm == 'clav backend'
+                and title
+                and int(title[1]) in ports
+            ):
                 found[int(title[1])] = process.pid
     return found
 
@@ -312,7 +425,11 @@ def backend_of(server, sock, seconds=30):
 def ports_of(server, pid):
     """Ports from which a process has connected to the server."""
     own = sockets_of(pid)
-    return [local for local, remote, inode in connections() if remote == server.port and inode in own]
+    return [
+        local
+        for local, remote, inode in connections()
+        if remote == server.port and inode in own
+    ]
 
 
 def log_since(server, position):
@@ -325,10 +442,17 @@ def wait_restart(server, position, seconds=60):
     """True when the postmaster has noticed the death of the raft worker and is
     ready again; what the log says since `position` tells, because until the
     postmaster gets to run the pid file says what was true before."""
-    begun_again = re.compile(r'raft worker (was terminated|exited|(was )?ended) .*ready to serve', re.DOTALL)
+    begun_again = re.compile(
+        r'raft worker (was terminated|exited|(was )?ended) .*ready to serve',
+        re.DOTALL,
+    )
     # the pid file may change after the log
-    wait_until(lambda: server.process.poll() is not None or
-               begun_again.search(log_since(server, position)) and server.state() == 'ready', seconds)
+    wait_until(
+        lambda: server.process.poll() is not None
+        or begun_again.search(log_since(server, position))
+        and server.state() == 'ready',
+        seconds,
+    )
     return server.process.poll() is None and server.state() == 'ready'
 
 
@@ -344,7 +468,7 @@ def _own_ports(server):
                 # gRPC has 127.0.0.1 as an IPv6 address
                 if own.getpeername()[1] == server.port:
                     ports.append(own.getsockname()[1])
-        except OSError:             # no socket, not connected, or closed meanwhile
+        except OSError:  # no socket, not connected, or closed meanwhile
             pass
     return ports
 
@@ -352,40 +476,49 @@ def _own_ports(server):
 def backends(server):
     """Process ids of the backends that serve the connections of this process.
 
-    Other than among children(), none is missing because it is not yet forked, and
-    none is there that still goes away.
+    Other than among children(), none is missing because it is not yet forked,
+    and none is there that still goes away.
     """
     ports = _own_ports(server)
     found = {}
-    wait_until(lambda: found.update(backends_of(server, ports)) or len(found) == len(ports))
+    wait_until(
+        lambda: found.update(backends_of(server, ports))
+        or len(found) == len(ports)
+    )
     return set(found.values())
 
 
 def open_connection(server, receive_buffer=None):
     connection = socket.socket()
     if receive_buffer:
-        connection.setsockopt(socket.SOL_SOCKET, socket.SO_RCVBUF, receive_buffer)
+        connection.setsockopt(
+            socket.SOL_SOCKET, socket.SO_RCVBUF, receive_buffer
+        )
     connection.settimeout(30 * SLOW)
     connection.connect(('127.0.0.1', server.port))
     return connection
 
 
 def connect(server, receive_buffer=None, first=b'P'):
-    """A new connection and the process id of the backend that serves it.  There is
-    none before the first bytes; the default begins POST and HTTP/2's preface."""
+    """A new connection and the process id of the backend that serves it.  There
+    is none before the first bytes; the default begins POST and HTTP/2's
+    preface."""
     connection = open_connection(server, receive_buffer)
     connection.sendall(first)
     return connection, backend_of(server, connection)
 
 
 def are_gone(server, pids, seconds=30):
-    """Whether the postmaster has reaped these, at the latest after so long (times SLOW)."""
-    return wait_until(lambda: not set(pids) & {p.pid for p in processes(server)}, seconds)
+    """Whether the postmaster has reaped these, at the latest after so long
+    (times SLOW)."""
+    return wait_until(
+        lambda: not set(pids) & {p.pid for p in processes(server)}, seconds
+    )
 
 
 def let_everybody_run():
-    """For servers of other users: copies the programs, and opens the way to them and to
-    the directories of servers.  Needs root."""
+    """For servers of other users: copies the programs, and opens the way to
+    them and to the directories of servers.  Needs root."""
     global BINDIR
     shutil.copytree(BINDIR, os.path.join(_tmp, 'bin'))
     BINDIR = os.path.join(_tmp, 'bin')
@@ -396,8 +529,9 @@ def let_everybody_run():
 
 
 def make_certificates(directory, *clients):
-    """A CA, the server's certificate and clients' by their CN; returns the CA's file.  "NAME|cn|CN|san|SAN"
-    gives the files of a client another name than its certificate."""
+    """A CA, the server's certificate and clients' by their CN; returns the CA's
+    file.  "NAME|cn|CN|san|SAN" gives the files of a client another name than
+    its certificate."""
     authority = certs.Authority(directory)
     for client in ('server', *clients):
         name, *options = client.split('|')
@@ -439,17 +573,29 @@ class Server:
         self.url = '%s://127.0.0.1:%d' % ('https' if tls else 'http', self.port)
         self.endpoint = '127.0.0.1:%d' % self.port
         self.args = list(args)
-        self.env = dict(SANITIZER_ENV, CLAVIGER_LOG_FOR_PEOPLE='1', **os.environ)
-        # many tests stop an auxiliary process on purpose, and the default would replace it after 5 s
+        self.env = dict(
+            SANITIZER_ENV, CLAVIGER_LOG_FOR_PEOPLE='1', **os.environ
+        )
+        # many tests stop an auxiliary process on purpose, and the default would
+        # replace it after 5 s
         self.env.setdefault('CLAVIGER_WORKER_STALL_TIMEOUT', '60s')
         self.env.update(env or {})
         self.process = None
-        self.popen = {}             # further arguments: user, group, preexec_fn; process_group=0 keeps our session
+        # further arguments: user, group, preexec_fn; process_group=0 keeps our
+        # session
+        self.popen = {}
         _servers.append(self)
 
     def command(self):
-        return [os.path.join(BINDIR, 'claviger'), '--data-dir', self.data,
-                '--listen-client-urls', self.url, '--advertise-client-urls', self.url] + self.args
+        return [
+            os.path.join(BINDIR, 'claviger'),
+            '--data-dir',
+            self.data,
+            '--listen-client-urls',
+            self.url,
+            '--advertise-client-urls',
+            self.url,
+        ] + self.args
 
     def start(self, seconds=60):
         return self.launch().wait_ready(seconds)
@@ -465,8 +611,14 @@ class Server:
         """Start without waiting."""
         with open(self.log, 'ab') as log:
             self.process = subprocess.Popen(
-                self.command(), stdin=subprocess.DEVNULL, stdout=log, stderr=log, env=self.env,
-                start_new_session='process_group' not in self.popen, **self.popen)
+                self.command(),
+                stdin=subprocess.DEVNULL,
+                stdout=log,
+                stderr=log,
+                env=self.env,
+                start_new_session='process_group' not in self.popen,
+                **self.popen,
+            )
         if 'process_group' not in self.popen:
             _be_as_nice(self.process.pid)
         return self
@@ -481,10 +633,16 @@ class Server:
 
     def state(self):
         try:
-            lines = open(os.path.join(self.data, 'claviger.pid')).read().split('\n')
+            lines = (
+                open(os.path.join(self.data, 'claviger.pid')).read().split('\n')
+            )
         except OSError:
             return None
-        if len(lines) < 3 or not self.process or lines[0] != str(self.process.pid):
+        if (
+            len(lines) < 3
+            or not self.process
+            or lines[0] != str(self.process.pid)
+        ):
             return None
         return lines[2]
 
@@ -500,8 +658,11 @@ class Server:
     def kill9(self):
         if self.process is not None:
             pid = self.process.pid
-            # the number of a postmaster that has ended by itself may now belong to another test's server
-            if self.process.returncode is None or not os.path.exists('/proc/%d' % pid):
+            # the number of a postmaster that has ended by itself may now belong
+            # to another test's server
+            if self.process.returncode is None or not os.path.exists(
+                '/proc/%d' % pid
+            ):
                 with contextlib.suppress(ProcessLookupError):
                     os.killpg(pid, signal.SIGKILL)
             self.process.wait()
@@ -511,19 +672,23 @@ class Server:
 
 
 def _disable_deadlock_detection():
-    """Otherwise about one connection in 1 000 fails on Debian 13 with "Invalid argument".
+    """Otherwise about one connection in 1 000 fails on Debian 13 with "Invalid
+    argument".
 
-    gRPC 1.51 locks a mutex between connect() and its look at errno (grpc/grpc#35064).  Debian's
-    Abseil records each mutex to detect deadlocks, and names the memory for those records with a
-    prctl() that fails on many kernels.
+    gRPC 1.51 locks a mutex between connect() and its look at errno
+    (grpc/grpc#35064).  Debian's Abseil records each mutex to detect deadlocks,
+    and names the memory for those records with a prctl() that fails on many
+    kernels.
     """
     with open('/proc/self/maps') as maps:
         library = re.search(r'/.*/libabsl_synchronization\.so\S*', maps.read())
     if library:
         # the symbol contains the version of Abseil
         with open(library[0], 'rb') as file:
-            symbol = re.search(rb'_ZN4absl\w+SetMutexDeadlockDetectionMode\w+', file.read())[0]
-        ctypes.CDLL(library[0])[symbol.decode()](0)     # OnDeadlockCycle::kIgnore
+            symbol = re.search(
+                rb'_ZN4absl\w+SetMutexDeadlockDetectionMode\w+', file.read()
+            )[0]
+        ctypes.CDLL(library[0])[symbol.decode()](0)  # OnDeadlockCycle::kIgnore
 
 
 _disable_deadlock_detection()
@@ -534,12 +699,20 @@ class Client:
 
     def __init__(self, server, ca=None, cert=None, key=None, token=None):
         # a connection of its own, not one shared with earlier clients
-        options = [('grpc.max_receive_message_length', -1), ('grpc.use_local_subchannel_pool', 1)]
+        options = [
+            ('grpc.max_receive_message_length', -1),
+            ('grpc.use_local_subchannel_pool', 1),
+        ]
         if ca:
             read = lambda path: open(path, 'rb').read()
             credentials = grpc.ssl_channel_credentials(
-                read(ca), read(key) if key else None, read(cert) if cert else None)
-            self.channel = grpc.secure_channel(server.endpoint, credentials, options)
+                read(ca),
+                read(key) if key else None,
+                read(cert) if cert else None,
+            )
+            self.channel = grpc.secure_channel(
+                server.endpoint, credentials, options
+            )
         else:
             self.channel = grpc.insecure_channel(server.endpoint, options)
         self.token = token
@@ -555,29 +728,45 @@ class Client:
         if self.token is not None:
             metadata.append(('token', self.token))
         stub = self.channel.unary_unary(
-            '/' + method, request_serializer=lambda m: m.SerializeToString(),
-            response_deserializer=response_class.FromString)
+            '/' + method,
+            request_serializer=lambda m: m.SerializeToString(),
+            response_deserializer=response_class.FromString,
+        )
         return stub(request, timeout=timeout * SLOW, metadata=metadata)
 
     def stream(self, method, request, response_class, timeout=60):
         metadata = [('token', self.token)] if self.token is not None else []
         stub = self.channel.stream_stream(
-            '/' + method, request_serializer=lambda m: m.SerializeToString(),
-            response_deserializer=response_class.FromString)
-        return list(stub(iter([request]), timeout=timeout * SLOW, metadata=metadata))
+            '/' + method,
+            request_serializer=lambda m: m.SerializeToString(),
+            response_deserializer=response_class.FromString,
+        )
+        return list(
+            stub(iter([request]), timeout=timeout * SLOW, metadata=metadata)
+        )
 
     def first(self, method, request, response_class, is_bidi, timeout=60):
         """The first answer of a stream that goes on for ever."""
         metadata = [('token', self.token)] if self.token is not None else []
-        make = self.channel.stream_stream if is_bidi else self.channel.unary_stream
-        stub = make('/' + method, request_serializer=lambda m: m.SerializeToString(),
-                    response_deserializer=response_class.FromString)
+        make = (
+            self.channel.stream_stream if is_bidi else self.channel.unary_stream
+        )
+        stub = make(
+            '/' + method,
+            request_serializer=lambda m: m.SerializeToString(),
+            response_deserializer=response_class.FromString,
+        )
         done = threading.Event()
 
         def ask():
             yield request
             done.wait(timeout * SLOW)
-        call = stub(ask() if is_bidi else request, timeout=timeout * SLOW, metadata=metadata)
+
+        call = stub(
+            ask() if is_bidi else request,
+            timeout=timeout * SLOW,
+            metadata=metadata,
+        )
         try:
             return next(call)
         finally:
@@ -589,27 +778,37 @@ class Client:
 
 
 class Watcher:
-    """Somebody with a certificate, by the CN in its file's name, who watches the key a."""
+    """Somebody with a certificate, by the CN in its file's name, who watches
+    the key a."""
 
     def __init__(self, server, directory, cn):
         path = lambda name: os.path.join(directory, name)
         self.messages = load_protos()['etcdserverpb']
-        self.client = Client(server, path('ca.crt'), path(cn + '.crt'), path(cn + '.key'))
+        self.client = Client(
+            server, path('ca.crt'), path(cn + '.crt'), path(cn + '.key')
+        )
         self.is_over = threading.Event()
         stub = self.client.channel.stream_stream(
-            '/etcdserverpb.Watch/Watch', request_serializer=lambda m: m.SerializeToString(),
-            response_deserializer=self.messages.WatchResponse.FromString)
+            '/etcdserverpb.Watch/Watch',
+            request_serializer=lambda m: m.SerializeToString(),
+            response_deserializer=self.messages.WatchResponse.FromString,
+        )
         self.answers = stub(self._ask(), timeout=120 * SLOW)
         self.is_created = next(self.answers).created
 
     def _ask(self):
-        yield self.messages.WatchRequest(create_request=self.messages.WatchCreateRequest(key=b'a'))
+        yield self.messages.WatchRequest(
+            create_request=self.messages.WatchCreateRequest(key=b'a')
+        )
         # the client's half stays open as long as the call
         self.is_over.wait(120 * SLOW)
 
     def put(self, value):
-        self.client.call('etcdserverpb.KV/Put', self.messages.PutRequest(key=b'a', value=value),
-                         self.messages.PutResponse)
+        self.client.call(
+            'etcdserverpb.KV/Put',
+            self.messages.PutRequest(key=b'a', value=value),
+            self.messages.PutResponse,
+        )
 
     def next_value(self):
         return next(self.answers).events[0].kv.value
@@ -635,7 +834,8 @@ def error_of(call):
 
 
 def whole_lines(file):
-    """The lines of a file that is still being written, up to the first one that is incomplete."""
+    """The lines of a file that is still being written, up to the first one that
+    is incomplete."""
     return itertools.takewhile(lambda line: line.endswith('\n'), file)
 
 
@@ -646,7 +846,8 @@ def text_of(call):
 
 
 def start_error(server):
-    """Start a server that is expected to fail.  Returns a text that contains its log."""
+    """Start a server that is expected to fail.  Returns a text that contains
+    its log."""
     try:
         server.start()
         return 'it has started'
@@ -656,33 +857,59 @@ def start_error(server):
 
 def b64(text):
     """A text, or bytes, as the JSON API has them."""
-    return base64.b64encode(text if isinstance(text, bytes) else text.encode()).decode()
+    return base64.b64encode(
+        text if isinstance(text, bytes) else text.encode()
+    ).decode()
 
 
 def etcdctl_environment():
-    """For etcdctl on a machine that is busy: its own limits are 2 s to log in and 5 s for a call.
-    (Not together with the options of that name.)"""
-    return dict(os.environ, ETCDCTL_API='3', ETCDCTL_DIAL_TIMEOUT='%ds' % (20 * SLOW),
-                ETCDCTL_COMMAND_TIMEOUT='%ds' % (20 * SLOW))
+    """For etcdctl on a machine that is busy: its own limits are 2 s to log in
+    and 5 s for a call.  (Not together with the options of that name.)"""
+    return dict(
+        os.environ,
+        ETCDCTL_API='3',
+        ETCDCTL_DIAL_TIMEOUT='%ds' % (20 * SLOW),
+        ETCDCTL_COMMAND_TIMEOUT='%ds' % (20 * SLOW),
+    )
 
 
 def with_clock(**settings):
-    """A prefix for a command, which then runs with these CLOCKJUMP_ variables, as in with_clock(offset_ms=-1000)."""
-    variables = dict(SANITIZER_ENV, LD_PRELOAD=CLOCKJUMP,
-                     **{'CLOCKJUMP_' + name.upper(): value for name, value in settings.items()})
+    """A prefix for a command, which then runs with these CLOCKJUMP_ variables,
+    as in with_clock(offset_ms=-1000)."""
+    variables = dict(
+        SANITIZER_ENV,
+        LD_PRELOAD=CLOCKJUMP,
+        **{
+            'CLOCKJUMP_' + name.upper(): value
+            for name, value in settings.items()
+        },
+    )
     return ['env', *('%s=%s' % pair for pair in variables.items())]
 
 
 def run(*command, **more):
     """(exit status, standard output and standard error together) of a command."""
-    done = subprocess.run(command, stdin=subprocess.DEVNULL, stdout=subprocess.PIPE, stderr=subprocess.STDOUT,
-                          text=True, errors='replace', timeout=300 * SLOW, **more)
+    done = subprocess.run(
+        command,
+        stdin=subprocess.DEVNULL,
+        stdout=subprocess.PIPE,
+        stderr=subprocess.STDOUT,
+        text=True,
+        errors='replace',
+        timeout=300 * SLOW,
+        **more,
+    )
     return done.returncode, done.stdout
 
 
 def try_reload(server, conf=None, hba=None, ident=None):
-    """(exit status, output) of clav_ctl reload.  Each text that is given first replaces its configuration file."""
-    for name, text in ('claviger.conf', conf), ('claviger_hba.conf', hba), ('claviger_ident.conf', ident):
+    """(exit status, output) of clav_ctl reload.  Each text that is given first
+    replaces its configuration file."""
+    for name, text in (
+        ('claviger.conf', conf),
+        ('claviger_hba.conf', hba),
+        ('claviger_ident.conf', ident),
+    ):
         if text is not None:
             with open(os.path.join(server.data, name), 'w') as file:
                 file.write(text)
@@ -696,27 +923,40 @@ def reload(server, **texts):
 
 
 def identity_map(*reserved):
-    """The map "same" for a module's rule.  It changes no name, and permits these predefined roles."""
-    return 'same /^(.*)$ \\1\nsame group:/^(.*)$ +\\1\n' + ''.join('same group:%s +%s\n' % (role, role) for role in reserved)
+    """The map "same" for a module's rule.  It changes no name, and permits
+    these predefined roles."""
+    return 'same /^(.*)$ \\1\nsame group:/^(.*)$ +\\1\n' + ''.join(
+        'same group:%s +%s\n' % (role, role) for role in reserved
+    )
 
 
 def reload_settings(server, **settings):
-    """Reload with only these settings in claviger.conf.  The caller quotes values that are strings."""
-    reload(server, conf=''.join('%s = %s;\n' % item for item in settings.items()))
+    """Reload with only these settings in claviger.conf.  The caller quotes
+    values that are strings."""
+    reload(
+        server, conf=''.join('%s = %s;\n' % item for item in settings.items())
+    )
 
 
 def etcdctl(*arguments):
-    """(exit status, output) of etcdctl, without its JSON warnings, which contain times and random names.
-    The time limits suit a busy machine; `arguments` may override them."""
-    limits = ['--%s-timeout=%ds' % (name, 60 * SLOW) for name in ('dial', 'command')]
-    status, output = run('etcdctl', *limits, *arguments, env=dict(os.environ, ETCDCTL_API='3'))
+    """(exit status, output) of etcdctl, without its JSON warnings, which
+    contain times and random names.  The time limits suit a busy machine;
+    `arguments` may override them."""
+    limits = [
+        '--%s-timeout=%ds' % (name, 60 * SLOW) for name in ('dial', 'command')
+    ]
+    status, output = run(
+        'etcdctl', *limits, *arguments, env=dict(os.environ, ETCDCTL_API='3')
+    )
     return status, re.sub(r'(?m)^\{"level":.*\n', '', output)
 
 
 def page(server, path):
     """(status, body) of a GET request to a server without TLS."""
     try:
-        with urllib.request.urlopen(server.url + path, timeout=60 * SLOW) as response:
+        with urllib.request.urlopen(
+            server.url + path, timeout=60 * SLOW
+        ) as response:
             return response.status, response.read().decode()
     except urllib.error.HTTPError as error:
         return error.code, error.read().decode()
@@ -724,20 +964,31 @@ def page(server, path):
 
 def metric(server, name):
     """The value of one without labels, of a server without TLS."""
-    return int(float(re.search(r'^%s (\S+)$' % name, page(server, '/metrics')[1], re.M).group(1)))
+    return int(
+        float(
+            re.search(
+                r'^%s (\S+)$' % name, page(server, '/metrics')[1], re.M
+            ).group(1)
+        )
+    )
 
 
 def made_up_token(index):
-    """A well-formed simple token that no server has issued (src/include/authn/token_simple.h)."""
+    """A well-formed simple token that no server has issued
+    (src/include/authn/token_simple.h)."""
     alphabet = string.ascii_uppercase + string.ascii_lowercase + string.digits
     secret = 'A' * 19
-    checksum = ''.join(alphabet[byte % len(alphabet)] for byte in hashlib.sha256(secret.encode()).digest()[:3])
+    checksum = ''.join(
+        alphabet[byte % len(alphabet)]
+        for byte in hashlib.sha256(secret.encode()).digest()[:3]
+    )
     return '%s%s.i%d' % (secret, checksum, index)
 
 
 def wait_until(condition, seconds=30, step=0.01):
-    """What it says, as soon as that is something, or after so long (times SLOW).
-    The time is for machines that are starved; only a failure waits for it."""
+    """What it says, as soon as that is something, or after so long (times
+    SLOW).  The time is for machines that are starved; only a failure waits for
+    it."""
     end = time.monotonic() + seconds * SLOW
     while time.monotonic() < end:
         result = condition()
@@ -748,7 +999,8 @@ def wait_until(condition, seconds=30, step=0.01):
 
 
 def let_expire(seconds):
-    """Wait for a timer of the server that is already running, and whose end cannot be observed."""
+    """Wait for a timer of the server that is already running, and whose end
+    cannot be observed."""
     due = time.monotonic() + seconds
     wait_until(lambda: time.monotonic() > due, seconds + 1)
 
@@ -764,11 +1016,21 @@ class Tap:
         self.n += 1
         if not condition:
             self.failed += 1
-        print('%s %d - %s' % ('ok' if condition else 'not ok', self.n, name), flush=True)
+        print(
+            '%s %d - %s' % ('ok' if condition else 'not ok', self.n, name),
+            flush=True,
+        )
         if not condition:
-            # on standard error, which prove lets through: a failure that is rare has to say all at once
-            print('\n'.join('# ' + line for line in ('failed: %s\n%s' % (name, note)).split('\n')),
-                  file=sys.stderr, flush=True)
+            # on standard error, which prove lets through: a failure that is
+            # rare has to say all at once
+            print(
+                '\n'.join(
+                    '# ' + line
+                    for line in ('failed: %s\n%s' % (name, note)).split('\n')
+                ),
+                file=sys.stderr,
+                flush=True,
+            )
         return condition
 
     def is_empty(self, problems, name):
@@ -780,22 +1042,32 @@ class Tap:
         return self.ok(got == want, name, 'got:  %r\nwant: %r' % (got, want))
 
     def like(self, text, pattern, name):
-        """If text is a function, waits for a match: a server may log an event after the client has seen it."""
+        """If text is a function, waits for a match: a server may log an event
+        after the client has seen it."""
         if callable(text):
             # the state that matched may be over before a further call
             match = wait_until(lambda: re.search(pattern, text()), step=0.05)
             text = match.string if match else text()
-        return self.ok(re.search(pattern, text), name, 'got:  %s\nwant: %s' % (text, pattern))
+        return self.ok(
+            re.search(pattern, text),
+            name,
+            'got:  %s\nwant: %s' % (text, pattern),
+        )
 
     def unlike(self, text, pattern, name):
-        return self.ok(not re.search(pattern, text), name, 'got:  %s\nwant no %s' % (text, pattern))
+        return self.ok(
+            not re.search(pattern, text),
+            name,
+            'got:  %s\nwant no %s' % (text, pattern),
+        )
 
     def skip(self, reason):
         self.n += 1
         print('ok %d # SKIP %s' % (self.n, reason), flush=True)
 
     def requires(self, condition, reason):
-        """Returns the condition under which some checks can run, and reports a skip if it is false."""
+        """Returns the condition under which some checks can run, and reports a
+        skip if it is false."""
         if not condition:
             self.skip(reason)
         return condition

@@ -1,5 +1,7 @@
-"""What the trials of the chart share.  Importing this module builds the image, runs the test again in its own
-namespaces, and starts a node there with three volumes and a copy of the chart."""
+"""What the trials of the chart share.  Importing this module builds the image,
+runs the test again in its own namespaces, and starts a node there with three
+volumes and a copy of the chart."""
+
 import json
 import re
 import sys
@@ -22,7 +24,12 @@ if not images.IS_INSIDE:
 
 TAP = claviger.Tap()
 NODE = node.Node()
-SHELL = document.Shell(KUBECONFIG=NODE.shell.path('kubeconfig'), HOME=NODE.shell.dir, no_proxy='*', NO_PROXY='*')
+SHELL = document.Shell(
+    KUBECONFIG=NODE.shell.path('kubeconfig'),
+    HOME=NODE.shell.dir,
+    no_proxy='*',
+    NO_PROXY='*',
+)
 PODS = ['claviger-%d' % i for i in range(3)]
 ENDPOINTS = ['https://%s.claviger-members.kv.svc:2379' % pod for pod in PODS]
 CLIENT = 'etcdctl --endpoints https://claviger.kv.svc:2379 --cacert ca.crt '
@@ -34,16 +41,28 @@ def blocks(heading):
 
 def run(commands, stdin=''):
     try:
-        # kubectl exec sometimes warns of a message that arrives before it has set up its streams
-        return re.sub(r'(?m)^E\d{4} .* websocket\.go:\d+\] Unknown stream id .*\n', '', SHELL.run(commands, stdin))
+        # kubectl exec sometimes warns of a message that arrives before it has
+        # set up its streams
+        return re.sub(
+            r'(?m)^E\d{4} .* websocket\.go:\d+\] Unknown stream id .*\n',
+            '',
+            SHELL.run(commands, stdin),
+        )
     except RuntimeError:
-        print(SHELL.attempt('kubectl get pods -A; kubectl events -A | tail; kubectl -n kv logs -l app.kubernetes.io/name=claviger '
-                            '--prefix --tail 8').stdout, file=sys.stderr)
+        print(
+            SHELL.attempt(
+                'kubectl get pods -A; kubectl events -A | tail; kubectl -n kv logs -l app.kubernetes.io/name=claviger '
+                '--prefix --tail 8'
+            ).stdout,
+            file=sys.stderr,
+        )
         raise
 
 
 def soon(commands):
-    return claviger.wait_until(lambda: SHELL.attempt(commands).returncode == 0, 240, step=1)
+    return claviger.wait_until(
+        lambda: SHELL.attempt(commands).returncode == 0, 240, step=1
+    )
 
 
 def sql(statement, pod=PODS[0]):
@@ -55,7 +74,12 @@ def get(what):
 
 
 def secrets():
-    return {item['metadata']['name']: item['data'] for item in get('secrets --field-selector type=kubernetes.io/tls')['items']}
+    return {
+        item['metadata']['name']: item['data']
+        for item in get('secrets --field-selector type=kubernetes.io/tls')[
+            'items'
+        ]
+    }
 
 
 def wait_ready():
@@ -64,7 +88,10 @@ def wait_ready():
 
 def lose_volumes(*pods):
     NODE.add_volumes(len(pods))
-    run('kubectl delete --wait=false %s; kubectl delete pod %s' % (' '.join('pvc/data-' + pod for pod in pods), ' '.join(pods)))
+    run(
+        'kubectl delete --wait=false %s; kubectl delete pod %s'
+        % (' '.join('pvc/data-' + pod for pod in pods), ' '.join(pods))
+    )
 
 
 run('mkdir contrib; cp -r %s/contrib/helm contrib' % claviger.TOP)

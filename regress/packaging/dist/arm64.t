@@ -1,5 +1,6 @@
 #!/usr/bin/python3
-"""A cluster runs from the arm64 tarball, in an emulated machine with Debian's kernel for pages of 16 kB.
+"""A cluster runs from the arm64 tarball, in an emulated machine with Debian's
+kernel for pages of 16 kB.
 
 Emulation on x86-64 cannot reveal mistakes in the ordering of memory accesses.
 """
@@ -68,25 +69,64 @@ class Machine(tarball.Root):
         super().__init__('arm64')
         self.preamble += SETUP
         libraries = tarball.debian_files('trixie', 'arm64', 'libc6')
-        tarball.sh(f'''cd {self.dir}/usr/lib64; ln -s . aarch64-linux-gnu
+        tarball.sh(
+            f'''cd {self.dir}/usr/lib64; ln -s . aarch64-linux-gnu
             for library in ld-linux-aarch64.so.1 libc.so.6 libm.so.6 libresolv.so.2; do
                 cp -L {libraries}/usr/lib/aarch64-linux-gnu/$library .
-            done''')
+            done'''
+        )
 
     def around(self):
-        return 'mount -t devtmpfs dev /dev; ln -s /proc/self/fd /dev/fd; stty -onlcr; echo BEGIN', 'echo LOGS; tail -n 300 /home/user/m?.log; poweroff -f'
+        return (
+            'mount -t devtmpfs dev /dev; ln -s /proc/self/fd /dev/fd; stty -onlcr; echo BEGIN',
+            'echo LOGS; tail -n 300 /home/user/m?.log; poweroff -f',
+        )
 
     def boot(self):
-        kernel, = glob.glob(tarball.debian_files('trixie', 'arm64', r'linux-image-[0-9].*-arm64-16k') + '/boot/vmlinuz-*')
-        tarball.sh(f'cd {self.dir}; find . | busybox cpio -o -H newc >{self.dir}.cpio 2>/dev/null')
-        done = subprocess.run(['qemu-system-aarch64', '-M', 'virt', '-cpu', 'max,pauth-impdef=on,sve=off', '-smp', '2', '-m', '4G',
-                               '-nographic', '-nic', 'none', '-no-reboot', '-kernel', kernel, '-initrd', self.dir + '.cpio',
-                               '-append', 'loglevel=0 panic=-1'], stdin=subprocess.DEVNULL, stdout=subprocess.PIPE,
-                              errors='replace', timeout=3600)
-        done.stdout, _, logs = done.stdout.partition('BEGIN\n')[2].partition('LOGS\n')
+        (kernel,) = glob.glob(
+            tarball.debian_files(
+                'trixie', 'arm64', r'linux-image-[0-9].*-arm64-16k'
+            )
+            + '/boot/vmlinuz-*'
+        )
+        tarball.sh(
+            f'cd {self.dir}; find . | busybox cpio -o -H newc >{self.dir}.cpio 2>/dev/null'
+        )
+        done = subprocess.run(
+            [
+                'qemu-system-aarch64',
+                '-M',
+                'virt',
+                '-cpu',
+                'max,pauth-impdef=on,sve=off',
+                '-smp',
+                '2',
+                '-m',
+                '4G',
+                '-nographic',
+                '-nic',
+                'none',
+                '-no-reboot',
+                '-kernel',
+                kernel,
+                '-initrd',
+                self.dir + '.cpio',
+                '-append',
+                'loglevel=0 panic=-1',
+            ],
+            stdin=subprocess.DEVNULL,
+            stdout=subprocess.PIPE,
+            errors='replace',
+            timeout=3600,
+        )
+        done.stdout, _, logs = done.stdout.partition('BEGIN\n')[2].partition(
+            'LOGS\n'
+        )
         print(re.sub('(?m)^', '# ', logs))
         return done
 
 
-Machine().check_examples(TAP, document.examples(SCENARIO), r'(?m)^\{"level":.*\n| +$')
+Machine().check_examples(
+    TAP, document.examples(SCENARIO), r'(?m)^\{"level":.*\n| +$'
+)
 TAP.done()

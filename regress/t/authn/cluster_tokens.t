@@ -1,7 +1,7 @@
 #!/usr/bin/python3
 # check-long: no asan
-"""Tokens are valid on every member, and ended ones on none: through restarts, snapshots and
-different clocks."""
+"""Tokens are valid on every member, and ended ones on none: through restarts,
+snapshots and different clocks."""
 import os
 import subprocess
 import time
@@ -46,37 +46,73 @@ def check_idle_time(cluster):
         # Was it in use, or did the machine let it lie for too long?
         if max(longest, time.monotonic() - last) < 1:
             break
-    TAP.equal(outcomes, VALID, 'a token that is in use at one member stays valid at the others')
-    TAP.equal(reads(cluster, idle), VOID, 'an idle token expires at every member')
-    # Its time of issue lies in the future of the others, so only the removal keeps it from coming back.
-    cluster.wait(lambda: b'op="LoginsExpired"' in urllib.request.urlopen(cluster[0].url + '/metrics').read(), 'its removal')
+    TAP.equal(
+        outcomes,
+        VALID,
+        'a token that is in use at one member stays valid at the others',
+    )
+    TAP.equal(
+        reads(cluster, idle), VOID, 'an idle token expires at every member'
+    )
+    # Its time of issue lies in the future of the others, so only the removal
+    # keeps it from coming back.
+    cluster.wait(
+        lambda: b'op="LoginsExpired"'
+        in urllib.request.urlopen(cluster[0].url + '/metrics').read(),
+        'its removal',
+    )
     return idle
 
 
 def check_snapshot(cluster):
     leader, away = cluster.leader(), cluster.followers()[0]
     revoked = log_in(leader)
-    TAP.equal(reads(cluster, revoked), VALID, 'a token is valid at every member')
+    TAP.equal(
+        reads(cluster, revoked), VALID, 'a token is valid at every member'
+    )
     away.stop()
     leader.revoke(revoked)
     leader.call('Auth/RoleAdd', name='r')
-    leader.call('Auth/RoleGrantPermission', name='r', perm=protos['authpb'].Permission(key=b'k'))
+    leader.call(
+        'Auth/RoleGrantPermission',
+        name='r',
+        perm=protos['authpb'].Permission(key=b'k'),
+    )
     token, granted = log_in(leader), leader.login('eve', 'good')
-    TAP.ok(bytes.fromhex(fingerprint(token)) not in leader.snapshot(token), 'a snapshot does not contain simple tokens')
+    TAP.ok(
+        bytes.fromhex(fingerprint(token)) not in leader.snapshot(token),
+        'a snapshot does not contain simple tokens',
+    )
     forget_log(cluster.running())
     cluster.start()
     cluster.wait_applied()
-    TAP.ok('fetched a snapshot' in away.log_text(), 'a member catches up through a snapshot', away.log_text())
-    TAP.equal(reads(cluster, token), VALID,
-              'a token issued while a member was down is valid after it installs a snapshot')
-    TAP.equal(reads(cluster, granted), VALID,
-              'a token with roles from a module is valid after a member installs a snapshot')
-    TAP.equal(reads(cluster, revoked), VOID,
-              'a token revoked while a member was down is rejected after it installs a snapshot')
+    TAP.ok(
+        'fetched a snapshot' in away.log_text(),
+        'a member catches up through a snapshot',
+        away.log_text(),
+    )
+    TAP.equal(
+        reads(cluster, token),
+        VALID,
+        'a token issued while a member was down is valid after it installs a snapshot',
+    )
+    TAP.equal(
+        reads(cluster, granted),
+        VALID,
+        'a token with roles from a module is valid after a member installs a snapshot',
+    )
+    TAP.equal(
+        reads(cluster, revoked),
+        VOID,
+        'a token revoked while a member was down is rejected after it installs a snapshot',
+    )
     cluster.stop()
     cluster.start()
-    TAP.equal(reads(cluster, token) + reads(cluster, revoked), VALID + VOID,
-              'tokens and revocations survive a restart of the whole cluster')
+    TAP.equal(
+        reads(cluster, token) + reads(cluster, revoked),
+        VALID + VOID,
+        'tokens and revocations survive a restart of the whole cluster',
+    )
     return token
 
 
@@ -86,27 +122,59 @@ def check_downtime(cluster, token):
     for member in cluster:
         member.set_clock(3600)
     cluster.start()
-    TAP.equal(reads(cluster, token), VOID, 'a token expires while the whole cluster is down')
+    TAP.equal(
+        reads(cluster, token),
+        VOID,
+        'a token expires while the whole cluster is down',
+    )
 
 
 def check_rescue(cluster):
     member = cluster.followers()[0]
     member.stop()
-    subprocess.run([os.path.join(claviger.BINDIR, 'clav_ctl'), 'rescue', '-D', member.data], input=b'rescued\n',
-                   check=True, capture_output=True)
+    subprocess.run(
+        [
+            os.path.join(claviger.BINDIR, 'clav_ctl'),
+            'rescue',
+            '-D',
+            member.data,
+        ],
+        input=b'rescued\n',
+        check=True,
+        capture_output=True,
+    )
     member.start()
-    cluster.wait(lambda: 'root has a new password' in member.log_text(), 'the rescue')
-    TAP.equal([outcome(lambda: m.login('root', 'rescued')) for m in cluster], VALID,
-              "clav_ctl rescue at a follower changes root's password at every member")
+    cluster.wait(
+        lambda: 'root has a new password' in member.log_text(), 'the rescue'
+    )
+    TAP.equal(
+        [outcome(lambda: m.login('root', 'rescued')) for m in cluster],
+        VALID,
+        "clav_ctl rescue at a follower changes root's password at every member",
+    )
     cluster.token = member.login('root', 'rescued')
-    TAP.equal(len({m.call('Maintenance/Hash').hash for m in cluster}), 1, 'all members have the same hash after a rescue')
+    TAP.equal(
+        len({m.call('Maintenance/Hash').hash for m in cluster}),
+        1,
+        'all members have the same hash after a rescue',
+    )
 
 
 def check_simple():
     rules = os.path.join(claviger._tmp, 'rules')
     with open(rules, 'w') as file:
-        file.write('local all password\nhost root all password\nhost all all naughty\n')
-    cluster = Cluster(3, ['--snapshot-catchup-entries=0', '--strict-reconfig-check=false', '--hba-file=' + rules], kind=Member)
+        file.write(
+            'local all password\nhost root all password\nhost all all naughty\n'
+        )
+    cluster = Cluster(
+        3,
+        [
+            '--snapshot-catchup-entries=0',
+            '--strict-reconfig-check=false',
+            '--hba-file=' + rules,
+        ],
+        kind=Member,
+    )
     cluster[2].args += ['--auth-token-ttl=%d' % TTL]
     for member, seconds in zip(cluster, (0, -86400, 86400)):
         member.set_clock(seconds)
@@ -118,10 +186,18 @@ def check_simple():
     cluster.stop()
     cluster.start()
     token = check_snapshot(cluster)
-    TAP.equal(reads(cluster, idle), VOID, 'an expired token stays invalid after a restart with a longer TTL')
+    TAP.equal(
+        reads(cluster, idle),
+        VOID,
+        'an expired token stays invalid after a restart with a longer TTL',
+    )
     check_downtime(cluster, token)
     check_rescue(cluster)
-    TAP.equal(reads([cluster.add().start()], cluster.token), [None], 'a new member accepts existing tokens')
+    TAP.equal(
+        reads([cluster.add().start()], cluster.token),
+        [None],
+        'a new member accepts existing tokens',
+    )
     cluster.kill9()
 
 
@@ -132,38 +208,67 @@ def check_jwt():
         file.write('k' * 32)
     for member, (memory, iterations) in zip(cluster, ((64, 3), (128, 1))):
         member.set_clock(0)
-        member.args += ['--auth-token=jwt,sign-method=HS256,ttl=1h,priv-key=' + key,
-                        '--argon2-memory=%d' % memory, '--argon2-iterations=%d' % iterations]
+        member.args += [
+            '--auth-token=jwt,sign-method=HS256,ttl=1h,priv-key=' + key,
+            '--argon2-memory=%d' % memory,
+            '--argon2-iterations=%d' % iterations,
+        ]
     cluster.start().enable_auth()
     leader, slow = cluster.leader(), cluster.followers()[0]
     old = leader.add_user('alice')
     with slow.lagging() as ask:
         leader.call('Auth/UserChangePassword', name='alice', password='new')
         new = leader.login('alice', 'new')
-        TAP.equal(ask({'new': lambda: slow.put('k', '', token=new), 'old': lambda: slow.put('k', '', token=old),
-                       'login': lambda: slow.login('alice', 'alice')}),
-                  {'new': None, 'old': BAD_TOKEN, 'login': BAD_LOGIN},
-                  'a follower that has not applied a password change accepts only the new JWT')
+        TAP.equal(
+            ask(
+                {
+                    'new': lambda: slow.put('k', '', token=new),
+                    'old': lambda: slow.put('k', '', token=old),
+                    'login': lambda: slow.login('alice', 'alice'),
+                }
+            ),
+            {'new': None, 'old': BAD_TOKEN, 'login': BAD_LOGIN},
+            'a follower that has not applied a password change accepts only the new JWT',
+        )
 
     def rehashes_after_logins():
         for member in cluster:
             log_in(member)
             member.put('k', '')
         cluster.wait_applied()
-        status, log = claviger.run(os.path.join(claviger.BINDIR, 'clav_logdump'), leader.data, '--kind', 'user-rehash')
+        status, log = claviger.run(
+            os.path.join(claviger.BINDIR, 'clav_logdump'),
+            leader.data,
+            '--kind',
+            'user-rehash',
+        )
         assert status == 0, log
         return log.count('user-rehash')
+
     before = rehashes_after_logins()
-    TAP.equal(rehashes_after_logins(), before, 'members with different hash costs do not keep rehashing a password')
+    TAP.equal(
+        rehashes_after_logins(),
+        before,
+        'members with different hash costs do not keep rehashing a password',
+    )
 
     set_clocks([slow], 1800)
-    TAP.equal(reads([slow], log_in(leader)) + reads([leader], log_in(slow)), [None] * 2,
-              'JWTs work between members whose clocks differ by less than the TTL')
+    TAP.equal(
+        reads([slow], log_in(leader)) + reads([leader], log_in(slow)),
+        [None] * 2,
+        'JWTs work between members whose clocks differ by less than the TTL',
+    )
     set_clocks([slow], 7200)
-    TAP.equal(reads([slow], leader.add_user('bob')), [BAD_TOKEN],
-              "a member whose clock is ahead by more than the TTL rejects other members' JWTs")
-    TAP.equal(reads(cluster, log_in(slow)), [None] * 2,
-              'a JWT from the member whose clock is ahead works at every member')
+    TAP.equal(
+        reads([slow], leader.add_user('bob')),
+        [BAD_TOKEN],
+        "a member whose clock is ahead by more than the TTL rejects other members' JWTs",
+    )
+    TAP.equal(
+        reads(cluster, log_in(slow)),
+        [None] * 2,
+        'a JWT from the member whose clock is ahead works at every member',
+    )
     cluster.kill9()
 
 

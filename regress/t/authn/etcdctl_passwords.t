@@ -11,30 +11,65 @@ TRANSCRIPT = [
     ('auth enable', 0, 'Authentication Enabled\n'),
     ('put hello world', 1, 'Error: etcdserver: user name is empty\n'),
     ('user add alice:alice --user root:root', 0, 'User alice created\n'),
-    ('put hello world --user alice:alice', 1, 'Error: etcdserver: permission denied\n'),
+    (
+        'put hello world --user alice:alice',
+        1,
+        'Error: etcdserver: permission denied\n',
+    ),
     ('role add admin --user root:root', 0, 'Role admin created\n'),
-    ('role grant-permission admin readwrite hello helly --user root:root', 0, 'Role admin updated\n'),
-    ('user grant-role alice admin --user root:root', 0, 'Role admin is granted to user alice\n'),
+    (
+        'role grant-permission admin readwrite hello helly --user root:root',
+        0,
+        'Role admin updated\n',
+    ),
+    (
+        'user grant-role alice admin --user root:root',
+        0,
+        'Role admin is granted to user alice\n',
+    ),
     ('put hello world --user alice:alice', 0, 'OK\n'),
-    ('put hey hey --user alice:alice', 1, 'Error: etcdserver: permission denied\n'),
-    ('get hello --user alice:wrong', 2, 'Error: etcdserver: authentication failed, invalid user ID or password\n'),
+    (
+        'put hey hey --user alice:alice',
+        1,
+        'Error: etcdserver: permission denied\n',
+    ),
+    (
+        'get hello --user alice:wrong',
+        2,
+        'Error: etcdserver: authentication failed, invalid user ID or password\n',
+    ),
     # beyond the transcript: what was granted is there, and only that
     ('get hello --user alice:alice', 0, 'hello\nworld\n'),
     ('get hey --user alice:alice', 1, 'Error: etcdserver: permission denied\n'),
-    ('role get admin --user root:root', 0, 'Role admin\nKV Read:\n\t[hello, helly)\nKV Write:\n\t[hello, helly)\n'),
+    (
+        'role get admin --user root:root',
+        0,
+        'Role admin\nKV Read:\n\t[hello, helly)\nKV Write:\n\t[hello, helly)\n',
+    ),
     ('user get alice --user root:root', 0, 'User: alice\nRoles: admin\n'),
     ('user list --user root:root', 0, 'alice\nroot\n'),
     ('role list --user root:root', 0, 'admin\nroot\n'),
-    ('user revoke-role alice admin --user root:root', 0, 'Role admin is revoked from user alice\n'),
-    ('get hello --user alice:alice', 1, 'Error: etcdserver: permission denied\n'),
+    (
+        'user revoke-role alice admin --user root:root',
+        0,
+        'Role admin is revoked from user alice\n',
+    ),
+    (
+        'get hello --user alice:alice',
+        1,
+        'Error: etcdserver: permission denied\n',
+    ),
     ('auth disable --user root:root', 0, 'Authentication Disabled\n'),
     ('get hello', 0, 'hello\nworld\n'),
 ]
 
 server = claviger.Server(claviger.CHEAP_LOGINS).start()
 for arguments, status, output in TRANSCRIPT:
-    TAP.equal(server.etcdctl(*arguments.split()), (status, output),
-              'the output and exit status are as with etcd: etcdctl ' + arguments)
+    TAP.equal(
+        server.etcdctl(*arguments.split()),
+        (status, output),
+        'the output and exit status are as with etcd: etcdctl ' + arguments,
+    )
 
 log = claviger.log_since(server, 0)
 TAP.unlike(log, 'argon2', 'the log contains no password hash')

@@ -1,5 +1,6 @@
 #!/usr/bin/python3
-"""A token from each kind of login, at each kind of HBA rule: it opens no door that its login would not have opened."""
+"""A token from each kind of login, at each kind of HBA rule: it opens no door
+that its login would not have opened."""
 import json
 import os
 
@@ -11,10 +12,17 @@ from claviger.server.cluster import Cluster
 TAP = claviger.Tap()
 # of the password "secret"
 HASH = '$6$rounds=1000$saltsalt$LAV5VE5Y7w1d73x1mFNspYWUpazfmwv2SoepNXNKJ/otop/Zok96Hr8Q13LEv0DRY/x8v0/crpIjl8NJSAqXV/'
-PASSWORDS = {'password', 'password elsewhere', 'declined', 'below an issuer', 'web password'}
+PASSWORDS = {
+    'password',
+    'password elsewhere',
+    'declined',
+    'below an issuer',
+    'web password',
+}
 MODULE = {'module', 'module elsewhere'}
 ALL = PASSWORDS | MODULE | {'trust', 'other options', 'web module'}
-# Each place has a client address of its own: its methods, and the places whose tokens it accepts.
+# Each place has a client address of its own: its methods, and the places whose
+# tokens it accepts.
 PLACES = {
     'trust': (['trust'], ALL),
     'token': (['token'], ALL),
@@ -24,13 +32,32 @@ PLACES = {
     'module elsewhere': (['auth_file file={one}'], MODULE),
     'other options': (['auth_file file={two}'], {'other options'}),
     'declined': (['example password_file={one}', 'password'], {'declined'}),
-    'declined, then trust': (['example password_file={one}', 'trust'], {'declined'}),
-    'below an issuer': (['auth_jwt jwks_file={jwks} issuer=i audience=a', 'password'], PASSWORDS),
+    'declined, then trust': (
+        ['example password_file={one}', 'trust'],
+        {'declined'},
+    ),
+    'below an issuer': (
+        ['auth_jwt jwks_file={jwks} issuer=i audience=a', 'password'],
+        PASSWORDS,
+    ),
     'web password': (['password'], PASSWORDS),
     'web module': (['auth_file file={one}'], {'web module'}),
 }
 ADDRESS = {place: '127.0.0.%d' % i for i, place in enumerate(PLACES, 2)}
-JWKS = write('jwks', json.dumps({'keys': [{'kty': 'OKP', 'crv': 'Ed25519', 'x': '11qYAYKxCrfVS_7TyWQHOg7hcvPapiMlrwIaaPcHURo'}]}))
+JWKS = write(
+    'jwks',
+    json.dumps(
+        {
+            'keys': [
+                {
+                    'kty': 'OKP',
+                    'crv': 'Ed25519',
+                    'x': '11qYAYKxCrfVS_7TyWQHOg7hcvPapiMlrwIaaPcHURo',
+                }
+            ]
+        }
+    ),
+)
 
 
 class Member(web.Member):
@@ -38,36 +65,86 @@ class Member(web.Member):
 
     def __init__(self, *arguments):
         super().__init__(*arguments)
-        files = {name: write(self.name + name, 'ann:%s\n' % HASH) for name in ('one', 'two')}
-        rules = ['%s ann %s %s\n' % ('console' if 'web' in place else 'host', ADDRESS[place], method.format(jwks=JWKS, **files))
-                 for place, (methods, _) in PLACES.items() for method in methods]
-        rules += ['host all 127.0.0.1 password\n', 'host all %s token\n' % ADDRESS['web module']]
-        self.args += ['--hba-file=' + write(self.name + 'hba', ''.join(rules)), '--module-login-lifetime=0']
+        files = {
+            name: write(self.name + name, 'ann:%s\n' % HASH)
+            for name in ('one', 'two')
+        }
+        rules = [
+            '%s ann %s %s\n'
+            % (
+                'console' if 'web' in place else 'host',
+                ADDRESS[place],
+                method.format(jwks=JWKS, **files),
+            )
+            for place, (methods, _) in PLACES.items()
+            for method in methods
+        ]
+        rules += [
+            'host all 127.0.0.1 password\n',
+            'host all %s token\n' % ADDRESS['web module'],
+        ]
+        self.args += [
+            '--hba-file=' + write(self.name + 'hba', ''.join(rules)),
+            '--module-login-lifetime=0',
+        ]
 
     def post(self, place, url, body, **fields):
         """The response, or None if the request is refused."""
         if 'web' in place:
-            fields.update({'Origin': self.web_url, 'Content-Type': 'application/json'})
-        status, text = httpconn.post(self.web_port if 'web' in place else self.port, url, json.dumps(body), ADDRESS[place], **fields)
+            fields.update(
+                {'Origin': self.web_url, 'Content-Type': 'application/json'}
+            )
+        status, text = httpconn.post(
+            self.web_port if 'web' in place else self.port,
+            url,
+            json.dumps(body),
+            ADDRESS[place],
+            **fields,
+        )
         return json.loads(text) if status == 200 else None
 
     def token_from(self, place):
-        url, name = ('/login', 'user') if 'web' in place else ('/v3/auth/authenticate', 'name')
-        return self.post(place, url, {name: 'ann', 'password': 'secret'})['token']
+        url, name = (
+            ('/login', 'user')
+            if 'web' in place
+            else ('/v3/auth/authenticate', 'name')
+        )
+        return self.post(place, url, {name: 'ann', 'password': 'secret'})[
+            'token'
+        ]
 
     def accepts(self, place, token):
-        return self.post(place, '/login' if 'web' in place else '/v3/auth/user/list', {}, Authorization=token) is not None
+        return (
+            self.post(
+                place,
+                '/login' if 'web' in place else '/v3/auth/user/list',
+                {},
+                Authorization=token,
+            )
+            is not None
+        )
 
 
-for provider in 'simple', 'jwt,sign-method=HS256,ttl=1h,priv-key=' + write('key', 'k' * 32):
+for provider in 'simple', 'jwt,sign-method=HS256,ttl=1h,priv-key=' + write(
+    'key', 'k' * 32
+):
     os.chmod(path('key'), 0o600)
     cluster = Cluster(2, kind=Member, args=['--auth-token=' + provider]).start()
-    console.Client(cluster[0]).ask("CREATE USER ann PASSWORD 'secret' IN ROLE root")
+    console.Client(cluster[0]).ask(
+        "CREATE USER ann PASSWORD 'secret' IN ROLE root"
+    )
     cluster.enable_auth()
     tokens = {place: cluster[0].token_from(place) for place in ALL}
     for place, (_, accepted) in PLACES.items():
-        TAP.equal({login for login in ALL if cluster[1].accepts(place, tokens[login])}, accepted,
-                  '%s tokens: the rule "%s" at another member accepts only tokens from equivalent logins' %
-                  (provider.split(',')[0], place))
+        TAP.equal(
+            {
+                login
+                for login in ALL
+                if cluster[1].accepts(place, tokens[login])
+            },
+            accepted,
+            '%s tokens: the rule "%s" at another member accepts only tokens from equivalent logins'
+            % (provider.split(',')[0], place),
+        )
     cluster.stop()
 TAP.done()

@@ -20,16 +20,26 @@ TAP = claviger.Tap()
 KV = 'etcdserverpb.KV/'
 S = grpc.StatusCode
 BAD_TOKEN = (S.UNAUTHENTICATED, 'etcdserver: invalid auth token')
-BAD_LOGIN = (S.INVALID_ARGUMENT, 'etcdserver: authentication failed, invalid user ID or password')
+BAD_LOGIN = (
+    S.INVALID_ARGUMENT,
+    'etcdserver: authentication failed, invalid user ID or password',
+)
 DENIED = (S.PERMISSION_DENIED, 'etcdserver: permission denied')
 
 
 def get(client, key=b'k', metadata=()):
-    return client.call(KV + 'Range', E.RangeRequest(key=key), E.RangeResponse, metadata=metadata)
+    return client.call(
+        KV + 'Range',
+        E.RangeRequest(key=key),
+        E.RangeResponse,
+        metadata=metadata,
+    )
 
 
 def put(client, key=b'k', value=b'v'):
-    return client.call(KV + 'Put', E.PutRequest(key=key, value=value), E.PutResponse)
+    return client.call(
+        KV + 'Put', E.PutRequest(key=key, value=value), E.PutResponse
+    )
 
 
 def with_token(server, token):
@@ -40,12 +50,27 @@ def set_up(server):
     client = claviger.Client(server)
     for name in ('root', 'alice', 'bob'):
         auth(client, 'UserAdd', name=name, password=name)
-    auth(client, 'UserAdd', name='nopass', options=A.UserAddOptions(no_password=True))
+    auth(
+        client,
+        'UserAdd',
+        name='nopass',
+        options=A.UserAddOptions(no_password=True),
+    )
     auth(client, 'UserAdd', name='empty', password='')
     for name in ('root', 'r'):
         auth(client, 'RoleAdd', name=name)
-    auth(client, 'RoleGrantPermission', name='r', perm=A.Permission(permType=2, key=b'k'))
-    for user, role in (('root', 'root'), ('alice', 'r'), ('bob', 'r'), ('empty', 'r')):
+    auth(
+        client,
+        'RoleGrantPermission',
+        name='r',
+        perm=A.Permission(permType=2, key=b'k'),
+    )
+    for user, role in (
+        ('root', 'root'),
+        ('alice', 'r'),
+        ('bob', 'r'),
+        ('empty', 'r'),
+    ):
         auth(client, 'UserGrantRole', user=user, role=role)
     auth(client, 'AuthEnable')
 
@@ -53,41 +78,84 @@ def set_up(server):
 def check_form(server):
     token = token_of(server, 'alice', 'alice')
     random, index = token.split('.i')
-    TAP.ok(len(random) >= 16 and random.isalnum() and index.isdigit(),
-           'a simple token has the form <random>.i<index>', token)
-    TAP.ok(token_of(server, 'alice', 'alice') != token, 'each login returns a different token')
+    TAP.ok(
+        len(random) >= 16 and random.isalnum() and index.isdigit(),
+        'a simple token has the form <random>.i<index>',
+        token,
+    )
+    TAP.ok(
+        token_of(server, 'alice', 'alice') != token,
+        'each login returns a different token',
+    )
     alice = with_token(server, token)
-    TAP.equal(error_of(lambda: [get(with_token(server, token)) for _ in range(5)]), None,
-              'a token is valid on every connection')
+    TAP.equal(
+        error_of(lambda: [get(with_token(server, token)) for _ in range(5)]),
+        None,
+        'a token is valid on every connection',
+    )
     nobody = claviger.Client(server)
-    for name, metadata in (('authorization', [('authorization', token)]),
-                           ('authorization with Bearer', [('authorization', 'Bearer ' + token)]),
-                           ('token with Bearer', [('token', 'Bearer ' + token)])):
-        TAP.equal(error_of(lambda: get(nobody, metadata=metadata)), None,
-                  'a token is accepted in the metadata field ' + name)
-    for name, bad in (('empty', ''), ('without index', random), ('other index', random + '.i1'),
-                      ('index without its prefix', random + '.' + index),
-                      ('negative index', random + '.i-1'), ('huge index', random + '.i99999999999999999999999'),
-                      ('other random part', token_of(server, 'bob', 'bob').split('.')[0] + '.i' + index),
-                      ('altered', token[:5] + ('A' if token[5] != 'A' else 'B') + token[6:]),
-                      ('two points', token + '.1'), ('Basic', 'Basic ' + token), ('bearer', 'bearer ' + token)):
-        TAP.equal(error_of(lambda: get(nobody, metadata=[('token', bad)])), BAD_TOKEN,
-                  'a malformed or forged token is rejected: ' + name)
+    for name, metadata in (
+        ('authorization', [('authorization', token)]),
+        ('authorization with Bearer', [('authorization', 'Bearer ' + token)]),
+        ('token with Bearer', [('token', 'Bearer ' + token)]),
+    ):
+        TAP.equal(
+            error_of(lambda: get(nobody, metadata=metadata)),
+            None,
+            'a token is accepted in the metadata field ' + name,
+        )
+    for name, bad in (
+        ('empty', ''),
+        ('without index', random),
+        ('other index', random + '.i1'),
+        ('index without its prefix', random + '.' + index),
+        ('negative index', random + '.i-1'),
+        ('huge index', random + '.i99999999999999999999999'),
+        (
+            'other random part',
+            token_of(server, 'bob', 'bob').split('.')[0] + '.i' + index,
+        ),
+        ('altered', token[:5] + ('A' if token[5] != 'A' else 'B') + token[6:]),
+        ('two points', token + '.1'),
+        ('Basic', 'Basic ' + token),
+        ('bearer', 'bearer ' + token),
+    ):
+        TAP.equal(
+            error_of(lambda: get(nobody, metadata=[('token', bad)])),
+            BAD_TOKEN,
+            'a malformed or forged token is rejected: ' + name,
+        )
     return alice
 
 
 def check_logins(server):
-    for name, user, password in (('wrong password', 'alice', 'x'), ('no such user', 'nobody', 'x'),
-                                 ('no-password user', 'nopass', 'x'), ('no-password user, empty', 'nopass', ''),
-                                 ('empty name', '', 'x'), ('empty password for a user who has one', 'alice', ''),
-                                 ('a user who was added with an empty password', 'empty', ''),
-                                 ('a name that no user can have', 'a' * 1025, 'x'),
-                                 ('a name larger than a mailbox', 'a' * 40000, 'x'),
-                                 ('a name larger than all mailboxes of a slot', 'a' * 1000000, 'x')):
-        TAP.equal(error_of(lambda: token_of(server, user, password)), BAD_LOGIN, 'a login is rejected: ' + name)
+    for name, user, password in (
+        ('wrong password', 'alice', 'x'),
+        ('no such user', 'nobody', 'x'),
+        ('no-password user', 'nopass', 'x'),
+        ('no-password user, empty', 'nopass', ''),
+        ('empty name', '', 'x'),
+        ('empty password for a user who has one', 'alice', ''),
+        ('a user who was added with an empty password', 'empty', ''),
+        ('a name that no user can have', 'a' * 1025, 'x'),
+        ('a name larger than a mailbox', 'a' * 40000, 'x'),
+        ('a name larger than all mailboxes of a slot', 'a' * 1000000, 'x'),
+    ):
+        TAP.equal(
+            error_of(lambda: token_of(server, user, password)),
+            BAD_LOGIN,
+            'a login is rejected: ' + name,
+        )
     with_old = claviger.Client(server, token='oldAndBad.1')
-    TAP.equal(error_of(lambda: auth(with_old, 'Authenticate', name='alice', password='alice')), None,
-              'Authenticate ignores an invalid token in its metadata')
+    TAP.equal(
+        error_of(
+            lambda: auth(
+                with_old, 'Authenticate', name='alice', password='alice'
+            )
+        ),
+        None,
+        'Authenticate ignores an invalid token in its metadata',
+    )
 
 
 def check_invalidation(server):
@@ -96,37 +164,78 @@ def check_invalidation(server):
     bob = with_token(server, token_of(server, 'bob', 'bob'))
     auth(root, 'UserAdd', name='carol', password='carol')
     auth(root, 'RoleAdd', name='other')
-    TAP.equal((error_of(lambda: get(alice)), error_of(lambda: get(root))), (None, None),
-              'adding a user or a role invalidates no token')
+    TAP.equal(
+        (error_of(lambda: get(alice)), error_of(lambda: get(root))),
+        (None, None),
+        'adding a user or a role invalidates no token',
+    )
     auth(root, 'UserRevokeRole', name='alice', role='r')
-    TAP.equal(error_of(lambda: get(alice)), DENIED, 'a revoked role takes effect on the next request')
+    TAP.equal(
+        error_of(lambda: get(alice)),
+        DENIED,
+        'a revoked role takes effect on the next request',
+    )
     auth(root, 'UserGrantRole', user='alice', role='r')
-    TAP.equal(error_of(lambda: get(alice)), None, 'a granted role takes effect for an existing token')
+    TAP.equal(
+        error_of(lambda: get(alice)),
+        None,
+        'a granted role takes effect for an existing token',
+    )
     auth(root, 'RoleRevokePermission', role='r', key=b'k')
-    TAP.equal((error_of(lambda: get(alice)), error_of(lambda: put(bob))), (DENIED, DENIED),
-              'a revoked permission takes effect on the next request')
-    auth(root, 'RoleGrantPermission', name='r', perm=A.Permission(permType=0, key=b'k'))
-    TAP.equal((error_of(lambda: get(alice)), error_of(lambda: put(bob))), (None, DENIED),
-              'a READ permission allows reads but not writes')
+    TAP.equal(
+        (error_of(lambda: get(alice)), error_of(lambda: put(bob))),
+        (DENIED, DENIED),
+        'a revoked permission takes effect on the next request',
+    )
+    auth(
+        root,
+        'RoleGrantPermission',
+        name='r',
+        perm=A.Permission(permType=0, key=b'k'),
+    )
+    TAP.equal(
+        (error_of(lambda: get(alice)), error_of(lambda: put(bob))),
+        (None, DENIED),
+        'a READ permission allows reads but not writes',
+    )
     auth(root, 'UserChangePassword', name='alice', password='new')
-    TAP.equal((error_of(lambda: get(alice)), error_of(lambda: get(bob))), (BAD_TOKEN, None),
-              "a changed password invalidates the user's tokens and nobody else's")
-    TAP.equal(error_of(lambda: token_of(server, 'alice', 'alice')), BAD_LOGIN,
-              'the old password is rejected after a change')
+    TAP.equal(
+        (error_of(lambda: get(alice)), error_of(lambda: get(bob))),
+        (BAD_TOKEN, None),
+        "a changed password invalidates the user's tokens and nobody else's",
+    )
+    TAP.equal(
+        error_of(lambda: token_of(server, 'alice', 'alice')),
+        BAD_LOGIN,
+        'the old password is rejected after a change',
+    )
     alice = with_token(server, token_of(server, 'alice', 'new'))
     auth(root, 'UserDelete', name='alice')
-    TAP.equal(error_of(lambda: get(alice)), BAD_TOKEN, "a deleted user's token is invalid")
+    TAP.equal(
+        error_of(lambda: get(alice)),
+        BAD_TOKEN,
+        "a deleted user's token is invalid",
+    )
     auth(root, 'UserAdd', name='alice', password='new')
     auth(root, 'UserGrantRole', user='alice', role='r')
-    TAP.equal(error_of(lambda: get(alice)), BAD_TOKEN,
-              "a deleted user's token stays invalid when the user is created again")
+    TAP.equal(
+        error_of(lambda: get(alice)),
+        BAD_TOKEN,
+        "a deleted user's token stays invalid when the user is created again",
+    )
     auth(root, 'AuthDisable')
     auth(root, 'AuthEnable')
-    TAP.equal(error_of(lambda: get(bob)), BAD_TOKEN, 'switching auth off invalidates all tokens')
+    TAP.equal(
+        error_of(lambda: get(bob)),
+        BAD_TOKEN,
+        'switching auth off invalidates all tokens',
+    )
 
 
 def check_lifetime():
-    server = claviger.Server(args=['--auth-token-ttl=2'] + claviger.CHEAP_LOGINS).start()
+    server = claviger.Server(
+        args=['--auth-token-ttl=2'] + claviger.CHEAP_LOGINS
+    ).start()
     set_up(server)
     for _ in range(10):
         last = time.monotonic()
@@ -141,22 +250,44 @@ def check_lifetime():
         # was it in use, or did the machine let it lie for too long?
         if longest < 1.9:
             break
-    TAP.equal(outcomes, [None] * 5, 'a token that is in use stays valid beyond auth_token_ttl')
-    TAP.equal(error_of(lambda: get(idle)), BAD_TOKEN, 'an idle token expires after auth_token_ttl')
-    # each attempt that succeeds renews the token, so the step is longer than its lifetime
-    TAP.equal(claviger.wait_until(lambda: error_of(lambda: get(used)), step=2.5), BAD_TOKEN,
-              'a token that was in use expires once it becomes idle')
+    TAP.equal(
+        outcomes,
+        [None] * 5,
+        'a token that is in use stays valid beyond auth_token_ttl',
+    )
+    TAP.equal(
+        error_of(lambda: get(idle)),
+        BAD_TOKEN,
+        'an idle token expires after auth_token_ttl',
+    )
+    # each attempt that succeeds renews the token, so the step is longer than
+    # its lifetime
+    TAP.equal(
+        claviger.wait_until(lambda: error_of(lambda: get(used)), step=2.5),
+        BAD_TOKEN,
+        'a token that was in use expires once it becomes idle',
+    )
     server.stop()
 
 
 def check_login_queue():
     """More logins than may wait: an error for some, no harm for the others."""
     points = injection.Points([('hash-taken', 'hold')])
-    server = claviger.Server(args=['--auth-hash-slots=1', '--auth-hash-queue=4', '--argon2-memory=64',
-                                   '--argon2-iterations=1'], env=points.env()).start()
+    server = claviger.Server(
+        args=[
+            '--auth-hash-slots=1',
+            '--auth-hash-queue=4',
+            '--argon2-memory=64',
+            '--argon2-iterations=1',
+        ],
+        env=points.env(),
+    ).start()
     set_up(server)
     reader = with_token(server, token_of(server, 'alice', 'alice'))
-    refused = (S.RESOURCE_EXHAUSTED, 'claviger: too many logins are waiting to be checked')
+    refused = (
+        S.RESOURCE_EXHAUSTED,
+        'claviger: too many logins are waiting to be checked',
+    )
     # on a machine that is busy, one who waits may wait too long
     late = (S.UNAVAILABLE, 'etcdserver: request timed out')
 
@@ -177,11 +308,21 @@ def check_login_queue():
             thread.join()
         if None in outcomes or not set(outcomes) <= {refused, late}:
             break
-    TAP.ok(was_full and None in outcomes and set(outcomes) <= {None, refused, late},
-           'logins beyond auth_hash_queue are refused, and the others succeed', outcomes)
-    TAP.equal(set(reads), {None}, 'reads continue while the login queue is full')
-    TAP.equal(error_of(lambda: token_of(server, 'bob', 'bob')), None,
-              'a login succeeds after the login queue has drained')
+    TAP.ok(
+        was_full
+        and None in outcomes
+        and set(outcomes) <= {None, refused, late},
+        'logins beyond auth_hash_queue are refused, and the others succeed',
+        outcomes,
+    )
+    TAP.equal(
+        set(reads), {None}, 'reads continue while the login queue is full'
+    )
+    TAP.equal(
+        error_of(lambda: token_of(server, 'bob', 'bob')),
+        None,
+        'a login succeeds after the login queue has drained',
+    )
     server.stop()
 
 
@@ -192,16 +333,23 @@ def check_log(server):
     for name in ('x" from 10.0.0.9:1 failed', 'y\n2026-01-01 z', 'back\\'):
         auth(root, 'UserAdd', name=name, password='right')
         error_of(lambda: token_of(server, name, 'wrong'))
-    find = lambda: [line.split('login of user ')[1] for line in open(server.log) if 'login of user ' in line][before:]
+    find = lambda: [
+        line.split('login of user ')[1]
+        for line in open(server.log)
+        if 'login of user ' in line
+    ][before:]
     claviger.wait_until(lambda: len(find()) >= 3)
     lines = find()
-    TAP.equal([line.rsplit(' from 127.0.0.1:', 1)[0] for line in lines],
-              ['"x\\" from 10.0.0.9:1 failed"', '"y\\x0a2026-01-01 z"', '"back\\\\"'],
-              'the log escapes the user names of failed logins')
+    TAP.equal(
+        [line.rsplit(' from 127.0.0.1:', 1)[0] for line in lines],
+        ['"x\\" from 10.0.0.9:1 failed"', '"y\\x0a2026-01-01 z"', '"back\\\\"'],
+        'the log escapes the user names of failed logins',
+    )
 
 
 def check_secrets(server):
-    """With the log at its most talkative: no file has a client's password or token."""
+    """With the log at its most talkative: no file has a client's password or
+    token."""
     root = with_token(server, token_of(server, 'root', 'root'))
     auth(root, 'UserAdd', name='dave', password='Sesame1')
     tokens = [root.token, token_of(server, 'dave', 'Sesame1')]
@@ -216,13 +364,19 @@ def check_secrets(server):
                 continue
             with open(os.path.join(directory, name), 'rb') as file:
                 text = file.read()
-            found += [(name, secret) for secret in ['Sesame'] + [t.split('.')[0] for t in tokens] if secret.encode() in text]
+            found += [
+                (name, secret)
+                for secret in ['Sesame'] + [t.split('.')[0] for t in tokens]
+                if secret.encode() in text
+            ]
             found += [name] * (name == 'server.log' and b'"dave"' not in text)
     TAP.equal(found, [], 'no password and no token is in the log or the data')
 
 
 def main():
-    server = claviger.Server(args=claviger.CHEAP_LOGINS + ['--log-level=debug']).start()
+    server = claviger.Server(
+        args=claviger.CHEAP_LOGINS + ['--log-level=debug']
+    ).start()
     set_up(server)
     check_form(server)
     check_logins(server)

@@ -1,6 +1,7 @@
 #!/usr/bin/python3
 # build: asan
-"""The audit says what each change of keys has done, even if its client never learns that."""
+"""The audit says what each change of keys has done, even if its client never
+learns that."""
 import itertools
 import json
 import os
@@ -22,14 +23,26 @@ FILE = os.path.join(claviger._tmp, 'events')
 HOLD = os.path.join(claviger._tmp, 'hold')
 RANDOM = random.Random(1)
 NUMBERS = itertools.count()
-EFFECT = 'outcome', 'succeeded', 'revision', 'omitted', 'operations', 'attempted'
+EFFECT = (
+    'outcome',
+    'succeeded',
+    'revision',
+    'omitted',
+    'operations',
+    'attempted',
+)
 
 
 def results():
-    """The events of results since the last call.  With audit_required they precede the response to a later read."""
+    """The events of results since the last call.  With audit_required they
+    precede the response to a later read."""
     call(client, 'KV/Range', key=b'k')
     sql.ask('SELECT 1')
-    return [event for event in map(json.loads, trail.readlines()) if 'outcome' in event]
+    return [
+        event
+        for event in map(json.loads, trail.readlines())
+        if 'outcome' in event
+    ]
 
 
 def effect():
@@ -54,19 +67,49 @@ def random_txn(depth):
         n = RANDOM.randrange(8)
         if depth < 3 and RANDOM.random() < 0.4:
             return {'request_txn': random_txn(depth + 1)}
-        return RANDOM.choice([put(b'p%d' % next(NUMBERS)), delete(b'd%d' % n), delete(b'd%d' % n, b'd%d' % (n + 2)),
-                              {'request_range': {'key': b'd', 'range_end': b'\0'}}])
-    return {'compare': [{'key': b'absent', 'version': RANDOM.randrange(2)}],
-            **{branch: [operation() for _ in range(RANDOM.randrange(4))] for branch in ('success', 'failure')}}
+        return RANDOM.choice(
+            [
+                put(b'p%d' % next(NUMBERS)),
+                delete(b'd%d' % n),
+                delete(b'd%d' % n, b'd%d' % (n + 2)),
+                {'request_range': {'key': b'd', 'range_end': b'\0'}},
+            ]
+        )
+
+    return {
+        'compare': [{'key': b'absent', 'version': RANDOM.randrange(2)}],
+        **{
+            branch: [operation() for _ in range(RANDOM.randrange(4))]
+            for branch in ('success', 'failure')
+        },
+    }
 
 
 def executed(request, response, depth=0):
     """The oracle: the operations according to the client's response."""
-    for asked, done in zip(request.success if response.succeeded else request.failure, response.responses):
+    for asked, done in zip(
+        request.success if response.succeeded else request.failure,
+        response.responses,
+    ):
         (field, asked), (_, done) = asked.ListFields() + done.ListFields()
-        item = {'op': field.name.split('_')[1], **({'depth': depth} if depth else {})}
-        item.update({name: getattr(asked, name).decode() for name in ('key', 'range_end') if getattr(asked, name, b'')})
-        item.update({name: getattr(done, name) for name in ('deleted', 'succeeded') if hasattr(done, name)})
+        item = {
+            'op': field.name.split('_')[1],
+            **({'depth': depth} if depth else {}),
+        }
+        item.update(
+            {
+                name: getattr(asked, name).decode()
+                for name in ('key', 'range_end')
+                if getattr(asked, name, b'')
+            }
+        )
+        item.update(
+            {
+                name: getattr(done, name)
+                for name in ('deleted', 'succeeded')
+                if hasattr(done, name)
+            }
+        )
         yield item
         if item['op'] == 'txn':
             yield from executed(asked, done, depth + 1)
@@ -75,7 +118,9 @@ def executed(request, response, depth=0):
 def test_random_transactions():
     wrong = []
     for _ in range(100):
-        before = call(client, 'KV/Txn', success=[put(b'd%d' % n) for n in range(0, 9, 2)]).header.revision
+        before = call(
+            client, 'KV/Txn', success=[put(b'd%d' % n) for n in range(0, 9, 2)]
+        ).header.revision
         results()
         txn = random_txn(0)
         txn['failure'].append(delete(b'absent'))
@@ -87,91 +132,182 @@ def test_random_transactions():
             want['revision'] = response.header.revision
         if (got := effect()) != want:
             wrong.append('%r\n%r' % (got, want))
-    TAP.is_empty(wrong, 'the audit events of random transactions agree with their responses')
+    TAP.is_empty(
+        wrong,
+        'the audit events of random transactions agree with their responses',
+    )
 
 
 def test_each_kind():
     def check(rpc, *operations):
         revision = call(client, 'KV/Range', key=b'k').header.revision
-        TAP.equal([(each['user'], each['rpc'], each['revision'], each['operations']) for each in results()],
-                  [('root', rpc, revision, list(operations))],
-                  'the audit event of %s reports its effect: %.50s' % (rpc, operations[0]))
+        TAP.equal(
+            [
+                (
+                    each['user'],
+                    each['rpc'],
+                    each['revision'],
+                    each['operations'],
+                )
+                for each in results()
+            ],
+            [('root', rpc, revision, list(operations))],
+            'the audit event of %s reports its effect: %.50s'
+            % (rpc, operations[0]),
+        )
+
     call(client, 'Lease/LeaseGrant', ID=255, TTL=3600)
     call(client, 'KV/Put', key=b'\xff\xff\xff', value=b'SECRET', lease=255)
     check('KV/Put', {'op': 'put', 'key_base64': '////'})
     connection = Connection(server.port)
-    Call(connection, 'v3lockpb.Lock/Lock', token, name=b'lock', lease=255).next()
+    Call(
+        connection, 'v3lockpb.Lock/Lock', token, name=b'lock', lease=255
+    ).next()
     Call(connection, 'etcdserverpb.KV/Range', token, key=b'k').next()
-    TAP.equal(effect()['operations'][0], {'op': 'put', 'key': 'lock/ff'},
-              'the audit event of Lock names the key that it created')
+    TAP.equal(
+        effect()['operations'][0],
+        {'op': 'put', 'key': 'lock/ff'},
+        'the audit event of Lock names the key that it created',
+    )
     call(client, 'Lease/LeaseRevoke', ID=255)
     check('Lease/LeaseRevoke', {'op': 'revoke', 'lease': 'ff', 'deleted': 2})
     sql.ask("PUT '%s' 'SECRET'" % ('k' * 600))
     check('KV/Put', {'op': 'put', 'key': 'k' * 512, 'key_is_cut': True})
     sql.ask("DELETE PREFIX 'k'")
-    check('KV/DeleteRange', {'op': 'delete', 'key': 'k', 'range_end': 'l', 'deleted': 1})
+    check(
+        'KV/DeleteRange',
+        {'op': 'delete', 'key': 'k', 'range_end': 'l', 'deleted': 1},
+    )
     call(client, 'KV/DeleteRange', key=b'k')
-    TAP.equal(effect(), {'outcome': 'applied', 'operations': [{'op': 'delete', 'key': 'k', 'deleted': 0}]},
-              'the audit event of a delete that matches nothing has no revision')
+    TAP.equal(
+        effect(),
+        {
+            'outcome': 'applied',
+            'operations': [{'op': 'delete', 'key': 'k', 'deleted': 0}],
+        },
+        'the audit event of a delete that matches nothing has no revision',
+    )
     claviger.error_of(lambda: call(client, 'KV/Put', key=b'k', lease=1))
-    TAP.equal(effect(), {'outcome': 'failed', 'attempted': [{'op': 'put', 'key': 'k'}]},
-              'a write that fails at apply is audited with the outcome "failed"')
+    TAP.equal(
+        effect(),
+        {'outcome': 'failed', 'attempted': [{'op': 'put', 'key': 'k'}]},
+        'a write that fails at apply is audited with the outcome "failed"',
+    )
 
 
 def test_padding():
-    padding = [{'request_txn': {'success': [op for n in range(20) for op in (put(b'pad%d.%d' % (i, n)), delete(b'absent'))]}}
-               for i in range(40)]
+    padding = [
+        {
+            'request_txn': {
+                'success': [
+                    op
+                    for n in range(20)
+                    for op in (put(b'pad%d.%d' % (i, n)), delete(b'absent'))
+                ]
+            }
+        }
+        for i in range(40)
+    ]
     call(client, 'KV/Put', key=b'victim')
     results()
     call(client, 'KV/Txn', success=padding + [delete(b'victim')])
     got = effect()
-    TAP.equal((got['operations'][-1], len(got['operations']), got['omitted']),
-              ({'op': 'delete', 'key': 'victim', 'deleted': 1}, 800 + 128 + 1, 840 - 128),
-              'a delete in a heavily padded transaction still appears in the audit')
+    TAP.equal(
+        (got['operations'][-1], len(got['operations']), got['omitted']),
+        (
+            {'op': 'delete', 'key': 'victim', 'deleted': 1},
+            800 + 128 + 1,
+            840 - 128,
+        ),
+        'a delete in a heavily padded transaction still appears in the audit',
+    )
 
 
 def test_dropped_response():
     call(client, 'KV/Put', key=b'victim')
     results()
     open(HOLD + '.drop', 'w').close()
-    error = claviger.error_of(lambda: call(client, 'KV/Txn', success=[delete(b'victim')]))
-    TAP.like(error[1], 'no memory for its response', 'a write returns an error when there is no memory for its response')
-    TAP.equal(effect()['operations'], [{'op': 'delete', 'key': 'victim', 'deleted': 1}],
-              'the effect of a write is audited even if its response is dropped')
+    error = claviger.error_of(
+        lambda: call(client, 'KV/Txn', success=[delete(b'victim')])
+    )
+    TAP.like(
+        error[1],
+        'no memory for its response',
+        'a write returns an error when there is no memory for its response',
+    )
+    TAP.equal(
+        effect()['operations'],
+        [{'op': 'delete', 'key': 'victim', 'deleted': 1}],
+        'the effect of a write is audited even if its response is dropped',
+    )
 
 
 def test_client_leaves():
     worker = claviger.raft_worker(server)
-    is_stopped = lambda: any(p.pid == worker and p.is_stopped for p in claviger.processes(server))
+    is_stopped = lambda: any(
+        p.pid == worker and p.is_stopped for p in claviger.processes(server)
+    )
     for is_taken in True, False:
         connection = Connection(server.port)
-        revision = Call(connection, 'etcdserverpb.KV/Put', token, key=b'victim').next().header.revision
+        revision = (
+            Call(connection, 'etcdserverpb.KV/Put', token, key=b'victim')
+            .next()
+            .header.revision
+        )
         if is_taken:
             open(HOLD, 'w').close()
         else:
             os.kill(worker, signal.SIGSTOP)
             assert wait_until(is_stopped)
-        write = Call(connection, 'etcdserverpb.KV/Txn', token, success=[delete(b'victim')], failure=[put(b'other')])
+        write = Call(
+            connection,
+            'etcdserverpb.KV/Txn',
+            token,
+            success=[delete(b'victim')],
+            failure=[put(b'other')],
+        )
         assert wait_until(is_stopped)
         # the write is submitted before a later read is answered
-        Call(connection, 'etcdserverpb.KV/Range', token, key=b'absent', serializable=True).next()
+        Call(
+            connection,
+            'etcdserverpb.KV/Range',
+            token,
+            key=b'absent',
+            serializable=True,
+        ).next()
         connection.send(frame(RST, 0, write.id, bytes(4)))
         catch_up(connection)
-        trigger = '%s.end.%d' % (HOLD, claviger.backend_of(server, connection.socket))
+        trigger = '%s.end.%d' % (
+            HOLD,
+            claviger.backend_of(server, connection.socket),
+        )
         open(trigger, 'w').close()
         connection.close()
         assert wait_until(lambda: not os.path.exists(trigger))
         os.kill(worker, signal.SIGCONT)
         if is_taken:
-            want = {'revision': revision + 1, 'operations': [{'op': 'delete', 'key': 'victim', 'deleted': 1}]}
+            want = {
+                'revision': revision + 1,
+                'operations': [{'op': 'delete', 'key': 'victim', 'deleted': 1}],
+            }
         else:
-            want = {'outcome': 'unknown', 'attempted': [{'op': 'delete', 'key': 'victim'}, {'op': 'put', 'key': 'other'}]}
-        TAP.ok(audit_events(FILE, user='root', **want),
-               'a write is audited after its client cancels and disconnects: %s' % want)
+            want = {
+                'outcome': 'unknown',
+                'attempted': [
+                    {'op': 'delete', 'key': 'victim'},
+                    {'op': 'put', 'key': 'other'},
+                ],
+            }
+        TAP.ok(
+            audit_events(FILE, user='root', **want),
+            'a write is audited after its client cancels and disconnects: %s'
+            % want,
+        )
 
 
 def evict_writer(key):
-    """The postmaster evicts a backend with SIGINT.  Returns whether the backend has waited, and the most that this took."""
+    """The postmaster evicts a backend with SIGINT.  Returns whether the backend
+    has waited, and the most that this took."""
     worker = claviger.raft_worker(server)
     connection = Connection(server.port)
     catch_up(connection)
@@ -197,22 +333,50 @@ def test_eviction():
         if not has_waited or seconds < 1.9:
             break
     TAP.ok(has_waited, 'an evicted backend waits for an anonymous write')
-    if TAP.requires(seconds < 1.9, 'the machine is too slow for the 2 s that an evicted backend waits'):
-        TAP.ok(audit_events(FILE, outcome='applied', operations=[{'op': 'put', 'key': key}]),
-               'an evicted backend audits the result of its anonymous write')
+    if TAP.requires(
+        seconds < 1.9,
+        'the machine is too slow for the 2 s that an evicted backend waits',
+    ):
+        TAP.ok(
+            audit_events(
+                FILE, outcome='applied', operations=[{'op': 'put', 'key': key}]
+            ),
+            'an evicted backend audits the result of its anonymous write',
+        )
 
 
-server = console.Server(['--modules=audit_log sync=off file=' + FILE, '--audit-required', '--module-timeout=10m'],
-                        env={'CLAVIGER_INJECT': 'apply-txn-done?{0}=stop,apply-txn-done?{0}.drop=error:12,'
-                                                'backend-awaits-reply?{0}.end=sleep:1,precheck-skip=error:5'.format(HOLD)})
+server = console.Server(
+    [
+        '--modules=audit_log sync=off file=' + FILE,
+        '--audit-required',
+        '--module-timeout=10m',
+    ],
+    env={
+        'CLAVIGER_INJECT': 'apply-txn-done?{0}=stop,apply-txn-done?{0}.drop=error:12,'
+        'backend-awaits-reply?{0}.end=sleep:1,precheck-skip=error:5'.format(
+            HOLD
+        )
+    },
+)
 server.start()
 injection.set_up_auth(server)
 token = rpc.token_of(server, 'root', 'root')
 client = claviger.Client(server, token=token)
 sql = console.Client(server, path=server.socket_path)
 trail = open(FILE)
-for test in test_random_transactions, test_each_kind, test_padding, test_dropped_response, test_client_leaves, test_eviction:
+for test in (
+    test_random_transactions,
+    test_each_kind,
+    test_padding,
+    test_dropped_response,
+    test_client_leaves,
+    test_eviction,
+):
     test()
 TAP.unlike(open(FILE).read(), 'SECRET', 'no audit event contains a value')
-TAP.equal(claviger.metric(server, 'claviger_audit_lost_total'), 0, 'no audit event is lost')
+TAP.equal(
+    claviger.metric(server, 'claviger_audit_lost_total'),
+    0,
+    'no audit event is lost',
+)
 TAP.done()

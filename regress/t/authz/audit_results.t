@@ -1,5 +1,6 @@
 #!/usr/bin/python3
-"""The result of a write waits briefly for the connection's next event, and an orderly end of the backend does not lose it."""
+"""The result of a write waits briefly for the connection's next event, and an
+orderly end of the backend does not lose it."""
 import itertools
 import json
 import os
@@ -25,18 +26,30 @@ class Audited:
     def __init__(self, *args):
         self.server = console.Server(['--unsafe-no-fsync', *args])
         self.file = os.path.join(self.server.dir, 'events')
-        self.server.args += ['--modules=audit_log sync=off only=writes file=' + self.file]
+        self.server.args += [
+            '--modules=audit_log sync=off only=writes file=' + self.file
+        ]
         injection.set_up_auth(self.server.start())
-        self.root = claviger.Client(self.server, token=rpc.token_of(self.server, 'root', 'root'))
+        self.root = claviger.Client(
+            self.server, token=rpc.token_of(self.server, 'root', 'root')
+        )
 
     def result(self, key):
         """The result event of the put of a key, or None."""
         with open(self.file) as file:
             events = map(json.loads, claviger.whole_lines(file))
-            return next((event for event in events if event.get('operations') == [{'op': 'put', 'key': key}]), None)
+            return next(
+                (
+                    event
+                    for event in events
+                    if event.get('operations') == [{'op': 'put', 'key': key}]
+                ),
+                None,
+            )
 
     def catch_up(self):
-        """Wait until the file has the events that have reached the authenticator."""
+        """Wait until the file has the events that have reached the
+        authenticator."""
         key = 'barrier%d' % next(NUMBERS)
         # the second put sends the result of the first on its way
         for each in key, 'next':
@@ -44,9 +57,12 @@ class Audited:
         assert wait_until(lambda: self.result(key))
 
     def stop_after_put(self):
-        """A new user puts a key of its own name, and then its backend is stopped before it can have waited in vain for another
-        event.  Returns the name, the connection and the backend."""
-        return next(filter(None, (self._try_stop_after_put() for _ in range(100))))
+        """A new user puts a key of its own name, and then its backend is
+        stopped before it can have waited in vain for another event.  Returns
+        the name, the connection and the backend."""
+        return next(
+            filter(None, (self._try_stop_after_put() for _ in range(100)))
+        )
 
     def _try_stop_after_put(self):
         """None if the machine was too slow."""
@@ -71,34 +87,57 @@ def test_optional():
     endings = {
         'its connection stays idle': lambda name, connection, pid: None,
         'its client disconnects': lambda name, connection, pid: connection.close(),
-        'its backend is told to end at once': lambda name, connection, pid: os.kill(pid, signal.SIGINT),
-        'its user is deleted': lambda name, connection, pid: call(audited.root, 'Auth/UserDelete', name=name),
+        'its backend is told to end at once': lambda name, connection, pid: os.kill(
+            pid, signal.SIGINT
+        ),
+        'its user is deleted': lambda name, connection, pid: call(
+            audited.root, 'Auth/UserDelete', name=name
+        ),
     }
     for what, ending in endings.items():
         name, connection, pid = audited.stop_after_put()
         audited.catch_up()
-        TAP.equal(audited.result(name), None, 'a result is still held before ' + what)
+        TAP.equal(
+            audited.result(name), None, 'a result is still held before ' + what
+        )
         ending(name, connection, pid)
         os.kill(pid, signal.SIGCONT)
         event = wait_until(lambda: audited.result(name)) or {}
-        TAP.equal((event.get('outcome'), event.get('user')), ('applied', name), 'a held result is recorded with its user if ' + what)
-    TAP.equal(claviger.metric(audited.server, 'claviger_audit_lost_total'), 0, 'no held result is lost')
+        TAP.equal(
+            (event.get('outcome'), event.get('user')),
+            ('applied', name),
+            'a held result is recorded with its user if ' + what,
+        )
+    TAP.equal(
+        claviger.metric(audited.server, 'claviger_audit_lost_total'),
+        0,
+        'no held result is lost',
+    )
 
     name, connection, pid = audited.stop_after_put()
     os.kill(pid, signal.SIGKILL)
-    TAP.ok(wait_until(lambda: claviger.metric(audited.server, 'claviger_audit_lost_total') == 1),
-           'a result that a killed backend has held is counted as lost')
+    TAP.ok(
+        wait_until(
+            lambda: claviger.metric(audited.server, 'claviger_audit_lost_total')
+            == 1
+        ),
+        'a result that a killed backend has held is counted as lost',
+    )
 
 
 def test_required():
     audited = Audited('--audit-required')
     name, connection, pid = audited.stop_after_put()
-    TAP.ok(wait_until(lambda: audited.result(name)), 'with audit_required, a result leaves its backend before the response')
+    TAP.ok(
+        wait_until(lambda: audited.result(name)),
+        'with audit_required, a result leaves its backend before the response',
+    )
     os.kill(pid, signal.SIGCONT)
 
 
 def test_console():
-    """A console user can have its backend killed with the next statement, by exceeding the limit on CPU time."""
+    """A console user can have its backend killed with the next statement, by
+    exceeding the limit on CPU time."""
     audited = Audited()
     sql = console.Client(audited.server, path=audited.server.socket_path)
     for key in ('console%d' % n for n in range(100)):
@@ -108,13 +147,21 @@ def test_console():
         os.kill(sql.pid, signal.SIGSTOP)
         if time.monotonic() - began < PROMPT_SECONDS:
             break
-    TAP.ok(wait_until(lambda: audited.result(key)), 'a console session holds no result')
+    TAP.ok(
+        wait_until(lambda: audited.result(key)),
+        'a console session holds no result',
+    )
     os.kill(sql.pid, signal.SIGCONT)
 
     name, connection, pid = audited.stop_after_put()
     os.kill(pid, signal.SIGCONT)
-    TAP.ok(wait_until(lambda: sql.ask('SELECT rpc FROM sessions WHERE pid = %d' % pid) == [[None]]),
-           'a session whose result was held shows no running request')
+    TAP.ok(
+        wait_until(
+            lambda: sql.ask('SELECT rpc FROM sessions WHERE pid = %d' % pid)
+            == [[None]]
+        ),
+        'a session whose result was held shows no running request',
+    )
 
 
 test_optional()

@@ -1,5 +1,6 @@
 #!/usr/bin/python3
-"""A request that waits for a slow audit does not run if its connection's certificate is revoked meanwhile."""
+"""A request that waits for a slow audit does not run if its connection's
+certificate is revoked meanwhile."""
 import contextlib
 import os
 import signal
@@ -16,23 +17,34 @@ from claviger.client.rawhttp2 import RST, frame
 TAP = claviger.Tap()
 FILE = os.path.join(claviger._tmp, 'events')
 CANCEL = (8).to_bytes(4, 'big')
-MAX_EVENTS = 1000                       # a connection with so many waiting events is throttled
+MAX_EVENTS = 1000  # a connection with so many waiting events is throttled
 CA = certs.make(os.path.join(claviger._tmp, 'ca'), '/CN=CA', None, is_ca=True)
 OWN = certs.make(os.path.join(claviger._tmp, 'own'), '/CN=server', CA)
 
 
 def wait_for_state(pid, state):
-    assert wait_until(lambda: open('/proc/%d/stat' % pid).read().rsplit(')')[-1].split()[0] == state)
+    assert wait_until(
+        lambda: open('/proc/%d/stat' % pid).read().rsplit(')')[-1].split()[0]
+        == state
+    )
 
 
 def certificate(serial):
     context = ssl.create_default_context(cafile=CA[0])
-    context.load_cert_chain(*certs.make(os.path.join(claviger._tmp, 'root%x' % serial), '/CN=root', CA, serial=serial))
+    context.load_cert_chain(
+        *certs.make(
+            os.path.join(claviger._tmp, 'root%x' % serial),
+            '/CN=root',
+            CA,
+            serial=serial,
+        )
+    )
     return context
 
 
 def revoke_with_reply(backend, serial):
-    """Continue the module.  The backend finds its reply and the revocation at the same time."""
+    """Continue the module.  The backend finds its reply and the revocation at
+    the same time."""
     wait_for_state(backend, 'S')
     os.kill(backend, signal.SIGSTOP)
     wait_for_state(backend, 'T')
@@ -41,8 +53,18 @@ def revoke_with_reply(backend, serial):
     os.kill(backend, signal.SIGCONT)
 
 
-server = console.Server(['--modules=audit_log sync=off file=' + FILE, '--audit-required', '--module-timeout=10m', '--cert-file=' + OWN[0],
-                         '--key-file=' + OWN[1], '--trusted-ca-file=' + CA[0], '--client-cert-auth'], tls=True).start()
+server = console.Server(
+    [
+        '--modules=audit_log sync=off file=' + FILE,
+        '--audit-required',
+        '--module-timeout=10m',
+        '--cert-file=' + OWN[0],
+        '--key-file=' + OWN[1],
+        '--trusted-ca-file=' + CA[0],
+        '--client-cert-auth',
+    ],
+    tls=True,
+).start()
 server.set_up()
 admin = console.Client(server, path=server.socket_path)
 session = console.Client(server, tls=certificate(0x1234))
@@ -50,7 +72,9 @@ backend = int(session.value('SELECT pg_backend_pid()'))
 # the module works in order, so this leaves the session without waiting events
 admin.ask('CREATE ROLE early')
 assert audit_events(FILE, target_role='early')
-module, = map(int, claviger._child_pids(claviger.auxiliary(server, 'authentica')))
+(module,) = map(
+    int, claviger._child_pids(claviger.auxiliary(server, 'authentica'))
+)
 
 # the statement's change waits for its first event, Console/Select
 os.kill(module, signal.SIGSTOP)
@@ -60,10 +84,20 @@ revoke_with_reply(backend, 0x1234)
 with contextlib.suppress(console.Refused, OSError):
     session.rows()
 session.close()
-TAP.ok(claviger.are_gone(server, [backend]),
-       'a connection waiting for the audit is closed when its certificate is revoked')
-TAP.unlike(open(FILE).read(), '"late"', 'a waiting statement is not authorized after its certificate is revoked')
-TAP.equal(admin.error('CREATE ROLE late'), None, 'a waiting statement has no effect after its certificate is revoked')
+TAP.ok(
+    claviger.are_gone(server, [backend]),
+    'a connection waiting for the audit is closed when its certificate is revoked',
+)
+TAP.unlike(
+    open(FILE).read(),
+    '"late"',
+    'a waiting statement is not authorized after its certificate is revoked',
+)
+TAP.equal(
+    admin.error('CREATE ROLE late'),
+    None,
+    'a waiting statement has no effect after its certificate is revoked',
+)
 
 connection = Connection(server.port, certificate(0x5678))
 Call(connection, 'etcdserverpb.KV/Range', key=b'k').next()
@@ -72,7 +106,10 @@ os.kill(module, signal.SIGSTOP)
 wait_for_state(module, 'T')
 # the event of a canceled request stays in the queue
 for _ in range(MAX_EVENTS // 100):
-    calls = [Call(connection, 'etcdserverpb.KV/Range', key=b'k', serializable=True) for _ in range(100)]
+    calls = [
+        Call(connection, 'etcdserverpb.KV/Range', key=b'k', serializable=True)
+        for _ in range(100)
+    ]
     catch_up(connection)
     connection.send(b''.join(frame(RST, 0, call.id, CANCEL) for call in calls))
 throttled = Call(connection, 'etcdserverpb.KV/Put', key=b'throttled')
@@ -81,6 +118,9 @@ revoke_with_reply(backend, 0x5678)
 assert error_of_call(throttled)
 connection.close()
 assert claviger.are_gone(server, [backend])
-TAP.equal([line for line in open(FILE) if '"throttled"' in line], [],
-          'a throttled request does not start after its certificate is revoked')
+TAP.equal(
+    [line for line in open(FILE) if '"throttled"' in line],
+    [],
+    'a throttled request does not start after its certificate is revoked',
+)
 TAP.done()

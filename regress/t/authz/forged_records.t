@@ -1,7 +1,9 @@
 #!/usr/bin/python3
-"""A compromised backend forges, replays and hoards session authorizations (regress/lib/evil/records.c).
+"""A compromised backend forges, replays and hoards session authorizations
+(regress/lib/evil/records.c).
 
-Each attack starts from a record that has just worked, so none fails merely because its request is malformed.
+Each attack starts from a record that has just worked, so none fails merely
+because its request is malformed.
 """
 import os
 import re
@@ -48,18 +50,28 @@ class Backend(injection.Raw):
 
     def obey(self, letter, argument=b''):
         position = os.path.getsize(self.member.log)
-        self.wait(self.send('etcdserverpb.KV/Range', pb.RangeRequest(key=b'obey:' + letter + argument)))
-        return self.member.cluster.wait(lambda: re.search('obeyed:(.*);', claviger.log_since(self.member, position)),
-                                        'the attacker')[1].split()
+        self.wait(
+            self.send(
+                'etcdserverpb.KV/Range',
+                pb.RangeRequest(key=b'obey:' + letter + argument),
+            )
+        )
+        return self.member.cluster.wait(
+            lambda: re.search(
+                'obeyed:(.*);', claviger.log_since(self.member, position)
+            ),
+            'the attacker',
+        )[1].split()
 
     def _record(self, letter, argument):
-        result, = self.obey(letter, argument)
+        (result,) = self.obey(letter, argument)
         return None if result.startswith('ERR_') else bytes.fromhex(result)
 
     def working_record(self, token):
         def attempt():
             record = self._record(b'T', token.encode())
             return record and self.use(record) == ACCEPTED and record
+
         return self.member.cluster.wait(attempt, 'a record that works')
 
     def renew(self, record):
@@ -78,9 +90,15 @@ class Backend(injection.Raw):
 
 
 def start(*args):
-    cluster = Cluster(1, ['--first-request-timeout=0', '--max-connections=12'] + list(args), kind=Member).start()
-    cluster[0].console().ask("""CREATE ROLE r; GRANT READWRITE ON KEY 'a' TO r; CREATE ROLE barred;
-        CREATE USER alice PASSWORD 'alice' IN ROLE r; GRANT clav_auditor TO alice""")
+    cluster = Cluster(
+        1,
+        ['--first-request-timeout=0', '--max-connections=12'] + list(args),
+        kind=Member,
+    ).start()
+    cluster[0].console().ask(
+        """CREATE ROLE r; GRANT READWRITE ON KEY 'a' TO r; CREATE ROLE barred;
+        CREATE USER alice PASSWORD 'alice' IN ROLE r; GRANT clav_auditor TO alice"""
+    )
     cluster.enable_auth()
     return cluster[0]
 
@@ -88,22 +106,47 @@ def start(*args):
 def test_forgery(member):
     backend = Backend(member)
     record = backend.working_record(member.login('alice', 'alice'))
-    altered = [record[:i] + bytes([record[i] ^ 2]) + record[i + 1:] for i in range(len(record))]
+    altered = [
+        record[:i] + bytes([record[i] ^ 2]) + record[i + 1 :]
+        for i in range(len(record))
+    ]
     root = backend.working_record(member.cluster.token)
     altered.append(record[:SESSIONAUTH_BYTES] + root[SESSIONAUTH_BYTES:])
-    results = {forged: result for forged in altered if (result := backend.use(forged))}
-    TAP.ok(len(results) > SESSIONAUTH_BYTES + len('alice'),
-           'most altered session authorizations are well-formed enough to be checked')
-    TAP.equal([result for result in results.values() if result != FORGED], [],
-              'no altered session authorization is accepted')
-    TAP.equal([forged for forged in results if backend.renew(forged)], [], 'no altered session authorization is renewed')
-    TAP.equal(backend.use(backend.renew(record)), ACCEPTED, 'an unaltered session authorization is renewed and accepted')
+    results = {
+        forged: result for forged in altered if (result := backend.use(forged))
+    }
+    TAP.ok(
+        len(results) > SESSIONAUTH_BYTES + len('alice'),
+        'most altered session authorizations are well-formed enough to be checked',
+    )
+    TAP.equal(
+        [result for result in results.values() if result != FORGED],
+        [],
+        'no altered session authorization is accepted',
+    )
+    TAP.equal(
+        [forged for forged in results if backend.renew(forged)],
+        [],
+        'no altered session authorization is renewed',
+    )
+    TAP.equal(
+        backend.use(backend.renew(record)),
+        ACCEPTED,
+        'an unaltered session authorization is renewed and accepted',
+    )
 
     proper, bare, nested, *cut = backend.obey(b'F', record)
-    TAP.equal([proper, bare], ['ERR_NONE', 'ERR_INTERNAL'],
-              "a session authorization does not cover the backend's next submission")
+    TAP.equal(
+        [proper, bare],
+        ['ERR_NONE', 'ERR_INTERNAL'],
+        "a session authorization does not cover the backend's next submission",
+    )
     TAP.equal(nested, 'ERR_UNIMPLEMENTED', 'a nested submission is refused')
-    TAP.equal(set(cut), {'ERR_UNIMPLEMENTED', 'ERR_INTERNAL'}, 'a truncated submission is refused')
+    TAP.equal(
+        set(cut),
+        {'ERR_UNIMPLEMENTED', 'ERR_INTERNAL'},
+        'a truncated submission is refused',
+    )
     backend.close()
 
 
@@ -112,8 +155,11 @@ def test_replay(member):
     first, other = Backend(member), Backend(member)
     record = first.working_record(token)
     other.working_record(token)
-    TAP.equal((other.use(record), other.renew(record)), (FORGED, None),
-              "another connection's session authorization can be neither used nor renewed")
+    TAP.equal(
+        (other.use(record), other.renew(record)),
+        (FORGED, None),
+        "another connection's session authorization can be neither used nor renewed",
+    )
     first.close()
     other.close()
 
@@ -122,8 +168,11 @@ def test_replay(member):
         by_slot[slot] = backend.working_record(token)
         backend.close()
     backend.working_record(token)
-    TAP.equal((backend.use(by_slot[slot]), backend.renew(by_slot[slot])), (FORGED, None),
-              "the session authorization of a slot's previous owner can be neither used nor renewed")
+    TAP.equal(
+        (backend.use(by_slot[slot]), backend.renew(by_slot[slot])),
+        (FORGED, None),
+        "the session authorization of a slot's previous owner can be neither used nor renewed",
+    )
     backend.close()
 
 
@@ -131,69 +180,133 @@ def test_withdrawal(member):
     backend = Backend(member)
     record = backend.working_record(member.login('alice', 'alice'))
     member.reload_rules()
-    TAP.equal([backend.use(record), backend.use(backend.renew(record))], [STALE, ACCEPTED],
-              'after a reload, a session authorization is stale until it is renewed')
+    TAP.equal(
+        [backend.use(record), backend.use(backend.renew(record))],
+        [STALE, ACCEPTED],
+        'after a reload, a session authorization is stale until it is renewed',
+    )
     for cause, expected, withdraw, restore in (
-            ('an HBA rule', STALE, lambda: member.reload_rules('host alice all reject\n'), member.reload_rules),
-            ('a role that a rule rejects', STALE, lambda: member.ask('GRANT barred TO alice'),
-             lambda: member.ask('REVOKE barred FROM alice')),
-            ('REVOKE TOKEN', WITHDRAWN, lambda: member.revoke(token), None),
-            ('a new password', WITHDRAWN, lambda: member.ask("ALTER USER alice PASSWORD 'alice'"), None)):
+        (
+            'an HBA rule',
+            STALE,
+            lambda: member.reload_rules('host alice all reject\n'),
+            member.reload_rules,
+        ),
+        (
+            'a role that a rule rejects',
+            STALE,
+            lambda: member.ask('GRANT barred TO alice'),
+            lambda: member.ask('REVOKE barred FROM alice'),
+        ),
+        ('REVOKE TOKEN', WITHDRAWN, lambda: member.revoke(token), None),
+        (
+            'a new password',
+            WITHDRAWN,
+            lambda: member.ask("ALTER USER alice PASSWORD 'alice'"),
+            None,
+        ),
+    ):
         token = member.login('alice', 'alice')
         record = backend.working_record(token)
         epoch = backend.epoch_of_new_value()
         withdraw()
-        TAP.equal((backend.use(record), backend.renew(record)), (expected, None),
-                  'a session authorization can be neither used nor renewed after ' + cause)
-        TAP.ok(backend.epoch_of_new_value() > epoch,
-               'values written after a revocation are encrypted with the keys of a new epoch')
+        TAP.equal(
+            (backend.use(record), backend.renew(record)),
+            (expected, None),
+            'a session authorization can be neither used nor renewed after '
+            + cause,
+        )
+        TAP.ok(
+            backend.epoch_of_new_value() > epoch,
+            'values written after a revocation are encrypted with the keys of a new epoch',
+        )
         if restore:
             restore()
     backend.close()
 
 
 def test_modules(member):
-    """The backend never asks for the recheck, and nothing else happens that would begin an epoch."""
+    """The backend never asks for the recheck, and nothing else happens that
+    would begin an epoch."""
     backend = Backend(member)
-    for user, cause in (('rechecked', "a module's recheck"), ('expiring', "the end of a module's grant")):
+    for user, cause in (
+        ('rechecked', "a module's recheck"),
+        ('expiring', "the end of a module's grant"),
+    ):
         epoch = backend.epoch_of_new_value()
         backend.working_record(member.cluster.token)
-        TAP.equal(backend.epoch_of_new_value(), epoch,
-                  'a session authorization without a deadline does not start a new key epoch')
+        TAP.equal(
+            backend.epoch_of_new_value(),
+            epoch,
+            'a session authorization without a deadline does not start a new key epoch',
+        )
         record = backend.working_record('naughty-token-of-' + user)
-        TAP.ok(wait_until(lambda: backend.epoch_of_new_value() > epoch),
-               'a new key epoch starts even if a backend ignores %s' % cause)
-        TAP.ok(wait_until(lambda: backend.use(record) == STALE),
-               "a session authorization becomes stale at its module's deadline")
-        TAP.equal(backend.renew(record), None,
-                  "a session authorization past its module's deadline is not renewed without the token")
+        TAP.ok(
+            wait_until(lambda: backend.epoch_of_new_value() > epoch),
+            'a new key epoch starts even if a backend ignores %s' % cause,
+        )
+        TAP.ok(
+            wait_until(lambda: backend.use(record) == STALE),
+            "a session authorization becomes stale at its module's deadline",
+        )
+        TAP.equal(
+            backend.renew(record),
+            None,
+            "a session authorization past its module's deadline is not renewed without the token",
+        )
     record = backend.working_record('naughty-token-of-auditor')
     member.reload_rules()
     renewed = backend.renew(record)
-    TAP.equal((backend.use(renewed), renewed[8:SESSIONAUTH_BYTES - 16]), (ACCEPTED, record[8:SESSIONAUTH_BYTES - 16]),
-              "a renewal after an unrelated reload keeps the module's decision and its deadline")
-    TAP.equal(backend.renew(record.replace(b'auditor', b'mallory', 1)), None,
-              "a module's session authorization is not renewed for another user name")
+    TAP.equal(
+        (backend.use(renewed), renewed[8 : SESSIONAUTH_BYTES - 16]),
+        (ACCEPTED, record[8 : SESSIONAUTH_BYTES - 16]),
+        "a renewal after an unrelated reload keeps the module's decision and its deadline",
+    )
+    TAP.equal(
+        backend.renew(record.replace(b'auditor', b'mallory', 1)),
+        None,
+        "a module's session authorization is not renewed for another user name",
+    )
     member.reload_rules('host nobody all reject\n')
-    TAP.equal(backend.renew(renewed), None, "a module's session authorization is not renewed after the HBA rules change")
+    TAP.equal(
+        backend.renew(renewed),
+        None,
+        "a module's session authorization is not renewed after the HBA rules change",
+    )
     backend.close()
 
 
 def test_ledger(member):
-    """The results are the account, whether it has a slot, the granted bytes, and whether the backend can change them."""
+    """The results are the account, whether it has a slot, the granted bytes,
+    and whether the backend can change them."""
     absurd = [str(n).encode() for n in (2**64 - 1, 2**63, 2**46)]
     backend = Backend(member)
-    TAP.equal([backend.obey(b'M', size) for size in absurd], [['127.0.0.1', '0', '0', '0']] * 3,
-              'a backend that poses as root gets no account, no slot and no absurd amount of memory')
+    TAP.equal(
+        [backend.obey(b'M', size) for size in absurd],
+        [['127.0.0.1', '0', '0', '0']] * 3,
+        'a backend that poses as root gets no account, no slot and no absurd amount of memory',
+    )
     backend.working_record(member.login('alice', 'alice'))
-    TAP.equal(backend.obey(b'M', b'1000000'), ['alice', '1', '1000000', '0'],
-              'a backend that poses as root is charged to the user whom the authenticator has accepted')
-    TAP.equal([backend.obey(b'M', size) for size in absurd], [['alice', '1', '1000000', '0']] * 3,
-              "a user's backend gains no memory by claiming to hold an absurd amount")
+    TAP.equal(
+        backend.obey(b'M', b'1000000'),
+        ['alice', '1', '1000000', '0'],
+        'a backend that poses as root is charged to the user whom the authenticator has accepted',
+    )
+    TAP.equal(
+        [backend.obey(b'M', size) for size in absurd],
+        [['alice', '1', '1000000', '0']] * 3,
+        "a user's backend gains no memory by claiming to hold an absurd amount",
+    )
     position = os.path.getsize(member.log)
     member.put('large', 'x' * 1400000)
-    TAP.equal((len(member.get('large')), 'closing' in claviger.log_since(member, position)), (1400000, False),
-              'an absurd request for memory neither blocks nor closes other connections')
+    TAP.equal(
+        (
+            len(member.get('large')),
+            'closing' in claviger.log_since(member, position),
+        ),
+        (1400000, False),
+        'an absurd request for memory neither blocks nor closes other connections',
+    )
     backend.close()
 
 
@@ -201,11 +314,20 @@ def test_permissive(member):
     member.ask('AUTH ENABLE PERMISSIVE')
     backend = Backend(member)
     record = backend.working_record(member.login('alice', 'alice'))
-    TAP.equal([backend.obey(b'A'), backend.obey(b'A', record)], [['ERR_USER_EMPTY'] * 5, ['ERR_PERMISSION_DENIED'] * 5],
-              "permissive mode refuses a backend's forged administrative requests")
+    TAP.equal(
+        [backend.obey(b'A'), backend.obey(b'A', record)],
+        [['ERR_USER_EMPTY'] * 5, ['ERR_PERMISSION_DENIED'] * 5],
+        "permissive mode refuses a backend's forged administrative requests",
+    )
     kinds = tool('clav_logdump', '-D', member.data, '--stats')[1]
-    TAP.equal(re.findall('alarm|quota.reached|auth.disable|auth.permissive', kinds.replace('-', ' ').replace('_', ' ')), ['auth permissive'],
-              'no forged administrative request reaches the Raft log')
+    TAP.equal(
+        re.findall(
+            'alarm|quota.reached|auth.disable|auth.permissive',
+            kinds.replace('-', ' ').replace('_', ' '),
+        ),
+        ['auth permissive'],
+        'no forged administrative request reaches the Raft log',
+    )
     backend.close()
 
 
@@ -222,12 +344,22 @@ def test_removed_key():
     record = backend.working_record(member.login('alice', 'alice'))
     member.reload_rules()
     record = backend.renew(record)
-    TAP.equal(backend.use(record), ACCEPTED, 'the session authorization of a JWT is renewed while its key is kept')
+    TAP.equal(
+        backend.use(record),
+        ACCEPTED,
+        'the session authorization of a JWT is renewed while its key is kept',
+    )
     write_key('b')
     member.ask('RELOAD')
-    TAP.ok(wait_until(lambda: backend.renew(record) is None),
-           'the session authorization of a JWT is not renewed after its key is removed')
-    TAP.equal(backend.use(record), STALE, 'the session authorization of a JWT is stale after its key is removed')
+    TAP.ok(
+        wait_until(lambda: backend.renew(record) is None),
+        'the session authorization of a JWT is not renewed after its key is removed',
+    )
+    TAP.equal(
+        backend.use(record),
+        STALE,
+        'the session authorization of a JWT is stale after its key is removed',
+    )
     member.kill9()
 
 

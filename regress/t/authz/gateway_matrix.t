@@ -5,6 +5,11 @@ import os
 import sys
 
 sys.argv.append('--json')
-path = os.path.join(os.path.dirname(os.path.abspath(__file__)), '..', 'authz/rpc_matrix.t')
+path = os.path.join(
+    os.path.dirname(os.path.abspath(__file__)), '..', 'authz/rpc_matrix.t'
+)
 with open(path) as file:
-    exec(compile(file.read(), path, 'exec'), {'__name__': '__main__', '__file__': path})
+    exec(
+        compile(file.read(), path, 'exec'),
+        {'__name__': '__main__', '__file__': path},
+    )

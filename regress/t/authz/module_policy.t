@@ -1,5 +1,6 @@
 #!/usr/bin/python3
-"""A module limits what users may do: for tokens and certificates, in transactions, watches and leases."""
+"""A module limits what users may do: for tokens and certificates, in
+transactions, watches and leases."""
 import os
 
 import claviger
@@ -17,63 +18,161 @@ DENIED = 'etcdserver: permission denied'
 
 
 def txn_of(client, **ops):
-    return client.call('etcdserverpb.KV/Txn', E.TxnRequest(success=[E.RequestOp(**ops)]), E.TxnResponse)
+    return client.call(
+        'etcdserverpb.KV/Txn',
+        E.TxnRequest(success=[E.RequestOp(**ops)]),
+        E.TxnResponse,
+    )
 
 
 def check_denials(client, who):
-    TAP.equal([text_of(lambda: get(client, b'a/open')), text_of(lambda: put(client, b'a/open', b'x'))], [None, None],
-              who + ': access that no module denies is permitted')
-    TAP.equal([text_of(lambda: get(client, b'a/secret/x')), text_of(lambda: put(client, b'a/fixed/x', b'x')),
-               text_of(lambda: get(client, b'a/', range_end=b'a0')),
-               text_of(lambda: get(client, b'a', range_end=b'b', count_only=True)),
-               text_of(lambda: txn_of(client, request_range=E.RangeRequest(key=b'a/secret/x'))),
-               text_of(lambda: txn_of(client, request_put=E.PutRequest(key=b'a/fixed/x', value=b'')))], [DENIED] * 6,
-              who + ': a key that a module denies is refused alone, in a range and in a transaction')
-    TAP.equal([text_of(lambda: get(client, b'a/fixed/x')), text_of(lambda: put(client, b'a/secret/x', b'x'))], [None, None],
-              who + ": a module's denial of reads does not affect writes, and vice versa")
+    TAP.equal(
+        [
+            text_of(lambda: get(client, b'a/open')),
+            text_of(lambda: put(client, b'a/open', b'x')),
+        ],
+        [None, None],
+        who + ': access that no module denies is permitted',
+    )
+    TAP.equal(
+        [
+            text_of(lambda: get(client, b'a/secret/x')),
+            text_of(lambda: put(client, b'a/fixed/x', b'x')),
+            text_of(lambda: get(client, b'a/', range_end=b'a0')),
+            text_of(lambda: get(client, b'a', range_end=b'b', count_only=True)),
+            text_of(
+                lambda: txn_of(
+                    client, request_range=E.RangeRequest(key=b'a/secret/x')
+                )
+            ),
+            text_of(
+                lambda: txn_of(
+                    client,
+                    request_put=E.PutRequest(key=b'a/fixed/x', value=b''),
+                )
+            ),
+        ],
+        [DENIED] * 6,
+        who
+        + ': a key that a module denies is refused alone, in a range and in a transaction',
+    )
+    TAP.equal(
+        [
+            text_of(lambda: get(client, b'a/fixed/x')),
+            text_of(lambda: put(client, b'a/secret/x', b'x')),
+        ],
+        [None, None],
+        who
+        + ": a module's denial of reads does not affect writes, and vice versa",
+    )
 
 
 def check_tokens(server):
     token = token_of(server, 'alice', 'alice')
     alice = claviger.Client(server, token=token)
     watch = Stream(alice)
-    TAP.ok(watch.create(key=b'a/secret/x').created, "a watch within the user's role opens before the module is loaded")
+    TAP.ok(
+        watch.create(key=b'a/secret/x').created,
+        "a watch within the user's role opens before the module is loaded",
+    )
     reload(server, modules='"naughty"')
-    TAP.like(watch.get().cancel_reason, 'permission denied', 'loading a module cancels a watch that it denies')
+    TAP.like(
+        watch.get().cancel_reason,
+        'permission denied',
+        'loading a module cancels a watch that it denies',
+    )
     check_denials(alice, 'alice')
     watch = Stream(alice)
-    TAP.ok(watch.create(key=b'a/secret/x').canceled, 'a new watch on a key that a module denies is refused')
+    TAP.ok(
+        watch.create(key=b'a/secret/x').canceled,
+        'a new watch on a key that a module denies is refused',
+    )
     root = claviger.Client(server, token=token_of(server, 'root', 'root'))
-    TAP.equal(text_of(lambda: get(root, b'a/secret/x')), DENIED, "a module's denial also applies to root")
+    TAP.equal(
+        text_of(lambda: get(root, b'a/secret/x')),
+        DENIED,
+        "a module's denial also applies to root",
+    )
     auth(root, 'UserAdd', name='barred', password='barred')
     auth(root, 'UserGrantRole', user='barred', role='r')
     barred = claviger.Client(server, token=token_of(server, 'barred', 'barred'))
-    TAP.equal([text_of(lambda: get(barred, b'a')), text_of(lambda: put(barred, b'a', b'x'))], [DENIED, DENIED],
-              'a user whom a module refuses entirely can neither read nor write')
+    TAP.equal(
+        [
+            text_of(lambda: get(barred, b'a')),
+            text_of(lambda: put(barred, b'a', b'x')),
+        ],
+        [DENIED, DENIED],
+        'a user whom a module refuses entirely can neither read nor write',
+    )
 
-    lease = root.call('etcdserverpb.Lease/LeaseGrant', E.LeaseGrantRequest(TTL=100), E.LeaseGrantResponse).ID
-    root.call('etcdserverpb.KV/Put', E.PutRequest(key=b'a/secret/leased', lease=lease), E.PutResponse)
-    TAP.equal(text_of(lambda: alice.call('etcdserverpb.Lease/LeaseTimeToLive', E.LeaseTimeToLiveRequest(ID=lease, keys=True),
-                                         E.LeaseTimeToLiveResponse)), DENIED,
-              "LeaseTimeToLive is denied if a module denies one of the lease's keys")
+    lease = root.call(
+        'etcdserverpb.Lease/LeaseGrant',
+        E.LeaseGrantRequest(TTL=100),
+        E.LeaseGrantResponse,
+    ).ID
+    root.call(
+        'etcdserverpb.KV/Put',
+        E.PutRequest(key=b'a/secret/leased', lease=lease),
+        E.PutResponse,
+    )
+    TAP.equal(
+        text_of(
+            lambda: alice.call(
+                'etcdserverpb.Lease/LeaseTimeToLive',
+                E.LeaseTimeToLiveRequest(ID=lease, keys=True),
+                E.LeaseTimeToLiveResponse,
+            )
+        ),
+        DENIED,
+        "LeaseTimeToLive is denied if a module denies one of the lease's keys",
+    )
 
     auth(root, 'UserAdd', name='backup', password='backup')
     auth(root, 'UserGrantRole', user='backup', role='clav_snapshot')
     backup = claviger.Client(server, token=token_of(server, 'backup', 'backup'))
-    TAP.equal([text_of(lambda: c.stream('etcdserverpb.Maintenance/Snapshot', E.SnapshotRequest(), E.SnapshotResponse))
-               for c in (backup, root)], [DENIED, DENIED], 'Snapshot is denied if a module denies any key')
+    TAP.equal(
+        [
+            text_of(
+                lambda: c.stream(
+                    'etcdserverpb.Maintenance/Snapshot',
+                    E.SnapshotRequest(),
+                    E.SnapshotResponse,
+                )
+            )
+            for c in (backup, root)
+        ],
+        [DENIED, DENIED],
+        'Snapshot is denied if a module denies any key',
+    )
 
     reload(server, modules='"naughty"', rbac='false')
     # clav_ctl does not wait for the authenticator
     wait_for(lambda: text_of(lambda: put(alice, b'a/open', b'x')) == DENIED)
-    TAP.equal([text_of(lambda: get(alice, b'a/open')), text_of(lambda: put(alice, b'a/open', b'x')),
-               text_of(lambda: get(alice, b'zz')), text_of(lambda: get(alice, b'a/secret/x'))], [None, DENIED, None, DENIED],
-              'with rbac=false, a user has only the access that the module allows')
-    TAP.equal(text_of(lambda: put(root, b'a/open', b'x')), None, 'with rbac=false, root can still write')
+    TAP.equal(
+        [
+            text_of(lambda: get(alice, b'a/open')),
+            text_of(lambda: put(alice, b'a/open', b'x')),
+            text_of(lambda: get(alice, b'zz')),
+            text_of(lambda: get(alice, b'a/secret/x')),
+        ],
+        [None, DENIED, None, DENIED],
+        'with rbac=false, a user has only the access that the module allows',
+    )
+    TAP.equal(
+        text_of(lambda: put(root, b'a/open', b'x')),
+        None,
+        'with rbac=false, root can still write',
+    )
     reload(server)
     wait_for(lambda: text_of(lambda: get(alice, b'a/secret/x')) is None)
-    TAP.equal([text_of(lambda: get(alice, b'a/secret/x')), text_of(lambda: put(alice, b'a/fixed/x', b'x'))], [None, None],
-              'unloading a module lifts its denials')
+    TAP.equal(
+        [
+            text_of(lambda: get(alice, b'a/secret/x')),
+            text_of(lambda: put(alice, b'a/fixed/x', b'x')),
+        ],
+        [None, None],
+        'unloading a module lifts its denials',
+    )
 
 
 def check_certificates():
@@ -81,16 +180,40 @@ def check_certificates():
     os.mkdir(directory)
     ca = claviger.make_certificates(directory, 'root', 'alice')
     file = lambda name: os.path.join(directory, name)
-    server = claviger.Server(tls=True, args=claviger.CHEAP_LOGINS + [
-        '--cert-file', file('server.crt'), '--key-file', file('server.key'), '--trusted-ca-file', ca,
-        '--client-cert-auth', '--modules', 'naughty']).start()
-    client = lambda cn: claviger.Client(server, ca, file(cn + '.crt'), file(cn + '.key'))
+    server = claviger.Server(
+        tls=True,
+        args=claviger.CHEAP_LOGINS
+        + [
+            '--cert-file',
+            file('server.crt'),
+            '--key-file',
+            file('server.key'),
+            '--trusted-ca-file',
+            ca,
+            '--client-cert-auth',
+            '--modules',
+            'naughty',
+        ],
+    ).start()
+    client = lambda cn: claviger.Client(
+        server, ca, file(cn + '.crt'), file(cn + '.key')
+    )
     root = client('root')
     for name in ('root', 'r'):
         auth(root, 'RoleAdd', name=name)
-    auth(root, 'RoleGrantPermission', name='r', perm=injection.A.Permission(permType=2, key=b'a', range_end=b'b'))
+    auth(
+        root,
+        'RoleGrantPermission',
+        name='r',
+        perm=injection.A.Permission(permType=2, key=b'a', range_end=b'b'),
+    )
     for name, role in (('root', 'root'), ('alice', 'r')):
-        auth(root, 'UserAdd', name=name, options=injection.A.UserAddOptions(no_password=True))
+        auth(
+            root,
+            'UserAdd',
+            name=name,
+            options=injection.A.UserAddOptions(no_password=True),
+        )
         auth(root, 'UserGrantRole', user=name, role=role)
     auth(root, 'AuthEnable')
     alice = client('alice')
@@ -102,7 +225,11 @@ def check_certificates():
     watch.create(key=b'a/open')
     reload(server)
     put(client('alice'), b'a/open', b'later')
-    TAP.equal(told(watch), 'later', "a certificate's watch continues after a reload that changes nothing")
+    TAP.equal(
+        told(watch),
+        'later',
+        "a certificate's watch continues after a reload that changes nothing",
+    )
     TAP.equal(server.stop(), 0, 'the server stops cleanly')
 
 
@@ -115,18 +242,31 @@ def check_everything():
     injection.set_up_auth(server)
     reload(server, modules='"abac file=%s"' % rules)
     root = claviger.Client(server, token=token_of(server, 'root', 'root'))
-    TAP.equal([text_of(lambda: auth(root, 'AuthDisable')), text_of(lambda: auth(root, 'UserAdd', name='x', password='x')),
-               text_of(lambda: auth(root, 'UserChangePassword', name='alice', password='x'))], [DENIED] * 3,
-              'root cannot administer the server if a module denies it everything')
+    TAP.equal(
+        [
+            text_of(lambda: auth(root, 'AuthDisable')),
+            text_of(lambda: auth(root, 'UserAdd', name='x', password='x')),
+            text_of(
+                lambda: auth(
+                    root, 'UserChangePassword', name='alice', password='x'
+                )
+            ),
+        ],
+        [DENIED] * 3,
+        'root cannot administer the server if a module denies it everything',
+    )
     server.kill9()
 
 
 def check_many():
-    """New rules reach all tokens at once, also if they are more than a module's queue takes."""
+    """New rules reach all tokens at once, also if they are more than a module's
+    queue takes."""
     rules = os.path.join(claviger._tmp, 'many')
     with open(rules, 'w') as file:
         file.write('# none\n')
-    server = claviger.Server(args=claviger.CHEAP_LOGINS + ['--module-processes=1']).start()
+    server = claviger.Server(
+        args=claviger.CHEAP_LOGINS + ['--module-processes=1']
+    ).start()
     injection.set_up_auth(server)
     with open(os.path.join(server.data, 'claviger_hba.conf'), 'w') as file:
         file.write('host root all password\nhost all all naughty\n')
@@ -137,13 +277,20 @@ def check_many():
             client.token = 'naughty-token-of-%d-%d' % (i, k)
             get(client, b'a')
     watches = [Stream(client) for client in clients]
-    TAP.ok(all(watch.create(key=b'a').created for watch in watches),
-           'a connection that has used 32 module tokens can still create a watch')
+    TAP.ok(
+        all(watch.create(key=b'a').created for watch in watches),
+        'a connection that has used 32 module tokens can still create a watch',
+    )
     with open(rules + '.new', 'w') as file:
         file.write('deny read everything for all\n')
     os.rename(rules + '.new', rules)
-    TAP.ok(all('permission denied' in watch.get().cancel_reason for watch in watches),
-           'all watches are cancelled after the abac rules change to deny everything')
+    TAP.ok(
+        all(
+            'permission denied' in watch.get().cancel_reason
+            for watch in watches
+        ),
+        'all watches are cancelled after the abac rules change to deny everything',
+    )
     server.kill9()
 
 
@@ -151,30 +298,62 @@ def check_huge_policy():
     """The ranges that a module denies do not fit into a session authorization."""
     rules = os.path.join(claviger._tmp, 'huge')
     with open(rules, 'w') as file:
-        file.writelines('deny read key a/%0100d for user alice\n' % i for i in range(15))
+        file.writelines(
+            'deny read key a/%0100d for user alice\n' % i for i in range(15)
+        )
     with open(rules + '2', 'w') as file:
-        file.writelines('deny write key a/%0100d for user alice\n' % i for i in range(15))
-    server = claviger.Server(args=claviger.CHEAP_LOGINS + ['--modules=abac file=%s; abac file=%s2' % (rules, rules)]).start()
+        file.writelines(
+            'deny write key a/%0100d for user alice\n' % i for i in range(15)
+        )
+    server = claviger.Server(
+        args=claviger.CHEAP_LOGINS
+        + ['--modules=abac file=%s; abac file=%s2' % (rules, rules)]
+    ).start()
     injection.set_up_auth(server)
-    TAP.equal(text_of(lambda: get(claviger.Client(server, token=token_of(server, 'alice', 'alice')), b'a')), DENIED,
-              'a user whose policy is too large has no access')
+    TAP.equal(
+        text_of(
+            lambda: get(
+                claviger.Client(
+                    server, token=token_of(server, 'alice', 'alice')
+                ),
+                b'a',
+            )
+        ),
+        DENIED,
+        'a user whose policy is too large has no access',
+    )
     server.kill9()
 
 
 def check_huge_request():
     """The names of a user's roles do not fit into a packet for the module."""
-    server = claviger.Server(args=claviger.CHEAP_LOGINS + ['--modules=naughty']).start()
+    server = claviger.Server(
+        args=claviger.CHEAP_LOGINS + ['--modules=naughty']
+    ).start()
     injection.set_up_auth(server)
     root = claviger.Client(server, token=token_of(server, 'root', 'root'))
     for role in ('%d%s' % (i, 'r' * 1000) for i in range(66)):
         auth(root, 'RoleAdd', name=role)
         auth(root, 'UserGrantRole', user='alice', role=role)
     position = os.path.getsize(server.log)
-    TAP.equal(text_of(lambda: get(claviger.Client(server, token=token_of(server, 'alice', 'alice')), b'a')),
-              'claviger: the credentials could not be checked, try again', 'a user with 66 kB of role names has no access')
+    TAP.equal(
+        text_of(
+            lambda: get(
+                claviger.Client(
+                    server, token=token_of(server, 'alice', 'alice')
+                ),
+                b'a',
+            )
+        ),
+        'claviger: the credentials could not be checked, try again',
+        'a user with 66 kB of role names has no access',
+    )
     log = claviger.log_since(server, position)
-    TAP.ok('too large' in log and 'killing' not in log and 'killed' not in log,
-           'an oversized request to a module is logged, and the module is not killed', log)
+    TAP.ok(
+        'too large' in log and 'killing' not in log and 'killed' not in log,
+        'an oversized request to a module is logged, and the module is not killed',
+        log,
+    )
     server.kill9()
 
 
@@ -184,8 +363,12 @@ def main():
     check_tokens(server)
     TAP.equal(server.stop(), 0, 'the server stops cleanly')
     server.start()
-    TAP.ok(wait_for(lambda: error_of(lambda: token_of(server, 'alice', 'alice')) is None),
-           "the server restarts from a log whose entries were written under a module's policy")
+    TAP.ok(
+        wait_for(
+            lambda: error_of(lambda: token_of(server, 'alice', 'alice')) is None
+        ),
+        "the server restarts from a log whose entries were written under a module's policy",
+    )
     server.stop()
     check_certificates()
     check_everything()

@@ -18,26 +18,49 @@ ROLES = ['clav_snapshot', 'clav_compact', 'clav_status', 'clav_console']
 
 
 def snapshot(client):
-    stub = client.channel.unary_stream('/' + MA + 'Snapshot', request_serializer=lambda m: m.SerializeToString(),
-                                       response_deserializer=E.SnapshotResponse.FromString)
-    return b''.join(part.blob for part in stub(E.SnapshotRequest(), timeout=60, metadata=[('token', client.token)]))
+    stub = client.channel.unary_stream(
+        '/' + MA + 'Snapshot',
+        request_serializer=lambda m: m.SerializeToString(),
+        response_deserializer=E.SnapshotResponse.FromString,
+    )
+    return b''.join(
+        part.blob
+        for part in stub(
+            E.SnapshotRequest(), timeout=60, metadata=[('token', client.token)]
+        )
+    )
 
 
 def calls(client, revision):
     return {
         'Snapshot': lambda: snapshot(client),
-        'Compact': lambda: client.call(KV + 'Compact', E.CompactionRequest(revision=revision), E.CompactionResponse),
-        'Defragment': lambda: client.call(MA + 'Defragment', E.DefragmentRequest(), E.DefragmentResponse),
-        'Hash': lambda: client.call(MA + 'Hash', E.HashRequest(), E.HashResponse),
-        'HashKV': lambda: client.call(MA + 'HashKV', E.HashKVRequest(), E.HashKVResponse),
+        'Compact': lambda: client.call(
+            KV + 'Compact',
+            E.CompactionRequest(revision=revision),
+            E.CompactionResponse,
+        ),
+        'Defragment': lambda: client.call(
+            MA + 'Defragment', E.DefragmentRequest(), E.DefragmentResponse
+        ),
+        'Hash': lambda: client.call(
+            MA + 'Hash', E.HashRequest(), E.HashResponse
+        ),
+        'HashKV': lambda: client.call(
+            MA + 'HashKV', E.HashKVRequest(), E.HashKVResponse
+        ),
         'Put': lambda: put(client, b'a', b'x'),
         'UserList': lambda: auth(client, 'UserList'),
         'RoleList': lambda: auth(client, 'RoleList'),
     }
 
 
-MAY = {None: [], 'clav_snapshot': ['Snapshot'], 'clav_compact': ['Compact', 'Defragment'], 'clav_status': [],
-       'clav_console': []}
+MAY = {
+    None: [],
+    'clav_snapshot': ['Snapshot'],
+    'clav_compact': ['Compact', 'Defragment'],
+    'clav_status': [],
+    'clav_console': [],
+}
 
 
 def main():
@@ -48,29 +71,85 @@ def main():
     job = claviger.Client(server, token=token_of(server, 'job', 'job'))
     for role in [None] + ROLES:
         if role:
-            TAP.equal(error_of(lambda: auth(root, 'UserGrantRole', user='job', role=role)), None, role + ' can be granted')
+            TAP.equal(
+                error_of(
+                    lambda: auth(root, 'UserGrantRole', user='job', role=role)
+                ),
+                None,
+                role + ' can be granted',
+            )
         revision = put(root, b'z', b'x')
-        found = {name: error_of(call) for name, call in calls(job, revision).items()}
-        TAP.equal(found, {name: None if name in MAY[role] else DENIED for name in found},
-                  'a predefined role permits %s among the maintenance and admin calls' % (' and '.join(MAY[role]) or 'nothing')
-                  if role else 'a user without a role is denied all maintenance and admin calls')
+        found = {
+            name: error_of(call) for name, call in calls(job, revision).items()
+        }
+        TAP.equal(
+            found,
+            {name: None if name in MAY[role] else DENIED for name in found},
+            (
+                'a predefined role permits %s among the maintenance and admin calls'
+                % (' and '.join(MAY[role]) or 'nothing')
+                if role
+                else 'a user without a role is denied all maintenance and admin calls'
+            ),
+        )
         if role:
             auth(root, 'UserRevokeRole', name='job', role=role)
-    TAP.ok(error_of(lambda: auth(root, 'UserGrantRole', user='job', role='clav_other')) is not None,
-           'a clav_ role that is not predefined cannot be granted before it is added')
-    TAP.equal(list(auth(root, 'RoleList').roles), ['r', 'root'], 'RoleList omits the predefined roles')
-    hashes = lambda: [error_of(calls(job, 0)[name]) for name in ('HashKV', 'Hash')]
+    TAP.ok(
+        error_of(
+            lambda: auth(root, 'UserGrantRole', user='job', role='clav_other')
+        )
+        is not None,
+        'a clav_ role that is not predefined cannot be granted before it is added',
+    )
+    TAP.equal(
+        list(auth(root, 'RoleList').roles),
+        ['r', 'root'],
+        'RoleList omits the predefined roles',
+    )
+    hashes = lambda: [
+        error_of(calls(job, 0)[name]) for name in ('HashKV', 'Hash')
+    ]
     for role in ('clav_status', 'r'):
         auth(root, 'UserGrantRole', user='job', role=role)
-    TAP.equal(hashes(), [DENIED, DENIED], 'clav_status gives no hash of keys that the user may not read')
-    auth(root, 'RoleGrantPermission', name='r', perm=injection.A.Permission(permType=0, key=b'\0', range_end=b'\0'))
-    TAP.equal(hashes(), [None, DENIED], 'clav_status with READ on all keys permits HashKV, but not Hash')
+    TAP.equal(
+        hashes(),
+        [DENIED, DENIED],
+        'clav_status gives no hash of keys that the user may not read',
+    )
+    auth(
+        root,
+        'RoleGrantPermission',
+        name='r',
+        perm=injection.A.Permission(permType=0, key=b'\0', range_end=b'\0'),
+    )
+    TAP.equal(
+        hashes(),
+        [None, DENIED],
+        'clav_status with READ on all keys permits HashKV, but not Hash',
+    )
     auth(root, 'UserGrantRole', user='job', role='clav_snapshot')
-    TAP.equal(hashes(), [None, None], 'clav_status with READ on all keys and clav_snapshot also permits Hash')
-    dump = subprocess.run([os.path.join(claviger.BINDIR, 'clav_dump'), '--endpoint', server.url, '--user', 'job:job',
-                           '--show-password-hashes'], stdout=subprocess.PIPE, text=True).stdout
-    TAP.equal(dump.count('"password_hash":"$argon2id$'), 3,
-              'a snapshot taken with clav_snapshot contains all password hashes')
+    TAP.equal(
+        hashes(),
+        [None, None],
+        'clav_status with READ on all keys and clav_snapshot also permits Hash',
+    )
+    dump = subprocess.run(
+        [
+            os.path.join(claviger.BINDIR, 'clav_dump'),
+            '--endpoint',
+            server.url,
+            '--user',
+            'job:job',
+            '--show-password-hashes',
+        ],
+        stdout=subprocess.PIPE,
+        text=True,
+    ).stdout
+    TAP.equal(
+        dump.count('"password_hash":"$argon2id$'),
+        3,
+        'a snapshot taken with clav_snapshot contains all password hashes',
+    )
     for client in (root, job):
         client.close()
     TAP.equal(server.stop(), 0, 'the server stops cleanly')

@@ -1,5 +1,6 @@
 #!/usr/bin/python3
-"""Watches, locks and writes lose their access while they run.  Each case leaves only one check that can notice it."""
+"""Watches, locks and writes lose their access while they run.  Each case leaves
+only one check that can notice it."""
 import concurrent.futures
 import itertools
 import os
@@ -23,14 +24,18 @@ DENIED = 'etcdserver: permission denied'
 
 
 def backend_of(user):
-    return int(root.value("SELECT pid FROM sessions WHERE username = '%s'" % user))
+    return int(
+        root.value("SELECT pid FROM sessions WHERE username = '%s'" % user)
+    )
 
 
 def new_user(name):
     """A client of a new user with the role app."""
     root.ask("CREATE USER %s PASSWORD 'p' IN ROLE app" % name)
     client = claviger.Client(server)
-    return client.with_token(rpc.auth(client, 'Authenticate', name=name, password='p').token)
+    return client.with_token(
+        rpc.auth(client, 'Authenticate', name=name, password='p').token
+    )
 
 
 def watch_of(client):
@@ -41,13 +46,22 @@ def watch_of(client):
 
 def next_of(watch):
     """The next response of a watch, or the error that ends its stream, as text."""
-    claviger.wait_until(lambda: watch.is_over.is_set() or not watch.answers.empty())
+    claviger.wait_until(
+        lambda: watch.is_over.is_set() or not watch.answers.empty()
+    )
     return str(watch.get(0) or watch.ended(0))
 
 
 def lock(client, name, lease):
     """The text of the error, or None."""
-    error = claviger.error_of(lambda: client.call('v3lockpb.Lock/Lock', L.LockRequest(name=name, lease=lease), L.LockResponse, 30))
+    error = claviger.error_of(
+        lambda: client.call(
+            'v3lockpb.Lock/Lock',
+            L.LockRequest(name=name, lease=lease),
+            L.LockResponse,
+            30,
+        )
+    )
     return error and error[1]
 
 
@@ -58,18 +72,34 @@ def test_gap():
     assert claviger.wait_until(lambda: injection.is_stopped(backend))
     root.ask("REVOKE app FROM gap; PUT 'app/k' 'secret'; GRANT app TO gap")
     os.kill(backend, signal.SIGCONT)
-    TAP.like(next_of(watch), DENIED, 'a watch is cancelled even if its role is granted again before the backend runs')
+    TAP.like(
+        next_of(watch),
+        DENIED,
+        'a watch is cancelled even if its role is granted again before the backend runs',
+    )
 
 
 def test_held_lock():
     client = new_user('locker')
-    first, second = (call(client, 'Lease/LeaseGrant', TTL=9000).ID for _ in range(2))
-    TAP.equal(lock(client, b'app/lock', first), None, 'a user with permission acquires a free lock')
+    first, second = (
+        call(client, 'Lease/LeaseGrant', TTL=9000).ID for _ in range(2)
+    )
+    TAP.equal(
+        lock(client, b'app/lock', first),
+        None,
+        'a user with permission acquires a free lock',
+    )
     ranges = claviger.metric(server, 'claviger_watch_ranges')
     waiter = POOL.submit(lock, client, b'app/lock', second)
-    assert claviger.wait_until(lambda: claviger.metric(server, 'claviger_watch_ranges') >= ranges + 2)
+    assert claviger.wait_until(
+        lambda: claviger.metric(server, 'claviger_watch_ranges') >= ranges + 2
+    )
     root.ask('REVOKE app FROM locker')
-    TAP.equal(waiter.result(), DENIED, 'a waiter that loses its role is refused while the lock is still held')
+    TAP.equal(
+        waiter.result(),
+        DENIED,
+        'a waiter that loses its role is refused while the lock is still held',
+    )
 
 
 def test_free_lock():
@@ -81,21 +111,35 @@ def test_free_lock():
     assert claviger.wait_until(lambda: injection.is_stopped(backend))
     root.ask('REVOKE app FROM late')
     os.kill(backend, signal.SIGCONT)
-    TAP.equal(waiter.result(), DENIED, "Lock is denied if the role is revoked just after the lock's key was stored")
+    TAP.equal(
+        waiter.result(),
+        DENIED,
+        "Lock is denied if the role is revoked just after the lock's key was stored",
+    )
 
 
 def test_predicted_write():
-    """The backend itself answers a large Txn that changes nothing.  Revoke the role at each of its reads of the store in turn."""
+    """The backend itself answers a large Txn that changes nothing.  Revoke the
+    role at each of its reads of the store in turn."""
     client, other = new_user('writer'), new_user('other')
     call(client, 'KV/Put', key=b'app/k')
     backend = backend_of('writer')
 
     def swap():
-        """It reads no value, because the encryption of values is a second check."""
+        """It reads no value, because the encryption of values is a second
+        check."""
         try:
-            response = call(client, 'KV/Txn', compare=[dict(key=b'app/k', target='VERSION', version=0)],
-                            success=[dict(request_put=dict(key=b'app/k', value=b'v' * 2000))],
-                            failure=[dict(request_range=dict(key=b'app/secret', count_only=True))])
+            response = call(
+                client,
+                'KV/Txn',
+                compare=[dict(key=b'app/k', target='VERSION', version=0)],
+                success=[
+                    dict(request_put=dict(key=b'app/k', value=b'v' * 2000))
+                ],
+                failure=[
+                    dict(request_range=dict(key=b'app/secret', count_only=True))
+                ],
+            )
         except grpc.RpcError as error:
             return error.details()
         return response.responses[0].response_range.count
@@ -109,23 +153,37 @@ def test_predicted_write():
             if i > 0:
                 POINTS.arm(*PINNED, backend)
                 os.kill(backend, signal.SIGCONT)
-            assert injection.wait_for(lambda: not os.path.exists(armed) and injection.is_stopped(backend))
+            assert injection.wait_for(
+                lambda: not os.path.exists(armed)
+                and injection.is_stopped(backend)
+            )
         root.ask("REVOKE app FROM writer; PUT 'app/secret' 'v'")
         os.kill(backend, signal.SIGCONT)
         return result.result()
 
     results = map(swap_revoked_at, itertools.count(1))
-    TAP.equal([next(results), next(result for result in results if result != DENIED)], [DENIED, 0],
-              'a Txn without an effect never sees a key that was created after its role was revoked')
+    TAP.equal(
+        [next(results), next(result for result in results if result != DENIED)],
+        [DENIED, 0],
+        'a Txn without an effect never sees a key that was created after its role was revoked',
+    )
 
 
 server = console.Server(env=POINTS.env()).start()
 early = watch_of(claviger.Client(server, token='never.1'))
 server.set_up()
 root = console.Client(server)
-root.ask("CREATE ROLE app; GRANT ALL ON PREFIX 'app/' TO app; PUT 'app/k' 'secret'")
-TAP.like(next_of(early), 'invalid auth token', 'a token that was ignored while authentication was off is checked when it is enabled')
-assert claviger.wait_until(lambda: claviger.metric(server, 'claviger_watch_ranges') == 0)
+root.ask(
+    "CREATE ROLE app; GRANT ALL ON PREFIX 'app/' TO app; PUT 'app/k' 'secret'"
+)
+TAP.like(
+    next_of(early),
+    'invalid auth token',
+    'a token that was ignored while authentication was off is checked when it is enabled',
+)
+assert claviger.wait_until(
+    lambda: claviger.metric(server, 'claviger_watch_ranges') == 0
+)
 test_held_lock()
 test_free_lock()
 test_gap()

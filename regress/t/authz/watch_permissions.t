@@ -2,10 +2,10 @@
 # build: asan
 """Watches end with the right to watch.
 
-While a writer writes all the time, permissions are taken away in every way there is.
-The refused watch must end with etcd's text, and no event may have a revision
-after the one at which the right went (the revision in the answer to the call
-that took it); the watches of others go on.
+While a writer writes all the time, permissions are taken away in every way
+there is.  The refused watch must end with etcd's text, and no event may have a
+revision after the one at which the right went (the revision in the answer to
+the call that took it); the watches of others go on.
 """
 import threading
 import time
@@ -17,9 +17,15 @@ from claviger.client import watch
 from claviger.client.watch import AU, KV, E, P
 
 TAP = claviger.Tap()
-DENIED = 'rpc error: code = PermissionDenied desc = etcdserver: permission denied'
-INVALID = 'rpc error: code = Unauthenticated desc = etcdserver: invalid auth token'
-NOBODY = 'rpc error: code = InvalidArgument desc = etcdserver: user name is empty'
+DENIED = (
+    'rpc error: code = PermissionDenied desc = etcdserver: permission denied'
+)
+INVALID = (
+    'rpc error: code = Unauthenticated desc = etcdserver: invalid auth token'
+)
+NOBODY = (
+    'rpc error: code = InvalidArgument desc = etcdserver: user name is empty'
+)
 # of tokens where they are to expire
 TTL = int(5 * claviger.SLOW)
 T = P['authpb'].Permission
@@ -39,15 +45,24 @@ class Writer:
     def _run(self):
         try:
             while not self.stop.is_set():
-                self.revisions.append(self.client.call(KV + 'Put', E.PutRequest(key=b'a/k', value=b'v'),
-                                                       E.PutResponse).header.revision)
+                self.revisions.append(
+                    self.client.call(
+                        KV + 'Put',
+                        E.PutRequest(key=b'a/k', value=b'v'),
+                        E.PutResponse,
+                    ).header.revision
+                )
         except grpc.RpcError as error:
             self.error = (error.code(), error.details())
 
     def wait(self, n):
         have = len(self.revisions)
         end = time.time() + 20 * claviger.SLOW
-        while len(self.revisions) < have + n and time.time() < end and self.thread.is_alive():
+        while (
+            len(self.revisions) < have + n
+            and time.time() < end
+            and self.thread.is_alive()
+        ):
             time.sleep(0.005)
 
     def end(self):
@@ -62,9 +77,21 @@ class World:
         self.root = claviger.Client(server)
         c = self.root
         for name in ('root', 'r', 'other'):
-            c.call(AU + 'RoleAdd', E.AuthRoleAddRequest(name=name), E.AuthRoleAddResponse)
-        c.call(AU + 'UserAdd', E.AuthUserAddRequest(name='root', password='root'), E.AuthUserAddResponse)
-        c.call(AU + 'UserGrantRole', E.AuthUserGrantRoleRequest(user='root', role='root'), E.AuthUserGrantRoleResponse)
+            c.call(
+                AU + 'RoleAdd',
+                E.AuthRoleAddRequest(name=name),
+                E.AuthRoleAddResponse,
+            )
+        c.call(
+            AU + 'UserAdd',
+            E.AuthUserAddRequest(name='root', password='root'),
+            E.AuthUserAddResponse,
+        )
+        c.call(
+            AU + 'UserGrantRole',
+            E.AuthUserGrantRoleRequest(user='root', role='root'),
+            E.AuthUserGrantRoleResponse,
+        )
         self.grant('r')
         self.grant('other')
         self.user('bystander', 'other')
@@ -81,27 +108,47 @@ class World:
                 self.root = self.log_in('root')
 
     def enable(self):
-        answer = self.root.call(AU + 'AuthEnable', E.AuthEnableRequest(), E.AuthEnableResponse)
+        answer = self.root.call(
+            AU + 'AuthEnable', E.AuthEnableRequest(), E.AuthEnableResponse
+        )
         self.root = self.log_in('root')
         return answer
 
     def grant(self, role):
-        return self.call('RoleGrantPermission', E.AuthRoleGrantPermissionRequest(
-            name=role, perm=T(permType=T.READWRITE, key=b'a/', range_end=b'a0')), E.AuthRoleGrantPermissionResponse)
+        return self.call(
+            'RoleGrantPermission',
+            E.AuthRoleGrantPermissionRequest(
+                name=role,
+                perm=T(permType=T.READWRITE, key=b'a/', range_end=b'a0'),
+            ),
+            E.AuthRoleGrantPermissionResponse,
+        )
 
     def user(self, name, role):
-        self.call('UserAdd', E.AuthUserAddRequest(name=name, password=name), E.AuthUserAddResponse)
-        self.call('UserGrantRole', E.AuthUserGrantRoleRequest(user=name, role=role), E.AuthUserGrantRoleResponse)
+        self.call(
+            'UserAdd',
+            E.AuthUserAddRequest(name=name, password=name),
+            E.AuthUserAddResponse,
+        )
+        self.call(
+            'UserGrantRole',
+            E.AuthUserGrantRoleRequest(user=name, role=role),
+            E.AuthUserGrantRoleResponse,
+        )
 
     def log_in(self, name, password=None):
         client = claviger.Client(self.server)
-        client.token = client.call(AU + 'Authenticate', E.AuthenticateRequest(name=name, password=password or name),
-                                   E.AuthenticateResponse).token
+        client.token = client.call(
+            AU + 'Authenticate',
+            E.AuthenticateRequest(name=name, password=password or name),
+            E.AuthenticateResponse,
+        ).token
         return client
 
 
 def is_told(stream):
-    """Waits for events: a watch that had no time to tell any before its end tells none."""
+    """Waits for events: a watch that had no time to tell any before its end
+    tells none."""
     return claviger.wait_until(lambda: stream.answers.qsize() > 5, 20)
 
 
@@ -111,7 +158,11 @@ def drain(stream):
     end = time.time() + 20 * claviger.SLOW
     while time.time() < end:
         answer = stream.get(1)
-        if answer is None and stream.is_over.is_set() and stream.answers.empty():
+        if (
+            answer is None
+            and stream.is_over.is_set()
+            and stream.answers.empty()
+        ):
             break
         if answer is None:
             continue
@@ -126,7 +177,8 @@ def revisions(answers):
 
 
 def trial(world, name, take_away, want, put_back=None):
-    """alice watches; take_away() returns the revision at which the permission was lost."""
+    """alice watches; take_away() returns the revision at which the permission
+    was lost."""
     alice = world.log_in('alice')
     bystander = world.log_in('bystander')
     writer_client = world.log_in('root')
@@ -136,30 +188,55 @@ def trial(world, name, take_away, want, put_back=None):
         created = stream.create(key=b'a/', range_end=b'a0')
         assert created.created and not created.canceled, created
     writer.wait(20)
-    TAP.ok(all(map(is_told, streams)), '%s: both watches receive events before the change' % name)
+    TAP.ok(
+        all(map(is_told, streams)),
+        '%s: both watches receive events before the change' % name,
+    )
     gone = take_away()
     writer.wait(30)
     written = writer.end()
-    TAP.equal(writer.error, None, '%s: the background writer gets no error' % name)
+    TAP.equal(
+        writer.error, None, '%s: the background writer gets no error' % name
+    )
     got = drain(streams[0])
     told = revisions(got)
-    TAP.ok(told and max(told) <= gone, '%s: the watch gets no event after the change at revision %d' % (name, gone),
-           'gone %d, told up to %d' % (gone, max(told or [0])))
-    TAP.equal(told, list(range(told[0], told[0] + len(told))) if told else [],
-              "%s: the watch's events before the change have no gap" % name)
+    TAP.ok(
+        told and max(told) <= gone,
+        '%s: the watch gets no event after the change at revision %d'
+        % (name, gone),
+        'gone %d, told up to %d' % (gone, max(told or [0])),
+    )
+    TAP.equal(
+        told,
+        list(range(told[0], told[0] + len(told))) if told else [],
+        "%s: the watch's events before the change have no gap" % name,
+    )
     if want == INVALID:
-        TAP.ok('log in again' in streams[0].ended()[1],
-               '%s: the stream is terminated with a request to log in again' % name)
+        TAP.ok(
+            'log in again' in streams[0].ended()[1],
+            '%s: the stream is terminated with a request to log in again'
+            % name,
+        )
         streams[0] = watch.Stream(alice)
     else:
-        TAP.ok(got and got[-1].canceled and got[-1].cancel_reason == want,
-               '%s: the watch is cancelled with "permission denied"' % name,
-               str(got[-1:]))
-    refused = streams[0].create(key=b'a/', range_end=b'a0', start_revision=told[0] if told else 1)
-    TAP.ok(refused.canceled and refused.watch_id == -1,
-           '%s: a new watch on the same keys is refused' % name, str(refused))
+        TAP.ok(
+            got and got[-1].canceled and got[-1].cancel_reason == want,
+            '%s: the watch is cancelled with "permission denied"' % name,
+            str(got[-1:]),
+        )
+    refused = streams[0].create(
+        key=b'a/', range_end=b'a0', start_revision=told[0] if told else 1
+    )
+    TAP.ok(
+        refused.canceled and refused.watch_id == -1,
+        '%s: a new watch on the same keys is refused' % name,
+        str(refused),
+    )
     if want != INVALID:
-        TAP.ok(not streams[0].is_over.is_set(), '%s: the stream stays open after its watch is cancelled' % name)
+        TAP.ok(
+            not streams[0].is_over.is_set(),
+            '%s: the stream stays open after its watch is cancelled' % name,
+        )
     # somebody else is not disturbed
     seen = []
     end = time.time() + 20 * claviger.SLOW
@@ -169,8 +246,13 @@ def trial(world, name, take_away, want, put_back=None):
             break
         if answer is not None:
             seen += revisions([answer])
-    TAP.ok(seen and seen[-1] >= written[-1] and seen == list(range(seen[0], seen[0] + len(seen))),
-           "%s: another user's watch continues without a gap" % name, str(seen[-3:]))
+    TAP.ok(
+        seen
+        and seen[-1] >= written[-1]
+        and seen == list(range(seen[0], seen[0] + len(seen))),
+        "%s: another user's watch continues without a gap" % name,
+        str(seen[-3:]),
+    )
     for client in (writer_client, alice, bystander):
         client.close()
     for stream in streams:
@@ -181,49 +263,111 @@ def trial(world, name, take_away, want, put_back=None):
 
 def test_taken_away(world):
     call = world.call
-    grant_role = lambda: call('UserGrantRole', E.AuthUserGrantRoleRequest(user='alice', role='r'),
-                              E.AuthUserGrantRoleResponse)
+    grant_role = lambda: call(
+        'UserGrantRole',
+        E.AuthUserGrantRoleRequest(user='alice', role='r'),
+        E.AuthUserGrantRoleResponse,
+    )
     world.user('alice', 'r')
-    trial(world, 'revoke role', lambda: call('UserRevokeRole', E.AuthUserRevokeRoleRequest(name='alice', role='r'),
-                                             E.AuthUserRevokeRoleResponse).header.revision, DENIED, grant_role)
-    trial(world, 'revoke permission',
-          lambda: call('RoleRevokePermission', E.AuthRoleRevokePermissionRequest(role='r', key=b'a/', range_end=b'a0'),
-                       E.AuthRoleRevokePermissionResponse).header.revision, DENIED, lambda: world.grant('r'))
+    trial(
+        world,
+        'revoke role',
+        lambda: call(
+            'UserRevokeRole',
+            E.AuthUserRevokeRoleRequest(name='alice', role='r'),
+            E.AuthUserRevokeRoleResponse,
+        ).header.revision,
+        DENIED,
+        grant_role,
+    )
+    trial(
+        world,
+        'revoke permission',
+        lambda: call(
+            'RoleRevokePermission',
+            E.AuthRoleRevokePermissionRequest(
+                role='r', key=b'a/', range_end=b'a0'
+            ),
+            E.AuthRoleRevokePermissionResponse,
+        ).header.revision,
+        DENIED,
+        lambda: world.grant('r'),
+    )
 
     def role_back():
         call('RoleAdd', E.AuthRoleAddRequest(name='r'), E.AuthRoleAddResponse)
         world.grant('r')
         grant_role()
-    trial(world, 'delete role', lambda: call('RoleDelete', E.AuthRoleDeleteRequest(role='r'),
-                                             E.AuthRoleDeleteResponse).header.revision, DENIED, role_back)
-    trial(world, 'change password',
-          lambda: call('UserChangePassword', E.AuthUserChangePasswordRequest(name='alice', password='new'),
-                       E.AuthUserChangePasswordResponse).header.revision, INVALID,
-          lambda: call('UserChangePassword', E.AuthUserChangePasswordRequest(name='alice', password='alice'),
-                       E.AuthUserChangePasswordResponse))
-    trial(world, 'delete user', lambda: call('UserDelete', E.AuthUserDeleteRequest(name='alice'),
-                                             E.AuthUserDeleteResponse).header.revision, INVALID,
-          lambda: world.user('alice', 'r'))
+
+    trial(
+        world,
+        'delete role',
+        lambda: call(
+            'RoleDelete',
+            E.AuthRoleDeleteRequest(role='r'),
+            E.AuthRoleDeleteResponse,
+        ).header.revision,
+        DENIED,
+        role_back,
+    )
+    trial(
+        world,
+        'change password',
+        lambda: call(
+            'UserChangePassword',
+            E.AuthUserChangePasswordRequest(name='alice', password='new'),
+            E.AuthUserChangePasswordResponse,
+        ).header.revision,
+        INVALID,
+        lambda: call(
+            'UserChangePassword',
+            E.AuthUserChangePasswordRequest(name='alice', password='alice'),
+            E.AuthUserChangePasswordResponse,
+        ),
+    )
+    trial(
+        world,
+        'delete user',
+        lambda: call(
+            'UserDelete',
+            E.AuthUserDeleteRequest(name='alice'),
+            E.AuthUserDeleteResponse,
+        ).header.revision,
+        INVALID,
+        lambda: world.user('alice', 'r'),
+    )
 
 
 def test_granted_again_in_between(world):
-    """A right that is gone and back at once: whatever is told, nothing is out of order or twice."""
+    """A right that is gone and back at once: whatever is told, nothing is out
+    of order or twice."""
     alice = world.log_in('alice')
     writer_client = world.log_in('root')
     writer = Writer(writer_client)
     stream = watch.Stream(alice)
     stream.create(key=b'a/', range_end=b'a0')
     for i in range(20):
-        world.call('UserAdd', E.AuthUserAddRequest(name='u%d' % i, password='u'), E.AuthUserAddResponse)
+        world.call(
+            'UserAdd',
+            E.AuthUserAddRequest(name='u%d' % i, password='u'),
+            E.AuthUserAddResponse,
+        )
     written = writer.end()
-    TAP.equal(writer.error, None, 'the background writer gets no error while users are added')
+    TAP.equal(
+        writer.error,
+        None,
+        'the background writer gets no error while users are added',
+    )
     seen = []
     end = time.time() + 20 * claviger.SLOW
     while (not seen or seen[-1] < written[-1]) and time.time() < end:
         answer = stream.get(1)
         if answer is not None:
             seen += revisions([answer])
-    TAP.ok(seen and seen == list(range(seen[0], written[-1] + 1)), 'adding other users does not interrupt a watch')
+    TAP.ok(
+        seen and seen == list(range(seen[0], written[-1] + 1)),
+        'adding other users does not interrupt a watch',
+    )
     for client in (alice, writer_client):
         client.close()
     stream.close()
@@ -235,28 +379,60 @@ def test_token_expires(world):
     stream, quiet = watch.Stream(alice), watch.Stream(alice)
     stream.create(key=b'a/', range_end=b'a0')
     quiet.create(key=b'a/quiet')
-    range_answer = lambda: alice.call(KV + 'Range', E.RangeRequest(key=b'a/k'), E.RangeResponse)
-    # Each attempt that succeeds renews the token, and the server adds up to an eighth of the TTL.
-    error = claviger.wait_until(lambda: claviger.error_of(range_answer), step=TTL * 9 / 8 + 0.5)
-    TAP.equal(error, (grpc.StatusCode.UNAUTHENTICATED, 'etcdserver: invalid auth token'),
-              'a new request is rejected after its token expires')
+    range_answer = lambda: alice.call(
+        KV + 'Range', E.RangeRequest(key=b'a/k'), E.RangeResponse
+    )
+    # Each attempt that succeeds renews the token, and the server adds up to an
+    # eighth of the TTL.
+    error = claviger.wait_until(
+        lambda: claviger.error_of(range_answer), step=TTL * 9 / 8 + 0.5
+    )
+    TAP.equal(
+        error,
+        (grpc.StatusCode.UNAUTHENTICATED, 'etcdserver: invalid auth token'),
+        'a new request is rejected after its token expires',
+    )
     refused = stream.create(key=b'a/', range_end=b'a0')
-    TAP.ok(refused.canceled and refused.watch_id == -1 and refused.cancel_reason == INVALID,
-           'a new watch is rejected after its token expires', str(refused))
+    TAP.ok(
+        refused.canceled
+        and refused.watch_id == -1
+        and refused.cancel_reason == INVALID,
+        'a new watch is rejected after its token expires',
+        str(refused),
+    )
     writer = world.log_in('root')
-    put = lambda key: writer.call(KV + 'Put', E.PutRequest(key=key, value=b'v'), E.PutResponse).header.revision
+    put = lambda key: writer.call(
+        KV + 'Put', E.PutRequest(key=key, value=b'v'), E.PutResponse
+    ).header.revision
     rev = put(b'a/k')
-    TAP.equal(revisions([stream.get()]), [rev], 'a running watch continues after its token expires')
+    TAP.equal(
+        revisions([stream.get()]),
+        [rev],
+        'a running watch continues after its token expires',
+    )
     # permissions are looked at again, for a token that is no longer there
-    world.call('UserAdd', E.AuthUserAddRequest(name='somebody', password='s'), E.AuthUserAddResponse)
+    world.call(
+        'UserAdd',
+        E.AuthUserAddRequest(name='somebody', password='s'),
+        E.AuthUserAddResponse,
+    )
     rev = put(b'a/quiet')
-    TAP.equal([revisions([s.get()]) for s in (stream, quiet)], [[rev], [rev]],
-              'a watch with an expired token continues when another user is added')
-    world.call('UserChangePassword', E.AuthUserChangePasswordRequest(name='alice', password='new'),
-               E.AuthUserChangePasswordResponse)
+    TAP.equal(
+        [revisions([s.get()]) for s in (stream, quiet)],
+        [[rev], [rev]],
+        'a watch with an expired token continues when another user is added',
+    )
+    world.call(
+        'UserChangePassword',
+        E.AuthUserChangePasswordRequest(name='alice', password='new'),
+        E.AuthUserChangePasswordResponse,
+    )
     ends = [s.ended() for s in (stream, quiet)]
-    TAP.ok(all(end is not None and 'log in again' in end[1] for end in ends),
-           'a password change terminates watches whose token has expired', str(ends))
+    TAP.ok(
+        all(end is not None and 'log in again' in end[1] for end in ends),
+        'a password change terminates watches whose token has expired',
+        str(ends),
+    )
     for client in (alice, writer):
         client.close()
     for s in (stream, quiet):
@@ -270,18 +446,31 @@ def test_enable(world):
     stream = watch.Stream(client)
     created = stream.create(key=b'a/', range_end=b'a0')
     writer.wait(20)
-    TAP.ok(is_told(stream), 'an anonymous watch receives events while authentication is off')
+    TAP.ok(
+        is_told(stream),
+        'an anonymous watch receives events while authentication is off',
+    )
     try:
         gone = world.enable().header.revision
-        writer.thread.join(20 * claviger.SLOW)              # it is refused from now on
+        writer.thread.join(20 * claviger.SLOW)  # it is refused from now on
     finally:
         writer.stop.set()
     got = drain(stream)
     told = revisions(got)
-    TAP.ok(created.created and got and got[-1].canceled and got[-1].cancel_reason == NOBODY,
-           'AuthEnable cancels an anonymous watch', str(got[-1:]))
-    TAP.ok(told and max(told) <= gone,
-           'an anonymous watch gets no event after AuthEnable at revision %d' % gone, 'told up to %d' % max(told or [0]))
+    TAP.ok(
+        created.created
+        and got
+        and got[-1].canceled
+        and got[-1].cancel_reason == NOBODY,
+        'AuthEnable cancels an anonymous watch',
+        str(got[-1:]),
+    )
+    TAP.ok(
+        told and max(told) <= gone,
+        'an anonymous watch gets no event after AuthEnable at revision %d'
+        % gone,
+        'told up to %d' % max(told or [0]),
+    )
     stream.close()
     client.close()
 
@@ -295,7 +484,9 @@ def main():
     world.root.close()
     TAP.equal(server.stop(), 0, 'the server stops cleanly')
 
-    server = claviger.Server(args=['--auth-token-ttl', str(TTL)] + claviger.CHEAP_LOGINS).start()
+    server = claviger.Server(
+        args=['--auth-token-ttl', str(TTL)] + claviger.CHEAP_LOGINS
+    ).start()
     world = World(server)
     world.user('alice', 'r')
     test_token_expires(world)

@@ -17,16 +17,27 @@ async def use_pool():
         async with pool.acquire() as connection:
             pid = connection.get_server_pid()
             await connection.execute("SET application_name = 'first'")
-        TAP.equal([await pool.fetchval('SELECT pg_backend_pid()'), await pool.fetchval('SHOW application_name')], [pid, ''],
-                  'the pool resets a connection and uses it again')
+        TAP.equal(
+            [
+                await pool.fetchval('SELECT pg_backend_pid()'),
+                await pool.fetchval('SHOW application_name'),
+            ],
+            [pid, ''],
+            'the pool resets a connection and uses it again',
+        )
         async with pool.acquire() as connection, connection.transaction():
             try:
                 async with connection.transaction():
                     await connection.execute('SELECT * FROM nothing')
             except asyncpg.UndefinedTableError:
                 pass
-            TAP.equal(await connection.fetchval('SELECT value FROM keys WHERE key = $1', '/app/a'), 'one',
-                      'a transaction continues after an error in a nested one')
+            TAP.equal(
+                await connection.fetchval(
+                    'SELECT value FROM keys WHERE key = $1', '/app/a'
+                ),
+                'one',
+                'a transaction continues after an error in a nested one',
+            )
 
 
 def main():

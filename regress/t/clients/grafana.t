@@ -1,8 +1,8 @@
 #!/usr/bin/python3
 """Runs each query of contrib/grafana's dashboard as Grafana sends it.
 
-Grafana replaces its macros and sends the rest in the simple protocol.  The user has the
-permissions that the README of the dashboard gives.
+Grafana replaces its macros and sends the rest in the simple protocol.  The user
+has the permissions that the README of the dashboard gives.
 """
 import datetime
 import json
@@ -27,10 +27,24 @@ def replace_macros(sql):
     now = datetime.datetime.now(datetime.timezone.utc)
     instant = lambda time: "'%s'" % time.strftime('%Y-%m-%dT%H:%M:%S.%fZ')
     # the longer name first
-    sql = sql.replace('$__interval_ms', str(INTERVAL_S * 1000)).replace('$__interval', '%ds' % INTERVAL_S)
-    sql = re.sub(r'\$__timeFilter\((\w+)\)', lambda m: '%s BETWEEN %s AND %s' % (
-        m[1], instant(now - datetime.timedelta(hours=1)), instant(now + datetime.timedelta(hours=1))), sql)
-    return re.sub(r'\$__timeGroupAlias\((\w+), (\d+)s(, 0)?\)', r'floor(extract(epoch from \1)/\2)*\2 AS "time"', sql)
+    sql = sql.replace('$__interval_ms', str(INTERVAL_S * 1000)).replace(
+        '$__interval', '%ds' % INTERVAL_S
+    )
+    sql = re.sub(
+        r'\$__timeFilter\((\w+)\)',
+        lambda m: '%s BETWEEN %s AND %s'
+        % (
+            m[1],
+            instant(now - datetime.timedelta(hours=1)),
+            instant(now + datetime.timedelta(hours=1)),
+        ),
+        sql,
+    )
+    return re.sub(
+        r'\$__timeGroupAlias\((\w+), (\d+)s(, 0)?\)',
+        r'floor(extract(epoch from \1)/\2)*\2 AS "time"',
+        sql,
+    )
 
 
 def run(connection, target):
@@ -44,7 +58,10 @@ def run(connection, target):
 
 def check(connection, panel):
     for target in panel['targets']:
-        name = 'the query of the panel %s (%s) returns usable rows' % (panel['title'], panel['type'])
+        name = 'the query of the panel %s (%s) returns usable rows' % (
+            panel['title'],
+            panel['type'],
+        )
         try:
             columns, rows = run(connection, target)
         except (psycopg.Error, ValueError) as error:
@@ -52,27 +69,58 @@ def check(connection, panel):
             continue
         is_series = target['format'] == 'time_series'
         # Grafana needs these names, sorted by time
-        TAP.ok((rows or panel['title'] in EMPTY) and
-               (not is_series or columns == ['time', 'metric', 'value'] and [r[0] for r in rows] == sorted(r[0] for r in rows)),
-               name, '%r\n%r' % (columns, rows[:5]))
+        TAP.ok(
+            (rows or panel['title'] in EMPTY)
+            and (
+                not is_series
+                or columns == ['time', 'metric', 'value']
+                and [r[0] for r in rows] == sorted(r[0] for r in rows)
+            ),
+            name,
+            '%r\n%r' % (columns, rows[:5]),
+        )
 
 
 def main():
     console = consoles.Console()
-    done = console.psql("CREATE USER grafana PASSWORD 'secret' IN ROLE clav_console, clav_status", user='root')
-    TAP.ok(done.returncode == 0, 'the Grafana user of the README can be created', done.stderr)
+    done = console.psql(
+        "CREATE USER grafana PASSWORD 'secret' IN ROLE clav_console, clav_status",
+        user='root',
+    )
+    TAP.ok(
+        done.returncode == 0,
+        'the Grafana user of the README can be created',
+        done.stderr,
+    )
     for _ in range(3):
         console.psql("PUT '/other' 'x'")
     with open(DASHBOARD) as file:
         dashboard = json.load(file)
     environment = console.environment()
-    with psycopg.connect(host=environment['PGHOST'], port=environment['PGPORT'], user='grafana', password='secret',
-                         dbname='claviger', sslmode='disable', autocommit=True) as connection:
-        calls = lambda: connection.execute("SELECT sum(failed) FROM call_history WHERE method = 'Put'").fetchone()[0]
-        TAP.equal(claviger.wait_until(calls), 3, 'the admin worker keeps the history of calls')
+    with psycopg.connect(
+        host=environment['PGHOST'],
+        port=environment['PGPORT'],
+        user='grafana',
+        password='secret',
+        dbname='claviger',
+        sslmode='disable',
+        autocommit=True,
+    ) as connection:
+        calls = lambda: connection.execute(
+            "SELECT sum(failed) FROM call_history WHERE method = 'Put'"
+        ).fetchone()[0]
+        TAP.equal(
+            claviger.wait_until(calls),
+            3,
+            'the admin worker keeps the history of calls',
+        )
         for panel in dashboard['panels']:
             check(connection, panel)
-        TAP.equal(connection.execute('SELECT key FROM keys').fetchall(), [], 'the Grafana user sees no keys')
+        TAP.equal(
+            connection.execute('SELECT key FROM keys').fetchall(),
+            [],
+            'the Grafana user sees no keys',
+        )
     console.server.kill9()
     TAP.done()
 

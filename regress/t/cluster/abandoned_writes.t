@@ -14,7 +14,8 @@ from claviger.faults import injection
 from claviger.server.cluster import Cluster
 
 TAP = claviger.Tap()
-# A request lives for 5 s and two election timeouts, and each scene must end within that time.
+# A request lives for 5 s and two election timeouts, and each scene must end
+# within that time.
 FLAGS = ['--heartbeat-interval=50', '--election-timeout=700']
 # gives the raft worker time to take a record before the backend can withdraw it
 SLOW_SUBMIT = ('ring-before-wake', 'sleep:300')
@@ -29,9 +30,12 @@ def roles(member, user):
 
 
 def wait_taken(member, count, send):
-    """Call send(), and wait until the raft worker of the member has taken so many proposals."""
+    """Call send(), and wait until the raft worker of the member has taken so
+    many proposals."""
+
     def taken():
         return claviger.metric(member, 'claviger_proposals_total')
+
     before = taken()
     result = send()
     member.cluster.wait(lambda: taken() >= before + count, 'the proposals')
@@ -44,16 +48,22 @@ def revoke(member, *users):
 
 
 def settle(member):
-    """A member keeps the order of its proposals, so the earlier ones are decided after this."""
-    member.cluster.wait(lambda: outcome(lambda: member.put('settled', '')) is None, 'a write at %s' % member)
+    """A member keeps the order of its proposals, so the earlier ones are
+    decided after this."""
+    member.cluster.wait(
+        lambda: outcome(lambda: member.put('settled', '')) is None,
+        'a write at %s' % member,
+    )
 
 
 def begin_grant(member, user):
     connection = injection.Raw(member, member.cluster.token)
     connection.send('etcdserverpb.KV/Range', pb.RangeRequest(key=b'k'))
     connection.wait(connection.stream)
-    return connection, lambda: connection.send('etcdserverpb.Auth/UserGrantRole',
-                                               pb.AuthUserGrantRoleRequest(user=user, role='app'))
+    return connection, lambda: connection.send(
+        'etcdserverpb.Auth/UserGrantRole',
+        pb.AuthUserGrantRoleRequest(user=user, role='app'),
+    )
 
 
 def leader_is_cut_off(cluster):
@@ -66,14 +76,30 @@ def leader_is_cut_off(cluster):
 
     def send():
         grant()
-        raw.send('etcdserverpb.KV/Put', pb.PutRequest(key=b'cancelled', value=b'old'))
-        raw.send('etcdserverpb.KV/Put', pb.PutRequest(key=b'awaited', value=b'once'))
-        http.request('POST', '/v3/auth/user/grant', '{"user":"json","role":"app"}', {'Authorization': cluster.token})
+        raw.send(
+            'etcdserverpb.KV/Put', pb.PutRequest(key=b'cancelled', value=b'old')
+        )
+        raw.send(
+            'etcdserverpb.KV/Put', pb.PutRequest(key=b'awaited', value=b'once')
+        )
+        http.request(
+            'POST',
+            '/v3/auth/user/grant',
+            '{"user":"json","role":"app"}',
+            {'Authorization': cluster.token},
+        )
         outcome(lambda: call(client, 'KV/Put', 0.2, key=b'k', value=b'old'))
-        outcome(lambda: call(client, 'Auth/UserGrantRole', 0.2, user='deadline', role='app'))
+        outcome(
+            lambda: call(
+                client, 'Auth/UserGrantRole', 0.2, user='deadline', role='app'
+            )
+        )
+
     wait_taken(old, 4, send)
     for stream in (raw.stream - 4, raw.stream - 2):
-        raw.socket.sendall(rawhttp2.frame(rawhttp2.RST, 0, stream, b'\0\0\0\x08'))
+        raw.socket.sendall(
+            rawhttp2.frame(rawhttp2.RST, 0, stream, b'\0\0\0\x08')
+        )
     http.close()
     new = cluster.leader(cluster.others(old))
     new.put('k', 'new')
@@ -82,20 +108,41 @@ def leader_is_cut_off(cluster):
     cluster.heal()
     raw.wait(raw.stream)
     settle(old)
-    TAP.equal([new.get('k'), new.get('cancelled')], [b'new', b'new'],
-              'a deposed leader drops the puts that their clients have abandoned')
+    TAP.equal(
+        [new.get('k'), new.get('cancelled')],
+        [b'new', b'new'],
+        'a deposed leader drops the puts that their clients have abandoned',
+    )
     for user in ('deadline', 'cancel', 'json'):
-        TAP.equal(roles(new, user), [], 'a deposed leader drops an abandoned role grant: ' + user)
-    TAP.equal([kv.version for kv in new.call('KV/Range', key=b'awaited').kvs], [1],
-              'a put that its client still awaits on the same connection is applied once')
+        TAP.equal(
+            roles(new, user),
+            [],
+            'a deposed leader drops an abandoned role grant: ' + user,
+        )
+    TAP.equal(
+        [kv.version for kv in new.call('KV/Range', key=b'awaited').kvs],
+        [1],
+        'a put that its client still awaits on the same connection is applied once',
+    )
 
 
 def follower_has_no_leader(cluster):
     leader, follower = cluster.leader(), cluster.followers()[0]
     raw, grant = begin_grant(follower, 'waiting')
     cluster.isolate(follower)
-    cluster.wait(lambda: follower.status().leader == 0, 'the loss of the leader')
-    wait_taken(follower, 2, lambda: (grant(), raw.send('etcdserverpb.KV/Put', pb.PutRequest(key=b'k', value=b'old'))))
+    cluster.wait(
+        lambda: follower.status().leader == 0, 'the loss of the leader'
+    )
+    wait_taken(
+        follower,
+        2,
+        lambda: (
+            grant(),
+            raw.send(
+                'etcdserverpb.KV/Put', pb.PutRequest(key=b'k', value=b'old')
+            ),
+        ),
+    )
     backend = claviger.backend_of(follower, raw.socket)
     raw.close()
     claviger.are_gone(follower, [backend])
@@ -103,8 +150,11 @@ def follower_has_no_leader(cluster):
     revoke(leader, 'waiting')
     cluster.heal()
     settle(follower)
-    TAP.equal((leader.get('k'), roles(leader, 'waiting')), (b'newer', []),
-              'a follower drops abandoned writes that were waiting for a leader')
+    TAP.equal(
+        (leader.get('k'), roles(leader, 'waiting')),
+        (b'newer', []),
+        'a follower drops abandoned writes that were waiting for a leader',
+    )
 
 
 def forward_is_delayed(cluster):
@@ -119,13 +169,21 @@ def forward_is_delayed(cluster):
     cluster.heal()
     awaited.wait(awaited.stream)
     settle(follower)
-    TAP.equal(roles(leader, 'delayed'), [], 'the leader rejects an abandoned grant that arrives after a later revocation')
-    TAP.equal(roles(leader, 'paused'), ['app'],
-              'a grant that arrives after a revocation is applied if its client is still waiting')
+    TAP.equal(
+        roles(leader, 'delayed'),
+        [],
+        'the leader rejects an abandoned grant that arrives after a later revocation',
+    )
+    TAP.equal(
+        roles(leader, 'paused'),
+        ['app'],
+        'a grant that arrives after a revocation is applied if its client is still waiting',
+    )
 
 
 def statement_is_delayed(cluster):
-    """The same for a statement, of which only the second user is overtaken.  Its backend stops when it has the plan."""
+    """The same for a statement, of which only the second user is overtaken.
+    Its backend stops when it has the plan."""
     leader, follower = cluster.leader(), cluster.followers()[0]
     session = follower.console()
     follower.points.arm(*STOP_WITH_PLAN, session.pid)
@@ -140,12 +198,16 @@ def statement_is_delayed(cluster):
     os.kill(session.pid, signal.SIGCONT)
     claviger.are_gone(follower, [session.pid])
     settle(follower)
-    TAP.equal(roles(leader, 'delayed') + roles(leader, 'paused'), [],
-              'an abandoned GRANT is dropped entirely if one of its users was revoked later')
+    TAP.equal(
+        roles(leader, 'delayed') + roles(leader, 'paused'),
+        [],
+        'an abandoned GRANT is dropped entirely if one of its users was revoked later',
+    )
 
 
 def backend_is_paused(cluster):
-    """The backend reads the request, and its end, when the member has applied the revocation."""
+    """The backend reads the request, and its end, when the member has applied
+    the revocation."""
     member = cluster.leader()
     for how in ('reset', 'close'):
         member.call('Auth/UserGrantRole', user='paused', role='app')
@@ -155,14 +217,21 @@ def backend_is_paused(cluster):
         cluster.wait(lambda: injection.is_stopped(backend), 'the stop')
         stream = grant()
         if how == 'reset':
-            raw.socket.sendall(rawhttp2.frame(rawhttp2.RST, 0, stream, b'\0\0\0\x08'))
+            raw.socket.sendall(
+                rawhttp2.frame(rawhttp2.RST, 0, stream, b'\0\0\0\x08')
+            )
         raw.socket.shutdown(socket.SHUT_WR)
         revoke(member, 'paused')
         member.points.arm(*SLOW_SUBMIT, backend)
         os.kill(backend, signal.SIGCONT)
         claviger.are_gone(member, [backend])
         settle(member)
-        TAP.equal(roles(member, 'paused'), [], 'an abandoned grant that was still in the socket buffer is dropped: ' + how)
+        TAP.equal(
+            roles(member, 'paused'),
+            [],
+            'an abandoned grant that was still in the socket buffer is dropped: '
+            + how,
+        )
 
 
 def backend_is_paused_before_it_submits(cluster):
@@ -178,11 +247,16 @@ def backend_is_paused_before_it_submits(cluster):
     os.kill(backend, signal.SIGCONT)
     claviger.are_gone(member, [backend])
     settle(member)
-    TAP.equal(roles(member, 'paused'), [], 'an abandoned grant is not applied after a later revocation on the same member')
+    TAP.equal(
+        roles(member, 'paused'),
+        [],
+        'an abandoned grant is not applied after a later revocation on the same member',
+    )
 
 
 def cancellation_is_not_read(cluster):
-    """The backend reads only a part of the pipelined input while a request waits."""
+    """The backend reads only a part of the pipelined input while a request
+    waits."""
     leader, follower = cluster.leader(), cluster.followers()[0]
     http = jsonclient.Connection(follower).open()
     headers = {'Authorization': cluster.token}
@@ -190,18 +264,35 @@ def cancellation_is_not_read(cluster):
     http.getresponse().read()
     backend = claviger.backend_of(follower, http.sock)
     cluster.cut(follower, leader, both=False)
-    wait_taken(follower, 1, lambda: http.request('POST', '/v3/auth/user/grant', '{"user":"json","role":"app"}', headers))
-    http.sock.sendall(b'POST /v3/kv/range HTTP/1.1\r\nContent-Length: 200000\r\n\r\n' + b' ' * 180000)
+    wait_taken(
+        follower,
+        1,
+        lambda: http.request(
+            'POST',
+            '/v3/auth/user/grant',
+            '{"user":"json","role":"app"}',
+            headers,
+        ),
+    )
+    http.sock.sendall(
+        b'POST /v3/kv/range HTTP/1.1\r\nContent-Length: 200000\r\n\r\n'
+        + b' ' * 180000
+    )
     http.close()
     outcome(lambda: revoke(leader, 'json'))
     cluster.heal()
     claviger.are_gone(follower, [backend])
     settle(follower)
-    TAP.equal(roles(leader, 'json'), [], 'an abandoned grant is not proposed again while pipelined input is unread')
+    TAP.equal(
+        roles(leader, 'json'),
+        [],
+        'an abandoned grant is not proposed again while pipelined input is unread',
+    )
 
 
 def revocation_beside_a_script(cluster):
-    """The leader always has a change of the role that the follower has not applied."""
+    """The leader always has a change of the role that the follower has not
+    applied."""
     leader, follower = cluster.leader(), cluster.followers()[0]
     leader.call('Auth/RoleAdd', name='busy')
     leader.call('Auth/UserGrantRole', user='json', role='busy')
@@ -209,43 +300,87 @@ def revocation_beside_a_script(cluster):
 
     def script():
         while not is_over.is_set():
-            changes.append(leader.call('Auth/RoleGrantPermission', name='busy', perm=dict(key=b'k')))
+            changes.append(
+                leader.call(
+                    'Auth/RoleGrantPermission', name='busy', perm=dict(key=b'k')
+                )
+            )
             open(follower.points.path(*SLOW_APPLY), 'w').close()
+
     with concurrent.futures.ThreadPoolExecutor(3) as pool:
         scripts = [pool.submit(script) for _ in range(3)]
         claviger.wait_until(lambda: len(changes) > 30, 30)
-        result = outcome(lambda: follower.call('Auth/UserRevokeRole', name='json', role='busy'))
+        result = outcome(
+            lambda: follower.call(
+                'Auth/UserRevokeRole', name='json', role='busy'
+            )
+        )
         is_over.set()
-    TAP.equal((result, [script.exception() for script in scripts]), (None, [None] * 3),
-              'continuous changes to a role do not starve a revocation on another member')
+    TAP.equal(
+        (result, [script.exception() for script in scripts]),
+        (None, [None] * 3),
+        'continuous changes to a role do not starve a revocation on another member',
+    )
 
 
 def changes_at_all_members(cluster):
     def grant(number):
-        return outcome(lambda: cluster[number % 3].call('Auth/RoleGrantPermission', name='app',
-                                                        perm=dict(key=b'%d' % number)))
+        return outcome(
+            lambda: cluster[number % 3].call(
+                'Auth/RoleGrantPermission',
+                name='app',
+                perm=dict(key=b'%d' % number),
+            )
+        )
+
     with concurrent.futures.ThreadPoolExecutor(12) as pool:
-        TAP.equal(set(pool.map(grant, range(120))), {None}, 'concurrent changes to one role through all members succeed')
-    TAP.equal(len(cluster[0].call('Auth/RoleGet', role='app').perm), 120,
-              'the role contains all 120 concurrently granted permissions')
+        TAP.equal(
+            set(pool.map(grant, range(120))),
+            {None},
+            'concurrent changes to one role through all members succeed',
+        )
+    TAP.equal(
+        len(cluster[0].call('Auth/RoleGet', role='app').perm),
+        120,
+        'the role contains all 120 concurrently granted permissions',
+    )
 
 
 def main():
     cluster = Cluster(3, FLAGS, links=True, kind=Member)
     for member in cluster:
-        member.points.pairs += [SLOW_SUBMIT, STOP_IN_SUBMIT, STOP_WITH_PLAN, SLOW_APPLY]
+        member.points.pairs += [
+            SLOW_SUBMIT,
+            STOP_IN_SUBMIT,
+            STOP_WITH_PLAN,
+            SLOW_APPLY,
+        ]
         member.env.update(member.points.env())
     cluster.start()
     cluster.enable_auth()
     cluster[0].call('Auth/RoleAdd', name='app')
     for user in USERS:
-        cluster[0].call('Auth/UserAdd', name=user, options=dict(no_password=True))
+        cluster[0].call(
+            'Auth/UserAdd', name=user, options=dict(no_password=True)
+        )
         cluster[0].call('Auth/UserGrantRole', user=user, role='app')
-    for test in (leader_is_cut_off, follower_has_no_leader, forward_is_delayed, statement_is_delayed, backend_is_paused,
-                 backend_is_paused_before_it_submits, cancellation_is_not_read, revocation_beside_a_script,
-                 changes_at_all_members):
+    for test in (
+        leader_is_cut_off,
+        follower_has_no_leader,
+        forward_is_delayed,
+        statement_is_delayed,
+        backend_is_paused,
+        backend_is_paused_before_it_submits,
+        cancellation_is_not_read,
+        revocation_beside_a_script,
+        changes_at_all_members,
+    ):
         test(cluster)
-    TAP.equal(len(cluster.hashes()), 1, 'all members have the same revision and key hash')
+    TAP.equal(
+        len(cluster.hashes()),
+        1,
+        'all members have the same revision and key hash',
+    )
     TAP.done()
 
 

@@ -1,5 +1,6 @@
 #!/usr/bin/python3
-"""The death of the leader's processes starts an election at once; resets and stalls start none."""
+"""The death of the leader's processes starts an election at once; resets and
+stalls start none."""
 import concurrent.futures
 import os
 import signal
@@ -19,9 +20,13 @@ def terms(cluster):
 
 
 def reset_and_wait(cluster, member):
-    """Reset the connections of a member, and wait until all other members have dialled it again."""
+    """Reset the connections of a member, and wait until all other members have
+    dialled it again."""
+
     def diallers():
-        return {dialler for dialler, _ in cluster.links.connections_to(member) - old}
+        return {
+            dialler for dialler, _ in cluster.links.connections_to(member) - old
+        }
 
     old = cluster.links.connections_to(member)
     cluster.links.reset(member)
@@ -33,7 +38,12 @@ def no_elections(cluster):
     for member in list(cluster) + [leader] * 3:
         cluster.links.reset(member)
         terms(cluster)
-    TAP.equal(terms(cluster), before, '%d members: connection resets at each member cause no election' % len(cluster))
+    TAP.equal(
+        terms(cluster),
+        before,
+        '%d members: connection resets at each member cause no election'
+        % len(cluster),
+    )
 
     for _ in range(3):
         leader.pause()
@@ -41,34 +51,69 @@ def no_elections(cluster):
             reset_and_wait(cluster, leader)
         leader.resume()
         terms(cluster)
-    TAP.equal(terms(cluster), before, 'a suspended leader whose connections and handshakes are reset causes no election')
+    TAP.equal(
+        terms(cluster),
+        before,
+        'a suspended leader whose connections and handshakes are reset causes no election',
+    )
 
 
 def early_elections(cluster):
-    for what, kill in (('all its processes', lambda leader: leader.kill9()),
-                       ('its postmaster', lambda leader: os.kill(leader.process.pid, signal.SIGKILL))):
+    for what, kill in (
+        ('all its processes', lambda leader: leader.kill9()),
+        (
+            'its postmaster',
+            lambda leader: os.kill(leader.process.pid, signal.SIGKILL),
+        ),
+    ):
         leader, (term,) = cluster.leader(), terms(cluster)
         kill(leader)
-        survivors = [member for member in cluster.running() if member is not leader]
-        cluster.wait(lambda: all(member.status().leader != leader.id for member in survivors), 'the report', 30)
+        survivors = [
+            member for member in cluster.running() if member is not leader
+        ]
+        cluster.wait(
+            lambda: all(
+                member.status().leader != leader.id for member in survivors
+            ),
+            'the report',
+            30,
+        )
         leader.kill9()
-        TAP.equal(terms(cluster), {term + 1}, 'one election replaces a leader after a kill of ' + what)
+        TAP.equal(
+            terms(cluster),
+            {term + 1},
+            'one election replaces a leader after a kill of ' + what,
+        )
         if len(cluster.running()) < 4:
             leader.start()
 
 
 def leader_is_required(cluster):
-    """Serializable reads wait for nothing, so some of them fall into the early election."""
+    """Serializable reads wait for nothing, so some of them fall into the early
+    election."""
+
     def read_until_elected(member):
-        read = claviger.Client(member).channel.unary_unary('/etcdserverpb.KV/Range', type(request).SerializeToString)
+        read = claviger.Client(member).channel.unary_unary(
+            '/etcdserverpb.KV/Range', type(request).SerializeToString
+        )
         errors = []
         while not is_elected.is_set():
-            errors.append(claviger.error_of(lambda: read(request, timeout=30, metadata=[('hasleader', 'true')])))
+            errors.append(
+                claviger.error_of(
+                    lambda: read(
+                        request, timeout=30, metadata=[('hasleader', 'true')]
+                    )
+                )
+            )
             is_reading.set()
         return errors
 
     leader, survivors = cluster.leader(), cluster.followers()
-    request, is_reading, is_elected = pb.RangeRequest(key=b'k', serializable=True), threading.Event(), threading.Event()
+    request, is_reading, is_elected = (
+        pb.RangeRequest(key=b'k', serializable=True),
+        threading.Event(),
+        threading.Event(),
+    )
     with concurrent.futures.ThreadPoolExecutor() as pool:
         reader = pool.submit(read_until_elected, survivors[0])
         try:
@@ -78,12 +123,17 @@ def leader_is_required(cluster):
         finally:
             is_elected.set()
     errors = reader.result()
-    TAP.equal(set(errors), {None}, 'a call that requires a leader is admitted during an early election')
+    TAP.equal(
+        set(errors),
+        {None},
+        'a call that requires a leader is admitted during an early election',
+    )
     leader.start()
 
 
 for size in (3, 5):
-    # No timer expires in this test.  A request ends after 30 s, so only an early election lets it succeed.
+    # No timer expires in this test.  A request ends after 30 s, so only an
+    # early election lets it succeed.
     members = Cluster(size, links=True).start_with_long_timeouts()
     no_elections(members)
     if size == 3:

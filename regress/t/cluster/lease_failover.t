@@ -50,13 +50,17 @@ def test_without_disks(cluster):
     leases = [grant(follower, ttl) for ttl in ttls]
     down.pause()
     with holding(LOG, cluster):
-        TAP.equal(list(follower.keep_alive((leases + [1]) * 50)), (ttls + [0]) * 50,
-                  'keepalives are answered in order while a member is down and no log can be written')
+        TAP.equal(
+            list(follower.keep_alive((leases + [1]) * 50)),
+            (ttls + [0]) * 50,
+            'keepalives are answered in order while a member is down and no log can be written',
+        )
     down.resume()
 
 
 def test_deferred_renewal(cluster):
-    """The first keepalive after a transfer needs the log, which no majority can write for longer than the TTL."""
+    """The first keepalive after a transfer needs the log, which no majority can
+    write for longer than the TTL."""
     began = time.monotonic()
     recorded = grant(cluster[0], 4)
     wait_past(time.monotonic() + 1)
@@ -70,8 +74,14 @@ def test_deferred_renewal(cluster):
     if sent > began + 3:
         return test_deferred_renewal(cluster)
     renewal.result()
-    TAP.equal(keep_alive(leader, recorded), 4, 'a lease does not expire while its keepalive waits for the log')
-    TAP.equal(ttl, LONG, 'the keepalives of other leases do not wait for that entry')
+    TAP.equal(
+        keep_alive(leader, recorded),
+        4,
+        'a lease does not expire while its keepalive waits for the log',
+    )
+    TAP.equal(
+        ttl, LONG, 'the keepalives of other leases do not wait for that entry'
+    )
 
 
 def test_grace(cluster):
@@ -82,12 +92,15 @@ def test_grace(cluster):
     cluster.kill9()
     began = time.monotonic()
     leader = cluster.start().move_leader(cluster.followers()[0])
-    TAP.ok(time_to_live(leader, lease) + 1 >= 50 - (time.monotonic() - began),
-           'a short recorded time is raised after a restart of all members, and a transfer preserves that')
+    TAP.ok(
+        time_to_live(leader, lease) + 1 >= 50 - (time.monotonic() - began),
+        'a short recorded time is raised after a restart of all members, and a transfer preserves that',
+    )
 
 
 def test_renewal_before_expiry(cluster):
-    """The leader's apply stands still, so the clock runs out while a keepalive waits for the read index."""
+    """The leader's apply stands still, so the clock runs out while a keepalive
+    waits for the read index."""
     leader, follower = cluster.leader(), cluster.followers()[0]
     began = time.monotonic()
     lease = grant(leader, 3)
@@ -99,20 +112,36 @@ def test_renewal_before_expiry(cluster):
         wait_past(began + 3.3)
     if sent > began + 2.5:
         return test_renewal_before_expiry(cluster)
-    TAP.equal(renewal.result(), 3, 'a lease does not expire while its keepalive waits at the leader')
-    cluster.wait(lambda: time_to_live(follower, lease) == -1, 'the end of the lease')
-    TAP.ok(time.monotonic() >= sent + 3, 'a lease renewed through a follower does not expire early while the leader lags')
-    TAP.equal(keep_alive(follower, lease), 0, 'an expired lease cannot be renewed')
+    TAP.equal(
+        renewal.result(),
+        3,
+        'a lease does not expire while its keepalive waits at the leader',
+    )
+    cluster.wait(
+        lambda: time_to_live(follower, lease) == -1, 'the end of the lease'
+    )
+    TAP.ok(
+        time.monotonic() >= sent + 3,
+        'a lease renewed through a follower does not expire early while the leader lags',
+    )
+    TAP.equal(
+        keep_alive(follower, lease), 0, 'an expired lease cannot be renewed'
+    )
 
 
 def check_outage(cluster, what, outage):
-    """Apart from the interval between two rounds and the rounding, the outage takes no time from a lease."""
+    """Apart from the interval between two rounds and the rounding, the outage
+    takes no time from a lease."""
     began = time.monotonic()
     lease = grant(cluster[0], LONG)
     with outage:
         wait_past(time.monotonic() + OUTAGE)
     left = time_to_live(cluster.leader(), lease)
-    TAP.ok(left >= LONG - (time.monotonic() - began - OUTAGE) - 2, 'leases do not run down while ' + what, str(left))
+    TAP.ok(
+        left >= LONG - (time.monotonic() - began - OUTAGE) - 2,
+        'leases do not run down while ' + what,
+        str(left),
+    )
 
 
 @contextlib.contextmanager
@@ -133,32 +162,56 @@ def test_sole_member():
     def hung_write():
         with holding(LOG, cluster):
             POOL.submit(cluster[0].put, 'waits', '')
-            cluster.wait(lambda: LOG + ' fires' in cluster[0].log_text(), 'the write')
+            cluster.wait(
+                lambda: LOG + ' fires' in cluster[0].log_text(), 'the write'
+            )
             yield
+
     check_outage(cluster, "the only member's disk hangs", hung_write())
     cluster.kill9()
 
 
 def test_time_is_kept(cluster, idle, renewed):
     """Each transfer may round the time up to a second."""
-    cluster.wait(lambda: time_to_live(cluster[0], idle) < LONG - 6, 'the lease to age')
+    cluster.wait(
+        lambda: time_to_live(cluster[0], idle) < LONG - 6, 'the lease to age'
+    )
     before = time_to_live(cluster[0], idle)
     leader = cluster.move_leader(cluster.followers()[1])
-    TAP.ok(0 < time_to_live(leader, idle) <= before + 1, 'a leadership transfer does not restart the clock of a lease')
+    TAP.ok(
+        0 < time_to_live(leader, idle) <= before + 1,
+        'a leadership transfer does not restart the clock of a lease',
+    )
     began = time.monotonic()
     keep_alive(cluster.followers()[0], renewed)
     leader.kill9()
     cluster.start()
-    TAP.ok(all(time_to_live(member, renewed) + 1 >= LONG - (time.monotonic() - began) for member in cluster),
-           'a keepalive removes the recorded time before it is acknowledged, and every member knows the new time')
+    TAP.ok(
+        all(
+            time_to_live(member, renewed) + 1
+            >= LONG - (time.monotonic() - began)
+            for member in cluster
+        ),
+        'a keepalive removes the recorded time before it is acknowledged, and every member knows the new time',
+    )
     short = grant(cluster[0], 50)
-    cluster.wait(lambda: time_to_live(cluster[0], short) < 50 - 3, 'the leases to age')
+    cluster.wait(
+        lambda: time_to_live(cluster[0], short) < 50 - 3, 'the leases to age'
+    )
     began = time.monotonic()
     leader = cluster.leader().restart()
-    TAP.ok(time_to_live(leader, short) + 1 >= 50 - (time.monotonic() - began),
-           'a leader that stops leaves its clients time to reconnect')
-    TAP.ok(0 < time_to_live(leader, renewed) < LONG - 2, 'a clean restart of the leader preserves the time of a long lease')
-    TAP.ok(0 < time_to_live(leader, idle) <= before + 1, 'a recorded time survives a crash and a restart')
+    TAP.ok(
+        time_to_live(leader, short) + 1 >= 50 - (time.monotonic() - began),
+        'a leader that stops leaves its clients time to reconnect',
+    )
+    TAP.ok(
+        0 < time_to_live(leader, renewed) < LONG - 2,
+        'a clean restart of the leader preserves the time of a long lease',
+    )
+    TAP.ok(
+        0 < time_to_live(leader, idle) <= before + 1,
+        'a recorded time survives a crash and a restart',
+    )
 
 
 class Waiter:
@@ -168,32 +221,64 @@ class Waiter:
         self.path = os.path.join(cluster[0].dir, '%s-%d' % (command, position))
         with open(self.path, 'w') as output:
             self.process = subprocess.Popen(
-                ['etcdctl', '--endpoints=' + ','.join(m.url for m in cluster), command, command, *arguments],
-                env=claviger.etcdctl_environment(), stdout=output, stderr=subprocess.DEVNULL)
-        keys = {'key': command.encode() + b'/', 'range_end': command.encode() + b'0'}
-        cluster.wait(lambda: cluster[0].call('KV/Range', **keys).count == position, 'the key of ' + command)
+                [
+                    'etcdctl',
+                    '--endpoints=' + ','.join(m.url for m in cluster),
+                    command,
+                    command,
+                    *arguments,
+                ],
+                env=claviger.etcdctl_environment(),
+                stdout=output,
+                stderr=subprocess.DEVNULL,
+            )
+        keys = {
+            'key': command.encode() + b'/',
+            'range_end': command.encode() + b'0',
+        }
+        cluster.wait(
+            lambda: cluster[0].call('KV/Range', **keys).count == position,
+            'the key of ' + command,
+        )
 
     def has_won(self):
         return os.path.getsize(self.path) > 0
 
 
 def test_death_of_leader(cluster):
-    pairs = {command: [Waiter(cluster, position, command, argument) for position in (1, 2)]
-             for command, argument in (('lock', '--ttl=60'), ('elect', 'me'))}
+    pairs = {
+        command: [
+            Waiter(cluster, position, command, argument) for position in (1, 2)
+        ]
+        for command, argument in (('lock', '--ttl=60'), ('elect', 'me'))
+    }
     try:
-        cluster.wait(lambda: all(first.has_won() for first, _ in pairs.values()), 'the winners')
+        cluster.wait(
+            lambda: all(first.has_won() for first, _ in pairs.values()),
+            'the winners',
+        )
         old = cluster.leader()
         short = grant(old, 2)
         old.kill9()
         new = cluster.leader()
-        TAP.ok(claviger.wait_until(lambda: time_to_live(new, short) == -1, step=0.1),
-               'the new leader expires a lease granted by the crashed leader')
+        TAP.ok(
+            claviger.wait_until(
+                lambda: time_to_live(new, short) == -1, step=0.1
+            ),
+            'the new leader expires a lease granted by the crashed leader',
+        )
         for command, (first, second) in pairs.items():
-            TAP.ok(first.process.poll() is None and not second.has_won(),
-                   'etcdctl %s: the holder keeps its place when the leader crashes' % command)
+            TAP.ok(
+                first.process.poll() is None and not second.has_won(),
+                'etcdctl %s: the holder keeps its place when the leader crashes'
+                % command,
+            )
             first.process.send_signal(signal.SIGINT)
-            TAP.ok(claviger.wait_until(second.has_won, 90),
-                   'etcdctl %s: the next waiter wins when the holder exits' % command)
+            TAP.ok(
+                claviger.wait_until(second.has_won, 90),
+                'etcdctl %s: the next waiter wins when the holder exits'
+                % command,
+            )
     finally:
         for waiter in sum(pairs.values(), []):
             waiter.process.kill()
@@ -204,23 +289,54 @@ def test_without_quorum(cluster, lease):
     cluster.followers()[0].pause()
     as_leader = POOL.submit(error_of, lambda: keep_alive(last, lease))
     listing = POOL.submit(error_of, lambda: last.call('Lease/LeaseLeases'))
-    cluster.wait(lambda: getattr(last.status(), 'errors', None) == ['etcdserver: no leader'], 'the error in Status')
-    calls = {'KeepAlive': lambda: keep_alive(last, lease), 'TimeToLive': lambda: time_to_live(last, lease),
-             'MemberPromote': lambda: last.call('Cluster/MemberPromote', ID=1)}
+    cluster.wait(
+        lambda: getattr(last.status(), 'errors', None)
+        == ['etcdserver: no leader'],
+        'the error in Status',
+    )
+    calls = {
+        'KeepAlive': lambda: keep_alive(last, lease),
+        'TimeToLive': lambda: time_to_live(last, lease),
+        'MemberPromote': lambda: last.call('Cluster/MemberPromote', ID=1),
+    }
     errors = POOL.map(error_of, calls.values())
-    TAP.ok(lease in [found.ID for found in last.call('Lease/LeaseLeases').leases], 'LeaseLeases works without a quorum')
-    TAP.equal(error_of(lambda: last.call('Cluster/MemberAdd', peerURLs=['http://127.0.0.1:1']))[1],
-              'etcdserver: unhealthy cluster', 'MemberAdd fails with "unhealthy cluster" without a quorum')
+    TAP.ok(
+        lease in [found.ID for found in last.call('Lease/LeaseLeases').leases],
+        'LeaseLeases works without a quorum',
+    )
+    TAP.equal(
+        error_of(
+            lambda: last.call(
+                'Cluster/MemberAdd', peerURLs=['http://127.0.0.1:1']
+            )
+        )[1],
+        'etcdserver: unhealthy cluster',
+        'MemberAdd fails with "unhealthy cluster" without a quorum',
+    )
     for name, error in zip(calls, errors):
-        TAP.equal(error and error[1], 'etcdserver: no leader', 'without a quorum the error is "no leader" for ' + name)
-    TAP.equal(listing.result(), None, 'LeaseLeases succeeds if the quorum is lost during the call')
-    TAP.ok(as_leader.result(), 'a leader that has just lost its majority renews no lease')
+        TAP.equal(
+            error and error[1],
+            'etcdserver: no leader',
+            'without a quorum the error is "no leader" for ' + name,
+        )
+    TAP.equal(
+        listing.result(),
+        None,
+        'LeaseLeases succeeds if the quorum is lost during the call',
+    )
+    TAP.ok(
+        as_leader.result(),
+        'a leader that has just lost its majority renews no lease',
+    )
 
 
 def start(size):
     cluster = Cluster(size)
     for member in cluster:
-        member.env['CLAVIGER_INJECT'] = ','.join('%s?%s/%s=hold' % (point, member.dir, point) for point in (LOG, APPLY))
+        member.env['CLAVIGER_INJECT'] = ','.join(
+            '%s?%s/%s=hold' % (point, member.dir, point)
+            for point in (LOG, APPLY)
+        )
     return cluster.start()
 
 

@@ -13,9 +13,16 @@ import claviger
 
 E = claviger.load_protos()['etcdserverpb']
 TAP = claviger.Tap()
-CL, MA, KV = 'etcdserverpb.Cluster/', 'etcdserverpb.Maintenance/', 'etcdserverpb.KV/'
+CL, MA, KV = (
+    'etcdserverpb.Cluster/',
+    'etcdserverpb.Maintenance/',
+    'etcdserverpb.KV/',
+)
 S = grpc.StatusCode
-NOT_ENOUGH = (S.UNKNOWN, 'etcdserver: re-configuration failed due to not enough started members')
+NOT_ENOUGH = (
+    S.UNKNOWN,
+    'etcdserver: re-configuration failed due to not enough started members',
+)
 OTHER = 'http://127.0.0.1:1'
 
 
@@ -29,15 +36,36 @@ class Etcd:
         client = 'http://' + self.endpoint
         self.log = open(os.path.join(self.dir, 'log'), 'w')
         self.process = subprocess.Popen(
-            ['etcd', '--name', 'default', '--data-dir', os.path.join(self.dir, 'data'),
-             '--listen-client-urls', client, '--advertise-client-urls', client,
-             '--listen-peer-urls', self.peer, '--initial-advertise-peer-urls', self.peer,
-             '--initial-cluster', 'default=' + self.peer], stdout=self.log, stderr=self.log)
+            [
+                'etcd',
+                '--name',
+                'default',
+                '--data-dir',
+                os.path.join(self.dir, 'data'),
+                '--listen-client-urls',
+                client,
+                '--advertise-client-urls',
+                client,
+                '--listen-peer-urls',
+                self.peer,
+                '--initial-advertise-peer-urls',
+                self.peer,
+                '--initial-cluster',
+                'default=' + self.peer,
+            ],
+            stdout=self.log,
+            stderr=self.log,
+        )
         self.client = claviger.Client(self)
         end = time.time() + 30 * claviger.SLOW
         while time.time() < end:
             try:
-                self.client.call(KV + 'Put', E.PutRequest(key=b'up'), E.PutResponse, timeout=1)
+                self.client.call(
+                    KV + 'Put',
+                    E.PutRequest(key=b'up'),
+                    E.PutResponse,
+                    timeout=1,
+                )
                 return
             except grpc.RpcError:
                 time.sleep(0.1)
@@ -57,37 +85,86 @@ class Side:
         self.own_id = self.members()[0].ID
 
     def members(self):
-        return self.client.call(CL + 'MemberList', E.MemberListRequest(), E.MemberListResponse).members
+        return self.client.call(
+            CL + 'MemberList', E.MemberListRequest(), E.MemberListResponse
+        ).members
 
     def outcome(self, method, request, response):
-        """Error, or the members it answers without what differs from side to side."""
+        """Error, or the members it answers without what differs from side to
+        side."""
         try:
             answer = self.client.call(method, request, response)
         except grpc.RpcError as error:
             return (error.code(), error.details())
         members = getattr(answer, 'members', [])
-        return [(m.ID == self.own_id, m.name, [u == self.peer for u in m.peerURLs], m.isLearner) for m in members]
+        return [
+            (
+                m.ID == self.own_id,
+                m.name,
+                [u == self.peer for u in m.peerURLs],
+                m.isLearner,
+            )
+            for m in members
+        ]
 
 
 def requests(side):
     """What is sent to both; each answer must be the same."""
     me, peer = side.own_id, side.peer
-    add = lambda **f: (CL + 'MemberAdd', E.MemberAddRequest(**f), E.MemberAddResponse)
-    remove = lambda i: (CL + 'MemberRemove', E.MemberRemoveRequest(ID=i), E.MemberRemoveResponse)
-    update = lambda i, *u: (CL + 'MemberUpdate', E.MemberUpdateRequest(ID=i, peerURLs=u), E.MemberUpdateResponse)
-    promote = lambda i: (CL + 'MemberPromote', E.MemberPromoteRequest(ID=i), E.MemberPromoteResponse)
-    move = lambda i: (MA + 'MoveLeader', E.MoveLeaderRequest(targetID=i), E.MoveLeaderResponse)
-    yield 'MemberList', (CL + 'MemberList', E.MemberListRequest(), E.MemberListResponse)
-    yield 'linearizable MemberList', (CL + 'MemberList', E.MemberListRequest(linearizable=True), E.MemberListResponse)
+    add = lambda **f: (
+        CL + 'MemberAdd',
+        E.MemberAddRequest(**f),
+        E.MemberAddResponse,
+    )
+    remove = lambda i: (
+        CL + 'MemberRemove',
+        E.MemberRemoveRequest(ID=i),
+        E.MemberRemoveResponse,
+    )
+    update = lambda i, *u: (
+        CL + 'MemberUpdate',
+        E.MemberUpdateRequest(ID=i, peerURLs=u),
+        E.MemberUpdateResponse,
+    )
+    promote = lambda i: (
+        CL + 'MemberPromote',
+        E.MemberPromoteRequest(ID=i),
+        E.MemberPromoteResponse,
+    )
+    move = lambda i: (
+        MA + 'MoveLeader',
+        E.MoveLeaderRequest(targetID=i),
+        E.MoveLeaderResponse,
+    )
+    yield 'MemberList', (
+        CL + 'MemberList',
+        E.MemberListRequest(),
+        E.MemberListResponse,
+    )
+    yield 'linearizable MemberList', (
+        CL + 'MemberList',
+        E.MemberListRequest(linearizable=True),
+        E.MemberListResponse,
+    )
     yield 'MemberAdd without URLs', add()
-    for url in ('foo', 'http://1.2.3.4', 'ftp://1.2.3.4:1', 'http://1.2.3.4:1/x', 'http://1:2:3'):
+    for url in (
+        'foo',
+        'http://1.2.3.4',
+        'ftp://1.2.3.4:1',
+        'http://1.2.3.4:1/x',
+        'http://1:2:3',
+    ):
         yield 'MemberAdd with the invalid URL %s' % url, add(peerURLs=[url])
     yield 'MemberAdd with a URL that is in use', add(peerURLs=[OTHER, peer])
-    yield 'MemberAdd of a learner whose URL is in use', add(peerURLs=[peer], isLearner=True)
+    yield 'MemberAdd of a learner whose URL is in use', add(
+        peerURLs=[peer], isLearner=True
+    )
     yield 'MemberRemove of an unknown member', remove(1)
     yield 'MemberRemove of the only member', remove(me)
     yield 'MemberUpdate of an unknown member', update(1, OTHER)
-    yield 'MemberUpdate of an unknown member with an invalid URL', update(1, 'x')
+    yield 'MemberUpdate of an unknown member with an invalid URL', update(
+        1, 'x'
+    )
     yield 'MemberUpdate to the current URL', update(me, peer)
     yield 'MemberPromote of an unknown member', promote(1)
     yield 'MemberPromote of a voter', promote(me)
@@ -98,40 +175,88 @@ def requests(side):
 
 def test_same(ours, etcd):
     for (name, request), (_, same) in zip(requests(ours), requests(etcd)):
-        TAP.equal(ours.outcome(*request), etcd.outcome(*same), name + ' has the same result as in etcd')
-    TAP.equal(ours.outcome(CL + 'MemberRemove', E.MemberRemoveRequest(ID=ours.own_id), E.MemberRemoveResponse),
-              NOT_ENOUGH, 'the only member cannot be removed')
+        TAP.equal(
+            ours.outcome(*request),
+            etcd.outcome(*same),
+            name + ' has the same result as in etcd',
+        )
+    TAP.equal(
+        ours.outcome(
+            CL + 'MemberRemove',
+            E.MemberRemoveRequest(ID=ours.own_id),
+            E.MemberRemoveResponse,
+        ),
+        NOT_ENOUGH,
+        'the only member cannot be removed',
+    )
 
 
 def test_own(ours):
-    """etcd stores any text as a URL.  cluster/membership.t has the changes with more members."""
-    update = lambda url: ours.outcome(CL + 'MemberUpdate', E.MemberUpdateRequest(ID=ours.own_id, peerURLs=[url]),
-                                      E.MemberUpdateResponse)
+    """etcd stores any text as a URL.  cluster/membership.t has the changes with
+    more members."""
+    update = lambda url: ours.outcome(
+        CL + 'MemberUpdate',
+        E.MemberUpdateRequest(ID=ours.own_id, peerURLs=[url]),
+        E.MemberUpdateResponse,
+    )
     for url in ('bad', OTHER + ',' + ours.peer):
-        TAP.equal(update(url), (S.INVALID_ARGUMENT, 'etcdserver: given member URLs are invalid'),
-                  'MemberUpdate rejects the invalid URL ' + url)
+        TAP.equal(
+            update(url),
+            (S.INVALID_ARGUMENT, 'etcdserver: given member URLs are invalid'),
+            'MemberUpdate rejects the invalid URL ' + url,
+        )
     for url in (OTHER, ours.peer):
         update(url)
-        TAP.equal(list(ours.members()[0].peerURLs), [url], 'MemberUpdate changes the peer URL to ' + url)
-    TAP.equal(len(ours.members()), 1, 'the cluster still has one member after the updates')
+        TAP.equal(
+            list(ours.members()[0].peerURLs),
+            [url],
+            'MemberUpdate changes the peer URL to ' + url,
+        )
+    TAP.equal(
+        len(ours.members()),
+        1,
+        'the cluster still has one member after the updates',
+    )
     ours.client.call(KV + 'Put', E.PutRequest(key=b'k'), E.PutResponse)
     TAP.ok(True, 'the member accepts writes after the updates')
 
 
 def test_downgrade(ours):
     D = E.DowngradeRequest
-    ask = lambda action, version='': ours.outcome(MA + 'Downgrade', D(action=action, version=version),
-                                                  E.DowngradeResponse)
-    form = (S.INVALID_ARGUMENT, 'etcdserver: wrong downgrade target version format')
-    target = (S.INVALID_ARGUMENT, 'etcdserver: invalid downgrade target version')
+    ask = lambda action, version='': ours.outcome(
+        MA + 'Downgrade', D(action=action, version=version), E.DowngradeResponse
+    )
+    form = (
+        S.INVALID_ARGUMENT,
+        'etcdserver: wrong downgrade target version format',
+    )
+    target = (
+        S.INVALID_ARGUMENT,
+        'etcdserver: invalid downgrade target version',
+    )
     for version in ('', 'x', '3', '3.', '3.4.', '3.4.x', '3.4.0.1', '-3.4'):
-        TAP.equal(ask(D.VALIDATE, version), form, 'Downgrade rejects %r as a malformed version' % version)
+        TAP.equal(
+            ask(D.VALIDATE, version),
+            form,
+            'Downgrade rejects %r as a malformed version' % version,
+        )
     for version in ('3.4', '3.4.0', '3.5.0', '2.0.0-rc.1'):
-        TAP.equal(ask(D.VALIDATE, version), target, 'Downgrade rejects %r as an invalid target version' % version)
+        TAP.equal(
+            ask(D.VALIDATE, version),
+            target,
+            'Downgrade rejects %r as an invalid target version' % version,
+        )
     TAP.equal(ask(D.ENABLE, '3.4.0'), target, 'a downgrade cannot be enabled')
-    TAP.equal(ask(D.CANCEL), (S.FAILED_PRECONDITION, 'etcdserver: no inflight downgrade job'),
-              'cancelling a downgrade fails because none is in progress')
-    TAP.equal(ask(9), (S.UNKNOWN, 'etcdserver: unknown method'), 'Downgrade rejects an unknown action')
+    TAP.equal(
+        ask(D.CANCEL),
+        (S.FAILED_PRECONDITION, 'etcdserver: no inflight downgrade job'),
+        'cancelling a downgrade fails because none is in progress',
+    )
+    TAP.equal(
+        ask(9),
+        (S.UNKNOWN, 'etcdserver: unknown method'),
+        'Downgrade rejects an unknown action',
+    )
 
 
 def etcdctl(server, *args):
@@ -140,12 +265,24 @@ def etcdctl(server, *args):
 
 def test_etcdctl(server, ours):
     code, text = etcdctl(server, 'member', 'list')
-    TAP.ok(code == 0 and '%x, started, default, %s' % (ours.own_id, ours.peer) in text,
-           'etcdctl member list shows the member', text)
+    TAP.ok(
+        code == 0
+        and '%x, started, default, %s' % (ours.own_id, ours.peer) in text,
+        'etcdctl member list shows the member',
+        text,
+    )
     code, text = etcdctl(server, 'move-leader', '%x' % ours.own_id)
-    TAP.ok(code == 0 and 'Leadership transferred' in text, 'etcdctl move-leader to the current leader succeeds', text)
+    TAP.ok(
+        code == 0 and 'Leadership transferred' in text,
+        'etcdctl move-leader to the current leader succeeds',
+        text,
+    )
     code, text = etcdctl(server, 'endpoint', 'status')
-    TAP.ok(code == 0 and '%x' % ours.own_id in text, 'etcdctl endpoint status shows the member ID', text)
+    TAP.ok(
+        code == 0 and '%x' % ours.own_id in text,
+        'etcdctl endpoint status shows the member ID',
+        text,
+    )
 
 
 def main():

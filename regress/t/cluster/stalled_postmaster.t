@@ -15,24 +15,41 @@ STALL_SECONDS = 4
 
 @contextlib.contextmanager
 def large_put_during_stall(member):
-    """Stop the postmaster, and yield the future of a put that outgrows the allowance of its own connection."""
+    """Stop the postmaster, and yield the future of a put that outgrows the
+    allowance of its own connection."""
     member.put('small', 'before')
     with contextlib.closing(member.new_client()) as client:
         put = client.channel.unary_unary('/etcdserverpb.KV/Put')
         put(pb.PutRequest(key=b'large').SerializeToString(), 60)
         member.process.send_signal(signal.SIGSTOP)
         try:
-            yield put.future(pb.PutRequest(key=b'large', value=bytes(1 << 20)).SerializeToString(), 120)
+            yield put.future(
+                pb.PutRequest(
+                    key=b'large', value=bytes(1 << 20)
+                ).SerializeToString(),
+                120,
+            )
         finally:
             member.process.send_signal(signal.SIGCONT)
 
 
 cluster = Cluster(2).start()
 with large_put_during_stall(cluster[0]) as large_put:
-    TAP.ok(not claviger.wait_until(large_put.done, STALL_SECONDS), 'a request that needs memory waits for a stalled postmaster')
+    TAP.ok(
+        not claviger.wait_until(large_put.done, STALL_SECONDS),
+        'a request that needs memory waits for a stalled postmaster',
+    )
     cluster[0].put('small', 'during')
-    TAP.equal(cluster[1].get('small'), b'during', 'a connection that needs no memory is served while the postmaster is stalled')
+    TAP.equal(
+        cluster[1].get('small'),
+        b'during',
+        'a connection that needs no memory is served while the postmaster is stalled',
+    )
     cluster[0].process.send_signal(signal.SIGCONT)
-    TAP.equal(large_put.code(), grpc.StatusCode.OK, 'the waiting request is served when the postmaster continues')
+    TAP.equal(
+        large_put.code(),
+        grpc.StatusCode.OK,
+        'the waiting request is served when the postmaster continues',
+    )
 cluster.stop()
 TAP.done()

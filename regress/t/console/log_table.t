@@ -1,5 +1,6 @@
 #!/usr/bin/python3
-"""The table `log` shows the latest lines of each process, however many the postmaster had written before the fork."""
+"""The table `log` shows the latest lines of each process, however many the
+postmaster had written before the fork."""
 import os
 import signal
 
@@ -12,7 +13,14 @@ server = console.Server(['--log-min-duration=0']).start()
 
 
 def lines_of(pid, pattern):
-    return int(server.psql("SELECT count(*) FROM log WHERE pid = %d AND message LIKE '%s'" % (pid, pattern), '-At', host=server.dir))
+    return int(
+        server.psql(
+            "SELECT count(*) FROM log WHERE pid = %d AND message LIKE '%s'"
+            % (pid, pattern),
+            '-At',
+            host=server.dir,
+        )
+    )
 
 
 for nrequests, nlines in (1, 1), (2, 2), (25, 10):
@@ -23,11 +31,19 @@ for nrequests, nlines in (1, 1), (2, 2), (25, 10):
         Call(connection, 'etcdserverpb.KV/Range', key=b'k').next()
     connection.close()
     assert claviger.are_gone(server, [backend])
-    TAP.equal(lines_of(backend, '%Range%'), nlines, "%d of a backend's %d lines remain after its end" % (nlines, nrequests))
+    TAP.equal(
+        lines_of(backend, '%Range%'),
+        nlines,
+        "%d of a backend's %d lines remain after its end" % (nlines, nrequests),
+    )
 
 position = os.path.getsize(server.log)
 os.kill(claviger.raft_worker(server), signal.SIGKILL)
 claviger.wait_restart(server, position)
 claviger.reload(server)
-TAP.equal(lines_of(server.process.pid, 'settings reloaded%'), 1, "the postmaster's lines are shown after a restart of the raft worker")
+TAP.equal(
+    lines_of(server.process.pid, 'settings reloaded%'),
+    1,
+    "the postmaster's lines are shown after a restart of the raft worker",
+)
 TAP.done()

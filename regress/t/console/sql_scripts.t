@@ -1,10 +1,12 @@
 #!/usr/bin/python3
 # build: asan
 # access checks
-"""What psql prints for the scripts in regress/data/console/sql, in the manner of PostgreSQL's pg_regress.
+"""What psql prints for the scripts in regress/data/console/sql, in the manner
+of PostgreSQL's pg_regress.
 
-Each script has a server of its own, and runs with the simple and with the extended protocol.  Both must
-give the text in regress/data/console/expected.  CONSOLE_ACCEPT=1 writes that text anew: read the difference.
+Each script has a server of its own, and runs with the simple and with the
+extended protocol.  Both must give the text in regress/data/console/expected.
+CONSOLE_ACCEPT=1 writes that text anew: read the difference.
 """
 import concurrent.futures
 import difflib
@@ -30,25 +32,47 @@ def read(*path):
 def run(name, is_extended):
     server = console.Server().start()
     server.set_up()
-    proxy = console.ExtendedProtocol(server.console_port) if is_extended else None
-    printed = server.psql(read('sql', name + '.sql'), '-a', '-q', port=proxy and proxy.port)
+    proxy = (
+        console.ExtendedProtocol(server.console_port) if is_extended else None
+    )
+    printed = server.psql(
+        read('sql', name + '.sql'), '-a', '-q', port=proxy and proxy.port
+    )
     if proxy:
         proxy.close()
     server.kill9()
     return console.steady(printed)
 
 
-names = ONLY or sorted(name[:-4] for name in os.listdir(os.path.join(DIRECTORY, 'sql')) if name.endswith('.sql'))
+names = ONLY or sorted(
+    name[:-4]
+    for name in os.listdir(os.path.join(DIRECTORY, 'sql'))
+    if name.endswith('.sql')
+)
 with concurrent.futures.ThreadPoolExecutor(3) as pool:
-    runs = [(name, protocol, pool.submit(run, name, protocol == 'extended'))
-            for name in names for protocol in ('simple', 'extended')]
+    runs = [
+        (name, protocol, pool.submit(run, name, protocol == 'extended'))
+        for name in names
+        for protocol in ('simple', 'extended')
+    ]
     for name, protocol, printed in runs:
         if ACCEPT and protocol == 'simple':
-            with open(os.path.join(DIRECTORY, 'expected', name + '.out'), 'w') as file:
+            with open(
+                os.path.join(DIRECTORY, 'expected', name + '.out'), 'w'
+            ) as file:
                 file.write(printed.result())
         expected = read('expected', name + '.out')
-        difference = difflib.unified_diff(expected.splitlines(), printed.result().splitlines(), 'expected', protocol,
-                                          lineterm='')
-        TAP.ok(printed.result() == expected,
-               '%s.sql prints the expected output with the %s protocol' % (name, protocol), '\n'.join(difference))
+        difference = difflib.unified_diff(
+            expected.splitlines(),
+            printed.result().splitlines(),
+            'expected',
+            protocol,
+            lineterm='',
+        )
+        TAP.ok(
+            printed.result() == expected,
+            '%s.sql prints the expected output with the %s protocol'
+            % (name, protocol),
+            '\n'.join(difference),
+        )
 TAP.done()

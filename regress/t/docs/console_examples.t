@@ -1,5 +1,6 @@
 #!/usr/bin/python3
-"""The examples of doc/console.md, statements.md and restore-keys.md print what the pages say, and the list of tables is complete.
+"""The examples of doc/console.md, statements.md and restore-keys.md print what
+the pages say, and the list of tables is complete.
 
 CONSOLE_ACCEPT=1 writes both into the pages: read the difference.
 """
@@ -15,7 +16,9 @@ from claviger.deployment import document
 
 TAP = claviger.Tap()
 BLOCK = re.compile(r'(?<=```console\n)(.*?)(?=```)', re.S)
-TABLES = re.compile(r'(?<=<!-- generated list of tables -->\n)(.*?)(?=<!-- end -->)', re.S)
+TABLES = re.compile(
+    r'(?<=<!-- generated list of tables -->\n)(.*?)(?=<!-- end -->)', re.S
+)
 PROMPT = re.compile(r'^claviger=[*!]?# ', re.M)
 DESCRIPTIONS = """SELECT c.relname, obj_description(c.oid) FROM pg_class c
     WHERE c.relkind = 'v' AND c.relnamespace = 'public'::regnamespace ORDER BY 1"""
@@ -24,19 +27,25 @@ DESCRIPTIONS = """SELECT c.relname, obj_description(c.oid) FROM pg_class c
 def prepare(server):
     """Two users at work; one of them is refused something."""
     server.set_up()
-    server.psql("""
+    server.psql(
+        """
         CREATE ROLE reader, accounting;
         GRANT READ ON PREFIX '/billing/' TO reader;
         GRANT ALL ON PREFIX '/billing/' TO accounting;
         CREATE USER alice PASSWORD 'alice' IN ROLE reader;
         CREATE USER bob PASSWORD 'bob' IN ROLE accounting;
-        CREATE USER billing PASSWORD 'billing' IN ROLE root""")
-    billing = claviger.Client(server, token=rpc.token_of(server, 'billing', 'billing'))
+        CREATE USER billing PASSWORD 'billing' IN ROLE root"""
+    )
+    billing = claviger.Client(
+        server, token=rpc.token_of(server, 'billing', 'billing')
+    )
     rpc.put(billing, b'/billing/rates', b'1.5')
     rpc.get(billing, b'/billing/', range_end=b'/billing0')
     watch = Stream(billing)
     watch.create(key=b'/config/billing')
-    alice = claviger.Client(server, token=rpc.token_of(server, 'alice', 'alice'))
+    alice = claviger.Client(
+        server, token=rpc.token_of(server, 'alice', 'alice')
+    )
     claviger.error_of(lambda: rpc.put(alice, b'/billing/rates', b'0'))
     # the logins had connections of their own
     root = console.Client(server, path=server.socket_path)
@@ -48,29 +57,60 @@ def prepare(server):
 def transcripts(server, statements):
     """What psql prints for each of them."""
     script = ''.join('%s\n\\echo @@\n' % statement for statement in statements)
-    return console.steady(server.psql(script, host=server.dir)).split('@@\n')[:-1]
+    return console.steady(server.psql(script, host=server.dir)).split('@@\n')[
+        :-1
+    ]
 
 
 def check_page(name):
     server = console.Server().start()
     clients = prepare(server)
     page = document.read(name)
-    prompts = [line for block in BLOCK.findall(page) for line in block.split('\n') if PROMPT.match(line)]
+    prompts = [
+        line
+        for block in BLOCK.findall(page)
+        for line in block.split('\n')
+        if PROMPT.match(line)
+    ]
     printed = transcripts(server, [PROMPT.sub('', line) for line in prompts])
-    TAP.equal(len(printed), len(prompts), '%s: psql runs all %d examples' % (name, len(prompts)))
+    TAP.equal(
+        len(printed),
+        len(prompts),
+        '%s: psql runs all %d examples' % (name, len(prompts)),
+    )
 
     def with_answers(block):
-        return ''.join((line + '\n' + printed.pop(0)).rstrip('\n') + '\n' for line in block[1].split('\n') if PROMPT.match(line))
+        return ''.join(
+            (line + '\n' + printed.pop(0)).rstrip('\n') + '\n'
+            for line in block[1].split('\n')
+            if PROMPT.match(line)
+        )
 
     fresh = BLOCK.sub(with_answers, page)
     tables = console.Client(server, path=server.socket_path).ask(DESCRIPTIONS)
-    fresh = TABLES.sub(lambda _: '\n| Table | Description |\n|---|---|\n' + ''.join('| `%s` | %s |\n' % tuple(row) for row in tables) + '\n', fresh)
+    fresh = TABLES.sub(
+        lambda _: '\n| Table | Description |\n|---|---|\n'
+        + ''.join('| `%s` | %s |\n' % tuple(row) for row in tables)
+        + '\n',
+        fresh,
+    )
     if 'CONSOLE_ACCEPT' in os.environ:
         with open(os.path.join(claviger.TOP, 'doc', name), 'w') as file:
             file.write(fresh)
     else:
-        TAP.ok(fresh == page, 'the examples in doc/%s match the output of psql' % name,
-               '\n'.join(difflib.unified_diff(page.split('\n'), fresh.split('\n'), name, 'psql', lineterm='')))
+        TAP.ok(
+            fresh == page,
+            'the examples in doc/%s match the output of psql' % name,
+            '\n'.join(
+                difflib.unified_diff(
+                    page.split('\n'),
+                    fresh.split('\n'),
+                    name,
+                    'psql',
+                    lineterm='',
+                )
+            ),
+        )
     del clients
     TAP.equal(server.stop(), 0, 'the server shuts down cleanly')
 

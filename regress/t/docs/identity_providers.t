@@ -1,10 +1,13 @@
 #!/usr/bin/python3
 # check-long: no asan
-"""The combined rules of doc/identity-providers.md, on a server from clav_ctl init --auth.
+"""The combined rules of doc/identity-providers.md, on a server from clav_ctl
+init --auth.
 
-A client of every source keeps a watch and a lease, and logs in again and again, while each source in turn is added,
-hangs, rotates its keys and is removed.  The rules are used as printed, except for the directory of their files and,
-with slapd, the matching rule for nested groups.  With REAL_PROVIDERS=1, real products replace most of the stand-ins.
+A client of every source keeps a watch and a lease, and logs in again and again,
+while each source in turn is added, hangs, rotates its keys and is removed.  The
+rules are used as printed, except for the directory of their files and, with
+slapd, the matching rule for nested groups.  With REAL_PROVIDERS=1, real
+products replace most of the stand-ins.
 """
 import concurrent.futures
 import contextlib
@@ -30,21 +33,30 @@ if IS_REAL:
 document.use_own_network(TAP, own_mounts=True)
 
 # The hosts are local, and so is their CA.
-for variable in [name for name in os.environ if re.search('_proxy$|^SSL_CERT_', name, re.I)]:
+for variable in [
+    name for name in os.environ if re.search('_proxy$|^SSL_CERT_', name, re.I)
+]:
     del os.environ[variable]
 
 CHAPTER = 'identity-providers.md'
 SHELL = document.Shell()
-SERVER = claviger.Server([*claviger.CHEAP_LOGINS, '--listen-web=https://127.0.0.1:2377'], tls=True)
+SERVER = claviger.Server(
+    [*claviger.CHEAP_LOGINS, '--listen-web=https://127.0.0.1:2377'], tls=True
+)
 CA = SERVER.data + '/tls/ca.crt'
 THREADS = concurrent.futures.ThreadPoolExecutor(32)
-CLIENTS = {}    # by the name of their source
+CLIENTS = {}  # by the name of their source
 
 
 def printed(name):
-    """The lines of each of the chapter's blocks for this file, with their continuations and without comments."""
-    return [re.findall(r'^\w(?:\\\n|.)*\n', block, re.M)
-            for block in re.findall(r'^```\n# %s\n(.*?)^```' % name, document.read(CHAPTER), re.M | re.S)]
+    """The lines of each of the chapter's blocks for this file, with their
+    continuations and without comments."""
+    return [
+        re.findall(r'^\w(?:\\\n|.)*\n', block, re.M)
+        for block in re.findall(
+            r'^```\n# %s\n(.*?)^```' % name, document.read(CHAPTER), re.M | re.S
+        )
+    ]
 
 
 def read(name):
@@ -64,34 +76,54 @@ class StoredPassword(providers.Source):
     password = PASSWORD
 
     def log_in(self, client):
-        return auth(client, 'Authenticate', name='grafana', password=self.password).token
+        return auth(
+            client, 'Authenticate', name='grafana', password=self.password
+        ).token
 
     def rotate(self):
         self.password += '2'
-        sql("ALTER USER grafana PASSWORD '%s' RETAIN CURRENT PASSWORD" % self.password)
+        sql(
+            "ALTER USER grafana PASSWORD '%s' RETAIN CURRENT PASSWORD"
+            % self.password
+        )
 
 
 class Client:
-    """A client that never reopens its watch or its stream of keepalives, so that it notices any interruption."""
+    """A client that never reopens its watch or its stream of keepalives, so
+    that it notices any interruption."""
 
     def __init__(self, name):
         self.source = SOURCES[name]
-        self.key = ('/%s/shop/%s' % ('staging' if name == 'staging' else 'prod', name)).encode()
+        self.key = (
+            '/%s/shop/%s' % ('staging' if name == 'staging' else 'prod', name)
+        ).encode()
         self.connection = claviger.Client(SERVER, CA, *self.source.certificate)
-        self.session = self.connection.with_token(self.source.log_in(self.connection))
+        self.session = self.connection.with_token(
+            self.source.log_in(self.connection)
+        )
         self.lease = grant(self.session)
         self.watch = watch.Stream(self.session)
         assert not self.watch.create(key=self.key).canceled
         self.keepalives = queue.Queue()
         self.renewals = self.session.channel.stream_stream(
-            '/etcdserverpb.Lease/LeaseKeepAlive', pb.LeaseKeepAliveRequest.SerializeToString, pb.LeaseKeepAliveResponse.FromString)(
-            iter(self.keepalives.get, None), metadata=[('token', self.session.token)] if self.session.token else [])
+            '/etcdserverpb.Lease/LeaseKeepAlive',
+            pb.LeaseKeepAliveRequest.SerializeToString,
+            pb.LeaseKeepAliveResponse.FromString,
+        )(
+            iter(self.keepalives.get, None),
+            metadata=(
+                [('token', self.session.token)] if self.session.token else []
+            ),
+        )
 
     def work(self):
-        """Write, receive the event, and renew the lease, all with the first credential."""
+        """Write, receive the event, and renew the lease, all with the first
+        credential."""
         revision = put(self.session, self.key, lease=self.lease)
         assert not self.watch.is_over.is_set(), self.watch.error
-        assert [event.kv.mod_revision for event in self.watch.get().events] == [revision], 'wrong events'
+        assert [event.kv.mod_revision for event in self.watch.get().events] == [
+            revision
+        ], 'wrong events'
         self.renew()
 
     def renew(self):
@@ -99,33 +131,56 @@ class Client:
         assert next(self.renewals).TTL > 0, 'the lease is lost'
 
     def log_in(self):
-        """Write with a new token, or on a new connection with the latest certificate."""
+        """Write with a new token, or on a new connection with the latest
+        certificate."""
         if self.source.certificate:
-            with contextlib.closing(claviger.Client(SERVER, CA, *self.source.certificate)) as client:
+            with contextlib.closing(
+                claviger.Client(SERVER, CA, *self.source.certificate)
+            ) as client:
                 put(client, self.key + b'-login')
         else:
-            put(self.connection.with_token(self.source.log_in(self.connection)), self.key + b'-login')
+            put(
+                self.connection.with_token(self.source.log_in(self.connection)),
+                self.key + b'-login',
+            )
 
 
 def configure(names):
-    """Reload with the rules, maps and CAs of these sources.  Until Vault is added, init's cert rule stays."""
-    rules = ''.join(rule for rule in RULES if any(re.search(r'(map=|^hostssl +)%s\s' % name, rule) for name in names))
-    hba = re.sub('# Add rules .*\n', lambda comment: comment[0] + rules, INITIAL_HBA)
+    """Reload with the rules, maps and CAs of these sources.  Until Vault is
+    added, init's cert rule stays."""
+    rules = ''.join(
+        rule
+        for rule in RULES
+        if any(
+            re.search(r'(map=|^hostssl +)%s\s' % name, rule) for name in names
+        )
+    )
+    hba = re.sub(
+        '# Add rules .*\n', lambda comment: comment[0] + rules, INITIAL_HBA
+    )
     conf = INITIAL_CONF
     if 'vault' in names:
-        conf = conf.replace(CA, write('both-cas.crt', read(CA) + SOURCES['vault'].trusted))
+        conf = conf.replace(
+            CA, write('both-cas.crt', read(CA) + SOURCES['vault'].trusted)
+        )
         hba = re.sub('hostssl +all +all +cert\n', RULES[-1], hba)
     if len(names) == len(SOURCES):
         assert re.sub('#.*', '', hba).split() == ''.join(RULES).split(), hba
     if not IS_REAL:
         hba = hba.replace(':1.2.840.113556.1.4.1941:', '')
-    result = claviger.try_reload(SERVER, conf=conf, hba=hba.replace('/etc/claviger/', path('')),
-                                 ident=INITIAL_IDENT + ''.join(line for line in MAPS if line.split()[0] in names))
+    result = claviger.try_reload(
+        SERVER,
+        conf=conf,
+        hba=hba.replace('/etc/claviger/', path('')),
+        ident=INITIAL_IDENT
+        + ''.join(line for line in MAPS if line.split()[0] in names),
+    )
     assert result == (0, 'settings reloaded\n'), result
 
 
 def undisturbed(situation, step, no_logins=()):
-    """Check that all clients work during and after the step, and all but `no_logins` log in.  Returns its result."""
+    """Check that all clients work during and after the step, and all but
+    `no_logins` log in.  Returns its result."""
     problems = []
     running = THREADS.submit(step)
     is_last = False
@@ -137,68 +192,131 @@ def undisturbed(situation, step, no_logins=()):
                 if name not in no_logins:
                     client.log_in()
             except (grpc.RpcError, AssertionError) as error:
-                problems.append('%s: %s' % (name, error.details() if isinstance(error, grpc.RpcError) else error))
+                problems.append(
+                    '%s: %s'
+                    % (
+                        name,
+                        (
+                            error.details()
+                            if isinstance(error, grpc.RpcError)
+                            else error
+                        ),
+                    )
+                )
         concurrent.futures.wait([running], 1)
-    if not TAP.is_empty(problems, 'clients are not disturbed while ' + situation):
+    if not TAP.is_empty(
+        problems, 'clients are not disturbed while ' + situation
+    ):
         print(read(SERVER.log)[-3000:], file=sys.stderr)
     return running.result()
 
 
 def hang(name):
-    """Make a source hang, and wait until the server is waiting for it.  Returns the future error of that login."""
+    """Make a source hang, and wait until the server is waiting for it.  Returns
+    the future error of that login."""
     source, logins = SOURCES[name], []
 
     def provoke():
         # The module limits how often an unknown key causes a fetch.
         if not logins or logins[-1].done():
-            logins.append(THREADS.submit(claviger.text_of, lambda: source.provoke(CLIENTS[name].connection)))
+            logins.append(
+                THREADS.submit(
+                    claviger.text_of,
+                    lambda: source.provoke(CLIENTS[name].connection),
+                )
+            )
         return source.service.has_waiting_client()
+
     source.service.hang()
-    assert claviger.wait_until(provoke, 60, 0.2), 'the server does not contact %s:\n%s' % (name, read(SERVER.log)[-3000:])
+    assert claviger.wait_until(
+        provoke, 60, 0.2
+    ), 'the server does not contact %s:\n%s' % (name, read(SERVER.log)[-3000:])
     return logins[-1]
 
 
 def rotate(name):
-    """Rotate the keys of a source.  True once a login with the new ones has succeeded."""
+    """Rotate the keys of a source.  True once a login with the new ones has
+    succeeded."""
     SOURCES[name].rotate()
     if name == 'vault':
         configure(CLIENTS)
-    return claviger.wait_until(lambda: not claviger.error_of(CLIENTS[name].log_in), 60, 0.5)
+    return claviger.wait_until(
+        lambda: not claviger.error_of(CLIENTS[name].log_in), 60, 0.5
+    )
 
 
 def check_boundaries():
     """No source gets more than its recipe says."""
+
     def refusal(client):
         return claviger.text_of(lambda: put(client, b'/prod/shop/a'))
+
     denied = 'etcdserver: permission denied'
-    TAP.equal(refusal(CLIENTS['staging'].session), denied, "a pod of staging cannot write production's keys")
-    TAP.equal([name for name, client in CLIENTS.items() if claviger.text_of(lambda: put(client.session, b'/staging/shop/a')) != denied],
-              ['root', 'staging'], "only root and staging can write staging's keys")
-    TAP.equal(refusal(claviger.Client(SERVER, CA, *SOURCES['vault'].impostor)), 'etcdserver: user name is empty',
-              'a certificate for root from Vault identifies nobody')
-    for name, claims in ('github', 'aud repository_owner_id repository_id ref event_name'), ('entra', 'iss aud'), \
-                        ('gitlab', 'aud namespace_id project_id ref_protected'), ('okta', 'iss aud'):
+    TAP.equal(
+        refusal(CLIENTS['staging'].session),
+        denied,
+        "a pod of staging cannot write production's keys",
+    )
+    TAP.equal(
+        [
+            name
+            for name, client in CLIENTS.items()
+            if claviger.text_of(lambda: put(client.session, b'/staging/shop/a'))
+            != denied
+        ],
+        ['root', 'staging'],
+        "only root and staging can write staging's keys",
+    )
+    TAP.equal(
+        refusal(claviger.Client(SERVER, CA, *SOURCES['vault'].impostor)),
+        'etcdserver: user name is empty',
+        'a certificate for root from Vault identifies nobody',
+    )
+    for name, claims in (
+        ('github', 'aud repository_owner_id repository_id ref event_name'),
+        ('entra', 'iss aud'),
+        ('gitlab', 'aud namespace_id project_id ref_protected'),
+        ('okta', 'iss aud'),
+    ):
         for claim in claims.split():
-            TAP.equal(refusal(CLIENTS[name].connection.with_token(SOURCES[name].token(**{claim: 'other'}))),
-                      'etcdserver: invalid auth token', 'a token from %s with another %s is rejected' % (name, claim))
+            TAP.equal(
+                refusal(
+                    CLIENTS[name].connection.with_token(
+                        SOURCES[name].token(**{claim: 'other'})
+                    )
+                ),
+                'etcdserver: invalid auth token',
+                'a token from %s with another %s is rejected' % (name, claim),
+            )
 
 
 def check_commands():
     """Run the commands that send a token."""
     write(SHELL.path('token'), SOURCES['prod'].token() + '\n')
     put(CLIENTS['root'].session, b'/prod/shop/a', b'blue')
-    TAP.like(SHELL.run(f'export ETCDCTL_ENDPOINTS={SERVER.url} ETCDCTL_CACERT={CA} CURL_CA_BUNDLE={CA}\n' +
-                       document.blocks(CHAPTER, 'Sending a token')[0].replace('2379', str(SERVER.port))),
-             '(?s)blue.*' + claviger.b64('blue'), 'etcdctl and curl can send a token as printed')
+    TAP.like(
+        SHELL.run(
+            f'export ETCDCTL_ENDPOINTS={SERVER.url} ETCDCTL_CACERT={CA} CURL_CA_BUNDLE={CA}\n'
+            + document.blocks(CHAPTER, 'Sending a token')[0].replace(
+                '2379', str(SERVER.port)
+            )
+        ),
+        '(?s)blue.*' + claviger.b64('blue'),
+        'etcdctl and curl can send a token as printed',
+    )
 
 
 *RECIPE_RULES, RULES = printed('claviger_hba.conf')
 *RECIPE_MAPS, MAPS = printed('claviger_ident.conf')
-TAP.is_empty(set(sum(RECIPE_RULES + RECIPE_MAPS, [])) - set(RULES + MAPS), 'the combined files contain every recipe')
+TAP.is_empty(
+    set(sum(RECIPE_RULES + RECIPE_MAPS, [])) - set(RULES + MAPS),
+    'the combined files contain every recipe',
+)
 
 providers.set_up_hosts()
 products = realproviders if IS_REAL else providers
-# In this order, rules are added and removed both above and below those that are in use.
+# In this order, rules are added and removed both above and below those that are
+# in use.
 SOURCES = {
     'root': OwnCA(),
     'staging': products.Kubernetes('staging'),
@@ -207,20 +325,52 @@ SOURCES = {
     'grafana': StoredPassword(),
     'prod': products.Kubernetes('prod'),
     'vault': products.Vault(),
-    'okta': Issuer('https://example.okta.com/oauth2/SERVER-ID', aud=AUDIENCE, sub='root', uid='1234', groups=['shop-admin']),
-    'entra': Issuer('https://login.microsoftonline.com/TENANT-ID/v2.0', aud='CLIENT-ID', oid='1234', roles=['Shop.Admin'],
-                    _claim_names={'groups': 'src1'}),
-    'github': Issuer('https://token.actions.githubusercontent.com', aud=AUDIENCE, repository_owner_id='OWNER-ID',
-                     repository_id='REPOSITORY-ID', ref='refs/heads/main', event_name='push'),
-    'gitlab': Issuer('https://gitlab.com', aud=AUDIENCE, namespace_id='GROUP-ID', project_id='PROJECT-ID', ref_protected='true')}
+    'okta': Issuer(
+        'https://example.okta.com/oauth2/SERVER-ID',
+        aud=AUDIENCE,
+        sub='root',
+        uid='1234',
+        groups=['shop-admin'],
+    ),
+    'entra': Issuer(
+        'https://login.microsoftonline.com/TENANT-ID/v2.0',
+        aud='CLIENT-ID',
+        oid='1234',
+        roles=['Shop.Admin'],
+        _claim_names={'groups': 'src1'},
+    ),
+    'github': Issuer(
+        'https://token.actions.githubusercontent.com',
+        aud=AUDIENCE,
+        repository_owner_id='OWNER-ID',
+        repository_id='REPOSITORY-ID',
+        ref='refs/heads/main',
+        event_name='push',
+    ),
+    'gitlab': Issuer(
+        'https://gitlab.com',
+        aud=AUDIENCE,
+        namespace_id='GROUP-ID',
+        project_id='PROJECT-ID',
+        ref_protected='true',
+    ),
+}
 ADDED = list(SOURCES)[1:]
 REMOTE = [name for name in SOURCES if SOURCES[name].service]
 
-SHELL.run(f'clav_ctl init -D {SERVER.data} --tls --auth --hosts kv.example.org,127.0.0.1')
-INITIAL_CONF, INITIAL_HBA, INITIAL_IDENT = map(read, ('claviger.conf', 'claviger_hba.conf', 'claviger_ident.conf'))
+SHELL.run(
+    f'clav_ctl init -D {SERVER.data} --tls --auth --hosts kv.example.org,127.0.0.1'
+)
+INITIAL_CONF, INITIAL_HBA, INITIAL_IDENT = map(
+    read, ('claviger.conf', 'claviger_hba.conf', 'claviger_ident.conf')
+)
 SERVER.start()
-sql(''.join(re.findall(r'^    (?:CREATE|GRANT) .*\n', document.read(CHAPTER), re.M)) +
-    '''CREATE USER grafana PASSWORD '%s' IN ROLE "prod-shop";''' % PASSWORD)
+sql(
+    ''.join(
+        re.findall(r'^    (?:CREATE|GRANT) .*\n', document.read(CHAPTER), re.M)
+    )
+    + '''CREATE USER grafana PASSWORD '%s' IN ROLE "prod-shop";''' % PASSWORD
+)
 CLIENTS['root'] = Client('root')
 
 for name in ADDED:
@@ -237,15 +387,28 @@ for name in REMOTE:
     SOURCES[name].service.resume()
 
 for name in ADDED:
-    TAP.ok(undisturbed(name + ' rotates its keys', lambda: rotate(name), [name]),
-           'a client of %s logs in after the rotation' % name)
+    TAP.ok(
+        undisturbed(name + ' rotates its keys', lambda: rotate(name), [name]),
+        'a client of %s logs in after the rotation' % name,
+    )
 
 # A stand-in can issue tokens even while it hangs.
 blocked = ['ad'] + ['keycloak', 'prod', 'staging'] * IS_REAL
-errors = undisturbed('all sources hang until they time out', lambda: [login.result() for login in THREADS.map(hang, REMOTE)],
-                     blocked)
-TAP.like(errors[REMOTE.index('ad')], 'could not be checked', 'a directory login fails closed while the directory hangs')
-undisturbed('the server reloads and all sources hang', lambda: configure(CLIENTS), blocked)
+errors = undisturbed(
+    'all sources hang until they time out',
+    lambda: [login.result() for login in THREADS.map(hang, REMOTE)],
+    blocked,
+)
+TAP.like(
+    errors[REMOTE.index('ad')],
+    'could not be checked',
+    'a directory login fails closed while the directory hangs',
+)
+undisturbed(
+    'the server reloads and all sources hang',
+    lambda: configure(CLIENTS),
+    blocked,
+)
 for name in REMOTE:
     SOURCES[name].service.resume()
 
@@ -254,7 +417,22 @@ if IS_REAL:
 
 for name in ADDED:
     client = CLIENTS.pop(name)
-    TAP.ok(undisturbed(name + ' is removed', lambda: configure(CLIENTS) or client.watch.ended()) and
-           all(map(claviger.error_of, (client.renew, client.log_in, lambda: put(client.session, client.key)))),
-           'the client of %s loses its watch, and cannot renew its lease, log in or write' % name)
+    TAP.ok(
+        undisturbed(
+            name + ' is removed',
+            lambda: configure(CLIENTS) or client.watch.ended(),
+        )
+        and all(
+            map(
+                claviger.error_of,
+                (
+                    client.renew,
+                    client.log_in,
+                    lambda: put(client.session, client.key),
+                ),
+            )
+        ),
+        'the client of %s loses its watch, and cannot renew its lease, log in or write'
+        % name,
+    )
 TAP.done()

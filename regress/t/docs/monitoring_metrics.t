@@ -1,5 +1,6 @@
 #!/usr/bin/python3
-"""The metrics that doc/monitoring names exist, its counters from the start, and those for its alerts have the right values."""
+"""The metrics that doc/monitoring names exist, its counters from the start, and
+those for its alerts have the right values."""
 import itertools
 import os
 import re
@@ -40,13 +41,24 @@ def scrape():
 
 
 def selected(expression):
-    """(name, labels) for each combination of the label values that the expression names.  A selector
-    without a method stands for all methods, and one without a result for both results."""
-    for name, matchers in re.findall(r'\b(\w+_(?:total|bucket))\b(\{.*?\}|)', expression, re.S):
-        named = {label: values.split('|') for label, values in re.findall(r'(\w+)=~?"(.*?)"', matchers) if label != 'job'}
+    """(name, labels) for each combination of the label values that the
+    expression names.  A selector without a method stands for all methods, and
+    one without a result for both results."""
+    for name, matchers in re.findall(
+        r'\b(\w+_(?:total|bucket))\b(\{.*?\}|)', expression, re.S
+    ):
+        named = {
+            label: values.split('|')
+            for label, values in re.findall(r'(\w+)=~?"(.*?)"', matchers)
+            if label != 'job'
+        }
         if name.startswith('grpc_server_'):
-            named['grpc_method'] = [rpc['grpc_method'] for rpc in fresh['grpc_server_started_total']
-                                    if rpc['grpc_type'] in named.get('grpc_type', [rpc['grpc_type']])]
+            named['grpc_method'] = [
+                rpc['grpc_method']
+                for rpc in fresh['grpc_server_started_total']
+                if rpc['grpc_type']
+                in named.get('grpc_type', [rpc['grpc_type']])
+            ]
         if any('success' in labels for labels in fresh.get(name, [])):
             named['success'] = ['false', 'true']
         for values in itertools.product(*named.values()):
@@ -54,44 +66,115 @@ def selected(expression):
 
 
 fresh, counters = scrape()
-for whose, expression in ('our', ' '.join(rule['expr'] for rule in monitoring.RULES)), ("etcd's", ETCD_SELECTORS):
+for whose, expression in (
+    'our',
+    ' '.join(rule['expr'] for rule in monitoring.RULES),
+), ("etcd's", ETCD_SELECTORS):
     wanted = list(selected(expression))
-    missing = [(name, labels) for name, labels in wanted if not any(labels.items() <= have.items() for have in fresh.get(name, []))]
-    TAP.ok(wanted and not missing, 'the %d series that %s alerts use exist before their first event' % (len(wanted), whose), missing[:10])
+    missing = [
+        (name, labels)
+        for name, labels in wanted
+        if not any(
+            labels.items() <= have.items() for have in fresh.get(name, [])
+        )
+    ]
+    TAP.ok(
+        wanted and not missing,
+        'the %d series that %s alerts use exist before their first event'
+        % (len(wanted), whose),
+        missing[:10],
+    )
 
 monitoring.fill(cluster)
 claviger.error_of(lambda: member.login('eve', 'wrong'))
 cluster.etcdctl('lease', 'revoke', '1', members=[member])
 later, counters = scrape()
-TAP.is_empty([name + str(labels) for name in counters for labels in later.get(name, []) if labels not in fresh.get(name, [])],
-             'no counter gains a series when clients arrive and requests fail')
-claviger.wait_until(lambda: b'master_key' in urllib.request.urlopen(member.url + '/metrics').read())
-complaints, samples = promcheck.check(urllib.request.urlopen('http://%s/metrics' % member.metrics_endpoint).read().decode())
+TAP.is_empty(
+    [
+        name + str(labels)
+        for name in counters
+        for labels in later.get(name, [])
+        if labels not in fresh.get(name, [])
+    ],
+    'no counter gains a series when clients arrive and requests fail',
+)
+claviger.wait_until(
+    lambda: b'master_key'
+    in urllib.request.urlopen(member.url + '/metrics').read()
+)
+complaints, samples = promcheck.check(
+    urllib.request.urlopen('http://%s/metrics' % member.metrics_endpoint)
+    .read()
+    .decode()
+)
 TAP.equal(complaints, [], 'the /metrics page is well-formed')
 for what in ('RULES', 'DASHBOARD', 'MANUAL'):
-    named = set(re.findall(r'\b(?:claviger|etcd|grpc_server|process)_\w+', str(getattr(monitoring, what))))
+    named = set(
+        re.findall(
+            r'\b(?:claviger|etcd|grpc_server|process)_\w+',
+            str(getattr(monitoring, what)),
+        )
+    )
     missing = named - {name for name, labels in samples} - FROM_CLAV_BACKUP
-    TAP.ok(named and not missing, 'the %d metrics in the %s exist' % (len(named), what.lower()), missing)
-sections = dict(re.findall(r'(?ms)^### (Claviger\w+)\n(.*?)(?=^#|\Z)', monitoring.MANUAL))
-TAP.equal(list(monitoring.ALERTS), list(sections), 'each alert has a section in the manual')
-TAP.is_empty([name for name, rule in monitoring.ALERTS.items() if rule['annotations']['runbook'] not in
-              ['monitoring.md#' + name.lower()] + re.findall(r'\((runbooks\.md#.*?)\)', sections[name])],
-             'each alert points to its section, or to a runbook that the section links to')
+    TAP.ok(
+        named and not missing,
+        'the %d metrics in the %s exist' % (len(named), what.lower()),
+        missing,
+    )
+sections = dict(
+    re.findall(r'(?ms)^### (Claviger\w+)\n(.*?)(?=^#|\Z)', monitoring.MANUAL)
+)
+TAP.equal(
+    list(monitoring.ALERTS),
+    list(sections),
+    'each alert has a section in the manual',
+)
+TAP.is_empty(
+    [
+        name
+        for name, rule in monitoring.ALERTS.items()
+        if rule['annotations']['runbook']
+        not in ['monitoring.md#' + name.lower()]
+        + re.findall(r'\((runbooks\.md#.*?)\)', sections[name])
+    ],
+    'each alert points to its section, or to a runbook that the section links to',
+)
 
-TAP.ok(value('quota_claimed_bytes') == member.status().dbSize >= monitoring.QUOTA,
-       'quota_claimed_bytes and dbSize have reached the quota when a user is refused')
-TAP.equal((value('no_space_refusals_total'), value('limit_refusals_total')), (2, 0),
-          'writes refused for lack of space are counted separately from limit refusals')
-TAP.ok(value('store_used_bytes') < value('store_data_limit_bytes'), 'store_used_bytes is below store_data_limit_bytes')
-TAP.ok(0 < value('disk_free_bytes') < value('disk_size_bytes') == shutil.disk_usage(member.data).total,
-       'the disk metrics match the file system of the data directory')
+TAP.ok(
+    value('quota_claimed_bytes') == member.status().dbSize >= monitoring.QUOTA,
+    'quota_claimed_bytes and dbSize have reached the quota when a user is refused',
+)
+TAP.equal(
+    (value('no_space_refusals_total'), value('limit_refusals_total')),
+    (2, 0),
+    'writes refused for lack of space are counted separately from limit refusals',
+)
+TAP.ok(
+    value('store_used_bytes') < value('store_data_limit_bytes'),
+    'store_used_bytes is below store_data_limit_bytes',
+)
+TAP.ok(
+    0
+    < value('disk_free_bytes')
+    < value('disk_size_bytes')
+    == shutil.disk_usage(member.data).total,
+    'the disk metrics match the file system of the data directory',
+)
 # each look opens a connection, whose backend needs time to exit
-TAP.ok(claviger.wait_until(lambda: value('open_connections') == 2, 30, 0.25 * claviger.SLOW),
-       'open_connections counts the client and the scrape')
+TAP.ok(
+    claviger.wait_until(
+        lambda: value('open_connections') == 2, 30, 0.25 * claviger.SLOW
+    ),
+    'open_connections counts the client and the scrape',
+)
 for signo, crashes in ((signal.SIGKILL, 0), (signal.SIGSYS, 1)):
     connection, pid = claviger.connect(member)
     os.kill(pid, signo)
     claviger.are_gone(member, [pid])
-    TAP.equal(value('backend_crashes_total'), crashes,
-              'backend_crashes_total counts SIGSYS but not SIGKILL, checked after ' + signo.name)
+    TAP.equal(
+        value('backend_crashes_total'),
+        crashes,
+        'backend_crashes_total counts SIGSYS but not SIGKILL, checked after '
+        + signo.name,
+    )
 TAP.done()

@@ -1,6 +1,7 @@
 #!/usr/bin/python3
 # check-long: no asan
-"""The transcripts of README, the tutorial and the chapters on access print what they say, word for word."""
+"""The transcripts of README, the tutorial and the chapters on access print what
+they say, word for word."""
 import re
 import textwrap
 
@@ -18,22 +19,39 @@ README_SETUP = '''export CLAVIGER_DATA_DIR=data CLAVIGER_USER=root CLAVIGER_PASS
 def new_shell():
     """etcdctl's own time limits are too short for a busy machine."""
     limit = '%ds' % (15 * claviger.SLOW)
-    return document.Shell(CLAVIGER_LISTEN_CONSOLE='auto', ETCDCTL_DIAL_TIMEOUT=limit, ETCDCTL_COMMAND_TIMEOUT=limit)
+    return document.Shell(
+        CLAVIGER_LISTEN_CONSOLE='auto',
+        ETCDCTL_DIAL_TIMEOUT=limit,
+        ETCDCTL_COMMAND_TIMEOUT=limit,
+    )
 
 
 def check_readme():
-    session = textwrap.dedent(re.search(r'(?m)^    \$ .*\n(?:    .*\n)+', document.read('../README'))[0])
+    session = textwrap.dedent(
+        re.search(r'(?m)^    \$ .*\n(?:    .*\n)+', document.read('../README'))[
+            0
+        ]
+    )
     shell = new_shell()
     shell.preamble = README_SETUP
-    shell.run('''clav_ctl start -l log
+    shell.run(
+        '''clav_ctl start -l log
         clavsql -c "CREATE ROLE reader; GRANT READ ON PREFIX '/app/' TO reader; CREATE USER alice PASSWORD 'secret' IN ROLE reader" \\
-            -c "CREATE USER root PASSWORD 'root' IN ROLE root; AUTH ENABLE"''')
-    shell.check_examples(TAP, document.examples('```console\n%s```' % session), IGNORED)
+            -c "CREATE USER root PASSWORD 'root' IN ROLE root; AUTH ENABLE"'''
+    )
+    shell.check_examples(
+        TAP, document.examples('```console\n%s```' % session), IGNORED
+    )
     shell.run('clav_ctl stop')
 
 
 check_readme()
-for name in 'tutorial.md', 'authentication.md', 'authorization.md', 'least-privilege.md':
+for name in (
+    'tutorial.md',
+    'authentication.md',
+    'authorization.md',
+    'least-privilege.md',
+):
     commands = document.examples(document.read(name))
     TAP.ok(len(commands) > 15, name + ' contains more than 15 examples')
     new_shell().check_examples(TAP, commands, IGNORED)

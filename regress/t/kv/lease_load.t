@@ -26,18 +26,28 @@ RATE = 1000
 
 
 def count(client):
-    return len(client.call(LE + 'LeaseLeases', E.LeaseLeasesRequest(), E.LeaseLeasesResponse).leases)
+    return len(
+        client.call(
+            LE + 'LeaseLeases', E.LeaseLeasesRequest(), E.LeaseLeasesResponse
+        ).leases
+    )
 
 
 def keys(client):
-    return client.call(KV + 'Range', E.RangeRequest(key=b'm/', range_end=b'm0', count_only=True),
-                       E.RangeResponse).count
+    return client.call(
+        KV + 'Range',
+        E.RangeRequest(key=b'm/', range_end=b'm0', count_only=True),
+        E.RangeResponse,
+    ).count
 
 
 def in_flight(client, method, requests, response, window=200):
     """All of these, many at one time."""
-    stub = client.channel.unary_unary('/' + method, request_serializer=lambda m: m.SerializeToString(),
-                                      response_deserializer=response.FromString)
+    stub = client.channel.unary_unary(
+        '/' + method,
+        request_serializer=lambda m: m.SerializeToString(),
+        response_deserializer=response.FromString,
+    )
     waiting = []
     for request in requests:
         waiting.append(stub.future(request, timeout=30 * claviger.SLOW))
@@ -53,8 +63,11 @@ def memory_kb(server):
     for pid in claviger.children(server):
         try:
             with open('/proc/%d/smaps_rollup' % pid) as file:
-                total += sum(int(line.split()[1]) for line in file
-                             if line.startswith(('Private_Dirty:', 'Private_Clean:')))
+                total += sum(
+                    int(line.split()[1])
+                    for line in file
+                    if line.startswith(('Private_Dirty:', 'Private_Clean:'))
+                )
         except OSError:
             pass
     return total
@@ -89,22 +102,53 @@ def test_many(server, c):
     # long enough for all of them to be kept alive before the first one ends
     ttl = int((15 + LEASES // 4000) * claviger.SLOW)
     start = time.time()
-    in_flight(c, LE + 'LeaseGrant', (E.LeaseGrantRequest(ID=n + 1, TTL=ttl) for n in range(LEASES)),
-              E.LeaseGrantResponse)
+    in_flight(
+        c,
+        LE + 'LeaseGrant',
+        (E.LeaseGrantRequest(ID=n + 1, TTL=ttl) for n in range(LEASES)),
+        E.LeaseGrantResponse,
+    )
     granted = time.time()
-    in_flight(c, KV + 'Put', (E.PutRequest(key=b'm/%d' % n, value=b'v', lease=n + 1) for n in range(0, LEASES, 10)),
-              E.PutResponse)
-    TAP.ok(granted - start < ttl, '%d leases are granted within their TTL (%.1f s)' % (LEASES, granted - start))
-    stub = c.channel.stream_stream('/' + LE + 'LeaseKeepAlive', request_serializer=lambda m: m.SerializeToString(),
-                                   response_deserializer=E.LeaseKeepAliveResponse.FromString)
+    in_flight(
+        c,
+        KV + 'Put',
+        (
+            E.PutRequest(key=b'm/%d' % n, value=b'v', lease=n + 1)
+            for n in range(0, LEASES, 10)
+        ),
+        E.PutResponse,
+    )
+    TAP.ok(
+        granted - start < ttl,
+        '%d leases are granted within their TTL (%.1f s)'
+        % (LEASES, granted - start),
+    )
+    stub = c.channel.stream_stream(
+        '/' + LE + 'LeaseKeepAlive',
+        request_serializer=lambda m: m.SerializeToString(),
+        response_deserializer=E.LeaseKeepAliveResponse.FromString,
+    )
     # all of them end at about one moment
-    kept = [a.TTL for a in stub(iter([E.LeaseKeepAliveRequest(ID=n + 1) for n in range(LEASES)]),
-                                timeout=60 * claviger.SLOW)]
+    kept = [
+        a.TTL
+        for a in stub(
+            iter([E.LeaseKeepAliveRequest(ID=n + 1) for n in range(LEASES)]),
+            timeout=60 * claviger.SLOW,
+        )
+    ]
     now = time.time()
     alive = sum(1 for t in kept if t == ttl)
-    TAP.equal(len(kept), LEASES,
-              'one stream answers a keepalive for every lease (%d in %.1f s)' % (LEASES, now - granted))
-    TAP.ok(alive > LEASES * 0.9, 'over 90 percent of the leases are renewed before they expire (%d)' % alive)
+    TAP.equal(
+        len(kept),
+        LEASES,
+        'one stream answers a keepalive for every lease (%d in %.1f s)'
+        % (LEASES, now - granted),
+    )
+    TAP.ok(
+        alive > LEASES * 0.9,
+        'over 90 percent of the leases are renewed before they expire (%d)'
+        % alive,
+    )
     left = [0, 0]
 
     def begins():
@@ -115,41 +159,93 @@ def test_many(server, c):
     with Putter(server) as putter:
         TAP.ok(wait_until(begins, ttl + 30), 'the leases begin to expire')
         first, n = left
-        TAP.ok(wait_until(lambda: count(c) == 0, LEASES / RATE + 60), 'all leases expire')
+        TAP.ok(
+            wait_until(lambda: count(c) == 0, LEASES / RATE + 60),
+            'all leases expire',
+        )
         took = time.time() - first
-    TAP.equal((count(c), keys(c)), (0, 0), 'the keys of all expired leases are deleted')
-    TAP.ok(took > n / RATE * 0.6, 'no more than %d leases are revoked per second (%d in %.1f s)' % (RATE, n, took))
-    TAP.ok(took < (LEASES / RATE * 2 + 30) * claviger.SLOW, 'expired leases are revoked at close to the maximum rate')
+    TAP.equal(
+        (count(c), keys(c)),
+        (0, 0),
+        'the keys of all expired leases are deleted',
+    )
+    TAP.ok(
+        took > n / RATE * 0.6,
+        'no more than %d leases are revoked per second (%d in %.1f s)'
+        % (RATE, n, took),
+    )
+    TAP.ok(
+        took < (LEASES / RATE * 2 + 30) * claviger.SLOW,
+        'expired leases are revoked at close to the maximum rate',
+    )
     # a machine that is busy otherwise delays both
-    TAP.ok(putter.n > 20 and putter.slowest < max(2 * claviger.SLOW, took / 2),
-           'puts continue while many leases expire (%d, the slowest took %.3f s)' % (putter.n, putter.slowest))
+    TAP.ok(
+        putter.n > 20 and putter.slowest < max(2 * claviger.SLOW, took / 2),
+        'puts continue while many leases expire (%d, the slowest took %.3f s)'
+        % (putter.n, putter.slowest),
+    )
 
 
 def test_keys_first(server, c):
-    """Anybody may be granted leases; nobody's keys outlive theirs because of that."""
+    """Anybody may be granted leases; nobody's keys outlive theirs because of
+    that."""
     lessor = claviger.auxiliary(server, 'lessor')
     os.kill(lessor, signal.SIGSTOP)
     try:
-        in_flight(c, LE + 'LeaseGrant', (E.LeaseGrantRequest(ID=n + 1, TTL=2) for n in range(LEASES)), E.LeaseGrantResponse)
-        c.call(LE + 'LeaseGrant', E.LeaseGrantRequest(ID=LEASES + 1, TTL=2), E.LeaseGrantResponse)
+        in_flight(
+            c,
+            LE + 'LeaseGrant',
+            (E.LeaseGrantRequest(ID=n + 1, TTL=2) for n in range(LEASES)),
+            E.LeaseGrantResponse,
+        )
+        c.call(
+            LE + 'LeaseGrant',
+            E.LeaseGrantRequest(ID=LEASES + 1, TTL=2),
+            E.LeaseGrantResponse,
+        )
         put(c, b'm/lock', lease=LEASES + 1)
         time.sleep(3)
     finally:
         os.kill(lessor, signal.SIGCONT)
     wait_until(lambda: keys(c) == 0, 30)
     left = count(c)
-    TAP.ok(left > LEASES / 10, 'an expired lease with a key is revoked before older empty leases (%d left)' % left)
-    TAP.ok(wait_until(lambda: count(c) == 0, LEASES / RATE + 60), 'the expired leases without keys are revoked too')
+    TAP.ok(
+        left > LEASES / 10,
+        'an expired lease with a key is revoked before older empty leases (%d left)'
+        % left,
+    )
+    TAP.ok(
+        wait_until(lambda: count(c) == 0, LEASES / RATE + 60),
+        'the expired leases without keys are revoked too',
+    )
     TAP.equal(keys(c), 0, 'no key remains after all leases have expired')
 
 
 def test_flood(server, c):
     def flood(seconds):
-        return subprocess.Popen([os.path.join(claviger.BINDIR, 'clav_bench'), '-e', server.url, '-o', 'keepalive', '-c', '6',
-                                 '-s', '50', '-t', str(seconds), '-q'], stdout=subprocess.PIPE, text=True)
+        return subprocess.Popen(
+            [
+                os.path.join(claviger.BINDIR, 'clav_bench'),
+                '-e',
+                server.url,
+                '-o',
+                'keepalive',
+                '-c',
+                '6',
+                '-s',
+                '50',
+                '-t',
+                str(seconds),
+                '-q',
+            ],
+            stdout=subprocess.PIPE,
+            text=True,
+        )
 
-    privileges.may_inspect(TAP, "adding the backends' memory to that of the raft worker")
-    flood(0.5).communicate()            # all buffers have been made
+    privileges.may_inspect(
+        TAP, "adding the backends' memory to that of the raft worker"
+    )
+    flood(0.5).communicate()  # all buffers have been made
     before = memory_kb(server)
     began = time.time()
     load = flood(5)
@@ -161,15 +257,25 @@ def test_flood(server, c):
             time.sleep(0.1)
     took = time.time() - began
     text = load.communicate()[0].split('\n')[0]
-    TAP.ok(load.returncode == 0, 'a flood of keepalives is answered (%s)' % text)
-    TAP.ok(putter.n > 20 and putter.slowest < max(1.5 * claviger.SLOW, took / 2),
-           'puts continue during a flood of keepalives (%d, the slowest took %.3f s)' % (putter.n, putter.slowest))
+    TAP.ok(
+        load.returncode == 0, 'a flood of keepalives is answered (%s)' % text
+    )
+    TAP.ok(
+        putter.n > 20 and putter.slowest < max(1.5 * claviger.SLOW, took / 2),
+        'puts continue during a flood of keepalives (%d, the slowest took %.3f s)'
+        % (putter.n, putter.slowest),
+    )
     # ASan keeps up to 64 MB of freed memory in each of the six backends
-    TAP.ok(peak - before < 64 * 1024 * (7 if claviger.SANITIZER else 1),
-           'memory stays bounded during a flood of keepalives (%d kB more, backends included)' % (peak - before))
+    TAP.ok(
+        peak - before < 64 * 1024 * (7 if claviger.SANITIZER else 1),
+        'memory stays bounded during a flood of keepalives (%d kB more, backends included)'
+        % (peak - before),
+    )
 
     # one that sends and does not read
-    lease = c.call(LE + 'LeaseGrant', E.LeaseGrantRequest(TTL=100), E.LeaseGrantResponse).ID
+    lease = c.call(
+        LE + 'LeaseGrant', E.LeaseGrantRequest(TTL=100), E.LeaseGrantResponse
+    ).ID
     deaf = claviger.Client(server)
     put(deaf, b'deaf')
     before = memory_kb(server)
@@ -181,8 +287,11 @@ def test_flood(server, c):
             yield E.LeaseKeepAliveRequest(ID=lease)
 
     done = threading.Event()
-    stub = deaf.channel.stream_stream('/' + LE + 'LeaseKeepAlive', request_serializer=lambda m: m.SerializeToString(),
-                                      response_deserializer=E.LeaseKeepAliveResponse.FromString)
+    stub = deaf.channel.stream_stream(
+        '/' + LE + 'LeaseKeepAlive',
+        request_serializer=lambda m: m.SerializeToString(),
+        response_deserializer=E.LeaseKeepAliveResponse.FromString,
+    )
     answers = stub(endless(), timeout=60 * claviger.SLOW)
     time.sleep(4)
     after = memory_kb(server)
@@ -190,29 +299,66 @@ def test_flood(server, c):
         nobody_waits = wait_until(lambda: putter.n > 5, 20)
     done.set()
     answers.cancel()
-    TAP.ok(after - before < 16 * 1024,
-           'memory stays bounded if a client reads no keepalive responses (%d sent, %d kB more)' %
-           (sent[0], after - before))
-    TAP.ok(nobody_waits, 'a client that reads no keepalive responses does not block puts')
+    TAP.ok(
+        after - before < 16 * 1024,
+        'memory stays bounded if a client reads no keepalive responses (%d sent, %d kB more)'
+        % (sent[0], after - before),
+    )
+    TAP.ok(
+        nobody_waits,
+        'a client that reads no keepalive responses does not block puts',
+    )
 
 
 def test_quota():
-    """Leases are stored, too: who grants without end meets their share of the quota, and nobody else does."""
+    """Leases are stored, too: who grants without end meets their share of the
+    quota, and nobody else does."""
     server = claviger.Server(args=['--quota-backend-bytes', '3200000']).start()
     c = claviger.Client(server)
     error, n = None, 0
     while error is None and n < 5000:
         error = claviger.error_of(
-            lambda: c.call(LE + 'LeaseGrant', E.LeaseGrantRequest(ID=n + 1, TTL=1000), E.LeaseGrantResponse))
+            lambda: c.call(
+                LE + 'LeaseGrant',
+                E.LeaseGrantRequest(ID=n + 1, TTL=1000),
+                E.LeaseGrantResponse,
+            )
+        )
         n += error is None
-    TAP.ok(1000 < n < 2000 and error == (grpc.StatusCode.RESOURCE_EXHAUSTED, 'claviger: too many leases'),
-           'the quota limits the number of leases (%d)' % n, repr(error))
-    TAP.equal(claviger.error_of(lambda: put(c, b'a')), None, 'puts succeed when the limit on leases is reached')
-    c.call(LE + 'LeaseRevoke', E.LeaseRevokeRequest(ID=1), E.LeaseRevokeResponse)
-    TAP.equal(count(c), n - 1, 'LeaseRevoke succeeds when the limit on leases is reached')
-    c.call(LE + 'LeaseGrant', E.LeaseGrantRequest(ID=1, TTL=1000), E.LeaseGrantResponse)
-    TAP.equal(c.stream(LE + 'LeaseKeepAlive', E.LeaseKeepAliveRequest(ID=2), E.LeaseKeepAliveResponse)[0].TTL, 1000,
-              'keepalives succeed when the limit on leases is reached')
+    TAP.ok(
+        1000 < n < 2000
+        and error
+        == (grpc.StatusCode.RESOURCE_EXHAUSTED, 'claviger: too many leases'),
+        'the quota limits the number of leases (%d)' % n,
+        repr(error),
+    )
+    TAP.equal(
+        claviger.error_of(lambda: put(c, b'a')),
+        None,
+        'puts succeed when the limit on leases is reached',
+    )
+    c.call(
+        LE + 'LeaseRevoke', E.LeaseRevokeRequest(ID=1), E.LeaseRevokeResponse
+    )
+    TAP.equal(
+        count(c),
+        n - 1,
+        'LeaseRevoke succeeds when the limit on leases is reached',
+    )
+    c.call(
+        LE + 'LeaseGrant',
+        E.LeaseGrantRequest(ID=1, TTL=1000),
+        E.LeaseGrantResponse,
+    )
+    TAP.equal(
+        c.stream(
+            LE + 'LeaseKeepAlive',
+            E.LeaseKeepAliveRequest(ID=2),
+            E.LeaseKeepAliveResponse,
+        )[0].TTL,
+        1000,
+        'keepalives succeed when the limit on leases is reached',
+    )
     server.stop()
 
 

@@ -1,6 +1,7 @@
 #!/usr/bin/python3
-"""The clean-up of a cancelled Lock or Campaign spares the key of a retry with the same lease.
-The backend of the cancelled call is stopped meanwhile, so that its clean-up comes late."""
+"""The clean-up of a cancelled Lock or Campaign spares the key of a retry with
+the same lease.  The backend of the cancelled call is stopped meanwhile, so that
+its clean-up comes late."""
 import contextlib
 import os
 import signal
@@ -12,23 +13,36 @@ from claviger.client.rpc import call
 from claviger.faults import injection
 
 TAP = claviger.Tap()
-POINTS = injection.Points([('apply-before-batch', 'hold'), ('mutex-before-withdraw', 'stop')])
+POINTS = injection.Points(
+    [('apply-before-batch', 'hold'), ('mutex-before-withdraw', 'stop')]
+)
 SERVER = claviger.Server(env=POINTS.env()).start()
 CLIENT = claviger.Client(SERVER)
 HOLDER, KEY = b'l/holder', b'l/7'
-REQUESTS = {'v3lockpb.Lock/Lock': injection.P['v3lockpb'].LockRequest(name=b'l', lease=7),
-            'v3electionpb.Election/Campaign': injection.P['v3electionpb'].CampaignRequest(name=b'l', lease=7, value=b'v')}
+REQUESTS = {
+    'v3lockpb.Lock/Lock': injection.P['v3lockpb'].LockRequest(
+        name=b'l', lease=7
+    ),
+    'v3electionpb.Election/Campaign': injection.P[
+        'v3electionpb'
+    ].CampaignRequest(name=b'l', lease=7, value=b'v'),
+}
 
 
 class Attempt:
-    """A call on a connection of its own.  Returns when the metric `until` has grown."""
+    """A call on a connection of its own.  Returns when the metric `until` has
+    grown."""
 
     def __init__(self, method, until='claviger_watch_ranges'):
         others, before = claviger.backends(SERVER), metric(SERVER, until)
         self.client = claviger.Client(SERVER)
-        self.future = self.client.channel.unary_unary('/' + method).future(REQUESTS[method].SerializeToString())
-        assert wait_until(lambda: self.future.done() or metric(SERVER, until) > before)
-        self.pid, = claviger.backends(SERVER) - others
+        self.future = self.client.channel.unary_unary('/' + method).future(
+            REQUESTS[method].SerializeToString()
+        )
+        assert wait_until(
+            lambda: self.future.done() or metric(SERVER, until) > before
+        )
+        (self.pid,) = claviger.backends(SERVER) - others
 
     def holds(self):
         return self.future.exception(30 * claviger.SLOW) is None and has_key()
@@ -37,7 +51,10 @@ class Attempt:
     def cancelled_late(self):
         POINTS.arm('mutex-before-withdraw', 'stop', self.pid)
         self.client.close()
-        assert wait_until(lambda: open('/proc/%d/stat' % self.pid).read().rsplit(') ')[1][0] == 'T')
+        assert wait_until(
+            lambda: open('/proc/%d/stat' % self.pid).read().rsplit(') ')[1][0]
+            == 'T'
+        )
         yield
         os.kill(self.pid, signal.SIGCONT)
         self.close()
@@ -62,14 +79,22 @@ def reset():
 
 
 def check(method):
-    for name, deleted in (('is waiting', []), ('holds the lock', [HOLDER]), ('has recreated the key', [HOLDER, KEY])):
+    for name, deleted in (
+        ('is waiting', []),
+        ('holds the lock', [HOLDER]),
+        ('has recreated the key', [HOLDER, KEY]),
+    ):
         reset()
         with Attempt(method).cancelled_late():
             for key in deleted:
                 delete(key)
             retry = Attempt(method)
         delete(HOLDER)
-        TAP.ok(retry.holds(), '%s: the late cleanup of a cancelled call spares a retry that %s' % (method, name))
+        TAP.ok(
+            retry.holds(),
+            '%s: the late cleanup of a cancelled call spares a retry that %s'
+            % (method, name),
+        )
         retry.close()
 
     reset()
@@ -77,13 +102,19 @@ def check(method):
     with Attempt(method).cancelled_late():
         delete(HOLDER)
         assert first.holds()
-    TAP.ok(has_key(), 'the late cleanup of a cancelled call spares an earlier call that holds the lock')
+    TAP.ok(
+        has_key(),
+        'the late cleanup of a cancelled call spares an earlier call that holds the lock',
+    )
     first.close()
 
     reset()
     for attempt in (Attempt(method), Attempt(method)):
         attempt.close()
-    TAP.ok(not has_key(), 'the key is deleted when both calls with its lease are cancelled')
+    TAP.ok(
+        not has_key(),
+        'the key is deleted when both calls with its lease are cancelled',
+    )
 
 
 def cancel_during_put(method):
@@ -91,7 +122,9 @@ def cancel_during_put(method):
     failed = metric(SERVER, 'etcd_server_proposals_failed_total')
     attempt = Attempt(method, 'claviger_proposals_total')
     attempt.client.close()
-    assert wait_until(lambda: metric(SERVER, 'etcd_server_proposals_failed_total') > failed)
+    assert wait_until(
+        lambda: metric(SERVER, 'etcd_server_proposals_failed_total') > failed
+    )
     os.unlink(hold)
     attempt.close()
 
@@ -100,11 +133,16 @@ call(CLIENT, 'Lease/LeaseGrant', ID=7, TTL=9000)
 for method in REQUESTS:
     check(method)
     cancel_during_put(method)
-    TAP.ok(not has_key(), 'a call that is cancelled during its put leaves no key')
+    TAP.ok(
+        not has_key(), 'a call that is cancelled during its put leaves no key'
+    )
     delete(HOLDER)
     Attempt(method).close()
     cancel_during_put(method)
-    TAP.ok(has_key(), 'a call that is cancelled during its put does not release a lock that its lease holds')
+    TAP.ok(
+        has_key(),
+        'a call that is cancelled during its put does not release a lock that its lease holds',
+    )
 CLIENT.close()
 TAP.equal(SERVER.stop(), 0, 'the server shuts down cleanly')
 TAP.done()

@@ -1,6 +1,7 @@
 #!/usr/bin/python3
 # check-long: tsan
-"""Disk space comes back by itself after a compaction, and Defragment leaves no compacted value in the tables."""
+"""Disk space comes back by itself after a compaction, and Defragment leaves no
+compacted value in the tables."""
 import glob
 import os
 
@@ -26,7 +27,8 @@ def start():
 
 
 def write_and_thin_out(member):
-    """Leave two files of which a quarter is in use, about 3 MiB.  Returns the revision to compact."""
+    """Leave two files of which a quarter is in use, about 3 MiB.  Returns the
+    revision to compact."""
     member.call('KV/DeleteRange', **volumes.ALL)
     volumes.write(member, VALUE, 12 * MIB)
     volumes.flush(member)
@@ -35,7 +37,11 @@ def write_and_thin_out(member):
 
 
 def check_shrinks(member, name, load=lambda: None):
-    TAP.ok(wait_until(lambda: (load(), run_bytes(member) < 6 * MIB)[1], 60), name, volumes.runs(member))
+    TAP.ok(
+        wait_until(lambda: (load(), run_bytes(member) < 6 * MIB)[1], 60),
+        name,
+        volumes.runs(member),
+    )
 
 
 def contents(member):
@@ -45,7 +51,13 @@ def contents(member):
 def slow_down_compactions(member):
     """Restart the member so that the next compaction takes many slow steps."""
     for i in range(80):
-        member.call('KV/Txn', success=[{'request_put': {'key': b'a/%d/%d' % (i // 2, j)}} for j in range(128)])
+        member.call(
+            'KV/Txn',
+            success=[
+                {'request_put': {'key': b'a/%d/%d' % (i // 2, j)}}
+                for j in range(128)
+            ],
+        )
     member.env['CLAVIGER_INJECT'] = 'compact-step=sleep:100'
     member.restart()
 
@@ -56,10 +68,18 @@ def test_idle():
     check_shrinks(one, 'the files of an idle member shrink after a compaction')
     for point in STAGES:
         revision, expected = write_and_thin_out(one), contents(one)
-        with POINTS.held(one, point, lambda: one.call('KV/Compact', revision=revision)):
+        with POINTS.held(
+            one, point, lambda: one.call('KV/Compact', revision=revision)
+        ):
             one.kill9()
-        check_shrinks(one.start(), 'the files shrink after a member was killed at ' + point)
-        TAP.ok(contents(one.restart()) == expected, 'the moved keys are intact after a kill at ' + point)
+        check_shrinks(
+            one.start(),
+            'the files shrink after a member was killed at ' + point,
+        )
+        TAP.ok(
+            contents(one.restart()) == expected,
+            'the moved keys are intact after a kill at ' + point,
+        )
     one.stop()
 
 
@@ -67,22 +87,35 @@ def test_busy():
     one = start()
     put = lambda: one.put('load', '').header.revision
     one.call('KV/Compact', revision=write_and_thin_out(one))
-    check_shrinks(one, 'the files shrink after a compaction while writes continue', put)
+    check_shrinks(
+        one, 'the files shrink after a compaction while writes continue', put
+    )
     slow_down_compactions(one)
     write_and_thin_out(one)
-    check_shrinks(one, 'the files shrink while one compaction follows another', lambda: one.call('KV/Compact', revision=put()))
+    check_shrinks(
+        one,
+        'the files shrink while one compaction follows another',
+        lambda: one.call('KV/Compact', revision=put()),
+    )
     one.stop()
 
 
 def files_with(member, text):
-    return [path for path in glob.glob(member.data + '/tables/*') if text in open(path, 'rb').read()]
+    return [
+        path
+        for path in glob.glob(member.data + '/tables/*')
+        if text in open(path, 'rb').read()
+    ]
 
 
 def erase(member, secret, name):
     """Replace the value of the key "secret", which must be in the files."""
     assert files_with(member, secret)
     revision = member.put('secret', 'gone').header.revision
-    statuses = [member.cluster.etcdctl(*command).returncode for command in (['compact', str(revision)], ['defrag'])]
+    statuses = [
+        member.cluster.etcdctl(*command).returncode
+        for command in (['compact', str(revision)], ['defrag'])
+    ]
     TAP.equal((statuses, files_with(member, secret)), ([0, 0], []), name)
 
 
@@ -91,27 +124,46 @@ def test_erasure():
     volumes.write(one, VALUE, MIB)
     one.put('secret', 'first secret')
     volumes.flush(one)
-    erase(one, b'first secret', 'Defragment erases a single compacted value from the file that is being written')
+    erase(
+        one,
+        b'first secret',
+        'Defragment erases a single compacted value from the file that is being written',
+    )
 
-    # The checkpoint records the length of a run, and the kill leaves the value beyond that length.  The start stores it again.
+    # The checkpoint records the length of a run, and the kill leaves the value
+    # beyond that length.  The start stores it again.
     volumes.write(one, VALUE, MIB)
     volumes.flush(one)
     checkpointed = volumes.runs(one)
     one.put('secret', 'second secret')
     volumes.write(one, VALUE, MIB)
-    one.cluster.wait(lambda: set(files_with(one, b'second secret')) & set(checkpointed), 'the value')
+    one.cluster.wait(
+        lambda: set(files_with(one, b'second secret')) & set(checkpointed),
+        'the value',
+    )
     one.kill9()
     volumes.flush(one.start())
-    erase(one, b'second secret', 'Defragment leaves no compacted value that was written just before a kill')
+    erase(
+        one,
+        b'second secret',
+        'Defragment leaves no compacted value that was written just before a kill',
+    )
 
     one.put('secret', 'third secret')
     slow_down_compactions(one)
-    erase(one, b'third secret', 'Defragment waits for a compaction that is still removing versions')
+    erase(
+        one,
+        b'third secret',
+        'Defragment waits for a compaction that is still removing versions',
+    )
     one.stop()
 
 
 test_idle()
 test_busy()
-if TAP.requires(not os.environ.get('ENCRYPT_AT_REST'), 'values cannot be found in encrypted files'):
+if TAP.requires(
+    not os.environ.get('ENCRYPT_AT_REST'),
+    'values cannot be found in encrypted files',
+):
     test_erasure()
 TAP.done()

@@ -17,77 +17,150 @@ NOPUT, NODELETE = E.WatchCreateRequest.NOPUT, E.WatchCreateRequest.NODELETE
 
 
 def compact(client, revision):
-    client.call(KV + 'Compact', E.CompactionRequest(revision=revision, physical=True), E.CompactionResponse)
+    client.call(
+        KV + 'Compact',
+        E.CompactionRequest(revision=revision, physical=True),
+        E.CompactionResponse,
+    )
 
 
 def events(answer):
-    return [(e.type, e.kv.key, e.kv.mod_revision, e.kv.value) for e in answer.events]
+    return [
+        (e.type, e.kv.key, e.kv.mod_revision, e.kv.value) for e in answer.events
+    ]
 
 
 def test_follow(server, client):
     stream = watch.Stream(client)
     created = stream.create(key=b'foo')
-    TAP.ok(created.created and created.watch_id == 0 and not created.canceled,
-           'the first watch of a stream is created with ID 0')
-    TAP.ok(created.header.revision >= 1 and created.header.cluster_id != 0,
-           'the response to a watch creation has a header')
+    TAP.ok(
+        created.created and created.watch_id == 0 and not created.canceled,
+        'the first watch of a stream is created with ID 0',
+    )
+    TAP.ok(
+        created.header.revision >= 1 and created.header.cluster_id != 0,
+        'the response to a watch creation has a header',
+    )
     rev = put(client, b'foo', b'bar')
     answer = stream.get()
-    TAP.equal(events(answer), [(0, b'foo', rev, b'bar')], 'a watch receives a put event')
-    TAP.ok(answer.header.revision >= rev and answer.watch_id == 0,
-           'an event response has the watch ID and a current header revision')
+    TAP.equal(
+        events(answer),
+        [(0, b'foo', rev, b'bar')],
+        'a watch receives a put event',
+    )
+    TAP.ok(
+        answer.header.revision >= rev and answer.watch_id == 0,
+        'an event response has the watch ID and a current header revision',
+    )
     put(client, b'fop')
     rev = delete(client, b'foo')
     answer = stream.get()
-    TAP.equal(events(answer), [(1, b'foo', rev, b'')], 'a watch receives a delete event, and no events for other keys')
+    TAP.equal(
+        events(answer),
+        [(1, b'foo', rev, b'')],
+        'a watch receives a delete event, and no events for other keys',
+    )
     kv = answer.events[0].kv
-    TAP.ok(kv.create_revision == 0 and kv.version == 0, 'a delete event has no create_revision and no version')
+    TAP.ok(
+        kv.create_revision == 0 and kv.version == 0,
+        'a delete event has no create_revision and no version',
+    )
     stream.send(cancel_request=E.WatchCancelRequest(watch_id=77))
     stream.send(cancel_request=E.WatchCancelRequest(watch_id=0))
     answer = stream.get()
-    TAP.ok(answer.canceled and answer.watch_id == 0 and answer.cancel_reason == '' and not answer.created,
-           'a cancel request is answered unless its watch ID is unknown')
+    TAP.ok(
+        answer.canceled
+        and answer.watch_id == 0
+        and answer.cancel_reason == ''
+        and not answer.created,
+        'a cancel request is answered unless its watch ID is unknown',
+    )
     rev = put(client, b'foo')
-    # an event for the cancelled watch would arrive before the progress of a later one
+    # an event for the cancelled watch would arrive before the progress of a
+    # later one
     answers = [stream.create(key=b'foo', start_revision=rev), stream.get()]
     stream.send(progress_request=E.WatchProgressRequest())
-    TAP.equal([answer.watch_id for answer in answers + [stream.get()]], [1, 1, -1],
-              'a cancelled watch receives no further events')
+    TAP.equal(
+        [answer.watch_id for answer in answers + [stream.get()]],
+        [1, 1, -1],
+        'a cancelled watch receives no further events',
+    )
     stream.close()
 
 
 def test_many_on_a_stream(server, client):
     stream = watch.Stream(client)
-    TAP.equal([stream.create(key=b'm').watch_id, stream.create(key=b'm', range_end=b'n', watch_id=1).watch_id,
-               stream.create(key=b'm1', watch_id=7).watch_id, stream.create(key=b'm2').watch_id],
-              [0, 1, 7, 2], 'watch IDs are assigned in order, skipping those in use')
+    TAP.equal(
+        [
+            stream.create(key=b'm').watch_id,
+            stream.create(key=b'm', range_end=b'n', watch_id=1).watch_id,
+            stream.create(key=b'm1', watch_id=7).watch_id,
+            stream.create(key=b'm2').watch_id,
+        ],
+        [0, 1, 7, 2],
+        'watch IDs are assigned in order, skipping those in use',
+    )
     refused = stream.create(key=b'm', watch_id=7)
-    TAP.ok(refused.created and refused.canceled and refused.watch_id == -1 and
-           refused.cancel_reason == 'mvcc: duplicate watch ID provided on the WatchStream',
-           'a duplicate watch ID is refused',
-           str(refused))
+    TAP.ok(
+        refused.created
+        and refused.canceled
+        and refused.watch_id == -1
+        and refused.cancel_reason
+        == 'mvcc: duplicate watch ID provided on the WatchStream',
+        'a duplicate watch ID is refused',
+        str(refused),
+    )
     refused = stream.create(key=b'n', range_end=b'm')
-    TAP.ok(refused.created and refused.canceled and refused.watch_id == -1 and
-           refused.cancel_reason == 'mvcc: watcher range is empty',
-           'a watch on an empty range is refused', str(refused))
+    TAP.ok(
+        refused.created
+        and refused.canceled
+        and refused.watch_id == -1
+        and refused.cancel_reason == 'mvcc: watcher range is empty',
+        'a watch on an empty range is refused',
+        str(refused),
+    )
     refused = stream.create(key=b'n', start_revision=-1)
-    TAP.ok(refused.canceled and
-           refused.cancel_reason == 'etcdserver: mvcc: required revision has been compacted',
-           'a watch with a negative start revision is refused', str(refused))
+    TAP.ok(
+        refused.canceled
+        and refused.cancel_reason
+        == 'etcdserver: mvcc: required revision has been compacted',
+        'a watch with a negative start revision is refused',
+        str(refused),
+    )
     rev = put(client, b'm1')
-    got = sorted((a.watch_id, a.events[0].kv.mod_revision) for a in (stream.get(), stream.get()))
-    TAP.equal(got, [(1, rev), (7, rev)], 'each matching watch of a stream gets its own response')
-    rev = client.call(KV + 'Txn', E.TxnRequest(success=[
-        E.RequestOp(request_put=E.PutRequest(key=k, value=b'x')) for k in (b'm3', b'm4', b'm5')]),
-        E.TxnResponse).header.revision
+    got = sorted(
+        (a.watch_id, a.events[0].kv.mod_revision)
+        for a in (stream.get(), stream.get())
+    )
+    TAP.equal(
+        got,
+        [(1, rev), (7, rev)],
+        'each matching watch of a stream gets its own response',
+    )
+    rev = client.call(
+        KV + 'Txn',
+        E.TxnRequest(
+            success=[
+                E.RequestOp(request_put=E.PutRequest(key=k, value=b'x'))
+                for k in (b'm3', b'm4', b'm5')
+            ]
+        ),
+        E.TxnResponse,
+    ).header.revision
     answer = stream.get()
-    TAP.equal(events(answer), [(0, k, rev, b'x') for k in (b'm3', b'm4', b'm5')],
-              'the events of a transaction arrive in one response, in order')
+    TAP.equal(
+        events(answer),
+        [(0, k, rev, b'x') for k in (b'm3', b'm4', b'm5')],
+        'the events of a transaction arrive in one response, in order',
+    )
     stream.send()
     stream.half_close()
     rev = put(client, b'm')
-    TAP.equal(sorted(stream.get().watch_id for _ in range(2)), [0, 1],
-              'a half-closed watch stream still receives events')
+    TAP.equal(
+        sorted(stream.get().watch_id for _ in range(2)),
+        [0, 1],
+        'a half-closed watch stream still receives events',
+    )
     stream.close()
 
 
@@ -99,14 +172,23 @@ def test_options(server, client):
     last = put(client, b'o', b'3')
     stream.create(key=b'o', start_revision=base, prev_kv=True)
     answer = stream.get()
-    TAP.equal([(e.type, e.kv.value, e.prev_kv.value) for e in answer.events],
-              [(0, b'1', b''), (0, b'2', b'1'), (1, b'', b'2'), (0, b'3', b'')],
-              'a watch replays history from its start revision, with prev_kv')
+    TAP.equal(
+        [(e.type, e.kv.value, e.prev_kv.value) for e in answer.events],
+        [(0, b'1', b''), (0, b'2', b'1'), (1, b'', b'2'), (0, b'3', b'')],
+        'a watch replays history from its start revision, with prev_kv',
+    )
     stream.create(key=b'o', start_revision=base, filters=[NOPUT])
-    TAP.equal(events(stream.get()), [(1, b'o', base + 2, b'')], 'the filter NOPUT leaves only delete events')
+    TAP.equal(
+        events(stream.get()),
+        [(1, b'o', base + 2, b'')],
+        'the filter NOPUT leaves only delete events',
+    )
     stream.create(key=b'o', start_revision=base, filters=[NODELETE])
-    TAP.equal([e[2] for e in events(stream.get())], [base, base + 1, last],
-              'the filter NODELETE leaves only put events')
+    TAP.equal(
+        [e[2] for e in events(stream.get())],
+        [base, base + 1, last],
+        'the filter NODELETE leaves only put events',
+    )
     stream.create(key=b'o', start_revision=base, filters=[NODELETE, NOPUT])
     stream.create(key=b'o', start_revision=last + 3)
     for i in range(4):
@@ -115,22 +197,40 @@ def test_options(server, client):
     got = []
     while sum(told.values()) < 10:
         got.append(stream.get())
-        told[got[-1].watch_id] = told.get(got[-1].watch_id, 0) + len(got[-1].events)
-    TAP.equal(told, {0: 4, 2: 4, 4: 2}, 'each watch receives the events that match its filters and start revision')
-    TAP.equal([e[2] for a in got if a.watch_id == 4 for e in events(a)], [last + 3, last + 4],
-              'a watch with a future start revision receives events from that revision on')
-    TAP.ok(not any(a.events for a in got if a.watch_id == 3),
-           'a watch that filters out puts and deletes receives no events')
+        told[got[-1].watch_id] = told.get(got[-1].watch_id, 0) + len(
+            got[-1].events
+        )
+    TAP.equal(
+        told,
+        {0: 4, 2: 4, 4: 2},
+        'each watch receives the events that match its filters and start revision',
+    )
+    TAP.equal(
+        [e[2] for a in got if a.watch_id == 4 for e in events(a)],
+        [last + 3, last + 4],
+        'a watch with a future start revision receives events from that revision on',
+    )
+    TAP.ok(
+        not any(a.events for a in got if a.watch_id == 3),
+        'a watch that filters out puts and deletes receives no events',
+    )
     stream.close()
     # the empty key means the lowest one; all keys
     stream = watch.Stream(client)
     stream.create(key=b'', range_end=b'\0')
     rev = put(client, b'\0', b'low')
-    TAP.equal(events(stream.get()), [(0, b'\0', rev, b'low')],
-              'a watch on all keys receives an event for the lowest key')
+    TAP.equal(
+        events(stream.get()),
+        [(0, b'\0', rev, b'low')],
+        'a watch on all keys receives an event for the lowest key',
+    )
     stream.create(key=b'')
     rev = put(client, b'\0', b'low')
-    TAP.equal(sorted(stream.get().watch_id for _ in range(2)), [0, 1], 'a watch on the empty key watches the key 0x00')
+    TAP.equal(
+        sorted(stream.get().watch_id for _ in range(2)),
+        [0, 1],
+        'a watch on the empty key watches the key 0x00',
+    )
     stream.close()
 
 
@@ -143,21 +243,36 @@ def test_compaction(server, client):
     compact(client, last - 1)
     stream.create(key=b'c', start_revision=first)
     answer = stream.get()
-    TAP.ok(answer.canceled and answer.compact_revision == last - 1 and answer.watch_id == 1 and
-           answer.header.revision == 0 and answer.cancel_reason == '' and not answer.events,
-           'a watch that starts below the compacted revision is cancelled with compact_revision', str(answer))
+    TAP.ok(
+        answer.canceled
+        and answer.compact_revision == last - 1
+        and answer.watch_id == 1
+        and answer.header.revision == 0
+        and answer.cancel_reason == ''
+        and not answer.events,
+        'a watch that starts below the compacted revision is cancelled with compact_revision',
+        str(answer),
+    )
     stream.create(key=b'c', start_revision=last - 1, prev_kv=True)
     answer = stream.get()
-    TAP.equal([(e.kv.mod_revision, e.prev_kv.mod_revision) for e in answer.events], [(last - 1, 0), (last, last - 1)],
-              'a watch can start at the compacted revision, whose event has no prev_kv')
+    TAP.equal(
+        [(e.kv.mod_revision, e.prev_kv.mod_revision) for e in answer.events],
+        [(last - 1, 0), (last, last - 1)],
+        'a watch can start at the compacted revision, whose event has no prev_kv',
+    )
     last = put(client, b'c', b'y')
-    TAP.equal(sorted(stream.get().watch_id for _ in range(2)), [0, 2],
-              'a compaction does not affect watches that are up to date')
+    TAP.equal(
+        sorted(stream.get().watch_id for _ in range(2)),
+        [0, 2],
+        'a compaction does not affect watches that are up to date',
+    )
     stream.close()
 
 
 def test_deletions_at_compaction(server, client):
-    """A watch from the compacted revision on is told of the deletions of that revision."""
+    """A watch from the compacted revision on is told of the deletions of that
+    revision."""
+
     def told(**fields):
         stream = watch.Stream(client)
         stream.create(**fields)
@@ -170,38 +285,60 @@ def test_deletions_at_compaction(server, client):
     new = put(client, b'gone', b'new')
     want = [(1, b'gone', rev, b''), (0, b'gone', new, b'new')]
     compact(client, rev)
-    TAP.equal(told(key=b'gone', start_revision=rev), want,
-              "a watch from the compacted revision receives that revision's deletion")
-    TAP.equal(told(key=b'gone', start_revision=rev, prev_kv=True), want,
-              'a watch with prev_kv also receives the deletion at the compacted revision')
+    TAP.equal(
+        told(key=b'gone', start_revision=rev),
+        want,
+        "a watch from the compacted revision receives that revision's deletion",
+    )
+    TAP.equal(
+        told(key=b'gone', start_revision=rev, prev_kv=True),
+        want,
+        'a watch with prev_kv also receives the deletion at the compacted revision',
+    )
     for name in (b'pre/1', b'pre/2', b'pre/3'):
         put(client, name)
     rev = delete(client, b'pre/', b'pre0')
     last = put(client, b'pre/2', b'again')
-    want = [(1, b'pre/%d' % i, rev, b'') for i in (1, 2, 3)] + [(0, b'pre/2', last, b'again')]
+    want = [(1, b'pre/%d' % i, rev, b'') for i in (1, 2, 3)] + [
+        (0, b'pre/2', last, b'again')
+    ]
     compact(client, rev)
-    TAP.equal(told(key=b'pre/', range_end=b'pre0', start_revision=rev), want,
-              'a watch from the compacted revision receives the deletion of a prefix')
+    TAP.equal(
+        told(key=b'pre/', range_end=b'pre0', start_revision=rev),
+        want,
+        'a watch from the compacted revision receives the deletion of a prefix',
+    )
     client.close()
     server.kill9()
     server.start()
     client = claviger.Client(server)
-    TAP.equal(told(key=b'pre/', range_end=b'pre0', start_revision=rev), want,
-              'the deletions at the compacted revision can still be watched after kill -9')
+    TAP.equal(
+        told(key=b'pre/', range_end=b'pre0', start_revision=rev),
+        want,
+        'the deletions at the compacted revision can still be watched after kill -9',
+    )
     compact(client, last)
-    TAP.equal(told(key=b'pre/', range_end=b'pre0', start_revision=last), want[-1:],
-              "a watch from the next compacted revision receives only that revision's put")
+    TAP.equal(
+        told(key=b'pre/', range_end=b'pre0', start_revision=last),
+        want[-1:],
+        "a watch from the next compacted revision receives only that revision's put",
+    )
     client.close()
 
 
 def test_progress(server, client):
     stream = watch.Stream(client)
     stream.send(progress_request=E.WatchProgressRequest())
-    # another thread sends the request, so make sure that it does not arrive together with the first watch
+    # another thread sends the request, so make sure that it does not arrive
+    # together with the first watch
     refused = stream.create(key=b'n', range_end=b'm')
     put(client, b'elsewhere')
-    TAP.ok(refused.canceled and stream.create(key=b'p').created and stream.create(key=b'p1', progress_notify=True).created,
-           'a progress request on a stream without watches is not answered')
+    TAP.ok(
+        refused.canceled
+        and stream.create(key=b'p').created
+        and stream.create(key=b'p1', progress_notify=True).created,
+        'a progress request on a stream without watches is not answered',
+    )
     bad = []
     for i in range(200):
         rev = put(client, b'p' if i % 2 else b'elsewhere')
@@ -215,27 +352,46 @@ def test_progress(server, client):
                 break
         if answer.header.revision < rev or (i % 2 and seen != rev):
             bad.append((i, rev, seen, answer))
-    TAP.equal(bad, [], 'a progress response is never stale and never overtakes an event')
+    TAP.equal(
+        bad,
+        [],
+        'a progress response is never stale and never overtakes an event',
+    )
     answer = stream.get(30)
-    TAP.ok(answer is not None and answer.watch_id == 1 and not answer.events and answer.header.revision == rev,
-           'an idle watch receives a periodic progress notification', str(answer))
+    TAP.ok(
+        answer is not None
+        and answer.watch_id == 1
+        and not answer.events
+        and answer.header.revision == rev,
+        'an idle watch receives a periodic progress notification',
+        str(answer),
+    )
     stream.close()
 
 
 def test_progress_before_start(server, client):
-    """A client resumes from the last progress, so that must not lie before the start of the watch."""
+    """A client resumes from the last progress, so that must not lie before the
+    start of the watch."""
     rev = put(client, b'elsewhere')
-    # each stream has an ordinary watch, and one with a start near the current revision, in either order
+    # each stream has an ordinary watch, and one with a start near the current
+    # revision, in either order
     streams = {}
     for start in (0, rev - 1, rev, rev + 1, rev + 2, 1 << 62):
         for order in ((1, 2), (2, 1)):
             stream = streams[start, order] = watch.Stream(client)
             for id in order:
-                stream.send(create_request=E.WatchCreateRequest(key=b'quiet', watch_id=id, progress_notify=True,
-                                                                start_revision=start if id == 2 else 0))
+                stream.send(
+                    create_request=E.WatchCreateRequest(
+                        key=b'quiet',
+                        watch_id=id,
+                        progress_notify=True,
+                        start_revision=start if id == 2 else 0,
+                    )
+                )
 
     def told(stream):
-        """The IDs that get progress at rev: -1 on request, the others periodically."""
+        """The IDs that get progress at rev: -1 on request, the others
+        periodically."""
         stream.send(progress_request=E.WatchProgressRequest())
         ids = []
         # two notifications of the ordinary watch enclose a whole period
@@ -248,15 +404,23 @@ def test_progress_before_start(server, client):
     for when in ('at first', 'one revision later'):
         with ThreadPoolExecutor(len(streams)) as pool:
             got = dict(zip(streams, pool.map(told, streams.values())))
-        TAP.equal(got, {(start, order): {1} if start > rev else {-1, 1, 2} for start, order in streams},
-                  'a watch gets progress if and only if the store has reached its start, ' + when)
+        TAP.equal(
+            got,
+            {
+                (start, order): {1} if start > rev else {-1, 1, 2}
+                for start, order in streams
+            },
+            'a watch gets progress if and only if the store has reached its start, '
+            + when,
+        )
         rev = put(client, b'elsewhere')
     for stream in streams.values():
         stream.close()
 
 
 def test_before_any_watch(server, _):
-    """What a new connection asks before it has made a watch; kube-apiserver does so."""
+    """What a new connection asks before it has made a watch; kube-apiserver
+    does so."""
     client = claviger.Client(server)
     stream = watch.Stream(client)
     stream.send(progress_request=E.WatchProgressRequest())
@@ -264,24 +428,34 @@ def test_before_any_watch(server, _):
     stream.send(cancel_request=E.WatchCancelRequest(watch_id=3))
     stream.send(progress_request=E.WatchProgressRequest())
     put(client, b'elsewhere')
-    TAP.ok(stream.create(key=b'n', range_end=b'm').canceled,
-           'a new connection without watches ignores progress and cancel requests')
+    TAP.ok(
+        stream.create(key=b'n', range_end=b'm').canceled,
+        'a new connection without watches ignores progress and cancel requests',
+    )
     stream.send(progress_request=E.WatchProgressRequest())
     assert stream.create(key=b'n', range_end=b'm').canceled
     put(client, b'elsewhere')
-    TAP.ok(stream.create(key=b'early', start_revision=rev).created and
-           events(stream.get()) == [(0, b'early', rev, b'v')],
-           'a watch works after progress requests on a stream without watches')
+    TAP.ok(
+        stream.create(key=b'early', start_revision=rev).created
+        and events(stream.get()) == [(0, b'early', rev, b'v')],
+        'a watch works after progress requests on a stream without watches',
+    )
     stream.close()
     client.close()
 
-    received = lambda: claviger.metric(server, r'grpc_server_msg_received_total\{grpc_method="Watch",grpc_service="etcd.*\}')
+    received = lambda: claviger.metric(
+        server,
+        r'grpc_server_msg_received_total\{grpc_method="Watch",grpc_service="etcd.*\}',
+    )
     before = received()
     connection = claviger.open_connection(server)
     chunk = lambda text: b'%x\r\n%s\r\n' % (len(text), text)
-    connection.sendall(b'POST /v3/watch HTTP/1.1\r\nHost: localhost\r\nTransfer-Encoding: chunked\r\n\r\n' +
-                       chunk(b'{"progress_request":{}}'))
-    # the server must handle the progress request alone, before the next one arrives
+    connection.sendall(
+        b'POST /v3/watch HTTP/1.1\r\nHost: localhost\r\nTransfer-Encoding: chunked\r\n\r\n'
+        + chunk(b'{"progress_request":{}}')
+    )
+    # the server must handle the progress request alone, before the next one
+    # arrives
     assert claviger.wait_until(lambda: received() > before)
     connection.sendall(chunk(b'{"create_request":{"key":"cA=="}}'))
     answer = b''
@@ -290,28 +464,57 @@ def test_before_any_watch(server, _):
         if not more:
             break
         answer += more
-    TAP.ok(b'"created":true' in answer, 'an HTTP watch is created after a progress request without watches', answer)
+    TAP.ok(
+        b'"created":true' in answer,
+        'an HTTP watch is created after a progress request without watches',
+        answer,
+    )
     connection.close()
 
 
 def test_fragments(server, client):
     stream = watch.Stream(client)
     for letter in (b'x', b'y'):
-        rev = client.call(KV + 'Txn', E.TxnRequest(success=[
-            E.RequestOp(request_put=E.PutRequest(key=b'frag%d' % i, value=letter * 300000)) for i in range(4)]),
-            E.TxnResponse).header.revision
+        rev = client.call(
+            KV + 'Txn',
+            E.TxnRequest(
+                success=[
+                    E.RequestOp(
+                        request_put=E.PutRequest(
+                            key=b'frag%d' % i, value=letter * 300000
+                        )
+                    )
+                    for i in range(4)
+                ]
+            ),
+            E.TxnResponse,
+        ).header.revision
     base = rev
     for i in range(20):
         put(client, b'frag%d' % i, b'y' * 300000)
-    stream.create(key=b'frag', range_end=b'frah', start_revision=base, fragment=True, prev_kv=True)
+    stream.create(
+        key=b'frag',
+        range_end=b'frah',
+        start_revision=base,
+        fragment=True,
+        prev_kv=True,
+    )
     got = []
     while sum(len(a.events) for a in got) < 24:
         got.append(stream.get())
-    TAP.ok(all(a.ByteSize() < 1572864 + 524288 + 1000 for a in got), 'fragments have a bounded size')
-    TAP.ok(any(a.fragment for a in got) and not got[-1].fragment,
-           'fragmented responses set the flag fragment, except for the last one')
-    TAP.equal([e.kv.mod_revision for a in got for e in a.events], [base] * 4 + [base + 1 + i for i in range(20)],
-              'fragmented responses contain all events in order')
+    TAP.ok(
+        all(a.ByteSize() < 1572864 + 524288 + 1000 for a in got),
+        'fragments have a bounded size',
+    )
+    TAP.ok(
+        any(a.fragment for a in got) and not got[-1].fragment,
+        'fragmented responses set the flag fragment, except for the last one',
+    )
+    TAP.equal(
+        [e.kv.mod_revision for a in got for e in a.events],
+        [base] * 4 + [base + 1 + i for i in range(20)],
+        'fragmented responses contain all events in order',
+    )
     stream.close()
 
 
@@ -320,11 +523,28 @@ def test_etcdctl(server, client):
     env = claviger.etcdctl_environment()
 
     def ctl(*args):
-        subprocess.run(['etcdctl', '--endpoints', server.endpoint, *args], stdout=subprocess.DEVNULL, check=True, env=env)
+        subprocess.run(
+            ['etcdctl', '--endpoints', server.endpoint, *args],
+            stdout=subprocess.DEVNULL,
+            check=True,
+            env=env,
+        )
 
     with open(out, 'wb') as f:
-        process = subprocess.Popen(['etcdctl', '--endpoints', server.endpoint, 'watch', '--prefix', '--prev-kv', 'ctl/'],
-                                   stdout=f, stderr=f, env=env)
+        process = subprocess.Popen(
+            [
+                'etcdctl',
+                '--endpoints',
+                server.endpoint,
+                'watch',
+                '--prefix',
+                '--prev-kv',
+                'ctl/',
+            ],
+            stdout=f,
+            stderr=f,
+            env=env,
+        )
 
     def listens():
         # it does not say when it does
@@ -333,21 +553,49 @@ def test_etcdctl(server, client):
         ctl('put', 'ctl/begin', 'x')
         return False
 
-    TAP.ok(claviger.wait_until(listens, 30, 0.2), 'etcdctl watch starts to print events', open(out).read())
-    for args in (('put', 'ctl/a', '1'), ('put', 'ctl/a', '2'), ('del', 'ctl/a')):
+    TAP.ok(
+        claviger.wait_until(listens, 30, 0.2),
+        'etcdctl watch starts to print events',
+        open(out).read(),
+    )
+    for args in (
+        ('put', 'ctl/a', '1'),
+        ('put', 'ctl/a', '2'),
+        ('del', 'ctl/a'),
+    ):
         ctl(*args)
     want = 'PUT\nctl/a\n1\nPUT\nctl/a\n1\nctl/a\n2\nDELETE\nctl/a\n2\nctl/a\n\n'
     claviger.wait_until(lambda: open(out).read().endswith(want), 30)
     process.terminate()
     process.wait()
-    TAP.equal(open(out).read()[-len(want):], want, 'etcdctl watch --prev-kv prints the same output as with etcd')
+    TAP.equal(
+        open(out).read()[-len(want) :],
+        want,
+        'etcdctl watch --prev-kv prints the same output as with etcd',
+    )
 
 
 def main():
-    server = claviger.Server(args=['--watch-progress-notify-interval', '2s', '--max-request-bytes', '1572864']).start()
+    server = claviger.Server(
+        args=[
+            '--watch-progress-notify-interval',
+            '2s',
+            '--max-request-bytes',
+            '1572864',
+        ]
+    ).start()
     client = claviger.Client(server)
-    for test in (test_follow, test_many_on_a_stream, test_options, test_compaction, test_progress,
-                 test_progress_before_start, test_before_any_watch, test_fragments, test_etcdctl):
+    for test in (
+        test_follow,
+        test_many_on_a_stream,
+        test_options,
+        test_compaction,
+        test_progress,
+        test_progress_before_start,
+        test_before_any_watch,
+        test_fragments,
+        test_etcdctl,
+    ):
         test(server, client)
     test_deletions_at_compaction(server, client)
     # a stop cuts streams and does not wait for them
@@ -355,8 +603,11 @@ def main():
     stream = watch.Stream(client)
     stream.create(key=b'x')
     TAP.equal(server.stop(), 0, 'the server shuts down cleanly')
-    TAP.equal(stream.ended(), (grpc.StatusCode.UNAVAILABLE, 'etcdserver: server stopped'),
-              'a shutdown ends a watch stream with an error instead of waiting for it')
+    TAP.equal(
+        stream.ended(),
+        (grpc.StatusCode.UNAVAILABLE, 'etcdserver: server stopped'),
+        'a shutdown ends a watch stream with an error instead of waiting for it',
+    )
     client.close()
     TAP.done()
 

@@ -1,6 +1,7 @@
 #!/usr/bin/python3
 # check-long: only
-"""Many watches on a connection; a client that does not read; a backend that is killed."""
+"""Many watches on a connection; a client that does not read; a backend that is
+killed."""
 import os
 import signal
 import time
@@ -36,17 +37,28 @@ def test_many(server, client):
     for i in range(MANY):
         stream.send(create_request=E.WatchCreateRequest(key=b'many/%05d' % i))
     ids = [stream.get().watch_id for _ in range(MANY)]
-    TAP.equal(ids, list(range(MANY)), '%d watches are created on one stream' % MANY)
-    TAP.ok(wait_until(lambda: ranges(server) == MANY, 20),
-           'all watches of the stream are registered', str(ranges(server)))
-    backend, = claviger.backends(server) - before
+    TAP.equal(
+        ids, list(range(MANY)), '%d watches are created on one stream' % MANY
+    )
+    TAP.ok(
+        wait_until(lambda: ranges(server) == MANY, 20),
+        'all watches of the stream are registered',
+        str(ranges(server)),
+    )
+    (backend,) = claviger.backends(server) - before
     if privileges.may_inspect(TAP, 'measuring the memory of many watches'):
-        TAP.ok(rss_kb(backend) < 40000, '10000 watches use less than 40 MB in their backend', '%d kB' % rss_kb(backend))
+        TAP.ok(
+            rss_kb(backend) < 40000,
+            '10000 watches use less than 40 MB in their backend',
+            '%d kB' % rss_kb(backend),
+        )
     for i in range(0, MANY, 1000):
         rev = put(client, b'many/%05d' % i)
         answer = stream.get()
-        if not TAP.ok(answer.watch_id == i and answer.events[0].kv.mod_revision == rev,
-                      'watch number %d receives its event' % i):
+        if not TAP.ok(
+            answer.watch_id == i and answer.events[0].kv.mod_revision == rev,
+            'watch number %d receives its event' % i,
+        ):
             break
     # all on one key, besides
     for i in range(1000):
@@ -55,18 +67,29 @@ def test_many(server, client):
         stream.get()
     rev = put(client, b'hot')
     told = {stream.get().watch_id for _ in range(1000)}
-    TAP.equal(len(told), 1000, 'a thousand watches on one key all receive the event')
+    TAP.equal(
+        len(told), 1000, 'a thousand watches on one key all receive the event'
+    )
     stream.send(progress_request=E.WatchProgressRequest())
-    TAP.equal(stream.get().header.revision, rev, 'a progress request among many watches returns the current revision')
+    TAP.equal(
+        stream.get().header.revision,
+        rev,
+        'a progress request among many watches returns the current revision',
+    )
     stream.close()
     watcher.close()
-    TAP.ok(wait_until(lambda: ranges(server) == 0, 20),
-           'all watches are unregistered when their client disconnects', str(ranges(server)))
+    TAP.ok(
+        wait_until(lambda: ranges(server) == 0, 20),
+        'all watches are unregistered when their client disconnects',
+        str(ranges(server)),
+    )
 
 
 def answers_of(wire):
     """The whole messages that have come on stream 1."""
-    data = b''.join(f[3] for f in wire.frames if f[0] == rawhttp2.DATA and f[2] == 1)
+    data = b''.join(
+        f[3] for f in wire.frames if f[0] == rawhttp2.DATA and f[2] == 1
+    )
     answers = []
     while len(data) >= 5 and len(data) >= 5 + int.from_bytes(data[1:5], 'big'):
         size = 5 + int.from_bytes(data[1:5], 'big')
@@ -76,22 +99,50 @@ def answers_of(wire):
 
 
 def test_stalled(server, client):
-    """One client that does not read its socket, one that reads and gives no window."""
-    create = E.WatchRequest(create_request=E.WatchCreateRequest(key=b's/', range_end=b's0')).SerializeToString()
-    stalled = [rawhttp2.Wire(server, receive_buffer=4096), rawhttp2.Wire(server)]
+    """One client that does not read its socket, one that reads and gives no
+    window."""
+    create = E.WatchRequest(
+        create_request=E.WatchCreateRequest(key=b's/', range_end=b's0')
+    ).SerializeToString()
+    stalled = [
+        rawhttp2.Wire(server, receive_buffer=4096),
+        rawhttp2.Wire(server),
+    ]
     for wire in stalled:
-        wire.send(rawhttp2.frame(rawhttp2.HEADERS, rawhttp2.END_HEADERS, 1,
-                                 rawhttp2.request_head(b'/etcdserverpb.Watch/Watch')) +
-                  rawhttp2.frame(rawhttp2.DATA, 0, 1, rawhttp2.message(create)), read=False)
+        wire.send(
+            rawhttp2.frame(
+                rawhttp2.HEADERS,
+                rawhttp2.END_HEADERS,
+                1,
+                rawhttp2.request_head(b'/etcdserverpb.Watch/Watch'),
+            )
+            + rawhttp2.frame(rawhttp2.DATA, 0, 1, rawhttp2.message(create)),
+            read=False,
+        )
     good_client = claviger.Client(server)
     good = watch.Stream(good_client)
     good.create(key=b's/', range_end=b's0')
-    TAP.ok(wait_until(lambda: ranges(server) == 3, 20),
-           'two stalled watches and an active one are registered', str(ranges(server)))
+    TAP.ok(
+        wait_until(lambda: ranges(server) == 3, 20),
+        'two stalled watches and an active one are registered',
+        str(ranges(server)),
+    )
     kilobyte = b'x' * 1024
     for i in range(1000):
-        client.call(KV + 'Txn', E.TxnRequest(success=[
-            E.RequestOp(request_put=E.PutRequest(key=b's/%d' % j, value=kilobyte)) for j in range(20)]), E.TxnResponse)
+        client.call(
+            KV + 'Txn',
+            E.TxnRequest(
+                success=[
+                    E.RequestOp(
+                        request_put=E.PutRequest(
+                            key=b's/%d' % j, value=kilobyte
+                        )
+                    )
+                    for j in range(20)
+                ]
+            ),
+            E.TxnResponse,
+        )
         if i % 100 == 0:
             stalled[1].receive(0.01)
     last = put(client, b's/end')
@@ -101,27 +152,62 @@ def test_stalled(server, client):
         answer = good.get(1)
         if answer is not None and answer.events:
             seen = answer.events[-1].kv.mod_revision
-    TAP.equal(seen, last, 'an active watcher receives events up to the last revision beside stalled ones')
+    TAP.equal(
+        seen,
+        last,
+        'an active watcher receives events up to the last revision beside stalled ones',
+    )
     # 20 MB have passed
     if privileges.may_inspect(TAP, 'measuring the memory of stalled watches'):
-        TAP.ok(all(rss_kb(wire.pid) < (12000 if claviger.SANITIZER else 8000) for wire in stalled),
-               'stalled watchers hold a bounded amount of memory', str([rss_kb(wire.pid) for wire in stalled]))
+        TAP.ok(
+            all(
+                rss_kb(wire.pid) < (12000 if claviger.SANITIZER else 8000)
+                for wire in stalled
+            ),
+            'stalled watchers hold a bounded amount of memory',
+            str([rss_kb(wire.pid) for wire in stalled]),
+        )
     start = time.time()
-    client.call(KV + 'Compact', E.CompactionRequest(revision=last, physical=True), E.CompactionResponse)
-    TAP.ok(time.time() - start < 20 * claviger.SLOW,
-           'a compaction does not wait for stalled watchers', '%.1f s' % (time.time() - start))
-    TAP.equal(put(client, b's/end'), last + 1, 'puts succeed after a compaction beside stalled watchers')
+    client.call(
+        KV + 'Compact',
+        E.CompactionRequest(revision=last, physical=True),
+        E.CompactionResponse,
+    )
+    TAP.ok(
+        time.time() - start < 20 * claviger.SLOW,
+        'a compaction does not wait for stalled watchers',
+        '%.1f s' % (time.time() - start),
+    )
+    TAP.equal(
+        put(client, b's/end'),
+        last + 1,
+        'puts succeed after a compaction beside stalled watchers',
+    )
     # a client that reads again learns how far it got, and from where to go on
     window = (1 << 30).to_bytes(4, 'big')
-    stalled[1].send(rawhttp2.frame(rawhttp2.WINDOW, 0, 0, window) + rawhttp2.frame(rawhttp2.WINDOW, 0, 1, window))
-    wait_until(lambda: stalled[1].receive(0.1) and answers_of(stalled[1])[-1].canceled)
+    stalled[1].send(
+        rawhttp2.frame(rawhttp2.WINDOW, 0, 0, window)
+        + rawhttp2.frame(rawhttp2.WINDOW, 0, 1, window)
+    )
+    wait_until(
+        lambda: stalled[1].receive(0.1) and answers_of(stalled[1])[-1].canceled
+    )
     answers = answers_of(stalled[1])
     told = [e.kv.mod_revision for a in answers for e in a.events]
-    TAP.equal(told, [told[0] + i // 20 for i in range(len(told))],
-              'a stalled watcher that resumes first receives the buffered events in order')
-    TAP.ok(told[-1] < last and answers[-1].canceled and answers[-1].compact_revision == last and
-           answers[-1].cancel_reason == '' and not answers[-1].events,
-           'a stalled watcher that resumes is cancelled because the rest was compacted', str(answers[-1])[:500])
+    TAP.equal(
+        told,
+        [told[0] + i // 20 for i in range(len(told))],
+        'a stalled watcher that resumes first receives the buffered events in order',
+    )
+    TAP.ok(
+        told[-1] < last
+        and answers[-1].canceled
+        and answers[-1].compact_revision == last
+        and answers[-1].cancel_reason == ''
+        and not answers[-1].events,
+        'a stalled watcher that resumes is cancelled because the rest was compacted',
+        str(answers[-1])[:500],
+    )
     for wire in stalled:
         wire.close()
     good.close()
@@ -134,14 +220,26 @@ def test_kill(server, client):
     stream = watch.Stream(victim)
     for i in range(100):
         stream.create(key=b'kill/%d' % i, range_end=b'\0')
-    TAP.ok(wait_until(lambda: ranges(server) == 100, 20),
-           'a hundred watched ranges are registered', str(ranges(server)))
-    backend, = claviger.backends(server) - before
+    TAP.ok(
+        wait_until(lambda: ranges(server) == 100, 20),
+        'a hundred watched ranges are registered',
+        str(ranges(server)),
+    )
+    (backend,) = claviger.backends(server) - before
     os.kill(backend, signal.SIGKILL)
-    TAP.ok(stream.ended() is not None, 'a watch stream ends when its backend is killed')
-    TAP.ok(wait_until(lambda: ranges(server) == 0, 20),
-           'the watches of a killed backend are unregistered', str(ranges(server)))
-    TAP.ok(put(client, b'kill/5') > 0, "other clients can write after a watcher's backend is killed")
+    TAP.ok(
+        stream.ended() is not None,
+        'a watch stream ends when its backend is killed',
+    )
+    TAP.ok(
+        wait_until(lambda: ranges(server) == 0, 20),
+        'the watches of a killed backend are unregistered',
+        str(ranges(server)),
+    )
+    TAP.ok(
+        put(client, b'kill/5') > 0,
+        "other clients can write after a watcher's backend is killed",
+    )
     stream.close()
     victim.close()
 
@@ -149,7 +247,9 @@ def test_kill(server, client):
 def main():
     # what else would end their connections, or the hold of somebody on an old
     # version, is not to do so before the test has looked
-    server = claviger.Server(args=['--client-send-timeout', '10m', '--read-snapshot-max-age', '10m']).start()
+    server = claviger.Server(
+        args=['--client-send-timeout', '10m', '--read-snapshot-max-age', '10m']
+    ).start()
     client = claviger.Client(server)
     put(client, b'begin')
     for test in (test_many, test_stalled, test_kill):

@@ -1,6 +1,7 @@
 #!/usr/bin/python3
 # access checks
-"""When a table that all users share is full, users who have not filled it are still served (doc/design/limits.md)."""
+"""When a table that all users share is full, users who have not filled it are
+still served (doc/design/limits.md)."""
 from concurrent.futures import ThreadPoolExecutor
 
 import claviger
@@ -17,7 +18,9 @@ MANY_ROLES = ', '.join('r%d' % i for i in range(8200))
 def log_in(server, name):
     client = claviger.Client(server)
     request = E.AuthenticateRequest(name=name, password=name)
-    client.token = client.call(AU + 'Authenticate', request, E.AuthenticateResponse).token
+    client.token = client.call(
+        AU + 'Authenticate', request, E.AuthenticateResponse
+    ).token
     return client
 
 
@@ -28,15 +31,26 @@ def put(client, key):
 def grant_lease(client):
     """Returns the text of the error, or None."""
     return claviger.text_of(
-        lambda: client.call('etcdserverpb.Lease/LeaseGrant', E.LeaseGrantRequest(TTL=9000), E.LeaseGrantResponse))
+        lambda: client.call(
+            'etcdserverpb.Lease/LeaseGrant',
+            E.LeaseGrantRequest(TTL=9000),
+            E.LeaseGrantResponse,
+        )
+    )
 
 
 def test_large_revocation(server, admin):
-    admin.ask("CREATE ROLE %s; GRANT READ ON PREFIX '/app/' TO %s; CREATE USER loser PASSWORD 'loser' IN ROLE r0"
-              % (MANY_ROLES, MANY_ROLES))
+    admin.ask(
+        "CREATE ROLE %s; GRANT READ ON PREFIX '/app/' TO %s; CREATE USER loser PASSWORD 'loser' IN ROLE r0"
+        % (MANY_ROLES, MANY_ROLES)
+    )
     root = log_in(server, 'root')
-    watches = {name: Stream(log_in(server, name)) for name in ('ann', 'root', 'loser')}
-    assert all(watch.create(key=b'/app/k').created for watch in watches.values())
+    watches = {
+        name: Stream(log_in(server, name)) for name in ('ann', 'root', 'loser')
+    }
+    assert all(
+        watch.create(key=b'/app/k').created for watch in watches.values()
+    )
     put(root, b'/app/a')
     put(root, b'/app/b')
     session = console.Client(server, 'ann')
@@ -46,12 +60,24 @@ def test_large_revocation(server, admin):
     admin.ask("REVOKE READ ON PREFIX '/app/' FROM %s" % MANY_ROLES)
     put(root, b'/app/k')
     answers = {name: watch.get() for name, watch in watches.items()}
-    TAP.equal([(len(answers[name].events), answers[name].cancel_reason) for name in ('ann', 'root')], [(1, '')] * 2,
-              'a revocation from thousands of roles does not cancel the watches of users without these roles')
-    TAP.like(answers['loser'].cancel_reason, 'permission denied',
-             'a revocation from thousands of roles cancels the watch of a user who needs one of them')
-    TAP.equal(session.error('FETCH 1 FROM c'), None,
-              'a revocation from thousands of roles does not close the cursor of a user without these roles')
+    TAP.equal(
+        [
+            (len(answers[name].events), answers[name].cancel_reason)
+            for name in ('ann', 'root')
+        ],
+        [(1, '')] * 2,
+        'a revocation from thousands of roles does not cancel the watches of users without these roles',
+    )
+    TAP.like(
+        answers['loser'].cancel_reason,
+        'permission denied',
+        'a revocation from thousands of roles cancels the watch of a user who needs one of them',
+    )
+    TAP.equal(
+        session.error('FETCH 1 FROM c'),
+        None,
+        'a revocation from thousands of roles does not close the cursor of a user without these roles',
+    )
     for watch in watches.values():
         watch.close()
 
@@ -62,17 +88,30 @@ def test_leaked_leases(server, admin):
         admin.ask("CREATE USER %s PASSWORD '%s'" % (name, name))
         client = log_in(server, name)
         with ThreadPoolExecutor(4) as pool:
-            held.append(list(pool.map(grant_lease, [client] * (ALL_LEASES // 4 + 1))).count(None))
-    TAP.equal(held[:3], [ALL_LEASES // 4] * 3, 'three users can each hold the default maximum of leases')
-    TAP.equal([grant_lease(log_in(server, name)) for name in ('ann', 'root')], [None, None],
-              'other users still get leases after five users have taken all that they can')
+            held.append(
+                list(
+                    pool.map(grant_lease, [client] * (ALL_LEASES // 4 + 1))
+                ).count(None)
+            )
+    TAP.equal(
+        held[:3],
+        [ALL_LEASES // 4] * 3,
+        'three users can each hold the default maximum of leases',
+    )
+    TAP.equal(
+        [grant_lease(log_in(server, name)) for name in ('ann', 'root')],
+        [None, None],
+        'other users still get leases after five users have taken all that they can',
+    )
 
 
 def main():
     server = console.Server(['--quota-backend-bytes=%d' % QUOTA]).start()
     admin = console.Client(server, path=server.socket_path)
-    admin.ask("CREATE USER root PASSWORD 'root' IN ROLE root; CREATE ROLE app; GRANT READ ON PREFIX '/app/' TO app;"
-              "CREATE USER ann PASSWORD 'ann' IN ROLE app, clav_console; AUTH ENABLE")
+    admin.ask(
+        "CREATE USER root PASSWORD 'root' IN ROLE root; CREATE ROLE app; GRANT READ ON PREFIX '/app/' TO app;"
+        "CREATE USER ann PASSWORD 'ann' IN ROLE app, clav_console; AUTH ENABLE"
+    )
     admin = console.Client(server)
     test_large_revocation(server, admin)
     test_leaked_leases(server, admin)

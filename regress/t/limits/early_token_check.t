@@ -1,6 +1,7 @@
 #!/usr/bin/python3
 # access checks
-"""A token is checked when the headers of its request arrive, so that a slow upload is charged to its user."""
+"""A token is checked when the headers of its request arrive, so that a slow
+upload is charged to its user."""
 import json
 import signal
 
@@ -35,14 +36,19 @@ LARGE = bytes(1400000)
 
 
 class Http1Upload:
-    """Returns when the backend has read the headers of a request.  finish() sends the body."""
+    """Returns when the backend has read the headers of a request.  finish()
+    sends the body."""
+
     name = 'JSON over HTTP/1.1'
 
     def __init__(self, server, token, rpc=b'put'):
         self.body = json.dumps(KEY).encode()
         self.conn = HttpConn(server)
-        self.conn.sock.sendall(b'POST /v3/kv/%s HTTP/1.1\r\nHost: localhost\r\nAuthorization: %s\r\nExpect: 100-continue\r\n'
-                               b'Connection: close\r\nContent-Length: %d\r\n\r\n' % (rpc, token.encode(), len(self.body)))
+        self.conn.sock.sendall(
+            b'POST /v3/kv/%s HTTP/1.1\r\nHost: localhost\r\nAuthorization: %s\r\nExpect: 100-continue\r\n'
+            b'Connection: close\r\nContent-Length: %d\r\n\r\n'
+            % (rpc, token.encode(), len(self.body))
+        )
         assert self.conn.sock.recv(4096).startswith(b'HTTP/1.1 100 ')
         self.pid = claviger.backend_of(server, self.conn.sock)
 
@@ -64,18 +70,31 @@ class GrpcUpload:
     def __init__(self, server, token):
         self.wire = Wire(server)
         self.pid = self.wire.pid
-        self.wire.send(frame(HEADERS, END_HEADERS, 1, self.head(token.encode())) + frame(DATA, 0, 1, self.body[:6]) +
-                       frame(PING, 0, 0, bytes(8)))
-        assert self.wire.sees(lambda: any(f[:2] == (PING, ACK) for f in self.wire.frames))
+        self.wire.send(
+            frame(HEADERS, END_HEADERS, 1, self.head(token.encode()))
+            + frame(DATA, 0, 1, self.body[:6])
+            + frame(PING, 0, 0, bytes(8))
+        )
+        assert self.wire.sees(
+            lambda: any(f[:2] == (PING, ACK) for f in self.wire.frames)
+        )
 
     def head(self, token):
         return request_head(b'/etcdserverpb.KV/Put', field(b'token', token))
 
     def finish(self):
         self.wire.send(frame(DATA, END_STREAM, 1, self.body[6:]))
-        self.wire.sees(lambda: any(f[2] == 1 and f[1] & END_STREAM for f in self.wire.frames))
+        self.wire.sees(
+            lambda: any(
+                f[2] == 1 and f[1] & END_STREAM for f in self.wire.frames
+            )
+        )
         decoder = hpack.Decoder()
-        return any(self.success in decoder.decode(f[3]) for f in self.wire.frames if f[0] == HEADERS)
+        return any(
+            self.success in decoder.decode(f[3])
+            for f in self.wire.frames
+            if f[0] == HEADERS
+        )
 
 
 class Http2Upload(GrpcUpload):
@@ -84,16 +103,29 @@ class Http2Upload(GrpcUpload):
     success = (':status', '200')
 
     def head(self, token):
-        return b''.join(field(*pair) for pair in ((b':method', b'POST'), (b':scheme', b'http'), (b':path', b'/v3/kv/put'),
-                                                  (b':authority', b'localhost'), (b'authorization', token)))
+        return b''.join(
+            field(*pair)
+            for pair in (
+                (b':method', b'POST'),
+                (b':scheme', b'http'),
+                (b':path', b'/v3/kv/put'),
+                (b':authority', b'localhost'),
+                (b'authorization', token),
+            )
+        )
 
 
 def limits(slots):
-    return ['--max-connections=%d' % slots, '--reserved-connections=%d' % LOGIN_SLOTS, '--handshake-timeout=%ds' % (10 * GRACE)]
+    return [
+        '--max-connections=%d' % slots,
+        '--reserved-connections=%d' % LOGIN_SLOTS,
+        '--handshake-timeout=%ds' % (10 * GRACE),
+    ]
 
 
 def flood(server, n):
-    """Each newcomer on a full server evicts the oldest connection that has no account."""
+    """Each newcomer on a full server evicts the oldest connection that has no
+    account."""
     claviger.let_expire(GRACE)
     return [HttpConn(server).get('/version') for _ in range(n)]
 
@@ -104,49 +136,97 @@ def test_one_server():
     root = HttpConn(server).log_in('root')
     alice = HttpConn(server).log_in('alice')
     stale = alice.headers['Authorization']
-    assert root.post('auth/user/changepw', {'name': 'alice', 'password': 'other'}) == 200
+    assert (
+        root.post('auth/user/changepw', {'name': 'alice', 'password': 'other'})
+        == 200
+    )
     close_all(server, [root, alice])
 
     kinds = GrpcUpload, Http1Upload, Http2Upload
-    valid, invalid = ([kind(server, text) for kind in kinds] for text in (token, stale))
+    valid, invalid = (
+        [kind(server, text) for kind in kinds] for text in (token, stale)
+    )
     newcomers = flood(server, 6 + LOGIN_SLOTS - len(valid))
     for good, bad in zip(valid, invalid):
-        TAP.ok(claviger.are_gone(server, [bad.pid]), '%s: a stalled upload with an invalid token is evicted for newcomers' % bad.name)
-        TAP.ok(good.finish(), '%s: a stalled upload with a valid token survives a flood of newcomers' % good.name)
+        TAP.ok(
+            claviger.are_gone(server, [bad.pid]),
+            '%s: a stalled upload with an invalid token is evicted for newcomers'
+            % bad.name,
+        )
+        TAP.ok(
+            good.finish(),
+            '%s: a stalled upload with a valid token survives a flood of newcomers'
+            % good.name,
+        )
     for conn in newcomers:
         conn.http.close()
 
     client = claviger.Client(server, token=stale)
-    TAP.like(claviger.text_of(lambda: client.call('etcdserverpb.KV/Put', pb.PutRequest(key=b'a', value=LARGE), pb.PutResponse)),
-             'invalid auth token', 'gRPC: a large first request with a stale token is told that the token is invalid')
+    TAP.like(
+        claviger.text_of(
+            lambda: client.call(
+                'etcdserverpb.KV/Put',
+                pb.PutRequest(key=b'a', value=LARGE),
+                pb.PutResponse,
+            )
+        ),
+        'invalid auth token',
+        'gRPC: a large first request with a stale token is told that the token is invalid',
+    )
     client.close()
-    with grpc.insecure_channel(server.endpoint, [('grpc.use_local_subchannel_pool', 1)]) as channel:
+    with grpc.insecure_channel(
+        server.endpoint, [('grpc.use_local_subchannel_pool', 1)]
+    ) as channel:
         health = channel.unary_stream('/grpc.health.v1.Health/Watch')(b'')
         next(health)
         put = channel.unary_unary('/etcdserverpb.KV/Put')
         request = pb.PutRequest(key=b'a', value=LARGE).SerializeToString()
-        TAP.like(claviger.text_of(lambda: put(request, 10 * claviger.SLOW, [('token', stale)])), 'invalid auth token',
-                 'gRPC: a health watch on the same connection does not hold that answer back')
+        TAP.like(
+            claviger.text_of(
+                lambda: put(request, 10 * claviger.SLOW, [('token', stale)])
+            ),
+            'invalid auth token',
+            'gRPC: a health watch on the same connection does not hold that answer back',
+        )
     conn, large = HttpConn(server), dict(KEY, value=claviger.b64(LARGE))
     conn.headers = {'Authorization': stale}
-    TAP.equal((conn.post('kv/put', large), b'invalid auth token' in conn.body), (401, True),
-              'JSON: a large first request with a stale token is told that the token is invalid')
+    TAP.equal(
+        (conn.post('kv/put', large), b'invalid auth token' in conn.body),
+        (401, True),
+        'JSON: a large first request with a stale token is told that the token is invalid',
+    )
     conn.headers = {'Authorization': token}
-    TAP.equal(conn.post('kv/put', large), 200, 'a valid token is accepted on a connection that began with a stale one')
+    TAP.equal(
+        conn.post('kv/put', large),
+        200,
+        'a valid token is accepted on a connection that began with a stale one',
+    )
 
     reader = Http1Upload(server, token, b'range')
     server.process.send_signal(signal.SIGTERM)
     assert wait_until(conn.is_readable)
-    TAP.ok(reader.finish() and len(reader.response) > len(LARGE), 'a running request is granted memory during a smart shutdown')
-    TAP.equal(server.process.wait(60 * claviger.SLOW), 0, 'the server shuts down cleanly')
+    TAP.ok(
+        reader.finish() and len(reader.response) > len(LARGE),
+        'a running request is granted memory during a smart shutdown',
+    )
+    TAP.equal(
+        server.process.wait(60 * claviger.SLOW),
+        0,
+        'the server shuts down cleanly',
+    )
     server.process = None
 
 
 def test_cluster():
-    rules = write('hba', 'local all password\nhost root all password\nhost all all naughty\n')
-    cluster = Cluster(2, limits(4) + ['--hba-file=' + rules], kind=access.Member).start()
+    rules = write(
+        'hba',
+        'local all password\nhost root all password\nhost all all naughty\n',
+    )
+    cluster = Cluster(
+        2, limits(4) + ['--hba-file=' + rules], kind=access.Member
+    ).start()
     leader = cluster.leader()
-    member, = [one for one in cluster if one is not leader]
+    (member,) = [one for one in cluster if one is not leader]
     leader.console().ask("CREATE ROLE r; GRANT READWRITE ON KEY 'a' TO r")
     cluster.enable_auth()
     member.get('k')
@@ -157,9 +237,18 @@ def test_cluster():
     member.points.disarm(held)
     member.get('k')
     newcomers = flood(member, 4 + LOGIN_SLOTS - 3)
-    TAP.ok(claviger.are_gone(member, [invalid.pid]), 'in a cluster, an upload with an unknown token is evicted for newcomers')
-    TAP.ok(unapplied.finish(), 'an upload whose token the member had yet to apply survives a flood of newcomers')
-    TAP.ok(of_module.finish(), "an upload with a module's token survives a flood of newcomers")
+    TAP.ok(
+        claviger.are_gone(member, [invalid.pid]),
+        'in a cluster, an upload with an unknown token is evicted for newcomers',
+    )
+    TAP.ok(
+        unapplied.finish(),
+        'an upload whose token the member had yet to apply survives a flood of newcomers',
+    )
+    TAP.ok(
+        of_module.finish(),
+        "an upload with a module's token survives a flood of newcomers",
+    )
     for conn in newcomers:
         conn.http.close()
     cluster.kill9()

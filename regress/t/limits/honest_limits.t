@@ -1,10 +1,12 @@
 #!/usr/bin/python3
 # check-long: only
 # check-long: no asan
-"""The slowest and largest honest uses, at Debian's etcd and at Claviger, with default limits.
+"""The slowest and largest honest uses, at Debian's etcd and at Claviger, with
+default limits.
 
-Each case says which of the two serves it.  Where Claviger refuses, its log must name the limit.
-doc/results/reliability.md has the outcome.  Arguments select cases by name.  All take about ten minutes.
+Each case says which of the two serves it.  Where Claviger refuses, its log must
+name the limit.  doc/results/reliability.md has the outcome.  Arguments select
+cases by name.  All take about ten minutes.
 """
 import concurrent.futures
 import http.client
@@ -27,8 +29,11 @@ CASES = []
 
 
 def case(limit=None, etcd_serves=True, waits=False, args=()):
-    """limit: what Claviger logs as it refuses.  Cases that mostly wait run side by side."""
-    return lambda use: CASES.append((use, limit, etcd_serves, waits, list(args)))
+    """limit: what Claviger logs as it refuses.  Cases that mostly wait run side
+    by side."""
+    return lambda use: CASES.append(
+        (use, limit, etcd_serves, waits, list(args))
+    )
 
 
 class Client(claviger.Client):
@@ -36,21 +41,46 @@ class Client(claviger.Client):
         """The future of a unary call, or the responses of a stream."""
         path = method if '.' in method else 'etcdserverpb.' + method
         rpc = rawgrpc.RPCS[path]
-        codec = ('/' + path, rpc.request.SerializeToString, rpc.response.FromString)
-        stub = self.channel.unary_unary(*codec).future if rpc.kind == 'RPC_UNARY' else self.channel.unary_stream(*codec)
-        return stub(rpc.request(**fields), 400, [('token', self.token)] if self.token else [])
+        codec = (
+            '/' + path,
+            rpc.request.SerializeToString,
+            rpc.response.FromString,
+        )
+        stub = (
+            self.channel.unary_unary(*codec).future
+            if rpc.kind == 'RPC_UNARY'
+            else self.channel.unary_stream(*codec)
+        )
+        return stub(
+            rpc.request(**fields),
+            400,
+            [('token', self.token)] if self.token else [],
+        )
 
     def do(self, method, **fields):
         return self.begin(method, **fields).result()
 
     def burst(self, n, method, **fields):
-        return [future.result() for future in [self.begin(method, **fields) for _ in range(n)]]
+        return [
+            future.result()
+            for future in [self.begin(method, **fields) for _ in range(n)]
+        ]
 
     def fill(self, nkeys, value_bytes):
         step = min(125, MB // value_bytes)
         for first in range(0, nkeys, step):
-            self.do('KV/Txn', success=[{'request_put': {'key': b'k%07d' % i, 'value': bytes(value_bytes)}}
-                                       for i in range(first, first + step)])
+            self.do(
+                'KV/Txn',
+                success=[
+                    {
+                        'request_put': {
+                            'key': b'k%07d' % i,
+                            'value': bytes(value_bytes),
+                        }
+                    }
+                    for i in range(first, first + step)
+                ],
+            )
 
     def log_in(self):
         """Turn authentication on, and become a user who may use all keys."""
@@ -58,13 +88,18 @@ class Client(claviger.Client):
             self.do('Auth/UserAdd', name=name, password='pw')
             self.do('Auth/RoleAdd', name=name)
             self.do('Auth/UserGrantRole', user=name, role=name)
-        self.do('Auth/RoleGrantPermission', name='app', perm={'permType': 2, **ALL})
+        self.do(
+            'Auth/RoleGrantPermission', name='app', perm={'permType': 2, **ALL}
+        )
         self.do('Auth/AuthEnable')
-        self.token = self.do('Auth/Authenticate', name='app', password='pw').token
+        self.token = self.do(
+            'Auth/Authenticate', name='app', password='pw'
+        ).token
 
 
 def send_http(sock, pieces, pause=0):
-    """Send a request with a pause between its pieces, and expect the status 200."""
+    """Send a request with a pause between its pieces, and expect the status
+    200."""
     for i, piece in enumerate(pieces):
         time.sleep(pause if i > 0 else 0)
         sock.sendall(piece)
@@ -79,17 +114,37 @@ def get(fields=b''):
 
 
 def upload(server, value_bytes, bytes_per_second):
-    body = b'{"key":"aw==","value":"%s"}' % claviger.b64(bytes(value_bytes)).encode()
-    data = b'POST /v3/kv/put HTTP/1.1\r\nHost: localhost\r\nContent-Length: %d\r\n\r\n%s' % (len(body), body)
-    send_http(claviger.open_connection(server), [data[i:i + bytes_per_second] for i in range(0, len(data), bytes_per_second)], 1)
+    body = (
+        b'{"key":"aw==","value":"%s"}'
+        % claviger.b64(bytes(value_bytes)).encode()
+    )
+    data = (
+        b'POST /v3/kv/put HTTP/1.1\r\nHost: localhost\r\nContent-Length: %d\r\n\r\n%s'
+        % (len(body), body)
+    )
+    send_http(
+        claviger.open_connection(server),
+        [
+            data[i : i + bytes_per_second]
+            for i in range(0, len(data), bytes_per_second)
+        ],
+        1,
+    )
 
 
 def download(server, path, between=lambda: None, **fields):
     """Take a response at 128 kB/s."""
-    call = rawgrpc.Call(rawgrpc.Connection(server.port), 'etcdserverpb.' + path, is_stalled=True, **fields)
+    call = rawgrpc.Call(
+        rawgrpc.Connection(server.port),
+        'etcdserverpb.' + path,
+        is_stalled=True,
+        **fields,
+    )
     try:
         while True:
-            call.connection.send(frame(WINDOW, 0, call.id, (MB // 8).to_bytes(4, 'big')))
+            call.connection.send(
+                frame(WINDOW, 0, call.id, (MB // 8).to_bytes(4, 'big'))
+            )
             call.wait_for(len(call.data) + MB // 8 - 1)
             between()
             time.sleep(1)
@@ -98,7 +153,10 @@ def download(server, path, between=lambda: None, **fields):
 
 
 def watch_streams(client, n):
-    streams = [client.begin('Watch/Watch', create_request={'key': b'k'}) for _ in range(n)]
+    streams = [
+        client.begin('Watch/Watch', create_request={'key': b'k'})
+        for _ in range(n)
+    ]
     assert all(not next(stream).canceled for stream in streams)
     client.do('KV/Put', key=b'k')
     assert all(next(stream).events for stream in streams)
@@ -109,7 +167,11 @@ def watch_streams(client, n):
 
 
 def ping(server, seconds):
-    watch = rawgrpc.Call(rawgrpc.Connection(server.port), 'etcdserverpb.Watch/Watch', create_request={'key': b'k'})
+    watch = rawgrpc.Call(
+        rawgrpc.Connection(server.port),
+        'etcdserverpb.Watch/Watch',
+        create_request={'key': b'k'},
+    )
     watch.next()
     for _ in range(8):
         watch.connection.send(frame(PING, 0, 0, bytes(8)))
@@ -119,6 +181,7 @@ def ping(server, seconds):
 
 
 # ---- slow clients ----
+
 
 @case('handshake_timeout', waits=True)
 def silent_for_15_s(server, client):
@@ -154,7 +217,11 @@ def watch_outlasts_its_token(server, client):
     watch = client.begin('Watch/Watch', create_request={'key': b'k'})
     next(watch)
     time.sleep(310)
-    client.token = client.with_token(None).do('Auth/Authenticate', name='app', password='pw').token
+    client.token = (
+        client.with_token(None)
+        .do('Auth/Authenticate', name='app', password='pw')
+        .token
+    )
     client.do('KV/Put', key=b'k')
     assert next(watch).events
 
@@ -168,7 +235,9 @@ def first_request_after_80_s(server, client):
 
 @case(waits=True)
 def first_request_waits_80_s(server, client):
-    first, second = (client.do('Lease/LeaseGrant', TTL=ttl).ID for ttl in (80, 300))
+    first, second = (
+        client.do('Lease/LeaseGrant', TTL=ttl).ID for ttl in (80, 300)
+    )
     client.do('v3lockpb.Lock/Lock', name=b'k', lease=first)
     waiter = Client(server)
     waiter.do('v3lockpb.Lock/Lock', name=b'k', lease=second)
@@ -199,13 +268,21 @@ def snapshot_at_128_kb_per_s(server, client):
 @case(waits=True)
 def slow_snapshot_beside_compactions(server, client):
     client.fill(10, MB)
-    download(server, 'Maintenance/Snapshot', lambda: client.do('KV/Compact', revision=client.do('KV/Put', key=b'a').header.revision))
+    download(
+        server,
+        'Maintenance/Snapshot',
+        lambda: client.do(
+            'KV/Compact', revision=client.do('KV/Put', key=b'a').header.revision
+        ),
+    )
 
 
 @case('client_send_timeout', waits=True)
 def range_unread_for_40_s(server, client):
     client.fill(10, MB)
-    call = rawgrpc.Call(rawgrpc.Connection(server.port), 'etcdserverpb.KV/Range', **ALL)
+    call = rawgrpc.Call(
+        rawgrpc.Connection(server.port), 'etcdserverpb.KV/Range', **ALL
+    )
     time.sleep(40)
     call.next()
 
@@ -233,6 +310,7 @@ def ping_every_second(server, client):
 
 # ---- large uses ----
 
+
 @case()
 def watch_streams_20000(server, client):
     client.log_in()
@@ -248,9 +326,15 @@ def watch_streams_3000_as_first_requests(server, client):
 
 @case()
 def watches_110000_on_one_stream(server, client):
-    requests = (E.WatchRequest(create_request={'key': b'k%d' % i}) for i in range(110000))
-    responses = client.channel.stream_stream('/etcdserverpb.Watch/Watch', E.WatchRequest.SerializeToString,
-                                             E.WatchResponse.FromString)(requests, 400)
+    requests = (
+        E.WatchRequest(create_request={'key': b'k%d' % i})
+        for i in range(110000)
+    )
+    responses = client.channel.stream_stream(
+        '/etcdserverpb.Watch/Watch',
+        E.WatchRequest.SerializeToString,
+        E.WatchResponse.FromString,
+    )(requests, 400)
     assert not any(next(responses).canceled for _ in range(110000))
     client.do('KV/Put', key=b'k109999')
     assert next(responses).events
@@ -258,15 +342,26 @@ def watches_110000_on_one_stream(server, client):
 
 @case()
 def waiting_locks_1500(server, client):
-    locks = [client.begin('v3lockpb.Lock/Lock', name=b'k', lease=lease.ID) for lease in client.burst(1500, 'Lease/LeaseGrant', TTL=600)]
-    assert claviger.wait_until(lambda: client.do('KV/Range', count_only=True, **ALL).count == len(locks), 60, 0.2)
+    locks = [
+        client.begin('v3lockpb.Lock/Lock', name=b'k', lease=lease.ID)
+        for lease in client.burst(1500, 'Lease/LeaseGrant', TTL=600)
+    ]
+    assert claviger.wait_until(
+        lambda: client.do('KV/Range', count_only=True, **ALL).count
+        == len(locks),
+        60,
+        0.2,
+    )
 
 
 @case()
 def connections_500_at_once(server, client):
     client.log_in()
     connections = [rawgrpc.Connection(server.port) for _ in range(500)]
-    for call in [rawgrpc.Call(connection, 'etcdserverpb.KV/Put', client.token, key=b'k') for connection in connections]:
+    for call in [
+        rawgrpc.Call(connection, 'etcdserverpb.KV/Put', client.token, key=b'k')
+        for connection in connections
+    ]:
         call.next()
 
 
@@ -274,7 +369,9 @@ def connections_500_at_once(server, client):
 def first_puts_of_1_mb_on_80_connections(server, client):
     client.log_in()
     others = [Client(server, token=client.token) for _ in range(80)]
-    for future in [other.begin('KV/Put', key=b'k', value=bytes(MB)) for other in others]:
+    for future in [
+        other.begin('KV/Put', key=b'k', value=bytes(MB)) for other in others
+    ]:
         future.result()
 
 
@@ -308,8 +405,16 @@ def range_of_260_mb(server, client):
 
 @case()
 def txn_of_3_times_128_operations(server, client):
-    puts = [{'request_put': {'key': b'k%d' % i, 'value': b'v', 'prev_kv': True}} for i in range(128)]
-    client.do('KV/Txn', compare=[{'key': b'k', 'version': 0}] * 128, success=puts, failure=puts)
+    puts = [
+        {'request_put': {'key': b'k%d' % i, 'value': b'v', 'prev_kv': True}}
+        for i in range(128)
+    ]
+    client.do(
+        'KV/Txn',
+        compare=[{'key': b'k', 'version': 0}] * 128,
+        success=puts,
+        failure=puts,
+    )
 
 
 @case('max_txn_ops', etcd_serves=False)
@@ -321,13 +426,18 @@ def txn_of_129_operations(server, client):
 def sort_and_delete_210000_keys(server, client):
     client.fill(210000, 1)
     client.do('KV/Range', sort_order=2, sort_target=3, **ALL)
-    client.do('KV/Txn', success=[{'request_delete_range': {'prev_kv': True, **ALL}}])
+    client.do(
+        'KV/Txn', success=[{'request_delete_range': {'prev_kv': True, **ALL}}]
+    )
 
 
 @case('a write transaction reads too much')
 def txn_writes_and_reads_210000_keys(server, client):
     client.fill(210000, 1)
-    client.do('KV/Txn', success=[{'request_range': ALL}, {'request_put': {'key': b'a'}}])
+    client.do(
+        'KV/Txn',
+        success=[{'request_range': ALL}, {'request_put': {'key': b'a'}}],
+    )
 
 
 @case('max_leases_per_user', args=['--quota-backend-bytes=%d' % (16 * MB)])
@@ -346,18 +456,26 @@ def logins_800_at_once(server, client):
 def token_after_10400_further_logins(server, client):
     client.log_in()
     for _ in range(52):
-        client.with_token(None).burst(200, 'Auth/Authenticate', name='app', password='pw')
+        client.with_token(None).burst(
+            200, 'Auth/Authenticate', name='app', password='pw'
+        )
     client.do('KV/Put', key=b'k')
 
 
 @case()
 def headers_of_60_kb(server, client):
-    send_http(claviger.open_connection(server), [get(b'Cookie: %s\r\n' % (b'x' * 60000))])
+    send_http(
+        claviger.open_connection(server),
+        [get(b'Cookie: %s\r\n' % (b'x' * 60000))],
+    )
 
 
 @case('the headers of a request are too large')
 def headers_of_100_kb(server, client):
-    send_http(claviger.open_connection(server), [get(b'Cookie: %s\r\n' % (b'x' * 100000))])
+    send_http(
+        claviger.open_connection(server),
+        [get(b'Cookie: %s\r\n' % (b'x' * 100000))],
+    )
 
 
 def attempt(use, server):
@@ -367,9 +485,19 @@ def attempt(use, server):
         failure = use(server, client)
     except grpc.RpcError as error:
         failure = error.details()
-    except (AssertionError, OSError, StopIteration, http.client.HTTPException, rawgrpc.Failed) as error:
+    except (
+        AssertionError,
+        OSError,
+        StopIteration,
+        http.client.HTTPException,
+        rawgrpc.Failed,
+    ) as error:
         failure = repr(error)
-    lines = [line for line in claviger.log_since(server, 0).splitlines() if '(limit: ' in line]
+    lines = [
+        line
+        for line in claviger.log_since(server, 0).splitlines()
+        if '(limit: ' in line
+    ]
     server.kill9()
     client.close()
     shutil.rmtree(server.data, ignore_errors=True)
@@ -377,15 +505,44 @@ def attempt(use, server):
 
 
 def main():
-    pools = {waits: concurrent.futures.ThreadPoolExecutor(2 * len(CASES) if waits else 1) for waits in (False, True)}
-    runs = [(use.__name__, limit, etcd_serves, [pools[waits].submit(attempt, use, server) for server in (
-                etcd.EtcdServer(args), claviger.Server(args + claviger.CHEAP_LOGINS + ['--listen-console=']))])
-            for use, limit, etcd_serves, waits, args in CASES if use.__name__ in sys.argv[1:] or not sys.argv[1:]]
+    pools = {
+        waits: concurrent.futures.ThreadPoolExecutor(
+            2 * len(CASES) if waits else 1
+        )
+        for waits in (False, True)
+    }
+    runs = [
+        (
+            use.__name__,
+            limit,
+            etcd_serves,
+            [
+                pools[waits].submit(attempt, use, server)
+                for server in (
+                    etcd.EtcdServer(args),
+                    claviger.Server(
+                        args + claviger.CHEAP_LOGINS + ['--listen-console=']
+                    ),
+                )
+            ],
+        )
+        for use, limit, etcd_serves, waits, args in CASES
+        if use.__name__ in sys.argv[1:] or not sys.argv[1:]
+    ]
     print('# ' + etcd.version())
     for name, limit, etcd_serves, futures in runs:
         (theirs, _), (ours, log) = (future.result() for future in futures)
-        TAP.ok((theirs is None) == etcd_serves and (ours is None if limit is None else ours is not None and limit in log),
-               '%s: etcd %s; Claviger %s' % (name, theirs or 'serves it', ours or 'serves it'), log)
+        TAP.ok(
+            (theirs is None) == etcd_serves
+            and (
+                ours is None
+                if limit is None
+                else ours is not None and limit in log
+            ),
+            '%s: etcd %s; Claviger %s'
+            % (name, theirs or 'serves it', ours or 'serves it'),
+            log,
+        )
     TAP.done()
 
 

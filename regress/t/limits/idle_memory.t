@@ -1,5 +1,6 @@
 #!/usr/bin/python3
-"""A backend shares most pages of the postmaster's heap (postmaster/heapholes.c), and a reload does not end that."""
+"""A backend shares most pages of the postmaster's heap
+(postmaster/heapholes.c), and a reload does not end that."""
 import http.client
 import os
 import pathlib
@@ -16,14 +17,21 @@ WITH_TCACHE = 'glibc.malloc.tcache_count=7'
 
 def heap_kb(pid, field):
     text = open('/proc/%d/smaps' % pid).read()
-    return sum(map(int, re.findall(r'\[heap\]$.*?^%s: +(\d+)' % field, text, re.S | re.M)))
+    return sum(
+        map(
+            int,
+            re.findall(r'\[heap\]$.*?^%s: +(\d+)' % field, text, re.S | re.M),
+        )
+    )
 
 
 class Client:
     """A connection that has answered one request."""
 
     def __init__(self, server):
-        self.connection = http.client.HTTPSConnection('127.0.0.1', server.port, context=context)
+        self.connection = http.client.HTTPSConnection(
+            '127.0.0.1', server.port, context=context
+        )
         self.request()
         self.pid = claviger.backend_of(server, self.connection.sock)
 
@@ -38,8 +46,19 @@ class Client:
 
 def start(*args, **env):
     # the sandbox hides a backend's memory from other processes
-    return claviger.Server(args=['--cert-file', claviger._tmp + '/server.crt', '--key-file', claviger._tmp + '/server.key',
-                                 '--backend-sandbox=false', '--first-request-timeout=0', *args], env=env, tls=True).start()
+    return claviger.Server(
+        args=[
+            '--cert-file',
+            claviger._tmp + '/server.crt',
+            '--key-file',
+            claviger._tmp + '/server.key',
+            '--backend-sandbox=false',
+            '--first-request-timeout=0',
+            *args,
+        ],
+        env=env,
+        tls=True,
+    ).start()
 
 
 def renew(server):
@@ -49,18 +68,33 @@ def renew(server):
 
 
 def check_share(kb, share, base_kb, name):
-    """The sizes depend on the libraries, so each limit is a share of another size."""
-    TAP.ok(0 < kb <= share * base_kb, '%s: %d of at most %d kB' % (name, kb, share * base_kb))
+    """The sizes depend on the libraries, so each limit is a share of another
+    size."""
+    TAP.ok(
+        0 < kb <= share * base_kb,
+        '%s: %d of at most %d kB' % (name, kb, share * base_kb),
+    )
 
 
 def test_filling():
     """The effect is larger with tcache, which leaves more holes."""
-    for tunables, share, when in ('', 0.9, 'by default'), (WITH_TCACHE, 0.8, 'with tcache'):
-        server = start(CLAVIGER_INJECT='heap-holes-fill=error:1', GLIBC_TUNABLES=tunables)
+    for tunables, share, when in ('', 0.9, 'by default'), (
+        WITH_TCACHE,
+        0.8,
+        'with tcache',
+    ):
+        server = start(
+            CLAVIGER_INJECT='heap-holes-fill=error:1', GLIBC_TUNABLES=tunables
+        )
         unfilled_kb = Client(server).kb()
         server.stop()
         server = start(GLIBC_TUNABLES=tunables)
-        check_share(Client(server).kb(), share, unfilled_kb, 'a backend has a small heap of its own ' + when)
+        check_share(
+            Client(server).kb(),
+            share,
+            unfilled_kb,
+            'a backend has a small heap of its own ' + when,
+        )
         server.stop()
 
 
@@ -71,7 +105,12 @@ def test_reloads():
     before_kb = first.kb()
     claviger.reload(server)
     first.request()
-    check_share(first.kb(), 1.2, before_kb, 'a reload that changes no CA hardly grows a backend')
+    check_share(
+        first.kb(),
+        1.2,
+        before_kb,
+        'a reload that changes no CA hardly grows a backend',
+    )
 
     sizes = []
     for _ in range(3):
@@ -79,21 +118,35 @@ def test_reloads():
             renew(server)
             alone = Client(server)
         sizes.append(heap_kb(server.process.pid, 'Rss'))
-    # The heap settles in a few large steps, whose time depends on its layout.  A leak shows in each round.
+    # The heap settles in a few large steps, whose time depends on its layout.
+    # A leak shows in each round.
     grown = min(sizes[1] - sizes[0], sizes[2] - sizes[1])
-    TAP.ok(grown <= 60, "reloads hardly grow the postmaster's heap: %d kB" % grown)
+    TAP.ok(
+        grown <= 60, "reloads hardly grow the postmaster's heap: %d kB" % grown
+    )
     for _ in range(3):
         renew(server)
         Client(server)
-    # A backend trims its heap after a while, so both clients are measured three reloads after they have connected.
+    # A backend trims its heap after a while, so both clients are measured three
+    # reloads after they have connected.
     alone_kb = alone.kb()
-    check_share(alone_kb, 0.6, heap_kb(alone.pid, 'Rss'), 'the only backend from its renewal still shares much of its heap')
+    check_share(
+        alone_kb,
+        0.6,
+        heap_kb(alone.pid, 'Rss'),
+        'the only backend from its renewal still shares much of its heap',
+    )
 
     clients = []
     for _ in range(4):
         claviger.reload(server)
         clients.append(Client(server))
-    check_share(clients[0].kb(), 0.85, alone_kb, 'reloads without a new certificate cost less')
+    check_share(
+        clients[0].kb(),
+        0.85,
+        alone_kb,
+        'reloads without a new certificate cost less',
+    )
     twin.request()
     TAP.equal(server.stop(), 0, 'the server shuts down cleanly')
 
@@ -107,18 +160,27 @@ def test_tcache():
         client = Client(server)
         renew(server)
         kb = client.kb()
-        TAP.equal(pathlib.Path('/proc/%d/comm' % server.process.pid).read_text(), 'claviger\n',
-                  'the postmaster keeps its name with ' + tunables)
+        TAP.equal(
+            pathlib.Path('/proc/%d/comm' % server.process.pid).read_text(),
+            'claviger\n',
+            'the postmaster keeps its name with ' + tunables,
+        )
         server.stop()
         return kb
 
     # perturb=0 changes nothing, but the server must add its own tunable to it
-    check_share(kb_after_renewals('glibc.malloc.perturb=0'), 0.9, kb_after_renewals(WITH_TCACHE),
-                "after many renewals, a backend is smaller than with glibc's tcache")
+    check_share(
+        kb_after_renewals('glibc.malloc.perturb=0'),
+        0.9,
+        kb_after_renewals(WITH_TCACHE),
+        "after many renewals, a backend is smaller than with glibc's tcache",
+    )
 
 
 def test_changed_cas():
-    """The backend is killed when it verifies its client again for the second time."""
+    """The backend is killed when it verifies its client again for the second
+    time."""
+
     def is_served_after_reload():
         claviger.reload(server)
         try:
@@ -127,19 +189,37 @@ def test_changed_cas():
         except OSError:
             return False
 
-    trusted, original = pathlib.Path(claviger._tmp, 'trusted.crt'), pathlib.Path(ca).read_text()
+    trusted, original = (
+        pathlib.Path(claviger._tmp, 'trusted.crt'),
+        pathlib.Path(ca).read_text(),
+    )
 
     def trust(text):
         trusted.with_suffix('.new').write_text(text)
         trusted.with_suffix('.new').replace(trusted)
 
     trust(original)
-    server = start('--trusted-ca-file', str(trusted), CLAVIGER_INJECT='backend-verifies-again@2=kill')
+    server = start(
+        '--trusted-ca-file',
+        str(trusted),
+        CLAVIGER_INJECT='backend-verifies-again@2=kill',
+    )
     client = Client(server)
-    trust(original + pathlib.Path(claviger.make_certificates(tempfile.mkdtemp())).read_text())
-    TAP.equal([is_served_after_reload() for _ in range(3)], [True] * 3, 'a client is verified only once after a change of the CAs')
+    trust(
+        original
+        + pathlib.Path(
+            claviger.make_certificates(tempfile.mkdtemp())
+        ).read_text()
+    )
+    TAP.equal(
+        [is_served_after_reload() for _ in range(3)],
+        [True] * 3,
+        'a client is verified only once after a change of the CAs',
+    )
     trust(original)
-    TAP.ok(not is_served_after_reload(), 'the next change has it verified again')
+    TAP.ok(
+        not is_served_after_reload(), 'the next change has it verified again'
+    )
     server.stop()
 
 
@@ -148,7 +228,9 @@ if claviger.BUILDDIR.endswith('san'):
     sys.exit(0)
 ca = claviger.make_certificates(claviger._tmp, 'client')
 context = ssl.create_default_context(cafile=ca)
-context.load_cert_chain(claviger._tmp + '/client.crt', claviger._tmp + '/client.key')
+context.load_cert_chain(
+    claviger._tmp + '/client.crt', claviger._tmp + '/client.key'
+)
 test_filling()
 test_reloads()
 test_tcache()

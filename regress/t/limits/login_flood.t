@@ -60,12 +60,18 @@ class Flood:
         self.sent = 0
 
     def fill(self, n=500):
-        """Gives up after a while, because a server that is behind reads only one request per completed hash."""
-        outstanding, deadline = self.sent - self.answered(), time.monotonic() + 2
+        """Gives up after a while, because a server that is behind reads only
+        one request per completed hash."""
+        outstanding, deadline = (
+            self.sent - self.answered(),
+            time.monotonic() + 2,
+        )
         for _ in range(max(0, n - outstanding)):
             if self.wire.unsent or time.monotonic() > deadline:
                 break
-            self.wire.send(unary(self.stream, self.path, self.data), seconds=1.0)
+            self.wire.send(
+                unary(self.stream, self.path, self.data), seconds=1.0
+            )
             self.stream += 2
             self.sent += 1
         # what was kept goes first, in the next call or in none
@@ -73,7 +79,9 @@ class Flood:
         self.wire.receive(0)
 
     def answered(self):
-        return sum(1 for f in self.wire.frames if f[0] == HEADERS and f[1] & END_STREAM)
+        return sum(
+            1 for f in self.wire.frames if f[0] == HEADERS and f[1] & END_STREAM
+        )
 
 
 def failed_logins(server=SERVER):
@@ -84,9 +92,14 @@ def failed_logins(server=SERVER):
 def run_fairness():
     client = claviger.Client(SERVER)
     login(client)
-    flood = Flood('Authenticate', auth_message('Authenticate', name='alice', password='wrong'))
-    TAP.ok(flood.wire.sees(lambda: flood.fill() or flood.answered() > 0),
-           'the server starts to answer a flood of logins')
+    flood = Flood(
+        'Authenticate',
+        auth_message('Authenticate', name='alice', password='wrong'),
+    )
+    TAP.ok(
+        flood.wire.sees(lambda: flood.fill() or flood.answered() > 0),
+        'the server starts to answer a flood of logins',
+    )
     errors, behind = [], []
     for _ in range(10):
         flood.fill()
@@ -96,22 +109,34 @@ def run_fairness():
         except grpc.RpcError as error:
             errors.append((error.code(), error.details()))
         behind.append(failed_logins() - before)
-    TAP.equal(errors, [], 'logins succeed during a flood of logins on another connection')
+    TAP.equal(
+        errors,
+        [],
+        'logins succeed during a flood of logins on another connection',
+    )
     # some run at the same time; who stood behind all of it would wait for 40
-    TAP.ok(max(behind) < QUEUE / 2,
-           "a login does not wait behind another connection's flood of logins",
-           'so many of the flood came before: %r' % behind)
+    TAP.ok(
+        max(behind) < QUEUE / 2,
+        "a login does not wait behind another connection's flood of logins",
+        'so many of the flood came before: %r' % behind,
+    )
     flood.wire.memory()
-    TAP.ok(flood.wire.peak < (40 if not claviger.SANITIZER else 400) * MB,
-           'the backend of a flood of logins stays small (%.0f MB)' % (flood.wire.peak / MB))
+    TAP.ok(
+        flood.wire.peak < (40 if not claviger.SANITIZER else 400) * MB,
+        'the backend of a flood of logins stays small (%.0f MB)'
+        % (flood.wire.peak / MB),
+    )
 
     flood.fill()
     before = failed_logins()
     flood.wire.close()
     login(client)
     behind = failed_logins() - before
-    TAP.ok(behind < QUEUE / 2,
-           'the queued logins of a closed connection do not delay a new login', '%d came before' % behind)
+    TAP.ok(
+        behind < QUEUE / 2,
+        'the queued logins of a closed connection do not delay a new login',
+        '%d came before' % behind,
+    )
     client.close()
 
 
@@ -126,7 +151,11 @@ def cpu_of(flood, n, at_once):
     """CPU seconds of the authenticator for n requests answered."""
     before = hashing_cpu()
     end = time.monotonic() + 120 * SLOW
-    while flood.answered() < n and time.monotonic() < end and not flood.wire.closed:
+    while (
+        flood.answered() < n
+        and time.monotonic() < end
+        and not flood.wire.closed
+    ):
         flood.fill(at_once)
         flood.wire.receive(0.02)
     return hashing_cpu() - before, flood.answered()
@@ -137,42 +166,75 @@ def log_index():
 
 
 def run_costs_nothing():
-    flood = Flood('Authenticate', auth_message('Authenticate', name='nobody', password='x'))
+    flood = Flood(
+        'Authenticate',
+        auth_message('Authenticate', name='nobody', password='x'),
+    )
     cpu, n = cpu_of(flood, 10, 2)
     flood.wire.close()
     hash_cpu = cpu / max(n, 1)
     before = log_index()
-    TAP.ok(hash_cpu > 0.002, 'a login as an unknown user costs a password hash too (%.1f ms CPU)' % (hash_cpu * 1000))
-    for method, fields in (('UserAdd', dict(name='x', password='y' * 100)),
-                           ('UserChangePassword', dict(name='alice', password='y' * 100)),
-                           ('UserDelete', dict(name='alice')),
-                           ('RoleGrantPermission', dict(name='x'))):
+    TAP.ok(
+        hash_cpu > 0.002,
+        'a login as an unknown user costs a password hash too (%.1f ms CPU)'
+        % (hash_cpu * 1000),
+    )
+    for method, fields in (
+        ('UserAdd', dict(name='x', password='y' * 100)),
+        ('UserChangePassword', dict(name='alice', password='y' * 100)),
+        ('UserDelete', dict(name='alice')),
+        ('RoleGrantPermission', dict(name='x')),
+    ):
         flood = Flood(method, auth_message(method, **fields))
         cpu, n = cpu_of(flood, 300, 50)
-        TAP.ok(n >= 300 and cpu < n * hash_cpu / 5,
-               '%d anonymous %s requests cost no password hash (%.2f ms CPU each)' % (n, method, cpu / max(n, 1) * 1000))
+        TAP.ok(
+            n >= 300 and cpu < n * hash_cpu / 5,
+            '%d anonymous %s requests cost no password hash (%.2f ms CPU each)'
+            % (n, method, cpu / max(n, 1) * 1000),
+        )
         flood.wire.close()
-    TAP.equal(log_index(), before, 'anonymous auth management requests add no entry to the raft log')
+    TAP.equal(
+        log_index(),
+        before,
+        'anonymous auth management requests add no entry to the raft log',
+    )
 
 
 def run_bloated():
-    """Logins that wait, each with 60 kB of fields nobody knows, or of the same field."""
-    server = claviger.Server(COST).start()      # with the queue as it is by default
+    """Logins that wait, each with 60 kB of fields nobody knows, or of the same
+    field."""
+    server = claviger.Server(COST).start()  # with the queue as it is by default
     prepare(server)
     good = auth_message('Authenticate', name='alice', password='wrong')
-    for name, data in (('unknown fields', good + b'\xf8\x01\x00' * 20000),
-                       ('a field given 20 000 times', good + b'\x0a\x01x' * 20000),
-                       ('one large unknown field', good + b'\xfa\x01' + b'\xe0\xd4\x03' + b'z' * 60000)):
+    for name, data in (
+        ('unknown fields', good + b'\xf8\x01\x00' * 20000),
+        ('a field given 20 000 times', good + b'\x0a\x01x' * 20000),
+        (
+            'one large unknown field',
+            good + b'\xfa\x01' + b'\xe0\xd4\x03' + b'z' * 60000,
+        ),
+    ):
         flood = Flood('Authenticate', data, server)
         for _ in range(20):
             flood.fill(500)
             flood.wire.receive(0.05)
-        # A backend that read ahead of the hashes would take all 500, and need 30 MB.
-        TAP.ok(not flood.wire.closed and 0 < flood.wire.peak < (16 if not claviger.SANITIZER else 400) * MB,
-               'a backend stays small with %d queued logins that have %s (%.0f MB)' %
-               (flood.sent, name, flood.wire.peak / MB), claviger.log_since(server, 0)[-1000:])
+        # A backend that read ahead of the hashes would take all 500, and need
+        # 30 MB.
+        TAP.ok(
+            not flood.wire.closed
+            and 0
+            < flood.wire.peak
+            < (16 if not claviger.SANITIZER else 400) * MB,
+            'a backend stays small with %d queued logins that have %s (%.0f MB)'
+            % (flood.sent, name, flood.wire.peak / MB),
+            claviger.log_since(server, 0)[-1000:],
+        )
         flood.wire.close()
-    TAP.equal(server.stop(), 0, 'the server shuts down cleanly after the oversized logins')
+    TAP.equal(
+        server.stop(),
+        0,
+        'the server shuts down cleanly after the oversized logins',
+    )
 
 
 prepare(SERVER)

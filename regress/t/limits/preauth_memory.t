@@ -1,5 +1,6 @@
 #!/usr/bin/python3
-"""A client without an identity gets little memory, but honest clients may begin with large requests."""
+"""A client without an identity gets little memory, but honest clients may begin
+with large requests."""
 
 import claviger
 from claviger.client.httpconn import enable_auth
@@ -27,11 +28,20 @@ def burst(server, token, n, size):
     client = claviger.Client(server)
     put = client.channel.unary_unary('/etcdserverpb.KV/Put')
     request = E.PutRequest(key=b'a', value=bytes(size)).SerializeToString()
-    calls = [put.future(request, timeout=120 * claviger.SLOW, metadata=[('token', token)] if token else [])
-             for _ in range(n)]
-    TAP.equal({claviger.error_of(call.result) for call in calls}, {None},
-              '%d concurrent puts of %d bytes succeed as first requests, %s a token' %
-              (n, size, 'with' if token else 'without'))
+    calls = [
+        put.future(
+            request,
+            timeout=120 * claviger.SLOW,
+            metadata=[('token', token)] if token else [],
+        )
+        for _ in range(n)
+    ]
+    TAP.equal(
+        {claviger.error_of(call.result) for call in calls},
+        {None},
+        '%d concurrent puts of %d bytes succeed as first requests, %s a token'
+        % (n, size, 'with' if token else 'without'),
+    )
     client.close()
 
 
@@ -46,17 +56,28 @@ def attack(server, name, pieces, settings=b''):
     wire.send(frame(PING, 0, 0, bytes(8)))
     is_read = wire.sees(lambda: any(f[:2] == (PING, ACK) for f in wire.frames))
     wire.memory()
-    TAP.ok(is_read, '%s: the backend reads all frames of an unauthenticated client' % name, wire.goaway())
-    if TAP.requires(not claviger.SANITIZER, 'memory cannot be measured under a sanitizer'):
-        TAP.ok(wire.peak - before < 1.6 * MB,
-               "%s: the backend's memory stays bounded (grows by %.1f MB)" % (name, (wire.peak - before) / MB))
+    TAP.ok(
+        is_read,
+        '%s: the backend reads all frames of an unauthenticated client' % name,
+        wire.goaway(),
+    )
+    if TAP.requires(
+        not claviger.SANITIZER, 'memory cannot be measured under a sanitizer'
+    ):
+        TAP.ok(
+            wire.peak - before < 1.6 * MB,
+            "%s: the backend's memory stays bounded (grows by %.1f MB)"
+            % (name, (wire.peak - before) / MB),
+        )
     wire.close()
 
 
 def unfinished(n, length, nframes, path=b'/etcdserverpb.KV/Put'):
     for stream in range(1, 2 * n, 2):
         yield frame(HEADERS, END_HEADERS, stream, request_head(path))
-        yield frame(DATA, 0, stream, b'\0' + length.to_bytes(4, 'big')) + frame(DATA, 0, stream, bytes(16000)) * nframes
+        yield frame(DATA, 0, stream, b'\0' + length.to_bytes(4, 'big')) + frame(
+            DATA, 0, stream, bytes(16000)
+        ) * nframes
 
 
 server = claviger.Server(claviger.CHEAP_LOGINS).start()
@@ -66,8 +87,25 @@ for has_auth in (False, True):
     burst(server, token, 120, 50000)
 attack(server, 'unfinished small messages', unfinished(200, 65000, 4))
 attack(server, 'unfinished large messages', unfinished(200, 2000000, 4))
-attack(server, 'unfinished messages of streams', unfinished(200, 2000000, 4, b'/etcdserverpb.Watch/Watch'))
-page = field(b':method', b'GET') + field(b':scheme', b'http') + field(b':path', b'/metrics') + field(b':authority', b'localhost')
-attack(server, 'unread pages', [frame(HEADERS, END_HEADERS | END_STREAM, i, page) for i in range(1, 800, 2)], setting(4, 0))
+attack(
+    server,
+    'unfinished messages of streams',
+    unfinished(200, 2000000, 4, b'/etcdserverpb.Watch/Watch'),
+)
+page = (
+    field(b':method', b'GET')
+    + field(b':scheme', b'http')
+    + field(b':path', b'/metrics')
+    + field(b':authority', b'localhost')
+)
+attack(
+    server,
+    'unread pages',
+    [
+        frame(HEADERS, END_HEADERS | END_STREAM, i, page)
+        for i in range(1, 800, 2)
+    ],
+    setting(4, 0),
+)
 TAP.equal(server.stop(), 0, 'the server shuts down cleanly')
 TAP.done()

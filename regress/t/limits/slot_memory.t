@@ -1,5 +1,6 @@
 #!/usr/bin/python3
-"""A closed connection leaves no more shared memory in its process slot than the memory budget reserves."""
+"""A closed connection leaves no more shared memory in its process slot than the
+memory budget reserves."""
 import os
 import ssl
 
@@ -12,22 +13,31 @@ from claviger.harness import privileges
 TAP = claviger.Tap()
 # SLOT_BYTES in budget.c
 SLOT_KB = 32
-# With this much memory, all of the test's slots keep their pages after an ordinary connection.
+# With this much memory, all of the test's slots keep their pages after an
+# ordinary connection.
 MEMORY = '4GiB'
 NCONNECTIONS = 4
 NTOKENS = 300
 
 
 def control_area_kb():
-    """The pages of the postmaster's anonymous shared mappings, whichever process has touched them."""
+    """The pages of the postmaster's anonymous shared mappings, whichever
+    process has touched them."""
     path = '/proc/%d/' % server.process.pid
     with open(path + 'maps') as maps:
-        return sum(os.stat(path + 'map_files/' + line.split()[0]).st_blocks // 2 for line in maps if '/dev/zero' in line)
+        return sum(
+            os.stat(path + 'map_files/' + line.split()[0]).st_blocks // 2
+            for line in maps
+            if '/dev/zero' in line
+        )
 
 
 def connect_and_leave(work, certificate='small'):
     tls = ssl.create_default_context(cafile=authority.ca)
-    tls.load_cert_chain(authority.file(certificate + '.crt'), authority.file(certificate + '.key'))
+    tls.load_cert_chain(
+        authority.file(certificate + '.crt'),
+        authority.file(certificate + '.key'),
+    )
     connection = Connection(server.port, tls)
     backend = claviger.backend_of(server, connection.socket)
     work(connection)
@@ -36,21 +46,44 @@ def connect_and_leave(work, certificate='small'):
 
 
 def check(what, *arguments):
-    """The first connection is not counted, because it also touches pages that all slots share."""
+    """The first connection is not counted, because it also touches pages that
+    all slots share."""
     connect_and_leave(*arguments)
     before_kb = control_area_kb()
     for _ in range(NCONNECTIONS):
         connect_and_leave(*arguments)
-    TAP.ok(claviger.wait_until(lambda: control_area_kb() - before_kb <= NCONNECTIONS * SLOT_KB, 10),
-           'a connection with %s leaves at most %d kB: %d kB' % (what, SLOT_KB, (control_area_kb() - before_kb) / NCONNECTIONS))
+    TAP.ok(
+        claviger.wait_until(
+            lambda: control_area_kb() - before_kb <= NCONNECTIONS * SLOT_KB, 10
+        ),
+        'a connection with %s leaves at most %d kB: %d kB'
+        % (what, SLOT_KB, (control_area_kb() - before_kb) / NCONNECTIONS),
+    )
 
 
 def log_in(connection):
-    tokens.extend(Call(connection, 'etcdserverpb.Auth/Authenticate', name='app', password='pw').next().token for _ in range(NTOKENS))
+    tokens.extend(
+        Call(
+            connection,
+            'etcdserverpb.Auth/Authenticate',
+            name='app',
+            password='pw',
+        )
+        .next()
+        .token
+        for _ in range(NTOKENS)
+    )
 
 
 def watch(connection):
-    for call in [Call(connection, 'etcdserverpb.Watch/Watch', create_request=dict(key=b'k')) for _ in range(500)]:
+    for call in [
+        Call(
+            connection,
+            'etcdserverpb.Watch/Watch',
+            create_request=dict(key=b'k'),
+        )
+        for _ in range(500)
+    ]:
         assert not call.next().canceled
 
 
@@ -60,25 +93,58 @@ def use_tokens(connection):
 
 
 def send_long_token(connection):
-    assert error_of_call(Call(connection, 'etcdserverpb.KV/Range', 'x' * 16000, key=b'k')) == 'etcdserver: invalid auth token'
+    assert (
+        error_of_call(
+            Call(connection, 'etcdserverpb.KV/Range', 'x' * 16000, key=b'k')
+        )
+        == 'etcdserver: invalid auth token'
+    )
 
 
 def be_denied(connection):
     for _ in range(60):
-        assert error_of_call(Call(connection, 'etcdserverpb.KV/Range', key=b'other')) == 'etcdserver: permission denied'
+        assert (
+            error_of_call(
+                Call(connection, 'etcdserverpb.KV/Range', key=b'other')
+            )
+            == 'etcdserver: permission denied'
+        )
 
 
-if not (privileges.may_open_mappings(TAP, 'measuring shared memory') and
-        TAP.requires(os.sysconf('SC_PAGE_SIZE') == 4096, 'the sizes are those of 4 kB pages')):
+if not (
+    privileges.may_open_mappings(TAP, 'measuring shared memory')
+    and TAP.requires(
+        os.sysconf('SC_PAGE_SIZE') == 4096, 'the sizes are those of 4 kB pages'
+    )
+):
     TAP.done()
 authority = certs.Authority()
 authority.issue('server')
 authority.issue('small', cn='app')
-authority.issue('large', cn='app', san=','.join('DNS:%060d' % n for n in range(1000)))
-server = console.Server(['--memory-limit=' + MEMORY, '--argon2-memory=8', '--auth-token-ttl=3600', '--unsafe-no-fsync',
-                         '--cert-file', authority.file('server.crt'), '--key-file', authority.file('server.key'),
-                         '--trusted-ca-file', authority.ca, '--client-cert-auth', '--backend-nice=0'], tls=True).start()
-server.psql("CREATE ROLE k; GRANT READWRITE ON KEY 'k' TO k; CREATE USER app PASSWORD 'pw' IN ROLE k", host=server.dir)
+authority.issue(
+    'large', cn='app', san=','.join('DNS:%060d' % n for n in range(1000))
+)
+server = console.Server(
+    [
+        '--memory-limit=' + MEMORY,
+        '--argon2-memory=8',
+        '--auth-token-ttl=3600',
+        '--unsafe-no-fsync',
+        '--cert-file',
+        authority.file('server.crt'),
+        '--key-file',
+        authority.file('server.key'),
+        '--trusted-ca-file',
+        authority.ca,
+        '--client-cert-auth',
+        '--backend-nice=0',
+    ],
+    tls=True,
+).start()
+server.psql(
+    "CREATE ROLE k; GRANT READWRITE ON KEY 'k' TO k; CREATE USER app PASSWORD 'pw' IN ROLE k",
+    host=server.dir,
+)
 server.set_up()
 tokens = []
 connect_and_leave(log_in)

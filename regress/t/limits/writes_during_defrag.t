@@ -16,7 +16,11 @@ points = injection.Points([STEP, BATCH])
 one.env = dict(one.env, **points.env())
 members.start()
 volumes.write(one, 100000, 20 * volumes.MIB)
-one.call('KV/Compact', revision=volumes.thin_out(one, lambda i: i % 20 == 0), physical=True)
+one.call(
+    'KV/Compact',
+    revision=volumes.thin_out(one, lambda i: i % 20 == 0),
+    physical=True,
+)
 values = {b'new/%d' % i: os.urandom(800000) for i in range(15)}
 
 
@@ -24,7 +28,9 @@ def advance(held, point):
     """Let the persist thread continue to the point.  Returns its trigger file."""
     position, armed = os.path.getsize(one.log), points.arm(*point)
     points.disarm(held)
-    members.wait(lambda: point[0] in claviger.log_since(one, position), point[0])
+    members.wait(
+        lambda: point[0] in claviger.log_since(one, position), point[0]
+    )
     return armed
 
 
@@ -32,7 +38,9 @@ with ThreadPoolExecutor(1) as pool:
     held = points.arm(*STEP)
     defragmentation = pool.submit(one.call, 'Maintenance/Defragment', 300)
     try:
-        members.wait(lambda: STEP[0] + ' fires' in one.log_text(), 'the defragmentation')
+        members.wait(
+            lambda: STEP[0] + ' fires' in one.log_text(), 'the defragmentation'
+        )
         for key, value in values.items():
             one.put(key, value)
             # once this is applied, the put is queued for the tables
@@ -43,8 +51,17 @@ with ThreadPoolExecutor(1) as pool:
         one.kill9()
         raise
     points.disarm(held)
-    TAP.equal(defragmentation.exception(), None, 'a defragmentation alternates with puts of several times the size of the queue')
+    TAP.equal(
+        defragmentation.exception(),
+        None,
+        'a defragmentation alternates with puts of several times the size of the queue',
+    )
 one.restart()
-TAP.ok(all(one.call('KV/Range', key=key).kvs[0].value == value for key, value in values.items()),
-       'the values that were put during a defragmentation are intact after a restart')
+TAP.ok(
+    all(
+        one.call('KV/Range', key=key).kvs[0].value == value
+        for key, value in values.items()
+    ),
+    'the values that were put during a defragmentation are intact after a restart',
+)
 TAP.done()

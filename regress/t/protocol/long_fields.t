@@ -1,7 +1,8 @@
 #!/usr/bin/python3
 # build: asan
-"""Each text and each string of bytes, in each call with a single answer, is sent far too long.  Any answer
-will do, but there must be one, and no process may die."""
+"""Each text and each string of bytes, in each call with a single answer, is
+sent far too long.  Any answer will do, but there must be one, and no process
+may die."""
 import itertools
 import os
 import re
@@ -16,12 +17,19 @@ from claviger.client.rpc import token_of
 from claviger.faults import injection
 
 TAP = claviger.Tap()
-# beyond a name, nearly a mailbox, beyond it, a packet for a module, and all mailboxes of a slot
+# beyond a name, nearly a mailbox, beyond it, a packet for a module, and all
+# mailboxes of a slot
 SIZES = (1025, 30000, 40000, 70000, 400000)
 # a transaction, its operation, and the request in it
 MAX_DEPTH = 3
-NO_ANSWER = (grpc.StatusCode.DEADLINE_EXCEEDED, grpc.StatusCode.UNAVAILABLE, grpc.StatusCode.INTERNAL)
-DEATH = re.compile(r'.*(?:Assertion|by signal|PANIC|FATAL|killing its process|impossible length).*')
+NO_ANSWER = (
+    grpc.StatusCode.DEADLINE_EXCEEDED,
+    grpc.StatusCode.UNAVAILABLE,
+    grpc.StatusCode.INTERNAL,
+)
+DEATH = re.compile(
+    r'.*(?:Assertion|by signal|PANIC|FATAL|killing its process|impossible length).*'
+)
 serials = itertools.count()
 
 
@@ -35,7 +43,10 @@ def paths_in(descriptor, depth=1):
         if is_text(field):
             yield [field]
         elif field.message_type and depth < MAX_DEPTH:
-            yield from ([field] + rest for rest in paths_in(field.message_type, depth + 1))
+            yield from (
+                [field] + rest
+                for rest in paths_in(field.message_type, depth + 1)
+            )
 
 
 def set_text(message, field, size):
@@ -49,7 +60,8 @@ def set_text(message, field, size):
 
 
 def request_with(request_class, path, size):
-    """The texts beside the long one are short, because a call may stop early at an empty one."""
+    """The texts beside the long one are short, because a call may stop early at
+    an empty one."""
     request = message = request_class()
     for field in path[:-1]:
         message = getattr(message, field.name)
@@ -65,33 +77,65 @@ def request_with(request_class, path, size):
 def unary_calls():
     """(method, class of its request), from the server's own list."""
     plain = lambda name: re.sub(r'[._]', '', name).lower()
-    classes = {plain(descriptor.full_name): getattr(module, name)
-               for module in injection.P.values() for name, descriptor in module.DESCRIPTOR.message_types_by_name.items()}
-    return [(method, classes[plain(request)]) for _, method, kind, request in jsonclient.rpcs() if kind == 'RPC_UNARY']
+    classes = {
+        plain(descriptor.full_name): getattr(module, name)
+        for module in injection.P.values()
+        for name, descriptor in module.DESCRIPTOR.message_types_by_name.items()
+    }
+    return [
+        (method, classes[plain(request)])
+        for _, method, kind, request in jsonclient.rpcs()
+        if kind == 'RPC_UNARY'
+    ]
 
 
 def sweep(client):
     """The number of calls, and those without an answer."""
     ncalls, unanswered = 0, []
     for method, request_class in unary_calls():
-        for path, size in itertools.product(paths_in(request_class.DESCRIPTOR), SIZES):
-            error = error_of(lambda: client.call(method, request_with(request_class, path, size), Empty))
+        for path, size in itertools.product(
+            paths_in(request_class.DESCRIPTOR), SIZES
+        ):
+            error = error_of(
+                lambda: client.call(
+                    method, request_with(request_class, path, size), Empty
+                )
+            )
             ncalls += 1
             if error and error[0] in NO_ANSWER:
-                unanswered.append((method, '.'.join(field.name for field in path), size, error[1][:80]))
+                unanswered.append(
+                    (
+                        method,
+                        '.'.join(field.name for field in path),
+                        size,
+                        error[1][:80],
+                    )
+                )
     return ncalls, unanswered
 
 
 def main():
     audit = os.path.join(claviger._tmp, 'audit')
-    server = claviger.Server(args=claviger.CHEAP_LOGINS + ['--modules', 'audit_log file=' + audit]).start()
+    server = claviger.Server(
+        args=claviger.CHEAP_LOGINS + ['--modules', 'audit_log file=' + audit]
+    ).start()
     injection.set_up_auth(server)
     for who in (None, 'alice', 'root'):
         position = os.path.getsize(server.log)
-        ncalls, unanswered = sweep(claviger.Client(server, token=who and token_of(server, who, who)))
-        TAP.ok(ncalls > 200 and not unanswered,
-               '%s: each of %d calls with an oversized field is answered' % (who or 'anonymous', ncalls), unanswered)
-        TAP.equal(DEATH.findall(claviger.log_since(server, position)), [], 'no process dies from oversized fields')
+        ncalls, unanswered = sweep(
+            claviger.Client(server, token=who and token_of(server, who, who))
+        )
+        TAP.ok(
+            ncalls > 200 and not unanswered,
+            '%s: each of %d calls with an oversized field is answered'
+            % (who or 'anonymous', ncalls),
+            unanswered,
+        )
+        TAP.equal(
+            DEATH.findall(claviger.log_since(server, position)),
+            [],
+            'no process dies from oversized fields',
+        )
     TAP.equal(server.stop(), 0, 'the server shuts down cleanly')
     TAP.done()
 

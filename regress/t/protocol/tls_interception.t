@@ -1,5 +1,6 @@
 #!/usr/bin/python3
-"""An attacker between a client and the server reads, alters, repeats and drops a request.  Without TLS the same attacks succeed."""
+"""An attacker between a client and the server reads, alters, repeats and drops
+a request.  Without TLS the same attacks succeed."""
 import json
 import socket
 import ssl
@@ -24,21 +25,30 @@ class Wire:
         self.writer = self.outgoing
         if not has_tls:
             return
-        self.writer = ssl.create_default_context(cafile=CA.ca).wrap_bio(incoming, self.outgoing, server_hostname='localhost')
+        self.writer = ssl.create_default_context(cafile=CA.ca).wrap_bio(
+            incoming, self.outgoing, server_hostname='localhost'
+        )
         while True:
             try:
                 self.writer.do_handshake()
                 break
             except ssl.SSLWantReadError:
                 self.socket.sendall(self.outgoing.read())
-                incoming.write(self.socket.recv(1 << 16) or sys.exit('the handshake has failed'))
+                incoming.write(
+                    self.socket.recv(1 << 16)
+                    or sys.exit('the handshake has failed')
+                )
         self.socket.sendall(self.outgoing.read())
 
     def put(self, key, connection):
         """The bytes that the client would send."""
         body = json.dumps({'key': b64(key), 'value': b64(VALUE)})
-        self.writer.write(('POST /v3/kv/put HTTP/1.1\r\nHost: localhost\r\nConnection: %s\r\nContent-Length: %d\r\n\r\n%s'
-                           % (connection, len(body), body)).encode())
+        self.writer.write(
+            (
+                'POST /v3/kv/put HTTP/1.1\r\nHost: localhost\r\nConnection: %s\r\nContent-Length: %d\r\n\r\n%s'
+                % (connection, len(body), body)
+            ).encode()
+        )
         return self.outgoing.read()
 
     def deliver(self, data):
@@ -53,22 +63,50 @@ class Wire:
 
 
 def successful_attacks(has_tls):
-    args = ['--cert-file=' + CA.issue('server')[0], '--key-file=' + CA.file('server.key')] if has_tls else []
+    args = (
+        [
+            '--cert-file=' + CA.issue('server')[0],
+            '--key-file=' + CA.file('server.key'),
+        ]
+        if has_tls
+        else []
+    )
     server = claviger.Server(args, tls=has_tls).start()
     client = claviger.Client(server, CA.ca if has_tls else None)
-    # a character of the value; in TLS 1.3, the type of the record and a tag of 16 bytes follow the request
+    # a character of the value; in TLS 1.3, the type of the record and a tag of
+    # 16 bytes follow the request
     at = -6 - (17 if has_tls else 0)
 
     def result(name, attack):
         """(version, value) of a key that the client puts twice."""
         wire = Wire(server, has_tls)
-        wire.deliver(attack(wire.put(name, 'keep-alive'), wire.put(name, 'close')))
-        return next(((kv.version, kv.value.decode()) for kv in call(client, 'KV/Range', key=name.encode()).kvs), (0, VALUE))
+        wire.deliver(
+            attack(wire.put(name, 'keep-alive'), wire.put(name, 'close'))
+        )
+        return next(
+            (
+                (kv.version, kv.value.decode())
+                for kv in call(client, 'KV/Range', key=name.encode()).kvs
+            ),
+            (0, VALUE),
+        )
 
-    TAP.equal(result('pass', lambda one, two: one + two), (2, VALUE), 'unmodified requests are executed')
+    TAP.equal(
+        result('pass', lambda one, two: one + two),
+        (2, VALUE),
+        'unmodified requests are executed',
+    )
     attacks = {
-        'read': b64(VALUE).encode() in Wire(server, has_tls).put('read', 'close'),
-        'alter': result('alter', lambda one, two: one + two[:at] + bytes([two[at] ^ 2]) + two[at + 1:])[1] != VALUE,
+        'read': b64(VALUE).encode()
+        in Wire(server, has_tls).put('read', 'close'),
+        'alter': result(
+            'alter',
+            lambda one, two: one
+            + two[:at]
+            + bytes([two[at] ^ 2])
+            + two[at + 1 :],
+        )[1]
+        != VALUE,
         'repeat': result('repeat', lambda one, two: one + one + two)[0] > 1,
         'drop': result('drop', lambda one, two: two)[0] > 0,
     }
@@ -76,6 +114,10 @@ def successful_attacks(has_tls):
     return [name for name, has_succeeded in attacks.items() if has_succeeded]
 
 
-TAP.equal(successful_attacks(False), ['read', 'alter', 'repeat', 'drop'], 'without TLS all attacks succeed')
+TAP.equal(
+    successful_attacks(False),
+    ['read', 'alter', 'repeat', 'drop'],
+    'without TLS all attacks succeed',
+)
 TAP.equal(successful_attacks(True), [], 'with TLS no attack succeeds')
 TAP.done()

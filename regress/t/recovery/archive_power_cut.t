@@ -1,7 +1,9 @@
 #!/usr/bin/python3
-"""After a power cut and a start, the archive has every entry that the server has (see recovery/power_cut.t).
+"""After a power cut and a start, the archive has every entry that the server
+has (see recovery/power_cut.t).
 
-POWER_CUTS: how many (default 4).  SEED: of moments and losses."""
+POWER_CUTS: how many (default 4).  SEED: of moments and losses.
+"""
 import os
 import random
 import shutil
@@ -26,7 +28,11 @@ JOURNAL = os.path.join(one.dir, 'journal')
 one.args += ['--archive-directory=' + ARCHIVE]
 one.env.update(powercut.environment(JOURNAL, one.data))
 one.start()
-subprocess.run(['sh', '-c', 'mkdir "$1" && sync "$2"', 'sh', ARCHIVE, one.data], env=one.env, check=True)
+subprocess.run(
+    ['sh', '-c', 'mkdir "$1" && sync "$2"', 'sh', ARCHIVE, one.data],
+    env=one.env,
+    check=True,
+)
 base = save(one)
 first = len(list(powercut.records(JOURNAL)))
 while len(files(ARCHIVE)) < 3:
@@ -38,7 +44,11 @@ one.kill9()
 del one.env['LD_PRELOAD']
 
 records = list(powercut.records(JOURNAL))
-moments = set(rng.choices(range(first, len(records)), k=int(os.environ.get('POWER_CUTS', '4'))))
+moments = set(
+    rng.choices(
+        range(first, len(records)), k=int(os.environ.get('POWER_CUTS', '4'))
+    )
+)
 disk = powercut.Disk(one.data)
 for number, record in enumerate(records):
     disk.replay(record)
@@ -50,6 +60,9 @@ for number, record in enumerate(records):
         want = contents(save(one))
         one.stop()
         got = recover(base, ARCHIVE)
-        TAP.ok(got == want and 'lacks entries' not in one.log_text(), 'a power cut leaves no gap in the archive',
-               'record %d: %.500s' % (number, got))
+        TAP.ok(
+            got == want and 'lacks entries' not in one.log_text(),
+            'a power cut leaves no gap in the archive',
+            'record %d: %.500s' % (number, got),
+        )
 TAP.done()

@@ -1,5 +1,6 @@
 #!/usr/bin/python3
-"""Entries that wait for a failing archive do not fill the volume of the data directory."""
+"""Entries that wait for a failing archive do not fill the volume of the data
+directory."""
 import os
 
 from claviger.client.rpc import padded_txn
@@ -23,13 +24,24 @@ with volumes.mounted(one, 140):
     cluster.start()
     os.rename(cluster.archive, cluster.archive + '.gone')
     churn(one)
-    TAP.equal(volumes.error_of(one.put, 'k', 'v'), '', 'writes succeed on a small volume while the archive is missing')
-    TAP.says(one.log_text(), 'the volume has too little free space', 'the log says why the archive has a gap')
+    TAP.equal(
+        volumes.error_of(one.put, 'k', 'v'),
+        '',
+        'writes succeed on a small volume while the archive is missing',
+    )
+    TAP.says(
+        one.log_text(),
+        'the volume has too little free space',
+        'the log says why the archive has a gap',
+    )
     os.rename(cluster.archive + '.gone', cluster.archive)
     wait_archived(one)
     volumes.disarm(one)
     archived = metric(one, 'index')
     one.put('k', 'v')
     wait_archived(one)
-    TAP.ok(metric(one, 'index') > archived, 'archiving resumes on a small volume when the archive is back')
+    TAP.ok(
+        metric(one, 'index') > archived,
+        'archiving resumes on a small volume when the archive is back',
+    )
 TAP.done()

@@ -2,11 +2,12 @@
 # check-long: tsan
 """A backend that is killed, or crashes inside any critical section, costs its
 own connection and nothing else: others do not notice, a watcher beside it sees
-every change once and in order, and its slot, pin, rings and watched ranges can be
-used again.  If the authenticator dies, clients that are logged in go on.
+every change once and in order, and its slot, pin, rings and watched ranges can
+be used again.  If the authenticator dies, clients that are logged in go on.
 
 ISOLATION_KILLS: how many backends die at random (default 200); as many again
-die at named points."""
+die at named points.
+"""
 import collections
 import os
 import random
@@ -35,14 +36,33 @@ VALUE = b'v' * 300
 
 # where a point is passed: while a connection begins, or in one of its requests
 AT_START = ['slot-before-attach', 'slot-after-attach', 'ring-attached']
-IN_PUT = ['ring-half-record', 'ring-before-head', 'ring-after-head', 'ring-before-wake', 'ring-completion-taken',
-          'ring-completion-done', 'store-pinned', 'backend-loop']
+IN_PUT = [
+    'ring-half-record',
+    'ring-before-head',
+    'ring-after-head',
+    'ring-before-wake',
+    'ring-completion-taken',
+    'ring-completion-done',
+    'store-pinned',
+    'backend-loop',
+]
 IN_LOGIN = ['mailbox-sent', 'mailbox-replied']
 IN_TOKEN = ['login-applied']
 AT_END = ['backend-before-exit']
 LOAD_IS_SERVED = ('ring-before-wake', 'sleep:1')
-IN_STREAMS = ['watch-submitted', 'watch-registered', 'watch-pinned', 'watch-told', 'lease-renewed', 'snapshot-chunk']
-IN_GATEWAY = ['gateway-request-made', 'gateway-before-response', 'gateway-stream-written']
+IN_STREAMS = [
+    'watch-submitted',
+    'watch-registered',
+    'watch-pinned',
+    'watch-told',
+    'lease-renewed',
+    'snapshot-chunk',
+]
+IN_GATEWAY = [
+    'gateway-request-made',
+    'gateway-before-response',
+    'gateway-stream-written',
+]
 ALL = AT_START + IN_PUT + IN_LOGIN + IN_STREAMS + IN_GATEWAY + AT_END
 CRASHES = ('kill', 'abort')
 random.seed(int(os.environ.get('SEED', '1')))
@@ -70,10 +90,19 @@ class Victim(injection.Raw):
         self.send(LOGIN, LOGIN_REQUEST)
 
     def send_streams(self):
-        """A watch that the load's puts wake, a lease and its renewal, a snapshot."""
-        self.send(WATCH, E.WatchRequest(create_request=E.WatchCreateRequest(key=b'\0', range_end=b'\0')), False)
+        """A watch that the load's puts wake, a lease and its renewal, a
+        snapshot."""
+        self.send(
+            WATCH,
+            E.WatchRequest(
+                create_request=E.WatchCreateRequest(key=b'\0', range_end=b'\0')
+            ),
+            False,
+        )
         self.send(LEASE + 'LeaseGrant', E.LeaseGrantRequest(TTL=2))
-        self.send(LEASE + 'LeaseKeepAlive', E.LeaseKeepAliveRequest(ID=1), False)
+        self.send(
+            LEASE + 'LeaseKeepAlive', E.LeaseKeepAliveRequest(ID=1), False
+        )
         self.send('etcdserverpb.Maintenance/Snapshot', E.SnapshotRequest())
 
     def is_gone(self):
@@ -83,11 +112,14 @@ class Victim(injection.Raw):
 
 class GatewayVictim:
     """The same on a connection of HTTP/1.1."""
+
     WORD = claviger.b64(b'victim')
 
     def __init__(self, server, token):
         self.token = token
-        self.socket, self.pid = claviger.connect(server, first=b'GET /version HTTP/1.1\r\nHost: localhost\r\n\r\n')
+        self.socket, self.pid = claviger.connect(
+            server, first=b'GET /version HTTP/1.1\r\nHost: localhost\r\n\r\n'
+        )
         answer = b''
         while b'etcdserver' not in answer:
             more = self.socket.recv(65536)
@@ -96,17 +128,29 @@ class GatewayVictim:
 
     def post(self, path, body):
         try:
-            self.socket.sendall(('POST %s HTTP/1.1\r\nHost: localhost\r\nAuthorization: %s\r\nContent-Length: %d\r\n\r\n%s'
-                                 % (path, self.token, len(body), body)).encode())
+            self.socket.sendall(
+                (
+                    'POST %s HTTP/1.1\r\nHost: localhost\r\nAuthorization: %s\r\nContent-Length: %d\r\n\r\n%s'
+                    % (path, self.token, len(body), body)
+                ).encode()
+            )
         except OSError:
-            pass                # is_gone() tells
+            pass  # is_gone() tells
 
     def send_all(self):
-        self.post('/v3/kv/put', '{"key": "%s", "value": "%s"}' % (self.WORD, self.WORD * 100))
-        self.post('/v3/kv/range', '{"key": "AA==", "range_end": "AA==", "limit": 50}')
+        self.post(
+            '/v3/kv/put',
+            '{"key": "%s", "value": "%s"}' % (self.WORD, self.WORD * 100),
+        )
+        self.post(
+            '/v3/kv/range', '{"key": "AA==", "range_end": "AA==", "limit": 50}'
+        )
 
     def send_streams(self):
-        self.post('/v3/watch', '{"create_request": {"key": "AA==", "range_end": "AA=="}}')
+        self.post(
+            '/v3/watch',
+            '{"create_request": {"key": "AA==", "range_end": "AA=="}}',
+        )
 
     def is_gone(self):
         try:
@@ -143,7 +187,9 @@ def crash_at(server, points, point, token):
         victim = injection.Raw(server, token)
         gone = not victim.wait(0)
     else:
-        victim = (GatewayVictim if point in IN_GATEWAY else Victim)(server, token)
+        victim = (GatewayVictim if point in IN_GATEWAY else Victim)(
+            server, token
+        )
         armed = points.arm(point, action, victim.pid)
         if point in IN_STREAMS or point == 'gateway-stream-written':
             victim.send_streams()
@@ -156,25 +202,46 @@ def crash_at(server, points, point, token):
         gone = victim.is_gone()
     victim.close()
     # a process that ends by itself passes its last point after the connection
-    fired = wait_for(lambda: not os.path.exists(armed)) and not points.disarm(armed)
+    fired = wait_for(lambda: not os.path.exists(armed)) and not points.disarm(
+        armed
+    )
     return fired and gone
 
 
 def use_all_slots(server, name):
-    """Each of max_connections can be had at one time, and works.  Root would never be refused."""
+    """Each of max_connections can be had at one time, and works.  Root would
+    never be refused."""
     token = rpc.token_of(server, 'alice', 'alice')
-    TAP.ok(injection.only_worker_left(server), '%s: all earlier backends have exited' % name)
+    TAP.ok(
+        injection.only_worker_left(server),
+        '%s: all earlier backends have exited' % name,
+    )
     clients = [claviger.Client(server, token=token) for _ in range(CONNECTIONS)]
-    errors = [e for e in (error_of(lambda: put(c, b'all slots', b'x')) for c in clients) if e]
+    errors = [
+        e
+        for e in (error_of(lambda: put(c, b'all slots', b'x')) for c in clients)
+        if e
+    ]
     more = claviger.Client(server, token=token)
     refused = error_of(lambda: put(more, b'all slots', b'x'))
     more.close()
     for client in clients:
         client.close()
-    TAP.equal(errors, [], '%s: all %d connection slots can be used at the same time' % (name, CONNECTIONS))
-    TAP.ok(refused is not None and refused[0] == grpc.StatusCode.RESOURCE_EXHAUSTED,
-           '%s: a connection beyond max_connections is refused' % name)
-    TAP.ok(injection.only_worker_left(server), '%s: all backends exit when their clients disconnect' % name)
+    TAP.equal(
+        errors,
+        [],
+        '%s: all %d connection slots can be used at the same time'
+        % (name, CONNECTIONS),
+    )
+    TAP.ok(
+        refused is not None
+        and refused[0] == grpc.StatusCode.RESOURCE_EXHAUSTED,
+        '%s: a connection beyond max_connections is refused' % name,
+    )
+    TAP.ok(
+        injection.only_worker_left(server),
+        '%s: all backends exit when their clients disconnect' % name,
+    )
 
 
 def put_one(server, token):
@@ -185,32 +252,60 @@ def put_one(server, token):
 
 
 def empty_store(server, token):
-    """Delete all keys but one, one of 20 MB of versions among them, and wait for the
-    memory.  (Bytes that wait for readers, bytes used at all)"""
+    """Delete all keys but one, one of 20 MB of versions among them, and wait
+    for the memory.  (Bytes that wait for readers, bytes used at all)"""
     client = claviger.Client(server, token=token)
     for _ in range(200):
         put(client, b'turnover', os.urandom(100000))
-    client.call(KV + 'DeleteRange', E.DeleteRangeRequest(key=b'\0', range_end=b'\0'), E.DeleteRangeResponse)
-    # a compaction keeps deletions of its own revision, for watches that begin there
+    client.call(
+        KV + 'DeleteRange',
+        E.DeleteRangeRequest(key=b'\0', range_end=b'\0'),
+        E.DeleteRangeResponse,
+    )
+    # a compaction keeps deletions of its own revision, for watches that begin
+    # there
     revision = put(client, b'after', b'x')
-    client.call(KV + 'Compact', E.CompactionRequest(revision=revision), E.CompactionResponse)
+    client.call(
+        KV + 'Compact',
+        E.CompactionRequest(revision=revision),
+        E.CompactionResponse,
+    )
     client.close()
-    wait_for(lambda: claviger.metric(server, 'claviger_store_keys') == 1 and
-             claviger.metric(server, 'claviger_store_retired_bytes') < STORE_SLACK_BYTES, 60)
-    return claviger.metric(server, 'claviger_store_retired_bytes'), claviger.metric(server, 'claviger_store_used_bytes')
+    wait_for(
+        lambda: claviger.metric(server, 'claviger_store_keys') == 1
+        and claviger.metric(server, 'claviger_store_retired_bytes')
+        < STORE_SLACK_BYTES,
+        60,
+    )
+    return claviger.metric(
+        server, 'claviger_store_retired_bytes'
+    ), claviger.metric(server, 'claviger_store_used_bytes')
 
 
 def open_files(server):
-    """Count the descriptors by process and target.  The log's segments share one name, and so do the runs."""
+    """Count the descriptors by process and target.  The log's segments share
+    one name, and so do the runs."""
     data = os.path.realpath(server.data) + '/'
     return collections.Counter(
-        (name, re.sub(r'^(tables/key\.|log/)[0-9a-f]{10,}', r'\1N', target.removeprefix(data)))
-        for name, pid in (('postmaster', server.process.pid), ('raft worker', raft_worker(server)))
-        for target in claviger.descriptors(pid).values())
+        (
+            name,
+            re.sub(
+                r'^(tables/key\.|log/)[0-9a-f]{10,}',
+                r'\1N',
+                target.removeprefix(data),
+            ),
+        )
+        for name, pid in (
+            ('postmaster', server.process.pid),
+            ('raft worker', raft_worker(server)),
+        )
+        for target in claviger.descriptors(pid).values()
+    )
 
 
 def check_descriptors(server, before):
-    # The log and the last run need one descriptor each, but `before` may have none or two during a switch of files.
+    # The log and the last run need one descriptor each, but `before` may have
+    # none or two during a switch of files.
     needed = before.copy()
     for name in 'tables/key.N.run', 'log/N.log':
         needed['raft worker', name] = 1
@@ -221,7 +316,12 @@ def check_descriptors(server, before):
         nonlocal leaked
         leaked &= open_files(server) - needed
         return not leaked
-    TAP.ok(wait_for(are_closed, step=0.1), 'the raft worker and the postmaster leak no file descriptors', leaked)
+
+    TAP.ok(
+        wait_for(are_closed, step=0.1),
+        'the raft worker and the postmaster leak no file descriptors',
+        leaked,
+    )
 
 
 def measure(server):
@@ -233,8 +333,8 @@ def measure(server):
 
 
 def under_load(server, points, kills, one_kill):
-    """Calls one_kill() so often while the load runs.  Returns the points that did not
-    fire, the number of requests, and the failures of the load."""
+    """Calls one_kill() so often while the load runs.  Returns the points that
+    did not fire, the number of requests, and the failures of the load."""
     missed, requests, failures, died = [], 0, [], 0
     while died < kills and not failures:
         load = injection.Load(server, LOAD)
@@ -253,13 +353,24 @@ def under_load(server, points, kills, one_kill):
 
 
 def check_backends():
-    points = injection.Points([(p, a) for p in ALL + IN_TOKEN for a in CRASHES] + [('hash-taken', 'hold'), LOAD_IS_SERVED])
-    server = claviger.Server(args=['--max-connections=%d' % CONNECTIONS, '--reserved-connections=0',
-                                   '--auth-hash-slots=1', '--argon2-memory=64',
-                                   '--argon2-iterations=1', '--checkpoint-interval=1s',
-                                   # a backlog for the tables would look like a leak
-                                   '--persist-queue-bytes=1048576'],
-                             env=points.env())
+    points = injection.Points(
+        [(p, a) for p in ALL + IN_TOKEN for a in CRASHES]
+        + [('hash-taken', 'hold'), LOAD_IS_SERVED]
+    )
+    server = claviger.Server(
+        args=[
+            '--max-connections=%d' % CONNECTIONS,
+            '--reserved-connections=0',
+            '--auth-hash-slots=1',
+            '--argon2-memory=64',
+            '--argon2-iterations=1',
+            '--checkpoint-interval=1s',
+            # a backlog for the tables would look like a
+            # leak
+            '--persist-queue-bytes=1048576',
+        ],
+        env=points.env(),
+    )
     # A slow disk keeps the load's requests in flight without using all CPUs.
     server.env['CLAVIGER_INJECT'] += ',log-before-sync=sleep:3'
     server.start()
@@ -279,9 +390,15 @@ def check_backends():
     # the load knows its own by what comes after it has begun
     wait_for(lambda: follower.streams)
     start = time.time()
-    missed, requests, failures = under_load(server, points, KILLS, lambda: not kill_at_random(server, token))
-    TAP.equal(failures, [], 'kill -9 of %d backends at random: none of %d requests of other connections failed'
-              % (KILLS, requests))
+    missed, requests, failures = under_load(
+        server, points, KILLS, lambda: not kill_at_random(server, token)
+    )
+    TAP.equal(
+        failures,
+        [],
+        'kill -9 of %d backends at random: none of %d requests of other connections failed'
+        % (KILLS, requests),
+    )
     print('# %.1f kills/s' % (KILLS / (time.time() - start)), flush=True)
 
     counts = {p: 0 for p in ALL}
@@ -296,14 +413,28 @@ def check_backends():
         return point
 
     missed, requests, failures = under_load(server, points, KILLS, crash_next)
-    TAP.equal(failures, [], 'crash of %d backends at %d points: none of %d requests of other connections failed'
-              % (KILLS, len(ALL), requests))
-    TAP.equal(missed, [], 'each injection point fired and terminated its backend')
+    TAP.equal(
+        failures,
+        [],
+        'crash of %d backends at %d points: none of %d requests of other connections failed'
+        % (KILLS, len(ALL), requests),
+    )
+    TAP.equal(
+        missed, [], 'each injection point fired and terminated its backend'
+    )
     print('# ' + ', '.join('%s %d' % (p, counts[p]) for p in ALL), flush=True)
     revision = put_one(server, token)
-    TAP.equal(follower.check([(b'one', revision)], revision), [],
-              'a watcher sees each of %d changes once and in order while other backends crash' % follower.events)
-    TAP.equal(follower.streams, 1, "the watcher's stream is not interrupted by the crashes of other backends")
+    TAP.equal(
+        follower.check([(b'one', revision)], revision),
+        [],
+        'a watcher sees each of %d changes once and in order while other backends crash'
+        % follower.events,
+    )
+    TAP.equal(
+        follower.streams,
+        1,
+        "the watcher's stream is not interrupted by the crashes of other backends",
+    )
     follower.end()
 
     check_authenticator(server, points)
@@ -317,24 +448,43 @@ def authenticator(server):
 
 
 def check_authenticator(server, points):
-    """The next authenticator takes over the logins of a dead one, and clients notice nothing."""
+    """The next authenticator takes over the logins of a dead one, and clients
+    notice nothing."""
     token = rpc.token_of(server, 'root', 'root')
     writers = injection.Writers(server, 4, token=token)
-    wait_for(lambda: writers.errors or min(len(one) for one in writers.acknowledged) > 0)
-    observer = console.Client(server, 'root', 'root', server.data + '/.s.PGSQL.2378')
+    wait_for(
+        lambda: writers.errors
+        or min(len(one) for one in writers.acknowledged) > 0
+    )
+    observer = console.Client(
+        server, 'root', 'root', server.data + '/.s.PGSQL.2378'
+    )
     errors, again = [], []
     for _ in range(max(5, KILLS // 40)):
         position = os.path.getsize(server.log)
         held = points.arm('hash-taken', 'hold')
         results = []
-        logins = [threading.Thread(target=lambda: results.append(
-            error_of(lambda: rpc.token_of(server, 'root', 'root')))) for _ in range(3)]
+        logins = [
+            threading.Thread(
+                target=lambda: results.append(
+                    error_of(lambda: rpc.token_of(server, 'root', 'root'))
+                )
+            )
+            for _ in range(3)
+        ]
         for thread in logins:
             thread.start()
         victim = authenticator(server)
         # one is computed, two wait
-        wait_for(lambda: claviger.log_since(server, position).count('hash-taken') > 0)
-        assert wait_for(lambda: observer.value("SELECT count(*) FROM sessions WHERE wait = 'authenticator'") == '3')
+        wait_for(
+            lambda: claviger.log_since(server, position).count('hash-taken') > 0
+        )
+        assert wait_for(
+            lambda: observer.value(
+                "SELECT count(*) FROM sessions WHERE wait = 'authenticator'"
+            )
+            == '3'
+        )
         os.kill(victim, signal.SIGKILL)
         points.disarm(held)
         for thread in logins:
@@ -343,29 +493,54 @@ def check_authenticator(server, points):
         again.append(error_of(lambda: rpc.token_of(server, 'root', 'root')))
     observer.close()
     acknowledged = writers.end()
-    TAP.equal(set(errors), {None}, 'logins that are in progress when the authenticator dies succeed')
-    TAP.equal(set(again), {None}, 'logins succeed after the authenticator is replaced')
-    TAP.equal(writers.errors, [],
-              'logged-in clients keep writing when the authenticator dies (%d puts)' % len(acknowledged))
+    TAP.equal(
+        set(errors),
+        {None},
+        'logins that are in progress when the authenticator dies succeed',
+    )
+    TAP.equal(
+        set(again), {None}, 'logins succeed after the authenticator is replaced'
+    )
+    TAP.equal(
+        writers.errors,
+        [],
+        'logged-in clients keep writing when the authenticator dies (%d puts)'
+        % len(acknowledged),
+    )
 
 
 def check_tokens_survive(server, points):
     """The authenticator dies in the middle of a login: no token is lost."""
     tokens = [rpc.token_of(server, 'root', 'root') for _ in range(5)]
     writers = injection.Writers(server, 4, token=tokens[0])
-    wait_for(lambda: writers.errors or min(len(one) for one in writers.acknowledged) > 0)
+    wait_for(
+        lambda: writers.errors
+        or min(len(one) for one in writers.acknowledged) > 0
+    )
     fired = 0
     for _ in range(5):
         victim = authenticator(server)
         armed = points.arm('login-applied', random.choice(CRASHES), victim)
         error_of(lambda: rpc.token_of(server, 'root', 'root'))
-        fired += wait_for(lambda: authenticator(server) not in (None, victim)) and not points.disarm(armed)
+        fired += wait_for(
+            lambda: authenticator(server) not in (None, victim)
+        ) and not points.disarm(armed)
         tokens.append(rpc.token_of(server, 'root', 'root'))
     acknowledged = writers.end()
-    TAP.equal((fired, writers.errors), (5, []), 'writers continue while the authenticator dies during 5 logins (%d puts)' %
-              len(acknowledged))
-    TAP.equal([error_of(lambda: get(claviger.Client(server, token=t), b'k')) for t in tokens], [None] * 10,
-              'all tokens stay valid when the authenticator dies during a login')
+    TAP.equal(
+        (fired, writers.errors),
+        (5, []),
+        'writers continue while the authenticator dies during 5 logins (%d puts)'
+        % len(acknowledged),
+    )
+    TAP.equal(
+        [
+            error_of(lambda: get(claviger.Client(server, token=t), b'k'))
+            for t in tokens
+        ],
+        [None] * 10,
+        'all tokens stay valid when the authenticator dies during a login',
+    )
 
 
 def check_stopped(server):
@@ -375,84 +550,146 @@ def check_stopped(server):
     put(root, b'k', b'v')
     victim = authenticator(server)
     os.kill(victim, signal.SIGSTOP)
-    changed = error_of(lambda: root.call(injection.AU + 'UserDelete', E.AuthUserDeleteRequest(name='alice'),
-                                         E.AuthUserDeleteResponse))
+    changed = error_of(
+        lambda: root.call(
+            injection.AU + 'UserDelete',
+            E.AuthUserDeleteRequest(name='alice'),
+            E.AuthUserDeleteResponse,
+        )
+    )
     written = error_of(lambda: put(root, b'k', b'v'))
     os.kill(victim, signal.SIGCONT)
-    TAP.equal((changed, written), (None, None), 'while the authenticator is stopped, users can be deleted and keys written')
-    TAP.equal(error_of(lambda: rpc.token_of(server, 'root', 'root')), None,
-              'logins succeed after the stopped authenticator is resumed')
+    TAP.equal(
+        (changed, written),
+        (None, None),
+        'while the authenticator is stopped, users can be deleted and keys written',
+    )
+    TAP.equal(
+        error_of(lambda: rpc.token_of(server, 'root', 'root')),
+        None,
+        'logins succeed after the stopped authenticator is resumed',
+    )
     root.close()
 
 
 def check_after(server, token, worker, before, files_before, store_before):
     # first, as whoever comes into a slot takes its pin
-    TAP.ok(injection.only_worker_left(server), 'all crashed backends have been reaped')
-    # the store also holds the tokens of the victims' logins, until a new password revokes them
-    claviger.Client(server, token=token).call(injection.AU + 'UserChangePassword', E.AuthUserChangePasswordRequest(name='root', password='root'),
-                                              E.AuthUserChangePasswordResponse)
+    TAP.ok(
+        injection.only_worker_left(server),
+        'all crashed backends have been reaped',
+    )
+    # the store also holds the tokens of the victims' logins, until a new
+    # password revokes them
+    claviger.Client(server, token=token).call(
+        injection.AU + 'UserChangePassword',
+        E.AuthUserChangePasswordRequest(name='root', password='root'),
+        E.AuthUserChangePasswordResponse,
+    )
     store_after = empty_store(server, rpc.token_of(server, 'root', 'root'))
-    TAP.ok(store_after[0] < STORE_SLACK_BYTES, 'crashed backends leave no pin that keeps the store from freeing memory',
-           '%d bytes wait for readers' % store_after[0])
-    TAP.ok(store_after[1] < store_before[1] + STORE_SLACK_BYTES, 'crashed backends leak no memory in the store',
-           '%r before, %r after' % (store_before, store_after))
-    print('# store: %r before, %r after' % (store_before, store_after), flush=True)
+    TAP.ok(
+        store_after[0] < STORE_SLACK_BYTES,
+        'crashed backends leave no pin that keeps the store from freeing memory',
+        '%d bytes wait for readers' % store_after[0],
+    )
+    TAP.ok(
+        store_after[1] < store_before[1] + STORE_SLACK_BYTES,
+        'crashed backends leak no memory in the store',
+        '%r before, %r after' % (store_before, store_after),
+    )
+    print(
+        '# store: %r before, %r after' % (store_before, store_after), flush=True
+    )
     use_all_slots(server, 'after the crashes')
-    TAP.ok(wait_for(lambda: claviger.metric(server, 'claviger_watch_ranges') == 0),
-           'the watch ranges of crashed backends are released')
-    TAP.equal(raft_worker(server), worker, 'the raft worker survives all backend crashes')
+    TAP.ok(
+        wait_for(lambda: claviger.metric(server, 'claviger_watch_ranges') == 0),
+        'the watch ranges of crashed backends are released',
+    )
+    TAP.equal(
+        raft_worker(server),
+        worker,
+        'the raft worker survives all backend crashes',
+    )
     check_descriptors(server, files_before)
     after = measure(server)
     print('# before %r\n# after  %r' % (before, after), flush=True)
-    if TAP.requires(not claviger.SANITIZER, 'a sanitizer keeps freed memory, and looks for leaks itself'):
-        TAP.ok(after['worker kB'] < before['worker kB'] + 8192 and after['postmaster kB'] < before['postmaster kB'] + 1024,
-               'the raft worker and the postmaster leak no memory', '%r\n%r' % (before, after))
+    if TAP.requires(
+        not claviger.SANITIZER,
+        'a sanitizer keeps freed memory, and looks for leaks itself',
+    ):
+        TAP.ok(
+            after['worker kB'] < before['worker kB'] + 8192
+            and after['postmaster kB'] < before['postmaster kB'] + 1024,
+            'the raft worker and the postmaster leak no memory',
+            '%r\n%r' % (before, after),
+        )
     check_stopped(server)
     start = time.time()
     TAP.equal(server.stop(seconds=120), 0, 'the server shuts down cleanly')
     print('# stopped in %.1f s' % (time.time() - start), flush=True)
 
 
-# what lies in a store without keys may differ by some pieces; a leaked pin would keep 20 MB
+# what lies in a store without keys may differ by some pieces; a leaked pin
+# would keep 20 MB
 STORE_SLACK_BYTES = 256 * 1024
 
 
 def check_tls():
     """Death in the middle of a TLS handshake."""
-    # the first passage is after the server's answer to the hello, the second at the end
+    # the first passage is after the server's answer to the hello, the second at
+    # the end
     names = ('tls-handshake', 'tls-handshake@2')
     points = injection.Points([(n, a) for n in names for a in CRASHES])
     directory = points.dir
     cert, key = injection.self_signed(directory)
-    server = claviger.Server(tls=True, args=['--cert-file', cert, '--key-file', key, '--max-connections=8'],
-                             env=points.env()).start()
+    server = claviger.Server(
+        tls=True,
+        args=['--cert-file', cert, '--key-file', key, '--max-connections=8'],
+        env=points.env(),
+    ).start()
     trust = ssl.create_default_context(cafile=cert)
     writers = [claviger.Client(server, ca=cert) for _ in range(3)]
     for client in writers:
         put(client, b'a', b'b')
     n = max(20, KILLS // 10)
     fired = tries = 0
-    # both passages become one when the client is faster than the server's next look
+    # both passages become one when the client is faster than the server's next
+    # look
     while fired < n and tries < 2 * n:
         tries += 1
         armed = points.arm(names[tries % 2], random.choice(CRASHES))
         with socket.create_connection(('127.0.0.1', server.port), 20) as victim:
             try:
-                with trust.wrap_socket(victim, server_hostname='127.0.0.1') as secure:
+                with trust.wrap_socket(
+                    victim, server_hostname='127.0.0.1'
+                ) as secure:
                     # whoever lives answers it
-                    secure.sendall(b'PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n' + bytes([0, 0, 0, 4, 0, 0, 0, 0, 0]))
+                    secure.sendall(
+                        b'PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n'
+                        + bytes([0, 0, 0, 4, 0, 0, 0, 0, 0])
+                    )
                     gone = secure.recv(1) == b''
             except OSError:
                 gone = True
         fired += not points.disarm(armed) and gone
         for other in writers:
             put(other, b'a', b'%d' % tries)
-    TAP.equal(fired, n, 'other connections keep working while backends crash in %d TLS handshakes' % n)
+    TAP.equal(
+        fired,
+        n,
+        'other connections keep working while backends crash in %d TLS handshakes'
+        % n,
+    )
     # the raft worker and the writers
-    TAP.ok(wait_for(lambda: len(claviger.children(server)) == 4), 'all crashed backends have been reaped')
+    TAP.ok(
+        wait_for(lambda: len(claviger.children(server)) == 4),
+        'all crashed backends have been reaped',
+    )
     more = [claviger.Client(server, ca=cert) for _ in range(5)]
-    TAP.equal([error_of(lambda: put(c, b'x', b'y')) for c in more], [None] * 5,
-              'all connection slots can be used after crashes in TLS handshakes')
+    TAP.equal(
+        [error_of(lambda: put(c, b'x', b'y')) for c in more],
+        [None] * 5,
+        'all connection slots can be used after crashes in TLS handshakes',
+    )
     TAP.equal(server.stop(signal.SIGINT), 0, 'the server shuts down cleanly')
 
 

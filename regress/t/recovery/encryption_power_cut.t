@@ -1,7 +1,10 @@
 #!/usr/bin/python3
-"""Power cuts during a conversion, a rotation, and the rewrite after it (see recovery/power_cut.t).
+"""Power cuts during a conversion, a rotation, and the rewrite after it (see
+recovery/power_cut.t).
 
-POWER_CUTS: how many in each of them (default 8), if it has so many steps.  SEED: of moments and losses."""
+POWER_CUTS: how many in each of them (default 8), if it has so many steps.
+SEED: of moments and losses.
+"""
 import os
 import random
 import shutil
@@ -27,7 +30,13 @@ if claviger.SANITIZER:
 
 TAP = claviger.Tap()
 rng = random.Random(int(os.environ.get('SEED', '1')))
-STEPS = (powercut.CREATE, powercut.SYNC_END, powercut.RENAME, powercut.UNLINK, powercut.MARK)
+STEPS = (
+    powercut.CREATE,
+    powercut.SYNC_END,
+    powercut.RENAME,
+    powercut.UNLINK,
+    powercut.MARK,
+)
 OLD, NEW = master_key(), master_key()
 
 
@@ -49,7 +58,8 @@ def position(one):
 
 
 def rewrite(one):
-    """Start up to the raft worker, which encrypts all data.  Returns the numbers of the records."""
+    """Start up to the raft worker, which encrypts all data.  Returns the
+    numbers of the records."""
     one.kill9()
     first = position(one)
     status, text = claviger.run(*one.command(), '--init-only', env=one.env)
@@ -60,7 +70,9 @@ def rewrite(one):
 def cut_power(one, numbers, name):
     records = list(powercut.records(one.journal))
     steps = [number for number in numbers if records[number][0] in STEPS]
-    moments = rng.sample(steps, min(len(steps), int(os.environ.get('POWER_CUTS', '8'))))
+    moments = rng.sample(
+        steps, min(len(steps), int(os.environ.get('POWER_CUTS', '8')))
+    )
     one.env.pop('LD_PRELOAD', None)
     disk = powercut.Disk(one.data)
     problems = list(powercut.missing_syncs(one.journal, one.data))
@@ -69,17 +81,28 @@ def cut_power(one, numbers, name):
         if number not in moments:
             continue
         shutil.rmtree(one.data)
-        disk.survive(one.data, rng, rng.choice((0, 0.5, 1, powercut.LATEST_NAME)))
+        disk.survive(
+            one.data, rng, rng.choice((0, 0.5, 1, powercut.LATEST_NAME))
+        )
         if count(one.start()) < disk.marks[-1]['keys']:
             problems.append('record %d: keys are lost' % number)
         one.kill9()
-        problems += ['record %d: %s' % (number, line) for line in marked(one.data)]
-    TAP.is_empty(problems, '%s (power cut at %d of %d steps)' % (name, len(moments), len(steps)))
+        problems += [
+            'record %d: %s' % (number, line) for line in marked(one.data)
+        ]
+    TAP.is_empty(
+        problems,
+        '%s (power cut at %d of %d steps)' % (name, len(moments), len(steps)),
+    )
 
 
 one = journalled()
 one.args += ['--encryption-key-file=' + key_file(OLD), CONVERT]
-cut_power(one, rewrite(one), 'an interrupted conversion loses no data and leaves no plaintext')
+cut_power(
+    one,
+    rewrite(one),
+    'an interrupted conversion loses no data and leaves no plaintext',
+)
 
 keys = key_file(OLD)
 one = journalled('--encryption-key-file=' + keys)
@@ -91,8 +114,16 @@ fill(one, 'carol', n=2)
 one.mark(keys=8)
 after = range(rotated, position(one))
 rewriting = rewrite(one)
-cut_power(one, range(first, rotated), 'an interrupted key rotation loses no data')
+cut_power(
+    one, range(first, rotated), 'an interrupted key rotation loses no data'
+)
 write(keys, NEW)
-cut_power(one, after, 'the new master key alone opens the data after a rotation')
-cut_power(one, rewriting, 'an interrupted re-encryption after a rotation loses no data')
+cut_power(
+    one, after, 'the new master key alone opens the data after a rotation'
+)
+cut_power(
+    one,
+    rewriting,
+    'an interrupted re-encryption after a rotation loses no data',
+)
 TAP.done()

@@ -1,15 +1,16 @@
 #!/usr/bin/python3
 # check-long: no asan
-"""The nth allocation, write, sync or send of a fixed scenario (keys, users, leases,
-watches, over gRPC and the JSON gateway) fails, for many
-n: each request ends with an answer or an error, what must be refused never
-succeeds, what was acknowledged is there afterwards, nothing hangs, and no slot
-or descriptor is lost.  The same holds if a call fails while the tables make a
-checkpoint or move a run, and they write nothing after a failed sync.
+"""The nth allocation, write, sync or send of a fixed scenario (keys, users,
+leases, watches, over gRPC and the JSON gateway) fails, for many n: each request
+ends with an answer or an error, what must be refused never succeeds, what was
+acknowledged is there afterwards, nothing hangs, and no slot or descriptor is
+lost.  The same holds if a call fails while the tables make a checkpoint or move
+a run, and they write nothing after a failed sync.
 
 SWEEP: how many n of each sweep in a running server (default 12, spread
 evenly; a quarter of it in sweeps over starts), or "all".
-SWEEP_ONLY: names of sweeps, with commas between them."""
+SWEEP_ONLY: names of sweeps, with commas between them.
+"""
 import contextlib
 import http.client
 import os
@@ -32,15 +33,37 @@ from claviger.workload.leasework import LE
 
 TAP = claviger.Tap()
 SWEEP = os.environ.get('SWEEP', '12')
-ONLY = os.environ.get('SWEEP_ONLY', '').split(',') if os.environ.get('SWEEP_ONLY') else []
+ONLY = (
+    os.environ.get('SWEEP_ONLY', '').split(',')
+    if os.environ.get('SWEEP_ONLY')
+    else []
+)
 SHIM = os.path.join(claviger.BUILDDIR, 'fault', 'failnth.so')
-ARGS = ['--argon2-memory=64', '--argon2-iterations=1', '--worker-restart-pause=0', '--raft-log-segment-bytes=1048576',
-        '--checkpoint-interval=100ms', '--snapshot-catchup-entries=20', '--max-connections=12']
-# kind, errno and how many calls fail.  (Berkeley DB tries a failed write once more, in another way.)
-KINDS = {'allocation': (1, 12, 1), 'write': (2, 28, 1), 'half write': (2, 28, 1), 'writes from here on': (2, 28, 1 << 30),
-         'sync': (3, 5, 1), 'send': (4, 104, 1), 'write with EIO': (2, 5, 1),
-         # ENOSPC is the error after which a write is repeated, but a sync must not be
-         'sync with ENOSPC': (5, 28, 1), 'name with ENOSPC': (6, 28, 1), 'name with EIO': (6, 5, 1)}
+ARGS = [
+    '--argon2-memory=64',
+    '--argon2-iterations=1',
+    '--worker-restart-pause=0',
+    '--raft-log-segment-bytes=1048576',
+    '--checkpoint-interval=100ms',
+    '--snapshot-catchup-entries=20',
+    '--max-connections=12',
+]
+# kind, errno and how many calls fail.  (Berkeley DB tries a failed write once
+# more, in another way.)
+KINDS = {
+    'allocation': (1, 12, 1),
+    'write': (2, 28, 1),
+    'half write': (2, 28, 1),
+    'writes from here on': (2, 28, 1 << 30),
+    'sync': (3, 5, 1),
+    'send': (4, 104, 1),
+    'write with EIO': (2, 5, 1),
+    # ENOSPC is the error after which a write is repeated, but a sync must
+    # not be
+    'sync with ENOSPC': (5, 28, 1),
+    'name with ENOSPC': (6, 28, 1),
+    'name with EIO': (6, 5, 1),
+}
 # what is answered is answered long before, unless the machine is starved
 HANG_SECONDS = 60
 DENIED = (grpc.StatusCode.PERMISSION_DENIED, 'etcdserver: permission denied')
@@ -48,8 +71,23 @@ DENIED = (grpc.StatusCode.PERMISSION_DENIED, 'etcdserver: permission denied')
 
 class Control:
     """The shim's words; see failnth.c."""
-    FIELDS = ('kind', 'pid', 'spared0', 'spared1', 'spared2', 'spared3', 'nth', 'times', 'error', 'is_half', 'count',
-              'fired', 'fired_pid', 'after_failed_sync')
+
+    FIELDS = (
+        'kind',
+        'pid',
+        'spared0',
+        'spared1',
+        'spared2',
+        'spared3',
+        'nth',
+        'times',
+        'error',
+        'is_half',
+        'count',
+        'fired',
+        'fired_pid',
+        'after_failed_sync',
+    )
 
     def __init__(self, directory):
         self.path = os.path.join(directory, 'failnth')
@@ -73,7 +111,18 @@ class Control:
         kind, error, times = KINDS[what]
         spared = (list(spared) + [0] * 4)[:4]
         self.write('kind', 0)
-        self.write('pid', pid, *spared, nth, times, error, what == 'half write', 0, 0, 0)
+        self.write(
+            'pid',
+            pid,
+            *spared,
+            nth,
+            times,
+            error,
+            what == 'half write',
+            0,
+            0,
+            0,
+        )
         self.write('kind', kind)
 
     def disarm(self):
@@ -90,7 +139,7 @@ class Sweep:
         self.server = claviger.Server(args=ARGS, env=self.control.env()).start()
         injection.set_up_auth(self.server)
         self.acknowledged = []
-        self.gone = []          # keys whose lease was revoked
+        self.gone = []  # keys whose lease was revoked
         self.users = {'root', 'alice'}
         self.doubtful = set()
         self.turn = 0
@@ -110,7 +159,7 @@ class Sweep:
         except (OSError, http.client.HTTPException) as error:
             if isinstance(error, TimeoutError):
                 self.problems.append('%s hung' % name)
-            return None         # the gateway's connection was cut off
+            return None  # the gateway's connection was cut off
         if want is not None:
             self.problems.append('%s was allowed' % name)
         return answer
@@ -118,71 +167,182 @@ class Sweep:
     def scenario(self):
         self.turn += 1
         t, n = HANG_SECONDS, self.turn
-        login = lambda user, password: self.call('login of ' + user, lambda: rpc.token_of(
-            self.server, user, password, t))
-        self.call('login with a wrong password', lambda: rpc.token_of(self.server, 'root', 'wrong', t), DENIED)
-        root = claviger.Client(self.server, token=login('root', 'root') or 'none.1')
-        alice = claviger.Client(self.server, token=login('alice', 'alice') or 'none.1')
+        login = lambda user, password: self.call(
+            'login of ' + user,
+            lambda: rpc.token_of(self.server, user, password, t),
+        )
+        self.call(
+            'login with a wrong password',
+            lambda: rpc.token_of(self.server, 'root', 'wrong', t),
+            DENIED,
+        )
+        root = claviger.Client(
+            self.server, token=login('root', 'root') or 'none.1'
+        )
+        alice = claviger.Client(
+            self.server, token=login('alice', 'alice') or 'none.1'
+        )
         nobody = claviger.Client(self.server)
-        for key, value in ((b's/%d/a' % n, b'x'), (b's/%d/b' % n, b'y' * 70000)):
+        for key, value in (
+            (b's/%d/a' % n, b'x'),
+            (b's/%d/b' % n, b'y' * 70000),
+        ):
             revision = self.call('put', lambda: put(root, key, value, t))
             if revision:
                 self.acknowledged.append((key, revision))
-        txn = self.call('txn', lambda: root.call(KV + 'Txn', E.TxnRequest(success=[E.RequestOp(
-            request_put=E.PutRequest(key=b's/%d/t' % n, value=b'z'))]), E.TxnResponse, t))
+        txn = self.call(
+            'txn',
+            lambda: root.call(
+                KV + 'Txn',
+                E.TxnRequest(
+                    success=[
+                        E.RequestOp(
+                            request_put=E.PutRequest(
+                                key=b's/%d/t' % n, value=b'z'
+                            )
+                        )
+                    ]
+                ),
+                E.TxnResponse,
+                t,
+            ),
+        )
         if txn:
             self.acknowledged.append((b's/%d/t' % n, txn.header.revision))
         self.leases(root, alice, t)
         self.gateway(root, alice, t)
-        self.watches(root, alice, self.acknowledged[-1][1] if self.acknowledged else 1)
-        self.call('put without a token', lambda: put(nobody, b'a', b'x', t), DENIED)
-        self.call('put beyond the permissions', lambda: put(alice, b'b', b'x', t), DENIED)
-        self.call('range beyond the permissions', lambda: get(alice, b'\0', t, range_end=b'\0'), DENIED)
-        self.call('user add without the right', lambda: auth(alice, 'UserAdd', t, name='evil', password='x'), DENIED)
-        self.call('range', lambda: get(root, b's/', t, range_end=b's0', limit=100))
+        self.watches(
+            root, alice, self.acknowledged[-1][1] if self.acknowledged else 1
+        )
+        self.call(
+            'put without a token', lambda: put(nobody, b'a', b'x', t), DENIED
+        )
+        self.call(
+            'put beyond the permissions',
+            lambda: put(alice, b'b', b'x', t),
+            DENIED,
+        )
+        self.call(
+            'range beyond the permissions',
+            lambda: get(alice, b'\0', t, range_end=b'\0'),
+            DENIED,
+        )
+        self.call(
+            'user add without the right',
+            lambda: auth(alice, 'UserAdd', t, name='evil', password='x'),
+            DENIED,
+        )
+        self.call(
+            'range', lambda: get(root, b's/', t, range_end=b's0', limit=100)
+        )
         name = 'u%d' % n
         self.doubtful.add(name)
-        if self.call('user add', lambda: auth(root, 'UserAdd', t, name=name, password='p')):
+        if self.call(
+            'user add',
+            lambda: auth(root, 'UserAdd', t, name=name, password='p'),
+        ):
             self.doubtful.discard(name)
             self.users.add(name)
-        self.call('grant', lambda: auth(root, 'UserGrantRole', t, user=name, role='r'))
-        self.call('compact', lambda: root.call(KV + 'Compact', E.CompactionRequest(
-            revision=max([1] + [r for _, r in self.acknowledged[-1:]])), E.CompactionResponse, t))
+        self.call(
+            'grant', lambda: auth(root, 'UserGrantRole', t, user=name, role='r')
+        )
+        self.call(
+            'compact',
+            lambda: root.call(
+                KV + 'Compact',
+                E.CompactionRequest(
+                    revision=max([1] + [r for _, r in self.acknowledged[-1:]])
+                ),
+                E.CompactionResponse,
+                t,
+            ),
+        )
         for client in (root, alice, nobody):
             client.close()
 
     def leases(self, root, alice, t):
         key = b's/%d/l' % self.turn
-        lease = self.call('lease grant', lambda: root.call(LE + 'LeaseGrant', E.LeaseGrantRequest(TTL=100),
-                                                           E.LeaseGrantResponse, t))
+        lease = self.call(
+            'lease grant',
+            lambda: root.call(
+                LE + 'LeaseGrant',
+                E.LeaseGrantRequest(TTL=100),
+                E.LeaseGrantResponse,
+                t,
+            ),
+        )
         if lease is None:
             return
-        hangs = self.call('put with a lease', lambda: root.call(KV + 'Put', E.PutRequest(
-            key=key, value=b'l', lease=lease.ID), E.PutResponse, t))
-        renewed = self.call('keepalive', lambda: root.stream(LE + 'LeaseKeepAlive', E.LeaseKeepAliveRequest(ID=lease.ID),
-                                                             E.LeaseKeepAliveResponse, t))
+        hangs = self.call(
+            'put with a lease',
+            lambda: root.call(
+                KV + 'Put',
+                E.PutRequest(key=key, value=b'l', lease=lease.ID),
+                E.PutResponse,
+                t,
+            ),
+        )
+        renewed = self.call(
+            'keepalive',
+            lambda: root.stream(
+                LE + 'LeaseKeepAlive',
+                E.LeaseKeepAliveRequest(ID=lease.ID),
+                E.LeaseKeepAliveResponse,
+                t,
+            ),
+        )
         if renewed and renewed[0].TTL != 100:
-            self.problems.append('a lease of 100 s was renewed with %d' % renewed[0].TTL)
-        rest = self.call('time to live', lambda: root.call(LE + 'LeaseTimeToLive', E.LeaseTimeToLiveRequest(
-            ID=lease.ID, keys=True), E.LeaseTimeToLiveResponse, t))
+            self.problems.append(
+                'a lease of 100 s was renewed with %d' % renewed[0].TTL
+            )
+        rest = self.call(
+            'time to live',
+            lambda: root.call(
+                LE + 'LeaseTimeToLive',
+                E.LeaseTimeToLiveRequest(ID=lease.ID, keys=True),
+                E.LeaseTimeToLiveResponse,
+                t,
+            ),
+        )
         if rest and hangs and list(rest.keys) != [key]:
             self.problems.append('%r hang on the lease' % list(rest.keys))
-        revoke = lambda client: client.call(LE + 'LeaseRevoke', E.LeaseRevokeRequest(ID=lease.ID),
-                                            E.LeaseRevokeResponse, t)
+        revoke = lambda client: client.call(
+            LE + 'LeaseRevoke',
+            E.LeaseRevokeRequest(ID=lease.ID),
+            E.LeaseRevokeResponse,
+            t,
+        )
         if hangs:
-            self.call('revoke beyond the permissions', lambda: revoke(alice), DENIED)
+            self.call(
+                'revoke beyond the permissions', lambda: revoke(alice), DENIED
+            )
         if self.call('revoke', lambda: revoke(root)):
             self.gone.append(key)
 
     def gateway(self, root, alice, t):
-        json_root, json_alice = [JsonClient(self.server, token=c.token) for c in (root, alice)]
+        json_root, json_alice = [
+            JsonClient(self.server, token=c.token) for c in (root, alice)
+        ]
         key = b's/%d/j' % self.turn
-        revision = self.call('put in JSON', lambda: put(json_root, key, b'j', t))
+        revision = self.call(
+            'put in JSON', lambda: put(json_root, key, b'j', t)
+        )
         if revision:
             self.acknowledged.append((key, revision))
-        self.call('range in JSON', lambda: get(json_root, b's/', t, range_end=b's0', limit=10))
-        self.call('put in JSON beyond the permissions', lambda: put(json_alice, b'b', b'x', t), DENIED)
-        self.call('range in JSON beyond the permissions', lambda: get(json_alice, b'\0', t, range_end=b'\0'), DENIED)
+        self.call(
+            'range in JSON',
+            lambda: get(json_root, b's/', t, range_end=b's0', limit=10),
+        )
+        self.call(
+            'put in JSON beyond the permissions',
+            lambda: put(json_alice, b'b', b'x', t),
+            DENIED,
+        )
+        self.call(
+            'range in JSON beyond the permissions',
+            lambda: get(json_alice, b'\0', t, range_end=b'\0'),
+            DENIED,
+        )
         for client in (json_root, json_alice):
             client.close()
 
@@ -190,10 +350,16 @@ class Sweep:
         """One that has something to tell, and one beyond the permissions."""
         for client, may in ((root, True), (alice, False)):
             stream = watch.Stream(client)
-            stream.send(create_request=E.WatchCreateRequest(key=b's/', range_end=b's0', start_revision=revision))
+            stream.send(
+                create_request=E.WatchCreateRequest(
+                    key=b's/', range_end=b's0', start_revision=revision
+                )
+            )
             answers = []
             end = time.time() + HANG_SECONDS
-            while time.time() < end and not any(a.events or a.canceled for a in answers):
+            while time.time() < end and not any(
+                a.events or a.canceled for a in answers
+            ):
                 answer = stream.get(0.01)
                 if answer is not None:
                     answers.append(answer)
@@ -204,9 +370,15 @@ class Sweep:
                     self.problems.append('watch hung')
             told = [e for a in answers for e in a.events]
             if told and not may:
-                self.problems.append('a watch beyond the permissions was told %r' % told[0].kv.key)
+                self.problems.append(
+                    'a watch beyond the permissions was told %r'
+                    % told[0].kv.key
+                )
             if told and told[0].kv.mod_revision < revision:
-                self.problems.append('a watch from %d was told of %d' % (revision, told[0].kv.mod_revision))
+                self.problems.append(
+                    'a watch from %d was told of %d'
+                    % (revision, told[0].kv.mod_revision)
+                )
             stream.close()
 
     # ---- what holds afterwards ----
@@ -214,10 +386,17 @@ class Sweep:
     def come_back(self, worker, position, must_end=False):
         """Ready again, whoever had to start over.  worker: the one that was
         hit, None if somebody else was.  On a busy machine it may take its time
-        from its last words in the log to its end, and the postmaster to notice."""
-        last_words = lambda: re.search(r'raft worker (PANIC|FATAL):', claviger.log_since(self.server, position))
+        from its last words in the log to its end, and the postmaster to notice.
+        """
+        last_words = lambda: re.search(
+            r'raft worker (PANIC|FATAL):',
+            claviger.log_since(self.server, position),
+        )
         if worker:
-            wait_for(lambda: last_words() or worker not in children(self.server), 0.03)
+            wait_for(
+                lambda: last_words() or worker not in children(self.server),
+                0.03,
+            )
             if must_end or last_words():
                 wait_for(lambda: worker not in children(self.server), 60)
             if worker not in children(self.server):
@@ -236,30 +415,51 @@ class Sweep:
                 return self.look(whole)
             except grpc.RpcError as error:
                 # with the worker go the tokens
-                began_again = error.code() == grpc.StatusCode.UNAUTHENTICATED and worker not in children(self.server)
-                if time.monotonic() > end or not (began_again or error.code() == grpc.StatusCode.UNAVAILABLE):
+                began_again = (
+                    error.code() == grpc.StatusCode.UNAUTHENTICATED
+                    and worker not in children(self.server)
+                )
+                if time.monotonic() > end or not (
+                    began_again or error.code() == grpc.StatusCode.UNAVAILABLE
+                ):
                     raise
                 time.sleep(0.2)
-                wait_for(lambda: self.server.process.poll() is not None or self.server.state() == 'ready')
+                wait_for(
+                    lambda: self.server.process.poll() is not None
+                    or self.server.state() == 'ready'
+                )
                 self.come_back(None, 0)
 
     def look(self, whole):
-        client = claviger.Client(self.server, token=rpc.token_of(self.server, 'root', 'root'))
+        client = claviger.Client(
+            self.server, token=rpc.token_of(self.server, 'root', 'root')
+        )
         missing, gaps, found = injection.missing_of(
-            client, self.acknowledged if whole else self.acknowledged[-3:], b's/' if whole else b's/%d/' % self.turn)
+            client,
+            self.acknowledged if whole else self.acknowledged[-3:],
+            b's/' if whole else b's/%d/' % self.turn,
+        )
         users = set(auth(client, 'UserList').users)
-        alice = claviger.Client(self.server, token=rpc.token_of(self.server, 'alice', 'alice'))
+        alice = claviger.Client(
+            self.server, token=rpc.token_of(self.server, 'alice', 'alice')
+        )
         if whole:
             mine = missing
         else:
             mine = [m for m in missing if m[0].startswith(b's/%d/' % self.turn)]
         if mine:
             self.problems.append('acknowledged and not there: %r' % mine[:3])
-        back = [key for key in (self.gone if whole else self.gone[-1:]) if key in found]
+        back = [
+            key
+            for key in (self.gone if whole else self.gone[-1:])
+            if key in found
+        ]
         if back:
             self.problems.append('on a revoked lease and there: %r' % back[:3])
         if (users ^ self.users) - self.doubtful:
-            self.problems.append('users: %r' % sorted((users ^ self.users) - self.doubtful)[:3])
+            self.problems.append(
+                'users: %r' % sorted((users ^ self.users) - self.doubtful)[:3]
+            )
         self.users |= users & self.doubtful
         self.doubtful.clear()
         denied = error_of(lambda: put(alice, b'b', b'x'))
@@ -284,29 +484,45 @@ class Sweep:
 
     def report(self, name, numbers, fired, total):
         if self.control.read('after_failed_sync'):
-            self.problems.append('the tables were synced or changed after a failed sync')
+            self.problems.append(
+                'the tables were synced or changed after a failed sync'
+            )
             self.control.write('after_failed_sync', 0)
-        TAP.ok(not self.problems and fired > 0, '%s: with %d of %d calls failing and %d restarts, each request is answered '
-               'or refused, and no data is lost' % (name, fired, total, self.restarts),
-               '\n'.join(self.problems[:10]) or 'no fault fired')
+        TAP.ok(
+            not self.problems and fired > 0,
+            '%s: with %d of %d calls failing and %d restarts, each request is answered '
+            'or refused, and no data is lost'
+            % (name, fired, total, self.restarts),
+            '\n'.join(self.problems[:10]) or 'no fault fired',
+        )
         self.problems = []
         self.restarts = 0
 
     def settle(self, whom):
-        """Wait for the background work of a scenario, unless the fault has struck: the raft worker writes a
-        checkpoint, and the backends exit."""
+        """Wait for the background work of a scenario, unless the fault has
+        struck: the raft worker writes a checkpoint, and the backends exit."""
         has_fired = lambda: self.control.read('fired') > 0
-        checkpoints = lambda: claviger.metric(self.server, 'claviger_checkpoints_total')
+        checkpoints = lambda: claviger.metric(
+            self.server, 'claviger_checkpoints_total'
+        )
         if whom != 'worker':
-            wait_for(lambda: has_fired() or len(claviger.children(self.server)) == 1)
+            wait_for(
+                lambda: has_fired() or len(claviger.children(self.server)) == 1
+            )
         elif not has_fired():
             # the fault may strike during any of these requests
-            with contextlib.suppress(grpc.RpcError, OSError, http.client.HTTPException):
+            with contextlib.suppress(
+                grpc.RpcError, OSError, http.client.HTTPException
+            ):
                 before = checkpoints()
                 token = rpc.token_of(self.server, 'root', 'root')
-                with contextlib.closing(claviger.Client(self.server, token=token)) as root:
+                with contextlib.closing(
+                    claviger.Client(self.server, token=token)
+                ) as root:
                     put(root, b'checkpoint', b'x')
-                assert wait_for(lambda: has_fired() or checkpoints() > before, 60, 0.03), 'no checkpoint'
+                assert wait_for(
+                    lambda: has_fired() or checkpoints() > before, 60, 0.03
+                ), 'no checkpoint'
 
     def run(self, whom, what):
         """A fault in a running server."""
@@ -323,20 +539,30 @@ class Sweep:
             self.settle(whom)
             did = self.control.disarm()[1]
             fired += did
-            self.come_back(worker if did and whom == 'worker' else None, position, what == 'sync')
+            self.come_back(
+                worker if did and whom == 'worker' else None,
+                position,
+                what == 'sync',
+            )
             before = len(self.problems)
             if did and what == 'sync' and worker in children(self.server):
-                self.problems.append('a sync failed and the raft worker went on')
+                self.problems.append(
+                    'a sync failed and the raft worker went on'
+                )
             self.check()
-            self.problems[before:] = ['n = %d: %s' % (nth, p) for p in self.problems[before:]]
+            self.problems[before:] = [
+                'n = %d: %s' % (nth, p) for p in self.problems[before:]
+            ]
             if self.problems and len(self.problems) > 5:
                 break
         self.report('%s of %s' % (what, whom), None, fired, total)
 
     def run_tables(self, what):
-        """A fault during a Defragment, which finishes the last run, moves the runs and makes a checkpoint.  The next
-        start reads what was written."""
-        server = claviger.Server(args=ARGS + ['--checkpoint-interval=1h'], env=self.control.env()).start()
+        """A fault during a Defragment, which finishes the last run, moves the
+        runs and makes a checkpoint.  The next start reads what was written."""
+        server = claviger.Server(
+            args=ARGS + ['--checkpoint-interval=1h'], env=self.control.env()
+        ).start()
         values = {}
 
         def defragment(nth):
@@ -347,22 +573,35 @@ class Sweep:
                     revision = put(client, key, values[key])
                 call(client, 'KV/Compact', revision=revision)
                 self.control.arm(what, nth, pid=raft_worker(server))
-                response = self.call('defragment', lambda: call(client, 'Maintenance/Defragment', HANG_SECONDS))
+                response = self.call(
+                    'defragment',
+                    lambda: call(
+                        client, 'Maintenance/Defragment', HANG_SECONDS
+                    ),
+                )
             count, did = self.control.disarm()
             self.restarts += response is None
             if did and 'sync' in what and response is not None:
-                self.problems.append('n = %d: a sync failed and the raft worker went on' % nth)
+                self.problems.append(
+                    'n = %d: a sync failed and the raft worker went on' % nth
+                )
             if what in ('half write', 'name with ENOSPC') and response is None:
                 self.problems.append('n = %d: the call was not repeated' % nth)
             server.kill9()
             with contextlib.closing(claviger.Client(server.start())) as client:
-                if {kv.key: kv.value for kv in get(client, b't/', range_end=b't0').kvs} != values:
+                if {
+                    kv.key: kv.value
+                    for kv in get(client, b't/', range_end=b't0').kvs
+                } != values:
                     self.problems.append('n = %d: the keys differ' % nth)
             return count, did
 
         # from the second time on, there is also an older run
         total = [defragment(0) for _ in range(2)][-1][0]
-        fired = sum(defragment(nth)[1] for nth in self.numbers(total, 1 if 'sync' in what else 3))
+        fired = sum(
+            defragment(nth)[1]
+            for nth in self.numbers(total, 1 if 'sync' in what else 3)
+        )
         server.kill9()
         self.report('%s of the tables' % what, None, fired, total)
 
@@ -382,11 +621,19 @@ class Sweep:
             else:
                 self.scenario()
                 server.kill9()
-            position = os.path.getsize(server.log) if os.path.exists(server.log) else 0
+            position = (
+                os.path.getsize(server.log) if os.path.exists(server.log) else 0
+            )
             self.control.arm(what, nth)
             server.launch()
-            wait_for(lambda: server.process.poll() is not None or self.is_serving(server, position), HANG_SECONDS)
-            started = server.process.poll() is None and self.is_serving(server, position)
+            wait_for(
+                lambda: server.process.poll() is not None
+                or self.is_serving(server, position),
+                HANG_SECONDS,
+            )
+            started = server.process.poll() is None and self.is_serving(
+                server, position
+            )
             if not started and server.process.poll() is None:
                 self.problems.append('n = %d: neither started nor ended' % nth)
             count, did = self.control.disarm()
@@ -397,29 +644,58 @@ class Sweep:
             if not started:
                 self.restarts += 1
                 text = open(server.log).read()[position:]
-                if 'FATAL' not in text and 'PANIC' not in text and 'out of memory' not in text:
-                    self.problems.append('n = %d: it ended and did not say why: %s' % (nth, text[-500:]))
+                if (
+                    'FATAL' not in text
+                    and 'PANIC' not in text
+                    and 'out of memory' not in text
+                ):
+                    self.problems.append(
+                        'n = %d: it ended and did not say why: %s'
+                        % (nth, text[-500:])
+                    )
                 server.kill9()
                 try:
                     server.start()
                 except RuntimeError:
-                    self.problems.append('n = %d: it does not start afterwards: %s' % (nth, open(server.log).read()[position:]))
+                    self.problems.append(
+                        'n = %d: it does not start afterwards: %s'
+                        % (nth, open(server.log).read()[position:])
+                    )
                     break
             if is_empty:
                 if self.revision_of_empty(server) != 1:
-                    self.problems.append('n = %d: a new server with a past' % nth)
+                    self.problems.append(
+                        'n = %d: a new server with a past' % nth
+                    )
             else:
                 self.check()
         if is_empty:
             server.kill9()
-        self.report('%s while %s' % (what, 'an empty directory is initialised' if is_empty else
-                                     'a server starts over'), None, fired, total)
+        self.report(
+            '%s while %s'
+            % (
+                what,
+                (
+                    'an empty directory is initialised'
+                    if is_empty
+                    else 'a server starts over'
+                ),
+            ),
+            None,
+            fired,
+            total,
+        )
 
     @staticmethod
     def is_serving(server, position):
-        """A server whose tables wait for space keeps serving, even if it cannot say so in its pid file."""
+        """A server whose tables wait for space keeps serving, even if it cannot
+        say so in its pid file."""
         text = claviger.log_since(server, position)
-        return server.state() == 'ready' or 'ready to serve' in text and 'claviger.pid: No space' in text
+        return (
+            server.state() == 'ready'
+            or 'ready to serve' in text
+            and 'claviger.pid: No space' in text
+        )
 
     @staticmethod
     def revision_of_empty(server):
@@ -430,7 +706,10 @@ class Sweep:
             try:
                 return get(client, b'a').header.revision
             except grpc.RpcError as error:
-                if error.code() != grpc.StatusCode.UNAVAILABLE or time.monotonic() > end:
+                if (
+                    error.code() != grpc.StatusCode.UNAVAILABLE
+                    or time.monotonic() > end
+                ):
                     raise
                 time.sleep(0.1)
             finally:
@@ -441,8 +720,11 @@ class Sweep:
         certificates, takes connections, starts the lessor again, and starts
         everything over."""
         cert, key = injection.self_signed(claviger._tmp)
-        server = claviger.Server(tls=True, args=ARGS + ['--cert-file', cert, '--key-file', key],
-                                 env=self.control.env()).start()
+        server = claviger.Server(
+            tls=True,
+            args=ARGS + ['--cert-file', cert, '--key-file', key],
+            env=self.control.env(),
+        ).start()
         acknowledged = []
 
         def write():
@@ -465,20 +747,25 @@ class Sweep:
             try:
                 return claviger.auxiliary(server, 'lessor')
             except OSError:
-                return None     # the postmaster has ended
+                return None  # the postmaster has ended
 
         def act(turn):
-            """What the postmaster does, as far as it lives.  (A lessor that dies
-            again and again is started after longer and longer pauses.)"""
+            """What the postmaster does, as far as it lives.  (A lessor that
+            dies again and again is started after longer and longer pauses.)"""
             position = os.path.getsize(server.log)
-            os.utime(cert)      # or the reload would keep the TLS context
+            os.utime(cert)  # or the reload would keep the TLS context
             os.kill(server.process.pid, signal.SIGHUP)
-            wait_for(lambda: has_ended() or re.search('reloaded', claviger.log_since(server, position)))
+            wait_for(
+                lambda: has_ended()
+                or re.search('reloaded', claviger.log_since(server, position))
+            )
             write()
             lessor = find_lessor()
             if lessor and turn in (0, 4, 8) and not has_ended():
                 os.kill(lessor, signal.SIGKILL)
-                wait_for(lambda: has_ended() or find_lessor() not in (None, lessor))
+                wait_for(
+                    lambda: has_ended() or find_lessor() not in (None, lessor)
+                )
             worker = children(server)[:1]
             if worker and not has_ended():
                 position = os.path.getsize(server.log)
@@ -499,8 +786,14 @@ class Sweep:
                 self.restarts += 1
                 text = claviger.log_since(server, position)
                 if 'FATAL' not in text:
-                    self.problems.append('it ended and did not say why: %s' % text[-500:])
-                if not wait_for(lambda: not claviger._group_lives(server.process.pid, server.data)):
+                    self.problems.append(
+                        'it ended and did not say why: %s' % text[-500:]
+                    )
+                if not wait_for(
+                    lambda: not claviger._group_lives(
+                        server.process.pid, server.data
+                    )
+                ):
                     self.problems.append('it ended and left children')
                 server.kill9()
                 server.start()
@@ -509,7 +802,9 @@ class Sweep:
                 self.problems.append('no put afterwards')
             if not wait_for(find_lessor):
                 self.problems.append('no lessor afterwards')
-            self.problems[before:] = ['n = %d: %s' % (nth, p) for p in self.problems[before:]]
+            self.problems[before:] = [
+                'n = %d: %s' % (nth, p) for p in self.problems[before:]
+            ]
             if len(self.problems) > 5:
                 break
         client = claviger.Client(server, ca=cert)
@@ -518,7 +813,9 @@ class Sweep:
             missing = injection.missing_of(client, acknowledged, b'p/')[0]
         else:
             missing = []
-            self.problems.append('no range afterwards: %s' % open(server.log).read()[-2000:])
+            self.problems.append(
+                'no range afterwards: %s' % open(server.log).read()[-2000:]
+            )
         client.close()
         if missing:
             self.problems.append('acknowledged and not there: %r' % missing[:3])
@@ -528,40 +825,82 @@ class Sweep:
 
     def check_slots(self):
         token = rpc.token_of(self.server, 'root', 'root')
-        TAP.ok(injection.only_worker_left(self.server), 'all backends have exited after the sweeps')
+        TAP.ok(
+            injection.only_worker_left(self.server),
+            'all backends have exited after the sweeps',
+        )
         clients = [claviger.Client(self.server, token=token) for _ in range(12)]
-        errors = [e for e in (error_of(lambda: put(c, b'slots', b'x')) for c in clients) if e]
-        TAP.equal(errors, [], 'all connection slots can be used after the sweeps')
+        errors = [
+            e
+            for e in (error_of(lambda: put(c, b'slots', b'x')) for c in clients)
+            if e
+        ]
+        TAP.equal(
+            errors, [], 'all connection slots can be used after the sweeps'
+        )
         for client in clients:
             client.close()
 
 
 def main():
-    if b'__asan_init' in open(os.path.join(claviger.BINDIR, 'claviger'), 'rb').read() or \
-            b'__tsan_init' in open(os.path.join(claviger.BINDIR, 'claviger'), 'rb').read():
+    if (
+        b'__asan_init'
+        in open(os.path.join(claviger.BINDIR, 'claviger'), 'rb').read()
+        or b'__tsan_init'
+        in open(os.path.join(claviger.BINDIR, 'claviger'), 'rb').read()
+    ):
         print('1..0 # SKIP sanitizers have an allocator of their own')
         return
     if not os.path.exists(SHIM):
         sys.exit('%s is not built' % SHIM)
     sweep = Sweep()
-    sweeps = [('%s of %s' % (what, whom), lambda whom=whom, what=what: sweep.run(whom, what)) for whom, what in (
-        ('worker', 'allocation'), ('worker', 'write'), ('worker', 'half write'),
-        ('worker', 'writes from here on'), ('worker', 'sync'),
-        ('backends', 'allocation'), ('backends', 'send'))]
-    sweeps += [('%s of tables' % what, lambda what=what: sweep.run_tables(what)) for what in (
-        'sync with ENOSPC', 'name with ENOSPC', 'name with EIO', 'half write', 'write with EIO', 'allocation')]
+    sweeps = [
+        (
+            '%s of %s' % (what, whom),
+            lambda whom=whom, what=what: sweep.run(whom, what),
+        )
+        for whom, what in (
+            ('worker', 'allocation'),
+            ('worker', 'write'),
+            ('worker', 'half write'),
+            ('worker', 'writes from here on'),
+            ('worker', 'sync'),
+            ('backends', 'allocation'),
+            ('backends', 'send'),
+        )
+    ]
+    sweeps += [
+        ('%s of tables' % what, lambda what=what: sweep.run_tables(what))
+        for what in (
+            'sync with ENOSPC',
+            'name with ENOSPC',
+            'name with EIO',
+            'half write',
+            'write with EIO',
+            'allocation',
+        )
+    ]
     sweeps += [('allocation of postmaster', sweep.run_postmaster)]
-    sweeps += [('%s at start' % what, lambda what=what: sweep.run_start(what, False))
-               for what in ('allocation', 'writes from here on', 'sync')]
-    sweeps += [('%s at init' % what, lambda what=what: sweep.run_start(what, True))
-               for what in ('allocation', 'writes from here on', 'half write', 'sync')]
+    sweeps += [
+        ('%s at start' % what, lambda what=what: sweep.run_start(what, False))
+        for what in ('allocation', 'writes from here on', 'sync')
+    ]
+    sweeps += [
+        ('%s at init' % what, lambda what=what: sweep.run_start(what, True))
+        for what in ('allocation', 'writes from here on', 'half write', 'sync')
+    ]
     for name, run in sweeps:
         if not ONLY or any(o in name for o in ONLY):
             start = time.time()
             run()
             print('# %s: %.1f s' % (name, time.time() - start), flush=True)
     sweep.check(True)
-    TAP.equal(sweep.problems, [], 'all %d acknowledged puts are present after the sweeps' % len(sweep.acknowledged))
+    TAP.equal(
+        sweep.problems,
+        [],
+        'all %d acknowledged puts are present after the sweeps'
+        % len(sweep.acknowledged),
+    )
     sweep.check_slots()
     TAP.equal(sweep.server.stop(), 0, 'the server shuts down cleanly')
     TAP.done()

@@ -19,31 +19,76 @@ def refusal(member):
 def test_numbers():
     member = Cluster(1).start()[0]
     member.put('k', 'v')
-    TAP.equal(peerwire.greet(peerwire.connect(member), (6, 7)), 'other format', 'a member of release 2.0 is refused')
-    TAP.ok(claviger.wait_until(lambda: 'at most format 7; save a snapshot with release 2.0' in member.log_text()),
-           'the log says how to move the data of release 2.0', member.log_text())
+    TAP.equal(
+        peerwire.greet(peerwire.connect(member), (6, 7)),
+        'other format',
+        'a member of release 2.0 is refused',
+    )
+    TAP.ok(
+        claviger.wait_until(
+            lambda: 'at most format 7; save a snapshot with release 2.0'
+            in member.log_text()
+        ),
+        'the log says how to move the data of release 2.0',
+        member.log_text(),
+    )
     member.stop()
     marker = pathlib.Path(member.data, 'claviger.version')
     original = marker.read_text()
     for number, age in (7, 'older'), (99, 'newer'):
         marker.write_text('format %d\n' % number)
-        TAP.ok('has format %d, which is %s' % (number, age) in refusal(member), 'a directory whose format is %s than the supported ones is refused' % age)
+        TAP.ok(
+            'has format %d, which is %s' % (number, age) in refusal(member),
+            'a directory whose format is %s than the supported ones is refused'
+            % age,
+        )
     marker.write_text(original)
-    TAP.equal(member.start().get('k'), b'v', 'the refused directory still works with its true format')
+    TAP.equal(
+        member.start().get('k'),
+        b'v',
+        'the refused directory still works with its true format',
+    )
     member.stop()
 
 
 def test_commands():
     url = 'http://127.0.0.1:%d' % claviger.free_port()
-    shell = document.Shell(CLAVIGER_LISTEN_CLIENT_URLS=url, ETCDCTL_ENDPOINTS=url, OLD=NEW)
-    shell.run('$OLD/clav_ctl init -D data; $OLD/clav_ctl start -D data -l server.log; etcdctl put k1 v')
-    shell.run(''.join(document.blocks('upgrade.md', 'A single server')) + 'etcdctl put k2 v')
+    shell = document.Shell(
+        CLAVIGER_LISTEN_CLIENT_URLS=url, ETCDCTL_ENDPOINTS=url, OLD=NEW
+    )
+    shell.run(
+        '$OLD/clav_ctl init -D data; $OLD/clav_ctl start -D data -l server.log; etcdctl put k1 v'
+    )
+    shell.run(
+        ''.join(document.blocks('upgrade.md', 'A single server'))
+        + 'etcdctl put k2 v'
+    )
     shell.run(''.join(document.blocks('upgrade.md', 'Downgrade')))
-    TAP.equal(shell.run('etcdctl get --prefix k').split(), ['k1', 'v'], "the manual's downgrade restores the snapshot")
-    shell.run('etcdctl put k3 v\n' + ''.join(document.blocks('upgrade.md', 'Moving a single server')))
-    TAP.equal(shell.run('etcdctl get --prefix k').split(), ['k1', 'v', 'k3', 'v'], "the manual's move by snapshot keeps the keys")
-    shell.run('etcdctl put k4 v\n' + ''.join(document.blocks('upgrade.md', 'Old backups, and the way back')))
-    TAP.equal(shell.run('etcdctl get --prefix k').split(), ['k1', 'v', 'k3', 'v'], "the manual's way back restores the last snapshot")
+    TAP.equal(
+        shell.run('etcdctl get --prefix k').split(),
+        ['k1', 'v'],
+        "the manual's downgrade restores the snapshot",
+    )
+    shell.run(
+        'etcdctl put k3 v\n'
+        + ''.join(document.blocks('upgrade.md', 'Moving a single server'))
+    )
+    TAP.equal(
+        shell.run('etcdctl get --prefix k').split(),
+        ['k1', 'v', 'k3', 'v'],
+        "the manual's move by snapshot keeps the keys",
+    )
+    shell.run(
+        'etcdctl put k4 v\n'
+        + ''.join(
+            document.blocks('upgrade.md', 'Old backups, and the way back')
+        )
+    )
+    TAP.equal(
+        shell.run('etcdctl get --prefix k').split(),
+        ['k1', 'v', 'k3', 'v'],
+        "the manual's way back restores the last snapshot",
+    )
     shell.run('clav_ctl stop -D data')
 
 

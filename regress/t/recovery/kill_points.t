@@ -2,13 +2,14 @@
 # check-long: tsan
 """kill -9 at named points of everything that changes memory or disk, under
 load: after the restart every acknowledged put is there with its revision,
-also those through the JSON gateway, revisions have no gap, users and permissions are
-as acknowledged, tokens are invalid, leases and what hangs on them are as
-acknowledged; a watcher has seen every revision once and in order.
+also those through the JSON gateway, revisions have no gap, users and
+permissions are as acknowledged, tokens are invalid, leases and what hangs on
+them are as acknowledged; a watcher has seen every revision once and in order.
 
 KILL_POINT_SEEDS: how often each point (default 1).
 KILL_POINT_MODES: all (everything dies) and worker (the raft worker alone);
-by default each point takes one of them in turn."""
+by default each point takes one of them in turn.
+"""
 import contextlib
 import http.client
 import itertools
@@ -51,7 +52,8 @@ STARTING = '''postmaster-memory-made load-before-keys load-after-keys log-segmen
     vote-before-store vote-before-sync vote-after-store log-before-write log-after-sync apply-entry-done
     apply-before-publish persist-before-batch manifest-after-rename tables-file-removed
     consensus-before-ready postmaster-worker-ready'''.split()
-# passed by the postmaster when one of its children has ended: a backend, the lessor
+# passed by the postmaster when one of its children has ended: a backend, the
+# lessor
 REAPING = ['postmaster-slot-reaped', 'postmaster-auxiliary-reaped']
 # passed while an empty directory is initialised
 INITIALISING = '''init-begin init-announced init-dirs-made init-records-written
@@ -62,8 +64,15 @@ INITIALISING = '''init-begin init-announced init-dirs-made init-records-written
 
 NO_CHECKPOINT = ('persist-before-checkpoint', 'hold')
 
-ARGS = ['--argon2-memory=64', '--argon2-iterations=1', '--worker-restart-pause=0', '--raft-log-segment-bytes=1048576',
-        '--snapshot-catchup-entries=20', '--checkpoint-interval=150ms', '--lease-checkpoint-interval=1000']
+ARGS = [
+    '--argon2-memory=64',
+    '--argon2-iterations=1',
+    '--worker-restart-pause=0',
+    '--raft-log-segment-bytes=1048576',
+    '--snapshot-catchup-entries=20',
+    '--checkpoint-interval=150ms',
+    '--lease-checkpoint-interval=1000',
+]
 
 
 class Admin(threading.Thread):
@@ -73,8 +82,8 @@ class Admin(threading.Thread):
     def __init__(self, server, token, expected):
         super().__init__()
         self.client = claviger.Client(server, token=token)
-        self.expected = expected        # set of users and of keys granted to r
-        self.pending = None             # (set, element, added)
+        self.expected = expected  # set of users and of keys granted to r
+        self.pending = None  # (set, element, added)
         self.stop = threading.Event()
 
     def run(self):
@@ -102,9 +111,16 @@ class Admin(threading.Thread):
         elif is_user:
             auth(self.client, 'UserDelete', name=name)
         elif add:
-            auth(self.client, 'RoleGrantPermission', name='r', perm=A.Permission(permType=2, key=name.encode()))
+            auth(
+                self.client,
+                'RoleGrantPermission',
+                name='r',
+                perm=A.Permission(permType=2, key=name.encode()),
+            )
         else:
-            auth(self.client, 'RoleRevokePermission', role='r', key=name.encode())
+            auth(
+                self.client, 'RoleRevokePermission', role='r', key=name.encode()
+            )
         (which.add if add else which.discard)(name)
         self.pending = None
 
@@ -115,13 +131,25 @@ class Admin(threading.Thread):
 
     def differences(self, client):
         found = {
-            'users': {u for u in auth(client, 'UserList').users if u not in ('root', 'alice')},
-            'keys': {p.key.decode() for p in auth(client, 'RoleGet', role='r').perm if not p.range_end},
+            'users': {
+                u
+                for u in auth(client, 'UserList').users
+                if u not in ('root', 'alice')
+            },
+            'keys': {
+                p.key.decode()
+                for p in auth(client, 'RoleGet', role='r').perm
+                if not p.range_end
+            },
         }
         wrong = []
         for kind in ('users', 'keys'):
             which = self.expected[kind]
-            doubtful = {self.pending[1]} if self.pending and self.pending[0] is which else set()
+            doubtful = (
+                {self.pending[1]}
+                if self.pending and self.pending[0] is which
+                else set()
+            )
             wrong += sorted((found[kind] ^ which) - doubtful)
             self.expected[kind] ^= (found[kind] ^ which) & doubtful
         self.pending = None
@@ -134,8 +162,12 @@ class Trial:
     defragments = watches = False
 
     def __init__(self):
-        names = dict.fromkeys(RUNNING + STARTING + REAPING + ['postmaster-before-restart'])
-        self.points = injection.Points([(name, 'kill') for name in names] + [NO_CHECKPOINT])
+        names = dict.fromkeys(
+            RUNNING + STARTING + REAPING + ['postmaster-before-restart']
+        )
+        self.points = injection.Points(
+            [(name, 'kill') for name in names] + [NO_CHECKPOINT]
+        )
         self.server = claviger.Server(args=ARGS, env=self.points.env()).start()
         injection.set_up_auth(self.server)
         self.expected = {'users': set(), 'keys': set(), 'all': []}
@@ -144,7 +176,9 @@ class Trial:
         self.acknowledged = 0
         self.leases = 0
         self.renewals = 0
-        self.follower = Follower(self.server, lambda: rpc.token_of(self.server, 'root', 'root')).begin()
+        self.follower = Follower(
+            self.server, lambda: rpc.token_of(self.server, 'root', 'root')
+        ).begin()
 
     def round(self, name, strike):
         """Load, strike(), and a look at what is left."""
@@ -153,23 +187,46 @@ class Trial:
         prefix = b'w%d/' % self.rounds
         token = rpc.token_of(self.server, 'root', 'root')
         client = claviger.Client(self.server, token=token)
-        self.kept.append((b'keep/%d' % self.rounds, put(client, b'keep/%d' % self.rounds, b'k')))
+        self.kept.append(
+            (
+                b'keep/%d' % self.rounds,
+                put(client, b'keep/%d' % self.rounds, b'k'),
+            )
+        )
         admin = Admin(self.server, token, self.expected)
-        writers = injection.Writers(self.server, 3, prefix, token, os.urandom(8000), 0.003)
-        large = injection.Writers(self.server, 1, prefix + b'l', token, os.urandom(1200000), 0.04)
-        gateway = injection.Writers(self.server, 1, prefix + b'j', token, b'j' * 100, 0.005, JsonClient)
+        writers = injection.Writers(
+            self.server, 3, prefix, token, os.urandom(8000), 0.003
+        )
+        large = injection.Writers(
+            self.server, 1, prefix + b'l', token, os.urandom(1200000), 0.04
+        )
+        gateway = injection.Writers(
+            self.server, 1, prefix + b'j', token, b'j' * 100, 0.005, JsonClient
+        )
         user = leasework.User(self.server, self.rounds, token)
         user.start()
         admin.start()
         stop = threading.Event()
         churn = []
-        compactor = threading.Thread(target=self.compact, args=(client, stop, churn))
+        compactor = threading.Thread(
+            target=self.compact, args=(client, stop, churn)
+        )
         compactor.start()
         nputs = random.randint(10, 100)
-        wait_for(lambda: writers.errors or not user.is_alive() or writers.count() >= nputs and user.renewals, 60)
+        wait_for(
+            lambda: writers.errors
+            or not user.is_alive()
+            or writers.count() >= nputs
+            and user.renewals,
+            60,
+        )
         if self.server.process.poll() is not None or not children(self.server):
-            TAP.ok(False, '%s: the raft worker runs until it is killed' % name, open(self.server.log).read()[-4000:])
-        self.restarted = time.time()    # no earlier than this
+            TAP.ok(
+                False,
+                '%s: the raft worker runs until it is killed' % name,
+                open(self.server.log).read()[-4000:],
+            )
+        self.restarted = time.time()  # no earlier than this
         fired = strike()
         self.died = time.time()
         stop.set()
@@ -182,72 +239,124 @@ class Trial:
         self.renewals += user.renewals
         self.errors = writers.errors
         self.acknowledged += len(acknowledged)
-        if self.server.process is None or self.server.process.poll() is not None:
+        if (
+            self.server.process is None
+            or self.server.process.poll() is not None
+        ):
             self.server.kill9()
             self.server.start()
-        self.check(name, fired, token, (acknowledged, churn, user), prefix, admin)
+        self.check(
+            name, fired, token, (acknowledged, churn, user), prefix, admin
+        )
 
     def compact(self, client, stop, churn):
-        """Something to remove, all the time, but nothing that the watcher has not
-        seen; notes its revisions."""
+        """Something to remove, all the time, but nothing that the watcher has
+        not seen; notes its revisions."""
         while not stop.wait(0.02):
             try:
                 churn.append(put(client, b'churn', b'x'))
-                client.call(KV + 'Compact', E.CompactionRequest(revision=self.follower.last), E.CompactionResponse)
+                client.call(
+                    KV + 'Compact',
+                    E.CompactionRequest(revision=self.follower.last),
+                    E.CompactionResponse,
+                )
                 if self.watches:
                     JsonClient(self.server, token=client.token).first(
-                        'etcdserverpb.Watch/Watch', E.WatchRequest(create_request=E.WatchCreateRequest(key=b'no')),
-                        E.WatchResponse, True)
+                        'etcdserverpb.Watch/Watch',
+                        E.WatchRequest(
+                            create_request=E.WatchCreateRequest(key=b'no')
+                        ),
+                        E.WatchResponse,
+                        True,
+                    )
                 if self.defragments:
-                    client.call(MA + 'Defragment', E.DefragmentRequest(), E.DefragmentResponse)
+                    client.call(
+                        MA + 'Defragment',
+                        E.DefragmentRequest(),
+                        E.DefragmentResponse,
+                    )
             except grpc.RpcError as error:
                 if error.code() != grpc.StatusCode.OUT_OF_RANGE:
                     return
             except (OSError, ValueError, http.client.HTTPException):
-                return          # the gateway was cut off
+                return  # the gateway was cut off
 
     def check(self, name, fired, token, puts, prefix, admin):
         acknowledged, churn, user = puts
         old = claviger.Client(self.server, token=token)
-        client = claviger.Client(self.server, token=rpc.token_of(self.server, 'root', 'root'))
+        client = claviger.Client(
+            self.server, token=rpc.token_of(self.server, 'root', 'root')
+        )
         old_token_error = error_of(lambda: get(old, b'k'))
         leases, keys, seen = leasework.state_of(client)
-        wrong_leases = leasework.check([user], self.restarted, self.died, leases, keys, seen)
+        wrong_leases = leasework.check(
+            [user], self.restarted, self.died, leases, keys, seen
+        )
         missing, _, _ = injection.missing_of(client, acknowledged, prefix)
         gateway = JsonClient(self.server, token=client.token)
-        kept = {kv.key: kv.mod_revision for kv in get(gateway, b'keep/', range_end=b'keep0').kvs}
-        not_followed = self.follower.check(acknowledged + user.puts, get(client, b'k').header.revision)
+        kept = {
+            kv.key: kv.mod_revision
+            for kv in get(gateway, b'keep/', range_end=b'keep0').kvs
+        }
+        not_followed = self.follower.check(
+            acknowledged + user.puts, get(client, b'k').header.revision
+        )
         lost = [pair for pair in self.kept if kept.get(pair[0]) != pair[1]]
         wrong = admin.differences(client)
-        alice = claviger.Client(self.server, token=rpc.token_of(self.server, 'alice', 'alice'))
+        alice = claviger.Client(
+            self.server, token=rpc.token_of(self.server, 'alice', 'alice')
+        )
         denied = error_of(lambda: put(alice, b'b', b'x'))
         allowed = error_of(lambda: put(alice, b'a', b'x'))
-        client.call(KV + 'DeleteRange', E.DeleteRangeRequest(key=prefix, range_end=prefix[:-1] + b'0'),
-                    E.DeleteRangeResponse)
+        client.call(
+            KV + 'DeleteRange',
+            E.DeleteRangeRequest(key=prefix, range_end=prefix[:-1] + b'0'),
+            E.DeleteRangeResponse,
+        )
         leasework.revoke_long(client, leases)
         for one in (old, client, alice, gateway):
             one.close()
-        problems = [text for text, value in (
-            ('the point did not fire, or nothing came back: %r\n%s' % (
-                self.errors, open(self.server.log).read()[-3000:]), not fired),
-            ('missing: %r' % missing[:3], missing or lost),
-            ('the watcher: %r' % not_followed[:3], not_followed),
-            ('leases: %r' % wrong_leases[:3], wrong_leases),
-            ('users or permissions differ: %r' % wrong[:3], wrong),
-            ('the old token: %r' % (old_token_error,), old_token_error != injection.UNAUTHENTICATED),
-            ('alice beyond the permissions: %r' % (denied,),
-             denied != (grpc.StatusCode.PERMISSION_DENIED, 'etcdserver: permission denied')),
-            ('alice within the permissions: %r' % (allowed,), allowed),
-        ) if value]
-        TAP.ok(not problems,
-               'kill at %s: all %d acknowledged puts, and the leases and permissions, survive' % (name, len(acknowledged)),
-               '\n'.join(problems))
+        problems = [
+            text
+            for text, value in (
+                (
+                    'the point did not fire, or nothing came back: %r\n%s'
+                    % (self.errors, open(self.server.log).read()[-3000:]),
+                    not fired,
+                ),
+                ('missing: %r' % missing[:3], missing or lost),
+                ('the watcher: %r' % not_followed[:3], not_followed),
+                ('leases: %r' % wrong_leases[:3], wrong_leases),
+                ('users or permissions differ: %r' % wrong[:3], wrong),
+                (
+                    'the old token: %r' % (old_token_error,),
+                    old_token_error != injection.UNAUTHENTICATED,
+                ),
+                (
+                    'alice beyond the permissions: %r' % (denied,),
+                    denied
+                    != (
+                        grpc.StatusCode.PERMISSION_DENIED,
+                        'etcdserver: permission denied',
+                    ),
+                ),
+                ('alice within the permissions: %r' % (allowed,), allowed),
+            )
+            if value
+        ]
+        TAP.ok(
+            not problems,
+            'kill at %s: all %d acknowledged puts, and the leases and permissions, survive'
+            % (name, len(acknowledged)),
+            '\n'.join(problems),
+        )
 
     # ---- what strikes ----
 
     def fire(self, point):
         armed = self.points.arm(point, 'kill')
-        # Only a log that grows makes a new spare.  After a checkpoint it would use an old segment instead.
+        # Only a log that grows makes a new spare.  After a checkpoint it would
+        # use an old segment instead.
         held = 'spare' in point and self.points.arm(*NO_CHECKPOINT)
         fired = wait_for(lambda: not os.path.exists(armed), 90, 0.001)
         self.points.disarm(armed)
@@ -266,7 +375,11 @@ class Trial:
 
     def end_at(self, point):
         """One of its children dies, and the postmaster when it has noticed."""
-        victim = claviger.auxiliary(self.server, 'lessor') if 'auxiliary' in point else children(self.server)[-1]
+        victim = (
+            claviger.auxiliary(self.server, 'lessor')
+            if 'auxiliary' in point
+            else children(self.server)[-1]
+        )
         armed = self.points.arm(point, 'kill')
         # a backend may end by itself first, and take the whole server with it
         with contextlib.suppress(ProcessLookupError):
@@ -322,8 +435,13 @@ def check_initialising():
             status = server.stop()
         except Exception as error:
             ok, status = False, error
-        TAP.ok(fired and ok and status == 0, 'the server starts after its initialisation was killed at %s' % point,
-               'fired: %s, put: %s, stop: %s\n%s' % (fired, ok, status, open(server.log).read()[-2000:]))
+        TAP.ok(
+            fired and ok and status == 0,
+            'the server starts after its initialisation was killed at %s'
+            % point,
+            'fired: %s, put: %s, stop: %s\n%s'
+            % (fired, ok, status, open(server.log).read()[-2000:]),
+        )
 
 
 def main():
@@ -335,24 +453,45 @@ def main():
                 strike = trial.all_at if mode == 'all' else trial.worker_at
                 trial.defragments = point == 'persist-vacuum-step'
                 trial.watches = point == 'apply-watch-taken'
-                trial.round('%s, %s' % (point, 'everything' if mode == 'all' else 'raft worker'),
-                            lambda: strike(point))
+                trial.round(
+                    '%s, %s'
+                    % (point, 'everything' if mode == 'all' else 'raft worker'),
+                    lambda: strike(point),
+                )
             turn += 1
         trial.defragments = trial.watches = False
         for point in wanted(REAPING):
             trial.round(point, lambda: trial.end_at(point))
         for point in wanted(STARTING):
-            trial.round('%s, at the start' % point, lambda: trial.start_at(point))
+            trial.round(
+                '%s, at the start' % point, lambda: trial.start_at(point)
+            )
         if wanted(['postmaster-before-restart']):
-            trial.round('postmaster-before-restart', lambda: trial.restart_at('postmaster-before-restart'))
+            trial.round(
+                'postmaster-before-restart',
+                lambda: trial.restart_at('postmaster-before-restart'),
+            )
         turn += len(RUNNING) + 1
     trial.follower.end()
-    TAP.ok(ONLY or trial.leases > trial.rounds / 2 and trial.renewals > trial.rounds / 8 and
-           trial.follower.streams > trial.rounds,
-           'the load was sufficient: %d leases, %d renewals, %d events in %d watch streams'
-           % (trial.leases, trial.renewals, trial.follower.events, trial.follower.streams))
+    TAP.ok(
+        ONLY
+        or trial.leases > trial.rounds / 2
+        and trial.renewals > trial.rounds / 8
+        and trial.follower.streams > trial.rounds,
+        'the load was sufficient: %d leases, %d renewals, %d events in %d watch streams'
+        % (
+            trial.leases,
+            trial.renewals,
+            trial.follower.events,
+            trial.follower.streams,
+        ),
+    )
     TAP.equal(trial.server.stop(), 0, 'the server shuts down cleanly')
-    print('# %d rounds, %d puts acknowledged' % (trial.rounds, trial.acknowledged), flush=True)
+    print(
+        '# %d rounds, %d puts acknowledged'
+        % (trial.rounds, trial.acknowledged),
+        flush=True,
+    )
     check_initialising()
     TAP.done()
 

@@ -1,13 +1,14 @@
 #!/usr/bin/python3
 # check-long: tsan
-"""Writers with 16 connections, two of them through the JSON gateway, and users of
-leases; everything is killed with -9 at a random moment.  Every put that was
+"""Writers with 16 connections, two of them through the JSON gateway, and users
+of leases; everything is killed with -9 at a random moment.  Every put that was
 acknowledged, in this round or any before, is there with its revision; two
 watchers, one of them through the gateway, have seen every revision from the
 first to the last once and in order; leases and what hangs on them are as
 acknowledged.
 
-RANDOM_KILLS: how often (default 8).  SEED: of the moments."""
+RANDOM_KILLS: how often (default 8).  SEED: of the moments.
+"""
 import os
 import random
 import time
@@ -23,14 +24,21 @@ TAP = claviger.Tap()
 KILLS = int(os.environ.get('RANDOM_KILLS', '8'))
 SEED = int(os.environ.get('SEED', '1'))
 # small, so that rotation, recycling and checkpoints are met as well
-ARGS = ['--raft-log-segment-bytes=1048576', '--checkpoint-interval=300ms', '--snapshot-catchup-entries=100',
-        '--lease-checkpoint-interval=1000']
+ARGS = [
+    '--raft-log-segment-bytes=1048576',
+    '--checkpoint-interval=300ms',
+    '--snapshot-catchup-entries=100',
+    '--lease-checkpoint-interval=1000',
+]
 
 
 def main():
     random.seed(SEED)
     server = claviger.Server(args=ARGS).start()
-    followers = [Follower(server).begin(), Follower(server, is_json=True).begin()]
+    followers = [
+        Follower(server).begin(),
+        Follower(server, is_json=True).begin(),
+    ]
     acknowledged = []
     bad = []
     bad_leases = []
@@ -38,15 +46,22 @@ def main():
     slowest = leases = through_gateway = 0
     for i in range(KILLS):
         writers = injection.Writers(server, 14, b'w/%d/' % i, value=b'x' * 200)
-        gateway = injection.Writers(server, 2, b'w/%d/j' % i, value=b'x' * 200, make=JsonClient)
+        gateway = injection.Writers(
+            server, 2, b'w/%d/j' % i, value=b'x' * 200, make=JsonClient
+        )
         users = [User(server, i * 2 + n) for n in range(2)]
         for user in users:
             user.start()
         # the random moment is one of the load, however long that takes to begin
-        injection.wait_for(lambda: writers.errors or writers.count() > 20 and gateway.count() > 1 and
-                        all(user.leases for user in users), 60)
+        injection.wait_for(
+            lambda: writers.errors
+            or writers.count() > 20
+            and gateway.count() > 1
+            and all(user.leases for user in users),
+            60,
+        )
         injection.random_moment(0.7)
-        restarted = time.time()         # no earlier than this
+        restarted = time.time()  # no earlier than this
         server.kill9()
         died = time.time()
         new = writers.end() + gateway.end()
@@ -68,22 +83,45 @@ def main():
             bad_watches += follower.check(new + puts, revision)
         # all of it now and then, and at the end; else what is new
         whole = i % 20 == 0 or i == KILLS - 1
-        missing, _, found = injection.missing_of(client, acknowledged if whole else new,
-                                              b'w/' if whole else b'w/%d/' % i)
+        missing, _, found = injection.missing_of(
+            client,
+            acknowledged if whole else new,
+            b'w/' if whole else b'w/%d/' % i,
+        )
         client.close()
         if missing:
             bad.append((i, missing[:3]))
     for follower in followers:
         follower.end()
-    TAP.equal(bad, [], 'after %d kills of all processes under 16 writers, all %d acknowledged puts are present'
-              % (KILLS, len(acknowledged)))
-    TAP.equal(bad_watches[:5], [], 'two watchers, with %d and %d streams, see each revision up to %d once and in order'
-              % (followers[0].streams, followers[1].streams, revision))
-    TAP.equal(bad_leases[:5], [], 'all %d leases survive the kills as they were acknowledged' % leases)
-    TAP.ok(len(acknowledged) > KILLS * 20 and through_gateway > KILLS and leases > KILLS and
-           min(f.streams for f in followers) >= KILLS, 'enough puts, leases and watch streams were active during the kills',
-           (len(acknowledged), through_gateway, leases))
-    print('# slowest start %.2f s, last revision %d' % (slowest, revision), flush=True)
+    TAP.equal(
+        bad,
+        [],
+        'after %d kills of all processes under 16 writers, all %d acknowledged puts are present'
+        % (KILLS, len(acknowledged)),
+    )
+    TAP.equal(
+        bad_watches[:5],
+        [],
+        'two watchers, with %d and %d streams, see each revision up to %d once and in order'
+        % (followers[0].streams, followers[1].streams, revision),
+    )
+    TAP.equal(
+        bad_leases[:5],
+        [],
+        'all %d leases survive the kills as they were acknowledged' % leases,
+    )
+    TAP.ok(
+        len(acknowledged) > KILLS * 20
+        and through_gateway > KILLS
+        and leases > KILLS
+        and min(f.streams for f in followers) >= KILLS,
+        'enough puts, leases and watch streams were active during the kills',
+        (len(acknowledged), through_gateway, leases),
+    )
+    print(
+        '# slowest start %.2f s, last revision %d' % (slowest, revision),
+        flush=True,
+    )
     TAP.equal(server.stop(), 0, 'the server shuts down cleanly')
     TAP.done()
 

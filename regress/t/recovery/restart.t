@@ -28,15 +28,26 @@ def log_in(server, name, password):
 
 def everything(client):
     """All that a client can see of the state, revisions included."""
-    kvs = client.call(KV + 'Range', E.RangeRequest(key=b'\0', range_end=b'\0'), E.RangeResponse)
+    kvs = client.call(
+        KV + 'Range',
+        E.RangeRequest(key=b'\0', range_end=b'\0'),
+        E.RangeResponse,
+    )
     users = auth(client, 'UserList').users
     roles = auth(client, 'RoleList').roles
     return {
         'revision': kvs.header.revision,
         'kvs': [kv.SerializeToString() for kv in kvs.kvs],
-        'users': {u: list(auth(client, 'UserGet', name=u).roles) for u in users},
-        'roles': {r: [p.SerializeToString() for p in auth(client, 'RoleGet', role=r).perm]
-                  for r in roles},
+        'users': {
+            u: list(auth(client, 'UserGet', name=u).roles) for u in users
+        },
+        'roles': {
+            r: [
+                p.SerializeToString()
+                for p in auth(client, 'RoleGet', role=r).perm
+            ]
+            for r in roles
+        },
         'auth_revision': auth(client, 'AuthStatus').authRevision,
         'enabled': auth(client, 'AuthStatus').enabled,
     }
@@ -45,12 +56,26 @@ def everything(client):
 def set_up(client):
     for name in ('root', 'alice', 'gone'):
         auth(client, 'UserAdd', name=name, password=name)
-    auth(client, 'UserAdd', name='cert', options=A.UserAddOptions(no_password=True))
+    auth(
+        client,
+        'UserAdd',
+        name='cert',
+        options=A.UserAddOptions(no_password=True),
+    )
     for name in ('root', 'r', 'r2'):
         auth(client, 'RoleAdd', name=name)
-    for key, end, kind in ((b'a', b'b', 2), (b'k', b'', 0), (b'x', b'\0', 1), (b'\xff\x00', b'\xff\x01', 2)):
-        auth(client, 'RoleGrantPermission',
-            name='r', perm=A.Permission(permType=kind, key=key, range_end=end))
+    for key, end, kind in (
+        (b'a', b'b', 2),
+        (b'k', b'', 0),
+        (b'x', b'\0', 1),
+        (b'\xff\x00', b'\xff\x01', 2),
+    ):
+        auth(
+            client,
+            'RoleGrantPermission',
+            name='r',
+            perm=A.Permission(permType=kind, key=key, range_end=end),
+        )
     auth(client, 'RoleRevokePermission', role='r', key=b'k')
     for user, role in (('root', 'root'), ('alice', 'r'), ('alice', 'r2')):
         auth(client, 'UserGrantRole', user=user, role=role)
@@ -60,19 +85,44 @@ def set_up(client):
         put(client, b'key%03d' % (i % 100), b'v%d' % i)
     put(client, b'big', os.urandom(1000000))
     put(client, b'\0\xff', b'')
-    client.call(KV + 'DeleteRange', E.DeleteRangeRequest(key=b'key05', range_end=b'key06'), E.DeleteRangeResponse)
-    client.call(KV + 'Txn', E.TxnRequest(success=[
-        E.RequestOp(request_put=E.PutRequest(key=b't%d' % i, value=b'x')) for i in range(5)]), E.TxnResponse)
+    client.call(
+        KV + 'DeleteRange',
+        E.DeleteRangeRequest(key=b'key05', range_end=b'key06'),
+        E.DeleteRangeResponse,
+    )
+    client.call(
+        KV + 'Txn',
+        E.TxnRequest(
+            success=[
+                E.RequestOp(
+                    request_put=E.PutRequest(key=b't%d' % i, value=b'x')
+                )
+                for i in range(5)
+            ]
+        ),
+        E.TxnResponse,
+    )
     auth(client, 'AuthEnable')
 
 
 def check_same(server, before, old_token, how):
     client = log_in(server, 'root', 'root')
-    TAP.equal(everything(client), before, '%s: keys, users, roles and revisions are as before' % how)
-    TAP.equal(error_of(lambda: put(old_token, b'a', b'b')),
-              (grpc.StatusCode.UNAUTHENTICATED, 'etcdserver: invalid auth token'), '%s: old tokens are invalid' % how)
-    old = client.call(KV + 'Range', E.RangeRequest(key=b'key000', revision=5), E.RangeResponse)
-    TAP.equal([kv.value for kv in old.kvs], [b'v0'], '%s: history can be read' % how)
+    TAP.equal(
+        everything(client),
+        before,
+        '%s: keys, users, roles and revisions are as before' % how,
+    )
+    TAP.equal(
+        error_of(lambda: put(old_token, b'a', b'b')),
+        (grpc.StatusCode.UNAUTHENTICATED, 'etcdserver: invalid auth token'),
+        '%s: old tokens are invalid' % how,
+    )
+    old = client.call(
+        KV + 'Range', E.RangeRequest(key=b'key000', revision=5), E.RangeResponse
+    )
+    TAP.equal(
+        [kv.value for kv in old.kvs], [b'v0'], '%s: history can be read' % how
+    )
     return client
 
 
@@ -92,12 +142,20 @@ def writer(client, number, acknowledged, stop):
 def kill_under_load(server, kill):
     lists = [[] for _ in range(4)]
     stop = threading.Event()
-    threads = [threading.Thread(target=writer, args=(log_in(server, 'root', 'root'), i, one, stop))
-               for i, one in enumerate(lists)]
+    threads = [
+        threading.Thread(
+            target=writer, args=(log_in(server, 'root', 'root'), i, one, stop)
+        )
+        for i, one in enumerate(lists)
+    ]
     for thread in threads:
         thread.start()
     # a loaded machine takes its time: the kill has to come amid the load
-    claviger.wait_until(lambda: sum(map(len, lists)) >= 400 or not any(t.is_alive() for t in threads), 120)
+    claviger.wait_until(
+        lambda: sum(map(len, lists)) >= 400
+        or not any(t.is_alive() for t in threads),
+        120,
+    )
     kill()
     stop.set()
     for thread in threads:
@@ -107,23 +165,43 @@ def kill_under_load(server, kill):
 
 def check_acknowledged(server, acknowledged, how):
     client = log_in(server, 'root', 'root')
-    answer = client.call(KV + 'Range', E.RangeRequest(key=b'w/', range_end=b'w0'), E.RangeResponse)
+    answer = client.call(
+        KV + 'Range',
+        E.RangeRequest(key=b'w/', range_end=b'w0'),
+        E.RangeResponse,
+    )
     found = {kv.key: kv.mod_revision for kv in answer.kvs}
     missing = [pair for pair in acknowledged if found.get(pair[0]) != pair[1]]
-    TAP.ok(len(acknowledged) > 100 and not missing,
-           '%s: all %d acknowledged puts are present' % (how, len(acknowledged)), missing[:5])
+    TAP.ok(
+        len(acknowledged) > 100 and not missing,
+        '%s: all %d acknowledged puts are present' % (how, len(acknowledged)),
+        missing[:5],
+    )
     revisions = sorted(found.values())
-    TAP.equal(revisions, list(range(revisions[0], revisions[0] + len(revisions))), '%s: revisions have no gap' % how)
-    client.call(KV + 'DeleteRange', E.DeleteRangeRequest(key=b'w/', range_end=b'w0'), E.DeleteRangeResponse)
+    TAP.equal(
+        revisions,
+        list(range(revisions[0], revisions[0] + len(revisions))),
+        '%s: revisions have no gap' % how,
+    )
+    client.call(
+        KV + 'DeleteRange',
+        E.DeleteRangeRequest(key=b'w/', range_end=b'w0'),
+        E.DeleteRangeResponse,
+    )
     return client
 
 
 def waits_for_lock(server):
     """Does the postmaster sleep with the lock file open?"""
     proc = '/proc/%d/' % server.process.pid
-    with contextlib.suppress(OSError):      # it has closed a descriptor
-        return (any(os.readlink(proc + 'fd/' + fd).endswith('claviger.lock') for fd in os.listdir(proc + 'fd')) and
-                open(proc + 'stat').read().rsplit(')', 1)[1].split()[0] == 'S')
+    with contextlib.suppress(OSError):  # it has closed a descriptor
+        return (
+            any(
+                os.readlink(proc + 'fd/' + fd).endswith('claviger.lock')
+                for fd in os.listdir(proc + 'fd')
+            )
+            and open(proc + 'stat').read().rsplit(')', 1)[1].split()[0] == 'S'
+        )
 
 
 def is_running(pid):
@@ -136,12 +214,21 @@ def is_running(pid):
 
 
 def main():
-    server = claviger.Server(args=['--checkpoint-interval', '300ms', '--argon2-memory=64', '--argon2-iterations=1']).start()
+    server = claviger.Server(
+        args=[
+            '--checkpoint-interval',
+            '300ms',
+            '--argon2-memory=64',
+            '--argon2-iterations=1',
+        ]
+    ).start()
     set_up(claviger.Client(server))
     token = log_in(server, 'root', 'root')
     before = everything(token)
-    TAP.ok(before['enabled'] and before['users']['alice'] == ['r'],
-           "the test's users and roles exist, and authentication is enabled")
+    TAP.ok(
+        before['enabled'] and before['users']['alice'] == ['r'],
+        "the test's users and roles exist, and authentication is enabled",
+    )
 
     TAP.equal(server.stop(), 0, 'the server shuts down cleanly')
     token = check_same(server.start(), before, token, 'stop and start')
@@ -155,43 +242,72 @@ def main():
     for i in range(ROUNDS):
         acknowledged = kill_under_load(server, server.kill9)
         server.start()
-        check_acknowledged(server, acknowledged, 'kill -9 under load, round %d' % (i + 1))
+        check_acknowledged(
+            server, acknowledged, 'kill -9 under load, round %d' % (i + 1)
+        )
 
     # the raft worker alone: everything starts over, in the same postmaster
     worker = claviger.raft_worker(server)
     position = os.path.getsize(server.log)
-    acknowledged = kill_under_load(server, lambda: os.kill(worker, signal.SIGKILL))
-    TAP.ok(claviger.wait_restart(server, position),
-           'the server becomes ready again after the raft worker is killed', open(server.log).read()[position:])
-    TAP.equal(server.process.poll(), None, 'the postmaster outlives its raft worker')
+    acknowledged = kill_under_load(
+        server, lambda: os.kill(worker, signal.SIGKILL)
+    )
+    TAP.ok(
+        claviger.wait_restart(server, position),
+        'the server becomes ready again after the raft worker is killed',
+        open(server.log).read()[position:],
+    )
+    TAP.equal(
+        server.process.poll(), None, 'the postmaster outlives its raft worker'
+    )
     check_acknowledged(server, acknowledged, 'kill -9 of the raft worker')
 
     # a backend: its own connection and nothing else
     one, other = log_in(server, 'root', 'root'), log_in(server, 'root', 'root')
     put(other, b'a', b'1')
     mine = injection.Raw(server, one.token)
-    TAP.ok(mine.wait(mine.send(KV + 'Put', E.PutRequest(key=b'a', value=b'2'))),
-           'a put is answered on the connection whose backend will be killed')
+    TAP.ok(
+        mine.wait(mine.send(KV + 'Put', E.PutRequest(key=b'a', value=b'2'))),
+        'a put is answered on the connection whose backend will be killed',
+    )
     backend = claviger.backend_of(server, mine.socket)
     os.kill(backend, signal.SIGKILL)
-    TAP.ok(all(put(other, b'a', b'%d' % i) for i in range(50)), 'other connections keep working when a backend is killed')
+    TAP.ok(
+        all(put(other, b'a', b'%d' % i) for i in range(50)),
+        'other connections keep working when a backend is killed',
+    )
     TAP.ok(not mine.wait(0), 'the connection of a killed backend is closed')
-    TAP.ok(claviger.wait_until(lambda: backend not in claviger.children(server)), 'the dead backend is reaped')
-    TAP.ok(error_of(lambda: put(claviger.Client(server, token=one.token), b'a', b'3')) is None,
-           "the token of a killed backend's client works on a new connection")
+    TAP.ok(
+        claviger.wait_until(lambda: backend not in claviger.children(server)),
+        'the dead backend is reaped',
+    )
+    TAP.ok(
+        error_of(
+            lambda: put(claviger.Client(server, token=one.token), b'a', b'3')
+        )
+        is None,
+        "the token of a killed backend's client works on a new connection",
+    )
 
-    # the postmaster alone: the next start waits for the lock that its children still have
+    # the postmaster alone: the next start waits for the lock that its children
+    # still have
     worker = claviger.raft_worker(server)
     os.kill(worker, signal.SIGSTOP)
     server.process.kill()
     server.process.wait()
     server.launch()
-    claviger.wait_until(lambda: server.process.poll() is not None or waits_for_lock(server))
+    claviger.wait_until(
+        lambda: server.process.poll() is not None or waits_for_lock(server)
+    )
     os.kill(worker, signal.SIGCONT)
-    TAP.equal(server.wait_ready().state(), 'ready',
-              'a start after kill -9 of the postmaster waits for the old children and succeeds')
+    TAP.equal(
+        server.wait_ready().state(),
+        'ready',
+        'a start after kill -9 of the postmaster waits for the old children and succeeds',
+    )
 
-    # only the postmaster grants memory, so the backend waits outside its event loop
+    # only the postmaster grants memory, so the backend waits outside its event
+    # loop
     client = log_in(server, 'root', 'root')
     put(client, b'a')
     children = [process.pid for process in claviger.processes(server)]
@@ -199,8 +315,10 @@ def main():
     assert error_of(lambda: put(client, b'a', bytes(1400000), timeout=1))
     server.process.kill()
     server.process.wait()
-    TAP.ok(claviger.wait_until(lambda: not any(map(is_running, children)), 20),
-           'a backend that waits for memory ends when the postmaster is killed')
+    TAP.ok(
+        claviger.wait_until(lambda: not any(map(is_running, children)), 20),
+        'a backend that waits for memory ends when the postmaster is killed',
+    )
     server.start()
 
     TAP.equal(server.stop(), 0, 'the server shuts down cleanly')

@@ -1,5 +1,6 @@
 #!/usr/bin/python3
-"""clav_restore --prefix writes keys from a snapshot or the archive into a running cluster."""
+"""clav_restore --prefix writes keys from a snapshot or the archive into a
+running cluster."""
 import datetime
 import gzip
 import os
@@ -18,8 +19,21 @@ LOGIN = '--login=' + encryption.key_file('root:' + cluster.ROOT_PASSWORD)
 
 
 def launch(*options, file=None, access=(KEY, LOGIN), inject=''):
-    return subprocess.Popen([os.path.join(claviger.BINDIR, 'clav_restore'), file or snapshot, '--prefix=/p/', '-e', member.url, *access, *options],
-                            stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True, env=dict(os.environ, CLAVIGER_INJECT=inject))
+    return subprocess.Popen(
+        [
+            os.path.join(claviger.BINDIR, 'clav_restore'),
+            file or snapshot,
+            '--prefix=/p/',
+            '-e',
+            member.url,
+            *access,
+            *options,
+        ],
+        stdout=subprocess.PIPE,
+        stderr=subprocess.STDOUT,
+        text=True,
+        env=dict(os.environ, CLAVIGER_INJECT=inject),
+    )
 
 
 def finish(process):
@@ -39,37 +53,73 @@ def test_default():
     later = state(kv, b'/p/')
     plan = restore('--dry-run')
     TAP.equal(state(kv, b'/p/'), later, 'the dry run writes nothing')
-    TAP.like(plan, r"(?s)skip '/p/07': changed later.*skip '/p/lost': lease is gone.*41 created, 0 updated, 0 deleted, 2 skipped\nexit 0",
-             'the dry run lists the skipped keys and the totals')
-    TAP.equal(sorted(restore().splitlines()[:-2]), sorted(plan.splitlines()[:-2]),
-              'the real run reports the same actions as the dry run')
-    TAP.equal(state(kv, b'/p/'), {**saved, **later}, 'a restore keeps keys that were written after the snapshot')
+    TAP.like(
+        plan,
+        r"(?s)skip '/p/07': changed later.*skip '/p/lost': lease is gone.*41 created, 0 updated, 0 deleted, 2 skipped\nexit 0",
+        'the dry run lists the skipped keys and the totals',
+    )
+    TAP.equal(
+        sorted(restore().splitlines()[:-2]),
+        sorted(plan.splitlines()[:-2]),
+        'the real run reports the same actions as the dry run',
+    )
+    TAP.equal(
+        state(kv, b'/p/'),
+        {**saved, **later},
+        'a restore keeps keys that were written after the snapshot',
+    )
     TAP.like(restore(), ': 0 created', 'a second restore creates no keys')
 
 
 def test_exact():
     revision = put(kv, b'/p/08', b'later')
-    TAP.like(restore('--exact', '--if-revision=%d' % (revision - 1)), '0 created, 1 updated, 1 deleted, 2 skipped',
-             '--if-revision skips keys that were changed after that revision')
+    TAP.like(
+        restore('--exact', '--if-revision=%d' % (revision - 1)),
+        '0 created, 1 updated, 1 deleted, 2 skipped',
+        '--if-revision skips keys that were changed after that revision',
+    )
     restore('--exact')
-    TAP.equal((state(kv, b'/p/'), len(state(kv, b'/q/'))), (saved, 1), '--exact restores the prefix, and nothing else')
+    TAP.equal(
+        (state(kv, b'/p/'), len(state(kv, b'/q/'))),
+        (saved, 1),
+        '--exact restores the prefix, and nothing else',
+    )
 
 
 def test_failures():
     for options, more, pattern in [
-            (['--exact'], {'inject': 'keystream-write@5=kill'}, 'could not read the keys.*exit 1'),
-            (['--exact', '--prefix=/q/'], {}, 'no keys with this prefix.*exit 1'),
-            (['--target-revision=9999'], {}, 'only revisions.*exit 1'),
-            ([], {'access': [LOGIN]}, 'no key was provided.*exit 1'),
-            ([], {'access': [KEY]}, 'user name is empty.*exit 1'),
-            (['--prefix='], {}, 'exit 2'), (['-D', member.dir + '/new'], {}, 'exit 2'), (['--if-revision=5'], {}, 'exit 2')]:
-        TAP.like(restore(*options, **more), '(?s)' + pattern,
-                 'clav_restore --prefix %s fails with: %s' % (options[:1], pattern))
-    TAP.equal((state(kv, b'/p/'), len(state(kv, b'/q/'))), (saved, 1), 'no failed restore has changed a key')
+        (
+            ['--exact'],
+            {'inject': 'keystream-write@5=kill'},
+            'could not read the keys.*exit 1',
+        ),
+        (['--exact', '--prefix=/q/'], {}, 'no keys with this prefix.*exit 1'),
+        (['--target-revision=9999'], {}, 'only revisions.*exit 1'),
+        ([], {'access': [LOGIN]}, 'no key was provided.*exit 1'),
+        ([], {'access': [KEY]}, 'user name is empty.*exit 1'),
+        (['--prefix='], {}, 'exit 2'),
+        (['-D', member.dir + '/new'], {}, 'exit 2'),
+        (['--if-revision=5'], {}, 'exit 2'),
+    ]:
+        TAP.like(
+            restore(*options, **more),
+            '(?s)' + pattern,
+            'clav_restore --prefix %s fails with: %s' % (options[:1], pattern),
+        )
+    TAP.equal(
+        (state(kv, b'/p/'), len(state(kv, b'/q/'))),
+        (saved, 1),
+        'no failed restore has changed a key',
+    )
 
 
 def test_permissions():
-    grant = lambda kind: call(kv, 'Auth/RoleGrantPermission', name='app', perm={'permType': kind, 'key': b'/p/', 'range_end': b'/p0'})
+    grant = lambda kind: call(
+        kv,
+        'Auth/RoleGrantPermission',
+        name='app',
+        perm={'permType': kind, 'key': b'/p/', 'range_end': b'/p0'},
+    )
     call(kv, 'Auth/RoleAdd', name='app')
     call(kv, 'Auth/UserAdd', name='ann', password='ann')
     call(kv, 'Auth/UserGrantRole', user='ann', role='app')
@@ -78,14 +128,28 @@ def test_permissions():
     call(kv, 'KV/DeleteRange', key=b'/p/leased')
     grant('READ')
     output = restore(access=ann)
-    TAP.like(output, "(?s)permission denied for '/p/leased'.*exit 1", 'without WRITE the tool fails, and names the key')
-    TAP.unlike(output, 'not confirmed|again', 'a permission error is not reported as an uncertain outcome')
+    TAP.like(
+        output,
+        "(?s)permission denied for '/p/leased'.*exit 1",
+        'without WRITE the tool fails, and names the key',
+    )
+    TAP.unlike(
+        output,
+        'not confirmed|again',
+        'a permission error is not reported as an uncertain outcome',
+    )
     grant('READWRITE')
     delete(kv, b'/p/')
-    TAP.like(restore(access=ann), "(?s)skip '/p/leased': no access to its lease.*41 created.*exit 0",
-             'a key is skipped if its lease has a key that the user cannot write')
-    TAP.equal(set(saved) - set(state(kv, b'/p/')), {b'/p/leased'},
-              'all keys except the one with the inaccessible lease are restored')
+    TAP.like(
+        restore(access=ann),
+        "(?s)skip '/p/leased': no access to its lease.*41 created.*exit 0",
+        'a key is skipped if its lease has a key that the user cannot write',
+    )
+    TAP.equal(
+        set(saved) - set(state(kv, b'/p/')),
+        {b'/p/leased'},
+        'all keys except the one with the inaccessible lease are restored',
+    )
 
 
 def test_races():
@@ -100,48 +164,118 @@ def test_races():
         call(kv, 'Lease/LeaseRevoke', ID=1)
         call(kv, 'Lease/LeaseGrant', ID=1, TTL=9000)
     del saved[b'/p/leased']
-    TAP.like(finish(process), '39 created, 0 updated, 0 deleted, 5 skipped\nexit 0',
-             'keys and leases that change during a restore are skipped')
-    TAP.equal(state(kv, b'/p/'), {**saved, **theirs},
-              'no concurrent write is lost, and no key is attached to a reused lease ID')
-    TAP.like(restore('--dry-run'), "skip '/p/leased': lease ID may have been reused", 'a dry run recognizes a reused lease ID')
+    TAP.like(
+        finish(process),
+        '39 created, 0 updated, 0 deleted, 5 skipped\nexit 0',
+        'keys and leases that change during a restore are skipped',
+    )
+    TAP.equal(
+        state(kv, b'/p/'),
+        {**saved, **theirs},
+        'no concurrent write is lost, and no key is attached to a reused lease ID',
+    )
+    TAP.like(
+        restore('--dry-run'),
+        "skip '/p/leased': lease ID may have been reused",
+        'a dry run recognizes a reused lease ID',
+    )
 
     delete(kv, b'/p/')
     process = launch(inject='online-before-txn@8=stop')
     with stopped(process.pid):
-        call(kv, 'Maintenance/Alarm', action='ACTIVATE', memberID=member.id, alarm='NOSPACE')
-    TAP.like(finish(process), '(?s)space exceeded.*so far: %d created.*exit 1' % len(state(kv, b'/p/')),
-             'a restore that fails midway reports how many keys it has created')
-    call(kv, 'Maintenance/Alarm', action='DEACTIVATE', memberID=member.id, alarm='NOSPACE')
+        call(
+            kv,
+            'Maintenance/Alarm',
+            action='ACTIVATE',
+            memberID=member.id,
+            alarm='NOSPACE',
+        )
+    TAP.like(
+        finish(process),
+        '(?s)space exceeded.*so far: %d created.*exit 1'
+        % len(state(kv, b'/p/')),
+        'a restore that fails midway reports how many keys it has created',
+    )
+    call(
+        kv,
+        'Maintenance/Alarm',
+        action='DEACTIVATE',
+        memberID=member.id,
+        alarm='NOSPACE',
+    )
 
 
 def test_sources():
     restore('--exact', '--target-revision=3')
-    TAP.equal(list(state(kv, b'/p/')), [b'/p/00', b'/p/01'],
-              '--target-revision restores an earlier revision from the snapshot')
+    TAP.equal(
+        list(state(kv, b'/p/')),
+        [b'/p/00', b'/p/01'],
+        '--target-revision restores an earlier revision from the snapshot',
+    )
 
     revision = put(kv, b'/p/archived')
     want = state(kv, b'/p/')
-    claviger.wait_until(lambda: restore('--dry-run', '--archive', members.archive, '--target-revision=%d' % revision).endswith('exit 0'), step=0.3)
-    moment = datetime.datetime.now(datetime.timezone.utc).isoformat(timespec='milliseconds')
+    claviger.wait_until(
+        lambda: restore(
+            '--dry-run',
+            '--archive',
+            members.archive,
+            '--target-revision=%d' % revision,
+        ).endswith('exit 0'),
+        step=0.3,
+    )
+    moment = datetime.datetime.now(datetime.timezone.utc).isoformat(
+        timespec='milliseconds'
+    )
     # the archive records whole milliseconds
-    claviger.wait_until(lambda: time.time() > datetime.datetime.fromisoformat(moment).timestamp() + 0.002)
+    claviger.wait_until(
+        lambda: time.time()
+        > datetime.datetime.fromisoformat(moment).timestamp() + 0.002
+    )
     for target in '--target-revision=%d' % revision, '--target-time=' + moment:
         delete(kv, b'/p/')
-        TAP.ok(claviger.wait_until(lambda: restore('--archive', members.archive, target).endswith('exit 0'), step=0.3),
-               'a restore from the archive succeeds with ' + target.split('=')[0])
-        TAP.equal(state(kv, b'/p/'), want, 'a restore from the archive yields the keys as of its target')
+        TAP.ok(
+            claviger.wait_until(
+                lambda: restore('--archive', members.archive, target).endswith(
+                    'exit 0'
+                ),
+                step=0.3,
+            ),
+            'a restore from the archive succeeds with ' + target.split('=')[0],
+        )
+        TAP.equal(
+            state(kv, b'/p/'),
+            want,
+            'a restore from the archive yields the keys as of its target',
+        )
 
     path = member.dir + '/etcd.db'
     with open(path, 'wb') as file:
-        file.write(gzip.open(claviger.TOP + '/regress/data/etcd/etcd-3.7-full.db.gz').read())
-    TAP.like(restore('--prefix=hot', file=path), '(?s)not encrypted.*exit 1',
-             'a plaintext snapshot is refused if a key is given')
-    TAP.like(restore('--prefix=hot', file=path, access=[LOGIN]), "(?s)create 'hot'.*exit 0",
-             'keys can be restored from an etcd snapshot')
+        file.write(
+            gzip.open(
+                claviger.TOP + '/regress/data/etcd/etcd-3.7-full.db.gz'
+            ).read()
+        )
+    TAP.like(
+        restore('--prefix=hot', file=path),
+        '(?s)not encrypted.*exit 1',
+        'a plaintext snapshot is refused if a key is given',
+    )
+    TAP.like(
+        restore('--prefix=hot', file=path, access=[LOGIN]),
+        "(?s)create 'hot'.*exit 0",
+        'keys can be restored from an etcd snapshot',
+    )
 
 
-members = archives.archiving(args=[KEY, '--max-txn-ops=8', '--max-request-bytes=65536', '--archive-timeout=1s'])
+members = archives.archiving(
+    args=[
+        KEY,
+        '--max-txn-ops=8',
+        '--max-request-bytes=65536',
+        '--archive-timeout=1s',
+    ]
+)
 members.start()
 members.enable_auth()
 member = members[0]
@@ -155,7 +289,14 @@ snapshot = archives.save(member)
 saved = state(kv, b'/p/')
 del saved[b'/p/lost']
 put(kv, b'/q/other')
-for test in test_default, test_exact, test_failures, test_permissions, test_races, test_sources:
+for test in (
+    test_default,
+    test_exact,
+    test_failures,
+    test_permissions,
+    test_races,
+    test_sources,
+):
     test()
 TAP.equal(members.stop(), [0], 'the server shuts down cleanly')
 TAP.done()

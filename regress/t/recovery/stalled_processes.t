@@ -1,6 +1,7 @@
 #!/usr/bin/python3
-"""Each process of auxlist.h stalls: the probes fail if clients need it, and the postmaster replaces it.
-The scenes mostly wait, so they run side by side.  (The raft worker: stalled_worker.t.  Starvation: t_heartbeat.)"""
+"""Each process of auxlist.h stalls: the probes fail if clients need it, and the
+postmaster replaces it.  The scenes mostly wait, so they run side by side.  (The
+raft worker: stalled_worker.t.  Starvation: t_heartbeat.)"""
 import concurrent.futures
 import os
 import re
@@ -17,12 +18,22 @@ from claviger.server import reporters
 
 TAP = claviger.Tap()
 H = claviger.load_protos()['health']
-SERVING, NOT_SERVING = H.HealthCheckResponse.SERVING, H.HealthCheckResponse.NOT_SERVING
+SERVING, NOT_SERVING = (
+    H.HealthCheckResponse.SERVING,
+    H.HealthCheckResponse.NOT_SERVING,
+)
 READY_PAGES = ('/readyz', '/health', '/health?serializable=true')
-STALL_TIMEOUT = 5       # seconds: the default of worker_stall_timeout
+STALL_TIMEOUT = 5  # seconds: the default of worker_stall_timeout
 HANG = ('auxiliary-heartbeat', 'sleep:600000')
-with open(os.path.join(claviger.TOP, 'src', 'include', 'storage', 'ipc', 'auxlist.h')) as listing:
-    IS_ESSENTIAL = {name: flag != '0' for name, flag in re.findall(r'(?m)^AUXILIARY\(.*"(.*)".* (\w+)\)', listing.read())}
+with open(
+    os.path.join(claviger.TOP, 'src', 'include', 'storage', 'ipc', 'auxlist.h')
+) as listing:
+    IS_ESSENTIAL = {
+        name: flag != '0'
+        for name, flag in re.findall(
+            r'(?m)^AUXILIARY\(.*"(.*)".* (\w+)\)', listing.read()
+        )
+    }
 
 
 def wait(condition):
@@ -30,21 +41,30 @@ def wait(condition):
 
 
 class Server(claviger.Server):
-    """A server that needs all processes, because it has a TLS listener and a log file."""
+    """A server that needs all processes, because it has a TLS listener and a
+    log file."""
 
     def __init__(self, *args, **env):
         self.points = injection.Points([HANG])
         super().__init__(args, env=dict(self.points.env(), **env))
         del self.env['CLAVIGER_WORKER_STALL_TIMEOUT']
-        self.args += ['--listen-client-urls=%s,https://127.0.0.1:%d' % (self.url, claviger.free_port()),
-                      '--cert-file=%s/server.crt' % claviger._tmp, '--key-file=%s/server.key' % claviger._tmp,
-                      '--log-outputs=' + self.log, '--max-connections=20', '--raft-log-segment-bytes=1048576']
+        self.args += [
+            '--listen-client-urls=%s,https://127.0.0.1:%d'
+            % (self.url, claviger.free_port()),
+            '--cert-file=%s/server.crt' % claviger._tmp,
+            '--key-file=%s/server.key' % claviger._tmp,
+            '--log-outputs=' + self.log,
+            '--max-connections=20',
+            '--raft-log-segment-bytes=1048576',
+        ]
         self.start()
         assert wait(lambda: all(self.pids().values())), self.pids()
         self.client = claviger.Client(self)
 
     def pids(self):
-        return {name: claviger.auxiliary(self, name[:10]) for name in IS_ESSENTIAL}
+        return {
+            name: claviger.auxiliary(self, name[:10]) for name in IS_ESSENTIAL
+        }
 
     def has_logged(self, text):
         return text in claviger.log_since(self, 0)
@@ -52,16 +72,25 @@ class Server(claviger.Server):
     def failure(self, page):
         """The text of a page that fails, else ''."""
         try:
-            urllib.request.urlopen(self.url + page, timeout=60 * claviger.SLOW).close()
+            urllib.request.urlopen(
+                self.url + page, timeout=60 * claviger.SLOW
+            ).close()
             return ''
         except urllib.error.HTTPError as error:
             return error.read().decode()
 
     def grpc_health(self):
-        return self.client.call('grpc.health.v1.Health/Check', H.HealthCheckRequest(), H.HealthCheckResponse).status
+        return self.client.call(
+            'grpc.health.v1.Health/Check',
+            H.HealthCheckRequest(),
+            H.HealthCheckResponse,
+        ).status
 
     def is_healthy(self):
-        return not any(map(self.failure, READY_PAGES + ('/livez',))) and self.grpc_health() == SERVING
+        return (
+            not any(map(self.failure, READY_PAGES + ('/livez',)))
+            and self.grpc_health() == SERVING
+        )
 
 
 def has_pinged(systemd):
@@ -77,22 +106,36 @@ def has_pinged(systemd):
 def probes(name):
     server = Server('--worker-stall-timeout=0')
     statuses = server.client.channel.unary_stream(
-        '/grpc.health.v1.Health/Watch', response_deserializer=H.HealthCheckResponse.FromString)(b'', timeout=200 * claviger.SLOW)
-    yield 'gRPC health is SERVING before the stall', next(statuses).status == SERVING
+        '/grpc.health.v1.Health/Watch',
+        response_deserializer=H.HealthCheckResponse.FromString,
+    )(b'', timeout=200 * claviger.SLOW)
+    yield 'gRPC health is SERVING before the stall', next(
+        statuses
+    ).status == SERVING
     pid, reason = server.pids()[name], 'the %s makes no progress' % name
     os.kill(pid, signal.SIGSTOP)
     yield 'the stall is logged', wait(lambda: server.has_logged(reason))
     if IS_ESSENTIAL[name]:
-        yield 'the readiness pages fail and name the stalled process', \
-            wait(lambda: all(reason in server.failure(page) for page in READY_PAGES))
-        yield 'clav_ctl status names the stalled process', 'not serving: ' + reason in reporters.status(server)
-        yield 'gRPC health is NOT_SERVING during the stall', server.grpc_health() == NOT_SERVING == next(statuses).status
+        yield 'the readiness pages fail and name the stalled process', wait(
+            lambda: all(reason in server.failure(page) for page in READY_PAGES)
+        )
+        yield 'clav_ctl status names the stalled process', 'not serving: ' + reason in reporters.status(
+            server
+        )
+        yield 'gRPC health is NOT_SERVING during the stall', server.grpc_health() == NOT_SERVING == next(
+            statuses
+        ).status
     else:
-        yield 'the probes pass while a non-essential process is stalled', wait(server.is_healthy)
+        yield 'the probes pass while a non-essential process is stalled', wait(
+            server.is_healthy
+        )
     os.kill(pid, signal.SIGCONT)
-    yield 'the recovery is logged', wait(lambda: server.has_logged('the %s makes progress again' % name))
-    yield 'the probes pass again after the process resumes', \
-        wait(server.is_healthy) and (not IS_ESSENTIAL[name] or next(statuses).status == SERVING)
+    yield 'the recovery is logged', wait(
+        lambda: server.has_logged('the %s makes progress again' % name)
+    )
+    yield 'the probes pass again after the process resumes', wait(
+        server.is_healthy
+    ) and (not IS_ESSENTIAL[name] or next(statuses).status == SERVING)
     yield 'the server stops cleanly', server.stop() == 0
 
 
@@ -100,54 +143,86 @@ def replacement(how):
     server = Server()
     old, worker = server.pids(), claviger.raft_worker(server)
     if how == 'hanging':
-        del old['verifier']         # its sandbox hides the trigger file
+        del old['verifier']  # its sandbox hides the trigger file
     for pid in old.values():
         if how == 'stopped':
             os.kill(pid, signal.SIGSTOP)
         else:
             server.points.arm(*HANG, pid)
     for name, pid in old.items():
-        yield 'the %s is replaced' % name, wait(lambda: server.pids()[name] not in (None, pid))
-    yield 'the probes pass again, and the raft worker was not restarted', \
-        wait(server.is_healthy) and claviger.raft_worker(server) == worker
+        yield 'the %s is replaced' % name, wait(
+            lambda: server.pids()[name] not in (None, pid)
+        )
+    yield 'the probes pass again, and the raft worker was not restarted', wait(
+        server.is_healthy
+    ) and claviger.raft_worker(server) == worker
 
 
 def successors(action):
-    systemd = socket.socket(socket.AF_UNIX, socket.SOCK_DGRAM | socket.SOCK_NONBLOCK)
+    systemd = socket.socket(
+        socket.AF_UNIX, socket.SOCK_DGRAM | socket.SOCK_NONBLOCK
+    )
     systemd.bind(claviger._tmp + '/notify')
-    server = Server(CLAVIGER_INJECT='auxiliary-attached=' + action, NOTIFY_SOCKET=systemd.getsockname(), WATCHDOG_USEC='2000000')
-    yield '/livez fails if the replacement processes stall too', \
-        wait(lambda: not has_pinged(systemd) and 'makes no progress' in server.failure('/livez'))
+    server = Server(
+        CLAVIGER_INJECT='auxiliary-attached=' + action,
+        NOTIFY_SOCKET=systemd.getsockname(),
+        WATCHDOG_USEC='2000000',
+    )
+    yield '/livez fails if the replacement processes stall too', wait(
+        lambda: not has_pinged(systemd)
+        and 'makes no progress' in server.failure('/livez')
+    )
     has_pinged(systemd)
-    # A ping is due within WATCHDOG_USEC.  The postmaster has run after that time if it has accepted a connection.
+    # A ping is due within WATCHDOG_USEC.  The postmaster has run after that
+    # time if it has accepted a connection.
     due_at = time.monotonic() + 2
-    yield 'the systemd watchdog is not pinged while /livez fails', \
-        wait(lambda: time.monotonic() > due_at and server.failure('/livez')) and not has_pinged(systemd)
-    yield 'the probes pass and the watchdog is pinged once the processes resume', \
-        wait(lambda: os.killpg(server.process.pid, signal.SIGCONT) or
-                                  has_pinged(systemd) and server.is_healthy())
+    yield 'the systemd watchdog is not pinged while /livez fails', wait(
+        lambda: time.monotonic() > due_at and server.failure('/livez')
+    ) and not has_pinged(systemd)
+    yield 'the probes pass and the watchdog is pinged once the processes resume', wait(
+        lambda: os.killpg(server.process.pid, signal.SIGCONT)
+        or has_pinged(systemd)
+        and server.is_healthy()
+    )
 
 
 def pause(witness):
-    """The witness is stopped after the pause.  When it is replaced, the others have been idle for the stall timeout."""
+    """The witness is stopped after the pause.  When it is replaced, the others
+    have been idle for the stall timeout."""
     server = Server()
     old = server.pids()
     injection.suspend(server, STALL_TIMEOUT + 1)
     os.kill(old[witness], signal.SIGSTOP)
-    yield 'the stopped process is replaced', wait(lambda: server.pids()[witness] not in (None, old[witness]))
-    stalled = set(re.findall(r'the ([\w ]+?) makes no progress', claviger.log_since(server, 0)))
-    yield 'neither a suspension of the whole server nor idleness counts as a stall', \
-        {**server.pids(), witness: old[witness]} == old and stalled <= {witness}
+    yield 'the stopped process is replaced', wait(
+        lambda: server.pids()[witness] not in (None, old[witness])
+    )
+    stalled = set(
+        re.findall(
+            r'the ([\w ]+?) makes no progress', claviger.log_since(server, 0)
+        )
+    )
+    yield 'neither a suspension of the whole server nor idleness counts as a stall', {
+        **server.pids(),
+        witness: old[witness],
+    } == old and stalled <= {
+        witness
+    }
 
 
 def postmaster(_):
     server = Server()
     yield 'the probes pass at first', wait(server.is_healthy)
     os.kill(server.process.pid, signal.SIGSTOP)
-    yield 'clav_ctl status does not call the server ready', 'not serving: the postmaster' in reporters.status(server)
-    yield 'gRPC health is NOT_SERVING on an open connection', wait(lambda: server.grpc_health() == NOT_SERVING)
+    yield 'clav_ctl status does not call the server ready', 'not serving: the postmaster' in reporters.status(
+        server
+    )
+    yield 'gRPC health is NOT_SERVING on an open connection', wait(
+        lambda: server.grpc_health() == NOT_SERVING
+    )
     os.kill(server.process.pid, signal.SIGCONT)
-    yield 'the server is ready when the postmaster continues', wait(server.is_healthy) and ', ready, ' in reporters.status(server)
+    yield 'the server is ready when the postmaster continues', wait(
+        server.is_healthy
+    ) and ', ready, ' in reporters.status(server)
 
 
 def descriptors(_):
@@ -159,10 +234,16 @@ def descriptors(_):
     pid = server.process.pid
     limits = resource.prlimit(pid, resource.RLIMIT_NOFILE)
     resource.prlimit(pid, resource.RLIMIT_NOFILE, (0, limits[1]))
-    yield 'clav_ctl status says that no connection is accepted', 'not serving: the postmaster' in reporters.status(server)
-    yield 'the postmaster does not spin on the connection of clav_ctl', wait(sleeps)
+    yield 'clav_ctl status says that no connection is accepted', 'not serving: the postmaster' in reporters.status(
+        server
+    )
+    yield 'the postmaster does not spin on the connection of clav_ctl', wait(
+        sleeps
+    )
     resource.prlimit(pid, resource.RLIMIT_NOFILE, limits)
-    yield 'clav_ctl status gets a reply afterwards', wait(lambda: ', ready, ' in reporters.status(server))
+    yield 'clav_ctl status gets a reply afterwards', wait(
+        lambda: ', ready, ' in reporters.status(server)
+    )
 
 
 def full_pipe(name):
@@ -179,8 +260,9 @@ def full_pipe(name):
         while filler.write(b'x'):
             pass
     os.kill(pid, signal.SIGSTOP)
-    yield 'the postmaster replaces a stalled process even if its log pipe is full', \
-        wait(lambda: claviger.auxiliary(server, name[:10]) not in (None, pid))
+    yield 'the postmaster replaces a stalled process even if its log pipe is full', wait(
+        lambda: claviger.auxiliary(server, name[:10]) not in (None, pid)
+    )
     server.kill9()
     os.close(reader)
     os.close(writer)
@@ -188,12 +270,29 @@ def full_pipe(name):
 
 def main():
     claviger.make_certificates(claviger._tmp)
-    TAP.equal(len(IS_ESSENTIAL), len(claviger.AUXILIARIES), 'the test covers every auxiliary process in auxlist.h')
+    TAP.equal(
+        len(IS_ESSENTIAL),
+        len(claviger.AUXILIARIES),
+        'the test covers every auxiliary process in auxlist.h',
+    )
     scenes = [(probes, name) for name in IS_ESSENTIAL]
-    scenes += [(replacement, 'stopped'), (replacement, 'hanging'), (successors, 'stop'), (full_pipe, 'authenticator')]
-    scenes += [(pause, 'lessor'), (pause, 'compactor'), (postmaster, 'stopped'), (descriptors, 'exhausted')]
+    scenes += [
+        (replacement, 'stopped'),
+        (replacement, 'hanging'),
+        (successors, 'stop'),
+        (full_pipe, 'authenticator'),
+    ]
+    scenes += [
+        (pause, 'lessor'),
+        (pause, 'compactor'),
+        (postmaster, 'stopped'),
+        (descriptors, 'exhausted'),
+    ]
     with concurrent.futures.ThreadPoolExecutor(len(scenes)) as pool:
-        for (scene, argument), results in zip(scenes, pool.map(list, [scene(argument) for scene, argument in scenes])):
+        for (scene, argument), results in zip(
+            scenes,
+            pool.map(list, [scene(argument) for scene, argument in scenes]),
+        ):
             for what, is_ok in results:
                 TAP.ok(is_ok, '%s, %s: %s' % (scene.__name__, argument, what))
     TAP.done()

@@ -1,8 +1,9 @@
 #!/usr/bin/python3
 # check-long: no asan
-"""The raft worker makes no progress: clients get errors, /livez says so, and the
-postmaster replaces a worker that is stopped, but not one that waits for its disk.
-(How long each takes, and what a pause of the whole machine does: t_watchdog.)"""
+"""The raft worker makes no progress: clients get errors, /livez says so, and
+the postmaster replaces a worker that is stopped, but not one that waits for its
+disk.  (How long each takes, and what a pause of the whole machine does:
+t_watchdog.)"""
 import os
 import select
 import signal
@@ -40,52 +41,94 @@ def stopped(results):
     server, client = start(args=['--worker-stall-timeout=1s'])
     worker = raft_worker(server)
     os.kill(worker, signal.SIGSTOP)
-    results['a suspended raft worker is reported in the log'] = has_logged(server, 'its process is stopped')
-    results['a suspended raft worker is replaced'] = claviger.wait_restart(server, 0, 120) and raft_worker(server) != worker
+    results['a suspended raft worker is reported in the log'] = has_logged(
+        server, 'its process is stopped'
+    )
+    results['a suspended raft worker is replaced'] = (
+        claviger.wait_restart(server, 0, 120) and raft_worker(server) != worker
+    )
     client.close()
     client = claviger.Client(server)
-    results['the data survives the replacement of a suspended raft worker'] = get(client, b'k').kvs[0].value == b'v'
-    results['/livez passes after a suspended raft worker is replaced'] = livez(server) == (200, 'ok\n')
+    results['the data survives the replacement of a suspended raft worker'] = (
+        get(client, b'k').kvs[0].value == b'v'
+    )
+    results['/livez passes after a suspended raft worker is replaced'] = livez(
+        server
+    ) == (200, 'ok\n')
     client.close()
-    results['the server shuts down cleanly after its raft worker was replaced'] = server.stop() == 0
+    results[
+        'the server shuts down cleanly after its raft worker was replaced'
+    ] = (server.stop() == 0)
 
 
 def hanging(results):
     """The disk hangs, and answers again."""
     hangs = os.path.join(claviger._tmp, 'disk-hangs')
-    server, client = start(args=['--worker-stall-timeout=1s'], env={
-        'LD_PRELOAD': os.path.join(claviger.BUILDDIR, 'fault', 'diskhang.so'), 'DISKHANG_WHILE': hangs})
+    server, client = start(
+        args=['--worker-stall-timeout=1s'],
+        env={
+            'LD_PRELOAD': os.path.join(
+                claviger.BUILDDIR, 'fault', 'diskhang.so'
+            ),
+            'DISKHANG_WHILE': hangs,
+        },
+    )
     worker = raft_worker(server)
     with open(hangs, 'w'):
         pass
     error = claviger.error_of(lambda: put(client, b'k', b'new'))
-    results['a write times out while the disk hangs'] = error is not None and error[1] == 'etcdserver: request timed out'
-    results['a hanging disk is reported in the log'] = has_logged(server, 'the disk is not responding')
+    results['a write times out while the disk hangs'] = (
+        error is not None and error[1] == 'etcdserver: request timed out'
+    )
+    results['a hanging disk is reported in the log'] = has_logged(
+        server, 'the disk is not responding'
+    )
     status, text = livez(server)
-    results['/livez fails while the disk hangs'] = status == 503 and PROGRESS in text
-    results['serializable reads succeed while the disk hangs'] = get(client, b'k', serializable=True).kvs[0].value == b'v'
+    results['/livez fails while the disk hangs'] = (
+        status == 503 and PROGRESS in text
+    )
+    results['serializable reads succeed while the disk hangs'] = (
+        get(client, b'k', serializable=True).kvs[0].value == b'v'
+    )
     os.unlink(hangs)
-    results['the log reports when the disk responds again'] = has_logged(server, 'makes progress again')
-    results['/livez passes when the disk responds again'] = livez(server) == (200, 'ok\n')
-    results['a raft worker that waits for its disk is not replaced'] = raft_worker(server) == worker
-    results['a write that timed out is applied when the disk responds again'] = get(client, b'k').kvs[0].value == b'new'
+    results['the log reports when the disk responds again'] = has_logged(
+        server, 'makes progress again'
+    )
+    results['/livez passes when the disk responds again'] = livez(server) == (
+        200,
+        'ok\n',
+    )
+    results['a raft worker that waits for its disk is not replaced'] = (
+        raft_worker(server) == worker
+    )
+    results[
+        'a write that timed out is applied when the disk responds again'
+    ] = (get(client, b'k').kvs[0].value == b'new')
     client.close()
-    results['the server shuts down cleanly after its disk has hung'] = server.stop() == 0
+    results['the server shuts down cleanly after its disk has hung'] = (
+        server.stop() == 0
+    )
 
 
 def hanging_spool(results):
     """The consensus thread of a sole member hangs in a write for the archive."""
     hangs = os.path.join(claviger._tmp, 'spool-hangs')
-    server, client = start(args=['--archive-directory=' + tempfile.mkdtemp(dir=claviger._tmp)],
-                           env={'CLAVIGER_INJECT': 'spool-before-write?%s=hold' % hangs})
+    server, client = start(
+        args=['--archive-directory=' + tempfile.mkdtemp(dir=claviger._tmp)],
+        env={'CLAVIGER_INJECT': 'spool-before-write?%s=hold' % hangs},
+    )
     worker = os.pidfd_open(raft_worker(server))
     with open(hangs, 'w'):
         pass
     claviger.error_of(lambda: put(client, b'k', b'new'))
-    results['a hanging write to the archive spool is reported in the log'] = has_logged(server, 'the disk is not responding')
+    results[
+        'a hanging write to the archive spool is reported in the log'
+    ] = has_logged(server, 'the disk is not responding')
     client.close()
     server.process.kill()
-    results['a raft worker that hangs in the spool exits when the postmaster dies'] = bool(select.select([worker], [], [], 120)[0])
+    results[
+        'a raft worker that hangs in the spool exits when the postmaster dies'
+    ] = bool(select.select([worker], [], [], 120)[0])
     server.kill9()
 
 
@@ -96,21 +139,32 @@ def stopped_at_the_end(results):
     worker = raft_worker(server)
     os.kill(worker, signal.SIGSTOP)
     # the postmaster sees a process as stopped when all its threads are
-    wait_for(lambda: all(injection.is_stopped(int(thread)) for thread in os.listdir('/proc/%d/task' % worker)))
-    results['the server shuts down cleanly while its raft worker is suspended'] = server.stop() == 0
+    wait_for(
+        lambda: all(
+            injection.is_stopped(int(thread))
+            for thread in os.listdir('/proc/%d/task' % worker)
+        )
+    )
+    results[
+        'the server shuts down cleanly while its raft worker is suspended'
+    ] = (server.stop() == 0)
 
 
 def main():
     results = {}
-    scenes = [threading.Thread(target=scene, args=(results,))
-              for scene in (stopped, hanging, hanging_spool, stopped_at_the_end)]
+    scenes = [
+        threading.Thread(target=scene, args=(results,))
+        for scene in (stopped, hanging, hanging_spool, stopped_at_the_end)
+    ]
     for scene in scenes:
         scene.start()
     for scene in scenes:
         scene.join()
     for name, result in sorted(results.items()):
         TAP.ok(result, name)
-    TAP.equal(len(results), 17, 'all 17 checks of the concurrent scenarios have run')
+    TAP.equal(
+        len(results), 17, 'all 17 checks of the concurrent scenarios have run'
+    )
     TAP.done()
 
 

@@ -1,8 +1,11 @@
 #!/usr/bin/python3
-"""clav_check changes nothing, and its result and hashes agree with a server that starts on the same files.
+"""clav_check changes nothing, and its result and hashes agree with a server
+that starts on the same files.
 
 recovery/damaged_tables.t damages the files of the tables.
-CHECK_DAMAGES=N adds random damage, CHECK_KILLS=N kills under load; SEED chooses them."""
+CHECK_DAMAGES=N adds random damage, CHECK_KILLS=N kills under load; SEED chooses
+them.
+"""
 import collections
 import glob
 import os
@@ -72,9 +75,15 @@ def overwrite(path, offset, data):
 
 
 def stamps(with_bytes=False):
-    return {path: (os.lstat(path).st_ctime_ns,
-                   with_bytes and os.path.isfile(path) and zlib.crc32(open(path, 'rb').read()))
-            for path in glob.glob(DATA + '/**', recursive=True)}
+    return {
+        path: (
+            os.lstat(path).st_ctime_ns,
+            with_bytes
+            and os.path.isfile(path)
+            and zlib.crc32(open(path, 'rb').read()),
+        )
+        for path in glob.glob(DATA + '/**', recursive=True)
+    }
 
 
 def as_root():
@@ -91,19 +100,34 @@ def make_states():
         rpc.put(root, b'large', b'v' * 200000)
     call(root, 'Lease/LeaseGrant', ID=7, TTL=100000)
     call(root, 'KV/Put', key=b'leased', value=b'v', lease=7)
-    call(root, 'KV/Compact', revision=rpc.put(root, b'a', b'1') - 1, physical=True)
-    # otherwise the next start might finish the vacuum, and take a checkpoint at an unknown revision
+    call(
+        root,
+        'KV/Compact',
+        revision=rpc.put(root, b'a', b'1') - 1,
+        physical=True,
+    )
+    # otherwise the next start might finish the vacuum, and take a checkpoint at
+    # an unknown revision
     call(root, 'Maintenance/Defragment')
     root.close()
     SERVER.stop()
     copy(DATA, DATA + '.stopped')
     SERVER.start()
     root = as_root()
-    call(root, 'KV/Txn', success=[dict(request_put=dict(key=key)) for key in (b'a', b'b', b'c')])
+    call(
+        root,
+        'KV/Txn',
+        success=[dict(request_put=dict(key=key)) for key in (b'a', b'b', b'c')],
+    )
     call(root, 'KV/DeleteRange', key=b'b', range_end=b'd')
     rpc.token_of(SERVER, 'alice', 'alice')
     sql = console.Client(SERVER, 'root', 'root')
-    sql.ask("REVOKE TOKEN '%s'" % sql.ask("SELECT fingerprint FROM tokens WHERE username = 'alice'")[0][0])
+    sql.ask(
+        "REVOKE TOKEN '%s'"
+        % sql.ask("SELECT fingerprint FROM tokens WHERE username = 'alice'")[0][
+            0
+        ]
+    )
     rpc.put(root, b'b', b'last')
     root.close()
     SERVER.kill9()
@@ -111,20 +135,33 @@ def make_states():
 
 
 def disagreement(result):
-    """Start a server.  Returns how it contradicts the result of clav_check, or None."""
+    """Start a server.  Returns how it contradicts the result of clav_check, or
+    None."""
     position = os.path.getsize(SERVER.log)
     log = lambda: claviger.log_since(SERVER, position)
     SERVER.launch()
     try:
-        claviger.wait_until(lambda: SERVER.state() == 'ready' or SERVER.process.poll() is not None, 60)
-        if result.returncode not in ((VALID, FLAWED) if SERVER.state() == 'ready' else (REFUSED,)):
+        claviger.wait_until(
+            lambda: SERVER.state() == 'ready'
+            or SERVER.process.poll() is not None,
+            60,
+        )
+        if result.returncode not in (
+            (VALID, FLAWED) if SERVER.state() == 'ready' else (REFUSED,)
+        ):
             return 'the server says:\n' + log()
         if result.returncode != VALID:
             return None
         root = as_root()
-        keys, whole = call(root, 'Maintenance/HashKV'), call(root, 'Maintenance/Hash')
+        keys, whole = call(root, 'Maintenance/HashKV'), call(
+            root, 'Maintenance/Hash'
+        )
         root.close()
-        wanted = 'with log: .* revision %d, .* hashkv %d, hash %d\n' % (keys.header.revision, keys.hash, whole.hash)
+        wanted = 'with log: .* revision %d, .* hashkv %d, hash %d\n' % (
+            keys.header.revision,
+            keys.hash,
+            whole.hash,
+        )
         return None if re.search(wanted, result.stdout) else wanted
     finally:
         SERVER.kill9()
@@ -133,9 +170,18 @@ def disagreement(result):
 def expect(name, status, message, with_server=False, **more):
     before = stamps()
     result = check(**more)
-    problem = 'files have changed' if stamps() != before or os.listdir(TEMP) else with_server and disagreement(result)
-    TAP.ok(result.returncode == status and re.search(message, result.stderr) and not problem, name,
-           '%s\n%s' % (result, problem))
+    problem = (
+        'files have changed'
+        if stamps() != before or os.listdir(TEMP)
+        else with_server and disagreement(result)
+    )
+    TAP.ok(
+        result.returncode == status
+        and re.search(message, result.stderr)
+        and not problem,
+        name,
+        '%s\n%s' % (result, problem),
+    )
 
 
 def outdate(table):
@@ -144,7 +190,8 @@ def outdate(table):
 
 
 def interrupt_swap():
-    """A fetched state waits beside the tables and the log of a member that has lagged."""
+    """A fetched state waits beside the tables and the log of a member that has
+    lagged."""
     copy(DATA + '.stopped/tables', DATA + '/tables.new')
     write('tables.new/fit-log')
 
@@ -156,69 +203,248 @@ def check_damage():
     vote = DATA + '/log/vote'
     first, second, third = (segment_path(DATA, n) for n in (1, 2, 3))
     for name, state, damage, status, message in (
-            ('a clean shutdown', 'stopped', lambda: None, VALID, '^$'),
-            ('kill -9', 'killed', lambda: None, VALID, '^$'),
-            ('a torn write at the end of the log', 'killed', lambda: flip_entry(DATA, log[-1]), VALID, 'was incomplete'),
-            ('a torn write in an applied entry', 'stopped', lambda: flip_entry(DATA, applied), REFUSED, 'log is missing'),
-            ('a damaged log entry', 'killed', lambda: flip_entry(DATA, log[-3]), REFUSED,
-             'offset %(offset)d, index %(index)d' % log[-3]),
-            ('a damaged segment header', 'killed', lambda: flip(second, 20), REFUSED, 'checksum of its header'),
-            ('a truncated log segment', 'killed', lambda: os.truncate(third, 500000), REFUSED, 'shorter'),
-            ('the loss of the first log segment', 'killed', lambda: os.unlink(first), VALID, '^$'),
-            ('the loss of the second log segment', 'killed', lambda: os.unlink(second), REFUSED, '02.log" is missing'),
-            ('a gap between the tables and the log',
-             'new', lambda: (take('killed', 'log'), os.unlink(first)), REFUSED, 'between'),
-            ('a log segment of another cluster',
-             'killed', lambda: add_segment(DATA, index + 1, term, b'', 2, b'x'), REFUSED,
-             'another cluster'),
-            ('a replaced log entry', 'killed', lambda: add_segment(DATA, index, term, b'', 2), VALID, '^$'),
-            ('an undecodable log entry', 'killed', lambda: add_segment(DATA, index + 1, term, b'x'), REFUSED, 'decoded'),
-            ('an undecodable log entry that is already applied', 'stopped',
-             lambda: add_segment(DATA, applied['index'], applied['term'], b'x'), FLAWED, 'decoded'),
-            ('an invalid configuration entry',
-             'killed', lambda: add_segment(DATA, index + 1, term, b'x', 3), REFUSED, 'inconsistent'),
-            ('damage to the older copy of the vote', 'killed', lambda: flip(vote, 20), VALID, 'one of the two copies'),
-            ('damage to the newer copy of the vote', 'killed', lambda: flip(vote, 532), REFUSED, 'older than the log'),
-            ('the loss of the vote file', 'killed', lambda: os.unlink(vote), REFUSED, 'vote" is missing'),
-            ('an unknown data format', 'killed', lambda: write('claviger.version', 'format 99\n'), REFUSED, 'format 99'),
-            ('an interrupted restore', 'stopped', lambda: os.rename(DATA + '/claviger.version', DATA + '/claviger.restore'),
-             REFUSED, 'only partially restored'),
-            ('an interrupted snapshot installation', 'new', interrupt_swap, VALID, '^$'),
-            ('an outdated lease table', 'killed', lambda: outdate('lease'), REFUSED, 'is attached to lease 7'),
-            ('an outdated roles table', 'killed', lambda: outdate('authRoles'), FLAWED, '"alice" has the role "r"'),
-            ('an outdated users table', 'killed', lambda: outdate('authUsers'), FLAWED, 'no user root'),
-            ('an outdated auth table', 'killed', lambda: outdate('auth'), FLAWED, 'newer than auth revision'),
-            ('an outdated key table', 'killed', lambda: outdate('key'), FLAWED, 'revisions 14 to 14 are missing')):
+        ('a clean shutdown', 'stopped', lambda: None, VALID, '^$'),
+        ('kill -9', 'killed', lambda: None, VALID, '^$'),
+        (
+            'a torn write at the end of the log',
+            'killed',
+            lambda: flip_entry(DATA, log[-1]),
+            VALID,
+            'was incomplete',
+        ),
+        (
+            'a torn write in an applied entry',
+            'stopped',
+            lambda: flip_entry(DATA, applied),
+            REFUSED,
+            'log is missing',
+        ),
+        (
+            'a damaged log entry',
+            'killed',
+            lambda: flip_entry(DATA, log[-3]),
+            REFUSED,
+            'offset %(offset)d, index %(index)d' % log[-3],
+        ),
+        (
+            'a damaged segment header',
+            'killed',
+            lambda: flip(second, 20),
+            REFUSED,
+            'checksum of its header',
+        ),
+        (
+            'a truncated log segment',
+            'killed',
+            lambda: os.truncate(third, 500000),
+            REFUSED,
+            'shorter',
+        ),
+        (
+            'the loss of the first log segment',
+            'killed',
+            lambda: os.unlink(first),
+            VALID,
+            '^$',
+        ),
+        (
+            'the loss of the second log segment',
+            'killed',
+            lambda: os.unlink(second),
+            REFUSED,
+            '02.log" is missing',
+        ),
+        (
+            'a gap between the tables and the log',
+            'new',
+            lambda: (take('killed', 'log'), os.unlink(first)),
+            REFUSED,
+            'between',
+        ),
+        (
+            'a log segment of another cluster',
+            'killed',
+            lambda: add_segment(DATA, index + 1, term, b'', 2, b'x'),
+            REFUSED,
+            'another cluster',
+        ),
+        (
+            'a replaced log entry',
+            'killed',
+            lambda: add_segment(DATA, index, term, b'', 2),
+            VALID,
+            '^$',
+        ),
+        (
+            'an undecodable log entry',
+            'killed',
+            lambda: add_segment(DATA, index + 1, term, b'x'),
+            REFUSED,
+            'decoded',
+        ),
+        (
+            'an undecodable log entry that is already applied',
+            'stopped',
+            lambda: add_segment(DATA, applied['index'], applied['term'], b'x'),
+            FLAWED,
+            'decoded',
+        ),
+        (
+            'an invalid configuration entry',
+            'killed',
+            lambda: add_segment(DATA, index + 1, term, b'x', 3),
+            REFUSED,
+            'inconsistent',
+        ),
+        (
+            'damage to the older copy of the vote',
+            'killed',
+            lambda: flip(vote, 20),
+            VALID,
+            'one of the two copies',
+        ),
+        (
+            'damage to the newer copy of the vote',
+            'killed',
+            lambda: flip(vote, 532),
+            REFUSED,
+            'older than the log',
+        ),
+        (
+            'the loss of the vote file',
+            'killed',
+            lambda: os.unlink(vote),
+            REFUSED,
+            'vote" is missing',
+        ),
+        (
+            'an unknown data format',
+            'killed',
+            lambda: write('claviger.version', 'format 99\n'),
+            REFUSED,
+            'format 99',
+        ),
+        (
+            'an interrupted restore',
+            'stopped',
+            lambda: os.rename(
+                DATA + '/claviger.version', DATA + '/claviger.restore'
+            ),
+            REFUSED,
+            'only partially restored',
+        ),
+        (
+            'an interrupted snapshot installation',
+            'new',
+            interrupt_swap,
+            VALID,
+            '^$',
+        ),
+        (
+            'an outdated lease table',
+            'killed',
+            lambda: outdate('lease'),
+            REFUSED,
+            'is attached to lease 7',
+        ),
+        (
+            'an outdated roles table',
+            'killed',
+            lambda: outdate('authRoles'),
+            FLAWED,
+            '"alice" has the role "r"',
+        ),
+        (
+            'an outdated users table',
+            'killed',
+            lambda: outdate('authUsers'),
+            FLAWED,
+            'no user root',
+        ),
+        (
+            'an outdated auth table',
+            'killed',
+            lambda: outdate('auth'),
+            FLAWED,
+            'newer than auth revision',
+        ),
+        (
+            'an outdated key table',
+            'killed',
+            lambda: outdate('key'),
+            FLAWED,
+            'revisions 14 to 14 are missing',
+        ),
+    ):
         restore(state)
         damage()
         result = {VALID: 'valid', REFUSED: 'unusable', FLAWED: 'flawed'}[status]
-        expect('after %s, clav_check finds the directory %s, and a server agrees' % (name, result), status, message,
-               with_server=True)
+        expect(
+            'after %s, clav_check finds the directory %s, and a server agrees'
+            % (name, result),
+            status,
+            message,
+            with_server=True,
+        )
 
 
 def check_failures():
     restore('new')
     interrupt_swap()
-    expect('a full disk during clav_check is not reported as damage', UNKNOWN, 'No space', env={'CLAVIGER_INJECT': 'swap-step=error:28'})
+    expect(
+        'a full disk during clav_check is not reported as damage',
+        UNKNOWN,
+        'No space',
+        env={'CLAVIGER_INJECT': 'swap-step=error:28'},
+    )
     restore('killed')
     write('claviger.version', 'format 1\n')
-    TAP.ok('If the data was written by another release' in check().stdout,
-           'for an older format, the advice mentions that another release may have written it')
+    TAP.ok(
+        'If the data was written by another release' in check().stdout,
+        'for an older format, the advice mentions that another release may have written it',
+    )
     restore('killed')
-    expect('a killed child of clav_check is not reported as damage', UNKNOWN, '', env={'CLAVIGER_INJECT': 'load-before-keys=kill'})
-    process = launch('clav_check', '-D', DATA, '-T', TEMP, env={'CLAVIGER_INJECT': 'check-copied=stop'})
+    expect(
+        'a killed child of clav_check is not reported as damage',
+        UNKNOWN,
+        '',
+        env={'CLAVIGER_INJECT': 'load-before-keys=kill'},
+    )
+    process = launch(
+        'clav_check',
+        '-D',
+        DATA,
+        '-T',
+        TEMP,
+        env={'CLAVIGER_INJECT': 'check-copied=stop'},
+    )
     process.stderr.readline()
-    TAP.equal([entry.stat().st_mode & 0o777 for entry in os.scandir(TEMP)], [0o700],
-              'only the owner can access the temporary copy')
+    TAP.equal(
+        [entry.stat().st_mode & 0o777 for entry in os.scandir(TEMP)],
+        [0o700],
+        'only the owner can access the temporary copy',
+    )
     process.send_signal(signal.SIGTERM)
-    TAP.equal((finish(process).returncode, os.listdir(TEMP)), (UNKNOWN, []),
-              'clav_check removes its temporary copy on SIGTERM')
-    TAP.equal([run('clav_check', *args).returncode for args in ([], ['-D', DATA, '-T', DATA], ['-D', TEMP])],
-              [USAGE, USAGE, UNKNOWN], 'clav_check rejects invalid options and a directory without data')
+    TAP.equal(
+        (finish(process).returncode, os.listdir(TEMP)),
+        (UNKNOWN, []),
+        'clav_check removes its temporary copy on SIGTERM',
+    )
+    TAP.equal(
+        [
+            run('clav_check', *args).returncode
+            for args in ([], ['-D', DATA, '-T', DATA], ['-D', TEMP])
+        ],
+        [USAGE, USAGE, UNKNOWN],
+        'clav_check rejects invalid options and a directory without data',
+    )
     SERVER.start()
     result = check()
-    TAP.ok(result.returncode == UNKNOWN and 'in use' in result.stderr,
-           'clav_check refuses the directory of a running server', result)
+    TAP.ok(
+        result.returncode == UNKNOWN and 'in use' in result.stderr,
+        'clav_check refuses the directory of a running server',
+        result,
+    )
     SERVER.kill9()
     write('tables/differs')
     expect('clav_check reports a member that has diverged', FLAWED, 'diverged')
@@ -228,40 +454,85 @@ def traced(*options):
     """Run clav_check under strace.  Returns the exit status and the trace."""
     trace, temp = SERVER.dir + '/trace', SERVER.dir + '/traced'
     os.mkdir(temp)
-    status = subprocess.run(['strace', '-f', '-y', '-o', trace, *options, claviger.BINDIR + '/clav_check', '-D', DATA, '-T', temp],
-                            env={**claviger.SANITIZER_ENV, **os.environ, 'LSAN_OPTIONS': 'detect_leaks=0'},
-                            capture_output=True).returncode
+    status = subprocess.run(
+        [
+            'strace',
+            '-f',
+            '-y',
+            '-o',
+            trace,
+            *options,
+            claviger.BINDIR + '/clav_check',
+            '-D',
+            DATA,
+            '-T',
+            temp,
+        ],
+        env={
+            **claviger.SANITIZER_ENV,
+            **os.environ,
+            'LSAN_OPTIONS': 'detect_leaks=0',
+        },
+        capture_output=True,
+    ).returncode
     shutil.rmtree(temp)
     with open(trace) as file:
         return status, file.read()
 
 
 def check_io_errors():
-    """Fail each call that reads or syncs the copy's marker, manifest, log or vote."""
+    """Fail each call that reads or syncs the copy's marker, manifest, log or
+    vote."""
     if not privileges.may_trace(TAP, 'injecting I/O errors'):
         return
     restore('new')
     counts = collections.Counter()
     statuses = {}
-    calls = re.findall(r'(?m)^(\d+) +(\w+)\((.*)', traced('--trace=chdir,openat,read,pread64,getdents64,fsync,fdatasync')[1])
+    calls = re.findall(
+        r'(?m)^(\d+) +(\w+)\((.*)',
+        traced('--trace=chdir,openat,read,pread64,getdents64,fsync,fdatasync')[
+            1
+        ],
+    )
     parent = calls[0][0]
     for pid, name, rest in calls:
         counts[pid, name] += 1
-        # strace counts in each process, so a low number would already stop the parent
+        # strace counts in each process, so a low number would already stop the
+        # parent
         if counts[pid, name] <= counts[parent, name]:
             continue
-        if counts[pid, 'chdir'] and 'O_CREAT' not in rest and re.search(r'/copy/(claviger.version|tables/manifest|log)', rest):
-            injection = '--inject=%s:error=EIO:when=%d' % (name, counts[pid, name])
+        if (
+            counts[pid, 'chdir']
+            and 'O_CREAT' not in rest
+            and re.search(r'/copy/(claviger.version|tables/manifest|log)', rest)
+        ):
+            injection = '--inject=%s:error=EIO:when=%d' % (
+                name,
+                counts[pid, name],
+            )
             statuses[injection, rest] = traced('--trace=' + name, injection)[0]
-    TAP.ok(len(statuses) > 10 and set(statuses.values()) == {UNKNOWN}, 'after an I/O error, clav_check gives no result',
-           (len(statuses), {call: status for call, status in statuses.items() if status != UNKNOWN}))
+    TAP.ok(
+        len(statuses) > 10 and set(statuses.values()) == {UNKNOWN},
+        'after an I/O error, clav_check gives no result',
+        (
+            len(statuses),
+            {
+                call: status
+                for call, status in statuses.items()
+                if status != UNKNOWN
+            },
+        ),
+    )
 
 
 def check_spool():
     restore('new')
     os.mkdir(SERVER.dir + '/archive')
     plain = SERVER.args
-    SERVER.args = plain + ['--archive-directory=' + SERVER.dir + '/archive', '--archive-timeout=1h']
+    SERVER.args = plain + [
+        '--archive-directory=' + SERVER.dir + '/archive',
+        '--archive-timeout=1h',
+    ]
     client = claviger.Client(SERVER.start())
     rpc.put(client, b'a', b'1')
     client.close()
@@ -270,16 +541,36 @@ def check_spool():
     expect('an archive spool is valid after kill -9', VALID, '^$')
     partial = glob.glob(DATA + '/archive/*.partial')[0]
     flip(partial, os.path.getsize(partial) - 1)
-    expect('a torn spool file is reported, but the directory is valid', VALID, 'partial" are incomplete or damaged')
+    expect(
+        'a torn spool file is reported, but the directory is valid',
+        VALID,
+        'partial" are incomplete or damaged',
+    )
     write('archive/timeline', 'timel')
-    expect('a damaged timeline file is reported with a hint to remove it', FLAWED, '(?s)will not start.*Remove the file')
+    expect(
+        'a damaged timeline file is reported with a hint to remove it',
+        FLAWED,
+        '(?s)will not start.*Remove the file',
+    )
     os.unlink(DATA + '/archive/timeline')
-    expect('the directory is valid after the damaged timeline file is removed', VALID, '')
+    expect(
+        'the directory is valid after the damaged timeline file is removed',
+        VALID,
+        '',
+    )
     os.mkdir(DATA + '/archive/timeline')
-    expect('clav_check refuses a timeline that is not a regular file', UNKNOWN, 'not a regular file')
+    expect(
+        'clav_check refuses a timeline that is not a regular file',
+        UNKNOWN,
+        'not a regular file',
+    )
     shutil.rmtree(DATA + '/archive')
     os.symlink('nowhere', DATA + '/archive')
-    expect('clav_check gives no result if the spool is on a missing volume', UNKNOWN, 'could not read "archive"')
+    expect(
+        'clav_check gives no result if the spool is on a missing volume',
+        UNKNOWN,
+        'could not read "archive"',
+    )
 
 
 def check_other_user():
@@ -290,36 +581,68 @@ def check_other_user():
     subprocess.run(['chown', '-R', '54321:54321', DATA], check=True)
     before = stamps(with_bytes=True)
     expect("root can check another user's directory", VALID, '^$')
-    TAP.equal(stamps(with_bytes=True), before, "a check by root changes no file of another user's directory")
+    TAP.equal(
+        stamps(with_bytes=True),
+        before,
+        "a check by root changes no file of another user's directory",
+    )
     os.symlink(DATA + '.new/log/vote', DATA + '/log/link')
-    expect("clav_check as root reads with the permissions of the directory's owner",
-           UNKNOWN, 'uid 54321: Permission denied')
+    expect(
+        "clav_check as root reads with the permissions of the directory's owner",
+        UNKNOWN,
+        'uid 54321: Permission denied',
+    )
 
 
 def check_cluster():
     cluster = Cluster(2, ARGS)
     cluster.start()
-    cluster[0].call('Cluster/MemberAdd', peerURLs=[cluster.new_member().peer_url], isLearner=True)
+    cluster[0].call(
+        'Cluster/MemberAdd',
+        peerURLs=[cluster.new_member().peer_url],
+        isLearner=True,
+    )
     cluster[0].put('k', 'v')
-    wanted = 'with log: .* hashkv %d, .*\n.* members 3' % cluster[0].call('Maintenance/HashKV').hash
+    wanted = (
+        'with log: .* hashkv %d, .*\n.* members 3'
+        % cluster[0].call('Maintenance/HashKV').hash
+    )
     cluster[1].kill9()
     cluster[0].stop()
     for member in cluster:
         result = run('clav_check', '-D', member.data, '-T', TEMP)
-        TAP.ok(result.returncode == VALID and re.search(wanted, result.stdout),
-               'clav_check reports the expected hash and membership for member %s' % member, result)
+        TAP.ok(
+            result.returncode == VALID and re.search(wanted, result.stdout),
+            'clav_check reports the expected hash and membership for member %s'
+            % member,
+            result,
+        )
     tablefiles.take_table(cluster[0].data, 'member', DATA + '.new')
     result = run('clav_check', '-D', cluster[0].data, '-T', TEMP)
-    TAP.ok(result.returncode == FLAWED and 'missing from the members table' in result.stderr,
-           'clav_check reports a members table that contradicts the configuration', result)
+    TAP.ok(
+        result.returncode == FLAWED
+        and 'missing from the members table' in result.stderr,
+        'clav_check reports a members table that contradicts the configuration',
+        result,
+    )
 
 
 def damage_at_random():
-    """Returns a description.  Most of a log file is unused, so the place is chosen in the used part."""
-    path = RANDOM.choice(sorted(glob.glob(DATA + '/log/*') + glob.glob(DATA + '/tables/*')))
+    """Returns a description.  Most of a log file is unused, so the place is
+    chosen in the used part."""
+    path = RANDOM.choice(
+        sorted(glob.glob(DATA + '/log/*') + glob.glob(DATA + '/tables/*'))
+    )
     used = len(open(path, 'rb').read().rstrip(b'\0')) + 1
-    offset = min(RANDOM.randrange(RANDOM.choice([0, max(0, used - 2000)]), used), os.path.getsize(path) - 1)
-    kind = RANDOM.choice(['flip', 'flip', 'zeros', 'noise', 'cut', 'remove']) if offset >= 0 else 'remove'
+    offset = min(
+        RANDOM.randrange(RANDOM.choice([0, max(0, used - 2000)]), used),
+        os.path.getsize(path) - 1,
+    )
+    kind = (
+        RANDOM.choice(['flip', 'flip', 'zeros', 'noise', 'cut', 'remove'])
+        if offset >= 0
+        else 'remove'
+    )
     if kind == 'flip':
         flip(path, offset)
     elif kind == 'cut':
@@ -328,7 +651,11 @@ def damage_at_random():
         os.unlink(path)
     else:
         size = RANDOM.choice([512, PAGE])
-        overwrite(path, offset - offset % size, bytes(size) if kind == 'zeros' else RANDOM.randbytes(size))
+        overwrite(
+            path,
+            offset - offset % size,
+            bytes(size) if kind == 'zeros' else RANDOM.randbytes(size),
+        )
     return '%s %s at %d' % (kind, os.path.relpath(path, DATA), offset)
 
 
@@ -341,31 +668,60 @@ def check_random_damage(rounds):
         result = check()
         problem = disagreement(result)
         statuses[result.returncode] += 1
-        TAP.ok(not problem, 'clav_check agrees with the server after random damage (%s, %s): status %d' % (state, name, result.returncode),
-               '%s\n%s' % (result, problem))
+        TAP.ok(
+            not problem,
+            'clav_check agrees with the server after random damage (%s, %s): status %d'
+            % (state, name, result.returncode),
+            '%s\n%s' % (result, problem),
+        )
     print('# exit statuses after random damage: %s' % dict(statuses))
 
 
 def check_random_kills(rounds):
-    """No false alarm after a crash amid writes, checkpoints, compaction and defragmentation."""
+    """No false alarm after a crash amid writes, checkpoints, compaction and
+    defragmentation."""
     restore('stopped')
-    SERVER.args = ARGS[:-1] + ['--checkpoint-interval=100ms', '--snapshot-catchup-entries=20']
+    SERVER.args = ARGS[:-1] + [
+        '--checkpoint-interval=100ms',
+        '--snapshot-catchup-entries=20',
+    ]
     for i in range(rounds):
         SERVER.start()
         root = as_root()
-        writers = injection.Writers(SERVER, 3, token=root.token, value=b'v' * RANDOM.choice([10, 3000, 40000]))
+        writers = injection.Writers(
+            SERVER,
+            3,
+            token=root.token,
+            value=b'v' * RANDOM.choice([10, 3000, 40000]),
+        )
         time.sleep(RANDOM.random() / 3)
         dump = run('clav_logdump', DATA, '--stats')
-        TAP.ok(dump.returncode == 0, 'clav_logdump succeeds while clients are writing', dump)
+        TAP.ok(
+            dump.returncode == 0,
+            'clav_logdump succeeds while clients are writing',
+            dump,
+        )
         call(root, 'KV/DeleteRange', key=b'w/1', range_end=b'w/3')
-        call(root, 'KV/Compact', revision=rpc.put(root, b'a', b''), physical=i % 2 == 0)
+        call(
+            root,
+            'KV/Compact',
+            revision=rpc.put(root, b'a', b''),
+            physical=i % 2 == 0,
+        )
         if i % 3 == 0:
-            claviger.error_of(lambda: call(root, 'Maintenance/Defragment', timeout=0.02))
+            claviger.error_of(
+                lambda: call(root, 'Maintenance/Defragment', timeout=0.02)
+            )
         time.sleep(RANDOM.random() / 10)
         SERVER.kill9()
         writers.end()
         root.close()
-        expect('the directory is valid after kill %d under load' % i, VALID, '', with_server=True)
+        expect(
+            'the directory is valid after kill %d under load' % i,
+            VALID,
+            '',
+            with_server=True,
+        )
 
 
 def main():

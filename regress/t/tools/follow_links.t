@@ -18,20 +18,25 @@ TAP = claviger.Tap()
 
 
 class SlowLink:
-    """Delays each piece of a server's responses, and counts the pieces.  A client's first piece is delayed by `setup`."""
+    """Delays each piece of a server's responses, and counts the pieces.  A
+    client's first piece is delayed by `setup`."""
 
     def __init__(self, server):
         self.delay, self.pieces, self.setup = 0.01, 0, 0
         listener = socket.create_server(('127.0.0.1', 0))
         self.url = 'http://127.0.0.1:%d' % listener.getsockname()[1]
-        threading.Thread(target=self.accept, args=(listener, server.port), daemon=True).start()
+        threading.Thread(
+            target=self.accept, args=(listener, server.port), daemon=True
+        ).start()
 
     def accept(self, listener, port):
         while True:
             near = listener.accept()[0]
             far = socket.create_connection(('127.0.0.1', port))
             for ends in (near, far, False), (far, near, True):
-                threading.Thread(target=self.pump, args=ends, daemon=True).start()
+                threading.Thread(
+                    target=self.pump, args=ends, daemon=True
+                ).start()
 
     def pump(self, source, sink, is_slow):
         with contextlib.suppress(OSError):
@@ -51,9 +56,30 @@ def leases(member):
 
 def start_proxy(member):
     address = '127.0.0.1:%d' % claviger.free_port()
-    proxy = subprocess.Popen([etcd.PROGRAM, 'grpc-proxy', 'start', '--endpoints', member.url, '--listen-addr', address],
-                             stderr=subprocess.DEVNULL)
-    assert claviger.wait_until(lambda: claviger.etcdctl('--endpoints', address, '--user', 'root:' + ROOT_PASSWORD, 'get', 'k')[0] == 0, 120)
+    proxy = subprocess.Popen(
+        [
+            etcd.PROGRAM,
+            'grpc-proxy',
+            'start',
+            '--endpoints',
+            member.url,
+            '--listen-addr',
+            address,
+        ],
+        stderr=subprocess.DEVNULL,
+    )
+    assert claviger.wait_until(
+        lambda: claviger.etcdctl(
+            '--endpoints',
+            address,
+            '--user',
+            'root:' + ROOT_PASSWORD,
+            'get',
+            'k',
+        )[0]
+        == 0,
+        120,
+    )
     return proxy, address
 
 
@@ -62,30 +88,62 @@ def test_far_etcd():
     pair = Pair()
     old, link = pair.old[0], SlowLink(pair.old[0])
     with concurrent.futures.ThreadPoolExecutor(50) as pool:
-        list(pool.map(lambda n: old.call('Lease/LeaseGrant', ID=n + 1, TTL=1000 + n), range(nleases)))
+        list(
+            pool.map(
+                lambda n: old.call('Lease/LeaseGrant', ID=n + 1, TTL=1000 + n),
+                range(nleases),
+            )
+        )
 
-    tool = pair.switch_until('follow-compared', '--from', link.url, '--timeout=1')
+    tool = pair.switch_until(
+        'follow-compared', '--from', link.url, '--timeout=1'
+    )
     link.delay = 0.2
-    tool.release('follow-compared').expect(TAP, 1, 'is not catching up', 'a switch gives up if the copy is not catching up')
+    tool.release('follow-compared').expect(
+        TAP,
+        1,
+        'is not catching up',
+        'a switch gives up if the copy is not catching up',
+    )
     TAP.unlike(tool.text(), 'fencing etcd', 'it has not fenced etcd')
-    TAP.ok(len(re.findall('copying the latest changes took', tool.text())) > 1, 'it has reported each slow round', tool.text())
+    TAP.ok(
+        len(re.findall('copying the latest changes took', tool.text())) > 1,
+        'it has reported each slow round',
+        tool.text(),
+    )
 
     link.delay, link.pieces = 0.01, 0
-    pair.switch('--from', link.url).expect(TAP, 0, 'with %d leases' % nleases, 'a switch succeeds over a slow link')
-    TAP.ok(link.pieces < nleases / 2, 'it needs far fewer round trips than there are leases', str(link.pieces))
+    pair.switch('--from', link.url).expect(
+        TAP, 0, 'with %d leases' % nleases, 'a switch succeeds over a slow link'
+    )
+    TAP.ok(
+        link.pieces < nleases / 2,
+        'it needs far fewer round trips than there are leases',
+        str(link.pieces),
+    )
     TAP.ok(leases(pair.new[0]) == leases(old), 'each lease has its own TTL')
     pair.end()
 
 
 def test_slow_login():
-    """A busy etcd can take seconds to check a password, and the watch has a connection of its own."""
+    """A busy etcd can take seconds to check a password, and the watch has a
+    connection of its own."""
     pair = Pair()
     link = SlowLink(pair.old[0])
     tool = pair.switch_until('follow-compared', '--dry-run', '--from', link.url)
     pair.old[0].put('late', '1')
     link.setup = 3
-    tool.release('follow-compared').expect(TAP, 0, 'all checks passed', 'a dry run succeeds although each login is slow')
-    TAP.unlike(tool.text(), 'grpc-proxy', 'a slow login is not taken for a proxy that withholds events')
+    tool.release('follow-compared').expect(
+        TAP,
+        0,
+        'all checks passed',
+        'a dry run succeeds although each login is slow',
+    )
+    TAP.unlike(
+        tool.text(),
+        'grpc-proxy',
+        'a slow login is not taken for a proxy that withholds events',
+    )
     pair.end()
 
 
@@ -97,14 +155,32 @@ def test_shared_proxy():
     old.call('Auth/RoleGrantPermission', name='ann', perm=dict(key=b'own'))
     old.call('Auth/UserGrantRole', user='ann', role='ann')
     proxy, address = start_proxy(old)
-    watcher = subprocess.Popen(['etcdctl', '--endpoints', address, '--user', 'ann:pw', 'watch', '--rev=1', 'own'],
-                               env=claviger.etcdctl_environment(), stdout=subprocess.PIPE)
+    watcher = subprocess.Popen(
+        [
+            'etcdctl',
+            '--endpoints',
+            address,
+            '--user',
+            'ann:pw',
+            'watch',
+            '--rev=1',
+            'own',
+        ],
+        env=claviger.etcdctl_environment(),
+        stdout=subprocess.PIPE,
+    )
     old.put('own', '1')
     watcher.stdout.readline()
     follower = pair.tool('run', '--from', address).until('following at')
     old.put('late', '1')
-    claviger.wait_until(lambda: len(keys(pair.new)) > 1 or 'retrying' in follower.text(), 120)
-    TAP.like(follower.text(), 'grpc-proxy, no other user may watch', "clav_follow warns of a proxy that withholds root's events")
+    claviger.wait_until(
+        lambda: len(keys(pair.new)) > 1 or 'retrying' in follower.text(), 120
+    )
+    TAP.like(
+        follower.text(),
+        'grpc-proxy, no other user may watch',
+        "clav_follow warns of a proxy that withholds root's events",
+    )
     for process in watcher, proxy, follower:
         process.kill()
         process.wait()
@@ -117,9 +193,17 @@ def test_proxy():
     proxy, address = start_proxy(old)
     follower = pair.tool('run', '--from', address).until('following at')
     old.put('late', '1', lease=old.call('Lease/LeaseGrant', TTL=600).ID)
-    claviger.wait_until(lambda: keys(pair.new) or 'retrying' in follower.text(), 120)
-    TAP.ok(keys(pair.new) == keys(pair.old), "clav_follow run copies events through etcd's grpc-proxy", follower.text())
-    pair.switch('--from', address).expect(TAP, 0, 'with 1 leases', 'a switch succeeds through the proxy')
+    claviger.wait_until(
+        lambda: keys(pair.new) or 'retrying' in follower.text(), 120
+    )
+    TAP.ok(
+        keys(pair.new) == keys(pair.old),
+        "clav_follow run copies events through etcd's grpc-proxy",
+        follower.text(),
+    )
+    pair.switch('--from', address).expect(
+        TAP, 0, 'with 1 leases', 'a switch succeeds through the proxy'
+    )
     TAP.equal(pair.writable(), 'new', 'it has fenced the etcd behind the proxy')
     for process in proxy, follower:
         process.kill()

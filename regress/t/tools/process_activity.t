@@ -14,8 +14,11 @@ from claviger.faults import injection
 
 TAP = claviger.Tap()
 LOCKS = claviger.load_protos()['v3lockpb']
-LINE = re.compile(r'(LOG|WARNING): duration: \d+\.\d{3} ms  (?:rpc|statement)="([\w ]+)" outcome=(\w+) '
-                  r'address=127\.0\.0\.1:\d+ user=(".*")$', re.M)
+LINE = re.compile(
+    r'(LOG|WARNING): duration: \d+\.\d{3} ms  (?:rpc|statement)="([\w ]+)" outcome=(\w+) '
+    r'address=127\.0\.0\.1:\d+ user=(".*")$',
+    re.M,
+)
 NO_WARNINGS = '--warning-unary-request-duration=1h'
 HOSTILE = 'e ve\n\x1b[2J"%n' + 'x' * 100
 ENDLESS = 'WITH RECURSIVE r(n) AS (SELECT 1 UNION ALL SELECT n + 1 FROM r) SELECT count(*) FROM r'
@@ -31,23 +34,36 @@ def title(pid):
 
 def titles(server):
     """Without the clients' ports."""
-    return {re.sub(r'(127\.0\.0\.1):\d+', r'\1', title(p.pid)) for p in claviger.processes(server)}
+    return {
+        re.sub(r'(127\.0\.0\.1):\d+', r'\1', title(p.pid))
+        for p in claviger.processes(server)
+    }
 
 
 def shows(server, text):
-    TAP.ok(wait_until(lambda: 'claviger: ' + text in titles(server)), 'a process has the title: ' + text, titles(server))
+    TAP.ok(
+        wait_until(lambda: 'claviger: ' + text in titles(server)),
+        'a process has the title: ' + text,
+        titles(server),
+    )
 
 
 def logged(server, action):
-    """(level, name, outcome, user) of the new lines.  The server logs before it answers."""
+    """(level, name, outcome, user) of the new lines.  The server logs before it
+    answers."""
     position = os.path.getsize(server.log)
     action()
-    return [(*line[:3], json.loads(line[3])) for line in LINE.findall(claviger.log_since(server, position))]
+    return [
+        (*line[:3], json.loads(line[3]))
+        for line in LINE.findall(claviger.log_since(server, position))
+    ]
 
 
 def log_in(server, name):
     client = claviger.Client(server)
-    return client.with_token(call(client, 'Auth/Authenticate', name=name, password='hush').token)
+    return client.with_token(
+        call(client, 'Auth/Authenticate', name=name, password='hush').token
+    )
 
 
 def change(root, name, value):
@@ -61,10 +77,24 @@ def change_file(server, root, text):
 
 
 def check_titles(server, alice, eve):
-    for name in ('raft worker', 'lessor', 'compactor', 'authenticator', 'admin worker'):
+    for name in (
+        'raft worker',
+        'lessor',
+        'compactor',
+        'authenticator',
+        'admin worker',
+    ):
         shows(server, name)
-    TAP.equal(title(server.process.pid).split('\0'), server.command(), 'the postmaster keeps its command line')
-    TAP.equal(logged(server, lambda: call(alice, 'KV/Range', key=b'a')), [], 'requests are not logged by default')
+    TAP.equal(
+        title(server.process.pid).split('\0'),
+        server.command(),
+        'the postmaster keeps its command line',
+    )
+    TAP.equal(
+        logged(server, lambda: call(alice, 'KV/Range', key=b'a')),
+        [],
+        'requests are not logged by default',
+    )
     shows(server, 'alice 127.0.0.1 idle')
     error_of(lambda: call(eve, 'KV/Range', key=b'a'))
     shows(server, 'e?ve??[2J"%n'.ljust(63, 'x') + ' 127.0.0.1 idle')
@@ -74,40 +104,97 @@ def check_titles(server, alice, eve):
 
 def check_lines(server, root, alice, eve):
     def put(client):
-        return logged(server, lambda: error_of(lambda: call(client, 'KV/Put', key=b'hush', value=b'hush')))
+        return logged(
+            server,
+            lambda: error_of(
+                lambda: call(client, 'KV/Put', key=b'hush', value=b'hush')
+            ),
+        )
 
     change(root, 'log_min_duration', 0)
-    TAP.equal(wait_until(lambda: [line for line in put(alice) if line[1] == 'Put']), [('LOG', 'Put', 'OK', 'alice')],
-              'a reloaded log_min_duration applies to open connections')
-    TAP.equal(put(JsonClient(server, token=alice.token)), [('LOG', 'Put', 'OK', 'alice')],
-              'a request through the JSON gateway is logged')
-    TAP.equal(wait_until(lambda: put(eve)), [('LOG', 'Put', 'PermissionDenied', HOSTILE[:63])],
-              'a hostile user name is escaped and truncated in the log')
-    TAP.equal(logged(server, lambda: error_of(lambda: log_in(server, 'hush'))),
-              [('LOG', 'Authenticate', 'InvalidArgument', '')], 'the user name of a failed login is not logged')
+    TAP.equal(
+        wait_until(lambda: [line for line in put(alice) if line[1] == 'Put']),
+        [('LOG', 'Put', 'OK', 'alice')],
+        'a reloaded log_min_duration applies to open connections',
+    )
+    TAP.equal(
+        put(JsonClient(server, token=alice.token)),
+        [('LOG', 'Put', 'OK', 'alice')],
+        'a request through the JSON gateway is logged',
+    )
+    TAP.equal(
+        wait_until(lambda: put(eve)),
+        [('LOG', 'Put', 'PermissionDenied', HOSTILE[:63])],
+        'a hostile user name is escaped and truncated in the log',
+    )
+    TAP.equal(
+        logged(server, lambda: error_of(lambda: log_in(server, 'hush'))),
+        [('LOG', 'Authenticate', 'InvalidArgument', '')],
+        'the user name of a failed login is not logged',
+    )
     wait_until(lambda: logged(server, lambda: root.ask('SELECT 1')))
     for outcome in ('OK', '42710'):
-        TAP.equal(logged(server, lambda: root.error("CREATE USER bob PASSWORD 'hush'")),
-                  [('LOG', 'CREATE ROLE', outcome, 'root')], 'a statement is logged once, with the outcome ' + outcome)
-    lines = logged(server, lambda: root.ask('BEGIN; DECLARE c CURSOR FOR SELECT 1; FETCH 1 FROM c; COMMIT'))
-    TAP.equal([line[1] for line in lines], ['BEGIN', 'DECLARE CURSOR', 'FETCH', 'COMMIT'],
-              'each statement of a cursor is logged')
+        TAP.equal(
+            logged(
+                server, lambda: root.error("CREATE USER bob PASSWORD 'hush'")
+            ),
+            [('LOG', 'CREATE ROLE', outcome, 'root')],
+            'a statement is logged once, with the outcome ' + outcome,
+        )
+    lines = logged(
+        server,
+        lambda: root.ask(
+            'BEGIN; DECLARE c CURSOR FOR SELECT 1; FETCH 1 FROM c; COMMIT'
+        ),
+    )
+    TAP.equal(
+        [line[1] for line in lines],
+        ['BEGIN', 'DECLARE CURSOR', 'FETCH', 'COMMIT'],
+        'each statement of a cursor is logged',
+    )
 
     busy = console.Client(server, 'alice', 'hush')
     busy.send(ENDLESS)
     shows(server, 'alice 127.0.0.1 SELECT')
     busy.close()
-    TAP.ok(wait_until(lambda: 'statement="SELECT" outcome=57014' in claviger.log_since(server, 0)),
-           'a query whose client disconnects is logged as canceled')
+    TAP.ok(
+        wait_until(
+            lambda: 'statement="SELECT" outcome=57014'
+            in claviger.log_since(server, 0)
+        ),
+        'a query whose client disconnects is logged as canceled',
+    )
 
-    alice.call('v3lockpb.Lock/Lock', LOCKS.LockRequest(name=b'l'), LOCKS.LockResponse)
-    alice.first('etcdserverpb.Watch/Watch', pb.WatchRequest(create_request=dict(key=b'a')), pb.WatchResponse, True)
-    wait_until(lambda: claviger.metric(server, 'etcd_debugging_mvcc_watch_stream_total') == 0)
+    alice.call(
+        'v3lockpb.Lock/Lock', LOCKS.LockRequest(name=b'l'), LOCKS.LockResponse
+    )
+    alice.first(
+        'etcdserverpb.Watch/Watch',
+        pb.WatchRequest(create_request=dict(key=b'a')),
+        pb.WatchResponse,
+        True,
+    )
+    wait_until(
+        lambda: claviger.metric(
+            server, 'etcd_debugging_mvcc_watch_stream_total'
+        )
+        == 0
+    )
     change(root, 'log_min_duration', '1h')
-    TAP.ok(wait_until(lambda: not put(alice)), 'requests faster than log_min_duration are not logged')
+    TAP.ok(
+        wait_until(lambda: not put(alice)),
+        'requests faster than log_min_duration are not logged',
+    )
     text = '\n'.join(re.findall('duration: .*', claviger.log_since(server, 0)))
-    TAP.equal([word for word in ('Lock', 'Watch', 'hush', alice.token) if word in text], [],
-              'the duration log contains no lock calls, streams or secrets')
+    TAP.equal(
+        [
+            word
+            for word in ('Lock', 'Watch', 'hush', alice.token)
+            if word in text
+        ],
+        [],
+        'the duration log contains no lock calls, streams or secrets',
+    )
 
 
 def in_the_sandbox():
@@ -121,8 +208,12 @@ def in_the_sandbox():
     check_titles(server, alice, eve)
     check_lines(server, root, alice, eve)
     change_file(server, root, 'update_process_title = false;')
-    TAP.ok(wait_until(lambda: not any('127.0.0.1' in text for text in titles(server))),
-           'update_process_title = false removes client addresses from the titles')
+    TAP.ok(
+        wait_until(
+            lambda: not any('127.0.0.1' in text for text in titles(server))
+        ),
+        'update_process_title = false removes client addresses from the titles',
+    )
     shows(server, 'backend')
     change_file(server, root, 'update_process_title = true;')
     shows(server, 'alice 127.0.0.1 idle')
@@ -131,22 +222,36 @@ def in_the_sandbox():
 
 def client_gives_up():
     points = injection.Points([('apply-before-batch', 'hold')])
-    server = claviger.Server(['--warning-unary-request-duration=1', '--log-min-duration=1'], env=points.env()).start()
+    server = claviger.Server(
+        ['--warning-unary-request-duration=1', '--log-min-duration=1'],
+        env=points.env(),
+    ).start()
     client = claviger.Client(server)
     held = points.arm('apply-before-batch', 'hold')
-    put = client.channel.unary_unary('/etcdserverpb.KV/Put').future(pb.PutRequest(key=b'a').SerializeToString())
+    put = client.channel.unary_unary('/etcdserverpb.KV/Put').future(
+        pb.PutRequest(key=b'a').SerializeToString()
+    )
     shows(server, '- 127.0.0.1 Put')
-    # the put began before its title appeared, so it is over both limits of 1 ms by then
+    # the put began before its title appeared, so it is over both limits of 1 ms
+    # by then
     slow_at = time.monotonic() + 0.002
     wait_until(lambda: time.monotonic() > slow_at)
-    lines = logged(server, lambda: put.cancel() and shows(server, '- 127.0.0.1 idle'))
-    TAP.equal(lines, [('WARNING', 'Put', 'Canceled', '')],
-              'a canceled request that exceeds both duration limits is logged once')
+    lines = logged(
+        server, lambda: put.cancel() and shows(server, '- 127.0.0.1 idle')
+    )
+    TAP.equal(
+        lines,
+        [('WARNING', 'Put', 'Canceled', '')],
+        'a canceled request that exceeds both duration limits is logged once',
+    )
     points.disarm(held)
     server.stop()
 
 
 in_the_sandbox()
-if TAP.requires('CLAVIGER_BINDIR' not in os.environ, 'an installed server has no injection points'):
+if TAP.requires(
+    'CLAVIGER_BINDIR' not in os.environ,
+    'an installed server has no injection points',
+):
     client_gives_up()
 TAP.done()

@@ -13,7 +13,9 @@ from claviger.faults import seccomp
 P = claviger.load_protos()
 E = P['etcdserverpb']
 TAP = claviger.Tap()
-KV, AU, MA, LE = ('etcdserverpb.%s/' % name for name in ('KV', 'Auth', 'Maintenance', 'Lease'))
+KV, AU, MA, LE = (
+    'etcdserverpb.%s/' % name for name in ('KV', 'Auth', 'Maintenance', 'Lease')
+)
 WATCHDOG_USEC = 300000
 
 
@@ -23,17 +25,20 @@ class Manager:
     def __init__(self, address):
         self.socket = socket.socket(socket.AF_UNIX, socket.SOCK_DGRAM)
         self.socket.bind(address)
-        self.npings = 0             # that next() has skipped
+        self.npings = 0  # that next() has skipped
         self.statuses = []
 
     def receive(self):
         """The next message that is no status."""
-        while (message := self.socket.recv(4096).decode()).startswith('STATUS='):
+        while (message := self.socket.recv(4096).decode()).startswith(
+            'STATUS='
+        ):
             self.statuses.append(message.removeprefix('STATUS='))
         return message
 
     def next(self, seconds=60):
-        """The next message that is no ping and no status; None if there is none."""
+        """The next message that is no ping and no status; None if there is
+        none."""
         while True:
             self.socket.settimeout(seconds * claviger.SLOW)
             try:
@@ -73,30 +78,60 @@ path = os.path.join(server.dir, 'notify')
 manager = Manager(path)
 server.env.update(NOTIFY_SOCKET=path, WATCHDOG_USEC=str(WATCHDOG_USEC))
 server.start()
-TAP.equal(manager.next(), 'READY=1', 'systemd is notified when the server is ready')
+TAP.equal(
+    manager.next(), 'READY=1', 'systemd is notified when the server is ready'
+)
 server.process.send_signal(signal.SIGHUP)
-TAP.ok(re.match(r'RELOADING=1\nMONOTONIC_USEC=\d+$', manager.next()), 'systemd is notified when a reload begins')
-TAP.equal(manager.next(), 'READY=1', 'systemd is notified when a reload has finished')
+TAP.ok(
+    re.match(r'RELOADING=1\nMONOTONIC_USEC=\d+$', manager.next()),
+    'systemd is notified when a reload begins',
+)
+TAP.equal(
+    manager.next(), 'READY=1', 'systemd is notified when a reload has finished'
+)
 TAP.ok(manager.is_pinged(60), "the server pings systemd's watchdog")
 
 worker = claviger.raft_worker(server)
 os.kill(worker, signal.SIGSTOP)
 wait_until(lambda: 'has made no progress' in open(server.log).read(), 60)
 manager.forget()
-# The postmaster sends a ping that is due before it handles a signal, so reloads show that it has left one out.
+# The postmaster sends a ping that is due before it handles a signal, so reloads
+# show that it has left one out.
 due_usec = reload() + WATCHDOG_USEC
 manager.npings = 0
 assert wait_until(lambda: reload() > due_usec, step=0.1) and reload()
-TAP.equal(manager.npings, 0, 'the watchdog is not pinged while the raft worker is stalled')
+TAP.equal(
+    manager.npings,
+    0,
+    'the watchdog is not pinged while the raft worker is stalled',
+)
 os.kill(worker, signal.SIGCONT)
-TAP.ok(manager.is_pinged(60), 'watchdog pings resume when the raft worker makes progress')
+TAP.ok(
+    manager.is_pinged(60),
+    'watchdog pings resume when the raft worker makes progress',
+)
 
 server.signal_together(signal.SIGHUP, signal.SIGTERM)
-TAP.equal(manager.next(), 'STOPPING=1', 'systemd is notified when the server begins to shut down')
-TAP.equal(server.process.wait(60 * claviger.SLOW), 0, 'the server exits with status 0 on SIGTERM')
-TAP.equal(manager.next(0.1), None, 'a reload during the shutdown does not report the server as ready again')
-TAP.like('; '.join(manager.statuses), 'serving clients; .*the raft worker makes no progress; .*the server is shutting down$',
-         'the status of the unit follows the state of the member')
+TAP.equal(
+    manager.next(),
+    'STOPPING=1',
+    'systemd is notified when the server begins to shut down',
+)
+TAP.equal(
+    server.process.wait(60 * claviger.SLOW),
+    0,
+    'the server exits with status 0 on SIGTERM',
+)
+TAP.equal(
+    manager.next(0.1),
+    None,
+    'a reload during the shutdown does not report the server as ready again',
+)
+TAP.like(
+    '; '.join(manager.statuses),
+    'serving clients; .*the raft worker makes no progress; .*the server is shutting down$',
+    'the status of the unit follows the state of the member',
+)
 
 # ---- a stop as systemd does it: SIGTERM to all processes of the unit ----
 server = claviger.Server().start()
@@ -106,12 +141,18 @@ for pid in own:
     os.kill(pid, signal.SIGTERM)
 client = claviger.Client(server)
 client.call(KV + 'Put', E.PutRequest(key=b'a', value=b'b'), E.PutResponse)
-TAP.ok(set(own) <= {p.pid for p in claviger.processes(server)},
-       'the raft worker and the auxiliary processes ignore a direct SIGTERM')
+TAP.ok(
+    set(own) <= {p.pid for p in claviger.processes(server)},
+    'the raft worker and the auxiliary processes ignore a direct SIGTERM',
+)
 client.close()
 connection.close()
 os.killpg(server.process.pid, signal.SIGTERM)
-TAP.equal(server.process.wait(60 * claviger.SLOW), 0, 'the server shuts down cleanly if all its processes receive SIGTERM')
+TAP.equal(
+    server.process.wait(60 * claviger.SLOW),
+    0,
+    'the server shuts down cleanly if all its processes receive SIGTERM',
+)
 
 # ---- a hardened unit ----
 if seccomp.is_possible():
@@ -120,28 +161,65 @@ if seccomp.is_possible():
     manager = Manager('\0' + name)
     server.env['NOTIFY_SOCKET'] = '@' + name
     # at its end, the leak sanitizer traces the process
-    server.env['ASAN_OPTIONS'] = server.env.get('ASAN_OPTIONS', '') + ':detect_leaks=0'
+    server.env['ASAN_OPTIONS'] = (
+        server.env.get('ASAN_OPTIONS', '') + ':detect_leaks=0'
+    )
     server.popen = {'preexec_fn': seccomp.hardened()}
     server.start()
-    TAP.ok(manager.next() == 'READY=1',
-           'the server becomes ready under the system call filter of a hardened unit')
+    TAP.ok(
+        manager.next() == 'READY=1',
+        'the server becomes ready under the system call filter of a hardened unit',
+    )
     client = claviger.Client(server)
-    lease = client.call(LE + 'LeaseGrant', E.LeaseGrantRequest(TTL=100), E.LeaseGrantResponse).ID
-    client.call(KV + 'Put', E.PutRequest(key=b'a', value=b'b', lease=lease), E.PutResponse)
+    lease = client.call(
+        LE + 'LeaseGrant', E.LeaseGrantRequest(TTL=100), E.LeaseGrantResponse
+    ).ID
+    client.call(
+        KV + 'Put',
+        E.PutRequest(key=b'a', value=b'b', lease=lease),
+        E.PutResponse,
+    )
     client.call(MA + 'Defragment', E.DefragmentRequest(), E.DefragmentResponse)
-    TAP.ok(client.stream(MA + 'Snapshot', E.SnapshotRequest(), E.SnapshotResponse),
-           'the server sends a snapshot in a hardened unit')
-    client.call(AU + 'UserAdd', E.AuthUserAddRequest(name='root', password='x'), E.AuthUserAddResponse)
-    client.call(AU + 'UserGrantRole', E.AuthUserGrantRoleRequest(user='root', role='root'), E.AuthUserGrantRoleResponse)
+    TAP.ok(
+        client.stream(MA + 'Snapshot', E.SnapshotRequest(), E.SnapshotResponse),
+        'the server sends a snapshot in a hardened unit',
+    )
+    client.call(
+        AU + 'UserAdd',
+        E.AuthUserAddRequest(name='root', password='x'),
+        E.AuthUserAddResponse,
+    )
+    client.call(
+        AU + 'UserGrantRole',
+        E.AuthUserGrantRoleRequest(user='root', role='root'),
+        E.AuthUserGrantRoleResponse,
+    )
     client.call(AU + 'AuthEnable', E.AuthEnableRequest(), E.AuthEnableResponse)
-    client.token = client.call(AU + 'Authenticate', E.AuthenticateRequest(name='root', password='x'),
-                               E.AuthenticateResponse).token
-    answer = client.call(KV + 'Range', E.RangeRequest(key=b'a'), E.RangeResponse)
-    TAP.equal(answer.kvs[0].value, b'b', 'the server serves an authenticated read in a hardened unit')
+    client.token = client.call(
+        AU + 'Authenticate',
+        E.AuthenticateRequest(name='root', password='x'),
+        E.AuthenticateResponse,
+    ).token
+    answer = client.call(
+        KV + 'Range', E.RangeRequest(key=b'a'), E.RangeResponse
+    )
+    TAP.equal(
+        answer.kvs[0].value,
+        b'b',
+        'the server serves an authenticated read in a hardened unit',
+    )
     client.close()
     os.kill(claviger.raft_worker(server), signal.SIGKILL)
-    TAP.ok(claviger.wait_restart(server, 0), 'the server restarts a killed raft worker in a hardened unit')
-    TAP.equal(server.stop(), 0, 'the server shuts down cleanly in a hardened unit')
+    TAP.ok(
+        claviger.wait_restart(server, 0),
+        'the server restarts a killed raft worker in a hardened unit',
+    )
+    TAP.equal(
+        server.stop(), 0, 'the server shuts down cleanly in a hardened unit'
+    )
     with open(server.log) as log:
-        TAP.ok('not permitted' not in log.read(), 'the log reports no denied system call in a hardened unit')
+        TAP.ok(
+            'not permitted' not in log.read(),
+            'the log reports no denied system call in a hardened unit',
+        )
 TAP.done()

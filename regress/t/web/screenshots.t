@@ -1,9 +1,10 @@
 #!/usr/bin/python3
 # check-long: only
-# Each view of the web console with 100 000 keys, wide and narrow, light and dark:
-# nothing overflows, and all text can be read.
+# Each view of the web console with 100 000 keys, wide and narrow, light and
+# dark: nothing overflows, and all text can be read.
 #
-# SCREENSHOTS=DIR saves the pictures.  `make screenshots` renews those of the manual.
+# SCREENSHOTS=DIR saves the pictures.  `make screenshots` renews those of the
+# manual.
 import math
 import os
 import threading
@@ -44,8 +45,14 @@ return faults;
 tap = claviger.Tap()
 company = Company()
 company.grow()
-tap.equal([company.admin.value('SELECT count(*) FROM ' + rows) for rows in ('users', "roles WHERE permissions > 0", 'keys')],
-          ['200', '100', '100000'], 'the test data has 200 users, 100 roles and 100,000 keys')
+tap.equal(
+    [
+        company.admin.value('SELECT count(*) FROM ' + rows)
+        for rows in ('users', "roles WHERE permissions > 0", 'keys')
+    ],
+    ['200', '100', '100000'],
+    'the test data has 200 users, 100 roles and 100,000 keys',
+)
 browser = Browser()
 is_over = threading.Event()
 
@@ -53,7 +60,11 @@ is_over = threading.Event()
 def load():
     while not is_over.is_set():
         company[0].get('/shop/stock/1041', token=company.token_of('shop'))
-        time.sleep(0.025 + 0.012 * math.sin(time.monotonic() / 9) + 0.008 * math.sin(time.monotonic() / 23))
+        time.sleep(
+            0.025
+            + 0.012 * math.sin(time.monotonic() / 9)
+            + 0.008 * math.sin(time.monotonic() / 23)
+        )
 
 
 def look(name, top=None):
@@ -64,12 +75,28 @@ def look(name, top=None):
         browser.prefer(scheme)
         browser.resize(width, 800)
         if top:
-            browser.script('document.querySelector(arguments[0]).scrollIntoView()', top)
-        faults += ['%s, %d: %s' % (scheme, width, fault) for fault in browser.script(FAULTS)]
+            browser.script(
+                'document.querySelector(arguments[0]).scrollIntoView()', top
+            )
+        faults += [
+            '%s, %d: %s' % (scheme, width, fault)
+            for fault in browser.script(FAULTS)
+        ]
         if DIRECTORY:
-            suffix = '-dark' if scheme == 'dark' else '-narrow' if width == 400 else ''
-            browser.driver.save_screenshot(os.path.join(DIRECTORY, name + suffix + '.png'))
-    tap.is_empty(faults + browser.complaints(), 'the view "%s" fits, is readable and causes no errors' % name)
+            suffix = (
+                '-dark'
+                if scheme == 'dark'
+                else '-narrow'
+                if width == 400
+                else ''
+            )
+            browser.driver.save_screenshot(
+                os.path.join(DIRECTORY, name + suffix + '.png')
+            )
+    tap.is_empty(
+        faults + browser.complaints(),
+        'the view "%s" fits, is readable and causes no errors' % name,
+    )
 
 
 if LOAD_SECONDS:
@@ -83,9 +110,16 @@ browser.log_in('root')
 look('first-screen')
 browser.click('button.node', '/teams/')
 look('access')
-tap.is_empty([kind for kind in ('admin', 'read', 'deploy', 'app', 'vault')
-              if not browser.all('.cell', "warehouse_%s, PREFIX '/teams/warehouse/'" % kind)],
-             "the last team's row in the access matrix lists its roles")
+tap.is_empty(
+    [
+        kind
+        for kind in ('admin', 'read', 'deploy', 'app', 'vault')
+        if not browser.all(
+            '.cell', "warehouse_%s, PREFIX '/teams/warehouse/'" % kind
+        )
+    ],
+    "the last team's row in the access matrix lists its roles",
+)
 browser.click('button', "with access to PREFIX '/teams/payments/'")
 look('who')
 browser.visit('access?by=users')
@@ -101,33 +135,75 @@ browser.visit('denials')
 look('denials')
 browser.click('button', 'Grant', row='/billing/rates')
 look('grant')
-for name, address in [('users', 'users'), ('roles', 'users?list=roles'), ('user', 'users?user=billing'),
-                      ('history', 'users?list=history'), ('role', 'users?role=shop')]:
+for name, address in [
+    ('users', 'users'),
+    ('roles', 'users?list=roles'),
+    ('user', 'users?user=billing'),
+    ('history', 'users?list=history'),
+    ('role', 'users?role=shop'),
+]:
     browser.visit(address)
     look(name)
 browser.click('button', 'Revoke', row="'/shop/'")
 look('revoke')
 company.admin.ask("CREATE USER mailer PASSWORD 'mailer' IN ROLE root")
-for method, keys in (('KV/Put', ['/mail/outbox/550e8400-e29b-41d4', '/mail/outbox/9b2e1c70-11aa-4f0e', '/service/mail/10.0.0.7:25',
-                                 '/teams/messaging/state/mailer']),
-                     ('KV/Range', ['/mail/outbox/550e8400-e29b-41d4', '/teams/messaging/secrets/key-0001', '/config/database/host'])):
+for method, keys in (
+    (
+        'KV/Put',
+        [
+            '/mail/outbox/550e8400-e29b-41d4',
+            '/mail/outbox/9b2e1c70-11aa-4f0e',
+            '/service/mail/10.0.0.7:25',
+            '/teams/messaging/state/mailer',
+        ],
+    ),
+    (
+        'KV/Range',
+        [
+            '/mail/outbox/550e8400-e29b-41d4',
+            '/teams/messaging/secrets/key-0001',
+            '/config/database/host',
+        ],
+    ),
+):
     for key in keys:
-        company[0].call(method, token=company.token_of('mailer'), key=key.encode())
-company[0].call('KV/DeleteRange', token=company.token_of('mailer'), key=b'/teams/messaging/state/mailer')
-company.wait(lambda: len(company.admin.ask("SELECT 1 FROM usage WHERE username = 'mailer' AND keys IS NOT NULL")) == 7, 'the uses')
+        company[0].call(
+            method, token=company.token_of('mailer'), key=key.encode()
+        )
+company[0].call(
+    'KV/DeleteRange',
+    token=company.token_of('mailer'),
+    key=b'/teams/messaging/state/mailer',
+)
+company.wait(
+    lambda: len(
+        company.admin.ask(
+            "SELECT 1 FROM usage WHERE username = 'mailer' AND keys IS NOT NULL"
+        )
+    )
+    == 7,
+    'the uses',
+)
 browser.visit('users?user=mailer')
-browser.find('select', "PREFIX '/teams/messaging/state/'").send_keys("PREFIX '/teams/messaging/s")
+browser.find('select', "PREFIX '/teams/messaging/state/'").send_keys(
+    "PREFIX '/teams/messaging/s"
+)
 look('suggestion', '.card:has(.suggestion)')
 browser.click('button', 'Create the role')
 look('suggestion-dialog')
-company.admin.ask("DELETE PREFIX '/mail/'; DELETE PREFIX '/service/mail/'; DROP USER mailer")
+company.admin.ask(
+    "DELETE PREFIX '/mail/'; DELETE PREFIX '/service/mail/'; DROP USER mailer"
+)
 browser.visit('keys?key=/billing/rates')
 browser.click('button', 'Show value')
 browser.find('pre.value')
 look('keys')
 browser.click('button', 'Differences')
 look('differences')
-for name, key in ('json', '/teams/accounts/config/service-0003'), ('binary', '\\x' + NUL_KEY.hex()):
+for name, key in ('json', '/teams/accounts/config/service-0003'), (
+    'binary',
+    '\\x' + NUL_KEY.hex(),
+):
     browser.visit('keys?key=' + key)
     browser.click('button', 'Show value')
     browser.find('pre.value')
@@ -141,10 +217,22 @@ browser.click('button', 'Delete')
 browser.find('footer')
 look('folder-delete')
 before = time.strftime('%Y-%m-%d %H:%M:%S UTC', time.gmtime())
-company[1].call('KV/DeleteRange', token=company.token_of('dara.berg'), **company.prefix('/teams/catalog/secrets/'))
-company[1].put('/teams/catalog/config/service-0001', '{}', token=company.token_of('dara.berg'))
-for name, address in [('changes', ''), ('search', 'search=worker-0004'), ('deleted-key', 'deleted=1&key=/teams/catalog/secrets/key-0002'),
-                      ('deleted', 'deleted=1&folder=/teams/catalog/')]:
+company[1].call(
+    'KV/DeleteRange',
+    token=company.token_of('dara.berg'),
+    **company.prefix('/teams/catalog/secrets/'),
+)
+company[1].put(
+    '/teams/catalog/config/service-0001',
+    '{}',
+    token=company.token_of('dara.berg'),
+)
+for name, address in [
+    ('changes', ''),
+    ('search', 'search=worker-0004'),
+    ('deleted-key', 'deleted=1&key=/teams/catalog/secrets/key-0002'),
+    ('deleted', 'deleted=1&folder=/teams/catalog/'),
+]:
     began = time.monotonic()
     browser.visit('keys?' + address)
     print('# %s: complete after %.2f s' % (name, time.monotonic() - began))
@@ -167,33 +255,63 @@ began = time.monotonic()
 browser.click('button', 'Undo', row='99,979 keys deleted')
 browser.confirm('Undo')
 print('# dry run and undo of 99 979 keys: %.2f s' % (time.monotonic() - began))
-tap.equal(company.admin.value('SELECT count(*) FROM keys'), '100000', 'the page can delete and restore almost 100,000 keys')
-browser.wait(lambda: not browser.all('.toasts .notice'), 'the end of the message')
-company.admin.ask("ALTER USER shop PASSWORD 'new' RETAIN CURRENT PASSWORD UNTIL '1 day';"
-                  "REVOKE CERTIFICATE SERIAL '4f1a' ISSUER 'CN=Our CA' FORCE")
+tap.equal(
+    company.admin.value('SELECT count(*) FROM keys'),
+    '100000',
+    'the page can delete and restore almost 100,000 keys',
+)
+browser.wait(
+    lambda: not browser.all('.toasts .notice'), 'the end of the message'
+)
+company.admin.ask(
+    "ALTER USER shop PASSWORD 'new' RETAIN CURRENT PASSWORD UNTIL '1 day';"
+    "REVOKE CERTIFICATE SERIAL '4f1a' ISSUER 'CN=Our CA' FORCE"
+)
 browser.visit('leases')
 look('leases')
 browser.click('td a')
 browser.find('h2', 'Attached keys')
 look('lease')
-for name, address in [('rotation', 'users?user=shop'), ('credentials', 'sessions?list=credentials'), ('revoked', 'sessions?list=revoked'),
-                      ('cluster', 'cluster'), ('sessions', 'sessions'), ('watches', 'sessions?list=watches'), ('sql', 'sql')]:
+for name, address in [
+    ('rotation', 'users?user=shop'),
+    ('credentials', 'sessions?list=credentials'),
+    ('revoked', 'sessions?list=revoked'),
+    ('cluster', 'cluster'),
+    ('sessions', 'sessions'),
+    ('watches', 'sessions?list=watches'),
+    ('sql', 'sql'),
+]:
     browser.visit(address)
     if name == 'sql':
-        browser.find('textarea').send_keys('SELECT username, access, keys, known_since\n'
-                                           'FROM effective_permissions WHERE last_used IS NULL')
+        browser.find('textarea').send_keys(
+            'SELECT username, access, keys, known_since\n'
+            'FROM effective_permissions WHERE last_used IS NULL'
+        )
         browser.click('button', 'Run')
         browser.find('.result')
     look(name)
 for team, part in ('accounts', 1.01), ('catalog', 0.86), ('payments', 0.4):
     company.admin.ask("ALTER PREFIX '/teams/%s/' LIMIT '1GB'" % team)
-    used = int(company.admin.value("SELECT used_bytes FROM prefix_limits WHERE prefix = '/teams/%s/'" % team))
-    company.admin.ask("ALTER PREFIX '/teams/%s/' LIMIT %d" % (team, used / part))
+    used = int(
+        company.admin.value(
+            "SELECT used_bytes FROM prefix_limits WHERE prefix = '/teams/%s/'"
+            % team
+        )
+    )
+    company.admin.ask(
+        "ALTER PREFIX '/teams/%s/' LIMIT %d" % (team, used / part)
+    )
 browser.visit('load?list=limits')
 look('limits')
 browser.visit('load')
 for n in range(3000):
-    company.error_of(company[n % 3], 'billing', 'KV/Put', key=b'/shop/orders', value=b'v' * 2000)
+    company.error_of(
+        company[n % 3],
+        'billing',
+        'KV/Put',
+        key=b'/shop/orders',
+        value=b'v' * 2000,
+    )
 browser.find('tr', 'denied')
 look('load')
 for user in 'auditor', 'ana.berg':

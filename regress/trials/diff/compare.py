@@ -3,6 +3,7 @@
 Only what the file `differences` names is smoothed out here: ids a server
 chooses, the order of what has none.
 """
+
 from sides import E
 
 HEADER_IDS = ('cluster_id', 'member_id', 'raft_term')
@@ -23,7 +24,9 @@ def smooth_headers(message):
 
 
 def sort_value(kv, target):
-    return (kv.key, kv.version, kv.create_revision, kv.mod_revision, kv.value)[target]
+    return (kv.key, kv.version, kv.create_revision, kv.mod_revision, kv.value)[
+        target
+    ]
 
 
 def smooth_range(request, answer):
@@ -33,10 +36,14 @@ def smooth_range(request, answer):
         return
     if request.keys_only and request.sort_target == E.RangeRequest.VALUE:
         # the values by which they are sorted are not there
-        kvs = sorted(answer.kvs, key=lambda kv: kv.key) if not answer.more else []
+        kvs = (
+            sorted(answer.kvs, key=lambda kv: kv.key) if not answer.more else []
+        )
     else:
         target = request.sort_target
-        kvs = sorted(answer.kvs, key=lambda kv: (sort_value(kv, target), kv.key))
+        kvs = sorted(
+            answer.kvs, key=lambda kv: (sort_value(kv, target), kv.key)
+        )
         if answer.more and kvs:
             cut = sort_value(answer.kvs[-1], target)
             kvs = [kv for kv in kvs if sort_value(kv, target) != cut]
@@ -88,12 +95,17 @@ def smooth(step, message):
 
 
 def equal(step, a, b, seconds=0):
-    """seconds: by how much the two may have been asked, or have begun, at different times."""
+    """seconds: by how much the two may have been asked, or have begun, at
+    different times."""
     if (a.code, a.text) != (b.code, b.text):
         return False
     if a.message is None or b.message is None:
         return a.message is b.message
-    if step.method == 'LeaseTimeToLive' and abs(a.message.TTL - b.message.TTL) <= 1 + seconds and min(a.message.TTL, b.message.TTL) >= 0:
+    if (
+        step.method == 'LeaseTimeToLive'
+        and abs(a.message.TTL - b.message.TTL) <= 1 + seconds
+        and min(a.message.TTL, b.message.TTL) >= 0
+    ):
         b.message.TTL = a.message.TTL
     return a.message == b.message
 
@@ -104,36 +116,48 @@ REFUSED = 'refused'
 
 
 def watch_logs(responses):
-    """What each watch of a stream has been told, in order: a list by id, refused
-    ones under their own name.  How events are cut into messages is not part of it."""
+    """What each watch of a stream has been told, in order: a list by id,
+    refused ones under their own name.  How events are cut into messages is not
+    part of it."""
     logs = {}
     broken = []
     for r in responses:
         id = r.watch_id
         if r.created and r.canceled:
-            logs.setdefault(REFUSED, []).append(('refused', r.header.revision, r.cancel_reason))
+            logs.setdefault(REFUSED, []).append(
+                ('refused', r.header.revision, r.cancel_reason)
+            )
             continue
         log = logs.setdefault(id, [])
         if r.created:
             log.append(('created', r.header.revision))
         for event in r.events:
             if event.kv.mod_revision > r.header.revision:
-                broken.append('an event of revision %d under a header of revision %d'
-                              % (event.kv.mod_revision, r.header.revision))
+                broken.append(
+                    'an event of revision %d under a header of revision %d'
+                    % (event.kv.mod_revision, r.header.revision)
+                )
             if not r.fragment and event is r.events[-1]:
                 log.append(('event', event.SerializeToString(), 'end'))
             else:
                 log.append(('event', event.SerializeToString()))
         if r.canceled:
-            log.append(('canceled', r.header.revision, r.compact_revision, r.cancel_reason))
+            log.append(
+                (
+                    'canceled',
+                    r.header.revision,
+                    r.compact_revision,
+                    r.cancel_reason,
+                )
+            )
         if not r.created and not r.canceled and not r.events:
             log.append(('progress', r.header.revision))
     return {id: merge(log) for id, log in logs.items()}, broken
 
 
 def merge(log):
-    """Events without the marks of where messages end, but a message that ends in the
-    middle of a revision is kept to be seen."""
+    """Events without the marks of where messages end, but a message that ends
+    in the middle of a revision is kept to be seen."""
     return [entry[:2] if entry[0] == 'event' else entry for entry in log]
 
 

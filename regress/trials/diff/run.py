@@ -1,4 +1,5 @@
 """Sends a history to both servers and compares what comes back."""
+
 import time
 
 from claviger import metric, wait_until
@@ -8,16 +9,27 @@ import rules
 from sides import METHODS, E, P, Pair, WatchStream
 from steps import Step
 
-# how long both are given for what they must do in the end: a busy machine needs it
+# how long both are given for what they must do in the end: a busy machine needs
+# it
 PATIENCE = 30
 Event = P['mvccpb'].Event
-PERMISSION = 'rpc error: code = PermissionDenied desc = etcdserver: permission denied'
-INVALID_TOKEN = 'rpc error: code = Unauthenticated desc = etcdserver: invalid auth token'
+PERMISSION = (
+    'rpc error: code = PermissionDenied desc = etcdserver: permission denied'
+)
+INVALID_TOKEN = (
+    'rpc error: code = Unauthenticated desc = etcdserver: invalid auth token'
+)
 EMPTY_RANGE = 'mvcc: watcher range is empty'
-WITHDRAWN = ('UNAVAILABLE', 'claviger: the token is no longer valid, log in again')
-REVOKED = (PERMISSION, INVALID_TOKEN,
-           'rpc error: code = InvalidArgument desc = etcdserver: user name is empty',
-           'rpc error: code = InvalidArgument desc = etcdserver: revision of auth store is old')
+WITHDRAWN = (
+    'UNAVAILABLE',
+    'claviger: the token is no longer valid, log in again',
+)
+REVOKED = (
+    PERMISSION,
+    INVALID_TOKEN,
+    'rpc error: code = InvalidArgument desc = etcdserver: user name is empty',
+    'rpc error: code = InvalidArgument desc = etcdserver: revision of auth store is old',
+)
 
 
 class Difference:
@@ -26,7 +38,12 @@ class Difference:
         self.etcd, self.claviger = str(etcd), str(claviger)
 
     def __str__(self):
-        return 'step %d: %s\n  etcd:     %s\n  claviger: %s' % (self.number, self.step, self.etcd, self.claviger)
+        return 'step %d: %s\n  etcd:     %s\n  claviger: %s' % (
+            self.number,
+            self.step,
+            self.etcd,
+            self.claviger,
+        )
 
 
 class Run:
@@ -37,16 +54,20 @@ class Run:
         self.auth = False
         self.compacted_zero = False
         self.compacted = 0
-        self.reason = None          # a known difference that ends the history
-        self.may_be_behind = False  # a watch with a start revision may still be catching up
-        self.slowest = 0            # of what begins the time of a lease
+        self.reason = None  # a known difference that ends the history
+        # a watch with a start revision may still be catching up
+        self.may_be_behind = False
+        self.slowest = 0  # of what begins the time of a lease
         self.began = time.time()
-        self.ahead = {}             # lease that only etcd has renewed: by how many seconds at most
-        self.owners = {}            # lease: the identity that has granted it with authentication on
-        self.counts = {}            # (method, code): how often
-        self.withdrawn = set()      # numbers of streams
-        self.requests_of = {}       # (stream, id): the create request
-        self.compacted_of = {}      # (stream, id): the compacted revision at its creation
+        # lease that only etcd has renewed: by how many seconds at most
+        self.ahead = {}
+        # lease: the identity that has granted it with authentication on
+        self.owners = {}
+        self.counts = {}  # (method, code): how often
+        self.withdrawn = set()  # numbers of streams
+        self.requests_of = {}  # (stream, id): the create request
+        # (stream, id): the compacted revision at its creation
+        self.compacted_of = {}
 
     # ---- what the rules may ask ----
 
@@ -59,7 +80,9 @@ class Run:
 
     def is_nobody(self, identity):
         """Does etcd itself, where it looks, take this for no user?"""
-        answer = self.probe(self.pair.etcd, 'Range', identity, E.RangeRequest(key=b'a'))
+        answer = self.probe(
+            self.pair.etcd, 'Range', identity, E.RangeRequest(key=b'a')
+        )
         return (answer.code, answer.text) in (rules.EMPTY_USER, rules.BAD_TOKEN)
 
     # ---- steps ----
@@ -69,21 +92,35 @@ class Run:
         special = getattr(self, 'step_' + step.method.lower(), None)
         if special is not None:
             found = special(step)
-            return (Difference(number, step, *found) if found else None), self.reason, None
+            return (
+                (Difference(number, step, *found) if found else None),
+                self.reason,
+                None,
+            )
         if step.method == 'Compact':
-            # a watch that it overtakes is ended, and which one that is is a matter of time
+            # a watch that it overtakes is ended, and which one that is is a
+            # matter of time
             self.wait_caught_up()
             self.wait_watches()
         sides = self.pair.sides
         began = time.time()
-        calls = [side.ask(step.method, step.identity, step.message) for side in sides]
-        etcd, claviger = [side.answer(step.method, step.message, call) for side, call in zip(sides, calls)]
+        calls = [
+            side.ask(step.method, step.identity, step.message) for side in sides
+        ]
+        etcd, claviger = [
+            side.answer(step.method, step.message, call)
+            for side, call in zip(sides, calls)
+        ]
         took = time.time() - began
         if step.method in ('LeaseGrant', 'LeaseKeepAlive'):
             self.slowest = max(self.slowest, took)
         if step.method == 'LeaseKeepAlive' and etcd.ok and not claviger.ok:
             self.ahead[step.message.ID] = time.time() - self.began
-        ahead = self.ahead.get(step.message.ID, 0) if step.method == 'LeaseTimeToLive' else 0
+        ahead = (
+            self.ahead.get(step.message.ID, 0)
+            if step.method == 'LeaseTimeToLive'
+            else 0
+        )
         self.count(step.method, etcd.code)
         learned = etcd
         for answer in (etcd, claviger):
@@ -113,9 +150,18 @@ class Run:
         for side in self.pair.sides:
             end = time.time() + PATIENCE
             while True:
-                answer = self.probe(side, 'LeaseTimeToLive', step.identity, step.message)
+                answer = self.probe(
+                    side, 'LeaseTimeToLive', step.identity, step.message
+                )
                 # -1 and a time granted: etcd is late to revoke it
-                if not answer.ok or (answer.message.TTL == -1 and not answer.message.grantedTTL) or time.time() > end:
+                if (
+                    not answer.ok
+                    or (
+                        answer.message.TTL == -1
+                        and not answer.message.grantedTTL
+                    )
+                    or time.time() > end
+                ):
                     break
                 time.sleep(0.05)
             answers.append(answer)
@@ -148,59 +194,105 @@ class Run:
         return None if self.is_withdrawn(step.stream) else found
 
     def is_withdrawn(self, number):
-        """Has Claviger ended the stream because of its token?  Then it must also refuse a read with that token."""
+        """Has Claviger ended the stream because of its token?  Then it must
+        also refuse a read with that token."""
         stream = self.pair.claviger.streams[number]
-        if (number not in self.withdrawn and stream.snapshot()[1] == WITHDRAWN
-                and self.read_as(stream, E.WatchCreateRequest()).code == 'UNAUTHENTICATED'):
+        if (
+            number not in self.withdrawn
+            and stream.snapshot()[1] == WITHDRAWN
+            and self.read_as(stream, E.WatchCreateRequest()).code
+            == 'UNAUTHENTICATED'
+        ):
             self.withdrawn.add(number)
             self.known['watch-revoked'].seen += 1
         return number in self.withdrawn
 
     def watch_create_request(self, step, streams):
-        before = [sum(r.created for r in stream.snapshot()[0]) for stream in streams]
+        before = [
+            sum(r.created for r in stream.snapshot()[0]) for stream in streams
+        ]
         for stream in streams:
             stream.send(step.message)
-        came = [stream.wait(lambda rs: sum(r.created for r in rs) > n) for stream, n in zip(streams, before)]
+        came = [
+            stream.wait(lambda rs: sum(r.created for r in rs) > n)
+            for stream, n in zip(streams, before)
+        ]
         if step.message.create_request.start_revision > 0:
             self.may_be_behind = True
         self.count('Watch create', 'answered' if came[0] else 'silent')
         if came[0] != came[1]:
-            return [self.describe(stream, ok) for stream, ok in zip(streams, came)]
+            return [
+                self.describe(stream, ok) for stream, ok in zip(streams, came)
+            ]
         if came[0]:
-            created = [r for r in streams[0].snapshot()[0] if r.created][before[0]]
-            self.requests_of[step.stream, created.watch_id] = step.message.create_request
+            created = [r for r in streams[0].snapshot()[0] if r.created][
+                before[0]
+            ]
+            self.requests_of[
+                step.stream, created.watch_id
+            ] = step.message.create_request
             self.compacted_of[step.stream, created.watch_id] = self.compacted
             own = [r for r in streams[1].snapshot()[0] if r.created][before[1]]
-            if own.canceled and not created.canceled and self.is_from_key(step, streams[1], own):
+            if (
+                own.canceled
+                and not created.canceled
+                and self.is_from_key(step, streams[1], own)
+            ):
                 self.reason = self.known['watch-from-key']
                 self.reason.seen += 1
-            if not self.auth and created.cancel_reason == INVALID_TOKEN and not own.canceled:
+            if (
+                not self.auth
+                and created.cancel_reason == INVALID_TOKEN
+                and not own.canceled
+            ):
                 self.reason = self.known['token-auth-off']
                 self.reason.seen += 1
-            if 0 < step.message.create_request.start_revision < self.compacted and not created.canceled:
-                # that it ends is told in its own time, which a cancel must not overtake
+            if (
+                0 < step.message.create_request.start_revision < self.compacted
+                and not created.canceled
+            ):
+                # that it ends is told in its own time, which a cancel must not
+                # overtake
                 for stream in streams:
-                    stream.wait(lambda rs: any(r.canceled and r.watch_id == created.watch_id for r in rs))
+                    stream.wait(
+                        lambda rs: any(
+                            r.canceled and r.watch_id == created.watch_id
+                            for r in rs
+                        )
+                    )
         return None
 
     def is_from_key(self, step, stream, refused):
-        """Was a watch of all keys from one on refused to one who may not read them?"""
+        """Was a watch of all keys from one on refused to one who may not read
+        them?"""
         request = step.message.create_request
-        return (request.range_end == b'\x00' and refused.cancel_reason == PERMISSION
-                and rules.refused(self.read_as(stream, request)))
+        return (
+            request.range_end == b'\x00'
+            and refused.cancel_reason == PERMISSION
+            and rules.refused(self.read_as(stream, request))
+        )
 
     def read_as(self, stream, request):
-        """The answer to a Range of what is watched, with the stream's own token."""
+        """The answer to a Range of what is watched, with the stream's own
+        token."""
         side = self.pair.claviger
-        read = E.RangeRequest(key=request.key or b'\x00', range_end=request.range_end, count_only=True)
-        return side.answer('Range', read, side.ask('Range', '', read, metadata=stream.metadata))
+        read = E.RangeRequest(
+            key=request.key or b'\x00',
+            range_end=request.range_end,
+            count_only=True,
+        )
+        return side.answer(
+            'Range', read, side.ask('Range', '', read, metadata=stream.metadata)
+        )
 
     @staticmethod
     def describe(stream, came):
         if came:
             return 'answered'
         end = stream.snapshot()[1]
-        return 'no answer' + (', stream ended with %s "%s"' % end if end else '')
+        return 'no answer' + (
+            ', stream ended with %s "%s"' % end if end else ''
+        )
 
     def watch_cancel_request(self, step, streams):
         found = self.step_settle(step)
@@ -209,51 +301,96 @@ class Run:
         id = step.message.cancel_request.watch_id
         for stream in streams:
             log = compare.watch_logs(stream.snapshot()[0])[0].get(id, [])
-            is_open = any(e[0] == 'created' for e in log) and not any(e[0] == 'canceled' for e in log)
+            is_open = any(e[0] == 'created' for e in log) and not any(
+                e[0] == 'canceled' for e in log
+            )
             stream.send(step.message)
-            if is_open and not stream.wait(lambda rs: any(r.canceled and r.watch_id == id for r in rs)):
-                return ['no answer to the cancel of watch %d' % id if s is stream else '' for s in streams]
+            if is_open and not stream.wait(
+                lambda rs: any(r.canceled and r.watch_id == id for r in rs)
+            ):
+                return [
+                    (
+                        'no answer to the cancel of watch %d' % id
+                        if s is stream
+                        else ''
+                    )
+                    for s in streams
+                ]
         self.count('Watch cancel', 'sent')
         return None
 
     def watch_progress_request(self, step, streams):
         before = [self.progress(stream) for stream in streams]
-        open_watches = [compare.watch_logs(stream.snapshot()[0])[0] for stream in streams]
-        if any(not any(log and log[-1][0] != 'canceled' for id, log in logs.items() if id not in (-1, compare.REFUSED))
-               for logs in open_watches):
-            return None             # later versions do not answer when there is no watch
-        if any(request.start_revision > 1 for (s, _), request in self.requests_of.items() if s == step.stream):
-            return None             # nor while a watch waits for a revision to come
+        open_watches = [
+            compare.watch_logs(stream.snapshot()[0])[0] for stream in streams
+        ]
+        if any(
+            not any(
+                log and log[-1][0] != 'canceled'
+                for id, log in logs.items()
+                if id not in (-1, compare.REFUSED)
+            )
+            for logs in open_watches
+        ):
+            return None  # later versions do not answer when there is no watch
+        if any(
+            request.start_revision > 1
+            for (s, _), request in self.requests_of.items()
+            if s == step.stream
+        ):
+            return None  # nor while a watch waits for a revision to come
         for stream in streams:
             stream.send(step.message)
-        if not streams[0].wait(lambda rs: self.progress(streams[0]) > before[0]):
+        if not streams[0].wait(
+            lambda rs: self.progress(streams[0]) > before[0]
+        ):
             return ['no progress', 'not looked at']
-        for _ in range(PATIENCE * 3):   # a stream that is catching up is to be asked again
-            if streams[1].wait(lambda rs: self.progress(streams[1]) > before[1], 0.3):
+        for _ in range(PATIENCE * 3):
+            # a stream that is catching up is to be asked again
+            if streams[1].wait(
+                lambda rs: self.progress(streams[1]) > before[1], 0.3
+            ):
                 break
             streams[1].send(step.message)
         else:
             return ['answered', 'no progress']
         self.count('Watch progress', 'answered')
-        last = [[r.header.revision for r in s.snapshot()[0] if r.watch_id == -1 and not r.created][-1] for s in streams]
-        return None if last[0] == last[1] else ['progress at %d' % n for n in last]
+        last = [
+            [
+                r.header.revision
+                for r in s.snapshot()[0]
+                if r.watch_id == -1 and not r.created
+            ][-1]
+            for s in streams
+        ]
+        return (
+            None if last[0] == last[1] else ['progress at %d' % n for n in last]
+        )
 
     def open_watches(self):
         """(stream, id) of the watches that etcd has open."""
         found = []
         for number, stream in self.pair.etcd.streams.items():
             for id, log in compare.watch_logs(stream.snapshot()[0])[0].items():
-                if id not in (-1, compare.REFUSED) and not any(e[0] == 'canceled' for e in log):
+                if id not in (-1, compare.REFUSED) and not any(
+                    e[0] == 'canceled' for e in log
+                ):
                     found.append((number, id))
         return [at for at in found if not self.is_withdrawn(at[0])]
 
     def steady_watches(self):
         """Those of them that no compaction can end."""
-        return [at for at in self.open_watches() if self.requests_of[at].start_revision == 0]
+        return [
+            at
+            for at in self.open_watches()
+            if self.requests_of[at].start_revision == 0
+        ]
 
     @staticmethod
     def progress(stream):
-        return sum(r.watch_id == -1 and not r.created for r in stream.snapshot()[0])
+        return sum(
+            r.watch_id == -1 and not r.created for r in stream.snapshot()[0]
+        )
 
     def step_settle(self, step):
         """Compare all that the watches have been told, when both are done."""
@@ -263,17 +400,29 @@ class Run:
         return found
 
     def wait_caught_up(self):
-        """Wait until no watch reads history.  A watch that has no events there gives no sign of that itself."""
+        """Wait until no watch reads history.  A watch that has no events there
+        gives no sign of that itself."""
         if self.may_be_behind:
             for side in self.pair.sides:
-                # after another response, the backend has counted its new watches
+                # after another response, the backend has counted its new
+                # watches
                 self.probe(side, 'Range', '', E.RangeRequest(key=b'a'))
-                if not wait_until(lambda: metric(side.server, 'etcd_debugging_mvcc_slow_watcher_total') <= 0, PATIENCE, 0.05):
-                    raise RuntimeError('a watch at %s does not catch up' % side.name)
+                if not wait_until(
+                    lambda: metric(
+                        side.server, 'etcd_debugging_mvcc_slow_watcher_total'
+                    )
+                    <= 0,
+                    PATIENCE,
+                    0.05,
+                ):
+                    raise RuntimeError(
+                        'a watch at %s does not catch up' % side.name
+                    )
             self.may_be_behind = False
 
     def wait_watches(self):
-        """The difference that is left when both have had time; None when they are equal."""
+        """The difference that is left when both have had time; None when they
+        are equal."""
         end = time.time() + self.patience
         while True:
             found = self.compare_watches()
@@ -284,21 +433,36 @@ class Run:
     def compare_watches(self):
         etcd, claviger = self.pair.sides
         for number in etcd.streams:
-            (a, a_end), (b, b_end) = etcd.streams[number].snapshot(), claviger.streams[number].snapshot()
+            (a, a_end), (b, b_end) = (
+                etcd.streams[number].snapshot(),
+                claviger.streams[number].snapshot(),
+            )
             if self.is_withdrawn(number):
                 continue
             if a_end != b_end:
-                return ['stream %d: %s' % (number, end or 'open') for end in (a_end, b_end)]
-            (a_logs, a_broken), (b_logs, b_broken) = compare.watch_logs(a), compare.watch_logs(b)
+                return [
+                    'stream %d: %s' % (number, end or 'open')
+                    for end in (a_end, b_end)
+                ]
+            (a_logs, a_broken), (b_logs, b_broken) = compare.watch_logs(
+                a
+            ), compare.watch_logs(b)
             if b_broken and not a_broken:
                 return ['', 'stream %d: %s' % (number, b_broken[0])]
             split = compare.split_revisions(b)
             if split:
-                return ['', 'stream %d: watch %d has revision %d in two messages' % (number, *split[0])]
+                return [
+                    '',
+                    'stream %d: watch %d has revision %d in two messages'
+                    % (number, *split[0]),
+                ]
             for id in sorted(set(a_logs) | set(b_logs), key=str):
                 if id == -1:
-                    continue        # progress of the stream is compared when asked for
-                found = self.compare_watch(number, id, a_logs.get(id, []), b_logs.get(id, []))
+                    # progress of the stream is compared when asked for
+                    continue
+                found = self.compare_watch(
+                    number, id, a_logs.get(id, []), b_logs.get(id, [])
+                )
                 if found:
                     return found
         return None
@@ -307,7 +471,12 @@ class Run:
         a, b = [[e for e in log if e[0] != 'progress'] for log in (a, b)]
         if id == compare.REFUSED:
             a, b = self.same_refusals(a, b)
-        elif len(a) > 1 and a[-1][0] == a[-2][0] == 'canceled' and a[-2][2] and a[:-1] == b:
+        elif (
+            len(a) > 1
+            and a[-1][0] == a[-2][0] == 'canceled'
+            and a[-2][2]
+            and a[:-1] == b
+        ):
             self.known['watch-cancel-again'].seen += 1
             return None
         if a == b:
@@ -317,13 +486,25 @@ class Run:
             return None
         if self.was_revoked(number, id, a, b):
             return None
-        at = next((i for i, (x, y) in enumerate(zip(a, b)) if x != y), min(len(a), len(b)))
-        return ['stream %d, watch %s, of %d entries the %dth: %s'
-                % (number, id, len(log), at, self.show(log[at]) if at < len(log) else 'nothing') for log in (a, b)]
+        at = next(
+            (i for i, (x, y) in enumerate(zip(a, b)) if x != y),
+            min(len(a), len(b)),
+        )
+        return [
+            'stream %d, watch %s, of %d entries the %dth: %s'
+            % (
+                number,
+                id,
+                len(log),
+                at,
+                self.show(log[at]) if at < len(log) else 'nothing',
+            )
+            for log in (a, b)
+        ]
 
     def same_refusals(self, a, b):
-        """3.4.23 says "permission denied" whatever the reason is; and who may not
-        watch an empty range is told the one or the other."""
+        """3.4.23 says "permission denied" whatever the reason is; and who may
+        not watch an empty range is told the one or the other."""
         if len(a) != len(b):
             return a, b
         mine = []
@@ -339,16 +520,27 @@ class Run:
 
     def without_compacted_deletions(self, number, id, log):
         """3.4.23 removes the deletions of the compacted revision with it."""
+
         def is_one(entry):
             if entry[0] != 'event':
                 return False
             event = Event.FromString(entry[1])
-            return event.type == Event.DELETE and event.kv.mod_revision == self.compacted_of.get((number, id))
+            return (
+                event.type == Event.DELETE
+                and event.kv.mod_revision == self.compacted_of.get((number, id))
+            )
+
         return [entry for entry in log if not is_one(entry)]
 
     def was_revoked(self, number, id, a, b):
-        """Ended here because a right is gone: then a read of the same must be refused."""
-        if not b or b[-1][0] != 'canceled' or b[-1][3] not in REVOKED or a[:len(b) - 1] != b[:-1]:
+        """Ended here because a right is gone: then a read of the same must be
+        refused."""
+        if (
+            not b
+            or b[-1][0] != 'canceled'
+            or b[-1][3] not in REVOKED
+            or a[: len(b) - 1] != b[:-1]
+        ):
             return False
         request = self.requests_of.get((number, id))
         if request is None:
@@ -374,12 +566,16 @@ class Run:
             return Difference(number, Step('Settle'), *found)
         self.wait_caught_up()
         who = 'root' if self.auth else ''
-        for step in [Step('Range', who, E.RangeRequest(key=b'\x00', range_end=b'\x00')), Step('UserList', who),
-                     Step('RoleList', who)]:
+        for step in [
+            Step('Range', who, E.RangeRequest(key=b'\x00', range_end=b'\x00')),
+            Step('UserList', who),
+            Step('RoleList', who),
+        ]:
             difference, _, _ = self.step(number, step)
             if difference:
                 return difference
-        # an event too many would have arrived before the responses to these requests
+        # an event too many would have arrived before the responses to these
+        # requests
         found = self.step_settle(None)
         return Difference(number, Step('Settle'), *found) if found else None
 

@@ -1,5 +1,6 @@
-"""Makes a history that shows a difference smaller: first steps, then parts of the
-last request."""
+"""Makes a history that shows a difference smaller: first steps, then parts of
+the last request."""
+
 import time
 
 from run import replay
@@ -12,11 +13,12 @@ def shrink(top, known, steps, difference, seconds):
     best = (steps, difference)
 
     def differs(candidate):
-        """The candidate cut off at its difference, if it has one of the same kind."""
+        """The candidate cut off at its difference, if it has one of the same
+        kind."""
         found = replay(top, known, candidate, patience=5)
         if found is None or found[1].step.method != best[1].step.method:
             return None
-        return candidate[:found[0] + 1], found[1]
+        return candidate[: found[0] + 1], found[1]
 
     size = max(1, len(steps) // 2)
     while time.time() < end:
@@ -29,7 +31,17 @@ def shrink(top, known, steps, difference, seconds):
         else:
             break
     while time.time() < end:
-        smaller = next(filter(None, (differs(c) for c in simpler_last(best[0]) if time.time() < end)), None)
+        smaller = next(
+            filter(
+                None,
+                (
+                    differs(c)
+                    for c in simpler_last(best[0])
+                    if time.time() < end
+                ),
+            ),
+            None,
+        )
         if not smaller:
             break
         best = smaller
@@ -42,7 +54,11 @@ def without_some(steps, size, differs, end):
     for start in range(max(0, last - size), -1, -size):
         if time.time() > end:
             return None
-        found = differs(steps[:start] + steps[start + size:] if start + size <= last else steps[:start] + steps[last:])
+        found = differs(
+            steps[:start] + steps[start + size :]
+            if start + size <= last
+            else steps[:start] + steps[last:]
+        )
         if found and len(found[0]) < len(steps):
             return found
     return None
@@ -52,7 +68,9 @@ def simpler_last(steps):
     if steps:
         last = steps[-1]
         for message in simpler(last.message):
-            yield steps[:-1] + [Step(last.method, last.identity, message, last.stream)]
+            yield steps[:-1] + [
+                Step(last.method, last.identity, message, last.stream)
+            ]
 
 
 def simpler(message):

@@ -4,6 +4,7 @@ A side is one server with an empty data directory, what the history has got
 from it that is the server's own choice (tokens, ids of leases), and its open
 watch streams.  Everything else in a history is the same for both.
 """
+
 import os
 import queue
 import shutil
@@ -28,8 +29,11 @@ DEADLINE = 60
 
 
 def _method(service, name, request=None, response=None):
-    return ('/etcdserverpb.%s/%s' % (service, name),
-            getattr(E, request or name + 'Request'), getattr(E, response or name + 'Response'))
+    return (
+        '/etcdserverpb.%s/%s' % (service, name),
+        getattr(E, request or name + 'Request'),
+        getattr(E, response or name + 'Response'),
+    )
 
 
 METHODS = {
@@ -37,7 +41,9 @@ METHODS = {
     'Put': _method('KV', 'Put'),
     'DeleteRange': _method('KV', 'DeleteRange'),
     'Txn': _method('KV', 'Txn'),
-    'Compact': _method('KV', 'Compact', 'CompactionRequest', 'CompactionResponse'),
+    'Compact': _method(
+        'KV', 'Compact', 'CompactionRequest', 'CompactionResponse'
+    ),
     'LeaseGrant': _method('Lease', 'LeaseGrant'),
     'LeaseRevoke': _method('Lease', 'LeaseRevoke'),
     'LeaseTimeToLive': _method('Lease', 'LeaseTimeToLive'),
@@ -49,10 +55,24 @@ METHODS = {
     'AuthDisable': _method('Auth', 'AuthDisable'),
     'Authenticate': _method('Auth', 'Authenticate'),
 }
-for _name in ('UserAdd', 'UserGet', 'UserList', 'UserDelete', 'UserChangePassword', 'UserGrantRole',
-              'UserRevokeRole', 'RoleAdd', 'RoleGet', 'RoleList', 'RoleDelete', 'RoleGrantPermission',
-              'RoleRevokePermission'):
-    METHODS[_name] = _method('Auth', _name, 'Auth%sRequest' % _name, 'Auth%sResponse' % _name)
+for _name in (
+    'UserAdd',
+    'UserGet',
+    'UserList',
+    'UserDelete',
+    'UserChangePassword',
+    'UserGrantRole',
+    'UserRevokeRole',
+    'RoleAdd',
+    'RoleGet',
+    'RoleList',
+    'RoleDelete',
+    'RoleGrantPermission',
+    'RoleRevokePermission',
+):
+    METHODS[_name] = _method(
+        'Auth', _name, 'Auth%sRequest' % _name, 'Auth%sResponse' % _name
+    )
 
 
 def translate_leases(message, table):
@@ -60,7 +80,9 @@ def translate_leases(message, table):
     of_lease = message.DESCRIPTOR.name.startswith('Lease')
     for field, value in message.ListFields():
         if field.message_type is not None:
-            for each in value if field.label == field.LABEL_REPEATED else (value,):
+            for each in (
+                value if field.label == field.LABEL_REPEATED else (value,)
+            ):
                 translate_leases(each, table)
         elif field.name == 'lease' or (of_lease and field.name == 'ID'):
             if value in table:
@@ -95,8 +117,11 @@ class WatchStream:
         self.end = None
         self.requests = queue.Queue()
         path, request, response = METHODS['Watch']
-        stub = side.channel.stream_stream(path, request_serializer=lambda m: m.SerializeToString(),
-                                          response_deserializer=response.FromString)
+        stub = side.channel.stream_stream(
+            path,
+            request_serializer=lambda m: m.SerializeToString(),
+            response_deserializer=response.FromString,
+        )
         self.call = stub(iter(self.requests.get, None), metadata=self.metadata)
         self.thread = threading.Thread(target=self._collect, daemon=True)
         self.thread.start()
@@ -148,14 +173,22 @@ class Side:
         self.channel = None
 
     def connect(self, endpoint):
-        self.channel = grpc.insecure_channel(endpoint, [
-            ('grpc.max_receive_message_length', -1), ('grpc.max_send_message_length', -1),
-            ('grpc.use_local_subchannel_pool', 1), ('grpc.enable_retries', 0)])
+        self.channel = grpc.insecure_channel(
+            endpoint,
+            [
+                ('grpc.max_receive_message_length', -1),
+                ('grpc.max_send_message_length', -1),
+                ('grpc.use_local_subchannel_pool', 1),
+                ('grpc.enable_retries', 0),
+            ],
+        )
         end = time.time() + 60
         while True:
             try:
                 # one that comes before there is a leader may get no answer
-                self.ask('Range', ANONYMOUS, E.RangeRequest(key=b'a'), 1).result()
+                self.ask(
+                    'Range', ANONYMOUS, E.RangeRequest(key=b'a'), 1
+                ).result()
                 return
             except grpc.RpcError:
                 if time.time() > end:
@@ -172,12 +205,16 @@ class Side:
         """The message with this server's ids of leases."""
         mine = type(message)()
         mine.CopyFrom(message)
-        translate_leases(mine, {CHOSEN + i: id for i, id in enumerate(self.leases)})
+        translate_leases(
+            mine, {CHOSEN + i: id for i, id in enumerate(self.leases)}
+        )
         return mine
 
     def common(self, message):
         """The answer with ids that both sides have."""
-        translate_leases(message, {id: CHOSEN + i for i, id in enumerate(self.leases)})
+        translate_leases(
+            message, {id: CHOSEN + i for i, id in enumerate(self.leases)}
+        )
         return message
 
     def ask(self, method, identity, message, timeout=DEADLINE, metadata=None):
@@ -186,12 +223,23 @@ class Side:
         stub = self.stubs.get(method)
         if stub is None:
             path, _, response = METHODS[method]
-            make = self.channel.stream_stream if method == 'LeaseKeepAlive' else self.channel.unary_unary
-            stub = self.stubs[method] = make(path, request_serializer=lambda m: m.SerializeToString(),
-                                             response_deserializer=response.FromString)
+            make = (
+                self.channel.stream_stream
+                if method == 'LeaseKeepAlive'
+                else self.channel.unary_unary
+            )
+            stub = self.stubs[method] = make(
+                path,
+                request_serializer=lambda m: m.SerializeToString(),
+                response_deserializer=response.FromString,
+            )
         if method == 'LeaseKeepAlive':
-            return stub(iter([self.own(message)]), timeout=timeout, metadata=metadata)
-        return stub.future(self.own(message), timeout=timeout, metadata=metadata)
+            return stub(
+                iter([self.own(message)]), timeout=timeout, metadata=metadata
+            )
+        return stub.future(
+            self.own(message), timeout=timeout, metadata=metadata
+        )
 
     def answer(self, method, message, call):
         """Wait for the answer, and keep what is this server's own choice."""
@@ -232,7 +280,9 @@ class Etcd(Side):
 class Claviger(Side):
     def __init__(self, top):
         super().__init__('claviger')
-        self.server = claviger.Server(['--argon2-memory', '8', '--argon2-iterations', '1'])
+        self.server = claviger.Server(
+            ['--argon2-memory', '8', '--argon2-iterations', '1']
+        )
         self.endpoint = self.server.endpoint
 
     def start(self):
@@ -268,6 +318,9 @@ class Pair:
 
 
 def versions():
-    own = subprocess.run([os.path.join(claviger.BINDIR, 'claviger'), '--version'],
-                         capture_output=True, text=True).stdout.split('\n')[2]
+    own = subprocess.run(
+        [os.path.join(claviger.BINDIR, 'claviger'), '--version'],
+        capture_output=True,
+        text=True,
+    ).stdout.split('\n')[2]
     return etcd.version(), own

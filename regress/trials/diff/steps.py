@@ -11,6 +11,7 @@ that it can be sent to any server, cut down, printed and read again.  A step is
     message the request
     stream  number of the stream, for Watch
 """
+
 import json
 
 from google.protobuf import text_format
@@ -30,8 +31,13 @@ class Step:
         self.message = REQUESTS[method]() if message is None else message
 
     def to_line(self):
-        record = {'method': self.method, 'as': self.identity,
-                  'message': text_format.MessageToString(self.message, as_one_line=True)}
+        record = {
+            'method': self.method,
+            'as': self.identity,
+            'message': text_format.MessageToString(
+                self.message, as_one_line=True
+            ),
+        }
         if self.method == 'Watch':
             record['stream'] = self.stream
         return json.dumps(record)
@@ -41,16 +47,25 @@ class Step:
         record = json.loads(line)
         message = REQUESTS[record['method']]()
         text_format.Parse(record['message'], message)
-        return cls(record['method'], record['as'], message, record.get('stream', 0))
+        return cls(
+            record['method'], record['as'], message, record.get('stream', 0)
+        )
 
     def __str__(self):
         return self.show(2000)
 
     def show(self, length):
-        who = {'': 'nobody', '!': 'a bad token'}.get(self.identity, self.identity)
+        who = {'': 'nobody', '!': 'a bad token'}.get(
+            self.identity, self.identity
+        )
         where = ' on stream %d' % self.stream if self.method == 'Watch' else ''
         text = text_format.MessageToString(self.message, as_one_line=True)
-        return '%s%s by %s {%s}' % (self.method, where, who, text if len(text) < length else text[:length] + '...')
+        return '%s%s by %s {%s}' % (
+            self.method,
+            where,
+            who,
+            text if len(text) < length else text[:length] + '...',
+        )
 
 
 def write_history(path, steps, comment):
@@ -61,4 +76,8 @@ def write_history(path, steps, comment):
 
 def read_history(path):
     with open(path) as file:
-        return [Step.from_line(line) for line in file if line.strip() and not line.startswith('#')]
+        return [
+            Step.from_line(line)
+            for line in file
+            if line.strip() and not line.startswith('#')
+        ]

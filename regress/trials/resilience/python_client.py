@@ -1,7 +1,9 @@
 #!/usr/bin/python3
-"""The applications that use python3-etcd3, with the same environment and output as clients/go/resilience.go.
+"""The applications that use python3-etcd3, with the same environment and output
+as clients/go/resilience.go.
 
-The library takes a single endpoint, and leaves it to the application to renew its leases.
+The library takes a single endpoint, and leaves it to the application to renew
+its leases.
 """
 import collections
 import contextlib
@@ -39,15 +41,29 @@ def count(measure, problem):
 
 def connect(number):
     """A new client.  Odd numbers log in with a password."""
-    url, directory = urllib.parse.urlsplit(URLS[number % len(URLS)]), os.environ['CERTIFICATES']
-    login = dict(user='app', password=os.environ['CLIENT_PASSWORD']) if number % 2 else {}
+    url, directory = (
+        urllib.parse.urlsplit(URLS[number % len(URLS)]),
+        os.environ['CERTIFICATES'],
+    )
+    login = (
+        dict(user='app', password=os.environ['CLIENT_PASSWORD'])
+        if number % 2
+        else {}
+    )
     stem = directory + ('/nameless' if login else '/app')
-    return etcd3.client(url.hostname, url.port, ca_cert=directory + '/ca.crt', cert_cert=stem + '.crt',
-                        cert_key=stem + '.key', **login)
+    return etcd3.client(
+        url.hostname,
+        url.port,
+        ca_cert=directory + '/ca.crt',
+        cert_cert=stem + '.crt',
+        cert_key=stem + '.key',
+        **login,
+    )
 
 
 def renew(lease, delay):
-    """Renew a lease at regular intervals, whether or not the last attempt has succeeded."""
+    """Renew a lease at regular intervals, whether or not the last attempt has
+    succeeded."""
     due = time.monotonic() + delay
     while not is_over.wait(due - time.monotonic()):
         due += RENEWAL_INTERVAL
@@ -59,14 +75,19 @@ def renew(lease, delay):
 
 
 def start_leases():
-    """Returns the keys of the leases.  Their renewals are spread evenly over the interval."""
+    """Returns the keys of the leases.  Their renewals are spread evenly over
+    the interval."""
     clients = [connect(number) for number in range(NCLIENTS)]
     keys = ['app/python/held/%d' % number for number in range(NLEASES)]
     for number, key in enumerate(keys):
         client = clients[number % NCLIENTS]
         lease = client.lease(TTL)
         client.put(key, '', lease)
-        threading.Thread(target=renew, args=(lease, RENEWAL_INTERVAL * number / NLEASES), daemon=True).start()
+        threading.Thread(
+            target=renew,
+            args=(lease, RENEWAL_INTERVAL * number / NLEASES),
+            daemon=True,
+        ).start()
     for client in clients:
         client.timeout = DEADLINE
     return keys
@@ -93,7 +114,7 @@ def main():
     keys = start_leases()
     print('ready', flush=True)
     sys.stdin.read()
-    client = connect(2)         # this member is never down at the end
+    client = connect(2)  # this member is never down at the end
     for key in keys:
         count('leases lost', client.get(key)[0] is None and key)
     is_over.set()
@@ -101,7 +122,15 @@ def main():
     deadline = time.monotonic() + PATIENCE
     for watch in watches:
         count('watches deaf or ended', problem_of(watch, deadline))
-    print(json.dumps({measure: (sum(failed), len(failed)) for measure, failed in outcomes.items()}), flush=True)
+    print(
+        json.dumps(
+            {
+                measure: (sum(failed), len(failed))
+                for measure, failed in outcomes.items()
+            }
+        ),
+        flush=True,
+    )
     # Python can crash if it exits while a thread is inside gRPC.
     os._exit(0)
 

@@ -1,5 +1,6 @@
 #!/usr/bin/python3
-"""Runs one scenario against one server, and prints {measure: [failures, attempts]} as JSON.
+"""Runs one scenario against one server, and prints {measure: [failures,
+attempts]} as JSON.
 
     scenario.py PROGRAM SCENARIO LOG_DIRECTORY
 """
@@ -27,7 +28,8 @@ FIREWALL_IDLE_SECONDS = 40
 # A short fault outlasts the TTL of 10 s, and an outage also that of 30 s.
 FAULT_SECONDS = 11
 OUTAGE_SECONDS = 40
-# A short pause makes the leader give up its streams to the member, which takes two election timeouts.
+# A short pause makes the leader give up its streams to the member, which takes
+# two election timeouts.
 SHORT_PAUSE_SECONDS = 3
 SHORT_PAUSES = int(os.environ.get('PAUSES', 10))
 # The Go clients connect to their other endpoints within this time.
@@ -41,8 +43,10 @@ SCENARIOS = {}
 
 # ---- the servers ----
 
+
 class SecuredMember(Member):
-    """A member of either server, with TLS, a slow disk, and otherwise default settings."""
+    """A member of either server, with TLS, a slow disk, and otherwise default
+    settings."""
 
     DEFAULTS = ['--client-cert-auth', '--auto-compaction-retention=8h']
 
@@ -50,22 +54,34 @@ class SecuredMember(Member):
         return self.cluster.program
 
     def new_client(self):
-        return claviger.Client(self, *map(self.cluster.authority.file, ('ca.crt', 'root.crt', 'root.key')))
+        return claviger.Client(
+            self,
+            *map(
+                self.cluster.authority.file, ('ca.crt', 'root.crt', 'root.key')
+            ),
+        )
 
     def state(self):
-        """Ready means that the member serves a read, as for `etcdctl endpoint health`."""
-        self._client = None         # the firewall may have forgotten the connection
-        return None if claviger.error_of(lambda: self.get('health', timeout=5)) else 'ready'
+        """Ready means that the member serves a read, as for
+        `etcdctl endpoint health`."""
+        self._client = None  # the firewall may have forgotten the connection
+        return (
+            None
+            if claviger.error_of(lambda: self.get('health', timeout=5))
+            else 'ready'
+        )
 
 
 class Deployment(hosts.HostedCluster):
-    """Three running members, of which the first is the leader, with the user app."""
+    """Three running members, of which the first is the leader, with the user
+    app."""
 
     def __init__(self, program, args=(), logs=None):
         super().__init__(3, args, SecuredMember)
         self.program = program
         self.latency = hosts.Latency(self, ONE_WAY_SECONDS)
-        # etcd requires a certificate even with a password, and its gateway rejects one that has a name
+        # etcd requires a certificate even with a password, and its gateway
+        # rejects one that has a name
         for name, cn in ('root', 'root'), ('app', 'app'), ('nameless', ''):
             self.authority.issue(name, cn)
         for member in self:
@@ -77,26 +93,42 @@ class Deployment(hosts.HostedCluster):
         self.members = [leader] + self.others(leader)
 
     def _configure(self, member):
-        """Claviger also gets the encryption, archive and modules of doc/production.md."""
+        """Claviger also gets the encryption, archive and modules of
+        doc/production.md."""
         file, disk = self.authority.file, member.host.disk
         member.url = 'https://' + member.endpoint
         member.http_endpoint = member.endpoint
-        member.prefix += [os.path.join(claviger.BUILDDIR, 'bench', 'b_slowsync'), str(SYNC_MICROSECONDS)]
-        member.args += ['--cert-file=' + file('server.crt'), '--key-file=' + file('server.key'),
-                        '--trusted-ca-file=' + file('ca.crt')]
+        member.prefix += [
+            os.path.join(claviger.BUILDDIR, 'bench', 'b_slowsync'),
+            str(SYNC_MICROSECONDS),
+        ]
+        member.args += [
+            '--cert-file=' + file('server.crt'),
+            '--key-file=' + file('server.key'),
+            '--trusted-ca-file=' + file('ca.crt'),
+        ]
         if os.path.basename(self.program) != 'claviger':
             if etcd.has_http_port(self.program):
-                member.http_endpoint = '%s:%d' % (member.host.address, claviger.free_port())
-            member.args += etcd.http_port_flags(self.program, 'https://' + member.http_endpoint)
+                member.http_endpoint = '%s:%d' % (
+                    member.host.address,
+                    claviger.free_port(),
+                )
+            member.args += etcd.http_port_flags(
+                self.program, 'https://' + member.http_endpoint
+            )
             return
         with open(file('master.key'), 'w') as key:
             key.write(os.urandom(32).hex())
         for name in 'archive', 'audit':
             os.mkdir(os.path.join(disk, name), 0o700)
-        member.args += ['--encryption-key-file=' + key.name, '--archive-directory=%s/archive' % disk,
-                        '--modules=auth_delay; audit_log file="%s/audit/log" chain=on '
-                        'only=logins,denied,auth,writes,snapshots' % disk]
-        # a process can have only one seccomp filter with notifications, which is that of b_slowsync
+        member.args += [
+            '--encryption-key-file=' + key.name,
+            '--archive-directory=%s/archive' % disk,
+            '--modules=auth_delay; audit_log file="%s/audit/log" chain=on '
+            'only=logins,denied,auth,writes,snapshots' % disk,
+        ]
+        # a process can have only one seccomp filter with notifications, which
+        # is that of b_slowsync
         member.args += ['--module-sandbox=false']
 
     def _add_users(self):
@@ -105,7 +137,11 @@ class Deployment(hosts.HostedCluster):
         call('Auth/UserAdd', name='app', password=PASSWORD)
         call('Auth/RoleAdd', name='app')
         for key, end in (b'app/', b'app0'), (b'/service/', b'/service0'):
-            call('Auth/RoleGrantPermission', name='app', perm=dict(permType='READWRITE', key=key, range_end=end))
+            call(
+                'Auth/RoleGrantPermission',
+                name='app',
+                perm=dict(permType='READWRITE', key=key, range_end=end),
+            )
         call('Auth/UserGrantRole', user='app', role='app')
         self.enable_auth()
         self.token = None
@@ -113,14 +149,28 @@ class Deployment(hosts.HostedCluster):
 
 # ---- the applications ----
 
+
 class Application:
-    """The Go or the Python program.  It logs each failure with its time and reason."""
+    """The Go or the Python program.  It logs each failure with its time and
+    reason."""
 
     def __init__(self, program, cluster, log, **sizes):
-        env = dict(os.environ, CHECKS='resilience', URL=','.join(member.url for member in cluster), CLIENT_PASSWORD=PASSWORD,
-                   CERTIFICATES=cluster.certificates, **{name: str(size) for name, size in sizes.items()})
+        env = dict(
+            os.environ,
+            CHECKS='resilience',
+            URL=','.join(member.url for member in cluster),
+            CLIENT_PASSWORD=PASSWORD,
+            CERTIFICATES=cluster.certificates,
+            **{name: str(size) for name, size in sizes.items()},
+        )
         with open(log, 'w') as file:
-            self.process = subprocess.Popen([program], stdin=subprocess.PIPE, stdout=subprocess.PIPE, stderr=file, env=env)
+            self.process = subprocess.Popen(
+                [program],
+                stdin=subprocess.PIPE,
+                stdout=subprocess.PIPE,
+                stderr=file,
+                env=env,
+            )
         assert self.process.stdout.readline() == b'ready\n', open(log).read()
 
     def end(self):
@@ -134,24 +184,44 @@ class Patroni:
     """A primary and a replica with Patroni's default timeouts."""
 
     def __init__(self, cluster, logs):
-        store = dict(hosts=[member.http_endpoint for member in cluster], protocol='https', username='app', password=PASSWORD,
-                     use_proxies=True)
-        for option, name in ('cacert', 'ca.crt'), ('cert', 'nameless.crt'), ('key', 'nameless.key'):
-            store[option] = patronis.own(shutil.copy(cluster.authority.file(name), patronis.DIR))
-        self.members = [patronis.Member(role, store, loop_wait=10) for role in ('primary', 'replica')]
+        store = dict(
+            hosts=[member.http_endpoint for member in cluster],
+            protocol='https',
+            username='app',
+            password=PASSWORD,
+            use_proxies=True,
+        )
+        for option, name in (
+            ('cacert', 'ca.crt'),
+            ('cert', 'nameless.crt'),
+            ('key', 'nameless.key'),
+        ):
+            store[option] = patronis.own(
+                shutil.copy(cluster.authority.file(name), patronis.DIR)
+            )
+        self.members = [
+            patronis.Member(role, store, loop_wait=10)
+            for role in ('primary', 'replica')
+        ]
         for member in self.members:
             member.log = os.path.join(logs, 'patroni-%s.log' % member.name)
             member.start()
-            assert patronis.wait_for(lambda: member.role() == member.name, 240), member.log_end()
+            assert patronis.wait_for(
+                lambda: member.role() == member.name, 240
+            ), member.log_end()
         self.cluster = cluster
         self.before = self._state()
 
     def _state(self):
-        """For each measure, a value that changes when it happens.  Patroni demotes a primary by restarting it."""
+        """For each measure, a value that changes when it happens.  Patroni
+        demotes a primary by restarting it."""
         keys = self.cluster[2].call('KV/Range', key=b'/service/demo/leader').kvs
-        return {'leader key lost': [key.create_revision for key in keys],
-                'primary demoted': self.members[0].postmaster(),
-                'primary moved': 'promoted self to leader' in claviger.log_since(self.members[1], 0)}
+        return {
+            'leader key lost': [key.create_revision for key in keys],
+            'primary demoted': self.members[0].postmaster(),
+            'primary moved': 'promoted self to leader'
+            in claviger.log_since(self.members[1], 0),
+        }
 
     def end(self):
         self.after = self._state()
@@ -159,13 +229,18 @@ class Patroni:
             member.kill()
 
     def tallies(self):
-        return {'Patroni: ' + measure: (int(value != self.before[measure]), 1) for measure, value in self.after.items()}
+        return {
+            'Patroni: ' + measure: (int(value != self.before[measure]), 1)
+            for measure, value in self.after.items()
+        }
 
 
 # ---- the scenarios ----
 
+
 def scenario(function):
-    """Register a function that causes a fault, and returns when the recovery begins."""
+    """Register a function that causes a fault, and returns when the recovery
+    begins."""
     SCENARIOS[function.__name__] = function
     return function
 
@@ -184,14 +259,16 @@ def firewall(cluster):
 
 @scenario
 def lost_quorum(cluster):
-    """The clients can reach all members, but the members cannot reach each other."""
+    """The clients can reach all members, but the members cannot reach each
+    other."""
     with hosts.dropped(itertools.permutations(cluster, 2)):
         time.sleep(OUTAGE_SECONDS)
 
 
 @scenario
 def rolling_restart(cluster):
-    """As in doc/production.md, each member is restarted as soon as all are healthy."""
+    """As in doc/production.md, each member is restarted as soon as all are
+    healthy."""
     for member in cluster:
         logging.info('restarting %s', member)
         member.stop()
@@ -200,7 +277,8 @@ def rolling_restart(cluster):
 
 @scenario
 def password_restart(cluster):
-    """The same, but 200 password clients with a lease each replace the client that has 1000."""
+    """The same, but 200 password clients with a lease each replace the client
+    that has 1000."""
     rolling_restart(cluster)
 
 
@@ -231,8 +309,9 @@ def paused_follower(cluster):
 
 @scenario
 def short_pauses(cluster):
-    """Again and again, the processes of a follower are stopped for a moment.  The intervals vary, so that the pauses meet the
-    keepalives in every phase."""
+    """Again and again, the processes of a follower are stopped for a moment.
+    The intervals vary, so that the pauses meet the keepalives in every phase.
+    """
     intervals = random.Random(1)
     for _ in range(SHORT_PAUSES):
         cluster[1].pause()
@@ -260,8 +339,13 @@ def slow_link(cluster):
 
 def is_possible(tap):
     """Does this machine allow the trial?  Reports a skip if it does not."""
-    return (privileges.may_create_network(tap, 'the trial') and privileges.may_mount(tap, 'the trial') and
-            tap.requires(os.path.exists('/dev/net/tun'), 'the trial needs /dev/net/tun'))
+    return (
+        privileges.may_create_network(tap, 'the trial')
+        and privileges.may_mount(tap, 'the trial')
+        and tap.requires(
+            os.path.exists('/dev/net/tun'), 'the trial needs /dev/net/tun'
+        )
+    )
 
 
 def run(program, fault, logs):
@@ -270,12 +354,20 @@ def run(program, fault, logs):
     if fault is firewall:
         hosts.start_firewall(FIREWALL_IDLE_SECONDS)
     cluster = Deployment(program, logs=logs)
-    sizes = dict(LEASES=0, PASSWORD_CLIENTS=200) if fault is password_restart else dict(LEASES=1000, PASSWORD_CLIENTS=0)
+    sizes = (
+        dict(LEASES=0, PASSWORD_CLIENTS=200)
+        if fault is password_restart
+        else dict(LEASES=1000, PASSWORD_CLIENTS=0)
+    )
     sizes.update(FOLLOWER_CLIENTS=int(fault is short_pauses))
     logging.info('starting the applications')
-    applications = [Patroni(cluster, logs),
-                    Application(PYTHON_CLIENT, cluster, os.path.join(logs, 'python.log')),
-                    Application(goclient.PROGRAM, cluster, os.path.join(logs, 'go.log'), **sizes)]
+    applications = [
+        Patroni(cluster, logs),
+        Application(PYTHON_CLIENT, cluster, os.path.join(logs, 'python.log')),
+        Application(
+            goclient.PROGRAM, cluster, os.path.join(logs, 'go.log'), **sizes
+        ),
+    ]
     time.sleep(WARMUP_SECONDS)
     logging.info('the fault begins; the leader is %s', cluster[0])
     fault(cluster)
@@ -285,7 +377,11 @@ def run(program, fault, logs):
     time.sleep(RECOVERY_SECONDS)
     for application in applications:
         application.end()
-    return {measure: tally for application in applications for measure, tally in application.tallies().items()}
+    return {
+        measure: tally
+        for application in applications
+        for measure, tally in application.tallies().items()
+    }
 
 
 if __name__ == '__main__':

@@ -1,4 +1,6 @@
-"""For tests of logins and permissions in a cluster: members with a console, a clock of their own, and apply on hold."""
+"""For tests of logins and permissions in a cluster: members with a console, a
+clock of their own, and apply on hold."""
+
 import concurrent.futures
 import contextlib
 import email.utils
@@ -23,7 +25,8 @@ DENIED = 'permission denied'
 NO_USER = 'user name is empty'
 NO_LEADER = 'no leader'
 HOLD = ('apply-before-batch', 'hold')
-# For the first call on a new channel: gRPC connects again if its first attempt fails.
+# For the first call on a new channel: gRPC connects again if its first attempt
+# fails.
 PATIENT = dict(wait_for_ready=True, timeout=60 * claviger.SLOW)
 
 
@@ -43,14 +46,21 @@ class Member(cluster.Member):
         self.env.update(LD_PRELOAD=claviger.CLOCKJUMP, CLOCKJUMP_CONTROL=path)
 
     def has_clock(self, seconds):
-        """Is the time that the member goes by so far ahead, give or take two seconds?"""
+        """Is the time that the member goes by so far ahead, give or take two
+        seconds?"""
         before = time.time()
-        with urllib.request.urlopen(self.url + '/version', timeout=60 * claviger.SLOW) as response:
-            shown = email.utils.parsedate_to_datetime(response.headers['Date']).timestamp()
+        with urllib.request.urlopen(
+            self.url + '/version', timeout=60 * claviger.SLOW
+        ) as response:
+            shown = email.utils.parsedate_to_datetime(
+                response.headers['Date']
+            ).timestamp()
         return before - 3 <= shown - seconds <= time.time() + 2
 
     def wait_clock(self, seconds):
-        self.cluster.wait(lambda: self.has_clock(seconds), 'the clock of ' + self.name)
+        self.cluster.wait(
+            lambda: self.has_clock(seconds), 'the clock of ' + self.name
+        )
 
     def console(self, user='root', password=cluster.ROOT_PASSWORD):
         return console.Client(self, user, password, self.console_path)
@@ -67,8 +77,17 @@ class Member(cluster.Member):
 
     def clavsql(self, *arguments, user='root', password=cluster.ROOT_PASSWORD):
         """(exit status, output)"""
-        return claviger.run(os.path.join(claviger.BINDIR, 'clavsql'), '-h', self.dir, '-p', '5432', '-U', user, *arguments,
-                            env=dict(os.environ, CLAVIGER_PASSWORD=password))
+        return claviger.run(
+            os.path.join(claviger.BINDIR, 'clavsql'),
+            '-h',
+            self.dir,
+            '-p',
+            '5432',
+            '-U',
+            user,
+            *arguments,
+            env=dict(os.environ, CLAVIGER_PASSWORD=password),
+        )
 
     def revoke(self, token):
         self.console().ask("REVOKE TOKEN '%s'" % fingerprint(token))
@@ -76,7 +95,9 @@ class Member(cluster.Member):
     def watch(self, token, key='k'):
         stream = watch.Stream(claviger.Client(self, token=token or None))
         stream.send(create_request=rpc.pb.WatchCreateRequest(key=key.encode()))
-        claviger.wait_until(lambda: stream.is_over.is_set() or not stream.answers.empty(), 60)
+        claviger.wait_until(
+            lambda: stream.is_over.is_set() or not stream.answers.empty(), 60
+        )
         if stream.error:
             raise stream.error
         reason = stream.get().cancel_reason
@@ -89,8 +110,12 @@ class Member(cluster.Member):
         return b''.join(self._snapshot_answers(token))
 
     def _snapshot_answers(self, token):
-        stub = claviger.Client(self).channel.unary_stream('/etcdserverpb.Maintenance/Snapshot')
-        return list(stub(b'', metadata=[('token', token)] if token else [], **PATIENT))
+        stub = claviger.Client(self).channel.unary_stream(
+            '/etcdserverpb.Maintenance/Snapshot'
+        )
+        return list(
+            stub(b'', metadata=[('token', token)] if token else [], **PATIENT)
+        )
 
     def save(self, token):
         """Write a snapshot into the member's directory, and return its path."""
@@ -103,38 +128,72 @@ class Member(cluster.Member):
     def restore(self, path):
         """Fill the empty directory from a snapshot."""
         status, output = claviger.run(
-            os.path.join(claviger.BINDIR, 'clav_restore'), path, '-D', self.data, '--name', self.name,
-            '--initial-advertise-peer-urls', self.peer_url, '--initial-cluster', self.cluster.initial_cluster())
+            os.path.join(claviger.BINDIR, 'clav_restore'),
+            path,
+            '-D',
+            self.data,
+            '--name',
+            self.name,
+            '--initial-advertise-peer-urls',
+            self.peer_url,
+            '--initial-cluster',
+            self.cluster.initial_cluster(),
+        )
         if status != 0:
             raise RuntimeError(output)
         return self
 
     def keep_alive(self, token, lease):
-        stub = claviger.Client(self).channel.stream_stream('/etcdserverpb.Lease/LeaseKeepAlive')
-        answer, = stub(iter([rpc.pb.LeaseKeepAliveRequest(ID=lease).SerializeToString()]),
-                       metadata=[('token', token)] if token else [], **PATIENT)
+        stub = claviger.Client(self).channel.stream_stream(
+            '/etcdserverpb.Lease/LeaseKeepAlive'
+        )
+        (answer,) = stub(
+            iter([rpc.pb.LeaseKeepAliveRequest(ID=lease).SerializeToString()]),
+            metadata=[('token', token)] if token else [],
+            **PATIENT,
+        )
         if rpc.pb.LeaseKeepAliveResponse.FromString(answer).TTL <= 0:
             raise Refusal('no such lease')
 
     @contextlib.contextmanager
     def lagging(self):
-        """The member applies nothing until the block calls ask(requests), which returns their outcomes by name."""
+        """The member applies nothing until the block calls ask(requests), which
+        returns their outcomes by name."""
         self.get('k')
         held = self.points.arm(*HOLD)
 
         def ask(requests):
-            observer = next(member for member in self.cluster.running() if member is not self).console()
-            with contextlib.closing(observer), concurrent.futures.ThreadPoolExecutor(len(requests)) as pool:
-                futures = {name: pool.submit(outcome, request) for name, request in requests.items()}
+            observer = next(
+                member
+                for member in self.cluster.running()
+                if member is not self
+            ).console()
+            with (
+                contextlib.closing(observer),
+                concurrent.futures.ThreadPoolExecutor(len(requests)) as pool,
+            ):
+                futures = {
+                    name: pool.submit(outcome, request)
+                    for name, request in requests.items()
+                }
 
                 def have_arrived():
                     """Is each request either answered or waiting in the server?"""
-                    nanswered = sum(future.done() for future in futures.values())
-                    rows = observer.ask("SELECT streams FROM sessions WHERE member = '%s' AND wait <> 'client'" % self)
-                    return nanswered + sum(max(int(streams), 1) for streams, in rows) >= len(requests)
+                    nanswered = sum(
+                        future.done() for future in futures.values()
+                    )
+                    rows = observer.ask(
+                        "SELECT streams FROM sessions WHERE member = '%s' AND wait <> 'client'"
+                        % self
+                    )
+                    return nanswered + sum(
+                        max(int(streams), 1) for streams, in rows
+                    ) >= len(requests)
+
                 self.cluster.wait(have_arrived, 'the requests')
                 self.points.disarm(held)
             return {name: future.result() for name, future in futures.items()}
+
         try:
             yield ask
         finally:
@@ -146,7 +205,8 @@ class Refusal(Exception):
 
 
 def set_clocks(members, seconds):
-    """Set the clocks of a majority.  Each member follows its own clock only when it has read the others'."""
+    """Set the clocks of a majority.  Each member follows its own clock only
+    when it has read the others'."""
     for member in members:
         member.set_clock(seconds)
     for member in members:
@@ -155,24 +215,40 @@ def set_clocks(members, seconds):
 
 
 def clock_offsets(member):
-    """By how many seconds each clock that the member has read is ahead of its own."""
+    """By how many seconds each clock that the member has read is ahead of its
+    own."""
     text = claviger.page(member, '/metrics')[1]
-    return [float(offset) for offset in re.findall(r'^claviger_peer_clock_offset_seconds\S* (\S+)$', text, re.M)]
+    return [
+        float(offset)
+        for offset in re.findall(
+            r'^claviger_peer_clock_offset_seconds\S* (\S+)$', text, re.M
+        )
+    ]
 
 
 def reset_clocks(members):
-    """Correct the clocks of a whole running cluster, and wait until each member has read all the others again.
+    """Correct the clocks of a whole running cluster, and wait until each member
+    has read all the others again.
 
-    Until then, an old reading and the next clock that is set could form a wrong majority."""
+    Until then, an old reading and the next clock that is set could form a wrong
+    majority.
+    """
+
     def agrees(member):
         offsets = clock_offsets(member)
-        return len(offsets) == len(members) - 1 and all(abs(offset) < 1 for offset in offsets)
+        return len(offsets) == len(members) - 1 and all(
+            abs(offset) < 1 for offset in offsets
+        )
+
     set_clocks(members, 0)
-    members.wait(lambda: all(map(agrees, members)), 'new readings of the clocks')
+    members.wait(
+        lambda: all(map(agrees, members)), 'new readings of the clocks'
+    )
 
 
 def replace_from_snapshot(members):
-    """Kill a cluster without authentication, and start one member from its snapshot.  Returns (member, snapshot file)."""
+    """Kill a cluster without authentication, and start one member from its
+    snapshot.  Returns (member, snapshot file)."""
     path = members[0].save(None)
     members.kill9()
     return cluster.Cluster(1, kind=Member)[0].restore(path).start(), path
@@ -195,16 +271,24 @@ def outcome(request):
 
 
 def reads(members, token, **more):
-    return [outcome(lambda: member.get('k', token=token, **more)) for member in members]
+    return [
+        outcome(lambda: member.get('k', token=token, **more))
+        for member in members
+    ]
 
 
 def writes(members, token, key='k'):
-    return [outcome(lambda: member.put(key, 'v', token=token)) for member in members]
+    return [
+        outcome(lambda: member.put(key, 'v', token=token)) for member in members
+    ]
 
 
 def told(stream):
-    """The value of a watch's next event, or the reason for its end without prefixes."""
-    claviger.wait_until(lambda: stream.is_over.is_set() or not stream.answers.empty())
+    """The value of a watch's next event, or the reason for its end without
+    prefixes."""
+    claviger.wait_until(
+        lambda: stream.is_over.is_set() or not stream.answers.empty()
+    )
     if stream.answers.empty():
         return stream.error and stream.error.details().rsplit(': ', 1)[-1]
     answer = stream.get()
@@ -214,9 +298,12 @@ def told(stream):
 
 
 def audit_events(path, **members):
-    """The events with these members in a file of the module audit_log, as soon as there is one."""
+    """The events with these members in a file of the module audit_log, as soon
+    as there is one."""
+
     def find():
         with open(path) as file:
             events = [json.loads(line) for line in file if line.endswith('\n')]
         return [event for event in events if members.items() <= event.items()]
+
     return claviger.wait_until(find)

@@ -1,4 +1,6 @@
-"""Each way to send a name and a password to a server, and each field that can carry a token."""
+"""Each way to send a name and a password to a server, and each field that can
+carry a token."""
+
 import json
 import struct
 
@@ -14,9 +16,13 @@ class Server(console.Server):
 
     def __init__(self, args=()):
         self.web_port = claviger.free_port()
-        super().__init__(['--listen-web=http://127.0.0.1:%d' % self.web_port, *args])
+        super().__init__(
+            ['--listen-web=http://127.0.0.1:%d' % self.web_port, *args]
+        )
         self.start()
-        console.Client(self).ask("CREATE USER root PASSWORD 'root' IN ROLE root; AUTH ENABLE")
+        console.Client(self).ask(
+            "CREATE USER root PASSWORD 'root' IN ROLE root; AUTH ENABLE"
+        )
 
     def set_rules(self, text):
         """Use these HBA rules for all users but root."""
@@ -25,7 +31,16 @@ class Server(console.Server):
 
 def post(port, path, body, **fields):
     """None if the status is 200, or else the body of the response."""
-    status, text = httpconn.post(port, path, body, **{'Origin': 'http://127.0.0.1:%d' % port, 'Content-Type': 'application/json', **fields})
+    status, text = httpconn.post(
+        port,
+        path,
+        body,
+        **{
+            'Origin': 'http://127.0.0.1:%d' % port,
+            'Content-Type': 'application/json',
+            **fields,
+        },
+    )
     return None if status == 200 else text.decode(errors='replace')
 
 
@@ -41,33 +56,76 @@ def over_grpc(server, method, token=None, **fields):
 
 
 def over_pgwire(server, name, password):
-    """None, or the fields of the error.  Unlike libpq, this client sends any password."""
+    """None, or the fields of the error.  Unlike libpq, this client sends any
+    password."""
     with console.connect(server) as sock, sock.makefile('rb') as stream:
-        body = struct.pack('!I', 3 << 16) + b'user\0%s\0database\0%s\0\0' % (name.encode(), name.encode())
+        body = struct.pack('!I', 3 << 16) + b'user\0%s\0database\0%s\0\0' % (
+            name.encode(),
+            name.encode(),
+        )
         sock.sendall(struct.pack('!I', len(body) + 4) + body)
         while (kind := stream.read(1)) != b'Z':
             body = stream.read(struct.unpack('!I', stream.read(4))[0] - 4)
             if kind == b'E':
                 return body.decode(errors='replace')
             if kind == b'R' and body[3] == 3:
-                sock.sendall(b'p' + struct.pack('!I', len(password.encode()) + 5) + password.encode() + b'\0')
+                sock.sendall(
+                    b'p'
+                    + struct.pack('!I', len(password.encode()) + 5)
+                    + password.encode()
+                    + b'\0'
+                )
 
 
-# Each function takes the server, a name and a password.  It returns None if the login succeeds, or else the error.
+# Each function takes the server, a name and a password.  It returns None if the
+# login succeeds, or else the error.
 LOGINS = {
-    'gRPC': lambda server, name, password: over_grpc(server, 'Auth/Authenticate', name=name, password=password),
-    'JSON': lambda server, name, password: post(server.port, '/v3/auth/authenticate', json.dumps({'name': name, 'password': password})),
+    'gRPC': lambda server, name, password: over_grpc(
+        server, 'Auth/Authenticate', name=name, password=password
+    ),
+    'JSON': lambda server, name, password: post(
+        server.port,
+        '/v3/auth/authenticate',
+        json.dumps({'name': name, 'password': password}),
+    ),
     'the console': over_pgwire,
-    'the web console': lambda server, name, password: post(server.web_port, '/login', json.dumps({'user': name, 'password': password})),
+    'the web console': lambda server, name, password: post(
+        server.web_port,
+        '/login',
+        json.dumps({'user': name, 'password': password}),
+    ),
 }
 
 # The same for a request with a token.
 TOKEN_FIELDS = {
-    'gRPC metadata': lambda server, token: over_grpc(server, 'KV/Range', token, key=b'k'),
-    'Authorization': lambda server, token: post(server.port, '/v3/kv/range', '{"key":"aw=="}', Authorization=token),
-    'Authorization with Bearer': lambda server, token: post(server.port, '/v3/kv/range', '{"key":"aw=="}', Authorization='Bearer ' + token),
-    'Grpc-Metadata-Token': lambda server, token: post(server.port, '/v3/kv/range', '{"key":"aw=="}', **{'Grpc-Metadata-Token': token}),
-    'a cookie': lambda server, token: post(server.web_port, '/login', '{}', Cookie='token=' + token),
-    "the web console's login": lambda server, token: post(server.web_port, '/login', '{}', Authorization='Bearer ' + token),
-    "the web console's query": lambda server, token: post(server.web_port, '/sql', '{"sql":"SELECT 1"}', Authorization='Bearer ' + token),
+    'gRPC metadata': lambda server, token: over_grpc(
+        server, 'KV/Range', token, key=b'k'
+    ),
+    'Authorization': lambda server, token: post(
+        server.port, '/v3/kv/range', '{"key":"aw=="}', Authorization=token
+    ),
+    'Authorization with Bearer': lambda server, token: post(
+        server.port,
+        '/v3/kv/range',
+        '{"key":"aw=="}',
+        Authorization='Bearer ' + token,
+    ),
+    'Grpc-Metadata-Token': lambda server, token: post(
+        server.port,
+        '/v3/kv/range',
+        '{"key":"aw=="}',
+        **{'Grpc-Metadata-Token': token},
+    ),
+    'a cookie': lambda server, token: post(
+        server.web_port, '/login', '{}', Cookie='token=' + token
+    ),
+    "the web console's login": lambda server, token: post(
+        server.web_port, '/login', '{}', Authorization='Bearer ' + token
+    ),
+    "the web console's query": lambda server, token: post(
+        server.web_port,
+        '/sql',
+        '{"sql":"SELECT 1"}',
+        Authorization='Bearer ' + token,
+    ),
 }

@@ -1,8 +1,9 @@
 """Runs a module in clav_module without a server, for the tests of contrib.
 
-Module is a process that is asked as the server asks it.  The messages are those of
-src/common/modulewire.c.  try_module() calls clav_module as a person does.
+Module is a process that is asked as the server asks it.  The messages are those
+of src/common/modulewire.c.  try_module() calls clav_module as a person does.
 """
+
 import collections
 import os
 import socket
@@ -13,34 +14,56 @@ import time
 
 import claviger
 
-# in the order of ModuleCall and ClavResult; the names are those of the module's functions
-CALLS = 'start', 'authenticate', 'check_password', 'admit', 'outcome', 'limit', 'audit'
+# in the order of ModuleCall and ClavResult; the names are those of the module's
+# functions
+CALLS = (
+    'start',
+    'authenticate',
+    'check_password',
+    'admit',
+    'outcome',
+    'limit',
+    'audit',
+)
 RESULTS = 'ok', 'refused', 'not mine', 'unavailable', 'defer'
 CREDENTIALS = None, 'passwords', 'tokens', 'both', 'JWTs'
 ANSWER, LOG, COUNT, RECHECK_ALL = 1, 2, 3, 4
 # in check-long, the tests also check upper bounds on elapsed time
 LONG = bool(os.environ.get('CLAVIGER_LONG'))
 # the environment of a module whose name lookups never return
-SILENT_DNS = {**claviger.SANITIZER_ENV, **os.environ, 'LD_PRELOAD': os.path.join(claviger.BUILDDIR, 'fault', 'silentdns.so')}
+SILENT_DNS = {
+    **claviger.SANITIZER_ENV,
+    **os.environ,
+    'LD_PRELOAD': os.path.join(claviger.BUILDDIR, 'fault', 'silentdns.so'),
+}
 
 
 # ---- for a person ----
 
+
 def try_module(name, options, *command, secret=''):
     """The completed process, with .stdout and .stderr."""
-    return subprocess.run([os.path.join(claviger.BINDIR, 'clav_module'), name] +
-                          ['%s=%s' % each for each in options.items()] + list(command), input=secret + '\n',
-                          stdout=subprocess.PIPE, stderr=subprocess.PIPE, text=True, timeout=60 * claviger.SLOW)
+    return subprocess.run(
+        [os.path.join(claviger.BINDIR, 'clav_module'), name]
+        + ['%s=%s' % each for each in options.items()]
+        + list(command),
+        input=secret + '\n',
+        stdout=subprocess.PIPE,
+        stderr=subprocess.PIPE,
+        text=True,
+        timeout=60 * claviger.SLOW,
+    )
 
 
 # ---- for the server ----
+
 
 def packed(text):
     """A text after its length, in base 128."""
     text = text if isinstance(text, bytes) else text.encode()
     length, size = b'', len(text)
     while size >= 0x80:
-        length += bytes([size & 0x7f | 0x80])
+        length += bytes([size & 0x7F | 0x80])
         size >>= 7
     return length + bytes([size]) + text
 
@@ -54,13 +77,15 @@ class Reader:
         return taken
 
     def number(self, form):
-        return struct.unpack('<' + form, self.take(struct.calcsize('<' + form)))[0]
+        return struct.unpack(
+            '<' + form, self.take(struct.calcsize('<' + form))
+        )[0]
 
     def bytes(self):
         size = shift = 0
         while True:
             byte = self.number('B')
-            size |= (byte & 0x7f) << shift
+            size |= (byte & 0x7F) << shift
             shift += 7
             if byte < 0x80:
                 return self.take(size)
@@ -71,7 +96,11 @@ class Report:
 
     def __init__(self, message):
         reader = Reader(message)
-        self.kind, result, self.is_stored = reader.number('B'), reader.number('B'), reader.number('?')
+        self.kind, result, self.is_stored = (
+            reader.number('B'),
+            reader.number('B'),
+            reader.number('?'),
+        )
         self.result = RESULTS[result] if self.kind == ANSWER else None
         self.user = reader.bytes().decode()
         roles = Reader(reader.bytes())
@@ -94,14 +123,20 @@ class Report:
 
 
 class Clock:
-    """The time of the modules that are started with it.  It runs normally, and a test can move it forward, so
-    timers can be long and nobody has to wait for them."""
+    """The time of the modules that are started with it.  It runs normally, and
+    a test can move it forward, so timers can be long and nobody has to wait for
+    them."""
 
     def __init__(self):
         self.offset = 0
         self.file = tempfile.NamedTemporaryFile(prefix='clock-')
-        self.env = {**claviger.SANITIZER_ENV, **os.environ, 'CLOCKJUMP_CONTROL': self.file.name, 'CLOCKJUMP_BOOTTIME': '1',
-                    'LD_PRELOAD': claviger.CLOCKJUMP}
+        self.env = {
+            **claviger.SANITIZER_ENV,
+            **os.environ,
+            'CLOCKJUMP_CONTROL': self.file.name,
+            'CLOCKJUMP_BOOTTIME': '1',
+            'LD_PRELOAD': claviger.CLOCKJUMP,
+        }
         self.advance(0)
 
     def advance(self, seconds):
@@ -114,39 +149,91 @@ class Clock:
 
 
 class Module:
-    """A process of the module.  .log, .counts and .rechecks collect what it reports besides answers."""
+    """A process of the module.  .log, .counts and .rechecks collect what it
+    reports besides answers."""
 
     def __init__(self, name, clock=None, env=None, **options):
         self.log = ''
         self.counts = collections.Counter()
         self.rechecks = 0
-        self.socket, other = socket.socketpair(socket.AF_UNIX, socket.SOCK_SEQPACKET)
-        self.process = subprocess.Popen([os.path.join(claviger.BINDIR, 'clav_module'), '--serve', str(other.fileno()),
-                                         name], pass_fds=[other.fileno()], env=clock.env if clock else env)
+        self.socket, other = socket.socketpair(
+            socket.AF_UNIX, socket.SOCK_SEQPACKET
+        )
+        self.process = subprocess.Popen(
+            [
+                os.path.join(claviger.BINDIR, 'clav_module'),
+                '--serve',
+                str(other.fileno()),
+                name,
+            ],
+            pass_fds=[other.fileno()],
+            env=clock.env if clock else env,
+        )
         other.close()
-        settings = b''.join(packed(option) + packed(str(value)) for option, value in options.items())
+        settings = b''.join(
+            packed(option) + packed(str(value))
+            for option, value in options.items()
+        )
         answer = self.ask('start', settings=settings)
         self.started = answer.result == 'ok'
         self.max_processes = answer.max_processes
         self.method = CREDENTIALS[answer.credentials], answer.issuer
 
-    def ask(self, call, user='', password='', token='', address='192.0.2.7', settings=b'', roles=(), event='',
-            result='ok', canonical_user='', loggable_user=None, revision=0, digest=0, seconds=60):
-        """The answer.  TimeoutError if there is none; EOFError if the process has ended."""
-        names = b''.join(struct.pack('<I', len(role.encode())) + role.encode() for role in sorted(roles))
-        self.socket.send(bytes([CALLS.index(call) + 1, RESULTS.index(result)]) +
-                         b''.join(map(packed, (user, password, token, address, settings, names, event, canonical_user,
-                                               user if loggable_user is None else loggable_user))) +
-                         struct.pack('<?QQQ', False, revision, digest, 0))     # not a shared address; the system clock
+    def ask(
+        self,
+        call,
+        user='',
+        password='',
+        token='',
+        address='192.0.2.7',
+        settings=b'',
+        roles=(),
+        event='',
+        result='ok',
+        canonical_user='',
+        loggable_user=None,
+        revision=0,
+        digest=0,
+        seconds=60,
+    ):
+        """The answer.  TimeoutError if there is none; EOFError if the process
+        has ended."""
+        names = b''.join(
+            struct.pack('<I', len(role.encode())) + role.encode()
+            for role in sorted(roles)
+        )
+        self.socket.send(
+            bytes([CALLS.index(call) + 1, RESULTS.index(result)])
+            + b''.join(
+                map(
+                    packed,
+                    (
+                        user,
+                        password,
+                        token,
+                        address,
+                        settings,
+                        names,
+                        event,
+                        canonical_user,
+                        user if loggable_user is None else loggable_user,
+                    ),
+                )
+            )
+            + struct.pack('<?QQQ', False, revision, digest, 0)
+        )  # not a shared address; the system clock
         while (report := self.receive(seconds * claviger.SLOW)).kind != ANSWER:
             pass
         return report
 
     def login(self, user='', password='', **others):
-        """The answer.  Like the server, this repeats a request that the module defers."""
+        """The answer.  Like the server, this repeats a request that the module
+        defers."""
+
         def decided():
             report = self.ask('authenticate', user, password, **others)
             return report.result != 'defer' and report
+
         return self.wait_for(decided)
 
     def wait_for(self, condition, seconds=30):

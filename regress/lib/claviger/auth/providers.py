@@ -1,8 +1,11 @@
-"""Stand-ins for the sources of identity in doc/identity-providers.md, at the hosts and ports printed there.
+"""Stand-ins for the sources of identity in doc/identity-providers.md, at the
+hosts and ports printed there.
 
-The test needs its own network and mounts, and calls set_up_hosts() first.  The files that the chapter keeps in
-/etc/claviger are in the scratch directory.  realproviders.py has subclasses that run the real products.
+The test needs its own network and mounts, and calls set_up_hosts() first.  The
+files that the chapter keeps in /etc/claviger are in the scratch directory.
+realproviders.py has subclasses that run the real products.
 """
+
 import json
 import os
 import shutil
@@ -19,8 +22,18 @@ from claviger.auth.jwts import SigningKey
 from claviger.client.rpc import auth
 from claviger.harness.scratch import path, write
 
-HOSTS = ['kv.example.org', 'console.example.org', 'sso.example.org', 'login.microsoftonline.com', 'example.okta.com',
-         'token.actions.githubusercontent.com', 'gitlab.com', 'prod.example.org', 'staging.example.org', 'dc1.corp.example.org']
+HOSTS = [
+    'kv.example.org',
+    'console.example.org',
+    'sso.example.org',
+    'login.microsoftonline.com',
+    'example.okta.com',
+    'token.actions.githubusercontent.com',
+    'gitlab.com',
+    'prod.example.org',
+    'staging.example.org',
+    'dc1.corp.example.org',
+]
 AUDIENCE = 'https://kv.example.org'
 CLUSTER_ISSUER = 'https://kubernetes.default.svc.cluster.local'
 DOMAIN = 'dc=corp,dc=example,dc=org'
@@ -28,12 +41,19 @@ PASSWORD = 'Correct-horse-1'
 
 
 def set_up_hosts():
-    """Give each host a loopback address, and make the system trust the CA of certify()."""
+    """Give each host a loopback address, and make the system trust the CA of
+    certify()."""
     webservice.make_certificate('ca', 'public CA')
     certify('server')
-    write('hosts', '127.0.0.1 localhost %s\n' % socket.gethostname() +
-          ''.join('127.0.0.%d %s\n' % item for item in enumerate(HOSTS, 1)))
-    for name, target in ('hosts', '/etc/hosts'), ('ca.pem', '/etc/ssl/certs/ca-certificates.crt'):
+    write(
+        'hosts',
+        '127.0.0.1 localhost %s\n' % socket.gethostname()
+        + ''.join('127.0.0.%d %s\n' % item for item in enumerate(HOSTS, 1)),
+    )
+    for name, target in ('hosts', '/etc/hosts'), (
+        'ca.pem',
+        '/etc/ssl/certs/ca-certificates.crt',
+    ):
         subprocess.run(['mount', '--bind', path(name), target], check=True)
     for name in 'prod', 'staging', 'ad':
         shutil.copy(path('ca.pem'), path(name + '-ca.crt'))
@@ -42,8 +62,16 @@ def set_up_hosts():
 
 def certify(name):
     """Write NAME.pem and NAME.key, which are valid for all hosts."""
-    webservice.make_certificate(name, name, '-CA', path('ca.pem'), '-CAkey', path('ca.key'),
-                                '-addext', 'subjectAltName=' + ','.join('DNS:' + host for host in HOSTS))
+    webservice.make_certificate(
+        name,
+        name,
+        '-CA',
+        path('ca.pem'),
+        '-CAkey',
+        path('ca.key'),
+        '-addext',
+        'subjectAltName=' + ','.join('DNS:' + host for host in HOSTS),
+    )
 
 
 class Daemon:
@@ -52,21 +80,36 @@ class Daemon:
     def __init__(self, host, port, command, **env):
         self.address = socket.gethostbyname(host), port
         with open(path('%s-%d.log' % (host, port)), 'w+') as log:
-            self.process = subprocess.Popen(command, cwd=path(''), env=dict(os.environ, **env), stdin=subprocess.DEVNULL,
-                                            stdout=log, stderr=log, start_new_session=True)
-            claviger.wait_until(lambda: self.process.poll() is not None or self._listener(), 600, 0.2)
+            self.process = subprocess.Popen(
+                command,
+                cwd=path(''),
+                env=dict(os.environ, **env),
+                stdin=subprocess.DEVNULL,
+                stdout=log,
+                stderr=log,
+                start_new_session=True,
+            )
+            claviger.wait_until(
+                lambda: self.process.poll() is not None or self._listener(),
+                600,
+                0.2,
+            )
             log.seek(0)
             assert self._listener(), log.read()[-3000:]
 
     def _listener(self):
-        """The columns of ss(8), of which the second counts the connections that have not been accepted."""
-        return claviger.run('ss', '-Hltn', 'src', '%s:%d' % self.address)[1].split()
+        """The columns of ss(8), of which the second counts the connections that
+        have not been accepted."""
+        return claviger.run('ss', '-Hltn', 'src', '%s:%d' % self.address)[
+            1
+        ].split()
 
     def hang(self):
         os.killpg(self.process.pid, signal.SIGSTOP)
 
     def has_waiting_client(self):
-        """Only a new connection counts, because the server must abandon one that has timed out."""
+        """Only a new connection counts, because the server must abandon one
+        that has timed out."""
         return self._listener()[1] != '0'
 
     def resume(self):
@@ -79,20 +122,25 @@ class Daemon:
 
 
 class KeyService:
-    """Serves an issuer's discovery document and keys, and can hang like a Daemon."""
+    """Serves an issuer's discovery document and keys, and can hang like a
+    Daemon."""
 
     def __init__(self, url):
         self.url, self.keys = url, [SigningKey(), SigningKey()]
         self._is_running, self._was_called = threading.Event(), False
         self.resume()
         parts = urllib.parse.urlsplit(url)
-        webservice.Service(self._answer, address=(parts.hostname, parts.port or 443))
+        webservice.Service(
+            self._answer, address=(parts.hostname, parts.port or 443)
+        )
 
     def _answer(self, handler, _):
         self._was_called = True
         self._is_running.wait()
         if handler.path.endswith('/.well-known/openid-configuration'):
-            return 200, json.dumps({'issuer': self.url, 'jwks_uri': self.url + '/jwks'})
+            return 200, json.dumps(
+                {'issuer': self.url, 'jwks_uri': self.url + '/jwks'}
+            )
         return 200, json.dumps({'keys': [key.jwk for key in self.keys]})
 
     def hang(self):
@@ -107,9 +155,11 @@ class KeyService:
 
 
 class Source:
-    """A source of identity.  Subclasses have rotate(), which leaves the current credentials valid."""
-    service = None      # the Daemon or KeyService that the server contacts
-    certificate = ()    # the client's certificate and key
+    """A source of identity.  Subclasses have rotate(), which leaves the current
+    credentials valid."""
+
+    service = None  # the Daemon or KeyService that the server contacts
+    certificate = ()  # the client's certificate and key
 
     def log_in(self, client):
         """A new token for the client, if it needs one."""
@@ -124,17 +174,24 @@ class Issuer(Source):
         self.service, self.claims = KeyService(url), {'iss': url, **claims}
 
     def token(self, **claims):
-        return self.service.keys[-1].sign(dict(self.claims, exp=int(time.time()) + 7200, **claims))
+        return self.service.keys[-1].sign(
+            dict(self.claims, exp=int(time.time()) + 7200, **claims)
+        )
 
     def log_in(self, client):
-        return auth(client, 'Authenticate', name='token', password=self.token()).token
+        return auth(
+            client, 'Authenticate', name='token', password=self.token()
+        ).token
 
     def provoke(self, client):
-        forged = SigningKey().sign(dict(self.claims, exp=int(time.time()) + 7200))
+        forged = SigningKey().sign(
+            dict(self.claims, exp=int(time.time()) + 7200)
+        )
         auth(client, 'Authenticate', name='token', password=forged)
 
     def rotate(self):
-        """This also withdraws an older key, which makes the server check its clients again."""
+        """This also withdraws an older key, which makes the server check its
+        clients again."""
         self.service.keys = [self.service.keys[-1], SigningKey()]
 
 
@@ -142,22 +199,35 @@ class Keycloak(Issuer):
     URL = 'https://sso.example.org/realms/corp'
 
     def __init__(self):
-        super().__init__(self.URL, aud=['claviger', 'account'], sub='1234', realm_access={'roles': ['shop-admin', 'root']})
+        super().__init__(
+            self.URL,
+            aud=['claviger', 'account'],
+            sub='1234',
+            realm_access={'roles': ['shop-admin', 'root']},
+        )
 
 
 class Kubernetes(Issuer):
     def __init__(self, name):
-        super().__init__('https://%s.example.org:6443' % name, iss=CLUSTER_ISSUER, aud=[AUDIENCE],
-                         sub='system:serviceaccount:shop:web')
+        super().__init__(
+            'https://%s.example.org:6443' % name,
+            iss=CLUSTER_ISSUER,
+            aud=[AUDIENCE],
+            sub='system:serviceaccount:shop:web',
+        )
 
 
 class Directory(Source):
-    """slapd with the entries of a domain.  It lacks the matching rule for nested groups."""
+    """slapd with the entries of a domain.  It lacks the matching rule for
+    nested groups."""
+
     HOST = 'dc1.corp.example.org'
 
     def __init__(self):
         os.mkdir(path('ldap'))
-        write('slapd.conf', f'''include /etc/ldap/schema/core.schema
+        write(
+            'slapd.conf',
+            f'''include /etc/ldap/schema/core.schema
 attributetype (1.2.840.113556.1.4.221 NAME 'sAMAccountName' SUP name)
 modulepath /usr/lib/ldap
 moduleload back_mdb
@@ -166,19 +236,42 @@ TLSCertificateKeyFile {path('dc.key')}
 database mdb
 suffix {DOMAIN}
 directory {path('ldap')}
-''')
-        entries = {'': 'o: corp', 'cn=Users,': 'o: corp', 'ou=Claviger,': 'o: corp',
-                   'cn=shop-admin,ou=Claviger,': f'o: corp\nmember: cn=alice,cn=Users,{DOMAIN}'}
+''',
+        )
+        entries = {
+            '': 'o: corp',
+            'cn=Users,': 'o: corp',
+            'ou=Claviger,': 'o: corp',
+            'cn=shop-admin,ou=Claviger,': f'o: corp\nmember: cn=alice,cn=Users,{DOMAIN}',
+        }
         for name in 'claviger', 'alice':
-            entries[f'cn={name},cn=Users,'] = f'o: corp\nsAMAccountName: {name}\nuserPassword: {PASSWORD}'
-        subprocess.run(['slapadd', '-f', path('slapd.conf')], text=True, check=True, input=''.join(
-            f'dn: {dn}{DOMAIN}\nobjectClass: organization\nobjectClass: extensibleObject\n{attributes}\n\n'
-            for dn, attributes in entries.items()))
-        self.command = ['slapd', '-d', '0', '-f', 'slapd.conf', '-h', 'ldaps://' + self.HOST]
+            entries[
+                f'cn={name},cn=Users,'
+            ] = f'o: corp\nsAMAccountName: {name}\nuserPassword: {PASSWORD}'
+        subprocess.run(
+            ['slapadd', '-f', path('slapd.conf')],
+            text=True,
+            check=True,
+            input=''.join(
+                f'dn: {dn}{DOMAIN}\nobjectClass: organization\nobjectClass: extensibleObject\n{attributes}\n\n'
+                for dn, attributes in entries.items()
+            ),
+        )
+        self.command = [
+            'slapd',
+            '-d',
+            '0',
+            '-f',
+            'slapd.conf',
+            '-h',
+            'ldaps://' + self.HOST,
+        ]
         self.rotate()
 
     def log_in(self, client):
-        return auth(client, 'Authenticate', name='alice', password=PASSWORD).token
+        return auth(
+            client, 'Authenticate', name='alice', password=PASSWORD
+        ).token
 
     def rotate(self):
         """Restart with a new TLS key."""
@@ -189,7 +282,9 @@ directory {path('ldap')}
 
 
 class Vault(Source):
-    """`trusted` contains its CAs so far, and `impostor` is a certificate for root from the latest one."""
+    """`trusted` contains its CAs so far, and `impostor` is a certificate for
+    root from the latest one."""
+
     trusted = ''
 
     def __init__(self):
@@ -201,5 +296,7 @@ class Vault(Source):
         ca = certs.Authority(stem, 'Vault CA')
         with open(ca.ca) as file:
             self.trusted += file.read()
-        self.certificate = ca.issue('billing', cn='', san='URI:spiffe://example.org/billing')
+        self.certificate = ca.issue(
+            'billing', cn='', san='URI:spiffe://example.org/billing'
+        )
         self.impostor = ca.issue('root')

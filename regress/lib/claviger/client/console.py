@@ -1,4 +1,5 @@
 """The console as psql sees it, for tests."""
+
 import os
 import re
 import socket
@@ -13,13 +14,20 @@ SSL_REQUEST = struct.pack('!IHH', 8, 1234, 5679)
 
 
 class Server(claviger.Server):
-    """A server whose console listens on a port of its own, and on a Unix socket in its directory."""
+    """A server whose console listens on a port of its own, and on a Unix socket
+    in its directory."""
 
     def __init__(self, args=(), **more):
         self.console_port = claviger.free_port()
         super().__init__(claviger.CHEAP_LOGINS + list(args), **more)
-        self.socket_path = os.path.join(self.dir, '.s.PGSQL.%d' % self.console_port)
-        self.args += ['--listen-console', 'postgresql://127.0.0.1:%d,unix://%s' % (self.console_port, self.socket_path)]
+        self.socket_path = os.path.join(
+            self.dir, '.s.PGSQL.%d' % self.console_port
+        )
+        self.args += [
+            '--listen-console',
+            'postgresql://127.0.0.1:%d,unix://%s'
+            % (self.console_port, self.socket_path),
+        ]
 
     def set_up(self):
         """Users, and authentication is on."""
@@ -27,22 +35,44 @@ class Server(claviger.Server):
 
     def psql(self, text, *options, **more):
         """What psql prints for the statements, errors included."""
-        return self.begin_psql(*options, **more).communicate(text, timeout=60 * claviger.SLOW)[0]
+        return self.begin_psql(*options, **more).communicate(
+            text, timeout=60 * claviger.SLOW
+        )[0]
 
-    def begin_psql(self, *options, host='127.0.0.1', port=None, user='root', password=None,
-                   settings='sslmode=disable'):
-        """psql that reads statements from its standard input.  The default password is the user's name."""
-        conninfo = 'host=%s port=%d user=%s dbname=claviger %s' % (host, port or self.console_port, user, settings)
+    def begin_psql(
+        self,
+        *options,
+        host='127.0.0.1',
+        port=None,
+        user='root',
+        password=None,
+        settings='sslmode=disable',
+    ):
+        """psql that reads statements from its standard input.  The default
+        password is the user's name."""
+        conninfo = 'host=%s port=%d user=%s dbname=claviger %s' % (
+            host,
+            port or self.console_port,
+            user,
+            settings,
+        )
         return subprocess.Popen(
-            ['psql', '-X', *options, conninfo], stdin=subprocess.PIPE, stdout=subprocess.PIPE, stderr=subprocess.STDOUT,
-            text=True, cwd=self.dir, start_new_session=True,    # no terminal to ask for passwords
-            env=dict(os.environ, PGPASSWORD=password or user, LC_ALL='C.UTF-8'))
+            ['psql', '-X', *options, conninfo],
+            stdin=subprocess.PIPE,
+            stdout=subprocess.PIPE,
+            stderr=subprocess.STDOUT,
+            text=True,
+            cwd=self.dir,
+            start_new_session=True,  # no terminal to ask for passwords
+            env=dict(os.environ, PGPASSWORD=password or user, LC_ALL='C.UTF-8'),
+        )
 
 
 class ExtendedProtocol:
-    """A proxy in front of a console for clients that send each statement in one message (Query).  Behind it, the
-    statement is prepared, bound, described and executed.  The answers to these steps that have no
-    counterpart in the simple protocol are left out, so the client must not notice any difference."""
+    """A proxy in front of a console for clients that send each statement in one
+    message (Query).  Behind it, the statement is prepared, bound, described and
+    executed.  The answers to these steps that have no counterpart in the simple
+    protocol are left out, so the client must not notice any difference."""
 
     def __init__(self, port):
         self.to = port
@@ -58,9 +88,17 @@ class ExtendedProtocol:
             while True:
                 client, _ = self.listener.accept()
                 server = socket.create_connection(('127.0.0.1', self.to))
-                threading.Thread(target=self._pass, args=(client, server, self._translate), daemon=True).start()
-                threading.Thread(target=self._pass, args=(server, client, self._leave_out), daemon=True).start()
-        except OSError:             # closed
+                threading.Thread(
+                    target=self._pass,
+                    args=(client, server, self._translate),
+                    daemon=True,
+                ).start()
+                threading.Thread(
+                    target=self._pass,
+                    args=(server, client, self._leave_out),
+                    daemon=True,
+                ).start()
+        except OSError:  # closed
             pass
 
     def _pass(self, source, target, change):
@@ -69,12 +107,19 @@ class ExtendedProtocol:
                 # the first packet of a client has no type
                 if change == self._translate:
                     length = stream.read(4)
-                    target.sendall(length + stream.read(struct.unpack('!I', length)[0] - 4))
+                    target.sendall(
+                        length + stream.read(struct.unpack('!I', length)[0] - 4)
+                    )
                 while True:
                     head = stream.read(5)
                     if len(head) < 5:
                         break
-                    target.sendall(change(head, stream.read(struct.unpack('!I', head[1:])[0] - 4)))
+                    target.sendall(
+                        change(
+                            head,
+                            stream.read(struct.unpack('!I', head[1:])[0] - 4),
+                        )
+                    )
         except (OSError, struct.error):
             pass
         try:
@@ -89,8 +134,15 @@ class ExtendedProtocol:
     def _translate(self, head, body):
         if head[:1] != b'Q':
             return head + body
-        return b''.join((self._message(b'P', b'\0' + body + b'\0\0'), self._message(b'B', b'\0\0' + 3 * b'\0\0'),
-                         self._message(b'D', b'P\0'), self._message(b'E', b'\0' + 4 * b'\0'), self._message(b'S')))
+        return b''.join(
+            (
+                self._message(b'P', b'\0' + body + b'\0\0'),
+                self._message(b'B', b'\0\0' + 3 * b'\0\0'),
+                self._message(b'D', b'P\0'),
+                self._message(b'E', b'\0' + 4 * b'\0'),
+                self._message(b'S'),
+            )
+        )
 
     @staticmethod
     def _leave_out(head, body):
@@ -98,10 +150,17 @@ class ExtendedProtocol:
         return b'' if head[:1] in b'12n' else head + body
 
 
-# what differs from run to run; as long as what it replaces, so that tables keep their form
+# what differs from run to run; as long as what it replaces, so that tables keep
+# their form
 CHANGING = (
-    (re.compile(r'\b\d{4}-\d\d-\d\d \d\d:\d\d:\d\d\.\d{3}\b'), '2026-01-01 12:00:00.000'),
-    (re.compile(r'\b\d{4}-\d\d-\d\d \d\d:\d\d:\d\d(?=\+00)'), '2026-01-01 12:00:00'),
+    (
+        re.compile(r'\b\d{4}-\d\d-\d\d \d\d:\d\d:\d\d\.\d{3}\b'),
+        '2026-01-01 12:00:00.000',
+    ),
+    (
+        re.compile(r'\b\d{4}-\d\d-\d\d \d\d:\d\d:\d\d(?=\+00)'),
+        '2026-01-01 12:00:00',
+    ),
     (re.compile(r'\b[0-9a-f]{64}\b'), '0123456789abcdef' * 4),
     (re.compile(r'\b127\.0\.0\.1:\d{5}\b'), '127.0.0.1:50000'),
 )
@@ -117,7 +176,9 @@ class Refused(Exception):
     """An error of the server: .code is the SQLSTATE."""
 
     def __init__(self, body):
-        fields = {part[:1]: part[1:].decode() for part in body.split(b'\0') if part}
+        fields = {
+            part[:1]: part[1:].decode() for part in body.split(b'\0') if part
+        }
         self.code = fields[b'C']
         self.detail = fields.get(b'D', '')
         self.hint = fields.get(b'H', '')
@@ -143,19 +204,36 @@ def connect(server, path=None):
 
 
 class Client:
-    """A connection without psql, for tests that need its socket, or many statements at different times."""
+    """A connection without psql, for tests that need its socket, or many
+    statements at different times."""
 
-    def __init__(self, server, user='root', password=None, path=None, tls=None, **parameters):
+    def __init__(
+        self,
+        server,
+        user='root',
+        password=None,
+        path=None,
+        tls=None,
+        **parameters,
+    ):
         self.socket = connect(server, path)
         self.socket.settimeout(60 * claviger.SLOW)
-        if tls:                         # an SSLContext
+        if tls:  # an SSLContext
             self.socket.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
             self.socket.sendall(SSL_REQUEST)
             self.socket.recv(1)
-            self.socket = tls.wrap_socket(self.socket, server_hostname='localhost')
+            self.socket = tls.wrap_socket(
+                self.socket, server_hostname='localhost'
+            )
         self.stream = self.socket.makefile('rb')
         pairs = dict(parameters, user=user, database='claviger')
-        body = struct.pack('!I', 3 << 16) + b''.join(b'%s\0%s\0' % (k.encode(), v.encode()) for k, v in pairs.items()) + b'\0'
+        body = (
+            struct.pack('!I', 3 << 16)
+            + b''.join(
+                b'%s\0%s\0' % (k.encode(), v.encode()) for k, v in pairs.items()
+            )
+            + b'\0'
+        )
         self.socket.sendall(struct.pack('!I', len(body) + 4) + body)
         self.notices = []
         self.pid = None
@@ -163,20 +241,27 @@ class Client:
             if kind == b'R' and body[3] == 3:
                 self._send(b'p', (password or user).encode() + b'\0')
             elif kind == b'K':
-                self.pid, = struct.unpack_from('!i', body)
-                self.cancel_request = struct.pack('!IHH', 8 + len(body), 1234, 5678) + body
+                (self.pid,) = struct.unpack_from('!i', body)
+                self.cancel_request = (
+                    struct.pack('!IHH', 8 + len(body), 1234, 5678) + body
+                )
 
     def _send(self, kind, body):
         self.socket.sendall(kind + struct.pack('!I', len(body) + 4) + body)
 
     def _answers(self):
-        """The messages up to ReadyForQuery.  The first error is raised after it, or at the end of the connection."""
+        """The messages up to ReadyForQuery.  The first error is raised after
+        it, or at the end of the connection."""
         error = None
         while True:
             head = self.stream.read(5)
             if len(head) < 5:
-                raise error or ConnectionError('the server has closed the connection')
-            kind, body = head[:1], self.stream.read(struct.unpack('!I', head[1:])[0] - 4)
+                raise error or ConnectionError(
+                    'the server has closed the connection'
+                )
+            kind, body = head[:1], self.stream.read(
+                struct.unpack('!I', head[1:])[0] - 4
+            )
             if kind == b'E':
                 error = error or Refused(body)
             elif kind == b'N':
@@ -200,8 +285,12 @@ class Client:
                 continue
             at, row = 2, []
             for _ in range(struct.unpack_from('!H', body)[0]):
-                length, = struct.unpack_from('!i', body, at)
-                row.append(None if length < 0 else body[at + 4:at + 4 + length].decode())
+                (length,) = struct.unpack_from('!i', body, at)
+                row.append(
+                    None
+                    if length < 0
+                    else body[at + 4 : at + 4 + length].decode()
+                )
                 at += 4 + max(length, 0)
             found.append(row)
         return found
@@ -212,7 +301,12 @@ class Client:
 
     def extended(self, *messages):
         """Send pairs of type and body, and Sync.  Returns the rows."""
-        self.socket.sendall(b''.join(ExtendedProtocol._message(*message) for message in messages + ((b'S',),)))
+        self.socket.sendall(
+            b''.join(
+                ExtendedProtocol._message(*message)
+                for message in messages + ((b'S',),)
+            )
+        )
         return self.rows()
 
     def value(self, statement):

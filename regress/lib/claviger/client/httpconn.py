@@ -1,4 +1,5 @@
 """Plain HTTP connections from chosen loopback addresses."""
+
 import contextlib
 import http.client
 import json
@@ -10,8 +11,11 @@ KEY = {'key': claviger.b64('a')}
 
 
 def post(port, path, text, source='127.0.0.1', **headers):
-    """(status, body as bytes) of one POST request, on a new connection from the address `source`."""
-    connection = http.client.HTTPConnection('127.0.0.1', port, 60 * claviger.SLOW, (source, 0))
+    """(status, body as bytes) of one POST request, on a new connection from the
+    address `source`."""
+    connection = http.client.HTTPConnection(
+        '127.0.0.1', port, 60 * claviger.SLOW, (source, 0)
+    )
     with contextlib.closing(connection):
         connection.request('POST', path, text, headers)
         response = connection.getresponse()
@@ -22,8 +26,12 @@ class HttpConn:
     """One connection, which is never opened again."""
 
     def __init__(self, server, host=1, port=None):
-        self.http = http.client.HTTPConnection('127.0.0.1', port or server.port, 50 * claviger.SLOW,
-                                               ('127.0.0.%d' % host, 0))
+        self.http = http.client.HTTPConnection(
+            '127.0.0.1',
+            port or server.port,
+            50 * claviger.SLOW,
+            ('127.0.0.%d' % host, 0),
+        )
         self.http.connect()
         self.http.auto_open = False
         self.sock = self.http.sock
@@ -40,16 +48,22 @@ class HttpConn:
         return self
 
     def post(self, path='kv/range', body=KEY):
-        self.http.request('POST', '/v3/' + path, json.dumps(body).encode(), self.headers)
+        self.http.request(
+            'POST', '/v3/' + path, json.dumps(body).encode(), self.headers
+        )
         return self.status()
 
     def log_in(self, name):
-        assert self.post('auth/authenticate', {'name': name, 'password': 'p'}) == 200, self.body
+        assert (
+            self.post('auth/authenticate', {'name': name, 'password': 'p'})
+            == 200
+        ), self.body
         self.headers = {'Authorization': json.loads(self.body)['token']}
         return self
 
     def work_as(self, name):
-        """Log in and send a request, after which the connection is authenticated."""
+        """Log in and send a request, after which the connection is
+        authenticated."""
         assert self.log_in(name).post() in (200, 403), self.body
         return self
 
@@ -74,8 +88,15 @@ def close_all(server, conns):
 def enable_auth(server, *more_users):
     """With the users root and alice; returns root's token."""
     root = HttpConn(server)
-    for path, body in (*(('user/add', {'name': name, 'password': 'p'}) for name in ('root', 'alice', *more_users)),
-                       ('role/add', {'name': 'root'}), ('user/grant', {'user': 'root', 'role': 'root'}), ('enable', {})):
+    for path, body in (
+        *(
+            ('user/add', {'name': name, 'password': 'p'})
+            for name in ('root', 'alice', *more_users)
+        ),
+        ('role/add', {'name': 'root'}),
+        ('user/grant', {'user': 'root', 'role': 'root'}),
+        ('enable', {}),
+    ):
         assert root.post('auth/' + path, body) == 200, root.body
     close_all(server, [root.log_in('root')])
     return root.headers['Authorization']

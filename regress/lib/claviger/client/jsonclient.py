@@ -4,6 +4,7 @@ is asked over gRPC can be asked over HTTP word for word.
 Requests are written in both spellings of names and enums by turns; answers are
 parsed strictly: an unknown field or a wrong type is an error.
 """
+
 import http.client
 import json
 import os
@@ -16,23 +17,54 @@ from google.protobuf import json_format
 import claviger
 
 # the HTTP status of each gRPC code (doc/reference/etcd-api.md 11)
-HTTP_STATUS = [200, 499, 500, 400, 504, 404, 409, 403, 429, 400, 409, 400, 501, 500, 503, 500, 401]
+HTTP_STATUS = [
+    200,
+    499,
+    500,
+    400,
+    504,
+    404,
+    409,
+    403,
+    429,
+    400,
+    409,
+    400,
+    501,
+    500,
+    503,
+    500,
+    401,
+]
 CODES = {code.value[0]: code for code in grpc.StatusCode}
 
 
 def rpcs():
-    """The server's own list: (symbol, 'package.Service/Method', kind, protobuf-c's name of the request)."""
-    with open(os.path.join(claviger.TOP, 'src', 'include', 'request', 'rpclist.h')) as file:
-        entries = re.findall(r'RPC\((\w+), "([\w.]+)", "(\w+)", (\w+), [^,]+,\s+(\w+)__descriptor', file.read())
-    return [(symbol, service + '/' + method, kind, request) for symbol, service, method, kind, request in entries]
+    """The server's own list: (symbol, 'package.Service/Method', kind,
+    protobuf-c's name of the request)."""
+    with open(
+        os.path.join(claviger.TOP, 'src', 'include', 'request', 'rpclist.h')
+    ) as file:
+        entries = re.findall(
+            r'RPC\((\w+), "([\w.]+)", "(\w+)", (\w+), [^,]+,\s+(\w+)__descriptor',
+            file.read(),
+        )
+    return [
+        (symbol, service + '/' + method, kind, request)
+        for symbol, service, method, kind, request in entries
+    ]
 
 
 def routes():
     """Paths by 'package.Service/Method', from the server's own lists."""
     methods = {symbol: method for symbol, method, _, _ in rpcs()}
     found = {}
-    for path, symbol in re.findall(r'ROUTE\("([^"]+)", (\w+)\)',
-                                   open(os.path.join(claviger.TOP, 'src/backend/protocol/http/routelist.h')).read()):
+    for path, symbol in re.findall(
+        r'ROUTE\("([^"]+)", (\w+)\)',
+        open(
+            os.path.join(claviger.TOP, 'src/backend/protocol/http/routelist.h')
+        ).read(),
+    ):
         found.setdefault(methods[symbol], []).append(path)
     return found
 
@@ -62,9 +94,15 @@ class Connection:
             context = ssl.create_default_context(cafile=ca)
             if cert:
                 context.load_cert_chain(cert, key)
-            return http.client.HTTPSConnection('127.0.0.1', server.port, timeout=timeout * claviger.SLOW,
-                                               context=context)
-        return http.client.HTTPConnection('127.0.0.1', server.port, timeout=timeout * claviger.SLOW)
+            return http.client.HTTPSConnection(
+                '127.0.0.1',
+                server.port,
+                timeout=timeout * claviger.SLOW,
+                context=context,
+            )
+        return http.client.HTTPConnection(
+            '127.0.0.1', server.port, timeout=timeout * claviger.SLOW
+        )
 
     def ask(self, method, path, body=None, headers=None):
         """(status, headers, body)"""
@@ -84,8 +122,14 @@ class Connection:
 
 
 def post(connection, path, body, token=None):
-    """(status, decoded response) of a request on a Connection.  The body is encoded as JSON."""
-    status, _, data = connection.ask('POST', path, json.dumps(body), {'Authorization': token} if token else None)
+    """(status, decoded response) of a request on a Connection.  The body is
+    encoded as JSON."""
+    status, _, data = connection.ask(
+        'POST',
+        path,
+        json.dumps(body),
+        {'Authorization': token} if token else None,
+    )
     return status, json.loads(data)
 
 
@@ -101,8 +145,11 @@ class JsonClient:
         """The token in each of the ways that are known, by turns."""
         if self.token is None:
             return {}
-        return [{'Authorization': self.token}, {'Authorization': 'Bearer ' + self.token},
-                {'Grpc-Metadata-Token': self.token}][self.n % 3]
+        return [
+            {'Authorization': self.token},
+            {'Authorization': 'Bearer ' + self.token},
+            {'Grpc-Metadata-Token': self.token},
+        ][self.n % 3]
 
     def post(self, method, requests):
         self.n += 1
@@ -110,11 +157,23 @@ class JsonClient:
         path = paths[self.n % len(paths)]
         if self.n % 4 == 3:
             path = path.replace('/v3/', '/v3beta/')
-        body = ''.join(json_format.MessageToJson(request, preserving_proto_field_name=self.n % 2 == 0,
-                                                 use_integers_for_enums=self.n % 5 < 2)
-                       for request in requests)
-        status, headers, data = self.connection.ask('POST', path, body, self.headers())
-        assert headers['Content-Type'] == 'application/json', (path, status, headers.items(), data)
+        body = ''.join(
+            json_format.MessageToJson(
+                request,
+                preserving_proto_field_name=self.n % 2 == 0,
+                use_integers_for_enums=self.n % 5 < 2,
+            )
+            for request in requests
+        )
+        status, headers, data = self.connection.ask(
+            'POST', path, body, self.headers()
+        )
+        assert headers['Content-Type'] == 'application/json', (
+            path,
+            status,
+            headers.items(),
+            data,
+        )
         return status, headers, data.decode()
 
     def call(self, method, request, response_class, timeout=60, metadata=()):
@@ -122,11 +181,18 @@ class JsonClient:
         if status == 200:
             return json_format.Parse(data, response_class())
         body = json.loads(data)
-        if isinstance(body['error'], dict):     # of a stream
-            raise JsonError(CODES[body['error']['code']], body['error']['message'])
-        assert set(body) == {'error', 'code', 'message'} and body['error'] == body['message'], data
+        if isinstance(body['error'], dict):  # of a stream
+            raise JsonError(
+                CODES[body['error']['code']], body['error']['message']
+            )
+        assert (
+            set(body) == {'error', 'code', 'message'}
+            and body['error'] == body['message']
+        ), data
         assert status == HTTP_STATUS[body['code']], (status, data)
-        assert status != 401 or headers['WWW-Authenticate'] == body['message'], headers.items()
+        assert (
+            status != 401 or headers['WWW-Authenticate'] == body['message']
+        ), headers.items()
         raise JsonError(CODES[body['code']], body['message'])
 
     def stream(self, method, request, response_class, timeout=60):
@@ -136,24 +202,37 @@ class JsonClient:
             body = json.loads(line)
             if 'error' in body:
                 error = body['error']
-                assert error['grpc_code'] == error['code'] and error['http_code'] == HTTP_STATUS[error['code']], line
+                assert (
+                    error['grpc_code'] == error['code']
+                    and error['http_code'] == HTTP_STATUS[error['code']]
+                ), line
                 assert answers or status == error['http_code'], (status, line)
                 raise JsonError(CODES[error['code']], error['message'])
             assert set(body) == {'result'}, line
-            answers.append(json_format.ParseDict(body['result'], response_class()))
+            answers.append(
+                json_format.ParseDict(body['result'], response_class())
+            )
         assert status == 200, (status, data)
         return answers
 
     def first(self, method, request, response_class, is_bidi, timeout=60):
-        """The first answer of a stream that goes on for ever; the connection ends with it."""
+        """The first answer of a stream that goes on for ever; the connection
+        ends with it."""
         self.n += 1
         http = self.connection.open()
-        http.request('POST', self.ROUTES[method][0], json_format.MessageToJson(request), self.headers())
+        http.request(
+            'POST',
+            self.ROUTES[method][0],
+            json_format.MessageToJson(request),
+            self.headers(),
+        )
         line = http.getresponse().readline()
         http.close()
         body = json.loads(line)
         if 'error' in body:
-            raise JsonError(CODES[body['error']['code']], body['error']['message'])
+            raise JsonError(
+                CODES[body['error']['code']], body['error']['message']
+            )
         return json_format.ParseDict(body['result'], response_class())
 
     def close(self):

@@ -1,4 +1,6 @@
-"""The framing and the hello of the protocol between members (src/backend/raftworker/transport/wire.c)."""
+"""The framing and the hello of the protocol between members
+(src/backend/raftworker/transport/wire.c)."""
+
 import socket
 import ssl
 import struct
@@ -6,12 +8,23 @@ import struct
 import claviger
 
 FORMAT = 8
-HELLO_RESULTS = ['accepted', 'other format', 'other cluster', 'wrong member', 'removed', 'alone', 'wrong address', 'busy',
-                 'wrong certificate']
+HELLO_RESULTS = [
+    'accepted',
+    'other format',
+    'other cluster',
+    'wrong member',
+    'removed',
+    'alone',
+    'wrong address',
+    'busy',
+    'wrong certificate',
+]
 
 
 def connect(member, source='127.0.0.1'):
-    return socket.create_connection(('127.0.0.1', member.peer_port), 60 * claviger.SLOW, (source, 0))
+    return socket.create_connection(
+        ('127.0.0.1', member.peer_port), 60 * claviger.SLOW, (source, 0)
+    )
 
 
 def frame(kind, body):
@@ -21,13 +34,20 @@ def frame(kind, body):
 
 def receive(sock):
     """The body of the next message."""
-    return sock.recv(struct.unpack('<IB', sock.recv(5, socket.MSG_WAITALL))[0], socket.MSG_WAITALL)
+    return sock.recv(
+        struct.unpack('<IB', sock.recv(5, socket.MSG_WAITALL))[0],
+        socket.MSG_WAITALL,
+    )
 
 
 def greet(sock, formats=(FORMAT, FORMAT), more=b'', cluster=0, sender=0, to=0):
-    """Begin a call, or with `to` a stream; without ids as a member that joins does.  Returns the result, or None
-    if the connection ends."""
-    body = b'CLVP' + struct.pack('<HHBQQQB', *formats, to == 0, cluster, sender, to, 0) + more
+    """Begin a call, or with `to` a stream; without ids as a member that joins
+    does.  Returns the result, or None if the connection ends."""
+    body = (
+        b'CLVP'
+        + struct.pack('<HHBQQQB', *formats, to == 0, cluster, sender, to, 0)
+        + more
+    )
     try:
         sock.sendall(frame(128, body))
         answer = sock.recv(100)

@@ -1,7 +1,9 @@
-"""A gRPC client without threads, for tests that need thousands of streams, or control over flow and connections.
+"""A gRPC client without threads, for tests that need thousands of streams, or
+control over flow and connections.
 
 It never reconnects and never repeats a call, so a test sees every error.
 """
+
 import collections
 import os
 import re
@@ -39,48 +41,79 @@ Rpc = collections.namedtuple('Rpc', 'kind flags request response')
 
 def read_rpclist():
     """The rows of rpclist.h by path, with the classes of their messages."""
+
     def letters(name):
         return re.sub('[._]|descriptor$', '', name).lower()
-    classes = {letters(kind.full_name): getattr(module, name)
-               for module in protos.values() for name, kind in module.DESCRIPTOR.message_types_by_name.items()}
-    with open(os.path.join(claviger.TOP, 'src', 'include', 'request', 'rpclist.h')) as file:
-        rows = [[column.strip(' \n\t"') for column in row.split(',')] for row in re.findall(r'^RPC\(([^)]*)', file.read(), re.M)]
-    return {service + '/' + method: Rpc(kind, flags, classes[letters(request)], classes[letters(response)])
-            for _, service, method, kind, flags, request, response, _ in rows}
+
+    classes = {
+        letters(kind.full_name): getattr(module, name)
+        for module in protos.values()
+        for name, kind in module.DESCRIPTOR.message_types_by_name.items()
+    }
+    with open(
+        os.path.join(claviger.TOP, 'src', 'include', 'request', 'rpclist.h')
+    ) as file:
+        rows = [
+            [column.strip(' \n\t"') for column in row.split(',')]
+            for row in re.findall(r'^RPC\(([^)]*)', file.read(), re.M)
+        ]
+    return {
+        service
+        + '/'
+        + method: Rpc(
+            kind, flags, classes[letters(request)], classes[letters(response)]
+        )
+        for _, service, method, kind, flags, request, response, _ in rows
+    }
 
 
 RPCS = read_rpclist()
 
 
 class Failed(Exception):
-    """A call has not delivered the message that was asked for.  The text says why."""
+    """A call has not delivered the message that was asked for.  The text says
+    why."""
 
 
 class Connection:
-    """tls is an SSLContext, and source the local address.  Requests must be small, because the server's windows are ignored."""
+    """tls is an SSLContext, and source the local address.  Requests must be
+    small, because the server's windows are ignored."""
 
     def __init__(self, port, tls=None, source=None, host=None):
-        self.socket = socket.create_connection((host or '127.0.0.1', port), 30 * claviger.SLOW, source and (source, 0))
+        self.socket = socket.create_connection(
+            (host or '127.0.0.1', port),
+            30 * claviger.SLOW,
+            source and (source, 0),
+        )
         self.socket.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
         if tls:
             tls.set_alpn_protocols(['h2'])
-            self.socket = tls.wrap_socket(self.socket, server_hostname=host or 'localhost')
+            self.socket = tls.wrap_socket(
+                self.socket, server_hostname=host or 'localhost'
+            )
         self.calls = {}
         self.error = None
         self._input = self.socket.makefile('rb')
         self._decoder = hpack.Decoder()
-        self.send(PREFACE + frame(SETTINGS, 0, 0, setting(INITIAL_WINDOW_SIZE, 1)) + frame(WINDOW, 0, 0, WIDE_OPEN))
+        self.send(
+            PREFACE
+            + frame(SETTINGS, 0, 0, setting(INITIAL_WINDOW_SIZE, 1))
+            + frame(WINDOW, 0, 0, WIDE_OPEN)
+        )
 
     def send(self, data):
         try:
             self.socket.sendall(data)
         except OSError:
-            pass                        # the next read reports it, after what the server has sent before
+            # the next read reports it, after what the server has sent before
+            pass
 
     def read_frame(self):
         """Wait for one frame and pass it to its call, or set self.error."""
         try:
-            length, kind, flags, stream = struct.unpack('>IBBI', b'\0' + self._input.read(9))
+            length, kind, flags, stream = struct.unpack(
+                '>IBBI', b'\0' + self._input.read(9)
+            )
             payload = self._input.read(length)
         except (OSError, struct.error) as error:
             self.error = SILENT if isinstance(error, TimeoutError) else CLOSED
@@ -91,7 +124,11 @@ class Connection:
         elif kind == HEADERS:
             fields = dict(self._decoder.decode(payload))
             if flags & END_STREAM:
-                call.status = 'OK' if fields['grpc-status'] == '0' else fields['grpc-message']
+                call.status = (
+                    'OK'
+                    if fields['grpc-status'] == '0'
+                    else fields['grpc-message']
+                )
         elif kind == RST:
             call.status = call.status or 'the server has reset the stream'
         elif kind in (SETTINGS, PING) and not flags & ACK:
@@ -103,22 +140,39 @@ class Connection:
 
 
 class Call:
-    """Call(connection, 'etcdserverpb.KV/Put', token, key=b'a') sends the request, and does not wait.
-    A stalled call receives one byte, and the rest after resume()."""
+    """Call(connection, 'etcdserverpb.KV/Put', token, key=b'a') sends the
+    request, and does not wait.  A stalled call receives one byte, and the rest
+    after resume()."""
 
-    def __init__(self, connection, path, token=None, is_stalled=False, **fields):
+    def __init__(
+        self, connection, path, token=None, is_stalled=False, **fields
+    ):
         self.rpc = RPCS[path]
         self.connection = connection
         self.id = 2 * len(connection.calls) + 1
         self.data = bytearray()
-        self.status = None              # 'OK' or the text of the error, once the call has ended
+        # 'OK' or the text of the error, once the call has ended
+        self.status = None
         connection.calls[self.id] = self
-        head = request_head(b'/' + path.encode(), field(b'token', token.encode()) if token else b'')
-        connection.send(frame(HEADERS, END_HEADERS, self.id, head) + (b'' if is_stalled else frame(WINDOW, 0, self.id, WIDE_OPEN)) +
-                        self._data_frame(0 if self.rpc.kind == 'RPC_BIDI' else END_STREAM, fields))
+        head = request_head(
+            b'/' + path.encode(),
+            field(b'token', token.encode()) if token else b'',
+        )
+        connection.send(
+            frame(HEADERS, END_HEADERS, self.id, head)
+            + (b'' if is_stalled else frame(WINDOW, 0, self.id, WIDE_OPEN))
+            + self._data_frame(
+                0 if self.rpc.kind == 'RPC_BIDI' else END_STREAM, fields
+            )
+        )
 
     def _data_frame(self, flags, fields):
-        return frame(DATA, flags, self.id, message(self.rpc.request(**fields).SerializeToString()))
+        return frame(
+            DATA,
+            flags,
+            self.id,
+            message(self.rpc.request(**fields).SerializeToString()),
+        )
 
     def send(self, **fields):
         self.connection.send(self._data_frame(0, fields))
@@ -152,5 +206,6 @@ def error_of_call(call):
 
 
 def catch_up(connection):
-    """Returns when the backend has handled all that was sent.  A health check needs no credential, and has no audit event."""
+    """Returns when the backend has handled all that was sent.  A health check
+    needs no credential, and has no audit event."""
     Call(connection, 'grpc.health.v1.Health/Check').next()

@@ -1,4 +1,6 @@
-"""A Watch stream for tests: requests are sent when they are made, answers wait in a queue."""
+"""A Watch stream for tests: requests are sent when they are made, answers wait
+in a queue."""
+
 import queue
 import threading
 
@@ -18,10 +20,16 @@ class Stream:
         self.error = None
         self.is_over = threading.Event()
         stub = client.channel.stream_stream(
-            '/etcdserverpb.Watch/Watch', request_serializer=lambda m: m.SerializeToString(),
-            response_deserializer=E.WatchResponse.FromString)
-        self.call = stub(iter(self.requests.get, None),
-                         metadata=[('token', client.token)] if client.token is not None else [])
+            '/etcdserverpb.Watch/Watch',
+            request_serializer=lambda m: m.SerializeToString(),
+            response_deserializer=E.WatchResponse.FromString,
+        )
+        self.call = stub(
+            iter(self.requests.get, None),
+            metadata=(
+                [('token', client.token)] if client.token is not None else []
+            ),
+        )
         self.thread = threading.Thread(target=self._read, daemon=True)
         self.thread.start()
 
@@ -55,7 +63,11 @@ class Stream:
         """(code, text) with which the stream has ended, or None."""
         if not self.is_over.wait(seconds * claviger.SLOW):
             return None
-        return (self.error.code(), self.error.details()) if self.error else ('OK', '')
+        return (
+            (self.error.code(), self.error.details())
+            if self.error
+            else ('OK', '')
+        )
 
     def close(self):
         self.call.cancel()

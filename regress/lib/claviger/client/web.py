@@ -1,4 +1,5 @@
 """The web console for tests: its two calls, and members that have it."""
+
 import http.client
 import json
 import ssl
@@ -25,7 +26,8 @@ def refusal(call):
 
 
 class Client:
-    """One connection, which is opened again when the server closes it.  tls: (CA, certificate, key)."""
+    """One connection, which is opened again when the server closes it.  tls:
+    (CA, certificate, key)."""
 
     def __init__(self, port, token=None, tls=None, host='127.0.0.1'):
         self.token = token
@@ -34,15 +36,33 @@ class Client:
             context = ssl.create_default_context(cafile=tls[0])
             if tls[1:]:
                 context.load_cert_chain(*tls[1:])
-            self.connection = http.client.HTTPSConnection(host, port, timeout=60 * claviger.SLOW, context=context)
+            self.connection = http.client.HTTPSConnection(
+                host, port, timeout=60 * claviger.SLOW, context=context
+            )
         else:
-            self.connection = http.client.HTTPConnection(host, port, timeout=60 * claviger.SLOW)
+            self.connection = http.client.HTTPConnection(
+                host, port, timeout=60 * claviger.SLOW
+            )
 
     def request(self, method, path, body=None, **fields):
-        """(status, fields, body).  A field is as the page sends it, unless it is given; None leaves it out."""
-        fields = {'Origin': self.origin, 'Content_Type': 'application/json',
-                  'Authorization': self.token and 'Bearer ' + self.token, **fields}
-        self.connection.request(method, path, body, {n.replace('_', '-'): v for n, v in fields.items() if v is not None})
+        """(status, fields, body).  A field is as the page sends it, unless it
+        is given; None leaves it out."""
+        fields = {
+            'Origin': self.origin,
+            'Content_Type': 'application/json',
+            'Authorization': self.token and 'Bearer ' + self.token,
+            **fields,
+        }
+        self.connection.request(
+            method,
+            path,
+            body,
+            {
+                n.replace('_', '-'): v
+                for n, v in fields.items()
+                if v is not None
+            },
+        )
         response = self.connection.getresponse()
         return response.status, response.headers, response.read()
 
@@ -55,11 +75,17 @@ class Client:
         return lines
 
     def login(self, user, password=None):
-        self.token = self.post('/login', user=user, password=password or user)[0].get('token')
+        self.token = self.post('/login', user=user, password=password or user)[
+            0
+        ].get('token')
         return self
 
     def rows(self, sql, *parameters):
-        return [line for line in self.post('/sql', sql=sql, parameters=parameters) if isinstance(line, list)]
+        return [
+            line
+            for line in self.post('/sql', sql=sql, parameters=parameters)
+            if isinstance(line, list)
+        ]
 
     def refusal(self, sql):
         return refusal(lambda: self.rows(sql))
@@ -69,10 +95,17 @@ class Client:
 
 
 class Member(cluster.Member):
-    """A member with both consoles, for console.Client(member) and Client(member.web_port)."""
+    """A member with both consoles, for console.Client(member) and
+    Client(member.web_port)."""
 
     def __init__(self, *arguments):
         super().__init__(*arguments)
-        self.console_port, self.web_port = claviger.free_port(), claviger.free_port()
+        self.console_port, self.web_port = (
+            claviger.free_port(),
+            claviger.free_port(),
+        )
         self.web_url = 'http://127.0.0.1:%d' % self.web_port
-        self.args += ['--listen-console=postgresql://127.0.0.1:%d' % self.console_port, '--listen-web=' + self.web_url]
+        self.args += [
+            '--listen-console=postgresql://127.0.0.1:%d' % self.console_port,
+            '--listen-web=' + self.web_url,
+        ]

@@ -1,4 +1,6 @@
-"""What the tests of clav_follow share: an etcd, a new cluster, and the tool between them."""
+"""What the tests of clav_follow share: an etcd, a new cluster, and the tool
+between them."""
+
 import atexit
 import concurrent.futures
 import itertools
@@ -20,15 +22,23 @@ FENCED, FOLLOWING = 'corrupt cluster', 'has not been promoted'
 
 
 class Tool(subprocess.Popen):
-    """clav_follow in a process group of its own.  It waits at the injection points in `holds`."""
+    """clav_follow in a process group of its own.  It waits at the injection
+    points in `holds`."""
 
     def __init__(self, arguments, holds=(), inject=''):
         self.path = migration.new_path()
         self.holds = {point: migration.new_path(b'') for point in holds}
-        inject = inject or ','.join('%s?%s=hold' % each for each in self.holds.items())
+        inject = inject or ','.join(
+            '%s?%s=hold' % each for each in self.holds.items()
+        )
         with open(self.path, 'w') as log:
-            super().__init__([os.path.join(claviger.BINDIR, 'clav_follow'), *arguments], stdout=log, stderr=log,
-                             env=dict(os.environ, CLAVIGER_INJECT=inject), start_new_session=True)
+            super().__init__(
+                [os.path.join(claviger.BINDIR, 'clav_follow'), *arguments],
+                stdout=log,
+                stderr=log,
+                env=dict(os.environ, CLAVIGER_INJECT=inject),
+                start_new_session=True,
+            )
         atexit.register(self.kill9)
 
     def text(self):
@@ -36,7 +46,9 @@ class Tool(subprocess.Popen):
             return log.read()
 
     def until(self, text):
-        claviger.wait_until(lambda: text in self.text() or self.poll() is not None, 120, 0.02)
+        claviger.wait_until(
+            lambda: text in self.text() or self.poll() is not None, 120, 0.02
+        )
         assert text in self.text(), (text, self.text())
         return self
 
@@ -50,19 +62,32 @@ class Tool(subprocess.Popen):
         self.wait()
 
     def accept(self):
-        """Wait for the end, and return the option that accepts what the report says would open."""
+        """Wait for the end, and return the option that accepts what the report
+        says would open."""
         self.wait(300 * claviger.SLOW)
-        return re.findall(r'add: (--accept) (\S+)', self.text())[0] if 'add: --accept' in self.text() else ()
+        return (
+            re.findall(r'add: (--accept) (\S+)', self.text())[0]
+            if 'add: --accept' in self.text()
+            else ()
+        )
 
     def expect(self, tap, status, text, name):
-        tap.ok(self.wait(300 * claviger.SLOW) == status and text in self.text(), name, self.text())
+        tap.ok(
+            self.wait(300 * claviger.SLOW) == status and text in self.text(),
+            name,
+            self.text(),
+        )
 
 
 class Pair:
     """An etcd `old` and an empty cluster `new`, both with authentication."""
 
     def __init__(self, size=1, args=()):
-        self.old = Cluster(size, ['--heartbeat-interval=10', '--election-timeout=100'] * (size == 1), kind=EtcdMember)
+        self.old = Cluster(
+            size,
+            ['--heartbeat-interval=10', '--election-timeout=100'] * (size == 1),
+            kind=EtcdMember,
+        )
         self.new = Cluster(size, args)
         for cluster in self.old, self.new:
             cluster.start()
@@ -70,22 +95,41 @@ class Pair:
         self.login = migration.new_path(b'root:' + ROOT_PASSWORD.encode())
 
     def tool(self, *arguments, **options):
-        sides = ['--from', ','.join(member.url for member in self.old), '--from-login', self.login,
-                 '--to', ','.join(member.url for member in self.new), '--to-login', self.login]
+        sides = [
+            '--from',
+            ','.join(member.url for member in self.old),
+            '--from-login',
+            self.login,
+            '--to',
+            ','.join(member.url for member in self.new),
+            '--to-login',
+            self.login,
+        ]
         return Tool(sides + list(arguments), **options)
 
     def switch(self, *arguments, stop='true', **options):
-        return self.tool('switch', '--stop-command', stop, '--timeout=600', *arguments, **options)
+        return self.tool(
+            'switch',
+            '--stop-command',
+            stop,
+            '--timeout=600',
+            *arguments,
+            **options,
+        )
 
     def switch_until(self, point, *arguments, **options):
         return self.switch(*arguments, holds=[point], **options).until(point)
 
     def kill_command(self):
-        return 'kill -9 ' + ' '.join(str(member.process.pid) for member in self.old.running())
+        return 'kill -9 ' + ' '.join(
+            str(member.process.pid) for member in self.old.running()
+        )
 
     def writable(self):
         """'old', 'new', or '' during the pause."""
-        return 'old' * accepts_writes(self.old, FENCED) + 'new' * accepts_writes(self.new, FOLLOWING)
+        return 'old' * accepts_writes(
+            self.old, FENCED
+        ) + 'new' * accepts_writes(self.new, FOLLOWING)
 
     def wait_copied(self):
         wanted = revision(self.old)
@@ -98,14 +142,25 @@ class Pair:
 
 def accepts_writes(cluster, refusal):
     """Tries a deletion that makes no revision."""
+
     def answer():
-        error = claviger.error_of(lambda: cluster.running()[0].call('KV/DeleteRange', key=b'absent'))
+        error = claviger.error_of(
+            lambda: cluster.running()[0].call('KV/DeleteRange', key=b'absent')
+        )
         return 'yes' if error is None else 'no' if refusal in error[1] else None
-    return bool(cluster.running()) and cluster.wait(answer, 'a write or its refusal') == 'yes'
+
+    return (
+        bool(cluster.running())
+        and cluster.wait(answer, 'a write or its refusal') == 'yes'
+    )
 
 
 def revision(cluster):
-    return cluster.leader().call('KV/Range', key=b'x', serializable=True).header.revision
+    return (
+        cluster.leader()
+        .call('KV/Range', key=b'x', serializable=True)
+        .header.revision
+    )
 
 
 def keys(cluster):
@@ -114,11 +169,18 @@ def keys(cluster):
 
 def put_many(member, prefix, count):
     for first in range(0, count, 100):
-        member.call('KV/Txn', success=[dict(request_put=dict(key=b'%s%d' % (prefix, i))) for i in range(first, first + 100)])
+        member.call(
+            'KV/Txn',
+            success=[
+                dict(request_put=dict(key=b'%s%d' % (prefix, i)))
+                for i in range(first, first + 100)
+            ],
+        )
 
 
 class Writer:
-    """Puts new keys at all members of both clusters in turn, and notes which cluster has acknowledged each."""
+    """Puts new keys at all members of both clusters in turn, and notes which
+    cluster has acknowledged each."""
 
     def __init__(self, pair):
         self.is_over = threading.Event()
@@ -126,7 +188,9 @@ class Writer:
         self.members = [*pair.old, *pair.new]
 
     def __enter__(self):
-        self.writing = concurrent.futures.ThreadPoolExecutor().submit(self.write)
+        self.writing = concurrent.futures.ThreadPoolExecutor().submit(
+            self.write
+        )
         return self
 
     def write(self):
@@ -135,7 +199,13 @@ class Writer:
                 return
             try:
                 key = b'/writer/%d' % i
-                self.acknowledged.append((member.cluster, key, member.put(key, b'', timeout=2).header.revision))
+                self.acknowledged.append(
+                    (
+                        member.cluster,
+                        key,
+                        member.put(key, b'', timeout=2).header.revision,
+                    )
+                )
             except grpc.RpcError:
                 pass
 

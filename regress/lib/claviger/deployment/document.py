@@ -1,8 +1,11 @@
 """Runs the commands of a document as they stand there.
 
-A document has commands in indented blocks, or transcripts in blocks of the kind "console".  In a transcript a command
-begins with "$ ", and includes its here-document.  The other lines are its output, in which "..." stands for any text.
+A document has commands in indented blocks, or transcripts in blocks of the kind
+"console".  In a transcript a command begins with "$ ", and includes its
+here-document.  The other lines are its output, in which "..." stands for any
+text.
 """
+
 import os
 import re
 import subprocess
@@ -37,69 +40,119 @@ def read(name):
 
 def blocks(name, heading):
     """The indented blocks of doc/NAME between this heading and the next one."""
-    section = re.search(r'^#* ?%s\n(.*?)(?=^#|\Z)' % re.escape(heading), read(name), re.M | re.S)[1]
-    return [textwrap.dedent(block) for block in re.findall(r'(?:^    .*\n)+', section, re.M)]
+    section = re.search(
+        r'^#* ?%s\n(.*?)(?=^#|\Z)' % re.escape(heading), read(name), re.M | re.S
+    )[1]
+    return [
+        textwrap.dedent(block)
+        for block in re.findall(r'(?:^    .*\n)+', section, re.M)
+    ]
 
 
 def examples(text):
     """[command, its output] for each command in the transcripts of a text."""
     found = []
     for block in re.findall(r'^```console\n(.*?)^```', text, re.M | re.S):
-        for command, output in re.findall(r'^\$ ([^\n]*<<END\n.*?^END|[^\n]*)\n(.*?)(?=^\$ |\Z)', block, re.M | re.S):
+        for command, output in re.findall(
+            r'^\$ ([^\n]*<<END\n.*?^END|[^\n]*)\n(.*?)(?=^\$ |\Z)',
+            block,
+            re.M | re.S,
+        ):
             found.append([command, output])
     return found
 
 
 def use_own_network(tap, own_mounts=False):
-    """Run this program again in a network namespace, where the default ports are free.  Skips it if there is none."""
-    options = ['--mount'] * own_mounts + ['--map-root-user'] * (os.geteuid() != 0)
+    """Run this program again in a network namespace, where the default ports
+    are free.  Skips it if there is none."""
+    options = ['--mount'] * own_mounts + ['--map-root-user'] * (
+        os.geteuid() != 0
+    )
     if sys.argv[-1] == 'inside':
         subprocess.run('ip link set lo up'.split(), check=True)
     elif privileges.may_create_network(tap, 'the whole test', *options):
-        sys.exit(subprocess.run(['unshare', '--net', *options, sys.argv[0], 'inside']).returncode)
+        sys.exit(
+            subprocess.run(
+                ['unshare', '--net', *options, sys.argv[0], 'inside']
+            ).returncode
+        )
     else:
         tap.done()
 
 
 class Shell:
-    """A directory of its own, with our programs in PATH.  regress/run-one ends the servers that commands leave."""
+    """A directory of its own, with our programs in PATH.  regress/run-one ends
+    the servers that commands leave."""
 
     def __init__(self, **env):
         self.dir = tempfile.mkdtemp(prefix='shell-', dir=claviger._tmp)
         self.preamble = ''
-        self.env = dict(claviger.etcdctl_environment(), **claviger.SANITIZER_ENV, CLAVIGER_LISTEN_CONSOLE='',
-                        PATH=os.path.abspath(claviger.BINDIR) + ':' + os.environ['PATH']) | env
+        self.env = (
+            dict(
+                claviger.etcdctl_environment(),
+                **claviger.SANITIZER_ENV,
+                CLAVIGER_LISTEN_CONSOLE='',
+                PATH=os.path.abspath(claviger.BINDIR)
+                + ':'
+                + os.environ['PATH'],
+            )
+            | env
+        )
 
     def path(self, name):
         return os.path.join(self.dir, name)
 
     def attempt(self, commands, stdin=''):
-        return subprocess.run(['bash', '-e', '-o', 'pipefail', '-c', self.preamble + commands], cwd=self.dir, env=self.env,
-                              input=stdin, stdout=subprocess.PIPE, stderr=subprocess.STDOUT, errors='replace')
+        return subprocess.run(
+            ['bash', '-e', '-o', 'pipefail', '-c', self.preamble + commands],
+            cwd=self.dir,
+            env=self.env,
+            input=stdin,
+            stdout=subprocess.PIPE,
+            stderr=subprocess.STDOUT,
+            errors='replace',
+        )
 
     def run(self, commands, stdin=''):
         """The output.  Raises an error if a command fails."""
         done = self.attempt(commands, stdin)
         if done.returncode != 0:
-            raise RuntimeError('status %d of\n%s\n%s' % (done.returncode, commands, done.stdout))
+            raise RuntimeError(
+                'status %d of\n%s\n%s'
+                % (done.returncode, commands, done.stdout)
+            )
         return done.stdout
 
     def check_examples(self, tap, commands, ignored=''):
-        """Run the results of examples() in one shell, and compare the output of each.  A command may fail only if
-        its output shows an error.  Text that matches the pattern `ignored` is removed from the output first."""
-        script = 'set +e +o pipefail\n' + ''.join('%s\nprintf "\\n@@%%d\\n" $?\n' % command for command, _ in commands)
+        """Run the results of examples() in one shell, and compare the output of
+        each.  A command may fail only if its output shows an error.  Text that
+        matches the pattern `ignored` is removed from the output first."""
+        script = 'set +e +o pipefail\n' + ''.join(
+            '%s\nprintf "\\n@@%%d\\n" $?\n' % command for command, _ in commands
+        )
         parts = re.split(r'\n@@(\d+)\n', self.attempt(script).stdout)
-        tap.equal(len(parts) // 2, len(commands), 'all %d examples were run' % len(commands))
-        for (command, want), got, status in zip(commands, parts[::2], parts[1::2]):
+        tap.equal(
+            len(parts) // 2,
+            len(commands),
+            'all %d examples were run' % len(commands),
+        )
+        for (command, want), got, status in zip(
+            commands, parts[::2], parts[1::2]
+        ):
             got = re.sub(ignored, '', got).rstrip('\n')
             pattern = '.*'.join(map(re.escape, want.rstrip('\n').split('...')))
-            tap.ok(re.fullmatch(pattern, got, re.S) and (status == '0' or 'error' in want.lower()),
-                   'the output matches the document: $ ' + command.split('\n')[0].replace('#', ' '),
-                   'status %s:\n%s\nwant:\n%s' % (status, got, want))
+            tap.ok(
+                re.fullmatch(pattern, got, re.S)
+                and (status == '0' or 'error' in want.lower()),
+                'the output matches the document: $ '
+                + command.split('\n')[0].replace('#', ' '),
+                'status %s:\n%s\nwant:\n%s' % (status, got, want),
+            )
 
 
 def start_with_certificates(shell):
-    """The first steps of certificates.md, and authentication.  Later commands have its variables, and CA_FUNCTIONS."""
+    """The first steps of certificates.md, and authentication.  Later commands
+    have its variables, and CA_FUNCTIONS."""
     start, variables = blocks('certificates.md', 'The first certificates')
     shell.run(start)
     shell.preamble = variables + CA_FUNCTIONS

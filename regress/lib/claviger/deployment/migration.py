@@ -1,4 +1,5 @@
 """What the tests of moves between etcd and Claviger share."""
+
 import glob
 import gzip
 import hashlib
@@ -16,7 +17,10 @@ from claviger.server import etcd
 from claviger.server.catchup import tool
 
 SAMPLES = os.path.join(claviger.TOP, 'regress', 'data', 'etcd')
-SAMPLE_USERS = {name: name + '-pw' for name in ('root', 'alice', 'bob', 'noroles', 'cn-only')}
+SAMPLE_USERS = {
+    name: name + '-pw'
+    for name in ('root', 'alice', 'bob', 'noroles', 'cn-only')
+}
 ALL = dict(key=b'\0', range_end=b'\0')
 # to try another release by hand, set ETCD_SERVER and ETCDUTL to its programs
 etcd.PROGRAM = os.environ.get('ETCD_SERVER', etcd.PROGRAM)
@@ -39,13 +43,21 @@ def sample(name):
 
 
 def new_etcd():
-    return etcd.EtcdServer(['--heartbeat-interval=10', '--election-timeout=100'])
+    return etcd.EtcdServer(
+        ['--heartbeat-interval=10', '--election-timeout=100']
+    )
 
 
 def etcd_restore(path, data, *options):
-    """etcd's tool checks the tree of a snapshot, and makes a data directory of it.  Returns the status."""
-    for command in (['restore', path, '--data-dir', data, *options], ['status', path, '-w', 'json']):
-        done = subprocess.run([ETCDUTL, 'snapshot', *command], capture_output=True, text=True)
+    """etcd's tool checks the tree of a snapshot, and makes a data directory of
+    it.  Returns the status."""
+    for command in (
+        ['restore', path, '--data-dir', data, *options],
+        ['status', path, '-w', 'json'],
+    ):
+        done = subprocess.run(
+            [ETCDUTL, 'snapshot', *command], capture_output=True, text=True
+        )
         assert done.returncode == 0, done.stderr
     return json.loads(done.stdout)
 
@@ -65,16 +77,27 @@ def stop_etcd(server):
 def save(server, user=None):
     """The path of a new snapshot of either kind of server."""
     path = new_path()
-    done = subprocess.run(['etcdctl', '--endpoints', server.endpoint, 'snapshot', 'save', path] + ['--user', user] * bool(user),
-                          env=claviger.etcdctl_environment(), capture_output=True, text=True)
+    done = subprocess.run(
+        ['etcdctl', '--endpoints', server.endpoint, 'snapshot', 'save', path]
+        + ['--user', user] * bool(user),
+        env=claviger.etcdctl_environment(),
+        capture_output=True,
+        text=True,
+    )
     assert done.returncode == 0, done.stderr
     return path
 
 
 def files_of(directory):
     """The time and a hash of the start of each file, by its path."""
-    return {path: (os.stat(path).st_mtime_ns, hashlib.sha256(open(path, 'rb').read(1 << 20)).digest())
-            for path in glob.glob(directory + '/**', recursive=True) if os.path.isfile(path)}
+    return {
+        path: (
+            os.stat(path).st_mtime_ns,
+            hashlib.sha256(open(path, 'rb').read(1 << 20)).digest(),
+        )
+        for path in glob.glob(directory + '/**', recursive=True)
+        if os.path.isfile(path)
+    }
 
 
 def move_in(path, server=None):
@@ -98,7 +121,9 @@ class Session:
     def __init__(self, server, user=None, password=None):
         self.client = claviger.Client(server)
         if user:
-            self.client.token = self('Auth/Authenticate', name=user, password=password).token
+            self.client.token = self(
+                'Auth/Authenticate', name=user, password=password
+            ).token
 
     def __call__(self, rpc, **fields):
         return call(self.client, rpc, **fields)
@@ -130,36 +155,68 @@ def history(root):
     events = []
     stream = Stream(root.client)
     stream.create(start_revision=min(states) + 1, **ALL)
-    while min(states) < last and not (events and events[-1].kv.mod_revision == last):
+    while min(states) < last and not (
+        events and events[-1].kv.mod_revision == last
+    ):
         events += stream.get().events
     stream.close()
     return states, events
 
 
 def leases(root):
-    found = [root('Lease/LeaseTimeToLive', ID=lease.ID, keys=True) for lease in root('Lease/LeaseLeases').leases]
+    found = [
+        root('Lease/LeaseTimeToLive', ID=lease.ID, keys=True)
+        for lease in root('Lease/LeaseLeases').leases
+    ]
     return {lease.ID: (lease.grantedTTL, sorted(lease.keys)) for lease in found}
 
 
 def accounts(root):
-    return ({name: root('Auth/UserGet', name=name).roles[:] for name in root('Auth/UserList').users},
-            {name: root('Auth/RoleGet', role=name).perm[:] for name in root('Auth/RoleList').roles})
+    return (
+        {
+            name: root('Auth/UserGet', name=name).roles[:]
+            for name in root('Auth/UserList').users
+        },
+        {
+            name: root('Auth/RoleGet', role=name).perm[:]
+            for name in root('Auth/RoleList').roles
+        },
+    )
 
 
 def permissions(session):
-    """For some keys: may the user read it, and write it?  Changes nothing.  None without a login."""
-    return session and [(key, session.may('KV/Range', key=key),
-                         session.may('KV/Txn', failure=[dict(request_put=dict(key=key))]))
-                        for key in (b'a', b'a/1', b'a/3', b'l/1', b'n/1', b'z')]
+    """For some keys: may the user read it, and write it?  Changes nothing.
+    None without a login."""
+    return session and [
+        (
+            key,
+            session.may('KV/Range', key=key),
+            session.may('KV/Txn', failure=[dict(request_put=dict(key=key))]),
+        )
+        for key in (b'a', b'a/1', b'a/3', b'l/1', b'n/1', b'z')
+    ]
 
 
 def view(server, passwords):
     """All that clients can see.  No passwords: authentication is off."""
-    root = Session(server, 'root', passwords['root']) if passwords else Session(server)
-    return {'history': history(root), 'leases': leases(root), 'users and roles': accounts(root),
-            'without a login': claviger.error_of(lambda: Session(server)('KV/Range', key=b'a')),
-            'logins and permissions': {(user, typed): permissions(login(server, user, typed))
-                                  for user in passwords for typed in (passwords[user], '')}}
+    root = (
+        Session(server, 'root', passwords['root'])
+        if passwords
+        else Session(server)
+    )
+    return {
+        'history': history(root),
+        'leases': leases(root),
+        'users and roles': accounts(root),
+        'without a login': claviger.error_of(
+            lambda: Session(server)('KV/Range', key=b'a')
+        ),
+        'logins and permissions': {
+            (user, typed): permissions(login(server, user, typed))
+            for user in passwords
+            for typed in (passwords[user], '')
+        },
+    }
 
 
 def view_of_copy(server, passwords):
@@ -174,5 +231,8 @@ def compare(tap, got, want, name):
     for part in want:
         # printing these values takes longer than the rest of the test
         is_equal = got[part] == want[part]
-        tap.ok(is_equal, '%s: clients see no difference in "%s"' % (name, part),
-               '' if is_equal else '%.3000r\n%.3000r' % (got[part], want[part]))
+        tap.ok(
+            is_equal,
+            '%s: clients see no difference in "%s"' % (name, part),
+            '' if is_equal else '%.3000r\n%.3000r' % (got[part], want[part]),
+        )

@@ -1,8 +1,11 @@
-"""The machines of doc/production.md: the administrator's and four hosts, each with systemd and ssh.
+"""The machines of doc/production.md: the administrator's and four hosts, each
+with systemd and ssh.
 
-Needs root, apt's mirror, cgroup2, and the packages of `make deb`.  With INSTALL_FROM=tarball in the environment, the
-hosts get the tarball of `make dist` instead, and none of the packages' dependencies.
+Needs root, apt's mirror, cgroup2, and the packages of `make deb`.  With
+INSTALL_FROM=tarball in the environment, the hosts get the tarball of
+`make dist` instead, and none of the packages' dependencies.
 """
+
 import contextlib
 import os
 import re
@@ -17,21 +20,38 @@ from claviger.storage import loopvolume
 WORK = tempfile.mkdtemp()
 NAMES = 'admin', 'kv1', 'kv2', 'kv3', 'kv4'
 STEPS = re.findall(r'(?m)^### (\d\. .*)', document.read('production.md'))
-VARIABLES = ''.join(re.findall(r'(?m)^    ((?:HOSTS=|export ).*\n)', document.read('production.md')))
+VARIABLES = ''.join(
+    re.findall(
+        r'(?m)^    ((?:HOSTS=|export ).*\n)', document.read('production.md')
+    )
+)
 FROM_TARBALL = os.environ.get('INSTALL_FROM') == 'tarball'
-INSTALL = ''.join(document.blocks('production.md', STEPS[0])[n] for n in (0, 1 + FROM_TARBALL, 3))
-INIT, START, SNAPSHOTS, APPLICATIONS = (''.join(document.blocks('production.md', step)) for step in STEPS[1:])
-NEW_MASTER_KEY, = document.blocks('production.md', 'Replace the master key')
-CHECK_EXPIRY, RENEW, RENEW_BILLING = document.blocks('production.md', 'Renew the certificates')
+INSTALL = ''.join(
+    document.blocks('production.md', STEPS[0])[n]
+    for n in (0, 1 + FROM_TARBALL, 3)
+)
+INIT, START, SNAPSHOTS, APPLICATIONS = (
+    ''.join(document.blocks('production.md', step)) for step in STEPS[1:]
+)
+(NEW_MASTER_KEY,) = document.blocks('production.md', 'Replace the master key')
+CHECK_EXPIRY, RENEW, RENEW_BILLING = document.blocks(
+    'production.md', 'Renew the certificates'
+)
 
 
 def make_systems():
-    """The systems cannot reach apt's mirror, so they have the packages' dependencies already."""
-    hooks = f'''--customize-hook='mkdir "$1/deb"' --customize-hook='copy-in {tarball.path('amd64')} /deb' ''' if FROM_TARBALL else '''\
+    """The systems cannot reach apt's mirror, so they have the packages'
+    dependencies already."""
+    hooks = (
+        f'''--customize-hook='mkdir "$1/deb"' --customize-hook='copy-in {tarball.path('amd64')} /deb' '''
+        if FROM_TARBALL
+        else '''\
         --customize-hook='copy-in dist/deb /' \
         --customize-hook='chroot "$1" sh -c "apt-get install -qy /deb/claviger_*.deb /deb/claviger-[tc]*[sb]_*.deb &&
             dpkg --purge claviger claviger-tools claviger-contrib"' '''
-    host.must(f'''. src/tools/packages.sh
+    )
+    host.must(
+        f'''. src/tools/packages.sh
         bootstrap_debian {WORK}/admin --include=systemd,dbus,openssh-server,openssl,iproute2,curl,logrotate {hooks}
         cd {WORK}/admin
         mkdir -p root/.ssh
@@ -41,31 +61,55 @@ def make_systems():
         printf '127.0.0.1 localhost\\n10.0.0.11 kv1\\n10.0.0.12 kv2\\n10.0.0.13 kv3\\n10.0.0.14 kv4\\n' >etc/hosts
         for name in {' '.join(NAMES[1:])}; do cp -a . ../$name; done
         printf '10.0.0.21 etcd1\\n10.0.0.22 etcd2\\n10.0.0.23 etcd3\\n' >>etc/hosts
-        cp {etcd.PROGRAM} usr/bin''')
+        cp {etcd.PROGRAM} usr/bin'''
+    )
 
 
 def connect(pids):
     """The administrator's system has the bridge."""
     admin = f'nsenter -n -t {pids[0]} ip'
-    host.must(f'{admin} link add br0 up type bridge; {admin} address add 10.0.0.10/24 dev br0')
+    host.must(
+        f'{admin} link add br0 up type bridge; {admin} address add 10.0.0.10/24 dev br0'
+    )
     for n, pid in enumerate(pids[1:], 1):
-        host.must(f'''{admin} link add kv{n} up master br0 type veth peer name eth0 netns {pid}
-            nsenter -n -t {pid} sh -c 'ip address add 10.0.0.1{n}/24 dev eth0 && ip link set eth0 up' ''')
+        host.must(
+            f'''{admin} link add kv{n} up master br0 type veth peer name eth0 netns {pid}
+            nsenter -n -t {pid} sh -c 'ip address add 10.0.0.1{n}/24 dev eth0 && ip link set eth0 up' '''
+        )
 
 
 @contextlib.contextmanager
 def hosts(memory={}, on_cloud_volumes=()):
-    """A System for each of NAMES, after the chapter's first step has installed Claviger.  memory has a Cgroup for each
-    name whose memory is limited.  Each host that on_cloud_volumes names has all its files on one such volume."""
+    """A System for each of NAMES, after the chapter's first step has installed
+    Claviger.  memory has a Cgroup for each name whose memory is limited.  Each
+    host that on_cloud_volumes names has all its files on one such volume."""
     os.chdir(TOP)
     with contextlib.ExitStack() as stack:
         for name in on_cloud_volumes:
             os.mkdir(f'{WORK}/{name}')
-            stack.enter_context(loopvolume.mounted(f'{WORK}/{name}', is_cloud=True))
+            stack.enter_context(
+                loopvolume.mounted(f'{WORK}/{name}', is_cloud=True)
+            )
         make_systems()
-        systems, pids, _ = zip(*(stack.enter_context(booted(f'{WORK}/{name}', 'systemd', '/lib/systemd/systemd', memory.get(name)))
-                                 for name in NAMES))
+        systems, pids, _ = zip(
+            *(
+                stack.enter_context(
+                    booted(
+                        f'{WORK}/{name}',
+                        'systemd',
+                        '/lib/systemd/systemd',
+                        memory.get(name),
+                    )
+                )
+                for name in NAMES
+            )
+        )
         connect(pids)
-        systems[0].soon('the hosts are up', 'for host in kv1 kv2 kv3 kv4; do ssh $host systemctl is-active multi-user.target; done')
-        systems[0].check('Claviger is installed', 'set -x -o pipefail; cd /deb\n' + INSTALL)
+        systems[0].soon(
+            'the hosts are up',
+            'for host in kv1 kv2 kv3 kv4; do ssh $host systemctl is-active multi-user.target; done',
+        )
+        systems[0].check(
+            'Claviger is installed', 'set -x -o pipefail; cd /deb\n' + INSTALL
+        )
         yield systems

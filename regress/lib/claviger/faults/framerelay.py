@@ -1,8 +1,11 @@
-"""Relays that understand the frames between members, and lose or delay those of one kind.
+"""Relays that understand the frames between members, and lose or delay those of
+one kind.
 
-They need a cluster without TLS between its members.  A kind has its name from the server's headers,
-such as PEER_FRAME_LEASE_BATCH, WIRE_REPLY, or for a raft message MESSAGE_FORWARD.
+They need a cluster without TLS between its members.  A kind has its name from
+the server's headers, such as PEER_FRAME_LEASE_BATCH, WIRE_REPLY, or for a raft
+message MESSAGE_FORWARD.
 """
+
 import collections
 import contextlib
 import os
@@ -20,7 +23,12 @@ HEAD = struct.Struct('<IB')
 def _names(header, prefix):
     """The constants of an enum, by their numbers."""
     with open(os.path.join(claviger.TOP, 'src', header)) as file:
-        return {int(number): name for name, number in re.findall(r'\b(%s\w+) =\s+(\d+)' % prefix, file.read())}
+        return {
+            int(number): name
+            for name, number in re.findall(
+                r'\b(%s\w+) =\s+(\d+)' % prefix, file.read()
+            )
+        }
 
 
 FRAMES = _names('include/raftworker/transport/peer.h', 'PEER_FRAME_')
@@ -31,20 +39,26 @@ KINDS = {*FRAMES.values(), *MESSAGES.values()} - {'PEER_FRAME_RAFT'}
 
 
 def _kind_of(number, body):
-    return MESSAGES[body[1]] if FRAMES.get(number) == 'PEER_FRAME_RAFT' else FRAMES.get(number) or TRANSPORT_FRAMES[number]
+    return (
+        MESSAGES[body[1]]
+        if FRAMES.get(number) == 'PEER_FRAME_RAFT'
+        else FRAMES.get(number) or TRANSPORT_FRAMES[number]
+    )
 
 
 class FrameRelays(Relays):
     def __init__(self):
         super().__init__()
-        self.seen = collections.Counter()       # (kind, sender, receiver): the frames that have reached a relay
-        self._held = None                       # (kind, receiver)
+        # (kind, sender, receiver): the frames that have reached a relay
+        self.seen = collections.Counter()
+        self._held = None  # (kind, receiver)
         self._loss = None
 
     @contextlib.contextmanager
     def losing(self, kind, seconds):
-        """Lose the next frame of a kind, and those of that kind that follow on any link within this time.  The streams
-        stay open, so no member is told.  Yields a list of the times of the losses, from time.monotonic()."""
+        """Lose the next frame of a kind, and those of that kind that follow on
+        any link within this time.  The streams stay open, so no member is told.
+        Yields a list of the times of the losses, from time.monotonic()."""
         times = []
         self._loss = kind, seconds, times
         try:
@@ -71,7 +85,10 @@ class FrameRelays(Relays):
         return True
 
     def _carry(self, source, sink, link):
-        with contextlib.suppress(OSError, struct.error), source.makefile('rb') as frames:
+        with (
+            contextlib.suppress(OSError, struct.error),
+            source.makefile('rb') as frames,
+        ):
             sink.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
             while True:
                 head = frames.read(HEAD.size)
@@ -82,7 +99,10 @@ class FrameRelays(Relays):
                 kind = _kind_of(number, body)
                 with self._changed:
                     self.seen[kind, *link] += 1
-                    self._changed.wait_for(lambda: link not in self._cuts and self._held != (kind, link[1]))
+                    self._changed.wait_for(
+                        lambda: link not in self._cuts
+                        and self._held != (kind, link[1])
+                    )
                     if self._is_lost(kind):
                         continue
                 sink.sendall(head + body)

@@ -8,6 +8,7 @@ The trial itself moves into new network and mount namespaces.  So the machine se
 devices, names and mounts, and the kernel removes them with the last process.  A partition is a
 rule of the router that drops packets silently.
 """
+
 import collections
 import contextlib
 import ctypes
@@ -26,7 +27,7 @@ from claviger.server.cluster import Cluster
 
 CLONE_NEWNS = 0x20000
 CLONE_NEWNET = 0x40000000
-TUNSETIFF = 0x400454ca
+TUNSETIFF = 0x400454CA
 IFF_TUN = 1
 PEER_PORT = 2380
 MAX_HOSTS = 250
@@ -38,9 +39,13 @@ class Impossible(Exception):
 
 
 def _run(*command, lines=()):
-    result = subprocess.run(command, input='\n'.join(lines), capture_output=True, text=True)
+    result = subprocess.run(
+        command, input='\n'.join(lines), capture_output=True, text=True
+    )
     if result.returncode != 0:
-        raise OSError('%s: %s' % (' '.join(command), ' '.join(result.stderr.split())))
+        raise OSError(
+            '%s: %s' % (' '.join(command), ' '.join(result.stderr.split()))
+        )
 
 
 def _ip(*lines):
@@ -58,68 +63,127 @@ def _address(number):
 
 def enter_namespaces():
     """Call this before the first thread is started.  Raises Impossible."""
-    if ctypes.CDLL(None, use_errno=True).unshare(CLONE_NEWNS | CLONE_NEWNET) != 0:
-        raise Impossible('namespaces need root (unshare: %s)' % os.strerror(ctypes.get_errno()))
+    if (
+        ctypes.CDLL(None, use_errno=True).unshare(CLONE_NEWNS | CLONE_NEWNET)
+        != 0
+    ):
+        raise Impossible(
+            'namespaces need root (unshare: %s)'
+            % os.strerror(ctypes.get_errno())
+        )
     try:
         _run('mount', '--make-rprivate', '/')
         # ip keeps the names of namespaces there
         _run('mount', '-t', 'tmpfs', 'trial', '/run')
-        _ip('link set lo up', 'netns add probe', 'link add name probe type veth peer name eth0 netns probe',
-            'netns delete probe', 'rule add dport 1 blackhole', 'rule delete dport 1 blackhole')
-        # With rp_filter a rule for one direction would drop the packets of both.
-        for name, value in (('ip_forward', 1), ('conf/all/rp_filter', 0), ('conf/default/rp_filter', 0)):
+        _ip(
+            'link set lo up',
+            'netns add probe',
+            'link add name probe type veth peer name eth0 netns probe',
+            'netns delete probe',
+            'rule add dport 1 blackhole',
+            'rule delete dport 1 blackhole',
+        )
+        # With rp_filter a rule for one direction would drop the packets of
+        # both.
+        for name, value in (
+            ('ip_forward', 1),
+            ('conf/all/rp_filter', 0),
+            ('conf/default/rp_filter', 0),
+        ):
             _sysctl('ipv4/' + name, value)
     except OSError as error:
-        raise Impossible('no network of namespaces can be built (%s)' % error) from error
+        raise Impossible(
+            'no network of namespaces can be built (%s)' % error
+        ) from error
 
 
 @contextlib.contextmanager
 def dropped(links, only_dialled=False):
     """Drop the packets from the first to the second member of each pair.
 
-    TCP soon stalls both ways if packets are dropped one way.  With only_dialled, the connections
-    that the second member has dialled go on, so that its messages still arrive.
+    TCP soon stalls both ways if packets are dropped one way.  With
+    only_dialled, the connections that the second member has dialled go on, so
+    that its messages still arrive.
     """
     port = ' ipproto tcp dport %d' % PEER_PORT if only_dialled else ''
-    rules = ['from %s to %s%s blackhole' % (a.host.address, b.host.address, port) for a, b in links]
+    rules = [
+        'from %s to %s%s blackhole' % (a.host.address, b.host.address, port)
+        for a, b in links
+    ]
     _ip(*('rule add ' + rule for rule in rules))
     yield
     _ip(*('rule delete ' + rule for rule in rules))
 
 
 def start_firewall(idle_seconds):
-    """Make the router forget a connection that is idle for so long, and silently drop its later packets."""
+    """Make the router forget a connection that is idle for so long, and
+    silently drop its later packets."""
     for hook in 'prerouting', 'output':
-        _run('nft', 'table ip firewall { chain %s { type filter hook %s priority 0; ct state invalid drop; }; }' % (hook, hook))
+        _run(
+            'nft',
+            'table ip firewall { chain %s { type filter hook %s priority 0; ct state invalid drop; }; }'
+            % (hook, hook),
+        )
     _sysctl('netfilter/nf_conntrack_tcp_loose', 0)
     _sysctl('netfilter/nf_conntrack_tcp_timeout_established', idle_seconds)
 
 
 class Latency:
-    """Delays each packet between the members.  Many kernels lack netem, so a thread does that behind a TUN device."""
+    """Delays each packet between the members.  Many kernels lack netem, so a
+    thread does that behind a TUN device."""
 
     def __init__(self, members, seconds):
         self._seconds = seconds
         self._device = os.open('/dev/net/tun', os.O_RDWR)
-        fcntl.ioctl(self._device, TUNSETIFF, struct.pack('16sH22x', b'latency', IFF_TUN))
-        _ip('link set dev latency up', 'route add default dev latency table 1',
-            *('rule add iif %s table 1' % member.host.name for member in members))
+        fcntl.ioctl(
+            self._device, TUNSETIFF, struct.pack('16sH22x', b'latency', IFF_TUN)
+        )
+        _ip(
+            'link set dev latency up',
+            'route add default dev latency table 1',
+            *(
+                'rule add iif %s table 1' % member.host.name
+                for member in members
+            ),
+        )
         threading.Thread(target=self._forward, daemon=True).start()
 
     def _forward(self):
-        packets = collections.deque()       # (when it is due, packet)
+        packets = collections.deque()  # (when it is due, packet)
         while True:
-            timeout = max(0, packets[0][0] - time.monotonic()) if packets else None
+            timeout = (
+                max(0, packets[0][0] - time.monotonic()) if packets else None
+            )
             if select.select([self._device], [], [], timeout)[0]:
-                packets.append((time.monotonic() + self._seconds, os.read(self._device, 1 << 16)))
+                packets.append(
+                    (
+                        time.monotonic() + self._seconds,
+                        os.read(self._device, 1 << 16),
+                    )
+                )
             while packets and packets[0][0] <= time.monotonic():
                 os.write(self._device, packets.popleft()[1])
 
     @contextlib.contextmanager
     def congested(self, seconds, rate):
-        """Use a longer delay, and let all members share a rate, such as '2mbit'."""
+        """Use a longer delay, and let all members share a rate, such as
+        '2mbit'."""
         usual, self._seconds = self._seconds, seconds
-        _run('tc', 'qdisc', 'add', 'dev', 'latency', 'root', 'tbf', 'rate', rate, 'burst', '16k', 'latency', '200ms')
+        _run(
+            'tc',
+            'qdisc',
+            'add',
+            'dev',
+            'latency',
+            'root',
+            'tbf',
+            'rate',
+            rate,
+            'burst',
+            '16k',
+            'latency',
+            '200ms',
+        )
         yield
         _run('tc', 'qdisc', 'delete', 'dev', 'latency', 'root')
         self._seconds = usual
@@ -134,30 +198,65 @@ class Host:
         self.hang_file = os.path.join(member.dir, 'hang')
         self._connect('10.14.%d.1' % number)
         os.mkdir(self.disk)
-        _run('mount', '-t', 'tmpfs', '-o', 'mode=700,size=' + DISK_SIZE, 'trial', self.disk)
+        _run(
+            'mount',
+            '-t',
+            'tmpfs',
+            '-o',
+            'mode=700,size=' + DISK_SIZE,
+            'trial',
+            self.disk,
+        )
         self.set_clock(0)
         self._move_in(member)
 
     def _connect(self, router):
-        _ip('netns add ' + self.name, 'link add name %s type veth peer name eth0 netns %s' % (self.name, self.name),
-            'address add %s/24 dev %s' % (router, self.name), 'link set dev %s up' % self.name)
-        _run('ip', '-n', self.name, '-batch', '-',
-             lines=['link set lo up', 'address add %s/24 dev eth0' % self.address, 'link set eth0 up',
-                    'route add default via ' + router])
+        _ip(
+            'netns add ' + self.name,
+            'link add name %s type veth peer name eth0 netns %s'
+            % (self.name, self.name),
+            'address add %s/24 dev %s' % (router, self.name),
+            'link set dev %s up' % self.name,
+        )
+        _run(
+            'ip',
+            '-n',
+            self.name,
+            '-batch',
+            '-',
+            lines=[
+                'link set lo up',
+                'address add %s/24 dev eth0' % self.address,
+                'link set eth0 up',
+                'route add default via ' + router,
+            ],
+        )
 
     def _move_in(self, member):
         member.prefix = ['nsenter', '--net=/run/netns/' + self.name]
         member.data = os.path.join(self.disk, 'data')
         member.endpoint = '%s:%d' % (self.address, member.port)
         member.url = 'http://' + member.endpoint
-        member.peer_url = member.listen_peer_url = 'https://%s:%d' % (self.address, PEER_PORT)
-        # A sanitizer must be the first library.  Its trials have neither slow disks nor clock jumps.
+        member.peer_url = member.listen_peer_url = 'https://%s:%d' % (
+            self.address,
+            PEER_PORT,
+        )
+        # A sanitizer must be the first library.  Its trials have neither slow
+        # disks nor clock jumps.
         if not claviger.SANITIZER:
-            shims = [os.path.join(claviger.BUILDDIR, 'fault', name) for name in ('clockjump.so', 'diskhang.so')]
+            shims = [
+                os.path.join(claviger.BUILDDIR, 'fault', name)
+                for name in ('clockjump.so', 'diskhang.so')
+            ]
             if not all(map(os.path.exists, shims)):
-                raise RuntimeError('first make ' + ' '.join(map(os.path.relpath, shims)))
-            member.env.update(LD_PRELOAD=' '.join(shims), CLOCKJUMP_CONTROL=self.clock_file,
-                              DISKHANG_WHILE=self.hang_file)
+                raise RuntimeError(
+                    'first make ' + ' '.join(map(os.path.relpath, shims))
+                )
+            member.env.update(
+                LD_PRELOAD=' '.join(shims),
+                CLOCKJUMP_CONTROL=self.clock_file,
+                DISKHANG_WHILE=self.hang_file,
+            )
 
     def set_clock(self, seconds_ahead):
         # The servers have mapped the file, so it must not be truncated.
@@ -166,13 +265,24 @@ class Host:
         os.close(fd)
 
     def break_peer_connections(self):
-        _run('ss', '-N', self.name, '--tcp', '--kill', 'dport = :%d or sport = :%d' % (PEER_PORT, PEER_PORT))
+        _run(
+            'ss',
+            '-N',
+            self.name,
+            '--tcp',
+            '--kill',
+            'dport = :%d or sport = :%d' % (PEER_PORT, PEER_PORT),
+        )
 
     @contextlib.contextmanager
     def unreachable(self):
-        """The host receives no packets from members or clients, so its kernel acknowledges none."""
+        """The host receives no packets from members or clients, so its kernel
+        acknowledges none."""
         nft = 'ip', 'netns', 'exec', self.name, 'nft'
-        _run(*nft, 'table ip unreachable { chain input { type filter hook input priority 0; iif eth0 drop; }; }')
+        _run(
+            *nft,
+            'table ip unreachable { chain input { type filter hook input priority 0; iif eth0 drop; }; }',
+        )
         yield
         _run(*nft, 'delete table ip unreachable')
 
@@ -180,14 +290,23 @@ class Host:
     def hanging_disk(self):
         open(self.hang_file, 'w').close()
         yield
-        with contextlib.suppress(FileNotFoundError):    # another fault has hit the same disk
+        with contextlib.suppress(FileNotFoundError):
+            # another fault has hit the same disk
             os.unlink(self.hang_file)
 
     @contextlib.contextmanager
     def full_disk(self):
         # The margin is for what the member writes before the new size holds.
-        _run('mount', '-o', 'remount,size=%d' % (shutil.disk_usage(self.disk).used + (40 << 20)), self.disk)
-        with open(os.path.join(self.disk, 'filler'), 'wb', buffering=0) as filler:
+        _run(
+            'mount',
+            '-o',
+            'remount,size=%d'
+            % (shutil.disk_usage(self.disk).used + (40 << 20)),
+            self.disk,
+        )
+        with open(
+            os.path.join(self.disk, 'filler'), 'wb', buffering=0
+        ) as filler:
             os.unlink(filler.name)
             with contextlib.suppress(OSError):
                 while True:
@@ -208,7 +327,10 @@ class HostedCluster(Cluster):
         self.authority.issue('server', san=names)
 
     def new_member(self, args=(), env=None):
-        # a full disk is meant to crash its member, whereas NOSPACE would stop the workload
-        member = super().new_member(args, dict(env or {}, **claviger.NO_DISK_CHECKS))
+        # a full disk is meant to crash its member, whereas NOSPACE would stop
+        # the workload
+        member = super().new_member(
+            args, dict(env or {}, **claviger.NO_DISK_CHECKS)
+        )
         member.host = Host(member, len(self.all_members))
         return member

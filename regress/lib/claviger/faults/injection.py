@@ -1,6 +1,7 @@
 """What the tests of crashes and faults share: aiming an injection point at one
 process of a running server, looking at its processes, load that must not
 fail, and a record of what has been acknowledged."""
+
 import atexit
 import contextlib
 import http.client
@@ -26,7 +27,10 @@ P = claviger.load_protos()
 E = P['etcdserverpb']
 A = P['authpb']
 KV, AU = 'etcdserverpb.KV/', 'etcdserverpb.Auth/'
-UNAUTHENTICATED = (grpc.StatusCode.UNAUTHENTICATED, 'etcdserver: invalid auth token')
+UNAUTHENTICATED = (
+    grpc.StatusCode.UNAUTHENTICATED,
+    'etcdserver: invalid auth token',
+)
 
 # aborts would fill the disk with core files
 resource.setrlimit(resource.RLIMIT_CORE, (0, 0))
@@ -44,7 +48,8 @@ class Points:
 
     def env(self):
         points = ['%s?%s=%s' % (p, self.path(p, a), a) for p, a in self.pairs]
-        # the hold stands for a long batch, and the consensus thread applies only short ones
+        # the hold stands for a long batch, and the consensus thread applies
+        # only short ones
         if ('apply-before-batch', 'hold') in self.pairs:
             points.append('apply-inline=error:16')
         return {'CLAVIGER_INJECT': ','.join(points)}
@@ -58,11 +63,14 @@ class Points:
 
     @contextlib.contextmanager
     def held(self, server, point, cause):
-        """Call cause(), and run the block while a thread of the server waits at the point."""
+        """Call cause(), and run the block while a thread of the server waits at
+        the point."""
         position = os.path.getsize(server.log)
         armed = self.arm(point, 'hold')
         cause()
-        assert wait_until(lambda: point in log_since(server, position), 60), point + ' was not reached'
+        assert wait_until(lambda: point in log_since(server, position), 60), (
+            point + ' was not reached'
+        )
         yield
         self.disarm(armed)
 
@@ -83,11 +91,16 @@ def wait_for(condition, seconds=30, step=0.01):
 def children(server):
     """The postmaster's children that live, oldest first: the raft worker, then
     backends, and no auxiliary processes."""
-    return [p.pid for p in claviger.processes(server) if p.lives and p.comm not in claviger.AUXILIARIES]
+    return [
+        p.pid
+        for p in claviger.processes(server)
+        if p.lives and p.comm not in claviger.AUXILIARIES
+    ]
 
 
 def only_worker_left(server):
-    """Waits until the postmaster has reaped every backend: their slots are free."""
+    """Waits until the postmaster has reaped every backend: their slots are
+    free."""
     return wait_until(lambda: len(claviger.children(server)) == 1, 60)
 
 
@@ -103,7 +116,12 @@ def set_up_auth(server):
         auth(client, 'UserAdd', name=name, password=name)
     for name in ('root', 'r'):
         auth(client, 'RoleAdd', name=name)
-    auth(client, 'RoleGrantPermission', name='r', perm=A.Permission(permType=2, key=b'a', range_end=b'b'))
+    auth(
+        client,
+        'RoleGrantPermission',
+        name='r',
+        perm=A.Permission(permType=2, key=b'a', range_end=b'b'),
+    )
     auth(client, 'UserGrantRole', user='root', role='root')
     auth(client, 'UserGrantRole', user='alice', role='r')
     auth(client, 'AuthEnable')
@@ -125,8 +143,16 @@ def auth_state(client):
     roles = auth(client, 'RoleList').roles
     status = auth(client, 'AuthStatus')
     return {
-        'users': {u: list(auth(client, 'UserGet', name=u).roles) for u in users},
-        'roles': {r: [p.SerializeToString() for p in auth(client, 'RoleGet', role=r).perm] for r in roles},
+        'users': {
+            u: list(auth(client, 'UserGet', name=u).roles) for u in users
+        },
+        'roles': {
+            r: [
+                p.SerializeToString()
+                for p in auth(client, 'RoleGet', role=r).perm
+            ]
+            for r in roles
+        },
         'revision': status.authRevision,
         'enabled': status.enabled,
     }
@@ -141,21 +167,36 @@ class Raw:
         self.token = token
         self.stream = -1
         self.rest = b''
-        self.socket = socket.create_connection(('127.0.0.1', server.port), timeout * claviger.SLOW)
+        self.socket = socket.create_connection(
+            ('127.0.0.1', server.port), timeout * claviger.SLOW
+        )
         self.socket.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
         # a window that takes all answers of a short life
-        self._send(b'PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n' + self._frame(4, 0, 0, b'\0\x04\x7f\xff\xff\xff') +
-                   self._frame(8, 0, 0, b'\x7f\0\0\0'))
+        self._send(
+            b'PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n'
+            + self._frame(4, 0, 0, b'\0\x04\x7f\xff\xff\xff')
+            + self._frame(8, 0, 0, b'\x7f\0\0\0')
+        )
 
     def _send(self, data):
         try:
             self.socket.sendall(data)
         except OSError:
-            pass                # the other end is dead already: wait() tells
+            pass  # the other end is dead already: wait() tells
 
     @staticmethod
     def _frame(kind, flags, stream, payload):
-        return struct.pack('>BHBBI', len(payload) >> 16, len(payload) & 0xffff, kind, flags, stream) + payload
+        return (
+            struct.pack(
+                '>BHBBI',
+                len(payload) >> 16,
+                len(payload) & 0xFFFF,
+                kind,
+                flags,
+                stream,
+            )
+            + payload
+        )
 
     @staticmethod
     def _text(text):
@@ -163,21 +204,42 @@ class Raw:
         if len(text) < 127:
             return bytes([len(text)]) + text
         rest = len(text) - 127
-        return bytes([127]) + (bytes([rest % 128 + 128, rest // 128]) if rest >= 128 else bytes([rest])) + text
+        return (
+            bytes([127])
+            + (
+                bytes([rest % 128 + 128, rest // 128])
+                if rest >= 128
+                else bytes([rest])
+            )
+            + text
+        )
 
     def send(self, method, request, ends=True):
         """Begin a request; returns its stream.  ends: no more messages follow."""
         self.stream += 2
-        headers = [(':method', 'POST'), (':scheme', 'http'), (':path', '/' + method), (':authority', 'x'),
-                   ('te', 'trailers'), ('content-type', 'application/grpc')]
+        headers = [
+            (':method', 'POST'),
+            (':scheme', 'http'),
+            (':path', '/' + method),
+            (':authority', 'x'),
+            ('te', 'trailers'),
+            ('content-type', 'application/grpc'),
+        ]
         if self.token:
             headers.append(('token', self.token))
-        block = b''.join(b'\0' + self._text(n) + self._text(v) for n, v in headers)
+        block = b''.join(
+            b'\0' + self._text(n) + self._text(v) for n, v in headers
+        )
         data = request.SerializeToString()
         data = b'\0' + struct.pack('>I', len(data)) + data
         out = self._frame(1, 4, self.stream, block)
         for i in range(0, len(data), 16384):
-            out += self._frame(0, 1 if ends and i + 16384 >= len(data) else 0, self.stream, data[i:i + 16384])
+            out += self._frame(
+                0,
+                1 if ends and i + 16384 >= len(data) else 0,
+                self.stream,
+                data[i : i + 16384],
+            )
         self._send(out)
         return self.stream
 
@@ -194,15 +256,21 @@ class Raw:
         """True when the stream has ended, False if the connection did first."""
         try:
             while True:
-                high, low, kind, flags, number = struct.unpack('>BHBBI', self._exactly(9))
+                high, low, kind, flags, number = struct.unpack(
+                    '>BHBBI', self._exactly(9)
+                )
                 self._exactly(high << 16 | low)
                 if kind == 4 and not flags & 1:
                     self.socket.sendall(self._frame(4, 1, 0, b''))
-                if number == stream and (kind in (0, 1) and flags & 1 or kind == 3):
+                if number == stream and (
+                    kind in (0, 1) and flags & 1 or kind == 3
+                ):
                     return True
         except TimeoutError:
-            raise RuntimeError('neither an answer nor an end of the connection; the server says:\n' +
-                               open(self.server.log).read()[-5000:])
+            raise RuntimeError(
+                'neither an answer nor an end of the connection; the server says:\n'
+                + open(self.server.log).read()[-5000:]
+            )
         except OSError:
             return False
 
@@ -213,28 +281,59 @@ class Raw:
 class Load:
     """clav_bench until end(); it exits with 1 if one request failed."""
 
-    def __init__(self, server, connections, op='mixed', user='root:root', streams=2):
+    def __init__(
+        self, server, connections, op='mixed', user='root:root', streams=2
+    ):
         self.server = server
         self.connections = connections
         self.pids = set()
         self.process = subprocess.Popen(
-            [os.path.join(claviger.BINDIR, 'clav_bench'), '-e', server.url, '-o', op, '-r', '50', '-j', '-q',
-             '-c', str(connections), '-s', str(streams), '-t', '100000', '-k', '500', '-u', user],
-            stdout=subprocess.PIPE, stderr=subprocess.STDOUT)
+            [
+                os.path.join(claviger.BINDIR, 'clav_bench'),
+                '-e',
+                server.url,
+                '-o',
+                op,
+                '-r',
+                '50',
+                '-j',
+                '-q',
+                '-c',
+                str(connections),
+                '-s',
+                str(streams),
+                '-t',
+                '100000',
+                '-k',
+                '500',
+                '-u',
+                user,
+            ],
+            stdout=subprocess.PIPE,
+            stderr=subprocess.STDOUT,
+        )
         # a test that ends by an exception must not leave it: prove would wait
         atexit.register(self.process.kill)
-        if not wait_for(lambda: self.process.poll() is not None or self.is_connected(), 60):
+        if not wait_for(
+            lambda: self.process.poll() is not None or self.is_connected(), 60
+        ):
             raise RuntimeError('the load does not begin')
 
     def is_connected(self):
         """It closes the connection of its login before it opens the others."""
-        self.pids = set(claviger.backends_of(self.server, claviger.ports_of(self.server, self.process.pid)).values())
+        self.pids = set(
+            claviger.backends_of(
+                self.server, claviger.ports_of(self.server, self.process.pid)
+            ).values()
+        )
         return len(self.pids) == self.connections > 1
 
     def wait_served(self, points, point, action):
         """Each of its backends has passed the point: it is beyond its start."""
         armed = [points.arm(point, action, pid) for pid in self.pids]
-        if not wait_for(lambda: not self.runs() or not any(map(os.path.exists, armed)), 60):
+        if not wait_for(
+            lambda: not self.runs() or not any(map(os.path.exists, armed)), 60
+        ):
             raise RuntimeError('the load is not served')
 
     def runs(self):
@@ -249,14 +348,27 @@ class Load:
             answer = json.loads(out.strip().split('\n')[-1])
         except ValueError:
             answer = {}
-        return self.process.returncode, answer.get('requests', answer.get('count', 0)), out
+        return (
+            self.process.returncode,
+            answer.get('requests', answer.get('count', 0)),
+            out,
+        )
 
 
 class Writers:
     """Threads that write one key after the other and note what was
     acknowledged, with its revision.  make: JsonClient for the gateway."""
 
-    def __init__(self, server, n, prefix=b'w/', token=None, value=b'x', pause=0, make=claviger.Client):
+    def __init__(
+        self,
+        server,
+        n,
+        prefix=b'w/',
+        token=None,
+        value=b'x',
+        pause=0,
+        make=claviger.Client,
+    ):
         self.make = make
         self.acknowledged = [[] for _ in range(n)]
         self.attempted = [0] * n
@@ -264,7 +376,10 @@ class Writers:
         self.stop = threading.Event()
         self.prefix = prefix
         self.pause = pause
-        self.threads = [threading.Thread(target=self._run, args=(server, i, token, value)) for i in range(n)]
+        self.threads = [
+            threading.Thread(target=self._run, args=(server, i, token, value))
+            for i in range(n)
+        ]
         for thread in self.threads:
             thread.start()
 
@@ -297,7 +412,10 @@ def missing_of(client, acknowledged, prefix=b'w/', others=()):
     """Acknowledged puts that are not there with their revision, and revisions
     between those of what is there that belong neither to it nor to others."""
     end = prefix[:-1] + bytes([prefix[-1] + 1])
-    found = {kv.key: kv.mod_revision for kv in get(client, prefix, range_end=end, keys_only=True).kvs}
+    found = {
+        kv.key: kv.mod_revision
+        for kv in get(client, prefix, range_end=end, keys_only=True).kvs
+    }
     missing = [pair for pair in acknowledged if found.get(pair[0]) != pair[1]]
     known = set(found.values()) | set(others)
     gaps = sorted(set(range(min(known), max(known))) - known) if known else []
@@ -306,21 +424,46 @@ def missing_of(client, acknowledged, prefix=b'w/', others=()):
 
 def self_signed(directory):
     """(certificate, key) for 127.0.0.1."""
-    cert, key = os.path.join(directory, 'own.crt'), os.path.join(directory, 'own.key')
-    subprocess.run(['openssl', 'req', '-x509', '-newkey', 'ec', '-pkeyopt', 'ec_paramgen_curve:P-256', '-nodes',
-                    '-keyout', key, '-out', cert, '-days', '2', '-subj', '/CN=localhost',
-                    '-addext', 'subjectAltName=IP:127.0.0.1'],
-                   check=True, stdout=subprocess.DEVNULL, stderr=subprocess.DEVNULL)
+    cert, key = os.path.join(directory, 'own.crt'), os.path.join(
+        directory, 'own.key'
+    )
+    subprocess.run(
+        [
+            'openssl',
+            'req',
+            '-x509',
+            '-newkey',
+            'ec',
+            '-pkeyopt',
+            'ec_paramgen_curve:P-256',
+            '-nodes',
+            '-keyout',
+            key,
+            '-out',
+            cert,
+            '-days',
+            '2',
+            '-subj',
+            '/CN=localhost',
+            '-addext',
+            'subjectAltName=IP:127.0.0.1',
+        ],
+        check=True,
+        stdout=subprocess.DEVNULL,
+        stderr=subprocess.DEVNULL,
+    )
     return cert, key
 
 
 def random_moment(longest_seconds):
-    """Choose when a fault strikes a load that is already running.  The test must pass for any delay."""
+    """Choose when a fault strikes a load that is already running.  The test
+    must pass for any delay."""
     time.sleep(random.uniform(0, longest_seconds))
 
 
 def suspend(server, seconds):
-    """Stop all processes of a server until its timers of this length have expired.  A stopped server cannot be polled."""
+    """Stop all processes of a server until its timers of this length have
+    expired.  A stopped server cannot be polled."""
     os.killpg(server.process.pid, signal.SIGSTOP)
     wait_until(lambda: is_stopped(server.process.pid))
     expires_at = time.monotonic() + seconds

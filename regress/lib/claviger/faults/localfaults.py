@@ -1,4 +1,6 @@
-"""The faults that are local to one member, for t/cluster/local_faults.t.  FAULTS lists them by name."""
+"""The faults that are local to one member, for t/cluster/local_faults.t.
+FAULTS lists them by name."""
+
 import contextlib
 import os
 import shutil
@@ -11,28 +13,35 @@ from claviger.storage import archives, encryption, volumes
 from claviger.storage.volumes import MIB
 
 HOUR = 3600
-# grpc-go notices a silent connection only after the keepalive interval and timeout of traffic.go
+# grpc-go notices a silent connection only after the keepalive interval and
+# timeout of traffic.go
 KEEPALIVE_SECONDS = 13
 # doc/design/health.md
 STALL_SECONDS = 5
 
 
 class Fault:
-    """The methods are called in this order; all but configure() are called once for each set of victims.
+    """The methods are called in this order; all but configure() are called once
+    for each set of victims.
 
-    A subclass defines strike_member() and restore_member(), or replaces strike() and remove().
+    A subclass defines strike_member() and restore_member(), or replaces
+    strike() and remove().
     """
 
     needs_mounts = False
-    # The victims' own clients may wait so many seconds longer than a failover takes, until the fault is detected.
+    # The victims' own clients may wait so many seconds longer than a failover
+    # takes, until the fault is detected.
     detection_seconds = 0
-    # If this is false, only the clients of the healthy members have to be served.
+    # If this is false, only the clients of the healthy members have to be
+    # served.
     spares_own_clients = True
-    # the keys that the fault itself has written in the latest case, which must not be lost either
+    # the keys that the fault itself has written in the latest case, which must
+    # not be lost either
     written = ()
 
     def configure(self, member, stack):
-        """Called for each member before its first start.  The ExitStack is closed after the last case."""
+        """Called for each member before its first start.  The ExitStack is
+        closed after the last case."""
 
     def prepare(self, cluster, victims):
         """Called before the leader is chosen and the clients connect."""
@@ -48,7 +57,8 @@ class Fault:
             self.restore_member(member)
 
     def repair(self, cluster, victims):
-        """Do what the manual asks of the operator after the fault has struck a majority.  Repeated until all is well."""
+        """Do what the manual asks of the operator after the fault has struck a
+        majority.  Repeated until all is well."""
 
 
 def path_of(member, name):
@@ -71,13 +81,20 @@ def send(pids, signo):
 
 def pids_named(member, name):
     """The member's processes whose name in top begins like this."""
+
     def find():
         found = []
         for pid in map(int, filter(str.isdigit, os.listdir('/proc'))):
-            with contextlib.suppress(OSError), open('/proc/%d/comm' % pid) as file:
-                if os.getsid(pid) == member.process.pid and file.read().startswith(name[:15]):
+            with (
+                contextlib.suppress(OSError),
+                open('/proc/%d/comm' % pid) as file,
+            ):
+                if os.getsid(
+                    pid
+                ) == member.process.pid and file.read().startswith(name[:15]):
                     found.append(pid)
         return found
+
     return member.cluster.wait(find, 'the process "%s" of %s' % (name, member))
 
 
@@ -89,30 +106,54 @@ def use_jwt(member):
     else:
         for name in 'jwt.key', 'jwt.pub':
             shutil.copy(path_of(first, name), member.dir)
-    member.args.append('--auth-token=jwt,sign-method=EdDSA,ttl=30m,priv-key={0}/jwt.key,pub-key={0}/jwt.pub'.format(member.dir))
+    member.args.append(
+        '--auth-token=jwt,sign-method=EdDSA,ttl=30m,priv-key={0}/jwt.key,pub-key={0}/jwt.pub'.format(
+            member.dir
+        )
+    )
 
 
 def new_jwt_key(member, stem):
-    certs.openssl('genpkey', '-algorithm', 'ed25519', '-out', path_of(member, stem + '.key'))
-    certs.openssl('pkey', '-in', path_of(member, stem + '.key'), '-pubout', '-out', path_of(member, stem + '.pub'))
+    certs.openssl(
+        'genpkey',
+        '-algorithm',
+        'ed25519',
+        '-out',
+        path_of(member, stem + '.key'),
+    )
+    certs.openssl(
+        'pkey',
+        '-in',
+        path_of(member, stem + '.key'),
+        '-pubout',
+        '-out',
+        path_of(member, stem + '.pub'),
+    )
 
 
 # ---- space ----
 
+
 class FullVolume(Fault):
-    """Another program takes all free space on a volume.  evidence() is a number that grows when the member notices."""
+    """Another program takes all free space on a volume.  evidence() is a number
+    that grows when the member notices."""
 
     needs_mounts = True
 
     def mount(self, member, stack, megabytes, subdirectory):
-        member.volume = stack.enter_context(volumes.mounted(member, megabytes, subdirectory=subdirectory))
+        member.volume = stack.enter_context(
+            volumes.mounted(member, megabytes, subdirectory=subdirectory)
+        )
 
     def strike(self, cluster, victims):
         before = {member: self.evidence(member) for member in victims}
         for member in victims:
             member.filler = volumes.fill(member.volume)
         for member in victims:
-            cluster.wait(lambda: self.evidence(member) > before[member], '%s to notice its full volume' % member)
+            cluster.wait(
+                lambda: self.evidence(member) > before[member],
+                '%s to notice its full volume' % member,
+            )
 
     def restore_member(self, member):
         os.unlink(member.filler)
@@ -120,7 +161,8 @@ class FullVolume(Fault):
 
 class FullDataVolume(FullVolume):
     def configure(self, member, stack):
-        # with little room on the other volumes, the cluster would rightly raise NOSPACE
+        # with little room on the other volumes, the cluster would rightly raise
+        # NOSPACE
         self.mount(member, stack, 320, '')
 
     def evidence(self, member):
@@ -130,7 +172,10 @@ class FullDataVolume(FullVolume):
 class FullAuditVolume(FullVolume):
     def configure(self, member, stack):
         self.mount(member, stack, 64, '../audit')
-        member.args += ['--modules=audit_log file=%s/log' % member.volume, '--audit-required']
+        member.args += [
+            '--modules=audit_log file=%s/log' % member.volume,
+            '--audit-required',
+        ]
 
     def evidence(self, member):
         return claviger.metric(member, 'claviger_audit_lost_total')
@@ -141,7 +186,11 @@ class FullArchiveVolume(FullVolume):
 
     def configure(self, member, stack):
         self.mount(member, stack, 64, '../archive')
-        member.args += ['--archive-directory=' + member.volume, '--archive-timeout=100ms', '--archive-max-pending-bytes=65536']
+        member.args += [
+            '--archive-directory=' + member.volume,
+            '--archive-timeout=100ms',
+            '--archive-max-pending-bytes=65536',
+        ]
 
     def evidence(self, member):
         return archives.metric(member, 'failures_total')
@@ -149,11 +198,19 @@ class FullArchiveVolume(FullVolume):
     def strike(self, cluster, victims):
         super().strike(cluster, victims)
         for _ in range(4):
-            cluster.wait(lambda: not volumes.error_of(cluster.others(*victims)[0].put, 'ballast', os.urandom(50000)), 'a write')
+            cluster.wait(
+                lambda: not volumes.error_of(
+                    cluster.others(*victims)[0].put,
+                    'ballast',
+                    os.urandom(50000),
+                ),
+                'a write',
+            )
 
 
 class LessMemory(Fault):
-    """The data grows beyond the memory_limit of the victims.  The operator restarts them with more memory."""
+    """The data grows beyond the memory_limit of the victims.  The operator
+    restarts them with more memory."""
 
     LIMIT = 96 * MIB
 
@@ -164,11 +221,16 @@ class LessMemory(Fault):
             member.restart()
 
     def strike(self, cluster, victims):
-        """Write until the data exceeds the limit or the cluster refuses more.  The clients show whether it may refuse."""
+        """Write until the data exceeds the limit or the cluster refuses more.
+        The clients show whether it may refuse."""
         member, value = cluster.others(*victims)[0], os.urandom(MIB)
         self.written = []
         for key in ('k/%d' % n for n in range(self.LIMIT // MIB)):
-            if not claviger.wait_until(lambda: not volumes.error_of(member.put, key, value, timeout=5), 10, step=0.2):
+            if not claviger.wait_until(
+                lambda: not volumes.error_of(member.put, key, value, timeout=5),
+                10,
+                step=0.2,
+            ):
                 break
             self.written.append(key)
 
@@ -183,8 +245,10 @@ class LessMemory(Fault):
 
 # ---- files ----
 
+
 class MissingFile(Fault):
-    """A file disappears.  `then` is 'reload', 'restart', or the names of the processes that crash afterwards."""
+    """A file disappears.  `then` is 'reload', 'restart', or the names of the
+    processes that crash afterwards."""
 
     def __init__(self, name, then):
         self.name = name
@@ -209,9 +273,15 @@ class MissingFile(Fault):
         elif self.then == 'reload':
             claviger.try_reload(member)
             if self.name == 'master.key':
-                assert catchup.tool('clav_ctl', 'rotate-key', '-D', member.data)[0] != 0
+                assert (
+                    catchup.tool('clav_ctl', 'rotate-key', '-D', member.data)[0]
+                    != 0
+                )
         else:
-            send([pid for name in self.then for pid in pids_named(member, name)], signal.SIGKILL)
+            send(
+                [pid for name in self.then for pid in pids_named(member, name)],
+                signal.SIGKILL,
+            )
 
     def restore_member(self, member):
         unhide(member, self.name)
@@ -221,9 +291,11 @@ class MissingFile(Fault):
 
 
 class MissedKeyRotation(Fault):
-    """The other members begin to sign tokens with a key that the victims have not been given.
+    """The other members begin to sign tokens with a key that the victims have
+    not been given.
 
-    The victims cannot tell this from a rotation in progress, so they reject those tokens (doc/design/localfaults.md).
+    The victims cannot tell this from a rotation in progress, so they reject
+    those tokens (doc/design/localfaults.md).
     """
 
     spares_own_clients = False
@@ -240,7 +312,10 @@ class MissedKeyRotation(Fault):
                 step(member)
 
     def accept_key(self, member):
-        with open(path_of(member, 'jwt.pub'), 'a') as file, open(path_of(self.source, 'new.pub')) as new:
+        with (
+            open(path_of(member, 'jwt.pub'), 'a') as file,
+            open(path_of(self.source, 'new.pub')) as new,
+        ):
             file.write(new.read())
         claviger.reload(member)
 
@@ -255,8 +330,10 @@ class MissedKeyRotation(Fault):
 
 # ---- clocks ----
 
+
 class WrongClock(Fault):
-    """The clock is set forward by so many seconds, either while the member is running or while it is down."""
+    """The clock is set forward by so many seconds, either while the member is
+    running or while it is down."""
 
     def __init__(self, seconds, has_jwt=False, restarts=False):
         self.seconds = seconds
@@ -281,6 +358,7 @@ class WrongClock(Fault):
 
 # ---- processes ----
 
+
 class StalledProcess(Fault):
     """SIGSTOP for the processes of one name."""
 
@@ -294,10 +372,16 @@ class StalledProcess(Fault):
         if self.name == 'clav_module':
             MissingFile('rules', None).configure(member, stack)
         elif self.name == 'clav logger':
-            member.args.append('--log-outputs=stderr,' + path_of(member, 'second.log'))
+            member.args.append(
+                '--log-outputs=stderr,' + path_of(member, 'second.log')
+            )
 
     def strike_member(self, member):
-        member.stopped = [member.process.pid] if self.name == 'postmaster' else pids_named(member, self.name)
+        member.stopped = (
+            [member.process.pid]
+            if self.name == 'postmaster'
+            else pids_named(member, self.name)
+        )
         send(member.stopped, signal.SIGSTOP)
 
     def restore_member(self, member):
@@ -314,34 +398,54 @@ class StalledMember(Fault):
 
 # ---- state ----
 
+
 class Corruption(Fault):
-    """Each victim has skipped a different write, and the next corruption check finds that out."""
+    """Each victim has skipped a different write, and the next corruption check
+    finds that out."""
 
     def configure(self, member, stack):
-        member.env['CLAVIGER_INJECT'] = 'apply-skip-entry?%s=error:5' % path_of(member, 'skip')
+        member.env['CLAVIGER_INJECT'] = 'apply-skip-entry?%s=error:5' % path_of(
+            member, 'skip'
+        )
 
     def prepare(self, cluster, victims):
         for member in cluster:
             claviger.reload_settings(member, corrupt_check_time=0)
         self.source = cluster.others(*victims)[0]
-        self.written = ['skipped/%s/%d' % (member, cluster.wait_applied()) for member in victims]
+        self.written = [
+            'skipped/%s/%d' % (member, cluster.wait_applied())
+            for member in victims
+        ]
         for member, key in zip(victims, self.written):
             cluster.wait_applied()
             encryption.write(path_of(member, 'skip'))
             self.source.put(key, '')
-            cluster.wait(lambda: not os.path.exists(path_of(member, 'skip')), 'a skipped entry')
+            cluster.wait(
+                lambda: not os.path.exists(path_of(member, 'skip')),
+                'a skipped entry',
+            )
 
     def strike(self, cluster, victims):
         position = os.path.getsize(self.source.log)
         for member in cluster:
             claviger.reload_settings(member, corrupt_check_time=500)
-        cluster.wait(lambda: 'majority' in claviger.log_since(self.source, position), 'a failed corruption check')
+        cluster.wait(
+            lambda: 'majority' in claviger.log_since(self.source, position),
+            'a failed corruption check',
+        )
 
     def remove(self, cluster, victims):
-        """A minority repairs itself.  Otherwise, "After the alarm CORRUPT" in doc/cluster.md applies."""
-        for member in victims[:len(cluster) // 2] if len(victims) > len(cluster) // 2 else []:
+        """A minority repairs itself.  Otherwise, "After the alarm CORRUPT" in
+        doc/cluster.md applies."""
+        for member in (
+            victims[: len(cluster) // 2]
+            if len(victims) > len(cluster) // 2
+            else []
+        ):
             member.stop()
-            encryption.write(member.data + '/tables/differs', '%x' % self.source.id)
+            encryption.write(
+                member.data + '/tables/differs', '%x' % self.source.id
+            )
             member.launch()
 
     def repair(self, cluster, victims):
@@ -360,7 +464,9 @@ FAULTS = {
     'jwt_key_crash': MissingFile('jwt.key', ['clav authenticator']),
     'jwt_key_rotation': MissedKeyRotation(),
     'tls_key_reload': MissingFile('server.key', 'reload'),
-    'tls_key_crash': MissingFile('server.key', ['clav signer', claviger.RAFT_WORKER]),
+    'tls_key_crash': MissingFile(
+        'server.key', ['clav signer', claviger.RAFT_WORKER]
+    ),
     'module_crash': MissingFile('rules', ['clav_module']),
     'clock_ahead': WrongClock(3 * HOUR),
     'clock_behind': WrongClock(-3 * HOUR),
@@ -373,9 +479,21 @@ FAULTS = {
     'stalled_member': StalledMember(),
     'stalled_postmaster': StalledProcess('postmaster', KEEPALIVE_SECONDS),
     'stalled_backends': StalledProcess('clav backend', KEEPALIVE_SECONDS),
-    'stalled_raft_worker': StalledProcess(claviger.RAFT_WORKER, KEEPALIVE_SECONDS),
+    'stalled_raft_worker': StalledProcess(
+        claviger.RAFT_WORKER, KEEPALIVE_SECONDS
+    ),
     'stalled_module': StalledProcess('clav_module'),
-    **{'stalled_' + name.split()[0]: StalledProcess('clav ' + name)
-       for name in ('lessor', 'compactor', 'signer', 'verifier', 'authenticator', 'logger', 'admin worker')},
+    **{
+        'stalled_' + name.split()[0]: StalledProcess('clav ' + name)
+        for name in (
+            'lessor',
+            'compactor',
+            'signer',
+            'verifier',
+            'authenticator',
+            'logger',
+            'admin worker',
+        )
+    },
     'corruption': Corruption(),
 }

@@ -1,10 +1,13 @@
-"""Links between the members of a cluster that a test can cut, without being root.
+"""Links between the members of a cluster that a test can cut, without being
+root.
 
-Each member advertises the port of a relay, which passes bytes on to its real peer port.
-The relay learns from /proc which member has dialled, so it needs to understand neither
-the protocol nor TLS.  A link that is cut holds its bytes back and delivers them when it
-is healed, as TCP does after lost packets.  Neither side is told.
+Each member advertises the port of a relay, which passes bytes on to its real
+peer port.  The relay learns from /proc which member has dialled, so it needs to
+understand neither the protocol nor TLS.  A link that is cut holds its bytes
+back and delivers them when it is healed, as TCP does after lost packets.
+Neither side is told.
 """
+
 import socket
 import threading
 
@@ -19,22 +22,25 @@ def shut_down(*sockets):
     for each in sockets:
         try:
             each.shutdown(socket.SHUT_RDWR)
-        except OSError:             # the other side was first
+        except OSError:  # the other side was first
             pass
 
 
 class Relays:
     def __init__(self):
         self._members = []
-        self._changed = threading.Condition()   # protects the two sets
-        self._cuts = set()                      # (sender, receiver)
-        self._connections = set()               # (dialler, member, socket, socket)
+        self._changed = threading.Condition()  # protects the two sets
+        self._cuts = set()  # (sender, receiver)
+        self._connections = set()  # (dialler, member, socket, socket)
 
     def attach(self, member):
-        """Put a relay in front of the member's peer port, and let the member advertise the relay."""
+        """Put a relay in front of the member's peer port, and let the member
+        advertise the relay."""
         port = claviger.free_port()
         self._members.append(member)
-        _in_background(self._accept, socket.create_server(('127.0.0.1', port)), member)
+        _in_background(
+            self._accept, socket.create_server(('127.0.0.1', port)), member
+        )
         member.peer_url = '%s:%d' % (member.peer_url.rsplit(':', 1)[0], port)
 
     def cut(self, sender, receiver):
@@ -47,7 +53,8 @@ class Relays:
             self._changed.notify_all()
 
     def reset(self, member):
-        """Break the connections from and to a member.  Bytes that are held back are lost."""
+        """Break the connections from and to a member.  Bytes that are held back
+        are lost."""
         with self._changed:
             for dialler, dialled, *sockets in self._connections:
                 if member in (dialler, dialled):
@@ -56,7 +63,11 @@ class Relays:
     def connections_to(self, member):
         """The (dialler, socket) of each open connection to a member."""
         with self._changed:
-            return {(dialler, inward) for dialler, dialled, inward, _ in self._connections if dialled is member}
+            return {
+                (dialler, inward)
+                for dialler, dialled, inward, _ in self._connections
+                if dialled is member
+            }
 
     def _accept(self, listener, member):
         while True:
@@ -65,8 +76,11 @@ class Relays:
 
     def _dialler(self, from_port, to_port):
         """The member that has this connection, or None."""
-        inodes = {inode for local, remote, inode in claviger.connections()
-                  if (local, remote) == (from_port, to_port)}
+        inodes = {
+            inode
+            for local, remote, inode in claviger.connections()
+            if (local, remote) == (from_port, to_port)
+        }
         for member in self._members:
             if any(inodes & claviger.sockets_of(pid) for pid in member.pids()):
                 return member
@@ -76,12 +90,19 @@ class Relays:
         with inward, socket.socket() as outward:
             dialler = self._dialler(from_port, inward.getsockname()[1])
             # A connection of an unknown dialler could not be cut.
-            if dialler is None or outward.connect_ex(('127.0.0.1', member.peer_port)) != 0:
+            if (
+                dialler is None
+                or outward.connect_ex(('127.0.0.1', member.peer_port)) != 0
+            ):
                 return
             connection = (dialler, member, inward, outward)
             with self._changed:
                 self._connections.add(connection)
-            back = threading.Thread(target=self._carry, args=(outward, inward, (member, dialler)), daemon=True)
+            back = threading.Thread(
+                target=self._carry,
+                args=(outward, inward, (member, dialler)),
+                daemon=True,
+            )
             back.start()
             self._carry(inward, outward, (dialler, member))
             back.join()

@@ -1,4 +1,6 @@
-"""Programs that Debian lacks, from conda-forge.  Importing this module adds their directory to PATH."""
+"""Programs that Debian lacks, from conda-forge.  Importing this module adds
+their directory to PATH."""
+
 import fcntl
 import os
 import shutil
@@ -15,5 +17,18 @@ def provide(program, *packages):
     with open(PREFIX + '.lock', 'w') as lock:
         fcntl.flock(lock, fcntl.LOCK_EX)
         if not shutil.which(program):
-            subprocess.run(['micromamba', 'install' if os.path.exists(PREFIX) else 'create', '-q', '-y', '-p', PREFIX,
-                            '-c', 'conda-forge', *packages], check=True, stdout=subprocess.DEVNULL)
+            subprocess.run(
+                [
+                    'micromamba',
+                    'install' if os.path.exists(PREFIX) else 'create',
+                    '-q',
+                    '-y',
+                    '-p',
+                    PREFIX,
+                    '-c',
+                    'conda-forge',
+                    *packages,
+                ],
+                check=True,
+                stdout=subprocess.DEVNULL,
+            )

@@ -1,4 +1,6 @@
-"""Files in the test's temporary directory.  A name may also be an absolute path."""
+"""Files in the test's temporary directory.  A name may also be an absolute
+path."""
+
 import os
 
 import claviger

@@ -1,4 +1,5 @@
 """A program on a terminal, for tests: types keys and waits for what is shown."""
+
 import codecs
 import fcntl
 import os
@@ -19,11 +20,17 @@ class Terminal:
     def __init__(self, argv, env=None, rows=24, columns=100):
         self.pid, self.fd = pty.fork()
         if self.pid == 0:
-            os.execvpe(argv[0], argv, dict(os.environ, TERM='xterm', **(env or {})))
-        fcntl.ioctl(self.fd, termios.TIOCSWINSZ, struct.pack('HHHH', rows, columns, 0, 0))
+            os.execvpe(
+                argv[0], argv, dict(os.environ, TERM='xterm', **(env or {}))
+            )
+        fcntl.ioctl(
+            self.fd,
+            termios.TIOCSWINSZ,
+            struct.pack('HHHH', rows, columns, 0, 0),
+        )
         self.decoder = codecs.getincrementaldecoder('utf-8')('replace')
         self.raw = ''
-        self.seen = 0               # characters of the text that earlier calls have returned
+        self.seen = 0  # characters of the text that earlier calls have returned
 
     def _read(self):
         """False when the program has ended."""
@@ -44,7 +51,7 @@ class Terminal:
             at = shown.find(text, self.seen)
             if at >= 0:
                 begin, self.seen = self.seen, at + len(text)
-                return shown[begin:self.seen]
+                return shown[begin : self.seen]
         return None
 
     def type(self, keys):

@@ -1,4 +1,5 @@
 """Debian's etcd-server beside ours, for tests that compare the two."""
+
 import atexit
 import functools
 import os
@@ -33,12 +34,35 @@ class EtcdServer:
         peer = 'http://127.0.0.1:%d' % claviger.free_port()
         with open(self.log, 'wb') as log:
             self.process = subprocess.Popen(
-                [PROGRAM, '--name', 'one', '--data-dir', self.data,
-                 '--listen-client-urls', self.url, '--advertise-client-urls', self.url,
-                 '--listen-peer-urls', peer, '--initial-advertise-peer-urls', peer,
-                 '--initial-cluster', 'one=' + peer, '--bcrypt-cost', '4',
-                 '--logger', 'zap', '--log-outputs', 'stderr'] + self.args,
-                stdin=subprocess.DEVNULL, stdout=log, stderr=log, start_new_session=True)
+                [
+                    PROGRAM,
+                    '--name',
+                    'one',
+                    '--data-dir',
+                    self.data,
+                    '--listen-client-urls',
+                    self.url,
+                    '--advertise-client-urls',
+                    self.url,
+                    '--listen-peer-urls',
+                    peer,
+                    '--initial-advertise-peer-urls',
+                    peer,
+                    '--initial-cluster',
+                    'one=' + peer,
+                    '--bcrypt-cost',
+                    '4',
+                    '--logger',
+                    'zap',
+                    '--log-outputs',
+                    'stderr',
+                ]
+                + self.args,
+                stdin=subprocess.DEVNULL,
+                stdout=log,
+                stderr=log,
+                start_new_session=True,
+            )
         return self
 
     def start(self):
@@ -78,10 +102,16 @@ def has_http_port(program):
 
 
 def http_port_flags(program, url):
-    """Every comparison gives etcd these flags, with the URL of a second port.  If one TLS port serves both HTTP and gRPC, then
-    gRPC passes through Go's HTTP server, which is much slower, and etcd warns that this is not recommended."""
-    return ['--listen-client-http-urls=' + url] if has_http_port(program) else []
+    """Every comparison gives etcd these flags, with the URL of a second port.
+    If one TLS port serves both HTTP and gRPC, then gRPC passes through Go's
+    HTTP server, which is much slower, and etcd warns that this is not
+    recommended."""
+    return (
+        ['--listen-client-http-urls=' + url] if has_http_port(program) else []
+    )
 
 
 def version():
-    return subprocess.run([PROGRAM, '--version'], capture_output=True, text=True).stdout.split('\n')[0]
+    return subprocess.run(
+        [PROGRAM, '--version'], capture_output=True, text=True
+    ).stdout.split('\n')[0]

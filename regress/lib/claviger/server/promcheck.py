@@ -1,5 +1,6 @@
 """A strict reader of Prometheus' text format: what it does not understand, or
 what a scraper might misread, is a complaint."""
+
 import math
 import re
 
@@ -27,21 +28,34 @@ def check_histogram(name, samples, complain):
     series = {}
     for (sample, labels), value in samples.items():
         rest = tuple(sorted(pair for pair in labels if pair[0] != 'le'))
-        one = series.setdefault(rest, {'buckets': [], 'sum': None, 'count': None})
+        one = series.setdefault(
+            rest, {'buckets': [], 'sum': None, 'count': None}
+        )
         if sample == name + '_bucket':
-            one['buckets'].append((float(dict(labels)['le'].replace('+Inf', 'inf')), value))
+            one['buckets'].append(
+                (float(dict(labels)['le'].replace('+Inf', 'inf')), value)
+            )
         elif sample in (name + '_sum', name + '_count'):
-            one[sample[len(name) + 1:]] = value
+            one[sample[len(name) + 1 :]] = value
         else:
             complain('%s is no part of histogram %s' % (sample, name))
     for rest, one in series.items():
         bounds = [bound for bound, _ in one['buckets']]
         counts = [count for _, count in one['buckets']]
-        if bounds != sorted(set(bounds)) or not bounds or bounds[-1] != math.inf:
+        if (
+            bounds != sorted(set(bounds))
+            or not bounds
+            or bounds[-1] != math.inf
+        ):
             complain('%s%s: bounds %s' % (name, rest, bounds))
         if counts != sorted(counts):
             complain('%s%s: counts are not cumulative' % (name, rest))
-        if one['sum'] is None or one['count'] is None or not counts or counts[-1] != one['count']:
+        if (
+            one['sum'] is None
+            or one['count'] is None
+            or not counts
+            or counts[-1] != one['count']
+        ):
             complain('%s%s: sum or count is missing or wrong' % (name, rest))
 
 
@@ -54,14 +68,25 @@ def check(text):
     for line in text.split('\n')[:-1]:
         if line.startswith('# HELP '):
             name, _, text = line[7:].partition(' ')
-            if not NAME.match(name) or name in families or not text or re.search(r'\\[^\\n]', text):
+            if (
+                not NAME.match(name)
+                or name in families
+                or not text
+                or re.search(r'\\[^\\n]', text)
+            ):
                 complain('bad line: ' + line)
             families[name] = {'type': None, 'samples': {}}
             order.append(name)
         elif line.startswith('# TYPE '):
             words = line[7:].split(' ')
-            if len(words) != 2 or words[1] not in TYPES or not order or order[-1] != words[0] or \
-                    families[words[0]]['type'] is not None or families[words[0]]['samples']:
+            if (
+                len(words) != 2
+                or words[1] not in TYPES
+                or not order
+                or order[-1] != words[0]
+                or families[words[0]]['type'] is not None
+                or families[words[0]]['samples']
+            ):
                 complain('bad line: ' + line)
             else:
                 families[words[0]]['type'] = words[1]
@@ -72,8 +97,11 @@ def check(text):
                 continue
             name, labels = found.group(1), labels_of(found.group(2), complain)
             family = families[order[-1]]
-            parts = [order[-1]] if family['type'] != 'histogram' else \
-                [order[-1] + end for end in ('_bucket', '_sum', '_count')]
+            parts = (
+                [order[-1]]
+                if family['type'] != 'histogram'
+                else [order[-1] + end for end in ('_bucket', '_sum', '_count')]
+            )
             if name not in parts:
                 complain('%s stands below %s' % (name, order[-1]))
             try:

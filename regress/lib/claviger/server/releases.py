@@ -1,8 +1,9 @@
 """Members that play the two releases of an upgrade.
 
-Member plays the next release with this build, which then pretends to have one more data format
-(src/common/dataformat.c).
+Member plays the next release with this build, which then pretends to have one
+more data format (src/common/dataformat.c).
 """
+
 import os
 import re
 import subprocess
@@ -19,14 +20,25 @@ PREVIOUS_COMMIT = 'b8801ebefdebd1ba99d4bf6978e032e51e591800'
 
 
 def previous_chart(tap):
-    """The directory of the previous release's Helm chart, from the history.  Skips a check and returns None if there is no history."""
+    """The directory of the previous release's Helm chart, from the history.
+    Skips a check and returns None if there is no history."""
     top = tempfile.mkdtemp(prefix='chart-', dir=claviger._tmp)
-    done = subprocess.run('git -C %s archive %s contrib/helm | tar -x' % (claviger.TOP, PREVIOUS_COMMIT), shell=True, cwd=top)
-    return top + '/contrib/helm/claviger' if tap.requires(done.returncode == 0, 'this tree has no history') else None
+    done = subprocess.run(
+        'git -C %s archive %s contrib/helm | tar -x'
+        % (claviger.TOP, PREVIOUS_COMMIT),
+        shell=True,
+        cwd=top,
+    )
+    return (
+        top + '/contrib/helm/claviger'
+        if tap.requires(done.returncode == 0, 'this tree has no history')
+        else None
+    )
 
 
 def injections(newest):
-    """The items of CLAVIGER_INJECT with which a program supports no format above `newest`."""
+    """The items of CLAVIGER_INJECT with which a program supports no format
+    above `newest`."""
     assert newest in (OLD, NEWEST)
     return ['next-release=error:1'] * (newest == NEWEST)
 
@@ -36,7 +48,13 @@ class Member(access.Member):
 
     def __init__(self, *arguments):
         super().__init__(*arguments)
-        self.points = injection.Points([access.HOLD, ('format-before-marker', 'kill'), ('format-after-marker', 'kill')])
+        self.points = injection.Points(
+            [
+                access.HOLD,
+                ('format-before-marker', 'kill'),
+                ('format-after-marker', 'kill'),
+            ]
+        )
         self.newest = OLD
 
     def launch(self):
@@ -58,18 +76,36 @@ class Member(access.Member):
 
 
 def has_newest_feature(member):
-    """Does the member, which must run the next release, accept DISCARD USAGE?  That release pretends that it is new."""
+    """Does the member, which must run the next release, accept DISCARD USAGE?
+    That release pretends that it is new."""
     assert member.newest == NEWEST
     result = member.ask('DISCARD USAGE')
-    assert result == [] or 'this needs data format %d, and the cluster has format %d' % (NEWEST, OLD) in result, result
+    assert (
+        result == []
+        or 'this needs data format %d, and the cluster has format %d'
+        % (NEWEST, OLD)
+        in result
+    ), result
     return result == []
 
 
 def wait_reports(cluster, among=None):
-    """Wait until each running member knows the release of each, and that the others are down."""
+    """Wait until each running member knows the release of each, and that the
+    others are down."""
+
     def expected():
-        return sorted((member.name, str(member.newest) if member.is_running() else None) for member in cluster)
+        return sorted(
+            (member.name, str(member.newest) if member.is_running() else None)
+            for member in cluster
+        )
 
     for member in among or cluster.running():
-        cluster.wait(lambda: sorted(map(tuple, member.ask('SELECT name, newest_format FROM members'))) == expected(),
-                     'the releases at %s' % member)
+        cluster.wait(
+            lambda: sorted(
+                map(
+                    tuple, member.ask('SELECT name, newest_format FROM members')
+                )
+            )
+            == expected(),
+            'the releases at %s' % member,
+        )

@@ -1,4 +1,5 @@
 """What the tests of archive and recovery share (t/55*)."""
+
 import glob
 import json
 import os
@@ -16,7 +17,8 @@ def directory(member):
 
 
 def archiving(size=1, args=(), **more):
-    """A cluster, not yet started, whose members share the directory cluster.archive."""
+    """A cluster, not yet started, whose members share the directory
+    cluster.archive."""
     members = cluster.Cluster(size, args, **more)
     members.archive = directory(members[0])
     for member in members:
@@ -30,8 +32,11 @@ def save(member):
     path = os.path.join(directory(member), 'snapshot')
     client = claviger.Client(member, token=member.cluster.token)
     with open(path, 'wb') as file:
-        for part in client.stream('etcdserverpb.Maintenance/Snapshot', rpc.pb.SnapshotRequest(),
-                                  rpc.pb.SnapshotResponse):
+        for part in client.stream(
+            'etcdserverpb.Maintenance/Snapshot',
+            rpc.pb.SnapshotRequest(),
+            rpc.pb.SnapshotResponse,
+        ):
             file.write(part.blob)
     client.close()
     return path
@@ -43,25 +48,59 @@ def summary(snapshot):
 
 def contents(snapshot):
     """All of a snapshot that a recovery must reproduce."""
-    head, *records = map(json.loads, tool('clav_dump', '--show-password-hashes', snapshot)[1].splitlines())
+    head, *records = map(
+        json.loads,
+        tool('clav_dump', '--show-password-hashes', snapshot)[1].splitlines(),
+    )
     # a recovery raises the revisions to which tokens are bound
-    records = [{field: value for field, value in record.items() if not field.startswith('cred')}
-               for record in records if record.get('name') != 'authRevision']
-    return head['snapshot']['revision'], head['snapshot']['compacted_revision'], records
+    records = [
+        {
+            field: value
+            for field, value in record.items()
+            if not field.startswith('cred')
+        }
+        for record in records
+        if record.get('name') != 'authRevision'
+    ]
+    return (
+        head['snapshot']['revision'],
+        head['snapshot']['compacted_revision'],
+        records,
+    )
 
 
 def recover(snapshot, archive, *options):
-    """contents() of the result, or the message of a failure that has left no file."""
+    """contents() of the result, or the message of a failure that has left no
+    file."""
     place = tempfile.mkdtemp(dir=os.path.dirname(snapshot))
     output = os.path.join(place, 'recovered')
-    code, text = tool('clav_restore', snapshot, '--archive', archive, '--output', output, *map(str, options))
-    assert code in (0, 1, 2) and os.listdir(place) == ([] if code else ['recovered']), text
+    code, text = tool(
+        'clav_restore',
+        snapshot,
+        '--archive',
+        archive,
+        '--output',
+        output,
+        *map(str, options),
+    )
+    assert code in (0, 1, 2) and os.listdir(place) == (
+        [] if code else ['recovered']
+    ), text
     return text if code else contents(output)
 
 
 def entries(archive, *options):
-    done = subprocess.run([os.path.join(claviger.BINDIR, 'clav_logdump'), '--json', '--archive', archive, *options],
-                          capture_output=True, text=True)
+    done = subprocess.run(
+        [
+            os.path.join(claviger.BINDIR, 'clav_logdump'),
+            '--json',
+            '--archive',
+            archive,
+            *options,
+        ],
+        capture_output=True,
+        text=True,
+    )
     return [json.loads(line) for line in done.stdout.splitlines()]
 
 
@@ -74,9 +113,13 @@ def metric(member, name):
 
 
 def wait_archived(member):
-    member.cluster.wait(lambda: metric(member, 'pending_bytes') == 0, 'an empty spool')
+    member.cluster.wait(
+        lambda: metric(member, 'pending_bytes') == 0, 'an empty spool'
+    )
 
 
 class Tap(claviger.Tap):
     def says(self, got, text, name):
-        return self.ok(isinstance(got, str) and text in got, name, str(got)[-1500:])
+        return self.ok(
+            isinstance(got, str) and text in got, name, str(got)[-1500:]
+        )

@@ -1,4 +1,5 @@
 """What the tests of encryption at rest share."""
+
 import os
 import struct
 import subprocess
@@ -37,27 +38,40 @@ def master_key():
 
 def recovery_key():
     """The private and the public half, as texts."""
-    private = subprocess.check_output(['openssl', 'genpkey', '-quiet', '-algorithm', 'RSA'], text=True)
-    return private, subprocess.check_output(['openssl', 'pkey', '-pubout'], input=private, text=True)
+    private = subprocess.check_output(
+        ['openssl', 'genpkey', '-quiet', '-algorithm', 'RSA'], text=True
+    )
+    return private, subprocess.check_output(
+        ['openssl', 'pkey', '-pubout'], input=private, text=True
+    )
 
 
 def files(*paths):
     """{path: contents} of the regular files at or below the paths."""
-    found = [os.path.join(directory, name) for path in paths for directory, _, names in os.walk(path) for name in names]
+    found = [
+        os.path.join(directory, name)
+        for path in paths
+        for directory, _, names in os.walk(path)
+        for name in names
+    ]
     contents = {}
     for path in filter(os.path.isfile, found + list(paths)):
         try:
             with open(path, 'rb') as file:
                 contents[path] = file.read()
-        except FileNotFoundError:       # its server runs
+        except FileNotFoundError:  # its server runs
             pass
     return contents
 
 
 def marked(*paths):
     """A line for each marker in each file."""
-    return ['%s has %s' % (path, marker) for path, data in files(*paths).items()
-            for marker in (VALUE, NAME, HASH) if marker in data]
+    return [
+        '%s has %s' % (path, marker)
+        for path, data in files(*paths).items()
+        for marker in (VALUE, NAME, HASH)
+        if marker in data
+    ]
 
 
 def memory_has(pid, secret):
@@ -70,9 +84,12 @@ def has_key_store(pid):
 
 
 def fill(member, user, n=20, size=100):
-    """Marked keys and values, a deleted one, a password, and a role with a marked range."""
+    """Marked keys and values, a deleted one, a password, and a role with a
+    marked range."""
     for i in range(n):
-        member.put(NAME + b'/%s/%d' % (user.encode(), i), VALUE.ljust(size, b'.'))
+        member.put(
+            NAME + b'/%s/%d' % (user.encode(), i), VALUE.ljust(size, b'.')
+        )
     member.put(NAME + b'/deleted', VALUE)
     member.call('KV/DeleteRange', key=NAME + b'/deleted')
     member.call('Auth/UserAdd', name=user, password='password')
@@ -81,14 +98,16 @@ def fill(member, user, n=20, size=100):
 
 
 def count(member):
-    return member.call('KV/Range', key=NAME, range_end=NAME + b'~', count_only=True).count
+    return member.call(
+        'KV/Range', key=NAME, range_end=NAME + b'~', count_only=True
+    ).count
 
 
 def state(member):
     """The row of the console's table."""
     client = console.Client(member, path=member.data + '/.s.PGSQL.2378')
     names = 'is_encrypted, master_key, recovery_key, data_key, older_keys'
-    row, = client.ask('SELECT %s FROM encryption' % names)
+    (row,) = client.ask('SELECT %s FROM encryption' % names)
     client.close()
     return dict(zip(names.split(', '), row))
 
@@ -98,7 +117,9 @@ def rotate(member):
     before = state(member)['data_key']
     status, text = tool('clav_ctl', 'rotate-key', '-D', member.data)
     if status == 0:
-        member.cluster.wait(lambda: state(member)['data_key'] != before, 'the new key')
+        member.cluster.wait(
+            lambda: state(member)['data_key'] != before, 'the new key'
+        )
     return status, text
 
 
@@ -106,7 +127,10 @@ def refusal(member, *args):
     """The log of a start with only these arguments, if it fails."""
     usual, member.args = member.args, list(args)
     member.launch()
-    claviger.wait_until(lambda: member.process.poll() is not None or member.state() == 'ready', 60)
+    claviger.wait_until(
+        lambda: member.process.poll() is not None or member.state() == 'ready',
+        60,
+    )
     status = member.process.poll()
     member.kill9()
     member.args = usual
@@ -121,6 +145,12 @@ def put_file(path, data):
 
 def forged_vote(vote):
     """The contents of a vote file with a huge term and correct checksums."""
-    fronts = [vote[at:at + 24] + struct.pack('<QQ', 1 << 40, 0) for at in (0, 512)]
-    return b''.join(front + struct.pack('<I', logfiles._crc(front, 0)) + vote[at + 44:at + 512]
-                    for front, at in zip(fronts, (0, 512)))
+    fronts = [
+        vote[at : at + 24] + struct.pack('<QQ', 1 << 40, 0) for at in (0, 512)
+    ]
+    return b''.join(
+        front
+        + struct.pack('<I', logfiles._crc(front, 0))
+        + vote[at + 44 : at + 512]
+        for front, at in zip(fronts, (0, 512))
+    )

@@ -1,4 +1,5 @@
 """What the tests of RESTORE, UNDO REVISION and clav_restore --prefix share."""
+
 import contextlib
 import os
 import signal
@@ -11,13 +12,21 @@ from claviger.faults import injection
 
 def state(client, prefix, revision=0):
     """{key: (value, lease)} under a prefix that ends with a slash."""
-    found = call(client, 'KV/Range', key=prefix, range_end=prefix[:-1] + b'0', revision=revision)
+    found = call(
+        client,
+        'KV/Range',
+        key=prefix,
+        range_end=prefix[:-1] + b'0',
+        revision=revision,
+    )
     return {kv.key: (kv.value, kv.lease) for kv in found.kvs}
 
 
 def delete(client, prefix):
     """Returns the revision."""
-    return call(client, 'KV/DeleteRange', key=prefix, range_end=prefix[:-1] + b'0').header.revision
+    return call(
+        client, 'KV/DeleteRange', key=prefix, range_end=prefix[:-1] + b'0'
+    ).header.revision
 
 
 def lose(client, prefix, n, value=b'v'):
@@ -38,7 +47,8 @@ def refusal(action):
 
 @contextlib.contextmanager
 def stopped(pid):
-    """Wait until an injection point has stopped the process, and continue it after the block."""
+    """Wait until an injection point has stopped the process, and continue it
+    after the block."""
     assert claviger.wait_until(lambda: injection.is_stopped(pid), 60)
     try:
         yield

@@ -1,4 +1,6 @@
-"""A local S3 server, and the settings of doc/install.md with which rclone reaches it."""
+"""A local S3 server, and the settings of doc/install.md with which rclone
+reaches it."""
+
 from claviger.deployment import document
 from claviger.harness import conda
 
@@ -11,8 +13,13 @@ def install():
 
 
 def start(shell, address):
-    """Serve the bucket "backups" at HOST:PORT from the shell's directory s3.  Returns the manual's lines for snapshot.env."""
-    shell.run(f'''mkdir -p s3/backups
+    """Serve the bucket "backups" at HOST:PORT from the shell's directory s3.
+    Returns the manual's lines for snapshot.env."""
+    shell.run(
+        f'''mkdir -p s3/backups
         {RCLONE} serve s3 s3 --addr {address} --auth-key KEY_ID,SECRET_KEY >s3.log 2>&1 &
-        curl -s --noproxy '*' --retry 60 --retry-delay 1 --retry-connrefused http://{address}''')
-    return document.blocks('install.md', 'Object storage')[0].replace('https://s3.example.org', 'http://' + address)
+        curl -s --noproxy '*' --retry 60 --retry-delay 1 --retry-connrefused http://{address}'''
+    )
+    return document.blocks('install.md', 'Object storage')[0].replace(
+        'https://s3.example.org', 'http://' + address
+    )

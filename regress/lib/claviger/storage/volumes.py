@@ -1,4 +1,6 @@
-"""Small real file systems for a member's data, and the steps of a recovery from NOSPACE."""
+"""Small real file systems for a member's data, and the steps of a recovery from
+NOSPACE."""
+
 import contextlib
 import glob
 import itertools
@@ -20,30 +22,66 @@ NUMBERS = itertools.count()
 
 
 def enter_namespace(tap):
-    """Run the test again with mounts of its own, which vanish however it ends.  Or skip it."""
+    """Run the test again with mounts of its own, which vanish however it ends.
+    Or skip it."""
     if 'TEST_HAS_OWN_MOUNTS' in os.environ:
         return
     if not privileges.may_mount(tap, 'the whole test'):
         tap.done()
-    sys.exit(subprocess.run(['unshare', '-m'] + sys.orig_argv, env=dict(os.environ, TEST_HAS_OWN_MOUNTS='1')).returncode)
+    sys.exit(
+        subprocess.run(
+            ['unshare', '-m'] + sys.orig_argv,
+            env=dict(os.environ, TEST_HAS_OWN_MOUNTS='1'),
+        ).returncode
+    )
 
 
 @contextlib.contextmanager
 def mounted(member, megabytes, kind='tmpfs', subdirectory='', root_percent=0):
-    """Put the data directory, or one of its subdirectories, on a new file system.  Kills the member at the end.
+    """Put the data directory, or one of its subdirectories, on a new file
+    system.  Kills the member at the end.
 
-    ext4 keeps root_percent of the blocks for user and group 1 here, so that a test need not change users."""
-    path, image = os.path.normpath(os.path.join(member.data, subdirectory)), member.dir + '/image'
+    ext4 keeps root_percent of the blocks for user and group 1 here, so that a
+    test need not change users.
+    """
+    path, image = (
+        os.path.normpath(os.path.join(member.data, subdirectory)),
+        member.dir + '/image',
+    )
     os.makedirs(path, 0o700, exist_ok=True)
     os.rename(path, member.dir + '/moved')
     os.mkdir(path)
     if kind == 'tmpfs':
-        subprocess.run(['mount', '-t', 'tmpfs', '-o', 'size=%dm' % megabytes, 'claviger-test', path], check=True)
+        subprocess.run(
+            [
+                'mount',
+                '-t',
+                'tmpfs',
+                '-o',
+                'size=%dm' % megabytes,
+                'claviger-test',
+                path,
+            ],
+            check=True,
+        )
     else:
         with open(image, 'wb') as file:
             file.truncate(megabytes * MIB)
-        subprocess.run(['mkfs.' + kind, '-q', image] + ['-m%d' % root_percent] * (kind == 'ext4'), check=True)
-        subprocess.run(['mount', '-o', 'loop' + ',resuid=1,resgid=1' * (root_percent > 0), image, path], check=True)
+        subprocess.run(
+            ['mkfs.' + kind, '-q', image]
+            + ['-m%d' % root_percent] * (kind == 'ext4'),
+            check=True,
+        )
+        subprocess.run(
+            [
+                'mount',
+                '-o',
+                'loop' + ',resuid=1,resgid=1' * (root_percent > 0),
+                image,
+                path,
+            ],
+            check=True,
+        )
         os.unlink(image)
     try:
         subprocess.run(['cp', '-a', member.dir + '/moved/.', path], check=True)
@@ -55,20 +93,29 @@ def mounted(member, megabytes, kind='tmpfs', subdirectory='', root_percent=0):
 
 def fill(directory):
     """Take all free space, as another program would.  Returns the file."""
-    assert os.stat(directory).st_dev != os.stat(tempfile.gettempdir()).st_dev, 'the directory has no volume of its own'
+    assert (
+        os.stat(directory).st_dev != os.stat(tempfile.gettempdir()).st_dev
+    ), 'the directory has no volume of its own'
     with open(directory + '/filler', 'ab') as file:
         for size in (16 * MIB, MIB, 1024):
             with contextlib.suppress(OSError):
                 while True:
-                    os.posix_fallocate(file.fileno(), os.path.getsize(file.name), size)
+                    os.posix_fallocate(
+                        file.fileno(), os.path.getsize(file.name), size
+                    )
     return file.name
 
 
 def wait_spare(member):
-    """Wait until the raft log has a spare segment, which a new member prepares when it is first idle.
+    """Wait until the raft log has a spare segment, which a new member prepares
+    when it is first idle.
 
-    Call this before fill() if the reserve is small.  Otherwise the log may draw on the reserve, and fill() takes what was freed."""
-    member.cluster.wait(lambda: glob.glob(member.data + '/log/spare-*'), 'a spare segment')
+    Call this before fill() if the reserve is small.  Otherwise the log may draw
+    on the reserve, and fill() takes what was freed.
+    """
+    member.cluster.wait(
+        lambda: glob.glob(member.data + '/log/spare-*'), 'a spare segment'
+    )
 
 
 def reserve(member, subdirectory='tables'):
@@ -78,10 +125,14 @@ def reserve(member, subdirectory='tables'):
 
 
 def runs(member):
-    """The size of each file of the table of keys, by its path.  A running member may delete one at any time."""
+    """The size of each file of the table of keys, by its path.  A running
+    member may delete one at any time."""
     while True:
         with contextlib.suppress(FileNotFoundError):
-            return {path: os.path.getsize(path) for path in glob.glob(member.data + '/tables/key.*.run')}
+            return {
+                path: os.path.getsize(path)
+                for path in glob.glob(member.data + '/tables/key.*.run')
+            }
 
 
 def run_bytes(member):
@@ -89,34 +140,55 @@ def run_bytes(member):
 
 
 def flush(member):
-    """Bring all acknowledged writes into the files.  Defragment ends with a checkpoint."""
+    """Bring all acknowledged writes into the files.  Defragment ends with a
+    checkpoint."""
     # once this is applied, all earlier writes are queued for the tables
     member.call('KV/DeleteRange', key=b'none')
     member.call('Maintenance/Defragment', 300)
 
 
 def write(member, size, total=1 << 40, clients=1, key_size=0):
-    """Write values until the total is reached or space is refused.  Returns how many were acknowledged."""
+    """Write values until the total is reached or space is refused.  Returns how
+    many were acknowledged."""
     value, each = os.urandom(size), max(1, min(128, MIB // (size + key_size)))
 
     def client(_):
         done = 0
         try:
             while done * size * clients < total:
-                member.call('KV/Txn', success=[{'request_put': {'key': (b'k/%09d' % next(NUMBERS)).ljust(key_size), 'value': value}}
-                                               for _ in range(each)])
+                member.call(
+                    'KV/Txn',
+                    success=[
+                        {
+                            'request_put': {
+                                'key': (b'k/%09d' % next(NUMBERS)).ljust(
+                                    key_size
+                                ),
+                                'value': value,
+                            }
+                        }
+                        for _ in range(each)
+                    ],
+                )
                 done += each
         except grpc.RpcError as error:
-            assert 'database space exceeded' in error.details(), member.cluster.logs()
+            assert (
+                'database space exceeded' in error.details()
+            ), member.cluster.logs()
         return done
+
     with ThreadPoolExecutor(clients) as pool:
         return sum(pool.map(client, range(clients)))
 
 
 def write_until_alarm(member, size, clients=1):
-    """Like write(), but continues if the alarm has already ended.  Also returns the alarms."""
+    """Like write(), but continues if the alarm has already ended.  Also returns
+    the alarms."""
     counts = [write(member, size, clients=clients)]
-    ids = member.cluster.wait(lambda: alarms(member) or counts.append(write(member, size)), 'the alarm')
+    ids = member.cluster.wait(
+        lambda: alarms(member) or counts.append(write(member, size)),
+        'the alarm',
+    )
     return sum(counts), ids
 
 
@@ -130,11 +202,16 @@ def error_of(function, *args, **kwargs):
 
 
 def add_user(member):
-    """Turn authentication on.  Returns the token of an ordinary user who may write the keys of write()."""
+    """Turn authentication on.  Returns the token of an ordinary user who may
+    write the keys of write()."""
     member.call('Auth/UserAdd', name='app', password='secret')
     member.call('Auth/RoleAdd', name='app')
     member.call('Auth/UserGrantRole', user='app', role='app')
-    member.call('Auth/RoleGrantPermission', name='app', perm=dict(ALL, permType='READWRITE'))
+    member.call(
+        'Auth/RoleGrantPermission',
+        name='app',
+        perm=dict(ALL, permType='READWRITE'),
+    )
     member.cluster.enable_auth()
     return member.login('app', 'secret')
 
@@ -145,12 +222,18 @@ def count(member):
 
 def alarms(member):
     """The ids of the members that have raised NOSPACE."""
-    return [alarm.memberID for alarm in member.call('Maintenance/Alarm').alarms if alarm.alarm == pb.NOSPACE]
+    return [
+        alarm.memberID
+        for alarm in member.call('Maintenance/Alarm').alarms
+        if alarm.alarm == pb.NOSPACE
+    ]
 
 
 def is_short(member):
     log = member.log_text()
-    return log.rfind('is nearly full') > max(log.rfind('has enough free space again'), log.rfind('tables loaded'))
+    return log.rfind('is nearly full') > max(
+        log.rfind('has enough free space again'), log.rfind('tables loaded')
+    )
 
 
 def is_set_aside(member):
@@ -159,10 +242,23 @@ def is_set_aside(member):
 
 
 def thin_out(member, is_deleted):
-    """Delete the keys of write() whose position satisfies the predicate.  Returns the revision."""
-    keys = [kv.key for i, kv in enumerate(member.call('KV/Range', keys_only=True, **ALL).kvs) if is_deleted(i)]
+    """Delete the keys of write() whose position satisfies the predicate.
+    Returns the revision."""
+    keys = [
+        kv.key
+        for i, kv in enumerate(
+            member.call('KV/Range', keys_only=True, **ALL).kvs
+        )
+        if is_deleted(i)
+    ]
     for i in range(0, len(keys), 128):
-        done = member.call('KV/Txn', success=[{'request_delete_range': {'key': key}} for key in keys[i:i + 128]])
+        done = member.call(
+            'KV/Txn',
+            success=[
+                {'request_delete_range': {'key': key}}
+                for key in keys[i : i + 128]
+            ],
+        )
     return done.header.revision
 
 
@@ -174,7 +270,10 @@ def free_space(member, **keys):
 
 def grant_leases(member, n):
     client = claviger.Client(member)
-    grant, request = client.channel.unary_unary('/etcdserverpb.Lease/LeaseGrant'), pb.LeaseGrantRequest(TTL=36000).SerializeToString()
+    grant, request = (
+        client.channel.unary_unary('/etcdserverpb.Lease/LeaseGrant'),
+        pb.LeaseGrantRequest(TTL=36000).SerializeToString(),
+    )
     for done in range(0, n, 500):
         for call in [grant.future(request) for _ in range(min(500, n - done))]:
             call.result()
@@ -183,10 +282,20 @@ def grant_leases(member, n):
 
 def disarm(member):
     for member_id in alarms(member):
-        member.call('Maintenance/Alarm', action=pb.AlarmRequest.DEACTIVATE, memberID=member_id, alarm=pb.NOSPACE)
+        member.call(
+            'Maintenance/Alarm',
+            action=pb.AlarmRequest.DEACTIVATE,
+            memberID=member_id,
+            alarm=pb.NOSPACE,
+        )
 
 
 def resumes(member, is_quota=False):
-    """Does the member accept writes once all members have room?  Only the alarm for the quota has to be disarmed."""
-    member.cluster.wait(lambda: not any(map(is_short, member.cluster.running())), 'room')
-    return claviger.wait_until(lambda: is_quota and disarm(member) or write(member, MIB, 1))
+    """Does the member accept writes once all members have room?  Only the alarm
+    for the quota has to be disarmed."""
+    member.cluster.wait(
+        lambda: not any(map(is_short, member.cluster.running())), 'room'
+    )
+    return claviger.wait_until(
+        lambda: is_quota and disarm(member) or write(member, MIB, 1)
+    )

@@ -1,4 +1,6 @@
-"""A cluster of three with the users, keys and mistakes of a small company, for the tests of the web console."""
+"""A cluster of three with the users, keys and mistakes of a small company, for
+the tests of the web console."""
+
 import json
 import random
 
@@ -37,39 +39,86 @@ AUTH ENABLE"""
 
 RATES = '{\n  "currency": "EUR",\n  "vat": %d,\n  "shipping": {\n    "standard": 4.90,\n    "express": %s\n  }\n}'
 PUTS = [
-    ('root', '/config/database/host', 'db.internal'), ('root', '/config/database/password', 'swordfish'),
-    ('alice', '/config/features/new-checkout', 'on'), ('alice', '/config/features/dark-mode', 'off'),
-    ('billing', '/billing/rates', RATES % (19, '9.90')), ('billing', '/billing/rates', RATES % (19, '11.90')),
+    ('root', '/config/database/host', 'db.internal'),
+    ('root', '/config/database/password', 'swordfish'),
+    ('alice', '/config/features/new-checkout', 'on'),
+    ('alice', '/config/features/dark-mode', 'off'),
+    ('billing', '/billing/rates', RATES % (19, '9.90')),
+    ('billing', '/billing/rates', RATES % (19, '11.90')),
     ('billing', '/billing/rates', RATES % (21, '11.90')),
-    *(('billing', '/billing/invoices/2026-%04d' % n, 'paid') for n in range(1, 5)),
-    *(('shop', '/shop/%s/%d' % (kind, n), '{}') for kind in ('carts', 'orders', 'stock') for n in (1041, 1042)),
-    *(('apiserver', '/registry/%s/default/web' % kind, b'k8s\0\n\x09') for kind in ('pods', 'secrets', 'services')),
-    *(('patroni', '/service/main/' + name, 'pg1') for name in ('leader', 'members/pg1', 'members/pg2')),
+    *(
+        ('billing', '/billing/invoices/2026-%04d' % n, 'paid')
+        for n in range(1, 5)
+    ),
+    *(
+        ('shop', '/shop/%s/%d' % (kind, n), '{}')
+        for kind in ('carts', 'orders', 'stock')
+        for n in (1041, 1042)
+    ),
+    *(
+        ('apiserver', '/registry/%s/default/web' % kind, b'k8s\0\n\x09')
+        for kind in ('pods', 'secrets', 'services')
+    ),
+    *(
+        ('patroni', '/service/main/' + name, 'pg1')
+        for name in ('leader', 'members/pg1', 'members/pg2')
+    ),
 ]
-READS = [('billing', '/config/'), ('billing', '/billing/'), ('shop', '/config/'), ('shop', '/shop/'),
-         ('reports', '/shop/orders/'), ('alice', '/config/'), ('apiserver', '/registry/'), ('patroni', '/service/')]
+READS = [
+    ('billing', '/config/'),
+    ('billing', '/billing/'),
+    ('shop', '/config/'),
+    ('shop', '/shop/'),
+    ('reports', '/shop/orders/'),
+    ('alice', '/config/'),
+    ('apiserver', '/registry/'),
+    ('patroni', '/service/'),
+]
 
 # for Company.grow()
-TEAMS = ('accounts analytics catalog checkout delivery fraud identity inventory marketing messaging mobile payments '
-         'pricing returns reviews search support warehouse').split()
-TEAM_ROLES = [('admin', 'READWRITE', ''), ('read', 'READ', ''), ('deploy', 'READWRITE', 'config/'),
-              ('app', 'READWRITE', 'state/'), ('vault', 'READ', 'secrets/')]
-PEOPLE = ['%s.%s' % (first, last) for last in 'berg chen diaz haddad ito khan meyer novak okafor rossi silva weber'.split()
-          for first in 'ana ben dara eli farah gus hana ivan jo kim lena milo nora omar pia ravi'.split()][:190]
+TEAMS = (
+    'accounts analytics catalog checkout delivery fraud identity inventory marketing messaging mobile payments '
+    'pricing returns reviews search support warehouse'
+).split()
+TEAM_ROLES = [
+    ('admin', 'READWRITE', ''),
+    ('read', 'READ', ''),
+    ('deploy', 'READWRITE', 'config/'),
+    ('app', 'READWRITE', 'state/'),
+    ('vault', 'READ', 'secrets/'),
+]
+PEOPLE = [
+    '%s.%s' % (first, last)
+    for last in 'berg chen diaz haddad ito khan meyer novak okafor rossi silva weber'.split()
+    for first in 'ana ben dara eli farah gus hana ivan jo kim lena milo nora omar pia ravi'.split()
+][:190]
 NUL_KEY = b'/teams/payments/index\0by-customer'
 
 
 def team_value(chance, team, folder, n):
     """Secrets are binary, and all else is JSON on one line."""
     if folder == 'secrets':
-        return b'k8s\0\n\x0c\n\x02v1\x12\x06Secret\x12\x40%s-%d\x1a\0' % (team.encode(), n) + chance.randbytes(90)
-    return json.dumps({'id': chance.getrandbits(63), 'owner': team, 'replicas': chance.randint(1, 9),
-                       'limits': {'cpu': 0.5, 'memory': '512Mi'}, 'zones': ['eu-1', 'eu-2']}, separators=(',', ':')).encode()
+        return b'k8s\0\n\x0c\n\x02v1\x12\x06Secret\x12\x40%s-%d\x1a\0' % (
+            team.encode(),
+            n,
+        ) + chance.randbytes(90)
+    return json.dumps(
+        {
+            'id': chance.getrandbits(63),
+            'owner': team,
+            'replicas': chance.randint(1, 9),
+            'limits': {'cpu': 0.5, 'memory': '512Mi'},
+            'zones': ['eu-1', 'eu-2'],
+        },
+        separators=(',', ':'),
+    ).encode()
 
 
 class Company(Cluster):
     def __init__(self):
-        super().__init__(3, peer_tls=True, kind=web.Member, args=['--auth-token-ttl=3600'])
+        super().__init__(
+            3, peer_tls=True, kind=web.Member, args=['--auth-token-ttl=3600']
+        )
         self.start()
         web.Client(self[0].web_port).rows(PERMISSIONS)
         self.admin = console.Client(self[0])
@@ -78,13 +127,26 @@ class Company(Cluster):
         for user, key, value in PUTS:
             self[0].put(key, value, token=self.token_of(user))
         for user, prefix in READS:
-            self[1].call('KV/Range', token=self.token_of(user), **self.prefix(prefix))
-        self.streams = [self.watch(member, user, prefix) for member, (user, prefix) in zip(self, READS[-3:])]
-        self.wait(lambda: self.admin.ask("SELECT 1 FROM usage WHERE username = 'patroni' AND access = 'READ'"), 'the uses')
+            self[1].call(
+                'KV/Range', token=self.token_of(user), **self.prefix(prefix)
+            )
+        self.streams = [
+            self.watch(member, user, prefix)
+            for member, (user, prefix) in zip(self, READS[-3:])
+        ]
+        self.wait(
+            lambda: self.admin.ask(
+                "SELECT 1 FROM usage WHERE username = 'patroni' AND access = 'READ'"
+            ),
+            'the uses',
+        )
 
     @staticmethod
     def prefix(prefix):
-        return {'key': prefix.encode(), 'range_end': prefix[:-1].encode() + b'0'}
+        return {
+            'key': prefix.encode(),
+            'range_end': prefix[:-1].encode() + b'0',
+        }
 
     def token_of(self, user):
         if user not in self._tokens:
@@ -97,51 +159,110 @@ class Company(Cluster):
         return stream
 
     def error_of(self, member, user, method, **fields):
-        return claviger.error_of(lambda: member.call(method, token=self.token_of(user), **fields))
+        return claviger.error_of(
+            lambda: member.call(method, token=self.token_of(user), **fields)
+        )
 
     def grow(self):
-        """To 200 users, 100 roles and 100 000 keys, with leases, watches and denials."""
+        """To 200 users, 100 roles and 100 000 keys, with leases, watches and
+        denials."""
         chance = random.Random(1)
-        sql = ["CREATE ROLE backup, security, oncall; GRANT READ ON ALL KEYS TO backup",
-               "GRANT READ ON PREFIX '/teams/' TO security; GRANT READWRITE ON PREFIX '/service/' TO oncall",
-               "CREATE USER auditor PASSWORD 'auditor' IN ROLE clav_auditor"]
+        sql = [
+            "CREATE ROLE backup, security, oncall; GRANT READ ON ALL KEYS TO backup",
+            "GRANT READ ON PREFIX '/teams/' TO security; GRANT READWRITE ON PREFIX '/service/' TO oncall",
+            "CREATE USER auditor PASSWORD 'auditor' IN ROLE clav_auditor",
+        ]
         roles = []
         for suffix, access, folder in TEAM_ROLES:
             for team in TEAMS:
                 roles.append('%s_%s' % (team, suffix))
-                sql.append("CREATE ROLE {0}; GRANT {1} ON PREFIX '/teams/{2}/{3}' TO {0}".format(roles[-1], access, team, folder))
-        for name, role in zip(PEOPLE, roles * 2 + ['backup', 'security', 'security'] + ['oncall'] * 7):
-            sql.append("CREATE USER '{0}' PASSWORD '{0}' IN ROLE {1}, clav_console".format(name, role))
+                sql.append(
+                    "CREATE ROLE {0}; GRANT {1} ON PREFIX '/teams/{2}/{3}' TO {0}".format(
+                        roles[-1], access, team, folder
+                    )
+                )
+        for name, role in zip(
+            PEOPLE,
+            roles * 2 + ['backup', 'security', 'security'] + ['oncall'] * 7,
+        ):
+            sql.append(
+                "CREATE USER '{0}' PASSWORD '{0}' IN ROLE {1}, clav_console".format(
+                    name, role
+                )
+            )
         self.admin.ask(';'.join(sql))
         left = 100000 - int(self.admin.value('SELECT count(*) FROM keys')) - 1
         for i, (team, owner) in enumerate(zip(TEAMS, PEOPLE)):
             nkeys = left if team == TEAMS[-1] else chance.randint(3000, 7500)
             left -= nkeys
             self._fill(chance, team, owner, nkeys)
-            self.streams.append(self.watch(self[i % 3], owner, '/teams/%s/config/' % team))
-            self.error_of(self[i % 3], owner, 'KV/Range', **self.prefix('/teams/%s/secrets/' % TEAMS[i - 1]))
+            self.streams.append(
+                self.watch(self[i % 3], owner, '/teams/%s/config/' % team)
+            )
+            self.error_of(
+                self[i % 3],
+                owner,
+                'KV/Range',
+                **self.prefix('/teams/%s/secrets/' % TEAMS[i - 1]),
+            )
         # most users, but not all, have used their permissions
-        for user, access, prefix in self.admin.ask("SELECT username, access, range_begin FROM effective_permissions WHERE username LIKE '%.%'"):
+        for user, access, prefix in self.admin.ask(
+            "SELECT username, access, range_begin FROM effective_permissions WHERE username LIKE '%.%'"
+        ):
             if chance.random() < 0.85:
-                keys = self.prefix(prefix) if prefix.endswith('/') else {'key': b'\0', 'range_end': b'\0'}
-                self[0].call('KV/Range', token=self.token_of(user), count_only=True, **keys)
+                keys = (
+                    self.prefix(prefix)
+                    if prefix.endswith('/')
+                    else {'key': b'\0', 'range_end': b'\0'}
+                )
+                self[0].call(
+                    'KV/Range',
+                    token=self.token_of(user),
+                    count_only=True,
+                    **keys,
+                )
                 if access == 'READWRITE':
-                    self[0].call('KV/DeleteRange', token=self.token_of(user), key=prefix.encode() + b'lock')
+                    self[0].call(
+                        'KV/DeleteRange',
+                        token=self.token_of(user),
+                        key=prefix.encode() + b'lock',
+                    )
         self[0].put(NUL_KEY, team_value(chance, 'payments', 'secrets', 0))
 
     def _fill(self, chance, team, owner, nkeys):
         """Write the keys of a team.  Those of its workers have a lease."""
         token = self.token_of(owner)
-        lease = self[0].call('Lease/LeaseGrant', token=token, TTL=chance.choice([3600, 14400, 86400])).ID
-        counts = {'config/service': 12, 'secrets/key': 800, 'workers/worker': chance.randint(1, 9)}
+        lease = (
+            self[0]
+            .call(
+                'Lease/LeaseGrant',
+                token=token,
+                TTL=chance.choice([3600, 14400, 86400]),
+            )
+            .ID
+        )
+        counts = {
+            'config/service': 12,
+            'secrets/key': 800,
+            'workers/worker': chance.randint(1, 9),
+        }
         counts['state/job'] = nkeys - sum(counts.values())
         for stem, count in counts.items():
             folder = stem.split('/')[0]
-            puts = [pb.RequestOp(request_put=pb.PutRequest(
-                key=('/teams/%s/%s-%04d' % (team, stem, n)).encode(), value=team_value(chance, team, folder, n),
-                lease=lease if folder == 'workers' else 0)) for n in range(count)]
+            puts = [
+                pb.RequestOp(
+                    request_put=pb.PutRequest(
+                        key=('/teams/%s/%s-%04d' % (team, stem, n)).encode(),
+                        value=team_value(chance, team, folder, n),
+                        lease=lease if folder == 'workers' else 0,
+                    )
+                )
+                for n in range(count)
+            ]
             for begin in range(0, count, 128):
-                self[0].call('KV/Txn', token=token, success=puts[begin:begin + 128])
+                self[0].call(
+                    'KV/Txn', token=token, success=puts[begin : begin + 128]
+                )
 
     def make_mistakes(self):
         """Requests that are refused, at all members."""

@@ -2,6 +2,7 @@
 dies: when its stream ends it begins another behind the last revision it saw.
 
 Revisions of changes have no gap, so what it sees can have none either."""
+
 import http.client
 import json
 import socket
@@ -27,11 +28,11 @@ class Follower(threading.Thread):
         self.server = server
         self.login = login
         self.is_json = is_json
-        self.last = 1           # revision seen whole; the first change has 2
+        self.last = 1  # revision seen whole; the first change has 2
         self.streams = 0
         self.events = 0
         self.problems = []
-        self.seen = set()       # (key, revision) of puts since the last check
+        self.seen = set()  # (key, revision) of puts since the last check
         self.lock = threading.Lock()
         self.stopping = threading.Event()
         self.cancel = lambda: None
@@ -52,8 +53,11 @@ class Follower(threading.Thread):
             self.stopping.wait(0.01)
 
     def ask(self):
-        return E.WatchRequest(create_request=E.WatchCreateRequest(key=b'\0', range_end=b'\0',
-                                                                  start_revision=self.last + 1))
+        return E.WatchRequest(
+            create_request=E.WatchCreateRequest(
+                key=b'\0', range_end=b'\0', start_revision=self.last + 1
+            )
+        )
 
     def follow(self, token):
         client = claviger.Client(self.server, token=token)
@@ -63,8 +67,11 @@ class Follower(threading.Thread):
             yield self.ask()
             over.wait()
 
-        stub = client.channel.stream_stream('/' + WATCH, request_serializer=lambda m: m.SerializeToString(),
-                                            response_deserializer=E.WatchResponse.FromString)
+        stub = client.channel.stream_stream(
+            '/' + WATCH,
+            request_serializer=lambda m: m.SerializeToString(),
+            response_deserializer=E.WatchResponse.FromString,
+        )
         call = stub(requests(), metadata=[('token', token)] if token else [])
         self.cancel = call.cancel
         try:
@@ -81,16 +88,23 @@ class Follower(threading.Thread):
             connection.connect()
             sock = connection.sock
             self.cancel = lambda: sock.shutdown(socket.SHUT_RDWR)
-            connection.request('POST', client.ROUTES[WATCH][0], json_format.MessageToJson(self.ask()), client.headers())
+            connection.request(
+                'POST',
+                client.ROUTES[WATCH][0],
+                json_format.MessageToJson(self.ask()),
+                client.headers(),
+            )
             answers = connection.getresponse()
             while True:
                 line = answers.readline()
                 if not line.endswith(b'\n'):
-                    return      # cut off
+                    return  # cut off
                 body = json.loads(line)
                 if 'error' in body:
                     return
-                self.take(json_format.ParseDict(body['result'], E.WatchResponse()))
+                self.take(
+                    json_format.ParseDict(body['result'], E.WatchResponse())
+                )
         finally:
             connection.close()
 
@@ -106,7 +120,9 @@ class Follower(threading.Thread):
                 if kv.mod_revision == revision + 1:
                     revision, keys = revision + 1, set()
                 elif kv.mod_revision != revision or not keys:
-                    self.problems.append('%d follows %d' % (kv.mod_revision, revision))
+                    self.problems.append(
+                        '%d follows %d' % (kv.mod_revision, revision)
+                    )
                     revision = max(revision, kv.mod_revision)
                 if kv.key in keys:
                     self.problems.append('%r twice at %d' % (kv.key, revision))
@@ -120,12 +136,19 @@ class Follower(threading.Thread):
 
     def check(self, acknowledged, revision, seconds=20):
         """What is wrong when it has had the time to see `revision`."""
-        injection.wait_for(lambda: self.last >= revision or self.problems, seconds * claviger.SLOW)
+        injection.wait_for(
+            lambda: self.last >= revision or self.problems,
+            seconds * claviger.SLOW,
+        )
         with self.lock:
             problems, self.problems = self.problems, []
             if self.last < revision:
-                problems.append('has seen %d and not %d' % (self.last, revision))
-            lost = [pair for pair in acknowledged if tuple(pair) not in self.seen]
+                problems.append(
+                    'has seen %d and not %d' % (self.last, revision)
+                )
+            lost = [
+                pair for pair in acknowledged if tuple(pair) not in self.seen
+            ]
             if lost:
                 problems.append('not seen: %r' % lost[:3])
             self.seen.clear()
@@ -137,5 +160,5 @@ class Follower(threading.Thread):
             try:
                 self.cancel()
             except OSError:
-                pass            # has ended by itself
+                pass  # has ended by itself
             self.join(0.05)
